@@ -25,6 +25,7 @@ const (
 	TopicOffsetMoved  = "OFFSET_MOVED_EVENT"
 	TopicCheckpoint   = "CHECKPOINT_TOPIC"
 	TopicTimer        = "rmq_sys_wheel_timer"
+	TopicJournal      = "rmq_sys_journal" // the metadata of an elected group; Apache has no such topic
 	GroupDefaultProd  = "DEFAULT_PRODUCER"
 	GroupDefaultCons  = "DEFAULT_CONSUMER"
 	GroupRevive       = "CID_RMQ_SYS_REVIVE_GROUP" // reads the checkpoints of POP
@@ -87,7 +88,7 @@ func IsSystemTopic(topic string) bool {
 // MaySendTo reports whether clients may send to a topic, as far as its name says.
 func MaySendTo(topic string) bool {
 	switch topic {
-	case TopicSchedule, TopicHalf, TopicOpHalf, TopicTranCheckMax, TopicSelfTest, TopicOffsetMoved:
+	case TopicSchedule, TopicHalf, TopicOpHalf, TopicTranCheckMax, TopicSelfTest, TopicOffsetMoved, TopicJournal:
 		return false
 	}
 	return true

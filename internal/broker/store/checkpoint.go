@@ -17,7 +17,7 @@ const (
 	cpQueues        = 8  // the same for consume queues
 	cpIndex         = 16 // the same for the index
 	cpMasterFlushed = 24
-	cpConfirm       = 32 // end of the log while running, 0 after a clean stop
+	cpConfirm       = 32 // end of the log while running, 0 after a clean stop; for a member always what is committed
 )
 
 // recoverMargin is how far before the checkpoint's times recovery starts, in ms.

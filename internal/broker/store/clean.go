@@ -171,7 +171,7 @@ func (c *cleaning) cleanLog(ctx context.Context) {
 				return
 			}
 		}
-		if !c.removeOldest() {
+		if !c.removeOldest(f) {
 			return
 		}
 	}
@@ -183,6 +183,9 @@ func (c *cleaning) cleanLog(ctx context.Context) {
 func (c *cleaning) oldest() *mfile.File {
 	files := c.s.log.seq.Files()
 	if len(files) < 2 || files[0].End() > c.s.dispatch.dispatched.Load() {
+		return nil
+	}
+	if c.s.cfg.Elected && files[0].End() > c.s.keepFrom.Load() {
 		return nil
 	}
 	return files[0]
@@ -233,10 +236,15 @@ func (c *cleaning) modified(f *mfile.File) time.Time {
 // removeOldest removes the first file of the log: it is detached under the append
 // lock and removed outside of it. Current readers of the file can finish; then it
 // is unmapped. The result is false if no more files may be removed now.
-func (c *cleaning) removeOldest() bool {
+func (c *cleaning) removeOldest(f *mfile.File) bool {
 	l := c.s.log
+	l.files.Take()
+	defer l.files.Release()
+	if f != c.oldest() { // the log of a member has been replaced
+		return false
+	}
 	l.mu.Lock()
-	f := l.seq.DetachFirst()
+	l.seq.DetachFirst()
 	l.mu.Unlock()
 	if err := f.Destroy(); err != nil {
 		c.s.cfg.Logger.Error("cannot unmap a commit log file", "path", f.Path(), "err", err)

@@ -74,8 +74,12 @@ func (c *cleaning) removeUnits(q *queue) error {
 // DropEmptyQueues removes the queues that have no records left and for which unused
 // returns true (CLEAN_EXPIRED_CONSUMEQUEUE). It returns their number. A removed
 // queue starts at offset 0 again when it gets a message. unused is called under
-// locks of the store and must not call the store.
+// locks of the store and must not call the store. Members of an elected group keep all queues,
+// because they must agree on them.
 func (s *Store) DropEmptyQueues(ctx context.Context, unused func(topic string, queueID int32) bool) (int, error) {
+	if s.cfg.Elected {
+		return 0, nil
+	}
 	empty := func(q *queue) bool {
 		return q.next == q.cq.Max() && q.cq.Min() == q.cq.Max() && unused(q.topic, q.id)
 	}

@@ -55,6 +55,9 @@ type Config struct {
 	// Replica opens the store as the replica of a master: it rejects messages, and gets
 	// them from [Store.Receive] instead. [Store.Lead] and [Store.Follow] change that.
 	Replica bool
+	// Elected opens the store of a member of an elected group. It begins as a replica, and
+	// is written through [Store.ElectedLog].
+	Elected bool
 
 	// SyncFlush delays results until the record is on disk (flushDiskType=SYNC_FLUSH).
 	// Consumers only see records that are on disk. The flush intervals of the log have

@@ -117,8 +117,14 @@ func (s *Store) Record(u cq.Unit, f func(r *wire.Record)) bool {
 	return true
 }
 
-// FlushedTo returns the log position up to which everything is on disk.
-func (s *Store) FlushedTo() int64 { return s.flushed.Load() }
+// FlushedTo returns the log position up to which everything is on disk, or in an elected group
+// committed.
+func (s *Store) FlushedTo() int64 {
+	if s.cfg.Elected {
+		return s.log.visible.Load()
+	}
+	return s.flushed.Load()
+}
 
 // LogFileSize returns the size of a commit log file in bytes.
 func (s *Store) LogFileSize() int64 { return s.cfg.CommitLogFileSize }

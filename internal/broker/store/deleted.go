@@ -75,11 +75,18 @@ func (g *tombstones) add(topic string, phy, begin int64) error {
 	g.writeMu.Lock()
 	defer g.writeMu.Unlock()
 	g.mu.Lock()
+	before := maps.Clone(g.m)
 	maps.DeleteFunc(g.m, func(_ string, at int64) bool { return at <= begin })
 	g.m[topic] = phy
 	b := g.encode()
 	g.mu.Unlock()
-	return g.write(b)
+	err := g.write(b)
+	if err != nil { // so that the next attempt does not find it done
+		g.mu.Lock()
+		g.m = before
+		g.mu.Unlock()
+	}
+	return err
 }
 
 // truncate adjusts the positions to a log that now ends at end, since later records
@@ -144,7 +151,7 @@ func (s *Store) repeatDeletion(ctx context.Context, topic string, pos int64) err
 	if err := s.takeTurn(ctx); err != nil {
 		return err
 	}
-	defer func() { <-s.receiver.turn }()
+	defer s.receiver.turn.Release()
 	if err := s.WaitDispatched(ctx); err != nil {
 		return err
 	}

@@ -48,6 +48,8 @@ type dispatcher struct {
 	storeTime atomic.Int64
 	// failure is why dispatching has stopped, nil if it has not.
 	failure atomic.Pointer[error]
+	// lastErr is the error of the last attempt, before it counts as a failure.
+	lastErr atomic.Pointer[error]
 
 	owner         sync.Mutex    // held while dispatching; also guards rec, inlineStopped and the followers
 	inlineStopped bool          // the store is closing, so appenders no longer dispatch
@@ -149,6 +151,7 @@ func (d *dispatcher) run(ctx context.Context) {
 		if failures > 0 {
 			failures = 0
 			d.failure.Store(nil)
+			d.lastErr.Store(nil)
 			d.logger.Info("consume queues are being updated again")
 		}
 		if d.hasWork() {
@@ -184,6 +187,7 @@ func (d *dispatcher) retryLater(ctx context.Context, err error, failures int) {
 		d.logger.Error("cannot update consume queues; trying again",
 			"err", err, "attempt", failures, "phy", d.dispatched.Load())
 	}
+	d.lastErr.Store(&err)
 	if failures >= rejectAfterAttempts {
 		d.failure.Store(&err)
 	}
@@ -282,6 +286,16 @@ func (d *dispatcher) addBarrier(pos int64, f func()) <-chan struct{} {
 	d.barrierCount.Store(int32(len(d.barriers)))
 	d.mu.Unlock()
 	return b.done
+}
+
+// limitBarriers moves barriers that are beyond end to there.
+func (d *dispatcher) limitBarriers(end int64) {
+	d.mu.Lock()
+	for i := range d.barriers {
+		d.barriers[i].at = min(d.barriers[i].at, end)
+	}
+	d.mu.Unlock()
+	d.wake()
 }
 
 // barrierDue reports whether there is a barrier at or before pos.

@@ -38,7 +38,7 @@ func (s *Store) flushLog() error {
 	if err := s.log.failure(); err != nil {
 		return err
 	}
-	if s.sync != nil {
+	if s.sync != nil && !s.cfg.Elected {
 		for s.flushGroup() {
 			continue
 		}
@@ -47,6 +47,11 @@ func (s *Store) flushLog() error {
 	// The time is stored after the record's bytes, so the flushed data includes that
 	// record.
 	t := s.log.storeTime.Load()
+	if s.cfg.Elected { // the newest records may not be in the files yet
+		t = s.dispatch.storeTime.Load()
+	}
+	s.flushing.Take()
+	defer s.flushing.Release()
 	end, err := s.log.seq.Flush()
 	if err != nil {
 		return err
@@ -120,5 +125,8 @@ func (s *Store) flushAll() error {
 		s.checkpoint.set(cpLog, t)
 	}
 	s.checkpoint.set(cpConfirm, 0)
+	if s.cfg.Elected {
+		s.checkpoint.set(cpConfirm, s.log.visible.Load())
+	}
 	return s.checkpoint.flush()
 }

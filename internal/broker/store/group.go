@@ -69,14 +69,17 @@ func (g *group) appendFiller(f *mfile.File, rest int) {
 	g.end = f.End()
 }
 
-// write writes the group to its files and flushes them. It blocks for the disk.
-func (g *group) write() error {
+// write writes the group to its files and, if asked to, flushes them. It blocks for the disk.
+func (g *group) write(flush bool) error {
 	for _, p := range g.parts {
 		if err := p.f.Append(g.b[p.from:p.to]); err != nil {
 			return err
 		}
 		if p.full {
 			p.f.SetWrote(p.f.Size())
+		}
+		if !flush {
+			continue
 		}
 		if err := p.f.Flush(); err != nil {
 			return err

@@ -14,3 +14,5 @@ const invariants = false
 func (s *Store) checkRecords(_, _, _, _ int64) {}
 
 func checkUnit(*cq.Queue, cq.Unit, *wire.Record) {}
+
+func violated(string, ...any) {}

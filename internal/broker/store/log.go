@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq/internal/mfile"
+	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -18,11 +19,12 @@ var errClosed = errors.New("store: closed")
 // before the current one is full. Records are copied into the mapped file, or with
 // synchronous flush into a group that the flusher writes.
 type commitLog struct {
-	seq *mfile.Sequence // files are added under mu
+	seq   *mfile.Sequence // files are added under mu
+	files run.Turn        // taken to create, extend and remove files
 
 	// visible is the position up to which records may be read and dispatched. Everything
-	// before it has been written, and with synchronous flush is on disk. It is always at
-	// the end of a record or filler, and is updated after the bytes.
+	// before it has been written; with synchronous flush it is on disk, and in an elected group
+	// committed. It is always at the end of a record or filler, and is updated after the bytes.
 	visible atomic.Int64
 	// storeTime is the store time of the newest record in ms.
 	storeTime atomic.Int64
@@ -46,8 +48,6 @@ type commitLog struct {
 	// 0 if none waits. If it is beyond the end of cur, the appender needs next.
 	spaceWanted  int64
 	spaceChanged chan struct{} // closed and replaced after each attempt to get space
-	// beginWanted is where an empty log is to begin instead; nil if it need not move.
-	beginWanted *int64
 
 	kick chan struct{} // wakes the preparer
 
@@ -62,7 +62,7 @@ type commitLog struct {
 
 func newCommitLog(seq *mfile.Sequence) *commitLog {
 	return &commitLog{
-		seq: seq, spaceChanged: make(chan struct{}), kick: make(chan struct{}, 1),
+		seq: seq, files: run.NewTurn(), spaceChanged: make(chan struct{}), kick: make(chan struct{}, 1),
 		broken: make(chan struct{}), groupRoom: make(chan struct{}),
 	}
 }
@@ -70,9 +70,8 @@ func newCommitLog(seq *mfile.Sequence) *commitLog {
 // resume continues at the end that recovery found. The sequence must have been
 // truncated there.
 func (l *commitLog) resume(end, storeTime int64) {
-	l.visible.Store(end)
 	l.storeTime.Store(storeTime)
-	if f := l.seq.Last(); f != nil && end < f.End() {
+	if f := l.seq.Last(); f != nil {
 		l.cur, l.pos = f, end-f.Start()
 		l.wakeAt = f.Size()
 	}

@@ -15,7 +15,7 @@ type Message struct {
 	BornHost       netip.AddrPort
 	Body           []byte // for PutBatch: the batch as encoded by the client
 	Properties     []byte // encoded; for PutBatch: appended to the properties of each message
-	NoWait         bool   // do not wait for flushing or replicas (property WAIT=false)
+	NoWait         bool   // do not wait for flushing or replicas (property WAIT=false); elected groups always wait
 }
 
 // Status is the outcome of storing a message (Apache's PutMessageStatus).
@@ -85,3 +85,9 @@ type PutResult struct {
 // enough replicas, or when the wait timed out. Stored is called exactly once, from
 // any goroutine, and must not block.
 type Waiter interface{ Stored(PutResult) }
+
+// WaiterFunc is a function that is a [Waiter].
+type WaiterFunc func(PutResult)
+
+// Stored calls f.
+func (f WaiterFunc) Stored(r PutResult) { f(r) }

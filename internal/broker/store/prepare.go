@@ -39,7 +39,8 @@ func (l *commitLog) prepare(ctx context.Context) {
 			return
 		case <-l.kick:
 		}
-		err := errors.Join(l.moveBegin(), l.reserve())
+		l.files.Take()
+		err := l.reserve()
 		var f *mfile.File
 		if start, ok, urgent := l.needsFile(); ok {
 			var ferr error
@@ -52,6 +53,7 @@ func (l *commitLog) prepare(ctx context.Context) {
 		}
 		l.notifyAppenders(f, err)
 		pages.populateAhead(l)
+		l.files.Release()
 	}
 }
 
@@ -105,52 +107,6 @@ func (l *commitLog) needsFile() (start int64, ok, urgent bool) {
 	}
 	urgent = l.spaceWanted > l.cur.Size()
 	return l.cur.End(), urgent || l.pos > l.cur.Size()/2, urgent
-}
-
-// beginAt moves an empty log to the later file that starts at pos, and blocks until that
-// is done.
-func (l *commitLog) beginAt(pos int64) error {
-	l.mu.Lock()
-	l.beginWanted = &pos
-	ready := l.spaceChanged
-	l.mu.Unlock()
-	l.wakePreparer()
-	for {
-		<-ready // also closed on failure and when the store is closed
-		l.mu.Lock()
-		if l.beginWanted == nil || l.spaceErr != nil {
-			l.beginWanted = nil
-			defer l.mu.Unlock()
-			return l.spaceErr
-		}
-		ready = l.spaceChanged
-		l.mu.Unlock()
-	}
-}
-
-// moveBegin removes the files of an empty log that is to begin elsewhere. They must
-// be gone before the new file is created, since a log with a gap cannot be opened.
-func (l *commitLog) moveBegin() error {
-	l.mu.Lock()
-	pos := l.beginWanted
-	if pos == nil {
-		l.mu.Unlock()
-		return nil
-	}
-	old := []*mfile.File{l.next, l.seq.DetachFirst()}
-	l.beginWanted, l.cur, l.next, l.pos = nil, nil, nil, 0
-	l.visible.Store(*pos)
-	l.mu.Unlock()
-	var err error
-	for _, f := range old {
-		if f != nil {
-			err = errors.Join(err, f.Destroy())
-		}
-	}
-	if err = errors.Join(err, l.seq.SyncDir()); err != nil {
-		l.fail(err)
-	}
-	return err
 }
 
 func (l *commitLog) createFile(start int64) (*mfile.File, error) {

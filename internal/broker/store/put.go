@@ -100,6 +100,8 @@ func (s *Store) checkMessage(m *Message) (Status, error) {
 	switch {
 	case len(m.Topic) == 0 || len(m.Topic) > limit:
 		return MessageIllegal, fmt.Errorf("store: topic of %d bytes, want 1 to %d", len(m.Topic), limit)
+	case string(m.Topic) == wire.TopicJournal:
+		return MessageIllegal, errors.New("store: the topic is reserved for the metadata of elected groups")
 	case m.Body == nil:
 		return MessageIllegal, errors.New("store: message without a body")
 	}
@@ -168,11 +170,17 @@ func (s *Store) append(m *Message, b []byte, n int64, rec *wire.Record, phy []in
 			}
 		}
 		rep, waits := s.replication.Load(), false
-		if w != nil && !m.NoWait && (rep != nil || s.sync != nil) {
+		if w != nil && (!m.NoWait || s.cfg.Elected) && (rep != nil || s.sync != nil) {
 			waits = s.addWaiter(rep, &r, now, w)
 		}
 		s.log.write(b, r.StoreTime)
 		if s.sync != nil {
+			if s.cfg.Elected {
+				s.log.earliest = r.StoreTime // recovery relies on the order of store times
+				if isDeletion(m.Topic, m.QueueID) {
+					s.queues.restartOffsets(string(m.Body))
+				}
+			}
 			begun := s.log.group.markStarted()
 			s.log.mu.Unlock()
 			if begun {

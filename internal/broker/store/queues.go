@@ -164,6 +164,13 @@ func (t *queueTable) replace(q *queue) *queue {
 	return t.create(queueKey{q.topic, q.id}, q.validFrom)
 }
 
+// remove removes a queue from the table.
+func (t *queueTable) remove(q *queue) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.queues, queueKey{q.topic, q.id})
+}
+
 // detach removes the selected queues of a topic from the table. The caller must
 // hold the append lock, and the log must end at end. An appender that finds its
 // queue deleted looks it up again, and the dispatcher ignores the records before

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store/cq"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
+	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -24,9 +25,9 @@ func (e *ReceiveError) Error() string {
 
 // receiver is the state of a replica.
 type receiver struct {
-	// turn has one slot, which is taken while bytes are received and while the role
+	// turn is taken while bytes are received and while the role
 	// changes.
-	turn chan struct{}
+	turn run.Turn
 	// rest is the start of a record or filler that has not been received completely.
 	// The log only contains whole ones.
 	rest []byte
@@ -48,8 +49,8 @@ func (s *Store) Received() int64 { return s.received.Load() }
 // disk.
 func (s *Store) Receive(pos int64, b []byte) error {
 	r := &s.receiver
-	r.turn <- struct{}{}
-	defer func() { <-r.turn }()
+	r.turn.Take()
+	defer r.turn.Release()
 	if s.closed.Load() {
 		return errClosed
 	}
@@ -201,24 +202,22 @@ func (s *Store) checkReceived(b []byte, phy int64) error {
 	return nil
 }
 
-// write appends whole records and fillers to the files of a replica.
+// write appends whole records and fillers to the files of a replica, and makes them readable.
 func (s *Store) write(b []byte) error {
-	l := s.log
 	for len(b) > 0 {
-		end := l.visible.Load()
-		n := min(int64(len(b)), s.cfg.CommitLogFileSize-end%s.cfg.CommitLogFileSize)
-		if err := l.lockWithSpace(n, true); err != nil {
+		end := s.log.visible.Load()
+		f, n, err := s.appendReceived(end, b)
+		if err != nil {
 			return err
 		}
-		f := l.cur // Close waits for us, and the cleaner keeps the newest file
-		l.mu.Unlock()
-		if err := s.writeFile(f, b[:n]); err != nil {
-			s.flushFailed(err)
-			return l.failure()
+		if s.sync != nil {
+			if err := s.failOn(f.Flush()); err != nil {
+				return err
+			}
+			s.flushes.Add(1)
+			s.flushed.Store(end + n)
+			s.flushedTime.Store(s.log.storeTime.Load())
 		}
-		l.mu.Lock()
-		l.advance(n)
-		l.mu.Unlock()
 		s.publish(end + n)
 		s.dispatch.dispatchReceived(b[:n], end, f.End())
 		b = b[n:]
@@ -226,19 +225,23 @@ func (s *Store) write(b []byte) error {
 	return nil
 }
 
-// writeFile appends b to the newest file, and flushes it if flushes are synchronous. For
-// many records, a system call is cheaper than the page faults of the mapping.
-func (s *Store) writeFile(f *mfile.File, b []byte) error {
-	if err := f.Append(b); err != nil || s.sync == nil {
-		return err
+// appendReceived writes the n bytes of b that belong to the newest file, in which the log ends at
+// end. For many records, a system call is cheaper than the page faults of the mapping.
+func (s *Store) appendReceived(end int64, b []byte) (f *mfile.File, n int64, err error) {
+	l := s.log
+	n = min(int64(len(b)), s.cfg.CommitLogFileSize-end%s.cfg.CommitLogFileSize)
+	if err := l.lockWithSpace(n, true); err != nil {
+		return nil, 0, err
 	}
-	if err := f.Flush(); err != nil {
-		return err
+	f = l.cur // Close waits for us, and the cleaner keeps the newest file
+	l.mu.Unlock()
+	if err := s.failOn(f.Append(b[:n])); err != nil {
+		return nil, 0, err
 	}
-	s.flushes.Add(1)
-	s.flushed.Store(f.Start() + f.Wrote())
-	s.flushedTime.Store(s.log.storeTime.Load())
-	return nil
+	l.mu.Lock()
+	l.advance(n)
+	l.mu.Unlock()
+	return f, n, nil
 }
 
 // beginAt makes an empty log begin at a later file. Queues can only have units of

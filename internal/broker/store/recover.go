@@ -38,10 +38,13 @@ func (s *Store) recover(aborted bool) error {
 		return err
 	}
 	s.log.resume(found.phy, found.storeTime)
+	s.stored = found.phy
 	s.received.Store(found.phy)
 	s.flushed.Store(found.phy)
 	s.flushedTime.Store(found.storeTime)
-	s.dispatch.storeTime.Store(found.storeTime)
+	if s.log.visible.Load() == found.phy {
+		s.dispatch.storeTime.Store(found.storeTime)
+	}
 	for _, q := range s.queues.all(nil) {
 		q.cq.CorrectMin(s.log.begin())
 		q.next = q.cq.Max()
@@ -74,9 +77,10 @@ func (s *Store) recoverClean() (logEnd, error) {
 	if err := s.truncateLog(found.phy); err != nil {
 		return found, err
 	}
-	s.log.visible.Store(found.phy)
 	s.dispatch.dispatched.Store(max(s.log.begin(), covered))
-	return found, s.dispatch.advance(context.Background(), found.phy, true)
+	end := s.readableTo(s.dispatch.dispatched.Load(), found.phy)
+	s.log.visible.Store(end)
+	return found, s.dispatch.advance(context.Background(), end, true)
 }
 
 // recoverCrash recovers a store that was not closed. The machine may have lost
@@ -93,7 +97,8 @@ func (s *Store) recoverCrash() (logEnd, error) {
 	if err := s.cutLog(from, found.phy); err != nil {
 		return found, err
 	}
-	s.log.visible.Store(found.phy)
+	end := s.readableTo(from, found.phy)
+	s.log.visible.Store(end)
 	// The queues may have been flushed further than the log. Those units are written again now,
 	// and must not count as flushed when the log has caught up.
 	if t := s.checkpoint.get(cpLog); t < s.checkpoint.get(cpQueues) {
@@ -102,7 +107,7 @@ func (s *Store) recoverCrash() (logEnd, error) {
 			return found, err
 		}
 	}
-	err := s.rebuildQueues(from, found.phy, true)
+	err := s.rebuildQueues(from, end, true)
 	if errors.Is(err, errUnitsMissing) {
 		// Someone has removed files of a queue or restored them from a backup.
 		s.cfg.Logger.Warn("consume queues are incomplete; rebuilding them from the whole commit log", "err", err)
@@ -111,7 +116,7 @@ func (s *Store) recoverCrash() (logEnd, error) {
 		if err := s.checkpoint.flush(); err != nil {
 			return found, err
 		}
-		err = s.rebuildQueues(s.log.begin(), found.phy, false)
+		err = s.rebuildQueues(s.log.begin(), end, false)
 	}
 	return found, err
 }

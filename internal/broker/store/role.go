@@ -19,7 +19,7 @@ func (s *Store) Lead(ctx context.Context) error {
 	if err := s.takeTurn(ctx); err != nil {
 		return err
 	}
-	defer func() { <-r.turn }()
+	defer r.turn.Release()
 	if !s.log.replica.Load() {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (s *Store) Follow(ctx context.Context) error {
 	if err := s.takeTurn(ctx); err != nil {
 		return err
 	}
-	defer func() { <-s.receiver.turn }()
+	defer s.receiver.turn.Release()
 	l := s.log
 	if l.replica.Load() {
 		return nil
@@ -83,14 +83,12 @@ func (s *Store) Follow(ctx context.Context) error {
 
 // takeTurn waits until nothing is being received and the role is not changing.
 func (s *Store) takeTurn(ctx context.Context) error {
-	select {
-	case s.receiver.turn <- struct{}{}:
-		if s.closed.Load() {
-			<-s.receiver.turn
-			return errClosed
-		}
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := s.receiver.turn.TakeContext(ctx); err != nil {
+		return err
 	}
+	if s.closed.Load() {
+		s.receiver.turn.Release()
+		return errClosed
+	}
+	return nil
 }

@@ -34,7 +34,7 @@ type Store struct {
 
 	opened  time.Time
 	crashed bool          // the previous user did not close the store
-	sync    *groupFlusher // nil with asynchronous flush
+	sync    *groupFlusher // nil with asynchronous flush, unless the store is elected
 	waiters waiters       // results that wait for the flusher
 
 	replication atomic.Pointer[replication] // nil without replicas
@@ -42,6 +42,10 @@ type Store struct {
 	receiver    receiver
 	received    atomic.Int64 // see Received
 
+	stored   int64        // see ElectedLog.Stored
+	keepFrom atomic.Int64 // see KeepFrom
+
+	flushing    run.Turn // taken to flush the files of the log, and to truncate them
 	flushes     atomic.Int64
 	flushed     atomic.Int64 // the log is on disk up to this position
 	flushedTime atomic.Int64 // store time of the newest durable record, ms
@@ -69,7 +73,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("store: %w", err)
 	}
 	s := &Store{cfg: cfg, lock: lock, opened: cfg.Clock.Now(), group: run.NewGroup(context.Background())}
-	s.receiver.turn = make(chan struct{}, 1)
+	s.receiver.turn, s.flushing = run.NewTurn(), run.NewTurn()
 	if err := s.open(); err != nil {
 		return nil, fmt.Errorf("store: %w", errors.Join(err, s.release()))
 	}
@@ -89,7 +93,7 @@ func (s *Store) open() error {
 		return err
 	}
 	s.log = newCommitLog(seq)
-	s.log.replica.Store(cfg.Replica)
+	s.log.replica.Store(cfg.Replica || cfg.Elected)
 	s.queues = newQueueTable(cfg.FS, filepath.Join(cfg.Dir, "consumequeue"), cfg.ConsumeQueueFileSize)
 	if err := s.queues.load(); err != nil {
 		return err
@@ -122,12 +126,15 @@ func (s *Store) open() error {
 		log: s.log, clock: cfg.Clock, logger: cfg.Logger, kick: make(chan struct{}, 1),
 		followers: []follower{queues, s.indexer}, queues: queues,
 	}
+	if cfg.Elected {
+		s.dispatch.followers = append(s.dispatch.followers, deletionFollower{s})
+	}
 	s.indexer.dispatch = s.dispatch
 	s.cleaning = newCleaning(s)
 	if err := s.recover(aborted); err != nil {
 		return err
 	}
-	if err := s.recoverIndex(aborted); err != nil || !cfg.SyncFlush {
+	if err := s.recoverIndex(aborted); err != nil || !cfg.SyncFlush && !cfg.Elected {
 		return err
 	}
 	// Consumers must not see anything that is not on disk. What recovery found may
@@ -149,10 +156,12 @@ func (s *Store) start() {
 	s.group.Go(s.log.prepare)
 	s.group.Go(s.dispatch.run)
 	if s.sync != nil {
-		s.group.Go(s.flushGroups)
 		s.every(timeoutCheckInterval, s.watchWaiters)
-	} else {
+	}
+	if !s.cfg.SyncFlush {
 		s.every(s.cfg.FlushInterval, s.flushLogs)
+	} else if !s.cfg.Elected {
+		s.group.Go(s.flushGroups)
 	}
 	s.every(s.cfg.QueueFlushInterval, s.flushQueues)
 	s.group.Go(s.indexer.run)
@@ -275,8 +284,8 @@ func (s *Store) stop() {
 	s.closed.Store(true)
 	s.log.close()
 	s.group.Stop()
-	s.receiver.turn <- struct{}{} // wait for Receive
-	<-s.receiver.turn
+	s.receiver.turn.Take() // wait for Receive
+	s.receiver.turn.Release()
 	s.dispatch.stopInline()
 }
 
@@ -303,9 +312,17 @@ func (s *Store) release() error {
 func (s *Store) Crashed() bool { return s.crashed }
 
 // WaitDispatched blocks until everything now in the log can be read through the
-// consume queues.
+// consume queues. A member that does not lead, or stops leading, only waits for what is committed.
 func (s *Store) WaitDispatched(ctx context.Context) error {
-	return s.await(ctx, s.dispatch.runAt(s.log.position(), nil))
+	s.log.mu.Lock()
+	end := s.log.tail()
+	if s.cfg.Elected && s.log.replica.Load() {
+		end = s.log.visible.Load()
+	}
+	done := s.dispatch.addBarrier(end, nil)
+	s.log.mu.Unlock()
+	s.dispatch.wake()
+	return s.await(ctx, done)
 }
 
 // await waits until done is closed. It fails if ctx ends or the dispatcher cannot
@@ -337,6 +354,9 @@ func (s *Store) flushBroken() <-chan struct{} {
 // that are stored during or after the call start at offset 0 again. ctx only limits
 // the wait; it does not undo the deletion.
 func (s *Store) DeleteTopic(ctx context.Context, topic string) error {
+	if s.cfg.Elected {
+		return s.deleteInGroup(ctx, topic)
+	}
 	mark := func(end int64) error { return s.tombstones.add(topic, end, s.log.begin()) }
 	_, err := s.dropQueues(ctx, topic, func(*queue) bool { return true }, mark)
 	return err

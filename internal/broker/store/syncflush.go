@@ -103,7 +103,7 @@ func (s *Store) flushGroup() bool {
 	}
 	begin := clock.Real().Now()
 	f.since.Store(int64(s.now()))
-	err := g.write()
+	err := g.write(true)
 	f.since.Store(0)
 	f.lastFlush = clock.Real().Now().Sub(begin)
 	if err != nil {
@@ -183,6 +183,11 @@ func (s *Store) watchWaiters(ctx context.Context, tick clock.Ticker) {
 			continue
 		}
 		late = s.waiters.removeLate(late[:0], now-s.cfg.SyncFlushTimeout, FlushDiskTimeout)
+		if s.cfg.Elected { // the next leader may drop these messages
+			for i := range late {
+				late[i].res.Status, late[i].res.Err = ServiceNotAvailable, errNotCommitted
+			}
+		}
 		answerAll(late)
 		since := time.Duration(s.sync.since.Load())
 		s.log.setBusy(since > 0 && now-since >= busyTimeout)
@@ -214,4 +219,7 @@ func (s *Store) failWaiters(err error) {
 	}
 }
 
-var errBusy = errors.New("store: the disk is too slow; send more slowly or use another broker")
+var (
+	errBusy         = errors.New("store: the disk is too slow; send more slowly or use another broker")
+	errNotCommitted = errors.New("store: a majority of the group has not stored the message in time")
+)

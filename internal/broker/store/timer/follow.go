@@ -21,13 +21,33 @@ func (s *Store) Follow(b []byte, phy int64) error {
 	}
 	var j javaState
 	j.get(b)
+	return s.follow(State{Queue: min(j.queue, j.master), Time: j.read, Last: math.MaxInt64, Phy: phy})
+}
+
+// Progress returns exactly which messages have been delivered, for the followers in an elected group.
+func (s *Store) Progress() []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return fmt.Append(nil, max(s.state.Queue, s.start.Queue), s.state.Time, s.state.Last)
+}
+
+// FollowProgress is like [Store.Follow] for a result of [Store.Progress] that is committed.
+func (s *Store) FollowProgress(b []byte) error {
+	var st State
+	if _, err := fmt.Sscan(string(b), &st.Queue, &st.Time, &st.Last); err != nil {
+		return fmt.Errorf("progress of the timers: %w", err)
+	}
+	return s.follow(st)
+}
+
+func (s *Store) follow(st State) error {
 	if err := s.clear(); err != nil {
 		return fmt.Errorf("timers: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state = State{Queue: min(j.queue, j.master), Time: j.read, Last: math.MaxInt64, Log: noLog, Phy: phy}
-	s.start, s.changed = s.state, true
+	st.Log = noLog
+	s.state, s.start, s.changed = st, st, true
 	s.note()
 	return nil
 }
