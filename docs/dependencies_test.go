@@ -23,13 +23,18 @@ var (
 		"github.com/klauspost/compress",
 		"github.com/panjf2000/ants/v2",
 		"github.com/pierrec/lz4/v4",
+		"go.etcd.io/raft/v3", // only for testbroker
 		"golang.org/x/sync",
 		"golang.org/x/sys",
+		"google.golang.org/protobuf", // for raft
 	}
 	// These are only in the module graph and in go.sum: Go verifies the tests of
 	// every package that a program imports.
 	testModules = []string{
+		"github.com/cockroachdb/datadriven", // of raft
 		"github.com/davecgh/go-spew",
+		"github.com/golang/protobuf", // of protobuf
+		"github.com/google/go-cmp",   // of protobuf
 		"github.com/pmezard/go-difflib",
 		"github.com/stretchr/testify",
 		"go.uber.org/goleak",
@@ -95,6 +100,19 @@ func TestDependenciesOfUsers(t *testing.T) {
 	for line := range strings.Lines(string(text)) {
 		require.Contains(t, append(runtimeModules, testModules...), strings.Fields(line)[0], "go.sum")
 	}
+}
+
+// TestClientsDoNotLinkTheBroker checks that only testbroker needs the libraries of the broker.
+func TestClientsDoNotLinkTheBroker(t *testing.T) {
+	args := []string{"list", "-deps"}
+	for _, dir := range publicPackages {
+		if dir != "testbroker" {
+			args = append(args, "../"+dir)
+		}
+	}
+	out, err := exec.Command("go", args...).Output()
+	require.NoError(t, err)
+	require.NotRegexp(t, "raft|protobuf|mmap-go", string(out))
 }
 
 // TestNestedModules type-checks the modules below this one that are built on it,

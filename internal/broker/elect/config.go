@@ -1,0 +1,95 @@
+package elect
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/broker/store"
+	"github.com/gorocketmq/rocketmq/internal/clock"
+	"github.com/gorocketmq/rocketmq/internal/mfile"
+	"github.com/gorocketmq/rocketmq/internal/servertls"
+)
+
+// Dir is the directory of a member's own files, below that of the store.
+const Dir = "raft"
+
+// DefaultTimeout is the usual [Config.Timeout].
+const DefaultTimeout = 300 * time.Millisecond
+
+// Config configures a [Node]. Only Dial, TLS, Sync and BootID are optional.
+type Config struct {
+	Group string // all members must have the same
+	Self  string // the name of this member in Peers
+	// Peers are the members with which the group is founded. After that, the log decides.
+	Peers []Peer
+	// ClientAddr is where clients reach this member.
+	ClientAddr string
+
+	Store *store.Store // opened with Elected
+	FS    mfile.FS
+	Dir   string // of the store
+	// Sync makes the member flush entries before it acknowledges them.
+	Sync bool
+	// BootID changes when the machine restarts. Without Sync, it tells a killed process, which
+	// loses nothing, from a power failure. If it is empty, every crash counts as a power failure.
+	BootID string
+	// Timeout is the shortest time without a message from the leader after which an election
+	// begins. The longest is twice as long.
+	Timeout time.Duration
+
+	Dial     func(ctx context.Context, network, addr string) (net.Conn, error)
+	TLS      servertls.Config
+	Clock    clock.Clock // compared with those of the other members
+	Liveness clock.Clock // for heartbeats and elections
+	Logger   *slog.Logger
+}
+
+// Peer is the name of a member and the address at which the others reach it.
+type Peer struct {
+	Name string `json:"name"`
+	Addr string `json:"addr"`
+}
+
+// String returns name-host:port.
+func (p Peer) String() string { return p.Name + "-" + p.Addr }
+
+// ParsePeer is the inverse of [Peer.String].
+func ParsePeer(text string) (Peer, error) {
+	name, addr, _ := strings.Cut(strings.TrimSpace(text), "-")
+	host, port, _ := net.SplitHostPort(addr)
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || name == "" || host == "" {
+		return Peer{}, fmt.Errorf("member %q: want name-host:port, such as n0-10.0.0.1:40911", text)
+	}
+	return Peer{name, addr}, nil
+}
+
+// ParsePeers parses the value of dLegerPeers: peers that are separated by semicolons.
+func ParsePeers(text string) (peers []Peer, err error) {
+	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' }) {
+		p, err := ParsePeer(part)
+		if err != nil {
+			return nil, err
+		}
+		for _, q := range peers {
+			if p.Name == q.Name || p.Addr == q.Addr {
+				return nil, fmt.Errorf("members %s and %s need different names and addresses", q, p)
+			}
+		}
+		peers = append(peers, p)
+	}
+	return peers, nil
+}
+
+// FormatPeers is the inverse of [ParsePeers].
+func FormatPeers(peers []Peer) string {
+	parts := make([]string, len(peers))
+	for i, p := range peers {
+		parts[i] = p.String()
+	}
+	return strings.Join(parts, ";")
+}

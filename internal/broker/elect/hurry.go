@@ -1,0 +1,43 @@
+package elect
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3"
+)
+
+// hurry begins an election before the timeout, because the leader's connection has ended. If the
+// leader is alive, the members that still hear it ignore that (PreVote).
+type hurry struct {
+	term     uint64 // in which the leader was lost
+	ticks    int    // until the next attempt
+	attempts int    // that are left
+}
+
+// hurrySpacing is the number of ticks between the attempts of two members. If both began at once,
+// neither would get a majority.
+const hurrySpacing = 2
+
+// startHurry forgets the leader and schedules an election.
+func (n *Node) startHurry() {
+	s := n.storage
+	rank := slices.Index(s.Members.without(n.soft.Lead).confState().Voters, s.ID)
+	_ = n.raft.ForgetLeader()
+	if rank >= 0 {
+		n.hurry = hurry{term: s.state.Term, ticks: 1 + hurrySpacing*rank, attempts: 2}
+	}
+}
+
+func (n *Node) tickHurry() {
+	h := &n.hurry
+	if n.soft.Lead != raft.None || n.storage.state.Term != h.term {
+		h.attempts = 0
+	}
+	if h.attempts == 0 {
+		return
+	}
+	if h.ticks--; h.ticks == 0 {
+		h.ticks, h.attempts = hurrySpacing*max(len(n.storage.Members)-1, 1), h.attempts-1
+		_ = n.raft.Campaign()
+	}
+}
