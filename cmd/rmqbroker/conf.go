@@ -19,7 +19,6 @@ var unsupported = map[string]struct {
 	accept []string // accepted values (case-insensitive), which match what this broker does
 	why    string
 }{
-	"enableDLegerCommitLog": {[]string{"false"}, "DLedger is not implemented"},
 	"enableControllerMode":  {[]string{"false"}, "the controller is not implemented"},
 	"aclEnable":             {[]string{"false"}, "access control is not implemented"},
 	"authenticationEnabled": {[]string{"false"}, "access control is not implemented"},
@@ -72,6 +71,9 @@ func (o *options) loadConf(path string) error {
 		if !known {
 			o.warnings = append(o.warnings, unknownKey(path, p))
 		}
+	}
+	if cfg.Election.Enabled && !slices.ContainsFunc(props, func(p property) bool { return p.key == "flushDiskType" }) {
+		cfg.Store.SyncFlush = true // so that the group survives a power failure of all members
 	}
 	// The commit log is always below the store's directory, which may be set after this
 	// key, or by a flag.

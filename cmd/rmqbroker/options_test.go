@@ -169,7 +169,7 @@ func TestBadUsage(t *testing.T) {
 		"bad escape":          {[]string{"-c", confFile(t, "a=1\nb=\\u12\n")}, "line 2"},
 		"flush type":          {[]string{"-c", confFile(t, "flushDiskType=SYNC\n")}, "line 1: flushDiskType=SYNC: it must be SYNC_FLUSH or ASYNC_FLUSH"},
 		"role":                {[]string{"-c", confFile(t, "brokerRole=MASTER\n")}, "it must be ASYNC_MASTER, SYNC_MASTER or SLAVE"},
-		"dledger":             {[]string{"-c", confFile(t, "enableDLegerCommitLog=true\n")}, "DLedger is not implemented"},
+		"controller":          {[]string{"-c", confFile(t, "enableControllerMode=true\n")}, "the controller is not implemented"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := parse(tc.args, io.Discard)

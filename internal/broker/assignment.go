@@ -154,7 +154,8 @@ func (b *Broker) handleSetRequestMode(r *remoting.Request) {
 		r.Reply(wire.RespInvalidParameter, "mode "+mode.Mode+" is not known: PULL or POP", nil, nil)
 	default:
 		b.modes.Set(mode)
-		b.saveNow(b.ctx, b.modes)
-		r.Reply(wire.RespSuccess, "", nil, nil)
+		if !unconfirmed(r, b.saveNow(b.ctx, b.modes)) {
+			r.Reply(wire.RespSuccess, "", nil, nil)
+		}
 	}
 }

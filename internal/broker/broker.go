@@ -18,6 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/ha"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/run"
 )
 
 // errExpired is the cause when a connection is closed because its client is silent.
@@ -41,7 +42,8 @@ type Broker struct {
 	sends sync.Pool // *sendOp
 	pulls sync.Pool // *pullOp
 
-	changing chan struct{} // has one slot, which is taken while the role changes, and when the broker has ended
+	electing *run.Group // changes the role after elections
+	changing run.Turn   // taken while the role changes, and when the broker has ended
 	closing  context.Context
 	close    context.CancelFunc // ends closing
 
@@ -52,14 +54,13 @@ type Broker struct {
 
 // Start opens the store, listens, and registers with the name servers. When it returns,
 // every name server that could be reached lists the broker. The broker keeps trying to
-// reach the others. ctx only limits the start.
+// reach the others. ctx only limits the start. A member of an elected group registers later, when it
+// has joined the group.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	cfg.NameServers = nameServerList(cfg.NameServers)
 	cfg, err := cfg.withDefaults()
 	if err != nil {
-		if cfg.Listener != nil {
-			_ = cfg.Listener.Close()
-		}
+		(&listeners{main: cfg.Listener, ha: cfg.HAListener, peers: cfg.Election.Listener}).close()
 		return nil, fmt.Errorf("broker configuration: %w", err)
 	}
 	log := cfg.Logger.With("broker", cfg.Name)
@@ -77,7 +78,11 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 		ls.close() // those that were not served yet
 		return nil, fmt.Errorf("broker %s: %w", cfg.Name, err)
 	}
-	b.log.Info("broker started", "addr", b.addr, "role", cfg.Role, "id", cfg.ID, "fast_port", ls.fast != nil, "store", cfg.Store.Dir)
+	role := slog.Group("", "role", cfg.Role, "id", cfg.ID)
+	if cfg.Election.Enabled {
+		role = slog.String("member", cfg.Election.Self)
+	}
+	b.log.Info("broker started", "addr", b.addr, role, "fast_port", ls.fast != nil, "store", cfg.Store.Dir)
 	return b, nil
 }
 
@@ -89,6 +94,9 @@ func (b *Broker) join(ctx context.Context, ls *listeners) error {
 	b.registrar.start(ctx)
 	if ctx.Err() != nil {
 		return fmt.Errorf("starting was cut short: %w", context.Cause(ctx))
+	}
+	if b.node != nil {
+		return b.startElection(ls)
 	}
 	if b.role() == Slave {
 		b.replica.start() // the name servers have said where the master is
@@ -117,6 +125,14 @@ func assemble(ctx context.Context, cfg *Config, log *slog.Logger, ls *listeners)
 		c.stop()
 		return nil, errors.Join(err, closeUnused(st))
 	}
+	if cfg.Election.Enabled {
+		if c.node, err = openNode(cfg, log, id.addr, st); err != nil {
+			c.stop()
+			return nil, errors.Join(err, m.timers.Close(), closeUnused(st))
+		}
+		c.startJournal(m.timers)
+		c.registrar.proveLead = c.proveLead
+	}
 	replica := newReplica(c, m.timers)
 	arrivals.listen(func(a store.Arrival) {
 		m.arrived(a)
@@ -134,19 +150,24 @@ func assemble(ctx context.Context, cfg *Config, log *slog.Logger, ls *listeners)
 	}
 	b := &Broker{
 		core: c, master: m, replica: replica, workers: remoting.NewWorkers(workers, workerQueue),
-		changing: make(chan struct{}, 1), ended: make(chan struct{}),
+		changing: run.NewTurn(), ended: make(chan struct{}),
 	}
 	if ls.ha != nil {
 		b.sender = newSender(c)
 	}
 	b.closing, b.close = context.WithCancel(context.Background())
+	b.electing = run.NewGroup(b.closing)
 	b.sends.New = func() any { return &sendOp{b: b} }
 	b.pulls.New = func() any { return &pullOp{b: b} }
 	return b, nil
 }
 
 func openStore(cfg *Config, log *slog.Logger, host netip.AddrPort, arrived func(store.Arrival)) (*store.Store, error) {
+	if err := checkStoreKind(cfg); err != nil {
+		return nil, err
+	}
 	sc := cfg.Store
+	sc.Elected = cfg.Election.Enabled
 	sc.Clock, sc.Logger, sc.StoreHost, sc.OnArrival, sc.Replica = cfg.Clock, log, host, arrived, cfg.Role == Slave
 	return store.Open(sc)
 }

@@ -61,7 +61,7 @@ func (b *Broker) consumerHeartbeat(d *wire.ConsumerData, c clients.Client, keepS
 	if g == nil {
 		return false, false // as in 5.x: its pulls are refused
 	}
-	if g.RetryQueues > 0 {
+	if g.RetryQueues > 0 && !b.follows() {
 		unlisted = b.createTopic(wire.RetryTopic(d.Group), g.RetryQueues, wire.PermRead|wire.PermWrite, unitSub(d.UnitMode)).Unlisted
 	}
 	ch, changed, problem := b.clients.Consumer(*d, c, keepSubs)

@@ -6,13 +6,15 @@ import (
 	"time"
 )
 
-// Close stops the broker cleanly: it unregisters from the name servers, answers the pulls that
+// Close stops the broker cleanly. The master of an elected group first hands over.
+// The broker unregisters from the name servers, answers the pulls that
 // wait for messages, waits for requests under way, and saves and flushes everything. ctx
 // limits the time for name servers and requests; the data is written in any case. Further
 // calls, and calls after [Broker.Kill], wait for the first.
 func (b *Broker) Close(ctx context.Context) error {
 	b.ending.Do(func() {
 		b.endChanges()
+		b.leaveGroup(ctx)
 		goodbye, cancel := context.WithTimeout(ctx, 3*time.Second)
 		err := b.registrar.unregister(goodbye)
 		cancel()
@@ -29,6 +31,7 @@ func (b *Broker) Close(ctx context.Context) error {
 		if err := b.endReplication(ctx); err != nil {
 			b.log.Warn("slaves will get the last messages when this broker runs again", "err", err)
 		}
+		left = errors.Join(left, b.closeNode(true))
 		b.core.stop()
 		_ = b.saver.SaveAll() // in case the store cannot be flushed; see below for the rest
 		var unsaved error
@@ -49,6 +52,7 @@ func (b *Broker) Kill() {
 		cancel()
 		b.polls.Stop()
 		b.pop.Abandon()
+		_ = b.closeNode(false)
 		_ = b.closeServers(now)
 		b.workers.Close()
 		b.replica.stop()
@@ -67,7 +71,8 @@ func (b *Broker) Kill() {
 // endChanges ends a change of role, and allows no others.
 func (b *Broker) endChanges() {
 	b.close()
-	b.changing <- struct{}{}
+	b.electing.Stop()
+	b.changing.Take()
 }
 
 // endReplication lets the slaves of a master copy the rest of the log, and disconnects them.

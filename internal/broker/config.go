@@ -28,6 +28,9 @@ type Config struct {
 	Role    Role   // brokerRole
 	ID      int64  // brokerId: 0 for a master, greater than 0 for a slave
 
+	// Election makes the broker a member of a group that elects its master.
+	Election Election
+
 	// Listen is the address to listen on (bindAddress, listenPort). Port 0 chooses a
 	// free port. It is ignored if Listener is set.
 	Listen string
@@ -189,7 +192,7 @@ func (c Config) withDefaults() (Config, error) {
 	if wire.ValidateTopic(c.Cluster) != nil {
 		errs = append(errs, fmt.Errorf("cluster name %q: only letters, digits, _, - and %% are allowed", c.Cluster))
 	}
-	if err := (member{c.Role, c.ID}).check(); err != nil {
+	if err := c.settleRole(); err != nil {
 		errs = append(errs, err)
 	}
 	if c.InSyncReplicas < 0 {

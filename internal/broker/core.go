@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
+	"github.com/gorocketmq/rocketmq/internal/broker/elect"
+	"github.com/gorocketmq/rocketmq/internal/broker/journal"
 	"github.com/gorocketmq/rocketmq/internal/broker/locks"
 	"github.com/gorocketmq/rocketmq/internal/broker/longpoll"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
@@ -28,6 +31,9 @@ type core struct {
 
 	store *store.Store
 	*tables
+	node        *elect.Node      // nil unless the broker is a member of an elected group
+	journal     *journal.Journal // the same
+	preceded    atomic.Int64     // see precedeMessages
 	saver       *persist.Saver
 	registrar   *registrar
 	announcer   *announcer
@@ -46,7 +52,11 @@ type core struct {
 func newCore(cfg *Config, log *slog.Logger, id identity, st *store.Store) (*core, error) {
 	started, dir := cfg.Clock.Now(), cfg.configDir()
 	t := newTables(cfg.Clock, cfg)
-	saver, err := persist.Open(persist.In(cfg.Store.FS, dir), t.files(cfg), st.FlushedTo, log)
+	flushed := st.FlushedTo
+	if cfg.Election.Enabled { // the tables are restored from the log, so their files may be ahead of it
+		flushed = func() int64 { return math.MaxInt64 }
+	}
+	saver, err := persist.Open(persist.In(cfg.Store.FS, dir), t.files(cfg), flushed, log)
 	if err != nil {
 		return nil, fmt.Errorf("state files in %s: %w", dir, err)
 	}

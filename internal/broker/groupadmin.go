@@ -30,7 +30,9 @@ func (b *Broker) handlePutGroup(r *remoting.Request) {
 		r.Reply(wire.RespSystemError, "group "+g.Name+" cannot have attributes: this broker knows none", nil, nil)
 		return
 	}
-	if err := b.PutGroup(g); err != nil {
+	if err := b.PutGroup(g); unconfirmed(r, err) {
+		return
+	} else if err != nil {
 		r.Reply(wire.RespInvalidParameter, err.Error(), nil, nil)
 		return
 	}
@@ -44,8 +46,7 @@ func (b *Broker) PutGroup(g wire.SubscriptionGroup) error {
 	}
 	b.log.With("group", g.Name).Info("consumer group set", "consume", g.ConsumeEnable, "retries", g.RetryMaxTimes)
 	b.groups.Put(g)
-	b.saveNow(b.ctx, b.groups)
-	return nil
+	return b.saveNow(b.ctx, b.groups)
 }
 
 func (b *Broker) handleGroupConfig(r *remoting.Request) {
@@ -73,8 +74,9 @@ func (b *Broker) handleDeleteGroup(r *remoting.Request) {
 	if req.CleanOffset {
 		b.offsets.RemoveGroup(req.Group)
 	}
-	b.saveNow(b.ctx, b.groups, b.orders, b.offsets)
-	r.Reply(wire.RespSuccess, "", nil, nil)
+	if !unconfirmed(r, b.saveNow(b.ctx, b.groups, b.orders, b.offsets)) {
+		r.Reply(wire.RespSuccess, "", nil, nil)
+	}
 }
 
 func (b *Broker) handleConsumerConnections(r *remoting.Request) {

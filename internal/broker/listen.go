@@ -27,11 +27,11 @@ var notOnFastPort = []int32{
 	wire.ReqPullMessage, wire.ReqLitePullMessage, wire.ReqPopMessage, wire.ReqPeekMessage, wire.ReqNotification, wire.ReqPollingInfo,
 }
 
-// listeners are where the broker accepts connections. fast and ha may be nil.
-type listeners struct{ main, fast, ha net.Listener }
+// listeners are where the broker accepts connections. All but main may be nil.
+type listeners struct{ main, fast, ha, peers net.Listener }
 
 func (l *listeners) close() {
-	for _, ln := range [...]net.Listener{l.main, l.fast, l.ha} {
+	for _, ln := range [...]net.Listener{l.main, l.fast, l.ha, l.peers} {
 		if ln != nil {
 			_ = ln.Close()
 		}
@@ -44,6 +44,9 @@ func listenAll(ctx context.Context, cfg *Config, log *slog.Logger) (*listeners, 
 	var err error
 	if l.main, l.fast, err = listen(ctx, cfg, log); err == nil {
 		l.ha, err = listenHA(ctx, cfg, log)
+	}
+	if err == nil {
+		l.peers, err = listenPeers(ctx, cfg)
 	}
 	if err != nil {
 		l.close()

@@ -16,7 +16,7 @@ func (b *Broker) handleLock(r *remoting.Request) {
 		return
 	}
 	held := wire.LockedQueues{Queues: b.locks.Lock(body.Group, body.ClientID, body.Queues)}
-	r.Reply(wire.RespSuccess, "", nil, held.AppendJSON(nil))
+	b.confirm(r, nil, held.AppendJSON(nil))
 }
 
 func (b *Broker) handleUnlock(r *remoting.Request) {
@@ -24,6 +24,10 @@ func (b *Broker) handleUnlock(r *remoting.Request) {
 	if malformed(r, err) {
 		return
 	}
+	if len(body.Queues) == 0 { // our consumers ask this to see whether the broker is still the master
+		r.Reply(wire.RespSuccess, "", nil, nil)
+		return
+	}
 	b.locks.Unlock(body.Group, body.ClientID, body.Queues)
-	r.Reply(wire.RespSuccess, "", nil, nil)
+	b.confirm(r, nil, nil)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
+	"github.com/gorocketmq/rocketmq/internal/broker/journal"
 	"github.com/gorocketmq/rocketmq/internal/broker/pop"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/trans"
@@ -47,6 +48,11 @@ func newMaster(c *core) (*master, error) {
 func (m *master) start(ctx context.Context) error {
 	if m.requests.IsOpen() {
 		return nil
+	}
+	if m.node == nil {
+		if err := journal.Discard(m.store); err != nil {
+			return err
+		}
 	}
 	m.offsets.SetSlave(false)
 	m.limitProgress()
@@ -113,8 +119,13 @@ func (m *master) asMaster(h remoting.Handler) remoting.Handler {
 // notMaster says why requests are refused, and where to send them.
 func (m *master) notMaster() string {
 	text := "broker " + m.cfg.Name + "[" + m.addr + "] is not the master at present"
+	if m.node != nil {
+		if v, _ := m.node.View(); v.Problem != "" {
+			return text + "; " + v.Problem
+		}
+	}
 	if m.role() == Slave {
-		if addr, _, _ := m.masterAddrs(); addr != "" {
+		if addr, _, _ := m.masterAddrs(); addr != "" && addr != m.addr {
 			text += "; the master is " + addr
 		}
 	}

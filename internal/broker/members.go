@@ -24,6 +24,9 @@ const receivingPause = 20 * time.Millisecond
 
 // mayStart returns an error if this broker would harm the running brokers of its name.
 func (b *core) mayStart(ctx context.Context) error {
+	if b.node != nil {
+		return nil
+	}
 	if b.role() == Slave {
 		return b.registrar.otherSlave(ctx)
 	}

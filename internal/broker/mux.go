@@ -19,6 +19,10 @@ type served struct {
 // serves all others. Other request codes are answered with code 3, as by Apache.
 func (b *Broker) routes() []served {
 	reader, worker, asMaster := remoting.OnReader(), remoting.OnWorkers(b.workers), b.asMaster
+	updateOffset := b.handleUpdateOffset
+	if b.node != nil { // followers have no offsets of their own
+		updateOffset = asMaster(updateOffset)
+	}
 	return append([]served{
 		{wire.ReqSendMessage, reader, asMaster(b.handleSend)},
 		{wire.ReqSendMessageV2, reader, asMaster(b.handleSend)},
@@ -43,7 +47,7 @@ func (b *Broker) routes() []served {
 		{wire.ReqSetMessageRequestMode, worker, asMaster(b.handleSetRequestMode)},
 
 		{wire.ReqQueryConsumerOffset, reader, b.handleQueryOffset},
-		{wire.ReqUpdateConsumerOffset, reader, b.handleUpdateOffset},
+		{wire.ReqUpdateConsumerOffset, reader, updateOffset},
 		{wire.ReqGetTimerCheckPoint, worker, b.handleTimerCheckpoint},
 		{wire.ReqSearchOffsetByTimestamp, worker, b.handleSearchOffset},
 		{wire.ReqGetMaxOffset, reader, b.handleMaxOffset},
@@ -84,6 +88,10 @@ func (b *Broker) routes() []served {
 		{wire.ReqGetBrokerRuntimeInfo, worker, b.handleRuntimeInfo},
 		{wire.ReqGetBrokerHAStatus, worker, b.handleHAStatus},
 		{wire.ReqNotifyMinBrokerIDChange, reader, b.handleNewMaster},
+		{wire.ReqGetElectionStatus, worker, b.handleElectionStatus},
+		{wire.ReqHandover, worker, b.handleMember(b.Handover)},
+		{wire.ReqAddMember, worker, b.handleMember(b.AddMember)},
+		{wire.ReqRemoveMember, worker, b.handleMember(b.RemoveMember)},
 		{wire.ReqQueryMessage, worker, b.handleQuery},
 		{wire.ReqViewMessageByID, worker, b.handleView},
 		{wire.ReqGetConsumerRunningInfo, worker, b.handleRunningInfo},

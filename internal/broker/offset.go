@@ -13,7 +13,8 @@ import (
 // SEARCH_OFFSET_BY_TIMESTAMP (29), GET_MAX_OFFSET (30), GET_MIN_OFFSET (31),
 // GET_EARLIEST_MSG_STORETIME (32). The fields are those of the wire headers.
 //
-// Answers: 0; 1 malformed header; 14: 2 a slave that has no offsets yet, 22 no offset; 15: 17 no such topic, 26 no such group.
+// Answers: 0; 1 malformed header; 14: 2 a slave that has no offsets yet, 22 no offset; 15: 17 no such topic, 26 no such group,
+// 14 not the master of an elected group.
 //
 // Unlike Apache 5.3.3, code 14 returns 0 for an empty queue whose minimum is 0, as 4.9.7 does. 5.3.3
 // answers "not found". The client then asks for the maximum, and a message that is stored between
@@ -29,7 +30,9 @@ func (b *Broker) handleQueryOffset(r *remoting.Request) {
 		return
 	}
 	switch {
-	case b.role() == Slave && b.offsets.Empty() && !b.replica.tables.EverCopied():
+	case b.follows() && (req.HasSetZero && !req.SetZero || !b.startsAtZero(req.Topic, req.QueueID)):
+		r.Reply(wire.RespSystemBusy, "the broker["+b.addr+"] is not the master, and may not have the newest offsets", nil, nil)
+	case b.node == nil && b.role() == Slave && b.offsets.Empty() && !b.replica.tables.EverCopied():
 		r.Reply(wire.RespSystemBusy, "the broker["+b.addr+"] is a slave that has not copied the offsets of its master yet", nil, nil)
 	case req.HasSetZero && !req.SetZero:
 		b.offsets.Begins([]byte(req.Group), []byte(req.Topic), req.QueueID)
@@ -65,11 +68,11 @@ func (b *Broker) handleUpdateOffset(r *remoting.Request) {
 		r.Reply(wire.RespTopicNotExist, "topic "+req.Topic+" does not exist", nil, nil)
 	case req.OnlyForward:
 		b.offsets.Advance([]byte(req.Group), []byte(req.Topic), req.QueueID, req.Offset)
-		r.Reply(wire.RespSuccess, "", nil, nil)
+		b.confirm(r, nil, nil)
 	case !b.offsets.Commit([]byte(req.Group), []byte(req.Topic), req.QueueID, req.Offset):
 		r.Reply(wire.RespSuccess, "Offset has been previously reset", nil, nil)
-	case known || r.Frame().IsOneway():
-		r.Reply(wire.RespSuccess, "", nil, nil)
+	case known || r.Frame().IsOneway() || b.journal != nil:
+		b.confirm(r, nil, nil)
 	default:
 		b.confirmFirstOffset(r.Replier())
 	}
@@ -84,7 +87,7 @@ func (b *Broker) confirmFirstOffset(p remoting.Replier) {
 	b.background.Go(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, firstOffsetTimeout)
 		defer cancel()
-		b.saveNow(ctx, b.offsets)
+		_ = b.saveNow(ctx, b.offsets)
 		p.Reply(wire.RespSuccess, "", nil, nil)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/filter"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -67,6 +68,9 @@ func (h popHost) RetryTopic(name string) *topics.Topic {
 
 // DeadLetters implements pop.Host.
 func (h popHost) DeadLetters(group string) *topics.Topic { return h.b.deadLetters(group) }
+
+// Confirm implements pop.Host.
+func (h popHost) Confirm(r *remoting.Request, ext wire.ExtEncoder) { h.b.confirm(r, ext, nil) }
 
 // CountPut implements pop.Host.
 func (h popHost) CountPut(res store.PutResult) { h.b.stats.countPut(res) }

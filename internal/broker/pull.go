@@ -66,7 +66,7 @@ func (b *Broker) handlePull(r *remoting.Request) {
 		op.fail(wire.RespSystemError, err.Error())
 	} else if op.check() {
 		op.read(r.Conn(), false)
-		if op.req.SysFlag&wire.PullCommitOffset != 0 {
+		if op.req.SysFlag&wire.PullCommitOffset != 0 && !b.follows() {
 			b.offsets.Commit(op.req.Group, op.req.Topic, op.req.QueueID, op.req.CommitOffset)
 		}
 		if op.code == wire.RespPullNotFound && op.req.SysFlag&wire.PullSuspend != 0 && !r.Frame().IsOneway() &&
@@ -120,11 +120,14 @@ func (op *pullOp) check() bool {
 	if b.refusesPulls() {
 		return op.fail(wire.RespSystemBusy, "the broker["+b.addr+"] is a slave and does not serve consumers: slaveReadEnable is false")
 	}
-	if b.role() == Slave && b.lastMaster.diverged.Load() { // its offsets stand for other messages
+	if b.node == nil && b.role() == Slave && b.lastMaster.diverged.Load() { // its offsets stand for other messages
 		return op.fail(wire.RespSystemBusy, "the broker["+b.addr+"] is a slave and does not serve consumers: its log differs from the master's")
 	}
 	if b.cfg.Permission&wire.PermRead == 0 {
 		return op.forbid(1, "the broker["+b.addr+"] does not allow reading at present")
+	}
+	if b.follows() && (b.id() == 0 || b.topics.Get(req.Topic) == nil) {
+		return op.fail(wire.RespSystemBusy, "the broker["+b.addr+"] is not the master, and may not have the newest topics")
 	}
 	g, created := b.groups.Get(req.Group)
 	if created {

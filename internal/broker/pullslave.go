@@ -27,10 +27,16 @@ import (
 const redirectAfter = time.Second
 
 // refusesPulls reports whether the broker is a slave that does not serve consumers.
-func (b *Broker) refusesPulls() bool { return b.role() == Slave && !b.cfg.SlaveRead }
+func (b *Broker) refusesPulls() bool { return b.role() == Slave && !b.cfg.SlaveRead && b.node == nil }
 
 // masterServes reports whether the broker is a slave and clients could pull from its master.
-func (b *Broker) masterServes() bool { return b.role() == Slave && b.replica.tables.MasterReachable() }
+func (b *Broker) masterServes() bool {
+	if b.follows() {
+		v, _ := b.node.View()
+		return v.Leader != ""
+	}
+	return b.role() == Slave && b.replica.tables.MasterReachable()
+}
 
 // keepOffset replaces the answer that would correct the offset of the request.
 func (op *pullOp) keepOffset(res *store.GetResult) {

@@ -44,6 +44,8 @@ type registrar struct {
 	g       *run.Group // one goroutine per name server, and watchForSuccessor
 
 	lostSlave chan struct{} // has one slot
+	// proveLead replaces the search for a second master in an elected group; otherwise it is nil.
+	proveLead func(context.Context) error
 }
 
 // nameServer is one name server. Only its goroutine registers with it.
@@ -91,7 +93,9 @@ func (r *registrar) start(ctx context.Context) {
 		seqs[i] = s.work.Ask()
 		r.g.Go(s.run)
 	}
-	r.g.Go(r.watchForSuccessor)
+	if r.proveLead == nil {
+		r.g.Go(r.watchForSuccessor)
+	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for i, s := range r.servers {
@@ -114,11 +118,16 @@ func (r *registrar) change(names ...string) {
 // renew registers all topics anew, because the role has changed. It waits for the name servers
 // for up to settleTimeout.
 func (r *registrar) renew(ctx context.Context) {
+	r.renewSoon()
+	r.wait(ctx, settleTimeout)
+}
+
+// renewSoon is like renew, but does not wait.
+func (r *registrar) renewSoon() {
 	for _, s := range r.servers {
 		s.includeAll()
 	}
 	r.change()
-	r.wait(ctx, settleTimeout)
 }
 
 // replace registers this broker in place of the master at addr, and tells the slaves.
@@ -228,7 +237,12 @@ func (s *nameServer) noteFailure() {
 func (s *nameServer) register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.r.cfg.RegisterTimeout)
 	defer cancel()
-	slave := s.r.id.role() == Slave
+	self := *s.r.id.member.Load()
+	slave, elected := self.role == Slave, s.r.proveLead != nil
+	if slave && self.id == 0 { // not in its elected group
+		s.disconnect()
+		return nil
+	}
 	if !slave {
 		s.master = wire.RegisterBrokerResponse{} // the same answer counts again when the broker is a slave again
 	}
@@ -244,12 +258,20 @@ func (s *nameServer) register(ctx context.Context) error {
 	s.mu.Unlock()
 
 	s.conn = conn
-	if whole && !slave {
-		if err := s.otherMaster(ctx, replaced); err != nil {
-			return err
-		}
+	switch {
+	case self != *s.r.id.member.Load(): // the change has asked for another registration
+		s.includeAll()
+		return nil
+	case slave:
+	case elected:
+		err = s.r.proveLead(ctx)
+	case whole:
+		err = s.otherMaster(ctx, replaced)
 	}
-	f, err := conn.Call(ctx, s.r.request(whole, changed))
+	if err != nil {
+		return err
+	}
+	f, err := conn.Call(ctx, s.r.request(self.id, whole, changed))
 	if err == nil && f.Code != wire.RespSuccess {
 		err = fmt.Errorf("name server answers code %d: %s", f.Code, f.Remark)
 	}
@@ -259,6 +281,9 @@ func (s *nameServer) register(ctx context.Context) error {
 	s.mu.Lock()
 	s.down, s.slow = false, false
 	s.mu.Unlock()
+	if slave && elected {
+		return nil
+	}
 	if slave {
 		s.noteMaster(f)
 	}
@@ -266,6 +291,14 @@ func (s *nameServer) register(ctx context.Context) error {
 		return s.r.orderTopics(f.Body)
 	}
 	return nil
+}
+
+// disconnect makes the name server forget the broker.
+func (s *nameServer) disconnect() {
+	if s.conn != nil {
+		s.conn.Close(nil)
+		s.conn = nil
+	}
 }
 
 // noteMaster records where the master is, for a slave. A name server that does not know the
@@ -279,7 +312,7 @@ func (s *nameServer) noteMaster(f *wire.Frame) {
 }
 
 // request returns a registration of all topics or of those that have changed.
-func (r *registrar) request(whole bool, changed map[string]struct{}) *wire.Command {
+func (r *registrar) request(id int64, whole bool, changed map[string]struct{}) *wire.Command {
 	t := r.topics.Snapshot()
 	body := wire.RegisterBrokerBody{Version: t.Version, MappingVersion: wire.DataVersion{Timestamp: r.started.UnixMilli()}, Topics: t.Topics}
 	if !whole {
@@ -299,7 +332,7 @@ func (r *registrar) request(whole bool, changed map[string]struct{}) *wire.Comma
 	doc := body.AppendJSON(nil)
 	acting := false
 	return &wire.Command{Code: wire.ReqRegisterBroker, Body: doc, Ext: &wire.RegisterBrokerRequest{
-		BrokerName: r.cfg.Name, BrokerAddr: r.id.addr, ClusterName: r.cfg.Cluster, HAServerAddr: r.id.haAddr, BrokerID: r.id.id(),
+		BrokerName: r.cfg.Name, BrokerAddr: r.id.addr, ClusterName: r.cfg.Cluster, HAServerAddr: r.id.haAddr, BrokerID: id,
 		EnableActingMaster: &acting, BodyCRC32: int32(wire.BodyCRC(doc)),
 	}}
 }

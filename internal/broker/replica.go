@@ -109,7 +109,7 @@ func (r *replica) findMaster(ctx context.Context) (string, error) {
 // arrived is called for each record that can be read from the store. A topic or queue that is not
 // known was created on the master after the tables were copied.
 func (r *replica) arrived(a store.Arrival) {
-	if r.role() != Slave {
+	if r.role() != Slave || r.node != nil {
 		return
 	}
 	if t := r.topics.Get(a.Topic); t == nil || a.QueueID >= t.Queues() && !r.topics.IsSystem(t.Name) {

@@ -70,7 +70,13 @@ func (b *Broker) Replication() ReplicationState {
 	if second := b.secondMaster.Load(); second != nil {
 		s.Conflict = second
 	}
-	if m.role == Slave {
+	if b.follows() {
+		v, _ := b.node.View()
+		s.Master = ha.ReceiverState{Master: v.LeaderAddr, Connected: v.Leader != ""}
+		if v.Problem != "" {
+			s.Master.Problem = errors.New(v.Problem)
+		}
+	} else if m.role == Slave {
 		s.Master, s.Diverged = b.replica.receiver.State(), b.lastMaster.diverged.Load()
 	}
 	return s
@@ -82,6 +88,10 @@ func (b *Broker) Role() Role { return b.role() }
 // CopyTables makes a slave copy topics, groups, offsets and the like from its master now. It
 // returns when the slave has them.
 func (b *Broker) CopyTables(ctx context.Context) error {
+	if b.journal != nil { // as far as they are committed here
+		defer b.journal.Refresh()
+		return b.store.WaitDispatched(ctx)
+	}
 	err := b.replica.tables.Sync(ctx)
 	if err == nil && !b.replica.tables.Succeeded() {
 		err = errors.New("the tables of the master could not be copied")
@@ -139,6 +149,10 @@ func (b *Broker) replicationInfo(info map[string]string) {
 	}
 	if b.sender != nil {
 		info["slaveConnectionsRefused"] = strconv.FormatInt(b.sender.Refused(), 10)
+	}
+	if b.node != nil {
+		v, _ := b.node.View()
+		info["dLegerSelfId"], info["electedLeader"], info["electionTerm"] = b.cfg.Election.Self, v.Leader, strconv.FormatUint(v.Term, 10)
 	}
 	if s.Role != Slave {
 		return

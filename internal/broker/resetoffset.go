@@ -66,8 +66,9 @@ func (b *Broker) handleResetOffset(r *remoting.Request) {
 		b.polls.Wake(longpoll.Place{Topic: t.Name, Group: req.Group, Queue: id})
 		b.pop.Reset(t.Name, req.Group, id)
 	}
-	b.saveNow(b.ctx, b.offsets)
-	r.Reply(wire.RespSuccess, "", nil, answer.AppendJSON(nil))
+	if !unconfirmed(r, b.saveNow(b.ctx, b.offsets)) {
+		r.Reply(wire.RespSuccess, "", nil, answer.AppendJSON(nil))
+	}
 }
 
 // resetTarget returns the new offset of a queue: the given one, the end of the queue for time -1,

@@ -50,15 +50,19 @@ func (r *restorer) restore() error {
 			return err
 		}
 	}
-	r.topics.AddBuiltin(topics.Builtin{
-		Cluster: r.cfg.Cluster, Broker: r.cfg.Name, AutoCreate: r.cfg.AutoCreateTopic, DefaultQueues: r.cfg.DefaultTopicQueues,
-		TraceTopic: r.cfg.TraceTopic, ClusterTopic: r.cfg.ClusterTopic, BrokerTopic: r.cfg.BrokerTopic,
-	})
+	r.topics.AddBuiltin(r.cfg.builtinTopics())
 	r.restoreTopics(!r.saver.Found(r.topics), 0)
 	if !r.saver.Found(r.groups) {
 		r.restoreGroups()
 	}
 	return nil
+}
+
+func (c *Config) builtinTopics() topics.Builtin {
+	return topics.Builtin{
+		Cluster: c.Cluster, Broker: c.Name, AutoCreate: c.AutoCreateTopic, DefaultQueues: c.DefaultTopicQueues,
+		TraceTopic: c.TraceTopic, ClusterTopic: c.ClusterTopic, BrokerTopic: c.BrokerTopic, Journal: c.Election.Enabled,
+	}
 }
 
 // limitProgress moves progress back to the end of the store. It is called before the broker

@@ -155,6 +155,9 @@ func (op *sendOp) check() bool {
 			return false
 		}
 	}
+	if err := b.precedeMessages(); err != nil {
+		return op.fail(wire.RespServiceNotAvailable, err.Error())
+	}
 	if t.NoSend {
 		return op.fail(wire.RespNoPermission, "topic "+t.Name+" is reserved for the broker, clients cannot send to it")
 	}
@@ -218,6 +221,7 @@ func (b *core) createTopic(name string, queues, perm, sysFlag int32) *topics.Top
 		b.topicChanged(name)
 		b.announcer.topic(name)
 	}
+	_ = b.precedeMessages() // if the store refuses this, it refuses messages too
 	return t
 }
 

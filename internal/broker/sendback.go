@@ -126,7 +126,11 @@ func (op *sendBackOp) Stored(res store.PutResult) {
 	if res.Err != nil {
 		remark += ": " + res.Err.Error()
 	}
-	op.replier.Reply(wire.RespSystemError, remark, nil, nil)
+	code := wire.RespSystemError
+	if op.b.node != nil && res.Status == store.ServiceNotAvailable { // the next leader will accept it
+		code = wire.RespServiceNotAvailable
+	}
+	op.replier.Reply(code, remark, nil, nil)
 }
 
 // consumable reports whether a consumer can have received a record.

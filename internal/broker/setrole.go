@@ -46,16 +46,14 @@ func (b *Broker) SetRole(ctx context.Context, role Role, id int64) error {
 	if err := to.check(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stop := context.AfterFunc(b.closing, func() { cancel(errClosing) })
-	defer stop()
-	select {
-	case b.changing <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if b.node != nil {
+		return errors.New("this broker's group elects its master; use \"rmqbroker group handover\" to choose another one")
 	}
-	defer func() { <-b.changing }()
+	ctx, end, err := b.beginChange(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
 
 	from := *b.member.Load()
 	if from == to {
@@ -72,6 +70,22 @@ func (b *Broker) SetRole(ctx context.Context, role Role, id int64) error {
 		b.registrar.renew(ctx)
 	}
 	return nil
+}
+
+// beginChange waits for other changes of the role. The new context also ends when the broker is closed.
+func (b *Broker) beginChange(ctx context.Context) (_ context.Context, end func(), err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(b.closing, func() { cancel(errClosing) })
+	if err := b.changing.TakeContext(ctx); err != nil {
+		stop()
+		cancel(nil)
+		return nil, nil, err
+	}
+	return ctx, func() {
+		b.changing.Release()
+		stop()
+		cancel(nil)
+	}, nil
 }
 
 func (b *Broker) change(ctx context.Context, from member, to *member) error {
@@ -186,7 +200,7 @@ func (b *Broker) drainSlaves(ctx context.Context) error {
 // replicaPolicy returns what producers of a master wait for.
 func (c *Config) replicaPolicy(r Role) store.ReplicaPolicy {
 	switch {
-	case r != SyncMaster:
+	case r != SyncMaster || c.Election.Enabled:
 		return store.ReplicaPolicy{}
 	case c.InSyncReplicas == 0:
 		return store.ReplicaPolicy{Acks: 1, MaxLag: c.MaxReplicaLag, Timeout: c.SlaveTimeout}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/elect"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 )
 
@@ -42,6 +43,14 @@ func settings() []setting {
 			c.HAListen = ":" + v
 			return checkPort(v)
 		}},
+		boolean("enableDLegerCommitLog", func(c *Config) *bool { return &c.Election.Enabled }),
+		text("dLegerGroup", func(c *Config) *string { return &c.Election.Group }),
+		text("dLegerSelfId", func(c *Config) *string { return &c.Election.Self }),
+		{"dLegerPeers", func(c *Config) string { return elect.FormatPeers(c.Election.Peers) }, func(c *Config, v string) (err error) {
+			c.Election.Peers, err = elect.ParsePeers(v)
+			return err
+		}},
+		millis("electionTimeoutMillis", func(c *Config) *time.Duration { return &c.Election.Timeout }),
 		text("brokerIP2", func(c *Config) *string { return &c.HAAdvertiseHost }),
 		text("haMasterAddress", func(c *Config) *string { return &c.HAMaster }),
 		number("inSyncReplicas", func(c *Config) *int { return &c.InSyncReplicas }),

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
@@ -48,18 +49,18 @@ func newTables(c clock.Clock, cfg *Config) *tables {
 }
 
 // files lists the tables. A line here is all it takes to have a table loaded, saved,
-// served to slaves, and copied from a master.
+// served to slaves, copied from a master, and shared in an elected group.
 func (t *tables) files(cfg *Config) []persist.File {
 	often := cfg.OffsetFlushEvery
 	return append([]persist.File{
-		{Name: topics.File, Table: t.topics, Request: wire.ReqGetAllTopicConfig},
-		{Name: groups.File, Table: t.groups, Request: wire.ReqGetAllSubscriptiongroupConfig},
+		{Name: topics.File, Table: t.topics, Revision: t.topics.Revision, Request: wire.ReqGetAllTopicConfig},
+		{Name: groups.File, Table: t.groups, Revision: t.groups.Revision, Request: wire.ReqGetAllSubscriptiongroupConfig},
 		{Name: pop.ModesFile, Table: t.modes, Optional: true, Request: wire.ReqGetAllMessageRequestMode},
-		{Name: offsets.File, Table: t.offsets, Every: often, Changed: t.offsets.Changed, LogEnd: t.offsets.LogEnd, Merge: t.offsets.Merge, Request: wire.ReqGetAllConsumerOffset},
+		{Name: offsets.File, Table: t.offsets, Every: often, Revision: t.offsets.Revision, LogEnd: t.offsets.LogEnd, Merge: t.offsets.Merge, Request: wire.ReqGetAllConsumerOffset},
 		{Name: pop.OrdersFile, Table: t.orders, Every: often, Optional: true},
 		{Name: delay.OffsetsFile, Table: t.levels, Every: cfg.DelayFlushEvery, LogEnd: t.levels.LogEnd, Merge: t.levels.Merge, Request: wire.ReqGetAllDelayOffset},
-		{Name: delay.CountsFile, Table: t.timed, Every: often, Optional: true, Request: wire.ReqGetTimerMetrics},
-		{Name: lastMasterFile, Table: t.lastMaster, Optional: true},
+		{Name: delay.CountsFile, Table: t.timed, Every: often, Optional: true, Local: true, Request: wire.ReqGetTimerMetrics},
+		{Name: lastMasterFile, Table: t.lastMaster, Optional: true, Local: true},
 	}, cfg.extraTables...)
 }
 
@@ -124,9 +125,19 @@ func (b *core) repeatDeletions(runtimeInfo []byte, _ int64) error {
 }
 
 // saveNow waits until tables are saved, at most for settleTimeout. What is answered
-// after it survives a kill of the broker.
-func (b *core) saveNow(ctx context.Context, tables ...persist.Table) {
+// after it survives a kill of the broker. Only in an elected group it can fail, with errUnconfirmed.
+func (b *core) saveNow(ctx context.Context, tables ...persist.Table) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	b.saver.Save(ctx, tables...)
+	if b.journal == nil {
+		b.saver.Save(ctx, tables...)
+		return nil
+	}
+	if err := b.journal.Commit(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errUnconfirmed, err)
+	}
+	for _, t := range tables {
+		b.saver.SaveSoon(t)
+	}
+	return nil
 }

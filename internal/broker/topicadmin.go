@@ -61,6 +61,9 @@ func (b *Broker) replyCreated(r *remoting.Request, cfgs ...wire.TopicConfig) {
 	if err == nil {
 		err = b.putTopics(b.ctx, announceTimeout, cfgs...)
 	}
+	if unconfirmed(r, err) {
+		return
+	}
 	if err != nil {
 		r.Reply(wire.RespInvalidParameter, err.Error(), nil, nil)
 		return
@@ -105,10 +108,9 @@ func (b *Broker) putTopics(ctx context.Context, limit time.Duration, cfgs ...wir
 	}
 	if len(names) > 0 {
 		b.registrar.change(names...)
-		b.saveNow(ctx, b.topics)
-		b.registrar.wait(ctx, limit)
+		defer b.registrar.wait(ctx, limit)
 	}
-	return nil
+	return b.saveNow(ctx, b.topics) // also without a change, which an earlier request may have made
 }
 
 func (b *Broker) checkTopic(c *wire.TopicConfig) error {
@@ -139,7 +141,7 @@ func (b *Broker) handleDeleteTopic(r *remoting.Request) {
 		r.Reply(wire.RespInvalidParameter, "topic "+req.Topic+" is reserved for the broker", nil, nil)
 		return
 	}
-	if err := b.DeleteTopic(b.ctx, req.Topic); malformed(r, err) {
+	if err := b.DeleteTopic(b.ctx, req.Topic); unconfirmed(r, err) || malformed(r, err) {
 		return
 	}
 	r.Reply(wire.RespSuccess, "", nil, nil)
@@ -170,7 +172,9 @@ func (b *Broker) deleteTopic(ctx context.Context, name string) error {
 	b.offsets.RemoveTopic(name)
 	b.polls.TopicDeleted(name)
 	b.pop.TopicDeleted(name)
-	b.saveNow(ctx, b.topics, b.orders, b.offsets)
+	if err := b.saveNow(ctx, b.topics, b.orders, b.offsets); err != nil {
+		return err
+	}
 	if err := b.store.DeleteTopic(ctx, name); err != nil {
 		return fmt.Errorf("deleting the queues of topic %s: %w", name, err)
 	}

@@ -31,9 +31,11 @@ type File struct {
 	Every time.Duration
 	// Optional tables may start empty when the file is missing. Nothing is lost then.
 	Optional bool
-	// Changed reports whether the table has changed since the last call. It saves
-	// encoding a large table that has not. Nil means that it may have changed.
-	Changed func() bool
+	// Local tables describe one broker. The members of an elected group share all others.
+	Local bool
+	// Revision returns a number that grows with each change of the table. It saves encoding a
+	// large table that has not changed. Nil means that it may have.
+	Revision func() int64
 	// LogEnd returns the end of the last record of the commit log that the table
 	// depends on. The table is not saved before the log is on disk up to there, so
 	// after a power failure it is never ahead of the log. Nil means none.
@@ -72,11 +74,12 @@ type table struct {
 	*Job
 	saver *Saver
 
-	found bool   // Open has found the file or its backup
-	state []byte // waits until the log is on disk up to end; nil: nothing waits
-	end   int64
-	seed  maphash.Seed
-	sum   uint64 // of the content that the file has
+	found   bool   // Open has found the file or its backup
+	state   []byte // waits until the log is on disk up to end; nil: nothing waits
+	end     int64
+	encoded int64 // the revision at the last call of encode
+	seed    maphash.Seed
+	sum     uint64 // of the content that the file has
 }
 
 // Open reads all tables from their files, with the errors of all that cannot be
@@ -85,7 +88,7 @@ func Open(files Files, list []File, flushed func() int64, log *slog.Logger) (*Sa
 	s := &Saver{files: files, log: log, flushed: flushed}
 	var errs []error
 	for _, f := range list {
-		t := &table{File: f, saver: s, seed: maphash.MakeSeed()}
+		t := &table{File: f, saver: s, encoded: -1, seed: maphash.MakeSeed()}
 		t.Job = s.Add(f.Every, t.save)
 		s.tables = append(s.tables, t)
 		errs = append(errs, t.load())
@@ -114,8 +117,12 @@ func (t *table) load() error {
 // encode returns the table's content, nil if it has not changed since the last
 // call.
 func (t *table) encode() []byte {
-	if t.Changed != nil && !t.Changed() {
-		return nil
+	if t.Revision != nil {
+		revision := t.Revision()
+		if revision == t.encoded {
+			return nil
+		}
+		t.encoded = revision
 	}
 	return t.Table.Encode()
 }

@@ -144,6 +144,23 @@ func (t *Timers) Follow(checkpoint []byte, logEnd int64) error {
 	return t.files.Follow(checkpoint, logEnd)
 }
 
+// Progress returns exactly which messages have been delivered; nil if timers are disabled.
+func (t *Timers) Progress() []byte {
+	if t.files == nil {
+		return nil
+	}
+	return t.files.Progress()
+}
+
+// FollowProgress is like [Timers.Follow] for the result of [Timers.Progress] of an elected leader.
+func (t *Timers) FollowProgress(progress []byte) error {
+	if t.files == nil {
+		return nil
+	}
+	t.stoppedAt.Store(0)
+	return t.files.FollowProgress(progress)
+}
+
 // Stop stops the service and waits for its goroutine.
 func (t *Timers) Stop() {
 	t.stoppedAt.Store(t.deliveredUntil())

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -32,6 +33,7 @@ func Predefined(name string) bool {
 // Table holds all consumer groups of a broker. All methods are safe for concurrent use
 // and do no I/O. The groups that they return are immutable.
 type Table struct {
+	revision   atomic.Int64
 	clock      clock.Clock
 	autoCreate bool
 
@@ -91,7 +93,7 @@ func (t *Table) create(name string) (*wire.SubscriptionGroup, bool) {
 	}
 	g := wire.NewSubscriptionGroup(name)
 	t.groups[name] = &g
-	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.noteChange()
 	return &g, true
 }
 
@@ -100,7 +102,7 @@ func (t *Table) Put(g wire.SubscriptionGroup) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.groups[g.Name] = &g
-	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.noteChange()
 }
 
 // Delete removes a group and reports whether it existed.
@@ -112,7 +114,7 @@ func (t *Table) Delete(name string) bool {
 	}
 	delete(t.groups, name)
 	delete(t.forbidden, name)
-	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.noteChange()
 	return true
 }
 
@@ -122,6 +124,15 @@ func (t *Table) Names() []string {
 	defer t.mu.RUnlock()
 	return slices.Sorted(maps.Keys(t.groups))
 }
+
+// noteChange increments the data version. The caller must hold mu.
+func (t *Table) noteChange() {
+	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.revision.Add(1)
+}
+
+// Revision returns a number that grows with each change.
+func (t *Table) Revision() int64 { return t.revision.Load() }
 
 // Snapshot returns a copy of the table.
 func (t *Table) Snapshot() wire.SubscriptionGroups {
@@ -160,6 +171,7 @@ func (t *Table) Decode(data []byte) error {
 		t.groups[name] = &g
 	}
 	t.forbidden, t.version = s.Forbidden, s.Version
+	t.revision.Add(1)
 	t.addPredefined()
 	return nil
 }

@@ -1,9 +1,12 @@
 // Package locks has the locks of queues that are consumed in order, by one client of a
 // group at a time. It corresponds to RebalanceLockManager of Apache's broker. Locks are not
-// saved: a restart releases all of them.
+// saved: a restart releases all of them, except in an elected group.
 package locks
 
 import (
+	"cmp"
+	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -80,4 +83,46 @@ func (t *Table) Locked(group string) bool {
 		}
 	}
 	return false
+}
+
+// holder is a lock without its time, so that renewals change nothing.
+type holder struct {
+	Group, Client string
+	Queue         wire.MessageQueue
+}
+
+// Encode returns who holds which lock, for the followers in an elected group.
+func (t *Table) Encode() []byte {
+	var list []holder
+	t.mu.Lock()
+	now := t.clock.Now()
+	for group, held := range t.groups {
+		for q, l := range held {
+			if now.Sub(l.at) <= Lifetime {
+				list = append(list, holder{group, l.client, q})
+			}
+		}
+	}
+	t.mu.Unlock()
+	slices.SortFunc(list, func(a, b holder) int { return cmp.Or(cmp.Compare(a.Group, b.Group), a.Queue.Compare(b.Queue)) })
+	doc, _ := json.Marshal(list) // cannot fail for these types
+	return doc
+}
+
+// Decode replaces all locks. They count as renewed now, because they may have been.
+func (t *Table) Decode(doc []byte) error {
+	var list []holder
+	if err := json.Unmarshal(doc, &list); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	clear(t.groups)
+	for _, h := range list {
+		if t.groups[h.Group] == nil {
+			t.groups[h.Group] = map[wire.MessageQueue]lock{}
+		}
+		t.groups[h.Group][h.Queue] = lock{h.Client, t.clock.Now()}
+	}
+	return nil
 }

@@ -22,16 +22,17 @@ const versionStep = 500
 // Table holds the committed offsets of all groups. All methods are safe for concurrent
 // use and do no I/O.
 type Table struct {
-	clock  clock.Clock
-	logEnd atomic.Int64
+	clock   clock.Clock
+	logEnd  atomic.Int64
+	started atomic.Int64
 
-	mu      sync.Mutex // guards all below; nothing is called under it
-	groups  map[string]map[string]map[int32]entry
-	version wire.DataVersion
-	commits int
-	changed bool
-	slave   bool      // see [Table.SetSlave]
-	taken   *takeover // the last one; nil: none, or the broker is a slave again
+	mu       sync.Mutex // guards all below; nothing is called under it
+	groups   map[string]map[string]map[int32]entry
+	version  wire.DataVersion
+	commits  int
+	revision int64
+	slave    bool      // see [Table.SetSlave]
+	taken    *takeover // the last one; nil: none, or the broker is a slave again
 }
 
 // entry is one queue of one group.
@@ -60,7 +61,7 @@ func (r *reset) missedBy(p *Pull) bool { return r.lost && p.Offset == r.toldAt &
 // New returns an empty table.
 func New(c clock.Clock) *Table {
 	return &Table{
-		clock: c, groups: map[string]map[string]map[int32]entry{}, changed: true,
+		clock: c, groups: map[string]map[string]map[int32]entry{},
 		version: wire.DataVersion{Timestamp: c.Now().UnixMilli()},
 	}
 }
@@ -106,9 +107,12 @@ func (t *Table) commit(group, topic []byte, queueID int32, offset int64) bool {
 	if e.stored && e.offset == offset {
 		return true
 	}
+	if !e.stored {
+		t.started.Add(1)
+	}
 	e.offset, e.stored, e.ahead = offset, true, t.slave
 	q[queueID] = e
-	t.changed = true
+	t.revision++
 	if t.commits++; t.commits%versionStep == 0 {
 		t.version = t.version.Next(t.clock.Now().UnixMilli())
 	}
@@ -217,7 +221,7 @@ func (t *Table) setReset(group, topic []byte, queueID int32, r *reset) {
 	e := q[queueID]
 	e.offset, e.stored, e.reset, e.checked = r.target, true, r, t.taken
 	q[queueID] = e
-	t.changed = true
+	t.revision++
 }
 
 // Topics returns the topics in which a group has offsets, sorted.
@@ -277,7 +281,7 @@ func (t *Table) RemoveGroup(group string) {
 	defer t.mu.Unlock()
 	if _, ok := t.groups[group]; ok {
 		delete(t.groups, group)
-		t.changed = true
+		t.revision++
 	}
 }
 
@@ -288,7 +292,7 @@ func (t *Table) RemoveTopic(topic string) {
 	for _, byTopic := range t.groups {
 		if _, ok := byTopic[topic]; ok {
 			delete(byTopic, topic)
-			t.changed = true
+			t.revision++
 		}
 	}
 }
@@ -300,7 +304,7 @@ func (t *Table) RemoveQueue(topic string, queueID int32) {
 	for _, byTopic := range t.groups {
 		if _, ok := byTopic[topic][queueID]; ok {
 			delete(byTopic[topic], queueID)
-			t.changed = true
+			t.revision++
 		}
 	}
 }
@@ -342,15 +346,15 @@ func (t *Table) Encode() []byte {
 	return s.AppendJSON(nil)
 }
 
-// Changed reports whether anything has changed since the last call. A new table has
-// changed.
-func (t *Table) Changed() bool {
+// Revision returns a number that grows with each change.
+func (t *Table) Revision() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	changed := t.changed
-	t.changed = false
-	return changed
+	return t.revision
 }
+
+// Started returns how often a group has committed its first offset in a queue.
+func (t *Table) Started() int64 { return t.started.Load() }
 
 // DependOn notes that the table depends on the records of the commit log up to the
 // position end. It must not be saved before they are on disk.
@@ -378,6 +382,7 @@ func (t *Table) Decode(data []byte) error {
 	t.put(s.Offsets, entry{stored: true})
 	t.put(s.Ahead, entry{stored: true, ahead: true})
 	t.version = s.Version
+	t.revision++
 	return nil
 }
 

@@ -29,11 +29,11 @@ func TestCommitGoesBothWays(t *testing.T) {
 		require.True(t, ok)
 		require.Equal(t, off, got)
 	}
-	require.True(t, table.Changed())
+	before := table.Revision()
 	require.True(t, table.Commit(group, topic, 0, 0))
-	require.False(t, table.Changed(), "the same offset again is no change")
+	require.Equal(t, before, table.Revision(), "the same offset again is no change")
 	require.True(t, table.Commit(group, topic, 0, 1))
-	require.True(t, table.Changed())
+	require.Greater(t, table.Revision(), before)
 }
 
 // pull is a pull of queue 1 over a connection.

@@ -50,7 +50,8 @@ func (t *Table) Merge(doc []byte, logEnd int64) error {
 			q[o.QueueID] = entry{offset: o.Offset, stored: true, ahead: true}
 		}
 	}
-	t.version, t.changed = s.Version, true
+	t.version = s.Version
+	t.revision++
 	return nil
 }
 
@@ -103,6 +104,6 @@ func (t *Table) markKnown(o *Committed) {
 	if e := q[o.QueueID]; e.ahead && e.offset == o.Offset {
 		e.ahead = false
 		q[o.QueueID] = e
-		t.changed = true
+		t.revision++
 	}
 }

@@ -64,7 +64,7 @@ func (t *Table) Begins(group, topic []byte, queueID int32) {
 
 // movedBack returns the entry of a group that was ahead. The answer to p tells it where to continue.
 func (t *Table) movedBack(end int64, p *Pull) entry {
-	t.changed = true
+	t.revision++
 	return entry{offset: end, stored: true, reset: &reset{target: end, toldOver: p.Conn, toldAt: p.Offset, lost: true}, checked: t.taken}
 }
 

@@ -34,7 +34,15 @@ func (s *Service) HandleAck(r *remoting.Request) {
 		return
 	}
 	code, remark = s.ack(&batch{group: req.Group, topic: req.Topic, queue: req.QueueID, h: h}, []int64{req.Offset}, false)
-	r.Reply(code, remark, nil, nil)
+	s.answerAck(r, code, remark)
+}
+
+func (s *Service) answerAck(r *remoting.Request, code int32, remark string) {
+	if code == wire.RespSuccess {
+		s.cfg.Host.Confirm(r, nil)
+	} else {
+		r.Reply(code, remark, nil, nil)
+	}
 }
 
 // checkHandle checks a request about a popped message, and returns the message's handle.
@@ -155,5 +163,5 @@ func (s *Service) HandleBatchAck(r *remoting.Request) {
 			code, remark = c, why
 		}
 	}
-	r.Reply(code, remark, nil, nil)
+	s.answerAck(r, code, remark)
 }

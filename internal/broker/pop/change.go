@@ -44,7 +44,7 @@ func (s *Service) HandleChange(r *remoting.Request) {
 		r.Reply(code, remark, nil, nil)
 		return
 	}
-	r.Reply(wire.RespSuccess, "", resp, nil)
+	s.cfg.Host.Confirm(r, resp)
 }
 
 func (s *Service) change(a *batch, req *wire.AckRequest, resp *wire.ChangeInvisibleResponse) (code int32, remark string) {

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -39,6 +40,7 @@ func (h host) Filter(_, _ []byte) (Filter, int32, string) { return nil, 0, "" }
 func (h host) Group(name []byte) *wire.SubscriptionGroup  { g, _ := h.groups.Get(name); return g }
 func (h host) RetryTopic(name string) *topics.Topic       { return h.topic(name) }
 func (h host) DeadLetters(group string) *topics.Topic     { return h.topic(wire.DLQTopic(group)) }
+func (h host) Confirm(*remoting.Request, wire.ExtEncoder) {}
 func (h host) CountPut(store.PutResult)                   {}
 func (h host) CountGot(int64, int64)                      {}
 func (h host) topic(name string) *topics.Topic {

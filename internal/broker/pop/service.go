@@ -67,6 +67,8 @@ type Host interface {
 	// DeadLetters returns the topic of a group's dead letters, and creates it if it is
 	// missing.
 	DeadLetters(group string) *topics.Topic
+	// Confirm answers a request that has succeeded, when another master would know its effects.
+	Confirm(r *remoting.Request, ext wire.ExtEncoder)
 	// CountPut and CountGot update the broker's statistics: for a message that was stored,
 	// or could not be, and for messages that were returned.
 	CountPut(res store.PutResult)

@@ -7,6 +7,7 @@ type Builtin struct {
 	Cluster, Broker string
 	AutoCreate      bool  // TBW102, the template of new topics, exists
 	DefaultQueues   int32 // of TBW102
+	Journal         bool  // the topic with the metadata of an elected group exists
 	TraceTopic      bool  // RMQ_SYS_TRACE_TOPIC exists
 	ClusterTopic    bool  // the topic with the name of the cluster can be used
 	BrokerTopic     bool  // the topic with the name of the broker can be used
@@ -39,8 +40,9 @@ func (t *Table) AddBuiltin(b Builtin) {
 		delete(t.topics, wire.TopicDefault)
 		changed = true
 	}
+	t.revision.Add(1)
 	if changed && !fresh {
-		t.version = t.version.Next(t.clock.Now().UnixMilli())
+		t.noteChange()
 	}
 }
 
@@ -69,6 +71,9 @@ func (b *Builtin) topics() []wire.TopicConfig {
 		topic(wire.TopicHalf, 1, rw),
 		topic(wire.TopicOpHalf, 1, rw),
 		topic(wire.TopicTimer, 1, rw),
+	}
+	if b.Journal {
+		list = append(list, topic(wire.TopicJournal, 2, wire.PermRead))
 	}
 	if b.TraceTopic {
 		list = append(list, topic(wire.TopicTrace, 1, rw))

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -43,7 +44,8 @@ func (t *Topic) Queues() int32 { return max(t.ReadQueues, t.WriteQueues) }
 // Table holds all topics of a broker. All methods are safe for concurrent use and do no
 // I/O.
 type Table struct {
-	clock clock.Clock
+	revision atomic.Int64
+	clock    clock.Clock
 
 	mu      sync.RWMutex // guards all below; nothing is called under it
 	topics  map[string]*Topic
@@ -86,7 +88,7 @@ func (t *Table) Put(cfg wire.TopicConfig) (*Topic, bool) {
 		return old, false
 	}
 	n := t.put(cfg)
-	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.noteChange()
 	return n, true
 }
 
@@ -103,7 +105,7 @@ func (t *Table) Create(cfg wire.TopicConfig) (*Topic, bool) {
 	}
 	n := t.put(cfg)
 	n.Unlisted = true
-	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.noteChange()
 	return n, true
 }
 
@@ -137,7 +139,7 @@ func (t *Table) Delete(name string) bool {
 		return false
 	}
 	delete(t.topics, name)
-	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.noteChange()
 	return true
 }
 
@@ -175,9 +177,18 @@ func (t *Table) Names() []string {
 func (t *Table) BeginTerm() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.noteChange()
 	t.version.StateVersion++
 }
+
+// noteChange increments the data version. The caller must hold mu.
+func (t *Table) noteChange() {
+	t.version = t.version.Next(t.clock.Now().UnixMilli())
+	t.revision.Add(1)
+}
+
+// Revision returns a number that grows with each change.
+func (t *Table) Revision() int64 { return t.revision.Load() }
 
 // Snapshot returns a copy of the table.
 func (t *Table) Snapshot() wire.TopicConfigs {
@@ -217,6 +228,7 @@ func (t *Table) Decode(data []byte) error {
 		}
 	}
 	t.version = s.Version
+	t.revision.Add(1)
 	return nil
 }
 
