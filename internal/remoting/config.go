@@ -46,8 +46,9 @@ type Config struct {
 	// never in a [Server]; negative means never.
 	Silence time.Duration
 
-	// OnSilence, if not nil, is called when a call has waited for 30 % of its time, and at
-	// least 300 ms, without anything being received: the peer may hang. It is called once
+	// OnSilence, if not nil, is called when a call has waited for 300 ms without anything
+	// being received: the peer may hang. A call that has more than 5 s may be a long poll,
+	// and must have waited for 30 % of its time. It is called once
 	// for each silence, on the goroutine that checks all time limits, and must not block.
 	OnSilence func(c *Conn, waited time.Duration)
 

@@ -143,9 +143,8 @@ func (p *pending) overdue(dst []Exchange, now int64) (_ []Exchange, waited uint3
 	return dst, waited
 }
 
-// unanswered returns how long a call has waited for which nothing was received for 30 % of its
-// time, the shortest time if there are several, and 0 if there is none. Nothing at all was
-// received for quiet.
+// unanswered returns how long a call has waited that Config.OnSilence is to report, the shortest
+// time if there are several, and 0 if there is none. Nothing at all was received for quiet.
 func (p *pending) unanswered(now, quiet int64) (shortest int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -155,8 +154,8 @@ func (p *pending) unanswered(now, quiet int64) (shortest int64) {
 			continue
 		}
 		waited := int64(p.waited(s)) * int64(tick)
-		silent := min(waited, quiet)
-		if silent >= minSilence && silent >= (waited+s.deadline-now)/10*3 && (shortest == 0 || silent < shortest) {
+		silent, limit := min(waited, quiet), waited+s.deadline-now
+		if silent >= minSilence && (limit <= shortCall || silent >= limit/10*3) && (shortest == 0 || silent < shortest) {
 			shortest = silent
 		}
 	}

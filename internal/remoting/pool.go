@@ -87,7 +87,9 @@ type entry struct {
 // the backoff.
 type dial struct {
 	ctx     context.Context
-	cancel  context.CancelFunc
+	cancel  context.CancelCauseFunc
+	pause   context.Context // ends with ctx, or when hurry ends the backoff
+	hurry   context.CancelFunc
 	callers int // guarded by entry.mu; callers that were not cancelled, including those that timed out
 	done    chan struct{}
 	conn    *Conn
@@ -194,6 +196,27 @@ func (p *Pool) RetryAt(addr string) time.Time {
 	return e.until
 }
 
+// EndBackoff lets addr be dialed at once, because its server is known to be back.
+func (p *Pool) EndBackoff(addr string) {
+	e := p.entry(addr)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.until = time.Time{}
+	if e.dial != nil {
+		e.dial.hurry()
+	}
+}
+
+// CancelDial makes the callers that wait for a connection to addr fail with cause.
+func (p *Pool) CancelDial(addr string, cause error) {
+	e := p.entry(addr)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.dial != nil {
+		e.dial.cancel(cause)
+	}
+}
+
 // Flush calls [Conn.Flush] for all connections. It ignores connections that are closed
 // meanwhile.
 func (p *Pool) Flush(ctx context.Context) error {
@@ -294,9 +317,10 @@ func (p *Pool) join(ctx context.Context, e *entry, patient bool) (*dial, error) 
 	d := e.dial
 	if d == nil || d.ctx.Err() != nil {
 		d = &dial{done: make(chan struct{})}
-		d.ctx, d.cancel = context.WithCancel(p.g.Context())
+		d.ctx, d.cancel = context.WithCancelCause(p.g.Context())
+		d.pause, d.hurry = context.WithCancel(d.ctx)
 		if !p.g.Go(func(context.Context) { p.run(e, d, wait) }) {
-			d.cancel()
+			d.cancel(nil)
 			return nil, &ConnError{Addr: e.addr, Op: "dial", Err: ErrClosed}
 		}
 		e.dial = d
@@ -330,16 +354,16 @@ func (e *entry) leave(d *dial) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if d.callers--; d.callers == 0 {
-		d.cancel()
+		d.cancel(errAbandoned)
 	}
 }
 
 // run is the goroutine of one dial.
 func (p *Pool) run(e *entry, d *dial, wait time.Duration) {
 	defer close(d.done)
-	defer d.cancel()
-	if !clock.Sleep(d.ctx, p.cfg.Clock, wait) {
-		d.err = &ConnError{Addr: e.addr, Op: "dial", Err: ErrClosed}
+	defer d.cancel(nil)
+	if !clock.Sleep(d.pause, p.cfg.Clock, wait) && d.ctx.Err() != nil {
+		d.err = &ConnError{Addr: e.addr, Op: "dial", Err: context.Cause(d.ctx)}
 		return
 	}
 	began := p.cfg.Clock.Now()
@@ -426,7 +450,7 @@ func (p *Pool) dialError(ctx, dctx context.Context, err error) error {
 	case p.g.Context().Err() != nil:
 		return ErrClosed
 	case ctx.Err() != nil:
-		return errAbandoned
+		return context.Cause(ctx)
 	case dctx.Err() != nil:
 		return fmt.Errorf("no connection within %v: %w", p.timeout, errors.Join(ErrTimeout, err))
 	}

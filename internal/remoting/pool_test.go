@@ -355,3 +355,25 @@ func TestClosedPool(t *testing.T) {
 		assert.ErrorIs(t, err, ErrClosed)
 	})
 }
+
+func TestEndBackoffAndCancelDial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &outage{}
+		o.down.Store(true)
+		p := NewPool(PoolConfig{Dial: o.Dial, Backoff: retry.Policy{Min: time.Minute, Max: time.Minute}})
+		defer p.Close()
+		require.ErrorIs(t, hurried(t, p), errRefused)
+		start := time.Now()
+
+		time.AfterFunc(time.Second, func() { p.EndBackoff("broker:1") })
+		_, err := p.Get(t.Context(), "broker:1")
+		require.ErrorIs(t, err, errRefused)
+
+		moved := errors.New("moved")
+		time.AfterFunc(time.Second, func() { p.CancelDial("broker:1", moved) })
+		_, err = p.Get(t.Context(), "broker:1")
+		require.ErrorIs(t, err, moved)
+		require.Equal(t, 2*time.Second, time.Since(start))
+		require.EqualValues(t, 2, o.dials.Load())
+	})
+}

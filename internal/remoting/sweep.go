@@ -16,6 +16,9 @@ const tick = 50 * time.Millisecond
 // minSilence is the shortest time without an answer that Config.OnSilence reports.
 const minSilence = int64(6 * tick)
 
+// shortCall is the longest time limit of a call that is expected to be answered at once.
+const shortCall = int64(5 * time.Second)
+
 // sweeper is the goroutine of a server or pool that checks all time limits. It ticks only
 // while a connection is watched. Otherwise it wakes a few times per idle timeout, and
 // without connections not at all.
