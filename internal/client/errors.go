@@ -37,6 +37,7 @@ type Answer struct {
 // refused returns the error for a response with a code other than success.
 func (r *Runtime) refused(request int32, addr string, f *wire.Frame) error {
 	if f.Code == wire.RespServiceNotAvailable { // another broker may be the master now
+		r.NotServing(addr)
 		if topic := r.topicAt(addr); topic != "" {
 			r.RefreshRoute(topic)
 		}

@@ -202,8 +202,9 @@ func (r *Runtime) sendHeartbeats(ctx context.Context, all bool) error {
 	if now.empty() {
 		return nil
 	}
-	// Replicas only serve consumers.
-	return forEach(ctx, r.brokerAddrs(len(now.consumers) == 0), func(ctx context.Context, addr string, _ struct{}) error {
+	// Replicas only serve consumers. But one that takes over must be able to ask an idle
+	// producer about its transactions.
+	return forEach(ctx, r.brokerAddrs(len(now.consumers) == 0 && !now.checks), func(ctx context.Context, addr string, _ struct{}) error {
 		err := r.sendHeartbeat(ctx, addr, all)
 		if err != nil && ctx.Err() == nil {
 			r.health.note(addr, false, err)

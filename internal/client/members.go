@@ -18,6 +18,35 @@ type members struct {
 	producers map[string][]*ProducerHooks
 	consumers map[string]Consumer
 	version   uint64 // incremented when a group joins
+	sources   map[listKey]listSource
+}
+
+// listKey is a broker in the route of a topic.
+type listKey struct{ topic, broker string }
+
+// listSource is the server of a broker that has listed the members of a group last.
+type listSource struct {
+	addr  string
+	since time.Time // zero for the first one
+}
+
+// listedBy notes that a list of members came over c, and returns since when lists have.
+func (m *members) listedBy(k listKey, c *remoting.Conn) time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.sources == nil {
+		m.sources = make(map[listKey]listSource)
+	}
+	s, known := m.sources[k]
+	if known && s.addr != c.Dialed() {
+		s.since = time.Now()
+	}
+	s.addr = c.Dialed()
+	m.sources[k] = s
+	if s.since.After(c.Made()) {
+		return s.since
+	}
+	return c.Made()
 }
 
 // membership is a snapshot of members.
@@ -25,6 +54,7 @@ type membership struct {
 	version   uint64
 	producers []string
 	consumers []Consumer
+	checks    bool // a producer answers checks of transactions
 }
 
 func (m membership) empty() bool { return len(m.producers)+len(m.consumers) == 0 }
@@ -136,7 +166,8 @@ func (m *members) snapshot() membership {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := membership{version: m.version}
-	for g := range m.producers {
+	for g, list := range m.producers {
+		now.checks = now.checks || slices.ContainsFunc(list, func(p *ProducerHooks) bool { return p.CheckTransaction != nil })
 		now.producers = append(now.producers, g)
 	}
 	for _, c := range m.consumers {
@@ -230,8 +261,8 @@ func (r *Runtime) leaveAll(ctx context.Context) error {
 }
 
 // Members asks a broker of the topic for the client ids of a consumer group. An empty list
-// is not an error. made is when the connection to the broker was made: if the broker has
-// restarted, other members may not have reconnected yet.
+// is not an error. made is when the connection to the broker was made, or when another of its
+// servers took over: other members may not have registered there yet.
 func (r *Runtime) Members(ctx context.Context, group, topic string) (ids []string, made time.Time, err error) {
 	rt, err := r.Route(ctx, topic)
 	if err != nil {
@@ -241,12 +272,13 @@ func (r *Runtime) Members(ctx context.Context, group, topic string) (ids []strin
 	var now, later []string // later: not before the next dial
 	for _, name := range rt.BrokerNames() {
 		if addr := r.Reader(rt.Brokers[name]); r.RetryAt(addr).IsZero() {
-			now = append(now, addr)
+			now = append(now, name)
 		} else {
-			later = append(later, addr)
+			later = append(later, name)
 		}
 	}
-	for _, addr := range append(now, later...) {
+	for _, name := range append(now, later...) {
+		addr := r.Reader(rt.Brokers[name])
 		var f *wire.Frame
 		var c *remoting.Conn
 		f, c, err = r.exchange(ctx, addr, &wire.Command{Code: wire.ReqGetConsumerListByGroup, Ext: &wire.GroupRequest{Group: group}})
@@ -256,13 +288,13 @@ func (r *Runtime) Members(ctx context.Context, group, topic string) (ids []strin
 		case err != nil:
 			continue // ask the next broker
 		case f.Code == wire.RespSystemError:
-			return nil, c.Made(), nil // "no consumer for this group"
+			return nil, r.members.listedBy(listKey{topic, name}, c), nil // "no consumer for this group"
 		case f.Code != wire.RespSuccess:
 			return nil, made, r.refused(wire.ReqGetConsumerListByGroup, addr, f)
 		}
 		var list wire.ConsumerList
 		if list, err = wire.DecodeConsumerList(f.Body); err == nil {
-			return list.IDs, c.Made(), nil
+			return list.IDs, r.members.listedBy(listKey{topic, name}, c), nil
 		}
 		err = fmt.Errorf("member list of group %q from %s cannot be read: %w", group, addr, err)
 	}

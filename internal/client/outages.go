@@ -114,6 +114,7 @@ const longPoll = 5 * time.Second
 func (r *Runtime) silent(c *remoting.Conn, waited time.Duration) {
 	r.Suspect(c.Dialed())
 	if topic := r.topicAt(c.Dialed()); topic != "" && waited < longPoll {
+		r.doubt(c.Dialed(), stalls)
 		r.RefreshRoute(topic)
 	}
 }
@@ -126,6 +127,9 @@ func (r *Runtime) Suspect(addr string) {
 	topic := r.topicAt(addr)
 	if topic == "" || !r.outages.set(addr, false) {
 		return
+	}
+	if led := r.topicLedBy(addr); led != "" {
+		r.refreshNow(led)
 	}
 	r.group.Go(func(ctx context.Context) { r.probe(ctx, addr, topic) })
 }
@@ -186,9 +190,8 @@ func (r *Runtime) answers(ctx context.Context, addr, topic string) bool {
 	return !errors.Is(err, ErrConnection) && !errors.Is(err, ErrTimeout) && !errors.Is(err, ErrUnavailable)
 }
 
-// mastersChanged is called when a route has changed. Other topics of a broker whose master has
-// changed are refreshed. If the new master was down, it is probed at once. If the former one does
-// not answer, its connection is closed, so that requests which wait there fail and are repeated.
+// mastersChanged is called when a route has changed. It refreshes the other topics of a broker
+// whose master has changed, and turns from the former master to the new one.
 func (r *Runtime) mastersChanged(before, after *Route) {
 	for name := range before.Brokers {
 		old, now := before.activeMaster(name), after.activeMaster(name)
@@ -196,26 +199,39 @@ func (r *Runtime) mastersChanged(before, after *Route) {
 			continue
 		}
 		for topic, rt := range *r.routes.known.Load() {
-			if topic != after.Topic && rt.MasterOf(name) == old {
-				r.RefreshRoute(topic)
+			if _, has := rt.Brokers[name]; has && rt.activeMaster(name) != now {
+				r.refreshNow(topic)
 			}
 		}
-		if r.Down(now) {
-			r.group.Go(func(ctx context.Context) {
-				if r.answers(ctx, now, after.Topic) {
-					r.recovered(now)
-				}
-			})
+		if now != "" {
+			r.group.Go(func(ctx context.Context) { r.greet(ctx, now, after.Topic) })
 		}
-		if old == "" || now == "" {
-			continue
+		if old != "" && (now != "" || after.Brokers[name].Replicated()) {
+			r.group.Go(func(ctx context.Context) { r.abandon(ctx, old, after.Topic) })
 		}
-		if c := r.pool.Lookup(old); c != nil {
-			r.group.Go(func(ctx context.Context) {
-				if _, suspected := r.outages.get(old); suspected || !r.answers(ctx, old, after.Topic) {
-					c.Close(ErrReplaced)
-				}
-			})
-		}
+	}
+}
+
+// greet probes a new master if it was down, and sends it a heartbeat: the regular ones may be
+// waiting for the former master.
+func (r *Runtime) greet(ctx context.Context, addr, topic string) {
+	if r.Down(addr) && r.answers(ctx, addr, topic) {
+		r.recovered(addr)
+	}
+	if !r.members.snapshot().empty() {
+		_ = r.sendHeartbeat(ctx, addr, false) // keepBeating repeats it, and warns
+	}
+}
+
+// abandon closes the connection to a former master that does not answer, so that requests which
+// wait there fail and are repeated.
+func (r *Runtime) abandon(ctx context.Context, addr, topic string) {
+	r.pool.CancelDial(addr, ErrReplaced)
+	c := r.pool.Lookup(addr)
+	if c == nil {
+		return
+	}
+	if _, suspected := r.outages.get(addr); suspected || r.doubts.about(addr) == stalls || !r.answers(ctx, addr, topic) {
+		c.Close(ErrReplaced)
 	}
 }

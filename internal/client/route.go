@@ -24,6 +24,9 @@ type Broker struct {
 // Master returns the address of the master, "" if there is none.
 func (b Broker) Master() string { return b.Addrs[MasterID] }
 
+// Replicated reports whether the broker has replicas, one of which may become the master.
+func (b Broker) Replicated() bool { return len(b.Addrs) > 1 || len(b.Addrs) == 1 && b.Master() == "" }
+
 // Any returns an address to read from: that of the given id, else that of the master,
 // else that of the lowest id.
 func (b Broker) Any(id int64) string {
@@ -52,6 +55,10 @@ type Route struct {
 	// Masterless has the names of brokers whose queues are not in Publish only because they
 	// have no master.
 	Masterless []string
+	// Keyed is what Publish was before a broker with replicas lost its master. Until KeyedUntil
+	// sharding keys choose from it, so that they keep their queues during an election.
+	Keyed      []Queue
+	KeyedUntil time.Time
 
 	away map[string]time.Time // brokers that the name servers no longer list, and since when; see keepAway
 }
@@ -110,6 +117,22 @@ func (r *Route) keepAway(before *Route, now time.Time, limit time.Duration, sile
 	if r.away != nil {
 		slices.SortFunc(r.Readable, compareQueues)
 		slices.Sort(r.Masterless)
+	}
+}
+
+// keepKeysFor is longer than an election, and shorter than the default timeout of a send.
+const keepKeysFor = 2 * time.Second
+
+// keepKeys sets Keyed and KeyedUntil.
+func (r *Route) keepKeys(before *Route, now time.Time) {
+	for _, name := range r.Masterless {
+		switch {
+		case !r.Brokers[name].Replicated():
+		case now.Before(before.KeyedUntil):
+			r.Keyed, r.KeyedUntil = before.Keyed, before.KeyedUntil
+		case before.activeMaster(name) != "":
+			r.Keyed, r.KeyedUntil = before.Publish, now.Add(keepKeysFor)
+		}
 	}
 }
 

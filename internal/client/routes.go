@@ -38,6 +38,7 @@ type routeCache struct {
 
 	listeners listeners[func(topic string, before, after *Route)]
 	wake      chan struct{} // one slot: stale is not empty
+	hurry     chan struct{} // one slot: ends the pause between two refreshes
 }
 
 // flight is a running query for a route, shared by all callers that need the topic.
@@ -52,6 +53,7 @@ func (c *routeCache) init() {
 	c.flights = make(map[string]*flight)
 	c.changed = make(chan struct{})
 	c.stale = make(map[string]struct{})
+	c.hurry = make(chan struct{}, 1)
 	c.wake = make(chan struct{}, 1)
 }
 
@@ -198,6 +200,7 @@ func (r *Runtime) publish(rt *Route) *Route {
 	before := known[rt.Topic]
 	if before != nil {
 		rt.keepAway(before, time.Now(), r.cfg.RouteRefresh, func(addr string) bool { _, ok := r.outages.get(addr); return ok })
+		rt.keepKeys(before, time.Now())
 	}
 	if before != nil && rt.equal(before) {
 		c.mu.Unlock()
@@ -209,6 +212,12 @@ func (r *Runtime) publish(rt *Route) *Route {
 	c.known.Store(&next)
 	c.mu.Unlock()
 
+	for name := range rt.Brokers {
+		if now := rt.activeMaster(name); before != nil && now != "" && now != before.activeMaster(name) {
+			r.pool.EndBackoff(now) // before anybody is told to go there
+			r.doubts.forget(now)
+		}
+	}
 	r.cfg.Logger.Info("route changed", "topic", rt.Topic, "writable", len(rt.Publish), "readable", len(rt.Readable), "brokers", len(rt.Brokers))
 	for _, f := range c.listeners.all() {
 		(*f)(rt.Topic, before, rt)
@@ -250,9 +259,7 @@ func (r *Runtime) AwaitRouteChange(ctx context.Context, topic string, known *Rou
 	timer := time.NewTimer(time.Until(until))
 	defer timer.Stop()
 	for {
-		r.routes.mu.Lock()
-		changed := r.routes.changed
-		r.routes.mu.Unlock()
+		changed := r.routes.nextChange()
 		if rt, _ := r.CachedRoute(topic); rt != known {
 			return true
 		}
@@ -299,6 +306,23 @@ func (r *Runtime) RefreshRoute(topic string) {
 	r.start()
 }
 
+// refreshNow is like RefreshRoute, but does not wait for the pause between two refreshes. It is
+// for the beginning and the end of an outage.
+func (r *Runtime) refreshNow(topic string) {
+	r.RefreshRoute(topic)
+	select {
+	case r.routes.hurry <- struct{}{}:
+	default:
+	}
+}
+
+// nextChange returns a channel that is closed when any route changes.
+func (c *routeCache) nextChange() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.changed
+}
+
 func (c *routeCache) takeStale() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -335,6 +359,11 @@ func (r *Runtime) keepRoutes(ctx context.Context) {
 			topics = missing.topics()
 		case <-r.routes.wake:
 			topics = r.routes.takeStale()
+			if next, ok := missing.delay(time.Now()); ok && time.Since(last) >= next { // seek is due, too
+				topics = append(topics, missing.topics()...)
+				slices.Sort(topics)
+				topics = slices.Compact(topics)
+			}
 		}
 		pause := refreshGap
 		if time.Since(last) > 2*refreshGap {
@@ -356,6 +385,7 @@ func (r *Runtime) keepRoutes(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-gap.C:
+		case <-r.routes.hurry:
 		}
 	}
 }

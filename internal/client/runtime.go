@@ -38,6 +38,8 @@ type Runtime struct {
 	introductions introductions
 	health        healthTable
 	outages       outages
+	doubts        doubts
+	watchers      watchers
 	closing       run.Once
 }
 

@@ -7,21 +7,25 @@ import (
 )
 
 // seekGap is the minimum time between two refreshes while a broker has no master that answers.
-const seekGap = 50 * time.Millisecond
+const seekGap = 20 * time.Millisecond
+
+// electionTime is how long a group of brokers usually needs at most to agree on a new master.
+const electionTime = time.Second
 
 // steadyAfter is how long a master must answer until its earlier outages are forgotten.
 const steadyAfter = 30 * time.Second
 
 // masterless are the brokers without a master that answers, by name. Until they have one, the
-// route of one topic is refreshed for each of them, every 50 ms at first, and later after a
+// route of one topic is refreshed for each of them, every 20 ms for a second, and later after a
 // tenth of the time for which the master has been missing. So a new master is found soon, and
 // neither a long outage nor many short ones load the name servers.
 type masterless map[string]missingMaster
 
 type missingMaster struct {
-	topic string
-	since time.Time // when the outage began; later if there were breaks in it
-	found time.Time // when a master answered again; zero during the outage
+	topic  string
+	master string    // the last one that was listed
+	since  time.Time // when the outage began; later if there were breaks in it
+	found  time.Time // when a master answered again; zero during the outage
 }
 
 // update updates m from the current routes of topics.
@@ -33,7 +37,8 @@ func (m masterless) update(r *Runtime, topics []string) {
 		}
 		for name, b := range rt.Brokers {
 			_, out := r.outages.get(b.Master())
-			m.note(name, t, !out && b.Master() != "", time.Now())
+			out = out || r.doubts.about(b.Master()) != 0
+			m.noteMaster(name, t, b.Master(), !out && b.Master() != "")
 		}
 	}
 	maps.DeleteFunc(m, func(name string, x missingMaster) bool {
@@ -41,6 +46,20 @@ func (m masterless) update(r *Runtime, topics []string) {
 		_, ok := rt.Brokers[name]
 		return !ok // it has left the cluster
 	})
+}
+
+// noteMaster is like note, but does not hold the outages of one master against the next.
+func (m masterless) noteMaster(broker, topic, master string, answers bool) {
+	last := m[broker].master
+	if master != "" && master != last {
+		delete(m, broker)
+		last = master
+	}
+	m.note(broker, topic, answers, time.Now())
+	if x, ok := m[broker]; ok {
+		x.master = last
+		m[broker] = x
+	}
 }
 
 // note records whether a broker has a master that answers. An outage soon after another one
@@ -80,5 +99,13 @@ func (m masterless) delay(now time.Time) (time.Duration, bool) {
 			last = x.since
 		}
 	}
-	return max(now.Sub(last)/10, seekGap), !last.IsZero()
+	return SeekPause(now.Sub(last)), !last.IsZero()
+}
+
+// SeekPause returns when to look again for a master that has been missing for some time.
+func SeekPause(missing time.Duration) time.Duration {
+	if missing <= electionTime {
+		return seekGap
+	}
+	return missing / 10
 }

@@ -1,0 +1,68 @@
+package client
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/clock"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// watchEvery and the 300 ms after which a request counts as unanswered are less than a second.
+const watchEvery = 500 * time.Millisecond
+
+// watchers are the consumers for which masters are watched.
+type watchers struct {
+	groups listeners[string]
+	begin  sync.Once
+}
+
+// WatchMasters checks twice a second that masters with replicas still have their role, until stop
+// is called. A consumer cannot tell otherwise: its long polls look the same at an idle master, a
+// frozen one, and one that has become a replica. All consumers of a client share the requests.
+func (r *Runtime) WatchMasters(group string) (stop func()) {
+	r.start()
+	r.watchers.begin.Do(func() { r.group.Go(r.keepWatching) })
+	return r.watchers.groups.add(group)
+}
+
+func (r *Runtime) keepWatching(ctx context.Context) {
+	for clock.Sleep(ctx, clock.Real(), watchEvery) {
+		changed := r.routes.nextChange()
+		masters := maps.Collect(r.replicatedMasters)
+		if len(masters) == 0 {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+		groups := r.watchers.groups.all()
+		for addr := range masters {
+			if _, probed := r.outages.get(addr); !probed && len(groups) > 0 {
+				r.group.Go(func(ctx context.Context) { r.checkRole(ctx, addr, *groups[0]) })
+			}
+		}
+	}
+}
+
+// checkRole unlocks no queues. That has no effect, and a member of an elected group refuses it
+// unless it is the leader. If there is no answer, [Runtime.silent] is called.
+func (r *Runtime) checkRole(ctx context.Context, addr, group string) {
+	c := r.Connected(ctx, addr)
+	if c == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	body := wire.LockBody{Group: group, ClientID: r.id}
+	f, err := c.Call(ctx, &wire.Command{Code: wire.ReqUnlockBatchMQ, Body: body.AppendJSON(nil)})
+	switch {
+	case err != nil:
+	case f.Code == wire.RespServiceNotAvailable:
+		r.NotServing(addr)
+	case r.doubts.about(addr) == refuses:
+		r.outages.notify(addr) // it was elected again, which no route shows
+	}
+}
