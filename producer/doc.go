@@ -47,12 +47,14 @@
 // Messages with the same ShardingKey go to the same queue. They are stored in the order
 // of the sends if each send begins after the previous one has ended. Asynchronous sends
 // with the same key, or [To] the same queue, keep their order, too, also while they wait
-// for a route or a connection. The exception is a message that is retried, because the
-// broker rejected it or its answer was lost: later ones may overtake it.
+// for a route, a connection or a new master. A message whose answer was lost may be stored
+// a second time, after later ones. Later ones may also overtake a message that is retried
+// because the broker was busy or reported another error of its own.
 //
 // The queue of a key depends on the queues that take messages. When these change, for
 // example because a broker dies or returns, keys move to other queues. Consumers may then
-// handle newer messages of a key before older ones.
+// handle newer messages of a key before older ones. If a broker with replicas loses its
+// master, keys wait two seconds for a new one before they move.
 //
 // The official Go client maps keys to other queues. While its producers send to the
 // same topic, use WithSelector(selector.HashFNV()).

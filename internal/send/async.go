@@ -35,9 +35,12 @@ type async struct {
 	outer   bool                // it runs through the middleware, see wrapper
 	wrapped rocketmq.SendResult // what the middleware returned
 
-	lane     lane
-	lingered bool // linger has passed it on
-	members  []*async
+	lane        lane
+	place       uint64 // in the lane; earlier sends have lower ones
+	leads       bool   // it was made the leader of its lane
+	steppedBack bool   // it is prepared, but a has no outcome; see startInOrder
+	lingered    bool   // linger has passed it on
+	members     []*async
 
 	// partsDone counts the two events after which x can be passed on: the request was
 	// sent, and the answer or an error has arrived. The second may come first, because
@@ -123,6 +126,9 @@ func (p *Pipeline) Join() (leave func(), err error) {
 // the connection blocks it.
 func (x *async) launch() {
 	l := x.lanes()
+	if x.ordered() {
+		x.place, x.leads = l.places.Add(1), false
+	}
 	if l.follow(x.lane, x) || x.proceed() {
 		return
 	}
@@ -140,7 +146,9 @@ func (x *async) lanes() *lanes {
 }
 
 // lingers reports whether the next step of x is linger.
-func (x *async) lingers() bool { return x.p.linger != nil && !x.lingered && batchable(x.m) }
+func (x *async) lingers() bool {
+	return x.p.linger != nil && !x.lingered && !x.attempted && batchable(x.m)
+}
 
 // proceed takes the next step if that does not block. If it returns true, x must not be
 // used any more.
@@ -163,7 +171,7 @@ func (x *async) firstAttempt() (gone bool) {
 		return false
 	}
 	c := p.rt.Connected(x.ctx, x.r.addr)
-	if c == nil {
+	if c == nil || x.ordered() && !x.joinFlight(c) {
 		return false
 	}
 	p.announce()
@@ -172,10 +180,14 @@ func (x *async) firstAttempt() (gone bool) {
 	return x.startOn(c, x.until())
 }
 
-// startOn passes the request to c. If it returns false, the reason is in x.a.err.
+// startOn passes the request to c. If it returns false, the reason is in x.a.err. If x has a
+// lane, it must have joined the flight.
 func (x *async) startOn(c *remoting.Conn, deadline time.Time) (gone bool) {
 	x.attempted = true
 	if _, err := c.Start(x, deadline, remoting.Later); err != nil {
+		if x.ordered() {
+			x.r.flight.leave()
+		}
 		x.a.err = err
 		return false
 	}
@@ -194,7 +206,7 @@ func (x *async) Done(f *wire.Frame, err error) {
 
 // partDone passes x on when both events of partsDone have happened.
 func (x *async) partDone() {
-	if x.partsDone.Add(1) < 2 {
+	if x.partsDone.Add(1) < 2 || x.ordered() && x.leaveFlight() {
 		return
 	}
 	if x.a.err == nil && statusOf(x.a.code) == rocketmq.SendOK {
@@ -203,6 +215,7 @@ func (x *async) partDone() {
 		x.p.deliverer.add(x)
 		return
 	}
+	x.failedAt = time.Now()
 	x.p.helpers.add(x)
 }
 
@@ -221,7 +234,9 @@ func (x *async) help() {
 		x.end(err)
 	}
 	for next := l.next(k); next != nil; next = l.next(k) {
-		next.began = time.Now()
+		if !next.attempted {
+			next.began = time.Now()
+		}
 		if !next.proceed() {
 			p.helpers.add(next) // other lanes get their turn first
 			return
@@ -249,7 +264,11 @@ func (x *async) proceedBlocking() (err error) {
 		}
 	}
 	for {
-		if _, again, err := x.nextStep(x.ctx, x.a, x.a.err); !again {
+		if x.steppedBack {
+			if err := x.resume(); err != nil {
+				return x.fail(err)
+			}
+		} else if _, again, err := x.nextStep(x.ctx, x.a, x.a.err); !again {
 			return err
 		}
 		if x.connectAndStart() {
@@ -264,6 +283,9 @@ func (x *async) connectAndStart() (gone bool) {
 	if err != nil {
 		x.a.err = err
 		return false
+	}
+	if x.ordered() {
+		return x.startInOrder(c, by)
 	}
 	return x.startOn(c, by)
 }

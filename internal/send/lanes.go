@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gorocketmq/rocketmq/internal/fifo"
+	"github.com/gorocketmq/rocketmq/internal/heap"
 )
 
 // lane identifies asynchronous sends that must not overtake each other: those for one
@@ -32,18 +32,21 @@ func laneOf(x *async) lane {
 type lanes struct {
 	count atomic.Int32 // len(followers); spares the lock while nothing waits
 
+	places atomic.Uint64 // the last async.place
+
 	mu        sync.Mutex // guards followers
-	followers map[lane]*fifo.Queue[follower]
+	followers map[lane]*heap.Heap[follower]
 }
 
 // follower is a send that waits for its turn. It ends with its context, because the
 // leader may have a later deadline.
 type follower struct {
 	x     *async
+	place uint64
 	claim func() bool // false if the context has ended x
 }
 
-// follow puts x at the end of lane k. It returns false if the lane has no leader.
+// follow puts x at its place in lane k. It returns false if the lane has no leader.
 func (l *lanes) follow(k lane, x *async) bool {
 	if l.count.Load() == 0 || k == (lane{}) {
 		return false
@@ -65,11 +68,23 @@ func (l *lanes) lead(k lane, x *async) bool {
 		return false
 	}
 	if l.followers == nil {
-		l.followers = make(map[lane]*fifo.Queue[follower])
+		l.followers = make(map[lane]*heap.Heap[follower])
 	}
-	l.followers[k] = new(fifo.Queue[follower])
+	q := heap.New(func(a, b follower) bool { return a.place < b.place })
+	l.followers[k], x.leads = &q, true
 	l.count.Add(1)
 	return true
+}
+
+// overtakes reports whether an earlier send than x has returned to its lane.
+func (l *lanes) overtakes(x *async) bool {
+	if l.count.Load() == 0 {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q := l.followers[x.lane]
+	return q != nil && (!x.leads || q.Len() > 0 && q.First().place < x.place)
 }
 
 // push adds x to lane k if that exists. l.mu is held.
@@ -78,7 +93,10 @@ func (l *lanes) push(k lane, x *async) bool {
 	if q == nil {
 		return false
 	}
-	q.Push(follower{x, context.AfterFunc(x.ctx, func() { x.end(x.fail(contextError(x.ctx))) })})
+	if x.place == 0 {
+		x.place = l.places.Add(1)
+	}
+	q.Push(follower{x, x.place, context.AfterFunc(x.ctx, func() { x.end(x.fail(contextError(x.ctx))) })})
 	return true
 }
 
@@ -92,6 +110,7 @@ func (l *lanes) next(k lane) *async {
 	defer l.mu.Unlock()
 	for q := l.followers[k]; q.Len() > 0; {
 		if f := q.Pop(); f.claim() {
+			f.x.leads = true
 			return f.x
 		}
 	}

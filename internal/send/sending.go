@@ -35,6 +35,8 @@ type sending struct {
 	last  rocketmq.Queue
 	began time.Time // without the time spent waiting for a route or connection
 
+	failedAt time.Time // of an asynchronous request, which may have waited for a helper since
+
 	unsent   bool   // the last attempt had no connection
 	tries    int    // failed requests, except the first GO_AWAY
 	avoid    string // broker of the last failed attempt
@@ -170,7 +172,7 @@ func (s *sending) dial(ctx context.Context) (*remoting.Conn, error) {
 			return nil, err
 		}
 		if s.r.addr == "" {
-			return nil, fmt.Errorf("%w: broker %q has no master, start it again or promote a replica", rocketmq.ErrUnavailable, s.r.name)
+			return nil, fmt.Errorf("%w: broker %q has no master, start it again or promote a replica; an elected group needs a majority of its members", rocketmq.ErrUnavailable, s.r.name)
 		}
 		c, err := s.p.rt.ConnBy(ctx, s.r.addr, s.until())
 		switch {
@@ -255,6 +257,9 @@ func (s *sending) nextStep(ctx context.Context, a *attempt, err error) (stored, 
 	s.failed = append(s.failed, rocketmq.Attempt{Queue: s.last, Addr: s.r.addr, Took: now.Sub(s.began), Err: err})
 	v := classify(err)
 	s.noteFailure(v, now)
+	if answered && v.away {
+		s.p.rt.NotServing(s.r.addr)
+	}
 	switch {
 	case ctx.Err() != nil:
 		return false, false, s.fail(contextError(ctx))
@@ -282,11 +287,12 @@ func (s *sending) nextStep(ctx context.Context, a *attempt, err error) (stored, 
 const electionTime = time.Second
 
 // mayGetMaster reports whether a broker that refuses messages may get another master. It
-// does not if the name servers still list the one that refuses: then its disk is full, for
+// does not if it has no replicas and the name servers still list it: then its disk is full, for
 // example.
 func (s *sending) mayGetMaster(now time.Time) bool {
 	rt, ok := s.p.rt.CachedRoute(s.t.wire)
-	return !ok || rt.MasterOf(s.last.Broker) != s.r.addr || s.p.cfg.Retries > 0 && now.Sub(s.start) < electionTime
+	return !ok || rt.MasterOf(s.last.Broker) != s.r.addr || s.p.cfg.Retries > 0 &&
+		(now.Sub(s.start) < electionTime || rt.Brokers[s.last.Broker].Replicated())
 }
 
 // next chooses the queue after a failure. If its broker has already failed in this
@@ -336,7 +342,15 @@ func (s *sending) pauseUntil(ctx context.Context, n int, last error) time.Time {
 	case n == 1 && errors.Is(last, rocketmq.ErrConnection) && s.p.rt.Connected(ctx, s.r.addr) != nil: // it is back
 		return time.Time{}
 	}
-	return time.Now().Add(jitter(retryDelays(last).Delay(n - 1)))
+	from := time.Now()
+	if !s.failedAt.Before(s.began) {
+		from = s.failedAt
+	}
+	if errors.Is(last, rocketmq.ErrUnavailable) && s.tb.route.Brokers[s.last.Broker].Replicated() {
+		// No route shows it if the same master is elected again.
+		return from.Add(jitter(client.SeekPause(from.Sub(s.start))))
+	}
+	return from.Add(jitter(retryDelays(last).Delay(n - 1)))
 }
 
 // mayMove reports whether an error can mean that the broker is about to get another master.
@@ -434,12 +448,15 @@ func (s *sending) choose() (err error) {
 	if sel == nil {
 		sel = s.p.cfg.Selector
 	}
+	if tb.keyed != nil && !s.opts.Fixed && (sel != nil || s.m.ShardingKey != "") && time.Now().Before(tb.route.KeyedUntil) {
+		tb = tb.keyed
+	}
 	var i int
 	switch {
 	case s.opts.Fixed:
 		i, err = s.fixedQueue()
 	case sel != nil:
-		i, err = s.selectedQueue(sel)
+		i, err = s.selectedQueue(sel, tb.queues)
 	case s.m.ShardingKey != "":
 		i = selector.HashIndex(s.m.ShardingKey, len(tb.queues))
 	default:
@@ -498,13 +515,13 @@ func (s *sending) fixedQueue() (int, error) {
 }
 
 // selectedQueue returns the index of the queue that the selector chooses.
-func (s *sending) selectedQueue(sel selector.QueueSelector) (int, error) {
-	i, err := sel.Select(s.m, s.tb.queues, s.avoid)
+func (s *sending) selectedQueue(sel selector.QueueSelector, queues []rocketmq.Queue) (int, error) {
+	i, err := sel.Select(s.m, queues, s.avoid)
 	if err != nil {
 		return 0, fmt.Errorf("queue selector: %w", err)
 	}
-	if i < 0 || i >= len(s.tb.queues) {
-		return 0, fmt.Errorf("queue selector: index %d is outside of the %d queues", i, len(s.tb.queues))
+	if i < 0 || i >= len(queues) {
+		return 0, fmt.Errorf("queue selector: index %d is outside of the %d queues", i, len(queues))
 	}
 	return i, nil
 }

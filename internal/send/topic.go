@@ -24,10 +24,11 @@ type topics struct {
 
 // topic is one of them.
 type topic struct {
-	wire  string // with the namespace
-	bytes []byte // wire as bytes
-	table atomic.Pointer[table]
-	turn  atomic.Uint32 // counter for round-robin
+	wire    string // with the namespace
+	bytes   []byte // wire as bytes
+	table   atomic.Pointer[table]
+	turn    atomic.Uint32 // counter for round-robin
+	flights sync.Map      // *flight by the name of the broker
 }
 
 // table has the queues of a topic, prepared for sending. It is immutable.
@@ -39,11 +40,13 @@ type table struct {
 	// itself does not exist yet.
 	borrowed bool
 	made     time.Time
+	keyed    *table // of route.Keyed; usually nil
 }
 
 // ref is what an attempt needs to know about a queue.
 type ref struct {
 	broker *broker
+	flight *flight
 	name   []byte // of the broker
 	addr   string // of its master
 	id     int32
@@ -125,7 +128,13 @@ func (p *Pipeline) makeTable(ctx context.Context, name string) (*topic, *table, 
 	}
 	t := p.topics.add(name, wireName)
 	for {
-		tb := p.build(name, rt, borrowed)
+		tb := p.build(t, name, rt, rt.Publish, borrowed)
+		if len(rt.Keyed) > 0 && !borrowed {
+			tb.keyed = p.build(t, name, rt, rt.Keyed, false)
+		}
+		if len(rt.Publish) == 0 && len(rt.Masterless) > 0 && !borrowed {
+			return p.makeTable(ctx, name) // the master has gone meanwhile
+		}
 		if len(tb.queues) == 0 {
 			return nil, nil, fmt.Errorf("%w: no broker of topic %q takes messages", rocketmq.ErrNoQueue, name)
 		}
@@ -140,21 +149,22 @@ func (p *Pipeline) makeTable(ctx context.Context, name string) (*topic, *table, 
 	}
 }
 
-func (p *Pipeline) build(name string, rt *client.Route, borrowed bool) *table {
+func (p *Pipeline) build(t *topic, name string, rt *client.Route, queues []client.Queue, borrowed bool) *table {
 	tb := &table{route: rt, borrowed: borrowed, made: time.Now()}
-	for _, q := range rt.Publish {
+	for _, q := range queues {
 		if borrowed && q.ID >= p.autoQueues {
 			continue // the broker will create only the requested number of queues
 		}
 		tb.queues = append(tb.queues, rocketmq.Queue{Topic: name, Broker: q.Broker, ID: int(q.ID)})
-		tb.refs = append(tb.refs, p.ref(rt, q.Broker, q.ID))
+		tb.refs = append(tb.refs, p.ref(t, rt, q.Broker, q.ID))
 	}
 	return tb
 }
 
-func (p *Pipeline) ref(rt *client.Route, brokerName string, id int32) ref {
+func (p *Pipeline) ref(t *topic, rt *client.Route, brokerName string, id int32) ref {
 	addr := rt.MasterOf(brokerName)
-	return ref{broker: p.faults.broker(addr), name: []byte(brokerName), addr: addr, id: id}
+	f, _ := t.flights.LoadOrStore(brokerName, new(flight))
+	return ref{flight: f.(*flight), broker: p.faults.broker(addr), name: []byte(brokerName), addr: addr, id: id}
 }
 
 // noMasterError is returned by a send that has waited in vain for a master of these brokers.
@@ -162,7 +172,8 @@ type noMasterError struct{ brokers []string }
 
 // Error implements error.
 func (e *noMasterError) Error() string {
-	return fmt.Sprintf("no master in time: only replicas of %s are running, and they take no messages; start the master again, or promote a replica",
+	return fmt.Sprintf("no master in time: only replicas of %s are running, and they take no messages; start the master again, or promote a replica; "+
+		"an elected group has no master until a majority of its members can reach each other",
 		strings.Join(e.brokers, ", "))
 }
 

@@ -166,6 +166,12 @@ func (p *Pipeline) Decide(ctx context.Context, d *Decision) error {
 	}
 	s := sending{p: p}
 	s.begin(ctx, time.Now())
+	if addr, _ := p.holder(topic, d); d.FromCheck && addr != d.Addr && p.rt.Replicated(topic, d.Broker) {
+		// A replica that asks has taken over. Without a new route the known one is tried.
+		fetch, cancel := context.WithDeadline(ctx, s.until())
+		_, _ = p.rt.FetchRoute(fetch, topic)
+		cancel()
+	}
 	r := masterRequest{p, topic, s.deadline}
 	return r.run(ctx, func(ctx context.Context, by time.Time) result {
 		ignored, err := r.decide(ctx, d, by)
@@ -201,7 +207,10 @@ func (r *masterRequest) decide(ctx context.Context, d *Decision, by time.Time) (
 	}
 	refused := &rocketmq.BrokerError{Op: wire.RequestName(wire.ReqEndTransaction), Addr: addr, Code: rocketmq.Code(f.Code), Remark: string(f.Remark)}
 	switch f.Code {
+	case wire.RespServiceNotAvailable:
+		p.rt.NotServing(addr)
 	case wire.RespSlaveNotAvailable:
+		p.rt.NotServing(addr)
 		// In the answer to a send this code means that the message is stored.
 		return true, fmt.Errorf("%w: the broker is a replica: %v", rocketmq.ErrUnavailable, refused)
 	case wire.RespFlushDiskTimeout, wire.RespFlushSlaveTimeout:
