@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -117,6 +118,9 @@ func (q *queue) raiseSent(off int64) bool {
 // Done implements [remoting.Exchange].
 func (x *offsetRequest) Done(f *wire.Frame, err error) {
 	if err == nil && f.Code != wire.RespSuccess {
+		if f.Code == wire.RespServiceNotAvailable {
+			x.q.c.cfg.Runtime.NotServing(x.addr)
+		}
 		err = &rocketmq.BrokerError{Op: "UPDATE_CONSUMER_OFFSET", Code: rocketmq.Code(f.Code), Remark: string(f.Remark)}
 	}
 	x.done(x, err)
@@ -234,6 +238,11 @@ func (o brokerOffsets) commit(ctx context.Context, qs []*queue) {
 // commitNow returns one error for each broker that cannot be reached, and one for each
 // queue that was refused.
 func (o brokerOffsets) commitNow(ctx context.Context, qs []*queue, all bool) error {
+	replicated := slices.ContainsFunc(qs, (*queue).replicated)
+	return o.c.cfg.Runtime.AcrossElection(ctx, replicated, func() error { return o.commitOnce(ctx, qs, all) })
+}
+
+func (o brokerOffsets) commitOnce(ctx context.Context, qs []*queue, all bool) error {
 	var (
 		mu       sync.Mutex // guards the two below
 		errs     []error

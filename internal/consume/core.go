@@ -59,6 +59,7 @@ type core struct {
 	cancelHandlers context.CancelCauseFunc
 
 	rebalanceKick, commitKick, heartbeatKick chan struct{} // one slot each
+	commitHurry                              chan struct{} // one slot: ends the pause between commits
 
 	mu              sync.Mutex // guards all below
 	closing         bool       // no queue may be added
@@ -92,7 +93,8 @@ func newCore(cfg Config, r role) *core {
 		role:      r, newState: func(int64) modeState { return doneState{} },
 		membership: nonMember{}, timers: newTimers(), epoch: time.Now(),
 		rebalanceKick: make(chan struct{}, 1), commitKick: make(chan struct{}, 1), heartbeatKick: make(chan struct{}, 1),
-		ready: make(chan struct{}), starting: make(map[rocketmq.Queue]*queue),
+		commitHurry: make(chan struct{}, 1),
+		ready:       make(chan struct{}), starting: make(map[rocketmq.Queue]*queue),
 		table: make(map[rocketmq.Queue]*queue), releasing: make(map[rocketmq.Queue]*queue), dialing: make(map[string][]*queue),
 	}
 	c.listener.f = cfg.OnRebalance
@@ -126,6 +128,7 @@ func (c *core) start(ctx context.Context, background ...func(context.Context)) {
 		c.membership.start(ctx)
 		defer c.cfg.Runtime.OnRouteChange(c.routeChanged)()
 		defer c.cfg.Runtime.OnOutage(c.serverChanged)()
+		defer c.cfg.Runtime.WatchMasters(string(c.groupWire))()
 		c.rebalanceLoop(ctx)
 	})
 }
@@ -302,6 +305,7 @@ func (c *core) commitLoop(ctx context.Context) {
 		c.offsets.commit(ctx, c.queues())
 		pause.Reset(commitPause)
 		select {
+		case <-c.commitHurry:
 		case <-ctx.Done():
 			return
 		case <-pause.C:

@@ -259,7 +259,7 @@ func (l *locked) awaitHandler(ctx context.Context, q *queue) bool {
 // connectionLost renews the locks: a broker that was restarted has none.
 func (l *locked) connectionLost(broker string) { l.locks.askSoon(broker) }
 
-// masterChanged asks for the locks at once: the new master does not have them.
+// masterChanged asks for the locks at once: the new master may not have them.
 func (l *locked) masterChanged(broker string) { l.locks.askNow(broker) }
 
 func (l *locked) needsMaster() bool { return true } // it has the locks
@@ -386,7 +386,7 @@ func (l *locked) call(ctx context.Context, code int32, broker string, qs []*queu
 		}
 	}
 	if addr == "" {
-		return nil, fmt.Errorf("queue locks of broker %s: no master is known", broker)
+		return nil, fmt.Errorf("queue locks of broker %s: no master is known: %w", broker, rocketmq.ErrUnavailable)
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -414,7 +414,12 @@ func (l *locked) unlock(ctx context.Context, broker string, qs []*queue) error {
 	if len(held) == 0 {
 		return nil
 	}
-	if _, err = l.call(ctx, wire.ReqUnlockBatchMQ, broker, held); err != nil {
+	// The next leader of an elected group has the locks, too.
+	err = l.c.cfg.Runtime.AcrossElection(ctx, held[0].replicated(), func() error {
+		_, err := l.call(ctx, wire.ReqUnlockBatchMQ, broker, held)
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("unlocking queues of broker %s: %w", broker, err)
 	}
 	return nil

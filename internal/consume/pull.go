@@ -29,6 +29,10 @@ const (
 	// pullsOfDamaged is how often a record that cannot be decoded is pulled. Only the
 	// answer may have been damaged, and not the record.
 	pullsOfDamaged = 3
+	// For settleTime a new master may refuse pulls, because it has not had a heartbeat yet. They
+	// are repeated after settleDelay.
+	settleTime  = time.Second
+	settleDelay = 100 * time.Millisecond
 )
 
 var (
@@ -344,6 +348,8 @@ func (q *queue) pullRefused(f *wire.Frame) {
 	case wire.RespSubscriptionNotExist, wire.RespSubscriptionNotLatest,
 		wire.RespFilterDataNotExist, wire.RespFilterDataNotLatest:
 		q.c.heartbeatSoon() // the broker has not had the latest one
+	case wire.RespServiceNotAvailable:
+		q.c.cfg.Runtime.NotServing(q.address())
 	case wire.RespTopicNotExist, wire.RespNotLeaderForQueue:
 		q.c.rebalanceSoon()
 	}
@@ -374,6 +380,11 @@ func (q *queue) pullFailed(err error, started uint64) {
 		wait = flowControlDelay
 	case errors.As(err, &be) && be.Code == rocketmq.CodeFlowControl:
 		wait = flowControlDelay
+	case be != nil && !q.replica && time.Since(q.movedAt) < settleTime:
+		wait, q.failures = settleDelay, 0
+	}
+	if next, _ := q.sourceLocked(); next != "" && next != q.asked {
+		wait, q.failures = 0, 0 // the failure says nothing about that server
 	}
 	if q.source != client.MasterID {
 		q.source, q.noReplica = client.MasterID, time.Now().Add(replicaPause)

@@ -195,6 +195,14 @@ func (p *Puller) Committed(ctx context.Context, q rocketmq.Queue) (off int64, fo
 
 // Commit sets the group's offset of a queue, and waits for the broker.
 func (p *Puller) Commit(ctx context.Context, q rocketmq.Queue, off int64) error {
+	_, topic, err := p.keeper(ctx, q)
+	if err != nil {
+		return err
+	}
+	return p.rt.AcrossElection(ctx, p.rt.Replicated(topic, q.Broker), func() error { return p.commitOnce(ctx, q, off) })
+}
+
+func (p *Puller) commitOnce(ctx context.Context, q rocketmq.Queue, off int64) error {
 	addr, topic, err := p.keeper(ctx, q)
 	if err != nil {
 		return err

@@ -68,6 +68,7 @@ type queue struct {
 	unmoved   bool   // the last answer moved the offset to where it was
 	sentAt    time.Time
 
+	movedAt   time.Time // when the servers of a broker with replicas changed last
 	noReplica time.Time // until then no replica is asked
 
 	received int64     // messages that have come into the cache

@@ -76,7 +76,9 @@ func (r *retrier) sendCopy(ctx context.Context, f failedMessage, down map[string
 			return
 		}
 	}
-	r.notStored(f, err)
+	if !r.awaitMaster(f, err) {
+		r.notStored(f, err)
+	}
 }
 
 // resend is SEND_MESSAGE_V2 of one copy.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -27,6 +28,9 @@ type failedMessage struct {
 	tried  int             // how many brokers were sent the copy
 	err    error           // why the last of them did not take it
 	settle func(err error) // finishes or retries the message instead of the retrier; may be nil
+
+	fellBack bool      // copy is set only because the broker did not take the message back
+	waiting  time.Time // since when it waits for a new master; zero: it does not
 }
 
 // newFailedMessage takes message i of w.
@@ -69,7 +73,7 @@ func (r *retrier) add(f failedMessage) { r.put(f, 1) }
 
 // tryCopy continues with a copy after a broker has refused a message.
 func (r *retrier) tryCopy(f failedMessage) {
-	f.copy = true
+	f.fellBack, f.copy = f.fellBack || !f.copy, true
 	r.put(f, 0)
 }
 
@@ -131,7 +135,7 @@ func (r *retrier) send(ctx context.Context, f failedMessage, down map[string]err
 		r.sendCopy(ctx, f, down)
 	default:
 		if r.start(ctx, f.q.topic.masterOnly(f.q.key.Broker), &sendBack{r: r, f: f}, down) != nil {
-			f.copy = true
+			f.fellBack, f.copy = true, true
 			r.sendCopy(ctx, f, down)
 		}
 	}
@@ -164,6 +168,21 @@ func (r *retrier) stored(f failedMessage) {
 	r.removePending()
 }
 
+// awaitMaster sends a message again soon if its broker may be electing a master, and reports
+// whether it will.
+func (r *retrier) awaitMaster(f failedMessage, err error) bool {
+	if f.waiting.IsZero() {
+		f.waiting = time.Now()
+	}
+	waited := time.Since(f.waiting)
+	if waited >= requestTimeout || !f.q.replicated() || err != errNoRetryBroker && !client.MasterGone(err) {
+		return false
+	}
+	f.copy, f.tried, f.err = f.copy && !f.fellBack, 0, nil
+	r.c.timers.after(max(client.SeekPause(waited), settleDelay), func() { r.put(f, 0) })
+	return true
+}
+
 // notStored keeps a message of which no broker has taken a copy. One that has attempts left
 // is handled once more here, as a new attempt, with a view of its own: the application may
 // still hold the one before. For a dead letter, or a message that no subscription is for,
@@ -176,6 +195,7 @@ func (r *retrier) notStored(f failedMessage, err error) {
 	case f.out.DelayLevel < 0 || f.out.Kind == Unclaimed:
 		r.c.logNotStored(f.view, err)
 		again := f
+		again.waiting = time.Time{}
 		again.copy, again.tried, again.err = f.needsCopy(), 0, nil
 		r.c.timers.after(localRetry, func() {
 			if !f.q.stopped.Load() {

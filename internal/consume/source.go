@@ -1,6 +1,8 @@
 package consume
 
 import (
+	"time"
+
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
@@ -35,6 +37,10 @@ func (q *queue) sourceLocked() (addr string, replica bool) {
 // pull that waits at the wrong server.
 func (q *queue) recheckSource() {
 	q.mu.Lock()
+	if q.replicated() {
+		// A replica may have dropped the offset that it was sent, and be the master now.
+		q.commitTime, q.movedAt = time.Time{}, time.Now()
+	}
 	addr, _ := q.sourceLocked()
 	waits := q.phase == phaseWaiting && addr != "" && !q.c.cfg.Runtime.Down(addr)
 	if waits {
@@ -70,13 +76,18 @@ func (q *queue) redirectPull(conn *remoting.Conn, token remoting.Token, n uint64
 // masterChanged is called when a broker has another master, or when one of its servers goes down
 // or comes back.
 func (c *core) masterChanged(broker string) {
+	replicated := false
 	for _, q := range c.queues() {
 		if q.key.Broker == broker {
 			q.recheckSource()
+			replicated = replicated || q.replicated()
 		}
 	}
 	c.ownership.masterChanged(broker)
 	c.commitSoon()
+	if replicated {
+		kick(c.commitHurry)
+	}
 	c.rebalanceSoon()
 }
 

@@ -198,6 +198,12 @@ func (t *topic) masterOnly(broker string) string {
 	return r.MasterOf(broker)
 }
 
+// replicated reports whether the queue's broker has replicas, and so may get another master.
+func (q *queue) replicated() bool {
+	r := q.topic.route.Load()
+	return r != nil && r.Brokers[q.key.Broker].Replicated()
+}
+
 // keep reports whether a message with this tag is wanted: brokers only compare hash codes.
 // Messages of the retry topic were checked when they came the first time.
 func (t *topic) keep(tag string) bool { return t.retry || t.tags.Match(tag) }

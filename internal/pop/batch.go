@@ -66,12 +66,12 @@ func (c *Consumer) ackBatch(ctx context.Context, t *topic, broker string, all []
 	if len(some) == 1 {
 		return all[some[0]].ack(ctx)
 	}
-	addr, err := c.master(t, broker)
-	if err != nil {
-		return err
-	}
+	first := all[some[0]] // to expire
 	body := wire.BatchAck{Broker: broker}
 	for _, i := range some {
+		if all[i].Deadline().Before(first.Deadline()) {
+			first = all[i]
+		}
 		h := &all[i].handle
 		if n := len(body.Acks); n > 0 && sameCheckpoint(&body.Acks[n-1], h) && body.Acks[n-1].Add(h.Offset) {
 			continue
@@ -85,7 +85,14 @@ func (c *Consumer) ackBatch(ctx context.Context, t *topic, broker string, all []
 		}
 		body.Acks = append(body.Acks, acks)
 	}
-	_, err = c.cfg.Runtime.Call(ctx, addr, &wire.Command{Code: wire.ReqBatchAckMessage, Body: body.AppendJSON(nil)})
+	err := first.atMaster(ctx, func() error {
+		addr, err := c.master(t, broker)
+		if err != nil {
+			return err
+		}
+		_, err = c.cfg.Runtime.Call(ctx, addr, &wire.Command{Code: wire.ReqBatchAckMessage, Body: body.AppendJSON(nil)})
+		return err
+	})
 	var be *rocketmq.BrokerError
 	if errors.As(err, &be) && be.Code == rocketmq.CodeNotSupported {
 		return errNoBatches

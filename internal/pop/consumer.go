@@ -135,8 +135,10 @@ func (c *Consumer) open(ctx context.Context) error {
 	}
 	noRoutes := c.cfg.Runtime.OnRouteChange(func(string, *client.Route, *client.Route) { c.serverChanged("") })
 	noOutages := c.cfg.Runtime.OnOutage(c.serverChanged)
+	noWatch := c.cfg.Runtime.WatchMasters(c.group)
 	c.mu.Lock()
 	c.released = func() {
+		noWatch()
 		noRoutes()
 		noOutages()
 		release()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -126,11 +127,20 @@ func (d *Delivery) Extend(ctx context.Context, invisible time.Duration) error {
 	return nil
 }
 
-// request sends an acknowledgement, or another request with the same fields. If there is no
-// master, or it cannot be reached, request repeats it at a new one that appears in time.
-func (d *Delivery) request(ctx context.Context, code int32, invisible int64) (*wire.Frame, error) {
-	rt := d.c.cfg.Runtime
-	until := time.Now().Add(rt.RequestTimeout())
+// request sends an acknowledgement, or another request with the same fields.
+func (d *Delivery) request(ctx context.Context, code int32, invisible int64) (f *wire.Frame, err error) {
+	err = d.atMaster(ctx, func() (err error) {
+		f, err = d.requestOnce(ctx, code, invisible)
+		return err
+	})
+	return f, err
+}
+
+// atMaster calls attempt. If there is no master, or it cannot be reached, it does so again for a
+// new one that appears before the handle expires.
+func (d *Delivery) atMaster(ctx context.Context, attempt func() error) error {
+	rt, began := d.c.cfg.Runtime, time.Now()
+	until := began.Add(rt.RequestTimeout())
 	if by, ok := ctx.Deadline(); ok && by.Before(until) {
 		until = by
 	}
@@ -139,13 +149,19 @@ func (d *Delivery) request(ctx context.Context, code int32, invisible int64) (*w
 	}
 	for {
 		known, _ := rt.CachedRoute(d.topic.wireName)
-		f, err := d.requestOnce(ctx, code, invisible)
-		if !errors.Is(err, rocketmq.ErrConnection) && !errors.Is(err, rocketmq.ErrUnavailable) {
-			return f, err
+		err := attempt()
+		if !client.MasterGone(err) {
+			return err
 		}
 		rt.RefreshRoute(d.topic.wireName)
-		if !rt.AwaitRouteChange(ctx, d.topic.wireName, known, until) {
-			return nil, err
+		// No route shows it if the same master is elected again.
+		next := time.Now().Add(client.SeekPause(time.Since(began)))
+		last := !next.Before(until) || !rt.Replicated(d.topic.wireName, d.Queue.Broker)
+		if last {
+			next = until
+		}
+		if !rt.AwaitRouteChange(ctx, d.topic.wireName, known, next) && (last || ctx.Err() != nil) {
+			return err
 		}
 	}
 }

@@ -61,7 +61,7 @@ func (c *Consumer) sweep(ctx context.Context, all []*target, limit int, invisibl
 			return nil, err
 		}
 		got, more, err := c.pop(ctx, x, addr, limit, invisible)
-		c.notePop(x, len(got) > 0, more, err)
+		c.notePop(x, addr, len(got) > 0, more, err)
 		if got = c.deliverable(ctx, x, got); len(got) > 0 {
 			return got, nil
 		}

@@ -101,9 +101,9 @@ func (c *Consumer) serverChanged(addr string) {
 }
 
 // notePop updates a target after a POP. more is how many messages the broker has left.
-func (c *Consumer) notePop(x *target, found bool, more int64, err error) {
+func (c *Consumer) notePop(x *target, addr string, found bool, more int64, err error) {
 	if err != nil {
-		c.backOff(x, err)
+		c.backOff(x, addr, err)
 		return
 	}
 	c.mu.Lock()
@@ -125,9 +125,13 @@ func (c *Consumer) notePop(x *target, found bool, more int64, err error) {
 	}
 }
 
-// backOff sets when a target may be asked again after a failure.
-func (c *Consumer) backOff(x *target, err error) {
+// backOff sets when a target may be asked again after a failure at addr.
+func (c *Consumer) backOff(x *target, addr string, err error) {
 	c.mu.Lock()
+	if x.addr != addr { // there is another master already
+		c.mu.Unlock()
+		return
+	}
 	wait := failureDelays.Delay(x.failures)
 	if fatal(err) {
 		wait = refusedDelay
@@ -143,6 +147,9 @@ func (c *Consumer) backOff(x *target, err error) {
 	}
 	var be *rocketmq.BrokerError
 	notMaster := errors.As(err, &be) && be.Code == rocketmq.CodeServiceNotAvailable
+	if notMaster {
+		c.cfg.Runtime.NotServing(addr)
+	}
 	if notMaster || errors.Is(err, rocketmq.ErrTopicNotFound) || errors.Is(err, remoting.ErrConnection) {
 		c.cfg.Runtime.RefreshRoute(x.topic.wireName)
 	}
@@ -174,7 +181,7 @@ func (c *Consumer) watchLocked(x *target) {
 		began := time.Now()
 		has, err := c.notify(ctx, x.topic, addr)
 		if err != nil && ctx.Err() == nil {
-			c.backOff(x, err)
+			c.backOff(x, addr, err)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
