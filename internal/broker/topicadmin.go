@@ -95,6 +95,9 @@ func (b *Broker) putTopics(ctx context.Context, limit time.Duration, cfgs ...wir
 			return err
 		}
 	}
+	if len(cfgs) == 0 {
+		return nil
+	}
 	var names []string
 	for _, cfg := range cfgs {
 		event := "topic changed"
