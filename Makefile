@@ -108,6 +108,12 @@ bench-replicas: ## masters with a slave, also Apache 5.3.3: rates, CPU, catching
 	cd bench && $(GO) build -o $(BIN)/mqbench .
 	$(BIN)/mqbench -replicas -apache 5.3.3 -interop "$(CURDIR)/interop" -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
 
+.PHONY: bench-elected
+bench-elected: ## a group of three against a single broker and Apache's DLedger 4.9.7; needs a JDK and Maven (BENCHFLAGS)
+	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
+	cd bench && $(GO) build -o $(BIN)/mqbench .
+	$(BIN)/mqbench -elected -apache 4.9.7 -interop "$(CURDIR)/interop" -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
+
 .PHONY: ci
 ci: ## what the server runs
 	bash .ci/run

@@ -33,6 +33,9 @@
 // within every round. The ratios of rates, CPU per message, latency at a fixed
 // rate, memory and startup time are printed next to the required values.
 //
+// With -elected (make bench-elected) it compares a group of three that elects its master
+// with a single broker, and with a DLedger group of Apache.
+//
 // With -replicas (make bench-replicas) it measures masters with one slave: how much
 // waiting for the slave costs, what the slave needs, and how fast it catches up.
 //
@@ -103,13 +106,17 @@ func main() {
 	flag.DurationVar(&s.java.warm, "javawarm", 30*time.Second, "with -apache: minimum duration of the warm-up")
 	flag.IntVar(&s.java.warmMin, "javawarmcount", 300_000, "with -apache: minimum number of messages in the warm-up")
 	replicas := flag.Bool("replicas", false, "measure masters with a slave, also those of -apache (see make bench-replicas)")
-	flag.Int64Var(&s.warmMiB, "warmmem", 3072, "with -replicas: MiB of memory to use and free before each measurement")
+	elected := flag.Bool("elected", false, "measure groups that elect their master, also those of -apache (see make bench-elected)")
+	flag.Int64Var(&s.warmMiB, "warmmem", 3072, "with -replicas and -elected: MiB of memory to use and free before each measurement")
 	flag.DurationVar(&s.idle, "idle", 3*time.Second, "with -apache: time after the first message when idle memory is measured")
 	flag.Parse()
 	s.on = strings.Split(*on, ",")
 	run := suite
 	if *versions != "" {
 		s.java.versions, run = strings.Split(*versions, ","), versus
+	}
+	if *elected {
+		run = elections
 	}
 	if *replicas {
 		run = replication
