@@ -41,6 +41,7 @@ func (b *Broker) startElection(ls *listeners) error {
 // adoptView changes the role. The caller must hold b.changing.
 func (b *Broker) adoptView(ctx context.Context, v elect.View) error {
 	if b.role() != Slave && !v.Serving {
+		b.log.Warn("lost the lead of the group; the usual causes are the network and a slow or full disk", "term", v.Term)
 		b.stepDown()
 	}
 	if b.role() != Slave {

@@ -25,6 +25,9 @@ const (
 	// Try is like Later but never waits: if the output buffer is full, it fails with
 	// [ErrBusy]. It is for [Exchange.Done] and handlers, which must not block the reader.
 	Try
+	// Now is like Inline, but does not yield, and fails like Try if the output buffer is full. It is
+	// for small frames of a caller that has the connection to itself.
+	Now
 )
 
 // Appender encodes a frame. AppendFrame appends one frame with the given opaque to dst and
@@ -176,8 +179,8 @@ func (c *Conn) request(a Appender, opaque int32) (writer bool, err error) {
 
 // launch writes the output, or leaves that to the flusher. The caller must be the writer.
 func (c *Conn) launch(m Mode, yield bool) {
-	if m == Inline && c.resumable {
-		c.write(true, yield)
+	if (m == Inline || m == Now) && c.resumable {
+		c.write(true, yield && m != Now)
 		return
 	}
 	c.watch()
@@ -190,7 +193,7 @@ func (c *Conn) waitRoom(deadline time.Time, m Mode) error {
 	if room == nil {
 		return nil
 	}
-	if m == Try {
+	if m == Try || m == Now {
 		return ErrBusy
 	}
 	return c.waitRoomSlow(room, deadline)

@@ -30,7 +30,7 @@ const (
 )
 
 // maxInflight is how many messages with entries a follower may owe an answer to.
-const maxInflight = 8
+const maxInflight = 2
 
 var errClosed = errors.New("the broker is closing")
 
@@ -56,6 +56,7 @@ type Node struct {
 	applied     uint64
 	serving     bool  // the store accepts messages
 	servingFrom int64 // the end of the log when it began to
+	pacer       pacer
 	hurry       hurry
 	report      report
 
@@ -70,6 +71,7 @@ func Open(cfg Config) (*Node, error) {
 		cfg: cfg, turn: run.NewTurn(), group: run.NewGroup(context.Background()),
 		links: map[Peer]*link{}, callers: map[uint64]*remoting.Conn{}, report: report{troubled: map[string]int{}},
 	}
+	n.pacer.due = make(chan struct{}, 1)
 	var err error
 	if n.storage, err = openStorage(&n.cfg); err != nil {
 		return nil, err
@@ -170,6 +172,8 @@ func (n *Node) run(ctx context.Context) {
 			return
 		case <-ticker.C():
 			_ = n.handle(ctx, n.tick)
+		case <-n.pacer.due:
+			_ = n.handle(ctx, n.releaseHeld)
 		case <-n.storage.log.Pending():
 			_ = n.handle(ctx, n.propose)
 		}
@@ -215,8 +219,11 @@ func (n *Node) step(from *remoting.Conn, m *pb.Message, received records) error 
 	if isRequest(m.GetType()) {
 		n.callers[m.GetFrom()] = from
 	}
+	if n.holdBack(m) {
+		return nil
+	}
 	_ = n.raft.Step(m) // only fails for responses of removed members
-	if err := n.advance(received, m.GetType() == pb.MsgAppResp && !m.GetReject()); err != nil {
+	if err := n.advance(received, isAck(m)); err != nil {
 		return err
 	}
 	return n.propose()

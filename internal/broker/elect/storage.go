@@ -15,7 +15,7 @@ import (
 )
 
 // batchBytes is how many bytes of records a message has, unless a single entry has more.
-const batchBytes = 256 << 10
+const batchBytes = 768 << 10
 
 // span is the data of a normal entry: where its records are in the commit log. They are in one file.
 type span struct{ from, to int64 }

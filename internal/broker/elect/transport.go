@@ -20,6 +20,9 @@ import (
 // maxQueued is how many bytes may wait for a member. Further messages are dropped, and raft repeats them.
 const maxQueued = 32 << 20
 
+// directBytes of records fit into the buffers of the system, so writing them does not block.
+const directBytes = 32 << 10
+
 var errNotConnected = errors.New("not connected")
 
 func (n *Node) openTransport() {
@@ -27,7 +30,7 @@ func (n *Node) openTransport() {
 		Handler: n.serve, OnClose: n.disconnected, Logger: n.cfg.Logger, Encoding: wire.Binary,
 		// An entry is limited by its file. Memory is allocated as the bytes arrive.
 		MaxFrame:  int(min(n.cfg.Store.LogFileSize()+maxQueued, math.MaxInt32)),
-		HighWater: maxQueued, MaxOutput: math.MaxInt32, ReadBuffer: 4 * batchBytes,
+		HighWater: maxQueued, MaxOutput: math.MaxInt32, ReadBuffer: 2 * batchBytes,
 	}
 	pause := retry.Policy{Min: n.tickInterval(), Max: n.tickInterval()}
 	n.server = remoting.NewServer(remoting.ServerConfig{Config: cfg, TLS: n.cfg.TLS.Accept, TLSOnly: n.cfg.TLS.Required})
@@ -100,6 +103,7 @@ func (n *Node) sendOne(m *pb.Message) error {
 	}
 	n.out.m = m
 	defer n.out.release()
+	size, mode := 0, remoting.Now
 	for _, e := range m.Entries {
 		if sp, ok := spanOf(e); ok {
 			c, err := n.storage.log.Read(sp.from, sp.to)
@@ -107,7 +111,11 @@ func (n *Node) sendOne(m *pb.Message) error {
 				return err
 			}
 			n.out.chunks = append(n.out.chunks, c)
+			size += len(c.Data)
 		}
 	}
-	return conn.Oneway(&n.out, time.Time{}, remoting.Try)
+	if size > directBytes {
+		mode = remoting.Try
+	}
+	return conn.Oneway(&n.out, time.Time{}, mode)
 }

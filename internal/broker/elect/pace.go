@@ -1,0 +1,59 @@
+package elect
+
+import (
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/gorocketmq/rocketmq/internal/clock"
+)
+
+// Under load, only a majority needs each entry at once. The other followers get many in one message,
+// which saves them and the leader most system calls and flushes. For that, the leader holds back
+// acknowledgements that came too late to matter, and raft's flow control does the rest.
+
+// paceInterval is how long they are held back. If a fast follower fails, one commit takes that much longer.
+const paceInterval = 5 * time.Millisecond
+
+type pacer struct {
+	held  []*pb.Message
+	timer clock.Timer
+	due   chan struct{} // one slot
+}
+
+// holdBack reports whether a message is handled later, by releaseHeld.
+func (n *Node) holdBack(m *pb.Message) bool {
+	s, p := n.storage, &n.pacer
+	if !n.serving || !isAck(m) || m.GetTerm() != s.state.Term || m.GetIndex() > n.applied || m.GetIndex() <= s.Base.Index {
+		return false
+	}
+	if s.log.Stored()-s.table.at(m.GetIndex()).end >= batchBytes { // it is catching up
+		return false
+	}
+	switch p.held = append(p.held, m); {
+	case p.timer == nil:
+		p.timer = n.cfg.Liveness.AfterFunc(paceInterval, func() {
+			select {
+			case p.due <- struct{}{}:
+			default:
+			}
+		})
+	case len(p.held) == 1:
+		p.timer.Reset(paceInterval)
+	}
+	return true
+}
+
+func (n *Node) releaseHeld() error {
+	held := n.pacer.held
+	n.pacer.held = held[:0]
+	if !n.isLeader() {
+		return nil
+	}
+	for _, m := range held {
+		_ = n.raft.Step(m)
+	}
+	return n.advance(records{}, true)
+}
+
+func isAck(m *pb.Message) bool { return m.GetType() == pb.MsgAppResp && !m.GetReject() }
