@@ -47,6 +47,8 @@ type Config struct {
 	Clock    clock.Clock // compared with those of the other members
 	Liveness clock.Clock // for heartbeats and elections
 	Logger   *slog.Logger
+
+	broken rule // only set by tests
 }
 
 // Peer is the name of a member and the address at which the others reach it.

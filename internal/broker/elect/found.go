@@ -30,7 +30,7 @@ func (n *Node) founders() (list members, err error) {
 		list = append(list, member{Peer: p, ID: h.ID, BrokerID: int64(i) + 1})
 	}
 	switch founder := append(withLog, n.cfg.Peers[0].Name)[0]; {
-	case err != nil:
+	case err != nil && (n.cfg.obeys(foundWithAllPeers) || 2*len(list) <= len(n.cfg.Peers)):
 		return nil, err
 	case len(withLog) > 1:
 		return nil, fmt.Errorf("only one member of a new group may have messages, but %s have; empty the store directories of the others", strings.Join(withLog, " and "))
@@ -38,7 +38,7 @@ func (n *Node) founders() (list members, err error) {
 		return nil, fmt.Errorf("waiting for %s to found the group", founder)
 	}
 	for i := range list { // the others cannot lead before they have its messages and metadata
-		list[i].Learner = len(withLog) > 0 && list[i].Name != n.cfg.Self
+		list[i].Learner = len(withLog) > 0 && list[i].Name != n.cfg.Self && n.cfg.obeys(founderWithLogVotesAlone)
 	}
 	return list, nil
 }

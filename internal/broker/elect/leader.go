@@ -25,7 +25,8 @@ func (n *Node) established() bool {
 
 // mayServe reports whether the store accepts messages or can begin to.
 func (n *Node) mayServe() bool {
-	return n.serving || n.established() && n.storage.log.Committed() == n.storage.log.Stored()
+	return n.serving || n.established() && n.storage.log.Committed() == n.storage.log.Stored() ||
+		n.isLeader() && !n.cfg.obeys(serveWhenEstablished)
 }
 
 // asLeader calls f with the turn if this member leads. f may refuse by returning an error.

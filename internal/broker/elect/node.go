@@ -207,10 +207,10 @@ func (n *Node) tick() error {
 // step handles a message of another member.
 func (n *Node) step(from *remoting.Conn, m *pb.Message, received records) error {
 	s := n.storage
-	if n.raft == nil || m.GetTo() != s.ID { // or it is for the member that this one was before it lost data
+	if n.raft == nil || m.GetTo() != s.ID && n.cfg.obeys(ignoreFormerID) { // or it is for the member that this one was before it lost data
 		return nil
 	}
-	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() > s.table.last {
+	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() > s.table.last && n.cfg.obeys(newIDIfEntriesAreMissing) {
 		if err := errors.Join(n.resign(errDeposed), s.giveUpVote("it lacks entries that it has acknowledged")); err != nil {
 			return err
 		}
@@ -239,10 +239,13 @@ func (n *Node) advance(received records, quiet bool) error {
 			n.soft, changed = *rd.SoftState, true
 		}
 		// A leader flushes while its followers do. Others answer when they have.
-		if n.isLeader() {
+		if n.isLeader() || !n.cfg.obeys(answerAfterSaving) {
 			n.send(rd.Messages, quiet)
-		} else if err := n.resign(errDeposed); err != nil { // before other records take the place of ours
-			return err
+		}
+		if !n.isLeader() && n.cfg.obeys(resignBeforeFollowing) { // before other records take the place of ours
+			if err := n.resign(errDeposed); err != nil {
+				return err
+			}
 		}
 		if err := n.storage.save(&rd, received); err != nil {
 			return err

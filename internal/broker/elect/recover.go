@@ -22,7 +22,7 @@ func openStorage(cfg *Config) (*storage, error) {
 		return nil, fmt.Errorf("%s belongs to member %s, but dLegerSelfId is %s; a new member needs an empty directory", cfg.Dir, s.Name, cfg.Self)
 	case s.Name != cfg.Self:
 		s.Name, s.ID = cfg.Self, newID()
-	case s.Unsynced && cfg.Store.Crashed() && (cfg.BootID == "" || cfg.BootID != s.BootID):
+	case s.Unsynced && cfg.Store.Crashed() && (cfg.BootID == "" || cfg.BootID != s.BootID) && cfg.obeys(newIDAfterPowerLoss):
 		if err := s.giveUpVote("the machine may have lost power, and flushDiskType was ASYNC_FLUSH"); err != nil {
 			return nil, err
 		}
@@ -61,7 +61,7 @@ func (s *storage) recoverEntries() error {
 		return err
 	}
 	end, stored := s.table.end(), s.log.Stored()
-	if end > stored || end < s.log.Committed() {
+	if (end > stored || end < s.log.Committed()) && s.cfg.obeys(newIDIfFilesDisagree) {
 		if err := s.giveUpVote(fmt.Sprintf("the commit log ends at %d, and its list of entries at %d", stored, end)); err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (s *storage) recoverEntries() error {
 			return err
 		}
 	}
-	return s.trimLog()
+	return s.trimLog(removeRecordsWithoutUnit)
 }
 
 // changeIndexes returns the indexes of the entries that change the members, in order.

@@ -53,6 +53,9 @@ func (s *storage) update(change func(*state)) error {
 	next.Changes = map[uint64][]byte{}
 	maps.Copy(next.Changes, s.Changes)
 	change(&next)
+	if !s.cfg.obeys(saveVote) {
+		next.Vote = raft.None
+	}
 	if err := next.save(s.files); err != nil {
 		return err
 	}
@@ -140,7 +143,7 @@ func (s *storage) save(rd *raft.Ready, received records) error {
 		if err := s.table.truncate(first - 1); err != nil {
 			return err
 		}
-		if err := s.trimLog(); err != nil {
+		if err := s.trimLog(removeReplacedRecords); err != nil {
 			return err
 		}
 	}
@@ -151,7 +154,12 @@ func (s *storage) save(rd *raft.Ready, received records) error {
 }
 
 // trimLog removes records that have no unit. Committed ones stay, as all members have the same.
-func (s *storage) trimLog() error { return s.log.Truncate(max(s.table.end(), s.log.Committed())) }
+func (s *storage) trimLog(why rule) error {
+	if !s.cfg.obeys(why) {
+		return nil
+	}
+	return s.log.Truncate(max(s.table.end(), s.log.Committed()))
+}
 
 func (s *storage) appendRecords(entries []*pb.Entry, received records) error {
 	end := s.table.end()
@@ -168,7 +176,7 @@ func (s *storage) appendRecords(entries []*pb.Entry, received records) error {
 			return err
 		}
 	}
-	if !s.cfg.Sync {
+	if !s.cfg.Sync || !s.cfg.obeys(flushRecords) {
 		return nil
 	}
 	return s.log.Flush()
@@ -190,7 +198,7 @@ func (s *storage) appendUnits(entries []*pb.Entry) error {
 			return err
 		}
 	}
-	if !s.cfg.Sync {
+	if !s.cfg.Sync || !s.cfg.obeys(flushUnits) {
 		return nil
 	}
 	return s.table.flush()

@@ -1,0 +1,36 @@
+package elect
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/gorocketmq/rocketmq/internal/mfile"
+)
+
+// fallBehind stops a follower, and makes the others remove the files that it needs next.
+func (s *sim) fallBehind() *machine {
+	a, b, c := s.settle()
+	b.stop()
+	s.commit(a, 20)
+	s.pass(2 * DefaultTimeout) // the journal is copied and read
+	a.clean()
+	c.clean()
+	return b
+}
+
+func TestPowerLossWhileCopyingTheLog(t *testing.T) {
+	t.Parallel()
+	for n, crashed := 0, true; crashed; n++ {
+		crashed = false
+		t.Run(fmt.Sprintf("seed=%d", n), func(t *testing.T) {
+			mustHold(t, setup{seed: uint64(n)}, func(s *sim) {
+				b := s.fallBehind()
+				b.start()
+				last := b.disk.Ops() + n
+				b.crashAt(b.losePower, func(op mfile.CrashOp) bool { return op.N > last })
+				s.pass(DefaultTimeout)
+				crashed = b.process == nil
+			})
+		})
+	}
+}
