@@ -191,6 +191,7 @@ func (n *Node) tick() error {
 		return n.restart()
 	}
 	if n.storage.GroupID == 0 {
+		n.raft.Tick() // or it would refuse votes for ever, once it has heard a leader
 		return n.found()
 	}
 	if err := n.storage.compact(n.applied); err != nil {

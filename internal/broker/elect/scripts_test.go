@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 )
 
@@ -33,4 +35,15 @@ func TestPowerLossWhileCopyingTheLog(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The others have heard the founder, but lack the snapshot when it steps down.
+func TestFounderIsElectedAgain(t *testing.T) {
+	mustHold(t, setup{}, func(s *sim) {
+		s.net.drop(func(p packet) bool { return p.is(pb.MsgAppResp) || p.is(pb.MsgHeartbeatResp) })
+		for _, m := range s.machines {
+			m.start()
+		}
+		s.pass(electionTime)
+	})
 }
