@@ -103,7 +103,7 @@ func (n *Node) Close(flush bool) error {
 	_ = n.server.Close(n.group.Context()) // has ended, so nothing is waited for
 	n.pool.Close()
 	if flush {
-		err = errors.Join(err, n.storage.table.flush())
+		err = errors.Join(err, n.storage.flushAll())
 	}
 	return errors.Join(err, n.storage.table.seq.Close())
 }

@@ -22,7 +22,7 @@ func openStorage(cfg *Config) (*storage, error) {
 		return nil, fmt.Errorf("%s belongs to member %s, but dLegerSelfId is %s; a new member needs an empty directory", cfg.Dir, s.Name, cfg.Self)
 	case s.Name != cfg.Self:
 		s.Name, s.ID = cfg.Self, newID()
-	case s.Unsynced && cfg.Store.Crashed() && (cfg.BootID == "" || cfg.BootID != s.BootID) && cfg.obeys(newIDAfterPowerLoss):
+	case s.Unsynced && (cfg.BootID == "" || cfg.BootID != s.BootID) && cfg.obeys(newIDAfterPowerLoss):
 		if err := s.giveUpVote("the machine may have lost power, and flushDiskType was ASYNC_FLUSH"); err != nil {
 			return nil, err
 		}
@@ -37,6 +37,15 @@ func openStorage(cfg *Config) (*storage, error) {
 func (s *storage) giveUpVote(why string) error {
 	s.cfg.Logger.Warn("this member may have lost data; it has no vote until it has caught up with a leader", "why", why)
 	return s.update(func(st *state) { st.ID, st.Vote = newID(), 0 })
+}
+
+// flushAll flushes the entries of a member that is being closed, so that it keeps its vote when the
+// machine restarts. The store's abort file cannot tell that: a start that fails removes it too.
+func (s *storage) flushAll() error {
+	if err := errors.Join(s.log.Flush(), s.table.flush()); err != nil || !s.Unsynced {
+		return err
+	}
+	return s.update(func(st *state) { st.Unsynced = false })
 }
 
 // recover makes state, table and log agree, after a restart or a failed write.

@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 )
 
@@ -45,5 +46,27 @@ func TestFounderIsElectedAgain(t *testing.T) {
 			m.start()
 		}
 		s.pass(electionTime)
+	})
+}
+
+// A start that fails after the store was opened removes the store's evidence of the crash.
+func TestPowerLossIsNoticedAfterFailedStart(t *testing.T) {
+	mustHold(t, setup{}, func(s *sim) {
+		a, b := s.forgetMessage()
+		st, err := store.Open(b.storeConfig())
+		s.must(err)
+		s.must(st.Close())
+		s.withoutLeader(a)
+	})
+}
+
+func TestClosedMembersKeepTheirVotesAfterReboot(t *testing.T) {
+	mustHold(t, setup{async: true}, func(s *sim) {
+		s.settle()
+		for _, m := range s.machines {
+			m.stop()
+			m.losePower()
+			m.lostData = false
+		}
 	})
 }

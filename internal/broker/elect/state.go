@@ -26,7 +26,7 @@ type state struct {
 	Term uint64 `json:"term"`
 	Vote uint64 `json:"vote"`
 
-	Unsynced bool   `json:"unsynced"` // entries are acknowledged before they are on disk
+	Unsynced bool   `json:"unsynced"` // acknowledged entries may not be on disk
 	BootID   string `json:"bootID"`
 
 	snapshot
