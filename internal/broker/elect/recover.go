@@ -69,6 +69,11 @@ func (s *storage) recoverEntries() error {
 	if err := errors.Join(s.log.Flush(), s.table.recover(s.Base)); err != nil {
 		return err
 	}
+	if s.table.end() == s.Base.End { // without records, the store forgets where its log begins
+		if err := s.log.SkipTo(s.Base.End); err != nil {
+			return err
+		}
+	}
 	end, stored := s.table.end(), s.log.Stored()
 	if (end > stored || end < s.log.Committed()) && s.cfg.obeys(newIDIfFilesDisagree) {
 		if err := s.giveUpVote(fmt.Sprintf("the commit log ends at %d, and its list of entries at %d", stored, end)); err != nil {

@@ -70,3 +70,17 @@ func TestClosedMembersKeepTheirVotesAfterReboot(t *testing.T) {
 		}
 	})
 }
+
+// A log without records has no file that says where it begins.
+func TestRestartAfterSnapshotKeepsVote(t *testing.T) {
+	mustHold(t, setup{}, func(s *sim) {
+		b, sent := s.fallBehind(), false
+		s.net.drop(func(p packet) bool {
+			sent = sent || p.is(pb.MsgSnap)
+			return sent && p.to == b && p.is(pb.MsgApp)
+		})
+		b.start()
+		s.await("the snapshot", func() bool { return b.store.LogRange().Begin > 0 })
+		b.stop()
+	})
+}
