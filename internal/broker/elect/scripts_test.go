@@ -3,12 +3,43 @@ package elect
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 )
+
+func TestMajorityServesWhileFaultLasts(t *testing.T) {
+	t.Parallel()
+	faults := map[string]func(m, other *machine){
+		"killed":       func(m, _ *machine) { m.kill() },
+		"frozen":       func(m, _ *machine) { m.freeze() },
+		"full disk":    func(m, _ *machine) { m.fillDisk() },
+		"hanging disk": func(m, _ *machine) { m.flushTime.Store(int64(5 * time.Second)) },
+		"deaf":         func(m, _ *machine) { m.sim.net.drop(func(p packet) bool { return p.to == m }) },
+		"mute":         func(m, _ *machine) { m.sim.net.drop(func(p packet) bool { return p.from == m }) },
+		"one link":     func(m, other *machine) { m.sim.net.drop(func(p packet) bool { return p.from == m && p.to == other }) },
+	}
+	for name, fault := range faults {
+		for i, role := range []string{"leader", "follower"} {
+			t.Run(role+"/"+name, func(t *testing.T) {
+				mustHold(t, setup{}, func(s *sim) {
+					a, b, _ := s.settle()
+					pair := []*machine{a, b}
+					fault(pair[i], pair[1-i])
+					s.await("200 acknowledgements", func() bool {
+						if m := s.leader(); m != nil {
+							s.put(m, "a", 100)
+						}
+						return s.history.acked >= 200
+					})
+				})
+			})
+		}
+	}
+}
 
 // fallBehind stops a follower, and makes the others remove the files that it needs next.
 func (s *sim) fallBehind() *machine {
