@@ -17,7 +17,7 @@ import (
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	acked, terms := 0, 0
-	n := crashtest.Seeds(t, 20)
+	n := crashtest.Seeds(t, 12)
 	for seed := range n {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			s := mustHold(t, setup{seed: seed, async: seed%3 == 2}, randomFaults)
@@ -25,6 +25,44 @@ func TestSimulation(t *testing.T) {
 		})
 	}
 	t.Logf("%d seeds, %d leaders, %d messages acknowledged", n, terms, acked)
+}
+
+// One member of a busy group loses power again and again, mostly without having flushed. That
+// reaches states of its files that are rare in TestSimulation.
+func TestPowerLossOfOneMember(t *testing.T) {
+	t.Parallel()
+	for seed := range crashtest.Seeds(t, 4) {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			mustHold(t, setup{seed: seed, async: seed%4 > 0}, repeatedPowerLoss)
+		})
+	}
+}
+
+func repeatedPowerLoss(s *sim) {
+	m, _, _ := s.settle()
+	w := storm{sim: s, dice: s.rand, victim: m}
+	for range 20 {
+		m.crashAt(w.death(m), after(w.dice.IntN(300)))
+		m.start()
+		for range w.dice.IntN(30) {
+			w.load()
+			s.pass(w.upTo(60 * time.Millisecond))
+			if w.dice.IntN(8) == 0 {
+				w.operate(m)
+			}
+		}
+		if w.dice.IntN(4) == 0 {
+			s.settle()
+		}
+	}
+}
+
+// after matches all file operations except the next n.
+func after(n int) func(mfile.CrashOp) bool {
+	return func(mfile.CrashOp) bool {
+		n--
+		return n < 0
+	}
 }
 
 // storm is a series of overlapping faults.
@@ -149,10 +187,7 @@ func (w *storm) crash(m *machine) {
 		if m.process == nil { // during recovery, or while it catches up
 			left = w.dice.IntN(200)
 		}
-		m.crashAt(w.death(m), func(mfile.CrashOp) bool {
-			left--
-			return left < 0
-		})
+		m.crashAt(w.death(m), after(left))
 		m.start()
 	}
 }

@@ -8,7 +8,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
-	"github.com/gorocketmq/rocketmq/internal/mfile"
 )
 
 func TestMajorityServesWhileFaultLasts(t *testing.T) {
@@ -60,8 +59,7 @@ func TestPowerLossWhileCopyingTheLog(t *testing.T) {
 			mustHold(t, setup{seed: uint64(n)}, func(s *sim) {
 				b := s.fallBehind()
 				b.start()
-				last := b.disk.Ops() + n
-				b.crashAt(b.losePower, func(op mfile.CrashOp) bool { return op.N > last })
+				b.crashAt(b.losePower, after(n))
 				s.pass(DefaultTimeout)
 				crashed = b.process == nil
 			})
@@ -113,5 +111,16 @@ func TestRestartAfterSnapshotKeepsVote(t *testing.T) {
 		b.start()
 		s.await("the snapshot", func() bool { return b.store.LogRange().Begin > 0 })
 		b.stop()
+	})
+}
+
+func TestCatchingUpTakesSeveralBatches(t *testing.T) {
+	mustHold(t, setup{}, func(s *sim) {
+		a, b, _ := s.settle()
+		b.stop()
+		for range (maxInflight + 1) * batchBytes / simFileSize {
+			s.put(a, "a", simFileSize/2) // one per file
+		}
+		s.commit(a, 1)
 	})
 }
