@@ -205,6 +205,7 @@ func (n *node) stop(ctx context.Context) error {
 		return nil
 	}
 	n.markDown()
+	n.tap.unfreeze()
 	return b.Close(ctx)
 }
 
@@ -213,7 +214,6 @@ func (n *node) markDown() {
 	n.slave = n.broker().Role() == broker.Slave
 	n.returning = n.subscriptions(false)
 	n.set(nil)
-	n.tap.unfreeze()
 }
 
 func (n *node) kill(context.Context) error {
@@ -223,6 +223,7 @@ func (n *node) kill(context.Context) error {
 	}
 	n.markDown()
 	b.Kill()
+	n.tap.unfreeze() // only now, or it would serve what has arrived
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package testbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,20 +119,7 @@ func (c *cuts) any() bool {
 	return len(c.active) > 0
 }
 
-// wait waits until two servers can connect.
-func (c *cuts) wait(ctx context.Context, a, b string) error {
-	for {
-		ended := c.find(cut{a, b})
-		if ended == nil {
-			ended = c.find(cut{b, a})
-		}
-		if ended == nil {
-			return nil
-		}
-		select {
-		case <-ended:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
+// between is like find for both directions.
+func (c *cuts) between(a, b string) <-chan struct{} {
+	return cmp.Or(c.find(cut{a, b}), c.find(cut{b, a}))
 }

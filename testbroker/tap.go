@@ -1,6 +1,7 @@
 package testbroker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -73,7 +74,8 @@ func (l tapListener) Accept() (net.Conn, error) {
 func (t *tap) dialer(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		peer := t.faults.cuts.serverAt(addr)
-		if err := t.faults.cuts.wait(ctx, t.server, peer); err != nil {
+		blocked := func() <-chan struct{} { return cmp.Or(t.frozen(), t.faults.cuts.between(t.server, peer)) }
+		if err := awaitOpen(ctx, blocked); err != nil {
 			return nil, fmt.Errorf("dial %s: %w", addr, err)
 		}
 		c, err := dial(ctx, network, addr)
@@ -471,7 +473,7 @@ func (c *tapConn) Close() error {
 			_ = c.Conn.SetWriteDeadline(time.Now().Add(closeLinger))
 			return
 		}
-		err = c.Conn.Close()
+		err = c.hangUp()
 	})
 	return err
 }
@@ -482,7 +484,33 @@ func (c *tapConn) abort() {
 		close(c.closed)
 		c.t.remove(c)
 	})
-	_ = c.Conn.Close()
+	_ = c.hangUp()
+}
+
+// hangUp closes the underlying connection. The peer must not notice that during a freeze or
+// a partition, so then it only interrupts Read and Write, and closes it afterwards.
+func (c *tapConn) hangUp() error {
+	later := c.blocked(out) != nil && c.t.faults.g.Go(func(ctx context.Context) {
+		_ = awaitOpen(ctx, func() <-chan struct{} { return c.blocked(out) })
+		_ = c.Conn.Close()
+	})
+	if !later {
+		return c.Conn.Close()
+	}
+	_ = c.Conn.SetDeadline(time.Unix(1, 0))
+	return nil
+}
+
+// awaitOpen waits for the channels that blocked returns, until it returns nil.
+func awaitOpen(ctx context.Context, blocked func() <-chan struct{}) error {
+	for ended := blocked(); ended != nil; ended = blocked() {
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
 }
 
 // remove removes a closed connection.
