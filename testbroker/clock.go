@@ -19,8 +19,8 @@ import (
 // current one if start is zero.
 //
 // The clock applies to the times of messages, delays, retries, transaction
-// checks, long polls and locks of queues. Connections, heartbeats and all
-// clients stay on the machine's clock.
+// checks, long polls and locks of queues. Connections, heartbeats, elections and
+// all clients stay on the machine's clock.
 func ManualClock(start time.Time) Option {
 	return func(c *config) {
 		if start.IsZero() {
@@ -87,10 +87,13 @@ func (c *Cluster) AdvanceToNext(ctx context.Context) (time.Duration, error) {
 	for {
 		moved, ok := time.Duration(0), false
 		err := c.inTurnUntil(ctx, func(ctx context.Context) error {
-			if err := c.waitPushConsumers(ctx); err != nil {
+			at, found := time.Time{}, false
+			err := c.betweenElections(ctx, func(ctx context.Context) (err error) {
+				if err = c.waitPushConsumers(ctx); err == nil {
+					at, found, err = c.nextDelayed(ctx)
+				}
 				return err
-			}
-			at, found, err := c.nextDelayed(ctx)
+			})
 			if err != nil || !found {
 				return err
 			}
@@ -132,7 +135,8 @@ func (c *Cluster) progress() string {
 func (c *Cluster) Delayed() int {
 	c.helper()
 	n := int64(0)
-	c.must(c.inTurn(func(ctx context.Context) error {
+	c.must(c.inspect(func(ctx context.Context) error {
+		n = 0
 		for _, b := range c.up() {
 			if err := b.SettleDelays(ctx); err != nil {
 				return err
@@ -171,10 +175,13 @@ func negative(d time.Duration) error {
 func (c *Cluster) advanceTo(ctx context.Context, to time.Time) error {
 	var p checkWaiter
 	for c.Now().Before(to) {
-		if err := c.waitPushConsumers(ctx); err != nil {
+		at, ok := time.Time{}, false
+		err := c.betweenElections(ctx, func(ctx context.Context) (err error) {
+			if err = c.waitPushConsumers(ctx); err == nil {
+				at, ok, err = c.settleDue(ctx, &p)
+			}
 			return err
-		}
-		at, ok, err := c.settleDue(ctx, &p)
+		})
 		if err != nil {
 			return err
 		}
@@ -183,8 +190,12 @@ func (c *Cluster) advanceTo(ctx context.Context, to time.Time) error {
 		}
 		c.cfg.clock.Advance(at.Sub(c.Now()))
 	}
-	_, _, err := c.settleDue(ctx, &p)
-	return err
+	return c.betweenElections(ctx, func(ctx context.Context) error {
+		if _, _, err := c.settleDue(ctx, &p); err != nil {
+			return err
+		}
+		return c.commitTables(ctx)
+	})
 }
 
 // consumeLimit is how long Advance waits, in real time, for consumers to handle the
@@ -256,7 +267,9 @@ func (c *Cluster) awaitDelayed(ctx context.Context) error {
 	defer g.Stop()
 	for _, b := range all {
 		g.Go(func(ctx context.Context) {
-			_ = b.AwaitDelayed(ctx) // if the broker goes down, the caller has to look again, too
+			if b.AwaitDelayed(ctx) != nil { // it is down or not the master, so the caller has to look again
+				clock.Sleep(ctx, clock.Real(), electionPoll)
+			}
 			done()
 		})
 	}

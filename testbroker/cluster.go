@@ -1,6 +1,7 @@
 package testbroker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -129,32 +130,55 @@ func (c *Cluster) start(ctx context.Context) error {
 // startBrokers starts the servers of new brokers, first the masters, and creates topics on them.
 // It returns when the slaves have them, too.
 func (c *Cluster) startBrokers(ctx context.Context, nodes []*node, topics []topic) error {
-	for _, slaves := range [...]bool{false, true} {
-		err := each(nodes, func(n *node) error {
+	start := func(slaves bool) error {
+		return each(nodes, func(n *node) error {
 			if n.slave != slaves {
 				return nil
 			}
 			return n.start(ctx)
 		})
-		if err != nil {
-			return err
-		}
 	}
-	if err := each(nodes, func(n *node) error { return n.createTopics(ctx, topics) }); err != nil {
+	if err := start(false); err != nil {
+		return err
+	}
+	if err := c.awaitFounded(ctx, nodes); err != nil {
+		return err
+	}
+	if err := start(true); err != nil {
+		return err
+	}
+	if err := c.createTopics(ctx, nodes, topics); err != nil {
 		return err
 	}
 	return c.awaitReplicas(ctx, nodes)
+}
+
+// createTopics creates topics on the masters among nodes.
+func (c *Cluster) createTopics(ctx context.Context, nodes []*node, topics []topic) error {
+	return c.betweenElections(ctx, func(ctx context.Context) error {
+		return cmp.Or(run.Each(ctx, nodes, func(ctx context.Context, n *node) error {
+			if n.isMember() && n.broker() != nil {
+				if leader, err := c.awaitLeader(ctx, n.cfg.Name); leader != n {
+					return err
+				}
+			}
+			return n.createTopics(ctx, topics)
+		})...)
+	})
 }
 
 // newBroker adds the servers of a broker without starting them, the master first.
 func (c *Cluster) newBroker() []*node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	servers := c.cfg.replicas + 1
+	servers := c.cfg.members + c.cfg.replicas
 	name := "broker-" + string(rune('a'+len(c.nodes)/servers))
 	var all []*node
 	for i := range servers {
 		all = append(all, newNode(name, i, c.cfg, c.NameServers(), c.net, c.faults))
+	}
+	if c.cfg.elected {
+		formGroup(all[:c.cfg.members])
 	}
 	c.nodes = append(slices.Clone(c.nodes), all...)
 	return all
@@ -169,6 +193,7 @@ func (c *Cluster) brokerServers() []*node {
 
 // CreateTopic creates a topic with the given number of queues on each broker
 // that is up, or changes the number. When it returns, the topic can be used.
+// An elected group needs a majority for that.
 func (c *Cluster) CreateTopic(name string, queues int) {
 	c.helper()
 	t := topic{name, queues}
@@ -178,7 +203,7 @@ func (c *Cluster) CreateTopic(name string, queues int) {
 	}
 	c.must(c.inTurn(func(ctx context.Context) error {
 		c.topics = append(c.topics, t)
-		return each(c.brokerServers(), func(n *node) error { return n.createTopics(ctx, []topic{t}) })
+		return c.createTopics(ctx, c.brokerServers(), []topic{t})
 	}))
 }
 
@@ -290,6 +315,7 @@ func (c *Cluster) Close(ctx context.Context) error {
 	if !c.closed {
 		c.thawAll() // a frozen server does not notice that its clients have gone
 		errs = append(errs, c.findings())
+		c.endGroups(ctx)
 	}
 	c.closed = true
 	errs = append(errs,

@@ -30,6 +30,9 @@
 // [Cluster.FillDisk] do the same to servers. [Strict] fails the test on common mistakes
 // that would otherwise go unnoticed.
 //
+// With [Elected] each broker is a group that replaces its [Cluster.Leader] by itself, and with
+// [Replicas] it has slaves. [Cluster.Partition] cuts the network between them.
+//
 // With [ManualClock] the test moves the brokers' clock: [Cluster.Advance] takes a
 // failing message through all its retries, nearly five hours, in less than a second,
 // and [Cluster.DeadLetters] returns it afterwards. With [Virtual] a test can run under

@@ -117,3 +117,33 @@ func ExampleCluster_AdvanceToNext() {
 	// 1m0s <nil>
 	// 1 dead letter <nil>
 }
+
+// A send succeeds although the leader has just died.
+func ExampleElected() {
+	ctx := context.Background()
+	cluster, err := testbroker.Start(ctx, testbroker.Elected(3), testbroker.Topic("orders", 4))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer cluster.Close(ctx)
+	client, err := rocketmq.NewClient(cluster.ClientOptions()...)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer client.Close(ctx)
+	p, err := producer.New(client, producer.WithTimeout(30*time.Second)) // for busy test machines
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	old := cluster.Leader("broker-a")
+	cluster.Kill(old)
+	_, err = p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte("order 1001")})
+	fmt.Println("error:", err)
+	fmt.Println("new leader:", cluster.Leader("broker-a") != old)
+	// Output:
+	// error: <nil>
+	// new leader: true
+}

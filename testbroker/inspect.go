@@ -19,7 +19,8 @@ func (c *Cluster) Messages(topic string) []*rocketmq.MessageView {
 	c.helper()
 	c.faults.strict.noteInspected("", topic)
 	var all []*rocketmq.MessageView
-	c.must(c.inTurn(func(ctx context.Context) error {
+	c.must(c.inspect(func(ctx context.Context) error {
+		all = nil
 		return c.eachQueue(ctx, topic, collect(&all))
 	}))
 	return all
@@ -40,7 +41,7 @@ func collect(all *[]*rocketmq.MessageView) func(*broker.Broker, rocketmq.Queue) 
 // when they are closed; see [Cluster.WaitConsumed].
 func (c *Cluster) Offset(group string, q rocketmq.Queue) (offset int64, ok bool) {
 	c.helper()
-	c.must(c.inTurn(func(context.Context) error {
+	c.must(c.inspect(func(context.Context) error {
 		if b := c.serving(q.Broker); b != nil {
 			offset, ok = b.Offset(group, q.Topic, int32(q.ID))
 		}
@@ -55,7 +56,8 @@ func (c *Cluster) Lag(group, topic string) int64 {
 	c.helper()
 	c.faults.strict.noteInspected(group, topic)
 	var lag int64
-	c.must(c.inTurn(func(ctx context.Context) error {
+	c.must(c.inspect(func(ctx context.Context) error {
+		lag = 0
 		for _, b := range c.up() {
 			if err := b.Store().WaitDispatched(ctx); err != nil {
 				return fmt.Errorf("%s: %w", b.Name(), err)
@@ -65,6 +67,12 @@ func (c *Cluster) Lag(group, topic string) int64 {
 		return nil
 	}))
 	return lag
+}
+
+// inspect is like inTurn for functions that ask the masters. It may call f again; see
+// betweenElections.
+func (c *Cluster) inspect(f func(ctx context.Context) error) error {
+	return c.inTurn(func(ctx context.Context) error { return c.betweenElections(ctx, f) })
 }
 
 // eachQueue calls f for the queues of a topic that have messages. The caller

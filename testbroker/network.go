@@ -15,9 +15,9 @@ type network interface {
 	// listen listens on an address, or on any free one if addr is empty.
 	listen(ctx context.Context, addr string) (net.Listener, error)
 	dial(ctx context.Context, network, addr string) (net.Conn, error)
-	// secondPort returns where the server at addr can listen for its slaves. Like listen, it
-	// returns "" for any free port.
-	secondPort(addr string) string
+	// otherPort returns where the server at addr can listen for slaves or members. Like listen,
+	// it returns "" for any free port.
+	otherPort(addr, usual string) string
 }
 
 // loopback is the machine's own network.
@@ -28,7 +28,7 @@ func (loopback) dial(ctx context.Context, network, addr string) (net.Conn, error
 	return d.DialContext(ctx, network, addr)
 }
 
-func (loopback) secondPort(string) string { return "" }
+func (loopback) otherPort(_, _ string) string { return "" }
 
 // When a server restarts, an outgoing connection of this machine may be using its
 // port for a moment.
@@ -77,7 +77,7 @@ func (n *virtualNet) dial(ctx context.Context, network, addr string) (net.Conn, 
 	return n.Dial(ctx, network, addr)
 }
 
-func (n *virtualNet) secondPort(addr string) string {
+func (n *virtualNet) otherPort(addr, usual string) string {
 	host, _, _ := net.SplitHostPort(addr)
-	return net.JoinHostPort(host, "10912")
+	return net.JoinHostPort(host, usual)
 }

@@ -2,6 +2,7 @@ package testbroker
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -104,12 +105,14 @@ type node struct {
 	started   time.Time
 	returning map[string]topicSet // groups that were online when the broker went down and have not reconnected
 
-	mu   sync.Mutex // guards the fields below, for callers without the turn
-	b    *broker.Broker
-	disk float64 // disk usage reported to the broker, from 0 to 1
+	mu         sync.Mutex // guards the fields below, for callers without the turn
+	b          *broker.Broker
+	disk       float64 // disk usage reported to the broker, from 0 to 1
+	memberAddr string  // where it listens for the other members of an elected group; "" if it is down
 }
 
-// newNode returns a server of a broker. The first one, with index 0, begins as the master.
+// newNode returns a server of a broker. The first one, with index 0, begins as the master
+// unless that is elected.
 func newNode(brokerName string, index int, cfg config, nameServers []string, net network, f *faults) *node {
 	n := &node{serverBase: serverBase{name: brokerName, net: net}, cfg: broker.DefaultConfig(), slaveID: int64(index), replicated: cfg.replicas > 0}
 	if index > 0 {
@@ -117,6 +120,9 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 		n.slave = true
 	} else {
 		n.slaveID = int64(cfg.replicas) + 1
+	}
+	if cfg.elected {
+		n.slave, n.slaveID = index >= cfg.members, int64(index)+1 // the members have the ids from 1 on
 	}
 	if cfg.syncReplication {
 		n.masterRole = broker.SyncMaster
@@ -180,7 +186,7 @@ func (n *node) start(ctx context.Context) error {
 	cuts.addServer(l.Addr().String(), n.name)
 	if n.replicated {
 		if n.haAddr == "" {
-			n.haAddr = n.net.secondPort(l.Addr().String())
+			n.haAddr = n.net.otherPort(l.Addr().String(), "10912")
 		}
 		ha, err := n.net.listen(ctx, n.haAddr)
 		if err != nil {
@@ -189,6 +195,14 @@ func (n *node) start(ctx context.Context) error {
 		n.haAddr = ha.Addr().String()
 		cuts.addServer(n.haAddr, n.name)
 		cfg.HAListener = n.tap.replicationListener(ha)
+	}
+	if n.isMember() {
+		if cfg.Election.Listener, err = n.listenForMembers(ctx, l.Addr().String()); err != nil {
+			if n.replicated {
+				_ = cfg.HAListener.Close()
+			}
+			return errors.Join(err, l.Close())
+		}
 	}
 	b, err := broker.Start(ctx, cfg)
 	if err != nil {
@@ -238,6 +252,7 @@ func (n *node) crash(ctx context.Context, seed uint64) error {
 		return err
 	}
 	n.useDisk(disk.PowerLoss(seed))
+	n.cfg.Election.BootID = rand.Text()
 	return nil
 }
 
@@ -280,6 +295,9 @@ func (n *node) set(b *broker.Broker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.b = b
+	if b == nil {
+		n.memberAddr = ""
+	}
 }
 
 func (n *node) diskUsed() float64 {

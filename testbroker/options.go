@@ -18,6 +18,8 @@ type Option func(*config)
 type config struct {
 	brokers, nameServers int
 	replicas             int // slaves of each broker
+	elected              bool
+	members              int // servers of each broker without its slaves; 1 unless elected
 	syncReplication      bool
 	topics               []topic
 	autoCreate           bool
@@ -46,7 +48,7 @@ type topic struct {
 const DefaultSegmentSize = 8 << 20
 
 func defaultConfig() config {
-	return config{brokers: 1, nameServers: 1, segment: DefaultSegmentSize, logger: slog.New(slog.DiscardHandler)}
+	return config{brokers: 1, members: 1, nameServers: 1, segment: DefaultSegmentSize, logger: slog.New(slog.DiscardHandler)}
 }
 
 // Brokers sets the number of brokers, from 1 (the default) to 26. They are
@@ -59,8 +61,19 @@ func Brokers(n int) Option { return func(c *config) { c.brokers = n } }
 // the master until another one is promoted, see [Cluster.Promote].
 func Replicas(n int) Option { return func(c *config) { c.replicas = n } }
 
+// Elected makes each broker a group of 3 or 5 servers that elect their master, the leader, like
+// enableDLegerCommitLog=true of Apache RocketMQ. A message is acknowledged when a majority has it. The
+// members of broker-a are the servers broker-a, broker-a-1, broker-a-2 and so on; any of them may
+// be the [Cluster.Leader]. Slaves of [Replicas] come after them, and have no vote.
+//
+// Methods that inspect brokers, wait for consumers or move the clock first wait for an election
+// that is under way. Elections take their usual time even with [ManualClock]. A group only survives
+// a [Cluster.Crash] of its majority with [SyncFlush].
+func Elected(members int) Option { return func(c *config) { c.elected, c.members = true, members } }
+
 // SyncReplication makes masters acknowledge messages when a slave has them, too, like
-// brokerRole=SYNC_MASTER of Apache RocketMQ. It needs [Replicas].
+// brokerRole=SYNC_MASTER of Apache RocketMQ. It needs [Replicas], and cannot be combined
+// with [Elected].
 func SyncReplication() Option { return func(c *config) { c.syncReplication = true } }
 
 // NameServers sets the number of name servers, from 1 (the default) to 16.
@@ -155,7 +168,12 @@ func (c *config) validate() error {
 	if c.replicas < 0 || c.replicas > maxReplicas {
 		bad("Replicas(%d): 0 to %d", c.replicas, maxReplicas)
 	}
-	if c.syncReplication && c.replicas == 0 {
+	if c.elected && c.members != 3 && c.members != 5 {
+		bad("Elected(%d): 3 members, which survive one failure, or 5, which survive two", c.members)
+	}
+	if c.syncReplication && c.elected {
+		bad("SyncReplication() and Elected(%d): an elected group always waits for a majority; leave SyncReplication out", c.members)
+	} else if c.syncReplication && c.replicas == 0 {
 		bad("SyncReplication(): it needs the option Replicas")
 	}
 	if c.segment < minSegment || c.segment > 1<<30 {

@@ -5,33 +5,36 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 )
 
-// Partition cuts the network between two servers, brokers or name servers, until
-// [Cluster.Heal]. Their connections stay open, but nothing arrives, and new ones
-// cannot be made. Clients still reach both.
-func (c *Cluster) Partition(a, b string) {
+// Partition cuts the network between a server and others, brokers or name servers, until
+// [Cluster.Heal]. If no others are named, it cuts the server off from all of them.
+// Connections stay open, but nothing arrives, and new ones cannot be made. Clients
+// still reach all servers.
+func (c *Cluster) Partition(server string, others ...string) {
 	c.helper()
-	c.must(c.onServers("Partition", a, b, func() error {
-		return errors.Join(c.faults.cuts.add(cut{a, b}), c.faults.cuts.add(cut{b, a}))
-	}))
+	c.must(c.onLinks("Partition", server, others, c.faults.cuts.addAny))
 }
 
 // PartitionOneWay is like [Cluster.Partition], but loses only what one server sends to
 // the other.
 func (c *Cluster) PartitionOneWay(from, to string) {
 	c.helper()
-	c.must(c.onServers("PartitionOneWay", from, to, func() error { return c.faults.cuts.add(cut{from, to}) }))
+	c.must(c.onLinks("PartitionOneWay", from, []string{to}, func([]cut) error { return c.faults.cuts.add(cut{from, to}) }))
 }
 
-// Heal ends a partition. What was sent meanwhile arrives now, unless the servers
-// have closed the connection.
-func (c *Cluster) Heal(a, b string) {
+// Heal ends the partitions between a server and others, or all of its partitions if no others
+// are named. What was sent meanwhile arrives now, unless the servers have closed the connection.
+func (c *Cluster) Heal(server string, others ...string) {
 	c.helper()
-	c.must(c.onServers("Heal", a, b, func() error {
-		there, back := c.faults.cuts.remove(cut{a, b}), c.faults.cuts.remove(cut{b, a})
-		if !there && !back {
+	c.must(c.onLinks("Heal", server, others, func(links []cut) error {
+		healed := false
+		for _, x := range links {
+			healed = c.faults.cuts.remove(x) || healed
+		}
+		if !healed {
 			return errors.New("there is no partition")
 		}
 		for _, s := range c.servers() {
@@ -41,13 +44,21 @@ func (c *Cluster) Heal(a, b string) {
 	}))
 }
 
-// onServers runs f if both servers exist.
-func (c *Cluster) onServers(op, a, b string, f func() error) error {
-	return c.onServer(op, a, func(context.Context, anyServer) error {
-		if c.server(b) == nil || a == b {
-			return fmt.Errorf("there is no other server %q", b)
+// onLinks calls f with both directions between a server and others, by default all.
+func (c *Cluster) onLinks(op, server string, others []string, f func([]cut) error) error {
+	return c.onServer(op, server, func(context.Context, anyServer) error {
+		for _, name := range others {
+			if c.server(name) == nil || name == server {
+				return fmt.Errorf("there is no other server %q", name)
+			}
 		}
-		return f()
+		var links []cut
+		for _, s := range c.servers() {
+			if name := s.base().name; name != server && (len(others) == 0 || slices.Contains(others, name)) {
+				links = append(links, cut{server, name}, cut{name, server})
+			}
+		}
+		return f(links)
 	})
 }
 
@@ -91,6 +102,18 @@ func (c *cuts) add(x cut) error {
 		return fmt.Errorf("what %s sends to %s is already lost", x.from, x.to)
 	}
 	c.active[x] = make(chan struct{})
+	return nil
+}
+
+// addAny adds cuts, and fails if none of them is new.
+func (c *cuts) addAny(list []cut) error {
+	added := false
+	for _, x := range list {
+		added = c.add(x) == nil || added
+	}
+	if !added {
+		return errors.New("the partition exists already")
+	}
 	return nil
 }
 

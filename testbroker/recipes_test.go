@@ -248,3 +248,15 @@ func TestRecipeStrict(t *testing.T) {
 	require.NoError(t, shop.Order(t.Context(), "1001"))
 	require.NoError(t, cluster.WaitIdle(t.Context()))
 }
+
+func TestRecipeLeaderHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Topic("orders", 4), testbroker.Elected(3), testbroker.Virtual())
+		shop, warehouse := newShop(t, cluster), newWarehouse(t, cluster)
+		require.NoError(t, shop.Order(t.Context(), "1001"))
+		cluster.Freeze(cluster.Leader("broker-a"))
+		require.NoError(t, shop.Order(t.Context(), "1002"), "it waits for the next leader")
+		require.NoError(t, cluster.WaitIdle(t.Context()))
+		require.Equal(t, map[string]int{"1001": 1, "1002": 1}, warehouse.Shipped())
+	})
+}

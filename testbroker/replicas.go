@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/broker"
@@ -61,7 +62,7 @@ func (c *Cluster) MessagesOn(server, topic string) []*rocketmq.MessageView {
 
 // Failover makes the slave that has the most messages the master of a broker whose master
 // is down or frozen, and returns its name. Messages that no slave had received are lost;
-// with [SyncReplication] none of them was acknowledged.
+// with [SyncReplication] none of them was acknowledged. It is not for [Elected] groups.
 //
 //	cluster.Kill("broker-a")
 //	cluster.Failover("broker-a")
@@ -71,6 +72,8 @@ func (c *Cluster) Failover(brokerName string) (server string) {
 		switch {
 		case c.serversOf(brokerName) == nil:
 			return fmt.Errorf("Failover: there is no broker %q", brokerName)
+		case c.cfg.elected:
+			return fmt.Errorf("Failover(%q): an elected group does that by itself; Leader waits for it", brokerName)
 		case c.masterOf(brokerName) != nil:
 			return fmt.Errorf("Failover(%q): the master is running; see Promote", brokerName)
 		}
@@ -93,37 +96,90 @@ func (c *Cluster) Failover(brokerName string) (server string) {
 	return server
 }
 
-// Promote makes a slave the master of its broker, and the present master a slave. Nothing is
-// lost. If the master is down, use [Cluster.Failover].
+// Promote makes a slave, or a member of an elected group, the master of its broker, and the
+// present master a slave. Nothing is lost. If the master is down, use [Cluster.Failover].
 func (c *Cluster) Promote(server string) {
 	c.helper()
-	c.must(c.onBroker("Promote", server, func(ctx context.Context, n *node) error {
-		b, old := n.broker(), c.masterOf(n.cfg.Name)
-		switch {
-		case b == nil:
-			return errDown
-		case b.Role() != broker.Slave:
-			return errors.New("the server is the master already")
-		case old == nil:
-			return errors.New("the master is down; see Failover")
-		}
-		if err := c.awaitReplicas(ctx, []*node{n}); err != nil {
-			return err
-		}
-		if err := old.broker().SetRole(ctx, broker.Slave, old.slaveID); err != nil {
-			return err
-		}
-		err := b.SetRole(ctx, n.masterRole, 0)
+	c.must(c.onBroker("Promote", server, c.promote))
+}
+
+// Handover calls [Cluster.Promote] for the next server of a broker that the master reaches,
+// and returns its name. It is the planned change of the master, as before maintenance.
+func (c *Cluster) Handover(brokerName string) (server string) {
+	c.helper()
+	c.must(c.onGroup("Handover", brokerName, func(ctx context.Context) error {
+		old, err := c.awaitMaster(ctx, brokerName)
 		if err != nil {
-			err = errors.Join(err, old.broker().SetRole(ctx, old.masterRole, 0))
+			return err
 		}
-		return err
+		all := c.serversOf(brokerName)
+		i := slices.Index(all, old)
+		for _, n := range slices.Concat(all[i+1:], all[:i]) {
+			if n.isMember() == old.isMember() && c.connected(old, n) {
+				server = n.name
+				return c.promote(ctx, n)
+			}
+		}
+		return errors.New("the master reaches no other server; see the options Elected and Replicas")
 	}))
+	return server
+}
+
+// awaitMaster returns the master of a broker, after an election that is under way.
+func (c *Cluster) awaitMaster(ctx context.Context, brokerName string) (*node, error) {
+	if c.cfg.elected {
+		return c.awaitLeader(ctx, brokerName)
+	}
+	if n := c.masterOf(brokerName); n != nil {
+		return n, nil
+	}
+	return nil, errors.New("the master is down; see Failover")
+}
+
+func (c *Cluster) promote(ctx context.Context, n *node) error {
+	b := n.broker()
+	if b == nil {
+		return errDown
+	}
+	if c.cfg.elected {
+		return c.promoteMember(ctx, n)
+	}
+	if b.Role() != broker.Slave {
+		return errors.New("the server is the master already")
+	}
+	old, err := c.awaitMaster(ctx, n.cfg.Name)
+	if err != nil {
+		return err
+	}
+	if err := c.awaitReplicas(ctx, []*node{n}); err != nil {
+		return err
+	}
+	if err := old.broker().SetRole(ctx, broker.Slave, old.slaveID); err != nil {
+		return err
+	}
+	if err := b.SetRole(ctx, n.masterRole, 0); err != nil {
+		return errors.Join(err, old.broker().SetRole(ctx, old.masterRole, 0))
+	}
+	return nil
+}
+
+// onGroup is like onServer for the name of a broker.
+func (c *Cluster) onGroup(op, brokerName string, f func(ctx context.Context) error) error {
+	return c.inTurn(func(ctx context.Context) error {
+		if c.serversOf(brokerName) == nil {
+			return fmt.Errorf("%s: there is no broker %q; the brokers are %v", op, brokerName, c.Brokers())
+		}
+		if err := f(ctx); err != nil {
+			return fmt.Errorf("%s(%q): %w", op, brokerName, err)
+		}
+		return nil
+	})
 }
 
 // Wipe empties the disk of a server that is down, like the replacement of a machine. After
 // [Cluster.Restart] a slave copies everything again. That is necessary for a former
-// master that has messages which its successor never received.
+// master that has messages which its successor never received, except in an elected group.
+// There a wiped member has no vote until it has caught up with a leader.
 func (c *Cluster) Wipe(server string) {
 	c.helper()
 	c.must(c.onBroker("Wipe", server, func(_ context.Context, n *node) error {
@@ -134,7 +190,7 @@ func (c *Cluster) Wipe(server string) {
 	}))
 }
 
-// WaitReplicated waits until all slaves that are up have the messages, topics and
+// WaitReplicated waits until all slaves and members that are up have the messages, topics and
 // offsets that their masters had when it was called. Topics and offsets are copied every few
 // seconds, so call it before [Cluster.Kill] if a test depends on them.
 //
@@ -153,6 +209,9 @@ func (c *Cluster) WaitReplicated(ctx context.Context) error {
 // awaitReplicas waits until the slaves among nodes have what their masters have now.
 func (c *Cluster) awaitReplicas(ctx context.Context, nodes []*node) error {
 	return each(nodes, func(n *node) error {
+		if c.cfg.elected {
+			return c.awaitFollower(ctx, n)
+		}
 		master := c.masterOf(n.cfg.Name)
 		if master == nil || n.broker() == nil || n.broker().Role() != broker.Slave {
 			return nil
@@ -198,6 +257,9 @@ func (c *Cluster) serversOf(brokerName string) []*node {
 
 // masterOf returns the master of a broker, nil if it is down or frozen, or was replaced.
 func (c *Cluster) masterOf(brokerName string) *node {
+	if c.cfg.elected {
+		return c.electionOf(brokerName).leader
+	}
 	for _, n := range c.serversOf(brokerName) {
 		if b := n.broker(); b != nil && b.Role() != broker.Slave && n.tap.frozen() == nil && b.Replication().Conflict == nil {
 			return n

@@ -47,6 +47,9 @@ func (c *Cluster) Kill(server string) {
 // same address and data. When it returns, all brokers that are up are
 // registered with all name servers that are up. A former master becomes a slave if
 // another server has been promoted; see [Cluster.WaitReplicated].
+//
+// The leader of an elected group hands over before it stops. If the group has a majority, Restart
+// returns when the member has caught up and has a vote, so that the next one may fail.
 func (c *Cluster) Restart(server string) {
 	c.helper()
 	c.must(c.onServer("Restart", server, func(ctx context.Context, s anyServer) error {
@@ -62,7 +65,10 @@ func (c *Cluster) Restart(server string) {
 		if ns, ok := s.(*nameServer); ok {
 			return c.awaitBrokers(ctx, ns)
 		}
-		return nil // a broker has registered when its start returns
+		if n := s.(*node); n.isMember() {
+			return c.awaitRejoined(ctx, n.cfg.Name)
+		}
+		return nil // other brokers have registered when their start returns
 	}))
 }
 
@@ -70,14 +76,14 @@ func (c *Cluster) Restart(server string) {
 func (c *Cluster) awaitBrokers(ctx context.Context, ns *nameServer) error {
 	for _, n := range c.brokerServers() {
 		b := n.broker()
-		if b == nil {
+		if b == nil || n.isMember() {
 			continue
 		}
 		if err := ns.srv.WaitBroker(ctx, n.cfg.Name, b.Replication().ID); err != nil {
 			return fmt.Errorf("waiting for %s to register: %w", n.name, err)
 		}
 	}
-	return nil
+	return c.awaitRegistered(ctx, c.brokerServers()...)
 }
 
 // Crash ends a server of a broker like a power failure. What it had not flushed may be
@@ -91,7 +97,7 @@ func (c *Cluster) Crash(server string, seed uint64) {
 
 // Freeze makes a server hang, like a stopped process: it accepts connections,
 // but reads and answers nothing until [Cluster.Thaw] or a restart. Then it
-// serves what has arrived.
+// serves what has arrived. Other servers hear nothing from it either.
 func (c *Cluster) Freeze(server string) {
 	c.helper()
 	c.must(c.onServer("Freeze", server, func(_ context.Context, s anyServer) error { return s.base().tap.freeze() }))

@@ -40,8 +40,8 @@ func newTap(f *faults, server string, cfg *tls.Config, log *slog.Logger) *tap {
 // listener returns l with all its connections wrapped by the tap.
 func (t *tap) listener(l net.Listener) net.Listener { return tapListener{l, t} }
 
-// replicationListener is like listener for the port where slaves connect. Rules do not
-// apply there, because its connections do not have requests.
+// replicationListener is like listener for the ports where slaves and the other members of
+// an elected group connect. Rules do not apply there.
 func (t *tap) replicationListener(l net.Listener) net.Listener { return replicationListener{l, t} }
 
 type tapListener struct {

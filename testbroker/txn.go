@@ -15,7 +15,7 @@ import (
 func (c *Cluster) CheckTransactions() int {
 	c.helper()
 	n := 0
-	c.must(c.inTurn(func(ctx context.Context) error {
+	c.must(c.inspect(func(ctx context.Context) error {
 		for _, b := range c.up() {
 			sent, err := b.CheckTransactions(ctx)
 			if err != nil {
@@ -33,7 +33,7 @@ func (c *Cluster) CheckTransactions() int {
 func (c *Cluster) Undecided() int {
 	c.helper()
 	n := 0
-	c.must(c.inTurn(func(ctx context.Context) (err error) {
+	c.must(c.inspect(func(ctx context.Context) (err error) {
 		n, err = c.undecided(ctx)
 		return err
 	}))

@@ -20,7 +20,7 @@ import (
 func (c *Cluster) Groups() []string {
 	c.helper()
 	all := map[string]struct{}{}
-	c.must(c.inTurn(func(context.Context) error {
+	c.must(c.inspect(func(context.Context) error {
 		for _, b := range c.up() {
 			for _, g := range b.ConsumerGroups() {
 				all[g] = struct{}{}
@@ -43,7 +43,8 @@ type Member struct {
 func (c *Cluster) Members(group string) []Member {
 	c.helper()
 	all := map[string]Member{}
-	c.must(c.inTurn(func(context.Context) error {
+	c.must(c.inspect(func(ctx context.Context) error {
+		c.awaitConsumers(ctx, group)
 		for _, b := range c.up() {
 			g, _ := b.ConsumerGroup(group)
 			var topics []string
@@ -63,6 +64,20 @@ func (c *Cluster) Members(group string) []Member {
 		out = append(out, all[id])
 	}
 	return out
+}
+
+// awaitConsumers gives the consumers of a group time to connect to elected leaders that were
+// restarted a moment ago.
+func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
+	if !c.cfg.elected {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, reconnectLimit)
+	defer cancel()
+	_ = repeat(ctx, func(bool) (done bool, err error) {
+		missing := func(b *broker.Broker) bool { return b.Leads() && len(b.Members(group)) == 0 }
+		return c.subscriptions(false)[group] == nil || !slices.ContainsFunc(c.up(), missing), nil
+	})
 }
 
 // WaitConsumed waits until a group has finished n messages of a topic in
@@ -200,6 +215,9 @@ type topicSet map[string]struct{}
 func (c *Cluster) subscriptions(pushOnly bool) map[string]topicSet {
 	all := map[string]topicSet{}
 	for _, n := range c.brokerServers() {
+		if n.isMember() && !n.awake() && c.masterOf(n.cfg.Name) != nil {
+			continue // it does not notice consumers that leave
+		}
 		for group, topics := range n.subscriptions(pushOnly) {
 			if all[group] == nil {
 				all[group] = topicSet{}
@@ -283,9 +301,13 @@ func (c *Cluster) await(ctx context.Context, look func(ctx context.Context, nudg
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	return repeat(ctx, func(nudge bool) (done bool, err error) {
-		err = c.inTurnUntil(ctx, func(ctx context.Context) (err error) {
-			done, err = look(ctx, nudge)
-			return err
+		err = c.inTurnUntil(ctx, func(ctx context.Context) error {
+			return c.betweenElections(ctx, func(ctx context.Context) (err error) {
+				if done, err = look(ctx, nudge); done && err == nil {
+					err = c.commitTables(ctx)
+				}
+				return err
+			})
 		})
 		if err != nil && ctx.Err() != nil {
 			err = context.Cause(ctx) // not the error of the call that was interrupted

@@ -24,6 +24,25 @@ func (b *Broker) ElectionStatus(ctx context.Context) (wire.ElectionStatus, error
 	return b.node.Status(ctx)
 }
 
+// Leads reports whether the broker serves as the master of an elected group. It may have been
+// replaced without knowing it yet.
+func (b *Broker) Leads() bool {
+	if b.node == nil {
+		return false
+	}
+	v, _ := b.node.View()
+	return v.Serving && b.requests.IsOpen()
+}
+
+// CommitTables waits until the group that this broker leads has its present offsets and other
+// progress. It does nothing if the disk is full.
+func (b *Broker) CommitTables(ctx context.Context) error {
+	if b.node == nil {
+		return errNotElected
+	}
+	return b.proveLead(ctx)
+}
+
 // AddMember adds a running broker to the group that this one leads. peer is name-host:port. The new
 // member gets its vote later, when it has caught up.
 func (b *Broker) AddMember(ctx context.Context, peer string) error {

@@ -136,6 +136,15 @@ func (t *tables) systemTopics() (names []string, addr string) {
 	return names, ""
 }
 
+func (t *tables) brokerAddr(name string, id int64) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if b := t.brokers[name]; b != nil {
+		return b.Addrs[id]
+	}
+	return ""
+}
+
 // waitBroker blocks until a broker is registered.
 func (t *tables) waitBroker(ctx context.Context, name string, id int64) error {
 	for {

@@ -184,6 +184,9 @@ func (s *Server) WaitBroker(ctx context.Context, name string, id int64) error {
 	return s.tables.waitBroker(ctx, name, id)
 }
 
+// BrokerAddr returns the address that is registered for a broker's name and id, or "".
+func (s *Server) BrokerAddr(name string, id int64) string { return s.tables.brokerAddr(name, id) }
+
 // Close closes all connections and waits for the server's goroutines, or until ctx ends. It
 // can be called again.
 func (s *Server) Close(ctx context.Context) error {
