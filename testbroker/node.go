@@ -69,6 +69,7 @@ func (ns *nameServer) start(ctx context.Context) error {
 		return err
 	}
 	ns.srv, ns.addr = srv, srv.Addr()
+	ns.tap.faults.cuts.addServer(ns.addr, ns.name)
 	return nil
 }
 

@@ -53,3 +53,15 @@ func TestCloseDoesNotCrossPartitionOrFreeze(t *testing.T) {
 		})
 	}
 }
+
+func TestPartitionFromNameServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, Virtual())
+		registrations := c.On(RegisterBroker).Observe(func(*Call) {})
+		c.Partition("broker-a", "namesrv-0")
+		time.Sleep(5 * time.Second)
+		require.Zero(t, registrations.Hits())
+		c.Heal("namesrv-0")
+		require.NoError(t, registrations.Wait(t.Context(), 1))
+	})
+}
