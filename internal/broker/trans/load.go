@@ -18,6 +18,9 @@ func (s *Service) load(ctx context.Context) error {
 	s.reset()
 	s.read, s.opNext = s.start(wire.TopicHalf), s.start(wire.TopicOpHalf)
 	s.mu.Unlock()
+	// What is left from an earlier start may refer to records that an elected group has not kept.
+	s.batch.reset()
+	s.progress.reset(s.store.LogRange().End)
 	decided := s.loadOps()
 	for {
 		next, u, ok := s.store.NextUnit(wire.TopicHalf, 0, s.read)

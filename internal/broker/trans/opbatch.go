@@ -11,6 +11,12 @@ type opBatch struct {
 	at     int64 // ms: when they are due
 }
 
+func (b *opBatch) reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.halves, b.bytes = nil, 0
+}
+
 // addOp adds an offset.
 func (s *Service) addOp(half int64) {
 	wait := s.cfg.OpInterval.Milliseconds()

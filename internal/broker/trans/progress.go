@@ -18,6 +18,13 @@ type progress struct {
 	upTo     int64
 }
 
+// reset drops the offsets that wait, and forgets records beyond the end of the log.
+func (p *progress) reset(end int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.end, p.pending = min(p.end, end), false
+}
+
 // noteRecord notes the end of a record that decides something.
 func (p *progress) noteRecord(end int64) {
 	p.mu.Lock()

@@ -1,6 +1,7 @@
 package trans
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -51,4 +52,37 @@ func TestStopWaitsForTransactionsUnderWay(t *testing.T) {
 		require.Zero(t, r.s.Undecided())
 		require.Equal(t, []string{"A"}, r.bodies("T"))
 	})
+}
+
+// A leader that is replaced loses the end of its log, and with it the message of a commit. If it wrote
+// the op record in a later term, the transaction would count as decided and never be delivered.
+func TestStartForgetsUnwrittenOpRecords(t *testing.T) {
+	var cutOff atomic.Bool
+	r := newRig(t, func(c *Config) {
+		put := c.Put
+		c.Put = func(m *store.Message, w store.Waiter) (store.PutResult, bool) {
+			switch {
+			case !cutOff.Load():
+				return put(m, w)
+			case string(m.Topic) == wire.TopicOpHalf:
+				return store.PutResult{Status: store.ServiceNotAvailable}, false
+			}
+			return store.PutResult{Status: store.PutOK, End: 1 << 30}, false
+		}
+	})
+	req := r.half("A")
+	r.settle()
+	cutOff.Store(true)
+	r.end(req, wire.SysTranCommit)
+	for range 2 {
+		r.s.Stop(true)
+		cutOff.Store(false)
+		require.NoError(t, r.s.Start(t.Context()))
+	}
+	require.Equal(t, 1, r.s.Undecided())
+	r.commit(req)
+	r.settle()
+	require.Equal(t, []string{"A"}, r.bodies("T"))
+	r.s.Stop(true)
+	require.Less(t, r.s.progress.end, int64(1<<30), "the offsets must not wait for records that are gone")
 }
