@@ -206,7 +206,16 @@ func (m *members) has(req *wire.UnregisterClientRequest) bool {
 // members, so that no later heartbeat names it.
 func (r *Runtime) leave(ctx context.Context, req wire.UnregisterClientRequest) error {
 	return r.beats.each(ctx, func(ctx context.Context, addr string, l *link) error {
-		return r.leaveOne(ctx, addr, l, &req)
+		isMaster := func() bool { _, ok := r.brokerAddrs(true)[addr]; return ok }
+		if !isMaster() { // a replica or former master that hangs must not delay or fail the closing
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, probeTimeout)
+			defer cancel()
+		}
+		if err := r.leaveOne(ctx, addr, l, &req); !errors.Is(err, ErrTimeout) || isMaster() {
+			return err
+		}
+		return nil
 	})
 }
 
