@@ -130,6 +130,7 @@ func (c *core) start(ctx context.Context, background ...func(context.Context)) {
 		defer c.cfg.Runtime.OnOutage(c.serverChanged)()
 		defer c.cfg.Runtime.WatchMasters(string(c.groupWire))()
 		c.rebalanceLoop(ctx)
+		<-ctx.Done() // the last commit may have to find a new master
 	})
 }
 
