@@ -231,6 +231,8 @@ func (r *Runtime) publish(rt *Route) *Route {
 	}
 	if before != nil {
 		r.mastersChanged(before, rt)
+	} else if len(rt.Masterless) > 0 {
+		r.RefreshRoute(rt.Topic) // only a refresh begins the search for a master
 	}
 	return rt
 }
