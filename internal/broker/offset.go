@@ -14,7 +14,7 @@ import (
 // GET_EARLIEST_MSG_STORETIME (32). The fields are those of the wire headers.
 //
 // Answers: 0; 1 malformed header; 14: 2 a slave that has no offsets yet, 22 no offset; 15: 17 no such topic, 26 no such group,
-// 14 not the master of an elected group.
+// both: 14 not the master of an elected group (a query only if it has no offset).
 //
 // Unlike Apache 5.3.3, code 14 returns 0 for an empty queue whose minimum is 0, as 4.9.7 does. 5.3.3
 // answers "not found". The client then asks for the maximum, and a message that is stored between
@@ -31,7 +31,7 @@ func (b *Broker) handleQueryOffset(r *remoting.Request) {
 	}
 	switch {
 	case b.follows() && (req.HasSetZero && !req.SetZero || !b.startsAtZero(req.Topic, req.QueueID)):
-		r.Reply(wire.RespSystemBusy, "the broker["+b.addr+"] is not the master, and may not have the newest offsets", nil, nil)
+		r.Reply(wire.RespServiceNotAvailable, "the broker["+b.addr+"] is not the master, and may not have the newest offsets", nil, nil)
 	case b.node == nil && b.role() == Slave && b.offsets.Empty() && !b.replica.tables.EverCopied():
 		r.Reply(wire.RespSystemBusy, "the broker["+b.addr+"] is a slave that has not copied the offsets of its master yet", nil, nil)
 	case req.HasSetZero && !req.SetZero:
