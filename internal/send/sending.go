@@ -564,7 +564,17 @@ var errUnanswered = errors.New("no answer by the time the context ended")
 
 // fail returns the error of a send.
 func (s *sending) fail(cause error) error {
+	if n := len(s.failed); n > 0 && mayMove(cause) && s.masterHangs(&s.failed[n-1]) {
+		cause = fmt.Errorf("%w: the master of %s does not answer, and no replica has taken its place; an elected group needs a majority of its members",
+			cause, s.failed[n-1].Queue.Broker)
+	}
 	return &rocketmq.SendError{Topic: s.m.Topic, Attempts: s.failed, Cause: cause}
+}
+
+// masterHangs reports whether an attempt went to a master with replicas that is down and still listed.
+func (s *sending) masterHangs(at *rocketmq.Attempt) bool {
+	rt, ok := s.p.rt.CachedRoute(s.t.wire)
+	return ok && rt.Brokers[at.Queue.Broker].Replicated() && rt.MasterOf(at.Queue.Broker) == at.Addr && s.p.rt.Down(at.Addr)
 }
 
 // report calls the hooks with the outcome of one message.
