@@ -296,3 +296,19 @@ func TestElectedMistakes(t *testing.T) {
 		fails("has no data and no vote", func() { c.Leader("broker-a") })
 	})
 }
+
+// In about one of twelve elections both followers begin at once and split the vote. That must not cost
+// another timeout.
+func TestElectedSplitVotes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := elected(t)
+		for range 60 {
+			old, began := c.Leader("broker-a"), time.Now()
+			c.Freeze(old)
+			c.Leader("broker-a")
+			require.LessOrEqual(t, time.Since(began), 750*time.Millisecond)
+			c.Thaw(old)
+			require.NoError(t, c.WaitReplicated(t.Context()))
+		}
+	})
+}

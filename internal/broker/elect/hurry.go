@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // hurry begins an election before the timeout, because the leader's connection has ended. If the
@@ -25,6 +26,15 @@ func (n *Node) startHurry() {
 	_ = n.raft.ForgetLeader()
 	if rank >= 0 {
 		n.hurry = hurry{term: s.state.Term, ticks: 1 + hurrySpacing*rank, attempts: 2}
+	}
+}
+
+// noteRival schedules another election if two candidates may have split the vote. Only the one with
+// the lower ID does that, so the other can still win if the votes are just slow.
+func (n *Node) noteRival(m *pb.Message) {
+	s := n.storage
+	if m.GetType() == pb.MsgVote && n.soft.RaftState == raft.StateCandidate && m.GetTerm() == s.state.Term && s.ID < m.GetFrom() {
+		n.startHurry()
 	}
 }
 

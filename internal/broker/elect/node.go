@@ -223,6 +223,7 @@ func (n *Node) step(from *remoting.Conn, m *pb.Message, received records) error 
 	if n.holdBack(m) {
 		return nil
 	}
+	n.noteRival(m)
 	_ = n.raft.Step(m) // only fails for responses of removed members
 	if err := n.advance(received, isAck(m)); err != nil {
 		return err
