@@ -54,15 +54,9 @@ func (b *Broker) handleHeartbeat(r *remoting.Request) {
 // consumerHeartbeat reports whether the group has changed, and whether the name servers may
 // not know its retry topic yet.
 func (b *Broker) consumerHeartbeat(d *wire.ConsumerData, c clients.Client, keepSubs bool) (changed, unlisted bool) {
-	g, created := b.groups.Get([]byte(d.Group))
-	if created {
-		b.groupCreated(d.Group)
-	}
-	if g == nil {
+	exists, unlisted := b.prepareGroup(d.Group, d.UnitMode)
+	if !exists {
 		return false, false // as in 5.x: its pulls are refused
-	}
-	if g.RetryQueues > 0 && !b.follows() {
-		unlisted = b.createTopic(wire.RetryTopic(d.Group), g.RetryQueues, wire.PermRead|wire.PermWrite, unitSub(d.UnitMode)).Unlisted
 	}
 	ch, changed, problem := b.clients.Consumer(*d, c, keepSubs)
 	b.logJoined(ch)
@@ -71,6 +65,18 @@ func (b *Broker) consumerHeartbeat(d *wire.ConsumerData, c clients.Client, keepS
 		b.notify(ch)
 	}
 	return changed, unlisted
+}
+
+// prepareGroup creates the group of a consumer, if that is allowed, and its retry topic.
+func (b *Broker) prepareGroup(name string, unitMode bool) (exists, unlisted bool) {
+	g, created := b.groups.Get([]byte(name))
+	if created {
+		b.groupCreated(name)
+	}
+	if g != nil && g.RetryQueues > 0 && !b.follows() {
+		unlisted = b.createTopic(wire.RetryTopic(name), g.RetryQueues, wire.PermRead|wire.PermWrite, unitSub(unitMode)).Unlisted
+	}
+	return g != nil, unlisted
 }
 
 // notify tells the members of a group to rebalance. It never blocks. A member that cannot be

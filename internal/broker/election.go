@@ -95,6 +95,9 @@ func (b *Broker) takeLead(ctx context.Context, term uint64) error {
 		return err
 	}
 	b.log.Info("elected: this broker is the master now", "term", term)
+	for _, group := range b.clients.Groups() { // they may have joined while there was no leader
+		b.prepareGroup(group, false)
+	}
 	b.saver.SaveSoon(b.topics)
 	b.registrar.renewSoon()
 	b.background.Go(func(ctx context.Context) {

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -86,6 +87,13 @@ func (m *Manager) Sender(id []byte) Conn {
 		return list[len(list)-1]
 	}
 	return nil
+}
+
+// Groups returns the names of the consumer groups that have members, sorted.
+func (m *Manager) Groups() []string {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return slices.Sorted(maps.Keys(m.consumers))
 }
 
 // Subscribers returns the consumer groups with members that subscribe to a topic, sorted.
