@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -190,4 +191,58 @@ func TestElectedConsumers(t *testing.T) {
 			check("after the repair")
 		}
 	})
+}
+
+func TestElectedWithoutMajority(t *testing.T) {
+	for _, f := range leaderFaults[:4] {
+		for _, survivor := range []string{"broker-a", "broker-a-1"} {
+			t.Run(f.name+"/"+survivor, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := elected(t)
+					c.Promote("broker-a")
+					ways := allProducers(t, c)
+					consumers := map[string]*bodies{"ordered": startConsumer(t, c, "ordered")}
+					require.NoError(t, ways["sync"]("committed"))
+					require.NoError(t, c.WaitReplicated(t.Context()))
+					failed := otherServers(c, survivor)
+					for _, server := range failed {
+						f.begin(c, server)
+					}
+
+					for range 2 { // while the members find out, and afterwards
+						var wg sync.WaitGroup
+						for way, send := range ways {
+							wg.Go(func() {
+								began := time.Now()
+								assert.ErrorContains(t, send("later"), "majority", way)
+								limit := 3100 * time.Millisecond
+								if way == "transaction" {
+									limit += time.Second // the heartbeat before it has a timeout of its own
+								}
+								assert.WithinRange(t, time.Now(), began.Add(2800*time.Millisecond), began.Add(limit), way)
+							})
+						}
+						wg.Wait()
+					}
+					require.Len(t, c.Messages("T"), 1)
+					for _, kind := range []string{"push", "lite"} {
+						began := time.Now()
+						consumers[kind] = startConsumer(t, c, kind)
+						consumers[kind].await(t, 1)
+						assert.LessOrEqual(t, time.Since(began), 4*time.Second, "%s may try a frozen server first", kind)
+					}
+
+					for _, server := range failed {
+						f.end(c, server)
+					}
+					require.NoError(t, ways["sync"]("later"))
+					stored := time.Now()
+					for kind, got := range consumers {
+						got.await(t, 2)
+						assert.LessOrEqual(t, time.Since(stored), time.Second, kind)
+					}
+				})
+			})
+		}
+	}
 }
