@@ -132,6 +132,7 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	n.cfg.HAHeartbeat, n.cfg.HATimeout = time.Second, 5*time.Second
 	n.cfg.Logger = cfg.logger.With("server", n.name)
 	n.tap = newTap(f, n.name, cfg.servers.Accept, n.cfg.Logger)
+	n.tap.buffered = cfg.virtual && cfg.elected
 	n.cfg.Dial = n.tap.dialer(net.dial)
 	n.cfg.Name = brokerName
 	n.cfg.NameServers = nameServers

@@ -27,6 +27,9 @@ type tap struct {
 	server string      // its name in rules
 	tls    *tls.Config // nil: plain connections
 	log    *slog.Logger
+	// buffered makes writes to other servers return at once. Members of an elected group rely on the
+	// buffers of sockets, which the pipes of Virtual lack.
+	buffered bool
 
 	mu    sync.Mutex    // guards the fields below
 	thaw  chan struct{} // see frozen
@@ -301,7 +304,7 @@ func (c *tapConn) Read(p []byte) (int, error) {
 func (c *tapConn) Write(p []byte) (int, error) {
 	w := &c.directions[out]
 	c.mu.Lock()
-	if c.passThrough(w) && !c.writing && c.blocked(out) == nil {
+	if c.passThrough(w) && !c.writing && c.blocked(out) == nil && (c.inspect || !c.t.buffered) {
 		c.direct = true
 		c.mu.Unlock()
 		n, err := c.Conn.Write(p)
