@@ -256,7 +256,8 @@ func TestElectedRealTime(t *testing.T) {
 		}
 	})
 	c, got := testbroker.New(t, opts...), newBodies()
-	defer consume(t, c.Client(t), "G", "T", got)()
+	stop := consume(t, c.Client(t), "G", "T", got)
+	defer stop()
 	got.await(t, 3)
 }
 
