@@ -1,5 +1,6 @@
 // Package admin administers a cluster: it creates topics, resends dead letters,
-// resets the offsets of consumer groups, and promotes slaves to masters.
+// resets the offsets of consumer groups, promotes slaves to masters, and manages
+// groups of brokers that elect their master.
 //
 //	a := admin.New(cl)
 //

@@ -22,6 +22,8 @@ type Replica struct {
 	ID   int64 // the broker id, 0 for a master
 	Addr string
 	Role string // ASYNC_MASTER, SYNC_MASTER or SLAVE; "" if the server does not say
+	// Member is its name in an elected group; "" for other servers.
+	Member string
 	// LogBegin and LogEnd are where its commit log begins and ends, in bytes. A slave without
 	// a Problem has all messages when both are equal to the master's.
 	LogBegin, LogEnd int64
@@ -48,14 +50,23 @@ func (a *Client) Replicas(ctx context.Context, broker string) ([]Replica, error)
 	return all, nil
 }
 
-func replicas(ctx context.Context, rt *client.Runtime, broker string) ([]Replica, error) {
+// brokerAddrs returns the registered servers of a broker, by id.
+func brokerAddrs(ctx context.Context, rt *client.Runtime, broker string) (map[int64]string, error) {
 	brokers, err := clusterBrokers(ctx, rt, "")
 	if err != nil {
 		return nil, err
 	}
 	addrs := brokers[broker]
-	if addrs == nil {
+	if len(addrs) == 0 {
 		return nil, fmt.Errorf("no broker of this name is registered with the name servers: %w", rocketmq.ErrUnavailable)
+	}
+	return addrs, nil
+}
+
+func replicas(ctx context.Context, rt *client.Runtime, broker string) ([]Replica, error) {
+	addrs, err := brokerAddrs(ctx, rt, broker)
+	if err != nil {
+		return nil, err
 	}
 	all := make([]Replica, len(addrs))
 	g := run.NewGroup(ctx)
@@ -81,7 +92,7 @@ func (r *Replica) ask(ctx context.Context, rt *client.Runtime) error {
 		return err
 	}
 	info, err := wire.DecodeRuntimeInfo(f.Body)
-	r.Role, r.LogBegin, r.LogEnd = info.Role, info.LogBegin, info.LogEnd
+	r.Role, r.Member, r.LogBegin, r.LogEnd = info.Role, info.Member, info.LogBegin, info.LogEnd
 	r.masterRole, r.diverged = info.MasterRole, info.Diverged
 	if info.MasterProblem != "" {
 		r.Problem = errors.New(info.MasterProblem)
@@ -93,6 +104,13 @@ func (r *Replica) ask(ctx context.Context, rt *client.Runtime) error {
 // everything to its slaves.
 const roleTimeout = 30 * time.Second
 
+func withRoleTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeoutCause(ctx, roleTimeout, rocketmq.ErrTimeout)
+}
+
 // Promote makes the slave with the given id the master of a broker, and returns its address.
 // With id 0 it takes the slave that has the most messages. If the present master answers,
 // it becomes a slave, and nothing is lost. Otherwise messages are missing that no slave
@@ -101,6 +119,8 @@ const roleTimeout = 30 * time.Second
 // A master that answers is not replaced by a slave that lacks the beginning of its log, or whose
 // log differs. Without a master, a slave whose log differs is only taken if id names it.
 //
+// In an elected group it works like [Client.Handover], so it needs a leader.
+//
 // Brokers of Apache RocketMQ only change their role when they are restarted. For them
 // the error is [rocketmq.ErrUnsupported].
 func (a *Client) Promote(ctx context.Context, broker string, id int64) (addr string, err error) {
@@ -108,11 +128,8 @@ func (a *Client) Promote(ctx context.Context, broker string, id int64) (addr str
 	if err != nil {
 		return "", err
 	}
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, roleTimeout, rocketmq.ErrTimeout)
-		defer cancel()
-	}
+	ctx, cancel := withRoleTimeout(ctx)
+	defer cancel()
 	all, err := replicas(ctx, rt, broker)
 	if err == nil {
 		addr, err = promote(ctx, rt, all, id)
@@ -124,6 +141,9 @@ func (a *Client) Promote(ctx context.Context, broker string, id int64) (addr str
 }
 
 func promote(ctx context.Context, rt *client.Runtime, all []Replica, id int64) (addr string, err error) {
+	if slices.ContainsFunc(all, func(r Replica) bool { return r.Member != "" }) {
+		return promoteMember(ctx, rt, all, id)
+	}
 	var master, next, fixed *Replica
 	for i := range all {
 		switch r := &all[i]; {

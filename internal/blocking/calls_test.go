@@ -89,6 +89,28 @@ var calls = map[string]func(e *env) call{
 			return err
 		}}
 	},
+	"admin.Client.ElectionStatus": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			_, err := admin.New(e.cl).ElectionStatus(ctx, "broker-a")
+			return err
+		}}
+	},
+	"admin.Client.Handover": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			_, err := admin.New(e.cl).Handover(ctx, "broker-a", "")
+			return err
+		}}
+	},
+	"admin.Client.AddMember": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			return admin.New(e.cl).AddMember(ctx, "broker-a", "n3-10.0.0.4:40911")
+		}}
+	},
+	"admin.Client.RemoveMember": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			return admin.New(e.cl).RemoveMember(ctx, "broker-a", "n0")
+		}}
+	},
 
 	"producer.Producer.Send": func(e *env) call {
 		p := e.producer()

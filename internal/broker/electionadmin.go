@@ -43,6 +43,10 @@ func (b *Broker) CommitTables(ctx context.Context) error {
 	return b.proveLead(ctx)
 }
 
+// ElectionView returns who leads the broker's group, and a channel that is closed when the view
+// changes. The broker must be a member.
+func (b *Broker) ElectionView() (elect.View, <-chan struct{}) { return b.node.View() }
+
 // AddMember adds a running broker to the group that this one leads. peer is name-host:port. The new
 // member gets its vote later, when it has caught up.
 func (b *Broker) AddMember(ctx context.Context, peer string) error {

@@ -3,7 +3,8 @@ package wire
 import "encoding/json"
 
 // Requests about elected groups, which Apache's brokers do not have. The body of a request is the
-// name of a member; for [ReqAddMember] it is name-host:port.
+// name of a member; for [ReqAddMember] it is name-host:port. A handover to the leader itself
+// changes nothing, and succeeds if it serves as the master.
 const (
 	ReqGetElectionStatus int32 = 9001 // no body
 	ReqHandover          int32 = 9002 // without a name, the leader chooses its successor
