@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -58,7 +59,17 @@ func (o *options) loadConf(path string) error {
 	}
 	var commitLog property
 	bound := false
+	for _, p := range props { // it decides which other keys count
+		if p.key == "enableDLegerCommitLog" {
+			_, _ = cfg.Set(p.key, p.value) // the next loop reports errors
+		}
+	}
+	member := cfg.Election.Enabled
 	for _, p := range props {
+		if why := whyIgnored(p.key, member); why != "" {
+			o.warnings = append(o.warnings, fmt.Sprintf("%s: line %d: %s has no effect%s", path, p.line, p.key, why))
+			continue
+		}
 		if p.key == commitLogKey {
 			commitLog = p
 			continue
@@ -72,8 +83,9 @@ func (o *options) loadConf(path string) error {
 			o.warnings = append(o.warnings, unknownKey(path, p))
 		}
 	}
-	if cfg.Election.Enabled && !slices.ContainsFunc(props, func(p property) bool { return p.key == "flushDiskType" }) {
-		cfg.Store.SyncFlush = true // so that the group survives a power failure of all members
+	if member {
+		cfg.Election.Self = cmp.Or(o.member, cfg.Election.Self)
+		memberDefaults(cfg, props)
 	}
 	// The commit log is always below the store's directory, which may be set after this
 	// key, or by a flag.

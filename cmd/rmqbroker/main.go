@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
+	task "github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -46,8 +48,12 @@ func run(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int 
 		switch args[0] {
 		case "store":
 			return storeMain(args[1:], stdout, stderr, signals)
-		case "replicas", "promote":
-			return replicasMain(args, stdout, stderr, signals)
+		case "replicas":
+			return remoteCommand{args[0], replicasUsage, parseReplicas}.main(args[1:], stdout, stderr, signals)
+		case "promote":
+			return remoteCommand{args[0], replicasUsage, parsePromote}.main(args[1:], stdout, stderr, signals)
+		case "group":
+			return remoteCommand{args[0], groupUsage, parseGroup}.main(args[1:], stdout, stderr, signals)
 		}
 	}
 	o, err := parse(args, stdout)
@@ -62,7 +68,8 @@ func run(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int 
 	if o.verbose {
 		level = slog.LevelInfo
 	}
-	limited := lograte.New(slog.NewTextHandler(stderr, nil), level, slog.LevelInfo)
+	text := slog.NewTextHandler(stderr, nil)
+	limited := lograte.New(text, level, slog.LevelInfo)
 	defer limited.Close()
 	log := slog.New(limited)
 	for _, w := range o.warnings {
@@ -84,6 +91,9 @@ func run(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int 
 			return exitFailure
 		}
 		fmt.Fprintf(stdout, "rmqbroker ready namesrv=%s broker=%s store=%s\n", r.node.nameServers(), r.node.broker.Addr(), o.broker.Store.Dir)
+		if e := o.broker.Election; e.Enabled && !o.verbose { // with -v, the broker logs that
+			r.node.tasks.Go(func(ctx context.Context) { logLeaders(ctx, r.node.broker, slog.New(text).With("member", e.Self)) })
+		}
 		started <- r
 		sig = <-signals
 	case sig = <-signals:
@@ -100,6 +110,9 @@ func advice(err error) string {
 	if errors.Is(err, syscall.ENOSPC) {
 		return "\nFree some space on this disk, or choose another directory with -store."
 	}
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return "\nServers on one machine need different ports; see -listen, -namesrv-listen and -n."
+	}
 	return ""
 }
 
@@ -107,7 +120,8 @@ func advice(err error) string {
 type node struct {
 	namesrv *namesrv.Server // nil if other name servers are used
 	broker  *broker.Broker
-	remote  []string // addresses of other name servers
+	remote  []string    // addresses of other name servers
+	tasks   *task.Group // of a member of an elected group
 }
 
 // result is the result of start.
@@ -123,7 +137,7 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 		return nil, err
 	}
 	o.broker.Store.Dir = dir
-	n := &node{remote: o.broker.NameServers}
+	n := &node{remote: o.broker.NameServers, tasks: task.NewGroup(context.Background())}
 	cfg := o.broker
 	if cfg.TLS, err = o.tls.Load(log); err != nil {
 		return nil, err
@@ -137,7 +151,9 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 		if err != nil {
 			return nil, err
 		}
-		cfg.NameServers = append([]string{reachable(n.namesrv.Addr())}, cfg.NameServers...)
+		own := reachable(n.namesrv.Addr())
+		n.remote = slices.DeleteFunc(slices.Clone(n.remote), func(addr string) bool { return addr == own })
+		cfg.NameServers = append([]string{own}, n.remote...)
 	}
 	if n.broker, err = broker.Start(ctx, cfg); err != nil {
 		if n.namesrv != nil {
@@ -145,7 +161,9 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 		}
 		return nil, err
 	}
-	if err := createTopics(ctx, n.broker, o.topics); err != nil {
+	if cfg.Election.Enabled {
+		n.tasks.Go(func(ctx context.Context) { createInGroup(ctx, n.broker, &cfg, o.topics) })
+	} else if err := createTopics(ctx, n.broker, o.topics); err != nil {
 		return nil, errors.Join(err, n.close(context.WithoutCancel(ctx)))
 	}
 	return n, nil
@@ -156,12 +174,17 @@ func createTopics(ctx context.Context, b *broker.Broker, topics []wire.TopicConf
 	var changed []wire.TopicConfig
 	for _, t := range topics {
 		if old, ok := b.Topic(t.Name); ok {
-			old.ReadQueues, old.WriteQueues = max(old.ReadQueues, t.ReadQueues), max(old.WriteQueues, t.WriteQueues)
-			t = old
+			t = withQueuesOf(old, t)
 		}
 		changed = append(changed, t)
 	}
 	return b.PutTopics(ctx, changed...)
+}
+
+// withQueuesOf returns old with at least the queues of t.
+func withQueuesOf(old, t wire.TopicConfig) wire.TopicConfig {
+	old.ReadQueues, old.WriteQueues = max(old.ReadQueues, t.ReadQueues), max(old.WriteQueues, t.WriteQueues)
+	return old
 }
 
 // reachable returns an address that can be dialled for a listen address.
@@ -195,6 +218,7 @@ func stop(started <-chan result) error {
 }
 
 func (n *node) close(ctx context.Context) error {
+	n.tasks.Stop()
 	err := n.broker.Close(ctx)
 	if n.namesrv != nil {
 		err = errors.Join(err, n.namesrv.Close(ctx))

@@ -24,6 +24,7 @@ type options struct {
 	broker        broker.Config
 	tls           servertls.Settings
 	topics        []wire.TopicConfig // to be created
+	member        string             // replaces dLegerSelfId
 	verbose       bool
 	warnings      []string
 }
@@ -35,6 +36,7 @@ Usage:
   rmqbroker [flags]
   rmqbroker store check|dump|stats DIR   inspect a store; see rmqbroker store -h
   rmqbroker replicas|promote BROKER      list servers, or change the master
+  rmqbroker group COMMAND BROKER         manage an elected group; see group -h
 
 Without flags, the name server listens on 127.0.0.1:9876 and the broker on
 127.0.0.1:10911. Create topics with -topic, or let producers create them with
@@ -63,6 +65,7 @@ Flags:
                         queues and get missing ones
   -store DIR            data directory, created if missing
   -c FILE               configuration file (broker.conf); flags take precedence
+  -member NAME          dLegerSelfId, so that all members can use the same file
   -tls MODE             permissive: accept TLS and plain connections (default);
                         enforcing: require TLS; disabled
   -tls-cert FILE        certificate of both servers in PEM format
@@ -82,13 +85,22 @@ file. tls.config.file=FILE reads such a file.
 
 If brokerIP1 is set and bindAddress is not, the broker listens on all
 interfaces. Other keys have no effect and cause a warning. rmqbroker does not
-start with settings that require unsupported features (DLedger, access control).
+start with settings that require unsupported features (controller, ACL).
 
 To copy all messages to a second broker, start it with the same brokerName and
 brokerClusterName, brokerRole=SLAVE and brokerId=1, and the same name servers.
 Slaves connect to the port after that of -listen, or to haListenPort.
 rmqbroker replicas BROKER lists both, and rmqbroker promote BROKER makes the
 slave the master, for maintenance or if the master is lost.
+
+Three or five brokers elect their master if they have the same brokerName, the
+same name servers, and these keys. Each needs its own dLegerSelfId and store:
+
+  enableDLegerCommitLog=true
+  dLegerPeers=n0-10.0.0.1:40911;n1-10.0.0.2:40911;n2-10.0.0.3:40911
+
+By default, a member uses SYNC_FLUSH and listens on its host in dLegerPeers. It
+prints the ready line without waiting for the others, and logs each new leader.
 
 Examples:
   rmqbroker
@@ -116,6 +128,7 @@ func parse(args []string, help io.Writer) (*options, error) {
 	conf := fs.String("c", "", "")
 	fastPort := fs.Bool("fast-port", true, "")
 	fs.Func("topic", "", o.addTopic)
+	fs.StringVar(&o.member, "member", "", "")
 	fs.BoolVar(&o.verbose, "v", false, "")
 	var tlsFlags []property // applied after the file
 	for name, keys := range tlsKeysOf {
@@ -179,6 +192,9 @@ func parse(args []string, help io.Writer) (*options, error) {
 	o.namesrvListen = *namesrv
 	if o.namesrvListen == "none" || !set["namesrv-listen"] && len(o.broker.NameServers) > 0 {
 		o.namesrvListen = ""
+	}
+	if o.broker.Election.Enabled && len(o.broker.NameServers) == 0 {
+		o.warnings = append(o.warnings, "this member registers only with its own name server; list those of all members in namesrvAddr or -n")
 	}
 	return o, o.check()
 }
@@ -252,6 +268,9 @@ func (o *options) check() error {
 		addr("name server", a)
 	}
 	addr("-listen", o.broker.Listen)
+	if o.member != "" && !o.broker.Election.Enabled {
+		errs = append(errs, errors.New("-member needs a configuration file with enableDLegerCommitLog=true"))
+	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}

@@ -3,90 +3,54 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
-	"os"
+	"slices"
 	"strconv"
-	"strings"
 	"text/tabwriter"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 )
 
 const replicasUsage = `Usage:
-  rmqbroker replicas [-n ADDRESSES] BROKER      list the master and the slaves
-  rmqbroker promote [-n ADDRESSES] BROKER [ID]  make a slave the master
+  rmqbroker replicas [flags] BROKER      list the master and the slaves
+  rmqbroker promote [flags] BROKER [ID]  make a slave the master
 
 BROKER is the brokerName. promote takes the slave with the brokerId ID, or the one
 that has the most messages. A master that is running becomes a slave, and nothing
-is lost.
-
-  -n ADDRESSES  name servers, separated by semicolons (default %s)
+is lost. In an elected group, promote is like rmqbroker group handover.
 `
 
-// replicasMain runs the commands replicas and promote.
-func replicasMain(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int {
-	fs := flag.NewFlagSet(args[0], flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
-	servers := fs.String("n", defaultNamesrvListen, "")
-	var names []string
-	err := fs.Parse(args[1:])
-	for err == nil && fs.NArg() > 0 { // flags may also follow the name
-		names = append(names, fs.Arg(0))
-		err = fs.Parse(fs.Args()[1:])
-	}
-	if errors.Is(err, flag.ErrHelp) {
-		fmt.Fprintf(stdout, replicasUsage, defaultNamesrvListen)
-		return exitOK
-	}
+var errOneBroker = errors.New("the name of one broker is needed")
+
+func parsePromote(args []string) (_ action, err error) {
 	id := int64(0)
-	switch {
-	case err != nil:
-	case len(names) == 2 && args[0] == "promote":
-		if id, err = strconv.ParseInt(names[1], 10, 64); err != nil {
-			err = fmt.Errorf("the brokerId %q is not a number", names[1])
+	if len(args) == 2 {
+		if id, err = strconv.ParseInt(args[1], 10, 64); err != nil {
+			return nil, fmt.Errorf("the brokerId %q is not a number", args[1])
 		}
-	case len(names) != 1:
-		err = errors.New("the name of one broker is needed")
+	} else if len(args) != 1 {
+		return nil, errOneBroker
 	}
-	if err != nil {
-		fmt.Fprintf(stderr, "rmqbroker %s: %v\nRun rmqbroker %[1]s -h for help.\n", args[0], err)
-		return exitUsage
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	done := make(chan error, 1)
-	go func() { done <- runReplicas(ctx, args[0], strings.Split(*servers, ";"), names[0], id, stdout) }()
-	select {
-	case err = <-done:
-	case <-signals:
-		cancel()
-		err = <-done
-	}
-	if err != nil {
-		fmt.Fprintf(stderr, "rmqbroker %s: %v\n", args[0], err)
-		return exitFailure
-	}
-	return exitOK
+	return func(ctx context.Context, a *admin.Client, stdout io.Writer) error {
+		addr, err := a.Promote(ctx, args[0], id)
+		if err == nil {
+			fmt.Fprintf(stdout, "%s is the master of %s.\n", addr, args[0])
+		}
+		return err
+	}, nil
 }
 
-func runReplicas(ctx context.Context, command string, servers []string, broker string, id int64, stdout io.Writer) error {
-	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(servers...))
-	if err != nil {
-		return err
+func parseReplicas(args []string) (action, error) {
+	if len(args) != 1 {
+		return nil, errOneBroker
 	}
-	defer func() { _ = cl.Close(context.Background()) }()
-	a := admin.New(cl)
-	if command == "promote" {
-		addr, err := a.Promote(ctx, broker, id)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(stdout, "%s is the master of %s.\n", addr, broker)
-		return nil
-	}
+	return func(ctx context.Context, a *admin.Client, stdout io.Writer) error {
+		return listReplicas(ctx, a, args[0], stdout)
+	}, nil
+}
+
+func listReplicas(ctx context.Context, a *admin.Client, broker string, stdout io.Writer) error {
 	all, err := a.Replicas(ctx, broker)
 	if err != nil {
 		return err
@@ -101,7 +65,13 @@ func runReplicas(ctx context.Context, command string, servers []string, broker s
 		case r.Problem != nil:
 			problem = r.Problem.Error()
 		}
+		if r.Member != "" {
+			r.Role += " (" + r.Member + ")"
+		}
 		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%d\t%s\n", r.ID, r.Addr, r.Role, r.LogBegin, r.LogEnd, problem)
+	}
+	if slices.ContainsFunc(all, func(r admin.Replica) bool { return r.Member != "" }) {
+		fmt.Fprintf(w, "The master is elected. \"rmqbroker group status %s\" also lists members that are down.\n", broker)
 	}
 	return w.Flush()
 }

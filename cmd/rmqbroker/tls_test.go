@@ -80,6 +80,8 @@ func TestTLS(t *testing.T) {
 			for client, want := range map[*tls.Config]bool{nil: tc.plain, careless: tc.careless, anonymous: tc.anonymous, trusting: tc.trusting} {
 				require.Equal(t, want, served(t, n.namesrv.Addr(), n.broker.Addr(), client))
 			}
+			code := run([]string{"replicas", n.broker.Name(), "-n", n.namesrv.Addr(), "-tls-ca", cert, "-tls-cert", cert, "-tls-key", key}, io.Discard, t.Output(), nil)
+			require.Equal(t, tc.trusting, code == exitOK)
 		})
 	}
 	_, err := parse([]string{"-tls", "on"}, io.Discard)

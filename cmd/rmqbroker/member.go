@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/clock"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// What is different for a member of an elected group.
+
+// memberDefaults sets what the configuration file of a member leaves open.
+func memberDefaults(cfg *broker.Config, props []property) {
+	has := func(key string) bool {
+		return slices.ContainsFunc(props, func(p property) bool { return p.key == key })
+	}
+	if !has("flushDiskType") {
+		cfg.Store.SyncFlush = true // so that the group survives a power failure of all members
+	}
+	for _, p := range cfg.Election.Peers {
+		if p.Name == cfg.Election.Self && !has("bindAddress") && !has("brokerIP1") {
+			// Otherwise members on different machines would all register as 127.0.0.1.
+			host, _, _ := net.SplitHostPort(p.Addr)
+			_, port, _ := net.SplitHostPort(cfg.Listen)
+			cfg.Listen = net.JoinHostPort(host, port)
+		}
+	}
+}
+
+// whyIgnored continues "KEY has no effect" if that is due to elections. Otherwise it returns "".
+func whyIgnored(key string, member bool) string {
+	switch key {
+	case "brokerRole", "brokerId", "haMasterAddress", "inSyncReplicas":
+		if member {
+			return " in a group that elects its master"
+		}
+	case "dLegerGroup", "dLegerPeers", "dLegerSelfId", "electionTimeoutMillis":
+		if !member {
+			return " without enableDLegerCommitLog=true"
+		}
+	case "preferredLeaderId":
+		return "; choose the master with rmqbroker group handover"
+	}
+	return ""
+}
+
+// logLeaders logs each new leader until ctx ends.
+func logLeaders(ctx context.Context, b *broker.Broker, log *slog.Logger) {
+	var last string
+	for ctx.Err() == nil {
+		v, changed := b.ElectionView()
+		if v.Leader != "" && v.Leader != last {
+			log.Info("the group has a leader", "leader", v.Leader, "term", v.Term)
+		}
+		last = v.Leader
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// How often and how long a member tries to create topics.
+const (
+	topicsPause   = 50 * time.Millisecond
+	topicsTimeout = 10 * time.Second
+)
+
+// createInGroup is like createTopics, but asks the leader. It returns when that has created or
+// refused each topic, or ctx ends.
+func createInGroup(ctx context.Context, b *broker.Broker, cfg *broker.Config, topics []wire.TopicConfig) {
+	pool := remoting.NewPool(remoting.PoolConfig{TLS: cfg.TLS.Dial})
+	defer pool.Close()
+	for len(topics) > 0 {
+		if v, _ := b.ElectionView(); v.LeaderAddr != "" {
+			f, err := createAtLeader(ctx, pool, v.Leader, v.LeaderAddr, topics[0])
+			if err == nil && f.Code != wire.RespServiceNotAvailable {
+				if f.Code != wire.RespSuccess {
+					cfg.Logger.Error("the leader refuses a topic of -topic", "topic", topics[0].Name, "err", f.Remark)
+				}
+				topics = topics[1:]
+				continue
+			}
+		}
+		if !clock.Sleep(ctx, clock.Real(), topicsPause) {
+			return
+		}
+	}
+}
+
+// createAtLeader makes one attempt, and returns the last response.
+func createAtLeader(ctx context.Context, pool *remoting.Pool, name, addr string, t wire.TopicConfig) (*wire.Frame, error) {
+	ctx, cancel := context.WithTimeout(ctx, topicsTimeout)
+	defer cancel()
+	// A handover to itself only succeeds when the leader serves. Until then its topics may be old.
+	if f, err := pool.Call(ctx, addr, &wire.Command{Code: wire.ReqHandover, Body: []byte(name)}); err != nil || f.Code != wire.RespSuccess {
+		return nil, fmt.Errorf("%s does not serve yet", name)
+	}
+	f, err := pool.Call(ctx, addr, &wire.Command{Code: wire.ReqGetTopicConfig, Ext: &wire.TopicRequest{Topic: t.Name}})
+	if err != nil || f.Code != wire.RespSuccess && f.Code != wire.RespTopicNotExist {
+		return f, err
+	}
+	if f.Code == wire.RespSuccess {
+		old, err := wire.DecodeTopicConfig(f.Body)
+		if err != nil {
+			return nil, err
+		}
+		t = withQueuesOf(old, t)
+	}
+	return pool.Call(ctx, addr, &wire.Command{Code: wire.ReqUpdateAndCreateTopic, Ext: &wire.CreateTopicRequest{
+		Topic: t.Name, DefaultTopic: wire.TopicDefault, ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues,
+		Perm: t.Perm, FilterType: t.FilterType, SysFlag: t.SysFlag, Order: t.Order,
+	}})
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// memberConf has the keys of Apache's conf/dledger/broker-n0.conf.
+const memberConf = `brokerClusterName = main
+brokerName=shop
+listenPort=30911
+namesrvAddr=10.0.0.9:9876
+storePathRootDir=/data/n1
+storePathCommitLog=/data/n1/commitlog
+enableDLegerCommitLog=true
+dLegerGroup=shop
+dLegerPeers=n0-10.0.0.1:40911;n1-10.0.0.2:40911;n2-10.0.0.3:40911
+dLegerSelfId=n1
+`
+
+func TestMemberDefaults(t *testing.T) {
+	o := mustParse(t, "-c", confFile(t, memberConf))
+	require.Empty(t, o.warnings)
+	require.True(t, o.broker.Store.SyncFlush)
+	require.Equal(t, "10.0.0.2:30911", o.broker.Listen)
+
+	o = mustParse(t, "-c", confFile(t, memberConf+"flushDiskType=ASYNC_FLUSH\nbrokerIP1=192.0.2.1"))
+	require.False(t, o.broker.Store.SyncFlush)
+	require.Equal(t, "0.0.0.0:30911", o.broker.Listen)
+
+	o = mustParse(t, "-c", confFile(t, memberConf), "-member", "n2")
+	require.Equal(t, "n2", o.broker.Election.Self)
+	require.Equal(t, "10.0.0.3:30911", o.broker.Listen)
+	_, err := parse([]string{"-member", "n2"}, nil)
+	require.ErrorContains(t, err, "enableDLegerCommitLog")
+}
+
+func TestMemberWarnings(t *testing.T) {
+	for conf, want := range map[string]string{
+		"brokerRole=SLAVE\n" + memberConf:   "line 1: brokerRole has no effect in a group",
+		memberConf + "brokerId=-1":          "brokerId has no effect in a group",
+		memberConf + "preferredLeaderId=n0": "rmqbroker group handover",
+		memberConf + "namesrvAddr=":         "only with its own name server",
+		"dLegerSelfId=n0":                   "dLegerSelfId has no effect without enableDLegerCommitLog=true",
+	} {
+		o := mustParse(t, "-c", confFile(t, conf))
+		require.Len(t, o.warnings, 1, want)
+		require.Contains(t, o.warnings[0], want)
+	}
+}
+
+func TestMemberCreatesTopics(t *testing.T) {
+	t.Parallel()
+	g := newTestGroup(t)
+	g.start(0, "-topic", "a:2")
+	g.start(1, "-topic", "b:3")
+	g.start(2, "-topic", "c:4", "-topic", "c:1", "-topic", "d:1")
+	require.Eventually(t, func() bool {
+		for name, queues := range map[string]int32{"a": 2, "b": 3, "c": 4, "d": 1} {
+			if cfg, _ := g.members[0].broker.Topic(name); cfg.WriteQueues != queues {
+				return false
+			}
+		}
+		return true
+	}, time.Minute, 10*time.Millisecond)
+}
