@@ -34,6 +34,10 @@ Commands:
          unreadable messages on standard error and then exits with status 1
   stats  print the number of files, topics, queues and messages
 
+For a member of an elected group, check and stats also read the directory raft,
+and dump prints only committed messages. The group's topics and offsets are in
+the topic rmq_sys_journal.
+
 Flags:
   -c FILE       configuration file (broker.conf) with the store's file sizes
                 (mappedFileSizeCommitLog, mappedFileSizeConsumeQueue,

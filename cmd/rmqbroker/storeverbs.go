@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,6 +139,10 @@ func storeStats(ctx context.Context, d *inspect.Dir, _ *storeFlags, stdout, stde
 	fmt.Fprintf(out, "state         %s\n", state)
 	fmt.Fprintf(out, "commit log    %d files of %d bytes, positions %d to %d (%d bytes), stored %s to %s\n",
 		s.LogFiles, s.LogFileSize, s.LogBegin, s.LogEnd, s.LogEnd-s.LogBegin, stamp(s.FirstStored), stamp(s.LastStored))
+	if m := s.Member; m != nil {
+		fmt.Fprintf(out, "member        %s of %s\n", m.Name, cmp.Or(strings.Join(m.Group, ";"), "no group yet"))
+		fmt.Fprintf(out, "raft          last entry %d of term %d, committed at least to position %d\n", m.Last.Index, m.Last.Term, m.Committed)
+	}
 	fmt.Fprintf(out, "checkpoint    log %s, queues %s, index %s\n", stamp(s.Checkpoint[0]), stamp(s.Checkpoint[1]), stamp(s.Checkpoint[2]))
 	fmt.Fprintf(out, "index         %d files, %d entries\n", s.IndexFiles, s.IndexEntries)
 	width, files, topics, messages := len("topic"), 0, 0, int64(0)

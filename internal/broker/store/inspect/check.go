@@ -40,6 +40,9 @@ type checker struct {
 	pending int64 // records that the next start adds to queues
 	done    bool  // the log has been read
 	torn    bool  // the log has a torn tail
+
+	member      *Member // nil unless the store belongs to an elected group
+	uncommitted int64   // records after member.Committed
 }
 
 // Check reads the whole store and reports every finding immediately. It only fails
@@ -70,6 +73,7 @@ func (d *Dir) Check(ctx context.Context, report func(Finding)) (Summary, error) 
 		q.bound(begin)
 		q.tail()
 	}
+	c.member = c.readMember()
 	c.openIndex()
 	if err := c.openLog(); err != nil {
 		return c.sum, err
@@ -135,6 +139,8 @@ const (
 	stampLog    = 0
 	stampQueues = 1
 	stampIndex  = 2
+
+	stampCommitted = 4 // a log position
 )
 
 // openQueues lists all consume queues and their files.
@@ -231,6 +237,10 @@ func (c *checker) logPlace(phy int64) (string, int64) { return c.log.seq.place(p
 func (c *checker) visit(r *wire.Record, whole bool) {
 	if whole {
 		c.index.match(r)
+	}
+	if c.undecided(r.PhyOffset) {
+		c.uncommitted++
+		return
 	}
 	if !inQueue(r.SysFlag) {
 		return

@@ -35,6 +35,7 @@ func (c *checker) finish() {
 		c.orphan(k, c.orphans[k], from)
 	}
 	c.index.finish()
+	c.finishMember()
 	if c.pending > 0 {
 		c.note("consumequeue", whole, "%d messages are not in their queues yet; the running broker or the next start adds them", c.pending)
 	}

@@ -88,7 +88,7 @@ func (x *indexes) match(r *wire.Record) {
 		}
 		x.next++
 	}
-	if len(x.want) > 0 {
+	if len(x.want) > 0 && !x.c.undecided(r.PhyOffset) {
 		x.complete(r, n)
 	}
 }

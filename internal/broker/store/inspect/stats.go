@@ -9,7 +9,8 @@ import (
 
 // Stats describes the contents of a store. Times are ms since 1970, 0 if unknown.
 type Stats struct {
-	Aborted bool // in use, or not closed cleanly
+	Aborted bool    // in use, or not closed cleanly
+	Member  *Member // nil unless the store belongs to an elected group
 
 	LogFiles    int
 	LogFileSize int64 // bytes
@@ -59,6 +60,7 @@ func (d *Dir) Stats(ctx context.Context, report func(Finding)) (s Stats, err err
 		s.QueueFileSize = q.seq.size
 		s.Queues = append(s.Queues, QueueStats{Topic: k.topic, ID: k.id, Files: len(q.seq.files), Min: q.first, Max: q.end})
 	}
+	s.Member = c.readMember()
 	return s, c.indexStats(&s)
 }
 
