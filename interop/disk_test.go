@@ -71,12 +71,19 @@ func (d *disk) copied(t *testing.T, name string) *disk {
 // ours starts rmqbroker on the directory.
 func (d *disk) ours(t *testing.T) *server {
 	t.Helper()
+	s := d.launch(t)
+	d.c.waitBroker(t)
+	return s
+}
+
+// launch is like ours, but does not wait for the name server.
+func (d *disk) launch(t *testing.T) *server {
+	t.Helper()
 	conf := filepath.Join(filepath.Dir(d.store), "ours.conf")
 	lines := append([]string{"brokerClusterName=" + clusterName, "brokerName=" + d.c.called()}, smallFiles...)
 	writeFile(t, conf, strings.Join(append(lines, d.more...), "\n")+"\n")
 	s, _ := startServer(t, "rmqbroker", "rmqbroker ready", exec.Command(goBuild(t, "..", "./cmd/rmqbroker"),
 		"-namesrv-listen", "none", "-n", d.c.namesrv, "-listen", d.c.broker, "-store", d.store, "-c", conf))
-	d.c.waitBroker(t)
 	return s
 }
 

@@ -66,6 +66,11 @@
 // master. No message that was acknowledged may be missing, and groups must continue where they
 // were.
 //
+// TestElection runs an elected group of rmqbroker with the name server, a producer, a consumer and a
+// slave of Apache 5.3.3 or 4.9.7, and a slave of ours. The leader is killed, and the next one hands
+// over. The name server must list each new master at once, every acknowledged message must arrive,
+// and both slaves must end up with the leader's log.
+//
 // # Tools and controls
 //
 // The example programs run against Apache 5.3.3. mqadmin of 5.3.3 inspects our

@@ -48,6 +48,8 @@ public class Consume {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(args[1]);
         consumer.setNamesrvAddr(args[0]);
         consumer.setVipChannelEnabled(false);
+        consumer.setPollNameServerInterval(Integer.getInteger("pollNameServerInterval", 30_000));
+        consumer.setHeartbeatBrokerInterval(Integer.getInteger("heartbeatBrokerInterval", 30_000));
         consumer.setMqClientApiTimeout(20_000); // shared machines may be slow
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setMaxReconsumeTimes(Integer.parseInt(args[4]));
