@@ -31,7 +31,7 @@ type ElectionMember struct {
 	ClientAddr string `json:"clientAddr"` // empty if it cannot be reached
 	BrokerID   int64  `json:"brokerId"`   // while it follows
 	Voter      bool   `json:"voter"`
-	Lag        int64  `json:"lag"` // bytes of the leader's log that it lacks; -1 if only the leader knows
+	Lag        int64  `json:"lag"` // bytes of the leader's log that it lacks; -1 if unknown
 	Problem    string `json:"problem,omitempty"`
 }
 

@@ -135,6 +135,9 @@ func (n *Node) Status(ctx context.Context) (st wire.ElectionStatus, err error) {
 		st = wire.ElectionStatus{
 			Self: n.cfg.Self, Leader: v.Leader, Term: v.Term, Problem: v.Problem, Stored: s.log.Stored(), Committed: s.log.Committed(),
 		}
+		if n.removed() {
+			return nil
+		}
 		for i, m := range s.Members {
 			if _, replaced := s.Members[i+1:].named(m.Name); replaced {
 				continue
@@ -143,7 +146,7 @@ func (n *Node) Status(ctx context.Context) (st wire.ElectionStatus, err error) {
 			if h, _ := n.greeting(m.Peer); h != nil {
 				x.ClientAddr, x.Voter = h.ClientAddr, x.Voter && h.ID == m.ID
 			}
-			if n.soft.RaftState == raft.StateLeader {
+			if n.soft.RaftState == raft.StateLeader && n.reachable(m) {
 				x.Lag, _ = n.lag(m)
 			}
 			st.Members = append(st.Members, x)
