@@ -1,6 +1,7 @@
 package main
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
@@ -65,4 +66,18 @@ func TestMemberCreatesTopics(t *testing.T) {
 		}
 		return true
 	}, time.Minute, 10*time.Millisecond)
+}
+
+// Name servers list the leader under id 0, but it needs its own id again when it follows.
+func TestSlaveWithIDOfMember(t *testing.T) {
+	t.Parallel()
+	g := newTestGroup(t)
+	for i := range 3 {
+		g.start(i)
+	}
+	g.await(exitOK, "is the master", "group", "handover", "shop", "n0")
+	g.await(exitOK, `\n0 .*\(n0\)`, "replicas", "shop")
+	conf := confFile(t, "brokerName=shop\nbrokerRole=SLAVE\nbrokerId=1")
+	_, err := start(t.Context(), mustParse(t, "-c", conf, "-n", g.namesrv, "-listen", "127.0.0.1:0", "-store", t.TempDir()), slog.New(slog.DiscardHandler))
+	require.ErrorContains(t, err, "brokerId 1 belongs to member n0")
 }

@@ -48,15 +48,38 @@ func (r *registrar) otherSlave(ctx context.Context) error {
 	defer cancel()
 	id := r.id.id()
 	return cmp.Or(run.Each(ctx, r.servers, func(ctx context.Context, s *nameServer) error {
-		addr := s.members(ctx)[id]
+		addrs := s.members(ctx)
+		addr := addrs[id]
 		if addr == "" {
-			return nil
+			return s.reservedID(ctx, addrs[0], id)
 		}
 		if info := s.runtimeInfo(ctx, addr); info != nil && (info.Role == "" || info.Role == Slave.String()) {
 			return fmt.Errorf("%s has brokerId %d already; choose another brokerId", addr, id)
 		}
 		return nil
 	})...)
+}
+
+// reservedID returns an error if the master leads an elected group in which a member has the id.
+// Name servers do not show the id of the leader, or those of members that are down.
+func (s *nameServer) reservedID(ctx context.Context, master string, id int64) error {
+	if master == "" {
+		return nil
+	}
+	if info := s.runtimeInfo(ctx, master); info == nil || info.Member == "" { // Apache 4.9 may ignore unknown requests
+		return nil
+	}
+	f, err := s.r.pool.Call(ctx, master, &wire.Command{Code: wire.ReqGetElectionStatus})
+	if err != nil || f.Code != wire.RespSuccess {
+		return nil
+	}
+	status, _ := wire.DecodeElectionStatus(f.Body)
+	for _, m := range status.Members {
+		if m.BrokerID == id {
+			return fmt.Errorf("brokerId %d belongs to member %s of the elected group; choose 100 or higher", id, m.Name)
+		}
+	}
+	return nil
 }
 
 // consultSlaves takes the offsets that were committed to running slaves while there was no master.
