@@ -17,6 +17,7 @@ func withGroup(t *testing.T, f func(*testing.T, *testbroker.Cluster, *admin.Clie
 	synctest.Test(t, func(t *testing.T) {
 		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Elected(3), testbroker.Replicas(1))
 		a := admin.New(cluster.Client(t))
+		require.NoError(t, cluster.WaitReplicated(t.Context()))
 		s, err := a.ElectionStatus(t.Context(), "broker-a")
 		require.NoError(t, err)
 		require.NoError(t, s.Problem)

@@ -78,7 +78,7 @@ func TestGroupCommands(t *testing.T) {
 	g.command(exitFailure, "not healthy: a new group needs all of dLegerPeers", "group", "status", n0)
 	g.command(exitFailure, "pass the address of a member", "group", "status", "shop")
 	n1, n2 := g.start(1), g.start(2)
-	g.await(exitOK, `(?s)(er +0 .*){3}The group is healthy`, "group", "status", "shop")
+	g.await(exitOK, "The group is healthy", "group", "status", "shop")
 	g.command(exitOK, n1+" is the master", "group", "handover", n2, "n1")
 	require.Equal(t, broker.SyncMaster, g.members[1].broker.Role())
 	g.await(exitOK, `0 +`+n1+` +SYNC_MASTER \(n1\)`, "replicas", "shop")

@@ -1,10 +1,13 @@
 package broker
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 func TestElectedStatusDoesNotGuess(t *testing.T) {
@@ -19,5 +22,22 @@ func TestElectedStatusDoesNotGuess(t *testing.T) {
 		old.boot()
 		time.Sleep(time.Second)
 		require.Empty(t, old.status().Members, "its list is out of date")
+	})
+}
+
+// Operators wait for a healthy group before they hand over or stop the next member.
+func TestElectedMemberWithoutProblemCanTakeOver(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *electedGroup) {
+		leader, follower := g.leader(), g.followers()[0]
+		for round := range time.Duration(10) { // the follower returns at different times between heartbeats
+			follower.kill()
+			leader.produce("T", "missed")
+			time.Sleep(time.Second + round*7*time.Millisecond)
+			follower.boot()
+			for slices.ContainsFunc(leader.status().Members, func(m wire.ElectionMember) bool { return m.Problem != "" }) {
+				time.Sleep(5 * time.Millisecond)
+			}
+			require.NoError(t, leader.node.CheckHandover(t.Context(), follower.name()))
+		}
 	})
 }

@@ -148,6 +148,9 @@ func (n *Node) Status(ctx context.Context) (st wire.ElectionStatus, err error) {
 			}
 			if n.soft.RaftState == raft.StateLeader && n.reachable(m) {
 				x.Lag, _ = n.lag(m)
+				if x.Problem == "" && m.ID != s.ID && !n.caughtUp(m) {
+					x.Problem = "it is catching up"
+				}
 			}
 			st.Members = append(st.Members, x)
 		}
