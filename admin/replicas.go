@@ -203,7 +203,11 @@ func swapRoles(ctx context.Context, rt *client.Runtime, master, next *Replica) e
 		// There must be a master, also if ctx has ended or only an answer was lost.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), roleTimeout)
 		defer cancel()
-		return errors.Join(err, setRole(ctx, rt, master, master.Role, 0))
+		undo := setRole(ctx, rt, master, master.Role, 0)
+		if errors.Is(undo, rocketmq.ErrConnection) { // the client drops its connection to a former master
+			undo = setRole(ctx, rt, master, master.Role, 0)
+		}
+		return errors.Join(err, undo)
 	}
 	return nil
 }
