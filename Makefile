@@ -9,15 +9,15 @@ BIN      := $(CURDIR)/bin
 
 # Modules of their own, which keep their dependencies out of the SDK's go.mod.
 # "lint" builds one more, tools.
-NESTED := bench examples/shop interop/goclient
+NESTED := bench examples/shop internal/chaos interop/goclient
 
 .DEFAULT_GOAL := help
 
 .PHONY: help
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
-	@echo "Variables: PKG=$(PKG) FUZZTIME=$(FUZZTIME) SEEDS=$(SEEDS) BENCH=$(BENCH) BENCHFLAGS=$(BENCHFLAGS) INTEROP_VERSIONS=$(INTEROP_VERSIONS)"
+	@echo "Variables: PKG=$(PKG) FUZZTIME=$(FUZZTIME) SEEDS=$(SEEDS) ROUNDS=$(ROUNDS) RUNS=$(RUNS) BENCH=$(BENCH) BENCHFLAGS=$(BENCHFLAGS) INTEROP_VERSIONS=$(INTEROP_VERSIONS)"
 
 .PHONY: build
 build: ## compile everything, also for a 32-bit machine
@@ -40,6 +40,18 @@ crash: ## faults, power loss and lost masters (SEEDS seeds each), and kill -9 of
 		-run 'TestPowerLoss|TestSimulation|TestPairLosesPower|TestFaultAtEveryOperation|TestMetamorphic|TestC60|TestMastersAreLost|TestKillUnderLoad|TestKillMaster' \
 		./internal/broker/store ./internal/broker/elect ./testbroker ./cmd/rmqbroker > $(BIN)/crash.log || { grep -v '=== \|^ *--- PASS' $(BIN)/crash.log; exit 1; }
 	@grep -v '=== \|^ *--- PASS: .*/.*/\|/seed=' $(BIN)/crash.log
+
+ROUNDS ?= 200
+SEED   ?= $(shell date +%s)
+REPEAT ?= 1
+.PHONY: chaos
+chaos: ## elected groups under load and faults, judged by a checker: ROUNDS rounds from SEED (default: the time), each REPEAT times
+	$(GO) -C internal/chaos test -tags invariants -timeout 0 -run TestChaos -rounds $(ROUNDS) -seed $(SEED) -repeat $(REPEAT)
+
+RUNS ?= 100
+.PHONY: failover-times
+failover-times: ## time from kill -9, SIGSTOP and handover of a leader to the next acknowledged send, RUNS times each; needs idle Linux
+	$(GO) -C internal/chaos test -timeout 0 -run TestFailoverTimes -runs $(RUNS)
 
 .PHONY: vet
 vet: ## go vet for Linux, macOS and Windows
