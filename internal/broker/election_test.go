@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -259,6 +260,38 @@ func TestElectedLeaderWithFullDiskHandsOver(t *testing.T) {
 		g.leader().produce("T", "a")
 		g.settle()
 		require.ErrorContains(t, g.leader().Handover(t.Context(), full.name()), "cannot take over")
+	})
+}
+
+// Producers repeat a send at the next leader, and in order, only after code 14. A short message that
+// still fits must not overtake one that was refused.
+func TestElectedLeaderWithoutSpaceRefusesAllMessages(t *testing.T) {
+	withMembers(t, func(t *testing.T, g *electedGroup) {
+		full, disk := g.members[0], mfile.NewCrash()
+		c := &full.conf
+		c.Store.FS, c.Store.NoIndex, c.Store.ConsumeQueueFileSize, c.NoTimers = disk, true, 2000, true
+		g.startAll()
+		g.settle()
+		g.handOverTo(full)
+		full.produce("T", "a")
+		time.Sleep(time.Millisecond) // the next tick would hand over
+		disk.SetFault(func(op mfile.CrashOp) error {
+			if op.Kind == "reserve" {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		for _, size := range []int{40 << 10, 1} {
+			f := full.client().call(wire.ReqSendMessageV2, sendHeader("T", 0), make([]byte, size))
+			require.Equal(t, wire.RespServiceNotAvailable, f.Code, "%d bytes: %s", size, f.Remark)
+		}
+		time.Sleep(100 * time.Millisecond)
+		require.NotEqual(t, full.name(), g.leader().name())
+
+		disk.SetFault(nil)
+		g.settle()
+		g.handOverTo(full)
+		require.EqualValues(t, 1, full.produce("T", "b"))
 	})
 }
 

@@ -32,6 +32,7 @@ type commitLog struct {
 	// replica means that records are received from a master and not appended. It is
 	// changed under mu.
 	replica atomic.Bool
+	elected bool // see [Config.Elected]
 
 	mu     sync.Mutex
 	closed bool
@@ -48,6 +49,9 @@ type commitLog struct {
 	// 0 if none waits. If it is beyond the end of cur, the appender needs next.
 	spaceWanted  int64
 	spaceChanged chan struct{} // closed and replaced after each attempt to get space
+	// starved means that the leader of a group has refused a message because of spaceErr. Shorter ones
+	// are refused too while that lasts, or they would overtake it on its way to the next leader.
+	starved bool
 
 	kick chan struct{} // wakes the preparer
 
@@ -123,6 +127,10 @@ func (l *commitLog) lockWithSpace(n int64, received bool) error {
 		case l.failed != nil:
 			l.mu.Unlock()
 			return l.failure()
+		case l.starved && !received:
+			err := l.spaceErr
+			l.mu.Unlock()
+			return err
 		case l.grouped && l.group.full(n):
 			room, busy := l.groupRoom, l.busy
 			l.groupAwaited = l.groupAwaited || !busy
@@ -139,6 +147,7 @@ func (l *commitLog) lockWithSpace(n int64, received bool) error {
 			l.mu.Unlock()
 			continue
 		case waited && l.spaceErr != nil:
+			l.starved = l.elected
 			err := l.spaceErr
 			l.mu.Unlock()
 			return err
@@ -158,6 +167,8 @@ func (l *commitLog) statusOf(err error) Status {
 	case errors.Is(err, errBusy):
 		return OSPageCacheBusy
 	case errors.Is(err, errClosed) || errors.Is(err, errReplica) || l.failure() != nil:
+		return ServiceNotAvailable
+	case l.elected: // another member will take over
 		return ServiceNotAvailable
 	default:
 		return CreateMappedFileFailed

@@ -130,6 +130,7 @@ func (l *commitLog) createFile(start int64) (*mfile.File, error) {
 func (l *commitLog) notifyAppenders(f *mfile.File, err error) {
 	l.mu.Lock()
 	l.next, l.spaceErr, l.spaceWanted = cmp.Or(f, l.next), err, 0
+	l.starved = l.starved && err != nil
 	ready := l.spaceChanged
 	l.spaceChanged = make(chan struct{})
 	l.mu.Unlock()
