@@ -23,8 +23,9 @@ func (s *Service) checkDue(ctx context.Context) {
 			return
 		}
 		e := s.due.First()
-		if e.busy {
-			s.setDue(e, now+retryMs) // a request is deciding it
+		// A request is deciding it, or its copy still waits for the disk or for the other members.
+		if e.busy || e.phy >= s.store.LogRange().End {
+			s.setDue(e, now+retryMs)
 			s.mu.Unlock()
 			continue
 		}
