@@ -68,6 +68,20 @@ func TestElectedDeposedLeaderUndoesChanges(t *testing.T) {
 	})
 }
 
+func TestElectedDeposedLeaderDoesNotGuessOutcome(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *electedGroup) {
+		old := g.leader()
+		p := old.client()
+		_, commit := p.half(old.Broker, halfHeader("T", 0, "PG", "A"), "a")
+		old.cutOff.Store(true)
+		first := p.async(wire.ReqEndTransaction, commit)
+		time.Sleep(time.Millisecond)
+		f := p.call(wire.ReqEndTransaction, commit, nil)
+		require.Equal(t, wire.RespServiceNotAvailable, f.Code, "%s", f.Remark)
+		<-first
+	})
+}
+
 func TestElectedRestartHidesWhatIsNotCommitted(t *testing.T) {
 	for _, stop := range []func(*electedMember){(*electedMember).kill, (*electedMember).shutDown} {
 		withGroup(t, func(t *testing.T, g *electedGroup) {

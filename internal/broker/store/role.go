@@ -92,3 +92,6 @@ func (s *Store) takeTurn(ctx context.Context) error {
 	}
 	return nil
 }
+
+// IsReplica reports whether the store refuses messages because of its role.
+func (s *Store) IsReplica() bool { return s.log.replica.Load() }

@@ -230,7 +230,7 @@ func (x *ending) answerDecided() {
 	s.committing[h.origin()] = struct{}{}
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), findTimeout)
-	_ = s.store.WaitIndexed(ctx)
+	complete := s.store.WaitIndexed(ctx) == nil && !s.store.IsReplica() // a deposed leader does not wait
 	cancel()
 	was := s.outcome(h)
 	commit := x.req.CommitOrRollback == wire.SysTranCommit
@@ -240,6 +240,8 @@ func (x *ending) answerDecided() {
 	}
 	x.decided()
 	switch {
+	case was == notFound && !complete:
+		x.answer(wire.RespServiceNotAvailable, "the transaction was already decided, but its outcome cannot be read yet")
 	case commit == (was == wasCommitted):
 		x.answer(wire.RespSuccess, "")
 	case commit:

@@ -50,3 +50,23 @@ func TestCheckWaitsUntilCopyCanBeRead(t *testing.T) {
 		require.Equal(t, []string{"A"}, ids(r.taken()))
 	})
 }
+
+func TestRepeatedCommitWhileMessageCannotBeRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, slow := slowRig(t)
+		req := r.half("A")
+		req.CommitOrRollback = wire.SysTranCommit
+		r.settle()
+		slow.Store(true)
+		r.s.End(req, func(int32, string) {})
+		synctest.Wait()
+		r.clock.Advance(5500 * time.Millisecond) // the op record stops waiting for the disk
+		synctest.Wait()
+		require.Equal(t, wire.RespServiceNotAvailable, r.end(req, wire.SysTranCommit).code)
+
+		slow.Store(false)
+		time.Sleep(time.Minute)
+		r.commit(req)
+		require.Equal(t, []string{"A"}, r.bodies("T"))
+	})
+}
