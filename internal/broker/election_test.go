@@ -330,3 +330,16 @@ func TestDLedgerFilesAreRefused(t *testing.T) {
 	_, err := Start(t.Context(), cfg)
 	require.ErrorContains(t, err, "Apache's DLedger")
 }
+
+func TestElectedDeposedLeaderConfirmsNoTransaction(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *electedGroup) {
+		old := g.leader()
+		_, commit := old.client().half(old.Broker, halfHeader("T", 0, "PG", "ID1"), "a")
+		old.cutOff.Store(true)
+		require.Equal(t, wire.RespServiceNotAvailable, old.client().call(wire.ReqEndTransaction, commit, nil).Code)
+		for range 2 {
+			g.leader().client().must(wire.ReqEndTransaction, commit, nil)
+		}
+		require.Equal(t, []string{"a"}, g.leader().messages("T"))
+	})
+}

@@ -63,12 +63,16 @@ func (b *core) confirm(r *remoting.Request, ext wire.ExtEncoder, body []byte) {
 		r.Reply(wire.RespSuccess, "", ext, body)
 		return
 	}
-	later := r.Replier()
+	b.replyCommitted(r.Replier(), wire.RespSuccess, "", ext, body)
+}
+
+// replyCommitted sends an answer when the elected group has committed the state that it is based on.
+func (b *core) replyCommitted(to remoting.Replier, code int32, remark string, ext wire.ExtEncoder, body []byte) {
 	b.journal.After(func(err error) {
 		if err != nil {
-			later.Reply(wire.RespServiceNotAvailable, errUnconfirmed.Error()+": "+err.Error(), nil, nil)
+			to.Reply(wire.RespServiceNotAvailable, errUnconfirmed.Error()+": "+err.Error(), nil, nil)
 		} else {
-			later.Reply(wire.RespSuccess, "", ext, body)
+			to.Reply(code, remark, ext, body)
 		}
 	})
 }

@@ -38,11 +38,15 @@ func (b *Broker) handleEndTransaction(r *remoting.Request) {
 		r.Drop()
 		return
 	}
-	replier := r.Replier()
+	replier, oneway := r.Replier(), r.Frame().IsOneway()
 	b.trans.End(&req, func(code int32, remark string) {
 		if code != wire.RespSuccess {
 			// Most clients do not wait for the answer.
 			b.log.Warn("transaction not ended", "group", req.Group, "id", req.MsgID, "code", code, "why", remark)
+		}
+		if b.journal != nil && !oneway { // the next leader may not have the decision yet
+			b.replyCommitted(replier, code, remark, nil, nil)
+			return
 		}
 		replier.Reply(code, remark, nil, nil)
 	})
@@ -117,7 +121,7 @@ func (b *Broker) handleResumeCheck(r *remoting.Request) {
 		r.Reply(wire.RespSystemError, "Put message back to "+wire.TopicHalf+" failed: "+res.Status.String(), nil, nil)
 		return
 	}
-	r.Reply(wire.RespSuccess, "", nil, nil)
+	b.confirm(r, nil, nil)
 }
 
 // SettleChecks blocks until everything that was stored before the call has been read, and
