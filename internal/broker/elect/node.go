@@ -94,6 +94,9 @@ func (n *Node) Serve(ln net.Listener) error {
 // process would leave them.
 func (n *Node) Close(flush bool) error {
 	n.turn.Take()
+	if n.raft != nil && flush {
+		n.commitLog()
+	}
 	n.closed = true
 	err := n.resign(errClosed)
 	n.publish()
@@ -121,7 +124,7 @@ func (n *Node) restart() (err error) {
 		PreVote: true, CheckQuorum: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
 	})
 	if err == nil {
-		s.log.Commit(s.table.at(n.applied).end)
+		n.commitLog()
 		n.failure = nil
 	}
 	return err
@@ -194,6 +197,7 @@ func (n *Node) tick() error {
 		n.raft.Tick() // or it would refuse votes for ever, once it has heard a leader
 		return n.found()
 	}
+	n.commitLog()
 	if err := n.storage.compact(n.applied); err != nil {
 		return err
 	}
@@ -278,8 +282,11 @@ func (n *Node) apply(entries []*pb.Entry) error {
 		}
 		n.applied = e.GetIndex()
 	}
-	if len(entries) > 0 {
-		s.log.Commit(s.table.at(n.applied).end)
+	if len(entries) > 0 && n.isLeader() { // nobody waits for a follower, so it does that once per tick
+		n.commitLog()
 	}
 	return nil
 }
+
+// commitLog makes the records of the applied entries readable.
+func (n *Node) commitLog() { n.storage.log.Commit(n.storage.table.at(n.applied).end) }

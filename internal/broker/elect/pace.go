@@ -1,6 +1,7 @@
 package elect
 
 import (
+	"slices"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -30,6 +31,9 @@ func (n *Node) holdBack(m *pb.Message) bool {
 	if s.log.Stored()-s.table.at(m.GetIndex()).end >= batchBytes { // it is catching up
 		return false
 	}
+	if len(p.held) >= maxInflight*len(s.Members) { // answers to heartbeats' probes must not pile up
+		return false
+	}
 	switch p.held = append(p.held, m); {
 	case p.timer == nil:
 		p.timer = n.cfg.Liveness.AfterFunc(paceInterval, func() {
@@ -44,14 +48,22 @@ func (n *Node) holdBack(m *pb.Message) bool {
 	return true
 }
 
+// releaseHeld handles the oldest acknowledgement of each follower, which lets raft send it one message.
 func (n *Node) releaseHeld() error {
-	held := n.pacer.held
-	n.pacer.held = held[:0]
-	if !n.isLeader() {
+	p := &n.pacer
+	held := p.held
+	if p.held = nil; !n.isLeader() {
 		return nil
 	}
-	for _, m := range held {
-		_ = n.raft.Step(m)
+	for i, m := range held {
+		if n.serving && slices.ContainsFunc(held[:i], func(x *pb.Message) bool { return x.GetFrom() == m.GetFrom() }) {
+			p.held = append(p.held, m)
+		} else {
+			_ = n.raft.Step(m)
+		}
+	}
+	if len(p.held) > 0 {
+		p.timer.Reset(paceInterval)
 	}
 	return n.advance(records{}, true)
 }

@@ -123,8 +123,14 @@ func (t *table) append(u unit) error {
 		t.seq.Add(f)
 	}
 	t.buf = u.appendTo(t.buf[:0], t.last+1)
-	copy(f.Data()[pos-f.Start():], t.buf)
-	f.SetWrote(pos - f.Start() + unitSize)
+	if at := pos - f.Start(); f.Flushed() == at { // a page that was just flushed would fault
+		if err := f.Append(t.buf); err != nil {
+			return err
+		}
+	} else {
+		copy(f.Data()[at:], t.buf)
+		f.SetWrote(at + unitSize)
+	}
 	t.last++
 	return nil
 }

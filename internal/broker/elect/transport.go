@@ -20,8 +20,9 @@ import (
 // maxQueued is how many bytes may wait for a member. Further messages are dropped, and raft repeats them.
 const maxQueued = 32 << 20
 
-// directBytes of records fit into the buffers of the system, so writing them does not block.
-const directBytes = 32 << 10
+// Up to directBytes of records are written at once, before the leader flushes. They usually fit into
+// the buffers of the system. A follower that hangs can delay the leader once, by at most 100 ms.
+const directBytes = 192 << 10
 
 var errNotConnected = errors.New("not connected")
 

@@ -36,9 +36,12 @@ func (e ElectedLog) Stored() int64 { return e.s.stored }
 func (e ElectedLog) Pending() <-chan struct{} { return e.s.sync.kick }
 
 // WritePending writes the messages that the leader has accepted since the last call. It does not
-// flush them.
+// flush them. If more are expected in a moment, it writes nothing, and Pending says when to call again.
 func (e ElectedLog) WritePending() error {
 	s := e.s
+	if !s.gathered() {
+		return nil
+	}
 	g := s.log.swapGroup(s.sync.spare)
 	if g == nil {
 		return s.log.failure()
@@ -110,12 +113,13 @@ func (e ElectedLog) Commit(end int64) {
 		violated("committed to %d, but stored to %d", end, s.stored)
 	}
 	s.publish(end)
+	s.gather()
+	s.sync.answered = s.answerFlushed(end, s.sync.answered[:0])
 	if n <= inlineCommit {
 		s.dispatch.dispatchInline(end, nil, nil)
 	} else {
 		s.dispatch.wake()
 	}
-	s.sync.answered = s.answerFlushed(end, s.sync.answered[:0])
 }
 
 // Resign ends what [Store.Lead] began. It drops messages that are not stored yet. Producers that

@@ -181,7 +181,7 @@ func (s *Store) append(m *Message, b []byte, n int64, rec *wire.Record, phy []in
 					s.queues.restartOffsets(string(m.Body))
 				}
 			}
-			begun := s.log.group.markStarted()
+			begun := s.log.group.markStarted() || s.completesGathering()
 			s.log.mu.Unlock()
 			if begun {
 				s.sync.wake()

@@ -30,6 +30,8 @@ type groupFlusher struct {
 	// running.
 	since atomic.Int64
 
+	gatherer gatherer // only in an elected group
+
 	// owned by the flusher
 	spare             *group
 	lastFlush         time.Duration // duration of the last flush
@@ -71,8 +73,7 @@ func (s *Store) flushGroups(ctx context.Context) {
 // away, it is tried less and less often.
 func (s *Store) awaitProducers() {
 	f := s.sync
-	if f.skipNow > 0 {
-		f.skipNow--
+	if f.skipWait() {
 		return
 	}
 	before := s.waiters.count()
@@ -84,7 +85,21 @@ func (s *Store) awaitProducers() {
 			have, idle = n, 0
 		}
 	}
-	if have-before >= len(f.answered)/2 {
+	f.noteWait(have-before >= len(f.answered)/2)
+}
+
+// skipWait reports whether this flush does not wait for producers, because they did not come recently.
+func (f *groupFlusher) skipWait() bool {
+	if f.skipNow == 0 {
+		return false
+	}
+	f.skipNow--
+	return true
+}
+
+// noteWait records whether the producers came.
+func (f *groupFlusher) noteWait(came bool) {
+	if came {
 		f.skipNext = 0
 		return
 	}
