@@ -30,7 +30,7 @@ func (b *core) timerConfig() delay.TimerConfig {
 	c := &b.cfg
 	return delay.TimerConfig{
 		Disabled: c.NoTimers, FS: c.Store.FS, Dir: c.Store.Dir, LogFileSize: c.TimerLogFileSize, Precision: c.TimerPrecision,
-		Slots: c.TimerSlots, RollSlots: c.TimerRollSlots, MaxDelay: c.TimerMaxDelay,
+		Slots: c.TimerSlots, RollSlots: c.TimerRollSlots, MaxDelay: c.TimerMaxDelay, Elected: c.Election.Enabled,
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
+	"github.com/gorocketmq/rocketmq/internal/broker/elect"
 	"github.com/gorocketmq/rocketmq/internal/broker/journal"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -90,7 +91,10 @@ func unconfirmed(r *remoting.Request, err error) bool {
 // it was replaced, and name servers of 4.9 would believe it.
 func (b *core) proveLead(ctx context.Context) error {
 	err := b.journal.Commit(ctx)
-	if v, _ := b.node.View(); v.Serving && b.store.SpaceError() != nil { // consumers still need it
+	switch {
+	case b.store.IsReplica():
+		return elect.ErrNotLeader
+	case b.store.SpaceError() != nil: // consumers still need it
 		return nil
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/elect"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/persist"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -264,7 +265,10 @@ func (s *nameServer) register(ctx context.Context) error {
 		return nil
 	case slave:
 	case elected:
-		err = s.r.proveLead(ctx)
+		if err = s.r.proveLead(ctx); errors.Is(err, elect.ErrNotLeader) { // it is about to register as a slave
+			s.includeAll()
+			return nil
+		}
 	case whole:
 		err = s.otherMaster(ctx, replaced)
 	}

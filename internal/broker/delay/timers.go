@@ -59,6 +59,7 @@ type Timers struct {
 
 // TimerConfig is the part of the broker's configuration that is about timers.
 type TimerConfig struct {
+	Elected     bool // the broker is a member of an elected group
 	Disabled    bool
 	FS          mfile.FS
 	Dir         string        // the root of the message store
@@ -96,7 +97,7 @@ func OpenTimers(cfg Config, tc TimerConfig, counts *Counts) (*Timers, error) {
 		FS: tc.FS, Dir: tc.Dir, LogFileSize: tc.LogFileSize, Precision: t.precision(), Slots: tc.Slots,
 		Now: cfg.Clock.Now().UnixMilli(), Clean: !st.Crashed(), CommitEnd: st.Stats().MaxPhy,
 		QueueMin: st.MinOffset(wire.TopicTimer, 0), QueueMax: st.MaxOffset(wire.TopicTimer, 0),
-		QueueOffset: t.queueOffset, Logger: cfg.Log,
+		QueueOffset: t.queueOffset, Logger: cfg.Log, Elected: tc.Elected,
 	})
 	if err != nil {
 		return nil, err

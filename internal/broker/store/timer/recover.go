@@ -17,6 +17,9 @@ func (s *Store) recover(r recovered) error {
 		s.start = initialState(cfg.Now, cfg.Precision)
 		s.start.Time = max(s.start.Time, r.java.read)
 	}
+	if cfg.Elected && r.ours { // its units may be ahead of what it knows to be committed
+		s.start.Log, limit = noLog, noLog
+	}
 	var last Unit
 	units := 0
 	err := s.log.scan(limit, func(pos int64, u *Unit) bool {

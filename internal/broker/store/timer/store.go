@@ -15,6 +15,9 @@ import (
 
 // Config configures a timer store. All fields are required.
 type Config struct {
+	// Elected drops all units, as a member of an elected group reads the messages again when it leads.
+	Elected bool
+
 	FS          mfile.FS
 	Dir         string // directory of the message store
 	LogFileSize int64  // bytes (mappedFileSizeTimerLog)
