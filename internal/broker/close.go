@@ -6,15 +6,14 @@ import (
 	"time"
 )
 
-// Close stops the broker cleanly. The master of an elected group first hands over.
-// The broker unregisters from the name servers, answers the pulls that
-// wait for messages, waits for requests under way, and saves and flushes everything. ctx
-// limits the time for name servers and requests; the data is written in any case. Further
-// calls, and calls after [Broker.Kill], wait for the first.
+// Close stops the broker cleanly. The master of an elected group first hands over. The broker
+// unregisters from the name servers, answers the pulls that wait for messages, waits for requests
+// under way, and saves and flushes everything. ctx limits the time for name servers and requests;
+// the data is written in any case. Further calls, and calls after [Broker.Kill], wait for the first.
 func (b *Broker) Close(ctx context.Context) error {
 	b.ending.Do(func() {
 		b.endChanges()
-		b.leaveGroup(ctx)
+		b.resignOnClose(ctx)
 		goodbye, cancel := context.WithTimeout(ctx, 3*time.Second)
 		err := b.registrar.unregister(goodbye)
 		cancel()

@@ -32,8 +32,8 @@ type core struct {
 	store *store.Store
 	*tables
 	node        *elect.Node      // nil unless the broker is a member of an elected group
-	journal     *journal.Journal // the same
-	preceded    atomic.Int64     // see precedeMessages
+	journal     *journal.Journal // nil if node is
+	prereqs     atomic.Int64     // the revision that writePrerequisites wrote last
 	saver       *persist.Saver
 	registrar   *registrar
 	announcer   *announcer

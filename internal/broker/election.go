@@ -14,7 +14,7 @@ import (
 // A member of an elected group is a slave, except while it leads. Package elect decides who that
 // is; this file changes the role accordingly.
 
-// handoverTimeout limits how long a leader that is closed looks for a successor.
+// handoverTimeout limits how long a closing leader looks for a successor.
 const handoverTimeout = 2 * time.Second
 
 // startElection makes the role follow the elections until the broker is closed.
@@ -107,7 +107,7 @@ func (b *Broker) takeLead(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// stepDown makes the master a slave. The store accepts no messages any more.
+// stepDown makes the master a slave. The store must already refuse messages.
 func (b *Broker) stepDown() {
 	b.master.stop(true)
 	v, _ := b.node.View()
@@ -121,8 +121,8 @@ func (b *Broker) stepDown() {
 }
 
 // Handover makes the named member of an elected group the master in place of this one, or the best
-// one if name is empty. Nothing is delivered twice because of it. It returns when that member has
-// been elected.
+// one if name is empty. Nothing is delivered twice because of it. It returns when another member has
+// been elected, usually the named one.
 func (b *Broker) Handover(ctx context.Context, name string) error {
 	if b.node == nil {
 		return errNotElected
@@ -132,10 +132,11 @@ func (b *Broker) Handover(ctx context.Context, name string) error {
 		return err
 	}
 	defer end()
-	return b.handOver(ctx, name)
+	return b.transferLead(ctx, name)
 }
 
-func (b *Broker) handOver(ctx context.Context, name string) error {
+// transferLead implements Handover. The caller must hold b.changing.
+func (b *Broker) transferLead(ctx context.Context, name string) error {
 	switch {
 	case b.role() == Slave:
 		return elect.ErrNotLeader
@@ -155,8 +156,8 @@ func (b *Broker) handOver(ctx context.Context, name string) error {
 	return err
 }
 
-// leaveGroup hands over if the broker is the master of an elected group, because it is being closed.
-func (b *Broker) leaveGroup(ctx context.Context) {
+// resignOnClose makes the master of an elected group a slave, after a handover if that is possible.
+func (b *Broker) resignOnClose(ctx context.Context) {
 	if b.node == nil || b.role() == Slave {
 		return
 	}
@@ -164,7 +165,7 @@ func (b *Broker) leaveGroup(ctx context.Context) {
 	defer cancel()
 	ctx, stop := context.WithTimeout(ctx, handoverTimeout)
 	defer stop()
-	if err := b.handOver(ctx, ""); err != nil {
+	if err := b.transferLead(ctx, ""); err != nil {
 		b.log.Info("closing without a successor", "why", err)
 	}
 	if b.role() != Slave {
@@ -175,7 +176,7 @@ func (b *Broker) leaveGroup(ctx context.Context) {
 	}
 }
 
-// closeNode ends the broker's part in its elected group, if it has one.
+// closeNode stops the node and the journal of a member. It does nothing for other brokers.
 func (b *core) closeNode(flush bool) error {
 	if b.node == nil {
 		return nil

@@ -35,7 +35,7 @@ func (b *Broker) Leads() bool {
 }
 
 // CommitTables waits until the group that this broker leads has its present offsets and other
-// progress. It does nothing if the disk is full.
+// progress. If the disk is full, it returns nil even if they are not committed.
 func (b *Broker) CommitTables(ctx context.Context) error {
 	if b.node == nil {
 		return errNotElected

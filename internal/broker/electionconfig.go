@@ -17,8 +17,8 @@ import (
 )
 
 // Election configures a member of a group that elects its master. Members ignore Config.Role and
-// Config.ID, and serve consumers even without Config.SlaveRead. Set Config.Store.SyncFlush too, or the group does not
-// survive a power failure of a majority.
+// Config.ID, and serve consumers even without Config.SlaveRead. Set Config.Store.SyncFlush too, or
+// the group does not survive a power failure of a majority.
 type Election struct {
 	Enabled bool         // enableDLegerCommitLog
 	Group   string       // dLegerGroup; default: the broker's name
@@ -36,7 +36,7 @@ type Election struct {
 // minElectionTimeout leaves time to save a vote.
 const minElectionTimeout = 50 * time.Millisecond
 
-// self returns the own entry in Peers.
+// self returns this member's entry in Peers.
 func (e *Election) self() (elect.Peer, bool) {
 	if i := slices.IndexFunc(e.Peers, func(p elect.Peer) bool { return p.Name == e.Self }); i >= 0 {
 		return e.Peers[i], true
@@ -64,7 +64,7 @@ func (c *Config) settleRole() error {
 	return nil
 }
 
-// listenPeers listens for the other members. The result is nil for a broker that is none.
+// listenPeers listens for the other members. It returns nil if the broker is not a member.
 func listenPeers(ctx context.Context, cfg *Config) (net.Listener, error) {
 	if e := &cfg.Election; !e.Enabled || e.Listener != nil {
 		return e.Listener, nil

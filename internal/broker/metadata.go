@@ -39,20 +39,20 @@ func (b *core) startJournal(timers *delay.Timers) {
 	b.journal = journal.Start(journal.Config{Store: b.store, Tables: list, Clock: b.cfg.Liveness, Logger: b.log})
 }
 
-// precedeMessages is called before a message is stored. In an elected group it appends the changes
-// without which the next leader would not deliver the message: new topics and queues, and the
+// writePrerequisites is called before a message is stored. In an elected group it appends the
+// changes that the next leader needs to deliver the message: new topics and queues, and the
 // offsets at which groups begin.
-func (b *core) precedeMessages() error {
+func (b *core) writePrerequisites() error {
 	if b.journal == nil {
 		return nil
 	}
 	revision := b.topics.Revision() + b.offsets.Started()
-	if revision == b.preceded.Load() {
+	if revision == b.prereqs.Load() {
 		return nil
 	}
 	err := b.journal.Write()
 	if err == nil {
-		b.preceded.Store(revision)
+		b.prereqs.Store(revision)
 	}
 	return err
 }
@@ -88,7 +88,8 @@ func unconfirmed(r *remoting.Request, err error) bool {
 }
 
 // proveLead returns nil if the broker still leads its group. A leader that has hung may not know that
-// it was replaced, and name servers of 4.9 would believe it.
+// it was replaced, and name servers of 4.9 would believe it. Without disk space nothing can be
+// committed, so the broker relies on its own view.
 func (b *core) proveLead(ctx context.Context) error {
 	err := b.journal.Commit(ctx)
 	switch {

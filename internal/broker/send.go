@@ -155,7 +155,7 @@ func (op *sendOp) check() bool {
 			return false
 		}
 	}
-	if err := b.precedeMessages(); err != nil {
+	if err := b.writePrerequisites(); err != nil {
 		return op.fail(wire.RespServiceNotAvailable, err.Error())
 	}
 	if t.NoSend {
@@ -221,7 +221,7 @@ func (b *core) createTopic(name string, queues, perm, sysFlag int32) *topics.Top
 		b.topicChanged(name)
 		b.announcer.topic(name)
 	}
-	_ = b.precedeMessages() // if the store refuses this, it refuses messages too
+	_ = b.writePrerequisites() // if the store refuses this, it refuses messages too
 	return t
 }
 

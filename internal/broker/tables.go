@@ -125,7 +125,7 @@ func (b *core) repeatDeletions(runtimeInfo []byte, _ int64) error {
 }
 
 // saveNow waits until tables are saved, at most for settleTimeout. What is answered
-// after it survives a kill of the broker. Only in an elected group it can fail, with errUnconfirmed.
+// after it survives a kill of the broker. It can only fail in an elected group, with errUnconfirmed.
 func (b *core) saveNow(ctx context.Context, tables ...persist.Table) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
