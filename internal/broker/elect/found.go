@@ -54,7 +54,8 @@ func (n *Node) whyNotJoined(other *hello) error {
 	return fmt.Errorf("%s has no data and no vote; waiting for the other members to elect a leader that it can copy from", n.cfg.Self)
 }
 
-// found founds the group if the time has come. The others get it as a snapshot.
+// found founds the group if this member is the founder and all peers are ready.
+// The others get it as a snapshot.
 func (n *Node) found() error {
 	list, wait := n.founders()
 	if wait != nil {

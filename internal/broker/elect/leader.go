@@ -62,7 +62,7 @@ func (n *Node) Lead(ctx context.Context, term uint64) error {
 	})
 }
 
-// Resign ends what Lead began. The member remains the leader.
+// Resign makes the store refuse messages again. The member remains the leader.
 func (n *Node) Resign(ctx context.Context) {
 	_ = n.asLeader(ctx, func() error { return n.resign(errDeposed) })
 }
@@ -72,8 +72,8 @@ func (n *Node) resign(cause error) error {
 	return n.storage.log.Resign(cause)
 }
 
-// propose makes an entry of the messages that have arrived, unless the last one is not committed
-// yet. So entries grow with the load.
+// propose makes an entry of the messages that have arrived, once the previous entry is
+// committed. So entries grow with the load.
 func (n *Node) propose() error {
 	log, fileSize := n.storage.log, n.cfg.Store.LogFileSize()
 	from := log.Stored()
@@ -93,13 +93,13 @@ func (n *Node) propose() error {
 	return n.advance(records{}, false)
 }
 
-// tickLeader replaces members that have lost data, and hands over if the own disk is full.
+// tickLeader replaces members that have lost data, and hands over if this member's disk is full.
 func (n *Node) tickLeader() error {
 	if !n.established() {
 		return nil
 	}
 	if err := n.writeError(); err != nil {
-		if to, none := n.successor(""); none == nil {
+		if to, refusal := n.successor(""); refusal == nil {
 			n.cfg.Logger.Warn("handing over, because this member cannot store messages", "to", to.Name, "err", err)
 			if err := n.transfer(to); err != nil {
 				return err

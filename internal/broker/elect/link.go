@@ -37,7 +37,7 @@ type hello struct {
 	WriteError   string   `json:"writeError"`
 }
 
-// link keeps a connection to another member, and asks it for its hello again and again. That shows
+// link keeps a connection to another member, and requests its hello periodically. That detects
 // dead connections, and members that have a new ID.
 type link struct {
 	stop context.CancelFunc

@@ -13,7 +13,7 @@ import (
 )
 
 // Members change one at a time. A new one begins as a learner, and gets its vote when it has caught
-// up. If it replaces a member that has lost data, that is removed just before.
+// up. If it replaces a member that has lost data, the old one is removed just before.
 
 // mayChange reports whether the leader can propose a change of the members now. A new group needs
 // the first records of its leader before that, because they have the metadata.

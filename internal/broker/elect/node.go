@@ -29,7 +29,7 @@ const (
 	retryTicks     = 20 // after a failure of the storage
 )
 
-// maxInflight is how many messages with entries a follower may owe an answer to.
+// maxInflight is the limit of unanswered messages with entries per follower.
 const maxInflight = 2
 
 var errClosed = errors.New("the broker is closing")
@@ -55,7 +55,7 @@ type Node struct {
 	soft        raft.SoftState
 	applied     uint64
 	serving     bool  // the store accepts messages
-	servingFrom int64 // the end of the log when it began to
+	servingFrom int64 // the end of the log when serving began
 	pacer       pacer
 	hurry       hurry
 	report      report
@@ -103,7 +103,7 @@ func (n *Node) Close(flush bool) error {
 	n.turn.Release()
 
 	n.group.Stop()
-	_ = n.server.Close(n.group.Context()) // has ended, so nothing is waited for
+	_ = n.server.Close(n.group.Context()) // the context has ended, so this does not wait
 	n.pool.Close()
 	if flush {
 		err = errors.Join(err, n.storage.flushAll())
@@ -140,8 +140,8 @@ func guarded(f func() error) (err error) {
 	return f()
 }
 
-// handle takes the turn for an event. If that fails, the member pauses and then starts again from
-// its files, as after a crash.
+// handle runs an event while it holds the turn. If the event fails, the member pauses and then
+// restarts from its files, as after a crash.
 func (n *Node) handle(ctx context.Context, event func() error) error {
 	if err := n.turn.TakeContext(ctx); err != nil {
 		return err
@@ -212,7 +212,7 @@ func (n *Node) tick() error {
 // step handles a message of another member.
 func (n *Node) step(from *remoting.Conn, m *pb.Message, received records) error {
 	s := n.storage
-	if n.raft == nil || m.GetTo() != s.ID && n.cfg.obeys(ignoreFormerID) { // or it is for the member that this one was before it lost data
+	if n.raft == nil || m.GetTo() != s.ID && n.cfg.obeys(ignoreFormerID) { // addressed to a former ID of this member
 		return nil
 	}
 	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() > s.table.last && n.cfg.obeys(newIDIfEntriesAreMissing) {
@@ -244,7 +244,7 @@ func (n *Node) advance(received records, quiet bool) error {
 		if rd.SoftState != nil {
 			n.soft, changed = *rd.SoftState, true
 		}
-		// A leader flushes while its followers do. Others answer when they have.
+		// A leader flushes while its followers do. Followers answer after their flush.
 		if n.isLeader() || !n.cfg.obeys(answerAfterSaving) {
 			n.send(rd.Messages, quiet)
 		}
@@ -282,7 +282,7 @@ func (n *Node) apply(entries []*pb.Entry) error {
 		}
 		n.applied = e.GetIndex()
 	}
-	if len(entries) > 0 && n.isLeader() { // nobody waits for a follower, so it does that once per tick
+	if len(entries) > 0 && n.isLeader() { // followers have no waiting producers, and commit once per tick
 		n.commitLog()
 	}
 	return nil

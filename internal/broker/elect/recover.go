@@ -33,7 +33,7 @@ func openStorage(cfg *Config) (*storage, error) {
 	return s, nil
 }
 
-// giveUpVote gives the member a new ID, so that nobody relies on what it has acknowledged.
+// giveUpVote gives the member a new ID, so that the group no longer relies on what it has acknowledged.
 func (s *storage) giveUpVote(why string) error {
 	s.cfg.Logger.Warn("this member may have lost data; it has no vote until it has caught up with a leader", "why", why)
 	return s.update(func(st *state) { st.ID, st.Vote = newID(), 0 })

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.etcd.io/raft/v3"
-
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -146,7 +144,7 @@ func (n *Node) Status(ctx context.Context) (st wire.ElectionStatus, err error) {
 			if h, _ := n.greeting(m.Peer); h != nil {
 				x.ClientAddr, x.Voter = h.ClientAddr, x.Voter && h.ID == m.ID
 			}
-			if n.soft.RaftState == raft.StateLeader && n.reachable(m) {
+			if n.isLeader() && n.reachable(m) {
 				x.Lag, _ = n.lag(m)
 				if x.Problem == "" && m.ID != s.ID && !n.caughtUp(m) {
 					x.Problem = "it is catching up"

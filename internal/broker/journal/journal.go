@@ -18,7 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/run"
 )
 
-// interval is how often changes that nobody waits for are written, and read by followers.
+// interval is how often changes without a waiting request are written, and read by followers.
 const interval = 200 * time.Millisecond
 
 var errFollower = errors.New("this broker is not the master at present")
@@ -64,7 +64,7 @@ func Start(cfg Config) *Journal {
 	return j
 }
 
-// Stop ends what Start began.
+// Stop stops the journal's goroutine. Callbacks of [Journal.After] that are queued may never be called.
 func (j *Journal) Stop() { j.group.Stop() }
 
 func (j *Journal) run(ctx context.Context) {
@@ -151,7 +151,7 @@ func (j *Journal) write(w store.Waiter) error {
 }
 
 // After calls f when the tables and the log are committed as they are now, which also proves that
-// this member still leads. After an error, they may or may not be. Neither After nor f may block.
+// this member still leads. After an error, they may or may not be. After does not block; f must not.
 func (j *Journal) After(f func(error)) {
 	j.mu.Lock()
 	j.waiting = append(j.waiting, f)

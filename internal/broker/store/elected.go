@@ -1,8 +1,6 @@
 package store
 
-import (
-	"fmt"
-)
+import "fmt"
 
 // The store of a member of an elected group ([Config.Elected]). Its log may end with records
 // that are stored but not committed. They cannot be read, and another leader may replace them.
@@ -122,8 +120,8 @@ func (e ElectedLog) Commit(end int64) {
 	}
 }
 
-// Resign ends what [Store.Lead] began. It drops messages that are not stored yet. Producers that
-// wait get the cause: their messages may or may not be committed by the next leader.
+// Resign makes the store a replica again. It drops messages that are not stored yet. Waiting
+// producers get the cause: their messages may or may not be committed by the next leader.
 func (e ElectedLog) Resign(cause error) error {
 	s, l := e.s, e.s.log
 	if l.replica.Load() {
