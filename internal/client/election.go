@@ -9,7 +9,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/clock"
 )
 
-// symptom is why a master that can be reached may have lost its role. 0 means none.
+// symptom is a sign that a reachable master may have lost its role. 0 means none.
 type symptom int
 
 const (
@@ -18,7 +18,7 @@ const (
 )
 
 // doubts are the masters with replicas that have shown a symptom lately. They may answer probes,
-// but a successor is sought all the same.
+// but the client still looks for a successor.
 type doubts struct {
 	mu   sync.Mutex          // guards last
 	last map[string]sighting // by address
@@ -57,7 +57,7 @@ func (d *doubts) forget(addr string) {
 }
 
 // NotServing notes that the broker at addr has answered with code 14. If it is listed as a master
-// with replicas, its successor is sought.
+// with replicas, the client looks for its successor.
 func (r *Runtime) NotServing(addr string) { r.doubt(addr, refuses) }
 
 func (r *Runtime) doubt(addr string, s symptom) {

@@ -30,7 +30,7 @@ type listSource struct {
 	since time.Time // zero for the first one
 }
 
-// listedBy notes that a list of members came over c, and returns since when lists have.
+// listedBy notes that a list of members came over c, and returns when c became their source.
 func (m *members) listedBy(k listKey, c *remoting.Conn) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()

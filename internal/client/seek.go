@@ -48,7 +48,7 @@ func (m masterless) update(r *Runtime, topics []string) {
 	})
 }
 
-// noteMaster is like note, but does not hold the outages of one master against the next.
+// noteMaster is like note, but forgets earlier outages when the master changes.
 func (m masterless) noteMaster(broker, topic, master string, answers bool) {
 	last := m[broker].master
 	if master != "" && master != last {

@@ -10,7 +10,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// watchEvery and the 300 ms after which a request counts as unanswered are less than a second.
+// watchEvery is the time between two checks. A request counts as unanswered after 300 ms, so a
+// frozen master is noticed within a second.
 const watchEvery = 500 * time.Millisecond
 
 // watchers are the consumers for which masters are watched.
@@ -47,8 +48,8 @@ func (r *Runtime) keepWatching(ctx context.Context) {
 	}
 }
 
-// checkRole unlocks no queues. That has no effect, and a member of an elected group refuses it
-// unless it is the leader. If there is no answer, [Runtime.silent] is called.
+// checkRole sends an unlock request without queues. It changes nothing, and followers in an elected
+// group refuse it. If there is no answer, [Runtime.silent] is called.
 func (r *Runtime) checkRole(ctx context.Context, addr, group string) {
 	c := r.Connected(ctx, addr)
 	if c == nil {

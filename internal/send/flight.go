@@ -20,8 +20,8 @@ type flight struct {
 	// time: a broker that is being elected could refuse the first and store the second.
 	failing atomic.Bool
 
-	mu     sync.Mutex    // guards landed, and setting conn to a connection
-	landed chan struct{} // closed when count falls to 0; nil if nobody waits
+	mu      sync.Mutex    // guards drained, and setting conn to a connection
+	drained chan struct{} // closed when count falls to 0; nil without waiters
 }
 
 // join counts a request over c and returns nil. If others have to end first, it returns a
@@ -45,10 +45,10 @@ func (f *flight) join(c *remoting.Conn) <-chan struct{} {
 		f.wake()
 		return nil
 	}
-	if f.landed == nil {
-		f.landed = make(chan struct{})
+	if f.drained == nil {
+		f.drained = make(chan struct{})
 	}
-	return f.landed
+	return f.drained
 }
 
 // fail notes that a request has failed. It must still leave.
@@ -66,11 +66,11 @@ func (f *flight) leave() {
 	f.wake()
 }
 
-// wake ends the wait of those that could not join. f.mu is held.
+// wake wakes the sends that could not join. f.mu is held.
 func (f *flight) wake() {
-	if f.landed != nil {
-		close(f.landed)
-		f.landed = nil
+	if f.drained != nil {
+		close(f.drained)
+		f.drained = nil
 	}
 }
 
@@ -94,11 +94,11 @@ func (x *async) joinFlight(c *remoting.Conn) bool {
 // the lane.
 func (x *async) startInOrder(c *remoting.Conn, by time.Time) (gone bool) {
 	f := x.r.flight
-	if landed := f.join(c); landed != nil {
+	if drained := f.join(c); drained != nil {
 		limit := time.NewTimer(time.Until(x.deadline))
 		defer limit.Stop()
 		select {
-		case <-landed:
+		case <-drained:
 		case <-limit.C:
 		case <-x.ctx.Done():
 		}
