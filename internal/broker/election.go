@@ -57,6 +57,7 @@ func (b *Broker) adoptView(ctx context.Context, v elect.View) error {
 	}
 	b.node.Resign(context.WithoutCancel(ctx))
 	b.journal.Follow()
+	b.registrar.renewSoon() // it may have registered as the master
 	if now, _ := b.node.View(); !now.Elected || now.Term != v.Term || ctx.Err() != nil {
 		return nil
 	}
@@ -77,8 +78,10 @@ func (b *Broker) followAs(v elect.View) {
 
 // takeLead makes an elected member the master.
 func (b *Broker) takeLead(ctx context.Context, term uint64) error {
-	if err := b.store.WaitDispatched(ctx); err != nil {
-		return err
+	limited, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	if err := b.store.WaitDispatched(limited); err != nil {
+		return fmt.Errorf("updating the consume queues: %w", err)
 	}
 	if err := b.journal.Restore(); err != nil {
 		return err
@@ -174,6 +177,7 @@ func (b *Broker) resignOnClose(ctx context.Context) {
 		b.node.Resign(context.WithoutCancel(ctx))
 		b.stepDown()
 	}
+	b.registrar.wait(ctx, announceTimeout) // name servers of 4.9 unregister by id, so they must know the new one
 }
 
 // closeNode stops the node and the journal of a member. It does nothing for other brokers.

@@ -343,3 +343,39 @@ func TestElectedDeposedLeaderConfirmsNoTransaction(t *testing.T) {
 		require.Equal(t, []string{"a"}, g.leader().messages("T"))
 	})
 }
+
+func TestElectedResetSurvivesUntilItIsTold(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *electedGroup) {
+		for range 3 {
+			g.leader().produce("T", "a")
+		}
+		require.NoError(t, g.leader().PutGroup(wire.NewSubscriptionGroup("G")))
+		commit := &wire.UpdateOffsetRequest{Group: "G", Topic: "T", Offset: 3}
+		g.leader().client().must(wire.ReqUpdateConsumerOffset, commit, nil)
+		g.leader().client().must(wire.ReqInvokeBrokerToResetOffset, &wire.ResetOffsetRequest{Group: "G", Topic: "T", OneQueue: true, Offset: 1}, nil)
+		g.leader().kill()
+
+		p := g.leader().client()
+		p.must(wire.ReqUpdateConsumerOffset, commit, nil)
+		require.EqualValues(t, 1, pullResponse(t, p.call(wire.ReqPullMessage, pullHeaderOf("G", "T", 0, 3), nil)).NextOffset)
+		p.must(wire.ReqPullMessage, pullHeaderOf("G", "T", 0, 1), nil)
+		time.Sleep(time.Second)
+		g.handOverTo(g.followers()[0])
+		g.leader().client().must(wire.ReqPullMessage, pullHeaderOf("G", "T", 0, 2), nil)
+	})
+}
+
+func TestElectedFollowerTellsOffsetsOnlyWithoutMajority(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *electedGroup) {
+		leader, followers := g.leader(), g.followers()
+		leader.produce("T", "a")
+		leader.offsets.Commit([]byte("G"), []byte("T"), 0, 1)
+		g.settle()
+		query := &wire.QueryOffsetRequest{Group: "G", Topic: "T"}
+		require.Equal(t, wire.RespServiceNotAvailable, followers[0].client().call(wire.ReqQueryConsumerOffset, query, nil).Code)
+		followers[1].kill()
+		leader.kill()
+		time.Sleep(time.Second)
+		require.Equal(t, "1", followers[0].client().must(wire.ReqQueryConsumerOffset, query, nil).Text("offset"))
+	})
+}

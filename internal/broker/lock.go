@@ -15,6 +15,10 @@ func (b *Broker) handleLock(r *remoting.Request) {
 	if malformed(r, err) {
 		return
 	}
+	if len(body.Queues) == 0 { // our consumers ask this to see whether the broker is still the master
+		r.Reply(wire.RespSuccess, "", nil, (&wire.LockedQueues{}).AppendJSON(nil))
+		return
+	}
 	held := wire.LockedQueues{Queues: b.locks.Lock(body.Group, body.ClientID, body.Queues)}
 	b.confirm(r, nil, held.AppendJSON(nil))
 }
@@ -22,10 +26,6 @@ func (b *Broker) handleLock(r *remoting.Request) {
 func (b *Broker) handleUnlock(r *remoting.Request) {
 	body, err := wire.DecodeLockBody(r.Frame().Body)
 	if malformed(r, err) {
-		return
-	}
-	if len(body.Queues) == 0 { // our consumers ask this to see whether the broker is still the master
-		r.Reply(wire.RespSuccess, "", nil, nil)
 		return
 	}
 	b.locks.Unlock(body.Group, body.ClientID, body.Queues)

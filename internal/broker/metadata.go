@@ -34,7 +34,8 @@ func (b *core) startJournal(timers *delay.Timers) {
 	}
 	list = append(list,
 		journal.Table{Name: delay.CheckpointFile, Encode: timers.Progress, Decode: timers.FollowProgress},
-		journal.Table{Name: "locks", Encode: b.locks.Encode, Decode: b.locks.Decode},
+		journal.Table{Name: "locks", Encode: b.locks.Encode, Decode: b.locks.Decode, Revision: b.locks.Revision, OnlyLeader: true},
+		journal.Table{Name: "resets", Encode: b.offsets.EncodeResets, Decode: b.offsets.DecodeResets, Revision: b.offsets.Revision, OnlyLeader: true},
 	)
 	b.journal = journal.Start(journal.Config{Store: b.store, Tables: list, Clock: b.cfg.Liveness, Logger: b.log})
 }

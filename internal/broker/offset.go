@@ -25,6 +25,12 @@ func (b *Broker) handleQueryOffset(r *remoting.Request) {
 	if malformed(r, req.DecodeExt(r.Frame())) {
 		return
 	}
+	if b.follows() { // its offsets may be old, which is only better than none if no leader is in sight
+		if v, _ := b.node.View(); !v.NoMajority {
+			r.Reply(wire.RespServiceNotAvailable, b.notMaster(), nil, nil)
+			return
+		}
+	}
 	if off, ok := b.offsets.Offset([]byte(req.Group), []byte(req.Topic), req.QueueID); ok {
 		r.Reply(wire.RespSuccess, "", &wire.OffsetResponse{Offset: off}, nil)
 		return

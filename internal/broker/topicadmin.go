@@ -179,6 +179,9 @@ func (b *Broker) deleteTopic(ctx context.Context, name string) error {
 		return err
 	}
 	if err := b.store.DeleteTopic(ctx, name); err != nil {
+		if b.node != nil {
+			err = fmt.Errorf("%w: %w", errUnconfirmed, err)
+		}
 		return fmt.Errorf("deleting the queues of topic %s: %w", name, err)
 	}
 	return nil

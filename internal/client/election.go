@@ -32,7 +32,7 @@ type sighting struct {
 func (d *doubts) about(addr string) symptom {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if x := d.last[addr]; time.Since(x.at) < electionTime {
+	if x := d.last[addr]; time.Since(x.at) < ElectionTime {
 		return x.symptom
 	}
 	return 0
@@ -47,7 +47,7 @@ func (d *doubts) add(addr string, s symptom) bool {
 	}
 	before := d.last[addr]
 	d.last[addr] = sighting{s, time.Now()}
-	return time.Since(before.at) >= electionTime
+	return time.Since(before.at) >= ElectionTime
 }
 
 func (d *doubts) forget(addr string) {

@@ -9,8 +9,8 @@ import (
 // seekGap is the minimum time between two refreshes while a broker has no master that answers.
 const seekGap = 20 * time.Millisecond
 
-// electionTime is how long a group of brokers usually needs at most to agree on a new master.
-const electionTime = time.Second
+// ElectionTime is how long a group of brokers usually needs at most to agree on a new master.
+const ElectionTime = time.Second
 
 // steadyAfter is how long a master must answer until its earlier outages are forgotten.
 const steadyAfter = 30 * time.Second
@@ -104,7 +104,7 @@ func (m masterless) delay(now time.Time) (time.Duration, bool) {
 
 // SeekPause returns when to look again for a master that has been missing for some time.
 func SeekPause(missing time.Duration) time.Duration {
-	if missing <= electionTime {
+	if missing <= ElectionTime {
 		return seekGap
 	}
 	return missing / 10

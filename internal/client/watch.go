@@ -48,8 +48,9 @@ func (r *Runtime) keepWatching(ctx context.Context) {
 	}
 }
 
-// checkRole sends an unlock request without queues. It changes nothing, and followers in an elected
-// group refuse it. If there is no answer, [Runtime.silent] is called.
+// checkRole sends a lock request without queues. It changes nothing, and followers in an elected
+// group refuse it. (For an unlock request, Apache would log a warning.)
+// If there is no answer, [Runtime.silent] is called.
 func (r *Runtime) checkRole(ctx context.Context, addr, group string) {
 	c := r.Connected(ctx, addr)
 	if c == nil {
@@ -57,8 +58,8 @@ func (r *Runtime) checkRole(ctx context.Context, addr, group string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	body := wire.LockBody{Group: group, ClientID: r.id}
-	f, err := c.Call(ctx, &wire.Command{Code: wire.ReqUnlockBatchMQ, Body: body.AppendJSON(nil)})
+	body := wire.LockBody{Group: group, ClientID: r.id, OnlyThisBroker: true}
+	f, err := c.Call(ctx, &wire.Command{Code: wire.ReqLockBatchMQ, Body: body.AppendJSON(nil)})
 	switch {
 	case err != nil:
 	case f.Code == wire.RespServiceNotAvailable:

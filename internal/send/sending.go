@@ -283,16 +283,13 @@ func (s *sending) nextStep(ctx context.Context, a *attempt, err error) (stored, 
 	return false, true, nil
 }
 
-// electionTime is how long a group of brokers may need to agree on a new master.
-const electionTime = time.Second
-
 // mayGetMaster reports whether a broker that refuses messages may get another master. It
 // does not if it has no replicas and the name servers still list it: then its disk is full, for
 // example.
 func (s *sending) mayGetMaster(now time.Time) bool {
 	rt, ok := s.p.rt.CachedRoute(s.t.wire)
 	return !ok || rt.MasterOf(s.last.Broker) != s.r.addr || s.p.cfg.Retries > 0 &&
-		(now.Sub(s.start) < electionTime || rt.Brokers[s.last.Broker].Replicated())
+		(now.Sub(s.start) < client.ElectionTime || rt.Brokers[s.last.Broker].Replicated())
 }
 
 // next chooses the queue after a failure. If its broker has already failed in this

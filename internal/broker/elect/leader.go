@@ -203,6 +203,9 @@ func (n *Node) Handover(ctx context.Context, name string) error {
 		case v.Elected:
 			return late
 		case v.Leader != "" && v.Leader != n.cfg.Self:
+			if name != "" && v.Leader != name {
+				return fmt.Errorf("%s was elected instead of %s", v.Leader, name)
+			}
 			return nil
 		}
 		select {

@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"runtime"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -135,6 +137,9 @@ func guarded(f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("%v", v)
+			if _, bug := v.(runtime.Error); bug {
+				err = fmt.Errorf("internal error: %w\n%s", err, debug.Stack())
+			}
 		}
 	}()
 	return f()

@@ -18,6 +18,7 @@ type View struct {
 	Elected    bool   // this member leads, and everything of earlier leaders can be read
 	Serving    bool   // the store accepts messages, see [Node.Lead]
 	BrokerID   int64  // of this member while it follows; 0 if it is not in the group
+	NoMajority bool   // too few members can be reached to elect a leader
 	Problem    string // why no leader is known
 }
 
@@ -61,7 +62,8 @@ func (n *Node) publish() {
 			v.LeaderAddr = h.ClientAddr
 		}
 	} else {
-		v.Problem = n.whyNoLeader()
+		reachable, voters := n.countVoters(s.Members)
+		v.Problem, v.NoMajority = n.whyNoLeader(), 2*reachable <= voters
 	}
 	if old := n.view.Load(); old == nil || old.View != v {
 		n.view.Store(&publishedView{v, make(chan struct{})})

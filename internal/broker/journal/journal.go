@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,6 +31,8 @@ type Table struct {
 	Decode func([]byte) error
 	// Revision, if not nil, changes whenever the table does. It saves encoding a large table.
 	Revision func() int64
+	// OnlyLeader means that followers do not use the table, so it is only decoded by [Journal.Restore].
+	OnlyLeader bool
 }
 
 // Config configures a [Journal]. All fields are required.
@@ -43,9 +46,10 @@ type Config struct {
 
 // Journal connects the tables of a member to its log. All methods are safe for concurrent use.
 type Journal struct {
-	cfg   Config
-	group *run.Group
-	wake  chan struct{} // one slot
+	cfg      Config
+	followed []Table // those that followers use
+	group    *run.Group
+	wake     chan struct{} // one slot
 
 	turn   run.Turn // guards reader and writer
 	reader reader
@@ -58,6 +62,7 @@ type Journal struct {
 // Start copies what the log has into the tables, and continues to do so.
 func Start(cfg Config) *Journal {
 	j := &Journal{cfg: cfg, group: run.NewGroup(context.Background()), wake: make(chan struct{}, 1), turn: run.NewTurn()}
+	j.followed = slices.DeleteFunc(slices.Clone(cfg.Tables), func(t Table) bool { return t.OnlyLeader })
 	j.reader = newReader(cfg.Store, cfg.Logger)
 	j.Follow()
 	j.group.Go(j.run)
@@ -89,7 +94,7 @@ func (j *Journal) Refresh() {
 	defer j.turn.Release()
 	j.reader.read()
 	if j.writer == nil {
-		j.logError(j.reader.decode(j.cfg.Tables, false))
+		j.logError(j.reader.decode(j.followed, false))
 	}
 }
 
@@ -129,7 +134,7 @@ func (j *Journal) Follow() {
 	j.writer = nil
 	undone := j.takeWaiting()
 	j.reader.read()
-	j.logError(j.reader.decode(j.cfg.Tables, true))
+	j.logError(j.reader.decode(j.followed, true))
 	j.turn.Release()
 	for _, f := range undone {
 		f(errFollower)

@@ -21,8 +21,9 @@ const Lifetime = 60 * time.Second
 type Table struct {
 	clock clock.Clock
 
-	mu     sync.Mutex // guards groups
-	groups map[string]map[wire.MessageQueue]lock
+	mu      sync.Mutex // guards all below
+	changes uint32     // of holders
+	groups  map[string]map[wire.MessageQueue]lock
 }
 
 type lock struct {
@@ -48,7 +49,9 @@ func (t *Table) Lock(group, client string, queues []wire.MessageQueue) []wire.Me
 	}
 	ok := make([]wire.MessageQueue, 0, len(queues))
 	for _, q := range queues {
-		if l, taken := held[q]; taken && l.client != client && now.Sub(l.at) <= Lifetime {
+		if l, taken := held[q]; !taken || now.Sub(l.at) > Lifetime {
+			t.changes++
+		} else if l.client != client {
 			continue
 		}
 		held[q] = lock{client, now}
@@ -65,6 +68,7 @@ func (t *Table) Unlock(group, client string, queues []wire.MessageQueue) {
 	for _, q := range queues {
 		if held[q].client == client {
 			delete(held, q)
+			t.changes++
 		}
 	}
 	if len(held) == 0 {
@@ -89,6 +93,13 @@ func (t *Table) Locked(group string) bool {
 type holder struct {
 	Group, Client string
 	Queue         wire.MessageQueue
+}
+
+// Revision changes with the holders, and every second because locks expire.
+func (t *Table) Revision() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.clock.Now().Unix()<<32 | int64(t.changes)
 }
 
 // Encode returns who holds which lock, for the followers in an elected group.
@@ -118,6 +129,7 @@ func (t *Table) Decode(doc []byte) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	clear(t.groups)
+	t.changes++
 	for _, h := range list {
 		if t.groups[h.Group] == nil {
 			t.groups[h.Group] = map[wire.MessageQueue]lock{}

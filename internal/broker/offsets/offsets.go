@@ -164,6 +164,7 @@ func (t *Table) BeginPull(p *Pull) (target int64, reset bool) {
 			return r.target, true
 		}
 		e.reset = nil
+		t.revision++
 		q[p.QueueID] = e
 	}
 	if end, check := t.endBefore(&e, p.Group, p.Topic, p.QueueID); check && p.Offset > end {
@@ -188,7 +189,9 @@ func (t *Table) BeginPop(group, topic []byte, queueID int32) (offset int64, ok, 
 	if !ok || !e.stored {
 		return 0, false, false
 	}
-	reset = e.reset != nil
+	if reset = e.reset != nil; reset {
+		t.revision++
+	}
 	if reset || e.pulled != e.offset || e.checked != t.taken {
 		e.pulled, e.reset, e.checked = e.offset, nil, t.taken
 		q[queueID] = e
