@@ -126,7 +126,7 @@ func assemble(ctx context.Context, cfg *Config, log *slog.Logger, ls *listeners)
 		return nil, errors.Join(err, closeUnused(st))
 	}
 	if cfg.Election.Enabled {
-		if c.node, err = openNode(cfg, log, id.addr, st); err != nil {
+		if c.node, err = c.openNode(); err != nil {
 			c.stop()
 			return nil, errors.Join(err, m.timers.Close(), closeUnused(st))
 		}

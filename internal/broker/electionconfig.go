@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/elect"
-	"github.com/gorocketmq/rocketmq/internal/broker/store"
 )
 
 // Election configures a member of a group that elects its master. Members ignore Config.Role and
@@ -95,12 +93,12 @@ func checkStoreKind(cfg *Config) error {
 	return nil
 }
 
-func openNode(cfg *Config, log *slog.Logger, clientAddr string, st *store.Store) (*elect.Node, error) {
-	e := &cfg.Election
+func (b *core) openNode() (*elect.Node, error) {
+	cfg, e := &b.cfg, &b.cfg.Election
 	return elect.Open(elect.Config{
 		Group: fmt.Sprintf("brokerClusterName=%s brokerName=%s dLegerGroup=%s", cfg.Cluster, cfg.Name, e.Group),
-		Self:  e.Self, Peers: e.Peers, ClientAddr: clientAddr, Timeout: e.Timeout,
-		Store: st, FS: cfg.Store.FS, Dir: cfg.Store.Dir, Sync: cfg.Store.SyncFlush, BootID: cmp.Or(e.BootID, elect.BootID()),
-		Dial: cfg.Dial, TLS: cfg.TLS, Clock: cfg.Clock, Liveness: cfg.Liveness, Logger: log,
+		Self:  e.Self, Peers: e.Peers, ClientAddr: b.addr, Unlisted: b.registrar.unlisted, Timeout: e.Timeout,
+		Store: b.store, FS: cfg.Store.FS, Dir: cfg.Store.Dir, Sync: cfg.Store.SyncFlush, BootID: cmp.Or(e.BootID, elect.BootID()),
+		Dial: cfg.Dial, TLS: cfg.TLS, Clock: cfg.Clock, Liveness: cfg.Liveness, Logger: b.log,
 	})
 }

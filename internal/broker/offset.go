@@ -14,7 +14,8 @@ import (
 // GET_EARLIEST_MSG_STORETIME (32). The fields are those of the wire headers.
 //
 // Answers: 0; 1 malformed header; 14: 2 a slave that has no offsets yet, 22 no offset; 15: 17 no such topic, 26 no such group.
-// A follower in an elected group answers updates with code 14, and queries instead of code 22.
+// A follower in an elected group answers updates with code 14, and queries too, unless it reaches no
+// majority and has an offset.
 //
 // Unlike Apache 5.3.3, code 14 returns 0 for an empty queue whose minimum is 0, as 4.9.7 does. 5.3.3
 // answers "not found". The client then asks for the maximum, and a message that is stored between

@@ -55,11 +55,12 @@ type nameServer struct {
 	addr string
 	work *rounds.Work
 
-	mu      sync.Mutex // guards all below; nothing is called under it
-	changed map[string]struct{}
-	whole   bool // the next registration contains all topics
-	down    bool // the last registration failed
-	slow    bool // a caller of wait has given up on the registration under way
+	mu        sync.Mutex // guards all below; nothing is called under it
+	changed   map[string]struct{}
+	whole     bool // the next registration contains all topics
+	down      bool // the last registration failed
+	downSince time.Time
+	slow      bool // a caller of wait has given up on the registration under way
 	// replaced is the master that this broker is replacing. Registrations do not ask
 	// it again, which would take until a timeout if it hangs.
 	replaced string
@@ -164,6 +165,18 @@ func (r *registrar) wait(ctx context.Context, limit time.Duration) {
 	}
 }
 
+// unlisted implements [elect.Config.Unlisted].
+func (r *registrar) unlisted() (now, lasting bool) {
+	longAgo := r.cfg.Liveness.Now().Add(-r.cfg.RegisterEvery - r.cfg.RegisterTimeout)
+	now, lasting = len(r.servers) > 0, true
+	for _, s := range r.servers {
+		s.mu.Lock()
+		now, lasting = now && s.down, lasting && s.downSince.Before(longAgo)
+		s.mu.Unlock()
+	}
+	return now, now && lasting
+}
+
 // maxRegisterRetry is the longest pause between attempts to reach a name server. While it is
 // down, clients may not find the broker.
 const maxRegisterRetry = 5 * time.Second
@@ -229,8 +242,12 @@ func (s *nameServer) includeAll() {
 
 // noteFailure records that the name server is down.
 func (s *nameServer) noteFailure() {
+	now := s.r.cfg.Liveness.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !s.down {
+		s.downSince = now
+	}
 	s.down, s.whole = true, true
 }
 

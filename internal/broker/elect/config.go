@@ -21,7 +21,7 @@ const Dir = "raft"
 // DefaultTimeout is the usual [Config.Timeout].
 const DefaultTimeout = 300 * time.Millisecond
 
-// Config configures a [Node]. Only Dial, TLS, Sync and BootID are optional.
+// Config configures a [Node]. Only Unlisted, Dial, TLS, Sync and BootID are optional.
 type Config struct {
 	Group string // all members must have the same
 	Self  string // the name of this member in Peers
@@ -29,6 +29,9 @@ type Config struct {
 	Peers []Peer
 	// ClientAddr is where clients reach this member.
 	ClientAddr string
+	// Unlisted reports whether the member reaches no name server, and whether that has lasted so long
+	// that the others would have noticed the same. A leader then hands over.
+	Unlisted func() (now, lasting bool)
 
 	Store *store.Store // opened with Elected
 	FS    mfile.FS

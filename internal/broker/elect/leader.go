@@ -13,6 +13,8 @@ import (
 // ErrNotLeader is returned by methods that only the leader can serve.
 var ErrNotLeader = errors.New("this member is not the leader")
 
+var errUnlisted = errors.New("it cannot reach any name server")
+
 var errDeposed = errors.New("this member is no longer the leader; the message may or may not be stored")
 
 func (n *Node) isLeader() bool { return n.soft.RaftState == raft.StateLeader && !n.closed }
@@ -98,9 +100,9 @@ func (n *Node) tickLeader() error {
 	if !n.established() {
 		return nil
 	}
-	if err := n.writeError(); err != nil {
+	if err := n.unfit(true); err != nil {
 		if to, refusal := n.successor(""); refusal == nil {
-			n.cfg.Logger.Warn("handing over, because this member cannot store messages", "to", to.Name, "err", err)
+			n.cfg.Logger.Warn("handing over, because this member cannot serve clients", "to", to.Name, "err", err)
 			if err := n.transfer(to); err != nil {
 				return err
 			}
@@ -111,6 +113,18 @@ func (n *Node) tickLeader() error {
 		return err
 	}
 	return n.propose()
+}
+
+// unfit returns why this member should not lead. With lasting, recent problems with name servers do
+// not count: if all of them are down, clients would not find a new leader.
+func (n *Node) unfit(lasting bool) error {
+	if err := n.writeError(); err != nil || n.cfg.Unlisted == nil {
+		return err
+	}
+	if now, long := n.cfg.Unlisted(); long || now && !lasting {
+		return errUnlisted
+	}
+	return nil
 }
 
 // writeError returns why this member could not accept messages.
@@ -147,16 +161,16 @@ func (n *Node) successor(name string) (member, error) {
 	s := n.storage
 	list := slices.DeleteFunc(s.Members.without(s.ID), func(m member) bool {
 		h, _ := n.greeting(m.Peer)
-		return name != "" && m.Name != name || m.Learner || h == nil || h.WriteError != "" || !n.caughtUp(m)
+		return name != "" && m.Name != name || m.Learner || h == nil || h.Unfit != "" || !n.caughtUp(m)
 	})
 	switch _, known := s.Members.named(name); {
 	case len(list) > 0:
 	case name == "":
-		return member{}, errors.New("no other member can take over: none is reachable, has caught up and can store messages")
+		return member{}, errors.New("no other member can take over: none is reachable, has caught up and can serve clients")
 	case !known:
 		return member{}, fmt.Errorf("the group has no member %s", name)
 	default:
-		return member{}, fmt.Errorf("%s cannot take over: it must be a reachable follower that has caught up and can store messages", name)
+		return member{}, fmt.Errorf("%s cannot take over: it must be a reachable follower that has caught up and can serve clients", name)
 	}
 	best := list[0]
 	for _, m := range list[1:] {

@@ -34,7 +34,7 @@ type hello struct {
 	Members      []string `json:"members"`
 	MembersIndex uint64   `json:"membersIndex"`
 	HasLog       bool     `json:"hasLog"`
-	WriteError   string   `json:"writeError"`
+	Unfit        string   `json:"unfit"` // why it should not lead
 }
 
 // link keeps a connection to another member, and requests its hello periodically. That detects

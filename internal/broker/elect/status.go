@@ -46,8 +46,8 @@ func (n *Node) publish() {
 	for _, m := range s.Members {
 		h.Members = append(h.Members, m.Name)
 	}
-	if err := n.writeError(); err != nil {
-		h.WriteError = err.Error()
+	if err := n.unfit(false); err != nil {
+		h.Unfit = err.Error()
 	}
 	n.hello.Store(h)
 
@@ -123,7 +123,7 @@ func (n *Node) problemOf(m member) string {
 	case h.ID != m.ID:
 		return "it may have lost data and needs a leader to rejoin"
 	}
-	return h.WriteError
+	return h.Unfit
 }
 
 // Status describes the group as this member sees it. Only the leader knows how far the others are.
