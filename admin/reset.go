@@ -52,10 +52,11 @@ func (a *Client) ResetOffset(ctx context.Context, group, topic string, to rocket
 		if len(ids) == 0 {
 			continue
 		}
-		addr, err := master(r, broker)
-		if err == nil {
-			err = s.broker(ctx, broker, addr, ids)
-		}
+		before := len(s.done)
+		err := atMaster(ctx, rt, broker, r.Brokers[broker].Addrs, func(addr string) error {
+			s.done = s.done[:before]
+			return s.broker(ctx, broker, addr, ids)
+		})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("reset of group %s, topic %s at broker %s: %w", group, topic, broker, err))
 		}

@@ -61,7 +61,7 @@ func (a *Client) CreateTopic(ctx context.Context, t TopicConfig) error {
 	}
 	names := slices.Sorted(maps.Keys(brokers))
 	errs := run.Each(ctx, names, func(ctx context.Context, name string) error {
-		return createAt(ctx, rt, brokers[name][client.MasterID], topic, int32(t.Queues))
+		return atMaster(ctx, rt, name, brokers[name], func(addr string) error { return createAt(ctx, rt, addr, topic, int32(t.Queues)) })
 	})
 	var created []string
 	for i, name := range names {
@@ -116,9 +116,6 @@ func clusterBrokers(ctx context.Context, rt *client.Runtime, cluster string) (ma
 
 // createAt creates a topic on one broker, or adds missing queues.
 func createAt(ctx context.Context, rt *client.Runtime, addr, topic string, queues int32) error {
-	if addr == "" {
-		return fmt.Errorf("it has no master at the moment: %w", rocketmq.ErrUnavailable)
-	}
 	cfg, found, err := topicAt(ctx, rt, addr, topic)
 	if err != nil {
 		return err
