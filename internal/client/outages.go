@@ -198,12 +198,19 @@ func (r *Runtime) mastersChanged(before, after *Route) {
 		if old == now {
 			continue
 		}
+		var outdated []string
+		greeted := false // when another route got this master
 		for topic, rt := range *r.routes.known.Load() {
 			if _, has := rt.Brokers[name]; has && rt.activeMaster(name) != now {
-				r.refreshNow(topic)
+				outdated = append(outdated, topic)
+			} else if has && topic != after.Topic {
+				greeted = true
 			}
 		}
-		if now != "" {
+		if len(outdated) > 0 {
+			r.refreshOutdated(outdated)
+		}
+		if now != "" && (!greeted || len(outdated) < backlogStep) { // not once for each of many topics
 			r.group.Go(func(ctx context.Context) { r.greet(ctx, now, after.Topic) })
 		}
 		if old != "" && (now != "" || after.Brokers[name].Replicated()) {

@@ -35,6 +35,8 @@ type routeCache struct {
 	flights map[string]*flight
 	changed chan struct{} // closed and replaced when a route has changed
 	stale   map[string]struct{}
+	asked   map[string]time.Time // when a refresh was last requested
+	backlog map[string]struct{}  // outdated routes that nobody waits for
 
 	listeners listeners[func(topic string, before, after *Route)]
 	wake      chan struct{} // one slot: stale is not empty
@@ -53,6 +55,8 @@ func (c *routeCache) init() {
 	c.flights = make(map[string]*flight)
 	c.changed = make(chan struct{})
 	c.stale = make(map[string]struct{})
+	c.asked = make(map[string]time.Time)
+	c.backlog = make(map[string]struct{})
 	c.hurry = make(chan struct{}, 1)
 	c.wake = make(chan struct{}, 1)
 }
@@ -300,6 +304,9 @@ func (r *Runtime) RefreshRoute(topic string) {
 	c := &r.routes
 	c.mu.Lock()
 	c.stale[topic] = struct{}{}
+	if _, known := r.CachedRoute(topic); known {
+		c.asked[topic] = time.Now()
+	}
 	c.mu.Unlock()
 	select {
 	case c.wake <- struct{}{}:
@@ -325,11 +332,53 @@ func (c *routeCache) nextChange() <-chan struct{} {
 	return c.changed
 }
 
+// backlogStep is how many routes of the backlog are refreshed before stale ones get their turn again.
+const backlogStep = 8
+
+// refreshOutdated refreshes routes at once, first those that a failed request may be waiting for.
+func (r *Runtime) refreshOutdated(topics []string) {
+	c, recently := &r.routes, time.Now().Add(-r.cfg.RequestTimeout)
+	c.mu.Lock()
+	for _, topic := range topics {
+		if c.asked[topic].After(recently) {
+			c.stale[topic] = struct{}{}
+		} else {
+			c.backlog[topic] = struct{}{}
+		}
+	}
+	c.mu.Unlock()
+	c.wakeNow()
+}
+
+func (c *routeCache) wakeNow() {
+	for _, ch := range [...]chan struct{}{c.wake, c.hurry} {
+		select {
+		case ch <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// takeStale returns the stale topics, and then some of the backlog.
 func (c *routeCache) takeStale() []string {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	topics := slices.Sorted(maps.Keys(c.stale))
+	for _, topic := range topics {
+		delete(c.backlog, topic)
+	}
+	for topic := range c.backlog {
+		if len(topics) == len(c.stale)+backlogStep {
+			break
+		}
+		topics = append(topics, topic)
+		delete(c.backlog, topic)
+	}
 	clear(c.stale)
+	more := len(c.backlog) > 0
+	c.mu.Unlock()
+	if more {
+		c.wakeNow()
+	}
 	return topics
 }
 
