@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -38,6 +39,28 @@ func TestElectedMemberWithoutProblemCanTakeOver(t *testing.T) {
 				time.Sleep(5 * time.Millisecond)
 			}
 			require.NoError(t, leader.node.CheckHandover(t.Context(), follower.name()))
+		}
+	})
+}
+
+// After an incomplete repair, the store that is not in the group may be the best one.
+func TestElectedStatusWithoutLeaderCondemnsNoStore(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *electedGroup) {
+		for _, m := range g.members {
+			m.kill()
+		}
+		stale, best := g.members[1], g.members[2]
+		best.conf.Store.FS, best.conf.Election.Enabled = testConfig().Store.FS, false
+		best.boot()
+		best.produce("T", "only here")
+		best.shutDown()
+		best.conf.Election.Enabled = true
+		best.boot()
+		stale.boot()
+		time.Sleep(2 * time.Second)
+		for _, m := range []*electedMember{stale, best} {
+			require.Regexp(t, `stores of n1 and n2 .*"Repair a group"`, m.status().Problem)
+			require.NotContains(t, fmt.Sprint(m.status()), "empty")
 		}
 	})
 }

@@ -33,7 +33,7 @@ func (n *Node) founders() (list members, err error) {
 	case err != nil && (n.cfg.obeys(foundWithAllPeers) || 2*len(list) <= len(n.cfg.Peers)):
 		return nil, err
 	case len(withLog) > 1:
-		return nil, fmt.Errorf("only one member of a new group may have messages, but %s have; empty the store directories of the others", strings.Join(withLog, " and "))
+		return nil, fmt.Errorf("only one member of a new group may have messages, but %s have; %s", strings.Join(withLog, " and "), seeRepair)
 	case founder != n.cfg.Self:
 		return nil, fmt.Errorf("waiting for %s to found the group", founder)
 	}
@@ -47,7 +47,7 @@ func (n *Node) founders() (list members, err error) {
 func (n *Node) whyNotJoined(other *hello) error {
 	switch {
 	case n.storage.log.Stored() > 0:
-		return fmt.Errorf("%s belongs to a group, and this store has other messages; one of them needs an empty store directory", other.Name)
+		return differentStores(other.Name, n.cfg.Self)
 	case !slices.Contains(other.Members, n.cfg.Self):
 		return fmt.Errorf("%s is not a member of the group; add it with \"rmqbroker group add\"", n.cfg.Self)
 	}

@@ -130,10 +130,20 @@ func (n *Node) greet(ctx context.Context, p Peer) (*hello, error) {
 
 // checkOrigin returns an error if a peer has data that is not from this group.
 func (n *Node) checkOrigin(h *hello) error {
-	if own := n.storage.GroupID; own != 0 && h.GroupID != own && (h.GroupID != 0 || h.HasLog) {
+	switch own := n.storage.GroupID; {
+	case own == 0 || h.GroupID == own || h.GroupID == 0 && !h.HasLog:
+		return nil
+	case n.isLeader():
 		return errors.New("its store has the data of another broker or group; it can only join with an empty store directory")
 	}
-	return nil
+	return differentStores(n.cfg.Self, h.Name)
+}
+
+// seeRepair is the advice while there is no leader. Only the operator can then tell which store is the best.
+const seeRepair = `delete nothing, and see "Repair a group" in docs/OPERATIONS.md`
+
+func differentStores(a, b string) error {
+	return fmt.Errorf("the stores of %s and %s both have data, but are not in the same group; %s", a, b, seeRepair)
 }
 
 // greeting returns the recent hello of a peer, or why there is none.
