@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -63,4 +64,33 @@ func TestElectedStatusWithoutLeaderCondemnsNoStore(t *testing.T) {
 			require.NotContains(t, fmt.Sprint(m.status()), "empty")
 		}
 	})
+}
+
+func TestElectedMemberAtAnotherAddress(t *testing.T) {
+	for _, disk := range []string{"kept", "empty"} {
+		t.Run(disk, func(t *testing.T) {
+			withGroup(t, func(t *testing.T, g *electedGroup) {
+				leader, m := g.members[0], g.members[2]
+				g.handOverTo(leader)
+				m.shutDown()
+				if disk == "empty" {
+					m.conf.Store.FS = testConfig().Store.FS
+				}
+				log, option := withLog(slog.LevelWarn)
+				option(&m.conf)
+				m.conf.Election.Peers[2].Addr = "10.0.0.3:50911"
+				m.boot()
+				time.Sleep(time.Second)
+				const want = "n2 has 10.0.0.3:50911 in its dLegerPeers, but the group knows it at 10.0.0.3:40911"
+				require.Len(t, log.lines(want), 1)
+				require.Contains(t, m.status().Problem, want)
+				require.Contains(t, leader.status().Members[2].Problem, want)
+
+				require.NoError(t, leader.RemoveMember(t.Context(), "n2"))
+				require.NoError(t, leader.AddMember(t.Context(), "n2-10.0.0.3:50911"))
+				g.settle()
+				require.Empty(t, leader.status().Members[2].Problem)
+			})
+		})
+	}
 }

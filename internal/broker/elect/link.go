@@ -35,6 +35,10 @@ type hello struct {
 	MembersIndex uint64   `json:"membersIndex"`
 	HasLog       bool     `json:"hasLog"`
 	Unfit        string   `json:"unfit"` // why it should not lead
+
+	// These only explain the status.
+	Addrs []Peer `json:"addrs"` // of Members
+	Moved string `json:"moved"` // see Node.whyMoved
 }
 
 // link keeps a connection to another member, and requests its hello periodically. That detects
@@ -42,6 +46,10 @@ type hello struct {
 type link struct {
 	stop context.CancelFunc
 	last atomic.Pointer[greeting]
+
+	// What the member has said about its address, and when. Node.turn guards both.
+	moved   string
+	movedAt time.Time
 }
 
 // greeting is the result of one attempt.
@@ -106,7 +114,11 @@ func (n *Node) greet(ctx context.Context, p Peer) (*hello, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := conn.Call(ctx, &wire.Command{Code: codeHello})
+	request := &wire.Command{Code: codeHello}
+	if own := n.hello.Load(); own.Moved != "" { // the others cannot ask for it
+		request.Body = toJSON(own)
+	}
+	f, err := conn.Call(ctx, request)
 	if errors.Is(err, remoting.ErrTimeout) { // after a partition, TCP would take long to continue
 		conn.Close(errSilent)
 		return nil, errSilent
@@ -126,6 +138,22 @@ func (n *Node) greet(ctx context.Context, p Peer) (*hello, error) {
 		return nil, fmt.Errorf("it has mappedFileSizeCommitLog=%d instead of %d", h.FileSize, n.cfg.Store.LogFileSize())
 	}
 	return &h, nil
+}
+
+// noteMoved handles the hello that a member with another address sends along with its requests.
+func (n *Node) noteMoved(body []byte) {
+	var h hello
+	if len(body) == 0 || json.Unmarshal(body, &h) != nil || h.Group != n.cfg.Group {
+		return
+	}
+	_ = n.handle(context.Background(), func() error {
+		for p, l := range n.links {
+			if p.Name == h.Name {
+				l.moved, l.movedAt = h.Moved, n.cfg.Liveness.Now()
+			}
+		}
+		return nil
+	})
 }
 
 // checkOrigin returns an error if a peer has data that is not from this group.
@@ -157,6 +185,8 @@ func (n *Node) greeting(p Peer) (*hello, error) {
 	}
 	g := l.last.Load()
 	switch {
+	case g.err != nil && l.moved != "" && n.cfg.Liveness.Now().Sub(l.movedAt) <= 2*n.cfg.Timeout:
+		return nil, errors.New(l.moved)
 	case g.err != nil:
 		return nil, g.err
 	case n.pool.Lookup(p.Addr) == nil:

@@ -14,6 +14,7 @@ const (
 // report remembers what has been logged.
 type report struct {
 	leader     string
+	moved      string
 	leaderless int            // ticks
 	troubled   map[string]int // ticks, by member
 }
@@ -21,6 +22,11 @@ type report struct {
 // logProblems is called once per tick.
 func (n *Node) logProblems() {
 	r, log := &n.report, n.cfg.Logger
+	moved := n.hello.Load().Moved
+	if moved != "" && moved != r.moved {
+		log.Warn("the other members may not reach this one", "why", moved)
+	}
+	r.moved = moved
 	v, _ := n.View()
 	if v.Leader == "" {
 		if r.leaderless++; r.leaderless%reportTicks == firstReportTicks {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
@@ -123,4 +124,15 @@ func TestCatchingUpTakesSeveralBatches(t *testing.T) {
 		}
 		s.commit(a, 1)
 	})
+}
+
+func TestMemberThatNoLeaderContactsSaysSo(t *testing.T) {
+	var problem string
+	mustHold(t, setup{}, func(s *sim) {
+		_, b, _ := s.settle()
+		s.net.drop(func(p packet) bool { return p.to == b && p.Message != nil })
+		s.pass(10 * DefaultTimeout)
+		problem = b.view().Problem
+	})
+	require.Contains(t, problem, "no leader has contacted")
 }

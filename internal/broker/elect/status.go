@@ -44,8 +44,9 @@ func (n *Node) publish() {
 		h.Peers = FormatPeers(n.cfg.Peers)
 	}
 	for _, m := range s.Members {
-		h.Members = append(h.Members, m.Name)
+		h.Members, h.Addrs = append(h.Members, m.Name), append(h.Addrs, m.Peer)
 	}
+	h.Moved = n.whyMoved(n.newestHello(h).Addrs)
 	if err := n.unfit(false); err != nil {
 		h.Unfit = err.Error()
 	}
@@ -81,14 +82,33 @@ func (n *Node) hasVote() bool {
 
 // removed reports whether the newest list of members lacks this one. Raft does not tell it.
 func (n *Node) removed() bool {
-	newest := n.hello.Load()
+	return n.storage.GroupID != 0 && !slices.Contains(n.newestHello(n.hello.Load()).Members, n.cfg.Self)
+}
+
+// newestHello returns the hello with the newest list of members.
+func (n *Node) newestHello(own *hello) *hello {
+	newest := own
 	for p := range n.links {
 		if h, _ := n.greeting(p); h != nil && h.MembersIndex > newest.MembersIndex {
 			newest = h
 		}
 	}
-	return n.storage.GroupID != 0 && !slices.Contains(newest.Members, n.cfg.Self)
+	return newest
 }
+
+// whyMoved explains that this member is configured with another address than in known, or returns "".
+func (n *Node) whyMoved(known []Peer) string {
+	isSelf := func(p Peer) bool { return p.Name == n.cfg.Self }
+	i, j := slices.IndexFunc(n.cfg.Peers, isSelf), slices.IndexFunc(known, isSelf)
+	if i < 0 || j < 0 || n.cfg.Peers[i] == known[j] {
+		return ""
+	}
+	return fmt.Sprintf(`%s has %s in its dLegerPeers, but the group knows it at %s; see "Change addresses" in docs/OPERATIONS.md`,
+		n.cfg.Self, n.cfg.Peers[i].Addr, known[j].Addr)
+}
+
+// longElectionTicks is longer than an election takes, and shorter than firstReportTicks.
+const longElectionTicks = 3 * electionTicks
 
 func (n *Node) whyNoLeader() string {
 	list := n.storage.Members
@@ -96,6 +116,8 @@ func (n *Node) whyNoLeader() string {
 	switch {
 	case n.failure != nil:
 		return "this member cannot write its log: " + n.failure.Error()
+	case n.hello.Load().Moved != "":
+		return n.hello.Load().Moved
 	case n.storage.GroupID == 0:
 		if _, wait := n.founders(); wait != nil {
 			return wait.Error()
@@ -110,6 +132,10 @@ func (n *Node) whyNoLeader() string {
 			}
 		}
 		return fmt.Sprintf("no leader: only %d of %d members can vote, which is no majority (%s)", reachable, voters, strings.Join(missing, "; "))
+	case n.report.leaderless > longElectionTicks:
+		self, _ := list.named(n.cfg.Self)
+		return fmt.Sprintf("no leader has contacted %s, although it reaches a majority; if that lasts, check that the others can reach it at %s",
+			n.cfg.Self, self.Addr)
 	}
 	return "no leader: an election is under way"
 }
@@ -123,7 +149,7 @@ func (n *Node) problemOf(m member) string {
 	case h.ID != m.ID:
 		return "it may have lost data and needs a leader to rejoin"
 	}
-	return h.Unfit
+	return cmp.Or(h.Unfit, h.Moved)
 }
 
 // Status describes the group as this member sees it. Only the leader knows how far the others are.

@@ -44,6 +44,7 @@ func (n *Node) openTransport() {
 func (n *Node) serve(r *remoting.Request) {
 	switch r.Frame().Code {
 	case codeHello:
+		n.noteMoved(r.Frame().Body)
 		h := *n.hello.Load()
 		h.Time = n.cfg.Clock.Now()
 		r.Reply(wire.RespSuccess, "", nil, toJSON(h))
