@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -155,6 +156,13 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 		n.remote = slices.DeleteFunc(slices.Clone(n.remote), func(addr string) bool { return addr == own })
 		cfg.NameServers = append([]string{own}, n.remote...)
 	}
+	var created atomic.Bool
+	cfg.Election.Pending = func() string {
+		if len(o.topics) == 0 || created.Load() {
+			return ""
+		}
+		return "the topics of its -topic flags are not created yet"
+	}
 	if n.broker, err = broker.Start(ctx, cfg); err != nil {
 		if n.namesrv != nil {
 			err = errors.Join(err, n.namesrv.Close(ctx))
@@ -162,7 +170,10 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 		return nil, err
 	}
 	if cfg.Election.Enabled {
-		n.tasks.Go(func(ctx context.Context) { createInGroup(ctx, n.broker, &cfg, o.topics) })
+		n.tasks.Go(func(ctx context.Context) {
+			createInGroup(ctx, n.broker, &cfg, o.topics)
+			created.Store(ctx.Err() == nil)
+		})
 	} else if err := createTopics(ctx, n.broker, o.topics); err != nil {
 		return nil, errors.Join(err, n.close(context.WithoutCancel(ctx)))
 	}

@@ -78,8 +78,11 @@ const (
 func createInGroup(ctx context.Context, b *broker.Broker, cfg *broker.Config, topics []wire.TopicConfig) {
 	pool := remoting.NewPool(remoting.PoolConfig{TLS: cfg.TLS.Dial})
 	defer pool.Close()
+	retry := clock.Real().NewTicker(topicsPause)
+	defer retry.Stop()
 	for len(topics) > 0 {
-		if v, _ := b.ElectionView(); v.LeaderAddr != "" {
+		v, changed := b.ElectionView()
+		if v.LeaderAddr != "" {
 			f, err := createAtLeader(ctx, pool, v.Leader, v.LeaderAddr, topics[0])
 			if err == nil && f.Code != wire.RespServiceNotAvailable {
 				if f.Code != wire.RespSuccess {
@@ -89,7 +92,10 @@ func createInGroup(ctx context.Context, b *broker.Broker, cfg *broker.Config, to
 				continue
 			}
 		}
-		if !clock.Sleep(ctx, clock.Real(), topicsPause) {
+		select {
+		case <-changed:
+		case <-retry.C():
+		case <-ctx.Done():
 			return
 		}
 	}

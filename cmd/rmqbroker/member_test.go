@@ -1,7 +1,9 @@
 package main
 
 import (
+	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -80,4 +82,21 @@ func TestSlaveWithIDOfMember(t *testing.T) {
 	conf := confFile(t, "brokerName=shop\nbrokerRole=SLAVE\nbrokerId=1")
 	_, err := start(t.Context(), mustParse(t, "-c", conf, "-n", g.namesrv, "-listen", "127.0.0.1:0", "-store", t.TempDir()), slog.New(slog.DiscardHandler))
 	require.ErrorContains(t, err, "brokerId 1 belongs to member n0")
+}
+
+func TestHealthyGroupHasTheTopicsOfItsMembers(t *testing.T) {
+	t.Parallel()
+	g := newTestGroup(t)
+	var args []string
+	for i := range 50 {
+		args = append(args, "-topic", fmt.Sprintf("t%d:1", i))
+	}
+	g.start(0)
+	g.start(1, args...)
+	g.start(2)
+	g.await(exitOK, "The group is healthy", "group", "status", "shop")
+	require.True(t, slices.ContainsFunc(g.members[:3], func(n *node) bool {
+		_, ok := n.broker.Topic("t49")
+		return ok
+	}))
 }

@@ -29,6 +29,9 @@ type Election struct {
 	Listener net.Listener
 	// BootID changes when the machine restarts. The default is that of the system.
 	BootID string
+	// Pending, if not nil, returns what the program has yet to do after the start, or "". The status
+	// of the group shows that as a problem of this member. It must not block.
+	Pending func() string
 }
 
 // minElectionTimeout leaves time to save a vote.
@@ -97,7 +100,7 @@ func (b *core) openNode() (*elect.Node, error) {
 	cfg, e := &b.cfg, &b.cfg.Election
 	return elect.Open(elect.Config{
 		Group: fmt.Sprintf("brokerClusterName=%s brokerName=%s dLegerGroup=%s", cfg.Cluster, cfg.Name, e.Group),
-		Self:  e.Self, Peers: e.Peers, ClientAddr: b.addr, Unlisted: b.registrar.unlisted, Timeout: e.Timeout,
+		Self:  e.Self, Peers: e.Peers, ClientAddr: b.addr, Unlisted: b.registrar.unlisted, Timeout: e.Timeout, Pending: e.Pending,
 		Store: b.store, FS: cfg.Store.FS, Dir: cfg.Store.Dir, Sync: cfg.Store.SyncFlush, BootID: cmp.Or(e.BootID, elect.BootID()),
 		Dial: cfg.Dial, TLS: cfg.TLS, Clock: cfg.Clock, Liveness: cfg.Liveness, Logger: b.log,
 	})

@@ -21,7 +21,7 @@ const Dir = "raft"
 // DefaultTimeout is the usual [Config.Timeout].
 const DefaultTimeout = 300 * time.Millisecond
 
-// Config configures a [Node]. Only Unlisted, Dial, TLS, Sync and BootID are optional.
+// Config configures a [Node]. Only Unlisted, Pending, Dial, TLS, Sync and BootID are optional.
 type Config struct {
 	Group string // all members must have the same
 	Self  string // the name of this member in Peers
@@ -44,6 +44,9 @@ type Config struct {
 	// Timeout is the shortest time without a message from the leader after which an election
 	// begins. The longest is twice as long.
 	Timeout time.Duration
+	// Pending returns what the member has yet to do after its start, or "". It only affects the
+	// status, and must not block.
+	Pending func() string
 
 	Dial     func(ctx context.Context, network, addr string) (net.Conn, error)
 	TLS      servertls.Config

@@ -37,8 +37,9 @@ type hello struct {
 	Unfit        string   `json:"unfit"` // why it should not lead
 
 	// These only explain the status.
-	Addrs []Peer `json:"addrs"` // of Members
-	Moved string `json:"moved"` // see Node.whyMoved
+	Addrs   []Peer `json:"addrs"`   // of Members
+	Moved   string `json:"moved"`   // see Node.whyMoved
+	Pending string `json:"pending"` // see Config.Pending
 }
 
 // link keeps a connection to another member, and requests its hello periodically. That detects

@@ -50,6 +50,9 @@ func (n *Node) publish() {
 	if err := n.unfit(false); err != nil {
 		h.Unfit = err.Error()
 	}
+	if n.cfg.Pending != nil {
+		h.Pending = n.cfg.Pending()
+	}
 	n.hello.Store(h)
 
 	v := View{Term: s.state.Term, Elected: n.mayServe(), Serving: n.serving}
@@ -171,6 +174,7 @@ func (n *Node) Status(ctx context.Context) (st wire.ElectionStatus, err error) {
 			x := wire.ElectionMember{Name: m.Name, Addr: m.Addr, BrokerID: m.BrokerID, Voter: !m.Learner, Lag: -1, Problem: n.problemOf(m)}
 			if h, _ := n.greeting(m.Peer); h != nil {
 				x.ClientAddr, x.Voter = h.ClientAddr, x.Voter && h.ID == m.ID
+				x.Problem = cmp.Or(x.Problem, h.Pending)
 			}
 			if n.isLeader() && n.reachable(m) {
 				x.Lag, _ = n.lag(m)
