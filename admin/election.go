@@ -73,7 +73,7 @@ func (v *view) status() ElectionStatus {
 // accepts messages. If member is empty, the leader chooses another one. Nothing is lost.
 //
 // Like AddMember and RemoveMember, it waits up to 10 s for a leader, and then returns
-// [rocketmq.ErrUnavailable]. If the leader refuses, the error is a [rocketmq.BrokerError].
+// [rocketmq.ErrUnavailable]. If the leader refuses, the error wraps a [rocketmq.BrokerError].
 func (a *Client) Handover(ctx context.Context, broker, member string) (addr string, err error) {
 	err = a.withGroup(ctx, broker, func(ctx context.Context, g *electedGroup) (err error) {
 		addr, err = g.handOver(ctx, member)

@@ -87,3 +87,11 @@ func TestElectionStatusOfSingleBroker(t *testing.T) {
 	_, err := admin.New(testbroker.New(t).Client(t)).ElectionStatus(t.Context(), "broker-a")
 	require.ErrorContains(t, err, "not a member of an elected group")
 }
+
+func TestRefusalOfLeaderIsPlain(t *testing.T) {
+	withGroup(t, func(t *testing.T, _ *testbroker.Cluster, a *admin.Client, _ []admin.Member) {
+		err := a.RemoveMember(t.Context(), "broker-a", "x")
+		require.EqualError(t, err, "broker broker-a: the group has no member x")
+		require.ErrorAs(t, err, new(*rocketmq.BrokerError))
+	})
+}

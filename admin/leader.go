@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -91,7 +92,7 @@ func (g *electedGroup) askAll(ctx context.Context) (best *view, err error) {
 	errs := run.Each(asking, views, func(ctx context.Context, v *view) error {
 		f, err := g.rt.Call(ctx, v.addr, &wire.Command{Code: wire.ReqGetElectionStatus})
 		if err != nil {
-			return err
+			return g.whyNoStatus(ctx, v.addr, err)
 		}
 		if v.ElectionStatus, err = wire.DecodeElectionStatus(f.Body); v.leads() {
 			cancel() // do not wait for members that hang
@@ -133,5 +134,35 @@ func (g *electedGroup) atLeader(ctx context.Context, f func(leader *view) error)
 // request sends a request about a member.
 func (g *electedGroup) request(ctx context.Context, to *view, code int32, member string) error {
 	_, err := g.rt.Call(ctx, to.addr, &wire.Command{Code: code, Body: []byte(member)})
+	return plain(err)
+}
+
+// whyNoStatus explains the error of a request for the status.
+func (g *electedGroup) whyNoStatus(ctx context.Context, addr string, err error) error {
+	if refused(err, rocketmq.Code(wire.RespRequestCodeNotSupported)) {
+		if _, failed := g.rt.Call(ctx, addr, &wire.Command{Code: wire.ReqGetBrokerClusterInfo}); failed == nil {
+			return &refusal{"this is a name server; pass the brokerName, or the address at which a member serves clients", err}
+		}
+	}
+	return plain(err)
+}
+
+// refusal wraps a [rocketmq.BrokerError] whose request and code would tell an operator nothing.
+type refusal struct {
+	why string
+	err error
+}
+
+// Error implements error.
+func (r *refusal) Error() string { return r.why }
+
+// Unwrap returns the error of the request.
+func (r *refusal) Unwrap() error { return r.err }
+
+// plain reduces the text of a server's refusal to its explanation.
+func plain(err error) error {
+	if be, ok := errors.AsType[*rocketmq.BrokerError](err); ok && be.Remark != "" {
+		return &refusal{strings.TrimSpace(be.Remark), err}
+	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"text/tabwriter"
 
@@ -105,17 +106,33 @@ func (c groupCommand) handover(ctx context.Context, a *admin.Client, stdout io.W
 }
 
 func (c groupCommand) add(ctx context.Context, a *admin.Client, stdout io.Writer) error {
-	err := a.AddMember(ctx, c.broker, c.member)
-	if err == nil {
+	before, err := a.ElectionStatus(ctx, c.broker)
+	if err != nil {
+		return err
+	}
+	if err := a.AddMember(ctx, c.broker, c.member); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(before.Members, func(m admin.Member) bool { return m.Voter && m.Name+"-"+m.PeerAddr == c.member }) {
+		fmt.Fprintf(stdout, "%s is already a member with a vote.\n", c.member)
+	} else {
 		fmt.Fprintf(stdout, "%s is a member. It gets a vote when it has caught up.\n", c.member)
 	}
-	return err
+	return nil
 }
 
 func (c groupCommand) remove(ctx context.Context, a *admin.Client, stdout io.Writer) error {
-	err := a.RemoveMember(ctx, c.broker, c.member)
-	if err == nil {
-		fmt.Fprintf(stdout, "%s is no longer a member. You can stop it and delete its store.\n", c.member)
+	before, err := a.ElectionStatus(ctx, c.broker) // c.broker may be the address of the member that leaves
+	if err != nil {
+		return err
 	}
-	return err
+	if err := a.RemoveMember(ctx, c.broker, c.member); err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "%s is no longer a member. You can stop it and delete its store.\n", c.member)
+	voters := slices.DeleteFunc(before.Members, func(m admin.Member) bool { return !m.Voter || m.Name == c.member })
+	if len(voters) == 2 {
+		fmt.Fprintln(stdout, "Only two members have a vote, so the group survives no failure until it has a third.")
+	}
+	return nil
 }

@@ -101,3 +101,16 @@ func TestGroupUsage(t *testing.T) {
 	g.command(exitUsage, "want remove BROKER NAME", "group", "remove", "shop")
 	g.command(exitUsage, "NAME-HOST:PORT", "group", "add", "shop", "n3")
 }
+
+func TestGroupCommandsExplainTheirResult(t *testing.T) {
+	t.Parallel()
+	g := newTestGroup(t)
+	for i := range 3 {
+		g.start(i)
+	}
+	g.await(exitOK, "The group is healthy", "group", "status", "shop")
+	g.command(exitOK, "already a member with a vote", "group", "add", "shop", g.peers[1])
+	g.command(exitFailure, "broker shop: the group has no member n9", "group", "remove", "shop", "n9")
+	g.command(exitFailure, "this is a name server", "group", "status", g.namesrv)
+	g.command(exitOK, "survives no failure", "group", "remove", g.members[2].broker.Addr(), "n2")
+}
