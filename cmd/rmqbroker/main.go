@@ -21,6 +21,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/lograte"
+	"github.com/gorocketmq/rocketmq/internal/mfile"
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
 	task "github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -110,6 +111,12 @@ func run(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int 
 func advice(err error) string {
 	if errors.Is(err, syscall.ENOSPC) {
 		return "\nFree some space on this disk, or choose another directory with -store."
+	}
+	if errors.Is(err, mfile.ErrLocked) {
+		return "\nEach broker needs its own directory; stop the other process, or choose another one with -store."
+	}
+	if errors.Is(err, broker.ErrPeerPort) {
+		return "\nEach process needs its own -member, whose port in dLegerPeers nothing else uses, not even the broker."
 	}
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return "\nServers on one machine need different ports; see -listen, -namesrv-listen and -n."

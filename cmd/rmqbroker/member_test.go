@@ -3,10 +3,13 @@ package main
 import (
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -99,4 +102,37 @@ func TestHealthyGroupHasTheTopicsOfItsMembers(t *testing.T) {
 		_, ok := n.broker.Topic("t49")
 		return ok
 	}))
+}
+
+func TestMistakesInTheSettingsOfAMember(t *testing.T) {
+	for want, conf := range map[string]string{
+		"did you mean enableDLegerCommitLog?":                  "enableDLedgerCommitLog=true",
+		`such as n0-10.0.0.1:40911; a name cannot contain "-"`: memberConf + "dLegerPeers=node-0-127.0.0.1:1",
+		`both have the name node; a name cannot contain "-"`:   memberConf + "dLegerPeers=node-0-a:1;node-1-b:1",
+	} {
+		_, err := parse([]string{"-c", confFile(t, conf), "-member", "n0"}, nil)
+		assert.ErrorContains(t, err, want)
+	}
+	_, err := parse([]string{"-c", confFile(t, memberConf+"dLegerSelfId=")}, nil)
+	require.ErrorContains(t, err, "-member")
+}
+
+func TestMistakesAtTheStartOfAMember(t *testing.T) {
+	t.Parallel()
+	g := newTestGroup(t)
+	for i := range 3 {
+		g.start(i)
+	}
+	g.await(exitOK, `\n0 .*SYNC_MASTER`, "replicas", "shop")
+	fail := func(conf, dir string, peers net.Listener) string {
+		o := mustParse(t, "-c", confFile(t, "brokerName=shop\n"+conf), "-n", g.namesrv, "-listen", "127.0.0.1:0", "-store", dir)
+		o.broker.Election.Listener = peers
+		_, err := start(t.Context(), o, slog.New(slog.DiscardHandler))
+		require.Error(t, err)
+		return err.Error() + advice(err)
+	}
+	member := "enableDLegerCommitLog=true\ndLegerPeers=" + strings.Join(g.peers, ";") + "\ndLegerSelfId="
+	assert.Contains(t, fail(member+"n1", t.TempDir(), nil), "its own -member")
+	assert.Contains(t, fail(member+"n3", g.dirs[1], g.ports[3]), "-store")
+	assert.Contains(t, fail("", t.TempDir(), nil), "enableDLegerCommitLog=true")
 }

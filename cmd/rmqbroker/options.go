@@ -270,6 +270,12 @@ func (o *options) check() error {
 	addr("-listen", o.broker.Listen)
 	if o.member != "" && !o.broker.Election.Enabled {
 		errs = append(errs, errors.New("-member needs a configuration file with enableDLegerCommitLog=true"))
+		for _, w := range o.warnings { // the key may be misspelt
+			errs = append(errs, errors.New(w))
+		}
+	}
+	if e := o.broker.Election; e.Enabled && e.Self == "" {
+		errs = append(errs, errors.New("a member needs its name in dLegerPeers; pass it with -member, or set dLegerSelfId"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)

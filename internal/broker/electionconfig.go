@@ -65,6 +65,9 @@ func (c *Config) settleRole() error {
 	return nil
 }
 
+// ErrPeerPort is wrapped by the error of [Start] if a member cannot listen for the others.
+var ErrPeerPort = errors.New("its entry in dLegerPeers needs a port of its own on this machine")
+
 // listenPeers listens for the other members. It returns nil if the broker is not a member.
 func listenPeers(ctx context.Context, cfg *Config) (net.Listener, error) {
 	if e := &cfg.Election; !e.Enabled || e.Listener != nil {
@@ -77,7 +80,7 @@ func listenPeers(ctx context.Context, cfg *Config) (net.Listener, error) {
 	}
 	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(host, port))
 	if err != nil {
-		return nil, fmt.Errorf("member %s of dLegerPeers needs a port of its own on this machine: %w", self, err)
+		return nil, fmt.Errorf("member %s: %w: %w", self, ErrPeerPort, err)
 	}
 	return ln, nil
 }

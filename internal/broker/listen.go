@@ -68,7 +68,7 @@ func listen(ctx context.Context, cfg *Config, log *slog.Logger) (ln, fast net.Li
 	for try := 1; ; try++ {
 		ln, err = (&net.ListenConfig{}).Listen(ctx, "tcp", cfg.Listen)
 		if errors.Is(err, syscall.EADDRINUSE) {
-			err = fmt.Errorf("%w (a broker uses two ports, its own and the one %d below)", err, fastPortBelow)
+			err = fmt.Errorf("%w (by default, a broker also uses the port %d below its own, and the next one for slaves)", err, fastPortBelow)
 		}
 		if err != nil || !cfg.FastPort {
 			return ln, nil, err

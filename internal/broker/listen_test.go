@@ -65,5 +65,5 @@ func TestFastPortThatIsTaken(t *testing.T) {
 
 	// The port of the second broker is the fast port of the first.
 	_, err = Start(t.Context(), testConfig(listen(fastPort(t, first.Addr()))))
-	require.ErrorContains(t, err, "a broker uses two ports")
+	require.ErrorContains(t, err, "by default, a broker also uses the port 2 below its own, and the next one for slaves")
 }

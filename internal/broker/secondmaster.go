@@ -21,10 +21,17 @@ import (
 const successorPause = 500 * time.Millisecond
 
 // secondMasterError means that another master has the name of this broker.
-type secondMasterError struct{ name, addr string }
+type secondMasterError struct {
+	name, addr string
+	elected    bool // the other one leads a group
+}
 
 // Error implements error.
 func (e *secondMasterError) Error() string {
+	if e.elected {
+		return fmt.Sprintf("%s is the master of %s already, and leads an elected group; a member needs enableDLegerCommitLog=true, "+
+			"dLegerPeers and dLegerSelfId, and a separate broker needs another brokerName", e.addr, e.name)
+	}
 	return fmt.Sprintf("%s is the master of %s already; make this broker its slave (brokerRole=SLAVE and a brokerId above 0), or choose another brokerName",
 		e.addr, e.name)
 }
@@ -73,10 +80,11 @@ func (s *nameServer) otherMaster(ctx context.Context, except string) error {
 	if addr == "" || addr == except {
 		return nil
 	}
-	if info := s.runtimeInfo(ctx, addr); info == nil || info.Role == Slave.String() {
+	info := s.runtimeInfo(ctx, addr)
+	if info == nil || info.Role == Slave.String() {
 		return nil
 	}
-	return &secondMasterError{name: s.r.cfg.Name, addr: addr}
+	return &secondMasterError{name: s.r.cfg.Name, addr: addr, elected: info.Member != ""}
 }
 
 // noteConflict records whether a registration failed because of another master, and reports

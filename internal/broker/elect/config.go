@@ -73,6 +73,9 @@ func ParsePeer(text string) (Peer, error) {
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || name == "" || host == "" {
 		return Peer{}, fmt.Errorf("member %q: want name-host:port, such as n0-10.0.0.1:40911", text)
 	}
+	if i := strings.LastIndex(host, "-"); i >= 0 && net.ParseIP(host[i+1:]) != nil {
+		return Peer{}, fmt.Errorf(`member %q: want name-host:port, such as n0-10.0.0.1:40911; a name cannot contain "-"`, text)
+	}
 	return Peer{name, addr}, nil
 }
 
@@ -84,6 +87,9 @@ func ParsePeers(text string) (peers []Peer, err error) {
 			return nil, err
 		}
 		for _, q := range peers {
+			if p.Name == q.Name && strings.Contains(p.Addr, "-") {
+				return nil, fmt.Errorf(`members %s and %s both have the name %s; a name cannot contain "-"`, q, p, p.Name)
+			}
 			if p.Name == q.Name || p.Addr == q.Addr {
 				return nil, fmt.Errorf("members %s and %s need different names and addresses", q, p)
 			}
