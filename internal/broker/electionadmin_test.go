@@ -94,3 +94,25 @@ func TestElectedMemberAtAnotherAddress(t *testing.T) {
 		})
 	}
 }
+
+// The services of a master run for a moment after its store has begun to refuse messages.
+func TestElectedDeposedLeaderLogsNoErrors(t *testing.T) {
+	withMembers(t, func(t *testing.T, g *electedGroup) {
+		old := g.members[0]
+		log, option := withLog(slog.LevelDebug)
+		option(&old.conf)
+		g.startAll()
+		g.settle()
+		g.handOverTo(old)
+		old.produce("T", "level", wire.PropDelay, "1")
+		old.produce("T", "timer", wire.PropTimerDelayMs, "1100")
+		_, commit := old.client().half(old.Broker, halfHeader("T", 0, "PG", "ID1"), "a")
+		old.client().must(wire.ReqEndTransaction, commit, nil)
+		old.changing.Take()
+		old.node.Resign(t.Context())
+		time.Sleep(5 * time.Second)
+		old.changing.Release()
+		require.NotEmpty(t, log.lines("this broker is a slave"))
+		require.Empty(t, log.lines("level=ERROR"))
+	})
+}

@@ -181,6 +181,9 @@ func (r *registrar) unlisted() (now, lasting bool) {
 // down, clients may not find the broker.
 const maxRegisterRetry = 5 * time.Second
 
+// registerWarnEvery is how often the warning is repeated during one outage of a name server.
+const registerWarnEvery = 5 * time.Minute
+
 // run is the goroutine of a name server.
 func (s *nameServer) run(ctx context.Context) {
 	defer s.work.Close()
@@ -195,6 +198,8 @@ func (s *nameServer) run(ctx context.Context) {
 	defer timer.Stop()
 	backoff := retry.Policy{Min: time.Second, Max: min(cfg.RegisterEvery, maxRegisterRetry)}
 	failures := 0 // in a row
+	var warned time.Time
+	log := s.r.log.With("addr", s.addr)
 	for {
 		var lost <-chan struct{} // the connection has ended: the name server may have been restarted
 		if s.conn != nil {
@@ -217,13 +222,17 @@ func (s *nameServer) run(ctx context.Context) {
 			return
 		case err == nil:
 			if s.noteConflict(nil) {
-				s.r.log.Info("registered again: there is no second master any more", "addr", s.addr)
+				log.Info("registered again: there is no second master any more")
+			} else if failures > 0 && s.conn != nil {
+				log.Info("registered with a name server again")
 			}
 			timer.Reset(cfg.RegisterEvery)
 			failures = 0
 		default:
-			if s.noteConflict(err) || s.second == nil {
-				s.r.log.Warn("not registered with a name server; trying again", "addr", s.addr, "err", err)
+			now := cfg.Liveness.Now()
+			if s.noteConflict(err) || s.second == nil && (failures == 0 || now.Sub(warned) >= registerWarnEvery) {
+				log.Warn("not registered with a name server; trying again", "err", err)
+				warned = now
 			}
 			s.noteFailure()
 			timer.Reset(backoff.Delay(failures))

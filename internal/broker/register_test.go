@@ -1,13 +1,16 @@
 package broker
 
 import (
+	"log/slog"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/clock"
+	"github.com/gorocketmq/rocketmq/internal/vnet"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -175,4 +178,18 @@ func TestKilledBrokerDoesNotUnregister(t *testing.T) {
 	for _, r := range ns.all() {
 		require.EqualValues(t, wire.ReqRegisterBroker, r.code)
 	}
+}
+
+func TestOutageOfNameServerIsLoggedRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network vnet.Network
+		ln, err := network.Listen("10.0.0.1:10911")
+		require.NoError(t, err)
+		log, option := withLog(slog.LevelWarn)
+		startBroker(t, option, withNameServers("10.0.0.9:9876"), func(c *Config) { c.Listener, c.Dial = ln, network.Dial })
+		time.Sleep(4 * time.Minute)
+		require.Len(t, log.lines("not registered"), 1)
+		time.Sleep(2 * time.Minute)
+		require.Len(t, log.lines("not registered"), 2)
+	})
 }

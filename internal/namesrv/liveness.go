@@ -26,7 +26,11 @@ func (s *Server) connClosed(c *remoting.Conn, cause error) {
 	if !remoting.Orderly(cause) {
 		s.log.Info("connection dropped", "addr", c.Remote(), "cause", cause)
 	}
-	for _, g := range s.tables.disconnected(c) {
+	gone := s.tables.disconnected(c)
+	if errors.Is(cause, remoting.ErrClosed) {
+		return // the name server is closing
+	}
+	for _, g := range gone {
 		s.log.Warn("broker disconnected", "broker", g.name, "addr", g.addr, "cause", cause)
 	}
 }

@@ -18,3 +18,11 @@ func TestRefusedRequestsAreLogged(t *testing.T) {
 	require.Contains(t, log.String(), `msg="request refused" request=GET_ROUTEINFO_BY_TOPIC code=17`)
 	require.Contains(t, log.String(), "orders")
 }
+
+func TestClosingDoesNotWarnAboutBrokers(t *testing.T) {
+	var log bytes.Buffer
+	s := start(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	require.Equal(t, wire.RespSuccess, dial(t, s).registerOn("a", 0, "10.0.0.1:10911", 1, "T", "U").Code)
+	require.NoError(t, s.Close(t.Context()))
+	require.NotContains(t, log.String(), "level=WARN")
+}

@@ -215,7 +215,7 @@ func (l *Levels) deliver(x *level, now int64) {
 		problem = res.Err.Error()
 	case !res.Status.Stored():
 		if x.failures == 0 {
-			l.cfg.Log.Error("delayed message not delivered, trying again", "level", x.queue+1, "offset", x.offset, "status", res.Status, "err", res.Err)
+			res.LogFailure(l.cfg.Log, "delayed message not delivered, trying again", "level", x.queue+1, "offset", x.offset, "status", res.Status, "err", res.Err)
 		}
 		x.resume = now + pauseAfter(x.failures).Milliseconds()
 		x.failures++

@@ -146,7 +146,7 @@ func (t *Timers) stamp(p wire.Properties, m *readyTimer, roll bool) wire.Propert
 func (t *Timers) pause(now, due int64, res store.PutResult) {
 	t.first.Store(due)
 	if t.failures == 0 {
-		t.cfg.Log.Error("timer message not delivered, trying again", "status", res.Status, "err", res.Err)
+		res.LogFailure(t.cfg.Log, "timer message not delivered, trying again", "status", res.Status, "err", res.Err)
 	}
 	t.resume = now + pauseAfter(t.failures).Milliseconds()
 	t.failures++

@@ -45,7 +45,7 @@ func (r *revive) deliver(c *checkpoint, now int64) {
 		a := wire.PopAck{
 			Offset: -1, Offsets: redelivered, StartOffset: c.StartOffset, Group: c.Group, Topic: c.Topic, QueueID: c.QueueID, PopTime: c.PopTime, Broker: c.Broker,
 		}
-		if res := s.putAck(&r.mem, c.queue.id, &a); !res.Status.Stored() {
+		if res := s.putAck(&r.mem, c.queue.id, &a); !res.Status.Stored() && !res.WrongRole() {
 			s.cfg.Log.Warn("redelivered messages could not be acknowledged; a restart may redeliver them once more", "topic", c.Topic, "why", reason(res))
 		}
 	}
@@ -57,7 +57,7 @@ func (r *revive) deliver(c *checkpoint, now int64) {
 // retryLater makes a checkpoint wait.
 func (r *revive) retryLater(c *checkpoint, now int64, res store.PutResult) {
 	if c.fails == 0 {
-		r.s.cfg.Log.Error("popped message not redelivered, trying again later", "topic", c.Topic, "queue", c.QueueID, "why", reason(res))
+		res.LogFailure(r.s.cfg.Log, "popped message not redelivered, trying again later", "topic", c.Topic, "queue", c.QueueID, "why", reason(res))
 	}
 	c.due = now + retry.Policy{}.Delay(c.fails).Milliseconds()
 	c.fails++

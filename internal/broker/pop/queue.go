@@ -97,7 +97,7 @@ func (op *popOp) giveOut(k queueKey, name []byte, retry byte, offset int64, from
 			op.ck.Diffs = append(op.ck.Diffs, int32(o-offset))
 		}
 		if put := s.putCheckpoint(&op.mem, op.resp.ReviveQueue, &op.ck); !put.Status.Stored() {
-			s.cfg.Log.Error("checkpoint not stored, so its messages are not returned", "topic", k.topic, "group", k.group, "why", reason(put))
+			put.LogFailure(s.cfg.Log, "checkpoint not stored, so its messages are not returned", "topic", k.topic, "group", k.group, "why", reason(put))
 			op.buf = op.buf[:from]
 			op.resp.Rest += int64(res.Count)
 			return false

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"log/slog"
 )
 
 var (
@@ -95,3 +96,16 @@ func (s *Store) takeTurn(ctx context.Context) error {
 
 // IsReplica reports whether the store refuses messages because of its role.
 func (s *Store) IsReplica() bool { return s.log.replica.Load() }
+
+// WrongRole reports whether the message was refused because the store is a replica. The services of
+// a deposed leader see that until they are stopped. It is no failure: the next leader does their work.
+func (r PutResult) WrongRole() bool { return errors.Is(r.Err, errReplica) }
+
+// LogFailure logs why the message was not stored: as an error, or for debugging if [PutResult.WrongRole].
+func (r PutResult) LogFailure(log *slog.Logger, msg string, args ...any) {
+	if r.WrongRole() {
+		log.Debug(msg, args...)
+	} else {
+		log.Error(msg, args...)
+	}
+}

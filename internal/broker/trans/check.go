@@ -123,7 +123,7 @@ func (s *Service) giveUp(e *entry, h *half, now int64) {
 	m := h.givenUp()
 	res, _ := s.cfg.Put(&m, nil)
 	if !res.Status.Stored() {
-		s.cfg.Log.Error("message of a transaction that is given up not stored, trying again", "status", res.Status, "err", res.Err)
+		res.LogFailure(s.cfg.Log, "message of a transaction that is given up not stored, trying again", "status", res.Status, "err", res.Err)
 		s.postpone(e, now+retryMs, false)
 		return
 	}
@@ -167,7 +167,7 @@ func (s *Service) copyForward(ctx context.Context) {
 			m := h.copied(origin, checks)
 			res, _ := s.cfg.Put(&m, nil)
 			if !res.Status.Stored() {
-				s.cfg.Log.Error("undecided half message not copied, trying again", "status", res.Status, "err", res.Err)
+				res.LogFailure(s.cfg.Log, "undecided half message not copied, trying again", "status", res.Status, "err", res.Err)
 				return
 			}
 			moved = true

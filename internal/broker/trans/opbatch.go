@@ -70,7 +70,7 @@ func (s *Service) writeBatch(all bool) {
 		m.NoWait = true
 		res, _ := s.cfg.Put(&m, nil)
 		if !res.Status.Stored() {
-			s.cfg.Log.Error("op record not stored, trying again", "status", res.Status, "err", res.Err)
+			res.LogFailure(s.cfg.Log, "op record not stored, trying again", "status", res.Status, "err", res.Err)
 			b.mu.Lock()
 			b.at = s.now() + retryMs
 			b.mu.Unlock()
