@@ -63,6 +63,7 @@ func (r *Runtime) NotServing(addr string) { r.doubt(addr, refuses) }
 func (r *Runtime) doubt(addr string, s symptom) {
 	if topic := r.topicLedBy(addr); topic != "" && r.doubts.add(addr, s) {
 		r.refreshNow(topic)
+		r.wakeScouts()
 	}
 }
 

@@ -14,11 +14,11 @@ import (
 const failedFor = 30 * time.Second
 
 // nameServers is the list of name servers. Each has all routes, so the client uses one
-// as long as it responds.
+// as long as it responds, or until a [scout] finds a missing master at another.
 type nameServers struct {
 	mu       sync.Mutex // guards all below
 	addrs    []string
-	prefer   string    // responded last
+	prefer   string    // responded last, or was chosen by a scout
 	resolved time.Time // zero: the resolver is due
 	failing  bool      // the last call of the resolver failed
 }
@@ -36,7 +36,23 @@ func (s *nameServers) list() []string {
 	return slices.Clone(s.addrs)
 }
 
-func (s *nameServers) answered(addr string) {
+func (s *nameServers) preferred() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.prefer
+}
+
+// answered prefers addr, unless the preference is no longer what it was before the request: a late
+// answer must not undo the choice of a scout.
+func (s *nameServers) answered(addr, before string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.prefer == before {
+		s.prefer = addr
+	}
+}
+
+func (s *nameServers) turnTo(addr string) {
 	s.mu.Lock()
 	s.prefer = addr
 	s.mu.Unlock()
@@ -121,6 +137,7 @@ func (r *Runtime) nameServerOrder(ctx context.Context) []string {
 func (r *Runtime) askNameServers(ctx context.Context, req *wire.Command, accept func(f *wire.Frame) (bool, error)) (*wire.Frame, []Answer) {
 	var asked []Answer
 	answered, again := false, false
+	preferred := r.servers.preferred()
 	servers := r.nameServerOrder(ctx)
 	for i := 0; ; i++ {
 		if i == len(servers) && !answered && !again {
@@ -155,9 +172,9 @@ func (r *Runtime) askNameServers(ctx context.Context, req *wire.Command, accept 
 			asked = append(asked, Answer{Addr: addr, Took: time.Since(start), Err: err})
 			continue
 		}
-		if !answered {
-			answered = true
-			r.servers.answered(addr)
+		if !answered || accepted { // one that knows the answer is better than one that only responds
+			r.servers.answered(addr, preferred)
+			answered, preferred = true, addr
 		}
 		if accepted {
 			return f, asked

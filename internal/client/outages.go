@@ -131,6 +131,7 @@ func (r *Runtime) Suspect(addr string) {
 	if led := r.topicLedBy(addr); led != "" {
 		r.refreshNow(led)
 	}
+	r.wakeScouts()
 	r.group.Go(func(ctx context.Context) { r.probe(ctx, addr, topic) })
 }
 

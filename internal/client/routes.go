@@ -48,6 +48,9 @@ type flight struct {
 	done  chan struct{} // closed when route and err are set
 	route *Route
 	err   error
+
+	began  time.Time
+	cancel context.CancelCauseFunc // ends the first query; nil until it begins; routeCache.mu guards it
 }
 
 func (c *routeCache) init() {
@@ -88,7 +91,7 @@ func (r *Runtime) FetchRoute(ctx context.Context, topic string) (*Route, error) 
 	c.mu.Lock()
 	f, running := c.flights[topic]
 	if !running {
-		f = &flight{done: make(chan struct{})}
+		f = &flight{done: make(chan struct{}), began: time.Now()}
 		c.flights[topic] = f
 	}
 	c.mu.Unlock()
@@ -111,11 +114,42 @@ func (c *routeCache) finish(topic string, f *flight, rt *Route, err error) {
 	close(f.done)
 }
 
+// overdue reports whether a query has been running for longer than seekGap.
+func (c *routeCache) overdue() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, f := range c.flights {
+		if time.Since(f.began) > seekGap {
+			return true
+		}
+	}
+	return false
+}
+
+// redirect makes running queries start again at the preferred name server, each at most once.
+func (c *routeCache) redirect() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, f := range c.flights {
+		if f.cancel != nil {
+			f.cancel(errRedirected)
+		}
+	}
+}
+
 // runFlight queries a route.
 func (r *Runtime) runFlight(ctx context.Context, topic string, f *flight) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout)
 	defer cancel()
-	rt, err := r.queryRoute(ctx, topic)
+	first, cancelFirst := context.WithCancelCause(ctx)
+	defer cancelFirst(nil)
+	r.routes.mu.Lock()
+	f.cancel = cancelFirst
+	r.routes.mu.Unlock()
+	rt, err := r.queryRoute(first, topic)
+	if context.Cause(first) == errRedirected {
+		rt, err = r.queryRoute(ctx, topic)
+	}
 	if r.Closed() {
 		err = ErrClosed
 	}
@@ -127,14 +161,17 @@ func (r *Runtime) runFlight(ctx context.Context, topic string, f *flight) {
 	r.routes.finish(topic, f, rt, nil)
 }
 
-func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) {
-	req := &wire.Command{
+func routeRequest(topic string) *wire.Command {
+	return &wire.Command{
 		Code: wire.ReqGetRouteInfoByTopic,
 		Ext:  &wire.RouteRequest{Topic: topic, StandardJSONOnly: true},
 	}
+}
+
+func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) {
 	// A restarted name server has no routes for a while, so ask the others as well.
 	var data wire.RouteData
-	f, asked := r.askNameServers(ctx, req, func(f *wire.Frame) (_ bool, err error) {
+	f, asked := r.askNameServers(ctx, routeRequest(topic), func(f *wire.Frame) (_ bool, err error) {
 		if f.Code != wire.RespSuccess {
 			return false, nil
 		}
@@ -230,6 +267,12 @@ func (r *Runtime) publish(rt *Route) *Route {
 	close(c.changed)
 	c.changed = make(chan struct{})
 	c.mu.Unlock()
+	for _, b := range rt.Brokers {
+		if !r.trusted(b.Master()) {
+			r.wakeScouts()
+			break
+		}
+	}
 	if newAddrs(before, rt) {
 		r.beats.sendSoon()
 	}

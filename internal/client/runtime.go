@@ -39,6 +39,7 @@ type Runtime struct {
 	health        healthTable
 	outages       outages
 	doubts        doubts
+	scouts        sync.Map // *scout by the address of its name server
 	watchers      watchers
 	closing       run.Once
 }

@@ -28,6 +28,12 @@ type missingMaster struct {
 	found  time.Time // when a master answered again; zero during the outage
 }
 
+// trusted reports whether there is a master, and no reason to look for another one.
+func (r *Runtime) trusted(master string) bool {
+	_, out := r.outages.get(master)
+	return master != "" && !out && r.doubts.about(master) == 0
+}
+
 // update updates m from the current routes of topics.
 func (m masterless) update(r *Runtime, topics []string) {
 	for _, t := range topics {
@@ -36,9 +42,7 @@ func (m masterless) update(r *Runtime, topics []string) {
 			continue
 		}
 		for name, b := range rt.Brokers {
-			_, out := r.outages.get(b.Master())
-			out = out || r.doubts.about(b.Master()) != 0
-			m.noteMaster(name, t, b.Master(), !out && b.Master() != "")
+			m.noteMaster(name, t, b.Master(), r.trusted(b.Master()))
 		}
 	}
 	maps.DeleteFunc(m, func(name string, x missingMaster) bool {
