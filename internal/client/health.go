@@ -124,6 +124,18 @@ func (r *Runtime) Ping(ctx context.Context) error {
 	})
 }
 
+// NameServerOutage returns an [ErrNameServer] if the last request to every name server has failed,
+// and otherwise nil. It does not wrap the causes, which callers would take for those of a broker.
+func (r *Runtime) NameServerOutage() error {
+	addrs := r.servers.list()
+	for _, addr := range addrs {
+		if !r.health.failedSince(addr, time.Time{}) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w (%s)", ErrNameServer, strings.Join(addrs, ", "))
+}
+
 // PingError is the error if no name server responded.
 type PingError struct{ Asked []Answer }
 

@@ -172,6 +172,9 @@ func (s *sending) dial(ctx context.Context) (*remoting.Conn, error) {
 			return nil, err
 		}
 		if s.r.addr == "" {
+			if err := s.p.rt.NameServerOutage(); err != nil {
+				return nil, fmt.Errorf("%w: no master of broker %q is known: %w", rocketmq.ErrUnavailable, s.r.name, err)
+			}
 			return nil, fmt.Errorf("%w: broker %q has no master, start it again or promote a replica; an elected group needs a majority of its members", rocketmq.ErrUnavailable, s.r.name)
 		}
 		c, err := s.p.rt.ConnBy(ctx, s.r.addr, s.until())
@@ -374,7 +377,7 @@ func (s *sending) pick(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return contextError(ctx)
 		case !time.Now().Before(s.deadline):
-			return &noMasterError{[]string{s.opts.Queue.Broker}}
+			return &noMasterError{[]string{s.opts.Queue.Broker}, s.p.rt.NameServerOutage()}
 		}
 	}
 }
@@ -562,8 +565,13 @@ var errUnanswered = errors.New("no answer by the time the context ended")
 // fail returns the error of a send.
 func (s *sending) fail(cause error) error {
 	if n := len(s.failed); n > 0 && mayMove(cause) && s.masterHangs(&s.failed[n-1]) {
-		cause = fmt.Errorf("%w: the master of %s does not answer, and no replica has taken its place; an elected group needs a majority of its members",
-			cause, s.failed[n-1].Queue.Broker)
+		broker := s.failed[n-1].Queue.Broker
+		if err := s.p.rt.NameServerOutage(); err != nil {
+			cause = fmt.Errorf("%w: the master of %s does not answer, and its successor cannot be looked up: %w", cause, broker, err)
+		} else {
+			cause = fmt.Errorf("%w: the master of %s does not answer, and no replica has taken its place; an elected group needs a majority of its members",
+				cause, broker)
+		}
 	}
 	return &rocketmq.SendError{Topic: s.m.Topic, Attempts: s.failed, Cause: cause}
 }

@@ -112,7 +112,7 @@ func (p *Pipeline) makeTable(ctx context.Context, name string) (*topic, *table, 
 	if err == nil && len(rt.Publish) == 0 {
 		rt, err = p.rt.AwaitMaster(ctx, rt)
 		if errors.Is(err, context.DeadlineExceeded) && len(rt.Publish) == 0 && len(rt.Masterless) > 0 {
-			err = &noMasterError{rt.Masterless}
+			err = &noMasterError{rt.Masterless, p.rt.NameServerOutage()}
 		}
 	}
 	borrowed := false
@@ -168,10 +168,16 @@ func (p *Pipeline) ref(t *topic, rt *client.Route, brokerName string, id int32) 
 }
 
 // noMasterError is returned by a send that has waited in vain for a master of these brokers.
-type noMasterError struct{ brokers []string }
+type noMasterError struct {
+	brokers []string
+	outage  error // of all name servers; nil if one answers
+}
 
 // Error implements error.
 func (e *noMasterError) Error() string {
+	if e.outage != nil {
+		return fmt.Sprintf("no master in time: the master of %s cannot be looked up: %v", strings.Join(e.brokers, ", "), e.outage)
+	}
 	return fmt.Sprintf("no master in time: only replicas of %s are running, and they take no messages; start the master again, or promote a replica; "+
 		"an elected group has no master until a majority of its members can reach each other",
 		strings.Join(e.brokers, ", "))
@@ -179,5 +185,8 @@ func (e *noMasterError) Error() string {
 
 // Unwrap says that the broker is unavailable, and that the send has waited until its deadline.
 func (e *noMasterError) Unwrap() []error {
+	if e.outage != nil {
+		return []error{rocketmq.ErrUnavailable, rocketmq.ErrTimeout, e.outage}
+	}
 	return []error{rocketmq.ErrUnavailable, rocketmq.ErrTimeout}
 }
