@@ -320,7 +320,7 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	pacer := retry.Pacer{Min: rebalancePause, Max: rebalancePauseMax}
-	failures := 0
+	failures, warned := 0, false
 	var failingSince time.Time
 	for {
 		if c.takeAdded() {
@@ -348,12 +348,15 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 			}
 			next = min(next, rebalanceRetry.Delay(failures/rebalanceRetries))
 			failures++
-			c.log.Warn("rebalance incomplete, trying again", "in", next, "err", err)
-		} else {
-			if failures > 0 {
-				c.log.Info("rebalance is complete again", "after", time.Since(failingSince))
-				failures = 0
+			if worthWarning(err, time.Since(failingSince)) {
+				warned = true
+				c.log.Warn("rebalance incomplete, trying again", "in", next, "err", err)
 			}
+		} else {
+			if warned {
+				c.log.Info("rebalance is complete again", "after", time.Since(failingSince))
+			}
+			failures, warned = 0, false
 			c.markReady()
 			c.membership.rebalanced()
 		}

@@ -352,10 +352,10 @@ func (l *locked) renew(ctx context.Context, broker string) {
 		l.c.log.Warn("waiting for the locks of queues that another member has; if that member has died, the broker frees them soon",
 			"broker", broker, "queues", refused, "at_most", (lockExpires - lockNotice).String())
 	}
-	if err != nil && ctx.Err() == nil {
+	failing := l.locks.noteResult(broker, began, complete, err)
+	if err != nil && ctx.Err() == nil && worthWarning(err, failing) {
 		l.c.log.Warn("queue locks not renewed, trying again", "broker", broker, "queues", len(qs), "err", err)
 	}
-	l.locks.noteResult(broker, began, complete, err)
 }
 
 // lock is LOCK_BATCH_MQ. It returns the queues whose lock this member has now.

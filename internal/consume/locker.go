@@ -45,6 +45,7 @@ type lockBroker struct {
 	busy     bool // a request is under way
 	again    bool // something has changed since that request was put together
 
+	failingSince time.Time // since when requests fail; zero: the last one did not
 	refusedSince time.Time // since when other members have locks; zero: they have none
 	warned       bool      // the log says so
 }
@@ -121,8 +122,8 @@ func (l *locker) begin(name string) {
 }
 
 // noteResult notes the result of a request that renews locks: an error, or whether all
-// queues have their lock and are being consumed.
-func (l *locker) noteResult(name string, at time.Time, complete bool, err error) {
+// queues have their lock and are being consumed. It returns for how long requests have failed.
+func (l *locker) noteResult(name string, at time.Time, complete bool, err error) (failing time.Duration) {
 	defer kick(l.kick)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,6 +132,12 @@ func (l *locker) noteResult(name string, at time.Time, complete bool, err error)
 	policy := lockRetry
 	if err != nil {
 		policy = lockRetryError
+		if b.failingSince.IsZero() {
+			b.failingSince = at
+		}
+		failing = time.Since(b.failingSince)
+	} else {
+		b.failingSince = time.Time{}
 	}
 	pause := b.pacer.Pause(at, err != nil)
 	switch {
@@ -142,6 +149,7 @@ func (l *locker) noteResult(name string, at time.Time, complete bool, err error)
 		b.next = at.Add(policy.Delay(b.attempts))
 		b.attempts++
 	}
+	return failing
 }
 
 // noteRefused notes whether other members have locks of a broker's queues. It returns true
