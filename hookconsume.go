@@ -80,14 +80,14 @@ type StuckReason string
 // The reasons. If several apply, the first one in this order is reported. The first three
 // only concern ordered consumers, except that any reader of dead letters can be suspended.
 const (
-	StuckLock           StuckReason = "lock held elsewhere" // another member has locked the queue, or locking fails
+	StuckLock           StuckReason = "lock held elsewhere" // another member has locked the queue
 	StuckEarlierHandler StuckReason = "earlier handler"     // a handler from before the lock was lost or the offset was moved has not returned
 	StuckSuspended      StuckReason = "suspended"           // the same message fails repeatedly
 	StuckHandler        StuckReason = "handler busy"        // handlers of messages from the queue do not return
 	StuckRetry          StuckReason = "retry not stored"    // no broker accepts the retries of failed messages
 	StuckRate           StuckReason = "waiting for rate"    // the rate limit of the subscription is reached
 	StuckNoFreeHandler  StuckReason = "no free handler"     // messages of other queues occupy all handlers
-	StuckBroker         StuckReason = "broker unreachable"  // pulls fail, see Err
+	StuckBroker         StuckReason = "broker unreachable"  // pulls or requests for the queue's lock fail, see Err
 	StuckPulling        StuckReason = "pulling"             // the broker has messages, but pulls return none
 )
 
@@ -103,7 +103,7 @@ type StuckInfo struct {
 	Lag       int64     // number of messages from Committed on, as of the last pull
 	Cached    int       // how many of them are in memory
 	InFlight  int       // how many of them are being handled or wait for a retry
-	Err       error     // with StuckSuspended why the message failed, otherwise why the last pull did; may be nil
+	Err       error     // with StuckSuspended why the message failed, otherwise why the last pull or lock request did; may be nil
 }
 
 // String describes the queue on one line.

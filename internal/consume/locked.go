@@ -172,6 +172,7 @@ func (l *locked) lose(q *queue, why string) {
 	held := lock.lease.Swap(0) != 0
 	q.mu.Lock()
 	waits, stopped := q.phase == phaseAcquiring, q.phase == phaseStopped
+	failure := lock.failure
 	if waits && held {
 		lock.lost = true
 	}
@@ -186,6 +187,7 @@ func (l *locked) lose(q *queue, why string) {
 	fresh := l.c.newQueue(q.topic, q.key, 0)
 	fresh.phase, lockOf(fresh).previous, fresh.offsetPending = phaseAcquiring, q, true
 	lockOf(fresh).lost = true
+	lockOf(fresh).noteRequest(fresh, failure)
 	if l.c.replaceQueue(q, fresh, fmt.Errorf("%w: the lock of queue %s is lost: %s", rocketmq.ErrRevoked, q.key, why)) {
 		l.locks.askSoon(q.key.Broker)
 	}
@@ -334,6 +336,7 @@ func (l *locked) renew(ctx context.Context, broker string) {
 	held, err := l.lock(ctx, broker, qs)
 	complete, refused := err == nil, 0
 	for _, q := range qs {
+		lockOf(q).noteRequest(q, err)
 		switch {
 		case err != nil:
 		case !held[q.topic.wireQueue(q.key)]:

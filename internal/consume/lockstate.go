@@ -24,8 +24,9 @@ type lockState struct {
 	dead map[int64]Outcome // messages that have had all their attempts, by offset; only the queue's worker uses it
 
 	// queue.mu guards these.
-	lost     bool // there was a lock
-	starting bool // locked.begin runs
+	lost     bool  // there was a lock
+	starting bool  // locked.begin runs
+	failure  error // of the last request for the lock
 	lockedAt time.Time
 	previous *queue // the queue that this one has replaced, while a handler of it may still run
 }
@@ -63,6 +64,16 @@ func (s *lockState) renewed(q *queue, at time.Time) (waits, begin bool) {
 	begin = waits && !s.starting
 	s.starting = s.starting || begin
 	return waits, begin
+}
+
+// noteRequest notes whether a request for the lock has failed. A refusal is no failure.
+func (s *lockState) noteRequest(q *queue, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s.failure = err
+	if q.phase == phaseAcquiring {
+		q.lastErr = err
+	}
 }
 
 // inherit takes over the lock of a queue whose offset was moved. It returns false if there
@@ -133,13 +144,17 @@ func (s *lockState) commitOffsetLocked(q *queue) int64 {
 func (s *lockState) replacedLocked() *queue { return s.previous }
 
 func (s *lockState) waitingLocked(*queue) (QueueState, rocketmq.StuckReason) {
+	why := rocketmq.StuckLock
+	if s.failure != nil {
+		why = rocketmq.StuckBroker
+	}
 	switch {
 	case s.held():
 		return StateWaitingHandler, rocketmq.StuckEarlierHandler
 	case s.lost:
-		return StateLockLost, rocketmq.StuckLock
+		return StateLockLost, why
 	}
-	return StateWaitingLock, rocketmq.StuckLock
+	return StateWaitingLock, why
 }
 
 // describe counts messages that a handler has as transactions: Java's ordered consumer
