@@ -1,7 +1,9 @@
 package testbroker_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +12,8 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -80,5 +84,35 @@ func TestElectedAdminWaitsForTheElection(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, offsets, 2)
 		f.end(c, old)
+	})
+}
+
+func TestNewMasterEndsTheWaitForAReplicasConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Replicas(2), testbroker.Topic("T", 1))
+		slow := c.Addr("broker-a-1")
+		cl := c.Client(t, rocketmq.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if addr == slow {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return c.Dial(ctx, network, addr)
+		}))
+		handled := make(chan struct{}, 1)
+		push, err := consumer.NewPush(cl, "G", consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			handled <- struct{}{}
+			return nil
+		})))
+		require.NoError(t, err)
+		c.Run(t, push)
+		c.Kill("broker-a")
+		time.Sleep(50 * time.Millisecond)
+		_, err = admin.New(c.Client(t)).Promote(t.Context(), "broker-a", 2)
+		require.NoError(t, err)
+		_, err = newProducer(t, c).Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x")})
+		require.NoError(t, err)
+		stored := time.Now()
+		<-handled
+		require.Less(t, time.Since(stored), 200*time.Millisecond)
 	})
 }

@@ -123,7 +123,7 @@ func (q *queue) startPull() {
 		suggested := replica && q.source != client.MasterID
 		q.mu.Unlock()
 		if suggested && !q.c.cfg.Runtime.RetryAt(addr).IsZero() {
-			q.pullFailed(errReplicaDown, 0) // ask the master instead of waiting for the next dial
+			q.connected(addr, nil, errReplicaDown) // ask the master instead of waiting for the next dial
 			return
 		}
 		q.c.connect(q, addr)
@@ -370,6 +370,11 @@ func (q *queue) pullFailed(err error, started uint64) {
 		q.mu.Unlock()
 		return
 	}
+	q.pullFailedUnlock(err)
+}
+
+// pullFailedUnlock is like pullFailed for a caller that holds mu, which it unlocks.
+func (q *queue) pullFailedUnlock(err error) {
 	wait := pullRetry.Delay(q.failures)
 	q.failures++
 	var be *rocketmq.BrokerError
@@ -414,15 +419,17 @@ func (q *queue) backoffOver() {
 
 // connected ends phaseConnecting.
 func (q *queue) connected(addr string, conn *remoting.Conn, err error) {
-	if err != nil {
-		q.pullFailed(err, 0)
+	q.mu.Lock()
+	if q.phase != phaseConnecting || q.asked != addr { // it was stopped, or has turned to another server
+		q.mu.Unlock()
 		return
 	}
-	q.mu.Lock()
-	again := q.conn != nil && q.conn != conn // the one before broke
-	if q.phase == phaseConnecting {
-		q.phase, q.conn, q.addr = phaseIdle, conn, addr
+	if err != nil {
+		q.pullFailedUnlock(err)
+		return
 	}
+	again := q.conn != nil && q.conn != conn // the one before broke
+	q.phase, q.conn, q.addr = phaseIdle, conn, addr
 	if q.keeperConn == nil && addr == q.keeper {
 		q.keeperConn = conn
 	}

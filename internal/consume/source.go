@@ -34,7 +34,7 @@ func (q *queue) sourceLocked() (addr string, replica bool) {
 
 // recheckSource is called when the queue's broker has another master, or one of its
 // servers goes down or comes back. It ends the pause after a failure, and takes back a
-// pull that waits at the wrong server.
+// pull that waits at the wrong server, or for a connection to it.
 func (q *queue) recheckSource() {
 	q.mu.Lock()
 	if q.replicated() {
@@ -42,7 +42,7 @@ func (q *queue) recheckSource() {
 		q.commitTime, q.movedAt = time.Time{}, time.Now()
 	}
 	addr, _ := q.sourceLocked()
-	waits := q.phase == phaseWaiting && addr != "" && !q.c.cfg.Runtime.Down(addr)
+	waits := (q.phase == phaseWaiting || q.phase == phaseConnecting && addr != q.asked) && addr != "" && !q.c.cfg.Runtime.Down(addr)
 	if waits {
 		q.phase = phaseIdle
 	}
