@@ -259,6 +259,13 @@ func runPoint(ctx context.Context, s settings, w workload, client string, b *bro
 		return p, err
 	}
 	after, err := b.stored()
+	// Brokers that answer after a flush or a commit update their queues in the background.
+	for ended := time.Now(); err == nil && w.Op != "consume" && after-before < p.Total && time.Since(ended) < 2*time.Second; {
+		time.Sleep(10 * time.Millisecond)
+		if after, err = b.stored(); after-before >= p.Total {
+			fmt.Printf("  the queues were complete %v after the last answer\n", time.Since(ended).Round(time.Millisecond))
+		}
+	}
 	if err != nil {
 		return p, err
 	}
