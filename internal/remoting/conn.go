@@ -75,6 +75,9 @@ type Conn struct {
 	req    Request
 	unsent int // replies of the reader that have not been written
 
+	failures pace          // of authentication
+	pause    time.Duration // before the next frame is read
+
 	received atomic.Uint64 // reads that returned bytes
 	sent     atomic.Uint64 // writes that wrote bytes
 	active   atomic.Int32  // requests in handlers

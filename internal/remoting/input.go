@@ -132,6 +132,9 @@ func (c *Conn) read() {
 		} else {
 			c.serve()
 		}
+		if c.pause > 0 {
+			c.servePause()
+		}
 	}
 	<-c.ended // another goroutine may still be closing the connection
 	c.sweeper.remove(c)
