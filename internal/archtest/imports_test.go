@@ -10,7 +10,7 @@ import (
 // everything below it; "" is the root package alone.
 var (
 	clientSide = []string{"", "producer", "consumer", "txn", "admin", "selector", "rebalance",
-		"internal/bridge", "internal/client", "internal/peers", "internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view"}
+		"internal/bridge", "internal/client", "internal/peers", "internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/console"}
 	serverSide = []string{"internal/broker", "internal/namesrv", "internal/persist", "internal/rounds", "internal/servertls"}
 	// Where they meet. These import neither side.
 	shared = []string{"internal/wire", "internal/remoting", "internal/filter", "internal/alloc", "internal/clock",
@@ -20,7 +20,7 @@ var (
 	// all options of a producer.
 	roles = []string{"producer", "consumer", "txn", "admin"}
 	// Internal packages above the root package. All others stay below it.
-	aboveRoot = []string{"internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/mocks"}
+	aboveRoot = []string{"internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/mocks", "internal/console"}
 	// Helpers of tests, which may import package testing themselves.
 	testSupport = []string{"internal/leak", "internal/crashtest", "internal/golden", "internal/mocks", "internal/archtest", "interop"}
 )

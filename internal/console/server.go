@@ -1,0 +1,103 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/run"
+)
+
+// Config configures a [Server].
+type Config struct {
+	// Addr is the listen address: 127.0.0.1:8080 by default. Port 0 selects a free port.
+	Addr string
+	// ClientOptions say how to reach the cluster. Credentials among them are not used: if the
+	// cluster has access control, visitors log in.
+	ClientOptions []rocketmq.Option
+	// Writable lets visitors send messages, create topics, reset offsets and resend dead letters.
+	Writable bool
+	// Hosts are host names under which browsers may reach the console, besides IP addresses,
+	// localhost, the name of this machine and the host of Addr.
+	Hosts []string
+	// TLS makes the console serve HTTPS instead of HTTP.
+	TLS *tls.Config
+	// Logger gets logins, changes and failures. Nil discards them.
+	Logger *slog.Logger
+}
+
+// Time limits of HTTP connections.
+const (
+	readTimeout  = 15 * time.Second
+	writeTimeout = 30 * time.Second
+	idleTimeout  = time.Minute
+)
+
+// Server is a running console.
+type Server struct {
+	cfg   Config
+	addr  *net.TCPAddr
+	http  *http.Server
+	tasks *run.Group
+}
+
+// Start listens and returns at once. The cluster is not contacted before the first visit. ctx
+// only limits the start.
+func Start(ctx context.Context, cfg Config) (*Server, error) {
+	cfg.Addr = cmp.Or(cfg.Addr, "127.0.0.1:8080")
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", cfg.Addr)
+	if err != nil {
+		return nil, fmt.Errorf("console: %w", err)
+	}
+	s := &Server{cfg: cfg, addr: l.Addr().(*net.TCPAddr), tasks: run.NewGroup(context.Background())}
+	s.serve(l)
+	return s, nil
+}
+
+func (s *Server) serve(l net.Listener) {
+	if s.cfg.TLS != nil {
+		l = tls.NewListener(l, s.cfg.TLS)
+	}
+	s.http = &http.Server{
+		Handler:        http.NotFoundHandler(),
+		ReadTimeout:    readTimeout,
+		WriteTimeout:   writeTimeout,
+		IdleTimeout:    idleTimeout,
+		MaxHeaderBytes: 32 << 10,
+		BaseContext:    func(net.Listener) context.Context { return s.tasks.Context() },
+		ErrorLog:       slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // anybody can cause these lines
+	}
+	s.tasks.Go(func(context.Context) {
+		if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			s.cfg.Logger.Error("the console accepts no more connections", "err", err)
+		}
+	})
+}
+
+// URL returns the address for a browser on this machine, such as http://127.0.0.1:8080.
+func (s *Server) URL() string {
+	addr := *s.addr
+	if addr.IP.IsUnspecified() {
+		addr.IP = net.IPv4(127, 0, 0, 1)
+	}
+	if s.cfg.TLS != nil {
+		return "https://" + addr.String()
+	}
+	return "http://" + addr.String()
+}
+
+// Close cancels all requests, and waits until they have ended or ctx ends.
+func (s *Server) Close(ctx context.Context) error {
+	ctx, cancel := run.Closing(ctx, run.Grace)
+	defer cancel()
+	s.tasks.Cancel(nil)
+	return errors.Join(s.http.Close(), s.tasks.WaitContext(ctx))
+}
