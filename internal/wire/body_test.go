@@ -66,6 +66,7 @@ func bodyKinds() []bodyKind {
 		kindOf("subscription group", DecodeSubscriptionGroup, codes(ReqUpdateAndCreateSubscriptiongroup), codes(ReqGetSubscriptiongroupConfig)),
 		kindOf("subscription groups", DecodeSubscriptionGroups, nil, codes(ReqGetAllSubscriptiongroupConfig)),
 		kindOf("topic stats", DecodeTopicStats, nil, codes(ReqGetTopicStatsInfo)),
+		kindOf("broker stats", DecodeBrokerStats, nil, codes(ReqViewBrokerStatsData)),
 		kindOf("consume stats", DecodeConsumeStats, nil, codes(ReqGetConsumeStats)),
 		kindOf("consumer connection", DecodeConsumerConnection, nil, codes(ReqGetConsumerConnectionList)),
 		kindOf("pop checkpoint", DecodePopCheckpoint, nil, nil),

@@ -69,6 +69,7 @@ const (
 	ReqGetUnitTopicList                 int32 = 311    // GET_UNIT_TOPIC_LIST
 	ReqGetHasUnitSubTopicList           int32 = 312    // GET_HAS_UNIT_SUB_TOPIC_LIST
 	ReqGetHasUnitSubUnunitTopicList     int32 = 313    // GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
+	ReqViewBrokerStatsData              int32 = 315    // VIEW_BROKER_STATS_DATA
 	ReqCleanUnusedTopic                 int32 = 316    // CLEAN_UNUSED_TOPIC
 	ReqUpdateNameServerConfig           int32 = 318    // UPDATE_NAMESRV_CONFIG
 	ReqGetNameServerConfig              int32 = 319    // GET_NAMESRV_CONFIG
@@ -283,6 +284,8 @@ func RequestName(code int32) string {
 		return "GET_HAS_UNIT_SUB_TOPIC_LIST"
 	case ReqGetHasUnitSubUnunitTopicList:
 		return "GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST"
+	case ReqViewBrokerStatsData:
+		return "VIEW_BROKER_STATS_DATA"
 	case ReqCleanUnusedTopic:
 		return "CLEAN_UNUSED_TOPIC"
 	case ReqUpdateNameServerConfig:

@@ -46,6 +46,7 @@ var requestHeaders = map[int32]func() header{
 	ReqCheckTransactionState:           func() header { return &CheckTransactionRequest{} },
 	ReqGetConsumerRunningInfo:          func() header { return &RunningInfoRequest{} },
 	ReqConsumeMessageDirectly:          func() header { return &ConsumeDirectlyRequest{} },
+	ReqViewBrokerStatsData:             func() header { return &StatsRequest{} },
 	ReqResetConsumerClientOffset:       func() header { return &ResetOffsetRequest{} },
 	ReqInvokeBrokerToResetOffset:       func() header { return &ResetOffsetRequest{} },
 	ReqGetConsumerStatusFromClient:     func() header { return &ConsumerStatusRequest{} },
