@@ -160,7 +160,7 @@ func TestStatistics(t *testing.T) {
 	w := got[q0]
 	require.NotZero(t, w.LastTimestamp)
 	w.LastTimestamp = 0
-	require.Equal(t, wire.OffsetWrapper{BrokerOffset: 3, ConsumerOffset: 2, PullOffset: 1}, w)
+	require.Equal(t, wire.OffsetWrapper{BrokerOffset: 3, ConsumerOffset: 2, PullOffset: 2}, w, "what is committed was pulled")
 	require.Len(t, ask(&wire.ConsumeStatsRequest{Group: "CG", Topic: "T"}), 2)
 	require.Len(t, ask(&wire.ConsumeStatsRequest{Group: "CG", TopicList: "T;None"}), 2)
 	p.heartbeat("CG", "id", 1, "Other")

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -11,15 +10,12 @@ import (
 
 // Groups: UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200), GET_CONSUMER_CONNECTION_LIST (203),
 // GET_PRODUCER_CONNECTION_LIST (204), DELETE_SUBSCRIPTIONGROUP (207),
-// GET_CONSUME_STATS (208), QUERY_TOPIC_CONSUME_BY_WHO (300),
-// GET_SUBSCRIPTIONGROUP_CONFIG (352).
+// QUERY_TOPIC_CONSUME_BY_WHO (300), GET_SUBSCRIPTIONGROUP_CONFIG (352).
 //
 // Read: the body of 200, the fields of the wire headers for the others.
 //
 // Answers: 0; 1 malformed, 200: attributes, 204: no members; 26 352: no such group; 29 invalid
 // group name; 206 203: no members.
-//
-// Unlike Apache: the rate of 208 is 0, because rates per group are not counted.
 
 func (b *Broker) handlePutGroup(r *remoting.Request) {
 	g, err := wire.DecodeSubscriptionGroup(r.Frame().Body)
@@ -130,51 +126,6 @@ func languageName(l wire.Language) string {
 		return names[l]
 	}
 	return "OTHER"
-}
-
-func (b *Broker) handleConsumeStats(r *remoting.Request) {
-	var req wire.ConsumeStatsRequest
-	if malformed(r, req.DecodeExt(r.Frame())) {
-		return
-	}
-	var names []string
-	switch {
-	case req.Topic != "":
-		names = []string{req.Topic}
-	case req.TopicList != "":
-		names = strings.FieldsFunc(req.TopicList, func(c rune) bool { return c == ';' })
-	default:
-		names = b.offsets.Topics(req.Group)
-	}
-	online, isOnline := b.clients.Group(req.Group)
-	body := wire.ConsumeStats{Offsets: map[wire.MessageQueue]wire.OffsetWrapper{}}
-	for _, name := range names {
-		subscribed := slices.ContainsFunc(online.Subscriptions, func(s *clients.Subscription) bool {
-			return s.Topic == name || s.Topic == wire.PopNormalTopic(req.Group, name) // or the topic whose retries these are
-		})
-		if !isOnline || subscribed {
-			b.consumeStats(req.Group, name, body.Offsets)
-		}
-	}
-	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
-}
-
-func (b *Broker) consumeStats(group, topic string, out map[wire.MessageQueue]wire.OffsetWrapper) {
-	t := b.topics.Lookup(topic)
-	if t == nil {
-		return
-	}
-	for id := range t.ReadQueues {
-		off, _ := b.offsets.Offset([]byte(group), []byte(topic), id)
-		w := wire.OffsetWrapper{
-			BrokerOffset: max(b.store.MaxOffset(topic, id), 0), ConsumerOffset: max(off, 0),
-			PullOffset: b.offsets.PullOffset([]byte(group), []byte(topic), id),
-		}
-		if off > 0 {
-			w.LastTimestamp = max(b.store.StoreTimeAt(topic, id, off-1), 0)
-		}
-		out[wire.MessageQueue{Topic: topic, Broker: b.cfg.Name, QueueID: id}] = w
-	}
 }
 
 func (b *Broker) handleTopicGroups(r *remoting.Request) {

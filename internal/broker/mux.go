@@ -73,6 +73,8 @@ func (b *Broker) routes() []served {
 		{wire.ReqGetProducerConnectionList, worker, b.handleProducerConnections},
 		{wire.ReqDeleteSubscriptiongroup, worker, asMaster(b.handleDeleteGroup)},
 		{wire.ReqGetConsumeStats, worker, b.handleConsumeStats},
+		{wire.ReqGetBrokerConsumeStats, worker, b.handleBrokerConsumeStats},
+		{wire.ReqQueryConsumeTimeSpan, worker, b.handleTimeSpans},
 		{wire.ReqQueryTopicConsumeByWho, worker, b.handleTopicGroups},
 		{wire.ReqGetSubscriptiongroupConfig, worker, b.handleGroupConfig},
 

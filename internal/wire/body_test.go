@@ -30,11 +30,6 @@ func kindOf[T any, P interface {
 	}, requests, responses}
 }
 
-const (
-	reqAllDelayOffset   = 45
-	reqTopicsByConsumer = 343
-)
-
 func bodyKinds() []bodyKind {
 	codes := func(c ...int32) []int32 { return c }
 	return []bodyKind{
@@ -48,7 +43,7 @@ func bodyKinds() []bodyKind {
 		kindOf("registration", DecodeRegisterBrokerBody, codes(ReqRegisterBroker), nil),
 		kindOf("table", DecodeKVTable, nil, codes(ReqGetKvlistByNamespace, ReqGetBrokerRuntimeInfo)),
 		kindOf("topic list", DecodeTopicList, nil, codes(ReqGetAllTopicListFromNameserver, ReqGetTopicsByCluster,
-			ReqGetSystemTopicListFromNS, ReqGetSystemTopicListFromBroker, ReqGetUnitTopicList, reqTopicsByConsumer)),
+			ReqGetSystemTopicListFromNS, ReqGetSystemTopicListFromBroker, ReqGetUnitTopicList, ReqQueryTopicsByConsumer)),
 		kindOf("heartbeat", DecodeHeartbeat, codes(ReqHeartBeat), nil),
 		kindOf("client config", DecodeCheckClientConfigBody, codes(ReqCheckClientConfig), nil),
 		kindOf("consumer list", DecodeConsumerList, nil, codes(ReqGetConsumerListByGroup)),
@@ -59,7 +54,7 @@ func bodyKinds() []bodyKind {
 		kindOf("offset table", DecodeOffsetTable, codes(ReqResetConsumerClientOffset), codes(ReqInvokeBrokerToResetOffset)),
 		kindOf("consumer status", DecodeConsumerStatus, nil, codes(ReqGetConsumerStatusFromClient, ReqInvokeBrokerToGetConsumerStatus)),
 		kindOf("consumer offsets", DecodeConsumerOffsets, nil, codes(ReqGetAllConsumerOffset)),
-		kindOf("delay offsets", DecodeDelayOffsets, nil, codes(reqAllDelayOffset)),
+		kindOf("delay offsets", DecodeDelayOffsets, nil, codes(ReqGetAllDelayOffset)),
 		kindOf("timer metrics", DecodeTimerMetrics, nil, codes(ReqGetTimerMetrics)),
 		kindOf("running info", DecodeRunningInfo, nil, codes(ReqGetConsumerRunningInfo)),
 		kindOf("consume result", DecodeConsumeDirectlyResult, nil, codes(ReqConsumeMessageDirectly)),
@@ -68,6 +63,8 @@ func bodyKinds() []bodyKind {
 		kindOf("topic stats", DecodeTopicStats, nil, codes(ReqGetTopicStatsInfo)),
 		kindOf("broker stats", DecodeBrokerStats, nil, codes(ReqViewBrokerStatsData)),
 		kindOf("consume stats", DecodeConsumeStats, nil, codes(ReqGetConsumeStats)),
+		kindOf("broker consume stats", DecodeBrokerConsumeStats, nil, codes(ReqGetBrokerConsumeStats)),
+		kindOf("subscription group list", DecodeSubscriptionGroupList, codes(ReqUpdateAndCreateGroupList), nil),
 		kindOf("consumer connection", DecodeConsumerConnection, nil, codes(ReqGetConsumerConnectionList)),
 		kindOf("pop checkpoint", DecodePopCheckpoint, nil, nil),
 		kindOf("pop ack", DecodePopAck, nil, nil),

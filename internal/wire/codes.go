@@ -58,6 +58,7 @@ const (
 	ReqInvokeBrokerToResetOffset        int32 = 222    // INVOKE_BROKER_TO_RESET_OFFSET
 	ReqInvokeBrokerToGetConsumerStatus  int32 = 223    // INVOKE_BROKER_TO_GET_CONSUMER_STATUS
 	ReqGetTopicsByCluster               int32 = 224    // GET_TOPICS_BY_CLUSTER
+	ReqUpdateAndCreateGroupList         int32 = 225    // UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST
 	ReqQueryTopicConsumeByWho           int32 = 300    // QUERY_TOPIC_CONSUME_BY_WHO
 	ReqQueryConsumeTimeSpan             int32 = 303    // QUERY_CONSUME_TIME_SPAN
 	ReqGetSystemTopicListFromNS         int32 = 304    // GET_SYSTEM_TOPIC_LIST_FROM_NS
@@ -69,11 +70,14 @@ const (
 	ReqGetUnitTopicList                 int32 = 311    // GET_UNIT_TOPIC_LIST
 	ReqGetHasUnitSubTopicList           int32 = 312    // GET_HAS_UNIT_SUB_TOPIC_LIST
 	ReqGetHasUnitSubUnunitTopicList     int32 = 313    // GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
+	ReqCloneGroupOffset                 int32 = 314    // CLONE_GROUP_OFFSET
 	ReqViewBrokerStatsData              int32 = 315    // VIEW_BROKER_STATS_DATA
 	ReqCleanUnusedTopic                 int32 = 316    // CLEAN_UNUSED_TOPIC
+	ReqGetBrokerConsumeStats            int32 = 317    // GET_BROKER_CONSUME_STATS
 	ReqUpdateNameServerConfig           int32 = 318    // UPDATE_NAMESRV_CONFIG
 	ReqGetNameServerConfig              int32 = 319    // GET_NAMESRV_CONFIG
 	ReqSendBatchMessage                 int32 = 320    // SEND_BATCH_MESSAGE
+	ReqQueryConsumeQueue                int32 = 321    // QUERY_CONSUME_QUEUE
 	ReqQueryDataVersion                 int32 = 322    // QUERY_DATA_VERSION
 	ReqResumeCheckHalfMessage           int32 = 323    // RESUME_CHECK_HALF_MESSAGE
 	ReqSendReplyMessage                 int32 = 324    // SEND_REPLY_MESSAGE
@@ -82,8 +86,11 @@ const (
 	ReqAddWritePermOfBroker             int32 = 327    // ADD_WRITE_PERM_OF_BROKER
 	ReqGetAllProducerInfo               int32 = 328    // GET_ALL_PRODUCER_INFO
 	ReqDeleteExpiredCommitLog           int32 = 329    // DELETE_EXPIRED_COMMITLOG
+	ReqQueryTopicsByConsumer            int32 = 343    // QUERY_TOPICS_BY_CONSUMER
+	ReqQuerySubscriptionByConsumer      int32 = 345    // QUERY_SUBSCRIPTION_BY_CONSUMER
 	ReqGetTopicConfig                   int32 = 351    // GET_TOPIC_CONFIG
 	ReqGetSubscriptiongroupConfig       int32 = 352    // GET_SUBSCRIPTIONGROUP_CONFIG
+	ReqUpdateAndGetGroupForbidden       int32 = 353    // UPDATE_AND_GET_GROUP_FORBIDDEN
 	ReqLitePullMessage                  int32 = 361    // LITE_PULL_MESSAGE
 	ReqRecallMessage                    int32 = 370    // RECALL_MESSAGE
 	ReqQueryAssignment                  int32 = 400    // QUERY_ASSIGNMENT
@@ -262,6 +269,8 @@ func RequestName(code int32) string {
 		return "INVOKE_BROKER_TO_GET_CONSUMER_STATUS"
 	case ReqGetTopicsByCluster:
 		return "GET_TOPICS_BY_CLUSTER"
+	case ReqUpdateAndCreateGroupList:
+		return "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST"
 	case ReqQueryTopicConsumeByWho:
 		return "QUERY_TOPIC_CONSUME_BY_WHO"
 	case ReqQueryConsumeTimeSpan:
@@ -284,16 +293,22 @@ func RequestName(code int32) string {
 		return "GET_HAS_UNIT_SUB_TOPIC_LIST"
 	case ReqGetHasUnitSubUnunitTopicList:
 		return "GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST"
+	case ReqCloneGroupOffset:
+		return "CLONE_GROUP_OFFSET"
 	case ReqViewBrokerStatsData:
 		return "VIEW_BROKER_STATS_DATA"
 	case ReqCleanUnusedTopic:
 		return "CLEAN_UNUSED_TOPIC"
+	case ReqGetBrokerConsumeStats:
+		return "GET_BROKER_CONSUME_STATS"
 	case ReqUpdateNameServerConfig:
 		return "UPDATE_NAMESRV_CONFIG"
 	case ReqGetNameServerConfig:
 		return "GET_NAMESRV_CONFIG"
 	case ReqSendBatchMessage:
 		return "SEND_BATCH_MESSAGE"
+	case ReqQueryConsumeQueue:
+		return "QUERY_CONSUME_QUEUE"
 	case ReqQueryDataVersion:
 		return "QUERY_DATA_VERSION"
 	case ReqSendReplyMessage:
@@ -310,10 +325,16 @@ func RequestName(code int32) string {
 		return "GET_ALL_PRODUCER_INFO"
 	case ReqDeleteExpiredCommitLog:
 		return "DELETE_EXPIRED_COMMITLOG"
+	case ReqQueryTopicsByConsumer:
+		return "QUERY_TOPICS_BY_CONSUMER"
+	case ReqQuerySubscriptionByConsumer:
+		return "QUERY_SUBSCRIPTION_BY_CONSUMER"
 	case ReqGetTopicConfig:
 		return "GET_TOPIC_CONFIG"
 	case ReqGetSubscriptiongroupConfig:
 		return "GET_SUBSCRIPTIONGROUP_CONFIG"
+	case ReqUpdateAndGetGroupForbidden:
+		return "UPDATE_AND_GET_GROUP_FORBIDDEN"
 	case ReqLitePullMessage:
 		return "LITE_PULL_MESSAGE"
 	case ReqRecallMessage:

@@ -213,6 +213,36 @@ func (r *jsonReader) simpleSubs() []SimpleSub {
 	return list
 }
 
+// SubscriptionGroupList is the body of UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225).
+type SubscriptionGroupList struct{ Groups []SubscriptionGroup }
+
+// AppendJSON appends the body.
+func (d *SubscriptionGroupList) AppendJSON(dst []byte) []byte {
+	w := jsonWriter{b: dst}
+	w.open('{')
+	w.key("groupConfigList")
+	w.open('[')
+	for i := range d.Groups {
+		w.sep()
+		w.group(&d.Groups[i])
+	}
+	w.close(']')
+	w.close('}')
+	return w.b
+}
+
+// DecodeSubscriptionGroupList reads the body.
+func DecodeSubscriptionGroupList(b []byte) (SubscriptionGroupList, error) {
+	r := jsonReader{b: b}
+	var d SubscriptionGroupList
+	r.object(func(k jsonKey) {
+		if string(k.text) == "groupConfigList" {
+			r.array(func() { d.Groups = append(d.Groups, r.group()) })
+		}
+	})
+	return d, r.finish("subscription group list")
+}
+
 // SubscriptionGroups is the body of GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201), and
 // the file config/subscriptionGroup.json of a broker.
 type SubscriptionGroups struct {

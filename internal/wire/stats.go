@@ -104,6 +104,11 @@ func (d *ConsumeStats) AppendJSON(dst []byte) []byte {
 // DecodeConsumeStats reads the body.
 func DecodeConsumeStats(b []byte) (ConsumeStats, error) {
 	r := jsonReader{b: b}
+	d := r.consumeStats()
+	return d, r.finish("consume stats")
+}
+
+func (r *jsonReader) consumeStats() ConsumeStats {
 	d := ConsumeStats{Offsets: map[MessageQueue]OffsetWrapper{}}
 	r.object(func(k jsonKey) {
 		switch string(k.text) {
@@ -111,13 +116,13 @@ func DecodeConsumeStats(b []byte) (ConsumeStats, error) {
 			d.TPS = r.float()
 		case "offsetTable":
 			r.object(func(k jsonKey) {
-				if q, ok := k.queue(&r); ok {
+				if q, ok := k.queue(r); ok {
 					d.Offsets[q] = r.offsetWrapper()
 				}
 			})
 		}
 	})
-	return d, r.finish("consume stats")
+	return d
 }
 
 func (r *jsonReader) offsetWrapper() (o OffsetWrapper) {

@@ -1,0 +1,131 @@
+package broker
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Progress of groups: GET_CONSUME_STATS (208), QUERY_CONSUME_TIME_SPAN (303),
+// GET_BROKER_CONSUME_STATS (317). Their cost is proportional to the size of the answer.
+//
+// Fields read: those of the wire headers.
+//
+// Answers: 0; 1 malformed; 17 303: no such topic.
+//
+// Unlike Apache: all three describe the queues that can be read; 317 has pull offsets.
+
+func (b *Broker) handleConsumeStats(r *remoting.Request) {
+	var req wire.ConsumeStatsRequest
+	if malformed(r, req.DecodeExt(r.Frame())) {
+		return
+	}
+	names := strings.FieldsFunc(req.TopicList, func(c rune) bool { return c == ';' })
+	if len(names) == 0 {
+		names = b.stillConsumed(req.Group, b.topicsOf(req.Group, req.Topic))
+	}
+	body := b.consumeStats(req.Group, names...)
+	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
+}
+
+func (b *Broker) handleBrokerConsumeStats(r *remoting.Request) {
+	var req wire.BrokerConsumeStatsRequest
+	if malformed(r, req.DecodeExt(r.Frame())) {
+		return
+	}
+	body := wire.BrokerConsumeStats{BrokerAddr: b.Addr(), Groups: map[string][]wire.ConsumeStats{}}
+	for _, group := range b.groups.Names() {
+		var list []wire.ConsumeStats
+		for _, name := range b.stillConsumed(group, b.offsets.Topics(group)) {
+			if t := b.topics.Lookup(name); t == nil || req.Ordered && !t.Order {
+				continue
+			}
+			progress := b.consumeStats(group, name)
+			for _, o := range progress.Offsets {
+				body.TotalLag += o.BrokerOffset - o.ConsumerOffset
+				body.TotalInflight += o.PullOffset - o.ConsumerOffset
+			}
+			list = append(list, progress)
+		}
+		body.Groups[group] = list
+	}
+	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
+}
+
+// topicsOf returns the topic that a request names, or if that is empty, those in which a group
+// has offsets.
+func (b *Broker) topicsOf(group, named string) []string {
+	if named != "" {
+		return []string{named}
+	}
+	return b.offsets.Topics(group)
+}
+
+// stillConsumed removes the topics that the members of a group do not subscribe to. A group
+// without members keeps all.
+func (b *Broker) stillConsumed(group string, names []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool {
+		s, _, online := b.clients.Find([]byte(group), []byte(name))
+		if s == nil && online { // it may hold the retries of a topic that the group pops from
+			s, _, _ = b.clients.Find([]byte(group), []byte(wire.PopNormalTopic(group, name)))
+		}
+		return s == nil && online
+	})
+}
+
+// consumeStats returns the progress of a group in those of the topics that exist.
+func (b *Broker) consumeStats(group string, names ...string) wire.ConsumeStats {
+	out := wire.ConsumeStats{Offsets: map[wire.MessageQueue]wire.OffsetWrapper{}}
+	for _, name := range names {
+		t := b.topics.Lookup(name)
+		if t == nil {
+			continue
+		}
+		for id := range t.ReadQueues {
+			out.Offsets[wire.MessageQueue{Topic: name, Broker: b.cfg.Name, QueueID: id}] = b.queueProgress(group, name, id)
+		}
+	}
+	return out
+}
+
+func (b *Broker) queueProgress(group, topic string, id int32) wire.OffsetWrapper {
+	off, _ := b.offsets.Offset([]byte(group), []byte(topic), id)
+	off = max(off, 0)
+	return wire.OffsetWrapper{
+		BrokerOffset: b.store.MaxOffset(topic, id), ConsumerOffset: off,
+		PullOffset:    max(b.offsets.PullOffset([]byte(group), []byte(topic), id), off),
+		LastTimestamp: max(b.store.StoreTimeAt(topic, id, off-1), 0),
+	}
+}
+
+func (b *Broker) handleTimeSpans(r *remoting.Request) {
+	var req wire.GroupTopicRequest
+	if malformed(r, req.DecodeExt(r.Frame())) {
+		return
+	}
+	t := b.askedTopic(r)
+	if t == nil {
+		return
+	}
+	var body wire.ConsumeTimeSpans
+	for id := range t.ReadQueues {
+		body.Spans = append(body.Spans, b.timeSpan(req.Group, t.Name, id))
+	}
+	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
+}
+
+func (b *Broker) timeSpan(group, topic string, id int32) wire.QueueTimeSpan {
+	timeAt := func(offset int64) int64 { return b.store.StoreTimeAt(topic, id, offset) }
+	first := b.store.MinOffset(topic, id)
+	next, _ := b.offsets.Offset([]byte(group), []byte(topic), id)
+	s := wire.QueueTimeSpan{
+		Queue: wire.MessageQueue{Topic: topic, Broker: b.cfg.Name, QueueID: id},
+		First: timeAt(first), Last: timeAt(b.store.MaxOffset(topic, id) - 1), Consumed: timeAt(max(next-1, first)),
+	}
+	if stored := timeAt(max(next, first)); stored >= 0 {
+		s.Delay = max(b.clock.Now().UnixMilli()-stored, 0)
+	}
+	return s
+}
