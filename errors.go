@@ -33,7 +33,8 @@ var (
 	// ErrNoPermission means that the configuration of the broker, topic or group, or
 	// access control, does not permit the request.
 	ErrNoPermission = errors.New("rocketmq: no permission")
-	// ErrUnauthorized means that credentials are missing or were rejected.
+	// ErrUnauthorized means that credentials are missing or were rejected, or that
+	// their user lacks a permission. See [AccessError].
 	ErrUnauthorized = errors.New("rocketmq: unauthorized")
 	// ErrBusy means that the broker is overloaded. Retry later and more slowly.
 	ErrBusy = errors.New("rocketmq: broker busy")
@@ -133,25 +134,18 @@ var sentinels = map[Code]error{
 // the remark.
 func (e *BrokerError) Is(target error) bool {
 	if target == ErrUnauthorized {
-		return accessDenied(e.Code, e.Remark)
+		return e.Unwrap() != nil
 	}
 	s, ok := sentinels[e.Code]
 	return ok && s == target
 }
 
-// accessDenied recognizes the remarks of both generations of access control:
-// AclException of 4.9, and AuthenticationException and AuthorizationException
-// of 5.x.
-func accessDenied(code Code, remark string) bool {
-	if code != CodeNoPermission && code != CodeSystemError {
-		return false
+// Unwrap returns an [AccessError] if access control has rejected the request.
+func (e *BrokerError) Unwrap() error {
+	if denied := parseAccessError(e.Code, e.Remark); denied != nil {
+		return denied
 	}
-	for _, word := range [...]string{"AclException", "AuthenticationException", "AuthorizationException", "signature", "access key", "accessKey", "AccessKey", "not authorized", "has no permission to access"} {
-		if strings.Contains(remark, word) {
-			return true
-		}
-	}
-	return false
+	return nil
 }
 
 // RouteError is returned when the route of a topic could not be determined.
@@ -221,12 +215,15 @@ func (e *RouteError) Is(target error) bool {
 	return target == ErrNameServer && !answered
 }
 
-// Unwrap returns the errors of the name servers that did not answer.
+// Unwrap returns the errors of the name servers that did not answer, and an
+// [AccessError] for each that rejected the credentials.
 func (e *RouteError) Unwrap() []error {
 	var errs []error
 	for _, a := range e.Asked {
 		if a.Err != nil {
 			errs = append(errs, a.Err)
+		} else if denied := parseAccessError(a.Code, a.Remark); denied != nil {
+			errs = append(errs, denied)
 		}
 	}
 	return errs
