@@ -77,6 +77,55 @@ var calls = map[string]func(e *env) call{
 		}}
 	},
 
+	"admin.Client.Users": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			_, err := admin.New(e.cl).Users(ctx)
+			return err
+		}}
+	},
+	"admin.Client.User": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			_, err := admin.New(e.cl).User(ctx, "ann")
+			return err
+		}}
+	},
+	"admin.Client.Permissions": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			_, err := admin.New(e.cl).Permissions(ctx, "")
+			return err
+		}}
+	},
+	"admin.Client.CreateUser": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			return admin.New(e.cl).CreateUser(ctx, admin.User{Name: "ann"}, "secret")
+		}}
+	},
+	"admin.Client.UpdateUser": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			return admin.New(e.cl).UpdateUser(ctx, admin.User{Name: "ann"})
+		}}
+	},
+	"admin.Client.SetPassword": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			return admin.New(e.cl).SetPassword(ctx, "ann", "secret")
+		}}
+	},
+	"admin.Client.DeleteUser": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			return admin.New(e.cl).DeleteUser(ctx, "ann")
+		}}
+	},
+	"admin.Client.Grant": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			return admin.New(e.cl).Grant(ctx, admin.Permission{User: "ann", Resource: "*", Actions: []admin.Action{admin.ActionGet}})
+		}}
+	},
+	"admin.Client.Revoke": func(e *env) call {
+		return call{do: func(ctx context.Context) error {
+			return admin.New(e.cl).Revoke(ctx, "ann", "*")
+		}}
+	},
+
 	"admin.Client.Replicas": func(e *env) call {
 		return call{asks: "namesrv-0", do: func(ctx context.Context) error {
 			_, err := admin.New(e.cl).Replicas(ctx, "broker-a")

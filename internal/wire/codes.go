@@ -109,6 +109,25 @@ const (
 	ReqBatchAckMessage                  int32 = 200151 // BATCH_ACK_MESSAGE
 )
 
+// Request codes of access control: ACL 1.0 from 50, and ACL 2.0 from 3001.
+const (
+	ReqUpdateAndCreateACLConfig     int32 = 50   // UPDATE_AND_CREATE_ACL_CONFIG
+	ReqDeleteACLConfig              int32 = 51   // DELETE_ACL_CONFIG
+	ReqGetBrokerClusterACLInfo      int32 = 52   // GET_BROKER_CLUSTER_ACL_INFO
+	ReqUpdateGlobalWhiteAddrsConfig int32 = 53   // UPDATE_GLOBAL_WHITE_ADDRS_CONFIG
+	ReqGetBrokerClusterACLConfig    int32 = 54   // GET_BROKER_CLUSTER_ACL_CONFIG
+	ReqAuthCreateUser               int32 = 3001 // AUTH_CREATE_USER
+	ReqAuthUpdateUser               int32 = 3002 // AUTH_UPDATE_USER
+	ReqAuthDeleteUser               int32 = 3003 // AUTH_DELETE_USER
+	ReqAuthGetUser                  int32 = 3004 // AUTH_GET_USER
+	ReqAuthListUser                 int32 = 3005 // AUTH_LIST_USER
+	ReqAuthCreateACL                int32 = 3006 // AUTH_CREATE_ACL
+	ReqAuthUpdateACL                int32 = 3007 // AUTH_UPDATE_ACL
+	ReqAuthDeleteACL                int32 = 3008 // AUTH_DELETE_ACL
+	ReqAuthGetACL                   int32 = 3009 // AUTH_GET_ACL
+	ReqAuthListACL                  int32 = 3010 // AUTH_LIST_ACL
+)
+
 // Response codes, as ResponseCode of Apache RocketMQ numbers them.
 const (
 	RespSuccess                    int32 = 0    // SUCCESS
@@ -353,6 +372,36 @@ func RequestName(code int32) string {
 		return "NOTIFY_MIN_BROKER_ID_CHANGE"
 	case ReqGetBrokerHAStatus:
 		return "GET_BROKER_HA_STATUS"
+	case ReqUpdateAndCreateACLConfig:
+		return "UPDATE_AND_CREATE_ACL_CONFIG"
+	case ReqDeleteACLConfig:
+		return "DELETE_ACL_CONFIG"
+	case ReqGetBrokerClusterACLInfo:
+		return "GET_BROKER_CLUSTER_ACL_INFO"
+	case ReqUpdateGlobalWhiteAddrsConfig:
+		return "UPDATE_GLOBAL_WHITE_ADDRS_CONFIG"
+	case ReqGetBrokerClusterACLConfig:
+		return "GET_BROKER_CLUSTER_ACL_CONFIG"
+	case ReqAuthCreateUser:
+		return "AUTH_CREATE_USER"
+	case ReqAuthUpdateUser:
+		return "AUTH_UPDATE_USER"
+	case ReqAuthDeleteUser:
+		return "AUTH_DELETE_USER"
+	case ReqAuthGetUser:
+		return "AUTH_GET_USER"
+	case ReqAuthListUser:
+		return "AUTH_LIST_USER"
+	case ReqAuthCreateACL:
+		return "AUTH_CREATE_ACL"
+	case ReqAuthUpdateACL:
+		return "AUTH_UPDATE_ACL"
+	case ReqAuthDeleteACL:
+		return "AUTH_DELETE_ACL"
+	case ReqAuthGetACL:
+		return "AUTH_GET_ACL"
+	case ReqAuthListACL:
+		return "AUTH_LIST_ACL"
 	case ReqPopMessage:
 		return "POP_MESSAGE"
 	case ReqAckMessage:

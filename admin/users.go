@@ -1,0 +1,171 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/run"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// ErrUserExists is returned by [Client.CreateUser] if the name is taken.
+var ErrUserExists = errors.New("rocketmq: the user exists")
+
+// User is a user of ACL 2.0, which Apache's brokers have since 5.3.0. Older ones
+// return [rocketmq.ErrUnsupported]. Each broker has its own users, so changes go to
+// all masters.
+type User struct {
+	// Name is the access key of the user's credentials. The password is the secret key.
+	Name string `json:"name"`
+	// Super users may do everything. Other users need a [Permission].
+	Super bool `json:"super"`
+	// Disabled users keep their permissions, but all their requests are rejected.
+	Disabled bool `json:"disabled"`
+}
+
+func (u User) info() wire.UserInfo {
+	info := wire.UserInfo{Name: u.Name, Type: wire.UserNormal, Status: wire.UserEnabled}
+	if u.Super {
+		info.Type = wire.UserSuper
+	}
+	if u.Disabled {
+		info.Status = wire.UserDisabled
+	}
+	return info
+}
+
+func userOf(info wire.UserInfo) User {
+	return User{info.Name, strings.EqualFold(info.Type, wire.UserSuper), strings.EqualFold(info.Status, wire.UserDisabled)}
+}
+
+// Users returns the users of all masters, sorted by name. A user about whom the brokers
+// disagree is listed once for each variant. If some brokers fail, it returns the users
+// of the others with the error. It corresponds to DefaultMQAdminExt.listUser.
+func (a *Client) Users(ctx context.Context) ([]User, error) {
+	lists, err := askAuth[[]wire.UserInfo](ctx, a, "listing users", &wire.Command{Code: wire.ReqAuthListUser, Ext: wire.ExtFields{"filter": ""}})
+	var users []User
+	seen := make(map[User]bool)
+	for _, info := range slices.Concat(lists...) {
+		if u := userOf(info); !seen[u] {
+			seen[u], users = true, append(users, u)
+		}
+	}
+	slices.SortStableFunc(users, func(a, b User) int { return cmp.Compare(a.Name, b.Name) })
+	return users, err
+}
+
+// User returns a user, or [rocketmq.ErrNotFound] if no master has it. The bundled broker
+// lets every user ask for itself, which is a way to check a password.
+func (a *Client) User(ctx context.Context, name string) (User, error) {
+	infos, err := askAuth[wire.UserInfo](ctx, a, "looking up user "+name, &wire.Command{Code: wire.ReqAuthGetUser, Ext: wire.ExtFields{"username": name}})
+	for _, info := range infos {
+		if info.Name != "" {
+			return userOf(info), err
+		}
+	}
+	return User{}, cmp.Or(err, fmt.Errorf("user %s: %w", name, rocketmq.ErrNotFound))
+}
+
+// CreateUser creates a user on all masters. Those that have it already leave it
+// unchanged, and the error matches [ErrUserExists]. Without TLS, the password crosses the
+// network in clear text.
+func (a *Client) CreateUser(ctx context.Context, u User, password string) error {
+	if password == "" {
+		return errNoPassword
+	}
+	info := u.info()
+	info.Password = password
+	return a.changeUser(ctx, "creating", wire.ReqAuthCreateUser, info)
+}
+
+var errNoPassword = fmt.Errorf("%w: the password is empty", rocketmq.ErrInvalidOption)
+
+// UpdateUser sets whether a user is a super user, and whether it is disabled. An unknown
+// user is [rocketmq.ErrNotFound].
+func (a *Client) UpdateUser(ctx context.Context, u User) error {
+	return a.changeUser(ctx, "changing", wire.ReqAuthUpdateUser, u.info())
+}
+
+// SetPassword changes the password of a user. The old one stops working, also on open
+// connections. An unknown user is [rocketmq.ErrNotFound].
+func (a *Client) SetPassword(ctx context.Context, name, password string) error {
+	if password == "" {
+		return errNoPassword
+	}
+	return a.changeUser(ctx, "changing the password of", wire.ReqAuthUpdateUser, wire.UserInfo{Name: name, Password: password})
+}
+
+// DeleteUser deletes a user and its permissions. An unknown user is
+// [rocketmq.ErrNotFound].
+func (a *Client) DeleteUser(ctx context.Context, name string) error {
+	if u, err := a.User(ctx, name); u.Name == "" { // brokers report success for any name
+		return err
+	}
+	return a.changeUser(ctx, "deleting", wire.ReqAuthDeleteUser, wire.UserInfo{Name: name})
+}
+
+func (a *Client) changeUser(ctx context.Context, verb string, code int32, info wire.UserInfo) error {
+	if info.Name == "" {
+		return fmt.Errorf("%w: the user has no name", rocketmq.ErrInvalidOption)
+	}
+	return a.changeAuth(ctx, verb+" user "+info.Name, code, wire.ExtFields{"username": info.Name}, info)
+}
+
+// changeAuth sends a change of users or permissions to all masters.
+func (a *Client) changeAuth(ctx context.Context, op string, code int32, ext wire.ExtFields, body any) error {
+	doc, err := json.Marshal(body)
+	if err == nil {
+		_, err = askAuth[struct{}](ctx, a, op, &wire.Command{Code: code, Ext: ext, Body: doc})
+	}
+	return err
+}
+
+// askAuth sends a request of ACL 2.0 to all masters and returns the bodies of their
+// responses. A missing body is the zero value.
+func askAuth[T any](ctx context.Context, a *Client, op string, cmd *wire.Command) ([]T, error) {
+	rt, err := a.runtime()
+	if err != nil {
+		return nil, err
+	}
+	brokers, err := clusterBrokers(ctx, rt, "")
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", op, err)
+	}
+	names := slices.Sorted(maps.Keys(brokers))
+	bodies := make([]T, len(names))
+	return bodies, errors.Join(run.Each(ctx, names, func(ctx context.Context, name string) error {
+		err := atMaster(ctx, rt, name, brokers[name], func(addr string) error {
+			f, err := rt.Call(ctx, addr, cmd)
+			if err != nil || len(f.Body) == 0 {
+				return authError(err)
+			}
+			return json.Unmarshal(f.Body, &bodies[slices.Index(names, name)])
+		})
+		if err != nil {
+			err = fmt.Errorf("%s at broker %s: %w", op, name, err)
+		}
+		return err
+	})...)
+}
+
+// authError translates responses that Apache's brokers send with the code NO_PERMISSION,
+// although no permission is missing.
+func authError(err error) error {
+	var be *rocketmq.BrokerError
+	switch {
+	case !errors.As(err, &be) || errors.Is(be, rocketmq.ErrUnauthorized):
+		return err
+	case strings.Contains(be.Remark, "not exist"):
+		return fmt.Errorf("%s: %w", be.Remark, rocketmq.ErrNotFound)
+	case strings.Contains(be.Remark, "is existed"), strings.Contains(be.Remark, "already exists"):
+		return ErrUserExists
+	}
+	return err
+}
