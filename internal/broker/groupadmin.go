@@ -10,11 +10,12 @@ import (
 
 // Groups: UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200), GET_CONSUMER_CONNECTION_LIST (203),
 // GET_PRODUCER_CONNECTION_LIST (204), DELETE_SUBSCRIPTIONGROUP (207),
-// QUERY_TOPIC_CONSUME_BY_WHO (300), GET_SUBSCRIPTIONGROUP_CONFIG (352).
+// UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225), QUERY_TOPIC_CONSUME_BY_WHO (300),
+// GET_SUBSCRIPTIONGROUP_CONFIG (352).
 //
-// Read: the body of 200, the fields of the wire headers for the others.
+// Read: the body of 200 and 225, the fields of the wire headers for the others.
 //
-// Answers: 0; 1 malformed, 200: attributes, 204: no members; 26 352: no such group; 29 invalid
+// Answers: 0; 1 malformed, 200 and 225: attributes, 204: no members; 26 352: no such group; 29 invalid
 // group name; 206 203: no members.
 
 func (b *Broker) handlePutGroup(r *remoting.Request) {
@@ -22,11 +23,26 @@ func (b *Broker) handlePutGroup(r *remoting.Request) {
 	if malformed(r, err) {
 		return
 	}
-	if len(g.Attributes) > 0 {
-		r.Reply(wire.RespSystemError, "group "+g.Name+" cannot have attributes: this broker knows none", nil, nil)
+	b.replyGroupsPut(r, g)
+}
+
+func (b *Broker) handlePutGroups(r *remoting.Request) {
+	list, err := wire.DecodeSubscriptionGroupList(r.Frame().Body)
+	if malformed(r, err) {
 		return
 	}
-	if err := b.PutGroup(g); unconfirmed(r, err) {
+	b.replyGroupsPut(r, list.Groups...)
+}
+
+// replyGroupsPut creates or replaces groups and answers the request.
+func (b *Broker) replyGroupsPut(r *remoting.Request, list ...wire.SubscriptionGroup) {
+	for _, g := range list {
+		if len(g.Attributes) > 0 {
+			r.Reply(wire.RespSystemError, "group "+g.Name+" cannot have attributes: this broker knows none", nil, nil)
+			return
+		}
+	}
+	if err := b.PutGroup(list...); unconfirmed(r, err) {
 		return
 	} else if err != nil {
 		r.Reply(wire.RespInvalidParameter, err.Error(), nil, nil)
@@ -35,13 +51,18 @@ func (b *Broker) handlePutGroup(r *remoting.Request) {
 	r.Reply(wire.RespSuccess, "", nil, nil)
 }
 
-// PutGroup creates or replaces a consumer group, and returns after it is saved.
-func (b *Broker) PutGroup(g wire.SubscriptionGroup) error {
-	if err := wire.ValidateGroup(g.Name); err != nil {
-		return err
+// PutGroup creates or replaces each of the consumer groups, or none if a name is invalid. It
+// returns after they are saved.
+func (b *Broker) PutGroup(list ...wire.SubscriptionGroup) error {
+	for _, g := range list {
+		if err := wire.ValidateGroup(g.Name); err != nil {
+			return err
+		}
 	}
-	b.log.With("group", g.Name).Info("consumer group set", "consume", g.ConsumeEnable, "retries", g.RetryMaxTimes)
-	b.groups.Put(g)
+	for _, g := range list {
+		b.log.With("group", g.Name).Info("consumer group set", "consume", g.ConsumeEnable, "retries", g.RetryMaxTimes)
+		b.groups.Put(g)
+	}
 	return b.saveNow(b.ctx, b.groups)
 }
 

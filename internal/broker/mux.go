@@ -69,6 +69,8 @@ func (b *Broker) routes() []served {
 		{wire.ReqGetTopicConfig, worker, b.handleTopicConfig},
 
 		{wire.ReqUpdateAndCreateSubscriptiongroup, worker, asMaster(b.handlePutGroup)},
+		{wire.ReqUpdateAndCreateGroupList, worker, asMaster(b.handlePutGroups)},
+		{wire.ReqUpdateAndGetGroupForbidden, worker, asMaster(b.handleForbid)},
 		{wire.ReqGetConsumerConnectionList, worker, b.handleConsumerConnections},
 		{wire.ReqGetProducerConnectionList, worker, b.handleProducerConnections},
 		{wire.ReqDeleteSubscriptiongroup, worker, asMaster(b.handleDeleteGroup)},
@@ -76,9 +78,13 @@ func (b *Broker) routes() []served {
 		{wire.ReqGetBrokerConsumeStats, worker, b.handleBrokerConsumeStats},
 		{wire.ReqQueryConsumeTimeSpan, worker, b.handleTimeSpans},
 		{wire.ReqQueryTopicConsumeByWho, worker, b.handleTopicGroups},
+		{wire.ReqQueryTopicsByConsumer, worker, b.handleGroupTopics},
+		{wire.ReqQuerySubscriptionByConsumer, worker, b.handleGroupSubscription},
+		{wire.ReqGetAllProducerInfo, worker, b.handleAllProducers},
 		{wire.ReqGetSubscriptiongroupConfig, worker, b.handleGroupConfig},
 
 		{wire.ReqInvokeBrokerToResetOffset, worker, asMaster(b.handleResetOffset)},
+		{wire.ReqCloneGroupOffset, worker, asMaster(b.handleCloneOffsets)},
 		{wire.ReqInvokeBrokerToGetConsumerStatus, worker, b.handleConsumerStatus},
 
 		{wire.ReqCleanExpiredConsumeQueue, worker, b.handleCleanQueues},
@@ -95,6 +101,7 @@ func (b *Broker) routes() []served {
 		{wire.ReqAddMember, worker, b.handleMember(b.AddMember)},
 		{wire.ReqRemoveMember, worker, b.handleMember(b.RemoveMember)},
 		{wire.ReqQueryMessage, worker, b.handleQuery},
+		{wire.ReqQueryConsumeQueue, worker, b.handleConsumeQueue},
 		{wire.ReqViewMessageByID, worker, b.handleView},
 		{wire.ReqGetConsumerRunningInfo, worker, b.handleRunningInfo},
 		{wire.ReqConsumeMessageDirectly, worker, b.handleConsumeDirectly},

@@ -62,13 +62,18 @@ func (b *Broker) handleResetOffset(r *remoting.Request) {
 		answer.Offsets[wire.MessageQueue{Topic: t.Name, Broker: b.cfg.Name, QueueID: id}] = off
 	}
 	for id, off := range moved {
-		b.offsets.Reset([]byte(req.Group), []byte(req.Topic), id, off)
-		b.polls.Wake(longpoll.Place{Topic: t.Name, Group: req.Group, Queue: id})
-		b.pop.Reset(t.Name, req.Group, id)
+		b.resetQueue(req.Group, t.Name, id, off)
 	}
 	if !unconfirmed(r, b.saveNow(b.ctx, b.offsets)) {
 		r.Reply(wire.RespSuccess, "", nil, answer.AppendJSON(nil))
 	}
+}
+
+// resetQueue makes a group continue at an offset.
+func (b *Broker) resetQueue(group, topic string, queueID int32, offset int64) {
+	b.offsets.Reset([]byte(group), []byte(topic), queueID, offset)
+	b.polls.Wake(longpoll.Place{Topic: topic, Group: group, Queue: queueID})
+	b.pop.Reset(topic, group, queueID)
 }
 
 // resetTarget returns the new offset of a queue: the given one, the end of the queue for time -1,

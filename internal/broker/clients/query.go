@@ -79,6 +79,13 @@ func (m *Manager) Producers(group string) []Client {
 	return sortedClients(m.producers[group])
 }
 
+// ProducerGroups returns the names of the producer groups that have members, sorted.
+func (m *Manager) ProducerGroups() []string {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return slices.Sorted(maps.Keys(m.producers))
+}
+
 // Sender returns the newest connection of a client that has a producer, or nil.
 func (m *Manager) Sender(id []byte) Conn {
 	m.mu.RLock()

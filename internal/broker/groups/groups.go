@@ -39,7 +39,7 @@ type Table struct {
 
 	mu        sync.RWMutex // guards all below; nothing is called under it
 	groups    map[string]*wire.SubscriptionGroup
-	forbidden map[string]map[string]int32
+	forbidden map[string]map[string]int32 // group, topic, permissions that are withheld
 	version   wire.DataVersion
 }
 
@@ -47,7 +47,7 @@ type Table struct {
 // on first use.
 func New(c clock.Clock, autoCreate bool) *Table {
 	t := &Table{
-		clock: c, autoCreate: autoCreate, groups: map[string]*wire.SubscriptionGroup{},
+		clock: c, autoCreate: autoCreate, groups: map[string]*wire.SubscriptionGroup{}, forbidden: map[string]map[string]int32{},
 		version: wire.DataVersion{Timestamp: c.Now().UnixMilli()},
 	}
 	t.addPredefined()

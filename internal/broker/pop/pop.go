@@ -153,6 +153,9 @@ func (s *Service) checkReadable(topic, group []byte, queue int32) (t *topics.Top
 	if !g.ConsumeEnable {
 		return nil, nil, wire.RespNoPermission, "group " + g.Name + " may not consume at present"
 	}
+	if !s.cfg.Groups.Readable(g.Name, t.Name) {
+		return nil, nil, wire.RespNoPermission, "group " + g.Name + " is not allowed to read topic " + t.Name
+	}
 	return t, g, 0, ""
 }
 

@@ -1,6 +1,10 @@
 package store
 
-import "sort"
+import (
+	"sort"
+
+	"github.com/gorocketmq/rocketmq/internal/broker/store/cq"
+)
 
 // MaxOffset returns the offset after the last readable record of a queue, 0 if the
 // queue does not exist.
@@ -24,14 +28,20 @@ func (s *Store) MinOffset(topic string, queueID int32) int64 {
 // there is none.
 func (s *Store) NewestTime() int64 { return s.log.storeTime.Load() }
 
+// UnitAt returns the unit of a consume queue at an offset, or false if there is no
+// such record.
+func (s *Store) UnitAt(topic string, queueID int32, offset int64) (cq.Unit, bool) {
+	q := s.queues.find(topic, queueID)
+	if q == nil || offset < q.cq.Min() {
+		return cq.Unit{}, false
+	}
+	return q.cq.At(offset)
+}
+
 // StoreTimeAt returns when the record at an offset was stored, in ms; -1 if there
 // is no such record.
 func (s *Store) StoreTimeAt(topic string, queueID int32, offset int64) int64 {
-	q := s.queues.find(topic, queueID)
-	if q == nil || offset < q.cq.Min() {
-		return -1
-	}
-	u, ok := q.cq.At(offset)
+	u, ok := s.UnitAt(topic, queueID, offset)
 	if !ok {
 		return -1
 	}
@@ -52,11 +62,7 @@ func (s *Store) EarliestStoreTime(topic string, queueID int32) int64 {
 // MessageInMemory reports whether there is a record at an offset and it is recent
 // enough to be in memory.
 func (s *Store) MessageInMemory(topic string, queueID int32, offset int64) bool {
-	q := s.queues.find(topic, queueID)
-	if q == nil || offset < q.cq.Min() {
-		return false
-	}
-	u, ok := q.cq.At(offset)
+	u, ok := s.UnitAt(topic, queueID, offset)
 	return ok && s.log.visible.Load()-u.Phy <= s.cfg.MemoryBytes
 }
 
