@@ -95,7 +95,7 @@ func (b *Broker) changeAttributes(topic string, changes map[string]string) (map[
 func (b *Broker) applyAttributes(cfgs []wire.TopicConfig) (err error) {
 	for i := range cfgs {
 		c := &cfgs[i]
-		if c.Attributes["+"+messageType] == mixed && !b.cfg.MixedTypes {
+		if c.Attributes["+"+messageType] == mixed && !b.current().MixedTypes {
 			return errMixed
 		}
 		if c.Attributes, err = b.changeAttributes(c.Name, c.Attributes); err != nil {

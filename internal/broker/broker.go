@@ -43,7 +43,7 @@ type Broker struct {
 	pulls sync.Pool // *pullOp
 
 	electing *run.Group // changes the role after elections
-	changing run.Turn   // taken while the role changes, and when the broker has ended
+	changing run.Turn   // taken while the role or settings change, and when the broker has ended
 	closing  context.Context
 	close    context.CancelFunc // ends closing
 

@@ -164,7 +164,7 @@ func (b *Broker) handleCheckClient(r *remoting.Request) {
 	s := body.Subscription
 	if isTag(s.ExprType) {
 		_, err = filter.Parse(s.Expr)
-	} else if !b.cfg.PropertyFilter {
+	} else if !b.current().PropertyFilter {
 		r.Reply(wire.RespSystemError, noSQL(s.ExprType), nil, nil)
 		return
 	} else if e, remark := b.compile([]byte(s.Expr), []byte(s.ExprType)); e == nil {

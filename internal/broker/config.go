@@ -206,8 +206,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Listener == nil && c.Listen == "" {
 		errs = append(errs, errors.New("no address to listen on: set Listen or Listener"))
 	}
-	if c.Permission&^(wire.PermRead|wire.PermWrite) != 0 {
-		errs = append(errs, fmt.Errorf("broker permission %d: it must be 2 (write), 4 (read) or 6 (both)", c.Permission))
+	if err := c.checkLive(); err != nil {
+		errs = append(errs, err)
 	}
 	return c, errors.Join(errs...)
 }

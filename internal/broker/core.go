@@ -23,7 +23,8 @@ import (
 // core is what a broker has and does in every role: its messages and tables, its
 // clients, pulls that wait, and its registration with the name servers.
 type core struct {
-	cfg     Config
+	cfg     Config                 // at the start
+	live    atomic.Pointer[Config] // see current
 	clock   clock.Clock
 	log     *slog.Logger
 	started time.Time
@@ -71,13 +72,15 @@ func newCore(cfg *Config, log *slog.Logger, id identity, st *store.Store) (*core
 	cfg.Store.CommitLogFileSize = st.LogRange().FileSize // slaves compare it
 	registrar := newRegistrar(cfg, log, &id, t.topics, saver, started)
 	background := run.NewGroup(context.Background())
-	return &core{
+	c := &core{
 		cfg: *cfg, clock: cfg.Clock, log: log, started: started, identity: id,
 		store: st, tables: t, saver: saver, registrar: registrar, announcer: newAnnouncer(t.topics, saver, registrar),
 		clients: clients.New(cfg.Liveness), locks: locks.New(cfg.Clock),
 		polls:      longpoll.New(longpoll.Config{Clock: cfg.Clock}),
 		background: background, ctx: background.Context(),
-	}, nil
+	}
+	c.live.Store(&c.cfg)
+	return c, nil
 }
 
 // start starts what runs in the background until stop.

@@ -89,7 +89,7 @@ func (b *Broker) takeLead(ctx context.Context, term uint64) error {
 	if err := b.node.Lead(ctx, term); err != nil {
 		return err
 	}
-	b.topics.AddBuiltin(b.cfg.builtinTopics())
+	b.topics.AddBuiltin(b.current().builtinTopics())
 	b.topics.BeginTerm()
 	if err := b.journal.Lead(ctx); err != nil {
 		return err

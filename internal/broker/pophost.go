@@ -23,7 +23,7 @@ func newPop(b *core) *pop.Service {
 
 // MayRead implements pop.Host.
 func (h popHost) MayRead() string {
-	if h.b.cfg.Permission&wire.PermRead == 0 {
+	if h.b.current().Permission&wire.PermRead == 0 {
 		return "the broker[" + h.b.addr + "] may not be read from at present"
 	}
 	return ""

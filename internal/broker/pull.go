@@ -123,7 +123,7 @@ func (op *pullOp) check() bool {
 	if b.node == nil && b.role() == Slave && b.lastMaster.diverged.Load() { // its offsets stand for other messages
 		return op.fail(wire.RespSystemBusy, "the broker["+b.addr+"] is a slave and does not serve consumers: its log differs from the master's")
 	}
-	if b.cfg.Permission&wire.PermRead == 0 {
+	if b.current().Permission&wire.PermRead == 0 {
 		return op.forbid(1, "the broker["+b.addr+"] does not allow reading at present")
 	}
 	if b.follows() && (b.id() == 0 || b.topics.Get(req.Topic) == nil) {
@@ -182,7 +182,7 @@ func (op *pullOp) read(conn *remoting.Conn, held bool) {
 	})
 	op.code, op.remark = pullCode(res.Status, req.Offset), res.Status.String()
 	op.resp.NextOffset, op.resp.MinOffset, op.resp.MaxOffset = res.NextOffset, res.MinOffset, res.MaxOffset
-	if b.cfg.SlaveRead {
+	if b.current().SlaveRead {
 		op.resp.SuggestBrokerID = op.group.BrokerID
 		if res.SuggestSlave {
 			op.resp.SuggestBrokerID = op.group.WhichBrokerWhenConsumeSlowly

@@ -102,7 +102,7 @@ func (op *pullOp) subscribed() bool {
 // filterBySQL makes an expression the filter, except for retried messages: they have passed the
 // filter of their original topic (Apache's filterSupportRetry=false).
 func (op *pullOp) filterBySQL(e *sql92.Expr) bool {
-	if !op.b.cfg.PropertyFilter {
+	if !op.b.current().PropertyFilter {
 		return op.fail(wire.RespSystemError, noSQL(filter.TypeSQL))
 	}
 	op.want.sql = e

@@ -27,7 +27,9 @@ import (
 const redirectAfter = time.Second
 
 // refusesPulls reports whether the broker is a slave that does not serve consumers.
-func (b *Broker) refusesPulls() bool { return b.role() == Slave && !b.cfg.SlaveRead && b.node == nil }
+func (b *Broker) refusesPulls() bool {
+	return b.role() == Slave && !b.current().SlaveRead && b.node == nil
+}
 
 // masterServes reports whether the broker is a slave and clients could pull from its master.
 func (b *Broker) masterServes() bool {

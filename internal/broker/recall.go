@@ -32,7 +32,7 @@ func (b *Broker) handleRecall(r *remoting.Request) {
 	}
 	now := b.clock.Now()
 	switch {
-	case !b.cfg.Recall:
+	case !b.current().Recall:
 		refuse(wire.RespNoPermission, "operation is forbidden")
 		return
 	case !b.cfg.AcceptSendFrom.IsZero() && now.Before(b.cfg.AcceptSendFrom):

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/elect"
@@ -40,6 +41,8 @@ type registrar struct {
 	saver   *persist.Saver
 	started time.Time
 
+	permission atomic.Int32 // brokerPermission, which limits that of every topic
+
 	pool    *remoting.Pool
 	servers []*nameServer
 	g       *run.Group // one goroutine per name server, and watchForSuccessor
@@ -67,12 +70,14 @@ type nameServer struct {
 
 	// Used by the goroutine only.
 	conn   *remoting.Conn              // of the last registration
+	perm   int32                       // the broker's permission in it
 	master wire.RegisterBrokerResponse // the last answer that named the master
 	second *secondMasterError          // why the last registration was not sent, or nil
 }
 
 func newRegistrar(cfg *Config, log *slog.Logger, id *identity, t *topics.Table, saver *persist.Saver, started time.Time) *registrar {
 	r := &registrar{cfg: cfg, log: log, id: id, topics: t, saver: saver, started: started, g: run.NewGroup(context.Background())}
+	r.permission.Store(cfg.Permission)
 	r.lostSlave = make(chan struct{}, 1)
 	r.pool = remoting.NewPool(remoting.PoolConfig{
 		Config: remoting.Config{Logger: log},
@@ -82,7 +87,7 @@ func newRegistrar(cfg *Config, log *slog.Logger, id *identity, t *topics.Table, 
 		Backoff: retry.Policy{Min: time.Millisecond, Max: time.Millisecond},
 	})
 	for _, addr := range cfg.NameServers {
-		r.servers = append(r.servers, &nameServer{r: r, addr: addr, work: rounds.New(), whole: true, changed: map[string]struct{}{}})
+		r.servers = append(r.servers, &nameServer{r: r, addr: addr, work: rounds.New(), whole: true, perm: cfg.Permission, changed: map[string]struct{}{}})
 	}
 	return r
 }
@@ -285,6 +290,12 @@ func (s *nameServer) register(ctx context.Context) error {
 	s.mu.Unlock()
 
 	s.conn = conn
+	if perm := s.r.permission.Load(); perm != s.perm {
+		s.perm, whole = perm, true
+		if !slave { // here, so that no partial registration uses up the new version
+			s.r.topics.Touch()
+		}
+	}
 	switch {
 	case self != *s.r.id.member.Load(): // the change has asked for another registration
 		s.includeAll()
@@ -301,7 +312,7 @@ func (s *nameServer) register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f, err := conn.Call(ctx, s.r.request(self.id, whole, changed))
+	f, err := conn.Call(ctx, s.r.request(self.id, s.perm, whole, changed))
 	if err == nil && f.Code != wire.RespSuccess {
 		err = fmt.Errorf("name server answers code %d: %s", f.Code, f.Remark)
 	}
@@ -342,20 +353,15 @@ func (s *nameServer) noteMaster(f *wire.Frame) {
 }
 
 // request returns a registration of all topics or of those that have changed.
-func (r *registrar) request(id int64, whole bool, changed map[string]struct{}) *wire.Command {
-	t := r.topics.Snapshot()
-	body := wire.RegisterBrokerBody{Version: t.Version, MappingVersion: wire.DataVersion{Timestamp: r.started.UnixMilli()}, Topics: t.Topics}
-	if !whole {
-		body.Topics = make(map[string]wire.TopicConfig, len(changed))
-		for name := range changed {
-			if cfg, ok := t.Topics[name]; ok {
-				body.Topics[name] = cfg
-			}
-		}
+func (r *registrar) request(id int64, perm int32, whole bool, changed map[string]struct{}) *wire.Command {
+	t := r.topics.Select(changed)
+	if whole {
+		t = r.topics.Snapshot()
 	}
-	if p := r.cfg.Permission; p != wire.PermRead|wire.PermWrite {
+	body := wire.RegisterBrokerBody{Version: t.Version, MappingVersion: wire.DataVersion{Timestamp: r.started.UnixMilli()}, Topics: t.Topics}
+	if perm != wire.PermRead|wire.PermWrite {
 		for name, cfg := range body.Topics {
-			cfg.Perm &= p
+			cfg.Perm &= perm
 			body.Topics[name] = cfg
 		}
 	}

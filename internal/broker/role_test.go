@@ -164,7 +164,7 @@ func TestUpdateConfig(t *testing.T) {
 		{"brokerId=x", "brokerId=x"},
 		{"brokerId=1", "the id of a master is 0"},
 		{"haMasterAddress=10.0.0.1:10912\nbrokerRole=SLAVE\nbrokerId=0", "the id of a slave must be greater than 0"},
-		{"brokerPermission=4", "change broker.conf and restart it"},
+		{"flushDiskType=SYNC_FLUSH", "change broker.conf and restart it"},
 	} {
 		f := p.call(wire.ReqUpdateBrokerConfig, nil, []byte(x.conf))
 		require.EqualValues(t, wire.RespSystemError, f.Code, x.conf)

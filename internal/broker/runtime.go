@@ -20,9 +20,17 @@ import (
 
 func (b *Broker) handleBrokerConfig(r *remoting.Request) {
 	v := wire.DataVersion{Timestamp: b.started.UnixMilli()}
-	cfg, m := b.cfg, b.member.Load()
+	cfg := b.effectiveConfig()
+	// Not settings here, but mqadmin exportConfigs of 4.9 fails without them.
+	body := fmt.Appendf(cfg.properties(), "filterServerNums=0\nmsgTraceTopicName=%s\nuseTLS=%t\n", wire.TopicTrace, cfg.TLS.Dial != nil)
+	r.Reply(wire.RespSuccess, "", &wire.BrokerConfigResponse{Version: string(v.AppendJSON(nil))}, body)
+}
+
+// effectiveConfig returns a copy of the current configuration with the current role.
+func (b *core) effectiveConfig() Config {
+	cfg, m := *b.current(), b.member.Load()
 	cfg.Role, cfg.ID = m.role, m.id
-	r.Reply(wire.RespSuccess, "", &wire.BrokerConfigResponse{Version: string(v.AppendJSON(nil))}, cfg.properties())
+	return cfg
 }
 
 func (b *Broker) handleRuntimeInfo(r *remoting.Request) {

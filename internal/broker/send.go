@@ -147,7 +147,7 @@ func (op *sendOp) check() bool {
 		return op.fail(wire.RespSystemError, "broker does not accept messages before "+b.cfg.AcceptSendFrom.String())
 	}
 	t := b.topics.Get(req.Topic)
-	if t != nil && t.Order && b.cfg.Permission&wire.PermWrite == 0 {
+	if t != nil && t.Order && b.current().Permission&wire.PermWrite == 0 {
 		return op.fail(wire.RespNoPermission, "the broker["+b.addr+"] accepts no messages at present, its permission is read only")
 	}
 	if t == nil {

@@ -59,7 +59,7 @@ func (b *Broker) handleSendBack(r *remoting.Request) {
 	case g == nil:
 		r.Reply(wire.RespSubscriptionGroupNotExist, "subscription group not exist, "+req.Group, nil, nil)
 		return
-	case b.cfg.Permission&wire.PermWrite == 0:
+	case b.current().Permission&wire.PermWrite == 0:
 		r.Reply(wire.RespNoPermission, "the broker["+b.addr+"] sending message is forbidden", nil, nil)
 		return
 	case g.RetryQueues <= 0:

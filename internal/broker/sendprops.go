@@ -62,7 +62,7 @@ func (op *sendOp) prepare(r *remoting.Request) bool {
 	switch {
 	case op.batch && (s.half || level > 0 || timer):
 		return op.fail(wire.RespMessageIllegal, "a batch cannot be transactional or delayed")
-	case half && b.cfg.RejectTransactions:
+	case half && b.current().RejectTransactions:
 		return op.fail(wire.RespNoPermission, "the broker["+b.addr+"] accepts no transactional messages (rejectTransactionMessage)")
 	case half && !s.group:
 		return op.fail(wire.RespMessageIllegal, "a transactional message needs property "+wire.PropProducerGroup+", the group that decides")

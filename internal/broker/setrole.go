@@ -4,26 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
-	"github.com/gorocketmq/rocketmq/internal/remoting"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Changing the role of a running broker, from this process or by UPDATE_BROKER_CONFIG (25).
-//
-// Body read by 25: lines of key=value, as in broker.conf. brokerRole and brokerId change the
-// role, and haMasterAddress the master that a slave copies.
-//
-// Answers: 0 when the role has changed; 1 malformed, another key, or the role cannot change;
-// the remark says why.
-//
-// Unlike Apache: other keys can only be changed in broker.conf. brokerRole=SLAVE without brokerId
-// is enough, because mqadmin sends one key at a time: the id is then that of the last time when
-// this broker was a slave, or 1.
+// Changing the role of a running broker, from this process or by UPDATE_BROKER_CONFIG (25), see
+// reconfigure.go.
 
 // drainTimeout limits how long a broker that is no longer the master waits for its slaves, and
 // lastCopyTimeout how long a slave that becomes the master waits for the tables of the old one.
@@ -42,19 +29,22 @@ var errClosing = errors.New("the broker is closing")
 // is running, or another slave that has more messages. A master that becomes a slave first
 // refuses new messages, and waits until the connected slaves have all others. There must be one.
 func (b *Broker) SetRole(ctx context.Context, role Role, id int64) error {
-	to := member{role, id}
+	ctx, end, err := b.beginChange(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	return b.setRole(ctx, member{role, id})
+}
+
+// setRole is [Broker.SetRole] after [Broker.beginChange].
+func (b *Broker) setRole(ctx context.Context, to member) error {
 	if err := to.check(); err != nil {
 		return err
 	}
 	if b.node != nil {
 		return errors.New("this broker's group elects its master; use \"rmqbroker group handover\" to choose another one")
 	}
-	ctx, end, err := b.beginChange(ctx)
-	if err != nil {
-		return err
-	}
-	defer end()
-
 	from := *b.member.Load()
 	if from == to {
 		return nil
@@ -72,7 +62,8 @@ func (b *Broker) SetRole(ctx context.Context, role Role, id int64) error {
 	return nil
 }
 
-// beginChange waits for other changes of the role. The new context also ends when the broker is closed.
+// beginChange waits for other changes of the role or of settings. The new context also ends when
+// the broker is closed.
 func (b *Broker) beginChange(ctx context.Context) (_ context.Context, end func(), err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(b.closing, func() { cancel(errClosing) })
@@ -208,60 +199,36 @@ func (c *Config) replicaPolicy(r Role) store.ReplicaPolicy {
 	return store.ReplicaPolicy{Acks: c.InSyncReplicas - 1, Timeout: c.SlaveTimeout}
 }
 
-func (b *Broker) handleUpdateConfig(r *remoting.Request) {
-	if err := b.updateConfig(string(r.Frame().Body)); malformed(r, err) {
-		b.log.Warn("configuration not changed", "addr", r.Conn().Remote(), "err", err)
-		return
-	}
-	r.Reply(wire.RespSuccess, "", nil, nil)
-}
-
-// updateConfig applies lines of broker.conf, or none of them.
-func (b *Broker) updateConfig(conf string) error {
-	to, haMaster, err := b.parseChange(conf)
+// applyRoleKeys applies values of roleKeys, or none of them, after [Broker.beginChange].
+func (b *Broker) applyRoleKeys(ctx context.Context, values map[string]string) error {
+	to, err := b.wantedRole(values)
 	if err != nil {
 		return err
 	}
-	if haMaster == nil {
-		return b.SetRole(b.ctx, to.role, to.id)
+	haMaster, ok := values["haMasterAddress"]
+	if !ok {
+		return b.setRole(ctx, to)
 	}
-	before := b.fixHAMaster(*haMaster)
-	err = b.SetRole(b.ctx, to.role, to.id)
-	if err != nil {
+	before := b.fixHAMaster(haMaster)
+	if err = b.setRole(ctx, to); err != nil {
 		b.fixHAMaster(before)
 	}
 	return err
 }
 
-// parseChange returns the role that lines of broker.conf ask for, and haMasterAddress if they have
-// it.
-func (b *Broker) parseChange(conf string) (to member, haMaster *string, err error) {
-	from := *b.member.Load()
-	to = from
-	idSet := false
-	for line := range strings.Lines(conf) {
-		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		switch value = strings.TrimSpace(value); strings.TrimSpace(key) {
-		case "":
-		case "brokerRole":
-			to.role, err = ParseRole(value)
-		case "brokerId":
-			to.id, err = strconv.ParseInt(value, 10, 64)
-			idSet = true
-		case "haMasterAddress":
-			haMaster = &value
-		default:
-			err = errors.New("this broker can only change brokerRole, brokerId and haMasterAddress while it runs; change broker.conf and restart it")
-		}
-		if err != nil {
-			return to, nil, fmt.Errorf("%s=%s: %w", key, value, err)
-		}
+// wantedRole returns the role that values of roleKeys ask for.
+func (b *Broker) wantedRole(values map[string]string) (member, error) {
+	from := b.effectiveConfig()
+	cfg, err := from.with(values)
+	if err != nil {
+		return member{}, err
 	}
-	if !idSet && to.role != from.role {
+	to := member{cfg.Role, cfg.ID}
+	if _, idSet := values["brokerId"]; !idSet && to.role != from.Role {
 		to.id = 0
 		if to.role == Slave {
 			to.id = max(b.lastSlaveID.Load(), 1)
 		}
 	}
-	return to, haMaster, to.check()
+	return to, to.check()
 }

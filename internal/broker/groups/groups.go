@@ -35,7 +35,7 @@ func Predefined(name string) bool {
 type Table struct {
 	revision   atomic.Int64
 	clock      clock.Clock
-	autoCreate bool
+	autoCreate atomic.Bool
 
 	mu        sync.RWMutex // guards all below; nothing is called under it
 	groups    map[string]*wire.SubscriptionGroup
@@ -47,12 +47,16 @@ type Table struct {
 // on first use.
 func New(c clock.Clock, autoCreate bool) *Table {
 	t := &Table{
-		clock: c, autoCreate: autoCreate, groups: map[string]*wire.SubscriptionGroup{}, forbidden: map[string]map[string]int32{},
+		clock: c, groups: map[string]*wire.SubscriptionGroup{}, forbidden: map[string]map[string]int32{},
 		version: wire.DataVersion{Timestamp: c.Now().UnixMilli()},
 	}
+	t.SetAutoCreate(autoCreate)
 	t.addPredefined()
 	return t
 }
+
+// SetAutoCreate sets whether groups are created on first use.
+func (t *Table) SetAutoCreate(on bool) { t.autoCreate.Store(on) }
 
 func (t *Table) addPredefined() {
 	for _, name := range predefined {
@@ -83,7 +87,7 @@ func (t *Table) Lookup(name string) *wire.SubscriptionGroup {
 }
 
 func (t *Table) create(name string) (*wire.SubscriptionGroup, bool) {
-	if !t.autoCreate && !strings.HasPrefix(name, systemPrefix) || wire.ValidateGroup(name) != nil {
+	if !t.autoCreate.Load() && !strings.HasPrefix(name, systemPrefix) || wire.ValidateGroup(name) != nil {
 		return nil, false
 	}
 	t.mu.Lock()

@@ -31,9 +31,10 @@ type cleaner interface {
 
 // cleaning removes expired commit log files, and then everything that points to
 // them. One goroutine does this, and also monitors the disks. It owns all fields
-// except the channels and anyHourRuns.
+// except cfg, the channels and anyHourRuns.
 type cleaning struct {
 	s     *Store
+	cfg   atomic.Pointer[Config] // that of the store, with the changes of SetRetention
 	disks disks
 	tick  <-chan time.Time
 
@@ -56,7 +57,8 @@ func newCleaning(s *Store) *cleaning {
 		s: s, cleanedTo: -1, corrected: s.cfg.Clock.Now(),
 		wake: make(chan struct{}, 1), diskCheckRequests: make(chan chan struct{}), runRequests: make(chan chan struct{}),
 	}
-	c.disks.init(&s.cfg)
+	c.cfg.Store(&s.cfg)
+	c.disks.init(&c.cfg)
 	return c
 }
 
@@ -134,7 +136,7 @@ func (c *cleaning) cleanOnce(ctx context.Context) {
 // cleanLog removes the oldest files of the log if they have expired or the disk is
 // nearly full.
 func (c *cleaning) cleanLog(ctx context.Context) {
-	cfg := &c.s.cfg
+	cfg := c.cfg.Load()
 	if c.stuckFile != nil && !c.retryStuckFile() {
 		return
 	}
@@ -217,7 +219,7 @@ func (c *cleaning) expired(f *mfile.File) bool {
 		}
 		at = time.UnixMilli(ms)
 	}
-	return !at.Add(c.s.cfg.FileReserved).After(c.s.cfg.Clock.Now())
+	return !at.Add(c.cfg.Load().FileReserved).After(c.s.cfg.Clock.Now())
 }
 
 func (c *cleaning) modified(f *mfile.File) time.Time {
@@ -303,6 +305,15 @@ func (s *Store) askCleaner(ctx context.Context, what chan chan struct{}) error {
 // messages are accepted or rejected accordingly.
 func (s *Store) CheckDisk(ctx context.Context) error {
 	return s.askCleaner(ctx, s.cleaning.diskCheckRequests)
+}
+
+// SetRetention takes FileReserved, DeleteHours, NoForcedClean and the three limits of disk
+// usage from c; zero does not stand for the default. They apply from the next run of the cleaner.
+func (s *Store) SetRetention(c Config) {
+	next := s.cfg
+	next.FileReserved, next.DeleteHours, next.NoForcedClean = c.FileReserved, c.DeleteHours, c.NoForcedClean
+	next.DiskMaxPercent, next.DiskCleanPercent, next.DiskFullPercent = c.DiskMaxPercent, c.DiskCleanPercent, c.DiskFullPercent
+	s.cleaning.cfg.Store(&next)
 }
 
 // TriggerClean starts a run of the cleaner and does not wait for it. This run and

@@ -139,6 +139,15 @@ func TestExpiredFilesGoAtTheirHour(t *testing.T) {
 	})
 }
 
+func TestSetRetention(t *testing.T) {
+	r := newCleanRig(t, false)
+	r.fill("T", 3)
+	r.at(1, 12)
+	require.Equal(t, 3, r.clean())
+	r.SetRetention(store.Config{FileReserved: time.Hour, DeleteHours: []int{12}, DiskMaxPercent: 75, DiskCleanPercent: 85, DiskFullPercent: 90})
+	require.Equal(t, 1, r.clean())
+}
+
 func TestDiskUsageDecidesWhatGoes(t *testing.T) {
 	for _, c := range []struct {
 		used     float64

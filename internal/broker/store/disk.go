@@ -29,18 +29,19 @@ func (e *DiskFullError) Error() string {
 // disks monitors the disks of log and consume queues. The cleaner owns all fields
 // except full.
 type disks struct {
-	cfg   *Config
-	paths [2]string  // log, consume queues
-	used  [2]float64 // at the last check
-	err   error      // from the last check
+	cfg   *atomic.Pointer[Config] // that of the cleaner
+	paths [2]string               // log, consume queues
+	used  [2]float64              // at the last check
+	err   error                   // from the last check
 
 	// full is set while messages are rejected because of a full disk.
 	full atomic.Pointer[DiskFullError]
 }
 
-func (d *disks) init(cfg *Config) {
+func (d *disks) init(cfg *atomic.Pointer[Config]) {
 	d.cfg = cfg
-	d.paths = [2]string{filepath.Join(cfg.Dir, "commitlog"), filepath.Join(cfg.Dir, "consumequeue")}
+	dir := cfg.Load().Dir
+	d.paths = [2]string{filepath.Join(dir, "commitlog"), filepath.Join(dir, "consumequeue")}
 }
 
 // check updates the usage of the disks and decides whether messages are accepted.
@@ -48,9 +49,10 @@ func (d *disks) init(cfg *Config) {
 func (d *disks) check() {
 	var full *DiskFullError
 	var failed error
-	limit := percent(d.cfg.DiskFullPercent)
+	cfg := d.cfg.Load()
+	limit := percent(cfg.DiskFullPercent)
 	for i, path := range d.paths {
-		if used, err := d.cfg.DiskUsage(path); err == nil {
+		if used, err := cfg.DiskUsage(path); err == nil {
 			d.used[i] = used
 		} else {
 			failed = errors.Join(failed, fmt.Errorf("disk usage of %s: %w", path, err))
@@ -60,14 +62,14 @@ func (d *disks) check() {
 		}
 	}
 	if failed != nil && d.err == nil {
-		d.cfg.Logger.Warn("cannot determine the disk usage", "err", failed)
+		cfg.Logger.Warn("cannot determine the disk usage", "err", failed)
 	}
 	d.err = failed
 	switch old := d.full.Swap(full); {
 	case full != nil && old == nil:
-		d.cfg.Logger.Error("the disk is nearly full; rejecting messages", "path", full.Path, "used", full.Used, "limit", full.Limit)
+		cfg.Logger.Error("the disk is nearly full; rejecting messages", "path", full.Path, "used", full.Used, "limit", full.Limit)
 	case full == nil && old != nil:
-		d.cfg.Logger.Info("the disk has space again; accepting messages", "path", old.Path)
+		cfg.Logger.Info("the disk has space again; accepting messages", "path", old.Path)
 	}
 }
 

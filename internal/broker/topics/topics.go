@@ -181,6 +181,14 @@ func (t *Table) BeginTerm() {
 	t.version.StateVersion++
 }
 
+// Touch increments the data version. Name servers ignore changes of topics under a version that
+// they know.
+func (t *Table) Touch() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.noteChange()
+}
+
 // noteChange increments the data version. The caller must hold mu.
 func (t *Table) noteChange() {
 	t.version = t.version.Next(t.clock.Now().UnixMilli())
@@ -197,6 +205,19 @@ func (t *Table) Snapshot() wire.TopicConfigs {
 	s := wire.TopicConfigs{Version: t.version, Topics: make(map[string]wire.TopicConfig, len(t.topics))}
 	for name, topic := range t.topics {
 		s.Topics[name] = topic.TopicConfig
+	}
+	return s
+}
+
+// Select is like [Table.Snapshot] but copies only the named topics.
+func (t *Table) Select(names map[string]struct{}) wire.TopicConfigs {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	s := wire.TopicConfigs{Version: t.version, Topics: make(map[string]wire.TopicConfig, len(names))}
+	for name := range names {
+		if topic := t.topics[name]; topic != nil {
+			s.Topics[name] = topic.TopicConfig
+		}
 	}
 	return s
 }
