@@ -11,9 +11,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// WithTrace records in a trace topic when each message was handled, how long that took and
-// whether it succeeded. Apache's tools read these records (mqadmin queryMsgTraceById, the
-// dashboard). An empty topic means RMQ_SYS_TRACE_TOPIC, which exists on brokers with
+// WithTrace records in a trace topic when each message was handled, by whom, how long that took,
+// and the text of the handler's error. The console, "rmq msg history" and Apache's tools read these
+// records. An empty topic means RMQ_SYS_TRACE_TOPIC, which exists on brokers with
 // traceTopicEnable. Any other topic must have been created, and belongs to the client's
 // namespace. Off by default.
 //
@@ -46,7 +46,10 @@ func traceCalls(t *msgtrace.Tracer, timeout time.Duration, ordered bool) Middlew
 		call := t.Begin(msgs)
 		outcome, late := msgtrace.Panicked, true // if h does not return
 		defer func() {
-			call.End(outcome, func(i int) bool { return !late && classify(err, i).Kind == consume.Done })
+			call.End(outcome, func(i int) (bool, error) {
+				result := classify(err, i)
+				return !late && result.Kind == consume.Done, result.Err
+			})
 		}()
 		err = h.Handle(ctx, msgs)
 		took := time.Since(began)

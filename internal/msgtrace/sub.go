@@ -1,6 +1,7 @@
 package msgtrace
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -51,21 +52,29 @@ func (t *Tracer) Begin(msgs []*rocketmq.MessageView) Call {
 	return c
 }
 
-// End records how the call ended: the outcome of the whole call, and done for each
+// maxReason is how many characters of an error are recorded.
+const maxReason = 500
+
+// End records how the call ended: the outcome of the whole call, and the result for each
 // message. As in Java, the cost of a message is its share of the time.
-func (c Call) End(o Outcome, done func(i int) bool) {
+func (c Call) End(o Outcome, result func(i int) (done bool, why error)) {
 	now := time.Now()
 	cost := now.Sub(c.began).Milliseconds() / int64(len(c.msgs))
 	c.t.recordMessages(c.msgs, func(b []byte, m *rocketmq.MessageView, i int) []byte {
+		done, why := result(i)
 		b = appendText(b, kindSubAfter)
 		b = appendText(b, c.id)
 		b = appendText(b, m.ID)
 		b = appendInt(b, cost)
-		b = appendBool(b, done(i))
+		b = appendBool(b, done)
 		b = appendKeys(b, m.Keys)
 		b = appendInt(b, int64(o))
 		b = appendInt(b, now.UnixMilli())
-		return endRecord(appendText(b, c.t.group))
+		b = appendText(b, c.t.group)
+		if why != nil { // Apache's tools ignore further fields
+			b = appendText(b, fmt.Sprintf("%.*v", maxReason, why))
+		}
+		return endRecord(b)
 	})
 }
 

@@ -45,7 +45,7 @@ func TestSubGolden(t *testing.T) {
 			time.Sleep(time.Until(time.UnixMilli(tt.began)))
 			c := tr.Begin(msgs)
 			time.Sleep(14 * time.Millisecond)
-			c.End(Failed, func(int) bool { return false })
+			c.End(Failed, func(int) (bool, error) { return false, nil })
 			tr.Close(t.Context())
 			body, keys := records(f)
 			require.Contains(t, body, tt.golden)
@@ -63,7 +63,7 @@ func TestSubOfManyMessages(t *testing.T) {
 		for i := range 128 { // fewer bytes than may wait to be sent
 			msgs = append(msgs, &rocketmq.MessageView{ID: fmt.Sprintf("ID%d.", i), Topic: "orders", Attempt: 1, Keys: []string{strings.Repeat("k", i*200)}})
 		}
-		tr.Begin(msgs).End(Succeeded, func(int) bool { return true })
+		tr.Begin(msgs).End(Succeeded, func(int) (bool, error) { return true, nil })
 		tr.Close(t.Context())
 		require.Zero(t, tr.Dropped())
 		body, _ := records(f)
@@ -89,7 +89,7 @@ func TestSubLeavesOut(t *testing.T) {
 			{ID: "excluded", Topic: "orders", Properties: rocketmq.NewProperties(map[string]string{"TRACE_ON": "false"})},
 			{ID: "ID1", Topic: "orders", Properties: rocketmq.NewProperties(map[string]string{"TRACE_ON": "true"})},
 			{ID: "trace", Topic: "traces"},
-		}).End(Succeeded, func(i int) bool { return i == 1 })
+		}).End(Succeeded, func(i int) (bool, error) { return i == 1, nil })
 		tr.Close(t.Context())
 		body, keys := records(f)
 		require.Equal(t, 2, strings.Count(body, "\x02"))

@@ -38,6 +38,7 @@ type Config struct {
 // Tracer sends trace records in the background. It is safe for concurrent use.
 type Tracer struct {
 	topic, group, host string
+	sender             map[string]string // the properties of trace messages
 	newID              func(dst []byte, now time.Time) []byte
 
 	pipe  pipeline
@@ -98,6 +99,7 @@ func newTracer(cfg Config, pipe pipeline) *Tracer {
 	host, _, _ := strings.Cut(cfg.Handle.Runtime.ClientID(), "@")
 	t := &Tracer{
 		topic: cfg.Topic, group: cfg.Group, host: host, newID: cfg.Handle.Runtime.AppendID,
+		sender:     map[string]string{propClient: cfg.Handle.Runtime.ClientID()},
 		pipe:       pipe,
 		log:        cfg.Handle.Logger.With("group", cfg.Group, "topic", cfg.Topic),
 		goroutines: run.NewGroup(context.Background()),
@@ -218,6 +220,7 @@ func (t *Tracer) ending(ctx context.Context) bool {
 func (t *Tracer) deliver(ctx context.Context, batch []entry) bool {
 	n := len(batch)
 	m := message(t.topic, batch)
+	m.Properties = t.sender
 	clear(batch)
 	if !t.failing.Load() {
 		t.pipe.SendAsync(ctx, m, send.Options{}, func(_ rocketmq.SendResult, err error) { t.noteOutcome(n, err) })
