@@ -4,17 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/bridge"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/inflate"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Client administers the cluster that a rocketmq.Client is connected to. It need
 // not be closed. All methods are safe for concurrent use. Each request has the
 // client's request timeout, unless ctx ends earlier.
-type Client struct{ h *bridge.Handle }
+type Client struct {
+	h        *bridge.Handle
+	inflater inflate.Inflater
+}
 
 // New returns an administration client for the cluster of c. If c is nil, all
 // methods return [rocketmq.ErrInvalidOption].
@@ -22,7 +27,7 @@ func New(c *rocketmq.Client) *Client {
 	if c == nil {
 		return &Client{}
 	}
-	return &Client{bridge.Of(c)}
+	return &Client{h: bridge.Of(c)}
 }
 
 func (a *Client) runtime() (*client.Runtime, error) {
@@ -32,24 +37,61 @@ func (a *Client) runtime() (*client.Runtime, error) {
 	return a.h.Runtime, nil
 }
 
-// route asks a name server for the route of a topic.
-func (a *Client) route(ctx context.Context, rt *client.Runtime, topic string) (*client.Route, error) {
-	r, err := rt.FetchRoute(ctx, topic)
-	return r, rt.WhyNotFound(ctx, topic, err)
+// topicRoute asks a name server for the route of a topic.
+func (a *Client) topicRoute(ctx context.Context, topic string) (*client.Runtime, *client.Route, error) {
+	rt, err := a.runtime()
+	if err != nil {
+		return nil, nil, err
+	}
+	if topic == "" {
+		return nil, nil, invalid("the topic is empty")
+	}
+	r, err := rt.FetchRoute(ctx, rt.Wrap(topic))
+	if err = rt.WhyNotFound(ctx, rt.Wrap(topic), err); errors.Is(err, rocketmq.ErrTopicNotFound) {
+		err = notFoundError{err}
+	}
+	return rt, r, err
 }
 
-// master returns the address of a broker's master.
-func master(r *client.Route, broker string) (string, error) {
-	if addr := r.MasterOf(broker); addr != "" {
-		return addr, nil
+// allBrokers asks the name servers for all brokers.
+func (a *Client) allBrokers(ctx context.Context) (*client.Runtime, brokerSet, error) {
+	rt, err := a.runtime()
+	if err != nil {
+		return nil, nil, err
 	}
-	return "", fmt.Errorf("broker %s has no master at the moment: %w", broker, rocketmq.ErrUnavailable)
+	brokers, err := clusterBrokers(ctx, rt, "")
+	return rt, brokers, err
+}
+
+// groupBrokers returns the brokers that may know a group. These are all: the route of its retry
+// topic would miss groups that have none.
+func (a *Client) groupBrokers(ctx context.Context, group string) (*client.Runtime, brokerSet, error) {
+	if err := wire.ValidateGroup(group); err != nil {
+		return nil, nil, invalid("%w", err)
+	}
+	return a.allBrokers(ctx)
+}
+
+// request sends one request. A server that hangs must not use up the time of the whole call.
+func request(ctx context.Context, rt *client.Runtime, addr string, req *wire.Command) (*wire.Frame, error) {
+	ctx, cancel := context.WithTimeout(ctx, rt.RequestTimeout())
+	defer cancel()
+	return rt.Call(ctx, addr, req)
+}
+
+// query sends one request and decodes the body of the response.
+func query[T any](ctx context.Context, rt *client.Runtime, addr string, code int32, ext wire.ExtEncoder, decode func([]byte) (T, error)) (body T, err error) {
+	f, err := request(ctx, rt, addr, &wire.Command{Code: code, Ext: ext})
+	if err != nil {
+		return body, err
+	}
+	return decode(f.Body)
 }
 
 // call sends one request and decodes the header of the response into into, which may
 // be nil.
 func call(ctx context.Context, rt *client.Runtime, addr string, code int32, ext wire.ExtEncoder, into interface{ DecodeExt(*wire.Frame) error }) error {
-	f, err := rt.Call(ctx, addr, &wire.Command{Code: code, Ext: ext})
+	f, err := request(ctx, rt, addr, &wire.Command{Code: code, Ext: ext})
 	if err == nil && into != nil {
 		err = into.DecodeExt(f)
 	}
@@ -68,4 +110,29 @@ func queueEnd(ctx context.Context, rt *client.Runtime, addr, topic string, queue
 func refused(err error, code rocketmq.Code) bool {
 	var be *rocketmq.BrokerError
 	return errors.As(err, &be) && be.Code == code
+}
+
+// offsetAt returns the offset that a group has committed for a queue.
+func offsetAt(ctx context.Context, rt *client.Runtime, addr, group, topic string, queue int32) (offset int64, found bool, err error) {
+	var h wire.OffsetResponse
+	err = call(ctx, rt, addr, wire.ReqQueryConsumerOffset, &wire.QueryOffsetRequest{Group: group, Topic: topic, QueueID: queue, HasSetZero: true}, &h)
+	if refused(err, rocketmq.CodeQueryNotFound) {
+		return 0, false, nil
+	}
+	return h.Offset, err == nil, err
+}
+
+// inNamespace reports whether the client can name a topic or group that a server has returned.
+func inNamespace(rt *client.Runtime, name string) bool { return rt.Wrap(name) == name }
+
+func queueOf(rt *client.Runtime, q wire.MessageQueue) rocketmq.Queue {
+	return rocketmq.Queue{Topic: rt.Unwrap(q.Topic), Broker: q.Broker, ID: int(q.QueueID)}
+}
+
+// timeOf converts a time in ms. Servers send 0 or -1 for none.
+func timeOf(ms int64) time.Time {
+	if ms <= 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms)
 }

@@ -50,7 +50,7 @@ func (a *Client) ElectionStatus(ctx context.Context, broker string) (s ElectionS
 	return s, err
 }
 
-func (v *view) status() ElectionStatus {
+func (v *memberView) status() ElectionStatus {
 	s := ElectionStatus{Leader: v.Leader, Term: v.Term}
 	if !v.leads() {
 		s.Problem = errors.New(v.whyNoLeader())
@@ -87,7 +87,7 @@ func (a *Client) Handover(ctx context.Context, broker, member string) (addr stri
 // log. Adding a member twice has no effect.
 func (a *Client) AddMember(ctx context.Context, broker, peer string) error {
 	return a.withGroup(ctx, broker, func(ctx context.Context, g *electedGroup) error {
-		return g.atLeader(ctx, func(leader *view) error { return g.request(ctx, leader, wire.ReqAddMember, peer) })
+		return g.atLeader(ctx, func(leader *memberView) error { return g.request(ctx, leader, wire.ReqAddMember, peer) })
 	})
 }
 
@@ -95,7 +95,7 @@ func (a *Client) AddMember(ctx context.Context, broker, peer string) error {
 // leader, it hands over first. At least two members must remain, and a majority of them must be up.
 func (a *Client) RemoveMember(ctx context.Context, broker, member string) error {
 	return a.withGroup(ctx, broker, func(ctx context.Context, g *electedGroup) error {
-		return g.atLeader(ctx, func(leader *view) error {
+		return g.atLeader(ctx, func(leader *memberView) error {
 			if leader.Self == member {
 				return cmp.Or(g.request(ctx, leader, wire.ReqHandover, ""), errLeaderChanged)
 			}
@@ -105,10 +105,10 @@ func (a *Client) RemoveMember(ctx context.Context, broker, member string) error 
 }
 
 func (g *electedGroup) handOver(ctx context.Context, member string) (addr string, err error) {
-	var next *view
-	err = g.atLeader(ctx, func(leader *view) error { return g.request(ctx, leader, wire.ReqHandover, member) })
+	var next *memberView
+	err = g.atLeader(ctx, func(leader *memberView) error { return g.request(ctx, leader, wire.ReqHandover, member) })
 	if err == nil {
-		err = g.atLeader(ctx, func(leader *view) error {
+		err = g.atLeader(ctx, func(leader *memberView) error {
 			next = leader
 			// A handover to itself changes nothing, and only succeeds when the leader serves.
 			return g.request(ctx, leader, wire.ReqHandover, leader.Self)

@@ -32,15 +32,15 @@ type electedGroup struct {
 	addrs []string // may include ordinary slaves
 }
 
-// view is what the member at addr says about its group.
-type view struct {
+// memberView is what the member at addr says about its group.
+type memberView struct {
 	wire.ElectionStatus
 	addr string
 }
 
-func (v *view) leads() bool { return v.Leader != "" && v.Leader == v.Self }
+func (v *memberView) leads() bool { return v.Leader != "" && v.Leader == v.Self }
 
-func (v *view) whyNoLeader() string {
+func (v *memberView) whyNoLeader() string {
 	return cmp.Or(v.Problem, fmt.Sprintf("%s follows %s, which does not answer as the leader", v.Self, v.Leader))
 }
 
@@ -67,7 +67,7 @@ func (a *Client) withGroup(ctx context.Context, broker string, f func(context.Co
 }
 
 // bestView returns the view of the leader, or else that of the member with the highest term.
-func (g *electedGroup) bestView(ctx context.Context) (*view, error) {
+func (g *electedGroup) bestView(ctx context.Context) (*memberView, error) {
 	for {
 		v, err := g.askAll(ctx)
 		if err != nil || v.leads() {
@@ -82,14 +82,14 @@ func (g *electedGroup) bestView(ctx context.Context) (*view, error) {
 }
 
 // askAll is like bestView, but only asks at the known addresses.
-func (g *electedGroup) askAll(ctx context.Context) (best *view, err error) {
+func (g *electedGroup) askAll(ctx context.Context) (best *memberView, err error) {
 	asking, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
-	views := make([]*view, len(g.addrs))
+	views := make([]*memberView, len(g.addrs))
 	for i, addr := range g.addrs {
-		views[i] = &view{addr: addr}
+		views[i] = &memberView{addr: addr}
 	}
-	errs := run.Each(asking, views, func(ctx context.Context, v *view) error {
+	errs := run.Each(asking, views, func(ctx context.Context, v *memberView) error {
 		f, err := g.rt.Call(ctx, v.addr, &wire.Command{Code: wire.ReqGetElectionStatus})
 		if err != nil {
 			return g.whyNoStatus(ctx, v.addr, err)
@@ -111,7 +111,7 @@ func (g *electedGroup) askAll(ctx context.Context) (best *view, err error) {
 }
 
 // atLeader calls f with the leader, and again if that is not the master any more, or not yet.
-func (g *electedGroup) atLeader(ctx context.Context, f func(leader *view) error) error {
+func (g *electedGroup) atLeader(ctx context.Context, f func(leader *memberView) error) error {
 	for end := time.Now().Add(leaderTimeout); ; {
 		v, err := g.bestView(ctx)
 		if err != nil {
@@ -132,7 +132,7 @@ func (g *electedGroup) atLeader(ctx context.Context, f func(leader *view) error)
 }
 
 // request sends a request about a member.
-func (g *electedGroup) request(ctx context.Context, to *view, code int32, member string) error {
+func (g *electedGroup) request(ctx context.Context, to *memberView, code int32, member string) error {
 	_, err := g.rt.Call(ctx, to.addr, &wire.Command{Code: code, Body: []byte(member)})
 	return plain(err)
 }

@@ -11,12 +11,14 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/clock"
 )
 
+var errNoMaster = fmt.Errorf("it has no master at the moment: %w", rocketmq.ErrUnavailable)
+
 // atMaster calls f with the address of a broker's master. If that is gone and it has replicas, they may hold
 // an election, so it tries again for a moment. f must be safe to repeat.
 func atMaster(ctx context.Context, rt *client.Runtime, broker string, addrs map[int64]string, f func(addr string) error) error {
 	var failed time.Time
 	for {
-		err := fmt.Errorf("it has no master at the moment: %w", rocketmq.ErrUnavailable)
+		err := errNoMaster
 		replicas := len(addrs)
 		if addr := addrs[client.MasterID]; addr != "" {
 			err, replicas = f(addr), replicas-1
@@ -24,8 +26,7 @@ func atMaster(ctx context.Context, rt *client.Runtime, broker string, addrs map[
 		if failed.IsZero() {
 			failed = time.Now()
 		}
-		gone := client.MasterGone(err) || errors.Is(err, rocketmq.ErrTimeout)
-		if !gone || replicas == 0 || time.Since(failed) > 2*client.ElectionTime {
+		if !gone(err) || replicas == 0 || time.Since(failed) > 2*client.ElectionTime {
 			return err
 		}
 		if !clock.Sleep(ctx, clock.Real(), client.SeekPause(time.Since(failed))) {

@@ -58,7 +58,7 @@ func brokerAddrs(ctx context.Context, rt *client.Runtime, broker string) (map[in
 	}
 	addrs := brokers[broker]
 	if len(addrs) == 0 {
-		return nil, fmt.Errorf("no broker of this name is registered with the name servers: %w", rocketmq.ErrUnavailable)
+		return nil, notFound("no broker of this name is registered with the name servers: %w", rocketmq.ErrUnavailable)
 	}
 	return addrs, nil
 }
@@ -72,7 +72,7 @@ func replicas(ctx context.Context, rt *client.Runtime, broker string) ([]Replica
 	g := run.NewGroup(ctx)
 	for i, id := range slices.Sorted(maps.Keys(addrs)) {
 		all[i] = Replica{ID: id, Addr: addrs[id]}
-		g.Go(func(ctx context.Context) { all[i].Err = all[i].ask(ctx, rt) })
+		g.Go(func(ctx context.Context) { _, all[i].Err = all[i].ask(ctx, rt) })
 	}
 	g.Wait()
 	g.Cancel(nil)
@@ -83,13 +83,13 @@ func replicas(ctx context.Context, rt *client.Runtime, broker string) ([]Replica
 // leave enough time to replace it.
 const replicaTimeout = 3 * time.Second
 
-// ask fills in what the server says about itself.
-func (r *Replica) ask(ctx context.Context, rt *client.Runtime) error {
+// ask fills in what the server says about itself, and returns all of it.
+func (r *Replica) ask(ctx context.Context, rt *client.Runtime) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
 	f, err := rt.Call(ctx, r.Addr, &wire.Command{Code: wire.ReqGetBrokerRuntimeInfo})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	info, err := wire.DecodeRuntimeInfo(f.Body)
 	r.Role, r.Member, r.LogBegin, r.LogEnd = info.Role, info.Member, info.LogBegin, info.LogEnd
@@ -97,7 +97,7 @@ func (r *Replica) ask(ctx context.Context, rt *client.Runtime) error {
 	if info.MasterProblem != "" {
 		r.Problem = errors.New(info.MasterProblem)
 	}
-	return err
+	return info.All, err
 }
 
 // roleTimeout limits a change of roles if ctx has no deadline. A master first sends

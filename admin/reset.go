@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/gorocketmq/rocketmq"
@@ -29,42 +28,39 @@ type QueueOffset struct {
 // [rocketmq.AtOffset] must exist in every queue of the topic. Brokers before 5.2
 // cannot set it while the group is online; the error is [rocketmq.ErrUnsupported].
 func (a *Client) ResetOffset(ctx context.Context, group, topic string, to rocketmq.Position) ([]QueueOffset, error) {
-	rt, err := a.runtime()
-	if err != nil {
-		return nil, err
-	}
 	if to.Kind() == rocketmq.PositionUnset {
-		return nil, fmt.Errorf("%w: no position to reset to", rocketmq.ErrInvalidOption)
+		return nil, invalid("no position to reset to")
 	}
-	s := &resetting{rt: rt, group: rt.Wrap(group), topic: rt.Wrap(topic), public: topic, to: to}
-	r, err := a.route(ctx, rt, s.topic)
-	if err != nil {
-		return nil, err
-	}
-	var errs []error
-	for _, broker := range r.BrokerNames() {
-		var ids []int32
-		for _, q := range r.Readable {
-			if q.Broker == broker {
-				ids = append(ids, q.ID)
-			}
-		}
-		if len(ids) == 0 {
-			continue
-		}
-		before := len(s.done)
-		err := atMaster(ctx, rt, broker, r.Brokers[broker].Addrs, func(addr string) error {
-			s.done = s.done[:before]
-			return s.broker(ctx, broker, addr, ids)
-		})
-		if err != nil {
-			errs = append(errs, fmt.Errorf("reset of group %s, topic %s at broker %s: %w", group, topic, broker, err))
-		}
-	}
-	return s.done, errors.Join(errs...)
+	return a.reset(ctx, group, topic, func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error {
+		s.to = to
+		return s.broker(ctx, broker, addr, ids)
+	})
 }
 
-// resetting is the state of one call of ResetOffset.
+// reset calls move for the readable queues of each master.
+func (a *Client) reset(ctx context.Context, group, topic string, move func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error) ([]QueueOffset, error) {
+	if err := wire.ValidateGroup(group); err != nil {
+		return nil, invalid("%w", err)
+	}
+	rt, r, err := a.topicRoute(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	ids, brokers := map[string][]int32{}, brokerSet{}
+	for _, q := range r.Readable {
+		ids[q.Broker], brokers[q.Broker] = append(ids[q.Broker], q.ID), r.Brokers[q.Broker].Addrs
+	}
+	if len(brokers) == 0 {
+		return nil, fmt.Errorf("topic %s must not be read: %w", topic, rocketmq.ErrNoQueue)
+	}
+	return onMasters(ctx, rt, "reset of group "+group+", topic "+topic, brokers, func(ctx context.Context, broker, addr string) ([]QueueOffset, error) {
+		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: topic}
+		err := move(ctx, s, broker, addr, ids[broker])
+		return s.done, err
+	})
+}
+
+// resetting is the state of a reset at one broker.
 type resetting struct {
 	rt                   *client.Runtime
 	group, topic, public string

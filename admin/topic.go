@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/retry"
-	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -31,6 +29,9 @@ type TopicConfig struct {
 	// Cluster restricts the topic to the brokers of one cluster. Empty means all
 	// brokers that are registered with the name servers.
 	Cluster string
+	// Attributes are set on the topic, for example "message.type": "FIFO". Brokers of
+	// 4.x have none; the error is then [rocketmq.ErrUnsupported].
+	Attributes map[string]string
 }
 
 // CreateTopic creates a topic on the master of every broker. When it returns, all
@@ -38,11 +39,11 @@ type TopicConfig struct {
 // It corresponds to DefaultMQAdminExt.createAndUpdateTopicConfig.
 //
 // It can be called for an existing topic, for example whenever a service starts.
-// Brokers then keep the configuration of the topic and only add missing queues.
+// Brokers then keep the configuration of the topic and only add missing queues and attributes.
 // Queues are never removed, because their messages would be lost to consumers.
 //
-// If some brokers fail, the topic exists on the others, and the error names each
-// broker that failed. An invalid configuration is [rocketmq.ErrInvalidOption].
+// If some brokers fail, the topic exists on the others, and the error is a
+// [PartialError]. An invalid configuration is [rocketmq.ErrInvalidOption].
 func (a *Client) CreateTopic(ctx context.Context, t TopicConfig) error {
 	rt, err := a.runtime()
 	if err != nil {
@@ -55,67 +56,30 @@ func (a *Client) CreateTopic(ctx context.Context, t TopicConfig) error {
 	if err := wire.ValidateTopic(topic); err != nil {
 		return fmt.Errorf("%w: %w", rocketmq.ErrInvalidOption, err)
 	}
+	if err := checkAttributes(t.Attributes); err != nil {
+		return err
+	}
 	brokers, err := clusterBrokers(ctx, rt, t.Cluster)
 	if err != nil {
 		return fmt.Errorf("creating topic %s: %w", t.Name, err)
 	}
-	names := slices.Sorted(maps.Keys(brokers))
-	errs := run.Each(ctx, names, func(ctx context.Context, name string) error {
-		return atMaster(ctx, rt, name, brokers[name], func(addr string) error { return createAt(ctx, rt, addr, topic, int32(t.Queues)) })
-	})
-	var created []string
-	for i, name := range names {
-		if errs[i] == nil {
-			created = append(created, name)
-		} else {
-			errs[i] = fmt.Errorf("creating topic %s at broker %s: %w", t.Name, name, errs[i])
+	created, err := onMasters(ctx, rt, "creating topic "+t.Name, brokers, func(ctx context.Context, broker, addr string) ([]string, error) {
+		if err := createAt(ctx, rt, addr, topic, int32(t.Queues), t.Attributes); err != nil {
+			return nil, err
 		}
-	}
+		return []string{broker}, nil
+	})
 	if len(created) > 0 {
-		if err := waitListed(ctx, rt, topic, created, t.Queues); err != nil {
-			errs = append(errs, fmt.Errorf("topic %s was created, but %w", t.Name, err))
+		if late := waitListed(ctx, rt, topic, created, t.Queues); late != nil {
+			err = errors.Join(err, fmt.Errorf("topic %s was created, but %w", t.Name, late))
 		}
 		rt.RefreshRoute(topic)
 	}
-	return errors.Join(errs...)
-}
-
-// clusterBrokers returns the addresses of all brokers by name and id.
-func clusterBrokers(ctx context.Context, rt *client.Runtime, cluster string) (map[string]map[int64]string, error) {
-	answers, err := rt.AskAllNameServers(ctx, &wire.Command{Code: wire.ReqGetBrokerClusterInfo})
-	if err != nil {
-		return nil, err
-	}
-	brokers := make(map[string]map[int64]string)
-	for addr, f := range answers {
-		if f.Code == wire.RespRequestCodeNotSupported {
-			return nil, fmt.Errorf("%w: %s: %s", rocketmq.ErrNameServer, addr, client.NotNameServer)
-		}
-		info, err := wire.DecodeClusterInfo(f.Body)
-		if err != nil || f.Code != wire.RespSuccess {
-			return nil, fmt.Errorf("name server %s answers code %d: %s: %w", addr, f.Code, f.Remark, cmp.Or(err, rocketmq.ErrUnavailable))
-		}
-		for name, b := range info.Brokers {
-			if cluster != "" && b.Cluster != cluster {
-				continue
-			}
-			if brokers[name] == nil {
-				brokers[name] = make(map[int64]string)
-			}
-			maps.Copy(brokers[name], b.Addrs)
-		}
-	}
-	if len(brokers) == 0 {
-		if cluster != "" {
-			return nil, fmt.Errorf("no broker of cluster %s is registered with the name servers: %w", cluster, rocketmq.ErrUnavailable)
-		}
-		return nil, fmt.Errorf("no broker is registered with the name servers: %w", rocketmq.ErrUnavailable)
-	}
-	return brokers, nil
+	return err
 }
 
 // createAt creates a topic on one broker, or adds missing queues.
-func createAt(ctx context.Context, rt *client.Runtime, addr, topic string, queues int32) error {
+func createAt(ctx context.Context, rt *client.Runtime, addr, topic string, queues int32, attrs map[string]string) error {
 	cfg, found, err := topicAt(ctx, rt, addr, topic)
 	if err != nil {
 		return err
@@ -124,19 +88,16 @@ func createAt(ctx context.Context, rt *client.Runtime, addr, topic string, queue
 		cfg = wire.NewTopicConfig(topic)
 		queues = cmp.Or(queues, defaultQueues)
 		cfg.ReadQueues, cfg.WriteQueues = queues, queues
-	} else if cfg.ReadQueues >= queues && cfg.WriteQueues >= queues {
+	} else if cfg.ReadQueues >= queues && cfg.WriteQueues >= queues && attributeChanges(cfg.Attributes, attrs) == "" {
 		return nil
 	}
-	// The broker keeps attributes that the request omits.
-	return call(ctx, rt, addr, wire.ReqUpdateAndCreateTopic, &wire.CreateTopicRequest{
-		Topic: topic, DefaultTopic: wire.TopicDefault, ReadQueues: max(cfg.ReadQueues, queues), WriteQueues: max(cfg.WriteQueues, queues),
-		Perm: cfg.Perm, FilterType: cfg.FilterType, SysFlag: cfg.SysFlag, Order: cfg.Order,
-	}, nil)
+	cfg.ReadQueues, cfg.WriteQueues = max(cfg.ReadQueues, queues), max(cfg.WriteQueues, queues)
+	return putTopic(ctx, rt, addr, cfg, attrs)
 }
 
 // topicAt returns a broker's configuration of a topic.
 func topicAt(ctx context.Context, rt *client.Runtime, addr, topic string) (cfg wire.TopicConfig, found bool, err error) {
-	f, err := rt.Call(ctx, addr, &wire.Command{Code: wire.ReqGetTopicConfig, Ext: &wire.TopicRequest{Topic: topic}})
+	f, err := request(ctx, rt, addr, &wire.Command{Code: wire.ReqGetTopicConfig, Ext: &wire.TopicRequest{Topic: topic}})
 	switch {
 	case err == nil:
 		cfg, err = wire.DecodeTopicConfig(f.Body)
@@ -147,7 +108,7 @@ func topicAt(ctx context.Context, rt *client.Runtime, addr, topic string) (cfg w
 		return cfg, false, err
 	}
 	// Brokers of 4.x can only return all topics.
-	f, err = rt.Call(ctx, addr, &wire.Command{Code: wire.ReqGetAllTopicConfig})
+	f, err = request(ctx, rt, addr, &wire.Command{Code: wire.ReqGetAllTopicConfig})
 	if err != nil {
 		return cfg, false, err
 	}

@@ -34,8 +34,8 @@ type Answer struct {
 	Err    error // no response
 }
 
-// refused returns the error for a response with a code other than success.
-func (r *Runtime) refused(request int32, addr string, f *wire.Frame) error {
+// Refused returns the error for a response with a code other than success.
+func (r *Runtime) Refused(request int32, addr string, f *wire.Frame) error {
 	if f.Code == wire.RespServiceNotAvailable { // another broker may be the master now
 		r.NotServing(addr)
 		if topic := r.topicAt(addr); topic != "" {

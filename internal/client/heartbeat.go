@@ -249,7 +249,7 @@ func (r *Runtime) sendHeartbeat(ctx context.Context, addr string, all bool) erro
 		return &beatError{addr, err}
 	}
 	if f.Code != wire.RespSuccess {
-		return r.refused(wire.ReqHeartBeat, addr, f)
+		return r.Refused(wire.ReqHeartBeat, addr, f)
 	}
 	r.beats.confirm(l, c, now.version)
 	r.health.note(addr, false, nil)

@@ -248,7 +248,7 @@ func (r *Runtime) leaveOne(ctx context.Context, addr string, l *link, req *wire.
 	case err != nil:
 		return fmt.Errorf("unregister at %s: %w", addr, err)
 	case f != nil && f.Code != wire.RespSuccess:
-		return r.refused(wire.ReqUnregisterClient, addr, f)
+		return r.Refused(wire.ReqUnregisterClient, addr, f)
 	}
 	return nil
 }
@@ -299,7 +299,7 @@ func (r *Runtime) Members(ctx context.Context, group, topic string) (ids []strin
 		case f.Code == wire.RespSystemError:
 			return nil, r.members.listedBy(listKey{topic, name}, c), nil // "no consumer for this group"
 		case f.Code != wire.RespSuccess:
-			return nil, made, r.refused(wire.ReqGetConsumerListByGroup, addr, f)
+			return nil, made, r.Refused(wire.ReqGetConsumerListByGroup, addr, f)
 		}
 		var list wire.ConsumerList
 		if list, err = wire.DecodeConsumerList(f.Body); err == nil {

@@ -18,7 +18,7 @@ func (r *Runtime) CallForGroup(ctx context.Context, addr, group, topic string, r
 	case f.Code == wire.RespSuccess:
 		return f, nil
 	}
-	err = r.refused(req.Code, addr, f)
+	err = r.Refused(req.Code, addr, f)
 	if f.Code != wire.RespSubscriptionGroupNotExist {
 		return nil, err
 	}

@@ -257,7 +257,7 @@ func (r *Runtime) Call(ctx context.Context, addr string, req *wire.Command) (*wi
 		return nil, err
 	}
 	if f.Code != wire.RespSuccess {
-		return nil, r.refused(req.Code, addr, f)
+		return nil, r.Refused(req.Code, addr, f)
 	}
 	return f, nil
 }

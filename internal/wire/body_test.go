@@ -64,6 +64,7 @@ func bodyKinds() []bodyKind {
 		kindOf("broker stats", DecodeBrokerStats, nil, codes(ReqViewBrokerStatsData)),
 		kindOf("consume stats", DecodeConsumeStats, nil, codes(ReqGetConsumeStats)),
 		kindOf("broker consume stats", DecodeBrokerConsumeStats, nil, codes(ReqGetBrokerConsumeStats)),
+		kindOf("consume time spans", DecodeConsumeTimeSpans, nil, codes(ReqQueryConsumeTimeSpan)),
 		kindOf("subscription group list", DecodeSubscriptionGroupList, codes(ReqUpdateAndCreateGroupList), nil),
 		kindOf("consumer connection", DecodeConsumerConnection, nil, codes(ReqGetConsumerConnectionList)),
 		kindOf("pop checkpoint", DecodePopCheckpoint, nil, nil),

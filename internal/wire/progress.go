@@ -120,3 +120,33 @@ func (h *CloneOffsetsRequest) DecodeExt(f *Frame) error {
 	*h = CloneOffsetsRequest{From: r.text("srcGroup"), To: r.text("destGroup"), Topic: f.Text("topic"), Offline: f.Bool("offline")}
 	return r.err
 }
+
+// DecodeConsumeTimeSpans reads the body.
+func DecodeConsumeTimeSpans(b []byte) (ConsumeTimeSpans, error) {
+	r := jsonReader{b: b}
+	var d ConsumeTimeSpans
+	r.object(func(k jsonKey) {
+		if string(k.text) == "consumeTimeSpanSet" {
+			r.array(func() { d.Spans = append(d.Spans, r.timeSpan()) })
+		}
+	})
+	return d, r.finish("consume time spans")
+}
+
+func (r *jsonReader) timeSpan() (s QueueTimeSpan) {
+	r.object(func(k jsonKey) {
+		switch string(k.text) {
+		case "messageQueue":
+			s.Queue = r.queue()
+		case "minTimeStamp":
+			s.First = r.int64()
+		case "maxTimeStamp":
+			s.Last = r.int64()
+		case "consumeTimeStamp":
+			s.Consumed = r.int64()
+		case "delayTime":
+			s.Delay = r.int64()
+		}
+	})
+	return s
+}

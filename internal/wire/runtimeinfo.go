@@ -14,9 +14,10 @@ const DeletedTopicPrefix = "deletedTopic_"
 type RuntimeInfo struct {
 	LogBegin, LogEnd int64
 	Addr, Role       string
-	Member           string           // its name in an elected group
-	MasterProblem    string           // why a slave copies nothing, or a master refuses messages
-	Deleted          map[string]int64 // topics, and where the log ended when they were deleted
+	Member           string            // its name in an elected group
+	MasterProblem    string            // why a slave copies nothing, or a master refuses messages
+	Deleted          map[string]int64  // topics, and where the log ended when they were deleted
+	All              map[string]string // every key of the body
 
 	// Only slaves report these.
 	MasterRole      string
@@ -32,7 +33,7 @@ func DecodeRuntimeInfo(b []byte) (RuntimeInfo, error) {
 	}
 	t := kv.Table
 	d := RuntimeInfo{
-		Addr: t["brokerAddr"], Role: t["brokerRole"], Member: t["dLegerSelfId"],
+		All: t, Addr: t["brokerAddr"], Role: t["brokerRole"], Member: t["dLegerSelfId"],
 		MasterRole: t["masterRole"], MasterConnected: t["masterConnected"] == "true", MasterProblem: t["masterProblem"],
 		Diverged: t["masterDiverged"] == "true", Deleted: map[string]int64{},
 	}

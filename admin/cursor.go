@@ -1,0 +1,128 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// toolsGroup is the group of Apache's administration tools; it exists on every broker.
+const toolsGroup = "TOOLS_CONSUMER"
+
+const pullBatch = 32
+
+// cursor reads one queue, without changing the offsets of any group.
+type cursor struct {
+	rt        *client.Runtime
+	addr      string
+	queue     wire.MessageQueue
+	next, end int64     // the offsets that remain to be pulled
+	page      []*record // pulled, but not yet taken
+}
+
+// openCursors returns cursors for all messages in the readable queues of one broker.
+func openCursors(ctx context.Context, rt *client.Runtime, r *client.Route, broker, addr string) ([]*cursor, error) {
+	queues := slices.DeleteFunc(slices.Clone(r.Readable), func(q client.Queue) bool { return q.Broker != broker })
+	return collect(ctx, queues, func(ctx context.Context, q client.Queue) (_ []*cursor, err error) {
+		c := &cursor{rt: rt, addr: addr, queue: wire.MessageQueue{Topic: r.Topic, Broker: broker, QueueID: q.ID}}
+		if c.end, err = queueEnd(ctx, rt, addr, r.Topic, q.ID, wire.ReqGetMaxOffset); err != nil {
+			return nil, err
+		}
+		return []*cursor{c}, nil // the first pull skips what has expired
+	})
+}
+
+// seek moves to a position. For a time, it may move to an earlier message.
+func (c *cursor) seek(ctx context.Context, to rocketmq.Position) (err error) {
+	switch to.Kind() {
+	case rocketmq.PositionUnset, rocketmq.PositionEarliest:
+	case rocketmq.PositionOffset:
+		c.next = min(max(to.Offset(), 0), c.end)
+	case rocketmq.PositionTime:
+		// Brokers of 4.x return any of the messages that are nearest to the time.
+		var h wire.OffsetResponse
+		err = call(ctx, c.rt, c.addr, wire.ReqSearchOffsetByTimestamp,
+			&wire.SearchOffsetRequest{Topic: c.queue.Topic, QueueID: c.queue.QueueID, Timestamp: max(to.Time().UnixMilli()-1, 0)}, &h)
+		c.next = max(h.Offset, 0)
+	default:
+		c.next = c.end
+	}
+	return err
+}
+
+// fill pulls the next page if the last one is used up. The page stays empty at the end.
+func (c *cursor) fill(ctx context.Context) error {
+	for len(c.page) == 0 && c.next < c.end {
+		from := c.next
+		page, err := c.pull(ctx, 0)
+		if err != nil {
+			return err
+		}
+		if c.next <= from {
+			return fmt.Errorf("queue %s does not continue after offset %d", queueOf(c.rt, c.queue), from)
+		}
+		c.page = slices.DeleteFunc(page, func(r *record) bool { return r.QueueOffset >= c.end })
+		c.next = min(c.next, c.end)
+	}
+	return nil
+}
+
+// pull returns the next messages. If there are none, the broker waits for them.
+func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error) {
+	req := wire.PullRequest{
+		Group: []byte(toolsGroup), Topic: []byte(c.queue.Topic), QueueID: c.queue.QueueID, Offset: c.next, MaxMsgs: pullBatch,
+		SysFlag: wire.PullSubscription, Subscription: []byte("*"), SuspendMillis: wait.Milliseconds(),
+	}
+	if wait > 0 {
+		req.SysFlag |= wire.PullSuspend
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*wait+c.rt.RequestTimeout()) // Apache's brokers answer up to 5 s late
+	defer cancel()
+	f, err := c.rt.Exchange(ctx, c.addr, &wire.Command{Code: wire.ReqPullMessage, Ext: &req})
+	if err != nil {
+		return nil, err
+	}
+	switch f.Code {
+	case wire.RespSuccess, wire.RespPullNotFound, wire.RespPullRetryImmediately, wire.RespPullOffsetMoved:
+	default:
+		return nil, c.rt.Refused(wire.ReqPullMessage, c.addr, f)
+	}
+	var h wire.PullResponse
+	if err := h.DecodeExt(f); err != nil {
+		return nil, err
+	}
+	page, err := decodeRecords(f.Body, c.queue.Broker, c.addr)
+	if err != nil {
+		return nil, fmt.Errorf("queue %s at offset %d: %w", queueOf(c.rt, c.queue), c.next, err)
+	}
+	c.next = max(c.next, h.NextOffset) // a slave may not have come this far
+	return page, nil
+}
+
+// inOrder yields the records of some cursors in the order in which they were stored. It ends
+// after an error.
+func inOrder(ctx context.Context, cursors []*cursor) iter.Seq2[*record, error] {
+	return func(yield func(*record, error) bool) {
+		_, err := collect(ctx, cursors, func(ctx context.Context, c *cursor) ([]struct{}, error) { return nil, c.fill(ctx) })
+		for left := slices.Clone(cursors); err == nil; {
+			if left = slices.DeleteFunc(left, func(c *cursor) bool { return len(c.page) == 0 }); len(left) == 0 {
+				return
+			}
+			c := slices.MinFunc(left, func(a, b *cursor) int { return a.page[0].compare(b.page[0]) })
+			r := c.page[0]
+			c.page = c.page[1:]
+			if !yield(r, nil) {
+				return
+			}
+			err = cmp.Or(context.Cause(ctx), c.fill(ctx))
+		}
+		yield(nil, err)
+	}
+}

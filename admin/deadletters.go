@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// DeadLetter is a message that a group has given up on.
+type DeadLetter struct {
+	// MessageView has the original topic, and the queue and offset of the dead letter.
+	*rocketmq.MessageView
+	// Resent is set if [Client.Resend] has delivered it again. If it then failed again, there is
+	// another dead letter.
+	Resent bool
+}
+
+// DeadLetters yields the dead letters of a group like [Client.Read]. They stay until they
+// expire, even if they are resent. If there is none, the error is [rocketmq.ErrNotFound].
+func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Seq2[DeadLetter, error] {
+	letters := read(ctx, a, wire.DLQTopic(group), s, func(r *record) (DeadLetter, error) {
+		resent, err := wasResent(ctx, a.h.Runtime, a.h.Runtime.Wrap(group), r)
+		return DeadLetter{a.view(r), resent}, err
+	})
+	return func(yield func(DeadLetter, error) bool) {
+		for l, err := range letters {
+			if errors.Is(err, rocketmq.ErrNotFound) {
+				err = notFound("no dead letters of group %s were found", group)
+			}
+			if !yield(l, err) {
+				return
+			}
+		}
+	}
+}
+
+// wasResent reports whether a group's retry topic has a later copy of a dead letter.
+func wasResent(ctx context.Context, rt *client.Runtime, group string, letter *record) (bool, error) {
+	if letter.id() == "" {
+		return false, nil
+	}
+	copies, err := lookUp(ctx, rt, letter.broker, letter.addr, wire.RetryTopic(group), letter.id(), Period{From: time.UnixMilli(letter.StoreTime)})
+	if errors.Is(err, ErrTooMany) { // on some brokers all messages of a batch have the same id
+		err = nil
+	}
+	return slices.ContainsFunc(copies, func(r *record) bool {
+		return r.ReconsumeTimes == 0 && r.PhyOffset > letter.PhyOffset && r.originID() == letter.originID()
+	}), err
+}

@@ -1,0 +1,128 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/run"
+)
+
+// brokerSet has the addresses of brokers, by name and id.
+type brokerSet map[string]map[int64]string
+
+// brokersOf returns the brokers that have a topic.
+func brokersOf(r *client.Route) brokerSet {
+	brokers := brokerSet{}
+	for name, b := range r.Brokers {
+		brokers[name] = b.Addrs
+	}
+	return brokers
+}
+
+// fanOut calls f for all brokers at the same time, and joins the results in the order of their
+// names. If only some fail, the error is a *PartialError.
+func fanOut[T any](ctx context.Context, op string, brokers brokerSet, f func(ctx context.Context, broker string) ([]T, error)) ([]T, error) {
+	names := slices.Sorted(maps.Keys(brokers))
+	results := make([][]T, len(names))
+	errs := run.Each(ctx, names, func(ctx context.Context, name string) (err error) {
+		results[slices.Index(names, name)], err = f(ctx, name)
+		return err
+	})
+	partial := &PartialError{Op: op, Failed: map[string]error{}}
+	for i, name := range names {
+		if errs[i] == nil {
+			partial.Succeeded = append(partial.Succeeded, name)
+		} else {
+			partial.Failed[name] = errs[i]
+		}
+	}
+	if len(partial.Succeeded) > 0 && len(partial.Failed) > 0 {
+		return slices.Concat(results...), partial
+	}
+	return slices.Concat(results...), errors.Join(partial.Unwrap()...)
+}
+
+// brokerFunc does the part of a call that concerns one broker, at the server addr. It must be
+// safe to repeat.
+type brokerFunc[T any] func(ctx context.Context, broker, addr string) ([]T, error)
+
+// onMasters calls f for the master of each broker. It is for changes.
+func onMasters[T any](ctx context.Context, rt *client.Runtime, op string, brokers brokerSet, f brokerFunc[T]) ([]T, error) {
+	return fanOut(ctx, op, brokers, func(ctx context.Context, name string) (result []T, err error) {
+		err = atMaster(ctx, rt, name, brokers[name], func(addr string) (err error) {
+			result, err = f(ctx, name, addr)
+			return err
+		})
+		return result, err
+	})
+}
+
+// gather calls f for the master of each broker, or for a slave if the master is gone. It is
+// for queries.
+func gather[T any](ctx context.Context, op string, brokers brokerSet, f brokerFunc[T]) ([]T, error) {
+	return fanOut(ctx, op, brokers, func(ctx context.Context, name string) (result []T, err error) {
+		err = fmt.Errorf("none of its servers is registered: %w", rocketmq.ErrUnavailable)
+		for _, id := range slices.Sorted(maps.Keys(brokers[name])) {
+			if result, err = f(ctx, name, brokers[name][id]); !gone(err) {
+				break
+			}
+		}
+		return result, err
+	})
+}
+
+// gone reports whether another server of the same broker may do better.
+func gone(err error) bool { return client.MasterGone(err) || errors.Is(err, rocketmq.ErrTimeout) }
+
+// maxParallel limits the requests that one call has in progress at a broker.
+const maxParallel = 16
+
+// collect calls f for all items, several at a time, and joins the results in their order. It
+// stops after the first error.
+func collect[I, T any](ctx context.Context, items []I, f func(context.Context, I) ([]T, error)) ([]T, error) {
+	type task struct {
+		item   I
+		result []T
+	}
+	var all []T
+	for chunk := range slices.Chunk(items, maxParallel) {
+		var tasks []*task
+		for _, item := range chunk {
+			tasks = append(tasks, &task{item: item})
+		}
+		errs := run.Each(ctx, tasks, func(ctx context.Context, t *task) (err error) {
+			t.result, err = f(ctx, t.item)
+			return err
+		})
+		for _, t := range tasks {
+			all = append(all, t.result...)
+		}
+		if err := cmp.Or(errs...); err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// merge combines what several brokers say about the same things, and sorts these by name.
+func merge[T any](parts []T, name func(*T) string, add func(sum, part *T)) []T {
+	sums := make(map[string]*T, len(parts))
+	for i := range parts {
+		if part := &parts[i]; sums[name(part)] == nil {
+			sums[name(part)] = part
+		} else {
+			add(sums[name(part)], part)
+		}
+	}
+	merged := slices.Grow([]T(nil), len(sums))
+	for _, name := range slices.Sorted(maps.Keys(sums)) {
+		merged = append(merged, *sums[name])
+	}
+	return merged
+}

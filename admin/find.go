@@ -1,0 +1,266 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/view"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// record is a stored message and the server that has returned it.
+type record struct {
+	wire.Record
+	broker, addr string
+}
+
+func decodeRecords(body []byte, broker, addr string) (records []*record, err error) {
+	for len(body) > 0 {
+		r := &record{broker: broker, addr: addr}
+		n, err := wire.DecodeRecord(body, &r.Record)
+		if err != nil {
+			return nil, err
+		}
+		records, body = append(records, r), body[n:]
+	}
+	return records, nil
+}
+
+func (r *record) id() string { return r.Properties.Text(wire.PropUniqKey) }
+
+func (r *record) offsetID() string {
+	return string(wire.AppendOffsetMsgID(nil, r.StoreHost, r.PhyOffset))
+}
+
+// originID returns the offset id of the message that r is a retry of, or its own.
+func (r *record) originID() string {
+	return cmp.Or(r.Properties.Text(wire.PropOriginMessageID), r.offsetID())
+}
+
+// compare orders records by the time at which they were stored.
+func (r *record) compare(o *record) int {
+	return cmp.Or(cmp.Compare(r.StoreTime, o.StoreTime), strings.Compare(r.broker, o.broker), cmp.Compare(r.PhyOffset, o.PhyOffset))
+}
+
+// view returns a record as a consumer would see it. A body that cannot be decompressed stays as
+// it is stored: such a message may be the one that somebody is looking for.
+func (a *Client) view(r *record) *rocketmq.MessageView {
+	rt := a.h.Runtime
+	m := &rocketmq.MessageView{Offset: r.QueueOffset, Queue: queueOf(rt, wire.MessageQueue{Topic: string(r.Topic), Broker: r.broker, QueueID: r.QueueID})}
+	earlier := view.Message(m, &r.Record, new([]byte), new([]string))
+	m.Topic = rt.Unwrap(r.destination())
+	if earlier.RetryTopic != "" && (wire.IsRetryTopic(m.Topic) || wire.IsDLQTopic(m.Topic)) {
+		m.Topic = rt.Unwrap(earlier.RetryTopic)
+	}
+	if body, err := a.inflater.Inflate(r.Body, r.SysFlag); err == nil {
+		m.Body = body
+	} else {
+		a.h.Logger.Warn("cannot decompress message, returning it as stored", "id", m.ID, "err", err)
+	}
+	return m
+}
+
+// waitingTopics returns the topics in which brokers keep messages until they are due or committed.
+func waitingTopics() []string { return []string{wire.TopicSchedule, wire.TopicTimer, wire.TopicHalf} }
+
+func (r *record) waiting() bool { return slices.Contains(waitingTopics(), string(r.Topic)) }
+
+// destination returns the topic of a record, or that for which it is waiting.
+func (r *record) destination() string {
+	if r.waiting() {
+		return r.Properties.Text(wire.PropRealTopic)
+	}
+	return string(r.Topic)
+}
+
+// Period is a span of time that includes both ends. A zero time leaves that end open.
+type Period struct{ From, Until time.Time }
+
+func (p Period) millis() (from, until int64) {
+	until = math.MaxInt64
+	if !p.Until.IsZero() {
+		until = p.Until.UnixMilli()
+	}
+	return max(p.From.UnixMilli(), 0), until
+}
+
+const (
+	indexPage  = 64 // the most that brokers return by default
+	indexPages = 16
+)
+
+// lookUp returns the records of one server that have a key or id, oldest first.
+func lookUp(ctx context.Context, rt *client.Runtime, broker, addr, topic, key string, p Period) ([]*record, error) {
+	from, until := p.millis()
+	// Apache's index rounds times down to seconds, and only compares the hashes of keys.
+	all, err := readIndex(ctx, rt, broker, addr, topic, key, max(from-1000, 0), until)
+	return slices.DeleteFunc(slices.SortedFunc(maps.Values(all), (*record).compare), func(r *record) bool {
+		hasKey := r.id() == key || slices.Contains(strings.Split(r.Properties.Text(wire.PropKeys), " "), key)
+		return !hasKey || string(r.Topic) != topic || r.StoreTime < from || r.StoreTime > until
+	}), err
+}
+
+// readIndex goes back in time page by page. It returns records by their position in the log.
+func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key string, from, until int64) (map[int64]*record, error) {
+	all := map[int64]*record{}
+	for range indexPages {
+		// The flag for ids is left out, because versions disagree on whether it is signed.
+		req := wire.ExtFields{
+			"topic": topic, "key": key, "maxNum": strconv.Itoa(indexPage),
+			"beginTimestamp": strconv.FormatInt(from, 10), "endTimestamp": strconv.FormatInt(until, 10),
+		}
+		page, err := query(ctx, rt, addr, wire.ReqQueryMessage, req, func(b []byte) ([]*record, error) { return decodeRecords(b, broker, addr) })
+		if err != nil && !refused(err, rocketmq.CodeQueryNotFound) {
+			return all, err
+		}
+		before, size := len(all), 0
+		for _, r := range page {
+			all[r.PhyOffset], until = r, min(until, r.StoreTime)
+			size += int(r.Size)
+		}
+		if len(page) < indexPage && size < wire.DefaultMaxFrame/2 {
+			return all, nil
+		}
+		if len(all) == before { // the whole page has the same time
+			break
+		}
+	}
+	return all, ErrTooMany
+}
+
+// MessagesByKey returns the messages of a topic that have a key and were stored in a period,
+// oldest first. If there is none, the error is [rocketmq.ErrNotFound]. It is [ErrTooMany] if a
+// broker has more than about 1,000, or stored more than 64 at the same time.
+func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period) ([]*rocketmq.MessageView, error) {
+	if key == "" {
+		return nil, invalid("the key is empty")
+	}
+	rt, r, err := a.topicRoute(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	records, err := gather(ctx, "searching topic "+topic, brokersOf(r), func(ctx context.Context, broker, addr string) ([]*record, error) {
+		return lookUp(ctx, rt, broker, addr, r.Topic, key, p)
+	})
+	if len(records) == 0 {
+		return nil, cmp.Or(err, notFound("topic %s has no message with the key %q", topic, key))
+	}
+	slices.SortFunc(records, (*record).compare)
+	msgs := make([]*rocketmq.MessageView, len(records))
+	for i, r := range records {
+		msgs[i] = a.view(r)
+	}
+	return msgs, err
+}
+
+// MessageByID returns the message with an id or offset id, see [rocketmq.MessageView]. If topic
+// is empty, it searches all topics, which takes one request for each.
+//
+// It also finds messages that are delayed or whose transaction was not committed. Their Queue
+// belongs to a system topic.
+func (a *Client) MessageByID(ctx context.Context, topic, id string) (*rocketmq.MessageView, error) {
+	r, err := a.find(ctx, topic, id)
+	if err != nil {
+		return nil, err
+	}
+	return a.view(r), nil
+}
+
+func (a *Client) find(ctx context.Context, topic, id string) (*record, error) {
+	if id == "" {
+		return nil, invalid("the message id is empty")
+	}
+	rt, brokers, err := a.allBrokers(ctx)
+	if err == nil && topic != "" {
+		_, _, err = a.topicRoute(ctx, topic)
+	}
+	if err != nil {
+		return nil, err
+	}
+	found, err := gather(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
+		return findAt(ctx, rt, broker, addr, rt.Wrap(topic), id)
+	})
+	found = slices.DeleteFunc(found, func(r *record) bool {
+		return !inNamespace(rt, r.destination()) || topic != "" && !r.belongsTo(rt.Wrap(topic))
+	})
+	if len(found) == 0 {
+		return nil, cmp.Or(whole(err), notFound("there is no message with the id %s", id))
+	}
+	return slices.MinFunc(found, (*record).compare), nil
+}
+
+func (r *record) belongsTo(topic string) bool {
+	return topic == string(r.Topic) || topic == r.destination() || topic == r.Properties.Text(wire.PropRetryTopic)
+}
+
+// findAt searches one server. Both kinds of id look alike, so it tries both.
+func findAt(ctx context.Context, rt *client.Runtime, broker, addr, topic, id string) ([]*record, error) {
+	found, viewErr := atOffsetID(ctx, rt, broker, addr, topic, id)
+	if len(found) > 0 || gone(viewErr) {
+		return found, viewErr
+	}
+	topics := []string{topic}
+	if topic == "" {
+		all, err := topicsAt(ctx, rt, broker, addr)
+		if err != nil {
+			return nil, err
+		}
+		topics = nil
+		for _, t := range all {
+			if !t.System {
+				topics = append(topics, rt.Wrap(t.Name))
+			}
+		}
+	}
+	found, denied, err := copiesAt(ctx, rt, broker, addr, topics, id)
+	if len(found) == 0 && err == nil {
+		found, _, err = copiesAt(ctx, rt, broker, addr, waitingTopics(), id)
+	}
+	if len(found) > 0 {
+		return found, nil
+	}
+	return nil, cmp.Or(err, denied, viewErr)
+}
+
+// copiesAt returns the records with a message id in some topics of one server. It skips topics
+// that the user must not read, and returns the error for one of them as denied.
+func copiesAt(ctx context.Context, rt *client.Runtime, broker, addr string, topics []string, id string) (found []*record, denied, err error) {
+	var once sync.Once
+	found, err = collect(ctx, topics, func(ctx context.Context, topic string) ([]*record, error) {
+		found, err := lookUp(ctx, rt, broker, addr, topic, id, Period{})
+		if errors.Is(err, rocketmq.ErrNoPermission) {
+			once.Do(func() { denied = err })
+			return nil, nil
+		}
+		return slices.DeleteFunc(found, func(r *record) bool { return r.id() != id }), err
+	})
+	return found, denied, err
+}
+
+// atOffsetID returns the record with an offset id, if the server has it. The address in the id is
+// never dialled: it may be out of date, and ids may come from strangers.
+func atOffsetID(ctx context.Context, rt *client.Runtime, broker, addr, topic, id string) ([]*record, error) {
+	_, position, err := wire.ParseOffsetMsgID(id)
+	if err != nil || position < 0 {
+		return nil, nil
+	}
+	f, err := request(ctx, rt, addr, &wire.Command{Code: wire.ReqViewMessageByID, Ext: &wire.ViewMessageRequest{Offset: position, Topic: topic}})
+	switch {
+	case refused(err, rocketmq.CodeSystemError) && !errors.Is(err, rocketmq.ErrNoPermission): // nothing at this position
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	found, _ := decodeRecords(f.Body, broker, addr) // Apache's brokers return whatever bytes are there
+	return slices.DeleteFunc(found, func(r *record) bool { return !strings.EqualFold(r.offsetID(), id) }), nil
+}

@@ -1,0 +1,167 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Group describes a consumer group. If its brokers disagree, the settings are those of the first.
+type Group struct {
+	Name    string
+	System  bool     // it belongs to brokers or tools
+	Brokers []string // that have the group, sorted
+
+	Enabled      bool // its members receive messages
+	Broadcasting bool // its members may use broadcasting
+	Ordered      bool // the broker keeps the order for clients of the gRPC protocol; since 5.0
+	MaxRetries   int  // for consumers that have no limit of their own
+}
+
+// GroupConfig has the settings for [Client.SetGroup]; see [Group] for their meaning. Those that
+// are nil keep their value, or get the default in a new group.
+type GroupConfig struct {
+	Name         string
+	Enabled      *bool // default true
+	Broadcasting *bool // default true
+	Ordered      *bool // default false
+	MaxRetries   *int  // default 16
+}
+
+func systemGroup(name string) bool {
+	switch name {
+	case toolsGroup, "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY":
+		return true
+	}
+	return wire.IsSystemGroup(name) || strings.HasPrefix(name, "CID_ONSAPI_")
+}
+
+// groupsAt returns all groups of a broker. The request for a single group is of no use: Apache's
+// brokers create the group that it asks for.
+func groupsAt(ctx context.Context, rt *client.Runtime, addr string) (map[string]wire.SubscriptionGroup, error) {
+	all, err := query(ctx, rt, addr, wire.ReqGetAllSubscriptiongroupConfig, nil, wire.DecodeSubscriptionGroups)
+	return all.Groups, err
+}
+
+// Groups returns all consumer groups, sorted by name. A client with a namespace does not see
+// those of other namespaces.
+func (a *Client) Groups(ctx context.Context) ([]Group, error) {
+	rt, brokers, err := a.allBrokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := gather(ctx, "listing groups", brokers, func(ctx context.Context, broker, addr string) (groups []Group, err error) {
+		all, err := groupsAt(ctx, rt, addr)
+		for name, g := range all {
+			if inNamespace(rt, name) {
+				groups = append(groups, Group{
+					Name: rt.Unwrap(name), System: systemGroup(name), Brokers: []string{broker}, Enabled: g.ConsumeEnable,
+					Broadcasting: g.ConsumeBroadcastEnable, Ordered: g.ConsumeMessageOrderly, MaxRetries: int(g.RetryMaxTimes),
+				})
+			}
+		}
+		return groups, err
+	})
+	return merge(parts, func(g *Group) string { return g.Name }, func(g, part *Group) { g.Brokers = append(g.Brokers, part.Brokers...) }), err
+}
+
+// Group returns the settings of a consumer group.
+func (a *Client) Group(ctx context.Context, name string) (Group, error) {
+	all, err := a.Groups(ctx)
+	if i := slices.IndexFunc(all, func(g Group) bool { return g.Name == name }); i >= 0 {
+		return all[i], err
+	}
+	return Group{}, cmp.Or(err, noGroup(name))
+}
+
+func noGroup(name string) error { return notFound("group %s does not exist", name) }
+
+// SetGroup creates or changes a consumer group on every broker. Brokers create groups by
+// themselves unless autoCreateSubscriptionGroup is false.
+func (a *Client) SetGroup(ctx context.Context, g GroupConfig) error {
+	if n := g.MaxRetries; n != nil && (*n < 0 || *n > math.MaxInt32) {
+		return invalid("group %s cannot have %d retries", g.Name, *n)
+	}
+	rt, brokers, err := a.groupBrokers(ctx, g.Name)
+	if err != nil {
+		return err
+	}
+	name := rt.Wrap(g.Name)
+	_, err = onMasters(ctx, rt, "setting group "+g.Name, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
+		all, err := groupsAt(ctx, rt, addr)
+		if err != nil {
+			return nil, err
+		}
+		cfg, found := all[name]
+		if !found {
+			cfg = wire.NewSubscriptionGroup(name)
+		}
+		g.apply(&cfg)
+		_, err = request(ctx, rt, addr, &wire.Command{Code: wire.ReqUpdateAndCreateSubscriptiongroup, Body: cfg.AppendJSON(nil)})
+		return nil, err
+	})
+	return err
+}
+
+func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {
+	if g.Enabled != nil {
+		cfg.ConsumeEnable = *g.Enabled
+	}
+	if g.Broadcasting != nil {
+		cfg.ConsumeBroadcastEnable = *g.Broadcasting
+	}
+	if g.Ordered != nil {
+		cfg.ConsumeMessageOrderly = *g.Ordered
+	}
+	if g.MaxRetries != nil {
+		cfg.RetryMaxTimes = int32(*g.MaxRetries)
+	}
+	cfg.Attributes = nil // in a request they are changes
+}
+
+// DeleteGroup deletes a consumer group with its offsets, retries and dead letters. It fails
+// while members are online, because they would create the group again.
+func (a *Client) DeleteGroup(ctx context.Context, name string) error {
+	rt, brokers, err := a.groupBrokers(ctx, name)
+	if err != nil {
+		return err
+	}
+	if err := a.checkDeletable(ctx, name); err != nil {
+		return err
+	}
+	// The group goes last, so that the call can be repeated after an error.
+	for _, topic := range [...]string{wire.RetryTopic(name), wire.DLQTopic(name)} {
+		if err := a.DeleteTopic(ctx, topic); err != nil && !errors.Is(err, rocketmq.ErrNotFound) {
+			return err
+		}
+	}
+	_, err = onMasters(ctx, rt, "deleting group "+name, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
+		return nil, call(ctx, rt, addr, wire.ReqDeleteSubscriptiongroup, &wire.DeleteGroupRequest{Group: rt.Wrap(name), CleanOffset: true}, nil)
+	})
+	return err
+}
+
+func (a *Client) checkDeletable(ctx context.Context, group string) error {
+	if systemGroup(group) {
+		return invalid("group %s belongs to the system", group)
+	}
+	if _, err := a.Group(ctx, group); err != nil {
+		return whole(err)
+	}
+	online, err := a.Connections(ctx, group)
+	switch {
+	case len(online) > 0:
+		return fmt.Errorf("group %s is in use by %s: stop its consumers first", group, online[0].ClientID)
+	case errors.Is(err, rocketmq.ErrNotFound):
+		return nil
+	}
+	return whole(err)
+}

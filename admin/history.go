@@ -1,0 +1,196 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// History is what has happened to a message.
+type History struct {
+	Message *rocketmq.MessageView
+	Events  []Event      // oldest first, by the clocks of the machines involved
+	Groups  []GroupState // of the groups that consume the topic, sorted by name
+	Traced  bool         // at least one consumer has recorded a delivery
+}
+
+// Event is a step in a [History].
+type Event struct {
+	Time    time.Time
+	Kind    EventKind
+	Group   string        // the consumer group; "" before the message is delivered
+	By      string        // the client's id or address, or the broker's name
+	Attempt int           // the delivery that it belongs to, from 1; 0 if there is none
+	Took    time.Duration // how long the handler ran, for EventSucceeded and EventFailed
+	Detail  string        // the queue and offset, or why the handler failed
+}
+
+// EventKind says what has happened. Only traces tell of EventRolledBack, EventDelivered,
+// EventSucceeded and EventFailed.
+type EventKind string
+
+// The kinds of events.
+const (
+	EventSent           EventKind = "sent"
+	EventPrepared       EventKind = "prepared" // stored as the half message of a transaction
+	EventRolledBack     EventKind = "rolled back"
+	EventDelayed        EventKind = "delayed"
+	EventStored         EventKind = "stored" // visible to consumers
+	EventResent         EventKind = "resent"
+	EventRetried        EventKind = "retried" // visible to the group again
+	EventDelivered      EventKind = "delivered"
+	EventSucceeded      EventKind = "succeeded"
+	EventFailed         EventKind = "failed"
+	EventRetryScheduled EventKind = "retry scheduled"
+	EventDeadLettered   EventKind = "dead-lettered"
+)
+
+// compare orders events by time. Within a millisecond, causes come before their effects.
+func (e Event) compare(o Event) int {
+	order := []EventKind{
+		EventSent, EventPrepared, EventRolledBack, EventDelayed, EventStored, EventResent, EventRetried,
+		EventDelivered, EventSucceeded, EventFailed, EventRetryScheduled, EventDeadLettered,
+	}
+	return cmp.Or(e.Time.Compare(o.Time), cmp.Compare(e.Attempt, o.Attempt), slices.Index(order, e.Kind)-slices.Index(order, o.Kind))
+}
+
+// GroupState says how far a group has come with a message.
+type GroupState struct {
+	Group string
+	State State
+}
+
+// State is the state of a message for one group.
+type State string
+
+// The states of a message.
+const (
+	StateWaiting  State = "waiting"  // not delivered yet, or the offset is not committed yet
+	StateConsumed State = "consumed" // a trace says that a handler has succeeded
+	// StatePassed means that the group's offset is beyond the message, and there is no retry. The
+	// group has consumed it, unless its filter or a change of offsets has skipped it.
+	StatePassed   State = "passed"
+	StateRetrying State = "retrying"
+	StateDead     State = "dead"
+)
+
+// History returns what has happened to the message that [Client.MessageByID] finds.
+//
+// Brokers know when it was sent, stored, retried and moved to the dead letters. Who handled it,
+// and why that failed, is only known for consumers that use consumer.WithTrace or Java's
+// enableMsgTrace; their records arrive within 5 s. traceTopics names where they go, by default
+// RMQ_SYS_TRACE_TOPIC.
+//
+// Groups and traces that the user must not read are left out. If the message is found but a later
+// step fails, History returns what it knows together with the error.
+func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...string) (History, error) {
+	found, err := a.find(ctx, topic, id)
+	if err != nil {
+		return History{}, err
+	}
+	h := History{Message: a.view(found)}
+	topic, id = h.Message.Topic, h.Message.ID
+	rt, brokers, err := a.allBrokers(ctx)
+	if err != nil {
+		return h, err
+	}
+	groups, groupsErr := a.TopicGroups(ctx, topic)
+	traced, traceErr := a.tracedEvents(ctx, brokers, id, traceTopics)
+
+	// The topics that can have a copy, and the group that each belongs to.
+	owners := map[string]string{rt.Wrap(topic): ""}
+	for _, group := range groups {
+		g, t := rt.Wrap(group), rt.Wrap(topic)
+		for _, name := range [...]string{wire.RetryTopic(g), wire.DLQTopic(g), wire.PopRetryTopic(g, t), wire.PopRetryTopicV2(g, t)} {
+			owners[name] = group
+		}
+	}
+	copies, copiesErr := gather(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
+		copies, _, err := copiesAt(ctx, rt, broker, addr, slices.AppendSeq(waitingTopics(), maps.Keys(owners)), id)
+		return copies, err
+	})
+	if len(copies) == 0 { // it is not in the index
+		copies = append(copies, found)
+	}
+	slices.SortFunc(copies, (*record).compare)
+
+	h.Events = append(traced, Event{Time: time.UnixMilli(copies[0].BornTime), Kind: EventSent, By: copies[0].BornHost.String()})
+	newest := map[string]*record{"": found} // by group
+	for _, r := range copies {
+		if group, ok := owners[r.destination()]; ok {
+			h.Events, newest[group] = append(h.Events, r.event(group)), r
+		}
+	}
+	slices.SortStableFunc(h.Events, Event.compare)
+	h.Traced = slices.ContainsFunc(traced, func(e Event) bool { return e.Group != "" })
+	h.Groups, err = collect(ctx, groups, func(ctx context.Context, group string) ([]GroupState, error) {
+		state, err := stateOf(ctx, rt, group, cmp.Or(newest[group], newest[""]), h.Events)
+		if err != nil {
+			return nil, unlessDenied(err)
+		}
+		return []GroupState{{group, state}}, nil
+	})
+	return h, cmp.Or(copiesErr, unlessDenied(groupsErr), traceErr, err)
+}
+
+func unlessDenied(err error) error {
+	if errors.Is(err, rocketmq.ErrNoPermission) {
+		return nil
+	}
+	return err
+}
+
+// event returns why a copy of a message was stored. group is "" if it is meant for all groups.
+func (r *record) event(group string) Event {
+	e := Event{Time: time.UnixMilli(r.StoreTime), Group: group, By: r.broker, Attempt: int(r.ReconsumeTimes)}
+	switch {
+	case string(r.Topic) == wire.TopicHalf:
+		e.Kind = EventPrepared
+	case group == "" && r.waiting():
+		e.Kind = EventDelayed
+	case group == "":
+		e.Kind, e.Detail = EventStored, fmt.Sprintf("queue %d, offset %d", r.QueueID, r.QueueOffset)
+	case r.waiting():
+		e.Kind = EventRetryScheduled
+	case wire.IsDLQTopic(string(r.Topic)):
+		e.Kind = EventDeadLettered
+	case r.ReconsumeTimes == 0:
+		e.Kind, e.Attempt = EventResent, 1
+	default:
+		e.Kind, e.Attempt = EventRetried, e.Attempt+1
+	}
+	return e
+}
+
+// stateOf returns the state of a message for a group. r is the newest copy for that group.
+func stateOf(ctx context.Context, rt *client.Runtime, group string, r *record, events []Event) (State, error) {
+	if wire.IsDLQTopic(string(r.Topic)) {
+		return StateDead, nil
+	}
+	state := StateWaiting
+	for _, e := range events {
+		switch {
+		case e.Group != group, e.Kind == EventDelivered:
+		case e.Kind == EventSucceeded:
+			state = StateConsumed
+		default:
+			state = StateRetrying
+		}
+	}
+	if state == StateConsumed || r.waiting() {
+		return state, nil
+	}
+	offset, _, err := offsetAt(ctx, rt, r.addr, rt.Wrap(group), string(r.Topic), r.QueueID)
+	if offset > r.QueueOffset {
+		state = StatePassed
+	}
+	return state, err
+}

@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// GroupLag says how far a consumer group is behind. Consumers commit their offsets every few
+// seconds, so they may be a little further. Brokers know nothing about the progress of
+// broadcasting consumers.
+type GroupLag struct {
+	Group  string
+	Rate   float64    // messages delivered per second, recently
+	Queues []QueueLag // of the topics in which it has offsets, including retries; sorted
+}
+
+// QueueLag says how far a group is behind in a queue.
+type QueueLag struct {
+	Queue  rocketmq.Queue
+	Offset int64         // of the next message to consume
+	End    int64         // the offset of the next message to be stored
+	Lag    int64         // messages between them, including those that the group's filter skips
+	Behind time.Duration // the age of the oldest of these messages
+}
+
+// Total returns the number of messages that the group has yet to consume.
+func (l GroupLag) Total() (n int64) {
+	for _, q := range l.Queues {
+		n += q.Lag
+	}
+	return n
+}
+
+// Behind returns the age of the oldest message that the group has yet to consume.
+func (l GroupLag) Behind() (d time.Duration) {
+	for _, q := range l.Queues {
+		d = max(d, q.Behind)
+	}
+	return d
+}
+
+// Lag returns the progress of a group, online or not.
+func (a *Client) Lag(ctx context.Context, group string) (GroupLag, error) {
+	rt, brokers, err := a.groupBrokers(ctx, group)
+	if err != nil {
+		return GroupLag{}, err
+	}
+	parts, err := gather(ctx, "getting the lag of group "+group, brokers, func(ctx context.Context, _, addr string) ([]GroupLag, error) {
+		d, err := query(ctx, rt, addr, wire.ReqGetConsumeStats, &wire.ConsumeStatsRequest{Group: rt.Wrap(group)}, wire.DecodeConsumeStats)
+		if err != nil {
+			return nil, err
+		}
+		l := lagOf(rt, group, d)
+		return []GroupLag{l}, setBehind(ctx, rt, addr, l)
+	})
+	if len(parts) == 0 {
+		return GroupLag{}, err
+	}
+	l := mergeLags(parts)[0]
+	if len(l.Queues) == 0 && err == nil {
+		_, err = a.Group(ctx, group)
+	}
+	return l, err
+}
+
+// Lags returns the progress of all groups but the system's own, sorted by name. It takes one
+// request per broker, and leaves [QueueLag.Behind] zero.
+func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
+	rt, brokers, err := a.allBrokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := gather(ctx, "getting the lag of all groups", brokers, func(ctx context.Context, _, addr string) (lags []GroupLag, err error) {
+		all, err := query(ctx, rt, addr, wire.ReqGetBrokerConsumeStats, wire.ExtFields{"isOrder": "false"}, wire.DecodeBrokerConsumeStats)
+		for name, topics := range all.Groups {
+			if inNamespace(rt, name) && !systemGroup(name) {
+				lags = append(lags, lagOf(rt, rt.Unwrap(name), topics...))
+			}
+		}
+		return lags, err
+	})
+	return mergeLags(parts), err
+}
+
+func lagOf(rt *client.Runtime, group string, stats ...wire.ConsumeStats) GroupLag {
+	l := GroupLag{Group: group}
+	dead := wire.DLQTopic(rt.Wrap(group)) // its offset there is the position of Resend
+	for _, d := range stats {
+		l.Rate += d.TPS
+		for q, o := range d.Offsets {
+			if q.Topic != dead {
+				l.Queues = append(l.Queues, QueueLag{Queue: queueOf(rt, q), Offset: o.ConsumerOffset, End: o.BrokerOffset, Lag: max(o.BrokerOffset-o.ConsumerOffset, 0)})
+			}
+		}
+	}
+	return l
+}
+
+func mergeLags(parts []GroupLag) []GroupLag {
+	lags := merge(parts, func(l *GroupLag) string { return l.Group }, func(l, part *GroupLag) {
+		l.Rate, l.Queues = l.Rate+part.Rate, append(l.Queues, part.Queues...)
+	})
+	for _, l := range lags {
+		slices.SortFunc(l.Queues, func(a, b QueueLag) int { return a.Queue.Compare(b.Queue) })
+	}
+	return lags
+}
+
+// setBehind asks a broker for the age of the next message in each queue that has a lag.
+func setBehind(ctx context.Context, rt *client.Runtime, addr string, l GroupLag) error {
+	topics, queues := map[string]bool{}, map[rocketmq.Queue]*QueueLag{}
+	for i, q := range l.Queues {
+		if q.Lag > 0 {
+			topics[q.Queue.Topic], queues[q.Queue] = true, &l.Queues[i]
+		}
+	}
+	spans, err := collect(ctx, slices.Collect(maps.Keys(topics)), func(ctx context.Context, topic string) ([]wire.QueueTimeSpan, error) {
+		d, err := query(ctx, rt, addr, wire.ReqQueryConsumeTimeSpan, wire.ExtFields{"topic": rt.Wrap(topic), "group": rt.Wrap(l.Group)}, wire.DecodeConsumeTimeSpans)
+		return d.Spans, err
+	})
+	for _, s := range spans {
+		if q := queues[queueOf(rt, s.Queue)]; q != nil && s.First > 0 {
+			// If there is no message at the group's offset, Apache's brokers count from 1970.
+			if s.Delay >= s.First {
+				s.Delay -= s.First
+			}
+			q.Behind = time.Duration(max(s.Delay, 0)) * time.Millisecond
+		}
+	}
+	return err
+}

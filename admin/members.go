@@ -1,0 +1,145 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Connection is a client that has joined a consumer group.
+type Connection struct {
+	ClientID string
+	Addr     string // as a broker sees it
+	Language string // such as GO or JAVA
+	// Mode and Broadcasting are what the broker has last heard from any member of the group.
+	Mode         string // push, pull or pop
+	Broadcasting bool
+
+	broker string // the address of a broker that it is connected to
+}
+
+// GroupMember is what a member of a consumer group says about itself.
+type GroupMember struct {
+	Connection
+	Subscriptions []Subscription   // sorted by topic, without that for retries
+	Queues        []rocketmq.Queue // assigned to it, sorted
+	// Conflicts lists the topics for which it differs from another member: only one of them
+	// subscribes, or their filters differ. Such a group misses messages.
+	Conflicts []string
+	// Err is set if the member does not answer. Then only the Connection is known.
+	Err error
+}
+
+// Subscription is a topic with a filter.
+type Subscription struct {
+	Topic  string
+	Filter string // "*", tags with || between them, or an SQL condition
+	SQL    bool
+}
+
+// Connections returns the clients of a group that are online, sorted by id. Unlike
+// [Client.Members] it only asks brokers. If there is none, the error is [rocketmq.ErrNotFound].
+func (a *Client) Connections(ctx context.Context, group string) ([]Connection, error) {
+	rt, brokers, err := a.groupBrokers(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	all, err := gather(ctx, "listing members of group "+group, brokers, func(ctx context.Context, _, addr string) (all []Connection, err error) {
+		d, err := connectionsAt(ctx, rt, addr, group)
+		for _, c := range d.Connections {
+			all = append(all, Connection{c.ClientID, c.ClientAddr, c.Language, modeOf(d.ConsumeType), d.Model == wire.Broadcasting, addr})
+		}
+		return all, err
+	})
+	if len(all) == 0 && err == nil {
+		err = notFound("no member of group %s is online", group)
+	}
+	return merge(all, func(c *Connection) string { return c.ClientID }, func(_, _ *Connection) {}), err
+}
+
+func connectionsAt(ctx context.Context, rt *client.Runtime, addr, group string) (wire.ConsumerConnection, error) {
+	d, err := query(ctx, rt, addr, wire.ReqGetConsumerConnectionList, &wire.GroupRequest{Group: rt.Wrap(group)}, wire.DecodeConsumerConnection)
+	if refused(err, rocketmq.CodeConsumerNotOnline) {
+		err = nil
+	}
+	return d, err
+}
+
+func modeOf(consumeType string) string {
+	switch consumeType {
+	case wire.ConsumeActively:
+		return "pull"
+	case wire.ConsumePop:
+		return "pop"
+	}
+	return "push"
+}
+
+// Members asks each member of a group for its subscriptions and queues, and compares the
+// subscriptions. The result is sorted by client id. If no member is online, the error is
+// [rocketmq.ErrNotFound].
+func (a *Client) Members(ctx context.Context, group string) ([]GroupMember, error) {
+	conns, err := a.Connections(ctx, group)
+	members, stopped := collect(ctx, conns, func(ctx context.Context, c Connection) ([]GroupMember, error) {
+		return []GroupMember{askMember(ctx, a.h.Runtime, group, c)}, context.Cause(ctx)
+	})
+	markConflicts(members)
+	return members, cmp.Or(err, stopped)
+}
+
+func askMember(ctx context.Context, rt *client.Runtime, group string, c Connection) GroupMember {
+	info, err := query(ctx, rt, c.broker, wire.ReqGetConsumerRunningInfo, &wire.RunningInfoRequest{Group: rt.Wrap(group), ClientID: c.ClientID}, wire.DecodeRunningInfo)
+	m := GroupMember{Connection: c, Err: err}
+	for _, s := range info.Subscriptions {
+		if !wire.IsRetryTopic(s.Topic) {
+			m.Subscriptions = append(m.Subscriptions, subscriptionOf(rt, s))
+		}
+	}
+	for q, state := range info.Queues {
+		if !state.Dropped {
+			m.Queues = append(m.Queues, queueOf(rt, q))
+		}
+	}
+	slices.SortFunc(m.Subscriptions, func(a, b Subscription) int { return strings.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(m.Queues, rocketmq.Queue.Compare)
+	return m
+}
+
+// subscriptionOf spells filters that select the same tags alike.
+func subscriptionOf(rt *client.Runtime, s wire.Subscription) Subscription {
+	if s.ExprType == wire.ExprSQL {
+		return Subscription{rt.Unwrap(s.Topic), s.Expr, true}
+	}
+	tags := wire.TagSubscription(s.Topic, s.Expr).Tags
+	slices.Sort(tags)
+	return Subscription{Topic: rt.Unwrap(s.Topic), Filter: cmp.Or(strings.Join(slices.Compact(tags), " || "), "*")}
+}
+
+// markConflicts finds the subscriptions that not all members share.
+func markConflicts(members []GroupMember) {
+	var answered []*GroupMember
+	count := map[Subscription]int{}
+	for i := range members {
+		if m := &members[i]; m.Err == nil {
+			answered = append(answered, m)
+			for _, s := range m.Subscriptions {
+				count[s]++
+			}
+		}
+	}
+	topics := map[string]bool{}
+	for s, n := range count {
+		if n < len(answered) {
+			topics[s.Topic] = true
+		}
+	}
+	for _, m := range answered {
+		m.Conflicts = slices.Sorted(maps.Keys(topics))
+	}
+}

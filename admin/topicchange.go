@@ -1,0 +1,139 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// TopicChange is a change for [Client.UpdateTopic]. Fields with their zero value change nothing.
+type TopicChange struct {
+	// ReadQueues and WriteQueues are the numbers of queues on each broker that consumers and
+	// producers use. To remove queues without losing messages, reduce WriteQueues, wait until
+	// no group has a lag, and then reduce ReadQueues.
+	ReadQueues, WriteQueues int
+	Access                  Access
+	// Attributes are set, or removed if their value is empty. Others are kept.
+	Attributes map[string]string
+}
+
+// UpdateTopic changes a topic on every broker that has it. It refuses to leave more queues
+// to write than to read, because nobody would receive their messages.
+func (a *Client) UpdateTopic(ctx context.Context, name string, change TopicChange) error {
+	if err := change.check(); err != nil {
+		return err
+	}
+	rt, r, err := a.topicRoute(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer rt.RefreshRoute(r.Topic)
+	changed, err := onMasters(ctx, rt, "changing topic "+name, brokersOf(r), func(ctx context.Context, broker, addr string) ([]string, error) {
+		cfg, found, err := topicAt(ctx, rt, addr, r.Topic)
+		if err != nil || !found {
+			return nil, cmp.Or(err, noTopic(name))
+		}
+		if err := change.apply(&cfg); err != nil {
+			return nil, err
+		}
+		return []string{broker}, putTopic(ctx, rt, addr, cfg, change.Attributes)
+	})
+	if err != nil {
+		return err
+	}
+	return waitListed(ctx, rt, r.Topic, changed, change.WriteQueues)
+}
+
+func (c TopicChange) check() error {
+	if min(c.ReadQueues, c.WriteQueues) < 0 || max(c.ReadQueues, c.WriteQueues) > wire.MaxQueues {
+		return invalid("a topic can have 1 to %d queues", wire.MaxQueues)
+	}
+	if _, ok := c.Access.bits(); !ok && c.Access != "" {
+		return invalid("access %q: use %s, %s, %s or %s", c.Access, ReadWrite, ReadOnly, WriteOnly, NoAccess)
+	}
+	return checkAttributes(c.Attributes)
+}
+
+func (c TopicChange) apply(cfg *wire.TopicConfig) error {
+	cfg.ReadQueues, cfg.WriteQueues = cmp.Or(int32(c.ReadQueues), cfg.ReadQueues), cmp.Or(int32(c.WriteQueues), cfg.WriteQueues)
+	if cfg.WriteQueues > cfg.ReadQueues && c.ReadQueues+c.WriteQueues > 0 {
+		return invalid("producers would write to %d queues, but consumers would read only %d", cfg.WriteQueues, cfg.ReadQueues)
+	}
+	if perm, ok := c.Access.bits(); ok {
+		cfg.Perm = cfg.Perm&^accessBits | perm
+	}
+	return nil
+}
+
+func checkAttributes(attrs map[string]string) error {
+	for key, value := range attrs {
+		if key == "" || strings.ContainsAny(key+value, ",=") || strings.ContainsAny(key[:1], "+-") {
+			return invalid("attribute %q with value %q: want a name such as message.type and a value without , and =", key, value)
+		}
+	}
+	return nil
+}
+
+// attributeChanges returns the changes that give a topic the wanted attributes, in the form
+// +key=value,-key.
+func attributeChanges(has, want map[string]string) string {
+	var changes []string
+	for _, key := range slices.Sorted(maps.Keys(want)) {
+		switch want[key] {
+		case has[key]:
+		case "":
+			changes = append(changes, "-"+key)
+		default:
+			changes = append(changes, "+"+key+"="+want[key])
+		}
+	}
+	return strings.Join(changes, ",")
+}
+
+// putTopic stores a topic's configuration on one broker. cfg has the attributes before the change.
+func putTopic(ctx context.Context, rt *client.Runtime, addr string, cfg wire.TopicConfig, attrs map[string]string) error {
+	changes := attributeChanges(cfg.Attributes, attrs)
+	// Brokers of 4.x would ignore the attributes. They also lack this request.
+	if changes != "" && refused(call(ctx, rt, addr, wire.ReqGetTopicConfig, &wire.TopicRequest{Topic: cfg.Name}, nil), rocketmq.CodeNotSupported) {
+		return fmt.Errorf("attributes need RocketMQ 5: %w", rocketmq.ErrUnsupported)
+	}
+	return call(ctx, rt, addr, wire.ReqUpdateAndCreateTopic, &wire.CreateTopicRequest{
+		Topic: cfg.Name, DefaultTopic: wire.TopicDefault, ReadQueues: cfg.ReadQueues, WriteQueues: cfg.WriteQueues,
+		Perm: cfg.Perm, FilterType: cfg.FilterType, SysFlag: cfg.SysFlag, Order: cfg.Order, Attributes: changes,
+	}, nil)
+}
+
+// DeleteTopic deletes a topic with its messages and offsets. If a broker fails, the name
+// servers keep the topic's route, so that the call can be repeated. A broker that is not
+// registered at the time still has the topic when it returns.
+func (a *Client) DeleteTopic(ctx context.Context, name string) error {
+	rt, r, err := a.topicRoute(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer rt.RefreshRoute(r.Topic)
+	_, err = onMasters(ctx, rt, "deleting topic "+name, brokersOf(r), func(ctx context.Context, _, addr string) ([]struct{}, error) {
+		return nil, call(ctx, rt, addr, wire.ReqDeleteTopicInBroker, &wire.TopicRequest{Topic: r.Topic}, nil)
+	})
+	if err != nil {
+		return err
+	}
+	answers, err := rt.AskAllNameServers(ctx, &wire.Command{Code: wire.ReqDeleteTopicInNameServer, Ext: &wire.DeleteTopicInNamesrvRequest{Topic: r.Topic}})
+	for addr, f := range answers {
+		if f.Code != wire.RespSuccess {
+			err = errors.Join(err, rt.Refused(wire.ReqDeleteTopicInNameServer, addr, f))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("topic %s was deleted, but not its route: %w", name, err)
+	}
+	return nil
+}
