@@ -1,0 +1,149 @@
+package acl
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha1" // the protocol has no other signature
+	"encoding/base64"
+	"errors"
+	"hash"
+	"net/netip"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Header fields.
+const (
+	accessKeyField = "AccessKey"
+	signatureField = "Signature"
+	uniqueKeyField = "_UNIQUE_KEY_QUERY" // clients up to 4.9.3 do not sign it
+)
+
+// maxFields is more than any request has. It limits the work for a stranger's request.
+const maxFields = 64
+
+// Credentials are the name and password of a user.
+type Credentials struct{ Name, Password string }
+
+// String hides the password.
+func (c Credentials) String() string { return c.Name }
+
+// Sign implements [wire.Signer].
+func (c Credentials) Sign() (accessKey, securityToken string, signature func(content []byte) string) {
+	return c.Name, "", func(content []byte) string {
+		v := newVerifier(c.Password)
+		v.mac.Write(content)
+		return string(v.signature())
+	}
+}
+
+// Signer returns what a broker signs its own requests with, or nil. e is the engine of the
+// settings. A broker without one also signs, so that brokers can turn access control on one by one.
+func (s *Settings) Signer(e *Engine) wire.Signer {
+	switch {
+	case e != nil:
+		return Credentials{e.inner.Name, e.inner.Password}
+	case s.Inner.Name != "":
+		return s.Inner
+	}
+	return nil
+}
+
+// UserOf returns the name of the user that a request claims to come from.
+func UserOf(f *wire.Frame) string { return clip(field(f, accessKeyField)) }
+
+func field(f *wire.Frame, key string) []byte {
+	v, _ := f.Lookup(key)
+	return v
+}
+
+// Why authentication fails. Clients are not told which of the last three it is.
+var (
+	errUnsigned = errors.New("no credentials")
+	errFields   = errors.New("repeated or too many header fields")
+	errUnknown  = errors.New("unknown user")
+	errPassword = errors.New("wrong password")
+	errDisabled = errors.New("disabled user")
+)
+
+// authenticate returns who has sent a request.
+func (e *Engine) authenticate(f *wire.Frame, from netip.Addr) (Caller, error) {
+	name := field(f, accessKeyField)
+	if (len(name) == 0 || string(name) == unnamedBroker) && e.trusts(from) {
+		return Caller{e.inner, from}, nil
+	}
+	if len(name) == 0 {
+		return Caller{}, errUnsigned
+	}
+	var room [maxFields]uint8
+	order, ok := sortFields(room[:0], f)
+	if !ok {
+		return Caller{}, errFields
+	}
+	u := cmp.Or(e.lookup(name), e.nobody)
+	proven := u.signed(f, order, signatureField) ||
+		f.Code == wire.ReqQueryMessage && u.signed(f, order, uniqueKeyField) ||
+		f.Code != wire.ReqAuthGetUser && contains(u.trusted, from) // that request is how a password is checked
+	switch {
+	case u == e.nobody:
+		return Caller{}, errUnknown
+	case !proven:
+		return Caller{}, errPassword
+	case u.disabled:
+		return Caller{}, errDisabled
+	}
+	return Caller{u, from}, nil
+}
+
+// sortFields appends the indexes of the header fields, sorted by name. It fails if a name is
+// repeated, because a rule and a handler might then read different values.
+func sortFields(order []uint8, f *wire.Frame) (_ []uint8, ok bool) {
+	if f.NumFields() > maxFields {
+		return nil, false
+	}
+	for i := range f.NumFields() {
+		at, repeated := slices.BinarySearchFunc(order, f.Field(i).Key, func(j uint8, key []byte) int {
+			return bytes.Compare(f.Field(int(j)).Key, key)
+		})
+		if repeated {
+			return nil, false
+		}
+		order = slices.Insert(order, at, uint8(i))
+	}
+	return order, true
+}
+
+// signed reports whether the user has signed the body and all header fields but one.
+func (u *user) signed(f *wire.Frame, order []uint8, except string) bool {
+	v, ok := u.verifiers.Get().(*verifier)
+	if !ok {
+		v = newVerifier(u.Password)
+	}
+	defer u.verifiers.Put(v)
+	v.mac.Reset()
+	for _, i := range order {
+		if x := f.Field(int(i)); string(x.Key) != signatureField && string(x.Key) != except {
+			v.mac.Write(x.Value)
+		}
+	}
+	v.mac.Write(f.Body)
+	return hmac.Equal(v.signature(), field(f, signatureField))
+}
+
+// verifier computes the signatures of one password without allocating.
+type verifier struct {
+	mac       hash.Hash
+	sum, text []byte
+}
+
+func newVerifier(password string) *verifier {
+	return &verifier{mac: hmac.New(sha1.New, []byte(password))}
+}
+
+func (v *verifier) signature() []byte {
+	v.sum = v.mac.Sum(v.sum[:0])
+	v.text = base64.StdEncoding.AppendEncode(v.text[:0], v.sum)
+	return v.text
+}
