@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
 	"github.com/gorocketmq/rocketmq/internal/filter"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -31,7 +32,7 @@ func (b *Broker) handleHeartbeat(r *remoting.Request) {
 		r.Reply(wire.RespSystemError, "heartbeat has no clientID", nil, nil)
 		return
 	}
-	c := clients.Client{ID: hb.ClientID, Conn: r.Conn(), Language: f.Language, Version: f.Version}
+	c := clients.Client{ID: hb.ClientID, User: acl.UserOf(f), Conn: r.Conn(), Language: f.Language, Version: f.Version}
 	changed, unlisted := false, false
 	for i := range hb.Consumers {
 		ch, un := b.consumerHeartbeat(&hb.Consumers[i], c, hb.WithoutSub)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/store/timer"
 	"github.com/gorocketmq/rocketmq/internal/clock"
@@ -119,6 +120,12 @@ type Config struct {
 	// TLS configures TLS for clients and for connections to name servers.
 	TLS servertls.Config
 
+	// Access has the users. If it is nil, access control is off. The broker loads, saves and
+	// reloads them, so only a name server may share it.
+	Access *acl.Engine
+	// Signer, if not nil, signs the requests to name servers and other brokers.
+	Signer wire.Signer
+
 	// Clock is used for store times, delays, long polls, locks and periodic work. The
 	// default is the system clock.
 	Clock clock.Clock
@@ -176,6 +183,9 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.ShortPolling, time.Second)
 	def(&c.IdleTimeout, remoting.DefaultIdleTimeout)
 	c.Store = storeDefaults(c.Store)
+	if disk, ok := c.Store.FS.(*mfile.OSFiles); ok && c.Access != nil { // the files have passwords
+		disk.KeepPrivate()
+	}
 	if c.Clock == nil {
 		c.Clock = clock.Real()
 	}

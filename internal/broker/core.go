@@ -88,6 +88,7 @@ func (b *core) start() {
 	b.saver.Start(b.clock.Now())
 	b.announcer.start()
 	b.polls.Start()
+	b.watchAccounts()
 	tick := b.clock.NewTicker(time.Second) // before start returns, so that a manual clock can be advanced
 	b.background.Go(func(ctx context.Context) { b.runPeriodicTasks(ctx, tick) })
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -38,7 +39,7 @@ func (b *Broker) handleConsumeDirectly(r *remoting.Request) {
 		return
 	}
 	_, phy, err := wire.ParseOffsetMsgID(req.MsgID)
-	if malformed(r, err) {
+	if malformed(r, err) || b.deniedMessage(r, acl.Sub, phy) {
 		return
 	}
 	rec, ok := b.store.ViewMessage(nil, phy)

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -16,14 +18,15 @@ type served struct {
 // port does not serve all of them (listen.go). Handlers on the connection's reader must not
 // wait for anything. Workers run those that read cold data, write files or build large
 // answers. Requests that only a master serves are wrapped in asMaster; a slave refuses them, and
-// serves all others. Other request codes are answered with code 3, as by Apache.
+// serves all others. Other request codes are answered with code 3, as by Apache. Each request also
+// needs a rule in package acl.
 func (b *Broker) routes() []served {
 	reader, worker, asMaster := remoting.OnReader(), remoting.OnWorkers(b.workers), b.asMaster
 	updateOffset := b.handleUpdateOffset
 	if b.node != nil { // followers have no offsets of their own
 		updateOffset = asMaster(updateOffset)
 	}
-	return append([]served{
+	return slices.Concat([]served{
 		{wire.ReqSendMessage, reader, asMaster(b.handleSend)},
 		{wire.ReqSendMessageV2, reader, asMaster(b.handleSend)},
 		{wire.ReqSendBatchMessage, reader, asMaster(b.handleSend)},
@@ -105,7 +108,7 @@ func (b *Broker) routes() []served {
 		{wire.ReqViewMessageByID, worker, b.handleView},
 		{wire.ReqGetConsumerRunningInfo, worker, b.handleRunningInfo},
 		{wire.ReqConsumeMessageDirectly, worker, b.handleConsumeDirectly},
-	}, b.tableRoutes(worker)...)
+	}, b.tableRoutes(worker), b.userRoutes(worker), b.accountRoutes(worker))
 }
 
 // malformed answers a request with code 1 if there is an error, and reports whether there is.

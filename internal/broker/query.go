@@ -3,6 +3,7 @@ package broker
 import (
 	"strconv"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -53,7 +54,7 @@ func (b *Broker) handleQuery(r *remoting.Request) {
 
 func (b *Broker) handleView(r *remoting.Request) {
 	var req wire.ViewMessageRequest
-	if malformed(r, req.DecodeExt(r.Frame())) {
+	if malformed(r, req.DecodeExt(r.Frame())) || b.deniedMessage(r, acl.Browse, req.Offset) {
 		return
 	}
 	rec, ok := b.store.ViewMessage(nil, req.Offset)

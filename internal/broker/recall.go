@@ -2,6 +2,7 @@ package broker
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
@@ -47,6 +48,9 @@ func (b *Broker) handleRecall(r *remoting.Request) {
 	switch {
 	case err != nil:
 		refuse(wire.RespIllegalOperation, err.Error())
+		return
+	case strings.ContainsRune(handle.MessageID+h.Group, propEnd): // it would add properties, and could name another topic
+		refuse(wire.RespIllegalOperation, "the message id or the group has a control character")
 		return
 	case handle.Topic != h.Topic:
 		refuse(wire.RespIllegalOperation, "topic not match")

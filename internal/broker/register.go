@@ -80,7 +80,7 @@ func newRegistrar(cfg *Config, log *slog.Logger, id *identity, t *topics.Table, 
 	r.permission.Store(cfg.Permission)
 	r.lostSlave = make(chan struct{}, 1)
 	r.pool = remoting.NewPool(remoting.PoolConfig{
-		Config: remoting.Config{Logger: log},
+		Config: remoting.Config{Signer: cfg.Signer, Logger: log},
 		Dial:   cfg.Dial,
 		TLS:    cfg.TLS.Dial,
 		// nameServer.run limits the attempts

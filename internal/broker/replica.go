@@ -57,7 +57,7 @@ func newReplica(c *core, timers *delay.Timers) *replica {
 func (r *replica) start() {
 	if r.conns == nil {
 		r.conns = remoting.NewPool(remoting.PoolConfig{
-			Config: remoting.Config{Logger: r.log, OnClose: func(*remoting.Conn, error) { r.tables.Disconnected() }},
+			Config: remoting.Config{Signer: r.cfg.Signer, Logger: r.log, OnClose: func(*remoting.Conn, error) { r.tables.Disconnected() }},
 			Dial:   r.cfg.Dial, TLS: r.cfg.TLS.Dial, Backoff: masterRetry, Reconnect: masterRetry,
 		})
 		r.offsets.SetSlave(true)

@@ -23,6 +23,9 @@ func (b *Broker) handleBrokerConfig(r *remoting.Request) {
 	cfg := b.effectiveConfig()
 	// Not settings here, but mqadmin exportConfigs of 4.9 fails without them.
 	body := fmt.Appendf(cfg.properties(), "filterServerNums=0\nmsgTraceTopicName=%s\nuseTLS=%t\n", wire.TopicTrace, cfg.TLS.Dial != nil)
+	if cfg.Access != nil {
+		body = cfg.Access.AppendSwitches(body)
+	}
 	r.Reply(wire.RespSuccess, "", &wire.BrokerConfigResponse{Version: string(v.AppendJSON(nil))}, body)
 }
 

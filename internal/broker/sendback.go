@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -48,7 +49,7 @@ type sendBackOp struct {
 func (b *Broker) handleSendBack(r *remoting.Request) {
 	var req wire.SendBackRequest
 	f := r.Frame()
-	if malformed(r, req.DecodeExt(f)) {
+	if malformed(r, req.DecodeExt(f)) || b.deniedMessage(r, acl.Sub, req.Offset) {
 		return
 	}
 	g, created := b.groups.Get([]byte(req.Group))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
 	"github.com/gorocketmq/rocketmq/internal/broker/groups"
 	"github.com/gorocketmq/rocketmq/internal/broker/offsets"
@@ -52,7 +53,7 @@ func newTables(c clock.Clock, cfg *Config) *tables {
 // served to slaves, copied from a master, and shared in an elected group.
 func (t *tables) files(cfg *Config) []persist.File {
 	often := cfg.OffsetFlushEvery
-	return append([]persist.File{
+	list := []persist.File{
 		{Name: topics.File, Table: t.topics, Revision: t.topics.Revision, Request: wire.ReqGetAllTopicConfig},
 		{Name: groups.File, Table: t.groups, Revision: t.groups.Revision, Request: wire.ReqGetAllSubscriptiongroupConfig},
 		{Name: pop.ModesFile, Table: t.modes, Optional: true, Request: wire.ReqGetAllMessageRequestMode},
@@ -61,7 +62,12 @@ func (t *tables) files(cfg *Config) []persist.File {
 		{Name: delay.OffsetsFile, Table: t.levels, Every: cfg.DelayFlushEvery, LogEnd: t.levels.LogEnd, Merge: t.levels.Merge, Request: wire.ReqGetAllDelayOffset},
 		{Name: delay.CountsFile, Table: t.timed, Every: often, Optional: true, Local: true, Request: wire.ReqGetTimerMetrics},
 		{Name: lastMasterFile, Table: t.lastMaster, Optional: true, Local: true},
-	}, cfg.extraTables...)
+	}
+	if cfg.Access != nil {
+		users := cfg.Access.Table()
+		list = append(list, persist.File{Name: acl.TableFile, Table: users, Optional: true, Revision: users.Revision, Request: acl.ReqGetTable})
+	}
+	return append(list, cfg.extraTables...)
 }
 
 // configDir is the directory of the files.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/trans"
@@ -30,7 +31,7 @@ import (
 
 func (b *Broker) handleEndTransaction(r *remoting.Request) {
 	var req wire.EndTransactionRequest
-	if malformed(r, req.DecodeExt(r.Frame())) {
+	if malformed(r, req.DecodeExt(r.Frame())) || b.deniedMessage(r, acl.Pub, req.CommitLogOffset) {
 		return
 	}
 	if req.CommitOrRollback == 0 {
@@ -78,10 +79,11 @@ func newTrans(b *core, delays *delay.Levels, timers *delay.Timers) *trans.Servic
 	})
 }
 
-// producersOf returns the connections of a group's producers.
-func (b *core) producersOf(group string) (conns []any) {
+// producersOf returns the connections of a group's producers that may send to a topic. Every user
+// can join any group of producers, and a question contains the message.
+func (b *core) producersOf(group string, topic []byte) (conns []any) {
 	for _, c := range b.clients.Producers(group) {
-		if conn := c.Conn.(*remoting.Conn); conn.Err() == nil {
+		if conn := c.Conn.(*remoting.Conn); conn.Err() == nil && b.maySend(c.User, conn, topic) {
 			conns = append(conns, conn)
 		}
 	}
@@ -103,7 +105,7 @@ func (b *core) askProducer(producer any, q *trans.Question) bool {
 func (b *Broker) handleResumeCheck(r *remoting.Request) {
 	id := r.Frame().Text("msgId")
 	_, phy, err := wire.ParseOffsetMsgID(id)
-	if malformed(r, err) {
+	if malformed(r, err) || b.deniedMessage(r, acl.Update, phy) {
 		return
 	}
 	buf, ok := b.store.ViewMessage(nil, phy)

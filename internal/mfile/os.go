@@ -14,13 +14,25 @@ import (
 
 // OSFiles is the file system of the operating system, with memory-mapped files.
 type OSFiles struct {
-	mapped atomic.Int64
+	mapped  atomic.Int64
+	private atomic.Bool
 }
 
 var _ FS = (*OSFiles)(nil)
 
 // OS returns the operating system's file system.
 func OS() *OSFiles { return &OSFiles{} }
+
+// KeepPrivate makes the files that are created from now on accessible only to their owner. It has no
+// effect on Windows.
+func (o *OSFiles) KeepPrivate() { o.private.Store(true) }
+
+func (o *OSFiles) mode() os.FileMode {
+	if o.private.Load() {
+		return 0o600
+	}
+	return 0o644
+}
 
 // Mapped returns the number of files opened through o that are still mapped.
 func (o *OSFiles) Mapped() int64 { return o.mapped.Load() }
@@ -60,7 +72,7 @@ func (o *OSFiles) Create(path string, size int64, reserve bool) (*File, error) {
 	if size <= 0 {
 		return nil, fmt.Errorf("mfile: create %s: size %d, want more than 0", path, size)
 	}
-	h, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
+	h, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, o.mode())
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +168,7 @@ func (o *OSFiles) ReadFile(path string) ([]byte, error) { return os.ReadFile(pat
 
 // WriteFile implements [FS].
 func (o *OSFiles) WriteFile(path string, b []byte) error {
-	h, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	h, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, o.mode())
 	if err != nil {
 		return err
 	}
@@ -170,7 +182,7 @@ func (o *OSFiles) WriteFile(path string, b []byte) error {
 // Lock implements [FS]. The lock also excludes Java brokers: it is a record lock on
 // the first byte of the file if the system supports those.
 func (o *OSFiles) Lock(path string) (io.Closer, error) {
-	h, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
+	h, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, o.mode())
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/run"
@@ -56,6 +57,10 @@ type Config struct {
 
 	// TLS says whether brokers and clients may or must use TLS.
 	TLS servertls.Config
+
+	// Access has the users, usually those of a broker in the same process. If it is nil,
+	// access control is off.
+	Access *acl.Engine
 
 	// Remoting holds the limits of connections. The server sets Handler and
 	// OnRefusal, and Logger if that is nil. Its clock is the machine's unless set.
@@ -152,7 +157,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 // serve starts to accept connections. If it fails, it closes the listener.
 func (s *Server) serve(l net.Listener) error {
 	rc := s.cfg.Remoting
-	rc.Handler, rc.OnRefusal = s.mux().Serve, s.refused
+	rc.Handler, rc.OnRefusal = acl.Gate{Engine: s.cfg.Access, Log: s.log}.Guard(s.mux().Serve), s.refused
 	if rc.Logger == nil {
 		rc.Logger = s.log
 	}

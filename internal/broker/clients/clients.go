@@ -24,6 +24,7 @@ type Conn interface {
 // Client is one member of one group. The manager returns copies.
 type Client struct {
 	ID       string
+	User     string // the access key of its heartbeat
 	Conn     Conn
 	Language wire.Language
 	Version  int32

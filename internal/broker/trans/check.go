@@ -69,7 +69,7 @@ func (s *Service) process(e *entry, now int64) {
 // arrive before Ask returns.
 func (s *Service) check(e *entry, h *half, now int64) {
 	interval := s.cfg.Interval.Milliseconds()
-	producers := s.cfg.Producers(e.group.name)
+	producers := s.cfg.Producers(e.group.name, h.topic)
 	s.mu.Lock()
 	if e.asked != nil && now-e.askedAt >= interval {
 		e.group.silent[e.asked] = struct{}{}

@@ -121,7 +121,7 @@ func (r *rig) put(m *store.Message, w store.Waiter) (store.PutResult, bool) {
 	return r.store.Put(m, w)
 }
 
-func (r *rig) producersOf(group string) []any {
+func (r *rig) producersOf(group string, _ []byte) []any {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.producers[group]

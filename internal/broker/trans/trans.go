@@ -56,9 +56,9 @@ type Config struct {
 	// Park changes a committed message with a delay into the one that is stored until it
 	// is due.
 	Park func(m *store.Message)
-	// Producers lists the producers of a group that can be asked, always in the same
-	// order. They are compared, see [Service.Gone].
-	Producers func(group string) []any
+	// Producers lists the producers of a group that can be asked about a topic, always in
+	// the same order. They are compared, see [Service.Gone].
+	Producers func(group string, topic []byte) []any
 	// Ask sends a question to a producer. It does not block. It returns false if the
 	// producer cannot be asked now.
 	Ask func(producer any, q *Question) bool
