@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
 )
@@ -20,12 +21,20 @@ var unsupported = map[string]struct {
 	accept []string // accepted values (case-insensitive), which match what this broker does
 	why    string
 }{
-	"enableControllerMode":  {[]string{"false"}, "the controller is not implemented"},
-	"aclEnable":             {[]string{"false"}, "access control is not implemented"},
-	"authenticationEnabled": {[]string{"false"}, "access control is not implemented"},
-	"authorizationEnabled":  {[]string{"false"}, "access control is not implemented"},
-	"storeType":             {[]string{"default"}, "only the default store is implemented"},
+	"enableControllerMode": {[]string{"false"}, "the controller is not implemented"},
+	"storeType":            {[]string{"default"}, "only the default store is implemented"},
+
+	"migrateAuthFromV1Enabled":       {[]string{"false"}, "set aclEnable=true instead; ACL 1.0 and 2.0 work together"},
+	"authenticationProvider":         {[]string{"", apacheAuth + "authentication.provider.DefaultAuthenticationProvider"}, noPlugins},
+	"authenticationMetadataProvider": {[]string{"", apacheAuth + "authentication.provider.LocalAuthenticationMetadataProvider"}, noPlugins},
+	"authorizationProvider":          {[]string{"", apacheAuth + "authorization.provider.DefaultAuthorizationProvider"}, noPlugins},
+	"authorizationMetadataProvider":  {[]string{"", apacheAuth + "authorization.provider.LocalAuthorizationMetadataProvider"}, noPlugins},
 }
+
+const (
+	apacheAuth = "org.apache.rocketmq.auth."
+	noPlugins  = "Java classes cannot be loaded; remove the key to use the built-in access control"
+)
 
 // Keys handled by rmqbroker itself.
 const (
@@ -35,7 +44,7 @@ const (
 
 // knownKeys returns all supported keys, sorted.
 func knownKeys() []string {
-	return slices.Sorted(slices.Values(slices.Concat(broker.Keys(), servertls.Keys(), []string{tlsFileKey})))
+	return slices.Sorted(slices.Values(slices.Concat(broker.Keys(), servertls.Keys(), acl.Keys(), []string{tlsFileKey})))
 }
 
 func readProperties(path string) ([]property, error) {
@@ -83,6 +92,9 @@ func (o *options) loadConf(path string) error {
 			o.warnings = append(o.warnings, unknownKey(path, p))
 		}
 	}
+	if err := o.settleAccess(filepath.Dir(path)); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
 	if member {
 		cfg.Election.Self = cmp.Or(o.member, cfg.Election.Self)
 		memberDefaults(cfg, props)
@@ -100,6 +112,21 @@ func (o *options) loadConf(path string) error {
 		}
 	}
 	return nil
+}
+
+// settleAccess completes and checks the settings of access control. dir has the configuration file.
+func (o *options) settleAccess(dir string) error {
+	a := &o.access
+	if !filepath.IsAbs(a.PlainPath) {
+		a.PlainPath = filepath.Join(dir, cmp.Or(a.PlainPath, "plain_acl.yml"))
+	}
+	if why := a.Loophole(); why != "" {
+		o.warnings = append(o.warnings, why)
+	}
+	if more, _ := filepath.Glob(filepath.Join(dir, "acl", "*.y*ml")); a.Plain && len(more) > 0 && !slices.Equal(more, []string{a.PlainPath}) {
+		o.warnings = append(o.warnings, "accounts are only read from "+a.PlainPath+", not from the other files in "+filepath.Join(dir, "acl"))
+	}
+	return a.Validate()
 }
 
 // unknownKey returns the warning for a key without effect.
@@ -134,6 +161,9 @@ func (o *options) setKey(p property) (known bool, err error) {
 		return true, o.loadTLS(p.value)
 	}
 	if known, err := o.tls.Set(p.key, p.value); known {
+		return true, err
+	}
+	if known, err := o.access.Set(p.key, p.value); known {
 		return true, err
 	}
 	if u, ok := unsupported[p.key]; ok {

@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
@@ -150,11 +151,15 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	if cfg.TLS, err = o.tls.Load(log); err != nil {
 		return nil, err
 	}
+	if cfg.Access, err = acl.New(o.access, cfg.Cluster); err != nil {
+		return nil, err
+	}
+	cfg.Signer = o.access.Signer(cfg.Access)
 	cfg.Logger = log.With("server", "broker")
 	if o.namesrvListen != "" {
 		n.namesrv, err = namesrv.Start(ctx, namesrv.Config{
 			Addr: o.namesrvListen, ConfigPath: filepath.Join(dir, "namesrv", "kvConfig.json"),
-			TLS: cfg.TLS, Logger: log.With("server", "namesrv"),
+			TLS: cfg.TLS, Access: cfg.Access, Logger: log.With("server", "namesrv"),
 		})
 		if err != nil {
 			return nil, err

@@ -76,7 +76,7 @@ const (
 // createInGroup is like createTopics, but asks the leader. It returns when that has created or
 // refused each topic, or ctx ends.
 func createInGroup(ctx context.Context, b *broker.Broker, cfg *broker.Config, topics []wire.TopicConfig) {
-	pool := remoting.NewPool(remoting.PoolConfig{TLS: cfg.TLS.Dial})
+	pool := remoting.NewPool(remoting.PoolConfig{Config: remoting.Config{Signer: cfg.Signer}, TLS: cfg.TLS.Dial})
 	defer pool.Close()
 	retry := clock.Real().NewTicker(topicsPause)
 	defer retry.Stop()

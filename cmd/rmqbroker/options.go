@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -23,6 +24,7 @@ type options struct {
 	namesrvListen string // "" starts no name server
 	broker        broker.Config
 	tls           servertls.Settings
+	access        acl.Settings
 	topics        []wire.TopicConfig // to be created
 	member        string             // replaces dLegerSelfId
 	verbose       bool
@@ -85,7 +87,14 @@ file. tls.config.file=FILE reads such a file.
 
 If brokerIP1 is set and bindAddress is not, the broker listens on all
 interfaces. Other keys have no effect and cause a warning. rmqbroker does not
-start with settings that require unsupported features (controller, ACL).
+start with settings that require unsupported features, such as the controller.
+
+With these keys, clients need a password and permissions. aclEnable=true reads
+accounts from plain_acl.yml next to the configuration file. See docs/SECURITY.md.
+
+  authenticationEnabled=true
+  authorizationEnabled=true
+  initAuthenticationUser={"username":"admin","password":"..."}
 
 To copy all messages to a second broker, start it with the same brokerName and
 brokerClusterName, brokerRole=SLAVE and brokerId=1, and the same name servers.

@@ -20,6 +20,8 @@ Flags:
   -tls-ca FILE    use TLS, and trust servers signed by these CAs (PEM)
   -tls-cert FILE  use TLS with this client certificate (PEM)
   -tls-key FILE   its private key
+
+For servers with access control, set RMQ_ACCESS_KEY and RMQ_SECRET_KEY.
 `
 
 // remoteCommand is a command that talks to running servers.
@@ -85,6 +87,9 @@ func (do action) run(ctx context.Context, servers []string, tls servertls.Settin
 			return err
 		}
 		opts = append(opts, rocketmq.WithTLS(cfg.Dial))
+	}
+	if user := os.Getenv("RMQ_ACCESS_KEY"); user != "" {
+		opts = append(opts, rocketmq.WithCredentials(rocketmq.StaticCredentials(user, os.Getenv("RMQ_SECRET_KEY"))))
 	}
 	cl, err := rocketmq.NewClient(opts...)
 	if err != nil {
