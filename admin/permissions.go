@@ -59,7 +59,7 @@ func (p *Permission) policyType() string {
 // Permissions returns the permissions of a user on all masters, or those of all users if
 // user is empty. They are sorted by user and resource. An unknown user is
 // [rocketmq.ErrNotFound]. If some brokers fail, it returns the permissions of the others
-// with the error. It corresponds to DefaultMQAdminExt.getAcl and listAcl.
+// with a [PartialError]. It corresponds to DefaultMQAdminExt.getAcl and listAcl.
 func (a *Client) Permissions(ctx context.Context, user string) ([]Permission, error) {
 	if user == "" {
 		lists, err := askAuth[[]wire.ACLInfo](ctx, a, "listing permissions", &wire.Command{Code: wire.ReqAuthListACL, Ext: wire.ExtFields{"subjectFilter": ""}})

@@ -6,12 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -47,7 +45,7 @@ func userOf(info wire.UserInfo) User {
 
 // Users returns the users of all masters, sorted by name. A user about whom the brokers
 // disagree is listed once for each variant. If some brokers fail, it returns the users
-// of the others with the error. It corresponds to DefaultMQAdminExt.listUser.
+// of the others with a [PartialError]. It corresponds to DefaultMQAdminExt.listUser.
 func (a *Client) Users(ctx context.Context) ([]User, error) {
 	lists, err := askAuth[[]wire.UserInfo](ctx, a, "listing users", &wire.Command{Code: wire.ReqAuthListUser, Ext: wire.ExtFields{"filter": ""}})
 	var users []User
@@ -65,10 +63,8 @@ func (a *Client) Users(ctx context.Context) ([]User, error) {
 // lets every user ask for itself, which is a way to check a password.
 func (a *Client) User(ctx context.Context, name string) (User, error) {
 	infos, err := askAuth[wire.UserInfo](ctx, a, "looking up user "+name, &wire.Command{Code: wire.ReqAuthGetUser, Ext: wire.ExtFields{"username": name}})
-	for _, info := range infos {
-		if info.Name != "" {
-			return userOf(info), err
-		}
+	if len(infos) > 0 {
+		return userOf(infos[0]), err
 	}
 	return User{}, cmp.Or(err, fmt.Errorf("user %s: %w", name, rocketmq.ErrNotFound))
 }
@@ -120,6 +116,7 @@ func (a *Client) changeUser(ctx context.Context, verb string, code int32, info w
 
 // changeAuth sends a change of users or permissions to all masters.
 func (a *Client) changeAuth(ctx context.Context, op string, code int32, ext wire.ExtFields, body any) error {
+	ext["onlyMaster"] = "true" // a server that has just become a slave would lose the change
 	doc, err := json.Marshal(body)
 	if err == nil {
 		_, err = askAuth[struct{}](ctx, a, op, &wire.Command{Code: code, Ext: ext, Body: doc})
@@ -128,7 +125,7 @@ func (a *Client) changeAuth(ctx context.Context, op string, code int32, ext wire
 }
 
 // askAuth sends a request of ACL 2.0 to all masters and returns the bodies of their
-// responses. A missing body is the zero value.
+// responses, if they have one.
 func askAuth[T any](ctx context.Context, a *Client, op string, cmd *wire.Command) ([]T, error) {
 	rt, err := a.runtime()
 	if err != nil {
@@ -138,21 +135,15 @@ func askAuth[T any](ctx context.Context, a *Client, op string, cmd *wire.Command
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, err)
 	}
-	names := slices.Sorted(maps.Keys(brokers))
-	bodies := make([]T, len(names))
-	return bodies, errors.Join(run.Each(ctx, names, func(ctx context.Context, name string) error {
-		err := atMaster(ctx, rt, name, brokers[name], func(addr string) error {
-			f, err := rt.Call(ctx, addr, cmd)
-			if err != nil || len(f.Body) == 0 {
-				return authError(err)
-			}
-			return json.Unmarshal(f.Body, &bodies[slices.Index(names, name)])
-		})
-		if err != nil {
-			err = fmt.Errorf("%s at broker %s: %w", op, name, err)
+	return onMasters(ctx, rt, op, brokers, func(ctx context.Context, _, addr string) ([]T, error) {
+		f, err := rt.Call(ctx, addr, cmd)
+		if err != nil || len(f.Body) == 0 {
+			return nil, authError(err)
 		}
-		return err
-	})...)
+		var body T
+		err = json.Unmarshal(f.Body, &body)
+		return []T{body}, err
+	})
 }
 
 // authError translates responses that Apache's brokers send with the code NO_PERMISSION,
