@@ -87,8 +87,11 @@ func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	var err error
+	if cfg.firstAccess, err = cfg.accessFor(firstServer); err != nil {
+		return nil, err
+	}
 	if cfg.tls {
-		var err error
 		if cfg.servers, err = servertls.SelfSigned(); err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
@@ -42,6 +43,7 @@ func (p *serverBase) base() *serverBase { return p }
 type nameServer struct {
 	serverBase
 	kvPath string
+	access *acl.Engine
 	log    *slog.Logger
 	srv    *namesrv.Server // nil: down
 }
@@ -49,7 +51,7 @@ type nameServer struct {
 func newNameServer(i int, cfg config, net network, f *faults) *nameServer {
 	name := fmt.Sprintf("namesrv-%d", i)
 	log := cfg.logger.With("server", name)
-	ns := &nameServer{serverBase: serverBase{name: name, net: net, tap: newTap(f, name, cfg.servers.Accept, log)}, log: log}
+	ns := &nameServer{serverBase: serverBase{name: name, net: net, tap: newTap(f, name, cfg.servers.Accept, log)}, access: cfg.firstAccess, log: log}
 	if cfg.dir != "" {
 		ns.kvPath = filepath.Join(cfg.dir, name, "kvConfig.json")
 	}
@@ -64,7 +66,7 @@ func (ns *nameServer) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	srv, err := namesrv.Start(ctx, namesrv.Config{Listener: ns.tap.listener(l), ConfigPath: ns.kvPath, Logger: ns.log})
+	srv, err := namesrv.Start(ctx, namesrv.Config{Listener: ns.tap.listener(l), ConfigPath: ns.kvPath, Access: ns.access, Logger: ns.log})
 	if err != nil {
 		return err
 	}
@@ -97,6 +99,7 @@ var errDown = errors.New("the server is down already")
 type node struct {
 	serverBase
 	cfg        broker.Config
+	accessFor  func(server string) (*acl.Engine, error)
 	slave      bool        // its role, or the last one if it is down
 	slaveID    int64       // its broker id as a slave
 	masterRole broker.Role // its role as a master
@@ -134,6 +137,7 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	n.tap = newTap(f, n.name, cfg.servers.Accept, n.cfg.Logger)
 	n.tap.buffered = cfg.virtual && cfg.elected
 	n.cfg.Dial = n.tap.dialer(net.dial)
+	n.accessFor, n.cfg.Signer = cfg.accessFor, cfg.access.Signer(cfg.firstAccess)
 	n.cfg.Name = brokerName
 	n.cfg.NameServers = nameServers
 	n.cfg.AutoCreateTopic = cfg.autoCreate
@@ -174,12 +178,16 @@ func (n *node) start(ctx context.Context) error {
 	if n.broker() != nil {
 		return fmt.Errorf("%s is up already", n.name)
 	}
+	access, err := n.accessFor(n.name)
+	if err != nil {
+		return err
+	}
 	l, err := n.net.listen(ctx, n.addr)
 	if err != nil {
 		return err
 	}
 	cfg := n.cfg
-	cfg.Listener = n.tap.listener(l)
+	cfg.Access, cfg.Listener = access, n.tap.listener(l)
 	cfg.Role = n.masterRole
 	if n.slave {
 		cfg.Role, cfg.ID = broker.Slave, n.slaveID

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -32,6 +33,9 @@ type config struct {
 	servers              servertls.Config // set by the start if tls is on
 	checkAfter           time.Duration    // of transactions; 0: the broker's default
 	checkEvery           time.Duration
+	access               acl.Settings
+	accounts             []acl.Account
+	firstAccess          *acl.Engine // of firstServer and the name servers; set by the start
 	strict               bool
 	crashDisk            bool
 	quota                int64 // bytes, 0: none
