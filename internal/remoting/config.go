@@ -29,7 +29,7 @@ type Config struct {
 
 	// IdleTimeout closes a connection without pending calls after nothing was sent or
 	// received for this long. Zero means 120 s, negative means never. It is checked
-	// eight times per timeout.
+	// eight times per timeout. It is also the time that a client has to complete a frame.
 	IdleTimeout time.Duration
 
 	// CallTimeout bounds a [Conn.Call] whose context has no deadline. Zero
@@ -53,7 +53,7 @@ type Config struct {
 	OnSilence func(c *Conn, waited time.Duration)
 
 	// HighWater is how many bytes of output may be queued before Start and
-	// Oneway wait for room. Zero means 512 KiB.
+	// Oneway wait for room, and a server stops reading requests. Zero means 512 KiB.
 	HighWater int
 
 	// MaxOutput is how many bytes of output, including late replies, may be queued
@@ -61,7 +61,7 @@ type Config struct {
 	MaxOutput int
 
 	// ReadBuffer is the size up to which the input buffer grows with traffic. Zero means
-	// 256 KiB; the minimum is 16 KiB. For a larger frame, the buffer grows further while
+	// 256 KiB; the minimum is 4 KiB. For a larger frame, the buffer grows further while
 	// the bytes arrive, and shrinks afterwards.
 	ReadBuffer int
 

@@ -75,8 +75,15 @@ type Conn struct {
 	req    Request
 	unsent int // replies of the reader that have not been written
 
-	failures pace          // of authentication
-	pause    time.Duration // before the next frame is read
+	// Limits. Only a server enforces them; in a pool, guard, memory and relief are nil.
+	guard   *Guard
+	memory  *account
+	pause   time.Duration // before the reader takes the next frame
+	held    atomic.Int64  // bytes of unanswered requests
+	relief  chan struct{} // tells the reader that held or active has fallen
+	backlog atomic.Bool   // the output has reached Config.HighWater
+	partial atomic.Int64  // since when the current frame is incomplete; 0: it is not
+	wasIdle atomic.Bool   // the sweeper asks the reader to shrink its buffer
 
 	received atomic.Uint64 // reads that returned bytes
 	sent     atomic.Uint64 // writes that wrote bytes
@@ -109,7 +116,7 @@ func newConn(nc, raw net.Conn, cfg *Config, sw *sweeper) *Conn {
 	// without deadlines.
 	_, secure := nc.(interface{ VerifyHostname(string) error })
 	c.resumable = partialWrites && !secure && nc.SetWriteDeadline(time.Time{}) == nil
-	c.in.max = cfg.ReadBuffer
+	c.in.max, c.in.resized = cfg.ReadBuffer, c.inputResized
 	c.req.c, c.req.f = c, &c.frame
 	return c
 }

@@ -17,6 +17,11 @@
 // Calls have no timers. Each [Server] or [Pool] has a sweeper that checks every 50 ms for
 // overdue calls, writes without progress and silent peers. It also closes idle connections.
 //
+// # Limits
+//
+// A server stops reading from a connection that has too much under way. Its [Guard] limits the
+// number of connections, their memory and their TLS handshakes, and slows down hosts that keep failing.
+//
 // # Goroutines
 //
 // A connection has two (reader and flusher), a server one per listener plus

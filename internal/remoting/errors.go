@@ -54,6 +54,9 @@ var (
 
 	// ErrOverflow is the cause when the queued replies exceeded Config.MaxOutput.
 	ErrOverflow = errors.New("too much output queued, peer does not read")
+
+	errShed            = errors.New("connections use too much memory, and this was one of the largest and slowest")
+	errSlowFrame error = &kindError{"peer takes too long to send a frame", ErrIdle}
 )
 
 // kindError is an error that also matches a more general one.

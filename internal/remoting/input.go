@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-const firstBuffer = 16 << 10 // an idle connection does not need more
+const firstBuffer = 4 << 10 // an idle connection does not need more
 
 // input is the read buffer of a connection. Frames are decoded in place. The buffer starts
 // small and doubles up to max while reads fill it. For a larger frame it grows as the bytes
@@ -19,12 +20,14 @@ type input struct {
 	r, w int // buf[r:w] has been read from the socket and not been used
 	max  int
 	full bool // the last read filled the buffer
+
+	resized func(change int) // if not nil, called when buf has been replaced
 }
 
 // prime adds bytes that have been read already.
 func (in *input) prime(first []byte) {
 	if len(first) > 0 {
-		in.buf = make([]byte, firstBuffer)
+		in.resize(firstBuffer)
 		in.w = copy(in.buf, first)
 	}
 }
@@ -95,14 +98,22 @@ func (in *input) makeRoom(need int) {
 	case size < in.max && (in.full || need > size):
 		size = min(max(2*size, need), in.max)
 	}
-	if size != len(in.buf) {
+	in.resize(size)
+}
+
+// resize moves the remaining bytes to the front of a buffer of the given size.
+func (in *input) resize(size int) {
+	if change := size - len(in.buf); change != 0 {
 		b := make([]byte, size)
 		copy(b, in.buf[in.r:in.w])
 		in.buf = b
+		if in.resized != nil {
+			in.resized(change)
+		}
 	} else if in.r > 0 {
 		copy(in.buf, in.buf[in.r:in.w])
 	}
-	in.r, in.w, in.full = 0, have, false
+	in.r, in.w, in.full = 0, in.w-in.r, false
 }
 
 // replyBatch is the number of responses after which they are written even if more requests
@@ -114,12 +125,16 @@ func (c *Conn) read() {
 	if c.cfg.OnOpen != nil {
 		c.cfg.OnOpen(c)
 	}
-	filled := func() { c.received.Add(1) }
+	filled := c.filled
 	for {
 		if c.unsent >= replyBatch || !c.in.complete(c.cfg.MaxFrame) {
 			c.writeReplies()
+			c.trimInput()
 		}
 		b, err := c.in.next(c.nc, c.cfg.MaxFrame, filled)
+		if c.partial.Load() != 0 {
+			c.partial.Store(0)
+		}
 		if err == nil {
 			err = c.frame.Decode(b)
 		}
@@ -130,10 +145,10 @@ func (c *Conn) read() {
 		if c.frame.IsResponse() {
 			c.answer()
 		} else {
-			c.serve()
+			c.serve(len(b))
 		}
-		if c.pause > 0 {
-			c.servePause()
+		if c.guard != nil && !c.throttle() {
+			break
 		}
 	}
 	<-c.ended // another goroutine may still be closing the connection
@@ -142,6 +157,44 @@ func (c *Conn) read() {
 	if c.cfg.OnClose != nil {
 		c.cfg.OnClose(c, c.err)
 	}
+}
+
+// filled is called after each read.
+func (c *Conn) filled() {
+	c.received.Add(1)
+	c.notePartial()
+}
+
+// notePartial starts the time of a frame of which a server has only a part.
+func (c *Conn) notePartial() {
+	if c.guard != nil && c.partial.Load() == 0 && !c.in.complete(c.cfg.MaxFrame) {
+		c.partial.Store(max(nanos(c.base, c.cfg.Clock.Now()), 1))
+	}
+}
+
+// frameAge returns for how long a server has been waiting for the rest of a frame.
+func (c *Conn) frameAge() time.Duration {
+	since := c.partial.Load()
+	if since == 0 {
+		return 0
+	}
+	return time.Duration(nanos(c.base, c.cfg.Clock.Now()) - since)
+}
+
+// trimInput shrinks an empty buffer if the connection is rarely used or memory is scarce.
+func (c *Conn) trimInput() {
+	if c.in.r < c.in.w {
+		c.notePartial()
+	} else if c.wasIdle.Load() || c.memory.scarce() {
+		c.wasIdle.Store(false)
+		c.in.resize(firstBuffer)
+	}
+}
+
+func (c *Conn) inputResized(change int) {
+	c.frame = wire.Frame{} // it would keep the old buffer alive
+	c.memory.add(change)
+	c.memory.enforce()
 }
 
 // answer passes a response to its call. If the call has timed out or was cancelled, the

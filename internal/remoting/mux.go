@@ -69,6 +69,17 @@ type job struct {
 	h Handler
 }
 
+// begin counts the job against the limits of its connection, until finish.
+func (j job) begin() {
+	j.r.c.begin()
+	j.r.c.hold(requestCost + j.r.size)
+}
+
+func (j job) finish() {
+	j.r.c.end()
+	j.r.c.release(requestCost + j.r.size)
+}
+
 // NewWorkers starts n goroutines, which run until [Workers.Close]. If more than queue
 // requests are waiting, further ones are refused.
 func NewWorkers(n, queue int) *Workers {
@@ -84,7 +95,7 @@ func (w *Workers) work(ctx context.Context) {
 		select {
 		case j := <-w.jobs:
 			j.r.run(j.h)
-			j.r.c.end()
+			j.finish()
 		case <-ctx.Done():
 			return
 		}
@@ -93,13 +104,14 @@ func (w *Workers) work(ctx context.Context) {
 
 // run queues a copy of the request.
 func (w *Workers) run(r *Request, h Handler) {
-	late := &Request{c: r.c, f: r.f.Clone(), late: true}
-	late.c.begin()
+	late := &Request{c: r.c, f: r.f.Clone(), late: true, size: r.size}
+	j := job{late, h}
+	j.begin()
 	select {
-	case w.jobs <- job{late, h}:
+	case w.jobs <- j:
 		r.settled = true
 	default:
-		late.c.end()
+		j.finish()
 		r.Reply(wire.RespSystemBusy, Overloaded, nil, nil)
 	}
 }

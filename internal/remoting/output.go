@@ -5,6 +5,7 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -15,6 +16,9 @@ import (
 // buffer and writes that without the lock, until buf stays empty. A caller hands the
 // role of the writer to the flusher through the connection's kick channel.
 type output struct {
+	memory *account
+	ticks  atomic.Int32 // for how many ticks of the sweeper the writer has had taken
+
 	mu      sync.Mutex // guards the fields below
 	buf     []byte     // frames that no writer has taken yet
 	spare   []byte     // the buffer written last, empty
@@ -25,6 +29,7 @@ type output struct {
 	caller  bool       // it is a caller's, who must get out
 	expired bool       // the sweeper ended it
 	closed  bool
+	counted int           // the capacity of the buffers, as memory knows it
 	moves   uint64        // writes that moved bytes; for the sweeper
 	room    chan struct{} // closed when there is room again; nil: nobody waits
 	drained chan struct{} // closed when all is written; nil: nobody waits
@@ -42,6 +47,30 @@ func longAgo() time.Time { return time.Unix(1, 0) }
 // queued returns the number of bytes to be written. The caller holds mu.
 func (o *output) queued() int { return len(o.buf) + len(o.rest) }
 
+// count reports the size of the buffers to the account. The caller holds mu.
+func (o *output) count() {
+	size := cap(o.buf) + cap(o.spare) + cap(o.taken)
+	o.memory.add(size - o.counted)
+	o.counted = size
+}
+
+// recycle keeps the buffer that has been written, if that is affordable. The caller holds mu.
+func (o *output) recycle() {
+	keep := keepBuffer
+	if o.memory.scarce() {
+		keep = firstBuffer
+	}
+	if cap(o.taken) <= keep {
+		o.spare = o.taken[:0]
+	}
+	if len(o.buf) == 0 && cap(o.buf) > keep {
+		o.buf = nil
+	}
+	o.rest, o.taken = nil, nil
+	o.ticks.Store(0)
+	o.count()
+}
+
 // request adds the frame of a. If writer is true, the caller has become the writer: it
 // must write, or kick the flusher. If the encoder panics, the buffer is unchanged.
 func (o *output) request(limit int, a Appender, opaque int32) (writer bool, err error) {
@@ -56,6 +85,7 @@ func (o *output) request(limit int, a Appender, opaque int32) (writer bool, err 
 		return false, ErrFrameTooLarge
 	}
 	o.buf = b
+	o.count()
 	writer = !o.writing
 	o.writing = true
 	return writer, nil
@@ -75,6 +105,7 @@ func (o *output) reply(limit int, r Responder, h wire.Head) (queued int, err err
 		return 0, ErrFrameTooLarge
 	}
 	o.buf = b
+	o.count()
 	return o.queued(), nil
 }
 
@@ -126,10 +157,7 @@ func (o *output) noteWritten(n, highWater int, reset func()) (expired, more bool
 		o.rest = o.rest[n:]
 	}
 	if len(o.rest) == 0 {
-		if cap(o.taken) <= keepBuffer {
-			o.spare = o.taken[:0]
-		}
-		o.rest, o.taken = nil, nil
+		o.recycle()
 	}
 	var wake chan struct{}
 	if o.room != nil && o.queued() < highWater {
@@ -206,6 +234,7 @@ func (o *output) stuck(p *progress, now int64, limit time.Duration, end func() b
 		p.watching = false
 		return false
 	}
+	o.ticks.Add(1)
 	if !p.watching || p.moves != o.moves {
 		*p = progress{watching: true, moves: o.moves, since: now}
 		return false
@@ -227,6 +256,7 @@ func (o *output) shrink() {
 	defer o.mu.Unlock()
 	if !o.writing && len(o.buf) == 0 {
 		o.buf, o.spare = nil, nil
+		o.count()
 	}
 }
 

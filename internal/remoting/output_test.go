@@ -241,6 +241,7 @@ func TestTooManyRepliesCloseTheConnection(t *testing.T) {
 	closed := make(chan error, 1)
 	_, addr := serveTCP(t, ServerConfig{Config: Config{
 		MaxOutput: 1 << 20,
+		HighWater: 2 << 20, // or the server would stop reading before
 		Handler:   func(r *Request) { r.Reply(0, "", nil, make([]byte, 1<<20-1000)) },
 		OnClose:   func(_ *Conn, err error) { closed <- err },
 	}})

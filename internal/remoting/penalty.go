@@ -1,42 +1,76 @@
 package remoting
 
-import "time"
+import (
+	"errors"
+	"net/netip"
+	"sync"
+	"time"
 
-// A connection may fail to authenticate freeFailures times in a row, so that a client with a
-// wrong password gets its errors at once. After that it has one attempt per failureInterval.
-const (
-	freeFailures    = 32
-	failureInterval = 100 * time.Millisecond
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// pace limits the rate of events. Each event adds a cost to a debt that time pays off. The
-// zero value has no debt.
-type pace struct{ paid time.Time }
+// A host that wastes the work of a server runs up a debt, which time pays off. With more than
+// allowedDebt it is slowed down. A client with a wrong password or certificate stays below that, and
+// gets its errors at once. Connections that work are never slowed down, whatever their host does.
+const (
+	failureCost = 50 * time.Millisecond // allows 20 failures per second, after 200 in a row
+	churnCost   = 10 * time.Millisecond // of a TLS connection that ends within shortLife
+	shortLife   = time.Second
+	allowedDebt = 10 * time.Second
+	maxDebt     = 15 * time.Second
+	maxDebtors  = 10_000 // beyond that, all are forgotten
 
-// charge adds cost and returns the debt.
-func (p *pace) charge(now time.Time, cost time.Duration) time.Duration {
-	if p.paid.Before(now) {
-		p.paid = now
-	}
-	p.paid = p.paid.Add(cost)
-	return p.paid.Sub(now)
+	maxPause      = time.Second
+	slowHandshake = 25 * time.Millisecond // between two handshakes of all hosts that are slowed down
+)
+
+// penalties holds the debts of hosts.
+type penalties struct {
+	mu            sync.Mutex               // guards the fields below
+	paid          map[netip.Addr]time.Time // when the debt of a host ends
+	nextHandshake time.Time
 }
 
-// Penalize records that the peer has failed to authenticate. If that happens often, the
-// connection pauses before it reads the next request. The response to the current one is not
-// delayed. Penalize does not block. Only a handler on the reader may call it.
+// charge adds to the debt of a host, and returns by how much it is above allowedDebt.
+func (p *penalties) charge(host netip.Addr, now time.Time, cost time.Duration) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	debt := min(max(p.paid[host].Sub(now), 0)+cost, maxDebt)
+	if p.paid == nil || len(p.paid) >= maxDebtors {
+		p.paid = make(map[netip.Addr]time.Time)
+	}
+	p.paid[host] = now.Add(debt)
+	return max(debt-allowedDebt, 0)
+}
+
+// handshakeDelay returns how long a TLS handshake of a host has to wait. ok is false if too many
+// wait already.
+func (p *penalties) handshakeDelay(host netip.Addr, now time.Time) (wait time.Duration, ok bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.paid[host].Sub(now) <= allowedDebt {
+		return 0, true
+	}
+	if wait = max(p.nextHandshake.Sub(now), 0); wait > maxPause {
+		return 0, false
+	}
+	p.nextHandshake = now.Add(wait + slowHandshake)
+	return wait, true
+}
+
+// ended charges the host of a connection that ended badly, or was not worth its handshake.
+func (p *penalties) ended(c *Conn, cause error) {
+	switch now := c.cfg.Clock.Now(); {
+	case errors.Is(cause, wire.ErrFrame), errors.Is(cause, errShed), errors.Is(cause, ErrOverflow), errors.Is(cause, ErrStalled):
+		p.charge(c.remote.Addr(), now, failureCost)
+	case c.nc != c.raw && now.Sub(c.base) < shortLife:
+		p.charge(c.remote.Addr(), now, churnCost)
+	}
+}
+
+// Penalize records that the peer has failed to authenticate. If its host does that often, the
+// connection pauses for up to a second before it reads the next request. The response to the current
+// one is not delayed. Penalize does not block. Only a handler on the reader of a [Server] may call it.
 func (c *Conn) Penalize() {
-	c.pause = c.failures.charge(c.cfg.Clock.Now(), failureInterval) - freeFailures*failureInterval
-}
-
-// servePause writes the responses so far and waits until the pause is over.
-func (c *Conn) servePause() {
-	c.writeReplies()
-	over := make(chan struct{})
-	defer c.cfg.Clock.AfterFunc(c.pause, func() { close(over) }).Stop()
-	c.pause = 0
-	select {
-	case <-over:
-	case <-c.done:
-	}
+	c.pause = min(c.guard.penalties.charge(c.remote.Addr(), c.cfg.Clock.Now(), failureCost), maxPause)
 }

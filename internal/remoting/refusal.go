@@ -16,5 +16,14 @@ func LogRefusal(log *slog.Logger, c *Conn, request, code int32, remark string) {
 		return
 	}
 	remark, _, _ = strings.Cut(remark, "\n")
-	log.With("request", wire.RequestName(request), "code", code).Info("request refused", "addr", c.Remote(), "reason", remark)
+	log.With("request", wire.RequestName(request), "code", code).Info("request refused", "addr", c.Remote(), "reason", shorten(remark))
+}
+
+// shorten cuts a text for the log, because the client may have chosen its length.
+func shorten(text string) string {
+	const limit = 1000
+	if len(text) > limit {
+		return text[:limit] + "..."
+	}
+	return text
 }

@@ -31,6 +31,8 @@ type Request struct {
 	late     bool // the handler is not on the reader, so the flusher writes the response
 	settled  bool // answered, dropped, or left to a Replier
 	answered bool
+	deferred bool // left to a Replier
+	size     int  // of the frame, in bytes
 }
 
 // Frame returns the frame of the request.
@@ -55,15 +57,20 @@ func (r *Request) ReplyAppend(a Responder) {
 		return
 	}
 	r.answered, r.settled = true, true
-	p := Replier{r.c, r.f.Opaque, r.f.Encoding, r.f.IsOneway()}
+	p := Replier{c: r.c, opaque: r.f.Opaque, encoding: r.f.Encoding, oneway: r.f.IsOneway()}
 	p.reply(a, r.late)
 }
 
-// Replier returns a value for responding later, after the handler has returned.
+// Replier returns a value for responding later, after the handler has returned. The request counts
+// against the limits of its connection until it is answered, so answer one-way requests, too.
 func (r *Request) Replier() Replier {
-	r.settled = true
-	return Replier{r.c, r.f.Opaque, r.f.Encoding, r.f.IsOneway()}
+	r.settled, r.deferred = true, true
+	return Replier{r.c, r.f.Opaque, r.f.Encoding, r.f.IsOneway(), r.cost()}
 }
+
+// cost estimates the bytes that the request needs while it waits. Handlers keep parts of the header;
+// bodies are in the store or in an output buffer by then.
+func (r *Request) cost() int { return requestCost + r.size - len(r.f.Body) }
 
 // Drop sends no response. The peer's call times out.
 func (r *Request) Drop() { r.settled = true }
@@ -76,6 +83,7 @@ type Replier struct {
 	opaque   int32
 	encoding wire.Encoding
 	oneway   bool
+	cost     int // released by the response
 }
 
 // Conn returns the connection of the request. When its Done channel is closed, the response
@@ -93,6 +101,9 @@ func (p Replier) ReplyAppend(a Responder) { p.reply(a, true) }
 // reply queues the response. The flusher writes late ones; the reader writes its own when it
 // has no more requests.
 func (p Replier) reply(a Responder, late bool) {
+	if p.cost > 0 {
+		p.c.release(p.cost)
+	}
 	if p.oneway || p.c == nil {
 		return
 	}
@@ -110,6 +121,10 @@ func (p Replier) reply(a Responder, late bool) {
 	if queued > c.cfg.MaxOutput {
 		c.Close(ErrOverflow)
 		return
+	}
+	c.memory.enforce()
+	if queued >= c.cfg.HighWater {
+		c.backlog.Store(true)
 	}
 	if !late && queued < eagerReplies {
 		c.unsent++
@@ -129,10 +144,10 @@ type wireResponse struct{ wire.Command }
 // AppendResponse implements Responder.
 func (w *wireResponse) AppendResponse(dst []byte, h wire.Head) []byte { return w.Append(dst, h) }
 
-// serve runs the handler for the current frame of the reader.
-func (c *Conn) serve() {
+// serve runs the handler for the current frame of the reader, which has size bytes.
+func (c *Conn) serve(size int) {
 	r := &c.req
-	r.settled, r.answered = false, false
+	r.settled, r.answered, r.deferred, r.size = false, false, false, size
 	if c.draining != nil && c.draining.Load() && c.frame.Version > lastWithoutGoAway && !c.frame.IsOneway() {
 		r.Reply(wire.RespGoAway, "shutting down, use another connection", nil, nil)
 		return
@@ -166,6 +181,9 @@ func (r *Request) run(h Handler) {
 		}
 	}()
 	h(r)
+	if r.deferred && !r.answered {
+		r.c.hold(r.cost())
+	}
 	if !r.settled && !r.f.IsOneway() {
 		r.Reply(wire.RespSystemError, "request was not answered", nil, nil)
 	}

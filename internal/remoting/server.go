@@ -31,6 +31,9 @@ type ServerConfig struct {
 
 	// HandshakeTimeout limits a TLS handshake. Zero means 10 s.
 	HandshakeTimeout time.Duration
+
+	// Guard limits all connections together. Nil means one for this server, with the default limits.
+	Guard *Guard
 }
 
 // Server accepts connections and serves their requests with Config.Handler.
@@ -38,6 +41,7 @@ type Server struct {
 	cfg      *Config
 	tls      *tls.Config
 	tlsOnly  bool
+	guard    *Guard
 	timeout  time.Duration
 	g        *run.Group
 	sweeper  *sweeper
@@ -48,25 +52,28 @@ type Server struct {
 	closed    bool
 	listeners map[net.Listener]struct{}
 	opening   map[net.Conn]struct{} // sockets that may still start a TLS handshake
-	conns     map[*Conn]struct{}
+	conns     map[*Conn]func()      // with the function that gives up its seat
 }
 
 // NewServer returns a server. Call [Server.Serve] to accept connections.
 func NewServer(cfg ServerConfig) *Server {
 	s := &Server{
-		tls: cfg.TLS, tlsOnly: cfg.TLSOnly && cfg.TLS != nil,
+		guard: cfg.Guard, tlsOnly: cfg.TLSOnly && cfg.TLS != nil,
 		timeout:   orDefault(cfg.HandshakeTimeout, 10*time.Second),
 		g:         run.NewGroup(context.Background()),
 		idle:      make(chan struct{}, 1),
 		listeners: make(map[net.Listener]struct{}),
 		opening:   make(map[net.Conn]struct{}),
-		conns:     make(map[*Conn]struct{}),
+		conns:     make(map[*Conn]func()),
 	}
+	if s.guard == nil {
+		s.guard = NewGuard(Limits{})
+	}
+	s.tls = s.withTurns(cfg.TLS)
 	onClose := cfg.OnClose
 	cfg.OnClose = func(c *Conn, err error) {
-		s.mu.Lock()
-		delete(s.conns, c)
-		s.mu.Unlock()
+		s.forget(c)
+		s.guard.penalties.ended(c, err)
 		if s.tls == nil && c.in.atHandshake() {
 			s.cfg.Logger.Warn("client with TLS refused, TLS is disabled", "addr", c.peer)
 		}
@@ -120,8 +127,13 @@ func Accept(ctx context.Context, ln net.Listener, c clock.Clock, log *slog.Logge
 
 // accepted starts a connection. If TLS is enabled, a goroutine reads the first byte before.
 func (s *Server) accepted(raw net.Conn) {
+	leave, ok := s.guard.Admit(raw, s.cfg.Logger)
+	if !ok {
+		return
+	}
+	limitUnsent(raw)
 	if s.tls == nil {
-		s.open(raw, raw, nil)
+		s.open(raw, raw, nil, leave)
 		return
 	}
 	s.mu.Lock()
@@ -130,41 +142,52 @@ func (s *Server) accepted(raw net.Conn) {
 		s.opening[raw] = struct{}{}
 	}
 	s.mu.Unlock()
-	if closed || !s.g.Go(func(ctx context.Context) { s.secure(ctx, raw) }) {
+	if closed || !s.g.Go(func(ctx context.Context) { s.secure(ctx, raw, leave) }) {
+		leave()
 		_ = raw.Close()
 	}
 }
 
 // secure performs the TLS handshake, unless the connection is plain, and starts the connection.
-func (s *Server) secure(ctx context.Context, raw net.Conn) {
+func (s *Server) secure(ctx context.Context, raw net.Conn, leave func()) {
 	nc, first, err := s.handshake(ctx, raw)
 	s.mu.Lock()
 	delete(s.opening, raw)
 	s.mu.Unlock()
 	if err != nil {
+		leave()
 		_ = raw.Close()
 		s.cfg.Logger.Debug("connection refused", "addr", raw.RemoteAddr().String(), "err", err)
 		return
 	}
-	s.open(nc, raw, first)
+	s.open(nc, raw, first, leave)
 }
 
 // open starts a connection whose first bytes may have been read already.
-func (s *Server) open(nc, raw net.Conn, first []byte) {
+func (s *Server) open(nc, raw net.Conn, first []byte, leave func()) {
 	c := newConn(nc, raw, s.cfg, s.sweeper)
+	c.guard, c.relief = s.guard, make(chan struct{}, 1)
+	s.guard.memory.open(c)
 	c.in.prime(first)
 	c.draining, c.idle = &s.draining, s.noteIdle
 	s.mu.Lock()
 	closed := s.closed
-	if !closed {
-		s.conns[c] = struct{}{}
-	}
+	s.conns[c] = leave
 	s.mu.Unlock()
-	if closed {
+	if closed || !c.start(s.g) {
 		c.Close(nil)
-		return
+		s.forget(c)
 	}
-	c.start(s.g)
+}
+
+// forget returns the seat and the memory of a connection that has ended.
+func (s *Server) forget(c *Conn) {
+	s.mu.Lock()
+	leave := s.conns[c]
+	delete(s.conns, c)
+	s.mu.Unlock()
+	leave()
+	s.guard.memory.close(c)
 }
 
 // noteIdle informs Close that a connection has no more requests in handlers.

@@ -240,7 +240,7 @@ func TestOldPeersAreServedWhileDraining(t *testing.T) {
 		defer client.Close()
 		s := NewServer(ServerConfig{Config: Config{Handler: echo}})
 		s.draining.Store(true)
-		s.open(server, server, nil)
+		s.open(server, server, nil, func() {})
 		defer s.Close(context.Background())
 		head := `{"code":310,"flag":0,"language":"JAVA","opaque":1,"version":` + version + `}`
 		b := append([]byte{0, 0, 0, byte(4 + len(head)), 0, 0, 0, byte(len(head))}, head...)

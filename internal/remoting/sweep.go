@@ -221,7 +221,7 @@ func (c *Conn) silentFor(now, began int64) bool {
 	return c.cfg.Silence > 0 && now-st.missing >= int64(c.cfg.Silence-2*tick)
 }
 
-// lookIdle closes the connections on which nothing has moved for too long.
+// lookIdle closes the connections on which nothing has moved, or a frame is incomplete, for too long.
 func (s *sweeper) lookIdle() {
 	s.mu.Lock()
 	conns := make([]*Conn, 0, len(s.all))
@@ -235,12 +235,17 @@ func (s *sweeper) lookIdle() {
 }
 
 func (c *Conn) tickIdle(now int64) {
+	if c.frameAge() >= c.cfg.IdleTimeout {
+		c.fail("read", errSlowFrame)
+		return
+	}
 	st := &c.sweep
 	if m := c.sent.Load() + c.received.Load(); m != st.moved || c.pend.n.Load() > 0 {
 		st.moved, st.movedAt = m, now
 		return
 	}
 	c.out.shrink()
+	c.wasIdle.Store(true)
 	if now-st.movedAt >= int64(c.cfg.IdleTimeout) {
 		c.fail("close", ErrIdle)
 	}

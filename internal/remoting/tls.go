@@ -37,32 +37,8 @@ func (s *Server) handshake(ctx context.Context, raw net.Conn) (net.Conn, []byte,
 		}
 		return raw, first, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
-	nc := tls.Server(&primed{raw, first}, s.tls)
-	if err := nc.HandshakeContext(ctx); err != nil {
-		if ctx.Err() == nil && !hungUp(err) && !errors.Is(err, net.ErrClosed) {
-			s.cfg.Logger.Warn("TLS handshake failed", "addr", raw.RemoteAddr().String(), "err", err)
-		}
-		return nil, nil, err
-	}
-	return nc, nil, nil
-}
-
-// primed is a connection whose first bytes have already been read.
-type primed struct {
-	net.Conn
-	first []byte
-}
-
-// Read implements net.Conn.
-func (p *primed) Read(b []byte) (int, error) {
-	if len(p.first) > 0 {
-		n := copy(b, p.first)
-		p.first = p.first[n:]
-		return n, nil
-	}
-	return p.Conn.Read(b)
+	nc, err := s.acceptTLS(ctx, raw, first)
+	return nc, nil, err
 }
 
 // clientTLS returns the configuration for a connection to addr. Without a ServerName the

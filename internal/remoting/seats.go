@@ -1,0 +1,86 @@
+package remoting
+
+import (
+	"container/list"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// seats limits a number of sockets. One host may take all seats, but has to give them up when
+// others come. So it cannot lock them out, and no limit for each host has to be configured.
+type seats struct {
+	max   int
+	stale time.Duration // from this age the oldest socket of a host loses its seat, before that the newest
+
+	mu    sync.Mutex // guards the fields below
+	taken int
+	hosts map[netip.Addr]*list.List // of *seat, the oldest first
+}
+
+type seat struct {
+	nc    net.Conn
+	host  netip.Addr
+	since time.Time
+	place *list.Element // nil after it was given up
+}
+
+func hostOf(nc net.Conn) netip.Addr { return addrPort(nc.RemoteAddr()).Addr() }
+
+// take gives nc a seat until leave is called. If none is free, it also returns the socket that has
+// lost its seat, which may be nc.
+func (s *seats) take(nc net.Conn, now time.Time) (leave func(), loser net.Conn) {
+	mine := &seat{nc: nc, host: hostOf(nc), since: now}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.add(mine)
+	if s.taken > s.max {
+		lost := s.choose(mine)
+		s.remove(lost)
+		loser = lost.nc
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.remove(mine)
+	}, loser
+}
+
+// choose returns a seat of the host that has the most. The newcomer's host loses a tie.
+func (s *seats) choose(newcomer *seat) *seat {
+	most := s.hosts[newcomer.host]
+	for _, l := range s.hosts {
+		if l.Len() > most.Len() {
+			most = l
+		}
+	}
+	if oldest := most.Front().Value.(*seat); newcomer.since.Sub(oldest.since) >= s.stale {
+		return oldest
+	}
+	return most.Back().Value.(*seat)
+}
+
+func (s *seats) add(x *seat) {
+	if s.hosts == nil {
+		s.hosts = make(map[netip.Addr]*list.List)
+	}
+	if s.hosts[x.host] == nil {
+		s.hosts[x.host] = list.New()
+	}
+	x.place = s.hosts[x.host].PushBack(x)
+	s.taken++
+}
+
+func (s *seats) remove(x *seat) {
+	if x.place == nil {
+		return
+	}
+	l := s.hosts[x.host]
+	l.Remove(x.place)
+	if l.Len() == 0 {
+		delete(s.hosts, x.host)
+	}
+	x.place = nil
+	s.taken--
+}
