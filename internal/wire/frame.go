@@ -75,6 +75,10 @@ func FrameSize(head []byte, limit int) (int, error) {
 	return int(n) + 4, nil
 }
 
+// maxFields limits the extension fields of a header, because a decoded field can be eight times as
+// large as an encoded one. Real headers have a few dozen at most.
+const maxFields = 256
+
 // Field is one extension field of a header.
 type Field struct{ Key, Value []byte }
 
@@ -221,6 +225,9 @@ func (f *Frame) decodeBinary(h []byte) error {
 		}
 		if x.Value, ext, ok = cut32(ext); !ok {
 			return fmt.Errorf("%w: value of extension field %q is cut off", ErrFrame, clip(x.Key))
+		}
+		if len(f.fields) == maxFields {
+			return fmt.Errorf("%w: more than %d extension fields", ErrFrame, maxFields)
 		}
 		f.fields = append(f.fields, x)
 	}

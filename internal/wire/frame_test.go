@@ -253,3 +253,17 @@ func TestParseInt(t *testing.T) {
 		require.False(t, ok, s)
 	}
 }
+
+func TestExtensionFieldsAreLimited(t *testing.T) {
+	for _, encoding := range []Encoding{JSON, Binary} {
+		decode := func(fields int) error {
+			e := Begin(nil, Head{Encoding: encoding})
+			for range fields {
+				e.Int("a", 1)
+			}
+			return new(Frame).Decode(e.Finish(nil))
+		}
+		require.NoError(t, decode(maxFields))
+		require.ErrorIs(t, decode(maxFields+1), ErrFrame)
+	}
+}

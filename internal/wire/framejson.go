@@ -90,6 +90,9 @@ func (f *Frame) parseExt(p *headerParser) error {
 		if x.Value, null, err = p.scalar(); err != nil {
 			return err
 		}
+		if len(f.fields) == maxFields {
+			return fmt.Errorf("more than %d extension fields", maxFields)
+		}
 		if !null {
 			f.fields = append(f.fields, x)
 		}
