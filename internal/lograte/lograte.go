@@ -19,7 +19,9 @@ const (
 	maxInterval = time.Minute
 	// calm is how long a failure must not repeat to count as a new one.
 	calm = 10 * time.Second
-	// maxKinds bounds the memory. Lines of further kinds are not limited.
+	// maxKinds bounds the memory. Beyond it, lines that differ only in their bound
+	// attributes are of one kind, because clients choose some of those. Lines of other
+	// new kinds are not limited.
 	maxKinds = 1000
 )
 
@@ -127,13 +129,17 @@ func (l *limiter) admit(next slog.Handler, bound string, level slog.Level, messa
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := l.kinds[key]
+	if k == nil && !l.room(now) {
+		if bound == "" {
+			return 0, true
+		}
+		key = strings.TrimSuffix(key, bound)
+		k = l.kinds[key]
+	}
 	switch {
 	case l.closed:
 		return 0, true
 	case k == nil || k.over(now):
-		if k == nil && !l.room(now) {
-			return 0, true
-		}
 		if k != nil {
 			suppressed = k.suppressed
 		}

@@ -189,3 +189,14 @@ func TestConcurrentUse(t *testing.T) {
 	h.Close()
 	require.Contains(t, out.take()[0], "failed")
 }
+
+func TestEverNewAttributesDoNotFloodTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, h, out := newLogger(slog.LevelInfo)
+		defer h.Close()
+		for i := range 2 * maxKinds {
+			log.With("group", i).Warn("failure")
+		}
+		require.Len(t, out.take(), maxKinds+1)
+	})
+}
