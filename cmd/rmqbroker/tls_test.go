@@ -96,6 +96,7 @@ func TestClientCertificatesThatAreNotEnforced(t *testing.T) {
 		{"-tls", "disabled", "-tls-client-ca", "ca.pem"},
 		{"-tls-client-ca", "ca.pem", "-c", confFile(t, "tls.server.mode=permissive")},
 		{"-c", confFile(t, "tls.server.need.client.auth=require")},
+		{"-tls", "enforcing", "-c", confFile(t, "tls.server.need.client.auth=require")},
 		{"-tls", "enforcing", "-c", confFile(t, "tls.server.need.client.auth=require\ntls.test.mode.enable=true")},
 	} {
 		o := mustParse(t, append(args, files...)...)

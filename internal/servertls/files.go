@@ -7,56 +7,77 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/clock"
 )
 
-// certFiles is a certificate that is read again when its files change, so that it can be
-// renewed without a restart.
-type certFiles struct {
-	cert, key string
-	log       *slog.Logger
-	current   atomic.Pointer[loaded]
+// renewable is a certificate or a list of issuers that is read again when its files change, so
+// that it can be renewed without a restart.
+type renewable[T any] struct {
+	paths   []string
+	read    func() (T, error)
+	log     *slog.Logger
+	current atomic.Pointer[loaded[T]]
 }
 
-// loaded is a certificate and when the files changed that it was read from.
-type loaded struct {
-	cert    *tls.Certificate
-	changed [2]time.Time
+// loaded is a value and when the files changed that it was read from.
+type loaded[T any] struct {
+	value   T
+	changed []time.Time
 }
 
-func (f *certFiles) changed() (t [2]time.Time) {
-	for i, path := range [...]string{f.cert, f.key} {
+func newRenewable[T any](log *slog.Logger, read func() (T, error), paths ...string) (*renewable[T], error) {
+	r := &renewable[T]{paths: paths, read: read, log: log.With("file", paths[0])}
+	return r, r.load(r.changed())
+}
+
+func (r *renewable[T]) changed() []time.Time {
+	times := make([]time.Time, len(r.paths))
+	for i, path := range r.paths {
 		if info, err := os.Stat(path); err == nil {
-			t[i] = info.ModTime()
+			times[i] = info.ModTime()
 		}
 	}
-	return t
+	return times
 }
 
-func (f *certFiles) load() error {
-	changed := f.changed()
-	cert, err := keyPair(f.cert, f.key)
+func (r *renewable[T]) load(changed []time.Time) error {
+	value, err := r.read()
 	if err == nil {
-		f.current.Store(&loaded{cert, changed})
+		r.current.Store(&loaded[T]{value, changed})
 	}
 	return err
 }
 
-// get returns the certificate for a handshake. The old one stays if the files have
+// get returns the value for a handshake. The old one stays if the files have
 // changed and cannot be used, until they change again.
-func (f *certFiles) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	old := f.current.Load()
-	if changed := f.changed(); changed != old.changed {
-		if err := f.load(); err != nil {
-			f.log.Warn("the new TLS certificate cannot be used, keeping the old one", "err", err)
-			f.current.Store(&loaded{old.cert, changed})
+func (r *renewable[T]) get() T {
+	old := r.current.Load()
+	if changed := r.changed(); !slices.EqualFunc(changed, old.changed, time.Time.Equal) {
+		if err := r.load(changed); err != nil {
+			r.log.Warn("the new TLS certificate cannot be used, keeping the old one", "err", err)
+			r.current.Store(&loaded[T]{old.value, changed})
 		} else {
-			f.log.Info("the TLS certificate was renewed", "file", f.cert)
+			r.log.Info("the TLS certificate was renewed")
 		}
 	}
-	return f.current.Load().cert, nil
+	return r.current.Load().value
+}
+
+// ownCertificate reads a certificate that the server shows. It accepts one that has expired, because
+// peers need not check that.
+func ownCertificate(log *slog.Logger, certPath, keyPath string) (*renewable[*tls.Certificate], error) {
+	return newRenewable(log, func() (*tls.Certificate, error) {
+		cert, err := keyPair(certPath, keyPath)
+		if err == nil && cert.Leaf != nil && clock.Real().Now().After(cert.Leaf.NotAfter) {
+			log.Warn("the TLS certificate has expired, replace its files", "file", certPath, "expired", cert.Leaf.NotAfter)
+		}
+		return cert, err
+	}, certPath, keyPath)
 }
 
 // keyPair reads a certificate and its key.

@@ -2,6 +2,7 @@ package servertls
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -118,14 +119,16 @@ func (s *Settings) Loophole() string {
 		return "plain connections are accepted unless the TLS mode is enforcing"
 	case s.selfSigned():
 		return "none is asked for without tls.server.certPath, or with tls.test.mode.enable"
+	case !s.CheckClients:
+		return "they can make one themselves, because it is not verified without tls.server.authClient=true"
 	}
 	return ""
 }
 
 func (s *Settings) selfSigned() bool { return s.CertPath == "" && s.KeyPath == "" || s.SelfSigned }
 
-// Load reads the files and makes the configuration. The server's certificate is
-// read again when its files change; log gets what is wrong then.
+// Load reads the files and makes the configuration. All but ServerCAPath are
+// read again when they change; log gets what is wrong then.
 func (s *Settings) Load(log *slog.Logger) (Config, error) {
 	var cfg Config
 	if s.Mode != modeDisabled {
@@ -136,7 +139,7 @@ func (s *Settings) Load(log *slog.Logger) (Config, error) {
 		cfg.Accept, cfg.Required = accept, s.Mode == modeEnforcing
 	}
 	if s.Dial || cfg.Required {
-		dial, err := s.dial()
+		dial, err := s.dial(log)
 		if err != nil {
 			return Config{}, err
 		}
@@ -150,11 +153,11 @@ func (s *Settings) accept(log *slog.Logger) (*tls.Config, error) {
 		cfg, err := SelfSigned()
 		return cfg.Accept, err
 	}
-	files := &certFiles{cert: s.CertPath, key: s.KeyPath, log: log}
-	if err := files.load(); err != nil {
+	cert, err := ownCertificate(log, s.CertPath, s.KeyPath)
+	if err != nil {
 		return nil, err
 	}
-	cfg := &tls.Config{GetCertificate: files.get}
+	cfg := &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return cert.get(), nil }}
 	switch s.ClientAuth {
 	case authOptional:
 		cfg.ClientAuth = tls.RequestClientCert
@@ -167,14 +170,26 @@ func (s *Settings) accept(log *slog.Logger) (*tls.Config, error) {
 			cfg.ClientAuth = tls.RequireAndVerifyClientCert
 		}
 	}
-	var err error
 	if s.CheckClients {
-		cfg.ClientCAs, err = issuers(s.ClientCAPath)
+		return withClientIssuers(cfg, s.ClientCAPath, log)
 	}
-	return cfg, err
+	return cfg, nil
 }
 
-func (s *Settings) dial() (cfg *tls.Config, err error) {
+// withClientIssuers returns cfg with the issuers that a file has at the time of each handshake.
+func withClientIssuers(cfg *tls.Config, path string, log *slog.Logger) (*tls.Config, error) {
+	current, err := newRenewable(log, func() (*x509.CertPool, error) { return issuers(path) }, path)
+	if err != nil {
+		return nil, err
+	}
+	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		c := cfg.Clone()
+		c.ClientCAs = current.get()
+		return c, nil
+	}}, nil
+}
+
+func (s *Settings) dial(log *slog.Logger) (cfg *tls.Config, err error) {
 	cfg = &tls.Config{InsecureSkipVerify: !s.CheckServers}
 	if s.CheckServers {
 		if cfg.RootCAs, err = issuers(s.ServerCAPath); err != nil {
@@ -186,11 +201,11 @@ func (s *Settings) dial() (cfg *tls.Config, err error) {
 		certPath, keyPath = s.CertPath, s.KeyPath
 	}
 	if certPath != "" || keyPath != "" {
-		cert, err := keyPair(certPath, keyPath)
+		cert, err := ownCertificate(log, certPath, keyPath)
 		if err != nil {
 			return nil, err
 		}
-		cfg.Certificates = []tls.Certificate{*cert}
+		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert.get(), nil }
 	}
 	return cfg, nil
 }

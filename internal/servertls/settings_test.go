@@ -195,3 +195,21 @@ func TestRenewedCertificate(t *testing.T) {
 	require.NoError(t, handshake(t, cfg.Accept, next))
 	require.Error(t, handshake(t, cfg.Accept, old))
 }
+
+func TestRenewedClientCertificateAndIssuer(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "x")
+	cert, key := filepath.Join(dir, "x.pem"), filepath.Join(dir, "x.key")
+	s := Settings{Mode: modeEnforcing, CertPath: cert, KeyPath: key, ClientAuth: authRequire, CheckClients: true, ClientCAPath: cert}
+	cfg, err := s.Load(slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	pair, err := keyPair(cert, key)
+	require.NoError(t, err)
+	old := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*pair}}
+	require.NoError(t, handshake(t, cfg.Accept, old))
+
+	write(t, dir, "x")
+	require.NoError(t, os.Chtimes(cert, time.Time{}, time.Now().Add(time.Minute)))
+	require.NoError(t, handshake(t, cfg.Accept, cfg.Dial))
+	require.ErrorContains(t, handshake(t, cfg.Accept, old), "unknown authority")
+}
