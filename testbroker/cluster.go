@@ -96,6 +96,10 @@ func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 			return nil, err
 		}
 	}
+	if cfg.clientCerts {
+		accept, dial := cfg.servers.Accept, cfg.servers.Dial
+		accept.ClientAuth, accept.ClientCAs, dial.Certificates = tls.RequireAndVerifyClientCert, dial.RootCAs, accept.Certificates
+	}
 	logs := lograte.New(cfg.logger.Handler(), slog.LevelDebug, slog.LevelInfo)
 	cfg.logger = slog.New(logs)
 	c := &Cluster{cfg: cfg, tb: tb, topics: cfg.topics, turn: make(chan struct{}, 1), net: loopback{}, logs: logs}
@@ -230,7 +234,7 @@ func (c *Cluster) Brokers() []string {
 }
 
 // TLSConfig returns the configuration that clients need with the option
-// [TLS], and nil without it. Each call returns a new copy.
+// [TLS] or [MutualTLS], and nil without them. Each call returns a new copy.
 func (c *Cluster) TLSConfig() *tls.Config { return c.cfg.servers.Dial.Clone() }
 
 // Dial connects to a server of the cluster. With [Virtual] there is no other

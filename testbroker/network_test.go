@@ -60,6 +60,17 @@ func TestTLS(t *testing.T) {
 	})
 }
 
+func TestMutualTLS(t *testing.T) {
+	c := testbroker.New(t, testbroker.MutualTLS(), testbroker.Topic("T", 1), testbroker.Logger(slog.New(slog.DiscardHandler)))
+	require.NoError(t, c.Client(t).Ping(t.Context()))
+
+	anonymous := c.TLSConfig()
+	anonymous.Certificates = nil
+	err := c.Client(t, rocketmq.WithTLS(anonymous)).Ping(t.Context())
+	require.ErrorIs(t, err, rocketmq.ErrConnection)
+	require.ErrorContains(t, err, "check Certificates")
+}
+
 // Clients without TLS are rejected, and the log says why.
 func TestTLSIsRequired(t *testing.T) {
 	var log syncBuilder

@@ -29,7 +29,7 @@ type config struct {
 	syncFlush            bool
 	clock                *clock.Manual // nil: the machine's
 	virtual              bool
-	tls                  bool
+	tls, clientCerts     bool
 	servers              servertls.Config // set by the start if tls is on
 	checkAfter           time.Duration    // of transactions; 0: the broker's default
 	checkEvery           time.Duration
@@ -125,6 +125,10 @@ func Virtual() Option { return func(c *config) { c.virtual = true } }
 // is created at the start. [Cluster.ClientOptions] include it; see also
 // [Cluster.TLSConfig].
 func TLS() Option { return func(c *config) { c.tls = true } }
+
+// MutualTLS is like [TLS], but the servers also refuse clients without the certificate
+// that [Cluster.ClientOptions] and [Cluster.TLSConfig] include.
+func MutualTLS() Option { return func(c *config) { c.tls, c.clientCerts = true, true } }
 
 // TransactionCheckAfter sets how long brokers wait before they first ask a producer about an
 // undecided transaction. Zero means the default of 6 seconds, like transactionTimeOut of Apache
