@@ -24,6 +24,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	task "github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -156,10 +157,11 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	}
 	cfg.Signer = o.access.Signer(cfg.Access)
 	cfg.Logger = log.With("server", "broker")
+	cfg.Guard = remoting.NewGuard(cfg.Limits) // both servers use the files and the memory of one process
 	if o.namesrvListen != "" {
 		n.namesrv, err = namesrv.Start(ctx, namesrv.Config{
 			Addr: o.namesrvListen, ConfigPath: filepath.Join(dir, "namesrv", "kvConfig.json"),
-			TLS: cfg.TLS, Access: cfg.Access, Logger: log.With("server", "namesrv"),
+			TLS: cfg.TLS, Guard: cfg.Guard, Access: cfg.Access, Logger: log.With("server", "namesrv"),
 		})
 		if err != nil {
 			return nil, err

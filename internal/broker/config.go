@@ -101,7 +101,7 @@ type Config struct {
 	ServerSideReset    bool          // useServerSideResetOffset: a reset is announced in answers to pulls; otherwise the members are notified
 	RetryTopicV2       bool          // enableRetryTopicV2: POP retry topics are %RETRY%group+topic
 	IdleTimeout        time.Duration // serverChannelMaxIdleTimeSeconds
-	MaxFrame           int           // bytes; 0: 16 MiB
+	MaxFrame           int           // maxFrameSize, bytes: the largest request or response
 
 	InSyncReplicas int           // inSyncReplicas: how many brokers, including the master, must have a message before a SyncMaster answers; 0: as in Apache 4.9, see [SyncMaster]
 	SlaveTimeout   time.Duration // slaveTimeout: how long a SyncMaster waits for slaves
@@ -125,6 +125,11 @@ type Config struct {
 	Access *acl.Engine
 	// Signer, if not nil, signs the requests to name servers and other brokers.
 	Signer wire.Signer
+
+	// Limits apply to the connections of all clients together (maxConnections, maxNetworkMemory).
+	Limits remoting.Limits
+	// Guard enforces Limits. Set it to share them with other servers of the process.
+	Guard *remoting.Guard
 
 	// Clock is used for store times, delays, long polls, locks and periodic work. The
 	// default is the system clock.
@@ -182,6 +187,11 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.TimerLogFileSize, 100<<20)
 	def(&c.ShortPolling, time.Second)
 	def(&c.IdleTimeout, remoting.DefaultIdleTimeout)
+	def(&c.MaxFrame, wire.DefaultMaxFrame)
+	c.Limits = c.Limits.WithDefaults()
+	if c.Guard == nil {
+		c.Guard = remoting.NewGuard(c.Limits)
+	}
 	c.Store = storeDefaults(c.Store)
 	if disk, ok := c.Store.FS.(*mfile.OSFiles); ok && c.Access != nil { // the files have passwords
 		disk.KeepPrivate()

@@ -121,7 +121,7 @@ func (b *Broker) serve(l *listeners) error {
 }
 
 func (b *Broker) serveWith(m *remoting.Mux, ln net.Listener) error {
-	s := remoting.NewServer(remoting.ServerConfig{TLS: b.cfg.TLS.Accept, TLSOnly: b.cfg.TLS.Required, Config: remoting.Config{
+	s := remoting.NewServer(remoting.ServerConfig{TLS: b.cfg.TLS.Accept, TLSOnly: b.cfg.TLS.Required, Guard: b.cfg.Guard, Config: remoting.Config{
 		MaxFrame: b.cfg.MaxFrame, IdleTimeout: b.cfg.IdleTimeout, Handler: b.gate().Guard(m.Serve), OnRefusal: b.onRefusal, OnClose: b.disconnected, Logger: b.log,
 	}})
 	b.servers = append(b.servers, s)

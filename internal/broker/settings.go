@@ -118,6 +118,9 @@ func settings() []setting {
 			c.IdleTimeout = time.Duration(n) * time.Second
 			return err
 		}},
+		atLeast(16, "maxConnections", func(c *Config) *int { return &c.Limits.Connections }),
+		atLeast(64<<20, "maxNetworkMemory", func(c *Config) *int64 { return &c.Limits.Memory }),
+		atLeast(1<<20, "maxFrameSize", func(c *Config) *int { return &c.MaxFrame }),
 		text("storePathRootDir", func(c *Config) *string { return &c.Store.Dir }),
 		number("mappedFileSizeCommitLog", func(c *Config) *int64 { return &c.Store.CommitLogFileSize }),
 		number("mappedFileSizeConsumeQueue", func(c *Config) *int64 { return &c.Store.ConsumeQueueFileSize }),
@@ -272,6 +275,21 @@ func number[T int | int32 | int64](key string, field func(*Config) *T) setting {
 		}
 		*field(c) = T(n)
 		return err
+	}}
+}
+
+// atLeast is a limit that would make the broker useless below a minimum, for example if it is given
+// in the wrong unit.
+func atLeast[T int | int64](minimum T, key string, field func(*Config) *T) setting {
+	s := number(key, field)
+	return setting{key, s.get, func(c *Config, v string) error {
+		if err := s.set(c, v); err != nil {
+			return err
+		}
+		if n := *field(c); n != 0 && n < minimum {
+			return fmt.Errorf("it must be at least %d, or 0 for the default", minimum)
+		}
+		return nil
 	}}
 }
 

@@ -62,6 +62,9 @@ type Config struct {
 	// access control is off.
 	Access *acl.Engine
 
+	// Guard limits all connections together. Nil means the default limits.
+	Guard *remoting.Guard
+
 	// Remoting holds the limits of connections. The server sets Handler and
 	// OnRefusal, and Logger if that is nil. Its clock is the machine's unless set.
 	Remoting remoting.Config
@@ -168,7 +171,7 @@ func (s *Server) serve(l net.Listener) error {
 			onClose(c, cause)
 		}
 	}
-	s.srv = remoting.NewServer(remoting.ServerConfig{Config: rc, TLS: s.cfg.TLS.Accept, TLSOnly: s.cfg.TLS.Required})
+	s.srv = remoting.NewServer(remoting.ServerConfig{Config: rc, TLS: s.cfg.TLS.Accept, TLSOnly: s.cfg.TLS.Required, Guard: s.cfg.Guard})
 	return s.srv.Serve(l)
 }
 

@@ -24,6 +24,9 @@ const maxQueued = 32 << 20
 // the buffers of the system. A follower that hangs can delay the leader once, by at most 100 ms.
 const directBytes = 192 << 10
 
+// maxConnections limits the connections to the port for members.
+const maxConnections = 128
+
 var errNotConnected = errors.New("not connected")
 
 func (n *Node) openTransport() {
@@ -34,7 +37,8 @@ func (n *Node) openTransport() {
 		HighWater: maxQueued, MaxOutput: math.MaxInt32, ReadBuffer: 2 * batchBytes,
 	}
 	pause := retry.Policy{Min: n.tickInterval(), Max: n.tickInterval()}
-	n.server = remoting.NewServer(remoting.ServerConfig{Config: cfg, TLS: n.cfg.TLS.Accept, TLSOnly: n.cfg.TLS.Required})
+	guard := remoting.NewGuard(remoting.Limits{Connections: maxConnections, Memory: int64(cfg.MaxFrame) + 2*maxQueued})
+	n.server = remoting.NewServer(remoting.ServerConfig{Config: cfg, TLS: n.cfg.TLS.Accept, TLSOnly: n.cfg.TLS.Required, Guard: guard})
 	n.pool = remoting.NewPool(remoting.PoolConfig{
 		Config: cfg, Dial: n.cfg.Dial, TLS: n.cfg.TLS.Dial, ConnectTimeout: n.helloTimeout(), Backoff: pause, Reconnect: pause,
 	})

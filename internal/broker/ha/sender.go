@@ -109,15 +109,20 @@ func NewSender(cfg SenderConfig) *Sender {
 	return &Sender{cfg: cfg, g: run.NewGroup(context.Background()), peers: peers{logged: map[string][]string{}, ahead: map[logEnd]struct{}{}}}
 }
 
+// maxConnections limits the connections of a listener.
+const maxConnections = 128
+
 // Serve accepts replicas on ln in the background. It can be called for several listeners.
 // The sender closes ln. If the sender is already closed, Serve returns [ErrClosed].
 func (s *Sender) Serve(ln net.Listener) error {
 	s.mu.Lock()
 	s.listeners = append(s.listeners, ln)
 	s.mu.Unlock()
+	guard := remoting.NewGuard(remoting.Limits{Connections: maxConnections})
 	accept := func(ctx context.Context) {
 		remoting.Accept(ctx, ln, s.cfg.Liveness, s.cfg.Logger, func(c net.Conn) {
-			if !s.g.Go(func(ctx context.Context) { s.serve(ctx, c) }) {
+			leave, ok := guard.Admit(c, s.cfg.Logger)
+			if ok && !s.g.Go(func(ctx context.Context) { defer leave(); s.serve(ctx, c) }) {
 				_ = c.Close()
 			}
 		})

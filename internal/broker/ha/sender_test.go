@@ -327,3 +327,18 @@ func TestSenderConfig(t *testing.T) {
 	require.Equal(t, maxBatchBytes, cfg.BatchBytes)
 	require.Equal(t, DefaultBatchBytes, SenderConfig{}.withDefaults().BatchBytes)
 }
+
+func TestConnectionsAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var n network
+		defer n.serve(t, SenderConfig{Log: &memoryLog{}}).Close()
+		for range maxConnections {
+			defer n.dial(t).Close()
+		}
+		c, began := n.dial(t), time.Now()
+		defer c.Close()
+		_, err := c.Read(make([]byte, 1))
+		require.Error(t, err)
+		require.Zero(t, time.Since(began))
+	})
+}
