@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/journal"
 	"github.com/gorocketmq/rocketmq/internal/broker/locks"
 	"github.com/gorocketmq/rocketmq/internal/broker/longpoll"
+	"github.com/gorocketmq/rocketmq/internal/broker/stats"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/filter/sql92"
@@ -41,7 +42,7 @@ type core struct {
 	clients     *clients.Manager
 	locks       *locks.Table
 	polls       *longpoll.Table // pulls that wait for messages
-	stats       stats
+	stats       stats.Broker
 	expressions sql92.Cache
 	replies     atomic.Int32 // on their way to clients
 
@@ -85,6 +86,7 @@ func newCore(cfg *Config, log *slog.Logger, id identity, st *store.Store) (*core
 
 // start starts what runs in the background until stop.
 func (b *core) start() {
+	b.stats.Tick(b.clock.Now())
 	b.saver.Start(b.clock.Now())
 	b.announcer.start()
 	b.polls.Start()
@@ -102,7 +104,7 @@ func (b *core) stop() {
 	b.registrar.close()
 }
 
-// runPeriodicTasks takes samples for the statistics, looks for pulls to answer, asks for
+// runPeriodicTasks maintains the statistics, looks for pulls to answer, asks for
 // tables to be saved, and removes clients that have gone silent.
 func (b *core) runPeriodicTasks(ctx context.Context, tick clock.Ticker) {
 	defer tick.Stop()
@@ -112,6 +114,7 @@ func (b *core) runPeriodicTasks(ctx context.Context, tick clock.Ticker) {
 	}
 	recheck := b.clock.Now()
 	expire := recheck
+	var pruner statsPruner
 	for {
 		select {
 		case <-tick.C():
@@ -119,7 +122,7 @@ func (b *core) runPeriodicTasks(ctx context.Context, tick clock.Ticker) {
 			return
 		}
 		now := b.clock.Now()
-		b.stats.tick(now)
+		b.stats.Tick(now)
 		b.saver.Tick(now)
 		if now.Sub(recheck) >= recheckEvery {
 			recheck = now
@@ -128,6 +131,7 @@ func (b *core) runPeriodicTasks(ctx context.Context, tick clock.Ticker) {
 		if now.Sub(expire) >= 10*time.Second {
 			expire = now
 			b.expireClients()
+			pruner.prune(b)
 		}
 	}
 }

@@ -326,7 +326,7 @@ func (f *faultyPuts) set(topic string, s store.Status) {
 // faulty replaces the delay service by one whose writes can fail.
 func faulty(t *testing.T, b *Broker) *faultyPuts {
 	b.delays.Stop()
-	cfg := b.delayConfig()
+	cfg := b.delayConfig(b.putDelayed)
 	f := &faultyPuts{put: cfg.Put, fault: map[string]store.PutResult{}}
 	cfg.Put = f.Put
 	b.delays = delay.NewLevels(cfg, b.cfg.Store.DelayLevels, b.levels)

@@ -18,12 +18,8 @@ import (
 //
 // Answers: 0 with the 56 bytes; 1 without timers.
 
-func (b *core) delayConfig() delay.Config {
-	return delay.Config{Clock: b.clock, Log: b.log, Store: b.store, Put: func(m *store.Message) store.PutResult {
-		res, _ := b.store.Put(m, nil)
-		b.stats.countPut(res)
-		return res
-	}}
+func (b *core) delayConfig(put func(*store.Message) store.PutResult) delay.Config {
+	return delay.Config{Clock: b.clock, Log: b.log, Store: b.store, Put: put}
 }
 
 func (b *core) timerConfig() delay.TimerConfig {

@@ -29,11 +29,11 @@ type master struct {
 
 // newMaster returns services that are stopped.
 func newMaster(c *core) (*master, error) {
-	timers, err := delay.OpenTimers(c.delayConfig(), c.timerConfig(), c.timed)
+	timers, err := delay.OpenTimers(c.delayConfig(c.putTimed), c.timerConfig(), c.timed)
 	if err != nil {
 		return nil, err
 	}
-	delays := delay.NewLevels(c.delayConfig(), c.cfg.Store.DelayLevels, c.levels)
+	delays := delay.NewLevels(c.delayConfig(c.putDelayed), c.cfg.Store.DelayLevels, c.levels)
 	m := &master{
 		core: c, delays: delays, timers: timers,
 		pop: newPop(c), trans: newTrans(c, delays, timers), requests: run.NewGate(),
@@ -96,6 +96,9 @@ func (m *master) arrived(a store.Arrival) {
 		m.trans.Arrived()
 	case wire.TopicTimer:
 		m.timers.Arrived()
+		if m.requests.IsOpen() {
+			m.countTimer(a.Properties)
+		}
 	}
 }
 

@@ -97,6 +97,7 @@ func (b *Broker) routes() []served {
 		{wire.ReqUpdateBrokerConfig, worker, b.handleUpdateConfig},
 		{wire.ReqGetBrokerConfig, worker, b.handleBrokerConfig},
 		{wire.ReqGetBrokerRuntimeInfo, worker, b.handleRuntimeInfo},
+		{wire.ReqViewBrokerStatsData, worker, b.handleStats},
 		{wire.ReqGetBrokerHAStatus, worker, b.handleHAStatus},
 		{wire.ReqNotifyMinBrokerIDChange, reader, b.handleNewMaster},
 		{wire.ReqGetElectionStatus, worker, b.handleElectionStatus},

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/gorocketmq/rocketmq/internal/broker/pop"
+	"github.com/gorocketmq/rocketmq/internal/broker/stats"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/filter"
@@ -73,7 +74,16 @@ func (h popHost) DeadLetters(group string) *topics.Topic { return h.b.deadLetter
 func (h popHost) Confirm(r *remoting.Request, ext wire.ExtEncoder) { h.b.confirm(r, ext, nil) }
 
 // CountPut implements pop.Host.
-func (h popHost) CountPut(res store.PutResult) { h.b.stats.countPut(res) }
+func (h popHost) CountPut(topic []byte, res store.PutResult) {
+	h.b.countPut(h.b.topics.Get(topic), stats.Normal, 1, &res)
+}
 
 // CountGot implements pop.Host.
-func (h popHost) CountGot(n, bytes int64) { h.b.stats.got(n, bytes) }
+func (h popHost) CountGot(t *topics.Topic, group string, n, bytes int64) {
+	h.b.countGot(t, group, n, bytes)
+}
+
+// CountFailure implements pop.Host.
+func (h popHost) CountFailure(topic, group string, dead bool) {
+	h.b.countFailure(failure{h.b.topics.Lookup(topic), group, dead})
+}

@@ -83,6 +83,7 @@ func (b *Broker) consumeStats(group string, names ...string) wire.ConsumeStats {
 		if t == nil {
 			continue
 		}
+		out.TPS += b.consumeRate(t, group)
 		for id := range t.ReadQueues {
 			out.Offsets[wire.MessageQueue{Topic: name, Broker: b.cfg.Name, QueueID: id}] = b.queueProgress(group, name, id)
 		}

@@ -177,9 +177,11 @@ func (op *pullOp) read(conn *remoting.Conn, held bool) {
 		return
 	}
 	var res store.GetResult
+	timing := b.stats.GetLatency.Begin(b.cfg.Liveness)
 	op.buf, res = b.store.Get(op.buf, store.GetRequest{
 		Topic: req.Topic, QueueID: req.QueueID, Offset: req.Offset, MaxMsgs: req.MaxMsgs, Filter: &op.want,
 	})
+	b.stats.GetLatency.End(b.cfg.Liveness, timing)
 	op.code, op.remark = pullCode(res.Status, req.Offset), res.Status.String()
 	op.resp.NextOffset, op.resp.MinOffset, op.resp.MaxOffset = res.NextOffset, res.MinOffset, res.MaxOffset
 	if b.current().SlaveRead {
@@ -192,9 +194,9 @@ func (op *pullOp) read(conn *remoting.Conn, held bool) {
 		op.keepOffset(&res)
 	}
 	if op.code == wire.RespSuccess {
-		b.stats.got(int64(res.Count), int64(len(op.buf)))
+		b.countGot(op.topic, op.group.Name, int64(res.Count), int64(len(op.buf)))
 	} else {
-		b.stats.getMissed.Add(1)
+		b.stats.Missed.Add(b.clock.Now().UnixMilli(), 1, 0)
 	}
 }
 

@@ -143,12 +143,11 @@ func (op *replyOp) pushed(fault string) {
 // Stored implements store.Waiter. The client may have received the reply even if it could not be
 // stored.
 func (op *replyOp) Stored(res store.PutResult) {
+	op.count(&res)
 	if res.Status.Stored() {
 		op.resp.OffsetMsgID = wire.AppendOffsetMsgID(nil, op.b.host, res.PhyOffset)
 		op.resp.QueueOffset = res.QueueOffset
-		op.b.stats.put(1, res.End-res.PhyOffset)
 	} else {
-		op.b.stats.putFailed.Add(1)
 		op.b.log.Warn("reply not stored", "client", op.to, "reason", op.reason(res))
 	}
 	op.stepDone()

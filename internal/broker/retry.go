@@ -38,6 +38,10 @@ func (op *sendOp) retry(t *topics.Topic) bool {
 		op.msg.Topic, op.msg.QueueID = []byte(letters.Name), 0
 		op.dead, op.early = true, op.early || letters.Unlisted
 	}
+	op.failure = failure{}
+	if !again {
+		op.failure = b.failureOf(op.req.Properties, group, op.dead)
+	}
 	return true
 }
 

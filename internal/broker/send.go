@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/stats"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -49,6 +50,12 @@ type sendOp struct {
 	ids     []byte // offset ids of the answer
 	handle  []byte // for recalling a timer message
 	phy     []int64
+
+	// For the statistics.
+	topic   *topics.Topic // in which the message is stored
+	kind    stats.Kind
+	failure failure // if retried
+	timing  stats.Timing
 }
 
 var _ store.Waiter = (*sendOp)(nil)
@@ -64,6 +71,7 @@ func (b *Broker) handleSend(r *remoting.Request) {
 		op.msg.Body = f.Body
 		var res store.PutResult
 		later := false
+		op.timing = b.stats.PutLatency.Begin(b.cfg.Liveness)
 		if op.batch {
 			res, later = b.store.PutBatch(&op.msg, op.phy[:0], op)
 		} else {
@@ -165,7 +173,7 @@ func (op *sendOp) check() bool {
 		return op.fail(wire.RespInvalidParameter, "queue "+strconv.Itoa(int(req.QueueID))+" is out of range: topic "+t.Name+
 			" has "+strconv.Itoa(int(t.ReadQueues))+" read and "+strconv.Itoa(int(t.WriteQueues))+" write queues")
 	}
-	op.msg.Topic = req.Topic
+	op.topic, op.msg.Topic = t, req.Topic
 	op.msg.QueueID = req.QueueID
 	if req.QueueID < 0 {
 		op.msg.QueueID = rand.Int32N(max(t.WriteQueues, 1))
@@ -227,18 +235,16 @@ func (b *core) createTopic(name string, queues, perm, sysFlag int32) *topics.Top
 
 // stored sets the answer according to the store's result.
 func (op *sendOp) stored(res store.PutResult) {
+	op.count(&res)
 	op.code, op.remark = sendCode(res.Status), ""
 	if !res.Status.Stored() {
-		op.b.stats.putFailed.Add(1)
 		op.remark = op.reason(res)
 		return
 	}
 	b := op.b
-	n := int64(1)
 	op.ids = op.ids[:0]
 	if op.batch {
 		op.phy = res.PhyOffsets
-		n = int64(len(op.phy))
 		for i, phy := range op.phy {
 			if i > 0 {
 				op.ids = append(op.ids, ',')
@@ -248,10 +254,19 @@ func (op *sendOp) stored(res store.PutResult) {
 	} else {
 		op.ids = wire.AppendOffsetMsgID(op.ids, b.host, res.PhyOffset)
 	}
-	b.stats.put(n, res.End-res.PhyOffset)
 	op.resp = wire.SendResponse{
 		OffsetMsgID: op.ids, QueueID: op.queueID, QueueOffset: res.QueueOffset, TransactionID: op.tx,
 		Region: b.region, TraceOn: b.cfg.TraceOn, RecallHandle: op.handle,
+	}
+}
+
+// count updates the statistics.
+func (op *sendOp) count(res *store.PutResult) {
+	b := op.b
+	b.stats.PutLatency.End(b.cfg.Liveness, op.timing)
+	b.countPut(op.topic, op.kind, int64(max(len(res.PhyOffsets), 1)), res)
+	if op.retried && res.Status.Stored() {
+		b.countFailure(op.failure)
 	}
 }
 

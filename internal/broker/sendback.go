@@ -6,7 +6,9 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
+	"github.com/gorocketmq/rocketmq/internal/broker/stats"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
+	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -44,6 +46,11 @@ type sendBackOp struct {
 	b       *Broker
 	replier remoting.Replier
 	early   bool // the name servers may not know the topic yet, so the answer has to wait
+
+	// For the statistics.
+	topic   *topics.Topic // in which the copy is stored
+	kind    stats.Kind
+	failure failure
 }
 
 func (b *Broker) handleSendBack(r *remoting.Request) {
@@ -96,7 +103,8 @@ func (b *Broker) handleSendBack(r *remoting.Request) {
 		m.Body = []byte{}
 	}
 	m.Properties = sentBack(&rec)
-	if req.DelayLevel < 0 || rec.ReconsumeTimes >= limit {
+	dead := req.DelayLevel < 0 || rec.ReconsumeTimes >= limit
+	if dead {
 		t = b.deadLetters(g.Name)
 		m.Topic, m.QueueID, op.early = []byte(t.Name), 0, t.Unlisted
 		m.Properties = wire.AppendProperty(wire.Properties(m.Properties).Without(nil, wire.PropDelay), wire.PropDelay, "0")
@@ -106,7 +114,9 @@ func (b *Broker) handleSendBack(r *remoting.Request) {
 			level = 3 + int64(rec.ReconsumeTimes)
 		}
 		b.delays.Park(nil, &m, level)
+		op.kind = stats.Delayed
 	}
+	op.topic, op.failure = b.topics.Get(m.Topic), b.failureOf(m.Properties, g.Name, dead)
 	if res, later := b.store.Put(&m, op); !later {
 		op.Stored(res)
 	}
@@ -114,7 +124,10 @@ func (b *Broker) handleSendBack(r *remoting.Request) {
 
 // Stored implements store.Waiter.
 func (op *sendBackOp) Stored(res store.PutResult) {
-	op.b.stats.countPut(res)
+	op.b.countPut(op.topic, op.kind, 1, &res)
+	if res.Status.Stored() {
+		op.b.countFailure(op.failure)
+	}
 	switch res.Status {
 	case store.PutOK, store.FlushSlaveTimeout, store.SlaveNotAvailable: // another copy would not help the slaves
 		answer := func() { op.replier.Reply(wire.RespSuccess, "", nil, nil) }

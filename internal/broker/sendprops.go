@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
+	"github.com/gorocketmq/rocketmq/internal/broker/stats"
 	"github.com/gorocketmq/rocketmq/internal/broker/trans"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -12,6 +13,7 @@ type propScan struct {
 	id     []byte // UNIQ_KEY
 	half   bool   // TRAN_MSG=true
 	group  bool   // PGROUP is set
+	fifo   bool   // has a sharding key
 	level  int64  // DELAY
 	bad    bool   // DELAY is not a number
 	timer  delay.Time
@@ -29,6 +31,8 @@ func scan(p wire.Properties) (s propScan) {
 			s.half = wire.ParseBool(v)
 		case wire.PropProducerGroup:
 			s.group = len(v) > 0
+		case wire.PropShardingKey:
+			s.fifo = true
 		case wire.PropWait:
 			s.noWait = !wire.ParseBool(v)
 		case wire.PropDelay:
@@ -110,12 +114,28 @@ func (op *sendOp) prepare(r *remoting.Request) bool {
 			op.handle = h.Append(op.handle)
 		}
 	}
+	op.kind = kindOf(half, level > 0 || timer, s.fifo)
+	if op.dead || half || level > 0 || timer {
+		op.topic = b.topics.Get(op.msg.Topic)
+	}
 	op.msg.NoWait = s.noWait
 	op.msg.Flag = req.Flag
 	op.msg.ReconsumeTimes = req.ReconsumeTimes
 	op.msg.BornTime = req.BornTime
 	op.msg.BornHost = b.bornHost(r.Conn())
 	return true
+}
+
+func kindOf(half, delayed, fifo bool) stats.Kind {
+	switch {
+	case half:
+		return stats.Transactional
+	case delayed:
+		return stats.Delayed
+	case fifo:
+		return stats.FIFO
+	}
+	return stats.Normal
 }
 
 // appendStored appends the client's properties and a separator, without those that only the

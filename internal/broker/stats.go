@@ -1,83 +1,80 @@
 package broker
 
 import (
-	"strconv"
-	"sync"
-	"sync/atomic"
+	"strings"
 	"time"
 
-	"github.com/gorocketmq/rocketmq/internal/broker/store"
+	"github.com/gorocketmq/rocketmq/internal/broker/stats"
+	"github.com/gorocketmq/rocketmq/internal/broker/topics"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// stats counts messages. Counting needs no lock; rates are computed from one sample per second.
-type stats struct {
-	putCount, putBytes, putFailed atomic.Int64
-	getCount, getBytes, getMissed atomic.Int64
-	getFound                      atomic.Int64 // pulls answered with messages
+// Statistics: VIEW_BROKER_STATS_DATA (315). Fields read: statsName, statsKey.
+//
+// Answers: 0; 1 malformed, or nothing was counted under that name and key.
+//
+// Unlike Apache: the periods end now, not at the last sample, which may be an hour old.
 
-	mu      sync.Mutex // guards the ring
-	ring    [601]sample
-	samples int // since the start
+// counter is a stats.Meter or a stats.Topic.
+type counter interface {
+	Total() stats.Count
+	Last(time.Time, stats.Period) stats.Growth
 }
 
-// sample has the counters at one moment.
-type sample struct {
-	at                      time.Time
-	put, got, found, missed int64
-}
-
-func (s *stats) put(n, bytes int64) {
-	s.putCount.Add(n)
-	s.putBytes.Add(bytes)
-}
-
-// countPut counts a single message that was stored, or could not be.
-func (s *stats) countPut(res store.PutResult) {
-	if res.Status.Stored() {
-		s.put(1, res.End-res.PhyOffset)
-	} else {
-		s.putFailed.Add(1)
+func (b *Broker) handleStats(r *remoting.Request) {
+	var req wire.StatsRequest
+	if malformed(r, req.DecodeExt(r.Frame())) {
+		return
 	}
-}
-
-func (s *stats) got(n, bytes int64) {
-	s.getFound.Add(1)
-	s.getCount.Add(n)
-	s.getBytes.Add(bytes)
-}
-
-func (s *stats) sample(now time.Time) sample {
-	return sample{now, s.putCount.Load(), s.getCount.Load(), s.getFound.Load(), s.getMissed.Load()}
-}
-
-// tick records a sample. It is called about once a second.
-func (s *stats) tick(now time.Time) {
-	x := s.sample(now)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ring[s.samples%len(s.ring)] = x
-	s.samples++
-}
-
-// rates returns the growth of a value per second over about the last 10, 60 and 600 seconds, in
-// the format of clusterList and the dashboard.
-func (s *stats) rates(now time.Time, value func(sample) int64) string {
-	cur := s.sample(now)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var b []byte
-	for i, span := range [...]int{10, 60, 600} {
-		if i > 0 {
-			b = append(b, ' ')
-		}
-		rate := 0.0
-		if s.samples > 0 {
-			old := s.ring[(s.samples-min(span, s.samples, len(s.ring)))%len(s.ring)]
-			if d := now.Sub(old.at).Seconds(); d > 0 {
-				rate = float64(value(cur)-value(old)) / d
-			}
-		}
-		b = strconv.AppendFloat(b, rate, 'f', 1, 64)
+	c := b.counterOf(req)
+	if c == nil || c.Total().Messages == 0 {
+		r.Reply(wire.RespSystemError, "The stats <"+req.Name+"> <"+req.Key+"> not exist", nil, nil)
+		return
 	}
-	return string(b)
+	now, bytes := b.clock.Now(), req.Name == wire.StatsTopicPutSize || req.Name == wire.StatsGroupGetSize
+	body := wire.BrokerStats{
+		Minute: statsItem(c.Last(now, stats.Minute), bytes),
+		Hour:   statsItem(c.Last(now, stats.Hour), bytes),
+		Day:    statsItem(c.Last(now, stats.Day), bytes),
+	}
+	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
+}
+
+// counterOf returns the counter that a request names, or nil.
+func (b *Broker) counterOf(req wire.StatsRequest) counter {
+	topic, group, _ := strings.Cut(req.Key, "@")
+	switch t := b.topics.Lookup(topic); {
+	case req.Name == wire.StatsBrokerPutNums && req.Key == b.cfg.Cluster:
+		return &b.stats.In
+	case req.Name == wire.StatsBrokerGetNums && req.Key == b.cfg.Cluster:
+		return &b.stats.Out
+	case t == nil:
+		return nil
+	case (req.Name == wire.StatsTopicPutNums || req.Name == wire.StatsTopicPutSize) && req.Key == topic:
+		return t.Stats
+	case req.Name == wire.StatsGroupGetNums || req.Name == wire.StatsGroupGetSize:
+		return t.Stats.Group(group).Delivered()
+	case req.Name == wire.StatsSendBackNums:
+		return t.Stats.Group(group).Failed()
+	}
+	return nil
+}
+
+func statsItem(g stats.Growth, bytes bool) wire.StatsItem {
+	sum := g.Messages
+	if bytes {
+		sum = g.Bytes
+	}
+	return wire.StatsItem{Sum: sum, TPS: g.PerSecond(sum), AvgPT: float64(sum) / float64(max(g.Requests, 1))}
+}
+
+// putRate returns how many messages per second a topic gets at present.
+func (b *core) putRate(t *topics.Topic) float64 {
+	return t.Stats.Last(b.clock.Now(), stats.TenSeconds).Rate()
+}
+
+// consumeRate returns how many messages per second a group gets from a topic at present.
+func (b *core) consumeRate(t *topics.Topic, group string) float64 {
+	return t.Stats.Group(group).Delivered().Last(b.clock.Now(), stats.TenSeconds).Rate()
 }

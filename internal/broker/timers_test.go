@@ -304,7 +304,7 @@ func faultyTimers(t *testing.T, b *Broker) *faultyPuts {
 	b.timers.Stop()
 	require.NoError(t, b.timerProgress.Wait(t.Context(), b.timerProgress.Ask())) // no other save before the clock moves
 	require.NoError(t, b.timers.Close())
-	cfg := b.delayConfig()
+	cfg := b.delayConfig(b.putTimed)
 	f := &faultyPuts{put: cfg.Put, fault: map[string]store.PutResult{}}
 	cfg.Put = f.Put
 	var err error

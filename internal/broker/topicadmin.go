@@ -211,7 +211,7 @@ func (b *Broker) handleTopicStats(r *remoting.Request) {
 	if t == nil {
 		return
 	}
-	body := wire.TopicStats{Offsets: map[wire.MessageQueue]wire.TopicOffset{}}
+	body := wire.TopicStats{Offsets: map[wire.MessageQueue]wire.TopicOffset{}, PutTPS: b.putRate(t)}
 	for id := range t.Queues() {
 		o := wire.TopicOffset{MinOffset: max(b.store.MinOffset(t.Name, id), 0), MaxOffset: max(b.store.MaxOffset(t.Name, id), 0)}
 		if o.MaxOffset > 0 {

@@ -60,7 +60,8 @@ func newTrans(b *core, delays *delay.Levels, timers *delay.Timers) *trans.Servic
 		Timeout: cfg.TransactionTimeout, Interval: cfg.TransactionCheckEvery, Max: cfg.TransactionCheckMax,
 		OpInterval: cfg.TransactionOpEvery, OpSize: cfg.TransactionOpBytes,
 		Reserved: cfg.Store.FileReserved,
-		Put:      func(m *store.Message, w store.Waiter) (store.PutResult, bool) { return b.store.Put(m, w) },
+		Put:      b.putTransactional,
+		Ended:    b.countTransaction,
 		Park: func(m *store.Message) {
 			switch s := scan(m.Properties); {
 			case s.level > 0:

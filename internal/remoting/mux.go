@@ -2,6 +2,8 @@ package remoting
 
 import (
 	"context"
+	"sync/atomic"
+	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -60,13 +62,15 @@ func (m *Mux) Serve(r *Request) {
 // Workers is a pool of goroutines that run handlers, with a bounded queue. Any number of
 // connections and servers can share it.
 type Workers struct {
-	jobs chan job
-	g    *run.Group
+	jobs   chan job
+	g      *run.Group
+	waited atomic.Int64 // ns that the last request to be started was in the queue
 }
 
 type job struct {
-	r *Request
-	h Handler
+	r      *Request
+	h      Handler
+	queued time.Time
 }
 
 // begin counts the job against the limits of its connection, until finish.
@@ -94,6 +98,7 @@ func (w *Workers) work(ctx context.Context) {
 	for {
 		select {
 		case j := <-w.jobs:
+			w.waited.Store(int64(j.r.c.cfg.Clock.Now().Sub(j.queued)))
 			j.r.run(j.h)
 			j.finish()
 		case <-ctx.Done():
@@ -105,7 +110,7 @@ func (w *Workers) work(ctx context.Context) {
 // run queues a copy of the request.
 func (w *Workers) run(r *Request, h Handler) {
 	late := &Request{c: r.c, f: r.f.Clone(), late: true, size: r.size}
-	j := job{late, h}
+	j := job{late, h, r.c.cfg.Clock.Now()}
 	j.begin()
 	select {
 	case w.jobs <- j:
@@ -114,6 +119,15 @@ func (w *Workers) run(r *Request, h Handler) {
 		j.finish()
 		r.Reply(wire.RespSystemBusy, Overloaded, nil, nil)
 	}
+}
+
+// Backlog returns how many requests are in the queue and, if there are any, how long the last one
+// to leave it had waited.
+func (w *Workers) Backlog() (queued int, waited time.Duration) {
+	if queued = len(w.jobs); queued > 0 {
+		waited = time.Duration(w.waited.Load())
+	}
+	return queued, waited
 }
 
 // Close waits for running handlers and stops the goroutines. Requests in the queue get no

@@ -80,14 +80,17 @@ func (r *revive) redeliver(c *checkpoint, g *wire.SubscriptionGroup, normal stri
 			m.Body = []byte{}
 		}
 		r.mem.props = retryProperties(r.mem.props[:0], rec, c.PopTime)
-		if rec.ReconsumeTimes >= g.RetryMaxTimes && !wire.IsDLQTopic(normal) {
+		dead := rec.ReconsumeTimes >= g.RetryMaxTimes && !wire.IsDLQTopic(normal)
+		if dead {
 			m.Topic = []byte(r.s.cfg.Host.DeadLetters(c.Group).Name)
 			r.mem.props = deadLetterProperties(r.mem.props, rec, normal)
 		} else {
 			m.Topic = []byte(r.s.retryTopic(c.Group, c.Topic))
 		}
 		m.Properties = r.mem.props
-		res = r.s.put(&m)
+		if res = r.s.put(&m); res.Status.Stored() {
+			r.s.cfg.Host.CountFailure(normal, c.Group, dead)
+		}
 	})
 	return res, found
 }

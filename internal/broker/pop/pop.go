@@ -192,7 +192,6 @@ func (op *popOp) pop() {
 		return
 	}
 	op.code, op.remark = wire.RespSuccess, "FOUND"
-	s.cfg.Host.CountGot(int64(op.count), int64(len(op.buf)))
 	if op.resp.Rest > 0 {
 		s.polls.Wake(longpoll.Place{Topic: op.topic.Name, Group: op.group.Name, Queue: max(req.QueueID, longpoll.AnyQueue)})
 	}

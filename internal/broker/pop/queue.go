@@ -27,7 +27,11 @@ func (op *popOp) readQueue(t *topics.Topic, name []byte, retry byte, queue int32
 		}
 		return
 	}
+	count, size := op.count, len(op.buf)
 	op.readLocked(k, name, retry)
+	if op.count > count {
+		s.cfg.Host.CountGot(t, k.group, int64(op.count-count), int64(len(op.buf)-size))
+	}
 	if s.locks.unlock(k) {
 		s.polls.WakeReaders(k.place())
 	}

@@ -67,7 +67,7 @@ func (s *Service) putRecord(m *scratch, queue int32, tag string) store.PutResult
 // put stores a message of the service itself.
 func (s *Service) put(m *store.Message) store.PutResult {
 	res, _ := s.store.Put(m, nil)
-	s.cfg.Host.CountPut(res)
+	s.cfg.Host.CountPut(m.Topic, res)
 	if res.Status.Stored() {
 		s.cfg.Offsets.DependOn(res.End) // a POP moves offsets past messages that only the checkpoint stands for
 	}

@@ -71,8 +71,10 @@ type Host interface {
 	Confirm(r *remoting.Request, ext wire.ExtEncoder)
 	// CountPut and CountGot update the broker's statistics: for a message that was stored,
 	// or could not be, and for messages that were returned.
-	CountPut(res store.PutResult)
-	CountGot(n, bytes int64)
+	CountPut(topic []byte, res store.PutResult)
+	CountGot(t *topics.Topic, group string, n, bytes int64)
+	// CountFailure counts a message that was not acknowledged in time.
+	CountFailure(topic, group string, dead bool)
 }
 
 // Config configures a [Service]. All fields are required.

@@ -1,5 +1,7 @@
 package store
 
+import "time"
+
 // Stats is a snapshot of a store's statistics.
 type Stats struct {
 	MinPhy         int64 // start of the oldest commit log file
@@ -9,11 +11,13 @@ type Stats struct {
 	DispatchBehind int64 // bytes of the log that have not been dispatched
 	LogFiles       int
 	Queues         int
-	DiskTotal      int64 // size of the log's disk in bytes; 0 if unknown
+	DiskTotal      int64 // size of the log's disk in bytes, or of the memory that has it; 0 if unknown
 	DiskAvailable  int64 // free bytes on it
 	// LogDiskUsed and QueueDiskUsed are the used fractions (0 to 1) of the disks with
 	// the log and the consume queues, as reported by [Config.DiskUsage]; 0 if unknown.
 	LogDiskUsed, QueueDiskUsed float64
+	// Flushing is for how long sends have been waiting for the present synchronous flush.
+	Flushing time.Duration
 }
 
 // Stats returns current statistics. It asks the system about the disks.
@@ -24,7 +28,15 @@ func (s *Store) Stats() Stats {
 		LogFiles:       len(s.log.seq.Files()),
 		Queues:         s.queues.count(),
 	}
-	if total, avail, err := s.cfg.FS.Usage(s.cfg.Dir); err == nil {
+	if s.sync != nil {
+		if since := time.Duration(s.sync.since.Load()); since > 0 {
+			st.Flushing = s.now() - since
+		}
+	}
+	if s.cfg.FS.InMemory() {
+		st.DiskTotal = physicalMemory()
+		st.DiskAvailable = max(st.DiskTotal-(st.MaxPhy-st.MinPhy), 0)
+	} else if total, avail, err := s.cfg.FS.Usage(s.cfg.Dir); err == nil {
 		st.DiskTotal, st.DiskAvailable = total, avail
 	}
 	st.LogDiskUsed, _ = s.cfg.DiskUsage(s.cleaning.disks.paths[0])

@@ -24,7 +24,7 @@ func (t *Table) AddBuiltin(b Builtin) {
 	t.builtin[wire.ReplyTopic(b.Cluster)] = true
 	for name := range t.builtin {
 		if old := t.topics[name]; old != nil {
-			t.put(old.TopicConfig) // it is a system topic now
+			t.put(old.TopicConfig, old) // it is a system topic now
 		}
 	}
 	fresh, changed := len(t.topics) == 0, false
@@ -32,7 +32,7 @@ func (t *Table) AddBuiltin(b Builtin) {
 		old := t.topics[cfg.Name]
 		// A saved table may have TBW102 with other settings.
 		if old == nil || cfg.Name == wire.TopicDefault && !equal(&old.TopicConfig, &cfg) {
-			t.put(cfg)
+			t.put(cfg, old)
 			changed = true
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/stats"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -30,6 +31,8 @@ type Topic struct {
 	// Unlisted is true for a topic that was created by a request, until the name
 	// servers know it.
 	Unlisted bool
+	// Stats are the counters of the topic. They are kept when it is changed.
+	Stats *stats.Topic
 }
 
 // Readable reports whether consumers may read the topic.
@@ -87,7 +90,7 @@ func (t *Table) Put(cfg wire.TopicConfig) (*Topic, bool) {
 	if old != nil && equal(&old.TopicConfig, &cfg) {
 		return old, false
 	}
-	n := t.put(cfg)
+	n := t.put(cfg, old)
 	t.noteChange()
 	return n, true
 }
@@ -103,7 +106,7 @@ func (t *Table) Create(cfg wire.TopicConfig) (*Topic, bool) {
 	if cfg.FilterType == "" {
 		cfg.FilterType = "SINGLE_TAG"
 	}
-	n := t.put(cfg)
+	n := t.put(cfg, nil)
 	n.Unlisted = true
 	t.noteChange()
 	return n, true
@@ -120,12 +123,18 @@ func (t *Table) Listed(name string) {
 	}
 }
 
-func (t *Table) put(cfg wire.TopicConfig) *Topic {
+// put stores a topic in place of old, which may be nil.
+func (t *Table) put(cfg wire.TopicConfig, old *Topic) *Topic {
 	n := &Topic{
 		TopicConfig: cfg,
 		System:      t.builtin[cfg.Name] || wire.IsSystemTopic(cfg.Name),
 		NoSend:      !wire.MaySendTo(cfg.Name),
 		Retry:       wire.IsRetryTopic(cfg.Name),
+	}
+	if old != nil {
+		n.Stats = old.Stats
+	} else {
+		n.Stats = &stats.Topic{}
 	}
 	t.topics[cfg.Name] = n
 	return n
@@ -170,6 +179,13 @@ func (t *Table) Names() []string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return slices.Sorted(maps.Keys(t.topics))
+}
+
+// All returns all topics, in any order.
+func (t *Table) All() []*Topic {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return slices.AppendSeq(make([]*Topic, 0, len(t.topics)), maps.Values(t.topics))
 }
 
 // BeginTerm is called when a slave becomes the master. Name servers of 5.x prefer the master
@@ -241,7 +257,7 @@ func (t *Table) Decode(data []byte) error {
 	t.topics = make(map[string]*Topic, len(s.Topics))
 	for name, cfg := range s.Topics {
 		cfg.Name = name
-		t.put(cfg)
+		t.put(cfg, old[name])
 	}
 	for name, topic := range old {
 		if topic.System && t.topics[name] == nil {

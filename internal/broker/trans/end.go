@@ -141,7 +141,7 @@ func (x *ending) apply() {
 	if s.cfg.OpInterval > 0 || x.e == nil {
 		x.decided()
 		s.addOp(x.half())
-		x.answer(wire.RespSuccess, "")
+		x.succeeded()
 		return
 	}
 	op := s.opMessage(opBody(nil, []int64{x.half()}))
@@ -173,6 +173,13 @@ func (x *ending) Stored(res store.PutResult) {
 		x.failed(res)
 		return
 	}
+	x.succeeded()
+}
+
+// succeeded reports the decision and answers the request.
+func (x *ending) succeeded() {
+	age := time.Duration(x.s.now()-x.h.since()) * time.Millisecond
+	x.s.cfg.Ended(x.h.topic, x.req.CommitOrRollback == wire.SysTranCommit, age)
 	x.answer(wire.RespSuccess, "")
 }
 

@@ -85,6 +85,7 @@ func (r *rig) start() {
 		Clock: r.clock, Log: slog.New(slog.DiscardHandler), Store: st, Host: host, Offsets: r.table,
 		Timeout: 6 * time.Second, Interval: 30 * time.Second, Max: 15, Reserved: 72 * time.Hour, OpSize: 4096,
 		Put: r.put, Park: func(*store.Message) {}, Producers: r.producersOf, Ask: r.ask, GiveUp: func() {},
+		Ended: func([]byte, bool, time.Duration) {},
 	}
 	if r.change != nil {
 		r.change(&cfg)

@@ -64,6 +64,8 @@ type Config struct {
 	Ask func(producer any, q *Question) bool
 	// GiveUp creates the topic of transactions that are given up, if it is missing.
 	GiveUp func()
+	// Ended is called once for each transaction that a producer has decided. It does not block.
+	Ended func(topic []byte, committed bool, age time.Duration)
 }
 
 // Service manages the transactions of one broker. All methods are safe for concurrent use,
