@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/properties"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
+	"github.com/gorocketmq/rocketmq/internal/suggest"
 )
 
 // unsupported lists settings that would change what a broker guarantees. Ignoring
@@ -47,46 +48,34 @@ func knownKeys() []string {
 	return slices.Sorted(slices.Values(slices.Concat(broker.Keys(), servertls.Keys(), acl.Keys(), []string{tlsFileKey})))
 }
 
-func readProperties(path string) ([]property, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	props, err := parseProperties(string(text))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return props, nil
-}
-
 // loadConf applies a broker.conf. It adds warnings for the user to o.warnings.
 func (o *options) loadConf(path string) error {
 	cfg := &o.broker
-	props, err := readProperties(path)
+	props, err := properties.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	var commitLog property
+	var commitLog properties.Entry
 	bound := false
 	for _, p := range props { // it decides which other keys count
-		if p.key == "enableDLegerCommitLog" {
-			_, _ = cfg.Set(p.key, p.value) // the next loop reports errors
+		if p.Key == "enableDLegerCommitLog" {
+			_, _ = cfg.Set(p.Key, p.Value) // the next loop reports errors
 		}
 	}
 	member := cfg.Election.Enabled
 	for _, p := range props {
-		if why := whyIgnored(p.key, member); why != "" {
-			o.warnings = append(o.warnings, fmt.Sprintf("%s: line %d: %s has no effect%s", path, p.line, p.key, why))
+		if why := whyIgnored(p.Key, member); why != "" {
+			o.warnings = append(o.warnings, fmt.Sprintf("%s: line %d: %s has no effect%s", path, p.Line, p.Key, why))
 			continue
 		}
-		if p.key == commitLogKey {
+		if p.Key == commitLogKey {
 			commitLog = p
 			continue
 		}
-		bound = bound || p.key == "bindAddress"
+		bound = bound || p.Key == "bindAddress"
 		known, err := o.setKey(p)
 		if err != nil {
-			return fmt.Errorf("%s: line %d: %w", path, p.line, err)
+			return fmt.Errorf("%s: line %d: %w", path, p.Line, err)
 		}
 		if !known {
 			o.warnings = append(o.warnings, unknownKey(path, p))
@@ -101,9 +90,9 @@ func (o *options) loadConf(path string) error {
 	}
 	// The commit log is always below the store's directory, which may be set after this
 	// key, or by a flag.
-	if v := commitLog.value; v != "" && filepath.Clean(v) != filepath.Join(cfg.Store.Dir, "commitlog") {
+	if v := commitLog.Value; v != "" && filepath.Clean(v) != filepath.Join(cfg.Store.Dir, "commitlog") {
 		return fmt.Errorf("%s: line %d: storePathCommitLog=%s: the commit log is always in storePathRootDir/commitlog",
-			path, commitLog.line, v)
+			path, commitLog.Line, v)
 	}
 	if !bound && cfg.AdvertiseAddr != "" {
 		// As in Apache, a broker with an explicit address listens on all interfaces.
@@ -130,10 +119,10 @@ func (o *options) settleAccess(dir string) error {
 }
 
 // unknownKey returns the warning for a key without effect.
-func unknownKey(path string, p property) string {
-	text := fmt.Sprintf("%s: line %d: %s has no effect", path, p.line, p.key)
+func unknownKey(path string, p properties.Entry) string {
+	text := fmt.Sprintf("%s: line %d: %s has no effect", path, p.Line, p.Key)
 	known := slices.AppendSeq(append(knownKeys(), commitLogKey), maps.Keys(unsupported))
-	if s := suggest(p.key, known); s != "" {
+	if s := suggest.Closest(p.Key, known); s != "" {
 		text += "; did you mean " + s + "?"
 	}
 	return text
@@ -141,11 +130,11 @@ func unknownKey(path string, p property) string {
 
 // loadTLS applies a file with TLS settings (Apache's tls.properties).
 func (o *options) loadTLS(path string) error {
-	props, err := readProperties(path)
+	props, err := properties.ReadFile(path)
 	for _, p := range props {
-		known, err := o.tls.Set(p.key, p.value)
+		known, err := o.tls.Set(p.Key, p.Value)
 		if err != nil {
-			return fmt.Errorf("%s: line %d: %w", path, p.line, err)
+			return fmt.Errorf("%s: line %d: %w", path, p.Line, err)
 		}
 		if !known {
 			o.warnings = append(o.warnings, unknownKey(path, p))
@@ -156,23 +145,23 @@ func (o *options) loadTLS(path string) error {
 
 // setKey applies one setting. Invalid booleans are an error; Apache treats them as
 // false.
-func (o *options) setKey(p property) (known bool, err error) {
-	if p.key == tlsFileKey {
-		return true, o.loadTLS(p.value)
+func (o *options) setKey(p properties.Entry) (known bool, err error) {
+	if p.Key == tlsFileKey {
+		return true, o.loadTLS(p.Value)
 	}
-	if known, err := o.tls.Set(p.key, p.value); known {
+	if known, err := o.tls.Set(p.Key, p.Value); known {
 		return true, err
 	}
-	if known, err := o.access.Set(p.key, p.value); known {
+	if known, err := o.access.Set(p.Key, p.Value); known {
 		return true, err
 	}
-	if u, ok := unsupported[p.key]; ok {
+	if u, ok := unsupported[p.Key]; ok {
 		for _, v := range u.accept {
-			if strings.EqualFold(v, p.value) {
+			if strings.EqualFold(v, p.Value) {
 				return true, nil
 			}
 		}
-		return true, fmt.Errorf("%s=%s: %s", p.key, p.value, u.why)
+		return true, fmt.Errorf("%s=%s: %s", p.Key, p.Value, u.why)
 	}
-	return o.broker.Set(p.key, p.value)
+	return o.broker.Set(p.Key, p.Value)
 }

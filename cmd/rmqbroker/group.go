@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"text/tabwriter"
 
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/broker/elect"
+	"github.com/gorocketmq/rocketmq/internal/replicacmd"
 )
 
 const groupUsage = `rmqbroker group manages a group of brokers that elects its master.
@@ -76,25 +76,13 @@ func (c groupCommand) status(ctx context.Context, a *admin.Client, stdout io.Wri
 		if m.Problem != nil {
 			problem = m.Problem.Error()
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.ID, cmp.Or(m.Addr, "-"), m.PeerAddr, memberRole(m, s.Leader), lag, problem)
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.ID, cmp.Or(m.Addr, "-"), m.PeerAddr, cmp.Or(replicacmd.Role(m, s.Leader), "-"), lag, problem)
 	}
 	if s.Problem != nil {
 		return errors.Join(w.Flush(), fmt.Errorf("not healthy: %w", s.Problem))
 	}
 	fmt.Fprintf(w, "The group is healthy. %s leads in term %d.\n", s.Leader, s.Term)
 	return w.Flush()
-}
-
-func memberRole(m admin.Member, leader string) string {
-	switch {
-	case m.Name == leader:
-		return "leader"
-	case m.Addr == "":
-		return "-"
-	case m.Voter:
-		return "follower"
-	}
-	return "learner"
 }
 
 func (c groupCommand) handover(ctx context.Context, a *admin.Client, stdout io.Writer) error {
@@ -106,33 +94,17 @@ func (c groupCommand) handover(ctx context.Context, a *admin.Client, stdout io.W
 }
 
 func (c groupCommand) add(ctx context.Context, a *admin.Client, stdout io.Writer) error {
-	before, err := a.ElectionStatus(ctx, c.broker)
-	if err != nil {
-		return err
+	report, err := replicacmd.AddMember(ctx, a, c.broker, c.member)
+	if err == nil {
+		fmt.Fprintln(stdout, report)
 	}
-	if err := a.AddMember(ctx, c.broker, c.member); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(before.Members, func(m admin.Member) bool { return m.Voter && m.Name+"-"+m.PeerAddr == c.member }) {
-		fmt.Fprintf(stdout, "%s is already a member with a vote.\n", c.member)
-	} else {
-		fmt.Fprintf(stdout, "%s is a member. It gets a vote when it has caught up.\n", c.member)
-	}
-	return nil
+	return err
 }
 
 func (c groupCommand) remove(ctx context.Context, a *admin.Client, stdout io.Writer) error {
-	before, err := a.ElectionStatus(ctx, c.broker) // c.broker may be the address of the member that leaves
-	if err != nil {
-		return err
+	report, err := replicacmd.RemoveMember(ctx, a, c.broker, c.member)
+	if err == nil {
+		fmt.Fprintln(stdout, report)
 	}
-	if err := a.RemoveMember(ctx, c.broker, c.member); err != nil {
-		return err
-	}
-	fmt.Fprintf(stdout, "%s is no longer a member. You can stop it and delete its store.\n", c.member)
-	voters := slices.DeleteFunc(before.Members, func(m admin.Member) bool { return !m.Voter || m.Name == c.member })
-	if len(voters) == 2 {
-		fmt.Fprintln(stdout, "Only two members have a vote, so the group survives no failure until it has a third.")
-	}
-	return nil
+	return err
 }

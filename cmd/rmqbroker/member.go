@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/clock"
+	"github.com/gorocketmq/rocketmq/internal/properties"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -17,9 +18,9 @@ import (
 // What is different for a member of an elected group.
 
 // memberDefaults sets what the configuration file of a member leaves open.
-func memberDefaults(cfg *broker.Config, props []property) {
+func memberDefaults(cfg *broker.Config, props []properties.Entry) {
 	has := func(key string) bool {
-		return slices.ContainsFunc(props, func(p property) bool { return p.key == key })
+		return slices.ContainsFunc(props, func(p properties.Entry) bool { return p.Key == key })
 	}
 	if !has("flushDiskType") {
 		cfg.Store.SyncFlush = true // so that the group survives a power failure of all members

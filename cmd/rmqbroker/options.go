@@ -15,7 +15,9 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/properties"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
+	"github.com/gorocketmq/rocketmq/internal/suggest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -139,12 +141,12 @@ func parse(args []string, help io.Writer) (*options, error) {
 	fs.Func("topic", "", o.addTopic)
 	fs.StringVar(&o.member, "member", "", "")
 	fs.BoolVar(&o.verbose, "v", false, "")
-	var tlsFlags []property // applied after the file
+	var tlsFlags []properties.Entry // applied after the file
 	for name, keys := range tlsKeysOf {
 		fs.Func(name, "", func(v string) error {
 			for _, p := range keys {
-				if p.value == "" {
-					p.value = v
+				if p.Value == "" {
+					p.Value = v
 				}
 				tlsFlags = append(tlsFlags, p)
 			}
@@ -172,7 +174,7 @@ func parse(args []string, help io.Writer) (*options, error) {
 		}
 	}
 	for _, p := range tlsFlags {
-		if _, err := o.tls.Set(p.key, p.value); err != nil {
+		if _, err := o.tls.Set(p.Key, p.Value); err != nil {
 			return nil, fmt.Errorf("%w: %w", errUsage, err)
 		}
 	}
@@ -224,12 +226,12 @@ func haListen(listen string) string {
 
 // tlsKeysOf maps each TLS flag to the settings it changes. An empty value stands
 // for that of the flag.
-var tlsKeysOf = map[string][]property{
-	"tls":      {{key: "tls.server.mode"}},
-	"tls-cert": {{key: "tls.server.certPath"}},
-	"tls-key":  {{key: "tls.server.keyPath"}},
+var tlsKeysOf = map[string][]properties.Entry{
+	"tls":      {{Key: "tls.server.mode"}},
+	"tls-cert": {{Key: "tls.server.certPath"}},
+	"tls-key":  {{Key: "tls.server.keyPath"}},
 	"tls-client-ca": {
-		{key: "tls.server.trustCertPath"}, {key: "tls.server.authClient", value: "true"}, {key: "tls.server.need.client.auth", value: "require"},
+		{Key: "tls.server.trustCertPath"}, {Key: "tls.server.authClient", Value: "true"}, {Key: "tls.server.need.client.auth", Value: "require"},
 	},
 }
 
@@ -238,7 +240,7 @@ func similarFlag(fs *flag.FlagSet, err error) string {
 	var names []string
 	fs.VisitAll(func(f *flag.Flag) { names = append(names, f.Name) })
 	if unknown, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
-		if s := suggest(unknown, names); s != "" {
+		if s := suggest.Closest(unknown, names); s != "" {
 			return "; did you mean -" + s + "?"
 		}
 	}

@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
-	"strings"
 
-	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/store/inspect"
+	"github.com/gorocketmq/rocketmq/internal/storecmd"
 )
 
 const storeUsage = `rmqbroker store inspects a store directory. It never writes to it, and works
@@ -74,20 +72,16 @@ func storeMain(args []string, stdout, stderr io.Writer, signals <-chan os.Signal
 		case <-ctx.Done():
 		}
 	}()
-	verbs := map[string]func(context.Context, *inspect.Dir, *storeFlags, io.Writer, io.Writer) (int, error){
-		"check": storeCheck, "dump": storeDump, "stats": storeStats,
-	}
 	code, err := exitUsage, error(nil)
 	verb := ""
 	if len(args) > 0 {
 		verb = args[0]
 	}
-	run := verbs[verb]
 	switch {
 	case verb == "-h" || verb == "-help" || verb == "--help" || verb == "help":
 		_, _ = io.WriteString(stdout, storeUsage)
 		return exitOK
-	case run == nil:
+	case verb != "check" && verb != "dump" && verb != "stats":
 		err = fmt.Errorf("%w: unknown command %q, want check, dump or stats", errUsage, verb)
 	default:
 		var f *storeFlags
@@ -95,12 +89,8 @@ func storeMain(args []string, stdout, stderr io.Writer, signals <-chan os.Signal
 			_, _ = io.WriteString(stdout, storeUsage)
 			return exitOK
 		}
-		var d *inspect.Dir
 		if err == nil {
-			d, err = openStore(f)
-		}
-		if err == nil {
-			code, err = run(ctx, d, f, stdout, stderr)
+			code, err = f.run(ctx, verb, stdout, stderr)
 		}
 	}
 	if err != nil {
@@ -151,48 +141,19 @@ func parseStore(verb string, args []string) (*storeFlags, error) {
 	return f, nil
 }
 
-// openStore opens the directory with the sizes from the configuration file.
-func openStore(f *storeFlags) (*inspect.Dir, error) {
-	var sizes inspect.Sizes
-	if f.conf != "" {
-		var err error
-		if sizes, err = confSizes(f.conf); err != nil {
-			return nil, fmt.Errorf("%w: %w", errUsage, err)
-		}
-	}
-	return inspect.Open(f.dir, sizes)
-}
-
-// confSizes reads the sizes of files from a broker.conf. The file may contain
-// settings that rmqbroker does not support.
-func confSizes(path string) (s inspect.Sizes, err error) {
-	text, err := os.ReadFile(path)
+// run opens the directory with the sizes from the configuration file, and runs a command.
+func (f *storeFlags) run(ctx context.Context, verb string, stdout, stderr io.Writer) (code int, err error) {
+	sizes, err := storecmd.ReadSizes(f.conf)
 	if err != nil {
-		return s, err
+		return exitUsage, fmt.Errorf("%w: %w", errUsage, err)
 	}
-	props, err := parseProperties(string(text))
+	d, err := inspect.Open(f.dir, sizes)
 	if err != nil {
-		return s, fmt.Errorf("%s: %w", path, err)
+		return exitUsage, err
 	}
-	numbers := map[string]*int64{
-		"mappedFileSizeCommitLog":    &s.CommitLog,
-		"mappedFileSizeConsumeQueue": &s.ConsumeQueue,
-		"maxHashSlotNum":             &s.IndexSlots,
-		"maxIndexNum":                &s.IndexEntries,
+	verbs := map[string]storecmd.Command{"check": storecmd.Check, "dump": storecmd.Dump(f.sel, f.body), "stats": storecmd.Stats}
+	if damaged, err := verbs[verb](ctx, d, stdout, stderr); damaged || err != nil {
+		return exitFailure, err
 	}
-	for _, p := range props {
-		if n := numbers[p.key]; n != nil {
-			if *n, err = strconv.ParseInt(strings.TrimSpace(p.value), 10, 64); err != nil || *n <= 0 {
-				return s, fmt.Errorf("%s: line %d: %s=%s: want a number above 0", path, p.line, p.key, p.value)
-			}
-		}
-		if p.key == "messageDelayLevel" {
-			if s.Delays, err = store.ParseDelayLevels(p.value); err != nil {
-				return s, fmt.Errorf("%s: line %d: %s=%s: %w", path, p.line, p.key, p.value, err)
-			}
-		}
-	}
-	const unit = 20 // brokers round up to whole units
-	s.ConsumeQueue = (s.ConsumeQueue + unit - 1) / unit * unit
-	return s, nil
+	return exitOK, nil
 }

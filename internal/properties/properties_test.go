@@ -1,4 +1,4 @@
-package main
+package properties
 
 import (
 	"testing"
@@ -7,7 +7,7 @@ import (
 )
 
 func TestParseProperties(t *testing.T) {
-	got, err := parseProperties("# comment\n" +
+	got, err := parse("# comment\n" +
 		"! another = comment\r\n" +
 		"\n" +
 		"brokerName=broker-a\r\n" +
@@ -21,7 +21,7 @@ func TestParseProperties(t *testing.T) {
 		"alone\n" +
 		"last=x\\")
 	require.NoError(t, err)
-	require.Equal(t, []property{
+	require.Equal(t, []Entry{
 		{"brokerName", "broker-a", 4},
 		{"listenPort", "10911", 5},
 		{"brokerId", "0", 6},
@@ -36,7 +36,7 @@ func TestParseProperties(t *testing.T) {
 
 func TestParsePropertiesBadEscape(t *testing.T) {
 	for _, text := range []string{"a=1\nb=\\u12", "a=1\nb=\\uzzzz", "a=1\n\\u00=1", "a=1\nb=\\ud83d\\u1"} {
-		_, err := parseProperties(text)
+		_, err := parse(text)
 		require.ErrorContains(t, err, "line 2: ", text)
 	}
 }
@@ -46,16 +46,16 @@ func FuzzParseProperties(f *testing.F) {
 	f.Add("a\\\n b\\u0041:c")
 	f.Add("\\ud83d\\ude00")
 	f.Fuzz(func(t *testing.T, text string) {
-		got, err := parseProperties(text)
+		got, err := parse(text)
 		if err != nil {
 			return
 		}
 		last := 0
 		for _, p := range got {
-			if p.line <= last {
+			if p.Line <= last {
 				t.Fatalf("lines do not rise: %v", got)
 			}
-			last = p.line
+			last = p.Line
 		}
 	})
 }

@@ -1,23 +1,38 @@
-package main
+// Package properties reads Java properties files, such as broker.conf.
+package properties
 
 import (
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"unicode/utf16"
 )
 
-// property is an entry of a Java properties file.
-type property struct {
-	key, value string
-	line       int // first line of the entry, from 1
+// Entry is an entry of a Java properties file.
+type Entry struct {
+	Key, Value string
+	Line       int // first line of the entry, from 1
 }
 
-// parseProperties parses a file in the format of java.util.Properties: comments
+// ReadFile returns the entries of a file in their order. Errors name the file.
+func ReadFile(path string) ([]Entry, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	props, err := parse(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return props, nil
+}
+
+// parse parses a file in the format of java.util.Properties: comments
 // start with # or !, keys end at =, : or white space, and a backslash continues a
 // line or starts an escape sequence. The text is UTF-8, with or without a byte order mark.
-func parseProperties(text string) ([]property, error) {
-	var out []property
+func parse(text string) ([]Entry, error) {
+	var out []Entry
 	lines := strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n")
 	for i := 0; i < len(lines); i++ {
 		at := i + 1
@@ -42,7 +57,7 @@ func parseProperties(text string) ([]property, error) {
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %s: %w", at, k, err)
 		}
-		out = append(out, property{k, v, at})
+		out = append(out, Entry{k, v, at})
 	}
 	return out, nil
 }

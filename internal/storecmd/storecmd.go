@@ -1,4 +1,5 @@
-package main
+// Package storecmd has the store commands that rmq and rmqbroker share.
+package storecmd
 
 import (
 	"bufio"
@@ -15,17 +16,17 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// storeCheck runs "store check".
-func storeCheck(ctx context.Context, d *inspect.Dir, _ *storeFlags, stdout, _ io.Writer) (int, error) {
+// Command inspects a store, writes what it finds, and reports whether there was damage.
+type Command func(ctx context.Context, d *inspect.Dir, stdout, stderr io.Writer) (damaged bool, err error)
+
+// Check is the [Command] that reads the whole store, and writes its findings and a summary.
+func Check(ctx context.Context, d *inspect.Dir, stdout, _ io.Writer) (damaged bool, err error) {
 	out := bufio.NewWriter(stdout)
 	sum, err := d.Check(ctx, func(f inspect.Finding) { fmt.Fprintln(out, findingLine(f)) })
 	if err == nil {
 		fmt.Fprintln(out, sum)
 	}
-	if err = errors.Join(err, out.Flush()); err != nil || sum.Problems > 0 {
-		return exitFailure, err
-	}
-	return exitOK, nil
+	return sum.Problems > 0, errors.Join(err, out.Flush())
 }
 
 func findingLine(f inspect.Finding) string {
@@ -35,25 +36,22 @@ func findingLine(f inspect.Finding) string {
 	return "note: " + f.String()
 }
 
-// storeDump runs "store dump".
-func storeDump(ctx context.Context, d *inspect.Dir, f *storeFlags, stdout, stderr io.Writer) (int, error) {
-	out := bufio.NewWriter(stdout)
-	code := exitOK
-	var line []byte
-	_, err := d.Dump(ctx, f.sel, func(r *wire.Record) error {
-		line = appendMessage(line[:0], r, f.body)
-		_, err := out.Write(line)
-		return err
-	}, func(x inspect.Finding) {
-		if x.Damage {
-			code = exitFailure
-		}
-		fmt.Fprintln(stderr, findingLine(x))
-	})
-	if err = errors.Join(err, out.Flush()); err != nil {
-		code = exitFailure
+// Dump returns the command that writes one line for each selected message, with at most
+// body bytes of its body, or all if body is negative.
+func Dump(sel inspect.Selection, body int) Command {
+	return func(ctx context.Context, d *inspect.Dir, stdout, stderr io.Writer) (damaged bool, err error) {
+		out := bufio.NewWriter(stdout)
+		var line []byte
+		_, err = d.Dump(ctx, sel, func(r *wire.Record) error {
+			line = appendMessage(line[:0], r, body)
+			_, err := out.Write(line)
+			return err
+		}, func(x inspect.Finding) {
+			damaged = damaged || x.Damage
+			fmt.Fprintln(stderr, findingLine(x))
+		})
+		return damaged, errors.Join(err, out.Flush())
 	}
-	return code, err
 }
 
 // appendMessage appends a message as one line of name=value pairs. Values with
@@ -119,17 +117,14 @@ func stamp(ms int64) string {
 	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// storeStats runs "store stats".
-func storeStats(ctx context.Context, d *inspect.Dir, _ *storeFlags, stdout, stderr io.Writer) (int, error) {
-	code := exitOK
+// Stats is the [Command] that counts files, topics, queues and messages.
+func Stats(ctx context.Context, d *inspect.Dir, stdout, stderr io.Writer) (damaged bool, err error) {
 	s, err := d.Stats(ctx, func(x inspect.Finding) {
-		if x.Damage {
-			code = exitFailure
-		}
+		damaged = damaged || x.Damage
 		fmt.Fprintln(stderr, findingLine(x))
 	})
 	if err != nil {
-		return exitFailure, err
+		return damaged, err
 	}
 	out := bufio.NewWriter(stdout)
 	state := "closed cleanly"
@@ -161,5 +156,5 @@ func storeStats(ctx context.Context, d *inspect.Dir, _ *storeFlags, stdout, stde
 			fmt.Fprintf(out, "%s %6d %12d %12d %12d\n", q.Topic+strings.Repeat(" ", width-len(q.Topic)), q.ID, q.Min, q.Max, q.Max-q.Min)
 		}
 	}
-	return code, out.Flush()
+	return damaged, out.Flush()
 }

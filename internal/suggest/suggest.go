@@ -1,11 +1,12 @@
-package main
+// Package suggest finds the word that a user probably meant.
+package suggest
 
 import "strings"
 
-// suggest returns the known word that is most similar to a misspelt one, "" if
+// Closest returns the known word that is most similar to a misspelt one, "" if
 // there is none: at most two letters are wrong, missing or extra, or the known word
 // starts with the misspelt one. It ignores case.
-func suggest(word string, known []string) string {
+func Closest(word string, known []string) string {
 	best, closest := "", 3
 	for _, k := range known {
 		d := distance(strings.ToLower(word), strings.ToLower(k))
