@@ -5,7 +5,8 @@ import "strings"
 
 // Closest returns the known word that is most similar to a misspelt one, "" if
 // there is none: at most two letters are wrong, missing or extra, or the known word
-// starts with the misspelt one. It ignores case.
+// starts with the misspelt one. It ignores case. Of equally similar words it prefers one of
+// the same length, because letters are often swapped.
 func Closest(word string, known []string) string {
 	best, closest := "", 3
 	for _, k := range known {
@@ -13,7 +14,8 @@ func Closest(word string, known []string) string {
 		if len(word) >= 6 && strings.HasPrefix(strings.ToLower(k), strings.ToLower(word)) {
 			d = min(d, 2)
 		}
-		if d < closest {
+		swapped := d == closest && best != "" && len(k) == len(word) && len(best) != len(word)
+		if d < closest || swapped {
 			best, closest = k, d
 		}
 	}
