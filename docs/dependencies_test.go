@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -43,6 +44,9 @@ var (
 		"gopkg.in/yaml.v3",
 		"pgregory.net/rapid",
 	}
+	// These are only in the module graph, because only commands import them. Without
+	// an entry in go.mod and go.sum they cannot be in a program.
+	commandModules = []string{"github.com/urfave/cli/v3"}
 )
 
 // TestDependenciesOfUsers makes a module that imports every public package and
@@ -81,7 +85,7 @@ func TestDependenciesOfUsers(t *testing.T) {
 
 	for _, path := range run("list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all") {
 		if path != "" && path != modulePath {
-			require.Contains(t, append(runtimeModules, testModules...), path, "the module graph")
+			require.Contains(t, slices.Concat(runtimeModules, testModules, commandModules), path, "the module graph")
 		}
 	}
 

@@ -36,6 +36,7 @@ var onlyIn = map[string][]string{
 	"go.uber.org/goleak":                   {"internal/leak"},
 	"pgregory.net/rapid":                   {},
 	"golang.org/x/sync/errgroup":           {"examples", "cmd"},
+	"github.com/urfave/cli":                {"cmd/rmq"},
 	"testing":                              testSupport,
 	"log":                                  {"examples", "cmd"},
 	"flag":                                 {"examples", "cmd"},

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/lograte"
+)
+
+// call is one run of a command.
+type call struct {
+	*process
+	cmd      *cli.Command // has the flags and the arguments
+	logLevel slog.LevelVar
+
+	// These are set for commands that need a cluster.
+	target target
+	client *rocketmq.Client
+	admin  *admin.Client
+}
+
+// arg returns argument i, or "" if it was not given.
+func (c *call) arg(i int) string { return c.cmd.Args().Get(i) }
+
+func (c *call) argsFrom(i int) []string { return c.cmd.Args().Slice()[i:] }
+
+// connected runs an action with a client of the chosen cluster.
+func (c *call) connected(ctx context.Context, do action) (err error) {
+	if c.target, err = c.chooseTarget(); err != nil {
+		return err
+	}
+	opts, err := c.target.options()
+	if err != nil {
+		return err
+	}
+	log, closeLog := c.newLogger()
+	defer closeLog()
+	c.client, err = rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
+	if err != nil {
+		return err
+	}
+	c.admin = admin.New(c.client)
+	err = c.withSuggestion(ctx, do(ctx, c))
+	return errors.Join(err, c.client.Close(context.WithoutCancel(ctx)))
+}
+
+// newLogger returns a logger for standard error. It omits warnings, which only repeat
+// the result of a short command, until showWarnings is called.
+func (c *call) newLogger() (log *slog.Logger, closeLog func()) {
+	if !c.cmd.Bool("verbose") {
+		c.logLevel.Set(slog.LevelError)
+	}
+	limited := lograte.New(slog.NewTextHandler(logWriter{c.stderr}, &slog.HandlerOptions{Level: &c.logLevel}), slog.LevelInfo, slog.LevelInfo)
+	return slog.New(limited), limited.Close
+}
+
+func (c *call) showWarnings() { c.logLevel.Set(min(c.logLevel.Level(), slog.LevelWarn)) }
+
+// logWriter drops the warnings about failed messages. They are limited to one per second,
+// so "rmq consume" reports each failure itself.
+type logWriter struct{ io.Writer }
+
+func (w logWriter) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte(`="message failed, `)) {
+		return len(line), nil
+	}
+	return w.Writer.Write(line)
+}
+
+// input returns standard input. Reads fail when ctx ends, so that Ctrl-C works.
+func (c *call) input(ctx context.Context) io.ReadCloser {
+	r, w := io.Pipe()
+	stop := context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	go func() {
+		defer stop()
+		_, err := io.Copy(w, c.stdin)
+		w.CloseWithError(err)
+	}()
+	return r
+}
+
+// readLine returns the first line of standard input. It can be called once.
+func (c *call) readLine(ctx context.Context) (string, error) {
+	in := c.input(ctx)
+	defer in.Close()
+	lines := bufio.NewScanner(in)
+	lines.Scan()
+	return lines.Text(), lines.Err()
+}
+
+// confirm asks before a change that cannot be undone. The text continues "This will".
+func (c *call) confirm(ctx context.Context, format string, args ...any) error {
+	if c.cmd.Bool("yes") {
+		return nil
+	}
+	what := fmt.Sprintf(format, args...)
+	if !c.interactive {
+		return c.usagef("this would %s; confirm with --yes", what)
+	}
+	fmt.Fprintf(c.stderr, "This will %s.\nContinue on %s? [y/N] ", what, c.target.NameServers)
+	answer, err := c.readLine(ctx)
+	if a := strings.ToLower(strings.TrimSpace(answer)); err != nil || a == "y" || a == "yes" {
+		return err
+	}
+	return errors.New("nothing was changed; answer y, or pass --yes")
+}

@@ -1,0 +1,174 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/console"
+	"github.com/gorocketmq/rocketmq/internal/mfile"
+	"github.com/gorocketmq/rocketmq/internal/namesrv"
+)
+
+// stopLimit is the time limit for a clean shutdown of servers.
+const stopLimit = 30 * time.Second
+
+func devCommand() command {
+	return command{
+		use: "dev", summary: "Run a cluster with a web console on this machine",
+		details: `It runs a name server, a broker and the console until Ctrl-C. They listen on
+127.0.0.1 and have no access control. Traces and the recall of delayed messages
+are enabled. For other settings, use rmqbroker.
+
+Port 0 selects a free port. The broker and the console also select one if their
+default port is taken.`,
+		examples: []string{"rmq dev", "rmq dev --dir ./data", "rmq dev --port 0 -o json"},
+		flags: []cli.Flag{
+			stringFlag("dir DIR", "", "keep the data in this directory; otherwise it is deleted"),
+			intFlag("port PORT", 9876, 0, "port of the name server"),
+			intFlag("broker-port PORT", 10911, 0, "port of the broker"),
+			intFlag("console-port PORT", 8080, 0, "port of the console"),
+		},
+		local: dev,
+	}
+}
+
+// devCluster is the cluster of "rmq dev".
+type devCluster struct {
+	NameServer string `json:"nameServer" text:"Name server"`
+	Broker     string `json:"broker" text:"Broker"`
+	Console    string `json:"console" text:"Console"`
+	Dir        string `json:"dir"`
+	Data       string `json:"-" text:"Data"`
+
+	closers []func(context.Context) error
+}
+
+func dev(ctx context.Context, c *call) (err error) {
+	log, closeLog := c.newLogger()
+	defer closeLog()
+	c.showWarnings()
+	var d devCluster
+	defer func() { err = errors.Join(err, shutDown(d.closers...)) }()
+	if err := d.chooseDir(c.cmd.String("dir")); err != nil {
+		return err
+	}
+	if err := d.start(ctx, c.cmd, log); err != nil {
+		return err
+	}
+	if err := c.done(d, "%s\n%s", formatText(d), d.nextSteps(c)); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// shutDown closes servers, the last one first.
+func shutDown(closers ...func(context.Context) error) (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), stopLimit)
+	defer cancel()
+	for _, f := range slices.Backward(closers) {
+		err = errors.Join(err, f(ctx))
+	}
+	return err
+}
+
+func (d *devCluster) chooseDir(dir string) (err error) {
+	if dir != "" {
+		d.Dir, err = filepath.Abs(dir)
+		d.Data = d.Dir
+		return err
+	}
+	if d.Dir, err = os.MkdirTemp("", "rmq-dev-"); err != nil {
+		return err
+	}
+	d.Data = "deleted on exit; keep it with --dir"
+	d.closers = append(d.closers, func(context.Context) error { return os.RemoveAll(d.Dir) })
+	return nil
+}
+
+func (d *devCluster) start(ctx context.Context, flags *cli.Command, log *slog.Logger) error {
+	for _, server := range []struct {
+		flag    string
+		movable bool // clients need not know its port
+		start   func(ctx context.Context, addr string, log *slog.Logger) error
+	}{{"port", false, d.startNameServer}, {"broker-port", true, d.startBroker}, {"console-port", true, d.startConsole}} {
+		err := server.start(ctx, "127.0.0.1:"+strconv.Itoa(flags.Int(server.flag)), log)
+		if cannotListen(err) && server.movable && !flags.IsSet(server.flag) {
+			err = server.start(ctx, "127.0.0.1:0", log)
+		}
+		switch {
+		case cannotListen(err):
+			return fmt.Errorf("%w\nIs a cluster running already? Stop it, or choose another port with --%s (0 selects a free one)", err, server.flag)
+		case errors.Is(err, mfile.ErrLocked):
+			return fmt.Errorf("%w\nStop the broker that uses this directory, or choose another one with --dir", err)
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// cannotListen also works on Windows, which has its own error numbers.
+func cannotListen(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "listen"
+}
+
+func (d *devCluster) startNameServer(ctx context.Context, addr string, log *slog.Logger) error {
+	s, err := namesrv.Start(ctx, namesrv.Config{
+		Addr: addr, ConfigPath: filepath.Join(d.Dir, "namesrv", "kvConfig.json"), Logger: log.With("server", "namesrv"),
+	})
+	if err == nil {
+		d.NameServer, d.closers = s.Addr(), append(d.closers, s.Close)
+	}
+	return err
+}
+
+func (d *devCluster) startBroker(ctx context.Context, addr string, log *slog.Logger) error {
+	cfg := broker.DefaultConfig()
+	cfg.Listen, cfg.NameServers, cfg.Logger = addr, []string{d.NameServer}, log.With("server", "broker")
+	cfg.TraceTopic, cfg.Recall = true, true
+	cfg.Name, cfg.Store.Dir = "broker-a", d.Dir
+	// The disk of a laptop is often fuller than a server would allow.
+	cfg.Store.DiskCleanPercent, cfg.Store.DiskFullPercent = 100, 99
+	b, err := broker.Start(ctx, cfg)
+	if err == nil {
+		d.Broker, d.closers = b.Addr(), append(d.closers, b.Close)
+	}
+	return err
+}
+
+func (d *devCluster) startConsole(ctx context.Context, addr string, log *slog.Logger) error {
+	s, err := console.Start(ctx, console.Config{
+		Addr: addr, Writable: true, Logger: log.With("server", "console"),
+		ClientOptions: []rocketmq.Option{rocketmq.WithNameServers(d.NameServer)},
+	})
+	if err == nil {
+		d.Console, d.closers = s.URL(), append(d.closers, s.Close)
+	}
+	return err
+}
+
+// nextSteps suggests commands. They must reach this cluster, whatever the current context is.
+func (d *devCluster) nextSteps(c *call) string {
+	where := " -n " + d.NameServer
+	if t, err := c.chooseTarget(); err == nil && t.NameServers == d.NameServer && !c.cmd.IsSet("namesrv") && !c.cmd.IsSet("context") {
+		where = ""
+	}
+	return fmt.Sprintf(`Ready. Stop with Ctrl-C. In another terminal, try:
+  rmq topic create greetings%s
+  rmq send greetings hello%[1]s
+  rmq tail greetings --from 10m%[1]s`, where)
+}

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+func dlqCommand() command {
+	return command{
+		use: "dlq", summary: "List and resend dead letters",
+		details: "A dead letter is a message that has failed all its attempts in a group.\nrmq msg history shows why.",
+		sub: []command{{
+			use: "list GROUP", aliases: []string{"ls"}, summary: "List the dead letters of a group",
+			details:  "Dead letters stay until they expire. Those that were resent are marked.\n\n" + positionHelp,
+			examples: []string{"rmq dlq list billing", "rmq dlq list billing --pending --from 1d -o json"},
+			flags:    append(selectionFlags("earliest"), untilFlag(), boolFlag("pending", "omit those that were resent")),
+			run:      listDeadLetters,
+		}, {
+			use: "resend GROUP [ID...]", summary: "Deliver dead letters to their group again",
+			details:  "They start with attempt 1. Other groups do not receive them.",
+			examples: []string{"rmq dlq resend billing --all", "rmq dlq resend billing C00002027A7BE552F17054DE24190000"},
+			flags:    []cli.Flag{boolFlag("all,a", "all that have not been resent yet")}, run: resend,
+		}},
+	}
+}
+
+func listDeadLetters(ctx context.Context, c *call) error {
+	s, err := newSelection(c)
+	if err != nil {
+		return err
+	}
+	withResent := !c.cmd.Bool("pending")
+	accept := func(l admin.DeadLetter) bool { return (withResent || !l.Resent) && s.accept(l.MessageView) }
+	return printSelected(s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
+}
+
+func (c *call) printDeadLetter(l admin.DeadLetter) error {
+	type row struct {
+		messageRow
+		Resent bool `json:"resent"`
+	}
+	switch {
+	case c.json():
+		return c.printJSON(row{newMessageRow(l.MessageView), l.Resent})
+	case l.Resent:
+		return c.printLine(l.MessageView, "resent", "topic="+l.Topic)
+	}
+	return c.printLine(l.MessageView, "topic="+l.Topic)
+}
+
+func resend(ctx context.Context, c *call) error {
+	group, ids := c.arg(0), c.argsFrom(1)
+	if c.cmd.Bool("all") == (len(ids) > 0) {
+		return c.usagef("pass either ids or --all")
+	}
+	resent, err := c.admin.Resend(ctx, group, ids...)
+	if errors.Is(err, rocketmq.ErrTopicNotFound) && len(resent) == 0 {
+		return notFoundf("group %s has no dead letters", group)
+	}
+	result := object{"group": group, "ids": rows(resent, func(r admin.ResendResult) string { return r.ID })}
+	return c.doneUnless(partialIf(len(resent) > 0, err), result, "Resent %s to %s.", count(len(resent), "dead letter"), group)
+}

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+// Exit codes. Scripts rely on them.
+const (
+	exitOK       = 0
+	exitFailure  = 1
+	exitUsage    = 2
+	exitPartial  = 3
+	exitNotFound = 4
+	exitDenied   = 5
+)
+
+// codedError is an error that chooses the exit code.
+type codedError struct {
+	code int
+	error
+}
+
+func (e codedError) Unwrap() error { return e.error }
+
+func (c *call) usagef(format string, args ...any) error {
+	return codedError{exitUsage, fmt.Errorf("%s\nUsage: %s\nHelp:  %s --help", fmt.Sprintf(format, args...), synopsis(c.cmd), c.cmd.FullName())}
+}
+
+func notFoundf(format string, args ...any) error {
+	return codedError{exitNotFound, fmt.Errorf(format, args...)}
+}
+
+// errReported ends a command that has printed its error itself.
+var errReported = errors.New("reported")
+
+// partial marks an error, if there is one, as leaving a part of the result.
+func partial(err error) error { return partialIf(true, err) }
+
+func partialIf(hasResult bool, err error) error {
+	if err == nil || !hasResult {
+		return err
+	}
+	return codedError{exitPartial, err}
+}
+
+// failed reports whether a call has no result, not even that of some brokers.
+func failed(err error) bool { return err != nil && exitCode(err) != exitPartial }
+
+func exitCode(err error) int {
+	if coded, ok := errors.AsType[codedError](err); ok {
+		return coded.code
+	}
+	switch _, some := errors.AsType[*admin.PartialError](err); {
+	case err == nil:
+		return exitOK
+	case some:
+		return exitPartial
+	case errors.Is(err, rocketmq.ErrUnauthorized), errors.Is(err, rocketmq.ErrNoPermission):
+		return exitDenied
+	case errors.Is(err, rocketmq.ErrNotFound), errors.Is(err, rocketmq.ErrTopicNotFound):
+		return exitNotFound
+	case errors.Is(err, rocketmq.ErrInvalidOption):
+		return exitUsage
+	}
+	return exitFailure
+}
+
+// report prints an error, if there is one, and returns the exit code.
+func (p *process) report(err error) int {
+	if errors.Is(err, context.Canceled) && failed(err) {
+		err = errors.New("interrupted")
+	}
+	if err != nil && !errors.Is(err, errReported) {
+		p.notef("rmq: %s%s", explain(err), advice(err))
+	}
+	return exitCode(err)
+}
+
+// explain returns the text of an error without the parts that are meant for programmers.
+func explain(err error) string {
+	text := err.Error()
+	if route, ok := errors.AsType[*rocketmq.RouteError](err); ok && errors.Is(route, rocketmq.ErrTopicNotFound) {
+		text = strings.Replace(text, strings.TrimPrefix(route.Error(), "rocketmq: "), "topic "+route.Topic+" does not exist", 1)
+	}
+	return strings.ReplaceAll(text, "rocketmq: ", "")
+}
+
+func advice(err error) string {
+	switch denied, ok := errors.AsType[*rocketmq.AccessError](err); {
+	case ok && denied.Authenticated:
+		return "\nA super user can change permissions with rmq acl."
+	case ok:
+		return "\nPass valid credentials in RMQ_ACCESS_KEY and RMQ_SECRET_KEY, or save them with rmq context set."
+	case errors.Is(err, rocketmq.ErrTopicNotFound):
+		return "\nSee rmq topic list and rmq topic create."
+	case errors.Is(err, rocketmq.ErrNameServer):
+		return "\nChoose a cluster with -n or --context, adding --tls if it needs that, or start one with rmq dev."
+	}
+	return ""
+}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v3"
+)
+
+// The constructors take a flag as the help shows it: "group,g GROUP" has a name, a short
+// name and a placeholder. The placeholder selects what the shell completes.
+
+func stringFlag(spec, value, usage string) *cli.StringFlag {
+	return describe(&cli.StringFlag{Value: value}, spec, usage)
+}
+
+func boolFlag(spec, usage string) *cli.BoolFlag { return describe(&cli.BoolFlag{}, spec, usage) }
+
+func listFlag(spec, usage string) *cli.StringSliceFlag {
+	return describe(&cli.StringSliceFlag{}, spec, usage+"; may be repeated")
+}
+
+func pairsFlag(spec, usage string) *cli.StringMapFlag {
+	return describe(&cli.StringMapFlag{}, spec+" NAME=VALUE", usage+"; may be repeated")
+}
+
+func intFlag(spec string, value, least int, usage string) *cli.IntFlag {
+	return describe(&cli.IntFlag{Value: value, Validator: func(n int) error {
+		if n < least || n > 1<<31-1 {
+			return fmt.Errorf("want a number from %d to %d", least, 1<<31-1)
+		}
+		return nil
+	}}, spec, usage)
+}
+
+func durationFlag(spec string, value time.Duration, usage string) *cli.DurationFlag {
+	return describe(&cli.DurationFlag{Value: value, Validator: func(d time.Duration) error {
+		if d <= 0 {
+			return errors.New("want a positive duration, such as 30s")
+		}
+		return nil
+	}}, spec+" DURATION", usage)
+}
+
+// choiceFlag accepts the values that its placeholder lists: "output table|json".
+func choiceFlag(spec, value, usage string) *cli.StringFlag {
+	f := stringFlag(spec, value, usage)
+	choices := strings.Split(placeholder(f), "|")
+	f.Validator = func(s string) error {
+		if !slices.Contains(choices, s) {
+			return fmt.Errorf("want one of %s", strings.Join(choices, ", "))
+		}
+		return nil
+	}
+	return f
+}
+
+func yesFlag() cli.Flag { return boolFlag("yes,y", "do not ask for confirmation") }
+
+// describe sets the names and the usage, which holds the placeholder, a tab and the text.
+func describe[T, C any, V cli.ValueCreator[T, C]](f *cli.FlagBase[T, C, V], spec, usage string) *cli.FlagBase[T, C, V] {
+	list, holder, _ := strings.Cut(spec, " ")
+	names := strings.Split(list, ",")
+	var zero T
+	if value := fmt.Sprint(f.Value); value != fmt.Sprint(zero) {
+		usage += " (default " + value + ")"
+	}
+	f.Name, f.Aliases, f.Usage = names[0], names[1:], holder+"\t"+usage
+	return f
+}
+
+func placeholder(f cli.Flag) string {
+	holder, _, _ := strings.Cut(f.(cli.DocGenerationFlag).GetUsage(), "\t")
+	return holder
+}
+
+func flagText(f cli.Flag) string {
+	_, text, _ := strings.Cut(f.(cli.DocGenerationFlag).GetUsage(), "\t")
+	return text
+}
+
+// allFlags returns the flags of a command and the global ones.
+func allFlags(cmd *cli.Command) (all []cli.Flag) {
+	for _, c := range cmd.Lineage() {
+		all = append(all, c.Flags...)
+	}
+	return all
+}
+
+// override sets a variable to the value of a flag, if that was given.
+func override[T any](cmd *cli.Command, flag string, v *T) {
+	if cmd.IsSet(flag) {
+		*v = cmd.Value(flag).(T)
+	}
+}
+
+// optional returns the value of a flag, or nil if it was not given.
+func optional[T any](cmd *cli.Command, flag string) *T {
+	if !cmd.IsSet(flag) {
+		return nil
+	}
+	return new(cmd.Value(flag).(T))
+}
+
+// needChange fails unless one of the command's own flags was given.
+func (c *call) needChange() error {
+	if !slices.ContainsFunc(c.cmd.Flags, cli.Flag.IsSet) {
+		return c.usagef("no flag says what to change")
+	}
+	return nil
+}
+
+func dashed(name string) string {
+	if len(name) == 1 {
+		return "-" + name
+	}
+	return "--" + name
+}
+
+func globalFlags() []cli.Flag {
+	return []cli.Flag{
+		stringFlag("namesrv,n ADDRESSES", "", "name servers, separated by commas ($NAMESRV_ADDR)"),
+		stringFlag("context CONTEXT", "", "use these saved settings; see rmq context"),
+		choiceFlag("output,o table|json", "table", "output format"),
+		stringFlag("namespace NAME", "", "namespace of topics and groups"),
+		stringFlag("access-key USER", "", "user name ($RMQ_ACCESS_KEY)"),
+		stringFlag("secret-key SECRET", "", "password ($RMQ_SECRET_KEY)"),
+		boolFlag("tls", "use TLS; implied by the other TLS flags"),
+		stringFlag("tls-ca FILE", "", "trust servers signed by these CAs (PEM)"),
+		stringFlag("tls-cert FILE", "", "client certificate (PEM)"),
+		stringFlag("tls-key FILE", "", "private key of the client certificate (PEM)"),
+		boolFlag("tls-insecure", "do not verify the certificates of servers"),
+		durationFlag("timeout", 5*time.Second, "time limit of each request"),
+		boolFlag("verbose,v", "log more to standard error"),
+		boolFlag("help,h", "print help"),
+	}
+}

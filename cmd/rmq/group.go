@@ -1,0 +1,166 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+func groupCommand() command {
+	return command{
+		use: "group", aliases: []string{"groups"}, summary: "Inspect consumer groups and move their offsets",
+		sub: append([]command{{
+			use: "list", aliases: []string{"ls"}, summary: "List the groups",
+			examples: []string{"rmq group list"},
+			flags:    []cli.Flag{boolFlag("all,a", "include system groups")}, run: listGroups,
+		}, {
+			use: "describe GROUP", aliases: []string{"info"}, summary: "Show the settings, lag and clients of a group",
+			examples: []string{"rmq group describe billing"}, run: describeGroup,
+		}, {
+			use: "members GROUP", summary: "List the members, and flag conflicting subscriptions",
+			examples: []string{"rmq group members billing"}, run: listMembers,
+		}, {
+			use: "create NAME", summary: "Create a group on every broker",
+			details:  "By default, brokers create a group when its first member joins.",
+			examples: []string{"rmq group create billing --max-retries 5"}, flags: groupFlags(), run: setGroup,
+		}, {
+			use: "update GROUP", summary: "Change a group",
+			examples: []string{"rmq group update billing --enabled=false"}, flags: groupFlags(), run: updateGroup,
+		}, {
+			use: "delete GROUP...", aliases: []string{"rm"}, summary: "Delete groups with their offsets, retries and dead letters",
+			examples: []string{"rmq group delete billing"}, flags: []cli.Flag{yesFlag()}, run: deleteGroups,
+		}}, offsetCommands()...),
+	}
+}
+
+func groupFlags() []cli.Flag {
+	return []cli.Flag{
+		boolFlag("enabled", "members receive messages; true in a new group"),
+		boolFlag("broadcasting", "members may use broadcasting; true in a new group"),
+		boolFlag("ordered", "the broker keeps the order for gRPC clients"),
+		intFlag("max-retries N", 0, 0, "for consumers without their own limit; 16 in a new group"),
+	}
+}
+
+type groupRow struct {
+	Group        string `json:"group" text:"Group"`
+	Enabled      bool   `json:"enabled" text:"Enabled"`
+	Broadcasting bool   `json:"broadcasting" text:"May broadcast"`
+	Ordered      bool   `json:"ordered" text:"Ordered"`
+	MaxRetries   int    `json:"maxRetries" text:"Max retries"`
+	Brokers      words  `json:"brokers" text:"Brokers"`
+	System       bool   `json:"system"`
+}
+
+func newGroupRow(g admin.Group) groupRow {
+	return groupRow{g.Name, g.Enabled, g.Broadcasting, g.Ordered, g.MaxRetries, g.Brokers, g.System}
+}
+
+// groups returns the groups of users, or all groups.
+func groups(ctx context.Context, c *call, all bool) ([]admin.Group, error) {
+	list, err := c.admin.Groups(ctx)
+	return slices.DeleteFunc(list, func(g admin.Group) bool { return g.System && !all }), err
+}
+
+func groupNames(ctx context.Context, c *call) ([]string, error) {
+	list, err := groups(ctx, c, false)
+	return rows(list, func(g admin.Group) string { return g.Name }), err
+}
+
+func listGroups(ctx context.Context, c *call) error {
+	list, err := groups(ctx, c, c.cmd.Bool("all"))
+	return c.printResult(rows(list, newGroupRow), err)
+}
+
+type clientRow struct {
+	Client       string `json:"client" text:"Client"`
+	Address      string `json:"address" text:"Address"`
+	Language     string `json:"language" text:"Language"`
+	Mode         string `json:"mode" text:"Mode"`
+	Broadcasting bool   `json:"broadcasting"`
+}
+
+func newClientRow(c admin.Connection) clientRow {
+	return clientRow{c.ClientID, c.Addr, c.Language, c.Mode, c.Broadcasting}
+}
+
+func describeGroup(ctx context.Context, c *call) error {
+	type details struct {
+		groupRow
+		Online int `json:"online" text:"Online"`
+		progress
+		Clients []clientRow `json:"clients" text:"Clients"`
+	}
+	g, err := c.admin.Group(ctx, c.arg(0))
+	if failed(err) {
+		return err
+	}
+	lag, lagErr := c.admin.Lag(ctx, c.arg(0))
+	if failed(lagErr) {
+		return lagErr
+	}
+	clients, clientsErr := c.admin.Connections(ctx, c.arg(0))
+	if errors.Is(clientsErr, rocketmq.ErrNotFound) { // the group is offline
+		clientsErr = nil
+	}
+	return c.printResult(details{newGroupRow(g), len(clients), newProgress(lag), rows(clients, newClientRow)}, cmp.Or(clientsErr, err, lagErr))
+}
+
+type memberRow struct {
+	clientRow
+	Subscriptions pairs      `json:"subscriptions" text:"Subscriptions"`
+	Queues        []queueRow `json:"queues"`
+	QueueCount    int        `json:"-" text:"Queues"`
+	Conflicts     words      `json:"conflicts" text:"Conflicts"`
+	Problem       string     `json:"problem" text:"Problem"`
+}
+
+func newMemberRow(m admin.GroupMember) memberRow {
+	r := memberRow{newClientRow(m.Connection), pairs{}, rows(m.Queues, newQueueRow), len(m.Queues), m.Conflicts, errorText(m.Err)}
+	for _, s := range m.Subscriptions {
+		r.Subscriptions[s.Topic] = s.Filter
+	}
+	return r
+}
+
+func listMembers(ctx context.Context, c *call) error {
+	members, err := c.admin.Members(ctx, c.arg(0))
+	if slices.ContainsFunc(members, func(m admin.GroupMember) bool { return len(m.Conflicts) > 0 }) {
+		defer c.notef("The group misses messages. Give all members the same subscriptions, or use several groups.")
+	}
+	return c.printResult(rows(members, newMemberRow), err)
+}
+
+func setGroup(ctx context.Context, c *call) error {
+	err := c.admin.SetGroup(ctx, admin.GroupConfig{
+		Name: c.arg(0), Enabled: optional[bool](c.cmd, "enabled"), Broadcasting: optional[bool](c.cmd, "broadcasting"),
+		Ordered: optional[bool](c.cmd, "ordered"), MaxRetries: optional[int](c.cmd, "max-retries"),
+	})
+	return c.doneUnless(err, object{"group": c.arg(0)}, "Saved group %s.", c.arg(0))
+}
+
+func updateGroup(ctx context.Context, c *call) error {
+	if err := c.needChange(); err != nil {
+		return err
+	}
+	if _, err := c.admin.Group(ctx, c.arg(0)); failed(err) {
+		return err
+	}
+	return setGroup(ctx, c)
+}
+
+func deleteGroups(ctx context.Context, c *call) error {
+	if err := c.confirm(ctx, "delete %s with all offsets, retries and dead letters", strings.Join(c.argsFrom(0), ", ")); err != nil {
+		return err
+	}
+	return forEachArg(func(ctx context.Context, c *call, name string) error {
+		return c.doneUnless(c.admin.DeleteGroup(ctx, name), object{"group": name}, "Deleted group %s.", name)
+	})(ctx, c)
+}

@@ -1,0 +1,81 @@
+// Command rmq administers RocketMQ clusters, sends and reads messages, and runs a
+// cluster for development. It works with rmqbroker and with Apache RocketMQ. Run it
+// without arguments for help.
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"os/signal"
+	"runtime"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// process is what rmq sees of the operating system.
+type process struct {
+	args           []string // without the name of the program
+	getenv         func(string) string
+	stdin          io.Reader
+	stdout, stderr io.Writer
+	interactive    bool // stdin is a terminal
+	terminal       bool // stdout is a terminal
+}
+
+func main() {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
+	// A later signal kills the process. The pause is for timeout(1), which sends each twice.
+	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, stop) })
+	p := &process{
+		args: os.Args[1:], getenv: os.Getenv, stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr,
+		interactive: isTerminal(os.Stdin), terminal: isTerminal(os.Stdout),
+	}
+	os.Exit(p.run(ctx, rootCommand()))
+}
+
+func isTerminal(f *os.File) bool {
+	info, err := f.Stat()
+	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
+		return false
+	}
+	// The null device is a character device, too. Windows cannot compare devices.
+	null, _ := os.Stat(os.DevNull)
+	return runtime.GOOS == "windows" || !os.SameFile(info, null)
+}
+
+// run runs the command line and returns the exit code.
+func (p *process) run(ctx context.Context, root command) int {
+	args := p.args
+	if len(args) > 0 && args[0] == "help" {
+		args = slices.Concat([]string{"--help"}, args[1:])
+	}
+	app := root.build(p)
+	enableCompletion(app, p)
+	return p.report(app.Run(ctx, slices.Concat([]string{"rmq"}, args)))
+}
+
+func rootCommand() command {
+	return command{
+		use: "rmq", summary: "Work with RocketMQ clusters",
+		details: "Exit codes: 0 success, 1 failure, 2 invalid usage, 3 partial success,\n4 not found, 5 access denied.",
+		examples: []string{
+			"rmq dev",
+			"rmq topic create orders",
+			"rmq send orders hello",
+			"rmq tail orders --from 10m",
+			"rmq lag -n mq.example.com:9876 -o json",
+		},
+		flags: globalFlags(),
+		sub: []command{
+			devCommand(), sendCommand(), tailCommand(), consumeCommand(), lagCommand(), topCommand(),
+			topicCommand(), groupCommand(), msgCommand(), dlqCommand(), clusterCommand(), aclCommand(),
+			consoleCommand(), benchCommand(), storeCommand(), contextCommand(), versionCommand(),
+		},
+	}
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+func msgCommand() command {
+	const ids = "ID is the id of the message, or its offset id."
+	topic := func() cli.Flag { return stringFlag("topic TOPIC", "", "search only this topic, which is faster") }
+	return command{
+		use: "msg", aliases: []string{"message"}, summary: "Find messages and see what happened to them",
+		sub: []command{{
+			use: "find TOPIC KEY", summary: "Find messages by key", details: timeHelp,
+			examples: []string{"rmq msg find orders order-1001", "rmq msg find orders order-1001 --from 2d -o json"},
+			flags:    []cli.Flag{timeFlag("from", "omit older messages"), untilFlag(), rawFlag()}, run: findMessages,
+		}, {
+			use: "list TOPIC", aliases: []string{"ls"}, summary: "List messages by time or offset", details: positionHelp,
+			examples: []string{
+				"rmq msg list orders --from 14:00 --until 14:05",
+				"rmq msg list orders --last 10",
+				"rmq msg list orders --queue 2 --from 1500 --count 1",
+			},
+			flags: append(selectionFlags("earliest"), untilFlag(), rawFlag()), run: listMessages,
+		}, {
+			use: "get ID", summary: "Show a message with all details", details: ids,
+			examples: []string{
+				"rmq msg get C00002027A7BE552F17054DE24190000",
+				"rmq msg get C00002027A7BE552F17054DE24190000 --topic images --raw > photo.jpg",
+			},
+			flags: []cli.Flag{topic(), rawFlag()}, run: getMessage,
+		}, {
+			use: "history ID", aliases: []string{"trace"}, summary: "Show when a message was sent, delivered, failed and retried",
+			details:  ids + "\nDeliveries are only known for consumers that record traces.",
+			examples: []string{"rmq msg history C00002027A7BE552F17054DE24190000"},
+			flags:    []cli.Flag{topic(), listFlag("trace-topic TOPIC", "where traces go instead of RMQ_SYS_TRACE_TOPIC")}, run: showHistory,
+		}},
+	}
+}
+
+func untilFlag() cli.Flag { return timeFlag("until", "omit newer messages") }
+
+func findMessages(ctx context.Context, c *call) error {
+	found, err := c.admin.MessagesByKey(ctx, c.arg(0), c.arg(1), admin.Period{From: c.time("from"), Until: c.time("until")})
+	for _, m := range found {
+		if err := c.printMessage(m); err != nil {
+			return err
+		}
+	}
+	return partialIf(len(found) > 0, err)
+}
+
+func listMessages(ctx context.Context, c *call) error {
+	s, err := newSelection(c)
+	if err != nil {
+		return err
+	}
+	return printSelected(s, c.admin.Read(ctx, c.arg(0), s.Range), s.accept, c.printMessage)
+}
+
+// printSelected prints the accepted items until the selection is full.
+func printSelected[T any](s *selection, items iter.Seq2[T, error], accept func(T) bool, show func(T) error) error {
+	for item, err := range items {
+		if err != nil {
+			return partialIf(s.accepted > 0, err)
+		}
+		if accept(item) {
+			if err := show(item); err != nil || s.full() {
+				return err
+			}
+		}
+	}
+	if s.accepted == 0 {
+		return notFoundf("no message matches")
+	}
+	return nil
+}
+
+func getMessage(ctx context.Context, c *call) error {
+	m, err := c.admin.MessageByID(ctx, c.cmd.String("topic"), c.arg(0))
+	switch {
+	case m == nil:
+		return err
+	case c.cmd.Bool("raw"):
+		return c.printBody(m.Body, "")
+	}
+	return c.print(newMessageRow(m))
+}
+
+type eventRow struct {
+	Time    time.Time       `json:"time" text:"Time"`
+	Event   admin.EventKind `json:"event" text:"Event"`
+	Group   string          `json:"group" text:"Group"`
+	Attempt *int            `json:"attempt" text:"Attempt"`
+	By      string          `json:"by" text:"By"`
+	Took    millis          `json:"tookMs"`
+	Detail  string          `json:"detail" text:"Detail"`
+}
+
+func newEventRow(e admin.Event) eventRow {
+	r := eventRow{Time: e.Time, Event: e.Kind, Group: e.Group, By: e.By, Took: millis(e.Took), Detail: e.Detail}
+	if e.Attempt > 0 {
+		r.Attempt = &e.Attempt
+	}
+	return r
+}
+
+func showHistory(ctx context.Context, c *call) error {
+	type state struct {
+		Group string      `json:"group" text:"Group"`
+		State admin.State `json:"state" text:"State"`
+	}
+	type history struct {
+		Message messageRow `json:"message"`
+		Traced  bool       `json:"traced"`
+		Events  []eventRow `json:"events" text:"Events"`
+		Groups  []state    `json:"groups" text:"Groups"`
+	}
+	h, err := c.admin.History(ctx, c.cmd.String("topic"), c.arg(0), c.cmd.StringSlice("trace-topic")...)
+	if h.Message == nil {
+		return err
+	}
+	if !h.Traced && !c.json() {
+		defer c.notef("No consumer has traced a delivery. Traces need consumer.WithTrace or Java's enableMsgTrace, and take up to 5 s.")
+	}
+	states := rows(h.Groups, func(g admin.GroupState) state { return state{g.Group, g.State} })
+	return c.printResult(history{newMessageRow(h.Message), h.Traced, rows(h.Events, newEventRow), states}, partial(err))
+}

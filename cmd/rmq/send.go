@@ -1,0 +1,180 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/producer"
+)
+
+// maxInput limits a body that is read from standard input or a file. No request is larger.
+const maxInput = 16 << 20
+
+func sendCommand() command {
+	return command{
+		use: "send TOPIC [BODY...]", aliases: []string{"produce"}, summary: "Send messages",
+		details: `Each BODY is one message. Without BODY and --file, each line of standard input
+that is not empty is one. The command stops at the first message that fails.`,
+		examples: []string{
+			"rmq send orders hello",
+			`rmq send orders '{"total": 42}' --key order-1001 --tag paid -p region=eu`,
+			"rmq send orders < orders.jsonl",
+			"rmq send images --file photo.jpg",
+			"rmq send reminders 'pay order 1001' --delay 30m",
+		},
+		flags: []cli.Flag{
+			listFlag("key,k KEY", "key by which the message can be found"),
+			stringFlag("tag,t TAG", "", "tag that consumers can filter by"),
+			pairsFlag("property,p", "property of the message"),
+			stringFlag("sharding-key KEY", "", "messages with the same one go to the same queue"),
+			durationFlag("delay", 0, "deliver after this time; needs brokers of 5.x"),
+			intFlag("delay-level N", 0, 1, "deliver after the delay of this level"),
+			stringFlag("file,f FILE", "", "send this file as one message; - is standard input"),
+			intFlag("count,c N", 1, 1, "send each message N times"),
+			boolFlag("quiet,q", "print only errors"),
+			noTraceFlag(),
+		},
+		run: send,
+	}
+}
+
+func send(ctx context.Context, c *call) error {
+	m, err := messageFromFlags(c)
+	if err != nil {
+		return err
+	}
+	opts := []producer.Option{producer.WithTimeout(c.cmd.Duration("timeout"))}
+	if traced, err := c.tracing(ctx); err != nil {
+		return err
+	} else if traced {
+		opts = append(opts, producer.WithTrace(""))
+	}
+	p, err := producer.New(c.client, opts...)
+	if err != nil {
+		return err
+	}
+	s := sender{call: c, producer: p, message: m}
+	switch err = eachBody(ctx, c, s.send); {
+	case err != nil && s.sent > 0:
+		err = partial(fmt.Errorf("stopped after %s: %w", count(s.sent, "message"), err))
+	case err == nil && s.sent == 0:
+		c.notef("Standard input was empty, so nothing was sent.")
+	}
+	return errors.Join(err, p.Close(context.WithoutCancel(ctx)))
+}
+
+func messageFromFlags(c *call) (*rocketmq.Message, error) {
+	m := &rocketmq.Message{
+		Topic: c.arg(0), Tag: c.cmd.String("tag"), Keys: c.cmd.StringSlice("key"),
+		ShardingKey: c.cmd.String("sharding-key"), Properties: c.cmd.StringMap("property"),
+	}
+	switch delay, level := c.cmd.Duration("delay"), c.cmd.Int("delay-level"); {
+	case c.cmd.IsSet("file") && c.cmd.NArg() > 1:
+		return nil, c.usagef("use either BODY or --file")
+	case delay > 0 && level > 0:
+		return nil, c.usagef("use either --delay or --delay-level")
+	case delay > 0:
+		m.Delay = rocketmq.DelayFor(delay)
+	case level > 0:
+		m.Delay = rocketmq.DelayLevel(level)
+	}
+	return m, nil
+}
+
+// sender sends one message with different bodies.
+type sender struct {
+	*call
+	producer *producer.Producer
+	message  *rocketmq.Message
+	sent     int
+}
+
+func (s *sender) send(ctx context.Context, body []byte) error {
+	s.message.Body = body
+	for range s.cmd.Int("count") {
+		r, err := s.producer.Send(ctx, s.message)
+		if err != nil {
+			return err
+		}
+		s.sent++
+		if err := s.printSent(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *sender) printSent(r rocketmq.SendResult) error {
+	if s.cmd.Bool("quiet") {
+		return nil
+	}
+	result := object{"id": r.MessageID, "offsetId": r.OffsetID, "topic": r.Queue.Topic, "broker": r.Queue.Broker, "queue": r.Queue.ID}
+	if !s.message.Delay.IsZero() { // it gets its offset when it is due
+		return s.done(result, "Sent %s to %s, to be delivered later.", r.MessageID, r.Queue.Broker)
+	}
+	result["offset"] = r.Offset
+	return s.done(result, "Sent %s to %s, queue %d, offset %d.", r.MessageID, r.Queue.Broker, r.Queue.ID, r.Offset)
+}
+
+// eachBody passes the bodies from the file, the arguments or standard input to use.
+func eachBody(ctx context.Context, c *call, use func(context.Context, []byte) error) error {
+	if c.cmd.IsSet("file") {
+		body, err := readBody(ctx, c, c.cmd.String("file"))
+		if err != nil {
+			return err
+		}
+		return use(ctx, body)
+	}
+	if c.cmd.NArg() == 1 {
+		return eachLine(ctx, c, use)
+	}
+	for _, body := range c.argsFrom(1) {
+		if err := use(ctx, []byte(body)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readBody(ctx context.Context, c *call, name string) (body []byte, err error) {
+	var in io.ReadCloser
+	if name == "-" {
+		in = c.input(ctx)
+	} else if in, err = os.Open(name); err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	if body, err = io.ReadAll(io.LimitReader(in, maxInput+1)); len(body) > maxInput {
+		return nil, errors.New("the file is too large for a message")
+	}
+	return body, err
+}
+
+func eachLine(ctx context.Context, c *call, use func(context.Context, []byte) error) error {
+	if c.interactive {
+		c.notef("Type one message per line. End with Ctrl-D.")
+	}
+	in := c.input(ctx)
+	defer in.Close()
+	lines := bufio.NewScanner(in)
+	lines.Buffer(nil, maxInput)
+	for lines.Scan() && lines.Err() == nil { // after an error the last line is incomplete
+		if len(lines.Bytes()) == 0 {
+			continue
+		}
+		if err := use(ctx, lines.Bytes()); err != nil {
+			return err
+		}
+	}
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
+		return errors.New("a line is too long for a message")
+	}
+	return lines.Err()
+}

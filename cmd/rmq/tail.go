@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"regexp"
+	"slices"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+func tailCommand() command {
+	return command{
+		use: "tail TOPIC", summary: "Print the messages of a topic as they arrive",
+		details: "It joins no group and moves no offsets. To stop at the end of the topic, use\nrmq msg list.\n\n" + positionHelp,
+		examples: []string{
+			"rmq tail orders",
+			"rmq tail orders --from 10m --tag paid",
+			"rmq tail orders --last 5 -o json",
+			"rmq tail orders --grep 'timeout|refused' --count 1",
+		},
+		flags: append(selectionFlags("latest"), rawFlag()),
+		run:   tail,
+	}
+}
+
+func tail(ctx context.Context, c *call) error {
+	s, err := newSelection(c)
+	if err != nil {
+		return err
+	}
+	if c.terminal && !c.cmd.IsSet("from") && !c.cmd.IsSet("last") {
+		c.notef("Waiting for new messages. For older ones, use --from 10m or --last 10.")
+	}
+	code := exitOK
+	for m, err := range c.admin.Tail(ctx, c.arg(0), s.Range) {
+		if err != nil { // it is fatal only if nothing follows
+			code = c.report(c.withSuggestion(ctx, err))
+		} else if s.accept(m) {
+			if err := c.printMessage(m); err != nil || s.full() {
+				return err
+			}
+		}
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return codedError{code, errReported}
+}
+
+func selectionFlags(from string) []cli.Flag {
+	return []cli.Flag{
+		positionFlag("from", "", "where to start (default "+from+")"),
+		intFlag("last N", 0, 1, "start with the newest N messages, before filtering"),
+		intFlag("count,c N", 0, 1, "stop after printing N messages"),
+		intFlag("queue N", 0, 0, "only this queue"),
+		stringFlag("broker BROKER", "", "only messages on this broker"),
+		listFlag("tag,t TAG", "only messages with this tag"),
+		stringFlag("key,k KEY", "", "only messages with this key"),
+		pairsFlag("property,p", "only messages with this property"),
+		stringFlag("grep REGEXP", "", "only messages whose body matches"),
+	}
+}
+
+// selection holds the selectionFlags, and counts the messages that match.
+type selection struct {
+	admin.Range
+	broker, key     string
+	tags            []string
+	properties      map[string]string
+	body            *regexp.Regexp
+	limit, accepted int
+}
+
+func newSelection(c *call) (s *selection, err error) {
+	s = &selection{
+		Range:  admin.Range{From: c.position("from"), Until: c.time("until"), Last: c.cmd.Int("last")},
+		broker: c.cmd.String("broker"), key: c.cmd.String("key"), tags: c.cmd.StringSlice("tag"),
+		properties: c.cmd.StringMap("property"), limit: c.cmd.Int("count"),
+	}
+	if c.cmd.IsSet("queue") {
+		s.Queues = []rocketmq.Queue{{Broker: s.broker, ID: c.cmd.Int("queue")}}
+	}
+	if s.body, err = regexp.Compile(c.cmd.String("grep")); err != nil {
+		return nil, c.usagef("--grep: %v", err)
+	}
+	return s, nil
+}
+
+func (s *selection) accept(m *rocketmq.MessageView) bool {
+	for name, value := range s.properties {
+		if m.Properties.Get(name) != value {
+			return false
+		}
+	}
+	switch {
+	case s.broker != "" && m.Queue.Broker != s.broker,
+		s.key != "" && !slices.Contains(m.Keys, s.key),
+		len(s.tags) > 0 && !slices.Contains(s.tags, m.Tag),
+		!s.body.Match(m.Body):
+		return false
+	}
+	s.accepted++
+	return true
+}
+
+func (s *selection) full() bool { return s.accepted == s.limit }

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/servertls"
+)
+
+const defaultNameServer = "127.0.0.1:9876"
+
+// target says how to reach a cluster. A context is a saved target.
+type target struct {
+	NameServers string `json:"nameServers"`
+	Namespace   string `json:"namespace,omitempty"`
+	AccessKey   string `json:"accessKey,omitempty"`
+	SecretKey   string `json:"secretKey,omitempty"`
+	TLS         bool   `json:"tls,omitempty"`
+	TLSCA       string `json:"tlsCa,omitempty"`
+	TLSCert     string `json:"tlsCert,omitempty"`
+	TLSKey      string `json:"tlsKey,omitempty"`
+	TLSInsecure bool   `json:"tlsInsecure,omitempty"`
+}
+
+// chooseTarget combines flags, the environment and the current context, in this order.
+// A context that is named with --context counts as flags.
+func (c *call) chooseTarget() (target, error) {
+	saved, err := c.loadContexts()
+	if err != nil {
+		return target{}, err
+	}
+	env := target{NameServers: c.getenv("NAMESRV_ADDR"), AccessKey: c.getenv("RMQ_ACCESS_KEY"), SecretKey: c.getenv("RMQ_SECRET_KEY")}
+	t := saved.Contexts[saved.Current]
+	if c.cmd.IsSet("context") {
+		if t, err = saved.get(c.cmd.String("context")); err != nil {
+			return t, err
+		}
+		t.AccessKey, t.SecretKey = cmp.Or(t.AccessKey, env.AccessKey), cmp.Or(t.SecretKey, env.SecretKey)
+	} else {
+		if servers := cmp.Or(c.cmd.String("namesrv"), env.NameServers, t.NameServers, defaultNameServer); servers != t.NameServers {
+			t = target{NameServers: servers} // the context's credentials are for another cluster
+		}
+		t.AccessKey, t.SecretKey = cmp.Or(env.AccessKey, t.AccessKey), cmp.Or(env.SecretKey, t.SecretKey)
+	}
+	t.applyFlags(c.cmd)
+	return t, nil
+}
+
+func (t *target) applyFlags(cmd *cli.Command) {
+	override(cmd, "namesrv", &t.NameServers)
+	override(cmd, "namespace", &t.Namespace)
+	override(cmd, "access-key", &t.AccessKey)
+	override(cmd, "secret-key", &t.SecretKey)
+	override(cmd, "tls-ca", &t.TLSCA)
+	override(cmd, "tls-cert", &t.TLSCert)
+	override(cmd, "tls-key", &t.TLSKey)
+	override(cmd, "tls-insecure", &t.TLSInsecure)
+	t.TLS = t.TLS || cmd.Bool("tls-insecure") || cmp.Or(cmd.String("tls-ca"), cmd.String("tls-cert"), cmd.String("tls-key")) != ""
+	override(cmd, "tls", &t.TLS)
+}
+
+func (t target) options() ([]rocketmq.Option, error) {
+	opts := []rocketmq.Option{rocketmq.WithNameServers(t.NameServers)}
+	if t.Namespace != "" {
+		opts = append(opts, rocketmq.WithNamespace(t.Namespace))
+	}
+	if (t.AccessKey == "") != (t.SecretKey == "") {
+		return nil, codedError{exitUsage, errors.New("credentials need both --access-key (RMQ_ACCESS_KEY) and --secret-key (RMQ_SECRET_KEY)")}
+	}
+	if t.AccessKey != "" {
+		opts = append(opts, rocketmq.WithCredentials(rocketmq.StaticCredentials(t.AccessKey, t.SecretKey)))
+	}
+	if !t.TLS {
+		return opts, nil
+	}
+	settings := servertls.Settings{
+		Mode: "disabled", Dial: true, CheckServers: !t.TLSInsecure,
+		ServerCAPath: t.TLSCA, DialCertPath: t.TLSCert, DialKeyPath: t.TLSKey,
+	}
+	cfg, err := settings.Load(slog.New(slog.DiscardHandler))
+	return append(opts, rocketmq.WithTLS(cfg.Dial)), err
+}
