@@ -1,22 +1,32 @@
-// Package admin administers a cluster: it creates topics, resends dead letters,
-// resets the offsets of consumer groups, promotes slaves to masters, and manages
-// groups of brokers that elect their master.
+// Package admin administers a cluster of the bundled broker or of Apache RocketMQ 4.9 and 5.x:
+// topics, consumer groups, offsets, messages, dead letters, servers and users. The command rmq
+// and the web console are built on it.
 //
 //	a := admin.New(cl)
 //
 //	// Create a topic, for example whenever the service starts.
 //	err := a.CreateTopic(ctx, admin.TopicConfig{Name: "orders", Queues: 8})
 //
+//	// See how far a group is behind.
+//	lag, err := a.Lag(ctx, "billing")
+//	fmt.Println(lag.Total(), lag.Behind())
+//
+//	// Find out what has happened to an order.
+//	found, err := a.MessagesByKey(ctx, "orders", "order-17", admin.Period{})
+//	history, err := a.History(ctx, "orders", found[0].ID)
+//
 //	// Resend the messages that failed all their attempts, once the cause is fixed.
-//	resent, err := a.Resend(ctx, "orders-worker")
+//	resent, err := a.Resend(ctx, "billing")
 //
-//	// Process everything since this morning again, or skip a backlog.
-//	offsets, err := a.ResetOffset(ctx, "orders-worker", "orders", rocketmq.AtTime(morning))
-//	offsets, err = a.ResetOffset(ctx, "orders-worker", "orders", rocketmq.StrictLatest())
+//	// Process everything since this morning again.
+//	offsets, err := a.ResetOffset(ctx, "billing", "orders", rocketmq.AtTime(morning))
 //
-//	// Make the slave with the most messages the master, for maintenance or after a failure.
-//	master, err := a.Promote(ctx, "broker-a", 0)
+// # Errors
 //
-// Requests go to the masters of the brokers. If some brokers fail, a call returns
-// what it did on the others together with the error.
+// If a topic, group, message or user does not exist, the error matches [rocketmq.ErrNotFound].
+// A search never returns an empty result without an error.
+//
+// Changes go to the master of each broker. Queries go to a slave if the master is gone. If only
+// some brokers fail, a call returns the results of the others together with a [PartialError]. A
+// broker that has left the name servers is not asked, and is not reported as failed.
 package admin

@@ -3,6 +3,7 @@ package blocking_test
 import (
 	"context"
 	"errors"
+	"iter"
 	"testing"
 	"time"
 
@@ -45,6 +46,20 @@ type call struct {
 	ofCluster bool
 }
 
+func ofAdmin(f func(ctx context.Context, a *admin.Client) error) func(*env) call {
+	return func(e *env) call {
+		return call{do: func(ctx context.Context) error { return f(ctx, admin.New(e.cl)) }}
+	}
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func lastErr[T any](items iter.Seq2[T, error]) (err error) {
+	for _, err = range items {
+	}
+	return err
+}
+
 // calls has every public function and method that takes a context, by package,
 // type and name. Package archtest finds those that are missing.
 var calls = map[string]func(e *env) call{
@@ -57,6 +72,91 @@ var calls = map[string]func(e *env) call{
 		return call{do: e.cl.Close}
 	},
 
+	"admin.Client.Topics": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Topics(ctx))
+	}),
+	"admin.Client.Topic": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Topic(ctx, "T"))
+	}),
+	"admin.Client.TopicStats": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.TopicStats(ctx, "T"))
+	}),
+	"admin.Client.TopicGroups": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.TopicGroups(ctx, "T"))
+	}),
+	"admin.Client.UpdateTopic": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return a.UpdateTopic(ctx, "T", admin.TopicChange{})
+	}),
+	"admin.Client.DeleteTopic": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return a.DeleteTopic(ctx, "T")
+	}),
+	"admin.Client.Groups": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Groups(ctx))
+	}),
+	"admin.Client.Group": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Group(ctx, "G"))
+	}),
+	"admin.Client.SetGroup": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return a.SetGroup(ctx, admin.GroupConfig{Name: "G"})
+	}),
+	"admin.Client.DeleteGroup": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return a.DeleteGroup(ctx, "G")
+	}),
+	"admin.Client.Connections": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Connections(ctx, "G"))
+	}),
+	"admin.Client.Members": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Members(ctx, "G"))
+	}),
+	"admin.Client.Lag": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Lag(ctx, "G"))
+	}),
+	"admin.Client.Lags": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Lags(ctx))
+	}),
+	"admin.Client.SkipBacklog": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.SkipBacklog(ctx, "G", "T"))
+	}),
+	"admin.Client.CloneOffset": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.CloneOffset(ctx, "G", "H", "T"))
+	}),
+	"admin.Client.Cluster": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Cluster(ctx))
+	}),
+	"admin.Client.Do": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Do(ctx, "broker-a", admin.Request{Code: 28}))
+	}),
+	"admin.Client.BrokerConfig": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.BrokerConfig(ctx, "broker-a"))
+	}),
+	"admin.Client.SetBrokerConfig": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return a.SetBrokerConfig(ctx, "broker-a", map[string]string{"deleteWhen": "05"})
+	}),
+	"admin.Client.Send": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Send(ctx, message()))
+	}),
+	"admin.Client.MessageByID": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.MessageByID(ctx, "T", "id"))
+	}),
+	"admin.Client.MessagesByKey": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.MessagesByKey(ctx, "T", "key", admin.Period{}))
+	}),
+	"admin.Client.History": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.History(ctx, "T", "id"))
+	}),
+	"admin.Client.Read": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return lastErr(a.Read(ctx, "T", admin.Range{}))
+	}),
+	"admin.Client.Tail": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return lastErr(a.Tail(ctx, "T", admin.Range{}))
+	}),
+	"admin.Client.Route": func(e *env) call {
+		return call{asks: "namesrv-0", do: func(ctx context.Context) error { return errOf(admin.New(e.cl).Route(ctx, "T")) }}
+	},
+	"admin.Client.DeadLetters": func(e *env) call {
+		e.c.CreateTopic("%DLQ%G", 1)
+		return call{do: func(ctx context.Context) error { return lastErr(admin.New(e.cl).DeadLetters(ctx, "G", admin.Range{})) }}
+	},
 	"admin.Client.Resend": func(e *env) call {
 		e.c.CreateTopic("%DLQ%G", 1)
 		return call{do: func(ctx context.Context) error {

@@ -1,0 +1,70 @@
+package admin_test
+
+import (
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
+)
+
+func TestSetAndDeleteGroup(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		require.NoError(t, e.a.SetGroup(e.ctx, admin.GroupConfig{Name: "g", MaxRetries: new(0)}))
+		require.NoError(t, e.a.SetGroup(e.ctx, admin.GroupConfig{Name: "g", Broadcasting: new(false)}))
+		require.Equal(t, admin.Group{Name: "g", Brokers: []string{"broker-a", "broker-b"}, Enabled: true}, must(e.a.Group(e.ctx, "g")))
+
+		c, _ := e.consume("g", selector.All(), func(*rocketmq.MessageView) error { return consumer.DeadLetter(io.EOF) })
+		e.sendEvery(time.Second, 1)
+		require.Len(t, must(all(e.a.DeadLetters(e.ctx, "g", admin.Range{}))), 1)
+		require.ErrorContains(t, e.a.DeleteGroup(e.ctx, "g"), "stop its consumers first")
+		require.NoError(t, c.Close(e.ctx))
+		require.NoError(t, e.a.DeleteGroup(e.ctx, "g"))
+		require.ErrorIs(t, errOf(e.a.Lag(e.ctx, "g")), rocketmq.ErrNotFound)
+		require.ErrorIs(t, errOf(all(e.a.DeadLetters(e.ctx, "g", admin.Range{}))), rocketmq.ErrNotFound)
+	})
+}
+
+func TestLagCloneAndSkip(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.sendEvery(time.Minute, 4) // the age of consumed messages does not count
+		must(e.a.ResetOffset(e.ctx, "g", "orders", rocketmq.Latest()))
+		e.sendEvery(time.Second, 6)
+		lag := must(e.a.Lag(e.ctx, "g"))
+		require.EqualValues(t, 6, lag.Total())
+		require.InDelta(t, 6, lag.Behind().Seconds(), 0.1)
+		require.Equal(t, rocketmq.Queue{Topic: "orders", Broker: "broker-b", ID: 1}, lag.Queues[3].Queue)
+
+		require.Len(t, must(e.a.CloneOffset(e.ctx, "g", "h", "orders")), 4)
+		must(e.a.SkipBacklog(e.ctx, "g", "orders"))
+		totals := map[string]int64{}
+		for _, l := range must(e.a.Lags(e.ctx)) {
+			totals[l.Group] = l.Total()
+		}
+		require.Equal(t, map[string]int64{"g": 0, "h": 6}, totals)
+		require.Equal(t, []string{"g", "h"}, must(e.a.TopicGroups(e.ctx, "orders")))
+	})
+}
+
+func TestMembersAndConflicts(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.consume("g", selector.Tags("a", "b"), accept)
+		e.consume("g", selector.Tags("b", "a"), accept)
+		time.Sleep(5 * time.Second)
+		members := must(e.a.Members(e.ctx, "g"))
+		require.Len(t, members, 2)
+		for _, m := range members {
+			require.Equal(t, []admin.Subscription{{Topic: "orders", Filter: "a || b"}}, m.Subscriptions)
+			require.Empty(t, m.Conflicts)
+			require.Len(t, slices.DeleteFunc(m.Queues, func(q rocketmq.Queue) bool { return q.Topic != "orders" }), 2)
+		}
+		e.consume("g", selector.Tags("a"), accept)
+		require.Equal(t, []string{"orders"}, must(e.a.Members(e.ctx, "g"))[2].Conflicts)
+	})
+}

@@ -1,0 +1,74 @@
+package admin_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
+)
+
+// story lists the events for a group, or those for no group.
+func story(h admin.History, group string) string {
+	var steps []string
+	for _, e := range h.Events {
+		if e.Group == group {
+			steps = append(steps, strings.TrimSuffix(fmt.Sprint(e.Kind, " ", e.Attempt), " 0"))
+		}
+	}
+	return strings.Join(steps, ", ")
+}
+
+func TestHistory(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		var fixed atomic.Bool
+		_, member := e.consume("billing", selector.All(), func(*rocketmq.MessageView) error {
+			if fixed.Load() {
+				return nil
+			}
+			return errors.New("card\x01declined")
+		}, consumer.WithTrace(""), consumer.WithMaxAttempts(2))
+		e.consume("mail", selector.All(), accept)
+		must(e.a.ResetOffset(e.ctx, "offline", "orders", rocketmq.Earliest()))
+
+		id := must(e.a.Send(e.ctx, &rocketmq.Message{Topic: "orders", Body: []byte("x"), Delay: rocketmq.DelayFor(3 * time.Second)})).MessageID
+		after := func(seconds time.Duration, states string) admin.History {
+			t.Helper()
+			time.Sleep(seconds * time.Second)
+			h := must(e.a.History(e.ctx, "", id))
+			require.Equal(t, states, fmt.Sprint(h.Groups))
+			return h
+		}
+		h := after(1, "[{billing waiting} {mail waiting} {offline waiting}]")
+		require.Equal(t, "sent, delayed", story(h, ""))
+		require.False(t, h.Traced)
+		after(9, "[{billing retrying} {mail passed} {offline waiting}]")
+		after(15, "[{billing dead} {mail passed} {offline waiting}]")
+
+		letter := must(all(e.a.DeadLetters(e.ctx, "billing", admin.Range{})))[0]
+		require.Equal(t, "orders", letter.Topic)
+		require.False(t, letter.Resent)
+		fixed.Store(true)
+		require.Len(t, must(e.a.Resend(e.ctx, "billing", id, letter.OffsetID)), 1)
+		h = after(10, "[{billing consumed} {mail passed} {offline waiting}]")
+		require.True(t, must(all(e.a.DeadLetters(e.ctx, "billing", admin.Range{})))[0].Resent)
+		require.Empty(t, must(e.a.Resend(e.ctx, "billing")), "it was resent by id")
+
+		require.Equal(t, "sent, delayed, stored", story(h, ""))
+		require.Equal(t, "delivered 1, failed 1, retry scheduled 1, retried 2, delivered 2, failed 2, dead-lettered 2, resent 1, delivered 1, succeeded 1", story(h, "billing"))
+		failed := h.Events[slices.IndexFunc(h.Events, func(e admin.Event) bool { return e.Kind == admin.EventFailed })]
+		require.Equal(t, "card?declined", failed.Detail)
+		require.Equal(t, member, failed.By)
+		require.True(t, h.Traced)
+		require.Equal(t, h.Events, must(e.a.History(e.ctx, "", letter.OffsetID)).Events)
+	})
+}

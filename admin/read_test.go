@@ -1,0 +1,102 @@
+package admin_test
+
+import (
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+func TestRead(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		sent := e.sendEvery(time.Millisecond, 200) // several pages in each queue
+		msgs := must(all(e.a.Read(e.ctx, "orders", admin.Range{})))
+		require.Len(t, msgs, 200)
+		for i, m := range msgs {
+			require.Equal(t, strconv.Itoa(i), string(m.Body))
+			require.Equal(t, sent[i].Queue, m.Queue)
+		}
+		for want, span := range map[string]admin.Range{
+			"197 198 199":     {Last: 3},
+			"5 6 7":           {From: rocketmq.AtTime(msgs[5].StoredAt), Until: msgs[7].StoredAt},
+			"196 197 198 199": {From: rocketmq.AtOffset(49)},
+			"192 196":         {Last: 2, Queues: []rocketmq.Queue{sent[0].Queue}},
+		} {
+			require.Equal(t, want, bodies(must(all(e.a.Read(e.ctx, "orders", span)))))
+		}
+		require.Equal(t, bodies(msgs), bodies(must(e.a.MessagesByKey(e.ctx, "orders", "k", admin.Period{}))))
+		require.Equal(t, "5 6 7", bodies(must(e.a.MessagesByKey(e.ctx, "orders", "k", admin.Period{From: msgs[5].StoredAt, Until: msgs[7].StoredAt}))))
+		for _, topic := range []string{"", "orders"} {
+			for _, m := range msgs[:4] {
+				require.Equal(t, m, must(e.a.MessageByID(e.ctx, topic, m.ID)))
+				require.Equal(t, m, must(e.a.MessageByID(e.ctx, topic, m.OffsetID)))
+			}
+		}
+	})
+}
+
+func TestSearchSaysThatItIsIncomplete(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.sendEvery(0, 200)
+		msgs, err := e.a.MessagesByKey(e.ctx, "orders", "k", admin.Period{})
+		require.ErrorIs(t, err, admin.ErrTooMany)
+		require.Len(t, msgs, 128)
+	})
+}
+
+// tail runs Tail until the test ends. The channels have what it has yielded.
+func (e *env) tail(span admin.Range) (msgs chan string, errs chan error) {
+	msgs, errs = make(chan string, 100), make(chan error, 100)
+	go func() {
+		defer close(msgs)
+		for m, err := range e.a.Tail(e.ctx, "orders", span) {
+			if err != nil {
+				errs <- err
+			} else {
+				msgs <- string(m.Body)
+			}
+		}
+	}()
+	synctest.Wait()
+	return msgs, errs
+}
+
+func TestTail(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.sendEvery(time.Second, 5)
+		msgs, errs := e.tail(admin.Range{Last: 2})
+		require.Equal(t, "34", next(t, msgs)+next(t, msgs))
+
+		e.Kill("broker-b")
+		time.Sleep(30 * time.Second)
+		require.ErrorContains(t, next(t, errs), "broker-b")
+		e.Restart("broker-b")
+		require.NoError(t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: "orders", Queues: 3}))
+		e.sendEvery(0, 6)
+		time.Sleep(15 * time.Second)
+		require.Len(t, msgs, 6)
+		require.Empty(t, errs, "one error for an outage")
+
+		require.NoError(t, e.a.DeleteTopic(e.ctx, "orders"))
+		require.ErrorIs(t, next(t, errs), rocketmq.ErrTopicNotFound)
+		for range msgs { // it ends
+		}
+	})
+}
+
+func TestTailFollowsElections(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.sendEvery(0, 4)
+		msgs, errs := e.tail(admin.Range{})
+		e.Failover("broker-a")
+		e.sendEvery(time.Second, 8)
+		require.Len(t, msgs, 8)
+		require.Empty(t, errs)
+	}, testbroker.Elected(3))
+}

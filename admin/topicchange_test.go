@@ -1,0 +1,38 @@
+package admin_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+func TestChangeAndDeleteTopic(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.CreateTopic("other%bills", 1)
+		fifo := map[string]string{"message.type": "FIFO"}
+		require.NoError(t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: "orders", Attributes: fifo}))
+		require.NoError(t, e.a.UpdateTopic(e.ctx, "orders", admin.TopicChange{WriteQueues: 1, Access: admin.ReadOnly}))
+		topic := must(e.a.Topic(e.ctx, "orders"))
+		require.Equal(t, admin.TopicBroker{Broker: "broker-b", ReadQueues: 2, WriteQueues: 1, Access: admin.ReadOnly, Attributes: fifo}, topic.Brokers[1])
+		require.Equal(t, []admin.Topic{topic}, slices.DeleteFunc(must(e.a.Topics(e.ctx)), func(t admin.Topic) bool { return t.System }))
+		route := must(e.a.Route(e.ctx, "orders"))
+		require.Empty(t, route.Publish)
+		require.Len(t, route.Readable, topic.Queues())
+
+		for _, bad := range []admin.TopicChange{{WriteQueues: 3}, {ReadQueues: -1}, {Access: "rw"}, {Attributes: map[string]string{"a": "b,+c=d"}}} {
+			require.ErrorIs(t, e.a.UpdateTopic(e.ctx, "orders", bad), rocketmq.ErrInvalidOption, "%+v", bad)
+		}
+		require.NoError(t, e.a.UpdateTopic(e.ctx, "orders", admin.TopicChange{Attributes: map[string]string{"message.type": ""}}))
+		require.Empty(t, must(e.a.Topic(e.ctx, "orders")).Brokers[0].Attributes)
+
+		require.NoError(t, e.a.DeleteTopic(e.ctx, "orders"))
+		require.ErrorIs(t, errOf(e.a.Topic(e.ctx, "orders")), rocketmq.ErrTopicNotFound)
+
+		e.On(getTopicConfig).Reply(rocketmq.CodeNotSupported, "as brokers of 4.9")
+		require.ErrorIs(t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: "orders", Attributes: fifo}), rocketmq.ErrUnsupported)
+	})
+}
