@@ -94,7 +94,7 @@ func TestTailFollowsElections(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		e.sendEvery(0, 4)
 		msgs, errs := e.tail(admin.Range{})
-		e.Failover("broker-a")
+		e.Kill(e.Leader("broker-a"))
 		e.sendEvery(time.Second, 8)
 		require.Len(t, msgs, 8)
 		require.Empty(t, errs)

@@ -139,6 +139,8 @@ func (s *resetting) ask(ctx context.Context, addr string, h *wire.ResetOffsetReq
 
 // commitAll commits the offsets for a group that is offline.
 func (s *resetting) commitAll(ctx context.Context, broker, addr string, ids []int32) error {
+	// Brokers of 4.x accept offsets of an unknown group, but would not list it. A pull creates it.
+	_ = call(ctx, s.rt, addr, wire.ReqPullMessage, &wire.PullRequest{Group: []byte(s.group), Topic: []byte(s.topic), MaxMsgs: 1}, nil)
 	for _, id := range ids {
 		off, err := s.target(ctx, addr, id)
 		if err == nil {

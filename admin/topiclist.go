@@ -219,7 +219,7 @@ func (a *Client) TopicGroups(ctx context.Context, topic string) ([]string, error
 	names, err := gather(ctx, "listing groups of topic "+topic, brokersOf(r), func(ctx context.Context, _, addr string) (names []string, err error) {
 		list, err := query(ctx, rt, addr, wire.ReqQueryTopicConsumeByWho, &wire.TopicRequest{Topic: r.Topic}, wire.DecodeGroupList)
 		for _, name := range list.Groups {
-			if inNamespace(rt, name) && !systemGroup(name) {
+			if inNamespace(rt, name) && !systemGroup(name) && (name != r.Topic || mayExist(ctx, rt, addr, name)) {
 				names = append(names, rt.Unwrap(name))
 			}
 		}
@@ -227,4 +227,12 @@ func (a *Client) TopicGroups(ctx context.Context, topic string) ([]string, error
 	})
 	slices.Sort(names)
 	return slices.Compact(names), err
+}
+
+// mayExist reports false if a broker is known not to have a group. Apache 5.3.3 lists the name of a
+// topic among its groups.
+func mayExist(ctx context.Context, rt *client.Runtime, addr, group string) bool {
+	all, err := groupsAt(ctx, rt, addr)
+	_, found := all[group]
+	return found || err != nil
 }
