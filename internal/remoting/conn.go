@@ -81,12 +81,12 @@ type Conn struct {
 	pause   time.Duration // before the reader takes the next frame
 	held    atomic.Int64  // bytes of unanswered requests
 	relief  chan struct{} // tells the reader that held or active has fallen
-	backlog atomic.Bool   // the output has reached Config.HighWater
+	backlog atomic.Bool   // the reader has to wait for the output
 	partial atomic.Int64  // since when the current frame is incomplete; 0: it is not
 	wasIdle atomic.Bool   // the sweeper asks the reader to shrink its buffer
 
 	received atomic.Uint64 // reads that returned bytes
-	sent     atomic.Uint64 // writes that wrote bytes
+	sent     atomic.Uint64 // bytes written
 	active   atomic.Int32  // requests in handlers
 	retired  atomic.Bool   // the peer said GO_AWAY
 	late     *atomic.Int64 // late responses of all connections to the address; nil: not counted

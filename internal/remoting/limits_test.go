@@ -85,7 +85,11 @@ func TestRequestsOfASlowReaderWait(t *testing.T) {
 		body := make([]byte, DefaultHighWater/2)
 		g := serveGuarded(t, Limits{}, nil, func(r *Request) { served.Add(1); r.Reply(0, "", nil, body) })
 		nc := g.connect(goodHost, requests(300)) // more than MaxOutput
-		require.EqualValues(t, 2, served.Load())
+		require.EqualValues(t, 1, served.Load())
+		_, err := io.CopyN(io.Discard, nc, 2*trialBytes)
+		require.NoError(t, err)
+		synctest.Wait()
+		require.InDelta(t, 2*trialBytes/len(body), served.Load(), 2)
 		discard(nc)
 		require.EqualValues(t, 300, served.Load())
 		require.Empty(t, g.closed)

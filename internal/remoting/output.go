@@ -63,6 +63,9 @@ func (o *output) recycle() {
 	if cap(o.taken) <= keep {
 		o.spare = o.taken[:0]
 	}
+	if cap(o.buf) == 0 { // one buffer is enough until frames are added during a write
+		o.buf, o.spare = o.spare, nil
+	}
 	if len(o.buf) == 0 && cap(o.buf) > keep {
 		o.buf = nil
 	}
@@ -290,7 +293,7 @@ func (c *Conn) write(caller, yield bool) {
 		n, err := c.nc.Write(out)
 		expired, more := c.out.noteWritten(n, c.cfg.HighWater, c.clearDeadline)
 		if n > 0 {
-			c.sent.Add(1)
+			c.sent.Add(uint64(n))
 		}
 		switch {
 		case err == nil:

@@ -238,12 +238,19 @@ func TestWaitingCallersFailWithTheConnection(t *testing.T) {
 
 // If a peer sends requests but never reads the responses, its connection is closed.
 func TestTooManyRepliesCloseTheConnection(t *testing.T) {
+	var held []Replier
+	response := make([]byte, 1<<20-1000)
 	closed := make(chan error, 1)
 	_, addr := serveTCP(t, ServerConfig{Config: Config{
 		MaxOutput: 1 << 20,
-		HighWater: 2 << 20, // or the server would stop reading before
-		Handler:   func(r *Request) { r.Reply(0, "", nil, make([]byte, 1<<20-1000)) },
-		OnClose:   func(_ *Conn, err error) { closed <- err },
+		Handler: func(r *Request) { // answers all at once, like long polls; else the server would stop reading
+			if held = append(held, r.Replier()); len(held) == 200 {
+				for _, p := range held {
+					p.Reply(0, "", nil, response)
+				}
+			}
+		},
+		OnClose: func(_ *Conn, err error) { closed <- err },
 	}})
 	nc, err := net.Dial("tcp", addr)
 	require.NoError(t, err)

@@ -123,7 +123,7 @@ func (p Replier) reply(a Responder, late bool) {
 		return
 	}
 	c.memory.enforce()
-	if queued >= c.cfg.HighWater {
+	if queued >= c.cfg.HighWater || queued >= trialOutput && c.onTrial() {
 		c.backlog.Store(true)
 	}
 	if !late && queued < eagerReplies {

@@ -1,6 +1,9 @@
 package remoting
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // A server stops reading from a connection that has too much under way. TCP then slows the client
 // down. Unlike a refusal, that loses no one-way request and invites no retry.
@@ -12,6 +15,11 @@ const (
 	maxHeld = 64 << 20
 	// requestCost estimates the bytes of such a request, besides what it keeps of its frame.
 	requestCost = 1 << 10
+
+	// Until a peer has taken trialBytes, which is more than sockets buffer, it gets responses of
+	// trialOutput and more one at a time. So a peer that never reads costs one response.
+	trialBytes  = 8 << 20
+	trialOutput = 64 << 10
 )
 
 // throttle waits until the reader may read the next request. It returns false if the connection is
@@ -22,9 +30,8 @@ func (c *Conn) throttle() bool {
 		c.servePause()
 	}
 	if c.backlog.Load() {
-		c.backlog.Store(false)
 		c.writeReplies()
-		_ = c.waitRoom(time.Time{}, Later)
+		c.awaitOutput()
 	}
 	for c.active.Load() >= maxActive || c.held.Load() >= maxHeld {
 		c.writeReplies()
@@ -35,6 +42,17 @@ func (c *Conn) throttle() bool {
 		}
 	}
 	return !c.closing.Load()
+}
+
+func (c *Conn) onTrial() bool { return c.sent.Load() < trialBytes }
+
+func (c *Conn) awaitOutput() {
+	c.backlog.Store(false)
+	if c.onTrial() {
+		_ = c.Flush(context.Background())
+	} else {
+		_ = c.waitRoom(time.Time{}, Later)
+	}
 }
 
 func (c *Conn) servePause() {
