@@ -53,6 +53,10 @@ RUNS ?= 100
 failover-times: ## time from kill -9, SIGSTOP and handover of a leader to the next acknowledged send, RUNS times each; needs idle Linux
 	$(GO) -C internal/chaos test -timeout 0 -run TestFailoverTimes -runs $(RUNS)
 
+.PHONY: hostile
+hostile: ## latency of a client and memory of rmqbroker under attacks; needs idle Linux and ulimit -n 20000; 2 minutes
+	$(GO) -C internal/hostile test -run 'TestAttacks/$(ATTACK)' -attacks
+
 .PHONY: vet
 vet: ## go vet for Linux, macOS and Windows
 	@for os in $(SYSTEMS); do echo "GOOS=$$os $(GO) vet"; GOOS=$$os CGO_ENABLED=0 $(GO) vet -tags interop ./... || exit 1; done
