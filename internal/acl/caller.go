@@ -71,8 +71,8 @@ func (c Caller) CheckMessage(a Action, rec *wire.Record) *Denial {
 	}
 	denial := c.Check(a, Resource{Topic, topic})
 	if denial != nil && bytes.HasPrefix(topic, []byte(wire.RetryPrefix)) { // a copy; with POP, the name does not tell the group
-		if origin, ok := rec.Properties.Lookup(wire.PropRetryTopic); ok {
-			return c.Check(a, Resource{Topic, origin})
+		if origin, ok := rec.Properties.Lookup(wire.PropRetryTopic); ok && c.Check(a, Resource{Topic, origin}) == nil {
+			return nil
 		}
 	}
 	return denial

@@ -116,6 +116,15 @@ func progress(a Action) rule {
 	}
 }
 
+// query lets every user search the messages that wait for their time or transaction. The handler
+// removes those of other topics.
+func query(r request) *Denial {
+	if isParking(field(r.Frame, "topic")) {
+		return nil
+	}
+	return r.named(Topic, "topic", Browse)
+}
+
 func members(r request) *Denial {
 	if string(field(r.Frame, "consumerGroup")) == pingGroup {
 		return nil

@@ -37,7 +37,7 @@ func (e *Engine) authorize(c Caller, f *wire.Frame) *Denial {
 	return check(request{c, f, e.cluster})
 }
 
-// rules has the requests of brokers and name servers. Where a request names a message by its position,
+// rules has the requests of brokers and name servers. Where a request does not name the topic of a message,
 // the handler also calls [Caller.CheckMessage]; those are marked with "message".
 var rules = map[int32]rule{
 	// Producers.
@@ -73,7 +73,7 @@ var rules = map[int32]rule{
 	wire.ReqCheckClientConfig:          anyUser,
 
 	// Messages.
-	wire.ReqQueryMessage:           topic(Browse),
+	wire.ReqQueryMessage:           query,                       // message
 	wire.ReqViewMessageByID:        anyUser,                     // message
 	wire.ReqConsumeMessageDirectly: group("consumerGroup", Sub), // message
 

@@ -24,13 +24,38 @@ func (b *core) watchAccounts() {
 	}
 }
 
+// callerOf returns who has sent a request that the gate has admitted.
+func (b *core) callerOf(r *remoting.Request) acl.Caller {
+	return b.cfg.Access.Caller(acl.UserOf(r.Frame()), r.Conn().RemoteAddr().Addr())
+}
+
+// readable removes the records that the user of a request may not read.
+func (b *core) readable(r *remoting.Request, records []byte) []byte {
+	if b.cfg.Access == nil {
+		return records
+	}
+	caller, kept := b.callerOf(r), records[:0]
+	for len(records) > 0 {
+		var rec wire.Record
+		n, err := wire.DecodeRecord(records, &rec)
+		if err != nil {
+			break
+		}
+		if caller.CheckMessage(acl.Browse, &rec) == nil {
+			kept = append(kept, records[:n]...)
+		}
+		records = records[n:]
+	}
+	return kept
+}
+
 // deniedMessage rejects a request unless its user may do something with the message at a position
 // of the log. It reports whether it has.
 func (b *core) deniedMessage(r *remoting.Request, a acl.Action, phy int64) bool {
 	if b.cfg.Access == nil {
 		return false
 	}
-	caller := b.cfg.Access.Caller(acl.UserOf(r.Frame()), r.Conn().RemoteAddr().Addr())
+	caller := b.callerOf(r)
 	if caller.Super() {
 		return false
 	}

@@ -45,7 +45,7 @@ func (b *Broker) handleQuery(r *remoting.Request) {
 		Begin: req.Begin, End: req.End, Max: req.MaxNum, MaxBytes: max(1, limit-queryHead),
 	})
 	resp := wire.QueryMessageResponse{IndexTime: res.IndexTime, IndexOffset: res.IndexPhy}
-	if res.Count == 0 {
+	if body = b.readable(r, body); len(body) == 0 {
 		r.Reply(wire.RespQueryNotFound, "can not find message, maybe time range not correct", &resp, nil)
 		return
 	}

@@ -15,7 +15,15 @@ func (s *Server) refused(r *remoting.Request, code int32, remark string) {
 // the goroutine that writes.
 func (s *Server) mux() *remoting.Mux {
 	m := &remoting.Mux{}
-	for code, h := range map[int32]remoting.Handler{
+	for code, h := range s.handlers() {
+		m.Handle(code, remoting.OnReader(), h)
+	}
+	return m
+}
+
+// handlers lists the requests. Each also needs a rule in package acl.
+func (s *Server) handlers() map[int32]remoting.Handler {
+	return map[int32]remoting.Handler{
 		wire.ReqPutKVConfig:                   s.putKV,
 		wire.ReqGetKVConfig:                   s.getKV,
 		wire.ReqDeleteKVConfig:                s.deleteKV,
@@ -39,8 +47,5 @@ func (s *Server) mux() *remoting.Mux {
 		wire.ReqRegisterTopicInNameServer:     s.registerTopic,
 		wire.ReqUpdateNameServerConfig:        s.updateConfig,
 		wire.ReqGetNameServerConfig:           s.getConfig,
-	} {
-		m.Handle(code, remoting.OnReader(), h)
 	}
-	return m
 }
