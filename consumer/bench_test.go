@@ -38,6 +38,8 @@ func (c *cannedBroker) AppendResponse(dst []byte, h wire.Head) []byte {
 	return e.Finish(c.records)
 }
 
+func (*cannedBroker) ResponseCode() int32 { return wire.RespSuccess }
+
 func (c *cannedBroker) serve(r *remoting.Request) {
 	switch f := r.Frame(); f.Code {
 	case wire.ReqPullMessage:

@@ -511,3 +511,5 @@ func (oldBroker) AppendResponse(dst []byte, h wire.Head) []byte {
 	out := e.Finish(nil)
 	return append(out[:at], bytes.Replace(out[at:], []byte(`"version":479`), []byte(`"version":407`), 1)...)
 }
+
+func (oldBroker) ResponseCode() int32 { return wire.RespSuccess }

@@ -194,4 +194,6 @@ func (n instant) AppendResponse(dst []byte, h wire.Head) []byte {
 	return e.Finish(nil)
 }
 
+func (instant) ResponseCode() int32 { return wire.RespSuccess }
+
 var offsetIDs = []byte(strings.Repeat("0A00000200002A9F0000000000000004,", 4096))

@@ -114,6 +114,9 @@ func (op *pullOp) AppendResponse(dst []byte, h wire.Head) []byte {
 	return e.Finish(op.buf)
 }
 
+// ResponseCode implements remoting.Responder.
+func (op *pullOp) ResponseCode() int32 { return op.code }
+
 // check checks the request in the same order as Apache.
 func (op *pullOp) check() bool {
 	b, req := op.b, &op.req

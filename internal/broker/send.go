@@ -148,6 +148,9 @@ func (op *sendOp) AppendResponse(dst []byte, h wire.Head) []byte {
 	return e.Finish(nil)
 }
 
+// ResponseCode implements remoting.Responder.
+func (op *sendOp) ResponseCode() int32 { return op.code }
+
 // check checks the request in the same order as Apache and chooses the topic and the queue.
 func (op *sendOp) check() bool {
 	b, req := op.b, &op.req

@@ -47,6 +47,8 @@ func (sendResponse) AppendResponse(dst []byte, h wire.Head) []byte {
 	return e.Finish(nil)
 }
 
+func (sendResponse) ResponseCode() int32 { return wire.RespSuccess }
+
 // sendExchange is a pooled call with the size of a send of 1 KiB.
 type sendExchange struct {
 	body   []byte

@@ -81,6 +81,9 @@ type Config struct {
 	// It runs on the goroutine of the handler.
 	OnRefusal func(r *Request, code int32, remark string)
 
+	// OnAnswer, if not nil, is called before each response is queued. It must not block.
+	OnAnswer func(Answer)
+
 	// OnOpen is called once for each connection, before its first frame is read. OnClose is
 	// called once with the cause, after the last Handler call on the connection's reader
 	// has returned and all pending calls have failed. Both run on the connection's reader

@@ -109,7 +109,7 @@ func (w *Workers) work(ctx context.Context) {
 
 // run queues a copy of the request.
 func (w *Workers) run(r *Request, h Handler) {
-	late := &Request{c: r.c, f: r.f.Clone(), late: true, size: r.size}
+	late := &Request{c: r.c, f: r.f.Clone(), late: true, size: r.size, origin: r.origin}
 	j := job{late, h, r.c.cfg.Clock.Now()}
 	j.begin()
 	select {

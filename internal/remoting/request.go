@@ -22,6 +22,8 @@ type Handler func(r *Request)
 // closed connections.
 type Responder interface {
 	AppendResponse(dst []byte, h wire.Head) []byte
+	// ResponseCode returns the code that AppendResponse sets.
+	ResponseCode() int32
 }
 
 // Request is a request of the peer. It must not be used concurrently.
@@ -31,6 +33,7 @@ type Request struct {
 	late     bool // the handler is not on the reader, so the flusher writes the response
 	settled  bool // answered, dropped, or left to a Replier
 	answered bool
+	origin   origin
 	deferred bool // left to a Replier
 	size     int  // of the frame, in bytes
 }
@@ -57,7 +60,7 @@ func (r *Request) ReplyAppend(a Responder) {
 		return
 	}
 	r.answered, r.settled = true, true
-	p := Replier{c: r.c, opaque: r.f.Opaque, encoding: r.f.Encoding, oneway: r.f.IsOneway()}
+	p := Replier{c: r.c, opaque: r.f.Opaque, encoding: r.f.Encoding, oneway: r.f.IsOneway(), origin: r.origin}
 	p.reply(a, r.late)
 }
 
@@ -65,7 +68,7 @@ func (r *Request) ReplyAppend(a Responder) {
 // against the limits of its connection until it is answered, so answer one-way requests, too.
 func (r *Request) Replier() Replier {
 	r.settled, r.deferred = true, true
-	return Replier{r.c, r.f.Opaque, r.f.Encoding, r.f.IsOneway(), r.cost()}
+	return Replier{r.c, r.f.Opaque, r.f.Encoding, r.f.IsOneway(), r.cost(), r.origin}
 }
 
 // cost estimates the bytes that the request needs while it waits. Handlers keep parts of the header;
@@ -84,6 +87,7 @@ type Replier struct {
 	encoding wire.Encoding
 	oneway   bool
 	cost     int // released by the response
+	origin   origin
 }
 
 // Conn returns the connection of the request. When its Done channel is closed, the response
@@ -103,6 +107,9 @@ func (p Replier) ReplyAppend(a Responder) { p.reply(a, true) }
 func (p Replier) reply(a Responder, late bool) {
 	if p.cost > 0 {
 		p.c.release(p.cost)
+	}
+	if p.c != nil && p.c.cfg.OnAnswer != nil {
+		p.report(a, late)
 	}
 	if p.oneway || p.c == nil {
 		return
@@ -144,9 +151,15 @@ type wireResponse struct{ wire.Command }
 // AppendResponse implements Responder.
 func (w *wireResponse) AppendResponse(dst []byte, h wire.Head) []byte { return w.Append(dst, h) }
 
+// ResponseCode implements Responder.
+func (w *wireResponse) ResponseCode() int32 { return w.Code }
+
 // serve runs the handler for the current frame of the reader, which has size bytes.
 func (c *Conn) serve(size int) {
 	r := &c.req
+	if c.cfg.OnAnswer != nil {
+		r.origin = origin{c.frame.Code, nanos(c.base, c.cfg.Clock.Now())}
+	}
 	r.settled, r.answered, r.deferred, r.size = false, false, false, size
 	if c.draining != nil && c.draining.Load() && c.frame.Version > lastWithoutGoAway && !c.frame.IsOneway() {
 		r.Reply(wire.RespGoAway, "shutting down, use another connection", nil, nil)

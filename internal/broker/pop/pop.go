@@ -100,6 +100,9 @@ func (op *popOp) AppendResponse(dst []byte, h wire.Head) []byte {
 	return e.Finish(op.buf)
 }
 
+// ResponseCode implements remoting.Responder.
+func (op *popOp) ResponseCode() int32 { return op.code }
+
 // expired reports whether the client has probably given up the request.
 func (op *popOp) expired() bool {
 	return op.s.age(op.req.BornTime)-op.req.PollMillis > lateness
