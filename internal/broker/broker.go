@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/ha"
+	"github.com/gorocketmq/rocketmq/internal/broker/prom"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/run"
@@ -38,6 +39,7 @@ type Broker struct {
 	sender  *ha.Sender // sends the log to slaves; nil if there are none
 	workers *remoting.Workers
 	servers []*remoting.Server // of the broker's port and, if it is served, the fast port
+	metrics *prom.Server       // nil if disabled
 
 	sends sync.Pool // *sendOp
 	pulls sync.Pool // *pullOp

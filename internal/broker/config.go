@@ -117,6 +117,9 @@ type Config struct {
 	TransactionOpEvery    time.Duration // transactionOpBatchInterval: how long op records are collected; 0: each is written at once
 	TransactionOpBytes    int           // transactionOpMsgMaxSize: the maximum size of collected op records
 
+	// Metrics configures the endpoint for Prometheus.
+	Metrics Metrics
+
 	// TLS configures TLS for clients and for connections to name servers.
 	TLS servertls.Config
 

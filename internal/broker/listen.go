@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/prom"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -28,10 +29,10 @@ var notOnFastPort = []int32{
 }
 
 // listeners are where the broker accepts connections. All but main may be nil.
-type listeners struct{ main, fast, ha, peers net.Listener }
+type listeners struct{ main, fast, ha, peers, metrics net.Listener }
 
 func (l *listeners) close() {
-	for _, ln := range [...]net.Listener{l.main, l.fast, l.ha, l.peers} {
+	for _, ln := range [...]net.Listener{l.main, l.fast, l.ha, l.peers, l.metrics} {
 		if ln != nil {
 			_ = ln.Close()
 		}
@@ -47,6 +48,9 @@ func listenAll(ctx context.Context, cfg *Config, log *slog.Logger) (*listeners, 
 	}
 	if err == nil {
 		l.peers, err = listenPeers(ctx, cfg)
+	}
+	if err == nil {
+		l.metrics, err = listenMetrics(ctx, cfg)
 	}
 	if err != nil {
 		l.close()
@@ -117,12 +121,17 @@ func (b *Broker) serve(l *listeners) error {
 	if err == nil && l.ha != nil {
 		err = b.sender.Serve(l.ha)
 	}
+	if err == nil && l.metrics != nil {
+		b.metrics = prom.Serve(l.metrics, b.writeMetrics, b.log)
+		b.log.Info("serving metrics", "url", "http://"+b.MetricsAddr()+"/metrics")
+	}
 	return err
 }
 
 func (b *Broker) serveWith(m *remoting.Mux, ln net.Listener) error {
 	s := remoting.NewServer(remoting.ServerConfig{TLS: b.cfg.TLS.Accept, TLSOnly: b.cfg.TLS.Required, Guard: b.cfg.Guard, Config: remoting.Config{
-		MaxFrame: b.cfg.MaxFrame, IdleTimeout: b.cfg.IdleTimeout, Handler: b.gate().Guard(m.Serve), OnRefusal: b.onRefusal, OnClose: b.disconnected, Logger: b.log,
+		MaxFrame: b.cfg.MaxFrame, IdleTimeout: b.cfg.IdleTimeout, Handler: b.gate().Guard(m.Serve), OnRefusal: b.onRefusal,
+		OnAnswer: b.answerCounter(), OnClose: b.disconnected, Logger: b.log,
 	}})
 	b.servers = append(b.servers, s)
 	return s.Serve(ln)
@@ -130,6 +139,9 @@ func (b *Broker) serveWith(m *remoting.Mux, ln net.Listener) error {
 
 // closeServers closes all connections. ctx limits how long it waits for requests under way.
 func (b *Broker) closeServers(ctx context.Context) error {
+	if b.metrics != nil {
+		b.metrics.Close()
+	}
 	var errs []error
 	for _, s := range b.servers {
 		errs = append(errs, s.Close(ctx))

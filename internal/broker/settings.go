@@ -177,6 +177,7 @@ func settings() []setting {
 		number("maxTransferCountOnMessageInDisk", func(c *Config) *int { return &c.Store.DiskTransferCount }),
 		number("maxFilterMessageSize", func(c *Config) *int { return &c.Store.FilterBytes }),
 	}
+	s = append(s, metricsSettings()...)
 	slices.SortFunc(s, func(a, b setting) int { return strings.Compare(a.key, b.key) })
 	return s
 }

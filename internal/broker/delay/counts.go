@@ -68,6 +68,19 @@ func (c *Counts) Total() int64 {
 	return max(c.total, 0)
 }
 
+// ByTopic returns how many messages wait for each topic whose name is known.
+func (c *Counts) ByTopic() map[string]int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	counts := map[string]int64{}
+	for _, x := range c.byHash {
+		if x.topic != "" {
+			counts[x.topic] = max(x.Count, 0)
+		}
+	}
+	return counts
+}
+
 // Encode implements persist.Table.
 func (c *Counts) Encode() []byte {
 	c.mu.Lock()

@@ -36,7 +36,7 @@ func (r *revive) deliver(c *checkpoint, now int64) {
 		if found && !res.Status.Stored() {
 			s.cfg.Log.Error("skipping a popped message that cannot be redelivered", "topic", c.Topic, "queue", c.QueueID, "offset", c.Offset(i), "why", reason(res))
 		}
-		c.Acked |= 1 << i
+		r.markAcked(c, i)
 		redelivered = append(redelivered, c.Offset(i))
 	}
 	if len(redelivered) > 0 {

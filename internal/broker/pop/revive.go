@@ -2,6 +2,7 @@ package pop
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
@@ -37,6 +38,9 @@ const (
 type revive struct {
 	s      *Service
 	runner *rounds.Runner
+
+	// mu lets other goroutines read open and the acks in it. It is held to change them.
+	mu sync.Mutex
 
 	queues [reviveQueues]reviveQueue
 	open   map[checkpointKey]*checkpoint
@@ -81,7 +85,9 @@ func newRevive(s *Service) *revive {
 // start continues at the group's offsets. If a queue has lost its end, it continues
 // after the last record; so start must be called before new records are written.
 func (r *revive) start() {
+	r.mu.Lock()
 	r.open = map[checkpointKey]*checkpoint{}
+	r.mu.Unlock()
 	r.due = heap.NewIndexed(dueBefore, func(c *checkpoint) *int { return &c.index })
 	for i := range r.queues {
 		q := &r.queues[i]
@@ -194,7 +200,9 @@ func (r *revive) openCheckpoint(q *reviveQueue, d *wire.PopCheckpoint, rec *wire
 		return
 	}
 	q.fifo = append(q.fifo, c)
+	r.mu.Lock()
 	r.open[k] = c
+	r.mu.Unlock()
 	r.due.Push(c)
 }
 
@@ -205,19 +213,22 @@ func (r *revive) applyAck(d *wire.PopAck) {
 		return
 	}
 	if d.Offsets == nil {
-		c.markAcked(d.Offset)
+		r.markAcked(c, c.Index(d.Offset))
 	}
 	for _, off := range d.Offsets {
-		c.markAcked(off)
+		r.markAcked(c, c.Index(off))
 	}
 	if c.Acked&c.all == c.all {
 		r.close(c)
 	}
 }
 
-func (c *checkpoint) markAcked(offset int64) {
-	if i := c.Index(offset); i >= 0 {
+// markAcked marks message i of a checkpoint. If i is negative, there is no such message.
+func (r *revive) markAcked(c *checkpoint, i int) {
+	if i >= 0 {
+		r.mu.Lock()
 		c.Acked |= 1 << i
+		r.mu.Unlock()
 	}
 }
 
@@ -227,7 +238,9 @@ func (c *checkpoint) key() checkpointKey {
 
 // close closes a checkpoint.
 func (r *revive) close(c *checkpoint) {
+	r.mu.Lock()
 	delete(r.open, c.key())
+	r.mu.Unlock()
 	if c.index >= 0 {
 		r.due.Remove(c)
 	}

@@ -19,6 +19,10 @@ type Broker struct {
 	TimersSet, TimersExpired Meter
 	PutLatency, GetLatency   Latency
 	Pairs                    Pairs
+
+	// These are only counted for metrics.
+	Calls                          Calls
+	TopicCreations, GroupCreations Creations
 }
 
 // Tick must be called at the start, and then about once a second.

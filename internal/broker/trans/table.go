@@ -2,6 +2,7 @@ package trans
 
 import (
 	"sync"
+	"unique"
 
 	"github.com/gorocketmq/rocketmq/internal/heap"
 )
@@ -15,6 +16,7 @@ type entry struct {
 	since       int64 // ms, when it began
 	due         int64 // ms: when to ask next
 	group       *group
+	topic       unique.Handle[string] // the destination
 
 	place      int // in due; -1: not there
 	prev, next *entry
@@ -99,6 +101,7 @@ func (t *table) add(h *half, due int64) *entry {
 	g.members++
 	e := &entry{
 		offset: h.QueueOffset, phy: h.PhyOffset, size: h.Size, checks: h.checks, origin: h.origin(), since: h.since(), due: due, group: g, place: -1,
+		topic: unique.Make(string(h.topic)),
 	}
 	t.byOffset[e.offset] = e
 	if e.origin != e.offset {

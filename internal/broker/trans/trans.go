@@ -195,6 +195,17 @@ func (s *Service) Undecided() int {
 	return len(s.byOffset)
 }
 
+// UndecidedByTopic is like [Service.Undecided] for each topic.
+func (s *Service) UndecidedByTopic() map[string]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	counts := map[string]int64{}
+	for _, e := range s.byOffset {
+		counts[e.topic.Value()]++
+	}
+	return counts
+}
+
 // AwaitAnswers blocks until the producers have answered all questions, which they need not
 // do.
 func (s *Service) AwaitAnswers(ctx context.Context) error {
