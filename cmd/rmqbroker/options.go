@@ -65,6 +65,8 @@ Flags:
                         machine if it is 0.0.0.0. Port 0 selects a free port
   -fast-port=false      do not listen on the second port (port of -listen minus 2),
                         which Java clients with vipChannelEnabled=true use
+  -metrics ADDR         serve metrics for Prometheus at http://ADDR/metrics, without
+                        a password. ":5557" uses the host of -listen
   -topic NAME:QUEUES    create a topic; may be repeated. Existing topics keep their
                         queues and get missing ones
   -store DIR            data directory, created if missing
@@ -137,6 +139,7 @@ func parse(args []string, help io.Writer) (*options, error) {
 	listen := fs.String("listen", o.broker.Listen, "")
 	dir := fs.String("store", "", "")
 	conf := fs.String("c", "", "")
+	metrics := fs.String("metrics", "", "")
 	fastPort := fs.Bool("fast-port", true, "")
 	fs.Func("topic", "", o.addTopic)
 	fs.StringVar(&o.member, "member", "", "")
@@ -197,6 +200,9 @@ func parse(args []string, help io.Writer) (*options, error) {
 	if o.broker.HAListen == "" {
 		o.broker.HAListen = haListen(o.broker.Listen)
 	}
+	if err := o.setMetrics(*metrics); err != nil {
+		return nil, err
+	}
 	if set["n"] {
 		o.broker.NameServers = splitAddrs(*others)
 	}
@@ -245,6 +251,22 @@ func similarFlag(fs *flag.FlagSet, err error) string {
 		}
 	}
 	return ""
+}
+
+// setMetrics applies the value of -metrics, if there is one.
+func (o *options) setMetrics(addr string) error {
+	if addr == "" {
+		return nil
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err == nil {
+		_, err = o.broker.Set("metricsPromExporterPort", port)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: -metrics %q: want host:port or :port, for example :5557", errUsage, addr)
+	}
+	o.broker.Metrics.Enabled, o.broker.Metrics.Host = true, host
+	return nil
 }
 
 // addTopic parses the value of -topic.

@@ -41,6 +41,20 @@ func TestDefaults(t *testing.T) {
 	require.False(t, mustParse(t, "-fast-port=false").broker.FastPort)
 }
 
+func TestMetricsSettings(t *testing.T) {
+	require.False(t, mustParse(t).broker.Metrics.Enabled)
+	require.True(t, mustParse(t, "-metrics", ":5557").broker.Metrics.Enabled)
+	conf := confFile(t, "metricsExporterType=PROM\nmetricsPromExporterHost=a\nmetricsPromExporterPort=1\nmetricsLabel=x:y\n")
+	m := mustParse(t, "-c", conf).broker.Metrics
+	require.Equal(t, []any{true, "a", "1", "x:y"}, []any{m.Enabled, m.Host, m.Port, m.Labels})
+	m = mustParse(t, "-metrics", "b:2", "-c", conf).broker.Metrics
+	require.Equal(t, []string{"b", "2"}, []string{m.Host, m.Port})
+	for _, args := range [][]string{{"-metrics", "5557"}, {"-metrics", ":x"}, {"-c", confFile(t, "metricsExporterType=LOG")}} {
+		_, err := parse(args, io.Discard)
+		require.ErrorIs(t, err, errUsage, args)
+	}
+}
+
 func TestHelp(t *testing.T) {
 	var out bytes.Buffer
 	_, err := parse([]string{"-h"}, &out)
