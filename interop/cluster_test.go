@@ -30,6 +30,7 @@ type cluster struct {
 	namesrv, broker string // host:port
 	alias           string // the broker's name if it is not brokerName
 	apache          bool
+	metrics         string // URL; empty if the broker exports none
 	broking         *server
 }
 
@@ -49,8 +50,11 @@ func startApache(t *testing.T, version string) *cluster {
 	}
 
 	startNamesrv(t, version, dir, ns)
-	c.broking = startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"),
-		append([]string{"mappedFileSizeCommitLog=67108864"}, soonChecked...)...)
+	settings := append([]string{"mappedFileSizeCommitLog=67108864"}, soonChecked...)
+	if version == metricsVersion {
+		settings = append(settings, c.exportMetrics(t)...)
+	}
+	c.broking = startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"), settings...)
 	return c
 }
 
@@ -131,9 +135,11 @@ func startOurs(t *testing.T) *cluster {
 		broker:  fmt.Sprintf("127.0.0.1:%d", freePort(t)),
 	}
 	store := filepath.Join(dir, "store")
+	metrics := fmt.Sprint(":", freePort(t))
+	c.metrics = "http://127.0.0.1" + metrics + "/metrics"
 	var line string
 	c.broking, line = startServer(t, "rmqbroker", "rmqbroker ready", exec.Command(bin,
-		"-namesrv-listen", c.namesrv, "-listen", c.broker, "-store", store, "-c", conf))
+		"-namesrv-listen", c.namesrv, "-listen", c.broker, "-store", store, "-metrics", metrics, "-c", conf))
 	for _, want := range []string{"namesrv=" + c.namesrv, "broker=" + c.broker, "store=" + store} {
 		if !strings.Contains(line, want) {
 			t.Errorf("ready line %q does not say %q", line, want)
