@@ -44,6 +44,7 @@ func TestRead(t *testing.T) {
 func TestSearchSaysThatItIsIncomplete(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		e.sendEvery(0, 200)
+		synctest.Wait() // for the index
 		msgs, err := e.a.MessagesByKey(e.ctx, "orders", "k", admin.Period{})
 		require.ErrorIs(t, err, admin.ErrTooMany)
 		require.Len(t, msgs, 128)
@@ -92,7 +93,7 @@ func TestTail(t *testing.T) {
 
 func TestTailFollowsElections(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
-		e.sendEvery(0, 4)
+		e.sendEvery(time.Second, 4)
 		msgs, errs := e.tail(admin.Range{})
 		e.Kill(e.Leader("broker-a"))
 		e.sendEvery(time.Second, 8)
