@@ -121,7 +121,8 @@ func WithPollSize(n int) LitePullOption {
 // Ready connects and waits until the member has its first assignment and knows where to
 // start in each queue. From then on it misses no message, whatever the start position.
 // It fails if a topic does not exist ([rocketmq.ErrTopicNotFound]), if no name server
-// answers ([rocketmq.ErrNameServer]), or if a queue of [FromQueues] does not exist
+// answers ([rocketmq.ErrNameServer]), if access control rejects the consumer
+// ([rocketmq.AccessError]), or if a queue of [FromQueues] does not exist
 // ([rocketmq.ErrNoQueue]). It can be called again then.
 //
 // After [LitePull.Assign], Ready waits for the added queues as well.

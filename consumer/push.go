@@ -147,7 +147,8 @@ func (c *config) subscriptions() []consume.Subscription {
 //
 // Run fails if a topic that was subscribed before the call does not exist
 // ([rocketmq.ErrTopicNotFound]), if no name server answers
-// ([rocketmq.ErrNameServer]), or if stored offsets cannot be read
+// ([rocketmq.ErrNameServer]), if access control rejects the consumer
+// ([rocketmq.AccessError]), or if stored offsets cannot be read
 // ([FileOffsets]). It waits while no broker is registered, for example because the only
 // one restarts. Once it has started, it survives failures of brokers and name servers.
 func (m *member) Run(ctx context.Context) error {

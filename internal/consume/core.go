@@ -59,6 +59,7 @@ type core struct {
 	cancelHandlers context.CancelCauseFunc
 
 	rebalanceKick, commitKick, heartbeatKick chan struct{} // one slot each
+	rejected                                 chan error    // one slot, see rejected.go
 	commitHurry                              chan struct{} // one slot: ends the pause between commits
 
 	mu              sync.Mutex // guards all below
@@ -93,6 +94,7 @@ func newCore(cfg Config, r role) *core {
 		role:      r, newState: func(int64) modeState { return doneState{} },
 		membership: nonMember{}, timers: newTimers(), epoch: time.Now(),
 		rebalanceKick: make(chan struct{}, 1), commitKick: make(chan struct{}, 1), heartbeatKick: make(chan struct{}, 1),
+		rejected:    make(chan error, 1),
 		commitHurry: make(chan struct{}, 1),
 		ready:       make(chan struct{}), starting: make(map[rocketmq.Queue]*queue),
 		table: make(map[rocketmq.Queue]*queue), releasing: make(map[rocketmq.Queue]*queue), dialing: make(map[string][]*queue),
@@ -137,6 +139,7 @@ func (c *core) start(ctx context.Context, background ...func(context.Context)) {
 func (c *core) heartbeat(ctx context.Context) {
 	if err := c.cfg.Runtime.HeartbeatNow(ctx); err != nil {
 		c.log.Debug("heartbeat failed", "err", err) // the client repeats it, and warns
+		c.noteRejection(err)
 	}
 }
 
@@ -343,6 +346,7 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 		}
 		pause := pacer.Pause(began, err != nil)
 		if err != nil {
+			c.noteRejection(err)
 			if failures == 0 {
 				failingSince = began
 			}
@@ -357,6 +361,7 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 				c.log.Info("rebalance is complete again", "after", time.Since(failingSince))
 			}
 			failures, warned = 0, false
+			c.forgetRejection()
 			c.markReady()
 			c.membership.rebalanced()
 		}

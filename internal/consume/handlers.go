@@ -133,8 +133,13 @@ func (c *HandlerConsumer) Run(ctx context.Context) error {
 	err := c.open(running)
 	switch {
 	case err == nil:
-		<-running.Done()
-		err = c.drain(ctx)
+		select {
+		case <-running.Done():
+			err = c.drain(ctx)
+		case err = <-c.rejected:
+			end(err)
+			_ = c.drain(ctx) // the brokers reject that as well
+		}
 	case running.Err() != nil:
 		err = nil // closed while it opened
 	}

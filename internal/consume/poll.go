@@ -62,6 +62,8 @@ func (l *PollConsumer) Poll(ctx context.Context, n int) ([]*rocketmq.MessageView
 		}
 		select {
 		case <-l.wake:
+		case err := <-l.rejected:
+			return nil, err
 		case <-l.life.Done():
 		case <-ctx.Done():
 		}

@@ -133,6 +133,8 @@ func (l *PollConsumer) Ready(ctx context.Context) error {
 	select {
 	case <-l.readiness():
 		return nil
+	case err := <-l.rejected:
+		return err
 	case <-l.life.Done():
 		return rocketmq.ErrClosed
 	case <-ctx.Done():

@@ -1,0 +1,51 @@
+package consume
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+)
+
+// A consumer that access control rejects before its first complete rebalance reports that, like a
+// missing topic. Later rejections are retried, because credentials and permissions may be changing.
+
+// noteRejection passes the error of a heartbeat or rebalance to Run, Ready or Poll if it keeps the
+// consumer from starting.
+func (c *core) noteRejection(err error) {
+	var refusal *rocketmq.BrokerError
+	var denied *rocketmq.AccessError
+	if last, _ := c.LastRebalance(); !last.IsZero() || !errors.As(err, &refusal) || !errors.As(refusal, &denied) {
+		return
+	}
+	// A heartbeat is also for the client's other consumers, and goes to slaves, which learn of new users later.
+	concerned := slices.ContainsFunc(c.topics.all(), func(t *topic) bool {
+		own := !denied.Authenticated || denied.Resource == "Group:"+string(c.groupWire) || denied.Resource == "Topic:"+t.wireName
+		return own && t.hasMasterAt(refusal.Addr)
+	})
+	if concerned {
+		select {
+		case c.rejected <- refusal:
+		default:
+		}
+	}
+}
+
+// forgetRejection drops a rejection that nobody has asked for.
+func (c *core) forgetRejection() {
+	select {
+	case <-c.rejected:
+	default:
+	}
+}
+
+func (t *topic) hasMasterAt(addr string) bool {
+	if r := t.route.Load(); r != nil {
+		for broker := range r.Brokers {
+			if r.MasterOf(broker) == addr {
+				return true
+			}
+		}
+	}
+	return false
+}
