@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Arrivals counts the messages of a topic that were stored from each of some ascending times
+// until the next one, and from the last until now. Expired messages are not counted. It takes up
+// to one request per time and queue. With brokers of 4.x, a message may be counted for the
+// neighbouring period.
+func (a *Client) Arrivals(ctx context.Context, topic string, times []time.Time) ([]int64, error) {
+	if !slices.IsSortedFunc(times, time.Time.Compare) {
+		return nil, invalid("the times are not ascending")
+	}
+	rt, r, err := a.topicRoute(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	queues, err := gather(ctx, "counting messages of topic "+topic, brokersOf(r), func(ctx context.Context, _, addr string) ([][]int64, error) {
+		stats, err := topicStatsAt(ctx, rt, addr, r.Topic)
+		if err != nil {
+			return nil, err
+		}
+		return collect(ctx, stats.Queues, func(ctx context.Context, q QueueStats) ([][]int64, error) {
+			c := &cursor{rt: rt, addr: addr, queue: wire.MessageQueue{Topic: r.Topic, QueueID: int32(q.Queue.ID)}, end: q.End}
+			counts, err := arrivalsIn(ctx, c, q, times)
+			return [][]int64{counts}, err
+		})
+	})
+	sums := make([]int64, len(times))
+	for _, counts := range queues {
+		for i, n := range counts {
+			sums[i] += n
+		}
+	}
+	return sums, err
+}
+
+// arrivalsIn goes back in time through one queue.
+func arrivalsIn(ctx context.Context, c *cursor, q QueueStats, times []time.Time) ([]int64, error) {
+	counts, end := make([]int64, len(times)), q.End
+	for i, t := range slices.Backward(times) {
+		if t.After(q.LastStored) || end <= q.Begin {
+			continue
+		}
+		if err := c.seek(ctx, rocketmq.AtTime(t.Add(time.Millisecond))); err != nil { // seek aims 1 ms earlier
+			return nil, err
+		}
+		counts[i] = max(end-c.next, 0)
+		end -= counts[i]
+	}
+	return counts, nil
+}
