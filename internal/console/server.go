@@ -9,7 +9,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/run"
@@ -46,6 +49,14 @@ type Server struct {
 	addr  *net.TCPAddr
 	http  *http.Server
 	tasks *run.Group
+
+	requests     *run.Gate
+	loads, tails *semaphore.Weighted
+
+	sessions   *sessions
+	anonymous  *session
+	logins     *throttle
+	rejectedAt atomic.Int64 // when the cluster last rejected the anonymous session, in Unix seconds
 }
 
 // Start listens and returns at once. The cluster is not contacted before the first visit. ctx
@@ -57,7 +68,14 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("console: %w", err)
 	}
-	s := &Server{cfg: cfg, addr: l.Addr().(*net.TCPAddr), tasks: run.NewGroup(context.Background())}
+	s := &Server{
+		cfg: cfg, addr: l.Addr().(*net.TCPAddr), tasks: run.NewGroup(context.Background()), requests: run.NewGate(),
+		loads: semaphore.NewWeighted(maxLoads), tails: semaphore.NewWeighted(maxTails), logins: newThrottle(),
+	}
+	s.sessions = &sessions{options: cfg.ClientOptions, tasks: s.tasks, log: cfg.Logger}
+	if s.anonymous, err = s.sessions.connect("", ""); err != nil {
+		return nil, errors.Join(fmt.Errorf("console: %w", err), l.Close())
+	}
 	s.serve(l)
 	return s, nil
 }
@@ -67,7 +85,7 @@ func (s *Server) serve(l net.Listener) {
 		l = tls.NewListener(l, s.cfg.TLS)
 	}
 	s.http = &http.Server{
-		Handler:        http.NotFoundHandler(),
+		Handler:        guard(s.cfg, s.routes()),
 		ReadTimeout:    readTimeout,
 		WriteTimeout:   writeTimeout,
 		IdleTimeout:    idleTimeout,
@@ -99,5 +117,6 @@ func (s *Server) Close(ctx context.Context) error {
 	ctx, cancel := run.Closing(ctx, run.Grace)
 	defer cancel()
 	s.tasks.Cancel(nil)
-	return errors.Join(s.http.Close(), s.tasks.WaitContext(ctx))
+	s.requests.Shut()
+	return errors.Join(s.http.Close(), s.requests.Wait(ctx), s.tasks.WaitContext(ctx))
 }

@@ -1,0 +1,137 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+// How many messages one page examines if it has a filter.
+const (
+	maxScanned       = 2000
+	maxNewestScanned = 200 // these are read from every queue
+)
+
+// messageRow is a message in a table. It does not keep the message in memory.
+type messageRow struct {
+	StoredAt           time.Time
+	Queue              rocketmq.Queue
+	Offset, Size       int64
+	OffsetID, Topic    string
+	Tag, Keys, Preview string
+	Resent             bool // of a dead letter
+}
+
+func rowOf(m *rocketmq.MessageView) messageRow {
+	return messageRow{
+		StoredAt: m.StoredAt, Queue: m.Queue, Offset: m.Offset, Size: int64(len(m.Body)),
+		OffsetID: strings.Clone(m.OffsetID), Topic: strings.Clone(m.Topic),
+		Tag: preview([]byte(m.Tag)), Keys: preview([]byte(strings.Join(m.Keys, " "))), Preview: preview(m.Body),
+	}
+}
+
+// Link returns the path of the message's page. Users may have a permission for retries and dead
+// letters, but not for the topics in which delayed messages wait.
+func (m messageRow) Link() string {
+	if strings.HasPrefix(m.Queue.Topic, "%") {
+		return link("topics", m.Queue.Topic, "messages", m.OffsetID)
+	}
+	return link("topics", m.Topic, "messages", m.OffsetID)
+}
+
+// contains reports whether the tag, a key or the body of a message matches a filter.
+func contains(m *rocketmq.MessageView, filter string) bool {
+	return filter == "" || matches(m.Tag, filter) || matches(strings.Join(m.Keys, " "), filter) || matches(string(m.Body), filter)
+}
+
+// scan is a page of messages.
+type scan struct {
+	Rows    []messageRow
+	Scanned int
+	Newest  bool   // it shows the end of the topic, the newest message first
+	Next    string // link, or ""
+}
+
+// bookmark is a place among the messages of all queues: the nth that was stored in a millisecond.
+type bookmark struct{ millis, n int64 }
+
+const bookmarkFormat = "%d-%d"
+
+func (b *bookmark) advance(m *rocketmq.MessageView) {
+	if ms := m.StoredAt.UnixMilli(); ms != b.millis {
+		*b = bookmark{millis: ms}
+	}
+	b.n++
+}
+
+// rangeOf returns the messages that a request asks for, and the first one to show.
+func rangeOf(v *visit) (r admin.Range, first bookmark, err error) {
+	if _, err := fmt.Sscanf(v.Param("at"), bookmarkFormat, &first.millis, &first.n); err == nil {
+		return admin.Range{From: rocketmq.AtTime(time.UnixMilli(first.millis))}, first, nil
+	}
+	from, err := positionOf(v)
+	switch {
+	case from.Kind() == rocketmq.PositionEarliest, from.Kind() == rocketmq.PositionTime:
+		r.From = from
+	case v.Param("q") != "":
+		r.Last = maxNewestScanned
+	default:
+		r.Last = pageSize
+	}
+	return r, bookmark{}, err
+}
+
+// browse returns the page of messages that a request asks for. unpack returns the message in an
+// item, and whether it was resent.
+func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack func(T) (*rocketmq.MessageView, bool)) (scan, error) {
+	r, first, err := rangeOf(v)
+	if err != nil {
+		return scan{}, err
+	}
+	s := scan{Newest: r.Last > 0}
+	var at bookmark
+	for item, readErr := range read(r) {
+		if err = readErr; err != nil {
+			break
+		}
+		m, resent := unpack(item)
+		if at.advance(m); at.millis == first.millis && at.n < first.n {
+			continue
+		}
+		if !s.Newest && (len(s.Rows) == pageSize || s.Scanned == maxScanned) {
+			s.Next = v.With("at", fmt.Sprintf(bookmarkFormat, at.millis, at.n))
+			break
+		}
+		if s.Scanned++; contains(m, v.Param("q")) {
+			row := rowOf(m)
+			row.Resent = resent
+			s.Rows = append(s.Rows, row)
+		}
+	}
+	if s.Newest {
+		slices.Reverse(s.Rows)
+	}
+	return s, v.tolerate(unlessEmpty(err))
+}
+
+func loadMessages(ctx context.Context, v *visit) (any, error) {
+	s, err := browse(v, func(r admin.Range) iter.Seq2[*rocketmq.MessageView, error] { return v.admin.Read(ctx, v.Name(), r) },
+		func(m *rocketmq.MessageView) (*rocketmq.MessageView, bool) { return m, false })
+	if s.Next != "" { // Read names the brokers that failed only at its end
+		if _, err := v.admin.TopicStats(ctx, v.Name()); partial(err) {
+			v.note(err)
+		}
+	}
+	return s, err
+}
+
+func loadDeadLetters(ctx context.Context, v *visit) (any, error) {
+	return browse(v, func(r admin.Range) iter.Seq2[admin.DeadLetter, error] { return v.admin.DeadLetters(ctx, v.Name(), r) },
+		func(l admin.DeadLetter) (*rocketmq.MessageView, bool) { return l.MessageView, l.Resent })
+}

@@ -1,0 +1,87 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+func createTopic(ctx context.Context, v *visit) (outcome, error) {
+	name := v.Param("topic")
+	queues, err := strconv.Atoi(v.Param("queues"))
+	if err != nil {
+		return outcome{}, badInput("%q is not a number of queues", v.Param("queues"))
+	}
+	if err := v.admin.CreateTopic(ctx, admin.TopicConfig{Name: name, Queues: queues}); err != nil {
+		return outcome{}, err
+	}
+	return outcome{"Topic " + name + " is ready.", link("topics", name), "Open it"}, nil
+}
+
+func sendMessage(ctx context.Context, v *visit) (outcome, error) {
+	m, err := messageOf(v)
+	if err != nil {
+		return outcome{}, err
+	}
+	sent, err := v.admin.Send(ctx, m)
+	if err != nil && !errors.Is(err, rocketmq.ErrNotDurable) {
+		return outcome{}, err
+	}
+	return outcome{"Sent message " + sent.MessageID + ".", link("topics", m.Topic, "messages", sent.MessageID), "Follow it"}, err
+}
+
+func messageOf(v *visit) (*rocketmq.Message, error) {
+	m := &rocketmq.Message{
+		Topic: v.Name(), Tag: v.Param("tag"), Keys: strings.Fields(v.Param("keys")), ShardingKey: v.Param("sharding"),
+		Body:       []byte(strings.ReplaceAll(v.Verbatim("body"), "\r\n", "\n")), // browsers add the CR
+		Properties: map[string]string{},
+	}
+	for line := range strings.Lines(v.Param("properties")) {
+		if name, value, ok := strings.Cut(line, "="); ok {
+			m.Properties[strings.TrimSpace(name)] = strings.TrimSpace(value)
+		} else if line = strings.TrimSpace(line); line != "" {
+			return nil, badInput("the property %q is not name=value", line)
+		}
+	}
+	if text := v.Param("delay"); text != "" {
+		d, err := time.ParseDuration(text)
+		if err != nil {
+			return nil, badInput("the delay %q is not a duration such as 30s or 5m", text)
+		}
+		m.Delay = rocketmq.DelayFor(d)
+	}
+	return m, nil
+}
+
+func resend(ctx context.Context, v *visit) (outcome, error) {
+	ids := v.r.PostForm["id"]
+	if v.Param("all") != "" {
+		ids = nil
+	} else if len(ids) == 0 {
+		return outcome{}, badInput("select the dead letters to resend")
+	}
+	resent, err := v.admin.Resend(ctx, v.Name(), ids...)
+	if len(resent) == 0 && err != nil {
+		return outcome{}, err
+	}
+	return outcome{Text: "Resent " + plural(len(resent), "dead letter") + "."}, err
+}
+
+func resetOffsets(ctx context.Context, v *visit) (outcome, error) {
+	to, err := positionOf(v)
+	if err != nil {
+		return outcome{}, err
+	}
+	moved, err := v.admin.ResetOffset(ctx, v.Name(), v.Param("topic"), to)
+	if len(moved) == 0 {
+		return outcome{}, err
+	}
+	text := fmt.Sprintf("Reset the offsets in %s of %s.", plural(len(moved), "queue"), v.Param("topic"))
+	return outcome{text, link("groups", v.Name()), "See the lag"}, err
+}

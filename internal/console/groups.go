@@ -1,0 +1,114 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/run"
+)
+
+type groupRow struct {
+	Name    string
+	Topics  []string
+	Rate    float64
+	Lag     int64
+	Members int
+
+	LagKnown, MembersKnown bool
+}
+
+func groupRows(lags []admin.GroupLag) (rows []*groupRow) {
+	for _, l := range lags {
+		rows = append(rows, &groupRow{Name: l.Group, Topics: topicsOf(l), Rate: l.Rate, Lag: l.Total(), LagKnown: len(l.Queues) > 0})
+	}
+	return rows
+}
+
+// topicsOf returns the topics in which a group has offsets, without those for retries.
+func topicsOf(l admin.GroupLag) (topics []string) {
+	for _, q := range l.Queues {
+		if !strings.HasPrefix(q.Queue.Topic, "%RETRY%") {
+			topics = append(topics, q.Queue.Topic)
+		}
+	}
+	return slices.Compact(topics)
+}
+
+// byLag sorts rows, the largest lag first.
+func byLag(rows []*groupRow) []*groupRow {
+	slices.SortStableFunc(rows, func(a, b *groupRow) int { return cmp.Compare(b.Lag, a.Lag) })
+	return rows
+}
+
+func addMembers(ctx context.Context, v *visit, rows []*groupRow) {
+	v.note(run.Each(ctx, rows, func(ctx context.Context, g *groupRow) error {
+		online, err := v.admin.Connections(ctx, g.Name)
+		err = unlessEmpty(err)
+		g.Members, g.MembersKnown = len(online), err == nil
+		return err
+	})...)
+}
+
+func loadGroups(ctx context.Context, v *visit) (any, error) {
+	lags, err := v.admin.Lags(ctx)
+	if err := v.tolerateDenial(err); err != nil {
+		return nil, err
+	}
+	rows := groupRows(keep(lags, func(l admin.GroupLag) bool { return matches(l.Group, v.Param("q")) }))
+	if v.Param("sort") != "name" {
+		rows = byLag(rows)
+	}
+	l := pageOf(v, rows)
+	addMembers(ctx, v, l.Rows)
+	return l, nil
+}
+
+type groupPage struct {
+	Group   *groupRow
+	Lag     admin.GroupLag
+	Largest int64 // lag of a queue
+	Queues  list[admin.QueueLag]
+	Charts  []chart
+}
+
+func loadGroup(ctx context.Context, v *visit) (any, error) {
+	lag, err := v.admin.Lag(ctx, v.Name())
+	if len(lag.Queues) == 0 && v.tolerate(err) != nil {
+		return nil, err
+	}
+	v.note(err)
+	rows := groupRows([]admin.GroupLag{lag})
+	addMembers(ctx, v, rows)
+	p := groupPage{Group: rows[0], Lag: lag, Largest: 1, Queues: pageOf(v, lag.Queues), Charts: []chart{
+		liveChart("lag", "Lag", []string{"Messages"}, float64(lag.Total())),
+		liveChart("rate", "Messages per second", []string{"Delivered"}, lag.Rate),
+	}}
+	for _, q := range lag.Queues {
+		p.Largest = max(p.Largest, q.Lag)
+	}
+	return p, nil
+}
+
+type membersPage struct {
+	Members   list[admin.GroupMember]
+	Conflicts []string
+}
+
+func loadMembers(ctx context.Context, v *visit) (any, error) {
+	members, err := v.admin.Members(ctx, v.Name())
+	p := membersPage{Members: pageOf(v, members)}
+	for _, m := range members {
+		p.Conflicts = append(p.Conflicts, m.Conflicts...)
+	}
+	slices.Sort(p.Conflicts)
+	p.Conflicts = slices.Compact(p.Conflicts)
+	return p, v.tolerate(unlessEmpty(err))
+}
+
+func loadGroupTopics(ctx context.Context, v *visit) (any, error) {
+	lag, err := v.admin.Lag(ctx, v.Name())
+	return topicsOf(lag), v.tolerateDenial(err)
+}

@@ -1,0 +1,147 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+// rejectionLasts is how long the cluster gets no unsigned request after it has rejected one.
+// Otherwise strangers could fill its audit log.
+const rejectionLasts = time.Minute
+
+// maxUserName keeps the log and requests small.
+const maxUserName = 256
+
+// unauthenticated reports whether err says that credentials are missing or wrong.
+func unauthenticated(err error) bool {
+	denied, ok := errors.AsType[*rocketmq.AccessError](err)
+	return ok && !denied.Authenticated
+}
+
+func (s *Server) recentlyRejected() bool {
+	return time.Since(time.Unix(s.rejectedAt.Load(), 0)) < rejectionLasts
+}
+
+// authenticated sends visitors to the login page if the cluster rejects their session.
+func (s *Server) authenticated(h handler) handler {
+	return func(ctx context.Context, v *visit) error {
+		anonymous := v.session == s.anonymous
+		if !anonymous || !s.recentlyRejected() {
+			if err := h(ctx, v); !unauthenticated(err) {
+				return err
+			}
+			s.rejectedAt.Store(time.Now().Unix())
+		}
+		if !anonymous {
+			v.end() // the password was changed, or the user removed
+		}
+		return v.redirect("/login?next=" + url.QueryEscape(v.r.URL.RequestURI()))
+	}
+}
+
+func (s *Server) loginHandler() handler {
+	view := newView("login")
+	return func(ctx context.Context, v *visit) error {
+		next := localPath(v.Param("next"))
+		if !s.recentlyRejected() { // a cluster without access control would accept any name
+			if _, err := s.anonymous.admin.Cluster(ctx); !unauthenticated(err) {
+				return v.redirect(next)
+			}
+			s.rejectedAt.Store(time.Now().Unix())
+		}
+		if v.r.Method == http.MethodPost {
+			err := s.login(ctx, v)
+			if err == nil {
+				return v.redirect(next)
+			}
+			v.fail(err)
+		}
+		v.render(view, nil)
+		return nil
+	}
+}
+
+func (s *Server) login(ctx context.Context, v *visit) error {
+	user, password := v.Param("user"), v.r.PostForm.Get("password")
+	if user == "" || password == "" || len(user) > maxUserName {
+		return errBadLogin
+	}
+	if !s.logins.allow(v.r.RemoteAddr) {
+		return errThrottled
+	}
+	fresh, err := s.sessions.connect(user, password)
+	if err != nil {
+		return err
+	}
+	if err := checkCredentials(ctx, fresh.admin); err != nil {
+		fresh.end()
+		v.log.Warn("login to the console failed", "user", user, "from", v.r.RemoteAddr, "reason", explain(err).Title)
+		return err
+	}
+	s.logins.refund(v.r.RemoteAddr)
+	s.sessions.admit(fresh)
+	s.replaceSession(v, fresh.token, sessionLifetime)
+	v.log.Info("login to the console", "user", user, "from", v.r.RemoteAddr)
+	return nil
+}
+
+// checkCredentials returns nil if a server knows the user, even one without any permission.
+func checkCredentials(ctx context.Context, a *admin.Client) error {
+	known := func(err error) bool {
+		denied, ok := errors.AsType[*rocketmq.AccessError](err)
+		return err == nil || ok && denied.Authenticated
+	}
+	servers, err := a.Cluster(ctx)
+	switch {
+	case known(err), slices.ContainsFunc(servers, func(s admin.Server) bool { return known(s.Err) }):
+		return nil
+	case unauthenticated(err):
+		return errBadLogin // the remark could tell whether the user exists
+	}
+	return err
+}
+
+func (s *Server) logout(_ context.Context, v *visit) error {
+	s.replaceSession(v, "", -time.Second)
+	return v.redirect("/login")
+}
+
+// replaceSession ends the visitor's session, and sets the cookie.
+func (s *Server) replaceSession(v *visit, token string, lifetime time.Duration) {
+	if v.session != s.anonymous {
+		v.end()
+	}
+	http.SetCookie(v.w, &http.Cookie{
+		Name: s.cookieName(), Value: token, Path: "/", MaxAge: int(lifetime.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		Secure: v.r.TLS != nil || v.r.Header.Get("X-Forwarded-Proto") == "https",
+	})
+}
+
+// cookieName has the port, because all consoles on a host see the same cookies.
+func (s *Server) cookieName() string { return "rmq-console-" + strconv.Itoa(s.addr.Port) }
+
+func (s *Server) sessionOf(r *http.Request) *session {
+	if c, err := r.Cookie(s.cookieName()); err == nil {
+		if found := s.sessions.find(c.Value); found != nil {
+			return found
+		}
+	}
+	return s.anonymous
+}
+
+// localPath returns to if it is a page of the console, and otherwise "/".
+func localPath(to string) string {
+	if _, err := url.Parse(to); err != nil || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") || strings.Contains(to, `\`) {
+		return "/"
+	}
+	return to
+}

@@ -1,0 +1,114 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+// problem is an error as visitors see it.
+type problem struct {
+	status                int
+	Title, Advice, Detail string
+}
+
+func (p problem) Error() string { return p.Title + ". " + p.Advice + p.Detail }
+
+var (
+	errNoPage    = problem{http.StatusNotFound, "Not found", "There is no such page.", ""}
+	errReadOnly  = problem{http.StatusForbidden, "This console is read-only", "Start it with rmqbroker -console-write or rmq console --write.", ""}
+	errBadLogin  = problem{http.StatusForbidden, "Wrong user or password", "", ""}
+	errThrottled = problem{http.StatusTooManyRequests, "Too many failed logins", "Wait a few seconds and try again.", ""}
+)
+
+func badInput(format string, args ...any) problem {
+	return problem{http.StatusBadRequest, "Invalid input", "", fmt.Sprintf(format, args...)}
+}
+
+func explain(err error) problem {
+	if p, ok := errors.AsType[problem](err); ok {
+		return p
+	}
+	is := func(targets ...error) bool {
+		return slices.ContainsFunc(targets, func(t error) bool { return errors.Is(err, t) })
+	}
+	detail := err.Error()
+	switch {
+	case is(admin.ErrTooMany):
+		return problem{http.StatusOK, "Too many messages match", "Only the newest are shown.", ""}
+	case partial(err):
+		return problem{http.StatusBadGateway, "Some brokers failed", "The result covers only the others.", detail}
+	case is(rocketmq.ErrUnauthorized, rocketmq.ErrNoPermission):
+		return problem{http.StatusForbidden, "Permission denied", "An administrator of the cluster can grant it.", detail}
+	case is(rocketmq.ErrTopicNotFound):
+		return problem{http.StatusNotFound, "This topic does not exist", "Names are case-sensitive.", ""}
+	case is(rocketmq.ErrNotFound):
+		return problem{http.StatusNotFound, "Not found", "", detail}
+	case is(rocketmq.ErrInvalidOption, rocketmq.ErrInvalidMessage):
+		return badInput("%s", detail)
+	case is(rocketmq.ErrNameServer):
+		return problem{http.StatusBadGateway, "No name server answers", "Check that the cluster is running, and that the console has its address.", detail}
+	case is(rocketmq.ErrConnection, rocketmq.ErrUnavailable, context.DeadlineExceeded):
+		return problem{http.StatusBadGateway, "A broker is not available", "It may be down, overloaded or electing a master.", detail}
+	}
+	return problem{http.StatusBadGateway, "The request failed", "", detail}
+}
+
+func partial(err error) bool {
+	_, ok := errors.AsType[*admin.PartialError](err)
+	return ok
+}
+
+// unlessEmpty returns nil if err only says that there is nothing to list.
+func unlessEmpty(err error) error {
+	if errors.Is(err, rocketmq.ErrNotFound) && !errors.Is(err, rocketmq.ErrTopicNotFound) && !partial(err) {
+		return nil
+	}
+	return err
+}
+
+// note shows errors above the page, one of each kind. They may be nil.
+func (v *visit) note(errs ...error) {
+	for _, err := range errs {
+		if err == nil {
+			continue
+		}
+		if unauthenticated(err) {
+			v.rejection = err
+		}
+		if p := explain(err); !slices.ContainsFunc(v.Problems, func(o problem) bool { return o.Title == p.Title }) {
+			v.Problems = append(v.Problems, p)
+		}
+	}
+}
+
+// fail notes the error of a form, which is shown again with what was entered.
+func (v *visit) fail(err error) {
+	if err != nil {
+		v.note(err)
+		v.status = explain(err).status
+	}
+}
+
+// tolerate notes a partial failure, and returns any other error.
+func (v *visit) tolerate(err error) error {
+	if partial(err) {
+		v.note(err)
+		return nil
+	}
+	return err
+}
+
+// tolerateDenial also notes a missing permission. It is for pages that are still useful then.
+func (v *visit) tolerateDenial(err error) error {
+	if errors.Is(err, rocketmq.ErrNoPermission) && !unauthenticated(err) {
+		v.note(err)
+		return nil
+	}
+	return v.tolerate(err)
+}
