@@ -72,7 +72,8 @@ func (s *Server) loginHandler() handler {
 
 func (s *Server) login(ctx context.Context, v *visit) error {
 	user, password := v.Param("user"), v.r.PostForm.Get("password")
-	if user == "" || password == "" || len(user) > maxUserName {
+	// Rejections quote the name and are told apart by their words, so a name must be one word.
+	if len(strings.Fields(user)) != 1 || len(user) > maxUserName || password == "" {
 		return errBadLogin
 	}
 	if !s.logins.allow(v.r.RemoteAddr) {
@@ -82,7 +83,7 @@ func (s *Server) login(ctx context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
-	if err := checkCredentials(ctx, fresh.admin); err != nil {
+	if err := checkCredentials(ctx, fresh.admin, user); err != nil {
 		fresh.end()
 		v.log.Warn("login to the console failed", "user", user, "from", v.r.RemoteAddr, "reason", explain(err).Title)
 		return err
@@ -95,7 +96,11 @@ func (s *Server) login(ctx context.Context, v *visit) error {
 }
 
 // checkCredentials returns nil if a server knows the user, even one without any permission.
-func checkCredentials(ctx context.Context, a *admin.Client) error {
+func checkCredentials(ctx context.Context, a *admin.Client, user string) error {
+	// For this request, our brokers check the password even if the account trusts our address.
+	if _, err := a.User(ctx, user); unauthenticated(err) && !partial(err) {
+		return errBadLogin
+	}
 	known := func(err error) bool {
 		denied, ok := errors.AsType[*rocketmq.AccessError](err)
 		return err == nil || ok && denied.Authenticated

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,11 +37,12 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Time limits of HTTP connections.
+// Limits of HTTP connections.
 const (
-	readTimeout  = 15 * time.Second
-	writeTimeout = 30 * time.Second
-	idleTimeout  = time.Minute
+	maxConnections = 512 // a broker in the same process needs files, too
+	readTimeout    = 15 * time.Second
+	writeTimeout   = 30 * time.Second
+	idleTimeout    = time.Minute
 )
 
 // Server is a running console.
@@ -50,6 +52,8 @@ type Server struct {
 	http  *http.Server
 	tasks *run.Group
 
+	connections  atomic.Int32
+	tooMany      sync.Once
 	requests     *run.Gate
 	loads, tails *semaphore.Weighted
 
@@ -90,6 +94,7 @@ func (s *Server) serve(l net.Listener) {
 		WriteTimeout:   writeTimeout,
 		IdleTimeout:    idleTimeout,
 		MaxHeaderBytes: 32 << 10,
+		ConnState:      s.limitConnections,
 		BaseContext:    func(net.Listener) context.Context { return s.tasks.Context() },
 		ErrorLog:       slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // anybody can cause these lines
 	}
@@ -98,6 +103,16 @@ func (s *Server) serve(l net.Listener) {
 			s.cfg.Logger.Error("the console accepts no more connections", "err", err)
 		}
 	})
+}
+
+func (s *Server) limitConnections(c net.Conn, state http.ConnState) {
+	switch {
+	case state == http.StateClosed:
+		s.connections.Add(-1)
+	case state == http.StateNew && s.connections.Add(1) > maxConnections:
+		s.tooMany.Do(func() { s.cfg.Logger.Warn("the console refuses connections beyond its limit", "limit", maxConnections) })
+		_ = c.Close() // the server notices, and reports StateClosed
+	}
 }
 
 // URL returns the address for a browser on this machine, such as http://127.0.0.1:8080.
