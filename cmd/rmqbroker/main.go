@@ -21,6 +21,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/console"
 	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
@@ -95,6 +96,9 @@ func run(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int 
 			return exitFailure
 		}
 		fmt.Fprintf(stdout, "rmqbroker ready namesrv=%s broker=%s store=%s\n", r.node.nameServers(), r.node.broker.Addr(), o.broker.Store.Dir)
+		if c := r.node.console; c != nil {
+			fmt.Fprintf(stdout, "rmqbroker console url=%s\n", c.URL())
+		}
 		if e := o.broker.Election; e.Enabled && !o.verbose { // with -v, the broker logs that
 			r.node.tasks.Go(func(ctx context.Context) { logLeaders(ctx, r.node.broker, slog.New(text).With("member", e.Self)) })
 		}
@@ -130,8 +134,9 @@ func advice(err error) string {
 type node struct {
 	namesrv *namesrv.Server // nil if other name servers are used
 	broker  *broker.Broker
-	remote  []string    // addresses of other name servers
-	tasks   *task.Group // of a member of an elected group
+	console *console.Server // nil without -console
+	remote  []string        // addresses of other name servers
+	tasks   *task.Group     // of a member of an elected group
 }
 
 // result is the result of start.
@@ -191,6 +196,9 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	} else if err := createTopics(ctx, n.broker, o.topics); err != nil {
 		return nil, errors.Join(err, n.close(context.WithoutCancel(ctx)))
 	}
+	if err := n.startConsole(ctx, o, &cfg, log); err != nil {
+		return nil, errors.Join(err, n.close(context.WithoutCancel(ctx)))
+	}
 	return n, nil
 }
 
@@ -244,7 +252,11 @@ func stop(started <-chan result) error {
 
 func (n *node) close(ctx context.Context) error {
 	n.tasks.Stop()
-	err := n.broker.Close(ctx)
+	var err error
+	if n.console != nil {
+		err = n.console.Close(ctx)
+	}
+	err = errors.Join(err, n.broker.Close(ctx))
 	if n.namesrv != nil {
 		err = errors.Join(err, n.namesrv.Close(ctx))
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/console"
 	"github.com/gorocketmq/rocketmq/internal/properties"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
 	"github.com/gorocketmq/rocketmq/internal/suggest"
@@ -27,6 +28,7 @@ type options struct {
 	broker        broker.Config
 	tls           servertls.Settings
 	access        acl.Settings
+	console       console.Config     // none without Addr
 	topics        []wire.TopicConfig // to be created
 	member        string             // replaces dLegerSelfId
 	verbose       bool
@@ -81,6 +83,10 @@ Flags:
                         Needs -tls-cert, and implies -tls enforcing unless a mode is
                         set. The broker is a client of the name server, so FILE must
                         accept its certificate, too (or that of tls.client.certPath)
+  -console ADDR         serve the web console, for example at 127.0.0.1:8080, and
+                        print its URL after the ready line; see docs/CONSOLE.md
+  -console-write        allow changes in the console, such as sending messages
+  -console-host NAME    a further host name of the console; may be repeated
   -v                    log normal events, too, not only warnings and errors
   -h, -help             print this help
 
@@ -143,6 +149,7 @@ func parse(args []string, help io.Writer) (*options, error) {
 	fastPort := fs.Bool("fast-port", true, "")
 	fs.Func("topic", "", o.addTopic)
 	fs.StringVar(&o.member, "member", "", "")
+	o.consoleFlags(fs)
 	fs.BoolVar(&o.verbose, "v", false, "")
 	var tlsFlags []properties.Entry // applied after the file
 	for name, keys := range tlsKeysOf {
@@ -301,6 +308,11 @@ func (o *options) check() error {
 		addr("name server", a)
 	}
 	addr("-listen", o.broker.Listen)
+	if o.console.Addr != "" {
+		addr("-console", o.console.Addr)
+	} else if o.console.Writable || len(o.console.Hosts) > 0 {
+		errs = append(errs, errors.New("-console-write and -console-host need -console"))
+	}
 	if o.member != "" && !o.broker.Election.Enabled {
 		errs = append(errs, errors.New("-member needs a configuration file with enableDLegerCommitLog=true"))
 		for _, w := range o.warnings { // the key may be misspelt

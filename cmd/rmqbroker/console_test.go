@@ -1,0 +1,48 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// consolePage returns the list of topics, or the text of an error.
+func consolePage(t *testing.T, client *tls.Config, args ...string) string {
+	o := mustParse(t, append(args, "-console", "127.0.0.1:0", "-topic", "bills:1", "-namesrv-listen", "127.0.0.1:0", "-listen", "127.0.0.1:0", "-store", t.TempDir())...)
+	n, err := start(t.Context(), o, slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, n.close(context.Background())) }()
+	browser := http.Client{Transport: &http.Transport{TLSClientConfig: client, DisableKeepAlives: true}}
+	resp, err := browser.Get(n.console.URL() + "/topics")
+	if err != nil {
+		return err.Error()
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	return string(page)
+}
+
+func TestConsole(t *testing.T) {
+	require.Contains(t, consolePage(t, nil), "Read-only")
+	require.Contains(t, consolePage(t, nil, "-console-write"), "Create topic")
+	_, err := parse([]string{"-console-write"}, io.Discard)
+	require.ErrorContains(t, err, "need -console")
+}
+
+func TestConsoleIsAsStrictAsTheBroker(t *testing.T) {
+	conf := confFile(t, "authenticationEnabled=true\nauthorizationEnabled=true\n"+`initAuthenticationUser={"username":"admin","password":"long-secret"}`)
+	require.Contains(t, consolePage(t, nil, "-c", conf), "Log in")
+
+	cert, key, client := certificate(t)
+	args := []string{"-tls-cert", cert, "-tls-key", key, "-tls-client-ca", cert}
+	require.Contains(t, consolePage(t, client, args...), "bills")
+	client = client.Clone()
+	client.Certificates = nil
+	require.NotContains(t, consolePage(t, client, args...), "bills")
+}
