@@ -8,9 +8,12 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
@@ -41,7 +44,9 @@ public class RoundTrip {
         Map<String, MessageExt> arrived = new ConcurrentHashMap<>(); // by key
         AtomicInteger total = new AtomicInteger();
 
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
+        String user = System.getProperty("acl.user");
+        AclClientRPCHook signer = user == null ? null : new AclClientRPCHook(new SessionCredentials(user, user + "-secret"));
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, signer, new AllocateMessageQueueAveragely());
         consumer.setNamesrvAddr(namesrv);
         consumer.setMqClientApiTimeout(20_000); // shared machines may be slow
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
@@ -55,7 +60,7 @@ public class RoundTrip {
                     return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
                 });
 
-        DefaultMQProducer producer = new DefaultMQProducer(group + "_producer");
+        DefaultMQProducer producer = new DefaultMQProducer(group + "_producer", signer);
         producer.setNamesrvAddr(namesrv);
         producer.setMqClientApiTimeout(20_000); // shared machines may be slow
         producer.setSendMsgTimeout(10_000);
