@@ -63,7 +63,7 @@ type serverRow struct {
 
 func newServerRow(s admin.Server) serverRow {
 	r := serverRow{
-		Cluster: s.Cluster, Broker: s.Broker, ID: s.ID, Address: s.Addr, Role: s.Role, Version: s.Version,
+		Cluster: s.Cluster, Broker: s.Broker, ID: s.ID, Address: s.Addr, Role: roleOf(s.Replica), Version: s.Version,
 		Started: s.Started, Problem: errorText(cmp.Or(s.Err, s.Problem)),
 	}
 	if s.Err == nil {

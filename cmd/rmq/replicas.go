@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -57,8 +58,16 @@ func listReplicas(ctx context.Context, c *call) error {
 	}
 	all, err := c.admin.Replicas(ctx, c.arg(0))
 	return c.printResult(rows(all, func(r admin.Replica) row {
-		return row{r.ID, r.Addr, r.Role, r.Member, r.LogBegin, r.LogEnd, errorText(errors.Join(r.Err, r.Problem))}
+		return row{r.ID, r.Addr, roleOf(r), r.Member, r.LogBegin, r.LogEnd, errorText(errors.Join(r.Err, r.Problem))}
 	}), err)
+}
+
+// roleOf falls back on the id, because Apache's brokers do not report their role.
+func roleOf(r admin.Replica) string {
+	if r.ID == 0 {
+		return cmp.Or(r.Role, "MASTER")
+	}
+	return cmp.Or(r.Role, "SLAVE")
 }
 
 func promote(ctx context.Context, c *call) (err error) {
