@@ -57,6 +57,11 @@ failover-times: ## time from kill -9, SIGSTOP and handover of a leader to the ne
 hostile: ## latency of a client and memory of rmqbroker under attacks; needs idle Linux and ulimit -n 20000; 2 minutes
 	$(GO) -C internal/hostile test -run 'TestAttacks/$(ATTACK)' -attacks
 
+.PHONY: cli-times
+cli-times: ## how long the commands of rmq take, and the start of rmq dev; needs an idle machine
+	$(GO) build -o $(BIN)/rmq ./cmd/rmq
+	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq
+
 .PHONY: vet
 vet: ## go vet for Linux, macOS and Windows
 	@for os in $(SYSTEMS); do echo "GOOS=$$os $(GO) vet"; GOOS=$$os CGO_ENABLED=0 $(GO) vet -tags interop ./... || exit 1; done

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"os"
+	"runtime"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+func TestPrecedence(t *testing.T) {
+	s := newShell(t)
+	uses := func(flags, servers, user string) {
+		t.Helper()
+		got := s.object("context show " + flags)
+		require.Equal(t, []any{servers, user}, []any{got["nameServers"], got["accessKey"]})
+	}
+	s.ok("context set prod -n prod:1 --access-key ann --secret-key hunter2")
+	uses("", defaultNameServer, "")
+	s.ok("context use prod")
+	uses("", "prod:1", "ann")
+	uses("-n other:1", "other:1", "")
+	s.env["RMQ_ACCESS_KEY"] = "bob"
+	uses("", "prod:1", "bob")
+	s.env["NAMESRV_ADDR"] = "env:1"
+	uses("", "env:1", "bob")
+	uses("-n flag:1 --access-key eve", "flag:1", "eve")
+	uses("--context prod", "prod:1", "ann")
+	s.fails(exitNotFound, "lag --context prd", "did you mean prod?")
+}
+
+func TestContextFile(t *testing.T) {
+	s := newShell(t)
+	require.Equal(t, "[]\n", s.ok("context list -o json"))
+	s.ok("context set prod -n prod:1 --access-key ann --secret-key hunter2")
+	s.ok("context set prod --tls-ca ca.pem")
+	s.ok("context use prod")
+	require.NotContains(t, s.ok("context list", "prod +yes +prod:1 +- +ann +yes")+s.ok("context show -o json"), "hunter2")
+	info, err := os.Stat(s.env["RMQ_CONFIG"])
+	require.NoError(t, err)
+	if runtime.GOOS != "windows" {
+		require.EqualValues(t, 0o600, info.Mode())
+	}
+	s.ok("context delete prod")
+	s.ok("context show", defaultNameServer)
+	require.NoError(t, os.WriteFile(s.env["RMQ_CONFIG"], []byte("{"), 0o600))
+	s.fails(exitFailure, "context set a -n b", "repair or delete")
+}
+
+func TestAccessControl(t *testing.T) {
+	s, cluster := withCluster(t, testbroker.Users(testbroker.User{Name: "root", Password: "long secret", Super: true}))
+	s.fails(exitDenied, "topic list", "RMQ_ACCESS_KEY")
+	s.pipe("long secret\n").ok("context set test --access-key root --secret-stdin -n " + cluster.NameServers()[0])
+	s.ok("context use test")
+
+	send := "send orders a --access-key shop --secret-key " + s.object("acl user create shop")["password"].(string)
+	s.fails(exitDenied, send, "orders")
+	s.ok("acl grant shop Topic:orders Pub,Sub Get")
+	s.ok("acl list shop", "Topic:orders +allow +Pub,Sub,Get")
+	s.ok(send)
+	s.pipe("another one\n").ok("acl user password shop --password-stdin")
+	s.fails(exitDenied, send, "credentials")
+	s.ok("acl user update shop --disabled")
+	s.ok("acl user list", "shop +no +yes")
+	s.ok("acl revoke shop Topic:orders -y")
+	require.Equal(t, "[]\n", s.ok("acl list shop -o json"))
+	s.ok("acl user delete shop -y")
+	s.fails(exitNotFound, "acl user delete shop -y", "shop")
+}
+
+func TestTLS(t *testing.T) {
+	s, _ := withCluster(t, testbroker.TLS())
+	s.fails(exitFailure, "topic list --tls", "certificate")
+	s.ok("topic list --tls-insecure", "orders")
+}
+
+func TestNamespace(t *testing.T) {
+	s, cluster := withCluster(t)
+	s.ok("--namespace shop topic create carts")
+	s.ok("--namespace shop send carts a")
+	require.Len(t, cluster.Messages("shop%carts"), 1)
+	require.NotContains(t, s.ok("--namespace shop topic list", "\ncarts "), "orders")
+}

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const freePorts = " --port 0 --broker-port 0 --console-port 0"
+
+func (s shell) startDev(flags string) (d devCluster, stop func()) {
+	next, stop := s.start("dev -o json " + flags)
+	require.NoError(s.t, json.Unmarshal([]byte(next()), &d))
+	s.env["NAMESRV_ADDR"] = d.NameServer
+	return d, stop
+}
+
+func page(t *testing.T, url string) string {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	res, err := client.Get(url)
+	require.NoError(t, err)
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func TestDevAvoidsTakenPortsAndCleansUp(t *testing.T) {
+	for _, addr := range []string{"127.0.0.1:10911", "127.0.0.1:8080"} {
+		if l, err := net.Listen("tcp", addr); err == nil { // otherwise it is taken already
+			defer l.Close()
+		}
+	}
+	s := newShell(t)
+	d, stop := s.startDev("--port 0")
+	require.Contains(t, page(t, d.Console), "broker-a")
+	_, port, _ := strings.Cut(d.NameServer, ":")
+	s.fails(exitFailure, "dev --port "+port, "another port with --port")
+	s.fails(exitFailure, "dev --port 0 --broker-port "+port, "another port with --broker-port")
+	require.DirExists(t, d.Dir)
+	stop()
+	require.NoDirExists(t, d.Dir)
+}
+
+func TestDevKeepsData(t *testing.T) {
+	s, dir := newShell(t), "'"+t.TempDir()+"'"
+	_, stop := s.startDev("--dir " + dir + freePorts)
+	s.ok("topic create orders -q 1")
+	s.ok("send orders kept --no-trace")
+	s.fails(exitFailure, "dev --dir "+dir+freePorts, "another one with --dir")
+	stop()
+
+	s.ok("store check "+dir, "1 messages, 0 problems")
+	s.ok("store stats "+dir, "closed cleanly")
+	s.ok("store dump --topic orders "+dir, `body="kept"`)
+	s.startDev("--dir " + dir + freePorts)
+	s.ok("msg list orders", "kept")
+}
+
+func TestConsole(t *testing.T) {
+	s, _ := withCluster(t)
+	next, _ := s.start("console --listen 127.0.0.1:0")
+	_, url, _ := strings.Cut(next(), " is at ")
+	require.Contains(t, page(t, url), "broker-a")
+}
