@@ -1,0 +1,95 @@
+//go:build interop
+
+package interop
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// rmqRunner runs the command line tool against a cluster.
+type rmqRunner struct {
+	t        *testing.T
+	bin      string
+	env      []string
+	commands int
+}
+
+// do runs a command once. Its output, followed by its exit status if that is not 0, must
+// match the pattern. do returns the match.
+func (r *rmqRunner) do(line, pattern string) string {
+	r.t.Helper()
+	return r.repeat(0, line, pattern)
+}
+
+// see repeats a query, because brokers index messages and register topics in the background.
+func (r *rmqRunner) see(line, pattern string) {
+	r.t.Helper()
+	r.repeat(time.Minute, line, pattern)
+}
+
+func (r *rmqRunner) repeat(limit time.Duration, line, pattern string) string {
+	r.t.Helper()
+	r.commands++
+	for begin := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		cmd := exec.Command("sh", "-c", `exec "$0" --timeout 30s `+line, r.bin)
+		cmd.Env = r.env
+		out, err := output(r.t, patience, cmd)
+		if err != nil {
+			out += err.Error()
+		}
+		if match := regexp.MustCompile(pattern).FindString(out); match != "" && (err != nil) == strings.HasPrefix(pattern, "exit status") {
+			return match
+		}
+		if time.Since(begin) >= limit {
+			r.t.Fatalf("rmq %s: want %s, got:\n%s", line, pattern, out)
+		}
+	}
+}
+
+// commandLine follows messages through a topic and a group with rmq.
+func commandLine(t *testing.T, version string, c *cluster) {
+	r := &rmqRunner{t: t, bin: goBuild(t, "..", "./cmd/rmq")}
+	r.env = []string{"PATH=" + os.Getenv("PATH"), "NAMESRV_ADDR=" + c.namesrv, "RMQ_CONFIG=" + filepath.Join(t.TempDir(), "none")}
+
+	r.do("cluster list", c.broker+" +MASTER +"+version)
+	r.do("cluster status", "No problems")
+	r.do("cluster config set "+c.called()+" traceOn=true", "Changed")
+	r.do("cluster config get "+c.called()+" traceOn", "traceOn=true")
+	r.do("topic create Rmq -q 1", "has 1 queue")
+	id := r.do("send Rmq first -k k1 -t paid", "[0-9A-F]{32,}")
+	r.do("send Rmq second third -p n=2", "offset 2")
+	r.do("tail Rmq --from 1h -c 3 --raw", "^first\nsecond\nthird\n$")
+	r.see("msg find Rmq k1", id)
+	r.do("msg get "+id, "Body: +first")
+	r.do("msg list Rmq --last 1 -o json", `"body":"third"`)
+
+	r.do("consume Rmq -g rmq -c 1 --max-attempts 1 --exec 'echo declined >&2; exit 1'", "Attempt 1 of "+id)
+	r.see("lag rmq", `Lag: +2\nBehind: +\d`)
+	r.see("lag", "\nrmq +2 ")
+	r.see("dlq list rmq", id)
+	r.do("dlq resend rmq --all", "Resent 1 ")
+	r.do("consume Rmq -g rmq -c 3", id)
+	r.see("msg history --topic Rmq "+id, "(?s)failed.*declined.*dead-lettered.*resent.*succeeded")
+	r.do("consume Rmq -g rmq_sql -c 1 --raw --sql 'n = 2'", "second")
+
+	r.do("group reset rmq Rmq --to earliest -y", " 0 +0\n")
+	r.do("group clone rmq Rmq --to rmq_copy -y", " 0 +0\n")
+	r.do("group skip rmq_copy Rmq -y", " 0 +3\n")
+	r.do("group update rmq --max-retries 3", "Saved")
+	r.see("group describe rmq", "(?s)Max retries: +3\n.*Lag: +3\n")
+	r.see("top Rmq --once", `\nRmq +\S+ +3\n`)
+	r.do("topic update Rmq -q 2", "Changed")
+	r.do("topic list", "\nRmq +2 ")
+	r.do("topic describe Rmq", "Messages: +3")
+	r.do("bench -c 200 --senders 4 --queues 2", "receive +200 ")
+	r.do("group delete rmq rmq_copy rmq_sql -y", "Deleted")
+	r.do("topic delete Rmq -y", "Deleted")
+	r.see("topic describe Rmq", "exit status 4")
+	pairing("rmq", c.name, "commands %d as expected %[1]d", r.commands)
+}
