@@ -77,6 +77,10 @@
 // push, lite pull and simple consumers through Apache's broker and through
 // rmqbroker, and makes the push consumer handle single messages again.
 //
+// TestTools runs the commands of mqadmin 5.3.3 and 4.9.7 against rmqbroker, in one JVM per version
+// (testdata/mqadmin.txt), and checks their table in docs/COMPAT.md. It also makes the calls that the
+// pages of the RocketMQ dashboard make.
+//
 // Some pairings have Apache on both ends. They are controls: they show that the
 // Java and Go programs, and the parsing of mqadmin's output, work with the
 // original, so that a failure with this module's broker is meaningful.
