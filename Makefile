@@ -9,7 +9,7 @@ BIN      := $(CURDIR)/bin
 
 # Modules of their own, which keep their dependencies out of the SDK's go.mod.
 # "lint" builds one more, tools.
-NESTED := bench examples/shop internal/chaos interop/goclient
+NESTED := bench examples/shop internal/chaos internal/console/browser interop/goclient
 
 .DEFAULT_GOAL := help
 
@@ -61,6 +61,15 @@ hostile: ## latency of a client and memory of rmqbroker under attacks; needs idl
 cli-times: ## how long the commands of rmq take, and the start of rmq dev; needs an idle machine
 	$(GO) build -o $(BIN)/rmq ./cmd/rmq
 	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq
+
+CHROMIUM ?= chromium
+.PHONY: browser
+browser: ## test the web console in CHROMIUM; saves screenshots if SHOTS names a directory
+	$(GO) -C internal/console/browser test -chromium "$(CHROMIUM)" -shots "$(abspath $(SHOTS))"
+
+.PHONY: console-times
+console-times: ## response times of the web console with 10,000 topics and 1,000 groups; needs an idle machine
+	$(GO) -C internal/console test -run TestTimes -times
 
 .PHONY: vet
 vet: ## go vet for Linux, macOS and Windows
