@@ -6,6 +6,8 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -35,8 +37,17 @@ func TestConsole(t *testing.T) {
 	require.ErrorContains(t, err, "need -console")
 }
 
+const trustingLoopback = `
+globalWhiteRemoteAddresses: [127.0.0.1]
+accounts: [{accessKey: operator, secretKey: long-secret, admin: true}]
+`
+
 func TestConsoleIsAsStrictAsTheBroker(t *testing.T) {
 	conf := confFile(t, "authenticationEnabled=true\nauthorizationEnabled=true\n"+`initAuthenticationUser={"username":"admin","password":"long-secret"}`)
+	require.Contains(t, consolePage(t, nil, "-c", conf), "Log in")
+
+	conf = confFile(t, "aclEnable=true")
+	require.NoError(t, os.WriteFile(filepath.Join(filepath.Dir(conf), "plain_acl.yml"), []byte(trustingLoopback), 0o600))
 	require.Contains(t, consolePage(t, nil, "-c", conf), "Log in")
 
 	cert, key, client := certificate(t)

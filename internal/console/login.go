@@ -14,7 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 )
 
-// rejectionLasts is how long the cluster gets no unsigned request after it has rejected one.
+// rejectionLasts is how long the cluster gets no anonymous request after it has rejected one.
 // Otherwise strangers could fill its audit log.
 const rejectionLasts = time.Minute
 

@@ -23,7 +23,7 @@ var (
 	nobody = testbroker.User{Name: "nobody", Password: "nobody-secret"}
 	// viewer has the permissions that docs/CONSOLE.md recommends.
 	viewer = testbroker.User{Name: "viewer", Password: "viewer-secret", Allow: map[string]string{
-		"Cluster:*": "Get,List", "Topic:*": "Get,List,Sub", "Group:*": "Get,List", "Group:TOOLS_CONSUMER": "Sub",
+		"Cluster:*": "Get,List", "Topic:*": "Get,List", "Group:*": "Get,List",
 	}}
 )
 

@@ -40,9 +40,11 @@ type sessions struct {
 	active []*session // the oldest first
 }
 
-// connect returns a session that signs requests as user, or not at all if that is "".
+// connect returns a session that signs requests as user, or as a stranger if that is "".
 func (ss *sessions) connect(user, password string) (*session, error) {
-	var credentials rocketmq.CredentialsProvider
+	// Brokers without access control ignore these. Unsigned requests would get all permissions if
+	// the console runs at one of the globalWhiteRemoteAddresses.
+	credentials := rocketmq.StaticCredentials("console-visitor", rand.Text())
 	var expired <-chan time.Time
 	if user != "" {
 		credentials, expired = rocketmq.StaticCredentials(user, password), time.After(sessionLifetime)
