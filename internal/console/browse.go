@@ -54,6 +54,7 @@ func contains(m *rocketmq.MessageView, filter string) bool {
 type scan struct {
 	Rows    []messageRow
 	Scanned int
+	Older   bool   // there may be messages before the newest ones
 	Newest  bool   // it shows the end of the topic, the newest message first
 	Next    string // link, or ""
 }
@@ -116,6 +117,7 @@ func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack 
 	}
 	if s.Newest {
 		slices.Reverse(s.Rows)
+		s.Older = s.Scanned == r.Last
 	}
 	return s, v.tolerate(unlessEmpty(err))
 }

@@ -82,7 +82,7 @@ func TestHistoryAndResend(t *testing.T) {
 	require.NoError(t, p.Close(t.Context())) // sends the traces
 
 	const dead = "/groups/billing/dead-letters"
-	letter := v.await(dead+"?q=first", "Found 1 in the newest 2")
+	letter := v.await(dead+"?q=first", "Found 1 in 2 messages")
 	history := v.await(letter.all(`<td><a href="(.*?)"`)[0], "card declined").shows(first.MessageID, "billing Dead letter")
 	require.Regexp(t, "Sent .* Stored .* Delivered .* Failed .* Dead-lettered", history.text())
 	require.NotContains(t, history.text(), "WithTrace")

@@ -51,7 +51,7 @@ func charge(_ context.Context, m *rocketmq.MessageView) error {
 	case m.Keys[0] != "order-1042":
 		return nil
 	case m.Attempt == 1:
-		return consumer.RetryAfter(time.Second, errors.New("payment gateway: 503 Service Unavailable"))
+		return consumer.RetryAfter(time.Second, errors.New("the payment gateway returned 503"))
 	}
 	return consumer.DeadLetter(errors.New("charge declined: the card has expired"))
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/input"
+	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
@@ -42,7 +44,7 @@ func findAndResend(b *tab) {
 	b.enter("q", "order-1042"+kb.Enter)
 	b.sees("Ana Souza")
 	b.inspect("search")
-	b.click("tbody a")
+	b.click("td.preview")
 	b.sees("the card has expired")
 	b.sees("@shipping-1")
 	b.inspect("message")
@@ -84,7 +86,10 @@ func browseByLocalTime(b *tab) {
 func useKeyboard(b *tab) {
 	b.press("gt")
 	b.sees("stock-changes")
-	b.press("/ments" + kb.Escape)
+	// KeyEvent would type the slash even though the page prevents that.
+	_, err := chromedp.Call(b.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyDown", Key: "/", Text: "/"})
+	require.NoError(b.t, err)
+	b.press("ments" + kb.Escape)
 	b.until(`document.querySelectorAll("tbody tr").length == 2`)
 	b.press("jjk" + kb.Enter)
 	b.until(`location.pathname == "/topics/payments"`)

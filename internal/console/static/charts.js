@@ -41,7 +41,7 @@ function create(el, { labels, step }) {
     },
     axes: [
       { ...axis, size: 26, space: 80, grid: { show: false }, values: (u, ts) => ts.map((t) => clock(t, step ? "short" : "medium")) },
-      { ...axis, size: 44, grid: { stroke: color(el, "line"), width: 1 }, values: (u, vs) => vs.map(compact.format) },
+      { ...axis, size: 44, space: 22, grid: { stroke: color(el, "line"), width: 1 }, values: (u, vs) => vs.map(compact.format) },
     ],
     series: [{ value: (u, t) => clock(t ?? u.data[0].at(-1), "medium") }, ...series],
   }, [[]], el);

@@ -132,7 +132,11 @@ document.addEventListener("keydown", (e) => {
   shortcuts[e.key]();
 });
 
-document.addEventListener("click", (e) => shortcuts[e.target.closest("[data-shortcut]")?.dataset.shortcut]?.());
+document.addEventListener("click", ({ target }) => {
+  shortcuts[target.closest("[data-shortcut]")?.dataset.shortcut]?.();
+  // A click anywhere in a row follows its first link.
+  if (!target.closest("a, button, .pick") && getSelection().isCollapsed) target.closest("tr")?.querySelector("a")?.click();
+});
 
 document.addEventListener("submit", (e) => {
   const { time, zone } = e.target.elements;
