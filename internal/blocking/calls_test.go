@@ -81,6 +81,9 @@ var calls = map[string]func(e *env) call{
 	"admin.Client.TopicStats": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.TopicStats(ctx, "T"))
 	}),
+	"admin.Client.Arrivals": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Arrivals(ctx, "T", nil))
+	}),
 	"admin.Client.TopicGroups": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.TopicGroups(ctx, "T"))
 	}),
