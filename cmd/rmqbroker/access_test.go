@@ -133,3 +133,13 @@ func TestMistakesInAccessControl(t *testing.T) {
 		require.NotContains(t, stderr.String(), "hunter2")
 	}
 }
+
+func TestPortForSlavesIsNoSilentLoophole(t *testing.T) {
+	parse := func(conf string) *options {
+		return mustParse(t, "-listen", "0.0.0.0:10911", "-c", writeIn(t, t.TempDir(), "broker.conf", conf))
+	}
+	require.Contains(t, strings.Join(parse("aclEnable=true").warnings, "\n"), "haListenPort")
+	o := parse(documentedFile(t, "broker.conf with users"))
+	require.Empty(t, o.warnings)
+	require.Empty(t, o.broker.HAListen)
+}

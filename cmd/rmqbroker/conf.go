@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -72,6 +73,7 @@ func (o *options) loadConf(path string) error {
 			commitLog = p
 			continue
 		}
+		o.haPortSet = o.haPortSet || p.Key == "haListenPort"
 		bound = bound || p.Key == "bindAddress"
 		known, err := o.setKey(p)
 		if err != nil {
@@ -116,6 +118,15 @@ func (o *options) settleAccess(dir string) error {
 		o.warnings = append(o.warnings, "accounts are only read from "+a.PlainPath+", not from the other files in "+filepath.Join(dir, "acl"))
 	}
 	return a.Validate()
+}
+
+// warnOfOpenLog warns if other machines can get around access control through the port for slaves.
+func (o *options) warnOfOpenLog() {
+	host, _, _ := net.SplitHostPort(o.broker.Listen)
+	if o.access.Enabled() && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		o.warnings = append(o.warnings, "the port for slaves gives all messages to anybody, without a password: "+
+			"close it with an empty haListenPort=, or set haListenPort and protect it with a firewall")
+	}
 }
 
 // unknownKey returns the warning for a key without effect.

@@ -31,6 +31,7 @@ type options struct {
 	console       console.Config     // none without Addr
 	topics        []wire.TopicConfig // to be created
 	member        string             // replaces dLegerSelfId
+	haPortSet     bool               // haListenPort is in the file; empty means no port
 	verbose       bool
 	warnings      []string
 }
@@ -204,8 +205,9 @@ func parse(args []string, help io.Writer) (*options, error) {
 	if set["listen"] {
 		o.broker.Listen, o.broker.AdvertiseAddr = *listen, ""
 	}
-	if o.broker.HAListen == "" {
+	if !o.haPortSet {
 		o.broker.HAListen = haListen(o.broker.Listen)
+		o.warnOfOpenLog()
 	}
 	if err := o.setMetrics(*metrics); err != nil {
 		return nil, err

@@ -95,7 +95,7 @@ type state struct {
 
 // New returns the engine for a server of a cluster, or nil if access control is off.
 func New(s Settings, cluster string) (*Engine, error) {
-	if err := s.Validate(); err != nil || !s.Plain && !s.Authentication {
+	if err := s.Validate(); err != nil || !s.Enabled() {
 		return nil, err
 	}
 	e := &Engine{

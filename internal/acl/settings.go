@@ -90,11 +90,14 @@ func (s *Settings) Loophole() string {
 	switch {
 	case s.unrestricted():
 		return "users may use all topics and groups, because " + authorizationKey + " is not true"
-	case s.Initial.Name != "" && !s.Authentication && !s.Plain:
+	case s.Initial.Name != "" && !s.Enabled():
 		return "access control is off: " + initialKey + " needs " + authenticationKey + "=true"
 	}
 	return ""
 }
+
+// Enabled reports whether requests are checked.
+func (s *Settings) Enabled() bool { return s.Plain || s.Authentication }
 
 func (s *Settings) unrestricted() bool { return s.Authentication && !s.Authorization }
 
