@@ -167,6 +167,19 @@ func TestUsersOutliveTheMaster(t *testing.T) {
 	}))
 }
 
+func TestGuessingIsSlowedDown(t *testing.T) {
+	for password, slow := range map[string]bool{appUser.Password: false, "guess": true} {
+		withUsers(t, password, func(t *testing.T, c *testbroker.Cluster) {
+			a, began := admin.New(c.Client(t, testbroker.User{Name: "app", Password: password}.Credentials())), time.Now()
+			for range 300 {
+				_, err := a.Users(t.Context())
+				require.ErrorIs(t, err, rocketmq.ErrUnauthorized)
+			}
+			require.Equal(t, slow, time.Since(began) > time.Second)
+		})
+	}
+}
+
 func TestInvalidUsers(t *testing.T) {
 	for _, u := range []testbroker.User{{Name: "ann"}, {Name: "ann", Password: "x", Allow: map[string]string{"orders": "Pub"}}} {
 		_, err := testbroker.Start(t.Context(), testbroker.Users(u))
