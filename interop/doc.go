@@ -71,6 +71,12 @@
 // over. The name server must list each new master at once, every acknowledged message must arrive,
 // and both slaves must end up with the leader's log.
 //
+// # Access control
+//
+// TestAccessControl manages users of rmqbroker with mqadmin of 4.9.7 (ACL 1.0) and 5.3.3 (ACL 2.0), and
+// runs the Java client as such a user. Our clients must get typed errors from Apache's brokers, which
+// register with our secured name server.
+//
 // # Tools and controls
 //
 // The example programs run against Apache 5.3.3. mqadmin of 5.3.3 inspects our
