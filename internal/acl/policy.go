@@ -40,12 +40,11 @@ var actionNames = map[Action]string{
 func (a Action) String() string {
 	switch {
 	case a == all:
+		return actionNames[all]
 	case a&Get != 0:
-		a = Get
-	default:
-		a &= -a
+		return actionNames[Get]
 	}
-	return actionNames[a]
+	return actionNames[a&-a]
 }
 
 func parseAction(name string) (Action, error) {
