@@ -3,7 +3,6 @@ package broker
 import (
 	"bytes"
 	"log/slog"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -49,12 +48,11 @@ func requireDenied(t *testing.T, f *wire.Frame, resource string) {
 }
 
 func TestEveryRequestIsGuarded(t *testing.T) {
-	b, _, _ := startGuarded(t, func(c *Config) { c.FastPort = true })
-	port := netip.MustParseAddrPort(b.Addr())
+	b, _, _ := startGuarded(t, withFastPort)
 	for _, r := range b.routes() {
 		require.True(t, acl.HasRule(r.code), "request %d needs a rule in internal/acl/rules.go", r.code)
-		for _, addr := range []netip.AddrPort{port, netip.AddrPortFrom(port.Addr(), port.Port()-fastPortBelow)} {
-			p := dialAddr(t, addr.String())
+		for _, addr := range []string{b.Addr(), fastPort(t, b.Addr())} {
+			p := dialAddr(t, addr)
 			require.Contains(t, string(p.call(r.code, nil, nil).Remark), "no credentials", r.code)
 			p.close()
 		}

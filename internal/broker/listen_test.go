@@ -26,8 +26,8 @@ func fastPort(t *testing.T, addr string) string {
 // Java clients up to 4.5.0 and the dashboard connect to the fast port. They did not
 // work before, because the broker did not listen there.
 func TestFastPort(t *testing.T) {
-	b := startBroker(t, withFastPort)
-	p, fast := dial(t, b), dial(t, b)
+	b, p, _ := startGuarded(t, withFastPort) // so that the requests about users are served, too
+	fast := dialAs(t, b, "root")
 	fast.addr = fastPort(t, b.Addr())
 	fast.send(b, "T", 0, "hello")
 	f := p.must(wire.ReqPullMessage, pullHeaderOf("TOOLS_CONSUMER", "T", 0, 0), nil)
