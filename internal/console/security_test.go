@@ -179,3 +179,13 @@ func TestSessionsEnd(t *testing.T) {
 		require.Len(t, ss.active, maxSessions)
 	})
 }
+
+func TestConnectionsAreLimited(t *testing.T) {
+	v := start(t, testbroker.New(t), Config{})
+	v.server.connections.Add(maxConnections)
+	_, err := v.http.Get(v.server.URL())
+	require.Error(t, err)
+	v.server.connections.Add(-maxConnections)
+	v.get("/").shows("Overview")
+	require.Eventually(t, func() bool { return v.server.connections.Load() == 0 }, patience, time.Millisecond)
+}
