@@ -43,7 +43,8 @@ func (s *Server) tailHandler() handler {
 func tail(ctx context.Context, v *visit, rows view) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, maxTailTime)
 	defer cancel()
-	defer context.AfterFunc(v.ctx, cancel)()
+	stop := context.AfterFunc(v.ctx, cancel)
+	defer stop()
 	v.emit("live", "")
 	shown := 0
 	for m, err := range v.admin.Tail(ctx, v.Name(), admin.Range{Last: tailBacklog}) {
