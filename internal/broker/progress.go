@@ -36,6 +36,7 @@ func (b *Broker) handleBrokerConsumeStats(r *remoting.Request) {
 		return
 	}
 	body := wire.BrokerConsumeStats{BrokerAddr: b.Addr(), Groups: map[string][]wire.ConsumeStats{}}
+	size := 0 // an estimate, because growing a buffer of megabytes is slow
 	for _, group := range b.groups.Names() {
 		var list []wire.ConsumeStats
 		for _, name := range b.stillConsumed(group, b.offsets.Topics(group)) {
@@ -47,11 +48,12 @@ func (b *Broker) handleBrokerConsumeStats(r *remoting.Request) {
 				body.TotalLag += o.BrokerOffset - o.ConsumerOffset
 				body.TotalInflight += o.PullOffset - o.ConsumerOffset
 			}
+			size += len(progress.Offsets) * (len(name) + len(b.cfg.Name) + 150)
 			list = append(list, progress)
 		}
 		body.Groups[group] = list
 	}
-	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
+	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(make([]byte, 0, size)))
 }
 
 // topicsOf returns the topic that a request names, or if that is empty, those in which a group
