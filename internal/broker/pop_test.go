@@ -414,7 +414,7 @@ func TestPopAndPullShareOffsets(t *testing.T) {
 	w := stats.Offsets[wire.MessageQueue{Topic: "T", Broker: "broker-a"}]
 	require.EqualValues(t, 6, w.BrokerOffset)
 	require.EqualValues(t, 6, w.ConsumerOffset, "what is out is no lag")
-	require.EqualValues(t, 5, w.PullOffset)
+	require.EqualValues(t, 6, w.PullOffset, "what is committed was pulled")
 	advance(t, b, c, time.Minute)
 	f = p.must(wire.ReqGetConsumeStats, &wire.ConsumeStatsRequest{Group: "CG"}, nil)
 	stats, err = wire.DecodeConsumeStats(f.Body)

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -112,6 +113,9 @@ func tree(t *testing.T, b []byte) any {
 				}
 				require.NotContains(t, m, s)
 				m[s] = value()
+				if l, ok := m[s].([]any); ok && s == `"consumeStatsList"` { // in the order of a Java map
+					slices.SortFunc(l, func(a, b any) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+				}
 			})
 			return m
 		case '[':
@@ -162,7 +166,7 @@ func requireWithin(t *testing.T, name string, want, got any, extra func(key stri
 
 // notKept lists members that we neither need nor write, because Java derives them from
 // the others.
-var notKept = map[string]bool{`"groupTopicMap"`: true}
+var notKept = map[string]bool{`"groupTopicMap"`: true, `"minTimeStampStr"`: true, `"maxTimeStampStr"`: true, `"consumeTimeStampStr"`: true}
 
 // TestGoldenBodies decodes each recorded body and encodes it again. For 5.3 the text
 // must be the same, except for the order of maps. For 4.9 we add members of 5.3.
@@ -181,7 +185,7 @@ func TestGoldenBodies(t *testing.T) {
 		}
 		requireWithin(t, name, tree(t, text), tree(t, got), extra)
 		seen[k.name]++
-		if v53 && !handMade(name, text) && k.name != "consumer offsets" {
+		if v53 && !handMade(name, text) && k.name != "consumer offsets" && k.name != "consume time spans" { // see notKept
 			require.Len(t, got, len(text), "%s: %s", name, got)
 		}
 		if bytes.Equal(text, got) {
@@ -192,7 +196,7 @@ func TestGoldenBodies(t *testing.T) {
 		require.Equal(t, x, again, "%s: %s", name, got)
 	})
 	require.Greater(t, same, 90, "bodies that came back to the byte")
-	never := []string{"topic config list", "request mode", "pop checkpoint", "pop ack", "consumer order info"} // not part of the recordings
+	never := []string{"topic config list", "subscription group list", "request mode", "pop checkpoint", "pop ack", "consumer order info"} // not part of the recordings
 	for _, k := range bodyKinds() {
 		if !slices.Contains(never, k.name) {
 			require.Positive(t, seen[k.name], k.name)

@@ -89,6 +89,10 @@ func sampleBodies() map[string]struct {
 		"request mode":        {&RequestMode{Group: "CG", Topic: "TopicA", Mode: ModePop, ShareQueues: 2}, `{"consumerGroup":"CG","mode":"POP","popShareQueueNum":2,"topic":"TopicA"}`},
 		"request modes":       {&RequestModes{Modes: map[string]map[string]RequestMode{"TopicA": {"CG": {Group: "CG", Topic: "TopicA", Mode: ModePop, ShareQueues: 2}}}}, `{"messageRequestModeMap":{"TopicA":{"CG":{"consumerGroup":"CG","mode":"POP","popShareQueueNum":2,"topic":"TopicA"}}}}`},
 		"producer connection": {&ProducerConnection{Connections: []Connection{{ClientID: "cid", ClientAddr: "1.2.3.4:5", Language: "GO", Version: 479}}}, `{"connectionSet":[{"clientAddr":"1.2.3.4:5","clientId":"cid","language":"GO","version":479}]}`},
+
+		"broker consume stats":    {&BrokerConsumeStats{BrokerAddr: "a:1", TotalLag: 5, TotalInflight: 1, Groups: map[string][]ConsumeStats{"A": nil, "B": {{Offsets: map[MessageQueue]OffsetWrapper{sampleQueue: {BrokerOffset: 5, PullOffset: 1}}}, {TPS: 1.5, Offsets: map[MessageQueue]OffsetWrapper{}}}}}, `{"brokerAddr":"a:1","consumeStatsList":[{"A":[]},{"B":[{"consumeTps":0.0,"offsetTable":{` + mq + `:{"brokerOffset":5,"consumerOffset":0,"lastTimestamp":0,"pullOffset":1}}},{"consumeTps":1.5,"offsetTable":{}}]}],"totalDiff":5,"totalInflightDiff":1}`},
+		"consume time spans":      {&ConsumeTimeSpans{Spans: []QueueTimeSpan{{Queue: sampleQueue, First: 1, Last: 3, Consumed: 2, Delay: 4}}}, `{"consumeTimeSpanSet":[{"consumeTimeStamp":2,"delayTime":4,"maxTimeStamp":3,"messageQueue":` + mq + `,"minTimeStamp":1}]}`},
+		"subscription group list": {&SubscriptionGroupList{Groups: []SubscriptionGroup{group, group}}, `{"groupConfigList":[` + groupText + `,` + groupText + `]}`},
 	}
 }
 
