@@ -92,7 +92,7 @@ func permissionsOf(acls []wire.ACLInfo) []Permission {
 
 func permissionOf(subject, policyType string, e wire.PolicyEntry) Permission {
 	p := Permission{
-		User: strings.TrimPrefix(subject, wire.SubjectPrefix), Resource: e.Resource, SourceIPs: e.SourceIPs,
+		User: strings.TrimPrefix(subject, wire.SubjectPrefix), Resource: e.Resource, SourceIPs: append([]string(nil), e.SourceIPs...),
 		Deny: e.Decision == wire.DecisionDeny, Default: policyType == wire.PolicyDefault,
 	}
 	for _, action := range e.Actions {

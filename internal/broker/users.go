@@ -172,6 +172,11 @@ func aclOf(a acl.Account, filter string) wire.ACLInfo {
 	info := wire.ACLInfo{Subject: wire.SubjectPrefix + a.Name}
 	for _, p := range a.Policies {
 		p.Entries = slices.DeleteFunc(slices.Clone(p.Entries), func(e wire.PolicyEntry) bool { return !strings.Contains(e.Resource, filter) })
+		for i, e := range p.Entries {
+			if e.SourceIPs == nil { // Apache's dashboard fails if the list is absent
+				p.Entries[i].SourceIPs = []string{}
+			}
+		}
 		if len(p.Entries) > 0 {
 			info.Policies = append(info.Policies, p)
 		}

@@ -39,6 +39,6 @@ type Policy struct {
 type PolicyEntry struct {
 	Resource  string   `json:"resource"`
 	Actions   []string `json:"actions"`
-	SourceIPs []string `json:"sourceIps,omitempty"`
+	SourceIPs []string `json:"sourceIps,omitzero"`
 	Decision  string   `json:"decision"`
 }
