@@ -67,7 +67,7 @@ func TestTrace(t *testing.T) {
 			require.Equal(t, []string{"SubBefore", before[0][1], "DefaultRegion", "G", before[0][4], "ID1", "0", "k1 k2"}, before[0])
 			require.Equal(t, "1", before[1][6], "the second attempt")
 			require.NotEqual(t, before[0][4], before[1][4], "each call has its own id")
-			require.Equal(t, []string{"SubAfter", before[0][4], "ID1", "20", "false", "k1 k2", "4", after[0][7], "G"}, after[0])
+			require.Equal(t, []string{"SubAfter", before[0][4], "ID1", "20", "false", "k1 k2", "4", after[0][7], "G", "no"}, after[0])
 			require.Equal(t, []string{"true", "k1 k2", "0"}, after[1][4:7])
 
 			require.Equal(t, []string{"false", "null", "2"}, got["SubAfter ID2"][0][4:7], "a panic")
