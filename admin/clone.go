@@ -35,23 +35,36 @@ func (a *Client) CloneOffset(ctx context.Context, from, to, topic string) ([]Que
 		return nil, err
 	}
 	return a.reset(ctx, to, topic, func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error {
-		for _, id := range ids {
-			offset, found, err := offsetAt(ctx, s.rt, addr, s.rt.Wrap(from), s.topic, id)
-			if err != nil {
-				return err
+		clone := func(ctx context.Context, id int32) ([]QueueOffset, error) {
+			return cloneQueue(ctx, *s, from, broker, addr, id)
+		}
+		// Apache's brokers can lose concurrent first offsets of a group, so one goes ahead.
+		// The others share the broker's writes to disk.
+		for len(ids) > 0 {
+			n := len(ids)
+			if len(s.done) == 0 {
+				n = 1
 			}
-			if !found {
-				continue
-			}
-			oldest, err := queueEnd(ctx, s.rt, addr, s.topic, id, wire.ReqGetMinOffset)
-			if err != nil {
-				return err
-			}
-			s.to = rocketmq.AtOffset(max(offset, oldest))
-			if err := s.broker(ctx, broker, addr, []int32{id}); err != nil {
+			done, err := collect(ctx, ids[:n], clone)
+			if s.done, ids = append(s.done, done...), ids[n:]; err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// cloneQueue works on its own copy of a reset.
+func cloneQueue(ctx context.Context, s resetting, from, broker, addr string, id int32) ([]QueueOffset, error) {
+	offset, found, err := offsetAt(ctx, s.rt, addr, s.rt.Wrap(from), s.topic, id)
+	if err != nil || !found {
+		return nil, err
+	}
+	oldest, err := queueEnd(ctx, s.rt, addr, s.topic, id, wire.ReqGetMinOffset)
+	if err != nil {
+		return nil, err
+	}
+	s.to, s.done = rocketmq.AtOffset(max(offset, oldest)), nil
+	err = s.broker(ctx, broker, addr, []int32{id})
+	return s.done, err
 }
