@@ -83,12 +83,6 @@ func TestDependenciesOfUsers(t *testing.T) {
 	}
 	run("mod", "tidy")
 
-	for _, path := range run("list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all") {
-		if path != "" && path != modulePath {
-			require.Contains(t, slices.Concat(runtimeModules, testModules, commandModules), path, "the module graph")
-		}
-	}
-
 	var required []string
 	text, err := os.ReadFile(filepath.Join(dir, "go.mod"))
 	require.NoError(t, err)
@@ -103,6 +97,13 @@ func TestDependenciesOfUsers(t *testing.T) {
 	require.NoError(t, err)
 	for line := range strings.Lines(string(text)) {
 		require.Contains(t, append(runtimeModules, testModules...), strings.Fields(line)[0], "go.sum")
+	}
+
+	// This comes last, because it adds the whole graph to go.sum.
+	for _, path := range run("list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all") {
+		if path != "" && path != modulePath {
+			require.Contains(t, slices.Concat(runtimeModules, testModules, commandModules), path, "the module graph")
+		}
 	}
 }
 
