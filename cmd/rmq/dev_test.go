@@ -1,14 +1,19 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 const freePorts = " --port 0 --broker-port 0 --console-port 0"
@@ -55,11 +60,26 @@ func TestDevKeepsData(t *testing.T) {
 	s.fails(exitFailure, "dev --dir "+dir+freePorts, "another one with --dir")
 	stop()
 
-	s.ok("store check "+dir, "1 messages, 0 problems")
 	s.ok("store stats "+dir, "closed cleanly")
 	s.ok("store dump --topic orders "+dir, `body="kept"`)
 	s.startDev("--dir " + dir + freePorts)
 	s.ok("msg list orders", "kept")
+}
+
+func TestStoreCheck(t *testing.T) {
+	dir := t.TempDir()
+	s, cluster := withCluster(t, testbroker.Dir(dir), testbroker.SegmentSize(1<<20))
+	s.ok("send orders intact --no-trace")
+	require.NoError(t, cluster.Close(t.Context()))
+	check := "store check '" + filepath.Join(dir, "broker-a") + "'"
+	s.ok(check, "1 messages, 0 problems")
+
+	log := filepath.Join(dir, "broker-a", "commitlog", strings.Repeat("0", 20))
+	data, err := os.ReadFile(log)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(log, bytes.Replace(data, []byte("intact"), []byte("broken"), 1), 0o600))
+	out, _ := s.run(exitFailure, check)
+	require.Contains(t, out, "damage: ")
 }
 
 func TestConsole(t *testing.T) {

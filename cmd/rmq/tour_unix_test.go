@@ -92,13 +92,14 @@ func install(t *testing.T, program string) {
 func startDevProcess(t *testing.T, line string) (output string, stop func()) {
 	args := split(line + freePorts)
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stderr = t.Output()
+	var log strings.Builder
+	cmd.Stderr = &log
 	stdout, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
 	stop = sync.OnceFunc(func() {
 		assert.NoError(t, cmd.Process.Signal(os.Interrupt))
-		assert.NoError(t, cmd.Wait())
+		assert.NoError(t, cmd.Wait(), "%s", &log)
 	})
 	t.Cleanup(stop)
 	for lines := bufio.NewScanner(stdout); !strings.Contains(output, "rmq tail") && lines.Scan(); {
