@@ -124,6 +124,7 @@ func TestMistakesInAccessControl(t *testing.T) {
 		"authenticationEnabled=true": "needs a first user",
 		"authorizationProvider=Mine": "Java classes",
 
+		"aclEnable=true\nbrokerRole=SYNC_MASTER":                   "set haListenPort",
 		`initAuthenticationUser={"user":"a","password":"hunter2"}`: `{"username":"...","password":"..."}`,
 	} {
 		var stderr bytes.Buffer
@@ -138,7 +139,8 @@ func TestPortForSlavesIsNoSilentLoophole(t *testing.T) {
 	parse := func(conf string) *options {
 		return mustParse(t, "-listen", "0.0.0.0:10911", "-c", writeIn(t, t.TempDir(), "broker.conf", conf))
 	}
-	require.Contains(t, strings.Join(parse("aclEnable=true").warnings, "\n"), "haListenPort")
+	require.Empty(t, parse("aclEnable=true").broker.HAListen)
+	require.Equal(t, ":7", parse("aclEnable=true\nhaListenPort=7").broker.HAListen)
 	o := parse(documentedFile(t, "broker.conf with users"))
 	require.Empty(t, o.warnings)
 	require.Empty(t, o.broker.HAListen)

@@ -2,9 +2,9 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -120,13 +120,18 @@ func (o *options) settleAccess(dir string) error {
 	return a.Validate()
 }
 
-// warnOfOpenLog warns if other machines can get around access control through the port for slaves.
-func (o *options) warnOfOpenLog() {
-	host, _, _ := net.SplitHostPort(o.broker.Listen)
-	if o.access.Enabled() && host != "localhost" && !net.ParseIP(host).IsLoopback() {
-		o.warnings = append(o.warnings, "the port for slaves gives all messages to anybody, without a password: "+
-			"close it with an empty haListenPort=, or set haListenPort and protect it with a firewall")
+// defaultHAPort opens the port for slaves if broker.conf does not mention it. That port asks for no
+// password, so with access control it stays closed.
+func (o *options) defaultHAPort() error {
+	switch {
+	case o.haPortSet:
+	case !o.access.Enabled():
+		o.broker.HAListen = haListen(o.broker.Listen)
+	case o.broker.Role != broker.AsyncMaster && !o.broker.Election.Enabled:
+		return errors.New("with access control, set haListenPort for the master and its slaves, " +
+			"and protect it with a firewall: it gives all messages to anybody")
 	}
+	return nil
 }
 
 // unknownKey returns the warning for a key without effect.

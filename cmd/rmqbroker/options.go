@@ -205,9 +205,8 @@ func parse(args []string, help io.Writer) (*options, error) {
 	if set["listen"] {
 		o.broker.Listen, o.broker.AdvertiseAddr = *listen, ""
 	}
-	if !o.haPortSet {
-		o.broker.HAListen = haListen(o.broker.Listen)
-		o.warnOfOpenLog()
+	if err := o.defaultHAPort(); err != nil {
+		return nil, err
 	}
 	if err := o.setMetrics(*metrics); err != nil {
 		return nil, err
