@@ -62,6 +62,12 @@ func parseAccessError(code Code, remark string) *AccessError {
 	if code != CodeNoPermission && code != CodeSystemError {
 		return nil
 	}
+	// These come first, because a wrong name may look like another remark.
+	for _, re := range [...]*regexp.Regexp{remarkBadUser, remarkBadKey} {
+		if m := re.FindStringSubmatch(remark); m != nil {
+			return &AccessError{User: m[1]}
+		}
+	}
 	if m := remarkDenied.FindStringSubmatch(remark); m != nil {
 		return &AccessError{Authenticated: true, User: m[1], Resource: m[2], Action: m[3]}
 	}
@@ -70,11 +76,6 @@ func parseAccessError(code Code, remark string) *AccessError {
 	}
 	if m := remarkNoAdmin.FindStringSubmatch(remark); m != nil {
 		return &AccessError{Authenticated: true, User: m[1], Action: "Super"}
-	}
-	for _, re := range [...]*regexp.Regexp{remarkBadUser, remarkBadKey} {
-		if m := re.FindStringSubmatch(remark); m != nil {
-			return &AccessError{User: m[1]}
-		}
 	}
 	for _, word := range [...]string{
 		"AclException", "AuthenticationException", "AuthorizationException", "signature", "access key", "accessKey", "AccessKey",

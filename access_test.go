@@ -14,6 +14,8 @@ func TestAccessErrorFromRemark(t *testing.T) {
 		"User:ann has no permission to access Topic:T from ::1, it needs the permission Pub.": {true, "ann", "Pub", "Topic:T"},
 		"User:ann has no permission to access Group:G from 10.0.0.1, no matched policies.":    {true, "ann", "", "Group:G"},
 
+		"User:a has no permission to access b from c is not found.": {User: "a has no permission to access b from c"},
+
 		"User:ann is not found.":   {User: "ann"},
 		"User:ann is disabled.":    {User: "ann"},
 		"check signature failed.":  {},
