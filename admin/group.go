@@ -44,11 +44,41 @@ func systemGroup(name string) bool {
 	return wire.IsSystemGroup(name) || strings.HasPrefix(name, "CID_ONSAPI_")
 }
 
-// groupsAt returns all groups of a broker. The request for a single group is of no use: Apache's
-// brokers create the group that it asks for.
+// userGroup reports whether a group that a server has named is one of the client's applications.
+func userGroup(rt *client.Runtime, name string) bool {
+	return inNamespace(rt, name) && !systemGroup(name)
+}
+
+// groupsAt returns all groups of a broker.
 func groupsAt(ctx context.Context, rt *client.Runtime, addr string) (map[string]wire.SubscriptionGroup, error) {
 	all, err := query(ctx, rt, addr, wire.ReqGetAllSubscriptiongroupConfig, nil, wire.DecodeSubscriptionGroups)
 	return all.Groups, err
+}
+
+// groupAt returns one group of a broker. Only users who must not list groups ask for it by name,
+// because Apache's brokers then create it.
+func groupAt(ctx context.Context, rt *client.Runtime, addr, name string) (g wire.SubscriptionGroup, found bool, err error) {
+	all, err := groupsAt(ctx, rt, addr)
+	if !errors.Is(err, rocketmq.ErrNoPermission) {
+		g, found = all[name]
+		return g, found, err
+	}
+	g, err = query(ctx, rt, addr, wire.ReqGetSubscriptiongroupConfig, &wire.SubscriptionGroupRequest{Group: name}, wire.DecodeSubscriptionGroup)
+	if refused(err, rocketmq.CodeGroupNotExist) {
+		return g, false, nil
+	}
+	return g, err == nil, err
+}
+
+func groupOf(rt *client.Runtime, broker string, g wire.SubscriptionGroup) Group {
+	return Group{
+		Name: rt.Unwrap(g.Name), System: systemGroup(g.Name), Brokers: []string{broker}, Enabled: g.ConsumeEnable,
+		Broadcasting: g.ConsumeBroadcastEnable, Ordered: g.ConsumeMessageOrderly, MaxRetries: int(g.RetryMaxTimes),
+	}
+}
+
+func mergeGroups(parts []Group) []Group {
+	return merge(parts, func(g *Group) string { return g.Name }, func(g, part *Group) { g.Brokers = append(g.Brokers, part.Brokers...) })
 }
 
 // Groups returns all consumer groups, sorted by name. A client with a namespace does not see
@@ -62,24 +92,31 @@ func (a *Client) Groups(ctx context.Context) ([]Group, error) {
 		all, err := groupsAt(ctx, rt, addr)
 		for name, g := range all {
 			if inNamespace(rt, name) {
-				groups = append(groups, Group{
-					Name: rt.Unwrap(name), System: systemGroup(name), Brokers: []string{broker}, Enabled: g.ConsumeEnable,
-					Broadcasting: g.ConsumeBroadcastEnable, Ordered: g.ConsumeMessageOrderly, MaxRetries: int(g.RetryMaxTimes),
-				})
+				groups = append(groups, groupOf(rt, broker, g))
 			}
 		}
 		return groups, err
 	})
-	return merge(parts, func(g *Group) string { return g.Name }, func(g, part *Group) { g.Brokers = append(g.Brokers, part.Brokers...) }), err
+	return mergeGroups(parts), err
 }
 
 // Group returns the settings of a consumer group.
 func (a *Client) Group(ctx context.Context, name string) (Group, error) {
-	all, err := a.Groups(ctx)
-	if i := slices.IndexFunc(all, func(g Group) bool { return g.Name == name }); i >= 0 {
-		return all[i], err
+	rt, brokers, err := a.groupBrokers(ctx, name)
+	if err != nil {
+		return Group{}, err
 	}
-	return Group{}, cmp.Or(err, noGroup(name))
+	parts, err := gather(ctx, "describing group "+name, brokers, func(ctx context.Context, broker, addr string) ([]Group, error) {
+		g, found, err := groupAt(ctx, rt, addr, rt.Wrap(name))
+		if !found {
+			return nil, err
+		}
+		return []Group{groupOf(rt, broker, g)}, nil
+	})
+	if len(parts) == 0 {
+		return Group{}, cmp.Or(whole(err), noGroup(name))
+	}
+	return mergeGroups(parts)[0], err
 }
 
 func noGroup(name string) error { return notFound("group %s does not exist", name) }
@@ -96,11 +133,10 @@ func (a *Client) SetGroup(ctx context.Context, g GroupConfig) error {
 	}
 	name := rt.Wrap(g.Name)
 	_, err = onMasters(ctx, rt, "setting group "+g.Name, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
-		all, err := groupsAt(ctx, rt, addr)
+		cfg, found, err := groupAt(ctx, rt, addr, name)
 		if err != nil {
 			return nil, err
 		}
-		cfg, found := all[name]
 		if !found {
 			cfg = wire.NewSubscriptionGroup(name)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func TestSetAndDeleteGroup(t *testing.T) {
@@ -48,6 +49,9 @@ func TestLagCloneAndSkip(t *testing.T) {
 			totals[l.Group] = l.Total()
 		}
 		require.Equal(t, map[string]int64{"g": 0, "h": 6}, totals)
+		lags := must(e.a.Lags(e.ctx))
+		e.On(testbroker.Op(317)).Reply(rocketmq.CodeSystemError, "answer is larger than the frame limit")
+		require.Equal(t, lags, must(e.a.Lags(e.ctx)))
 		require.Equal(t, []string{"g", "h"}, must(e.a.TopicGroups(e.ctx, "orders")))
 	})
 }

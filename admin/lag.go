@@ -69,7 +69,7 @@ func (a *Client) Lag(ctx context.Context, group string) (GroupLag, error) {
 	return l, err
 }
 
-// Lags returns the progress of all groups but the system's own, sorted by name. It takes one
+// Lags returns the progress of all groups but the system's own, sorted by name. It usually takes one
 // request per broker, and leaves [QueueLag.Behind] zero.
 func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
 	rt, brokers, err := a.allBrokers(ctx)
@@ -78,14 +78,34 @@ func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
 	}
 	parts, err := gather(ctx, "getting the lag of all groups", brokers, func(ctx context.Context, _, addr string) (lags []GroupLag, err error) {
 		all, err := query(ctx, rt, addr, wire.ReqGetBrokerConsumeStats, wire.ExtFields{"isOrder": "false"}, wire.DecodeBrokerConsumeStats)
+		if refused(err, rocketmq.CodeSystemError) { // the response may not fit into a frame
+			return lagsOneByOne(ctx, rt, addr)
+		}
 		for name, topics := range all.Groups {
-			if inNamespace(rt, name) && !systemGroup(name) {
+			if userGroup(rt, name) {
 				lags = append(lags, lagOf(rt, rt.Unwrap(name), topics...))
 			}
 		}
 		return lags, err
 	})
 	return mergeLags(parts), err
+}
+
+func lagsOneByOne(ctx context.Context, rt *client.Runtime, addr string) ([]GroupLag, error) {
+	all, err := groupsAt(ctx, rt, addr)
+	if err != nil {
+		return nil, err
+	}
+	return collect(ctx, slices.Collect(maps.Keys(all)), func(ctx context.Context, name string) ([]GroupLag, error) {
+		if !userGroup(rt, name) {
+			return nil, nil
+		}
+		d, err := query(ctx, rt, addr, wire.ReqGetConsumeStats, &wire.ConsumeStatsRequest{Group: name}, wire.DecodeConsumeStats)
+		if err != nil {
+			return nil, err
+		}
+		return []GroupLag{lagOf(rt, rt.Unwrap(name), d)}, nil
+	})
 }
 
 func lagOf(rt *client.Runtime, group string, stats ...wire.ConsumeStats) GroupLag {

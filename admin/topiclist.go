@@ -122,7 +122,7 @@ func (a *Client) Topic(ctx context.Context, name string) (Topic, error) {
 		return []Topic{topicOf(rt, broker, c)}, nil
 	})
 	if len(parts) == 0 {
-		return Topic{}, cmp.Or(err, noTopic(name))
+		return Topic{}, cmp.Or(whole(err), noTopic(name))
 	}
 	return mergeTopics(parts)[0], err
 }
@@ -219,7 +219,7 @@ func (a *Client) TopicGroups(ctx context.Context, topic string) ([]string, error
 	names, err := gather(ctx, "listing groups of topic "+topic, brokersOf(r), func(ctx context.Context, _, addr string) (names []string, err error) {
 		list, err := query(ctx, rt, addr, wire.ReqQueryTopicConsumeByWho, &wire.TopicRequest{Topic: r.Topic}, wire.DecodeGroupList)
 		for _, name := range list.Groups {
-			if inNamespace(rt, name) && !systemGroup(name) && (name != r.Topic || mayExist(ctx, rt, addr, name)) {
+			if userGroup(rt, name) && (name != r.Topic || mayExist(ctx, rt, addr, name)) {
 				names = append(names, rt.Unwrap(name))
 			}
 		}
