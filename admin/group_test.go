@@ -72,3 +72,15 @@ func TestMembersAndConflicts(t *testing.T) {
 		require.Equal(t, []string{"orders"}, must(e.a.Members(e.ctx, "g"))[2].Conflicts)
 	})
 }
+
+func TestUserManagesItsOwnGroup(t *testing.T) {
+	ann := testbroker.User{Name: "ann", Password: "secret", Allow: map[string]string{"Group:g": "Create,Delete,Get"}}
+	asSuperUser(t, func(t *testing.T, c *testbroker.Cluster, _ *admin.Client) {
+		a, ctx := admin.New(c.Client(t, ann.Credentials())), t.Context()
+		require.NoError(t, a.SetGroup(ctx, admin.GroupConfig{Name: "g"}))
+		require.Zero(t, must(a.Lag(ctx, "g")).Total())
+		require.NoError(t, a.DeleteGroup(ctx, "g"))
+		require.ErrorIs(t, errOf(a.Group(ctx, "g")), rocketmq.ErrNotFound)
+		require.ErrorIs(t, errOf(a.Group(ctx, "other")), rocketmq.ErrNoPermission)
+	}, ann)
+}
