@@ -27,6 +27,7 @@ func TestSetAndDeleteGroup(t *testing.T) {
 		require.ErrorContains(t, e.a.DeleteGroup(e.ctx, "g"), "stop its consumers first")
 		require.NoError(t, c.Close(e.ctx))
 		require.NoError(t, e.a.DeleteGroup(e.ctx, "g"))
+		e.sendEvery(time.Second, 1) // wakes a pull that the consumer has left behind
 		require.ErrorIs(t, errOf(e.a.Lag(e.ctx, "g")), rocketmq.ErrNotFound)
 		require.ErrorIs(t, errOf(all(e.a.DeadLetters(e.ctx, "g", admin.Range{}))), rocketmq.ErrNotFound)
 	})
