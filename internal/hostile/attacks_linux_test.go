@@ -28,8 +28,8 @@ const (
 	maxLogLines = 200
 
 	sendEvery = time.Millisecond
-	baseline  = 2 * time.Second // before and after each attack
-	onset     = 2 * time.Second // until buffers are full and hosts are slowed down
+	baseline  = 1500 * time.Millisecond // before and after each attack
+	onset     = 2 * time.Second         // until buffers are full and hosts are slowed down
 )
 
 func TestAttacks(t *testing.T) {

@@ -37,12 +37,12 @@ func (s *Server) acceptTLS(ctx context.Context, raw net.Conn, first []byte) (net
 	nc := tls.Server(socket, s.tls)
 	err := nc.HandshakeContext(ctx)
 	socket.endTurn()
+	if socket.settle != nil {
+		socket.settle(err == nil)
+	}
 	if err == nil {
 		socket.established = true
 		return nc, nil
-	}
-	if socket.hadTurn {
-		s.guard.penalties.charge(hostOf(raw), s.cfg.Clock.Now(), failureCost)
 	}
 	if ctx.Err() == nil && !hungUp(err) && !errors.Is(err, net.ErrClosed) {
 		s.logHandshake(raw, err)
@@ -85,7 +85,7 @@ func (s *Server) awaitTurn(ctx context.Context, socket *tlsSocket) error {
 	}
 	select {
 	case s.guard.computing <- struct{}{}:
-		socket.turn, socket.hadTurn = s.guard.computing, true
+		socket.turn, socket.settle = s.guard.computing, s.guard.penalties.beginHandshake(hostOf(socket), s.cfg.Clock)
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -98,7 +98,7 @@ type tlsSocket struct {
 	first       []byte // read already, to recognize TLS
 	received    int
 	turn        <-chan struct{} // Guard.computing while it has a turn
-	hadTurn     bool
+	settle      func(ok bool)   // tells the penalties the result; nil before its turn
 	established bool
 }
 
@@ -136,7 +136,7 @@ func (t *tlsSocket) endTurn() {
 // linger waits for a refused client to hang up. In TLS 1.3 it is already sending requests. Closing
 // with unread input would reset the connection, and the client might not see the reason.
 func (t *tlsSocket) linger() {
-	if t.hadTurn && t.SetReadDeadline(time.Now().Add(alertTime)) == nil {
+	if t.settle != nil && t.SetReadDeadline(time.Now().Add(alertTime)) == nil {
 		_, _ = io.Copy(io.Discard, t)
 	}
 }

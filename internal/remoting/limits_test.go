@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -298,7 +299,7 @@ func TestFailingHostGetsFewHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, use := serveGuardedTLS(t)
 		hello, began := clientHello(), time.Now()
-		for range 250 {
+		for range 70 {
 			require.NoError(t, g.connect(badHost, hello).Close())
 		}
 		require.Error(t, use(g.connect(badHost, nil)))
@@ -307,6 +308,25 @@ func TestFailingHostGetsFewHandshakes(t *testing.T) {
 		time.Sleep(maxPause / 2)
 		require.NoError(t, use(g.connect(badHost, nil)))
 		require.Greater(t, time.Since(began), maxPause)
+	})
+}
+
+func TestStaleHandshakesAreChargedUntilTheySucceed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p penalties
+		host := hostOf(fromHost{host: goodHost})
+		debt := func() time.Duration { synctest.Wait(); return max(time.Until(p.paid[host]), 0) }
+		succeeds, fails := p.beginHandshake(host, clock.Real()), p.beginHandshake(host, clock.Real())
+		require.Zero(t, debt())
+		time.Sleep(staleHandshake)
+		require.Equal(t, 2*failureCost, debt())
+		succeeds(true)
+		fails(false)
+		require.Equal(t, failureCost, debt())
+
+		p.charge(host, time.Now(), allowedDebt/2)
+		p.beginHandshake(host, clock.Real())
+		require.Equal(t, allowedDebt/2+2*failureCost, debt(), "a host that has failed often pays at once")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -13,15 +14,16 @@ import (
 // allowedDebt it is slowed down. A client with a wrong password or certificate stays below that, and
 // gets its errors at once. Connections that work are never slowed down, whatever their host does.
 const (
-	failureCost = 50 * time.Millisecond // allows 20 failures per second, after 200 in a row
-	churnCost   = 10 * time.Millisecond // of a TLS connection that ends within shortLife
-	shortLife   = time.Second
-	allowedDebt = 10 * time.Second
-	maxDebt     = 15 * time.Second
-	maxDebtors  = 10_000 // beyond that, all are forgotten
+	passwordCost = 50 * time.Millisecond  // allows 20 wrong ones per second, after 200 in a row
+	failureCost  = 200 * time.Millisecond // of a handshake or connection that fails
+	churnCost    = 10 * time.Millisecond  // of a TLS connection that ends within shortLife
+	shortLife    = time.Second
+	allowedDebt  = 10 * time.Second
+	maxDebt      = 15 * time.Second
+	maxDebtors   = 10_000 // beyond that, all are forgotten
 
 	maxPause      = time.Second
-	slowHandshake = 25 * time.Millisecond // between two handshakes of all hosts that are slowed down
+	slowHandshake = 200 * time.Millisecond // between two handshakes of all hosts that are slowed down
 )
 
 // penalties holds the debts of hosts.
@@ -58,6 +60,26 @@ func (p *penalties) handshakeDelay(host netip.Addr, now time.Time) (wait time.Du
 	return wait, true
 }
 
+// beginHandshake charges a host for a handshake unless it succeeds. Half-open ones take long to fail,
+// so the host pays in advance: when the handshake is stale, or at once if it has failed often.
+func (p *penalties) beginHandshake(host netip.Addr, c clock.Clock) (end func(ok bool)) {
+	grace, now := staleHandshake, c.Now()
+	p.mu.Lock()
+	if p.paid[host].Sub(now) > allowedDebt/2 {
+		grace = 0
+	}
+	p.mu.Unlock()
+	advance := c.AfterFunc(grace, func() { p.charge(host, c.Now(), failureCost) })
+	return func(ok bool) {
+		switch charged := !advance.Stop(); {
+		case ok && charged:
+			p.charge(host, c.Now(), -failureCost)
+		case !ok && !charged:
+			p.charge(host, c.Now(), failureCost)
+		}
+	}
+}
+
 // ended charges the host of a connection that ended badly, or was not worth its handshake.
 func (p *penalties) ended(c *Conn, cause error) {
 	switch now := c.cfg.Clock.Now(); {
@@ -72,5 +94,5 @@ func (p *penalties) ended(c *Conn, cause error) {
 // connection pauses for up to a second before it reads the next request. The response to the current
 // one is not delayed. Penalize does not block. Only a handler on the reader of a [Server] may call it.
 func (c *Conn) Penalize() {
-	c.pause = min(c.guard.penalties.charge(c.remote.Addr(), c.cfg.Clock.Now(), failureCost), maxPause)
+	c.pause = min(c.guard.penalties.charge(c.remote.Addr(), c.cfg.Clock.Now(), passwordCost), maxPause)
 }
