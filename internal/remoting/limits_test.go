@@ -305,9 +305,9 @@ func TestFailingHostGetsFewHandshakes(t *testing.T) {
 		require.Error(t, use(g.connect(badHost, nil)))
 		require.NoError(t, use(g.connect(goodHost, nil)))
 		require.Zero(t, time.Since(began))
-		time.Sleep(maxPause / 2)
+		time.Sleep(maxWait / 2)
 		require.NoError(t, use(g.connect(badHost, nil)))
-		require.Greater(t, time.Since(began), maxPause)
+		require.Greater(t, time.Since(began), maxWait)
 	})
 }
 

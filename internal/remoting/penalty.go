@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"errors"
+	"math/rand/v2"
 	"net/netip"
 	"sync"
 	"time"
@@ -22,7 +23,8 @@ const (
 	maxDebt      = 15 * time.Second
 	maxDebtors   = 10_000 // beyond that, all are forgotten
 
-	maxPause      = time.Second
+	maxPause      = 2 * time.Second        // after a wrong password
+	maxWait       = time.Second            // for a handshake
 	slowHandshake = 200 * time.Millisecond // between two handshakes of all hosts that are slowed down
 )
 
@@ -53,7 +55,7 @@ func (p *penalties) handshakeDelay(host netip.Addr, now time.Time) (wait time.Du
 	if p.paid[host].Sub(now) <= allowedDebt {
 		return 0, true
 	}
-	if wait = max(p.nextHandshake.Sub(now), 0); wait > maxPause {
+	if wait = max(p.nextHandshake.Sub(now), 0); wait > maxWait {
 		return 0, false
 	}
 	p.nextHandshake = now.Add(wait + slowHandshake)
@@ -91,8 +93,9 @@ func (p *penalties) ended(c *Conn, cause error) {
 }
 
 // Penalize records that the peer has failed to authenticate. If its host does that often, the
-// connection pauses for up to a second before it reads the next request. The response to the current
+// connection pauses for up to two seconds before it reads the next request. The response to the current
 // one is not delayed. Penalize does not block. Only a handler on the reader of a [Server] may call it.
 func (c *Conn) Penalize() {
-	c.pause = min(c.guard.penalties.charge(c.remote.Addr(), c.cfg.Clock.Now(), passwordCost), maxPause)
+	limit := maxPause - rand.N(maxPause/2) // so that many connections do not continue at the same moment
+	c.pause = min(c.guard.penalties.charge(c.remote.Addr(), c.cfg.Clock.Now(), passwordCost), limit)
 }
