@@ -29,7 +29,7 @@ const (
 
 	sendEvery = time.Millisecond
 	baseline  = 1500 * time.Millisecond // before and after each attack
-	onset     = 2 * time.Second         // until buffers are full and hosts are slowed down
+	onset     = 3 * time.Second         // until buffers are full and hosts are slowed down
 )
 
 func TestAttacks(t *testing.T) {
@@ -47,7 +47,7 @@ func TestAttacks(t *testing.T) {
 	var all []int
 	for i, k := range attacks() {
 		all = append(all, i)
-		t.Run(k.name, func(t *testing.T) { startVictim(t, program).endure(k.name, 4*time.Second, i) })
+		t.Run(k.name, func(t *testing.T) { startVictim(t, program).endure(k.name, 3*time.Second, i) })
 	}
 	// This lasts until slow readers and half-open handshakes have timed out.
 	t.Run("all", func(t *testing.T) { startVictim(t, program).endure("all", 12*time.Second, all...) })
