@@ -13,9 +13,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// toolsGroup is the group of Apache's administration tools; it exists on every broker.
-const toolsGroup = "TOOLS_CONSUMER"
-
 const pullBatch = 32
 
 // cursor reads one queue, without changing the offsets of any group.
@@ -77,7 +74,7 @@ func (c *cursor) fill(ctx context.Context) error {
 // pull returns the next messages. If there are none, the broker waits for them.
 func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error) {
 	req := wire.PullRequest{
-		Group: []byte(toolsGroup), Topic: []byte(c.queue.Topic), QueueID: c.queue.QueueID, Offset: c.next, MaxMsgs: pullBatch,
+		Group: []byte(wire.GroupTools), Topic: []byte(c.queue.Topic), QueueID: c.queue.QueueID, Offset: c.next, MaxMsgs: pullBatch,
 		SysFlag: wire.PullSubscription, Subscription: []byte("*"), SuspendMillis: wait.Milliseconds(),
 	}
 	if wait > 0 {

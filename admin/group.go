@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -35,17 +34,9 @@ type GroupConfig struct {
 	MaxRetries   *int  // default 16
 }
 
-func systemGroup(name string) bool {
-	switch name {
-	case toolsGroup, "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY":
-		return true
-	}
-	return wire.IsSystemGroup(name) || strings.HasPrefix(name, "CID_ONSAPI_")
-}
-
 // userGroup reports whether a group that a server has named is one of the client's applications.
 func userGroup(rt *client.Runtime, name string) bool {
-	return inNamespace(rt, name) && !systemGroup(name)
+	return inNamespace(rt, name) && !wire.IsBuiltinGroup(name)
 }
 
 // groupsAt returns all groups of a broker.
@@ -71,7 +62,7 @@ func groupAt(ctx context.Context, rt *client.Runtime, addr, name string) (g wire
 
 func groupOf(rt *client.Runtime, broker string, g wire.SubscriptionGroup) Group {
 	return Group{
-		Name: rt.Unwrap(g.Name), System: systemGroup(g.Name), Brokers: []string{broker}, Enabled: g.ConsumeEnable,
+		Name: rt.Unwrap(g.Name), System: wire.IsBuiltinGroup(g.Name), Brokers: []string{broker}, Enabled: g.ConsumeEnable,
 		Broadcasting: g.ConsumeBroadcastEnable, Ordered: g.ConsumeMessageOrderly, MaxRetries: int(g.RetryMaxTimes),
 	}
 }
@@ -185,7 +176,7 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 }
 
 func (a *Client) checkDeletable(ctx context.Context, group string) error {
-	if systemGroup(group) {
+	if wire.IsBuiltinGroup(group) {
 		return invalid("group %s belongs to the system", group)
 	}
 	if _, err := a.Group(ctx, group); err != nil {

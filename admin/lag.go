@@ -77,7 +77,7 @@ func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
 		return nil, err
 	}
 	parts, err := gather(ctx, "getting the lag of all groups", brokers, func(ctx context.Context, _, addr string) (lags []GroupLag, err error) {
-		all, err := query(ctx, rt, addr, wire.ReqGetBrokerConsumeStats, wire.ExtFields{"isOrder": "false"}, wire.DecodeBrokerConsumeStats)
+		all, err := query(ctx, rt, addr, wire.ReqGetBrokerConsumeStats, &wire.BrokerConsumeStatsRequest{}, wire.DecodeBrokerConsumeStats)
 		if refused(err, rocketmq.CodeSystemError) { // the response may not fit into a frame
 			return lagsOneByOne(ctx, rt, addr)
 		}
@@ -141,7 +141,7 @@ func setBehind(ctx context.Context, rt *client.Runtime, addr string, l GroupLag)
 		}
 	}
 	spans, err := collect(ctx, slices.Collect(maps.Keys(topics)), func(ctx context.Context, topic string) ([]wire.QueueTimeSpan, error) {
-		d, err := query(ctx, rt, addr, wire.ReqQueryConsumeTimeSpan, wire.ExtFields{"topic": rt.Wrap(topic), "group": rt.Wrap(l.Group)}, wire.DecodeConsumeTimeSpans)
+		d, err := query(ctx, rt, addr, wire.ReqQueryConsumeTimeSpan, &wire.GroupTopicRequest{Group: rt.Wrap(l.Group), Topic: rt.Wrap(topic)}, wire.DecodeConsumeTimeSpans)
 		return d.Spans, err
 	})
 	for _, s := range spans {

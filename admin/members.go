@@ -53,7 +53,7 @@ func (a *Client) Connections(ctx context.Context, group string) ([]Connection, e
 	all, err := gather(ctx, "listing members of group "+group, brokers, func(ctx context.Context, _, addr string) (all []Connection, err error) {
 		d, err := connectionsAt(ctx, rt, addr, group)
 		for _, c := range d.Connections {
-			all = append(all, Connection{c.ClientID, c.ClientAddr, c.Language, modeOf(d.ConsumeType), d.Model == wire.Broadcasting, addr})
+			all = append(all, Connection{c.ClientID, c.ClientAddr, c.Language, wire.ConsumeMode(d.ConsumeType), d.Model == wire.Broadcasting, addr})
 		}
 		return all, err
 	})
@@ -69,16 +69,6 @@ func connectionsAt(ctx context.Context, rt *client.Runtime, addr, group string) 
 		err = nil
 	}
 	return d, err
-}
-
-func modeOf(consumeType string) string {
-	switch consumeType {
-	case wire.ConsumeActively:
-		return "pull"
-	case wire.ConsumePop:
-		return "pop"
-	}
-	return "push"
 }
 
 // Members asks each member of a group for its subscriptions and queues, and compares the

@@ -18,9 +18,6 @@ import (
 // copied to %RETRY%group, which only this group consumes, with a new count of
 // attempts. The dead letter itself stays until its log file is deleted.
 
-// innerProducer is the producer group of internal sends.
-const innerProducer = "CLIENT_INNER_PRODUCER"
-
 // resendLimit is the maximum number of retries to send with a copy. Without it,
 // a broker would apply the maximum of the group, which may be 0.
 const resendLimit = 16
@@ -212,7 +209,7 @@ func (s *resending) send(ctx context.Context, rec *record) error {
 	}
 	var res wire.SendResponse
 	f, err := request(ctx, s.rt, rec.addr, &wire.Command{Code: wire.ReqSendMessageV2, Body: rec.Body, Ext: &wire.SendRequest{
-		Group: []byte(innerProducer), Topic: []byte(wire.RetryTopic(s.group)), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
+		Group: []byte(wire.GroupInnerProd), Topic: []byte(wire.RetryTopic(s.group)), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
 		SysFlag: flag, BornTime: rec.BornTime, Flag: rec.Flag, Properties: p, MaxReconsumeTimes: resendLimit,
 	}})
 	if err == nil {

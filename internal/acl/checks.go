@@ -7,12 +7,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Groups that stand for no consumer.
-const (
-	toolsGroup = "TOOLS_CONSUMER" // administration tools read messages with it
-	pingGroup  = "ping"           // clients ask for its members to see whether a broker responds
-)
-
 // named checks the resource that a header field names.
 func (r request) named(kind Kind, key string, a Action) *Denial {
 	return r.Check(a, Resource{kind, field(r.Frame, key)})
@@ -96,7 +90,7 @@ func send(topicKey, propertiesKey string) rule {
 }
 
 func pull(r request) *Denial {
-	if string(field(r.Frame, "consumerGroup")) == toolsGroup {
+	if string(field(r.Frame, "consumerGroup")) == wire.GroupTools {
 		return r.named(Topic, "topic", Browse)
 	}
 	return cmp.Or(r.named(Group, "consumerGroup", Sub), r.named(Topic, "topic", Sub))
@@ -126,7 +120,7 @@ func query(r request) *Denial {
 }
 
 func members(r request) *Denial {
-	if string(field(r.Frame, "consumerGroup")) == pingGroup {
+	if string(field(r.Frame, "consumerGroup")) == wire.GroupPing {
 		return nil
 	}
 	return r.named(Group, "consumerGroup", Sub|Get)

@@ -173,5 +173,5 @@ var rules = map[int32]rule{
 	wire.ReqDeleteACLConfig:              superOnly,
 	wire.ReqUpdateGlobalWhiteAddrsConfig: superOnly,
 	wire.ReqGetBrokerClusterACLConfig:    superOnly,
-	ReqGetTable:                          superOnly,
+	wire.ReqGetUserTable:                 superOnly,
 }

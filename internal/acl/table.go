@@ -14,9 +14,6 @@ import (
 // TableFile is the file of a [Table] in the broker's config directory.
 const TableFile = "users.json"
 
-// ReqGetTable is the request with which slaves copy the table. Apache has no such request.
-const ReqGetTable int32 = 9100
-
 // Errors of changes. Package admin recognizes them by their text.
 var (
 	ErrExists   = errors.New("already exists")

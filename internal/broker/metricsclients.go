@@ -84,7 +84,7 @@ func (s *scrape) connections() {
 	}
 	for _, name := range m.Groups() {
 		g, _ := m.Group(name)
-		l := prom.Label("consumer_group", name) + prom.Label("consume_mode", consumeMode(g.ConsumeType)) + prom.Flag("is_system", wire.IsSystemGroup(name))
+		l := prom.Label("consumer_group", name) + prom.Label("consume_mode", wire.ConsumeMode(g.ConsumeType)) + prom.Flag("is_system", wire.IsSystemGroup(name))
 		for _, c := range g.Members {
 			consumers[l+clientLabels(c)]++
 		}
@@ -95,16 +95,6 @@ func (s *scrape) connections() {
 
 func clientLabels(c clients.Client) prom.Labels {
 	return prom.Label("language", strings.ToLower(languageName(c.Language))) + prom.Label("version", versionLabel(c.Version)) + remotingLabel
-}
-
-func consumeMode(consumeType string) string {
-	switch consumeType {
-	case wire.ConsumeActively:
-		return "pull"
-	case wire.ConsumePop:
-		return "pop"
-	}
-	return "push"
 }
 
 // versionLabel returns the name of a version. From 4.0.0 to 5.9.9, Apache numbers all versions of

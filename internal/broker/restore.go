@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
-	"github.com/gorocketmq/rocketmq/internal/broker/groups"
 	"github.com/gorocketmq/rocketmq/internal/broker/offsets"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
@@ -143,7 +142,7 @@ func (r *restorer) checkProgress() error {
 // tables and the queues. If the topics are lost as well, probably the whole directory is.
 func (r *restorer) hadConsumers() bool {
 	for _, name := range r.groups.Names() {
-		if !groups.Predefined(name) {
+		if !wire.IsBuiltinGroup(name) {
 			return true
 		}
 	}

@@ -65,7 +65,7 @@ func (t *tables) files(cfg *Config) []persist.File {
 	}
 	if cfg.Access != nil {
 		users := cfg.Access.Table()
-		list = append(list, persist.File{Name: acl.TableFile, Table: users, Optional: true, Revision: users.Revision, Request: acl.ReqGetTable})
+		list = append(list, persist.File{Name: acl.TableFile, Table: users, Optional: true, Revision: users.Revision, Request: wire.ReqGetUserTable})
 	}
 	return append(list, cfg.extraTables...)
 }

@@ -154,7 +154,7 @@ func (r *Runtime) leads(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	r.pool.EndBackoff(addr) // it may just have been restarted
-	body := wire.LockBody{Group: "ping", ClientID: r.id, OnlyThisBroker: true}
+	body := wire.LockBody{Group: wire.GroupPing, ClientID: r.id, OnlyThisBroker: true}
 	f, err := r.Exchange(ctx, addr, &wire.Command{Code: wire.ReqLockBatchMQ, Body: body.AppendJSON(nil)})
 	return err == nil && f.Code != wire.RespServiceNotAvailable
 }

@@ -16,9 +16,6 @@ import (
 // %DLQ%group if the count is above the maximum. 4.9 also does that if it is equal, and 5.x if
 // the group holds any lock.
 
-// innerProducer is the producer group of messages that the client itself sends.
-const innerProducer = "CLIENT_INNER_PRODUCER"
-
 // firstRetryLevel is the delay level of the first retry (10 s). Each later one has the next
 // level.
 const firstRetryLevel = 3
@@ -129,7 +126,7 @@ func (x *resend) prepare() {
 		had = max(had, limit+1)
 	}
 	x.h = wire.SendRequest{
-		Group: []byte(innerProducer), Topic: []byte(x.r.topic.wireName), DefaultTopic: []byte("TBW102"), DefaultTopicQueues: 4,
+		Group: []byte(wire.GroupInnerProd), Topic: []byte(x.r.topic.wireName), DefaultTopic: []byte("TBW102"), DefaultTopicQueues: 4,
 		QueueID: 0, SysFlag: x.f.meta.sysFlag & (wire.SysCompressed | wire.SysCompressionMask), BornTime: v.BornAt.UnixMilli(),
 		Flag: x.f.meta.flag, Properties: p, ReconsumeTimes: had, MaxReconsumeTimes: limit,
 	}

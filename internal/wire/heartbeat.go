@@ -12,6 +12,17 @@ const (
 	ConsumePop       = "CONSUME_POP"       // 5.x
 )
 
+// ConsumeMode returns "push", "pull" or "pop" for a value of ConsumerData.ConsumeType.
+func ConsumeMode(consumeType string) string {
+	switch consumeType {
+	case ConsumeActively:
+		return "pull"
+	case ConsumePop:
+		return "pop"
+	}
+	return "push"
+}
+
 // Values of ConsumerData.Model.
 const (
 	Clustering   = "CLUSTERING"

@@ -3,6 +3,7 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -29,6 +30,9 @@ const (
 	GroupDefaultProd  = "DEFAULT_PRODUCER"
 	GroupDefaultCons  = "DEFAULT_CONSUMER"
 	GroupRevive       = "CID_RMQ_SYS_REVIVE_GROUP" // reads the checkpoints of POP
+	GroupTools        = "TOOLS_CONSUMER"           // administration tools read messages with it
+	GroupInnerProd    = "CLIENT_INNER_PRODUCER"    // clients send copies of messages with it
+	GroupPing         = "ping"                     // has no members; our clients use it to probe a broker
 )
 
 // MaxQueues is the largest number of queues that a topic may have at a broker.
@@ -96,6 +100,19 @@ func MaySendTo(topic string) bool {
 
 // IsSystemGroup reports whether a group is the system's own.
 func IsSystemGroup(group string) bool { return strings.HasPrefix(group, SystemGroupPrefix) }
+
+// PredefinedGroups returns the consumer groups that every broker has.
+func PredefinedGroups() []string {
+	return []string{
+		GroupTools, "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY", "CID_ONSAPI_PULL",
+		"CID_ONSAPI_PERMISSION", "CID_ONSAPI_OWNER", "CID_RMQ_SYS_TRANS",
+	}
+}
+
+// IsBuiltinGroup reports whether a group is a system group or predefined.
+func IsBuiltinGroup(group string) bool {
+	return IsSystemGroup(group) || slices.Contains(PredefinedGroups(), group)
+}
 
 // ValidateTopic returns an error for topic names that brokers refuse.
 func ValidateTopic(name string) error { return validate("topic", name, MaxTopicName) }

@@ -1,5 +1,8 @@
 package wire
 
+// ReqGetUserTable is the request with which slaves copy the users. Apache has no such request.
+const ReqGetUserTable int32 = 9100
+
 // Values in the bodies of ACL 2.0. Servers read them in any case.
 const (
 	UserSuper     = "Super"

@@ -5,7 +5,6 @@ package groups
 import (
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -15,20 +14,6 @@ import (
 
 // File is the name of the table's file in the config folder.
 const File = "subscriptionGroup.json"
-
-// predefined are the groups that every broker has.
-var predefined = [...]string{
-	"TOOLS_CONSUMER", "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY", "CID_ONSAPI_PULL",
-	"CID_ONSAPI_PERMISSION", "CID_ONSAPI_OWNER", "CID_RMQ_SYS_TRANS",
-}
-
-// systemPrefix is the prefix of groups that are created on first use in any case.
-const systemPrefix = "CID_RMQ_SYS_"
-
-// Predefined reports whether a group exists without being used.
-func Predefined(name string) bool {
-	return strings.HasPrefix(name, systemPrefix) || slices.Contains(predefined[:], name)
-}
 
 // Table holds all consumer groups of a broker. All methods are safe for concurrent use
 // and do no I/O. The groups that they return are immutable.
@@ -59,7 +44,7 @@ func New(c clock.Clock, autoCreate bool) *Table {
 func (t *Table) SetAutoCreate(on bool) { t.autoCreate.Store(on) }
 
 func (t *Table) addPredefined() {
-	for _, name := range predefined {
+	for _, name := range wire.PredefinedGroups() {
 		if t.groups[name] == nil {
 			g := wire.NewSubscriptionGroup(name)
 			t.groups[name] = &g
@@ -87,7 +72,7 @@ func (t *Table) Lookup(name string) *wire.SubscriptionGroup {
 }
 
 func (t *Table) create(name string) (*wire.SubscriptionGroup, bool) {
-	if !t.autoCreate.Load() && !strings.HasPrefix(name, systemPrefix) || wire.ValidateGroup(name) != nil {
+	if !t.autoCreate.Load() && !wire.IsSystemGroup(name) || wire.ValidateGroup(name) != nil {
 		return nil, false
 	}
 	t.mu.Lock()
