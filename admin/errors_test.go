@@ -94,3 +94,22 @@ func TestQueriesGoToSlaves(t *testing.T) {
 		require.Equal(t, "0 1 2 3", bodies(must(all(e.a.Read(e.ctx, "orders", admin.Range{})))))
 	}, testbroker.Replicas(1))
 }
+
+func TestRequestsTimeOutBeforeALongDeadline(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.On().Server("broker-b").Drop()
+		for name, do := range map[string]func(context.Context) error{
+			"Users":        func(ctx context.Context) error { return errOf(e.a.Users(ctx)) },
+			"BrokerConfig": func(ctx context.Context) error { return errOf(e.a.BrokerConfig(ctx, "broker-b")) },
+			"ResetOffset": func(ctx context.Context) error {
+				return errOf(e.a.ResetOffset(ctx, "g", "orders", rocketmq.Earliest()))
+			},
+		} {
+			ctx, cancel := context.WithTimeout(e.ctx, time.Minute)
+			began := time.Now()
+			assert.Error(t, do(ctx), name)
+			assert.Less(t, time.Since(began), 30*time.Second, name)
+			cancel()
+		}
+	})
+}

@@ -127,9 +127,16 @@ func (s *resetting) offline(ctx context.Context, addr string, err error) bool {
 	return refused(err, rocketmq.CodeConsumerNotOnline)
 }
 
+// request sends one request, for which the broker creates the group if necessary.
+func (s *resetting) request(ctx context.Context, addr string, req *wire.Command) (*wire.Frame, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
+	defer cancel()
+	return s.rt.CallForGroup(ctx, addr, s.group, s.topic, req)
+}
+
 // ask sends INVOKE_BROKER_TO_RESET_OFFSET.
 func (s *resetting) ask(ctx context.Context, addr string, h *wire.ResetOffsetRequest) (map[wire.MessageQueue]int64, error) {
-	f, err := s.rt.CallForGroup(ctx, addr, s.group, s.topic, &wire.Command{Code: wire.ReqInvokeBrokerToResetOffset, Ext: h})
+	f, err := s.request(ctx, addr, &wire.Command{Code: wire.ReqInvokeBrokerToResetOffset, Ext: h})
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +151,7 @@ func (s *resetting) commitAll(ctx context.Context, broker, addr string, ids []in
 	for _, id := range ids {
 		off, err := s.target(ctx, addr, id)
 		if err == nil {
-			_, err = s.rt.CallForGroup(ctx, addr, s.group, s.topic, &wire.Command{
+			_, err = s.request(ctx, addr, &wire.Command{
 				Code: wire.ReqUpdateConsumerOffset, Ext: &wire.UpdateOffsetRequest{Group: s.group, Topic: s.topic, QueueID: id, Offset: off},
 			})
 		}

@@ -136,7 +136,7 @@ func askAuth[T any](ctx context.Context, a *Client, op string, cmd *wire.Command
 		return nil, fmt.Errorf("%s: %w", op, err)
 	}
 	return onMasters(ctx, rt, op, brokers, func(ctx context.Context, _, addr string) ([]T, error) {
-		f, err := rt.Call(ctx, addr, cmd)
+		f, err := request(ctx, rt, addr, cmd)
 		if err != nil || len(f.Body) == 0 {
 			return nil, authError(err)
 		}
