@@ -81,11 +81,11 @@ func (a *Client) open(ctx context.Context, topic string, s Range) ([]*cursor, er
 func (s Range) records(ctx context.Context, cursors []*cursor) iter.Seq2[*record, error] {
 	return func(yield func(*record, error) bool) {
 		var last []*record
+		var failure error
 		for r, err := range inOrder(ctx, cursors) {
 			switch {
 			case err != nil:
-				yield(nil, err)
-				return
+				failure = err // the cursors have passed the buffered records, so these are yielded first
 			case s.Last > 0:
 				last = append(last[max(len(last)+1-s.Last, 0):], r)
 			case s.tooEarly(r):
@@ -97,6 +97,9 @@ func (s Range) records(ctx context.Context, cursors []*cursor) iter.Seq2[*record
 			if !yield(r, nil) {
 				return
 			}
+		}
+		if failure != nil {
+			yield(nil, failure)
 		}
 	}
 }

@@ -91,6 +91,16 @@ func TestTail(t *testing.T) {
 	})
 }
 
+func TestTailKeepsTheLastMessagesIfAPullFails(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		sent := e.sendEvery(0, 160) // two pages in each queue
+		e.On(testbroker.PullMessage).Skip(1).Times(1).Reply(rocketmq.CodeSystemBusy, "busy")
+		msgs, _ := e.tail(admin.Range{Last: 40, Queues: []rocketmq.Queue{sent[0].Queue}})
+		time.Sleep(time.Second)
+		require.Len(t, msgs, 40)
+	})
+}
+
 func TestTailFollowsElections(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		e.sendEvery(time.Second, 4)
