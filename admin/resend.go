@@ -50,6 +50,9 @@ type ResendResult struct {
 // detects this and returns an error.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
 	rt, r, err := a.topicRoute(ctx, wire.DLQTopic(group))
+	if errors.Is(err, rocketmq.ErrTopicNotFound) {
+		return nil, notFound("group %s has no dead letters: %w", group, err)
+	}
 	if err != nil {
 		return nil, err
 	}

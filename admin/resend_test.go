@@ -206,6 +206,7 @@ func TestResendRefusals(t *testing.T) {
 	a := admin.New(b.Client(t))
 	_, err := a.Resend(t.Context(), "G")
 	require.ErrorIs(t, err, rocketmq.ErrTopicNotFound, "no dead letter ever")
+	require.ErrorContains(t, err, "group G has no dead letters")
 	_, err = admin.New(nil).Resend(t.Context(), "G")
 	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	_, err = admin.New(nil).ResetOffset(t.Context(), "G", "T", rocketmq.Earliest())
