@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorocketmq/rocketmq/internal/properties"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -68,11 +69,13 @@ func (b *Broker) updateConfig(conf string) error {
 
 // parseChanges returns the values of roleKeys and of liveKeys in lines of broker.conf.
 func parseChanges(conf string) (role, live map[string]string, err error) {
+	entries, err := properties.Parse(conf)
+	if err != nil {
+		return nil, nil, err
+	}
 	role, live = map[string]string{}, map[string]string{}
-	for line := range strings.Lines(conf) {
-		key, value, _ := strings.Cut(line, "=")
-		switch key, value = strings.TrimSpace(key), strings.TrimSpace(value); {
-		case key == "":
+	for _, e := range entries {
+		switch key, value := e.Key, strings.TrimSpace(e.Value); {
 		case slices.Contains(roleKeys[:], key):
 			role[key] = value
 		case slices.Contains(liveKeys[:], key):

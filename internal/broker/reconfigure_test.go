@@ -82,3 +82,10 @@ func TestLiveChangesAreAllOrNone(t *testing.T) {
 		require.Equal(t, before, string(p.must(wire.ReqGetBrokerConfig, nil, nil).Body), line)
 	}
 }
+
+func TestLiveChangesHaveTheSyntaxOfBrokerConf(t *testing.T) {
+	role, live, err := parseChanges("# comment\nhaMasterAddress=host\\:10912\nbrokerPermission: 4\n")
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"haMasterAddress": "host:10912"}, role)
+	require.Equal(t, map[string]string{"brokerPermission": "4"}, live)
+}

@@ -21,17 +21,17 @@ func ReadFile(path string) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	props, err := parse(string(text))
+	props, err := Parse(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return props, nil
 }
 
-// parse parses a file in the format of java.util.Properties: comments
+// Parse parses text in the format of java.util.Properties: comments
 // start with # or !, keys end at =, : or white space, and a backslash continues a
 // line or starts an escape sequence. The text is UTF-8, with or without a byte order mark.
-func parse(text string) ([]Entry, error) {
+func Parse(text string) ([]Entry, error) {
 	var out []Entry
 	lines := strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n")
 	for i := 0; i < len(lines); i++ {

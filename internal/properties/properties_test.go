@@ -7,7 +7,7 @@ import (
 )
 
 func TestParseProperties(t *testing.T) {
-	got, err := parse("# comment\n" +
+	got, err := Parse("# comment\n" +
 		"! another = comment\r\n" +
 		"\n" +
 		"brokerName=broker-a\r\n" +
@@ -36,7 +36,7 @@ func TestParseProperties(t *testing.T) {
 
 func TestParsePropertiesBadEscape(t *testing.T) {
 	for _, text := range []string{"a=1\nb=\\u12", "a=1\nb=\\uzzzz", "a=1\n\\u00=1", "a=1\nb=\\ud83d\\u1"} {
-		_, err := parse(text)
+		_, err := Parse(text)
 		require.ErrorContains(t, err, "line 2: ", text)
 	}
 }
@@ -46,7 +46,7 @@ func FuzzParseProperties(f *testing.F) {
 	f.Add("a\\\n b\\u0041:c")
 	f.Add("\\ud83d\\ude00")
 	f.Fuzz(func(t *testing.T, text string) {
-		got, err := parse(text)
+		got, err := Parse(text)
 		if err != nil {
 			return
 		}
