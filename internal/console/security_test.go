@@ -2,7 +2,9 @@ package console
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -182,10 +184,18 @@ func TestSessionsEnd(t *testing.T) {
 
 func TestConnectionsAreLimited(t *testing.T) {
 	v := start(t, testbroker.New(t), Config{})
-	v.server.connections.Add(maxConnections)
+	var last net.Conn
+	for range maxConnections {
+		c, err := net.Dial("tcp", v.server.addr.String())
+		require.NoError(t, err)
+		defer c.Close()
+		last = c
+	}
 	_, err := v.http.Get(v.server.URL())
 	require.Error(t, err)
-	v.server.connections.Add(-maxConnections)
+
+	require.NoError(t, last.(*net.TCPConn).CloseWrite())
+	_, err = io.ReadAll(last) // until the server has closed it
+	require.NoError(t, err)
 	v.get("/").shows("Overview")
-	require.Eventually(t, func() bool { return v.server.connections.Load() == 0 }, patience, time.Millisecond)
 }

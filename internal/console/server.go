@@ -9,13 +9,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/run"
 )
 
@@ -52,8 +52,6 @@ type Server struct {
 	http  *http.Server
 	tasks *run.Group
 
-	connections  atomic.Int32
-	tooMany      sync.Once
 	requests     *run.Gate
 	loads, tails *semaphore.Weighted
 
@@ -80,7 +78,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if s.anonymous, err = s.sessions.connect("", ""); err != nil {
 		return nil, errors.Join(fmt.Errorf("console: %w", err), l.Close())
 	}
-	s.serve(l)
+	s.serve(remoting.LimitListener(l, maxConnections, cfg.Logger))
 	return s, nil
 }
 
@@ -94,7 +92,6 @@ func (s *Server) serve(l net.Listener) {
 		WriteTimeout:   writeTimeout,
 		IdleTimeout:    idleTimeout,
 		MaxHeaderBytes: 32 << 10,
-		ConnState:      s.limitConnections,
 		BaseContext:    func(net.Listener) context.Context { return s.tasks.Context() },
 		ErrorLog:       slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // anybody can cause these lines
 	}
@@ -103,16 +100,6 @@ func (s *Server) serve(l net.Listener) {
 			s.cfg.Logger.Error("the console accepts no more connections", "err", err)
 		}
 	})
-}
-
-func (s *Server) limitConnections(c net.Conn, state http.ConnState) {
-	switch {
-	case state == http.StateClosed:
-		s.connections.Add(-1)
-	case state == http.StateNew && s.connections.Add(1) > maxConnections:
-		s.tooMany.Do(func() { s.cfg.Logger.Warn("the console refuses connections beyond its limit", "limit", maxConnections) })
-		_ = c.Close() // the server notices, and reports StateClosed
-	}
 }
 
 // URL returns the address for a browser on this machine, such as http://127.0.0.1:8080.

@@ -100,3 +100,18 @@ func TestConnectionsAreLimited(t *testing.T) {
 	_, err := get(addr, false)
 	require.Error(t, err)
 }
+
+func TestOneHostCannotLockOthersOut(t *testing.T) {
+	_, addr := serve(t, oneValue)
+	other := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	for range maxConns {
+		c, err := other.Dial("tcp", addr)
+		if err != nil {
+			t.Skip("no second loopback address:", err)
+		}
+		defer c.Close()
+	}
+	resp, err := get(addr, false)
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+}

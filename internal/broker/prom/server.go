@@ -9,9 +9,9 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/run"
 )
 
@@ -35,7 +35,6 @@ type Server struct {
 	http    *http.Server
 	tasks   *run.Group
 	scrapes *run.Gate
-	conns   atomic.Int32
 }
 
 // Serve accepts connections until [Server.Close], which also closes ln. It does not block.
@@ -45,26 +44,17 @@ func Serve(ln net.Listener, source Source, log *slog.Logger) *Server {
 	mux.HandleFunc("GET /metrics", s.scrape)
 	mux.HandleFunc("GET /{$}", s.scrape) // as in Apache
 	s.http = &http.Server{
-		Handler: mux, ConnState: s.limitConns, MaxHeaderBytes: maxHeader,
+		Handler: mux, MaxHeaderBytes: maxHeader,
 		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		BaseContext: func(net.Listener) context.Context { return s.tasks.Context() },
 		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 	}
 	s.tasks.Go(func(context.Context) {
-		if err := s.http.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.http.Serve(remoting.LimitListener(ln, maxConns, log)); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("metrics are no longer served", "err", err)
 		}
 	})
 	return s
-}
-
-func (s *Server) limitConns(c net.Conn, state http.ConnState) {
-	if state == http.StateClosed {
-		s.conns.Add(-1)
-	} else if state == http.StateNew && s.conns.Add(1) > maxConns {
-		s.log.Debug("too many connections for metrics", "addr", c.RemoteAddr(), "limit", maxConns)
-		_ = c.Close()
-	}
 }
 
 func (s *Server) scrape(w http.ResponseWriter, r *http.Request) {
