@@ -3,16 +3,15 @@ package acl
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/gorocketmq/rocketmq/internal/clock"
+	"github.com/gorocketmq/rocketmq/internal/mfile"
 	"github.com/gorocketmq/rocketmq/internal/run"
 )
 
@@ -104,29 +103,9 @@ func (p *PlainFile) Edit(now time.Time, change func(*PlainConfig) error) error {
 	if _, err := parsePlain(data); err != nil {
 		return err
 	}
-	if err := replaceFile(p.path, data); err != nil {
+	if err := mfile.ReplacePrivate(p.path, data); err != nil {
 		return err
 	}
 	p.seen, p.pending = data, false
 	return p.load(data)
-}
-
-// replaceFile replaces a file atomically with one that only its owner can read.
-func replaceFile(path string, data []byte) error {
-	path, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return err
-	}
-	tmp, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = tmp.Write(data)
-	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(tmp.Name())
-	}
-	return err
 }
