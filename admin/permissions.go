@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -35,18 +34,18 @@ func (a Action) valid() bool {
 // match a request, the one with the most specific resource decides. If none matches, the
 // request is rejected.
 type Permission struct {
-	User string `json:"user"`
+	User string
 	// Resource is "Topic:name", "Group:name", "Cluster:name", or "*" for everything. A
 	// name that ends with "*" is a prefix. The client's namespace is not added.
-	Resource string   `json:"resource"`
-	Actions  []Action `json:"actions"`
+	Resource string
+	Actions  []Action
 	// SourceIPs restricts the permission to clients with these addresses or in these
 	// networks, such as "10.0.0.0/8". Empty means all.
-	SourceIPs []string `json:"sourceIps,omitempty"`
+	SourceIPs []string
 	// Deny forbids the actions.
-	Deny bool `json:"deny"`
+	Deny bool
 	// Default permissions only count if no other one matches.
-	Default bool `json:"default,omitempty"`
+	Default bool
 }
 
 func (p *Permission) policyType() string {
@@ -106,7 +105,7 @@ func permissionOf(subject, policyType string, e wire.PolicyEntry) Permission {
 // DefaultMQAdminExt.createAcl.
 func (a *Client) Grant(ctx context.Context, p Permission) error {
 	if p.User == "" || p.Resource == "" || len(p.Actions) == 0 {
-		return fmt.Errorf("%w: a permission needs a user, a resource and actions", rocketmq.ErrInvalidOption)
+		return invalid("a permission needs a user, a resource and actions")
 	}
 	e := wire.PolicyEntry{Resource: p.Resource, SourceIPs: p.SourceIPs, Decision: wire.DecisionAllow}
 	if p.Deny {
@@ -114,7 +113,7 @@ func (a *Client) Grant(ctx context.Context, p Permission) error {
 	}
 	for _, action := range p.Actions {
 		if !action.valid() { // Apache's brokers would drop it silently
-			return fmt.Errorf("%w: action %q: use Pub, Sub, Create, Update, Delete, Get, List or All", rocketmq.ErrInvalidOption, action)
+			return invalid("action %q: use Pub, Sub, Create, Update, Delete, Get, List or All", action)
 		}
 		e.Actions = append(e.Actions, string(action))
 	}
@@ -127,7 +126,7 @@ func (a *Client) Grant(ctx context.Context, p Permission) error {
 // corresponds to DefaultMQAdminExt.deleteAcl.
 func (a *Client) Revoke(ctx context.Context, user, resource string) error {
 	if user == "" || resource == "" {
-		return fmt.Errorf("%w: revoking needs a user and a resource", rocketmq.ErrInvalidOption)
+		return invalid("revoking needs a user and a resource")
 	}
 	// Apache's brokers remove all permissions if they cannot parse the resource.
 	granted, err := a.Permissions(ctx, user)
@@ -138,7 +137,7 @@ func (a *Client) Revoke(ctx context.Context, user, resource string) error {
 		}
 	}
 	if len(found) == 0 {
-		return cmp.Or(err, fmt.Errorf("permission of %s for %s: %w", user, resource, rocketmq.ErrNotFound))
+		return cmp.Or(err, notFound("user %s has no permission for %s", user, resource))
 	}
 	for policyType, resource := range found {
 		ext := wire.ExtFields{"subject": wire.SubjectPrefix + user, "policyType": policyType, "resource": resource}

@@ -21,11 +21,11 @@ var ErrUserExists = errors.New("rocketmq: the user exists")
 // all masters.
 type User struct {
 	// Name is the access key of the user's credentials. The password is the secret key.
-	Name string `json:"name"`
+	Name string
 	// Super users may do everything. Other users need a [Permission].
-	Super bool `json:"super"`
+	Super bool
 	// Disabled users keep their permissions, but all their requests are rejected.
-	Disabled bool `json:"disabled"`
+	Disabled bool
 }
 
 func (u User) info() wire.UserInfo {
@@ -66,7 +66,7 @@ func (a *Client) User(ctx context.Context, name string) (User, error) {
 	if len(infos) > 0 {
 		return userOf(infos[0]), err
 	}
-	return User{}, cmp.Or(err, fmt.Errorf("user %s: %w", name, rocketmq.ErrNotFound))
+	return User{}, cmp.Or(err, notFound("user %s does not exist", name))
 }
 
 // CreateUser creates a user on all masters. Those that have it already leave it
@@ -81,7 +81,7 @@ func (a *Client) CreateUser(ctx context.Context, u User, password string) error 
 	return a.changeUser(ctx, "creating", wire.ReqAuthCreateUser, info)
 }
 
-var errNoPassword = fmt.Errorf("%w: the password is empty", rocketmq.ErrInvalidOption)
+var errNoPassword = invalid("the password is empty")
 
 // UpdateUser sets whether a user is a super user, and whether it is disabled. An unknown
 // user is [rocketmq.ErrNotFound].
@@ -109,7 +109,7 @@ func (a *Client) DeleteUser(ctx context.Context, name string) error {
 
 func (a *Client) changeUser(ctx context.Context, verb string, code int32, info wire.UserInfo) error {
 	if info.Name == "" {
-		return fmt.Errorf("%w: the user has no name", rocketmq.ErrInvalidOption)
+		return invalid("the user has no name")
 	}
 	return a.changeAuth(ctx, verb+" user "+info.Name, code, wire.ExtFields{"username": info.Name}, info)
 }
@@ -127,11 +127,7 @@ func (a *Client) changeAuth(ctx context.Context, op string, code int32, ext wire
 // askAuth sends a request of ACL 2.0 to all masters and returns the bodies of their
 // responses, if they have one.
 func askAuth[T any](ctx context.Context, a *Client, op string, cmd *wire.Command) ([]T, error) {
-	rt, err := a.runtime()
-	if err != nil {
-		return nil, err
-	}
-	brokers, err := clusterBrokers(ctx, rt, "")
+	rt, brokers, err := a.allBrokers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, err)
 	}
@@ -154,7 +150,7 @@ func authError(err error) error {
 	case !errors.As(err, &be) || errors.Is(be, rocketmq.ErrUnauthorized):
 		return err
 	case strings.Contains(be.Remark, "not exist"):
-		return fmt.Errorf("%s: %w", be.Remark, rocketmq.ErrNotFound)
+		return notFound("%s", be.Remark)
 	case strings.Contains(be.Remark, "is existed"), strings.Contains(be.Remark, "already exists"):
 		return ErrUserExists
 	}
