@@ -10,11 +10,12 @@ import (
 // everything below it; "" is the root package alone.
 var (
 	clientSide = []string{"", "producer", "consumer", "txn", "admin", "selector", "rebalance",
-		"internal/bridge", "internal/client", "internal/peers", "internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/console"}
-	serverSide = []string{"internal/acl", "internal/broker", "internal/namesrv", "internal/persist", "internal/rounds", "internal/servertls"}
+		"internal/bridge", "internal/client", "internal/peers", "internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/console", "internal/replicacmd"}
+	serverSide = []string{"internal/acl", "internal/broker", "internal/namesrv", "internal/persist", "internal/rounds", "internal/servertls", "internal/storecmd"}
 	// Where they meet. These import neither side.
 	shared = []string{"internal/wire", "internal/remoting", "internal/filter", "internal/alloc", "internal/clock",
-		"internal/run", "internal/heap", "internal/fifo", "internal/pool", "internal/retry", "internal/inflate", "internal/lograte", "internal/fault", "internal/mfile", "internal/vnet", "internal/leak"}
+		"internal/run", "internal/heap", "internal/fifo", "internal/pool", "internal/retry", "internal/inflate", "internal/lograte", "internal/fault", "internal/mfile", "internal/vnet", "internal/leak",
+		"internal/properties", "internal/suggest"}
 	// Roles share machinery through internal/send, consume and pop, not
 	// through each other. The exception is txn: a transaction is a send with
 	// all options of a producer.
@@ -37,6 +38,7 @@ var onlyIn = map[string][]string{
 	"pgregory.net/rapid":                   {},
 	"golang.org/x/sync/errgroup":           {"examples", "cmd"},
 	"github.com/urfave/cli":                {"cmd/rmq"},
+	"go.yaml.in/yaml":                      {"internal/acl"},
 	"testing":                              testSupport,
 	"log":                                  {"examples", "cmd"},
 	"flag":                                 {"examples", "cmd"},
