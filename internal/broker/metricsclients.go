@@ -14,10 +14,11 @@ import (
 
 // Metrics of clients and their requests.
 
+const remotingLabel prom.Labels = `,protocol_type="remoting"`
+
 const (
-	remotingLabel  prom.Labels = `,protocol_type="remoting"`
-	microsPerMilli             = 1000
-	unknownCode                = -1 // for all codes without a name, of which clients can invent any number
+	microsPerMilli = 1000
+	unknownCode    = -1 // for all codes without a name, of which clients can invent any number
 )
 
 // answerCounter returns the function that counts answers, or nil if nobody would read the result.
