@@ -27,9 +27,9 @@ func (a *Client) checkConsumes(ctx context.Context, group, topic string) error {
 	return cmp.Or(whole(err), notFound("group %s does not consume topic %s", group, topic))
 }
 
-// CloneOffset gives the group to the offsets that the group from has in a topic, and returns
-// them. It works like [Client.ResetOffset] with an offset for each queue. Queues in which from has
-// no offset are left alone.
+// CloneOffset copies the offsets in a topic from one group to another, and returns
+// them. It works like [Client.ResetOffset] with an offset for each queue. Queues in which the
+// source has no offset are left alone.
 func (a *Client) CloneOffset(ctx context.Context, from, to, topic string) ([]QueueOffset, error) {
 	if err := a.checkConsumes(ctx, from, topic); err != nil {
 		return nil, err

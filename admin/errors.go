@@ -45,8 +45,7 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", rocketmq.ErrInvalidOption, fmt.Errorf(format, args...))
 }
 
-// whole turns a partial failure of a preparation into a failure of the call, which has changed
-// nothing so far.
+// whole turns a PartialError into an ordinary error. It is for calls that have no partial result.
 func whole(err error) error {
 	if partial, ok := errors.AsType[*PartialError](err); ok {
 		return errors.Join(partial.Unwrap()...)

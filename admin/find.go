@@ -233,7 +233,7 @@ func findAt(ctx context.Context, rt *client.Runtime, broker, addr, topic, id str
 }
 
 // copiesAt returns the records with a message id in some topics of one server. It skips topics
-// that the user must not read, and returns the error for one of them as denied.
+// that the user may not read, and returns the error for one of them as denied.
 func copiesAt(ctx context.Context, rt *client.Runtime, broker, addr string, topics []string, id string) (found []*record, denied, err error) {
 	var once sync.Once
 	found, err = collect(ctx, topics, func(ctx context.Context, topic string) ([]*record, error) {

@@ -45,7 +45,7 @@ func groupsAt(ctx context.Context, rt *client.Runtime, addr string) (map[string]
 	return all.Groups, err
 }
 
-// groupAt returns one group of a broker. Only users who must not list groups ask for it by name,
+// groupAt returns one group of a broker. Only users who may not list groups ask for it by name,
 // because Apache's brokers then create it.
 func groupAt(ctx context.Context, rt *client.Runtime, addr, name string) (g wire.SubscriptionGroup, found bool, err error) {
 	all, err := groupsAt(ctx, rt, addr)

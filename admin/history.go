@@ -33,7 +33,7 @@ type Event struct {
 	Detail  string        // the queue and offset, or why the handler failed
 }
 
-// EventKind says what has happened. Only traces tell of EventRolledBack, EventDelivered,
+// EventKind says what has happened. Only traces record EventRolledBack, EventDelivered,
 // EventSucceeded and EventFailed.
 type EventKind string
 
@@ -62,7 +62,7 @@ func (e Event) compare(o Event) int {
 	return cmp.Or(e.Time.Compare(o.Time), cmp.Compare(e.Attempt, o.Attempt), slices.Index(order, e.Kind)-slices.Index(order, o.Kind))
 }
 
-// GroupState says how far a group has come with a message.
+// GroupState is the progress of a group with a message.
 type GroupState struct {
 	Group string
 	State State
@@ -89,7 +89,7 @@ const (
 // enableMsgTrace; their records arrive within 5 s. traceTopics names where they go, by default
 // RMQ_SYS_TRACE_TOPIC.
 //
-// Groups and traces that the user must not read are left out. If the message is found but a later
+// Groups and traces that the user may not read are left out. If the message is found but a later
 // step fails, History returns what it knows together with the error.
 func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...string) (History, error) {
 	found, err := a.find(ctx, topic, id)

@@ -101,7 +101,7 @@ func askMember(ctx context.Context, rt *client.Runtime, group string, c Connecti
 	return m
 }
 
-// subscriptionOf spells filters that select the same tags alike.
+// subscriptionOf normalizes tag filters, so that they can be compared.
 func subscriptionOf(rt *client.Runtime, s wire.Subscription) Subscription {
 	if s.ExprType == wire.ExprSQL {
 		return Subscription{rt.Unwrap(s.Topic), s.Expr, true}

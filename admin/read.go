@@ -56,7 +56,7 @@ func (a *Client) open(ctx context.Context, topic string, s Range) ([]*cursor, er
 		return nil, err
 	}
 	if !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return s.has(q.Broker, q.ID) }) {
-		return nil, fmt.Errorf("reading topic %s: the queues do not exist or must not be read: %w", topic, rocketmq.ErrNoQueue)
+		return nil, fmt.Errorf("reading topic %s: the queues do not exist or are not readable: %w", topic, rocketmq.ErrNoQueue)
 	}
 	return gather(ctx, "reading topic "+topic, brokersOf(r), func(ctx context.Context, broker, addr string) ([]*cursor, error) {
 		all, err := openCursors(ctx, rt, r, broker, addr)

@@ -57,7 +57,7 @@ func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]Res
 		return nil, err
 	}
 	if len(r.Readable) == 0 {
-		return nil, fmt.Errorf("the dead letters of group %s must not be read; change the access of topic %s: %w", group, wire.DLQTopic(group), rocketmq.ErrNoQueue)
+		return nil, fmt.Errorf("the dead letters of group %s are not readable; change the access of topic %s: %w", group, wire.DLQTopic(group), rocketmq.ErrNoQueue)
 	}
 	wanted := &wantedIDs{ids: ids, found: map[string]bool{}}
 	brokers := brokersOf(r)

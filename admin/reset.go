@@ -51,7 +51,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, move func(ctx c
 		ids[q.Broker], brokers[q.Broker] = append(ids[q.Broker], q.ID), r.Brokers[q.Broker].Addrs
 	}
 	if len(brokers) == 0 {
-		return nil, fmt.Errorf("topic %s must not be read: %w", topic, rocketmq.ErrNoQueue)
+		return nil, fmt.Errorf("topic %s is not readable: %w", topic, rocketmq.ErrNoQueue)
 	}
 	return onMasters(ctx, rt, "reset of group "+group+", topic "+topic, brokers, func(ctx context.Context, broker, addr string) ([]QueueOffset, error) {
 		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: topic}

@@ -25,7 +25,7 @@ const (
 // queues may overtake each other.
 //
 // If a broker fails for more than a few seconds, Tail yields one error and goes on. It ends
-// after an error that will not pass, for example if the topic is deleted.
+// after a permanent error, for example if the topic is deleted.
 func (a *Client) Tail(ctx context.Context, topic string, s Range) iter.Seq2[*rocketmq.MessageView, error] {
 	if s.Last == 0 && s.From.Kind() == rocketmq.PositionUnset {
 		s.From = rocketmq.StrictLatest()

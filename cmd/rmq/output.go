@@ -46,7 +46,7 @@ func (c *call) done(v any, format string, args ...any) error {
 	return err
 }
 
-// doneUnless is to done what printResult is to print.
+// doneUnless calls done unless err is a complete failure, and returns err.
 func (c *call) doneUnless(err error, v any, format string, args ...any) error {
 	if failed(err) {
 		return err
@@ -57,7 +57,7 @@ func (c *call) doneUnless(err error, v any, format string, args ...any) error {
 	return errors.Join(err, c.done(v, format, args...))
 }
 
-// notef tells the user something that is no part of the result.
+// notef tells the user something that is not part of the result.
 func (p *process) notef(format string, args ...any) {
 	fmt.Fprintln(p.stderr, escapeLines(fmt.Sprintf(format, args...)))
 }

@@ -2,8 +2,8 @@ package acl
 
 import "github.com/gorocketmq/rocketmq/internal/wire"
 
-// inspect is enough to see the configuration and offsets of a topic or group: whoever uses one
-// needs them.
+// inspect is enough to see the configuration and offsets of a topic or group: its producers and
+// consumers need them.
 const inspect = Pub | Sub | Get
 
 // request is a request of an authenticated caller.
@@ -22,8 +22,8 @@ func isPublic(code int32) bool {
 	return code == wire.ReqGetRouteInfoByTopic || code == wire.ReqGetBrokerClusterInfo
 }
 
-// HasRule reports whether somebody has decided who may make a request. Other requests need a super
-// user.
+// HasRule reports whether a request has a rule. Others need a super user. The tests of servers
+// use it to find requests that were forgotten.
 func HasRule(code int32) bool { return isPublic(code) || rules[code] != nil }
 
 func (e *Engine) authorize(c Caller, f *wire.Frame) *Denial {
@@ -145,7 +145,7 @@ var rules = map[int32]rule{
 	wire.ReqDeleteExpiredCommitLog:    cluster(Update),
 	wire.ReqHandover:                  cluster(Update),
 
-	// Whoever can add or redirect a server gets all messages.
+	// A user who can add or redirect a server gets all messages.
 	wire.ReqUpdateBrokerConfig:        superOnly,
 	wire.ReqUpdateNameServerConfig:    superOnly,
 	wire.ReqAddMember:                 superOnly,
@@ -157,7 +157,7 @@ var rules = map[int32]rule{
 	wire.ReqBrokerHeartbeat:           superOnly,
 	wire.ReqNotifyMinBrokerIDChange:   superOnly,
 
-	// Users. Whoever can change them can get any permission.
+	// Users. A user who can change them can get any permission.
 	wire.ReqAuthGetUser:                  self("username", ""),
 	wire.ReqAuthGetACL:                   self("subject", wire.SubjectPrefix),
 	wire.ReqGetBrokerClusterACLInfo:      cluster(Get),

@@ -44,7 +44,7 @@ func (b *Broker) userRoutes(class remoting.Class) []served {
 	return list
 }
 
-// switchOff has requests answered with code 3 and a reason.
+// switchOff replaces the handlers with one that answers with code 3 and a reason.
 func switchOff(list []served, why string) {
 	for i := range list {
 		list[i].serve = func(r *remoting.Request) { r.Reply(wire.RespRequestCodeNotSupported, why, nil, nil) }

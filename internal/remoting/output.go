@@ -17,7 +17,7 @@ import (
 // role of the writer to the flusher through the connection's kick channel.
 type output struct {
 	memory *account
-	ticks  atomic.Int32 // for how many ticks of the sweeper the writer has had taken
+	ticks  atomic.Int32 // how long the writer has been busy with its buffer, in ticks of the sweeper
 
 	mu      sync.Mutex // guards the fields below
 	buf     []byte     // frames that no writer has taken yet

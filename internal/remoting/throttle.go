@@ -27,7 +27,7 @@ const (
 func (c *Conn) throttle() bool {
 	if c.pause > 0 {
 		c.writeReplies()
-		c.servePause()
+		c.awaitPause()
 	}
 	if c.backlog.Load() {
 		c.writeReplies()
@@ -55,7 +55,7 @@ func (c *Conn) awaitOutput() {
 	}
 }
 
-func (c *Conn) servePause() {
+func (c *Conn) awaitPause() {
 	over := make(chan struct{})
 	defer c.cfg.Clock.AfterFunc(c.pause, func() { close(over) }).Stop()
 	c.pause = 0

@@ -25,7 +25,7 @@ const (
 const (
 	steps     = 5              // of each period
 	shortStep = 10_000 / steps // ms; all steps are multiples of it
-	// setBack tells a clock that was set back from a message that is counted late, in ms.
+	// setBack distinguishes a clock that was set back from a message that is counted late, in ms.
 	setBack = 60_000
 )
 
@@ -49,7 +49,7 @@ func (g Growth) Rate() float64 { return g.PerSecond(g.Messages) }
 // totaler is a counter that has a history.
 type totaler interface{ Total() Count }
 
-// history remembers earlier values of a counter. Whoever counts or reads first in a step notes the
+// history remembers earlier values of a counter. The first write or read in each step records the
 // value, so an idle counter costs no time.
 type history struct {
 	until atomic.Int64 // ms: the end of the newest short step; 0: nothing was counted
