@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,6 +12,12 @@ import (
 
 	"github.com/urfave/cli/v3"
 )
+
+// bashScript replaces the script of package cli, which evaluates the unfinished command
+// line, including redirections, and needs the package bash-completion.
+//
+//go:embed complete.bash
+var bashScript string
 
 // enableCompletion adds the command that prints the scripts for shells.
 func enableCompletion(app *cli.Command, p *process) {
@@ -25,6 +33,10 @@ func enableCompletion(app *cli.Command, p *process) {
 	app.ConfigureShellCompletionCommand = func(cmd *cli.Command) {
 		own := d.build(p)
 		cmd.Hidden, cmd.Usage, cmd.Action, cmd.OnUsageError = false, own.Usage, own.Action, own.OnUsageError
+		cmd.Command("bash").Action = func(context.Context, *cli.Command) error {
+			_, err := io.WriteString(p.stdout, bashScript)
+			return err
+		}
 	}
 }
 
@@ -71,7 +83,7 @@ func completeValue(ctx context.Context, c *call, placeholder string) {
 	case strings.Contains(placeholder, "|"):
 		names = strings.Split(placeholder, "|")
 	}
-	harmless := regexp.MustCompile(`^[\w%.@-]+$`) // bash evaluates the candidates
+	harmless := regexp.MustCompile(`^[\w%.@-]+$`) // bash inserts them without quotes
 	for _, name := range names {
 		if harmless.MatchString(name) {
 			fmt.Fprintln(c.stdout, name)
