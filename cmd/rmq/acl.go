@@ -148,6 +148,14 @@ func newPermissionRow(p admin.Permission) permissionRow {
 	return r
 }
 
+func (r permissionRow) rule() string {
+	text := r.Decision + " " + r.Actions.String()
+	if len(r.Sources) > 0 {
+		text += " from " + r.Sources.String()
+	}
+	return text
+}
+
 func listPermissions(ctx context.Context, c *call) error {
 	all, err := c.admin.Permissions(ctx, c.arg(0))
 	return c.printResult(rows(all, newPermissionRow), err)
@@ -158,8 +166,22 @@ func grant(ctx context.Context, c *call) error {
 	for action := range strings.SplitSeq(strings.Join(c.argsFrom(2), ","), ",") {
 		p.Actions = append(p.Actions, admin.Action(action))
 	}
+	before, _ := c.admin.Permissions(ctx, p.User) // only for the note
+	err := c.admin.Grant(ctx, p)
 	r := newPermissionRow(p)
-	return c.doneUnless(c.admin.Grant(ctx, p), r, "Set the permission of %s for %s: %s %s.", r.User, r.Resource, r.Decision, r.Actions)
+	for _, old := range rows(before, newPermissionRow) {
+		if !failed(err) && !old.Default && sameResource(old.Resource, r.Resource) && !strings.EqualFold(old.rule(), r.rule()) {
+			c.notef("This replaces the previous permission: %s.", old.rule())
+		}
+	}
+	return c.doneUnless(err, r, "Set the permission of %s for %s: %s.", r.User, r.Resource, r.rule())
+}
+
+// sameResource ignores the case of the kind, as brokers do.
+func sameResource(a, b string) bool {
+	kindA, nameA, _ := strings.Cut(a, ":")
+	kindB, nameB, _ := strings.Cut(b, ":")
+	return strings.EqualFold(kindA, kindB) && nameA == nameB
 }
 
 func revoke(ctx context.Context, c *call) error {

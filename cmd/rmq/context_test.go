@@ -83,3 +83,21 @@ func TestNamespace(t *testing.T) {
 	require.Len(t, cluster.Messages("shop%carts"), 1)
 	require.NotContains(t, s.ok("--namespace shop topic list", "\ncarts "), "orders")
 }
+
+// withUsers starts a cluster with the user shop. The current context is that of a super user.
+func withUsers(t *testing.T) shell {
+	s, _ := withCluster(t, testbroker.Users(testbroker.User{Name: "root", Password: "root-secret", Super: true}))
+	s.ok("context set test --access-key root --secret-key root-secret -n " + s.env["NAMESRV_ADDR"])
+	s.ok("context use test")
+	s.pipe("shop-secret").ok("acl user create shop --password-stdin")
+	return s
+}
+
+func TestGrantSaysWhatItReplaces(t *testing.T) {
+	s := withUsers(t)
+	s.ok("acl grant shop Topic:orders Pub --source 10.0.0.0/8")
+	_, note := s.run(exitOK, "acl grant shop topic:orders Sub")
+	require.Contains(t, note, "previous permission: allow Pub from 10.0.0.0/8.")
+	_, note = s.run(exitOK, "acl grant shop Topic:orders Sub")
+	require.Empty(t, note)
+}
