@@ -130,5 +130,9 @@ func showTarget(_ context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.print(t.row())
+	type row struct {
+		Context string `json:"context" text:"Context"`
+		targetRow
+	}
+	return c.print(row{t.context, t.row()})
 }

@@ -101,3 +101,18 @@ func TestGrantSaysWhatItReplaces(t *testing.T) {
 	_, note = s.run(exitOK, "acl grant shop Topic:orders Sub")
 	require.Empty(t, note)
 }
+
+func TestContextWithAnotherUser(t *testing.T) {
+	s := withUsers(t)
+	s.fails(exitUsage, "acl list shop --access-key shop", "need both")
+	s.env["RMQ_SECRET_KEY"] = "shop-secret"
+	s.ok("acl list shop --context test --access-key shop")
+}
+
+func TestShowNamesTheContext(t *testing.T) {
+	s := newShell(t)
+	s.ok("context set prod -n prod:1")
+	s.ok("context use prod")
+	require.Equal(t, "prod", s.object("context show")["context"])
+	require.Empty(t, s.object("context show -n other:1")["context"])
+}

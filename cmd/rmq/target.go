@@ -24,6 +24,8 @@ type target struct {
 	TLSCert     string `json:"tlsCert,omitempty"`
 	TLSKey      string `json:"tlsKey,omitempty"`
 	TLSInsecure bool   `json:"tlsInsecure,omitempty"`
+
+	context string // the one that chooseTarget has used, if any
 }
 
 // chooseTarget combines flags, the environment and the current context, in this order.
@@ -35,10 +37,12 @@ func (c *call) chooseTarget() (target, error) {
 	}
 	env := target{NameServers: c.getenv("NAMESRV_ADDR"), AccessKey: c.getenv("RMQ_ACCESS_KEY"), SecretKey: c.getenv("RMQ_SECRET_KEY")}
 	t := saved.Contexts[saved.Current]
+	t.context = saved.Current
 	if c.cmd.IsSet("context") {
 		if t, err = saved.get(c.cmd.String("context")); err != nil {
 			return t, err
 		}
+		t.context = c.cmd.String("context")
 		t.AccessKey, t.SecretKey = cmp.Or(t.AccessKey, env.AccessKey), cmp.Or(t.SecretKey, env.SecretKey)
 	} else {
 		if servers := cmp.Or(c.cmd.String("namesrv"), env.NameServers, t.NameServers, defaultNameServer); servers != t.NameServers {
@@ -47,6 +51,9 @@ func (c *call) chooseTarget() (target, error) {
 		t.AccessKey, t.SecretKey = cmp.Or(env.AccessKey, t.AccessKey), cmp.Or(env.SecretKey, t.SecretKey)
 	}
 	t.applyFlags(c.cmd)
+	if owner := saved.Contexts[t.context].AccessKey; owner != "" && owner != t.AccessKey {
+		t.SecretKey = cmp.Or(c.cmd.String("secret-key"), env.SecretKey) // the saved one is another user's
+	}
 	return t, nil
 }
 
