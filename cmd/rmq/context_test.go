@@ -116,3 +116,11 @@ func TestShowNamesTheContext(t *testing.T) {
 	require.Equal(t, "prod", s.object("context show")["context"])
 	require.Empty(t, s.object("context show -n other:1")["context"])
 }
+
+func TestTLSMistakesNameTheFlag(t *testing.T) {
+	s, _ := withCluster(t, testbroker.MutualTLS())
+	s.fails(exitFailure, "topic list", "use --tls)")
+	s.fails(exitFailure, "topic list --tls", "check --tls-ca")
+	s.fails(exitFailure, "topic list --tls-insecure", "check --tls-cert and --tls-key")
+	s.fails(exitUsage, "topic list --tls-cert a.pem", "--tls-key")
+}

@@ -82,13 +82,21 @@ func (p *process) report(err error) int {
 	return exitCode(err)
 }
 
+// tlsOption is what the hints in TLS errors tell programmers to change.
+const tlsOption = "rocketmq.WithTLS"
+
 // explain returns the text of an error without the parts that are meant for programmers.
 func explain(err error) string {
 	text := err.Error()
 	if route, ok := errors.AsType[*rocketmq.RouteError](err); ok && errors.Is(route, rocketmq.ErrTopicNotFound) {
 		text = strings.Replace(text, strings.TrimPrefix(route.Error(), "rocketmq: "), "topic "+route.Topic+" does not exist", 1)
 	}
-	return strings.ReplaceAll(text, "rocketmq: ", "")
+	return strings.NewReplacer(
+		"rocketmq: ", "",
+		"RootCAs and ServerName in "+tlsOption, "--tls-ca, and that the certificate names this address",
+		"Certificates in "+tlsOption, "--tls-cert and --tls-key",
+		tlsOption, "--tls",
+	).Replace(text)
 }
 
 func advice(err error) string {
@@ -99,8 +107,8 @@ func advice(err error) string {
 		return "\nPass valid credentials in RMQ_ACCESS_KEY and RMQ_SECRET_KEY, or save them with rmq context set."
 	case errors.Is(err, rocketmq.ErrTopicNotFound):
 		return "\nSee rmq topic list and rmq topic create."
-	case errors.Is(err, rocketmq.ErrNameServer):
-		return "\nChoose a cluster with -n or --context, adding --tls if it needs that, or start one with rmq dev."
+	case errors.Is(err, rocketmq.ErrNameServer) && !strings.Contains(err.Error(), tlsOption):
+		return "\nChoose a cluster with -n or --context, or start one with rmq dev."
 	}
 	return ""
 }

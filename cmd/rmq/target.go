@@ -84,6 +84,9 @@ func (t target) options() ([]rocketmq.Option, error) {
 	if !t.TLS {
 		return opts, nil
 	}
+	if (t.TLSCert == "") != (t.TLSKey == "") {
+		return nil, codedError{exitUsage, errors.New("a client certificate needs both --tls-cert and --tls-key")}
+	}
 	settings := servertls.Settings{
 		Mode: "disabled", Dial: true, CheckServers: !t.TLSInsecure,
 		ServerCAPath: t.TLSCA, DialCertPath: t.TLSCert, DialKeyPath: t.TLSKey,
