@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -20,6 +21,7 @@ type messageRow struct {
 	OffsetID         string    `json:"offsetId" text:"Offset ID"`
 	Topic            string    `json:"topic" text:"Topic"`
 	Broker           string    `json:"broker" text:"Broker"`
+	StoredIn         string    `json:"storedIn,omitempty" text:"Stored in"` // the topic of the queue, if that is not Topic
 	Queue            int       `json:"queue" text:"Queue"`
 	Offset           int64     `json:"offset" text:"Offset"`
 	Tag              string    `json:"tag" text:"Tag"`
@@ -30,6 +32,7 @@ type messageRow struct {
 	BornAt           time.Time `json:"bornAt" text:"Sent"`
 	BornHost         string    `json:"bornHost" text:"Sender"`
 	StoredAt         time.Time `json:"storedAt" text:"Stored"`
+	DueAt            time.Time `json:"dueAt,omitzero" text:"Due"`
 	Attempt          int       `json:"attempt" text:"Attempt"`
 	bodyFields
 }
@@ -42,11 +45,18 @@ type bodyFields struct {
 }
 
 func newMessageRow(m *rocketmq.MessageView) messageRow {
-	return messageRow{
+	r := messageRow{
 		ID: m.ID, OffsetID: m.OffsetID, Topic: m.Topic, Broker: m.Queue.Broker, Queue: m.Queue.ID, Offset: m.Offset,
 		Tag: m.Tag, Keys: m.Keys, ShardingKey: m.ShardingKey, Properties: m.Properties.User(), SystemProperties: m.Properties.System(),
 		BornAt: m.BornAt, BornHost: m.BornHost.String(), StoredAt: m.StoredAt, Attempt: m.Attempt, bodyFields: newBodyFields(m.Body),
 	}
+	if m.Queue.Topic != m.Topic {
+		r.StoredIn = m.Queue.Topic
+	}
+	if ms, err := strconv.ParseInt(m.Properties.Get(wire.PropTimerOutMs), 10, 48); err == nil { // JSON has no years after 9999
+		r.DueAt = time.UnixMilli(max(ms, 0))
+	}
+	return r
 }
 
 func newBodyFields(body []byte) bodyFields {

@@ -100,3 +100,16 @@ func TestBench(t *testing.T) {
 	s.ok("bench -c 200", "\nsend +200 ", "\nreceive +200 ")
 	require.NotContains(t, s.ok("topic list --all")+s.ok("group list --all"), "rmq-bench")
 }
+
+func TestGetDelayedMessage(t *testing.T) {
+	s, _ := withCluster(t)
+	s.ok("msg get "+s.object("send orders a --delay 1h")["offsetId"].(string), "Stored in: +rmq_sys_wheel_timer", "Due: +2")
+}
+
+func TestHintsOfSearchByID(t *testing.T) {
+	s := withUsers(t)
+	for _, line := range []string{"msg get order-1", "msg history order-1"} {
+		s.fails(exitNotFound, line, "rmq msg find")
+		s.fails(exitDenied, line+" --access-key shop --secret-key shop-secret", "--topic")
+	}
+}

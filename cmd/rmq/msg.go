@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 	"time"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 )
 
@@ -16,7 +19,8 @@ func msgCommand() command {
 	return command{
 		use: "msg", aliases: []string{"message"}, summary: "Find messages and see what happened to them",
 		sub: []command{{
-			use: "find TOPIC KEY", summary: "Find messages by key", details: timeHelp,
+			use: "find TOPIC KEY", summary: "Find messages by key",
+			details:  "Until a message is due or committed, only rmq msg get finds it.\n\n" + timeHelp,
 			examples: []string{"rmq msg find orders order-1001", "rmq msg find orders order-1001 --from 2d -o json"},
 			flags:    []cli.Flag{timeFlag("from", "omit older messages"), untilFlag(), rawFlag()}, run: findMessages,
 		}, {
@@ -85,11 +89,22 @@ func getMessage(ctx context.Context, c *call) error {
 	m, err := c.admin.MessageByID(ctx, c.cmd.String("topic"), c.arg(0))
 	switch {
 	case m == nil:
-		return err
+		return c.withSearchHint(err)
 	case c.cmd.Bool("raw"):
 		return c.printBody(m.Body, "")
 	}
 	return c.print(newMessageRow(m))
+}
+
+// withSearchHint adds what else to try to the error of a search by id.
+func (c *call) withSearchHint(err error) error {
+	switch denied, ok := errors.AsType[*rocketmq.AccessError](err); {
+	case ok && denied.Authenticated && !c.cmd.IsSet("topic"):
+		return fmt.Errorf("%w\nWith --topic, you only need a permission for that topic", err)
+	case errors.Is(err, rocketmq.ErrNotFound) && !errors.Is(err, rocketmq.ErrTopicNotFound):
+		return fmt.Errorf("%w; to search by key, use rmq msg find", err)
+	}
+	return err
 }
 
 type eventRow struct {
@@ -123,7 +138,7 @@ func showHistory(ctx context.Context, c *call) error {
 	}
 	h, err := c.admin.History(ctx, c.cmd.String("topic"), c.arg(0), c.cmd.StringSlice("trace-topic")...)
 	if h.Message == nil {
-		return err
+		return c.withSearchHint(err)
 	}
 	if !h.Traced && !c.json() {
 		defer c.notef("No consumer has traced a delivery. Traces need consumer.WithTrace or Java's enableMsgTrace, and take up to 5 s.")
