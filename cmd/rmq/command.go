@@ -123,8 +123,13 @@ func flagError(_ context.Context, cmd *cli.Command, err error, _ bool) error {
 	switch {
 	case len(cmd.Commands) > 0 && cmd.NArg() > 0: // the flag belongs to a misspelt command
 		return unknownCommand(c)
+	case strings.Contains(err.Error(), ": time: "):
+		problem, _, _ := strings.Cut(err.Error(), ": time: ")
+		return c.usagef("%s: want a duration such as 30s, 10m or 48h", problem)
 	case !unknown:
 		return c.usagef("%v", err)
+	case name == "json":
+		return c.usagef("unknown flag --json; did you mean -o json?")
 	}
 	var names []string
 	for _, f := range allFlags(cmd) {

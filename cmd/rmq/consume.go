@@ -84,7 +84,7 @@ func consume(ctx context.Context, c *call) error {
 // filter returns the filter of the subscription.
 func (c *call) filter() (selector.Expr, error) {
 	e := selector.All()
-	switch tags := c.cmd.StringSlice("tag"); {
+	switch tags := c.tags(); {
 	case len(tags) > 0 && c.cmd.IsSet("sql"):
 		return e, c.usagef("use either --tag or --sql; in SQL the tag is TAGS")
 	case len(tags) > 0:

@@ -55,6 +55,9 @@ func (p *process) run(ctx context.Context, root command) int {
 	if len(args) > 0 && args[0] == "help" {
 		args = slices.Concat([]string{"--help"}, args[1:])
 	}
+	if len(args) > 0 && args[0] == "--version" {
+		args = slices.Concat([]string{"version"}, args[1:])
+	}
 	app := root.build(p)
 	enableCompletion(app, p)
 	return p.report(app.Run(ctx, slices.Concat([]string{"rmq"}, args)))

@@ -113,3 +113,16 @@ func TestHintsOfSearchByID(t *testing.T) {
 		s.fails(exitDenied, line+" --access-key shop --secret-key shop-secret", "--topic")
 	}
 }
+
+func TestHabitsFromOtherTools(t *testing.T) {
+	s, cluster := withCluster(t)
+	s.ok("send orders -t paid -- -")
+	require.Len(t, cluster.Messages("orders"), 1)
+	s.ok("msg list orders -t 'new || paid'", "paid")
+	s.ok("msg list orders -t *", "paid")
+	s.ok("consume orders -g billing -c 1 -t new||paid", "paid")
+	s.fails(exitUsage, "send orders -", "--file -")
+	s.fails(exitUsage, "send orders a --delay 1d", "48h")
+	s.fails(exitUsage, "lag --json", "-o json")
+	require.Equal(t, s.ok("version"), s.ok("--version"))
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/urfave/cli/v3"
 
@@ -78,6 +79,8 @@ func messageFromFlags(c *call) (*rocketmq.Message, error) {
 	switch delay, level := c.cmd.Duration("delay"), c.cmd.Int("delay-level"); {
 	case c.cmd.IsSet("file") && c.cmd.NArg() > 1:
 		return nil, c.usagef("use either BODY or --file")
+	case c.arg(1) == "-" && !slices.Contains(c.args, "--"):
+		return nil, c.usagef("to send standard input, omit BODY or use --file -; to send a dash, write -- before it")
 	case delay > 0 && level > 0:
 		return nil, c.usagef("use either --delay or --delay-level")
 	case delay > 0:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v3"
 
@@ -77,7 +78,7 @@ type selection struct {
 func newSelection(c *call) (s *selection, err error) {
 	s = &selection{
 		Range:  admin.Range{From: c.position("from"), Until: c.time("until"), Last: c.cmd.Int("last")},
-		broker: c.cmd.String("broker"), key: c.cmd.String("key"), tags: c.cmd.StringSlice("tag"),
+		broker: c.cmd.String("broker"), key: c.cmd.String("key"), tags: c.tags(),
 		properties: c.cmd.StringMap("property"), limit: c.cmd.Int("count"),
 	}
 	if c.cmd.IsSet("queue") {
@@ -87,6 +88,17 @@ func newSelection(c *call) (s *selection, err error) {
 		return nil, c.usagef("--grep: %v", err)
 	}
 	return s, nil
+}
+
+// tags returns the tags to select, or nil for all. As in a subscription, --tag may be "a || b" or "*".
+func (c *call) tags() (tags []string) {
+	for _, value := range c.cmd.StringSlice("tag") {
+		tags = append(tags, rows(strings.Split(value, "||"), strings.TrimSpace)...)
+	}
+	if slices.Contains(tags, "*") {
+		return nil
+	}
+	return tags
 }
 
 func (s *selection) accept(m *rocketmq.MessageView) bool {
