@@ -28,8 +28,8 @@ func devCommand() command {
 	return command{
 		use: "dev", summary: "Run a cluster with a web console on this machine",
 		details: `It runs a name server, a broker and the console until Ctrl-C. They listen on
-127.0.0.1 and have no access control. Traces and the recall of delayed messages
-are enabled. For other settings, use rmqbroker.
+127.0.0.1 and have no access control. Traces, SQL92 filters and the recall of
+delayed messages are enabled. For other settings, use rmqbroker.
 
 Port 0 selects a free port. The broker and the console also select one if their
 default port is taken.`,
@@ -139,7 +139,7 @@ func (d *devCluster) startNameServer(ctx context.Context, addr string, log *slog
 func (d *devCluster) startBroker(ctx context.Context, addr string, log *slog.Logger) error {
 	cfg := broker.DefaultConfig()
 	cfg.Listen, cfg.NameServers, cfg.Logger = addr, []string{d.NameServer}, log.With("server", "broker")
-	cfg.TraceTopic, cfg.Recall = true, true
+	cfg.TraceTopic, cfg.Recall, cfg.PropertyFilter = true, true, true
 	cfg.Name, cfg.Store.Dir = "broker-a", d.Dir
 	// The disk of a laptop is often fuller than a server would allow.
 	cfg.Store.DiskCleanPercent, cfg.Store.DiskFullPercent = 100, 99

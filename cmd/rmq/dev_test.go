@@ -88,3 +88,12 @@ func TestConsole(t *testing.T) {
 	_, url, _ := strings.Cut(next(), " is at ")
 	require.Contains(t, page(t, url), "broker-a")
 }
+
+func TestDevFiltersBySQL(t *testing.T) {
+	s := newShell(t)
+	s.startDev(freePorts)
+	s.ok("topic create orders -q 1")
+	s.ok("send orders small -p total=1")
+	s.ok("send orders large -p total=9")
+	s.ok("consume orders -g billing -c 1 --raw --sql 'total > 5'", "^large\n$")
+}
