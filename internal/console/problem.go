@@ -106,9 +106,14 @@ func (v *visit) tolerate(err error) error {
 
 // tolerateDenial also notes a missing permission. It is for pages that are still useful then.
 func (v *visit) tolerateDenial(err error) error {
-	if errors.Is(err, rocketmq.ErrNoPermission) && !unauthenticated(err) {
+	if forbidden(err) {
 		v.note(err)
 		return nil
 	}
 	return v.tolerate(err)
+}
+
+// forbidden reports whether a known user lacks a permission.
+func forbidden(err error) bool {
+	return errors.Is(err, rocketmq.ErrNoPermission) && !unauthenticated(err)
 }

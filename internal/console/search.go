@@ -22,7 +22,10 @@ func loadSearch(ctx context.Context, v *visit) (any, error) {
 	topic, text := v.Param("topic"), v.Param("q")
 	if topic == "" {
 		all, err := v.admin.Topics(ctx)
-		if err := v.tolerateDenial(err); err != nil {
+		if forbidden(err) {
+			err = nil // the visitor can still enter a topic
+		}
+		if err := v.tolerate(err); err != nil {
 			return nil, err
 		}
 		p.Topics = suggestions(all)

@@ -100,6 +100,7 @@ func TestBrokersDecide(t *testing.T) {
 		stranger.get(path).shows("Log in")
 	}
 	require.NotContains(t, asNobody.get("/topics").html, "orders")
+	require.NotContains(t, asNobody.get("/search").html, "Permission denied")
 	require.NotContains(t, asNobody.get("/topics/orders/stream").html, "confidential")
 	stranger.post("/topics/orders/send", "body=x").shows("Log in")
 	asViewer.post("/topics/orders/send", "body=x").has(http.StatusForbidden, "Permission denied", "viewer")
