@@ -45,7 +45,24 @@ func wasResent(ctx context.Context, rt *client.Runtime, group string, letter *re
 	if letter.id() == "" {
 		return false, nil
 	}
-	copies, err := lookUp(ctx, rt, letter.broker, letter.addr, wire.RetryTopic(group), letter.id(), Period{From: time.UnixMilli(letter.StoreTime)})
+	topics := []string{wire.RetryTopic(group)}
+	if origin := letter.originTopic(); letter.popped() {
+		topics = append(topics, wire.PopRetryTopic(group, origin), wire.PopRetryTopicV2(group, origin))
+	}
+	for i, topic := range topics {
+		resent, err := hasResent(ctx, rt, topic, letter)
+		if i > 0 { // the permission for a group may not cover its topics for POP
+			err = unlessDenied(err)
+		}
+		if resent || err != nil {
+			return resent, err
+		}
+	}
+	return false, nil
+}
+
+func hasResent(ctx context.Context, rt *client.Runtime, topic string, letter *record) (bool, error) {
+	copies, err := lookUp(ctx, rt, letter.broker, letter.addr, topic, letter.id(), Period{From: time.UnixMilli(letter.StoreTime)})
 	if errors.Is(err, ErrTooMany) { // on some brokers all messages of a batch have the same id
 		err = nil
 	}

@@ -47,6 +47,21 @@ func (r *record) originID() string {
 	return cmp.Or(r.Properties.Text(wire.PropOriginMessageID), r.offsetID())
 }
 
+// originTopic returns the topic to which a retry or dead letter was first sent, or "".
+func (r *record) originTopic() string {
+	origin := r.Properties.Text(wire.PropRetryTopic)
+	if group, dead := strings.CutPrefix(r.destination(), wire.DLQPrefix); dead {
+		return wire.PopNormalTopic(group, origin)
+	}
+	if wire.IsRetryTopic(r.destination()) {
+		return origin
+	}
+	return ""
+}
+
+// popped reports whether r is a copy of a message that was received with POP.
+func (r *record) popped() bool { return r.Properties.Text(wire.PropFirstPopTime) != "" }
+
 // compare orders records by the time at which they were stored.
 func (r *record) compare(o *record) int {
 	return cmp.Or(cmp.Compare(r.StoreTime, o.StoreTime), strings.Compare(r.broker, o.broker), cmp.Compare(r.PhyOffset, o.PhyOffset))
@@ -57,11 +72,8 @@ func (r *record) compare(o *record) int {
 func (a *Client) view(r *record) *rocketmq.MessageView {
 	rt := a.h.Runtime
 	m := &rocketmq.MessageView{Offset: r.QueueOffset, Queue: queueOf(rt, wire.MessageQueue{Topic: string(r.Topic), Broker: r.broker, QueueID: r.QueueID})}
-	earlier := view.Message(m, &r.Record, new([]byte), new([]string))
-	m.Topic = rt.Unwrap(r.destination())
-	if earlier.RetryTopic != "" && (wire.IsRetryTopic(m.Topic) || wire.IsDLQTopic(m.Topic)) {
-		m.Topic = rt.Unwrap(earlier.RetryTopic)
-	}
+	view.Message(m, &r.Record, new([]byte), new([]string))
+	m.Topic = rt.Unwrap(cmp.Or(r.originTopic(), r.destination()))
 	if body, err := a.inflater.Inflate(r.Body, r.SysFlag); err == nil {
 		m.Body = body
 	} else {
@@ -200,7 +212,7 @@ func (a *Client) find(ctx context.Context, topic, id string) (*record, error) {
 }
 
 func (r *record) belongsTo(topic string) bool {
-	return topic == string(r.Topic) || topic == r.destination() || topic == r.Properties.Text(wire.PropRetryTopic)
+	return topic == string(r.Topic) || topic == r.destination() || topic == r.originTopic()
 }
 
 // findAt searches one server. Both kinds of id look alike, so it tries both.

@@ -15,7 +15,7 @@ import (
 )
 
 // Dead letters are ordinary messages of the topic %DLQ%group. To resend one it is
-// copied to %RETRY%group, which only this group consumes, with a new count of
+// copied to a retry topic, which only this group consumes, with a new count of
 // attempts. The dead letter itself stays until its log file is deleted.
 
 // resendLimit is the maximum number of retries to send with a copy. Without it,
@@ -48,6 +48,10 @@ type ResendResult struct {
 // Stop a group of ordered consumers first: while a member holds a lock, Apache's
 // brokers of 5.x move resent messages straight back to the dead letters. Resend
 // detects this and returns an error.
+//
+// Messages that were received with POP, as by consumer.Simple, usually go to the topic
+// %RETRY%group_topic. Access control takes group_topic for the name of a group. So do
+// Apache's brokers, which create such a group, or need it to exist.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
 	rt, r, err := a.topicRoute(ctx, wire.DLQTopic(group))
 	if errors.Is(err, rocketmq.ErrTopicNotFound) {
@@ -192,18 +196,23 @@ var notCopied = []string{
 	wire.PropOriginMessageID, wire.PropDelay, wire.PropReconsumeTime, wire.PropMaxReconsumeTimes, wire.PropTranMsg, wire.PropRealTopic,
 	wire.PropRealQueueID, wire.PropWait, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion, wire.PropTraceOn,
 	wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs, wire.PropTimerEnqueueMs,
-	wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel,
+	wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel, wire.PropRetryTopic,
 }
 
 // send copies a dead letter to the retry topic on the same broker.
 func (s *resending) send(ctx context.Context, rec *record) error {
 	where := fmt.Sprintf("dead letter at offset %d", rec.QueueOffset)
-	topic := rec.Properties.Text(wire.PropRetryTopic)
+	topic := rec.originTopic()
 	if topic == "" || strings.HasPrefix(topic, wire.RetryPrefix) {
 		return fmt.Errorf("%s: %w", where, errNoOrigin)
 	}
+	to, err := s.retryTopic(ctx, rec)
+	if err != nil {
+		return fmt.Errorf("%s: %w", where, err)
+	}
 	origin := rec.originID()
 	p := rec.Properties.Without(nil, notCopied...)
+	p = wire.AppendProperty(p, wire.PropRetryTopic, topic)
 	p = wire.AppendProperty(p, wire.PropOriginMessageID, origin)
 	p = wire.AppendProperty(p, wire.PropWait, "true") // check reads it
 	flag := rec.SysFlag & wire.SysCompressed
@@ -212,14 +221,14 @@ func (s *resending) send(ctx context.Context, rec *record) error {
 	}
 	var res wire.SendResponse
 	f, err := request(ctx, s.rt, rec.addr, &wire.Command{Code: wire.ReqSendMessageV2, Body: rec.Body, Ext: &wire.SendRequest{
-		Group: []byte(wire.GroupInnerProd), Topic: []byte(wire.RetryTopic(s.group)), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
+		Group: []byte(wire.GroupInnerProd), Topic: []byte(to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
 		SysFlag: flag, BornTime: rec.BornTime, Flag: rec.Flag, Properties: p, MaxReconsumeTimes: resendLimit,
 	}})
 	if err == nil {
 		err = res.DecodeExt(f)
 	}
 	if err == nil {
-		err = s.check(ctx, rec.addr, string(res.OffsetMsgID))
+		err = s.check(ctx, rec.addr, to, string(res.OffsetMsgID))
 	} else if errors.Is(err, rocketmq.ErrNotDurable) {
 		err = nil // it is stored
 	}
@@ -233,13 +242,31 @@ func (s *resending) send(ctx context.Context, rec *record) error {
 	return nil
 }
 
+// retryTopic returns the topic in which the group looks for a retry of a dead letter. Consumers
+// that use POP have one for each topic, whose name depends on the broker's configuration.
+func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error) {
+	plain := wire.RetryTopic(s.group)
+	if !rec.popped() {
+		return plain, nil
+	}
+	members, err := connectionsAt(ctx, s.rt, rec.addr, s.group)
+	if _, subscribed := members.Subscriptions[plain]; subscribed || err != nil { // it has stopped using POP
+		return plain, err
+	}
+	v2 := wire.PopRetryTopicV2(s.group, rec.originTopic())
+	if _, found, err := topicAt(ctx, s.rt, rec.addr, v2); found || err != nil {
+		return v2, err
+	}
+	return wire.PopRetryTopic(s.group, rec.originTopic()), nil
+}
+
 // check returns an error if the broker moved the copy to the dead letters.
-func (s *resending) check(ctx context.Context, addr, id string) error {
+func (s *resending) check(ctx context.Context, addr, topic, id string) error {
 	_, phy, err := wire.ParseOffsetMsgID(id)
 	if err != nil {
 		return err
 	}
-	f, err := request(ctx, s.rt, addr, &wire.Command{Code: wire.ReqViewMessageByID, Ext: &wire.ViewMessageRequest{Offset: phy, Topic: wire.RetryTopic(s.group)}})
+	f, err := request(ctx, s.rt, addr, &wire.Command{Code: wire.ReqViewMessageByID, Ext: &wire.ViewMessageRequest{Offset: phy, Topic: topic}})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"strings"
+
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -21,6 +23,13 @@ import (
 func (op *sendOp) retry(t *topics.Topic) bool {
 	b := op.b
 	group := wire.GroupOfRetryTopic(t.Name)
+	again := op.req.ReconsumeTimes == 0 && op.req.MaxReconsumeTimes > 0
+	if again { // it may go to a retry topic of POP, %RETRY%group_topic
+		origin := op.req.Properties.Text(wire.PropRetryTopic)
+		if owner, ok := strings.CutSuffix(group, "_"+origin); ok && b.groups.Lookup(owner) != nil {
+			group = owner
+		}
+	}
 	g, created := b.groups.Get([]byte(group))
 	if created {
 		b.groupCreated(group)
@@ -32,7 +41,6 @@ func (op *sendOp) retry(t *topics.Topic) bool {
 	if op.req.MaxReconsumeTimes > 0 {
 		limit = op.req.MaxReconsumeTimes
 	}
-	again := op.req.ReconsumeTimes == 0 && op.req.MaxReconsumeTimes > 0
 	if op.req.ReconsumeTimes > limit || b.locks.Locked(group) && !again {
 		letters := b.deadLetters(group)
 		op.msg.Topic, op.msg.QueueID = []byte(letters.Name), 0

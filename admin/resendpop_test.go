@@ -1,0 +1,75 @@
+package admin_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
+)
+
+// receiveAll returns what a consumer receives in two minutes.
+func (e *env) receiveAll(c *consumer.Simple, ack bool) (got []*consumer.Received) {
+	ctx, cancel := context.WithTimeout(e.ctx, 2*time.Minute)
+	defer cancel()
+	for ctx.Err() == nil {
+		msgs, _ := c.Receive(ctx, 1, 10*time.Second)
+		if got = append(got, msgs...); ack {
+			require.NoError(e.t, c.AckAll(e.ctx, msgs...))
+		}
+	}
+	return got
+}
+
+// poppedDeadLetter makes the group billing give up on a message.
+func (e *env) poppedDeadLetter(maxRetries, maxAttempts int) *consumer.Simple {
+	require.NoError(e.t, e.a.SetGroup(e.ctx, admin.GroupConfig{Name: "billing", MaxRetries: &maxRetries}))
+	c := must(consumer.NewSimple(e.client(), "billing", consumer.FromTopic("orders", selector.All()),
+		consumer.StartFrom(rocketmq.Latest()), consumer.WithMaxAttempts(maxAttempts)))
+	e.receiveAll(c, false)
+	e.sendEvery(0, 1)
+	require.NotEmpty(e.t, e.receiveAll(c, false))
+	return c
+}
+
+func TestResendPopped(t *testing.T) {
+	for name, limit := range map[string]struct{ retries, attempts int }{
+		"consumer gave up": {16, 2}, "broker gave up": {1, 16}, "never retried": {0, 16},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T, e *env) {
+				c := e.poppedDeadLetter(limit.retries, limit.attempts)
+				groups := must(e.a.Groups(e.ctx))
+				_, err := e.a.Resend(e.ctx, "billing")
+				require.NoError(t, err)
+				got := e.receiveAll(c, true)
+				require.Len(t, got, 1)
+				require.Equal(t, "orders", got[0].Topic)
+				require.Equal(t, 1, got[0].Attempt)
+
+				letter := must(all(e.a.DeadLetters(e.ctx, "billing", admin.Range{})))[0]
+				require.Equal(t, "orders", letter.Topic)
+				require.True(t, letter.Resent)
+				require.Equal(t, admin.StatePassed, must(e.a.History(e.ctx, "orders", letter.OffsetID)).Groups[0].State)
+				require.Equal(t, groups, must(e.a.Groups(e.ctx)))
+			})
+		})
+	}
+}
+
+func TestResendPoppedToPushConsumer(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		require.NoError(t, e.poppedDeadLetter(16, 2).Close(e.ctx))
+		got := make(chan string, 10)
+		e.consume("billing", selector.All(), func(m *rocketmq.MessageView) error { got <- m.Topic; return nil })
+		require.NoError(t, errOf(e.a.Resend(e.ctx, "billing")))
+		time.Sleep(time.Minute)
+		require.Len(t, got, 1)
+		require.Equal(t, "orders", <-got)
+	})
+}
