@@ -13,7 +13,10 @@ import (
 
 // GroupLag says how far a consumer group is behind. Consumers commit their offsets every few
 // seconds, so they may be a little further. Brokers know nothing about the progress of
-// broadcasting consumers.
+// broadcasting consumers, or of those that have never committed an offset.
+//
+// Retries count once they are due. Messages received with POP do not count while they are
+// invisible. Apache's brokers also count messages that have expired.
 type GroupLag struct {
 	Group  string
 	Rate   float64    // messages delivered per second, recently

@@ -50,7 +50,11 @@ type failure struct {
 // failureOf describes a failed message by the properties of its copy.
 func (b *core) failureOf(p wire.Properties, group string, dead bool) failure {
 	name, _ := p.Lookup(wire.PropRetryTopic)
-	return failure{b.topics.Get(name), group, dead}
+	t := b.topics.Get(name)
+	if t != nil && t.Retry {
+		t = b.topics.Lookup(wire.PopNormalTopic(group, t.Name))
+	}
+	return failure{t, group, dead}
 }
 
 // countFailure is called when the copy of a failed message has been stored.

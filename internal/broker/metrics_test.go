@@ -207,3 +207,17 @@ func BenchmarkScrape(b *testing.B) {
 		require.NoError(b, br.writeMetrics(b.Context(), io.Discard))
 	}
 }
+
+func TestMetricsOfDeadLetters(t *testing.T) {
+	c := clock.NewManual(testStart)
+	b := startBroker(t, withManualTime(c), withMetrics)
+	p, popper := dial(t, b), dialPop(t, b, "POP", "T")
+	p.send(b, "T", 0, "x")
+	require.Len(t, popper.pop(), 1)
+	advance(t, b, c, 2*time.Minute)
+	rec := p.pulled("POP", wire.PopRetryTopic("POP", "T"), 0)
+	p.sendBack(&rec, "POP", func(h *wire.SendBackRequest) { h.DelayLevel = -1 })
+	b.offsets.Commit([]byte("POP"), []byte("%DLQ%POP"), 0, 0) // as when dead letters are resent
+	require.NotRegexp(t, `rocketmq_consumer_lag_messages.*%DLQ%`, metricsOf(t, b))
+	requireMetrics(t, b, map[string]int{"rocketmq_send_to_dlq_messages_total consumer_group=POP topic=T": 1})
+}

@@ -47,9 +47,12 @@ func (s *scrape) backlogs() {
 	lag, inflight, ready, lagAge, readyAge := sums{}, sums{}, sums{}, sums{}, sums{}
 	for _, group := range b.groups.Names() {
 		_, broadcasting, online := b.clients.Find([]byte(group), nil)
-		for _, name := range b.stillConsumed(group, b.offsets.Topics(group)) {
+		for _, name := range b.lagTopics(group) {
 			t := b.topics.Lookup(name)
 			if t == nil || broadcasting { // its members have the offsets
+				continue
+			}
+			if !online && name == wire.DLQTopic(group) { // the offset says how far they were resent
 				continue
 			}
 			l := groupLabels(t, group) + prom.Flag("is_retry", t.Retry)

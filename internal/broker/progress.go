@@ -15,7 +15,8 @@ import (
 //
 // Answers: 0; 1 malformed; 17 303: no such topic.
 //
-// Unlike Apache: all three describe the queues that can be read; 317 has pull offsets.
+// Unlike Apache: all three describe the queues that can be read; 317 has pull offsets. Expired
+// messages do not count as lag, and retries count before the group has an offset for them.
 
 func (b *Broker) handleConsumeStats(r *remoting.Request) {
 	var req wire.ConsumeStatsRequest
@@ -23,8 +24,12 @@ func (b *Broker) handleConsumeStats(r *remoting.Request) {
 		return
 	}
 	names := strings.FieldsFunc(req.TopicList, func(c rune) bool { return c == ';' })
-	if len(names) == 0 {
-		names = b.stillConsumed(req.Group, b.topicsOf(req.Group, req.Topic))
+	switch {
+	case len(names) > 0:
+	case req.Topic != "":
+		names = b.stillConsumed(req.Group, []string{req.Topic})
+	default:
+		names = b.lagTopics(req.Group)
 	}
 	body := b.consumeStats(req.Group, names...)
 	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
@@ -39,7 +44,7 @@ func (b *Broker) handleBrokerConsumeStats(r *remoting.Request) {
 	size := 0 // an estimate, because growing a buffer of megabytes is slow
 	for _, group := range b.groups.Names() {
 		var list []wire.ConsumeStats
-		for _, name := range b.stillConsumed(group, b.offsets.Topics(group)) {
+		for _, name := range b.lagTopics(group) {
 			if t := b.topics.Lookup(name); t == nil || req.Ordered && !t.Order {
 				continue
 			}
@@ -63,6 +68,16 @@ func (b *Broker) topicsOf(group, named string) []string {
 		return []string{named}
 	}
 	return b.offsets.Topics(group)
+}
+
+// lagTopics returns the topics in which a group can be behind. Retries wait for it even if it has
+// no offset for them yet.
+func (b *Broker) lagTopics(group string) []string {
+	names := b.offsets.Topics(group)
+	if retry := wire.RetryTopic(group); !slices.Contains(names, retry) && b.store.MaxOffset(retry, 0) > 0 {
+		names = append(names, retry)
+	}
+	return b.stillConsumed(group, names)
 }
 
 // stillConsumed removes the topics that the members of a group do not subscribe to. A group
@@ -95,7 +110,7 @@ func (b *Broker) consumeStats(group string, names ...string) wire.ConsumeStats {
 
 func (b *Broker) queueProgress(group, topic string, id int32) wire.OffsetWrapper {
 	off, _ := b.offsets.Offset([]byte(group), []byte(topic), id)
-	off = max(off, 0)
+	off = max(off, b.store.MinOffset(topic, id))
 	return wire.OffsetWrapper{
 		BrokerOffset: b.store.MaxOffset(topic, id), ConsumerOffset: off,
 		PullOffset:    max(b.offsets.PullOffset([]byte(group), []byte(topic), id), off),
