@@ -155,6 +155,8 @@ func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {
 
 // DeleteGroup deletes a consumer group with its offsets, retries and dead letters. It fails
 // while members are online, because they would create the group again.
+//
+// Retries that are not due yet remain. A new group with the same name receives them.
 func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 	rt, brokers, err := a.groupBrokers(ctx, name)
 	if err != nil {

@@ -114,6 +114,9 @@ func putTopic(ctx context.Context, rt *client.Runtime, addr string, cfg wire.Top
 // DeleteTopic deletes a topic with its messages and offsets. If a broker fails, the name
 // servers keep the topic's route, so that the call can be repeated. A broker that is not
 // registered at the time still has the topic when it returns.
+//
+// Stop its consumers before you create the topic again. They may keep their old offsets, and
+// would then skip new messages.
 func (a *Client) DeleteTopic(ctx context.Context, name string) error {
 	rt, r, err := a.topicRoute(ctx, name)
 	if err != nil {

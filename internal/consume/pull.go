@@ -240,7 +240,7 @@ func (q *queue) skipLocked(next int64) {
 // answeredLocked notes what every successful answer says.
 func (q *queue) answeredLocked(h *wire.PullResponse) {
 	q.lastPull, q.lastErr, q.failures, q.unmoved = time.Now(), nil, 0, false
-	q.source, q.max = h.SuggestBrokerID, h.MaxOffset
+	q.source, q.max, q.deleted = h.SuggestBrokerID, h.MaxOffset, false
 	if q.source != client.MasterID && q.lastPull.Before(q.noReplica) {
 		q.source = client.MasterID
 	}
@@ -311,6 +311,9 @@ func (q *queue) pulledOutside(h *wire.PullResponse, reset bool) {
 		q.pullFailed(outside, 0)
 		return
 	}
+	if q.deleted && !reset { // the topic was created again, so all of its messages are new
+		h.NextOffset = h.MinOffset
+	}
 	q.answeredLocked(h)
 	q.trimLocked()
 	// Within one queue the offset only grows, see raiseSent.
@@ -350,7 +353,12 @@ func (q *queue) pullRefused(f *wire.Frame) {
 		q.c.heartbeatSoon() // the broker has not had the latest one
 	case wire.RespServiceNotAvailable:
 		q.c.cfg.Runtime.NotServing(q.address())
-	case wire.RespTopicNotExist, wire.RespNotLeaderForQueue:
+	case wire.RespTopicNotExist:
+		q.mu.Lock()
+		q.deleted = q.deleted || !q.replica
+		q.mu.Unlock()
+		q.c.rebalanceSoon()
+	case wire.RespNotLeaderForQueue:
 		q.c.rebalanceSoon()
 	}
 	q.pullFailed(err, 0)

@@ -66,6 +66,7 @@ type queue struct {
 	failures  int    // of pulls, in a row
 	empties   int    // answers in a row that came at once and brought nothing
 	unmoved   bool   // the last answer moved the offset to where it was
+	deleted   bool   // since the last answer, the master has said that the topic does not exist
 	sentAt    time.Time
 
 	movedAt   time.Time // when the servers of a broker with replicas changed last

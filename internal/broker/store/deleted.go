@@ -89,6 +89,13 @@ func (g *tombstones) add(topic string, phy, begin int64) error {
 	return err
 }
 
+// position returns where the log ended when a topic was last deleted, or 0.
+func (g *tombstones) position(topic []byte) int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.m[string(topic)]
+}
+
 // truncate adjusts the positions to a log that now ends at end, since later records
 // are new. It is called before the first append.
 func (g *tombstones) truncate(end int64) error {

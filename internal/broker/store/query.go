@@ -50,7 +50,7 @@ func (s *Store) Query(dst []byte, q QueryRequest) ([]byte, QueryResult) {
 	indexPhy, indexTime, _ := x.End()
 	var (
 		log   = logReader{log: s.log}
-		begin = s.log.begin()
+		begin = max(s.log.begin(), s.tombstones.position(q.Topic))
 		rec   wire.Record
 		units []cq.Unit // matching records, newest first
 		total int

@@ -1,0 +1,41 @@
+package admin_test
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/selector"
+)
+
+func (e *env) recreateTopic() {
+	require.NoError(e.t, e.a.DeleteTopic(e.ctx, "orders"))
+	time.Sleep(7 * time.Second)
+	require.NoError(e.t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: "orders", Queues: 2}))
+}
+
+func TestSearchInRecreatedTopic(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		old := e.sendEvery(time.Second, 4)[0]
+		e.recreateTopic()
+		e.sendEvery(time.Second, 2)
+		require.Equal(t, "0 1", bodies(must(e.a.MessagesByKey(e.ctx, "orders", "k", admin.Period{}))))
+		require.ErrorIs(t, errOf(e.a.MessageByID(e.ctx, "orders", old.MessageID)), rocketmq.ErrNotFound)
+	})
+}
+
+func TestConsumerOfRecreatedTopic(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		var got atomic.Int32
+		e.consume("billing", selector.All(), func(*rocketmq.MessageView) error { got.Add(1); return nil })
+		e.sendEvery(time.Second, 40)
+		e.recreateTopic()
+		e.sendEvery(0, 8)
+		time.Sleep(2 * time.Minute)
+		require.EqualValues(t, 48, got.Load())
+	})
+}
