@@ -18,7 +18,7 @@ import (
 type History struct {
 	Message *rocketmq.MessageView
 	Events  []Event      // oldest first, by the clocks of the machines involved
-	Groups  []GroupState // of the groups that consume the topic, sorted by name
+	Groups  []GroupState // of the groups that consume the topic, sorted by name; none if it was recalled or rolled back
 	Traced  bool         // at least one consumer has recorded a delivery
 }
 
@@ -43,6 +43,7 @@ const (
 	EventPrepared       EventKind = "prepared" // stored as the half message of a transaction
 	EventRolledBack     EventKind = "rolled back"
 	EventDelayed        EventKind = "delayed"
+	EventRecalled       EventKind = "recalled"
 	EventStored         EventKind = "stored" // visible to consumers
 	EventResent         EventKind = "resent"
 	EventRetried        EventKind = "retried" // visible to the group again
@@ -53,10 +54,13 @@ const (
 	EventDeadLettered   EventKind = "dead-lettered"
 )
 
+// withdraws reports whether e keeps a message from being delivered.
+func (e Event) withdraws() bool { return e.Kind == EventRecalled || e.Kind == EventRolledBack }
+
 // compare orders events by time. Within a millisecond, causes come before their effects.
 func (e Event) compare(o Event) int {
 	order := []EventKind{
-		EventSent, EventPrepared, EventRolledBack, EventDelayed, EventStored, EventResent, EventRetried,
+		EventSent, EventPrepared, EventRolledBack, EventDelayed, EventRecalled, EventStored, EventResent, EventRetried,
 		EventDelivered, EventSucceeded, EventFailed, EventRetryScheduled, EventDeadLettered,
 	}
 	return cmp.Or(e.Time.Compare(o.Time), cmp.Compare(e.Attempt, o.Attempt), slices.Index(order, e.Kind)-slices.Index(order, o.Kind))
@@ -76,10 +80,12 @@ const (
 	StateWaiting  State = "waiting"  // not delivered yet, or the offset is not committed yet
 	StateConsumed State = "consumed" // a trace says that a handler has succeeded
 	// StatePassed means that the group's offset is beyond the message, and there is no retry. The
-	// group has consumed it, unless its filter or a change of offsets has skipped it.
+	// group has consumed it, unless its filter or a change of offsets has skipped it. With POP,
+	// it may not be acknowledged yet.
 	StatePassed   State = "passed"
 	StateRetrying State = "retrying"
 	StateDead     State = "dead"
+	StateUnknown  State = "unknown" // the group uses broadcasting, so brokers do not have its offsets
 )
 
 // History returns what has happened to the message that [Client.MessageByID] finds.
@@ -131,6 +137,9 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 	}
 	slices.SortStableFunc(h.Events, Event.compare)
 	h.Traced = slices.ContainsFunc(traced, func(e Event) bool { return e.Group != "" })
+	if newest[""].waiting() && slices.ContainsFunc(h.Events, Event.withdraws) {
+		groups = nil
+	}
 	h.Groups, err = collect(ctx, groups, func(ctx context.Context, group string) ([]GroupState, error) {
 		state, err := stateOf(ctx, rt, group, cmp.Or(newest[group], newest[""]), h.Events)
 		if err != nil {
@@ -154,6 +163,8 @@ func (r *record) event(group string) Event {
 	switch {
 	case string(r.Topic) == wire.TopicHalf:
 		e.Kind = EventPrepared
+	case r.waiting() && r.Properties.Text(wire.PropTimerDelUniqKey) != "":
+		e.Kind = EventRecalled
 	case group == "" && r.waiting():
 		e.Kind = EventDelayed
 	case group == "":
@@ -188,7 +199,14 @@ func stateOf(ctx context.Context, rt *client.Runtime, group string, r *record, e
 	if state == StateConsumed || r.waiting() {
 		return state, nil
 	}
-	offset, _, err := offsetAt(ctx, rt, r.addr, rt.Wrap(group), string(r.Topic), r.QueueID)
+	offset, found, err := offsetAt(ctx, rt, r.addr, rt.Wrap(group), string(r.Topic), r.QueueID)
+	if !found && err == nil {
+		members, err := connectionsAt(ctx, rt, r.addr, group)
+		if members.Model == wire.Broadcasting {
+			state = StateUnknown
+		}
+		return state, unlessDenied(err)
+	}
 	if offset > r.QueueOffset {
 		state = StatePassed
 	}

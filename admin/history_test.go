@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -70,5 +71,27 @@ func TestHistory(t *testing.T) {
 		require.Equal(t, member, failed.By)
 		require.True(t, h.Traced)
 		require.Equal(t, h.Events, must(e.a.History(e.ctx, "", letter.OffsetID)).Events)
+	})
+}
+
+func TestHistoryOfRecalledMessage(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.consume("billing", selector.All(), accept)
+		p := must(producer.New(e.cl))
+		sent := must(p.Send(e.ctx, &rocketmq.Message{Topic: "orders", Body: []byte("x"), Delay: rocketmq.DelayFor(time.Minute)}))
+		must(p.Recall(e.ctx, "orders", sent.RecallHandle))
+		time.Sleep(2 * time.Minute)
+		h := must(e.a.History(e.ctx, "orders", sent.MessageID))
+		require.Equal(t, "sent, delayed, recalled", story(h, ""))
+		require.Empty(t, h.Groups)
+	})
+}
+
+func TestHistoryWithBroadcasting(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.consume("cache", selector.All(), accept, consumer.Broadcast(consumer.MemoryOffsets()))
+		e.consume("traced", selector.All(), accept, consumer.Broadcast(consumer.MemoryOffsets()), consumer.WithTrace(""))
+		id := e.sendEvery(time.Minute, 1)[0].MessageID
+		require.Equal(t, "[{cache unknown} {traced consumed}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups))
 	})
 }

@@ -37,6 +37,8 @@ func lookOf(kind admin.EventKind) look {
 		return look{"Rolled back", "by", "cross", "bad"}
 	case admin.EventDelayed:
 		return look{"Delayed", "on", "clock", ""}
+	case admin.EventRecalled:
+		return look{"Recalled", "on", "cross", "bad"}
 	case admin.EventStored:
 		return look{"Stored", "on", "disk", "info"}
 	case admin.EventResent:
