@@ -55,7 +55,7 @@ type ResendResult struct {
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
 	rt, r, err := a.topicRoute(ctx, wire.DLQTopic(group))
 	if errors.Is(err, rocketmq.ErrTopicNotFound) {
-		return nil, notFound("group %s has no dead letters: %w", group, err)
+		return nil, notFound("group %s has no dead letters: %w", group, rocketmq.ErrTopicNotFound)
 	}
 	if err != nil {
 		return nil, err
