@@ -96,20 +96,22 @@ func TestQueriesGoToSlaves(t *testing.T) {
 }
 
 func TestRequestsTimeOutBeforeALongDeadline(t *testing.T) {
-	virtual(t, func(t *testing.T, e *env) {
-		e.On().Server("broker-b").Drop()
-		for name, do := range map[string]func(context.Context) error{
-			"Users":        func(ctx context.Context) error { return errOf(e.a.Users(ctx)) },
-			"BrokerConfig": func(ctx context.Context) error { return errOf(e.a.BrokerConfig(ctx, "broker-b")) },
-			"ResetOffset": func(ctx context.Context) error {
-				return errOf(e.a.ResetOffset(ctx, "g", "orders", rocketmq.Earliest()))
-			},
-		} {
-			ctx, cancel := context.WithTimeout(e.ctx, time.Minute)
-			began := time.Now()
-			assert.Error(t, do(ctx), name)
-			assert.Less(t, time.Since(began), 30*time.Second, name)
-			cancel()
-		}
-	})
+	for name, do := range map[string]func(context.Context, *admin.Client) error{
+		"Users":        func(ctx context.Context, a *admin.Client) error { return errOf(a.Users(ctx)) },
+		"BrokerConfig": func(ctx context.Context, a *admin.Client) error { return errOf(a.BrokerConfig(ctx, "broker-b")) },
+		"ResetOffset": func(ctx context.Context, a *admin.Client) error {
+			return errOf(a.ResetOffset(ctx, "g", "orders", rocketmq.Earliest()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T, e *env) {
+				e.On().Server("broker-b").Drop()
+				ctx, cancel := context.WithTimeout(e.ctx, time.Minute)
+				defer cancel()
+				began := time.Now()
+				require.Error(t, do(ctx, e.a))
+				require.Less(t, time.Since(began), 30*time.Second)
+			})
+		})
+	}
 }
