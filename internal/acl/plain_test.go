@@ -57,6 +57,7 @@ func TestTrustedAddresses(t *testing.T) {
 	}{
 		{nil, 10, "10.9.1.1", true, nil},
 		{Credentials{unnamedBroker, "its own"}, 103, "10.9.1.1", true, nil},
+		{Credentials{unnamedBroker, "a login"}, wire.ReqAuthGetUser, "10.9.1.1", false, errPassword},
 		{right, 10, "10.9.1.1", false, nil},
 		{wrong, 10, "10.9.1.1", false, errPassword},
 		{nil, 10, "10.8.0.1", false, errUnsigned},

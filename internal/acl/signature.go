@@ -71,7 +71,8 @@ var (
 // authenticate returns who has sent a request.
 func (e *Engine) authenticate(f *wire.Frame, from netip.Addr) (Caller, error) {
 	name := field(f, accessKeyField)
-	if (len(name) == 0 || string(name) == unnamedBroker) && e.trusts(from) {
+	login := f.Code == wire.ReqAuthGetUser // this is how a password is checked, so no address replaces it
+	if (len(name) == 0 || string(name) == unnamedBroker && !login) && e.trusts(from) {
 		return Caller{e.inner, from}, nil
 	}
 	if len(name) == 0 {
@@ -85,7 +86,7 @@ func (e *Engine) authenticate(f *wire.Frame, from netip.Addr) (Caller, error) {
 	u := cmp.Or(e.lookup(name), e.nobody)
 	proven := u.signed(f, order, signatureField) ||
 		f.Code == wire.ReqQueryMessage && u.signed(f, order, uniqueKeyField) ||
-		f.Code != wire.ReqAuthGetUser && contains(u.trusted, from) // that request is how a password is checked
+		!login && contains(u.trusted, from)
 	switch {
 	case u == e.nobody:
 		return Caller{}, errUnknown
