@@ -5,13 +5,13 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // rejectionLasts is how long the cluster gets no anonymous request after it has rejected one.
@@ -97,20 +97,26 @@ func (s *Server) login(ctx context.Context, v *visit) error {
 
 // checkCredentials returns nil if a server knows the user, even one without any permission.
 func checkCredentials(ctx context.Context, a *admin.Client, user string) error {
-	// For this request, our brokers check the password even if the account trusts our address.
-	if _, err := a.User(ctx, user); unauthenticated(err) && !partial(err) {
-		return errBadLogin
-	}
-	known := func(err error) bool {
-		denied, ok := errors.AsType[*rocketmq.AccessError](err)
-		return err == nil || ok && denied.Authenticated
-	}
 	servers, err := a.Cluster(ctx)
-	switch {
-	case known(err), slices.ContainsFunc(servers, func(s admin.Server) bool { return known(s.Err) }):
-		return nil
-	case unauthenticated(err):
+	for _, s := range servers {
+		if denied, ok := errors.AsType[*rocketmq.AccessError](s.Err); s.Err == nil || ok && denied.Authenticated {
+			if err = checkPassword(ctx, a, s.Addr, user); err == nil {
+				return nil
+			}
+		}
+	}
+	if err == nil || unauthenticated(err) {
 		return errBadLogin // the remark could tell whether the user exists
+	}
+	return err
+}
+
+// checkPassword makes the request for which our brokers need the password even if they trust our
+// address. Apache's may refuse it for other reasons.
+func checkPassword(ctx context.Context, a *admin.Client, addr, user string) error {
+	_, err := a.Do(ctx, addr, admin.Request{Code: wire.ReqAuthGetUser, Fields: map[string]string{"username": user}})
+	if _, answered := errors.AsType[*rocketmq.BrokerError](err); answered && !unauthenticated(err) {
+		return nil
 	}
 	return err
 }

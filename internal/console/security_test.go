@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/run"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -126,6 +127,22 @@ func TestWrongPasswords(t *testing.T) {
 	for i := 0; v.login(nobody).StatusCode != http.StatusTooManyRequests; i++ {
 		require.Less(t, i, 2*loginBurst)
 	}
+}
+
+// Other requests prove nothing, because an account may trust the console's address.
+func TestLoginNeedsThePasswordCheck(t *testing.T) {
+	c := testbroker.New(t, testbroker.Users(root))
+	c.On(testbroker.Op(wire.ReqAuthGetUser)).Disconnect()
+	require.Error(t, checkCredentials(t.Context(), admin.New(c.Client(t, root.Credentials())), root.Name))
+}
+
+func TestLoginWithoutMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Replicas(1), testbroker.Users(nobody))
+		require.NoError(t, c.WaitReplicated(t.Context()))
+		c.Kill("broker-a")
+		require.NoError(t, checkCredentials(t.Context(), admin.New(c.Client(t, nobody.Credentials())), nobody.Name))
+	})
 }
 
 func TestNoLoginWithoutAccessControl(t *testing.T) {
