@@ -137,6 +137,20 @@ func TestRecallCannotAddProperties(t *testing.T) {
 	require.Equal(t, wire.RespIllegalOperation, ann.call(wire.ReqRecallMessage, h, nil).Code)
 }
 
+func TestPopDoesNotReadRetriesOfAnotherGroup(t *testing.T) {
+	b, root, ann := startGuarded(t, func(c *Config) { c.RetryTopicV2 = true })
+	require.NoError(t, b.CreateTopic(t.Context(), "Mine", 1))
+	theirs := wire.RetryTopic("G_Mine")
+	root.send(b, theirs, 0, "secret")
+	require.Empty(t, ann.call(wire.ReqPeekMessage, &wire.PeekRequest{Group: "G", Topic: "Mine", QueueID: wire.AnyQueue, MaxMsgs: 1}, nil).Body)
+	for range 20 { // each request reads one of the two retry topics
+		require.Empty(t, (&popPeer{ann, "G", "Mine"}).pop())
+	}
+	handle := wire.PopHandle{Retry: wire.PopRetryV1, Broker: "broker-a"}
+	change := wire.ExtFields{"consumerGroup": "G", "topic": theirs, "queueId": "0", "offset": "0", "invisibleTime": "0", "extraInfo": handle.String()}
+	require.Equal(t, wire.RespNoPermission, ann.call(wire.ReqChangeMessageInvisibletime, change, nil).Code, "it could become a dead letter of G")
+}
+
 func TestAccountRequests(t *testing.T) {
 	b, root, _ := startGuarded(t)
 	bob := dialAs(t, b, "bob")

@@ -2,6 +2,7 @@ package pop
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/retry"
@@ -135,4 +136,12 @@ func (s *Service) retryTopic(group, topic string) string {
 		}
 	}
 	return name
+}
+
+// foreign reports whether what looks like an old retry topic of a group, %RETRY%group_topic, is
+// that of another group named group_topic. Without RetryV2 the two have to share it.
+func (s *Service) foreign(group, topic string) bool {
+	owner, retry := strings.CutPrefix(topic, wire.RetryPrefix)
+	rest, similar := strings.CutPrefix(owner, group)
+	return s.cfg.RetryV2 && retry && similar && strings.HasPrefix(rest, "_") && s.cfg.Groups.Lookup(owner) != nil
 }

@@ -11,8 +11,8 @@ import (
 // now on. Fields read: all of wire.AckRequest.
 //
 // Answers: 0 with the parts of the message's new handle; 1 malformed, not stored; 13
-// queue out of range, no revive queue; 17 no topic; 29 time out of range; 208 offset
-// outside of the queue.
+// queue out of range, no revive queue; 16 another group's retry topic; 17 no topic; 29
+// time out of range; 208 offset outside of the queue.
 //
 // The message gets a checkpoint of its own, and is then acknowledged in the old one.
 // The new checkpoint always has a different pop time, because that is what
@@ -31,6 +31,9 @@ func (s *Service) HandleChange(r *remoting.Request) {
 	}
 	if code == 0 && (req.InvisibleMillis < 0 || req.InvisibleMillis > maxInvisible) {
 		code, remark = wire.RespInvalidParameter, "invisible time "+strconv.FormatInt(req.InvisibleMillis, 10)+" ms: it must be from 0 to 3 days"
+	}
+	if s.foreign(req.Group, req.Topic) {
+		code, remark = wire.RespNoPermission, "topic "+req.Topic+" belongs to another group"
 	}
 	if code != 0 {
 		r.Reply(code, remark, nil, nil)

@@ -78,7 +78,9 @@ type peek struct {
 
 func (p *peek) retries(group, topic string) {
 	for _, name := range retryTopics(group, topic) {
-		p.topic(p.s.cfg.Topics.Lookup(name), 0)
+		if !p.s.foreign(group, name) {
+			p.topic(p.s.cfg.Topics.Lookup(name), 0)
+		}
 	}
 }
 

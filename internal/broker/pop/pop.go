@@ -216,7 +216,9 @@ func (op *popOp) readRetries(random uint32) {
 
 func (op *popOp) readRetry(retry byte, between byte, random uint32) {
 	op.retry = appendRetryTopic(op.retry[:0], op.group.Name, op.topic.Name, between)
-	op.readTopic(op.s.cfg.Topics.Get(op.retry), op.retry, retry, random)
+	if t := op.s.cfg.Topics.Get(op.retry); t != nil && !op.s.foreign(op.group.Name, t.Name) {
+		op.readTopic(t, op.retry, retry, random)
+	}
 }
 
 func appendRetryTopic(b []byte, group, topic string, between byte) []byte {

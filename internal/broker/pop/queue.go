@@ -8,7 +8,7 @@ import (
 
 // readTopic pops from all queues of a topic, starting with any of them.
 func (op *popOp) readTopic(t *topics.Topic, name []byte, retry byte, first uint32) {
-	if t == nil || t.ReadQueues <= 0 {
+	if t.ReadQueues <= 0 {
 		return
 	}
 	n := uint32(t.ReadQueues)

@@ -132,7 +132,7 @@ func (s *Service) mayHaveMessages(w request) bool {
 		return false
 	}
 	for _, name := range retryTopics(w.Group, w.Topic) {
-		if r := s.cfg.Topics.Lookup(name); r != nil && s.queuesMayHave(w, name, 0, r.ReadQueues) {
+		if r := s.cfg.Topics.Lookup(name); r != nil && !s.foreign(w.Group, name) && s.queuesMayHave(w, name, 0, r.ReadQueues) {
 			return true
 		}
 	}
