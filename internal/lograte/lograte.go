@@ -30,7 +30,7 @@ const (
 // level, message, and attributes bound with [slog.Logger.With]. The first one
 // is written at once; those that follow within the interval are only counted,
 // and the next line that is written has their number as "suppressed". If none
-// follows, a line of its own says how many were suppressed.
+// follows, a line of its own says how many were suppressed. Very long values are cut.
 type Handler struct {
 	next  slog.Handler
 	min   slog.Level
@@ -89,8 +89,8 @@ func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 	if !ok {
 		return nil
 	}
+	r = shortened(r)
 	if suppressed > 0 {
-		r = r.Clone()
 		r.AddAttrs(slog.Int("suppressed", suppressed))
 	}
 	return h.next.Handle(ctx, r)
@@ -100,8 +100,9 @@ func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 func (h *Handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	var b strings.Builder
 	b.WriteString(h.bound)
-	for _, a := range attrs {
-		b.WriteString("\x00" + a.String())
+	for i, a := range attrs {
+		attrs[i] = cut(a)
+		b.WriteString("\x00" + attrs[i].String())
 	}
 	return &Handler{h.next.WithAttrs(attrs), h.min, h.from, b.String(), h.limiter}
 }

@@ -200,3 +200,13 @@ func TestEverNewAttributesDoNotFloodTheLog(t *testing.T) {
 		require.Len(t, out.take(), maxKinds+1)
 	})
 }
+
+func TestLongValuesAreCut(t *testing.T) {
+	log, h, out := newLogger(slog.LevelInfo)
+	defer h.Close()
+	long := strings.Repeat("x", 1<<20)
+	log.With("group", long).Warn("refused", "client", long, "err", errors.New(long), "code", 1)
+	line := out.take()[0]
+	require.Less(t, len(line), 64<<10)
+	require.True(t, strings.HasSuffix(line, "x... code=1"))
+}
