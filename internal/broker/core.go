@@ -131,6 +131,7 @@ func (b *core) runPeriodicTasks(ctx context.Context, tick clock.Ticker) {
 		if now.Sub(expire) >= 10*time.Second {
 			expire = now
 			b.expireClients()
+			b.locks.Expire()
 			pruner.prune(b)
 		}
 	}

@@ -6,6 +6,7 @@ package locks
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -73,6 +74,19 @@ func (t *Table) Unlock(group, client string, queues []wire.MessageQueue) {
 	}
 	if len(held) == 0 {
 		delete(t.groups, group)
+	}
+}
+
+// Expire frees the memory of locks that were not renewed.
+func (t *Table) Expire() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.clock.Now()
+	for group, held := range t.groups {
+		maps.DeleteFunc(held, func(_ wire.MessageQueue, l lock) bool { return now.Sub(l.at) > Lifetime })
+		if len(held) == 0 {
+			delete(t.groups, group)
+		}
 	}
 }
 
