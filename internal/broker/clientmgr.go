@@ -2,6 +2,8 @@ package broker
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
@@ -25,11 +27,7 @@ import (
 func (b *Broker) handleHeartbeat(r *remoting.Request) {
 	f := r.Frame()
 	hb, err := wire.DecodeHeartbeat(f.Body)
-	if malformed(r, err) {
-		return
-	}
-	if hb.ClientID == "" {
-		r.Reply(wire.RespSystemError, "heartbeat has no clientID", nil, nil)
+	if malformed(r, err) || malformed(r, checkNames(&hb)) {
 		return
 	}
 	c := clients.Client{ID: hb.ClientID, User: acl.UserOf(f), Conn: r.Conn(), Language: f.Language, Version: f.Version}
@@ -39,7 +37,9 @@ func (b *Broker) handleHeartbeat(r *remoting.Request) {
 		changed, unlisted = changed || ch, unlisted || un
 	}
 	for _, group := range hb.Producers {
-		b.clients.Producer(group, c)
+		if malformed(r, b.clients.Producer(group, c)) {
+			return
+		}
 		b.trans.Joined(group)
 	}
 	resp := &wire.HeartbeatResponse{V2: true, SubChanged: changed || !hb.WithoutSub}
@@ -50,6 +50,19 @@ func (b *Broker) handleHeartbeat(r *remoting.Request) {
 		}
 	}
 	r.Reply(wire.RespSuccess, "", resp, nil)
+}
+
+// checkNames checks the names that the broker keeps although they need no permission.
+func checkNames(hb *wire.Heartbeat) error {
+	const limit = 1024
+	tooLong := func(name string) bool { return len(name) > limit }
+	switch {
+	case hb.ClientID == "":
+		return errors.New("heartbeat has no clientID")
+	case tooLong(hb.ClientID) || slices.ContainsFunc(hb.Producers, tooLong):
+		return fmt.Errorf("a client id or producer group may have at most %d bytes", limit)
+	}
+	return nil
 }
 
 // consumerHeartbeat reports whether the group has changed, and whether the name servers may

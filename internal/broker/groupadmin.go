@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
@@ -16,7 +17,7 @@ import (
 // Read: the body of 200 and 225, the fields of the wire headers for the others.
 //
 // Answers: 0; 1 malformed, 200 and 225: attributes, 204: no members; 26 352: no such group; 29 invalid
-// group name; 206 203: no members.
+// group name or too many retry queues; 206 203: no members.
 
 func (b *Broker) handlePutGroup(r *remoting.Request) {
 	g, err := wire.DecodeSubscriptionGroup(r.Frame().Body)
@@ -51,12 +52,15 @@ func (b *Broker) replyGroupsPut(r *remoting.Request, list ...wire.SubscriptionGr
 	r.Reply(wire.RespSuccess, "", nil, nil)
 }
 
-// PutGroup creates or replaces each of the consumer groups, or none if a name is invalid. It
+// PutGroup creates or replaces each of the consumer groups, or none if one is invalid. It
 // returns after they are saved.
 func (b *Broker) PutGroup(list ...wire.SubscriptionGroup) error {
 	for _, g := range list {
 		if err := wire.ValidateGroup(g.Name); err != nil {
 			return err
+		}
+		if g.RetryQueues > wire.MaxQueues {
+			return fmt.Errorf("group %s with %d retry queues: at most %d are allowed", g.Name, g.RetryQueues, wire.MaxQueues)
 		}
 	}
 	for _, g := range list {

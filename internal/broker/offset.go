@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"time"
 
@@ -13,7 +14,8 @@ import (
 // SEARCH_OFFSET_BY_TIMESTAMP (29), GET_MAX_OFFSET (30), GET_MIN_OFFSET (31),
 // GET_EARLIEST_MSG_STORETIME (32). The fields are those of the wire headers.
 //
-// Answers: 0; 1 malformed header; 14: 2 a slave that has no offsets yet, 22 no offset; 15: 17 no such topic, 26 no such group.
+// Answers: 0; 1 malformed header; 14: 2 a slave that has no offsets yet, 22 no offset; 15: 17 no such topic, 26 no such group,
+// 29 impossible queue.
 // A follower in an elected group answers updates with code 14, and queries too, unless it reaches no
 // majority and has an offset.
 //
@@ -73,6 +75,8 @@ func (b *Broker) handleUpdateOffset(r *remoting.Request) {
 		r.Reply(wire.RespSubscriptionGroupNotExist, "group "+req.Group+" does not exist", nil, nil)
 	case b.topics.Lookup(req.Topic) == nil:
 		r.Reply(wire.RespTopicNotExist, "topic "+req.Topic+" does not exist", nil, nil)
+	case req.QueueID < 0 || req.QueueID >= wire.MaxQueues: // the topic may have had more queues than now
+		r.Reply(wire.RespInvalidParameter, "no topic can have queue "+strconv.Itoa(int(req.QueueID)), nil, nil)
 	case req.OnlyForward:
 		b.offsets.Advance([]byte(req.Group), []byte(req.Topic), req.QueueID, req.Offset)
 		b.confirm(r, nil, nil)

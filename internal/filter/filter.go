@@ -43,6 +43,10 @@ func Parse(expr string) (Tags, error) {
 	if strings.Trim(expr, "|") == "" && len(expr)%2 == 0 {
 		return Tags{}, fmt.Errorf("tag expression %q contains no tag; write \"*\" for all messages or tags separated by \"||\"", expr)
 	}
+	const maxTags = 10_000 // removing repeated ones takes quadratic time
+	if strings.Count(expr, "||") >= maxTags {
+		return Tags{}, fmt.Errorf("the expression has too many tags, the limit is %d", maxTags)
+	}
 	t := Tags{expr: expr}
 	for part := range strings.SplitSeq(expr, "||") {
 		if name := trim(part); name != "" && !slices.Contains(t.names, name) {

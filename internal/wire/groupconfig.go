@@ -233,7 +233,7 @@ func (d *SubscriptionGroupList) AppendJSON(dst []byte) []byte {
 
 // DecodeSubscriptionGroupList reads the body.
 func DecodeSubscriptionGroupList(b []byte) (SubscriptionGroupList, error) {
-	r := jsonReader{b: b}
+	r := jsonReader{b: b, request: true}
 	var d SubscriptionGroupList
 	r.object(func(k jsonKey) {
 		if string(k.text) == "groupConfigList" {

@@ -107,7 +107,7 @@ func (d *Heartbeat) AppendJSON(dst []byte) []byte {
 
 // DecodeHeartbeat reads the body.
 func DecodeHeartbeat(b []byte) (Heartbeat, error) {
-	r := jsonReader{b: b}
+	r := jsonReader{b: b, request: true}
 	var d Heartbeat
 	r.object(func(k jsonKey) {
 		switch string(k.text) {
@@ -263,7 +263,7 @@ func (d *CheckClientConfigBody) AppendJSON(dst []byte) []byte {
 
 // DecodeCheckClientConfigBody reads the body.
 func DecodeCheckClientConfigBody(b []byte) (CheckClientConfigBody, error) {
-	r := jsonReader{b: b}
+	r := jsonReader{b: b, request: true}
 	var d CheckClientConfigBody
 	r.object(func(k jsonKey) {
 		switch string(k.text) {

@@ -23,7 +23,14 @@ type jsonReader struct {
 	i     int
 	depth int
 	err   error
+
+	request  bool // the input is from a client, so maxRequestElements applies
+	elements int
 }
+
+// maxRequestElements limits the elements of all arrays in a request. Three bytes of input can
+// become a large struct, and brokers decode a body before they can check permissions.
+const maxRequestElements = 2 * MaxQueues
 
 // jsonKey is the key of a member: of a string its text, of a number its digits,
 // of an object its JSON.
@@ -133,6 +140,10 @@ func (r *jsonReader) array(f func()) {
 		}
 		if !first && r.take(']') {
 			r.depth--
+			return
+		}
+		if r.elements++; r.request && r.elements > maxRequestElements {
+			r.fail("too many elements")
 			return
 		}
 		at := r.i

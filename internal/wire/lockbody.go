@@ -22,7 +22,7 @@ func (d *LockBody) AppendJSON(dst []byte) []byte {
 
 // DecodeLockBody reads the body.
 func DecodeLockBody(b []byte) (LockBody, error) {
-	r := jsonReader{b: b}
+	r := jsonReader{b: b, request: true}
 	var d LockBody
 	r.object(func(k jsonKey) {
 		switch string(k.text) {

@@ -83,7 +83,7 @@ func (d *BatchAck) AppendJSON(dst []byte) []byte {
 
 // DecodeBatchAck reads the body.
 func DecodeBatchAck(b []byte) (BatchAck, error) {
-	r := jsonReader{b: b}
+	r := jsonReader{b: b, request: true}
 	var d BatchAck
 	r.object(func(k jsonKey) {
 		switch string(k.text) {

@@ -209,7 +209,7 @@ func (d *TopicConfigList) AppendJSON(dst []byte) []byte {
 
 // DecodeTopicConfigList reads the body.
 func DecodeTopicConfigList(b []byte) (TopicConfigList, error) {
-	r := jsonReader{b: b}
+	r := jsonReader{b: b, request: true}
 	var d TopicConfigList
 	r.object(func(k jsonKey) {
 		if string(k.text) == "topicConfigList" {

@@ -101,24 +101,32 @@ type Change struct {
 	Member Client
 }
 
+// maxProducerGroups is the limit for one connection. Joining such a group needs no permission.
+const maxProducerGroups = 4096
+
 // Producer processes the heartbeat of a producer.
-func (m *Manager) Producer(group string, c Client) {
+func (m *Manager) Producer(group string, c Client) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c.Updated = m.clock.Now()
-	members := m.producers[group]
+	members, ms := m.producers[group], m.membership(c.Conn)
+	if members[c.Conn] == nil {
+		if len(ms.producers) >= maxProducerGroups {
+			return fmt.Errorf("a connection may be in at most %d producer groups", maxProducerGroups)
+		}
+		ms.producers = append(ms.producers, group)
+	}
 	if members == nil {
 		members = map[Conn]*Client{}
 		m.producers[group] = members
 	}
 	members[c.Conn] = &c
-	ms := m.membership(c.Conn)
-	ms.producers = addUnique(ms.producers, group)
 	if ms.senderID != c.ID {
 		m.removeSender(c.Conn, ms)
 		ms.senderID = c.ID
 		m.senders[c.ID] = append(m.senders[c.ID], c.Conn)
 	}
+	return nil
 }
 
 // removeSender removes a connection from the senders.
