@@ -141,6 +141,34 @@ func TestPubAndSubAreEnough(t *testing.T) {
 	})
 }
 
+func TestRepliesNeedTheirTopic(t *testing.T) {
+	const replies = "Topic:DefaultCluster_REPLY_TOPIC"
+	responder := testbroker.User{Name: "responder", Password: "secret", Allow: map[string]string{replies: "Pub"}}
+	synctest.Test(t, func(t *testing.T) {
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), testbroker.Users(appUser, guestUser, responder))
+		as := func(u testbroker.User) *producer.Producer {
+			p, err := producer.New(c.Client(t, u.Credentials()))
+			require.NoError(t, err)
+			return p
+		}
+		requester, answered := as(appUser), make(chan error, 1)
+		go func() {
+			_, err := requester.Request(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x")})
+			answered <- err
+		}()
+		require.Eventually(t, func() bool { return len(c.Messages("T")) == 1 }, time.Second, time.Millisecond)
+		reply, err := rocketmq.NewReply(c.Messages("T")[0], []byte("y"))
+		require.NoError(t, err)
+		_, err = as(guestUser).Send(t.Context(), reply)
+		var denied *rocketmq.AccessError
+		require.ErrorAs(t, err, &denied)
+		require.Equal(t, replies, denied.Resource)
+		_, err = as(responder).Send(t.Context(), reply)
+		require.NoError(t, err)
+		require.NoError(t, <-answered)
+	})
+}
+
 func TestUsersOutliveTheMaster(t *testing.T) {
 	after := func(event func(*testbroker.Cluster)) func(*testing.T, *testbroker.Cluster) {
 		return func(t *testing.T, c *testbroker.Cluster) {
