@@ -33,6 +33,8 @@ func enableCompletion(app *cli.Command, p *process) {
 	app.ConfigureShellCompletionCommand = func(cmd *cli.Command) {
 		own := d.build(p)
 		cmd.Hidden, cmd.Usage, cmd.Action, cmd.OnUsageError = false, own.Usage, own.Action, own.OnUsageError
+		// The script for PowerShell evaluates the command line, too.
+		cmd.Commands = slices.DeleteFunc(cmd.Commands, func(c *cli.Command) bool { return c.Name == "pwsh" })
 		cmd.Command("bash").Action = func(context.Context, *cli.Command) error {
 			_, err := io.WriteString(p.stdout, bashScript)
 			return err
