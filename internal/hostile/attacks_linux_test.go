@@ -42,7 +42,7 @@ func TestAttacks(t *testing.T) {
 	program := buildBroker(t)
 	fmt.Printf("A client sends 1 KiB every %v. Limits: %.0f times its p99, %d MiB, %d log lines, no failed send.\n",
 		sendEvery, maxRatio, maxPeakMiB, maxLogLines)
-	fmt.Printf("The p99 of the onset, the first %v of an attack, is not judged.\n\n", onset)
+	fmt.Printf("The p99 of the onset, the first %v of an attack, is often above the limit, and does not fail this test.\n\n", onset)
 	fmt.Println("attack         p99 calm  p99 attacked  ratio  p99 onset  new client  broker CPU  peak memory  log lines")
 	var all []int
 	for i, k := range attacks() {
