@@ -315,7 +315,12 @@ func TestStaleHandshakesAreChargedUntilTheySucceed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p penalties
 		host := hostOf(fromHost{host: goodHost})
-		debt := func() time.Duration { synctest.Wait(); return max(time.Until(p.paid[host]), 0) }
+		debt := func() time.Duration {
+			synctest.Wait()
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return max(time.Until(p.paid[host]), 0)
+		}
 		succeeds, fails := p.beginHandshake(host, clock.Real()), p.beginHandshake(host, clock.Real())
 		require.Zero(t, debt())
 		time.Sleep(staleHandshake)
