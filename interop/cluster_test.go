@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -55,6 +57,12 @@ func startApache(t *testing.T, version string) *cluster {
 		settings = append(settings, c.exportMetrics(t)...)
 	}
 	c.broking = startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"), settings...)
+	// Apache 4.9.7 cannot report its status until it has sampled its statistics, after a second.
+	require.Eventually(t, func() bool {
+		const getBrokerRuntimeInfo = 28
+		code, _, err := call(c.broker, getBrokerRuntimeInfo, nil, "")
+		return err == nil && code == 0
+	}, patience, 50*time.Millisecond)
 	return c
 }
 
