@@ -232,9 +232,22 @@ func (r *Runtime) AwaitRoute(ctx context.Context, topic string) (*Route, error) 
 	}
 }
 
+// trustNewMasters forgets the failures of servers that have become masters. It must come before
+// the route is stored: a sender that saw the route first would wait for the next dial.
+func (r *Runtime) trustNewMasters(rt *Route) {
+	before, known := r.CachedRoute(rt.Topic)
+	for name, b := range rt.Brokers {
+		if now := b.Master(); known && now != "" && now != before.activeMaster(name) {
+			r.pool.EndBackoff(now)
+			r.doubts.forget(now)
+		}
+	}
+}
+
 // publish stores a route and calls the listeners if it has changed. It returns the current
 // route.
 func (r *Runtime) publish(rt *Route) *Route {
+	r.trustNewMasters(rt)
 	c := &r.routes
 	c.mu.Lock()
 	known := *c.known.Load()
@@ -253,12 +266,6 @@ func (r *Runtime) publish(rt *Route) *Route {
 	c.known.Store(&next)
 	c.mu.Unlock()
 
-	for name := range rt.Brokers {
-		if now := rt.activeMaster(name); before != nil && now != "" && now != before.activeMaster(name) {
-			r.pool.EndBackoff(now) // before anybody is told to go there
-			r.doubts.forget(now)
-		}
-	}
 	r.cfg.Logger.Info("route changed", "topic", rt.Topic, "writable", len(rt.Publish), "readable", len(rt.Readable), "brokers", len(rt.Brokers))
 	for _, f := range c.listeners.all() {
 		(*f)(rt.Topic, before, rt)

@@ -190,7 +190,8 @@ func (p *Pool) RetryAt(addr string) time.Time {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !e.until.After(p.cfg.Clock.Now()) {
+	// A dial that has succeeded meanwhile has set until, too.
+	if c := e.conn.Load(); c != nil && c.usable() || !e.until.After(p.cfg.Clock.Now()) {
 		return time.Time{}
 	}
 	return e.until
