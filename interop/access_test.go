@@ -6,6 +6,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -18,6 +21,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/console"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -156,6 +160,7 @@ func accessAtApache(t *testing.T, version string) {
 	for _, user := range []string{"", "stranger", "application"} {
 		require.False(t, rejection(send(c.clientAs(t, user, "wrong"), "Open")).Authenticated, user)
 	}
+	consoleLogin(t, c)
 	pairing("our clients", c.name+" with access control", "allowed requests succeed, rejections are typed")
 }
 
@@ -193,4 +198,28 @@ func manageUsers(t *testing.T, a *admin.Client) {
 	require.Equal(t, granted[1:], got)
 	_, err = a.Permissions(ctx, gone.Name)
 	failsWith(rocketmq.ErrNotFound, err)
+}
+
+// consoleLogin logs in to a console that can only reach Apache's broker.
+func consoleLogin(t *testing.T, c *cluster) {
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr != c.namesrv && addr != c.broker {
+			addr = c.broker
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	s, err := console.Start(t.Context(), console.Config{Addr: "127.0.0.1:0", ClientOptions: []rocketmq.Option{
+		rocketmq.WithNameServers(c.namesrv), rocketmq.WithDialer(dial), rocketmq.WithRequestTimeout(patience),
+	}})
+	require.NoError(t, err)
+	defer s.Close(t.Context())
+	browser := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	for _, user := range []string{"operator", "application"} {
+		for password, admitted := range map[string]bool{user + "-secret": true, "wrong": false} {
+			resp, err := browser.PostForm(s.URL()+"/login", url.Values{"user": {user}, "password": {password}})
+			require.NoError(t, err)
+			require.NoError(t, resp.Body.Close())
+			require.Equal(t, admitted, len(resp.Cookies()) > 0, "%s with %s: %s", user, password, resp.Status)
+		}
+	}
 }
