@@ -162,6 +162,14 @@ func accessAtApache(t *testing.T, version string) {
 	}
 	consoleLogin(t, c)
 	pairing("our clients", c.name+" with access control", "allowed requests succeed, rejections are typed")
+	if version != "4.9.7" {
+		simple, err := consumer.NewSimple(app, "S", consumer.FromTopic("Open", selector.All()), consumer.StartFrom(rocketmq.Earliest()))
+		require.NoError(t, err)
+		got, err := simple.Receive(ctx, 1, time.Minute)
+		require.NoError(t, err)
+		require.Equal(t, sent.MessageID, got[0].ID)
+		require.NoError(t, simple.Close(ctx))
+	}
 }
 
 // manageUsers leaves the user "application" with the permissions that it has in plainAccounts.
