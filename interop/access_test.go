@@ -210,6 +210,14 @@ func manageUsers(t *testing.T, a *admin.Client) {
 
 // consoleLogin logs in to a console that can only reach Apache's broker.
 func consoleLogin(t *testing.T, c *cluster) {
+	operator := admin.New(c.clientAs(t, "operator", "operator-secret"))
+	require.Eventually(t, func() bool { // Apache 4.9.7 has no status in its first second
+		_, err := operator.Cluster(t.Context())
+		if err != nil {
+			t.Log(err)
+		}
+		return err == nil
+	}, patience, 200*time.Millisecond)
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if addr != c.namesrv && addr != c.broker {
 			addr = c.broker
