@@ -154,6 +154,7 @@ type AckRequest struct {
 	Handle          string // see PopHandle
 	Offset          int64
 	InvisibleMillis int64 // 0: absent
+	Suspend         bool  // of code 200053: the delivery does not count as an attempt (since 5.5)
 }
 
 // EncodeExt writes the fields.
@@ -166,6 +167,9 @@ func (h *AckRequest) EncodeExt(e *Encoder) {
 	if h.InvisibleMillis != 0 {
 		e.Int("invisibleTime", h.InvisibleMillis)
 	}
+	if h.Suspend {
+		e.Bool("suspend", true)
+	}
 }
 
 // DecodeExt reads the fields. invisibleTime is required for code 200053.
@@ -174,6 +178,7 @@ func (h *AckRequest) DecodeExt(f *Frame) error {
 	*h = AckRequest{
 		Group: r.text("consumerGroup"), Topic: r.text("topic"), QueueID: r.int32("queueId"), Handle: r.text("extraInfo"), Offset: r.int64("offset"),
 		InvisibleMillis: r.number("invisibleTime", f.Code == ReqChangeMessageInvisibletime, minInt64, maxInt64),
+		Suspend:         f.Bool("suspend"),
 	}
 	return r.err
 }

@@ -25,6 +25,7 @@ type PopCheckpoint struct {
 	Diffs           []int32 // offsets of the messages less StartOffset; none: consecutive ones
 	Broker          string
 	Rewritten       string // how often it has been written again
+	Suspend         bool   // the delivery does not count as an attempt (since 5.5)
 }
 
 // ReviveTime returns when the messages become visible again, in ms since 1970.
@@ -80,6 +81,9 @@ func (d *PopCheckpoint) AppendJSON(dst []byte) []byte {
 	w.int("ro", d.ReviveOffset)
 	w.optText("rp", d.Rewritten)
 	w.int("so", d.StartOffset)
+	if d.Suspend {
+		w.bool("sp", true)
+	}
 	w.text("t", d.Topic)
 	w.close('}')
 	return w.b
@@ -113,6 +117,8 @@ func DecodePopCheckpoint(b []byte) (PopCheckpoint, error) {
 			r.array(func() { d.Diffs = append(d.Diffs, r.int32()) })
 		case "bn":
 			d.Broker = r.text()
+		case "sp":
+			d.Suspend = r.bool()
 		case "rp":
 			d.Rewritten = r.text()
 		}

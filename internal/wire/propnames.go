@@ -54,6 +54,7 @@ const (
 	PropPopCKOffset          = "POP_CK_OFFSET"
 	PropFirstPopTime         = "1ST_POP_TIME"
 	PropShardingKey          = "__SHARDINGKEY"
+	PropPriority             = "_SYS_MSG_PRIORITY_" // from 0; selects the queue
 	PropForwardQueueID       = "PROPERTY_FORWARD_QUEUE_ID"
 	PropRedirect             = "REDIRECT"
 	PropInnerMultiDispatch   = "INNER_MULTI_DISPATCH"

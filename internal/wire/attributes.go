@@ -1,0 +1,18 @@
+package wire
+
+// Names of attributes.
+const (
+	AttrMessageType    = "message.type"    // of a topic: one of MessageTypes
+	AttrPriorityFactor = "priority.factor" // of a group: the percentage of POPs that go by priority
+)
+
+// Values of [AttrMessageType] that have a meaning to brokers.
+const (
+	TypePriority = "PRIORITY"
+	TypeMixed    = "MIXED"
+)
+
+// MessageTypes returns the values of [AttrMessageType].
+func MessageTypes() []string {
+	return []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", TypePriority, TypeMixed}
+}
