@@ -75,13 +75,16 @@ func (r *revive) redeliver(c *checkpoint, g *wire.SubscriptionGroup, normal stri
 	}
 	found = r.s.store.Record(u, func(rec *wire.Record) {
 		m := store.Message{
-			Flag: rec.Flag, SysFlag: rec.SysFlag, ReconsumeTimes: rec.ReconsumeTimes + 1, BornTime: rec.BornTime, Body: rec.Body, NoWait: true,
+			Flag: rec.Flag, SysFlag: rec.SysFlag, ReconsumeTimes: rec.ReconsumeTimes, BornTime: rec.BornTime, Body: rec.Body, NoWait: true,
+		}
+		if !c.Suspend {
+			m.ReconsumeTimes++
 		}
 		if m.Body == nil {
 			m.Body = []byte{}
 		}
-		r.mem.props = retryProperties(r.mem.props[:0], rec, c.PopTime)
-		dead := rec.ReconsumeTimes >= g.RetryMaxTimes && !wire.IsDLQTopic(normal)
+		r.mem.props = retryProperties(r.mem.props[:0], rec, c)
+		dead := !c.Suspend && rec.ReconsumeTimes >= g.RetryMaxTimes && !wire.IsDLQTopic(normal)
 		if dead {
 			m.Topic = []byte(r.s.cfg.Host.DeadLetters(c.Group).Name)
 			r.mem.props = deadLetterProperties(r.mem.props, rec, normal)
@@ -89,7 +92,7 @@ func (r *revive) redeliver(c *checkpoint, g *wire.SubscriptionGroup, normal stri
 			m.Topic = []byte(r.s.retryTopic(c.Group, c.Topic))
 		}
 		m.Properties = r.mem.props
-		if res = r.s.put(&m); res.Status.Stored() {
+		if res = r.s.put(&m); res.Status.Stored() && !c.Suspend {
 			r.s.cfg.Host.CountFailure(normal, c.Group, dead)
 		}
 	})
@@ -98,13 +101,13 @@ func (r *revive) redeliver(c *checkpoint, g *wire.SubscriptionGroup, normal stri
 
 // retryProperties appends the properties of a redelivered message: its own, and the
 // time of its first POP.
-func retryProperties(dst []byte, rec *wire.Record, popTime int64) []byte {
+func retryProperties(dst []byte, rec *wire.Record, c *checkpoint) []byte {
 	var num [20]byte
-	if _, ok := rec.Properties.Lookup(wire.PropFirstPopTime); ok && rec.ReconsumeTimes > 0 {
+	if _, ok := rec.Properties.Lookup(wire.PropFirstPopTime); ok && (rec.ReconsumeTimes > 0 || wire.IsRetryTopic(c.Topic)) {
 		return rec.Properties.Without(dst)
 	}
 	dst = rec.Properties.Without(dst, wire.PropFirstPopTime)
-	return wire.AppendProperty(dst, wire.PropFirstPopTime, strconv.AppendInt(num[:0], popTime, 10))
+	return wire.AppendProperty(dst, wire.PropFirstPopTime, strconv.AppendInt(num[:0], c.PopTime, 10))
 }
 
 // deadLetterProperties adds the origin of a dead letter, as for those that consumers

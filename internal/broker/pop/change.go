@@ -17,6 +17,9 @@ import (
 // The message gets a checkpoint of its own, and is then acknowledged in the old one.
 // The new checkpoint always has a different pop time, because that is what
 // distinguishes them.
+//
+// With suspend the delivery does not count as an attempt, unless a later change is without
+// it. Unlike in Apache 5.5.0, that also holds for messages that were popped in order.
 
 // HandleChange runs on the connection's reader.
 func (s *Service) HandleChange(r *remoting.Request) {
@@ -58,7 +61,7 @@ func (s *Service) change(a *batch, req *wire.AckRequest, resp *wire.ChangeInvisi
 	resp.PopTime = max(now, a.h.PopTime+1)
 	ck := wire.PopCheckpoint{
 		StartOffset: req.Offset, PopTime: resp.PopTime, InvisibleMillis: max(req.InvisibleMillis-(resp.PopTime-now), 0), Count: 1,
-		QueueID: req.QueueID, Topic: req.Topic, Group: req.Group, Diffs: []int32{0}, Broker: a.h.Broker,
+		QueueID: req.QueueID, Topic: req.Topic, Group: req.Group, Diffs: []int32{0}, Broker: a.h.Broker, Suspend: req.Suspend,
 	}
 	m := s.mems.Get().(*scratch)
 	defer s.mems.Put(m)
@@ -73,7 +76,7 @@ func (s *Service) changeInOrder(a *batch, req *wire.AckRequest, resp *wire.Chang
 		return // it is acknowledged
 	}
 	until := s.now() + req.InvisibleMillis
-	s.orders.hide(queueKey{a.topic, a.group, a.queue}, req.Offset, a.h.PopTime, until)
+	s.orders.hide(queueKey{a.topic, a.group, a.queue}, req.Offset, a.h.PopTime, until, req.Suspend)
 	resp.InvisibleMillis = until - a.h.PopTime
 	if req.InvisibleMillis == 0 {
 		s.polls.WakeReaders(queueKey{a.topic, a.group, a.queue}.place())

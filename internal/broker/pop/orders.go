@@ -36,6 +36,9 @@ type Orders struct {
 type orderInfo struct {
 	wire.PopOrder
 	timer clock.Timer // wakes the requests that wait when the queue is no longer blocked
+	// Bit n: the delivery of Offsets[n] does not count. Apache's file has no place for that,
+	// so it does count after a restart.
+	suspended uint64
 }
 
 // NewOrders returns an empty table. Queues of topics and groups that do not exist
@@ -108,7 +111,7 @@ func (o *Orders) popped(k queueKey, retry byte, attempt string, at, invisible in
 	}}
 	if old := o.queues[k]; old != nil {
 		old.stop()
-		i.Consumed = deliveryCounts(&old.PopOrder, attempt, offsets)
+		i.Consumed = deliveryCounts(old, attempt, offsets)
 	}
 	o.queues[k] = i
 	least := int32(0)
@@ -126,15 +129,18 @@ func (o *Orders) popped(k queueKey, retry byte, attempt string, at, invisible in
 }
 
 // deliveryCounts returns how often messages were returned before. A repetition of the
-// same attempt does not count.
-func deliveryCounts(old *wire.PopOrder, attempt string, offsets []int64) map[int64]int32 {
+// same attempt does not count, nor does a suspended delivery.
+func deliveryCounts(old *orderInfo, attempt string, offsets []int64) map[int64]int32 {
 	if old.AttemptID != "" && old.AttemptID == attempt {
 		return old.Consumed
 	}
 	counts := map[int64]int32{}
 	for _, off := range offsets {
-		if slices.Contains(old.Offsets, off) {
-			counts[off] = old.Consumed[off] + 1
+		if n := slices.Index(old.Offsets, off); n >= 0 {
+			counts[off] = old.Consumed[off]
+			if old.suspended&(1<<n) == 0 {
+				counts[off]++
+			}
 		}
 	}
 	return counts
@@ -179,8 +185,8 @@ func (o *Orders) ack(k queueKey, offset, popTime int64, commit func(next int64))
 	return ackCommits
 }
 
-// hide changes when a message becomes visible again.
-func (o *Orders) hide(k queueKey, offset, popTime, until int64) {
+// hide changes when a message becomes visible again, and whether its delivery counts.
+func (o *Orders) hide(k queueKey, offset, popTime, until int64, suspend bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	i := o.queues[k]
@@ -191,6 +197,12 @@ func (o *Orders) hide(k queueKey, offset, popTime, until int64) {
 		i.Visible = map[int64]int64{}
 	}
 	i.Visible[offset] = until
+	if n := slices.Index(i.Offsets, offset); n >= 0 {
+		i.suspended &^= 1 << n
+		if suspend {
+			i.suspended |= 1 << n
+		}
+	}
 	o.arm(k, i)
 }
 
