@@ -11,13 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Attributes of topics, as in TopicAttributes of Apache 5.x. Changes are written +key=value and
-// -key.
-
-const (
-	messageType = "message.type"
-	mixed       = "MIXED"
-)
+// Attributes of topics and groups, as in Apache 5.x. Changes are written +key=value and -key.
 
 // errMixed is returned for a topic for all message types unless they are enabled.
 var errMixed = errors.New("MIXED message type is not supported: set enableMixedMessageType=true")
@@ -27,8 +21,8 @@ var errMixed = errors.New("MIXED message type is not supported: set enableMixedM
 func checkAttribute(key, value string) (mutable bool, err error) {
 	var values []string
 	switch key {
-	case messageType:
-		mutable, values = true, []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", mixed}
+	case wire.AttrMessageType:
+		mutable, values = true, wire.MessageTypes()
 	case "queue.type":
 		values = []string{"BatchCQ", "SimpleCQ"}
 	case "cleanup.policy":
@@ -95,12 +89,32 @@ func (b *Broker) changeAttributes(topic string, changes map[string]string) (map[
 func (b *Broker) applyAttributes(cfgs []wire.TopicConfig) (err error) {
 	for i := range cfgs {
 		c := &cfgs[i]
-		if c.Attributes["+"+messageType] == mixed && !b.current().MixedTypes {
+		if c.Attributes["+"+wire.AttrMessageType] == wire.TypeMixed && !b.current().MixedTypes {
 			return errMixed
 		}
 		if c.Attributes, err = b.changeAttributes(c.Name, c.Attributes); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// applyGroupAttributes replaces the changes in a group's configuration by the resulting attributes.
+func (b *Broker) applyGroupAttributes(g *wire.SubscriptionGroup) error {
+	attrs := map[string]string{}
+	if old := b.groups.Lookup(g.Name); old != nil {
+		maps.Copy(attrs, old.Attributes)
+	}
+	for signed, value := range g.Attributes {
+		switch n, err := strconv.Atoi(value); {
+		case signed == "-"+wire.AttrPriorityFactor:
+			delete(attrs, wire.AttrPriorityFactor)
+		case signed == "+"+wire.AttrPriorityFactor && err == nil && n >= 0 && n <= 100:
+			attrs[wire.AttrPriorityFactor] = value
+		default:
+			return fmt.Errorf("attribute change %s=%s of group %s: it must be +%s with 0 to 100, or -%[4]s", signed, value, g.Name, wire.AttrPriorityFactor)
+		}
+	}
+	g.Attributes = attrs
 	return nil
 }

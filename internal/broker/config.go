@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
+	"github.com/gorocketmq/rocketmq/internal/broker/pop"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/store/timer"
 	"github.com/gorocketmq/rocketmq/internal/clock"
@@ -102,6 +103,9 @@ type Config struct {
 	RetryTopicV2       bool          // enableRetryTopicV2: POP retry topics are %RETRY%group+topic
 	IdleTimeout        time.Duration // serverChannelMaxIdleTimeSeconds
 	MaxFrame           int           // maxFrameSize, bytes: the largest request or response
+
+	// Priorities are the settings for priority messages.
+	Priorities pop.Priorities
 
 	InSyncReplicas int           // inSyncReplicas: how many brokers, including the master, must have a message before a SyncMaster answers; 0: as in Apache 4.9, see [SyncMaster]
 	SlaveTimeout   time.Duration // slaveTimeout: how long a SyncMaster waits for slaves

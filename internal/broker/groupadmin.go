@@ -37,9 +37,9 @@ func (b *Broker) handlePutGroups(r *remoting.Request) {
 
 // replyGroupsPut creates or replaces groups and answers the request.
 func (b *Broker) replyGroupsPut(r *remoting.Request, list ...wire.SubscriptionGroup) {
-	for _, g := range list {
-		if len(g.Attributes) > 0 {
-			r.Reply(wire.RespSystemError, "group "+g.Name+" cannot have attributes: this broker knows none", nil, nil)
+	for i := range list {
+		if err := b.applyGroupAttributes(&list[i]); err != nil {
+			r.Reply(wire.RespSystemError, err.Error(), nil, nil)
 			return
 		}
 	}

@@ -19,6 +19,7 @@ func newPop(b *core) *pop.Service {
 	return pop.New(pop.Config{
 		Broker: b.cfg.Name, Cluster: b.cfg.Cluster, Clock: b.clock, Liveness: b.cfg.Liveness, Log: b.log,
 		Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Orders: b.orders, Host: popHost{b}, RetryV2: b.cfg.RetryTopicV2,
+		Priorities: b.cfg.Priorities,
 	})
 }
 
@@ -63,8 +64,8 @@ func (h popHost) Group(name []byte) *wire.SubscriptionGroup {
 }
 
 // RetryTopic implements pop.Host.
-func (h popHost) RetryTopic(name string) *topics.Topic {
-	return h.b.createTopic(name, 1, wire.PermRead|wire.PermWrite, 0)
+func (h popHost) RetryTopic(name string, queues int32) *topics.Topic {
+	return h.b.createTopic(name, queues, wire.PermRead|wire.PermWrite, 0)
 }
 
 // DeadLetters implements pop.Host.

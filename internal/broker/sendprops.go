@@ -20,6 +20,9 @@ type propScan struct {
 	timed  bool // a timer has delivered the message, so its times do not matter any more
 	noWait bool // WAIT=false
 	dirty  bool // has properties that only the broker may set
+
+	prioritized bool // has a valid priority
+	priority    int64
 }
 
 func scan(p wire.Properties) (s propScan) {
@@ -33,6 +36,9 @@ func scan(p wire.Properties) (s propScan) {
 			s.group = len(v) > 0
 		case wire.PropShardingKey:
 			s.fifo = true
+		case wire.PropPriority:
+			n, ok := wire.ParseInt(v)
+			s.priority, s.prioritized = n, ok && n >= 0
 		case wire.PropWait:
 			s.noWait = !wire.ParseBool(v)
 		case wire.PropDelay:
@@ -77,6 +83,10 @@ func (op *sendOp) prepare(r *remoting.Request) bool {
 			return op.fail(code, remark)
 		}
 	}
+	op.kind = kindOf(half, level > 0 || timer, s.fifo)
+	if s.prioritized && !op.batch && !op.retried {
+		op.prioritize(s.priority)
+	}
 	if op.batch {
 		// each message of the batch has properties of its own
 		op.props = append(op.props, b.tail...)
@@ -114,7 +124,6 @@ func (op *sendOp) prepare(r *remoting.Request) bool {
 			op.handle = h.Append(op.handle)
 		}
 	}
-	op.kind = kindOf(half, level > 0 || timer, s.fifo)
 	if op.dead || half || level > 0 || timer {
 		op.topic = b.topics.Get(op.msg.Topic)
 	}
@@ -124,6 +133,18 @@ func (op *sendOp) prepare(r *remoting.Request) bool {
 	op.msg.BornTime = req.BornTime
 	op.msg.BornHost = b.bornHost(r.Conn())
 	return true
+}
+
+// prioritize chooses the queue for a priority. As in Apache, the type of the topic does not
+// matter, and transactional, delayed and FIFO messages lose their priority.
+func (op *sendOp) prioritize(priority int64) {
+	if op.kind != stats.Normal {
+		op.parked = op.req.Properties.Without(op.parked[:0], wire.PropPriority) // copied before parked is used again
+		op.req.Properties = op.parked
+		return
+	}
+	op.queueID = int32(min(priority, int64(max(op.topic.WriteQueues-1, 0))))
+	op.msg.QueueID = op.queueID
 }
 
 func kindOf(half, delayed, fifo bool) stats.Kind {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
+	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/retry"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -89,7 +90,8 @@ func (r *revive) redeliver(c *checkpoint, g *wire.SubscriptionGroup, normal stri
 			m.Topic = []byte(r.s.cfg.Host.DeadLetters(c.Group).Name)
 			r.mem.props = deadLetterProperties(r.mem.props, rec, normal)
 		} else {
-			m.Topic = []byte(r.s.retryTopic(c.Group, c.Topic))
+			topic, queue := r.s.retryQueue(c.Group, c.Topic, c.QueueID)
+			m.Topic, m.QueueID = []byte(topic), queue
 		}
 		m.Properties = r.mem.props
 		if res = r.s.put(&m); res.Status.Stored() && !c.Suspend {
@@ -122,23 +124,39 @@ func deadLetterProperties(p []byte, rec *wire.Record, normal string) []byte {
 	return p
 }
 
-// retryTopic returns the topic for redelivered messages of a topic. A missing one is
-// created, and the group starts at its first message.
-func (s *Service) retryTopic(group, topic string) string {
-	if wire.IsRetryTopic(topic) {
-		return topic
+// retryQueue returns the topic and the queue for redelivered messages of a queue.
+func (s *Service) retryQueue(group, topic string, queue int32) (string, int32) {
+	if !s.cfg.Priorities.RetryQueues {
+		queue = 0
 	}
+	if wire.IsRetryTopic(topic) {
+		return topic, queue
+	}
+	t := s.retryTopic(group, topic)
+	return t.Name, max(min(queue, t.ReadQueues-1), 0)
+}
+
+// retryTopic returns the topic for redelivered messages of a topic. A missing one is
+// created, and the group starts at its first messages.
+func (s *Service) retryTopic(group, topic string) *topics.Topic {
 	name := wire.PopRetryTopic(group, topic)
 	if s.cfg.RetryV2 {
 		name = wire.PopRetryTopicV2(group, topic)
 	}
-	if s.cfg.Topics.Lookup(name) == nil {
-		s.cfg.Host.RetryTopic(name)
-		if _, ok := s.cfg.Offsets.Offset([]byte(group), []byte(name), 0); !ok {
-			s.cfg.Offsets.Commit([]byte(group), []byte(name), 0, 0)
+	if t := s.cfg.Topics.Lookup(name); t != nil {
+		return t
+	}
+	queues := int32(1)
+	if normal := s.cfg.Topics.Lookup(topic); normal != nil && s.cfg.Priorities.RetryQueues {
+		queues = max(normal.Queues(), 1)
+	}
+	t := s.cfg.Host.RetryTopic(name, queues)
+	for q := range queues {
+		if _, ok := s.cfg.Offsets.Offset([]byte(group), []byte(name), q); !ok {
+			s.cfg.Offsets.Commit([]byte(group), []byte(name), q, 0)
 		}
 	}
-	return name
+	return t
 }
 
 // foreign reports whether what looks like an old retry topic of a group, %RETRY%group_topic, is

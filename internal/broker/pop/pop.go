@@ -20,7 +20,8 @@ import (
 // numbers.
 //
 // Messages of the group's retry topics are popped, too: one request in five pops them
-// first, the others after those of the topic if there is room.
+// first, the others after those of the topic if there is room. For topics with
+// priorities, see priority.go.
 
 // popFromRetry is the percentage of requests that read the retry topics first
 // (popFromRetryProbability).
@@ -42,6 +43,8 @@ type popOp struct {
 	topic *topics.Topic
 	group *wire.SubscriptionGroup
 	want  Filter // nil: all
+
+	byPriority bool
 
 	retry   []byte // name of a retry topic
 	offsets []int64
@@ -179,6 +182,9 @@ func (op *popOp) pop() {
 	}
 	random := rand.Uint32N(100)
 	retriesFirst := random < popFromRetry
+	if op.byPriority = op.goesByPriority(random); op.byPriority {
+		retriesFirst = int(random) < s.cfg.Priorities.RetriesFirst
+	}
 	if retriesFirst {
 		op.readRetries(random)
 	}

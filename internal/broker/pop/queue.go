@@ -6,14 +6,14 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// readTopic pops from all queues of a topic, starting with any of them.
-func (op *popOp) readTopic(t *topics.Topic, name []byte, retry byte, first uint32) {
+// readTopic pops from all queues of a topic.
+func (op *popOp) readTopic(t *topics.Topic, name []byte, retry byte, random uint32) {
 	if t.ReadQueues <= 0 {
 		return
 	}
 	n := uint32(t.ReadQueues)
 	for i := range n {
-		op.readQueue(t, name, retry, int32((first%n+i)%n))
+		op.readQueue(t, name, retry, op.queueAt(i, n, random))
 	}
 }
 

@@ -35,15 +35,15 @@ type host struct {
 	groups *groups.Table
 }
 
-func (h host) MayRead() string                              { return "" }
-func (h host) Filter(_, _ []byte) (Filter, int32, string)   { return nil, 0, "" }
-func (h host) Group(name []byte) *wire.SubscriptionGroup    { g, _ := h.groups.Get(name); return g }
-func (h host) RetryTopic(name string) *topics.Topic         { return h.topic(name) }
-func (h host) DeadLetters(group string) *topics.Topic       { return h.topic(wire.DLQTopic(group)) }
-func (h host) Confirm(*remoting.Request, wire.ExtEncoder)   {}
-func (h host) CountPut([]byte, store.PutResult)             {}
-func (h host) CountFailure(string, string, bool)            {}
-func (h host) CountGot(*topics.Topic, string, int64, int64) {}
+func (h host) MayRead() string                               { return "" }
+func (h host) Filter(_, _ []byte) (Filter, int32, string)    { return nil, 0, "" }
+func (h host) Group(name []byte) *wire.SubscriptionGroup     { g, _ := h.groups.Get(name); return g }
+func (h host) RetryTopic(name string, _ int32) *topics.Topic { return h.topic(name) }
+func (h host) DeadLetters(group string) *topics.Topic        { return h.topic(wire.DLQTopic(group)) }
+func (h host) Confirm(*remoting.Request, wire.ExtEncoder)    {}
+func (h host) CountPut([]byte, store.PutResult)              {}
+func (h host) CountFailure(string, string, bool)             {}
+func (h host) CountGot(*topics.Topic, string, int64, int64)  {}
 func (h host) topic(name string) *topics.Topic {
 	t, _ := h.topics.Create(wire.TopicConfig{Name: name, ReadQueues: 1, WriteQueues: 1, Perm: 6})
 	return t

@@ -63,7 +63,7 @@ type Host interface {
 	// otherwise the result is nil.
 	Group(name []byte) *wire.SubscriptionGroup
 	// RetryTopic creates the topic if it is missing.
-	RetryTopic(name string) *topics.Topic
+	RetryTopic(name string, queues int32) *topics.Topic
 	// DeadLetters returns the topic of a group's dead letters, and creates it if it is
 	// missing.
 	DeadLetters(group string) *topics.Topic
@@ -93,7 +93,8 @@ type Config struct {
 	Host     Host
 	// RetryV2 selects names of retry topics from which group and topic can be recovered
 	// (enableRetryTopicV2). Topics with names of the other form are read as well.
-	RetryV2 bool
+	RetryV2    bool
+	Priorities Priorities
 }
 
 // Service is the POP side of one broker. All methods are safe for concurrent

@@ -28,6 +28,8 @@ type Topic struct {
 	NoSend bool
 	// Retry is true for the retry topic of a consumer group.
 	Retry bool
+	// Priority is true if the queues stand for priorities.
+	Priority bool
 	// Unlisted is true for a topic that was created by a request, until the name
 	// servers know it.
 	Unlisted bool
@@ -130,6 +132,7 @@ func (t *Table) put(cfg wire.TopicConfig, old *Topic) *Topic {
 		System:      t.builtin[cfg.Name] || wire.IsSystemTopic(cfg.Name),
 		NoSend:      !wire.MaySendTo(cfg.Name),
 		Retry:       wire.IsRetryTopic(cfg.Name),
+		Priority:    cfg.Attributes[wire.AttrMessageType] == wire.TypePriority,
 	}
 	if old != nil {
 		n.Stats = old.Stats
