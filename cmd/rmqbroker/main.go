@@ -27,7 +27,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	task "github.com/gorocketmq/rocketmq/internal/run"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Exit codes.
@@ -177,10 +176,10 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	}
 	var created atomic.Bool
 	cfg.Election.Pending = func() string {
-		if len(o.topics) == 0 || created.Load() {
+		if len(o.topics)+len(o.groups) == 0 || created.Load() {
 			return ""
 		}
-		return "the topics of its -topic flags are not created yet"
+		return "the topics and groups of its -topic and -group flags are not created yet"
 	}
 	if n.broker, err = broker.Start(ctx, cfg); err != nil {
 		if n.namesrv != nil {
@@ -190,34 +189,16 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	}
 	if cfg.Election.Enabled {
 		n.tasks.Go(func(ctx context.Context) {
-			createInGroup(ctx, n.broker, &cfg, o.topics)
+			createInGroup(ctx, n.broker, &cfg, o.creations())
 			created.Store(ctx.Err() == nil)
 		})
-	} else if err := createTopics(ctx, n.broker, o.topics); err != nil {
+	} else if err := o.create(ctx, n.broker); err != nil {
 		return nil, errors.Join(err, n.close(context.WithoutCancel(ctx)))
 	}
 	if err := n.startConsole(ctx, o, &cfg, log); err != nil {
 		return nil, errors.Join(err, n.close(context.WithoutCancel(ctx)))
 	}
 	return n, nil
-}
-
-// createTopics creates topics, or adds missing queues to existing ones.
-func createTopics(ctx context.Context, b *broker.Broker, topics []wire.TopicConfig) error {
-	var changed []wire.TopicConfig
-	for _, t := range topics {
-		if old, ok := b.Topic(t.Name); ok {
-			t = withQueuesOf(old, t)
-		}
-		changed = append(changed, t)
-	}
-	return b.PutTopics(ctx, changed...)
-}
-
-// withQueuesOf returns old with at least the queues of t.
-func withQueuesOf(old, t wire.TopicConfig) wire.TopicConfig {
-	old.ReadQueues, old.WriteQueues = max(old.ReadQueues, t.ReadQueues), max(old.WriteQueues, t.WriteQueues)
-	return old
 }
 
 // reachable returns an address that can be dialled for a listen address.

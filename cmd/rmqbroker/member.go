@@ -74,22 +74,22 @@ const (
 	topicsTimeout = 10 * time.Second
 )
 
-// createInGroup is like createTopics, but asks the leader. It returns when that has created or
-// refused each topic, or ctx ends.
-func createInGroup(ctx context.Context, b *broker.Broker, cfg *broker.Config, topics []wire.TopicConfig) {
+// createInGroup is like [options.create], but asks the leader. It returns when that has created or
+// refused each topic and group, or ctx ends.
+func createInGroup(ctx context.Context, b *broker.Broker, cfg *broker.Config, todo []creation) {
 	pool := remoting.NewPool(remoting.PoolConfig{Config: remoting.Config{Signer: cfg.Signer}, TLS: cfg.TLS.Dial})
 	defer pool.Close()
 	retry := clock.Real().NewTicker(topicsPause)
 	defer retry.Stop()
-	for len(topics) > 0 {
+	for len(todo) > 0 {
 		v, changed := b.ElectionView()
 		if v.LeaderAddr != "" {
-			f, err := createAtLeader(ctx, pool, v.Leader, v.LeaderAddr, topics[0])
+			f, err := createAtLeader(ctx, pool, v.Leader, v.LeaderAddr, todo[0])
 			if err == nil && f.Code != wire.RespServiceNotAvailable {
 				if f.Code != wire.RespSuccess {
-					cfg.Logger.Error("the leader refuses a topic of -topic", "topic", topics[0].Name, "err", f.Remark)
+					cfg.Logger.Error("the leader refuses to create what a flag asks for", todo[0].flag, todo[0].name, "err", f.Remark)
 				}
-				topics = topics[1:]
+				todo = todo[1:]
 				continue
 			}
 		}
@@ -103,26 +103,12 @@ func createInGroup(ctx context.Context, b *broker.Broker, cfg *broker.Config, to
 }
 
 // createAtLeader makes one attempt, and returns the last response.
-func createAtLeader(ctx context.Context, pool *remoting.Pool, name, addr string, t wire.TopicConfig) (*wire.Frame, error) {
+func createAtLeader(ctx context.Context, pool *remoting.Pool, name, addr string, c creation) (*wire.Frame, error) {
 	ctx, cancel := context.WithTimeout(ctx, topicsTimeout)
 	defer cancel()
 	// A handover to itself only succeeds when the leader serves. Until then its topics may be old.
 	if f, err := pool.Call(ctx, addr, &wire.Command{Code: wire.ReqHandover, Body: []byte(name)}); err != nil || f.Code != wire.RespSuccess {
 		return nil, fmt.Errorf("%s does not serve yet", name)
 	}
-	f, err := pool.Call(ctx, addr, &wire.Command{Code: wire.ReqGetTopicConfig, Ext: &wire.TopicRequest{Topic: t.Name}})
-	if err != nil || f.Code != wire.RespSuccess && f.Code != wire.RespTopicNotExist {
-		return f, err
-	}
-	if f.Code == wire.RespSuccess {
-		old, err := wire.DecodeTopicConfig(f.Body)
-		if err != nil {
-			return nil, err
-		}
-		t = withQueuesOf(old, t)
-	}
-	return pool.Call(ctx, addr, &wire.Command{Code: wire.ReqUpdateAndCreateTopic, Ext: &wire.CreateTopicRequest{
-		Topic: t.Name, DefaultTopic: wire.TopicDefault, ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues,
-		Perm: t.Perm, FilterType: t.FilterType, SysFlag: t.SysFlag, Order: t.Order,
-	}})
+	return c.request(func(cmd *wire.Command) (*wire.Frame, error) { return pool.Call(ctx, addr, cmd) })
 }

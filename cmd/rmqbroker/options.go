@@ -34,6 +34,7 @@ type options struct {
 	haPortSet     bool               // haListenPort is in the file; empty means no port
 	verbose       bool
 	warnings      []string
+	groups        []groupFlag // to be created
 }
 
 const usage = `rmqbroker runs a RocketMQ broker and, by default, a name server.
@@ -71,7 +72,11 @@ Flags:
   -metrics ADDR         serve metrics for Prometheus at http://ADDR/metrics, without
                         a password. ":5557" uses the host of -listen
   -topic NAME:QUEUES    create a topic; may be repeated. Existing topics keep their
-                        queues and get missing ones
+                        queues and get missing ones. NAME:QUEUES:TYPE also sets the
+                        type: normal, fifo, delay, transaction, priority or mixed
+  -group NAME           create a consumer group; may be repeated. Append :fifo for
+                        ordered delivery to gRPC clients, and :retries=N for the
+                        retries before a message is a dead letter (default 16)
   -store DIR            data directory, created if missing
   -c FILE               configuration file (broker.conf); flags take precedence
   -member NAME          dLegerSelfId, so that all members can use the same file
@@ -149,6 +154,7 @@ func parse(args []string, help io.Writer) (*options, error) {
 	metrics := fs.String("metrics", "", "")
 	fastPort := fs.Bool("fast-port", true, "")
 	fs.Func("topic", "", o.addTopic)
+	fs.Func("group", "", o.addGroup)
 	fs.StringVar(&o.member, "member", "", "")
 	o.consoleFlags(fs)
 	fs.BoolVar(&o.verbose, "v", false, "")
@@ -274,22 +280,6 @@ func (o *options) setMetrics(addr string) error {
 		return fmt.Errorf("%w: -metrics %q: want host:port or :port, for example :5557", errUsage, addr)
 	}
 	o.broker.Metrics.Enabled, o.broker.Metrics.Host = true, host
-	return nil
-}
-
-// addTopic parses the value of -topic.
-func (o *options) addTopic(v string) error {
-	name, count, _ := strings.Cut(v, ":")
-	n, err := strconv.Atoi(count)
-	if err != nil || n < 1 || n > wire.MaxQueues {
-		return errors.New("want NAME:QUEUES, for example orders:8")
-	}
-	if err := wire.ValidateTopic(name); err != nil {
-		return err
-	}
-	t := wire.NewTopicConfig(name)
-	t.ReadQueues, t.WriteQueues = int32(n), int32(n)
-	o.topics = append(o.topics, t)
 	return nil
 }
 

@@ -171,6 +171,8 @@ func TestBadUsage(t *testing.T) {
 		"unknown flag":        {[]string{"-x"}, "-x"},
 		"misspelt flag":       {[]string{"-lisen", "a:1"}, "did you mean -listen?"},
 		"topic without count": {[]string{"-topic", "orders"}, "want NAME:QUEUES, for example orders:8"},
+		"topic's type":        {[]string{"-topic", "orders:8:fast"}, "normal, fifo"},
+		"group's retries":     {[]string{"-group", "billing:retries=-1"}, "want NAME[:fifo][:retries=N]"},
 		"topic's name":        {[]string{"-topic", "or ders:8"}, "or ders"},
 		"argument":            {[]string{"start"}, `"start"`},
 		"no name server":      {[]string{"-namesrv-listen", "none"}, "no name server"},
