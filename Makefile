@@ -9,7 +9,7 @@ BIN      := $(CURDIR)/bin
 
 # Modules of their own, which keep their dependencies out of the SDK's go.mod.
 # "lint" builds one more, tools.
-NESTED := bench examples/shop internal/chaos internal/console/browser interop/goclient
+NESTED := bench contrib/testcontainers examples/shop internal/chaos internal/console/browser interop/goclient
 
 .DEFAULT_GOAL := help
 
@@ -23,6 +23,15 @@ help: ## list the targets
 build: ## compile everything, also for a 32-bit machine
 	$(GO) build ./...
 	GOOS=linux GOARCH=386 $(GO) build ./...
+
+DOCKER ?= docker
+IMAGE  ?= rmqbroker
+.PHONY: image
+image: ## build the container image IMAGE with DOCKER (or podman, buildah)
+	@mkdir -p $(BIN)/image/data
+	CGO_ENABLED=0 GOOS=linux $(GO) build -ldflags '-s -w' -o $(BIN)/image/rmqbroker ./cmd/rmqbroker
+	@chmod 755 $(BIN)/image/rmqbroker
+	BUILDAH_FORMAT=docker $(DOCKER) build -f Dockerfile -t $(IMAGE) $(BIN)/image
 
 .PHONY: test
 test: ## run the tests of PKG
