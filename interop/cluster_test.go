@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -125,6 +126,12 @@ func startApacheBroker(t *testing.T, version, dir string, c *cluster, store stri
 // startOurs builds cmd/rmqbroker and starts it.
 func startOurs(t *testing.T) *cluster {
 	t.Helper()
+	return startOursWith(t, nil, nil)
+}
+
+// startOursWith is like startOurs, with more flags and settings.
+func startOursWith(t *testing.T, flags, settings []string) *cluster {
+	t.Helper()
 	bin := goBuild(t, "..", "./cmd/rmqbroker")
 	dir := newDir(t, "rmqbroker")
 	conf := filepath.Join(dir, "broker.conf")
@@ -136,7 +143,7 @@ func startOurs(t *testing.T) *cluster {
 		"autoCreateSubscriptionGroup=true",
 		"traceTopicEnable=true",
 		"recallMessageEnable=true",
-	}, soonChecked[:2]...), "\n")+"\n")
+	}, slices.Concat(soonChecked[:2], settings)...), "\n")+"\n")
 	c := &cluster{
 		name:    "rmqbroker",
 		namesrv: fmt.Sprintf("127.0.0.1:%d", freePort(t)),
@@ -146,8 +153,9 @@ func startOurs(t *testing.T) *cluster {
 	metrics := fmt.Sprint(":", freePort(t))
 	c.metrics = "http://127.0.0.1" + metrics + "/metrics"
 	var line string
-	c.broking, line = startServer(t, "rmqbroker", "rmqbroker ready", exec.Command(bin,
-		"-namesrv-listen", c.namesrv, "-listen", c.broker, "-store", store, "-metrics", metrics, "-c", conf))
+	c.broking, line = startServer(t, "rmqbroker", "rmqbroker ready", exec.Command(bin, append([]string{
+		"-namesrv-listen", c.namesrv, "-listen", c.broker, "-store", store, "-metrics", metrics, "-c", conf,
+	}, flags...)...))
 	for _, want := range []string{"namesrv=" + c.namesrv, "broker=" + c.broker, "store=" + store} {
 		if !strings.Contains(line, want) {
 			t.Errorf("ready line %q does not say %q", line, want)

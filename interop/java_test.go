@@ -17,9 +17,15 @@ import (
 // Ensures that parallel tests do not create the same thing twice.
 var fetching, compiling, building sync.Mutex
 
-// fetchJars returns the class path of an Apache version. Maven downloads the jars
-// into the user's cache directory unless there is a complete copy.
+// fetchJars returns the class path of an Apache version.
 func fetchJars(t *testing.T, version string) string {
+	t.Helper()
+	return fetchPOM(t, "pom.xml", "", version)
+}
+
+// fetchPOM returns the class path of a POM's dependencies. Maven downloads the jars into
+// prefix+version in the user's cache directory unless there is a complete copy.
+func fetchPOM(t *testing.T, pom, prefix, version string) string {
 	t.Helper()
 	fetching.Lock()
 	defer fetching.Unlock()
@@ -27,7 +33,7 @@ func fetchJars(t *testing.T, version string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := filepath.Join(cache, "gorocketmq-interop", version)
+	dir := filepath.Join(cache, "gorocketmq-interop", prefix+version)
 	lib, complete := filepath.Join(dir, "lib"), filepath.Join(dir, "complete")
 	if _, err := os.Stat(complete); err == nil {
 		return filepath.Join(lib, "*") // java expands it
@@ -36,7 +42,7 @@ func fetchJars(t *testing.T, version string) string {
 		t.Fatal(err)
 	}
 	start := time.Now()
-	out, err := output(t, 10*time.Minute, exec.Command("mvn", "-q", "-B", "-f", "pom.xml",
+	out, err := output(t, 10*time.Minute, exec.Command("mvn", "-q", "-B", "-f", pom,
 		"dependency:copy-dependencies", "-DincludeScope=runtime",
 		"-Drocketmq.version="+version, "-DoutputDirectory="+lib))
 	if err != nil {

@@ -24,13 +24,7 @@ import (
 func javaToOurs(t *testing.T, version string, c *cluster) {
 	topic := "Modes_" + strings.ReplaceAll(version, ".", "_")
 	c.makeTopic(t, topic)
-	dir := javaHome(t, "send-"+version)
-	file := filepath.Join(dir, "sent")
-	out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), toolFlags, "Send", c.namesrv, topic, file))
-	if err != nil {
-		t.Fatalf("Send: %v\n%s", err, quiet(out))
-	}
-	sent := readSent(t, file, out)
+	sent := sendJava(t, version, c, topic)
 	hashed := 0
 	for _, r := range sent { // our hash must select the same queue as Java's
 		if r["mode"] == "hash" {
@@ -47,6 +41,18 @@ func javaToOurs(t *testing.T, version string, c *cluster) {
 	if !t.Failed() {
 		pairing("java "+version, c.name+" -> our consumer", "%s", line)
 	}
+}
+
+// sendJava sends messages in every way that the Java client of a version supports.
+func sendJava(t *testing.T, version string, c *cluster, topic string) []record {
+	t.Helper()
+	dir := javaHome(t, "send-"+version)
+	file := filepath.Join(dir, "sent")
+	out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), toolFlags, "Send", c.namesrv, topic, file))
+	if err != nil {
+		t.Fatalf("Send: %v\n%s", err, quiet(out))
+	}
+	return readSent(t, file, out)
 }
 
 // goToOurs is like javaToOurs, with the official Go client.

@@ -1,0 +1,141 @@
+//go:build interop
+
+package interop
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A grpcLanguage is an official gRPC client, and a column of the matrix in docs/COMPAT.md.
+type grpcLanguage struct {
+	name, version string
+	// command builds the driver and returns its command. TLS must trust the certificate in caFile.
+	command func(t *testing.T, caFile string) *exec.Cmd
+	// lacks names the features for which the client has no API.
+	lacks []string
+}
+
+var grpcLanguages = []grpcLanguage{grpcJava}
+
+var grpcJava = grpcLanguage{name: "Java", version: "5.2.0", command: func(t *testing.T, _ string) *exec.Cmd {
+	dir, jars := newDir(t, "grpc-java"), fetchPOM(t, "grpc/java/pom.xml", "grpc-java-", "5.2.0")
+	out, err := output(t, patience, exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", dir, "grpc/java/Driver.java"))
+	require.NoError(t, err, out)
+	return javaCommand(dir, dir+string(os.PathListSeparator)+jars, toolFlags, "Driver")
+}}
+
+// A grpcFeature is a scenario, and a row of the matrix.
+type grpcFeature struct {
+	name string
+	run  func(*scenario)
+}
+
+var grpcFeatures = []grpcFeature{
+	{"Normal messages", (*scenario).normal},
+	{"FIFO messages", (*scenario).fifo},
+	{"Delayed messages", (*scenario).delayed},
+	{"Recall", (*scenario).recall},
+	{"Transactions", (*scenario).transactions},
+	{"Transaction checks", (*scenario).checks},
+	{"Priority messages", (*scenario).priority},
+	{"Simple consumer", (*scenario).simple},
+	{"Push consumer", (*scenario).push},
+	{"Retries and dead letters", (*scenario).retries},
+	{"FIFO retries and dead letters", (*scenario).fifoRetries},
+	{"To and from this SDK", (*scenario).withSDK},
+	{"To and from Java 4.9", (*scenario).withOldJava},
+	{"Mapped port", (*scenario).mappedPort},
+	{"TLS", (*scenario).tls},
+	{"Credentials", (*scenario).credentials},
+}
+
+// TestGRPC runs every scenario with every official gRPC client against rmqbroker.
+func TestGRPC(t *testing.T) {
+	target := startGRPC(t)
+	var cells sync.Map // by language and feature
+	var languages sync.WaitGroup
+	for _, l := range grpcLanguages {
+		languages.Go(func() {
+			t.Run(l.name, func(t *testing.T) { target.run(t, l, &cells) })
+		})
+	}
+	languages.Wait()
+
+	matrix := grpcMatrix(&cells)
+	fmt.Print(matrix)
+	if t.Failed() || strings.Contains(flag.Lookup("test.run").Value.String(), "/") {
+		return
+	}
+	page, err := os.ReadFile(filepath.Join("..", "docs", "COMPAT.md"))
+	require.NoError(t, err)
+	if !strings.Contains(string(page), "\n\n"+matrix+"\n") {
+		t.Error("docs/COMPAT.md has another matrix of gRPC clients; replace it with the printed one")
+	}
+}
+
+// grpcAtApache runs the scenarios of the Java client through "rmq proxy" in front of Apache's broker.
+func grpcAtApache(t *testing.T, c *cluster) {
+	startProxy(t, c).run(t, grpcJava, new(sync.Map))
+	if !t.Failed() {
+		pairing("java grpc "+grpcJava.version, "rmq proxy -> "+c.name, "scenarios as expected")
+	}
+}
+
+// grpcAtSecuredApache is like grpcAtApache, for the scenario that needs access control.
+func grpcAtSecuredApache(t *testing.T, c *cluster) {
+	g := startProxy(t, c, "--access-key", "operator", "--secret-key", "operator-secret")
+	g.secured = g
+	newScenario(t, g, startDriver(t, grpcJava.command(t, "")), "Grpc").credentials()
+}
+
+// run runs the scenarios of a language, all at once because they mostly wait.
+func (g *grpcTarget) run(t *testing.T, l grpcLanguage, cells *sync.Map) {
+	d := startDriver(t, l.command(t, g.caFile))
+	features := grpcFeatures
+	if l.name == grpcJava.name {
+		features = append(slices.Clip(features), grpcFeature{"Commands", (*scenario).commands})
+	}
+	var scenarios sync.WaitGroup
+	for i, f := range features {
+		if slices.Contains(l.lacks, f.name) {
+			cells.Store(l.name+f.name, "client lacks it")
+			continue
+		}
+		scenarios.Go(func() {
+			t.Run(f.name, func(t *testing.T) {
+				t.Cleanup(func() { cells.Store(l.name+f.name, map[bool]string{false: "yes", true: "FAILED"}[t.Failed()]) })
+				f.run(newScenario(t, g, d, fmt.Sprintf("Grpc%s%d", strings.ReplaceAll(l.name, ".", ""), i)))
+			})
+		})
+	}
+	scenarios.Wait()
+}
+
+// grpcMatrix returns the results as a Markdown table.
+func grpcMatrix(cells *sync.Map) string {
+	var b strings.Builder
+	b.WriteString("| Feature |")
+	for _, l := range grpcLanguages {
+		fmt.Fprintf(&b, " %s %s |", l.name, l.version)
+	}
+	fmt.Fprintf(&b, "\n|---|%s\n", strings.Repeat("---|", len(grpcLanguages)))
+	for _, f := range grpcFeatures {
+		fmt.Fprintf(&b, "| %s |", f.name)
+		for _, l := range grpcLanguages {
+			cell, _ := cells.LoadOrStore(l.name+f.name, "not run")
+			fmt.Fprintf(&b, " %s |", cell)
+		}
+		b.WriteByte('\n')
+	}
+	return b.String()
+}
