@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"cmp"
+	"log/slog"
 	"math"
 	"slices"
 	"sync"
@@ -15,7 +16,13 @@ type budget struct {
 	used atomic.Int64
 
 	mu    sync.Mutex // guards conns
-	conns map[*Conn]struct{}
+	conns map[*account]spender
+}
+
+// spender is a connection that has an account.
+type spender interface {
+	delay() time.Duration // for how long it has kept the server waiting
+	shed(bytes int64)     // closes it, and logs why
 }
 
 // account is the memory of one connection. The connections of a pool have a nil account, which
@@ -50,25 +57,25 @@ func (a *account) add(n int) {
 // buffers that are only kept for speed never exhaust it.
 func (a *account) scarce() bool { return a != nil && a.budget.used.Load() > a.budget.max/2 }
 
-// open gives a connection its account, before it starts.
-func (b *budget) open(c *Conn) {
-	c.memory = &account{budget: b}
-	c.out.memory = c.memory
+// open returns the account for a connection, before it starts.
+func (b *budget) open(c spender) *account {
+	a := &account{budget: b}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.conns[c] = struct{}{}
+	b.conns[a] = c
+	return a
 }
 
 // close returns all memory of a connection.
-func (b *budget) close(c *Conn) {
+func (b *budget) close(a *account) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.remove(c)
+	b.remove(a)
 }
 
-func (b *budget) remove(c *Conn) {
-	delete(b.conns, c)
-	b.used.Add(-reported(c.memory.used.Swap(closedAccount)))
+func (b *budget) remove(a *account) {
+	delete(b.conns, a)
+	b.used.Add(-reported(a.used.Swap(closedAccount)))
 }
 
 // enforce closes the worst connections if the budget is exceeded. The caller holds no lock of a
@@ -78,14 +85,22 @@ func (a *account) enforce() {
 		return
 	}
 	for _, o := range a.budget.removeWorst() {
-		o.c.cfg.Logger.Warn("connections use too much memory, closing the largest and slowest",
-			"addr", o.c.peer, "bytes", o.bytes, "limit", a.budget.max)
-		o.c.Close(errShed)
+		o.c.shed(o.bytes)
 	}
 }
 
+func (b *budget) logShed(log *slog.Logger, addr string, bytes int64) {
+	log.Warn("connections use too much memory, closing the largest and slowest", "addr", addr, "bytes", bytes, "limit", b.max)
+}
+
+func (c *Conn) shed(bytes int64) {
+	c.guard.memory.logShed(c.cfg.Logger, c.peer, bytes)
+	c.Close(errShed)
+}
+
 type offender struct {
-	c     *Conn
+	a     *account
+	c     spender
 	bytes int64
 	harm  float64
 }
@@ -100,15 +115,15 @@ func (b *budget) removeWorst() []offender {
 		return nil // another goroutine was first
 	}
 	var worst []offender
-	for c := range b.conns {
-		if n := reported(c.memory.used.Load()); n > 0 {
-			worst = append(worst, offender{c, n, float64(n) * (tick + c.delay()).Seconds()})
+	for a, c := range b.conns {
+		if n := reported(a.used.Load()); n > 0 {
+			worst = append(worst, offender{a, c, n, float64(n) * (tick + c.delay()).Seconds()})
 		}
 	}
 	slices.SortFunc(worst, func(x, y offender) int { return cmp.Compare(y.harm, x.harm) })
 	n := 0
 	for ; n < len(worst) && b.used.Load() > b.max-b.max/8; n++ {
-		b.remove(worst[n].c)
+		b.remove(worst[n].a)
 	}
 	return worst[:n]
 }

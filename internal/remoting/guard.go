@@ -51,7 +51,7 @@ func NewGuard(l Limits) *Guard {
 		conns:      seats{max: l.Connections, stale: math.MaxInt64},
 		handshakes: seats{max: maxHandshakes, stale: staleHandshake},
 		computing:  make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
-		memory:     budget{max: l.Memory, conns: make(map[*Conn]struct{})},
+		memory:     budget{max: l.Memory, conns: make(map[*account]spender)},
 	}
 }
 

@@ -96,6 +96,11 @@ func (p *penalties) ended(c *Conn, cause error) {
 // connection pauses for up to two seconds before it reads the next request. The response to the current
 // one is not delayed. Penalize does not block. Only a handler on the reader of a [Server] may call it.
 func (c *Conn) Penalize() {
+	c.pause = c.guard.penalties.wrongPassword(c.remote.Addr(), c.cfg.Clock.Now())
+}
+
+// wrongPassword charges a host, and returns how long its connection has to pause.
+func (p *penalties) wrongPassword(host netip.Addr, now time.Time) time.Duration {
 	limit := maxPause - rand.N(maxPause/2) // so that many connections do not continue at the same moment
-	c.pause = min(c.guard.penalties.charge(c.remote.Addr(), c.cfg.Clock.Now(), passwordCost), limit)
+	return min(p.charge(host, now, passwordCost), limit)
 }

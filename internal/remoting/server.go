@@ -45,6 +45,7 @@ type Server struct {
 	timeout  time.Duration
 	g        *run.Group
 	sweeper  *sweeper
+	start    func(nc, raw net.Conn, first []byte, leave func()) // open, except for Sockets
 	draining atomic.Bool
 	idle     chan struct{} // signals that a connection has no more running handlers
 
@@ -69,7 +70,7 @@ func NewServer(cfg ServerConfig) *Server {
 	if s.guard == nil {
 		s.guard = NewGuard(Limits{})
 	}
-	s.tls = s.withTurns(cfg.TLS)
+	s.tls, s.start = s.withTurns(cfg.TLS), s.open
 	onClose := cfg.OnClose
 	cfg.OnClose = func(c *Conn, err error) {
 		s.forget(c)
@@ -133,7 +134,7 @@ func (s *Server) accepted(raw net.Conn) {
 	}
 	limitUnsent(raw)
 	if s.tls == nil {
-		s.open(raw, raw, nil, leave)
+		s.start(raw, raw, nil, leave)
 		return
 	}
 	s.mu.Lock()
@@ -160,14 +161,15 @@ func (s *Server) secure(ctx context.Context, raw net.Conn, leave func()) {
 		s.cfg.Logger.Debug("connection refused", "addr", raw.RemoteAddr().String(), "err", err)
 		return
 	}
-	s.open(nc, raw, first, leave)
+	s.start(nc, raw, first, leave)
 }
 
 // open starts a connection whose first bytes may have been read already.
 func (s *Server) open(nc, raw net.Conn, first []byte, leave func()) {
 	c := newConn(nc, raw, s.cfg, s.sweeper)
 	c.guard, c.relief = s.guard, make(chan struct{}, 1)
-	s.guard.memory.open(c)
+	c.memory = s.guard.memory.open(c)
+	c.out.memory = c.memory
 	c.in.prime(first)
 	c.draining, c.idle = &s.draining, s.noteIdle
 	s.mu.Lock()
@@ -187,7 +189,7 @@ func (s *Server) forget(c *Conn) {
 	delete(s.conns, c)
 	s.mu.Unlock()
 	leave()
-	s.guard.memory.close(c)
+	s.guard.memory.close(c.memory)
 }
 
 // noteIdle informs Close that a connection has no more requests in handlers.

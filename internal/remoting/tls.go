@@ -30,7 +30,7 @@ func (s *Server) handshake(ctx context.Context, raw net.Conn) (net.Conn, []byte,
 	_ = raw.SetReadDeadline(time.Time{})
 	if first[0] != tlsHandshake {
 		if s.tlsOnly {
-			if first[0] == 0 { // as in all frames below 16 MiB, but not in the text of a health check
+			if first[0] == 0 || first[0] == 'P' { // as in all frames below 16 MiB and in HTTP/2, but not in the text of a health check
 				s.cfg.Logger.Warn("client without TLS refused, TLS is required", "addr", raw.RemoteAddr().String())
 			}
 			return nil, nil, errPlain

@@ -1,0 +1,132 @@
+package remoting
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/clock"
+)
+
+// Sockets returns a listener for another protocol, with the TLS and the guard of a [Server]. Its
+// connections have the type [*Socket]. Closing it closes ln, but not the accepted connections.
+func Sockets(ln net.Listener, cfg ServerConfig) net.Listener {
+	l := &socketListener{Listener: ln, server: NewServer(cfg), ready: make(chan *Socket)}
+	l.server.start = l.offer
+	_ = l.server.Serve(ln) // a new server is not closed
+	return l
+}
+
+type socketListener struct {
+	net.Listener
+	server *Server
+	ready  chan *Socket
+}
+
+func (l *socketListener) offer(nc, raw net.Conn, first []byte, leave func()) {
+	s := &Socket{Conn: nc, raw: raw, leave: leave, host: hostOf(raw), cfg: l.server.cfg, guard: l.server.guard}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.in = bufio.NewReader(io.MultiReader(bytes.NewReader(first), nc))
+	s.opened = s.cfg.Clock.Now()
+	s.memory = s.guard.memory.open(s)
+	select {
+	case l.ready <- s:
+	case <-l.server.g.Context().Done():
+		_ = s.Close()
+	}
+}
+
+// Accept implements net.Listener.
+func (l *socketListener) Accept() (net.Conn, error) {
+	select {
+	case s := <-l.ready:
+		return s, nil
+	case <-l.server.g.Context().Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// Close implements net.Listener.
+func (l *socketListener) Close() error { return l.server.Close(context.Background()) }
+
+// heavySocket is more memory than a socket needs while it only waits.
+const heavySocket = 1 << 20
+
+// Socket is a connection from [Sockets]. If it uses TLS, the handshake is complete.
+type Socket struct {
+	net.Conn
+	raw    net.Conn
+	in     *bufio.Reader // HTTP/2 would make two system calls for each frame
+	host   netip.Addr
+	cfg    *Config
+	guard  *Guard
+	memory *account
+	leave  func()
+	opened time.Time
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	closed sync.Once
+
+	heavySince atomic.Int64 // its age when it last grew to heavySocket
+	pause      atomic.Int64 // before the next read
+}
+
+// Host returns the IP address of the peer.
+func (s *Socket) Host() netip.Addr { return s.host }
+
+// Read implements net.Conn.
+func (s *Socket) Read(b []byte) (int, error) {
+	if s.pause.Load() > 0 {
+		clock.Sleep(s.ctx, s.cfg.Clock, time.Duration(s.pause.Swap(0)))
+	}
+	return s.in.Read(b)
+}
+
+// Close implements net.Conn. It does not wait for a peer that has stopped reading.
+func (s *Socket) Close() error {
+	s.closed.Do(func() {
+		s.cancel()
+		s.leave()
+		s.guard.memory.close(s.memory)
+		if s.Conn != s.raw && s.age() < shortLife {
+			s.guard.penalties.charge(s.host, s.cfg.Clock.Now(), churnCost)
+		}
+	})
+	return s.raw.Close()
+}
+
+// Use records that the peer occupies n more bytes of [Limits.Memory]; n may be negative. If that is
+// exceeded, the worst connections are closed.
+func (s *Socket) Use(n int) {
+	if used := s.memory.used.Load(); used < heavySocket && used+int64(n) >= heavySocket {
+		s.heavySince.Store(int64(s.age()))
+	}
+	s.memory.add(n)
+	s.memory.enforce()
+}
+
+// Penalize is like [Conn.Penalize], but any goroutine may call it.
+func (s *Socket) Penalize() {
+	s.pause.Store(int64(s.guard.penalties.wrongPassword(s.host, s.cfg.Clock.Now())))
+}
+
+func (s *Socket) age() time.Duration { return s.cfg.Clock.Now().Sub(s.opened) }
+
+func (s *Socket) delay() time.Duration {
+	if s.memory.used.Load() < heavySocket {
+		return 0
+	}
+	return s.age() - time.Duration(s.heavySince.Load())
+}
+
+func (s *Socket) shed(bytes int64) {
+	s.guard.memory.logShed(s.cfg.Logger, s.RemoteAddr().String(), bytes)
+	s.guard.penalties.charge(s.host, s.cfg.Clock.Now(), failureCost)
+	_ = s.Close()
+}
