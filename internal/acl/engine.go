@@ -32,6 +32,7 @@ type user struct {
 	entries         entries
 	trusted         []netip.Prefix // from where it needs no password
 	verifiers       sync.Pool      // *verifier
+	vouchers        sync.Pool      // *verifier, for the addresses that it vouches for
 }
 
 type users map[string]*user

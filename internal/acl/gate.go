@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -44,14 +45,37 @@ func (g Gate) admit(r *remoting.Request) bool {
 // The remarks below are parsed by rocketmq.AccessError.
 
 func (g Gate) rejectCredentials(r *remoting.Request, why error) {
-	name := UserOf(r.Frame())
-	g.Log.With("reason", why.Error()).Warn("audit: authentication failed", "user", name, "request", requestName(r), "addr", r.Conn().Remote())
-	remark := wire.SubjectPrefix + name + " is not authorized: the name or password is wrong, or the user is disabled."
-	if why == errUnsigned || why == errFields {
-		remark = "The request is not authorized: it has " + why.Error() + "."
-	}
+	remark := g.AuthenticationFailed(why, UserOf(r.Frame()), requestName(r), g.origin(r))
 	r.Conn().Penalize()
 	r.Reply(wire.RespNoPermission, remark, nil, nil)
+}
+
+// AuthenticationFailed logs why the credentials of a request were rejected, and returns what the
+// client may know.
+func (g Gate) AuthenticationFailed(why error, user, request, addr string) (remark string) {
+	user, request = clip([]byte(user)), clip([]byte(request))
+	g.Log.With("reason", why.Error()).Warn("audit: authentication failed", "user", user, "request", request, "addr", addr)
+	if why == errUnknown || why == errPassword || why == errDisabled {
+		return wire.SubjectPrefix + user + " is not authorized: the name or password is wrong, or the user is disabled."
+	}
+	return "The request is not authorized: it has " + why.Error() + "."
+}
+
+// Source returns the address of the client that has made a request, which may be behind a proxy.
+func (g Gate) Source(r *remoting.Request) netip.Addr {
+	from := r.Conn().RemoteAddr().Addr()
+	if g.Engine != nil {
+		from, _ = g.Engine.source(r.Frame(), from)
+	}
+	return from
+}
+
+// origin is the address in the audit log.
+func (g Gate) origin(r *remoting.Request) string {
+	if from := g.Source(r); from.IsValid() && from != r.Conn().RemoteAddr().Addr() {
+		return from.String() + " via " + r.Conn().Remote()
+	}
+	return r.Conn().Remote()
 }
 
 // Denied rejects a request if there is a denial, and reports whether there is.
@@ -61,9 +85,9 @@ func (g Gate) Denied(r *remoting.Request, d *Denial) bool {
 	}
 	name := UserOf(r.Frame())
 	g.Log.With("user", name, "action", d.Action.String()).
-		Warn("audit: permission denied", "resource", d.Resource, "request", requestName(r), "addr", r.Conn().Remote())
+		Warn("audit: permission denied", "resource", d.Resource, "request", requestName(r), "addr", g.origin(r))
 	r.Reply(wire.RespNoPermission, fmt.Sprintf("%s%s has no permission to access %s from %s, it needs the permission %s.",
-		wire.SubjectPrefix, name, d.Resource, r.Conn().RemoteAddr().Addr(), d.Action), nil, nil)
+		wire.SubjectPrefix, name, d.Resource, g.Source(r), d.Action), nil, nil)
 	return true
 }
 

@@ -10,6 +10,7 @@ import (
 	"hash"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -18,6 +19,7 @@ import (
 const (
 	accessKeyField = "AccessKey"
 	signatureField = "Signature"
+	tokenField     = "SecurityToken"
 	uniqueKeyField = "_UNIQUE_KEY_QUERY" // clients up to 4.9.3 do not sign it
 )
 
@@ -63,6 +65,7 @@ func field(f *wire.Frame, key string) []byte {
 var (
 	errUnsigned = errors.New("no credentials")
 	errFields   = errors.New("repeated or too many header fields")
+	errVoucher  = errors.New("come through a proxy that is not a super user here; check " + innerKey)
 	errUnknown  = errors.New("unknown user")
 	errPassword = errors.New("wrong password")
 	errDisabled = errors.New("disabled user")
@@ -70,6 +73,10 @@ var (
 
 // authenticate returns who has sent a request.
 func (e *Engine) authenticate(f *wire.Frame, from netip.Addr) (Caller, error) {
+	from, ok := e.source(f, from)
+	if !ok {
+		return Caller{}, errVoucher
+	}
 	name := field(f, accessKeyField)
 	login := f.Code == wire.ReqAuthGetUser // this is how a password is checked, so no address replaces it
 	if (len(name) == 0 || string(name) == unnamedBroker && !login) && e.trusts(from) {
@@ -87,6 +94,11 @@ func (e *Engine) authenticate(f *wire.Frame, from netip.Addr) (Caller, error) {
 	proven := u.signed(f, order, signatureField) ||
 		f.Code == wire.ReqQueryMessage && u.signed(f, order, uniqueKeyField) ||
 		!login && contains(u.trusted, from)
+	return e.verdict(u, proven, from)
+}
+
+// verdict returns the caller if a user exists, has proven who it is, and is enabled.
+func (e *Engine) verdict(u *user, proven bool, from netip.Addr) (Caller, error) {
 	switch {
 	case u == e.nobody:
 		return Caller{}, errUnknown
@@ -118,12 +130,8 @@ func sortFields(order []uint8, f *wire.Frame) (_ []uint8, ok bool) {
 
 // signed reports whether the user has signed the body and all header fields but one.
 func (u *user) signed(f *wire.Frame, order []uint8, except string) bool {
-	v, ok := u.verifiers.Get().(*verifier)
-	if !ok {
-		v = newVerifier(u.Password)
-	}
+	v := takeVerifier(&u.verifiers, "", u.Password)
 	defer u.verifiers.Put(v)
-	v.mac.Reset()
 	for _, i := range order {
 		if x := f.Field(int(i)); string(x.Key) != signatureField && string(x.Key) != except {
 			v.mac.Write(x.Value)
@@ -141,6 +149,16 @@ type verifier struct {
 
 func newVerifier(password string) *verifier {
 	return &verifier{mac: hmac.New(sha1.New, []byte(password))}
+}
+
+// takeVerifier returns an empty verifier from a pool. Its key is the prefix and the password.
+func takeVerifier(pool *sync.Pool, prefix, password string) *verifier {
+	v, ok := pool.Get().(*verifier)
+	if !ok {
+		return newVerifier(prefix + password)
+	}
+	v.mac.Reset()
+	return v
 }
 
 func (v *verifier) signature() []byte {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"net/netip"
 	"strconv"
 	"time"
 
@@ -26,7 +27,7 @@ func (b *core) watchAccounts() {
 
 // callerOf returns who has sent a request that the gate has admitted.
 func (b *core) callerOf(r *remoting.Request) acl.Caller {
-	return b.cfg.Access.Caller(acl.UserOf(r.Frame()), r.Conn().RemoteAddr().Addr())
+	return b.cfg.Access.Caller(acl.UserOf(r.Frame()), b.gate().Source(r))
 }
 
 // readable removes the records that the user of a request may not read.
@@ -86,7 +87,7 @@ func (b *core) readGenuine(phy int64, rec *wire.Record) bool {
 	return ok && unit.Phy == phy
 }
 
-// maySend reports whether the user of a connection may send to a topic.
-func (b *core) maySend(user string, c *remoting.Conn, topic []byte) bool {
-	return b.cfg.Access == nil || b.cfg.Access.Caller(user, c.RemoteAddr().Addr()).Check(acl.Pub, acl.Resource{Kind: acl.Topic, Name: topic}) == nil
+// maySend reports whether a user at an address may send to a topic.
+func (b *core) maySend(user string, from netip.Addr, topic []byte) bool {
+	return b.cfg.Access == nil || b.cfg.Access.Caller(user, from).Check(acl.Pub, acl.Resource{Kind: acl.Topic, Name: topic}) == nil
 }

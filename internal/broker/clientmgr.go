@@ -30,7 +30,7 @@ func (b *Broker) handleHeartbeat(r *remoting.Request) {
 	if malformed(r, err) || malformed(r, checkNames(&hb)) {
 		return
 	}
-	c := clients.Client{ID: hb.ClientID, User: acl.UserOf(f), Conn: r.Conn(), Language: f.Language, Version: f.Version}
+	c := clients.Client{ID: hb.ClientID, User: acl.UserOf(f), From: b.gate().Source(r), Conn: r.Conn(), Language: f.Language, Version: f.Version}
 	changed, unlisted := false, false
 	for i := range hb.Consumers {
 		ch, un := b.consumerHeartbeat(&hb.Consumers[i], c, hb.WithoutSub)

@@ -6,6 +6,7 @@ package clients
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -24,7 +25,8 @@ type Conn interface {
 // Client is one member of one group. The manager returns copies.
 type Client struct {
 	ID       string
-	User     string // the access key of its heartbeat
+	User     string     // the access key of its heartbeat
+	From     netip.Addr // for permissions; behind a proxy it is not the address of Conn
 	Conn     Conn
 	Language wire.Language
 	Version  int32
