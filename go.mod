@@ -19,3 +19,5 @@ require (
 	google.golang.org/protobuf v1.36.11
 	pgregory.net/rapid v1.3.0
 )
+
+require connectrpc.com/connect v1.21.1

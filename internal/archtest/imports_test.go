@@ -10,7 +10,7 @@ import (
 // everything below it; "" is the root package alone.
 var (
 	clientSide = []string{"", "producer", "consumer", "txn", "admin", "selector", "rebalance",
-		"internal/bridge", "internal/client", "internal/peers", "internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/console", "internal/replicacmd"}
+		"internal/bridge", "internal/client", "internal/peers", "internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/console", "internal/replicacmd", "internal/proxy"}
 	serverSide = []string{"internal/acl", "internal/broker", "internal/namesrv", "internal/persist", "internal/rounds", "internal/servertls", "internal/storecmd"}
 	// Where they meet. These import neither side.
 	shared = []string{"internal/wire", "internal/remoting", "internal/filter", "internal/alloc", "internal/clock",
@@ -39,6 +39,7 @@ var onlyIn = map[string][]string{
 	"golang.org/x/sync/errgroup":           {"examples", "cmd"},
 	"github.com/urfave/cli":                {"cmd/rmq"},
 	"go.yaml.in/yaml":                      {"internal/acl"},
+	"connectrpc.com/connect":               {"internal/proxy"},
 	"testing":                              testSupport,
 	"log":                                  {"examples", "cmd"},
 	"flag":                                 {"examples", "cmd"},

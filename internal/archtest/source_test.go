@@ -67,7 +67,7 @@ func checkSource(s *source) (out []violation) {
 				bad("libraries print nothing", s.at(n.Pos()), "calls "+id.Name)
 			}
 		case *ast.FuncDecl:
-			if n.Recv == nil && n.Name.Name == "init" {
+			if n.Recv == nil && n.Name.Name == "init" && !ast.IsGenerated(s.file) {
 				bad("importing a package does nothing", s.at(n.Pos()), "has an init function")
 			}
 		case *ast.SelectorExpr:

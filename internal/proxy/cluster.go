@@ -1,0 +1,112 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/run"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// call sends a request to the master of a broker, and follows an election. A refusal comes with its response.
+func (s *session) call(ctx context.Context, topic, broker string, cmd *wire.Command) (f *wire.Frame, err error) {
+	route, err := s.rt.Route(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	err = s.rt.AcrossElection(ctx, route.Brokers[broker].Replicated(), func() (err error) {
+		if latest, ok := s.rt.CachedRoute(topic); ok {
+			route = latest
+		}
+		f, err = s.callMaster(ctx, route, broker, cmd)
+		if err != nil && (f == nil || f.Code == wire.RespTopicNotExist) {
+			s.rt.RefreshRoute(topic)
+		}
+		return err
+	})
+	return f, err
+}
+
+func (s *session) callMaster(ctx context.Context, route *client.Route, broker string, cmd *wire.Command) (*wire.Frame, error) {
+	addr := route.MasterOf(broker)
+	if addr == "" {
+		return nil, fmt.Errorf("%w: broker %.127q has no master for topic %s", client.ErrUnavailable, broker, route.Topic)
+	}
+	f, err := s.rt.Exchange(ctx, addr, cmd)
+	if err != nil || f.Code == wire.RespSuccess {
+		return f, err
+	}
+	return f, s.rt.Refused(cmd.Code, addr, f)
+}
+
+// askAny returns the first successful response of a topic's brokers.
+func (s *session) askAny(ctx context.Context, topic string, cmd *wire.Command) (f *wire.Frame, err error) {
+	route, err := s.rt.Route(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	err = fmt.Errorf("%w: no broker of topic %s responds", client.ErrUnavailable, topic)
+	for _, name := range route.BrokerNames() {
+		addr := s.rt.Reader(route.Brokers[name])
+		if s.rt.Down(addr) {
+			continue
+		}
+		attempt, cancel := context.WithTimeout(ctx, client.DefaultAttemptTimeout)
+		f, err = s.rt.Call(attempt, addr, cmd)
+		cancel()
+		if err == nil {
+			break
+		}
+	}
+	return f, err
+}
+
+// cache keeps settings that were read from brokers.
+type cache[V any] struct {
+	mu      sync.Mutex
+	entries map[string]cached[V]
+}
+
+type cached[V any] struct {
+	value  V
+	loaded time.Time
+}
+
+// get loads a value that is missing or too old. If that fails, the old one is kept for another period.
+func (c *cache[V]) get(key string, maxAge time.Duration, load func() (V, error)) (V, error) {
+	c.mu.Lock()
+	old, known := c.entries[key]
+	c.mu.Unlock()
+	if known && time.Since(old.loaded) < maxAge {
+		return old.value, nil
+	}
+	v, err := load()
+	if err != nil {
+		if !known {
+			return v, err
+		}
+		v = old.value
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries == nil {
+		c.entries = map[string]cached[V]{}
+	}
+	c.entries[key] = cached[V]{v, time.Now()}
+	return v, nil
+}
+
+// each calls f for all items, a limited number at a time.
+func each[T any](ctx context.Context, items []T, f func(context.Context, T) error) (results []error) {
+	if len(items) == 1 {
+		return []error{f(ctx, items[0])}
+	}
+	for chunk := range slices.Chunk(items, maxBatch) {
+		results = append(results, run.Each(ctx, chunk, f)...)
+	}
+	return results
+}

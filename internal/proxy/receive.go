@@ -1,0 +1,194 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+const (
+	maxBatch     = 32 // brokers pop no more
+	maxInvisible = 12 * time.Hour
+	pollMargin   = time.Second // of a call's deadline, left for the response
+)
+
+// reception is one ReceiveMessage call.
+type reception struct {
+	s          *session
+	req        *pb.ReceiveMessageRequest
+	out        *connect.ServerStream[pb.ReceiveMessageResponse]
+	sub        *subscription
+	group      *wire.SubscriptionGroup
+	invisible  time.Duration
+	statusSent bool
+}
+
+func (p *Proxy) receiveMessage(ctx context.Context, req *connect.Request[pb.ReceiveMessageRequest], out *connect.ServerStream[pb.ReceiveMessageResponse]) error {
+	s, err := p.enter(ctx, req.Header())
+	r := reception{s: s, req: req.Msg, out: out}
+	if err == nil {
+		defer s.leave()
+		err = r.serve(ctx)
+	}
+	if !r.statusSent {
+		err = r.sendStatus(cmp.Or(err, errNoMessage))
+	}
+	if err != nil {
+		return err
+	}
+	return out.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_DeliveryTimestamp{DeliveryTimestamp: timestamppb.Now()}})
+}
+
+func (r *reception) sendStatus(err error) error {
+	r.statusSent = true
+	return r.out.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Status{Status: statusOf(err)}})
+}
+
+func (r *reception) serve(ctx context.Context) error {
+	if err := r.prepare(ctx); err != nil {
+		return err
+	}
+	all, err := r.pop(ctx)
+	if err != nil {
+		return err
+	}
+	if r.req.AutoRenew {
+		r.s.leases.addAll(all)
+	}
+	for i := range all {
+		if err = cmp.Or(ctx.Err(), r.s.life.Err()); err == nil {
+			err = r.deliver(ctx, &all[i])
+		}
+		if err != nil {
+			r.giveBack(context.WithoutCancel(ctx), all) // clients drop a response that is incomplete
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *reception) prepare(ctx context.Context) error {
+	if r.invisible = r.req.InvisibleDuration.AsDuration(); r.req.AutoRenew {
+		r.invisible = leaseTime
+	}
+	switch {
+	case r.invisible < time.Millisecond || r.invisible > maxInvisible:
+		return failf(pb.Code_ILLEGAL_INVISIBLE_TIME, "the invisible time must be from 1ms to %v", maxInvisible)
+	case r.req.LongPollingTimeout.AsDuration() < 0:
+		return failf(pb.Code_ILLEGAL_POLLING_TIME, "the polling time must not be negative")
+	case r.req.BatchSize <= 0:
+		return failf(pb.Code_BAD_REQUEST, "the batch size must be at least 1")
+	case r.s.leases.full():
+		return failf(pb.Code_TOO_MANY_REQUESTS, "the client holds %d messages; acknowledge some first", maxLeases)
+	}
+	m, err := r.s.join(r.req.GetGroup().GetName())
+	if err != nil {
+		return err
+	}
+	if r.sub, err = m.subscribe(ctx, r.req.GetMessageQueue().GetTopic().GetName(), r.req.FilterExpression); err != nil {
+		return err
+	}
+	r.group, err = m.config(ctx, r.sub.Topic)
+	return err
+}
+
+func (r *reception) pollTime(ctx context.Context) time.Duration {
+	poll := r.s.p.cfg.LongPoll
+	if wanted := r.req.LongPollingTimeout; wanted != nil {
+		poll = min(poll, wanted.AsDuration())
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		left := time.Until(deadline)
+		poll = min(poll, max(left-pollMargin, left/2, 0))
+	}
+	return poll
+}
+
+// pop continues if the client goes away. A POP cannot be cancelled, and its messages have to be given back.
+func (r *reception) pop(ctx context.Context) ([]popped, error) {
+	s, poll, broker := r.s, r.pollTime(ctx), r.req.MessageQueue.GetBroker().GetName()
+	h := &wire.PopRequest{
+		Group: []byte(r.req.Group.Name), Topic: []byte(r.sub.Topic), QueueID: wire.AnyQueue, MaxMsgs: min(r.req.BatchSize, maxBatch),
+		InvisibleMillis: r.invisible.Milliseconds(), PollMillis: poll.Milliseconds(), InitMode: wire.PopFromMax,
+		ExprType: []byte(r.sub.ExprType), Expr: []byte(r.sub.Expr), Order: r.group.ConsumeMessageOrderly,
+	}
+	if h.Order && r.req.AutoRenew { // simple consumers take turns, and would wait at empty queues
+		h.QueueID, h.AttemptID = r.req.MessageQueue.Id, []byte(r.req.GetAttemptId())
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), poll+s.rt.RequestTimeout())
+	defer cancel()
+	f, err := s.call(ctx, r.sub.Topic, broker, &wire.Command{Code: wire.ReqPopMessage, Ext: h})
+	if foundNothing(err) || err != nil && s.life.Err() != nil {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return decodePopped(f, receipt{group: r.req.Group.Name, topic: r.sub.Topic, expires: s.now() + h.InvisibleMillis, pop: wire.PopHandle{Broker: broker}})
+}
+
+func foundNothing(err error) bool {
+	return refused(err, wire.RespPollingTimeout, wire.RespPullNotFound)
+}
+
+// deliver writes a message to the client, unless it is unwanted, unreadable or has had all its attempts.
+func (r *reception) deliver(ctx context.Context, m *popped) error {
+	msg, err := r.s.p.message(&m.record, r.req.MessageQueue.Topic)
+	switch dead := wire.IsDLQTopic(r.sub.Topic); {
+	case !r.sub.tags.Match(m.record.Properties.Text(wire.PropTags)): // brokers only compare hashes
+		r.discard(ctx, m, r.s.ack)
+	case err != nil && dead:
+		r.s.log.Error("cannot read a dead letter, skipping it", "topic", r.sub.Topic, "id", m.record.Properties.Text(wire.PropUniqKey), "err", err)
+		r.discard(ctx, m, r.s.ack)
+	case err != nil:
+		r.s.log.Error("cannot read a message, sending it to the dead-letter topic", "topic", r.sub.Topic, "id", m.record.Properties.Text(wire.PropUniqKey), "err", err)
+		r.discard(ctx, m, r.s.deadLetter)
+	case m.record.ReconsumeTimes >= maxAttempts(r.group) && !dead:
+		r.discard(ctx, m, r.s.deadLetter)
+	default:
+		msg.SystemProperties.ReceiptHandle, msg.SystemProperties.InvisibleDuration = &m.handle, durationpb.New(r.invisible)
+		return r.send(msg)
+	}
+	return nil
+}
+
+func (r *reception) send(msg *pb.Message) error {
+	if !r.statusSent {
+		if err := r.sendStatus(nil); err != nil {
+			return err
+		}
+	}
+	return r.out.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Message{Message: msg}})
+}
+
+func (r *reception) discard(ctx context.Context, m *popped, how func(context.Context, *receipt) error) {
+	if err := how(ctx, r.withdraw(m)); err != nil {
+		r.s.log.Warn("cannot discard a message, it will be popped again", "group", m.receipt.group, "topic", m.receipt.topic, "err", err)
+	}
+}
+
+// withdraw returns the latest receipt of a message that the client will not get.
+func (r *reception) withdraw(m *popped) *receipt {
+	if l := r.s.leases.take(m.handle); l != nil {
+		m.receipt = l.receipt
+	}
+	m.handle = ""
+	return &m.receipt
+}
+
+func (r *reception) giveBack(ctx context.Context, all []popped) {
+	var receipts []*receipt
+	for i := range all {
+		if m := &all[i]; m.handle != "" {
+			receipts = append(receipts, r.withdraw(m))
+		}
+	}
+	r.s.release(ctx, receipts)
+}
