@@ -22,6 +22,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/console"
+	"github.com/gorocketmq/rocketmq/internal/gateway"
 	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
@@ -96,7 +97,7 @@ func run(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int 
 			fmt.Fprintf(stderr, "rmqbroker: %v%s\n", r.err, advice(r.err))
 			return exitFailure
 		}
-		fmt.Fprintf(stdout, "rmqbroker ready namesrv=%s broker=%s store=%s\n", r.node.nameServers(), r.node.broker.Addr(), o.broker.Store.Dir)
+		fmt.Fprintf(stdout, "rmqbroker ready namesrv=%s broker=%s%s store=%s\n", r.node.nameServers(), r.node.broker.Addr(), r.node.grpcField(), o.broker.Store.Dir)
 		if c := r.node.console; c != nil {
 			fmt.Fprintf(stdout, "rmqbroker console url=%s\n", c.URL())
 		}
@@ -136,6 +137,7 @@ type node struct {
 	namesrv *namesrv.Server // nil if other name servers are used
 	broker  *broker.Broker
 	console *console.Server // nil without -console
+	grpc    *gateway.Server // nil without -grpc
 	remote  []string        // addresses of other name servers
 	tasks   *task.Group     // of a member of an elected group
 }
@@ -197,7 +199,7 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	} else if err := o.create(ctx, n.broker); err != nil {
 		return nil, errors.Join(err, n.close(context.WithoutCancel(ctx)))
 	}
-	if err := n.startConsole(ctx, o, &cfg, log); err != nil {
+	if err := errors.Join(n.startGRPC(ctx, o, &cfg, log), n.startConsole(ctx, o, &cfg, log)); err != nil {
 		return nil, errors.Join(err, n.close(context.WithoutCancel(ctx)))
 	}
 	return n, nil
@@ -238,6 +240,9 @@ func (n *node) close(ctx context.Context) error {
 	var err error
 	if n.console != nil {
 		err = n.console.Close(ctx)
+	}
+	if n.grpc != nil {
+		err = errors.Join(err, n.grpc.Close(ctx))
 	}
 	err = errors.Join(err, n.broker.Close(ctx))
 	if n.namesrv != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/console"
 	"github.com/gorocketmq/rocketmq/internal/properties"
+	"github.com/gorocketmq/rocketmq/internal/proxy"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
 	"github.com/gorocketmq/rocketmq/internal/suggest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -28,7 +29,9 @@ type options struct {
 	broker        broker.Config
 	tls           servertls.Settings
 	access        acl.Settings
-	console       console.Config     // none without Addr
+	console       console.Config // none without Addr
+	grpcListen    string         // "" serves no gRPC clients
+	proxy         proxy.Config
 	topics        []wire.TopicConfig // to be created
 	member        string             // replaces dLegerSelfId
 	haPortSet     bool               // haListenPort is in the file; empty means no port
@@ -54,7 +57,7 @@ their first message (in Go: producer.WithAutoCreate). Data is stored in
 
 When both servers are ready, rmqbroker prints one line to standard output:
 
-  rmqbroker ready namesrv=ADDR broker=ADDR store=DIR
+  rmqbroker ready namesrv=ADDR broker=ADDR [grpc=ADDR] store=DIR
 
 The log goes to standard error. Ctrl-C (SIGINT) and SIGTERM stop the servers
 cleanly; a second signal more than a second later stops them immediately.
@@ -90,6 +93,11 @@ Flags:
                         Needs -tls-cert, and implies -tls enforcing unless a mode is
                         set. The broker is a client of the name server, so FILE must
                         accept its certificate, too (or that of tls.client.certPath)
+  -grpc ADDR            serve the gRPC clients of RocketMQ 5, for example at
+                        127.0.0.1:8081, or :8081 for all interfaces; see docs/GRPC.md
+  -grpc-retry DELAYS    their retry delays, such as 10ms,1s (default: of the group)
+  -grpc-poll DURATION   their longest wait for messages (default 20s)
+  -grpc-validate-types  enforce the message.type of topics for them
   -console ADDR         serve the web console, for example at 127.0.0.1:8080, and
                         print its URL after the ready line; see docs/CONSOLE.md
   -console-write        allow changes in the console, such as sending messages
@@ -158,6 +166,7 @@ func parse(args []string, help io.Writer) (*options, error) {
 	fs.Func("group", "", o.addGroup)
 	fs.StringVar(&o.member, "member", "", "")
 	o.consoleFlags(fs)
+	o.grpcFlags(fs)
 	fs.BoolVar(&o.verbose, "v", false, "")
 	var tlsFlags []properties.Entry // applied after the file
 	for name, keys := range tlsKeysOf {
@@ -285,7 +294,7 @@ func (o *options) setMetrics(addr string) error {
 }
 
 func (o *options) check() error {
-	var errs []error
+	errs := []error{o.checkGRPC()}
 	addr := func(name, a string) {
 		if _, _, err := net.SplitHostPort(a); err != nil {
 			errs = append(errs, fmt.Errorf("%s %q: want host:port", name, a))

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/acl"
+	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/gateway"
+)
+
+func (o *options) grpcFlags(fs *flag.FlagSet) {
+	fs.StringVar(&o.grpcListen, "grpc", "", "")
+	fs.BoolVar(&o.proxy.ValidateTypes, "grpc-validate-types", false, "")
+	fs.Func("grpc-retry", "", func(v string) (err error) {
+		o.proxy.RetryDelays, err = gateway.ParseDelays(v)
+		return err
+	})
+	fs.Func("grpc-poll", "", func(v string) (err error) {
+		if o.proxy.LongPoll, err = time.ParseDuration(v); err != nil {
+			return err
+		}
+		return gateway.CheckPoll(o.proxy.LongPoll)
+	})
+}
+
+func (o *options) checkGRPC() error {
+	if o.grpcListen == "" {
+		if p := o.proxy; p.ValidateTypes || p.RetryDelays != nil || p.LongPoll != 0 {
+			return errors.New("-grpc-retry, -grpc-poll and -grpc-validate-types need -grpc")
+		}
+	} else if _, _, err := net.SplitHostPort(o.grpcListen); err != nil {
+		return fmt.Errorf("-grpc %q: want host:port or :port, for example 127.0.0.1:8081", o.grpcListen)
+	}
+	return nil
+}
+
+// startGRPC serves gRPC clients if that is wanted, with the TLS, the limits and the users of the broker.
+func (n *node) startGRPC(ctx context.Context, o *options, b *broker.Config, log *slog.Logger) (err error) {
+	if o.grpcListen == "" {
+		return nil
+	}
+	cfg := gateway.Config{Proxy: o.proxy, TLS: b.TLS, Guard: b.Guard, Users: func() (*acl.Engine, error) { return b.Access, nil }}
+	cfg.Proxy.NameServers, cfg.Proxy.TLS, cfg.Proxy.Logger = b.NameServers, b.TLS.Dial, log.With("server", "grpc")
+	if n.grpc, err = gateway.Listen(ctx, o.grpcListen, cfg); err != nil {
+		return fmt.Errorf("-grpc: %w", err)
+	}
+	return nil
+}
+
+// grpcField returns the part of the ready line for -grpc.
+func (n *node) grpcField() string {
+	if n.grpc == nil {
+		return ""
+	}
+	return " grpc=" + n.grpc.Addr()
+}
