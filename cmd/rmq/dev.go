@@ -17,8 +17,11 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/console"
+	"github.com/gorocketmq/rocketmq/internal/gateway"
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
+	"github.com/gorocketmq/rocketmq/internal/proxy"
+	"github.com/gorocketmq/rocketmq/internal/servertls"
 )
 
 // stopLimit is the time limit for a clean shutdown of servers.
@@ -31,15 +34,18 @@ func devCommand() command {
 127.0.0.1 and have no access control. Traces, SQL92 filters and the recall of
 delayed messages are enabled. For other settings, use rmqbroker.
 
-Port 0 selects a free port. The broker and the console also select one if their
+The gRPC clients of RocketMQ 5 get fast retries and short polls.
+
+Port 0 selects a free port. All but the name server also select one if their
 default port is taken.`,
 		examples: []string{"rmq dev", "rmq dev --dir ./data", "rmq dev --port 0 -o json"},
-		flags: []cli.Flag{
+		flags: append([]cli.Flag{
 			stringFlag("dir DIR", "", "keep the data in this directory; otherwise it is deleted"),
 			intFlag("port PORT", 9876, 0, "port of the name server"),
 			intFlag("broker-port PORT", 10911, 0, "port of the broker"),
 			intFlag("console-port PORT", 8080, 0, "port of the console"),
-		},
+			intFlag("grpc-port PORT", 8081, 0, "port for gRPC clients"),
+		}, grpcFlags("100ms", time.Second)...),
 		local: dev,
 	}
 }
@@ -48,10 +54,12 @@ default port is taken.`,
 type devCluster struct {
 	NameServer string `json:"nameServer" text:"Name server"`
 	Broker     string `json:"broker" text:"Broker"`
+	GRPC       string `json:"grpc" text:"gRPC"`
 	Console    string `json:"console" text:"Console"`
 	Dir        string `json:"dir"`
 	Data       string `json:"-" text:"Data"`
 
+	proxy   proxy.Config
 	closers []func(context.Context) error
 }
 
@@ -60,6 +68,9 @@ func dev(ctx context.Context, c *call) (err error) {
 	defer closeLog()
 	c.showWarnings()
 	var d devCluster
+	if d.proxy, err = proxyConfig(c); err != nil {
+		return err
+	}
 	defer func() { err = errors.Join(err, shutDown(d.closers...)) }()
 	if err := d.chooseDir(c.cmd.String("dir")); err != nil {
 		return err
@@ -103,7 +114,10 @@ func (d *devCluster) start(ctx context.Context, flags *cli.Command, log *slog.Lo
 		flag    string
 		movable bool // clients need not know its port
 		start   func(ctx context.Context, addr string, log *slog.Logger) error
-	}{{"port", false, d.startNameServer}, {"broker-port", true, d.startBroker}, {"console-port", true, d.startConsole}} {
+	}{
+		{"port", false, d.startNameServer}, {"broker-port", true, d.startBroker},
+		{"grpc-port", true, d.startGRPC}, {"console-port", true, d.startConsole},
+	} {
 		err := server.start(ctx, "127.0.0.1:"+strconv.Itoa(flags.Int(server.flag)), log)
 		if cannotListen(err) && server.movable && !flags.IsSet(server.flag) {
 			err = server.start(ctx, "127.0.0.1:0", log)
@@ -146,6 +160,19 @@ func (d *devCluster) startBroker(ctx context.Context, addr string, log *slog.Log
 	b, err := broker.Start(ctx, cfg)
 	if err == nil {
 		d.Broker, d.closers = b.Addr(), append(d.closers, b.Close)
+	}
+	return err
+}
+
+func (d *devCluster) startGRPC(ctx context.Context, addr string, log *slog.Logger) error {
+	certificate, err := servertls.SelfSigned()
+	if err != nil {
+		return err
+	}
+	d.proxy.NameServers, d.proxy.Logger = []string{d.NameServer}, log.With("server", "grpc")
+	s, err := gateway.Listen(ctx, addr, gateway.Config{Proxy: d.proxy, TLS: certificate})
+	if err == nil {
+		d.GRPC, d.closers = s.Addr(), append(d.closers, s.Close)
 	}
 	return err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
-const freePorts = " --port 0 --broker-port 0 --console-port 0"
+const freePorts = " --port 0 --broker-port 0 --console-port 0 --grpc-port 0"
 
 func (s shell) startDev(flags string) (d devCluster, stop func()) {
 	next, stop := s.start("dev -o json " + flags)
@@ -36,7 +36,7 @@ func page(t *testing.T, url string) string {
 }
 
 func TestDevAvoidsTakenPortsAndCleansUp(t *testing.T) {
-	for _, addr := range []string{"127.0.0.1:10911", "127.0.0.1:8080"} {
+	for _, addr := range []string{"127.0.0.1:10911", "127.0.0.1:8080", "127.0.0.1:8081"} {
 		if l, err := net.Listen("tcp", addr); err == nil { // otherwise it is taken already
 			defer l.Close()
 		}

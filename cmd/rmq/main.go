@@ -78,7 +78,7 @@ func rootCommand() command {
 		sub: []command{
 			devCommand(), sendCommand(), tailCommand(), consumeCommand(), lagCommand(), topCommand(),
 			topicCommand(), groupCommand(), msgCommand(), dlqCommand(), clusterCommand(), aclCommand(),
-			consoleCommand(), benchCommand(), storeCommand(), contextCommand(), versionCommand(),
+			consoleCommand(), proxyCommand(), benchCommand(), storeCommand(), contextCommand(), versionCommand(),
 		},
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 
@@ -81,8 +82,17 @@ func (t target) options() ([]rocketmq.Option, error) {
 	if t.AccessKey != "" {
 		opts = append(opts, rocketmq.WithCredentials(rocketmq.StaticCredentials(t.AccessKey, t.SecretKey)))
 	}
+	cfg, err := t.tlsConfig()
+	if cfg != nil {
+		opts = append(opts, rocketmq.WithTLS(cfg))
+	}
+	return opts, err
+}
+
+// tlsConfig returns nil for plain connections.
+func (t target) tlsConfig() (*tls.Config, error) {
 	if !t.TLS {
-		return opts, nil
+		return nil, nil
 	}
 	if (t.TLSCert == "") != (t.TLSKey == "") {
 		return nil, codedError{exitUsage, errors.New("a client certificate needs both --tls-cert and --tls-key")}
@@ -92,5 +102,5 @@ func (t target) options() ([]rocketmq.Option, error) {
 		ServerCAPath: t.TLSCA, DialCertPath: t.TLSCert, DialKeyPath: t.TLSKey,
 	}
 	cfg, err := settings.Load(slog.New(slog.DiscardHandler))
-	return append(opts, rocketmq.WithTLS(cfg.Dial)), err
+	return cfg.Dial, err
 }

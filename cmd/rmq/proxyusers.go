@@ -1,0 +1,152 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/acl"
+	"github.com/gorocketmq/rocketmq/internal/clock"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+const usersRefresh = 10 * time.Second
+
+var errSecured = errors.New("the cluster has access control, so the proxy needs the credentials of a super user to verify its clients")
+
+// clusterUsers is the copy of a cluster's users with which "rmq proxy" verifies signatures.
+type clusterUsers struct {
+	admin   *admin.Client
+	log     *slog.Logger
+	engine  *acl.Engine // nil: the proxy has no credentials
+	secured atomic.Bool // never reset, so a broker that is down or misconfigured cannot open the proxy
+	omitted []string    // as last logged
+}
+
+func loadUsers(ctx context.Context, c *call, log *slog.Logger) (_ *clusterUsers, err error) {
+	u := &clusterUsers{admin: c.admin, log: log}
+	own := acl.Credentials{Name: c.target.AccessKey, Password: c.target.SecretKey}
+	if u.engine, err = acl.New(acl.Settings{Authentication: own.Name != "", Inner: own}, ""); err != nil {
+		return nil, err
+	}
+	return u, u.refresh(ctx)
+}
+
+// current implements gateway.Config.Users.
+func (u *clusterUsers) current() (*acl.Engine, error) {
+	switch {
+	case !u.secured.Load():
+		return nil, nil
+	case u.engine == nil:
+		return nil, errSecured
+	}
+	return u.engine, nil
+}
+
+// follow refreshes the users until ctx ends. An old copy grants nothing, because brokers check
+// each request again.
+func (u *clusterUsers) follow(ctx context.Context) {
+	for clock.Sleep(ctx, clock.Real(), usersRefresh) {
+		if err := u.refresh(ctx); err != nil && ctx.Err() == nil {
+			u.log.Warn("cannot read the users of the cluster", "err", err)
+		}
+	}
+}
+
+func (u *clusterUsers) refresh(ctx context.Context) error {
+	addr, err := u.findSecured(ctx)
+	if addr == "" {
+		return err
+	}
+	u.secured.Store(true)
+	if u.engine == nil {
+		return codedError{exitDenied, fmt.Errorf("%w; pass --access-key and --secret-key", errSecured)}
+	}
+	if err := u.copyFrom(ctx, addr); err != nil {
+		return fmt.Errorf("reading the users of %s, which needs ACL 2.0 and a super user: %w", addr, err)
+	}
+	return nil
+}
+
+// findSecured returns the address of a broker with access control, or "". It reads their settings,
+// because a white list may let the proxy in without credentials.
+func (u *clusterUsers) findSecured(ctx context.Context) (string, error) {
+	servers, err := u.admin.Cluster(ctx)
+	answered := false
+	for _, s := range servers {
+		conf, failure := u.admin.BrokerConfig(ctx, s.Addr)
+		if errors.Is(failure, rocketmq.ErrUnauthorized) || conf["aclEnable"] == "true" || conf["authenticationEnabled"] == "true" {
+			return s.Addr, nil
+		}
+		answered, err = answered || failure == nil, cmp.Or(err, failure)
+	}
+	if answered {
+		return "", nil
+	}
+	return "", cmp.Or(err, errors.New("the cluster has no brokers; start one first"))
+}
+
+func (u *clusterUsers) copyFrom(ctx context.Context, addr string) error {
+	var users []wire.UserInfo
+	if err := u.list(ctx, addr, wire.ReqAuthListUser, "filter", &users); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(users, func(x wire.UserInfo) bool { return x.Password != "" }) {
+		return u.copyFromApache(ctx, addr, users)
+	}
+	res, err := u.admin.Do(ctx, addr, admin.Request{Code: wire.ReqGetUserTable}) // rmqbroker lists no passwords
+	if err != nil {
+		return err
+	}
+	return u.engine.Table().Decode(res.Body)
+}
+
+// copyFromApache omits users whose permissions depend on addresses. Apache's brokers would apply them to
+// the address of the proxy.
+func (u *clusterUsers) copyFromApache(ctx context.Context, addr string, users []wire.UserInfo) error {
+	var acls []wire.ACLInfo
+	if err := u.list(ctx, addr, wire.ReqAuthListACL, "subjectFilter", &acls); err != nil {
+		return err
+	}
+	accounts, omitted := withoutAddressRules(users, acls)
+	if len(omitted) > 0 && !slices.Equal(omitted, u.omitted) {
+		u.log.Warn("users with sourceIps in their permissions cannot use this proxy", "users", omitted)
+	}
+	u.omitted = omitted
+	return u.engine.Table().Replace(accounts)
+}
+
+func withoutAddressRules(users []wire.UserInfo, acls []wire.ACLInfo) (accounts []acl.Account, omitted []string) {
+	bound := map[string]bool{}
+	for _, a := range acls {
+		for _, p := range a.Policies {
+			if slices.ContainsFunc(p.Entries, func(e wire.PolicyEntry) bool { return len(e.SourceIPs) > 0 }) {
+				bound[a.Subject] = true
+			}
+		}
+	}
+	for _, info := range users {
+		if bound[wire.SubjectPrefix+info.Name] {
+			omitted = append(omitted, info.Name)
+		} else {
+			accounts = append(accounts, acl.Account{UserInfo: info})
+		}
+	}
+	return accounts, omitted
+}
+
+func (u *clusterUsers) list(ctx context.Context, addr string, code int32, filter string, into any) error {
+	res, err := u.admin.Do(ctx, addr, admin.Request{Code: code, Fields: map[string]string{filter: ""}})
+	if err == nil && len(res.Body) > 0 && json.Unmarshal(res.Body, into) != nil { // its error may quote a password
+		return errors.New("the response is not a JSON list")
+	}
+	return err
+}
