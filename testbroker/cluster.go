@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/bridge"
+	"github.com/gorocketmq/rocketmq/internal/gateway"
 	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
@@ -34,11 +35,12 @@ type Cluster struct {
 	faults      *faults
 	logs        *lograte.Handler // of the servers
 
-	turn   chan struct{} // a lock for starting and stopping servers; a channel, so that waiting for it can be cancelled
-	closed bool          // guarded by turn
-	joined bool          // guarded by turn; WaitIdle has seen a consumer group
-	topics []topic       // guarded by turn; created by options and CreateTopic
-	stuck  []backlog     // guarded by turn; what consumers did not finish during the last Advance
+	turn   chan struct{}   // a lock for starting and stopping servers; a channel, so that waiting for it can be cancelled
+	closed bool            // guarded by turn
+	joined bool            // guarded by turn; WaitIdle has seen a consumer group
+	topics []topic         // guarded by turn; created by options and CreateTopic
+	grpc   *gateway.Server // guarded by turn; nil until Endpoints is called
+	stuck  []backlog       // guarded by turn; what consumers did not finish during the last Advance
 
 	mu    sync.Mutex // guards nodes
 	nodes []*node    // all servers of brokers; replaced, never changed
@@ -321,6 +323,9 @@ func (c *Cluster) Close(ctx context.Context) error {
 	var errs []error
 	if !c.closed {
 		c.thawAll() // a frozen server does not notice that its clients have gone
+		if c.grpc != nil {
+			errs = append(errs, c.grpc.Close(ctx))
+		}
 		errs = append(errs, c.findings())
 		c.endGroups(ctx)
 	}

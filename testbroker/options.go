@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/clock"
+	"github.com/gorocketmq/rocketmq/internal/gateway"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -28,6 +30,8 @@ type config struct {
 	segment              int
 	syncFlush            bool
 	clock                *clock.Manual // nil: the machine's
+	grpcRetry            []time.Duration
+	grpcPoll             time.Duration
 	virtual              bool
 	tls, clientCerts     bool
 	servers              servertls.Config // set by the start if tls is on
@@ -52,7 +56,10 @@ type topic struct {
 const DefaultSegmentSize = 8 << 20
 
 func defaultConfig() config {
-	return config{brokers: 1, members: 1, nameServers: 1, segment: DefaultSegmentSize, logger: slog.New(slog.DiscardHandler)}
+	return config{
+		grpcRetry: []time.Duration{10 * time.Millisecond}, grpcPoll: time.Second,
+		brokers: 1, members: 1, nameServers: 1, segment: DefaultSegmentSize, logger: slog.New(slog.DiscardHandler),
+	}
 }
 
 // Brokers sets the number of brokers, from 1 (the default) to 26. They are
@@ -183,6 +190,12 @@ func (c *config) validate() error {
 		bad("SyncReplication() and Elected(%d): an elected group always waits for a majority; leave SyncReplication out", c.members)
 	} else if c.syncReplication && c.replicas == 0 {
 		bad("SyncReplication(): it needs the option Replicas")
+	}
+	if len(c.grpcRetry) > 0 && slices.Min(c.grpcRetry) < time.Millisecond {
+		bad("GRPCRetry(%v): at least 1ms", c.grpcRetry)
+	}
+	if err := gateway.CheckPoll(c.grpcPoll); err != nil {
+		bad("GRPCPoll(%v): %v", c.grpcPoll, err)
 	}
 	if c.segment < minSegment || c.segment > 1<<30 {
 		bad("SegmentSize(%d): 64 KiB to 1 GiB", c.segment)

@@ -1,0 +1,64 @@
+package testbroker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/acl"
+	"github.com/gorocketmq/rocketmq/internal/gateway"
+	"github.com/gorocketmq/rocketmq/internal/proxy"
+	"github.com/gorocketmq/rocketmq/internal/servertls"
+)
+
+// GRPCRetry sets how long messages that fail in gRPC push consumers wait for their retries. The last
+// delay is repeated. The default is 10 ms. Without arguments, the policy of the group applies.
+func GRPCRetry(delays ...time.Duration) Option {
+	return func(c *config) { c.grpcRetry = slices.Clone(delays) }
+}
+
+// GRPCPoll sets how long a gRPC consumer waits for messages in one call, from 1 ms to a minute.
+// Closing a push consumer takes that long. The default is one second.
+func GRPCPoll(d time.Duration) Option { return func(c *config) { c.grpcPoll = d } }
+
+// Endpoints returns the address for the gRPC clients of RocketMQ 5, as host:port. The first call opens
+// the port, which stays open while servers are killed and restarted. It accepts plain connections and
+// TLS with a self-signed certificate, or only TLS with the options [TLS] and [MutualTLS].
+//
+// Calls reach the brokers as the requests that rules know, such as [SendMessage], [PopMessage] and
+// [AckMessage]. With [Users], clients are verified with the users of the server broker-a. With
+// [Virtual], they have to connect with [Cluster.Dial].
+func (c *Cluster) Endpoints() (addr string) {
+	c.helper()
+	c.must(c.inTurn(func(ctx context.Context) (err error) {
+		if c.grpc == nil {
+			if c.grpc, err = c.startGRPC(ctx); err != nil {
+				return err
+			}
+		}
+		addr = c.grpc.Addr()
+		return nil
+	}))
+	return addr
+}
+
+func (c *Cluster) startGRPC(ctx context.Context) (_ *gateway.Server, err error) {
+	cfg := gateway.Config{
+		Proxy: proxy.Config{
+			NameServers: c.NameServers(), Dial: c.Dial, TLS: c.TLSConfig(), Logger: c.cfg.logger.With("server", "grpc"),
+			RetryDelays: c.cfg.grpcRetry, LongPoll: c.cfg.grpcPoll, Refresh: time.Second, Now: c.Now,
+		},
+		TLS:   servertls.Config{Accept: c.cfg.servers.Accept, Required: true},
+		Users: func() (*acl.Engine, error) { return c.cfg.firstAccess, nil },
+	}
+	if !c.cfg.tls {
+		if cfg.TLS, err = servertls.SelfSigned(); err != nil {
+			return nil, err
+		}
+	}
+	ln, err := c.net.listen(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	return gateway.Serve(ln, cfg)
+}
