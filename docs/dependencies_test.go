@@ -117,7 +117,7 @@ func TestClientsDoNotLinkTheBroker(t *testing.T) {
 	}
 	out, err := exec.Command("go", args...).Output()
 	require.NoError(t, err)
-	require.NotRegexp(t, "raft|protobuf|mmap-go|yaml|urfave", string(out))
+	require.NotRegexp(t, "raft|connectrpc|internal/proxy|internal/gateway|protobuf|mmap-go|yaml|urfave", string(out))
 }
 
 // TestNestedModules type-checks the modules below this one that are built on it,
