@@ -169,6 +169,7 @@ func accessAtApache(t *testing.T, version string) {
 		require.NoError(t, err)
 		require.Equal(t, sent.MessageID, got[0].ID)
 		require.NoError(t, simple.Close(ctx))
+		grpcAtSecuredApache(t, c)
 	}
 }
 

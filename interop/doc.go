@@ -77,6 +77,14 @@
 // runs the Java client as such a user. Our clients must get typed errors from Apache's brokers, which
 // register with our secured name server.
 //
+// # gRPC
+//
+// TestGRPC runs the official gRPC clients against rmqbroker. Each language has a driver: a process
+// that calls its client as lines of JSON tell it (see driverRequest). Scenarios and assertions exist
+// once, in Go. The test prints the matrix of clients and features, which must be that of
+// docs/COMPAT.md. Select a part with -run TestGRPC/Java/Recall. TestApache runs Java's scenarios through
+// "rmq proxy" in front of Apache 5.5.0, and TestAccessControl the one with credentials in front of 5.3.3.
+//
 // # Tools and controls
 //
 // The example programs run against Apache 5.3.3. mqadmin of 5.3.3 inspects our

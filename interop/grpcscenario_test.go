@@ -36,7 +36,7 @@ func newScenario(t *testing.T, g *grpcTarget, d *driver, name string) *scenario 
 func (s *scenario) create(messageType string) {
 	s.t.Helper()
 	require.NoError(s.t, s.admin.CreateTopic(s.t.Context(), admin.TopicConfig{
-		Name: s.name, Queues: queues, Attributes: map[string]string{"message.type": messageType},
+		Name: s.name, Queues: queues, Cluster: clusterName, Attributes: map[string]string{"message.type": messageType},
 	}))
 	require.NoError(s.t, s.admin.SetGroup(s.t.Context(), admin.GroupConfig{
 		Name: s.name, Ordered: new(messageType == "FIFO"), MaxRetries: new(grpcAttempts - 1),

@@ -38,7 +38,7 @@ type grpcTarget struct {
 // startGRPC starts rmqbroker without and with access control.
 func startGRPC(t *testing.T) *grpcTarget {
 	cert, key := writeCertificate(t)
-	g := startOursWithGRPC(t, "tls.server.certPath="+cert, "tls.server.keyPath="+key)
+	g := startOursWithGRPC(t, "tls.server.certPath="+cert, "tls.server.keyPath="+key, fmt.Sprint("transactionTimeOut=", grpcLeeway.Milliseconds()))
 	g.caFile, g.secured = cert, startOursWithGRPC(t, accessSettings["5.3.3"]...)
 	return g
 }
