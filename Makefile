@@ -143,6 +143,12 @@ bench-java: ## rmqbroker and Apache's broker in turns under our client; needs a 
 	cd bench && $(GO) build -o $(BIN)/mqbench .
 	$(BIN)/mqbench -apache "$(APACHE)" -interop "$(CURDIR)/interop" -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
 
+.PHONY: bench-grpc
+bench-grpc: ## rmqbroker and Apache's broker with proxy under the Java gRPC client; needs a JDK and Maven; 3 minutes (BENCHFLAGS)
+	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
+	cd bench && $(GO) build -o $(BIN)/mqbench .
+	$(BIN)/mqbench -grpc -apache 5.5.0 -javawarm 65s -window 2s -interop "$(CURDIR)/interop" -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
+
 .PHONY: bench-replicas
 bench-replicas: ## masters with a slave, also Apache 5.3.3: rates, CPU, catching up; needs a JDK and Maven (BENCHFLAGS)
 	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker

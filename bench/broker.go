@@ -24,6 +24,7 @@ type broker struct {
 	dir     string
 	namesrv string
 	addr    string
+	grpc    string   // address for gRPC clients; only served with -grpc
 	queues  int      // queues of the topic
 	names   *process // process of the name server, if separate
 }
@@ -64,8 +65,11 @@ func launchOurs(ctx context.Context, s settings, conf string) (*broker, error) {
 	file := filepath.Join(b.dir, "broker.conf")
 	err = os.WriteFile(file, []byte(conf), 0o600)
 	if err == nil {
-		err = b.run(exec.CommandContext(ctx, s.rmqbroker, "-namesrv-listen", b.namesrv, "-listen", b.addr,
-			"-store", filepath.Join(b.dir, "store"), "-c", file), "rmqbroker ready")
+		args := []string{"-namesrv-listen", b.namesrv, "-listen", b.addr, "-store", filepath.Join(b.dir, "store"), "-c", file}
+		if s.grpc {
+			args = append(args, "-grpc", b.grpc)
+		}
+		err = b.run(exec.CommandContext(ctx, s.rmqbroker, args...), "rmqbroker ready")
 	}
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(b.dir))
@@ -96,12 +100,12 @@ func launchNull(ctx context.Context, s settings, w workload) (*broker, error) {
 
 // newBroker creates a directory and selects addresses.
 func newBroker(s settings) (*broker, error) {
-	ports, err := freePorts(2)
+	ports, err := freePorts(3)
 	if err != nil {
 		return nil, err
 	}
 	dir, err := os.MkdirTemp(s.dir, "mqbench-")
-	return &broker{dir: dir, namesrv: ports[0], addr: ports[1], queues: queues}, err
+	return &broker{dir: dir, namesrv: ports[0], addr: ports[1], grpc: ports[2], queues: queues}, err
 }
 
 // stop stops the processes and removes their data.

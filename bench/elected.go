@@ -179,7 +179,7 @@ func (g *group) launchMember(ctx context.Context, s settings, version, conf stri
 			return err
 		}
 		conf += "waitTimeMillsInSendQueue=3000\n" + s.java.conf // three JVMs that warm up would refuse sends
-		g.name, cmd, ready = version, s.java.java(ctx, dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", file), "boot success"
+		g.name, cmd, ready = version, s.java.java(ctx, dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", "-c", file), "boot success"
 	}
 	if err := os.WriteFile(file, []byte(conf), 0o600); err != nil {
 		return err

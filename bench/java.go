@@ -23,14 +23,19 @@ type javaSettings struct {
 	warmMin  int
 }
 
-// fetchJars returns the class path of a version. Maven fetches it once, into the
-// same directory as for the interoperability suite.
+// fetchJars returns the class path of a version.
 func (j javaSettings) fetchJars(version string) (string, error) {
+	return j.fetchPOM("pom.xml", "", version)
+}
+
+// fetchPOM returns the class path of a POM's dependencies. Maven fetches them once, into the
+// same directory as for the interoperability suite.
+func (j javaSettings) fetchPOM(pom, prefix, version string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(cache, "gorocketmq-interop", version)
+	dir := filepath.Join(cache, "gorocketmq-interop", prefix+version)
 	lib, complete := filepath.Join(dir, "lib"), filepath.Join(dir, "complete")
 	if _, err := os.Stat(complete); err == nil {
 		return filepath.Join(lib, "*"), nil
@@ -38,7 +43,7 @@ func (j javaSettings) fetchJars(version string) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	out, err := exec.Command("mvn", "-q", "-B", "-f", filepath.Join(j.interop, "pom.xml"), "dependency:copy-dependencies",
+	out, err := exec.Command("mvn", "-q", "-B", "-f", filepath.Join(j.interop, pom), "dependency:copy-dependencies",
 		"-DincludeScope=runtime", "-Drocketmq.version="+version, "-DoutputDirectory="+lib).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("maven could not fetch Apache RocketMQ %s (requires JDK 17 and Maven): %w\n%s", version, err, out)
@@ -47,10 +52,11 @@ func (j javaSettings) fetchJars(version string) (string, error) {
 }
 
 // java returns the command for a JVM whose home is dir.
-func (j javaSettings) java(ctx context.Context, dir, jars string, heap, main, conf string) *exec.Cmd {
+func (j javaSettings) java(ctx context.Context, dir, jars, heap, main string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "java", "-Duser.home="+dir, "-cp", jars, "-Xms"+heap, "-Xmx"+heap, "-XX:+UseG1GC",
 		"-XX:MaxDirectMemorySize=1g", "--add-opens=java.base/java.nio=ALL-UNNAMED",
-		"--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED", main, "-c", conf)
+		"--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED", main)
+	cmd.Args = append(cmd.Args, args...)
 	cmd.Dir = dir
 	for _, kv := range os.Environ() {
 		if !strings.HasPrefix(kv, "NAMESRV_ADDR=") && !strings.HasPrefix(kv, "JAVA_TOOL_OPTIONS=") {
@@ -91,17 +97,38 @@ func launchJava(ctx context.Context, s settings, version, flush string) (b *brok
 		}, "\n")+"\n"), 0o600))
 	if err == nil {
 		b.names = &process{}
-		err = b.names.run(s.java.java(ctx, b.dir, jars, "256m", "org.apache.rocketmq.namesrv.NamesrvStartup", nsConf), "boot success")
+		err = b.names.run(s.java.java(ctx, b.dir, jars, "256m", "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", nsConf), "boot success")
 	}
 	if err != nil {
 		return nil, started, errors.Join(err, os.RemoveAll(b.dir))
 	}
 	started = time.Now()
-	if err := b.run(s.java.java(ctx, b.dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", conf), "boot success"); err != nil {
+	if s.grpc {
+		err = b.runWithProxy(ctx, s.java, version, conf)
+	} else {
+		err = b.run(s.java.java(ctx, b.dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), "boot success")
+	}
+	if err != nil {
 		b.names.end()
 		return nil, started, errors.Join(err, os.RemoveAll(b.dir))
 	}
 	return b, started, nil
+}
+
+// runWithProxy starts Apache's broker inside its proxy. This "local mode" saves the hop between them.
+func (b *broker) runWithProxy(ctx context.Context, j javaSettings, version, brokerConf string) error {
+	jars, err := j.fetchPOM("grpc/java/proxy.xml", "proxy-", version)
+	if err != nil {
+		return err
+	}
+	_, port, _ := net.SplitHostPort(b.grpc)
+	conf := filepath.Join(b.dir, "proxy.json")
+	if err := os.WriteFile(conf, []byte(`{"rocketMQClusterName": "DefaultCluster", "enableTopicMessageTypeCheck": false,
+		"remotingListenPort": 0, "grpcServerPort": `+port+`}`), 0o600); err != nil {
+		return err
+	}
+	return b.run(j.java(ctx, b.dir, jars, j.heap, "org.apache.rocketmq.proxy.ProxyStartup",
+		"-pm", "local", "-n", b.namesrv, "-bc", brokerConf, "-pc", conf), "startup successfully")
 }
 
 // freeRange returns a port with free neighbours: a Java broker also listens on the

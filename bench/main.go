@@ -33,6 +33,10 @@
 // within every round. The ratios of rates, CPU per message, latency at a fixed
 // rate, memory and startup time are printed next to the required values.
 //
+// With -grpc (make bench-grpc) the load is the official Java client for gRPC, and Apache's broker runs
+// with its proxy. In each turn the client sends messages of 1 KiB, with 128 calls in flight. Then a simple
+// consumer must receive and acknowledge each of them once. Rounds are not repeated.
+//
 // With -elected (make bench-elected) it compares a group of three that elects its master
 // with a single broker, and with a DLedger group of Apache.
 //
@@ -74,6 +78,7 @@ type settings struct {
 	stolen    float64 // percent of the machine's time that the host may take
 	jsonFile  string
 	idle      time.Duration
+	grpc      bool
 	java      javaSettings
 }
 
@@ -107,6 +112,7 @@ func main() {
 	flag.IntVar(&s.java.warmMin, "javawarmcount", 300_000, "with -apache: minimum number of messages in the warm-up")
 	replicas := flag.Bool("replicas", false, "measure masters with a slave, also those of -apache (see make bench-replicas)")
 	elected := flag.Bool("elected", false, "measure groups that elect their master, also those of -apache (see make bench-elected)")
+	flag.BoolVar(&s.grpc, "grpc", false, "with -apache: compare under the official Java client for gRPC (see make bench-grpc)")
 	flag.Int64Var(&s.warmMiB, "warmmem", 3072, "with -replicas and -elected: MiB of memory to use and free before each measurement")
 	flag.DurationVar(&s.idle, "idle", 3*time.Second, "with -apache: time after the first message when idle memory is measured")
 	flag.Parse()
@@ -114,6 +120,9 @@ func main() {
 	run := suite
 	if *versions != "" {
 		s.java.versions, run = strings.Split(*versions, ","), versus
+	}
+	if s.grpc {
+		run = versusGRPC
 	}
 	if *elected {
 		run = elections

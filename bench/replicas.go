@@ -291,7 +291,7 @@ func (p *pair) launchJavaSlave(ctx context.Context, s settings, version string) 
 	if err != nil {
 		return err
 	}
-	return p.slave.run(s.java.java(ctx, p.broker.dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", conf), "boot success")
+	return p.slave.run(s.java.java(ctx, p.broker.dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), "boot success")
 }
 
 // join creates the topic, and waits until the slave copies messages.
