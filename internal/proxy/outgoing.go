@@ -60,8 +60,7 @@ func newOutgoing(m *pb.Message) (o outgoing, err error) {
 
 // unzip decompresses gzip, which remoting clients cannot read. Some clients say GZIP for zlib, which they can.
 func (o *outgoing) unzip() error {
-	const zlibDeflate = 8
-	if len(o.body) > 0 && o.body[0]&0x0f == zlibDeflate {
+	if b := o.body; len(b) > 1 && b[0]&0x0f == 8 && (int(b[0])<<8+int(b[1]))%31 == 0 { // the header of RFC 1950
 		o.sysFlag |= wire.SysCompressed | wire.SysCompressionZLIB
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -132,11 +133,18 @@ func (s *session) routeOrCreate(ctx context.Context, topic string) (*client.Rout
 	if !slices.Contains(results, nil) {
 		return nil, fmt.Errorf("%w; it was not created automatically: %v", missing, cmp.Or(results...))
 	}
-	if route, err = s.rt.FetchRoute(ctx, topic); err == nil {
-		return route, nil
+	return s.awaitRoute(ctx, topic)
+}
+
+// awaitRoute waits until brokers have registered a new topic with the name servers.
+func (s *session) awaitRoute(ctx context.Context, topic string) (*client.Route, error) {
+	for began := time.Now(); ; {
+		route, err := s.rt.FetchRoute(ctx, topic)
+		took := time.Since(began)
+		if err == nil || took > s.rt.RequestTimeout() || !clock.Sleep(ctx, clock.Real(), client.SeekPause(took)) {
+			return route, err
+		}
 	}
-	s.rt.AwaitRouteChange(ctx, topic, nil, time.Now().Add(s.rt.RequestTimeout()))
-	return s.rt.Route(ctx, topic)
 }
 
 // createTopic does not overwrite a topic that only the name servers have not heard of.
