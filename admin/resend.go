@@ -47,7 +47,8 @@ type ResendResult struct {
 // If the group has never had a dead letter, the error is [rocketmq.ErrTopicNotFound].
 // Stop a group of ordered consumers first: while a member holds a lock, Apache's
 // brokers of 5.x move resent messages straight back to the dead letters. Resend
-// detects this and returns an error.
+// detects this and returns an error. FIFO groups of gRPC clients never receive resent messages;
+// while a member is online, the error is [rocketmq.ErrUnsupported].
 //
 // Messages that were received with POP, as by consumer.Simple, usually go to the topic
 // %RETRY%group_topic. Access control takes group_topic for the name of a group. So do
@@ -89,6 +90,7 @@ type resending struct {
 	rt           *client.Runtime
 	group, topic string // on the wire
 	done         []ResendResult
+	readsRetries bool // checkReadsRetries has passed
 }
 
 // wantedIDs has the ids to resend. All brokers share it.
@@ -247,7 +249,7 @@ func (s *resending) send(ctx context.Context, rec *record) error {
 func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error) {
 	plain := wire.RetryTopic(s.group)
 	if !rec.popped() {
-		return plain, nil
+		return plain, s.checkReadsRetries(ctx, rec.addr)
 	}
 	members, err := connectionsAt(ctx, s.rt, rec.addr, s.group)
 	if _, subscribed := members.Subscriptions[plain]; subscribed || err != nil { // it has stopped using POP
@@ -258,6 +260,20 @@ func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error)
 		return v2, err
 	}
 	return wire.PopRetryTopic(s.group, rec.originTopic()), nil
+}
+
+// checkReadsRetries returns an error if the members of the group are known to pop in order.
+func (s *resending) checkReadsRetries(ctx context.Context, addr string) error {
+	if s.readsRetries {
+		return nil
+	}
+	if members, err := connectionsAt(ctx, s.rt, addr, s.group); err == nil && members.ConsumeType == wire.ConsumePop {
+		if g, _, err := groupAt(ctx, s.rt, addr, s.group); err == nil && g.ConsumeMessageOrderly {
+			return fmt.Errorf("FIFO consumers of gRPC read no retries; send the message to its topic again: %w", rocketmq.ErrUnsupported)
+		}
+	}
+	s.readsRetries = true
+	return nil
 }
 
 // check returns an error if the broker moved the copy to the dead letters.

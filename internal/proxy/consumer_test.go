@@ -42,6 +42,8 @@ func TestFIFO(t *testing.T) {
 	require.Empty(t, p.poll(t.Context(), 0))
 	p.forward(handle)
 	p.receive("B", 1)
+	_, err := a.Resend(t.Context(), group.Name)
+	require.ErrorIs(t, err, rocketmq.ErrUnsupported)
 }
 
 func TestNewGroupHasOffsetsAtItsStart(t *testing.T) {
