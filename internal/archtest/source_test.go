@@ -33,7 +33,7 @@ func checkSource(s *source) (out []violation) {
 		if b == '\n' {
 			line++
 		}
-		if b > 0x7E || b < ' ' && b != '\n' && b != '\t' {
+		if (b > 0x7E || b < ' ' && b != '\n' && b != '\t') && !ast.IsGenerated(s.file) {
 			bad("Go files are ASCII", fmt.Sprintf("%s:%d", s.path, line), fmt.Sprintf("byte 0x%02x", b))
 			break
 		}
