@@ -1,0 +1,30 @@
+package proxy
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+)
+
+func TestCodecLimitsFields(t *testing.T) {
+	decode := func(messages ...*pb.Message) error {
+		b, err := codec{}.Marshal(&pb.SendMessageRequest{Messages: messages})
+		require.NoError(t, err)
+		return codec{}.Unmarshal(b, new(pb.SendMessageRequest))
+	}
+	require.NoError(t, decode(&pb.Message{Body: make([]byte, maxBody)}))
+	require.Equal(t, errTooManyFields, decode(make([]*pb.Message, maxFields+1)...))
+	require.Equal(t, errTooManyFields, decode(&pb.Message{SystemProperties: &pb.SystemProperties{Keys: make([]string, maxFields)}}))
+}
+
+func FuzzFieldsLeft(f *testing.F) {
+	f.Add([]byte("\x0a\x04\x1a\x02\x12\x00"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var req pb.SendMessageRequest
+		_ = codec{}.Unmarshal(b, &req) // it also allocates before an error
+		counted := len(b) - fieldsLeft(b, req.ProtoReflect().Descriptor(), len(b))
+		require.GreaterOrEqual(t, counted, len(req.Messages))
+	})
+}
