@@ -18,7 +18,11 @@ const (
 	contentType = "application/grpc"
 
 	maxSend    = wire.DefaultMaxFrame // brokers accept no more
+	maxPoll    = 32 << 10             // see maxCalls
 	maxRequest = 1 << 20              // all other messages
+
+	// maxCalls also bounds the polls that outlive their connection, and with it their share of the budget.
+	maxCalls = 32 << 10
 
 	statusOK            = "0"
 	statusUnimplemented = "12"
@@ -32,6 +36,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer s.calls.Leave()
+	if s.calls.Inside() > maxCalls {
+		s.log.Warn("too many gRPC calls, rejecting one", "addr", r.RemoteAddr, "limit", maxCalls)
+		fail(w, statusUnavailable, "the server has too many calls; try again later")
+		return
+	}
 	m := &meter{ResponseWriter: w, ReadCloser: r.Body, socket: r.Context().Value(socketKey{}).(*remoting.Socket)}
 	m.hold(callCost + fieldCost*len(r.Header))
 	defer m.end()
@@ -47,6 +56,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		w, r.Body = e, e
 	case servicePath + "SendMessage":
 		w, r.Body = m, http.MaxBytesReader(w, m, maxSend)
+	case servicePath + "ReceiveMessage":
+		w, r.Body = m, http.MaxBytesReader(w, m, maxPoll)
 	default:
 		w, r.Body = m, http.MaxBytesReader(w, m, maxRequest)
 	}

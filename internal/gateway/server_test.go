@@ -58,10 +58,19 @@ func TestRejectedHeaders(t *testing.T) {
 
 func TestHugeMessages(t *testing.T) {
 	c := newRig(t, Config{}).client(nil)
-	for method, limit := range map[string]int{"SendMessage": maxSend, "AckMessage": maxRequest, "Telemetry": maxRequest} {
+	for method, limit := range map[string]int{"SendMessage": maxSend, "ReceiveMessage": maxPoll, "AckMessage": maxRequest, "Telemetry": maxRequest} {
 		require.Greater(t, len(c.call(method, make([]byte, limit-prefixSize))), limit, method)
 		require.Contains(t, c.call(method, make([]byte, limit+1)), "too large", method)
 	}
+}
+
+func TestTooManyCalls(t *testing.T) {
+	r := newRig(t, Config{})
+	for range maxCalls {
+		r.calls.Enter()
+		t.Cleanup(r.calls.Leave)
+	}
+	require.Contains(t, r.client(nil).hello(), "too many calls")
 }
 
 func TestStalledCallsEnd(t *testing.T) {
@@ -70,7 +79,7 @@ func TestStalledCallsEnd(t *testing.T) {
 		sent   []byte
 	}{
 		"incomplete request": {"SendMessage", framed([]byte("hello"))[:7]},
-		"unread response":    {"ReceiveMessage", framed(make([]byte, 512<<10))},
+		"unread response":    {"AckMessage", framed(make([]byte, 512<<10))},
 		"unread telemetry":   {"Telemetry", framed(make([]byte, 512<<10))},
 	} {
 		synctest.Test(t, func(t *testing.T) {
