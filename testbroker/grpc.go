@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
+	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/gateway"
 	"github.com/gorocketmq/rocketmq/internal/proxy"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
@@ -60,5 +61,19 @@ func (c *Cluster) startGRPC(ctx context.Context) (_ *gateway.Server, err error) 
 	if err != nil {
 		return nil, err
 	}
+	if c.cfg.clock != nil {
+		c.faults.g.Go(c.endPolls)
+	}
 	return gateway.Serve(ln, cfg)
+}
+
+// endPolls ends long polls while a manual clock stands still. gRPC clients would report timeouts.
+func (c *Cluster) endPolls(ctx context.Context) {
+	for clock.Sleep(ctx, clock.Real(), min(c.cfg.grpcPoll, time.Second)) {
+		for _, n := range c.brokerServers() {
+			if b := n.broker(); b != nil {
+				b.ReleasePops()
+			}
+		}
+	}
 }

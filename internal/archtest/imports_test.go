@@ -23,7 +23,7 @@ var (
 	// Internal packages above the root package. All others stay below it.
 	aboveRoot = []string{"internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/mocks", "internal/console"}
 	// Helpers of tests, which may import package testing themselves.
-	testSupport = []string{"internal/leak", "internal/crashtest", "internal/golden", "internal/mocks", "internal/archtest", "interop"}
+	testSupport = []string{"internal/leak", "internal/crashtest", "internal/golden", "internal/grpctest", "internal/mocks", "internal/archtest", "interop"}
 )
 
 // onlyIn says which packages may import a dependency in files that are not
@@ -39,7 +39,7 @@ var onlyIn = map[string][]string{
 	"golang.org/x/sync/errgroup":           {"examples", "cmd"},
 	"github.com/urfave/cli":                {"cmd/rmq"},
 	"go.yaml.in/yaml":                      {"internal/acl"},
-	"connectrpc.com/connect":               {"internal/proxy"},
+	"connectrpc.com/connect":               {"internal/proxy", "internal/grpctest"},
 	"testing":                              testSupport,
 	"log":                                  {"examples", "cmd"},
 	"flag":                                 {"examples", "cmd"},

@@ -64,6 +64,9 @@ func (b *Broker) ConsumerGroups() []string {
 // ConsumerGroup returns the state of a consumer group, or false if it has no members.
 func (b *Broker) ConsumerGroup(name string) (clients.Group, bool) { return b.clients.Group(name) }
 
+// ReleasePops answers all POPs that wait for messages, as if their time were up.
+func (b *Broker) ReleasePops() { b.pop.ExpireWaits() }
+
 // ReleasePulls answers the pulls of a group that wait for messages of a topic, as if their time
 // were up. The next pulls commit offsets that consumers would otherwise commit seconds later.
 func (b *Broker) ReleasePulls(group, topic string) { b.polls.Expire(topic, group) }

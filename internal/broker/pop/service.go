@@ -188,6 +188,9 @@ func (s *Service) GroupDeleted(group string) {
 	s.orders.removeIf(func(k queueKey, _ *orderInfo) bool { return k.group == group })
 }
 
+// ExpireWaits answers all requests that wait for messages, as if their time were up.
+func (s *Service) ExpireWaits() { s.polls.ExpireAll() }
+
 // Waiting returns how many requests wait for messages.
 func (s *Service) Waiting() int { return s.polls.Len() }
 
