@@ -67,9 +67,10 @@ hostile: ## latency of a client and memory of rmqbroker under attacks; needs idl
 	$(GO) -C internal/hostile test -run 'TestAttacks/$(ATTACK)' -attacks
 
 .PHONY: cli-times
-cli-times: ## how long the commands of rmq take, and the start of rmq dev; needs an idle machine
+cli-times: ## how long the commands of rmq take, the start of rmq dev, and the first gRPC message; needs an idle machine
 	$(GO) build -o $(BIN)/rmq ./cmd/rmq
-	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq
+	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
+	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq -rmqbroker $(BIN)/rmqbroker
 
 CHROMIUM ?= chromium
 .PHONY: browser

@@ -3,8 +3,10 @@
 package main
 
 import (
+	"crypto/tls"
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -13,12 +15,19 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/grpctest"
+	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
 )
 
-var timedProgram = flag.String("rmq", "", "absolute path of the program that TestTimes measures")
+var (
+	timedProgram = flag.String("rmq", "", "absolute path of the program that TestTimes measures")
+	timedBroker  = flag.String("rmqbroker", "", "absolute path of the program that TestTimesOfGRPC measures")
+)
 
 const (
 	timeLimit   = 50 * time.Millisecond // for the 90th percentile
+	grpcLimit   = 100 * time.Millisecond
 	timedRounds = 20
 )
 
@@ -73,4 +82,40 @@ func timeRound(t *testing.T, record func(line string, begin time.Time)) {
 			id = string(messageID.Find(out))
 		}
 	}
+}
+
+// TestTimesOfGRPC measures from the start of rmqbroker on an empty store until it has accepted a message
+// over TLS.
+func TestTimesOfGRPC(t *testing.T) {
+	if *timedBroker == "" {
+		t.Skip("needs an idle machine; run make cli-times")
+	}
+	var all []time.Duration
+	for range timedRounds {
+		all = append(all, timeFirstMessage(t).Round(100*time.Microsecond))
+	}
+	slices.Sort(all)
+	p90 := all[timedRounds*9/10-1]
+	fmt.Printf("Start of rmqbroker to the first gRPC message: median %v, p90 %v, max %v. The limit for p90 is %v.\n",
+		all[timedRounds/2], p90, all[timedRounds-1], grpcLimit)
+	assert.LessOrEqual(t, p90, grpcLimit, "too slow")
+}
+
+func timeFirstMessage(t *testing.T) time.Duration {
+	const free = "127.0.0.1:0"
+	cmd := exec.Command(*timedBroker, "-namesrv-listen", free, "-listen", free, "-grpc", free, "-topic", "orders:4", "-store", t.TempDir())
+	stdout, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	begin := time.Now()
+	require.NoError(t, cmd.Start())
+	defer func() {
+		assert.NoError(t, cmd.Process.Signal(os.Interrupt))
+		assert.NoError(t, cmd.Wait())
+	}()
+	var addr string
+	_, err = fmt.Fscanf(stdout, "rmqbroker ready namesrv=%s broker=%s grpc=%s", new(string), new(string), &addr)
+	require.NoError(t, err)
+	c := grpctest.New(t, addr, &tls.Config{InsecureSkipVerify: true})
+	c.Want(pb.Code_OK, c.Send("orders"))
+	return time.Since(begin)
 }

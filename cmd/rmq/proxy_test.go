@@ -1,0 +1,67 @@
+package main
+
+import (
+	"crypto/tls"
+	"net"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/acl"
+	"github.com/gorocketmq/rocketmq/internal/grpctest"
+	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+func (s shell) startProxy() (addr string) {
+	next, _ := s.start("proxy --listen 127.0.0.1:0")
+	_, addr, _ = strings.Cut(next(), " is at ")
+	return addr
+}
+
+func TestDevAndProxyServeGRPC(t *testing.T) {
+	s := newShell(t)
+	s.fails(exitUsage, "dev --grpc-retry 1s,soon", "such as 10ms,1s")
+	d, _ := s.startDev(freePorts)
+	s.ok("topic create orders")
+	for _, addr := range []string{d.GRPC, s.startProxy()} {
+		for _, cfg := range []*tls.Config{nil, {InsecureSkipVerify: true}} {
+			c := grpctest.New(t, addr, cfg)
+			c.Want(pb.Code_OK, c.Send("orders"))
+			c.ID = ""
+			c.Want(pb.Code_CLIENT_ID_REQUIRED, c.Send("orders"))
+		}
+	}
+}
+
+func TestProxyDoesNotLendItsRights(t *testing.T) {
+	s, _ := withCluster(t, testbroker.Users(testbroker.User{Name: "root", Password: "r", Super: true}, testbroker.User{Name: "ann", Password: "a"}))
+	s.fails(exitDenied, "proxy", "super user")
+	s.fails(exitDenied, "proxy --access-key ann --secret-key a", "super user")
+	s.env["RMQ_ACCESS_KEY"], s.env["RMQ_SECRET_KEY"] = "root", "r"
+	c := grpctest.New(t, s.startProxy(), nil)
+	c.Want(pb.Code_UNAUTHORIZED, c.Send("orders"))
+	c.User, c.Password = "ann", "a"
+	require.Contains(t, c.Send("orders").Message, "ann has no permission")
+	s.ok("acl grant ann Topic:orders Pub --source 127.0.0.1")
+	c.Want(pb.Code_OK, c.Send("orders"))
+
+	if runtime.GOOS == "linux" { // others have only one loopback address
+		far := grpctest.New(t, s.startProxy(), nil)
+		far.User, far.Password = "ann", "a"
+		far.DialContext = (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).DialContext
+		require.Contains(t, far.Send("orders").Message, "no permission to access Topic:orders from 127.0.0.2")
+	}
+}
+
+func TestApacheUsersWithAddressRulesAreOmitted(t *testing.T) {
+	accounts, omitted := withoutAddressRules([]wire.UserInfo{{Name: "ann"}, {Name: "bob"}}, []wire.ACLInfo{
+		{Subject: "User:ann", Policies: []wire.Policy{{Entries: []wire.PolicyEntry{{}}}}},
+		{Subject: "User:bob", Policies: []wire.Policy{{Entries: []wire.PolicyEntry{{}, {SourceIPs: []string{"10.0.0.1"}}}}}},
+	})
+	require.Equal(t, []acl.Account{{UserInfo: wire.UserInfo{Name: "ann"}}}, accounts)
+	require.Equal(t, []string{"bob"}, omitted)
+}
