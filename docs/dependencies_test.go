@@ -19,6 +19,7 @@ var publicPackages = []string{"", "admin", "consumer", "producer", "rebalance", 
 // The modules that a program gets with this one.
 var (
 	runtimeModules = []string{
+		"connectrpc.com/connect", // only for testbroker
 		"github.com/cenkalti/backoff/v4",
 		"github.com/edsrzf/mmap-go",
 		"github.com/klauspost/compress",
@@ -28,7 +29,7 @@ var (
 		"go.yaml.in/yaml/v3", // likewise
 		"golang.org/x/sync",
 		"golang.org/x/sys",
-		"google.golang.org/protobuf", // for raft
+		"google.golang.org/protobuf", // for raft and gRPC
 	}
 	// These are only in the module graph and in go.sum: Go verifies the tests of
 	// every package that a program imports.
