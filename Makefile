@@ -123,7 +123,7 @@ nested: ## build, vet and test the nested modules
 	@for m in $(NESTED); do echo "$$m: verify, build, vet, test"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && $(GO) vet ./... && $(GO) test ./...) || exit 1; done
 
 .PHONY: interop
-interop: ## against Apache RocketMQ 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer) and Maven
+interop: ## against Apache RocketMQ 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
 	$(GO) test -tags interop -count=1 -timeout 30m -v ./interop/...
 
 BENCH ?= .

@@ -5,7 +5,7 @@
 //
 //	go test -tags interop -count=1 -timeout 30m -v ./interop/...
 //
-// or run "make interop". They require a JDK (17 or newer) and Maven on the PATH.
+// or run "make interop". They require a JDK (17 or newer), Maven, Python, Node.js and Rust.
 // Maven downloads Apache's jars once into the user's cache directory. Each pairing
 // prints one line that starts with "pairing:".
 //

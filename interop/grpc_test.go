@@ -25,14 +25,16 @@ type grpcLanguage struct {
 	lacks []string
 }
 
-var grpcLanguages = []grpcLanguage{grpcJava}
+var grpcLanguages = []grpcLanguage{grpcJava, grpcPython, grpcNode, grpcRust}
 
 var grpcJava = grpcLanguage{name: "Java", version: "5.2.0", command: func(t *testing.T, _ string) *exec.Cmd {
-	dir, jars := newDir(t, "grpc-java"), fetchPOM(t, "grpc/java/pom.xml", "grpc-java-", "5.2.0")
+	dir, jars := newDir(t, "grpc-java"), grpcJars(t)
 	out, err := output(t, patience, exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", dir, "grpc/java/Driver.java"))
 	require.NoError(t, err, out)
 	return javaCommand(dir, dir+string(os.PathListSeparator)+jars, toolFlags, "Driver")
 }}
+
+func grpcJars(t *testing.T) string { return fetchPOM(t, "grpc/java/pom.xml", "grpc-java-", "5.2.0") }
 
 // A grpcFeature is a scenario, and a row of the matrix.
 type grpcFeature struct {
@@ -49,6 +51,7 @@ var grpcFeatures = []grpcFeature{
 	{"Transaction checks", (*scenario).checks},
 	{"Priority messages", (*scenario).priority},
 	{"Simple consumer", (*scenario).simple},
+	{"Changed invisible time", (*scenario).changedInvisible},
 	{"Push consumer", (*scenario).push},
 	{"Retries and dead letters", (*scenario).retries},
 	{"FIFO retries and dead letters", (*scenario).fifoRetries},
@@ -95,7 +98,7 @@ func grpcAtApache(t *testing.T, c *cluster) {
 func grpcAtSecuredApache(t *testing.T, c *cluster) {
 	g := startProxy(t, c, "--access-key", "operator", "--secret-key", "operator-secret")
 	g.secured = g
-	newScenario(t, g, startDriver(t, grpcJava.command(t, "")), "Grpc").credentials()
+	newScenario(t, g, startDriver(t, grpcJava.command(t, "")), grpcJava, "Grpc").credentials()
 }
 
 // run runs the scenarios of a language, all at once because they mostly wait.
@@ -114,7 +117,7 @@ func (g *grpcTarget) run(t *testing.T, l grpcLanguage, cells *sync.Map) {
 		scenarios.Go(func() {
 			t.Run(f.name, func(t *testing.T) {
 				t.Cleanup(func() { cells.Store(l.name+f.name, map[bool]string{false: "yes", true: "FAILED"}[t.Failed()]) })
-				f.run(newScenario(t, g, d, fmt.Sprintf("Grpc%s%d", strings.ReplaceAll(l.name, ".", ""), i)))
+				f.run(newScenario(t, g, d, l, fmt.Sprintf("Grpc%s%d", strings.ReplaceAll(l.name, ".", ""), i)))
 			})
 		})
 	}

@@ -104,7 +104,7 @@ func (s *scenario) priority() {
 	require.Equal(s.t, idsByGroup(sent), idsByGroup(got))
 }
 
-// simple checks that a message returns after its changed invisible time, and an acknowledged one does not.
+// simple checks that a message returns after its invisible time, and an acknowledged one does not.
 func (s *scenario) simple() {
 	s.create("NORMAL")
 	p, c := s.open("producer"), s.open("simple")
@@ -112,11 +112,23 @@ func (s *scenario) simple() {
 	s.same([]grpcMessage{acked}, c.receive(1, grpcLeeway))
 	c.do(driverRequest{Op: "ack", MessageID: acked.ID})
 
-	changed := p.send(s.message(1))
+	ignored := p.send(s.message(1))
+	s.same([]grpcMessage{ignored}, c.receive(1, grpcLeeway+time.Second))
+	s.returns(c, ignored)
+}
+
+func (s *scenario) changedInvisible() {
+	s.create("NORMAL")
+	changed, c := s.open("producer").send(s.message(0)), s.open("simple")
 	s.same([]grpcMessage{changed}, c.receive(1, time.Hour))
 	c.do(driverRequest{Op: "change", MessageID: changed.ID, Invisible: (grpcLeeway + time.Second).Milliseconds()})
+	s.returns(c, changed)
+}
+
+// returns checks that the next delivery is the second one of m.
+func (s *scenario) returns(c *grpcClient, m grpcMessage) {
 	again := c.take(1)
-	s.same([]grpcMessage{changed}, again)
+	s.same([]grpcMessage{m}, again)
 	require.Equal(s.t, 2, again[0].Attempt)
 }
 
@@ -187,7 +199,11 @@ func (s *scenario) mappedPort() {
 	f := startForwarder(s.t, s.endpoints)
 	s.config.Endpoints = f.addr
 	sent := s.sendSome()
-	s.same(sent, s.open("push").reported(len(sent)))
+	if slices.Contains(s.lacks, "Push consumer") {
+		s.same(sent, s.open("simple").take(len(sent)))
+	} else {
+		s.same(sent, s.open("push").reported(len(sent))) // assignments have addresses, too
+	}
 	size := int64(len(sent[0].Body))
 	require.Greater(s.t, f.up.Load(), size, "bytes from clients")
 	require.Greater(s.t, f.down.Load(), size, "bytes to clients")

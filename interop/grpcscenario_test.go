@@ -24,12 +24,13 @@ type scenario struct {
 	*grpcTarget
 	t      *testing.T
 	driver *driver
+	lacks  []string      // features that the client does not have
 	name   string        // of the topic and the group
 	config driverRequest // for new clients
 }
 
-func newScenario(t *testing.T, g *grpcTarget, d *driver, name string) *scenario {
-	return &scenario{g, t, d, name, driverRequest{Endpoints: g.endpoints, Topic: name, Group: name, Filter: "*"}}
+func newScenario(t *testing.T, g *grpcTarget, d *driver, l grpcLanguage, name string) *scenario {
+	return &scenario{g, t, d, l.lacks, name, driverRequest{Endpoints: g.endpoints, Topic: name, Group: name, Filter: "*"}}
 }
 
 // create creates the topic and the group for a type of messages.

@@ -29,11 +29,7 @@ func fetchPOM(t *testing.T, pom, prefix, version string) string {
 	t.Helper()
 	fetching.Lock()
 	defer fetching.Unlock()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := filepath.Join(cache, "gorocketmq-interop", prefix+version)
+	dir := cacheDir(t, prefix+version)
 	lib, complete := filepath.Join(dir, "lib"), filepath.Join(dir, "complete")
 	if _, err := os.Stat(complete); err == nil {
 		return filepath.Join(lib, "*") // java expands it
