@@ -89,3 +89,14 @@ func TestAbandonedPollCostsNoAttempt(t *testing.T) {
 	require.NoError(t, changes.Wait(t.Context(), 1))
 	p.as("second").receive("A", 1)
 }
+
+func TestNodeGetsExponentialPolicy(t *testing.T) {
+	p := newPeer(t, newCluster(t), proxy.Config{RetryDelays: []time.Duration{time.Second, 5 * time.Second, time.Minute}})
+	_, settings := p.start(&pb.Settings{
+		UserAgent: &pb.UA{Language: pb.Language_NODE_JS}, PubSub: &pb.Settings_Subscription{Subscription: &pb.Subscription{Group: group}},
+	})
+	backoff := settings.BackoffPolicy.GetExponentialBackoff()
+	require.Equal(t, time.Second, backoff.GetInitial().AsDuration())
+	require.Equal(t, time.Minute, backoff.GetMax().AsDuration())
+	require.EqualValues(t, 17, settings.BackoffPolicy.MaxAttempts)
+}

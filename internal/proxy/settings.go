@@ -72,6 +72,9 @@ func (s *session) configureConsumer(ctx context.Context, settings *pb.Settings) 
 	s.rt.Announce(ctx, s.p.tasks)
 	sub.Fifo, sub.ReceiveBatchSize, sub.LongPollingTimeout = &group.ConsumeMessageOrderly, new(int32(maxBatch)), durationpb.New(s.p.cfg.LongPoll)
 	settings.BackoffPolicy = s.p.retryPolicy(group)
+	if settings.UserAgent.GetLanguage() == pb.Language_NODE_JS {
+		settings.BackoffPolicy = asExponential(settings.BackoffPolicy)
+	}
 	return nil
 }
 
@@ -98,6 +101,16 @@ func (p *Proxy) retryPolicy(g *wire.SubscriptionGroup) *pb.RetryPolicy {
 		}
 	}
 	return &pb.RetryPolicy{MaxAttempts: maxAttempts(g), Strategy: &pb.RetryPolicy_CustomizedBackoff{CustomizedBackoff: &pb.CustomizedBackoff{Next: next}}}
+}
+
+// asExponential replaces a list of delays by doubling from the first to the last. The Node.js client
+// ignores a policy with a list, and then makes a FIFO message a dead letter at its first failure.
+func asExponential(p *pb.RetryPolicy) *pb.RetryPolicy {
+	next := p.GetCustomizedBackoff().GetNext()
+	if len(next) == 0 {
+		return p
+	}
+	return exponential(p.MaxAttempts, next[0].AsDuration().Milliseconds(), next[len(next)-1].AsDuration().Milliseconds(), 2)
 }
 
 func exponential(attempts int32, initialMillis, maxMillis, multiplier int64) *pb.RetryPolicy {
