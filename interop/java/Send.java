@@ -5,6 +5,7 @@ import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendCallback;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -34,6 +35,7 @@ public class Send {
     public static void main(String[] args) throws Exception {
         String topic = args[1];
         DefaultMQProducer p = producer(args[0], "plain", null);
+        awaitRoute(p, topic);
         for (int i = 0; i < SYNC; i++) {
             Message m = message(topic, "sync", i);
             SENT.add(Record.sent("sync", m, p.send(m)));
@@ -61,6 +63,20 @@ public class Send {
         Record.write(args[2], SENT);
         System.out.println("sent " + SENT.size());
         System.exit(FAULTS.isEmpty() ? 0 : 1);
+    }
+
+    /** The first request of a JVM is slow. A send that waits three seconds for its route assumes four queues. */
+    private static void awaitRoute(DefaultMQProducer p, String topic) throws MQClientException {
+        for (int attempt = 1; ; attempt++) {
+            try {
+                p.fetchPublishMessageQueues(topic);
+                return;
+            } catch (MQClientException e) {
+                if (attempt == 10) {
+                    throw e;
+                }
+            }
+        }
     }
 
     private static void async(DefaultMQProducer p, String topic) throws Exception {
