@@ -1,5 +1,6 @@
 // Calls the official Node.js client as grpcdriver_test.go describes.
 const { createInterface } = require('node:readline');
+const { inspect } = require('node:util');
 const { ConsumeResult, Producer, PushConsumer, SimpleConsumer } = require('rocketmq-client-nodejs');
 
 const COMMIT = 1, ROLLBACK = 2; // the package does not export TransactionResolution
@@ -76,6 +77,6 @@ createInterface({ input: process.stdin }).on('close', process.exit).on('line', a
   try {
     reply(r.id, await ops[r.op](r, clients.get(r.client)));
   } catch (err) {
-    reply(r.id, { error: err.stack });
+    reply(r.id, { error: inspect(err) });
   }
 });

@@ -1,7 +1,9 @@
 """Calls the official Python client as grpcdriver_test.go describes."""
 
 import base64
+import io
 import json
+import logging
 import math
 import sys
 import threading
@@ -12,6 +14,10 @@ import rocketmq
 clients = {}
 received = {}  # by client and message ID
 printing = threading.Lock()
+logged = io.StringIO()  # the reason for some failures is only in the client's log
+handler = logging.StreamHandler(logged)
+handler.setLevel(logging.ERROR)
+logging.getLogger("rocketmq-python-client").addHandler(handler)
 
 
 def reply(request_id, **fields):
@@ -109,10 +115,11 @@ def handle(r):
 
 
 def answer(r):
+    start = logged.tell()
     try:
         reply(r["id"], **handle(r))
     except Exception:
-        reply(r["id"], error=traceback.format_exc())
+        reply(r["id"], error=traceback.format_exc() + logged.getvalue()[start:])
 
 
 for line in sys.stdin.buffer:

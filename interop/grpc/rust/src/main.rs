@@ -61,7 +61,8 @@ fn client_option(r: &Value) -> ClientOption {
     option.set_access_url(text(&r["endpoints"]));
     option.set_enable_tls(r["tls"] == true);
     option.set_timeout(Duration::from_secs(30));
-    option.set_long_polling_timeout(Duration::from_secs(1));
+    // This is also the deadline of the call. The server ends the wait after a second.
+    option.set_long_polling_timeout(Duration::from_secs(30));
     if let Some(user) = r["user"].as_str() {
         option.set_access_key(user);
         option.set_secret_key(text(&r["password"]));
