@@ -118,6 +118,7 @@ func (r *reception) pop(ctx context.Context) ([]popped, error) {
 		Group: []byte(r.req.Group.Name), Topic: []byte(r.sub.Topic), QueueID: wire.AnyQueue, MaxMsgs: min(r.req.BatchSize, maxBatch),
 		InvisibleMillis: r.invisible.Milliseconds(), PollMillis: poll.Milliseconds(), InitMode: wire.PopFromMax,
 		ExprType: []byte(r.sub.ExprType), Expr: []byte(r.sub.Expr), Order: r.group.ConsumeMessageOrderly,
+		BornTime: time.Now().UnixMilli(), // with access control, Apache's brokers take 0 for a request that has expired
 	}
 	if h.Order && r.req.AutoRenew { // simple consumers take turns, and would wait at empty queues
 		h.QueueID, h.AttemptID = r.req.MessageQueue.Id, []byte(r.req.GetAttemptId())
