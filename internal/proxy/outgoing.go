@@ -132,10 +132,13 @@ func checkUser(m *pb.Message) error {
 	return nil
 }
 
+// propOriginGroup is what Apache 5.5 adds to retries.
+const propOriginGroup = "ORIGIN_GROUP"
+
 // reserved reports whether a property does not belong to the user.
 func reserved(name string) bool {
 	switch name {
-	case wire.PropShardingKey, wire.PropPriority, wire.PropTransactionID, wire.PropTranCheckTimes:
+	case wire.PropShardingKey, wire.PropPriority, wire.PropTransactionID, wire.PropTranCheckTimes, propOriginGroup:
 		return true
 	}
 	return wire.IsReservedProperty(name)
