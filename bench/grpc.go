@@ -29,6 +29,10 @@ func versusGRPC(ctx context.Context, s settings) error {
 	}
 	defer stopAll(peers)
 	apache, ours := peers[0], peers[1]
+	const updateAndCreateGroup = 200 // Apache's proxy does not create the group of Load.java
+	if _, _, err := callBody(apache.broker.addr, updateAndCreateGroup, nil, []byte(`{"groupName":"bench"}`)); err != nil {
+		return err
+	}
 	load, err := startJavaLoad(ctx, s, apache.broker.dir)
 	if err != nil {
 		return err
