@@ -26,7 +26,8 @@ func mqadminIn(t *testing.T, dir, version string, args ...string) string {
 		"org.apache.rocketmq.tools.command.MQAdminStartup", args...))
 	out = quiet(out)
 	if err != nil || strings.Contains(out, "Exception") {
-		t.Fatalf("mqadmin %s %s: %v\n%s", version, strings.Join(args, " "), err, out)
+		t.Log(out)
+		t.Fatalf("mqadmin %s %s: %v, %q", version, strings.Join(args, " "), err, regexp.MustCompile(`.*Exception.*`).FindString(out))
 	}
 	return out
 }
@@ -100,7 +101,7 @@ func inspect(t *testing.T, version string, c *cluster, topic, group string, stor
 
 	out = mqadmin(t, version, "consumerProgress", "-n", c.namesrv)
 	if rows := table(out, group); len(rows) != 1 || rows[0][len(rows[0])-1] != "0" {
-		t.Errorf("consumerProgress does not list %s with difference 0:\n%s", group, out)
+		t.Errorf("consumerProgress lists %s as %v, want one row with difference 0", group, rows)
 	}
 	return 6
 }

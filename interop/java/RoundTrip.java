@@ -14,6 +14,7 @@ import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
+import org.apache.rocketmq.client.consumer.store.ReadOffsetType;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
@@ -85,7 +86,8 @@ public class RoundTrip {
             Thread.sleep(20);
         }
         Thread.sleep(200); // wait for unexpected messages: duplicates, filtered tags
-        consumer.shutdown(); // commits the offsets
+        commit(consumer, topic, end);
+        consumer.shutdown();
         producer.shutdown();
 
         int missing = 0;
@@ -112,6 +114,22 @@ public class RoundTrip {
         System.out.println("sent " + n + " received " + received + " missing " + missing
                 + " duplicates " + duplicates + " altered " + faults.size());
         System.exit(missing == 0 && faults.isEmpty() ? 0 : 1);
+    }
+
+    /**
+     * Returns when the broker has the final offsets. The commits of shutdown are one-way requests, and on
+     * the fast port nothing waits for them before the connection is closed.
+     */
+    @SuppressWarnings("deprecation")
+    private static void commit(DefaultMQPushConsumer consumer, String topic, long end) throws Exception {
+        var store = consumer.getDefaultMQPushConsumerImpl().getOffsetStore();
+        for (var queue : consumer.fetchSubscribeMessageQueues(topic)) {
+            long max = consumer.maxOffset(queue);
+            while (store.readOffset(queue, ReadOffsetType.READ_FROM_MEMORY) < max && System.currentTimeMillis() < end) {
+                Thread.sleep(20);
+            }
+            store.updateConsumeOffsetToBroker(queue, store.readOffset(queue, ReadOffsetType.READ_FROM_MEMORY), false);
+        }
     }
 
     /** Bodies differ in length and hold every byte value. */
