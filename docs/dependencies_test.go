@@ -20,6 +20,7 @@ var publicPackages = []string{"", "admin", "consumer", "producer", "rebalance", 
 var (
 	runtimeModules = []string{
 		"connectrpc.com/connect", // only for testbroker
+		"golang.org/x/net",       // likewise
 		"github.com/cenkalti/backoff/v4",
 		"github.com/edsrzf/mmap-go",
 		"github.com/klauspost/compress",
@@ -118,7 +119,7 @@ func TestClientsDoNotLinkTheBroker(t *testing.T) {
 	}
 	out, err := exec.Command("go", args...).Output()
 	require.NoError(t, err)
-	require.NotRegexp(t, "raft|connectrpc|internal/proxy|internal/gateway|protobuf|mmap-go|yaml|urfave", string(out))
+	require.NotRegexp(t, "raft|(?m:^golang.org/x/net)|connectrpc|internal/proxy|internal/gateway|protobuf|mmap-go|yaml|urfave", string(out))
 }
 
 // TestNestedModules type-checks the modules below this one that are built on it,

@@ -39,6 +39,7 @@ var onlyIn = map[string][]string{
 	"golang.org/x/sync/errgroup":           {"examples", "cmd"},
 	"github.com/urfave/cli":                {"cmd/rmq"},
 	"go.yaml.in/yaml":                      {"internal/acl"},
+	"golang.org/x/net":                     {"internal/h2"},
 	"connectrpc.com/connect":               {"internal/proxy", "internal/grpctest"},
 	"testing":                              testSupport,
 	"log":                                  {"examples", "cmd"},

@@ -42,7 +42,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m := &meter{ResponseWriter: w, ReadCloser: r.Body, socket: r.Context().Value(socketKey{}).(*remoting.Socket)}
-	m.hold(callCost + fieldCost*len(r.Header))
+	m.hold(callCost)
 	defer m.end()
 	if !acceptProtocol(w, r) {
 		return
@@ -76,7 +76,6 @@ func acceptProtocol(w http.ResponseWriter, r *http.Request) bool {
 		fail(w, statusUnimplemented, "compressed calls are not supported; turn off gRPC compression in the client")
 		return false
 	}
-	delete(r.Header, "Grpc-Accept-Encoding") // clients offer gzip, which would cost more than the rest of a call
 	return true
 }
 

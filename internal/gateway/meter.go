@@ -6,14 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/h2"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
 const (
 	// callCost is the memory of a call without its messages: headers, stack and buffers.
 	callCost = 48 << 10
-	// fieldCost is that of a header field, without its text.
-	fieldCost = 128
 	// copies is how often the bytes of a message are in memory: encoded, decoded and for the broker.
 	copies = 3
 )
@@ -90,7 +89,7 @@ func (e *endlessMeter) Read(b []byte) (n int, err error) {
 		e.left -= int64(n)
 		e.pending += copies * n
 	}
-	e.backlog = window
+	e.backlog = h2.Window
 	e.hold(e.backlog)
 	return n, err
 }
@@ -110,7 +109,7 @@ func (e *endlessMeter) readPrefix(b []byte) (int, error) {
 
 // Write implements io.Writer. It starts the time limit that Flush ends.
 func (e *endlessMeter) Write(b []byte) (int, error) {
-	_ = e.control.SetWriteDeadline(time.Now().Add(callTimeout))
+	_ = e.control.SetWriteDeadline(time.Now().Add(h2.Timeout))
 	return e.meter.Write(b)
 }
 

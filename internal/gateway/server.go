@@ -9,23 +9,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
+	"github.com/gorocketmq/rocketmq/internal/h2"
 	"github.com/gorocketmq/rocketmq/internal/proxy"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
-)
-
-// Limits of a connection.
-const (
-	maxHeader      = 16 << 10
-	maxFrame       = 16 << 10 // each connection keeps a buffer of this size
-	maxStreams     = 4096     // each long poll is one
-	window         = 1 << 20  // bytes that a client may send ahead
-	prefaceTimeout = 10 * time.Second
-	callTimeout    = remoting.DefaultIdleTimeout // to send a request, and to read its response
 )
 
 // Config configures a [Server].
@@ -53,18 +43,27 @@ type Server struct {
 	users   func() (*acl.Engine, error)
 	log     *slog.Logger
 	service service
-	http    *http.Server
+	sockets net.Listener
 	tasks   *run.Group
 	calls   *run.Gate
+	ballast []byte
 }
 
-// Listen is like [Serve] for a TCP address.
+// ballastSize makes garbage collections rarer. A call allocates several KiB, and the heap of a broker is so
+// small that it would be collected every few hundred calls. The ballast is never touched.
+const ballastSize = 16 << 20
+
+// Listen is like [Serve] for a TCP address. It is for commands, because it lets the heap grow further.
 func Listen(ctx context.Context, addr string, cfg Config) (*Server, error) {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	return Serve(ln, cfg)
+	s, err := Serve(ln, cfg)
+	if err == nil {
+		s.ballast = make([]byte, ballastSize)
+	}
+	return s, err
 }
 
 // Serve accepts clients in the background until [Server.Close]. It owns ln, even if it fails.
@@ -82,41 +81,26 @@ func start(ln net.Listener, cfg Config, p service) *Server {
 		addr: ln.Addr().String(), users: cfg.Users, log: cfg.Proxy.Logger, service: p,
 		tasks: run.NewGroup(context.Background()), calls: run.NewGate(),
 	}
-	s.http = s.newHTTP()
-	sockets := remoting.Sockets(ln, remoting.ServerConfig{
+	s.sockets = remoting.Sockets(ln, remoting.ServerConfig{
 		Config: remoting.Config{Logger: s.log}, TLS: withHTTP2(cfg.TLS.Accept), TLSOnly: cfg.TLS.Required, Guard: cfg.Guard,
 	})
-	s.tasks.Go(func(context.Context) { _ = s.http.Serve(sockets) }) // only Close makes sockets fail
+	s.tasks.Go(s.accept)
 	return s
 }
 
 type socketKey struct{}
 
-func (s *Server) newHTTP() *http.Server {
-	var protocols http.Protocols
-	protocols.SetUnencryptedHTTP2(true) // sockets hide their TLS
-	return &http.Server{
-		Handler: http.HandlerFunc(s.serve), Protocols: &protocols, MaxHeaderBytes: maxHeader,
-		ReadHeaderTimeout: prefaceTimeout, ReadTimeout: callTimeout, WriteTimeout: callTimeout, IdleTimeout: remoting.DefaultIdleTimeout,
-		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrame,
-			MaxReceiveBufferPerConnection: window, MaxReceiveBufferPerStream: window,
-			SendPingTimeout: remoting.DefaultIdleTimeout, WriteByteTimeout: remoting.DefaultWriteStall,
-		},
-		BaseContext: func(net.Listener) context.Context { return s.tasks.Context() },
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, socketKey{}, c) },
-		ErrorLog:    slog.NewLogLogger(httpLog{s.log.Handler()}, slog.LevelWarn),
+// accept returns when the listener is closed.
+func (s *Server) accept(ctx context.Context) {
+	server := h2.NewServer(s.tasks, http.HandlerFunc(s.serve), s.log,
+		"Authorization", "Content-Type", "Grpc-Encoding", "Grpc-Timeout", "Origin", "X-Mq-Client-Id", "X-Mq-Date-Time")
+	for {
+		socket, err := s.sockets.Accept()
+		if err != nil {
+			return
+		}
+		server.Serve(context.WithValue(ctx, socketKey{}, socket), socket.(*remoting.Socket))
 	}
-}
-
-// httpLog gives all lines of net/http the same message, so that repeated ones can be limited.
-type httpLog struct{ slog.Handler }
-
-// Handle implements slog.Handler.
-func (h httpLog) Handle(ctx context.Context, r slog.Record) error {
-	r.AddAttrs(slog.String("err", r.Message))
-	r.Message = "gRPC connection failed"
-	return h.Handler.Handle(ctx, r)
 }
 
 // withHTTP2 returns a copy of cfg that negotiates HTTP/2, which gRPC clients insist on.
@@ -124,15 +108,15 @@ func withHTTP2(cfg *tls.Config) *tls.Config {
 	if cfg == nil {
 		return nil
 	}
-	h2 := cfg.Clone()
-	h2.NextProtos = []string{"h2"}
+	c := cfg.Clone()
+	c.NextProtos = []string{"h2"}
 	if cfg.GetConfigForClient != nil {
-		h2.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			current, err := cfg.GetConfigForClient(hello)
 			return withHTTP2(current), err
 		}
 	}
-	return h2
+	return c
 }
 
 // Addr returns the address that the server listens on.
@@ -141,7 +125,7 @@ func (s *Server) Addr() string { return s.addr }
 // Close ends all calls and connections, and closes the proxy.
 func (s *Server) Close(ctx context.Context) error {
 	s.calls.Shut()
-	_ = s.http.Close()
-	s.tasks.Stop()
-	return errors.Join(s.service.Close(ctx), s.calls.Wait(ctx))
+	_ = s.sockets.Close()
+	s.tasks.Cancel(nil)
+	return errors.Join(s.service.Close(ctx), s.tasks.WaitContext(ctx))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/h2"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
 )
@@ -47,7 +48,7 @@ func TestRejectedHeaders(t *testing.T) {
 		{"Content-Type", "application/grpc+json", "^415"},
 		{"Origin", "https://example.com", "^415"},
 		{"Grpc-Encoding", "gzip", "turn off gRPC compression"},
-		{"X-Huge", strings.Repeat("x", 2*maxHeader), "header list larger"},
+		{"X-Huge", strings.Repeat("x", 2*h2.MaxHeader), "header list larger"},
 	} {
 		c := r.client(nil)
 		require.Contains(t, c.hello(), "hello")
@@ -89,7 +90,7 @@ func TestStalledCallsEnd(t *testing.T) {
 			_, err := r.client(nil).open(tc.method, body)
 			require.NoError(t, err)
 			_, _ = w.Write(tc.sent)
-			time.Sleep(callTimeout - time.Second)
+			time.Sleep(h2.Timeout - time.Second)
 			require.EqualValues(t, 1, r.calls.Inside(), name)
 			time.Sleep(2 * time.Second)
 			require.Zero(t, r.calls.Inside(), name)

@@ -108,7 +108,6 @@ func unary[Q, R any](p *Proxy, name string, method func(*session, context.Contex
 // buffered saves a system call for each message of a response.
 func buffered(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header()["Content-Length"], w.Header()["Date"] = nil, nil // or net/http adds them
 		h.ServeHTTP(unflushed{w}, r)
 	})
 }

@@ -1,7 +1,6 @@
 package remoting
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"io"
@@ -32,7 +31,7 @@ type socketListener struct {
 func (l *socketListener) offer(nc, raw net.Conn, first []byte, leave func()) {
 	s := &Socket{Conn: nc, raw: raw, leave: leave, host: hostOf(raw), cfg: l.server.cfg, guard: l.server.guard}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.in = bufio.NewReader(io.MultiReader(bytes.NewReader(first), nc))
+	s.in = io.MultiReader(bytes.NewReader(first), nc)
 	s.opened = s.cfg.Clock.Now()
 	s.memory = s.guard.memory.open(s)
 	select {
@@ -62,7 +61,7 @@ const heavySocket = 1 << 20
 type Socket struct {
 	net.Conn
 	raw    net.Conn
-	in     *bufio.Reader // HTTP/2 would make two system calls for each frame
+	in     io.Reader
 	host   netip.Addr
 	cfg    *Config
 	guard  *Guard

@@ -1,0 +1,194 @@
+package h2
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/net/http2/hpack"
+
+	"github.com/gorocketmq/rocketmq/internal/run"
+)
+
+type pipe struct{ net.Conn }
+
+func (pipe) Use(int) {}
+
+// dial returns a connection to a new server. The path of a request selects the handler.
+func dial(t *testing.T) net.Conn {
+	tasks := run.NewGroup(context.Background())
+	t.Cleanup(tasks.Stop)
+	handler := func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/panic":
+			panic("test")
+		case "/ignore":
+		case "/hang":
+			<-tasks.Context().Done()
+		default:
+			body, _ := io.ReadAll(r.Body)
+			_, _ = w.Write(body)
+			w.Header().Set(http.TrailerPrefix+"Echo", strings.Repeat(r.Header.Get("Wanted")+r.Header.Get("Other"), 3))
+		}
+	}
+	client, server := net.Pipe()
+	NewServer(tasks, http.HandlerFunc(handler), slog.New(slog.DiscardHandler), "Wanted").Serve(t.Context(), pipe{server})
+	return client
+}
+
+func newTransport(t *testing.T) *http.Transport {
+	tr := &http.Transport{
+		Protocols: new(http.Protocols), MaxConnsPerHost: 1,
+		HTTP2:       &http.HTTP2Config{MaxReceiveBufferPerStream: 20_000, MaxDecoderHeaderTableSize: 100},
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(t), nil },
+	}
+	tr.Protocols.SetUnencryptedHTTP2(true)
+	return tr
+}
+
+func post(ctx context.Context, tr *http.Transport, path string, size int) error {
+	body, header := make([]byte, size), strings.Repeat("~", min(size, 10_000)) // the trailer needs two frames
+	_, _ = rand.Read(body)
+	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://server"+path, bytes.NewReader(body))
+	req.Header = http.Header{"Wanted": {header}, "Other": {"hidden"}}
+	res, err := tr.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	got, err := io.ReadAll(res.Body)
+	if err == nil && (!bytes.Equal(got, body) || res.Trailer.Get("Echo") != header+header+header) {
+		return errors.New("no echo")
+	}
+	return err
+}
+
+func TestConcurrentCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr, sizes := newTransport(t), []int{0, 1, maxFrame, maxFrame + 1, defaultWindow + 1, 2 * Window}
+		results := run.Each(t.Context(), slices.Repeat(sizes, 8), func(ctx context.Context, n int) error { return post(ctx, tr, "/", n) })
+		require.NoError(t, errors.Join(results...))
+	})
+}
+
+func TestUnreadBodiesReturnTheirWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr, start := newTransport(t), time.Now()
+		for range 4 {
+			require.EqualError(t, post(t.Context(), tr, "/ignore", Window), "no echo")
+			require.ErrorContains(t, post(t.Context(), tr, "/panic", Window), "INTERNAL_ERROR")
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			require.ErrorIs(t, post(ctx, tr, "/hang", Window), context.DeadlineExceeded)
+			cancel()
+			require.NoError(t, post(t.Context(), tr, "/", Window))
+		}
+		require.Equal(t, 4*time.Second, time.Since(start))
+	})
+}
+
+func raw(kind, flags byte, stream uint32, payload ...byte) []byte {
+	return frame{kind, flags, stream, payload}.appendTo(nil)
+}
+
+func fields(path string) []byte {
+	var b bytes.Buffer
+	e := hpack.NewEncoder(&b)
+	_ = e.WriteField(hpack.HeaderField{Name: ":method", Value: http.MethodPost})
+	_ = e.WriteField(hpack.HeaderField{Name: ":path", Value: path})
+	return b.Bytes()
+}
+
+// exchange sends frames, and then returns all output until the server closes the connection.
+func exchange(t *testing.T, frames ...[]byte) (out []byte, took time.Duration) {
+	synctest.Test(t, func(t *testing.T) {
+		c, start := dial(t), time.Now()
+		go func() { _, _ = c.Write(append([]byte(preface), slices.Concat(frames...)...)) }()
+		synctest.Wait()
+		out, _ = io.ReadAll(c)
+		took = time.Since(start)
+	})
+	return out, took
+}
+
+func violations() map[string][][]byte {
+	hang, partial := raw(frameHeaders, flagEndHeaders, 1, fields("/hang")...), raw(frameHeaders, 0, 1, fields("/")...)
+	return map[string][][]byte{
+		"frame is too large":          {raw(frameData, 0, 1, make([]byte, maxFrame+1)...)},
+		"wrong size":                  {raw(frameWindowUpdate, 0, 0, 1)},
+		"not allowed on its stream":   {raw(frameHeaders, 0, 2)},
+		"shorter than its padding":    {hang, raw(frameData, flagPadded, 1, 2, 0)},
+		"before its headers":          {raw(frameData, 0, 1)},
+		"exceeded its window":         {hang, bytes.Repeat(raw(frameData, 0, 1, make([]byte, maxFrame)...), Window/maxFrame+1)},
+		"not in sequence":             {partial, raw(frameData, 0, 1)},
+		"headers of a call are too":   {partial, bytes.Repeat(raw(frameContinuation, 0, 1), 5000)},
+		"of a call are too large":     {partial, raw(frameContinuation, 0, 1, bytes.Repeat([]byte{0x80 | 16}, 1000)...)},
+		"invalid indexed":             {raw(frameHeaders, 0, 1, 0x80|100)},
+		"does not read":               {bytes.Repeat(raw(framePing, 0, 0, make([]byte, 8)...), maxOutput/4)},
+		"update is zero":              {raw(frameWindowUpdate, 0, 0, number(0)...)},
+		"the window is too large":     {raw(frameWindowUpdate, 0, 0, number(maxWindow)...)},
+		"initial window is too large": {raw(frameSettings, 0, 0, appendSetting(nil, settingInitialWindow, maxWindow+1)...)},
+	}
+}
+
+func TestViolations(t *testing.T) {
+	for want, frames := range violations() {
+		out, took := exchange(t, frames...)
+		require.Contains(t, string(out[max(len(out)-100, 0):]), want)
+		require.Zero(t, took, want)
+	}
+}
+
+func TestRareFrames(t *testing.T) {
+	block, ping := fields("/"), []byte("12345678")
+	out, took := exchange(t,
+		raw(framePriority, 0, 1, 0, 0, 0, 0, 1), raw(99, 0, 0), raw(framePing, 0, 0, ping...),
+		raw(frameHeaders, flagPadded|flagPriority, 1, 1, 0, 0, 0, 0, 9, block[0], 0), raw(frameContinuation, flagEndHeaders, 1, block[1:]...),
+		raw(frameData, flagPadded, 1, 2, 'h', 'i', 0, 0), raw(frameData, flagEndStream, 1))
+	require.Contains(t, string(out), string(raw(frameData, 0, 1, 'h', 'i')))
+	require.Contains(t, string(out), string(raw(framePing, flagAck, 0, ping...)))
+	require.Contains(t, string(out), "idle")
+	require.Equal(t, Timeout, took)
+}
+
+func TestResetsDoNotLiftTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, id := dial(t), uint32(1)
+		calls, resets := []byte(preface), []byte(nil)
+		for ; id < 2*maxStreams; id += 2 {
+			calls = append(calls, raw(frameHeaders, flagEndHeaders, id, fields("/hang")...)...)
+			resets = append(resets, raw(frameReset, 0, id, number(codeNone)...)...)
+		}
+		for _, b := range [][]byte{calls, resets, raw(frameHeaders, flagEndHeaders, id, fields("/")...)} {
+			_, _ = c.Write(b)
+			synctest.Wait()
+		}
+		out, _ := io.ReadAll(c)
+		require.Contains(t, string(out), string(raw(frameReset, 0, id, number(codeRefused)...)))
+		require.Contains(t, string(out), "no response to a ping")
+	})
+}
+
+// FuzzConn checks that a connection ends in time whatever it receives, and leaves no goroutine behind.
+func FuzzConn(f *testing.F) {
+	f.Add(slices.Concat(raw(frameHeaders, flagEndHeaders, 1, fields("/")...), raw(frameData, flagEndStream, 1, 'x')))
+	for _, frames := range violations() {
+		if b := slices.Concat(frames...); len(b) < 100 {
+			f.Add(b)
+		}
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_, took := exchange(t, b)
+		require.LessOrEqual(t, took, Timeout+stallTimeout)
+	})
+}
