@@ -20,7 +20,6 @@ var publicPackages = []string{"", "admin", "consumer", "producer", "rebalance", 
 var (
 	runtimeModules = []string{
 		"connectrpc.com/connect", // only for testbroker
-		"golang.org/x/net",       // likewise
 		"github.com/cenkalti/backoff/v4",
 		"github.com/edsrzf/mmap-go",
 		"github.com/klauspost/compress",
@@ -28,6 +27,7 @@ var (
 		"github.com/pierrec/lz4/v4",
 		"go.etcd.io/raft/v3", // only for testbroker
 		"go.yaml.in/yaml/v3", // likewise
+		"golang.org/x/net",   // likewise
 		"golang.org/x/sync",
 		"golang.org/x/sys",
 		"google.golang.org/protobuf", // for raft and gRPC
@@ -46,9 +46,9 @@ var (
 		"gopkg.in/yaml.v3",
 		"pgregory.net/rapid",
 	}
-	// These are only in the module graph, because only commands import them. Without
-	// an entry in go.mod and go.sum they cannot be in a program.
-	commandModules = []string{"github.com/urfave/cli/v3"}
+	// These are only in the module graph, because only commands and unused packages of x/net
+	// import them. Without an entry in go.mod and go.sum they cannot be in a program.
+	graphModules = []string{"github.com/urfave/cli/v3", "golang.org/x/crypto", "golang.org/x/term", "golang.org/x/text"}
 )
 
 // TestDependenciesOfUsers makes a module that imports every public package and
@@ -104,7 +104,7 @@ func TestDependenciesOfUsers(t *testing.T) {
 	// This comes last, because it adds the whole graph to go.sum.
 	for _, path := range run("list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all") {
 		if path != "" && path != modulePath {
-			require.Contains(t, slices.Concat(runtimeModules, testModules, commandModules), path, "the module graph")
+			require.Contains(t, slices.Concat(runtimeModules, testModules, graphModules), path, "the module graph")
 		}
 	}
 }
