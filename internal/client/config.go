@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -38,9 +39,10 @@ type Config struct {
 
 	HeartbeatEvery, RouteRefresh, RequestTimeout, AttemptTimeout time.Duration // zero: the defaults above
 
-	MaxFrame int           // zero: 16 MiB
-	Encoding wire.Encoding // of request headers
-	Logger   *slog.Logger  // nil: discard
+	MaxFrame int             // zero: 16 MiB
+	Encoding wire.Encoding   // of request headers
+	Logger   *slog.Logger    // nil: discard
+	Guard    *remoting.Guard // limits the buffers of connections; nil: no limit
 
 	// BrokerError and RouteError make the errors that callers get for a response with
 	// a code other than success, and for a topic without a route. The types belong to

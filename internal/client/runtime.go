@@ -90,6 +90,7 @@ func (r *Runtime) poolConfig() remoting.PoolConfig {
 		},
 		Dial:      r.dial,
 		TLS:       r.cfg.TLS,
+		Guard:     r.cfg.Guard,
 		TLSOption: "rocketmq.WithTLS",
 		Backoff:   retry.Policy{Max: maxDialBackoff},
 		Reconnect: retry.Policy{Max: maxReconnectBackoff},

@@ -25,7 +25,7 @@ type spender interface {
 	shed(bytes int64)     // closes it, and logs why
 }
 
-// account is the memory of one connection. The connections of a pool have a nil account, which
+// account is the memory of one connection. In a pool without a guard it is nil, which
 // counts nothing.
 type account struct {
 	budget *budget
@@ -67,10 +67,13 @@ func (b *budget) open(c spender) *account {
 }
 
 // close returns all memory of a connection.
-func (b *budget) close(a *account) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.remove(a)
+func (a *account) close() {
+	if a == nil {
+		return
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	a.budget.remove(a)
 }
 
 func (b *budget) remove(a *account) {
@@ -94,7 +97,7 @@ func (b *budget) logShed(log *slog.Logger, addr string, bytes int64) {
 }
 
 func (c *Conn) shed(bytes int64) {
-	c.guard.memory.logShed(c.cfg.Logger, c.peer, bytes)
+	c.memory.budget.logShed(c.cfg.Logger, c.peer, bytes)
 	c.Close(errShed)
 }
 

@@ -75,7 +75,7 @@ type Conn struct {
 	req    Request
 	unsent int // replies of the reader that have not been written
 
-	// Limits. Only a server enforces them; in a pool, guard, memory and relief are nil.
+	// Limits. Only a server enforces them; in a pool, guard and relief are nil, and memory may be.
 	guard   *Guard
 	memory  *account
 	pause   time.Duration // before the reader takes the next frame

@@ -55,6 +55,9 @@ func NewGuard(l Limits) *Guard {
 	}
 }
 
+// Memory returns its [Limits.Memory].
+func (g *Guard) Memory() int64 { return g.memory.max }
+
 // Admit counts a new connection until leave is called. If there are too many, it closes the newest
 // one of the host that has the most, and logs that. ok is false if that was nc.
 func (g *Guard) Admit(nc net.Conn, log *slog.Logger) (leave func(), ok bool) {

@@ -36,6 +36,9 @@ type PoolConfig struct {
 	// that look like a mismatch with the server's settings have a hint that names it.
 	TLSOption string
 
+	// Guard, if not nil, counts the buffers of the connections towards [Limits.Memory].
+	Guard *Guard
+
 	// ConnectTimeout limits one dial including its TLS handshake. Zero means 3 s.
 	ConnectTimeout time.Duration
 
@@ -51,6 +54,7 @@ type Pool struct {
 	cfg                *Config
 	dialer             func(ctx context.Context, network, addr string) (net.Conn, error)
 	tls                *tls.Config
+	guard              *Guard // may be nil
 	tlsOption          string
 	timeout            time.Duration
 	backoff, reconnect retry.Policy
@@ -99,7 +103,7 @@ type dial struct {
 // NewPool returns an empty pool. Close it to end its goroutines.
 func NewPool(cfg PoolConfig) *Pool {
 	p := &Pool{
-		dialer: cfg.Dial, tls: cfg.TLS, tlsOption: cfg.TLSOption, backoff: cfg.Backoff, reconnect: cfg.Reconnect,
+		dialer: cfg.Dial, tls: cfg.TLS, guard: cfg.Guard, tlsOption: cfg.TLSOption, backoff: cfg.Backoff, reconnect: cfg.Reconnect,
 		timeout: orDefault(cfg.ConnectTimeout, 3*time.Second),
 		g:       run.NewGroup(context.Background()),
 		conns:   make(map[*Conn]struct{}),
@@ -432,6 +436,10 @@ func (p *Pool) connect(ctx context.Context, e *entry) (*Conn, error) {
 	c := newConn(nc, raw, p.cfg, p.sweeper)
 	c.late, c.dialed = &e.late, e.addr
 	c.hint = func(op string, err error) string { return p.hintAtEnd(e, c, op, err) }
+	if p.guard != nil {
+		c.memory = p.guard.memory.open(c)
+		c.out.memory = c.memory
+	}
 	p.mu.Lock()
 	closed := p.closed
 	if !closed {
@@ -440,6 +448,7 @@ func (p *Pool) connect(ctx context.Context, e *entry) (*Conn, error) {
 	p.mu.Unlock()
 	if closed || !c.start(p.g) {
 		c.Close(nil)
+		c.memory.close()
 		return nil, ErrClosed
 	}
 	return c, nil
@@ -462,6 +471,7 @@ var errAbandoned = errors.New("all callers were cancelled")
 
 // forget removes a closed connection from the pool.
 func (p *Pool) forget(c *Conn, err error) {
+	c.memory.close()
 	p.mu.Lock()
 	delete(p.conns, c)
 	p.mu.Unlock()

@@ -189,7 +189,7 @@ func (s *Server) forget(c *Conn) {
 	delete(s.conns, c)
 	s.mu.Unlock()
 	leave()
-	s.guard.memory.close(c.memory)
+	c.memory.close()
 }
 
 // noteIdle informs Close that a connection has no more requests in handlers.

@@ -92,7 +92,7 @@ func (s *Socket) Close() error {
 	s.closed.Do(func() {
 		s.cancel()
 		s.leave()
-		s.guard.memory.close(s.memory)
+		s.memory.close()
 		if s.Conn != s.raw && s.age() < shortLife {
 			s.guard.penalties.charge(s.host, s.cfg.Clock.Now(), churnCost)
 		}
