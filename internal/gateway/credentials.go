@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// It completes "The request is not authorized: it has".
+// errMalformed completes "The request is not authorized: it has".
 var errMalformed = errors.New("a malformed header authorization or x-mq-date-time")
 
 // credentials are what a call claims about its user. The zero value means none.

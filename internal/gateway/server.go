@@ -3,6 +3,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -68,6 +69,8 @@ func Listen(ctx context.Context, addr string, cfg Config) (*Server, error) {
 
 // Serve accepts clients in the background until [Server.Close]. It owns ln, even if it fails.
 func Serve(ln net.Listener, cfg Config) (*Server, error) {
+	cfg.Guard = cmp.Or(cfg.Guard, remoting.NewGuard(remoting.Limits{}))
+	cfg.Proxy.Guard = cfg.Guard
 	p, err := proxy.New(cfg.Proxy)
 	if err != nil {
 		_ = ln.Close()

@@ -12,9 +12,20 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
+// route returns the route of a topic, which the session then keeps until it ends.
+func (s *session) route(ctx context.Context, topic string) (*client.Route, error) {
+	if route, ok := s.rt.CachedRoute(topic); ok {
+		return route, nil
+	}
+	if s.share.exhausted() {
+		return nil, errQuota
+	}
+	return s.rt.FetchRoute(ctx, topic)
+}
+
 // call sends a request to the master of a broker, and follows an election. A refusal comes with its response.
 func (s *session) call(ctx context.Context, topic, broker string, cmd *wire.Command) (f *wire.Frame, err error) {
-	route, err := s.rt.Route(ctx, topic)
+	route, err := s.route(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +56,7 @@ func (s *session) callMaster(ctx context.Context, route *client.Route, broker st
 
 // askAny returns the first successful response of a topic's brokers.
 func (s *session) askAny(ctx context.Context, topic string, cmd *wire.Command) (f *wire.Frame, err error) {
-	route, err := s.rt.Route(ctx, topic)
+	route, err := s.route(ctx, topic)
 	if err != nil {
 		return nil, err
 	}

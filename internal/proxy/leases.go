@@ -25,8 +25,21 @@ type lease struct {
 
 // leases maps the handles that a client knows to the latest ones.
 type leases struct {
+	share *share
+
 	mu   sync.Mutex
 	held map[string]*lease
+}
+
+func (t *leases) putLocked(handle string, l *lease) {
+	before := len(t.held)
+	t.held[handle] = l
+	t.share.add(entryCost * (len(t.held) - before))
+}
+
+func (t *leases) removeLocked(handle string) {
+	delete(t.held, handle)
+	t.share.add(-entryCost)
 }
 
 func (t *leases) full() bool {
@@ -40,14 +53,14 @@ func (t *leases) addAll(all []popped) {
 	defer t.mu.Unlock()
 	for i := range all {
 		m := &all[i]
-		t.held[m.handle] = &lease{receipt: m.receipt, limit: m.receipt.expires + maxRenewal.Milliseconds()}
+		t.putLocked(m.handle, &lease{receipt: m.receipt, limit: m.receipt.expires + maxRenewal.Milliseconds()})
 	}
 }
 
 func (t *leases) restore(handle string, l *lease) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.held[handle] = l
+	t.putLocked(handle, l)
 }
 
 // take removes and returns the lease of a handle, or nil. It waits for a renewal in progress.
@@ -57,7 +70,7 @@ func (t *leases) take(handle string) *lease {
 	l := t.held[handle]
 	if l != nil {
 		renewed = l.renewed
-		delete(t.held, handle)
+		t.removeLocked(handle)
 	}
 	t.mu.Unlock()
 	if renewed != nil {
@@ -83,7 +96,7 @@ func (t *leases) beginRenewals(now int64) (due []*lease) {
 	defer t.mu.Unlock()
 	for handle, l := range t.held {
 		if left := l.receipt.expires - now; left < 0 {
-			delete(t.held, handle)
+			t.removeLocked(handle)
 		} else if left <= renewAhead.Milliseconds() && now < l.limit {
 			l.renewed = make(chan struct{})
 			due = append(due, l)

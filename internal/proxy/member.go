@@ -94,6 +94,11 @@ func (m *member) subscribe(ctx context.Context, topic string, e *pb.FilterExpres
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	growth := subscriptionCost(sub) - subscriptionCost(m.subscriptions[topic])
+	if growth > 0 && m.s.share.exhausted() {
+		return nil, errQuota
+	}
+	m.s.share.add(growth)
 	m.subscriptions[topic] = sub
 	return sub, nil
 }
@@ -117,9 +122,14 @@ func newSubscription(topic, kind, expr string) (*subscription, error) {
 func (m *member) keepOnly(entries []*pb.SubscriptionEntry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	maps.DeleteFunc(m.subscriptions, func(topic string, _ *subscription) bool {
-		return !slices.ContainsFunc(entries, func(e *pb.SubscriptionEntry) bool { return e.GetTopic().GetName() == topic })
-	})
+	unwanted := maps.Clone(m.subscriptions)
+	for _, e := range entries {
+		delete(unwanted, e.GetTopic().GetName())
+	}
+	for topic, sub := range unwanted {
+		delete(m.subscriptions, topic)
+		m.s.share.add(-subscriptionCost(sub))
+	}
 }
 
 // pinOffsets pops zero messages, which gives a new group its offsets. Push consumers first receive a second

@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/inflate"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -33,7 +34,7 @@ type Config struct {
 	LongPoll      time.Duration    // the longest wait for messages; zero: 20 s
 	ValidateTypes bool             // enforce the message.type of topics that have one
 	Refresh       time.Duration    // how long routes and settings are cached; zero: 30 s
-	MaxClients    int              // zero: 4096
+	Guard         *remoting.Guard  // counts buffers; sessions get half as much memory again; nil: default limits
 	Now           func() time.Time // the clock of invisible times and idle sessions; nil: time.Now
 }
 
@@ -42,6 +43,7 @@ type Proxy struct {
 	cfg       Config
 	methods   map[string]http.Handler // by path
 	tasks     *run.Group
+	quota     *quota
 	inflater  inflate.Inflater
 	inflating chan struct{} // limits how many bodies are decompressed at a time
 
@@ -57,13 +59,13 @@ func New(cfg Config) (*Proxy, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	cfg.LongPoll = cmp.Or(cfg.LongPoll, 20*time.Second)
 	cfg.Refresh = cmp.Or(cfg.Refresh, client.DefaultRouteRefresh)
-	cfg.MaxClients = cmp.Or(cfg.MaxClients, 4096)
+	cfg.Guard = cmp.Or(cfg.Guard, remoting.NewGuard(remoting.Limits{}))
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
 	p := &Proxy{
 		cfg: cfg, methods: map[string]http.Handler{}, tasks: run.NewGroup(context.Background()),
-		inflating: make(chan struct{}, 4), sessions: map[sessionKey]*session{},
+		inflating: make(chan struct{}, 4), sessions: map[sessionKey]*session{}, quota: newQuota(cfg.Guard.Memory() / 2),
 	}
 	p.addMethods()
 	return p, nil
@@ -94,7 +96,7 @@ func handlerOptions() connect.HandlerOption {
 func unary[Q, R any](p *Proxy, name string, method func(*session, context.Context, *Q, *R) error, setStatus func(*R, *pb.Status)) {
 	serve := func(ctx context.Context, req *connect.Request[Q]) (*connect.Response[R], error) {
 		resp := new(R)
-		s, err := p.enter(ctx, req.Header())
+		s, err := p.enter(ctx, req.Header(), req.Peer().Addr)
 		if err == nil {
 			defer s.leave()
 			err = method(s, ctx, req.Msg, resp)

@@ -31,7 +31,7 @@ type reception struct {
 }
 
 func (p *Proxy) receiveMessage(ctx context.Context, req *connect.Request[pb.ReceiveMessageRequest], out *connect.ServerStream[pb.ReceiveMessageResponse]) error {
-	s, err := p.enter(ctx, req.Header())
+	s, err := p.enter(ctx, req.Header(), req.Peer().Addr)
 	r := reception{s: s, req: req.Msg, out: out}
 	if err == nil {
 		defer s.leave()
@@ -59,6 +59,13 @@ func (r *reception) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if r.s.share.exhausted() { // by other polls, while this one has waited
+		r.giveBack(context.WithoutCancel(ctx), all)
+		return errQuota
+	}
+	cost := batchCost(all)
+	r.s.share.add(cost)
+	defer r.s.share.add(-cost)
 	if r.req.AutoRenew {
 		r.s.leases.addAll(all)
 	}
@@ -87,6 +94,8 @@ func (r *reception) prepare(ctx context.Context) error {
 		return failf(pb.Code_BAD_REQUEST, "the batch size must be at least 1")
 	case r.s.leases.full():
 		return failf(pb.Code_TOO_MANY_REQUESTS, "the client holds %d messages; acknowledge some first", maxLeases)
+	case r.s.share.exhausted():
+		return errQuota
 	}
 	m, err := r.s.join(r.req.GetGroup().GetName())
 	if err != nil {

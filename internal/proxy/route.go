@@ -97,7 +97,7 @@ func (s *session) queryAssignment(ctx context.Context, req *pb.QueryAssignmentRe
 	if err != nil {
 		return err
 	}
-	route, err := s.rt.Route(ctx, topic)
+	route, err := s.route(ctx, topic)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (s *session) queryAssignment(ctx context.Context, req *pb.QueryAssignmentRe
 // routeOrCreate creates a missing topic on the brokers that have autoCreateTopicEnable. It cannot be left
 // to the first message, because clients do not start without a route.
 func (s *session) routeOrCreate(ctx context.Context, topic string) (*client.Route, error) {
-	route, missing := s.rt.Route(ctx, topic)
+	route, missing := s.route(ctx, topic)
 	if !errors.Is(missing, client.ErrTopicNotFound) || wire.IsRetryTopic(topic) || wire.IsDLQTopic(topic) {
 		return route, missing
 	}

@@ -87,7 +87,9 @@ func (s *session) store(ctx context.Context, topic string, batch []outgoing) (at
 		return at, err
 	}
 	if st := s.stream.Load(); st != nil && first.kind == pb.MessageType_TRANSACTION {
-		st.publish(ctx, topic)
+		if err := st.publish(ctx, topic); err != nil {
+			return at, err
+		}
 	}
 	f, err := s.call(ctx, topic, q.Broker, s.sendCommand(q, batch))
 	if first.kind == pb.MessageType_DELAY && refused(err, wire.RespMessageIllegal) {

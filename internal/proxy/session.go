@@ -2,8 +2,10 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,25 +32,27 @@ type session struct {
 	p      *Proxy
 	key    sessionKey
 	rt     *client.Runtime
+	share  *share
 	log    *slog.Logger
 	life   context.Context
 	end    context.CancelFunc
 	closed chan struct{}
 
-	calls      atomic.Int32 // in progress, including Telemetry
+	holders    atomic.Int32 // keep, and the calls in progress, including Telemetry
 	lastCall   atomic.Int64 // ms since 1970
 	nextQueue  atomic.Uint32
 	configured atomic.Bool            // settings have arrived
 	stream     atomic.Pointer[stream] // the one with the latest settings
 	leases     leases
 	types      cache[pb.MessageType] // by topic
+	servers    sync.Map              // the addresses that it has dialed
 
 	mu      sync.Mutex
 	members map[string]*member // by group
 }
 
 // enter returns the session of a call. The caller must leave it.
-func (p *Proxy) enter(ctx context.Context, h http.Header) (*session, error) {
+func (p *Proxy) enter(ctx context.Context, h http.Header, peer string) (*session, error) {
 	key := sessionKey{id: h.Get("X-Mq-Client-Id")}
 	if key.id == "" || len(key.id) > maxClientID {
 		return nil, failf(pb.Code_CLIENT_ID_REQUIRED, "the header x-mq-client-id must have 1 to %d bytes", maxClientID)
@@ -60,71 +64,74 @@ func (p *Proxy) enter(ctx context.Context, h http.Header) (*session, error) {
 	if s != nil {
 		return s, nil
 	}
-	p.makeRoom()
-	return p.open(key)
+	from, _ := netip.ParseAddrPort(peer) // peers without an IP address count as one host
+	s, err := p.open(key, from.Addr())
+	if errors.Is(err, errQuota) {
+		p.cfg.Logger.Warn("gRPC clients use too much memory, rejecting a new one", "addr", peer)
+	}
+	return s, err
 }
 
 func (p *Proxy) enterLocked(key sessionKey) *session {
 	s := p.sessions[key]
 	if s != nil {
-		s.calls.Add(1)
+		s.holders.Add(1)
 	}
 	return s
 }
 
 func (s *session) leave() {
 	s.lastCall.Store(s.now())
-	s.calls.Add(-1)
+	if s.holders.Add(-1) == 0 { // not earlier: a stream keeps a closed session in memory
+		s.share.close()
+	}
 }
 
 func (s *session) now() int64 { return s.p.cfg.Now().UnixMilli() }
 
-// makeRoom closes the session that has been idle longest, if the table is full.
-func (p *Proxy) makeRoom() {
-	var oldest *session
-	p.mu.Lock()
-	if len(p.sessions) >= p.cfg.MaxClients {
-		for _, s := range p.sessions {
-			if s.calls.Load() == 0 && (oldest == nil || s.lastCall.Load() < oldest.lastCall.Load()) {
-				oldest = s
-			}
-		}
-	}
-	if oldest != nil {
-		oldest.removeLocked()
-	}
-	p.mu.Unlock()
-	if oldest != nil {
-		<-oldest.closed
-	}
-}
-
-func (p *Proxy) open(key sessionKey) (*session, error) {
-	log := p.cfg.Logger
-	rt, err := client.New(client.Config{
-		NameServers: p.cfg.NameServers, Dial: p.cfg.Dial, TLS: p.cfg.TLS, Signer: key.signer, InstanceName: key.id,
-		RouteRefresh: p.cfg.Refresh, Encoding: wire.Binary, Logger: log, BrokerError: newRefusal, RouteError: routeError,
-	}) // it holds nothing until it is used
+func (p *Proxy) open(key sessionKey, from netip.Addr) (*session, error) {
+	s, err := p.newSession(key)
 	if err != nil {
 		return nil, err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s := p.enterLocked(key); s != nil {
-		return s, nil
+	if first := p.enterLocked(key); first != nil {
+		return first, nil
 	}
-	if len(p.sessions) >= p.cfg.MaxClients {
-		return nil, failf(pb.Code_TOO_MANY_REQUESTS, "the proxy has reached its limit of %d clients", p.cfg.MaxClients)
+	if s.share, err = p.quota.open(from); err != nil {
+		return nil, err
 	}
-	s := &session{p: p, key: key, rt: rt, log: log, closed: make(chan struct{}), members: map[string]*member{}}
+	s.leases = leases{share: s.share, held: map[string]*lease{}}
 	s.life, s.end = context.WithCancel(p.tasks.Context())
-	s.leases.held = map[string]*lease{}
-	s.nextQueue.Store(uint32(wire.JavaHash(key.id)))
+	s.holders.Store(2) // keep and the caller
 	if !p.tasks.Go(s.keep) {
 		return nil, client.ErrClosed
 	}
 	p.sessions[key] = s
-	return p.enterLocked(key), nil
+	return s, nil
+}
+
+// newSession returns a session that need not be closed until it is used.
+func (p *Proxy) newSession(key sessionKey) (s *session, err error) {
+	s = &session{p: p, key: key, log: p.cfg.Logger, closed: make(chan struct{}), members: map[string]*member{}}
+	s.nextQueue.Store(uint32(wire.JavaHash(key.id)))
+	s.rt, err = client.New(client.Config{
+		NameServers: p.cfg.NameServers, Dial: p.cfg.Dial, TLS: p.cfg.TLS, Signer: key.signer, InstanceName: key.id,
+		RouteRefresh: p.cfg.Refresh, Encoding: wire.Binary, Logger: s.log, BrokerError: newRefusal, RouteError: routeError,
+		Guard: p.cfg.Guard, OnConnect: s.countServer,
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.rt.OnRouteChange(func(_ string, before, after *client.Route) { s.share.add(routeCost(after) - routeCost(before)) })
+	return s, nil
+}
+
+func (s *session) countServer(addr string, _ time.Duration, _ error) {
+	if _, known := s.servers.LoadOrStore(addr, true); !known {
+		s.share.add(connectionCost)
+	}
 }
 
 // keep renews the leases until the session ends, and then closes it.
@@ -148,7 +155,7 @@ func (s *session) expire() {
 	now := s.now()
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
-	if s.calls.Load() == 0 && now-s.lastCall.Load() > maxIdle.Milliseconds() {
+	if s.holders.Load() == 1 && now-s.lastCall.Load() > maxIdle.Milliseconds() {
 		s.removeLocked()
 	}
 }
@@ -163,6 +170,7 @@ func (s *session) removeLocked() {
 
 func (s *session) close(ctx context.Context) {
 	defer close(s.closed)
+	defer s.leave()
 	s.release(ctx, s.leases.drain())
 	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
 	defer cancel()

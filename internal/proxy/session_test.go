@@ -13,13 +13,12 @@ import (
 )
 
 func TestUnknownClientsAndMethods(t *testing.T) {
-	p := newPeer(t, newCluster(t), proxy.Config{MaxClients: 1})
+	p := newPeer(t, newCluster(t), proxy.Config{})
 	beat := &pb.HeartbeatRequest{}
 	expect(p.as(""), pb.Code_CLIENT_ID_REQUIRED, "Heartbeat", beat)
 	expect(p.as("idle"), pb.Code_UNRECOGNIZED_CLIENT_TYPE, "Heartbeat", beat)
 	p.startConsumer()
 	expect(p, pb.Code_OK, "Heartbeat", beat)
-	expect(p.as("third"), pb.Code_TOO_MANY_REQUESTS, "Heartbeat", beat)
 	for name, code := range map[string]pb.Code{
 		"QueryRoute": pb.Code_ILLEGAL_TOPIC, "QueryAssignment": pb.Code_ILLEGAL_TOPIC, "SendMessage": pb.Code_MESSAGE_CORRUPTED,
 		"AckMessage": pb.Code_BAD_REQUEST, "EndTransaction": pb.Code_ILLEGAL_TOPIC, "SyncLiteSubscription": pb.Code_NOT_IMPLEMENTED,

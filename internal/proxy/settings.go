@@ -43,8 +43,11 @@ func (st *stream) configureProducer(ctx context.Context, settings *pb.Settings) 
 		if err := checkTopic(t.Name); err != nil {
 			return err
 		}
-		if _, err := st.s.routeOrCreate(ctx, t.Name); err == nil { // QueryRoute reports the error
-			st.publish(ctx, t.Name)
+		if _, err := st.s.routeOrCreate(ctx, t.Name); err != nil {
+			continue // QueryRoute reports it
+		}
+		if err := st.publish(ctx, t.Name); err != nil {
+			return err
 		}
 	}
 	pub.MaxBodySize, pub.ValidateMessageType = maxBody, st.s.p.cfg.ValidateTypes
@@ -65,7 +68,7 @@ func (s *session) configureConsumer(ctx context.Context, settings *pb.Settings) 
 		g, err := m.start(ctx, e)
 		if err == nil {
 			group = g
-		} else if codeOf(err) >= pb.Code_INTERNAL_ERROR {
+		} else if codeOf(err) >= pb.Code_INTERNAL_ERROR || errors.Is(err, errQuota) {
 			return err // a guess could break the order of a FIFO group; other errors come with ReceiveMessage
 		}
 	}

@@ -34,7 +34,7 @@ type stream struct {
 }
 
 func (p *Proxy) telemetry(ctx context.Context, conn *connect.BidiStream[pb.TelemetryCommand, pb.TelemetryCommand]) error {
-	s, err := p.enter(ctx, conn.RequestHeader())
+	s, err := p.enter(ctx, conn.RequestHeader(), conn.Peer().Addr)
 	if err != nil {
 		return conn.Send(&pb.TelemetryCommand{Status: statusOf(err)})
 	}
@@ -75,6 +75,7 @@ func (st *stream) close() {
 	st.writing.Take() // for good: nothing may be written after the handler has returned
 	st.registering.Take()
 	defer st.registering.Release()
+	st.s.share.add(-entryCost * len(st.producers))
 	for _, unregister := range st.producers {
 		_ = unregister(st.s.life) // otherwise it expires at the broker
 	}

@@ -50,17 +50,30 @@ func (s *session) endTransaction(ctx context.Context, req *pb.EndTransactionRequ
 }
 
 // publish makes brokers ask this stream about the transactions of a topic. The producer group is the topic.
-func (st *stream) publish(ctx context.Context, topic string) {
-	st.registering.Take()
-	if st.producers[topic] == nil && st.tasks.Context().Err() == nil {
-		st.producers[topic] = st.s.rt.RegisterProducer(topic, client.ProducerHooks{
-			CheckTransaction: func(addr string, f *wire.Frame) { st.queueCheck(check{topic, addr, f}) },
-		})
+func (st *stream) publish(ctx context.Context, topic string) error {
+	if err := st.register(topic); err != nil {
+		return err
 	}
-	st.registering.Release()
 	ctx, cancel := context.WithTimeout(ctx, client.DefaultAttemptTimeout)
 	defer cancel()
 	st.s.rt.IntroduceToMasters(ctx, topic)
+	return nil
+}
+
+func (st *stream) register(topic string) error {
+	st.registering.Take()
+	defer st.registering.Release()
+	if st.producers[topic] != nil || st.tasks.Context().Err() != nil {
+		return nil
+	}
+	if st.s.share.exhausted() {
+		return errQuota
+	}
+	st.s.share.add(entryCost)
+	st.producers[topic] = st.s.rt.RegisterProducer(topic, client.ProducerHooks{
+		CheckTransaction: func(addr string, f *wire.Frame) { st.queueCheck(check{topic, addr, f}) },
+	})
+	return nil
 }
 
 // check is a broker's question about a transaction.
