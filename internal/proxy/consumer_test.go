@@ -84,6 +84,7 @@ func TestAbandonedPollCostsNoAttempt(t *testing.T) {
 	defer cancel()
 	c.On(testbroker.PopMessage).Observe(func(*testbroker.Call) { cancel() })
 	p.poll(ctx, time.Minute)
+	require.Eventually(t, func() bool { return p.ended.Load() == 1 }, time.Minute, time.Millisecond)
 	changes := c.On(testbroker.ChangeInvisible).Observe(func(*testbroker.Call) {})
 	p.send(message("A", nil))
 	require.NoError(t, changes.Wait(t.Context(), 1))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +29,7 @@ type peer struct {
 	*testing.T
 	http    *http.Client
 	url, id string
+	ended   *atomic.Int32 // calls that the server knows to be finished or cancelled
 }
 
 func newCluster(t *testing.T, opts ...testbroker.Option) *testbroker.Cluster {
@@ -38,7 +40,11 @@ func newPeer(t *testing.T, c *testbroker.Cluster, cfg proxy.Config) peer {
 	cfg.NameServers, cfg.Now = c.NameServers(), c.Now
 	p, err := proxy.New(cfg)
 	require.NoError(t, err)
-	s := httptest.NewUnstartedServer(p)
+	ended := new(atomic.Int32)
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		context.AfterFunc(r.Context(), func() { ended.Add(1) })
+		p.ServeHTTP(w, r)
+	}))
 	s.EnableHTTP2 = true
 	s.StartTLS()
 	t.Cleanup(func() {
@@ -46,7 +52,7 @@ func newPeer(t *testing.T, c *testbroker.Cluster, cfg proxy.Config) peer {
 		s.CloseClientConnections()
 		s.Close()
 	})
-	return peer{t, s.Client(), s.URL + "/apache.rocketmq.v2.MessagingService/", "first"}
+	return peer{t, s.Client(), s.URL + "/apache.rocketmq.v2.MessagingService/", "first", ended}
 }
 
 func (p peer) as(id string) peer {
