@@ -47,8 +47,9 @@ type ResendResult struct {
 // If the group has never had a dead letter, the error is [rocketmq.ErrTopicNotFound].
 // Stop a group of ordered consumers first: while a member holds a lock, Apache's
 // brokers of 5.x move resent messages straight back to the dead letters. Resend
-// detects this and returns an error. FIFO groups of gRPC clients never receive resent messages;
-// while a member is online, the error is [rocketmq.ErrUnsupported].
+// detects this and returns an error. FIFO consumers of gRPC never receive resent messages. So for a
+// group with [Group.Ordered], the error is [rocketmq.ErrUnsupported], unless members that read
+// retries are online.
 //
 // Messages that were received with POP, as by consumer.Simple, usually go to the topic
 // %RETRY%group_topic. Access control takes group_topic for the name of a group. So do
@@ -130,6 +131,10 @@ func (w *wantedIDs) missing(group string) (err error) {
 // errReturned ends a resend, because the other dead letters would be returned as well.
 var errReturned = errors.New("the broker moved the message back to the dead letters, because ordered consumers of the group are running: stop them first")
 
+// errFIFO ends a resend, too.
+var errFIFO = fmt.Errorf("the group is ordered, and FIFO consumers of gRPC read no retries; "+
+	"send the message to its topic again, or turn that setting off if the group has no gRPC clients: %w", rocketmq.ErrUnsupported)
+
 // errNoOrigin is the error for a dead letter that has never been a retry.
 var errNoOrigin = errors.New("the dead letter does not say which topic it was sent to")
 
@@ -185,7 +190,7 @@ func (s *resending) some(ctx context.Context, c *cursor, wanted *wantedIDs) (err
 		}
 	}
 	for _, r := range slices.Backward(latest) {
-		if err = errors.Join(err, s.send(ctx, r)); errors.Is(err, errReturned) {
+		if err = errors.Join(err, s.send(ctx, r)); errors.Is(err, errReturned) || errors.Is(err, errFIFO) {
 			break
 		}
 	}
@@ -247,9 +252,12 @@ func (s *resending) send(ctx context.Context, rec *record) error {
 // retryTopic returns the topic in which the group looks for a retry of a dead letter. Consumers
 // that use POP have one for each topic, whose name depends on the broker's configuration.
 func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error) {
+	if err := s.checkReadsRetries(ctx, rec.addr); err != nil {
+		return "", err
+	}
 	plain := wire.RetryTopic(s.group)
 	if !rec.popped() {
-		return plain, s.checkReadsRetries(ctx, rec.addr)
+		return plain, nil
 	}
 	members, err := connectionsAt(ctx, s.rt, rec.addr, s.group)
 	if _, subscribed := members.Subscriptions[plain]; subscribed || err != nil { // it has stopped using POP
@@ -262,14 +270,20 @@ func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error)
 	return wire.PopRetryTopic(s.group, rec.originTopic()), nil
 }
 
-// checkReadsRetries returns an error if the members of the group are known to pop in order.
+// checkReadsRetries returns errFIFO if the group may pop in order, and so never see a copy.
 func (s *resending) checkReadsRetries(ctx context.Context, addr string) error {
 	if s.readsRetries {
 		return nil
 	}
-	if members, err := connectionsAt(ctx, s.rt, addr, s.group); err == nil && members.ConsumeType == wire.ConsumePop {
-		if g, _, err := groupAt(ctx, s.rt, addr, s.group); err == nil && g.ConsumeMessageOrderly {
-			return fmt.Errorf("FIFO consumers of gRPC read no retries; send the message to its topic again: %w", rocketmq.ErrUnsupported)
+	g, _, err := groupAt(ctx, s.rt, addr, s.group)
+	// A user may be allowed to resend, but not to read the settings.
+	if err != nil && !errors.Is(err, rocketmq.ErrNoPermission) && !errors.Is(err, rocketmq.ErrUnsupported) {
+		return err
+	}
+	if g.ConsumeMessageOrderly {
+		members, err := connectionsAt(ctx, s.rt, addr, s.group)
+		if _, subscribed := members.Subscriptions[wire.RetryTopic(s.group)]; !subscribed {
+			return cmp.Or(err, errFIFO)
 		}
 	}
 	s.readsRetries = true

@@ -22,7 +22,7 @@ func dlqCommand() command {
 			run:      listDeadLetters,
 		}, {
 			use: "resend GROUP [ID...]", summary: "Deliver dead letters to their group again",
-			details:  "They start with attempt 1. Other groups do not receive them.",
+			details:  "They start with attempt 1. Other groups do not receive them.\nGroups with --ordered cannot receive them through gRPC.",
 			examples: []string{"rmq dlq resend billing --all", "rmq dlq resend billing C00002027A7BE552F17054DE24190000"},
 			flags:    []cli.Flag{boolFlag("all,a", "all that have not been resent yet")}, run: resend,
 		}},
