@@ -86,6 +86,9 @@ func (a *Client) Members(ctx context.Context, group string) ([]GroupMember, erro
 func askMember(ctx context.Context, rt *client.Runtime, group string, c Connection) GroupMember {
 	info, err := query(ctx, rt, c.broker, wire.ReqGetConsumerRunningInfo, &wire.RunningInfoRequest{Group: rt.Wrap(group), ClientID: c.ClientID}, wire.DecodeRunningInfo)
 	m := GroupMember{Connection: c, Err: err}
+	if agent, ok := strings.CutPrefix(info.Properties[wire.InfoVersion], "gRPC "); ok {
+		m.Language, _, _ = strings.Cut(agent, " ") // brokers only know that of the proxy
+	}
 	for _, s := range info.Subscriptions {
 		if !wire.IsRetryTopic(s.Topic) {
 			m.Subscriptions = append(m.Subscriptions, subscriptionOf(rt, s))
