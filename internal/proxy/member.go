@@ -34,7 +34,8 @@ type member struct {
 
 type subscription struct {
 	wire.Subscription
-	tags filter.Tags
+	tags          filter.Tags
+	warnedOfOrder atomic.Bool
 }
 
 func (s *session) join(group string) (*member, error) {

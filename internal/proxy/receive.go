@@ -163,10 +163,22 @@ func (r *reception) deliver(ctx context.Context, m *popped) error {
 	case m.record.ReconsumeTimes >= maxAttempts(r.group) && !dead:
 		r.discard(ctx, m, r.s.deadLetter)
 	default:
+		r.warnIfUnordered(msg)
 		msg.SystemProperties.ReceiptHandle, msg.SystemProperties.InvisibleDuration = &m.handle, durationpb.New(r.invisible)
 		return r.send(msg)
 	}
 	return nil
+}
+
+// warnIfUnordered logs the first FIFO message of a subscription whose group does not keep the order.
+func (r *reception) warnIfUnordered(msg *pb.Message) {
+	if r.group.ConsumeMessageOrderly || msg.SystemProperties.GetMessageGroup() == "" || wire.IsDLQTopic(r.sub.Topic) {
+		return
+	}
+	if !r.sub.warnedOfOrder.Swap(true) {
+		r.s.log.Warn("FIFO messages may arrive out of order; to keep it, run rmq group update GROUP --ordered and restart the consumers",
+			"group", r.req.Group.Name, "topic", r.sub.Topic)
+	}
 }
 
 func (r *reception) send(msg *pb.Message) error {
