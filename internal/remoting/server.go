@@ -78,6 +78,9 @@ func NewServer(cfg ServerConfig) *Server {
 		if s.tls == nil && c.in.atHandshake() {
 			s.cfg.Logger.Warn("client with TLS refused, TLS is disabled", "addr", c.peer)
 		}
+		if c.in.atHTTP2() {
+			s.cfg.Logger.Warn("gRPC client refused, it needs the gRPC port (usually 8081)", "addr", c.peer)
+		}
 		if onClose != nil {
 			onClose(c, err)
 		}

@@ -107,3 +107,6 @@ func (p *Pool) hintAtEnd(e *entry, c *Conn, op string, err error) string {
 	// In TLS 1.3 the client has finished its handshake when the server looks at the certificate.
 	return "if the server requires a client certificate, check Certificates in " + p.tlsOption
 }
+
+// atHTTP2 is like atHandshake for the preface of HTTP/2.
+func (in *input) atHTTP2() bool { return bytes.HasPrefix(in.buf[in.r:in.w], []byte("PRI ")) }

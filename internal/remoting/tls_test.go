@@ -141,6 +141,20 @@ func TestTLSMismatchIsExplainedOnBothSides(t *testing.T) {
 	}
 }
 
+func TestGRPCClientAtTheWrongPortIsLogged(t *testing.T) {
+	server, _ := certificate(t)
+	for _, cfg := range []*tls.Config{server, nil} {
+		lines := make(logLines, 100)
+		_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: slog.New(slog.NewTextHandler(lines, nil))}, TLS: cfg})
+		nc, err := net.Dial("tcp", addr)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = nc.Close() })
+		_, err = io.WriteString(nc, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+		require.NoError(t, err)
+		require.Contains(t, within(t, lines, "warning"), "gRPC client refused")
+	}
+}
+
 func TestProbesCauseNoTLSWarning(t *testing.T) {
 	server, _ := certificate(t)
 	for _, cfg := range []*tls.Config{server, nil} {
