@@ -55,7 +55,7 @@ func TestSnippets(t *testing.T) {
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
 	recipes := read("testbroker/recipes_test.go")
-	tested := indented.ReplaceAllString(recipes+read("testbroker/goclient_test.go")+read("docs/*_test.go")+read("examples/hello/main.go"), "")
+	tested := indented.ReplaceAllString(recipes+read("docs/*_test.go")+read("examples/hello/main.go"), "")
 
 	blocks := map[string]int{}
 	var programs, official []string

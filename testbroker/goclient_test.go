@@ -26,7 +26,7 @@ import (
 
 func TestOfficialGoClient(t *testing.T) {
 	cluster := testbroker.New(t, testbroker.Topic("orders", 1))
-	sendAndReceive(t, cluster.Endpoints()) // your code, with golang.Config{Endpoint: ...}
+	sendAndReceive(t, cluster.Endpoints())
 	require.Equal(t, "paid", cluster.Messages("orders")[0].Tag)
 }
 
