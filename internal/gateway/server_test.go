@@ -117,8 +117,8 @@ func TestTelemetryOutlastsTheLimits(t *testing.T) {
 
 func liveMemory() int64 {
 	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC() // empties the pools
+	runtime.GC() //revive:disable-line:call-to-gc garbage must not count
+	runtime.GC() //revive:disable-line:call-to-gc empties the pools
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc + m.StackInuse)
 }

@@ -131,7 +131,8 @@ func (c *conn) close() {
 // write is the writer goroutine.
 func (c *conn) write(ctx context.Context) {
 	defer c.close()
-	defer context.AfterFunc(ctx, c.close)()
+	stop := context.AfterFunc(ctx, c.close)
+	defer stop()
 	tick := time.NewTicker(stallTimeout)
 	defer tick.Stop()
 	for open := true; open; open = c.flush() {
