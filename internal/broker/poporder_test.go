@@ -197,3 +197,20 @@ func TestBatchAckInOrder(t *testing.T) {
 	off, _ := b.Offset("CG", "T", 0)
 	require.EqualValues(t, 2, off)
 }
+
+// After a crash or a failover, a broker gets acks for POPs that it does not know.
+func TestAckOfAForgottenPopSkipsNothing(t *testing.T) {
+	b := startBroker(t)
+	require.NoError(t, b.CreateTopic(t.Context(), "T", 1))
+	p := dialPop(t, b, "CG", "T")
+	for i := range 3 {
+		p.send(b, "T", 0, strconv.Itoa(i))
+	}
+	empty := b.orders.Encode()
+	got, _ := p.popOrdered("a1")
+	require.NoError(t, b.orders.Decode(empty))
+	p.ack(got[0])
+	p.ack(got[2])
+	got, _ = p.popOrdered("a2")
+	require.Equal(t, []string{"1", "2"}, popBodies(got))
+}

@@ -113,10 +113,14 @@ func (s *Service) ack(a *batch, offsets []int64, list bool) (code int32, remark 
 func (s *Service) ackInOrder(a *batch, offset int64) (code int32, remark string) {
 	group, topic := []byte(a.group), []byte(a.topic)
 	k := queueKey{a.topic, a.group, a.queue}
-	if old, _ := s.cfg.Offsets.Offset(group, topic, a.queue); offset < old {
+	old, ok := s.cfg.Offsets.Offset(group, topic, a.queue)
+	if !ok {
+		old = offset
+	}
+	if offset < old {
 		return 0, ""
 	}
-	switch s.orders.ack(k, offset, a.h.PopTime, func(next int64) { s.cfg.Offsets.Commit(group, topic, a.queue, next) }) {
+	switch s.orders.ack(k, offset, old, a.h.PopTime, func(next int64) { s.cfg.Offsets.Commit(group, topic, a.queue, next) }) {
 	case ackUnknown:
 		return wire.RespMessageIllegal, "offset " + strconv.FormatInt(offset, 10) + " of " + a.topic + "@" + strconv.Itoa(int(a.queue)) + " was not popped"
 	case ackCommits:

@@ -156,12 +156,15 @@ const (
 )
 
 // ack notes that a message is acknowledged, and calls commit with the offset of the
-// first one that is not.
-func (o *Orders) ack(k queueKey, offset, popTime int64, commit func(next int64)) acked {
+// first one that is not. committed is the group's offset.
+func (o *Orders) ack(k queueKey, offset, committed, popTime int64, commit func(next int64)) acked {
 	o.mu.Lock() // during commit, too: offsets must move in the order of the acks
 	defer o.mu.Unlock()
 	i := o.queues[k]
-	if i == nil {
+	if i == nil { // after a crash, a failover or a reset
+		if offset > committed {
+			return ackStale // Apache commits, and skips earlier messages that may not be done
+		}
 		commit(offset + 1)
 		return ackCommits
 	}
