@@ -129,3 +129,7 @@ func TestMessageView(t *testing.T) {
 	require.Contains(t, b.String(), "msg.queue=t/b/1")
 	require.NotContains(t, b.String(), "secret")
 }
+
+func TestOriginGroupIsNoUserProperty(t *testing.T) {
+	require.Empty(t, NewProperties(map[string]string{"ORIGIN_GROUP": "billing"}).User())
+}

@@ -132,13 +132,10 @@ func checkUser(m *pb.Message) error {
 	return nil
 }
 
-// propOriginGroup is what Apache 5.5 adds to retries.
-const propOriginGroup = "ORIGIN_GROUP"
-
 // reserved reports whether a property does not belong to the user.
 func reserved(name string) bool {
 	switch name {
-	case wire.PropShardingKey, wire.PropPriority, wire.PropTransactionID, wire.PropTranCheckTimes, propOriginGroup:
+	case wire.PropShardingKey, wire.PropPriority, wire.PropTransactionID, wire.PropTranCheckTimes, wire.PropOriginGroup:
 		return true
 	}
 	return wire.IsReservedProperty(name)

@@ -63,6 +63,7 @@ const (
 	PropBornTimestamp        = "BORN_TIMESTAMP"
 	PropDLQOriginTopic       = "DLQ_ORIGIN_TOPIC"
 	PropDLQOriginMessageID   = "DLQ_ORIGIN_MESSAGE_ID"
+	PropOriginGroup          = "ORIGIN_GROUP" // Apache 5.5 adds it to POP retries
 	PropCRC32                = "__CRC32#"
 	PropUnclaimedTimes       = "UNCLAIMED_TIMES" // ours: how often members that do not subscribe to its topic put a retry back
 )
