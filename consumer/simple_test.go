@@ -316,6 +316,27 @@ func TestSimpleDoesNotBusyLoop(t *testing.T) {
 	}
 }
 
+// With access control, Apache's brokers do not hold a request whose born time is 0.
+func TestSimpleWatchesByTheBrokersClock(t *testing.T) {
+	popBubble(t, func(t *testing.T, b *fake, _ *fakePop) {
+		brokerTime := time.Now().Add(time.Hour).UnixMilli()
+		b.on(wire.ReqPopMessage, func(r *remoting.Request) bool {
+			r.Reply(wire.RespPollingTimeout, "", &wire.PopResponse{PopTime: brokerTime}, nil)
+			return true
+		})
+		born := make(chan int64, 16)
+		b.on(wire.ReqNotification, func(r *remoting.Request) bool {
+			var h wire.NotificationRequest
+			b.decode(r, &h)
+			born <- h.BornTime
+			r.Replier() // holds the request
+			return true
+		})
+		receiveNothing(t, newSimple(t, b.client(), fromT), time.Second)
+		require.InDelta(t, brokerTime, <-born, 1000)
+	})
+}
+
 func TestSimpleReturns(t *testing.T) {
 	popBubble(t, func(t *testing.T, b *fake, p *fakePop) {
 		s := newSimple(t, b.client(), fromT)

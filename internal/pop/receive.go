@@ -151,10 +151,6 @@ func (c *Consumer) withGrace(ctx context.Context) (context.Context, context.Canc
 	}
 }
 
-// neverLate is a born time in the far future. Brokers ignore a POP that seems old, so our own time would need
-// clocks that agree. Apache's brokers replace 0 with their time, but not if they have access control.
-const neverLate = 1 << 50
-
 // pop sends one POP request, which the broker answers at once.
 func (c *Consumer) pop(ctx context.Context, x *target, addr string, limit int, invisible time.Duration) (got []*Delivery, more int64, err error) {
 	ctx, cancel := c.withGrace(ctx)
@@ -166,7 +162,7 @@ func (c *Consumer) pop(ctx context.Context, x *target, addr string, limit int, i
 	t := x.topic
 	req := wire.PopRequest{
 		Group: c.groupWire, Topic: t.wireBytes, QueueID: wire.AnyQueue, MaxMsgs: int32(min(limit, MaxMessages)),
-		InvisibleMillis: invisible.Milliseconds(), InitMode: wire.PopFromMax, ExprType: t.exprType, Expr: t.expr, BornTime: neverLate,
+		InvisibleMillis: invisible.Milliseconds(), InitMode: wire.PopFromMax, ExprType: t.exprType, Expr: t.expr, BornTime: wire.PopNeverLate,
 	}
 	if c.cfg.FromEarliest {
 		req.InitMode = wire.PopFromMin
@@ -180,6 +176,9 @@ func (c *Consumer) pop(ctx context.Context, x *target, addr string, limit int, i
 		var h wire.PopResponse
 		if err := h.DecodeExt(f); err != nil {
 			return nil, 0, fmt.Errorf("answer to a POP: %w", err)
+		}
+		if h.PopTime > 0 {
+			x.clockAhead.Store(h.PopTime - time.Now().UnixMilli())
 		}
 		if f.Code == wire.RespPollingTimeout {
 			return nil, h.Rest, nil

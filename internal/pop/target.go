@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -32,8 +33,9 @@ const emptyPopsAllowed = 3
 
 // target is one topic at one broker.
 type target struct {
-	topic  *topic
-	broker string
+	topic      *topic
+	broker     string
+	clockAhead atomic.Int64 // the broker's clock minus ours at the last POP, in ms
 
 	// Guarded by Consumer.mu.
 	addr       string
@@ -179,7 +181,7 @@ func (c *Consumer) watchLocked(x *target) {
 	c.watches.Go(func(context.Context) {
 		defer cancel()
 		began := time.Now()
-		has, err := c.notify(ctx, x.topic, addr)
+		has, err := c.notify(ctx, x, addr)
 		if err != nil && ctx.Err() == nil {
 			c.backOff(x, addr, err)
 		}
@@ -193,7 +195,7 @@ func (c *Consumer) watchLocked(x *target) {
 }
 
 // notify sends one NOTIFICATION request and waits for the answer.
-func (c *Consumer) notify(ctx context.Context, t *topic, addr string) (has bool, err error) {
+func (c *Consumer) notify(ctx context.Context, x *target, addr string) (has bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, watchTime+c.cfg.Runtime.RequestTimeout())
 	defer cancel()
 	conn, err := c.cfg.Runtime.Conn(ctx, addr)
@@ -201,7 +203,8 @@ func (c *Consumer) notify(ctx context.Context, t *topic, addr string) (has bool,
 		return false, err
 	}
 	f, err := conn.Call(ctx, &wire.Command{Code: wire.ReqNotification, Ext: &wire.NotificationRequest{
-		Group: c.group, Topic: t.wireName, QueueID: wire.AnyQueue, PollMillis: watchTime.Milliseconds(),
+		Group: c.group, Topic: x.topic.wireName, QueueID: wire.AnyQueue, PollMillis: watchTime.Milliseconds(),
+		BornTime: time.Now().UnixMilli() + x.clockAhead.Load(), // the wait counts from it
 	}})
 	if err != nil {
 		return false, err

@@ -144,7 +144,7 @@ func (m *member) pinOffsets(ctx context.Context, topic string) {
 	defer cancel()
 	cmd := &wire.Command{Code: wire.ReqPopMessage, Ext: &wire.PopRequest{
 		Group: []byte(m.group), Topic: []byte(topic), QueueID: wire.AnyQueue, InitMode: wire.PopFromMax,
-		InvisibleMillis: leaseTime.Milliseconds(),
+		InvisibleMillis: leaseTime.Milliseconds(), BornTime: wire.PopNeverLate,
 	}}
 	results := each(ctx, route.BrokerNames(), func(ctx context.Context, broker string) error {
 		if _, err := m.s.call(ctx, topic, broker, cmd); !foundNothing(err) {

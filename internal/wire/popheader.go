@@ -254,3 +254,8 @@ func (h *NotificationResponse) DecodeExt(f *Frame) error {
 	*h = NotificationResponse{HasMsg: f.Bool("hasMsg"), Full: f.Bool("pollingFull")}
 	return r.err
 }
+
+// PopNeverLate is a born time in the far future, for a POP that does not wait. Brokers ignore a POP that seems
+// old, so our own time would need clocks that agree. Apache's brokers replace 0 with their time, but not if
+// they have access control.
+const PopNeverLate = 1 << 50
