@@ -1,11 +1,14 @@
 package proxy_test
 
 import (
+	"io"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/proxy"
+	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -20,4 +23,25 @@ func TestEveryPopHasABornTime(t *testing.T) {
 	p.startConsumer()
 	p.poll(t.Context(), 0)
 	require.Equal(t, 2, dated.Hits())
+}
+
+func TestKilledConsumerLosesItsMessagesSoon(t *testing.T) {
+	c := newCluster(t, testbroker.ManualClock(time.Now()))
+	killed := newPeer(t, c, proxy.Config{Refresh: 10 * time.Millisecond})
+	alive := killed.as("alive")
+	killed.send(message("A", nil))
+	killed.receive("A", 1)
+	for _, p := range []peer{killed, alive} {
+		s, _ := p.startConsumer()
+		require.NoError(t, s.CloseRequest())
+		_, err := s.Receive()
+		require.ErrorIs(t, err, io.EOF)
+	}
+	expect(alive, pb.Code_OK, "Heartbeat", &pb.HeartbeatRequest{})
+	released := c.On(testbroker.ChangeInvisible).AfterApply().Observe(func(*testbroker.Call) {})
+	c.Advance(16 * time.Second)
+	require.Eventually(t, func() bool { return released.Hits() > 0 }, 20*time.Second, time.Millisecond)
+	c.Advance(5 * time.Second)
+	alive.receive("A", 1)
+	expect(alive, pb.Code_OK, "Heartbeat", &pb.HeartbeatRequest{})
 }

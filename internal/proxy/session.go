@@ -18,6 +18,7 @@ import (
 const (
 	maxClientID = 200
 	maxIdle     = 40 * time.Second // clients send a heartbeat at least every 30 s
+	maxSilence  = 15 * time.Second // after Telemetry has ended; Python goes on without it, and calls every 10 s
 	upkeepEvery = 5 * time.Second
 )
 
@@ -40,6 +41,7 @@ type session struct {
 
 	holders    atomic.Int32 // keep, and the calls in progress, including Telemetry
 	lastCall   atomic.Int64 // ms since 1970
+	hungUp     atomic.Int64 // when Telemetry ended, in ms since 1970; 0 if a call has begun since
 	nextQueue  atomic.Uint32
 	configured atomic.Bool            // settings have arrived
 	stream     atomic.Pointer[stream] // the one with the latest settings
@@ -76,6 +78,7 @@ func (p *Proxy) enterLocked(key sessionKey) *session {
 	s := p.sessions[key]
 	if s != nil {
 		s.holders.Add(1)
+		s.hungUp.Store(0)
 	}
 	return s
 }
@@ -155,9 +158,15 @@ func (s *session) expire() {
 	now := s.now()
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
-	if s.holders.Load() == 1 && now-s.lastCall.Load() > maxIdle.Milliseconds() {
+	if s.holders.Load() == 1 && now-s.lastCall.Load() > maxIdle.Milliseconds() || s.vanished(now) {
 		s.removeLocked()
 	}
+}
+
+// vanished reports whether the client seems to have died. Its polls may still wait at brokers.
+func (s *session) vanished(now int64) bool {
+	at := s.hungUp.Load()
+	return at != 0 && now-at > maxSilence.Milliseconds() && s.stream.Load() == nil
 }
 
 // removeLocked ends the session. The caller holds the lock of the proxy.

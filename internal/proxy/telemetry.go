@@ -70,7 +70,9 @@ func (st *stream) receive(ctx context.Context) error {
 }
 
 func (st *stream) close() {
-	st.s.stream.CompareAndSwap(st, nil)
+	if st.s.stream.CompareAndSwap(st, nil) {
+		st.s.hungUp.Store(st.s.now())
+	}
 	st.tasks.Stop()
 	st.writing.Take() // for good: nothing may be written after the handler has returned
 	st.registering.Take()
