@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"io"
+	"sync"
 	"testing"
 	"time"
 
@@ -44,4 +45,22 @@ func TestKilledConsumerLosesItsMessagesSoon(t *testing.T) {
 	c.Advance(5 * time.Second)
 	alive.receive("A", 1)
 	expect(alive, pb.Code_OK, "Heartbeat", &pb.HeartbeatRequest{})
+}
+
+func TestLeavingDuringAPopCostsNoAttempt(t *testing.T) {
+	c := newCluster(t)
+	p := newPeer(t, c, proxy.Config{LongPoll: time.Hour})
+	p.startConsumer()
+	p.send(message("A", nil))
+	response := c.On(testbroker.PopMessage).Times(1).AfterApply().Hold()
+	var calls sync.WaitGroup
+	calls.Go(func() { p.poll(t.Context(), time.Minute) })
+	require.NoError(t, response.Wait(t.Context(), 1))
+	calls.Go(func() { expect(p, pb.Code_OK, "NotifyClientTermination", &pb.NotifyClientTerminationRequest{}) })
+	require.Eventually(t, func() bool {
+		return call[pb.HeartbeatResponse](p, "Heartbeat", &pb.HeartbeatRequest{}).Status.Code != pb.Code_OK
+	}, time.Minute, 10*time.Millisecond)
+	response.Release()
+	calls.Wait()
+	p.as("second").receive("A", 1)
 }

@@ -52,6 +52,10 @@ func (r *reception) sendStatus(err error) error {
 }
 
 func (r *reception) serve(ctx context.Context) error {
+	if !r.s.receptions.Enter() {
+		return errNoMessage
+	}
+	defer r.s.receptions.Leave()
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
@@ -75,6 +79,9 @@ func (r *reception) serve(ctx context.Context) error {
 		}
 		if err != nil {
 			r.giveBack(context.WithoutCancel(ctx), all) // clients drop a response that is incomplete
+			if !r.statusSent {
+				return errNoMessage
+			}
 			return err
 		}
 	}

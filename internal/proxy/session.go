@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -45,6 +46,7 @@ type session struct {
 	nextQueue  atomic.Uint32
 	configured atomic.Bool            // settings have arrived
 	stream     atomic.Pointer[stream] // the one with the latest settings
+	receptions *run.Gate
 	leases     leases
 	types      cache[pb.MessageType] // by topic
 	servers    sync.Map              // the addresses that it has dialed
@@ -117,7 +119,7 @@ func (p *Proxy) open(key sessionKey, from netip.Addr) (*session, error) {
 
 // newSession returns a session that need not be closed until it is used.
 func (p *Proxy) newSession(key sessionKey) (s *session, err error) {
-	s = &session{p: p, key: key, log: p.cfg.Logger, closed: make(chan struct{}), members: map[string]*member{}}
+	s = &session{p: p, key: key, log: p.cfg.Logger, closed: make(chan struct{}), receptions: run.NewGate(), members: map[string]*member{}}
 	s.nextQueue.Store(uint32(wire.JavaHash(key.id)))
 	s.rt, err = client.New(client.Config{
 		NameServers: p.cfg.NameServers, Dial: p.cfg.Dial, TLS: p.cfg.TLS, Signer: key.signer, InstanceName: key.id,
@@ -180,12 +182,22 @@ func (s *session) removeLocked() {
 func (s *session) close(ctx context.Context) {
 	defer close(s.closed)
 	defer s.leave()
+	s.awaitReceptions(ctx)
 	s.release(ctx, s.leases.drain())
 	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
 	defer cancel()
 	if err := s.rt.Close(ctx); err != nil {
 		s.log.Debug("gRPC client not unregistered", "client", s.key.id, "err", err) // brokers notice the closed connection
 	}
+}
+
+// awaitReceptions gives POPs that have found messages the time to give them back. They cannot be told
+// from POPs that wait, so it only waits for a small part of a poll: 500 ms by default.
+func (s *session) awaitReceptions(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.p.cfg.LongPoll/40)
+	defer cancel()
+	s.receptions.Shut()
+	_ = s.receptions.Wait(ctx) // the rest ends with the connections
 }
 
 func (s *session) terminate(context.Context, *pb.NotifyClientTerminationRequest, *pb.NotifyClientTerminationResponse) error {
