@@ -64,3 +64,21 @@ func TestLeavingDuringAPopCostsNoAttempt(t *testing.T) {
 	calls.Wait()
 	p.as("second").receive("A", 1)
 }
+
+func TestLostResponseIsNotRenewed(t *testing.T) {
+	c := newCluster(t, testbroker.ManualClock(time.Now()))
+	p := newPeer(t, c, proxy.Config{Refresh: 10 * time.Millisecond})
+	p.startConsumer()
+	p.attempt = "repeated"
+	p.send(message("lost", nil))
+	p.receive("lost", 1)
+	p.send(message("held", nil))
+	held := p.receive("held", 1)
+	p.attempt = "next"
+	renewals := c.On(testbroker.ChangeInvisible).AfterApply().Observe(func(*testbroker.Call) {})
+	c.Advance(45 * time.Second)
+	require.NoError(t, renewals.Wait(t.Context(), 1))
+	p.ack(pb.Code_OK, held)
+	c.Advance(20 * time.Second)
+	p.receive("lost", 2)
+}

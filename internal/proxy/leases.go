@@ -8,10 +8,11 @@ import (
 )
 
 const (
-	leaseTime  = time.Minute // the invisible time for push consumers
-	renewAhead = 20 * time.Second
-	maxRenewal = 3 * time.Hour
-	maxLeases  = 1 << 16 // of a client
+	leaseTime    = time.Minute // the invisible time for push consumers
+	renewAhead   = 20 * time.Second
+	maxRenewal   = 3 * time.Hour
+	maxLeases    = 1 << 16 // of a client
+	maxAttemptID = 64      // clients send a UUID
 	// releaseDelay lets a session disconnect first, so that its own polls do not get the messages again.
 	releaseDelay = 250 * time.Millisecond
 )
@@ -19,6 +20,7 @@ const (
 // lease is a message that the proxy keeps invisible for a push consumer.
 type lease struct {
 	receipt receipt       // the latest
+	attempt string        // the attempt id of the call that delivered it, or ""
 	limit   int64         // when renewals end, in ms since 1970
 	renewed chan struct{} // not nil while a renewal owns the receipt
 }
@@ -27,19 +29,42 @@ type lease struct {
 type leases struct {
 	share *share
 
-	mu   sync.Mutex
-	held map[string]*lease
+	mu       sync.Mutex
+	held     map[string]*lease
+	attempts map[string]int // how many leases have each attempt id
 }
 
 func (t *leases) putLocked(handle string, l *lease) {
-	before := len(t.held)
+	if t.held[handle] != nil {
+		t.removeLocked(handle)
+	}
 	t.held[handle] = l
-	t.share.add(entryCost * (len(t.held) - before))
+	t.attempts[l.attempt]++
+	t.share.add(entryCost)
 }
 
 func (t *leases) removeLocked(handle string) {
+	id := t.held[handle].attempt
+	if t.attempts[id]--; t.attempts[id] == 0 {
+		delete(t.attempts, id)
+	}
 	delete(t.held, handle)
 	t.share.add(-entryCost)
+}
+
+// dropAttempt stops renewing what was delivered with an attempt id. Clients repeat an id if the response
+// did not reach them, and will never acknowledge its messages.
+func (t *leases) dropAttempt(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if id == "" || t.attempts[id] == 0 {
+		return
+	}
+	for handle, l := range t.held {
+		if l.attempt == id {
+			t.removeLocked(handle)
+		}
+	}
 }
 
 func (t *leases) full() bool {
@@ -48,12 +73,15 @@ func (t *leases) full() bool {
 	return len(t.held) >= maxLeases
 }
 
-func (t *leases) addAll(all []popped) {
+func (t *leases) addAll(all []popped, attempt string) {
+	if len(attempt) > maxAttemptID {
+		attempt = ""
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range all {
 		m := &all[i]
-		t.putLocked(m.handle, &lease{receipt: m.receipt, limit: m.receipt.expires + maxRenewal.Milliseconds()})
+		t.putLocked(m.handle, &lease{receipt: m.receipt, attempt: attempt, limit: m.receipt.expires + maxRenewal.Milliseconds()})
 	}
 }
 
@@ -87,6 +115,7 @@ func (t *leases) drain() (all []*receipt) {
 		all = append(all, &l.receipt)
 	}
 	clear(t.held)
+	clear(t.attempts)
 	return all
 }
 

@@ -30,6 +30,7 @@ type peer struct {
 	http    *http.Client
 	url, id string
 	ended   *atomic.Int32 // calls that the server knows to be finished or cancelled
+	attempt string        // of its polls
 }
 
 func newCluster(t *testing.T, opts ...testbroker.Option) *testbroker.Cluster {
@@ -52,7 +53,7 @@ func newPeer(t *testing.T, c *testbroker.Cluster, cfg proxy.Config) peer {
 		s.CloseClientConnections()
 		s.Close()
 	})
-	return peer{t, s.Client(), s.URL + "/apache.rocketmq.v2.MessagingService/", "first", ended}
+	return peer{t, s.Client(), s.URL + "/apache.rocketmq.v2.MessagingService/", "first", ended, ""}
 }
 
 func (p peer) as(id string) peer {
@@ -98,7 +99,7 @@ func (p peer) send(all ...*pb.Message) *pb.SendResultEntry {
 func (p peer) poll(ctx context.Context, wait time.Duration) (got []*pb.Message) {
 	s, err := method[pb.ReceiveMessageRequest, pb.ReceiveMessageResponse](p, "ReceiveMessage").CallServerStream(ctx, connect.NewRequest(&pb.ReceiveMessageRequest{
 		Group: group, MessageQueue: &pb.MessageQueue{Topic: topic, Id: -1, Broker: &pb.Broker{Name: "broker-a"}},
-		BatchSize: 32, AutoRenew: true, LongPollingTimeout: durationpb.New(wait),
+		BatchSize: 32, AutoRenew: true, AttemptId: &p.attempt, LongPollingTimeout: durationpb.New(wait),
 	}))
 	if ctx.Err() != nil {
 		return nil

@@ -56,6 +56,7 @@ func (r *reception) serve(ctx context.Context) error {
 		return errNoMessage
 	}
 	defer r.s.receptions.Leave()
+	r.s.leases.dropAttempt(r.req.GetAttemptId())
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (r *reception) serve(ctx context.Context) error {
 	r.s.share.add(cost)
 	defer r.s.share.add(-cost)
 	if r.req.AutoRenew {
-		r.s.leases.addAll(all)
+		r.s.leases.addAll(all, r.req.GetAttemptId())
 	}
 	for i := range all {
 		if err = cmp.Or(ctx.Err(), r.s.life.Err()); err == nil {
