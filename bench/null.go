@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,7 +13,7 @@ import (
 
 // A nullServer is a name server and a broker with one topic that responds
 // immediately and stores nothing. So it measures the speed of the client alone. It
-// only supports JSON headers, the default of both clients, and counts messages
+// answers in the encoding of the request, JSON or binary, and counts messages
 // instead of storing them. Like a good server, it writes its responses after it has
 // read all available input.
 type nullServer struct {
@@ -78,9 +77,10 @@ func (s *nullServer) serve(conn net.Conn) error {
 		if err != nil {
 			return err
 		}
-		total, head := int(binary.BigEndian.Uint32(b)), int(binary.BigEndian.Uint32(b[4:]))
-		if head>>24 != 0 || head > total-4 {
-			return fmt.Errorf("lengths %d, %#x: only JSON headers are supported", total, head)
+		total, head := int(binary.BigEndian.Uint32(b)), int(binary.BigEndian.Uint32(b[4:])&0xFFFFFF)
+		encoding := b[4]
+		if encoding > binaryEncoding || head > total-4 {
+			return fmt.Errorf("invalid frame: lengths %d, %d, encoding %d", total, head, encoding)
 		}
 		size := 4 + total
 		frame := spare
@@ -95,7 +95,7 @@ func (s *nullServer) serve(conn net.Conn) error {
 			}
 			spare = frame
 		}
-		if out, err = s.answer(out, frame[8:8+head], frame[8+head:]); err != nil {
+		if out, err = s.answer(out, header{frame[8 : 8+head], encoding == binaryEncoding}, frame[8+head:]); err != nil {
 			return err
 		}
 		if size <= nullBuffer {
@@ -125,14 +125,12 @@ const (
 )
 
 // answer appends the response to a request, unless it is one-way.
-func (s *nullServer) answer(out, head, body []byte) ([]byte, error) {
-	code, ok1 := number(head, `"code":`)
-	opaque, ok2 := number(head, `"opaque":`)
-	flag, ok3 := number(head, `"flag":`)
-	if !ok1 || !ok2 || !ok3 {
-		return out, fmt.Errorf("a header without code, opaque or flag: %q", head)
+func (s *nullServer) answer(out []byte, head header, body []byte) ([]byte, error) {
+	code, opaque, flag, ok := head.fixed()
+	if !ok {
+		return out, fmt.Errorf("a header without code, opaque or flag: %q", head.raw)
 	}
-	a := reply{out: out, opaque: opaque, silent: flag&flagOneway != 0}
+	a := reply{out: out, binary: head.binary, opaque: opaque, silent: flag&flagOneway != 0}
 	switch code {
 	case reqSend, reqSendV2:
 		a.begin(0)
@@ -142,7 +140,7 @@ func (s *nullServer) answer(out, head, body []byte) ([]byte, error) {
 		a.begin(0)
 		a.sent(head, s.stored.Add(int64(n))-int64(n), n)
 	case reqRoute:
-		if !bytes.Contains(head, []byte(`"`+topic+`"`)) {
+		if string(head.field("topic")) != topic {
 			a.begin(codeNotFoundTopic)
 			break
 		}
@@ -152,7 +150,7 @@ func (s *nullServer) answer(out, head, body []byte) ([]byte, error) {
 	case reqMaxOffset:
 		// Without messages to consume, queue 0 has the count of the whole topic.
 		n := s.pull.each
-		if q, _ := number(head, `"queueId":"`); q == 0 && n == 0 {
+		if q, _ := head.number("queueId"); q == 0 && n == 0 {
 			n = s.stored.Load()
 		}
 		a.begin(0)
@@ -176,19 +174,6 @@ func (s *nullServer) answer(out, head, body []byte) ([]byte, error) {
 	return a.end(), nil
 }
 
-// number returns the number after a name. Quotes in JSON strings are escaped, so
-// the name cannot be part of one.
-func number(head []byte, name string) (n int64, ok bool) {
-	i := bytes.Index(head, []byte(name))
-	if i < 0 {
-		return 0, false
-	}
-	for i += len(name); i < len(head) && '0' <= head[i] && head[i] <= '9'; i++ {
-		n, ok = n*10+int64(head[i]-'0'), true
-	}
-	return n, ok
-}
-
 // batched returns the number of messages in a batch. Each starts with its length.
 func batched(body []byte) (n int) {
 	for len(body) >= 4 {
@@ -200,81 +185,4 @@ func batched(body []byte) (n int) {
 		n++
 	}
 	return n
-}
-
-// reply builds one frame. If it is silent or was never started, there is none.
-type reply struct {
-	out    []byte
-	opaque int64
-	silent bool
-	at     int // start of the frame in out
-	begun  bool
-	fields bool
-	body   []byte
-	patch  func(body []byte) // changes the frame's copy of body
-}
-
-func (a *reply) begin(code int64) {
-	if a.silent {
-		return
-	}
-	a.begun, a.at = true, len(a.out)
-	a.out = append(a.out, "\x00\x00\x00\x00\x00\x00\x00\x00"+`{"code":`...)
-	a.out = strconv.AppendInt(a.out, code, 10)
-	a.out = append(a.out, `,"flag":1,"language":"JAVA","opaque":`...)
-	a.out = strconv.AppendInt(a.out, a.opaque, 10)
-	a.out = append(a.out, `,"serializeTypeCurrentRPC":"JSON","version":401,"extFields":{`...)
-}
-
-// text starts a field; its value follows.
-func (a *reply) text(name string) {
-	if a.fields {
-		a.out = append(a.out, ',')
-	}
-	a.fields = true
-	a.out = append(append(append(a.out, '"'), name...), `":"`...)
-}
-
-func (a *reply) number(name string, n int64) {
-	if !a.begun {
-		return
-	}
-	a.text(name)
-	a.out = append(strconv.AppendInt(a.out, n, 10), '"')
-}
-
-// sent responds to a send of n messages, which got the offsets from first on.
-func (a *reply) sent(head []byte, first int64, n int) {
-	if !a.begun {
-		return
-	}
-	a.text("msgId")
-	for i := range n {
-		if i > 0 {
-			a.out = append(a.out, ',')
-		}
-		a.out = append(a.out, nullOffsetID...)
-	}
-	a.out = append(a.out, '"')
-	queue, ok := number(head, `"queueId":"`)
-	if !ok {
-		queue, _ = number(head, `"e":"`) // the short name
-	}
-	a.number("queueId", queue)
-	a.number("queueOffset", first)
-}
-
-func (a *reply) end() []byte {
-	if !a.begun {
-		return a.out
-	}
-	a.out = append(a.out, "}}"...)
-	head := len(a.out) - a.at - 8
-	binary.BigEndian.PutUint32(a.out[a.at:], uint32(4+head+len(a.body)))
-	binary.BigEndian.PutUint32(a.out[a.at+4:], uint32(head))
-	a.out = append(a.out, a.body...)
-	if a.patch != nil {
-		a.patch(a.out[len(a.out)-len(a.body):])
-	}
-	return a.out
 }

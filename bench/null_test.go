@@ -95,7 +95,7 @@ func TestNullFrames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := conn.Read(bad); err == nil {
-		t.Error("a binary header is answered")
+		t.Error("a truncated header is answered")
 	}
 }
 
@@ -127,6 +127,22 @@ func TestNullPull(t *testing.T) {
 		}
 		if n != tt.want {
 			t.Errorf("pull from %d: %d records, want %d", tt.from, n, tt.want)
+		}
+	}
+}
+
+func TestNullBinaryHeader(t *testing.T) {
+	const request = "\x01\x36\x09\x00\x00" + "\x00\x00\x00\x07" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00" +
+		"\x00\x00\x00\x10" + "\x00\x01a\x00\x00\x00\x01e" + "\x00\x01e\x00\x00\x00\x015"
+	const want = "\x00\x00\x00\x64\x01\x00\x00\x60" + "\x00\x00\x00\x00\x00" + "\x00\x00\x00\x07" + "\x00\x00\x00\x01" + "\x00\x00\x00\x00" +
+		"\x00\x00\x00\x4b" + "\x00\x05msgId\x00\x00\x00\x20" + nullOffsetID + "\x00\x07queueId\x00\x00\x00\x015" + "\x00\x0bqueueOffset\x00\x00\x00\x010"
+	var s nullServer
+	if got, err := s.answer(nil, header{[]byte(request), true}, nil); string(got) != want || err != nil {
+		t.Errorf("got %q, %v\nwant %q", got, err, want)
+	}
+	for n := range len(request) {
+		if _, err := s.answer(nil, header{[]byte(request[:n]), true}, nil); (err != nil) != (n < fieldsAt) {
+			t.Errorf("first %d bytes: %v", n, err)
 		}
 	}
 }

@@ -48,10 +48,10 @@ const queueAt, offsetAt, physicalAt = 12, 20, 28
 
 // answer returns the messages from the requested offset on. At the end it does not
 // respond, because the load ends with the last message.
-func (p *nullPull) answer(a *reply, head []byte) {
-	queue, _ := number(head, `"queueId":"`)
-	from, _ := number(head, `"queueOffset":"`)
-	most, _ := number(head, `"maxMsgNums":"`)
+func (p *nullPull) answer(a *reply, head header) {
+	queue, _ := head.number("queueId")
+	from, _ := head.number("queueOffset")
+	most, _ := head.number("maxMsgNums")
 	n := min(perPull, most, p.each-from)
 	if n <= 0 {
 		return
