@@ -131,36 +131,45 @@ BENCH ?= .
 bench: ## the benchmarks beside the code, with allocations
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKG)
 
-.PHONY: bench-peer
-bench-peer: ## ours and the official Go client in turns, on a null broker and on rmqbroker: rates, CPU, allocations, ratios (BENCHFLAGS)
+.PHONY: mqbench
+mqbench:
 	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
 	cd bench && $(GO) build -o $(BIN)/mqbench .
-	$(BIN)/mqbench -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
 
-APACHE ?= 5.5.0,5.3.3
+MQBENCH = $(BIN)/mqbench -rmqbroker $(BIN)/rmqbroker -interop "$(CURDIR)/interop"
+# Saves a result for bench-docs, and what it was measured with.
+SAVED = -results bench/results -command "make $@$(if $(BENCHFLAGS), BENCHFLAGS='$(BENCHFLAGS)')" \
+	-commit "$$(git rev-parse --short HEAD)$$(git diff --quiet HEAD -- '*.go' || echo ' with changes')"
+REPLICATED = -window 2500ms -warmup 1s -warmmem 3072
+
+.PHONY: bench-peer
+bench-peer: mqbench ## ours and the official Go client in turns, on a null broker and on rmqbroker; about 8 minutes (BENCHFLAGS)
+	$(MQBENCH) $(SAVED) -window 750ms -warmmem 768 $(BENCHFLAGS)
+
+APACHE ?= 5.3.3
 .PHONY: bench-java
-bench-java: ## rmqbroker and Apache's broker in turns under our client; needs a JDK and Maven; about 20 minutes (BENCHFLAGS, APACHE)
-	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
-	cd bench && $(GO) build -o $(BIN)/mqbench .
-	$(BIN)/mqbench -apache "$(APACHE)" -interop "$(CURDIR)/interop" -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
+bench-java: mqbench ## rmqbroker and Apache's broker in turns under our client; needs a JDK and Maven; about 7 minutes (BENCHFLAGS, APACHE)
+	$(MQBENCH) $(SAVED) -apache "$(APACHE)" -javawarm 45s $(BENCHFLAGS)
+
+.PHONY: bench-nats
+bench-nats: mqbench ## our client and broker and those of NATS JetStream in turns; about 2 minutes (BENCHFLAGS)
+	$(MQBENCH) $(SAVED) -nats -window 2s -warmup 500ms -warmmem 1536 $(BENCHFLAGS)
+
+.PHONY: bench-docs
+bench-docs: ## write the tables and charts of docs/PERFORMANCE.md from the saved results
+	$(GO) -C bench run . docs results ../docs
 
 .PHONY: bench-grpc
-bench-grpc: ## rmqbroker and Apache's broker with proxy under the Java gRPC client; needs a JDK and Maven; 3 minutes (BENCHFLAGS)
-	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
-	cd bench && $(GO) build -o $(BIN)/mqbench .
-	$(BIN)/mqbench -grpc -apache 5.5.0 -javawarm 65s -window 2s -interop "$(CURDIR)/interop" -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
+bench-grpc: mqbench ## rmqbroker and Apache's broker with proxy under the Java gRPC client; needs a JDK and Maven; 3 minutes (BENCHFLAGS)
+	$(MQBENCH) -grpc -apache 5.5.0 -javawarm 65s -window 2s $(BENCHFLAGS)
 
 .PHONY: bench-replicas
-bench-replicas: ## masters with a slave, also Apache 5.3.3: rates, CPU, catching up; needs a JDK and Maven (BENCHFLAGS)
-	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
-	cd bench && $(GO) build -o $(BIN)/mqbench .
-	$(BIN)/mqbench -replicas -apache 5.3.3 -interop "$(CURDIR)/interop" -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
+bench-replicas: mqbench ## masters with a slave, also Apache 5.3.3: rates, CPU, catching up; needs a JDK and Maven (BENCHFLAGS)
+	$(MQBENCH) $(REPLICATED) -replicas -apache 5.3.3 $(BENCHFLAGS)
 
 .PHONY: bench-elected
-bench-elected: ## a group of three against a single broker and Apache's DLedger 4.9.7; needs a JDK and Maven (BENCHFLAGS)
-	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
-	cd bench && $(GO) build -o $(BIN)/mqbench .
-	$(BIN)/mqbench -elected -apache 4.9.7 -interop "$(CURDIR)/interop" -rmqbroker $(BIN)/rmqbroker $(BENCHFLAGS)
+bench-elected: mqbench ## a group of three against a single broker and Apache's DLedger 4.9.7; needs a JDK and Maven (BENCHFLAGS)
+	$(MQBENCH) $(REPLICATED) -elected -apache 4.9.7 $(BENCHFLAGS)
 
 .PHONY: ci
 ci: ## what the server runs

@@ -27,20 +27,24 @@ type broker struct {
 	grpc    string   // address for gRPC clients; only served with -grpc
 	queues  int      // queues of the topic
 	names   *process // process of the name server, if separate
+	nats    bool     // speaks the protocol of NATS
 }
 
-// The kinds of brokers for comparing clients.
+// The kinds of brokers.
 const (
+	onNATS = "nats"
 	onNull = "null"
 	onOurs = "rmqbroker"
 )
 
-// startBroker starts a broker for a workload and creates the topic. For consumers,
-// the null broker has messages, and other brokers must be filled.
+// startBroker starts a broker whose topic is ready for a workload.
 func startBroker(ctx context.Context, s settings, kind string, w workload) (b *broker, err error) {
-	if kind == onNull {
+	switch kind {
+	case onNATS:
+		return launchNATS(ctx, s)
+	case onNull:
 		b, err = launchNull(ctx, s, w)
-	} else {
+	default:
 		b, err = launchOurs(ctx, s, "")
 	}
 	if err != nil {
@@ -49,7 +53,11 @@ func startBroker(ctx context.Context, s settings, kind string, w workload) (b *b
 	if w.Queues > 0 {
 		b.queues = w.Queues
 	}
-	if err := b.createTopic(); err != nil {
+	err = b.createTopic()
+	if fill := w.fill(s); err == nil && kind == onOurs && fill.Count > 0 {
+		_, err = runLoad(ctx, s, b, fill, "ours", 0)
+	}
+	if err != nil {
 		b.stop()
 		return nil, err
 	}
@@ -79,10 +87,6 @@ func launchOurs(ctx context.Context, s settings, conf string) (*broker, error) {
 
 // launchNull starts the null broker, which is this program.
 func launchNull(ctx context.Context, s settings, w workload) (*broker, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
 	b, err := newBroker(s)
 	if err != nil {
 		return nil, err
@@ -91,7 +95,7 @@ func launchNull(ctx context.Context, s settings, w workload) (*broker, error) {
 	if w.Op == "consume" {
 		count = w.count(s, onNull)
 	}
-	err = b.run(exec.CommandContext(ctx, self, "null", b.namesrv, b.addr, strconv.Itoa(count), strconv.Itoa(w.Body)), "null broker ready")
+	err = b.run(exec.CommandContext(ctx, s.mqbench, "null", b.namesrv, b.addr, strconv.Itoa(count), strconv.Itoa(w.Body)), "null broker ready")
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(b.dir))
 	}
@@ -196,9 +200,16 @@ func (b *broker) createTopic() error {
 
 // stored returns the number of messages that have been stored in the topic.
 func (b *broker) stored() (total int64, err error) {
-	const getMaxOffset = 30
+	if b.nats {
+		return natsStored(b.addr)
+	}
+	conn, err := net.DialTimeout("tcp", b.addr, 5*time.Second)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
 	for q := range b.queues {
-		fields, _, err := call(b.addr, getMaxOffset, map[string]string{"topic": topic, "queueId": strconv.Itoa(q)})
+		fields, _, err := exchange(conn, reqMaxOffset, map[string]string{"topic": topic, "queueId": strconv.Itoa(q)}, nil)
 		if err != nil {
 			return 0, err
 		}
@@ -224,6 +235,11 @@ func callBody(addr string, code int, fields map[string]string, body []byte) (map
 		return nil, "", err
 	}
 	defer conn.Close()
+	return exchange(conn, code, fields, body)
+}
+
+// exchange sends a request and returns the fields and the body of its response.
+func exchange(conn net.Conn, code int, fields map[string]string, body []byte) (map[string]string, string, error) {
 	if err := conn.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
 		return nil, "", err
 	}

@@ -16,36 +16,9 @@ import (
 // limits instead of a required ratio, and need a real broker.
 var costWorkloads = []workload{
 	{Name: "idle-1000", Op: "idle", Workers: 20, Queues: 1000, Text: "push consumer of 1,000 empty queues: CPU and resident memory of its process",
-		limits: []limit{
-			{"% of a core", 1, func(p point) float64 { return p.Busy }},
-			{"MiB resident", 100, func(p point) float64 { return p.Resident }},
-		}},
+		goals: []goal{{metric: byBusy, bound: 0.5, absolute: true}, {metric: byMemory, bound: 100, absolute: true}}},
 	{Name: "latency-5k", Op: "latency", Workers: 20, Rate: 5000, Body: 1024, Text: "5,000 messages of 1 KiB a second from the release of a send to the consumer's handler",
-		limits: []limit{
-			{"ms p99", 5, func(p point) float64 { return p.P99 }},
-		}},
-}
-
-// A limit is the maximum cost for our client, compared with the median of the
-// rounds.
-type limit struct {
-	unit string
-	most float64
-	of   func(point) float64
-}
-
-// costLines returns the lines of a cost in the final table.
-func (r report) costLines() (lines []string) {
-	for _, l := range r.limits {
-		column := func(client int) float64 {
-			_, mid, _ := r.spread(func(rd round) float64 { return l.of(rd.Points[client]) })
-			return mid
-		}
-		least, mid, most := r.spread(func(rd round) float64 { return l.of(rd.Points[1]) })
-		lines = append(lines, fmt.Sprintf("%-12s %6.2f / %6.2f / %6.2f %-12s must <= %g %s   official %.2f",
-			r.Workload, least, mid, most, l.unit, l.most, verdict(mid <= l.most), column(0)))
-	}
-	return lines
+		goals: []goal{{metric: byP99, bound: 1, absolute: true}}},
 }
 
 // loadIdle consumes an empty topic. The warm-up must be long enough for the client
@@ -55,9 +28,9 @@ func loadIdle(d driver, j job) (p point, err error) {
 	if err := d.startConsumer(j.NameServer, j.Group, j.Work.Workers, func([]byte) { wrong.Add(1) }); err != nil {
 		return p, err
 	}
-	time.Sleep(4 * j.Warmup)
+	time.Sleep(j.Warmup + j.Window/8)
 	from := take(0, j.BrokerPID)
-	time.Sleep(4 * j.Window)
+	time.Sleep(j.Window)
 	to := take(0, j.BrokerPID)
 	p = between(from, to)
 	p.Busy = 100 * float64(to.cpu-from.cpu) / float64(to.at.Sub(from.at))
@@ -70,7 +43,7 @@ func loadIdle(d driver, j job) (p point, err error) {
 
 // loadLatency sends like loadPaced, and measures the time until a consumer's
 // handler in the same process gets the message.
-func loadLatency(d, sender driver, j job) (p point, err error) {
+func loadLatency(ctx context.Context, d, sender driver, j job) (p point, err error) {
 	start := time.Now()
 	total := int64(float64(j.Work.Rate) * (j.Warmup + j.Window).Seconds())
 	warm := int64(float64(j.Work.Rate) * j.Warmup.Seconds())
@@ -108,7 +81,7 @@ func loadLatency(d, sender driver, j job) (p point, err error) {
 		if probes == 1000 {
 			return p, errors.New("the consumer has got nothing in 10 s")
 		}
-		if err := sender.send(context.Background(), make([]byte, j.Work.Body)); err != nil {
+		if err := sender.send(ctx, make([]byte, j.Work.Body)); err != nil {
 			return p, fmt.Errorf("first message: %w", err)
 		}
 		select {
@@ -122,7 +95,7 @@ func loadLatency(d, sender driver, j job) (p point, err error) {
 		b := body(j.Work.Body)
 		return func(released time.Time) error {
 			binary.BigEndian.PutUint64(b, uint64(released.Sub(start)))
-			return sender.send(context.Background(), b)
+			return sender.send(ctx, b)
 		}
 	}, func(sent int64) {
 		if sent == warm {

@@ -104,9 +104,6 @@ func compareGroup(ctx context.Context, s settings, w workload, flush, version st
 	for n := range s.rounds {
 		var rd round
 		for _, g := range []*group{ours, rival} {
-			if err := warmMemory(s.dir, s.warmMiB<<20); err != nil {
-				return r, err
-			}
 			before := g.followersCPU()
 			pt, err := runPoint(ctx, s, w, "ours", g.broker, n)
 			if err != nil {

@@ -48,11 +48,7 @@ func versusGRPC(ctx context.Context, s settings) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("\nours / Apache's (%s), per round: min / median / max\n", apache.name)
-	for _, r := range reports {
-		fmt.Println(r.versusLine(versusLoad{rate: grpcGoal}))
-	}
-	fmt.Println(loadedMemory(peers))
+	fmt.Print("\n", table(append(reports[:], loadedMemory(peers))))
 	return nil
 }
 
@@ -67,7 +63,7 @@ func (l *javaLoad) warm(p peer, d time.Duration) error {
 // rounds alternates the brokers within every round.
 func (l *javaLoad) rounds(peers []peer, n int) (reports [len(grpcOps)]report, err error) {
 	for i, op := range grpcOps {
-		reports[i] = report{Workload: op, Rounds: make([]round, n)}
+		reports[i] = report{Workload: op, Rounds: make([]round, n), goals: faster(grpcGoal)}
 	}
 	for r := range n {
 		for _, p := range peers {

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
+	"runtime/pprof"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,7 +36,25 @@ type driver interface {
 	stop() error
 }
 
-func loadMain(args []string) error {
+var drivers = map[string]func() driver{
+	"official": func() driver { return &official{} },
+	"ours":     func() driver { return &ours{} },
+	"nats":     func() driver { return &natsClient{} },
+}
+
+// startProfile writes a CPU profile to a file until stop is called.
+func startProfile(file string) (stop func() error, err error) {
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return nil, err
+	}
+	var b bytes.Buffer
+	return func() error {
+		pprof.StopCPUProfile()
+		return os.WriteFile(file, b.Bytes(), 0o644)
+	}, pprof.StartCPUProfile(&b)
+}
+
+func loadMain(args []string) (err error) {
 	var j job
 	if len(args) != 1 {
 		return errors.New("want one argument, the job")
@@ -41,24 +62,32 @@ func loadMain(args []string) error {
 	if err := json.Unmarshal([]byte(args[0]), &j); err != nil {
 		return err
 	}
-	fresh := map[string]func() driver{"official": func() driver { return &official{} }, "ours": func() driver { return &ours{} }}[j.Client]
+	fresh := drivers[j.Client]
 	if fresh == nil {
 		return fmt.Errorf("unknown client %q", j.Client)
 	}
-	d := fresh()
+	if j.Profile != "" {
+		var stop func() error
+		if stop, err = startProfile(j.Profile); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, stop()) }()
+	}
+	// Services send with contexts that can be cancelled, which costs a client more.
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
 	var p point
-	var err error
 	switch j.Work.Op {
 	case "send", "batch", "oneway", "async":
-		p, err = loadSend(d, j)
+		p, err = loadSend(ctx, fresh, j)
 	case "paced":
-		p, err = loadPaced(d, j)
+		p, err = loadPaced(ctx, fresh(), j)
 	case "consume":
-		p, err = loadConsume(d, j)
+		p, err = loadConsume(fresh(), j)
 	case "idle":
-		p, err = loadIdle(d, j)
+		p, err = loadIdle(fresh(), j)
 	case "latency":
-		p, err = loadLatency(d, fresh(), j)
+		p, err = loadLatency(ctx, fresh(), fresh(), j)
 	default:
 		err = fmt.Errorf("unknown op %q", j.Work.Op)
 	}
@@ -80,20 +109,15 @@ func body(size int) []byte {
 
 // loadSend sends from all workers until the window is over, or Count messages if
 // that is set.
-func loadSend(d driver, j job) (p point, err error) {
-	ctx := context.Background()
-	if err := d.startSender(j.NameServer, j.Group, j.Work.Inflight); err != nil {
+func loadSend(ctx context.Context, fresh func() driver, j job) (p point, err error) {
+	b := body(j.Work.Body)
+	ds, err := startSenders(ctx, fresh, j, b)
+	if err != nil {
 		return p, err
 	}
-	b := body(j.Work.Body)
-	// Send one message before starting the workers. The official client loses messages
-	// if many sends start before it knows the topic, and that is not what is measured.
-	if err := d.send(ctx, b); err != nil {
-		return p, fmt.Errorf("first message: %w", err)
-	}
 	var l sendLoad
-	l.sent.Add(1)
-	l.acked.Add(1)
+	l.sent.Add(int64(len(ds)))
+	l.acked.Add(int64(len(ds)))
 	count := l.acked.Load
 	var unread error // error from reading the broker's offsets
 	if j.Work.Op == "oneway" {
@@ -105,8 +129,11 @@ func loadSend(d driver, j job) (p point, err error) {
 		}
 	}
 	var wg sync.WaitGroup
-	for range j.Work.Workers {
-		wg.Go(func() { l.work(ctx, d, j.Work, b) })
+	for i := range j.Work.Workers {
+		// Concurrent requests of a service do not share a context.
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel() //revive:disable-line:defer asynchronous sends outlive their worker
+		wg.Go(func() { l.work(ctx, ds[i%len(ds)], j.Work, b) })
 	}
 	if j.Work.Count == 0 {
 		time.Sleep(j.Warmup)
@@ -133,7 +160,29 @@ func loadSend(d driver, j job) (p point, err error) {
 	if unread != nil {
 		return p, unread
 	}
-	return p, d.stop()
+	for _, d := range ds {
+		err = errors.Join(err, d.stop())
+	}
+	return p, err
+}
+
+// startSenders starts the clients of a load, and sends one message with each. The official client
+// loses messages if many sends start before it knows the topic, and that is not what is measured.
+func startSenders(ctx context.Context, fresh func() driver, j job, b []byte) ([]driver, error) {
+	ds := make([]driver, 1)
+	if j.Work.OwnClients {
+		ds = make([]driver, j.Work.Workers)
+	}
+	for i := range ds {
+		ds[i] = fresh()
+		if err := ds[i].startSender(j.NameServer, j.Group, j.Work.Inflight); err != nil {
+			return nil, err
+		}
+		if err := ds[i].send(ctx, b); err != nil {
+			return nil, fmt.Errorf("first message: %w", err)
+		}
+	}
+	return ds, nil
 }
 
 // sendLoad is the shared state of a sender's workers.

@@ -74,17 +74,30 @@ func stolenTime() (stolen, total float64) {
 // printMachine prints basic properties of the machine, which show whether two
 // reports can be compared.
 func printMachine(dir string) error {
-	rtt, err := loopback()
-	if err != nil {
-		return err
+	text, err := describeMachine(dir)
+	fmt.Println(text)
+	return err
+}
+
+func describeMachine(dir string) (string, error) {
+	rtt, err1 := loopback()
+	sync, err2 := syncTime(dir)
+	if err := errors.Join(err1, err2); err != nil {
+		return "", err
 	}
-	sync, err := syncTime(dir)
-	if err != nil {
-		return err
+	return fmt.Sprintf("%d cores of %s, %s/%s, %s; loopback round trip %d us, sync to disk %d us, 1 ms timer late by %d us",
+		runtime.NumCPU(), processor(), runtime.GOOS, runtime.GOARCH, runtime.Version(),
+		rtt.Microseconds(), sync.Microseconds(), timerLateness().Microseconds()), nil
+}
+
+func processor() string {
+	b, _ := os.ReadFile("/proc/cpuinfo") // only on Linux
+	for line := range strings.Lines(string(b)) {
+		if name, value, _ := strings.Cut(line, ":"); strings.TrimSpace(name) == "model name" {
+			return strings.TrimSpace(value)
+		}
 	}
-	fmt.Printf("%s %s/%s, %d CPUs; loopback round trip %v, sync to disk %v, 1 ms timer late by %v (medians)\n",
-		runtime.Version(), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), rtt, sync, timerLateness())
-	return nil
+	return "an unknown processor"
 }
 
 // loopback returns the median round-trip time of a byte between two goroutines over

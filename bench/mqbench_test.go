@@ -1,7 +1,7 @@
 package main
 
 import (
-	"encoding/json"
+	"encoding/xml"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,16 +13,15 @@ import (
 
 // TestMain lets the test binary be its own load and null broker processes.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && (os.Args[1] == "load" || os.Args[1] == "null") {
+	if len(os.Args) > 1 && subcommands[os.Args[1]] != nil {
 		main()
 		return
 	}
 	os.Exit(m.Run())
 }
 
-// TestSuite runs every workload once on each kind of broker, briefly: the
-// figures mean nothing, but all the work must have been done.
-func TestSuite(t *testing.T) {
+// brief returns settings for short runs with a new rmqbroker.
+func brief(t *testing.T) settings {
 	dir := t.TempDir()
 	bin := filepath.Join(dir, "rmqbroker")
 	build := exec.Command("go", "build", "-o", bin, "./cmd/rmqbroker")
@@ -30,23 +29,25 @@ func TestSuite(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("building rmqbroker: %v\n%s", err, out)
 	}
-	file := filepath.Join(dir, "points.json")
-	err := suite(t.Context(), settings{
-		rmqbroker: bin, dir: dir, warmup: 50 * time.Millisecond, window: 200 * time.Millisecond,
-		rounds: 1, preload: 2000, on: []string{onNull, onOurs}, stolen: 100, jsonFile: file,
-	})
+	return settings{
+		mqbench: os.Args[0], rmqbroker: bin, dir: dir, results: dir, warmup: 50 * time.Millisecond, window: 200 * time.Millisecond,
+		idleWindow: time.Second, rounds: 1, preload: 2000, on: []string{onNull, onOurs}, stolen: 100,
+	}
+}
+
+// TestSuite runs every workload once on each kind of broker, briefly: the
+// figures mean nothing, but all the work must have been done.
+func TestSuite(t *testing.T) {
+	s := brief(t)
+	s.only = "sync,oneway,batch,consume,idle,latency" // creating 10,000 queues takes too long
+	if err := suite(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	res, err := readResult(s.results, "peer.partial")
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got []report
-	if err := json.Unmarshal(b, &got); err != nil {
-		t.Fatal(err)
-	}
-	want := slices.Concat(workloads, workloads, costWorkloads)
+	got, want := res.Reports, slices.Concat(workloads, workloads, costWorkloads)
 	if len(got) != len(want) {
 		t.Fatalf("%d workloads were reported, want %d", len(got), len(want))
 	}
@@ -55,8 +56,8 @@ func TestSuite(t *testing.T) {
 		if n >= len(workloads) {
 			kind = onOurs
 		}
-		if r.Workload != w.Name || r.Broker != kind || r.Must != w.Must {
-			t.Errorf("report %d is of %s on %s", n, r.Workload, r.Broker)
+		if r.Workload != kind+"/"+w.Name {
+			t.Errorf("report %d is of %s", n, r.Workload)
 		}
 		for i, p := range r.Rounds[0].Points {
 			ok := p.Client == clients[i] && p.Allocs > 0
@@ -69,44 +70,80 @@ func TestSuite(t *testing.T) {
 				ok = ok && p.Total > 0 && p.Rate > 0 && (p.Calls > 0) == (w.Op == "oneway")
 			}
 			if !ok {
-				t.Errorf("%s on %s: point %d is %+v", r.Workload, r.Broker, i, p)
+				t.Errorf("%s: point %d is %+v", r.Workload, i, p)
 			}
 		}
 	}
 }
 
-func TestCostLines(t *testing.T) {
-	r := report{Workload: "w", limits: []limit{{"ms p99", 5, func(p point) float64 { return p.P99 }}}}
-	for _, v := range []float64{7, 4, 5} {
-		r.Rounds = append(r.Rounds, round{Points: []point{{P99: 2 * v}, {P99: v}}})
+// A result gets from a run into the page and the charts.
+func TestNATSAndDocs(t *testing.T) {
+	s := brief(t)
+	if err := versusNATS(t.Context(), s); err != nil {
+		t.Fatal(err)
 	}
-	if got, want := r.costLines(), "w              4.00 /   5.00 /   7.00 ms p99       must <= 5 (met)   official 10.00"; len(got) != 1 || got[0] != want {
-		t.Errorf("got  %q\nwant %q", got, want)
+	docs := t.TempDir()
+	if err := os.CopyFS(docs, os.DirFS("../docs")); err != nil {
+		t.Fatal(err)
 	}
-	r.limits[0].most = 4
-	if got := r.costLines()[0]; !strings.Contains(got, "NOT met") {
-		t.Errorf("%q does not say that the limit is not met", got)
+	if err := docsMain([]string{s.results, docs}); err != nil {
+		t.Fatal(err)
+	}
+	res, err := readResult(s.results, "nats")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{
+		"PERFORMANCE.md":        res.Table,
+		"images/throughput.svg": ">" + figure(res.Reports[2].median(byRate.other)) + "<",
+		"images/cpu.svg":        ">" + figure(res.Reports[0].median(byTotalCPU.ours)) + "<",
+	} {
+		b, err := os.ReadFile(filepath.Join(docs, file))
+		if err == nil && filepath.Ext(file) == ".svg" {
+			err = xml.Unmarshal(b, new(struct{}))
+		}
+		if err != nil || !strings.Contains(string(b), want) {
+			t.Errorf("%s: %v; want %q in\n%s", file, err, want, b)
+		}
 	}
 }
 
-func TestReport(t *testing.T) {
-	r := report{Workload: "w", Must: 3}
-	for _, rates := range [][2]float64{{100, 300}, {100, 200}, {50, 500}} {
+func TestTable(t *testing.T) {
+	r := report{Workload: "w", goals: []goal{{byRate, 5, false}, {byRate, 5.5, false}, {byBrokerCPU, 0.1, false}, {byP99, 1, true}, {byRate, 0, false}}}
+	for _, rates := range [][3]float64{{100, 200, 1000}, {150, 100, 900}, {100, 250, 500}} {
 		r.Rounds = append(r.Rounds, round{Points: []point{
-			{Client: "official", Rate: rates[0], CPU: 10, Allocs: 75, Stolen: 0.5},
-			{Client: "ours", Rate: rates[1], CPU: 2, Allocs: 3, Stolen: 4},
+			{Rate: rates[0], CPU: 7, BrokerCPU: 40, P99: 9}, {Rate: rates[1], CPU: 7, BrokerCPU: 20, P99: 6}, {Rate: rates[2], CPU: 1, BrokerCPU: 2, P99: 3},
 		}})
 	}
-	want := "w            rate  2.00 /  3.00 / 10.00   must >= 3 (met)   CPU per message x 0.20   allocs per message 3.00, official 75.00"
-	if got := r.ratioLine(); got != want {
-		t.Errorf("got  %q\nwant %q", got, want)
+	const want = `
+| w | 1 + 2 | 7 + 20 | msg/s | 900 | 200 | 5 (2-6) | >= 5x | met |
+| w | 1 + 2 | 7 + 20 | msg/s | 900 | 200 | 5 (2-6) | >= 5.5x | **NOT met** |
+| w | 1 + 2 | 7 + 20 | us broker CPU | 2 | 20 | 0.1 (0.1-0.1) | <= 0.1x | met |
+| w | 1 + 2 | 7 + 20 | ms p99 | 3 | 6 | 0.5 (0.5-0.5) | <= 1 ms p99 | **NOT met** |
+| w | 1 + 2 | 7 + 20 | msg/s | 900 | 200 | 5 (2-6) | - | - |
+`
+	if got := table([]report{r}); !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%swant%s", got, want)
 	}
-	r.Must = 3.5
-	if got := r.ratioLine(); !strings.Contains(got, "must >= 3.5 (NOT met)") {
-		t.Errorf("got %q", got)
+}
+
+func TestAlternate(t *testing.T) {
+	var order []int
+	r, err := alternate(settings{rounds: 3, stolen: 3}, workload{}, clients, func(i, n int) (point, error) {
+		order = append(order, i)
+		if n == 1 && i == 0 {
+			return point{Stolen: 4}, nil
+		}
+		return point{Rate: float64(10 - i)}, nil
+	})
+	if err != nil || r.Dropped != 1 || !slices.Equal(order, []int{0, 1, 1, 0, 1, 0, 0, 1}) {
+		t.Fatalf("order %v, %d dropped, %v", order, r.Dropped, err)
 	}
-	if got := r.Rounds[0].stolen(); got != 4 {
-		t.Errorf("stolen %v, want the larger of both", got)
+	if !r.regressed() {
+		t.Error("a loss of 10 % in every round is no regression")
+	}
+	if r.Rounds[0].Points[1].Rate = 11; r.regressed() {
+		t.Error("a regression although one round is faster")
 	}
 }
 

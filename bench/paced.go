@@ -11,12 +11,12 @@ import (
 
 // loadPaced sends Rate messages per second. The latency of each is measured from
 // its release to its acknowledgement.
-func loadPaced(d driver, j job) (p point, err error) {
+func loadPaced(ctx context.Context, d driver, j job) (p point, err error) {
 	if err := d.startSender(j.NameServer, j.Group, 0); err != nil {
 		return p, err
 	}
 	b := body(j.Work.Body)
-	if err := d.send(context.Background(), b); err != nil {
+	if err := d.send(ctx, b); err != nil {
 		return p, fmt.Errorf("first message: %w", err)
 	}
 	total := int64(float64(j.Work.Rate) * (j.Warmup + j.Window).Seconds())
@@ -28,7 +28,7 @@ func loadPaced(d driver, j job) (p point, err error) {
 	var from sample
 	err = pace(j, total, func() func(time.Time) error {
 		return func(released time.Time) error {
-			if err := d.send(context.Background(), b); err != nil {
+			if err := d.send(ctx, b); err != nil {
 				return err
 			}
 			lasted := time.Since(released)

@@ -100,9 +100,6 @@ func compareModes(ctx context.Context, s settings) (lines []string, err error) {
 	for n := range s.rounds {
 		var rd round
 		for _, p := range pairs {
-			if err := warmMemory(s.dir, s.warmMiB<<20); err != nil {
-				return nil, err
-			}
 			before := processCPU(p.slave.pid())
 			pt, err := runPoint(ctx, s, replicatedLoad, "ours", p.broker, n)
 			if err != nil {
@@ -142,10 +139,12 @@ func catchUp(ctx context.Context, s settings) (lines []string, err error) {
 	defer p.stop()
 	paced := workload{Name: "catch-up", Op: "paced", Workers: 256, Rate: 10_000, Body: 1024, Text: "10,000 messages/s while a slave copies what it has missed"}
 	fmt.Printf("\n%s: %s\n", paced.Name, paced.Text)
+	warmBytes := s.warmMiB << 20
+	s.warmMiB = 0 // runPoint must start at once, together with the slave
 	s.window = max(s.window, 5*time.Second)
 	r := report{Workload: paced.Name}
 	for n := range s.rounds {
-		if err := warmMemory(s.dir, s.warmMiB<<20); err != nil {
+		if err := warmMemory(s.dir, warmBytes); err != nil {
 			return nil, err
 		}
 		calm, err := runPoint(ctx, s, paced, "ours", p.broker, 2*n)
@@ -156,7 +155,7 @@ func catchUp(ctx context.Context, s settings) (lines []string, err error) {
 		if _, err := runLoad(ctx, s, p.broker, workload{Name: "fill", Op: "send", Workers: 128, Body: 1024, Count: 5 * s.preload}, "ours", 100+n); err != nil {
 			return nil, err
 		}
-		if err := warmMemory(s.dir, s.warmMiB<<20); err != nil {
+		if err := warmMemory(s.dir, warmBytes); err != nil {
 			return nil, err
 		}
 		var rate float64
@@ -177,7 +176,7 @@ func catchUp(ctx context.Context, s settings) (lines []string, err error) {
 	}
 	least, mid, most := r.spread(func(rd round) float64 { return rd.Points[1].CopyRate })
 	lines = append(lines, fmt.Sprintf("%-28s %5.0f / %5.0f / %5.0f   must >= %d %s", "catch-up, MB/s", least, mid, most, catchUpRate, verdict(mid >= catchUpRate)))
-	least, mid, most = r.spread(func(rd round) float64 { return rd.ratio(func(p point) float64 { return p.P99 }) })
+	least, mid, most = r.spread(byP99.ratio)
 	return append(lines, fmt.Sprintf("%-28s %5.2f / %5.2f / %5.2f   must <= %d %s", "its p99 / before", least, mid, most, catchUpTail, verdict(mid <= catchUpTail))), nil
 }
 

@@ -1,14 +1,14 @@
 package main
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 const (
 	topic  = "BenchTopic"
 	queues = 8
 )
-
-// clients in the order of a round. The ratios are relative to the first.
-var clients = []string{"official", "ours"}
 
 // A workload is the task of a load process. Op is what each worker repeats, or the
 // whole load:
@@ -22,34 +22,54 @@ var clients = []string{"official", "ours"}
 //	idle     the same with a topic that stays empty
 //	latency  send Rate messages per second, and measure until the handler is called
 type workload struct {
-	Name     string
-	Text     string
-	Op       string
-	Workers  int
-	Inflight int     // async: maximum number of pending messages
-	Batch    int     // batch: messages per call
-	Body     int     // bytes
-	Count    int     // send: stop after this many messages; consume: expected messages
-	Rate     int     // paced, latency: messages per second
-	Queues   int     // queues of the topic; 0 means the default
-	Must     float64 // required minimum ratio of the rates
-	limits   []limit // limits instead of Must
+	Name       string
+	Text       string
+	Op         string
+	Workers    int
+	Inflight   int  // async: maximum number of pending messages
+	Batch      int  // batch: messages per call
+	Body       int  // bytes
+	Count      int  // send: stop after this many messages; consume: expected messages
+	Rate       int  // paced, latency: messages per second
+	Queues     int  // queues of the topic; 0 means the default
+	OwnClients bool // send: each worker has its own client and connection
+	goals      []goal
 }
 
 var workloads = []workload{
-	{Name: "sync-1-1k", Op: "send", Workers: 1, Body: 1024, Must: 2, Text: "synchronous send, 1 goroutine, 1 KiB"},
-	{Name: "sync-16-1k", Op: "send", Workers: 16, Body: 1024, Must: 4, Text: "synchronous send, 16 goroutines, 1 KiB"},
-	{Name: "sync-128-1k", Op: "send", Workers: 128, Body: 1024, Must: 6, Text: "synchronous send, 128 goroutines, 1 KiB"},
-	{Name: "async-256", Op: "async", Workers: 1, Inflight: 256, Body: 1024, Must: 8, Text: "asynchronous send, 1 goroutine, 256 outstanding, 1 KiB"},
-	{Name: "oneway-16", Op: "oneway", Workers: 16, Body: 1024, Must: 10, Text: "one-way send, 16 goroutines, 1 KiB; the rate is the broker's"},
-	{Name: "batch-32x200", Op: "batch", Workers: 4, Batch: 32, Body: 200, Must: 2, Text: "synchronous send of 32 messages of 200 B at once, 4 goroutines; ours give each an id"},
-	{Name: "consume-1k", Op: "consume", Workers: 20, Body: 1024, Must: 4, Text: "push consumer, 20 handlers at a time, 1 KiB"},
-	{Name: "consume-200", Op: "consume", Workers: 20, Body: 200, Must: 6, Text: "push consumer, 20 handlers at a time, 200 B"},
+	{Name: "sync-1-1k", Op: "send", Workers: 1, Body: 1024, Text: "synchronous send, 1 goroutine, 1 KiB"},
+	{Name: "sync-16-1k", Op: "send", Workers: 16, Body: 1024, Text: "synchronous send, 16 goroutines, 1 KiB"},
+	{Name: "sync-128-1k", Op: "send", Workers: 128, Body: 1024, Text: "synchronous send, 128 goroutines, 1 KiB"},
+	{Name: "async-256", Op: "async", Workers: 1, Inflight: 256, Body: 1024, Text: "asynchronous send, 1 goroutine, 256 outstanding, 1 KiB"},
+	{Name: "oneway-16", Op: "oneway", Workers: 16, Body: 1024, Text: "one-way send, 16 goroutines, 1 KiB; the rate is the broker's"},
+	{Name: "batch-32x200", Op: "batch", Workers: 4, Batch: 32, Body: 200, Text: "synchronous send of 32 messages of 200 B at once, 4 goroutines; ours give each an id"},
+	{Name: "consume-1k", Op: "consume", Workers: 20, Body: 1024, Text: "push consumer, 20 handlers at a time, 1 KiB"},
+	{Name: "consume-200", Op: "consume", Workers: 20, Body: 200, Text: "push consumer, 20 handlers at a time, 200 B"},
 }
 
-// fill returns the load that fills the topic of a consumer's workload.
+// senders returns a load of n synchronous senders, whose rate must be times that of the other candidate.
+func senders(prefix string, n int, times float64, more ...goal) workload {
+	return workload{Name: fmt.Sprint(prefix, "-", n), Op: "send", Workers: n, Body: 1024,
+		Text: countSenders(n) + ", 1 KiB", goals: append(faster(times), more...)}
+}
+
+func countSenders(n int) string {
+	if n == 1 {
+		return "1 sender"
+	}
+	return fmt.Sprint(n, " senders")
+}
+
+// fill returns the load that prepares the topic. Its Count is 0 if none is needed.
 func (w workload) fill(s settings) workload {
-	return workload{Name: "fill", Op: "send", Workers: 128, Body: w.Body, Count: s.preload}
+	fill := workload{Name: "fill", Op: "send", Workers: 128, Body: w.Body}
+	switch w.Op {
+	case "consume":
+		fill.Count = s.preload
+	case "send":
+		fill.Count = 2 * w.Queues // creates their files
+	}
+	return fill
 }
 
 // count returns how many messages a consumer reads. A null broker has more, so that
@@ -71,6 +91,7 @@ type job struct {
 	Warmup     time.Duration
 	Window     time.Duration
 	BrokerPID  int
+	Profile    string // file for a CPU profile, if not empty
 }
 
 // A point is the result of a measurement. Rates and costs are those of the measured

@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Compares the speed of two commits, and fails if NEW is clearly slower. Both are
+# measured with the benchmark of the working tree, so that their loads are the same.
+set -euo pipefail
+
+if [ $# -lt 2 ]; then
+	echo "usage: bench/compare.sh OLD NEW [flags of mqbench]" >&2
+	exit 2
+fi
+cd "$(dirname "$0")/.."
+old=$(git rev-parse --short --verify "$1^{commit}")
+new=$(git rev-parse --short --verify "$2^{commit}")
+shift 2
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+
+for commit in "$old" "$new"; do
+	echo "building $commit"
+	src=$tmp/$commit/src
+	mkdir -p "$src/bench"
+	git archive "$commit" -- . ':!bench' | tar -x -C "$src"
+	cp bench/*.go bench/go.mod bench/go.sum "$src/bench"
+	go -C "$src" build -trimpath -o "$tmp/$commit/rmqbroker" ./cmd/rmqbroker
+	go -C "$src/bench" build -trimpath -mod=mod -o "$tmp/$commit/mqbench" .
+done
+
+"$tmp/$new/mqbench" -base "$tmp/$old" -rmqbroker "$tmp/$new/rmqbroker" -results bench/results \
+	-commit "$new" -command "bench/compare.sh $old $new${*:+ $*}" "$@"

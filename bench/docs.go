@@ -1,0 +1,54 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// docsMain writes the saved results into PERFORMANCE.md, and draws its charts.
+func docsMain(args []string) error {
+	if len(args) != 2 {
+		return errors.New("want the directories of the results and of the documentation")
+	}
+	file := filepath.Join(args[1], "PERFORMANCE.md")
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	page, results := string(b), map[string]result{}
+	for _, name := range []string{"peer", "java", "nats", "compare"} {
+		r, err := readResult(args[0], name)
+		text := r.markdown()
+		if errors.Is(err, fs.ErrNotExist) {
+			fmt.Printf("%s has no result in %s\n", name, args[0])
+			text = "Not measured.\n"
+		} else if err != nil {
+			return fmt.Errorf("result of %s: %w", name, err)
+		}
+		if page, err = replaceSection(page, name, text); err != nil {
+			return err
+		}
+		results[name] = r
+	}
+	rates := chart("Messages per second (more is better)", results, func(panel) metric { return byRate })
+	costs := chart("CPU time per message (less is better)", results, func(p panel) metric { return p.cpu })
+	return errors.Join(
+		os.WriteFile(file, []byte(page), 0o644),
+		os.WriteFile(filepath.Join(args[1], "images", "throughput.svg"), rates, 0o644),
+		os.WriteFile(filepath.Join(args[1], "images", "cpu.svg"), costs, 0o644))
+}
+
+// replaceSection replaces the text between two marks.
+func replaceSection(page, name, text string) (string, error) {
+	begin, end := "<!-- generated: "+name+" -->", "<!-- end: "+name+" -->"
+	before, rest, _ := strings.Cut(page, begin)
+	_, after, ok := strings.Cut(rest, end)
+	if !ok {
+		return "", fmt.Errorf("the page needs the marks %s and %s", begin, end)
+	}
+	return before + begin + "\n\n" + text + "\n" + end + after, nil
+}
