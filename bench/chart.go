@@ -76,7 +76,7 @@ type canvas struct {
 
 func (c *canvas) panel(x int, p panel, res result, m metric) {
 	c.text(x, 66, "head", p.title)
-	c.text(x, 84, "dim", m.unit+", "+p.subtitle)
+	c.text(x, 84, "dim", strings.Replace(m.unit, "us ", "\u00b5s ", 1)+", "+p.subtitle)
 	if res.Reports == nil {
 		c.text(x, 112, "dim", "not measured")
 		return
