@@ -28,6 +28,9 @@ const (
 	// Now is like Inline, but does not yield, and fails like Try if the output buffer is full. It is
 	// for small frames of a caller that has the connection to itself.
 	Now
+	// Lead is like Inline, for a caller that holds no lock and has nothing to do but wait for the response.
+	// It may spend about 2 ms reading that itself; see lead.go.
+	Lead
 )
 
 // Appender encodes a frame. AppendFrame appends one frame with the given opaque to dst and
@@ -40,8 +43,8 @@ type Appender interface {
 
 // Exchange is a request and its response. Done is called exactly once, with no lock held,
 // with the response or an error: [ErrTimeout], [ErrGoAway] or a [*ConnError]. The frame and
-// its slices are only valid until Done returns. Done runs on the connection's reader or the
-// sweeper and must not block. If it starts another call, it must use the mode [Try].
+// its slices are only valid until Done returns. Done runs on the goroutine that reads, or on
+// the sweeper, and must not block. If it starts another call, it must use the mode [Try].
 type Exchange interface {
 	Appender
 	Done(f *wire.Frame, err error)
@@ -69,7 +72,11 @@ type Conn struct {
 	out  output
 	kick chan struct{} // hands the right to write to the flusher
 
+	lead leading
+
 	// Reader's.
+	poller poller
+	alone  int // single requests in a row, while no other connection had any
 	in     input
 	frame  wire.Frame
 	req    Request
@@ -117,6 +124,7 @@ func newConn(nc, raw net.Conn, cfg *Config, sw *sweeper) *Conn {
 	_, secure := nc.(interface{ VerifyHostname(string) error })
 	c.resumable = partialWrites && !secure && nc.SetWriteDeadline(time.Time{}) == nil
 	c.in.max, c.in.resized = cfg.ReadBuffer, c.inputResized
+	c.poller.open(nc)
 	c.req.c, c.req.f = c, &c.frame
 	return c
 }
@@ -171,6 +179,9 @@ func (c *Conn) Start(x Exchange, deadline time.Time, m Mode) (Token, error) {
 	if writer {
 		c.launch(m, c.pend.n.Load() > 1)
 	}
+	if c.lead.resume != nil {
+		c.expectResponse(m)
+	}
 	return Token{opaque}, nil
 }
 
@@ -189,7 +200,7 @@ func (c *Conn) request(a Appender, opaque int32) (writer bool, err error) {
 
 // launch writes the output, or leaves that to the flusher. The caller must be the writer.
 func (c *Conn) launch(m Mode, yield bool) {
-	if (m == Inline || m == Now) && c.resumable {
+	if (m == Inline || m == Lead || m == Now) && c.resumable {
 		c.write(true, yield && m != Now)
 		return
 	}

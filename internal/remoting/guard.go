@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"runtime"
+	"sync/atomic"
 	"time"
 )
 
@@ -42,6 +43,7 @@ type Guard struct {
 	computing  chan struct{} // has a value for each handshake that computes its keys
 	memory     budget
 	penalties  penalties
+	latest     atomic.Pointer[account] // identifies the connection that had input last
 }
 
 // NewGuard returns a guard that enforces l.

@@ -48,7 +48,7 @@ func (in *input) complete(limit int) bool {
 
 // next returns the next frame, which is valid until the following call.
 // filled is called after each read.
-func (in *input) next(nc net.Conn, limit int, filled func()) ([]byte, error) {
+func (in *input) next(nc io.Reader, limit int, filled func()) ([]byte, error) {
 	for {
 		n, err := in.size(limit)
 		if err != nil {
@@ -125,30 +125,25 @@ func (c *Conn) read() {
 	if c.cfg.OnOpen != nil {
 		c.cfg.OnOpen(c)
 	}
-	filled := c.filled
 	for {
-		if c.unsent >= replyBatch || !c.in.complete(c.cfg.MaxFrame) {
+		if !c.in.complete(c.cfg.MaxFrame) {
+			if c.guard != nil {
+				c.expectRequest()
+			}
 			c.writeReplies()
 			c.trimInput()
+		} else if c.unsent >= replyBatch {
+			c.writeReplies()
 		}
-		b, err := c.in.next(c.nc, c.cfg.MaxFrame, filled)
-		if c.partial.Load() != 0 {
-			c.partial.Store(0)
-		}
-		if err == nil {
-			err = c.frame.Decode(b)
-		}
-		if err != nil {
+		if err := c.readFrame(); err != nil {
 			c.fail("read", err)
 			break
 		}
-		if c.frame.IsResponse() {
-			c.answer()
-		} else {
-			c.serve(len(b))
-		}
 		if c.guard != nil && !c.throttle() {
 			break
+		}
+		if c.mayRest() {
+			c.rest()
 		}
 	}
 	<-c.ended // another goroutine may still be closing the connection
@@ -157,6 +152,26 @@ func (c *Conn) read() {
 	if c.cfg.OnClose != nil {
 		c.cfg.OnClose(c, c.err)
 	}
+}
+
+// readFrame waits for a frame and handles it.
+func (c *Conn) readFrame() error {
+	b, err := c.in.next(&c.poller, c.cfg.MaxFrame, c.filled)
+	if c.partial.Load() != 0 {
+		c.partial.Store(0)
+	}
+	if err == nil {
+		err = c.frame.Decode(b)
+	}
+	if err != nil {
+		return err
+	}
+	if c.frame.IsResponse() {
+		c.answer()
+	} else {
+		c.serve(len(b))
+	}
+	return nil
 }
 
 // filled is called after each read.

@@ -134,7 +134,7 @@ func (a *attempt) aim(r *ref) {
 // do sends the request and waits for the answer. It returns nil if there is one,
 // whatever its code.
 func (a *attempt) do(ctx context.Context, c *remoting.Conn, deadline time.Time) error {
-	token, err := c.Start(a, deadline, remoting.Inline)
+	token, err := c.Start(a, deadline, remoting.Lead)
 	if err != nil {
 		return err
 	}

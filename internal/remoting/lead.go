@@ -1,0 +1,134 @@
+package remoting
+
+import (
+	"errors"
+	"os"
+	"sync/atomic"
+	"time"
+)
+
+// Passing a response from the reader goroutine to its caller wakes a second thread, which can take longer
+// than the whole exchange. So while calls follow each other quickly and never overlap, the reader rests
+// and each caller reads its own response. We say that it leads.
+//
+// Anything else wakes the reader: a second call, a request of the peer, or a restTick without input. A
+// caller that is still waiting then does so in the usual way, so leading knows nothing of contexts and
+// deadlines. It delays a cancellation or a request of the peer by two restTicks at most.
+const (
+	restTick = time.Millisecond
+	// The reader rests after this many responses in streakTime. Otherwise its ticks would cost more than they save.
+	streakLength = 16
+	streakTime   = 8 * restTick
+)
+
+// Who may use the reader's fields of a connection.
+const (
+	readerReads int32 = iota
+	nobodyReads
+	callerReads
+	callerRecalled // the caller reads, and the reader waits for it to stop
+)
+
+// leading passes the right to read between the reader goroutine and callers.
+type leading struct {
+	role   atomic.Int32
+	wanted atomic.Bool   // the latest call had the mode Lead
+	resume chan struct{} // wakes the reader; nil if callers cannot lead
+
+	streak int // responses to single calls in a row
+	since  time.Time
+}
+
+// quiet reports whether nothing is left to read or expected. The caller has the right to read.
+func (c *Conn) quiet() bool { return c.pend.n.Load() == 0 && c.in.r == c.in.w && c.frame.IsResponse() }
+
+// mayRest is called by the reader after each frame.
+func (c *Conn) mayRest() bool {
+	l := &c.lead
+	if !l.wanted.Load() || !c.quiet() {
+		l.streak = 0
+		return false
+	}
+	switch l.streak++; l.streak {
+	case 1:
+		l.since = time.Now()
+	case streakLength:
+		l.streak = 0
+		took := time.Since(l.since)
+		return 0 < took && took < streakTime // under testing/synctest, no time passes and no tick would come
+	}
+	return false
+}
+
+// rest lets callers read. When it returns, the reader has that right again.
+func (c *Conn) rest() {
+	l, seen := &c.lead, c.received.Load()
+	l.role.Store(callerReads)
+	c.vacate()
+	tick := time.NewTimer(restTick)
+	defer tick.Stop()
+	for {
+		select {
+		case <-l.resume:
+			return
+		case <-tick.C:
+		}
+		now := c.received.Load()
+		if now == seen && c.recall() {
+			return
+		}
+		seen = now
+		tick.Reset(restTick)
+	}
+}
+
+// recall takes the right to read back. It fails if that is just changing hands.
+func (c *Conn) recall() bool {
+	l := &c.lead
+	if !l.role.CompareAndSwap(callerReads, callerRecalled) {
+		return l.role.CompareAndSwap(nobodyReads, readerReads)
+	}
+	_ = c.nc.SetReadDeadline(longAgo())
+	<-l.resume
+	_ = c.nc.SetReadDeadline(time.Time{})
+	return true
+}
+
+// expectResponse makes sure that somebody reads the response to a new call.
+func (c *Conn) expectResponse(m Mode) {
+	l := &c.lead
+	if l.wanted.Load() != (m == Lead) {
+		l.wanted.Store(m == Lead)
+	}
+	if l.role.Load() != nobodyReads || !l.role.CompareAndSwap(nobodyReads, callerReads) {
+		return
+	}
+	if m == Lead && c.pend.n.Load() == 1 && c.readOwn() && c.quiet() {
+		c.vacate()
+	} else {
+		c.wakeReader()
+	}
+}
+
+// readOwn handles one frame, which is usually the caller's response.
+func (c *Conn) readOwn() bool {
+	c.poller.arm(parkCost)
+	err := c.readFrame()
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) { // a deadline is a recall; a partial frame stays in the buffer
+		c.fail("read", err)
+	}
+	return err == nil
+}
+
+// vacate leaves the right to read to the next caller. One that has come too early to get it needs the reader.
+func (c *Conn) vacate() {
+	role := &c.lead.role
+	if !role.CompareAndSwap(callerReads, nobodyReads) || c.pend.n.Load() > 0 && role.CompareAndSwap(nobodyReads, callerReads) {
+		c.wakeReader()
+	}
+}
+
+func (c *Conn) wakeReader() {
+	c.lead.role.Store(readerReads)
+	c.lead.resume <- struct{}{}
+}

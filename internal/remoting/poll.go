@@ -1,0 +1,123 @@
+package remoting
+
+import (
+	"net"
+	"runtime"
+	"syscall"
+	"time"
+)
+
+// Parking a thread and waking it again takes longer, and costs more CPU time, than a peer on the same
+// machine needs for its next frame. So a read that expects one polls for a moment first.
+const (
+	// pollTime is long enough for a peer that has parked, or the two would never both poll.
+	pollTime = 100 * time.Microsecond
+	// parkCost is roughly the CPU time that a successful poll saves. Clients count a longer one as a miss.
+	parkCost = 50 * time.Microsecond
+	// maxTries ends a poll under testing/synctest, where no time passes.
+	maxTries = 1000
+	// A miss makes the peer's next poll miss, too, so the first ones are free. Each further one doubles the
+	// number of reads that do not poll. With a peer that is always too slow, one read in 257 does.
+	freeMisses = 6
+	maxMisses  = freeMisses + 8
+	// yieldEvery lets other goroutines of the processor run, although this one never parks.
+	yieldEvery = 128
+	// aloneAfter is after how many requests in a row a connection counts as the only busy one of its server.
+	aloneAfter = 16
+)
+
+// poller reads from a connection. It belongs to whoever has the right to read.
+type poller struct {
+	nc    net.Conn
+	raw   syscall.RawConn    // nil if it cannot poll
+	spin  func(uintptr) bool // the method poll, allocated once
+	worth time.Duration      // see arm; 0: the next read does not poll
+	muted bool               // input does not wake the runtime
+
+	buf  []byte // argument and results of poll
+	n    int
+	took time.Duration
+
+	hits   int
+	skips  int // armed reads that will not poll
+	misses int // less the hits
+}
+
+func (p *poller) open(nc net.Conn) {
+	p.nc = nc
+	if tcp, ok := nc.(*net.TCPConn); ok && canPoll && runtime.GOMAXPROCS(0) > 1 {
+		p.raw, _ = tcp.SyscallConn()
+		p.spin = p.poll
+	}
+}
+
+// arm lets the next read poll, if that has paid off recently. It does if input arrives within worth.
+func (p *poller) arm(worth time.Duration) {
+	if p.skips > 0 {
+		p.skips--
+	} else if p.raw != nil {
+		p.worth = worth
+	}
+}
+
+// Read implements io.Reader.
+func (p *poller) Read(b []byte) (int, error) {
+	if p.worth == 0 {
+		return p.park(b)
+	}
+	p.buf, p.n, p.took = b, 0, 0
+	_ = p.raw.Read(p.spin)
+	p.score(p.n > 0 && p.took < p.worth)
+	if p.buf, p.worth = nil, 0; p.n <= 0 {
+		return p.park(b) // which also finds that the connection has ended
+	}
+	return p.n, nil
+}
+
+func (p *poller) score(hit bool) {
+	if !hit {
+		p.misses = min(p.misses+1, maxMisses)
+		p.skips = 1 << p.misses >> freeMisses
+		return
+	}
+	p.misses = max(p.misses-1, 0)
+	if p.hits++; p.hits%yieldEvery == 0 {
+		runtime.Gosched()
+	}
+}
+
+// park reads in the usual way.
+func (p *poller) park(b []byte) (int, error) {
+	if p.muted {
+		p.muted = false
+		_ = p.raw.Control(unmute) // fails if the connection is closed
+	}
+	return p.nc.Read(b)
+}
+
+func (p *poller) poll(fd uintptr) (done bool) {
+	if !p.muted {
+		p.muted = true
+		mute(fd)
+	}
+	for start, tries := time.Now(), 0; !done && p.took < pollTime && tries < maxTries; tries++ {
+		p.n, done = tryRead(fd, p.buf)
+		p.took = time.Since(start)
+	}
+	return true
+}
+
+// expectRequest is called when a server has handled all input. It polls for a client that sends one request
+// at a time, unless other clients need the CPU.
+func (c *Conn) expectRequest() {
+	if latest := &c.guard.latest; latest.Load() != c.memory {
+		latest.Store(c.memory)
+		c.alone = 0
+	}
+	if c.alone = min(c.alone+1, aloneAfter); c.unsent != 1 {
+		c.alone = 0
+	}
+	if c.alone == aloneAfter {
+		c.poller.arm(pollTime)
+	}
+}

@@ -1,0 +1,11 @@
+//go:build !linux
+
+package remoting
+
+const canPoll = false // it has only been measured on Linux
+
+func tryRead(uintptr, []byte) (n int, done bool) { return 0, true }
+
+func mute(uintptr) {}
+
+func unmute(uintptr) {}
