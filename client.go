@@ -79,6 +79,7 @@ func (c *config) runtime() client.Config {
 		Dial:           c.dial,
 		TLS:            c.tls,
 		InstanceName:   c.instance,
+		Encoding:       c.encoding(),
 		Namespace:      c.namespace,
 		HeartbeatEvery: c.heartbeat,
 		RouteRefresh:   c.refresh,

@@ -31,6 +31,7 @@ type config struct {
 	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	namespace   string
 	instance    string
+	jsonHeaders bool
 	logger      *slog.Logger
 	logLevel    slog.Level // of the least that is logged
 	hooks       []Hook
@@ -98,6 +99,18 @@ func WithNamespace(ns string) Option { return func(c *config) { c.namespace = ns
 // Two clients on the same host must not use the same name: consumers would receive each
 // other's queues.
 func WithInstanceName(name string) Option { return func(c *config) { c.instance = name } }
+
+// WithJSONHeaders encodes the headers of sends and pulls as JSON, like those of all other requests. By
+// default they have the faster binary form, which Apache's brokers accept. Use it for gateways
+// that only read JSON.
+func WithJSONHeaders() Option { return func(c *config) { c.jsonHeaders = true } }
+
+func (c *config) encoding() wire.Encoding {
+	if c.jsonHeaders {
+		return wire.JSON
+	}
+	return wire.Binary
+}
 
 // WithLogger sets the logger. The library then logs at all levels that l is enabled
 // for. By default, only warnings and errors are logged, to [slog.Default]. To disable

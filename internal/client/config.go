@@ -39,10 +39,11 @@ type Config struct {
 
 	HeartbeatEvery, RouteRefresh, RequestTimeout, AttemptTimeout time.Duration // zero: the defaults above
 
-	MaxFrame int             // zero: 16 MiB
-	Encoding wire.Encoding   // of request headers
-	Logger   *slog.Logger    // nil: discard
-	Guard    *remoting.Guard // limits the buffers of connections; nil: no limit
+	MaxFrame     int             // zero: 16 MiB
+	Encoding     wire.Encoding   // of the headers of sends and pulls
+	CallEncoding wire.Encoding   // of the others; in a binary header, Java takes an empty field for a missing one
+	Logger       *slog.Logger    // nil: discard
+	Guard        *remoting.Guard // limits the buffers of connections; nil: no limit
 
 	// BrokerError and RouteError make the errors that callers get for a response with
 	// a code other than success, and for a topic without a route. The types belong to

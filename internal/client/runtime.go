@@ -78,7 +78,7 @@ func (r *Runtime) poolConfig() remoting.PoolConfig {
 		Config: remoting.Config{
 			MaxFrame:    r.cfg.MaxFrame,
 			CallTimeout: r.cfg.RequestTimeout,
-			Encoding:    r.cfg.Encoding,
+			Encoding:    r.cfg.CallEncoding,
 			Signer:      r.cfg.Signer,
 			Handler:     r.serve,
 			// A broker forgets a client when its connection ends, so a new one needs a
@@ -171,7 +171,7 @@ func (r *Runtime) AppendID(dst []byte, now time.Time) []byte { return r.ids.Appe
 // RequestTimeout returns the timeout of calls whose context has no deadline.
 func (r *Runtime) RequestTimeout() time.Duration { return r.cfg.RequestTimeout }
 
-// Encoding returns the encoding of request headers.
+// Encoding returns the encoding of the headers of sends and pulls.
 func (r *Runtime) Encoding() wire.Encoding { return r.cfg.Encoding }
 
 // Signer returns the signer of requests, nil without credentials. Requests that encode

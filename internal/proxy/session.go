@@ -123,7 +123,7 @@ func (p *Proxy) newSession(key sessionKey) (s *session, err error) {
 	s.nextQueue.Store(uint32(wire.JavaHash(key.id)))
 	s.rt, err = client.New(client.Config{
 		NameServers: p.cfg.NameServers, Dial: p.cfg.Dial, TLS: p.cfg.TLS, Signer: key.signer, InstanceName: key.id,
-		RouteRefresh: p.cfg.Refresh, Encoding: wire.Binary, Logger: s.log, BrokerError: newRefusal, RouteError: routeError,
+		RouteRefresh: p.cfg.Refresh, CallEncoding: wire.Binary, Logger: s.log, BrokerError: newRefusal, RouteError: routeError,
 		Guard: p.cfg.Guard, OnConnect: s.countServer,
 	})
 	if err != nil {
