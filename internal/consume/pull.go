@@ -53,7 +53,7 @@ var _ remoting.Exchange = (*pullRequest)(nil)
 // AppendFrame implements [remoting.Exchange].
 func (x *pullRequest) AppendFrame(dst []byte, opaque int32) []byte {
 	h := x.q.c.head
-	h.Encoding = x.q.c.Runtime.Encoding()
+	h.Encoding = x.q.c.cfg.Runtime.Encoding()
 	h.Code, h.Opaque = wire.ReqPullMessage, opaque
 	if x.h.SysFlag&wire.PullCommitOffset != 0 && (x.q.stopped.Load() || !x.q.raiseSent(x.h.CommitOffset)) {
 		// A newer offset was encoded after this pull was prepared, or the queue was
