@@ -29,7 +29,7 @@ type Crash struct {
 // CrashOp describes an operation for [Crash.SetFault].
 type CrashOp struct {
 	N    int    // number of the operation, from 1
-	Kind string // mkdir, readdir, create, size, open, rename, remove, syncdir, read, truncate, write, lock, sync, append, reserve, clear
+	Kind string // mkdir, readdir, create, size, open, rename, remove, syncdir, read, truncate, write, lock, sync, append, reserve, prewrite, clear
 	Path string
 }
 
@@ -421,6 +421,16 @@ func (f crashFile) write(_ string, data, b []byte, at int64) error {
 }
 
 func (crashFile) populate([]byte, int64, int64) {}
+
+func (f crashFile) prewrite(_ string, data []byte, from, to int64) error {
+	f.c.mu.Lock()
+	defer f.c.mu.Unlock()
+	if err := f.c.op("prewrite", f.path); err != nil {
+		return err
+	}
+	snapshot(f.n.disk[from:to], data[from:to])
+	return nil
+}
 
 func (crashFile) readAhead([]byte, bool) {}
 

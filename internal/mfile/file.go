@@ -15,6 +15,8 @@ type backing interface {
 	write(path string, data, b []byte, at int64) error
 	// populate brings the pages of data[from:to] into memory for writing.
 	populate(data []byte, from, to int64)
+	// prewrite writes data[from:to] to the disk as it is, if that makes later flushes faster.
+	prewrite(path string, data []byte, from, to int64) error
 	// readAhead controls whether accessing a page also loads the pages after it.
 	readAhead(data []byte, on bool)
 	// reserve allocates disk space for [from, to), which may be sparse.
@@ -175,6 +177,18 @@ func (f *File) Populate(from, to int64) {
 	if from < to {
 		f.back.populate(f.data, from, to)
 	}
+}
+
+// Prewrite writes reserved pages to the disk ahead of the writer. The first flush of a block
+// also has to record in the file system's journal that the block is in use; later ones do not.
+// Prewrite changes no byte and no position, so it may run while the same pages are written.
+// It blocks for the disk, and does nothing on systems where it is not known to help. The caller
+// must own the file or have acquired it.
+func (f *File) Prewrite(from, to int64) error {
+	if err := f.back.prewrite(f.path, f.data, from, to); err != nil {
+		return &IOError{Op: "prewrite", Path: f.path, Offset: from, Err: err}
+	}
+	return nil
 }
 
 // SetReadAhead controls whether accessing a page also loads the pages after it,

@@ -270,6 +270,8 @@ func (memoryFile) readAhead([]byte, bool)             {}
 func (memoryFile) reserve(string, int64, int64) error { return nil }
 func (memoryFile) close([]byte) error                 { return nil }
 
+func (memoryFile) prewrite(string, []byte, int64, int64) error { return nil }
+
 func (memoryFile) zero(_ string, data []byte, from, to int64) error {
 	clearPages(data[from:to])
 	return nil

@@ -228,6 +228,10 @@ func (b *osFile) sync(data []byte, from, to int64) error { return syncMapping(da
 
 func (b *osFile) populate(data []byte, from, to int64) { populate(data[from:to]) }
 
+func (b *osFile) prewrite(path string, data []byte, from, to int64) error {
+	return prewrite(path, data, from, to)
+}
+
 func (b *osFile) readAhead(data []byte, on bool) { readAhead(data, on) }
 
 func (b *osFile) reserve(path string, from, to int64) error {

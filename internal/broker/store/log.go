@@ -53,7 +53,8 @@ type commitLog struct {
 	// are refused too while that lasts, or they would overtake it on its way to the next leader.
 	starved bool
 
-	kick chan struct{} // wakes the preparer
+	kick      chan struct{} // wakes the preparer
+	prewriter *prewriter    // nil with asynchronous flush
 
 	grouped      bool          // records are appended to group; does not change once there are appenders
 	group        *group        // what the flusher writes next

@@ -162,7 +162,7 @@ type populator struct {
 	populatedFile *mfile.File // the newest file whose first pages were populated before it was used
 }
 
-// populateAhead populates pages beyond the append position.
+// populateAhead populates or prewrites pages beyond the append position.
 func (a *populator) populateAhead(l *commitLog) {
 	l.mu.Lock()
 	cur, pos := l.cur, l.pos
@@ -184,6 +184,9 @@ func (a *populator) populateAhead(l *commitLog) {
 			cur.Populate(a.populatedTo, want)
 		}
 		a.populatedTo = want
+	}
+	if l.prewriter != nil {
+		l.prewriter.writeAhead(cur, pos)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -154,6 +154,9 @@ func (s *Store) start() {
 		s.dispatch.onDispatched = s.notifyArrival
 	}
 	s.cleaning.disks.check() // before the first message
+	if s.cfg.SyncFlush {
+		s.log.prewriter = &prewriter{flushes: &s.flushes, logger: s.cfg.Logger, lastPos: s.log.position()}
+	}
 	s.group.Go(s.log.prepare)
 	s.group.Go(s.dispatch.run)
 	if s.sync != nil {
