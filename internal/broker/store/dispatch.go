@@ -19,6 +19,10 @@ import (
 const (
 	dispatchRetryInterval = time.Second // between attempts
 	rejectAfterAttempts   = 30          // failed attempts until new messages are rejected
+
+	// maxInlineGroup is the size in bytes up to which dispatching a group of records is faster
+	// than waking the dispatcher.
+	maxInlineGroup = 16 << 10
 )
 
 // follower is derived from the log, record by record, such as the consume queues.
@@ -110,6 +114,16 @@ func (d *dispatcher) dispatchReceived(b []byte, pos, fileEnd int64) {
 		err = d.dispatchAll(context.Background(), b, pos, fileEnd)
 	}
 	d.endInline(err)
+}
+
+// dispatchGroup dispatches the n bytes before end, which have just been flushed or committed.
+// A large group is left to the dispatcher's goroutine, so that the next one need not wait.
+func (d *dispatcher) dispatchGroup(end, n int64) {
+	if n <= maxInlineGroup {
+		d.dispatchInline(end, nil, nil)
+	} else {
+		d.wake()
+	}
 }
 
 // beginInline locks owner, or returns false and leaves the work to another goroutine.

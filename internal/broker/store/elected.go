@@ -8,10 +8,6 @@ import "fmt"
 // Only one goroutine at a time may call the methods of [ElectedLog], and none after the store
 // has been closed.
 
-// inlineCommit is the size in bytes up to which dispatching committed records is faster than
-// waking the dispatcher.
-const inlineCommit = 16 << 10
-
 // ElectedLog is the commit log as the consensus algorithm sees it. All positions are at the end of
 // a record or a file.
 type ElectedLog struct{ s *Store }
@@ -113,11 +109,7 @@ func (e ElectedLog) Commit(end int64) {
 	s.publish(end)
 	s.gather()
 	s.sync.answered = s.answerFlushed(end, s.sync.answered[:0])
-	if n <= inlineCommit {
-		s.dispatch.dispatchInline(end, nil, nil)
-	} else {
-		s.dispatch.wake()
-	}
+	s.dispatch.dispatchGroup(end, n)
 }
 
 // Resign makes the store a replica again. It drops messages that are not stored yet. Waiting

@@ -73,10 +73,10 @@ func (s *Store) flushGroups(ctx context.Context) {
 // away, it is tried less and less often.
 func (s *Store) awaitProducers() {
 	f := s.sync
-	if f.skipWait() {
+	before := s.waiters.count()
+	if before+len(f.answered) < 2 || f.skipWait() { // a single producer shares its flush with nobody
 		return
 	}
-	before := s.waiters.count()
 	have, want := before, before+len(f.answered)
 	end := clock.Real().Now().Add(f.lastFlush / 4) // real time: a manual clock may stand still
 	for idle := 0; have < want && (idle < maxIdleYields || clock.Real().Now().Before(end)); idle++ {
@@ -130,8 +130,8 @@ func (s *Store) flushGroup() bool {
 	s.flushed.Store(g.end)
 	s.flushedTime.Store(g.storeTime)
 	s.publish(g.end)
-	s.dispatch.wake()
 	f.answered = s.answerFlushed(g.end, f.answered[:0])
+	s.dispatch.dispatchGroup(g.end, int64(len(g.b)))
 	g.reset()
 	f.spare = g
 	return true
