@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
-	"io"
 	"net"
 	"runtime"
 	"testing"
@@ -40,13 +39,13 @@ func rawDial(tb testing.TB, b *Broker) *rawClient {
 // answers reads n responses and returns the size of the last one.
 func (c *rawClient) answers(n int) int {
 	size := 0
-	var head [4]byte
 	for range n {
-		if _, err := io.ReadFull(c.r, head[:]); err != nil {
+		head, err := c.r.Peek(4)
+		if err != nil {
 			c.tb.Fatal(err)
 		}
-		size = int(binary.BigEndian.Uint32(head[:]))
-		if _, err := c.r.Discard(size); err != nil {
+		size = int(binary.BigEndian.Uint32(head))
+		if _, err := c.r.Discard(len(head) + size); err != nil {
 			c.tb.Fatal(err)
 		}
 	}
@@ -145,18 +144,24 @@ func BenchmarkLongPoll(b *testing.B) {
 	})
 }
 
-// TestSendAllocations limits the allocations of a send.
-func TestSendAllocations(t *testing.T) {
+// Neither a send nor a pull allocates.
+func TestSendAndPullAllocations(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector makes pools forget at random")
 	}
-	broker := startBroker(t)
-	c := rawDial(t, broker)
-	frame := sendFrame("T", make([]byte, 100))
-	c.exchange(1000, frame)
-	const n = 10 * window
-	perSend := testing.AllocsPerRun(5, func() { c.exchange(n, frame) }) / n
-	require.Less(t, perSend, 1.0, "broker allocations per message")
+	send := sendFrame("T", make([]byte, 100))
+	cmd := wire.Command{Code: wire.ReqPullMessage, Ext: pullHeaderOf("CG", "T", 0, 0)}
+	pull := cmd.Append(nil, wire.Head{Encoding: wire.Binary})
+	for _, syncFlush := range []bool{false, true} {
+		broker := startBroker(t, func(c *Config) { c.Store.SyncFlush = syncFlush })
+		c := rawDial(t, broker)
+		c.exchange(1000, send)
+		require.Zero(t, testing.AllocsPerRun(1000, func() { c.exchange(1, send) }), "send, SyncFlush=%v", syncFlush)
+		require.Zero(t, testing.AllocsPerRun(1000, func() { c.exchange(1, pull) }), "pull")
+		_, err := c.nc.Write(pull)
+		require.NoError(t, err)
+		require.Greater(t, c.answers(1), 32*100, "the pulls found messages")
+	}
 }
 
 // BenchmarkDelivery delivers delayed messages of 200 bytes that are due.

@@ -47,7 +47,7 @@ type pullOp struct {
 	resp   pullHeader
 	code   int32
 	remark string
-	buf    []byte // records of the answer
+	found  store.Selection // records of the answer
 
 	topic *topics.Topic
 	group *wire.SubscriptionGroup
@@ -82,10 +82,8 @@ func (b *Broker) handlePull(r *remoting.Request) {
 }
 
 func (op *pullOp) release() {
-	if cap(op.buf) > 1<<20 {
-		op.buf = nil
-	}
-	*op = pullOp{b: op.b, buf: op.buf[:0], mem: op.mem[:0]}
+	op.found.Release()
+	*op = pullOp{b: op.b, found: op.found, mem: op.mem[:0]}
 	op.b.pulls.Put(op)
 }
 
@@ -111,7 +109,7 @@ func (op *pullOp) AppendResponse(dst []byte, h wire.Head) []byte {
 	case wire.RespNoPermission:
 		e.Int("forbiddenType", int64(op.resp.ForbiddenType))
 	}
-	return e.Finish(op.buf)
+	return e.FinishFunc(op.found.Size(), op.found.AppendTo)
 }
 
 // ResponseCode implements remoting.Responder.
@@ -168,7 +166,7 @@ func (op *pullOp) check() bool {
 // read reads the records from the store and sets the answer.
 func (op *pullOp) read(conn *remoting.Conn, held bool) {
 	b, req := op.b, &op.req
-	op.buf = op.buf[:0]
+	op.found.Release()
 	op.resp = pullHeader{topicSysFlag: op.topic.SysFlag, groupSysFlag: op.group.SysFlag}
 	if off, reset := b.offsets.BeginPull(&offsets.Pull{
 		Group: req.Group, Topic: req.Topic, QueueID: req.QueueID, Offset: req.Offset, Conn: conn, Held: held,
@@ -179,9 +177,8 @@ func (op *pullOp) read(conn *remoting.Conn, held bool) {
 		op.resp.MaxOffset = b.store.MaxOffset(op.topic.Name, req.QueueID)
 		return
 	}
-	var res store.GetResult
 	timing := b.stats.GetLatency.Begin(b.cfg.Liveness)
-	op.buf, res = b.store.Get(op.buf, store.GetRequest{
+	res := b.store.Select(&op.found, store.GetRequest{
 		Topic: req.Topic, QueueID: req.QueueID, Offset: req.Offset, MaxMsgs: req.MaxMsgs, Filter: &op.want,
 	})
 	b.stats.GetLatency.End(b.cfg.Liveness, timing)
@@ -197,7 +194,7 @@ func (op *pullOp) read(conn *remoting.Conn, held bool) {
 		op.keepOffset(&res)
 	}
 	if op.code == wire.RespSuccess {
-		b.countGot(op.topic, op.group.Name, int64(res.Count), int64(len(op.buf)))
+		b.countGot(op.topic, op.group.Name, int64(res.Count), int64(op.found.Size()))
 	} else {
 		b.stats.Missed.Add(b.clock.Now().UnixMilli(), 1, 0)
 	}

@@ -16,12 +16,22 @@ const maxGetBytes = 128 << 20
 // ones, and allocates nothing except for dst and a filter. Limits and offsets are
 // those of Apache's DefaultMessageStore.
 func (s *Store) Get(dst []byte, req GetRequest) ([]byte, GetResult) {
+	var rec *wire.Record
+	if req.Filter != nil {
+		rec = new(wire.Record)
+	}
+	res := s.read(&req, rec, func(_ *mfile.File, b []byte) { dst = append(dst, b...) })
+	return dst, res
+}
+
+// read passes each requested record to found, with its file. It decodes into rec for the filter.
+func (s *Store) read(req *GetRequest, rec *wire.Record, found func(*mfile.File, []byte)) GetResult {
 	if s.closed.Load() {
-		return dst, GetResult{Status: Unavailable, NextOffset: req.Offset}
+		return GetResult{Status: Unavailable, NextOffset: req.Offset}
 	}
 	q := s.queues.findBytes(req.Topic, req.QueueID)
 	if q == nil {
-		return dst, GetResult{Status: NoMessageInQueue} // Apache creates the queue
+		return GetResult{Status: NoMessageInQueue} // Apache creates the queue
 	}
 	// Load the maximum first. The first unit of a queue may have an offset above 0, and
 	// then the minimum is set before the maximum.
@@ -44,28 +54,27 @@ func (s *Store) Get(dst []byte, req GetRequest) ([]byte, GetResult) {
 			res.Status, res.NextOffset = OffsetFoundNull, (off/q.cq.FileUnits()+1)*q.cq.FileUnits()
 			break
 		}
-		return s.readUnits(dst, &req, v, res)
+		return s.readUnits(req, v, res, rec, found)
 	}
-	return dst, res
+	return res
 }
 
-// readUnits returns the records of a view of one consume queue file, which starts
+// readUnits is read for a view of one consume queue file, which starts
 // at the requested unit.
-func (s *Store) readUnits(dst []byte, req *GetRequest, v cq.View, res GetResult) ([]byte, GetResult) {
+func (s *Store) readUnits(req *GetRequest, v cq.View, res GetResult, rec *wire.Record, found func(*mfile.File, []byte)) GetResult {
 	var (
 		log     = logReader{log: s.log}
 		end     = s.log.visible.Load()
-		begin   = len(dst)
 		skipTo  = int64(math.MinInt64) // records before this log position are gone
 		examine = max(s.cfg.FilterBytes/cq.UnitSize, int(req.MaxMsgs))
 		last    int64 // log position of the last examined unit
-		rec     *wire.Record
+		size    int   // of the records found
 	)
 	defer log.release()
 	res.Status, res.NextOffset = NoMatchedMessage, req.Offset
 	for i := 0; i < v.Len() && i < examine; i++ {
 		u := v.At(i)
-		if s.reachedLimit(&res, req, u, len(dst)-begin, end) {
+		if s.reachedLimit(&res, req, u, size, end) {
 			break
 		}
 		last = u.Phy
@@ -89,9 +98,6 @@ func (s *Store) readUnits(dst []byte, req *GetRequest, v cq.View, res GetResult)
 		}
 		skipTo = math.MinInt64
 		if req.Filter != nil {
-			if rec == nil {
-				rec = new(wire.Record)
-			}
 			if _, err := wire.DecodeRecord(b, rec); err != nil || !req.Filter.MatchRecord(rec) {
 				if res.Count == 0 {
 					res.Status = NoMatchedMessage
@@ -99,12 +105,13 @@ func (s *Store) readUnits(dst []byte, req *GetRequest, v cq.View, res GetResult)
 				continue
 			}
 		}
-		dst = append(dst, b...)
+		found(log.f, b)
+		size += len(b)
 		res.Status = Found
 		res.Count++
 	}
 	res.SuggestSlave = end-last > s.cfg.MemoryBytes
-	return dst, res
+	return res
 }
 
 // reachedLimit reports whether a Get that already has n bytes ends before unit u.
