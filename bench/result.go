@@ -23,14 +23,14 @@ func newResult(s settings, name, other string) (result, error) {
 	}, err
 }
 
-func (r result) markdown() string {
+func (r *result) markdown() string {
 	return fmt.Sprintf("* Command: `%s`, on %s at commit %s\n* Machine: %s\n* Other: %s\n* Medians of %s\n\n%s",
 		r.Command, r.Date, r.Commit, r.Machine, r.Other, r.Method, r.Table)
 }
 
 // finish prints the closing table and saves the result. A partial or profiled run does not replace
 // a complete one.
-func (r result) finish(s settings) error {
+func (r *result) finish(s settings) error {
 	if len(r.Reports) == 0 {
 		return fmt.Errorf("no workload matches -only %q", s.only)
 	}
