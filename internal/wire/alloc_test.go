@@ -214,3 +214,19 @@ func BenchmarkRecord(b *testing.B) {
 		}
 	})
 }
+
+func TestCloneHasNoSpareRoom(t *testing.T) {
+	f := new(Frame)
+	require.NoError(t, f.Decode(pulled(Binary, 0)))
+	require.Equal(t, 3.0, testing.AllocsPerRun(100, func() { f = f.Clone() }), "frame, fields, bytes")
+	require.Equal(t, f.NumFields(), cap(f.fields))
+}
+
+func BenchmarkClone(b *testing.B) {
+	var f Frame
+	require.NoError(b, f.Decode(pulled(Binary, 0)))
+	b.ReportAllocs()
+	for b.Loop() {
+		f.Clone()
+	}
+}

@@ -79,6 +79,9 @@ func FrameSize(head []byte, limit int) (int, error) {
 // large as an encoded one. Real headers have a few dozen at most.
 const maxFields = 256
 
+// usualFields is how many extension fields a reused Frame decodes without allocating.
+const usualFields = 24
+
 // Field is one extension field of a header.
 type Field struct{ Key, Value []byte }
 
@@ -94,8 +97,7 @@ type Frame struct {
 	Remark   []byte // error text of a response
 	Body     []byte
 
-	fields []Field
-	room   [24]Field // the usual headers need no allocation
+	fields []Field // Decode reuses its memory
 }
 
 // IsResponse reports whether the frame is a response. Check this before using Opaque: both
@@ -164,9 +166,9 @@ func (f *Frame) Clone() *Frame {
 		return mem[len(mem)-len(b) : len(mem) : len(mem)]
 	}
 	c.Remark, c.Body = keep(f.Remark), keep(f.Body)
-	c.fields = c.room[:0]
-	for _, x := range f.fields {
-		c.fields = append(c.fields, Field{keep(x.Key), keep(x.Value)})
+	c.fields = make([]Field, len(f.fields))
+	for i, x := range f.fields {
+		c.fields[i] = Field{keep(x.Key), keep(x.Value)}
 	}
 	return c
 }
@@ -188,7 +190,10 @@ func (f *Frame) Decode(b []byte) error {
 	h := int(binary.BigEndian.Uint32(b[4:]) & 0xFFFFFF)
 	f.Code, f.Version, f.Opaque, f.Flag, f.Language = 0, 0, 0, 0, LanguageOther
 	f.Encoding = Encoding(b[4])
-	f.Remark, f.fields = nil, f.room[:0]
+	if cap(f.fields) != usualFields { // the first frame, or one after an unusually large header
+		f.fields = make([]Field, usualFields)
+	}
+	f.Remark, f.fields = nil, f.fields[:0]
 	f.Body = b[FrameHead+h:]
 	if f.Encoding == Binary {
 		return f.decodeBinary(b[FrameHead : FrameHead+h])
