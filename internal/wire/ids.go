@@ -15,10 +15,24 @@ var ErrID = errors.New("malformed message id")
 
 // appendHex appends b as upper-case hex digits.
 func appendHex(dst, b []byte) []byte {
+	for ; len(b) >= 4; b = b[4:] {
+		dst = binary.BigEndian.AppendUint64(dst, hexDigits(binary.BigEndian.Uint32(b)))
+	}
 	for _, c := range b {
 		dst = append(dst, upperHex[c>>4], upperHex[c&15])
 	}
 	return dst
+}
+
+// hexDigits returns the eight digits of v, one in each byte.
+func hexDigits(v uint32) uint64 {
+	const each = 0x0101010101010101
+	x := uint64(v)
+	x = (x | x<<16) & 0x0000FFFF0000FFFF
+	x = (x | x<<8) & 0x00FF00FF00FF00FF
+	x = (x | x<<4) & 0x0F0F0F0F0F0F0F0F
+	letters := (x + 6*each) >> 4 & each // 1 where a digit is above 9
+	return x + '0'*each + ('A'-'9'-1)*letters
 }
 
 // AppendOffsetMsgID appends the id that a broker gives a message: store host and
