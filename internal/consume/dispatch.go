@@ -106,6 +106,7 @@ type dispatcher struct {
 	mu      sync.Mutex // guards all below
 	limit   int
 	active  int
+	waking  bool // a worker was started and has not looked for work yet
 	waiting bool // the rate allows no call now, and a timer is set
 	closed  bool // its subscription was removed
 	lanes   map[*queue]*lane
@@ -172,11 +173,19 @@ func (d *dispatcher) push(w *work) bool {
 // reserveWorkerLocked accounts for a worker that is to take a lane which is in line. The caller must
 // start it.
 func (d *dispatcher) reserveWorkerLocked(l *lane) bool {
-	ok := l.ready && d.active < d.limit && !d.blockedLocked()
-	if ok {
-		d.active++
+	return l.ready && !d.blockedLocked() && d.addWorkerLocked()
+}
+
+// addWorkerLocked accounts for another worker, unless the limit is reached or one is on its way.
+// That one starts the next if it leaves work behind. So slow handlers get all workers, and quick
+// ones do not wake workers that would find nothing to do.
+func (d *dispatcher) addWorkerLocked() bool {
+	if d.waking || d.active >= d.limit {
+		return false
 	}
-	return ok
+	d.waking = true
+	d.active++
+	return true
 }
 
 // detach drops the work of a queue.
@@ -227,7 +236,7 @@ func (d *dispatcher) claim(me *worker) (at *worker, more bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if me == nil {
-		me = d.newWorkerLocked()
+		me, d.waking = d.newWorkerLocked(), false
 	}
 	d.leaveLaneLocked(me)
 	for d.ready.Len() > 0 && d.active <= d.limit && !d.blockedLocked() {
@@ -241,11 +250,8 @@ func (d *dispatcher) claim(me *worker) (at *worker, more bool) {
 		me.lane, me.work = l, w
 		l.workers = append(l.workers, me)
 		d.offerLocked(l)
-		more = d.active < d.limit && (others || l.ready && (w.left() > int(d.batch.Load()) || l.items.Len() > 1))
-		if more {
-			d.active++
-		}
-		return me, more
+		more = others || l.ready && (w.left() > int(d.batch.Load()) || l.items.Len() > 1)
+		return me, more && d.addWorkerLocked()
 	}
 	d.active--
 	d.surplus.Store(d.active > d.limit)
@@ -285,6 +291,7 @@ func (d *dispatcher) startWorker() {
 	}
 	d.mu.Lock()
 	d.active--
+	d.waking = false
 	d.mu.Unlock()
 }
 

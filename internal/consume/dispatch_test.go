@@ -60,6 +60,20 @@ func TestOneQueueLeavesRoomForOthers(t *testing.T) {
 	}
 }
 
+func TestWorkersWakeOneAtATime(t *testing.T) {
+	d := testDispatcher(20, &parallel{})
+	for i := range 3 {
+		q := newTestQueue()
+		enqueue(d, q, 1)
+		require.Equal(t, i == 0, d.reserveWorkerLocked(d.lanes[q]), "page %d", i)
+	}
+	for i := range 3 { // no handler returns, so each message needs a worker
+		w, more := d.claim(nil)
+		w.work.nextBatch(1)
+		require.True(t, more || i == 2, "worker %d starts the next", i)
+	}
+}
+
 func TestALoneQueueHasAll(t *testing.T) {
 	d := testDispatcher(20, &parallel{})
 	q := newTestQueue()

@@ -202,10 +202,7 @@ func (d *dispatcher) endWait() {
 // as needed.
 func (d *dispatcher) wakeWorkers() {
 	d.mu.Lock()
-	wake := d.ready.Len() > 0 && d.active < d.limit && !d.blockedLocked()
-	if wake {
-		d.active++
-	}
+	wake := d.ready.Len() > 0 && !d.blockedLocked() && d.addWorkerLocked()
 	d.mu.Unlock()
 	if wake {
 		d.startWorker()
