@@ -203,7 +203,7 @@ func TestAllocationsPerReceivedMessage(t *testing.T) {
 	require.Less(t, float64(c.mallocs)/float64(c.messages), 3.0)
 }
 
-// The limit is 1 allocation per message. On an idle machine it is about 0.26.
+// The limit is 1 allocation per message. On an idle machine it is about 0.19: six for a page.
 func TestAllocationsPerConsumedMessage(t *testing.T) {
 	c := consumeCanned(t, 1024, 30_000)
 	require.Less(t, float64(c.mallocs)/float64(c.messages), 0.5)

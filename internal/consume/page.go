@@ -14,8 +14,8 @@ import (
 )
 
 // page is the messages of one pull response that the subscription wants. The messages are views
-// into one copy of the response's body. A page needs about ten allocations, however many messages
-// it has.
+// into one copy of the response's body. Besides that copy a page needs five allocations, and two
+// more for keys. Nothing of it is reused, because handlers may keep messages.
 type page struct {
 	q     *queue
 	views []rocketmq.MessageView
@@ -80,15 +80,16 @@ func decodePage(q *queue, body []byte, at pullRange, topicOf func(string) string
 		rest = rest[size:]
 	}
 	d := decoder{
-		q: q, delta: at.delta, topicOf: topicOf, keep: keep, resume: -1,
+		q: q, delta: at.delta, resume: -1,
 		p:   &page{q: q, views: make([]rocketmq.MessageView, 0, n), meta: make([]meta, 0, n)},
 		ids: make([]byte, 0, n*view.OffsetIDLen),
 	}
+	sub := selection{topicOf, keep}
 	var r wire.Record
 	for len(body) > 0 && err == nil {
 		size, derr := wire.DecodeRecord(body, &r)
 		if derr == nil {
-			derr = d.add(&r)
+			derr = d.add(&r, sub)
 		}
 		switch {
 		case derr == nil:
@@ -106,23 +107,28 @@ func decodePage(q *queue, body []byte, at pullRange, topicOf func(string) string
 	return d.page(), d.resume, err
 }
 
-type decoder struct {
-	q       *queue
-	delta   int64
+// selection is not a part of decoder, whose contents escape to the heap. There, each function
+// would cost an allocation.
+type selection struct {
 	topicOf func(string) string
 	keep    func(tag string) bool
-	p       *page
-	ids     []byte   // arena of offset ids
-	keys    []string // arena of keys
-	resume  int64    // after the last message; -1: there was none
+}
+
+type decoder struct {
+	q      *queue
+	delta  int64
+	p      *page
+	ids    []byte   // arena of offset ids
+	keys   []string // arena of keys
+	resume int64    // after the last message; -1: there was none
 }
 
 // add adds the messages of one record, which may be an inner batch. After an error the page has
 // none of them.
-func (d *decoder) add(r *wire.Record) error {
+func (d *decoder) add(r *wire.Record, sub selection) error {
 	const batch = wire.SysInnerBatch | wire.SysNeedUnwrap
 	if r.SysFlag&batch != batch {
-		d.message(r)
+		d.message(r, sub)
 		return nil
 	}
 	it := wire.Batch(r.Body)
@@ -140,7 +146,7 @@ func (d *decoder) add(r *wire.Record) error {
 		item.Flag, item.Body, item.Properties = b.Flag, b.Body, b.Properties
 		item.QueueOffset, item.SysFlag = first+k, r.SysFlag&^batch
 		item.Size = int32(len(b.Body) + len(b.Properties))
-		d.message(&item)
+		d.message(&item, sub)
 	}
 }
 
@@ -161,8 +167,11 @@ func (d *decoder) unreadable(record []byte, at pullRange, why error) {
 	d.resume = offset + 1
 }
 
+// usualKeys limits the keys per message for which room is made in advance.
+const usualKeys = 4
+
 // message adds one message if its tag is wanted.
-func (d *decoder) message(r *wire.Record) {
+func (d *decoder) message(r *wire.Record, sub selection) {
 	p := d.p
 	d.resume = r.QueueOffset + d.delta + 1
 	p.views = append(p.views, rocketmq.MessageView{})
@@ -170,11 +179,14 @@ func (d *decoder) message(r *wire.Record) {
 	v.Topic = d.q.key.Topic
 	history := view.Message(v, r, &d.ids, &d.keys)
 	if history.RetryTopic != "" {
-		v.Topic = d.topicOf(history.RetryTopic)
+		v.Topic = sub.topicOf(history.RetryTopic)
 	}
-	if !d.keep(v.Tag) {
+	if !sub.keep(v.Tag) {
 		p.views = p.views[:len(p.views)-1]
 		return
+	}
+	if len(p.views) == 1 { // the others probably have as many keys
+		d.keys = make([]string, 0, min(len(v.Keys), usualKeys)*(cap(p.views)-1))
 	}
 	v.Queue = d.q.key
 	v.Offset = r.QueueOffset + d.delta

@@ -178,17 +178,21 @@ func TestPageBits(t *testing.T) {
 }
 
 func TestAllocationsPerPage(t *testing.T) {
-	var rs []wire.Record
-	for i := range 32 {
-		rs = append(rs, record(int64(i), strings.Repeat("x", 200), "UNIQ_KEY", "0A00000100002A9F0000000000000001", "TAGS", "a", "KEYS", "k1"))
-	}
-	body, q := encode(rs...), newTestQueue()
-	n := testing.AllocsPerRun(100, func() {
-		if p, _, err := decodePage(q, body, pullRange{}, same, all); err != nil || len(p.views) != 32 {
-			t.Fatal(err)
+	// The page, views, pointers, meta and ids; the keys of the first message, and of the others.
+	for keys, want := range map[string]float64{"": 5, "k1": 7} {
+		var rs []wire.Record
+		for i := range 32 {
+			rs = append(rs, record(int64(i), strings.Repeat("x", 200), "UNIQ_KEY", "0A00000100002A9F0000000000000001", "TAGS", "a", "KEYS", keys))
 		}
-	})
-	require.LessOrEqual(t, n, 12.0, "for 32 messages with keys")
+		body, q := encode(rs...), newTestQueue()
+		n := testing.AllocsPerRun(100, func() {
+			keep := func(tag string) bool { return tag != keys } // a closure, as in a consumer
+			if p, _, err := decodePage(q, body, pullRange{}, same, keep); err != nil || len(p.views) != 32 {
+				t.Fatal(err)
+			}
+		})
+		require.Equal(t, want, n, "keys %q", keys)
+	}
 }
 
 func FuzzDecodePage(f *testing.F) {
