@@ -155,11 +155,16 @@ func (p *pending) unanswered(now, quiet int64) (shortest int64) {
 		}
 		waited := int64(p.waited(s)) * int64(tick)
 		silent, limit := min(waited, quiet), waited+s.deadline-now
-		if silent >= minSilence && (limit <= shortCall || silent >= limit/10*3) && (shortest == 0 || silent < shortest) {
+		if suspicious(silent, limit) && (shortest == 0 || silent < shortest) {
 			shortest = silent
 		}
 	}
 	return shortest
+}
+
+// suspicious reports whether a silence is too long for a call with the given time limit.
+func suspicious(silent, limit int64) bool {
+	return silent >= minSilence && (limit <= shortCall || silent >= limit/10*3)
 }
 
 // close refuses further calls, and removes and returns the pending ones.

@@ -23,9 +23,10 @@ const shortCall = int64(5 * time.Second)
 // while a connection is watched. Otherwise it wakes a few times per idle timeout, and
 // without connections not at all.
 type sweeper struct {
-	clock clock.Clock
-	idle  time.Duration // how often all connections are checked; 0: never
-	wake  chan struct{}
+	clock  clock.Clock
+	idle   time.Duration // how often all connections are checked; 0: never
+	wake   chan struct{}
+	dozers dozers
 
 	mu      sync.Mutex // guards the fields below
 	all     map[*Conn]struct{}
@@ -47,6 +48,7 @@ type sweepState struct {
 // newSweeper starts the sweeper on g.
 func newSweeper(cfg *Config, g *run.Group) *sweeper {
 	s := &sweeper{clock: cfg.Clock, wake: make(chan struct{}, 1), all: make(map[*Conn]struct{})}
+	s.dozers.since = make(map[*Conn]int64)
 	if cfg.IdleTimeout > 0 {
 		s.idle = max(cfg.IdleTimeout/8, time.Millisecond)
 	}
@@ -116,8 +118,10 @@ func (s *sweeper) run(ctx context.Context) {
 		} else {
 			idleAt = time.Time{}
 		}
-		if watched > 0 && (d < 0 || d > tick) {
-			d = tick
+		if watched > 0 {
+			d = sooner(d, tick)
+		} else if len(s.dozers.since) > 0 {
+			d = sooner(d, max(s.dozers.until.Sub(now), 0))
 		}
 		if d >= 0 {
 			if timer == nil {
@@ -139,12 +143,21 @@ func (s *sweeper) run(ctx context.Context) {
 			continue
 		case <-fired:
 		}
+		s.dozers.rouse(s.clock.Now())
 		s.look(s.takeWatched())
 		if now := s.clock.Now(); !idleAt.IsZero() && !now.Before(idleAt) {
 			idleAt = time.Time{}
 			s.lookIdle()
 		}
 	}
+}
+
+// sooner returns the shorter of two waits. A negative d means for ever.
+func sooner(d, other time.Duration) time.Duration {
+	if d < 0 {
+		return other
+	}
+	return min(d, other)
 }
 
 func (s *sweeper) takeWatched() []*Conn {
@@ -159,16 +172,20 @@ func (s *sweeper) takeWatched() []*Conn {
 func (s *sweeper) look(conns []*Conn) {
 	kept := conns[:0]
 	for _, c := range conns {
-		c.tick(int64(s.clock.Now().Sub(c.base)))
-		if c.needsWatch() {
+		now := int64(s.clock.Now().Sub(c.base))
+		s.dozers.remove(c, now)
+		c.tick(now)
+		if c.needsWatch(now) {
 			kept = append(kept, c)
 			continue
 		}
 		c.watched.Store(false)
 		// Check again: a call that started between the two lines above did not call watch,
 		// because the connection was still watched.
-		if c.needsWatch() && c.watched.CompareAndSwap(false, true) {
+		if c.needsWatch(now) && c.watched.CompareAndSwap(false, true) {
 			kept = append(kept, c)
+		} else if c.pend.n.Load() > 0 {
+			s.dozers.since[c] = now
 		}
 	}
 	clear(conns[len(kept):])
@@ -177,8 +194,8 @@ func (s *sweeper) look(conns []*Conn) {
 	s.mu.Unlock()
 }
 
-func (c *Conn) needsWatch() bool {
-	return c.Err() == nil && (c.pend.n.Load() > 0 || c.retired.Load() || c.out.unwritten())
+func (c *Conn) needsWatch(now int64) bool {
+	return c.Err() == nil && (c.pend.n.Load() > 0 && !c.mayDoze(now) || c.retired.Load() || c.out.unwritten())
 }
 
 // tick checks for overdue calls, a write without progress, a silent peer, and a retired
