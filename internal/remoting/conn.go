@@ -75,12 +75,13 @@ type Conn struct {
 	lead leading
 
 	// Reader's.
-	poller poller
-	alone  int // single requests in a row, while no other connection had any
-	in     input
-	frame  wire.Frame
-	req    Request
-	unsent int // replies of the reader that have not been written
+	poller      poller
+	alone       int // reads in a row, while no other connection had any
+	in          input
+	frame       wire.Frame
+	req         Request
+	unsent      int // replies of the reader that have not been written
+	unsentBytes int
 
 	// Limits. Only a server enforces them; in a pool, guard and relief are nil, and memory may be.
 	guard   *Guard

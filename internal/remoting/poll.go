@@ -22,8 +22,10 @@ const (
 	maxMisses  = freeMisses + 8
 	// yieldEvery lets other goroutines of the processor run, although this one never parks.
 	yieldEvery = 128
-	// aloneAfter is after how many requests in a row a connection counts as the only busy one of its server.
+	// aloneAfter is after how many reads in a row a connection counts as the only busy one of its server.
 	aloneAfter = 16
+	// smallReplies is about 16 responses to sends. A client that gets more has work for all its cores.
+	smallReplies = 4 << 10
 )
 
 // poller reads from a connection. It belongs to whoever has the right to read.
@@ -107,14 +109,14 @@ func (p *poller) poll(fd uintptr) (done bool) {
 	return true
 }
 
-// expectRequest is called when a server has handled all input. It polls for a client that sends one request
-// at a time, unless other clients need the CPU.
+// expectRequest is called when a server has handled all input. It polls for a client that only waits for a
+// few responses, unless other clients need the CPU.
 func (c *Conn) expectRequest() {
 	if latest := &c.guard.latest; latest.Load() != c.memory {
 		latest.Store(c.memory)
 		c.alone = 0
 	}
-	if c.alone = min(c.alone+1, aloneAfter); c.unsent != 1 {
+	if c.alone = min(c.alone+1, aloneAfter); c.unsent == 0 || c.unsentBytes > smallReplies {
 		c.alone = 0
 	}
 	if c.alone == aloneAfter {

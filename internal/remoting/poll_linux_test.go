@@ -52,7 +52,8 @@ func TestServerPollsForSingleClient(t *testing.T) {
 	g := NewGuard(Limits{})
 	a, b := &Conn{guard: g, memory: new(account)}, &Conn{guard: g, memory: new(account)}
 	armed := func(c *Conn, replies, reads int) int {
-		c.unsent, c.poller.skips = replies, reads // arm counts them down
+		c.unsent, c.unsentBytes = replies, 200*replies
+		c.poller.skips = reads // arm counts them down
 		for range reads {
 			c.expectRequest()
 		}
@@ -60,6 +61,6 @@ func TestServerPollsForSingleClient(t *testing.T) {
 	}
 	require.Equal(t, 5, armed(a, 1, aloneAfter+4))
 	require.Zero(t, armed(b, 1, 1)+armed(a, 1, aloneAfter-1), "another connection is busy")
-	require.Zero(t, armed(a, 2, 100), "the client does not wait for responses")
+	require.Zero(t, armed(a, 30, 100), "the client is busy")
 	require.Zero(t, armed(a, 0, 100), "the responses come later")
 }

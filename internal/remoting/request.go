@@ -134,7 +134,7 @@ func (p Replier) reply(a Responder, late bool) {
 		c.backlog.Store(true)
 	}
 	if !late && queued < eagerReplies {
-		c.unsent++
+		c.unsent, c.unsentBytes = c.unsent+1, queued
 		return
 	}
 	if c.out.claim() {
