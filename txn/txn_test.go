@@ -1,7 +1,6 @@
 package txn_test
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -379,9 +378,7 @@ func TestHalfMessageIsNotDurable(t *testing.T) {
 	p := newProducer(t, cluster.Client(t), neverCalled(t))
 	cluster.On(testbroker.SendMessage).AfterApply().Times(1).Corrupt(func(b []byte) []byte {
 		// reply FLUSH_DISK_TIMEOUT, with all fields of the response
-		b = bytes.Replace(b, []byte(`"code":0`), []byte(`"code":10`), 1)
-		binary.BigEndian.PutUint32(b, uint32(len(b)-4))
-		binary.BigEndian.PutUint32(b[4:], uint32(len(b)-8))
+		binary.BigEndian.PutUint16(b[8:], 10)
 		return b
 	})
 	res, err := p.Send(t.Context(), order("a"), func(context.Context, txn.Tx) (txn.State, error) {
