@@ -207,7 +207,7 @@ func (q *queue) offsetAddress() string {
 }
 
 func (o brokerOffsets) commit(ctx context.Context, qs []*queue) {
-	down := map[string]bool{}
+	down, conns := map[string]bool{}, map[string]*remoting.Conn{}
 	now := time.Now()
 	for _, q := range qs {
 		addr := q.offsetAddress()
@@ -215,9 +215,14 @@ func (o brokerOffsets) commit(ctx context.Context, qs []*queue) {
 		if x == nil || down[addr] {
 			continue
 		}
-		dial, cancel := context.WithTimeout(ctx, requestTimeout)
-		conn, err := o.c.dial(dial, addr)
-		cancel()
+		var err error
+		conn := conns[addr]
+		if conn == nil || conn.Err() != nil {
+			dial, cancel := context.WithTimeout(ctx, requestTimeout)
+			conn, err = o.c.dial(dial, addr)
+			cancel()
+			conns[addr] = conn
+		}
 		needed := false
 		if err == nil {
 			needed, err = o.follow(ctx, x)
