@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -19,6 +20,7 @@ var testQueue = rocketmq.Queue{Topic: "T", Broker: "b", ID: 3}
 
 func newTestQueue() *queue {
 	c := &core{commitKick: make(chan struct{}, 1), delivery: noDelivery{}}
+	c.cfg.Runtime = new(client.Runtime)
 	c.offsets = brokerOffsets{c, commitAgain}
 	q := &queue{c: c, state: doneState{}, key: testQueue, topic: &topic{name: "T"}, began: -1, committed: -1, idle: make(chan struct{})}
 	q.topic.limits.setCache(Settings{CacheMessages: 1000, CacheBytes: 1 << 20})
