@@ -3,13 +3,19 @@
 # measured with the benchmark of the working tree, so that their loads are the same.
 set -euo pipefail
 
+resolve() {
+	git rev-parse --quiet --short --verify "$1^{commit}" && return
+	echo "bench/compare.sh: $1 is not a commit, branch or tag" >&2
+	return 2
+}
+
 if [ $# -lt 2 ]; then
 	echo "usage: bench/compare.sh OLD NEW [flags of mqbench]" >&2
 	exit 2
 fi
 cd "$(dirname "$0")/.."
-old=$(git rev-parse --short --verify "$1^{commit}")
-new=$(git rev-parse --short --verify "$2^{commit}")
+old=$(resolve "$1")
+new=$(resolve "$2")
 shift 2
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT

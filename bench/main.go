@@ -109,7 +109,7 @@ func benchMain() (err error) {
 	flag.DurationVar(&s.idle, "idle", 3*time.Second, "with -apache: time after the first message when idle memory is measured")
 	flag.Parse()
 	s.on = strings.Split(*on, ",")
-	if err := s.check(); err != nil {
+	if err := s.check(flag.Args()); err != nil {
 		return err
 	}
 	run := suite
@@ -140,11 +140,25 @@ func benchMain() (err error) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return run(ctx, s)
+	return reason(ctx, run(ctx, s))
 }
 
-// check rejects settings that no benchmark can run with.
-func (s settings) check() error {
+// reason returns why a run failed. A signal kills the child processes, which would look like a crash.
+func reason(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// check rejects settings that no benchmark can run with, and args that are left after the flags.
+func (s settings) check(args []string) error {
+	if len(args) > 0 {
+		return fmt.Errorf("unexpected argument %q; select workloads with -only NAME,NAME", args[0])
+	}
+	if s.window <= 0 || s.idleWindow <= 0 {
+		return errors.New("-window and -idlewindow must be positive")
+	}
 	if s.rmqbroker == "" && !slices.Equal(s.on, []string{onNull}) {
 		return errors.New("-rmqbroker PATH is required; build it with: go build -o bin/rmqbroker ./cmd/rmqbroker")
 	}
