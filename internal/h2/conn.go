@@ -103,9 +103,10 @@ func (c *conn) queued() int {
 	return len(c.out.frames)
 }
 
-// refund lets the client send n more bytes. It saves frames by waiting for a larger sum. The caller holds mu.
+// refund lets the client send n more bytes. It saves frames by waiting for a larger sum, unless unread
+// bodies leave too little of the window to reach it. The caller holds mu.
 func (c *conn) refund(n int) {
-	if c.consumed += n; c.consumed >= Window/4 {
+	if c.consumed += n; c.consumed > min(Window/4, c.receivable) {
 		c.queue(frame{frameWindowUpdate, 0, 0, number(uint32(c.consumed))})
 		c.receivable, c.consumed = c.receivable+c.consumed, 0
 	}

@@ -80,7 +80,7 @@ func (f frame) check() error {
 	case frameReset:
 		sizeOK = size == 4
 	case frameSettings:
-		sizeOK, streamOK = size%6 == 0, f.stream == 0
+		sizeOK, streamOK = size == 0 || size%6 == 0 && f.flags&flagAck == 0, f.stream == 0
 	case framePing:
 		sizeOK, streamOK = size == 8, f.stream == 0
 	case frameWindowUpdate:

@@ -10,6 +10,9 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
+// workerCost is roughly the memory of a worker's stack and of the headers of its request.
+const workerCost = 16<<10 + MaxHeader
+
 // response is the http.ResponseWriter of a worker. It collects a small response, and then queues all its
 // frames at once. Trailers need the prefix [http.TrailerPrefix].
 type response struct {
@@ -25,6 +28,7 @@ func (w *response) serve(st *stream) {
 	c := st.c
 	returned := w.callHandler()
 	c.mu.Lock()
+	st.cost = workerCost + cap(w.pending) // the handler no longer accounts for the call
 	if !returned || w.finish() != nil {
 		st.reset(codeInternal)
 	} else if !st.complete {

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,12 +22,15 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/run"
 )
 
-type pipe struct{ net.Conn }
+type pipe struct {
+	net.Conn
+	used *atomic.Int64 // by the server
+}
 
-func (pipe) Use(int) {}
+func (p pipe) Use(n int) { p.used.Add(int64(n)) }
 
 // dial returns a connection to a new server. The path of a request selects the handler.
-func dial(t *testing.T) net.Conn {
+func dial(t *testing.T) pipe {
 	tasks := run.NewGroup(context.Background())
 	t.Cleanup(tasks.Stop)
 	handler := func(w http.ResponseWriter, r *http.Request) {
@@ -43,8 +47,9 @@ func dial(t *testing.T) net.Conn {
 		}
 	}
 	client, server := net.Pipe()
-	NewServer(tasks, http.HandlerFunc(handler), slog.New(slog.DiscardHandler), "Wanted").Serve(t.Context(), pipe{server})
-	return client
+	used := new(atomic.Int64)
+	NewServer(tasks, http.HandlerFunc(handler), slog.New(slog.DiscardHandler), "Wanted").Serve(t.Context(), pipe{server, used})
+	return pipe{client, used}
 }
 
 func newTransport(t *testing.T) *http.Transport {
@@ -97,6 +102,32 @@ func TestUnreadBodiesReturnTheirWindow(t *testing.T) {
 	})
 }
 
+func TestUnreadBodyLeavesTheRestOfTheWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr, start := newTransport(t), time.Now()
+		go func() { _ = post(t.Context(), tr, "/hang", Window-maxFrame) }()
+		synctest.Wait()
+		require.NoError(t, post(t.Context(), tr, "/", Window))
+		require.Zero(t, time.Since(start))
+	})
+}
+
+func TestBlockedResponsesAreCharged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := dial(t)
+		go func() { _, _ = io.Copy(io.Discard, c) }()
+		usedAfter := func(frames ...[]byte) int64 {
+			_, _ = c.Write(slices.Concat(frames...))
+			synctest.Wait()
+			return c.used.Load()
+		}
+		idle := usedAfter([]byte(preface), raw(frameSettings, 0, 0, appendSetting(nil, settingInitialWindow, 0)...))
+		blocked := usedAfter(raw(frameHeaders, flagEndHeaders, 1, fields("/")...), raw(frameData, flagEndStream, 1, make([]byte, maxFrame)...))
+		require.Greater(t, blocked, idle+maxFrame)
+		require.Equal(t, idle, usedAfter(raw(frameWindowUpdate, 0, 1, number(maxFrame)...)))
+	})
+}
+
 func raw(kind, flags byte, stream uint32, payload ...byte) []byte {
 	return frame{kind, flags, stream, payload}.appendTo(nil)
 }
@@ -126,6 +157,7 @@ func violations() map[string][][]byte {
 	return map[string][][]byte{
 		"frame is too large":          {raw(frameData, 0, 1, make([]byte, maxFrame+1)...)},
 		"wrong size":                  {raw(frameWindowUpdate, 0, 0, 1)},
+		"has the wrong size":          {raw(frameSettings, flagAck, 0, make([]byte, 6)...)},
 		"not allowed on its stream":   {raw(frameHeaders, 0, 2)},
 		"shorter than its padding":    {hang, raw(frameData, flagPadded, 1, 2, 0)},
 		"before its headers":          {raw(frameData, 0, 1)},

@@ -24,6 +24,7 @@ type stream struct {
 	ended    bool  // nothing more is read or written
 	consumed int   // what can be added to the client's window
 	credit   int64 // our window, relative to conn.streamWindow
+	cost     int   // memory that is charged to the socket during a wait
 
 	readDeadline, writeDeadline time.Time
 }
@@ -64,9 +65,13 @@ func (*stream) Close() error { return nil }
 
 // wait releases the lock until e is signaled. Only calls that have to wait pay for a timer.
 func (st *stream) wait(e *event, deadline time.Time) error {
-	signaled, ctx := e.next(), st.request.Context()
+	signaled, ctx, cost := e.next(), st.request.Context(), st.cost
 	st.c.unlock()
 	defer st.c.mu.Lock()
+	if cost > 0 {
+		st.c.socket.Use(cost)
+		defer st.c.socket.Use(-cost)
+	}
 	var late <-chan time.Time
 	if !deadline.IsZero() {
 		late = time.After(time.Until(deadline))
