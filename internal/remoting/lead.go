@@ -11,7 +11,7 @@ import (
 // than the whole exchange. So while calls follow each other quickly and never overlap, the reader rests
 // and each caller reads its own response. We say that it leads.
 //
-// Anything else wakes the reader: a second call, a request of the peer, or a restTick without input. A
+// Anything else wakes the reader: a second call, a request of the peer, or a restTick without a call. A
 // caller that is still waiting then does so in the usual way, so leading knows nothing of contexts and
 // deadlines. It delays a cancellation or a request of the peer by two restTicks at most.
 const (
@@ -33,6 +33,7 @@ const (
 type leading struct {
 	role   atomic.Int32
 	wanted atomic.Bool   // the latest call had the mode Lead
+	turns  atomic.Uint32 // how often a caller has begun to read
 	resume chan struct{} // wakes the reader; nil if callers cannot lead
 
 	streak int // responses to single calls in a row
@@ -62,8 +63,8 @@ func (c *Conn) mayRest() bool {
 
 // rest lets callers read. When it returns, the reader has that right again.
 func (c *Conn) rest() {
-	l, seen := &c.lead, c.received.Load()
-	l.role.Store(callerReads)
+	l, seen := &c.lead, c.lead.turns.Load()
+	l.role.Store(callerReads) // leave like a caller, because a call may just have begun
 	c.vacate()
 	tick := time.NewTimer(restTick)
 	defer tick.Stop()
@@ -73,7 +74,7 @@ func (c *Conn) rest() {
 			return
 		case <-tick.C:
 		}
-		now := c.received.Load()
+		now := l.turns.Load()
 		if now == seen && c.recall() {
 			return
 		}
@@ -112,6 +113,7 @@ func (c *Conn) expectResponse(m Mode) {
 
 // readOwn handles one frame, which is usually the caller's response.
 func (c *Conn) readOwn() bool {
+	c.lead.turns.Add(1)
 	c.poller.arm(parkCost)
 	err := c.readFrame()
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) { // a deadline is a recall; a partial frame stays in the buffer
@@ -121,6 +123,7 @@ func (c *Conn) readOwn() bool {
 }
 
 // vacate leaves the right to read to the next caller. One that has come too early to get it needs the reader.
+// No call is missed: it counts as pending before it looks at the role, and here the order is the reverse.
 func (c *Conn) vacate() {
 	role := &c.lead.role
 	if !role.CompareAndSwap(callerReads, nobodyReads) || c.pend.n.Load() > 0 && role.CompareAndSwap(nobodyReads, callerReads) {
@@ -128,6 +131,7 @@ func (c *Conn) vacate() {
 	}
 }
 
+// wakeReader ends a rest. It cannot block, because only the holder of the right to read calls it.
 func (c *Conn) wakeReader() {
 	c.lead.role.Store(readerReads)
 	c.lead.resume <- struct{}{}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -132,6 +133,29 @@ func TestRecallKeepsPartialFrame(t *testing.T) {
 	within(t, x.done, "the response")
 	require.NoError(t, x.err)
 	require.Equal(t, "split", string(x.frame.Body))
+}
+
+func TestTricklingResponseDoesNotHoldItsCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nc, peer := net.Pipe()
+		c := &Conn{cfg: new(Config), nc: nc, poller: poller{nc: nc}, in: input{max: firstBuffer}}
+		c.lead.resume = make(chan struct{}, 1)
+		tasks := run.NewGroup(t.Context())
+		defer tasks.Stop()
+		defer nc.Close()
+		tasks.Go(func(context.Context) { c.rest() })
+		tasks.Go(func(context.Context) {
+			for _, b := range (&wire.Command{}).Append(nil, wire.Head{Flag: wire.FlagResponse}) {
+				time.Sleep(restTick / 3)
+				_, _ = peer.Write([]byte{b})
+			}
+		})
+		synctest.Wait()
+		start := time.Now()
+		c.pend.add(&named{}, noDeadline)
+		c.expectResponse(Lead)
+		require.Equal(t, 2*restTick, time.Since(start))
+	})
 }
 
 // Reads that find nothing are not counted, because their number depends on timing.
