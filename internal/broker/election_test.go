@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -92,6 +93,7 @@ func TestElectedRestartHidesWhatIsNotCommitted(t *testing.T) {
 			old.client().call(wire.ReqSendMessageV2, sendHeader("T", 0), []byte("not committed"))
 			stop(old)
 			old.boot()
+			synctest.Wait() // the consume queues follow the commit position
 			require.Greater(t, old.status().Stored, old.status().Committed)
 			require.Equal(t, []string{"a"}, old.messages("T"))
 
