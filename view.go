@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // MessageView is a received message. It must not be modified, because several handlers
@@ -38,6 +40,11 @@ func (m *MessageView) Message() *Message {
 		Properties:  m.Properties.User(),
 	}
 }
+
+// DecodeFailure returns why consumer.Typed has made the message a dead letter, or "". Other clients find it
+// in the property DECODE_FAILURE. It is only in the consumer's log if the broker refused a copy of the
+// message, for example because of its size.
+func (m *MessageView) DecodeFailure() string { return m.Properties.Get(wire.PropDecodeFailure) }
 
 // LogValue implements [slog.LogValuer]. It returns what identifies the message, but
 // never its body.

@@ -204,6 +204,7 @@ var notCopied = []string{
 	wire.PropRealQueueID, wire.PropWait, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion, wire.PropTraceOn,
 	wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs, wire.PropTimerEnqueueMs,
 	wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel, wire.PropRetryTopic,
+	wire.PropDecodeFailure,
 }
 
 // send copies a dead letter to the retry topic on the same broker.

@@ -36,9 +36,12 @@ func withCause(text, sep string, cause error) string {
 // DeadLetter returns an error with which a [Handler] sends the message to the group's
 // dead-letter topic, %DLQ%group, without further retries. A nil err is still a failure.
 // A message that was read from a dead-letter topic stays there and is skipped.
-func DeadLetter(err error) error { return &deadLetter{err} }
+func DeadLetter(err error) error { return &deadLetter{err: err} }
 
-type deadLetter struct{ err error }
+type deadLetter struct {
+	err    error
+	reason string // see consume.Outcome
+}
 
 func (e *deadLetter) Error() string { return withCause("dead letter", ": ", e.err) }
 func (e *deadLetter) Unwrap() error { return e.err }
@@ -145,7 +148,7 @@ func classifyOne(err error) consume.Outcome {
 	}
 	var dead *deadLetter
 	if errors.As(err, &dead) {
-		return consume.Outcome{Err: err, DelayLevel: -1}
+		return consume.Outcome{Err: err, DelayLevel: -1, DecodeFailure: dead.reason}
 	}
 	var after *retryAfter
 	if errors.As(err, &after) {

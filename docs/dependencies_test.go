@@ -52,7 +52,8 @@ var (
 )
 
 // TestDependenciesOfUsers makes a module that imports every public package and
-// looks at what it depends on after "go mod tidy".
+// looks at what it depends on after "go mod tidy". The lists are complete, so they also keep
+// out the libraries of the modules in contrib.
 func TestDependenciesOfUsers(t *testing.T) {
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
@@ -119,7 +120,7 @@ func TestClientsDoNotLinkTheBroker(t *testing.T) {
 	}
 	out, err := exec.Command("go", args...).Output()
 	require.NoError(t, err)
-	require.NotRegexp(t, "raft|(?m:^golang.org/x/net)|connectrpc|internal/proxy|internal/gateway|protobuf|mmap-go|yaml|urfave", string(out))
+	require.NotRegexp(t, "raft|(?m:^golang.org/x/net)|connectrpc|internal/proxy|internal/gateway|protobuf|mmap-go|yaml|urfave|opentelemetry|prometheus|watermill|cloudevents", string(out))
 }
 
 // TestNestedModules type-checks the modules below this one that are built on it,

@@ -170,3 +170,25 @@ func TestReadingDeadLetters(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, cluster.WaitConsumed(ctx, "billing-audit", "%DLQ%billing", 1))
 }
+
+func TestTypedMessages(t *testing.T) {
+	type Order struct {
+		ID    string
+		Cents int
+	}
+	cluster := testbroker.New(t, testbroker.Topic("orders", 1))
+	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
+	_, err := p.SendValue(ctx, &rocketmq.Message{Topic: "orders"}, Order{ID: "1001", Cents: 4200})
+	require.NoError(t, err)
+
+	charged := map[string]int{}
+	charge := func(_ context.Context, id string, cents int) error {
+		charged[id] += cents
+		return nil
+	}
+	handler := consumer.Typed(func(ctx context.Context, o *Order, m *rocketmq.MessageView) error {
+		return charge(ctx, o.ID, o.Cents)
+	})
+	require.NoError(t, handler.Handle(ctx, cluster.Messages("orders")))
+	require.Equal(t, map[string]int{"1001": 4200}, charged)
+}

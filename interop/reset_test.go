@@ -220,4 +220,28 @@ func deadLettersAgain(t *testing.T, c *cluster) {
 		t.Errorf("%d dead letters came again, want %d", len(slices.Compact(keys)), n)
 	}
 	pairing("our administration", c.name, "dead letters sent again %d of %d", len(sent), n)
+	undecodable(t, s.client, s.topic)
+}
+
+// undecodable checks that brokers store the reason of a typed handler with its dead letters.
+func undecodable(t *testing.T, client *rocketmq.Client, topic string) {
+	handler := consumer.Typed(func(context.Context, *struct{}, *rocketmq.MessageView) error { return nil })
+	p, err := consumer.NewPush(client, "typed", consumer.StartFrom(rocketmq.Earliest()), consumer.Subscribe(topic, selector.All(), handler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- p.Run(t.Context()) }()
+	defer func() {
+		closed(t, "consumer", p.Close)
+		<-ended
+	}()
+	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		for l, err := range admin.New(client).DeadLetters(t.Context(), "typed", admin.Range{}) {
+			if err == nil && l.DecodeFailure() != "" && l.Topic == topic {
+				return
+			}
+		}
+	}
+	t.Error("there is no dead letter with a reason")
 }

@@ -42,6 +42,7 @@ type config struct {
 	middleware  []Middleware
 	trace       string
 	traceSet    bool
+	marshal     func(any) ([]byte, error) // nil: JSON
 }
 
 // DefaultGroup is the producer group of a producer created without [WithGroup].

@@ -42,15 +42,20 @@ func listDeadLetters(ctx context.Context, c *call) error {
 func (c *call) printDeadLetter(l admin.DeadLetter) error {
 	type row struct {
 		messageRow
-		Resent bool `json:"resent"`
+		Resent bool   `json:"resent"`
+		Reason string `json:"reason,omitempty"`
 	}
-	switch {
-	case c.json():
-		return c.printJSON(row{newMessageRow(l.MessageView), l.Resent})
-	case l.Resent:
-		return c.printLine(l.MessageView, "resent", "topic="+l.Topic)
+	reason, labels := l.DecodeFailure(), []string{"topic=" + l.Topic}
+	if c.json() {
+		return c.printJSON(row{newMessageRow(l.MessageView), l.Resent, reason})
 	}
-	return c.printLine(l.MessageView, "topic="+l.Topic)
+	if l.Resent {
+		labels = append([]string{"resent"}, labels...)
+	}
+	if reason != "" {
+		labels = append(labels, "("+reason+")")
+	}
+	return c.printLine(l.MessageView, labels...)
 }
 
 func resend(ctx context.Context, c *call) error {

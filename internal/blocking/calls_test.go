@@ -271,6 +271,10 @@ var calls = map[string]func(e *env) call{
 			return err
 		}}
 	},
+	"producer.Producer.SendValue": func(e *env) call {
+		p := e.producer()
+		return call{close: p.Close, do: func(ctx context.Context) error { return errOf(p.SendValue(ctx, &rocketmq.Message{Topic: "T"}, 1)) }}
+	},
 	"producer.Producer.SendBatch": func(e *env) call {
 		p := e.producer()
 		return call{close: p.Close, do: func(ctx context.Context) error {

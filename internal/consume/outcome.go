@@ -35,6 +35,8 @@ type Outcome struct {
 	Err        error         // why it failed
 	DelayLevel int32         // until the broker delivers it again; 0: by attempt, below 0: the dead-letter topic
 	Delay      time.Duration // the same for a retry in this process; 0: the default
+
+	DecodeFailure string // is stored with the dead letter
 }
 
 // retryOrDeadLetter decides what happens to a message that has failed.

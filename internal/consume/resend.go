@@ -3,8 +3,11 @@ package consume
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+	"unicode"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -27,7 +30,7 @@ var notCopied = []string{
 	wire.PropTranMsg, wire.PropRealTopic, wire.PropRealQueueID, wire.PropWait, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion,
 	wire.PropTraceOn, wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs,
 	wire.PropTimerEnqueueMs, wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel,
-	wire.PropUnclaimedTimes,
+	wire.PropUnclaimedTimes, wire.PropDecodeFailure,
 }
 
 var errNoRetryBroker = errors.New("no broker to send it to is known")
@@ -73,7 +76,12 @@ func (r *retrier) sendCopy(ctx context.Context, f failedMessage, down map[string
 			return
 		}
 	}
-	if !r.awaitMaster(f, err) {
+	switch {
+	case r.awaitMaster(f, err):
+	case f.out.DecodeFailure != "": // the copy may be too large or forbidden, and the log has the reason
+		f.out.DecodeFailure, f.copy, f.tried, f.err = "", false, 0, nil
+		r.put(f, 0)
+	default:
 		r.notStored(f, err)
 	}
 }
@@ -114,6 +122,9 @@ func (x *resend) prepare() {
 	if times > 0 {
 		p = wire.AppendProperty(p, wire.PropUnclaimedTimes, strconv.Itoa(times))
 	}
+	if text := x.f.out.DecodeFailure; text != "" {
+		p = wire.AppendProperty(p, wire.PropDecodeFailure, propertyValue(text))
+	}
 	if level > 0 {
 		p = wire.AppendProperty(p, wire.PropDelay, strconv.Itoa(int(level)))
 	} else {
@@ -133,6 +144,11 @@ func (x *resend) prepare() {
 	if x.f.meta.sysFlag&wire.SysCompressed == 0 {
 		x.h.SysFlag = 0
 	}
+}
+
+// propertyValue shortens a text and replaces its control characters, which separate properties.
+func propertyValue(text string) string {
+	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.256s", strings.ToValidUTF8(text, "?")), unicode.IsControl), " ")
 }
 
 // AppendFrame implements [remoting.Exchange].

@@ -41,10 +41,10 @@ func newFailedMessage(d *dispatcher, w *work, i int, out Outcome) failedMessage 
 	return f
 }
 
-// needsCopy reports whether the broker must not make the copy: it would count an attempt, or
-// could not decode the record either.
+// needsCopy reports whether the broker must not make the copy: it would count an attempt, could
+// not decode the record either, or would not add the reason.
 func (f *failedMessage) needsCopy() bool {
-	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0
+	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.out.DecodeFailure != ""
 }
 
 // retrier sends failed messages back to their brokers (code 36), which store a copy for the

@@ -66,6 +66,7 @@ const (
 	PropOriginGroup          = "ORIGIN_GROUP" // Apache 5.5 adds it to POP retries
 	PropCRC32                = "__CRC32#"
 	PropUnclaimedTimes       = "UNCLAIMED_TIMES" // ours: how often members that do not subscribe to its topic put a retry back
+	PropDecodeFailure        = "DECODE_FAILURE"  // ours: why a consumer could not decode a dead letter
 )
 
 // MsgTypeReply is the message type of the answer to a request.

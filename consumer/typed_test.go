@@ -1,0 +1,121 @@
+package consumer_test
+
+import (
+	"context"
+	"encoding/xml"
+	"errors"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+type invoice struct{ Cents int }
+
+type invoices struct {
+	*testbroker.Cluster
+	*producer.Producer
+	t   *testing.T
+	got chan invoice
+}
+
+func newInvoices(t *testing.T, opts ...producer.Option) *invoices {
+	c := testbroker.New(t, testbroker.Topic("invoices", 1))
+	p, err := producer.New(c.Client(t), opts...)
+	require.NoError(t, err)
+	return &invoices{c, p, t, make(chan invoice, 10)}
+}
+
+func (s *invoices) add(values ...any) {
+	m := &rocketmq.Message{Topic: "invoices", Keys: []string{"k"}}
+	for _, v := range values {
+		_, err := s.SendValue(s.t.Context(), m, v)
+		require.NoError(s.t, err)
+	}
+}
+
+func (s *invoices) handle(_ context.Context, v *invoice, _ *rocketmq.MessageView) error {
+	s.got <- *v
+	return nil
+}
+
+// consume returns the dead letters when all messages are done.
+func (s *invoices) consume(ordered bool, h consumer.Handler) []*rocketmq.MessageView {
+	sub, start := consumer.Subscribe("invoices", selector.All(), h, consumer.Batch(8)), consumer.StartFrom(rocketmq.Earliest())
+	var c testbroker.Runner
+	var err error
+	if ordered {
+		c, err = consumer.NewOrdered(s.Client(s.t), "billing", sub, start)
+	} else {
+		c, err = consumer.NewPush(s.Client(s.t), "billing", sub, start)
+	}
+	require.NoError(s.t, err)
+	s.Run(s.t, c)
+	require.NoError(s.t, s.WaitIdle(s.t.Context()))
+	return s.DeadLetters("billing")
+}
+
+func TestTyped(t *testing.T) {
+	for _, ordered := range []bool{false, true} {
+		s := newInvoices(t)
+		s.add(invoice{1}, "oops", invoice{2})
+		dead := s.consume(ordered, consumer.Typed(s.handle))
+		require.Len(t, s.got, 2)
+		require.ElementsMatch(t, []invoice{{1}, {2}}, []invoice{<-s.got, <-s.got})
+		require.Len(t, dead, 1)
+		require.Contains(t, dead[0].DecodeFailure(), "into *consumer_test.invoice: json: cannot unmarshal string")
+		original := s.Messages("invoices")[1]
+		require.Equal(t, original.ID, dead[0].ID)
+		require.Equal(t, original.Message(), dead[0].Message())
+	}
+}
+
+func TestTypedWithAnotherFormat(t *testing.T) {
+	s := newInvoices(t, producer.WithMarshal(xml.Marshal))
+	s.add(invoice{7})
+	require.Empty(t, s.consume(false, consumer.TypedWith(xml.Unmarshal, s.handle)))
+	require.Equal(t, invoice{7}, <-s.got)
+}
+
+func TestDecodeFailureIsCleanedAndNotResent(t *testing.T) {
+	s := newInvoices(t)
+	s.add(invoice{})
+	results := make(chan error, 1)
+	results <- errors.New("\x02TAGS\x01forged\x02" + strings.Repeat("\u20ac", 40_000))
+	close(results)
+	dead := s.consume(false, consumer.TypedWith(func([]byte, any) error { return <-results }, s.handle))
+	require.Empty(t, dead[0].Tag)
+	require.Contains(t, dead[0].DecodeFailure(), "forged")
+	require.True(t, utf8.ValidString(dead[0].DecodeFailure()))
+
+	_, err := admin.New(s.Client(t)).Resend(t.Context(), "billing")
+	require.NoError(t, err)
+	<-s.got
+	require.Empty(t, s.Messages("%RETRY%billing")[0].DecodeFailure())
+}
+
+func TestUndecodableMessageIsKeptIfItsCopyIsRefused(t *testing.T) {
+	s := newInvoices(t)
+	s.add("oops")
+	s.On(testbroker.SendMessage).Reply(rocketmq.CodeNoPermission, "no")
+	dead := s.consume(false, consumer.Typed(s.handle))
+	require.Len(t, dead, 1)
+	require.Empty(t, dead[0].DecodeFailure())
+}
+
+func TestSendValueRejects(t *testing.T) {
+	s := newInvoices(t)
+	for m, v := range map[*rocketmq.Message]any{nil: 1, {Topic: "invoices", Body: []byte("x")}: 1, {Topic: "invoices"}: s.got} {
+		_, err := s.SendValue(t.Context(), m, v)
+		require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
+	}
+	require.Empty(t, s.Messages("invoices"))
+}

@@ -1,0 +1,34 @@
+package producer
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/gorocketmq/rocketmq"
+)
+
+// WithMarshal sets how [Producer.SendValue] encodes values, for example with xml.Marshal. The default is
+// json.Marshal.
+func WithMarshal(marshal func(v any) ([]byte, error)) Option {
+	return func(c *config) { c.marshal = marshal }
+}
+
+// SendValue is like [Producer.Send], with v as the body: in JSON, or as set by [WithMarshal]. m must have no
+// body, and is not modified. Its counterpart is consumer.Typed.
+//
+// The error is [rocketmq.ErrInvalidMessage] if v cannot be encoded, or if its encoding is empty, like that
+// of an empty protocol buffer.
+func (p *Producer) SendValue(ctx context.Context, m *rocketmq.Message, v any, opts ...SendOption) (res rocketmq.SendResult, err error) {
+	if m == nil || len(m.Body) > 0 {
+		return res, fmt.Errorf("%w: SendValue needs a message with a topic and without a body", rocketmq.ErrInvalidMessage)
+	}
+	marshal, encoded := p.marshal, *m
+	if marshal == nil {
+		marshal = json.Marshal
+	}
+	if encoded.Body, err = marshal(v); err != nil {
+		return res, fmt.Errorf("%w: topic %q: cannot encode %T: %w", rocketmq.ErrInvalidMessage, m.Topic, v, err)
+	}
+	return p.Send(ctx, &encoded, opts...)
+}
