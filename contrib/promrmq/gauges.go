@@ -1,0 +1,76 @@
+package promrmq
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+)
+
+// Consumer is a [consumer.Push], [consumer.Ordered] or [consumer.LitePull].
+type Consumer interface {
+	Health() consumer.Health
+}
+
+// Watch reports the lag, the cache and the stuck queues of c with every scrape, until stop is
+// called. Call it once for each consumer. Consumers of the same group and topic are added up.
+func (m *Metrics) Watch(c Consumer) (stop func()) {
+	m.watched.Store(&c, nil)
+	return func() { m.watched.Delete(&c) }
+}
+
+func (m *Metrics) queues() map[key][]consumer.QueueHealth {
+	queues := map[key][]consumer.QueueHealth{}
+	for c := range m.watched.Range {
+		h := (*c.(*Consumer)).Health()
+		for _, q := range h.Queues {
+			k := key{h.Group, q.Queue.Topic}
+			queues[k] = append(queues[k], q)
+		}
+	}
+	return queues
+}
+
+type gauges struct {
+	assigned, lag, cached, cachedBytes, inFlight, stuck *prometheus.Desc
+}
+
+func newGauges() gauges {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc(prefix+name, help, append([]string{labelGroup, labelTopic}, labels...), nil)
+	}
+	return gauges{
+		assigned:    desc("assigned_queues", "Queues assigned to this process."),
+		lag:         desc("lag_messages", "Messages from the first unfinished one to the end of the queues, as of the last pull."),
+		cached:      desc("cached_messages", "Unfinished messages in memory."),
+		cachedBytes: desc("cached_bytes", "Size of the unfinished messages in memory."),
+		inFlight:    desc("inflight_messages", "Cached messages that are being handled or wait for a retry."),
+		stuck:       desc("stuck_queues", "Queues that make no progress.", "reason"),
+	}
+}
+
+func (g gauges) describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{g.assigned, g.lag, g.cached, g.cachedBytes, g.inFlight, g.stuck} {
+		ch <- d
+	}
+}
+
+func (g gauges) collect(ch chan<- prometheus.Metric, k key, queues []consumer.QueueHealth) {
+	sums, stuck := map[*prometheus.Desc]float64{}, map[rocketmq.StuckReason]float64{}
+	for _, q := range queues {
+		sums[g.assigned]++
+		sums[g.lag] += float64(q.Lag)
+		sums[g.cached] += float64(q.Cached)
+		sums[g.cachedBytes] += float64(q.CachedBytes)
+		sums[g.inFlight] += float64(q.InFlight)
+		if q.Stuck != "" {
+			stuck[q.Stuck]++
+		}
+	}
+	for d, sum := range sums {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, sum, k.group, k.topic)
+	}
+	for reason, n := range stuck {
+		ch <- prometheus.MustNewConstMetric(g.stuck, prometheus.GaugeValue, n, k.group, k.topic, string(reason))
+	}
+}
