@@ -9,7 +9,7 @@ BIN      := $(CURDIR)/bin
 
 # Modules of their own, which keep their dependencies out of the SDK's go.mod.
 # "lint" builds one more, tools.
-NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/shop internal/chaos internal/console/browser interop/goclient
+NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/jobs examples/shop internal/chaos internal/console/browser interop/goclient
 
 .DEFAULT_GOAL := help
 

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	_ "modernc.org/sqlite" // the driver "sqlite"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/producer"
+)
+
+const jobTag = "job"
+
+// A job has no row until it is done or canceled. So enqueue only writes to the broker,
+// and no crash can leave a row without its message.
+const schema = `create table if not exists ended_jobs (id text primary key, state text not null)`
+
+func openDB(ctx context.Context, dir string) (*sql.DB, error) {
+	db, err := sql.Open("sqlite", filepath.Join(dir, "jobs.db"))
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxOpenConns(1) // SQLite has one writer
+	if _, err := db.ExecContext(ctx, schema); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return db, nil
+}
+
+// job is the body of a message. Jobs with the same ID are the same job.
+type job struct {
+	ID string `json:"id"`
+	To string `json:"to"`
+}
+
+// work does a job. What it writes to tx is committed if and only if the job is done.
+type work func(ctx context.Context, tx *sql.Tx, j *job, attempt int) error
+
+type queue struct {
+	topic    string
+	producer *producer.Producer
+	db       *sql.DB
+}
+
+// enqueue stores a job in the broker. After an error it is safe to call it again.
+func (q *queue) enqueue(ctx context.Context, j job, when rocketmq.Delay) error {
+	_, err := q.producer.SendValue(ctx, &rocketmq.Message{Topic: q.topic, Tag: jobTag, Keys: []string{j.ID}, Delay: when}, j)
+	return err
+}
+
+var errTooLate = errors.New("the job is already done")
+
+// cancel prevents all further attempts of a job, or returns errTooLate. Producer.Recall would
+// need no database, but it only removes messages that wait for their time, not retries or duplicates.
+func (q *queue) cancel(ctx context.Context, id string) error {
+	if _, err := q.db.ExecContext(ctx, `insert into ended_jobs values ($1, 'canceled') on conflict do nothing`, id); err != nil {
+		return err
+	}
+	var state string
+	if err := q.db.QueryRowContext(ctx, `select state from ended_jobs where id = $1`, id).Scan(&state); err != nil {
+		return err
+	}
+	if state == "done" {
+		return fmt.Errorf("cancel %s: %w", id, errTooLate)
+	}
+	return nil
+}
+
+// run calls w unless the job is done or canceled, and reports whether it did.
+func (q *queue) run(ctx context.Context, j *job, attempt int, w work) (ran bool, err error) {
+	if j.ID == "" {
+		return false, consumer.DeadLetter(errors.New("the job has no ID"))
+	}
+	tx, err := q.db.BeginTx(ctx, nil)
+	if err != nil {
+		return false, err
+	}
+	defer tx.Rollback()
+	// The row comes first: duplicates and cancel wait for it until this attempt has ended.
+	res, err := tx.ExecContext(ctx, `insert into ended_jobs values ($1, 'done') on conflict do nothing`, j.ID)
+	if err != nil {
+		return false, err
+	}
+	if n, err := res.RowsAffected(); err != nil || n == 0 {
+		return false, err
+	}
+	if err := w(ctx, tx, j, attempt); err != nil {
+		return true, err
+	}
+	return true, tx.Commit()
+}
