@@ -1,0 +1,73 @@
+package otelrmq
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/gorocketmq/rocketmq"
+)
+
+var errPanic = errors.New("panic")
+
+// instruments are the metrics of one operation.
+type instruments struct {
+	messages metric.Int64Counter
+	duration metric.Float64Histogram
+}
+
+func newInstruments(m metric.Meter, messages, duration string) (instruments, error) {
+	c, counterErr := m.Int64Counter(messages, metric.WithUnit("{message}"))
+	h, histogramErr := m.Float64Histogram(duration, metric.WithUnit("s"),
+		metric.WithExplicitBucketBoundaries(.005, .01, .025, .05, .075, .1, .25, .5, .75, 1, 2.5, 5, 7.5, 10))
+	return instruments{c, h}, errors.Join(counterErr, histogramErr)
+}
+
+// measure calls f, an operation on n messages. It records the outcome and ends the span of
+// ctx, even if f panics.
+func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n int, f func() error) (err error) {
+	began := time.Now()
+	err = errPanic // until f returns
+	defer func() {
+		span := trace.SpanFromContext(ctx)
+		if err != nil {
+			class := attribute.String("error.type", errorType(err))
+			attrs = append(attrs, class)
+			span.SetAttributes(class)
+			span.SetStatus(codes.Error, err.Error())
+		}
+		set := metric.WithAttributes(attrs...)
+		in.messages.Add(ctx, int64(n), set)
+		in.duration.Record(ctx, time.Since(began).Seconds(), set)
+		span.End()
+	}()
+	return f()
+}
+
+// errorType returns one of a few words, which keeps the number of time series bounded.
+func errorType(err error) string {
+	for _, c := range []struct {
+		err  error
+		name string
+	}{
+		{errPanic, "panic"},
+		{context.Canceled, "canceled"},
+		{context.DeadlineExceeded, "timeout"},
+		{rocketmq.ErrTimeout, "timeout"},
+		{rocketmq.ErrInvalidMessage, "invalid_message"},
+		{rocketmq.ErrTopicNotFound, "topic_not_found"},
+		{rocketmq.ErrUnauthorized, "unauthorized"},
+		{rocketmq.ErrBusy, "busy"},
+		{rocketmq.ErrConnection, "connection"},
+	} {
+		if errors.Is(err, c.err) {
+			return c.name
+		}
+	}
+	return "_OTHER"
+}

@@ -1,0 +1,109 @@
+package otelrmq
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/producer"
+)
+
+// Producer returns middleware that records a span for each message and sends a copy of the
+// message with the context of that span in its properties.
+func (t *Telemetry) Producer() producer.Middleware { return t.sender(false) }
+
+// TxnProducer is like [Telemetry.Producer], for use with txn.WithProducer. The span covers
+// the send, not the local transaction.
+func (t *Telemetry) TxnProducer() producer.Middleware { return t.sender(true) }
+
+func (t *Telemetry) sender(transactional bool) producer.Middleware {
+	return func(next producer.SendFunc) producer.SendFunc {
+		return func(ctx context.Context, m *rocketmq.Message) (res rocketmq.SendResult, err error) {
+			if m == nil {
+				return next(ctx, m) // which rejects it
+			}
+			ctx, reports := withReports(ctx)
+			attrs := t.operationAttrs("send", "send", m.Topic)
+			spanCtx, span := t.tracer.Start(ctx, "send "+m.Topic, trace.WithSpanKind(trace.SpanKindProducer),
+				trace.WithAttributes(attrs...), trace.WithAttributes(sentAttrs(m, transactional)...))
+			err = t.send.measure(spanCtx, attrs, 1, func() error {
+				// Not spanCtx: the calls for a batch are nested, but their spans are siblings.
+				res, err = next(ctx, t.inject(spanCtx, m))
+				reports.describe(span, res.MessageID)
+				return err
+			})
+			return res, err
+		}
+	}
+}
+
+// inject returns a copy of m that carries ctx in place of any earlier context.
+func (t *Telemetry) inject(ctx context.Context, m *rocketmq.Message) *rocketmq.Message {
+	props := propagation.MapCarrier{}
+	t.propagator.Inject(ctx, props)
+	maps.DeleteFunc(props, func(_, v string) bool { return v == "" }) // producers reject empty values
+	if len(props) == 0 {
+		return m
+	}
+	fields := t.propagator.Fields()
+	for k, v := range m.Properties {
+		if props[k] == "" && !slices.Contains(fields, k) {
+			props[k] = v
+		}
+	}
+	c := *m
+	c.Properties = props
+	return &c
+}
+
+// OnSend implements [rocketmq.HookSend]. It adds the broker and the number of attempts to
+// the send span.
+func (t *Telemetry) OnSend(ctx context.Context, s rocketmq.SendInfo) {
+	if r, ok := ctx.Value(reportsKey{}).(*sendReports); ok {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.list = append(r.list, s)
+	}
+}
+
+// sendReports takes what the hook learns to the middleware. The messages of a batch share it.
+type sendReports struct {
+	mu   sync.Mutex
+	list []rocketmq.SendInfo
+}
+
+type reportsKey struct{}
+
+func withReports(ctx context.Context) (context.Context, *sendReports) {
+	if r, ok := ctx.Value(reportsKey{}).(*sendReports); ok {
+		return ctx, r
+	}
+	r := new(sendReports)
+	return context.WithValue(ctx, reportsKey{}, r), r
+}
+
+// describe adds the report of a message to its span. Failed and one-way sends may have no id.
+func (r *sendReports) describe(span trace.Span, id string) {
+	if !span.IsRecording() {
+		return
+	}
+	r.mu.Lock()
+	list := r.list
+	r.mu.Unlock()
+	for i := range list {
+		if s := &list[i]; s.MessageID == id || len(list) == 1 {
+			id = s.MessageID
+			span.SetAttributes(append(serverAttrs(s.Addr), attribute.Int("rocketmq.send.attempts", s.Attempts))...)
+			break
+		}
+	}
+	if id != "" {
+		span.SetAttributes(keyID.String(id))
+	}
+}
