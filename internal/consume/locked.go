@@ -27,6 +27,8 @@ const (
 	// unlockWait bounds how long unlocking waits for a broker that does not answer a
 	// request for locks.
 	unlockWait = time.Second
+	// lockGrace is how long a closing consumer waits for the answer to a request for locks.
+	lockGrace = joinTimeout / 2
 )
 
 // locked is the [ownership] of queues that the members of a group divide, and that they
@@ -363,7 +365,16 @@ func (l *locked) renew(ctx context.Context, broker string) {
 
 // lock is LOCK_BATCH_MQ. It returns the queues whose lock this member has now.
 func (l *locked) lock(ctx context.Context, broker string, qs []*queue) (map[wire.MessageQueue]bool, error) {
-	f, err := l.call(ctx, wire.ReqLockBatchMQ, broker, qs)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	// The request outlives ctx for a moment. A lock that is granted without this member
+	// knowing is not released, and the next owner would wait until it expires.
+	request, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(lockGrace, cancel) })
+	defer stop()
+	f, err := l.call(request, wire.ReqLockBatchMQ, broker, qs)
 	if err != nil {
 		return nil, err
 	}
