@@ -1,0 +1,97 @@
+package watermillrmq
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+func TestMessagesAreUnchanged(t *testing.T) {
+	c := testbroker.New(t, testbroker.Topic(TopicName("a.b"), 1))
+	pub, sub := pubSub(t, c, "g")
+	msgs, err := sub.Subscribe(t.Context(), "a.b")
+	require.NoError(t, err)
+	for _, s := range []string{"", "\x00", "a b&c"} {
+		want := message.NewMessage(s, []byte(s))
+		want.Metadata = message.Metadata{"": "x", "empty": "", "DELAY": "9", "TAGS": "t", "WATERMILL": "%", "__transactionId__": "1", "bin\x01": "\x02\xff", "plain": "v"}
+		require.NoError(t, pub.Publish("a.b", want))
+		first := <-msgs
+		clear(first.Payload)
+		clear(first.Metadata)
+		first.Nack()
+		got := <-msgs
+		require.True(t, want.Equals(got), "%+v", got)
+		require.Equal(t, want.Metadata, got.Metadata)
+		got.Ack()
+	}
+	require.NoError(t, sub.Close())
+	require.Zero(t, c.Lag(GroupName("g", "a.b"), TopicName("a.b")), "an Ack just before Close counts")
+}
+
+func TestRestart(t *testing.T) {
+	c := testbroker.New(t, testbroker.Topic("t", 1))
+	pub, sub := pubSub(t, c, "g")
+	msgs, err := sub.Subscribe(t.Context(), "t")
+	require.NoError(t, err)
+	require.NoError(t, pub.Publish("t", message.NewMessage("before", nil)))
+	c.Restart(c.Brokers()[0])
+	require.NoError(t, pub.Publish("t", message.NewMessage("after", nil)))
+	for seen := map[string]bool{}; !seen["before"] || !seen["after"]; {
+		msg := <-msgs
+		seen[msg.UUID] = true
+		msg.Ack()
+	}
+}
+
+func TestErrors(t *testing.T) {
+	_, sub := pubSub(t, testbroker.New(t), "g")
+	_, err := sub.Subscribe(t.Context(), "missing")
+	require.ErrorIs(t, err, rocketmq.ErrTopicNotFound)
+	require.NoError(t, sub.Close())
+	_, err = sub.Subscribe(t.Context(), "missing")
+	require.ErrorIs(t, err, rocketmq.ErrClosed)
+}
+
+// Stored messages and offsets depend on these names.
+func TestNames(t *testing.T) {
+	require.Equal(t, "a_b", TopicName("a_b"))
+	require.Equal(t, "a_b-2e7336dc8eba", TopicName("a.b"))
+	require.Equal(t, "g_t-65082ed23996", GroupName("g", "t"))
+	require.Less(t, len(TopicName(strings.Repeat("a", 200))), maxTopic)
+}
+
+func FuzzMarshal(f *testing.F) {
+	f.Add("id", "KEYS", "%", []byte{})
+	f.Fuzz(func(t *testing.T, uuid, k, v string, payload []byte) {
+		_, _ = unmarshal(&rocketmq.MessageView{Properties: rocketmq.NewProperties(map[string]string{envelopeProperty: v})})
+		want := message.NewMessage(uuid, payload)
+		want.Metadata[k] = v
+		m := marshal("t", want)
+		if err := m.Validate(); err != nil {
+			require.ErrorIs(t, err, rocketmq.ErrTooLarge)
+		}
+		got, err := unmarshal(&rocketmq.MessageView{Body: m.Body, Properties: rocketmq.NewProperties(m.Properties)})
+		require.NoError(t, err)
+		require.True(t, want.Equals(got))
+	})
+}
+
+func TestReadme(t *testing.T) {
+	text, err := os.ReadFile("README.md")
+	require.NoError(t, err)
+	_, program, _ := strings.Cut(string(text), "```go")
+	program, _, _ = strings.Cut(program, "```")
+	file := filepath.Join(t.TempDir(), "main.go")
+	require.NoError(t, os.WriteFile(file, []byte(program), 0o600))
+	out, err := exec.CommandContext(t.Context(), "go", "run", file).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), "received order 42")
+}
