@@ -57,8 +57,9 @@ func commandLine(t *testing.T, version string, c *cluster) {
 	r := &rmqRunner{t: t, bin: goBuild(t, "..", "./cmd/rmq")}
 	r.env = []string{"PATH=" + os.Getenv("PATH"), "NAMESRV_ADDR=" + c.namesrv, "RMQ_CONFIG=" + filepath.Join(t.TempDir(), "none")}
 
-	r.do("cluster list", c.broker+" +MASTER +"+version)
-	r.do("cluster status", "No problems")
+	// A server has 3 s to describe itself, which a cold JVM on a busy machine can miss.
+	r.see("cluster list", c.broker+" +MASTER +"+version)
+	r.see("cluster status", "No problems")
 	r.do("cluster config set "+c.called()+" traceOn=true", "Changed")
 	r.do("cluster config get "+c.called()+" traceOn", "traceOn=true")
 	r.do("topic create Rmq -q 1", "has 1 queue")
