@@ -41,9 +41,9 @@ func (m *MessageView) Message() *Message {
 	}
 }
 
-// DecodeFailure returns why consumer.Typed has made the message a dead letter, or "". Other clients find it
-// in the property DECODE_FAILURE. It is only in the consumer's log if the broker refused a copy of the
-// message, for example because of its size.
+// DecodeFailure returns the reason that consumer.Typed or consumer.Undecodable stored with a dead letter, or "".
+// Other clients find it in the property DECODE_FAILURE. If the broker refused the copy with the reason, for
+// example because of its size, only the consumer's log has the reason.
 func (m *MessageView) DecodeFailure() string { return m.Properties.Get(wire.PropDecodeFailure) }
 
 // LogValue implements [slog.LogValuer]. It returns what identifies the message, but

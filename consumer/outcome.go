@@ -38,9 +38,18 @@ func withCause(text, sep string, cause error) string {
 // A message that was read from a dead-letter topic stays there and is skipped.
 func DeadLetter(err error) error { return &deadLetter{err: err} }
 
+// Undecodable is like [DeadLetter], for a message that the handler cannot decode. It also stores the first
+// 256 characters of err with the dead letter, where [rocketmq.MessageView.DecodeFailure] returns them.
+func Undecodable(err error) error {
+	if err == nil {
+		err = errors.New("cannot decode the message")
+	}
+	return &deadLetter{err: err, decodeFailure: err.Error()}
+}
+
 type deadLetter struct {
-	err    error
-	reason string // see consume.Outcome
+	err           error
+	decodeFailure string
 }
 
 func (e *deadLetter) Error() string { return withCause("dead letter", ": ", e.err) }
@@ -148,7 +157,7 @@ func classifyOne(err error) consume.Outcome {
 	}
 	var dead *deadLetter
 	if errors.As(err, &dead) {
-		return consume.Outcome{Err: err, DelayLevel: -1, DecodeFailure: dead.reason}
+		return consume.Outcome{Err: err, DelayLevel: -1, DecodeFailure: dead.decodeFailure}
 	}
 	var after *retryAfter
 	if errors.As(err, &after) {

@@ -19,7 +19,7 @@ func Typed[T any](f func(ctx context.Context, v *T, m *rocketmq.MessageView) err
 
 // TypedWith is like [Typed] for another format. unmarshal is a function such as xml.Unmarshal, and gets a *T.
 // All its errors are final. For a format that can fail temporarily, for example because it needs a schema
-// registry, use [Each].
+// registry, use [Each] and [Undecodable].
 func TypedWith[T any](unmarshal func(body []byte, v any) error, f func(ctx context.Context, v *T, m *rocketmq.MessageView) error) Handler {
 	if unmarshal == nil || f == nil {
 		return nil // reported by Subscribe
@@ -27,8 +27,7 @@ func TypedWith[T any](unmarshal func(body []byte, v any) error, f func(ctx conte
 	return Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 		v := new(T)
 		if err := unmarshal(m.Body, v); err != nil {
-			err = fmt.Errorf("cannot decode the body into %T: %w", v, err)
-			return &deadLetter{err: err, reason: err.Error()}
+			return Undecodable(fmt.Errorf("cannot decode the body into %T: %w", v, err))
 		}
 		return f(ctx, v, m)
 	})

@@ -111,6 +111,10 @@ func TestUndecodableMessageIsKeptIfItsCopyIsRefused(t *testing.T) {
 	require.Empty(t, dead[0].DecodeFailure())
 }
 
+func TestUndecodableWithoutCause(t *testing.T) {
+	require.EqualError(t, consumer.Undecodable(nil), "dead letter: cannot decode the message")
+}
+
 func TestSendValueRejects(t *testing.T) {
 	s := newInvoices(t)
 	for m, v := range map[*rocketmq.Message]any{nil: 1, {Topic: "invoices", Body: []byte("x")}: 1, {Topic: "invoices"}: s.got} {
