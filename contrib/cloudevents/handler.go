@@ -13,6 +13,7 @@ import (
 // Handler returns a handler that calls f for each event. The event is done if f returns
 // nil or an ACK. Other results, including a NACK, are errors of a [consumer.Handler].
 // A malformed event goes to the dead-letter topic at once, because a retry would not help.
+// There, [rocketmq.MessageView.DecodeFailure] returns the reason.
 func Handler(f func(ctx context.Context, e event.Event) error) consumer.Handler {
 	if f == nil {
 		return nil // reported by Subscribe
@@ -20,7 +21,7 @@ func Handler(f func(ctx context.Context, e event.Event) error) consumer.Handler 
 	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 		e, err := Decode(m)
 		if err != nil {
-			return consumer.DeadLetter(err)
+			return consumer.Undecodable(err)
 		}
 		if result := f(context.WithValue(ctx, messageKey{}, m), e); !protocol.IsACK(result) {
 			return result

@@ -134,6 +134,7 @@ func TestMalformedEvents(t *testing.T) {
 			require.NoError(t, err)
 			f.receiveFor(t, time.Second, func() { t.Error("the event was delivered") })
 			require.Len(t, f.cluster.DeadLetters("G"), 1)
+			require.Contains(t, f.cluster.DeadLetters("G")[0].DecodeFailure(), "malformed event")
 		})
 	}
 }
