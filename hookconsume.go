@@ -8,9 +8,9 @@ import (
 )
 
 // HookConsume is called with the outcome of every message that a push or ordered
-// consumer has passed to its handler, after the handler has returned and before a retry
-// or dead letter is stored. It is also called for messages that cannot be decoded,
-// which no handler receives. ctx is the context of the handler.
+// consumer has passed to its handler, after the handler has returned and before a retry or dead letter
+// is stored. It is also called for unreadable messages, which no handler receives. ctx belongs to the
+// queue and may have ended. It has neither the handler's timeout nor values that middleware has added.
 type HookConsume interface {
 	OnConsume(ctx context.Context, c ConsumeInfo)
 }
