@@ -127,6 +127,8 @@ func TestFailuresAndMetrics(t *testing.T) {
 			equal(t, d.DataPoints[0].Attributes.HasValue("error.type"), true)
 		case metricdata.Histogram[float64]:
 			equal(t, d.DataPoints[0].Count, 1)
+		default:
+			t.Errorf("%s is a %T", m.Name, d)
 		}
 	}
 }
@@ -169,8 +171,8 @@ func TestOneTraceFromRequestToDeadLetter(t *testing.T) {
 	m.Delay = rocketmq.DelayLevel(1)
 	must(f.p.Send(ctx, m))
 	request.End()
-	for tick := time.Tick(10 * time.Millisecond); len(f.cluster.DeadLetters("billing")) == 0; {
-		<-tick
+	if err := f.cluster.WaitConsumed(t.Context(), "billing", "%RETRY%billing", 1); err != nil {
+		t.Fatal(err)
 	}
 	equal(t, f.Process(t.Context(), "support", f.cluster.DeadLetters("billing")[0], func(context.Context, *rocketmq.MessageView) error { return nil }), nil)
 
