@@ -18,7 +18,7 @@ func forward(subscription context.Context, out chan<- *message.Message, nackDela
 	return consumer.Each(func(call context.Context, m *rocketmq.MessageView) error {
 		msg, err := unmarshal(m)
 		if err != nil {
-			return consumer.DeadLetter(err)
+			return consumer.Undecodable(err)
 		}
 		ctx, cancel := context.WithCancel(subscription)
 		defer cancel()

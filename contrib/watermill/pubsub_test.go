@@ -51,6 +51,19 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+func TestMalformedEnvelope(t *testing.T) {
+	c := testbroker.New(t, testbroker.Topic("t", 1))
+	pub, sub := pubSub(t, c, "g")
+	_, err := pub.producer.Send(t.Context(), &rocketmq.Message{Topic: "t", Body: []byte("x"), Properties: map[string]string{envelopeProperty: "%"}})
+	require.NoError(t, err)
+	_, err = sub.Subscribe(t.Context(), "t")
+	require.NoError(t, err)
+	require.NoError(t, c.WaitConsumed(t.Context(), GroupName("g", "t"), "t", 1))
+	dead := c.DeadLetters(GroupName("g", "t"))
+	require.Len(t, dead, 1)
+	require.Contains(t, dead[0].DecodeFailure(), envelopeProperty)
+}
+
 func TestErrors(t *testing.T) {
 	_, sub := pubSub(t, testbroker.New(t), "g")
 	_, err := sub.Subscribe(t.Context(), "missing")
