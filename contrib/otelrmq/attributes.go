@@ -23,20 +23,20 @@ func (t *Telemetry) operationAttrs(kind, name, topic string) []attribute.KeyValu
 		attribute.String("messaging.system", "rocketmq"),
 		attribute.String("messaging.operation.type", kind),
 		attribute.String("messaging.operation.name", name),
-		attribute.String("messaging.destination.name", topic),
+		attribute.String("messaging.destination.name", validText(topic)),
 		attribute.String("messaging.rocketmq.namespace", t.namespace),
 	}
 }
 
 func labelAttrs(tag, shardingKey string, keys []string) (attrs []attribute.KeyValue) {
 	if tag != "" {
-		attrs = append(attrs, attribute.String("messaging.rocketmq.message.tag", tag))
+		attrs = append(attrs, attribute.String("messaging.rocketmq.message.tag", validText(tag)))
 	}
 	if shardingKey != "" {
-		attrs = append(attrs, attribute.String("messaging.rocketmq.message.group", shardingKey))
+		attrs = append(attrs, attribute.String("messaging.rocketmq.message.group", validText(shardingKey)))
 	}
 	if len(keys) > 0 {
-		attrs = append(attrs, attribute.StringSlice("messaging.rocketmq.message.keys", keys))
+		attrs = append(attrs, attribute.StringSlice("messaging.rocketmq.message.keys", validTexts(keys)))
 	}
 	return attrs
 }
@@ -67,7 +67,7 @@ func delayAttr(d rocketmq.Delay) attribute.KeyValue {
 }
 
 func receivedAttrs(m *rocketmq.MessageView) []attribute.KeyValue {
-	attrs := append(labelAttrs(m.Tag, m.ShardingKey, m.Keys), keyID.String(m.ID), attribute.Int("rocketmq.delivery.attempt", m.Attempt))
+	attrs := append(labelAttrs(m.Tag, m.ShardingKey, m.Keys), keyID.String(validText(m.ID)), attribute.Int("rocketmq.delivery.attempt", m.Attempt))
 	return append(attrs, serverAttrs(m.StoreHost.String())...)
 }
 

@@ -43,7 +43,7 @@ func (t *Telemetry) OnConsume(ctx context.Context, c rocketmq.ConsumeInfo) {
 	name := c.Outcome.String()
 	attrs := append(t.operationAttrs("settle", name, c.Message.Topic), keyGroup.String(c.Group))
 	_, span := t.startLinked(ctx, name, []*rocketmq.MessageView{c.Message}, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))
-	span.RecordError(c.Err)
+	span.RecordError(validError(c.Err))
 	span.End()
 }
 
@@ -51,11 +51,11 @@ func (t *Telemetry) OnConsume(ctx context.Context, c rocketmq.ConsumeInfo) {
 func (t *Telemetry) startLinked(ctx context.Context, operation string, msgs []*rocketmq.MessageView, opts ...trace.SpanStartOption) (context.Context, trace.Span) {
 	for _, m := range msgs {
 		// Not ctx: its span would be taken for the sender of a message that has no context.
-		if link := trace.LinkFromContext(t.extract(context.Background(), m), keyID.String(m.ID)); link.SpanContext.IsValid() {
+		if link := trace.LinkFromContext(t.extract(context.Background(), m), keyID.String(validText(m.ID))); link.SpanContext.IsValid() {
 			opts = append(opts, trace.WithLinks(link))
 		}
 	}
-	name := operation + " " + msgs[0].Topic
+	name := operation + " " + validText(msgs[0].Topic)
 	if len(msgs) > 1 {
 		return t.tracer.Start(ctx, name, append(opts, trace.WithAttributes(attribute.Int("messaging.batch.message_count", len(msgs))))...)
 	}

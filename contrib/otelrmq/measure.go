@@ -39,7 +39,7 @@ func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n
 			class := attribute.String("error.type", errorType(err))
 			attrs = append(attrs, class)
 			span.SetAttributes(class)
-			span.SetStatus(codes.Error, err.Error())
+			span.SetStatus(codes.Error, validText(err.Error()))
 		}
 		set := metric.WithAttributes(attrs...)
 		in.messages.Add(ctx, int64(n), set)

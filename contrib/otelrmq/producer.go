@@ -2,6 +2,7 @@ package otelrmq
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -30,12 +31,12 @@ func (t *Telemetry) sender(transactional bool) producer.Middleware {
 			}
 			ctx, reports := withReports(ctx)
 			attrs := t.operationAttrs("send", "send", m.Topic)
-			spanCtx, span := t.tracer.Start(ctx, "send "+m.Topic, trace.WithSpanKind(trace.SpanKindProducer),
+			spanCtx, span := t.tracer.Start(ctx, "send "+validText(m.Topic), trace.WithSpanKind(trace.SpanKindProducer),
 				trace.WithAttributes(attrs...), trace.WithAttributes(sentAttrs(m, transactional)...))
 			err = t.send.measure(spanCtx, attrs, 1, func() error {
 				// Not spanCtx: the calls for a batch are nested, but their spans are siblings.
 				res, err = next(ctx, t.inject(spanCtx, m))
-				reports.describe(span, res.MessageID)
+				reports.describe(span, res.MessageID, err)
 				return err
 			})
 			return res, err
@@ -59,7 +60,21 @@ func (t *Telemetry) inject(ctx context.Context, m *rocketmq.Message) *rocketmq.M
 	}
 	c := *m
 	c.Properties = props
+	shed(trace.SpanFromContext(ctx), &c, fields)
 	return &c
+}
+
+// shed removes fields from m, the longest first, while m is too large. Telemetry must not
+// make a send fail.
+func shed(span trace.Span, m *rocketmq.Message, fields []string) {
+	for range fields {
+		longest := slices.MaxFunc(fields, func(a, b string) int { return len(m.Properties[a]) - len(m.Properties[b]) })
+		if m.Properties[longest] == "" || !errors.Is(m.Validate(), rocketmq.ErrTooLarge) {
+			return
+		}
+		delete(m.Properties, longest)
+		span.AddEvent("no room for the property " + longest)
+	}
 }
 
 // OnSend implements [rocketmq.HookSend]. It adds the broker and the number of attempts to
@@ -89,16 +104,18 @@ func withReports(ctx context.Context) (context.Context, *sendReports) {
 }
 
 // describe adds the report of a message to its span. Failed and one-way sends may have no id.
-func (r *sendReports) describe(span trace.Span, id string) {
+func (r *sendReports) describe(span trace.Span, id string, err error) {
 	if !span.IsRecording() {
 		return
 	}
 	r.mu.Lock()
 	list := r.list
 	r.mu.Unlock()
+	if len(list) == 1 {
+		id = list[0].MessageID
+	}
 	for i := range list {
-		if s := &list[i]; s.MessageID == id || len(list) == 1 {
-			id = s.MessageID
+		if s := &list[i]; len(list) == 1 || s.MessageID == id || err != nil && errors.Is(err, s.Err) {
 			span.SetAttributes(append(serverAttrs(s.Addr), attribute.Int("rocketmq.send.attempts", s.Attempts))...)
 			break
 		}

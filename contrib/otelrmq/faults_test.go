@@ -1,0 +1,81 @@
+package otelrmq_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"go.opentelemetry.io/otel/baggage"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+func TestContextThatDoesNotFitIsLeftOut(t *testing.T) {
+	f := setup(t)
+	full := order()
+	for n := rocketmq.MaxProperties; full.Tag == "" || full.Validate() != nil; n -= 10 {
+		full.Tag, full.Properties = "t", map[string]string{"p": strings.Repeat("x", n)}
+	}
+	huge := must(baggage.Baggage{}.SetMember(must(baggage.NewMemberRaw("k", strings.Repeat("x", 40_000)))))
+	for _, m := range []*rocketmq.Message{order(), full} {
+		must(f.p.Send(baggage.ContextWithBaggage(t.Context(), huge), m))
+	}
+	stored, spans := f.cluster.Messages("orders"), f.named(t, "send orders", 2)
+	equal(t, stored[0].Properties.Get("traceparent") != "", true)
+	equal(t, stored[1].Properties.Get("p"), full.Properties["p"])
+	equal(t, len(spans[0].Events), 1)
+	equal(t, len(spans[1].Events), 2)
+}
+
+func TestSpansAreValidUTF8(t *testing.T) {
+	f, bad := setup(t), "a\xff"
+	_, _ = f.p.Send(t.Context(), &rocketmq.Message{Topic: bad})
+	m := &rocketmq.MessageView{Topic: bad, ID: bad, Tag: bad, ShardingKey: bad, Keys: []string{bad}}
+	err := f.Process(t.Context(), "billing", m, func(context.Context, *rocketmq.MessageView) error { return errors.New(bad) })
+	f.OnConsume(t.Context(), rocketmq.ConsumeInfo{Message: m, Outcome: rocketmq.ConsumeRetry, Err: err})
+	equal(t, m.Keys[0], bad)
+	for _, s := range f.spans.GetSpans() {
+		text, attrs := s.Name+s.Status.Description, s.Attributes
+		for _, e := range s.Events {
+			attrs = append(attrs, e.Attributes...)
+		}
+		for _, a := range attrs {
+			text += fmt.Sprint(a.Value.AsInterface())
+		}
+		if !utf8.ValidString(text) {
+			t.Errorf("OTLP cannot carry %q", text)
+		}
+	}
+}
+
+func TestOnewayAndLingeringSends(t *testing.T) {
+	f, ctx := setup(t), t.Context()
+	p := must(producer.New(f.client, producer.WithMiddleware(f.Producer()), producer.WithLinger(20*time.Millisecond, 1<<16)))
+	equal(t, p.SendOneway(ctx, order()), nil)
+	for range 50 {
+		p.SendAsync(ctx, order(), func(_ rocketmq.SendResult, err error) { equal(t, err, nil) })
+	}
+	equal(t, p.Close(ctx), nil)
+	ids := map[string]bool{}
+	for _, s := range f.named(t, "send orders", 51) {
+		equal(t, attr(s, "rocketmq.send.attempts"), "1")
+		ids[attr(s, "messaging.message.id")] = true
+	}
+	equal(t, len(ids), 51)
+}
+
+func TestFailedBatchReportsItsAttempts(t *testing.T) {
+	f := setup(t)
+	f.cluster.On(testbroker.SendMessage).Reply(rocketmq.CodeNoPermission, "no")
+	_, _ = f.p.SendBatch(t.Context(), []*rocketmq.Message{order(), order()})
+	for _, s := range f.named(t, "send orders", 2) {
+		equal(t, attr(s, "error.type") != "", true)
+		equal(t, attr(s, "rocketmq.send.attempts") != "", true)
+	}
+}
