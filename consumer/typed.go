@@ -12,7 +12,8 @@ import (
 // producer.Producer.SendValue.
 //
 // A message that cannot be decoded goes to the dead-letter topic at once, because a retry would not help.
-// There, [rocketmq.MessageView.DecodeFailure] returns the reason.
+// There, [rocketmq.MessageView.DecodeFailure] returns the reason. With [Broadcast] there is no such topic,
+// and the message is dropped.
 func Typed[T any](f func(ctx context.Context, v *T, m *rocketmq.MessageView) error) Handler {
 	return TypedWith(json.Unmarshal, f)
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
@@ -113,6 +115,21 @@ func TestUndecodableMessageIsKeptIfItsCopyIsRefused(t *testing.T) {
 
 func TestUndecodableWithoutCause(t *testing.T) {
 	require.EqualError(t, consumer.Undecodable(nil), "dead letter: cannot decode the message")
+}
+
+func TestDecodeFailureOutlastsAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("invoices", 1))
+		p, err := producer.New(c.Client(t))
+		require.NoError(t, err)
+		s := &invoices{Cluster: c, Producer: p, t: t}
+		s.add("oops")
+		outage := c.On(testbroker.SendMessage, testbroker.SendBack).Reply(rocketmq.CodeSystemError, "down")
+		time.AfterFunc(7*time.Second, outage.Remove)
+		dead := s.consume(false, consumer.Typed(s.handle))
+		require.Len(t, dead, 1)
+		require.NotEmpty(t, dead[0].DecodeFailure())
+	})
 }
 
 func TestSendValueRejects(t *testing.T) {

@@ -78,8 +78,8 @@ func (r *retrier) sendCopy(ctx context.Context, f failedMessage, down map[string
 	}
 	switch {
 	case r.awaitMaster(f, err):
-	case f.out.DecodeFailure != "": // the copy may be too large or forbidden, and the log has the reason
-		f.out.DecodeFailure, f.copy, f.tried, f.err = "", false, 0, nil
+	case f.out.DecodeFailure != "" && !f.noReason: // the copy may be too large or forbidden, and the log has the reason
+		f.noReason, f.copy, f.tried, f.err = true, false, 0, nil
 		r.put(f, 0)
 	default:
 		r.notStored(f, err)
@@ -122,7 +122,7 @@ func (x *resend) prepare() {
 	if times > 0 {
 		p = wire.AppendProperty(p, wire.PropUnclaimedTimes, strconv.Itoa(times))
 	}
-	if text := x.f.out.DecodeFailure; text != "" {
+	if text := x.f.out.DecodeFailure; text != "" && !x.f.noReason {
 		p = wire.AppendProperty(p, wire.PropDecodeFailure, propertyValue(text))
 	}
 	if level > 0 {

@@ -31,6 +31,8 @@ type failedMessage struct {
 
 	fellBack bool      // copy is set only because the broker did not take the message back
 	waiting  time.Time // since when it waits for a new master; zero: it does not
+
+	noReason bool // no broker took a copy with out.DecodeFailure, so this round goes on without it
 }
 
 // newFailedMessage takes message i of w.
@@ -195,7 +197,7 @@ func (r *retrier) notStored(f failedMessage, err error) {
 	case f.out.DelayLevel < 0 || f.out.Kind == Unclaimed:
 		r.c.logNotStored(f.view, err)
 		again := f
-		again.waiting = time.Time{}
+		again.waiting, again.noReason = time.Time{}, false
 		again.copy, again.tried, again.err = f.needsCopy(), 0, nil
 		r.c.timers.after(localRetry, func() {
 			if !f.q.stopped.Load() {
