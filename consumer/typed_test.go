@@ -80,6 +80,18 @@ func TestTyped(t *testing.T) {
 	}
 }
 
+func TestNullIsNotAStruct(t *testing.T) {
+	s := newInvoices(t)
+	s.add((*invoice)(nil))
+	dead := s.consume(false, consumer.Typed(s.handle))
+	require.Empty(t, s.got)
+	require.Len(t, dead, 1)
+	require.Contains(t, dead[0].DecodeFailure(), "null")
+
+	list := consumer.Typed(func(context.Context, *[]invoice, *rocketmq.MessageView) error { return nil })
+	require.NoError(t, list.Handle(t.Context(), dead), "a nil slice is encoded as null")
+}
+
 func TestTypedWithAnotherFormat(t *testing.T) {
 	s := newInvoices(t, producer.WithMarshal(xml.Marshal))
 	s.add(invoice{7})
