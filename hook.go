@@ -51,7 +51,8 @@ type RouteInfo struct {
 }
 
 // HookSend is called with the outcome of every send, successful or not. A batch counts
-// as one send for each message.
+// as one send for each message. An invalid message has no id and no attempts. Calls of a
+// closed producer are not reported.
 type HookSend interface {
 	OnSend(ctx context.Context, s SendInfo)
 }

@@ -402,3 +402,23 @@ func TestHookSend(t *testing.T) {
 		assert.Equal(t, a.got()[1].id, h.got[1].MessageID)
 	})
 }
+
+func TestHookSeesInvalidMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, h, empty := t.Context(), &sendHook{}, &rocketmq.Message{Topic: "orders"}
+		p, err := producer.New(newCluster(t).client(rocketmq.WithHooks(h)))
+		require.NoError(t, err)
+		_, _ = p.Send(ctx, empty)
+		_ = p.SendOneway(ctx, empty)
+		_, _ = p.SendValue(ctx, empty, func() {})
+		_, _ = p.SendBatch(ctx, []*rocketmq.Message{message("orders"), empty, nil})
+		p.SendAsync(ctx, empty, func(rocketmq.SendResult, error) {})
+		require.NoError(t, p.Close(ctx))
+		require.Len(t, h.got, 6)
+		for _, s := range h.got {
+			assert.ErrorIs(t, s.Err, rocketmq.ErrInvalidMessage)
+			assert.Equal(t, "orders", s.Topic)
+			assert.Zero(t, s.Attempts)
+		}
+	})
+}

@@ -9,7 +9,9 @@ import (
 )
 
 // WithMarshal sets how [Producer.SendValue] encodes values, for example with xml.Marshal. The default is
-// json.Marshal.
+// json.Marshal. For protocol buffers:
+//
+//	producer.WithMarshal(func(v any) ([]byte, error) { return proto.Marshal(v.(proto.Message)) })
 func WithMarshal(marshal func(v any) ([]byte, error)) Option {
 	return func(c *config) { c.marshal = marshal }
 }
@@ -21,14 +23,16 @@ func WithMarshal(marshal func(v any) ([]byte, error)) Option {
 // of an empty protocol buffer.
 func (p *Producer) SendValue(ctx context.Context, m *rocketmq.Message, v any, opts ...SendOption) (res rocketmq.SendResult, err error) {
 	if m == nil || len(m.Body) > 0 {
-		return res, fmt.Errorf("%w: SendValue needs a message with a topic and without a body", rocketmq.ErrInvalidMessage)
+		err = fmt.Errorf("%w: SendValue needs a message with a topic and without a body", rocketmq.ErrInvalidMessage)
+		return res, p.pipe.Reject(ctx, err, m)
 	}
 	marshal, encoded := p.marshal, *m
 	if marshal == nil {
 		marshal = json.Marshal
 	}
 	if encoded.Body, err = marshal(v); err != nil {
-		return res, fmt.Errorf("%w: topic %q: cannot encode %T: %w", rocketmq.ErrInvalidMessage, m.Topic, v, err)
+		err = fmt.Errorf("%w: topic %q: cannot encode %T: %w", rocketmq.ErrInvalidMessage, m.Topic, v, err)
+		return res, p.pipe.Reject(ctx, err, m)
 	}
 	return p.Send(ctx, &encoded, opts...)
 }

@@ -93,7 +93,7 @@ func (x *async) accept() bool {
 	}
 	if !x.outer || x.m == nil { // middleware may complete a message
 		if err := p.validate(x.m); err != nil {
-			x.end(err)
+			x.end(p.Reject(x.ctx, err, x.m))
 			return false
 		}
 	}

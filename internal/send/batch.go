@@ -38,7 +38,7 @@ func (p *Pipeline) SendBatch(ctx context.Context, ms []*rocketmq.Message, o Opti
 	}
 	defer p.gate.Leave()
 	if err := p.validateBatch(ms); err != nil {
-		return nil, nil, err
+		return nil, nil, p.Reject(ctx, err, ms...)
 	}
 	b := batching{p: p, opts: o, results: make([]rocketmq.SendResult, len(ms))}
 	groups, err := p.divide(ctx, ms, o)
@@ -194,7 +194,7 @@ func (p *Pipeline) SendOneway(ctx context.Context, m *rocketmq.Message, o Option
 	}
 	defer p.gate.Leave()
 	if err := p.validate(m); err != nil {
-		return err
+		return p.Reject(ctx, err, m)
 	}
 	s := sending{p: p, m: m, opts: o}
 	s.begin(ctx, time.Now())

@@ -202,7 +202,7 @@ func (p *Pipeline) Send(ctx context.Context, m *rocketmq.Message, o Options) (ro
 	}
 	defer p.gate.Leave()
 	if err := p.validate(m); err != nil {
-		return rocketmq.SendResult{}, err
+		return rocketmq.SendResult{}, p.Reject(ctx, err, m)
 	}
 	s := sending{p: p, m: m, opts: o}
 	s.begin(ctx, time.Now())
@@ -231,6 +231,17 @@ func (p *Pipeline) validate(m *rocketmq.Message) error {
 		return shorter.Validate()
 	}
 	return m.Validate()
+}
+
+// Reject tells the hooks that ms are not sent because they are invalid, and returns err.
+func (p *Pipeline) Reject(ctx context.Context, err error, ms ...*rocketmq.Message) error {
+	s := sending{p: p}
+	for _, m := range ms {
+		if m != nil {
+			s.report(ctx, m, "", 0, err)
+		}
+	}
+	return err
 }
 
 // reportEnd tells hooks and traces the outcome of the send of m, the i-th message of

@@ -60,10 +60,10 @@ func correlationID() string {
 func (q *Request) Send(ctx context.Context, m *rocketmq.Message, o Options) (rocketmq.SendResult, error) {
 	p := q.p
 	if err := p.validate(m); err != nil {
-		return rocketmq.SendResult{}, err
+		return rocketmq.SendResult{}, p.Reject(ctx, err, m)
 	}
 	if m.ReplyTo != nil {
-		return rocketmq.SendResult{}, fmt.Errorf("%w: topic %q: a reply cannot be a request", rocketmq.ErrInvalidMessage, m.Topic)
+		return rocketmq.SendResult{}, p.Reject(ctx, fmt.Errorf("%w: topic %q: a reply cannot be a request", rocketmq.ErrInvalidMessage, m.Topic), m)
 	}
 	if err := p.introduce(ctx, m, Options{By: q.deadline}, p.rt.Introduce); err != nil {
 		return rocketmq.SendResult{}, err

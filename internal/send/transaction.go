@@ -83,10 +83,10 @@ func (p *Pipeline) SendHalf(ctx context.Context, m *rocketmq.Message, immunity t
 
 func (p *Pipeline) sendHalf(ctx context.Context, m *rocketmq.Message, immunity time.Duration) (Half, error) {
 	if err := p.validate(m); err != nil {
-		return Half{}, err
+		return Half{}, p.Reject(ctx, err, m)
 	}
 	if !m.Delay.IsZero() || m.ReplyTo != nil {
-		return Half{}, fmt.Errorf("%w: topic %q: the message of a transaction cannot be delayed or be a reply", rocketmq.ErrInvalidMessage, m.Topic)
+		return Half{}, p.Reject(ctx, fmt.Errorf("%w: topic %q: the message of a transaction cannot be delayed or be a reply", rocketmq.ErrInvalidMessage, m.Topic), m)
 	}
 	if err := p.introduce(ctx, m, Options{Accepted: true}, p.rt.IntroduceToMasters); err != nil {
 		return Half{}, err
