@@ -83,10 +83,13 @@ func withSlaves(c *Config) { c.HAListen = "127.0.0.1:0" }
 // slaveRead makes slaves serve consumers.
 func slaveRead(c *Config) { c.SlaveRead = true }
 
-// replicated waits until a slave has all messages of its master.
+// replicated waits until a slave has all messages of its master, and the master knows it.
 func replicated(tb testing.TB, m, s *Broker) {
 	tb.Helper()
-	require.Eventually(tb, func() bool { return s.store.LogRange().End == m.store.LogRange().End }, 30*time.Second, time.Millisecond)
+	require.Eventually(tb, func() bool {
+		state := m.Replication()
+		return s.store.LogRange().End == state.End && len(state.Slaves) == 1 && state.Slaves[0].Acked == state.End
+	}, 30*time.Second, time.Millisecond)
 	require.NoError(tb, s.store.WaitDispatched(tb.Context()))
 }
 
