@@ -300,6 +300,8 @@ func TestElectedLeaderWithoutSpaceRefusesAllMessages(t *testing.T) {
 		for _, size := range []int{40 << 10, 1} {
 			f := full.client().call(wire.ReqSendMessageV2, sendHeader("T", 0), make([]byte, size))
 			require.Equal(t, wire.RespServiceNotAvailable, f.Code, "%d bytes: %s", size, f.Remark)
+			require.ErrorIs(t, full.store.SpaceError(), syscall.ENOSPC)
+			synctest.Wait() // for the next attempt to get space, which must not forget the long message
 		}
 		time.Sleep(100 * time.Millisecond)
 		require.NotEqual(t, full.name(), g.leader().name())

@@ -46,7 +46,8 @@ type commitLog struct {
 	next     *mfile.File // the file after cur; owned by the log until it is added to seq
 	spaceErr error       // why the preparer could not create next, or allocate space for cur
 	// spaceWanted is the position within cur up to which a waiting appender needs space,
-	// 0 if none waits. If it is beyond the end of cur, the appender needs next.
+	// 0 if none waits. If it is beyond the end of cur, the appender needs next. A member of a
+	// group keeps it after a failure, so that spaceErr lasts until that space is there.
 	spaceWanted  int64
 	spaceChanged chan struct{} // closed and replaced after each attempt to get space
 	// starved means that the leader of a group has refused a message because of spaceErr. Shorter ones
@@ -188,7 +189,7 @@ func (l *commitLog) roll() {
 		l.cur.SetWrote(l.cur.Size())
 	}
 	l.seq.Add(l.next)
-	l.cur, l.next, l.pos = l.next, nil, 0
+	l.cur, l.next, l.pos, l.spaceWanted = l.next, nil, 0, 0
 	l.wakeAt = min(populateBytes, l.cur.Size()/2, spaceLimit(l.cur))
 	if !l.grouped {
 		l.visible.Store(l.cur.Start())

@@ -129,7 +129,10 @@ func (l *commitLog) createFile(start int64) (*mfile.File, error) {
 // waiting appenders.
 func (l *commitLog) notifyAppenders(f *mfile.File, err error) {
 	l.mu.Lock()
-	l.next, l.spaceErr, l.spaceWanted = cmp.Or(f, l.next), err, 0
+	l.next, l.spaceErr = cmp.Or(f, l.next), err
+	if err == nil || !l.elected {
+		l.spaceWanted = 0
+	}
 	l.starved = l.starved && err != nil
 	ready := l.spaceChanged
 	l.spaceChanged = make(chan struct{})

@@ -12,7 +12,7 @@ func (l *commitLog) truncate(end int64) error {
 	f := l.seq.Find(end)
 	wrote := f.Wrote()
 	l.mu.Lock()
-	l.cur, l.pos = f, end-f.Start()
+	l.cur, l.pos, l.spaceWanted = f, end-f.Start(), 0
 	l.mu.Unlock()
 	if f != l.seq.Last() {
 		if err := errors.Join(l.dropNext(true), l.seq.Truncate(f.End()), l.seq.SyncDir()); err != nil {
@@ -36,7 +36,7 @@ func (l *commitLog) beginAt(pos int64) error {
 	l.files.Take()
 	defer l.files.Release()
 	l.mu.Lock()
-	l.cur, l.pos = nil, 0
+	l.cur, l.pos, l.spaceWanted = nil, 0, 0
 	l.mu.Unlock()
 	if err := errors.Join(l.dropNext(true), l.seq.Truncate(0), l.seq.SyncDir()); err != nil {
 		l.fail(err)
