@@ -13,7 +13,7 @@ import (
 
 // Package acl checks each request before its handler runs. The checks in this file need the store.
 
-// dispatchTimeout is how long a check waits for a message that was just stored.
+// dispatchTimeout is how long a request waits for a message that was just stored.
 const dispatchTimeout = time.Second
 
 func (b *core) gate() acl.Gate { return acl.Gate{Engine: b.cfg.Access, Log: b.log} }

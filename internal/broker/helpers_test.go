@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 	"github.com/gorocketmq/rocketmq/internal/persist"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/vnet"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -37,6 +38,19 @@ func withClock(c *clock.Manual) func(*Config) { return func(cfg *Config) { cfg.C
 func startBroker(tb testing.TB, opts ...func(*Config)) *Broker {
 	tb.Helper()
 	return startWith(tb, testConfig(opts...))
+}
+
+// startVirtual starts a broker and a client on a virtual network, for tests in virtual time.
+func startVirtual(t *testing.T, opts ...func(*Config)) (*Broker, *peer) {
+	t.Helper()
+	const addr = "10.0.0.1:10911"
+	network := new(vnet.Network)
+	ln, err := network.Listen(addr)
+	require.NoError(t, err)
+	b := startBroker(t, append(opts, func(c *Config) { c.Listener, c.Dial = ln, network.Dial })...)
+	pool := remoting.NewPool(remoting.PoolConfig{Dial: network.Dial})
+	t.Cleanup(pool.Close)
+	return b, &peer{tb: t, addr: addr, pool: pool}
 }
 
 func startWith(tb testing.TB, cfg Config) *Broker {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
@@ -40,6 +41,9 @@ func (b *Broker) handleQuery(r *remoting.Request) {
 	if limit <= 0 {
 		limit = wire.DefaultMaxFrame
 	}
+	ctx, cancel := context.WithTimeout(b.ctx, dispatchTimeout)
+	defer cancel()
+	_ = b.store.WaitIndexed(ctx) // an index that is far behind still has the older messages
 	body, res := b.store.Query(nil, store.QueryRequest{
 		Topic: []byte(req.Topic), Key: []byte(req.Key), Unique: req.UniqueKey,
 		Begin: req.Begin, End: req.End, Max: req.MaxNum, MaxBytes: max(1, limit-queryHead),

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -63,7 +64,6 @@ func TestGoldenQueries(t *testing.T) {
 			if x.Send != "" {
 				require.Equal(t, wire.RespSuccess, ask(x.Send).Code)
 			}
-			require.NoError(t, b.Store().WaitIndexed(t.Context()))
 			got := ask(x.Request)
 			require.Equal(t, want.Code, got.Code)
 			require.Equal(t, want.Opaque, got.Opaque)
@@ -122,7 +122,6 @@ func TestQueryMessage(t *testing.T) {
 	for i := range 100 {
 		p.send(b, "T", 0, fmt.Sprint("m", i), wire.PropUniqKey, fmt.Sprint("id", i), wire.PropKeys, fmt.Sprintf("all k%d id%d", i%50, i-1))
 	}
-	require.NoError(t, b.Store().WaitIndexed(t.Context()))
 	numbers := func(from, to int) (out []string) {
 		for i := from; i < to; i++ {
 			out = append(out, fmt.Sprint("m", i))
@@ -153,6 +152,31 @@ func TestQueryMessage(t *testing.T) {
 	require.Contains(t, string(f.Remark), "topic")
 }
 
+// The first messages have to wait for an index file, which is created in the background.
+func TestQueryWaitsForTheIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(testStart))
+		disk := mfile.NewCrash()
+		b, p := startVirtual(t, func(c *Config) {
+			c.Store.FS, c.Store.CommitLogFileSize, c.Store.ConsumeQueueFileSize, c.NoTimers = disk, 64<<10, 2000, true
+			c.Store.IndexSlots, c.Store.IndexEntries = 16, 40
+		})
+		disk.SetFault(func(op mfile.CrashOp) error {
+			if strings.Contains(op.Path, "index") {
+				return os.ErrPermission
+			}
+			return nil
+		})
+		p.send(b, "T", 0, "other", wire.PropKeys, "other")
+		p.send(b, "T", 0, "m", wire.PropKeys, "k")
+		q := &wire.QueryMessageRequest{Topic: "T", Key: "k", MaxNum: 1, End: math.MaxInt64}
+		time.Sleep(time.Second / 2) // between two attempts
+		require.Empty(t, p.query(q), "the wait is limited")
+		disk.SetFault(nil)
+		require.Equal(t, []string{"m"}, p.query(q))
+	})
+}
+
 // A response never exceeds the size of a frame.
 func TestQueryMessageOfLargeBodies(t *testing.T) {
 	b := startBroker(t, withClock(clock.NewManual(testStart)), func(c *Config) { c.MaxFrame = 1 << 20 })
@@ -161,7 +185,6 @@ func TestQueryMessageOfLargeBodies(t *testing.T) {
 	for i := range 6 {
 		p.send(b, "T", 0, fmt.Sprint(i, body), wire.PropKeys, "k")
 	}
-	require.NoError(t, b.Store().WaitIndexed(t.Context()))
 	got := p.query(&wire.QueryMessageRequest{Topic: "T", Key: "k", MaxNum: 10, End: math.MaxInt64})
 	require.Equal(t, []string{"3" + body, "4" + body, "5" + body}, got)
 }
@@ -188,7 +211,6 @@ func TestQueryAfterRestarts(t *testing.T) {
 			want = append(want, fmt.Sprint(len(want)))
 			p.send(b, "T", 0, want[len(want)-1], wire.PropKeys, "k")
 		}
-		require.NoError(t, b.Store().WaitIndexed(t.Context()))
 		require.Equal(t, want, p.query(&wire.QueryMessageRequest{Topic: "T", Key: "k", MaxNum: 64, End: math.MaxInt64}))
 		p.close()
 		end(b)
@@ -207,7 +229,6 @@ func TestNoIndex(t *testing.T) {
 	})
 	p := dial(t, b)
 	p.send(b, "T", 0, "x", wire.PropKeys, "k")
-	require.NoError(t, b.Store().WaitIndexed(t.Context()))
 	require.Nil(t, p.query(&wire.QueryMessageRequest{Topic: "T", Key: "k", MaxNum: 10, End: math.MaxInt64}))
 	f := p.must(wire.ReqGetBrokerConfig, nil, nil)
 	require.Contains(t, string(f.Body), "messageIndexEnable=false\n")
