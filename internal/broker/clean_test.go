@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -30,26 +31,23 @@ func withDisk(g *gauge) func(*Config) {
 // C62: while the disk is too full, sends are rejected with code 14 and a remark with
 // the reason. Consumers can read and commit. Writing resumes by itself within 10 s, and
 // no offset is skipped.
-func TestC62_FullDisk(t *testing.T) {
+func TestC62_FullDisk(t *testing.T) { synctest.Test(t, testFullDisk) }
+
+func testFullDisk(t *testing.T) {
 	var g gauge
-	c := clock.NewManual(testStart)
-	b := startBroker(t, withClock(c), withDisk(&g))
-	p := dial(t, b)
+	b, p := startVirtual(t, withDisk(&g))
+	fillTo := func(used float64) {
+		g.used.Store(used)
+		time.Sleep(10 * time.Second)
+		synctest.Wait()
+	}
 	require.NoError(t, b.CreateTopic(t.Context(), "T", 1))
 	for i := range 3 {
 		p.send(b, "T", 0, fmt.Sprint(i))
 	}
 	send := func() *wire.Frame { return p.call(wire.ReqSendMessageV2, sendHeader("T", 0), []byte("more")) }
 
-	g.used.Store(0.95)
-	accepted := 0
-	advanceUntil(t, c, 10*time.Second, func() bool {
-		f := send()
-		if f.Code == wire.RespSuccess {
-			accepted++
-		}
-		return f.Code == wire.RespServiceNotAvailable
-	})
+	fillTo(0.95)
 	for range 3 {
 		f := send()
 		require.EqualValues(t, wire.RespServiceNotAvailable, f.Code)
@@ -65,29 +63,17 @@ func TestC62_FullDisk(t *testing.T) {
 	pull.SysFlag |= wire.PullCommitOffset
 	pull.CommitOffset = 1
 	f = p.must(wire.ReqPullMessage, pull, nil)
-	require.Equal(t, []string{"1", "2"}, bodies(t, f)[:2])
+	require.Equal(t, []string{"1", "2"}, bodies(t, f))
 	off, _ := b.Offset("CG", "T", 0)
 	require.EqualValues(t, 1, off)
 	p.must(wire.ReqUpdateConsumerOffset, &wire.UpdateOffsetRequest{Group: "CG", Topic: "T", Offset: 3}, nil)
 	off, _ = b.Offset("CG", "T", 0)
 	require.EqualValues(t, 3, off)
 	require.Equal(t, "0.95", b.runtimeInfo()["commitLogDiskRatio"])
-	waiting := p.async(wire.ReqPullMessage, holding(pullHeaderOf("CG", "T", 0, int64(3+accepted))))
+	waiting := p.async(wire.ReqPullMessage, holding(pullHeaderOf("CG", "T", 0, 3)))
 
-	g.used.Store(0.6)
-	freed := c.Now()
-	var resp wire.SendResponse
-	advanceUntil(t, c, time.Second, func() bool {
-		f := send()
-		if f.Code != wire.RespSuccess {
-			return false
-		}
-		require.NoError(t, resp.DecodeExt(f))
-		return true
-	})
-	// The disk is checked every 10 s. The goroutine may need a second tick.
-	require.LessOrEqual(t, c.Now().Sub(freed), 20*time.Second)
-	require.EqualValues(t, 3+accepted, resp.QueueOffset)
+	fillTo(0.6)
+	require.EqualValues(t, 3, p.send(b, "T", 0, "more").QueueOffset)
 	require.Equal(t, []string{"more"}, bodies(t, <-waiting), "held pulls are woken as ever")
 }
 
