@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/h2"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 func TestOnePortForTLSAndPlain(t *testing.T) {
@@ -22,6 +23,15 @@ func TestOnePortForTLSAndPlain(t *testing.T) {
 	r := newRig(t, Config{TLS: cfg})
 	require.Contains(t, r.client(nil).hello(), "hello")
 	require.Contains(t, r.client(cfg.Dial).hello(), "hello")
+}
+
+func TestRemotingClientLearnsItsMistake(t *testing.T) {
+	r := newRig(t, Config{})
+	pool := remoting.NewPool(remoting.PoolConfig{Dial: r.net.Dial, TLSOption: "WithTLS"})
+	defer pool.Close()
+	_, err := pool.Call(t.Context(), testAddr, &wire.Command{Code: wire.ReqGetRouteInfoByTopic, Ext: &wire.TopicRequest{Topic: "orders"}})
+	require.ErrorContains(t, err, "this port is for gRPC")
+	require.NotContains(t, err.Error(), "TLS")
 }
 
 func TestClientCertificates(t *testing.T) {

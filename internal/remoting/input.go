@@ -78,6 +78,9 @@ func (in *input) ended(err error) error {
 	if in.w == in.r || errors.Is(err, net.ErrClosed) {
 		return err
 	}
+	if in.atGoAway() {
+		return errors.New("this port is for gRPC clients; use the port of a name server, usually 9876")
+	}
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}

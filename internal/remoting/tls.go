@@ -110,3 +110,10 @@ func (p *Pool) hintAtEnd(e *entry, c *Conn, op string, err error) string {
 
 // atHTTP2 is like atHandshake for the preface of HTTP/2.
 func (in *input) atHTTP2() bool { return bytes.HasPrefix(in.buf[in.r:in.w], []byte("PRI ")) }
+
+// atGoAway is like atHandshake for the frame with which an HTTP/2 server refuses a client. As one of
+// our frames, it would have no header.
+func (in *input) atGoAway() bool {
+	const lengthSize, goAway = 3, 7
+	return in.w-in.r > lengthSize && bytes.HasPrefix(in.buf[in.r+lengthSize:in.w], []byte{goAway, 0, 0, 0, 0, 0})
+}
