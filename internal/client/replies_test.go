@@ -141,6 +141,7 @@ func TestIntroduceToTheDead(t *testing.T) {
 		r.RegisterProducer("p", ProducerHooks{})
 		r.Introduce(t.Context(), "a")
 		require.Equal(t, 1, b1.count(wire.ReqHeartBeat))
+		synctest.Wait() // the silence of b2 causes a lookup in the background
 		asked := ns.count(wire.ReqGetRouteInfoByTopic)
 		start := time.Now()
 		for range 10 {
