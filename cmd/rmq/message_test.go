@@ -89,10 +89,14 @@ func TestDeadLetters(t *testing.T) {
 	require.Equal(t, "good\npaid\n", out)
 	require.Regexp(t, `^(Attempt 1 of \w+ failed: exit status 1\n){2}$`, stderr)
 
-	s.ok("dlq resend billing "+cluster.DeadLetters("billing")[0].ID, "Resent 1 dead letter ")
-	s.ok("consume orders -g billing -c 1 --raw", "^bad\n$")
-	s.ok("dlq list billing", "resent .* bad\n")
-	require.Equal(t, "worse", s.object("dlq list billing --pending")["body"])
+	dead := cluster.DeadLetters("billing")
+	require.Len(t, dead, 2)
+	first, second := string(dead[0].Body), string(dead[1].Body)
+	require.ElementsMatch(t, []string{"bad", "worse"}, []string{first, second}) // they are sent back concurrently
+	s.ok("dlq resend billing "+dead[0].ID, "Resent 1 dead letter ")
+	s.ok("consume orders -g billing -c 1 --raw", "^"+first+"\n$")
+	s.ok("dlq list billing", "resent .* "+first+"\n")
+	require.Equal(t, second, s.object("dlq list billing --pending")["body"])
 }
 
 func TestBench(t *testing.T) {
