@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -36,7 +37,9 @@ func TestCancelDuringAnAttempt(t *testing.T) {
 	} {
 		canceled := make(chan error, 1)
 		_, err := q.run(t.Context(), &job{ID: id}, 1, func(ctx context.Context, _ *sql.Tx, _ *job, _ int) error {
+			waits := db.Stats().WaitCount
 			go func() { canceled <- q.cancel(ctx, id) }()
+			require.Eventually(t, func() bool { return db.Stats().WaitCount > waits }, time.Minute, time.Millisecond)
 			return c.attempt
 		})
 		require.ErrorIs(t, err, c.attempt)
