@@ -17,7 +17,7 @@ NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/job
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
-	@echo "Variables: PKG=$(PKG) FUZZTIME=$(FUZZTIME) SEEDS=$(SEEDS) ROUNDS=$(ROUNDS) RUNS=$(RUNS) BENCH=$(BENCH) BENCHFLAGS=$(BENCHFLAGS) INTEROP_VERSIONS=$(INTEROP_VERSIONS)"
+	@echo "Variables: PKG=$(PKG) COUNT=$(COUNT) FUZZTIME=$(FUZZTIME) SEEDS=$(SEEDS) ROUNDS=$(ROUNDS) RUNS=$(RUNS) BENCH=$(BENCH) BENCHFLAGS=$(BENCHFLAGS) INTEROP_VERSIONS=$(INTEROP_VERSIONS)"
 
 .PHONY: build
 build: ## compile everything, also for a 32-bit machine
@@ -40,6 +40,11 @@ test: ## run the tests of PKG
 .PHONY: race
 race: ## run the tests of PKG under the race detector, in random order, uncached
 	$(GO) test -race -count=1 -shuffle=on $(PKG)
+
+COUNT ?= 10
+.PHONY: jitter
+jitter: ## find flaky tests: run those of PKG COUNT times, with threads that stall at random
+	GO=$(GO) .ci/jitter -count=$(COUNT) -shuffle=on -timeout 0 $(PKG)
 
 SEEDS ?= 1000
 .PHONY: crash
