@@ -63,8 +63,8 @@ func (a *Client) allBrokers(ctx context.Context) (*client.Runtime, brokerSet, er
 	return rt, brokers, err
 }
 
-// groupBrokers returns the brokers that may know a group. These are all: the route of its retry
-// topic would miss groups that have none.
+// groupBrokers returns the brokers that may know a group. It returns all brokers, because not
+// every group has a retry topic whose route would tell.
 func (a *Client) groupBrokers(ctx context.Context, group string) (*client.Runtime, brokerSet, error) {
 	if err := wire.ValidateGroup(group); err != nil {
 		return nil, nil, invalid("%w", err)

@@ -9,8 +9,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Arrivals counts the messages of a topic that were stored from each of some ascending times
-// until the next one, and from the last until now. Expired messages are not counted. It takes up
+// Arrivals counts the messages of a topic in each interval from times[i] to times[i+1]. The
+// times must ascend, and the last interval ends now. Expired messages are not counted. It takes up
 // to one request per time and queue. With brokers of 4.x, a message may be counted for the
 // neighbouring period.
 func (a *Client) Arrivals(ctx context.Context, topic string, times []time.Time) ([]int64, error) {

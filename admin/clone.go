@@ -24,7 +24,7 @@ func (a *Client) checkConsumes(ctx context.Context, group, topic string) error {
 	if slices.Contains(groups, group) {
 		return nil
 	}
-	return cmp.Or(whole(err), notFound("group %s does not consume topic %s", group, topic))
+	return cmp.Or(flatten(err), notFound("group %s does not consume topic %s", group, topic))
 }
 
 // CloneOffset copies the offsets in a topic from one group to another, and returns
@@ -38,8 +38,8 @@ func (a *Client) CloneOffset(ctx context.Context, from, to, topic string) ([]Que
 		clone := func(ctx context.Context, id int32) ([]QueueOffset, error) {
 			return cloneQueue(ctx, *s, from, broker, addr, id)
 		}
-		// Apache's brokers can lose concurrent first offsets of a group, so one goes ahead.
-		// The others share the broker's writes to disk.
+		// Apache's brokers can lose concurrent first offsets of a group, so the first queue is cloned
+		// alone. The rest are cloned in parallel, which saves writes to disk.
 		for len(ids) > 0 {
 			n := len(ids)
 			if len(s.done) == 0 {

@@ -75,7 +75,8 @@ func registered(ctx context.Context, rt *client.Runtime) (map[string]wire.Broker
 		return nil, err
 	}
 	all := map[string]wire.BrokerData{}
-	for addr, f := range answers {
+	for _, addr := range slices.Sorted(maps.Keys(answers)) { // they may disagree after a failover
+		f := answers[addr]
 		switch f.Code {
 		case wire.RespSuccess:
 		case wire.RespRequestCodeNotSupported:

@@ -99,8 +99,31 @@ func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error
 	if err != nil {
 		return nil, fmt.Errorf("queue %s at offset %d: %w", queueOf(c.rt, c.queue), c.next, err)
 	}
-	c.next = max(c.next, h.NextOffset) // a slave may not have come this far
+	// A slave may not have come this far. A master's queue may have become shorter.
+	if h.NextOffset > c.next || f.Code == wire.RespPullOffsetMoved && c.atMaster(ctx) {
+		c.next = h.NextOffset
+	}
 	return page, nil
+}
+
+func (c *cursor) atMaster(ctx context.Context) bool {
+	r, err := c.rt.Route(ctx, c.queue.Topic)
+	return err == nil && brokersOf(r)[c.queue.Broker][client.MasterID] == c.addr
+}
+
+// removed reports whether the queue's broker has the topic, but no longer the queue.
+func (c *cursor) removed(ctx context.Context) bool {
+	r, err := c.rt.Route(ctx, c.queue.Topic)
+	if err != nil {
+		return false
+	}
+	last := int32(-1)
+	for _, q := range r.Readable {
+		if q.Broker == c.queue.Broker {
+			last = max(last, q.ID)
+		}
+	}
+	return last >= 0 && last < c.queue.QueueID
 }
 
 // inOrder yields the records of some cursors in the order in which they were stored. It ends

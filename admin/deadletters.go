@@ -17,7 +17,7 @@ type DeadLetter struct {
 	// MessageView has the original topic, and the queue and offset of the dead letter.
 	*rocketmq.MessageView
 	// Resent is set if [Client.Resend] has delivered it again. If it then failed again, there is
-	// another dead letter.
+	// another dead letter. It is false for users who may not read the group's retries.
 	Resent bool
 }
 
@@ -26,7 +26,7 @@ type DeadLetter struct {
 func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Seq2[DeadLetter, error] {
 	letters := read(ctx, a, wire.DLQTopic(group), s, func(r *record) (DeadLetter, error) {
 		resent, err := wasResent(ctx, a.h.Runtime, a.h.Runtime.Wrap(group), r)
-		return DeadLetter{a.view(r), resent}, err
+		return DeadLetter{a.view(r), resent}, unlessDenied(err)
 	})
 	return func(yield func(DeadLetter, error) bool) {
 		for l, err := range letters {

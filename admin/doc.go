@@ -13,7 +13,9 @@
 //
 //	// Find out what has happened to an order.
 //	found, err := a.MessagesByKey(ctx, "orders", "order-17", admin.Period{})
-//	history, err := a.History(ctx, "orders", found[0].ID)
+//	for _, m := range found {
+//		history, err := a.History(ctx, "orders", m.ID)
+//	}
 //
 //	// Resend the messages that failed all their attempts, once the cause is fixed.
 //	resent, err := a.Resend(ctx, "billing")

@@ -30,7 +30,7 @@ func (e *PartialError) Unwrap() []error {
 	return errs
 }
 
-// ErrTooMany means that a search has more results than brokers return. The call returns the
+// ErrTooMany means that a search has more results than it can return. The call returns the
 // newest ones together with it.
 var ErrTooMany = errors.New("rocketmq: too many messages match; search a shorter time")
 
@@ -45,8 +45,8 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", rocketmq.ErrInvalidOption, fmt.Errorf(format, args...))
 }
 
-// whole turns a PartialError into an ordinary error. It is for calls that have no partial result.
-func whole(err error) error {
+// flatten turns a PartialError into an ordinary error. It is for calls that have no partial result.
+func flatten(err error) error {
 	if partial, ok := errors.AsType[*PartialError](err); ok {
 		return errors.Join(partial.Unwrap()...)
 	}

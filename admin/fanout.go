@@ -69,7 +69,7 @@ func gather[T any](ctx context.Context, op string, brokers brokerSet, f brokerFu
 	return fanOut(ctx, op, brokers, func(ctx context.Context, name string) (result []T, err error) {
 		err = fmt.Errorf("none of its servers is registered: %w", rocketmq.ErrUnavailable)
 		for _, id := range slices.Sorted(maps.Keys(brokers[name])) {
-			if result, err = f(ctx, name, brokers[name][id]); !gone(err) {
+			if result, err = f(ctx, name, brokers[name][id]); !tryAnother(err) {
 				break
 			}
 		}
@@ -77,8 +77,8 @@ func gather[T any](ctx context.Context, op string, brokers brokerSet, f brokerFu
 	})
 }
 
-// gone reports whether another server of the same broker may do better.
-func gone(err error) bool { return client.MasterGone(err) || errors.Is(err, rocketmq.ErrTimeout) }
+// tryAnother reports whether another server of the same broker may do better.
+func tryAnother(err error) bool { return client.MasterGone(err) || errors.Is(err, rocketmq.ErrTimeout) }
 
 // maxParallel limits the requests that one call has in progress at a broker.
 const maxParallel = 16

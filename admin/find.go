@@ -109,6 +109,9 @@ func (p Period) millis() (from, until int64) {
 const (
 	indexPage  = 64 // the most that brokers return by default
 	indexPages = 16
+
+	// maxFound limits the bytes of a search: those that a broker returns, and the decompressed bodies.
+	maxFound = 64 << 20
 )
 
 // lookUp returns the records of one server that have a key or id, oldest first.
@@ -124,7 +127,7 @@ func lookUp(ctx context.Context, rt *client.Runtime, broker, addr, topic, key st
 
 // readIndex goes back in time page by page. It returns records by their position in the log.
 func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key string, from, until int64) (map[int64]*record, error) {
-	all := map[int64]*record{}
+	all, total := map[int64]*record{}, 0
 	for range indexPages {
 		// The flag for ids is left out, because versions disagree on whether it is signed.
 		req := wire.ExtFields{
@@ -143,7 +146,7 @@ func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key
 		if len(page) < indexPage && size < wire.DefaultMaxFrame/2 {
 			return all, nil
 		}
-		if len(all) == before { // the whole page has the same time
+		if total += size; total >= maxFound || len(all) == before { // or the whole page has the same time
 			break
 		}
 	}
@@ -152,7 +155,8 @@ func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key
 
 // MessagesByKey returns the messages of a topic that have a key and were stored in a period,
 // oldest first. If there is none, the error is [rocketmq.ErrNotFound]. It is [ErrTooMany] if a
-// broker has more than about 1,000, or stored more than 64 at the same time.
+// broker has more than about 1,000 or stored more than 64 at the same time, or if they have more
+// than 64 MiB.
 func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period) ([]*rocketmq.MessageView, error) {
 	if key == "" {
 		return nil, invalid("the key is empty")
@@ -168,10 +172,17 @@ func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period)
 		return nil, cmp.Or(err, notFound("topic %s has no message with the key %q", topic, key))
 	}
 	slices.SortFunc(records, (*record).compare)
-	msgs := make([]*rocketmq.MessageView, len(records))
-	for i, r := range records {
-		msgs[i] = a.view(r)
+	var msgs []*rocketmq.MessageView
+	size := 0
+	for _, r := range slices.Backward(records) {
+		if size >= maxFound {
+			err = cmp.Or(err, ErrTooMany)
+			break
+		}
+		m := a.view(r)
+		msgs, size = append(msgs, m), size+len(m.Body)
 	}
+	slices.Reverse(msgs)
 	return msgs, err
 }
 
@@ -206,7 +217,7 @@ func (a *Client) find(ctx context.Context, topic, id string) (*record, error) {
 		return !inNamespace(rt, r.destination()) || topic != "" && !r.belongsTo(rt.Wrap(topic))
 	})
 	if len(found) == 0 {
-		return nil, cmp.Or(whole(err), notFound("there is no message with the id %s", id))
+		return nil, cmp.Or(flatten(err), notFound("there is no message with the id %s", id))
 	}
 	return slices.MinFunc(found, (*record).compare), nil
 }
@@ -218,7 +229,7 @@ func (r *record) belongsTo(topic string) bool {
 // findAt searches one server. Both kinds of id look alike, so it tries both.
 func findAt(ctx context.Context, rt *client.Runtime, broker, addr, topic, id string) ([]*record, error) {
 	found, viewErr := atOffsetID(ctx, rt, broker, addr, topic, id)
-	if len(found) > 0 || gone(viewErr) {
+	if len(found) > 0 || tryAnother(viewErr) {
 		return found, viewErr
 	}
 	topics := []string{topic}

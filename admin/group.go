@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -104,7 +106,7 @@ func (a *Client) Group(ctx context.Context, name string) (Group, error) {
 		return []Group{groupOf(rt, broker, g)}, nil
 	})
 	if len(parts) == 0 {
-		return Group{}, cmp.Or(whole(err), noGroup(name))
+		return Group{}, cmp.Or(flatten(err), noGroup(name))
 	}
 	return mergeGroups(parts)[0], err
 }
@@ -156,7 +158,8 @@ func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {
 // DeleteGroup deletes a consumer group with its offsets, retries and dead letters. It fails
 // while members are online, because they would create the group again.
 //
-// Retries that are not due yet remain. A new group with the same name receives them.
+// Retries that are not due yet remain. A new group with the same name receives them. The same
+// holds for a retry topic of POP that the user may not see, or that another group may use too.
 func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 	rt, brokers, err := a.groupBrokers(ctx, name)
 	if err != nil {
@@ -166,9 +169,13 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 		return err
 	}
 	// The group goes last, so that the call can be repeated after an error.
-	for _, topic := range [...]string{wire.RetryTopic(name), wire.DLQTopic(name)} {
+	popped, err := a.popRetryTopics(ctx, name)
+	if err != nil {
+		return flatten(err)
+	}
+	for _, topic := range append(popped, wire.RetryTopic(name), wire.DLQTopic(name)) {
 		if err := a.DeleteTopic(ctx, topic); err != nil && !errors.Is(err, rocketmq.ErrNotFound) {
-			return err
+			return flatten(err)
 		}
 	}
 	_, err = onMasters(ctx, rt, "deleting group "+name, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
@@ -177,12 +184,39 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 	return err
 }
 
+// popRetryTopics returns the retry topics of POP that belong to a group alone. Their names are
+// ambiguous: %RETRY%a_b is also the retry topic of group a_b.
+func (a *Client) popRetryTopics(ctx context.Context, group string) (own []string, err error) {
+	lag, err := a.Lag(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	for _, q := range slices.CompactFunc(lag.Queues, func(a, b QueueLag) bool { return a.Queue.Topic == b.Queue.Topic }) {
+		topic := q.Queue.Topic
+		if wire.PopNormalTopic(group, topic) == topic {
+			continue
+		}
+		readers, err := a.TopicGroups(ctx, topic)
+		if unlessDenied(err) != nil && !errors.Is(err, rocketmq.ErrNotFound) {
+			return nil, err
+		}
+		if err != nil || slices.ContainsFunc(readers, func(g string) bool { return g != group }) {
+			continue
+		}
+		_, err = a.Group(ctx, strings.TrimPrefix(topic, wire.RetryPrefix))
+		if errors.Is(err, rocketmq.ErrNotFound) || errors.Is(err, rocketmq.ErrInvalidOption) {
+			own = append(own, topic)
+		}
+	}
+	return own, nil
+}
+
 func (a *Client) checkDeletable(ctx context.Context, group string) error {
 	if wire.IsBuiltinGroup(group) {
 		return invalid("group %s belongs to the system", group)
 	}
 	if _, err := a.Group(ctx, group); err != nil {
-		return whole(err)
+		return flatten(err)
 	}
 	online, err := a.Connections(ctx, group)
 	switch {
@@ -191,5 +225,5 @@ func (a *Client) checkDeletable(ctx context.Context, group string) error {
 	case errors.Is(err, rocketmq.ErrNotFound):
 		return nil
 	}
-	return whole(err)
+	return flatten(err)
 }

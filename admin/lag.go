@@ -29,7 +29,7 @@ type QueueLag struct {
 	Offset int64         // of the next message to consume
 	End    int64         // the offset of the next message to be stored
 	Lag    int64         // messages between them, including those that the group's filter skips
-	Behind time.Duration // the age of the oldest of these messages
+	Behind time.Duration // the age of the oldest of these messages; 0 without a permission for the topic
 }
 
 // Total returns the number of messages that the group has yet to consume.
@@ -145,7 +145,7 @@ func setBehind(ctx context.Context, rt *client.Runtime, addr string, l GroupLag)
 	}
 	spans, err := collect(ctx, slices.Collect(maps.Keys(topics)), func(ctx context.Context, topic string) ([]wire.QueueTimeSpan, error) {
 		d, err := query(ctx, rt, addr, wire.ReqQueryConsumeTimeSpan, &wire.GroupTopicRequest{Group: rt.Wrap(l.Group), Topic: rt.Wrap(topic)}, wire.DecodeConsumeTimeSpans)
-		return d.Spans, err
+		return d.Spans, unlessDenied(err)
 	})
 	for _, s := range spans {
 		if q := queues[queueOf(rt, s.Queue)]; q != nil && s.First > 0 {

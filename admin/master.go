@@ -26,7 +26,7 @@ func atMaster(ctx context.Context, rt *client.Runtime, broker string, addrs map[
 		if failed.IsZero() {
 			failed = time.Now()
 		}
-		if !gone(err) || replicas == 0 || time.Since(failed) > 2*client.ElectionTime {
+		if !tryAnother(err) || replicas == 0 || time.Since(failed) > 2*client.ElectionTime {
 			return err
 		}
 		if !clock.Sleep(ctx, clock.Real(), client.SeekPause(time.Since(failed))) {

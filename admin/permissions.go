@@ -18,9 +18,9 @@ const (
 	ActionPub    Action = "Pub"    // send to a topic
 	ActionSub    Action = "Sub"    // consume; needed for both the topic and the group
 	ActionCreate Action = "Create" // create a topic or group, or change its configuration
-	ActionUpdate Action = "Update" // reset offsets, configure brokers
+	ActionUpdate Action = "Update" // reset offsets, change the leader, clean the store
 	ActionDelete Action = "Delete" // delete a topic or group
-	ActionGet    Action = "Get"    // read configuration, statistics and single messages
+	ActionGet    Action = "Get"    // read configuration, statistics and all messages of a topic
 	ActionList   Action = "List"   // list all topics or groups of a broker
 	ActionAll    Action = "All"    // all of these
 )
@@ -137,7 +137,7 @@ func (a *Client) Revoke(ctx context.Context, user, resource string) error {
 		}
 	}
 	if len(found) == 0 {
-		return cmp.Or(err, notFound("user %s has no permission for %s", user, resource))
+		return cmp.Or(flatten(err), notFound("user %s has no permission for %s", user, resource))
 	}
 	for policyType, resource := range found {
 		ext := wire.ExtFields{"subject": wire.SubjectPrefix + user, "policyType": policyType, "resource": resource}

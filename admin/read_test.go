@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -51,6 +52,21 @@ func TestSearchSaysThatItIsIncomplete(t *testing.T) {
 	})
 }
 
+func TestSearchLimitsDecompressedBodies(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		p := must(producer.New(e.cl))
+		var last rocketmq.SendResult
+		for range 18 {
+			last = must(p.Send(e.ctx, &rocketmq.Message{Topic: "orders", Keys: []string{"k"}, Body: make([]byte, 4<<20)}))
+			time.Sleep(time.Second)
+		}
+		msgs, err := e.a.MessagesByKey(e.ctx, "orders", "k", admin.Period{})
+		require.ErrorIs(t, err, admin.ErrTooMany)
+		require.Equal(t, 16, len(msgs))
+		require.Equal(t, last.MessageID, msgs[15].ID)
+	})
+}
+
 // tail runs Tail until the test ends. The channels have what it has yielded.
 func (e *env) tail(span admin.Range) (msgs chan string, errs chan error) {
 	msgs, errs = make(chan string, 100), make(chan error, 100)
@@ -88,6 +104,31 @@ func TestTail(t *testing.T) {
 		require.ErrorIs(t, next(t, errs), rocketmq.ErrTopicNotFound)
 		for range msgs { // it ends
 		}
+	})
+}
+
+func TestTailOfShorterQueues(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		queue := e.sendEvery(0, 40)[0].Queue
+		msgs, errs := e.tail(admin.Range{Queues: []rocketmq.Queue{queue}})
+		busy := e.On(testbroker.PullMessage).Reply(rocketmq.CodeSystemBusy, "busy") // hides the deletion
+		time.Sleep(20 * time.Second)
+		require.ErrorContains(t, next(t, errs), "busy")
+		e.recreateTopic()
+		busy.Remove()
+		require.ErrorContains(t, next(t, errs), "no longer reaches offset 10; continuing at 0")
+		e.sendEvery(time.Second, 4)
+		require.Len(t, msgs, 1)
+	})
+}
+
+func TestTailIgnoresRemovedQueues(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		msgs, errs := e.tail(admin.Range{})
+		require.NoError(t, e.a.UpdateTopic(e.ctx, "orders", admin.TopicChange{ReadQueues: 1, WriteQueues: 1}))
+		e.sendEvery(10*time.Second, 6)
+		require.Len(t, msgs, 6)
+		require.Empty(t, errs)
 	})
 }
 

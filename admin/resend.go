@@ -52,8 +52,8 @@ type ResendResult struct {
 // retries are online.
 //
 // Messages that were received with POP, as by consumer.Simple, usually go to the topic
-// %RETRY%group_topic. Access control takes group_topic for the name of a group. So do
-// Apache's brokers, which create such a group, or need it to exist.
+// %RETRY%group_topic. Access control and Apache's brokers treat group_topic as a group. At
+// Apache's, it must exist unless they create groups.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
 	rt, r, err := a.topicRoute(ctx, wire.DLQTopic(group))
 	if errors.Is(err, rocketmq.ErrTopicNotFound) {

@@ -73,3 +73,18 @@ func TestResendPoppedToPushConsumer(t *testing.T) {
 		require.Equal(t, "orders", <-got)
 	})
 }
+
+func TestDeleteGroupWithPopRetries(t *testing.T) {
+	const retries = "%RETRY%billing_shop%orders"
+	for _, shared := range []bool{false, true} {
+		virtual(t, func(t *testing.T, e *env) {
+			require.NoError(t, e.poppedDeadLetter(16, 2).Close(e.ctx))
+			require.NoError(t, errOf(e.a.Route(e.ctx, retries)))
+			if shared {
+				require.NoError(t, e.a.SetGroup(e.ctx, admin.GroupConfig{Name: "billing_shop%orders"}))
+			}
+			require.NoError(t, e.a.DeleteGroup(e.ctx, "billing"))
+			require.Equal(t, shared, errOf(e.a.Route(e.ctx, retries)) == nil)
+		})
+	}
+}

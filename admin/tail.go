@@ -24,8 +24,8 @@ const (
 // error. It follows a change of masters and picks up new queues. New messages of different
 // queues may overtake each other.
 //
-// If a broker fails for more than a few seconds, Tail yields one error and goes on. It ends
-// after a permanent error, for example if the topic is deleted.
+// If a broker fails for more than a few seconds, or has lost the end of a queue, Tail yields one
+// error and goes on. It ends after a permanent error, for example if the topic is deleted.
 func (a *Client) Tail(ctx context.Context, topic string, s Range) iter.Seq2[*rocketmq.MessageView, error] {
 	if s.Last == 0 && s.From.Kind() == rocketmq.PositionUnset {
 		s.From = rocketmq.StrictLatest()
@@ -63,6 +63,7 @@ type tailPage struct {
 	broker  string
 	records []*record
 	err     error
+	lost    error // the queue has become shorter
 }
 
 // run returns the error that ends the loop, or nil if the caller has left it.
@@ -72,7 +73,7 @@ func (t *tail) run(ctx context.Context) error {
 	}
 	cursors, err := t.a.open(ctx, t.topic, t.span)
 	if len(cursors) == 0 {
-		return whole(err)
+		return flatten(err)
 	}
 	if err != nil && !t.yield(nil, err) {
 		return nil
@@ -114,6 +115,9 @@ func (t *tail) deliver(p tailPage) bool {
 	if p.err != nil {
 		return reported || t.yield(nil, fmt.Errorf("reading topic %s at broker %s: %w", t.topic, p.broker, p.err))
 	}
+	if p.lost != nil {
+		return t.yield(nil, p.lost)
+	}
 	for _, r := range p.records {
 		if !t.span.tooEarly(r) && !t.yield(t.a.view(r), nil) {
 			return false
@@ -136,8 +140,17 @@ func (t *tail) follow(ctx context.Context, c *cursor) {
 	}
 	var failedAt time.Time
 	for ctx.Err() == nil {
-		asked := time.Now()
+		asked, from := time.Now(), c.next
 		records, err := c.pull(ctx, tailWait)
+		if err != nil && c.removed(ctx) {
+			failedAt = time.Time{}
+			clock.Sleep(ctx, clock.Real(), tailNewQueue) // it may be added again
+			continue
+		}
+		page := tailPage{broker: c.queue.Broker, records: records, err: err}
+		if c.next < from {
+			page.lost = fmt.Errorf("queue %s no longer reaches offset %d; continuing at %d", queueOf(c.rt, c.queue), from, c.next)
+		}
 		if err == nil {
 			failedAt = time.Time{}
 		} else if failedAt.IsZero() {
@@ -145,7 +158,7 @@ func (t *tail) follow(ctx context.Context, c *cursor) {
 		}
 		if err == nil || permanent(err) || time.Since(failedAt) >= tailPatience {
 			select {
-			case t.pages <- tailPage{c.queue.Broker, records, err}:
+			case t.pages <- page:
 			case <-ctx.Done():
 			}
 		}

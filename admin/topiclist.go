@@ -122,7 +122,7 @@ func (a *Client) Topic(ctx context.Context, name string) (Topic, error) {
 		return []Topic{topicOf(rt, broker, c)}, nil
 	})
 	if len(parts) == 0 {
-		return Topic{}, cmp.Or(whole(err), noTopic(name))
+		return Topic{}, cmp.Or(flatten(err), noTopic(name))
 	}
 	return mergeTopics(parts)[0], err
 }
@@ -229,8 +229,8 @@ func (a *Client) TopicGroups(ctx context.Context, topic string) ([]string, error
 	return slices.Compact(names), err
 }
 
-// mayExist reports false if a broker is known not to have a group. Apache 5.3.3 lists the name of a
-// topic among its groups.
+// mayExist reports whether a broker has a group, and true after an error. Apache 5.3.3 lists the name
+// of a topic among its groups.
 func mayExist(ctx context.Context, rt *client.Runtime, addr, group string) bool {
 	all, err := groupsAt(ctx, rt, addr)
 	_, found := all[group]

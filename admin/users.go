@@ -66,7 +66,7 @@ func (a *Client) User(ctx context.Context, name string) (User, error) {
 	if len(infos) > 0 {
 		return userOf(infos[0]), err
 	}
-	return User{}, cmp.Or(err, notFound("user %s does not exist", name))
+	return User{}, cmp.Or(flatten(err), notFound("user %s does not exist", name))
 }
 
 // CreateUser creates a user on all masters. Those that have it already leave it

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -118,4 +119,31 @@ func TestUsersWithoutAccessControl(t *testing.T) {
 	_, err := admin.New(testbroker.New(t).Client(t)).Users(t.Context())
 	require.ErrorIs(t, err, rocketmq.ErrUnsupported)
 	require.ErrorContains(t, err, "authenticationEnabled=true")
+}
+
+func TestLagNeedsOnlyThePermissionForTheGroup(t *testing.T) {
+	monitor := testbroker.User{Name: "monitor", Password: "x", Allow: map[string]string{"Group:G": "Get"}}
+	asSuperUser(t, func(t *testing.T, c *testbroker.Cluster, root *admin.Client) {
+		ctx := t.Context()
+		require.NoError(t, root.CreateTopic(ctx, admin.TopicConfig{Name: "T", Queues: 1}))
+		must(root.ResetOffset(ctx, "G", "T", rocketmq.Earliest()))
+		must(root.Send(ctx, &rocketmq.Message{Topic: "T", Body: []byte("x")}))
+		synctest.Wait()
+		require.EqualValues(t, 1, must(admin.New(c.Client(t, monitor.Credentials())).Lag(ctx, "G")).Total())
+	}, monitor)
+}
+
+// A PartialError says that the change was made on some brokers.
+func TestFailedPreparationIsNoPartialChange(t *testing.T) {
+	asSuperUser(t, func(t *testing.T, c *testbroker.Cluster, a *admin.Client) {
+		ctx := t.Context()
+		require.NoError(t, a.SetGroup(ctx, admin.GroupConfig{Name: "G"}))
+		require.NoError(t, a.CreateTopic(ctx, admin.TopicConfig{Name: "%DLQ%G", Queues: 1}))
+		c.On(testbroker.Op(wire.ReqDeleteTopicInBroker), testbroker.Op(wire.ReqAuthGetUser), testbroker.Op(wire.ReqAuthGetACL)).
+			Server("broker-b").Reply(rocketmq.CodeSystemError, "broken")
+		for _, err := range []error{a.DeleteGroup(ctx, "G"), a.DeleteUser(ctx, "typo"), a.Revoke(ctx, "root", "Topic:typo")} {
+			require.ErrorContains(t, err, "broken")
+			require.NotErrorAs(t, err, new(*admin.PartialError))
+		}
+	})
 }
