@@ -80,10 +80,18 @@ func (h *Handler) Enabled(ctx context.Context, level slog.Level) bool {
 	return level >= h.min && h.next.Enabled(ctx, level)
 }
 
+type exemptKey struct{}
+
+// Exempt returns a context for lines that must never be suppressed, such as records of changes.
+func Exempt(ctx context.Context) context.Context { return context.WithValue(ctx, exemptKey{}, true) }
+
 // Handle implements [slog.Handler].
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level < h.from {
 		return h.next.Handle(ctx, r)
+	}
+	if ctx.Value(exemptKey{}) != nil {
+		return h.next.Handle(ctx, shortened(r))
 	}
 	suppressed, ok := h.admit(h.next, h.bound, r.Level, r.Message)
 	if !ok {
