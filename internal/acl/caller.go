@@ -59,6 +59,9 @@ func (c Caller) resolve(a Action, topic Resource) (Action, Resource) {
 	if a&Pub != 0 { // consumers send what they could not handle
 		a = a&^Pub | Sub
 	}
+	if a == Browse && !c.user.entries.allow(a, topic, c.from) { // Get for the group alone shows no messages
+		a = Sub
+	}
 	group, _, _ = bytes.Cut(group, []byte("+")) // see wire.PopRetryTopicV2
 	return a, Resource{Group, group}
 }

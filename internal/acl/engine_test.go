@@ -58,6 +58,8 @@ func TestDecisions(t *testing.T) {
 		{"custom allow Topic:a Pub 10.0.0.0/8; custom allow Topic:b Pub 10.0.0.2", Pub, "Topic:a", "Topic:b"},
 		{"custom allow Topic:a Pub; custom allow topic:a Sub", Pub, "", "Topic:a"},
 		{"custom allow Group:g Sub", Pub, "Topic:%RETRY%g Topic:%RETRY%g+t Topic:%DLQ%g", "Topic:%RETRY%h Topic:%RETRY%g_t Topic:%DLQ%h"},
+		{"custom allow Group:* Get; custom allow Group:g Sub", Browse, "Topic:%RETRY%g Topic:%DLQ%g", "Topic:%RETRY%h Topic:%DLQ%h"},
+		{"custom allow * Get; custom deny Topic:%RETRY%h All", Browse, "Topic:%RETRY%g Topic:%DLQ%g", "Topic:%RETRY%h"},
 		{"custom allow Topic:* Sub", Sub, "Topic:%DLQ%g", "Topic:%RETRY%g"},
 		{"custom allow Group:g Sub; custom deny Topic:%DLQ%* All", Sub, "", "Topic:%DLQ%g"},
 	} {

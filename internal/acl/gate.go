@@ -2,11 +2,13 @@ package acl
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"net/netip"
 	"strconv"
 
+	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -91,10 +93,10 @@ func (g Gate) Denied(r *remoting.Request, d *Denial) bool {
 	return true
 }
 
-// Changed logs that a request has changed users or permissions. Only lines that are equal count
-// as repeated.
+// Changed logs that a request has changed users or permissions. No such line is suppressed.
 func (g Gate) Changed(r *remoting.Request, what string) {
-	g.Log.With("user", UserOf(r.Frame()), "request", requestName(r), "change", what, "addr", r.Conn().Remote()).Warn("audit: access changed")
+	g.Log.WarnContext(lograte.Exempt(context.Background()), "audit: access changed",
+		"user", UserOf(r.Frame()), "request", requestName(r), "change", what, "addr", r.Conn().Remote())
 }
 
 func requestName(r *remoting.Request) string {

@@ -98,7 +98,7 @@ var rules = map[int32]rule{
 	wire.ReqDeleteSubscriptiongroup:          group("groupName", Delete),
 	wire.ReqInvokeBrokerToResetOffset:        both(group("group", Update), topic(Sub|Update)),
 	wire.ReqUpdateAndGetGroupForbidden:       both(group("group", Update), topic(Update)),
-	wire.ReqCloneGroupOffset:                 both(group("destGroup", Update), group("srcGroup", inspect)),
+	wire.ReqCloneGroupOffset:                 both(group("destGroup", Update), both(group("srcGroup", inspect), each(Topic, "topic", Sub|Update))),
 	wire.ReqGetSubscriptiongroupConfig:       group("group", inspect),
 	wire.ReqInvokeBrokerToGetConsumerStatus:  group("group", inspect),
 	wire.ReqQueryTopicsByConsumer:            group("group", inspect),
