@@ -95,7 +95,7 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, from *remo
 	var caller acl.Caller
 	c, err := parseCredentials(r.Header)
 	if err == nil {
-		caller, err = engine.Verify(c.user, []byte(c.dateTime), c.mac, from.Host())
+		caller, err = engine.Verify(c.user, []byte(c.dateTime), c.mac, from.Addr())
 	}
 	if err != nil {
 		from.Penalize()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -69,7 +70,7 @@ func (p *Proxy) enter(ctx context.Context, h http.Header, peer string) (*session
 		return s, nil
 	}
 	from, _ := netip.ParseAddrPort(peer) // peers without an IP address count as one host
-	s, err := p.open(key, from.Addr())
+	s, err := p.open(key, remoting.Host(from.Addr()))
 	if errors.Is(err, errQuota) {
 		p.cfg.Logger.Warn("gRPC clients use too much memory, rejecting a new one", "addr", peer)
 	}

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"sync"
@@ -21,7 +22,7 @@ const (
 	shortLife    = time.Second
 	allowedDebt  = 10 * time.Second
 	maxDebt      = 15 * time.Second
-	maxDebtors   = 10_000 // beyond that, all are forgotten
+	maxDebtors   = 10_000
 
 	maxPause      = 2 * time.Second        // after a wrong password
 	maxWait       = time.Second            // for a handshake
@@ -40,11 +41,22 @@ func (p *penalties) charge(host netip.Addr, now time.Time, cost time.Duration) t
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	debt := min(max(p.paid[host].Sub(now), 0)+cost, maxDebt)
-	if p.paid == nil || len(p.paid) >= maxDebtors {
+	if p.paid == nil {
 		p.paid = make(map[netip.Addr]time.Time)
+	}
+	if len(p.paid) >= maxDebtors {
+		p.forget(now)
 	}
 	p.paid[host] = now.Add(debt)
 	return max(debt-allowedDebt, 0)
+}
+
+// forget makes room for more hosts. It keeps those that are slowed down, unless they are too many.
+func (p *penalties) forget(now time.Time) {
+	maps.DeleteFunc(p.paid, func(_ netip.Addr, paid time.Time) bool { return paid.Sub(now) <= allowedDebt })
+	if len(p.paid) > maxDebtors/2 {
+		clear(p.paid)
+	}
 }
 
 // handshakeDelay returns how long a TLS handshake of a host has to wait. ok is false if too many
@@ -82,13 +94,13 @@ func (p *penalties) beginHandshake(host netip.Addr, c clock.Clock) (end func(ok 
 	}
 }
 
-// ended charges the host of a connection that ended badly, or was not worth its handshake.
+// ended charges the host of a connection that ended badly, or of a TLS connection that ended too soon.
 func (p *penalties) ended(c *Conn, cause error) {
 	switch now := c.cfg.Clock.Now(); {
 	case errors.Is(cause, wire.ErrFrame), errors.Is(cause, errShed), errors.Is(cause, ErrOverflow), errors.Is(cause, ErrStalled):
-		p.charge(c.remote.Addr(), now, failureCost)
+		p.charge(Host(c.remote.Addr()), now, failureCost)
 	case c.nc != c.raw && now.Sub(c.base) < shortLife:
-		p.charge(c.remote.Addr(), now, churnCost)
+		p.charge(Host(c.remote.Addr()), now, churnCost)
 	}
 }
 
@@ -96,7 +108,7 @@ func (p *penalties) ended(c *Conn, cause error) {
 // connection pauses for up to two seconds before it reads the next request. The response to the current
 // one is not delayed. Penalize does not block. Only a handler on the reader of a [Server] may call it.
 func (c *Conn) Penalize() {
-	c.pause = c.guard.penalties.wrongPassword(c.remote.Addr(), c.cfg.Clock.Now())
+	c.pause = c.guard.penalties.wrongPassword(Host(c.remote.Addr()), c.cfg.Clock.Now())
 }
 
 // wrongPassword charges a host, and returns how long its connection has to pause.

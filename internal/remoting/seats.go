@@ -26,7 +26,17 @@ type seat struct {
 	place *list.Element // nil after it was given up
 }
 
-func hostOf(nc net.Conn) netip.Addr { return addrPort(nc.RemoteAddr()).Addr() }
+// Host returns the address under which limits count a peer. For public IPv6 addresses that is their /64
+// network, because one machine often has all of it.
+func Host(ip netip.Addr) netip.Addr {
+	if ip = ip.Unmap(); !ip.Is6() || !ip.IsGlobalUnicast() || ip.IsPrivate() {
+		return ip
+	}
+	network, _ := ip.Prefix(64) // the length is valid
+	return network.Addr()
+}
+
+func hostOf(nc net.Conn) netip.Addr { return Host(addrPort(nc.RemoteAddr()).Addr()) }
 
 // take gives nc a seat until leave is called. If none is free, it also returns the socket that has
 // lost its seat, which may be nc.

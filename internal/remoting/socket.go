@@ -29,7 +29,7 @@ type socketListener struct {
 }
 
 func (l *socketListener) offer(nc, raw net.Conn, first []byte, leave func()) {
-	s := &Socket{Conn: nc, raw: raw, leave: leave, host: hostOf(raw), cfg: l.server.cfg, guard: l.server.guard}
+	s := &Socket{Conn: nc, raw: raw, leave: leave, addr: addrPort(raw.RemoteAddr()).Addr(), cfg: l.server.cfg, guard: l.server.guard}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.in = io.MultiReader(bytes.NewReader(first), nc)
 	s.opened = s.cfg.Clock.Now()
@@ -62,7 +62,7 @@ type Socket struct {
 	net.Conn
 	raw    net.Conn
 	in     io.Reader
-	host   netip.Addr
+	addr   netip.Addr
 	cfg    *Config
 	guard  *Guard
 	memory *account
@@ -76,8 +76,8 @@ type Socket struct {
 	pause      atomic.Int64 // before the next read
 }
 
-// Host returns the IP address of the peer.
-func (s *Socket) Host() netip.Addr { return s.host }
+// Addr returns the IP address of the peer.
+func (s *Socket) Addr() netip.Addr { return s.addr }
 
 // Read implements net.Conn.
 func (s *Socket) Read(b []byte) (int, error) {
@@ -94,7 +94,7 @@ func (s *Socket) Close() error {
 		s.leave()
 		s.memory.close()
 		if s.Conn != s.raw && s.age() < shortLife {
-			s.guard.penalties.charge(s.host, s.cfg.Clock.Now(), churnCost)
+			s.guard.penalties.charge(Host(s.addr), s.cfg.Clock.Now(), churnCost)
 		}
 	})
 	return s.raw.Close()
@@ -112,7 +112,7 @@ func (s *Socket) Use(n int) {
 
 // Penalize is like [Conn.Penalize], but any goroutine may call it.
 func (s *Socket) Penalize() {
-	s.pause.Store(int64(s.guard.penalties.wrongPassword(s.host, s.cfg.Clock.Now())))
+	s.pause.Store(int64(s.guard.penalties.wrongPassword(Host(s.addr), s.cfg.Clock.Now())))
 }
 
 func (s *Socket) age() time.Duration { return s.cfg.Clock.Now().Sub(s.opened) }
@@ -126,6 +126,6 @@ func (s *Socket) delay() time.Duration {
 
 func (s *Socket) shed(bytes int64) {
 	s.guard.memory.logShed(s.cfg.Logger, s.RemoteAddr().String(), bytes)
-	s.guard.penalties.charge(s.host, s.cfg.Clock.Now(), failureCost)
+	s.guard.penalties.charge(Host(s.addr), s.cfg.Clock.Now(), failureCost)
 	_ = s.Close()
 }
