@@ -1,3 +1,3 @@
-// Package console is the web console. It is a client of package admin and nothing else, so it
+// Package console is the web console. It reaches the cluster only through package admin, so it
 // works the same with this module's brokers and with Apache's. See docs/CONSOLE.md.
 package console

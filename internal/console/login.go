@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -83,7 +84,7 @@ func (s *Server) login(ctx context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
-	if err := checkCredentials(ctx, fresh.admin, user); err != nil {
+	if err := checkCredentials(ctx, s.anonymous.admin, fresh.admin, user); err != nil {
 		fresh.end()
 		v.log.Warn("login to the console failed", "user", user, "from", v.r.RemoteAddr, "reason", explain(err).Title)
 		return err
@@ -91,15 +92,21 @@ func (s *Server) login(ctx context.Context, v *visit) error {
 	s.logins.refund(v.r.RemoteAddr)
 	s.sessions.admit(fresh)
 	s.replaceSession(v, fresh.token, sessionLifetime)
-	v.log.Info("login to the console", "user", user, "from", v.r.RemoteAddr)
+	v.log.InfoContext(lograte.Exempt(ctx), "login to the console", "user", user, "from", v.r.RemoteAddr)
 	return nil
 }
 
-// checkCredentials returns nil if a server knows the user, even one without any permission.
-func checkCredentials(ctx context.Context, a *admin.Client, user string) error {
+// checkCredentials returns nil if a server knows the user, even one without any permission. Servers that
+// admit strangers do not count.
+func checkCredentials(ctx context.Context, stranger, a *admin.Client, user string) error {
+	guarded := map[string]bool{}
+	servers, _ := stranger.Cluster(ctx) // each server has its own error
+	for _, s := range servers {
+		guarded[s.Addr] = unauthenticated(s.Err)
+	}
 	servers, err := a.Cluster(ctx)
 	for _, s := range servers {
-		if denied, ok := errors.AsType[*rocketmq.AccessError](s.Err); s.Err == nil || ok && denied.Authenticated {
+		if denied, ok := errors.AsType[*rocketmq.AccessError](s.Err); guarded[s.Addr] && (s.Err == nil || ok && denied.Authenticated) {
 			if err = checkPassword(ctx, a, s.Addr, user); err == nil {
 				return nil
 			}

@@ -78,7 +78,13 @@ func loadMessage(ctx context.Context, v *visit) (any, error) {
 	return p, nil
 }
 
-func downloadBody(ctx context.Context, v *visit) error {
+func (s *Server) downloadBody(ctx context.Context, v *visit) error {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	if err := s.downloads.Acquire(ctx, 1); err != nil {
+		return errBusy
+	}
+	defer s.downloads.Release(1)
 	m, err := v.admin.MessageByID(ctx, v.Name(), v.r.PathValue("id"))
 	if err != nil {
 		return err

@@ -22,6 +22,7 @@ func (p problem) Error() string { return p.Title + ". " + p.Advice + p.Detail }
 var (
 	errNoPage    = problem{http.StatusNotFound, "Not found", "There is no such page.", ""}
 	errReadOnly  = problem{http.StatusForbidden, "This console is read-only", "Start it with rmqbroker -console-write or rmq console --writable.", ""}
+	errBusy      = problem{http.StatusServiceUnavailable, "The console is busy", "Try again in a moment.", ""}
 	errBadLogin  = problem{http.StatusForbidden, "Wrong user or password", "", ""}
 	errThrottled = problem{http.StatusTooManyRequests, "Too many failed logins", "Wait a few seconds and try again.", ""}
 )

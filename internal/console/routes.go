@@ -2,15 +2,17 @@ package console
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/lograte"
 )
 
 // Limits of the work that pages cause in the cluster.
 const (
-	maxLoads    = 32 // pages at the same time; others wait
-	loadTimeout = 20 * time.Second
+	maxLoads     = 8 // pages at the same time; others wait. Each may decompress a body of 64 MiB.
+	maxDownloads = 4 // they keep their body until the visitor has it
+	loadTimeout  = 20 * time.Second
 )
 
 // page is served by Server.pageHandler.
@@ -60,7 +62,7 @@ func (s *Server) routes() http.Handler {
 		}
 	}
 	handle("GET /topics/{name}/stream", s.authenticated(s.tailHandler()))
-	handle("GET /topics/{name}/messages/{id}/body", s.authenticated(downloadBody))
+	handle("GET /topics/{name}/messages/{id}/body", s.authenticated(s.downloadBody))
 	login := s.loginHandler()
 	handle("GET /login", login)
 	handle("POST /login", login)
@@ -109,12 +111,12 @@ func (s *Server) pageHandler(p page) handler {
 	}
 }
 
-// load does everything for a page that involves the cluster. All changes pass here.
+// load makes the change that a request asks for, and fetches the data of its page.
 func (s *Server) load(ctx context.Context, p page, v *visit) (data any, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	if err := s.loads.Acquire(ctx, 1); err != nil {
-		return nil, errors.Join(errors.New("the console is overloaded"), err)
+		return nil, errBusy
 	}
 	defer s.loads.Release(1)
 	if v.r.Method == http.MethodPost {
@@ -122,8 +124,16 @@ func (s *Server) load(ctx context.Context, p page, v *visit) (data any, err erro
 			return nil, errReadOnly
 		}
 		v.Done, err = p.change(ctx, v)
-		v.log.Info("change in the console", "user", v.User(), "from", v.r.RemoteAddr, "path", v.r.URL.Path, "done", v.Done.Text, "err", err)
+		v.logChange(ctx, err)
 		v.fail(err)
 	}
 	return p.load(ctx, v)
+}
+
+// logChange logs every change that had an effect. Repeated failures may be suppressed.
+func (v *visit) logChange(ctx context.Context, err error) {
+	if err == nil || partial(err) || v.Done.Text != "" {
+		ctx = lograte.Exempt(ctx)
+	}
+	v.log.InfoContext(ctx, "change in the console", "user", v.User(), "from", v.r.RemoteAddr, "path", v.r.URL.Path, "done", v.Done.Text, "err", err)
 }

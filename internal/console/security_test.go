@@ -1,6 +1,9 @@
 package console
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -16,8 +19,11 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/lograte"
 	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -68,6 +74,12 @@ func TestHostileContent(t *testing.T) {
 	v := start(t, c, Config{Writable: true})
 	id := send(t, c.Client(t), rocketmq.Message{Topic: "orders", Body: []byte(evil), Tag: evil, Keys: []string{evil}, Properties: map[string]string{evil: evil}}).OffsetID
 	v.await("/topics/orders/messages", evil)
+	fail := consumer.Each(func(context.Context, *rocketmq.MessageView) error { return consumer.DeadLetter(errors.New(evil)) })
+	member, err := consumer.NewPush(c.Client(t), "billing", consumer.Subscribe("orders", selector.Tags(evil), fail), consumer.StartFrom(rocketmq.Earliest()))
+	require.NoError(t, err)
+	c.Run(t, member)
+	v.await("/groups/billing/dead-letters", evil)
+	v.await("/groups/billing/members", evil)
 	query := "?" + url.Values{"q": {evil}, "topic": {evil}, "body": {evil}, "group": {evil}}.Encode()
 	for _, p := range pages() {
 		for _, path := range []string{pathOf(p, "orders", "billing", id), pathOf(p, evil, evil, evil)} {
@@ -133,7 +145,7 @@ func TestWrongPasswords(t *testing.T) {
 func TestLoginNeedsThePasswordCheck(t *testing.T) {
 	c := testbroker.New(t, testbroker.Users(root))
 	c.On(testbroker.Op(wire.ReqAuthGetUser)).Disconnect()
-	require.Error(t, checkCredentials(t.Context(), admin.New(c.Client(t, root.Credentials())), root.Name))
+	require.Error(t, checkCredentials(t.Context(), admin.New(c.Client(t)), admin.New(c.Client(t, root.Credentials())), root.Name))
 }
 
 func TestLoginWithoutMaster(t *testing.T) {
@@ -141,8 +153,28 @@ func TestLoginWithoutMaster(t *testing.T) {
 		c := testbroker.New(t, testbroker.Virtual(), testbroker.Replicas(1), testbroker.Users(nobody))
 		require.NoError(t, c.WaitReplicated(t.Context()))
 		c.Kill("broker-a")
-		require.NoError(t, checkCredentials(t.Context(), admin.New(c.Client(t, nobody.Credentials())), nobody.Name))
+		require.NoError(t, checkCredentials(t.Context(), admin.New(c.Client(t)), admin.New(c.Client(t, nobody.Credentials())), nobody.Name))
 	})
+}
+
+func TestOpenBrokerProvesNoPassword(t *testing.T) {
+	guarded, open := testbroker.New(t, testbroker.Users(root)), testbroker.New(t, testbroker.Brokers(2))
+	both := rocketmq.WithNameServers(guarded.NameServers()[0], open.NameServers()[0])
+	guess := testbroker.User{Name: root.Name, Password: "guessed"}
+	err := checkCredentials(t.Context(), admin.New(open.Client(t, both)), admin.New(open.Client(t, both, guess.Credentials())), root.Name)
+	require.Equal(t, errBadLogin, err)
+}
+
+func TestEveryChangeIsLogged(t *testing.T) {
+	var log bytes.Buffer
+	limited := lograte.New(slog.NewTextHandler(&log, nil), slog.LevelInfo, slog.LevelInfo)
+	v := start(t, testbroker.New(t, testbroker.Topic("orders", 1)), Config{Writable: true, Logger: slog.New(limited)})
+	for range 3 {
+		v.post("/topics/orders/send", "body=x").shows()
+	}
+	require.NoError(t, v.server.Close(t.Context()))
+	limited.Close()
+	require.Equal(t, 3, strings.Count(log.String(), "path=/topics/orders/send"))
 }
 
 func TestNoLoginWithoutAccessControl(t *testing.T) {

@@ -52,8 +52,8 @@ type Server struct {
 	http  *http.Server
 	tasks *run.Group
 
-	requests     *run.Gate
-	loads, tails *semaphore.Weighted
+	requests                *run.Gate
+	loads, downloads, tails *semaphore.Weighted
 
 	sessions   *sessions
 	anonymous  *session
@@ -72,7 +72,8 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	}
 	s := &Server{
 		cfg: cfg, addr: l.Addr().(*net.TCPAddr), tasks: run.NewGroup(context.Background()), requests: run.NewGate(),
-		loads: semaphore.NewWeighted(maxLoads), tails: semaphore.NewWeighted(maxTails), logins: newThrottle(),
+		loads: semaphore.NewWeighted(maxLoads), downloads: semaphore.NewWeighted(maxDownloads), tails: semaphore.NewWeighted(maxTails),
+		logins: newThrottle(),
 	}
 	s.sessions = &sessions{options: cfg.ClientOptions, tasks: s.tasks, log: cfg.Logger}
 	if s.anonymous, err = s.sessions.connect("", ""); err != nil {

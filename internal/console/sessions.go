@@ -14,7 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/run"
 )
 
-// Limits of sessions. One too many ends the oldest.
+// Limits of sessions. A login over a limit ends the oldest session.
 const (
 	sessionLifetime = 8 * time.Hour
 	maxSessions     = 256

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
 // An address may fail to log in loginBurst times, and then once per loginEvery.
@@ -50,11 +52,8 @@ func (t *throttle) refund(remote string) {
 	}
 }
 
-// source returns the IP address of host:port. With IPv6 it returns the network, because one
-// machine often owns all of it.
+// source returns the host that failures from host:port count for.
 func source(remote string) netip.Addr {
 	addr, _ := netip.ParseAddrPort(remote) // malformed ones share the zero value
-	ip := addr.Addr().Unmap()
-	network, _ := ip.Prefix(min(64, ip.BitLen()))
-	return network.Addr()
+	return remoting.Host(addr.Addr())
 }

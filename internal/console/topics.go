@@ -59,7 +59,7 @@ func loadTopic(ctx context.Context, v *visit) (any, error) {
 	return topicPage{topicRow{topic, stats}, pageOf(v, stats.Queues), topicChart(ctx, v, stats)}, nil
 }
 
-// The past of a topic costs a request per minute and queue.
+// The chart of a topic needs one request per minute and queue.
 const (
 	chartMinutes   = 30
 	maxChartQueues = 64

@@ -43,8 +43,8 @@ type Flow struct {
 	days  Days
 }
 
-// Days has the numbers of messages from the start of the broker until three moments, without
-// those of system topics. A morning is midnight in the time zone of the clock.
+// Days has the broker's message totals at the start of yesterday, at the start of today and now, without
+// system topics. A morning is midnight in the time zone of the clock.
 type Days struct{ YesterdayMorning, TodayMorning, Now int64 }
 
 // Add counts a request with n messages. now is in ms since 1970.
