@@ -115,7 +115,7 @@ func updateUser(ctx context.Context, c *call) error {
 		return err
 	}
 	u, err := c.admin.User(ctx, c.arg(0))
-	if failed(err) {
+	if noResult(err) {
 		return err
 	}
 	override(c.cmd, "super", &u.Super)
@@ -170,7 +170,7 @@ func grant(ctx context.Context, c *call) error {
 	err := c.admin.Grant(ctx, p)
 	r := newPermissionRow(p)
 	for _, old := range rows(before, newPermissionRow) {
-		if !failed(err) && !old.Default && sameResource(old.Resource, r.Resource) && !strings.EqualFold(old.rule(), r.rule()) {
+		if !noResult(err) && !old.Default && sameResource(old.Resource, r.Resource) && !strings.EqualFold(old.rule(), r.rule()) {
 			c.notef("This replaces the previous permission: %s.", old.rule())
 		}
 	}

@@ -58,7 +58,7 @@ func bench(ctx context.Context, c *call) error {
 	}
 	b := &benchmark{call: c, topic: "rmq-bench-" + rand.Text()[:8], sends: make([]millis, n), arrivals: make([]millis, n)}
 	err := c.admin.CreateTopic(ctx, admin.TopicConfig{Name: b.topic, Queues: c.cmd.Int("queues")})
-	if failed(err) {
+	if noResult(err) {
 		return err
 	}
 	c.notef("Sending %s of %d bytes to %s.", count(n, "message"), c.cmd.Int("size"), c.target.NameServers)

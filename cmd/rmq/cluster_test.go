@@ -55,6 +55,7 @@ func TestGroups(t *testing.T) {
 	s.ok("group list", "billing +yes +no +no +3 ")
 	s.fails(exitNotFound, "group reset biling orders --to 1 -y", "did you mean billing?")
 	s.fails(exitUsage, "group reset billing orders --to 1", "--yes")
+	s.fails(exitUsage, "group reset billing orders --to 2999-01-01 -y", "in the future")
 	s.ok("group reset billing orders --to 1 -y")
 	s.ok("group clone billing orders --to audit -y")
 
@@ -82,6 +83,7 @@ func TestConflictingMembers(t *testing.T) {
 	require.Regexp(t, `orders=paid +\d +orders `, out)
 	require.Contains(t, stderr, "misses messages")
 	s.ok("group describe billing", "Online: +2")
+	s.fails(exitUsage, "consume orders -g billing --tag paid", "miss messages")
 }
 
 func TestServers(t *testing.T) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -24,6 +27,7 @@ func consumeCommand() command {
 	return command{
 		use: "consume TOPIC", summary: "Consume messages as a member of a group",
 		details: `This moves the offsets of the group and takes queues from its other members.
+If they have other subscriptions, the group would miss messages, so it asks first.
 To only look at messages, use rmq tail.
 
 --exec runs a shell command for each message, with the body on standard input
@@ -45,7 +49,7 @@ recorded as the reason.
 			intFlag("max-attempts N", 0, 1, "a message that fails N times becomes a dead letter"),
 			listFlag("tag,t TAG", "subscribe only to this tag"),
 			stringFlag("sql EXPRESSION", "", "subscribe with this SQL92 filter, if the brokers support that"),
-			rawFlag(), noTraceFlag(),
+			rawFlag(), noTraceFlag(), yesFlag(),
 		},
 		required: []string{"group"},
 		run:      consume,
@@ -55,6 +59,9 @@ recorded as the reason.
 func consume(ctx context.Context, c *call) error {
 	filter, err := c.filter()
 	if err != nil {
+		return err
+	}
+	if err := c.confirmJoining(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -79,6 +86,20 @@ func consume(ctx context.Context, c *call) error {
 		return err
 	}
 	return h.outputErr
+}
+
+// confirmJoining asks before joining a group whose members have other subscriptions.
+func (c *call) confirmJoining(ctx context.Context) error {
+	tags := strings.Join(slices.Compact(slices.Sorted(slices.Values(c.tags()))), " || ")
+	mine := admin.Subscription{Topic: c.arg(0), Filter: cmp.Or(c.cmd.String("sql"), tags, "*"), SQL: c.cmd.IsSet("sql")}
+	group := c.cmd.String("group")
+	members, _ := c.admin.Members(ctx, group) // the consumer reports problems with the cluster
+	for _, m := range members {
+		if len(m.Subscriptions) > 0 && !slices.Equal(m.Subscriptions, []admin.Subscription{mine}) {
+			return c.confirm(ctx, "make group %s miss messages, because its member %s has other subscriptions", group, m.ClientID)
+		}
+	}
+	return nil
 }
 
 // filter returns the filter of the subscription.

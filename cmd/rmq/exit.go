@@ -49,8 +49,8 @@ func partialIf(hasResult bool, err error) error {
 	return codedError{exitPartial, err}
 }
 
-// failed reports whether a call has no result, not even that of some brokers.
-func failed(err error) bool { return err != nil && exitCode(err) != exitPartial }
+// noResult reports whether a call has failed and has no result, not even that of some brokers.
+func noResult(err error) bool { return err != nil && exitCode(err) != exitPartial }
 
 func exitCode(err error) int {
 	if coded, ok := errors.AsType[codedError](err); ok {
@@ -73,7 +73,7 @@ func exitCode(err error) int {
 
 // report prints an error, if there is one, and returns the exit code.
 func (p *process) report(err error) int {
-	if errors.Is(err, context.Canceled) && failed(err) {
+	if errors.Is(err, context.Canceled) && noResult(err) {
 		err = errors.New("interrupted")
 	}
 	if err != nil && !errors.Is(err, errReported) {

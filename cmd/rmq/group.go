@@ -99,11 +99,11 @@ func describeGroup(ctx context.Context, c *call) error {
 		Clients []clientRow `json:"clients" text:"Clients"`
 	}
 	g, err := c.admin.Group(ctx, c.arg(0))
-	if failed(err) {
+	if noResult(err) {
 		return err
 	}
 	lag, lagErr := c.admin.Lag(ctx, c.arg(0))
-	if failed(lagErr) {
+	if noResult(lagErr) {
 		return lagErr
 	}
 	clients, clientsErr := c.admin.Connections(ctx, c.arg(0))
@@ -150,7 +150,7 @@ func updateGroup(ctx context.Context, c *call) error {
 	if err := c.needChange(); err != nil {
 		return err
 	}
-	if _, err := c.admin.Group(ctx, c.arg(0)); failed(err) {
+	if _, err := c.admin.Group(ctx, c.arg(0)); noResult(err) {
 		return err
 	}
 	return setGroup(ctx, c)

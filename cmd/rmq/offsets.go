@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"time"
 
 	"github.com/urfave/cli/v3"
 
@@ -30,6 +31,9 @@ func offsetCommands() []command {
 
 func resetOffsets(ctx context.Context, c *call) error {
 	group, topic, to := c.arg(0), c.arg(1), c.position("to")
+	if to.Kind() == rocketmq.PositionTime && time.Until(to.Time()) > time.Minute {
+		return c.usagef("%s is in the future; add the date, or use --to latest", to.Time().Format(time.DateTime))
+	}
 	if _, err := c.admin.Group(ctx, group); exitCode(err) == exitNotFound { // a typo would create a group
 		return err
 	}

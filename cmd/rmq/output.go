@@ -31,7 +31,7 @@ func (c *call) print(v any) error {
 // printResult prints v unless the call that returned it has failed completely, and
 // returns the error of that call.
 func (c *call) printResult(v any, err error) error {
-	if failed(err) {
+	if noResult(err) {
 		return err
 	}
 	return errors.Join(err, c.print(v))
@@ -48,7 +48,7 @@ func (c *call) done(v any, format string, args ...any) error {
 
 // doneUnless calls done unless err is a complete failure, and returns err.
 func (c *call) doneUnless(err error, v any, format string, args ...any) error {
-	if failed(err) {
+	if noResult(err) {
 		return err
 	}
 	if some, ok := errors.AsType[*admin.PartialError](err); ok {

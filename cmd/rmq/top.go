@@ -16,7 +16,7 @@ const maxTopTopics = 500
 func topCommand() command {
 	return command{
 		use: "top [TOPIC...]", summary: "Watch the brokers, the busiest topics and the largest lags",
-		details:  "Rates are those that the brokers report: averages over up to a minute.",
+		details:  "Rates are those that the brokers report: averages over up to a minute.\nIf the cluster has more than 500 topics, name those to watch.",
 		examples: []string{"rmq top", "rmq top orders payments --interval 10s", "rmq top --once -o json"},
 		flags:    []cli.Flag{intFlag("rows N", 10, 1, "number of topics and of groups"), boolFlag("once", "print once and exit"), intervalFlag()},
 		run: func(ctx context.Context, c *call) error {
@@ -69,7 +69,7 @@ func topicRates(ctx context.Context, c *call) (rates []topicRateRow, err error) 
 	for i, name := range names {
 		g.Go(func() error {
 			s, err := c.admin.TopicStats(ctx, name)
-			if !failed(err) {
+			if !noResult(err) {
 				rates[i] = topicRateRow{name, s.Rate, s.Messages()}
 			}
 			return err

@@ -75,7 +75,7 @@ func createTopic(ctx context.Context, c *call, name string) error {
 	err := c.admin.CreateTopic(ctx, admin.TopicConfig{
 		Name: name, Queues: c.cmd.Int("queues"), Cluster: c.cmd.String("cluster"), Attributes: attributes(c),
 	})
-	if failed(err) {
+	if noResult(err) {
 		return err
 	}
 	route, routeErr := c.admin.Route(ctx, name)
@@ -144,11 +144,11 @@ type topicQueueRow struct {
 
 func describeTopic(ctx context.Context, c *call) error {
 	t, err := c.admin.Topic(ctx, c.arg(0))
-	if failed(err) {
+	if noResult(err) {
 		return err
 	}
 	stats, statsErr := c.admin.TopicStats(ctx, c.arg(0))
-	if failed(statsErr) {
+	if noResult(statsErr) {
 		return statsErr
 	}
 	groups, groupsErr := c.admin.TopicGroups(ctx, c.arg(0))
@@ -185,7 +185,7 @@ func updateTopic(ctx context.Context, c *call) error {
 	}
 	name, queues := c.arg(0), c.cmd.Int("queues")
 	t, err := c.admin.Topic(ctx, name)
-	if failed(err) {
+	if noResult(err) {
 		return err
 	}
 	if queues > 0 && slices.ContainsFunc(t.Brokers, func(b admin.TopicBroker) bool { return b.ReadQueues > queues }) {

@@ -22,11 +22,11 @@ func (c *call) watch(ctx context.Context, get func(context.Context, *call) (any,
 		if ctx.Err() != nil {
 			return nil
 		}
-		if first && failed(err) {
+		if first && noResult(err) {
 			return err
 		}
 		c.printHeading()
-		if !failed(err) {
+		if !noResult(err) {
 			if err := c.print(v); err != nil {
 				return err
 			}
