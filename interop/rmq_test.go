@@ -3,6 +3,8 @@
 package interop
 
 import (
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +12,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/console"
 )
 
 // rmqRunner runs the command line tool against a cluster.
@@ -79,6 +87,8 @@ func commandLine(t *testing.T, version string, c *cluster) {
 	r.see("msg history --topic Rmq "+id, "(?s)failed.*declined.*dead-lettered.*resent.*succeeded")
 	r.do("consume Rmq -g rmq_sql -c 1 --raw --sql 'n = 2'", "second")
 
+	consolePages(t, c, id)
+
 	r.do("group reset rmq Rmq --to earliest -y", " 0 +0\n")
 	r.do("group clone rmq Rmq --to rmq_copy -y", " 0 +0\n")
 	r.do("group skip rmq_copy Rmq -y", " 0 +3\n")
@@ -93,4 +103,30 @@ func commandLine(t *testing.T, version string, c *cluster) {
 	r.do("topic delete Rmq -y", "Deleted")
 	r.see("topic describe Rmq", "exit status 4")
 	pairing("rmq", c.name, "commands %d as expected %[1]d", r.commands)
+}
+
+// consolePages checks that the console shows what commandLine has done.
+func consolePages(t *testing.T, c *cluster, id string) {
+	s, err := console.Start(t.Context(), console.Config{Addr: "127.0.0.1:0", ClientOptions: []rocketmq.Option{
+		rocketmq.WithNameServers(c.namesrv), rocketmq.WithRequestTimeout(patience),
+	}})
+	require.NoError(t, err)
+	defer s.Close(t.Context())
+	pages := map[string]string{
+		"/": c.broker, "/topics?q=Rmq": "/topics/Rmq", "/topics/Rmq": c.called(), "/topics/Rmq/messages": "third", "/topics/Rmq/groups": "rmq_sql",
+		"/groups?q=rmq": "rmq_sql", "/groups/rmq": "Rmq", "/groups/rmq/dead-letters": "first",
+		"/search?topic=Rmq&q=k1": "first", "/topics/Rmq/messages/" + id: "declined",
+	}
+	for path, want := range pages {
+		require.EventuallyWithT(t, func(t *assert.CollectT) {
+			resp, err := http.Get(s.URL() + path)
+			require.NoError(t, err)
+			defer resp.Body.Close()
+			page, err := io.ReadAll(resp.Body)
+			require.NoError(t, err)
+			require.Contains(t, string(page), want)
+			require.NotContains(t, string(page), `"notice bad" role="alert"`)
+		}, time.Minute, 200*time.Millisecond, path)
+	}
+	pairing("console", c.name, "pages %d as expected %[1]d", len(pages))
 }
