@@ -3,6 +3,7 @@ package h2
 import (
 	"bytes"
 	"context"
+	"math"
 	"net/http"
 	"runtime"
 	"slices"
@@ -25,34 +26,48 @@ type conn struct {
 	socket   Socket
 	values   context.Context
 	template http.Request
-	kick     chan struct{} // wakes the writer
+	kick     baton // wakes the writer
+	widened  baton // sendWindow has grown
+	drained  baton // there is room in out
 
 	mu         sync.Mutex         // guards the fields below, and those of the streams
 	streams    map[uint32]*stream // until their handlers return, so resets cannot exceed the limit
 	lastStream uint32
 	lastCall   time.Time // when the last stream ended
 	lastRead   time.Time
+	stopping   bool    // it is closed when its streams have ended
 	closing    bool    // nothing is added to out any more
 	out        *output // nil if there is none
-	progress   event   // a window has grown, or there is room in out
 	encoder    *hpack.Encoder
 	block      bytes.Buffer // what encoder writes to
 
 	sendWindow   int64
 	streamWindow int64 // with which a stream starts
 	receivable   int   // what the client may still send
-	consumed     int   // what can be added to that
+	consumed     int   // read, but not yet returned with WINDOW_UPDATE
 }
 
 func newConn(ctx context.Context, s *Server, socket Socket) *conn {
 	c := &conn{
-		server: s, socket: socket, values: context.WithoutCancel(ctx), kick: make(chan struct{}, 1),
+		server: s, socket: socket, values: context.WithoutCancel(ctx),
+		kick: make(baton, 1), widened: make(baton, 1), drained: make(baton, 1),
 		template: http.Request{Proto: "HTTP/2.0", ProtoMajor: 2, ContentLength: -1, RemoteAddr: socket.RemoteAddr().String()},
 		streams:  map[uint32]*stream{}, lastCall: time.Now(), lastRead: time.Now(),
 		sendWindow: defaultWindow, streamWindow: defaultWindow, receivable: Window,
 	}
 	c.encoder = hpack.NewEncoder(&c.block)
 	return c
+}
+
+// baton wakes one goroutine, which passes it on if others can continue, too. So a few bytes from a
+// client cannot wake thousands of handlers.
+type baton chan struct{}
+
+func (b baton) pass() {
+	select {
+	case b <- struct{}{}:
+	default:
+	}
 }
 
 // event wakes the goroutines that wait for a change. The lock of the connection guards it.
@@ -77,10 +92,7 @@ func (c *conn) unlock() {
 	wake := c.out != nil || c.closing
 	c.mu.Unlock()
 	if wake {
-		select {
-		case c.kick <- struct{}{}:
-		default:
-		}
+		c.kick.pass()
 	}
 }
 
@@ -103,8 +115,8 @@ func (c *conn) queued() int {
 	return len(c.out.frames)
 }
 
-// refund lets the client send n more bytes. It saves frames by waiting for a larger sum, unless unread
-// bodies leave too little of the window to reach it. The caller holds mu.
+// refund lets the client send n more bytes. Updates are batched, unless the window is almost used up.
+// The caller holds mu.
 func (c *conn) refund(n int) {
 	if c.consumed += n; c.consumed > min(Window/4, c.receivable) {
 		c.queue(frame{frameWindowUpdate, 0, 0, number(uint32(c.consumed))})
@@ -116,6 +128,28 @@ func (c *conn) refund(n int) {
 func (c *conn) goAway(code uint32, reason string) {
 	c.queue(frame{frameGoAway, 0, 0, slices.Concat(number(c.lastStream), number(code), []byte(reason))})
 	c.closing = true
+}
+
+// stop cancels the calls, and closes the connection when their responses are written.
+func (c *conn) stop() {
+	c.mu.Lock()
+	defer c.unlock()
+	c.stopping = true
+	for _, st := range c.streams {
+		st.cancel()
+	}
+	c.noteIdle()
+}
+
+// noteIdle is called when a stream may have been the last one. The caller holds mu.
+func (c *conn) noteIdle() {
+	if len(c.streams) > 0 {
+		return
+	}
+	c.lastCall = time.Now()
+	if c.stopping {
+		c.goAway(codeNone, "the server is stopping")
+	}
 }
 
 // close ends the connection and its streams immediately.
@@ -132,8 +166,13 @@ func (c *conn) close() {
 // write is the writer goroutine.
 func (c *conn) write(ctx context.Context) {
 	defer c.close()
-	stop := context.AfterFunc(ctx, c.close)
-	defer stop()
+	late := time.AfterFunc(math.MaxInt64, c.close)
+	defer late.Stop()
+	watching := context.AfterFunc(ctx, func() {
+		late.Reset(stopTimeout)
+		c.stop()
+	})
+	defer watching()
 	tick := time.NewTicker(stallTimeout)
 	defer tick.Stop()
 	for open := true; open; open = c.flush() {
@@ -151,7 +190,7 @@ func (c *conn) flush() bool {
 	c.mu.Lock()
 	out, open := c.out, !c.closing
 	if c.queued() >= highWater {
-		c.progress.signal()
+		c.drained.pass()
 	}
 	c.out = nil
 	c.mu.Unlock()

@@ -37,8 +37,10 @@ const (
 // Settings.
 const (
 	settingHeaderTable   = 1
+	settingEnablePush    = 2
 	settingMaxStreams    = 3
 	settingInitialWindow = 4
+	settingMaxFrame      = 5
 	settingMaxHeader     = 6
 )
 
@@ -77,8 +79,12 @@ func (f frame) check() error {
 	size, sizeOK, streamOK := len(f.payload), true, f.stream%2 == 1
 	switch f.kind {
 	case frameData, frameHeaders, frameContinuation:
+	case framePriority:
+		sizeOK, streamOK = size == 5, f.stream != 0
 	case frameReset:
 		sizeOK = size == 4
+	case frameGoAway:
+		sizeOK, streamOK = size >= 8, f.stream == 0
 	case frameSettings:
 		sizeOK, streamOK = size == 0 || size%6 == 0 && f.flags&flagAck == 0, f.stream == 0
 	case framePing:

@@ -1,6 +1,8 @@
 package h2
 
 import (
+	"strings"
+
 	"golang.org/x/net/http2/hpack"
 )
 
@@ -8,6 +10,46 @@ import (
 type head struct {
 	stream           *stream // nil between blocks
 	encoded, decoded int     // its size so far
+	seen             fieldSet
+	malformed        bool
+}
+
+// fieldSet has a bit for each pseudo-header of a request, and one for all other fields.
+type fieldSet uint8
+
+const (
+	fieldMethod fieldSet = 1 << iota
+	fieldScheme
+	fieldPath
+	fieldAuthority
+	fieldRegular
+
+	fieldsRequired = fieldMethod | fieldScheme | fieldPath
+)
+
+// check applies the rules of RFC 9113, sections 8.2 and 8.3, to the next field.
+func (h *head) check(f hpack.HeaderField) {
+	kind, ok := fieldRegular, true
+	switch f.Name {
+	case ":method":
+		kind = fieldMethod
+	case ":scheme":
+		kind = fieldScheme
+	case ":path":
+		kind = fieldPath
+	case ":authority":
+		kind = fieldAuthority
+	case "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade":
+		ok = false
+	case "te":
+		ok = f.Value == "trailers"
+	default:
+		ok = !f.IsPseudo() && strings.ToLower(f.Name) == f.Name
+	}
+	if !ok || kind != fieldRegular && h.seen&(kind|fieldRegular) != 0 {
+		h.malformed = true
+	}
+	h.seen |= kind
 }
 
 // readHead decodes a part of a header block. That is also necessary for streams that will be refused,
@@ -37,6 +79,7 @@ func (r *reader) readHead(f frame) (err error) {
 
 func (r *reader) addField(f hpack.HeaderField) {
 	r.head.decoded += int(f.Size())
+	r.head.check(f)
 	switch req := r.head.stream.request; f.Name {
 	case ":method":
 		req.Method = f.Value
@@ -59,9 +102,9 @@ func (r *reader) open() {
 			old.reset(codeProtocol)
 		}
 		return
-	case st.request.Method == "" || st.url.Path == "":
+	case r.head.malformed || r.head.seen&fieldsRequired != fieldsRequired || st.url.Path == "":
 		st.reset(codeProtocol)
-	case len(r.streams) >= maxStreams || r.closing:
+	case len(r.streams) >= maxStreams || r.stopping || r.closing:
 		st.reset(codeRefused)
 	default:
 		r.streams[st.id], r.opened = st, append(r.opened, st)

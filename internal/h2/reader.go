@@ -20,7 +20,7 @@ type reader struct {
 	decoder *hpack.Decoder
 	head    head
 	opened  []*stream // their handlers have not been started
-	widened bool      // a window has grown
+	resized bool      // the windows of all streams have changed
 }
 
 // read is the reader goroutine.
@@ -77,10 +77,14 @@ func (r *reader) take(n int) ([]byte, error) {
 // their handlers need not wait.
 func (r *reader) endBatch() {
 	r.mu.Lock()
-	if r.widened {
-		r.progress.signal()
+	if r.resized {
+		for _, st := range r.streams {
+			if st.window() > 0 {
+				st.writable.signal()
+			}
+		}
 	}
-	r.widened, r.lastRead = false, time.Now()
+	r.resized, r.lastRead = false, time.Now()
 	r.unlock()
 	for _, st := range r.opened {
 		r.server.dispatch(st)
@@ -119,6 +123,9 @@ func (r *reader) apply(f frame) error {
 	if r.queued() > maxOutput {
 		return violation{codeCalmDown, "the client does not read"}
 	}
+	if f.stream > r.lastStream && (f.kind == frameData || f.kind == frameReset || f.kind == frameWindowUpdate) {
+		return violation{codeProtocol, "a frame came before its headers"}
+	}
 	switch st := r.streams[f.stream]; f.kind {
 	case frameHeaders, frameContinuation:
 		r.open()
@@ -145,8 +152,6 @@ func (r *reader) receive(f frame, st *stream) error {
 	switch r.receivable -= len(f.payload); {
 	case err != nil:
 		return err
-	case f.stream > r.lastStream:
-		return violation{codeProtocol, "data came before its headers"}
 	case r.receivable < 0:
 		return violation{codeFlowControl, "the client has exceeded its window"}
 	case st == nil: // it may have been on its way when the stream ended
@@ -170,11 +175,19 @@ func (r *reader) configure(f frame) error {
 		switch value := binary.BigEndian.Uint32(s[2:]); binary.BigEndian.Uint16(s) {
 		case settingHeaderTable:
 			r.encoder.SetMaxDynamicTableSize(value)
+		case settingEnablePush:
+			if value > 1 {
+				return violation{codeProtocol, "the setting for push is neither 0 nor 1"}
+			}
+		case settingMaxFrame:
+			if value < maxFrame || value >= 1<<24 {
+				return violation{codeProtocol, "the setting for the frame size is out of range"}
+			}
 		case settingInitialWindow:
 			if value > maxWindow {
 				return violation{codeFlowControl, "the initial window is too large"}
 			}
-			r.streamWindow, r.widened = int64(value), true
+			r.streamWindow, r.resized = int64(value), true
 		}
 	}
 	r.queue(frame{frameSettings, flagAck, 0, nil})
@@ -189,11 +202,12 @@ func (r *reader) widen(f frame, st *stream) error {
 		if r.sendWindow += n; r.sendWindow > maxWindow {
 			return violation{codeFlowControl, "the window is too large"}
 		}
+		r.widened.pass()
 	case st != nil:
-		if st.credit += n; r.streamWindow+st.credit > maxWindow {
+		if st.credit += n; st.window() > maxWindow {
 			st.reset(codeFlowControl)
 		}
+		st.writable.signal()
 	}
-	r.widened = true
 	return nil
 }

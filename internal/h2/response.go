@@ -35,9 +35,8 @@ func (w *response) serve(st *stream) {
 		st.reset(codeNone) // the client can stop sending
 	}
 	st.end()
-	if delete(c.streams, st.id); len(c.streams) == 0 {
-		c.lastCall = time.Now()
-	}
+	delete(c.streams, st.id)
+	c.noteIdle()
 	c.unlock()
 	clear(w.header)
 	*w = response{header: w.header, pending: w.pending[:0]}
@@ -80,10 +79,13 @@ func (w *response) Write(b []byte) (int, error) {
 }
 
 // Flush implements http.Flusher.
-func (w *response) Flush() {
+func (w *response) Flush() { _ = w.FlushError() } // the next Write fails, too
+
+// FlushError is for http.ResponseController.
+func (w *response) FlushError() error {
 	w.st.c.mu.Lock()
 	defer w.st.c.unlock()
-	_ = w.sendPending() // the next Write fails, too
+	return w.sendPending()
 }
 
 // SetReadDeadline is for http.ResponseController. It must not be called during a read.

@@ -4,7 +4,8 @@
 // other work on a message. Here, a connection has one reader and one writer. Handlers append their
 // frames to a shared buffer, so one system call writes many responses.
 //
-// It only has what gRPC needs: no HTTP/1, priorities, server push or request trailers.
+// It only has what gRPC needs: no HTTP/1, priorities, server push or request trailers. It ignores
+// content-length, and frames for streams that have ended.
 package h2
 
 import (
@@ -29,6 +30,7 @@ const (
 	maxStreams     = 4096 // each long poll is one
 	prefaceTimeout = 10 * time.Second
 	stallTimeout   = 30 * time.Second // for one write, and for the response to a ping
+	stopTimeout    = time.Second      // for the last responses when the server stops
 )
 
 // maxIdleWorkers limits the goroutines that are kept, because growing a new stack is slow.

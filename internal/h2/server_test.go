@@ -132,11 +132,15 @@ func raw(kind, flags byte, stream uint32, payload ...byte) []byte {
 	return frame{kind, flags, stream, payload}.appendTo(nil)
 }
 
-func fields(path string) []byte {
+func fields(path string, more ...string) []byte {
 	var b bytes.Buffer
 	e := hpack.NewEncoder(&b)
 	_ = e.WriteField(hpack.HeaderField{Name: ":method", Value: http.MethodPost})
 	_ = e.WriteField(hpack.HeaderField{Name: ":path", Value: path})
+	_ = e.WriteField(hpack.HeaderField{Name: ":scheme", Value: "http"})
+	for _, name := range more {
+		_ = e.WriteField(hpack.HeaderField{Name: name, Value: "x"})
+	}
 	return b.Bytes()
 }
 
@@ -161,6 +165,9 @@ func violations() map[string][][]byte {
 		"not allowed on its stream":   {raw(frameHeaders, 0, 2)},
 		"shorter than its padding":    {hang, raw(frameData, flagPadded, 1, 2, 0)},
 		"before its headers":          {raw(frameData, 0, 1)},
+		"came before its headers":     {raw(frameReset, 0, 1, number(codeNone)...)},
+		"neither 0 nor 1":             {raw(frameSettings, 0, 0, appendSetting(nil, settingEnablePush, 2)...)},
+		"size is out of range":        {raw(frameSettings, 0, 0, appendSetting(nil, settingMaxFrame, 1)...)},
 		"exceeded its window":         {hang, bytes.Repeat(raw(frameData, 0, 1, make([]byte, maxFrame)...), Window/maxFrame+1)},
 		"not in sequence":             {partial, raw(frameData, 0, 1)},
 		"headers of a call are too":   {partial, bytes.Repeat(raw(frameContinuation, 0, 1), 5000)},
@@ -179,6 +186,34 @@ func TestViolations(t *testing.T) {
 		require.Contains(t, string(out[max(len(out)-100, 0):]), want)
 		require.Zero(t, took, want)
 	}
+}
+
+func TestMalformedRequests(t *testing.T) {
+	for names, malformed := range map[string]bool{
+		":authority other": false, "other :authority": true, ":path": true, ":status": true, "Upper": true, "te": true, "connection": true,
+	} {
+		out, _ := exchange(t, raw(frameHeaders, flagEndHeaders|flagEndStream, 1, fields("/", strings.Fields(names)...)...))
+		require.Equal(t, malformed, bytes.Contains(out, raw(frameReset, 0, 1, number(codeProtocol)...)), names)
+	}
+}
+
+// All streams wait for the window of the connection, which each update widens only a little.
+func TestBlockedStreamsAllFinish(t *testing.T) {
+	const streams, size = 100, 4000
+	synctest.Test(t, func(t *testing.T) {
+		c, in := dial(t), []byte(preface)
+		var out bytes.Buffer
+		go func() { _, _ = io.Copy(&out, c) }()
+		for id := uint32(1); id < 2*streams; id += 2 {
+			in = slices.Concat(in, raw(frameHeaders, flagEndHeaders, id, fields("/")...), raw(frameData, flagEndStream, id, bytes.Repeat([]byte("~"), size)...))
+		}
+		for window := defaultWindow; window < streams*size+3*size; window += 3 * size {
+			_, _ = c.Write(in)
+			synctest.Wait()
+			require.GreaterOrEqual(t, bytes.Count(out.Bytes(), []byte("~")), min(window, streams*size))
+			in = raw(frameWindowUpdate, 0, 0, number(3*size)...)
+		}
+	})
 }
 
 func TestRareFrames(t *testing.T) {

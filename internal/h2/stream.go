@@ -21,8 +21,9 @@ type stream struct {
 	body     []byte // received and not yet read
 	complete bool   // the client has sent all of it
 	readable event
+	writable event // its window has grown
 	ended    bool  // nothing more is read or written
-	consumed int   // what can be added to the client's window
+	consumed int   // read, but not yet returned with WINDOW_UPDATE
 	credit   int64 // our window, relative to conn.streamWindow
 	cost     int   // memory that is charged to the socket during a wait
 
@@ -48,7 +49,7 @@ func (st *stream) Read(b []byte) (int, error) {
 		if st.complete && !st.ended {
 			return 0, io.EOF
 		}
-		if err := st.wait(&st.readable, st.readDeadline); err != nil {
+		if err := st.wait(st.readable.next(), st.readDeadline); err != nil {
 			return 0, err
 		}
 	}
@@ -63,9 +64,9 @@ func (st *stream) Read(b []byte) (int, error) {
 // Close implements io.Closer. The rest of the body is dropped when the handler returns.
 func (*stream) Close() error { return nil }
 
-// wait releases the lock until e is signaled. Only calls that have to wait pay for a timer.
-func (st *stream) wait(e *event, deadline time.Time) error {
-	signaled, ctx, cost := e.next(), st.request.Context(), st.cost
+// wait releases the lock until it can receive from signaled. Only calls that have to wait pay for a timer.
+func (st *stream) wait(signaled <-chan struct{}, deadline time.Time) error {
+	ctx, cost := st.request.Context(), st.cost
 	st.c.unlock()
 	defer st.c.mu.Lock()
 	if cost > 0 {
@@ -95,14 +96,28 @@ func (st *stream) refund(n int) {
 	}
 }
 
+// window returns how much the stream's own window lets it send.
+func (st *stream) window() int64 { return st.c.streamWindow + st.credit }
+
 // room waits until a frame can be queued, and returns how many of n bytes of data it may have.
 func (st *stream) room(n int) (int, error) {
 	for c := st.c; !st.ended; {
-		allowed := int(max(min(int64(n), maxFrame, c.sendWindow, c.streamWindow+st.credit), 0))
-		if c.queued() < highWater && (allowed > 0 || n == 0) {
-			return allowed, nil
+		var err error
+		switch {
+		case n > 0 && st.window() <= 0:
+			err = st.wait(st.writable.next(), st.writeDeadline)
+		case n > 0 && c.sendWindow <= 0:
+			if err = st.wait(c.widened, st.writeDeadline); c.sendWindow > 0 {
+				c.widened.pass()
+			}
+		case c.queued() >= highWater:
+			if err = st.wait(c.drained, st.writeDeadline); c.queued() < highWater {
+				c.drained.pass()
+			}
+		default:
+			return int(max(min(int64(n), maxFrame, c.sendWindow, st.window()), 0)), nil
 		}
-		if err := st.wait(&c.progress, st.writeDeadline); err != nil {
+		if err != nil {
 			st.reset(codeInternal)
 			return 0, err
 		}
