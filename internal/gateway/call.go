@@ -18,10 +18,9 @@ const (
 	contentType = "application/grpc"
 
 	maxSend    = wire.DefaultMaxFrame // brokers accept no more
-	maxPoll    = 32 << 10             // see maxCalls
+	maxPoll    = 32 << 10             // polls are kept for long
 	maxRequest = 1 << 20              // all other messages
 
-	// maxCalls also bounds the polls that outlive their connection, and with it their share of the budget.
 	maxCalls = 32 << 10
 
 	statusOK            = "0"
@@ -31,12 +30,8 @@ const (
 
 // serve checks a call and passes it to the service.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	if !s.calls.Enter() {
-		fail(w, statusUnavailable, "the server is stopping")
-		return
-	}
-	defer s.calls.Leave()
-	if s.calls.Inside() > maxCalls {
+	defer s.calls.Add(-1)
+	if s.calls.Add(1) > maxCalls {
 		s.log.Warn("too many gRPC calls, rejecting one", "addr", r.RemoteAddr, "limit", maxCalls)
 		fail(w, statusUnavailable, "the server has too many calls; try again later")
 		return
@@ -49,6 +44,13 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	if r = s.authenticate(w, r, m.socket); r == nil {
 		return
+	}
+	if !strings.HasSuffix(r.URL.Path, "/Telemetry") && !strings.HasSuffix(r.URL.Path, "/ReceiveMessage") {
+		if !s.unary.Enter() {
+			fail(w, statusUnavailable, "the server is stopping")
+			return
+		}
+		defer s.unary.Leave()
 	}
 	switch r.URL.Path {
 	case servicePath + "Telemetry":
@@ -65,7 +67,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // acceptProtocol rejects all but uncompressed gRPC. A web page cannot send that to another origin,
-// and a small request cannot take much memory.
+// and the size of a request shows how much memory it takes.
 func acceptProtocol(w http.ResponseWriter, r *http.Request) bool {
 	if t := r.Header.Get("Content-Type"); r.Method != http.MethodPost || t != contentType && t != contentType+"+proto" || r.Header["Origin"] != nil {
 		http.Error(w, "this port only serves the gRPC clients of RocketMQ 5", http.StatusUnsupportedMediaType)
@@ -91,6 +93,9 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, from *remo
 	}
 	if engine == nil {
 		return r
+	}
+	if !from.AwaitPause(r.Context()) {
+		return nil
 	}
 	var caller acl.Caller
 	c, err := parseCredentials(r.Header)

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -59,11 +61,20 @@ func TestNoCallsWithoutTheUsers(t *testing.T) {
 }
 
 func TestGuessingIsSlowedDown(t *testing.T) {
-	c, begin := securedRig(t).clientWith(authorization("ann", "guess", "%x")), time.Now()
-	for range 215 { // 200 are free, and each further one takes 50 ms
-		c.hello()
+	for _, atOnce := range []int{1, 400} {
+		synctest.Test(t, func(t *testing.T) {
+			c, begin := securedRig(t).clientWith(authorization("ann", "guess", "%x")), time.Now()
+			c.hello()                // opens the connection
+			for range 400 / atOnce { // 200 are free, and each further one takes 50 ms
+				var calls sync.WaitGroup
+				for range atOnce {
+					calls.Go(func() { c.hello() })
+				}
+				calls.Wait()
+			}
+			require.Greater(t, time.Since(begin), 5*time.Second, atOnce)
+		})
 	}
-	require.Greater(t, time.Since(begin), 500*time.Millisecond)
 }
 
 func FuzzParseCredentials(f *testing.F) {

@@ -51,6 +51,9 @@ func (m *meter) Write(b []byte) (int, error) {
 // Flush implements http.Flusher.
 func (m *meter) Flush() { m.ResponseWriter.(http.Flusher).Flush() }
 
+// FlushError is for http.ResponseController.
+func (m *meter) FlushError() error { return http.NewResponseController(m.ResponseWriter).Flush() }
+
 // Unwrap is for http.ResponseController.
 func (m *meter) Unwrap() http.ResponseWriter { return m.ResponseWriter }
 

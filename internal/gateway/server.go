@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
+	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/h2"
@@ -46,7 +48,8 @@ type Server struct {
 	service service
 	sockets net.Listener
 	tasks   *run.Group
-	calls   *run.Gate
+	calls   atomic.Int64
+	unary   *run.Gate // the calls that end by themselves
 	ballast []byte
 }
 
@@ -82,7 +85,7 @@ func Serve(ln net.Listener, cfg Config) (*Server, error) {
 func start(ln net.Listener, cfg Config, p service) *Server {
 	s := &Server{
 		addr: ln.Addr().String(), users: cfg.Users, log: cfg.Proxy.Logger, service: p,
-		tasks: run.NewGroup(context.Background()), calls: run.NewGate(),
+		tasks: run.NewGroup(context.Background()), unary: run.NewGate(),
 	}
 	s.sockets = remoting.Sockets(ln, remoting.ServerConfig{
 		Config: remoting.Config{Logger: s.log}, TLS: withHTTP2(cfg.TLS.Accept), TLSOnly: cfg.TLS.Required, Guard: cfg.Guard,
@@ -125,10 +128,17 @@ func withHTTP2(cfg *tls.Config) *tls.Config {
 // Addr returns the address that the server listens on.
 func (s *Server) Addr() string { return s.addr }
 
-// Close ends all calls and connections, and closes the proxy.
+// drainTime is how long Close waits for unary calls. Clients repeat a send that gets no response.
+const drainTime = time.Second
+
+// Close lets running sends and acknowledgements finish. Then it ends all calls and connections, and
+// closes the proxy.
 func (s *Server) Close(ctx context.Context) error {
-	s.calls.Shut()
+	s.unary.Shut()
 	_ = s.sockets.Close()
+	draining, cancel := context.WithTimeout(ctx, drainTime)
+	defer cancel()
+	_ = s.unary.Wait(draining) // the rest is canceled
 	s.tasks.Cancel(nil)
 	return errors.Join(s.service.Close(ctx), s.tasks.WaitContext(ctx))
 }

@@ -58,7 +58,7 @@ func TestRejectedHeaders(t *testing.T) {
 		{"Content-Type", "application/grpc+json", "^415"},
 		{"Origin", "https://example.com", "^415"},
 		{"Grpc-Encoding", "gzip", "turn off gRPC compression"},
-		{"X-Huge", strings.Repeat("x", 2*h2.MaxHeader), "header list larger"},
+		{"X-Huge", strings.Repeat("x", 2*h2.MaxHeader), "header list larger"}, // clients learn the limit; package h2 enforces it
 	} {
 		c := r.client(nil)
 		require.Contains(t, c.hello(), "hello")
@@ -77,11 +77,31 @@ func TestHugeMessages(t *testing.T) {
 
 func TestTooManyCalls(t *testing.T) {
 	r := newRig(t, Config{})
-	for range maxCalls {
-		r.calls.Enter()
-		t.Cleanup(r.calls.Leave)
-	}
+	r.calls.Add(maxCalls)
 	require.Contains(t, r.client(nil).hello(), "too many calls")
+}
+
+func TestCloseLetsSendsFinish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Config{})
+		c, began := r.client(nil), time.Now()
+		endless, idle := io.Pipe()
+		defer idle.Close()
+		_, err := c.open("Telemetry", endless)
+		require.NoError(t, err)
+		body, w := io.Pipe()
+		res, err := c.open("SendMessage", body)
+		require.NoError(t, err)
+		time.AfterFunc(drainTime/2, func() {
+			_, _ = w.Write(framed([]byte("hello")))
+			_ = w.Close()
+		})
+		require.NoError(t, r.Close(t.Context()))
+		require.Equal(t, drainTime/2, time.Since(began))
+		got, err := io.ReadAll(res.Body)
+		require.NoError(t, err)
+		require.Contains(t, string(got), "hello")
+	})
 }
 
 func TestStalledCallsEnd(t *testing.T) {
@@ -101,9 +121,9 @@ func TestStalledCallsEnd(t *testing.T) {
 			require.NoError(t, err)
 			_, _ = w.Write(tc.sent)
 			time.Sleep(h2.Timeout - time.Second)
-			require.EqualValues(t, 1, r.calls.Inside(), name)
+			require.EqualValues(t, 1, r.calls.Load(), name)
 			time.Sleep(2 * time.Second)
-			require.Zero(t, r.calls.Inside(), name)
+			require.Zero(t, r.calls.Load(), name)
 		})
 	}
 }

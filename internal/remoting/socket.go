@@ -30,7 +30,6 @@ type socketListener struct {
 
 func (l *socketListener) offer(nc, raw net.Conn, first []byte, leave func()) {
 	s := &Socket{Conn: nc, raw: raw, leave: leave, addr: addrPort(raw.RemoteAddr()).Addr(), cfg: l.server.cfg, guard: l.server.guard}
-	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.in = io.MultiReader(bytes.NewReader(first), nc)
 	s.opened = s.cfg.Clock.Now()
 	s.memory = s.guard.memory.open(s)
@@ -68,29 +67,21 @@ type Socket struct {
 	memory *account
 	leave  func()
 	opened time.Time
-	ctx    context.Context // ends with Close
-	cancel context.CancelFunc
 	closed sync.Once
 
 	heavySince atomic.Int64 // its age when it last grew to heavySocket
-	pause      atomic.Int64 // before the next read
+	pausedTo   atomic.Int64 // its age when it may try the next password; 0: at once
 }
 
 // Addr returns the IP address of the peer.
 func (s *Socket) Addr() netip.Addr { return s.addr }
 
 // Read implements net.Conn.
-func (s *Socket) Read(b []byte) (int, error) {
-	if s.pause.Load() > 0 {
-		clock.Sleep(s.ctx, s.cfg.Clock, time.Duration(s.pause.Swap(0)))
-	}
-	return s.in.Read(b)
-}
+func (s *Socket) Read(b []byte) (int, error) { return s.in.Read(b) }
 
 // Close implements net.Conn. It does not wait for a peer that has stopped reading.
 func (s *Socket) Close() error {
 	s.closed.Do(func() {
-		s.cancel()
 		s.leave()
 		s.memory.close()
 		if s.Conn != s.raw && s.age() < shortLife {
@@ -110,9 +101,26 @@ func (s *Socket) Use(n int) {
 	s.memory.enforce()
 }
 
-// Penalize is like [Conn.Penalize], but any goroutine may call it.
+// Penalize records that the peer has failed to authenticate. If its host does that often, [Socket.AwaitPause]
+// blocks for up to two seconds. Any goroutine may call it.
 func (s *Socket) Penalize() {
-	s.pause.Store(int64(s.guard.penalties.wrongPassword(Host(s.addr), s.cfg.Clock.Now())))
+	if pause := s.guard.penalties.wrongPassword(Host(s.addr), s.cfg.Clock.Now()); pause > 0 {
+		s.pausedTo.Store(int64(s.age() + pause))
+	}
+}
+
+// AwaitPause waits until the peer may try a password. It returns false if ctx ends first.
+func (s *Socket) AwaitPause(ctx context.Context) bool {
+	for s.pausedTo.Load() > 0 { // another call may have failed meanwhile
+		left := time.Duration(s.pausedTo.Load()) - s.age()
+		if left <= 0 {
+			break
+		}
+		if !clock.Sleep(ctx, s.cfg.Clock, left) {
+			return false
+		}
+	}
+	return true
 }
 
 func (s *Socket) age() time.Duration { return s.cfg.Clock.Now().Sub(s.opened) }
