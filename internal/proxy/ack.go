@@ -44,7 +44,7 @@ func (s *session) forward(ctx context.Context, req *pb.ForwardMessageToDeadLette
 }
 
 // settle calls f with the latest receipt for a client's handle, and ends its renewal. Push consumers repeat
-// their call until it succeeds or the handle is invalid, so every lasting failure has to say that.
+// their call until it succeeds or the handle is invalid, so permanent failures must return INVALID_RECEIPT_HANDLE.
 func (s *session) settle(ctx context.Context, group, topic, handle string, f func(context.Context, *receipt) error) error {
 	r, err := parseReceipt(group, topic, handle)
 	if err := cmp.Or(checkTopic(topic), checkGroup(group), err); err != nil {

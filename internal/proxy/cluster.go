@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -120,4 +122,15 @@ func each[T any](ctx context.Context, items []T, f func(context.Context, T) erro
 		results = append(results, run.Each(ctx, chunk, f)...)
 	}
 	return results
+}
+
+// eachByBroker is like each, but a broker that hangs does not delay the items of others. It returns one of the errors.
+func eachByBroker[T any](ctx context.Context, items []T, brokerOf func(T) string, f func(context.Context, T) error) error {
+	byBroker := map[string][]T{}
+	for _, item := range items {
+		byBroker[brokerOf(item)] = append(byBroker[brokerOf(item)], item)
+	}
+	return cmp.Or(each(ctx, slices.Collect(maps.Values(byBroker)), func(ctx context.Context, items []T) error {
+		return cmp.Or(each(ctx, items, f)...)
+	})...)
 }

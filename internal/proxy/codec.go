@@ -6,15 +6,31 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
 )
 
-// maxFields limits the fields of a request. Two bytes can stand for a message that takes a hundred, so
+// Limits for the fields of a request. Two bytes can stand for a message that takes a hundred, so
 // a limit on the size is not enough.
-const maxFields = 32 * maxEntries
+const (
+	maxFields        = 512
+	maxBatchFields   = 32 * maxEntries
+	maxCommandFields = 16 << 10
+)
+
+func fieldLimit(m proto.Message) int {
+	switch m.(type) {
+	case *pb.SendMessageRequest, *pb.AckMessageRequest:
+		return maxBatchFields
+	case *pb.TelemetryCommand:
+		return maxCommandFields
+	}
+	return maxFields
+}
 
 var errTooManyFields = errors.New("the request has too many fields; send smaller batches")
 
-// codec is the protobuf codec with that limit.
+// codec is the protobuf codec with these limits.
 type codec struct{}
 
 // Name implements connect.Codec.
@@ -31,7 +47,7 @@ func (codec) MarshalAppend(dst []byte, m any) ([]byte, error) {
 // Unmarshal implements connect.Codec.
 func (codec) Unmarshal(b []byte, into any) error {
 	m := into.(proto.Message)
-	if len(b) > 2*maxFields && fieldsLeft(b, m.ProtoReflect().Descriptor(), maxFields) < 0 {
+	if limit := fieldLimit(m); len(b) > 2*limit && fieldsLeft(b, m.ProtoReflect().Descriptor(), limit) < 0 {
 		return errTooManyFields
 	}
 	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(b, m)

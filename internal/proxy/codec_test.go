@@ -15,8 +15,14 @@ func TestCodecLimitsFields(t *testing.T) {
 		return codec{}.Unmarshal(b, new(pb.SendMessageRequest))
 	}
 	require.NoError(t, decode(&pb.Message{Body: make([]byte, maxBody)}))
-	require.Equal(t, errTooManyFields, decode(make([]*pb.Message, maxFields+1)...))
-	require.Equal(t, errTooManyFields, decode(&pb.Message{SystemProperties: &pb.SystemProperties{Keys: make([]string, maxFields)}}))
+	require.Equal(t, errTooManyFields, decode(make([]*pb.Message, maxBatchFields+1)...))
+	require.Equal(t, errTooManyFields, decode(&pb.Message{SystemProperties: &pb.SystemProperties{Keys: make([]string, maxBatchFields)}}))
+
+	poll, err := codec{}.Marshal(&pb.ReceiveMessageRequest{MessageQueue: &pb.MessageQueue{Broker: &pb.Broker{
+		Endpoints: &pb.Endpoints{Addresses: make([]*pb.Address, maxFields)},
+	}}})
+	require.NoError(t, err)
+	require.Equal(t, errTooManyFields, codec{}.Unmarshal(poll, new(pb.ReceiveMessageRequest)))
 }
 
 func FuzzFieldsLeft(f *testing.F) {
@@ -25,6 +31,10 @@ func FuzzFieldsLeft(f *testing.F) {
 		var req pb.SendMessageRequest
 		_ = codec{}.Unmarshal(b, &req) // it also allocates before an error
 		counted := len(b) - fieldsLeft(b, req.ProtoReflect().Descriptor(), len(b))
-		require.GreaterOrEqual(t, counted, len(req.Messages))
+		decoded := len(req.Messages)
+		for _, m := range req.Messages {
+			decoded += len(m.GetSystemProperties().GetKeys())
+		}
+		require.GreaterOrEqual(t, counted, decoded)
 	})
 }

@@ -2,14 +2,18 @@ package proxy_test
 
 import (
 	"io"
+	"net/http"
 	"sync"
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/proxy"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -17,8 +21,8 @@ import (
 func TestEveryPopHasABornTime(t *testing.T) {
 	c := newCluster(t)
 	dated := c.On(testbroker.PopMessage).Where(func(call *testbroker.Call) bool {
-		born, _ := call.Field("bornTime")
-		return born != "0"
+		born, ok := call.Field("bornTime")
+		return ok && born != "0"
 	}).Observe(func(*testbroker.Call) {})
 	p := newPeer(t, c, proxy.Config{})
 	p.startConsumer()
@@ -81,4 +85,30 @@ func TestLostResponseIsNotRenewed(t *testing.T) {
 	p.ack(pb.Code_OK, held)
 	c.Advance(20 * time.Second)
 	p.receive("lost", 2)
+}
+
+// brokenFlush is a response whose last part cannot be written.
+type brokenFlush struct{ http.ResponseWriter }
+
+func (brokenFlush) Flush()            {}
+func (brokenFlush) FlushError() error { return io.ErrClosedPipe }
+
+func TestUnsentMessagesAreGivenBack(t *testing.T) {
+	p := newPeer(t, newCluster(t), proxy.Config{})
+	p.send(message("A", nil))
+	s := p.as(brokenClient).openPoll("*")
+	for s.Receive() {
+	}
+	require.Error(t, s.Err())
+	p.receive("A", 1)
+}
+
+func TestBusyBrokerDoesNotEndTheOrder(t *testing.T) {
+	c := newCluster(t)
+	c.On(testbroker.Op(wire.ReqGetSubscriptiongroupConfig)).Reply(rocketmq.CodeSystemBusy, "busy")
+	s := method[pb.TelemetryCommand, pb.TelemetryCommand](newPeer(t, c, proxy.Config{}), "Telemetry").CallBidiStream(t.Context())
+	defer s.CloseRequest()
+	require.NoError(t, s.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: consumerSettings()}}))
+	_, err := s.Receive()
+	require.Equal(t, connect.CodeUnavailable, connect.CodeOf(err))
 }

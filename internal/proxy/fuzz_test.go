@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 func FuzzReceipt(f *testing.F) {
@@ -33,5 +34,28 @@ func FuzzTransactionID(f *testing.F) {
 		again, err := parseTransactionID(id.encode())
 		require.NoError(t, err)
 		require.Equal(t, id, again)
+	})
+}
+
+// FuzzMessage checks that the properties of an accepted message cannot be mistaken for others.
+func FuzzMessage(f *testing.F) {
+	f.Add([]byte("\x12\x06\x0a\x01k\x12\x01v\x1a\x03\x1a\x01A\x22\x01x"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var in pb.Message
+		if (codec{}).Unmarshal(b, &in) != nil {
+			return
+		}
+		content, _ := unzip(in.Body)
+		require.LessOrEqual(t, len(content), maxBody+1)
+		o, err := newOutgoing(&in)
+		if err != nil {
+			return
+		}
+		out, err := new(Proxy).message(&wire.Record{Body: o.body, Properties: o.properties}, new(pb.Resource))
+		require.NoError(t, err)
+		require.Equal(t, in.SystemProperties.MessageId, out.SystemProperties.MessageId)
+		for k, v := range out.UserProperties {
+			require.Equal(t, in.UserProperties[k], v)
+		}
 	})
 }

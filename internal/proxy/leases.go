@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -145,11 +144,12 @@ func (t *leases) endRenewal(l *lease) {
 func (s *session) renewLeases(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, upkeepEvery)
 	defer cancel()
-	results := each(ctx, s.leases.beginRenewals(s.now()), func(ctx context.Context, l *lease) error {
+	brokerOf := func(l *lease) string { return l.receipt.pop.Broker }
+	err := eachByBroker(ctx, s.leases.beginRenewals(s.now()), brokerOf, func(ctx context.Context, l *lease) error {
 		defer s.leases.endRenewal(l)
 		return s.hide(ctx, &l.receipt, leaseTime, false)
 	})
-	if err := cmp.Or(results...); err != nil {
+	if err != nil {
 		s.log.Warn("cannot keep messages invisible, they may be delivered twice", "client", s.key.id, "err", err)
 	}
 }
@@ -158,13 +158,14 @@ func (s *session) renewLeases(ctx context.Context) {
 func (s *session) release(ctx context.Context, receipts []*receipt) {
 	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
 	defer cancel()
-	results := each(ctx, receipts, func(ctx context.Context, r *receipt) error {
+	brokerOf := func(r *receipt) string { return r.pop.Broker }
+	err := eachByBroker(ctx, receipts, brokerOf, func(ctx context.Context, r *receipt) error {
 		if s.now() > r.expires {
 			return nil // it is visible already
 		}
 		return s.hide(ctx, r, releaseDelay, true)
 	})
-	if err := cmp.Or(results...); err != nil {
+	if err != nil {
 		s.log.Warn("cannot give messages back, they return after their invisible time", "client", s.key.id, "err", err)
 	}
 }

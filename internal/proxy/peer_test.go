@@ -24,6 +24,9 @@ var (
 	endpoints = &pb.Endpoints{Addresses: []*pb.Address{{Host: "mapped.example", Port: 49152}}}
 )
 
+// brokenClient is the id of a client whose responses cannot be flushed.
+const brokenClient = "broken"
+
 // peer is a gRPC client of its own proxy.
 type peer struct {
 	*testing.T
@@ -44,6 +47,9 @@ func newPeer(t *testing.T, c *testbroker.Cluster, cfg proxy.Config) peer {
 	ended := new(atomic.Int32)
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		context.AfterFunc(r.Context(), func() { ended.Add(1) })
+		if r.Header.Get("X-Mq-Client-Id") == brokenClient {
+			w = brokenFlush{w}
+		}
 		p.ServeHTTP(w, r)
 	}))
 	s.EnableHTTP2 = true
@@ -155,6 +161,8 @@ func (p peer) start(settings *pb.Settings) (*telemetry, *pb.Settings) {
 	return s, answer.GetSettings()
 }
 
-func (p peer) startConsumer() (*telemetry, *pb.Settings) {
-	return p.start(&pb.Settings{PubSub: &pb.Settings_Subscription{Subscription: &pb.Subscription{Group: group, Subscriptions: []*pb.SubscriptionEntry{{Topic: topic}}}}})
+func (p peer) startConsumer() (*telemetry, *pb.Settings) { return p.start(consumerSettings()) }
+
+func consumerSettings() *pb.Settings {
+	return &pb.Settings{PubSub: &pb.Settings_Subscription{Subscription: &pb.Subscription{Group: group, Subscriptions: []*pb.SubscriptionEntry{{Topic: topic}}}}}
 }

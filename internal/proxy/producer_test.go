@@ -7,11 +7,14 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zlib"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/proxy"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -72,10 +75,51 @@ func TestMessageArrivesUnchanged(t *testing.T) {
 }
 
 func TestRecall(t *testing.T) {
-	p := newPeer(t, newCluster(t), proxy.Config{})
-	sent := p.send(message("A", &pb.SystemProperties{DeliveryTimestamp: timestamppb.New(time.Now().Add(time.Hour))}))
+	c := newCluster(t, testbroker.ManualClock(time.Now()))
+	p := newPeer(t, c, proxy.Config{})
+	p.startConsumer()
+	sent := p.send(message("A", &pb.SystemProperties{DeliveryTimestamp: timestamppb.New(c.Now().Add(time.Hour))}))
+	p.send(message("B", &pb.SystemProperties{DeliveryTimestamp: timestamppb.New(c.Now().Add(2 * time.Hour))}))
 	resp := call[pb.RecallMessageResponse](p, "RecallMessage", &pb.RecallMessageRequest{Topic: topic, RecallHandle: sent.RecallHandle})
 	require.Equal(t, "A", resp.MessageId, resp.Status)
+	c.Advance(3 * time.Hour)
+	p.receive("B", 1)
+}
+
+func TestTypesAreValidated(t *testing.T) {
+	c := newCluster(t)
+	fifo := admin.TopicChange{Attributes: map[string]string{wire.AttrMessageType: "FIFO"}}
+	require.NoError(t, admin.New(c.Client(t)).UpdateTopic(t.Context(), topic.Name, fifo))
+	p := newPeer(t, c, proxy.Config{ValidateTypes: true})
+	p.send(message("A", &pb.SystemProperties{MessageGroup: new("g")}))
+	expect(p, pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "SendMessage", &pb.SendMessageRequest{Messages: []*pb.Message{message("B", nil)}})
+	newPeer(t, c, proxy.Config{}).send(message("B", nil))
+}
+
+func TestZlibIsCheckedLikeGzip(t *testing.T) {
+	p := newPeer(t, newCluster(t), proxy.Config{})
+	for code, content := range map[pb.Code][]byte{pb.Code_OK: []byte("hello"), pb.Code_MESSAGE_BODY_TOO_LARGE: make([]byte, 5<<20)} {
+		var b bytes.Buffer
+		w := zlib.NewWriter(&b)
+		_, _ = w.Write(content)
+		require.NoError(t, w.Close())
+		m := message("A", &pb.SystemProperties{BodyEncoding: pb.Encoding_GZIP})
+		m.Body = b.Bytes()
+		expect(p, code, "SendMessage", &pb.SendMessageRequest{Messages: []*pb.Message{m}})
+		m.Body = m.Body[:5]
+		expect(p, pb.Code_MESSAGE_CORRUPTED, "SendMessage", &pb.SendMessageRequest{Messages: []*pb.Message{m}})
+	}
+	require.Equal(t, "hello", string(p.poll(t.Context(), time.Minute)[0].Body))
+}
+
+func TestOnlyPublishersGetChecks(t *testing.T) {
+	c := newCluster(t)
+	heartbeats := c.On(testbroker.Op(wire.ReqHeartBeat)).Observe(func(*testbroker.Call) {})
+	for _, allowed := range []bool{false, true} {
+		p := newPeer(t, c, proxy.Config{MayPublish: func(_, name string) bool { return allowed && name == topic.Name }})
+		p.start(&pb.Settings{PubSub: &pb.Settings_Publishing{Publishing: &pb.Publishing{Topics: []*pb.Resource{topic}}}})
+		require.Equal(t, allowed, heartbeats.Hits() > 0)
+	}
 }
 
 func TestTransactionEndsAtAnotherProxy(t *testing.T) {

@@ -36,6 +36,10 @@ type Config struct {
 	Refresh       time.Duration    // how long routes and settings are cached; zero: 30 s
 	Guard         *remoting.Guard  // counts buffers; sessions get half as much memory again; nil: default limits
 	Now           func() time.Time // the clock of invisible times and idle sessions; nil: time.Now
+
+	// MayPublish reports whether a user may get the transaction checks of a topic, which contain its messages.
+	// Apache's brokers leave this decision to the proxy. Nil allows it.
+	MayPublish func(user, topic string) bool
 }
 
 // Proxy is the gRPC service. Its server must speak HTTP/2.
@@ -73,7 +77,7 @@ func New(cfg Config) (*Proxy, error) {
 
 func (p *Proxy) addMethods() {
 	const receive, telemetry = servicePath + "ReceiveMessage", servicePath + "Telemetry"
-	p.methods[receive] = buffered(connect.NewServerStreamHandler(receive, p.receiveMessage, handlerOptions()))
+	p.methods[receive] = flushable(buffered(connect.NewServerStreamHandler(receive, p.receiveMessage, handlerOptions())))
 	p.methods[telemetry] = connect.NewBidiStreamHandler(telemetry, p.telemetry, handlerOptions())
 	unary(p, "QueryRoute", (*session).queryRoute, func(r *pb.QueryRouteResponse, s *pb.Status) { r.Status = s })
 	unary(p, "QueryAssignment", (*session).queryAssignment, func(r *pb.QueryAssignmentResponse, s *pb.Status) { r.Status = s })
@@ -111,6 +115,15 @@ func unary[Q, R any](p *Proxy, name string, method func(*session, context.Contex
 func buffered(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.ServeHTTP(unflushed{w}, r)
+	})
+}
+
+type writerKey struct{}
+
+// flushable puts the response writer into the context. A method can then flush it, and see if that fails.
+func flushable(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), writerKey{}, w)))
 	})
 }
 

@@ -17,19 +17,20 @@ const (
 	topicCost      = 8 << 10  // with the cached settings of all groups
 	brokerCost     = 512      // in a route
 	queueCost      = 64       // in a route
+	pollCost       = 32 << 10 // it may outlive its connection
 	entryCost      = 1 << 10  // a lease, a subscription or a producer
 	expressionCost = 16       // for each byte of a filter
 )
 
-// A host may use a multiple of the memory that is still free, so it always leaves some for others. New
-// clients are rejected first, so that those it has can continue.
+// A host can open sessions until it holds 3/4 of the memory that other hosts leave. Its sessions can grow
+// to 7/8. So it always leaves some for others, and its new clients are rejected before its old ones.
 const (
-	openFactor = 3 // alone, it can have three quarters
-	growFactor = 7 // seven eighths
+	openFactor = 3
+	growFactor = 7
 )
 
 var errQuota = failf(pb.Code_TOO_MANY_REQUESTS,
-	"the gRPC clients of this host use too much of the proxy's memory; use fewer clients, topics or unacknowledged messages")
+	"the gRPC clients of this host use too much of the proxy's memory; use fewer clients, topics, polls or unacknowledged messages")
 
 // quota divides the memory for sessions among hosts.
 type quota struct {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -94,4 +95,38 @@ func TestUnreadMessagesAreLimited(t *testing.T) {
 		require.True(t, p.openPoll("*").Receive()) // only the status
 	}
 	require.Equal(t, pb.Code_TOO_MANY_REQUESTS, p.pollStatus("*"))
+}
+
+func TestWaitingPollsAreLimited(t *testing.T) {
+	c := newCluster(t)
+	p := newPeer(t, c, proxy.Config{Guard: remoting.NewGuard(remoting.Limits{Memory: 1 << 20})})
+	p.startConsumer()
+	held := c.On(testbroker.PopMessage).Hold()
+	codes := make(chan pb.Code, 20)
+	for range cap(codes) {
+		go func() { codes <- p.pollStatus("*") }()
+	}
+	require.Equal(t, pb.Code_TOO_MANY_REQUESTS, <-codes)
+	require.NoError(t, held.Wait(t.Context(), 1))
+	held.Release()
+	for range cap(codes) - 1 {
+		<-codes
+	}
+	require.Equal(t, pb.Code_MESSAGE_NOT_FOUND, p.pollStatus("*"))
+}
+
+func TestDecompressedBodiesAreLimited(t *testing.T) {
+	c := newCluster(t)
+	p := newPeer(t, c, proxy.Config{Guard: remoting.NewGuard(remoting.Limits{Memory: 4 << 20})})
+	m := message("A", &pb.SystemProperties{BodyEncoding: pb.Encoding_GZIP})
+	m.Body = zipped(make([]byte, 2<<20))
+	p.send(message("for the route", nil))
+	held := c.On(testbroker.SendMessage).Times(1).Hold()
+	var first sync.WaitGroup
+	first.Go(func() { p.send(m) })
+	require.NoError(t, held.Wait(t.Context(), 1))
+	expect(p, pb.Code_TOO_MANY_REQUESTS, "SendMessage", &pb.SendMessageRequest{Messages: []*pb.Message{m}})
+	held.Release()
+	first.Wait()
+	p.send(m)
 }

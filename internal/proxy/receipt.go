@@ -83,7 +83,7 @@ func decodePopped(f *wire.Frame, common receipt) (all []popped, err error) {
 
 func (m *popped) popHandle(h *wire.PopResponse) wire.PopHandle {
 	r, group, topic := &m.record, m.receipt.group, m.receipt.topic
-	// Brokers put the handle into a retried message. One with another time has come from the sender.
+	// Brokers put the handle into a retried message. Ignore one with another pop time: the producer has set it.
 	if text := r.Properties.Text(wire.PropPopCK); text != "" {
 		if made, err := wire.ParsePopHandle(text); err == nil && made.PopTime == h.PopTime && made.Broker == m.receipt.pop.Broker {
 			return made

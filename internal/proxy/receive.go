@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"net/http"
 	"time"
 
 	"connectrpc.com/connect"
@@ -37,13 +38,15 @@ func (p *Proxy) receiveMessage(ctx context.Context, req *connect.Request[pb.Rece
 		defer s.leave()
 		err = r.serve(ctx)
 	}
-	if !r.statusSent {
-		err = r.sendStatus(cmp.Or(err, errNoMessage))
-	}
-	if err != nil {
+	if r.statusSent {
 		return err
 	}
-	return out.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_DeliveryTimestamp{DeliveryTimestamp: timestamppb.Now()}})
+	return cmp.Or(r.sendStatus(cmp.Or(err, errNoMessage)), r.sendTimestamp())
+}
+
+// sendTimestamp sends the last part of a response.
+func (r *reception) sendTimestamp() error {
+	return r.out.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_DeliveryTimestamp{DeliveryTimestamp: timestamppb.Now()}})
 }
 
 func (r *reception) sendStatus(err error) error {
@@ -56,6 +59,8 @@ func (r *reception) serve(ctx context.Context) error {
 		return errNoMessage
 	}
 	defer r.s.receptions.Leave()
+	r.s.share.add(pollCost)
+	defer r.s.share.add(-pollCost)
 	r.s.leases.dropAttempt(r.req.GetAttemptId())
 	if err := r.prepare(ctx); err != nil {
 		return err
@@ -74,19 +79,32 @@ func (r *reception) serve(ctx context.Context) error {
 	if r.req.AutoRenew {
 		r.s.leases.addAll(all, r.req.GetAttemptId())
 	}
+	if err = r.deliverAll(ctx, all); err != nil {
+		r.giveBack(context.WithoutCancel(ctx), all) // clients drop a response that is incomplete
+	}
+	if !r.statusSent {
+		return errNoMessage
+	}
+	return err
+}
+
+// deliverAll writes and flushes the whole response, unless there is no message for the client.
+func (r *reception) deliverAll(ctx context.Context, all []popped) error {
 	for i := range all {
-		if err = cmp.Or(ctx.Err(), r.s.life.Err()); err == nil {
-			err = r.deliver(ctx, &all[i])
+		if err := cmp.Or(ctx.Err(), r.s.life.Err()); err != nil {
+			return err
 		}
-		if err != nil {
-			r.giveBack(context.WithoutCancel(ctx), all) // clients drop a response that is incomplete
-			if !r.statusSent {
-				return errNoMessage
-			}
+		if err := r.deliver(ctx, &all[i]); err != nil {
 			return err
 		}
 	}
-	return nil
+	if !r.statusSent {
+		return nil
+	}
+	if err := r.sendTimestamp(); err != nil {
+		return err
+	}
+	return http.NewResponseController(ctx.Value(writerKey{}).(http.ResponseWriter)).Flush()
 }
 
 func (r *reception) prepare(ctx context.Context) error {
@@ -137,7 +155,7 @@ func (r *reception) pop(ctx context.Context) ([]popped, error) {
 		ExprType: []byte(r.sub.ExprType), Expr: []byte(r.sub.Expr), Order: r.group.ConsumeMessageOrderly,
 		BornTime: time.Now().UnixMilli(), // with access control, Apache's brokers take 0 for a request that has expired
 	}
-	if h.Order && r.req.AutoRenew { // simple consumers take turns, and would wait at empty queues
+	if h.Order && r.req.AutoRenew { // simple consumers poll one queue at a time, so they read from any
 		h.QueueID, h.AttemptID = r.req.MessageQueue.Id, []byte(r.req.GetAttemptId())
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), poll+s.rt.RequestTimeout())
@@ -158,10 +176,12 @@ func foundNothing(err error) bool {
 
 // deliver writes a message to the client, unless it is unwanted, unreadable or has had all its attempts.
 func (r *reception) deliver(ctx context.Context, m *popped) error {
+	if !r.sub.tags.Match(m.record.Properties.Text(wire.PropTags)) { // brokers only compare hashes
+		r.discard(ctx, m, r.s.ack)
+		return nil
+	}
 	msg, err := r.s.p.message(&m.record, r.req.MessageQueue.Topic)
 	switch dead := wire.IsDLQTopic(r.sub.Topic); {
-	case !r.sub.tags.Match(m.record.Properties.Text(wire.PropTags)): // brokers only compare hashes
-		r.discard(ctx, m, r.s.ack)
 	case err != nil && dead:
 		r.s.log.Error("cannot read a dead letter, skipping it", "topic", r.sub.Topic, "id", m.record.Properties.Text(wire.PropUniqKey), "err", err)
 		r.discard(ctx, m, r.s.ack)

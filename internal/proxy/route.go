@@ -147,7 +147,7 @@ func (s *session) awaitRoute(ctx context.Context, topic string) (*client.Route, 
 	}
 }
 
-// createTopic does not overwrite a topic that only the name servers have not heard of.
+// createTopic does not overwrite a topic that exists on the broker but is not registered yet.
 func (s *session) createTopic(ctx context.Context, broker, topic string) error {
 	_, err := s.call(ctx, wire.TopicDefault, broker, &wire.Command{Code: wire.ReqGetTopicConfig, Ext: &wire.TopicRequest{Topic: topic}})
 	if !refused(err, wire.RespTopicNotExist) {

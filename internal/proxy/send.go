@@ -16,6 +16,11 @@ func (s *session) sendMessage(ctx context.Context, req *pb.SendMessageRequest, r
 	if n := len(req.Messages); n == 0 || n > maxEntries {
 		return failf(pb.Code_MESSAGE_CORRUPTED, "a call must have 1 to %d messages", maxEntries)
 	}
+	decompressed, err := s.decompress(req.Messages)
+	defer s.share.add(-decompressed)
+	if err != nil {
+		return err
+	}
 	topic := req.Messages[0].GetTopic().GetName()
 	all, err := s.prepare(ctx, topic, req.Messages)
 	if err != nil {

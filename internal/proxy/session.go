@@ -41,7 +41,7 @@ type session struct {
 	end    context.CancelFunc
 	closed chan struct{}
 
-	holders    atomic.Int32 // keep, and the calls in progress, including Telemetry
+	holders    atomic.Int32 // one for the goroutine keep, and one for each running call
 	lastCall   atomic.Int64 // ms since 1970
 	hungUp     atomic.Int64 // when Telemetry ended, in ms since 1970; 0 if a call has begun since
 	nextQueue  atomic.Uint32
@@ -192,8 +192,8 @@ func (s *session) close(ctx context.Context) {
 	}
 }
 
-// awaitReceptions gives POPs that have found messages the time to give them back. They cannot be told
-// from POPs that wait, so it only waits for a small part of a poll: 500 ms by default.
+// awaitReceptions gives POPs that have found messages the time to give them back. We cannot tell
+// whether a POP has found messages, so the wait is short: 500 ms by default.
 func (s *session) awaitReceptions(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.p.cfg.LongPoll/40)
 	defer cancel()

@@ -25,7 +25,7 @@ func (st *stream) configure(ctx context.Context, settings *pb.Settings) (err err
 	default:
 		return connect.NewError(connect.CodeInvalidArgument, errors.New("the settings have neither publishing nor subscription"))
 	}
-	if codeOf(err) >= pb.Code_INTERNAL_ERROR {
+	if codeOf(err) >= pb.Code_INTERNAL_ERROR || refused(err, wire.RespSystemBusy) {
 		return connect.NewError(connect.CodeUnavailable, err) // the client connects again
 	}
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *session) configureConsumer(ctx context.Context, settings *pb.Settings) 
 		g, err := m.start(ctx, e)
 		if err == nil {
 			group = g
-		} else if codeOf(err) >= pb.Code_INTERNAL_ERROR || errors.Is(err, errQuota) {
+		} else if codeOf(err) >= pb.Code_INTERNAL_ERROR || codeOf(err) == pb.Code_TOO_MANY_REQUESTS {
 			return err // a guess could break the order of a FIFO group; other errors come with ReceiveMessage
 		}
 	}

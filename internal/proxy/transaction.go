@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -51,6 +52,9 @@ func (s *session) endTransaction(ctx context.Context, req *pb.EndTransactionRequ
 
 // publish makes brokers ask this stream about the transactions of a topic. The producer group is the topic.
 func (st *stream) publish(ctx context.Context, topic string) error {
+	if !st.s.mayPublish(topic) {
+		return nil // the broker refuses its sends
+	}
 	if err := st.register(topic); err != nil {
 		return err
 	}
@@ -58,6 +62,17 @@ func (st *stream) publish(ctx context.Context, topic string) error {
 	defer cancel()
 	st.s.rt.IntroduceToMasters(ctx, topic)
 	return nil
+}
+
+func (s *session) mayPublish(topic string) bool {
+	if s.p.cfg.MayPublish == nil {
+		return true
+	}
+	var user string
+	if s.key.signer != nil {
+		user, _, _ = s.key.signer.Sign()
+	}
+	return s.p.cfg.MayPublish(user, topic)
 }
 
 func (st *stream) register(topic string) error {
@@ -105,6 +120,9 @@ func (st *stream) queueCheck(c check) {
 }
 
 func (s *session) checkCommand(ctx context.Context, c check) (*pb.TelemetryCommand, error) {
+	if !s.mayPublish(c.topic) {
+		return nil, errors.New("its user may no longer send to the topic")
+	}
 	var h wire.CheckTransactionRequest
 	if err := h.DecodeExt(c.frame); err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zlib"
 
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -34,6 +35,7 @@ type outgoing struct {
 	properties wire.Properties
 }
 
+// newOutgoing checks and converts a message. Its body must be decompressed already.
 func newOutgoing(m *pb.Message) (o outgoing, err error) {
 	if err := cmp.Or(checkSystem(m.SystemProperties), checkUser(m)); err != nil {
 		return o, err
@@ -42,12 +44,7 @@ func newOutgoing(m *pb.Message) (o outgoing, err error) {
 	if o.kind == pb.MessageType_TRANSACTION {
 		o.sysFlag = wire.SysTranPrepared
 	}
-	if o.system.BodyEncoding == pb.Encoding_GZIP {
-		err = o.unzip()
-	}
 	switch {
-	case err != nil:
-		return o, failf(pb.Code_MESSAGE_CORRUPTED, "cannot decompress the body: %v", err)
 	case len(o.body) == 0:
 		return o, failf(pb.Code_MESSAGE_BODY_EMPTY, "the body is empty")
 	case len(o.body) > maxBody:
@@ -58,17 +55,50 @@ func newOutgoing(m *pb.Message) (o outgoing, err error) {
 	return o, nil
 }
 
-// unzip decompresses gzip, which remoting clients cannot read. Some clients say GZIP for zlib, which they can.
-func (o *outgoing) unzip() error {
-	if b := o.body; len(b) > 1 && b[0]&0x0f == 8 && (int(b[0])<<8+int(b[1]))%31 == 0 { // the header of RFC 1950
-		o.sysFlag |= wire.SysCompressed | wire.SysCompressionZLIB
-		return nil
+// decompress replaces compressed bodies, because remoting clients cannot read gzip. It adds their size to the
+// session's share and returns it, even after an error. The caller must subtract it.
+func (s *session) decompress(messages []*pb.Message) (size int, err error) {
+	for _, m := range messages {
+		if m.GetSystemProperties().GetBodyEncoding() != pb.Encoding_GZIP {
+			continue
+		}
+		if m.Body, err = s.unzipCharged(m.Body); err != nil {
+			return size, err
+		}
+		if size += len(m.Body); size > maxBody {
+			return size, failf(pb.Code_MESSAGE_BODY_TOO_LARGE, "the decompressed bodies have more than %d bytes", maxBody)
+		}
 	}
-	r, err := gzip.NewReader(bytes.NewReader(o.body))
-	if err == nil {
-		o.body, err = io.ReadAll(io.LimitReader(r, maxBody+1))
+	return size, nil
+}
+
+// unzipCharged checks the quota once it has its turn, so that waiting calls cannot all pass the check.
+func (s *session) unzipCharged(body []byte) ([]byte, error) {
+	s.p.inflating <- struct{}{}
+	defer func() { <-s.p.inflating }()
+	if s.share.exhausted() {
+		return nil, errQuota
 	}
-	return err
+	content, err := unzip(body)
+	if err != nil {
+		return nil, failf(pb.Code_MESSAGE_CORRUPTED, "cannot decompress the body: %v", err)
+	}
+	s.share.add(len(content))
+	return content, nil
+}
+
+// unzip returns at most maxBody+1 bytes. It also reads zlib, which some clients call GZIP.
+func unzip(b []byte) (_ []byte, err error) {
+	var r io.Reader
+	if bytes.HasPrefix(b, []byte("\x1f\x8b")) {
+		r, err = gzip.NewReader(bytes.NewReader(b))
+	} else {
+		r, err = zlib.NewReader(bytes.NewReader(b))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(io.LimitReader(r, maxBody+1))
 }
 
 // kindOf returns how brokers treat a message, whatever type it claims.
@@ -88,18 +118,18 @@ func kindOf(sys *pb.SystemProperties) pb.MessageType {
 
 func hasControl(s string) bool { return strings.ContainsFunc(s, unicode.IsControl) }
 
-func illegible(s string) bool { return strings.TrimSpace(s) == "" || hasControl(s) }
+func blankOrControl(s string) bool { return strings.TrimSpace(s) == "" || hasControl(s) }
 
 func checkSystem(sys *pb.SystemProperties) error {
 	const rule = "must not be blank or contain control characters"
 	switch tag, group := sys.GetTag(), sys.GetMessageGroup(); {
-	case illegible(sys.GetMessageId()):
+	case blankOrControl(sys.GetMessageId()):
 		return failf(pb.Code_ILLEGAL_MESSAGE_ID, "the message id "+rule)
-	case tag != "" && (illegible(tag) || strings.Contains(tag, "|")):
-		return failf(pb.Code_ILLEGAL_MESSAGE_TAG, "the tag "+rule+" or |")
-	case slices.ContainsFunc(sys.Keys, illegible):
+	case tag != "" && (blankOrControl(tag) || strings.Contains(tag, "|")):
+		return failf(pb.Code_ILLEGAL_MESSAGE_TAG, `the tag must not be blank, and must not contain "|" or control characters`)
+	case slices.ContainsFunc(sys.Keys, blankOrControl):
 		return failf(pb.Code_ILLEGAL_MESSAGE_KEY, "keys "+rule)
-	case group != "" && (illegible(group) || len(group) > maxMessageGroup):
+	case group != "" && (blankOrControl(group) || len(group) > maxMessageGroup):
 		return failf(pb.Code_ILLEGAL_MESSAGE_GROUP, "the message group "+rule+", and has at most %d bytes", maxMessageGroup)
 	case hasControl(sys.BornHost) || hasControl(sys.GetTraceContext()):
 		return failf(pb.Code_BAD_REQUEST, "born host and trace context must not contain control characters")
