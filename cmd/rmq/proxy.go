@@ -68,7 +68,7 @@ func serveProxy(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	cfg.Users = users.current
+	cfg.Users, cfg.Proxy.MayPublish = users.current, users.mayPublish
 	if c.target.TLSCert != "" && c.cmd.String("grpc-client-ca") == "" && !users.secured.Load() {
 		return c.usagef("anybody could reach the cluster with the certificate of --tls-cert; add --grpc-client-ca")
 	}

@@ -65,3 +65,15 @@ func TestApacheUsersWithAddressRulesAreOmitted(t *testing.T) {
 	require.Equal(t, []acl.Account{{UserInfo: wire.UserInfo{Name: "ann"}}}, accounts)
 	require.Equal(t, []string{"bob"}, omitted)
 }
+
+func TestApacheUsersNeedPubForTransactionChecks(t *testing.T) {
+	orders := wire.PolicyEntry{Resource: "Topic:orders", Actions: []string{"Pub"}, Decision: wire.DecisionAllow}
+	var u clusterUsers
+	u.restricted.Store(new(policiesByUser(
+		[]wire.UserInfo{{Name: "ann"}, {Name: "bob"}, {Name: "root", Type: wire.UserSuper}},
+		[]wire.ACLInfo{{Subject: "User:ann", Policies: []wire.Policy{{Entries: []wire.PolicyEntry{orders}}}}})))
+	require.True(t, u.mayPublish("ann", "orders"))
+	require.False(t, u.mayPublish("ann", "payments"))
+	require.False(t, u.mayPublish("bob", "orders"))
+	require.True(t, u.mayPublish("root", "payments"))
+}

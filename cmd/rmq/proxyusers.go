@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,9 @@ type clusterUsers struct {
 	engine  *acl.Engine // nil: the proxy has no credentials
 	secured atomic.Bool // never reset, so a broker that is down or misconfigured cannot open the proxy
 	omitted []string    // as last logged
+
+	// restricted has the permissions of all but super users, if they are checked by Apache's brokers.
+	restricted atomic.Pointer[map[string][]wire.Policy]
 }
 
 func loadUsers(ctx context.Context, c *call, log *slog.Logger) (_ *clusterUsers, err error) {
@@ -51,8 +55,18 @@ func (u *clusterUsers) current() (*acl.Engine, error) {
 	return u.engine, nil
 }
 
-// follow refreshes the users until ctx ends. An old copy grants nothing, because brokers check
-// each request again.
+// mayPublish implements proxy.Config.MayPublish. It is only asked about verified users.
+func (u *clusterUsers) mayPublish(user, topic string) bool {
+	all := u.restricted.Load()
+	if all == nil {
+		return true
+	}
+	policies, restricted := (*all)[user]
+	return !restricted || acl.Allows(policies, acl.Pub, acl.Resource{Kind: acl.Topic, Name: []byte(topic)})
+}
+
+// follow refreshes the users until ctx ends. An old copy allows no requests, because brokers check
+// each one again.
 func (u *clusterUsers) follow(ctx context.Context) {
 	for clock.Sleep(ctx, clock.Real(), usersRefresh) {
 		if err := u.refresh(ctx); err != nil && ctx.Err() == nil {
@@ -116,12 +130,35 @@ func (u *clusterUsers) copyFromApache(ctx context.Context, addr string, users []
 	if err := u.list(ctx, addr, wire.ReqAuthListACL, "subjectFilter", &acls); err != nil {
 		return err
 	}
+	conf, err := u.admin.BrokerConfig(ctx, addr)
+	if err != nil {
+		return err
+	}
+	if conf["authorizationEnabled"] == "false" {
+		u.restricted.Store(nil)
+	} else {
+		u.restricted.Store(new(policiesByUser(users, acls)))
+	}
 	accounts, omitted := withoutAddressRules(users, acls)
 	if len(omitted) > 0 && !slices.Equal(omitted, u.omitted) {
 		u.log.Warn("users with sourceIps in their permissions cannot use this proxy", "users", omitted)
 	}
 	u.omitted = omitted
 	return u.engine.Table().Replace(accounts)
+}
+
+// policiesByUser has an entry for each user but the super users.
+func policiesByUser(users []wire.UserInfo, acls []wire.ACLInfo) map[string][]wire.Policy {
+	granted, all := map[string][]wire.Policy{}, map[string][]wire.Policy{}
+	for _, a := range acls {
+		granted[a.Subject] = a.Policies
+	}
+	for _, info := range users {
+		if !strings.EqualFold(info.Type, wire.UserSuper) {
+			all[info.Name] = granted[wire.SubjectPrefix+info.Name]
+		}
+	}
+	return all
 }
 
 func withoutAddressRules(users []wire.UserInfo, acls []wire.ACLInfo) (accounts []acl.Account, omitted []string) {

@@ -219,3 +219,9 @@ func (list entries) allow(a Action, r Resource, from netip.Addr) bool {
 	}
 	return false
 }
+
+// Allows reports whether policies without addresses allow an action. Invalid policies allow nothing.
+func Allows(policies []wire.Policy, a Action, r Resource) bool {
+	list, err := parsePolicies(policies)
+	return err == nil && list.allow(a, r, netip.Addr{})
+}
