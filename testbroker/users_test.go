@@ -3,6 +3,7 @@ package testbroker_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -213,4 +214,25 @@ func TestInvalidUsers(t *testing.T) {
 		_, err := testbroker.Start(t.Context(), testbroker.Users(u))
 		require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	}
+}
+
+func TestOldPasswordGetsNoTransactionChecks(t *testing.T) {
+	withUsers(t, "acl", func(t *testing.T, c *testbroker.Cluster) {
+		var asked atomic.Int32
+		p, err := txn.NewProducer(c.Client(t, appUser.Credentials()), "PG", func(context.Context, *rocketmq.MessageView) (txn.State, error) {
+			asked.Add(1)
+			return txn.Unknown, nil
+		})
+		require.NoError(t, err)
+		_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x")}, func(context.Context, txn.Tx) (txn.State, error) {
+			return txn.Unknown, nil
+		})
+		require.ErrorIs(t, err, txn.ErrUnknown)
+		time.Sleep(3 * time.Second)
+		require.NoError(t, admin.New(c.Client(t, rootUser.Credentials())).SetPassword(t.Context(), appUser.Name, "new"))
+		synctest.Wait()
+		require.Positive(t, asked.Swap(0))
+		time.Sleep(time.Minute)
+		require.Zero(t, asked.Load())
+	}, testbroker.TransactionCheckAfter(time.Second), testbroker.TransactionCheckEvery(time.Second))
 }

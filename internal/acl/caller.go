@@ -9,8 +9,9 @@ import (
 
 // Caller is an authenticated user at an address.
 type Caller struct {
-	user *user
-	from netip.Addr
+	user      *user
+	from      netip.Addr
+	anonymous bool // only its address is trusted
 }
 
 // Denial says which permission a caller lacks.

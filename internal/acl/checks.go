@@ -123,7 +123,7 @@ func members(r request) *Denial {
 	if string(field(r.Frame, "consumerGroup")) == wire.GroupPing {
 		return nil
 	}
-	return r.named(Group, "consumerGroup", Sub|Get)
+	return r.named(Group, "consumerGroup", Sub|Get|consuming)
 }
 
 // body checks what the body of a request names. decode must be the handler's decoder.

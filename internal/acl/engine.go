@@ -174,12 +174,24 @@ func (e *Engine) Account(name string) (a Account, found bool) {
 // a client without credentials. If it has lost its access since, the caller may do nothing.
 func (e *Engine) Caller(name string, from netip.Addr) Caller {
 	if name == "" && e.trusts(from) {
-		return Caller{e.inner, from}
+		return Caller{user: e.inner, from: from, anonymous: true}
 	}
 	if u := e.lookup([]byte(name)); u != nil && !u.disabled {
-		return Caller{u, from}
+		return Caller{user: u, from: from}
 	}
-	return Caller{e.nobody, from}
+	return Caller{user: e.nobody, from: from}
+}
+
+// Renew returns a caller with its current permissions. If its password has changed, it may do nothing.
+func (e *Engine) Renew(old Caller) Caller {
+	name := old.user.Name
+	if old.anonymous {
+		name = ""
+	}
+	if now := e.Caller(name, old.from); now.user.Password == old.user.Password {
+		return now
+	}
+	return Caller{user: e.nobody, from: old.from}
 }
 
 // trusts reports whether clients at an address need no credentials.

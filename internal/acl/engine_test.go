@@ -109,3 +109,13 @@ func FuzzTable(f *testing.F) {
 		}
 	})
 }
+
+func TestRenew(t *testing.T) {
+	e := engineWith(t)
+	old, topic := e.Caller(ann.Name, home), Resource{Topic, []byte("a")}
+	require.NoError(t, e.Table().Grant(ann.Name, policy("custom allow Topic:a Pub")))
+	require.Nil(t, e.Renew(old).Check(Pub, topic))
+	require.NoError(t, e.Table().Update(wire.UserInfo{Name: ann.Name, Password: "new"}))
+	require.NotNil(t, e.Renew(old).Check(Pub, topic))
+	require.Nil(t, e.Renew(e.Caller(ann.Name, home)).Check(Pub, topic))
+}

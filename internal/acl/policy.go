@@ -25,7 +25,8 @@ const (
 	List
 	// Super cannot be granted. Only super users have it.
 	Super
-	content // marks Browse
+	content   // marks Browse
+	consuming // marks what consumers need Sub for, and tools Get
 
 	// Browse is reading messages without consuming them.
 	Browse = Sub | Get | content
@@ -41,6 +42,8 @@ func (a Action) String() string {
 	switch {
 	case a == all:
 		return actionNames[all]
+	case a&consuming != 0:
+		return actionNames[Sub]
 	case a&Get != 0:
 		return actionNames[Get]
 	}

@@ -20,7 +20,7 @@ const proxiedPrefix = "proxied "
 func (e *Engine) Verify(name string, content, mac []byte, from netip.Addr) (Caller, error) {
 	if name == "" {
 		if e.trusts(from) {
-			return Caller{e.nobody, from}, nil // it has no name, so each broker looks at its own white list
+			return Caller{user: e.nobody, from: from}, nil // it has no name, so each broker looks at its own white list
 		}
 		return Caller{}, errUnsigned
 	}

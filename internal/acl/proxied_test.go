@@ -42,7 +42,7 @@ func TestWhiteListsApplyToTheClientOfAProxy(t *testing.T) {
 	e, _ := plainEngine(t)
 	_, err := e.Verify("", nil, nil, home)
 	require.Equal(t, errUnsigned, err)
-	_, err = e.authenticate(frame(t, e.OnBehalfOf(Caller{e.nobody, home}), 10, "", ""), proxyAddr)
+	_, err = e.authenticate(frame(t, e.OnBehalfOf(Caller{user: e.nobody, from: home}), 10, "", ""), proxyAddr)
 	require.Equal(t, errUnsigned, err)
 
 	trusted, err := e.Verify("", nil, nil, netip.MustParseAddr("10.9.2.2"))

@@ -59,7 +59,7 @@ var rules = map[int32]rule{
 	wire.ReqAckMessage:                 progress(Sub),
 	wire.ReqChangeMessageInvisibletime: progress(Sub),
 	wire.ReqUpdateConsumerOffset:       progress(Sub | Update),
-	wire.ReqQueryConsumerOffset:        progress(Sub | Get),
+	wire.ReqQueryConsumerOffset:        progress(Sub | Get | consuming),
 	wire.ReqPollingInfo:                progress(Sub | Get),
 	wire.ReqConsumerSendMsgBack:        group("group", Sub), // message
 	wire.ReqBatchAckMessage:            body(wire.DecodeBatchAck, batchAck),

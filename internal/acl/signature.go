@@ -80,7 +80,7 @@ func (e *Engine) authenticate(f *wire.Frame, from netip.Addr) (Caller, error) {
 	name := field(f, accessKeyField)
 	login := f.Code == wire.ReqAuthGetUser // this is how a password is checked, so no address replaces it
 	if (len(name) == 0 || string(name) == unnamedBroker && !login) && e.trusts(from) {
-		return Caller{e.inner, from}, nil
+		return Caller{user: e.inner, from: from}, nil
 	}
 	if len(name) == 0 {
 		return Caller{}, errUnsigned
@@ -107,7 +107,7 @@ func (e *Engine) verdict(u *user, proven bool, from netip.Addr) (Caller, error) 
 	case u.disabled:
 		return Caller{}, errDisabled
 	}
-	return Caller{u, from}, nil
+	return Caller{user: u, from: from}, nil
 }
 
 // sortFields appends the indexes of the header fields, sorted by name. It fails if a name is

@@ -2,11 +2,11 @@ package broker
 
 import (
 	"context"
-	"net/netip"
 	"strconv"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/acl"
+	"github.com/gorocketmq/rocketmq/internal/broker/clients"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -87,7 +87,7 @@ func (b *core) readGenuine(phy int64, rec *wire.Record) bool {
 	return ok && unit.Phy == phy
 }
 
-// maySend reports whether a user at an address may send to a topic.
-func (b *core) maySend(user string, from netip.Addr, topic []byte) bool {
-	return b.cfg.Access == nil || b.cfg.Access.Caller(user, from).Check(acl.Pub, acl.Resource{Kind: acl.Topic, Name: topic}) == nil
+// maySend reports whether a registered client may still send to a topic.
+func (b *core) maySend(c clients.Client, topic []byte) bool {
+	return b.cfg.Access == nil || b.cfg.Access.Renew(c.Caller.(acl.Caller)).Check(acl.Pub, acl.Resource{Kind: acl.Topic, Name: topic}) == nil
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
 	"github.com/gorocketmq/rocketmq/internal/filter"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -30,7 +29,10 @@ func (b *Broker) handleHeartbeat(r *remoting.Request) {
 	if malformed(r, err) || malformed(r, checkNames(&hb)) {
 		return
 	}
-	c := clients.Client{ID: hb.ClientID, User: acl.UserOf(f), From: b.gate().Source(r), Conn: r.Conn(), Language: f.Language, Version: f.Version}
+	c := clients.Client{ID: hb.ClientID, Conn: r.Conn(), Language: f.Language, Version: f.Version}
+	if b.cfg.Access != nil {
+		c.Caller = b.callerOf(r)
+	}
 	changed, unlisted := false, false
 	for i := range hb.Consumers {
 		ch, un := b.consumerHeartbeat(&hb.Consumers[i], c, hb.WithoutSub)

@@ -34,7 +34,7 @@ func (b *Broker) handleRecall(r *remoting.Request) {
 	now := b.clock.Now()
 	switch {
 	case !b.current().Recall:
-		refuse(wire.RespNoPermission, "operation is forbidden")
+		refuse(wire.RespNoPermission, "operation is forbidden; set recallMessageEnable=true in broker.conf")
 		return
 	case !b.cfg.AcceptSendFrom.IsZero() && now.Before(b.cfg.AcceptSendFrom):
 		refuse(wire.RespServiceNotAvailable, "broker service not available")

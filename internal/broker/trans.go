@@ -84,7 +84,7 @@ func newTrans(b *core, delays *delay.Levels, timers *delay.Timers) *trans.Servic
 // can join any group of producers, and a question contains the message.
 func (b *core) producersOf(group string, topic []byte) (conns []any) {
 	for _, c := range b.clients.Producers(group) {
-		if conn := c.Conn.(*remoting.Conn); conn.Err() == nil && b.maySend(c.User, c.From, topic) {
+		if conn := c.Conn.(*remoting.Conn); conn.Err() == nil && b.maySend(c, topic) {
 			conns = append(conns, conn)
 		}
 	}

@@ -6,7 +6,6 @@ package clients
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -25,8 +24,7 @@ type Conn interface {
 // Client is one member of one group. The manager returns copies.
 type Client struct {
 	ID       string
-	User     string     // the access key of its heartbeat
-	From     netip.Addr // for permissions; behind a proxy it is not the address of Conn
+	Caller   any // who has signed its heartbeat, for access control
 	Conn     Conn
 	Language wire.Language
 	Version  int32
