@@ -97,6 +97,7 @@ func TestClientCertificatesThatAreNotEnforced(t *testing.T) {
 		{"-tls-client-ca", "ca.pem", "-c", confFile(t, "tls.server.mode=permissive")},
 		{"-c", confFile(t, "tls.server.need.client.auth=require")},
 		{"-tls", "enforcing", "-c", confFile(t, "tls.server.need.client.auth=require")},
+		{"-tls", "enforcing", "-c", confFile(t, "tls.server.authClient=true\ntls.server.trustCertPath=ca.pem")},
 		{"-tls", "enforcing", "-c", confFile(t, "tls.server.need.client.auth=require\ntls.test.mode.enable=true")},
 	} {
 		o := mustParse(t, append(args, files...)...)

@@ -114,6 +114,8 @@ func (s *Settings) Set(key, value string) (known bool, err error) {
 // require one, or "" if that is not so.
 func (s *Settings) Loophole() string {
 	switch {
+	case s.ClientAuth == "" && s.CheckClients:
+		return "tls.server.authClient has no effect without tls.server.need.client.auth=require"
 	case s.ClientAuth != authRequire:
 	case s.Mode != modeEnforcing:
 		return "plain connections are accepted unless the TLS mode is enforcing"
