@@ -34,7 +34,7 @@ func (a *Client) CloneOffset(ctx context.Context, from, to, topic string) ([]Que
 	if err := a.checkConsumes(ctx, from, topic); err != nil {
 		return nil, err
 	}
-	return a.reset(ctx, to, topic, func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error {
+	return a.reset(ctx, to, topic, nil, func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error {
 		clone := func(ctx context.Context, id int32) ([]QueueOffset, error) {
 			return cloneQueue(ctx, *s, from, broker, addr, id)
 		}
@@ -65,6 +65,6 @@ func cloneQueue(ctx context.Context, s resetting, from, broker, addr string, id 
 		return nil, err
 	}
 	s.to, s.done = rocketmq.AtOffset(max(offset, oldest)), nil
-	err = s.broker(ctx, broker, addr, []int32{id})
+	err = s.move(ctx, broker, addr, []int32{id})
 	return s.done, err
 }

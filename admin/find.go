@@ -157,6 +157,9 @@ func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key
 // oldest first. If there is none, the error is [rocketmq.ErrNotFound]. It is [ErrTooMany] if a
 // broker has more than about 1,000 or stored more than 64 at the same time, or if they have more
 // than 64 MiB.
+//
+// If a broker has none in the topic, it returns those that were sent with a delay. Their Queue
+// belongs to a system topic.
 func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period) ([]*rocketmq.MessageView, error) {
 	if key == "" {
 		return nil, invalid("the key is empty")
@@ -166,7 +169,11 @@ func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period)
 		return nil, err
 	}
 	records, err := gather(ctx, "searching topic "+topic, brokersOf(r), func(ctx context.Context, broker, addr string) ([]*record, error) {
-		return lookUp(ctx, rt, broker, addr, r.Topic, key, p)
+		found, err := lookUp(ctx, rt, broker, addr, r.Topic, key, p)
+		if len(found) > 0 || err != nil {
+			return found, err
+		}
+		return delayedWithKey(ctx, rt, broker, addr, r.Topic, key, p)
 	})
 	if len(records) == 0 {
 		return nil, cmp.Or(err, notFound("topic %s has no message with the key %q", topic, key))
@@ -184,6 +191,14 @@ func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period)
 	}
 	slices.Reverse(msgs)
 	return msgs, err
+}
+
+// delayedWithKey returns the messages with a key that were sent to a topic with a delay.
+func delayedWithKey(ctx context.Context, rt *client.Runtime, broker, addr, topic, key string, p Period) ([]*record, error) {
+	return collect(ctx, []string{wire.TopicSchedule, wire.TopicTimer}, func(ctx context.Context, waiting string) ([]*record, error) {
+		found, err := lookUp(ctx, rt, broker, addr, waiting, key, p)
+		return slices.DeleteFunc(found, func(r *record) bool { return r.destination() != topic }), unlessDenied(err)
+	})
 }
 
 // MessageByID returns the message with an id or offset id, see [rocketmq.MessageView]. If topic

@@ -85,3 +85,17 @@ func TestUserManagesItsOwnGroup(t *testing.T) {
 		require.ErrorIs(t, errOf(a.Group(ctx, "other")), rocketmq.ErrNoPermission)
 	}, ann)
 }
+
+func TestResetOfOneQueue(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		must(e.a.ResetOffset(e.ctx, "g", "orders", rocketmq.Earliest()))
+		e.sendEvery(time.Second, 12)
+		stuck := rocketmq.Queue{Topic: "orders", Broker: "broker-b", ID: 1}
+		require.Equal(t, []admin.QueueOffset{{Queue: stuck, Offset: 1}}, must(e.a.ResetOffset(e.ctx, "g", "orders", rocketmq.AtOffset(1), stuck)))
+		require.EqualValues(t, 11, must(e.a.Lag(e.ctx, "g")).Total())
+		require.Len(t, must(e.a.ResetOffset(e.ctx, "g", "orders", rocketmq.Latest(), rocketmq.Queue{ID: 0})), 2)
+		require.EqualValues(t, 5, must(e.a.Lag(e.ctx, "g")).Total())
+		require.ErrorIs(t, errOf(e.a.ResetOffset(e.ctx, "g", "orders", rocketmq.Latest(), stuck, rocketmq.Queue{ID: 2})), rocketmq.ErrNotFound)
+		require.EqualValues(t, 5, must(e.a.Lag(e.ctx, "g")).Total())
+	})
+}

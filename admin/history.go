@@ -167,6 +167,9 @@ func (r *record) event(group string) Event {
 		e.Kind = EventRecalled
 	case group == "" && r.waiting():
 		e.Kind = EventDelayed
+		if due, ok := wire.ParseInt([]byte(r.Properties.Text(wire.PropTimerOutMs))); ok {
+			e.Detail = "for " + (time.Duration(max(due-r.StoreTime, 0)) * time.Millisecond).Round(time.Second).String()
+		}
 	case group == "":
 		e.Kind, e.Detail = EventStored, fmt.Sprintf("queue %d, offset %d", r.QueueID, r.QueueOffset)
 	case r.waiting():

@@ -40,7 +40,8 @@ func (l GroupLag) Total() (n int64) {
 	return n
 }
 
-// Behind returns the age of the oldest message that the group has yet to consume.
+// Behind returns the age of the oldest message that the group has yet to consume. It is always 0
+// in the results of [Client.Lags].
 func (l GroupLag) Behind() (d time.Duration) {
 	for _, q := range l.Queues {
 		d = max(d, q.Behind)

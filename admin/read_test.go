@@ -42,6 +42,22 @@ func TestRead(t *testing.T) {
 	})
 }
 
+func TestSearchFindsDelayedMessages(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		require.NoError(t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: "other", Queues: 1}))
+		for _, topic := range []string{"orders", "other"} {
+			must(e.a.Send(e.ctx, &rocketmq.Message{Topic: topic, Keys: []string{"k"}, Body: []byte(topic), Delay: rocketmq.DelayFor(time.Hour)}))
+		}
+		for _, queueTopic := range []string{"rmq_sys_wheel_timer", "orders"} {
+			found := must(e.a.MessagesByKey(e.ctx, "orders", "k", admin.Period{}))
+			require.Equal(t, "orders", bodies(found))
+			require.Equal(t, queueTopic, found[0].Queue.Topic)
+			require.Regexp(t, "^for (1h0m0s|59m59s)$", must(e.a.History(e.ctx, "orders", found[0].ID)).Events[1].Detail)
+			time.Sleep(61 * time.Minute)
+		}
+	})
+}
+
 func TestSearchSaysThatItIsIncomplete(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		e.sendEvery(0, 200)

@@ -1,8 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -15,9 +17,12 @@ type QueueOffset struct {
 	Offset int64
 }
 
-// ResetOffset moves the offsets of a group in all queues of a topic, forwards or
-// backwards, and returns the new ones. The group may be online or offline. It
-// corresponds to DefaultMQAdminExt.resetOffsetByTimestamp with force.
+// ResetOffset moves the offsets of a group in a topic, forwards or backwards, and returns
+// the new ones. The group may be online or offline. It corresponds to
+// DefaultMQAdminExt.resetOffsetByTimestamp with force.
+//
+// It moves all queues, unless some are given. As in [Range], their Topic is ignored, and an
+// empty Broker stands for all brokers.
 //
 // ResetOffset returns when the brokers have stored the offsets; online members
 // continue there within seconds. A group that does not exist yet will start there,
@@ -25,20 +30,23 @@ type QueueOffset struct {
 // the error has the code [rocketmq.CodeGroupNotExist].
 //
 // [rocketmq.Latest] is the same as [rocketmq.StrictLatest]. The offset of
-// [rocketmq.AtOffset] must exist in every queue of the topic. Brokers before 5.2
-// cannot set it while the group is online; the error is [rocketmq.ErrUnsupported].
-func (a *Client) ResetOffset(ctx context.Context, group, topic string, to rocketmq.Position) ([]QueueOffset, error) {
+// [rocketmq.AtOffset] must exist in every queue that is moved. While the group is online,
+// brokers before 5.2 can neither set an offset nor move single queues; the error is
+// [rocketmq.ErrUnsupported].
+func (a *Client) ResetOffset(ctx context.Context, group, topic string, to rocketmq.Position, queues ...rocketmq.Queue) ([]QueueOffset, error) {
 	if to.Kind() == rocketmq.PositionUnset {
 		return nil, invalid("no position to reset to")
 	}
-	return a.reset(ctx, group, topic, func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error {
-		s.to = to
-		return s.broker(ctx, broker, addr, ids)
+	return a.reset(ctx, group, topic, queues, func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error {
+		if s.to = to; len(queues) > 0 {
+			return s.moveEach(ctx, broker, addr, ids)
+		}
+		return s.move(ctx, broker, addr, ids)
 	})
 }
 
-// reset calls move for the readable queues of each master.
-func (a *Client) reset(ctx context.Context, group, topic string, move func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error) ([]QueueOffset, error) {
+// reset calls move for the chosen queues of each master, or for all that are readable.
+func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocketmq.Queue, move func(ctx context.Context, s *resetting, broker, addr string, ids []int32) error) ([]QueueOffset, error) {
 	if err := wire.ValidateGroup(group); err != nil {
 		return nil, invalid("%w", err)
 	}
@@ -48,7 +56,14 @@ func (a *Client) reset(ctx context.Context, group, topic string, move func(ctx c
 	}
 	ids, brokers := map[string][]int32{}, brokerSet{}
 	for _, q := range r.Readable {
-		ids[q.Broker], brokers[q.Broker] = append(ids[q.Broker], q.ID), r.Brokers[q.Broker].Addrs
+		if (Range{Queues: chosen}).has(q.Broker, q.ID) {
+			ids[q.Broker], brokers[q.Broker] = append(ids[q.Broker], q.ID), r.Brokers[q.Broker].Addrs
+		}
+	}
+	for _, want := range chosen {
+		if !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return Range{Queues: []rocketmq.Queue{want}}.has(q.Broker, q.ID) }) {
+			return nil, notFound("topic %s has no readable queue %d on %s", topic, want.ID, cmp.Or(want.Broker, "any broker"))
+		}
 	}
 	if len(brokers) == 0 {
 		return nil, fmt.Errorf("topic %s is not readable: %w", topic, rocketmq.ErrNoQueue)
@@ -83,7 +98,25 @@ func (s *resetting) timestamp() int64 {
 	return -1
 }
 
-func (s *resetting) broker(ctx context.Context, broker, addr string, ids []int32) error {
+// moveEach leaves the broker's other queues alone. Only a reset to an offset can do that.
+func (s *resetting) moveEach(ctx context.Context, broker, addr string, ids []int32) error {
+	to := s.to
+	for _, id := range ids {
+		s.to = to
+		offset, err := s.target(ctx, broker, addr, id)
+		if err != nil {
+			return err
+		}
+		s.to = rocketmq.AtOffset(offset)
+		if err := s.move(ctx, broker, addr, []int32{id}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// move resets queues at a broker. Unless the position is an offset, ids must be all its queues.
+func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) error {
 	if s.to.Kind() != rocketmq.PositionOffset {
 		table, err := s.ask(ctx, addr, &wire.ResetOffsetRequest{Topic: s.topic, Group: s.group, Timestamp: s.timestamp(), Force: true})
 		if s.offline(ctx, addr, err) {
@@ -107,7 +140,7 @@ func (s *resetting) broker(ctx context.Context, broker, addr string, ids []int32
 			return s.commitAll(ctx, broker, addr, ids)
 		}
 		if err == nil && table[q] != s.to.Offset() {
-			err = fmt.Errorf("this broker can only reset by time while the group is online, stop its consumers first: %w", rocketmq.ErrUnsupported)
+			err = fmt.Errorf("this broker can only reset whole topics by time while the group is online, stop its consumers first: %w", rocketmq.ErrUnsupported)
 		}
 		if err != nil {
 			return fmt.Errorf("queue %d: %w", id, err)
@@ -149,7 +182,7 @@ func (s *resetting) commitAll(ctx context.Context, broker, addr string, ids []in
 	// Brokers of 4.x accept offsets of an unknown group, but would not list it. A pull creates it.
 	_ = call(ctx, s.rt, addr, wire.ReqPullMessage, &wire.PullRequest{Group: []byte(s.group), Topic: []byte(s.topic), MaxMsgs: 1}, nil)
 	for _, id := range ids {
-		off, err := s.target(ctx, addr, id)
+		off, err := s.target(ctx, broker, addr, id)
 		if err == nil {
 			_, err = s.request(ctx, addr, &wire.Command{
 				Code: wire.ReqUpdateConsumerOffset, Ext: &wire.UpdateOffsetRequest{Group: s.group, Topic: s.topic, QueueID: id, Offset: off},
@@ -164,7 +197,7 @@ func (s *resetting) commitAll(ctx context.Context, broker, addr string, ids []in
 }
 
 // target returns the offset of the position in a queue.
-func (s *resetting) target(ctx context.Context, addr string, id int32) (int64, error) {
+func (s *resetting) target(ctx context.Context, broker, addr string, id int32) (int64, error) {
 	switch s.to.Kind() {
 	case rocketmq.PositionEarliest:
 		return queueEnd(ctx, s.rt, addr, s.topic, id, wire.ReqGetMinOffset)
@@ -180,7 +213,7 @@ func (s *resetting) target(ctx context.Context, addr string, id int32) (int64, e
 	}
 	low, err := queueEnd(ctx, s.rt, addr, s.topic, id, wire.ReqGetMinOffset)
 	if off := s.to.Offset(); err == nil && (off < low || off > high) {
-		return 0, &rocketmq.OffsetError{Queue: rocketmq.Queue{Topic: s.public, ID: int(id)}, Asked: off, Min: low, Max: high}
+		return 0, &rocketmq.OffsetError{Queue: s.queue(broker, id), Asked: off, Min: low, Max: high}
 	}
 	return s.to.Offset(), err
 }

@@ -113,7 +113,8 @@ func putTopic(ctx context.Context, rt *client.Runtime, addr string, cfg wire.Top
 
 // DeleteTopic deletes a topic with its messages and offsets. If a broker fails, the name
 // servers keep the topic's route, so that the call can be repeated. A broker that is not
-// registered at the time still has the topic when it returns.
+// registered at the time still has the topic when it returns. Delayed messages that are not
+// due yet remain, and arrive in a new topic with the same name.
 //
 // Stop its consumers before you create the topic again. They may keep their old offsets, and
 // would then skip new messages.

@@ -99,7 +99,8 @@ func (a *Client) SetPassword(ctx context.Context, name, password string) error {
 }
 
 // DeleteUser deletes a user and its permissions. An unknown user is
-// [rocketmq.ErrNotFound].
+// [rocketmq.ErrNotFound]. A broker that is not registered at the time still has the user
+// when it returns, so repeat the call then.
 func (a *Client) DeleteUser(ctx context.Context, name string) error {
 	if u, err := a.User(ctx, name); u.Name == "" { // brokers report success for any name
 		return err
