@@ -89,9 +89,10 @@ func commandLine(t *testing.T, version string, c *cluster) {
 
 	consolePages(t, c, id)
 
-	r.do("group reset rmq Rmq --to earliest -y", " 0 +0\n")
-	r.do("group clone rmq Rmq --to rmq_copy -y", " 0 +0\n")
-	r.do("group skip rmq_copy Rmq -y", " 0 +3\n")
+	r.do("group reset rmq Rmq --to earliest -y", " 0 +3 +0\n")
+	r.do("group clone rmq Rmq --to rmq_copy -y", " 0 +\\S+ +0\n")
+	r.do("group reset rmq_copy Rmq --queue 0 --to 1 -y", " 0 +0 +1\n")
+	r.do("group skip rmq_copy Rmq -y", " 0 +1 +3\n")
 	r.do("group update rmq --max-retries 3", "Saved")
 	r.see("group describe rmq", "(?s)Max retries: +3\n.*Lag: +3\n")
 	r.see("top Rmq --once", `\nRmq +\S+ +3\n`)

@@ -20,6 +20,7 @@ import (
 func TestTopics(t *testing.T) {
 	s, _ := withCluster(t, testbroker.Brokers(2))
 	s.ok("topic create carts -q 2 --type fifo", "4 queues on broker-a,broker-b")
+	s.fails(exitUsage, "group reset billing carts --queue 0 --to 0 -y", "--broker")
 	s.fails(exitUsage, "topic update carts -q 1", "--yes")
 	s.ok("topic update carts -q 3 --access read-only")
 	s.ok("topic list", "carts +6 +fifo +read-only")
@@ -56,7 +57,10 @@ func TestGroups(t *testing.T) {
 	s.fails(exitNotFound, "group reset biling orders --to 1 -y", "did you mean billing?")
 	s.fails(exitUsage, "group reset billing orders --to 1", "--yes")
 	s.fails(exitUsage, "group reset billing orders --to 2999-01-01 -y", "in the future")
-	s.ok("group reset billing orders --to 1 -y")
+	s.ok("group reset billing orders --to 2 -y")
+	s.ok("group reset billing orders --queue 0 --to 1 -y", "broker-a +0 +2 +1\n")
+	s.fails(exitNotFound, "group reset billing orders --queue 5 --to 1 -y", "no readable queue 5")
+	s.fails(exitNotFound, "dlq list biling", "did you mean billing?")
 	s.ok("group clone billing orders --to audit -y")
 
 	next, stop := s.start("lag --watch -i 1ms -o json")

@@ -36,7 +36,13 @@ func listDeadLetters(ctx context.Context, c *call) error {
 	}
 	withResent := !c.cmd.Bool("pending")
 	accept := func(l admin.DeadLetter) bool { return (withResent || !l.Resent) && s.accept(l.MessageView) }
-	return printSelected(s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
+	err = printSelected(s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
+	if exitCode(err) == exitNotFound {
+		if _, typo := c.admin.Group(ctx, c.arg(0)); exitCode(typo) == exitNotFound {
+			return typo
+		}
+	}
+	return err
 }
 
 func (c *call) printDeadLetter(l admin.DeadLetter) error {

@@ -101,6 +101,8 @@ func explain(err error) string {
 
 func advice(err error) string {
 	switch denied, ok := errors.AsType[*rocketmq.AccessError](err); {
+	case ok && denied.Action == "Super":
+		return "\nOnly super users may do this."
 	case ok && denied.Authenticated:
 		return "\nA super user can change permissions with rmq acl."
 	case ok:

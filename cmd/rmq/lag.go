@@ -15,7 +15,8 @@ func lagCommand() command {
 	return command{
 		use: "lag [GROUP]", summary: "Show how far consumer groups are behind",
 		details: `With GROUP it shows each queue, and the age of the oldest message that waits.
-Consumers commit their offsets every few seconds, so they may be a little further.`,
+Consumers commit their offsets every few seconds, so they may be a little further.
+Messages that a POP or gRPC consumer has received count as consumed.`,
 		examples: []string{"rmq lag", "rmq lag billing --watch", "rmq lag billing -o json"},
 		flags:    []cli.Flag{boolFlag("watch,w", "repeat until Ctrl-C"), intervalFlag()},
 		run: func(ctx context.Context, c *call) error {

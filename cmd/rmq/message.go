@@ -48,15 +48,21 @@ func newMessageRow(m *rocketmq.MessageView) messageRow {
 	r := messageRow{
 		ID: m.ID, OffsetID: m.OffsetID, Topic: m.Topic, Broker: m.Queue.Broker, Queue: m.Queue.ID, Offset: m.Offset,
 		Tag: m.Tag, Keys: m.Keys, ShardingKey: m.ShardingKey, Properties: m.Properties.User(), SystemProperties: m.Properties.System(),
-		BornAt: m.BornAt, BornHost: m.BornHost.String(), StoredAt: m.StoredAt, Attempt: m.Attempt, bodyFields: newBodyFields(m.Body),
+		BornAt: printable(m.BornAt), BornHost: m.BornHost.String(), StoredAt: m.StoredAt, Attempt: m.Attempt, bodyFields: newBodyFields(m.Body),
 	}
 	if m.Queue.Topic != m.Topic {
 		r.StoredIn = m.Queue.Topic
 	}
-	if ms, err := strconv.ParseInt(m.Properties.Get(wire.PropTimerOutMs), 10, 48); err == nil { // JSON has no years after 9999
-		r.DueAt = time.UnixMilli(max(ms, 0))
+	if ms, err := strconv.ParseInt(m.Properties.Get(wire.PropTimerOutMs), 10, 64); err == nil {
+		r.DueAt = printable(time.UnixMilli(ms))
 	}
 	return r
+}
+
+// printable limits a time that a sender has chosen to the years that JSON can have.
+func printable(t time.Time) time.Time {
+	const startOf9999 = 253370764800000
+	return time.UnixMilli(min(max(t.UnixMilli(), 0), startOf9999))
 }
 
 func newBodyFields(body []byte) bodyFields {

@@ -1,14 +1,17 @@
 package main
 
 import (
+	"encoding/json"
 	"io"
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -99,6 +102,16 @@ func TestDeadLetters(t *testing.T) {
 	require.Equal(t, second, s.object("dlq list billing --pending")["body"])
 }
 
+func TestDumpEscapesPropertyNames(t *testing.T) {
+	dir := t.TempDir()
+	s := newShell(t)
+	_, stop := s.startDev(freePorts + " --dir " + dir)
+	s.ok("topic create orders")
+	s.ok("send orders x -p a\x1bb=1")
+	stop()
+	require.NotContains(t, s.ok("store dump "+dir+" --topic orders", `p\."a.x1bb"=1`), "\x1b")
+}
+
 func TestBench(t *testing.T) {
 	s, _ := withCluster(t)
 	s.ok("bench -c 200", "\nsend +200 ", "\nreceive +200 ")
@@ -129,4 +142,12 @@ func TestHabitsFromOtherTools(t *testing.T) {
 	s.fails(exitUsage, "send orders a --delay 1d", "48h")
 	s.fails(exitUsage, "lag --json", "-o json")
 	require.Equal(t, s.ok("version"), s.ok("--version"))
+}
+
+func TestBornTimeInMicroseconds(t *testing.T) {
+	born := time.UnixMilli(time.Now().UnixMicro())
+	for _, row := range []any{newMessageRow(&rocketmq.MessageView{BornAt: born}), newEventRow(admin.Event{Time: born})} {
+		_, err := json.Marshal(row)
+		require.NoError(t, err)
+	}
 }

@@ -20,7 +20,7 @@ func msgCommand() command {
 		use: "msg", aliases: []string{"message"}, summary: "Find messages and see what happened to them",
 		sub: []command{{
 			use: "find TOPIC KEY", summary: "Find messages by key",
-			details:  "Until a message is due or committed, only rmq msg get finds it.\n\n" + timeHelp,
+			details:  "Delayed messages are found if no other one has the key. Until a transaction is\ncommitted, only rmq msg get finds its message.\n\n" + timeHelp,
 			examples: []string{"rmq msg find orders order-1001", "rmq msg find orders order-1001 --from 2d -o json"},
 			flags:    []cli.Flag{timeFlag("from", "omit older messages"), untilFlag(), rawFlag()}, run: findMessages,
 		}, {
@@ -40,7 +40,10 @@ func msgCommand() command {
 			flags: []cli.Flag{topic(), rawFlag()}, run: getMessage,
 		}, {
 			use: "history ID", aliases: []string{"trace"}, summary: "Show when a message was sent, delivered, failed and retried",
-			details:  ids + "\nDeliveries are only known for consumers that record traces.",
+			details: ids + `
+Deliveries are only known for consumers that record traces. Without them, a
+group's state is "passed" once its offset is beyond the message. It has then
+consumed or skipped it, or received it with POP or gRPC.`,
 			examples: []string{"rmq msg history C00002027A7BE552F17054DE24190000"},
 			flags:    []cli.Flag{topic(), listFlag("trace-topic TOPIC", "where traces go instead of RMQ_SYS_TRACE_TOPIC")}, run: showHistory,
 		}},
@@ -118,7 +121,7 @@ type eventRow struct {
 }
 
 func newEventRow(e admin.Event) eventRow {
-	r := eventRow{Time: e.Time, Event: e.Kind, Group: e.Group, By: e.By, Took: millis(e.Took), Detail: e.Detail}
+	r := eventRow{Time: printable(e.Time), Event: e.Kind, Group: e.Group, By: e.By, Took: millis(e.Took), Detail: e.Detail}
 	if e.Attempt > 0 {
 		r.Attempt = &e.Attempt
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/urfave/cli/v3"
@@ -14,9 +15,16 @@ import (
 func offsetCommands() []command {
 	return []command{{
 		use: "reset GROUP TOPIC", aliases: []string{"seek"}, summary: "Move the offsets of a group backwards or forwards",
-		details:  "The group must exist. It may be online.\n\n" + positionHelp,
-		examples: []string{"rmq group reset billing orders --to 2h", "rmq group reset billing orders --to earliest --yes"},
-		flags:    []cli.Flag{positionFlag("to", "", "where to continue (required)"), yesFlag()},
+		details: "The group must exist. It may be online.\n\n" + positionHelp,
+		examples: []string{
+			"rmq group reset billing orders --to 2h",
+			"rmq group reset billing orders --to earliest --yes",
+			"rmq group reset billing orders --queue 1 --to 7",
+		},
+		flags: []cli.Flag{
+			positionFlag("to", "", "where to continue (required)"), intFlag("queue N", 0, 0, "only this queue"),
+			stringFlag("broker BROKER", "", "the broker of --queue, if the topic has several"), yesFlag(),
+		},
 		required: []string{"to"}, run: resetOffsets,
 	}, {
 		use: "skip GROUP TOPIC", summary: "Skip all messages that a group has yet to consume",
@@ -34,20 +42,48 @@ func resetOffsets(ctx context.Context, c *call) error {
 	if to.Kind() == rocketmq.PositionTime && time.Until(to.Time()) > time.Minute {
 		return c.usagef("%s is in the future; add the date, or use --to latest", to.Time().Format(time.DateTime))
 	}
+	queues, err := c.chosenQueue(ctx, topic)
+	if err != nil {
+		return err
+	}
 	if _, err := c.admin.Group(ctx, group); exitCode(err) == exitNotFound { // a typo would create a group
 		return err
 	}
-	if err := c.confirm(ctx, "move the offsets of %s in %s to %v", group, topic, to); err != nil {
+	where := "all queues of " + topic
+	if len(queues) > 0 {
+		where = fmt.Sprintf("queue %d of %s", queues[0].ID, topic)
+	}
+	if err := c.confirm(ctx, "move %s to %v in %s", group, to, where); err != nil {
 		return err
 	}
-	return c.printOffsets(c.admin.ResetOffset(ctx, group, topic, to))
+	return c.moveOffsets(ctx, group, func() ([]admin.QueueOffset, error) { return c.admin.ResetOffset(ctx, group, topic, to, queues...) })
+}
+
+// chosenQueue returns the queue of --queue and --broker, if there is one.
+func (c *call) chosenQueue(ctx context.Context, topic string) ([]rocketmq.Queue, error) {
+	broker := c.cmd.String("broker")
+	switch {
+	case !c.cmd.IsSet("queue") && broker != "":
+		return nil, c.usagef("--broker needs --queue")
+	case !c.cmd.IsSet("queue"):
+		return nil, nil
+	case broker == "":
+		route, err := c.admin.Route(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		if len(route.Brokers) > 1 {
+			return nil, c.usagef("topic %s is on several brokers; name one with --broker", topic)
+		}
+	}
+	return []rocketmq.Queue{{Broker: broker, ID: c.cmd.Int("queue")}}, nil
 }
 
 func skipBacklog(ctx context.Context, c *call) error {
 	if err := c.confirm(ctx, "skip the messages in %s that %s has not consumed", c.arg(1), c.arg(0)); err != nil {
 		return err
 	}
-	return c.printOffsets(c.admin.SkipBacklog(ctx, c.arg(0), c.arg(1)))
+	return c.moveOffsets(ctx, c.arg(0), func() ([]admin.QueueOffset, error) { return c.admin.SkipBacklog(ctx, c.arg(0), c.arg(1)) })
 }
 
 func cloneOffsets(ctx context.Context, c *call) error {
@@ -55,7 +91,7 @@ func cloneOffsets(ctx context.Context, c *call) error {
 	if err := c.confirm(ctx, "replace the offsets of %s in %s with those of %s", to, topic, from); err != nil {
 		return err
 	}
-	return c.printOffsets(c.admin.CloneOffset(ctx, from, to, topic))
+	return c.moveOffsets(ctx, to, func() ([]admin.QueueOffset, error) { return c.admin.CloneOffset(ctx, from, to, topic) })
 }
 
 type queueRow struct {
@@ -66,10 +102,18 @@ type queueRow struct {
 
 func newQueueRow(q rocketmq.Queue) queueRow { return queueRow{q.Topic, q.Broker, q.ID} }
 
-func (c *call) printOffsets(offsets []admin.QueueOffset, err error) error {
+// moveOffsets calls move. It prints the old offsets, too, so that the user can undo a mistake.
+func (c *call) moveOffsets(ctx context.Context, group string, move func() ([]admin.QueueOffset, error)) error {
 	type row struct {
 		queueRow
-		Offset int64 `json:"offset" text:"New offset"`
+		Old    *int64 `json:"oldOffset" text:"Old offset"`
+		Offset int64  `json:"offset" text:"New offset"`
 	}
-	return c.printResult(rows(offsets, func(o admin.QueueOffset) row { return row{newQueueRow(o.Queue), o.Offset} }), partialIf(len(offsets) > 0, err))
+	old := map[rocketmq.Queue]*int64{}
+	before, _ := c.admin.Lag(ctx, group) // a new group has no offsets, and move reports other problems
+	for _, q := range before.Queues {
+		old[q.Queue] = &q.Offset
+	}
+	offsets, err := move()
+	return c.printResult(rows(offsets, func(o admin.QueueOffset) row { return row{newQueueRow(o.Queue), old[o.Queue], o.Offset} }), partialIf(len(offsets) > 0, err))
 }

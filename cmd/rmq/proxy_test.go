@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/acl"
 	"github.com/gorocketmq/rocketmq/internal/grpctest"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
@@ -76,4 +77,13 @@ func TestApacheUsersNeedPubForTransactionChecks(t *testing.T) {
 	require.False(t, u.mayPublish("ann", "payments"))
 	require.False(t, u.mayPublish("bob", "orders"))
 	require.True(t, u.mayPublish("root", "payments"))
+}
+
+func TestProxyKeepsItsSourceOfUsers(t *testing.T) {
+	root := testbroker.User{Name: "root", Password: "r", Super: true}
+	c := testbroker.New(t, testbroker.Brokers(2), testbroker.Users(root))
+	u := clusterUsers{admin: admin.New(c.Client(t, root.Credentials())), source: "broker-b"}
+	_, err := u.findSecured(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, "broker-b", u.source)
 }

@@ -30,6 +30,7 @@ type clusterUsers struct {
 	engine  *acl.Engine // nil: the proxy has no credentials
 	secured atomic.Bool // never reset, so a broker that is down or misconfigured cannot open the proxy
 	omitted []string    // as last logged
+	source  string      // the broker that was copied last
 
 	// restricted has the permissions of all but super users, if they are checked by Apache's brokers.
 	restricted atomic.Pointer[map[string][]wire.Policy]
@@ -94,10 +95,14 @@ func (u *clusterUsers) refresh(ctx context.Context) error {
 // because a white list may let the proxy in without credentials.
 func (u *clusterUsers) findSecured(ctx context.Context) (string, error) {
 	servers, err := u.admin.Cluster(ctx)
+	if i := slices.IndexFunc(servers, func(s admin.Server) bool { return s.Broker == u.source }); i > 0 {
+		servers = slices.Concat(servers[i:], servers[:i]) // a broker that is new has no users yet
+	}
 	answered := false
 	for _, s := range servers {
 		conf, failure := u.admin.BrokerConfig(ctx, s.Addr)
 		if errors.Is(failure, rocketmq.ErrUnauthorized) || conf["aclEnable"] == "true" || conf["authenticationEnabled"] == "true" {
+			u.source = s.Broker
 			return s.Addr, nil
 		}
 		answered, err = answered || failure == nil, cmp.Or(err, failure)

@@ -83,7 +83,11 @@ func appendMessage(b []byte, r *wire.Record, body int) []byte {
 	number("flag", int64(r.Flag))
 	number("attempts", int64(r.ReconsumeTimes))
 	r.Properties.Each(func(k, v []byte) bool {
-		text("p."+string(k), string(v))
+		name := string(k)
+		if !plain(name) {
+			name = strconv.Quote(name)
+		}
+		text("p."+name, string(v))
 		return true
 	})
 	number("length", int64(len(r.Body)))
