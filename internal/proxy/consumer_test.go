@@ -85,9 +85,13 @@ func TestAbandonedPollCostsNoAttempt(t *testing.T) {
 	c.On(testbroker.PopMessage).Observe(func(*testbroker.Call) { cancel() })
 	p.poll(ctx, time.Minute)
 	require.Eventually(t, func() bool { return p.ended.Load() == 1 }, time.Minute, time.Millisecond)
-	changes := c.On(testbroker.ChangeInvisible).Observe(func(*testbroker.Call) {})
+	delay := make(chan string, 1)
+	c.On(testbroker.ChangeInvisible).Times(1).Observe(func(call *testbroker.Call) {
+		ms, _ := call.Field("invisibleTime")
+		delay <- ms
+	})
 	p.send(message("A", nil))
-	require.NoError(t, changes.Wait(t.Context(), 1))
+	require.Equal(t, "1", <-delay)
 	p.as("second").receive("A", 1)
 }
 

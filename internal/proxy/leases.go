@@ -12,7 +12,7 @@ const (
 	maxRenewal   = 3 * time.Hour
 	maxLeases    = 1 << 16 // of a client
 	maxAttemptID = 64      // clients send a UUID
-	// releaseDelay lets a session disconnect first, so that its own polls do not get the messages again.
+	// releaseDelay lets a session that ends disconnect first, so that its own polls do not get the messages again.
 	releaseDelay = 250 * time.Millisecond
 )
 
@@ -158,12 +158,16 @@ func (s *session) renewLeases(ctx context.Context) {
 func (s *session) release(ctx context.Context, receipts []*receipt) {
 	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
 	defer cancel()
+	var delay time.Duration // none, because a message may have to pass many abandoned polls
+	if s.life.Err() != nil {
+		delay = releaseDelay
+	}
 	brokerOf := func(r *receipt) string { return r.pop.Broker }
 	err := eachByBroker(ctx, receipts, brokerOf, func(ctx context.Context, r *receipt) error {
 		if s.now() > r.expires {
 			return nil // it is visible already
 		}
-		return s.hide(ctx, r, releaseDelay, true)
+		return s.hide(ctx, r, delay, true)
 	})
 	if err != nil {
 		s.log.Warn("cannot give messages back, they return after their invisible time", "client", s.key.id, "err", err)
