@@ -78,6 +78,9 @@ func resetOffsets(ctx context.Context, v *visit) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
+	if to.Kind() == rocketmq.PositionTime && time.Until(to.Time()) > time.Minute {
+		return outcome{}, badInput("the time is in the future; to skip all messages, choose Newest")
+	}
 	moved, err := v.admin.ResetOffset(ctx, v.Name(), v.Param("topic"), to)
 	if len(moved) == 0 {
 		return outcome{}, err

@@ -64,6 +64,7 @@ func TestMistakes(t *testing.T) {
 	}
 	v.post("/groups/billing/reset", "topic=orders&from=oldest").shows()
 	v.post("/groups/billing/reset", "topic=orders").has(http.StatusBadRequest)
+	v.post("/groups/billing/reset", "topic=orders&from=time&time=2999-01-01T00:00").has(http.StatusBadRequest, "in the future")
 	v.post("/groups/billing/reset", "topic=orders&from=time").has(http.StatusBadRequest, "enter a date")
 	v.post("/groups/billing/dead-letters", "").has(http.StatusBadRequest, "select the dead letters")
 	v.post("/new-topic", "topic=a+b&queues=1").has(http.StatusBadRequest)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
@@ -51,7 +52,7 @@ func explain(err error) problem {
 	case is(rocketmq.ErrNotFound):
 		return problem{http.StatusNotFound, "Not found", "", detail}
 	case is(rocketmq.ErrInvalidOption, rocketmq.ErrInvalidMessage):
-		return badInput("%s", detail)
+		return badInput("%s", strings.NewReplacer("rocketmq: invalid option: ", "", "rocketmq: ", "").Replace(detail))
 	case is(rocketmq.ErrNameServer):
 		return problem{http.StatusBadGateway, "No name server answers", "Check that the cluster is running, and that the console has its address.", detail}
 	case is(rocketmq.ErrConnection, rocketmq.ErrUnavailable, context.DeadlineExceeded):

@@ -62,6 +62,8 @@ func findAndResend(b *tab) {
 func skipBacklog(b *tab, c *testbroker.Cluster) {
 	b.visit("/groups/analytics/reset")
 	b.inspect("reset")
+	b.until("!document.querySelector('main form').checkValidity()") // no position is the default
+	b.run("document.querySelector('[name=from]').value = 'newest'")
 	b.run("confirm = () => { window.asked = true; return false }")
 	b.click(".primary")
 	b.until("window.asked")
