@@ -13,7 +13,7 @@ type dozers struct {
 	until time.Time       // when all of them are watched again
 }
 
-// rouse is called before each tick. Once in dozeTime it has the connections watched again.
+// rouse is called before each tick. Once in dozeTime it watches the connections again.
 func (d *dozers) rouse(now time.Time) {
 	if now.Before(d.until) {
 		return

@@ -11,9 +11,10 @@ import (
 // than the whole exchange. So while calls follow each other quickly and never overlap, the reader rests
 // and each caller reads its own response. We say that it leads.
 //
-// Anything else wakes the reader: a second call, a request of the peer, or a restTick without a call. A
-// caller that is still waiting then does so in the usual way, so leading knows nothing of contexts and
-// deadlines. It delays a cancellation or a request of the peer by two restTicks at most.
+// The reader resumes when calls overlap, when a caller reads a frame that is not its response, or after a
+// restTick without a new call. A caller that has no response by then waits on its channel and context as
+// usual, so this file does not handle cancellation. Leading delays a cancellation or a request of the
+// peer by two restTicks at most.
 const (
 	restTick = time.Millisecond
 	// The reader rests after this many responses in streakTime. Otherwise its ticks would cost more than they save.
@@ -21,7 +22,15 @@ const (
 	streakTime   = 8 * restTick
 )
 
-// Who may use the reader's fields of a connection.
+// Who may use the reader's fields of a connection. These are all changes:
+//
+//	readerReads    -> callerReads     rest, which then leaves like a caller
+//	callerReads    -> nobodyReads     vacate
+//	nobodyReads    -> callerReads     expectResponse, or vacate if a call has come too early
+//	nobodyReads    -> readerReads     recall
+//	callerReads    -> callerRecalled  recall, which interrupts the caller's read
+//	callerReads,
+//	callerRecalled -> readerReads     wakeReader, which puts one token into resume
 const (
 	readerReads int32 = iota
 	nobodyReads
@@ -104,7 +113,11 @@ func (c *Conn) expectResponse(m Mode) {
 	if l.role.Load() != nobodyReads || !l.role.CompareAndSwap(nobodyReads, callerReads) {
 		return
 	}
-	if m == Lead && c.pend.n.Load() == 1 && c.readOwn() && c.quiet() {
+	if m != Lead || c.pend.n.Load() != 1 {
+		c.wakeReader()
+		return
+	}
+	if read := c.readOwn(); read && c.quiet() { // readOwn blocks
 		c.vacate()
 	} else {
 		c.wakeReader()
@@ -122,11 +135,16 @@ func (c *Conn) readOwn() bool {
 	return err == nil
 }
 
-// vacate leaves the right to read to the next caller. One that has come too early to get it needs the reader.
-// No call is missed: it counts as pending before it looks at the role, and here the order is the reverse.
+// vacate leaves the right to read to the next caller.
 func (c *Conn) vacate() {
 	role := &c.lead.role
-	if !role.CompareAndSwap(callerReads, nobodyReads) || c.pend.n.Load() > 0 && role.CompareAndSwap(nobodyReads, callerReads) {
+	if !role.CompareAndSwap(callerReads, nobodyReads) { // the reader has recalled it
+		c.wakeReader()
+		return
+	}
+	// If a call began while we were reading, wake the reader for it. A call counts as pending before it
+	// looks at the role. Here the order is the reverse, so at least one of us sees the other.
+	if c.pend.n.Load() > 0 && role.CompareAndSwap(nobodyReads, callerReads) {
 		c.wakeReader()
 	}
 }

@@ -199,9 +199,12 @@ func (*reused) AppendFrame(dst []byte, opaque int32) []byte {
 func TestLeadingAllocatesNothing(t *testing.T) {
 	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }}})
 	c, x := get(t, newPool(t, PoolConfig{}), addr), &reused{make(chan error, 1)}
-	require.Zero(t, testing.AllocsPerRun(500, func() {
-		if _, err := c.Start(x, time.Time{}, Lead); err != nil || <-x.done != nil {
-			t.Error("the call failed")
-		}
-	}))
+	for start := time.Now(); c.lead.turns.Load() < 100; { // on a busy machine, calls may be too slow to lead
+		require.Less(t, time.Since(start), time.Minute, "callers do not lead")
+		require.Zero(t, testing.AllocsPerRun(500, func() {
+			if _, err := c.Start(x, time.Time{}, Lead); err != nil || <-x.done != nil {
+				t.Error("the call failed")
+			}
+		}))
+	}
 }

@@ -10,13 +10,13 @@ import (
 // Parking a thread and waking it again takes longer, and costs more CPU time, than a peer on the same
 // machine needs for its next frame. So a read that expects one polls for a moment first.
 const (
-	// pollTime is long enough for a peer that has parked, or the two would never both poll.
+	// pollTime exceeds the time to wake a parked peer. Otherwise each side would park while it waits for the other.
 	pollTime = 100 * time.Microsecond
 	// parkCost is roughly the CPU time that a successful poll saves. Clients count a longer one as a miss.
 	parkCost = 50 * time.Microsecond
 	// maxTries ends a poll under testing/synctest, where no time passes.
 	maxTries = 1000
-	// A miss makes the peer's next poll miss, too, so the first ones are free. Each further one doubles the
+	// A miss makes the peer's next poll miss, too, so the first five are free. Each further one doubles the
 	// number of reads that do not poll. With a peer that is always too slow, one read in 257 does.
 	freeMisses = 6
 	maxMisses  = freeMisses + 8
@@ -38,11 +38,12 @@ type poller struct {
 
 	buf  []byte // argument and results of poll
 	n    int
+	err  error
 	took time.Duration
 
 	hits   int
 	skips  int // armed reads that will not poll
-	misses int // less the hits
+	misses int // minus hits, at least 0
 }
 
 func (p *poller) open(nc net.Conn) {
@@ -53,7 +54,7 @@ func (p *poller) open(nc net.Conn) {
 	}
 }
 
-// arm lets the next read poll, if that has paid off recently. It does if input arrives within worth.
+// arm lets the next read poll, if that has paid off recently. A poll is a hit if input arrives within worth.
 func (p *poller) arm(worth time.Duration) {
 	if p.skips > 0 {
 		p.skips--
@@ -70,7 +71,10 @@ func (p *poller) Read(b []byte) (int, error) {
 	p.buf, p.n, p.took = b, 0, 0
 	_ = p.raw.Read(p.spin)
 	p.score(p.n > 0 && p.took < p.worth)
-	if p.buf, p.worth = nil, 0; p.n <= 0 {
+	if p.buf, p.worth = nil, 0; p.err != nil { // the socket reports a reset only once
+		return 0, p.err
+	}
+	if p.n <= 0 {
 		return p.park(b) // which also finds that the connection has ended
 	}
 	return p.n, nil
@@ -103,7 +107,7 @@ func (p *poller) poll(fd uintptr) (done bool) {
 		mute(fd)
 	}
 	for start, tries := time.Now(), 0; !done && p.took < pollTime && tries < maxTries; tries++ {
-		p.n, done = tryRead(fd, p.buf)
+		p.n, done, p.err = tryRead(fd, p.buf)
 		p.took = time.Since(start)
 	}
 	return true

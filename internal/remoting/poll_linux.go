@@ -1,13 +1,19 @@
 package remoting
 
-import "syscall"
+import (
+	"os"
+	"syscall"
+)
 
 const canPoll = true
 
 // tryRead reads without waiting. done is false if there is no input yet.
-func tryRead(fd uintptr, b []byte) (n int, done bool) {
-	n, err := syscall.Read(int(fd), b)
-	return n, err != syscall.EAGAIN
+func tryRead(fd uintptr, b []byte) (n int, done bool, err error) {
+	n, err = syscall.Read(int(fd), b)
+	if err == syscall.EAGAIN || err == syscall.EINTR {
+		return 0, false, nil
+	}
+	return n, true, os.NewSyscallError("read", err)
 }
 
 // mute keeps small frames from waking the thread that the runtime has in epoll_wait. That thread would find

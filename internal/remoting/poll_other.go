@@ -4,7 +4,7 @@ package remoting
 
 const canPoll = false // it has only been measured on Linux
 
-func tryRead(uintptr, []byte) (n int, done bool) { return 0, true }
+func tryRead(uintptr, []byte) (n int, done bool, err error) { return 0, true, nil }
 
 func mute(uintptr) {}
 
