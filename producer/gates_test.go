@@ -1,14 +1,20 @@
 package producer_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"net"
 	"runtime"
 	"runtime/debug"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -84,7 +90,7 @@ func TestSendCost(t *testing.T) {
 		t.Run(fmt.Sprint(tt.callers), func(t *testing.T) {
 			const n = 3200
 			r := newRig(t)
-			r.gate(t, n, cost{2, 300, tt.writes}, func() error { return r.sync(n, tt.callers) })
+			r.gate(t, n, cost{1.3, 100, tt.writes}, func() error { return r.sync(n, tt.callers) })
 		})
 	}
 }
@@ -100,18 +106,50 @@ func TestSendAllocations(t *testing.T) {
 			if _, err := r.p.Send(ctx, r.m); err != nil {
 				t.Error(err)
 			}
-		}), 2.0, name)
+		}), 1.0, name)
 	}
 }
 
-// Asynchronous sends: 2 allocations, 85 bytes, and 0.01 write calls while the window is
+// The rig wraps its connection, which turns off the fast path of a single sender. This test does not.
+func TestSingleSenderReadsItsResponse(t *testing.T) {
+	var requests atomic.Int64
+	var seen atomic.Bool
+	stacks := make([]byte, 1<<20)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	srv := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(r *remoting.Request) {
+		if requests.Add(1)%100 == 0 && bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("remoting.(*Conn).readOwn")) {
+			seen.Store(true)
+		}
+		answerInstantly(r)
+	}}})
+	require.NoError(t, srv.Serve(ln))
+	t.Cleanup(func() { _ = srv.Close(context.Background()) })
+	c := newCluster(t)
+	c.topic("bench", 8, "b1="+ln.Addr().String())
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr == "ns:9876" {
+			return c.net.Dial(ctx, network, addr)
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	p, err := producer.New(c.client(rocketmq.WithDialer(dial)), producer.WithTimeout(time.Minute), producer.WithAttemptTimeout(time.Minute))
+	require.NoError(t, err)
+	for start := time.Now(); !seen.Load(); {
+		require.Less(t, time.Since(start), time.Minute, "the sender never reads its own response")
+		_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "bench", Body: []byte("x")})
+		require.NoError(t, err)
+	}
+}
+
+// Asynchronous sends: 1 allocation, 65 bytes, and 0.01 write calls while the window is
 // full.
 func TestSendAsyncCost(t *testing.T) {
 	setUpGate(t)
 	const window = 256
 	t.Run("room", func(t *testing.T) {
 		r := newRig(t, producer.WithMaxInFlight(window), producer.WithMaxInFlightBytes(64<<20))
-		r.gate(t, 10*window, cost{3, 300, 0.2}, func() error {
+		r.gate(t, 10*window, cost{1.3, 100, 0.2}, func() error {
 			for range 10 {
 				if err := r.async(window); err != nil {
 					return err
@@ -123,7 +161,7 @@ func TestSendAsyncCost(t *testing.T) {
 	t.Run("full window", func(t *testing.T) {
 		const n = 25 * window
 		r := newRig(t, producer.WithMaxInFlight(window), producer.WithMaxInFlightBytes(64<<20))
-		r.gate(t, n, cost{3, 300, 0.2}, func() error { return r.async(n) })
+		r.gate(t, n, cost{1.3, 100, 0.2}, func() error { return r.async(n) })
 	})
 }
 
@@ -136,10 +174,10 @@ func TestSendOnewayCost(t *testing.T) {
 	r.gate(t, n, cost{1, 100, 0.2}, func() error { return r.oneway(n, 16) })
 }
 
-// Batches of 32: 0.28 allocations, 490 bytes and 0.02 write calls per message.
+// Batches of 32: 0.1 allocations, 200 bytes and 0.02 write calls per message.
 func TestSendBatchCost(t *testing.T) {
 	setUpGate(t)
 	const batches, size = 400, 32
 	r := newRig(t)
-	r.gate(t, batches*size, cost{0.5, 600, 1.2 / size}, func() error { return r.batch(batches, 4, size) })
+	r.gate(t, batches*size, cost{0.12, 250, 1.2 / size}, func() error { return r.batch(batches, 4, size) })
 }
