@@ -6,3 +6,5 @@ import "time"
 
 // ownCPU returns 0 because the value is not available on this system.
 func ownCPU() time.Duration { return 0 }
+
+func settleDisk() {}

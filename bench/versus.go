@@ -107,6 +107,7 @@ func stopAll(peers []peer) {
 // runStage runs the selected loads of a stage.
 func runStage(ctx context.Context, s settings, name, flush string, loads []workload) ([]report, error) {
 	s.java.conf = "waitTimeMillsInSendQueue=10000\n" + s.java.conf // or a cold JVM rejects messages
+	s.settle = flush == "SYNC_FLUSH"
 	peers, err := launch(ctx, s, flush)
 	if err != nil {
 		return nil, err
