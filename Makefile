@@ -124,8 +124,8 @@ readme: ## run the commands of README.md, each block in a new shell
 	.ci/commands
 
 .PHONY: nested
-nested: ## build, vet and test the nested modules
-	@for m in $(NESTED); do echo "$$m: verify, build, vet, test"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && $(GO) vet ./... && $(GO) test ./...) || exit 1; done
+nested: ## build, vet and test the nested modules; the integrations under the race detector
+	@for m in $(NESTED); do echo "$$m: verify, build, vet, test"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && $(GO) vet ./... && $(GO) test $$(case $$m in contrib/*|examples/jobs) echo -race;; esac) ./...) || exit 1; done
 
 .PHONY: interop
 interop: ## against Apache RocketMQ 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
