@@ -11,6 +11,9 @@ import (
 
 // MessageView is a received message. It must not be modified, because several handlers
 // may share it. In tests it can be created as a literal.
+//
+// Its strings and body share memory with the messages that were received together with it.
+// To keep only an ID or a key for long, copy it with [strings.Clone].
 type MessageView struct {
 	ID            string // assigned by the producer; retries of a send keep it
 	OffsetID      string // assigned by the broker; retried copies have their own

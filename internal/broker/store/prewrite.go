@@ -11,7 +11,7 @@ import (
 // flushes are limited by the bandwidth of the disk, of which prewriting takes half.
 const maxPrewrittenFlush = 128 << 10
 
-// prewriter has the blocks ahead of the append position written once, which makes synchronous
+// prewriter writes the blocks ahead of the append position once, which makes synchronous
 // flushes faster; see [mfile.File.Prewrite]. That changes no byte, so it does not matter if
 // appenders overtake it or the log is truncated. It belongs to the preparer.
 type prewriter struct {

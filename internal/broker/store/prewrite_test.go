@@ -10,8 +10,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/mfile"
 )
 
-// Only small synchronous flushes cause prewriting. Whether it works or fails, no message is
-// refused or lost. The tests of power losses use such flushes, too.
+// Only small synchronous flushes cause prewriting. If the system refuses it, no message is
+// refused or lost. (An error of the disk also fails the next flush.) The tests of power losses use such flushes, too.
 func TestPrewrite(t *testing.T) {
 	for name, c := range map[string]struct {
 		syncFlush, want bool
