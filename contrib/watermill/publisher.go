@@ -43,8 +43,11 @@ func NewPublisher(cfg PublisherConfig) (*Publisher, error) {
 	return &Publisher{client: client, producer: p, shardingKey: cfg.ShardingKey}, nil
 }
 
-// Publish sends the messages one by one, each with its own context, and waits until they
-// are stored. It stops at the first error, which wraps that of [producer.Producer.Send].
+// Publish sends the messages one by one and waits until they are stored. It stops at the
+// first error, which wraps that of [producer.Producer.Send].
+//
+// It uses the values of a message's context, but ignores its end. [producer.WithTimeout]
+// limits each send.
 func (p *Publisher) Publish(topic string, msgs ...*message.Message) error {
 	name := TopicName(topic)
 	for _, msg := range msgs {
@@ -52,7 +55,8 @@ func (p *Publisher) Publish(topic string, msgs ...*message.Message) error {
 		if p.shardingKey != nil {
 			m.ShardingKey = p.shardingKey(topic, msg)
 		}
-		if _, err := p.producer.Send(msg.Context(), m); err != nil {
+		// Watermill publishes messages whose context has ended, for example after Timeout or InstantAck.
+		if _, err := p.producer.Send(context.WithoutCancel(msg.Context()), m); err != nil {
 			return fmt.Errorf("watermillrmq: publish message %q to %q: %w", msg.UUID, topic, err)
 		}
 	}
