@@ -20,33 +20,38 @@ func forward(subscription context.Context, out chan<- *message.Message, nackDela
 		if err != nil {
 			return consumer.Undecodable(err)
 		}
-		ctx, cancel := context.WithCancel(subscription)
+		ctx, cancel := context.WithCancel(call)
 		defer cancel()
-		stop := context.AfterFunc(call, cancel)
+		stop := context.AfterFunc(subscription, cancel)
 		defer stop()
 		msg.SetContext(ctx)
-		if !deliver(ctx, out, msg) {
-			return consumer.RetryAfter(nackDelay, errNotAcked)
+		if subscription.Err() != nil {
+			return untried(subscription)
 		}
-		return nil
+		select {
+		case out <- msg:
+		case <-ctx.Done():
+			return untried(ctx)
+		}
+		// Not ctx: returning would release the queue to another member while the application
+		// still handles the message.
+		select {
+		case <-msg.Acked():
+		case <-msg.Nacked():
+		case <-subscription.Done():
+		}
+		switch {
+		case !msg.Nack(): // It fails after an Ack. So an Ack just before Close counts, and a later one returns false.
+			return nil
+		case subscription.Err() != nil:
+			return untried(subscription)
+		}
+		return consumer.RetryAfter(nackDelay, errNotAcked)
 	})
 }
 
-// deliver sends msg to out and reports whether it was acknowledged.
-func deliver(ctx context.Context, out chan<- *message.Message, msg *message.Message) bool {
-	if ctx.Err() != nil {
-		return false
-	}
-	select {
-	case out <- msg:
-	case <-ctx.Done():
-		return false
-	}
-	select {
-	case <-msg.Acked():
-	case <-msg.Nacked():
-	case <-ctx.Done():
-	}
-	// Nack fails after an Ack. So an Ack just before Close counts, and a later one returns false.
-	return !msg.Nack()
+// untried returns the result for a message that was interrupted by the end of ctx. It does not
+// count as an attempt, so a shutdown creates no dead letters.
+func untried(ctx context.Context) error {
+	return errors.Join(context.Cause(ctx), consumer.Acked(0, nil))
 }

@@ -73,7 +73,8 @@ func (s *Subscriber) SubscribeInitialize(topic string) error {
 
 // Subscribe waits until it has joined the group, and returns the messages of the topic. The
 // channel is closed after ctx has ended, or by Close. The context of a message has the values
-// of ctx. It ends with Ack, Nack, the subscription, or when another member takes the queue.
+// of ctx. It ends with Ack, Nack, the subscription, or when the queue is assigned to another
+// member. That member waits for the Ack or Nack.
 //
 // The error is [rocketmq.ErrTopicNotFound] if the topic does not exist, and
 // [rocketmq.ErrClosed] after Close.
