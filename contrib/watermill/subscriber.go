@@ -32,6 +32,15 @@ type SubscriberConfig struct {
 	// Queues is the [admin.TopicConfig.Queues] of [Subscriber.SubscribeInitialize]. By default
 	// a new topic has 8 on each broker.
 	Queues int
+	// Concurrency limits the unacknowledged messages of a subscription. Each queue has at most
+	// one. The default is that of [consumer.Concurrency].
+	Concurrency int
+	// Consumer, if not nil, returns further options for the consumer of a subscription, such as
+	// [consumer.WithMiddleware] or [consumer.WithMaxAttempts]. It gets the result of [GroupName].
+	Consumer func(group string) []consumer.OrderedOption
+	// Watch, if not nil, is called with the consumer of each subscription, for example to export
+	// its Health. The function that it returns, if any, is called when the subscription has ended.
+	Watch func(c *consumer.Ordered) (stop func())
 }
 
 // Subscriber implements [message.Subscriber] and [message.SubscribeInitializer]. It is safe
@@ -53,8 +62,8 @@ func NewSubscriber(cfg SubscriberConfig) (*Subscriber, error) {
 	if cfg.ConsumerGroup == "" {
 		return nil, fmt.Errorf("%w: set ConsumerGroup, for example to the name of the service", rocketmq.ErrInvalidOption)
 	}
-	if cfg.NackDelay < 0 || cfg.Queues < 0 {
-		return nil, fmt.Errorf("%w: NackDelay and Queues must not be negative", rocketmq.ErrInvalidOption)
+	if cfg.NackDelay < 0 || cfg.Queues < 0 || cfg.Concurrency < 0 {
+		return nil, fmt.Errorf("%w: NackDelay, Queues and Concurrency must not be negative", rocketmq.ErrInvalidOption)
 	}
 	cfg.NackDelay = cmp.Or(cfg.NackDelay, time.Second)
 	cfg.StartFrom = cmp.Or(cfg.StartFrom, rocketmq.Earliest())
@@ -73,8 +82,8 @@ func (s *Subscriber) SubscribeInitialize(topic string) error {
 
 // Subscribe waits until it has joined the group, and returns the messages of the topic. The
 // channel is closed after ctx has ended, or by Close. The context of a message has the values
-// of ctx. It ends with Ack, Nack, the subscription, or when the queue is assigned to another
-// member. That member waits for the Ack or Nack.
+// of ctx and of middleware. It ends with Ack, Nack, the subscription, or when the queue is
+// assigned to another member. That member waits for the Ack or Nack.
 //
 // The error is [rocketmq.ErrTopicNotFound] if the topic does not exist, and
 // [rocketmq.ErrClosed] after Close.
@@ -122,12 +131,15 @@ func (s *Subscriber) consume(ctx context.Context, topic string, out chan<- *mess
 		return nil
 	}
 	defer func() { err = errors.Join(err, client.Close(context.Background())) }()
-	c, err := consumer.NewOrdered(client, GroupName(s.cfg.ConsumerGroup, topic),
-		consumer.Subscribe(TopicName(topic), selector.All(), forward(ctx, out, s.cfg.NackDelay)),
-		consumer.StartFrom(s.cfg.StartFrom))
+	c, err := s.newConsumer(client, topic, forward(ctx, out, s.cfg.NackDelay))
 	if err != nil {
 		joined <- err
 		return nil
+	}
+	if s.cfg.Watch != nil {
+		if unwatch := s.cfg.Watch(c); unwatch != nil {
+			defer unwatch()
+		}
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- c.Run(ctx) }()
@@ -139,6 +151,19 @@ func (s *Subscriber) consume(ctx context.Context, topic string, out chan<- *mess
 	}
 	joined <- nil
 	return <-ended
+}
+
+func (s *Subscriber) newConsumer(client *rocketmq.Client, topic string, h consumer.Handler) (*consumer.Ordered, error) {
+	var limits []consumer.SubscribeOption
+	if s.cfg.Concurrency > 0 {
+		limits = append(limits, consumer.Concurrency(s.cfg.Concurrency))
+	}
+	group := GroupName(s.cfg.ConsumerGroup, topic)
+	opts := []consumer.OrderedOption{consumer.Subscribe(TopicName(topic), selector.All(), h, limits...), consumer.StartFrom(s.cfg.StartFrom)}
+	if s.cfg.Consumer != nil {
+		opts = append(opts, s.cfg.Consumer(group)...)
+	}
+	return consumer.NewOrdered(client, group, opts...)
 }
 
 // Close ends all subscriptions, waits until their offsets are committed and their channels
