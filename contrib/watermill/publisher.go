@@ -57,7 +57,7 @@ func (p *Publisher) Publish(topic string, msgs ...*message.Message) error {
 		}
 		// Watermill publishes messages whose context has ended, for example after Timeout or InstantAck.
 		if _, err := p.producer.Send(context.WithoutCancel(msg.Context()), m); err != nil {
-			return fmt.Errorf("watermillrmq: publish message %q to %q: %w", msg.UUID, topic, err)
+			return fmt.Errorf("watermillrmq: publish message %q to %q: %w", msg.UUID, topic, withHint(err))
 		}
 	}
 	return nil

@@ -65,9 +65,11 @@ func TestMalformedEnvelope(t *testing.T) {
 }
 
 func TestErrors(t *testing.T) {
-	_, sub := pubSub(t, testbroker.New(t), "g")
+	pub, sub := pubSub(t, testbroker.New(t), "g")
+	require.ErrorContains(t, pub.Publish("missing", message.NewMessage("1", nil)), "SubscribeInitialize")
 	_, err := sub.Subscribe(t.Context(), "missing")
 	require.ErrorIs(t, err, rocketmq.ErrTopicNotFound)
+	require.ErrorContains(t, err, "SubscribeInitialize")
 	require.NoError(t, sub.Close())
 	_, err = sub.Subscribe(t.Context(), "missing")
 	require.ErrorIs(t, err, rocketmq.ErrClosed)

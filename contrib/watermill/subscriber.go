@@ -80,6 +80,14 @@ func (s *Subscriber) SubscribeInitialize(topic string) error {
 	return admin.New(s.client).CreateTopic(s.open, admin.TopicConfig{Name: TopicName(topic), Queues: s.cfg.Queues})
 }
 
+// withHint adds how Watermill applications create a missing topic.
+func withHint(err error) error {
+	if errors.Is(err, rocketmq.ErrTopicNotFound) {
+		return fmt.Errorf("create the topic with Subscriber.SubscribeInitialize: %w", err)
+	}
+	return err
+}
+
 // Subscribe waits until it has joined the group, and returns the messages of the topic. The
 // channel is closed after ctx has ended, or by Close. The context of a message has the values
 // of ctx and of middleware. It ends with Ack, Nack, the subscription, or when the queue is
@@ -101,7 +109,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 		s.err = errors.Join(s.err, err)
 	}()
 	if err := <-joined; err != nil {
-		return nil, fmt.Errorf("watermillrmq: subscribe to %q: %w", topic, err)
+		return nil, fmt.Errorf("watermillrmq: subscribe to %q: %w", topic, withHint(err))
 	}
 	return out, nil
 }
