@@ -163,6 +163,22 @@ func TestLifecycle(t *testing.T) {
 	})
 }
 
+func TestResultCountsAfterTheContextHasEnded(t *testing.T) {
+	run(t, "handler timeout", func(t *testing.T, f fixture) {
+		var err error
+		f.Receiver, err = cermq.NewReceiver(f.cluster.Client(t), "G", "T", consumer.StartFrom(rocketmq.Earliest()),
+			consumer.WithHandlerTimeout(time.Second), consumer.WithMaxAttempts(1))
+		require.NoError(t, err)
+		require.NoError(t, f.Send(t.Context(), test.MinMessage()))
+		f.receiveFor(t, time.Minute, func(ctx context.Context) {
+			<-ctx.Done()
+			synctest.Wait()
+		})
+		require.Zero(t, f.cluster.Lag("G", "T"))
+		require.Empty(t, f.cluster.DeadLetters("G"))
+	})
+}
+
 func TestReadmeShowsTheExample(t *testing.T) {
 	readme, err := os.ReadFile("README.md")
 	require.NoError(t, err)

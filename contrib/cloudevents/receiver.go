@@ -81,12 +81,9 @@ func (r *Receiver) deliver(ctx context.Context, e event.Event) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	select {
-	case result := <-d.result:
-		return result
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	// Returning at the end of ctx would free a slot of the consumer while the application's
+	// function still runs, and would drop its result.
+	return <-d.result
 }
 
 // delivery is a binding.MessageWrapper and a binding.MessageContext.
