@@ -149,6 +149,11 @@ func TestLifecycle(t *testing.T) {
 		require.Zero(t, f.cluster.Delayed())
 		require.ErrorContains(t, f.OpenInbound(t.Context()), "only once")
 	})
+	run(t, "Ready and Health", func(t *testing.T, f fixture) {
+		go func() { assert.NoError(t, f.OpenInbound(t.Context())) }()
+		require.NoError(t, f.Ready(t.Context()))
+		require.NotEmpty(t, f.Health().Queues)
+	})
 	run(t, "Receive ends with its context", func(t *testing.T, f fixture) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -46,6 +46,12 @@ func (r *Receiver) OpenInbound(ctx context.Context) error {
 	return r.push.Run(ctx)
 }
 
+// Ready waits until the consumer has its queues; see [consumer.Push.Ready].
+func (r *Receiver) Ready(ctx context.Context) error { return r.push.Ready(ctx) }
+
+// Health returns the state of the consumer; see [consumer.Push.Health].
+func (r *Receiver) Health() consumer.Health { return r.push.Health() }
+
 // Receive waits for an event, which the caller must finish. The error is io.EOF when ctx
 // has ended or the consumer has stopped.
 //
