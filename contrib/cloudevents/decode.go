@@ -74,6 +74,8 @@ func isBareExtension(name string) bool {
 	switch name {
 	case "", "data", "contenttype", "datacontentencoding":
 		return false
+	case "traceparent", "tracestate", "baggage": // added by instrumentation, for one hop only
+		return false
 	}
 	return strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789") == "" &&
 		spec.V1.Attribute(name) == nil && spec.V03.Attribute(name) == nil

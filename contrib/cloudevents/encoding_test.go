@@ -117,3 +117,13 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestTraceContextOfTheMessageIsNotAnExtension(t *testing.T) {
+	properties := map[string]string{
+		"CE_specversion": "1.0", "CE_source": "/s", "CE_type": "t", "CE_id": "1",
+		"traceparent": "hop", "tracestate": "a=1", "baggage": "b=2",
+	}
+	require.Empty(t, decode(t, properties, nil).Extensions())
+	properties["CE_traceparent"] = "origin"
+	require.Equal(t, map[string]any{"traceparent": "origin"}, decode(t, properties, nil).Extensions())
+}
