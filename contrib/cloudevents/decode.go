@@ -43,6 +43,9 @@ func decodeStructured(contentType string, body []byte, e *event.Event) error {
 
 func decodeBinary(m *rocketmq.MessageView, e *event.Event) error {
 	number := m.Properties.Get(propSpecVersion)
+	if number == "" {
+		return fmt.Errorf("the message is not a CloudEvent: it has no property %s", propSpecVersion)
+	}
 	version := spec.VS.Version(number)
 	if version == nil {
 		return fmt.Errorf("property %s is %q, not 1.0 or 0.3", propSpecVersion, number)

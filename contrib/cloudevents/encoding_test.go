@@ -127,3 +127,8 @@ func TestTraceContextOfTheMessageIsNotAnExtension(t *testing.T) {
 	properties["CE_traceparent"] = "origin"
 	require.Equal(t, map[string]any{"traceparent": "origin"}, decode(t, properties, nil).Extensions())
 }
+
+func TestPlainMessageIsNotAnEvent(t *testing.T) {
+	_, err := cermq.Decode(&rocketmq.MessageView{Body: []byte("{}")})
+	require.ErrorContains(t, err, "not a CloudEvent")
+}
