@@ -105,7 +105,12 @@ func (m *Metrics) sendTable(limit int) *table[sendSeries] {
 
 // OnSend implements [rocketmq.HookSend].
 func (m *Metrics) OnSend(_ context.Context, info rocketmq.SendInfo) {
-	s := m.sends.get(key{topic: info.Topic})
+	var s *sendSeries
+	if k := (key{topic: info.Topic}); info.Err != nil && info.Attempts == 0 {
+		s = m.sends.existing(k) // the topic may be invalid or missing, so it must not use up the limit
+	} else {
+		s = m.sends.get(k)
+	}
 	s.attempts.Add(float64(info.Attempts))
 	s.took.Observe(info.Took.Seconds())
 	if info.Err != nil {

@@ -74,7 +74,7 @@ func TestTraffic(t *testing.T) {
 	require.NoError(t, cluster.WaitIdle(t.Context()))
 	require.Subset(t, values(t, m), map[string]int{
 		"sent_messages_total ok T": 2, "sent_bytes_total T": 7, "send_attempts_total T": 2, "send_duration_seconds T": 2,
-		"sent_messages_total error Missing": 1, "sent_bytes_total Missing": 0,
+		"sent_messages_total error (other)": 1, "sent_bytes_total (other)": 0,
 		"consumed_messages_total G done T": 1, "consumed_messages_total G retry T": 1,
 		"consumed_messages_total G dead-letter T": 1, "consumed_messages_total G dropped T": 0,
 		"redelivered_messages_total G T": 1, "handler_duration_seconds G T": 3, "assigned_queues G T": 1,
@@ -117,6 +117,19 @@ func TestLabelsAreBounded(t *testing.T) {
 	wg.Wait()
 	require.Equal(t, 4, testutil.CollectAndCount(m, prefix+"sent_bytes_total"))
 	require.Subset(t, values(t, m), map[string]int{"sent_messages_total ok (other)": 47, "consumed_messages_total (other) done (other)": 47})
+}
+
+func TestRejectedSendsDoNotUseUpTheLimit(t *testing.T) {
+	m := promrmq.New(promrmq.WithMaxTopics(1))
+	p, err := producer.New(testbroker.New(t, testbroker.Topic("T", 1)).Client(t, rocketmq.WithHooks(m)))
+	require.NoError(t, err)
+	for _, topic := range []string{"not valid", "Missing", "T"} {
+		_, _ = p.Send(t.Context(), &rocketmq.Message{Topic: topic, Body: []byte("x")})
+	}
+	_, _ = p.Send(t.Context(), &rocketmq.Message{Topic: "T"})
+	require.Subset(t, values(t, m), map[string]int{
+		"sent_messages_total error (other)": 2, "sent_messages_total ok T": 1, "sent_messages_total error T": 1,
+	})
 }
 
 func TestHooksDoNotAllocate(t *testing.T) {

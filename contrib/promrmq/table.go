@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// other cannot be the name of a topic or group.
+// other is not a valid name of a topic or group.
 const other = "(other)"
 
 type key struct{ group, topic string }
@@ -40,10 +40,18 @@ func (t *table[S]) get(k key) *S {
 	}
 	k.topic = strings.Clone(k.topic) // it may point into the buffer of a message
 	series := maps.Clone(*t.series.Load())
-	// Prometheus panics on invalid UTF-8, which the topic of a failed send may be.
+	// Prometheus panics on invalid UTF-8, and the topic of a retry comes from a property.
 	series[k] = t.create(key{k.group, strings.ToValidUTF8(k.topic, "?")})
 	t.series.Store(&series)
 	return series[k]
+}
+
+// existing is like get, but does not add k.
+func (t *table[S]) existing(k key) *S {
+	if s := t.find(k); s != nil {
+		return s
+	}
+	return t.overflow()
 }
 
 // find returns nil if k is new and there is room for it.
