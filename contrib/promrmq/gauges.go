@@ -24,6 +24,9 @@ func (m *Metrics) queues() map[key][]consumer.QueueHealth {
 	for c := range m.watched.Range {
 		h := (*c.(*Consumer)).Health()
 		for _, q := range h.Queues {
+			if q.State == consumer.StateRevoked && q.BusySince.IsZero() {
+				continue // a closed consumer still lists its last queues
+			}
 			k := key{h.Group, q.Queue.Topic}
 			queues[k] = append(queues[k], q)
 		}

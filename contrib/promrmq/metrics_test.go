@@ -79,6 +79,8 @@ func TestTraffic(t *testing.T) {
 		"consumed_messages_total G dead-letter T": 1, "consumed_messages_total G dropped T": 0,
 		"redelivered_messages_total G T": 1, "handler_duration_seconds G T": 3, "assigned_queues G T": 1,
 	})
+	require.NoError(t, c.Close(t.Context()))
+	require.NotContains(t, values(t, m), "assigned_queues G T")
 }
 
 type stuckConsumer struct{}
