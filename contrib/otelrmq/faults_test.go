@@ -33,6 +33,15 @@ func TestContextThatDoesNotFitIsLeftOut(t *testing.T) {
 	equal(t, len(spans[1].Events), 2)
 }
 
+func TestLargeBodyKeepsTheContext(t *testing.T) {
+	f, m := setup(t), order()
+	m.Body = make([]byte, rocketmq.MaxBody+1)
+	must(f.Producer()(func(_ context.Context, sent *rocketmq.Message) (rocketmq.SendResult, error) {
+		equal(t, sent.Properties["traceparent"] != "", true)
+		return rocketmq.SendResult{}, nil
+	})(t.Context(), m))
+}
+
 func TestSpansAreValidUTF8(t *testing.T) {
 	f, bad := setup(t), "a\xff"
 	_, _ = f.p.Send(t.Context(), &rocketmq.Message{Topic: bad})

@@ -64,12 +64,14 @@ func (t *Telemetry) inject(ctx context.Context, m *rocketmq.Message) *rocketmq.M
 	return &c
 }
 
-// shed removes fields from m, the longest first, while m is too large. Telemetry must not
-// make a send fail.
+// shed removes fields from m, the longest first, while its properties are too large.
+// Telemetry must not make a send fail.
 func shed(span trace.Span, m *rocketmq.Message, fields []string) {
+	probe := *m                               // shares the properties
+	probe.Body = m.Body[:min(len(m.Body), 1)] // Validate does not know the producer's limit for the body
 	for range fields {
 		longest := slices.MaxFunc(fields, func(a, b string) int { return len(m.Properties[a]) - len(m.Properties[b]) })
-		if m.Properties[longest] == "" || !errors.Is(m.Validate(), rocketmq.ErrTooLarge) {
+		if m.Properties[longest] == "" || !errors.Is(probe.Validate(), rocketmq.ErrTooLarge) {
 			return
 		}
 		delete(m.Properties, longest)
