@@ -83,16 +83,51 @@ func shed(span trace.Span, m *rocketmq.Message, fields []string) {
 // the send span.
 func (t *Telemetry) OnSend(ctx context.Context, s rocketmq.SendInfo) {
 	if r, ok := ctx.Value(reportsKey{}).(*sendReports); ok {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.list = append(r.list, s)
+		r.add(&s)
 	}
 }
 
 // sendReports takes what the hook learns to the middleware. The messages of a batch share it.
 type sendReports struct {
-	mu   sync.Mutex
-	list []rocketmq.SendInfo
+	mu     sync.Mutex
+	count  int
+	last   *rocketmq.SendInfo
+	byID   map[string]*rocketmq.SendInfo // nil until there is a second report
+	failed []*rocketmq.SendInfo          // one for each failed request
+}
+
+func (r *sendReports) add(s *rocketmq.SendInfo) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.count++; r.count == 2 {
+		r.byID = map[string]*rocketmq.SendInfo{r.last.MessageID: r.last}
+	}
+	if r.byID != nil {
+		r.byID[s.MessageID] = s
+	}
+	if s.Err != nil && (r.last == nil || !errors.Is(s.Err, r.last.Err)) {
+		r.failed = append(r.failed, s)
+	}
+	r.last = s
+}
+
+// find returns the report of a message, or nil, and its id. The results of failed and one-way
+// sends have no id.
+func (r *sendReports) find(id string, err error) (*rocketmq.SendInfo, string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.count == 1 {
+		return r.last, r.last.MessageID
+	}
+	if s := r.byID[id]; s != nil && id != "" {
+		return s, id
+	}
+	for _, s := range r.failed {
+		if errors.Is(err, s.Err) {
+			return s, id
+		}
+	}
+	return nil, id
 }
 
 type reportsKey struct{}
@@ -105,22 +140,14 @@ func withReports(ctx context.Context) (context.Context, *sendReports) {
 	return context.WithValue(ctx, reportsKey{}, r), r
 }
 
-// describe adds the report of a message to its span. Failed and one-way sends may have no id.
+// describe adds the report of a message to its span.
 func (r *sendReports) describe(span trace.Span, id string, err error) {
 	if !span.IsRecording() {
 		return
 	}
-	r.mu.Lock()
-	list := r.list
-	r.mu.Unlock()
-	if len(list) == 1 {
-		id = list[0].MessageID
-	}
-	for i := range list {
-		if s := &list[i]; len(list) == 1 || s.MessageID == id || err != nil && errors.Is(err, s.Err) {
-			span.SetAttributes(append(serverAttrs(s.Addr), attribute.Int("rocketmq.send.attempts", s.Attempts))...)
-			break
-		}
+	s, id := r.find(id, err)
+	if s != nil {
+		span.SetAttributes(append(serverAttrs(s.Addr), attribute.Int("rocketmq.send.attempts", s.Attempts))...)
 	}
 	if id != "" {
 		span.SetAttributes(keyID.String(id))
