@@ -2,6 +2,7 @@ package otelrmq
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -17,13 +18,21 @@ import (
 // message also the baggage of the sender.
 func (t *Telemetry) Consumer(group string) consumer.Middleware {
 	return func(next consumer.Handler) consumer.Handler {
-		return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+		return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) (err error) {
 			if len(msgs) == 0 {
 				return next.Handle(ctx, msgs)
 			}
 			attrs := append(t.operationAttrs("process", "process", msgs[0].Topic), keyGroup.String(group))
 			ctx, _ = t.startLinked(ctx, "process", msgs, trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(attrs...))
-			return t.process.measure(ctx, attrs, len(msgs), func() error { return next.Handle(ctx, msgs) })
+			_ = t.process.measure(ctx, attrs, len(msgs), func() error {
+				err = next.Handle(ctx, msgs)
+				// After the timeout the consumer may have failed the messages, whatever the result.
+				if cause := context.Cause(ctx); err == nil && errors.Is(cause, consumer.ErrHandlerTimeout) {
+					return cause
+				}
+				return err
+			})
+			return err
 		})
 	}
 }
@@ -43,7 +52,10 @@ func (t *Telemetry) OnConsume(ctx context.Context, c rocketmq.ConsumeInfo) {
 	name := c.Outcome.String()
 	attrs := append(t.operationAttrs("settle", name, c.Message.Topic), keyGroup.String(c.Group))
 	_, span := t.startLinked(ctx, name, []*rocketmq.MessageView{c.Message}, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))
-	span.RecordError(validError(c.Err))
+	if c.Err != nil {
+		span.RecordError(validError(c.Err))
+		markFailed(span, c.Err)
+	}
 	span.End()
 }
 

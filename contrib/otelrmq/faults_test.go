@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/baggage"
+	"go.opentelemetry.io/otel/codes"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -87,4 +90,31 @@ func TestFailedBatchReportsItsAttempts(t *testing.T) {
 		equal(t, attr(s, "error.type") != "", true)
 		equal(t, attr(s, "rocketmq.send.attempts") != "", true)
 	}
+}
+
+func TestHandlerTimeoutIsAnError(t *testing.T) {
+	f, m := setup(t), &rocketmq.MessageView{Topic: "orders"}
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 0, consumer.ErrHandlerTimeout)
+	defer cancel()
+	equal(t, f.Process(ctx, "billing", m, func(context.Context, *rocketmq.MessageView) error { return nil }), nil)
+	f.OnConsume(t.Context(), rocketmq.ConsumeInfo{Message: m, Outcome: rocketmq.ConsumeDeadLetter, Err: consumer.ErrHandlerTimeout})
+	for _, name := range []string{"process orders", "dead-letter orders"} {
+		s := f.named(t, name, 1)[0]
+		equal(t, s.Status.Code, codes.Error)
+		equal(t, attr(s, "error.type"), "timeout")
+	}
+}
+
+func panickingHandler(context.Context, *rocketmq.MessageView) error { panic("boom") }
+
+func TestPanicHasValueAndStack(t *testing.T) {
+	f := setup(t)
+	defer func() {
+		equal(t, recover(), "boom")
+		equal(t, strings.Contains(string(debug.Stack()), "panickingHandler"), true) // for the consumer's log
+		s := f.named(t, "process orders", 1)[0]
+		equal(t, s.Status.Description, "rocketmq: panic: boom")
+		equal(t, strings.Contains(fmt.Sprint(s.Events), "panickingHandler"), true)
+	}()
+	_ = f.Process(t.Context(), "billing", &rocketmq.MessageView{Topic: "orders"}, panickingHandler)
 }

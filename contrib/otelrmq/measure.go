@@ -13,7 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
-var errPanic = errors.New("panic")
+var errGoexit = errors.New("the goroutine has exited")
 
 // instruments are the metrics of one operation.
 type instruments struct {
@@ -32,14 +32,16 @@ func newInstruments(m metric.Meter, messages, duration string) (instruments, err
 // ctx, even if f panics.
 func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n int, f func() error) (err error) {
 	began := time.Now()
-	err = errPanic // until f returns
+	err = errGoexit // until f returns
 	defer func() {
-		span := trace.SpanFromContext(ctx)
-		if err != nil {
-			class := attribute.String("error.type", errorType(err))
-			attrs = append(attrs, class)
-			span.SetAttributes(class)
-			span.SetStatus(codes.Error, validText(err.Error()))
+		span, failure := trace.SpanFromContext(ctx), err
+		if v := recover(); v != nil {
+			defer panic(v) // the stack still has the frames of the first panic
+			failure = &rocketmq.PanicError{Value: v}
+			span.RecordError(validError(failure), trace.WithStackTrace(true))
+		}
+		if failure != nil {
+			attrs = append(attrs, markFailed(span, failure))
 		}
 		set := metric.WithAttributes(attrs...)
 		in.messages.Add(ctx, int64(n), set)
@@ -49,13 +51,24 @@ func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n
 	return f()
 }
 
+// markFailed sets the status and the error.type of span, and returns that attribute.
+func markFailed(span trace.Span, err error) attribute.KeyValue {
+	class := attribute.String("error.type", errorType(err))
+	span.SetAttributes(class)
+	span.SetStatus(codes.Error, validText(err.Error()))
+	return class
+}
+
 // errorType returns one of a few words, which keeps the number of time series bounded.
 func errorType(err error) string {
+	if _, ok := errors.AsType[*rocketmq.PanicError](err); ok {
+		return "panic"
+	}
 	for _, c := range []struct {
 		err  error
 		name string
 	}{
-		{errPanic, "panic"},
+		{errGoexit, "panic"},
 		{context.Canceled, "canceled"},
 		{context.DeadlineExceeded, "timeout"},
 		{rocketmq.ErrTimeout, "timeout"},
