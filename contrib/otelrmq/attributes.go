@@ -11,6 +11,7 @@ import (
 )
 
 const (
+	keyTopic    attribute.Key = "messaging.destination.name"
 	keyGroup    attribute.Key = "messaging.consumer.group.name"
 	keyID       attribute.Key = "messaging.message.id"
 	keyType     attribute.Key = "messaging.rocketmq.message.type"
@@ -23,7 +24,7 @@ func (t *Telemetry) operationAttrs(kind, name, topic string) []attribute.KeyValu
 		attribute.String("messaging.system", "rocketmq"),
 		attribute.String("messaging.operation.type", kind),
 		attribute.String("messaging.operation.name", name),
-		attribute.String("messaging.destination.name", validText(topic)),
+		keyTopic.String(validText(topic)),
 		attribute.String("messaging.rocketmq.namespace", t.namespace),
 	}
 }

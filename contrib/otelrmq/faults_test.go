@@ -12,6 +12,7 @@ import (
 
 	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
@@ -117,4 +118,15 @@ func TestPanicHasValueAndStack(t *testing.T) {
 		equal(t, strings.Contains(fmt.Sprint(s.Events), "panickingHandler"), true)
 	}()
 	_ = f.Process(t.Context(), "billing", &rocketmq.MessageView{Topic: "orders"}, panickingHandler)
+}
+
+func TestRejectedTopicsAreNotLabels(t *testing.T) {
+	f := setup(t)
+	for _, topic := range []string{"not valid", "not valid either", "missing1", "missing2"} {
+		_, _ = f.p.Send(t.Context(), &rocketmq.Message{Topic: topic, Body: []byte("x")})
+		equal(t, attr(f.named(t, "send "+topic, 1)[0], "messaging.destination.name"), topic)
+	}
+	var data metricdata.ResourceMetrics
+	equal(t, f.metrics.Collect(t.Context(), &data), nil)
+	equal(t, len(data.ScopeMetrics[0].Metrics[0].Data.(metricdata.Sum[int64]).DataPoints), 2)
 }

@@ -3,6 +3,7 @@ package otelrmq
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -19,13 +20,14 @@ var errGoexit = errors.New("the goroutine has exited")
 type instruments struct {
 	messages metric.Int64Counter
 	duration metric.Float64Histogram
+	anyTopic bool // the topic may be invalid or missing; such names are left out to limit the series
 }
 
 func newInstruments(m metric.Meter, messages, duration string) (instruments, error) {
 	c, counterErr := m.Int64Counter(messages, metric.WithUnit("{message}"))
 	h, histogramErr := m.Float64Histogram(duration, metric.WithUnit("s"),
 		metric.WithExplicitBucketBoundaries(.005, .01, .025, .05, .075, .1, .25, .5, .75, 1, 2.5, 5, 7.5, 10))
-	return instruments{c, h}, errors.Join(counterErr, histogramErr)
+	return instruments{messages: c, duration: h}, errors.Join(counterErr, histogramErr)
 }
 
 // measure calls f, an operation on n messages. It records the outcome and ends the span of
@@ -42,6 +44,9 @@ func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n
 		}
 		if failure != nil {
 			attrs = append(attrs, markFailed(span, failure))
+		}
+		if in.anyTopic && (errors.Is(failure, rocketmq.ErrInvalidMessage) || errors.Is(failure, rocketmq.ErrTopicNotFound)) {
+			attrs = slices.DeleteFunc(attrs, func(a attribute.KeyValue) bool { return a.Key == keyTopic })
 		}
 		set := metric.WithAttributes(attrs...)
 		in.messages.Add(ctx, int64(n), set)

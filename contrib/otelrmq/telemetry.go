@@ -77,5 +77,6 @@ func New(opts ...Option) (*Telemetry, error) {
 	if err := errors.Join(sendErr, processErr); err != nil {
 		return nil, fmt.Errorf("otelrmq: create instruments: %w", err)
 	}
+	send.anyTopic = true
 	return &Telemetry{config: c, tracer: c.tracers.Tracer(scope), send: send, process: process}, nil
 }
