@@ -53,8 +53,8 @@ func WithPropagator(p propagation.TextMapPropagator) Option {
 func WithNamespace(ns string) Option { return func(c *config) { c.namespace = ns } }
 
 // WithChildSpans makes the spans of consumers children of the send span, so that one trace
-// covers the life of a message. By default they only link to it. So does the span of a
-// handler call with several messages, because a span has only one parent.
+// covers the life of a message. By default they only link to it. A handler call with several
+// messages always uses links, because a span has only one parent.
 func WithChildSpans() Option { return func(c *config) { c.childSpans = true } }
 
 // New returns a Telemetry. It fails if a provider or the propagator is nil, or if the
