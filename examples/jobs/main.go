@@ -1,64 +1,77 @@
-// Command jobs runs background jobs as asynq or machinery do, but without Redis:
-//
-//	go -C examples/jobs run .
-//
-// Immediate, delayed, scheduled and retried jobs need only the broker (5.x, which limits the
-// delay). Unique and cancellable jobs also need one table in a database that all workers share.
-//
-// Unique means that a job ID is completed at most once, for as long as you keep its row.
-// Duplicates are accepted, and skipped by the worker. What a job writes to its transaction
-// happens once. Other effects, such as a mail, are repeated if the worker dies before the commit.
-//
-// After a successful cancel no attempt starts. A running attempt is not interrupted: cancel
-// waits for it, and fails if the attempt has completed the job.
-//
-// Each attempt holds a transaction, which suits short jobs. With SQLite they run one at a time.
+// Command jobs runs background jobs as asynq or machinery do, but without Redis. README.md
+// describes the guarantees. This file is a demonstration; queue.go is the part to keep.
 package main
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
+	"flag"
+	"log"
 	"os"
+	"os/signal"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
-	"github.com/gorocketmq/rocketmq/examples/internal/demo"
 	"github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
-func main() { demo.Main(example) }
+func main() {
+	namesrv := flag.String("namesrv", "", "name servers, host:port separated by ';' (default: a cluster inside this process)")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	err := example(ctx, *namesrv, log.New(os.Stdout, "", 0).Printf)
+	stop()
+	if err != nil {
+		log.Fatal(err)
+	}
+}
 
-func example(ctx context.Context, e *demo.Env) (err error) {
+func example(ctx context.Context, namesrv string, printf func(string, ...any)) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	options := []rocketmq.Option{rocketmq.WithNameServers(namesrv)}
+	if namesrv == "" {
+		var cluster *testbroker.Cluster
+		if cluster, err = testbroker.Start(ctx); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, cluster.Close(context.WithoutCancel(ctx))) }()
+		options = cluster.ClientOptions()
+	}
+	cl, err := rocketmq.NewClient(options...)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, cl.Close(ctx)) }()
+
 	dir, err := os.MkdirTemp("", "jobs")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	q := &queue{}
+	q := &queue{topic: "Jobs-" + rand.Text()[:8]} // each run has a new database, so it needs a new topic
 	if q.db, err = openDB(ctx, dir); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, q.db.Close()) }()
-	if q.topic, err = e.Topic(ctx, "Jobs", 4); err != nil {
-		return err
-	}
-	cl, err := e.Client()
-	if err != nil {
+	if err := admin.New(cl).CreateTopic(ctx, admin.TopicConfig{Name: q.topic, Queues: 4}); err != nil {
 		return err
 	}
 	if q.producer, err = producer.New(cl); err != nil {
-		return errors.Join(err, cl.Close(ctx))
+		return err
 	}
-	defer func() { demo.Close(ctx, &err, q.producer, cl) }()
 
 	n, err := submit(ctx, q)
 	if err != nil {
 		return err
 	}
-	return serve(ctx, e, cl, q, n)
+	return serve(ctx, cl, q, n, printf)
 }
 
 // submit enqueues jobs of each kind and returns their number.
@@ -93,37 +106,26 @@ func sendMail(_ context.Context, _ *sql.Tx, j *job, attempt int) error {
 }
 
 // serve runs a worker until n jobs are done or skipped. A real worker simply calls Run.
-func serve(ctx context.Context, e *demo.Env, cl *rocketmq.Client, q *queue, n int) error {
-	ended := make(chan struct{}, n)
-	handler := consumer.Typed(func(ctx context.Context, j *job, m *rocketmq.MessageView) error {
-		switch ran, err := q.run(ctx, j, m.Attempt, sendMail); {
+func serve(ctx context.Context, cl *rocketmq.Client, q *queue, n int, printf func(string, ...any)) error {
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	var ended atomic.Int64
+	worker, err := q.newWorker(cl, sendMail, func(j *job, attempt int, ran bool, err error) {
+		switch {
 		case err != nil:
-			e.Say("%s: attempt %d failed", j.ID, m.Attempt)
-			return err
+			printf("%s: attempt %d failed", j.ID, attempt)
+			return
 		case ran:
-			e.Say("%s: done in attempt %d", j.ID, m.Attempt)
+			printf("%s: done in attempt %d", j.ID, attempt)
 		default:
-			e.Say("%s: skipped", j.ID)
+			printf("%s: skipped", j.ID)
 		}
-		ended <- struct{}{}
-		return nil
+		if ended.Add(1) == int64(n) {
+			stop()
+		}
 	})
-	c, err := consumer.NewPush(cl, e.Name("workers"), consumer.StartFrom(rocketmq.Earliest()),
-		consumer.WithMaxAttempts(5), // then the job is a dead letter, which an operator can resend
-		consumer.Subscribe(q.topic, selector.Tags(jobTag), handler))
 	if err != nil {
 		return err
 	}
-	stop, err := demo.Start(ctx, c)
-	if err != nil {
-		return err
-	}
-	for range n {
-		select {
-		case <-ended:
-		case <-ctx.Done():
-			return errors.Join(context.Cause(ctx), stop())
-		}
-	}
-	return stop()
+	return errors.Join(worker.Run(running), context.Cause(ctx))
 }

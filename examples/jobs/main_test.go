@@ -1,29 +1,44 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
-	"strings"
+	"fmt"
+	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/gorocketmq/rocketmq/examples/internal/demo"
-	"github.com/gorocketmq/rocketmq/internal/leak"
+	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { leak.Main(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.IgnoreCurrent()) }
 
 func TestExample(t *testing.T) {
-	var out, diag bytes.Buffer
-	require.Zero(t, demo.Run(t.Context(), nil, &out, &diag, example), &diag)
+	var mu sync.Mutex
+	var lines []string
+	began, after := time.Now(), map[string]time.Duration{}
+	require.NoError(t, example(t.Context(), "", func(format string, args ...any) {
+		mu.Lock()
+		defer mu.Unlock()
+		line := fmt.Sprintf(format, args...)
+		lines, after[line] = append(lines, line), time.Since(began)
+	}))
 	require.ElementsMatch(t, []string{
 		"immediate: done in attempt 1", "delayed: done in attempt 1", "scheduled: done in attempt 1",
 		"retried: attempt 1 failed", "retried: done in attempt 2",
 		"unique: done in attempt 1", "unique: skipped", "canceled: skipped",
-	}, strings.Split(strings.TrimSpace(out.String()), "\n"))
+	}, lines)
+	require.GreaterOrEqual(t, after["delayed: done in attempt 1"], time.Second)
+	require.GreaterOrEqual(t, after["scheduled: done in attempt 1"], 2*time.Second)
+}
+
+// A copy outside of this repository cannot import internal packages.
+func TestCanBeCopied(t *testing.T) {
+	imports, err := exec.CommandContext(t.Context(), "go", "list", "-f", "{{.Imports}} {{.TestImports}}").Output()
+	require.NoError(t, err)
+	require.NotContains(t, string(imports), "/internal/")
 }
 
 func TestCancelDuringAnAttempt(t *testing.T) {

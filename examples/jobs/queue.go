@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
 )
 
 const jobTag = "job"
@@ -69,6 +71,19 @@ func (q *queue) cancel(ctx context.Context, id string) error {
 		return fmt.Errorf("cancel %s: %w", id, errTooLate)
 	}
 	return nil
+}
+
+// newWorker returns a consumer that calls w for each job, and then report with the result of run.
+func (q *queue) newWorker(cl *rocketmq.Client, w work, report func(j *job, attempt int, ran bool, err error)) (*consumer.Push, error) {
+	handler := consumer.Typed(func(ctx context.Context, j *job, m *rocketmq.MessageView) error {
+		ran, err := q.run(ctx, j, m.Attempt, w)
+		report(j, m.Attempt, ran, err)
+		return err
+	})
+	return consumer.NewPush(cl, q.topic+"-workers", consumer.StartFrom(rocketmq.Earliest()),
+		consumer.WithMaxAttempts(5),              // then the job is a dead letter, which an operator can resend
+		consumer.WithHandlerTimeout(time.Minute), // an attempt that hangs must release its transaction
+		consumer.Subscribe(q.topic, selector.Tags(jobTag), handler))
 }
 
 // run calls w unless the job is done or canceled, and reports whether it did.
