@@ -33,8 +33,8 @@ func main() {
 }
 
 func example(ctx context.Context, namesrv string, printf func(string, ...any)) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
+	ctx, stop := context.WithTimeout(ctx, 2*time.Minute)
+	defer stop()
 	options := []rocketmq.Option{rocketmq.WithNameServers(namesrv)}
 	if namesrv == "" {
 		var cluster *testbroker.Cluster
@@ -93,7 +93,7 @@ func submit(ctx context.Context, q *queue) (int, error) {
 			return 0, err
 		}
 	}
-	return len(jobs), q.cancel(ctx, "canceled")
+	return len(jobs), cancel(ctx, q.db, "canceled")
 }
 
 // sendMail stands for your work.

@@ -53,7 +53,7 @@ func TestCancelDuringAnAttempt(t *testing.T) {
 		canceled := make(chan error, 1)
 		_, err := q.run(t.Context(), &job{ID: id}, 1, func(ctx context.Context, _ *sql.Tx, _ *job, _ int) error {
 			waits := db.Stats().WaitCount
-			go func() { canceled <- q.cancel(ctx, id) }()
+			go func() { canceled <- cancel(ctx, db, id) }()
 			require.Eventually(t, func() bool { return db.Stats().WaitCount > waits }, time.Minute, time.Millisecond)
 			return c.attempt
 		})
@@ -63,4 +63,40 @@ func TestCancelDuringAnAttempt(t *testing.T) {
 		require.NoError(t, err)
 		require.False(t, ran, id)
 	}
+}
+
+func TestAttemptLocksOutOtherProcesses(t *testing.T) {
+	ctx, dir := t.Context(), t.TempDir()
+	db, err := openDB(ctx, dir)
+	require.NoError(t, err)
+	defer db.Close()
+	other, err := openDB(ctx, dir)
+	require.NoError(t, err)
+	defer other.Close()
+	var wait int
+	require.NoError(t, other.QueryRowContext(ctx, "pragma busy_timeout").Scan(&wait))
+	require.Positive(t, wait)
+	_, err = other.ExecContext(ctx, "pragma busy_timeout = 0") // fail instead of waiting
+	require.NoError(t, err)
+
+	_, err = (&queue{db: db}).run(ctx, &job{ID: "a"}, 1, func(context.Context, *sql.Tx, *job, int) error {
+		require.ErrorContains(t, cancel(ctx, other, "a"), "locked")
+		return nil
+	})
+	require.NoError(t, err)
+	require.ErrorIs(t, cancel(ctx, other, "a"), errTooLate)
+}
+
+func TestJobCancelsAnother(t *testing.T) {
+	db, err := openDB(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	defer db.Close()
+	q := &queue{db: db}
+	_, err = q.run(t.Context(), &job{ID: "payment"}, 1, func(ctx context.Context, tx *sql.Tx, _ *job, _ int) error {
+		return cancel(ctx, tx, "reminder")
+	})
+	require.NoError(t, err)
+	ran, err := q.run(t.Context(), &job{ID: "reminder"}, 1, sendMail)
+	require.NoError(t, err)
+	require.False(t, ran)
 }

@@ -23,7 +23,8 @@ const jobTag = "job"
 const schema = `create table if not exists ended_jobs (id text primary key, state text not null)`
 
 func openDB(ctx context.Context, dir string) (*sql.DB, error) {
-	db, err := sql.Open("sqlite", filepath.Join(dir, "jobs.db"))
+	// Without busy_timeout, a write fails at once while another process runs an attempt.
+	db, err := sql.Open("sqlite", filepath.Join(dir, "jobs.db")+"?_pragma=busy_timeout(60000)")
 	if err != nil {
 		return nil, err
 	}
@@ -57,14 +58,22 @@ func (q *queue) enqueue(ctx context.Context, j job, when rocketmq.Delay) error {
 
 var errTooLate = errors.New("the job is already done")
 
+// database is a *sql.DB or a *sql.Tx.
+type database interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+}
+
 // cancel prevents all further attempts of a job, or returns errTooLate. Producer.Recall would
 // need no database, but it only removes messages that wait for their time, not retries or duplicates.
-func (q *queue) cancel(ctx context.Context, id string) error {
-	if _, err := q.db.ExecContext(ctx, `insert into ended_jobs values ($1, 'canceled') on conflict do nothing`, id); err != nil {
+//
+// A job that cancels another must pass its transaction. With SQLite it would otherwise wait for itself.
+func cancel(ctx context.Context, db database, id string) error {
+	if _, err := db.ExecContext(ctx, `insert into ended_jobs values ($1, 'canceled') on conflict do nothing`, id); err != nil {
 		return err
 	}
 	var state string
-	if err := q.db.QueryRowContext(ctx, `select state from ended_jobs where id = $1`, id).Scan(&state); err != nil {
+	if err := db.QueryRowContext(ctx, `select state from ended_jobs where id = $1`, id).Scan(&state); err != nil {
 		return err
 	}
 	if state == "done" {
