@@ -3,8 +3,10 @@ package producer
 import (
 	"context"
 	"fmt"
+	"runtime"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/send"
 )
 
@@ -17,7 +19,7 @@ type SendFunc func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResul
 //
 // Sends without an answer have an empty result. For a batch, the middleware is called
 // once for each message, and the calls are nested: the call for the first message ends
-// last.
+// last. After every 10,000 messages, the calls continue on another goroutine.
 //
 // For [Producer.SendAsync], the middleware runs on a goroutine of the producer, and the
 // send counts towards [WithMaxInFlight] meanwhile. To keep their order, messages with the
@@ -78,12 +80,42 @@ type nested struct {
 	errs []error
 }
 
+// callsPerStack limits the nesting on one goroutine, because a stack overflow ends the process.
+const callsPerStack = 10_000
+
 // from calls the middleware for the messages from index i on.
 func (b *nested) from(ctx context.Context, i int) {
-	if i == len(b.in) {
+	switch {
+	case i == len(b.in):
 		b.send(ctx)
-		return
+	case i > 0 && i%callsPerStack == 0:
+		onNewStack(func() { b.call(ctx, i) })
+	default:
+		b.call(ctx, i)
 	}
+}
+
+// onNewStack calls f on another goroutine and waits for it. It passes on a panic or Goexit.
+func onNewStack(f func()) {
+	var returned bool
+	var panicked any
+	g := run.NewGroup(context.Background())
+	g.Go(func(context.Context) {
+		defer func() { panicked = recover() }()
+		f()
+		returned = true
+	})
+	g.Stop()
+	if panicked != nil {
+		panic(panicked)
+	}
+	if !returned {
+		runtime.Goexit()
+	}
+}
+
+// call calls the middleware for message i, which continues with the next message.
+func (b *nested) call(ctx context.Context, i int) {
 	passed := false
 	b.res[i], b.errs[i] = b.p.middleware(func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult, error) {
 		if passed {

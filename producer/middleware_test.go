@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -137,4 +138,30 @@ func TestMiddlewareChangesOutcome(t *testing.T) {
 	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
 	_, err = p.SendBatch(t.Context(), batch(2, func(i int, m *rocketmq.Message) { m.Delay = rocketmq.DelayLevel(1) }))
 	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
+}
+
+func TestLargeBatchDoesNotOverflowTheStack(t *testing.T) {
+	c := newCluster(t)
+	c.topic("orders", 4, "b1=b1:0")
+	c.broker("b1:0").answerBatches(wire.RespSuccess)
+	ms := batch(20_010)
+	var atLast func()
+	p := c.producer(producer.WithMiddleware(func(next producer.SendFunc) producer.SendFunc {
+		return func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult, error) {
+			if m == ms[len(ms)-1] {
+				atLast()
+			}
+			return next(ctx, m)
+		}
+	}))
+	var frames int
+	atLast = func() { frames = runtime.Callers(0, make([]uintptr, 1000)) }
+	rs, err := p.SendBatch(t.Context(), ms)
+	require.NoError(t, err)
+	require.NotEmpty(t, rs[0].MessageID)
+	require.NotEmpty(t, rs[len(ms)-1].MessageID)
+	require.Less(t, frames, 1000)
+
+	atLast = func() { panic("boom") }
+	require.PanicsWithValue(t, "boom", func() { _, _ = p.SendBatch(t.Context(), ms) })
 }
