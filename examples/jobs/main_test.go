@@ -11,6 +11,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.IgnoreCurrent()) }
@@ -99,4 +103,11 @@ func TestJobCancelsAnother(t *testing.T) {
 	ran, err := q.run(t.Context(), &job{ID: "reminder"}, 1, sendMail)
 	require.NoError(t, err)
 	require.False(t, ran)
+}
+
+func TestIDWithASpace(t *testing.T) {
+	p, err := producer.New(testbroker.New(t, testbroker.Topic("Jobs", 1)).Client(t))
+	require.NoError(t, err)
+	q := &queue{topic: "Jobs", producer: p}
+	require.NoError(t, q.enqueue(t.Context(), job{ID: "mail 42"}, rocketmq.Delay{}))
 }

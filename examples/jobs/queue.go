@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"net/url"
 	"path/filepath"
 	"time"
 
@@ -52,7 +53,8 @@ type queue struct {
 
 // enqueue stores a job in the broker. After an error it is safe to call it again.
 func (q *queue) enqueue(ctx context.Context, j job, when rocketmq.Delay) error {
-	_, err := q.producer.SendValue(ctx, &rocketmq.Message{Topic: q.topic, Tag: jobTag, Keys: []string{j.ID}, Delay: when}, j)
+	key := url.QueryEscape(j.ID) // keys cannot contain spaces
+	_, err := q.producer.SendValue(ctx, &rocketmq.Message{Topic: q.topic, Tag: jobTag, Keys: []string{key}, Delay: when}, j)
 	return err
 }
 
