@@ -15,6 +15,3 @@ func ownCPU() time.Duration {
 	}
 	return time.Duration(ru.Utime.Nano() + ru.Stime.Nano())
 }
-
-// settleDisk writes what earlier measurements have left in the page cache.
-func settleDisk() { syscall.Sync() }

@@ -169,17 +169,3 @@ func medianOf(n int, f func() error) (time.Duration, error) {
 	slices.Sort(took)
 	return took[n/2].Round(100 * time.Nanosecond), nil
 }
-
-// warmMemory fills n bytes of the page cache and frees them again. Virtual machines return free
-// memory to their host. Its first use then costs ten times as much, which would hide what the
-// brokers do.
-func warmMemory(dir string, n int64) error {
-	f, err := os.CreateTemp(dir, "warm")
-	if err != nil {
-		return err
-	}
-	if err = f.Truncate(n); err == nil {
-		_, err = io.Copy(io.Discard, f)
-	}
-	return errors.Join(err, f.Close(), os.Remove(f.Name()))
-}

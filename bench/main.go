@@ -38,7 +38,6 @@ import (
 // settings of a run.
 type settings struct {
 	warmMiB    int64 // see warmMemory
-	settle     bool  // write dirty pages before each measurement
 	rmqbroker  string
 	dir        string
 	window     time.Duration

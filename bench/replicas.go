@@ -142,20 +142,19 @@ func catchUp(ctx context.Context, s settings) (lines []string, err error) {
 	warmBytes := s.warmMiB << 20
 	s.warmMiB = 0 // runPoint must start at once, together with the slave
 	s.window = max(s.window, 5*time.Second)
+	release, err := warmMemory(warmBytes)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	r := report{Workload: paced.Name}
 	for n := range s.rounds {
-		if err := warmMemory(s.dir, warmBytes); err != nil {
-			return nil, err
-		}
 		calm, err := runPoint(ctx, s, paced, "ours", p.broker, 2*n)
 		if err != nil {
 			return nil, err
 		}
 		p.slave.end()
 		if _, err := runLoad(ctx, s, p.broker, workload{Name: "fill", Op: "send", Workers: 128, Body: 1024, Count: 5 * s.preload}, "ours", 100+n); err != nil {
-			return nil, err
-		}
-		if err := warmMemory(s.dir, warmBytes); err != nil {
 			return nil, err
 		}
 		var rate float64

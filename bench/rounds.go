@@ -88,12 +88,11 @@ func runPoint(ctx context.Context, s settings, w workload, client string, b *bro
 	if err != nil {
 		return point{}, err
 	}
-	if s.settle {
-		settleDisk() // or this candidate's flushes would wait for the writes of the previous one
-	}
-	if err := warmMemory(s.dir, s.warmMiB<<20); err != nil {
+	release, err := warmMemory(s.warmMiB << 20)
+	if err != nil {
 		return point{}, err
 	}
+	defer release()
 	p, err := runLoad(ctx, s, b, w, client, n)
 	if err != nil {
 		return p, err

@@ -107,7 +107,6 @@ func stopAll(peers []peer) {
 // runStage runs the selected loads of a stage.
 func runStage(ctx context.Context, s settings, name, flush string, loads []workload) ([]report, error) {
 	s.java.conf = "waitTimeMillsInSendQueue=10000\n" + s.java.conf // or a cold JVM rejects messages
-	s.settle = flush == "SYNC_FLUSH"
 	peers, err := launch(ctx, s, flush)
 	if err != nil {
 		return nil, err
@@ -175,9 +174,11 @@ func startUp(ctx context.Context, s settings) (report, error) {
 	names := append(slices.Clone(s.java.versions), "ours")
 	s.rounds = min(s.rounds, 3) // they take long and vary little
 	return alternate(s, w, names, func(i, _ int) (p point, err error) {
-		if err := warmMemory(s.dir, s.warmMiB<<20); err != nil {
+		release, err := warmMemory(s.warmMiB << 20)
+		if err != nil {
 			return p, err
 		}
+		defer release()
 		var b *broker
 		started := time.Now()
 		if names[i] == "ours" {
