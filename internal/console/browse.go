@@ -14,8 +14,8 @@ import (
 
 // How many messages one page examines if it has a filter.
 const (
-	maxScanned       = 2000
-	maxNewestScanned = 200 // these are read from every queue
+	maxScanned       = 1000 // each dead letter costs a request
+	maxNewestScanned = 200  // these are read from every queue
 )
 
 // messageRow is a message in a table. It does not keep the message in memory.

@@ -73,7 +73,7 @@ func largeCluster(t *testing.T) (c *testbroker.Cluster, id string) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, admin.New(client).CreateTopic(t.Context(), admin.TopicConfig{Name: "%DLQ%group-0", Queues: 1}))
-	for range maxScanned {
+	for range 2000 {
 		send(t, client, rocketmq.Message{Topic: "%DLQ%group-0", Body: make([]byte, 1024)})
 	}
 	return c, id
