@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func (e *env) recreateTopic() {
@@ -37,5 +38,20 @@ func TestConsumerOfRecreatedTopic(t *testing.T) {
 		e.sendEvery(0, 8)
 		time.Sleep(2 * time.Minute)
 		require.EqualValues(t, 48, got.Load())
+	})
+}
+
+// The next owner of the queue would find an offset beyond its end, and skip the new messages.
+func TestOffsetsOfDeletedTopicAreNotCommitted(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		c, _ := e.consume("billing", selector.All(), accept)
+		queue := e.sendEvery(time.Second, 40)[0].Queue
+		e.On(testbroker.PullMessage).Topic("shop%orders").Reply(rocketmq.CodeTopicNotExist, "not yet")
+		e.recreateTopic()
+		time.Sleep(time.Minute)
+		require.NoError(t, c.Close(e.ctx))
+		queue.Topic = "shop%orders"
+		offset, _ := e.Offset("shop%billing", queue)
+		require.LessOrEqual(t, offset, int64(0))
 	})
 }

@@ -136,6 +136,8 @@ func (o brokerOffsets) uncommitted(q *queue, addr string, now time.Time, all boo
 	switch {
 	case off < 0, q.offsetMoved.Load(), q.offsetPending:
 		return nil // the offset is not this consumer's to commit
+	case q.deleted:
+		return nil // a new topic with the same name must not get it
 	case addr != q.keeper:
 	case all && off == q.began && off == q.committed:
 		return nil

@@ -175,6 +175,9 @@ func (q *queue) preparePullLocked() {
 	if q.replica || q.keeper != "" && q.keeper != q.addr {
 		return // a commit compares the offsets first, see brokerOffsets.follow
 	}
+	if q.deleted {
+		return // see brokerOffsets.uncommitted
+	}
 	if offset := q.c.offsets.withPullLocked(q); offset > 0 {
 		h.CommitOffset = offset
 		h.SysFlag |= wire.PullCommitOffset
@@ -312,13 +315,15 @@ func (q *queue) pulledOutside(h *wire.PullResponse, reset bool) {
 		q.pullFailed(outside, 0)
 		return
 	}
-	if q.deleted && !reset { // the topic was created again, so all of its messages are new
+	recreated := q.deleted && !reset
+	if recreated { // all messages of the topic are new
 		h.NextOffset = h.MinOffset
 	}
 	q.answeredLocked(h)
 	q.trimLocked()
 	// Within one queue the offset only grows, see raiseSent.
 	anew := len(q.pages) > 0 || h.NextOffset < q.next
+	q.deleted = recreated && anew // until it is replaced, this queue has the offset of the old topic
 	if !anew {
 		q.skipLocked(h.NextOffset)
 		q.committed = -1 // have it committed, also if it is lower
