@@ -1,7 +1,10 @@
 package gateway
 
 import (
+	"cmp"
+	"context"
 	"encoding/binary"
+	"errors"
 	"net/http"
 	"strings"
 
@@ -94,16 +97,19 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, from *remo
 	if engine == nil {
 		return r
 	}
-	if !from.AwaitPause(r.Context()) {
+	var caller acl.Caller
+	c, malformed := parseCredentials(r.Header)
+	err = from.Authenticate(r.Context(), func() (err error) {
+		if malformed == nil {
+			caller, err = engine.Verify(c.user, []byte(c.dateTime), c.mac, from.Addr())
+		}
+		return cmp.Or(malformed, err)
+	})
+	if errors.Is(err, context.Canceled) {
+		fail(w, statusUnavailable, "the call was canceled")
 		return nil
 	}
-	var caller acl.Caller
-	c, err := parseCredentials(r.Header)
-	if err == nil {
-		caller, err = engine.Verify(c.user, []byte(c.dateTime), c.mac, from.Addr())
-	}
 	if err != nil {
-		from.Penalize()
 		method := strings.TrimPrefix(r.URL.Path, servicePath)
 		unauthorized(w, acl.Gate{Log: s.log}.AuthenticationFailed(err, c.user, method, r.RemoteAddr))
 		return nil

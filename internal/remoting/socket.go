@@ -70,7 +70,9 @@ type Socket struct {
 	closed sync.Once
 
 	heavySince atomic.Int64 // its age when it last grew to heavySocket
-	pausedTo   atomic.Int64 // its age when it may try the next password; 0: at once
+
+	verifying   sync.Mutex // so that concurrent calls cannot all try a password before the first one fails
+	pausedUntil time.Time
 }
 
 // Addr returns the IP address of the peer.
@@ -101,26 +103,31 @@ func (s *Socket) Use(n int) {
 	s.memory.enforce()
 }
 
-// Penalize records that the peer has failed to authenticate. If its host does that often, [Socket.AwaitPause]
-// blocks for up to two seconds. Any goroutine may call it.
-func (s *Socket) Penalize() {
-	if pause := s.guard.penalties.wrongPassword(Host(s.addr), s.cfg.Clock.Now()); pause > 0 {
-		s.pausedTo.Store(int64(s.age() + pause))
+// Authenticate calls verify, which must not block, and returns its error. If that often fails for the
+// peer's host, the next call on the socket first waits for up to two seconds, or until ctx ends.
+func (s *Socket) Authenticate(ctx context.Context, verify func() error) error {
+	for {
+		pause, err := s.verifyUnlessPaused(verify)
+		if pause <= 0 {
+			return err
+		}
+		if !clock.Sleep(ctx, s.cfg.Clock, pause) {
+			return ctx.Err()
+		}
 	}
 }
 
-// AwaitPause waits until the peer may try a password. It returns false if ctx ends first.
-func (s *Socket) AwaitPause(ctx context.Context) bool {
-	for s.pausedTo.Load() > 0 { // another call may have failed meanwhile
-		left := time.Duration(s.pausedTo.Load()) - s.age()
-		if left <= 0 {
-			break
-		}
-		if !clock.Sleep(ctx, s.cfg.Clock, left) {
-			return false
-		}
+func (s *Socket) verifyUnlessPaused(verify func() error) (pause time.Duration, err error) {
+	s.verifying.Lock()
+	defer s.verifying.Unlock()
+	now := s.cfg.Clock.Now()
+	if now.Before(s.pausedUntil) {
+		return s.pausedUntil.Sub(now), nil
 	}
-	return true
+	if err = verify(); err != nil {
+		s.pausedUntil = now.Add(s.guard.penalties.wrongPassword(Host(s.addr), now))
+	}
+	return 0, err
 }
 
 func (s *Socket) age() time.Duration { return s.cfg.Clock.Now().Sub(s.opened) }
