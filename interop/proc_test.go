@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -129,9 +130,12 @@ func output(t *testing.T, limit time.Duration, cmd *exec.Cmd) (string, error) {
 	return buf.String(), err
 }
 
-// lastLine returns the last line of text that is not empty.
+// javaInfo matches what Java 4.9 logs in the background, even after a program has printed its result.
+var javaInfo = regexp.MustCompile(`(?m)^[\d:.]+ \[[^]]+\] INFO +Rocketmq.*$`)
+
+// lastLine returns the last line of text that is neither empty nor such a log line.
 func lastLine(text string) string {
-	lines := strings.Split(strings.TrimSpace(text), "\n")
+	lines := strings.Split(strings.TrimSpace(javaInfo.ReplaceAllString(text, "")), "\n")
 	return strings.TrimSpace(lines[len(lines)-1])
 }
 

@@ -79,8 +79,7 @@ func goToOurs(t *testing.T, c *cluster) {
 func readSent(t *testing.T, file, out string) []record {
 	t.Helper()
 	sent := readRecords(t, file)
-	// Java 4.9 may log after that line.
-	if want := fmt.Sprintf("sent %d\n", len(sent)); !strings.Contains(out, want) || len(sent) == 0 {
+	if want := fmt.Sprintf("sent %d", len(sent)); lastLine(out) != want || len(sent) == 0 {
 		t.Fatalf("%d records, but the program says %q", len(sent), lastLine(out))
 	}
 	return sent
