@@ -124,7 +124,7 @@ func accessOfJava(t *testing.T, version string) {
 func accessAtApache(t *testing.T, version string) {
 	ours, dir := startSecured(t, version, "127.0.0.1")
 	c := &cluster{name: "apache " + version, apache: true, namesrv: ours.namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
-	startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"), append([]string{"mappedFileSizeCommitLog=67108864"}, accessSettings[version]...)...)
+	startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"), append([]string{"mappedFileSizeCommitLog=67108864"}, slices.Concat(accessSettings[version], soonChecked)...)...)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	operator := admin.New(c.clientAs(t, "operator", "operator-secret"))

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/admin"
 )
 
 // A grpcLanguage is an official gRPC client, and a column of the matrix in docs/COMPAT.md.
@@ -96,9 +98,21 @@ func grpcAtApache(t *testing.T, c *cluster) {
 
 // grpcAtSecuredApache is like grpcAtApache, for the scenario that needs access control.
 func grpcAtSecuredApache(t *testing.T, c *cluster) {
+	operator := admin.New(c.clientAs(t, "operator", "operator-secret"))
+	conf, err := operator.BrokerConfig(t.Context(), c.broker)
+	require.NoError(t, err)
+	require.Equal(t, "true", conf["authorizationEnabled"], "only then the proxy checks who gets transaction checks")
+	require.NoError(t, operator.CreateUser(t.Context(), admin.User{Name: "shop"}, "shop-secret"))
+	for _, resource := range []string{"Topic:GrpcChecks", "Group:GrpcChecks"} {
+		require.NoError(t, operator.Grant(t.Context(), admin.Permission{User: "shop", Resource: resource, Actions: []admin.Action{admin.ActionAll}}))
+	}
 	g := startProxy(t, c, "--access-key", "operator", "--secret-key", "operator-secret")
 	g.secured = g
-	newScenario(t, g, startDriver(t, grpcJava.command(t, "")), grpcJava, "Grpc").credentials()
+	d := startDriver(t, grpcJava.command(t, ""))
+	newScenario(t, g, d, grpcJava, "Grpc").credentials()
+	s := newScenario(t, g, d, grpcJava, "GrpcChecks")
+	s.config.User, s.config.Password = "shop", "shop-secret"
+	s.checks()
 }
 
 // run runs the scenarios of a language, all at once because they mostly wait.

@@ -139,10 +139,10 @@ func (u *clusterUsers) copyFromApache(ctx context.Context, addr string, users []
 	if err != nil {
 		return err
 	}
-	if conf["authorizationEnabled"] == "false" {
-		u.restricted.Store(nil)
-	} else {
+	if strings.EqualFold(conf["authorizationEnabled"], "true") {
 		u.restricted.Store(new(policiesByUser(users, acls)))
+	} else {
+		u.restricted.Store(nil)
 	}
 	accounts, omitted := withoutAddressRules(users, acls)
 	if len(omitted) > 0 && !slices.Equal(omitted, u.omitted) {
