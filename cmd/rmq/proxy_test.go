@@ -70,13 +70,15 @@ func TestApacheUsersWithAddressRulesAreOmitted(t *testing.T) {
 func TestApacheUsersNeedPubForTransactionChecks(t *testing.T) {
 	orders := wire.PolicyEntry{Resource: "Topic:orders", Actions: []string{"Pub"}, Decision: wire.DecisionAllow}
 	var u clusterUsers
-	u.restricted.Store(new(policiesByUser(
-		[]wire.UserInfo{{Name: "ann"}, {Name: "bob"}, {Name: "root", Type: wire.UserSuper}},
+	u.policies.Store(new(policiesByUser(
+		[]wire.UserInfo{{Name: "ann"}, {Name: "bob"}, {Name: "root", Type: wire.UserSuper}, {Name: "off", Type: wire.UserSuper, Status: wire.UserDisabled}},
 		[]wire.ACLInfo{{Subject: "User:ann", Policies: []wire.Policy{{Entries: []wire.PolicyEntry{orders}}}}})))
 	require.True(t, u.mayPublish("ann", "orders"))
 	require.False(t, u.mayPublish("ann", "payments"))
 	require.False(t, u.mayPublish("bob", "orders"))
 	require.True(t, u.mayPublish("root", "payments"))
+	require.False(t, u.mayPublish("off", "orders"))
+	require.False(t, u.mayPublish("deleted", "orders"))
 }
 
 func TestProxyKeepsItsSourceOfUsers(t *testing.T) {

@@ -32,8 +32,8 @@ type clusterUsers struct {
 	omitted []string    // as last logged
 	source  string      // the broker that was copied last
 
-	// restricted has the permissions of all but super users, if they are checked by Apache's brokers.
-	restricted atomic.Pointer[map[string][]wire.Policy]
+	// policies has the permissions of each user. It is nil unless Apache's brokers check permissions.
+	policies atomic.Pointer[map[string][]wire.Policy]
 }
 
 func loadUsers(ctx context.Context, c *call, log *slog.Logger) (_ *clusterUsers, err error) {
@@ -56,14 +56,10 @@ func (u *clusterUsers) current() (*acl.Engine, error) {
 	return u.engine, nil
 }
 
-// mayPublish implements proxy.Config.MayPublish. It is only asked about verified users.
+// mayPublish implements proxy.Config.MayPublish. A user that was deleted or disabled may still have a stream.
 func (u *clusterUsers) mayPublish(user, topic string) bool {
-	all := u.restricted.Load()
-	if all == nil {
-		return true
-	}
-	policies, restricted := (*all)[user]
-	return !restricted || acl.Allows(policies, acl.Pub, acl.Resource{Kind: acl.Topic, Name: []byte(topic)})
+	all := u.policies.Load()
+	return all == nil || acl.Allows((*all)[user], acl.Pub, acl.Resource{Kind: acl.Topic, Name: []byte(topic)})
 }
 
 // follow refreshes the users until ctx ends. An old copy allows no requests, because brokers check
@@ -140,9 +136,9 @@ func (u *clusterUsers) copyFromApache(ctx context.Context, addr string, users []
 		return err
 	}
 	if strings.EqualFold(conf["authorizationEnabled"], "true") {
-		u.restricted.Store(new(policiesByUser(users, acls)))
+		u.policies.Store(new(policiesByUser(users, acls)))
 	} else {
-		u.restricted.Store(nil)
+		u.policies.Store(nil)
 	}
 	accounts, omitted := withoutAddressRules(users, acls)
 	if len(omitted) > 0 && !slices.Equal(omitted, u.omitted) {
@@ -152,14 +148,18 @@ func (u *clusterUsers) copyFromApache(ctx context.Context, addr string, users []
 	return u.engine.Table().Replace(accounts)
 }
 
-// policiesByUser has an entry for each user but the super users.
+// policiesByUser returns the policies of the enabled users. Those of super users allow everything.
 func policiesByUser(users []wire.UserInfo, acls []wire.ACLInfo) map[string][]wire.Policy {
 	granted, all := map[string][]wire.Policy{}, map[string][]wire.Policy{}
 	for _, a := range acls {
 		granted[a.Subject] = a.Policies
 	}
 	for _, info := range users {
-		if !strings.EqualFold(info.Type, wire.UserSuper) {
+		switch {
+		case strings.EqualFold(info.Status, wire.UserDisabled):
+		case strings.EqualFold(info.Type, wire.UserSuper):
+			all[info.Name] = []wire.Policy{{Entries: []wire.PolicyEntry{{Resource: "*", Actions: []string{"All"}, Decision: wire.DecisionAllow}}}}
+		default:
 			all[info.Name] = granted[wire.SubjectPrefix+info.Name]
 		}
 	}
