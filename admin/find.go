@@ -146,7 +146,8 @@ func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key
 		if len(page) < indexPage && size < wire.DefaultMaxFrame/2 {
 			return all, nil
 		}
-		if total += size; total >= maxFound || len(all) == before { // or the whole page has the same time
+		total += size
+		if stuck := len(all) == before; stuck || total >= maxFound { // stuck: the whole page has the same time
 			break
 		}
 	}
