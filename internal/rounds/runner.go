@@ -91,7 +91,7 @@ func (r *Runner) Expect(at int64) {
 }
 
 // Settle blocks until a round has ended that began after this call, or the runner has
-// stopped.
+// stopped. No further round begins until one is requested or due.
 func (r *Runner) Settle(ctx context.Context) error { return r.work.Wait(ctx, r.work.Ask()) }
 
 // Due returns when something will be due as far as is known; false if nothing will.
@@ -109,6 +109,7 @@ func (r *Runner) Due() (at time.Time, ok bool, changed <-chan struct{}) {
 // run is the goroutine.
 func (r *Runner) run(ctx context.Context) {
 	defer r.end()
+	var served uint64
 	for {
 		select {
 		case <-r.work.Wake():
@@ -116,6 +117,10 @@ func (r *Runner) run(ctx context.Context) {
 			return
 		}
 		seq := r.work.Begin()
+		if seq == served {
+			continue // the last round has served the request that caused this wake-up
+		}
+		served = seq
 		r.mu.Lock()
 		r.timerAt, r.expected = 0, 0 // from here on the timer is for the next round
 		r.mu.Unlock()

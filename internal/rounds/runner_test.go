@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -75,6 +76,30 @@ func TestRunnerStartsAgain(t *testing.T) {
 		require.True(t, r.Stop())
 		require.Zero(t, c.Pending())
 	}
+}
+
+// TestRunnerIgnoresLateWakeUp checks that a request gets only one round. Ask counts a
+// request before it wakes the goroutine, so a round may serve it before the wake-up.
+func TestRunnerIgnoresLateWakeUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rounds := 0
+		r := NewRunner(clock.NewManual(time.UnixMilli(1000)), func(context.Context) int64 {
+			rounds++
+			return 0
+		})
+		r.Start()
+		defer r.Stop()
+		synctest.Wait()
+		require.Equal(t, 1, rounds)
+
+		r.work.wake <- struct{}{}
+		synctest.Wait()
+		require.Equal(t, 1, rounds)
+
+		r.Ask()
+		synctest.Wait()
+		require.Equal(t, 2, rounds)
+	})
 }
 
 func TestRunnerExpects(t *testing.T) {
