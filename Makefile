@@ -39,7 +39,7 @@ test: ## run the tests of PKG
 
 .PHONY: race
 race: ## run the tests of PKG under the race detector, in random order, uncached
-	$(GO) test -race -count=1 -shuffle=on $(PKG)
+	GO=$(GO) .ci/race -count=1 -shuffle=on $(PKG)
 
 COUNT ?= 10
 .PHONY: jitter
@@ -125,7 +125,7 @@ readme: ## run the commands of README.md, each block in a new shell
 
 .PHONY: nested
 nested: ## build, vet and test the nested modules; the integrations under the race detector
-	@for m in $(NESTED); do echo "$$m: verify, build, vet, test"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && $(GO) vet ./... && $(GO) test $$(case $$m in contrib/*|examples/jobs) echo -race;; esac) ./...) || exit 1; done
+	@for m in $(NESTED); do echo "$$m: verify, build, vet, test"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && $(GO) vet ./... && case $$m in contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; *) $(GO) test ./...;; esac) || exit 1; done
 
 .PHONY: interop
 interop: ## against Apache RocketMQ 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
