@@ -137,7 +137,7 @@ func TestOneConnectionCannotFillTheWorkerQueue(t *testing.T) {
 		g := serveGuarded(t, Limits{}, nil, mux.Serve)
 		discard(g.connect(badHost, requests(1000)))
 		discard(g.connect(goodHost, requests(1)))
-		queued := len(workers.jobs)
+		queued := workers.queue.len()
 		close(release)
 		synctest.Wait()
 		require.Equal(t, maxActive, queued)

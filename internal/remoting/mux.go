@@ -18,8 +18,8 @@ type Class struct{ w *Workers }
 func OnReader() Class { return Class{} }
 
 // OnWorkers runs handlers on a bounded pool, with a copy of the frame. Requests of a
-// connection may then run and finish in any order. If the queue of the pool is full, the
-// response is code 2 with the remark [Overloaded].
+// connection may then run and finish in any order. Hosts take turns. If the queue of the pool
+// is full, the host with the most requests in it gets code 2 with the remark [Overloaded].
 func OnWorkers(w *Workers) Class { return Class{w} }
 
 // Overloaded is the remark of code 2 when the queue of a pool is full. The text is that of
@@ -62,7 +62,8 @@ func (m *Mux) Serve(r *Request) {
 // Workers is a pool of goroutines that run handlers, with a bounded queue. Any number of
 // connections and servers can share it.
 type Workers struct {
-	jobs   chan job
+	queue  *fairQueue
+	ready  chan struct{} // has a value for each job in the queue
 	g      *run.Group
 	waited atomic.Int64 // ns that the last request to be started was in the queue
 }
@@ -74,20 +75,20 @@ type job struct {
 }
 
 // begin counts the job against the limits of its connection, until finish.
-func (j job) begin() {
+func (j *job) begin() {
 	j.r.c.begin()
 	j.r.c.hold(requestCost + j.r.size)
 }
 
-func (j job) finish() {
+func (j *job) finish() {
 	j.r.c.end()
 	j.r.c.release(requestCost + j.r.size)
 }
 
-// NewWorkers starts n goroutines, which run until [Workers.Close]. If more than queue
-// requests are waiting, further ones are refused.
+// NewWorkers starts n goroutines, which run until [Workers.Close]. At most queue requests
+// can wait for them.
 func NewWorkers(n, queue int) *Workers {
-	w := &Workers{jobs: make(chan job, queue), g: run.NewGroup(context.Background())}
+	w := &Workers{queue: newFairQueue(queue), ready: make(chan struct{}, queue), g: run.NewGroup(context.Background())}
 	for range n {
 		w.g.Go(w.work)
 	}
@@ -97,7 +98,8 @@ func NewWorkers(n, queue int) *Workers {
 func (w *Workers) work(ctx context.Context) {
 	for {
 		select {
-		case j := <-w.jobs:
+		case <-w.ready:
+			j := w.queue.pop()
 			w.waited.Store(int64(j.r.c.cfg.Clock.Now().Sub(j.queued)))
 			j.r.run(j.h)
 			j.finish()
@@ -110,21 +112,25 @@ func (w *Workers) work(ctx context.Context) {
 // run queues a copy of the request.
 func (w *Workers) run(r *Request, h Handler) {
 	late := &Request{c: r.c, f: r.f.Clone(), late: true, size: r.size, origin: r.origin}
-	j := job{late, h, r.c.cfg.Clock.Now()}
+	j := &job{late, h, r.c.cfg.Clock.Now()}
 	j.begin()
-	select {
-	case w.jobs <- j:
-		r.settled = true
-	default:
+	r.settled = true
+	switch dropped := w.queue.push(Host(r.c.remote.Addr()), j); dropped {
+	case nil:
+		w.ready <- struct{}{}
+	case j:
 		j.finish()
 		r.Reply(wire.RespSystemBusy, Overloaded, nil, nil)
+	default: // j takes its place
+		dropped.r.Reply(wire.RespSystemBusy, Overloaded, nil, nil)
+		dropped.finish()
 	}
 }
 
 // Backlog returns how many requests are in the queue and, if there are any, how long the last one
 // to leave it had waited.
 func (w *Workers) Backlog() (queued int, waited time.Duration) {
-	if queued = len(w.jobs); queued > 0 {
+	if queued = w.queue.len(); queued > 0 {
 		waited = time.Duration(w.waited.Load())
 	}
 	return queued, waited
