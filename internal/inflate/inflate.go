@@ -4,6 +4,7 @@ package inflate
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -19,18 +20,21 @@ import (
 // cannot use up the memory. It is sixteen times the default limit of clients.
 const maxInflated = 64 << 20
 
+// ErrTooLarge is returned for content beyond the limit of an [Inflater].
+var ErrTooLarge = errors.New("the content is too large")
+
 // Inflater decompresses bodies. The zero value is ready to use, and safe for concurrent
 // use. The readers are kept for reuse, since making one costs far
 // more than a small body.
 type Inflater struct {
-	limit           int // of the content; 0 is maxInflated
+	Limit           int // bytes of the content; 0 means 64 MiB
 	zlib, lz4, zstd sync.Pool
 }
 
 // Inflate returns the content of a body by the compression bits of its message:
 // the body itself if it is not compressed. No bits for the type is zlib, as older
-// clients have it. Content of more than 64 MiB is an error, and so is a decompressor
-// that panics.
+// clients have it. Content beyond the limit is [ErrTooLarge]. A decompressor that
+// panics is an error, too.
 func (f *Inflater) Inflate(body []byte, sysFlag int32) (content []byte, err error) {
 	if sysFlag&wire.SysCompressed == 0 {
 		return body, nil
@@ -40,7 +44,7 @@ func (f *Inflater) Inflate(body []byte, sysFlag int32) (content []byte, err erro
 			content, err = nil, fmt.Errorf("compressed body of %d bytes: the decompressor panicked: %v", len(body), v)
 		}
 	}()
-	limit := f.limit
+	limit := f.Limit
 	if limit == 0 {
 		limit = maxInflated
 	}
@@ -97,7 +101,7 @@ func readBounded(r io.Reader, compressed, limit int) ([]byte, error) {
 		return nil, fmt.Errorf("compressed body of %d bytes: %w", compressed, err)
 	}
 	if n > int64(limit) {
-		return nil, fmt.Errorf("compressed body of %d bytes: the content is larger than %d bytes", compressed, limit)
+		return nil, fmt.Errorf("compressed body of %d bytes: %w: more than %d bytes", compressed, ErrTooLarge, limit)
 	}
 	return out.Bytes(), nil
 }

@@ -96,14 +96,15 @@ func TestInflatePanics(t *testing.T) {
 
 // A small body must not be able to fill the memory.
 func TestInflateIsBounded(t *testing.T) {
-	f := Inflater{limit: 1 << 20}
-	bomb := make([]byte, f.limit+1)
+	f := Inflater{Limit: 1 << 20}
+	bomb := make([]byte, f.Limit+1)
 	for _, kind := range []int32{wire.SysCompressionZLIB, wire.SysCompressionLZ4, wire.SysCompressionZSTD} {
 		_, err := f.Inflate(deflate(t, kind, bomb), wire.SysCompressed|kind)
-		require.ErrorContains(t, err, "larger than 1048576 bytes")
+		require.ErrorIs(t, err, ErrTooLarge)
+		require.ErrorContains(t, err, "more than 1048576 bytes")
 		out, err := f.Inflate(deflate(t, kind, bomb[1:]), wire.SysCompressed|kind)
 		require.NoError(t, err)
-		require.Len(t, out, f.limit)
+		require.Len(t, out, f.Limit)
 	}
 }
 
@@ -121,9 +122,9 @@ func FuzzInflate(f *testing.F) {
 		f.Add(deflate(f, kind, []byte("hello hello hello")), wire.SysCompressed|kind)
 	}
 	f.Fuzz(func(t *testing.T, b []byte, flag int32) {
-		i := Inflater{limit: 1 << 16}
+		i := Inflater{Limit: 1 << 16}
 		out, err := i.Inflate(b, flag)
-		if err == nil && len(out) > i.limit && flag&wire.SysCompressed != 0 {
+		if err == nil && len(out) > i.Limit && flag&wire.SysCompressed != 0 {
 			t.Fatalf("%d bytes came out", len(out))
 		}
 	})

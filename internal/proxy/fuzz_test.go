@@ -51,8 +51,7 @@ func FuzzMessage(f *testing.F) {
 		if err != nil {
 			return
 		}
-		out, err := new(Proxy).message(&wire.Record{Body: o.body, Properties: o.properties}, new(pb.Resource))
-		require.NoError(t, err)
+		out := toMessage(&wire.Record{Properties: o.properties}, o.body, new(pb.Resource))
 		require.Equal(t, in.SystemProperties.MessageId, out.SystemProperties.MessageId)
 		for k, v := range out.UserProperties {
 			require.Equal(t, in.UserProperties[k], v)

@@ -48,8 +48,12 @@ type Proxy struct {
 	methods   map[string]http.Handler // by path
 	tasks     *run.Group
 	quota     *quota
-	inflater  inflate.Inflater
-	inflating chan struct{} // limits how many bodies are decompressed at a time
+	inflating chan struct{}    // limits how many bodies are decompressed at a time
+	inflater  inflate.Inflater // for content up to maxBody
+	oversized struct {         // for larger content, which only remoting producers can send
+		inflater inflate.Inflater
+		slot     chan struct{} // held from decompression until the message is written
+	}
 
 	mu       sync.RWMutex
 	sessions map[sessionKey]*session
@@ -71,6 +75,7 @@ func New(cfg Config) (*Proxy, error) {
 		cfg: cfg, methods: map[string]http.Handler{}, tasks: run.NewGroup(context.Background()),
 		inflating: make(chan struct{}, 4), sessions: map[sessionKey]*session{}, quota: newQuota(cfg.Guard.Memory() / 2),
 	}
+	p.inflater.Limit, p.oversized.slot = maxBody, make(chan struct{}, 1)
 	p.addMethods()
 	return p, nil
 }

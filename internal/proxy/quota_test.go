@@ -7,14 +7,17 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/proxy"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -129,4 +132,34 @@ func TestDecompressedBodiesAreLimited(t *testing.T) {
 	held.Release()
 	first.Wait()
 	p.send(m)
+}
+
+func TestOversizedBodiesGoOneAtATime(t *testing.T) {
+	c := newCluster(t)
+	p := newPeer(t, c, proxy.Config{})
+	p.http.Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 16 << 10}
+	p.startConsumer()
+	sender, err := producer.New(c.Client(t), producer.WithMaxBody(8<<20))
+	require.NoError(t, err)
+	body := make([]byte, 4<<20+1)
+	sendOversized := func() {
+		_, err := sender.Send(t.Context(), &rocketmq.Message{Topic: topic.Name, Body: body})
+		require.NoError(t, err)
+	}
+	sendOversized()
+	slow := p.openPoll("*")
+	require.True(t, slow.Receive()) // only the status
+
+	p.send(message("small", nil))
+	p.ack(pb.Code_OK, p.receive("small", 1))
+
+	sendOversized()
+	second := make(chan []*pb.Message, 1)
+	go func() { second <- p.poll(t.Context(), time.Minute) }()
+	require.Never(t, func() bool { return len(second) > 0 }, 300*time.Millisecond, 10*time.Millisecond)
+	require.True(t, slow.Receive())
+	require.Len(t, slow.Msg().GetMessage().Body, len(body))
+	got := <-second
+	require.Len(t, got, 1)
+	require.Len(t, got[0].Body, len(body))
 }

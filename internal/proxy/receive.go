@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/gorocketmq/rocketmq/internal/inflate"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -180,7 +182,20 @@ func (r *reception) deliver(ctx context.Context, m *popped) error {
 		r.discard(ctx, m, r.s.ack)
 		return nil
 	}
-	msg, err := r.s.p.message(&m.record, r.req.MessageQueue.Topic)
+	body, err := r.s.p.content(&m.record)
+	if errors.Is(err, inflate.ErrTooLarge) {
+		// Such a message takes hundreds of megabytes until it is written, so they go one at a time.
+		oversized := &r.s.p.oversized
+		select {
+		case oversized.slot <- struct{}{}:
+			defer func() { <-oversized.slot }()
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-r.s.life.Done():
+			return r.s.life.Err()
+		}
+		body, err = oversized.inflater.Inflate(m.record.Body, m.record.SysFlag)
+	}
 	switch dead := wire.IsDLQTopic(r.sub.Topic); {
 	case err != nil && dead:
 		r.s.log.Error("cannot read a dead letter, skipping it", "topic", r.sub.Topic, "id", m.record.Properties.Text(wire.PropUniqKey), "err", err)
@@ -191,6 +206,7 @@ func (r *reception) deliver(ctx context.Context, m *popped) error {
 	case m.record.ReconsumeTimes >= maxAttempts(r.group) && !dead:
 		r.discard(ctx, m, r.s.deadLetter)
 	default:
+		msg := toMessage(&m.record, body, r.req.MessageQueue.Topic)
 		r.warnIfUnordered(msg)
 		msg.SystemProperties.ReceiptHandle, msg.SystemProperties.InvisibleDuration = &m.handle, durationpb.New(r.invisible)
 		return r.send(msg)

@@ -13,20 +13,21 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
+// decodeMessage converts a record for a Telemetry command. Its content must not exceed maxBody.
 func (p *Proxy) decodeMessage(record []byte) (*pb.Message, error) {
 	var r wire.Record
 	if _, err := wire.DecodeRecord(record, &r); err != nil {
 		return nil, err
 	}
-	return p.message(&r, &pb.Resource{Name: validText(r.Topic)})
-}
-
-// message converts a stored message. It fails if the body cannot be decompressed.
-func (p *Proxy) message(r *wire.Record, topic *pb.Resource) (*pb.Message, error) {
-	body, err := p.content(r)
+	body, err := p.content(&r)
 	if err != nil {
 		return nil, err
 	}
+	return toMessage(&r, body, &pb.Resource{Name: validText(r.Topic)}), nil
+}
+
+// toMessage converts a stored message, whose body is already decompressed.
+func toMessage(r *wire.Record, body []byte, topic *pb.Resource) *pb.Message {
 	sum := md5.Sum(body) // the only digest that all clients print alike
 	sys := &pb.SystemProperties{
 		BodyDigest: &pb.Digest{Type: pb.DigestType_MD5, Checksum: strings.ToUpper(hex.EncodeToString(sum[:]))}, BodyEncoding: pb.Encoding_IDENTITY,
@@ -52,9 +53,10 @@ func (p *Proxy) message(r *wire.Record, topic *pb.Resource) (*pb.Message, error)
 		origin := cmp.Or(r.Properties.Text(wire.PropDLQOriginTopic), r.Properties.Text(wire.PropRetryTopic))
 		sys.DeadLetterQueue = &pb.DeadLetterQueue{Topic: validText(wire.PopNormalTopic(group, origin)), MessageId: sys.MessageId}
 	}
-	return m, nil
+	return m
 }
 
+// content decompresses a body up to maxBody.
 func (p *Proxy) content(r *wire.Record) ([]byte, error) {
 	if r.SysFlag&wire.SysCompressed == 0 {
 		return r.Body, nil
