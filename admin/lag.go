@@ -15,8 +15,9 @@ import (
 // seconds, so they may be a little further. Brokers know nothing about the progress of
 // broadcasting consumers, or of those that have never committed an offset.
 //
-// Retries count once they are due. Messages received with POP do not count while they are
-// invisible. Apache's brokers also count messages that have expired.
+// Retries count once they are due. Messages received with POP or gRPC count until they are
+// acknowledged. Apache's brokers leave those out while they are invisible, and count messages
+// that have expired.
 type GroupLag struct {
 	Group  string
 	Rate   float64    // messages delivered per second, recently
@@ -25,11 +26,12 @@ type GroupLag struct {
 
 // QueueLag says how far a group is behind in a queue.
 type QueueLag struct {
-	Queue  rocketmq.Queue
-	Offset int64         // of the next message to consume
-	End    int64         // the offset of the next message to be stored
-	Lag    int64         // messages between them, including those that the group's filter skips
-	Behind time.Duration // the age of the oldest of these messages; 0 without a permission for the topic
+	Queue          rocketmq.Queue
+	Offset         int64         // of the next message to consume
+	End            int64         // the offset of the next message to be stored
+	Unacknowledged int64         // messages before Offset that were received with POP or gRPC, and are still invisible
+	Lag            int64         // those, and the messages from Offset to End, even if the group's filter skips them
+	Behind         time.Duration // the age of the oldest of these messages; 0 without a permission for the topic
 }
 
 // Total returns the number of messages that the group has yet to consume.
@@ -119,7 +121,10 @@ func lagOf(rt *client.Runtime, group string, stats ...wire.ConsumeStats) GroupLa
 		l.Rate += d.TPS
 		for q, o := range d.Offsets {
 			if q.Topic != dead {
-				l.Queues = append(l.Queues, QueueLag{Queue: queueOf(rt, q), Offset: o.ConsumerOffset, End: o.BrokerOffset, Lag: max(o.BrokerOffset-o.ConsumerOffset, 0)})
+				l.Queues = append(l.Queues, QueueLag{
+					Queue: queueOf(rt, q), Offset: o.ConsumerOffset, End: o.BrokerOffset,
+					Unacknowledged: o.Unacknowledged, Lag: max(o.BrokerOffset-o.ConsumerOffset, 0) + o.Unacknowledged,
+				})
 			}
 		}
 	}

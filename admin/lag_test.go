@@ -36,3 +36,36 @@ func TestLagCountsFirstRetry(t *testing.T) {
 		require.EqualValues(t, 1, must(e.a.Lags(e.ctx))[0].Total())
 	})
 }
+
+func TestLagCountsUnacknowledgedMessages(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		must(e.a.ResetOffset(e.ctx, "audit", "orders", rocketmq.Earliest()))
+		c := must(consumer.NewSimple(e.client(), "billing", consumer.FromTopic("orders", selector.All()), consumer.StartFrom(rocketmq.Earliest())))
+		e.sendEvery(0, 5)
+		var held []*consumer.Received
+		for len(held) < 5 {
+			held = append(held, must(c.Receive(e.ctx, 5, time.Hour))...)
+		}
+		require.NoError(t, c.AckAll(e.ctx, held[:2]...))
+		time.Sleep(time.Minute)
+
+		lag := must(e.a.Lag(e.ctx, "billing"))
+		require.EqualValues(t, 3, lag.Total())
+		require.GreaterOrEqual(t, lag.Behind(), time.Minute)
+		for _, q := range lag.Queues {
+			require.Equal(t, q.End, q.Offset)
+			require.Equal(t, q.Lag, q.Unacknowledged)
+		}
+		totals := map[string]int64{}
+		for _, l := range must(e.a.Lags(e.ctx)) {
+			totals[l.Group] = l.Total()
+		}
+		require.Equal(t, map[string]int64{"audit": 5, "billing": 3}, totals)
+
+		require.NoError(t, c.AckAll(e.ctx, held[2:]...))
+		time.Sleep(2 * time.Second)
+		lag = must(e.a.Lag(e.ctx, "billing"))
+		require.Zero(t, lag.Total())
+		require.Zero(t, lag.Behind())
+	})
+}

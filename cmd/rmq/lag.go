@@ -16,7 +16,8 @@ func lagCommand() command {
 		use: "lag [GROUP]", summary: "Show how far consumer groups are behind",
 		details: `With GROUP it shows each queue, and the age of the oldest message that waits.
 Consumers commit their offsets every few seconds, so they may be a little further.
-Messages that a POP or gRPC consumer has received count as consumed.`,
+Messages that a POP or gRPC consumer has received count until it acknowledges
+them, although the offset has moved on. Apache's brokers do not report those.`,
 		examples: []string{"rmq lag", "rmq lag billing --watch", "rmq lag billing -o json"},
 		flags:    []cli.Flag{boolFlag("watch,w", "repeat until Ctrl-C"), intervalFlag()},
 		run: func(ctx context.Context, c *call) error {

@@ -43,7 +43,7 @@ type backlog struct {
 
 func (s *scrape) backlogs() {
 	b := s.b
-	popped := b.pop.Unacknowledged()
+	popped := b.pop.Unacknowledged("")
 	lag, inflight, ready, lagAge, readyAge := sums{}, sums{}, sums{}, sums{}, sums{}
 	for _, group := range b.groups.Names() {
 		_, broadcasting, online := b.clients.Find([]byte(group), nil)

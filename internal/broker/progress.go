@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/pop"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -31,7 +32,7 @@ func (b *Broker) handleConsumeStats(r *remoting.Request) {
 	default:
 		names = b.lagTopics(req.Group)
 	}
-	body := b.consumeStats(req.Group, names...)
+	body := b.consumeStats(req.Group, b.pop.Unacknowledged(req.Group), names...)
 	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
 }
 
@@ -41,6 +42,7 @@ func (b *Broker) handleBrokerConsumeStats(r *remoting.Request) {
 		return
 	}
 	body := wire.BrokerConsumeStats{BrokerAddr: b.Addr(), Groups: map[string][]wire.ConsumeStats{}}
+	popped := b.pop.Unacknowledged("")
 	size := 0 // an estimate, because growing a buffer of megabytes is slow
 	for _, group := range b.groups.Names() {
 		var list []wire.ConsumeStats
@@ -48,7 +50,7 @@ func (b *Broker) handleBrokerConsumeStats(r *remoting.Request) {
 			if t := b.topics.Lookup(name); t == nil || req.Ordered && !t.Order {
 				continue
 			}
-			progress := b.consumeStats(group, name)
+			progress := b.consumeStats(group, popped, name)
 			for _, o := range progress.Offsets {
 				body.TotalLag += o.BrokerOffset - o.ConsumerOffset
 				body.TotalInflight += o.PullOffset - o.ConsumerOffset
@@ -93,7 +95,7 @@ func (b *Broker) stillConsumed(group string, names []string) []string {
 }
 
 // consumeStats returns the progress of a group in those of the topics that exist.
-func (b *Broker) consumeStats(group string, names ...string) wire.ConsumeStats {
+func (b *Broker) consumeStats(group string, popped map[pop.Queue]pop.Pending, names ...string) wire.ConsumeStats {
 	out := wire.ConsumeStats{Offsets: map[wire.MessageQueue]wire.OffsetWrapper{}}
 	for _, name := range names {
 		t := b.topics.Lookup(name)
@@ -102,7 +104,9 @@ func (b *Broker) consumeStats(group string, names ...string) wire.ConsumeStats {
 		}
 		out.TPS += b.consumeRate(t, group)
 		for id := range t.ReadQueues {
-			out.Offsets[wire.MessageQueue{Topic: name, Broker: b.cfg.Name, QueueID: id}] = b.queueProgress(group, name, id)
+			progress := b.queueProgress(group, name, id)
+			progress.Unacknowledged = popped[pop.Queue{Topic: name, Group: group, ID: id}].Count
+			out.Offsets[wire.MessageQueue{Topic: name, Broker: b.cfg.Name, QueueID: id}] = progress
 		}
 	}
 	return out
@@ -128,19 +132,23 @@ func (b *Broker) handleTimeSpans(r *remoting.Request) {
 		return
 	}
 	var body wire.ConsumeTimeSpans
+	popped := b.pop.Unacknowledged(req.Group)
 	for id := range t.ReadQueues {
-		body.Spans = append(body.Spans, b.timeSpan(req.Group, t.Name, id))
+		body.Spans = append(body.Spans, b.timeSpan(req.Group, t.Name, id, popped[pop.Queue{Topic: t.Name, Group: req.Group, ID: id}]))
 	}
 	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
 }
 
-func (b *Broker) timeSpan(group, topic string, id int32) wire.QueueTimeSpan {
+func (b *Broker) timeSpan(group, topic string, id int32, popped pop.Pending) wire.QueueTimeSpan {
 	timeAt := func(offset int64) int64 { return b.store.StoreTimeAt(topic, id, offset) }
 	first := b.store.MinOffset(topic, id)
 	next, _ := b.offsets.Offset([]byte(group), []byte(topic), id)
 	s := wire.QueueTimeSpan{
 		Queue: wire.MessageQueue{Topic: topic, Broker: b.cfg.Name, QueueID: id},
 		First: timeAt(first), Last: timeAt(b.store.MaxOffset(topic, id) - 1), Consumed: timeAt(max(next-1, first)),
+	}
+	if popped.Count > 0 { // a POP moves the offset at once
+		next = min(next, popped.First)
 	}
 	if stored := timeAt(max(next, first)); stored >= 0 {
 		s.Delay = max(b.clock.Now().UnixMilli()-stored, 0)

@@ -71,6 +71,7 @@ type OffsetWrapper struct {
 	ConsumerOffset int64 // of the next one to consume
 	PullOffset     int64 // 5.x
 	LastTimestamp  int64 // ms since 1970, store time of the last consumed message
+	Unacknowledged int64 // popped messages before ConsumerOffset; not Apache's, and left out if 0
 }
 
 // ConsumeStats is the body of GET_CONSUME_STATS (208).
@@ -94,6 +95,9 @@ func (d *ConsumeStats) AppendJSON(dst []byte) []byte {
 		w.int("consumerOffset", o.ConsumerOffset)
 		w.int("lastTimestamp", o.LastTimestamp)
 		w.int("pullOffset", o.PullOffset)
+		if o.Unacknowledged != 0 {
+			w.int("unacknowledged", o.Unacknowledged)
+		}
 		w.close('}')
 	}
 	w.close('}')
@@ -136,6 +140,8 @@ func (r *jsonReader) offsetWrapper() (o OffsetWrapper) {
 			o.PullOffset = r.int64()
 		case "lastTimestamp":
 			o.LastTimestamp = r.int64()
+		case "unacknowledged":
+			o.Unacknowledged = r.int64()
 		}
 	})
 	return o

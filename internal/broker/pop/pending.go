@@ -14,16 +14,16 @@ type Pending struct {
 	First int64 // the lowest offset
 }
 
-// Unacknowledged returns the pending messages, as of at most a second ago. It leaves out those that
-// were popped in order, because the offset of the group stays before them.
-func (s *Service) Unacknowledged() map[Queue]Pending {
+// Unacknowledged returns the pending messages of a group, or of all groups if group is empty, as of at most
+// a second ago. It leaves out those that were popped in order, because the offset of the group stays before them.
+func (s *Service) Unacknowledged(group string) map[Queue]Pending {
 	r := s.revive
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := map[Queue]Pending{}
 	for _, c := range r.open {
 		missing := c.all &^ c.Acked
-		if missing == 0 {
+		if missing == 0 || group != "" && c.Group != group {
 			continue
 		}
 		q := Queue{c.Topic, c.Group, c.QueueID}
