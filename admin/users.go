@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -26,6 +27,9 @@ type User struct {
 	Super bool
 	// Disabled users keep their permissions, but all their requests are rejected.
 	Disabled bool
+	// MissingOn lists the brokers that lack the user, or have it with other settings. They were
+	// probably down during a change, or the others were. Only [Client.Users] sets it.
+	MissingOn []string
 }
 
 func (u User) info() wire.UserInfo {
@@ -40,19 +44,50 @@ func (u User) info() wire.UserInfo {
 }
 
 func userOf(info wire.UserInfo) User {
-	return User{info.Name, strings.EqualFold(info.Type, wire.UserSuper), strings.EqualFold(info.Status, wire.UserDisabled)}
+	return User{Name: info.Name, Super: strings.EqualFold(info.Type, wire.UserSuper), Disabled: strings.EqualFold(info.Status, wire.UserDisabled)}
 }
 
 // Users returns the users of all masters, sorted by name. A user about whom the brokers
 // disagree is listed once for each variant. If some brokers fail, it returns the users
 // of the others with a [PartialError]. It corresponds to DefaultMQAdminExt.listUser.
 func (a *Client) Users(ctx context.Context) ([]User, error) {
-	lists, err := askAuth[[]wire.UserInfo](ctx, a, "listing users", &wire.Command{Code: wire.ReqAuthListUser, Ext: wire.ExtFields{"filter": ""}})
+	const op = "listing users"
+	type variant struct {
+		name            string
+		super, disabled bool
+	}
+	type brokerUsers struct {
+		broker string
+		infos  []wire.UserInfo
+	}
+	rt, brokers, err := a.allBrokers(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", op, err)
+	}
+	cmd := &wire.Command{Code: wire.ReqAuthListUser, Ext: wire.ExtFields{"filter": ""}}
+	lists, err := onMasters(ctx, rt, op, brokers, func(ctx context.Context, broker, addr string) ([]brokerUsers, error) {
+		bodies, err := askAuthAt[[]wire.UserInfo](ctx, rt, addr, cmd)
+		if err != nil {
+			return nil, err
+		}
+		return []brokerUsers{{broker, slices.Concat(bodies...)}}, nil
+	})
 	var users []User
-	seen := make(map[User]bool)
-	for _, info := range slices.Concat(lists...) {
-		if u := userOf(info); !seen[u] {
-			seen[u], users = true, append(users, u)
+	holders := map[variant][]string{}
+	for _, l := range lists {
+		for _, info := range l.infos {
+			u := userOf(info)
+			v := variant{u.Name, u.Super, u.Disabled}
+			if holders[v] = append(holders[v], l.broker); len(holders[v]) == 1 {
+				users = append(users, u)
+			}
+		}
+	}
+	for i, u := range users {
+		for _, l := range lists {
+			if !slices.Contains(holders[variant{u.Name, u.Super, u.Disabled}], l.broker) {
+				users[i].MissingOn = append(users[i].MissingOn, l.broker)
+			}
 		}
 	}
 	slices.SortStableFunc(users, func(a, b User) int { return cmp.Compare(a.Name, b.Name) })
@@ -100,7 +135,7 @@ func (a *Client) SetPassword(ctx context.Context, name, password string) error {
 
 // DeleteUser deletes a user and its permissions. An unknown user is
 // [rocketmq.ErrNotFound]. A broker that is not registered at the time still has the user
-// when it returns, so repeat the call then.
+// when it returns, so repeat the call then. [User.MissingOn] shows such users.
 func (a *Client) DeleteUser(ctx context.Context, name string) error {
 	if u, err := a.User(ctx, name); u.Name == "" { // brokers report success for any name
 		return err
@@ -133,14 +168,19 @@ func askAuth[T any](ctx context.Context, a *Client, op string, cmd *wire.Command
 		return nil, fmt.Errorf("%s: %w", op, err)
 	}
 	return onMasters(ctx, rt, op, brokers, func(ctx context.Context, _, addr string) ([]T, error) {
-		f, err := request(ctx, rt, addr, cmd)
-		if err != nil || len(f.Body) == 0 {
-			return nil, authError(err)
-		}
-		var body T
-		err = json.Unmarshal(f.Body, &body)
-		return []T{body}, err
+		return askAuthAt[T](ctx, rt, addr, cmd)
 	})
+}
+
+// askAuthAt is like askAuth, for one server.
+func askAuthAt[T any](ctx context.Context, rt *client.Runtime, addr string, cmd *wire.Command) ([]T, error) {
+	f, err := request(ctx, rt, addr, cmd)
+	if err != nil || len(f.Body) == 0 {
+		return nil, authError(err)
+	}
+	var body T
+	err = json.Unmarshal(f.Body, &body)
+	return []T{body}, err
 }
 
 // authError translates responses that Apache's brokers send with the code NO_PERMISSION,

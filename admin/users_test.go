@@ -53,6 +53,29 @@ func TestUsers(t *testing.T) {
 	})
 }
 
+func TestUsersShowsMissedChanges(t *testing.T) {
+	asSuperUser(t, func(t *testing.T, c *testbroker.Cluster, a *admin.Client) {
+		ctx := t.Context()
+		require.NoError(t, a.CreateUser(ctx, admin.User{Name: "ann"}, "one"))
+		require.NoError(t, a.CreateUser(ctx, admin.User{Name: "eve"}, "two"))
+		c.Kill("broker-b")
+		synctest.Wait() // until the name server has noticed
+		require.NoError(t, a.UpdateUser(ctx, admin.User{Name: "ann", Disabled: true}))
+		require.NoError(t, a.DeleteUser(ctx, "eve"))
+		c.Restart("broker-b")
+		require.Equal(t, []admin.User{
+			{Name: "ann", Disabled: true, MissingOn: []string{"broker-b"}},
+			{Name: "ann", MissingOn: []string{"broker-a"}},
+			{Name: "eve", MissingOn: []string{"broker-a"}},
+			{Name: "root", Super: true},
+			{Name: "testbroker", Super: true},
+		}, must(a.Users(ctx)))
+
+		require.NoError(t, a.DeleteUser(ctx, "eve"))
+		require.ErrorIs(t, errOf(a.User(ctx, "eve")), rocketmq.ErrNotFound)
+	})
+}
+
 func TestPermissions(t *testing.T) {
 	asSuperUser(t, func(t *testing.T, _ *testbroker.Cluster, a *admin.Client) {
 		ctx, pub := t.Context(), []admin.Action{admin.ActionPub}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v3"
@@ -69,12 +70,16 @@ func userCommand() command {
 
 func listUsers(ctx context.Context, c *call) error {
 	type row struct {
-		User     string `json:"user" text:"User"`
-		Super    bool   `json:"super" text:"Super"`
-		Disabled bool   `json:"disabled" text:"Disabled"`
+		User      string `json:"user" text:"User"`
+		Super     bool   `json:"super" text:"Super"`
+		Disabled  bool   `json:"disabled" text:"Disabled"`
+		MissingOn words  `json:"missingOn" text:"Missing on"`
 	}
 	users, err := c.admin.Users(ctx)
-	return c.printResult(rows(users, func(u admin.User) row { return row{u.Name, u.Super, u.Disabled} }), err)
+	if slices.ContainsFunc(users, func(u admin.User) bool { return len(u.MissingOn) > 0 }) {
+		c.notef("The brokers disagree about some users. If one was down during a change, repeat the change.")
+	}
+	return c.printResult(rows(users, func(u admin.User) row { return row{u.Name, u.Super, u.Disabled, u.MissingOn} }), err)
 }
 
 func userNames(ctx context.Context, c *call) ([]string, error) {
