@@ -77,15 +77,31 @@ func (b *Broker) handleUpdateOffset(r *remoting.Request) {
 		r.Reply(wire.RespTopicNotExist, "topic "+req.Topic+" does not exist", nil, nil)
 	case req.QueueID < 0 || req.QueueID >= wire.MaxQueues: // the topic may have had more queues than now
 		r.Reply(wire.RespInvalidParameter, "no topic can have queue "+strconv.Itoa(int(req.QueueID)), nil, nil)
-	case req.OnlyForward:
-		b.offsets.Advance([]byte(req.Group), []byte(req.Topic), req.QueueID, req.Offset)
-		b.confirm(r, nil, nil)
-	case !b.offsets.Commit([]byte(req.Group), []byte(req.Topic), req.QueueID, req.Offset):
+	case !b.storeOffset(&req):
 		r.Reply(wire.RespSuccess, "Offset has been previously reset", nil, nil)
-	case known || r.Frame().IsOneway() || b.journal != nil:
+	case known || req.OnlyForward || r.Frame().IsOneway() || b.journal != nil:
 		b.confirm(r, nil, nil)
 	default:
 		b.confirmFirstOffset(r.Replier())
+	}
+}
+
+// storeOffset returns false if it ignores the offset because of a reset.
+func (b *Broker) storeOffset(req *wire.UpdateOffsetRequest) bool {
+	group, topic := []byte(req.Group), []byte(req.Topic)
+	defer b.dropOffsetsIfDeleted(topic)
+	if req.OnlyForward {
+		b.offsets.Advance(group, topic, req.QueueID, req.Offset)
+		return true
+	}
+	return b.offsets.Commit(group, topic, req.QueueID, req.Offset)
+}
+
+// dropOffsetsIfDeleted is called after a commit, because the topic may have been deleted since it was looked up. With
+// the offset left behind, the group would skip messages of a new topic with that name.
+func (b *Broker) dropOffsetsIfDeleted(topic []byte) {
+	if b.topics.Get(topic) == nil {
+		b.offsets.RemoveTopic(string(topic))
 	}
 }
 

@@ -68,6 +68,7 @@ func (b *Broker) handlePull(r *remoting.Request) {
 		op.read(r.Conn(), false)
 		if op.req.SysFlag&wire.PullCommitOffset != 0 && !b.follows() {
 			b.offsets.Commit(op.req.Group, op.req.Topic, op.req.QueueID, op.req.CommitOffset)
+			b.dropOffsetsIfDeleted(op.req.Topic)
 		}
 		if op.code == wire.RespPullNotFound && op.req.SysFlag&wire.PullSuspend != 0 && !r.Frame().IsOneway() &&
 			op.wait(r.Replier()) {
