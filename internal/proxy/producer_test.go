@@ -118,7 +118,11 @@ func TestOnlyPublishersGetChecks(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
 		p := newPeer(t, c, proxy.Config{MayPublish: func(_, name string) bool { return allowed && name == topic.Name }})
 		p.start(&pb.Settings{PubSub: &pb.Settings_Publishing{Publishing: &pb.Publishing{Topics: []*pb.Resource{topic}}}})
-		require.Equal(t, allowed, heartbeats.Hits() > 0)
+		if allowed {
+			require.NoError(t, heartbeats.Wait(t.Context(), 1))
+		} else {
+			require.Zero(t, heartbeats.Hits())
+		}
 	}
 }
 

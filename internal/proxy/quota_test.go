@@ -135,11 +135,11 @@ func TestDecompressedBodiesAreLimited(t *testing.T) {
 }
 
 func TestOversizedBodiesGoOneAtATime(t *testing.T) {
-	c := newCluster(t)
+	c := newCluster(t, testbroker.ManualClock(time.Time{}))
 	p := newPeer(t, c, proxy.Config{})
 	p.http.Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 16 << 10}
 	p.startConsumer()
-	sender, err := producer.New(c.Client(t), producer.WithMaxBody(8<<20))
+	sender, err := producer.New(c.Client(t), producer.WithMaxBody(8<<20), producer.WithTimeout(time.Minute), producer.WithAttemptTimeout(time.Minute))
 	require.NoError(t, err)
 	body := make([]byte, 4<<20+1)
 	sendOversized := func() {
@@ -153,13 +153,22 @@ func TestOversizedBodiesGoOneAtATime(t *testing.T) {
 	p.send(message("small", nil))
 	p.ack(pb.Code_OK, p.receive("small", 1))
 
+	// A poll that does not get its turn gives the message back in time.
 	sendOversized()
-	second := make(chan []*pb.Message, 1)
-	go func() { second <- p.poll(t.Context(), time.Minute) }()
-	require.Never(t, func() bool { return len(second) > 0 }, 300*time.Millisecond, 10*time.Millisecond)
+	impatient, err := method[pb.ReceiveMessageRequest, pb.ReceiveMessageResponse](p, "ReceiveMessage").CallServerStream(t.Context(), connect.NewRequest(&pb.ReceiveMessageRequest{
+		Group: group, MessageQueue: &pb.MessageQueue{Topic: topic, Id: -1, Broker: &pb.Broker{Name: "broker-a"}},
+		BatchSize: 1, InvisibleDuration: durationpb.New(100 * time.Millisecond),
+	}))
+	require.NoError(t, err)
+	defer impatient.Close()
+	require.True(t, impatient.Receive())
+	require.Equal(t, pb.Code_MESSAGE_NOT_FOUND, impatient.Msg().GetStatus().GetCode())
+
 	require.True(t, slow.Receive())
 	require.Len(t, slow.Msg().GetMessage().Body, len(body))
-	got := <-second
+	c.Advance(5 * time.Second)
+	got := p.poll(t.Context(), time.Minute)
 	require.Len(t, got, 1)
 	require.Len(t, got[0].Body, len(body))
+	require.EqualValues(t, 1, got[0].SystemProperties.GetDeliveryAttempt())
 }

@@ -182,28 +182,26 @@ func (r *reception) deliver(ctx context.Context, m *popped) error {
 		r.discard(ctx, m, r.s.ack)
 		return nil
 	}
+	dead := wire.IsDLQTopic(r.sub.Topic)
+	if m.record.ReconsumeTimes >= maxAttempts(r.group) && !dead {
+		r.discard(ctx, m, r.s.deadLetter)
+		return nil
+	}
 	body, err := r.s.p.content(&m.record)
 	if errors.Is(err, inflate.ErrTooLarge) {
-		// Such a message takes hundreds of megabytes until it is written, so they go one at a time.
 		oversized := &r.s.p.oversized
-		select {
-		case oversized.slot <- struct{}{}:
-			defer func() { <-oversized.slot }()
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-r.s.life.Done():
-			return r.s.life.Err()
+		if err := r.awaitSlot(ctx, m); err != nil {
+			return err
 		}
+		defer func() { <-oversized.slot }()
 		body, err = oversized.inflater.Inflate(m.record.Body, m.record.SysFlag)
 	}
-	switch dead := wire.IsDLQTopic(r.sub.Topic); {
+	switch {
 	case err != nil && dead:
 		r.s.log.Error("cannot read a dead letter, skipping it", "topic", r.sub.Topic, "id", m.record.Properties.Text(wire.PropUniqKey), "err", err)
 		r.discard(ctx, m, r.s.ack)
 	case err != nil:
 		r.s.log.Error("cannot read a message, sending it to the dead-letter topic", "topic", r.sub.Topic, "id", m.record.Properties.Text(wire.PropUniqKey), "err", err)
-		r.discard(ctx, m, r.s.deadLetter)
-	case m.record.ReconsumeTimes >= maxAttempts(r.group) && !dead:
 		r.discard(ctx, m, r.s.deadLetter)
 	default:
 		msg := toMessage(&m.record, body, r.req.MessageQueue.Topic)
@@ -212,6 +210,31 @@ func (r *reception) deliver(ctx context.Context, m *popped) error {
 		return r.send(msg)
 	}
 	return nil
+}
+
+var errSlotBusy = errors.New("another client is receiving a message of more than 4 MiB; try again")
+
+// awaitSlot takes the slot for oversized messages, which need hundreds of megabytes until they are written. It waits
+// for half of the remaining invisible time. The messages can then still be given back without losing an attempt.
+func (r *reception) awaitSlot(ctx context.Context, m *popped) error {
+	slot := r.s.p.oversized.slot
+	select {
+	case slot <- struct{}{}:
+		return nil
+	default:
+	}
+	limit := time.NewTimer(time.Duration(m.receipt.expires-r.s.now()) * time.Millisecond / 2)
+	defer limit.Stop()
+	select {
+	case slot <- struct{}{}:
+		return nil
+	case <-limit.C:
+		return errSlotBusy
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-r.s.life.Done():
+		return r.s.life.Err()
+	}
 }
 
 // warnIfUnordered logs the first FIFO message of a subscription whose group does not keep the order.
