@@ -15,9 +15,10 @@ import (
 // seconds, so they may be a little further. Brokers know nothing about the progress of
 // broadcasting consumers, or of those that have never committed an offset.
 //
-// Retries count once they are due. Messages received with POP or gRPC count until they are
-// acknowledged. Apache's brokers leave those out while they are invisible, and count messages
-// that have expired.
+// Retries count once they are due, and their age starts anew. Messages received with POP or gRPC
+// count until they are acknowledged, but it takes up to a second until either step shows. Slaves and
+// Apache's brokers leave those out while they are invisible. Apache's also count messages that
+// have expired.
 type GroupLag struct {
 	Group  string
 	Rate   float64    // messages delivered per second, recently

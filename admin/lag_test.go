@@ -69,3 +69,20 @@ func TestLagCountsUnacknowledgedMessages(t *testing.T) {
 		require.Zero(t, lag.Behind())
 	})
 }
+
+func TestLagCountsNoMessageTwiceAfterReset(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		c := must(consumer.NewSimple(e.client(), "billing", consumer.FromTopic("orders", selector.All()), consumer.StartFrom(rocketmq.Earliest())))
+		e.sendEvery(0, 5)
+		for held := 0; held < 5; {
+			held += len(must(c.Receive(e.ctx, 5, time.Hour)))
+		}
+		time.Sleep(time.Minute) // until its polls have ended
+		must(e.a.ResetOffset(e.ctx, "billing", "orders", rocketmq.Earliest()))
+		lag := must(e.a.Lag(e.ctx, "billing"))
+		require.EqualValues(t, 5, lag.Total())
+		for _, q := range lag.Queues {
+			require.Zero(t, q.Offset)
+		}
+	})
+}

@@ -27,8 +27,8 @@ type User struct {
 	Super bool
 	// Disabled users keep their permissions, but all their requests are rejected.
 	Disabled bool
-	// MissingOn lists the brokers that lack the user, or have it with other settings. They were
-	// probably down during a change, or the others were. Only [Client.Users] sets it.
+	// MissingOn lists the brokers that lack the user, or have it with other settings. Either
+	// these brokers or the others have missed a change. Only [Client.Users] sets it.
 	MissingOn []string
 }
 

@@ -139,7 +139,7 @@ func TestJSONKeys(t *testing.T) {
 		"topic describe orders": "brokers[access attributes broker queues writeQueues] groups[] inPerSecond messages queues[begin broker end lastStoredAt queue] topic",
 		"group list":            "[broadcasting brokers[] enabled group maxRetries ordered system]",
 		"lag":                   "[group lag outPerSecond topics[]]",
-		"lag billing":           "behindMs group lag outPerSecond queues[behindMs broker end lag offset queue topic]",
+		"lag billing":           "behindMs group lag outPerSecond queues[behindMs broker end lag offset queue topic unacknowledged]",
 		"cluster list":          "[address broker cluster diskPercent id inPerSecond outPerSecond problem role startedAt version]",
 		"msg get " + id:         "attempt body bornAt bornHost broker id keys[] offset offsetId properties queue shardingKey storedAt systemProperties tag topic",
 		"msg history " + id:     "events[attempt by detail event group time tookMs] groups[group state] message traced",

@@ -75,10 +75,12 @@ type queueLagRow struct {
 	End    int64  `json:"end" text:"End"`
 	Lag    int64  `json:"lag" text:"Lag"`
 	Behind millis `json:"behindMs" text:"Behind"`
+
+	Unacknowledged int64 `json:"unacknowledged"`
 }
 
 func newProgress(l admin.GroupLag) progress {
 	return progress{l.Total(), millis(l.Behind()), l.Rate, rows(usedQueues(l), func(q admin.QueueLag) queueLagRow {
-		return queueLagRow{newQueueRow(q.Queue), q.Offset, q.End, q.Lag, millis(q.Behind)}
+		return queueLagRow{newQueueRow(q.Queue), q.Offset, q.End, q.Lag, millis(q.Behind), q.Unacknowledged}
 	})}
 }

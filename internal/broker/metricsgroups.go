@@ -76,14 +76,14 @@ func (s *scrape) backlogs() {
 func (s *scrape) backlogOf(q pop.Queue, online bool, popped pop.Pending) backlog {
 	st, group, topic := s.b.store, []byte(q.Group), []byte(q.Topic)
 	consumed, _ := s.b.offsets.Offset(group, topic, q.ID)
-	end := st.MaxOffset(q.Topic, q.ID)
-	consumed = min(max(consumed, st.MinOffset(q.Topic, q.ID)), end)
+	first, end := st.MinOffset(q.Topic, q.ID), st.MaxOffset(q.Topic, q.ID)
+	consumed = min(max(consumed, first), end)
 	pulled, oldest := consumed, consumed
 	if online {
 		pulled = min(max(s.b.offsets.PullOffset(group, topic, q.ID), consumed), end)
 	}
-	if popped.Count > 0 { // a POP moves the offset at once
-		oldest = min(popped.First, consumed)
+	if popped = popped.Between(first, consumed); popped.Count > 0 { // a POP moves the offset at once
+		oldest = popped.First
 	}
 	return backlog{
 		inflight: pulled - consumed + popped.Count, ready: end - pulled,

@@ -104,21 +104,22 @@ func (b *Broker) consumeStats(group string, popped map[pop.Queue]pop.Pending, na
 		}
 		out.TPS += b.consumeRate(t, group)
 		for id := range t.ReadQueues {
-			progress := b.queueProgress(group, name, id)
-			progress.Unacknowledged = popped[pop.Queue{Topic: name, Group: group, ID: id}].Count
-			out.Offsets[wire.MessageQueue{Topic: name, Broker: b.cfg.Name, QueueID: id}] = progress
+			pending := popped[pop.Queue{Topic: name, Group: group, ID: id}]
+			out.Offsets[wire.MessageQueue{Topic: name, Broker: b.cfg.Name, QueueID: id}] = b.queueProgress(group, name, id, pending)
 		}
 	}
 	return out
 }
 
-func (b *Broker) queueProgress(group, topic string, id int32) wire.OffsetWrapper {
+func (b *Broker) queueProgress(group, topic string, id int32, popped pop.Pending) wire.OffsetWrapper {
 	off, _ := b.offsets.Offset([]byte(group), []byte(topic), id)
-	off = max(off, b.store.MinOffset(topic, id))
+	first := b.store.MinOffset(topic, id)
+	off = max(off, first)
 	return wire.OffsetWrapper{
 		BrokerOffset: b.store.MaxOffset(topic, id), ConsumerOffset: off,
-		PullOffset:    max(b.offsets.PullOffset([]byte(group), []byte(topic), id), off),
-		LastTimestamp: max(b.store.StoreTimeAt(topic, id, off-1), 0),
+		PullOffset:     max(b.offsets.PullOffset([]byte(group), []byte(topic), id), off),
+		LastTimestamp:  max(b.store.StoreTimeAt(topic, id, off-1), 0),
+		Unacknowledged: popped.Between(first, off).Count,
 	}
 }
 
@@ -147,7 +148,7 @@ func (b *Broker) timeSpan(group, topic string, id int32, popped pop.Pending) wir
 		Queue: wire.MessageQueue{Topic: topic, Broker: b.cfg.Name, QueueID: id},
 		First: timeAt(first), Last: timeAt(b.store.MaxOffset(topic, id) - 1), Consumed: timeAt(max(next-1, first)),
 	}
-	if popped.Count > 0 { // a POP moves the offset at once
+	if popped = popped.Between(first, next); popped.Count > 0 { // a POP moves the offset at once
 		next = min(next, popped.First)
 	}
 	if stored := timeAt(max(next, first)); stored >= 0 {

@@ -14,8 +14,17 @@ type Pending struct {
 	First int64 // the lowest offset
 }
 
+// Between returns the part of p that can be in the offsets from first to before end. The rest has expired, or
+// belongs to a topic that was deleted, or will be delivered again because the group's offset was reset.
+func (p Pending) Between(first, end int64) Pending {
+	p.First = max(p.First, first)
+	p.Count = max(min(p.Count, end-p.First), 0)
+	return p
+}
+
 // Unacknowledged returns the pending messages of a group, or of all groups if group is empty, as of at most
 // a second ago. It leaves out those that were popped in order, because the offset of the group stays before them.
+// A service that is stopped has none.
 func (s *Service) Unacknowledged(group string) map[Queue]Pending {
 	r := s.revive
 	r.mu.Lock()

@@ -243,8 +243,11 @@ func TestServiceStartsAgain(t *testing.T) {
 		at, ok, _ := b.s.NextVisible()
 		require.True(t, ok)
 		require.Equal(t, start.Add(time.Minute).UnixMilli(), at.UnixMilli())
+		require.Equal(t, map[Queue]Pending{{"T", "G", 0}: {Count: 2}}, b.s.Unacknowledged("G"))
+		require.Empty(t, b.s.Unacknowledged("other"))
 		b.s.Stop()
 		b.s.Stop()
+		require.Empty(t, b.s.Unacknowledged(""), "a former master must not report them as lag")
 		_, _, changed := b.s.NextVisible()
 		require.Nil(t, changed)
 	}

@@ -157,6 +157,9 @@ func (s *Service) Stop() {
 	s.polls.Stop()
 	s.orders.stop()
 	s.revive.runner.Stop()
+	s.revive.mu.Lock()
+	clear(s.revive.open) // Start reads them again
+	s.revive.mu.Unlock()
 }
 
 // Arrived is called for each record of the store that can be read. It does not block.
