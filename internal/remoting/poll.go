@@ -20,6 +20,9 @@ const (
 	// number of reads that do not poll. With a peer that is always too slow, one read in 257 does.
 	freeMisses = 6
 	maxMisses  = freeMisses + 8
+	// A response that takes another pollTime after a failed poll was not just delayed by a wake-up. Other
+	// senders probably need the cores, so it counts as this many further misses.
+	lateMisses = 4
 	// yieldEvery lets other goroutines of the processor run, although this one never parks.
 	yieldEvery = 128
 	// aloneAfter is after how many reads in a row a connection counts as the only busy one of its server.
@@ -71,19 +74,29 @@ func (p *poller) Read(b []byte) (int, error) {
 	p.buf, p.n, p.took = b, 0, 0
 	_ = p.raw.Read(p.spin)
 	p.score(p.n > 0 && p.took < p.worth)
+	response := p.worth == parkCost
 	if p.buf, p.worth = nil, 0; p.err != nil { // the socket reports a reset only once
 		return 0, p.err
 	}
-	if p.n <= 0 {
-		return p.park(b) // which also finds that the connection has ended
+	if p.n > 0 {
+		return p.n, nil
 	}
-	return p.n, nil
+	parked := time.Now()
+	n, err := p.park(b) // which also finds that the connection has ended
+	if response && time.Since(parked) > pollTime {
+		p.miss(lateMisses)
+	}
+	return n, err
+}
+
+func (p *poller) miss(n int) {
+	p.misses = min(p.misses+n, maxMisses)
+	p.skips = 1 << p.misses >> freeMisses
 }
 
 func (p *poller) score(hit bool) {
 	if !hit {
-		p.misses = min(p.misses+1, maxMisses)
-		p.skips = 1 << p.misses >> freeMisses
+		p.miss(1)
 		return
 	}
 	p.misses = max(p.misses-1, 0)
