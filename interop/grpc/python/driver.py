@@ -1,5 +1,6 @@
 """Calls the official Python client as grpcdriver_test.go describes."""
 
+import asyncio
 import base64
 import io
 import json
@@ -10,6 +11,7 @@ import threading
 import traceback
 
 import rocketmq
+from rocketmq.v5.client.connection import RpcClient
 
 clients = {}
 received = {}  # by client and message ID
@@ -94,6 +96,8 @@ def handle(r):
     match r["op"]:
         case "producer" | "push" | "simple":
             clients[number] = new_client(r)
+            # If a route arrives quickly, the client handles it on this thread, and fails without an event loop.
+            asyncio.set_event_loop(RpcClient.get_channel_io_loop())
             clients[number].startup()
         case "send":
             return send(clients[number], from_json(r["message"]), r.get("transaction"))
