@@ -39,6 +39,9 @@
 // owner has committed: usually 100 ms, and up to 1 s while the offset still moves.
 // [Ordered] consumers pass on the lock of the queue instead.
 //
+// Pulls carry offsets, too, as in Apache's client. A busy Apache broker can handle the last
+// pull after the last commit, so a few messages may be repeated even after a clean stop.
+//
 // # Master down
 //
 // While the master of a broker does not answer, consumers read from its replicas and commit

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -39,6 +40,28 @@ func TestPullRequestEqualsJava(t *testing.T) {
 		}
 		require.Equal(t, want, b.pulls[0])
 		require.NoError(t, c.stop())
+	})
+}
+
+// Apache's brokers could store such an offset after the consumer's last commit.
+func TestPullDoesNotRepeatAnOffsetThatIsAboutToMove(t *testing.T) {
+	bubble(t, func(t *testing.T, b *fake) {
+		b.topic("T", 1)
+		b.setOffset(0, 1)
+		for i := range 3 {
+			b.put("T", 0, fmt.Sprint(i))
+		}
+		gate := make(chan struct{})
+		c := start(t, newPush(t, b.client(), subscribeT(func(context.Context, *rocketmq.MessageView) error { <-gate; return nil })))
+		synctest.Wait()
+		pulls := slices.Clone(b.pulls)
+		close(gate)
+		synctest.Wait()
+		require.NoError(t, c.stop())
+		require.Len(t, pulls, 2)
+		require.EqualValues(t, 3, pulls[1].Offset)
+		require.Zero(t, pulls[1].SysFlag&wire.PullCommitOffset)
+		require.EqualValues(t, 3, b.stored("T", 0))
 	})
 }
 

@@ -178,7 +178,9 @@ func (q *queue) preparePullLocked() {
 	if q.deleted {
 		return // see brokerOffsets.uncommitted
 	}
-	if offset := q.c.offsets.withPullLocked(q); offset > 0 {
+	// Apache's brokers may handle this pull after a later commit, and then go back to its offset. So while
+	// messages are in progress, do not repeat an offset that the broker has confirmed.
+	if offset := q.c.offsets.withPullLocked(q); offset > 0 && (offset != q.confirmed || offset == q.next) {
 		h.CommitOffset = offset
 		h.SysFlag |= wire.PullCommitOffset
 	}
