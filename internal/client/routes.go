@@ -183,7 +183,9 @@ func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) 
 	if f == nil {
 		return nil, r.cfg.RouteError(r.Unwrap(topic), asked)
 	}
-	return makeRoute(topic, &data), nil
+	rt := makeRoute(topic, &data)
+	rt.Proxied = wire.FromProxy(f)
+	return rt, nil
 }
 
 // WhyNotFound checks an [ErrTopicNotFound]: if no broker at all is registered with the name

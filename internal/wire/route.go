@@ -226,3 +226,7 @@ func (d *MemberGroup) AppendJSON(dst []byte) []byte {
 	w.close('}')
 	return w.b
 }
+
+// FromProxy reports whether the answer to a request for a route came from Apache's proxy. It adds
+// the fields of a send's answer to all its responses; name servers add none.
+func FromProxy(f *Frame) bool { return f.Text(PropTraceOn) != "" }
