@@ -81,6 +81,7 @@ func (c *config) runtime() client.Config {
 		InstanceName:   c.instance,
 		Encoding:       c.encoding(),
 		Namespace:      c.namespace,
+		NamespaceV2:    c.namespaceV2,
 		HeartbeatEvery: c.heartbeat,
 		RouteRefresh:   c.refresh,
 		RequestTimeout: c.timeout,

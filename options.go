@@ -30,6 +30,7 @@ type config struct {
 	tls         *tls.Config
 	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	namespace   string
+	namespaceV2 string
 	instance    string
 	jsonHeaders bool
 	logger      *slog.Logger
@@ -94,6 +95,11 @@ func WithDialer(f func(ctx context.Context, network, addr string) (net.Conn, err
 // WithNamespace separates topics and groups from those of other namespaces in the same
 // cluster. Their names have the prefix "ns%" at the brokers, but not in this library.
 func WithNamespace(ns string) Option { return func(c *config) { c.namespace = ns } }
+
+// WithNamespaceV2 names a namespace in every request and leaves the names of topics and groups
+// as they are, like setNamespaceV2 of Apache's Java client. Some cloud services find the instance
+// by it. Apache's own servers ignore it, so it separates nothing there: use [WithNamespace].
+func WithNamespaceV2(ns string) Option { return func(c *config) { c.namespaceV2 = ns } }
 
 // WithInstanceName sets the second part of the client id, which is random by default.
 // Two clients on the same host must not use the same name: consumers would receive each
@@ -176,6 +182,9 @@ func (c *config) validate() error {
 	c.servers = servers
 	if strings.ContainsAny(c.namespace, "% ;\x01\x02") {
 		bad("WithNamespace", "%q must not contain %%, blanks, semicolons or control bytes", c.namespace)
+	}
+	if strings.ContainsFunc(c.namespaceV2, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }) {
+		bad("WithNamespaceV2", "%q must not contain white space or control characters", c.namespaceV2)
 	}
 	if strings.ContainsAny(c.instance, "@ ;\x01\x02") {
 		bad("WithInstanceName", "%q must not contain @, blanks, semicolons or control bytes", c.instance)

@@ -35,7 +35,8 @@ type Config struct {
 	BeforeRequest func(ctx context.Context) error
 
 	InstanceName string // "": a random one
-	Namespace    string // "": none
+	Namespace    string // the prefix of topics and groups; "": none
+	NamespaceV2  string // sent with each request; "": none
 
 	HeartbeatEvery, RouteRefresh, RequestTimeout, AttemptTimeout time.Duration // zero: the defaults above
 

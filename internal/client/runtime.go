@@ -80,6 +80,7 @@ func (r *Runtime) poolConfig() remoting.PoolConfig {
 			CallTimeout: r.cfg.RequestTimeout,
 			Encoding:    r.cfg.CallEncoding,
 			Signer:      r.cfg.Signer,
+			Namespace:   r.cfg.NamespaceV2,
 			Handler:     r.serve,
 			// A broker forgets a client when its connection ends, so a new one needs a
 			// heartbeat.
@@ -174,9 +175,10 @@ func (r *Runtime) RequestTimeout() time.Duration { return r.cfg.RequestTimeout }
 // Encoding returns the encoding of the headers of sends and pulls.
 func (r *Runtime) Encoding() wire.Encoding { return r.cfg.Encoding }
 
-// Signer returns the signer of requests, nil without credentials. Requests that encode
-// themselves pass it on in their wire.Head.
-func (r *Runtime) Signer() wire.Signer { return r.cfg.Signer }
+// Head returns what all requests have in common, for those that encode themselves.
+func (r *Runtime) Head() wire.Head {
+	return wire.Head{Signer: r.cfg.Signer, Namespace: r.cfg.NamespaceV2}
+}
 
 // Conn returns the connection to addr, or dials it. If it is connected, Conn neither
 // locks nor allocates.

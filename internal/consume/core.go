@@ -90,7 +90,7 @@ func newCore(cfg Config, r role) *core {
 	c := &core{
 		cfg: cfg, log: cfg.Logger.With("group", cfg.Group),
 		groupWire: []byte(rt.Wrap(cfg.Group)),
-		head:      wire.Head{Signer: rt.Signer()},
+		head:      rt.Head(),
 		role:      r, newState: func(int64) modeState { return doneState{} },
 		membership: nonMember{}, timers: newTimers(), epoch: time.Now(),
 		rebalanceKick: make(chan struct{}, 1), commitKick: make(chan struct{}, 1), heartbeatKick: make(chan struct{}, 1),

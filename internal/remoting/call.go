@@ -59,7 +59,7 @@ type command struct {
 
 // AppendFrame implements Appender.
 func (c command) AppendFrame(dst []byte, opaque int32) []byte {
-	h := wire.Head{Flag: c.flag, Opaque: opaque, Encoding: c.cfg.Encoding, Signer: c.cfg.Signer}
+	h := wire.Head{Flag: c.flag, Opaque: opaque, Encoding: c.cfg.Encoding, Signer: c.cfg.Signer, Namespace: c.cfg.Namespace}
 	if c.req.Code > math.MaxInt16 {
 		h.Encoding = wire.JSON // the binary form has 16 bits for the code
 	}

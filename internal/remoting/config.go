@@ -73,6 +73,9 @@ type Config struct {
 	// Signer signs the requests of Call and CallOneway. Nil means that they are not signed.
 	Signer wire.Signer
 
+	// Namespace is sent with the same requests, see [wire.Head].
+	Namespace string
+
 	// Handler serves the peer's requests; usually [Mux.Serve]. If it is nil, the response to
 	// every request is code 3.
 	Handler Handler

@@ -159,7 +159,9 @@ func (a *attempt) opName() string { return wire.RequestName(a.op) }
 
 // AppendFrame implements [remoting.Appender].
 func (a *attempt) AppendFrame(dst []byte, opaque int32) []byte {
-	e := wire.Begin(dst, wire.Head{Code: a.op, Flag: a.flag, Opaque: opaque, Encoding: a.p.encoding, Signer: a.p.signer})
+	h := a.p.head
+	h.Code, h.Flag, h.Opaque = a.op, a.flag, opaque
+	e := wire.Begin(dst, h)
 	a.head.EncodeExt(&e)
 	return e.Finish(a.body)
 }

@@ -105,8 +105,7 @@ type Pipeline struct {
 	gate   *run.Gate // sends in progress
 
 	group      []byte
-	signer     wire.Signer
-	encoding   wire.Encoding
+	head       wire.Head
 	autoQueues int32
 
 	transactions atomic.Pointer[Transactions] // nil if there are none
@@ -147,11 +146,11 @@ func New(cfg Config) *Pipeline {
 		rt:         rt,
 		log:        cfg.Handle.Logger,
 		group:      []byte(rt.Wrap(cfg.Group)),
-		signer:     rt.Signer(),
-		encoding:   rt.Encoding(),
+		head:       rt.Head(),
 		autoQueues: defaultTopicQueues,
 		hooks:      bridge.HooksOf[rocketmq.HookSend](cfg.Handle.Hooks),
 	}
+	p.head.Encoding = rt.Encoding()
 	if cfg.AutoCreate > 0 {
 		p.autoQueues = int32(cfg.AutoCreate)
 	}

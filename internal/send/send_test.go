@@ -196,7 +196,7 @@ func TestAttemptReadsAnswers(t *testing.T) {
 func TestAttemptWritesRequest(t *testing.T) {
 	for _, enc := range []wire.Encoding{wire.JSON, wire.Binary} {
 		a := newAttemptFor(t)
-		a.p.encoding = enc
+		a.p.head.Encoding = enc
 		a.head.QueueID, a.head.BrokerName = 5, []byte("b1")
 		var f wire.Frame
 		require.NoError(t, f.Decode(a.AppendFrame([]byte(nil), 77)))

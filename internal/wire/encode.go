@@ -21,6 +21,7 @@ type Head struct {
 	Encoding           Encoding
 	Remark             string
 	Signer             Signer // nil: not signed
+	Namespace          string // for the fields ns and nsd; "": none
 }
 
 // ExtEncoder encodes a header as extension fields.
@@ -165,6 +166,11 @@ func (e *Encoder) Finish(body []byte) []byte {
 
 // FinishFunc is like [Encoder.Finish], but f appends the body. size is only a hint.
 func (e *Encoder) FinishFunc(size int, f func(b []byte) []byte) []byte {
+	if e.h.Namespace != "" {
+		e.Text("ns", e.h.Namespace)
+		e.Bool("nsd", true)
+		e.h.Namespace = "" // finishSigned comes here again
+	}
 	if e.h.Signer != nil {
 		return e.finishSigned(f(nil))
 	}
