@@ -111,9 +111,11 @@ func (p *Pool) hintAtEnd(e *entry, c *Conn, op string, err error) string {
 // atHTTP2 is like atHandshake for the preface of HTTP/2.
 func (in *input) atHTTP2() bool { return bytes.HasPrefix(in.buf[in.r:in.w], []byte("PRI ")) }
 
-// atGoAway is like atHandshake for the frame with which an HTTP/2 server refuses a client. As one of
-// our frames, it would have no header.
-func (in *input) atGoAway() bool {
-	const lengthSize, goAway = 3, 7
-	return in.w-in.r > lengthSize && bytes.HasPrefix(in.buf[in.r+lengthSize:in.w], []byte{goAway, 0, 0, 0, 0, 0})
+// atHTTP2Server is like atHandshake for the first frame of an HTTP/2 server: its settings, or its
+// refusal of the client. As one of our frames, it would have no header.
+func (in *input) atHTTP2Server() bool {
+	const lengthSize, settings, goAway = 3, 4, 7
+	head := in.buf[in.r:in.w]
+	return len(head) > lengthSize && (head[lengthSize] == settings || head[lengthSize] == goAway) &&
+		bytes.HasPrefix(head[lengthSize+1:], []byte{0, 0, 0, 0, 0})
 }
