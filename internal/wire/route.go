@@ -1,6 +1,9 @@
 package wire
 
-import ()
+import (
+	"strconv"
+	"strings"
+)
 
 // QueueData contains the number of queues that a broker has of a topic.
 type QueueData struct {
@@ -25,6 +28,24 @@ type RouteData struct {
 	OrderTopicConf string // broker:queues;... of an order topic, usually empty
 	Queues         []QueueData
 	Brokers        []BrokerData
+	Static         []QueueMapping // one for each broker of a static topic; 5.x
+}
+
+// QueueMapping says which queues of a static topic a broker has (TopicQueueMappingInfo).
+type QueueMapping struct {
+	BrokerName string
+	Scope      string
+	Total      int32 // queues of the topic at all brokers
+	Epoch      int64
+	QueueIDs   []int32 // numbered across all brokers
+}
+
+// StaticBrokerName returns the broker name that Apache's client gives to the queues of static topics.
+func StaticBrokerName(scope string) string {
+	if scope == "__global__" {
+		scope = strings.TrimPrefix(scope, "__")
+	}
+	return "__syslo__" + scope
 }
 
 // AppendJSON appends the native form, with bare numbers as keys.
@@ -66,6 +87,31 @@ func (w *jsonWriter) route(d *RouteData) {
 		w.close('}')
 	}
 	w.close(']')
+	if len(d.Static) > 0 {
+		w.mappings(d.Static)
+	}
+	w.close('}')
+}
+
+func (w *jsonWriter) mappings(all []QueueMapping) {
+	w.key("topicQueueMappingByBroker")
+	w.open('{')
+	for _, m := range all {
+		w.textKey(m.BrokerName)
+		w.open('{')
+		w.text("bname", m.BrokerName)
+		w.key("currIdMap")
+		w.open('{')
+		for local, id := range m.QueueIDs {
+			w.intKey(int64(id))
+			w.b = strconv.AppendInt(w.b, int64(local), 10)
+		}
+		w.close('}')
+		w.int("epoch", m.Epoch)
+		w.text("scope", m.Scope)
+		w.int("totalQueues", int64(m.Total))
+		w.close('}')
+	}
 	w.close('}')
 }
 
@@ -101,9 +147,29 @@ func DecodeRouteData(b []byte) (RouteData, error) {
 			r.array(func() { d.Queues = append(d.Queues, r.queueData()) })
 		case "brokerDatas":
 			r.array(func() { d.Brokers = append(d.Brokers, r.broker()) })
+		case "topicQueueMappingByBroker":
+			r.object(func(jsonKey) { d.Static = append(d.Static, r.mapping()) })
 		}
 	})
 	return d, r.finish("route")
+}
+
+func (r *jsonReader) mapping() (m QueueMapping) {
+	r.object(func(k jsonKey) {
+		switch string(k.text) {
+		case "bname":
+			m.BrokerName = r.text()
+		case "scope":
+			m.Scope = r.text()
+		case "totalQueues":
+			m.Total = r.int32()
+		case "epoch":
+			m.Epoch = r.int64()
+		case "currIdMap":
+			r.object(func(id jsonKey) { m.QueueIDs = append(m.QueueIDs, int32(id.int64(r))) })
+		}
+	})
+	return m
 }
 
 func (r *jsonReader) queueData() (d QueueData) {
