@@ -55,12 +55,20 @@ func (b *core) compile(expr, exprType []byte) (e *sql92.Expr, remark string) {
 // subscription sets the filter from the request.
 func (op *pullOp) subscription() bool {
 	req := &op.req
+	s, broadcasting, _ := op.b.clients.Find(req.Group, req.Topic)
+	if broadcasting && !op.group.ConsumeBroadcastEnable {
+		return op.forbid(4, "group "+op.group.Name+" is not allowed to consume by broadcasting")
+	}
 	if t := req.ExpressionType; len(t) > 0 && string(t) != filter.TypeTag {
 		e, remark := op.b.compile(req.Subscription, t)
 		if e == nil {
 			return op.fail(wire.RespSubscriptionParseFailed, remark)
 		}
 		return op.filterBySQL(e)
+	}
+	if s != nil && isTag(s.ExprType) && s.Expr == string(req.Subscription) && len(s.Filter.Codes()) > 0 { // the usual case needs no parsing
+		op.want.tags = s.Filter
+		return true
 	}
 	tags, err := filter.Parse(string(req.Subscription))
 	if err != nil {
