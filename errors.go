@@ -39,9 +39,9 @@ var (
 	// ErrBusy means that the broker is overloaded. Retry later and more slowly.
 	ErrBusy = errors.New("rocketmq: broker busy")
 	// ErrUnavailable means that the broker is running but cannot serve the request, for
-	// example because it is a replica, its disk is full, or it is shutting down. It is
-	// also returned while no broker has registered with the name servers, and if a broker
-	// got no master before the deadline.
+	// example because it is a replica, its disk is full, it is shutting down, or it no longer
+	// has the queue. It is also returned while no broker has registered with the name servers,
+	// and if a broker got no master before the deadline.
 	ErrUnavailable = client.ErrUnavailable
 	// ErrConnection means that a server could not be reached, or that the connection
 	// was lost before it answered. The server may have carried out the request.
@@ -68,8 +68,8 @@ var (
 	// [HandleError].
 	ErrHandle = errors.New("rocketmq: the handle of the message has expired")
 	// ErrUnsupported means that the server does not support the request. It may be too
-	// old.
-	ErrUnsupported = errors.New("rocketmq: not supported by the server")
+	// old, or be Apache's proxy, which forwards only some requests.
+	ErrUnsupported = client.ErrUnsupported
 )
 
 // BrokerError is returned when a broker rejects a request. Name servers return it as
@@ -137,7 +137,18 @@ func (e *BrokerError) Is(target error) bool {
 		return e.Unwrap() != nil
 	}
 	s, ok := sentinels[e.Code]
-	return ok && s == target
+	return ok && s == target || target != nil && target == e.byRemark()
+}
+
+// byRemark returns the error of this package for an answer whose code does not tell, or nil.
+func (e *BrokerError) byRemark() error {
+	switch client.RefusalOf(int32(e.Code), e.Remark) {
+	case client.BusyOrReplica, client.QueueGone:
+		return ErrUnavailable
+	case client.Unreachable:
+		return ErrConnection
+	}
+	return nil
 }
 
 // Unwrap returns an [AccessError] if access control has rejected the request.
@@ -184,11 +195,16 @@ func (e *RouteError) Error() string {
 		b.WriteString(a.String())
 		missing = missing || a.Err == nil && a.Code == CodeTopicNotExist
 	}
-	if missing {
+	if missing && e.lightQueue() {
+		b.WriteString(" (light queues have no route and are not supported; subscribe to their parent topic)")
+	} else if missing {
 		b.WriteString(" (create the topic with admin.Client.CreateTopic, producer.WithAutoCreate or mqadmin updateTopic)")
 	}
 	return b.String()
 }
+
+// lightQueue reports whether the topic is a light queue (enableLmq).
+func (e *RouteError) lightQueue() bool { return strings.HasPrefix(e.Topic, "%LMQ%") }
 
 // String describes the answer.
 func (a NameServerAnswer) String() string {
@@ -203,8 +219,12 @@ func (a NameServerAnswer) String() string {
 }
 
 // Is matches [ErrTopicNotFound] if a name server does not know the topic, and
-// [ErrNameServer] if none has answered.
+// [ErrNameServer] if none has answered. If the unknown topic is a light queue (%LMQ%), it
+// also matches [ErrUnsupported].
 func (e *RouteError) Is(target error) bool {
+	if target == ErrUnsupported && e.lightQueue() && e.Is(ErrTopicNotFound) {
+		return true
+	}
 	answered := false
 	for _, a := range e.Asked {
 		answered = answered || a.Err == nil
@@ -372,7 +392,7 @@ func IsRetryable(err error) bool {
 	}
 	var be *BrokerError
 	if errors.As(err, &be) {
-		return retryableCode(be.Code) && !be.Is(ErrUnauthorized)
+		return (retryableCode(be.Code) || be.byRemark() != nil) && !be.Is(ErrUnauthorized)
 	}
 	for _, no := range [...]error{ErrInvalidMessage, ErrInvalidOption, ErrClosed, ErrTopicNotFound, ErrNotRecallable, ErrHandle} {
 		if errors.Is(err, no) {

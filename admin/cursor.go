@@ -19,6 +19,7 @@ const pullBatch = 32
 type cursor struct {
 	rt        *client.Runtime
 	addr      string
+	host      string // the name of the broker at addr
 	queue     wire.MessageQueue
 	next, end int64     // the offsets that remain to be pulled
 	page      []*record // pulled, but not yet taken
@@ -26,12 +27,14 @@ type cursor struct {
 
 // openCursors returns cursors for all messages in the readable queues of one broker.
 func openCursors(ctx context.Context, rt *client.Runtime, r *client.Route, broker, addr string) ([]*cursor, error) {
-	queues := slices.DeleteFunc(slices.Clone(r.Readable), func(q client.Queue) bool { return q.Broker != broker })
-	return collect(ctx, queues, func(ctx context.Context, q client.Queue) (_ []*cursor, err error) {
-		c := &cursor{rt: rt, addr: addr, queue: wire.MessageQueue{Topic: r.Topic, Broker: broker, QueueID: q.ID}}
-		if c.end, err = queueEnd(ctx, rt, addr, r.Topic, q.ID, wire.ReqGetMaxOffset); err != nil {
+	queues := slices.DeleteFunc(slices.Clone(r.Readable), func(q client.Queue) bool { return r.Host(q.Broker, q.ID) != broker })
+	return collect(ctx, queues, func(ctx context.Context, q client.Queue) ([]*cursor, error) {
+		c := &cursor{rt: rt, addr: addr, host: broker, queue: wire.MessageQueue{Topic: r.Topic, Broker: q.Broker, QueueID: q.ID}}
+		var h wire.OffsetResponse
+		if err := call(ctx, rt, addr, wire.ReqGetMaxOffset, &wire.QueueRequest{Topic: r.Topic, QueueID: q.ID, BrokerName: broker}, &h); err != nil {
 			return nil, err
 		}
+		c.end = h.Offset
 		return []*cursor{c}, nil // the first pull skips what has expired
 	})
 }
@@ -46,7 +49,7 @@ func (c *cursor) seek(ctx context.Context, to rocketmq.Position) (err error) {
 		// Brokers of 4.x return any of the messages that are nearest to the time.
 		var h wire.OffsetResponse
 		err = call(ctx, c.rt, c.addr, wire.ReqSearchOffsetByTimestamp,
-			&wire.SearchOffsetRequest{Topic: c.queue.Topic, QueueID: c.queue.QueueID, Timestamp: max(to.Time().UnixMilli()-1, 0)}, &h)
+			&wire.SearchOffsetRequest{Topic: c.queue.Topic, QueueID: c.queue.QueueID, BrokerName: c.host, Timestamp: max(to.Time().UnixMilli()-1, 0)}, &h)
 		c.next = max(h.Offset, 0)
 	default:
 		c.next = c.end
@@ -75,7 +78,7 @@ func (c *cursor) fill(ctx context.Context) error {
 func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error) {
 	req := wire.PullRequest{
 		Group: []byte(wire.GroupTools), Topic: []byte(c.queue.Topic), QueueID: c.queue.QueueID, Offset: c.next, MaxMsgs: pullBatch,
-		SysFlag: wire.PullSubscription, Subscription: []byte("*"), SuspendMillis: wait.Milliseconds(),
+		SysFlag: wire.PullSubscription, Subscription: []byte("*"), BrokerName: []byte(c.host), SuspendMillis: wait.Milliseconds(),
 	}
 	if wait > 0 {
 		req.SysFlag |= wire.PullSuspend
@@ -89,7 +92,7 @@ func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error
 	switch f.Code {
 	case wire.RespSuccess, wire.RespPullNotFound, wire.RespPullRetryImmediately, wire.RespPullOffsetMoved:
 	default:
-		return nil, c.rt.Refused(wire.ReqPullMessage, c.addr, f)
+		return nil, c.rt.RefusedAbout(c.queue.Topic, wire.ReqPullMessage, c.addr, f)
 	}
 	var h wire.PullResponse
 	if err := h.DecodeExt(f); err != nil {
@@ -108,7 +111,7 @@ func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error
 
 func (c *cursor) atMaster(ctx context.Context) bool {
 	r, err := c.rt.Route(ctx, c.queue.Topic)
-	return err == nil && brokersOf(r)[c.queue.Broker][client.MasterID] == c.addr
+	return err == nil && brokersOf(r)[c.host][client.MasterID] == c.addr
 }
 
 // removed reports whether the queue's broker has the topic, but no longer the queue.

@@ -63,7 +63,7 @@ func (a *Client) open(ctx context.Context, topic string, s Range) ([]*cursor, er
 		if err != nil {
 			return nil, err
 		}
-		all = slices.DeleteFunc(all, func(c *cursor) bool { return !s.has(broker, c.queue.QueueID) })
+		all = slices.DeleteFunc(all, func(c *cursor) bool { return !s.has(c.queue.Broker, c.queue.QueueID) })
 		return collect(ctx, all, func(ctx context.Context, c *cursor) ([]*cursor, error) {
 			from := s.From
 			if s.Last > 0 {

@@ -54,6 +54,9 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 	if err != nil {
 		return nil, err
 	}
+	if r.Static() {
+		return nil, fmt.Errorf("%w: topic %s is static, and brokers reset such topics to wrong offsets; use Commit of consumer.Pull", rocketmq.ErrUnsupported, topic)
+	}
 	ids, brokers := map[string][]int32{}, brokerSet{}
 	for _, q := range r.Readable {
 		if (Range{Queues: chosen}).has(q.Broker, q.ID) {
@@ -164,7 +167,7 @@ func (s *resetting) offline(ctx context.Context, addr string, err error) bool {
 func (s *resetting) request(ctx context.Context, addr string, req *wire.Command) (*wire.Frame, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
 	defer cancel()
-	return s.rt.CallForGroup(ctx, addr, s.group, s.topic, req)
+	return s.rt.CallForGroup(ctx, client.Place{Addr: addr, Group: s.group, Topic: s.topic}, req)
 }
 
 // ask sends INVOKE_BROKER_TO_RESET_OFFSET.

@@ -168,7 +168,8 @@ func (t *tail) follow(ctx context.Context, c *cursor) {
 			}
 			clock.Sleep(ctx, clock.Real(), time.Second/2-time.Since(asked))
 			if r, err := c.rt.Route(ctx, c.queue.Topic); err == nil {
-				c.addr = cmp.Or(c.rt.Reader(r.Brokers[c.queue.Broker]), c.addr)
+				c.host = r.Host(c.queue.Broker, c.queue.QueueID)
+				c.addr = cmp.Or(c.rt.Reader(r.Brokers[c.host]), c.addr)
 			}
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
+// Java sends the same with postSubscriptionWhenPull.
 func TestPullRequestEqualsJava(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
 		b.topic("T", 1)
@@ -35,8 +36,8 @@ func TestPullRequestEqualsJava(t *testing.T) {
 		synctest.Wait()
 		version := b.beats[0].Consumers[0].Subscriptions[0].Version
 		want := wire.PullRequest{
-			Group: []byte("G"), Topic: []byte("T"), Offset: 5, MaxMsgs: 32, SysFlag: wire.PullSuspend | wire.PullCommitOffset, CommitOffset: 5,
-			SuspendMillis: 15000, SubVersion: version,
+			Group: []byte("G"), Topic: []byte("T"), Offset: 5, MaxMsgs: 32, CommitOffset: 5,
+			SysFlag: wire.PullSuspend | wire.PullCommitOffset | wire.PullSubscription, SuspendMillis: 15000, SubVersion: version,
 		}
 		require.Equal(t, want, b.pulls[0])
 		require.NoError(t, c.stop())

@@ -62,7 +62,7 @@ func TestFailedMessageIsResent(t *testing.T) {
 				s := b.sends[0]
 				require.Equal(t, "%RETRY%G", s.topic)
 				require.Equal(t, "m", s.body)
-				require.Equal(t, "CLIENT_INNER_PRODUCER", s.group)
+				require.Equal(t, "G", s.group, "Apache checks the right to consume as this group")
 				require.Equal(t, tc.count, s.h.ReconsumeTimes)
 				require.Equal(t, tc.limit, s.h.MaxReconsumeTimes)
 				require.EqualValues(t, 77, s.h.Flag)

@@ -46,4 +46,11 @@
 // was rolled back. If transactions may take longer than 6 s, set [WithImmunity].
 //
 // As with every send, a message may be delivered more than once.
+//
+// # Behind Apache's proxy
+//
+// The remoting port of Apache's proxy drops the outcome that Send reports, and only forwards
+// answers to checks. So every transaction is decided by the Checker, and its message arrives
+// after the next check. Result.Unconfirmed then matches [rocketmq.ErrUnsupported]. Keep a
+// producer of the group running, and lower the broker's transactionCheckInterval.
 package txn

@@ -29,6 +29,7 @@ type Producer struct {
 	checks  *checks
 	running running
 	tasks   *run.Group
+	proxied sync.Once // of the warning about the proxy
 }
 
 // NewProducer returns a producer of the given group. All producers of a group must be
@@ -210,6 +211,11 @@ func (p *Producer) sendOutcome(ctx context.Context, half *send.Half, s State) (u
 	}
 	rejected = rejection(s, err)
 	switch {
+	case errors.Is(err, send.ErrProxied):
+		p.proxied.Do(func() {
+			p.log.Warn("behind Apache's proxy, the outcome of a transaction only takes effect when the broker checks it; keep a producer of the group running until then", "topic", topic)
+		})
+		return err, nil
 	case rejected == nil:
 		p.log.Warn("the broker has not confirmed the outcome of a transaction and will send a check", "id", id, "topic", topic, "state", s, "err", err)
 		return err, nil

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/run"
@@ -14,6 +16,7 @@ const announceWait = 300 * time.Millisecond
 // It only waits for a short time: a broker that does not respond must not delay the
 // others. The heartbeats run in g.
 func (r *Runtime) Announce(ctx context.Context, g *run.Group) {
+	r.compareSoon(slices.Collect(maps.Keys(r.subscribed()))...)
 	sent := make(chan struct{})
 	g.Go(func(ctx context.Context) {
 		defer close(sent)

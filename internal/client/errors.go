@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // The root package exports these values as its own.
@@ -13,6 +12,7 @@ var (
 	ErrClosed        = errors.New("rocketmq: closed")
 	ErrNameServer    = errors.New("rocketmq: no name server answered")
 	ErrTopicNotFound = errors.New("rocketmq: topic not found")
+	ErrUnsupported   = errors.New("rocketmq: not supported by the server")
 	ErrUnavailable   = remoting.ErrUnavailable
 	ErrConnection    = remoting.ErrConnection
 	ErrTimeout       = remoting.ErrTimeout
@@ -32,15 +32,4 @@ type Answer struct {
 	Remark string
 	Took   time.Duration
 	Err    error // no response
-}
-
-// Refused returns the error for a response with a code other than success.
-func (r *Runtime) Refused(request int32, addr string, f *wire.Frame) error {
-	if f.Code == wire.RespServiceNotAvailable { // another broker may be the master now
-		r.NotServing(addr)
-		if topic := r.topicAt(addr); topic != "" {
-			r.RefreshRoute(topic)
-		}
-	}
-	return r.cfg.BrokerError(opName(request), addr, f.Code, string(f.Remark))
 }

@@ -13,8 +13,7 @@ type Consumer interface {
 	// HeartbeatData returns the data for the next heartbeat. It must list all
 	// subscriptions: brokers remove those that are missing.
 	HeartbeatData() wire.ConsumerData
-	// Topics returns topics whose brokers need heartbeats, in addition to all topics with a
-	// known route. It must not block.
+	// Topics returns the subscribed topics. It must not block.
 	Topics() []string
 	// IDsChanged is called when members have joined or left (code 40). It runs on a
 	// connection's reader and must not block.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +24,11 @@ func makeRoute(topic string, d *wire.RouteData) *Route {
 			rt.Brokers[b.BrokerName] = Broker{Name: b.BrokerName, Cluster: b.Cluster, Addrs: addrs}
 		}
 	}
+	if len(d.Static) > 0 {
+		rt.addStaticQueues(d.Static)
+		return rt
+	}
+	acting := actingMasters(d)
 	for _, q := range d.Queues {
 		b, ok := rt.Brokers[q.BrokerName]
 		if !ok {
@@ -32,6 +38,8 @@ func makeRoute(topic string, d *wire.RouteData) *Route {
 			rt.Readable = appendQueues(rt.Readable, topic, q.BrokerName, int(q.ReadQueues))
 		}
 		switch {
+		case q.Perm&wire.PermWrite == 0 && acting[q.BrokerName] && q.WriteQueues > 0:
+			rt.Masterless = append(rt.Masterless, q.BrokerName)
 		case q.Perm&wire.PermWrite == 0 || d.OrderTopicConf != "":
 		case b.Master() != "":
 			rt.Publish = appendQueues(rt.Publish, topic, q.BrokerName, int(q.WriteQueues))
@@ -47,6 +55,40 @@ func makeRoute(topic string, d *wire.RouteData) *Route {
 	slices.SortFunc(rt.Readable, compareQueues)
 	slices.Sort(rt.Masterless)
 	return rt
+}
+
+// actingMasters returns the brokers whose listed master may be a replica that acts for it
+// (enableSlaveActingMaster). Name servers then move the first replica to id 0, and make its queues
+// read-only.
+func actingMasters(d *wire.RouteData) map[string]bool {
+	acting := make(map[string]bool)
+	for _, b := range d.Brokers {
+		if b.EnableActingMaster && b.Addrs[MasterID+1] == "" {
+			acting[b.BrokerName] = true
+		}
+	}
+	return acting
+}
+
+// addStaticQueues adds the queues of a static topic, named and ordered as in Java's client. If two
+// brokers claim a queue, the later epoch counts. A queue stays in Publish while it has no master,
+// because the purpose of a static topic is that keys never change their queue.
+func (r *Route) addStaticQueues(mappings []wire.QueueMapping) {
+	slices.SortStableFunc(mappings, func(a, b wire.QueueMapping) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	r.hosts = make(map[Queue]string)
+	totals := make(map[string]int32)
+	for _, m := range mappings {
+		name := wire.StaticBrokerName(m.Scope)
+		totals[name] = max(totals[name], m.Total)
+		for _, id := range m.QueueIDs {
+			r.hosts[Queue{r.Topic, name, id}] = m.BrokerName
+		}
+	}
+	for name, total := range totals {
+		r.Readable = appendQueues(r.Readable, r.Topic, name, int(total))
+	}
+	slices.SortFunc(r.Readable, compareQueues)
+	r.Publish = r.Readable
 }
 
 func appendQueues(dst []Queue, topic, broker string, n int) []Queue {

@@ -192,7 +192,11 @@ func (r *Runtime) askNameServer(ctx context.Context, addr string, req *wire.Comm
 	}
 	ctx, cancel := context.WithDeadline(ctx, by.Add(r.cfg.AttemptTimeout))
 	defer cancel()
-	return r.Exchange(ctx, addr, req)
+	f, err := r.Exchange(ctx, addr, req)
+	if err == nil && wire.FromProxy(f) {
+		r.proxies.Store(addr, nil)
+	}
+	return f, err
 }
 
 // AskAllNameServers sends one request to all name servers at the same time and

@@ -138,12 +138,8 @@ func (r *Runtime) Suspect(addr string) {
 // topicAt returns a topic that has a broker at addr, "" if there is none.
 func (r *Runtime) topicAt(addr string) string {
 	for topic, rt := range *r.routes.known.Load() {
-		for _, b := range rt.Brokers {
-			for _, a := range b.Addrs {
-				if a == addr {
-					return topic
-				}
-			}
+		if rt.brokerAt(addr, func(string) bool { return true }) != "" {
+			return topic
 		}
 	}
 	return ""

@@ -2,41 +2,86 @@ package client
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// CallForGroup is [Runtime.Call] for requests about the offsets of a group. Brokers
-// since 5.0 refuse them (code 26) if the group does not exist, and create it with its
-// first pull, if they are configured to. So CallForGroup pulls once and repeats the
-// request.
-func (r *Runtime) CallForGroup(ctx context.Context, addr, group, topic string, req *wire.Command) (*wire.Frame, error) {
-	f, err := r.Exchange(ctx, addr, req)
-	switch {
-	case err != nil:
-		return nil, err
-	case f.Code == wire.RespSuccess:
-		return f, nil
-	}
-	err = r.Refused(req.Code, addr, f)
-	if f.Code != wire.RespSubscriptionGroupNotExist {
-		return nil, err
-	}
-	end, endErr := r.Call(ctx, addr, &wire.Command{Code: wire.ReqGetMaxOffset, Ext: &wire.QueueRequest{Topic: topic}})
-	if endErr != nil {
-		return nil, err
-	}
-	var h wire.OffsetResponse
-	if h.DecodeExt(end) != nil {
-		return nil, err
-	}
-	// A pull at the end of the queue returns no messages.
-	_, pullErr := r.Exchange(ctx, addr, &wire.Command{Code: wire.ReqPullMessage, Ext: &wire.PullRequest{
-		Group: []byte(group), Topic: []byte(topic), Offset: h.Offset, MaxMsgs: 1,
-		SysFlag: wire.PullSubscription, Subscription: []byte("*"), ExpressionType: []byte(wire.ExprTag),
+// Place is a queue of a group at one server.
+type Place struct {
+	Addr   string
+	Broker string // the name of the server's broker; the proxy forwards by it
+	Group  string
+	Topic  string
+	ID     int32
+}
+
+// noTag is a tag that no message has, so that a pull with it returns none.
+const noTag = "__no_message__"
+
+// Peek sends one pull that neither waits nor commits. It needs no more rights than consuming does,
+// and the broker creates the group if it is configured to. The body has at most one record.
+func (r *Runtime) Peek(ctx context.Context, at Place, offset int64, exprType, expr string) (h wire.PullResponse, body []byte, err error) {
+	f, err := r.Exchange(ctx, at.Addr, &wire.Command{Code: wire.ReqPullMessage, Ext: &wire.PullRequest{
+		Group: []byte(at.Group), Topic: []byte(at.Topic), QueueID: at.ID, BrokerName: []byte(at.Broker), Offset: offset, MaxMsgs: 1,
+		SysFlag: wire.PullSubscription, Subscription: []byte(expr), ExpressionType: []byte(exprType),
 	}})
-	if pullErr != nil {
-		return nil, err
+	if err != nil {
+		return h, nil, err
 	}
-	return r.Call(ctx, addr, req)
+	switch f.Code {
+	case wire.RespSuccess, wire.RespPullNotFound, wire.RespPullRetryImmediately, wire.RespPullOffsetMoved:
+		err = h.DecodeExt(f)
+		return h, f.Body, err
+	}
+	return h, nil, r.RefusedAbout(at.Topic, wire.ReqPullMessage, at.Addr, f)
+}
+
+// PeekBounds returns the first offset of a queue and its end, see [Runtime.Peek].
+func (r *Runtime) PeekBounds(ctx context.Context, at Place) (first, end int64, err error) {
+	h, _, err := r.Peek(ctx, at, 0, wire.ExprTag, noTag)
+	return h.MinOffset, h.MaxOffset, err
+}
+
+// PeekTime returns the offset of the first message that was stored at a time or later, or the end
+// of the queue. It is a binary search with [Runtime.Peek].
+func (r *Runtime) PeekTime(ctx context.Context, at Place, millis int64) (int64, error) {
+	low, high, err := r.PeekBounds(ctx, at)
+	if err != nil {
+		return 0, err
+	}
+	for low < high {
+		middle := low + (high-low)/2
+		h, body, err := r.Peek(ctx, at, middle, wire.ExprTag, "*")
+		if err != nil {
+			return 0, err
+		}
+		var rec wire.Record
+		switch _, err := wire.DecodeRecord(body, &rec); {
+		case len(body) == 0 && h.NextOffset > middle: // it has expired meanwhile
+			low = h.NextOffset
+		case err != nil:
+			return 0, fmt.Errorf("message at offset %d: %w", middle, err)
+		case rec.StoreTime < millis:
+			low = middle + 1
+		default:
+			high = middle
+		}
+	}
+	return low, nil
+}
+
+// CallForGroup is [Runtime.Call] for requests about the offsets of a group. Brokers since 5.0
+// refuse them (code 26) if the group does not exist. Then it is created, and the request repeated.
+func (r *Runtime) CallForGroup(ctx context.Context, at Place, req *wire.Command) (*wire.Frame, error) {
+	f, err := r.Exchange(ctx, at.Addr, req)
+	if err == nil && f.Code == wire.RespSubscriptionGroupNotExist {
+		if _, _, missing := r.PeekBounds(ctx, at); missing == nil {
+			f, err = r.Exchange(ctx, at.Addr, req)
+		}
+	}
+	if err == nil && f.Code != wire.RespSuccess {
+		return nil, r.RefusedAbout(at.Topic, req.Code, at.Addr, f)
+	}
+	return f, err
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -63,11 +64,24 @@ type Route struct {
 	Keyed      []Queue
 	KeyedUntil time.Time
 
-	away map[string]time.Time // brokers that the name servers no longer list, and since when; see keepAway
+	hosts map[Queue]string     // of a static topic: the broker that has each queue now
+	away  map[string]time.Time // brokers that the name servers no longer list, and since when; see keepAway
 }
 
 // MasterOf returns the address of a broker's master, "" if there is none.
 func (r *Route) MasterOf(broker string) string { return r.Brokers[broker].Master() }
+
+// Static reports whether the topic is static. Its queues are numbered across all brokers and can
+// move between them, so their Broker is a name that no broker has; see [Route.Host].
+func (r *Route) Static() bool { return r.hosts != nil }
+
+// Host returns the name of the broker that has a queue now, "" if none does.
+func (r *Route) Host(broker string, id int32) string {
+	if r.hosts == nil {
+		return broker
+	}
+	return r.hosts[Queue{r.Topic, broker, id}]
+}
 
 // BrokerNames returns the names of the brokers, sorted.
 func (r *Route) BrokerNames() []string {
@@ -123,6 +137,13 @@ func (r *Route) keepAway(before *Route, now time.Time, limit time.Duration, sile
 	}
 }
 
+// clone returns a copy that can be published.
+func (r *Route) clone() *Route {
+	c := *r
+	c.Brokers, c.away = maps.Clone(r.Brokers), maps.Clone(r.away)
+	return &c
+}
+
 // keepKeysFor is longer than an election, and shorter than the default timeout of a send.
 const keepKeysFor = 2 * time.Second
 
@@ -148,7 +169,7 @@ func compareQueues(a, b Queue) int {
 
 // equal compares everything except the version.
 func (r *Route) equal(o *Route) bool {
-	if o == nil || r.Topic != o.Topic || !slices.Equal(r.Publish, o.Publish) || !slices.Equal(r.Readable, o.Readable) || !slices.Equal(r.Masterless, o.Masterless) || len(r.Brokers) != len(o.Brokers) {
+	if o == nil || r.Topic != o.Topic || r.Proxied != o.Proxied || !maps.Equal(r.hosts, o.hosts) || !slices.Equal(r.Publish, o.Publish) || !slices.Equal(r.Readable, o.Readable) || !slices.Equal(r.Masterless, o.Masterless) || len(r.Brokers) != len(o.Brokers) {
 		return false
 	}
 	for name, b := range r.Brokers {

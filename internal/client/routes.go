@@ -83,6 +83,12 @@ func (r *Runtime) Route(ctx context.Context, topic string) (*Route, error) {
 // FetchRoute asks a name server even if a route is cached. A failure does not change
 // the cache.
 func (r *Runtime) FetchRoute(ctx context.Context, topic string) (*Route, error) {
+	return r.shareFlight(ctx, topic, func(ctx context.Context, f *flight) (*Route, error) { return r.fetch(ctx, topic, f) })
+}
+
+// shareFlight publishes the route that get returns, unless another one is on its way. Then it waits for
+// that one.
+func (r *Runtime) shareFlight(ctx context.Context, topic string, get func(context.Context, *flight) (*Route, error)) (*Route, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -95,7 +101,14 @@ func (r *Runtime) FetchRoute(ctx context.Context, topic string) (*Route, error) 
 		c.flights[topic] = f
 	}
 	c.mu.Unlock()
-	if !running && !r.group.Go(func(ctx context.Context) { r.runFlight(ctx, topic, f) }) {
+	fly := func(ctx context.Context) {
+		rt, err := get(ctx, f)
+		if err == nil {
+			rt = r.publish(rt)
+		}
+		c.finish(topic, f, rt, err)
+	}
+	if !running && !r.group.Go(fly) {
 		c.finish(topic, f, nil, ErrClosed)
 	}
 	select {
@@ -137,8 +150,8 @@ func (c *routeCache) redirect() {
 	}
 }
 
-// runFlight queries a route.
-func (r *Runtime) runFlight(ctx context.Context, topic string, f *flight) {
+// fetch queries a route, and starts again if the flight is redirected.
+func (r *Runtime) fetch(ctx context.Context, topic string, f *flight) (*Route, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout)
 	defer cancel()
 	first, cancelFirst := context.WithCancelCause(ctx)
@@ -151,14 +164,9 @@ func (r *Runtime) runFlight(ctx context.Context, topic string, f *flight) {
 		rt, err = r.queryRoute(ctx, topic)
 	}
 	if r.Closed() {
-		err = ErrClosed
+		return nil, ErrClosed
 	}
-	if err != nil {
-		r.routes.finish(topic, f, nil, err)
-		return
-	}
-	rt = r.publish(rt)
-	r.routes.finish(topic, f, rt, nil)
+	return rt, err
 }
 
 func routeRequest(topic string) *wire.Command {
@@ -170,21 +178,35 @@ func routeRequest(topic string) *wire.Command {
 
 func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) {
 	// A restarted name server has no routes for a while, so ask the others as well.
-	var data wire.RouteData
+	var rt *Route
 	f, asked := r.askNameServers(ctx, routeRequest(topic), func(f *wire.Frame) (_ bool, err error) {
 		if f.Code != wire.RespSuccess {
 			return false, nil
 		}
-		if data, err = wire.DecodeRouteData(f.Body); err != nil {
-			return false, fmt.Errorf("the route cannot be read: %w", err)
-		}
-		return true, nil
+		rt, err = r.readRoute(topic, f)
+		return err == nil, err
 	})
 	if f == nil {
 		return nil, r.cfg.RouteError(r.Unwrap(topic), asked)
 	}
+	if disputed := r.disputes.of(topic); disputed != nil {
+		rt.addReadable(disputed, func(Queue) bool { return true })
+	}
+	return rt, nil
+}
+
+// readRoute decodes a successful answer to a request for a route.
+func (r *Runtime) readRoute(topic string, f *wire.Frame) (*Route, error) {
+	data, err := wire.DecodeRouteData(f.Body)
+	if err != nil {
+		return nil, fmt.Errorf("the route cannot be read: %w", err)
+	}
 	rt := makeRoute(topic, &data)
-	rt.Proxied = wire.FromProxy(f)
+	if rt.Proxied = wire.FromProxy(f); rt.Proxied {
+		for _, b := range rt.Brokers {
+			r.proxies.Store(b.Any(MasterID), nil)
+		}
+	}
 	return rt, nil
 }
 
@@ -238,8 +260,8 @@ func (r *Runtime) AwaitRoute(ctx context.Context, topic string) (*Route, error) 
 // the route is stored: a sender that saw the route first would wait for the next dial.
 func (r *Runtime) trustNewMasters(rt *Route) {
 	before, known := r.CachedRoute(rt.Topic)
-	for name, b := range rt.Brokers {
-		if now := b.Master(); known && now != "" && now != before.activeMaster(name) {
+	for name := range rt.Brokers {
+		if now := rt.activeMaster(name); known && now != "" && now != before.activeMaster(name) {
 			r.pool.EndBackoff(now)
 			r.doubts.forget(now)
 		}
@@ -249,21 +271,20 @@ func (r *Runtime) trustNewMasters(rt *Route) {
 // publish stores a route and calls the listeners if it has changed. It returns the current
 // route.
 func (r *Runtime) publish(rt *Route) *Route {
-	r.trustNewMasters(rt)
-	c := &r.routes
-	c.mu.Lock()
-	known := *c.known.Load()
-	before := known[rt.Topic]
+	before, _ := r.CachedRoute(rt.Topic) // only this flight replaces it
 	if before != nil {
 		rt.keepAway(before, time.Now(), r.cfg.RouteRefresh, func(addr string) bool { _, ok := r.outages.get(addr); return ok })
 		rt.keepKeys(before, time.Now())
 	}
-	if before != nil && rt.equal(before) {
-		c.mu.Unlock()
+	rt.dropForeign(r.owners.foreign)
+	r.trustNewMasters(rt)
+	if rt.equal(before) {
 		return before
 	}
+	c := &r.routes
+	c.mu.Lock()
 	rt.Version = c.seq.Add(1)
-	next := maps.Clone(known)
+	next := maps.Clone(*c.known.Load())
 	next[rt.Topic] = rt
 	c.known.Store(&next)
 	c.mu.Unlock()
@@ -284,6 +305,9 @@ func (r *Runtime) publish(rt *Route) *Route {
 	}
 	if newAddrs(before, rt) {
 		r.beats.sendSoon()
+	}
+	if before == nil || !slices.Equal(before.Readable, rt.Readable) {
+		r.compareSoon(rt.Topic)
 	}
 	if before != nil {
 		r.mastersChanged(before, rt)
@@ -456,6 +480,7 @@ func (r *Runtime) keepRoutes(ctx context.Context) {
 			return
 		case <-tick.C:
 			topics = slices.Sorted(maps.Keys(*r.routes.known.Load()))
+			r.compareSoon(topics...)
 		case <-again.C:
 			topics = slices.Sorted(maps.Keys(failing))
 		case <-seek.C:

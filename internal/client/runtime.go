@@ -39,7 +39,10 @@ type Runtime struct {
 	health        healthTable
 	outages       outages
 	doubts        doubts
+	owners        owners
+	disputes      disputes
 	scouts        sync.Map // *scout by the address of its name server
+	proxies       sync.Map // the addresses that are known to be Apache's proxy
 	watchers      watchers
 	closing       run.Once
 }
@@ -60,6 +63,7 @@ func New(cfg Config) (*Runtime, error) {
 	r.servers.init(cfg.NameServers)
 	r.routes.init()
 	r.beats.init()
+	r.disputes.init()
 	return r, nil
 }
 
@@ -70,6 +74,9 @@ func (r *Runtime) start() {
 		r.began.Store(true)
 		r.group.Go(r.keepRoutes)
 		r.group.Go(r.keepBeating)
+		if len(r.cfg.NameServers) > 1 || r.cfg.Resolve != nil {
+			r.group.Go(r.keepComparing)
+		}
 	})
 }
 
@@ -90,6 +97,7 @@ func (r *Runtime) poolConfig() remoting.PoolConfig {
 			Logger:    r.cfg.Logger,
 		},
 		Dial:      r.dial,
+		Admit:     r.admit,
 		TLS:       r.cfg.TLS,
 		Guard:     r.cfg.Guard,
 		TLSOption: "rocketmq.WithTLS",

@@ -41,7 +41,7 @@ func (r *Runtime) keepWatching(ctx context.Context) {
 		}
 		groups := r.watchers.groups.all()
 		for addr := range masters {
-			if _, probed := r.outages.get(addr); !probed && len(groups) > 0 {
+			if _, probed := r.outages.get(addr); !probed && len(groups) > 0 && !r.IsProxy(addr) {
 				r.group.Go(func(ctx context.Context) { r.checkRole(ctx, addr, *groups[0]) })
 			}
 		}

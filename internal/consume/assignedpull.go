@@ -70,7 +70,6 @@ func (a *AssignedPull) Assign(queues []rocketmq.Queue) error {
 		}
 		t, err := a.newTopic(q.Topic, selector.Expr{}, a.settings)
 		if err == nil {
-			t.inPulls = true
 			err = a.topics.add(t)
 		}
 		if err != nil {
@@ -237,16 +236,9 @@ func (o *assignedQueues) prepare(ctx context.Context, t *topic, key rocketmq.Que
 		return nil, fmt.Errorf("start of queue %s at %s: %w", key, from, err)
 	}
 	q := o.c.newQueue(t, key, off)
-	if err := o.c.offsets.commitNow(ctx, []*queue{q}, false); err != nil && !unknownGroup(err) {
+	if err := o.c.offsets.commitNow(ctx, []*queue{q}, false); err != nil {
 		q.cancel(err)
 		return nil, err
 	}
 	return q, nil
-}
-
-// unknownGroup reports whether the broker does not know the group because it has never had a
-// member. The broker creates it with the first pull, and accepts commits from then on.
-func unknownGroup(err error) bool {
-	var be *rocketmq.BrokerError
-	return errors.As(err, &be) && be.Code == rocketmq.CodeGroupNotExist
 }

@@ -54,6 +54,12 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 		if t.unlisted++; t.unlisted == 1 {
 			return nil, errUnlisted
 		}
+		// A broker that does not create groups ignores the heartbeats of one that does not exist.
+		if len(queues) > 0 && len(b.c.queues()) == 0 {
+			if _, _, err := rt.PeekBounds(ctx, t.place(queues[0])); unknownGroup(err) {
+				return nil, err
+			}
+		}
 	} else {
 		t.unlisted = 0
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -44,8 +43,7 @@ func (c *core) storedOffset(ctx context.Context, t *topic, q rocketmq.Queue) (of
 // set, a broker answers 0 for a young queue as if that were stored; 4.9 always does.
 // version is the broker's.
 func (c *core) queryOffset(ctx context.Context, t *topic, q rocketmq.Queue, exact bool) (offset int64, version int32, err error) {
-	req := wire.QueryOffsetRequest{Group: string(c.groupWire), Topic: t.wireName, QueueID: int32(q.ID), HasSetZero: exact}
-	offset, version, err = askOffset(ctx, c.cfg.Runtime, t.keeper(q.Broker), &wire.Command{Code: wire.ReqQueryConsumerOffset, Ext: &req})
+	offset, version, err = askCommitted(ctx, c.cfg.Runtime, t.place(q), exact)
 	switch {
 	case notFound(err):
 		return -1, 0, nil
@@ -62,13 +60,7 @@ func notFound(err error) bool {
 
 // position asks the broker for the offset of a position.
 func (c *core) position(ctx context.Context, t *topic, q rocketmq.Queue, at rocketmq.Position) (int64, error) {
-	return askPosition(ctx, c.cfg.Runtime, t.keeper(q.Broker), t.wireName, q, at)
-}
-
-// commitOffset sets a group's offset and waits for the broker.
-func commitOffset(ctx context.Context, rt *client.Runtime, addr string, h *wire.UpdateOffsetRequest) error {
-	_, err := rt.CallForGroup(ctx, addr, h.Group, h.Topic, &wire.Command{Code: wire.ReqUpdateConsumerOffset, Ext: h})
-	return err
+	return askPosition(ctx, c.cfg.Runtime, t.place(q), at)
 }
 
 // offsetRequest is one queue's offset on its way to the broker.
@@ -118,10 +110,7 @@ func (q *queue) raiseSent(off int64) bool {
 // Done implements [remoting.Exchange].
 func (x *offsetRequest) Done(f *wire.Frame, err error) {
 	if err == nil && f.Code != wire.RespSuccess {
-		if f.Code == wire.RespServiceNotAvailable {
-			x.q.c.cfg.Runtime.NotServing(x.addr)
-		}
-		err = &rocketmq.BrokerError{Op: "UPDATE_CONSUMER_OFFSET", Code: rocketmq.Code(f.Code), Remark: string(f.Remark)}
+		err = x.q.c.cfg.Runtime.RefusedAbout(x.h.Topic, wire.ReqUpdateConsumerOffset, x.addr, f)
 	}
 	x.done(x, err)
 }
@@ -145,7 +134,7 @@ func (o brokerOffsets) uncommitted(q *queue, addr string, now time.Time, all boo
 		return nil
 	}
 	return &offsetRequest{q: q, addr: addr, offset: off, h: wire.UpdateOffsetRequest{
-		Group: string(q.c.groupWire), Topic: q.topic.wireName, QueueID: int32(q.key.ID), Offset: off,
+		Group: string(q.c.groupWire), Topic: q.topic.wireName, QueueID: int32(q.key.ID), Offset: off, BrokerName: q.host(),
 	}}
 }
 
@@ -195,14 +184,15 @@ func (o brokerOffsets) follow(ctx context.Context, x *offsetRequest) (needed boo
 }
 
 // offsetAddress returns where the offset is committed. A broker that shuts down leaves the route
-// first, and still takes the offsets of the queues that it is losing.
+// first, and still takes the offsets of the queues that it is losing. That holds only as long as
+// the connection does: afterwards another broker may have the address.
 func (q *queue) offsetAddress() string {
-	if addr := q.topic.keeper(q.key.Broker); addr != "" {
+	if addr := q.topic.keeper(q.host()); addr != "" {
 		return addr
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.replica {
+	if q.replica || q.conn == nil || q.conn.Err() != nil {
 		return ""
 	}
 	return q.addr
@@ -246,7 +236,30 @@ func (o brokerOffsets) commit(ctx context.Context, qs []*queue) {
 // queue that was refused.
 func (o brokerOffsets) commitNow(ctx context.Context, qs []*queue, all bool) error {
 	replicated := slices.ContainsFunc(qs, (*queue).replicated)
-	return o.c.cfg.Runtime.AcrossElection(ctx, replicated, func() error { return o.commitOnce(ctx, qs, all) })
+	return o.c.cfg.Runtime.AcrossElection(ctx, replicated, func() error {
+		err := o.commitOnce(ctx, qs, all)
+		if unknownGroup(err) && o.createGroup(ctx, qs) {
+			return o.commitOnce(ctx, qs, all)
+		}
+		return err
+	})
+}
+
+// unknownGroup reports whether a broker does not know the group. It creates one with the first
+// heartbeat or pull, if it is configured to, but the proxy does not pass heartbeats on.
+func unknownGroup(err error) bool {
+	var be *rocketmq.BrokerError
+	return errors.As(err, &be) && be.Code == rocketmq.CodeGroupNotExist
+}
+
+// createGroup asks the brokers of some queues to create the group, and reports whether all have.
+func (o brokerOffsets) createGroup(ctx context.Context, qs []*queue) bool {
+	names, by := byBroker(qs, (*queue).host)
+	return forEach(ctx, names, func(ctx context.Context, name string) error {
+		q := by[name][0]
+		_, _, err := o.c.cfg.Runtime.PeekBounds(ctx, q.topic.place(q.key))
+		return err
+	}) == nil
 }
 
 func (o brokerOffsets) commitOnce(ctx context.Context, qs []*queue, all bool) error {

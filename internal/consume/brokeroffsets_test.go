@@ -291,6 +291,8 @@ func TestCommitToABrokerThatHasLeftTheRoute(t *testing.T) {
 	q.addr = "before:1"
 	require.Equal(t, "master:1", q.offsetAddress())
 	tp.route.Store(&client.Route{})
+	require.Empty(t, q.offsetAddress(), "without the connection, another broker may have the address")
+	q.conn = new(remoting.Conn)
 	require.Equal(t, "before:1", q.offsetAddress())
 	q.replica = true
 	require.Empty(t, q.offsetAddress(), "a replica does not keep offsets")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -25,13 +26,18 @@ func (t *topic) checkFilter(ctx context.Context) error {
 		if addr == "" {
 			continue
 		}
-		_, last = rt.Call(ctx, addr, &req)
+		if route.Proxied { // it accepts every filter without asking the broker
+			_, _, last = rt.Peek(ctx, t.place(rocketmq.Queue{Broker: name}), 0, string(t.exprType), t.expr)
+		} else {
+			_, last = rt.Call(ctx, addr, &req)
+		}
 		var be *rocketmq.BrokerError
 		switch {
 		case last == nil:
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case client.MasterGone(last):
 		case errors.As(last, &be) && (be.Code == rocketmq.CodeSystemError || be.Code == rocketmq.CodeSubscriptionInvalid):
 			if be.Code == rocketmq.CodeSystemError {
 				return fmt.Errorf("%w (brokers filter by SQL92 with enablePropertyFilter=true)", last)

@@ -156,7 +156,7 @@ func (c *core) routeChanged(name string, before, after *client.Route) {
 			continue
 		}
 		for broker := range after.Brokers {
-			if before.MasterOf(broker) != after.MasterOf(broker) {
+			if before.MasterOf(broker) != after.MasterOf(broker) || after.Static() { // it may have other queues now
 				c.masterChanged(broker)
 			}
 		}

@@ -26,9 +26,13 @@ const (
 
 // awaitHandover starts to pull queues of a topic when their offsets do not move any more.
 func (c *core) awaitHandover(ctx context.Context, t *topic, qs []*queue) {
-	ctx, cancel := context.WithTimeout(ctx, handoverLimit)
+	var notice time.Duration // until the owner hears of the change
+	if t.proxied() {
+		notice = memberPoll
+	}
+	ctx, cancel := context.WithTimeout(ctx, notice+handoverLimit)
 	defer cancel()
-	timer := time.NewTimer(handoverFirst)
+	timer := time.NewTimer(notice + handoverFirst)
 	defer timer.Stop()
 	for len(qs) > 0 {
 		select {

@@ -47,7 +47,7 @@ func (l *locked) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue,
 		q.phase, q.offsetPending = phaseAcquiring, true
 		qs = append(qs, q)
 	}
-	names, by := byBroker(qs, brokerOfQueue)
+	names, by := byBroker(qs, (*queue).host)
 	return forEach(ctx, names, func(ctx context.Context, broker string) error { return l.acquireFrom(ctx, broker, by[broker]) })
 }
 
@@ -191,7 +191,7 @@ func (l *locked) lose(q *queue, why string) {
 	lockOf(fresh).lost = true
 	lockOf(fresh).noteRequest(fresh, failure)
 	if l.c.replaceQueue(q, fresh, fmt.Errorf("%w: the lock of queue %s is lost: %s", rocketmq.ErrRevoked, q.key, why)) {
-		l.locks.askSoon(q.key.Broker)
+		l.locks.askSoon(q.host())
 	}
 }
 
@@ -203,7 +203,7 @@ func (l *locked) restart(old *queue, next int64) {
 	q.offsetPending = !lockOf(q).inherit(old)
 	if l.c.replaceQueue(old, q, errOffsetMoved) {
 		l.c.commitSoon()
-		l.locks.askSoon(q.key.Broker)
+		l.locks.askSoon(q.host())
 	}
 }
 
@@ -228,7 +228,7 @@ func (l *locked) release(ctx context.Context, q *queue) {
 		if err := l.c.offsets.commitNow(last, []*queue{q}, true); err != nil {
 			l.c.logNotCommitted(q, err)
 		}
-		if err := l.unlock(last, q.key.Broker, []*queue{q}); err != nil {
+		if err := l.unlock(last, q.host(), []*queue{q}); err != nil {
 			l.c.log.Warn("revoked queue not unlocked, its next owner waits until the lock expires", "queue", q.key, "err", err)
 		}
 	}
@@ -271,7 +271,7 @@ func (l *locked) needsMaster() bool { return true } // it has the locks
 // leave unlocks the queues whose handlers have returned. The locks of the others expire.
 func (l *locked) leave(ctx context.Context, qs []*queue) error {
 	done := slices.DeleteFunc(slices.Clone(qs), func(q *queue) bool { return !q.handlersDone() })
-	names, by := byBroker(done, brokerOfQueue)
+	names, by := byBroker(done, (*queue).host)
 	return forEach(ctx, names, func(ctx context.Context, name string) error { return l.unlock(ctx, name, by[name]) })
 }
 
@@ -302,7 +302,7 @@ func (l *locked) renewDue() time.Duration {
 	qs := l.lockedQueues()
 	names := make(map[string]bool)
 	for _, q := range qs {
-		names[q.key.Broker] = true
+		names[q.host()] = true
 	}
 	now := time.Now()
 	ask, next := l.locks.due(names, now)
@@ -330,7 +330,7 @@ func (l *locked) renew(ctx context.Context, broker string) {
 	defer release()
 	l.locks.begin(broker)
 	began := time.Now()
-	qs := slices.DeleteFunc(l.lockedQueues(), func(q *queue) bool { return q.key.Broker != broker || lockOf(q).released.Load() })
+	qs := slices.DeleteFunc(l.lockedQueues(), func(q *queue) bool { return q.host() != broker || lockOf(q).released.Load() })
 	if len(qs) == 0 {
 		l.locks.noteResult(broker, began, true, nil)
 		return

@@ -2,9 +2,11 @@ package consume
 
 import (
 	"context"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/peers"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // groupMember is the [membership] of a consumer that has joined its group.
@@ -22,6 +24,9 @@ func (c *core) join(self client.Consumer) error {
 
 func (m groupMember) start(ctx context.Context) {
 	m.c.group.Go(m.c.heartbeatLoop)
+	if m.c.role.model == wire.Clustering && slices.ContainsFunc(m.c.topics.all(), (*topic).proxied) {
+		m.c.group.Go(m.c.pollMembers)
+	}
 	m.c.cfg.Runtime.Announce(ctx, m.c.group)
 }
 

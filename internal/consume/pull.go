@@ -163,14 +163,16 @@ func (q *queue) preparePullLocked() {
 	t := q.topic
 	h := &q.pull.h
 	q.pull.q = q
-	*h = wire.PullRequest{
-		Group: q.c.groupWire, Topic: t.wireBytes, QueueID: int32(q.key.ID), Offset: q.next,
-		MaxMsgs: pullBatch, SysFlag: wire.PullSuspend, SuspendMillis: pullSuspend.Milliseconds(),
-		SubVersion: t.version, ExpressionType: t.exprType,
+	broker := h.BrokerName
+	if host := q.host(); string(broker) != host {
+		broker = []byte(host)
 	}
-	if t.inPulls {
-		h.SysFlag |= wire.PullSubscription
-		h.Subscription = t.exprBytes
+	// Each pull has the filter. Otherwise the broker would apply the group's subscription with the
+	// highest version, which may be that of a former member whose clock was ahead.
+	*h = wire.PullRequest{
+		Group: q.c.groupWire, Topic: t.wireBytes, QueueID: int32(q.key.ID), BrokerName: broker, Offset: q.next,
+		MaxMsgs: pullBatch, SysFlag: wire.PullSuspend | wire.PullSubscription, SuspendMillis: pullSuspend.Milliseconds(),
+		Subscription: t.exprBytes, SubVersion: t.version, ExpressionType: t.exprType,
 	}
 	if q.replica || q.keeper != "" && q.keeper != q.addr {
 		return // a commit compares the offsets first, see brokerOffsets.follow
@@ -312,7 +314,7 @@ func (q *queue) pulledOutside(h *wire.PullResponse, reset bool) {
 	outside := &rocketmq.OffsetError{Queue: q.key, Asked: asked, Min: h.MinOffset, Max: h.MaxOffset}
 	// A replica may be behind: what it lacks is not lost. Only masters reset offsets,
 	// so a replica that does has just taken over.
-	if q.replica && !reset && (h.NextOffset < asked || q.topic.masterOnly(q.key.Broker) != "") {
+	if q.replica && !reset && (h.NextOffset < asked || q.topic.masterOnly(q.host()) != "") {
 		q.mu.Unlock()
 		q.pullFailed(outside, 0)
 		return
@@ -354,19 +356,15 @@ func (q *queue) pulledOutside(h *wire.PullResponse, reset bool) {
 
 // pullRefused handles any other answer.
 func (q *queue) pullRefused(f *wire.Frame) {
-	err := error(&rocketmq.BrokerError{Op: "PULL_MESSAGE", Addr: q.address(), Code: rocketmq.Code(f.Code), Remark: string(f.Remark)})
+	err := q.c.cfg.Runtime.RefusedAbout(q.topic.wireName, wire.ReqPullMessage, q.address(), f)
 	switch f.Code {
 	case wire.RespSubscriptionNotExist, wire.RespSubscriptionNotLatest,
 		wire.RespFilterDataNotExist, wire.RespFilterDataNotLatest:
 		q.c.heartbeatSoon() // the broker has not had the latest one
-	case wire.RespServiceNotAvailable:
-		q.c.cfg.Runtime.NotServing(q.address())
 	case wire.RespTopicNotExist:
 		q.mu.Lock()
 		q.deleted = q.deleted || !q.replica
 		q.mu.Unlock()
-		q.c.rebalanceSoon()
-	case wire.RespNotLeaderForQueue:
 		q.c.rebalanceSoon()
 	}
 	q.pullFailed(err, 0)
@@ -418,7 +416,7 @@ func (q *queue) pullFailedUnlock(err error) {
 	q.mu.Unlock()
 	if broken {
 		q.c.cfg.Runtime.Suspect(asked)
-		q.c.ownership.connectionLost(q.key.Broker)
+		q.c.ownership.connectionLost(q.host())
 	}
 	q.c.log.Debug("pull failed", "queue", q.key, "again_in", wait, "err", err)
 	q.c.timers.after(wait, q.backoffOver)
@@ -452,7 +450,7 @@ func (q *queue) connected(addr string, conn *remoting.Conn, err error) {
 	q.mu.Unlock()
 	if again {
 		q.c.commitSoon()
-		q.c.ownership.connectionLost(q.key.Broker)
+		q.c.ownership.connectionLost(q.host())
 	}
 	q.startPull()
 }

@@ -62,7 +62,7 @@ func (p *Puller) Pull(ctx context.Context, f Fetch) (Fetched, error) {
 	p.mu.Lock()
 	from := p.source[f.Queue]
 	p.mu.Unlock()
-	broker := route.Brokers[f.Queue.Broker]
+	broker := route.Brokers[route.Host(f.Queue.Broker, int32(f.Queue.ID))]
 	addr := broker.Addrs[from]
 	if from == client.MasterID || addr == "" || p.rt.Down(addr) {
 		addr = p.rt.Reader(broker)
@@ -81,7 +81,8 @@ func (p *Puller) Pull(ctx context.Context, f Fetch) (Fetched, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	h := wire.PullRequest{
-		Group: []byte(p.group), Topic: []byte(route.Topic), QueueID: int32(f.Queue.ID), Offset: f.Offset, MaxMsgs: int32(f.Max),
+		Group: []byte(p.group), Topic: []byte(route.Topic), QueueID: int32(f.Queue.ID), BrokerName: []byte(broker.Name),
+		Offset: f.Offset, MaxMsgs: int32(f.Max),
 		SysFlag: wire.PullSubscription, Subscription: []byte(f.Expr.String()), ExpressionType: []byte(f.Expr.Type()),
 	}
 	if f.Wait > 0 {
@@ -101,7 +102,7 @@ func (p *Puller) decode(f Fetch, addr string, frame *wire.Frame, keep func(strin
 	switch frame.Code {
 	case wire.RespSuccess, wire.RespPullNotFound, wire.RespPullRetryImmediately, wire.RespPullOffsetMoved:
 	default:
-		return Fetched{Next: f.Offset}, &rocketmq.BrokerError{Op: "PULL_MESSAGE", Addr: addr, Code: rocketmq.Code(frame.Code), Remark: string(frame.Remark)}
+		return Fetched{Next: f.Offset}, p.rt.RefusedAbout(p.rt.Wrap(f.Queue.Topic), wire.ReqPullMessage, addr, frame)
 	}
 	var h wire.PullResponse
 	if err := h.DecodeExt(frame); err != nil {
@@ -149,26 +150,28 @@ func noBroker(q rocketmq.Queue) error {
 	return fmt.Errorf("%w: the route of the topic has no broker of queue %s", rocketmq.ErrNoQueue, q)
 }
 
-// keeper returns the broker that keeps the offsets of a queue.
-func (p *Puller) keeper(ctx context.Context, q rocketmq.Queue) (addr, topic string, err error) {
+// place returns where the offsets of a queue are kept.
+func (p *Puller) place(ctx context.Context, q rocketmq.Queue) (client.Place, error) {
 	route, err := p.rt.Route(ctx, p.rt.Wrap(q.Topic))
 	if err != nil {
-		return "", "", p.rt.WhyNotFound(ctx, q.Topic, err)
+		return client.Place{}, p.rt.WhyNotFound(ctx, q.Topic, err)
 	}
-	if addr = p.rt.Reader(route.Brokers[q.Broker]); addr == "" {
-		return "", "", noBroker(q)
+	host := route.Host(q.Broker, int32(q.ID))
+	addr := p.rt.Reader(route.Brokers[host])
+	if addr == "" {
+		return client.Place{}, noBroker(q)
 	}
-	return addr, route.Topic, nil
+	return client.Place{Addr: addr, Broker: host, Group: p.group, Topic: route.Topic, ID: int32(q.ID)}, nil
 }
 
 // Position returns the offset of a position. That is the end of the queue for both kinds of
 // latest.
 func (p *Puller) Position(ctx context.Context, q rocketmq.Queue, at rocketmq.Position) (int64, error) {
-	addr, topic, err := p.keeper(ctx, q)
+	place, err := p.place(ctx, q)
 	if err != nil {
 		return 0, err
 	}
-	off, err := askPosition(ctx, p.rt, addr, topic, q, at)
+	off, err := askPosition(ctx, p.rt, place, at)
 	if err != nil {
 		return 0, fmt.Errorf("offset of queue %s at %s: %w", q, at, err)
 	}
@@ -178,69 +181,36 @@ func (p *Puller) Position(ctx context.Context, q rocketmq.Queue, at rocketmq.Pos
 // Committed returns the group's offset of a queue. Brokers before 5.0 also answer 0 if the group
 // has none and the queue begins at 0.
 func (p *Puller) Committed(ctx context.Context, q rocketmq.Queue) (off int64, found bool, err error) {
-	addr, topic, err := p.keeper(ctx, q)
+	place, err := p.place(ctx, q)
 	if err != nil {
 		return 0, false, err
 	}
-	req := wire.QueryOffsetRequest{Group: p.group, Topic: topic, QueueID: int32(q.ID), HasSetZero: true}
-	h, _, err := askOffset(ctx, p.rt, addr, &wire.Command{Code: wire.ReqQueryConsumerOffset, Ext: &req})
+	off, _, err = askCommitted(ctx, p.rt, place, true)
 	switch {
-	case notFound(err), err == nil && h < 0:
+	case notFound(err), err == nil && off < 0:
 		return 0, false, nil
 	case err != nil:
 		return 0, false, fmt.Errorf("stored offset of queue %s: %w", q, err)
 	}
-	return h, true, nil
+	return off, true, nil
 }
 
 // Commit sets the group's offset of a queue, and waits for the broker.
 func (p *Puller) Commit(ctx context.Context, q rocketmq.Queue, off int64) error {
-	_, topic, err := p.keeper(ctx, q)
+	first, err := p.place(ctx, q)
 	if err != nil {
 		return err
 	}
-	return p.rt.AcrossElection(ctx, p.rt.Replicated(topic, q.Broker), func() error { return p.commitOnce(ctx, q, off) })
+	return p.rt.AcrossElection(ctx, p.rt.Replicated(first.Topic, first.Broker), func() error { return p.commitOnce(ctx, q, off) })
 }
 
 func (p *Puller) commitOnce(ctx context.Context, q rocketmq.Queue, off int64) error {
-	addr, topic, err := p.keeper(ctx, q)
+	place, err := p.place(ctx, q)
 	if err != nil {
 		return err
 	}
-	err = commitOffset(ctx, p.rt, addr, &wire.UpdateOffsetRequest{Group: p.group, Topic: topic, QueueID: int32(q.ID), Offset: off})
-	if err != nil {
+	if err := commitOffset(ctx, p.rt, place, off); err != nil {
 		return fmt.Errorf("commit of queue %s: %w", q, err)
 	}
 	return nil
-}
-
-// askPosition asks a broker for the offset of a position.
-func askPosition(ctx context.Context, rt *client.Runtime, addr, topic string, q rocketmq.Queue, at rocketmq.Position) (int64, error) {
-	queue := wire.QueueRequest{Topic: topic, QueueID: int32(q.ID)}
-	cmd := &wire.Command{Code: wire.ReqGetMaxOffset, Ext: &queue}
-	switch at.Kind() {
-	case rocketmq.PositionEarliest:
-		cmd.Code = wire.ReqGetMinOffset
-	case rocketmq.PositionOffset:
-		return at.Offset(), nil
-	case rocketmq.PositionTime:
-		cmd.Code = wire.ReqSearchOffsetByTimestamp
-		cmd.Ext = &wire.SearchOffsetRequest{Topic: topic, QueueID: int32(q.ID), Timestamp: at.Time().UnixMilli()}
-	}
-	off, _, err := askOffset(ctx, rt, addr, cmd)
-	return max(off, 0), err
-}
-
-// askOffset makes a request that is answered with an offset. version is the broker's.
-func askOffset(ctx context.Context, rt *client.Runtime, addr string, cmd *wire.Command) (off int64, version int32, err error) {
-	if addr == "" {
-		return 0, 0, errNoAddress
-	}
-	f, err := rt.Call(ctx, addr, cmd)
-	if err != nil {
-		return 0, 0, err
-	}
-	var h wire.OffsetResponse
-	err = h.DecodeExt(f)
-	return h.Offset, f.Version, err
 }

@@ -102,7 +102,7 @@ func (c *core) newQueue(t *topic, key rocketmq.Queue, offset int64) *queue {
 // noteStoredLocked notes that an offset is the group's, as the broker has it.
 func (q *queue) noteStoredLocked(offset int64) {
 	q.began, q.committed, q.confirmed, q.commitTime = offset, offset, offset, time.Now()
-	q.keeper = q.topic.keeper(q.key.Broker)
+	q.keeper = q.topic.keeper(q.host())
 }
 
 // lowest returns the offset of the first unfinished message, or the one to pull next if

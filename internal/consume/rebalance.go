@@ -151,7 +151,7 @@ func (c *core) revoke(q *queue) bool {
 
 // acquireEach starts new queues that prepare makes.
 func (c *core) acquireEach(ctx context.Context, t *topic, gained []rocketmq.Queue, prepare func(context.Context, rocketmq.Queue) (*queue, error)) error {
-	names, by := byBroker(gained, brokerOf)
+	names, by := byBroker(gained, t.host)
 	return forEach(ctx, names, func(ctx context.Context, broker string) error {
 		var mu sync.Mutex // guards fresh
 		var fresh []*queue
@@ -291,10 +291,6 @@ func byBroker[T any](items []T, broker func(T) string) (names []string, by map[s
 	}
 	return names, by
 }
-
-func brokerOf(q rocketmq.Queue) string { return q.Broker }
-
-func brokerOfQueue(q *queue) string { return q.key.Broker }
 
 // forEach calls f for all items, several at a time, and joins the errors.
 func forEach[T any](ctx context.Context, items []T, f func(context.Context, T) error) error {

@@ -2,20 +2,28 @@ package consume
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 )
 
 // A consumer that access control rejects before its first complete rebalance reports that, like a
-// missing topic. Later rejections are retried, because credentials and permissions may be changing.
+// missing topic. So does one that gets no queue because its group does not exist and brokers create
+// none. Later rejections are retried, because credentials and permissions may be changing.
 
 // noteRejection passes the error of a heartbeat or rebalance to Run, Ready or Poll if it keeps the
 // consumer from starting.
 func (c *core) noteRejection(err error) {
 	var refusal *rocketmq.BrokerError
 	var denied *rocketmq.AccessError
-	if last, _ := c.LastRebalance(); !last.IsZero() || !errors.As(err, &refusal) || !errors.As(refusal, &denied) {
+	if last, _ := c.LastRebalance(); !last.IsZero() || !errors.As(err, &refusal) {
+		return
+	}
+	if unknownGroup(refusal) && len(c.queues()) == 0 {
+		c.reject(fmt.Errorf("group %q does not exist, and the broker does not create groups: %w", c.cfg.Group, refusal))
+	}
+	if !errors.As(refusal, &denied) {
 		return
 	}
 	// A heartbeat is also for the client's other consumers, and goes to slaves, which learn of new users later.
@@ -24,10 +32,14 @@ func (c *core) noteRejection(err error) {
 		return own && t.hasMasterAt(refusal.Addr)
 	})
 	if concerned {
-		select {
-		case c.rejected <- refusal:
-		default:
-		}
+		c.reject(refusal)
+	}
+}
+
+func (c *core) reject(err error) {
+	select {
+	case c.rejected <- err:
+	default:
 	}
 }
 

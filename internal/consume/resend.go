@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -35,23 +35,23 @@ var notCopied = []string{
 
 var errNoRetryBroker = errors.New("no broker to send it to is known")
 
-// targets returns the addresses of the brokers to try: the message's own, whatever the
-// route says, since it creates the topic when it needs it, then those of the retry topic
-// that follow it. A message that is returned for other members goes to its own broker
-// last.
-func (r *retrier) targets(f *failedMessage) []string {
-	var own, before, after []string
-	if addr := f.q.topic.masterOnly(f.q.key.Broker); addr != "" {
-		own = []string{addr}
+// targets returns the brokers to try: the message's own, whatever the route says, since it
+// creates the topic when it needs it, then those of the retry topic that follow it. A message
+// that is returned for other members goes to its own broker last.
+func (r *retrier) targets(f *failedMessage) []client.Broker {
+	var own, before, after []client.Broker
+	host := f.q.host()
+	if route := f.q.topic.route.Load(); route != nil && route.MasterOf(host) != "" {
+		own = append(own, route.Brokers[host])
 	}
 	if route := r.topic.route.Load(); route != nil {
 		for _, q := range route.Publish {
 			switch {
-			case q.ID != 0 || q.Broker == f.q.key.Broker:
-			case q.Broker < f.q.key.Broker:
-				before = append(before, route.MasterOf(q.Broker))
+			case q.ID != 0 || q.Broker == host:
+			case q.Broker < host:
+				before = append(before, route.Brokers[q.Broker])
 			default:
-				after = append(after, route.MasterOf(q.Broker))
+				after = append(after, route.Brokers[q.Broker])
 			}
 		}
 	}
@@ -68,11 +68,11 @@ func (r *retrier) sendCopy(ctx context.Context, f failedMessage, down map[string
 		err = errNoRetryBroker
 	}
 	for ts := r.targets(&f); f.tried < len(ts); {
-		addr := ts[f.tried]
+		b := ts[f.tried]
 		f.tried++
-		x := &resend{r: r, f: f, addr: addr}
-		x.prepare()
-		if err = r.start(ctx, addr, x, down); err == nil {
+		x := &resend{r: r, f: f, addr: b.Master()}
+		x.prepare(b.Name)
+		if err = r.start(ctx, x.addr, x, down); err == nil {
 			return
 		}
 	}
@@ -95,7 +95,7 @@ type resend struct {
 }
 
 // prepare makes the header, so that nothing but encoding is left to AppendFrame.
-func (x *resend) prepare() {
+func (x *resend) prepare(broker string) {
 	v, c := x.f.view, x.r.c
 	had := int32(v.Attempt)
 	props := wire.Properties(v.Properties)
@@ -136,8 +136,10 @@ func (x *resend) prepare() {
 		limit = max(limit, 1)
 		had = max(had, limit+1)
 	}
+	// For a send to a retry topic, Apache's access control demands the right to consume as the
+	// sender's group.
 	x.h = wire.SendRequest{
-		Group: []byte(wire.GroupInnerProd), Topic: []byte(x.r.topic.wireName), DefaultTopic: []byte("TBW102"), DefaultTopicQueues: 4,
+		Group: c.groupWire, BrokerName: []byte(broker), Topic: []byte(x.r.topic.wireName), DefaultTopic: []byte("TBW102"), DefaultTopicQueues: 4,
 		QueueID: 0, SysFlag: x.f.meta.sysFlag & (wire.SysCompressed | wire.SysCompressionMask), BornTime: v.BornAt.UnixMilli(),
 		Flag: x.f.meta.flag, Properties: p, ReconsumeTimes: had, MaxReconsumeTimes: limit,
 	}
@@ -170,7 +172,7 @@ func (x *resend) Done(f *wire.Frame, err error) {
 			x.r.stored(x.f)
 			return
 		}
-		err = &rocketmq.BrokerError{Op: "SEND_MESSAGE_V2", Addr: x.addr, Code: rocketmq.Code(f.Code), Remark: string(f.Remark)}
+		err = x.r.c.cfg.Runtime.Refused(wire.ReqSendMessageV2, x.addr, f)
 	}
 	x.r.c.log.Debug("copy for the retry topic not stored", "message", x.f.view, "addr", x.addr, "err", err)
 	x.f.err = err

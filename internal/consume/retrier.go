@@ -44,9 +44,10 @@ func newFailedMessage(d *dispatcher, w *work, i int, out Outcome) failedMessage 
 }
 
 // needsCopy reports whether the broker must not make the copy: it would count an attempt, could
-// not decode the record either, or would not add the reason.
+// not decode the record either, or would not add the reason. The record of a static topic may be in
+// the log of the broker that had the queue before.
 func (f *failedMessage) needsCopy() bool {
-	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.out.DecodeFailure != ""
+	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.out.DecodeFailure != "" || f.q.topic.static()
 }
 
 // retrier sends failed messages back to their brokers (code 36), which store a copy for the
@@ -136,7 +137,8 @@ func (r *retrier) send(ctx context.Context, f failedMessage, down map[string]err
 	case f.copy:
 		r.sendCopy(ctx, f, down)
 	default:
-		if r.start(ctx, f.q.topic.masterOnly(f.q.key.Broker), &sendBack{r: r, f: f}, down) != nil {
+		x := &sendBack{r: r, f: f, addr: f.q.topic.masterOnly(f.q.host())}
+		if r.start(ctx, x.addr, x, down) != nil {
 			f.fellBack, f.copy = true, true
 			r.sendCopy(ctx, f, down)
 		}
@@ -228,8 +230,9 @@ func (r *retrier) retryHere(f failedMessage, wait time.Duration) {
 
 // sendBack is CONSUMER_SEND_MSG_BACK for one message.
 type sendBack struct {
-	r *retrier
-	f failedMessage
+	r    *retrier
+	f    failedMessage
+	addr string
 }
 
 // AppendFrame implements [remoting.Exchange].
@@ -239,7 +242,7 @@ func (x *sendBack) AppendFrame(dst []byte, opaque int32) []byte {
 	h.Code, h.Opaque = wire.ReqConsumerSendMsgBack, opaque
 	e := wire.Begin(dst, h)
 	(&wire.SendBackRequest{
-		Offset: x.f.meta.logOffset, Group: string(c.groupWire), DelayLevel: x.f.out.DelayLevel,
+		Offset: x.f.meta.logOffset, Group: string(c.groupWire), DelayLevel: x.f.out.DelayLevel, BrokerName: x.f.q.host(),
 		OriginMsgID: x.f.view.OffsetID, OriginTopic: x.f.q.topic.wireName, MaxReconsumeTimes: int32(max(c.hc.MaxAttempts-1, 0)),
 	}).EncodeExt(&e)
 	return e.Finish(nil)
@@ -248,7 +251,7 @@ func (x *sendBack) AppendFrame(dst []byte, opaque int32) []byte {
 // Done implements [remoting.Exchange].
 func (x *sendBack) Done(f *wire.Frame, err error) {
 	if err == nil && f.Code != wire.RespSuccess {
-		err = &rocketmq.BrokerError{Op: "CONSUMER_SEND_MSG_BACK", Code: rocketmq.Code(f.Code), Remark: string(f.Remark)}
+		err = x.r.c.cfg.Runtime.Refused(wire.ReqConsumerSendMsgBack, x.addr, f)
 	}
 	if err == nil {
 		x.r.stored(x.f)

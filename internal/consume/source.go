@@ -19,7 +19,7 @@ func (q *queue) sourceLocked() (addr string, replica bool) {
 	if r == nil {
 		return "", false
 	}
-	b, rt := r.Brokers[q.key.Broker], q.c.cfg.Runtime
+	b, rt := r.Brokers[q.host()], q.c.cfg.Runtime
 	master := b.Master()
 	switch suggested := b.Addrs[q.source]; {
 	case q.source != client.MasterID && suggested != "" && !rt.Down(suggested):
@@ -78,7 +78,7 @@ func (q *queue) redirectPull(conn *remoting.Conn, token remoting.Token, n uint64
 func (c *core) masterChanged(broker string) {
 	replicated := false
 	for _, q := range c.queues() {
-		if q.key.Broker == broker {
+		if q.host() == broker {
 			q.recheckSource()
 			replicated = replicated || q.replicated()
 		}

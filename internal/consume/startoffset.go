@@ -9,7 +9,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Where a group starts with a queue for which the broker has no offset.
@@ -94,7 +93,7 @@ func (t *topic) hadAtStart(q rocketmq.Queue) bool {
 // startOfAdded returns where to start with a queue that was not there at that time.
 func (c *core) startOfAdded(t *topic, q rocketmq.Queue) rocketmq.Position {
 	if t.first != nil {
-		if _, ok := t.first.Brokers[q.Broker]; ok {
+		if _, ok := t.first.Brokers[q.Broker]; ok || t.first.Static() {
 			return rocketmq.Earliest()
 		}
 	}
@@ -153,8 +152,8 @@ func (c *core) findGroupStart(ctx context.Context, t *topic) (int32, error) {
 }
 
 // eachQueue calls f for queues, several at a time, so that no broker holds up another.
-func eachQueue(ctx context.Context, qs []rocketmq.Queue, f func(ctx context.Context, q rocketmq.Queue) error) error {
-	names, by := byBroker(qs, brokerOf)
+func (t *topic) eachQueue(ctx context.Context, qs []rocketmq.Queue, f func(ctx context.Context, q rocketmq.Queue) error) error {
+	names, by := byBroker(qs, t.host)
 	return forEach(ctx, names, func(ctx context.Context, broker string) error { return forEach(ctx, by[broker], f) })
 }
 
@@ -163,7 +162,7 @@ func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue) boo
 	ctx, cancel := context.WithTimeout(ctx, groupStartLimit)
 	defer cancel()
 	var found atomic.Bool
-	_ = eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
+	_ = t.eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
 		offset, version, err := c.queryOffset(ctx, t, q, true)
 		if err == nil && (offset > 0 || offset == 0 && version >= version5) {
 			found.Store(true)
@@ -198,7 +197,7 @@ func (c *core) awaitOffset(ctx context.Context, t *topic, q rocketmq.Queue) {
 func (c *core) commitStart(ctx context.Context, t *topic, qs []rocketmq.Queue) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	err := eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
+	err := t.eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
 		offset, stored, err := c.storedOffset(ctx, t, q)
 		if err != nil || stored && offset > 0 {
 			return err
@@ -208,9 +207,7 @@ func (c *core) commitStart(ctx context.Context, t *topic, qs []rocketmq.Queue) {
 				return err
 			}
 		}
-		return commitOffset(ctx, c.cfg.Runtime, t.keeper(q.Broker), &wire.UpdateOffsetRequest{
-			Group: string(c.groupWire), Topic: t.wireName, QueueID: int32(q.ID), Offset: offset,
-		})
+		return commitOffset(ctx, c.cfg.Runtime, t.place(q), offset)
 	})
 	if err != nil {
 		c.log.Debug("start position of some queues not committed", "topic", t.name, "err", err)

@@ -40,7 +40,6 @@ type topic struct {
 	version   int64 // of the subscription; brokers keep the newest
 	limits    limits
 	retry     bool        // the group's retry topic
-	inPulls   bool        // each pull says what is subscribed, since no heartbeat does
 	paused    atomic.Bool // its queues are not pulled
 	stats     stats
 
@@ -149,6 +148,7 @@ func (t *topic) open(ctx context.Context, find func(ctx context.Context, topic s
 		return nil
 	}
 	if t.retry {
+		t.c.createRetryTopic(ctx)
 		find = t.c.cfg.Runtime.Route
 	}
 	route, err := find(ctx, t.wireName)
@@ -178,6 +178,22 @@ func (t *topic) updateRoute(ctx context.Context) (*client.Route, error) {
 	return route, nil
 }
 
+// host returns the name of the broker that has a queue.
+func (t *topic) host(q rocketmq.Queue) string {
+	if r := t.route.Load(); r != nil {
+		return r.Host(q.Broker, int32(q.ID))
+	}
+	return q.Broker
+}
+
+func (q *queue) host() string { return q.topic.host(q.key) }
+
+// place returns where the offset of a queue is kept.
+func (t *topic) place(q rocketmq.Queue) client.Place {
+	host := t.host(q)
+	return client.Place{Addr: t.keeper(host), Broker: host, Group: t.c.Group(), Topic: t.wireName, ID: int32(q.ID)}
+}
+
 // keeper returns where the offsets of a broker's queues are kept: at the master, or at a
 // replica while there is no master that answers. "" means that no address is known.
 func (t *topic) keeper(broker string) string {
@@ -201,7 +217,19 @@ func (t *topic) masterOnly(broker string) string {
 // replicated reports whether the queue's broker has replicas, and so may get another master.
 func (q *queue) replicated() bool {
 	r := q.topic.route.Load()
-	return r != nil && r.Brokers[q.key.Broker].Replicated()
+	return r != nil && r.Brokers[q.host()].Replicated()
+}
+
+// proxied reports whether the topic's brokers are behind Apache's proxy.
+func (t *topic) proxied() bool {
+	r := t.route.Load()
+	return r != nil && r.Proxied
+}
+
+// static reports whether the topic's queues can move between brokers.
+func (t *topic) static() bool {
+	r := t.route.Load()
+	return r != nil && r.Static()
 }
 
 // keep reports whether a message with this tag is wanted: brokers only compare hash codes.

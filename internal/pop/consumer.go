@@ -121,8 +121,15 @@ func (c *Consumer) open(ctx context.Context) error {
 		return nil
 	}
 	for _, t := range c.topics {
-		if _, err := c.cfg.Runtime.AwaitRoute(ctx, t.wireName); err != nil {
+		route, err := c.cfg.Runtime.AwaitRoute(ctx, t.wireName)
+		if err != nil {
 			return err
+		}
+		if err := route.NotThroughProxy("receiving by POP"); err != nil {
+			return err
+		}
+		if route.Static() {
+			return fmt.Errorf("%w: topic %q is static, and brokers do not serve such topics by POP", rocketmq.ErrUnsupported, t.name)
 		}
 	}
 	release, err := c.cfg.Adopt(c.Close)

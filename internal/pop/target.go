@@ -147,12 +147,9 @@ func (c *Consumer) backOff(x *target, addr string, err error) {
 	if first {
 		c.log.Warn("receiving from a broker fails", "topic", x.topic.name, "broker", x.broker, "err", err)
 	}
-	var be *rocketmq.BrokerError
-	notMaster := errors.As(err, &be) && be.Code == rocketmq.CodeServiceNotAvailable
-	if notMaster {
-		c.cfg.Runtime.NotServing(addr)
-	}
-	if notMaster || errors.Is(err, rocketmq.ErrTopicNotFound) || errors.Is(err, remoting.ErrConnection) {
+	if be, ok := errors.AsType[*rocketmq.BrokerError](err); ok {
+		c.cfg.Runtime.NoteRefusal(x.topic.wireName, addr, client.RefusalOf(int32(be.Code), be.Remark))
+	} else if errors.Is(err, remoting.ErrConnection) {
 		c.cfg.Runtime.RefreshRoute(x.topic.wireName)
 	}
 }

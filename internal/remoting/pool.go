@@ -28,6 +28,10 @@ type PoolConfig struct {
 	// net.Dialer. It runs on a goroutine of the pool and must return within ConnectTimeout.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
+	// Admit, if not nil, is called with each new connection before callers get it, and may make calls
+	// over it. An error closes the connection and fails the dial.
+	Admit func(ctx context.Context, c *Conn) error
+
 	// TLS, if not nil, encrypts every connection. Without a ServerName the
 	// certificate is checked against the host of the address.
 	TLS *tls.Config
@@ -53,6 +57,7 @@ type PoolConfig struct {
 type Pool struct {
 	cfg                *Config
 	dialer             func(ctx context.Context, network, addr string) (net.Conn, error)
+	admit              func(ctx context.Context, c *Conn) error // may be nil
 	tls                *tls.Config
 	guard              *Guard // may be nil
 	tlsOption          string
@@ -103,7 +108,7 @@ type dial struct {
 // NewPool returns an empty pool. Close it to end its goroutines.
 func NewPool(cfg PoolConfig) *Pool {
 	p := &Pool{
-		dialer: cfg.Dial, tls: cfg.TLS, guard: cfg.Guard, tlsOption: cfg.TLSOption, backoff: cfg.Backoff, reconnect: cfg.Reconnect,
+		dialer: cfg.Dial, admit: cfg.Admit, tls: cfg.TLS, guard: cfg.Guard, tlsOption: cfg.TLSOption, backoff: cfg.Backoff, reconnect: cfg.Reconnect,
 		timeout: orDefault(cfg.ConnectTimeout, 3*time.Second),
 		g:       run.NewGroup(context.Background()),
 		conns:   make(map[*Conn]struct{}),
@@ -373,6 +378,12 @@ func (p *Pool) run(e *entry, d *dial, wait time.Duration) {
 	}
 	began := p.cfg.Clock.Now()
 	c, err := p.connect(d.ctx, e)
+	if err == nil && p.admit != nil {
+		if err = p.admit(d.ctx, c); err != nil {
+			c.Close(err)
+			c = nil
+		}
+	}
 	if err != nil {
 		d.err = &ConnError{Addr: e.addr, Op: "dial", Err: err}
 	}

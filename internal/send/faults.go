@@ -25,28 +25,31 @@ type broker struct {
 	slow        atomic.Int64 // the same after a slow answer; a fast answer does not shorten it
 }
 
-// faults has the brokers by the address of their master.
+// master identifies one. Behind a proxy all have the same address.
+type master struct{ broker, addr string }
+
+// faults has the brokers by their master.
 type faults struct {
-	m  atomic.Pointer[map[string]*broker] // copied on write
+	m  atomic.Pointer[map[master]*broker] // copied on write
 	mu sync.Mutex                         // guards writes of m
 }
 
-func (f *faults) broker(addr string) *broker {
+func (f *faults) broker(at master) *broker {
 	if m := f.m.Load(); m != nil {
-		if b := (*m)[addr]; b != nil {
+		if b := (*m)[at]; b != nil {
 			return b
 		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next := make(map[string]*broker)
+	next := make(map[master]*broker)
 	if m := f.m.Load(); m != nil {
 		next = maps.Clone(*m)
 	}
-	b := next[addr]
+	b := next[at]
 	if b == nil {
 		b = new(broker)
-		next[addr] = b
+		next[at] = b
 		f.m.Store(&next)
 	}
 	return b

@@ -68,6 +68,9 @@ func (q *Request) Send(ctx context.Context, m *rocketmq.Message, o Options) (roc
 	if err := p.introduce(ctx, m, Options{By: q.deadline}, p.rt.Introduce); err != nil {
 		return rocketmq.SendResult{}, err
 	}
+	if rt, ok := p.rt.CachedRoute(p.rt.Wrap(m.Topic)); ok && rt.Proxied {
+		return rocketmq.SendResult{}, p.Reject(ctx, rt.NotThroughProxy("a request that expects a reply"), m)
+	}
 	var room [160]byte
 	var number [20]byte
 	ttl := max(time.Until(q.deadline).Milliseconds(), 1)

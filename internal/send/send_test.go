@@ -32,7 +32,7 @@ func TestJudge(t *testing.T) {
 		{"204", code(204), verdict{retry: true}},
 		{"205", code(205), verdict{retry: true}},
 		{"not writable", code(14), verdict{retry: true, avoid: avoidUnavailable, refresh: true, away: true}},
-		{"not the leader", code(501), verdict{retry: true, avoid: avoidUnavailable, refresh: true, away: true}},
+		{"not the leader", code(501), verdict{retry: true, refresh: true, stale: true}},
 		{"no permission", code(16), verdict{retry: true, refresh: true, final: true}},
 		{"no topic", code(17), verdict{retry: true, refresh: true, final: true}},
 		{"illegal message", code(13), verdict{}},
@@ -57,9 +57,9 @@ func TestJudge(t *testing.T) {
 
 func TestFaults(t *testing.T) {
 	var f faults
-	b := f.broker("b")
-	require.Same(t, b, f.broker("b"))
-	require.NotSame(t, b, f.broker("c"))
+	b := f.broker(master{addr: "b"})
+	require.Same(t, b, f.broker(master{addr: "b"}))
+	require.NotSame(t, b, f.broker(master{addr: "c"}))
 	now := time.Unix(1000, 0)
 	require.True(t, b.usable(now, time.Second))
 	b.avoid(now.Add(10 * time.Second))
@@ -81,7 +81,7 @@ func TestFaults(t *testing.T) {
 // shorten that.
 func TestSlowBrokersAreAvoided(t *testing.T) {
 	var f faults
-	b := f.broker("b")
+	b := f.broker(master{addr: "b"})
 	now := time.Unix(1000, 0)
 	table := func(latency time.Duration) time.Duration {
 		if latency >= 2*time.Second {
@@ -101,7 +101,7 @@ func TestSlowBrokersAreAvoided(t *testing.T) {
 
 func TestFaultsLetOneProbeThrough(t *testing.T) {
 	var f faults
-	b := f.broker("b")
+	b := f.broker(master{addr: "b"})
 	now := time.Unix(1000, 0)
 	b.avoid(now)
 	var wg sync.WaitGroup

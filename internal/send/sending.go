@@ -254,13 +254,13 @@ func (s *sending) nextStep(ctx context.Context, a *attempt, err error) (stored, 
 	}
 	now, answered := time.Now(), err == nil
 	if answered {
-		err = &rocketmq.BrokerError{Op: a.opName(), Addr: s.r.addr, Code: a.code, Remark: a.remark}
+		err = s.p.rt.BrokerError(a.op, s.r.addr, int32(a.code), a.remark)
 		s.r.broker.noteAnswer()
 	}
 	s.failed = append(s.failed, rocketmq.Attempt{Queue: s.last, Addr: s.r.addr, Took: now.Sub(s.began), Err: err})
 	v := classify(err)
 	s.noteFailure(v, now)
-	if answered && v.away {
+	if answered && (v.away || v.stale && errors.Is(err, rocketmq.ErrBusy)) {
 		s.p.rt.NotServing(s.r.addr)
 	}
 	switch {
@@ -273,6 +273,8 @@ func (s *sending) nextStep(ctx context.Context, a *attempt, err error) (stored, 
 	case v.away && (!answered || s.mayGetMaster(now)), s.unsent && errors.Is(err, rocketmq.ErrConnection):
 		// The broker may be restarting, or getting a new master. It has not stored the
 		// message, so trying again costs nothing but time.
+	case v.stale && s.mayGetRoute(now, err):
+		// Likewise until the name servers know of the change.
 	case errors.Is(err, client.ErrReplaced):
 		// The retries were for the master before.
 	case s.tries >= s.p.cfg.Retries:
@@ -291,8 +293,15 @@ func (s *sending) nextStep(ctx context.Context, a *attempt, err error) (stored, 
 // example.
 func (s *sending) mayGetMaster(now time.Time) bool {
 	rt, ok := s.p.rt.CachedRoute(s.t.wire)
-	return !ok || rt.MasterOf(s.last.Broker) != s.r.addr || s.p.cfg.Retries > 0 &&
-		(now.Sub(s.start) < client.ElectionTime || rt.Brokers[s.last.Broker].Replicated())
+	return !ok || rt.MasterOf(string(s.r.name)) != s.r.addr || s.p.cfg.Retries > 0 &&
+		(now.Sub(s.start) < client.ElectionTime || rt.Brokers[string(s.r.name)].Replicated())
+}
+
+// mayGetRoute reports whether to wait for the route that a refusal suggests. A broker that calls
+// itself busy may have become a replica, but only if it has any, and that would be known soon.
+func (s *sending) mayGetRoute(now time.Time, refusal error) bool {
+	return s.p.cfg.Retries > 0 && (!errors.Is(refusal, rocketmq.ErrBusy) ||
+		s.tb.route.Brokers[string(s.r.name)].Replicated() && now.Sub(s.start) < 2*client.ElectionTime)
 }
 
 // next chooses the queue after a failure. If its broker has already failed in this
@@ -303,7 +312,7 @@ func (s *sending) next(ctx context.Context, failure error) error {
 	if err := s.pick(ctx); err != nil {
 		return err
 	}
-	if n, final, last := s.failures(s.r.addr); n > 0 {
+	if n, final, last := s.failures(s.last.Broker, s.r.addr); n > 0 {
 		if final {
 			return failure
 		}
@@ -346,7 +355,7 @@ func (s *sending) pauseUntil(ctx context.Context, n int, last error) time.Time {
 	if !s.failedAt.Before(s.began) {
 		from = s.failedAt
 	}
-	if errors.Is(last, rocketmq.ErrUnavailable) && s.tb.route.Brokers[s.last.Broker].Replicated() {
+	if errors.Is(last, rocketmq.ErrUnavailable) && !classify(last).stale && s.tb.route.Brokers[string(s.r.name)].Replicated() {
 		// No route shows it if the same master is elected again.
 		return from.Add(jitter(client.SeekPause(from.Sub(s.start))))
 	}
@@ -392,13 +401,13 @@ func (s *sending) mayReturn(broker string) bool {
 		s.tb.route.MasterOf(broker) == "" && slices.ContainsFunc(s.failed, func(at rocketmq.Attempt) bool { return at.Queue.Broker == broker })
 }
 
-// failures returns how often the master at an address has failed in this send, whether its
+// failures returns how often a broker's master at addr has failed in this send, whether its
 // rejection was final, and its last error. The first GO_AWAY does not count.
-func (s *sending) failures(addr string) (n int, final bool, last error) {
+func (s *sending) failures(broker, addr string) (n int, final bool, last error) {
 	pardon := true
 	for i := range s.failed {
 		switch at := &s.failed[i]; {
-		case at.Addr != addr:
+		case at.Addr != addr || at.Queue.Broker != broker:
 		case pardon && errors.Is(at.Err, remoting.ErrGoAway):
 			pardon = false
 		default:
@@ -484,7 +493,7 @@ func (s *sending) leastFailed(start int, avoided bool) (best int, ok bool) {
 	refs := s.tb.refs
 	fewest := math.MaxInt
 	for i, left := start, len(refs); left > 0 && fewest > 0; left-- {
-		n, final, _ := s.failures(refs[i].addr)
+		n, final, _ := s.failures(s.tb.queues[i].Broker, refs[i].addr)
 		if final {
 			n += len(s.failed) // more failures than any other broker can have
 		}

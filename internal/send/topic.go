@@ -156,7 +156,7 @@ func (p *Pipeline) build(t *topic, name string, rt *client.Route, queues []clien
 			continue // the broker will create only the requested number of queues
 		}
 		tb.queues = append(tb.queues, rocketmq.Queue{Topic: name, Broker: q.Broker, ID: int(q.ID)})
-		tb.refs = append(tb.refs, p.ref(t, rt, q.Broker, q.ID))
+		tb.refs = append(tb.refs, p.ref(t, rt, rt.Host(q.Broker, q.ID), q.ID))
 	}
 	return tb
 }
@@ -164,7 +164,7 @@ func (p *Pipeline) build(t *topic, name string, rt *client.Route, queues []clien
 func (p *Pipeline) ref(t *topic, rt *client.Route, brokerName string, id int32) ref {
 	addr := rt.MasterOf(brokerName)
 	f, _ := t.flights.LoadOrStore(brokerName, new(flight))
-	return ref{flight: f.(*flight), broker: p.faults.broker(addr), name: []byte(brokerName), addr: addr, id: id}
+	return ref{flight: f.(*flight), broker: p.faults.broker(master{brokerName, addr}), name: []byte(brokerName), addr: addr, id: id}
 }
 
 // noMasterError is returned by a send that has waited in vain for a master of these brokers.

@@ -54,6 +54,7 @@ type Half struct {
 	rocketmq.SendResult                   // with the offset in the queue of half messages
 	Message             *rocketmq.Message // as sent, after middleware
 	Addr                string            // of the broker, from its answer
+	Broker              string            // its name, which the queue of a static topic does not have
 	LogOffset           int64             // in the commit log of the broker
 }
 
@@ -105,7 +106,11 @@ func (p *Pipeline) sendHalf(ctx context.Context, m *rocketmq.Message, immunity t
 	if perr != nil {
 		return Half{}, fmt.Errorf("half message %s is stored, but can be neither committed nor rolled back, because the broker's answer does not say where it is: %w", res.MessageID, errors.Join(err, perr))
 	}
-	return Half{SendResult: res, Message: m, Addr: addr.String(), LogOffset: offset}, err
+	half := Half{SendResult: res, Message: m, Addr: addr.String(), Broker: res.Queue.Broker, LogOffset: offset}
+	if rt, ok := p.rt.CachedRoute(p.rt.Wrap(m.Topic)); ok {
+		half.Broker = rt.Host(half.Broker, int32(res.Queue.ID))
+	}
+	return half, err
 }
 
 // introduce makes this producer known to the brokers that f contacts.
@@ -146,10 +151,14 @@ type Decision struct {
 // Decision returns the decision about h.
 func (h *Half) Decision(outcome int32) *Decision {
 	return &Decision{
-		Outcome: outcome, ID: h.MessageID, Topic: h.Queue.Topic, Broker: h.Queue.Broker, Addr: h.Addr, HalfOffset: h.Offset, LogOffset: h.LogOffset,
+		Outcome: outcome, ID: h.MessageID, Topic: h.Queue.Topic, Broker: h.Broker, Addr: h.Addr, HalfOffset: h.Offset, LogOffset: h.LogOffset,
 		Tag: h.Message.Tag, Keys: h.Message.Keys,
 	}
 }
+
+// ErrProxied is the error of a decision that Apache's proxy has taken. It answers with success in any
+// case, but only forwards the answers to checks.
+var ErrProxied = fmt.Errorf("%w: Apache's proxy confirms no outcome of a transaction, it takes effect with the broker's next check", rocketmq.ErrUnsupported)
 
 // Decide sends a decision and waits until the broker has carried it out. It does not
 // wait if the outcome is not known: the broker does not answer that. It works as long
@@ -158,6 +167,8 @@ func (h *Half) Decision(outcome int32) *Decision {
 // A rollback is retried within the total timeout. A commit is only retried if the
 // broker cannot have carried it out, because Apache's broker would deliver the message
 // twice.
+//
+// Through Apache's proxy the error is [ErrProxied], unless the decision answers a check.
 func (p *Pipeline) Decide(ctx context.Context, d *Decision) error {
 	topic := p.rt.Wrap(d.Topic)
 	if p.cfg.ObserveDecision != nil {
@@ -202,7 +213,10 @@ func (r *masterRequest) decide(ctx context.Context, d *Decision, by time.Time) (
 	if err != nil {
 		return errors.Is(err, remoting.ErrGoAway), err
 	}
-	if f.Code == wire.RespSuccess {
+	switch {
+	case f.Code == wire.RespSuccess && !d.FromCheck && p.rt.IsProxy(addr):
+		return false, ErrProxied
+	case f.Code == wire.RespSuccess:
 		return false, nil
 	}
 	refused := &rocketmq.BrokerError{Op: wire.RequestName(wire.ReqEndTransaction), Addr: addr, Code: rocketmq.Code(f.Code), Remark: string(f.Remark)}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
@@ -16,6 +17,7 @@ type verdict struct {
 	silent  bool          // there was no answer; avoid applies only if that continues
 	final   bool          // this broker would reject the message again
 	away    bool          // the broker has no master, or a new one soon, and has not stored the message
+	stale   bool          // the broker has not stored the message, and a newer route probably leads elsewhere
 }
 
 // classify returns the verdict for the error of an attempt. All decisions about retries
@@ -23,6 +25,12 @@ type verdict struct {
 func classify(err error) verdict {
 	var be *rocketmq.BrokerError
 	if errors.As(err, &be) {
+		switch client.RefusalOf(int32(be.Code), be.Remark) {
+		case client.BusyOrReplica, client.QueueGone:
+			return verdict{retry: true, refresh: true, stale: true}
+		case client.Unreachable:
+			return verdict{retry: true, avoid: avoidUnreachable, refresh: true}
+		}
 		v := classifyCode(be.Code)
 		v.final = v.final || be.Is(rocketmq.ErrUnauthorized)
 		return v
@@ -48,7 +56,7 @@ func classifyCode(c rocketmq.Code) verdict {
 	switch c {
 	case rocketmq.CodeSystemBusy, rocketmq.CodeSystemError, codeNoBuyerID, codeNotInCurrentUnit:
 		return verdict{retry: true}
-	case rocketmq.CodeServiceNotAvailable, rocketmq.CodeGoAway, rocketmq.CodeNotLeader:
+	case rocketmq.CodeServiceNotAvailable, rocketmq.CodeGoAway:
 		return verdict{retry: true, avoid: avoidUnavailable, refresh: true, away: true}
 	case rocketmq.CodeNoPermission, rocketmq.CodeTopicNotExist:
 		return verdict{retry: true, refresh: true, final: true}

@@ -1,0 +1,173 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// An address is not an identity: brokers that are restarted may get each other's, and Apache's
+// brokers ignore the name in a request. So a new connection is only used when it is known which
+// broker it leads to. The broker is asked first. If it does not tell, for example because the user
+// lacks the permission, the name servers must list the address.
+
+// freshFor is how long a new address in a route is taken on trust.
+const freshFor = time.Second
+
+var errUnlisted = errors.New("no name server lists this address now, so it may belong to another broker")
+
+// owners records which broker has an address.
+type owners struct {
+	mu     sync.Mutex // guards byAddr
+	byAddr map[string]owner
+}
+
+type owner struct {
+	listed   time.Time      // when a route first had the address; zero after the first connection
+	unlisted time.Time      // since when connections are made whose broker is unknown
+	name     string         // found out last; "": none
+	at       time.Time      // when
+	conn     *remoting.Conn // that it was found out for
+}
+
+func (o *owners) update(addr string, change func(x *owner)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.byAddr == nil {
+		o.byAddr = make(map[string]owner)
+	}
+	x, known := o.byAddr[addr]
+	if !known {
+		x.listed = time.Now()
+	}
+	change(&x)
+	o.byAddr[addr] = x
+}
+
+// foreign reports whether addr is known to belong to another broker than the named one. That
+// knowledge outlasts its connection for a moment, until the routes are corrected.
+func (o *owners) foreign(broker, addr string) (yes bool) {
+	o.update(addr, func(x *owner) {
+		yes = x.name != "" && x.name != broker && (x.conn.Err() == nil || time.Since(x.at) < DefaultRequestTimeout)
+	})
+	return yes
+}
+
+// admit is called before a new connection is used. If it leads to another broker than routes say, admit
+// corrects them and refuses it, so that those who wait for it look up their address again.
+func (r *Runtime) admit(ctx context.Context, c *remoting.Conn) error {
+	addr := c.Dialed()
+	if r.IsProxy(addr) || slices.Contains(r.servers.list(), addr) || r.topicAt(addr) == "" {
+		return nil
+	}
+	fresh := false
+	r.owners.update(addr, func(x *owner) { fresh, x.listed, x.name = time.Since(x.listed) < freshFor, time.Time{}, "" })
+	if fresh {
+		return nil
+	}
+	name, err := r.identify(ctx, c)
+	r.owners.update(addr, func(x *owner) {
+		x.name, x.at, x.conn = name, time.Now(), c
+		switch {
+		case err != errUnlisted:
+			x.unlisted = time.Time{}
+		case x.unlisted.IsZero():
+			x.unlisted = x.at
+		case x.at.Sub(x.unlisted) > DefaultRouteRefresh: // brokers register that often
+			x.unlisted, err = time.Time{}, nil
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if former := r.disown(ctx, addr); former != "" {
+		r.cfg.Logger.Warn("an address belongs to another broker now", "addr", addr, "was", former, "is", name)
+		return fmt.Errorf("the address belongs to %s now, not to %s", name, former)
+	}
+	return nil
+}
+
+// identify returns the name of the broker behind c. It is "" if nobody can be asked: brokers must
+// stay usable while the name servers are down.
+func (r *Runtime) identify(ctx context.Context, c *remoting.Conn) (name string, err error) {
+	f, err := c.Call(ctx, &wire.Command{Code: wire.ReqGetTopicStatsInfo, Ext: &wire.TopicRequest{Topic: wire.TopicSelfTest}})
+	if err != nil && (c.Err() != nil || ctx.Err() != nil) {
+		return "", err
+	}
+	if err == nil && f.Code == wire.RespSuccess {
+		if stats, err := wire.DecodeTopicStats(f.Body); err == nil {
+			for q := range stats.Offsets {
+				return q.Broker, nil
+			}
+		}
+	}
+	r.askNameServers(ctx, &wire.Command{Code: wire.ReqGetBrokerClusterInfo}, func(f *wire.Frame) (bool, error) {
+		info, bad := wire.DecodeClusterInfo(f.Body)
+		if f.Code != wire.RespSuccess || bad != nil {
+			return false, nil
+		}
+		maps.DeleteFunc(info.Brokers, func(_ string, b wire.BrokerData) bool {
+			return !slices.Contains(slices.Collect(maps.Values(b.Addrs)), c.Dialed())
+		})
+		if len(info.Brokers) == 1 {
+			name = slices.Collect(maps.Keys(info.Brokers))[0]
+		} else {
+			err = errUnlisted
+		}
+		return name != "", nil
+	})
+	if name != "" || err != errUnlisted {
+		return name, nil
+	}
+	return "", err
+}
+
+// disown removes addr from the routes that list it for another broker than its owner, and returns
+// the name of such a broker, "" if there is none.
+func (r *Runtime) disown(ctx context.Context, addr string) (former string) {
+	for topic := range *r.routes.known.Load() {
+		for ctx.Err() == nil && !r.Closed() {
+			rt, _ := r.CachedRoute(topic)
+			name := rt.brokerAt(addr, func(name string) bool { return r.owners.foreign(name, addr) })
+			if name == "" {
+				break
+			}
+			former = name
+			_, _ = r.shareFlight(ctx, topic, func(context.Context, *flight) (*Route, error) {
+				rt, _ := r.CachedRoute(topic)
+				return rt.clone(), nil // publish removes the address
+			})
+			r.refreshNow(topic)
+		}
+	}
+	return former
+}
+
+// brokerAt returns the name of a broker that has addr and matches, "" if there is none.
+func (r *Route) brokerAt(addr string, match func(name string) bool) string {
+	for name, b := range r.Brokers {
+		for _, a := range b.Addrs {
+			if a == addr && match(name) {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// dropForeign removes the addresses that belong to other brokers. The queues stay, as they do while a
+// broker is down.
+func (r *Route) dropForeign(foreign func(broker, addr string) bool) {
+	for name, b := range r.Brokers {
+		b.Addrs = maps.Clone(b.Addrs)
+		maps.DeleteFunc(b.Addrs, func(_ int64, addr string) bool { return foreign(name, addr) })
+		r.Brokers[name] = b
+	}
+}

@@ -1,0 +1,77 @@
+package consume
+
+import (
+	"context"
+	"errors"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// askPosition asks a broker for the offset of a position.
+func askPosition(ctx context.Context, rt *client.Runtime, p client.Place, at rocketmq.Position) (int64, error) {
+	cmd := &wire.Command{Code: wire.ReqGetMaxOffset, Ext: &wire.QueueRequest{Topic: p.Topic, QueueID: p.ID, BrokerName: p.Broker}}
+	switch at.Kind() {
+	case rocketmq.PositionEarliest:
+		cmd.Code = wire.ReqGetMinOffset
+	case rocketmq.PositionOffset:
+		return at.Offset(), nil
+	case rocketmq.PositionTime:
+		cmd.Code = wire.ReqSearchOffsetByTimestamp
+		cmd.Ext = &wire.SearchOffsetRequest{Topic: p.Topic, QueueID: p.ID, BrokerName: p.Broker, Timestamp: at.Time().UnixMilli()}
+	}
+	off, _, err := askOffset(ctx, rt, p, cmd)
+	if denied, ok := errors.AsType[*rocketmq.AccessError](err); ok && denied.Authenticated {
+		return peekPosition(ctx, rt, p, at)
+	}
+	return max(off, 0), err
+}
+
+// peekPosition finds a position with pulls. Apache's ACL 2.0 demands the permission Get for the
+// requests of askPosition, which a consumer need not have.
+func peekPosition(ctx context.Context, rt *client.Runtime, p client.Place, at rocketmq.Position) (int64, error) {
+	if at.Kind() == rocketmq.PositionTime {
+		return rt.PeekTime(ctx, p, at.Time().UnixMilli())
+	}
+	first, end, err := rt.PeekBounds(ctx, p)
+	if at.Kind() == rocketmq.PositionEarliest {
+		return first, err
+	}
+	return end, err
+}
+
+// askCommitted asks a broker for the group's offset, see [core.queryOffset].
+func askCommitted(ctx context.Context, rt *client.Runtime, p client.Place, exact bool) (off int64, version int32, err error) {
+	return askOffset(ctx, rt, p, &wire.Command{Code: wire.ReqQueryConsumerOffset, Ext: &wire.QueryOffsetRequest{
+		Group: p.Group, Topic: p.Topic, QueueID: p.ID, BrokerName: p.Broker, HasSetZero: exact,
+	}})
+}
+
+// askOffset makes a request that is answered with an offset. version is the broker's.
+func askOffset(ctx context.Context, rt *client.Runtime, p client.Place, cmd *wire.Command) (off int64, version int32, err error) {
+	if p.Addr == "" {
+		return 0, 0, errNoAddress
+	}
+	f, err := rt.Exchange(ctx, p.Addr, cmd)
+	if err != nil {
+		return 0, 0, err
+	}
+	if f.Code != wire.RespSuccess {
+		return 0, 0, rt.RefusedAbout(p.Topic, cmd.Code, p.Addr, f)
+	}
+	var h wire.OffsetResponse
+	err = h.DecodeExt(f)
+	return h.Offset, f.Version, err
+}
+
+// commitOffset sets a group's offset and waits for the broker.
+func commitOffset(ctx context.Context, rt *client.Runtime, p client.Place, offset int64) error {
+	if p.Addr == "" {
+		return errNoAddress
+	}
+	_, err := rt.CallForGroup(ctx, p, &wire.Command{Code: wire.ReqUpdateConsumerOffset, Ext: &wire.UpdateOffsetRequest{
+		Group: p.Group, Topic: p.Topic, QueueID: p.ID, BrokerName: p.Broker, Offset: offset,
+	}})
+	return err
+}

@@ -1,0 +1,50 @@
+package consume
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/clock"
+)
+
+// Apache's proxy keeps the members of a group itself. Brokers get no heartbeats, and members get no
+// notice when the group changes. This file makes up for both.
+
+// memberPoll is how often a member behind the proxy asks whether its group has changed.
+const memberPoll = time.Second
+
+// pollMembers does what a broker's notice would.
+func (c *core) pollMembers(ctx context.Context) {
+	var known []string
+	for clock.Sleep(ctx, clock.Real(), memberPoll) {
+		ids, _, err := c.cfg.Runtime.Members(ctx, c.Group(), c.topics.all()[0].wireName)
+		if slices.Sort(ids); err == nil && !slices.Equal(ids, known) {
+			known = ids
+			c.IDsChanged()
+		}
+	}
+}
+
+// createRetryTopic has the brokers of the subscribed topics create the retry topic, if they are behind
+// the proxy. If that fails, they create it with the first retry.
+func (c *core) createRetryTopic(ctx context.Context) {
+	var brokers []client.Broker
+	for _, t := range c.topics.all() {
+		if t.first == nil || !t.first.Proxied {
+			continue
+		}
+		for name, b := range t.first.Brokers {
+			if b.Master() != "" && !slices.ContainsFunc(brokers, func(o client.Broker) bool { return o.Name == name }) {
+				brokers = append(brokers, b)
+			}
+		}
+	}
+	err := forEach(ctx, brokers, func(ctx context.Context, b client.Broker) error {
+		return c.cfg.Runtime.CreateRetryTopic(ctx, b, c.Group())
+	})
+	if err != nil {
+		c.log.Debug("retry topic not created yet", "err", err)
+	}
+}
