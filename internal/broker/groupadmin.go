@@ -110,13 +110,7 @@ func (b *Broker) handleConsumerConnections(r *remoting.Request) {
 		r.Reply(wire.RespConsumerNotOnline, "the consumer group["+req.Group+"] not online", nil, nil)
 		return
 	}
-	body := wire.ConsumerConnection{
-		Connections: connections(g.Members), ConsumeType: g.ConsumeType, Model: g.Model, From: g.From,
-		Subscriptions: map[string]wire.Subscription{},
-	}
-	for _, s := range g.Subscriptions {
-		body.Subscriptions[s.Topic] = s.Subscription
-	}
+	body := g.Describe()
 	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
 }
 
@@ -130,27 +124,8 @@ func (b *Broker) handleProducerConnections(r *remoting.Request) {
 		r.Reply(wire.RespSystemError, "the producer group["+req.Group+"] not exist", nil, nil)
 		return
 	}
-	body := wire.ProducerConnection{Connections: connections(members)}
+	body := wire.ProducerConnection{Connections: clients.Connections(members)}
 	r.Reply(wire.RespSuccess, "", nil, body.AppendJSON(nil))
-}
-
-func connections(members []clients.Client) []wire.Connection {
-	out := make([]wire.Connection, 0, len(members))
-	for _, c := range members {
-		out = append(out, wire.Connection{ClientID: c.ID, ClientAddr: c.Conn.Remote(), Language: languageName(c.Language), Version: c.Version})
-	}
-	return out
-}
-
-// languageName returns Apache's name of a language, or OTHER for an unknown one.
-func languageName(l wire.Language) string {
-	names := [...]string{
-		"JAVA", "CPP", "DOTNET", "PYTHON", "DELPHI", "ERLANG", "RUBY", "OTHER", "HTTP", "GO", "PHP", "OMS", "RUST", "NODE_JS",
-	}
-	if int(l) < len(names) {
-		return names[l]
-	}
-	return "OTHER"
 }
 
 func (b *Broker) handleTopicGroups(r *remoting.Request) {

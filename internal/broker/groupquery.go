@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"github.com/gorocketmq/rocketmq/internal/broker/clients"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -16,7 +17,7 @@ func (b *Broker) handleAllProducers(r *remoting.Request) {
 	body := wire.ProducerTable{Groups: map[string][]wire.ProducerInfo{}}
 	for _, group := range b.clients.ProducerGroups() {
 		members := b.clients.Producers(group)
-		for i, c := range connections(members) {
+		for i, c := range clients.Connections(members) {
 			body.Groups[group] = append(body.Groups[group], wire.ProducerInfo{Connection: c, LastHeartbeat: members[i].Updated.UnixMilli()})
 		}
 	}

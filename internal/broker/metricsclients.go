@@ -95,7 +95,7 @@ func (s *scrape) connections() {
 }
 
 func clientLabels(c clients.Client) prom.Labels {
-	return prom.Label("language", strings.ToLower(languageName(c.Language))) + prom.Label("version", versionLabel(c.Version)) + remotingLabel
+	return prom.Label("language", strings.ToLower(clients.LanguageName(c.Language))) + prom.Label("version", versionLabel(c.Version)) + remotingLabel
 }
 
 // versionLabel returns the name of a version. From 4.0.0 to 5.9.9, Apache numbers all versions of
