@@ -68,7 +68,7 @@ func opOf(code int32) Op {
 type Call struct {
 	Op       Op
 	Code     int32  // the request code itself
-	Server   string // for example broker-a, its slave broker-a-1, or namesrv-0
+	Server   string // for example broker-a, its slave broker-a-1, namesrv-0, or proxy
 	Client   string // address of the other end
 	ToClient bool   // sent by the server
 	Oneway   bool   // it has no response
@@ -78,6 +78,7 @@ type Call struct {
 
 	topics, groups []string // all topics and groups in the request
 	frame          *wire.Frame
+	inTransit      bool // see tapConn.inTransit
 }
 
 // Field returns a field of the request's header by Apache's name, and whether

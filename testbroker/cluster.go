@@ -31,6 +31,7 @@ type Cluster struct {
 	tb          TB            // nil: made by Start
 	clientLog   *slog.Logger  // nil: made by Start
 	nameServers []*nameServer // fixed by start
+	proxy       *proxyServer  // nil without the option Proxy
 	net         network
 	faults      *faults
 	logs        *lograte.Handler // of the servers
@@ -130,6 +131,12 @@ func (c *Cluster) start(ctx context.Context) error {
 		}
 		c.nameServers = append(c.nameServers, ns)
 	}
+	if c.cfg.proxy {
+		c.proxy = newProxy(c.cfg, c.nameServerAddrs(), c.net, c.faults)
+		if err := c.proxy.start(ctx); err != nil {
+			return err
+		}
+	}
 	for range c.cfg.brokers {
 		c.newBroker()
 	}
@@ -164,6 +171,7 @@ func (c *Cluster) startBrokers(ctx context.Context, nodes []*node, topics []topi
 
 // createTopics creates topics on the masters among nodes.
 func (c *Cluster) createTopics(ctx context.Context, nodes []*node, topics []topic) error {
+	defer c.proxy.refresh()
 	return c.betweenElections(ctx, func(ctx context.Context) error {
 		return cmp.Or(run.Each(ctx, nodes, func(ctx context.Context, n *node) error {
 			if n.isMember() && n.broker() != nil {
@@ -184,7 +192,7 @@ func (c *Cluster) newBroker() []*node {
 	name := "broker-" + string(rune('a'+len(c.nodes)/servers))
 	var all []*node
 	for i := range servers {
-		all = append(all, newNode(name, i, c.cfg, c.NameServers(), c.net, c.faults))
+		all = append(all, newNode(name, i, c.cfg, c.nameServerAddrs(), c.net, c.faults))
 	}
 	if c.cfg.elected {
 		formGroup(all[:c.cfg.members])
@@ -205,20 +213,40 @@ func (c *Cluster) brokerServers() []*node {
 // An elected group needs a majority for that.
 func (c *Cluster) CreateTopic(name string, queues int) {
 	c.helper()
-	t := topic{name, queues}
-	if err := t.validate(); err != nil {
-		c.must(fmt.Errorf("CreateTopic(%q, %d): %w", name, queues, err))
-		return
-	}
-	c.must(c.inTurn(func(ctx context.Context) error {
-		c.topics = append(c.topics, t)
-		return c.createTopics(ctx, c.brokerServers(), []topic{t})
-	}))
+	c.must(c.createTopic(topic{name: name, queues: queues}))
 }
 
-// NameServers returns the addresses of all name servers, as host:port. They
-// never change.
+// CreateTypedTopic is like [Cluster.CreateTopic], and also sets the type; see [TypedTopic].
+func (c *Cluster) CreateTypedTopic(name string, queues int, typ TopicType) {
+	c.helper()
+	c.must(c.createTopic(topic{name, queues, &typ}))
+}
+
+func (c *Cluster) createTopic(t topic) error {
+	if err := t.validate(); err != nil {
+		return fmt.Errorf("Create%s: %w", t, err)
+	}
+	return c.inTurn(func(ctx context.Context) error {
+		for _, old := range slices.Backward(c.topics) {
+			if old.name == t.name {
+				t.typ = cmp.Or(t.typ, old.typ)
+			}
+		}
+		c.topics = append(c.topics, t)
+		return c.createTopics(ctx, c.brokerServers(), []topic{t})
+	})
+}
+
+// NameServers returns the addresses of all name servers, as host:port, or with
+// [Proxy] the address of the proxy. They never change.
 func (c *Cluster) NameServers() []string {
+	if c.proxy != nil {
+		return []string{c.proxy.addr}
+	}
+	return c.nameServerAddrs()
+}
+
+func (c *Cluster) nameServerAddrs() []string {
 	var addrs []string
 	for _, ns := range c.nameServers {
 		addrs = append(addrs, ns.addr)
@@ -327,6 +355,9 @@ func (c *Cluster) Close(ctx context.Context) error {
 			errs = append(errs, c.grpc.Close(ctx))
 		}
 		errs = append(errs, c.findings())
+		if c.proxy != nil {
+			errs = append(errs, c.proxy.stop(ctx))
+		}
 		c.endGroups(ctx)
 	}
 	c.closed = true

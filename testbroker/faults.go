@@ -93,8 +93,9 @@ type callID struct {
 
 // pendingCall is a request whose response must be passed to rules or to [Strict].
 type pendingCall struct {
-	call  *Call
-	rules []*Handle // rules with AfterApply
+	call   *Call
+	rules  []*Handle // rules with AfterApply
+	strict bool      // Strict checks it
 }
 
 func opposite(dir int) int { return in + out - dir }
@@ -111,7 +112,7 @@ func (f *faults) applyRules(c *tapConn, dir int, frame []byte) []byte {
 		if p == nil {
 			return frame
 		}
-		if f.strict != nil {
+		if p.strict {
 			f.strict.checkResponse(p.call, d)
 		}
 		for _, h := range p.rules {
@@ -122,10 +123,11 @@ func (f *faults) applyRules(c *tapConn, dir int, frame []byte) []byte {
 		return frame
 	}
 	call := newCall(d, c.t.server, c.RemoteAddr().String(), dir == out)
-	if f.strict != nil {
+	call.inTransit = c.inTransit(d.Code)
+	p := &pendingCall{call: call, strict: f.strict != nil && !c.fromProxy()}
+	if p.strict {
 		f.strict.checkRequest(c, call)
 	}
-	p := &pendingCall{call: call}
 	var now []*Handle
 	taken := false // a rule with an action applies; only observers may follow
 	for _, h := range *f.rules.Load() {
@@ -139,7 +141,7 @@ func (f *faults) applyRules(c *tapConn, dir int, frame []byte) []byte {
 		}
 		taken = taken || h.do != nil
 	}
-	if !call.Oneway && (f.strict != nil || len(p.rules) > 0) {
+	if !call.Oneway && (p.strict || len(p.rules) > 0) {
 		c.addPending(callID{dir, d.Opaque}, p)
 	}
 	for _, h := range now {

@@ -46,7 +46,7 @@ func (c *Cluster) Endpoints() (addr string) {
 func (c *Cluster) startGRPC(ctx context.Context) (_ *gateway.Server, err error) {
 	cfg := gateway.Config{
 		Proxy: proxy.Config{
-			NameServers: c.NameServers(), Dial: c.Dial, TLS: c.TLSConfig(), Logger: c.cfg.logger.With("server", "grpc"),
+			NameServers: c.nameServerAddrs(), Dial: c.Dial, TLS: c.TLSConfig(), Logger: c.cfg.logger.With("server", "grpc"),
 			RetryDelays: c.cfg.grpcRetry, LongPoll: c.cfg.grpcPoll, Refresh: time.Second, Now: c.Now,
 		},
 		TLS:   servertls.Config{Accept: c.cfg.servers.Accept, Required: true},

@@ -21,7 +21,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// anyServer is a broker or a name server, up or down. Only the holder of the
+// anyServer is a broker, a name server or the proxy, up or down. Only the holder of the
 // cluster's turn calls its methods.
 type anyServer interface {
 	base() *serverBase
@@ -30,13 +30,18 @@ type anyServer interface {
 	kill(ctx context.Context) error // fails if the server is down
 }
 
-// serverBase is what brokers and name servers have in common. It outlives restarts.
+// serverBase is what all servers have in common. It outlives restarts.
 type serverBase struct {
 	name string
 	net  network
 	tap  *tap
 	addr string // "": any free port; set by the first start
+
+	started   time.Time
+	returning map[string]topicSet // groups that were online when the server went down and have not reconnected
 }
+
+func (p *serverBase) noteStart() { p.started = time.Now() }
 
 func (p *serverBase) base() *serverBase { return p }
 
@@ -105,9 +110,6 @@ type node struct {
 	masterRole broker.Role // its role as a master
 	haAddr     string      // where its slaves connect; "": any free port
 	replicated bool        // there are slaves
-
-	started   time.Time
-	returning map[string]topicSet // groups that were online when the broker went down and have not reconnected
 
 	mu         sync.Mutex // guards the fields below, for callers without the turn
 	b          *broker.Broker
@@ -218,7 +220,8 @@ func (n *node) start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("start of %s: %w", n.name, err)
 	}
-	n.addr, n.started = l.Addr().String(), time.Now()
+	n.addr = l.Addr().String()
+	n.noteStart()
 	n.set(b)
 	return nil
 }
@@ -236,7 +239,7 @@ func (n *node) stop(ctx context.Context) error {
 // markDown marks the server as down.
 func (n *node) markDown() {
 	n.slave = n.broker().Role() == broker.Slave
-	n.returning = n.subscriptions(false)
+	n.returning = n.subscriptionsAt(n.broker(), false)
 	n.set(nil)
 }
 
@@ -337,6 +340,9 @@ func (n *node) createTopics(ctx context.Context, topics []topic) error {
 	for _, t := range topics {
 		c := wire.NewTopicConfig(t.name)
 		c.ReadQueues, c.WriteQueues = int32(t.queues), int32(t.queues)
+		if t.typ != nil {
+			c.Attributes = map[string]string{wire.AttrMessageType: string(*t.typ)}
+		}
 		cfgs = append(cfgs, c)
 	}
 	return b.PutTopics(ctx, cfgs...)

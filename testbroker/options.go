@@ -41,6 +41,7 @@ type config struct {
 	accounts             []acl.Account
 	firstAccess          *acl.Engine // of firstServer and the name servers; set by the start
 	strict               bool
+	proxy                bool
 	crashDisk            bool
 	quota                int64 // bytes, 0: none
 	logger               *slog.Logger
@@ -49,6 +50,15 @@ type config struct {
 type topic struct {
 	name   string
 	queues int
+	typ    *TopicType // nil: not set
+}
+
+// String returns the option that creates the topic.
+func (t topic) String() string {
+	if t.typ != nil {
+		return fmt.Sprintf("TypedTopic(%q, %d, %q)", t.name, t.queues, *t.typ)
+	}
+	return fmt.Sprintf("Topic(%q, %d)", t.name, t.queues)
 }
 
 // DefaultSegmentSize is the default of [SegmentSize] in bytes. A message with a body of
@@ -94,7 +104,25 @@ func NameServers(n int) Option { return func(c *config) { c.nameServers = n } }
 // Topic creates a topic with the given number of queues on each broker. It
 // can be given several times.
 func Topic(name string, queues int) Option {
-	return func(c *config) { c.topics = append(c.topics, topic{name, queues}) }
+	return func(c *config) { c.topics = append(c.topics, topic{name: name, queues: queues}) }
+}
+
+// TopicType is the kind of messages that a topic is for: its attribute message.type.
+type TopicType string
+
+// The types of topics. A message has the first type that describes it.
+const (
+	TypeTransaction TopicType = "TRANSACTION" // messages of transactions
+	TypeDelay       TopicType = "DELAY"       // messages with a delay or a delivery time
+	TypeFIFO        TopicType = "FIFO"        // messages with a sharding key
+	TypeNormal      TopicType = "NORMAL"      // all other messages
+	TypeMixed       TopicType = "MIXED"       // a topic for all types
+)
+
+// TypedTopic is like [Topic], and also sets the type. Only a [Proxy] refuses messages of other types.
+// It treats a topic without a type as [TypeNormal].
+func TypedTopic(name string, queues int, typ TopicType) Option {
+	return func(c *config) { c.topics = append(c.topics, topic{name, queues, &typ}) }
 }
 
 // AutoCreate lets brokers create topics when a message is sent to them.
@@ -191,6 +219,9 @@ func (c *config) validate() error {
 	} else if c.syncReplication && c.replicas == 0 {
 		bad("SyncReplication(): it needs the option Replicas")
 	}
+	if c.proxy && c.autoCreate {
+		bad("Proxy() and AutoCreate(true): Apache's proxy refuses messages for topics that do not exist; create them with Topic")
+	}
 	if len(c.grpcRetry) > 0 && slices.Min(c.grpcRetry) < time.Millisecond {
 		bad("GRPCRetry(%v): at least 1ms", c.grpcRetry)
 	}
@@ -220,7 +251,7 @@ func (c *config) validate() error {
 	}
 	for _, t := range c.topics {
 		if err := t.validate(); err != nil {
-			bad("Topic(%q, %d): %v", t.name, t.queues, err)
+			bad("%s: %v", t, err)
 		}
 	}
 	return errors.Join(errs...)
@@ -235,6 +266,9 @@ func (t topic) validate() error {
 	}
 	if t.queues < 1 || t.queues > 1024 {
 		return fmt.Errorf("%d queues: 1 to 1024", t.queues)
+	}
+	if t.typ != nil && !slices.Contains(wire.MessageTypes(), string(*t.typ)) {
+		return errors.New("unknown type; use a constant such as TypeFIFO")
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/apacheproxy"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -107,6 +108,9 @@ func (r *Rule) describe(method string, arg any) *Rule {
 func (r *Rule) Reply(code rocketmq.Code, remark string) *Handle {
 	return r.install("Reply", func(_ *Handle, c *tapConn, dir int, frame []byte, f *wire.Frame) []byte {
 		answer := wire.Command{Code: int32(code), Remark: remark}
+		if c.t.server == proxyName {
+			answer.Ext = apacheproxy.Stamp(nil)
+		}
 		b := answer.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: f.Opaque, Encoding: f.Encoding})
 		switch {
 		case f.IsResponse():
@@ -262,6 +266,7 @@ func (h *Handle) matches(c *Call) bool {
 		r.topic != "" && !slices.Contains(c.topics, r.topic) ||
 		r.group != "" && !slices.Contains(c.groups, r.group) ||
 		r.server != "" && r.server != c.Server ||
+		r.server == "" && c.inTransit ||
 		r.after && c.Oneway ||
 		r.filter != nil && !r.filter(c) {
 		return false

@@ -62,10 +62,11 @@ func (c *Cluster) Restart(server string) {
 		if err := s.start(ctx); err != nil {
 			return err
 		}
+		defer c.proxy.refresh()
 		if ns, ok := s.(*nameServer); ok {
 			return c.awaitBrokers(ctx, ns)
 		}
-		if n := s.(*node); n.isMember() {
+		if n, ok := s.(*node); ok && n.isMember() {
 			return c.awaitRejoined(ctx, n.cfg.Name)
 		}
 		return nil // other brokers have registered when their start returns
@@ -120,7 +121,7 @@ func (c *Cluster) thawAll() {
 	}
 }
 
-// disturbed reports whether a broker is down, a server is frozen, the network is
+// disturbed reports whether a broker or the proxy is down, a server is frozen, the network is
 // partitioned, or a rule interferes.
 func (c *Cluster) disturbed() bool {
 	for _, s := range c.servers() {
@@ -128,7 +129,7 @@ func (c *Cluster) disturbed() bool {
 			return true
 		}
 	}
-	return c.faults.interferes() || c.faults.cuts.any()
+	return c.proxy != nil && c.proxy.running() == nil || c.faults.interferes() || c.faults.cuts.any()
 }
 
 // SetAutoCreate changes the option [AutoCreate] of all brokers. Each broker
@@ -193,6 +194,9 @@ func (c *Cluster) servers() []anyServer {
 	for _, ns := range c.nameServers {
 		all = append(all, ns)
 	}
+	if c.proxy != nil {
+		all = append(all, c.proxy)
+	}
 	return all
 }
 
@@ -225,7 +229,10 @@ func (c *Cluster) server(name string) anyServer {
 func (c *Cluster) onBroker(op, name string, f func(ctx context.Context, n *node) error) error {
 	return c.onServer(op, name, func(ctx context.Context, s anyServer) error {
 		n, ok := s.(*node)
-		if !ok {
+		switch {
+		case name == proxyName:
+			return errors.New("it is not a broker")
+		case !ok:
 			return errors.New("it is a name server")
 		}
 		return f(ctx, n)

@@ -17,7 +17,7 @@ import (
 //
 //   - a request about a topic that does not exist and is not created later, unless
 //     [AutoCreate] is on; retry and dead-letter topics may be missing
-//   - a request code that the server does not know
+//   - a request code that a broker or name server does not know
 //   - members of a consumer group that have different subscriptions, or of which only
 //     some broadcast
 //   - two clients with the same id
@@ -159,7 +159,9 @@ func (s *strict) checkResponse(call *Call, f *wire.Frame) {
 	defer s.mu.Unlock()
 	switch f.Code {
 	case wire.RespRequestCodeNotSupported:
-		s.report("%s does not know the request code %d", call.Server, call.Code)
+		if call.Server != proxyName { // clients find out by trying what it can do
+			s.report("%s does not know the request code %d", call.Server, call.Code)
+		}
 	case wire.RespTopicNotExist:
 		s.requireTopic(call.Topic)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/broker/clients"
 	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/retry"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -21,7 +22,7 @@ func (c *Cluster) Groups() []string {
 	c.helper()
 	all := map[string]struct{}{}
 	c.must(c.inspect(func(context.Context) error {
-		for _, b := range c.up() {
+		for _, b := range c.rosters() {
 			for _, g := range b.ConsumerGroups() {
 				all[g] = struct{}{}
 			}
@@ -29,6 +30,23 @@ func (c *Cluster) Groups() []string {
 		return nil
 	}))
 	return slices.Sorted(maps.Keys(all))
+}
+
+// roster is a server that knows members of consumer groups.
+type roster interface {
+	ConsumerGroups() []string
+	ConsumerGroup(name string) (clients.Group, bool)
+}
+
+// rosters returns the brokers that are up, and the proxy if it is.
+func (c *Cluster) rosters() (all []roster) {
+	for _, b := range c.up() {
+		all = append(all, b)
+	}
+	if p := c.proxy.running(); p != nil {
+		all = append(all, p)
+	}
+	return all
 }
 
 // Member is a member of a consumer group.
@@ -45,7 +63,7 @@ func (c *Cluster) Members(group string) []Member {
 	all := map[string]Member{}
 	c.must(c.inspect(func(ctx context.Context) error {
 		c.awaitConsumers(ctx, group)
-		for _, b := range c.up() {
+		for _, b := range c.rosters() {
 			g, _ := b.ConsumerGroup(group)
 			var topics []string
 			for _, s := range g.Subscriptions {
@@ -69,7 +87,7 @@ func (c *Cluster) Members(group string) []Member {
 // awaitConsumers gives the consumers of a group time to connect to elected leaders that were
 // restarted a moment ago.
 func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
-	if !c.cfg.elected {
+	if !c.cfg.elected || c.cfg.proxy {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, reconnectLimit)
@@ -116,8 +134,11 @@ func (c *Cluster) reason(group, topic string) string {
 	known, online, delayed := false, false, int64(0)
 	for _, b := range c.up() {
 		_, exists := b.Topic(topic)
-		_, there := b.ConsumerGroup(group)
-		known, online, delayed = known || exists, online || there, delayed+b.Delayed()
+		known, delayed = known || exists, delayed+b.Delayed()
+	}
+	for _, r := range c.rosters() {
+		_, there := r.ConsumerGroup(group)
+		online = online || there
 	}
 	switch {
 	case !known:
@@ -151,7 +172,7 @@ func (c *Cluster) WaitIdle(ctx context.Context) error {
 			return false, err // keep left for the error message
 		}
 		left = now
-		c.joined = c.joined || slices.ContainsFunc(c.up(), func(b *broker.Broker) bool { return len(b.ConsumerGroups()) > 0 })
+		c.joined = c.joined || slices.ContainsFunc(c.rosters(), func(r roster) bool { return len(r.ConsumerGroups()) > 0 })
 		joined = c.joined
 		return joined && len(left) == 0, nil
 	})
@@ -214,16 +235,24 @@ type topicSet map[string]struct{}
 // single broker may have just started and not know all groups yet.
 func (c *Cluster) subscriptions(pushOnly bool) map[string]topicSet {
 	all := map[string]topicSet{}
-	for _, n := range c.brokerServers() {
-		if n.isMember() && !n.awake() && c.masterOf(n.cfg.Name) != nil {
-			continue // it does not notice consumers that leave
-		}
-		for group, topics := range n.subscriptions(pushOnly) {
+	add := func(s *serverBase, r roster) {
+		for group, topics := range s.subscriptionsAt(r, pushOnly) {
 			if all[group] == nil {
 				all[group] = topicSet{}
 			}
 			maps.Copy(all[group], topics)
 		}
+	}
+	for _, n := range c.brokerServers() {
+		if n.isMember() && !n.awake() && c.masterOf(n.cfg.Name) != nil {
+			continue // it does not notice consumers that leave
+		}
+		if b := n.broker(); b != nil {
+			add(n.base(), b)
+		}
+	}
+	if p := c.proxy.running(); p != nil {
+		add(c.proxy.base(), p)
 	}
 	return all
 }
@@ -232,20 +261,16 @@ func (c *Cluster) subscriptions(pushOnly bool) map[string]topicSet {
 // After that they are assumed to have been closed.
 const reconnectLimit = 5 * time.Second
 
-// subscriptions returns the topics of the groups that are online on the broker or still
-// have to reconnect. It omits groups that broadcast.
-func (n *node) subscriptions(pushOnly bool) map[string]topicSet {
-	b := n.broker()
-	if b == nil {
-		return nil
-	}
+// subscriptionsAt returns the topics of the groups that are online on the server, whose roster is b,
+// or still have to reconnect. It omits groups that broadcast.
+func (p *serverBase) subscriptionsAt(b roster, pushOnly bool) map[string]topicSet {
 	all := map[string]topicSet{}
 	for _, name := range b.ConsumerGroups() {
 		g, online := b.ConsumerGroup(name)
 		if !online {
 			continue
 		}
-		delete(n.returning, name)
+		delete(p.returning, name)
 		if g.Broadcasting() || pushOnly && g.ConsumeType != wire.ConsumePassively {
 			continue
 		}
@@ -254,8 +279,8 @@ func (n *node) subscriptions(pushOnly bool) map[string]topicSet {
 			all[name][s.Topic] = struct{}{}
 		}
 	}
-	if time.Since(n.started) < reconnectLimit {
-		maps.Copy(all, n.returning)
+	if time.Since(p.started) < reconnectLimit {
+		maps.Copy(all, p.returning)
 	}
 	return all
 }

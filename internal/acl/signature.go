@@ -56,6 +56,11 @@ func (s *Settings) Signer(e *Engine) wire.Signer {
 // UserOf returns the name of the user that a request claims to come from.
 func UserOf(f *wire.Frame) string { return clip(field(f, accessKeyField)) }
 
+// IsCredential reports whether a header field is added by signing.
+func IsCredential(key string) bool {
+	return key == accessKeyField || key == signatureField || key == tokenField
+}
+
 func field(f *wire.Frame, key string) []byte {
 	v, _ := f.Lookup(key)
 	return v

@@ -11,7 +11,7 @@ import (
 var (
 	clientSide = []string{"", "producer", "consumer", "txn", "admin", "selector", "rebalance",
 		"internal/bridge", "internal/client", "internal/peers", "internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/console", "internal/replicacmd", "internal/proxy"}
-	serverSide = []string{"internal/acl", "internal/broker", "internal/namesrv", "internal/persist", "internal/rounds", "internal/servertls", "internal/storecmd"}
+	serverSide = []string{"internal/acl", "internal/apacheproxy", "internal/broker", "internal/namesrv", "internal/persist", "internal/rounds", "internal/servertls", "internal/storecmd"}
 	// Where they meet. These import neither side.
 	shared = []string{"internal/wire", "internal/remoting", "internal/filter", "internal/alloc", "internal/clock",
 		"internal/run", "internal/heap", "internal/fifo", "internal/pool", "internal/retry", "internal/inflate", "internal/lograte", "internal/fault", "internal/mfile", "internal/vnet", "internal/leak",

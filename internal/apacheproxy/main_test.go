@@ -1,0 +1,9 @@
+package apacheproxy
+
+import (
+	"testing"
+
+	"github.com/gorocketmq/rocketmq/internal/leak"
+)
+
+func TestMain(m *testing.M) { leak.Main(m) }
