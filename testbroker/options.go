@@ -38,6 +38,7 @@ type config struct {
 	checkAfter           time.Duration    // of transactions; 0: the broker's default
 	checkEvery           time.Duration
 	access               acl.Settings
+	apacheACL            bool
 	accounts             []acl.Account
 	firstAccess          *acl.Engine // of firstServer and the name servers; set by the start
 	strict               bool
@@ -218,6 +219,9 @@ func (c *config) validate() error {
 		bad("SyncReplication() and Elected(%d): an elected group always waits for a majority; leave SyncReplication out", c.members)
 	} else if c.syncReplication && c.replicas == 0 {
 		bad("SyncReplication(): it needs the option Replicas")
+	}
+	if c.apacheACL && !c.access.Enabled() {
+		bad("ApacheACL(): it needs the option Users")
 	}
 	if c.proxy && c.autoCreate {
 		bad("Proxy() and AutoCreate(true): Apache's proxy refuses messages for topics that do not exist; create them with Topic")

@@ -18,6 +18,7 @@ import (
 //   - members of a group are not told when others join or leave
 //   - slaves are not used, and requests for a broker that is down run into their timeout
 //   - POP, replies and most requests of package admin fail
+//   - with [Users], routes need permissions, too, and the others are those of [ApacheACL]
 //
 // It is the server "proxy" for [Cluster.Kill], [Cluster.Freeze] and the like. Rules apply once to each
 // request: at the broker if the proxy forwards it, otherwise at the proxy. Use [Rule.Server] to choose

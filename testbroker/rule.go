@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/apacheproxy"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -109,7 +108,7 @@ func (r *Rule) Reply(code rocketmq.Code, remark string) *Handle {
 	return r.install("Reply", func(_ *Handle, c *tapConn, dir int, frame []byte, f *wire.Frame) []byte {
 		answer := wire.Command{Code: int32(code), Remark: remark}
 		if c.t.server == proxyName {
-			answer.Ext = apacheproxy.Stamp(nil)
+			answer.Ext = wire.ProxyFields(nil)
 		}
 		b := answer.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: f.Opaque, Encoding: f.Encoding})
 		switch {

@@ -46,6 +46,12 @@ func Users(users ...User) Option {
 	}
 }
 
+// ApacheACL makes requests need all permissions that ACL 2.0 of Apache RocketMQ 5.3.3 demands, and
+// refuses them in its words. For example, a consumer then needs Get to look up offsets by time, and Pub to
+// send to its own dead-letter topic. Checks that Apache lacks stay in force. It needs [Users], and does
+// not apply to the gRPC clients of [Cluster.Endpoints].
+func ApacheACL() Option { return func(c *config) { c.apacheACL = true } }
+
 func (u User) account() acl.Account {
 	a := acl.Account{UserInfo: wire.UserInfo{Name: u.Name, Password: u.Password}}
 	if u.Super {
@@ -65,7 +71,9 @@ func (u User) account() acl.Account {
 // the users of that option, until the server loads those that it has saved.
 func (c *config) accessFor(server string) (e *acl.Engine, err error) {
 	if e = c.firstAccess; e == nil || server != firstServer {
-		e, err = acl.New(c.access, broker.DefaultConfig().Cluster)
+		settings := c.access
+		settings.LikeApache = c.apacheACL
+		e, err = acl.New(settings, broker.DefaultConfig().Cluster)
 	}
 	if e != nil {
 		err = e.Table().Replace(c.accounts)

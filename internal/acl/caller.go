@@ -18,6 +18,7 @@ type Caller struct {
 type Denial struct {
 	Action   Action
 	Resource string
+	reason   string // in Apache's words, if its rules deny it
 }
 
 // Super reports whether the caller may do everything.
@@ -38,7 +39,7 @@ func (c Caller) Check(a Action, r Resource) *Denial {
 	if !bytes.ContainsAny(r.Name, "@\x01\x02") && c.user.entries.allow(a, r, c.from) {
 		return nil
 	}
-	return &Denial{a, r.String()}
+	return &Denial{Action: a, Resource: r.String()}
 }
 
 // resolve returns what an action on a topic needs.

@@ -20,6 +20,9 @@ import (
 type Gate struct {
 	Engine *Engine // nil: access control is off
 	Log    *slog.Logger
+	// ApacheProxy checks requests like Apache's proxy: by Apache's rules alone, including those for
+	// routes, and with code 1 for rejections.
+	ApacheProxy bool
 }
 
 // Guard returns a handler that rejects requests or passes them to next. It must run on the
@@ -29,7 +32,7 @@ func (g Gate) Guard(next remoting.Handler) remoting.Handler {
 		return next
 	}
 	return func(r *remoting.Request) {
-		if isPublic(r.Frame().Code) || g.admit(r) {
+		if isPublic(r.Frame().Code) && !g.ApacheProxy || g.admit(r) {
 			next(r)
 		}
 	}
@@ -41,15 +44,31 @@ func (g Gate) admit(r *remoting.Request) bool {
 		g.rejectCredentials(r, err)
 		return false
 	}
-	return !g.Denied(r, g.Engine.authorize(caller, r.Frame()))
+	if g.likeApache() && g.Denied(r, g.Engine.authorizeAsApache(caller, r.Frame())) {
+		return false
+	}
+	return g.ApacheProxy || !g.Denied(r, g.Engine.authorize(caller, r.Frame()))
+}
+
+func (g Gate) likeApache() bool { return g.ApacheProxy || g.Engine.settings.LikeApache }
+
+func (g Gate) reject(r *remoting.Request, remark string) {
+	if g.ApacheProxy {
+		r.Reply(wire.RespSystemError, remark, wire.ProxyFields(nil), nil)
+		return
+	}
+	r.Reply(wire.RespNoPermission, remark, nil, nil)
 }
 
 // The remarks below are parsed by rocketmq.AccessError.
 
 func (g Gate) rejectCredentials(r *remoting.Request, why error) {
 	remark := g.AuthenticationFailed(why, UserOf(r.Frame()), requestName(r), g.origin(r))
+	if g.likeApache() {
+		remark = apacheRejection(why, UserOf(r.Frame()))
+	}
 	r.Conn().Penalize()
-	r.Reply(wire.RespNoPermission, remark, nil, nil)
+	g.reject(r, remark)
 }
 
 // AuthenticationFailed logs why the credentials of a request were rejected, and returns what the
@@ -88,8 +107,8 @@ func (g Gate) Denied(r *remoting.Request, d *Denial) bool {
 	name := UserOf(r.Frame())
 	g.Log.With("user", name, "action", d.Action.String()).
 		Warn("audit: permission denied", "resource", d.Resource, "request", requestName(r), "addr", g.origin(r))
-	r.Reply(wire.RespNoPermission, fmt.Sprintf("%s%s has no permission to access %s from %s, it needs the permission %s.",
-		wire.SubjectPrefix, name, d.Resource, g.Source(r), d.Action), nil, nil)
+	g.reject(r, fmt.Sprintf("%s%s has no permission to access %s from %s, %s.",
+		wire.SubjectPrefix, name, d.Resource, g.Source(r), cmp.Or(d.reason, "it needs the permission "+d.Action.String())))
 	return true
 }
 

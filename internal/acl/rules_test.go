@@ -106,7 +106,7 @@ func TestWhatCannotBeGranted(t *testing.T) {
 	e := engineWith(t, "custom allow * All")
 	for _, code := range []int32{25, 50, 51, 53, 54, 103, 3001, 3002, 3003, 3004, 3005, 3006, 3007, 3008, 9003, 9004, wire.ReqGetUserTable, 12345} {
 		f := frame(t, nil, code, "username=root", "")
-		assert.Equal(t, &Denial{Super, "Cluster:C"}, e.authorize(e.Caller(ann.Name, home), f), code)
+		assert.Equal(t, &Denial{Action: Super, Resource: "Cluster:C"}, e.authorize(e.Caller(ann.Name, home), f), code)
 		assert.Nil(t, e.authorize(e.Caller(root.Name, home), f), code)
 	}
 }

@@ -30,6 +30,10 @@ type Settings struct {
 	Authorization  bool        // authorizationEnabled; without it, users of ACL 2.0 have every permission that can be granted
 	Initial        Credentials // initAuthenticationUser: a super user
 	Inner          Credentials // innerClientAuthenticationCredentials: the super user of the brokers
+
+	// LikeApache makes requests need the permissions that Apache 5.3.3 demands, too, and rejects them in
+	// its words. It is for testbroker and has no key.
+	LikeApache bool
 }
 
 // Set sets a key of broker.conf, if it is known. Errors do not contain the value.

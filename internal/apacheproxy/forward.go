@@ -143,10 +143,10 @@ func (s *Server) forwardTo(ctx context.Context, r request, broker string, fields
 		if ctx.Err() == nil {
 			s.cfg.Logger.Warn("request not forwarded; as at Apache's proxy, the client gets no answer", "broker", broker, "err", err)
 		}
-		r.replier.ReplyAppend(&stray{wire.Command{Code: codeOf(err), Remark: err.Error(), Ext: Stamp(nil)}})
+		r.replier.ReplyAppend(&stray{wire.Command{Code: codeOf(err), Remark: err.Error(), Ext: wire.ProxyFields(nil)}})
 		return
 	}
-	r.replier.Reply(f.Code, string(f.Remark), Stamp(fieldsOf(f)), f.Body)
+	r.replier.Reply(f.Code, string(f.Remark), wire.ProxyFields(fieldsOf(f)), f.Body)
 }
 
 // stray is the response to a request that could not be forwarded. The original sends it with the opaque

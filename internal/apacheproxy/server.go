@@ -74,9 +74,9 @@ func Serve(ln net.Listener, cfg Config) (*Server, error) {
 		Signer: cfg.Signer, Silence: -1, Handler: s.passCheck, Logger: cfg.Logger,
 	}}
 	s.pool, s.txnPool = remoting.NewPool(out), remoting.NewPool(out)
-	mux := &remoting.Mux{}
+	mux, gate := &remoting.Mux{}, acl.Gate{Engine: cfg.Access, Log: cfg.Logger, ApacheProxy: true}
 	for code, h := range handlers {
-		mux.Handle(code, remoting.OnReader(), acl.Gate{Engine: cfg.Access, Log: cfg.Logger}.Guard(func(r *remoting.Request) { s.serve(r, h) }))
+		mux.Handle(code, remoting.OnReader(), gate.Guard(func(r *remoting.Request) { s.serve(r, h) }))
 	}
 	s.srv = remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: mux.Serve, OnClose: s.disconnected, Logger: cfg.Logger}})
 	if err := s.srv.Serve(ln); err != nil {
@@ -127,7 +127,7 @@ const (
 	forwarded              // a broker
 )
 
-// handlers has all requests that the proxy knows. Others get code 3, without the fields of [Stamp].
+// handlers has all requests that the proxy knows. Others get code 3, without the fields of [wire.ProxyFields].
 var handlers = map[int32]handler{
 	wire.ReqHeartBeat:                  {(*Server).heartbeat, local},
 	wire.ReqUnregisterClient:           {(*Server).unregister, local},
@@ -175,17 +175,8 @@ type request struct {
 	replier remoting.Replier
 }
 
-// Stamp adds the fields that the proxy puts into its responses, and returns fields. They may be nil.
-func Stamp(fields wire.ExtFields) wire.ExtFields {
-	if fields == nil {
-		fields = wire.ExtFields{}
-	}
-	fields[wire.PropMsgRegion], fields[wire.PropTraceOn] = "", "false"
-	return fields
-}
-
 func (r request) reply(code int32, remark string, body []byte) {
-	r.replier.Reply(code, remark, Stamp(nil), body)
+	r.replier.Reply(code, remark, wire.ProxyFields(nil), body)
 }
 
 // failed answers with an error, if there is one, and reports whether there is.

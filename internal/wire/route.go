@@ -296,3 +296,12 @@ func (d *MemberGroup) AppendJSON(dst []byte) []byte {
 // FromProxy reports whether the answer to a request for a route came from Apache's proxy. It adds
 // the fields of a send's answer to all its responses; name servers add none.
 func FromProxy(f *Frame) bool { return f.Text(PropTraceOn) != "" }
+
+// ProxyFields adds the fields that Apache's proxy puts into its responses to fields, which may be nil.
+func ProxyFields(fields ExtFields) ExtFields {
+	if fields == nil {
+		fields = ExtFields{}
+	}
+	fields[PropMsgRegion], fields[PropTraceOn] = "", "false"
+	return fields
+}
