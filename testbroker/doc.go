@@ -38,6 +38,10 @@
 // and [Cluster.DeadLetters] returns it afterwards. With [Virtual] a test can run under
 // testing/synctest, where the time of clients is virtual, too.
 //
+// Brokers of this module are more forgiving than those of Apache RocketMQ. [Reorder]
+// and [ApacheACL] remove two of the differences, and [Proxy] imitates the kind of address
+// that managed services hand out.
+//
 // Topics have to be created with [Topic] or [Cluster.CreateTopic], unless
 // [AutoCreate] is on. Consumer groups need no preparation.
 //

@@ -138,6 +138,7 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	n.cfg.Logger = cfg.logger.With("server", n.name)
 	n.tap = newTap(f, n.name, cfg.servers.Accept, n.cfg.Logger)
 	n.tap.buffered = cfg.virtual && cfg.elected
+	n.tap.reorder = cfg.reorder
 	n.cfg.Dial = n.tap.dialer(net.dial)
 	n.accessFor, n.cfg.Signer = cfg.accessFor, cfg.access.Signer(cfg.firstAccess)
 	n.cfg.Name = brokerName

@@ -43,6 +43,7 @@ type config struct {
 	firstAccess          *acl.Engine // of firstServer and the name servers; set by the start
 	strict               bool
 	proxy                bool
+	reorder              bool
 	crashDisk            bool
 	quota                int64 // bytes, 0: none
 	logger               *slog.Logger

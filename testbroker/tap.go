@@ -30,6 +30,7 @@ type tap struct {
 	// buffered makes writes to other servers return at once. Members of an elected group rely on the
 	// buffers of sockets, which the pipes of Virtual lack.
 	buffered bool
+	reorder  bool // see Reorder
 
 	mu    sync.Mutex    // guards the fields below
 	thaw  chan struct{} // see frozen
@@ -186,6 +187,7 @@ type tapConn struct {
 	direct        bool // a Write is bypassing the rules
 	writing       bool // writeLoop is writing
 	writerStarted bool // writeLoop was started
+	reversal      reversal
 	pending       map[callID]*pendingCall
 }
 
@@ -200,7 +202,7 @@ type direction struct {
 // passThrough reports whether bytes can be forwarded without buffering. The caller
 // holds mu.
 func (c *tapConn) passThrough(w *direction) bool {
-	return !(c.inspect && c.t.faults.watching()) && len(w.ready) == 0 && len(w.later) == 0 && len(w.stream.buffered) == 0
+	return !(c.inspect && c.t.faults.watching()) && !c.reorders(w) && len(w.ready) == 0 && len(w.later) == 0 && len(w.stream.buffered) == 0
 }
 
 // blocked returns a channel that is closed when traffic in a direction may continue, or nil
@@ -345,11 +347,18 @@ func (c *tapConn) process(dir int, b []byte) {
 		}
 		c.mu.Lock()
 		if frame == nil {
+			if c.reorders(w) {
+				c.scheduleRelease()
+			}
 			c.forward(dir)
 			c.mu.Unlock()
 			return
 		}
-		w.ready = append(w.ready, frame...)
+		if ok && c.reorders(w) {
+			c.reversal.frames = append(c.reversal.frames, frame)
+		} else {
+			w.ready = append(w.ready, frame...)
+		}
 		c.mu.Unlock()
 	}
 }
