@@ -260,3 +260,15 @@ func TestRecipeLeaderHangs(t *testing.T) {
 		require.Equal(t, map[string]int{"1001": 1, "1002": 1}, warehouse.Shipped())
 	})
 }
+
+func TestRecipeProxy(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Proxy(), testbroker.Reorder(),
+		testbroker.Topic("orders", 4), testbroker.TypedTopic("reminders", 4, testbroker.TypeDelay))
+	p, err := producer.New(cluster.Client(t))
+	require.NoError(t, err)
+
+	_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "reminders", Body: []byte("1001"), Delay: rocketmq.DelayFor(time.Hour)})
+	require.NoError(t, err)
+	_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("1001"), Delay: rocketmq.DelayFor(time.Hour)})
+	require.ErrorContains(t, err, "the expected type is NORMAL") // a broker would have accepted it
+}
