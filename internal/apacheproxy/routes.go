@@ -34,6 +34,9 @@ func (c *cache[T]) get(ctx context.Context, key string) (T, error) {
 	e, known := c.entries[key]
 	epoch := c.epoch
 	fresh := known && e.epoch == epoch && c.clock.Now().Before(e.until)
+	if known && !fresh { // others use the old value meanwhile, unless expire was called
+		c.entries[key] = cached[T]{e.value, c.clock.Now().Add(period), e.epoch}
+	}
 	c.mu.Unlock()
 	if fresh {
 		return e.value, nil
