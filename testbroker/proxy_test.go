@@ -157,6 +157,31 @@ func TestWaitIdleKnowsTheMembersAtTheProxy(t *testing.T) {
 	})
 }
 
+func TestClusterFollowsAConsumerBehindTheProxy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), testbroker.Reorder(), testbroker.Strict(),
+			testbroker.ManualClock(time.Time{}), testbroker.Brokers(2), testbroker.Topic("orders", 2))
+		shop, warehouse := newShop(t, c), newWarehouse(t, c)
+		require.NoError(t, shop.Order(t.Context(), "1"))
+		require.NoError(t, c.WaitConsumed(t.Context(), "warehouse", "orders", 1))
+
+		for _, server := range []string{"broker-a", "proxy"} {
+			c.Kill(server)
+			c.Restart(server)
+			require.NoError(t, shop.Order(t.Context(), server))
+			require.NoError(t, c.WaitIdle(t.Context()))
+			require.Contains(t, warehouse.Shipped(), server)
+		}
+
+		warehouse.Close(true)
+		require.NoError(t, shop.Order(t.Context(), "2"))
+		c.Advance(5 * time.Hour)
+		require.NoError(t, c.WaitIdle(t.Context()))
+		require.Len(t, c.DeadLetters("warehouse"), 1)
+		require.Zero(t, c.Lag("warehouse", "orders"))
+	})
+}
+
 func TestProxyEndsTransactionsOnlyAfterACheck(t *testing.T) {
 	behindProxy(t, func(t *testing.T, c *testbroker.Cluster, conn *rawConn) {
 		conn.ok(producerHeartbeat("one", "shop"))
