@@ -8,8 +8,7 @@ SYSTEMS  ?= linux darwin windows
 BIN      := $(CURDIR)/bin
 
 # Modules of their own, which keep their dependencies out of the SDK's go.mod.
-# "lint" builds one more, tools.
-NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/jobs examples/shop internal/chaos internal/console/browser interop/goclient
+NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/jobs examples/shop internal/chaos internal/console/browser interop/goclient tools
 
 .DEFAULT_GOAL := help
 
@@ -100,9 +99,22 @@ lint: $(BIN)/staticcheck $(BIN)/revive ## staticcheck, and revive for comments o
 	$(BIN)/revive -config revive.toml -formatter friendly ./...
 	@for m in $(NESTED); do echo "$$m"; (cd $$m && $(BIN)/staticcheck ./... && $(BIN)/revive -config $(CURDIR)/revive.toml -formatter friendly ./...) || exit 1; done
 
-$(BIN)/staticcheck $(BIN)/revive $(BIN)/mockgen &: tools/go.mod tools/go.sum
-	cd tools && $(GO) build -o $(BIN)/ tool
-	@touch $(BIN)/staticcheck $(BIN)/revive $(BIN)/mockgen
+TOOLS := $(addprefix $(BIN)/,staticcheck revive mockgen apidiff apistub)
+$(TOOLS) &: tools/go.mod tools/go.sum tools/apistub/main.go
+	cd tools && $(GO) build -o $(BIN)/ tool ./apistub
+	@touch $(TOOLS)
+
+RELEASED = $(GO) test ./cmd/rmq ./cmd/rmqbroker -run TestNothingReleasedIsRemoved
+
+.PHONY: compat
+compat: $(BIN)/apidiff ## fail if the API, a command, a flag or a configuration key of the last release is broken
+	GO=$(GO) BIN=$(BIN) .ci/compat
+	$(RELEASED)
+
+.PHONY: compat-baseline
+compat-baseline: compat $(BIN)/apistub ## at a release: make the working tree what "compat" compares with
+	GO=$(GO) BIN=$(BIN) .ci/compat write
+	$(RELEASED) -release
 
 .PHONY: generate
 generate: $(BIN)/mockgen ## write internal/mocks and internal/proxy/pb anew; needs protoc

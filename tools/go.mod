@@ -1,4 +1,4 @@
-// Module tools pins the linters and mockgen. It is a module of its own so that nobody who
+// Module tools pins the linters, apidiff and mockgen. It is a module of its own so that nobody who
 // imports the client inherits their versions. The Makefile builds them with
 // "go build tool" into bin/.
 module github.com/gorocketmq/rocketmq/tools
@@ -8,8 +8,11 @@ go 1.26.0
 tool (
 	github.com/mgechev/revive
 	go.uber.org/mock/mockgen
+	golang.org/x/exp/cmd/apidiff
 	honnef.co/go/tools/cmd/staticcheck
 )
+
+require golang.org/x/tools v0.54.0
 
 require (
 	codeberg.org/chavacava/garif v0.2.1 // indirect
@@ -23,11 +26,11 @@ require (
 	github.com/mgechev/revive v1.16.0 // indirect
 	github.com/spf13/afero v1.15.0 // indirect
 	go.uber.org/mock v0.6.0 // indirect
+	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f // indirect
 	golang.org/x/exp/typeparams v0.0.0-20231108232855-2478ac86f678 // indirect
-	golang.org/x/mod v0.41.0 // indirect
-	golang.org/x/sync v0.23.0 // indirect
-	golang.org/x/sys v0.48.0 // indirect
+	golang.org/x/mod v0.44.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.37.0 // indirect
-	golang.org/x/tools v0.51.0 // indirect
 	honnef.co/go/tools v0.8.2 // indirect
 )

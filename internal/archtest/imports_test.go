@@ -23,7 +23,7 @@ var (
 	// Internal packages above the root package. All others stay below it.
 	aboveRoot = []string{"internal/send", "internal/consume", "internal/pop", "internal/msgtrace", "internal/view", "internal/mocks", "internal/console"}
 	// Helpers of tests, which may import package testing themselves.
-	testSupport = []string{"internal/leak", "internal/crashtest", "internal/golden", "internal/grpctest", "internal/mocks", "internal/archtest", "interop"}
+	testSupport = []string{"internal/leak", "internal/crashtest", "internal/golden", "internal/grpctest", "internal/mocks", "internal/released", "internal/archtest", "interop"}
 )
 
 // onlyIn says which packages may import a dependency in files that are not
