@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math/bits"
 	"net/netip"
@@ -71,14 +70,7 @@ type pullRange struct {
 // pull again from resume, or from the same offset if that is -1. With pullRange.final the first
 // record becomes a message that cannot be read.
 func decodePage(q *queue, body []byte, at pullRange, topicOf func(string) string, keep func(tag string) bool) (p *page, resume int64, err error) {
-	n := 0
-	for rest := body; len(rest) >= 4; n++ {
-		size := int(int32(binary.BigEndian.Uint32(rest)))
-		if size <= 0 || size > len(rest) {
-			break // the decoder below returns the error
-		}
-		rest = rest[size:]
-	}
+	n := view.Count(body)
 	d := decoder{
 		q: q, delta: at.delta, resume: -1,
 		p:   &page{q: q, views: make([]rocketmq.MessageView, 0, n), meta: make([]meta, 0, n)},
@@ -86,23 +78,19 @@ func decodePage(q *queue, body []byte, at pullRange, topicOf func(string) string
 	}
 	sub := selection{topicOf, keep}
 	var r wire.Record
-	for len(body) > 0 && err == nil {
-		size, derr := wire.DecodeRecord(body, &r)
-		if derr == nil {
-			derr = d.add(&r, sub)
-		}
-		switch {
+	for records := view.Read(body, at.from-at.delta); records.More() && err == nil; {
+		switch ok, derr := records.Next(&r); {
+		case ok:
+			d.message(&r, sub)
 		case derr == nil:
 		case d.resume >= 0 || !at.final:
 			err = fmt.Errorf("message after offset %d: %w", d.resume-1, derr)
 		default:
-			var ok bool
-			if size, ok = wire.SkipRecord(body); !ok {
-				size, err = len(body), derr
+			d.unreadable(records.Damaged(), at, derr)
+			if _, whole := wire.SkipRecord(records.Damaged()); !whole {
+				err = derr // other records may be hidden in it
 			}
-			d.unreadable(body[:size:size], at, derr)
 		}
-		body = body[size:]
 	}
 	return d.page(), d.resume, err
 }
@@ -121,33 +109,6 @@ type decoder struct {
 	ids    []byte   // arena of offset ids
 	keys   []string // arena of keys
 	resume int64    // after the last message; -1: there was none
-}
-
-// add adds the messages of one record, which may be an inner batch. After an error the page has
-// none of them.
-func (d *decoder) add(r *wire.Record, sub selection) error {
-	const batch = wire.SysInnerBatch | wire.SysNeedUnwrap
-	if r.SysFlag&batch != batch {
-		d.message(r, sub)
-		return nil
-	}
-	it := wire.Batch(r.Body)
-	first, item := r.QueueOffset, *r
-	had, resume := len(d.p.views), d.resume
-	for k := int64(0); ; k++ {
-		b, ok, err := it.Next()
-		if err != nil {
-			d.p.views, d.p.meta, d.resume = d.p.views[:had], d.p.meta[:had], resume
-			return fmt.Errorf("inner batch at offset %d: %w", first+d.delta, err)
-		}
-		if !ok {
-			return nil
-		}
-		item.Flag, item.Body, item.Properties = b.Flag, b.Body, b.Properties
-		item.QueueOffset, item.SysFlag = first+k, r.SysFlag&^batch
-		item.Size = int32(len(b.Body) + len(b.Properties))
-		d.message(&item, sub)
-	}
 }
 
 // unreadable adds a record that cannot be decoded as a message whose body is the record, so that it

@@ -135,12 +135,29 @@ func TestDecodePageInnerBatch(t *testing.T) {
 		require.EqualValues(t, 10+i, p.views[i].Offset)
 		require.Equal(t, fmt.Sprint("item", i), string(p.views[i].Body))
 		require.Equal(t, fmt.Sprint("t", i), p.views[i].Tag)
-		require.Zero(t, p.meta[i].sysFlag)
+		require.False(t, p.sealed(i))
 	}
 	broken := r
 	broken.Body = batch[:len(batch)-1]
 	_, _, err = decodePage(newTestQueue(), encode(broken), pullRange{}, same, all)
 	require.ErrorIs(t, err, wire.ErrBatch)
+}
+
+func TestPullFromTheMiddleOfAPackedBatchRepeatsNothing(t *testing.T) {
+	var batch []byte
+	for i := range 3 {
+		batch = wire.AppendBatchItem(batch, 0, fmt.Append(nil, i), nil)
+	}
+	r := record(10, string(batch))
+	r.SysFlag = wire.SysInnerBatch | wire.SysNeedUnwrap
+	for _, delta := range []int64{0, 1000} {
+		p, resume, err := decodePage(newTestQueue(), encode(r), pullRange{from: 12 + delta, next: 13 + delta, delta: delta}, same, all)
+		require.NoError(t, err)
+		require.Len(t, p.views, 1)
+		require.Equal(t, "2", string(p.views[0].Body))
+		require.Equal(t, 12+delta, p.views[0].Offset)
+		require.Equal(t, 13+delta, resume)
+	}
 }
 
 func TestDecodePageStopsAtWhatItCannotRead(t *testing.T) {

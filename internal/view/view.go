@@ -1,5 +1,5 @@
-// Package view creates a rocketmq.MessageView from a stored record. It reads the properties
-// once and decodes only those that the view has fields for.
+// Package view reads the stored records in a response, and creates a rocketmq.MessageView from
+// each. It reads the properties once and decodes only those that the view has fields for.
 package view
 
 import (
