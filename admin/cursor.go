@@ -98,7 +98,7 @@ func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error
 	if err := h.DecodeExt(f); err != nil {
 		return nil, err
 	}
-	page, err := decodeRecords(f.Body, c.queue.Broker, c.addr)
+	page, err := decodeRecords(f.Body, c.next, c.queue.Broker, c.addr)
 	if err != nil {
 		return nil, fmt.Errorf("queue %s at offset %d: %w", queueOf(c.rt, c.queue), c.next, err)
 	}

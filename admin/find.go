@@ -24,14 +24,15 @@ type record struct {
 	broker, addr string
 }
 
-func decodeRecords(body []byte, broker, addr string) (records []*record, err error) {
-	for len(body) > 0 {
+// decodeRecords returns the messages in a response. For from, see [view.Read].
+func decodeRecords(body []byte, from int64, broker, addr string) (records []*record, err error) {
+	for d := view.Read(body, from); d.More(); {
 		r := &record{broker: broker, addr: addr}
-		n, err := wire.DecodeRecord(body, &r.Record)
-		if err != nil {
+		if ok, err := d.Next(&r.Record); err != nil {
 			return nil, err
+		} else if ok {
+			records = append(records, r)
 		}
-		records, body = append(records, r), body[n:]
 	}
 	return records, nil
 }
@@ -64,7 +65,8 @@ func (r *record) popped() bool { return r.Properties.Text(wire.PropFirstPopTime)
 
 // compare orders records by the time at which they were stored.
 func (r *record) compare(o *record) int {
-	return cmp.Or(cmp.Compare(r.StoreTime, o.StoreTime), strings.Compare(r.broker, o.broker), cmp.Compare(r.PhyOffset, o.PhyOffset))
+	return cmp.Or(cmp.Compare(r.StoreTime, o.StoreTime), strings.Compare(r.broker, o.broker), cmp.Compare(r.PhyOffset, o.PhyOffset),
+		cmp.Compare(r.QueueOffset, o.QueueOffset)) // within a packed batch
 }
 
 // view returns a record as a consumer would see it. A body that cannot be decompressed stays as
@@ -134,7 +136,7 @@ func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key
 			"topic": topic, "key": key, "maxNum": strconv.Itoa(indexPage),
 			"beginTimestamp": strconv.FormatInt(from, 10), "endTimestamp": strconv.FormatInt(until, 10),
 		}
-		page, err := query(ctx, rt, addr, wire.ReqQueryMessage, req, func(b []byte) ([]*record, error) { return decodeRecords(b, broker, addr) })
+		page, err := query(ctx, rt, addr, wire.ReqQueryMessage, req, func(b []byte) ([]*record, error) { return decodeRecords(b, 0, broker, addr) })
 		if err != nil && !refused(err, rocketmq.CodeQueryNotFound) {
 			return all, err
 		}
@@ -161,6 +163,9 @@ func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key
 //
 // If a broker has none in the topic, it returns those that were sent with a delay. Their Queue
 // belongs to a system topic.
+//
+// Brokers do not index the messages of a batch that they have stored as one record, in a topic
+// with queue.type=BatchCQ. Use [Client.Read] to find those.
 func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period) ([]*rocketmq.MessageView, error) {
 	if key == "" {
 		return nil, invalid("the key is empty")
@@ -300,6 +305,6 @@ func atOffsetID(ctx context.Context, rt *client.Runtime, broker, addr, topic, id
 	case err != nil:
 		return nil, err
 	}
-	found, _ := decodeRecords(f.Body, broker, addr) // Apache's brokers return whatever bytes are there
+	found, _ := decodeRecords(f.Body, 0, broker, addr) // Apache's brokers return whatever bytes are there
 	return slices.DeleteFunc(found, func(r *record) bool { return !strings.EqualFold(r.offsetID(), id) }), nil
 }
