@@ -95,6 +95,12 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 //
 // Other failures are retried. Receive may return up to half a second after the end of
 // ctx, because messages that a broker is about to deliver would be hidden for nothing.
+//
+// In a topic with queue.type=BatchCQ, Apache's brokers may store a batch as one record,
+// which they never deliver a second time. Receive returns its messages singly. This
+// consumer keeps them until they are acknowledged and redelivers them itself; Close moves
+// the remaining ones to the group's retry topic. They are lost if the process dies first,
+// so prefer [Push] for such topics. These brokers do not see the tags inside a batch.
 func (s *Simple) Receive(ctx context.Context, limit int, invisible time.Duration) ([]*Received, error) {
 	if limit < 1 {
 		return nil, fmt.Errorf("%w: a limit of %d messages must be 1 or more", rocketmq.ErrInvalidOption, limit)

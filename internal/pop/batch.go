@@ -20,7 +20,7 @@ func (c *Consumer) AckAll(ctx context.Context, all []*Delivery) []error {
 	taken := make(map[*topic]map[string][]int) // by topic, because of its route, and broker
 	var busy []int
 	for i, d := range all {
-		if !d.tryAcquire() {
+		if d.item != nil || !d.tryAcquire() {
 			busy = append(busy, i) // waiting while holding other handles could deadlock
 			continue
 		}

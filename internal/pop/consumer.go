@@ -63,6 +63,7 @@ type Consumer struct {
 	released  func()        // ends what open has registered
 	isClosing bool
 	limits    map[string]limit // by broker
+	items     []*item          // of packed batches, not yet acknowledged
 }
 
 // topic is one subscription.

@@ -99,10 +99,14 @@ func (c *Consumer) sendDeadLetter(ctx context.Context, d *Delivery) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.cfg.Runtime.Call(ctx, addr, &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
+	req := &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
 		Offset: d.logOffset, Group: c.group, DelayLevel: -1, OriginMsgID: d.ID,
 		OriginTopic: wire.PopTopic(d.handle.Retry, c.group, d.topic.wireName),
-	}}); err != nil {
+	}}
+	if d.item != nil {
+		req = d.copy(d.Attempt).DeadLetter()
+	}
+	if _, err := c.cfg.Runtime.Call(ctx, addr, req); err != nil {
 		return err
 	}
 	return d.Ack(ctx)

@@ -18,6 +18,7 @@ type Delivery struct {
 	topic     *topic
 	logOffset int64
 	sysFlag   int32
+	item      *item // nil unless it is from a packed batch, which has the handle
 
 	mu       sync.Mutex // guards all below
 	handle   wire.PopHandle
@@ -96,6 +97,9 @@ func (d *Delivery) Ack(ctx context.Context) error {
 
 // ack sends the acknowledgement. The caller has acquired the handle.
 func (d *Delivery) ack(ctx context.Context) error {
+	if d.item != nil {
+		return d.ackItem(ctx)
+	}
 	_, err := d.request(ctx, wire.ReqAckMessage, 0)
 	return err
 }
@@ -111,6 +115,9 @@ func (d *Delivery) Extend(ctx context.Context, invisible time.Duration) error {
 		return d.expired(errors.New("it was acknowledged"))
 	}
 	defer d.release(false)
+	if d.item != nil {
+		return d.extendItem(invisible)
+	}
 	f, err := d.request(ctx, wire.ReqChangeMessageInvisibletime, invisible.Milliseconds())
 	if err != nil {
 		return err

@@ -1,7 +1,6 @@
 package pop
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -14,32 +13,22 @@ import (
 // decode decodes the messages in the answer to a POP. They refer to body. Records that
 // cannot be decoded are left out, and the error joins their errors.
 func (c *Consumer) decode(x *target, h *wire.PopResponse, body []byte) ([]*Delivery, error) {
-	n := 0
-	for rest := body; len(rest) >= 4; n++ {
-		size := int(int32(binary.BigEndian.Uint32(rest)))
-		if size <= 0 || size > len(rest) {
-			break // the decoder below reports the error
-		}
-		rest = rest[size:]
-	}
+	n := view.Count(body)
 	d := decoder{
 		c: c, x: x, h: h, now: time.Now(),
 		views: make([]rocketmq.MessageView, 0, n), all: make([]Delivery, 0, n), ids: make([]byte, 0, n*view.OffsetIDLen),
 	}
 	var r wire.Record
 	var errs []error
-	for i := 0; len(body) > 0; i++ {
-		size, err := wire.DecodeRecord(body, &r)
-		if err == nil {
-			d.addRecord(&r)
-		} else {
+	for i, records := 0, view.Read(body, 0); records.More(); i++ {
+		switch ok, err := records.Next(&r); {
+		case err != nil:
 			errs = append(errs, fmt.Errorf("message %d of a POP: %w", i, err))
-			var ok bool
-			if size, ok = wire.SkipRecord(body); !ok {
-				break
-			}
+		case ok && view.Unpacked(r.SysFlag):
+			d.addUnpacked(&r, records.Batch())
+		case ok:
+			d.addRecord(&r)
 		}
-		body = body[size:]
 	}
 	got := make([]*Delivery, len(d.all))
 	for i := range d.all {
@@ -57,6 +46,7 @@ type decoder struct {
 	all   []Delivery
 	ids   []byte   // arena of offset ids
 	keys  []string // arena of keys
+	batch *batch   // the last one
 
 	// The queue of the previous message.
 	retry byte
@@ -66,9 +56,24 @@ type decoder struct {
 }
 
 func (d *decoder) addRecord(r *wire.Record) {
+	d.views, d.all = append(d.views, rocketmq.MessageView{}), append(d.all, Delivery{})
+	d.fill(&d.all[len(d.all)-1], &d.views[len(d.views)-1], r)
+}
+
+// addUnpacked adds a message of the packed batch stored.
+func (d *decoder) addUnpacked(r, stored *wire.Record) {
+	if r.QueueOffset == stored.QueueOffset {
+		d.batch = &batch{x: d.x, done: make(chan struct{})}
+		d.fill(&d.batch.whole, new(rocketmq.MessageView), stored)
+	}
+	d.addRecord(r)
+	m := &d.all[len(d.all)-1]
+	m.Queue, m.Offset, m.item = d.batch.whole.Queue, r.QueueOffset, &item{batch: d.batch, record: *r}
+}
+
+func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record) {
 	t := d.x.topic
-	var v rocketmq.MessageView
-	history := view.Message(&v, r, &d.ids, &d.keys)
+	history := view.Message(v, r, &d.ids, &d.keys)
 	handle := d.handle(r, history.PopHandle)
 	v.Topic = t.name
 	v.Queue = rocketmq.Queue{Topic: t.name, Broker: d.x.broker, ID: int(handle.QueueID)}
@@ -76,11 +81,10 @@ func (d *decoder) addRecord(r *wire.Record) {
 		v.Queue.Topic = wire.PopTopic(handle.Retry, d.c.cfg.Group, t.name)
 	}
 	v.Offset = handle.Offset
-	d.views = append(d.views, v)
-	d.all = append(d.all, Delivery{
-		MessageView: &d.views[len(d.views)-1], c: d.c, topic: t, handle: handle, logOffset: r.PhyOffset, sysFlag: r.SysFlag,
+	*m = Delivery{
+		MessageView: v, c: d.c, topic: t, handle: handle, logOffset: r.PhyOffset, sysFlag: r.SysFlag,
 		deadline: d.now.Add(time.Duration(handle.InvisibleMillis) * time.Millisecond),
-	})
+	}
 }
 
 // handle returns the handle of a message. For messages from the retry topic the broker

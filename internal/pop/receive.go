@@ -35,7 +35,14 @@ func (c *Consumer) Receive(ctx context.Context, limit int, invisible time.Durati
 	for {
 		c.mu.Lock()
 		changed, all := c.changed, c.refreshLocked(buf[:0])
+		x, due := c.takeItemsLocked(limit, invisible)
 		c.mu.Unlock()
+		if len(due) > 0 {
+			if got := c.deliverable(ctx, x, due); len(got) > 0 {
+				return got, nil
+			}
+			continue
+		}
 		got, err := c.sweep(ctx, all, limit, invisible)
 		if len(got) > 0 || err != nil {
 			return got, err
@@ -62,7 +69,7 @@ func (c *Consumer) sweep(ctx context.Context, all []*target, limit int, invisibl
 		}
 		got, more, err := c.pop(ctx, x, addr, limit, invisible)
 		c.notePop(x, addr, len(got) > 0, more, err)
-		if got = c.deliverable(ctx, x, got); len(got) > 0 {
+		if got = c.deliverable(ctx, x, c.keepItems(got, limit)); len(got) > 0 {
 			return got, nil
 		}
 	}
@@ -108,6 +115,7 @@ func (c *Consumer) wait(ctx context.Context, all []*target, changed <-chan struc
 			refused++
 		}
 	}
+	due, hasItems := c.nextItemLocked()
 	c.mu.Unlock()
 	if len(all) == 0 {
 		failures = fmt.Errorf("%w: no broker with a master has a readable queue of the topics", rocketmq.ErrNoQueue)
@@ -124,6 +132,9 @@ func (c *Consumer) wait(ctx context.Context, all []*target, changed <-chan struc
 		return failures
 	case ready:
 		return nil
+	}
+	if hasItems && (until.IsZero() || due.Before(until)) {
+		until = due
 	}
 	var rested <-chan time.Time
 	if !until.IsZero() {
