@@ -2,10 +2,12 @@ package proxy
 
 import (
 	"bytes"
+	"errors"
 	"strconv"
 	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -60,25 +62,37 @@ func (r *receipt) request() *wire.AckRequest {
 type popped struct {
 	record  wire.Record
 	receipt receipt
-	handle  string // the encoded receipt
+	handle  string        // the encoded receipt
+	items   []wire.Record // its messages, if it is a packed batch
 }
 
-// decodePopped returns the messages of a response. common has what their receipts share.
+// decodePopped returns the records of a response. common has what their receipts share. Records
+// that cannot be decoded are left out, and the error joins their errors.
 func decodePopped(f *wire.Frame, common receipt) (all []popped, err error) {
 	var h wire.PopResponse
 	if err := h.DecodeExt(f); err != nil {
 		return nil, err
 	}
-	for records := wire.Records(f.Body); ; {
+	for records := view.Read(f.Body, 0); records.More(); {
 		m := popped{receipt: common}
-		if ok, err := records.Next(&m.record); !ok || err != nil {
-			return all, err
+		ok, damage := records.Next(&m.record)
+		if err = errors.Join(err, damage); !ok {
+			continue
+		}
+		if view.Unpacked(m.record.SysFlag) {
+			if m.record.QueueOffset != records.Batch().QueueOffset {
+				last := &all[len(all)-1]
+				last.items = append(last.items, m.record)
+				continue
+			}
+			m.items, m.record = []wire.Record{m.record}, *records.Batch()
 		}
 		m.receipt.logOffset, m.receipt.pop = m.record.PhyOffset, m.popHandle(&h)
 		m.record.ReconsumeTimes += orderCount(h.OrderCounts, &m.receipt.pop)
 		m.handle = m.receipt.encode()
 		all = append(all, m)
 	}
+	return all, err
 }
 
 func (m *popped) popHandle(h *wire.PopResponse) wire.PopHandle {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/inflate"
 	"github.com/gorocketmq/rocketmq/internal/proxy/pb"
+	"github.com/gorocketmq/rocketmq/internal/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -71,6 +73,12 @@ func (r *reception) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	all = slices.DeleteFunc(all, func(m popped) bool {
+		if m.items != nil {
+			r.unpack(ctx, &m)
+		}
+		return m.items != nil
+	})
 	if r.s.share.exhausted() { // by other polls, while this one has waited
 		r.giveBack(context.WithoutCancel(ctx), all)
 		return errQuota
@@ -169,7 +177,35 @@ func (r *reception) pop(ctx context.Context) ([]popped, error) {
 	if err != nil {
 		return nil, err
 	}
-	return decodePopped(f, receipt{group: r.req.Group.Name, topic: r.sub.Topic, expires: s.now() + h.InvisibleMillis, pop: wire.PopHandle{Broker: broker}})
+	all, err := decodePopped(f, receipt{group: r.req.Group.Name, topic: r.sub.Topic, expires: s.now() + h.InvisibleMillis, pop: wire.PopHandle{Broker: broker}})
+	if err != nil && len(all) > 0 {
+		s.log.Error("cannot decode popped messages, they will be popped again", "topic", r.sub.Topic, "broker", broker, "err", err)
+		err = nil
+	}
+	if h.Order && slices.ContainsFunc(all, func(m popped) bool { return m.items != nil }) {
+		return nil, failf(pb.Code_UNSUPPORTED, "topic %s has packed batches (queue.type=BatchCQ), which a FIFO group cannot receive", r.sub.Topic)
+	}
+	return all, err
+}
+
+// unpack replaces a packed batch by single messages in the group's retry topic, from where they are
+// popped next. A batch has only one receipt, and Apache's brokers never deliver it again.
+func (r *reception) unpack(ctx context.Context, m *popped) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.s.rt.RequestTimeout()*time.Duration(len(m.items)+1))
+	defer cancel()
+	batch := &m.receipt
+	var err error
+	for i := 0; i < len(m.items) && err == nil; i++ {
+		c := view.Copy{Record: &m.items[i], Group: batch.group, Topic: batch.topic, Broker: batch.pop.Broker, PopTime: batch.pop.PopTime, Attempts: int(m.record.ReconsumeTimes)}
+		_, err = r.s.call(ctx, batch.topic, batch.pop.Broker, c.Retry())
+	}
+	if err == nil {
+		err = r.s.ack(ctx, batch)
+	}
+	if err != nil {
+		r.s.log.Error("cannot unpack a batch, and the broker may not deliver it again",
+			"group", batch.group, "topic", batch.topic, "queue", batch.pop.QueueID, "offset", batch.pop.Offset, "err", err)
+	}
 }
 
 func foundNothing(err error) bool {
