@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -19,6 +20,7 @@ import (
 type Client struct {
 	h        *bridge.Handle
 	inflater inflate.Inflater
+	indexes  sync.Map // *index by the address of a server
 }
 
 // New returns an administration client for the cluster of c. If c is nil, all

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -17,7 +16,8 @@ type DeadLetter struct {
 	// MessageView has the original topic, and the queue and offset of the dead letter.
 	*rocketmq.MessageView
 	// Resent is set if [Client.Resend] has delivered it again. If it then failed again, there is
-	// another dead letter. It is false for users who may not read the group's retries.
+	// another dead letter. It is false for users who may not read the group's retries, and at
+	// brokers without an index.
 	Resent bool
 }
 
@@ -25,7 +25,7 @@ type DeadLetter struct {
 // expire, even if they are resent. If there is none, the error is [rocketmq.ErrNotFound].
 func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Seq2[DeadLetter, error] {
 	letters := read(ctx, a, wire.DLQTopic(group), s, func(r *record) (DeadLetter, error) {
-		resent, err := wasResent(ctx, a.h.Runtime, a.h.Runtime.Wrap(group), r)
+		resent, err := a.wasResent(ctx, a.h.Runtime.Wrap(group), r)
 		return DeadLetter{a.view(r), resent}, unlessDenied(err)
 	})
 	return func(yield func(DeadLetter, error) bool) {
@@ -41,7 +41,7 @@ func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Se
 }
 
 // wasResent reports whether a group's retry topic has a later copy of a dead letter.
-func wasResent(ctx context.Context, rt *client.Runtime, group string, letter *record) (bool, error) {
+func (a *Client) wasResent(ctx context.Context, group string, letter *record) (bool, error) {
 	if letter.id() == "" {
 		return false, nil
 	}
@@ -50,7 +50,7 @@ func wasResent(ctx context.Context, rt *client.Runtime, group string, letter *re
 		topics = append(topics, wire.PopRetryTopic(group, origin), wire.PopRetryTopicV2(group, origin))
 	}
 	for i, topic := range topics {
-		resent, err := hasResent(ctx, rt, topic, letter)
+		resent, err := a.hasResent(ctx, topic, letter)
 		if i > 0 { // the permission for a group may not cover its topics for POP
 			err = unlessDenied(err)
 		}
@@ -61,9 +61,11 @@ func wasResent(ctx context.Context, rt *client.Runtime, group string, letter *re
 	return false, nil
 }
 
-func hasResent(ctx context.Context, rt *client.Runtime, topic string, letter *record) (bool, error) {
-	copies, err := lookUp(ctx, rt, letter.broker, letter.addr, topic, letter.id(), Period{From: time.UnixMilli(letter.StoreTime)})
-	if errors.Is(err, ErrTooMany) { // on some brokers all messages of a batch have the same id
+func (a *Client) hasResent(ctx context.Context, topic string, letter *record) (bool, error) {
+	s := search{broker: letter.broker, addr: letter.addr, topic: topic, key: letter.id(), byID: true}
+	copies, err := a.lookUp(ctx, s, Period{From: time.UnixMilli(letter.StoreTime)})
+	// On some brokers all messages of a batch have the same id. Resend works without an index.
+	if errors.Is(err, ErrTooMany) || errors.Is(err, errNoIndex) {
 		err = nil
 	}
 	return slices.ContainsFunc(copies, func(r *record) bool {

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -108,54 +106,6 @@ func (p Period) millis() (from, until int64) {
 	return max(p.From.UnixMilli(), 0), until
 }
 
-const (
-	indexPage  = 64 // the most that brokers return by default
-	indexPages = 16
-
-	// maxFound limits the bytes of a search: those that a broker returns, and the decompressed bodies.
-	maxFound = 64 << 20
-)
-
-// lookUp returns the records of one server that have a key or id, oldest first.
-func lookUp(ctx context.Context, rt *client.Runtime, broker, addr, topic, key string, p Period) ([]*record, error) {
-	from, until := p.millis()
-	// Apache's index rounds times down to seconds, and only compares the hashes of keys.
-	all, err := readIndex(ctx, rt, broker, addr, topic, key, max(from-1000, 0), until)
-	return slices.DeleteFunc(slices.SortedFunc(maps.Values(all), (*record).compare), func(r *record) bool {
-		hasKey := r.id() == key || slices.Contains(strings.Split(r.Properties.Text(wire.PropKeys), " "), key)
-		return !hasKey || string(r.Topic) != topic || r.StoreTime < from || r.StoreTime > until
-	}), err
-}
-
-// readIndex goes back in time page by page. It returns records by their position in the log.
-func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key string, from, until int64) (map[int64]*record, error) {
-	all, total := map[int64]*record{}, 0
-	for range indexPages {
-		// The flag for ids is left out, because versions disagree on whether it is signed.
-		req := wire.ExtFields{
-			"topic": topic, "key": key, "maxNum": strconv.Itoa(indexPage),
-			"beginTimestamp": strconv.FormatInt(from, 10), "endTimestamp": strconv.FormatInt(until, 10),
-		}
-		page, err := query(ctx, rt, addr, wire.ReqQueryMessage, req, func(b []byte) ([]*record, error) { return decodeRecords(b, 0, broker, addr) })
-		if err != nil && !refused(err, rocketmq.CodeQueryNotFound) {
-			return all, err
-		}
-		before, size := len(all), 0
-		for _, r := range page {
-			all[r.PhyOffset], until = r, min(until, r.StoreTime)
-			size += int(r.Size)
-		}
-		if len(page) < indexPage && size < wire.DefaultMaxFrame/2 {
-			return all, nil
-		}
-		total += size
-		if stuck := len(all) == before; stuck || total >= maxFound { // stuck: the whole page has the same time
-			break
-		}
-	}
-	return all, ErrTooMany
-}
-
 // MessagesByKey returns the messages of a topic that have a key and were stored in a period,
 // oldest first. If there is none, the error is [rocketmq.ErrNotFound]. It is [ErrTooMany] if a
 // broker has more than about 1,000 or stored more than 64 at the same time, or if they have more
@@ -164,22 +114,26 @@ func readIndex(ctx context.Context, rt *client.Runtime, broker, addr, topic, key
 // If a broker has none in the topic, it returns those that were sent with a delay. Their Queue
 // belongs to a system topic.
 //
+// The RocksDB index of Apache 5.5 is searched in spans of a few days, for which this package reads
+// the broker's settings. For users who may not, it assumes the defaults and goes back one year.
+// If the settings show that the index is off, the error is [rocketmq.ErrUnsupported].
+//
 // Brokers do not index the messages of a batch that they have stored as one record, in a topic
 // with queue.type=BatchCQ. Use [Client.Read] to find those.
 func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period) ([]*rocketmq.MessageView, error) {
 	if key == "" {
 		return nil, invalid("the key is empty")
 	}
-	rt, r, err := a.topicRoute(ctx, topic)
+	_, r, err := a.topicRoute(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
 	records, err := gather(ctx, "searching topic "+topic, brokersOf(r), func(ctx context.Context, broker, addr string) ([]*record, error) {
-		found, err := lookUp(ctx, rt, broker, addr, r.Topic, key, p)
+		found, err := a.lookUp(ctx, search{broker: broker, addr: addr, topic: r.Topic, key: key}, p)
 		if len(found) > 0 || err != nil {
 			return found, err
 		}
-		return delayedWithKey(ctx, rt, broker, addr, r.Topic, key, p)
+		return a.delayedWithKey(ctx, broker, addr, r.Topic, key, p)
 	})
 	if len(records) == 0 {
 		return nil, cmp.Or(err, notFound("topic %s has no message with the key %q", topic, key))
@@ -200,9 +154,9 @@ func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period)
 }
 
 // delayedWithKey returns the messages with a key that were sent to a topic with a delay.
-func delayedWithKey(ctx context.Context, rt *client.Runtime, broker, addr, topic, key string, p Period) ([]*record, error) {
+func (a *Client) delayedWithKey(ctx context.Context, broker, addr, topic, key string, p Period) ([]*record, error) {
 	return collect(ctx, []string{wire.TopicSchedule, wire.TopicTimer}, func(ctx context.Context, waiting string) ([]*record, error) {
-		found, err := lookUp(ctx, rt, broker, addr, waiting, key, p)
+		found, err := a.lookUp(ctx, search{broker: broker, addr: addr, topic: waiting, key: key}, p)
 		return slices.DeleteFunc(found, func(r *record) bool { return r.destination() != topic }), unlessDenied(err)
 	})
 }
@@ -232,7 +186,7 @@ func (a *Client) find(ctx context.Context, topic, id string) (*record, error) {
 		return nil, err
 	}
 	found, err := gather(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
-		return findAt(ctx, rt, broker, addr, rt.Wrap(topic), id)
+		return a.findAt(ctx, broker, addr, rt.Wrap(topic), id)
 	})
 	found = slices.DeleteFunc(found, func(r *record) bool {
 		return !inNamespace(rt, r.destination()) || topic != "" && !r.belongsTo(rt.Wrap(topic))
@@ -248,7 +202,8 @@ func (r *record) belongsTo(topic string) bool {
 }
 
 // findAt searches one server. Both kinds of id look alike, so it tries both.
-func findAt(ctx context.Context, rt *client.Runtime, broker, addr, topic, id string) ([]*record, error) {
+func (a *Client) findAt(ctx context.Context, broker, addr, topic, id string) ([]*record, error) {
+	rt := a.h.Runtime
 	found, viewErr := atOffsetID(ctx, rt, broker, addr, topic, id)
 	if len(found) > 0 || tryAnother(viewErr) {
 		return found, viewErr
@@ -266,9 +221,9 @@ func findAt(ctx context.Context, rt *client.Runtime, broker, addr, topic, id str
 			}
 		}
 	}
-	found, denied, err := copiesAt(ctx, rt, broker, addr, topics, id)
+	found, denied, err := a.copiesAt(ctx, broker, addr, topics, id)
 	if len(found) == 0 && err == nil {
-		found, _, err = copiesAt(ctx, rt, broker, addr, waitingTopics(), id)
+		found, _, err = a.copiesAt(ctx, broker, addr, waitingTopics(), id)
 	}
 	if len(found) > 0 {
 		return found, nil
@@ -278,10 +233,10 @@ func findAt(ctx context.Context, rt *client.Runtime, broker, addr, topic, id str
 
 // copiesAt returns the records with a message id in some topics of one server. It skips topics
 // that the user may not read, and returns the error for one of them as denied.
-func copiesAt(ctx context.Context, rt *client.Runtime, broker, addr string, topics []string, id string) (found []*record, denied, err error) {
+func (a *Client) copiesAt(ctx context.Context, broker, addr string, topics []string, id string) (found []*record, denied, err error) {
 	var once sync.Once
 	found, err = collect(ctx, topics, func(ctx context.Context, topic string) ([]*record, error) {
-		found, err := lookUp(ctx, rt, broker, addr, topic, id, Period{})
+		found, err := a.lookUp(ctx, search{broker: broker, addr: addr, topic: topic, key: id, byID: true}, Period{})
 		if errors.Is(err, rocketmq.ErrNoPermission) {
 			once.Do(func() { denied = err })
 			return nil, nil

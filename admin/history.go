@@ -120,7 +120,7 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 		}
 	}
 	copies, copiesErr := gather(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
-		copies, _, err := copiesAt(ctx, rt, broker, addr, slices.AppendSeq(waitingTopics(), maps.Keys(owners)), id)
+		copies, _, err := a.copiesAt(ctx, broker, addr, slices.AppendSeq(waitingTopics(), maps.Keys(owners)), id)
 		return copies, err
 	})
 	if len(copies) == 0 { // it is not in the index

@@ -73,7 +73,7 @@ func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]Res
 			cursors, err = openCursors(ctx, rt, r, broker, addr)
 			return err
 		})
-		s := &resending{rt: rt, group: rt.Wrap(group), topic: r.Topic}
+		s := &resending{a: a, rt: rt, group: rt.Wrap(group), topic: r.Topic}
 		for _, c := range cursors {
 			if len(ids) > 0 {
 				err = errors.Join(err, s.some(ctx, c, wanted))
@@ -88,6 +88,7 @@ func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]Res
 
 // resending is the state of a call of Resend at one broker.
 type resending struct {
+	a            *Client
 	rt           *client.Runtime
 	group, topic string // on the wire
 	done         []ResendResult
@@ -162,7 +163,7 @@ func (s *resending) all(ctx context.Context, c *cursor) (err error) {
 }
 
 func (s *resending) sendOnce(ctx context.Context, r *record) error {
-	if resent, err := wasResent(ctx, s.rt, s.group, r); resent || err != nil {
+	if resent, err := s.a.wasResent(ctx, s.group, r); resent || err != nil {
 		return err
 	}
 	return s.send(ctx, r)

@@ -17,7 +17,7 @@ func (a *Client) tracedEvents(ctx context.Context, brokers brokerSet, id string,
 	}
 	records, err := gather(ctx, "searching for traces", brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
 		return collect(ctx, topics, func(ctx context.Context, topic string) ([]*record, error) {
-			found, err := lookUp(ctx, rt, broker, addr, rt.Wrap(topic), id, Period{})
+			found, err := a.lookUp(ctx, search{broker: broker, addr: addr, topic: rt.Wrap(topic), key: id}, Period{}) // traces have ids as keys
 			return found, unlessDenied(err)
 		})
 	})

@@ -1,5 +1,10 @@
 package wire
 
+import (
+	"fmt"
+	"strings"
+)
+
 // QueryOffsetRequest is the header of QUERY_CONSUMER_OFFSET (14).
 type QueryOffsetRequest struct {
 	Group      string
@@ -173,9 +178,24 @@ type QueryMessageRequest struct {
 	Begin     int64 // ms since 1970
 	End       int64
 	UniqueKey bool // Key is a message id, not a business key
+
+	// For the RocksDB index of 5.5; other indexes ignore them.
+	IndexType string // IndexByID, or "" for keys
+	LastKey   string // the entry after which to continue, see IndexEntry
 }
 
-// uniqueKeyQuery is left out of what 4.9 brokers verify of a signature.
+// IndexByID is the [QueryMessageRequest.IndexType] of a search by message id.
+const IndexByID = "U"
+
+// IndexEntry returns the name of a record's entry for a key in the RocksDB index. Within an hour,
+// entries are sorted by id and position. It returns false if brokers could not parse the name.
+func IndexEntry(r *Record, key string) (string, bool) {
+	const hour = 3_600_000
+	name := fmt.Sprintf("%d@%s@K@%s@%s@%d", r.StoreTime-r.StoreTime%hour, r.Topic, key, r.Properties.Text(PropUniqKey), r.PhyOffset)
+	return name, strings.Count(name, "@") == 5
+}
+
+// uniqueKeyQuery is only sent if it is true, because versions disagree on whether it is signed.
 const uniqueKeyQuery = "_UNIQUE_KEY_QUERY"
 
 // EncodeExt writes the fields.
@@ -185,7 +205,15 @@ func (h *QueryMessageRequest) EncodeExt(e *Encoder) {
 	e.Int("maxNum", int64(h.MaxNum))
 	e.Int("beginTimestamp", h.Begin)
 	e.Int("endTimestamp", h.End)
-	e.Bool(uniqueKeyQuery, h.UniqueKey)
+	if h.UniqueKey {
+		e.Bool(uniqueKeyQuery, true)
+	}
+	if h.IndexType != "" {
+		e.Text("indexType", h.IndexType)
+	}
+	if h.LastKey != "" {
+		e.Text("lastKey", h.LastKey)
+	}
 }
 
 // DecodeExt reads the fields.
@@ -194,6 +222,7 @@ func (h *QueryMessageRequest) DecodeExt(f *Frame) error {
 	*h = QueryMessageRequest{
 		Topic: r.text("topic"), Key: r.text("key"), MaxNum: r.int32("maxNum"),
 		Begin: r.int64("beginTimestamp"), End: r.int64("endTimestamp"), UniqueKey: f.Bool(uniqueKeyQuery),
+		IndexType: f.Text("indexType"), LastKey: f.Text("lastKey"),
 	}
 	return r.err
 }
