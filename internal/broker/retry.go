@@ -22,7 +22,7 @@ import (
 // retry continues check for messages to a retry topic.
 func (op *sendOp) retry(t *topics.Topic) bool {
 	b := op.b
-	group := wire.GroupOfRetryTopic(t.Name)
+	group, _, _ := strings.Cut(wire.GroupOfRetryTopic(t.Name), "+") // see wire.PopRetryTopicV2
 	again := op.req.ReconsumeTimes == 0 && op.req.MaxReconsumeTimes > 0
 	if again { // it may go to a retry topic of POP, %RETRY%group_topic
 		origin := op.req.Properties.Text(wire.PropRetryTopic)

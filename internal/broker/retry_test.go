@@ -109,3 +109,13 @@ func TestDeadLetterIsSentAgain(t *testing.T) {
 	p.must(wire.ReqSendMessageV2, again, dead.Body)
 	require.Equal(t, []string{"poison", "poison"}, bodiesOf(records(t, b, "T", 0)))
 }
+
+func TestSendToNewPopRetryTopicBelongsToItsGroup(t *testing.T) {
+	b := startBroker(t, func(c *Config) { c.RetryTopicV2 = true })
+	topic := wire.PopRetryTopicV2("CG", "T")
+	b.createTopic(topic, 1, wire.PermRead|wire.PermWrite, 0)
+	h := retryHeader(0, 16)
+	h.Topic = []byte(topic)
+	dial(t, b).must(wire.ReqSendMessageV2, h, []byte("x"))
+	require.Len(t, records(t, b, topic, 0), 1)
+}
