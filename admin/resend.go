@@ -53,7 +53,9 @@ type ResendResult struct {
 //
 // Messages that were received with POP, as by consumer.Simple, usually go to the topic
 // %RETRY%group_topic. Access control and Apache's brokers treat group_topic as a group. At
-// Apache's, it must exist unless they create groups.
+// Apache's, it must exist unless they create groups. With enableRetryTopicV2, rmqbroker takes them
+// in %RETRY%group+topic, but Apache's brokers do not. The error is [rocketmq.ErrUnsupported] if
+// they do not read the first topic (retrieveMessageFromPopRetryTopicV1=false), or another group does.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
 	rt, r, err := a.topicRoute(ctx, wire.DLQTopic(group))
 	if errors.Is(err, rocketmq.ErrTopicNotFound) {
@@ -73,7 +75,7 @@ func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]Res
 			cursors, err = openCursors(ctx, rt, r, broker, addr)
 			return err
 		})
-		s := &resending{a: a, rt: rt, group: rt.Wrap(group), topic: r.Topic}
+		s := &resending{a: a, rt: rt, group: rt.Wrap(group), topic: r.Topic, popTopics: map[string]string{}}
 		for _, c := range cursors {
 			if len(ids) > 0 {
 				err = errors.Join(err, s.some(ctx, c, wanted))
@@ -92,7 +94,9 @@ type resending struct {
 	rt           *client.Runtime
 	group, topic string // on the wire
 	done         []ResendResult
-	readsRetries bool // checkReadsRetries has passed
+	readsRetries bool              // checkReadsRetries has passed
+	refusesV2    bool              // the broker has refused a send to %RETRY%group+topic
+	popTopics    map[string]string // results of popRetryTopic, by original topic
 }
 
 // wantedIDs has the ids to resend. All brokers share it.
@@ -233,6 +237,13 @@ func (s *resending) send(ctx context.Context, rec *record) error {
 		Group: []byte(wire.GroupInnerProd), Topic: []byte(to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
 		SysFlag: flag, BornTime: rec.BornTime, Flag: rec.Flag, Properties: p, MaxReconsumeTimes: resendLimit,
 	}})
+	// Apache's brokers refuse the "+" in the name; older versions of ours take it for a part of the group.
+	if to == wire.PopRetryTopicV2(s.group, topic) && (refused(err, rocketmq.Code(wire.RespInvalidParameter)) ||
+		refused(err, rocketmq.CodeSystemError) || refused(err, rocketmq.Code(wire.RespSubscriptionGroupNotExist))) {
+		s.refusesV2 = true
+		clear(s.popTopics)
+		return s.send(ctx, rec)
+	}
 	if err == nil {
 		err = res.DecodeExt(f)
 	}
@@ -265,11 +276,46 @@ func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error)
 	if _, subscribed := members.Subscriptions[plain]; subscribed || err != nil { // it has stopped using POP
 		return plain, err
 	}
-	v2 := wire.PopRetryTopicV2(s.group, rec.originTopic())
-	if _, found, err := topicAt(ctx, s.rt, rec.addr, v2); found || err != nil {
-		return v2, err
+	origin := rec.originTopic()
+	if s.popTopics[origin] == "" {
+		s.popTopics[origin], err = s.popRetryTopic(ctx, rec.addr, origin)
 	}
-	return wire.PopRetryTopic(s.group, rec.originTopic()), nil
+	return s.popTopics[origin], err
+}
+
+// popRetryTopic returns a retry topic of POP that the broker reads and that may accept a copy.
+func (s *resending) popRetryTopic(ctx context.Context, addr, origin string) (string, error) {
+	v1, v2 := wire.PopRetryTopic(s.group, origin), wire.PopRetryTopicV2(s.group, origin)
+	settings, err := s.a.settingsIfAllowed(ctx, addr)
+	if err != nil {
+		return "", err
+	}
+	if settings != nil && settings["enableRetryTopicV2"] != "true" {
+		return v1, nil
+	}
+	_, exists, err := topicAt(ctx, s.rt, addr, v2)
+	switch {
+	case err != nil:
+		return "", err
+	case exists && !s.refusesV2:
+		return v2, nil
+	case !exists && settings == nil:
+		return v1, nil
+	case settings["retrieveMessageFromPopRetryTopicV1"] == "false":
+		return "", fmt.Errorf("the broker accepts no copy in %s and does not read %s; set retrieveMessageFromPopRetryTopicV1=true: %w",
+			v2, v1, rocketmq.ErrUnsupported)
+	}
+	// The new names are there to keep groups apart.
+	readers, err := query(ctx, s.rt, addr, wire.ReqQueryTopicConsumeByWho, &wire.TopicRequest{Topic: v1}, wire.DecodeGroupList)
+	if unlessDenied(err) != nil {
+		return "", err
+	}
+	for _, g := range readers.Groups {
+		if g != s.group && g != v1 && !wire.IsSystemGroup(g) { // Apache 5.3.3 lists the topic, too
+			return "", fmt.Errorf("the broker accepts no copy in %s, and group %s would receive one in %s: %w", v2, g, v1, rocketmq.ErrUnsupported)
+		}
+	}
+	return v1, nil
 }
 
 // checkReadsRetries returns errFIFO if the group may pop in order, and so never see a copy.

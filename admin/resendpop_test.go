@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -57,6 +58,43 @@ func TestResendPopped(t *testing.T) {
 				require.True(t, letter.Resent)
 				require.Equal(t, admin.StatePassed, must(e.a.History(e.ctx, "orders", letter.OffsetID)).Groups[0].State)
 				require.Equal(t, groups, must(e.a.Groups(e.ctx)))
+			})
+		})
+	}
+}
+
+func TestResendPoppedWhereSendsToNewRetryTopicsAreRefused(t *testing.T) {
+	const v2 = "%RETRY%shop%billing+shop%orders"
+	for name, c := range map[string]struct {
+		settings, reader string
+		want             error
+	}{
+		"defaults":           {"enableRetryTopicV2=true", "shop%billing", nil},
+		"settings denied":    {"", "shop%billing", nil},
+		"old name not read":  {"enableRetryTopicV2=true\nretrieveMessageFromPopRetryTopicV1=false", "shop%billing", rocketmq.ErrUnsupported},
+		"old name is shared": {"enableRetryTopicV2=true", "shop%billing_shop%orders", rocketmq.ErrUnsupported},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T, e *env) {
+				member := e.poppedDeadLetter(16, 2)
+				a := e.intercepted(func(f *wire.Frame) *answer {
+					switch {
+					case f.Code == wire.ReqGetBrokerConfig && c.settings == "":
+						return &answer{Code: wire.RespNoPermission}
+					case f.Code == wire.ReqGetBrokerConfig:
+						return &answer{Body: []byte(c.settings)}
+					case f.Code == wire.ReqGetTopicConfig && f.Text("topic") == v2:
+						return &answer{Body: []byte(`{"topicName":"` + v2 + `"}`)}
+					case f.Code == wire.ReqSendMessageV2 && f.Text("b") == v2:
+						return &answer{Code: wire.RespInvalidParameter}
+					case f.Code == wire.ReqQueryTopicConsumeByWho:
+						return &answer{Body: []byte(`{"groupList":["` + c.reader + `"]}`)}
+					}
+					return nil
+				})
+				resent, err := a.Resend(e.ctx, "billing")
+				require.ErrorIs(t, err, c.want)
+				require.Len(t, e.receiveAll(member, true), len(resent))
 			})
 		})
 	}
