@@ -23,13 +23,18 @@ import (
 // A deadline of ctx applies to the whole send. If ctx is cancelled, the producer makes
 // no further attempts, but still waits for the answer to a request that it has sent, so
 // that done learns what happened to the message.
+//
+// A message may wait behind earlier ones with its sharding key or queue (see Order in the
+// package comment). Its total timeout starts again whenever the broker stores or finally
+// rejects one of them, so a long line alone fails no send. A deadline of ctx is not extended.
 func (p *Producer) SendAsync(ctx context.Context, m *rocketmq.Message, done func(rocketmq.SendResult, error), opts ...SendOption) {
 	p.pipe.SendAsync(ctx, m, options(opts), done)
 }
 
 // SendOneway sends a message without waiting for an answer. A nil error means that the
 // message was passed to a connection, not that the broker has stored it. Use it only
-// for messages that may be lost, for example metrics.
+// for messages that may be lost, for example metrics. They may be stored in any order,
+// even if they have the same sharding key.
 //
 // SendOneway blocks until it has found a broker and the connection accepts the message,
 // for at most the total timeout. [Producer.Flush] waits until the message is written.

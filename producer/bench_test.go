@@ -39,6 +39,23 @@ func BenchmarkSendAsyncLinger(b *testing.B) {
 	newRig(b, producer.WithLinger(time.Millisecond, 128<<10)).bench(b, b.N, func(r *rig, b *testing.B) error { return r.async(b.N) })
 }
 
+// BenchmarkSendAsyncKeys uses sharding keys in turn, with the default window.
+func BenchmarkSendAsyncKeys(b *testing.B) {
+	for name, linger := range map[string]producer.Option{"plain": nil, "linger": producer.WithLinger(time.Millisecond, 128<<10)} {
+		for _, keys := range []int{1, 1000} {
+			b.Run(fmt.Sprintf("%s/keys=%d", name, keys), func(b *testing.B) {
+				r := newRig(b, linger)
+				ms := make([]*rocketmq.Message, keys)
+				for i := range ms {
+					ms[i] = r.m.Clone()
+					ms[i].ShardingKey = fmt.Sprint("key", i)
+				}
+				r.bench(b, b.N, func(r *rig, b *testing.B) error { return r.async(b.N, ms...) })
+			})
+		}
+	}
+}
+
 // BenchmarkSendOneway sends from 16 goroutines and ends when everything is written.
 func BenchmarkSendOneway(b *testing.B) {
 	newRig(b).bench(b, b.N, func(r *rig, b *testing.B) error { return r.oneway(b.N, 16) })
@@ -135,7 +152,11 @@ func (r *rig) sync(n, callers int) error {
 	})
 }
 
-func (r *rig) async(n int) error {
+// async sends ms in turn, by default r.m.
+func (r *rig) async(n int, ms ...*rocketmq.Message) error {
+	if ms == nil {
+		ms = []*rocketmq.Message{r.m}
+	}
 	var failed error
 	acked := 0
 	done := func(_ rocketmq.SendResult, err error) { // callbacks never run concurrently
@@ -143,8 +164,8 @@ func (r *rig) async(n int) error {
 			failed = err
 		}
 	}
-	for range n {
-		r.p.SendAsync(context.Background(), r.m, done)
+	for i := range n {
+		r.p.SendAsync(context.Background(), ms[i%len(ms)], done)
 	}
 	if err := r.p.Flush(context.Background()); err != nil {
 		return err

@@ -45,11 +45,18 @@
 // # Order
 //
 // Messages with the same ShardingKey go to the same queue. They are stored in the order
-// of the sends if each send begins after the previous one has ended. Asynchronous sends
-// with the same key, or [To] the same queue, keep their order, too, also while they wait
-// for a route, a connection or a new master. A message whose answer was lost may be stored
-// a second time, after later ones. Later ones may also overtake a message that is retried
-// because the broker was busy or reported another error of its own.
+// of the sends if each send begins after the previous one has ended.
+//
+// Asynchronous sends with the same key, or [To] the same queue, keep their order, too,
+// also across retries and while they wait for a route, a connection or a new master. One
+// request for the key or queue is on its way at a time, and the messages that wait behind
+// it go out as one batch. Each still has its own result, retries and context. Messages that
+// cannot share a batch take one round trip each: delayed messages, replies, very large
+// ones, and neighbors for different queues or of which only one is compressed.
+//
+// A message that has failed for good does not stop later ones. A message whose answer was
+// lost may be stored after later ones, possibly for the second time. One-way sends have no
+// order, because Apache's broker handles the requests of a connection in parallel.
 //
 // The queue of a key depends on the queues that take messages. When these change, for
 // example because a broker dies or returns, keys move to other queues. Consumers may then

@@ -74,7 +74,7 @@ func TestLingerFullAndFailed(t *testing.T) {
 		c := newCluster(t)
 		c.topic("orders", 4, "b1=b1:0")
 		b := c.broker("b1:0")
-		b.answerBatches(wire.RespMessageIllegal)
+		b.answerBatches(wire.RespNoPermission)
 		p := c.producer(producer.WithLinger(time.Second, 10_000))
 		o := newOutcomes()
 		for i := range 20 {

@@ -209,8 +209,8 @@ func (c Codec) levels() (lowest, highest, std int) {
 
 // WithCompression sets the format in which large bodies are compressed: [ZLIB] by
 // default, [NoCompression] to turn compression off. A body that compression would not
-// make smaller is sent as it is, and so are the messages of batches. The message itself
-// is not changed.
+// make smaller is sent as it is, and so are the batches of [Producer.SendBatch] and
+// [WithLinger]. The message itself is not changed.
 func WithCompression(codec Codec) Option { return func(c *config) { c.codec = codec } }
 
 // WithCompressionLevel sets the compression level: from 1 to 9 for ZLIB (5 by default),
@@ -243,7 +243,9 @@ func WithMaxInFlightBytes(bytes int) Option { return func(c *config) { c.bytes =
 // Messages with a sharding key or a selector are only combined with messages for the
 // same queue. Messages that cannot be part of a batch are sent at once, and so is
 // everything that is being delayed when SendAsync blocks because of [WithMaxInFlight].
-// Batches are not compressed.
+// Batches are not compressed. A key is in one batch at a time: while that is on its way,
+// later messages with the key wait, and their delay begins afterwards. If the broker rejects
+// a batch as invalid, it is divided, so that only the invalid messages fail.
 func WithLinger(d time.Duration, bytes int) Option {
 	return func(c *config) { c.linger, c.lingerBytes, c.lingerSet = d, bytes, true }
 }

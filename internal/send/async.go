@@ -2,6 +2,7 @@ package send
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"sync/atomic"
@@ -16,31 +17,35 @@ import (
 // the next:
 //
 //	caller     validates, waits for room in the window, and makes the first attempt if nothing blocks it
+//	starter    makes that attempt instead if the send had to wait for its turn in a lane
 //	reader     receives the answer (Done)
-//	helpers    do everything that blocks: routes, connections, further attempts
+//	helpers    do everything that blocks: routes, connections, pauses between attempts
 //	deliverer  runs the callback
-//
-// A batch of linger is an async with members. It has no callback; the members have.
 type async struct {
 	sending
-	ctx       context.Context
-	a         *attempt
-	attempted bool // an attempt was made; its outcome is in a
-	done      func(rocketmq.SendResult, error)
-	bytes     int // reserved in the window
-	epoch     *epoch
-	late      bool   // the pipeline was already closed
-	flushes   uint32 // Pipeline.flushes when the send began
+	ctx     context.Context
+	a       *attempt
+	done    func(rocketmq.SendResult, error)
+	bytes   int // reserved in the window
+	epoch   *epoch
+	late    bool   // the pipeline was already closed
+	flushes uint32 // Pipeline.flushes when the send began
+	outer   bool   // it runs through the middleware, see wrapper
 
-	outer   bool                // it runs through the middleware, see wrapper
-	wrapped rocketmq.SendResult // what the middleware returned
+	lane   *lane       // in which it has the turn
+	place  uint64      // in the lane; earlier sends have lower ones
+	ahead  laneHistory // when it got the turn
+	latest time.Time   // the deadline of ctx, if it has one
 
-	lane        lane
-	place       uint64 // in the lane; earlier sends have lower ones
-	leads       bool   // it was made the leader of its lane
-	steppedBack bool   // it is prepared, but a has no outcome; see startInOrder
-	lingered    bool   // linger has passed it on
-	members     []*async
+	combinable bool    // it may share a request
+	size       int     // batchedSize, if combinable
+	maxShared  int     // most messages in a request that it leads; 0: no limit
+	lingered   bool    // it has been in a batch of linger
+	bundle     *bundle // the request that it leads, if that is shared
+
+	selectedIn *table         // the selector has chosen the queue from this table
+	congested  *remoting.Conn // the request is ready, but this connection had no room for it
+	unsettled  bool           // an attempt has failed, and nextStep has not seen its outcome in a
 
 	// partsDone counts the two events after which x can be passed on: the request was
 	// sent, and the answer or an error has arrived. The second may come first, because
@@ -48,6 +53,7 @@ type async struct {
 	partsDone atomic.Int32
 
 	stored bool
+	res    rocketmq.SendResult // from a bundle or the middleware; otherwise it is in a
 	err    error
 }
 
@@ -98,14 +104,14 @@ func (x *async) accept() bool {
 		}
 	}
 	x.begin(x.ctx, time.Now())
-	x.lane = laneOf(x)
+	x.latest, _ = x.ctx.Deadline()
 	return true
 }
 
 // unblockSenders sends delayed messages if they are all that fills the window.
 func (p *Pipeline) unblockSenders() {
 	if p.linger != nil {
-		p.linger.flushIfBlocked()
+		p.linger.flushIfBlocked(remoting.Later)
 	}
 }
 
@@ -121,249 +127,322 @@ func (p *Pipeline) Join() (leave func(), err error) {
 	}, nil
 }
 
-// launch passes x to linger or to a connection, unless an earlier send of its lane is
-// still waiting. It leaves to the helpers what would block. Only a full output buffer of
-// the connection blocks it.
+// launch passes x to linger or to a connection, unless it has to wait in its lane. It leaves to
+// the helpers what would block. Only a full output buffer of the connection blocks it.
 func (x *async) launch() {
-	l := x.lanes()
-	if x.ordered() {
-		x.place, x.leads = l.places.Add(1), false
+	p, id := x.p, laneOf(x)
+	ordered := id != laneID{}
+	if ordered || p.linger != nil {
+		x.size = batchedSize(x.m)
+		x.combinable = combinable(x.m, x.size) && x.opts.Extra == nil && x.opts.SysFlag == 0
 	}
-	if l.follow(x.lane, x) || x.proceed() {
-		return
+	if ordered {
+		if x.known() {
+			x.encode() // callers compress in parallel, the starter would not
+		}
+		if ln, turn := p.lanes.enter(id, x); !turn {
+			if p.linger != nil {
+				p.linger.extend(ln)
+			}
+			return
+		}
 	}
-	if l.lead(x.lane, x) {
+	x.proceed(remoting.Later)
+}
+
+// takeTurn continues a send that has waited in its lane. It runs on the starter, which serves
+// all lanes and so must not block.
+func (x *async) takeTurn() {
+	if x.unsettled {
 		x.p.helpers.add(x)
+	} else if now := time.Now(); !x.endIfLate(now) {
+		x.began = now
+		x.proceed(remoting.Try)
 	}
 }
 
-// lanes returns the lanes for the next step of x.
-func (x *async) lanes() *lanes {
-	if x.lingered {
-		return &x.p.linger.lanes
+// renew restarts the total timeout of a send whose lane has moved, so that a long line alone
+// fails no send.
+func (x *async) renew() {
+	if by := x.ahead.moved.Add(x.p.cfg.Total); by.After(x.deadline) {
+		x.deadline = by
+		if !x.latest.IsZero() && x.latest.Before(by) {
+			x.deadline = x.latest
+		}
 	}
-	return &x.p.lanes
+}
+
+var errWaitedTooLong = fmt.Errorf("%w: the message was still waiting to be sent", rocketmq.ErrTimeout)
+
+// endIfLate ends a send that has waited beyond its context or its deadline.
+func (x *async) endIfLate(now time.Time) (gone bool) {
+	switch {
+	case x.ctx.Err() != nil:
+		x.abandon()
+	case now.Before(x.deadline):
+		return false
+	case x.ahead.failure != nil:
+		x.endUnheard(fmt.Errorf("%w, behind one that failed: %w", errWaitedTooLong, x.ahead.failure))
+	default:
+		x.endUnheard(errWaitedTooLong)
+	}
+	return true
+}
+
+// abandon ends a waiting send whose context has ended.
+func (x *async) abandon() {
+	if x.unsettled {
+		x.settle() // records the attempt, and gives up
+		return
+	}
+	x.endUnheard(contextError(x.ctx))
+}
+
+// endUnheard ends a waiting send. That says nothing about the broker, so the history of the
+// lane stays as it is.
+func (x *async) endUnheard(cause error) {
+	x.err = x.fail(cause)
+	x.passOn(laneHistory{})
 }
 
 // lingers reports whether the next step of x is linger.
 func (x *async) lingers() bool {
-	return x.p.linger != nil && !x.lingered && !x.attempted && batchable(x.m)
+	return x.p.linger != nil && x.combinable && !x.lingered && x.size <= x.p.linger.limit
 }
 
-// proceed takes the next step if that does not block. If it returns true, x must not be
-// used any more.
-func (x *async) proceed() (gone bool) {
+// anyQueue reports whether the message is distributed round-robin.
+func (s *sending) anyQueue() bool {
+	return !s.opts.Fixed && s.m.ShardingKey == "" && !s.hasSelector()
+}
+
+func (s *sending) hasSelector() bool { return s.opts.Selector != nil || s.p.cfg.Selector != nil }
+
+// proceed takes the next step, or leaves it to the helpers if it would block.
+func (x *async) proceed(mode remoting.Mode) {
 	if x.lingers() {
-		return x.p.linger.add(x)
-	}
-	return !x.attempted && x.firstAttempt()
-}
-
-// firstAttempt makes the first attempt if that does not block. If it returns true, x
-// must not be used any more, because the answer may have arrived.
-func (x *async) firstAttempt() (gone bool) {
-	defer func() { x.recoverSelector(recover(), &gone) }()
-	p := x.p
-	if !x.known() || x.ctx.Err() != nil {
-		return false
-	}
-	if err := x.choose(); err != nil || x.r.addr == "" {
-		return false
-	}
-	c := p.rt.Connected(x.ctx, x.r.addr)
-	if c == nil || x.ordered() && !x.joinFlight(c) {
-		return false
-	}
-	p.announce()
-	x.prepare(x.a)
-	x.a.aim(&x.r)
-	return x.startOn(c, x.until())
-}
-
-// startOn passes the request to c. If it returns false, the reason is in x.a.err. If x has a
-// lane, it must have joined the flight.
-func (x *async) startOn(c *remoting.Conn, deadline time.Time) (gone bool) {
-	x.attempted = true
-	if _, err := c.Start(x, deadline, remoting.Later); err != nil {
-		if x.ordered() {
-			x.r.flight.leave()
+		if x.p.linger.add(x, mode) {
+			return
 		}
-		x.a.err = err
+	} else if c := x.connected(); c != nil {
+		x.gather(false)
+		x.startOn(c, mode)
+		return
+	}
+	x.p.helpers.add(x)
+}
+
+// connected chooses the queue and returns the connection for it, or nil if that would block.
+func (x *async) connected() *remoting.Conn {
+	if !x.known() || x.ctx.Err() != nil || !x.tryChoose() || x.r.addr == "" {
+		return nil
+	}
+	x.p.announce()
+	x.unsent = false
+	return x.p.rt.Connected(x.ctx, x.r.addr)
+}
+
+// tryChoose chooses the queue and reports whether there is one. If not, a helper tries again and
+// reports the error or the panic. A selector is asked once, because it may have a state.
+func (x *async) tryChoose() (ok bool) {
+	if x.selectedIn == x.tb {
+		return true
+	}
+	defer func() { ok = recover() == nil && ok }()
+	if x.choose() != nil {
 		return false
 	}
-	x.partDone()
+	if x.hasSelector() {
+		x.selectedIn = x.tb
+	}
 	return true
 }
 
+// encode prepares the message as it would be part of a bundle.
+func (x *async) encode() {
+	x.a.prepare(x.m, &x.opts, x.t, x.start)
+	if x.p.linger == nil {
+		x.a.compress()
+	}
+}
+
+// request returns the request that x is about to send, or has sent.
+func (x *async) request() *attempt {
+	if x.bundle != nil {
+		return x.bundle.a
+	}
+	return x.a
+}
+
+// startOn passes the request to c. Afterwards x must not be used any more.
+func (x *async) startOn(c *remoting.Conn, mode remoting.Mode) {
+	by := x.until()
+	if x.bundle != nil {
+		by = x.began.Add(x.bundle.shortest)
+	} else {
+		x.prepare(x.a)
+	}
+	x.request().aim(&x.r)
+	x.partsDone.Store(0)
+	if _, err := c.Start(x, by, mode); errors.Is(err, remoting.ErrBusy) {
+		x.congested = c
+		x.p.helpers.add(x)
+		return
+	} else if err != nil {
+		x.Done(nil, err)
+	}
+	x.partDone()
+}
+
 // AppendFrame implements [remoting.Appender].
-func (x *async) AppendFrame(dst []byte, opaque int32) []byte { return x.a.AppendFrame(dst, opaque) }
+func (x *async) AppendFrame(dst []byte, opaque int32) []byte {
+	return x.request().AppendFrame(dst, opaque)
+}
 
 // Done implements [remoting.Exchange].
 func (x *async) Done(f *wire.Frame, err error) {
-	x.a.receive(f, err)
+	x.request().receive(f, err)
 	x.partDone()
 }
 
 // partDone passes x on when both events of partsDone have happened.
 func (x *async) partDone() {
-	if x.partsDone.Add(1) < 2 || x.ordered() && x.leaveFlight() {
-		return
-	}
-	if x.a.err == nil && statusOf(x.a.code) == rocketmq.SendOK {
+	switch {
+	case x.partsDone.Add(1) < 2:
+	case x.bundle != nil:
+		x.bundle.unpack()
+	case x.a.err == nil && statusOf(x.a.code) == rocketmq.SendOK:
+		now := time.Now()
 		x.stored = true
-		x.noteSuccess(time.Now())
-		x.p.deliverer.add(x)
-		return
+		x.noteSuccess(now)
+		x.complete(now)
+	default:
+		x.unsettled, x.failedAt = true, time.Now()
+		x.p.helpers.add(x)
 	}
-	x.failedAt = time.Now()
-	x.p.helpers.add(x)
 }
 
-// help runs on a goroutine of the helpers. x either leads its lane, or its first request
-// has failed.
+// help runs on a goroutine of the helpers. It takes x as far as its next request.
 func (x *async) help() {
-	if x.partsDone.Load() > 0 {
-		x.retry()
+	if c := x.congested; c != nil {
+		x.congested = nil
+		x.startOn(c, remoting.Later)
 		return
 	}
-	p, l, k := x.p, x.lanes(), x.lane
-	if x.lingers() {
-		defer p.linger.flush() // waiting for the route may have used up the time to linger
+	if !x.unsettled && !x.awaitRoute() {
+		return
 	}
-	if err := x.proceedBlocking(); err != nil {
-		x.end(err)
-	}
-	for next := l.next(k); next != nil; next = l.next(k) {
-		if !next.attempted {
-			next.began = time.Now()
-		}
-		if !next.proceed() {
-			p.helpers.add(next) // other lanes get their turn first
+	for !x.unsettled || x.settle() {
+		var c *remoting.Conn
+		if err := x.guard(func() error {
+			c, _, x.a.err = x.connect(x.ctx, x.a)
+			return nil
+		}); err != nil {
+			x.end(err)
 			return
 		}
+		if x.a.err == nil {
+			x.gather(true)
+			x.startOn(c, remoting.Later)
+			return
+		}
+		x.unsettled = true
 	}
 }
 
-// proceedBlocking is like proceed, but waits for the route and tries until a connection
-// has accepted the request. If it returns nil, x must not be used any more.
-func (x *async) proceedBlocking() (err error) {
-	defer func() { x.failOnPanic(recover(), &err) }()
-	if !x.attempted {
-		x.began = time.Now()
-		if err := x.findRoute(x.ctx); err != nil {
-			return err
+// awaitRoute waits for the route and chooses the queue. It returns false if x has ended or
+// lingers.
+func (x *async) awaitRoute() (ready bool) {
+	x.began = time.Now()
+	err := x.findRoute(x.ctx)
+	if err == nil {
+		if l := x.p.linger; x.lingers() && l.add(x, remoting.Later) {
+			l.flush(remoting.Later) // waiting for the route may have used up the time to linger
+			return false
 		}
-		if x.lingers() && x.p.linger.add(x) {
-			return nil
-		}
-		if err := x.setUp(x.ctx, x.a); err != nil {
-			return err
-		}
-		if x.connectAndStart() {
-			return nil
-		}
+		err = x.guard(func() error { return x.setUp(x.ctx, x.a) })
 	}
-	for {
-		if x.steppedBack {
-			if err := x.resume(); err != nil {
-				return x.fail(err)
-			}
-		} else if _, again, err := x.nextStep(x.ctx, x.a, x.a.err); !again {
-			return err
-		}
-		if x.connectAndStart() {
-			return nil
-		}
-	}
-}
-
-// connectAndStart is startOn with a connection that it waits for.
-func (x *async) connectAndStart() (gone bool) {
-	c, by, err := x.connect(x.ctx, x.a)
 	if err != nil {
-		x.a.err = err
-		return false
+		x.end(err)
 	}
-	if x.ordered() {
-		return x.startInOrder(c, by)
-	}
-	return x.startOn(c, by)
+	return err == nil
 }
 
-// retry makes the attempts after the first request and completes x.
-func (x *async) retry() {
-	defer x.p.deliverer.add(x)
-	defer func() { x.failOnPanic(recover(), &x.err) }()
-	again := false
-	if x.stored, again, x.err = x.nextStep(x.ctx, x.a, x.a.err); again {
-		x.stored, x.err = x.try(x.ctx, x.a)
+// settle decides what follows a failed attempt, and may pause. It returns false if x has ended.
+func (x *async) settle() (again bool) {
+	x.unsettled, x.selectedIn = false, nil
+	x.lingered = x.p.linger != nil // a retry is not delayed
+	x.err = x.guard(func() (err error) {
+		x.stored, again, err = x.nextStep(x.ctx, x.a, x.a.err)
+		return err
+	})
+	if !again {
+		x.complete(time.Now())
+	} else if x.hasSelector() {
+		x.selectedIn = x.tb
 	}
+	return again
 }
 
-// failOnPanic turns the recovered panic v of a selector into an error.
-func (x *async) failOnPanic(v any, err *error) {
-	if v != nil {
-		*err = x.fail(&rocketmq.PanicError{Value: v, Stack: debug.Stack()})
-	}
-}
-
-// recoverSelector sets ok to false if a selector has panicked. A helper calls the selector
-// again and reports the panic.
-func (x *async) recoverSelector(panicked any, ok *bool) {
-	if panicked != nil {
-		x.attempted, *ok = false, false
-	}
+// guard calls f, and turns the panic of a selector into the error of the send.
+func (x *async) guard(f func() error) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = x.fail(&rocketmq.PanicError{Value: v, Stack: debug.Stack()})
+		}
+	}()
+	return f()
 }
 
 // end completes a send that failed before a connection accepted it.
 func (x *async) end(err error) {
 	x.stored, x.err = false, err
+	x.complete(time.Now())
+}
+
+// complete ends a send that has its outcome.
+func (x *async) complete(now time.Time) {
+	h := laneHistory{moved: now, stored: x.stored}
+	if x.lane != nil && !x.stored {
+		var failed *rocketmq.SendError
+		if x.ctx.Err() != nil {
+			h = laneHistory{}
+		} else if errors.As(x.err, &failed) && (rocketmq.IsRetryable(failed) || !now.Before(x.deadline)) {
+			h = laneHistory{failure: failed.Cause}
+		}
+	}
+	x.passOn(h)
+}
+
+// passOn gives x to the deliverer, and then its turn to the next send, so that the callbacks of a
+// lane are in order.
+func (x *async) passOn(h laneHistory) {
+	p, ln := x.p, x.lane
 	if x.outer {
-		x.p.wrapper.callbacks.add(x)
+		p.wrapper.callbacks.add(x)
 		return
 	}
-	x.p.deliverer.add(x)
+	p.deliverer.add(x)
+	if ln != nil {
+		p.lanes.leave(ln, h)
+	}
 }
 
 // deliver runs the callback. It is called on the goroutine of the deliverer.
 func (x *async) deliver() {
-	if x.members != nil {
-		x.unpack()
-		return
+	if x.stored && x.res.MessageID == "" {
+		x.res = x.a.result(x.last)
 	}
-	var res rocketmq.SendResult
-	if x.stored {
-		res = x.a.result(x.last)
-	}
-	x.finish(x.a, 0, res, x.err)
+	x.finish()
 }
 
-// unpack completes the members of a batch, each with its own result.
-func (x *async) unpack() {
-	give := func(i int, res rocketmq.SendResult) {
-		m := x.members[i]
-		m.last, m.r, m.failed = x.last, x.r, x.failed
-		m.finish(x.a, i, res, x.err)
-	}
-	if x.stored {
-		x.a.results(x.last, len(x.members), give)
-	} else {
-		for i := range x.members {
-			give(i, rocketmq.SendResult{})
-		}
-	}
-	x.recycle()
-}
-
-// finish releases the room in the window and runs the callback. The message was the
-// i-th of the request in a.
-func (x *async) finish(a *attempt, i int, res rocketmq.SendResult, err error) {
-	p := x.p
+// finish releases the room in the window and runs the callback.
+func (x *async) finish() {
+	p, res, err := x.p, x.res, x.err
 	if x.bytes > 0 {
 		p.window.release(x.bytes)
 		p.unblockSenders()
 	}
-	x.reportEnd(x.ctx, x.m, a, i, res, err)
+	x.reportEnd(x.ctx, x.m, x.a, 0, res, err)
 	done, epoch, late := x.done, x.epoch, x.late
 	x.recycle()
 	p.call(done, res, err)

@@ -21,6 +21,8 @@ type attempt struct {
 	head wire.SendRequest
 	body []byte // that of the message, or in buf
 
+	compressible bool // body is large, and compress has not been called
+
 	ids   []byte // message ids; all attempts of a send have the same
 	props []byte
 	buf   []byte // the compressed body or the batch
@@ -54,40 +56,61 @@ const (
 // idLen is the length of a message id.
 const idLen = 32
 
-// prepare encodes what all attempts of a send have in common.
+// prepare encodes what all attempts of a send have in common, unless that is done.
 func (a *attempt) prepare(m *rocketmq.Message, o *Options, t *topic, now time.Time) {
-	a.ids = a.p.rt.AppendID(a.ids[:0], now)
+	if len(a.ids) > 0 {
+		return
+	}
+	a.ids = a.p.rt.AppendID(a.ids, now)
 	a.props = appendProperties(a.props[:0], m, a.ids, o.Extra)
-	a.body = m.Body
+	a.body, a.compressible = m.Body, len(m.Body) >= a.p.compressor.threshold
 	a.header(t, now)
 	if m.ReplyTo != nil {
 		a.op = wire.ReqSendReplyMessageV2
 	}
-	if p := &a.p.compressor; len(m.Body) >= p.threshold {
-		if b, ok := p.compress(a.buf[:0], m.Body); ok {
-			a.buf, a.body, a.head.SysFlag = b, b, p.sysFlag
-		} else {
-			a.buf = b
-		}
-	}
-	a.head.SysFlag |= o.SysFlag
+	a.head.SysFlag = o.SysFlag
 }
 
-// prepareBatch is prepare for several messages in one request. It does not compress
-// them, because the broker stores each body as it is.
-func (a *attempt) prepareBatch(ms []*rocketmq.Message, t *topic, now time.Time) {
+// compress compresses the body of a single message, unless it is small or that was tried.
+func (a *attempt) compress() {
+	if !a.compressible {
+		return
+	}
+	var smaller bool
+	a.compressible = false
+	if a.buf, smaller = a.p.compressor.compress(a.buf[:0], a.body); smaller {
+		a.body = a.buf
+		a.head.SysFlag |= a.p.compressor.sysFlag
+	}
+}
+
+// prepareBatch is prepare for several messages in one request.
+func (a *attempt) prepareBatch(ms []*rocketmq.Message, t *topic, key string, now time.Time) {
 	size := 0
 	for _, m := range ms {
 		size += batchedSize(m)
 	}
-	a.ids, a.buf = slices.Grow(a.ids[:0], len(ms)*idLen), slices.Grow(a.buf[:0], size)
+	a.beginBatch(len(ms), size)
 	for _, m := range ms {
 		n := len(a.ids)
 		a.ids = a.p.rt.AppendID(a.ids, now)
 		a.props = appendProperties(a.props[:0], m, a.ids[n:], nil)
 		a.buf = wire.AppendBatchItem(a.buf, 0, m.Body, a.props)
 	}
+	a.endBatch(t, key, now)
+}
+
+// beginBatch makes room for n messages with a total size in bytes.
+func (a *attempt) beginBatch(n, size int) {
+	a.ids, a.buf = slices.Grow(a.ids[:0], n*idLen), slices.Grow(a.buf[:0], size)
+}
+
+// endBatch makes a request of the messages in a.buf. key is from [table.batchKey].
+func (a *attempt) endBatch(t *topic, key string, now time.Time) {
 	a.props = wire.AppendProperty(a.props[:0], wire.PropWait, "true")
+	if key != "" {
+		a.props = wire.AppendProperty(a.props, wire.PropShardingKey, key)
+	}
 	a.body = a.buf
 	a.header(t, now)
 	a.op, a.head.Batch = wire.ReqSendBatchMessage, true
@@ -112,7 +135,7 @@ var defaultTopic = []byte(wire.TopicDefault)
 func (a *attempt) release() {
 	a.body, a.err, a.remark, a.recall = nil, nil, "", ""
 	a.head = wire.SendRequest{}
-	a.ids = a.ids[:0]
+	a.ids, a.compressible = a.ids[:0], false
 	// A send that ends before it is prepared must not be told as the one before.
 	a.flag, a.region, a.noTrace = 0, a.region[:0], false
 	for _, b := range []*[]byte{&a.ids, &a.props, &a.offsetID} {
@@ -205,6 +228,12 @@ func (a *attempt) read(f *wire.Frame) error {
 	}
 	a.region, a.noTrace = append(a.region[:0], h.Region...), !h.TraceOn
 	return nil
+}
+
+// adopt takes over the outcome of a request that the message was part of.
+func (a *attempt) adopt(from *attempt) {
+	a.err, a.code, a.remark = from.err, from.code, from.remark
+	a.region, a.noTrace = append(a.region[:0], from.region...), from.noTrace
 }
 
 // stored reports whether the broker has stored the message.

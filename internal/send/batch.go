@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -28,6 +29,41 @@ func batchedSize(m *rocketmq.Message) int {
 	}
 	return n
 }
+
+// maxBatched is the number of messages in a batch that Apache's broker can count.
+const maxBatched = math.MaxInt16
+
+// batchable reports whether brokers accept m in a batch.
+func batchable(m *rocketmq.Message) bool {
+	return m.Delay.IsZero() && m.ReplyTo == nil && !wire.IsRetryTopic(m.Topic) && len(m.Topic) <= wire.MaxTopicV1
+}
+
+// propLiteTopic is the property with which Apache 5.5 copies a message to a light queue.
+const propLiteTopic = "__LITE_TOPIC"
+
+// combinable reports whether brokers treat m in a batch as they would on its own. size is its
+// batchedSize.
+func combinable(m *rocketmq.Message, size int) bool {
+	if !batchable(m) || size-len(m.Body)+len(m.ShardingKey) > wire.MaxProperties { // the key may be stored twice
+		return false
+	}
+	// Brokers look for these in the header of a request only.
+	return len(m.Properties) == 0 ||
+		m.Properties[wire.PropPriority] == "" && m.Properties[wire.PropInnerMultiDispatch] == "" && m.Properties[propLiteTopic] == ""
+}
+
+// batchKey returns the sharding key for the header of a batch that begins with m. Apache's proxy
+// takes the type of all messages from there.
+func (tb *table) batchKey(m *rocketmq.Message) string {
+	if tb.route.Proxied {
+		return m.ShardingKey
+	}
+	return ""
+}
+
+// mayShare reports whether two messages for one queue may be in one batch. Brokers up to 5.3
+// write the key in the header over that of each message.
+func (tb *table) mayShare(a, b *rocketmq.Message) bool { return tb.batchKey(a) == tb.batchKey(b) }
 
 // SendBatch sends messages of one topic with as few requests as they fit into.
 // It returns a result and an error for each message; errs is nil if none has failed.

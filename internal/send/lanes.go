@@ -3,118 +3,189 @@ package send
 import (
 	"context"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/heap"
 )
 
-// lane identifies asynchronous sends that must not overtake each other: those for one
+// laneID identifies asynchronous sends that must not overtake each other: those for one
 // queue, or those of a topic with one sharding key. The zero value is for sends whose
 // order does not matter.
-type lane struct {
+type laneID struct {
 	destination
 	key string
 }
 
-// laneOf returns the lane of a single message.
-func laneOf(x *async) lane {
+// laneOf returns the id of the lane of x.
+func laneOf(x *async) laneID {
 	switch {
 	case x.opts.Fixed:
-		return lane{destination: destination{x.m.Topic, x.opts.Queue.Broker, x.opts.Queue.ID}}
+		return laneID{destination: destination{x.m.Topic, x.opts.Queue.Broker, x.opts.Queue.ID}}
 	case x.m.ShardingKey != "":
-		return lane{destination{topic: x.m.Topic}, x.m.ShardingKey}
+		return laneID{destination{topic: x.m.Topic}, x.m.ShardingKey}
 	}
-	return lane{}
+	return laneID{}
 }
 
-// lanes keeps sends in order at a step that may block. A send that has to wait leads its
-// lane, and later ones follow it. The lane only exists until all have taken the step.
+// lanes makes the sends of each lane take turns. Apache's broker handles the requests of a
+// connection in parallel, so only waiting for the answer keeps the order.
 type lanes struct {
-	count atomic.Int32 // len(followers); spares the lock while nothing waits
+	resume func(x *async) // receives a send whose turn has come; must not block
 
-	places atomic.Uint64 // the last async.place
-
-	mu        sync.Mutex // guards followers
-	followers map[lane]*heap.Heap[follower]
+	mu     sync.Mutex // guards all below, and the fields of all lanes
+	byID   map[laneID]*lane
+	places uint64 // the last async.place
+	unused []*lane
 }
 
-// follower is a send that waits for its turn. It ends with its context, because the
-// leader may have a later deadline.
+// maxUnusedLanes is the number of lanes that are kept for reuse.
+const maxUnusedLanes = 1024
+
+// lane is a line of sends. Those that have the turn share one request. The lane exists as
+// long as it has sends.
+type lane struct {
+	id      laneID
+	active  int // sends that have the turn
+	waiting heap.Heap[follower]
+	history laneHistory
+
+	open *lingerBatch // has the sends that have the turn, or is nil; guarded by linger.mu
+}
+
+// laneHistory is what a send learns about those before it.
+type laneHistory struct {
+	moved   time.Time // when the broker last stored or finally refused a message
+	stored  bool      // it stored that message
+	failure error     // why a send has failed since then
+}
+
+// follower is a send that waits for its turn. It ends with its context, because those
+// before it may have a later deadline.
 type follower struct {
 	x     *async
 	place uint64
-	claim func() bool // false if the context has ended x
+	claim func() bool // false if the context has ended x; nil if it cannot end
 }
 
-// follow puts x at its place in lane k. It returns false if the lane has no leader.
-func (l *lanes) follow(k lane, x *async) bool {
-	if l.count.Load() == 0 || k == (lane{}) {
-		return false
-	}
+// enter gives x the turn in a lane. If others have it, x waits and must not be used any more.
+func (l *lanes) enter(id laneID, x *async) (ln *lane, turn bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.push(k, x)
+	l.places++
+	x.place = l.places
+	if ln = l.byID[id]; ln != nil {
+		ln.push(x)
+		return ln, false
+	}
+	if l.byID == nil {
+		l.byID = make(map[laneID]*lane)
+	}
+	ln = l.newLane(id)
+	l.byID[id] = ln
+	ln.admit(x)
+	return ln, true
 }
 
-// lead makes x the leader of lane k, which must call next after its step. If the lane
-// has a leader, x follows it and lead returns false.
-func (l *lanes) lead(k lane, x *async) bool {
-	if k == (lane{}) {
-		return true
+// newLane returns an empty lane. l.mu is held.
+func (l *lanes) newLane(id laneID) (ln *lane) {
+	if n := len(l.unused) - 1; n >= 0 {
+		ln, l.unused = l.unused[n], l.unused[:n]
+	} else {
+		ln = &lane{waiting: heap.New(func(a, b follower) bool { return a.place < b.place })}
 	}
+	ln.id, ln.history = id, laneHistory{}
+	return ln
+}
+
+// take lets the first send that waits in ln share the turn. It returns nil if there is none.
+func (l *lanes) take(ln *lane) *async {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.push(k, x) {
-		return false
-	}
-	if l.followers == nil {
-		l.followers = make(map[lane]*heap.Heap[follower])
-	}
-	q := heap.New(func(a, b follower) bool { return a.place < b.place })
-	l.followers[k], x.leads = &q, true
-	l.count.Add(1)
-	return true
+	return ln.pop()
 }
 
-// overtakes reports whether an earlier send than x has returned to its lane.
-func (l *lanes) overtakes(x *async) bool {
-	if l.count.Load() == 0 {
-		return false
-	}
+// putBack returns sends that have the turn to their places. Those without a lane get a common
+// one without an id, so that they can share a request again.
+func (l *lanes) putBack(xs ...*async) {
+	var room [4]*async
+	resumed := room[:0]
+	var common *lane
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	q := l.followers[x.lane]
-	return q != nil && (!x.leads || q.Len() > 0 && q.First().place < x.place)
+	for _, x := range xs {
+		if x.lane == nil {
+			if common == nil {
+				common = l.newLane(laneID{})
+			}
+			l.places++
+			x.place = l.places
+			common.admit(x)
+		}
+	}
+	for _, x := range xs {
+		ln := x.lane
+		ln.push(x)
+		if next := l.release(ln); next != nil {
+			resumed = append(resumed, next)
+		}
+	}
+	l.mu.Unlock()
+	for _, x := range resumed {
+		l.resume(x)
+	}
 }
 
-// push adds x to lane k if that exists. l.mu is held.
-func (l *lanes) push(k lane, x *async) bool {
-	q := l.followers[k]
-	if q == nil {
-		return false
+// leave ends the turn of a send, which has made the history h.
+func (l *lanes) leave(ln *lane, h laneHistory) {
+	l.mu.Lock()
+	if !h.moved.IsZero() {
+		ln.history = h
+	} else if h.failure != nil {
+		ln.history.failure = h.failure
 	}
-	if x.place == 0 {
-		x.place = l.places.Add(1)
+	next := l.release(ln)
+	l.mu.Unlock()
+	if next != nil {
+		l.resume(next)
 	}
-	q.Push(follower{x, x.place, context.AfterFunc(x.ctx, func() { x.end(x.fail(contextError(x.ctx))) })})
-	return true
 }
 
-// next returns the new leader of lane k. If there is none, it removes the lane and
-// returns nil.
-func (l *lanes) next(k lane) *async {
-	if k == (lane{}) {
+// release notes that a send no longer has the turn. If it was the last, release returns the
+// next send or removes the lane. l.mu is held.
+func (l *lanes) release(ln *lane) *async {
+	if ln.active--; ln.active > 0 {
 		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for q := l.followers[k]; q.Len() > 0; {
-		if f := q.Pop(); f.claim() {
-			f.x.leads = true
+	if x := ln.pop(); x != nil {
+		return x
+	}
+	delete(l.byID, ln.id)
+	if len(l.unused) < maxUnusedLanes {
+		l.unused = append(l.unused, ln)
+	}
+	return nil
+}
+
+func (ln *lane) admit(x *async) {
+	ln.active++
+	x.lane, x.ahead = ln, ln.history
+}
+
+func (ln *lane) push(x *async) {
+	x.lane = nil
+	f := follower{x: x, place: x.place}
+	if x.ctx.Done() != nil {
+		f.claim = context.AfterFunc(x.ctx, x.abandon)
+	}
+	ln.waiting.Push(f)
+}
+
+func (ln *lane) pop() *async {
+	for ln.waiting.Len() > 0 {
+		if f := ln.waiting.Pop(); f.claim == nil || f.claim() {
+			ln.admit(f.x)
+			f.x.renew()
 			return f.x
 		}
 	}
-	delete(l.followers, k)
-	l.count.Add(-1)
 	return nil
 }

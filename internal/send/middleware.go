@@ -14,7 +14,7 @@ import (
 // wrapper runs asynchronous sends through the middleware. The outer send has the room in
 // the window and the callback. Each call of next makes an inner send and waits for it.
 type wrapper struct {
-	lanes     lanes    // the leader is in the middleware and has not called next yet
+	lanes     lanes    // the send with the turn is in the middleware and has not called next yet
 	runners   *workers // one for each outer send, because middleware waits for the outcome
 	callbacks *workers // not the deliverer, or callbacks would delay inner sends
 }
@@ -25,16 +25,20 @@ const idleRunners = 64
 func newWrapper(p *Pipeline) *wrapper {
 	w := &wrapper{}
 	w.runners = newWorkers(p.goroutines, math.MaxInt, idleRunners, w.run) // the window is the limit
-	w.callbacks = newWorkers(p.goroutines, 1, 1, func(x *async) { x.finish(x.a, 0, x.wrapped, x.err) })
+	w.callbacks = newWorkers(p.goroutines, 1, 1, (*async).finish)
+	w.lanes.resume = w.runners.add
 	return w
 }
 
 // add runs x through the middleware when it is its turn. Waiting for that inside next
 // would deadlock with middleware that holds a lock.
 func (w *wrapper) add(x *async) {
-	if w.lanes.lead(x.lane, x) {
-		w.runners.add(x)
+	if id := laneOf(x); id != (laneID{}) {
+		if _, turn := w.lanes.enter(id, x); !turn {
+			return
+		}
 	}
+	w.runners.add(x)
 }
 
 var errGoexit = errors.New("producer: the middleware called runtime.Goexit")
@@ -51,7 +55,7 @@ func (w *wrapper) run(x *async) {
 		c.passTurn()
 		w.callbacks.add(x)
 	}()
-	x.wrapped, x.err = x.p.cfg.Middleware(c.send)(x.ctx, x.m)
+	x.res, x.err = x.p.cfg.Middleware(c.send)(x.ctx, x.m)
 }
 
 // wrappedCall has what inner sends need of the outer one, which is pooled: middleware may
@@ -59,7 +63,7 @@ func (w *wrapper) run(x *async) {
 type wrappedCall struct {
 	p       *Pipeline
 	opts    Options
-	lane    lane
+	lane    *lane // may be nil
 	flushes uint32
 	passed  sync.Once
 }
@@ -67,9 +71,8 @@ type wrappedCall struct {
 // passTurn lets the next send of the lane into the middleware.
 func (c *wrappedCall) passTurn() {
 	c.passed.Do(func() {
-		w := c.p.wrapper
-		if next := w.lanes.next(c.lane); next != nil {
-			w.runners.add(next)
+		if c.lane != nil {
+			c.p.wrapper.lanes.leave(c.lane, laneHistory{})
 		}
 	})
 }

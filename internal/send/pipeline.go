@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/bridge"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/inflate"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -38,7 +39,7 @@ type Config struct {
 	Compression Compression
 
 	// Limits of the asynchronous sends in progress, and of the batches they are combined
-	// to. If Linger is 0, there are no batches.
+	// to. If Linger is 0, only sends that wait in a lane are combined.
 	Messages, Bytes int
 	Linger          time.Duration
 	LingerBytes     int
@@ -122,13 +123,16 @@ type Pipeline struct {
 	goroutines *run.Group
 	window     window
 	inProgress epochs
-	lanes      lanes         // of messages that wait for a route or a connection
+	lanes      lanes
 	linger     *linger       // nil: none
 	flushes    atomic.Uint32 // calls of flushLinger
 	wrapper    *wrapper      // nil: no middleware
+	maxBundle  int           // in bytes
+	starter    *workers
 	helpers    *workers
 	deliverer  *workers
 	asyncs     sync.Pool // *async
+	bundles    sync.Pool // *bundle
 }
 
 // maxHelpers is the number of asynchronous sends that may block at the same time,
@@ -161,15 +165,20 @@ func New(cfg Config) *Pipeline {
 	p.goroutines = run.NewGroup(context.Background())
 	p.window.init(cfg.Messages, cfg.Bytes)
 	p.inProgress.init()
+	p.maxBundle = min(maxBundle, cfg.MaxBody)
 	if cfg.Linger > 0 {
-		p.linger = newLinger(p, cfg.Linger, cfg.LingerBytes)
+		p.maxBundle = min(cfg.LingerBytes, maxBatched*recordRoom)
+		p.linger = newLinger(p, cfg.Linger, p.maxBundle)
 	}
 	if cfg.Middleware != nil {
 		p.wrapper = newWrapper(p)
 	}
+	p.starter = newWorkers(p.goroutines, 1, 1, (*async).takeTurn)
+	p.lanes.resume = p.starter.add
 	p.helpers = newWorkers(p.goroutines, maxHelpers, 0, (*async).help)
 	p.deliverer = newWorkers(p.goroutines, 1, 1, (*async).deliver)
 	p.asyncs.New = func() any { return &async{sending: sending{p: p}, a: newAttempt(p)} }
+	p.bundles.New = func() any { return &bundle{a: newAttempt(p)} }
 	p.stopRoutes = rt.OnRouteChange(func(topic string, _, _ *client.Route) { p.topics.invalidate(topic) })
 	return p
 }
@@ -280,7 +289,7 @@ func (p *Pipeline) Flush(ctx context.Context) error {
 func (p *Pipeline) flushLinger() {
 	if p.linger != nil {
 		p.flushes.Add(1)
-		p.linger.flush()
+		p.linger.flush(remoting.Later)
 	}
 }
 

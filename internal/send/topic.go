@@ -24,11 +24,10 @@ type topics struct {
 
 // topic is one of them.
 type topic struct {
-	wire    string // with the namespace
-	bytes   []byte // wire as bytes
-	table   atomic.Pointer[table]
-	turn    atomic.Uint32 // counter for round-robin
-	flights sync.Map      // *flight by the name of the broker
+	wire  string // with the namespace
+	bytes []byte // wire as bytes
+	table atomic.Pointer[table]
+	turn  atomic.Uint32 // counter for round-robin
 }
 
 // table has the queues of a topic, prepared for sending. It is immutable.
@@ -46,7 +45,6 @@ type table struct {
 // ref is what an attempt needs to know about a queue.
 type ref struct {
 	broker *broker
-	flight *flight
 	name   []byte // of the broker
 	addr   string // of its master
 	id     int32
@@ -163,8 +161,7 @@ func (p *Pipeline) build(t *topic, name string, rt *client.Route, queues []clien
 
 func (p *Pipeline) ref(t *topic, rt *client.Route, brokerName string, id int32) ref {
 	addr := rt.MasterOf(brokerName)
-	f, _ := t.flights.LoadOrStore(brokerName, new(flight))
-	return ref{flight: f.(*flight), broker: p.faults.broker(master{brokerName, addr}), name: []byte(brokerName), addr: addr, id: id}
+	return ref{broker: p.faults.broker(master{brokerName, addr}), name: []byte(brokerName), addr: addr, id: id}
 }
 
 // noMasterError is returned by a send that has waited in vain for a master of these brokers.
