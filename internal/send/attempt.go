@@ -21,7 +21,8 @@ type attempt struct {
 	head wire.SendRequest
 	body []byte // that of the message, or in buf
 
-	compressible bool // body is large, and compress has not been called
+	compressible bool     // body is large, and compress has not been called
+	earlierIDs   []string // ids that the messages had in another request, or ""
 
 	ids   []byte // message ids; all attempts of a send have the same
 	props []byte
@@ -61,7 +62,7 @@ func (a *attempt) prepare(m *rocketmq.Message, o *Options, t *topic, now time.Ti
 	if len(a.ids) > 0 {
 		return
 	}
-	a.ids = a.p.rt.AppendID(a.ids, now)
+	a.appendID(now)
 	a.props = appendProperties(a.props[:0], m, a.ids, o.Extra)
 	a.body, a.compressible = m.Body, len(m.Body) >= a.p.compressor.threshold
 	a.header(t, now)
@@ -69,6 +70,15 @@ func (a *attempt) prepare(m *rocketmq.Message, o *Options, t *topic, now time.Ti
 		a.op = wire.ReqSendReplyMessageV2
 	}
 	a.head.SysFlag = o.SysFlag
+}
+
+// appendID gives the next message its id.
+func (a *attempt) appendID(now time.Time) {
+	if i := len(a.ids) / idLen; i < len(a.earlierIDs) && a.earlierIDs[i] != "" {
+		a.ids = append(a.ids, a.earlierIDs[i]...)
+		return
+	}
+	a.ids = a.p.rt.AppendID(a.ids, now)
 }
 
 // compress compresses the body of a single message, unless it is small or that was tried.
@@ -93,7 +103,7 @@ func (a *attempt) prepareBatch(ms []*rocketmq.Message, t *topic, key string, now
 	a.beginBatch(len(ms), size)
 	for _, m := range ms {
 		n := len(a.ids)
-		a.ids = a.p.rt.AppendID(a.ids, now)
+		a.appendID(now)
 		a.props = appendProperties(a.props[:0], m, a.ids[n:], nil)
 		a.buf = wire.AppendBatchItem(a.buf, 0, m.Body, a.props)
 	}
@@ -135,7 +145,7 @@ var defaultTopic = []byte(wire.TopicDefault)
 func (a *attempt) release() {
 	a.body, a.err, a.remark, a.recall = nil, nil, "", ""
 	a.head = wire.SendRequest{}
-	a.ids, a.compressible = a.ids[:0], false
+	a.ids, a.earlierIDs, a.compressible = a.ids[:0], nil, false
 	// A send that ends before it is prepared must not be told as the one before.
 	a.flag, a.region, a.noTrace = 0, a.region[:0], false
 	for _, b := range []*[]byte{&a.ids, &a.props, &a.offsetID} {

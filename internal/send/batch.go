@@ -77,19 +77,8 @@ func (p *Pipeline) SendBatch(ctx context.Context, ms []*rocketmq.Message, o Opti
 		return nil, nil, p.Reject(ctx, err, ms...)
 	}
 	b := batching{p: p, opts: o, results: make([]rocketmq.SendResult, len(ms))}
-	groups, err := p.divide(ctx, ms, o)
-	switch {
-	case err != nil:
+	if err := b.send(ctx, part{ms: ms}); err != nil {
 		return nil, nil, err
-	case groups == nil:
-		b.send(ctx, ms, nil)
-	}
-	for _, at := range groups {
-		part := make([]*rocketmq.Message, len(at))
-		for k, i := range at {
-			part[k] = ms[i]
-		}
-		b.send(ctx, part, at)
 	}
 	return b.results, b.errs, nil
 }
@@ -122,105 +111,227 @@ func (p *Pipeline) validateBatch(ms []*rocketmq.Message) error {
 	return nil
 }
 
-// divide groups a batch by the queues of the sharding keys. It returns the indexes of
-// the messages of each group. Messages without a key form one group. It returns nil if
-// there is nothing to divide: no message has a key, or the caller chose the queue.
-func (p *Pipeline) divide(ctx context.Context, ms []*rocketmq.Message, o Options) ([][]int, error) {
-	keyed := slices.ContainsFunc(ms, func(m *rocketmq.Message) bool { return m.ShardingKey != "" })
-	if !keyed || o.Fixed {
-		return nil, nil
-	}
-	s := sending{p: p, m: ms[0], opts: o}
-	s.begin(ctx, time.Now())
-	if err := s.route(ctx); err != nil {
-		return nil, s.fail(err)
-	}
-	at := map[rocketmq.Queue]int{}
-	var groups [][]int
-	for i, m := range ms {
-		var way rocketmq.Queue // any queue if there is no key
-		if m.ShardingKey != "" {
-			s.m = m
-			if err := s.choose(); err != nil {
-				return nil, s.fail(err)
-			}
-			way = s.last
-		}
-		g, ok := at[way]
-		if !ok {
-			g = len(groups)
-			at[way], groups = g, append(groups, nil)
-		}
-		groups[g] = append(groups[g], i)
-	}
-	return groups, nil
-}
-
 // batching is a call of SendBatch.
 type batching struct {
 	p       *Pipeline
 	opts    Options
 	results []rocketmq.SendResult
-	errs    []error // nil until a message fails
+	errs    []error  // nil until a message fails
+	ids     []string // of messages that were divided again after an attempt; usually nil
 }
 
-// send sends messages in as few requests as possible. at has their indexes in the
-// batch, or is nil if they are the whole batch.
-func (b *batching) send(ctx context.Context, ms []*rocketmq.Message, at []int) {
-	for first := 0; first < len(ms); {
-		n := fitting(ms[first:], b.p.cfg.MaxBody)
-		b.request(ctx, ms[first:first+n], func(k int) int {
-			if at == nil {
-				return first + k
-			}
-			return at[first+k]
-		})
-		first += n
+// part is some of the messages of a batch.
+type part struct {
+	ms []*rocketmq.Message
+	at []int // their indexes in the batch; nil if they are consecutive
+
+	first int // index of ms[0] if at is nil
+
+	// Set if messages of the batch have sharding keys.
+	tb      *table
+	divided time.Time
+}
+
+// index returns the index of ms[k] in the batch.
+func (pt part) index(k int) int {
+	if pt.at == nil {
+		return pt.first + k
 	}
+	return pt.at[k]
+}
+
+// cut returns the first n messages and the others.
+func (pt part) cut(n int) (head, rest part) {
+	head, rest = pt, pt
+	head.ms, rest.ms, rest.first = pt.ms[:n], pt.ms[n:], pt.first+n
+	if pt.at != nil {
+		head.at, rest.at = pt.at[:n], pt.at[n:]
+	}
+	return head, rest
+}
+
+// send divides messages by their queues and sends them. After an error it has sent nothing.
+func (b *batching) send(ctx context.Context, all part) error {
+	if !slices.ContainsFunc(all.ms, func(m *rocketmq.Message) bool { return m.ShardingKey != "" }) {
+		b.sendPart(ctx, all)
+		return nil
+	}
+	parts, err := b.divide(ctx, all)
+	for _, pt := range parts {
+		b.sendPart(ctx, pt)
+	}
+	return err
+}
+
+// divide groups messages by the queues of their sharding keys, and behind a proxy by the keys.
+// Messages without a key form one part, and so do all if the caller chose the queue.
+func (b *batching) divide(ctx context.Context, all part) ([]part, error) {
+	s := sending{p: b.p, m: all.ms[0], opts: b.opts}
+	s.begin(ctx, time.Now())
+	if err := s.route(ctx); err != nil {
+		return nil, s.fail(err)
+	}
+	all.tb, all.divided = s.tb, time.Now()
+	if b.opts.Fixed {
+		return []part{all}, nil
+	}
+	type way struct {
+		queue rocketmq.Queue // any queue if there is no key
+		key   string
+	}
+	at := map[way]int{}
+	var parts []part
+	for k, m := range all.ms {
+		w := way{key: s.tb.batchKey(m)}
+		if m.ShardingKey != "" {
+			s.m = m
+			if err := s.choose(); err != nil {
+				return nil, s.fail(err)
+			}
+			w.queue = s.last
+		}
+		i, ok := at[w]
+		if !ok {
+			i = len(parts)
+			at[w], parts = i, append(parts, part{tb: all.tb, divided: all.divided})
+		}
+		parts[i].ms, parts[i].at = append(parts[i].ms, m), append(parts[i].at, all.index(k))
+	}
+	return parts, nil
+}
+
+// errKeysMoved says that the messages of a request no longer belong to one queue.
+var errKeysMoved = errors.New("the sharding keys of a batch have moved to different queues")
+
+// sendPart sends a part in as few requests as possible. If its order matters, it stops at the
+// first that fails: the caller could not repeat that one without breaking the order.
+func (b *batching) sendPart(ctx context.Context, pt part) {
+	for len(pt.ms) > 0 {
+		head, rest := pt.cut(pt.fitting(b.p.cfg.MaxBody))
+		stored, err := b.request(ctx, head)
+		switch {
+		case err == errKeysMoved:
+			if err := b.send(ctx, pt); err != nil {
+				b.skip(ctx, pt, err)
+			}
+			return
+		case !stored && (b.opts.Fixed || pt.ms[0].ShardingKey != ""):
+			b.skip(ctx, rest, fmt.Errorf("not sent, because an earlier message for its queue has failed: %w", err))
+			return
+		}
+		pt = rest
+	}
+}
+
+// skip fails messages without sending them.
+func (b *batching) skip(ctx context.Context, pt part, err error) {
+	for k := range pt.ms {
+		b.fail(pt.index(k), err)
+	}
+	_ = b.p.Reject(ctx, err, pt.ms...) // returns err
+}
+
+func (b *batching) fail(i int, err error) {
+	if b.errs == nil {
+		b.errs = make([]error, len(b.results))
+	}
+	b.errs[i] = err
 }
 
 // fitting returns how many of the messages fit into one request, at least one. Brokers
 // limit the total size of the records of a batch as they limit the body of a message.
-func fitting(ms []*rocketmq.Message, limit int) int {
-	size := 0
-	for n, m := range ms {
-		if size += batchedSize(m); size > limit {
+func (pt part) fitting(limit int) int {
+	total := 0
+	for n, m := range pt.ms {
+		size := batchedSize(m)
+		if total += size; total > limit || n == maxBatched || !combinable(m, size) || pt.tb != nil && !pt.tb.mayShare(pt.ms[0], m) {
 			return max(n, 1)
 		}
 	}
-	return len(ms)
+	return len(pt.ms)
 }
 
-// request sends one request. A single message is not sent as a batch, so it may be
-// larger and is compressed. index returns the index of a message in the batch.
-func (b *batching) request(ctx context.Context, ms []*rocketmq.Message, index func(k int) int) {
-	p := b.p
+// request sends one request and records the outcome, unless that is errKeysMoved. A single
+// message is not sent as a batch, so it may be larger and is compressed.
+func (b *batching) request(ctx context.Context, pt part) (stored bool, err error) {
+	p, ms := b.p, pt.ms
 	s := sending{p: p, m: ms[0], opts: b.opts}
 	if len(ms) > 1 {
 		s.batch = ms
 	}
 	s.begin(ctx, time.Now())
 	a := p.attempts.Get().(*attempt)
-	stored, err := s.run(ctx, a)
-	if err != nil && b.errs == nil {
-		b.errs = make([]error, len(b.results))
+	defer func() {
+		a.release()
+		p.attempts.Put(a)
+	}()
+	if b.ids != nil {
+		for k := range ms {
+			a.earlierIDs = append(a.earlierIDs, b.ids[pt.index(k)])
+		}
+	}
+	if stored, err = s.runPart(ctx, a, pt); err == errKeysMoved {
+		if b.ids == nil {
+			b.ids = make([]string, len(b.results))
+		}
+		for k := range ms {
+			b.ids[pt.index(k)] = string(a.ids[k*idLen : (k+1)*idLen])
+		}
+		return false, err
 	}
 	if stored {
 		a.results(s.last, len(ms), func(k int, r rocketmq.SendResult) {
-			b.results[index(k)] = r
+			b.results[pt.index(k)] = r
 			s.reportEnd(ctx, ms[k], a, k, r, err)
 		})
 	}
 	for k, m := range ms {
 		if err != nil {
-			b.errs[index(k)] = err
+			b.fail(pt.index(k), err)
 		}
 		if !stored {
 			s.reportEnd(ctx, m, a, k, rocketmq.SendResult{}, err)
 		}
 	}
-	a.release()
-	p.attempts.Put(a)
+	return stored, err
+}
+
+// runPart is [sending.run] for messages that may have different sharding keys.
+func (s *sending) runPart(ctx context.Context, a *attempt, pt part) (stored bool, err error) {
+	if err := s.findRoute(ctx); err != nil {
+		return false, err
+	}
+	if err := s.setUp(ctx, a); err != nil {
+		return false, err
+	}
+	for again := true; again; {
+		c, by, failure := s.connect(ctx, a)
+		if failure == nil {
+			if s.keysMoved(pt) {
+				return false, errKeysMoved
+			}
+			failure = a.do(ctx, c, by)
+		}
+		stored, again, err = s.nextStep(ctx, a, failure)
+	}
+	return stored, err
+}
+
+// keysMoved reports whether a message of pt belongs to another queue than the first one by now.
+func (s *sending) keysMoved(pt part) bool {
+	if s.opts.Fixed || s.m.ShardingKey == "" {
+		return false
+	}
+	if until := s.tb.route.KeyedUntil; s.tb == pt.tb && pt.divided.Before(until) == time.Now().Before(until) {
+		return false
+	}
+	other := *s
+	for _, other.m = range pt.ms[1:] {
+		if other.m.ShardingKey != s.m.ShardingKey && (other.choose() != nil || other.last != s.last) {
+			return true
+		}
+	}
+	return false
 }
 
 // SendOneway sends a message without waiting for an answer.

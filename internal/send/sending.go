@@ -92,7 +92,7 @@ func (s *sending) setUp(ctx context.Context, a *attempt) error {
 
 func (s *sending) prepare(a *attempt) {
 	if s.batch != nil {
-		a.prepareBatch(s.batch, s.t, "", s.start)
+		a.prepareBatch(s.batch, s.t, s.tb.batchKey(s.m), s.start)
 	} else {
 		a.prepare(s.m, &s.opts, s.t, s.start)
 		a.compress()
