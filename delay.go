@@ -36,7 +36,14 @@ func DelayLevel(n int) Delay {
 }
 
 // DelayFor delivers the message d after the broker has stored it, rounded up to
-// milliseconds. It requires a 5.x broker with timer messages.
+// milliseconds.
+//
+// It requires a 5.x broker with timer messages. Producers pass over older brokers, which would
+// deliver at once; if the message cannot go to another one, the send fails with [ErrUnsupported].
+// A delay beyond the broker's maximum (timerMaxDelaySec, 3 days by default) is an
+// [ErrInvalidMessage]. So is a message whose compressed body, topic and properties come within
+// about 500 bytes of the limit for bodies ([ErrTooLarge]): Apache's broker would accept it and
+// never deliver it.
 func DelayFor(d time.Duration) Delay {
 	if d == 0 {
 		return Delay{}
@@ -49,7 +56,7 @@ func DelayFor(d time.Duration) Delay {
 }
 
 // DeliverAt delivers the message at time t, or immediately if t has passed. It requires
-// a 5.x broker with timer messages, and synchronized clocks.
+// synchronized clocks, and has the requirements and limits of [DelayFor].
 func DeliverAt(t time.Time) Delay { return Delay{DelayUntil, t.UnixMilli()} }
 
 // IsZero reports whether the message is delivered immediately.

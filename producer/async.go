@@ -34,7 +34,8 @@ func (p *Producer) SendAsync(ctx context.Context, m *rocketmq.Message, done func
 // SendOneway sends a message without waiting for an answer. A nil error means that the
 // message was passed to a connection, not that the broker has stored it. Use it only
 // for messages that may be lost, for example metrics. They may be stored in any order,
-// even if they have the same sharding key.
+// even if they have the same sharding key. A refusal, for example of too long a delay, goes
+// unnoticed.
 //
 // SendOneway blocks until it has found a broker and the connection accepts the message,
 // for at most the total timeout. [Producer.Flush] waits until the message is written.

@@ -149,3 +149,16 @@ func TestSendBatchSendsPrioritiesAlone(t *testing.T) {
 		require.Len(t, l.b.handled(), 3)
 	})
 }
+
+func TestWrongMessageTypeIsExplained(t *testing.T) {
+	for topicType, advice := range map[string]string{"NORMAL": "a sharding key FIFO", "UNSPECIFIED": "set the topic's attribute message.type"} {
+		inLine(t, func(t *testing.T, l *line) {
+			l.behindProxy(topicType)
+			_, err := l.p.Send(t.Context(), keyed("k"))
+			require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
+			require.ErrorContains(t, err, advice)
+			var refused *rocketmq.BrokerError
+			require.ErrorAs(t, err, &refused)
+		})
+	}
+}

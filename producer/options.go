@@ -133,6 +133,10 @@ const maxMaxBody = 64 << 20
 // default, at most 64 MiB. Set it to the maxMessageSize of the brokers if that is
 // larger. It also limits the size of batches. For more than 15 MiB raise
 // rocketmq.WithMaxFrame, too, here and at the consumers.
+//
+// Messages with rocketmq.DelayFor or DeliverAt must stay about 500 bytes below the limit, after
+// compression and with their properties. Apache's broker loses those that are closer to its
+// maxMessageSize, so set the limit if that is smaller, too, and never set a larger one.
 func WithMaxBody(bytes int) Option { return func(c *config) { c.maxBody = bytes } }
 
 // Avoidance is a table of how long to avoid a broker after a slow answer, sorted by

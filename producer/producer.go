@@ -70,8 +70,9 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 // Message.Validate), and [rocketmq.ErrClosed] after Close. Otherwise it is a
 // [*rocketmq.SendError], which lists all attempts and matches the errors that occurred:
 // ErrTopicNotFound, ErrNoQueue, ErrNameServer, ErrBusy, ErrUnavailable, ErrConnection,
-// ErrTimeout, or a *rocketmq.BrokerError. With [rocketmq.ErrNotDurable] the result is
-// complete, because the message was stored.
+// ErrTimeout, ErrUnsupported, ErrInvalidMessage for a message that the broker or the proxy
+// does not take, or a *rocketmq.BrokerError. With [rocketmq.ErrNotDurable] the result
+// is complete, because the message was stored.
 func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, opts ...SendOption) (rocketmq.SendResult, error) {
 	if p.middleware != nil {
 		if !p.pipe.Enter() {

@@ -238,7 +238,11 @@ func (x *async) connected() *remoting.Conn {
 	}
 	x.p.announce()
 	x.unsent = false
-	return x.p.rt.Connected(x.ctx, x.r.addr)
+	c := x.p.rt.Connected(x.ctx, x.r.addr)
+	if c != nil && isTimer(x.m) && !x.p.versions.of(x.r.addr, c).timers.Load() {
+		return nil
+	}
+	return c
 }
 
 // tryChoose chooses the queue and reports whether there is one. If not, a helper tries again and
@@ -278,8 +282,9 @@ func (x *async) startOn(c *remoting.Conn, mode remoting.Mode) {
 	by := x.until()
 	if x.bundle != nil {
 		by = x.began.Add(x.bundle.shortest)
-	} else {
-		x.prepare(x.a)
+	} else if err := x.prepare(x.a); err != nil {
+		x.end(x.fail(err))
+		return
 	}
 	x.request().aim(&x.r)
 	x.partsDone.Store(0)

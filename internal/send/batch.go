@@ -362,7 +362,9 @@ func (s *sending) oneway(ctx context.Context, a *attempt) error {
 		return s.fail(err)
 	}
 	s.p.announce()
-	s.prepare(a)
+	if err := s.prepare(a); err != nil {
+		return s.fail(err)
+	}
 	a.flag = wire.FlagOneway
 	if err := s.pick(ctx); err != nil {
 		return s.fail(err)

@@ -97,13 +97,14 @@ type Outcome struct {
 
 // Pipeline sends the messages of a producer. It is safe for concurrent use.
 type Pipeline struct {
-	cfg    Config
-	rt     *client.Runtime
-	log    *slog.Logger
-	hooks  []rocketmq.HookSend
-	topics topics
-	faults faults
-	gate   *run.Gate // sends in progress
+	cfg      Config
+	rt       *client.Runtime
+	log      *slog.Logger
+	hooks    []rocketmq.HookSend
+	topics   topics
+	faults   faults
+	versions versions
+	gate     *run.Gate // sends in progress
 
 	group      []byte
 	head       wire.Head

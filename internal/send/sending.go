@@ -83,20 +83,27 @@ func (s *sending) findRoute(ctx context.Context) error {
 // setUp prepares the first attempt and chooses its queue. Its error is that of the send.
 func (s *sending) setUp(ctx context.Context, a *attempt) error {
 	s.p.announce()
-	s.prepare(a)
+	if err := s.prepare(a); err != nil {
+		return s.fail(err)
+	}
 	if err := s.pick(ctx); err != nil {
 		return s.fail(err)
 	}
 	return nil
 }
 
-func (s *sending) prepare(a *attempt) {
+// prepare encodes the request. It fails if the message is too large as it would be stored.
+func (s *sending) prepare(a *attempt) error {
 	if s.batch != nil {
 		a.prepareBatch(s.batch, s.t, s.tb.batchKey(s.m), s.start)
-	} else {
-		a.prepare(s.m, &s.opts, s.t, s.start)
-		a.compress()
+		return nil
 	}
+	a.prepare(s.m, &s.opts, s.t, s.start)
+	a.compress()
+	if isTimer(s.m) {
+		return a.checkTimerSize()
+	}
+	return nil
 }
 
 // known looks up the queues of the topic and returns false if that would block.
@@ -152,18 +159,24 @@ func (s *sending) attempt(ctx context.Context, a *attempt) error {
 
 // connect prepares a for the chosen queue. It returns the connection to the broker and
 // the deadline of the attempt.
-func (s *sending) connect(ctx context.Context, a *attempt) (*remoting.Conn, time.Time, error) {
-	c := s.p.rt.Connected(ctx, s.r.addr)
-	s.unsent = false
-	if c == nil {
-		var err error
-		if c, err = s.dial(ctx); err != nil {
-			s.unsent = true
-			return nil, s.until(), err
-		}
+func (s *sending) connect(ctx context.Context, a *attempt) (c *remoting.Conn, _ time.Time, err error) {
+	if isTimer(s.m) {
+		c, err = s.connectForTimer(ctx)
+	} else {
+		c, err = s.connection(ctx)
 	}
-	a.aim(&s.r)
-	return c, s.until(), nil
+	if s.unsent = err != nil; err == nil {
+		a.aim(&s.r)
+	}
+	return c, s.until(), err
+}
+
+// connection returns the connection to the broker of the chosen queue.
+func (s *sending) connection(ctx context.Context) (*remoting.Conn, error) {
+	if c := s.p.rt.Connected(ctx, s.r.addr); c != nil {
+		return c, nil
+	}
+	return s.dial(ctx)
 }
 
 // dial waits for a connection to the broker.
@@ -583,7 +596,7 @@ func (s *sending) fail(cause error) error {
 				cause, broker)
 		}
 	}
-	return &rocketmq.SendError{Topic: s.m.Topic, Attempts: s.failed, Cause: cause}
+	return &rocketmq.SendError{Topic: s.m.Topic, Attempts: s.failed, Cause: explain(cause)}
 }
 
 // masterHangs reports whether an attempt went to a master with replicas that is down and still listed.
