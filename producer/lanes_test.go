@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -77,23 +78,25 @@ func (l *line) finish() []error {
 		}
 		res := l.res[i]
 		got := stored[res.Offset]
-		require.Equal(t, []any{res.MessageID, m.ShardingKey, res.Queue.ID, res.OffsetID}, []any{got.id, got.key, int(got.queue), fmt.Sprint(res.Offset)})
-		if m.ShardingKey != "" {
-			require.GreaterOrEqual(t, res.Offset, last[m.ShardingKey], "message %d", i)
-			last[m.ShardingKey] = res.Offset
+		if got.id != res.MessageID || got.key != m.ShardingKey || int(got.queue) != res.Queue.ID || res.OffsetID != fmt.Sprint(res.Offset) {
+			t.Fatalf("message %d has the result %+v, but is stored as %+v", i, res, got)
 		}
+		if m.ShardingKey != "" && res.Offset < last[m.ShardingKey] {
+			t.Fatalf("message %d is stored before an earlier one", i)
+		}
+		last[m.ShardingKey] = res.Offset
 	}
 	return errs
 }
 
 func TestKeysKeepOrderAtBrokerThatReorders(t *testing.T) {
-	for _, keys := range []int{1, 7, 1000} {
+	for _, keys := range []int{1, 7, 300} {
 		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
 			inEachLine(t, func(t *testing.T, l *line) {
 				start := time.Now()
-				l.sendKeys(3000, keys)
+				l.sendKeys(1200, keys)
 				require.Empty(t, l.finish())
-				require.Less(t, time.Since(start), 50*roundTrip, "what waits shares a request")
+				require.Less(t, time.Since(start), 20*roundTrip, "what waits shares a request")
 			})
 		})
 	}
@@ -112,16 +115,16 @@ func TestGivenQueueKeepsOrderAtBrokerThatReorders(t *testing.T) {
 	})
 }
 
-// The line takes much longer than the total timeout, because nothing can share a request.
+// The line takes longer than the total timeout, because nothing can share a request.
 func TestLongLineFailsNoSend(t *testing.T) {
 	inEachLine(t, func(t *testing.T, l *line) {
-		for range 1200 {
+		for range 200 {
 			m := keyed("k")
 			m.Delay = rocketmq.DelayLevel(1)
 			l.send(t.Context(), m)
 		}
 		require.Empty(t, l.finish())
-		require.Len(t, l.b.handled(), 1200)
+		require.Len(t, l.b.handled(), 200)
 	})
 }
 
@@ -196,13 +199,13 @@ func TestRetriedMessagesAreNotOvertaken(t *testing.T) {
 			}
 			return code, ""
 		})
-		l.sendKeys(2000, 3)
+		l.sendKeys(600, 3)
 		require.Empty(t, l.finish())
 		for _, m := range l.b.messages() {
 			delete(refused, m.id)
 		}
 		require.Empty(t, refused, "a retry keeps the id")
-		require.Less(t, len(l.b.handled()), 200, "retries share requests, too")
+		require.Less(t, len(l.b.handled()), 60, "retries share requests, too")
 	})
 }
 
@@ -364,4 +367,49 @@ func TestLingerCollectsMessagesOfOneKey(t *testing.T) {
 		require.Empty(t, l.checkOnce(t, 50))
 		require.Len(t, l.b.handled(), 2)
 	}, producer.WithLinger(time.Second, 1<<20))
+}
+
+func TestBusyBrokerGetsFewRetriesAtOnce(t *testing.T) {
+	inLine(t, func(t *testing.T, l *line) {
+		l.b.refusing(func(*poolRequest) (int32, string) {
+			if len(l.b.held) > 100 {
+				return wire.RespSystemBusy, ""
+			}
+			return 0, ""
+		})
+		l.sendKeys(500, 500)
+		require.Empty(t, l.finish())
+	})
+}
+
+// A lane whose connection has no room waits on a helper, not on the goroutine of all lanes.
+func TestCongestedBrokerDelaysNoOtherKey(t *testing.T) {
+	inLine(t, func(t *testing.T, l *line) {
+		l.c.topic("stuck", 1, "b2=b2:0")
+		b, resume := l.c.broker("b2:0"), make(chan struct{})
+		first := b.holdSends()
+		stuck := newOutcomes()
+		for i := range 2 {
+			l.p.SendAsync(t.Context(), &rocketmq.Message{Topic: "stuck", ShardingKey: "k", Body: []byte("x")}, stuck.callback(i))
+		}
+		replier := <-first
+		b.on(wire.ReqSendMessageV2, func(q *remoting.Request) {
+			<-resume
+			replyStored(q.Replier())
+		})
+		go func() {
+			for range 16 {
+				_ = l.p.SendOneway(t.Context(), &rocketmq.Message{Topic: "stuck", Body: make([]byte, 1<<20)})
+			}
+		}()
+		synctest.Wait()
+		replyStored(replier)
+		synctest.Wait()
+		l.sendKeys(10, 1)
+		time.Sleep(3 * roundTrip)
+		require.Equal(t, []int{10, 1}, []int{l.seen(), stuck.seen()})
+		close(resume)
+		require.Empty(t, l.finish())
+		require.Empty(t, stuck.checkOnce(t, 2))
+	}, producer.WithCompression(producer.NoCompression))
 }

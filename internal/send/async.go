@@ -45,6 +45,7 @@ type async struct {
 
 	selectedIn *table         // the selector has chosen the queue from this table
 	congested  *remoting.Conn // the request is ready, but this connection had no room for it
+	answered   chan struct{}  // is closed when the request has ended; usually nil
 	unsettled  bool           // an attempt has failed, and nextStep has not seen its outcome in a
 
 	// partsDone counts the two events after which x can be passed on: the request was
@@ -282,13 +283,13 @@ func (x *async) startOn(c *remoting.Conn, mode remoting.Mode) {
 	by := x.until()
 	if x.bundle != nil {
 		by = x.began.Add(x.bundle.shortest)
-	} else if err := x.prepare(x.a); err != nil {
+	} else if err := x.prepare(x.a); err != nil { // only before the first attempt
 		x.end(x.fail(err))
 		return
 	}
 	x.request().aim(&x.r)
 	x.partsDone.Store(0)
-	if _, err := c.Start(x, by, mode); errors.Is(err, remoting.ErrBusy) {
+	if _, err := c.Start(x, by, mode); mode == remoting.Try && errors.Is(err, remoting.ErrBusy) {
 		x.congested = c
 		x.p.helpers.add(x)
 		return
@@ -311,8 +312,14 @@ func (x *async) Done(f *wire.Frame, err error) {
 
 // partDone passes x on when both events of partsDone have happened.
 func (x *async) partDone() {
+	if x.partsDone.Add(1) < 2 {
+		return
+	}
+	if x.answered != nil {
+		close(x.answered)
+		x.answered = nil
+	}
 	switch {
-	case x.partsDone.Add(1) < 2:
 	case x.bundle != nil:
 		x.bundle.unpack()
 	case x.a.err == nil && statusOf(x.a.code) == rocketmq.SendOK:
@@ -347,11 +354,22 @@ func (x *async) help() {
 		}
 		if x.a.err == nil {
 			x.gather(true)
-			x.startOn(c, remoting.Later)
+			x.startPaced(c)
 			return
 		}
 		x.unsettled = true
 	}
+}
+
+// startPaced is startOn for helpers. After a busy broker has refused x, the helper waits for the
+// answer, which limits how many retries the broker gets at once.
+func (x *async) startPaced(c *remoting.Conn) {
+	if n := len(x.failed); n > 0 && errors.Is(x.failed[n-1].Err, rocketmq.ErrBusy) {
+		answered := make(chan struct{})
+		x.answered = answered
+		defer func() { <-answered }()
+	}
+	x.startOn(c, remoting.Later)
 }
 
 // awaitRoute waits for the route and chooses the queue. It returns false if x has ended or

@@ -112,7 +112,10 @@ func (a *attempt) prepareBatch(ms []*rocketmq.Message, t *topic, key string, now
 
 // beginBatch makes room for n messages with a total size in bytes.
 func (a *attempt) beginBatch(n, size int) {
-	a.ids, a.buf = slices.Grow(a.ids[:0], n*idLen), slices.Grow(a.buf[:0], size)
+	a.ids, a.buf = slices.Grow(a.ids[:0], n*idLen), a.buf[:0]
+	if cap(a.buf) < size {
+		a.buf = make([]byte, 0, size) // slices.Grow could exceed what the pool keeps
+	}
 }
 
 // endBatch makes a request of the messages in a.buf. key is from [table.batchKey].
