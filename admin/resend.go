@@ -234,7 +234,7 @@ func (s *resending) send(ctx context.Context, rec *record) error {
 	}
 	var res wire.SendResponse
 	f, err := request(ctx, s.rt, rec.addr, &wire.Command{Code: wire.ReqSendMessageV2, Body: rec.Body, Ext: &wire.SendRequest{
-		Group: []byte(wire.GroupInnerProd), Topic: []byte(to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
+		Group: []byte(s.group), Topic: []byte(to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
 		SysFlag: flag, BornTime: rec.BornTime, Flag: rec.Flag, Properties: p, MaxReconsumeTimes: resendLimit,
 	}})
 	// Apache's brokers refuse the "+" in the name; older versions of ours take it for a part of the group.

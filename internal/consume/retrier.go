@@ -8,6 +8,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -45,9 +46,10 @@ func newFailedMessage(d *dispatcher, w *work, i int, out Outcome) failedMessage 
 
 // needsCopy reports whether the broker must not make the copy: it would count an attempt, could
 // not decode the record either, or would not add the reason. The record of a static topic may be in
-// the log of the broker that had the queue before.
+// the log of the broker that had the queue before, and that of a packed batch has other messages, too.
 func (f *failedMessage) needsCopy() bool {
-	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.out.DecodeFailure != "" || f.q.topic.static()
+	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.out.DecodeFailure != "" ||
+		f.q.topic.static() || view.Unpacked(f.meta.sysFlag)
 }
 
 // retrier sends failed messages back to their brokers (code 36), which store a copy for the

@@ -37,7 +37,7 @@ func (c Copy) send(to string, attempts int, limit int32) *wire.Command {
 	p = wire.AppendProperty(p, wire.PropFirstPopTime, strconv.FormatInt(c.PopTime, 10))
 	p = wire.AppendProperty(p, wire.PropWait, "false")
 	h := &wire.SendRequest{
-		Group: []byte(wire.GroupInnerProd), Topic: []byte(to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 1,
+		Group: []byte(c.Group), Topic: []byte(to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 1,
 		BornTime: r.BornTime, Flag: r.Flag, Properties: p, ReconsumeTimes: int32(attempts), MaxReconsumeTimes: limit, BrokerName: []byte(c.Broker),
 	}
 	if r.SysFlag&wire.SysCompressed != 0 {
