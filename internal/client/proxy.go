@@ -7,7 +7,10 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-const notThroughProxy = "this is the address of Apache's proxy, which does not forward such requests; connect to the name servers instead"
+const (
+	notThroughProxy    = "this is the address of Apache's proxy, which does not forward such requests; connect to the name servers instead"
+	staticThroughProxy = "the topic is static, and Apache's proxy does not tell where its queues are; connect to the name servers instead"
+)
 
 // IsProxy reports whether the server at addr is known to be Apache's proxy.
 func (r *Runtime) IsProxy(addr string) bool {

@@ -72,10 +72,14 @@ func (r *Runtime) RefusedAbout(topic string, request int32, addr string, f *wire
 	return r.BrokerError(request, addr, f.Code, remark)
 }
 
-// BrokerError returns the error for an answer. It explains a request that the proxy lacks.
+// BrokerError returns the error for an answer. It explains what the proxy lacks.
 func (r *Runtime) BrokerError(request int32, addr string, code int32, remark string) error {
-	if code == wire.RespRequestCodeNotSupported && r.IsProxy(addr) {
+	switch {
+	case !r.IsProxy(addr):
+	case code == wire.RespRequestCodeNotSupported:
 		remark = notThroughProxy
+	case code == wire.RespNotLeaderForQueue:
+		code, remark = wire.RespRequestCodeNotSupported, staticThroughProxy
 	}
 	return r.cfg.BrokerError(opName(request), addr, code, remark)
 }

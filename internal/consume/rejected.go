@@ -10,7 +10,7 @@ import (
 
 // A consumer that access control rejects before its first complete rebalance reports that, like a
 // missing topic. So does one that gets no queue because its group does not exist and brokers create
-// none. Later rejections are retried, because credentials and permissions may be changing.
+// none, or that needs something which the proxy lacks. Later rejections are retried, because credentials and permissions may be changing.
 
 // noteRejection passes the error of a heartbeat or rebalance to Run, Ready or Poll if it keeps the
 // consumer from starting.
@@ -22,6 +22,9 @@ func (c *core) noteRejection(err error) {
 	}
 	if unknownGroup(refusal) && len(c.queues()) == 0 {
 		c.reject(fmt.Errorf("group %q does not exist, and the broker does not create groups: %w", c.cfg.Group, refusal))
+	}
+	if refusal.Code == rocketmq.CodeNotSupported && c.cfg.Runtime.IsProxy(refusal.Addr) {
+		c.reject(refusal)
 	}
 	if !errors.As(refusal, &denied) {
 		return
