@@ -52,12 +52,12 @@ func TestServerAddr(t *testing.T) {
 
 func TestOptionsAreJudgedTogether(t *testing.T) {
 	_, err := NewClient(
-		WithNameServers("ns:x;:1"), WithNamespace("a%b"), WithInstanceName("a@b"), WithLogger(nil), WithHooks("none"),
+		WithNameServers("ns:x;:1"), WithNamespace("a%b"), WithNamespaceV2("a b"), WithInstanceName("a@b"), WithLogger(nil), WithHooks("none"),
 		WithHeartbeat(time.Hour), WithRouteRefresh(0), WithRequestTimeout(-1), WithMaxFrame(1),
 	)
 	require.ErrorIs(t, err, ErrInvalidOption)
 	for _, part := range []string{
-		`"ns:x"`, `":1"`, "WithNamespace", "WithInstanceName", "WithLogger", "string implements none", "WithHeartbeat", "WithRouteRefresh", "WithRequestTimeout", "WithMaxFrame",
+		`"ns:x"`, `":1"`, "WithNamespace", "WithNamespaceV2", "WithInstanceName", "WithLogger", "string implements none", "WithHeartbeat", "WithRouteRefresh", "WithRequestTimeout", "WithMaxFrame",
 	} {
 		assert.ErrorContains(t, err, part)
 	}

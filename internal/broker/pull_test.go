@@ -121,6 +121,7 @@ func TestPullByHeartbeatSubscription(t *testing.T) {
 	f := p.call(wire.ReqPullMessage, h, nil)
 	require.EqualValues(t, wire.RespNoPermission, f.Code)
 	require.Equal(t, "4", f.Text("forbiddenType"))
+	require.EqualValues(t, wire.RespNoPermission, p.call(wire.ReqPullMessage, pullHeaderOf("CG", "T", 0, 0), nil).Code, "with its own filter")
 }
 
 func TestPullCommits(t *testing.T) {

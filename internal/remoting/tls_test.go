@@ -189,3 +189,23 @@ func TestNoTLSHintForAServerThatHasAnswered(t *testing.T) {
 		require.NotContains(t, err.Error(), "TLS")
 	}
 }
+
+func TestGRPCServerThatGreetsFirstIsNamed(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	var server sync.WaitGroup
+	defer server.Wait()
+	defer ln.Close()
+	server.Go(func() {
+		if nc, err := ln.Accept(); err == nil {
+			_, _ = nc.Write([]byte{0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 3, 0x7f, 0xff, 0xff, 0xff}) // SETTINGS
+			_ = nc.(*net.TCPConn).CloseWrite()
+			_, _ = io.Copy(io.Discard, nc)
+			_ = nc.Close()
+		}
+	})
+	pool := NewPool(PoolConfig{})
+	defer pool.Close()
+	_, err = pool.Call(t.Context(), ln.Addr().String(), &wire.Command{Code: wire.ReqGetBrokerClusterInfo})
+	require.ErrorContains(t, err, "this port is for gRPC clients")
+}

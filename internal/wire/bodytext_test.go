@@ -336,3 +336,12 @@ func (d *RouteData) Clone() RouteData {
 	}
 	return c
 }
+
+const staticRoute = `{"topicQueueMappingByBroker":{"broker-a":{"bname":"broker-a","currIdMap":{"1":0,3:1},"dirty":false,"epoch":17,` +
+	`"scope":"__global__","topic":"T","totalQueues":4}}}`
+
+func TestRouteOfAStaticTopic(t *testing.T) {
+	d, err := DecodeRouteData([]byte(staticRoute))
+	require.NoError(t, err)
+	require.Equal(t, []QueueMapping{{BrokerName: "broker-a", Scope: "__global__", Total: 4, Epoch: 17, QueueIDs: []int32{1, 3}}}, d.Static)
+}

@@ -202,6 +202,7 @@ func FuzzBodies(f *testing.F) {
 	for name, s := range sampleBodies() {
 		add(name, []byte(s.text))
 	}
+	add("route", []byte(staticRoute))
 	goldenBodies(f, func(_ string, k bodyKind, text []byte, _ bool) { add(k.name, text) })
 	for _, v := range golden(f, "wire.jsonl.gz", "registration_body") {
 		add("registration", v.hex(f, "hex"))
