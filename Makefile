@@ -143,6 +143,10 @@ nested: ## build, vet and test the nested modules; the integrations under the ra
 interop: ## against Apache RocketMQ 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
 	$(GO) test -tags interop -count=1 -timeout 30m -v ./interop/...
 
+.PHONY: deployments
+deployments: ## check every cell of docs/DEPLOYMENTS.md at Apache's servers; needs a JDK and Maven
+	$(GO) test -tags interop -count=1 -timeout 30m -v -run TestDeployments ./interop -all
+
 BENCH ?= .
 .PHONY: bench
 bench: ## the benchmarks beside the code, with allocations

@@ -68,10 +68,10 @@ func startApache(t *testing.T, version string) *cluster {
 }
 
 // startNamesrv starts Apache's name server of one version.
-func startNamesrv(t *testing.T, version, dir string, port int) *server {
+func startNamesrv(t *testing.T, version, dir string, port int, settings ...string) *server {
 	t.Helper()
 	conf := filepath.Join(dir, "namesrv.conf")
-	writeFile(t, conf, fmt.Sprintf("listenPort=%d\nbindAddress=127.0.0.1\n", port))
+	writeFile(t, conf, fmt.Sprintf("listenPort=%d\nbindAddress=127.0.0.1\n%s\n", port, strings.Join(settings, "\n")))
 	s, _ := startServer(t, "namesrv-"+version, "boot success", javaCommand(dir, fetchJars(t, version), serverFlags("256m"),
 		"org.apache.rocketmq.namesrv.NamesrvStartup", "-c", conf))
 	return s

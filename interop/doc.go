@@ -14,6 +14,12 @@
 // take longer but do not fail: timeouts are generous, and there are no tight upper
 // bounds on delays.
 //
+// # Deployments
+//
+// TestDeployments checks the promises of the public packages at each kind of Apache cluster in
+// docs/DEPLOYMENTS.md, and prints that table. It skips the slow ones unless it gets the flag -all, as
+// from "make deployments". TestPromises checks them at testbroker, and needs no build tag.
+//
 // # Sending
 //
 // There are pairings for every way to send. The Java consumer reads what our
@@ -42,8 +48,7 @@
 // next attempt, messages that are still invisible must not, and after the last
 // attempt they must be dead letters.
 //
-// Our lite pull consumer shares a group with Java's, and our pull consumer reads a
-// topic, on Apache 5.3.3 and on rmqbroker.
+// Our lite pull consumer shares a group with Java's, on Apache 5.3.3 and on rmqbroker.
 //
 // # Store directories
 //

@@ -3,12 +3,15 @@
 package interop
 
 import (
-	"fmt"
 	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/admin"
 )
 
 // exampleVersion is the Apache version that the examples run against. It supports all
@@ -27,14 +30,7 @@ var balanced = regexp.MustCompile(`^orders (\d+), paid \d+, shipped \d+, refunde
 func examples(t *testing.T, c *cluster) {
 	t.Run("shop", func(t *testing.T) {
 		t.Parallel()
-		bin := goBuild(t, "../examples/shop", "github.com/gorocketmq/rocketmq/examples/shop")
-		const orders = 300
-		out, err := example(t, bin, c, "-orders", fmt.Sprint(orders))
-		last := lastLine(out)
-		if m := balanced.FindStringSubmatch(last); err != nil || m == nil || m[1] != fmt.Sprint(orders) {
-			t.Fatalf("%v, last line %q; the end of the output:\n%s", err, last, end(out, 60))
-		}
-		pairing("shop", c.name, "%s", strings.ReplaceAll(last, ",", ""))
+		shop(t, c)
 	})
 	for _, name := range smallExamples {
 		t.Run(name, func(t *testing.T) {
@@ -47,6 +43,35 @@ func examples(t *testing.T, c *cluster) {
 			pairing("example "+name, c.name, "exit 0 after %v", time.Since(start).Round(time.Second))
 		})
 	}
+}
+
+func shop(t *testing.T, c *cluster, args ...string) {
+	bin := goBuild(t, "../examples/shop", "github.com/gorocketmq/rocketmq/examples/shop")
+	const orders = "300"
+	out, err := example(t, bin, c, append(args, "-orders", orders)...)
+	last := lastLine(out)
+	if m := balanced.FindStringSubmatch(last); err != nil || m == nil || m[1] != orders {
+		t.Fatalf("%v, last line %q; the end of the output:\n%s", err, last, end(out, 60))
+	}
+	pairing("shop", c.name, "%s", strings.ReplaceAll(last, ",", ""))
+}
+
+func quickstart(t *testing.T, c *cluster) {
+	out, err := example(t, goBuild(t, "..", "./examples/quickstart"), c, "-n", "20000")
+	const want = "sent 20000, received 20000, missing 0, duplicates 0"
+	if got := lastLine(out); err != nil || got != want {
+		t.Fatalf("%v, last line %q, want %q; output:\n%s", err, got, want, out)
+	}
+	pairing("quickstart", c.name, "%s", strings.ReplaceAll(want, ",", ""))
+}
+
+// examplesBehindProxy creates the topics that the quickstart and the shop name, and runs them.
+func examplesBehindProxy(t *testing.T, proxy *cluster, a *admin.Client) {
+	for name, kind := range map[string]string{"quickstart": "NORMAL", "ShopOrders-a": "TRANSACTION", "ShopPayments-a": "FIFO", "ShopTimeouts-a": "DELAY"} {
+		require.NoError(t, a.CreateTopic(t.Context(), admin.TopicConfig{Name: name, Queues: 4, Attributes: map[string]string{"message.type": kind}}))
+	}
+	quickstart(t, proxy)
+	shop(t, proxy, "-run", "a")
 }
 
 func example(t *testing.T, bin string, c *cluster, args ...string) (string, error) {

@@ -49,6 +49,8 @@ func groups(t *testing.T, c *cluster, versions []string) {
 			t.Parallel()
 			retries(t, c, who)
 		})
+	}
+	for _, who := range sharing {
 		t.Run("order of "+who, func(t *testing.T) {
 			t.Parallel()
 			inOrder(t, c, who)

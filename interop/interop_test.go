@@ -5,16 +5,14 @@ package interop
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 )
 
 const (
-	quickstartMessages = 20_000
-	clientMessages     = 2_000
-	clientStored       = clientMessages + clientMessages/10 // with those the consumers filter out
+	clientMessages = 2_000
+	clientStored   = clientMessages + clientMessages/10 // with those the consumers filter out
 )
 
 // TestApache tests our clients against Apache's name server and broker of each
@@ -26,22 +24,11 @@ func TestApache(t *testing.T) {
 			name := strings.ReplaceAll(v, ".", "_")
 			is := func(versions ...string) bool { return slices.Contains(versions, v) }
 
-			beside(t, "quickstart", true, func(t *testing.T) {
-				cmd := exec.Command(goBuild(t, "..", "./examples/quickstart"),
-					"-namesrv", c.namesrv, "-n", fmt.Sprint(quickstartMessages))
-				cmd.Dir = newDir(t, "quickstart")
-				out, err := output(t, patience, cmd)
-				want := fmt.Sprintf("sent %[1]d, received %[1]d, missing 0, duplicates 0", quickstartMessages)
-				if got := lastLine(out); err != nil || got != want {
-					t.Fatalf("%v, last line %q, want %q; output:\n%s", err, got, want, out)
-				}
-				pairing("quickstart", c.name, "%s", strings.ReplaceAll(want, ",", ""))
-			})
+			beside(t, "quickstart", true, func(t *testing.T) { quickstart(t, c) })
 			with := grouped(v)
 			beside(t, "groups", len(with) > 0 && !is("5.5.0"), func(t *testing.T) { groups(t, c, with) })
 			beside(t, "pop", is(popVersion), func(t *testing.T) { pops(t, v, c) })
-			beside(t, "pop", is("4.9.7"), func(t *testing.T) { popRefused(t, c) })
-			beside(t, "poll", is(pollVersion), func(t *testing.T) { polls(t, v, c) })
+			beside(t, "poll", is(pollVersion), func(t *testing.T) { pollShared(t, v, c) })
 			beside(t, "operator", is(operatorVersion), func(t *testing.T) { operator(t, c) })
 			beside(t, "metrics", is(metricsVersion), func(t *testing.T) { sameMetrics(t, c) })
 			beside(t, "grpc", is("5.5.0"), func(t *testing.T) { grpcAtApache(t, c) })
@@ -86,7 +73,7 @@ func TestRmqbroker(t *testing.T) {
 		with := grouped("")
 		beside(t, "groups", len(with) > 0, func(t *testing.T) { groups(t, c, with) })
 		beside(t, "pop", slices.Contains(versions, popVersion), func(t *testing.T) { pops(t, popVersion, c) })
-		beside(t, "poll", slices.Contains(versions, pollVersion), func(t *testing.T) { polls(t, pollVersion, c) })
+		beside(t, "poll", slices.Contains(versions, pollVersion), func(t *testing.T) { pollShared(t, pollVersion, c) })
 		beside(t, "operator", slices.Contains(versions, operatorVersion), func(t *testing.T) { operator(t, c) })
 		for _, v := range versions {
 			name := strings.ReplaceAll(v, ".", "_")

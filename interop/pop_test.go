@@ -54,27 +54,6 @@ func pops(t *testing.T, version string, c *cluster) {
 	})
 }
 
-// popRefused checks our consumer with a broker that does not support POP.
-func popRefused(t *testing.T, c *cluster) {
-	const topic = "Pop_refused"
-	c.makeTopic(t, topic)
-	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(c.namesrv))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer closed(t, "client", cl.Close)
-	s, err := consumer.NewSimple(cl, "pop_refused", consumer.FromTopic(topic, selector.All()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if _, err := s.Receive(ctx, 1, time.Minute); !errors.Is(err, rocketmq.ErrUnsupported) || !strings.Contains(err.Error(), "5.0 or later") {
-		t.Fatalf("our simple consumer: %v, want one that says what it needs", err)
-	}
-	pairing(c.name, "our simple consumer", "refused as expected 1")
-}
-
 // newPopGroup returns a group whose members use POP.
 func newPopGroup(t *testing.T, c *cluster, name string) *group {
 	t.Helper()

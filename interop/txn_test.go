@@ -31,17 +31,10 @@ var kinds = []struct {
 	out  bool
 }{{"commit", true}, {"rollback", false}, {"later-commit", true}, {"later-rollback", false}}
 
-// transactions tests transactions of our producer and of Java's: some are decided
-// immediately, others when the broker checks them.
+// transactions tests those of Java's producer, of which some are decided at once and others
+// by a check, and a late commit of ours.
 func transactions(t *testing.T, version string, c *cluster) {
 	name := strings.ReplaceAll(version, ".", "_")
-	t.Run("ours", func(t *testing.T) {
-		topic := "TxnOurs_" + name
-		c.makeTopic(t, topic)
-		line := transactOurs(t, c, topic)
-		line += outcomes(t, c, topic)
-		pairing("our transactions", c.name, "%s", line)
-	})
 	t.Run("java", func(t *testing.T) {
 		topic := "TxnJava_" + name
 		c.makeTopic(t, topic)
@@ -92,84 +85,6 @@ func commitLate(t *testing.T, c *cluster, topic string) {
 			}
 		})
 	})
-}
-
-// transactOurs sends transactions with our producer.
-func transactOurs(t *testing.T, c *cluster, topic string) string {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(c.namesrv), rocketmq.WithRequestTimeout(10*time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = cl.Close(ctx) }()
-	decide := func(body string) txn.State {
-		if strings.Contains(body, "commit") {
-			return txn.Commit
-		}
-		return txn.Rollback
-	}
-	var mu sync.Mutex // guards the two below
-	sent, checked := map[string]txn.Result{}, map[string]bool{}
-	all := make(chan struct{})
-	p, err := txn.NewProducer(cl, "txn_"+topic, func(_ context.Context, half *rocketmq.MessageView) (txn.State, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		body := string(half.Body)
-		if r := sent[body]; half.Topic != topic || r.TransactionID != half.TransactionID || r.MessageID != half.ID || r.Queue.ID != half.Queue.ID {
-			t.Errorf("check of %s, transaction %s of %s: sent as %+v", body, half.TransactionID, half.Topic, r)
-		}
-		if strings.HasPrefix(body, "later") && !checked[body] {
-			if checked[body] = true; len(checked) == 2*transacted {
-				close(all)
-			}
-		}
-		return decide(body), nil
-	}, txn.WithProducer(producer.WithTimeout(20*time.Second), producer.WithAttemptTimeout(10*time.Second)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, k := range kinds {
-		for i := range transacted {
-			body := fmt.Sprintf("%s-%d", k.name, i)
-			m := &rocketmq.Message{Topic: topic, Tag: "tag", Keys: []string{body}, Body: []byte(body)}
-			note := func(r txn.Result) {
-				mu.Lock()
-				defer mu.Unlock()
-				sent[body] = r
-			}
-			want := txn.Unknown
-			if !strings.HasPrefix(body, "later") {
-				want = decide(body)
-			}
-			res, err := p.Send(ctx, m, func(_ context.Context, tx txn.Tx) (txn.State, error) {
-				note(txn.Result{MessageID: tx.ID, TransactionID: tx.ID, Queue: tx.Queue})
-				return want, nil
-			})
-			if !endedAs(want, res, err) {
-				t.Fatalf("%s: %v, %v; want %v", body, res, err, want)
-			}
-		}
-	}
-	select {
-	case <-all:
-	case <-ctx.Done():
-		mu.Lock()
-		t.Errorf("only %d of %d were asked about", len(checked), 2*transacted)
-		mu.Unlock()
-	}
-	if err := p.Close(ctx); err != nil {
-		t.Errorf("close: %v", err)
-	}
-	return fmt.Sprintf("sent %d checked %d altered 0", 4*transacted, len(checked))
-}
-
-// endedAs reports whether a transaction ended with the given state and the broker
-// confirmed it.
-func endedAs(s txn.State, res txn.Result, err error) bool {
-	want := map[txn.State]error{txn.Commit: nil, txn.Rollback: txn.ErrRolledBack, txn.Unknown: txn.ErrUnknown}
-	return errors.Is(err, want[s]) && res.State == s && res.Unconfirmed == nil
 }
 
 // outcomes consumes the committed messages.

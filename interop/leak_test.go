@@ -1,0 +1,11 @@
+//go:build !interop
+
+package interop
+
+import (
+	"testing"
+
+	"github.com/gorocketmq/rocketmq/internal/leak"
+)
+
+func TestMain(m *testing.M) { leak.Main(m) }
