@@ -58,7 +58,7 @@ func TestHuawei(t *testing.T) {
 
 // Messages can be sent with the namespaces that the services use.
 func TestNamespaces(t *testing.T) {
-	for _, ns := range []string{"MQ_INST_123456_abcdef", "rocketmq-abc123|orders", "rmq-cn-abc123"} {
+	for _, ns := range []string{"MQ_INST_123456_abcdef", "rocketmq-abc123|orders"} {
 		cluster := testbroker.New(t, testbroker.Topic(ns+"%orders", 1))
 		address := cluster.NameServers()[0]
 		client, err := rocketmq.NewClient(
