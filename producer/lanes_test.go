@@ -413,3 +413,43 @@ func TestCongestedBrokerDelaysNoOtherKey(t *testing.T) {
 		require.Empty(t, stuck.checkOnce(t, 2))
 	}, producer.WithCompression(producer.NoCompression))
 }
+
+func TestHooksSeeEachMessageOfALine(t *testing.T) {
+	inLine(t, func(t *testing.T, l *line) {
+		h := &sendHook{}
+		var err error
+		l.p, err = producer.New(l.c.client(rocketmq.WithHooks(h)))
+		require.NoError(t, err)
+		l.sendKeys(10, 1)
+		require.Empty(t, l.finish())
+		require.Len(t, h.got, 10)
+		for i, info := range h.got {
+			require.Equal(t, l.res[i].MessageID, info.MessageID)
+			require.Equal(t, 1, info.Attempts)
+			require.Equal(t, time.Duration(min(i+1, 2))*roundTrip, info.Took)
+		}
+	})
+}
+
+// The master becomes a replica when the last message has waited longer than an election takes.
+func TestEndOfLongLineWaitsForNewMaster(t *testing.T) {
+	inLine(t, func(t *testing.T, l *line) {
+		l.c.group("orders", map[int64]string{0: "b1:0", 1: "b1:1"})
+		var elected time.Time
+		l.b.refusing(func(*poolRequest) (int32, string) {
+			if len(l.b.stored) == 199 && elected.IsZero() {
+				elected = time.Now().Add(500 * time.Millisecond)
+			}
+			if time.Now().Before(elected) {
+				return wire.RespSystemBusy, "[REJECTREQUEST]system busy, start flow control for a while"
+			}
+			return 0, ""
+		})
+		for range 200 {
+			m := keyed("k")
+			m.Delay = rocketmq.DelayLevel(1)
+			l.send(t.Context(), m)
+		}
+		require.Empty(t, l.finish())
+	})
+}

@@ -32,10 +32,11 @@ type async struct {
 	flushes uint32 // Pipeline.flushes when the send began
 	outer   bool   // it runs through the middleware, see wrapper
 
-	lane   *lane       // in which it has the turn
-	place  uint64      // in the lane; earlier sends have lower ones
-	ahead  laneHistory // when it got the turn
-	latest time.Time   // the deadline of ctx, if it has one
+	lane   *lane         // in which it has the turn
+	place  uint64        // in the lane; earlier sends have lower ones
+	ahead  laneHistory   // when it got the turn
+	waited time.Duration // by how much renew has moved start
+	latest time.Time     // the deadline of ctx, if it has one
 
 	combinable bool    // it may share a request
 	size       int     // batchedSize, if combinable
@@ -163,13 +164,16 @@ func (x *async) takeTurn() {
 }
 
 // renew restarts the total timeout of a send whose lane has moved, so that a long line alone
-// fails no send.
+// fails no send. Its patience for an election starts again, too.
 func (x *async) renew() {
-	if by := x.ahead.moved.Add(x.p.cfg.Total); by.After(x.deadline) {
-		x.deadline = by
-		if !x.latest.IsZero() && x.latest.Before(by) {
-			x.deadline = x.latest
-		}
+	moved := x.ahead.moved
+	if !moved.After(x.start) {
+		return
+	}
+	x.waited += moved.Sub(x.start)
+	x.start, x.deadline = moved, moved.Add(x.p.cfg.Total)
+	if !x.latest.IsZero() && x.latest.Before(x.deadline) {
+		x.deadline = x.latest
 	}
 }
 
@@ -465,6 +469,7 @@ func (x *async) finish() {
 		p.window.release(x.bytes)
 		p.unblockSenders()
 	}
+	x.start = x.start.Add(-x.waited) // hooks and traces get the whole time
 	x.reportEnd(x.ctx, x.m, x.a, 0, res, err)
 	done, epoch, late := x.done, x.epoch, x.late
 	x.recycle()
