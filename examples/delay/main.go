@@ -12,12 +12,13 @@ import (
 	"github.com/gorocketmq/rocketmq/examples/internal/demo"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func main() { demo.Main(example) }
 
 func example(ctx context.Context, e *demo.Env) (err error) {
-	topic, err := e.Topic(ctx, "Reminders", 4)
+	topic, err := e.TypedTopic(ctx, "Reminders", 4, testbroker.TypeDelay)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/examples/internal/demo"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func main() { demo.Main(example) }
@@ -23,7 +24,7 @@ const orders = 6
 var steps = []string{"placed", "paid", "packed", "shipped"}
 
 func example(ctx context.Context, e *demo.Env) (err error) {
-	topic, err := e.Topic(ctx, "Steps", 4)
+	topic, err := e.TypedTopic(ctx, "Steps", 4, testbroker.TypeFIFO)
 	if err != nil {
 		return err
 	}

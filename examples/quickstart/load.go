@@ -45,9 +45,7 @@ func (l *load) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	// The first message creates the topic if it does not exist, so that consumers can
-	// subscribe to it.
-	if _, err := p.Send(ctx, l.message(l.probe, 0)); err != nil {
+	if err := l.sendFirst(ctx, p); err != nil {
 		return fmt.Errorf("first message: %w", err)
 	}
 	g := &group{load: l, name: l.topic + "-group"}
@@ -60,6 +58,21 @@ func (l *load) run(ctx context.Context) (err error) {
 		return err
 	}
 	return l.drain(ctx, g)
+}
+
+// sendFirst sends a message that creates the topic if it does not exist, so that consumers
+// can subscribe to it.
+func (l *load) sendFirst(ctx context.Context, p *producer.Producer) error {
+	_, err := p.Send(ctx, l.message(l.probe, 0))
+	switch {
+	// Apache's proxy answers that the message does not have the type of the topic.
+	case !errors.Is(err, rocketmq.ErrTopicNotFound) && !errors.Is(err, rocketmq.ErrInvalidMessage):
+		return err
+	case l.freshTopic:
+		l.topic, l.freshTopic = standingTopic, false
+		return l.sendFirst(ctx, p)
+	}
+	return fmt.Errorf("%w\nThis program needs the topic %s with the type NORMAL; create it, or name another with -topic", err, l.topic)
 }
 
 // message returns message number seq of a run.

@@ -7,6 +7,9 @@
 //	go run ./examples/quickstart
 //	go run ./examples/quickstart -namesrv 127.0.0.1:9876
 //
+// If the cluster does not create topics, as behind Apache's proxy, create the topic
+// quickstart with the type NORMAL first, or name another one with -topic.
+//
 // The last line of the output is the result. The exit status is 0 if no message is
 // missing or changed, 1 if one is, and 2 for invalid flags. Duplicates are no failure,
 // because RocketMQ delivers at least once.
@@ -38,9 +41,13 @@ func main() {
 // queues is the number of queues of the topic.
 const queues = 8
 
+// standingTopic is used if the cluster does not create a topic with a fresh name.
+const standingTopic = "quickstart"
+
 // settings has the values of the flags.
 type settings struct {
 	namesrv, topic   string
+	freshTopic       bool // -topic was not given
 	n, size, senders int
 	patience         time.Duration
 }
@@ -52,7 +59,7 @@ func parse(args []string, stderr io.Writer) (*settings, error) {
 	fs.StringVar(&s.namesrv, "namesrv", "", "name servers, host:port separated by ';' (default: a cluster inside this process)")
 	fs.IntVar(&s.n, "n", 100_000, "number of messages")
 	fs.IntVar(&s.size, "size", 1024, "bytes of each message's body")
-	fs.StringVar(&s.topic, "topic", "", "topic, created if the cluster allows (default: a fresh name)")
+	fs.StringVar(&s.topic, "topic", "", "topic, created if the cluster allows (default: a fresh name, or else "+standingTopic+")")
 	fs.IntVar(&s.senders, "senders", 64, "goroutines that send")
 	fs.DurationVar(&s.patience, "patience", 30*time.Second, "how long to wait for a message when none arrives")
 	if err := fs.Parse(args); err != nil {
@@ -75,7 +82,7 @@ func parse(args []string, stderr io.Writer) (*settings, error) {
 		fmt.Fprintln(stderr, "quickstart:", err)
 		return nil, err
 	}
-	if s.topic == "" {
+	if s.freshTopic = s.topic == ""; s.freshTopic {
 		s.topic = "quickstart-" + rand.Text()[:12]
 	}
 	return s, nil

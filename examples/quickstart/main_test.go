@@ -54,6 +54,17 @@ func TestMissingTopic(t *testing.T) {
 	require.Equal(t, "sent 0, received 0, missing 0, duplicates 0", lastLine(stdout.String()))
 }
 
+func TestThroughProxy(t *testing.T) {
+	c := testbroker.New(t, testbroker.Proxy(), testbroker.Brokers(2), testbroker.Topic("quickstart", 4))
+	args := []string{"-namesrv", c.NameServers()[0], "-n", "500"}
+	var stdout, stderr bytes.Buffer
+	require.Equal(t, 0, run(t.Context(), args, &stdout, &stderr), stderr.String())
+	require.Contains(t, lastLine(stdout.String()), "sent 500, received 500, missing 0")
+
+	require.Equal(t, 1, run(t.Context(), append(args, "-topic", "other"), &stdout, &stderr))
+	require.Contains(t, stderr.String(), "needs the topic other with the type NORMAL")
+}
+
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

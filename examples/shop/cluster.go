@@ -10,10 +10,10 @@ import (
 
 // startCluster starts a name server and a broker in this process. The broker
 // acknowledges a message when it is on disk.
-func startCluster(ctx context.Context, dir string, topics []string) (*testbroker.Cluster, error) {
+func startCluster(ctx context.Context, dir string, topics []topic) (*testbroker.Cluster, error) {
 	opts := []testbroker.Option{testbroker.Dir(dir), testbroker.SyncFlush()}
 	for _, t := range topics {
-		opts = append(opts, testbroker.Topic(t, 8))
+		opts = append(opts, testbroker.Topic(t.name, 8))
 	}
 	return testbroker.Start(ctx, opts...)
 }

@@ -38,7 +38,12 @@ func newNames(run string) names {
 	}
 }
 
-func (n names) topics() []string { return []string{n.orders, n.payments, n.timeouts} }
+// topic has messages of one type only. Apache's proxy insists on that.
+type topic struct{ name, kind string }
+
+func (n names) topics() []topic {
+	return []topic{{n.orders, "TRANSACTION"}, {n.payments, "FIFO"}, {n.timeouts, "DELAY"}}
+}
 
 // event is the body of all messages. Consumers use its ID to recognise duplicates.
 type event struct {

@@ -8,6 +8,10 @@
 //	go -C examples/shop run . -namesrv 127.0.0.1:9876
 //	go -C examples/shop run . dead-letters -namesrv 127.0.0.1:9876 -group GROUP [-resend]
 //
+// If the cluster does not create topics, as behind Apache's proxy, choose a new NAME, create
+// ShopOrders-NAME with the type TRANSACTION, ShopPayments-NAME with FIFO and ShopTimeouts-NAME
+// with DELAY, and pass -run NAME.
+//
 // What it shows:
 //
 //   - orders.go: an order and its message in one transaction; if the broker does

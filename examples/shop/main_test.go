@@ -5,10 +5,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/leak"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func TestMain(m *testing.M) { leak.Main(m) }
@@ -46,6 +48,25 @@ func TestShop(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestThroughProxy(t *testing.T) {
+	t.Parallel()
+	c := testbroker.New(t, testbroker.Proxy(), testbroker.Brokers(2),
+		testbroker.TransactionCheckAfter(time.Second), testbroker.TransactionCheckEvery(200*time.Millisecond),
+		testbroker.TypedTopic("ShopOrders-a", 2, testbroker.TypeTransaction),
+		testbroker.TypedTopic("ShopPayments-a", 2, testbroker.TypeFIFO),
+		testbroker.TypedTopic("ShopTimeouts-a", 2, testbroker.TypeDelay))
+	args := []string{"-namesrv", c.NameServers()[0], "-orders", "150", "-rate", "150", "-timeout", "1s", "-run"}
+	var out, diag bytes.Buffer
+	require.Zero(t, run(t.Context(), append(args, "a"), &out, &diag), "%s\n%s", &diag, &out)
+	require.Regexp(t, verdict, lastLine(out.String()))
+
+	require.Equal(t, 1, run(t.Context(), append(args, "b"), &out, &diag))
+	require.Contains(t, diag.String(), `Create these topics, then run again with -run b:
+  ShopOrders-b with the type TRANSACTION
+  ShopPayments-b with the type FIFO
+  ShopTimeouts-b with the type DELAY`)
 }
 
 func TestUnbalanced(t *testing.T) {

@@ -21,7 +21,7 @@ func deadLettersCommand(ctx context.Context, args []string, stdout, stderr io.Wr
 	fs.SetOutput(stderr)
 	namesrv := fs.String("namesrv", "", "name servers, host:port separated by ';'")
 	group := fs.String("group", newNames("").logistics, "consumer group")
-	resend := fs.Bool("resend", false, "send those again that were not sent again before")
+	resend := fs.Bool("resend", false, "send those again that were not sent again before; behind Apache's proxy, all")
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
@@ -48,6 +48,9 @@ func deadLetters(ctx context.Context, opts []rocketmq.Option, group string, rese
 	defer func() { err = errors.Join(err, cl.Close(ctx)) }()
 	if resend {
 		again, err := admin.New(cl).Resend(ctx, group)
+		if errors.Is(err, rocketmq.ErrUnsupported) && len(again) == 0 {
+			return republish(ctx, cl, group, out)
+		}
 		for _, r := range again {
 			if _, err := fmt.Fprintf(out, "sent again: %s for %s\n", r.ID, r.Topic); err != nil {
 				return len(again), err
@@ -61,6 +64,24 @@ func deadLetters(ctx context.Context, opts []rocketmq.Option, group string, rese
 		return err
 	})
 	return n, err
+}
+
+// republish sends all dead letters to their topics again, where Resend does not work, as behind
+// Apache's proxy. Other groups receive them, too. The shop's consumers recognise duplicates.
+func republish(ctx context.Context, cl *rocketmq.Client, group string, out io.Writer) (n int, err error) {
+	p, err := producer.New(cl)
+	if err != nil {
+		return 0, err
+	}
+	err = eachDeadLetter(ctx, cl, group, func(m *rocketmq.MessageView) error {
+		if _, err := p.Send(ctx, &rocketmq.Message{Topic: m.Topic, Tag: m.Tag, Keys: m.Keys, ShardingKey: m.ShardingKey, Body: m.Body}); err != nil {
+			return err
+		}
+		n++
+		_, err := fmt.Fprintf(out, "sent again: %s for all groups of %s\n", m.ID, m.Topic)
+		return err
+	})
+	return n, errors.Join(err, p.Close(ctx))
 }
 
 // eachDeadLetter reads all dead letters of a group.

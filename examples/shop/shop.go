@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -79,10 +80,8 @@ func (s *shop) run(ctx context.Context, chaos func(ctx context.Context, placed *
 		return err
 	}
 	defer keep(s.placing.send.Close)
-	for _, topic := range s.topics() {
-		if _, err := send.Send(ctx, &rocketmq.Message{Topic: topic, Tag: tagOpening, Body: []byte("soon")}); err != nil {
-			return err
-		}
+	if err := s.createTopics(ctx, admin.New(cl), send); err != nil {
+		return err
 	}
 	s.paying = &paymentService{names: s.names, db: s.db, tl: s.tl, send: send, wake: make(chan struct{}, 1)}
 	s.reminding = &till{names: s.names, db: s.db, tl: s.tl, send: send, timeout: s.timeout}
@@ -117,6 +116,27 @@ func (s *shop) run(ctx context.Context, chaos func(ctx context.Context, placed *
 		return b.report(s.out)
 	})
 	return g.Wait()
+}
+
+// createTopics sends a first message to each topic that does not exist. If that does not
+// create it, the error says what an operator has to do.
+func (s *shop) createTopics(ctx context.Context, a *admin.Client, send *producer.Producer) (failure error) {
+	var missing string
+	for _, t := range s.topics() {
+		switch _, err := a.Route(ctx, t.name); {
+		case err == nil:
+			continue
+		case !errors.Is(err, rocketmq.ErrTopicNotFound):
+			return err
+		}
+		if _, err := send.Send(ctx, &rocketmq.Message{Topic: t.name, Tag: tagOpening, Body: []byte("soon")}); err != nil {
+			failure, missing = err, fmt.Sprintf("%s\n  %s with the type %s", missing, t.name, t.kind)
+		}
+	}
+	if failure != nil {
+		return fmt.Errorf("%w\nCreate these topics, then run again with -run %s:%s", failure, s.settings.run, missing)
+	}
+	return nil
 }
 
 // open opens the databases.

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/examples/internal/demo"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
 )
 
@@ -37,7 +38,7 @@ func (a *accounts) has(tx string) bool {
 }
 
 func example(ctx context.Context, e *demo.Env) (err error) {
-	topic, err := e.Topic(ctx, "Transfers", 4)
+	topic, err := e.TypedTopic(ctx, "Transfers", 4, testbroker.TypeTransaction)
 	if err != nil {
 		return err
 	}

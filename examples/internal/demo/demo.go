@@ -3,6 +3,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -45,23 +47,24 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer, example f
 	fs := flag.NewFlagSet("example", flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	namesrv := fs.String("namesrv", "", "name servers, host:port separated by ';' (default: a cluster inside this process)")
+	name := fs.String("run", "", "ends the names of topics and groups, for topics that were created beforehand (default: a fresh name)")
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
 	case err != nil:
 		return 2
 	}
-	if err := run(ctx, *namesrv, stdout, example, opts); err != nil {
+	if err := run(ctx, *namesrv, cmp.Or(*name, rand.Text()[:8]), stdout, example, opts); err != nil {
 		fmt.Fprintln(stderr, "example:", err)
 		return 1
 	}
 	return 0
 }
 
-func run(ctx context.Context, namesrv string, stdout io.Writer, example func(ctx context.Context, e *Env) error, opts []testbroker.Option) (err error) {
+func run(ctx context.Context, namesrv, name string, stdout io.Writer, example func(ctx context.Context, e *Env) error, opts []testbroker.Option) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	e := &Env{run: "-" + rand.Text()[:8], out: stdout}
+	e := &Env{run: name, out: stdout}
 	if namesrv != "" {
 		e.options = []rocketmq.Option{rocketmq.WithNameServers(namesrv), rocketmq.WithRouteRefresh(2 * time.Second)}
 		return example(ctx, e)
@@ -80,10 +83,15 @@ func (e *Env) Client(opts ...rocketmq.Option) (*rocketmq.Client, error) {
 }
 
 // Name returns a name for a topic or group that no other run uses.
-func (e *Env) Name(name string) string { return name + e.run }
+func (e *Env) Name(name string) string { return name + "-" + e.run }
 
-// Topic creates a topic. Your own cluster must allow that (autoCreateTopicEnable).
+// Topic creates a topic unless it exists. Your own cluster must allow that (autoCreateTopicEnable).
 func (e *Env) Topic(ctx context.Context, name string, queues int) (topic string, err error) {
+	return e.TypedTopic(ctx, name, queues, testbroker.TypeNormal)
+}
+
+// TypedTopic is like Topic. If the user has to create the topic, the error asks for this type.
+func (e *Env) TypedTopic(ctx context.Context, name string, queues int, typ testbroker.TopicType) (topic string, err error) {
 	topic = e.Name(name)
 	if e.cluster != nil {
 		e.cluster.CreateTopic(topic, queues)
@@ -94,12 +102,17 @@ func (e *Env) Topic(ctx context.Context, name string, queues int) (topic string,
 		return "", err
 	}
 	defer func() { err = errors.Join(err, cl.Close(ctx)) }()
+	if _, err := admin.New(cl).Route(ctx, topic); !errors.Is(err, rocketmq.ErrTopicNotFound) {
+		return topic, err
+	}
 	p, err := producer.New(cl, producer.WithAutoCreate(queues))
 	if err != nil {
 		return "", err
 	}
-	_, err = p.Send(ctx, &rocketmq.Message{Topic: topic, Tag: "opening", Body: []byte("creates the topic")})
-	return topic, err
+	if _, err := p.Send(ctx, &rocketmq.Message{Topic: topic, Tag: "opening", Body: []byte("creates the topic")}); err != nil {
+		return "", fmt.Errorf("%w\nCreate the topic %s with the type %s, then run again with -run %s", err, topic, typ, e.run)
+	}
+	return topic, nil
 }
 
 // Say prints a line. Handlers can call it concurrently.

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func TestRun(t *testing.T) {
@@ -34,4 +36,16 @@ func TestRunFails(t *testing.T) {
 	require.Contains(t, diag.String(), "boom")
 	require.Equal(t, 2, Run(t.Context(), []string{"-x"}, &out, &diag, boom))
 	require.Equal(t, 0, Run(t.Context(), []string{"-h"}, &out, &diag, boom))
+}
+
+func TestTopicsThroughProxyMustExist(t *testing.T) {
+	c := testbroker.New(t, testbroker.Proxy(), testbroker.TypedTopic("Steps-a", 1, testbroker.TypeFIFO))
+	example := func(ctx context.Context, e *Env) error {
+		_, err := e.TypedTopic(ctx, "Steps", 1, testbroker.TypeFIFO)
+		return err
+	}
+	var out, diag bytes.Buffer
+	require.Zero(t, Run(t.Context(), []string{"-namesrv", c.NameServers()[0], "-run", "a"}, &out, &diag, example), &diag)
+	require.Equal(t, 1, Run(t.Context(), []string{"-namesrv", c.NameServers()[0], "-run", "b"}, &out, &diag, example))
+	require.Contains(t, diag.String(), "Create the topic Steps-b with the type FIFO, then run again with -run b")
 }
