@@ -55,6 +55,15 @@ func (a *Client) topicRoute(ctx context.Context, topic string) (*client.Runtime,
 	return rt, r, err
 }
 
+// directRoute is topicRoute for calls that need requests which Apache's proxy lacks. what names the call.
+func (a *Client) directRoute(ctx context.Context, topic, what string) (*client.Runtime, *client.Route, error) {
+	rt, r, err := a.topicRoute(ctx, topic)
+	if err == nil {
+		err = r.NotThroughProxy(what)
+	}
+	return rt, r, err
+}
+
 // allBrokers asks the name servers for all brokers.
 func (a *Client) allBrokers(ctx context.Context) (*client.Runtime, brokerSet, error) {
 	rt, err := a.runtime()
@@ -78,7 +87,11 @@ func (a *Client) groupBrokers(ctx context.Context, group string) (*client.Runtim
 func request(ctx context.Context, rt *client.Runtime, addr string, req *wire.Command) (*wire.Frame, error) {
 	ctx, cancel := context.WithTimeout(ctx, rt.RequestTimeout())
 	defer cancel()
-	return rt.Call(ctx, addr, req)
+	f, err := rt.Call(ctx, addr, req)
+	if refused(err, rocketmq.Code(wire.RespVersionNotSupported)) && rt.IsProxy(addr) { // the request names no broker
+		err = rt.BrokerError(req.Code, addr, wire.RespRequestCodeNotSupported, "")
+	}
+	return f, err
 }
 
 // query sends one request and decodes the body of the response.

@@ -17,7 +17,7 @@ func (a *Client) Arrivals(ctx context.Context, topic string, times []time.Time) 
 	if !slices.IsSortedFunc(times, time.Time.Compare) {
 		return nil, invalid("the times are not ascending")
 	}
-	rt, r, err := a.topicRoute(ctx, topic)
+	rt, r, err := a.directRoute(ctx, topic, "counting messages")
 	if err != nil {
 		return nil, err
 	}

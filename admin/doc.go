@@ -31,4 +31,10 @@
 // Changes go to the master of each broker. Queries go to a slave if the master is gone. If only
 // some brokers fail, a call returns the results of the others together with a [PartialError]. A
 // broker that has left the name servers is not asked, and is not reported as failed.
+//
+// # Behind Apache's proxy
+//
+// Route, Send, Read, Tail and Connections work through the remoting port of Apache's proxy. Members
+// returns only the connections. Methods that need the brokers' admin requests change nothing, and
+// return [rocketmq.ErrUnsupported].
 package admin

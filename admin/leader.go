@@ -53,7 +53,9 @@ func (a *Client) withGroup(ctx context.Context, broker string, f func(context.Co
 	g := &electedGroup{rt: rt, addrs: []string{broker}}
 	if _, _, notAddr := net.SplitHostPort(broker); notAddr != nil {
 		addrs, err := brokerAddrs(ctx, rt, broker)
-		if err != nil {
+		if errors.Is(err, rocketmq.ErrUnsupported) { // Apache's proxy
+			return fmt.Errorf("broker %s: %w", broker, err)
+		} else if err != nil {
 			return fmt.Errorf("broker %s: %w; you can also pass the address of a member", broker, err)
 		}
 		g.addrs = slices.Sorted(maps.Values(addrs))
@@ -142,6 +144,9 @@ func (g *electedGroup) whyNoStatus(ctx context.Context, addr string, err error) 
 	if refused(err, rocketmq.Code(wire.RespRequestCodeNotSupported)) {
 		if _, failed := g.rt.Call(ctx, addr, &wire.Command{Code: wire.ReqGetBrokerClusterInfo}); failed == nil {
 			return &refusal{"this is a name server; pass the brokerName, or the address at which a member serves clients", err}
+		}
+		if noteProxy(ctx, g.rt, addr); g.rt.IsProxy(addr) {
+			return g.rt.BrokerError(wire.ReqGetElectionStatus, addr, wire.RespRequestCodeNotSupported, "")
 		}
 	}
 	return plain(err)

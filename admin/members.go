@@ -32,7 +32,8 @@ type GroupMember struct {
 	// Conflicts lists the topics for which it differs from another member: only one of them
 	// subscribes, or their filters differ. Such a group misses messages.
 	Conflicts []string
-	// Err is set if the member does not answer. Then only the Connection is known.
+	// Err is set if the member does not answer, or is behind Apache's proxy, which passes on no
+	// questions. Then only the Connection is known.
 	Err error
 }
 
@@ -46,7 +47,7 @@ type Subscription struct {
 // Connections returns the clients of a group that are online, sorted by id. Unlike
 // [Client.Members] it only asks brokers. If there is none, the error is [rocketmq.ErrNotFound].
 func (a *Client) Connections(ctx context.Context, group string) ([]Connection, error) {
-	rt, brokers, err := a.groupBrokers(ctx, group)
+	rt, brokers, err := a.memberHolders(ctx, group)
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 	if err := wire.ValidateGroup(group); err != nil {
 		return nil, invalid("%w", err)
 	}
-	rt, r, err := a.topicRoute(ctx, topic)
+	rt, r, err := a.directRoute(ctx, topic, "moving offsets")
 	if err != nil {
 		return nil, err
 	}

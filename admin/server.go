@@ -51,6 +51,9 @@ func (a *Client) Do(ctx context.Context, server string, r Request) (Response, er
 	for i := range f.NumFields() {
 		resp.Fields[string(f.Field(i).Key)] = string(f.Field(i).Value)
 	}
+	if f.Code == wire.RespRequestCodeNotSupported {
+		noteProxy(ctx, rt, addr)
+	}
 	if f.Code != wire.RespSuccess {
 		err = rt.Refused(r.Code, addr, f)
 	}

@@ -31,7 +31,7 @@ func (a *Client) UpdateTopic(ctx context.Context, name string, change TopicChang
 	if err := change.check(); err != nil {
 		return err
 	}
-	rt, r, err := a.topicRoute(ctx, name)
+	rt, r, err := a.directRoute(ctx, name, "changing a topic")
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func putTopic(ctx context.Context, rt *client.Runtime, addr string, cfg wire.Top
 // Stop its consumers before you create the topic again. They may keep their old offsets, and
 // would then skip new messages.
 func (a *Client) DeleteTopic(ctx context.Context, name string) error {
-	rt, r, err := a.topicRoute(ctx, name)
+	rt, r, err := a.directRoute(ctx, name, "deleting a topic")
 	if err != nil {
 		return err
 	}

@@ -110,7 +110,7 @@ func topicsAt(ctx context.Context, rt *client.Runtime, broker, addr string) ([]T
 
 // Topic returns the configuration of a topic.
 func (a *Client) Topic(ctx context.Context, name string) (Topic, error) {
-	rt, r, err := a.topicRoute(ctx, name)
+	rt, r, err := a.directRoute(ctx, name, "describing a topic")
 	if err != nil {
 		return Topic{}, err
 	}
@@ -172,7 +172,7 @@ func (s TopicStats) Messages() (n int64) {
 
 // TopicStats returns the offsets of all queues of a topic, and how fast it grows.
 func (a *Client) TopicStats(ctx context.Context, topic string) (TopicStats, error) {
-	rt, r, err := a.topicRoute(ctx, topic)
+	rt, r, err := a.directRoute(ctx, topic, "getting statistics of a topic")
 	if err != nil {
 		return TopicStats{}, err
 	}
@@ -212,7 +212,7 @@ func topicStatsAt(ctx context.Context, rt *client.Runtime, addr, topic string) (
 // TopicGroups returns the sorted names of the groups that subscribe to a topic or have offsets
 // in it.
 func (a *Client) TopicGroups(ctx context.Context, topic string) ([]string, error) {
-	rt, r, err := a.topicRoute(ctx, topic)
+	rt, r, err := a.directRoute(ctx, topic, "listing the groups of a topic")
 	if err != nil {
 		return nil, err
 	}
