@@ -163,3 +163,14 @@ func unreachable(c *testbroker.Cluster, down string) rocketmq.Option {
 		return c.Dial(ctx, network, addr)
 	})
 }
+
+func TestThroughProxy(t *testing.T) {
+	c := testbroker.New(t, testbroker.Proxy(), testbroker.Topic("orders", 1))
+	v := start(t, c, Config{Writable: true})
+	v.post("/topics/orders/send", "body=tea").shows()
+	v.get("/topics/orders/messages").shows("tea")
+	v.get("/groups/billing/members").shows("No member is online")
+	for _, path := range []string{"/", "/topics", "/topics/orders", "/topics/orders/groups", "/groups", "/groups/billing", "/search?topic=orders&q=k"} {
+		v.get(path).has(http.StatusNotImplemented, "The cluster does not support this", "Apache's proxy")
+	}
+}

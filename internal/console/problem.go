@@ -53,6 +53,8 @@ func explain(err error) problem {
 		return problem{http.StatusNotFound, "Not found", "", detail}
 	case is(rocketmq.ErrInvalidOption, rocketmq.ErrInvalidMessage):
 		return badInput("%s", strings.NewReplacer("rocketmq: invalid option: ", "", "rocketmq: ", "").Replace(detail))
+	case is(rocketmq.ErrUnsupported):
+		return problem{http.StatusNotImplemented, "The cluster does not support this", "", detail}
 	case is(rocketmq.ErrNameServer):
 		return problem{http.StatusBadGateway, "No name server answers", "Check that the cluster is running, and that the console has its address.", detail}
 	case is(rocketmq.ErrConnection, rocketmq.ErrUnavailable, context.DeadlineExceeded):

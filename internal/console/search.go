@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
@@ -38,6 +39,9 @@ func loadSearch(ctx context.Context, v *visit) (any, error) {
 		return p, nil
 	}
 	found, err := find(ctx, v.admin, topic, text)
+	if errors.Is(err, rocketmq.ErrUnsupported) && len(found) == 0 {
+		return nil, err // the page would say that there is no such message
+	}
 	v.note(unlessEmpty(err))
 	var rows []messageRow
 	for _, m := range slices.Backward(found) {
