@@ -6,7 +6,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	mathrand "math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +21,7 @@ import (
 )
 
 const (
-	benchHeader = 16 // a body starts with its number and the time at which it was sent
+	benchHeader = 16 // a body starts with the run, its number and the time at which it was sent
 	benchLimit  = 50_000_000
 	benchStall  = 30 * time.Second // how long the reader may receive nothing
 )
@@ -29,13 +31,17 @@ func benchCommand() command {
 		use: "bench", summary: "Measure throughput and latency",
 		details: `It sends to a new topic, reads it at the same time, and then deletes it.
 Brokers free the disk space when the messages expire. Latencies
-count from the start of a send to its acknowledgement, and to the delivery.`,
-		examples: []string{"rmq bench", "rmq bench --senders 1 --count 10000 --size 100"},
+count from the start of a send to its acknowledgement, and to the delivery.
+
+With --topic it uses a topic that exists, and leaves its messages there. Do not
+name one that has consumers.`,
+		examples: []string{"rmq bench", "rmq bench --senders 1 --count 10000 --size 100", "rmq bench --topic orders"},
 		flags: []cli.Flag{
 			intFlag("count,c N", 100_000, 1, "number of messages"),
 			intFlag("size BYTES", 1024, benchHeader, "size of each body"),
 			intFlag("senders N", 64, 1, "concurrent sends"),
 			intFlag("queues N", 8, 1, "queues on each broker"),
+			stringFlag("topic TOPIC", "", "use this topic instead of a new one"),
 		},
 		run: bench,
 	}
@@ -46,6 +52,7 @@ count from the start of a send to its acknowledgement, and to the delivery.`,
 type benchmark struct {
 	*call
 	topic           string
+	id              uint32 // tells the messages from those of other runs
 	epoch           time.Time
 	sends, arrivals []millis // latencies, by the number of the message
 	started         atomic.Int64
@@ -56,27 +63,42 @@ func bench(ctx context.Context, c *call) error {
 	if n > benchLimit || c.cmd.Int("size") > maxInput {
 		return c.usagef("the limits are --count %d and --size %d", benchLimit, maxInput)
 	}
-	b := &benchmark{call: c, topic: "rmq-bench-" + rand.Text()[:8], sends: make([]millis, n), arrivals: make([]millis, n)}
+	b := &benchmark{call: c, topic: c.cmd.String("topic"), id: mathrand.Uint32(), sends: make([]millis, n), arrivals: make([]millis, n)}
+	if b.topic != "" {
+		if c.cmd.IsSet("queues") {
+			return c.usagef("use either --topic or --queues")
+		}
+		return b.run(ctx)
+	}
+	b.topic = "rmq-bench-" + rand.Text()[:8]
 	err := c.admin.CreateTopic(ctx, admin.TopicConfig{Name: b.topic, Queues: c.cmd.Int("queues")})
-	if noResult(err) {
+	if errors.Is(err, rocketmq.ErrUnsupported) {
+		return fmt.Errorf("%w, or pass an existing topic with --topic", err)
+	} else if noResult(err) {
 		return err
 	}
-	c.notef("Sending %s of %d bytes to %s.", count(n, "message"), c.cmd.Int("size"), c.target.NameServers)
 	return errors.Join(err, b.run(ctx), c.admin.DeleteTopic(context.WithoutCancel(ctx), b.topic))
 }
 
 func (b *benchmark) run(ctx context.Context) error {
+	// The reader begins with the topic's last message. When it has one, it is ready for all that follow.
+	if _, err := b.admin.Send(ctx, &rocketmq.Message{Topic: b.topic, Body: []byte("rmq bench")}); err != nil {
+		return err
+	}
+	b.notef("Sending %s of %d bytes to %s.", count(len(b.sends), "message"), b.cmd.Int("size"), b.target.NameServers)
 	var sent, received time.Duration
-	b.epoch = time.Now()
 	g, ctx := errgroup.WithContext(ctx)
-	timed := func(took *time.Duration, work func(context.Context) error) {
+	timed := func(took *time.Duration, work func() error) {
 		g.Go(func() error {
 			defer func() { *took = time.Since(b.epoch) }()
-			return work(ctx)
+			return work()
 		})
 	}
-	timed(&received, b.receiveAll)
-	timed(&sent, b.sendAll)
+	startSending := sync.OnceFunc(func() {
+		b.epoch = time.Now()
+		timed(&sent, func() error { return b.sendAll(ctx) })
+	})
+	timed(&received, func() error { return b.receiveAll(ctx, startSending) })
 	if err := g.Wait(); err != nil {
 		return err
 	}
@@ -103,7 +125,8 @@ func (b *benchmark) send(ctx context.Context, p *producer.Producer) error {
 		if i >= int64(len(b.sends)) {
 			return nil
 		}
-		binary.BigEndian.PutUint64(m.Body, uint64(i))
+		binary.BigEndian.PutUint32(m.Body, b.id)
+		binary.BigEndian.PutUint32(m.Body[4:], uint32(i))
 		binary.BigEndian.PutUint64(m.Body[8:], uint64(begin))
 		if _, err := p.Send(ctx, m); err != nil {
 			return err
@@ -112,17 +135,17 @@ func (b *benchmark) send(ctx context.Context, p *producer.Producer) error {
 	}
 }
 
-func (b *benchmark) receiveAll(ctx context.Context) error {
+func (b *benchmark) receiveAll(ctx context.Context, ready func()) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stalled := time.AfterFunc(benchStall, func() { cancel(fmt.Errorf("none arrived for %v", benchStall)) })
 	defer stalled.Stop()
 	missing := len(b.arrivals)
-	for m, err := range b.admin.Tail(ctx, b.topic, admin.Range{From: rocketmq.Earliest()}) {
+	for m, err := range b.admin.Tail(ctx, b.topic, admin.Range{Last: 1}) {
 		if err != nil {
 			return err
 		}
-		if b.recordArrival(m.Body) {
+		if ready(); b.recordArrival(m.Body) {
 			if missing--; missing == 0 {
 				return nil
 			}
@@ -134,11 +157,11 @@ func (b *benchmark) receiveAll(ctx context.Context) error {
 
 // recordArrival returns false for duplicates, and for messages of others.
 func (b *benchmark) recordArrival(body []byte) bool {
-	if len(body) < benchHeader {
+	if len(body) < benchHeader || binary.BigEndian.Uint32(body) != b.id {
 		return false
 	}
-	i, begin := binary.BigEndian.Uint64(body), binary.BigEndian.Uint64(body[8:])
-	if i >= uint64(len(b.arrivals)) || b.arrivals[i] != 0 {
+	i, begin := binary.BigEndian.Uint32(body[4:]), binary.BigEndian.Uint64(body[8:])
+	if i >= uint32(len(b.arrivals)) || b.arrivals[i] != 0 {
 		return false
 	}
 	b.arrivals[i] = max(1, millis(time.Since(b.epoch))-millis(begin))

@@ -98,8 +98,16 @@ func (c *call) readLine(ctx context.Context) (string, error) {
 	return lines.Text(), lines.Err()
 }
 
-// confirm asks before a change that cannot be undone. The text continues "This will".
+// confirm asks before a change by admin requests that cannot be undone. The text continues "This will".
 func (c *call) confirm(ctx context.Context, format string, args ...any) error {
+	if !c.cmd.Bool("yes") && c.proxied(ctx) { // it would fail whatever the answer
+		return notThroughProxy(c.cmd.FullName())
+	}
+	return c.ask(ctx, format, args...)
+}
+
+// ask is confirm for something that also works through Apache's proxy.
+func (c *call) ask(ctx context.Context, format string, args ...any) error {
 	if c.cmd.Bool("yes") {
 		return nil
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq"
 )
 
 // bashScript replaces the script of package cli, which evaluates the unfinished command
@@ -113,6 +116,9 @@ func (list lister) names(ctx context.Context, c *call) []string {
 func (c *call) withSuggestion(ctx context.Context, err error) error {
 	if exitCode(err) != exitNotFound {
 		return err
+	}
+	if errors.Is(err, rocketmq.ErrTopicNotFound) && c.proxied(ctx) {
+		return missingBehindProxy{err}
 	}
 	for i, arg := range c.argsFrom(0) {
 		if list := nameLister(parameter(c.cmd, i)); list != nil {

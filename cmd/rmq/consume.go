@@ -95,8 +95,11 @@ func (c *call) confirmJoining(ctx context.Context) error {
 	group := c.cmd.String("group")
 	members, _ := c.admin.Members(ctx, group) // the consumer reports problems with the cluster
 	for _, m := range members {
+		if errors.Is(m.Err, rocketmq.ErrUnsupported) && c.proxied(ctx) {
+			return c.ask(ctx, "make group %s miss messages if its member %s has other subscriptions, which Apache's proxy does not tell", group, m.ClientID)
+		}
 		if len(m.Subscriptions) > 0 && !slices.Equal(m.Subscriptions, []admin.Subscription{mine}) {
-			return c.confirm(ctx, "make group %s miss messages, because its member %s has other subscriptions", group, m.ClientID)
+			return c.ask(ctx, "make group %s miss messages, because its member %s has other subscriptions", group, m.ClientID)
 		}
 	}
 	return nil

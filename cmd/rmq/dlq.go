@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 func dlqCommand() command {
@@ -34,6 +35,9 @@ func listDeadLetters(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
+	if c.proxied(ctx) {
+		return listUnmarked(ctx, c, s)
+	}
 	withResent := !c.cmd.Bool("pending")
 	accept := func(l admin.DeadLetter) bool { return (withResent || !l.Resent) && s.accept(l.MessageView) }
 	err = printSelected(s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
@@ -41,6 +45,22 @@ func listDeadLetters(ctx context.Context, c *call) error {
 		if _, typo := c.admin.Group(ctx, c.arg(0)); exitCode(typo) == exitNotFound {
 			return typo
 		}
+	}
+	return err
+}
+
+// listUnmarked lists dead letters without searching for their copies, which Apache's proxy cannot do.
+func listUnmarked(ctx context.Context, c *call, s *selection) error {
+	if c.cmd.Bool("pending") {
+		return notThroughProxy("--pending")
+	}
+	err := printSelected(s, c.admin.Read(ctx, wire.DLQTopic(c.arg(0)), s.Range), s.accept, func(m *rocketmq.MessageView) error {
+		return c.printDeadLetter(admin.DeadLetter{MessageView: m})
+	})
+	if s.accepted > 0 {
+		c.notef("Some may have been resent. Apache's proxy does not tell.")
+	} else if exitCode(err) == exitNotFound {
+		return notFoundf("no dead letters of group %s were found", c.arg(0))
 	}
 	return err
 }
@@ -68,6 +88,9 @@ func resend(ctx context.Context, c *call) error {
 	group, ids := c.arg(0), c.argsFrom(1)
 	if c.cmd.Bool("all") == (len(ids) > 0) {
 		return c.usagef("pass either ids or --all")
+	}
+	if c.proxied(ctx) {
+		return notThroughProxy("resending dead letters")
 	}
 	resent, err := c.admin.Resend(ctx, group, ids...)
 	if errors.Is(err, rocketmq.ErrTopicNotFound) && len(resent) == 0 {

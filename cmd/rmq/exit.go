@@ -107,6 +107,8 @@ func advice(err error) string {
 		return "\nA super user can change permissions with rmq acl."
 	case ok:
 		return "\nPass valid credentials in RMQ_ACCESS_KEY and RMQ_SECRET_KEY, or save them with rmq context set."
+	case errors.As(err, new(missingBehindProxy)):
+		return "\nTopics cannot be listed or created through Apache's proxy. It may take a minute to see a new one."
 	case errors.Is(err, rocketmq.ErrTopicNotFound):
 		return "\nSee rmq topic list and rmq topic create."
 	case errors.Is(err, rocketmq.ErrNameServer) && !strings.Contains(err.Error(), tlsOption):

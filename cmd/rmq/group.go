@@ -117,13 +117,16 @@ type memberRow struct {
 	clientRow
 	Subscriptions pairs      `json:"subscriptions" text:"Subscriptions"`
 	Queues        []queueRow `json:"queues"`
-	QueueCount    int        `json:"-" text:"Queues"`
+	QueueCount    *int       `json:"-" text:"Queues"`
 	Conflicts     words      `json:"conflicts" text:"Conflicts"`
 	Problem       string     `json:"problem" text:"Problem"`
 }
 
 func newMemberRow(m admin.GroupMember) memberRow {
-	r := memberRow{newClientRow(m.Connection), pairs{}, rows(m.Queues, newQueueRow), len(m.Queues), m.Conflicts, errorText(m.Err)}
+	r := memberRow{newClientRow(m.Connection), pairs{}, rows(m.Queues, newQueueRow), nil, m.Conflicts, errorText(m.Err)}
+	if m.Err == nil {
+		r.QueueCount = new(len(m.Queues))
+	}
 	for _, s := range m.Subscriptions {
 		r.Subscriptions[s.Topic] = s.Filter
 	}

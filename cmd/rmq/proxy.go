@@ -63,6 +63,9 @@ func serveProxy(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
+	if c.proxied(ctx) {
+		return notThroughProxy("rmq proxy receives by POP, which")
+	}
 	c.showWarnings()
 	users, err := loadUsers(ctx, c, log)
 	if err != nil {
