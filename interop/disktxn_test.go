@@ -4,6 +4,7 @@ package interop
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -188,4 +189,11 @@ func takeLevels(t *testing.T, c *cluster, topic string) []record {
 		}
 	})
 	return slices.Clone(s.sent)
+}
+
+// endedAs reports whether a transaction ended with the given state and the broker
+// confirmed it.
+func endedAs(s txn.State, res txn.Result, err error) bool {
+	want := map[txn.State]error{txn.Commit: nil, txn.Rollback: txn.ErrRolledBack, txn.Unknown: txn.ErrUnknown}
+	return errors.Is(err, want[s]) && res.State == s && res.Unconfirmed == nil
 }
