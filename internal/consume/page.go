@@ -78,7 +78,8 @@ func decodePage(q *queue, body []byte, at pullRange, topicOf func(string) string
 	}
 	sub := selection{topicOf, keep}
 	var r wire.Record
-	for records := view.Read(body, at.from-at.delta); records.More() && err == nil; {
+	records := view.Read(body, at.from-at.delta) // as a loop variable it would be copied for each record
+	for records.More() && err == nil {
 		switch ok, derr := records.Next(&r); {
 		case ok:
 			d.message(&r, sub)

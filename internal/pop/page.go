@@ -20,7 +20,8 @@ func (c *Consumer) decode(x *target, h *wire.PopResponse, body []byte) ([]*Deliv
 	}
 	var r wire.Record
 	var errs []error
-	for i, records := 0, view.Read(body, 0); records.More(); i++ {
+	records := view.Read(body, 0)
+	for i := 0; records.More(); i++ {
 		switch ok, err := records.Next(&r); {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("message %d of a POP: %w", i, err))
