@@ -3,9 +3,10 @@ package admin
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
-	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -27,8 +28,7 @@ func (a *Client) Arrivals(ctx context.Context, topic string, times []time.Time) 
 			return nil, err
 		}
 		return collect(ctx, stats.Queues, func(ctx context.Context, q QueueStats) ([][]int64, error) {
-			c := &cursor{rt: rt, addr: addr, queue: wire.MessageQueue{Topic: r.Topic, QueueID: int32(q.Queue.ID)}, end: q.End}
-			counts, err := arrivalsIn(ctx, c, q, times)
+			counts, err := arrivalsIn(ctx, rt, addr, r, q, times)
 			return [][]int64{counts}, err
 		})
 	})
@@ -42,16 +42,21 @@ func (a *Client) Arrivals(ctx context.Context, topic string, times []time.Time) 
 }
 
 // arrivalsIn goes back in time through one queue.
-func arrivalsIn(ctx context.Context, c *cursor, q QueueStats, times []time.Time) ([]int64, error) {
+func arrivalsIn(ctx context.Context, rt *client.Runtime, addr string, r *client.Route, q QueueStats, times []time.Time) ([]int64, error) {
 	counts, end := make([]int64, len(times)), q.End
 	for i, t := range slices.Backward(times) {
 		if t.After(q.LastStored) || end <= q.Begin {
 			continue
 		}
-		if err := c.seek(ctx, rocketmq.AtTime(t.Add(time.Millisecond))); err != nil { // seek aims 1 ms earlier
+		req := wire.ExtFields{"topic": r.Topic, "queueId": strconv.Itoa(q.Queue.ID), "timestamp": strconv.FormatInt(max(t.UnixMilli(), 0), 10)}
+		if r.Static() {
+			req["lo"] = "false" // the physical queue, as in the statistics
+		}
+		var first wire.OffsetResponse
+		if err := call(ctx, rt, addr, wire.ReqSearchOffsetByTimestamp, req, &first); err != nil {
 			return nil, err
 		}
-		counts[i] = max(end-c.next, 0)
+		counts[i] = max(end-max(first.Offset, 0), 0)
 		end -= counts[i]
 	}
 	return counts, nil

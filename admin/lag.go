@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -69,7 +70,9 @@ func (a *Client) Lag(ctx context.Context, group string) (GroupLag, error) {
 	if len(parts) == 0 {
 		return GroupLag{}, err
 	}
-	l := mergeLags(parts)[0]
+	lags := mergeLags(parts)
+	err = cmp.Or(err, a.fixStaticLags(ctx, brokers, lags, true))
+	l := lags[0]
 	if len(l.Queues) == 0 && err == nil {
 		_, err = a.Group(ctx, group)
 	}
@@ -77,7 +80,7 @@ func (a *Client) Lag(ctx context.Context, group string) (GroupLag, error) {
 }
 
 // Lags returns the progress of all groups but the system's own, sorted by name. It usually takes one
-// request per broker, and leaves [QueueLag.Behind] zero.
+// request per broker and a few more to find static topics, and leaves [QueueLag.Behind] zero.
 func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
 	rt, brokers, err := a.allBrokers(ctx)
 	if err != nil {
@@ -95,7 +98,8 @@ func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
 		}
 		return lags, err
 	})
-	return mergeLags(parts), err
+	lags := mergeLags(parts)
+	return lags, cmp.Or(err, a.fixStaticLags(ctx, brokers, lags, false))
 }
 
 func lagsOneByOne(ctx context.Context, rt *client.Runtime, addr string) ([]GroupLag, error) {

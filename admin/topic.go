@@ -41,6 +41,8 @@ type TopicConfig struct {
 // It can be called for an existing topic, for example whenever a service starts.
 // Brokers then keep the configuration of the topic and only add missing queues and attributes.
 // Queues are never removed, because their messages would be lost to consumers.
+// A static topic is left alone. The error is [rocketmq.ErrUnsupported] if it has fewer than Queues
+// on all brokers together, or if attributes are given.
 //
 // If some brokers fail, the topic exists on the others, and the error is a
 // [PartialError]. An invalid configuration is [rocketmq.ErrInvalidOption].
@@ -62,6 +64,14 @@ func (a *Client) CreateTopic(ctx context.Context, t TopicConfig) error {
 	brokers, err := clusterBrokers(ctx, rt, t.Cluster)
 	if err != nil {
 		return fmt.Errorf("creating topic %s: %w", t.Name, err)
+	}
+	switch static, err := staticRoute(ctx, rt, t.Name); {
+	case err != nil:
+		return fmt.Errorf("creating topic %s: %w", t.Name, err)
+	case static != nil && (t.Queues > len(static.Readable) || len(t.Attributes) > 0):
+		return errStatic(t.Name)
+	case static != nil:
+		return nil
 	}
 	created, err := onMasters(ctx, rt, "creating topic "+t.Name, brokers, func(ctx context.Context, broker, addr string) ([]string, error) {
 		if err := createAt(ctx, rt, addr, topic, int32(t.Queues), t.Attributes); err != nil {

@@ -26,7 +26,8 @@ type TopicChange struct {
 }
 
 // UpdateTopic changes a topic on every broker that has it. It refuses to leave more queues
-// to write than to read, because nobody would receive their messages.
+// to write than to read, because nobody would receive their messages. For a static topic the
+// error is [rocketmq.ErrUnsupported].
 func (a *Client) UpdateTopic(ctx context.Context, name string, change TopicChange) error {
 	if err := change.check(); err != nil {
 		return err
@@ -34,6 +35,9 @@ func (a *Client) UpdateTopic(ctx context.Context, name string, change TopicChang
 	rt, r, err := a.directRoute(ctx, name, "changing a topic")
 	if err != nil {
 		return err
+	}
+	if r.Static() {
+		return errStatic(name)
 	}
 	defer rt.RefreshRoute(r.Topic)
 	changed, err := onMasters(ctx, rt, "changing topic "+name, brokersOf(r), func(ctx context.Context, broker, addr string) ([]string, error) {

@@ -65,7 +65,8 @@ type TopicBroker struct {
 	Attributes              map[string]string // such as message.type; brokers of 4.x have none
 }
 
-// Queues returns the number of queues on all brokers.
+// Queues returns the number of queues on all brokers. For a static topic these are the physical
+// queues, including those that were left behind by a move; [Client.Route] has the ones that clients use.
 func (t Topic) Queues() (n int) {
 	for _, b := range t.Brokers {
 		n += max(b.ReadQueues, b.WriteQueues)
@@ -170,7 +171,8 @@ func (s TopicStats) Messages() (n int64) {
 	return n
 }
 
-// TopicStats returns the offsets of all queues of a topic, and how fast it grows.
+// TopicStats returns the offsets of all queues of a topic, and how fast it grows. For a static
+// topic it returns the physical queues, whose ids and offsets differ from those that clients see.
 func (a *Client) TopicStats(ctx context.Context, topic string) (TopicStats, error) {
 	rt, r, err := a.directRoute(ctx, topic, "getting statistics of a topic")
 	if err != nil {
