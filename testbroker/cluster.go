@@ -224,7 +224,7 @@ func (c *Cluster) CreateTypedTopic(name string, queues int, typ TopicType) {
 
 func (c *Cluster) createTopic(t topic) error {
 	if err := t.validate(); err != nil {
-		return fmt.Errorf("Create%s: %w", t, err)
+		return fmt.Errorf("%s: %w", "Create"+t.String(), err)
 	}
 	return c.inTurn(func(ctx context.Context) error {
 		for _, old := range slices.Backward(c.topics) {
