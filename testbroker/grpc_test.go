@@ -62,6 +62,20 @@ func TestGRPCWithManualClock(t *testing.T) {
 	})
 }
 
+func TestGRPCClientsBypassProxyAndApacheACL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ann := testbroker.User{Name: "ann", Password: "secret", Allow: map[string]string{"Topic:orders": "Pub,Sub", "Group:billing": "Sub"}}
+		_, c := withGRPC(t, testbroker.Proxy(), testbroker.ApacheACL(), testbroker.Users(ann))
+		c.User, c.Password = ann.Name, ann.Password
+		_, status := c.Receive("billing", "orders")
+		c.Want(pb.Code_MESSAGE_NOT_FOUND, status)
+		c.Want(pb.Code_OK, c.Send("orders"))
+		m, status := c.Receive("billing", "orders")
+		c.Want(pb.Code_OK, status)
+		c.Want(pb.Code_OK, c.Ack("billing", m))
+	})
+}
+
 func TestGRPCUsers(t *testing.T) {
 	ann := testbroker.User{Name: "ann", Password: "secret", Allow: map[string]string{"Topic:orders": "Pub"}}
 	cluster := testbroker.New(t, testbroker.Users(ann), testbroker.MutualTLS(), testbroker.Brokers(2), testbroker.Topic("orders", 1), testbroker.Topic("payments", 1))
