@@ -80,7 +80,10 @@ func registered(ctx context.Context, rt *client.Runtime) (map[string]wire.Broker
 		switch f.Code {
 		case wire.RespSuccess:
 		case wire.RespRequestCodeNotSupported:
-			return nil, rt.WhyUnsupported(ctx, wire.ReqGetBrokerClusterInfo, addr, f)
+			if !rt.DetectProxy(ctx, addr) {
+				return nil, fmt.Errorf("%w: %s: %s", rocketmq.ErrNameServer, addr, client.NotNameServer)
+			}
+			fallthrough
 		default:
 			return nil, rt.Refused(wire.ReqGetBrokerClusterInfo, addr, f)
 		}

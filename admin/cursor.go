@@ -98,9 +98,12 @@ func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error
 	if err := h.DecodeExt(f); err != nil {
 		return nil, err
 	}
-	page, err := decodeRecords(f.Body, c.next, c.queue.Broker, c.addr)
+	page, err := decodeRecords(f.Body, c.next-h.OffsetDelta, c.queue.Broker, c.addr)
 	if err != nil {
 		return nil, fmt.Errorf("queue %s at offset %d: %w", queueOf(c.rt, c.queue), c.next, err)
+	}
+	for _, r := range page { // a static topic stores the id and offset of a physical queue
+		r.QueueID, r.QueueOffset = c.queue.QueueID, r.QueueOffset+h.OffsetDelta
 	}
 	// A slave may not have come this far. A master's queue may have become shorter.
 	if h.NextOffset > c.next || f.Code == wire.RespPullOffsetMoved && c.atMaster(ctx) {

@@ -145,7 +145,7 @@ func (g *electedGroup) whyNoStatus(ctx context.Context, addr string, err error) 
 		if _, failed := g.rt.Call(ctx, addr, &wire.Command{Code: wire.ReqGetBrokerClusterInfo}); failed == nil {
 			return &refusal{"this is a name server; pass the brokerName, or the address at which a member serves clients", err}
 		}
-		if noteProxy(ctx, g.rt, addr); g.rt.IsProxy(addr) {
+		if g.rt.DetectProxy(ctx, addr) {
 			return g.rt.BrokerError(wire.ReqGetElectionStatus, addr, wire.RespRequestCodeNotSupported, "")
 		}
 	}

@@ -9,12 +9,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// noteProxy finds out whether an address that the caller has given is that of Apache's proxy, so
-// that errors can say so.
-func noteProxy(ctx context.Context, rt *client.Runtime, addr string) {
-	_ = rt.WhyUnsupported(ctx, 0, addr, &wire.Frame{})
-}
-
 // memberHolders returns the servers that know the members of a group. Apache's proxies keep them to
 // themselves, so there each one that responds stands for a broker.
 func (a *Client) memberHolders(ctx context.Context, group string) (*client.Runtime, brokerSet, error) {

@@ -52,7 +52,7 @@ func (a *Client) Do(ctx context.Context, server string, r Request) (Response, er
 		resp.Fields[string(f.Field(i).Key)] = string(f.Field(i).Value)
 	}
 	if f.Code == wire.RespRequestCodeNotSupported {
-		noteProxy(ctx, rt, addr)
+		rt.DetectProxy(ctx, addr) // so that the error can name it
 	}
 	if f.Code != wire.RespSuccess {
 		err = rt.Refused(r.Code, addr, f)

@@ -3,6 +3,7 @@ package consumer_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -43,5 +44,22 @@ func TestFilterIsCheckedBehindTheProxy(t *testing.T) {
 		cluster.On(testbroker.PullMessage).Reply(rocketmq.CodeSystemError, "The broker does not support consumer to filter message by SQL92")
 		p := newPush(t, cluster.Client(t), consumer.Subscribe("T", selector.SQL("a > 1"), consumer.Each(ignore)))
 		require.ErrorContains(t, p.Run(t.Context()), "enablePropertyFilter")
+	})
+}
+
+// These answers of the proxy are about a broker that is away, although their codes say otherwise.
+func TestConsumerOutlastsFailuresOfTheProxy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), testbroker.Topic("T", 2))
+		cluster.On(testbroker.QueryOffset).Times(4).Reply(rocketmq.CodeNotSupported, " request type 14 not supported")
+		p := start(t, newPush(t, cluster.Client(t), subscribeT(ignore)))
+		time.Sleep(time.Minute)
+		before := len(p.Health().Queues)
+		cluster.On(testbroker.ListConsumers).Reply(rocketmq.CodeSystemError, "connect to 10.0.0.3:10911 failed")
+		for range 60 {
+			time.Sleep(time.Second)
+			require.Len(t, p.Health().Queues, before)
+		}
+		require.NoError(t, p.stop())
 	})
 }

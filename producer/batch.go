@@ -18,7 +18,8 @@ import (
 // sharding key go to the queue of their key, and all messages go to the queue of [To]
 // if that option is given. If a request with keys or for a given queue fails, the later
 // messages for that queue fail without being sent, so that they can be repeated in order.
-// Through Apache's proxy, a request has only one sharding key, or none.
+// Through Apache's proxy, a request has only one sharding key, or none, and a failure
+// stops only that key.
 //
 // SendBatch returns one result for each message, in the same order. If some messages
 // were not stored, the error is a [BatchError]. If one of them is invalid, nothing is

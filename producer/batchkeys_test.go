@@ -151,12 +151,16 @@ func TestSendBatchSendsPrioritiesAlone(t *testing.T) {
 }
 
 func TestWrongMessageTypeIsExplained(t *testing.T) {
-	for topicType, advice := range map[string]string{"NORMAL": "a sharding key FIFO", "UNSPECIFIED": "set the topic's attribute message.type"} {
+	for topicType, want := range map[string]struct {
+		err    error
+		advice string
+	}{"NORMAL": {rocketmq.ErrInvalidMessage, "a sharding key FIFO"}, "UNSPECIFIED": {rocketmq.ErrUnavailable, "its brokers are down"}} {
 		inLine(t, func(t *testing.T, l *line) {
 			l.behindProxy(topicType)
 			_, err := l.p.Send(t.Context(), keyed("k"))
-			require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
-			require.ErrorContains(t, err, advice)
+			require.ErrorIs(t, err, want.err)
+			require.Equal(t, want.err == rocketmq.ErrUnavailable, rocketmq.IsRetryable(err))
+			require.ErrorContains(t, err, want.advice)
 			var refused *rocketmq.BrokerError
 			require.ErrorAs(t, err, &refused)
 		})

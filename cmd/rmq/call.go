@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/lograte"
 )
 
@@ -101,7 +102,7 @@ func (c *call) readLine(ctx context.Context) (string, error) {
 // confirm asks before a change by admin requests that cannot be undone. The text continues "This will".
 func (c *call) confirm(ctx context.Context, format string, args ...any) error {
 	if !c.cmd.Bool("yes") && c.proxied(ctx) { // it would fail whatever the answer
-		return notThroughProxy(c.cmd.FullName())
+		return client.NotThroughProxy(c.cmd.FullName())
 	}
 	return c.ask(ctx, format, args...)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -52,7 +53,7 @@ func listDeadLetters(ctx context.Context, c *call) error {
 // listUnmarked lists dead letters without searching for their copies, which Apache's proxy cannot do.
 func listUnmarked(ctx context.Context, c *call, s *selection) error {
 	if c.cmd.Bool("pending") {
-		return notThroughProxy("--pending")
+		return client.NotThroughProxy("--pending")
 	}
 	err := printSelected(s, c.admin.Read(ctx, wire.DLQTopic(c.arg(0)), s.Range), s.accept, func(m *rocketmq.MessageView) error {
 		return c.printDeadLetter(admin.DeadLetter{MessageView: m})
@@ -90,7 +91,7 @@ func resend(ctx context.Context, c *call) error {
 		return c.usagef("pass either ids or --all")
 	}
 	if c.proxied(ctx) {
-		return notThroughProxy("resending dead letters")
+		return client.NotThroughProxy("resending dead letters")
 	}
 	resent, err := c.admin.Resend(ctx, group, ids...)
 	if errors.Is(err, rocketmq.ErrTopicNotFound) && len(resent) == 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/gateway"
 	"github.com/gorocketmq/rocketmq/internal/proxy"
 	"github.com/gorocketmq/rocketmq/internal/servertls"
@@ -64,7 +65,7 @@ func serveProxy(ctx context.Context, c *call) error {
 		return err
 	}
 	if c.proxied(ctx) {
-		return notThroughProxy("rmq proxy receives by POP, which")
+		return client.NotThroughProxy("rmq proxy receives by POP, which")
 	}
 	c.showWarnings()
 	users, err := loadUsers(ctx, c, log)

@@ -65,8 +65,7 @@ func (l *load) run(ctx context.Context) (err error) {
 func (l *load) sendFirst(ctx context.Context, p *producer.Producer) error {
 	_, err := p.Send(ctx, l.message(l.probe, 0))
 	switch {
-	// Apache's proxy answers that the message does not have the type of the topic.
-	case !errors.Is(err, rocketmq.ErrTopicNotFound) && !errors.Is(err, rocketmq.ErrInvalidMessage):
+	case !errors.Is(err, rocketmq.ErrTopicNotFound) && !errors.Is(err, rocketmq.ErrInvalidMessage): // the latter: it has another type
 		return err
 	case l.freshTopic:
 		l.topic, l.freshTopic = standingTopic, false

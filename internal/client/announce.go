@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/run"
@@ -14,9 +12,9 @@ const announceWait = 300 * time.Millisecond
 
 // Announce sends heartbeats after a consumer was registered, so that all brokers list it.
 // It only waits for a short time: a broker that does not respond must not delay the
-// others. The heartbeats run in g.
-func (r *Runtime) Announce(ctx context.Context, g *run.Group) {
-	r.compareSoon(slices.Collect(maps.Keys(r.subscribed()))...)
+// others. The heartbeats run in g. The routes of topics are compared at once, others with the next refresh.
+func (r *Runtime) Announce(ctx context.Context, g *run.Group, topics ...string) {
+	r.compareSoon(topics...)
 	sent := make(chan struct{})
 	g.Go(func(ctx context.Context) {
 		defer close(sent)

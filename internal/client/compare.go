@@ -31,7 +31,7 @@ func (d *disputes) init() {
 	d.due, d.queues = make(map[string]bool), make(map[string]*Route)
 }
 
-// compareSoon has the routes of topics compared, as far as they are subscribed.
+// compareSoon schedules a comparison of routes. Topics without a subscriber are skipped.
 func (r *Runtime) compareSoon(topics ...string) {
 	if len(r.servers.list()) < 2 {
 		return
@@ -48,8 +48,8 @@ func (r *Runtime) compareSoon(topics ...string) {
 	}
 }
 
-// take returns the topics that are due. With disputed it adds those that have a dispute.
-func (d *disputes) take(disputed bool) []string {
+// takeDue returns the topics that are due. With disputed it adds those that have a dispute.
+func (d *disputes) takeDue(disputed bool) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if disputed {
@@ -94,7 +94,7 @@ func (r *Runtime) keepComparing(ctx context.Context) {
 			timed, again = true, nil
 		}
 		subscribed := r.subscribed()
-		for _, topic := range r.disputes.take(timed) {
+		for _, topic := range r.disputes.takeDue(timed) {
 			if !subscribed[topic] {
 				r.disputes.set(topic, nil)
 				continue

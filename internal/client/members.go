@@ -296,6 +296,9 @@ func (r *Runtime) Members(ctx context.Context, group, topic string) (ids []strin
 			return nil, made, err
 		case err != nil:
 			continue // ask the next broker
+		case RefusalOf(f.Code, string(f.Remark)) == Unreachable:
+			err = r.Refused(wire.ReqGetConsumerListByGroup, addr, f)
+			continue
 		case f.Code == wire.RespSystemError:
 			return nil, r.members.listedBy(listKey{topic, name}, c), nil // "no consumer for this group"
 		case f.Code != wire.RespSuccess:

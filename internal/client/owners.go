@@ -21,7 +21,7 @@ import (
 // freshFor is how long a new address in a route is taken on trust.
 const freshFor = time.Second
 
-var errUnlisted = errors.New("no name server lists this address now, so it may belong to another broker")
+var errUnlisted = errors.New("the name servers do not say which broker has this address now")
 
 // owners records which broker has an address.
 type owners struct {
@@ -46,16 +46,27 @@ func (o *owners) update(addr string, change func(x *owner)) {
 	x, known := o.byAddr[addr]
 	if !known {
 		x.listed = time.Now()
+		for other, y := range o.byAddr { // addresses that are gone must not keep their connections
+			if y.conn != nil && !y.current() {
+				y.name, y.conn = "", nil
+				o.byAddr[other] = y
+			}
+		}
 	}
 	change(&x)
 	o.byAddr[addr] = x
 }
 
-// foreign reports whether addr is known to belong to another broker than the named one. That
-// knowledge outlasts its connection for a moment, until the routes are corrected.
+// current reports whether the name still holds. It outlasts its connection for a moment, until the
+// routes are corrected.
+func (x *owner) current() bool {
+	return x.conn.Err() == nil || time.Since(x.at) < DefaultRequestTimeout
+}
+
+// foreign reports whether addr is known to belong to another broker than the named one.
 func (o *owners) foreign(broker, addr string) (yes bool) {
 	o.update(addr, func(x *owner) {
-		yes = x.name != "" && x.name != broker && (x.conn.Err() == nil || time.Since(x.at) < DefaultRequestTimeout)
+		yes = x.name != "" && x.name != broker && x.current()
 	})
 	return yes
 }
@@ -97,7 +108,9 @@ func (r *Runtime) admit(ctx context.Context, c *remoting.Conn) error {
 // identify returns the name of the broker behind c. It is "" if nobody can be asked: brokers must
 // stay usable while the name servers are down.
 func (r *Runtime) identify(ctx context.Context, c *remoting.Conn) (name string, err error) {
-	f, err := c.Call(ctx, &wire.Command{Code: wire.ReqGetTopicStatsInfo, Ext: &wire.TopicRequest{Topic: wire.TopicSelfTest}})
+	asking, cancel := context.WithTimeout(ctx, 2*remoting.DefaultSilence) // its admin threads may be stuck
+	defer cancel()
+	f, err := c.Call(asking, &wire.Command{Code: wire.ReqGetTopicStatsInfo, Ext: &wire.TopicRequest{Topic: wire.TopicSelfTest}})
 	if err != nil && (c.Err() != nil || ctx.Err() != nil) {
 		return "", err
 	}

@@ -43,6 +43,12 @@ func (r *Runtime) PeekBounds(ctx context.Context, at Place) (first, end int64, e
 	return h.MinOffset, h.MaxOffset, err
 }
 
+// CreateGroup makes a broker create the group, if it is configured to.
+func (r *Runtime) CreateGroup(ctx context.Context, at Place) error {
+	_, _, err := r.PeekBounds(ctx, at)
+	return err
+}
+
 // PeekTime returns the offset of the first message that was stored at a time or later, or the end
 // of the queue. It is a binary search with [Runtime.Peek].
 func (r *Runtime) PeekTime(ctx context.Context, at Place, millis int64) (int64, error) {
@@ -76,7 +82,7 @@ func (r *Runtime) PeekTime(ctx context.Context, at Place, millis int64) (int64, 
 func (r *Runtime) CallForGroup(ctx context.Context, at Place, req *wire.Command) (*wire.Frame, error) {
 	f, err := r.Exchange(ctx, at.Addr, req)
 	if err == nil && f.Code == wire.RespSubscriptionGroupNotExist {
-		if _, _, missing := r.PeekBounds(ctx, at); missing == nil {
+		if r.CreateGroup(ctx, at) == nil {
 			f, err = r.Exchange(ctx, at.Addr, req)
 		}
 	}

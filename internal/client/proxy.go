@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -24,19 +26,36 @@ func (r *Route) NotThroughProxy(what string) error {
 	if !r.Proxied {
 		return nil
 	}
+	return NotThroughProxy(what)
+}
+
+// NotThroughProxy returns the [ErrUnsupported] for a feature that Apache's proxy lacks.
+func NotThroughProxy(what string) error {
 	return fmt.Errorf("%w: %s does not work through the remoting port of Apache's proxy; connect to the name servers instead", ErrUnsupported, what)
 }
 
-// WhyUnsupported returns the error for a request that the name server at addr has answered with
-// code 3. It is either a proxy or a broker, and only a proxy answers a request for a route.
-func (r *Runtime) WhyUnsupported(ctx context.Context, request int32, addr string, f *wire.Frame) error {
+// DetectProxy reports whether the server at addr is Apache's proxy. Unless that is known, it asks for a route.
+func (r *Runtime) DetectProxy(ctx context.Context, addr string) bool {
 	if !r.IsProxy(addr) {
 		_, _ = r.askNameServer(ctx, addr, routeRequest(wire.TopicDefault))
 	}
-	if r.IsProxy(addr) {
-		return r.Refused(request, addr, f)
+	return r.IsProxy(addr)
+}
+
+// BehindProxy reports whether any name server is Apache's proxy. It asks all of them.
+func (r *Runtime) BehindProxy(ctx context.Context) bool {
+	answers, _ := r.AskAllNameServers(ctx, routeRequest(wire.TopicDefault))
+	return slices.ContainsFunc(slices.Collect(maps.Keys(answers)), r.IsProxy)
+}
+
+// forwarded reports whether every version of the proxy passes a request on to brokers.
+func forwarded(request int32) bool {
+	switch request {
+	case wire.ReqSendMessageV2, wire.ReqSendBatchMessage, wire.ReqPullMessage, wire.ReqConsumerSendMsgBack, wire.ReqLockBatchMQ, wire.ReqUnlockBatchMQ,
+		wire.ReqQueryConsumerOffset, wire.ReqUpdateConsumerOffset, wire.ReqGetMinOffset, wire.ReqGetMaxOffset, wire.ReqSearchOffsetByTimestamp:
+		return true
 	}
-	return fmt.Errorf("%w: %s: %s", ErrNameServer, addr, NotNameServer)
+	return false
 }
 
 // absentMessage is an offset at which no commit log has a message.

@@ -11,7 +11,7 @@ type Refusal uint8
 
 // The kinds of refusal.
 const (
-	RefusedRequest Refusal = iota // nothing
+	RefusedRequest Refusal = iota // the route is not in doubt
 	NotMaster                     // the broker is a replica, or cannot store anything
 	BusyOrReplica                 // Apache's brokers give the same answer in both cases
 	QueueGone                     // the topic has fewer queues now, or the queue is at another broker
@@ -78,6 +78,9 @@ func (r *Runtime) BrokerError(request int32, addr string, code int32, remark str
 	case !r.IsProxy(addr):
 	case code == wire.RespRequestCodeNotSupported:
 		remark = notThroughProxy
+		if forwarded(request) { // to a name server, which is what the proxy does without a master
+			code, remark = wire.RespServiceNotAvailable, "the broker has no master, and Apache's proxy does not use replicas"
+		}
 	case code == wire.RespNotLeaderForQueue:
 		code, remark = wire.RespRequestCodeNotSupported, staticThroughProxy
 	}

@@ -56,7 +56,7 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 		}
 		// A broker that does not create groups ignores the heartbeats of one that does not exist.
 		if len(queues) > 0 && len(b.c.queues()) == 0 {
-			if _, _, err := rt.PeekBounds(ctx, t.place(queues[0])); unknownGroup(err) {
+			if err := rt.CreateGroup(ctx, t.place(queues[0])); unknownGroup(err) {
 				return nil, err
 			}
 		}

@@ -17,8 +17,6 @@ const (
 	// commitAgain is the usual brokerOffsets.again: a one-way request may be lost, and a
 	// broker may have lost what it knew.
 	commitAgain = 30 * time.Second
-	// version5 is the ordinal of MQVersion V5_0_0.
-	version5 = 413
 )
 
 // brokerOffsets is the [offsets] of groups that keep them at the brokers.
@@ -32,7 +30,7 @@ func (c *core) storedOffset(ctx context.Context, t *topic, q rocketmq.Queue) (of
 	kind := c.cfg.Start.Kind()
 	exact := !t.retry && (kind == rocketmq.PositionStrictLatest || kind == rocketmq.PositionTime || kind == rocketmq.PositionOffset)
 	offset, version, err := c.queryOffset(ctx, t, q, exact)
-	if err == nil && offset == 0 && exact && version < version5 && !t.warnedZero.Swap(true) {
+	if err == nil && offset == 0 && exact && version < wire.Version5 && !t.warnedZero.Swap(true) {
 		c.log.Warn("the broker answers offset 0, which before version 5.0 can also mean that none is stored; the topic is then read from its beginning",
 			"queue", q, "start", c.cfg.Start.String())
 	}
@@ -257,8 +255,7 @@ func (o brokerOffsets) createGroup(ctx context.Context, qs []*queue) bool {
 	names, by := byBroker(qs, (*queue).host)
 	return forEach(ctx, names, func(ctx context.Context, name string) error {
 		q := by[name][0]
-		_, _, err := o.c.cfg.Runtime.PeekBounds(ctx, q.topic.place(q.key))
-		return err
+		return o.c.cfg.Runtime.CreateGroup(ctx, q.topic.place(q.key))
 	}) == nil
 }
 

@@ -42,7 +42,7 @@
 // # Goroutines
 //
 // Every consumer has a rebalance loop, a commit loop and a goroutine for timers, and one for
-// extra heartbeats if it is a member of its group. With handlers there are two more: one sends
+// extra heartbeats if it is a member of its group; behind Apache's proxy another asks for the members. With handlers there are two more: one sends
 // failed messages back, one watches for stuck queues. Ordered consumers have one that renews
 // locks, and a handler timeout needs one that looks for overdue calls. Short-lived ones connect,
 // load offsets, release queues and call the listener. All belong to one run.Group. Handlers run on

@@ -27,7 +27,7 @@ func (m groupMember) start(ctx context.Context) {
 	if m.c.role.model == wire.Clustering && slices.ContainsFunc(m.c.topics.all(), (*topic).proxied) {
 		m.c.group.Go(m.c.pollMembers)
 	}
-	m.c.cfg.Runtime.Announce(ctx, m.c.group)
+	m.c.cfg.Runtime.Announce(ctx, m.c.group, m.c.Topics()...)
 }
 
 func (m groupMember) subscribed(ctx context.Context) { m.c.cfg.Runtime.Announce(ctx, m.c.group) }

@@ -27,7 +27,7 @@ func (c *core) pollMembers(ctx context.Context) {
 	}
 }
 
-// createRetryTopic has the brokers of the subscribed topics create the retry topic, if they are behind
+// createRetryTopic asks the brokers of the subscribed topics to create the retry topic, if they are behind
 // the proxy. If that fails, they create it with the first retry.
 func (c *core) createRetryTopic(ctx context.Context) {
 	var brokers []client.Broker

@@ -139,7 +139,7 @@ func (x *resend) prepare(broker string) {
 	// For a send to a retry topic, Apache's access control demands the right to consume as the
 	// sender's group.
 	x.h = wire.SendRequest{
-		Group: c.groupWire, BrokerName: []byte(broker), Topic: []byte(x.r.topic.wireName), DefaultTopic: []byte("TBW102"), DefaultTopicQueues: 4,
+		Group: c.groupWire, BrokerName: []byte(broker), Topic: []byte(x.r.topic.wireName), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
 		QueueID: 0, SysFlag: x.f.meta.sysFlag & (wire.SysCompressed | wire.SysCompressionMask), BornTime: v.BornAt.UnixMilli(),
 		Flag: x.f.meta.flag, Properties: p, ReconsumeTimes: had, MaxReconsumeTimes: limit,
 	}

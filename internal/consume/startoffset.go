@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Where a group starts with a queue for which the broker has no offset.
@@ -164,7 +165,7 @@ func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue) boo
 	var found atomic.Bool
 	_ = t.eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
 		offset, version, err := c.queryOffset(ctx, t, q, true)
-		if err == nil && (offset > 0 || offset == 0 && version >= version5) {
+		if err == nil && (offset > 0 || offset == 0 && version >= wire.Version5) {
 			found.Store(true)
 			cancel()
 		}

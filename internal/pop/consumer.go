@@ -156,7 +156,7 @@ func (c *Consumer) open(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(c.watches.Context(), cancel)
 	defer stop()
-	c.cfg.Runtime.Announce(ctx, c.tasks)
+	c.cfg.Runtime.Announce(ctx, c.tasks, c.Topics()...)
 	c.peers.GroupChanged()
 	c.opened.Store(true)
 	return nil

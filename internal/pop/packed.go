@@ -70,8 +70,8 @@ func (c *Consumer) keepItems(got []*Delivery, limit int) []*Delivery {
 
 // takeItemsLocked returns up to limit messages of one target that are due, and hides them.
 func (c *Consumer) takeItemsLocked(limit int, invisible time.Duration) (x *target, due []*Delivery) {
+	now := time.Now()
 	for _, it := range c.items {
-		now := time.Now()
 		if len(due) == min(limit, MaxMessages) {
 			break
 		}
@@ -147,6 +147,8 @@ func (c *Consumer) keepBatch(ctx context.Context, b *batch) {
 			err := b.whole.Extend(ctx, batchLease)
 			if left := time.Until(b.whole.Deadline()); err == nil || left > time.Second {
 				timer.Reset(left / 2)
+			} else {
+				c.log.Error("cannot extend a packed batch, so a crash would lose its unacknowledged messages", "message", b.whole.MessageView, "err", err)
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -125,6 +126,8 @@ func newConn(nc, raw net.Conn, cfg *Config, sw *sweeper) *Conn {
 	_, secure := nc.(interface{ VerifyHostname(string) error })
 	c.resumable = partialWrites && !secure && nc.SetWriteDeadline(time.Time{}) == nil
 	c.in.max, c.in.resized = cfg.ReadBuffer, c.inputResized
+	// Apache's proxy reports some failures with the number of its own request, which counts from 0.
+	c.pend.last = 1<<30 + rand.Int32N(1<<29)
 	c.poller.open(nc)
 	c.req.c, c.req.f = c, &c.frame
 	return c

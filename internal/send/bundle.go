@@ -89,13 +89,13 @@ func (x *async) gather(mayBlock bool) {
 		return
 	}
 	lanes := &x.p.lanes
-	m := lanes.take(x.lane)
+	m := lanes.takeWaiting(x.lane)
 	if m == nil {
 		return
 	}
 	now := time.Now()
 	b := x.p.newBundle(x, now)
-	for ; m != nil; m = lanes.take(x.lane) {
+	for ; m != nil; m = lanes.takeWaiting(x.lane) {
 		if m.unsettled && mayBlock {
 			again := m.settle()
 			if now = time.Now(); !again {

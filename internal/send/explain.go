@@ -7,6 +7,19 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
+// refusal returns the error for the answer in a. Apache's proxy blames the message if it cannot
+// look up the type of a topic, and applications would drop such a message.
+func (s *sending) refusal(a *attempt) error {
+	code, remark := a.code, a.remark
+	if code == rocketmq.CodeMessageIllegal && strings.Contains(remark, "the expected type is UNSPECIFIED") {
+		code, remark = rocketmq.CodeServiceNotAvailable, "the proxy knows no type of the topic: it is new, its brokers are down, or its message.type is UNSPECIFIED"
+		if s.tb.borrowed {
+			code, remark = rocketmq.CodeTopicNotExist, "the proxy creates no topics"
+		}
+	}
+	return s.p.rt.BrokerError(a.op, s.r.addr, int32(code), remark)
+}
+
 // explain returns a plainer cause for refusals whose code says too little. The broker's own
 // answer stays in the attempts of the send.
 func explain(cause error) error {
@@ -26,9 +39,6 @@ func explain(cause error) error {
 
 // typeAdvice says why Apache's proxy refuses a message for a topic of a type, and what to do.
 func typeAdvice(topicType string) string {
-	if topicType == "UNSPECIFIED" {
-		return "the proxy knows no type of the topic; set the topic's attribute message.type"
-	}
 	return "the topic has the type " + topicType + ", and the proxy takes only messages of that type: a transaction makes a message TRANSACTION, " +
 		"else a delay DELAY, else a sharding key FIFO, and others are NORMAL; change the message, or use a topic whose message.type fits or is MIXED"
 }

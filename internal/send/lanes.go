@@ -97,8 +97,8 @@ func (l *lanes) newLane(id laneID) (ln *lane) {
 	return ln
 }
 
-// take lets the first send that waits in ln share the turn. It returns nil if there is none.
-func (l *lanes) take(ln *lane) *async {
+// takeWaiting lets the first send that waits in ln share the turn. It returns nil if there is none.
+func (l *lanes) takeWaiting(ln *lane) *async {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return ln.pop()

@@ -118,7 +118,7 @@ func (l *linger) join(b *lingerBatch, x *async) {
 // up a send. l.mu is held.
 func (l *linger) fill(b *lingerBatch, ln *lane) bool {
 	for ln != nil {
-		x := l.p.lanes.take(ln)
+		x := l.p.lanes.takeWaiting(ln)
 		if x == nil {
 			break
 		}

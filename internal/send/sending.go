@@ -268,7 +268,7 @@ func (s *sending) nextStep(ctx context.Context, a *attempt, err error) (stored, 
 	}
 	now, answered := time.Now(), err == nil
 	if answered {
-		err = s.p.rt.BrokerError(a.op, s.r.addr, int32(a.code), a.remark)
+		err = s.refusal(a)
 		s.r.broker.noteAnswer()
 	}
 	s.failed = append(s.failed, rocketmq.Attempt{Queue: s.last, Addr: s.r.addr, Took: now.Sub(s.began), Err: err})
@@ -284,7 +284,7 @@ func (s *sending) nextStep(ctx context.Context, a *attempt, err error) (stored, 
 		return false, false, s.fail(err)
 	case errors.Is(err, remoting.ErrGoAway) && !s.goneAway:
 		s.goneAway = true // the broker has not processed it; this does not count as a retry
-	case v.away && (!answered || s.mayGetMaster(now)), s.unsent && errors.Is(err, rocketmq.ErrConnection):
+	case v.away && (!answered || s.mayGetMaster(now)), s.unsent && errors.Is(err, rocketmq.ErrConnection) && !errors.Is(err, remoting.ErrSilent):
 		// The broker may be restarting, or getting a new master. It has not stored the
 		// message, so trying again costs nothing but time.
 	case v.stale && s.mayGetRoute(now, err):

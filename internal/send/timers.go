@@ -3,6 +3,7 @@ package send
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -56,9 +57,6 @@ func (a *attempt) checkTimerSize() error {
 	return nil
 }
 
-// version500 is V5_0_0_SNAPSHOT of Apache's MQVersion, the first version with timers.
-const version500 = 412
-
 // versions has the versions of the servers that timer messages were meant for. A version holds for
 // one connection, because an upgrade ends that.
 type versions struct {
@@ -82,6 +80,7 @@ func (vs *versions) of(addr string, c *remoting.Conn) *version {
 		if vs.byAddr == nil {
 			vs.byAddr = make(map[string]*version)
 		}
+		maps.DeleteFunc(vs.byAddr, func(_ string, v *version) bool { return v.conn.Err() != nil })
 		v = &version{conn: c, asking: run.NewTurn()}
 		vs.byAddr[addr] = v
 	}
@@ -116,7 +115,7 @@ func (s *sending) hasTimers(ctx context.Context, c *remoting.Conn) (bool, error)
 		if err != nil {
 			return false, err
 		}
-		old := f.Version > 0 && f.Version < version500 // 0: the server does not say
+		old := f.Version > 0 && f.Version < wire.Version5 // 0: the server does not say
 		v.old.Store(old)
 		v.timers.Store(!old)
 	}

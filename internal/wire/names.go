@@ -31,7 +31,7 @@ const (
 	GroupDefaultCons  = "DEFAULT_CONSUMER"
 	GroupRevive       = "CID_RMQ_SYS_REVIVE_GROUP" // reads the checkpoints of POP
 	GroupTools        = "TOOLS_CONSUMER"           // administration tools read messages with it
-	GroupInnerProd    = "CLIENT_INNER_PRODUCER"    // clients send copies of messages with it
+	GroupInnerProd    = "CLIENT_INNER_PRODUCER"    // for sends that belong to no producer
 	GroupPing         = "ping"                     // has no members; our clients use it to probe a broker
 )
 
