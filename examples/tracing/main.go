@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/examples/internal/demo"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -74,10 +76,18 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	select {
-	case <-all:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	for {
+		select {
+		case <-all:
+			return nil
+		case <-time.After(time.Second):
+			for _, err := range admin.New(cl).Read(ctx, traces, admin.Range{Last: 1}) {
+				if errors.Is(err, rocketmq.ErrNotFound) {
+					return errors.New("no traces were recorded: the servers need traceOn=true, which is not the default of Apache's proxy")
+				}
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
 }
