@@ -35,7 +35,7 @@ count from the start of a send to its acknowledgement, and to the delivery.
 
 With --topic it uses a topic that exists, and leaves its messages there. Do not
 name one that has consumers.`,
-		examples: []string{"rmq bench", "rmq bench --senders 1 --count 10000 --size 100", "rmq bench --topic orders"},
+		examples: []string{"rmq bench", "rmq bench --senders 1 --count 10000 --size 100", "rmq bench --topic load-test"},
 		flags: []cli.Flag{
 			intFlag("count,c N", 100_000, 1, "number of messages"),
 			intFlag("size BYTES", 1024, benchHeader, "size of each body"),
