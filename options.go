@@ -147,7 +147,8 @@ func WithHeartbeat(every time.Duration) Option { return func(c *config) { c.hear
 func WithRouteRefresh(every time.Duration) Option { return func(c *config) { c.refresh = every } }
 
 // WithRequestTimeout sets the timeout of requests whose context has no deadline: 3 s by
-// default. Sends have timeouts of their own, see producer.WithTimeout.
+// default. Each name server gets a third of it, and at least 1 s, before the next one is
+// asked. Sends have timeouts of their own, see producer.WithTimeout.
 func WithRequestTimeout(d time.Duration) Option { return func(c *config) { c.timeout = d } }
 
 // WithMaxFrame sets the maximum size of a request or response in bytes: 16 MiB by

@@ -89,7 +89,7 @@ func request(ctx context.Context, rt *client.Runtime, addr string, req *wire.Com
 	defer cancel()
 	f, err := rt.Call(ctx, addr, req)
 	if refused(err, rocketmq.Code(wire.RespVersionNotSupported)) && rt.IsProxy(addr) { // the request names no broker
-		err = rt.BrokerError(req.Code, addr, wire.RespRequestCodeNotSupported, "")
+		err = client.NotThroughProxy(wire.RequestName(req.Code))
 	}
 	return f, err
 }

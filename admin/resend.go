@@ -57,7 +57,7 @@ type ResendResult struct {
 // in %RETRY%group+topic, but Apache's brokers do not. The error is [rocketmq.ErrUnsupported] if
 // they do not read the first topic (retrieveMessageFromPopRetryTopicV1=false), or another group does.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
-	rt, r, err := a.topicRoute(ctx, wire.DLQTopic(group))
+	rt, r, err := a.directRoute(ctx, wire.DLQTopic(group), "resending dead letters")
 	if errors.Is(err, rocketmq.ErrTopicNotFound) {
 		return nil, notFound("group %s has no dead letters: %w", group, rocketmq.ErrTopicNotFound)
 	}

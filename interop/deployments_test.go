@@ -119,7 +119,7 @@ func together(t *testing.T, starts ...func()) {
 
 // deployment returns the view of applications that connect to addr.
 func (s *apacheSite) deployment(t *testing.T, column, addr string) *deployment {
-	patient := rocketmq.WithRequestTimeout(20 * time.Second)
+	patient := rocketmq.WithRequestTimeout(30 * time.Second)
 	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(s.namesrv), operatorUser.Credentials(), patient)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, cl.Close(context.Background())) })
@@ -137,6 +137,8 @@ func twoBrokers(t *testing.T, s *apacheSite) []*deployment {
 	if s.version == "4.9.7" {
 		return []*deployment{direct}
 	}
+	// The proxy would create this topic, but gives up unless it appears at once.
+	require.NoError(t, direct.admin.CreateTopic(t.Context(), admin.TopicConfig{Name: "DefaultHeartBeatSyncerTopic", Queues: 1}))
 	s.proxy = s.startProxy(t)
 	proxy := s.deployment(t, "Proxy "+s.version, s.proxy)
 	direct.staticTopic, proxy.staticTopic = s.staticTopic, s.staticTopic

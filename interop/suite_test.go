@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
@@ -214,7 +215,7 @@ func (x *trial) run(c runner) (stop func(), err error) {
 		_ = c.Close(x.ctx)
 		return nil, errors.Join(err, <-ended)
 	}
-	stop = sync.OnceFunc(func() { x.ok(errors.Join(c.Close(context.Background()), <-ended)) })
+	stop = sync.OnceFunc(func() { assert.NoError(x, errors.Join(c.Close(context.Background()), <-ended)) })
 	x.Cleanup(stop)
 	return stop, nil
 }

@@ -17,7 +17,7 @@ const (
 	DefaultRouteRefresh   = 30 * time.Second
 	DefaultRequestTimeout = 3 * time.Second
 	// DefaultAttemptTimeout is the time limit of a request to one name server; then the
-	// next one is asked.
+	// next one is asked. It grows with the request timeout.
 	DefaultAttemptTimeout = time.Second
 	// ResolveEvery is how often Resolve is called.
 	ResolveEvery = 2 * time.Minute
@@ -66,7 +66,7 @@ func (c Config) withDefaults() Config {
 	def(&c.HeartbeatEvery, DefaultHeartbeat)
 	def(&c.RouteRefresh, DefaultRouteRefresh)
 	def(&c.RequestTimeout, DefaultRequestTimeout)
-	def(&c.AttemptTimeout, DefaultAttemptTimeout)
+	def(&c.AttemptTimeout, max(DefaultAttemptTimeout, c.RequestTimeout/3))
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -247,3 +247,14 @@ func TestResolver(t *testing.T) {
 		require.Equal(t, "b1:2", rt.MasterOf("b1"))
 	})
 }
+
+func TestSlowNameServerGetsTimeFromTheRequestTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.serve("ns:1").on(wire.ReqGetRouteInfoByTopic, func(q *remoting.Request) {
+			reply := q.Replier()
+			time.AfterFunc(2*time.Second, func() { reply.Reply(wire.RespTopicNotExist, "", nil, nil) })
+		})
+		require.NoError(t, c.runtime(Config{NameServers: []string{"ns:1"}, RequestTimeout: 9 * time.Second}).Ping(t.Context()))
+	})
+}
