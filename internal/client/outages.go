@@ -22,7 +22,7 @@ const (
 )
 
 // ErrReplaced ends the connection to a master that does not answer and has been replaced.
-var ErrReplaced = errors.New("the broker does not answer, and another one is the master now")
+var ErrReplaced = errors.New("the server does not answer, and the broker has another address now")
 
 // outages are the brokers that may be down. One gets into the table when its connection is
 // lost or cannot be made, or when it leaves a request unanswered. Then it is probed until it

@@ -282,6 +282,9 @@ func (r *Runtime) Exchange(ctx context.Context, addr string, req *wire.Command) 
 
 // exchange also returns the connection of the response.
 func (r *Runtime) exchange(ctx context.Context, addr string, req *wire.Command) (*wire.Frame, *remoting.Conn, error) {
+	if addr == "" {
+		return nil, nil, fmt.Errorf("%w: the name servers know no address of the broker now", ErrUnavailable)
+	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, r.cfg.RequestTimeout)

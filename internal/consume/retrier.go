@@ -166,6 +166,10 @@ func (r *retrier) start(ctx context.Context, addr string, x remoting.Exchange, d
 
 // stored finishes a message of which a broker has a copy.
 func (r *retrier) stored(f failedMessage) {
+	// The route of a new retry topic may be from before all brokers had registered it.
+	if route := r.topic.route.Load(); route != nil && route.MasterOf(f.q.host()) == "" {
+		r.c.cfg.Runtime.RefreshRoute(r.topic.wireName)
+	}
 	if f.settle != nil {
 		f.settle(nil)
 	} else {

@@ -175,7 +175,7 @@ func (e *noMasterError) Error() string {
 	if e.outage != nil {
 		return fmt.Sprintf("no master in time: the master of %s cannot be looked up: %v", strings.Join(e.brokers, ", "), e.outage)
 	}
-	return fmt.Sprintf("no master in time: only replicas of %s are running, and they take no messages; start the master again, or promote a replica; "+
+	return fmt.Sprintf("no master in time: the master of %s is down, and replicas take no messages; start the master again, or promote a replica; "+
 		"an elected group has no master until a majority of its members can reach each other",
 		strings.Join(e.brokers, ", "))
 }
