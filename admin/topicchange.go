@@ -121,7 +121,8 @@ func putTopic(ctx context.Context, rt *client.Runtime, addr string, cfg wire.Top
 // due yet remain, and arrive in a new topic with the same name.
 //
 // Stop its consumers before you create the topic again. They may keep their old offsets, and
-// would then skip new messages.
+// would then skip new messages. Apache's name servers remember the queues of a static topic until
+// they restart, so do not use its name again before that.
 func (a *Client) DeleteTopic(ctx context.Context, name string) error {
 	rt, r, err := a.directRoute(ctx, name, "deleting a topic")
 	if err != nil {
