@@ -87,11 +87,7 @@ func (a *Client) groupBrokers(ctx context.Context, group string) (*client.Runtim
 func request(ctx context.Context, rt *client.Runtime, addr string, req *wire.Command) (*wire.Frame, error) {
 	ctx, cancel := context.WithTimeout(ctx, rt.RequestTimeout())
 	defer cancel()
-	f, err := rt.Call(ctx, addr, req)
-	if refused(err, rocketmq.Code(wire.RespVersionNotSupported)) && rt.IsProxy(addr) { // the request names no broker
-		err = client.NotThroughProxy(wire.RequestName(req.Code))
-	}
-	return f, err
+	return rt.Call(ctx, addr, req)
 }
 
 // query sends one request and decodes the body of the response.
