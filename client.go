@@ -135,7 +135,8 @@ func (c *Client) ID() string { return c.rt.ClientID() }
 
 // Ping checks that a name server responds, and the master of each broker whose topics
 // are in use. Without a deadline in ctx, each server has the request timeout
-// ([WithRequestTimeout]). The error joins the errors of all servers that failed.
+// ([WithRequestTimeout]). The error joins the errors of all servers that failed. Ping
+// does not check credentials, or the brokers behind Apache's proxy.
 func (c *Client) Ping(ctx context.Context) error { return c.rt.Ping(ctx) }
 
 // Health returns what the client currently knows about the servers. It does no I/O.

@@ -193,7 +193,7 @@ func (e *RouteError) Error() string {
 	for i, a := range e.Asked {
 		b.WriteString([...]string{": ", "; "}[min(i, 1)])
 		b.WriteString(a.String())
-		missing = missing || a.Err == nil && a.Code == CodeTopicNotExist
+		missing = missing || a.Err == nil && a.Code == CodeTopicNotExist && a.Remark != client.NoRouteAtProxy
 	}
 	if missing && e.lightQueue() {
 		b.WriteString(" (light queues have no route and are not supported; subscribe to their parent topic)")

@@ -63,3 +63,16 @@ func TestConsumerOutlastsFailuresOfTheProxy(t *testing.T) {
 		require.NoError(t, p.stop())
 	})
 }
+
+func TestPullWhoseAnswerTheProxyDropsIsRepeatedSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), testbroker.Topic("T", 1))
+		sendMany(t, cluster.Client(t), "T", 0, 100)
+		cluster.On(testbroker.PullMessage).Server("proxy").Topic("T").Skip(2).Times(1).Drop()
+		var got received
+		p := start(t, newPush(t, cluster.Client(t), earliest, subscribeT(got.handle)))
+		time.Sleep(6 * time.Second)
+		require.Len(t, got.bodies(), 100)
+		require.NoError(t, p.stop())
+	})
+}

@@ -52,5 +52,6 @@
 // The remoting port of Apache's proxy drops the outcome that Send reports, and only forwards
 // answers to checks. So every transaction is decided by the Checker, and its message arrives
 // after the next check. Result.Unconfirmed then matches [rocketmq.ErrUnsupported]. Keep a
-// producer of the group running, and lower the broker's transactionCheckInterval.
+// producer of the group running, and lower the broker's transactionCheckInterval. Use
+// [WithTopics], or a new producer gets no checks before its first transaction.
 package txn

@@ -30,6 +30,8 @@ type Producer struct {
 	running running
 	tasks   *run.Group
 	proxied sync.Once // of the warning about the proxy
+
+	behindProxy sync.Map // the topics for which keepChecksComing runs
 }
 
 // NewProducer returns a producer of the given group. All producers of a group must be
@@ -91,7 +93,13 @@ func (p *Producer) findBrokers(ctx context.Context) {
 	for {
 		var missing []string
 		for _, t := range topics {
-			if _, err := p.rt.Route(ctx, t); err != nil {
+			route, err := p.rt.Route(ctx, t)
+			switch {
+			case t == wire.TopicHalf && (err == nil && route.Proxied || err != nil && p.rt.BehindProxy(ctx)):
+				p.log.Warn("behind Apache's proxy, name the topics with txn.WithTopics; otherwise this producer gets no checks before its first transaction")
+			case err == nil:
+				p.keepChecksComing(t)
+			default:
 				p.log.Debug("no route of a topic that may have transactions, trying again", "topic", t, "err", err)
 				missing = append(missing, t)
 			}
@@ -153,6 +161,7 @@ func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, local func(ctx
 	if half.MessageID == "" {
 		return Result{}, err
 	}
+	p.keepChecksComing(p.rt.Wrap(half.Message.Topic))
 	if err != nil {
 		// The message is stored, but not as safely as required. Nothing has happened
 		// yet, so take it back, as Apache's client does.

@@ -9,6 +9,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
+// NoRouteAtProxy replaces the remark with which the proxy denies that a topic exists.
+const NoRouteAtProxy = "Apache's proxy has no route: create the topic, with a message.type, at the name servers or in your provider's console; or all its brokers are down"
+
 const (
 	notThroughProxy    = "this is the address of Apache's proxy, which does not forward such requests; connect to the name servers instead"
 	staticThroughProxy = "the topic is static, and Apache's proxy does not tell where its queues are; connect to the name servers instead"

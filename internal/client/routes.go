@@ -187,6 +187,11 @@ func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) 
 		return err == nil, err
 	})
 	if f == nil {
+		for i, a := range asked {
+			if a.Code == wire.RespTopicNotExist && r.IsProxy(a.Addr) {
+				asked[i].Remark = NoRouteAtProxy
+			}
+		}
 		return nil, r.cfg.RouteError(r.Unwrap(topic), asked)
 	}
 	if disputed := r.disputes.of(topic); disputed != nil {

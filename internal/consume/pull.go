@@ -138,6 +138,11 @@ func (q *queue) startPull() {
 	q.token = remoting.Token{}
 	q.sentAt = time.Now()
 	deadline := q.sentAt.Add(pullDeadline)
+	// Apache's proxy drops answers while its write buffer is full. A pull in a backlog is not held, so
+	// it can be repeated soon. The repetition gets the full time, in case the network is just slow.
+	if q.next < q.max && q.failures == 0 && q.topic.proxied() {
+		deadline = q.sentAt.Add(min(q.c.cfg.Runtime.RequestTimeout(), pullDeadline))
+	}
 	q.mu.Unlock()
 
 	token, err := conn.Start(&q.pull, deadline, remoting.Try)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"time"
 
@@ -46,6 +47,20 @@ func (p *Pipeline) HandleTransactions(t *Transactions) error {
 	p.transactions.Store(t)
 	p.announce()
 	return nil
+}
+
+// RequestChecks makes Apache's proxy join the group at the brokers of a topic. It does that for every
+// half message before it looks for the broker, so this one has neither a broker nor a valid queue.
+func (p *Pipeline) RequestChecks(ctx context.Context, topic string) error {
+	route, err := p.rt.Route(ctx, topic)
+	if err != nil || len(route.Publish) == 0 {
+		return err
+	}
+	_, err = p.rt.Exchange(ctx, route.MasterOf(route.Publish[0].Broker), &wire.Command{Code: wire.ReqSendMessageV2, Ext: &wire.SendRequest{
+		Group: p.group, Topic: []byte(topic), DefaultTopic: []byte(wire.TopicDefault), QueueID: math.MaxInt32,
+		Properties: wire.AppendProperty(nil, wire.PropTranMsg, "true"),
+	}})
+	return err
 }
 
 // Half is a half message: its broker has stored it, but delivers it only when it is
