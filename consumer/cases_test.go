@@ -500,6 +500,23 @@ func TestC33_OldBrokerIsReported(t *testing.T) {
 	})
 }
 
+func TestOldBrokerIsAskedForAllOffsets(t *testing.T) {
+	for table, want := range map[string]int{`{"offsetTable":{"T@other":{0:0}}}`: 0, `{"offsetTable":{"T@G":{0:0}}}`: 1} {
+		bubble(t, func(t *testing.T, b *fake) {
+			b.topic("T", 1)
+			b.put("T", 0, "old")
+			time.Sleep(time.Second)
+			b.on(wire.ReqQueryConsumerOffset, func(r *remoting.Request) bool { r.ReplyAppend(oldBroker{}); return true })
+			b.on(wire.ReqGetAllConsumerOffset, func(r *remoting.Request) bool { r.Reply(wire.RespSuccess, "", nil, []byte(table)); return true })
+			var got received
+			c := start(t, newPush(t, b.client(), consumer.StartFrom(rocketmq.StrictLatest()), subscribeT(got.handle)))
+			time.Sleep(5 * time.Second)
+			require.Len(t, got.bodies(), want)
+			require.NoError(t, c.stop())
+		})
+	}
+}
+
 // oldBroker returns offset 0 with the version number of Apache 4.9.7.
 type oldBroker struct{}
 

@@ -30,7 +30,8 @@ func TestLargestMessage(t *testing.T) {
 		subscribeT(func(context.Context, *rocketmq.MessageView) error { return errors.New("no") }))
 	require.NoError(t, err)
 	b.Run(t, c)
-	p, err := producer.New(b.Client(t), producer.WithCompression(producer.NoCompression), producer.WithTimeout(20*time.Second), producer.WithAttemptTimeout(10*time.Second))
+	p, err := producer.New(b.Client(t), producer.WithMaxBody(2*rocketmq.MaxBody), // unlike Apache's, this broker delivers such a timer
+		producer.WithCompression(producer.NoCompression), producer.WithTimeout(20*time.Second), producer.WithAttemptTimeout(10*time.Second))
 	require.NoError(t, err)
 	_, err = p.Send(t.Context(), m)
 	require.NoError(t, err)

@@ -181,9 +181,9 @@ func (c *config) duration(option string, d time.Duration) {
 // that no message is missed when the topic grows or moves to other brokers, even
 // if no member is running at that time.
 //
-// Brokers before 5.0 start a new group at the beginning of a queue whose first message is
-// still in memory, even with [rocketmq.StrictLatest] and [rocketmq.AtTime]. The consumer
-// logs a warning then.
+// Brokers before 5.0 answer 0 for a young queue without an offset. With [rocketmq.StrictLatest]
+// and [rocketmq.AtTime] the consumer then looks into the broker's table of all offsets. If that is
+// refused, it starts at the beginning and logs a warning.
 func StartFrom(p rocketmq.Position) Option {
 	return option(func(c *config) {
 		switch p.Kind() {

@@ -211,7 +211,7 @@ func controlled(t *testing.T, s *apacheSite) []*deployment {
 	replica, startReplica := s.broker(t, "broker-a", settings...)
 	startMaster()
 	startReplica()
-	d := s.deployment(t, "Controller", s.namesrv)
+	d := s.deployment(t, "Controller", s.namesrv).withoutAttributes()
 	d.changeMaster = func(t *testing.T) {
 		awaitCopy(t, d, master, replica)
 		mqadmin(t, s.version, "electMaster", "-a", controller, "-b", "2", "-bn", "broker-a", "-c", clusterName)
@@ -226,13 +226,19 @@ func acting(t *testing.T, s *apacheSite) []*deployment {
 	master, startMaster := s.broker(t, "broker-a", settings...)
 	replica, startReplica := s.broker(t, "broker-a", append(settings, "brokerId=1", "brokerRole=SLAVE")...)
 	together(t, startMaster, startReplica)
-	d := s.deployment(t, "Acting master", s.namesrv)
+	d := s.deployment(t, "Acting master", s.namesrv).withoutAttributes()
 	d.stopMaster = func(t *testing.T) func() {
 		awaitCopy(t, d, master, replica)
 		master.broking.kill(t)
 		return startMaster
 	}
 	return []*deployment{d}
+}
+
+// withoutAttributes is for replicas of 5.3.3, which stop copying topics at the first one with an attribute.
+func (d *deployment) withoutAttributes() *deployment {
+	d.typed, d.packs = false, false
+	return d
 }
 
 // awaitCopy waits until a replica has the topics and messages of its master.

@@ -30,9 +30,15 @@ func (c *core) storedOffset(ctx context.Context, t *topic, q rocketmq.Queue) (of
 	kind := c.cfg.Start.Kind()
 	exact := !t.retry && (kind == rocketmq.PositionStrictLatest || kind == rocketmq.PositionTime || kind == rocketmq.PositionOffset)
 	offset, version, err := c.queryOffset(ctx, t, q, exact)
-	if err == nil && offset == 0 && exact && version < wire.Version5 && !t.warnedZero.Swap(true) {
-		c.log.Warn("the broker answers offset 0, which before version 5.0 can also mean that none is stored; the topic is then read from its beginning",
-			"queue", q, "start", c.cfg.Start.String())
+	if err == nil && offset == 0 && exact && version < wire.Version5 {
+		stored, unknown := t.askStored(ctx, c.cfg.Runtime, q)
+		if unknown == nil {
+			return 0, stored, nil
+		}
+		if !t.warnedZero.Swap(true) {
+			c.log.Warn("the broker answers offset 0, which before version 5.0 can also mean that none is stored; the topic is then read from its beginning",
+				"queue", q, "start", c.cfg.Start.String(), "err", unknown)
+		}
 	}
 	return max(offset, 0), offset >= 0, err
 }

@@ -75,3 +75,23 @@ func commitOffset(ctx context.Context, rt *client.Runtime, p client.Place, offse
 	}})
 	return err
 }
+
+// askStored reports whether a broker before 5.0 has an offset of the group. Only its table of all
+// offsets tells a stored 0 from none. That may be large, so the queues in it are remembered.
+func (t *topic) askStored(ctx context.Context, rt *client.Runtime, q rocketmq.Queue) (bool, error) {
+	if _, known := t.haveOffsets.Load(q); known {
+		return true, nil
+	}
+	p := t.place(q)
+	f, err := rt.Call(ctx, p.Addr, &wire.Command{Code: wire.ReqGetAllConsumerOffset})
+	if err != nil {
+		return false, err
+	}
+	all, err := wire.DecodeConsumerOffsets(f.Body)
+	offsets := all.Offsets[p.Topic+"@"+p.Group]
+	for id := range offsets {
+		t.haveOffsets.Store(rocketmq.Queue{Topic: q.Topic, Broker: q.Broker, ID: int(id)}, nil)
+	}
+	_, stored := offsets[p.ID]
+	return stored, err
+}

@@ -165,7 +165,11 @@ func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue) boo
 	var found atomic.Bool
 	_ = t.eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
 		offset, version, err := c.queryOffset(ctx, t, q, true)
-		if err == nil && (offset > 0 || offset == 0 && version >= wire.Version5) {
+		stored := err == nil && offset >= 0
+		if stored && offset == 0 && version < wire.Version5 {
+			stored, _ = t.askStored(ctx, c.cfg.Runtime, q)
+		}
+		if stored {
 			found.Store(true)
 			cancel()
 		}

@@ -43,11 +43,12 @@ type topic struct {
 	paused    atomic.Bool // its queues are not pulled
 	stats     stats
 
-	route      atomic.Pointer[client.Route] // as last seen
-	warnedZero atomic.Bool                  // that the broker cannot tell "none stored" from 0
-	since      time.Time                    // when the consumer began with the topic
-	first      *client.Route                // the route at that time, see startoffset.go
-	late       bool                         // it was added while the consumer ran
+	route       atomic.Pointer[client.Route] // as last seen
+	warnedZero  atomic.Bool                  // that the broker cannot tell "none stored" from 0
+	haveOffsets sync.Map                     // queues, see askStored
+	since       time.Time                    // when the consumer began with the topic
+	first       *client.Route                // the route at that time, see startoffset.go
+	late        bool                         // it was added while the consumer ran
 
 	// Only the rebalance loop uses these.
 	rebalances int // that are over
