@@ -21,7 +21,10 @@ func askPosition(ctx context.Context, rt *client.Runtime, p client.Place, at roc
 		cmd.Code = wire.ReqSearchOffsetByTimestamp
 		cmd.Ext = &wire.SearchOffsetRequest{Topic: p.Topic, QueueID: p.ID, BrokerName: p.Broker, Timestamp: at.Time().UnixMilli()}
 	}
-	off, _, err := askOffset(ctx, rt, p, cmd)
+	off, version, err := askOffset(ctx, rt, p, cmd)
+	if err == nil && at.Kind() == rocketmq.PositionTime && version < wire.Version5 { // it is the nearest message, maybe an earlier one
+		return peekPosition(ctx, rt, p, at)
+	}
 	if denied, ok := errors.AsType[*rocketmq.AccessError](err); ok && denied.Authenticated {
 		return peekPosition(ctx, rt, p, at)
 	}

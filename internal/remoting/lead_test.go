@@ -174,10 +174,9 @@ func TestSystemCallsOfSingleCaller(t *testing.T) {
 
 func TestSystemCallsOfPipelinedRequests(t *testing.T) {
 	client, server := leadPair(t)
-	batch := append(requests(replyBatch-1), (&wire.Command{Code: doEcho}).Append(nil, wire.Head{Opaque: 2})...)
+	batch := append(requests(replyBatch-1), (&wire.Command{Code: doEcho}).Append(nil, wire.Head{Opaque: client.pend.next() + 1})...)
 	require.Less(t, len(batch), firstBuffer)
 	last := &call{done: make(chan struct{})}
-	client.pend.next()
 	client.pend.add(last, noDeadline)
 	_, err := client.nc.Write(batch)
 	require.NoError(t, err)
