@@ -3,6 +3,7 @@ package txn_test
 import (
 	"bytes"
 	"context"
+	"io"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -22,13 +23,13 @@ func TestChecksOutlastARestartOfTheProxy(t *testing.T) {
 			c := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), testbroker.Users(user), testbroker.TransactionCheckEvery(5*time.Second),
 				testbroker.TypedTopic("orders", 1, testbroker.TypeTransaction))
 			var logs bytes.Buffer
-			join := func(opts ...txn.Option) *txn.Producer {
-				cl := c.Client(t, user.Credentials(), rocketmq.WithLogger(slog.New(slog.NewTextHandler(&logs, nil))))
+			join := func(logs io.Writer, opts ...txn.Option) *txn.Producer {
+				cl := c.Client(t, user.Credentials(), rocketmq.WithLogger(slog.New(slog.NewTextHandler(logs, nil))))
 				p, err := txn.NewProducer(cl, "shop", func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil }, opts...)
 				require.NoError(t, err)
 				return p
 			}
-			p := join()
+			p := join(&logs)
 			_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("1")}, func(context.Context, txn.Tx) (txn.State, error) { return txn.Commit, nil })
 			require.NoError(t, err)
 			time.Sleep(time.Second)
@@ -38,7 +39,7 @@ func TestChecksOutlastARestartOfTheProxy(t *testing.T) {
 			c.Restart("proxy")
 			if successor {
 				_ = p.Close(t.Context())
-				join(txn.WithTopics("orders"))
+				join(io.Discard, txn.WithTopics("orders"))
 			}
 			time.Sleep(time.Minute)
 			require.Len(t, c.Messages("orders"), 1)

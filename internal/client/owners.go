@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ type owners struct {
 type owner struct {
 	listed   time.Time      // when a route first had the address; zero after the first connection
 	unlisted time.Time      // since when connections are made whose broker is unknown
+	expected string         // the broker that callers mean: from the first route, or the last connection
 	name     string         // found out last; "": none
 	at       time.Time      // when
 	conn     *remoting.Conn // that it was found out for
@@ -66,6 +68,7 @@ func (x *owner) current() bool {
 // foreign reports whether addr is known to belong to another broker than the named one.
 func (o *owners) foreign(broker, addr string) (yes bool) {
 	o.update(addr, func(x *owner) {
+		x.expected = cmp.Or(x.expected, broker)
 		yes = x.name != "" && x.name != broker && x.current()
 	})
 	return yes
@@ -84,7 +87,11 @@ func (r *Runtime) admit(ctx context.Context, c *remoting.Conn) error {
 		return nil
 	}
 	name, err := r.identify(ctx, c)
+	former := ""
 	r.owners.update(addr, func(x *owner) {
+		if name != "" && name != x.expected { // callers may have an old route, even if it has been replaced by now
+			former, x.expected = x.expected, name
+		}
 		x.name, x.at, x.conn = name, time.Now(), c
 		switch {
 		case err != errUnlisted:
@@ -98,7 +105,7 @@ func (r *Runtime) admit(ctx context.Context, c *remoting.Conn) error {
 	if err != nil {
 		return err
 	}
-	if former := r.disown(ctx, addr); former != "" {
+	if former = cmp.Or(r.disown(ctx, addr), former); former != "" {
 		r.cfg.Logger.Warn("an address belongs to another broker now", "addr", addr, "was", former, "is", name)
 		return fmt.Errorf("the address belongs to %s now, not to %s", name, former)
 	}
@@ -136,10 +143,13 @@ func (r *Runtime) identify(ctx context.Context, c *remoting.Conn) (name string, 
 		}
 		return name != "", nil
 	})
-	if name != "" || err != errUnlisted {
+	if name != "" {
 		return name, nil
 	}
-	return "", err
+	if err == errUnlisted {
+		return "", err
+	}
+	return "", context.Cause(ctx) // the dial may have been abandoned
 }
 
 // disown removes addr from the routes that list it for another broker than its owner, and returns
