@@ -141,10 +141,10 @@ nested: ## build, vet and test the nested modules; the integrations under the ra
 
 .PHONY: interop
 interop: ## against Apache RocketMQ 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
-	$(GO) test -tags interop -count=1 -timeout 30m -v ./interop/...
+	$(GO) test -tags interop -count=1 -timeout 45m -v ./interop/...
 
 .PHONY: deployments
-deployments: ## check every cell of docs/DEPLOYMENTS.md at Apache's servers; needs a JDK and Maven
+deployments: ## check every cell of docs/DEPLOYMENTS.md at Apache's servers; needs what interop needs
 	$(GO) test -tags interop -count=1 -timeout 30m -v -run TestDeployments ./interop -all
 
 BENCH ?= .

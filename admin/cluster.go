@@ -47,7 +47,7 @@ func (a *Client) Cluster(ctx context.Context) ([]Server, error) {
 	return fanOut(ctx, "getting the status", brokers, func(ctx context.Context, name string) ([]Server, error) {
 		return collect(ctx, slices.Sorted(maps.Keys(brokers[name])), func(ctx context.Context, id int64) ([]Server, error) {
 			s := Server{Cluster: all[name].Cluster, Broker: name, Replica: Replica{ID: id, Addr: brokers[name][id]}}
-			s.Status, s.Err = s.ask(ctx, rt)
+			s.Status, s.Err = s.ask(ctx, rt, rt.RequestTimeout())
 			s.readStatus()
 			return []Server{s}, s.Err
 		})

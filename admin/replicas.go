@@ -72,7 +72,7 @@ func replicas(ctx context.Context, rt *client.Runtime, broker string) ([]Replica
 	g := run.NewGroup(ctx)
 	for i, id := range slices.Sorted(maps.Keys(addrs)) {
 		all[i] = Replica{ID: id, Addr: addrs[id]}
-		g.Go(func(ctx context.Context) { _, all[i].Err = all[i].ask(ctx, rt) })
+		g.Go(func(ctx context.Context) { _, all[i].Err = all[i].ask(ctx, rt, replicaTimeout) })
 	}
 	g.Wait()
 	g.Cancel(nil)
@@ -84,8 +84,8 @@ func replicas(ctx context.Context, rt *client.Runtime, broker string) ([]Replica
 const replicaTimeout = 3 * time.Second
 
 // ask fills in what the server says about itself, and returns all of it.
-func (r *Replica) ask(ctx context.Context, rt *client.Runtime) (map[string]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
+func (r *Replica) ask(ctx context.Context, rt *client.Runtime, limit time.Duration) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	f, err := rt.Call(ctx, r.Addr, &wire.Command{Code: wire.ReqGetBrokerRuntimeInfo})
 	if err != nil {

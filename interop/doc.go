@@ -3,13 +3,13 @@
 // official Go client and mqadmin against cmd/rmqbroker. It exports nothing. The
 // tests need the build tag "interop":
 //
-//	go test -tags interop -count=1 -timeout 30m -v ./interop/...
+//	go test -tags interop -count=1 -timeout 45m -v ./interop/...
 //
 // or run "make interop". They require a JDK (17 or newer), Maven, Python, Node.js and Rust.
 // Maven downloads Apache's jars once into the user's cache directory. Each pairing
 // prints one line that starts with "pairing:".
 //
-// On an idle machine with two cores the tests take about ten minutes. The tests of
+// On an idle machine with two cores the tests take about twenty minutes. The tests of
 // one cluster run in parallel, because they mostly wait. On a busy machine they
 // take longer but do not fail: timeouts are generous, and there are no tight upper
 // bounds on delays.
