@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/clock"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -86,7 +87,16 @@ func (r *Runtime) admit(ctx context.Context, c *remoting.Conn) error {
 	if fresh {
 		return nil
 	}
+	began := time.Now()
 	name, err := r.identify(ctx, c)
+	if topic := r.topicAt(addr); err == nil && topic != "" && time.Since(began) > probeTimeout {
+		// A server that has hung may complete a majority, and the search for a master has slowed down by now.
+		r.group.Go(func(ctx context.Context) {
+			if clock.Sleep(ctx, clock.Real(), freshFor/5) {
+				r.refreshNow(topic)
+			}
+		})
+	}
 	former := ""
 	r.owners.update(addr, func(x *owner) {
 		if name != "" && name != x.expected { // callers may have an old route, even if it has been replaced by now
