@@ -33,11 +33,11 @@ type owners struct {
 
 type owner struct {
 	listed   time.Time      // when a route first had the address; zero after the first connection
-	unlisted time.Time      // since when connections are made whose broker is unknown
+	unlisted time.Time      // since when the name servers have failed to name its broker
 	expected string         // the broker that callers mean: from the first route, or the last connection
-	name     string         // found out last; "": none
-	at       time.Time      // when
-	conn     *remoting.Conn // that it was found out for
+	name     string         // the broker that the last check found; "": unknown
+	at       time.Time      // when that check ended
+	conn     *remoting.Conn // the connection that was checked
 }
 
 func (o *owners) update(addr string, change func(x *owner)) {
