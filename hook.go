@@ -68,3 +68,25 @@ type SendInfo struct {
 	Took      time.Duration
 	Err       error // nil if the send succeeded
 }
+
+// HookUnconfirmed is called when a producer of package txn gives up telling the broker the
+// commit or rollback of a transaction, or the broker refuses it. With txn.WithBackgroundCommit
+// that can be after Send has returned; ctx has the values of its context. Answers to checks are
+// not reported.
+type HookUnconfirmed interface {
+	OnUnconfirmed(ctx context.Context, u UnconfirmedInfo)
+}
+
+// UnconfirmedInfo describes a commit or rollback that the broker has not confirmed.
+type UnconfirmedInfo struct {
+	Group     string
+	Topic     string
+	MessageID string // also the id of the transaction
+	Commit    bool   // false for a rollback
+	// Err wraps the cause, and matches one of these:
+	//
+	//   - txn.ErrUnknown: unless the outcome has arrived all the same, a check settles it.
+	//   - txn.ErrLost: the message of a commit will not be delivered.
+	//   - txn.ErrDecided without txn.ErrLost: the message of a rollback has been delivered.
+	Err error
+}

@@ -285,7 +285,7 @@ func serverAddr(a string) (string, error) {
 
 func isHook(h Hook) bool {
 	switch h.(type) {
-	case HookConnect, HookDisconnect, HookRoute, HookSend, HookConsume, HookRebalance, HookStuck:
+	case HookConnect, HookDisconnect, HookRoute, HookSend, HookUnconfirmed, HookConsume, HookRebalance, HookStuck:
 		return true
 	}
 	return false

@@ -39,7 +39,7 @@ func (p *Producer) Begin(ctx context.Context, m *rocketmq.Message) (*Tx, error) 
 }
 
 // Commit delivers the message of a transaction from [Producer.Begin], and waits until the broker has
-// confirmed that, at most for the timeout of a send. The errors are:
+// confirmed that, at most for the timeout of a send, also with [WithBackgroundCommit]. The errors are:
 //
 //   - [ErrUnknown]: the broker has not confirmed it, and will ask the [Checker]. Behind Apache's proxy that
 //     is always so.
@@ -71,13 +71,7 @@ func (b *begun) end(ctx context.Context, s State) error {
 		return endedError{}
 	}
 	return b.told.Do(ctx, func() error {
-		switch unconfirmed, rejected := b.p.sendOutcome(ctx, &b.half, s); {
-		case rejected != nil && s == Commit:
-			return because(ErrLost, rejected)
-		case rejected == nil && unconfirmed != nil:
-			return because(ErrUnknown, unconfirmed)
-		default:
-			return rejected
-		}
+		unconfirmed, rejected := b.p.sendOutcome(ctx, b.half.Decision(s.flag()), s)
+		return outcomeError(s, unconfirmed, rejected)
 	})
 }

@@ -29,6 +29,7 @@
 // delivered now or after a check. Most errors mean that nothing has happened. There are
 // two exceptions. After [ErrUnknown] the transaction may have committed: a check will
 // find out. After [ErrLost] it has committed, but the message will not be delivered.
+// With [WithBackgroundCommit], a hook reports ErrLost after Send has returned nil.
 //
 // A database can report an error although it has committed, for example when the
 // connection breaks or the context ends. Therefore return [Unknown] with errors of the

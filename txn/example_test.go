@@ -177,6 +177,39 @@ func ExampleWithImmunity() {
 	// too late: duplicate key
 }
 
+// lostMessages is a hook that reports the messages which no check will deliver.
+type lostMessages struct{}
+
+func (lostMessages) OnUnconfirmed(_ context.Context, u rocketmq.UnconfirmedInfo) {
+	if errors.Is(u.Err, txn.ErrLost) {
+		fmt.Println("send again:", u.MessageID)
+	}
+}
+
+// Send does not wait for the broker to confirm the commit, but Close does.
+func ExampleWithBackgroundCommit() {
+	ctx, cluster, _, stop := exampleCluster()
+	defer stop()
+	db := newOrders()
+	cl := must(rocketmq.NewClient(append(cluster.ClientOptions(), rocketmq.WithHooks(lostMessages{}))...))
+	p := must(txn.NewProducer(cl, "order-service", db.check, txn.WithBackgroundCommit()))
+
+	res, err := p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte("created: order 1001")},
+		func(_ context.Context, tx txn.Tx) (txn.State, error) {
+			if err := db.insert(tx.ID, "order 1001"); err != nil {
+				return txn.Unknown, err
+			}
+			return txn.Commit, nil
+		})
+	fmt.Println(res.State, err, "confirmed:", res.Unconfirmed == nil)
+	fmt.Println(cl.Close(ctx))
+	fmt.Println(len(cluster.Messages("orders")), "message after Close")
+	// Output:
+	// commit <nil> confirmed: false
+	// <nil>
+	// 1 message after Close
+}
+
 // This producer has options for its sends and for its checks.
 func ExampleWithProducer() {
 	ctx, _, cl, stop := exampleCluster()

@@ -21,6 +21,7 @@ type config struct {
 	topics       []string
 	concurrency  int
 	checkTimeout time.Duration
+	background   bool
 }
 
 func defaultConfig() config {
@@ -48,6 +49,20 @@ func WithProducer(opts ...producer.Option) Option {
 // transactionCheckMax of them. So stay far below 7 minutes, or 15 before 5.0; otherwise a
 // transaction whose outcome is lost is never checked.
 func WithImmunity(d time.Duration) Option { return func(c *config) { c.immunity = d } }
+
+// WithBackgroundCommit lets [Producer.Send] return as soon as the local transaction has ended,
+// which saves one of its two round trips. The commit or rollback is sent and confirmed in the
+// background, with the same timeouts and retries, also if the context of Send ends.
+// [Producer.Close] waits for that. By default Send waits.
+//
+// Result.Unconfirmed is then set, and a nil error only means that the local transaction has
+// committed. An outcome that the broker does not confirm is logged and passed to
+// [rocketmq.HookUnconfirmed]. A check settles it, unless the error is [ErrLost] or [ErrDecided].
+// A later transaction may overtake an earlier one, also with the same sharding key.
+//
+// While 1024 outcomes are unconfirmed, and during Close, Send waits as without this option.
+// [Tx.Commit] and [Tx.Rollback] always wait.
+func WithBackgroundCommit() Option { return func(c *config) { c.background = true } }
 
 // WithTopics names the topics that the group sends transactions to. Their brokers learn
 // about this producer right away, and can ask it about transactions of producers that

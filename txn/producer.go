@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -22,6 +23,8 @@ import (
 // Producer sends messages in transactions. It is safe for concurrent use.
 type Producer struct {
 	cfg     config
+	group   string
+	hooks   []rocketmq.HookUnconfirmed
 	inner   *producer.Producer
 	pipe    *send.Pipeline // of inner
 	rt      *client.Runtime
@@ -32,6 +35,9 @@ type Producer struct {
 	proxied sync.Once // of the warning about the proxy
 
 	behindProxy sync.Map // the topics for which keepChecksComing runs
+
+	background   *run.Group // sends outcomes, see WithBackgroundCommit
+	inBackground atomic.Int32
 }
 
 // NewProducer returns a producer of the given group. All producers of a group must be
@@ -68,7 +74,8 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 	}
 	p := &Producer{
 		cfg: cfg, inner: inner, pipe: send.Of(inner), rt: h.Runtime, log: h.Logger.With("producerGroup", group),
-		tasks: run.NewGroup(context.Background()),
+		group: group, hooks: bridge.HooksOf[rocketmq.HookUnconfirmed](h.Hooks),
+		tasks: run.NewGroup(context.Background()), background: run.NewGroup(context.Background()),
 	}
 	p.checks = newChecks(p, check)
 	if err := p.pipe.HandleTransactions(&send.Transactions{Check: p.checks.receive, Close: p.end}); err != nil {
@@ -151,6 +158,8 @@ type Tx struct {
 //   - Any other error: the message could not be stored, and local was not called. These
 //     are the errors of producer.Producer.Send, including [rocketmq.ErrNotDurable]. The
 //     Result is empty.
+//
+// With [WithBackgroundCommit], Send returns before it can know of ErrLost.
 func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, local func(ctx context.Context, tx Tx) (State, error)) (Result, error) {
 	if local == nil {
 		return Result{}, fmt.Errorf("%w: txn: the local transaction is nil", rocketmq.ErrInvalidMessage)
@@ -164,8 +173,7 @@ func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, local func(ctx
 	if err != nil {
 		return Result{}, err
 	}
-	p.running.add(half.MessageID)
-	defer p.running.remove(half.MessageID)
+	p.running.add(half.MessageID) // until sendOutcome has ended
 	state, err := p.run(ctx, &half, local)
 	return p.finish(ctx, &half, state, err)
 }
@@ -180,7 +188,7 @@ func (p *Producer) store(ctx context.Context, m *rocketmq.Message) (send.Half, e
 	if err != nil {
 		// The message is stored, but not as safely as required. Nothing has happened
 		// yet, so take it back, as Apache's client does.
-		_, rejected := p.sendOutcome(context.WithoutCancel(ctx), &half, Rollback)
+		_, rejected := p.sendOutcome(context.WithoutCancel(ctx), half.Decision(Rollback.flag()), Rollback)
 		err = join(err, rejected)
 	}
 	return half, err
@@ -191,7 +199,7 @@ func (p *Producer) run(ctx context.Context, half *send.Half, local func(ctx cont
 	returned := false
 	defer func() {
 		if !returned { // it panicked or called runtime.Goexit
-			p.sendOutcome(context.WithoutCancel(ctx), half, Unknown)
+			p.sendOutcome(context.WithoutCancel(ctx), half.Decision(Unknown.flag()), Unknown)
 		}
 	}()
 	state, err := local(ctx, Tx{ID: half.MessageID, Queue: half.Queue})
@@ -201,7 +209,11 @@ func (p *Producer) run(ctx context.Context, half *send.Half, local func(ctx cont
 
 // finish tells the broker the outcome and makes the return values of Send.
 func (p *Producer) finish(ctx context.Context, half *send.Half, s State, err error) (Result, error) {
-	unconfirmed, rejected := p.sendOutcome(context.WithoutCancel(ctx), half, s)
+	ctx = context.WithoutCancel(ctx)
+	unconfirmed, rejected := errInBackground, error(nil)
+	if !p.sendInBackground(ctx, half, s) {
+		unconfirmed, rejected = p.sendOutcome(ctx, half.Decision(s.flag()), s)
+	}
 	switch s {
 	case Commit:
 		if rejected != nil {
@@ -218,38 +230,12 @@ func (p *Producer) finish(ctx context.Context, half *send.Half, s State, err err
 	}, err
 }
 
-// sendOutcome tells the broker the outcome of a transaction. unconfirmed is why the broker has
-// not confirmed it. If the broker will never carry it out, rejected says why.
-func (p *Producer) sendOutcome(ctx context.Context, half *send.Half, s State) (unconfirmed, rejected error) {
-	err := p.pipe.Decide(ctx, half.Decision(s.flag()))
-	if err == nil {
-		return nil, nil
-	}
-	id, topic := half.MessageID, half.Queue.Topic
-	if s == Unknown { // the broker sends a check in any case
-		p.log.Debug("could not tell the broker that the outcome of a transaction is unknown", "id", id, "topic", topic, "err", err)
-		return nil, nil
-	}
-	rejected = rejection(s, err)
-	switch {
-	case errors.Is(err, send.ErrProxied):
-		p.proxied.Do(func() {
-			p.log.Warn("behind Apache's proxy, the outcome of a transaction only takes effect when the broker checks it; keep a producer of the group running until then", "topic", topic)
-		})
-		return err, nil
-	case rejected == nil:
-		p.log.Warn("the broker has not confirmed the outcome of a transaction and will send a check", "id", id, "topic", topic, "state", s, "err", err)
-		return err, nil
-	case s == Rollback && !errors.Is(rejected, ErrDecided):
-		return nil, nil // the broker does not have the message, so nothing is delivered
-	}
-	return err, fmt.Errorf("message %s to topic %q: %w", id, topic, rejected)
-}
-
 // Close stops accepting transactions and checks, waits for those in progress and leaves
-// the producer group. The client stays open.
+// the producer group. It also waits for the outcomes that [WithBackgroundCommit] is still
+// sending. The client stays open.
 //
 // If ctx ends first, Close returns an error and cancels the contexts of running checks.
+// Outcomes are still sent until their timeout, or until the client is closed.
 // If ctx has already ended when Close is called, Close still waits for up to 30 s.
 // Close may be called more than once, also concurrently; all calls return the same
 // error.
@@ -260,11 +246,14 @@ func (p *Producer) end(ctx context.Context) error {
 	p.tasks.Cancel(rocketmq.ErrClosed)
 	err := p.checks.close(ctx)
 	p.tasks.Wait()
+	p.background.Cancel(nil)
+	_ = p.background.WaitContext(ctx) // the pipeline has reported those that are left
 	return err
 }
 
-// running has the ids of the transactions whose local transaction is running. Only this
-// producer can tell that they may still commit: a checker finds no trace of them yet.
+// running has the ids of the transactions whose local transaction is running, or whose
+// outcome is being sent. Only this producer can tell that they may still commit: a checker
+// may find no trace of them yet.
 type running struct {
 	mu  sync.Mutex // guards ids
 	ids map[string]struct{}

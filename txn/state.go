@@ -90,7 +90,8 @@ type Result struct {
 	// State is the outcome of the transaction.
 	State State
 	// Unconfirmed is why the broker has not confirmed State, nil if it has. The broker
-	// then sends a check, and delivers a committed message after that.
+	// then sends a check, and delivers a committed message after that. With
+	// WithBackgroundCommit it is also set if Send has not waited for the confirmation.
 	Unconfirmed error
 }
 

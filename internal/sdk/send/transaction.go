@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -163,11 +164,11 @@ type Decision struct {
 	Region string // "": not known
 }
 
-// Decision returns the decision about h.
+// Decision returns the decision about h. It stays valid if the message is changed.
 func (h *Half) Decision(outcome int32) *Decision {
 	return &Decision{
 		Outcome: outcome, ID: h.MessageID, Topic: h.Queue.Topic, Broker: h.Broker, Addr: h.Addr, HalfOffset: h.Offset, LogOffset: h.LogOffset,
-		Tag: h.Message.Tag, Keys: h.Message.Keys,
+		Tag: h.Message.Tag, Keys: slices.Clone(h.Message.Keys),
 	}
 }
 
