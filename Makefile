@@ -231,6 +231,10 @@ APACHE ?= 5.3.3
 bench-java: mqbench ## rmqbroker and Apache's broker in turns under our client; needs a JDK and Maven; about 7 minutes (BENCHFLAGS, APACHE)
 	$(MQBENCH) $(SAVED) -apache "$(APACHE)" -javawarm 45s $(BENCHFLAGS)
 
+.PHONY: bench-network
+bench-network: mqbench ## our client, the official Go client and Java's at Apache's broker, 2 and 20 ms away; needs Linux, a JDK, Maven and 25 GB of disk; about 12 minutes (BENCHFLAGS, APACHE)
+	$(MQBENCH) $(SAVED) -network -apache "$(APACHE)" -javawarm 60s -warmup 500ms -preload 400000 -warmmem 512 $(BENCHFLAGS)
+
 .PHONY: bench-nats
 bench-nats: mqbench ## our client and broker and those of NATS JetStream in turns; about 2 minutes (BENCHFLAGS)
 	$(MQBENCH) $(SAVED) -nats -window 2s -warmup 500ms -warmmem 1536 $(BENCHFLAGS)

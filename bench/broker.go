@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -25,6 +26,7 @@ type broker struct {
 	namesrv string
 	addr    string
 	grpc    string   // address for gRPC clients; only served with -grpc
+	topic   string   // empty means the default
 	queues  int      // queues of the topic
 	names   *process // process of the name server, if separate
 	nats    bool     // speaks the protocol of NATS
@@ -180,7 +182,7 @@ func (p *process) end() {
 // no client starts with default queues.
 func (b *broker) createTopic() error {
 	const updateAndCreateTopic, getRouteInfoByTopic = 17, 105
-	n := strconv.Itoa(b.queues)
+	topic, n := cmp.Or(b.topic, topic), strconv.Itoa(b.queues)
 	_, _, err := call(b.addr, updateAndCreateTopic, map[string]string{
 		"topic": topic, "defaultTopic": "TBW102", "readQueueNums": n, "writeQueueNums": n, "perm": "6",
 		"topicFilterType": "SINGLE_TAG", "topicSysFlag": "0", "order": "false",
@@ -203,23 +205,31 @@ func (b *broker) stored() (total int64, err error) {
 	if b.nats {
 		return natsStored(b.addr)
 	}
-	conn, err := net.DialTimeout("tcp", b.addr, 5*time.Second)
-	if err != nil {
-		return 0, err
-	}
-	defer conn.Close()
-	for q := range b.queues {
-		fields, _, err := exchange(conn, reqMaxOffset, map[string]string{"topic": topic, "queueId": strconv.Itoa(q)}, nil)
-		if err != nil {
-			return 0, err
-		}
-		n, err := strconv.ParseInt(fields["offset"], 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("maximum offset of queue %d: %w", q, err)
-		}
+	ends, err := b.ends()
+	for _, n := range ends {
 		total += n
 	}
-	return total, nil
+	return total, err
+}
+
+// ends returns the offset of the next message in each queue of the topic.
+func (b *broker) ends() ([]int64, error) {
+	conn, err := net.DialTimeout("tcp", b.addr, 5*time.Second)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	ends := make([]int64, b.queues)
+	for q := range ends {
+		fields, _, err := exchange(conn, reqMaxOffset, map[string]string{"topic": cmp.Or(b.topic, topic), "queueId": strconv.Itoa(q)}, nil)
+		if err != nil {
+			return nil, err
+		}
+		if ends[q], err = strconv.ParseInt(fields["offset"], 10, 64); err != nil {
+			return nil, fmt.Errorf("maximum offset of queue %d: %w", q, err)
+		}
+	}
+	return ends, nil
 }
 
 // call sends one request on its own connection. It does not use the code of either

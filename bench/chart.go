@@ -38,8 +38,8 @@ func (p panel) values(res result, m metric, senders int) (ours, other span) {
 }
 
 // A chart brings its own background, because the theme of a page may differ from the browser's.
-const chartHead = `<svg xmlns="http://www.w3.org/2000/svg" width="880" height="408" viewBox="0 0 880 408" role="img">
-<title>%s</title>
+const chartHead = `<svg xmlns="http://www.w3.org/2000/svg" width="880" height="%[2]d" viewBox="0 0 880 %[2]d" role="img">
+<title>%[1]s</title>
 <style>
 svg { --back: #fff; --ink: #1f2328; --dim: #59636e; --ours: #0969da; --other: #8c959f }
 @media (prefers-color-scheme: dark) { svg { --back: #0d1117; --ink: #f0f6fc; --dim: #9198a1; --ours: #4493f8; --other: #656c76 } }
@@ -47,7 +47,7 @@ text { font: 13px Helvetica, Arial, sans-serif; fill: var(--ink) }
 .title { font-size: 18px; font-weight: bold } .head { font-size: 15px; font-weight: bold } .dim { fill: var(--dim) }
 .back { fill: var(--back) } .ours { fill: var(--ours) } .other { fill: var(--other) } .range { stroke: var(--ink); fill: none }
 </style>
-<rect class="back" width="880" height="408" rx="8"/>
+<rect class="back" width="880" height="%[2]d" rx="8"/>
 `
 
 // Sizes in pixels.
@@ -55,14 +55,14 @@ const margin, panelWidth, labelWidth, longestBar, groupHeight = 20, 286, 50, 170
 
 // chart draws the panels. All bars start at zero and have the same linear scale.
 func chart(title string, results map[string]result, metricOf func(panel) metric) []byte {
-	var c canvas
+	c := canvas{longest: longestBar}
 	for _, p := range panels {
 		for _, n := range chartSenders {
 			ours, other := p.values(results[p.result], metricOf(p), n)
 			c.most = max(c.most, ours.most, other.most)
 		}
 	}
-	fmt.Fprintf(&c, chartHead, title)
+	fmt.Fprintf(&c, chartHead, title, 408)
 	c.text(margin, 32, "title", title)
 	for i, p := range panels {
 		c.panel(margin+i*panelWidth, p, results[p.result], metricOf(p))
@@ -77,7 +77,8 @@ func chart(title string, results map[string]result, metricOf func(panel) metric)
 
 type canvas struct {
 	bytes.Buffer
-	most float64 // value of the longest bar
+	most    float64 // value of the longest bar
+	longest float64 // its length
 }
 
 func (c *canvas) panel(x int, p panel, res result, m metric) {
@@ -98,7 +99,7 @@ func (c *canvas) panel(x int, p panel, res result, m metric) {
 }
 
 func (c *canvas) bar(x, y int, class, label string, v span) {
-	left, scale := float64(x+labelWidth), longestBar/c.most
+	left, scale := float64(x+labelWidth), c.longest/c.most
 	c.text(x, y+13, "dim", label)
 	fmt.Fprintf(c, `<rect class=%q x="%d" y="%d" width="%.1f" height="17"/>`+"\n", class, x+labelWidth, y, scale*v.median)
 	fmt.Fprintf(c, `<path class="range" d="M%.1f %dv7m0 -3.5H%.1fm0 -3.5v7"/>`+"\n", left+scale*v.least, y+5, left+scale*v.most)

@@ -20,8 +20,11 @@ func docsMain(args []string) error {
 		return err
 	}
 	page, results := string(b), map[string]result{}
-	for _, name := range []string{"peer", "java", "nats"} {
+	for _, name := range []string{"network", "peer", "java", "nats"} {
 		r, err := readResult(args[0], name)
+		if errors.Is(err, fs.ErrNotExist) && !strings.Contains(page, beginMark(name)) {
+			continue
+		}
 		r.Table = figuresOnly(r.Table)
 		text := r.markdown()
 		if errors.Is(err, fs.ErrNotExist) {
@@ -37,6 +40,11 @@ func docsMain(args []string) error {
 	}
 	rates := chart("Messages per second (more is better)", results, func(panel) metric { return byRate })
 	costs := chart("CPU time per message (less is better)", results, func(p panel) metric { return p.cpu })
+	if r := results["network"]; r.Reports != nil {
+		if err := os.WriteFile(filepath.Join(args[1], "images", "network.svg"), networkChart(r), 0o644); err != nil {
+			return err
+		}
+	}
 	return errors.Join(
 		os.WriteFile(file, []byte(page), 0o644),
 		os.WriteFile(filepath.Join(args[1], "images", "throughput.svg"), rates, 0o644),
@@ -57,9 +65,11 @@ func figuresOnly(table string) string {
 	return b.String()
 }
 
+func beginMark(name string) string { return "<!-- generated: " + name + " -->" }
+
 // replaceSection replaces the text between two marks.
 func replaceSection(page, name, text string) (string, error) {
-	begin, end := "<!-- generated: "+name+" -->", "<!-- end: "+name+" -->"
+	begin, end := beginMark(name), "<!-- end: "+name+" -->"
 	before, rest, _ := strings.Cut(page, begin)
 	_, after, ok := strings.Cut(rest, end)
 	if !ok {

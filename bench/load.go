@@ -29,6 +29,8 @@ type driver interface {
 	oneway(ctx context.Context, body []byte) error
 	// batch sends n messages at once and waits for the acknowledgement.
 	batch(ctx context.Context, body []byte, n int) error
+	// transact sends one message in a transaction that commits at once.
+	transact(ctx context.Context, body []byte) error
 	// startConsumer consumes the topic from its first message with the group, with one
 	// handler per worker. It passes each message to got.
 	startConsumer(nameServer, group string, workers int, got func(body []byte)) error
@@ -36,10 +38,10 @@ type driver interface {
 	stop() error
 }
 
-var drivers = map[string]func() driver{
-	"official": func() driver { return &official{} },
-	"ours":     func() driver { return &ours{} },
-	"nats":     func() driver { return &natsClient{} },
+var drivers = map[string]func(workload) driver{
+	"official": func(w workload) driver { return &official{w: w} },
+	"ours":     func(w workload) driver { return &ours{w: w} },
+	"nats":     func(workload) driver { return &natsClient{} },
 }
 
 // startProfile writes a CPU profile to a file until stop is called.
@@ -62,10 +64,10 @@ func loadMain(args []string) (err error) {
 	if err := json.Unmarshal([]byte(args[0]), &j); err != nil {
 		return err
 	}
-	fresh := drivers[j.Client]
-	if fresh == nil {
+	if drivers[j.Client] == nil {
 		return fmt.Errorf("unknown client %q", j.Client)
 	}
+	fresh := func() driver { return drivers[j.Client](j.Work) }
 	if j.Profile != "" {
 		var stop func() error
 		if stop, err = startProfile(j.Profile); err != nil {
@@ -78,12 +80,18 @@ func loadMain(args []string) (err error) {
 	defer cancel()
 	var p point
 	switch j.Work.Op {
-	case "send", "batch", "oneway", "async":
+	case "send", "batch", "oneway", "async", "txn":
 		p, err = loadSend(ctx, fresh, j)
 	case "paced":
 		p, err = loadPaced(ctx, fresh(), j)
 	case "consume":
 		p, err = loadConsume(fresh(), j)
+	case "store":
+		p, err = loadStore(ctx, j)
+	case "backlog":
+		p, err = loadBacklog(fresh(), j)
+	case "sustain":
+		p, err = loadSustain(ctx, fresh(), fresh(), j)
 	case "idle":
 		p, err = loadIdle(fresh(), j)
 	case "latency":
@@ -178,7 +186,11 @@ func startSenders(ctx context.Context, fresh func() driver, j job, b []byte) ([]
 		if err := ds[i].startSender(j.NameServer, j.Group, j.Work.Inflight); err != nil {
 			return nil, err
 		}
-		if err := ds[i].send(ctx, b); err != nil {
+		send := ds[i].send
+		if j.Work.Op == "txn" {
+			send = ds[i].transact
+		}
+		if err := send(ctx, b); err != nil {
 			return nil, fmt.Errorf("first message: %w", err)
 		}
 	}
@@ -217,6 +229,8 @@ func (l *sendLoad) work(ctx context.Context, d driver, w workload, b []byte) {
 			d.async(ctx, b, acked)
 		case "batch":
 			acked(d.batch(ctx, b, w.Batch))
+		case "txn":
+			acked(d.transact(ctx, b))
 		case "oneway":
 			if err := d.oneway(ctx, b); err != nil {
 				l.failed(err)

@@ -103,11 +103,25 @@ func processor() string {
 // loopback returns the median round-trip time of a byte between two goroutines over
 // TCP.
 func loopback() (d time.Duration, err error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := listenEcho()
 	if err != nil {
 		return 0, err
 	}
 	defer l.Close()
+	c, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	return medianOf(2000, func() error { return ping(c) })
+}
+
+// listenEcho returns what its first connection sends.
+func listenEcho() (net.Listener, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
 	go func() {
 		c, err := l.Accept()
 		if err == nil {
@@ -115,19 +129,17 @@ func loopback() (d time.Duration, err error) {
 			_ = c.Close()
 		}
 	}()
-	c, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		return 0, err
-	}
-	defer c.Close()
+	return l, nil
+}
+
+// ping sends a byte to an echo and waits for it.
+func ping(c net.Conn) error {
 	b := []byte{1}
-	return medianOf(2000, func() error {
-		if _, err := c.Write(b); err != nil {
-			return err
-		}
-		_, err := io.ReadFull(c, b)
+	if _, err := c.Write(b); err != nil {
 		return err
-	})
+	}
+	_, err := io.ReadFull(c, b)
+	return err
 }
 
 // syncTime returns the median time to flush a written page.

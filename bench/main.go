@@ -6,6 +6,10 @@
 // with -nats (make bench-nats) NATS JetStream, and with -base (compare.sh) another commit. These
 // four save their results, from which "mqbench docs" (make bench-docs) writes tables and charts.
 //
+// With -network (make bench-network) it compares our client with the official Go client and Apache's Java
+// client, at Apache's broker behind a relay that delays both directions. This result is saved, too. To
+// tune a client, keep a warm broker running with -serve FILE, and measure with -attach FILE -clients ours.
+//
 // With -grpc (make bench-grpc) the load is the official Java client for gRPC, and Apache's broker runs
 // with its proxy. In each turn the client sends messages of 1 KiB, with 128 calls in flight. Then a simple
 // consumer must receive and acknowledge each of them once. Rounds are not repeated.
@@ -57,6 +61,7 @@ type settings struct {
 	idle       time.Duration
 	grpc       bool
 	java       javaSettings
+	network    networkSettings
 }
 
 // subcommands are the processes of a measurement, and the generator of the documentation.
@@ -105,6 +110,11 @@ func benchMain() (err error) {
 	replicas := flag.Bool("replicas", false, "measure masters with a slave, also those of -apache (see make bench-replicas)")
 	elected := flag.Bool("elected", false, "measure groups that elect their master, also those of -apache (see make bench-elected)")
 	flag.BoolVar(&s.grpc, "grpc", false, "with -apache: compare under the official Java client for gRPC (see make bench-grpc)")
+	network := flag.Bool("network", false, "with -apache: compare clients at its broker behind a delaying relay (see make bench-network)")
+	candidates := flag.String("clients", strings.Join(networkClients, ","), "with -network: clients to measure, comma-separated")
+	flag.DurationVar(&s.network.sustain, "sustain", time.Minute, "with -network: duration of the sustained load")
+	flag.StringVar(&s.network.serve, "serve", "", "with -network: only warm up the broker, describe it in this file, and keep it until interrupted")
+	flag.StringVar(&s.network.attach, "attach", "", "with -network: use the broker that -serve has described in this file")
 	flag.Int64Var(&s.warmMiB, "warmmem", 1024, "MiB of memory to use and free before each measurement")
 	flag.DurationVar(&s.idle, "idle", 3*time.Second, "with -apache: time after the first message when idle memory is measured")
 	flag.Parse()
@@ -124,6 +134,9 @@ func benchMain() (err error) {
 	}
 	if s.grpc {
 		run = versusGRPC
+	}
+	if *network {
+		s.network.clients, run = strings.Split(*candidates, ","), behindNetwork
 	}
 	if *elected {
 		run = elections

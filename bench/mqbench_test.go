@@ -118,7 +118,11 @@ func TestDocsAreCurrent(t *testing.T) {
 	if err := docsMain([]string{"results", docs}); err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{"PERFORMANCE.md", "images/throughput.svg", "images/cpu.svg"} {
+	files := []string{"PERFORMANCE.md", "images/throughput.svg", "images/cpu.svg"}
+	if _, err := readResult("results", "network"); err == nil {
+		files = append(files, "images/network.svg")
+	}
+	for _, file := range files {
 		want, err1 := os.ReadFile(filepath.Join(docs, file))
 		got, err2 := os.ReadFile(filepath.Join("../docs", file))
 		if err := errors.Join(err1, err2); err != nil || string(got) != string(want) {

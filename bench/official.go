@@ -14,25 +14,32 @@ import (
 // official runs the work with github.com/apache/rocketmq-client-go/v2 and its
 // defaults.
 type official struct {
+	w    workload
 	p    rocketmq.Producer
+	tp   rocketmq.TransactionProducer
 	room chan struct{} // limits pending sends, which the client does not
 }
 
 func (d *official) startSender(nameServer, group string, inflight int) (err error) {
 	d.room = make(chan struct{}, inflight)
-	d.p, err = rocketmq.NewProducer(
-		producer.WithNameServer([]string{nameServer}),
-		producer.WithGroupName(group),
-		producer.WithRetry(2),
-		producer.WithSendMsgTimeout(10*time.Second))
-	if err != nil {
+	opts := []producer.Option{producer.WithNameServer([]string{nameServer}), producer.WithGroupName(group)}
+	if !d.w.Defaults {
+		opts = append(opts, producer.WithRetry(2), producer.WithSendMsgTimeout(10*time.Second))
+	}
+	if d.w.Op == "txn" {
+		if d.tp, err = rocketmq.NewTransactionProducer(committer{}, opts...); err != nil {
+			return err
+		}
+		return d.tp.Start()
+	}
+	if d.p, err = rocketmq.NewProducer(opts...); err != nil {
 		return err
 	}
 	return d.p.Start()
 }
 
 func (d *official) send(ctx context.Context, body []byte) error {
-	return sendOK(d.p.SendSync(ctx, primitive.NewMessage(topic, body)))
+	return sendOK(d.p.SendSync(ctx, primitive.NewMessage(d.w.topic(), body)))
 }
 
 func sendOK(res *primitive.SendResult, err error) error {
@@ -47,7 +54,7 @@ func (d *official) async(ctx context.Context, body []byte, done func(error)) {
 	err := d.p.SendAsync(ctx, func(_ context.Context, res *primitive.SendResult, err error) {
 		<-d.room
 		done(sendOK(res, err))
-	}, primitive.NewMessage(topic, body))
+	}, primitive.NewMessage(d.w.topic(), body))
 	if err != nil {
 		<-d.room
 		done(err)
@@ -55,15 +62,36 @@ func (d *official) async(ctx context.Context, body []byte, done func(error)) {
 }
 
 func (d *official) oneway(ctx context.Context, body []byte) error {
-	return d.p.SendOneWay(ctx, primitive.NewMessage(topic, body))
+	return d.p.SendOneWay(ctx, primitive.NewMessage(d.w.topic(), body))
 }
 
 func (d *official) batch(ctx context.Context, body []byte, n int) error {
 	ms := make([]*primitive.Message, n)
 	for i := range ms {
-		ms[i] = primitive.NewMessage(topic, body)
+		ms[i] = primitive.NewMessage(d.w.topic(), body)
 	}
 	return sendOK(d.p.SendSync(ctx, ms...))
+}
+
+func (d *official) transact(ctx context.Context, body []byte) error {
+	res, err := d.tp.SendMessageInTransaction(ctx, primitive.NewMessage(d.w.topic(), body))
+	if err != nil {
+		return err
+	}
+	return sendOK(res.SendResult, nil)
+}
+
+// committer commits every transaction.
+type committer struct{}
+
+// ExecuteLocalTransaction implements primitive.TransactionListener.
+func (committer) ExecuteLocalTransaction(*primitive.Message) primitive.LocalTransactionState {
+	return primitive.CommitMessageState
+}
+
+// CheckLocalTransaction implements primitive.TransactionListener.
+func (committer) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
+	return primitive.CommitMessageState
 }
 
 func (d *official) startConsumer(nameServer, group string, workers int, got func([]byte)) error {
@@ -75,7 +103,11 @@ func (d *official) startConsumer(nameServer, group string, workers int, got func
 	if err != nil {
 		return err
 	}
-	err = c.Subscribe(topic, consumer.MessageSelector{}, func(_ context.Context, ms ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+	var wanted consumer.MessageSelector
+	if d.w.Tag != "" {
+		wanted = consumer.MessageSelector{Type: consumer.TAG, Expression: d.w.Tag}
+	}
+	err = c.Subscribe(d.w.topic(), wanted, func(_ context.Context, ms ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, m := range ms {
 			got(m.Body)
 		}
@@ -89,6 +121,9 @@ func (d *official) startConsumer(nameServer, group string, workers int, got func
 
 // stop does not stop a consumer, because its shutdown takes long.
 func (d *official) stop() error {
+	if d.tp != nil {
+		return d.tp.Shutdown()
+	}
 	if d.p == nil {
 		return nil
 	}

@@ -9,12 +9,16 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/txn"
 )
 
 // ours runs the work with this module's client and its defaults.
 type ours struct {
+	w    workload
 	cl   *rocketmq.Client
 	p    *producer.Producer
+	tp   *txn.Producer
+	keys *keyedMessages // nil without sharding keys
 	end  context.CancelFunc
 	done chan error
 }
@@ -23,31 +27,50 @@ func (d *ours) startSender(nameServer, group string, inflight int) (err error) {
 	if d.cl, err = rocketmq.NewClient(rocketmq.WithNameServers(nameServer)); err != nil {
 		return err
 	}
-	opts := []producer.Option{producer.WithGroup(group), producer.WithRetries(2), producer.WithTimeout(10 * time.Second), producer.WithAttemptTimeout(10 * time.Second)}
-	if inflight > 0 {
-		opts = append(opts, producer.WithMaxInFlight(inflight), producer.WithMaxInFlightBytes(64<<20))
+	if d.w.Op == "txn" {
+		check := func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil }
+		d.tp, err = txn.NewProducer(d.cl, group, check, txn.WithBackgroundCommit())
+		return err
+	}
+	if d.w.Keys > 0 {
+		d.keys = newKeyedMessages(d.w)
+	}
+	opts := []producer.Option{producer.WithGroup(group)}
+	if !d.w.Defaults {
+		opts = append(opts, producer.WithRetries(2), producer.WithTimeout(10*time.Second), producer.WithAttemptTimeout(10*time.Second))
+		if inflight > 0 {
+			opts = append(opts, producer.WithMaxInFlight(inflight), producer.WithMaxInFlightBytes(64<<20))
+		}
 	}
 	d.p, err = producer.New(d.cl, opts...)
 	return err
 }
 
 func (d *ours) send(ctx context.Context, body []byte) error {
-	_, err := d.p.Send(ctx, &rocketmq.Message{Topic: topic, Body: body})
+	_, err := d.p.Send(ctx, &rocketmq.Message{Topic: d.w.topic(), Body: body})
 	return err
 }
 
 func (d *ours) async(ctx context.Context, body []byte, done func(error)) {
-	d.p.SendAsync(ctx, &rocketmq.Message{Topic: topic, Body: body}, func(_ rocketmq.SendResult, err error) { done(err) })
+	if d.keys != nil {
+		m, b := d.keys.next()
+		d.p.SendAsync(ctx, m, func(_ rocketmq.SendResult, err error) {
+			d.keys.bodies.Put(b)
+			done(err)
+		})
+		return
+	}
+	d.p.SendAsync(ctx, &rocketmq.Message{Topic: d.w.topic(), Body: body}, func(_ rocketmq.SendResult, err error) { done(err) })
 }
 
 func (d *ours) oneway(ctx context.Context, body []byte) error {
-	return d.p.SendOneway(ctx, &rocketmq.Message{Topic: topic, Body: body})
+	return d.p.SendOneway(ctx, &rocketmq.Message{Topic: d.w.topic(), Body: body})
 }
 
 func (d *ours) batch(ctx context.Context, body []byte, n int) error {
 	ms := make([]*rocketmq.Message, n)
 	for i := range ms {
-		ms[i] = &rocketmq.Message{Topic: topic, Body: body}
+		ms[i] = &rocketmq.Message{Topic: d.w.topic(), Body: body}
 	}
 	res, err := d.p.SendBatch(ctx, ms)
 	if err == nil && len(res) != n {
@@ -56,12 +79,22 @@ func (d *ours) batch(ctx context.Context, body []byte, n int) error {
 	return err
 }
 
+func (d *ours) transact(ctx context.Context, body []byte) error {
+	_, err := d.tp.Send(ctx, &rocketmq.Message{Topic: d.w.topic(), Body: body},
+		func(context.Context, txn.Tx) (txn.State, error) { return txn.Commit, nil })
+	return err
+}
+
 func (d *ours) startConsumer(nameServer, group string, workers int, got func([]byte)) (err error) {
 	if d.cl, err = rocketmq.NewClient(rocketmq.WithNameServers(nameServer)); err != nil {
 		return err
 	}
+	wanted := selector.All()
+	if d.w.Tag != "" {
+		wanted = selector.Tags(d.w.Tag)
+	}
 	c, err := consumer.NewPush(d.cl, group,
-		consumer.Subscribe(topic, selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+		consumer.Subscribe(d.w.topic(), wanted, consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			got(m.Body)
 			return nil
 		}), consumer.Concurrency(workers)),
@@ -87,6 +120,11 @@ func (d *ours) stop() error {
 	}
 	if d.p != nil {
 		if err := d.p.Close(ctx); err != nil {
+			return err
+		}
+	}
+	if d.tp != nil {
+		if err := d.tp.Close(ctx); err != nil {
 			return err
 		}
 	}

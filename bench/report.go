@@ -37,6 +37,12 @@ func (p point) String() string {
 	if p.P99 > 0 {
 		s += fmt.Sprintf(" %6.2f ms p50 %6.2f ms p99", p.P50, p.P99)
 	}
+	if p.Resident > 0 {
+		s += fmt.Sprintf(" %6.1f MiB resident", p.Resident)
+	}
+	if p.RoundTrip > 0 {
+		s += fmt.Sprintf("  (relay: %.2f ms, %.2f us CPU)", p.RoundTrip, p.RelayCPU)
+	}
 	if p.Calls > 0 {
 		s += fmt.Sprintf("  (the calls took %.0f/s)", p.Calls)
 	}

@@ -40,7 +40,7 @@ func (r *result) finish(s settings) error {
 		return nil
 	}
 	file := r.Name + ".json"
-	if s.only != "" || len(s.on) == 1 || s.profiles != "" {
+	if s.only != "" || len(s.on) == 1 || s.profiles != "" || s.network.partial() {
 		file = r.Name + ".partial.json"
 	}
 	b, err := json.Marshal(r)

@@ -84,6 +84,11 @@ func selected(name, only string) bool {
 
 // runPoint measures one client once.
 func runPoint(ctx context.Context, s settings, w workload, client string, b *broker, n int) (point, error) {
+	return checkedPoint(s, w, b, func() (point, error) { return runLoad(ctx, s, b, w, client, n) })
+}
+
+// checkedPoint runs a load, and checks that the broker has what it has acknowledged.
+func checkedPoint(s settings, w workload, b *broker, load func() (point, error)) (point, error) {
 	before, err := b.stored()
 	if err != nil {
 		return point{}, err
@@ -93,31 +98,37 @@ func runPoint(ctx context.Context, s settings, w workload, client string, b *bro
 		return point{}, err
 	}
 	defer release()
-	p, err := runLoad(ctx, s, b, w, client, n)
-	if err != nil {
+	p, err := load()
+	if err != nil || !w.sends() {
 		return p, err
 	}
 	after, err := b.stored()
 	// Brokers that answer after a flush or a commit update their queues in the background.
-	for ended := time.Now(); err == nil && w.Op != "consume" && after-before < p.Total && time.Since(ended) < 2*time.Second; {
+	for ended, grown := time.Now(), time.Now(); err == nil && after-before < p.Total && time.Since(grown) < 2*time.Second; {
 		time.Sleep(10 * time.Millisecond)
-		if after, err = b.stored(); after-before >= p.Total {
+		last := after
+		if after, err = b.stored(); after > last {
+			grown = time.Now()
+		}
+		if after-before >= p.Total {
 			fmt.Printf("  the queues were complete %v after the last answer\n", time.Since(ended).Round(time.Millisecond))
 		}
 	}
 	if err != nil {
 		return p, err
 	}
-	if w.Op != "consume" && after-before != p.Total {
+	if after-before != p.Total {
 		return p, fmt.Errorf("%d messages were acknowledged, but the queues grew by %d", p.Total, after-before)
 	}
 	return p, nil
 }
 
 // runLoad runs the load in its own process and returns its result.
-func runLoad(ctx context.Context, s settings, b *broker, w workload, client string, n int) (p point, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute+s.window)
-	defer cancel()
+func runLoad(ctx context.Context, s settings, b *broker, w workload, client string, n int) (point, error) {
+	return runJob(ctx, s, b, newJob(s, b, w, client, n))
+}
+
+func newJob(s settings, b *broker, w workload, client string, n int) job {
 	j := job{
 		Client: client, Work: w, NameServer: b.namesrv, Broker: b.addr, Group: fmt.Sprintf("bench_%s_%d", client, n),
 		Warmup: s.warmup, Window: s.window, BrokerPID: b.pid(),
@@ -129,6 +140,12 @@ func runLoad(ctx context.Context, s settings, b *broker, w workload, client stri
 		name := fmt.Sprintf("%s.%s.%s.%d.pprof", strings.ReplaceAll(w.Name, "/", "-"), client, filepath.Base(b.cmd.Path), n)
 		j.Profile = filepath.Join(s.profiles, name)
 	}
+	return j
+}
+
+func runJob(ctx context.Context, s settings, b *broker, j job) (p point, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute+j.Window)
+	defer cancel()
 	arg, err := json.Marshal(j)
 	if err != nil {
 		return p, err

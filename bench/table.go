@@ -29,8 +29,11 @@ var (
 // ours returns the value of the last candidate.
 func (m metric) ours(rd round) float64 { return m.of(rd.Points[len(rd.Points)-1]) }
 
-// other returns the best value of the other candidates.
+// other returns the best value of the other candidates; 0 if there are none.
 func (m metric) other(rd round) float64 {
+	if len(rd.Points) == 1 {
+		return 0
+	}
 	best := slices.MinFunc[[]point]
 	if m.more {
 		best = slices.MaxFunc
@@ -78,6 +81,10 @@ func table(reports []report) string {
 	b.WriteString("|---|--:|--:|---|--:|--:|--:|---|---|\n")
 	for _, r := range reports {
 		for _, g := range r.goals {
+			if len(r.Rounds[0].Points) == 1 {
+				fmt.Fprintf(&b, "| %s | %s | - | %s | %s | - | - | - | - |\n", r.Workload, r.cpuCell(metric.ours), g.unit, figure(r.median(g.ours)))
+				continue
+			}
 			least, mid, most := r.spread(g.ratio)
 			target, outcome := g.judge(r)
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s (%s-%s) | %s | %s |\n", r.Workload, r.cpuCell(metric.ours), r.cpuCell(metric.other),

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -17,10 +18,14 @@ const (
 //	batch    send Batch messages in one call and wait
 //	oneway   send a message without acknowledgement
 //	async    send a message with a callback, with at most Inflight pending
+//	txn      send a message in a transaction that commits at once
 //	paced    send Rate messages per second, each acknowledged
 //	consume  run a push consumer with one handler per worker
 //	idle     the same with a topic that stays empty
 //	latency  send Rate messages per second, and measure until the handler is called
+//	store    write the Count messages that backlog reads
+//	backlog  like consume, but only until the window is over
+//	sustain  send Rate messages per second and consume them; compare the end with the beginning
 type workload struct {
 	Name       string
 	Text       string
@@ -33,8 +38,21 @@ type workload struct {
 	Rate       int  // paced, latency: messages per second
 	Queues     int  // queues of the topic; 0 means the default
 	OwnClients bool // send: each worker has its own client and connection
-	goals      []goal
+
+	Topic    string // empty means the default
+	Tag      string // store, backlog: the consumer subscribes to this tag, which every tenth message has
+	Keys     int    // async: our client uses this many sharding keys in turn
+	Defaults bool   // clients keep their default timeouts, and ours ignores Inflight
+
+	roundTrip time.Duration // of the relay
+	cold      bool          // the broker treats stored messages as if they had left memory
+	goals     []goal
 }
+
+func (w workload) topic() string { return cmp.Or(w.Topic, topic) }
+
+// sends reports whether the Total of a measurement counts new messages.
+func (w workload) sends() bool { return w.Op != "consume" && w.Op != "backlog" }
 
 var workloads = []workload{
 	{Name: "sync-1-1k", Op: "send", Workers: 1, Body: 1024, Text: "synchronous send, 1 goroutine, 1 KiB"},
@@ -114,4 +132,8 @@ type point struct {
 	Busy      float64 // percent of a core used by the load process; idle only
 	Start     float64 // seconds to the first acknowledged message; start only
 	Resident  float64 // MiB of resident memory: of an idle consumer, or of a started broker
+
+	RoundTrip float64 `json:",omitempty"` // median milliseconds through the relay during the load
+	RelayCPU  float64 `json:",omitempty"` // microseconds per message, also outside the window
+	First     *point  `json:",omitempty"` // sustain: the first part; the other fields describe the last
 }

@@ -1,0 +1,17 @@
+//go:build !linux
+
+package main
+
+import "time"
+
+// An alarm sleeps as precisely as Go's timers allow.
+type alarm struct{}
+
+func newAlarm() (alarm, error) { return alarm{}, nil }
+
+func (alarm) sleep(d time.Duration) error {
+	time.Sleep(d)
+	return nil
+}
+
+func (alarm) close() {}
