@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
+	"encoding/hex"
+	"fmt"
 	"net"
 	"runtime"
 	"testing"
@@ -111,6 +113,59 @@ func BenchmarkSend(b *testing.B) {
 	}
 }
 
+// batchFrames returns requests with a batch of n messages each, all with their own ids and keys.
+func batchFrames(requests, n, size int) (frames []byte) {
+	for r := range requests {
+		var body []byte
+		for i := r * n; i < (r+1)*n; i++ {
+			props := wire.AppendProperty(nil, wire.PropUniqKey, fmt.Sprintf("0A000001000100000002%012X", i))
+			props = wire.AppendProperty(props, wire.PropWait, "true")
+			props = wire.AppendProperty(props, wire.PropKeys, fmt.Sprint("order-", i))
+			body = wire.AppendBatchItem(body, 0, make([]byte, size), wire.AppendProperty(props, wire.PropTags, "TagA"))
+		}
+		cmd := wire.Command{Code: wire.ReqSendBatchMessage, Ext: batchHeader("T", int32(r%4), "WAIT", "true"), Body: body}
+		frames = cmd.Append(frames, wire.Head{Encoding: wire.Binary})
+	}
+	return frames
+}
+
+// BenchmarkSendBatch counts messages, not batches.
+func BenchmarkSendBatch(b *testing.B) {
+	for _, shape := range []struct{ n, size int }{{32, 200}, {128, 1024}} {
+		b.Run(fmt.Sprintf("%dx%d", shape.n, shape.size), func(b *testing.B) {
+			const requests = 4
+			broker := startBroker(b, func(c *Config) { c.Store = store.Config{Dir: b.TempDir()} })
+			c := rawDial(b, broker)
+			frames := batchFrames(requests, shape.n, shape.size)
+			var ids [][]byte // the last 8 digits of each
+			for rest := frames; ; {
+				var ok bool
+				if _, rest, ok = bytes.Cut(rest, []byte("0A0000010001000000020000")); !ok {
+					break
+				}
+				ids = append(ids, rest[:8])
+			}
+			var next [4]byte
+			send := func(n int) {
+				for ; n > 0; n -= len(ids) {
+					for _, id := range ids { // the same ids would keep the slots of the index in the cache
+						binary.BigEndian.PutUint32(next[:], binary.BigEndian.Uint32(next[:])+1)
+						hex.Encode(id, next[:])
+					}
+					if _, err := c.nc.Write(frames); err != nil {
+						b.Fatal(err)
+					}
+					c.answers(requests)
+				}
+				require.NoError(b, broker.Store().WaitIndexed(b.Context()))
+			}
+			send(1000)
+			b.ResetTimer()
+			perMessage(b, b.N, func() { send(b.N) })
+		})
+	}
+}
+
 func BenchmarkPull(b *testing.B) {
 	broker := benchBroker(b, false)
 	c := rawDial(b, broker)
@@ -160,6 +215,9 @@ func TestSendAndPullAllocations(t *testing.T) {
 		c.exchange(1000, send)
 		require.Zero(t, testing.AllocsPerRun(1000, func() { c.exchange(1, send) }), "send, SyncFlush=%v", syncFlush)
 		require.Zero(t, testing.AllocsPerRun(1000, func() { c.exchange(1, pull) }), "pull")
+		batch := batchFrames(1, 200, 1024)
+		c.exchangeBy(1, 20, batch)
+		require.Zero(t, testing.AllocsPerRun(20, func() { c.exchange(1, batch) }), "batch, SyncFlush=%v", syncFlush)
 		_, err := c.nc.Write(pull)
 		require.NoError(t, err)
 		require.Greater(t, c.answers(1), 32*100, "the pulls found messages")

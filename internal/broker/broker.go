@@ -141,9 +141,9 @@ func assemble(ctx context.Context, cfg *config.Config, log *slog.Logger, ls *lis
 		c.registrar.SetElected(c.proveLead)
 	}
 	slave := newSlave(c, m.timers)
-	arrivals.listen(func(a store.Arrival) {
-		m.arrived(a)
-		slave.arrived(a)
+	arrivals.listen(func(as []store.Arrival) {
+		m.arrived(as)
+		slave.arrived(as[0])
 	})
 	c.start()
 	err = c.mayStart(ctx) // before the services write anything
@@ -169,7 +169,7 @@ func assemble(ctx context.Context, cfg *config.Config, log *slog.Logger, ls *lis
 	return b, nil
 }
 
-func openStore(cfg *config.Config, log *slog.Logger, host netip.AddrPort, arrived func(store.Arrival)) (*store.Store, error) {
+func openStore(cfg *config.Config, log *slog.Logger, host netip.AddrPort, arrived func([]store.Arrival)) (*store.Store, error) {
 	if err := checkStoreKind(cfg); err != nil {
 		return nil, err
 	}

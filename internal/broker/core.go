@@ -158,13 +158,13 @@ func closeUnused(st *store.Store) error {
 // it is opened, but the services need the open store. Until listen is called, notices are
 // dropped. That is safe because each service reads what there is when it starts.
 type arrivals struct {
-	listener atomic.Pointer[func(store.Arrival)]
+	listener atomic.Pointer[func([]store.Arrival)]
 }
 
-func (a *arrivals) notify(x store.Arrival) {
+func (a *arrivals) notify(x []store.Arrival) {
 	if f := a.listener.Load(); f != nil {
 		(*f)(x)
 	}
 }
 
-func (a *arrivals) listen(f func(store.Arrival)) { a.listener.Store(&f) }
+func (a *arrivals) listen(f func([]store.Arrival)) { a.listener.Store(&f) }

@@ -245,22 +245,29 @@ func (op *sendOp) stored(res store.PutResult) {
 		return
 	}
 	b := op.b
-	op.ids = op.ids[:0]
+	op.ids = wire.AppendOffsetMsgID(op.ids[:0], b.host, res.PhyOffset)
 	if op.batch {
 		op.phy = res.PhyOffsets
-		for i, phy := range op.phy {
-			if i > 0 {
-				op.ids = append(op.ids, ',')
-			}
-			op.ids = wire.AppendOffsetMsgID(op.ids, b.host, phy)
-		}
-	} else {
-		op.ids = wire.AppendOffsetMsgID(op.ids, b.host, res.PhyOffset)
+		op.ids = appendNextIDs(op.ids, op.phy[1:])
 	}
 	op.resp = wire.SendResponse{
 		OffsetMsgID: op.ids, QueueID: op.queueID, QueueOffset: res.QueueOffset, TransactionID: op.tx,
 		Region: b.region, TraceOn: b.cfg.TraceOn, RecallHandle: op.handle,
 	}
+}
+
+// appendNextIDs appends to an offset id those of further log positions at the same host.
+func appendNextIDs(id []byte, positions []int64) []byte {
+	const digits = 16 // of the position, at the end of an id
+	ids := id
+	for _, phy := range positions {
+		ids = append(append(ids, ','), id...)
+		// Positions grow, so leading zeros are in place already.
+		for at := ids[len(ids)-digits:]; phy > 0; at, phy = at[:len(at)-1], phy>>4 {
+			at[len(at)-1] = "0123456789ABCDEF"[phy&15]
+		}
+	}
+	return ids
 }
 
 // count updates the statistics.

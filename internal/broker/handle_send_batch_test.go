@@ -2,6 +2,7 @@ package broker
 
 import (
 	"math"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -75,6 +76,20 @@ func TestBatch(t *testing.T) {
 		pull := pullHeaderOf("CG", "T", 2, 1)
 		pull.Subscription = []byte("tag-two")
 		require.Equal(t, []string{"two"}, bodies(t, p.must(wire.ReqPullMessage, pull, nil)))
+	}
+}
+
+func TestOffsetIDsOfABatch(t *testing.T) {
+	positions := []int64{0, 0xF, 0x100, 0xABCDEF, 1 << 32, math.MaxInt64}
+	for _, addr := range []string{"10.1.2.3:10911", "[2001:db8::1]:10911"} {
+		host := netip.MustParseAddrPort(addr)
+		for i, first := range positions {
+			var want []string
+			for _, phy := range positions[i:] {
+				want = append(want, string(wire.AppendOffsetMsgID(nil, host, phy)))
+			}
+			require.Equal(t, strings.Join(want, ","), string(appendNextIDs(wire.AppendOffsetMsgID(nil, host, first), positions[i+1:])))
+		}
 	}
 }
 

@@ -86,11 +86,11 @@ func (m *master) stop(settle bool) {
 	m.trans.Stop(settle)
 }
 
-// arrived is called for each record that can be read from the store.
-func (m *master) arrived(a store.Arrival) {
-	m.polls.Arrived(a)
-	m.pop.Arrived(a)
-	switch string(a.Topic) {
+// arrived is called for records of one queue that can now be read.
+func (m *master) arrived(as []store.Arrival) {
+	m.polls.Arrived(as...)
+	m.pop.Arrived(as...)
+	switch a := &as[0]; string(a.Topic) {
 	case wire.TopicSchedule:
 		m.delays.Arrived(a.QueueID)
 	case wire.TopicHalf:
@@ -98,7 +98,9 @@ func (m *master) arrived(a store.Arrival) {
 	case wire.TopicTimer:
 		m.timers.Arrived()
 		if m.requests.IsOpen() {
-			m.countTimer(a.Properties)
+			for i := range as {
+				m.countTimer(as[i].Properties)
+			}
 		}
 	}
 }

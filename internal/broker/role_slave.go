@@ -108,8 +108,8 @@ func (r *slave) findMaster(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("no broker with brokerName=%s, brokerClusterName=%s and brokerId=0 is registered", r.cfg.Name, r.cfg.Cluster)
 }
 
-// arrived is called for each record that can be read from the store. A topic or queue that is not
-// known was created on the master after the tables were copied.
+// arrived is called with the first of the records of a queue that can now be read. A topic or queue
+// that is not known was created on the master after the tables were copied.
 func (r *slave) arrived(a store.Arrival) {
 	if r.roleState.Role() != config.Slave || r.node != nil {
 		return

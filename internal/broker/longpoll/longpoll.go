@@ -350,12 +350,13 @@ func (t *Table) notify() {
 	}
 }
 
-// Arrived is the store's notice of a record that can be read. The store's dispatcher
-// calls it for every record.
-func (t *Table) Arrived(a store.Arrival) {
+// Arrived is the store's notice of one or more records of a queue that can be read. The store's
+// dispatcher calls it for all records.
+func (t *Table) Arrived(as ...store.Arrival) {
 	if t.waiting.Load() == 0 {
 		return
 	}
+	a := &as[0]
 	t.mu.Lock()
 	groups := t.topics[string(a.Topic)]
 	for i := len(groups) - 1; i >= 0; i-- { // backwards, because removeGroup closes gaps
@@ -365,29 +366,29 @@ func (t *Table) Arrived(a store.Arrival) {
 				t.removeGroup(g)
 			}
 		case g.topic != string(a.Topic):
-			t.releaseOldest(g)
+			for range min(len(as), g.waiting) {
+				t.releaseOldest(g)
+			}
 		default:
-			t.offer(g.queues[AnyQueue], a)
-			t.offer(g.queues[a.QueueID], a)
+			t.offer(g.queues[AnyQueue], as)
+			t.offer(g.queues[a.QueueID], as)
 		}
 	}
 	t.unlockAndNotify()
 }
 
-// offer releases the requests that want a record, or the first of them.
-func (t *Table) offer(q *queue, a store.Arrival) {
-	if q == nil {
-		return
-	}
-	for w := q.first; w != nil; {
-		next := w.next
-		if w.Offset <= a.Offset && w.request.Wants(a) {
-			t.release(w)
-			if t.cfg.OneAtATime {
-				return
+// offer releases, for each record, the requests that want it, or the first of them.
+func (t *Table) offer(q *queue, as []store.Arrival) {
+	for ; q != nil && q.first != nil && len(as) > 0; as = as[1:] {
+		for w := q.first; w != nil; {
+			next := w.next
+			if w.Offset <= as[0].Offset && w.request.Wants(as[0]) {
+				if t.release(w); t.cfg.OneAtATime {
+					break
+				}
 			}
+			w = next
 		}
-		w = next
 	}
 }
 

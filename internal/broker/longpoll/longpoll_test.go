@@ -128,6 +128,21 @@ func TestArrivalWakesAllWhoWantIt(t *testing.T) {
 	x.expect("answered behind", "answered picky")
 }
 
+// Records that arrive together wake the same requests as one after the other.
+func TestArrivalOfSeveralRecords(t *testing.T) {
+	x := newFixture(t, oneAtATime)
+	picky := x.request("picky", Place{"T", "G2", 0}, time.Minute)
+	picky.wants = func(a store.Arrival) bool { return a.Offset == 1 }
+	require.Equal(t, Parked, x.Park(picky, &picky.wait))
+	for _, name := range []string{"1", "2", "3", "4", "5"} {
+		x.park(name, Place{"T", "G", 0})
+	}
+	x.Arrived(arrival("T", 0, 0), arrival("T", 0, 1))
+	x.expect("answered 1", "answered 2", "answered picky")
+	x.Arrived(arrival("RETRY-G-T", 0, 0), arrival("RETRY-G-T", 0, 1))
+	x.expect("answered 3", "answered 4")
+}
+
 func TestOneAtATime(t *testing.T) {
 	x := newFixture(t, oneAtATime)
 	for _, name := range []string{"1", "2", "3"} {

@@ -55,7 +55,7 @@ func newBench(tb testing.TB) *bench {
 	h := host{topics.New(x.clock), groups.New(x.clock, true)}
 	h.topic("T")
 	h.Group([]byte("G"))
-	st, err := store.Open(store.Config{Dir: "/store", FS: mfile.NewMemory(), Clock: x.clock, OnArrival: func(a store.Arrival) { x.s.Arrived(a) }})
+	st, err := store.Open(store.Config{Dir: "/store", FS: mfile.NewMemory(), Clock: x.clock, OnArrival: func(as []store.Arrival) { x.s.Arrived(as...) }})
 	require.NoError(tb, err)
 	x.store = st
 	tb.Cleanup(func() { require.NoError(tb, st.Close()) })

@@ -162,10 +162,10 @@ func (s *Service) Stop() {
 	s.revive.mu.Unlock()
 }
 
-// Arrived is called for each record of the store that can be read. It does not block.
-func (s *Service) Arrived(a store.Arrival) {
-	s.polls.Arrived(a)
-	if string(a.Topic) == s.reviveTopic {
+// Arrived is called for records of one queue that can now be read. It does not block.
+func (s *Service) Arrived(as ...store.Arrival) {
+	s.polls.Arrived(as...)
+	if string(as[0].Topic) == s.reviveTopic {
 		s.revive.runner.AskWithin(readEvery)
 	}
 }

@@ -151,10 +151,11 @@ type Config struct {
 	// due instead of a tags code. Default: Apache's 18 levels.
 	DelayLevels []time.Duration
 
-	// OnArrival is called, in log order, when a record can be read through its consume
-	// queue. It must not block or call methods of the store that wait. It is not called
-	// for records dispatched during Open. Default: no notification.
-	OnArrival func(Arrival)
+	// OnArrival is called, in log order, when records can be read through their consume queue. Each
+	// call has one or more records of one queue, and the slice is only valid during it. It must not
+	// block or call methods of the store that wait. It is not called for records dispatched during
+	// Open. Default: no notification.
+	OnArrival func([]Arrival)
 }
 
 // Arrival describes a record that can now be read. Its slices are only valid during
@@ -162,7 +163,7 @@ type Config struct {
 type Arrival struct {
 	Topic      []byte
 	QueueID    int32
-	Offset     int64 // queue offset; the queue's maximum is now Offset+1
+	Offset     int64 // queue offset
 	TagsCode   int64
 	StoreTime  int64 // ms
 	Properties wire.Properties

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -23,15 +24,64 @@ const (
 	// maxInlineGroup is the size in bytes up to which dispatching a group of records is faster
 	// than waking the dispatcher.
 	maxInlineGroup = 16 << 10
+
+	// maxSeries is how many records are dispatched together at most.
+	maxSeries = 256
 )
 
-// follower is derived from the log, record by record, such as the consume queues.
-// The dispatcher calls it in log order. After a restart it may receive records
-// again and must recognise them. If it returns an error, the same record is
-// dispatched again.
+// follower is derived from the log, such as the consume queues. The dispatcher calls it in log
+// order with series of records: neighbours in the log with the same queue and transaction state,
+// such as those of a batch. After a restart or an error it may receive records again and must
+// recognise them. It returns how many it is done with; the others are dispatched again.
 type follower interface {
-	follow(r *wire.Record) error
+	follow(series []record) (int, error)
 }
+
+// record is a record with the properties that followers need, so that they are searched only once.
+type record struct {
+	wire.Record
+	id, keys []byte
+	// tagsCode is the third field of its unit: the hash of its tag, or the time at which a delayed
+	// message is due.
+	tagsCode int64
+}
+
+// readProperties sets the fields that come from the properties.
+func (r *record) readProperties(delays []time.Duration) {
+	var tags []byte
+	r.id, r.keys = nil, nil
+	for p := []byte(r.Properties); len(p) > 0; {
+		e := p
+		if i := bytes.IndexByte(p, propertyEnd); i >= 0 {
+			e, p = p[:i], p[i+1:]
+		} else {
+			p = nil
+		}
+		switch {
+		case isProperty(e, wire.PropUniqKey):
+			r.id = e[len(wire.PropUniqKey)+1:]
+		case isProperty(e, wire.PropKeys):
+			r.keys = e[len(wire.PropKeys)+1:]
+		case isProperty(e, wire.PropTags):
+			tags = e[len(wire.PropTags)+1:]
+		}
+	}
+	r.tagsCode = wire.TagsCode(tags)
+	if string(r.Topic) == wire.TopicSchedule {
+		if level, err := strconv.Atoi(r.Properties.Text(wire.PropDelay)); err == nil && level > 0 {
+			r.tagsCode = dueTime(r.StoreTime, level, delays)
+		}
+	}
+}
+
+// isProperty reports whether an entry of encoded properties has the given name, and a value.
+func isProperty(entry []byte, name string) bool {
+	return len(entry) > len(name)+1 && entry[len(name)] == propertyName && string(entry[:len(name)]) == name
+}
+
+func (r *record) end() int64 { return r.PhyOffset + int64(r.Size) }
+
+func (r *record) unit() cq.Unit { return cq.Unit{Phy: r.PhyOffset, Size: r.Size, Tags: r.tagsCode} }
 
 // dispatcher passes each record of the log to the followers. Only the goroutine
 // that holds owner dispatches. Usually that is the goroutine that appended the
@@ -39,12 +89,13 @@ type follower interface {
 // Everything that cannot be done at once (barriers, failures, records that had to
 // wait) is left to the dispatcher's own goroutine.
 type dispatcher struct {
-	log          *commitLog
-	clock        clock.Clock
-	logger       *slog.Logger
-	followers    []follower
-	queues       *queueFollower       // also in followers
-	onDispatched func(r *wire.Record) // called after all followers; nil during recovery
+	log       *commitLog
+	clock     clock.Clock
+	logger    *slog.Logger
+	delays    []time.Duration
+	followers []follower
+	queues    *queueFollower  // also in followers
+	onArrival func([]Arrival) // called after all followers; nil during recovery
 
 	// dispatched is the log position up to which everything has been dispatched.
 	dispatched atomic.Int64
@@ -55,9 +106,10 @@ type dispatcher struct {
 	// lastErr is the error of the last attempt, before it counts as a failure.
 	lastErr atomic.Pointer[error]
 
-	owner         sync.Mutex    // held while dispatching; also guards rec, inlineStopped and the followers
+	owner         sync.Mutex    // held while dispatching; also guards the next three and the followers
 	inlineStopped bool          // the store is closing, so appenders no longer dispatch
-	rec           wire.Record   // reused
+	series        []record      // reused
+	arrivals      []Arrival     // reused
 	kick          chan struct{} // one slot; wakes the goroutine
 
 	mu           sync.Mutex // guards barriers
@@ -83,18 +135,18 @@ func (d *dispatcher) wake() {
 
 // dispatchInline dispatches what the caller has appended, up to log position end,
 // on the caller's goroutine, unless another goroutine is dispatching. If the caller
-// appended one record, r is that record as it is in the log and q is its queue;
-// otherwise r is nil.
-func (d *dispatcher) dispatchInline(end int64, r *wire.Record, q *queue) {
+// appended one record, one has that record as it is in the log and q is its queue;
+// otherwise one is nil.
+func (d *dispatcher) dispatchInline(end int64, one []record, q *queue) {
 	if !d.beginInline() {
 		return
 	}
 	var err error
 	switch {
 	case d.inlineStopped:
-	case r != nil && d.dispatched.Load() == r.PhyOffset && d.barrierCount.Load() == 0 && end <= d.log.visible.Load():
+	case one != nil && d.dispatched.Load() == one[0].PhyOffset && d.barrierCount.Load() == 0 && end <= d.log.visible.Load():
 		d.queues.nextQueue = q
-		err = d.dispatchRecord(r)
+		err = d.dispatchSeries(one)
 		d.queues.nextQueue = nil
 	default:
 		err = d.advance(context.Background(), min(end, d.log.visible.Load()), false)
@@ -245,9 +297,9 @@ func (d *dispatcher) advance(ctx context.Context, end int64, barriers bool) erro
 // dispatchAll dispatches the records in b, which starts at log position pos in a
 // file that ends at fileEnd. It stops at a barrier.
 func (d *dispatcher) dispatchAll(ctx context.Context, b []byte, pos, fileEnd int64) error {
-	r := &d.rec
 	for len(b) > 0 && ctx.Err() == nil && !d.barrierDue(pos) {
-		what, n, reason := scan(b, pos, false, r)
+		d.series = slices.Grow(d.series[:0], 1)[:1]
+		what, n, reason := scan(b, pos, false, &d.series[0].Record)
 		switch what {
 		case foundFiller:
 			d.dispatched.Store(fileEnd)
@@ -257,7 +309,8 @@ func (d *dispatcher) dispatchAll(ctx context.Context, b []byte, pos, fileEnd int
 			d.queues.skipped = pos
 			d.dispatched.Store(pos + n)
 		default:
-			if err := d.dispatchRecord(r); err != nil {
+			n = d.extendSeries(b, pos, n)
+			if err := d.dispatchSeries(d.series); err != nil {
 				return err
 			}
 		}
@@ -266,20 +319,55 @@ func (d *dispatcher) dispatchAll(ctx context.Context, b []byte, pos, fileEnd int
 	return nil
 }
 
-// dispatchRecord passes the next record to all followers. The caller must hold
+// extendSeries adds the records that belong to the first one in b, which is at log position pos
+// and has n bytes. It returns the bytes of the whole series.
+func (d *dispatcher) extendSeries(b []byte, pos, n int64) int64 {
+	const queueID = 12 // its place in a record; comparing it first saves decoding most others twice
+	for i := 1; i < maxSeries && int64(len(b))-n >= minRecord && [4]byte(b[n+queueID:]) == [4]byte(b[queueID:]); i++ {
+		d.series = slices.Grow(d.series, 1)
+		first, r := &d.series[0], &d.series[:i+1][i]
+		what, size, _ := scan(b[n:], pos+n, false, &r.Record)
+		if what != foundRecord || !bytes.Equal(r.Topic, first.Topic) || (r.SysFlag^first.SysFlag)&wire.SysTranMask != 0 || d.barrierDue(pos+n) {
+			break
+		}
+		d.series, n = d.series[:i+1], n+size
+	}
+	return n
+}
+
+// dispatchSeries passes the next records to all followers. The caller must hold
 // owner.
-func (d *dispatcher) dispatchRecord(r *wire.Record) error {
+func (d *dispatcher) dispatchSeries(series []record) (err error) {
+	for i := range series {
+		series[i].readProperties(d.delays)
+	}
 	for _, f := range d.followers {
-		if err := f.follow(r); err != nil {
-			return err
+		n, ferr := f.follow(series)
+		if ferr != nil {
+			if series, err = series[:n], ferr; n == 0 {
+				return err
+			}
 		}
 	}
-	d.storeTime.Store(r.StoreTime)
-	d.dispatched.Store(r.PhyOffset + int64(r.Size))
-	if d.onDispatched != nil {
-		d.onDispatched(r)
+	last := &series[len(series)-1]
+	d.storeTime.Store(last.StoreTime)
+	d.dispatched.Store(last.end())
+	if d.onArrival != nil && inQueue(last.SysFlag) {
+		d.announce(series)
 	}
-	return nil
+	return err
+}
+
+// announce calls onArrival for records that can now be read.
+func (d *dispatcher) announce(series []record) {
+	d.arrivals = slices.Grow(d.arrivals[:0], len(series))[:len(series)]
+	for i := range series {
+		r, a := &series[i], &d.arrivals[i]
+		a.Topic, a.QueueID, a.Offset = r.Topic, r.QueueID, r.QueueOffset
+		a.TagsCode, a.StoreTime, a.Properties = r.tagsCode, r.StoreTime, r.Properties
+	}
+	d.onArrival(d.arrivals)
+	clear(d.arrivals) // they may refer to an appender's memory
 }
 
 // runAt calls f on the dispatcher's goroutine after everything before log position
@@ -346,22 +434,45 @@ func (d *dispatcher) runBarriers(pos int64) {
 
 // queueFollower updates the consume queues.
 type queueFollower struct {
-	log          *commitLog
-	queues       *queueTable
-	delays       []time.Duration
-	logger       *slog.Logger
-	nextQueue    *queue // queue of the next record, if the appender passed it
-	lastTagsCode int64  // tags code of the last record that was added to a queue
-	skipped      int64  // start of the last damaged part of the log that was not dispatched
+	log       *commitLog
+	queues    *queueTable
+	logger    *slog.Logger
+	nextQueue *queue // queue of the next record, if the appender passed it
+	skipped   int64  // start of the last damaged part of the log that was not dispatched
 }
 
 // follow implements follower. Half messages and rolled back messages are not in any
 // queue.
-func (f *queueFollower) follow(r *wire.Record) error {
-	if !inQueue(r.SysFlag) {
-		return nil
+func (f *queueFollower) follow(series []record) (int, error) {
+	if !inQueue(series[0].SysFlag) {
+		return len(series), nil
 	}
-	f.lastTagsCode = tagsCode(r, f.delays)
+	for i := 0; i < len(series); {
+		q, err := f.add(&series[i])
+		if err != nil {
+			return i, err
+		}
+		if i++; q == nil || i == len(series) {
+			continue
+		}
+		// Those that simply continue the queue need none of the checks.
+		rest, next := series[i:], q.Max()
+		i += q.Extend(func(k int) (cq.Unit, bool) {
+			if k == len(rest) || rest[k].QueueOffset != next+int64(k) {
+				return cq.Unit{}, false
+			}
+			return rest[k].unit(), true
+		})
+		if invariants {
+			checkUnit(q, series[i-1].unit(), &series[i-1].Record)
+		}
+	}
+	return len(series), nil
+}
+
+// add adds the unit of one record. It returns the queue if that now ends with the record, at the
+// record's own offset.
+func (f *queueFollower) add(r *record) (*cq.Queue, error) {
 	// If the queue has been deleted meanwhile, the unit is useless but harmless: the
 	// queue's files are removed only after all its records have been dispatched.
 	q := f.nextQueue
@@ -369,28 +480,30 @@ func (f *queueFollower) follow(r *wire.Record) error {
 		q = f.queues.dispatchTo(r.Topic, r.QueueID, r.PhyOffset)
 	}
 	if q == nil {
-		return nil
+		return nil, nil
 	}
 	if f.queues.rebuilding && f.queues.strict && q.cq.Misses(r.QueueOffset) {
-		return fmt.Errorf("%w: topic %s queue %d has %d and not %d", errUnitsMissing, q.topic, q.id, q.cq.Max(), r.QueueOffset)
+		return nil, fmt.Errorf("%w: topic %s queue %d has %d and not %d", errUnitsMissing, q.topic, q.id, q.cq.Max(), r.QueueOffset)
 	}
 	offset := r.QueueOffset
 	if offset != q.cq.Max() && (offset == 0 || len(q.cq.Files()) > 0) && r.PhyOffset >= q.cq.Covered() {
 		var err error
-		if q, offset, err = f.realign(q, r); err != nil {
-			return err
+		if q, offset, err = f.realign(q, &r.Record); err != nil {
+			return nil, err
 		}
 	}
-	u := cq.Unit{Phy: r.PhyOffset, Size: r.Size, Tags: f.lastTagsCode}
-	out, err := q.cq.Append(offset, u)
-	if invariants && out == cq.Appended && err == nil && offset == r.QueueOffset {
-		checkUnit(q.cq, u, r)
-	}
+	out, err := q.cq.Append(offset, r.unit())
 	if out >= cq.Gap && err == nil {
 		f.logger.Error("queue offset of a record is not the next one", "topic", q.topic, "queue", q.id,
 			"offset", r.QueueOffset, "have", q.cq.Max()-1, "phy", r.PhyOffset)
 	}
-	return err
+	if out != cq.Appended || err != nil || offset != r.QueueOffset {
+		return nil, err
+	}
+	if invariants {
+		checkUnit(q.cq, r.unit(), &r.Record)
+	}
+	return q.cq, nil
 }
 
 // realign returns the queue and the offset for a new record whose offset is not the next one.
@@ -451,23 +564,6 @@ var errUnitsMissing = errors.New("units are missing before a record")
 func inQueue(sysFlag int32) bool {
 	t := sysFlag & wire.SysTranMask
 	return t != wire.SysTranPrepared && t != wire.SysTranRollback
-}
-
-// tagsCode returns the third field of a record's unit: the hash of its tag, or the
-// time at which a delayed message is due.
-func tagsCode(r *wire.Record, delays []time.Duration) int64 {
-	if string(r.Topic) == wire.TopicSchedule {
-		if v, ok := r.Properties.Lookup(wire.PropDelay); ok {
-			if level, err := strconv.Atoi(string(v)); err == nil && level > 0 {
-				return dueTime(r.StoreTime, level, delays)
-			}
-		}
-	}
-	tags, ok := r.Properties.Lookup(wire.PropTags)
-	if !ok {
-		return 0
-	}
-	return wire.TagsCode(tags)
 }
 
 func dueTime(storeTime int64, level int, delays []time.Duration) int64 {

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
@@ -30,11 +33,11 @@ func TestArrivals(t *testing.T) {
 	var got []arrival
 	var s *store.Store
 	r := newRig(t, false, func(c *store.Config) {
-		c.OnArrival = func(a store.Arrival) {
+		c.OnArrival = store.EachArrival(func(a store.Arrival) {
 			got = append(got, arrival{string(a.Topic), a.QueueID, a.Offset, a.Properties.Text(wire.PropKeys)})
 			_, res := s.Get(nil, store.GetRequest{Topic: a.Topic, QueueID: a.QueueID, Offset: a.Offset, MaxMsgs: 1})
 			require.Equal(t, store.Found, res.Status)
-		}
+		})
 	})
 	s = r.Store
 	var want []arrival
@@ -52,10 +55,56 @@ func TestArrivals(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
+// Readers are told of a batch once all its messages can be read, also where it continues in the next
+// file of its queue or of the index, and the same after the queue has been rebuilt.
+func TestBatchIsDispatchedTogether(t *testing.T) {
+	const batches, each = 5, 30
+	var calls []int
+	var s *store.Store
+	r := newRig(t, false, func(c *store.Config) {
+		c.CommitLogFileSize, c.ConsumeQueueFileSize, c.IndexSlots, c.IndexEntries = 1<<20, 47*20, 16, 102
+		c.OnArrival = func(as []store.Arrival) {
+			calls = append(calls, len(as))
+			for _, a := range as {
+				assert.Less(t, a.Offset, s.MaxOffset("T", 0))
+				assert.Equal(t, wire.TagsCode(fmt.Sprint("tag", a.Offset)), a.TagsCode)
+			}
+		}
+	})
+	s = r.Store
+	want := numbered("m", batches*each)
+	for from := 0; from < len(want); from += each {
+		m := message("T", 0, "")
+		for i := from; i < from+each; i++ {
+			// Of equal names the last one counts, unless it has no value.
+			props := fmt.Sprintf("TAGS\x01old\x02UNIQ_KEY\x01id%d\x02KEYS\x01a%[1]d b%[1]d\x02TAGS\x01tag%[1]d\x02TAGS\x01\x02KEYS2\x01x", i)
+			m.Body = wire.AppendBatchItem(m.Body, 0, []byte(want[i]), wire.Properties(props))
+		}
+		res, _ := r.PutBatch(m, nil, nil)
+		require.NoError(t, res.Err)
+		require.NoError(t, r.WaitIndexed(t.Context()))
+	}
+	require.Equal(t, slices.Repeat([]int{each}, batches), calls)
+	for range 2 {
+		require.NoError(t, r.WaitIndexed(t.Context()))
+		require.Equal(t, want, r.bodies("T", 0, 0))
+		for i, body := range want {
+			for _, key := range []string{"id", "a", "b"} {
+				found := r.query(store.QueryRequest{Topic: []byte("T"), Key: fmt.Append(nil, key, i), Unique: key == "id", Max: 10, End: math.MaxInt64})
+				require.Len(t, found, 1)
+				require.Equal(t, body, string(found[0].Body))
+			}
+		}
+		r.Abandon()
+		require.NoError(t, r.cfg.FS.RemoveAll("store/consumequeue"))
+		r.open()
+	}
+}
+
 // Half messages and rolled back messages are in the log but not in any queue.
 func TestTransactionRecordsHaveNoPlace(t *testing.T) {
 	arrivals := 0
-	r := newRig(t, false, func(c *store.Config) { c.OnArrival = func(store.Arrival) { arrivals++ } })
+	r := newRig(t, false, func(c *store.Config) { c.OnArrival = store.EachArrival(func(store.Arrival) { arrivals++ }) })
 	var phy []int64
 	for _, flag := range []int32{0, wire.SysTranPrepared, wire.SysTranRollback, wire.SysTranCommit, wire.SysTranPrepared} {
 		m := message("T", 0, fmt.Sprint(flag))
@@ -89,7 +138,7 @@ func TestConcurrentPuts(t *testing.T) {
 			const producers, each, queues = 8, 300, 3
 			arrived := make(chan struct{}, producers*each)
 			r := newRig(t, disk, func(c *store.Config) {
-				c.OnArrival = func(store.Arrival) { arrived <- struct{}{} }
+				c.OnArrival = store.EachArrival(func(store.Arrival) { arrived <- struct{}{} })
 			})
 			var wg sync.WaitGroup
 			for p := range producers {

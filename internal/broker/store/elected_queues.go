@@ -62,11 +62,15 @@ func (t *queueTable) restartOffsets(topic string) {
 type deletionFollower struct{ s *Store }
 
 // follow implements follower.
-func (f deletionFollower) follow(r *wire.Record) error {
-	if !isDeletion(r.Topic, r.QueueID) {
-		return nil
+func (f deletionFollower) follow(series []record) (int, error) {
+	if isDeletion(series[0].Topic, series[0].QueueID) {
+		for i := range series {
+			if err := f.s.deleteBefore(string(series[i].Body), series[i].end()); err != nil {
+				return i, err
+			}
+		}
 	}
-	return f.s.deleteBefore(string(r.Body), r.PhyOffset+int64(r.Size))
+	return len(series), nil
 }
 
 // deleteBefore removes the queues of a topic that have no records after pos. The caller must own

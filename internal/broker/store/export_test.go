@@ -64,9 +64,20 @@ func (s *Store) Watch(f func(*wire.Record)) {
 
 type watcher func(*wire.Record)
 
-func (w watcher) follow(r *wire.Record) error {
-	w(r)
-	return nil
+func (w watcher) follow(series []record) (int, error) {
+	for i := range series {
+		w(&series[i].Record)
+	}
+	return len(series), nil
+}
+
+// EachArrival returns a function for [Config.OnArrival] that calls f for each record.
+func EachArrival(f func(Arrival)) func([]Arrival) {
+	return func(as []Arrival) {
+		for _, a := range as {
+			f(a)
+		}
+	}
 }
 
 // Stopping is closed when the store's goroutines have been told to end.

@@ -157,10 +157,10 @@ func TestGetFilters(t *testing.T) {
 func TestTagsCodes(t *testing.T) {
 	var got []store.Arrival
 	r := newRig(t, false, func(c *store.Config) {
-		c.OnArrival = func(a store.Arrival) {
+		c.OnArrival = store.EachArrival(func(a store.Arrival) {
 			a.Topic, a.Properties = nil, nil
 			got = append(got, a)
-		}
+		})
 	})
 	now := start.UnixMilli()
 	r.put("T", 0, "x")

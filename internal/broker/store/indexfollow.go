@@ -102,19 +102,23 @@ func (s *Store) recoverIndex(aborted bool) error {
 }
 
 // follow implements follower.
-func (x *indexer) follow(r *wire.Record) error {
+func (x *indexer) follow(series []record) (int, error) {
 	if x.behind.Load() || !x.enabled {
-		return nil
+		return len(series), nil
 	}
-	if x.index.Put(r) != nil {
-		x.indexed.Store(r.PhyOffset)
-		x.behind.Store(true)
-		select {
-		case x.kick <- struct{}{}:
-		default:
+	for i := range series {
+		if r := &series[i]; x.index.Add(&r.Record, r.id, r.keys) != nil {
+			x.indexed.Store(r.PhyOffset)
+			x.behind.Store(true)
+			select {
+			case x.kick <- struct{}{}:
+			default:
+			}
+			return len(series), nil // the index belongs to the goroutine now
 		}
 	}
-	return nil
+	x.index.Commit()
+	return len(series), nil
 }
 
 // clean implements cleaner.

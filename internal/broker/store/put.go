@@ -18,8 +18,8 @@ const (
 	// recordSlack is how much larger than its body a record may be.
 	recordSlack = 64 << 10
 
-	// keepBuffer is the largest encode buffer that is kept for reuse.
-	keepBuffer = 256 << 10
+	// keepBuffer is the largest encode buffer that is kept for reuse. Usual batches fit.
+	keepBuffer = 2 << 20
 )
 
 // buffers holds the buffers in which records are encoded before the append lock is
@@ -29,7 +29,7 @@ type buffers struct{ pool sync.Pool }
 type buffer struct {
 	b     []byte // encoded records
 	props []byte
-	rec   wire.Record
+	one   [1]record
 }
 
 func (p *buffers) get() *buffer {
@@ -41,7 +41,7 @@ func (p *buffers) get() *buffer {
 
 func (p *buffers) put(b *buffer) {
 	if cap(b.b) <= keepBuffer && cap(b.props) <= keepBuffer {
-		b.rec.Topic, b.rec.Body, b.rec.Properties = nil, nil, nil // owned by the caller
+		b.one[0] = record{} // it refers to the caller's memory
 		p.pool.Put(b)
 	}
 }
@@ -71,7 +71,7 @@ func (s *Store) Put(m *Message, w Waiter) (PutResult, bool) {
 	}
 	buf := s.buffers.get()
 	defer s.buffers.put(buf)
-	rec := &buf.rec
+	rec := &buf.one[0].Record
 	s.initRecord(rec, m)
 	rec.Body, rec.Properties = m.Body, m.Properties
 	if n := len(m.Properties); n > 0 && m.Properties[n-1] != propertyEnd {
@@ -85,7 +85,7 @@ func (s *Store) Put(m *Message, w Waiter) (PutResult, bool) {
 	if limit := s.cfg.MaxMessageSize + recordSlack; len(buf.b) > limit {
 		return reject(MessageIllegal, fmt.Errorf("store: record of %d bytes, the limit is %d", len(buf.b), limit)), false
 	}
-	return s.append(m, buf.b, 1, rec, nil, w)
+	return s.append(m, buf.b, 1, buf.one[:], nil, w)
 }
 
 // checkMessage rejects messages that must not be stored at all.
@@ -133,10 +133,10 @@ func unmap(a netip.AddrPort) netip.AddrPort {
 }
 
 // append appends the n encoded records of one message to the log, all or none. It
-// writes their offsets and store time into b. If there is just one record, rec is
+// writes their offsets and store time into b. If there is just one record, one has
 // that record, otherwise nil. If phy is not nil, the positions of the records are
 // appended to it.
-func (s *Store) append(m *Message, b []byte, n int64, rec *wire.Record, phy []int64, w Waiter) (PutResult, bool) {
+func (s *Store) append(m *Message, b []byte, n int64, one []record, phy []int64, w Waiter) (PutResult, bool) {
 	if int64(len(b))+wire.BlankSize > s.cfg.CommitLogFileSize {
 		return reject(MessageIllegal, fmt.Errorf("store: %d bytes of records do not fit into a commit log file of %d", len(b), s.cfg.CommitLogFileSize)), false
 	}
@@ -202,12 +202,12 @@ func (s *Store) append(m *Message, b []byte, n int64, rec *wire.Record, phy []in
 			s.checkAppended(&r, queued, n)
 		}
 		if waits {
-			rec = nil // it refers to m, which the caller may reuse as soon as w has the result
+			one = nil // it refers to m, which the caller may reuse as soon as w has the result
 		}
-		if rec != nil {
-			completeRecord(rec, b, &r)
+		if one != nil {
+			completeRecord(&one[0].Record, b, &r)
 		}
-		s.dispatch.dispatchInline(r.End, rec, q)
+		s.dispatch.dispatchInline(r.End, one, q)
 		return r, waits
 	}
 }
@@ -275,7 +275,7 @@ func (s *Store) PutBatch(m *Message, phy []int64, w Waiter) (PutResult, bool) {
 	defer s.buffers.put(buf)
 	buf.b = buf.b[:0]
 	n := int64(0)
-	rec := &buf.rec
+	rec := &buf.one[0].Record
 	s.initRecord(rec, m)
 	for it := wire.Batch(m.Body); ; n++ {
 		item, ok, err := it.Next()
@@ -304,9 +304,12 @@ func (s *Store) PutBatch(m *Message, phy []int64, w Waiter) (PutResult, bool) {
 	return s.append(m, buf.b, n, nil, phy, w)
 }
 
-// propertyEnd terminates a property. Stored properties always end with it, so that
-// recovery can tell whether a record is complete.
-const propertyEnd = 0x02
+const (
+	propertyName = 0x01 // terminates the name of a property
+	// propertyEnd terminates a property. Stored properties always end with it, so that
+	// recovery can tell whether a record is complete.
+	propertyEnd = 0x02
+)
 
 // joinProperties concatenates encoded properties and adds missing terminators.
 func joinProperties(dst []byte, parts ...[]byte) []byte {

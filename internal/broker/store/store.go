@@ -124,10 +124,10 @@ func (s *Store) open() error {
 	if err := cfg.FS.SyncDir(cfg.Dir); err != nil {
 		return err
 	}
-	queues := &queueFollower{log: s.log, queues: s.queues, delays: cfg.DelayLevels, logger: cfg.Logger}
+	queues := &queueFollower{log: s.log, queues: s.queues, logger: cfg.Logger}
 	s.dispatch = &dispatcher{
 		log: s.log, clock: cfg.Clock, logger: cfg.Logger, kick: make(chan struct{}, 1),
-		followers: []follower{queues, s.indexer}, queues: queues,
+		delays: cfg.DelayLevels, followers: []follower{queues, s.indexer}, queues: queues,
 	}
 	if cfg.Elected {
 		s.dispatch.followers = append(s.dispatch.followers, deletionFollower{s})
@@ -152,9 +152,7 @@ func (s *Store) open() error {
 
 // start starts the goroutines of a recovered store.
 func (s *Store) start() {
-	if s.cfg.OnArrival != nil {
-		s.dispatch.onDispatched = s.notifyArrival
-	}
+	s.dispatch.onArrival = s.cfg.OnArrival
 	s.cleaning.disks.check() // before the first message
 	if s.cfg.SyncFlush {
 		s.log.prewriter = &prewriter{flushes: &s.flushes, logger: s.cfg.Logger, lastPos: s.log.position()}
@@ -184,17 +182,6 @@ func (s *Store) every(d time.Duration, f func(ctx context.Context, tick clock.Ti
 	}) {
 		tick.Stop() // the store has been closed
 	}
-}
-
-// notifyArrival calls Config.OnArrival for a record that can now be read.
-func (s *Store) notifyArrival(r *wire.Record) {
-	if !inQueue(r.SysFlag) {
-		return
-	}
-	s.cfg.OnArrival(Arrival{
-		Topic: r.Topic, QueueID: r.QueueID, Offset: r.QueueOffset,
-		TagsCode: s.dispatch.queues.lastTagsCode, StoreTime: r.StoreTime, Properties: r.Properties,
-	})
 }
 
 // writable returns nil if the store accepts messages, or the reason why it does
@@ -276,7 +263,7 @@ func (s *Store) close(last func()) error {
 	// The dispatcher's goroutine has ended, so dispatch the rest here. There is nobody
 	// left to notify.
 	s.dispatch.owner.Lock()
-	s.dispatch.onDispatched = nil
+	s.dispatch.onArrival = nil
 	end := s.log.visible.Load()
 	derr := s.dispatch.advance(context.Background(), end, true)
 	s.dispatch.owner.Unlock()

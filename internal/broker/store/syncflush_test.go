@@ -145,7 +145,7 @@ func TestSyncFlushAnswersInOrderAfterTheFlush(t *testing.T) {
 // A consumer never sees a message that a power failure could remove.
 func TestSyncFlushHidesWhatIsNotDurable(t *testing.T) {
 	arrived := make(chan int64, 10)
-	r, d := syncRig(t, func(c *store.Config) { c.OnArrival = func(a store.Arrival) { arrived <- a.Offset } })
+	r, d := syncRig(t, func(c *store.Config) { c.OnArrival = store.EachArrival(func(a store.Arrival) { arrived <- a.Offset }) })
 	order := make(chan int, 10)
 	<-r.send(0, order, "durable").res
 	require.Zero(t, <-arrived)
@@ -196,7 +196,7 @@ func TestSyncFlushTimeout(t *testing.T) {
 // After a failed flush nothing is acknowledged, even if a second flush succeeds.
 func TestSyncFlushFailure(t *testing.T) {
 	arrived := make(chan struct{}, 10)
-	r, d := syncRig(t, func(c *store.Config) { c.OnArrival = func(store.Arrival) { arrived <- struct{}{} } })
+	r, d := syncRig(t, func(c *store.Config) { c.OnArrival = store.EachArrival(func(store.Arrival) { arrived <- struct{}{} }) })
 	order := make(chan int, 10)
 	<-r.send(0, order, "kept").res
 	<-d.entered

@@ -56,8 +56,8 @@ func newRig(t testing.TB, change func(*Config), sc ...func(*store.Config)) *rig 
 		Dir: "store", FS: mfile.NewMemory(), Clock: r.clock, CommitLogFileSize: 4 << 20, ConsumeQueueFileSize: 6000, StoreHost: host,
 		FlushLeastPages: 1, IndexSlots: 1000, IndexEntries: 4000, DiskUsage: func(string) (float64, error) { return 0, nil },
 	}
-	r.sc.OnArrival = func(a store.Arrival) {
-		if string(a.Topic) == wire.TopicHalf {
+	r.sc.OnArrival = func(as []store.Arrival) {
+		if string(as[0].Topic) == wire.TopicHalf {
 			if s := r.notified.Load(); s != nil {
 				s.Arrived()
 			}

@@ -12,7 +12,7 @@ import (
 // sparse, because a broker has many queues, and most are small.
 const reserveStep = 64 << 10
 
-// Queue is a consume queue. Offsets count units. One goroutine writes (Append,
+// Queue is a consume queue. Offsets count units. One goroutine writes (Append, Extend,
 // Truncate, RemoveFirst, Destroy, Close). The reading methods, Flush, and one
 // CorrectMin at a time may run concurrently with it.
 type Queue struct {
@@ -215,6 +215,25 @@ func (q *Queue) Append(offset int64, u Unit) (Outcome, error) {
 		out = Gap
 	}
 	return out, q.put(at, u)
+}
+
+// Extend adds the units that next returns for 0, 1 and so on, and shows them to readers together. It
+// stops before one that needs a new file or more disk space, and returns how many it has added. It
+// may only follow an Append that has added a unit.
+func (q *Queue) Extend(next func(i int) (Unit, bool)) (n int) {
+	f, at := q.seq.Last(), q.max.Load()
+	in := at*UnitSize - f.Start()
+	for space := f.Data()[:f.Reserved()]; in+UnitSize <= int64(len(space)); in, n = in+UnitSize, n+1 {
+		u, ok := next(n)
+		if !ok {
+			break
+		}
+		u.Put(space[in:])
+		q.covered = u.end()
+	}
+	f.SetWrote(in)
+	q.max.Store(at + int64(n))
+	return n
 }
 
 // Skip fills the queue up to offset with units for damage at log position phy, so that later records

@@ -43,6 +43,12 @@ type entry struct {
 	prev    int32 // the previous entry in its slot
 }
 
+// newKey is a key that has no entry yet.
+type newKey struct {
+	hash           int32
+	phy, storeTime int64
+}
+
 // file is an open index file. One goroutine writes it. Entries never change once a
 // slot refers to them, and readers only find them through slots, so only slots need
 // the lock.
@@ -50,7 +56,7 @@ type file struct {
 	*mfile.File
 	slots, entries int32
 
-	mu sync.Mutex // held while one slot is read or written
+	mu sync.Mutex // held while slots are read or written
 
 	// The header as seen by readers. Only the writer accesses its bytes.
 	count     atomic.Int32 // number of the next entry, from 1
@@ -142,7 +148,6 @@ func (f *file) newest(hash int32) int32 {
 	f.mu.Lock()
 	n := int32(be.Uint32(f.slot(hash)))
 	f.mu.Unlock()
-	// The slot is written before the count.
 	if n < 0 || n > f.count.Load() || n >= f.entries {
 		return 0
 	}
@@ -164,47 +169,57 @@ func (f *file) reserveEntries() error {
 	return nil
 }
 
-// hasSpace reports whether put can be called.
-func (f *file) hasSpace() bool { return !f.full() && f.at(f.count.Load()+1) <= f.spaceTo }
+// hasSpace reports whether n keys can be added.
+func (f *file) hasSpace(n int) bool {
+	end := int64(f.count.Load()) + int64(n)
+	return end <= int64(f.entries) && f.at(int32(end)) <= f.spaceTo
+}
 
-// put adds an entry. The file must have space. If the process is killed meanwhile,
-// the file has the complete entry, an entry without reference, or a slot that
+// put adds the entries of one or more keys. The file must have space. If the process is killed
+// meanwhile, the file has complete entries, an entry without reference, or a slot that
 // refers to an entry that does not count. In the last case the file is rebuilt
 // after the crash.
-func (f *file) put(hash int32, phy, storeTime int64) {
+//
+// The loop has no atomic writes, so the processor can wait for several slots at once.
+func (f *file) put(keys ...newKey) {
 	if f.synced.Load() {
 		f.synced.Store(false)
 	}
-	n, slot := f.count.Load(), f.slot(hash)
-	prev := int32(be.Uint32(slot))
-	if prev <= 0 || prev >= n {
-		prev = 0
-	}
-	h := f.Data()[:HeaderSize]
+	n, data := f.count.Load(), f.Data()
 	if n == 1 {
-		be.PutUint64(h[hdBeginTime:], uint64(storeTime))
-		be.PutUint64(h[hdBeginPhy:], uint64(phy))
-		f.beginTime.Store(storeTime)
-		f.beginPhy.Store(phy)
+		be.PutUint64(data[hdBeginTime:], uint64(keys[0].storeTime))
+		be.PutUint64(data[hdBeginPhy:], uint64(keys[0].phy))
+		f.beginTime.Store(keys[0].storeTime)
+		f.beginPhy.Store(keys[0].phy)
 	}
-	b := f.Data()[f.at(n):]
-	be.PutUint32(b, uint32(hash))
-	be.PutUint64(b[4:], uint64(phy))
-	be.PutUint32(b[12:], uint32(secondsBetween(f.beginTime.Load(), storeTime)))
-	be.PutUint32(b[16:], uint32(prev))
+	begin := f.beginTime.Load()
 	f.mu.Lock()
-	be.PutUint32(slot, uint32(n))
-	f.mu.Unlock()
-	if prev == 0 && f.used < f.slots {
-		f.used++
-		be.PutUint32(h[hdSlots:], uint32(f.used))
+	for _, k := range keys {
+		slot := data[f.slotAt(k.hash):]
+		prev := int32(be.Uint32(slot))
+		if prev <= 0 || prev >= n {
+			prev = 0
+		}
+		b := data[f.at(n):]
+		be.PutUint32(b, uint32(k.hash))
+		be.PutUint64(b[4:], uint64(k.phy))
+		be.PutUint32(b[12:], uint32(secondsBetween(begin, k.storeTime)))
+		be.PutUint32(b[16:], uint32(prev))
+		be.PutUint32(slot, uint32(n))
+		if prev == 0 && f.used < f.slots {
+			f.used++
+			be.PutUint32(data[hdSlots:], uint32(f.used))
+		}
+		n++
+		be.PutUint32(data[hdCount:], uint32(n))
+		be.PutUint64(data[hdEndPhy:], uint64(k.phy))
+		be.PutUint64(data[hdEndTime:], uint64(k.storeTime))
 	}
-	be.PutUint32(h[hdCount:], uint32(n+1))
-	be.PutUint64(h[hdEndPhy:], uint64(phy))
-	be.PutUint64(h[hdEndTime:], uint64(storeTime))
-	f.endPhy.Store(phy)
-	f.endTime.Store(storeTime)
-	f.count.Store(n + 1)
+	last := keys[len(keys)-1]
+	f.endPhy.Store(last.phy)
+	f.endTime.Store(last.storeTime)
+	f.count.Store(n)
+	f.mu.Unlock()
 }
 
 // secondsBetween returns the time that an entry stores.

@@ -72,9 +72,9 @@ func TestGoldenFile(t *testing.T) {
 		require.NoError(t, x.Prepare())
 		for _, p := range v.Puts {
 			f := x.last()
-			require.Equal(t, p.Stored, f.hasSpace())
+			require.Equal(t, p.Stored, f.hasSpace(1))
 			if p.Stored {
-				f.put(wire.IndexHash(p.Key), p.Phy, p.StoreTimestamp)
+				f.put(newKey{wire.IndexHash(p.Key), p.Phy, p.StoreTimestamp})
 			}
 		}
 		check := func() {

@@ -38,6 +38,8 @@ type Index struct {
 
 	// keys is how many keys of the last record are in the index. Owned by the writer.
 	keys int
+	// pending are the keys that wait for Commit. They fit into the last file. Owned by the writer.
+	pending []newKey
 }
 
 // Open opens the index in cfg.Dir, which may be missing. It removes the newest file

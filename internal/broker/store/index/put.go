@@ -16,13 +16,26 @@ var ErrNotReady = errors.New("index: no space for the next key")
 
 // Put adds a record under its unique id and each of its keys. Records must come in
 // log order. Those that the index already has, and rolled back ones, are ignored.
-// It does no I/O and allocates nothing. After ErrNotReady some keys may have been
-// added; repeating the call adds the others.
+// It does no I/O. After ErrNotReady some keys may have been added; repeating the
+// call adds the others.
 func (x *Index) Put(r *wire.Record) error {
+	id, _ := r.Properties.Lookup(wire.PropUniqKey)
+	keys, _ := r.Properties.Lookup(wire.PropKeys)
+	err := x.Add(r, id, keys)
+	x.Commit()
+	return err
+}
+
+// maxPending is how many keys are written together at most.
+const maxPending = 512
+
+// Add is like [Index.Put] for a record whose id and keys are known. Unless it fails, the keys may
+// wait for [Index.Commit], which must be called before any other method that writes.
+func (x *Index) Add(r *wire.Record, id, keys []byte) error {
 	if r.SysFlag&wire.SysTranMask == wire.SysTranRollback {
 		return nil
 	}
-	f, skip := x.last(), 0
+	f, skip := x.last(), 0 // skip keys are in the index already
 	if f != nil {
 		end := f.endPhy.Load()
 		if r.PhyOffset < end {
@@ -32,46 +45,32 @@ func (x *Index) Put(r *wire.Record) error {
 			skip = x.keys
 		}
 	}
-	p := putting{x: x, f: f, r: r, skip: skip}
-	if id, ok := r.Properties.Lookup(wire.PropUniqKey); ok {
-		if !p.addKey(id) {
-			return ErrNotReady
-		}
+	prefix := wire.IndexHashPrefix(r.Topic)
+	if len(id) == 0 {
+		id, keys = nextKey(keys)
 	}
-	keys, _ := r.Properties.Lookup(wire.PropKeys)
-	for key, rest := nextKey(keys); key != nil; key, rest = nextKey(rest) {
-		if !p.addKey(key) {
-			return ErrNotReady
+	for key, seen := id, 1; key != nil; seen++ {
+		if seen > skip {
+			if f == nil || !f.hasSpace(len(x.pending)+1) {
+				x.Commit()
+				return ErrNotReady
+			}
+			x.keys = seen
+			if x.pending = append(x.pending, newKey{wire.IndexHashOf(prefix, key), r.PhyOffset, r.StoreTime}); len(x.pending) == maxPending {
+				x.Commit()
+			}
 		}
+		key, keys = nextKey(keys)
 	}
 	return nil
 }
 
-// putting is the state of one Put.
-type putting struct {
-	x      *Index
-	f      *file
-	r      *wire.Record
-	skip   int   // number of keys that are already in the index
-	prefix int32 // hash of the keys' common prefix
-	seen   int   // keys seen so far
-}
-
-// addKey adds the next key; false if there is no space.
-func (p *putting) addKey(addKey []byte) bool {
-	p.seen++
-	if p.seen <= p.skip {
-		return true
+// Commit writes the keys that have been added.
+func (x *Index) Commit() {
+	if len(x.pending) > 0 {
+		x.last().put(x.pending...)
+		x.pending = x.pending[:0]
 	}
-	if p.f == nil || !p.f.hasSpace() {
-		return false
-	}
-	if p.prefix == 0 {
-		p.prefix = wire.IndexHashPrefix(p.r.Topic)
-	}
-	p.f.put(wire.IndexHashOf(p.prefix, addKey), p.r.PhyOffset, p.r.StoreTime)
-	p.x.keys = p.seen
-	return true
 }
 
 // nextKey returns the first key and the rest. Keys are separated by spaces. It
@@ -94,7 +93,7 @@ func nextKey(keys []byte) (key, rest []byte) {
 func (x *Index) Prepare() error {
 	f := x.last()
 	if f != nil && !f.full() {
-		if f.hasSpace() {
+		if f.hasSpace(1) {
 			return nil
 		}
 		return x.prepareError(f.Path(), f.reserveEntries())
