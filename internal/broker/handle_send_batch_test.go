@@ -94,7 +94,7 @@ func TestOffsetIDsOfABatch(t *testing.T) {
 }
 
 func TestBatchRefusals(t *testing.T) {
-	b := startBroker(t, func(c *Config) { c.Store.MaxMessageSize = 10_000 })
+	b := startBroker(t, func(c *Config) { c.Store.MaxMessageSize = 40_000 })
 	p := dial(t, b)
 	good := items("one", "two")
 	half := batchHeader("T", 0)
@@ -115,8 +115,8 @@ func TestBatchRefusals(t *testing.T) {
 		"delayed":               {batchHeader("T", 0, "DELAY", "3"), good, "delayed"},
 		"timer":                 {batchHeader("T", 0, "TIMER_DELIVER_MS", "5"), good, "delayed"},
 		"properties too long":   {batchHeader("T", 0), large, "item 2"},
-		"too large as a whole":  {batchHeader("T", 0), items(strings.Repeat("a", 5000), strings.Repeat("b", 5000)), "10000 bytes"},
-		"one message too large": {batchHeader("T", 0), items(strings.Repeat("a", 10_001)), "10000 bytes"},
+		"too large as a whole":  {batchHeader("T", 0), items(strings.Repeat("a", 20_000), strings.Repeat("b", 20_000)), "limit is 40000"},
+		"one message too large": {batchHeader("T", 0), items(strings.Repeat("a", 40_001)), "limit is 40000"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := p.call(wire.ReqSendBatchMessage, c.header, c.body)

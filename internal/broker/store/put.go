@@ -15,7 +15,7 @@ const (
 	maxTopic      = wire.MaxTopicV1 // bytes of a topic's name
 	maxRetryTopic = 255             // bytes of a retry topic's name; such records use format V2
 
-	// recordSlack is how much larger than its body a record may be.
+	// recordSlack is how much larger than the largest body a record, or those of a batch, may be.
 	recordSlack = 64 << 10
 
 	// keepBuffer is the largest encode buffer that is kept for reuse. Usual batches fit.
@@ -66,9 +66,6 @@ func (s *Store) Put(m *Message, w Waiter) (PutResult, bool) {
 	if st, err := s.checkMessage(m); err != nil {
 		return reject(st, err), false
 	}
-	if len(m.Body) > s.cfg.MaxMessageSize {
-		return reject(MessageIllegal, fmt.Errorf("store: body of %d bytes, the limit is %d", len(m.Body), s.cfg.MaxMessageSize)), false
-	}
 	buf := s.buffers.get()
 	defer s.buffers.put(buf)
 	rec := &buf.one[0].Record
@@ -104,6 +101,8 @@ func (s *Store) checkMessage(m *Message) (Status, error) {
 		return MessageIllegal, errors.New("store: the topic is reserved for the metadata of elected groups")
 	case m.Body == nil:
 		return MessageIllegal, errors.New("store: message without a body")
+	case len(m.Body) > s.cfg.MaxMessageSize:
+		return MessageIllegal, fmt.Errorf("store: body of %d bytes, the limit is %d", len(m.Body), s.cfg.MaxMessageSize)
 	}
 	return PutOK, nil
 }
@@ -291,8 +290,8 @@ func (s *Store) PutBatch(m *Message, phy []int64, w Waiter) (PutResult, bool) {
 		}
 		rec.Flag, rec.Body, rec.Properties = item.Flag, item.Body, buf.props
 		buf.b = wire.AppendRecord(buf.b, rec)
-		if len(buf.b) > s.cfg.MaxMessageSize {
-			return reject(MessageIllegal, fmt.Errorf("store: the records of the batch exceed the limit of %d bytes", s.cfg.MaxMessageSize)), false
+		if limit := s.cfg.MaxMessageSize + recordSlack; len(buf.b) > limit {
+			return reject(MessageIllegal, fmt.Errorf("store: the records of the batch exceed the limit of %d bytes", limit)), false
 		}
 	}
 	if n == 0 {

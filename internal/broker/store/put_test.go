@@ -198,7 +198,7 @@ func TestBatchRollsOverAsAWhole(t *testing.T) {
 }
 
 func TestPutBatchRefusals(t *testing.T) {
-	r := newRig(t, false, func(c *store.Config) { c.MaxMessageSize = 3000 })
+	r := newRig(t, false, func(c *store.Config) { c.MaxMessageSize, c.CommitLogFileSize = 3000, 1<<20 })
 	good := batch("one", "two")
 	for name, c := range map[string]struct {
 		body  []byte
@@ -213,7 +213,9 @@ func TestPutBatchRefusals(t *testing.T) {
 		"no batch":         {[]byte("hello"), "", 0, store.MessageIllegal},
 		"transaction":      {good, "", wire.SysTranPrepared, store.MessageIllegal},
 		"delay":            {good, "DELAY\x013\x02", 0, store.MessageIllegal},
-		"records too long": {batch(strings.Repeat("a", 1500), strings.Repeat("b", 1500)), "", 0, store.MessageIllegal},
+		"longest":          {batch(strings.Repeat("a", 1475), strings.Repeat("b", 1475)), "", 0, store.PutOK},
+		"too long":         {batch(strings.Repeat("a", 1475), strings.Repeat("b", 1476)), "", 0, store.MessageIllegal},
+		"records too long": {batch("1", "2", "3"), "k\x01" + strings.Repeat("v", 30_000) + "\x02", 0, store.MessageIllegal},
 		"properties":       {good, "k\x01" + strings.Repeat("v", 32764) + "\x02", 0, store.PropertiesSizeExceeded},
 	} {
 		before := r.Stats().MaxPhy
