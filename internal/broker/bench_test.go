@@ -167,15 +167,21 @@ func BenchmarkSendBatch(b *testing.B) {
 }
 
 func BenchmarkPull(b *testing.B) {
-	broker := benchBroker(b, false)
-	c := rawDial(b, broker)
-	c.exchange(10_000, sendFrame("T", make([]byte, 1024)))
-	require.NoError(b, broker.Store().WaitDispatched(b.Context()))
-	cmd := wire.Command{Code: wire.ReqPullMessage, Ext: pullHeaderOf("CG", "T", 0, 5000)}
-	frame := cmd.Append(nil, wire.Head{Encoding: wire.Binary})
-	c.exchangeBy(8, 100, frame)
-	b.ResetTimer()
-	perMessage(b, b.N*32, func() { c.exchangeBy(8, b.N, frame) })
+	for _, page := range []int{32, 256, 800} {
+		b.Run(fmt.Sprint(page), func(b *testing.B) {
+			broker := benchBroker(b, false)
+			c := rawDial(b, broker)
+			c.exchange(10_000, sendFrame("T", make([]byte, 1024)))
+			require.NoError(b, broker.Store().WaitDispatched(b.Context()))
+			h := pullHeaderOf("CG", "T", 0, 5000)
+			h.MaxMsgs = int32(page)
+			cmd := wire.Command{Code: wire.ReqPullMessage, Ext: h}
+			frame := cmd.Append(nil, wire.Head{Encoding: wire.Binary})
+			c.exchangeBy(8, 100, frame)
+			b.ResetTimer()
+			perMessage(b, b.N*page, func() { c.exchangeBy(8, b.N, frame) })
+		})
+	}
 }
 
 // BenchmarkLongPoll delivers one message at a time through a waiting pull, as to a
@@ -210,7 +216,7 @@ func TestSendAndPullAllocations(t *testing.T) {
 	cmd := wire.Command{Code: wire.ReqPullMessage, Ext: pullHeaderOf("CG", "T", 0, 0)}
 	pull := cmd.Append(nil, wire.Head{Encoding: wire.Binary})
 	for _, syncFlush := range []bool{false, true} {
-		broker := startBroker(t, func(c *Config) { c.Store.SyncFlush = syncFlush })
+		broker := startBroker(t, func(c *Config) { c.Store.SyncFlush, c.Store.ConsumeQueueFileSize = syncFlush, 1<<20 })
 		c := rawDial(t, broker)
 		c.exchange(1000, send)
 		require.Zero(t, testing.AllocsPerRun(1000, func() { c.exchange(1, send) }), "send, SyncFlush=%v", syncFlush)

@@ -14,8 +14,8 @@ import (
 
 // Pulling: PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361).
 //
-// Fields read: all of wire.PullRequest but bname and maxMsgBytes, which
-// Apache's broker does not use either.
+// Fields read: all of wire.PullRequest but bname. maxMsgBytes only counts in pulls for more than 32
+// messages, which get larger pages than from Apache's broker.
 //
 // Answers: 0 with records; 19 no messages, after the long poll; 20 no message matches the
 // filter; 21 offset out of range or reset; all of these with the four offsets and both
@@ -182,8 +182,8 @@ func (op *pullOp) read(conn *remoting.Conn, held bool) {
 	}
 	timing := b.stats.GetLatency.Begin(b.cfg.Liveness)
 	res := b.store.Select(&op.found, store.GetRequest{
-		Topic: req.Topic, QueueID: req.QueueID, Offset: req.Offset, MaxMsgs: req.MaxMsgs, Filter: &op.want,
-		DamageAlone: true, Verify: op.group.Name == wire.GroupTools,
+		Topic: req.Topic, QueueID: req.QueueID, Offset: req.Offset, MaxMsgs: req.MaxMsgs, MaxBytes: op.maxBytes(held),
+		Filter: &op.want, DamageAlone: true, Verify: op.group.Name == wire.GroupTools,
 	})
 	b.stats.GetLatency.End(b.cfg.Liveness, timing)
 	op.code, op.remark = pullCode(res.Status, req.Offset), res.Status.String()
@@ -205,6 +205,22 @@ func (op *pullOp) read(conn *remoting.Conn, held bool) {
 	} else {
 		b.stats.Missed.Add(b.clock.Now().UnixMilli(), 1, 0)
 	}
+}
+
+// maxBytes returns how many bytes a pull for a large page can take, and 0 for other pulls.
+func (op *pullOp) maxBytes(held bool) int {
+	if op.req.MaxMsgs <= store.PageCount {
+		return 0
+	}
+	cfg := &op.b.cfg
+	n := cfg.MaxFrame - min(cfg.MaxFrame/2, 4<<10) // the header needs room too
+	if op.req.MaxMsgBytes > 0 {
+		n = min(n, int(op.req.MaxMsgBytes))
+	}
+	if held { // many may wake at once, and a slow reader does not hold their answers back
+		n = min(n, max(store.PageBytes, cfg.Store.MemoryTransferBytes))
+	}
+	return n
 }
 
 func pullCode(s store.GetStatus, requested int64) int32 {

@@ -1,10 +1,16 @@
 package broker
 
 import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/store"
+	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -138,6 +144,95 @@ func TestPullCommits(t *testing.T) {
 	off, ok := b.Offset("CG", "T", 0)
 	require.True(t, ok)
 	require.EqualValues(t, 1, off)
+}
+
+// Only pulls for more than 32 messages get large pages, and limits that are set apply to them too.
+func TestPullPages(t *testing.T) {
+	slow.Test(t)
+	old := func(c *store.Config) { c.MemoryBytes = 1 }
+	for name, test := range map[string]struct {
+		change          func(*store.Config)
+		size            int // of a body
+		msgs, bytes     int32
+		want, wantBytes int // one of them
+	}{
+		"usual":            {size: 10, msgs: 32, bytes: 1, want: 32},
+		"usual bytes":      {size: 20_000, msgs: 32, bytes: 1 << 20, wantBytes: 256 << 10},
+		"usual, old":       {change: old, size: 10, msgs: 32, want: 8},
+		"usual bytes, old": {change: old, size: 20_000, msgs: 32, wantBytes: 64 << 10},
+		"large":            {size: 10, msgs: 33, want: 33},
+		"largest":          {size: 10, msgs: math.MaxInt32, want: 1024},
+		"most bytes":       {size: 20_000, msgs: 256, bytes: math.MaxInt32, wantBytes: 1 << 20},
+		"bytes asked for":  {size: 20_000, msgs: 256, bytes: 100_000, wantBytes: 100_000},
+		"one at least":     {size: 10, msgs: 256, bytes: 1, want: 1},
+		"large, old":       {change: old, size: 10, msgs: 1000, want: 256},
+		"count set":        {change: func(c *store.Config) { c.MemoryTransferCount = 32 }, size: 10, msgs: 256, want: 32},
+		"count set, old":   {change: func(c *store.Config) { c.MemoryBytes, c.MemoryTransferCount = 1, 40 }, size: 10, msgs: 256, want: 40},
+		"count of old set": {change: func(c *store.Config) { c.MemoryBytes, c.DiskTransferCount = 1, 8 }, size: 10, msgs: 256, want: 8},
+		"bytes set":        {change: func(c *store.Config) { c.MemoryTransferBytes = 1<<20 + 50_000 }, size: 20_000, msgs: 256, wantBytes: 1<<20 + 50_000},
+		"bytes of old set": {change: func(c *store.Config) { c.MemoryBytes, c.DiskTransferBytes = 1, 50_000 }, size: 20_000, msgs: 256, wantBytes: 50_000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := startBroker(t, func(c *Config) {
+				if test.change != nil {
+					test.change(&c.Store)
+				}
+			})
+			p := dial(t, b)
+			p.must(wire.ReqSendBatchMessage, batchHeader("T", 0), sameItems(min(1100, 1_500_000/test.size), test.size))
+			require.NoError(t, b.Store().WaitDispatched(t.Context()))
+			h := pullHeaderOf("CG", "T", 0, 0)
+			h.MaxMsgs, h.MaxMsgBytes = test.msgs, test.bytes
+			f := p.must(wire.ReqPullMessage, h, nil)
+			n := len(bodies(t, f))
+			require.Equal(t, cmp.Or(test.want, test.wantBytes/(len(f.Body)/n)), n)
+			require.EqualValues(t, n, pullResponse(t, f).NextOffset)
+		})
+	}
+}
+
+// sameItems returns a batch of n bodies of one size.
+func sameItems(n, size int) []byte {
+	return bytes.Repeat(wire.AppendBatchItem(nil, 0, make([]byte, size), nil), n)
+}
+
+// A large page fits into a frame, and is no larger than a usual one after a wait.
+func TestLargePageLimits(t *testing.T) {
+	b := startBroker(t, func(c *Config) { c.MaxFrame = 1 << 20 })
+	p := dial(t, b)
+	p.send(b, "T", 0, "first")
+	h := pullHeaderOf("CG", "T", 0, 1)
+	h.MaxMsgs = 1024
+	held := p.async(wire.ReqPullMessage, holding(h))
+	for range 2 { // on the same connection, so the pull waits by now
+		p.must(wire.ReqSendBatchMessage, batchHeader("T", 0), sameItems(250, 3000))
+	}
+	require.InDelta(t, 254<<10, len((<-held).Body), 2<<10)
+	require.NoError(t, b.Store().WaitDispatched(t.Context()))
+	require.InDelta(t, 1018<<10, len(p.must(wire.ReqPullMessage, h, nil).Body), 2<<10)
+}
+
+// Pulls of one group for one queue on one connection are all answered, whether they wait or not.
+func TestSeveralPullsOfAQueue(t *testing.T) {
+	b := startBroker(t)
+	p := dial(t, b)
+	p.must(wire.ReqSendBatchMessage, batchHeader("T", 0), items("0", "1", "2"))
+	require.NoError(t, b.Store().WaitDispatched(t.Context()))
+	var answers []<-chan *wire.Frame
+	offsets := []int64{0, 1, 2, 3, 3}
+	for _, offset := range offsets {
+		h := pullHeaderOf("CG", "T", 0, offset)
+		if h.MaxMsgs, h.CommitOffset = 1, offset; offset == 3 {
+			holding(h)
+		}
+		answers = append(answers, p.async(wire.ReqPullMessage, h))
+	}
+	p.send(b, "T", 0, "3")
+	for i, offset := range offsets {
+		require.Equal(t, []string{fmt.Sprint(offset)}, bodies(t, <-answers[i]))
+	}
+	_, committed := b.Offset("CG", "T", 0)
+	require.False(t, committed)
 }
 
 func TestPullIsToldOfAReset(t *testing.T) {

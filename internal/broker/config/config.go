@@ -313,10 +313,6 @@ func storeDefaults(c store.Config) store.Config {
 	if c.DeleteHours == nil {
 		c.DeleteHours = []int{4}
 	}
-	def(&c.MemoryTransferBytes, 256<<10)
-	def(&c.MemoryTransferCount, 32)
-	def(&c.DiskTransferBytes, 64<<10)
-	def(&c.DiskTransferCount, 8)
 	def(&c.FilterBytes, 16_000)
 	if len(c.DelayLevels) == 0 {
 		c.DelayLevels = store.DefaultDelayLevels()

@@ -128,12 +128,13 @@ type Config struct {
 
 	// MemoryTransferBytes and MemoryTransferCount limit a [Store.Get] of records that
 	// are probably in memory (maxTransferBytesOnMessageInMemory,
-	// maxTransferCountOnMessageInMemory). Default: 262,144 and 32.
+	// maxTransferCountOnMessageInMemory). Default: 262,144 and 32, or 1 MiB and 1,024 for a
+	// request with MaxBytes.
 	MemoryTransferBytes int
 	MemoryTransferCount int
 	// DiskTransferBytes and DiskTransferCount are the limits for all other records
 	// (maxTransferBytesOnMessageInDisk, maxTransferCountOnMessageInDisk). Default:
-	// 65,536 and 8.
+	// 65,536 and 8. For a request with MaxBytes: the limits in memory, but at most 256 records.
 	DiskTransferBytes int
 	DiskTransferCount int
 	// FilterBytes limits how many bytes of a consume queue a Get examines if few
@@ -212,10 +213,6 @@ func (c Config) withDefaults() (Config, error) {
 	if c.DiskUsage == nil {
 		c.DiskUsage = usageOf(c.FS)
 	}
-	setDefault(&c.MemoryTransferBytes, 256<<10)
-	setDefault(&c.MemoryTransferCount, 32)
-	setDefault(&c.DiskTransferBytes, 64<<10)
-	setDefault(&c.DiskTransferCount, 8)
 	setDefault(&c.FilterBytes, 16_000)
 	setDefault(&c.MemoryPercent, 40)
 	setDefault(&c.MemoryBytes, physicalMemory()/100*int64(c.MemoryPercent))

@@ -10,7 +10,10 @@ type GetRequest struct {
 	QueueID int32
 	Offset  int64 // queue offset of the first record
 	MaxMsgs int32 // at most this many records, but at least one
-	Filter  Filter
+	// MaxBytes, if positive, limits the size of the records, unless there is just one. It also asks
+	// for a large page: see [Config.MemoryTransferBytes].
+	MaxBytes int
+	Filter   Filter
 	// DamageAlone makes a damaged record a result of its own, with a Count of 0, so that a client
 	// can be told its offset.
 	DamageAlone bool

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store/cq"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
@@ -16,10 +17,35 @@ const maxGetBytes = 128 << 20
 // would cost as much as the rest of a Get.
 const trustedBytes = 256 << 20
 
+// Apache's default limits of a Get in memory. Larger pages have to be asked for.
+const (
+	PageCount = 32
+	PageBytes = 256 << 10
+)
+
+// page limits the records of a Get.
+type page struct{ count, bytes int }
+
+// pages returns the limits of a request for records in memory, and for older ones.
+func (c *Config) pages(req *GetRequest) (memory, disk page) {
+	limit := func(count, bytes int, def page) page {
+		return page{min(cmp.Or(count, def.count), int(req.MaxMsgs)), min(cmp.Or(bytes, def.bytes), maxGetBytes)}
+	}
+	if req.MaxBytes <= 0 {
+		return limit(c.MemoryTransferCount, c.MemoryTransferBytes, page{PageCount, PageBytes}),
+			limit(c.DiskTransferCount, c.DiskTransferBytes, page{8, 64 << 10})
+	}
+	memory = limit(c.MemoryTransferCount, c.MemoryTransferBytes, page{1024, 1 << 20})
+	// Each old record may cost a seek, and the connection's other requests wait meanwhile.
+	disk = limit(c.DiskTransferCount, c.DiskTransferBytes, page{min(memory.count, 256), memory.bytes})
+	memory.bytes, disk.bytes = min(memory.bytes, req.MaxBytes), min(disk.bytes, req.MaxBytes)
+	return memory, disk
+}
+
 // Get appends records of a queue to dst and returns it with a description of the
 // result. It only returns intact records that have been dispatched, never waits for new
-// ones, and allocates nothing except for dst and a filter. Limits and offsets are
-// those of Apache's DefaultMessageStore.
+// ones, and allocates nothing except for dst and a filter. Offsets, and limits without
+// MaxBytes, are those of Apache's DefaultMessageStore.
 func (s *Store) Get(dst []byte, req GetRequest) ([]byte, GetResult) {
 	var rec *wire.Record
 	if req.Filter != nil {
@@ -79,10 +105,15 @@ func (s *Store) readUnits(req *GetRequest, q *cq.Queue, v cq.View, res GetResult
 		log.trustedFrom = max(s.log.ownFrom.Load(), end-min(s.cfg.MemoryBytes, trustedBytes), 1)
 	}
 	defer log.release()
+	memory, disk := s.cfg.pages(req)
 	res.Status, res.NextOffset = NoMatchedMessage, req.Offset
 	for i := 0; i < v.Len() && i < examine; i++ {
 		u := v.At(i)
-		if s.reachedLimit(&res, req, u, size, end) {
+		limit := memory
+		if end-u.Phy > s.cfg.MemoryBytes {
+			limit = disk
+		}
+		if res.Count > 0 && (int(res.Count) >= limit.count || size+int(u.Size) > limit.bytes) {
 			break
 		}
 		offset := req.Offset + int64(i)
@@ -143,19 +174,6 @@ func (s *Store) isShifted(q *cq.Queue, offset, by int64) bool {
 		}
 	}
 	return false
-}
-
-// reachedLimit reports whether a Get that already has n bytes ends before unit u.
-func (s *Store) reachedLimit(res *GetResult, req *GetRequest, u cq.Unit, n int, end int64) bool {
-	if res.Count == 0 {
-		return false
-	}
-	bytes, count := s.cfg.MemoryTransferBytes, s.cfg.MemoryTransferCount
-	if end-u.Phy > s.cfg.MemoryBytes {
-		bytes, count = s.cfg.DiskTransferBytes, s.cfg.DiskTransferCount
-	}
-	n += int(u.Size)
-	return res.Count >= req.MaxMsgs || int(res.Count) >= count || n > bytes || n > maxGetBytes
 }
 
 // logReader reads records of which most are in the same file, and keeps that file
