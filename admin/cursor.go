@@ -11,10 +11,9 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
-
-const pullBatch = 32
 
 // cursor reads one queue, without changing the offsets of any group.
 type cursor struct {
@@ -25,6 +24,10 @@ type cursor struct {
 	next, end int64     // the offsets that remain to be pulled
 	page      []*record // pulled, but not yet taken
 	damaged   []int64   // the offsets of damaged messages that were skipped, until damage is called
+
+	ahead   *cursorWindow // nil unless more than a page remains after the first
+	sharers int           // cursors that are read at the same time; 0: only this one
+	proxied bool          // Apache's proxy drops answers when several come at once
 }
 
 // errDamaged means that a stored message cannot be read. It affects no other message.
@@ -46,7 +49,7 @@ func damage(cursors ...*cursor) (err error) {
 func openCursors(ctx context.Context, rt *client.Runtime, r *client.Route, broker, addr string) ([]*cursor, error) {
 	queues := slices.DeleteFunc(slices.Clone(r.Readable), func(q client.Queue) bool { return r.Host(q.Broker, q.ID) != broker })
 	return collect(ctx, queues, func(ctx context.Context, q client.Queue) ([]*cursor, error) {
-		c := &cursor{rt: rt, addr: addr, host: broker, queue: wire.MessageQueue{Topic: r.Topic, Broker: q.Broker, QueueID: q.ID}}
+		c := &cursor{rt: rt, addr: addr, host: broker, queue: wire.MessageQueue{Topic: r.Topic, Broker: q.Broker, QueueID: q.ID}, proxied: r.Proxied}
 		var h wire.OffsetResponse
 		if err := call(ctx, rt, addr, wire.ReqGetMaxOffset, &wire.QueueRequest{Topic: r.Topic, QueueID: q.ID, BrokerName: broker}, &h); err != nil {
 			return nil, err
@@ -78,7 +81,7 @@ func (c *cursor) seek(ctx context.Context, to rocketmq.Position) (err error) {
 func (c *cursor) fill(ctx context.Context) error {
 	for len(c.page) == 0 && c.next < c.end {
 		from := c.next
-		page, err := c.pull(ctx, 0)
+		page, err := c.nextPage(ctx)
 		if err != nil {
 			return err
 		}
@@ -94,13 +97,16 @@ func (c *cursor) fill(ctx context.Context) error {
 // pull returns the next messages. If there are none, the broker waits for them.
 func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error) {
 	req := wire.PullRequest{
-		Group: []byte(wire.GroupTools), Topic: []byte(c.queue.Topic), QueueID: c.queue.QueueID, Offset: c.next, MaxMsgs: pullBatch,
+		Group: []byte(wire.GroupTools), Topic: []byte(c.queue.Topic), QueueID: c.queue.QueueID, Offset: c.next, MaxMsgs: readahead.UsualPage,
 		SysFlag: wire.PullSubscription, Subscription: []byte("*"), BrokerName: []byte(c.host), SuspendMillis: wait.Milliseconds(),
 	}
 	if wait > 0 {
 		req.SysFlag |= wire.PullSuspend
+	} else if c.ahead != nil {
+		req.MaxMsgs, req.MaxMsgBytes = c.ahead.Ask(), readahead.PageBytes
 	}
 	limit := 2*wait + c.rt.RequestTimeout() // Apache's brokers answer up to 5 s late
+	sent := time.Now()
 	f, err := c.rt.ExchangeWithin(ctx, limit, c.addr, &wire.Command{Code: wire.ReqPullMessage, Ext: &req})
 	if err != nil {
 		return nil, err
@@ -114,27 +120,39 @@ func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error
 	if err := h.DecodeExt(f); err != nil {
 		return nil, err
 	}
-	page, err := decodeRecords(f.Body, c.next-h.OffsetDelta, c.queue.Broker, c.addr)
+	page, err := c.decode(c.next, &h, f.Body)
+	if err != nil {
+		return nil, err
+	}
+	if f.Code == wire.RespPullRetryImmediately && string(f.Remark) == wire.RemarkDamaged {
+		c.damaged = append(c.damaged, h.NextOffset-1)
+	}
+	if wait == 0 && readahead.IsPage(f, c.next, &h) {
+		c.tellWindow(ctx, &req, h, f.Body, time.Since(sent))
+	}
+	// A slave may not have come this far. A master's queue may have become shorter.
+	if h.NextOffset > c.next || f.Code == wire.RespPullOffsetMoved && c.atMaster(ctx) {
+		c.next = h.NextOffset
+	}
+	return page, nil
+}
+
+// decode returns the readable records of the answer to a pull, which may begin before the cursor.
+func (c *cursor) decode(from int64, h *wire.PullResponse, body []byte) ([]*record, error) {
+	page, err := decodeRecords(body, c.next-h.OffsetDelta, c.queue.Broker, c.addr)
 	if err != nil {
 		return nil, fmt.Errorf("queue %s at offset %d: %w", queueOf(c.rt, c.queue), c.next, err)
 	}
 	for _, r := range page { // a static topic stores the id and offset of a physical queue
 		r.QueueID, r.QueueOffset = c.queue.QueueID, r.QueueOffset+h.OffsetDelta
 	}
-	if f.Code == wire.RespPullRetryImmediately && string(f.Remark) == wire.RemarkDamaged {
-		c.damaged = append(c.damaged, h.NextOffset-1)
-	}
-	page = slices.DeleteFunc(page, func(r *record) bool {
-		if r.damaged { // Apache's brokers do not check
+	return slices.DeleteFunc(page, func(r *record) bool {
+		known := r.QueueOffset >= from && r.QueueOffset < c.next
+		if r.damaged && !known { // Apache's brokers do not check
 			c.damaged = append(c.damaged, r.QueueOffset)
 		}
-		return r.damaged
-	})
-	// A slave may not have come this far. A master's queue may have become shorter.
-	if h.NextOffset > c.next || f.Code == wire.RespPullOffsetMoved && c.atMaster(ctx) {
-		c.next = h.NextOffset
-	}
-	return page, nil
+		return r.damaged || known
+	}), nil
 }
 
 func (c *cursor) atMaster(ctx context.Context) bool {
@@ -161,7 +179,10 @@ func (c *cursor) removed(ctx context.Context) bool {
 // after an error.
 func inOrder(ctx context.Context, cursors []*cursor) iter.Seq2[*record, error] {
 	return func(yield func(*record, error) bool) {
-		_, err := collect(ctx, cursors, func(ctx context.Context, c *cursor) ([]struct{}, error) { return nil, c.fill(ctx) })
+		_, err := collect(ctx, cursors, func(ctx context.Context, c *cursor) ([]struct{}, error) {
+			c.sharers = len(cursors)
+			return nil, c.fill(ctx)
+		})
 		for left := slices.Clone(cursors); err == nil; {
 			if left = slices.DeleteFunc(left, func(c *cursor) bool { return len(c.page) == 0 }); len(left) == 0 {
 				return

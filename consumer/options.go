@@ -21,7 +21,7 @@ const (
 	defaultCacheMessages = 1000      // per queue
 	defaultCacheBytes    = 100 << 20 // per queue
 	defaultSpan          = 2000      // per queue
-	defaultPollSize      = 32        // what one pull returns at most
+	defaultPollSize      = 32        // what one pull usually returns
 	defaultDrainTimeout  = 30 * time.Second
 	defaultStuckAfter    = 45 * time.Second
 

@@ -115,12 +115,14 @@ func Concurrency(n int) SubscribeOption {
 
 // Batch is how many messages of one queue are passed to a handler in one call at
 // most. The default is 1. A call gets fewer if fewer are there: it never waits for
-// messages, and never gets more than one pull returned, which is 32.
+// messages, and never gets more than one pull returned: 32 at Apache's brokers by default, and
+// otherwise up to 256.
 func Batch(n int) SubscribeOption { return setting(func(s *consume.Settings) { s.Batch = n }) }
 
 // CacheMessages is how many messages of each queue are kept in memory: those that were
 // pulled and are not done, or, with a [LitePull], not returned yet. The queue is not
-// pulled while it has more. The default is 1000; one pull may exceed it.
+// pulled while it has more. The default is 1000; one pull may exceed it. Pulls that are sent ahead
+// count, too, so this is also the most that a queue delivers in one round trip to its broker.
 func CacheMessages(n int) CacheOption {
 	return setting(func(s *consume.Settings) { s.CacheMessages = n })
 }
@@ -134,7 +136,7 @@ func CacheBytes(n int) CacheOption {
 	return setting(func(s *consume.Settings) { s.CacheBytes = n })
 }
 
-// Span is how far a queue is read ahead of its first message that is not done, in
+// Span is how far handlers may get ahead of a queue's first message that is not done, in
 // offsets. After a crash all of it may be handled again. The default is 2000, like
 // consumeConcurrentlyMaxSpan of Java's client. It has no effect on an [Ordered]
 // consumer, which handles messages in order.

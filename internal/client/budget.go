@@ -31,6 +31,18 @@ type claim struct {
 // Budget returns the budget of the client's consumers, nil if there is no limit.
 func (r *Runtime) Budget() *Budget { return r.budget }
 
+// BeginPullAhead counts a pull that is sent ahead, unless the client has limit unanswered ones.
+func (r *Runtime) BeginPullAhead(limit int32) bool {
+	if r.pullsAhead.Add(1) > limit {
+		r.EndPullAhead()
+		return false
+	}
+	return true
+}
+
+// EndPullAhead undoes [Runtime.BeginPullAhead].
+func (r *Runtime) EndPullAhead() { r.pullsAhead.Add(-1) }
+
 // Limit returns the limit in bytes.
 func (b *Budget) Limit() int64 { return b.limit }
 
@@ -45,6 +57,20 @@ func (b *Budget) Spare() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.used < b.limit/2 && !b.contended()
+}
+
+// TakeSpare takes bytes for a page that is pulled ahead, if they are in the lower half. b may be nil.
+func (b *Budget) TakeSpare(bytes int64) bool {
+	if bytes == 0 {
+		return true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.used+bytes > b.limit/2 || b.contended() {
+		return false
+	}
+	b.used += bytes
+	return true
 }
 
 // Admit exchanges reserved bytes for those of a page that has arrived, and reports whether there

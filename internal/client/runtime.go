@@ -45,6 +45,7 @@ type Runtime struct {
 	proxies            sync.Map // the addresses that are known to be Apache's proxy
 	watchers           watchers
 	budget             *Budget // nil: no limit
+	pullsAhead         atomic.Int32
 	closing            run.Once
 }
 

@@ -138,6 +138,10 @@ func (o brokerOffsets) uncommitted(q *queue, addr string, now time.Time, all boo
 	case !all && off == q.committed && now.Sub(q.commitTime) < o.again && !q.mayBeLostLocked():
 		return nil
 	}
+	return q.newOffsetRequest(addr, off)
+}
+
+func (q *queue) newOffsetRequest(addr string, off int64) *offsetRequest {
 	return &offsetRequest{q: q, addr: addr, offset: off, h: wire.UpdateOffsetRequest{
 		Group: string(q.c.groupWire), Topic: q.topic.wireName, QueueID: int32(q.key.ID), Offset: off, BrokerName: q.host(),
 	}}

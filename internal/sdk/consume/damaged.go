@@ -27,7 +27,7 @@ func (q *queue) pulledDamaged(h *wire.PullResponse) {
 		return
 	}
 	d := decoder{p: &page{q: q, views: []rocketmq.MessageView{v}, meta: []meta{{sysFlag: undecoded}}, fault: errDamaged}}
-	if q.accept(d.page(), h, h.NextOffset) {
+	if q.accept(d.page(), h, h.NextOffset, time.Since(q.sentAt)) {
 		q.pullAgain()
 	}
 }

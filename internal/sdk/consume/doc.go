@@ -26,7 +26,8 @@
 // new queue gets its start offset and sends its first pull. There is no goroutine for each queue:
 // a pull is an exchange on the broker's connection. When the answer comes, its Done puts a [page]
 // of decoded messages into the queue's cache and sends the next pull. If the cache is full,
-// the next pull is sent when there is room again.
+// the next pull is sent when there is room again. While a queue is behind, the answer to its next
+// pull has usually been asked for already, see pull_ahead.go.
 //
 // A message is finished when its handler has succeeded, when a broker has taken a copy for the
 // retry topic, or when a poll has returned it. The committed offset is that of the first message
@@ -50,7 +51,7 @@
 //
 // # Locks
 //
-// HandlerConsumer.tuning and AssignedPull.assignMu are taken before others. That of the client's budget is taken
-// last. All other mutexes are leaves: none is taken while another is held, and none is held across a call of the connection,
-// the pool or the application.
+// HandlerConsumer.tuning and AssignedPull.assignMu are taken before others. That of a queue's window is taken
+// after the queue's, and that of the client's budget last. All other mutexes are leaves: none is taken while
+// another is held, and none is held across a call of the connection, the pool or the application.
 package consume

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -52,7 +53,7 @@ func (c *core) properties() map[string]string {
 		wire.InfoType: c.role.consumeType, wire.InfoVersion: "V5_3_3", wire.InfoStart: strconv.FormatInt(c.epoch.UnixMilli(), 10),
 
 		"consumerGroup": string(c.groupWire), "messageModel": c.role.model, "consumeFromWhere": c.HeartbeatData().From,
-		"allocateMessageQueueStrategy": c.role.strategy, "pullBatchSize": strconv.Itoa(pullBatch),
+		"allocateMessageQueueStrategy": c.role.strategy, "pullBatchSize": strconv.Itoa(readahead.UsualPage),
 		"pullThresholdForQueue":      strconv.FormatInt(limits.messages.Load(), 10),
 		"pullThresholdSizeForQueue":  strconv.FormatInt(limits.bytes.Load()>>20, 10), // MiB
 		"consumeConcurrentlyMaxSpan": strconv.FormatInt(limits.span.Load(), 10),

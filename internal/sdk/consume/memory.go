@@ -15,13 +15,15 @@ import (
 // So a page is admitted when it arrives. If there is no room it is dropped, and pulled again once
 // its size has been reserved. A queue with a backlog reserves the size of its last page in advance.
 
+// chargePerMessage is the memory that a message in a page needs besides its record.
+const chargePerMessage = int64(unsafe.Sizeof(rocketmq.MessageView{}) + unsafe.Sizeof(meta{}) + view.OffsetIDLen)
+
 // admit returns the bytes that are charged for a page, and false if it must be dropped.
 func (q *queue) admit(body []byte) (charge int64, ok bool) {
 	if q.c.budget == nil {
 		return 0, true
 	}
-	const perMessage = int64(unsafe.Sizeof(rocketmq.MessageView{}) + unsafe.Sizeof(meta{}) + view.OffsetIDLen)
-	charge = int64(len(body)) + int64(view.Count(body))*perMessage
+	charge = int64(len(body)) + int64(view.Count(body))*chargePerMessage
 	q.pageSize.Store(charge)
 	return charge, q.c.budget.Admit(q.reserved.Swap(0), charge)
 }

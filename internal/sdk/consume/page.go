@@ -91,7 +91,11 @@ type pullRange struct {
 	from, next int64 // the offset that was pulled, and the one to pull next
 	delta      int64 // to be added to the offsets of the records
 	final      bool  // a first record that cannot be decoded is a message: pulling again did not help
+	overlap    int64 // offsets before from that the response has, because it was pulled ahead
 }
+
+// known reports whether an earlier response had the message at an offset.
+func (at pullRange) known(offset int64) bool { return offset < at.from && offset >= at.from-at.overlap }
 
 // decodePage decodes the body of a pull response and takes ownership of it. keep is the exact test
 // of a message's tag. A record that cannot be decoded ends the page with an error: the caller must
@@ -109,6 +113,7 @@ func decodePage(q *queue, body []byte, at pullRange, topicOf func(string) string
 	records := view.Read(body, at.from-at.delta) // as a loop variable it would be copied for each record
 	for records.More() && err == nil {
 		switch ok, derr := records.Next(&r); {
+		case ok && at.known(r.QueueOffset+at.delta):
 		case ok:
 			d.message(&r, sub)
 		case derr == nil:

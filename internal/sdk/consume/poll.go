@@ -209,6 +209,7 @@ func (l *PollConsumer) takeMessages(q *queue, n int) (msgs []*rocketmq.MessageVi
 	q.mu.Unlock()
 	if p.left.Load() == 0 {
 		p.release()
+		q.fillWindow()
 	}
 	if q.full.Load() {
 		q.pullIfRoom()

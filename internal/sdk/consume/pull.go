@@ -9,14 +9,13 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Pulling as Java's push consumer does it: up to 32 messages, waiting up to
-// 15 s at the broker, and at most 30 s in all.
+// Pulling as Java's push consumer does it: waiting up to 15 s at the broker, and at most 30 s in all.
 const (
-	pullBatch    = 32
 	pullSuspend  = 15 * time.Second
 	pullDeadline = 30 * time.Second
 
@@ -42,7 +41,7 @@ var (
 
 var errReplicaDown = errors.New("the replica that the master suggests cannot be reached")
 
-// pullRequest is the one pull a queue has on its way.
+// pullRequest is the queue's own pull, for the offset at which it continues.
 type pullRequest struct {
 	q *queue
 	h wire.PullRequest
@@ -86,6 +85,11 @@ func (x *pullRequest) Done(f *wire.Frame, err error) {
 			q.pullFailed(fmt.Errorf("answer to a pull: %w", err), 0)
 			return
 		}
+		if readahead.IsPage(f, x.h.Offset, &h) {
+			q.tellWindow(&h, f.Body)
+		} else if f.Code == wire.RespPullOffsetMoved {
+			q.resetWindow()
+		}
 		switch f.Code {
 		case wire.RespSuccess:
 			q.pulled(&h, f.Body)
@@ -106,15 +110,21 @@ func (x *pullRequest) Done(f *wire.Frame, err error) {
 // startPull sends the next pull, unless one is under way, the queue was stopped, or its
 // cache is full. It does not block: connections' readers and workers call it.
 func (q *queue) startPull() {
+	for q.pullOnce() {
+	}
+}
+
+// pullOnce returns true if the window has made the pull unnecessary, and the next one is due.
+func (q *queue) pullOnce() (again bool) {
 	q.mu.Lock()
 	if q.phase != phaseIdle {
 		q.mu.Unlock()
-		return
+		return false
 	}
 	if q.topic.paused.Load() {
 		q.phase = phasePaused // resumePull looks at it after the pause has ended
 		q.mu.Unlock()
-		return
+		return false
 	}
 	if !q.hasRoomLocked() {
 		q.phase = phaseFull
@@ -123,7 +133,7 @@ func (q *queue) startPull() {
 		if !q.hasRoomLocked() {
 			q.mu.Unlock()
 			q.watchBudget()
-			return
+			return false
 		}
 		q.phase = phaseIdle
 		q.full.Store(false)
@@ -136,24 +146,30 @@ func (q *queue) startPull() {
 		q.mu.Unlock()
 		if suggested && !q.c.cfg.Runtime.RetryAt(addr).IsZero() {
 			q.connected(addr, nil, errReplicaDown) // ask the master instead of waiting for the next dial
-			return
+			return false
 		}
 		q.c.connect(q, addr)
-		return
+		return false
 	}
-	if q.mustReserveLocked() {
+	w := q.ahead.Load()
+	covered := w != nil && w.Covers(q.next)
+	if !covered && q.mustReserveLocked() {
 		q.phase = phaseReserving
 		q.mu.Unlock()
 		q.c.budget.Reserve(q.pageSize.Load(), q.granted)
-		return
+		return false
 	}
 	conn := q.conn
 	q.phase = phasePulling
 	q.pulls++
 	n := q.pulls
-	q.preparePullLocked()
 	q.token = remoting.Token{}
 	q.sentAt = time.Now()
+	if offset := q.next; covered {
+		q.mu.Unlock()
+		return q.takeAhead(w, conn, offset)
+	}
+	q.preparePullLocked()
 	deadline := q.sentAt.Add(pullDeadline)
 	// Apache's proxy drops answers while its write buffer is full. A pull in a backlog is not held, so
 	// it can be repeated soon. The repetition gets the full time, in case the network is just slow.
@@ -166,7 +182,7 @@ func (q *queue) startPull() {
 	if err != nil {
 		q.unreserve()
 		q.pullFailed(err, n)
-		return
+		return false
 	}
 	q.mu.Lock()
 	if q.pulls == n {
@@ -179,7 +195,10 @@ func (q *queue) startPull() {
 		conn.Cancel(token)
 	case displaced:
 		q.redirectPull(conn, token, n)
+	default:
+		q.fillWindow()
 	}
+	return false
 }
 
 func (q *queue) preparePullLocked() {
@@ -194,21 +213,28 @@ func (q *queue) preparePullLocked() {
 	// highest version, which may be that of a former member whose clock was ahead.
 	*h = wire.PullRequest{
 		Group: q.c.groupWire, Topic: t.wireBytes, QueueID: int32(q.key.ID), BrokerName: broker, Offset: q.next,
-		MaxMsgs: pullBatch, SysFlag: wire.PullSuspend | wire.PullSubscription, SuspendMillis: pullSuspend.Milliseconds(),
+		SysFlag: wire.PullSuspend | wire.PullSubscription, SuspendMillis: pullSuspend.Milliseconds(),
 		Subscription: t.exprBytes, SubVersion: t.version, ExpressionType: t.exprType,
 	}
-	if q.replica || q.keeper != "" && q.keeper != q.addr {
-		return // a commit compares the offsets first, see brokerOffsets.follow
-	}
-	if q.deleted {
-		return // see brokerOffsets.uncommitted
-	}
-	// Apache's brokers may handle this pull after a later commit, and then go back to its offset. So while
-	// messages are in progress, do not repeat an offset that the broker has confirmed.
-	if offset := q.c.offsets.withPullLocked(q); offset > 0 && (offset != q.confirmed || offset == q.next) {
+	h.MaxMsgs, h.MaxMsgBytes = q.pageLimits()
+	if offset, ok := q.offsetForPullLocked(); ok {
 		h.CommitOffset = offset
 		h.SysFlag |= wire.PullCommitOffset
 	}
+}
+
+// offsetForPullLocked returns the offset that may be committed where the queue is pulled.
+func (q *queue) offsetForPullLocked() (offset int64, ok bool) {
+	if q.replica || q.keeper != "" && q.keeper != q.addr {
+		return 0, false // a commit compares the offsets first, see brokerOffsets.follow
+	}
+	if q.deleted {
+		return 0, false // see brokerOffsets.uncommitted
+	}
+	// Apache's brokers may handle this pull after a later commit, and then go back to its offset. So while
+	// messages are in progress, do not repeat an offset that the broker has confirmed.
+	offset = q.c.offsets.withPullLocked(q)
+	return offset, offset > 0 && (offset != q.confirmed || offset == q.next)
 }
 
 // pulled handles an answer with messages. It copies body.
@@ -219,12 +245,21 @@ func (q *queue) pulled(h *wire.PullResponse, body []byte) {
 		q.answeredLocked(h)
 		q.max = max(q.max, q.next+1) // so that the next pull reserves
 		q.mu.Unlock()
+		q.resetWindow() // it expects the queue to continue after the page
 		q.pullAgain()
 		return
 	}
-	asked := q.pull.h.Offset
+	if q.store(&readahead.Page{From: q.pull.h.Offset, Header: *h, Body: bytes.Clone(body), Took: time.Since(q.sentAt), Charge: charge}, q.pull.h.Offset) {
+		q.pullAgain()
+	}
+}
+
+// store takes ownership of an answer, and puts its messages from the offset asked on into the
+// cache. It reports whether the next pull may follow.
+func (q *queue) store(a *readahead.Page, asked int64) bool {
+	h := &a.Header
 	final := q.damaged.Load() >= pullsOfDamaged-1
-	p, resume, err := decodePage(q, bytes.Clone(body), pullRange{asked, h.NextOffset, h.OffsetDelta, final}, q.c.publicName, q.topic.keep)
+	p, resume, err := decodePage(q, a.Body, pullRange{asked, h.NextOffset, h.OffsetDelta, final, asked - a.From}, q.c.publicName, q.topic.keep)
 	if err != nil && resume < 0 {
 		q.damaged.Add(1)
 	} else {
@@ -238,17 +273,18 @@ func (q *queue) pulled(h *wire.PullResponse, body []byte) {
 	if next = max(next, resume); next <= asked && err == nil {
 		err = fmt.Errorf("the broker answered a pull from offset %d with next offset %d", asked, h.NextOffset)
 	}
-	switch p.charge.Store(charge); {
-	case !q.accept(p, h, next):
-	case err != nil:
-		q.pullFailed(err, 0)
-	default:
-		q.pullAgain()
+	p.charge.Store(a.Charge)
+	if !q.accept(p, h, next, a.Took) {
+		return false
 	}
+	if err != nil {
+		q.pullFailed(err, 0)
+	}
+	return err == nil
 }
 
 // accept puts a page into the cache, and continues at next. It returns false if the queue was stopped.
-func (q *queue) accept(p *page, h *wire.PullResponse, next int64) bool {
+func (q *queue) accept(p *page, h *wire.PullResponse, next int64, took time.Duration) bool {
 	n := len(p.views)
 	size := int64(0)
 	for i := range p.meta {
@@ -266,7 +302,7 @@ func (q *queue) accept(p *page, h *wire.PullResponse, next int64) bool {
 		q.next = max(q.next, next)
 		q.pages = append(q.pages, p)
 		q.received += int64(n)
-		q.topic.stats.gotPage(n, time.Since(q.sentAt))
+		q.topic.stats.gotPage(n, took)
 		q.count.Add(int64(n))
 		q.bytes.Add(size)
 	} else {
@@ -305,14 +341,20 @@ func (q *queue) answeredLocked(h *wire.PullResponse) {
 
 // pullAgain sends the next pull after an answer.
 func (q *queue) pullAgain() {
+	if q.becomeIdle() {
+		q.startPull()
+	}
+}
+
+// becomeIdle ends a pull. It returns false if the queue was stopped.
+func (q *queue) becomeIdle() bool {
 	q.mu.Lock()
+	defer q.mu.Unlock()
 	if q.phase == phaseStopped {
-		q.mu.Unlock()
-		return
+		return false
 	}
 	q.phase, q.empties = phaseIdle, 0
-	q.mu.Unlock()
-	q.startPull()
+	return true
 }
 
 // pulledNothing handles an answer without messages: there is nothing new, or nothing that
@@ -463,6 +505,7 @@ func (q *queue) pullFailedUnlock(err error) {
 	broken, asked := q.conn == nil || q.conn.Err() != nil, q.asked
 	q.phase, q.lastErr = phaseWaiting, err
 	q.mu.Unlock()
+	q.resetWindow()
 	if broken {
 		q.c.cfg.Runtime.Suspect(asked)
 		q.c.ownership.connectionLost(q.host())

@@ -54,7 +54,11 @@ func (q *queue) recheckSource() {
 	}
 	q.displaced = q.phase == phasePulling && addr != "" && addr != q.asked
 	displaced, conn, token, n := q.displaced, q.conn, q.token, q.pulls
+	moved := addr != q.asked
 	q.mu.Unlock()
+	if moved {
+		q.resetWindow()
+	}
 	switch {
 	case waits:
 		q.startPull()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
@@ -52,6 +53,8 @@ type queue struct {
 	announced   *atomic.Bool // the listener knows that it is assigned; shared with a queue that replaces it
 	damaged     atomic.Int32 // pulls in a row whose first record could not be decoded
 
+	ahead atomic.Pointer[readahead.Window] // nil until the queue has been behind; set with mu
+
 	mu    sync.Mutex // guards all below
 	pages []*page    // in the order of offsets; finished ones leave at the head
 	next  int64      // the offset to pull next
@@ -78,6 +81,7 @@ type queue struct {
 	noReplica time.Time // until then no replica is asked
 
 	received int64     // messages that have come into the cache
+	commitAt int64     // the value of received at which commitAhead is due
 	doneAt   time.Time // when the last page was finished
 	watched  watched
 
@@ -196,6 +200,7 @@ func (q *queue) finish(p *page, i int) {
 		if empty {
 			q.c.offsets.cacheEmpty()
 		}
+		q.fillWindow()
 	}
 	if q.full.Load() {
 		q.pullIfRoom()
@@ -262,6 +267,9 @@ func (q *queue) stop() {
 		p.release()
 	}
 	q.unreserve()
+	if w := q.ahead.Load(); w != nil {
+		w.Close()
+	}
 	if pulling && conn != nil {
 		conn.Cancel(token)
 	}

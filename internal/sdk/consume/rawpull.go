@@ -119,7 +119,7 @@ func (p *Puller) decode(f Fetch, addr string, frame *wire.Frame, keep func(strin
 		}
 		return out, nil
 	}
-	pg, resume, err := decodePage(&queue{key: f.Queue}, frame.Body, pullRange{f.Offset, h.NextOffset, h.OffsetDelta, true}, p.rt.Unwrap, keep)
+	pg, resume, err := decodePage(&queue{key: f.Queue}, frame.Body, pullRange{from: f.Offset, next: h.NextOffset, delta: h.OffsetDelta, final: true}, p.rt.Unwrap, keep)
 	if err != nil {
 		out.Next = max(resume, f.Offset) // after the last message that could be read
 		err = fmt.Errorf("messages of queue %s from offset %d on cannot be read: %w", f.Queue, out.Next, err)

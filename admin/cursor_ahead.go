@@ -1,0 +1,77 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/client/readahead"
+	"github.com/gorocketmq/rocketmq/internal/sdk/view"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// What is pulled ahead: messages for each cursor, and bytes for all that are read together.
+const (
+	aheadMessages = 2000
+	aheadBytes    = 32 << 20
+)
+
+// cursorWindow pulls ahead of a cursor. It needs no closing: pulls that are on their way end by themselves.
+type cursorWindow struct {
+	*readahead.Window
+	bytes int64
+	ready chan struct{} // has one slot
+}
+
+// Room implements [readahead.Reader].
+func (w *cursorWindow) Room() readahead.Room {
+	return readahead.Room{MaxMessages: aheadMessages, MaxBytes: w.bytes, MaxPage: aheadMessages / 8}
+}
+
+// Ready implements [readahead.Reader].
+func (w *cursorWindow) Ready() {
+	select {
+	case w.ready <- struct{}{}:
+	default: // nobody has waited for the one before
+	}
+}
+
+// OffsetReset implements [readahead.Reader]. A cursor does not follow the offsets of its group.
+func (w *cursorWindow) OffsetReset(int64) {}
+
+// tellWindow passes on a page that the cursor has pulled itself.
+func (c *cursor) tellWindow(ctx context.Context, req *wire.PullRequest, h wire.PullResponse, body []byte, took time.Duration) {
+	if c.ahead == nil {
+		if c.proxied || c.end-h.NextOffset <= readahead.UsualPage {
+			return
+		}
+		c.ahead = &cursorWindow{bytes: aheadBytes / int64(max(c.sharers, 1)), ready: make(chan struct{}, 1)}
+		c.ahead.Window = readahead.New(readahead.Config{Runtime: c.rt, Reader: c.ahead, Count: view.Count})
+	}
+	if conn := c.rt.Connected(ctx, c.addr); conn != nil {
+		c.ahead.Answered(conn, req, &h, body, took)
+	}
+}
+
+// nextPage is like pull without waiting, but takes the page from the window if that has it.
+func (c *cursor) nextPage(ctx context.Context) ([]*record, error) {
+	for c.ahead != nil {
+		p, wait := c.ahead.Take(c.rt.Connected(ctx, c.addr), c.next)
+		c.ahead.Fill()
+		if p != nil {
+			page, err := c.decode(p.From, &p.Header, p.Body)
+			if err == nil {
+				c.next = p.Header.NextOffset
+			}
+			return page, err
+		}
+		if !wait {
+			break
+		}
+		select {
+		case <-c.ahead.ready:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	return c.pull(ctx, 0)
+}
