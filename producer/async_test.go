@@ -321,7 +321,8 @@ func TestWindowBoundsMemory(t *testing.T) {
 	c.topic("orders", 4, "b1=b1:0")
 	b := c.broker("b1:0")
 	const limit = 8 << 20
-	p := c.producer(producer.WithMaxInFlight(1<<20), producer.WithMaxInFlightBytes(limit), producer.WithTimeout(30*time.Second), producer.WithAttemptTimeout(20*time.Second), producer.WithCompression(producer.NoCompression))
+	p := c.producer(producer.WithMaxInFlight(1<<20), producer.WithMaxInFlightBytes(limit), producer.WithTimeout(30*time.Second), producer.WithAttemptTimeout(20*time.Second), producer.WithCompression(producer.NoCompression),
+		producer.WithAutoBatch(false)) // the requests are counted
 	_, err := p.Send(t.Context(), message("orders"))
 	require.NoError(t, err)
 	// The broker reads all requests but answers only after answer is called.

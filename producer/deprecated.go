@@ -69,5 +69,5 @@ func WithInterceptors(i ...Middleware) Option { return WithMiddleware(i...) }
 //
 // Deprecated: Use [WithMaxInFlight] and [WithMaxInFlightBytes].
 func WithInflight(messages, bytes int) Option {
-	return func(c *config) { c.messages, c.bytes = messages, bytes }
+	return func(c *config) { c.messages, c.mostMessages, c.bytes = messages, 0, bytes }
 }

@@ -26,7 +26,12 @@
 //	SendOneway  does not wait for an answer; messages may be lost
 //	Request     waits for the reply of a consumer
 //
-// [WithLinger] combines asynchronous sends into batches.
+// # Batches
+//
+// A lone send leaves at once. When sends for one queue come faster than the broker answers, those
+// of Send and SendAsync wait for the next answer, at most for 5 ms, and then share one request. Each
+// keeps its own id, queue, result, retries and hooks. If the broker refuses the batch, they are sent
+// singly. [WithAutoBatch] turns this off. [WithLinger] makes larger batches, at the cost of latency.
 //
 // # Retries and duplicates
 //

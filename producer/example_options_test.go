@@ -121,6 +121,20 @@ func ExampleWithLinger() {
 	// Output: 100 <nil>
 }
 
+// Each message gets a request of its own, for example for a gateway that limits the size of requests.
+func ExampleWithAutoBatch() {
+	ctx, cluster, client, stop := exampleCluster()
+	defer stop()
+
+	p := must(producer.New(client, producer.WithAutoBatch(false)))
+	for i := range 100 {
+		p.SendAsync(ctx, &rocketmq.Message{Topic: "orders", Body: fmt.Appendf(nil, "order %d", i)}, func(rocketmq.SendResult, error) {})
+	}
+	err := p.Flush(ctx)
+	fmt.Println(len(cluster.Messages("orders")), err)
+	// Output: 100 <nil>
+}
+
 func ExampleWithMarshal() {
 	ctx, cluster, client, stop := exampleCluster()
 	defer stop()

@@ -30,20 +30,22 @@ type config struct {
 	weakAck    bool
 	maxBody    int
 
-	avoidance   Avoidance
-	codec       Codec
-	level       int
-	levelSet    bool
-	threshold   int
-	messages    int
-	bytes       int
-	linger      time.Duration
-	lingerBytes int
-	lingerSet   bool
-	middleware  []Middleware
-	trace       string
-	traceSet    bool
-	marshal     func(any) ([]byte, error) // nil: JSON
+	avoidance    Avoidance
+	codec        Codec
+	level        int
+	levelSet     bool
+	threshold    int
+	messages     int
+	mostMessages int // 0: messages does not grow
+	autoBatch    bool
+	bytes        int
+	linger       time.Duration
+	lingerBytes  int
+	lingerSet    bool
+	middleware   []Middleware
+	trace        string
+	traceSet     bool
+	marshal      func(any) ([]byte, error) // nil: JSON
 }
 
 // DefaultGroup is the producer group of a producer created without [WithGroup].
@@ -57,29 +59,31 @@ func defaultConfig() config {
 		group: DefaultGroup, total: 3 * time.Second, retries: 2, maxBody: rocketmq.MaxBody,
 		avoidance: DefaultAvoidance(),
 		codec:     ZLIB, threshold: 4 << 10,
-		messages: 1024, bytes: 32 << 20,
+		messages: 1024, mostMessages: 16384, bytes: 32 << 20, autoBatch: true,
 	}
 }
 
 // pipeline returns the configuration of the pipeline behind the producer.
 func (c *config) pipeline(h *bridge.Handle) send.Config {
 	return send.Config{
-		Handle:      h,
-		Group:       c.group,
-		Total:       c.total,
-		Attempt:     c.attempt,
-		Patient:     !c.attemptSet,
-		Retries:     c.retries,
-		Selector:    c.selector,
-		AutoCreate:  c.autoCreate,
-		WeakAck:     c.weakAck,
-		MaxBody:     c.maxBody,
-		AvoidFor:    c.avoidance.after,
-		Compression: compress.Config{Type: c.codec.flag(), Level: c.level, Threshold: c.threshold},
-		Messages:    c.messages,
-		Bytes:       c.bytes,
-		Linger:      c.linger,
-		LingerBytes: c.lingerBytes,
+		Handle:       h,
+		Group:        c.group,
+		Total:        c.total,
+		Attempt:      c.attempt,
+		Patient:      !c.attemptSet,
+		Retries:      c.retries,
+		Selector:     c.selector,
+		AutoCreate:   c.autoCreate,
+		WeakAck:      c.weakAck,
+		MaxBody:      c.maxBody,
+		AvoidFor:     c.avoidance.after,
+		Compression:  compress.Config{Type: c.codec.flag(), Level: c.level, Threshold: c.threshold},
+		Messages:     c.messages,
+		MostMessages: c.mostMessages,
+		Bytes:        c.bytes,
+		AutoBatch:    c.autoBatch,
+		Linger:       c.linger,
+		LingerBytes:  c.lingerBytes,
 	}
 }
 
@@ -222,9 +226,12 @@ func WithCompressionLevel(level int) Option {
 // 4096 by default.
 func WithCompressionThreshold(bytes int) Option { return func(c *config) { c.threshold = bytes } }
 
-// WithMaxInFlight sets how many asynchronous sends may be in progress: 1024 by default.
-// When the limit is reached, [Producer.SendAsync] blocks.
-func WithMaxInFlight(messages int) Option { return func(c *config) { c.messages = messages } }
+// WithMaxInFlight sets how many asynchronous sends may be in progress. When the limit is
+// reached, [Producer.SendAsync] blocks. By default the limit is 1024, and rises up to 16,384
+// while only the round trip to the brokers holds the sends up.
+func WithMaxInFlight(messages int) Option {
+	return func(c *config) { c.messages, c.mostMessages = messages, 0 }
+}
 
 // WithMaxInFlightBytes limits the memory of the asynchronous sends in progress: 32 MiB by
 // default. Each message counts with its body and 512 bytes. When the limit is reached,
@@ -233,6 +240,11 @@ func WithMaxInFlight(messages int) Option { return func(c *config) { c.messages 
 // A limit beyond what the brokers can store within the timeout of an attempt only causes
 // timeouts.
 func WithMaxInFlightBytes(bytes int) Option { return func(c *config) { c.bytes = bytes } }
+
+// WithAutoBatch sets whether sends that pile up for one queue share a request. It is on by
+// default; see Batches in the package comment. If it is off, only [Producer.SendBatch] and
+// [WithLinger] make batches, and asynchronous sends with one key take a round trip each.
+func WithAutoBatch(on bool) Option { return func(c *config) { c.autoBatch = on } }
 
 // WithLinger delays asynchronous sends by up to d to combine messages of the same topic
 // into batches of up to the given number of bytes. This increases throughput at the

@@ -14,10 +14,11 @@ type Op int32
 // Requests that tests use most. Clients send them to brokers unless the comment
 // says otherwise.
 const (
-	SendMessage      = Op(wire.ReqSendMessage) // all forms: 10, 310, and the batch 320
-	PullMessage      = Op(wire.ReqPullMessage) // 11, and 361 of lite pull consumers
-	PopMessage       = Op(wire.ReqPopMessage)  // 200050
-	AckMessage       = Op(wire.ReqAckMessage)  // 200051, and the batch 200151
+	SendMessage      = Op(wire.ReqSendMessage)      // all forms: 10, 310, and the batch 320
+	SendBatch        = Op(wire.ReqSendBatchMessage) // only the batch; see [Cluster.On]
+	PullMessage      = Op(wire.ReqPullMessage)      // 11, and 361 of lite pull consumers
+	PopMessage       = Op(wire.ReqPopMessage)       // 200050
+	AckMessage       = Op(wire.ReqAckMessage)       // 200051, and the batch 200151
 	ChangeInvisible  = Op(wire.ReqChangeMessageInvisibletime)
 	SendBack         = Op(wire.ReqConsumerSendMsgBack) // 36: a message has failed
 	RecallMessage    = Op(wire.ReqRecallMessage)

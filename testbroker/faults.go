@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -117,14 +118,15 @@ func (f *faults) applyRules(c *tapConn, dir int, frame []byte) []byte {
 			f.strict.checkResponse(p.call, d)
 		}
 		for _, h := range p.rules {
-			if frame = h.apply(c, dir, frame, d, p.call); frame == nil {
-				break
-			}
+			frame = h.apply(c, dir, frame, d, p.call)
 		}
 		return frame
 	}
 	call := newCall(d, c.t.server, c.RemoteAddr().String(), dir == out)
 	call.inTransit = c.inTransit(d.Code)
+	if _, auto := d.Lookup(wire.FieldAutoBatch); auto && slices.ContainsFunc(*f.rules.Load(), func(h *Handle) bool { return h.wantsSingles(call) }) {
+		return c.reply(dir, d, rocketmq.CodeNotSupported, "testbroker: a rule needs these messages singly")
+	}
 	p := &pendingCall{call: call, strict: f.strict != nil && !c.fromProxy()}
 	if p.strict {
 		f.strict.checkRequest(c, call)
@@ -146,9 +148,7 @@ func (f *faults) applyRules(c *tapConn, dir int, frame []byte) []byte {
 		c.addPending(callID{dir, d.Opaque}, p)
 	}
 	for _, h := range now {
-		if frame = h.apply(c, dir, frame, d, call); frame == nil {
-			break
-		}
+		frame = h.apply(c, dir, frame, d, call) // at most one has an action, and observers need no frame
 	}
 	return frame
 }

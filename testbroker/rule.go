@@ -43,6 +43,10 @@ type Rule struct {
 // the rule is never applied, the test fails when the cluster is closed; see
 // [Rule.Optional]. It also fails if the rule does not say what happens to the
 // requests.
+//
+// Producers combine sends that pile up (producer.WithAutoBatch). So that a rule sees and counts
+// each send, the cluster refuses such batches while the rule is in force, and the messages come
+// singly. A rule that names [SendBatch] gets the batches instead.
 func (c *Cluster) On(ops ...Op) *Rule {
 	r := &Rule{c: c, ops: ops, text: "On("}
 	for i, o := range ops {
@@ -105,20 +109,25 @@ func (r *Rule) describe(method string, arg any) *Rule {
 // Reply answers requests with a code and a remark. The server does not see
 // them, or with [Rule.AfterApply] its own answer is replaced.
 func (r *Rule) Reply(code rocketmq.Code, remark string) *Handle {
-	return r.install("Reply", func(_ *Handle, c *tapConn, dir int, frame []byte, f *wire.Frame) []byte {
-		answer := wire.Command{Code: int32(code), Remark: remark}
-		if c.t.server == proxyName {
-			answer.Ext = wire.ProxyFields(nil)
-		}
-		b := answer.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: f.Opaque, Encoding: f.Encoding})
-		switch {
-		case f.IsResponse():
-			return b
-		case !f.IsOneway():
-			c.inject(opposite(dir), b)
-		}
-		return nil
+	return r.install("Reply", func(_ *Handle, c *tapConn, dir int, _ []byte, f *wire.Frame) []byte {
+		return c.reply(dir, f, code, remark)
 	})
+}
+
+// reply answers the request f, or replaces the response f. It returns the frame to forward.
+func (c *tapConn) reply(dir int, f *wire.Frame, code rocketmq.Code, remark string) []byte {
+	answer := wire.Command{Code: int32(code), Remark: remark}
+	if c.t.server == proxyName {
+		answer.Ext = wire.ProxyFields(nil)
+	}
+	b := answer.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: f.Opaque, Encoding: f.Encoding})
+	switch {
+	case f.IsResponse():
+		return b
+	case !f.IsOneway():
+		c.inject(opposite(dir), b)
+	}
+	return nil
 }
 
 // Delay holds requests back for d of real time. Others may overtake them.
@@ -258,21 +267,34 @@ func (h *Handle) Release() {
 // delays when their time has come.
 func (h *Handle) Remove() { h.Release() }
 
+// concerns reports whether a request is of the kind, the topic, the group and the server of the rule.
+func (r *Rule) concerns(c *Call) bool {
+	return (len(r.ops) == 0 || slices.Contains(r.ops, c.Op) || slices.Contains(r.ops, Op(c.Code))) &&
+		(r.topic == "" || slices.Contains(c.topics, r.topic)) &&
+		(r.group == "" || slices.Contains(c.groups, r.group)) &&
+		(r.server == c.Server || r.server == "" && !c.inTransit)
+}
+
+// wantsSingles reports whether the rule is in force for the messages of a batch, if they come singly.
+func (h *Handle) wantsSingles(batch *Call) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.rule.concerns(batch) && !slices.Contains(h.rule.ops, SendBatch) && !h.endedLocked()
+}
+
+func (h *Handle) endedLocked() bool {
+	return h.removed || h.rule.times > 0 && h.matched >= h.rule.skip+h.rule.times
+}
+
 // matches reports whether the rule applies to a request, and counts the request.
 func (h *Handle) matches(c *Call) bool {
 	r := &h.rule
-	if len(r.ops) > 0 && !slices.Contains(r.ops, c.Op) && !slices.Contains(r.ops, Op(c.Code)) ||
-		r.topic != "" && !slices.Contains(c.topics, r.topic) ||
-		r.group != "" && !slices.Contains(c.groups, r.group) ||
-		r.server != "" && r.server != c.Server ||
-		r.server == "" && c.inTransit ||
-		r.after && c.Oneway ||
-		r.filter != nil && !r.filter(c) {
+	if !r.concerns(c) || r.after && c.Oneway || r.filter != nil && !r.filter(c) {
 		return false
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.removed || r.times > 0 && h.matched >= r.skip+r.times {
+	if h.endedLocked() {
 		return false
 	}
 	h.matched++

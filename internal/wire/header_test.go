@@ -18,7 +18,10 @@ type header interface {
 // v1Send encodes the long names of a send.
 type v1Send struct{ SendRequest }
 
-func (h *v1Send) EncodeExt(e *Encoder) { h.EncodeV1Ext(e) }
+func (h *v1Send) EncodeExt(e *Encoder) {
+	h.AutoBatch = false // the SDK does not use this form
+	h.EncodeV1Ext(e)
+}
 
 // requestHeaders and responseHeaders return the header of each code.
 var requestHeaders = map[int32]func() header{

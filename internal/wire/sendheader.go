@@ -18,7 +18,12 @@ type SendRequest struct {
 	MaxReconsumeTimes  int32 // 0: absent, the group's limit counts; only for retry topics
 	Batch              bool  // the body is a batch
 	BrokerName         []byte
+	AutoBatch          bool // see FieldAutoBatch
 }
+
+// FieldAutoBatch marks a batch whose messages the SDK sends singly if it is refused. Only package
+// testbroker looks at it.
+const FieldAutoBatch = "auto"
 
 // EncodeExt writes the single letters of the V2 codes.
 func (h *SendRequest) EncodeExt(e *Encoder) {
@@ -38,6 +43,9 @@ func (h *SendRequest) EncodeExt(e *Encoder) {
 	}
 	e.Bool("m", h.Batch)
 	optBytes(e, "n", h.BrokerName)
+	if h.AutoBatch {
+		e.Bool(FieldAutoBatch, true)
+	}
 }
 
 // sendRequired are the letters a to h, which must be there.
@@ -61,6 +69,8 @@ func (h *SendRequest) DecodeExt(f *Frame) error {
 			letter = sendLetter(x.Key)
 		case len(x.Key) == 1:
 			letter = x.Key[0]
+		case string(x.Key) == FieldAutoBatch:
+			h.AutoBatch = true
 		}
 		if letter >= 'a' && letter <= 'n' {
 			h.set(letter, x.Value, &seen, &err)

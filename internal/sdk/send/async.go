@@ -38,13 +38,19 @@ type async struct {
 	waited time.Duration // by how much renew has moved start
 	latest time.Time     // the deadline of ctx, if it has one
 
-	combinable bool    // it may share a request
-	size       int     // batchedSize, if combinable
-	maxShared  int     // most messages in a request that it leads; 0: no limit
-	lingered   bool    // it has been in a batch of linger
-	bundle     *bundle // the request that it leads, if that is shared
+	combinable bool     // it may share a request
+	size       int      // batchedSize, if combinable
+	maxShared  int      // most messages in a request that it leads; 0: no limit
+	collected  bool     // it has been in a batch of a collector
+	bundle     *bundle  // the request that it leads, if that is shared
+	standIn    *standIn // nil unless it is part of a synchronous send
 
-	selectedIn *table         // the selector has chosen the queue from this table
+	// piled is set from when it waits for a busy queue until an attempt fails. Alone it would have been
+	// sent at once, so a cancelled context does not keep it from that attempt.
+	piled     bool
+	successor *openBatch // that it is the first of, on its way to the starter
+
+	selectedIn *table         // the queue has been chosen from this table, and is not chosen again
 	congested  *remoting.Conn // the request is ready, but this connection had no room for it
 	answered   chan struct{}  // is closed when the request has ended; usually nil
 	unsettled  bool           // an attempt has failed, and nextStep has not seen its outcome in a
@@ -55,7 +61,7 @@ type async struct {
 	partsDone atomic.Int32
 
 	stored bool
-	res    rocketmq.SendResult // from a bundle or the middleware; otherwise it is in a
+	res    rocketmq.SendResult // from the middleware; otherwise it is in a
 	err    error
 }
 
@@ -129,22 +135,21 @@ func (p *Pipeline) Join() (leave func(), err error) {
 	}, nil
 }
 
-// launch passes x to linger or to a connection, unless it has to wait in its lane. It leaves to
+// launch passes x to a collector or to a connection, unless it has to wait in its lane. It leaves to
 // the helpers what would block. Only a full output buffer of the connection blocks it.
 func (x *async) launch() {
 	p, id := x.p, laneOf(x)
-	ordered := id != laneID{}
-	if ordered || p.linger != nil {
+	if p.collector != nil {
 		x.size = batchedSize(x.m)
-		x.combinable = combinable(x.m, x.size) && x.opts.Extra == nil && x.opts.SysFlag == 0
+		x.combinable = x.operation.combinable(x.size)
 	}
-	if ordered {
+	if id != (laneID{}) {
 		if x.known() {
 			x.encode() // callers compress in parallel, the starter would not
 		}
 		if ln, turn := p.lanes.enter(id, x); !turn {
-			if p.linger != nil {
-				p.linger.extend(ln)
+			if p.collector != nil {
+				p.collector.extend(ln)
 			}
 			return
 		}
@@ -155,7 +160,9 @@ func (x *async) launch() {
 // takeTurn continues a send that has waited in its lane. It runs on the starter, which serves
 // all lanes and so must not block.
 func (x *async) takeTurn() {
-	if x.unsettled {
+	if x.successor != nil {
+		x.sendSuccessor()
+	} else if x.unsettled {
 		x.p.helpers.add(x)
 	} else if now := time.Now(); !x.endIfLate(now) {
 		x.began = now
@@ -182,7 +189,7 @@ var errWaitedTooLong = fmt.Errorf("%w: the message was still waiting to be sent"
 // endIfLate ends a send that has waited beyond its context or its deadline.
 func (x *async) endIfLate(now time.Time) (gone bool) {
 	switch {
-	case x.ctx.Err() != nil:
+	case x.cancelled():
 		x.abandon()
 	case now.Before(x.deadline):
 		return false
@@ -193,6 +200,9 @@ func (x *async) endIfLate(now time.Time) (gone bool) {
 	}
 	return true
 }
+
+// cancelled reports whether the context keeps x from its next attempt.
+func (x *async) cancelled() bool { return !x.piled && x.ctx.Err() != nil }
 
 // abandon ends a waiting send whose context has ended.
 func (x *async) abandon() {
@@ -212,7 +222,12 @@ func (x *async) endUnheard(cause error) {
 
 // lingers reports whether the next step of x is linger.
 func (x *async) lingers() bool {
-	return x.p.linger != nil && x.combinable && !x.lingered && x.size <= x.p.linger.limit
+	return x.p.linger != nil && x.combinable && !x.collected && x.size <= x.p.linger.limit
+}
+
+// combinable reports whether the message, whose batchedSize is given, may share a request with others.
+func (s *operation) combinable(size int) bool {
+	return combinable(s.m, size) && s.batch == nil && s.opts.Extra == nil && s.opts.SysFlag == 0
 }
 
 // anyQueue reports whether the message is distributed round-robin.
@@ -225,20 +240,32 @@ func (s *operation) hasSelector() bool { return s.opts.Selector != nil || s.p.cf
 // proceed takes the next step, or leaves it to the helpers if it would block.
 func (x *async) proceed(mode remoting.Mode) {
 	if x.lingers() {
-		if x.p.linger.add(x, mode) {
+		if x.p.linger.linger(x, mode) {
 			return
 		}
 	} else if c := x.connected(); c != nil {
-		x.gather(false)
-		x.startOn(c, mode)
+		if !x.waitIfBusy(mode) {
+			x.gather(false)
+			x.startOn(c, mode)
+		}
 		return
 	}
 	x.p.helpers.add(x)
 }
 
+// waitIfBusy passes x to the backlog if its queue is busy, and reports whether it has.
+func (x *async) waitIfBusy(mode remoting.Mode) bool {
+	p := x.p
+	if p.backlog == nil || p.linger != nil || !x.r.load.busy() || !x.mayWait(x.r.load) {
+		return false
+	}
+	x.encode()
+	return p.backlog.wait(x, mode)
+}
+
 // connected chooses the queue and returns the connection for it, or nil if that would block.
 func (x *async) connected() *remoting.Conn {
-	if !x.known() || x.ctx.Err() != nil || !x.tryChoose() || x.r.addr == "" {
+	if !x.known() || x.cancelled() || !x.tryChoose() || x.r.addr == "" {
 		return nil
 	}
 	x.p.announce()
@@ -293,6 +320,10 @@ func (x *async) startOn(c *remoting.Conn, mode remoting.Mode) {
 	}
 	x.request().setQueue(&x.r, x.patience(deadline))
 	x.partsDone.Store(0)
+	if x.congested == nil {
+		x.r.load.requests.Add(1)
+	}
+	x.congested = nil
 	if _, err := c.Start(x, by, mode); mode == remoting.Try && errors.Is(err, remoting.ErrBusy) {
 		x.congested = c
 		x.p.helpers.add(x)
@@ -326,6 +357,10 @@ func (x *async) partDone() {
 		close(x.answered)
 		x.answered = nil
 	}
+	defer x.p.endRequest(x.r.load) // last, so that what the answer releases can still join the batch
+	if x.bundle == nil {
+		x.r.load.noteAlone(x.m, x.a)
+	}
 	switch {
 	case x.bundle != nil:
 		x.bundle.unpack()
@@ -334,6 +369,9 @@ func (x *async) partDone() {
 		x.stored = true
 		x.noteSuccess(now)
 		x.complete(now)
+	case x.standIn != nil:
+		x.stored, x.unsettled = x.a.err == nil && x.a.stored(), true
+		x.handBack()
 	default:
 		x.unsettled, x.failedAt = true, time.Now()
 		x.p.helpers.add(x)
@@ -343,7 +381,6 @@ func (x *async) partDone() {
 // help runs on a goroutine of the helpers. It takes x as far as its next request.
 func (x *async) help() {
 	if c := x.congested; c != nil {
-		x.congested = nil
 		x.startOn(c, remoting.Later)
 		return
 	}
@@ -385,7 +422,7 @@ func (x *async) awaitRoute() (ready bool) {
 	x.began = time.Now()
 	err := x.findRoute(x.ctx)
 	if err == nil {
-		if l := x.p.linger; x.lingers() && l.add(x, remoting.Later) {
+		if l := x.p.linger; x.lingers() && l.linger(x, remoting.Later) {
 			l.flush(remoting.Later) // waiting for the route may have used up the time to linger
 			return false
 		}
@@ -399,8 +436,8 @@ func (x *async) awaitRoute() (ready bool) {
 
 // settle decides what follows a failed attempt, and may pause. It returns false if x has ended.
 func (x *async) settle() (again bool) {
-	x.unsettled, x.selectedIn = false, nil
-	x.lingered = x.p.linger != nil // a retry is not delayed
+	x.unsettled, x.piled, x.selectedIn = false, false, nil
+	x.collected = x.p.linger != nil // a retry is not delayed
 	x.err = x.guard(func() (err error) {
 		x.stored, again, err = x.nextStep(x.ctx, x.a, x.a.err)
 		return err
@@ -447,6 +484,10 @@ func (x *async) complete(now time.Time) {
 // lane are in order.
 func (x *async) passOn(h laneHistory) {
 	p, ln := x.p, x.lane
+	if x.standIn != nil {
+		x.handBack()
+		return
+	}
 	if x.outer {
 		p.wrapper.callbacks.add(x)
 		return
@@ -459,7 +500,7 @@ func (x *async) passOn(h laneHistory) {
 
 // deliver runs the callback. It is called on the goroutine of the deliverer.
 func (x *async) deliver() {
-	if x.stored && x.res.MessageID == "" {
+	if x.stored {
 		x.res = x.a.result(x.last)
 	}
 	x.finish()
@@ -468,11 +509,14 @@ func (x *async) deliver() {
 // finish releases the room in the window and runs the callback.
 func (x *async) finish() {
 	p, res, err := x.p, x.res, x.err
+	x.start = x.start.Add(-x.waited) // hooks and traces get the whole time
+	if !x.outer {
+		p.window.adapt(x.quick())
+	}
 	if x.bytes > 0 {
 		p.window.release(x.bytes)
 		p.unblockSenders()
 	}
-	x.start = x.start.Add(-x.waited) // hooks and traces get the whole time
 	x.reportEnd(x.ctx, x.m, x.a, 0, res, err)
 	done, epoch, late := x.done, x.epoch, x.late
 	x.recycle()
@@ -481,6 +525,12 @@ func (x *async) finish() {
 		p.gate.Leave()
 	}
 	p.inProgress.leave(epoch)
+}
+
+// quick reports whether a send has spent its time on the network rather than in some queue. One in a
+// lane may have waited for a round trip.
+func (x *async) quick() bool {
+	return x.err == nil && x.r.broker != nil && time.Since(x.start) < 3*x.r.broker.roundTrip()+maxWait
 }
 
 // call runs a callback. It logs panics, so that they do not affect other sends.
@@ -496,6 +546,12 @@ func (p *Pipeline) call(done func(rocketmq.SendResult, error), res rocketmq.Send
 // recycle returns x to the pool.
 func (x *async) recycle() {
 	x.a.release()
-	*x = async{operation: operation{p: x.p}, a: x.a}
+	*x = async{operation: operation{p: x.p}, a: x.a, standIn: x.standIn}
+	if in := x.standIn; in != nil {
+		in.message = rocketmq.Message{}
+		in.over.Store(false)
+		x.p.standIns.Put(x)
+		return
+	}
 	x.p.asyncs.Put(x)
 }

@@ -116,7 +116,7 @@ func (a *attempt) prepareBatch(ms []*rocketmq.Message, t *topic, key string, now
 func (a *attempt) beginBatch(n, size int) {
 	a.ids, a.buf = slices.Grow(a.ids[:0], n*idLen), a.buf[:0]
 	if cap(a.buf) < size {
-		a.buf = make([]byte, 0, size) // slices.Grow could exceed what the pool keeps
+		a.buf = make([]byte, 0, max(size, min(2*size, maxKeptBatch))) // slices.Grow could exceed what the pool keeps
 	}
 }
 
@@ -257,6 +257,11 @@ func (a *attempt) read(f *wire.Frame) error {
 func (a *attempt) adopt(from *attempt) {
 	a.err, a.code, a.remark = from.err, from.code, from.remark
 	a.region, a.noTrace = append(a.region[:0], from.region...), from.noTrace
+}
+
+// setPlace notes where a request that the message was part of has stored it.
+func (a *attempt) setPlace(queueID int32, offset int64, offsetID []byte) {
+	a.queueID, a.offset, a.offsetID, a.txnID = queueID, offset, append(a.offsetID[:0], offsetID...), a.txnID[:0]
 }
 
 // stored reports whether the broker has stored the message.

@@ -23,7 +23,11 @@ type broker struct {
 	silentSince atomic.Int64 // start of the first attempt without an answer since the last answer, as UnixNano; 0 if it answers
 	until       atomic.Int64 // end of the time to avoid it after a failure, as UnixNano; 0 if it is healthy
 	slow        atomic.Int64 // the same after a slow answer; a fast answer does not shorten it
+	fastest     atomic.Int64 // the shortest time of a successful attempt; 0 if there was none
 }
+
+// roundTrip returns how long an attempt takes if it waits nowhere.
+func (b *broker) roundTrip() time.Duration { return time.Duration(b.fastest.Load()) }
 
 // master identifies one. Behind a proxy all have the same address.
 type master struct{ broker, addr string }
@@ -109,6 +113,9 @@ func (b *broker) noteAnswer() {
 // avoided because of earlier failures.
 func (b *broker) noteSuccess(avoidFor func(latency time.Duration) time.Duration, now time.Time, took time.Duration) {
 	b.noteAnswer()
+	if fastest := b.roundTrip(); fastest == 0 || took < fastest {
+		b.fastest.Store(int64(took))
+	}
 	if b.until.Load() != 0 {
 		b.until.Store(0)
 	}

@@ -1,6 +1,7 @@
 package send
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"strings"
@@ -11,7 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// bundle is one request for several asynchronous sends. It is only their transport: each
+// bundle is one request for several sends. It is only their transport: each
 // has its own id, deadline and attempts, and after a failure each returns to its lane.
 type bundle struct {
 	a       *attempt
@@ -54,11 +55,11 @@ func (b *bundle) add(m *async, now time.Time) bool {
 		return false
 	}
 	m.encode()
-	bytes := b.bytes + m.encodedSize()
-	if bytes > x.p.maxBundle || m.a.head.SysFlag != x.a.head.SysFlag { // the flags apply to all bodies
+	size := b.bytes + m.encodedSize()
+	if size > x.p.maxBundle || m.a.head.SysFlag != x.a.head.SysFlag { // the flags apply to all bodies
 		return false
 	}
-	b.members, b.bytes, b.shortest, b.longest = append(b.members, m), bytes, shortest, longest
+	b.members, b.bytes, b.shortest, b.longest = append(b.members, m), size, shortest, longest
 	return true
 }
 
@@ -90,7 +91,7 @@ func (x *async) follow(first *async) bool {
 func (x *async) gather(mayBlock bool) {
 	// Brokers check less in a batch. So a lane begins with a single message, and continues with
 	// one after a refusal.
-	if x.lane == nil || !x.combinable || !x.ahead.stored && !x.lingered {
+	if x.lane == nil || !x.combinable || !x.collected && (!x.ahead.stored || x.p.backlog == nil) {
 		return
 	}
 	lanes := &x.p.lanes
@@ -114,10 +115,10 @@ func (x *async) gather(mayBlock bool) {
 			break
 		}
 	}
-	b.seal(now)
+	b.seal(now, false)
 }
 
-// sendTogether sends messages that have lingered in one request. If it would block, or if they
+// sendTogether sends messages that a collector has held in one request. If it would block, or if they
 // no longer belong together, their lanes take over.
 func (p *Pipeline) sendTogether(xs []*async, mode remoting.Mode) {
 	now := time.Now()
@@ -129,23 +130,24 @@ func (p *Pipeline) sendTogether(xs []*async, mode remoting.Mode) {
 	x.began = now
 	c := x.connected()
 	if c == nil {
-		p.lanes.putBack(xs...)
+		p.disband(xs)
 		return
 	}
 	b := p.newBundle(x, now)
 	for _, m := range xs[1:] {
 		if !b.add(m, now) {
 			b.recycle()
-			p.lanes.putBack(xs...)
+			p.disband(xs)
 			return
 		}
 	}
-	b.seal(now)
+	b.seal(now, x.piled)
 	x.startOn(c, mode)
 }
 
-// seal makes b the request of its first member, unless that is the only one.
-func (b *bundle) seal(now time.Time) {
+// seal makes b the request of its first member, unless that is the only one. auto says that
+// the members have waited for a busy queue.
+func (b *bundle) seal(now time.Time, auto bool) {
 	x := b.members[0]
 	if len(b.members) == 1 {
 		b.recycle()
@@ -154,12 +156,12 @@ func (b *bundle) seal(now time.Time) {
 	a := b.a
 	a.beginBatch(len(b.members), b.bytes)
 	for _, m := range b.members {
-		m.began, m.unsent, m.lingered = now, false, x.lingered
+		m.began, m.unsent, m.collected = now, false, x.collected
 		a.ids = append(a.ids, m.a.ids...)
 		a.buf = wire.AppendBatchItem(a.buf, 0, m.a.body, m.a.props)
 	}
 	a.endBatch(x.t, x.tb.batchKey(x.m), x.start)
-	a.head.SysFlag = x.a.head.SysFlag
+	a.head.SysFlag, a.head.AutoBatch = x.a.head.SysFlag, auto
 	x.bundle = b
 }
 
@@ -174,16 +176,19 @@ func (b *bundle) unpack() {
 	switch {
 	case a.err == nil && a.stored():
 		x.noteSuccess(now)
-		a.results(x.last, len(b.members), func(i int, res rocketmq.SendResult) {
-			m := b.members[i]
-			m.res, m.stored = res, true
-			if res.Status != rocketmq.SendOK {
+		offsetIDs := a.offsetID // if there is just one, it is that of the first message
+		for i, m := range b.members {
+			var id []byte
+			id, offsetIDs, _ = bytes.Cut(offsetIDs, []byte(","))
+			m.a.setPlace(a.queueID, a.offset+int64(i), id)
+			if m.stored = true; statusOf(a.code) != rocketmq.SendOK {
 				m.err = m.operation.stored(m.a)
 			}
 			m.complete(now)
-		})
+		}
 		return
 	case a.refusedAsBatch():
+		x.r.load.noteRefused(now)
 		// Halving finds a bad message, or the size that the broker accepts.
 		for _, m := range b.members {
 			m.maxShared = (len(b.members) + 1) / 2
@@ -193,7 +198,7 @@ func (b *bundle) unpack() {
 			m.unsettled, m.failedAt = true, now
 		}
 	}
-	a.p.lanes.putBack(b.members...)
+	a.p.disband(b.members)
 }
 
 // refusedAsBatch reports whether a batch was not stored for a reason that need not apply to each
@@ -205,4 +210,20 @@ func (a *attempt) refusedAsBatch() bool {
 	// Apache's broker has no code for a batch that exceeds its maxMessageSize.
 	return a.code == rocketmq.CodeMessageIllegal || a.code == rocketmq.CodeNotSupported ||
 		a.code == rocketmq.CodeSystemError && strings.Contains(a.remark, "size exceeded")
+}
+
+// disband lets the members of a batch continue without it. Those that have only waited for a busy queue
+// go singly, unless they have failed together. The others return to their lanes.
+func (p *Pipeline) disband(members []*async) {
+	p.lanes.putBack(slices.DeleteFunc(members, func(x *async) bool {
+		switch {
+		case x.standIn != nil:
+			x.handBack()
+		case x.piled && !x.unsettled && x.lane == nil:
+			p.starter.add(x)
+		default:
+			return false
+		}
+		return true
+	})...)
 }

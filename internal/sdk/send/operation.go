@@ -157,7 +157,7 @@ func (s *operation) attempt(ctx context.Context, a *attempt) error {
 	if err != nil {
 		return err
 	}
-	return a.do(ctx, c, by)
+	return s.exchange(ctx, a, c, by)
 }
 
 // connect prepares a for the chosen queue. It returns the connection to the broker and
@@ -491,6 +491,7 @@ func (s *operation) noteFailure(v verdict, now time.Time) {
 		v.avoid = 0 // the deadline of the caller may have been too short
 	}
 	if v.avoid > 0 {
+		s.r.broker.fastest.Store(0) // it may come back by another way
 		s.r.broker.avoid(now.Add(v.avoid))
 	}
 	if v.refresh {

@@ -49,7 +49,7 @@ type lane struct {
 	waiting heap.Heap[follower]
 	history laneHistory
 
-	open *lingerBatch // has the sends that have the turn, or is nil; guarded by linger.mu
+	open *openBatch // has the sends that have the turn, or is nil; guarded by the lock of Pipeline.collector
 }
 
 // laneHistory is what a send learns about those before it.
@@ -173,7 +173,7 @@ func (ln *lane) admit(x *async) {
 func (ln *lane) push(x *async) {
 	x.lane = nil
 	f := follower{x: x, place: x.place}
-	if x.ctx.Done() != nil {
+	if x.ctx.Done() != nil && (!x.piled || x.unsettled) {
 		f.claim = context.AfterFunc(x.ctx, x.abandon)
 	}
 	ln.waiting.Push(f)

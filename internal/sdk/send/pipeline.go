@@ -1,6 +1,7 @@
 package send
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,11 +41,13 @@ type Config struct {
 
 	Compression compress.Config
 
-	// Limits of the asynchronous sends in progress, and of the batches they are combined
-	// to. If Linger is 0, only sends that wait in a lane are combined.
-	Messages, Bytes int
-	Linger          time.Duration
-	LingerBytes     int
+	// Limits of the asynchronous sends in progress. Messages grows up to MostMessages while
+	// only the round trip holds them up.
+	Messages, MostMessages, Bytes int
+
+	AutoBatch   bool          // combine sends that wait in a lane or for a busy queue
+	Linger      time.Duration // how long asynchronous sends wait for others; 0: not at all
+	LingerBytes int
 
 	// Middleware, if not nil, wraps asynchronous sends and those of half messages. The
 	// producer itself wraps all others.
@@ -127,7 +130,9 @@ type Pipeline struct {
 	window     window
 	inProgress epochs
 	lanes      lanes
-	linger     *linger       // nil: none
+	linger     *collector    // nil: none
+	backlog    *collector    // nil: none
+	collector  *collector    // the one for asynchronous sends; nil: none
 	flushes    atomic.Uint32 // calls of flushLinger
 	wrapper    *wrapper      // nil: no middleware
 	maxBundle  int           // in bytes
@@ -135,6 +140,7 @@ type Pipeline struct {
 	helpers    *workers
 	deliverer  *workers
 	asyncs     sync.Pool // *async
+	standIns   sync.Pool // *async
 	bundles    sync.Pool // *bundle
 }
 
@@ -166,13 +172,17 @@ func New(cfg Config) *Pipeline {
 	p.attempts.New = func() any { return newAttempt(p) }
 	p.compressor.Init(cfg.Compression)
 	p.goroutines = run.NewGroup(context.Background())
-	p.window.init(cfg.Messages, cfg.Bytes)
+	p.window.init(cfg.Messages, cfg.MostMessages, cfg.Bytes)
 	p.inProgress.init()
 	p.maxBundle = min(maxBundle, cfg.MaxBody)
 	if cfg.Linger > 0 {
 		p.maxBundle = min(cfg.LingerBytes, maxBatched*recordRoom)
-		p.linger = newLinger(p, cfg.Linger, p.maxBundle)
+		p.linger = newCollector(p, cfg.Linger, p.maxBundle)
 	}
+	if cfg.AutoBatch {
+		p.backlog = newCollector(p, maxWait, min(maxWaitingBatch, p.maxBundle))
+	}
+	p.collector = cmp.Or(p.linger, p.backlog)
 	if cfg.Middleware != nil {
 		p.wrapper = newWrapper(p)
 	}
@@ -181,6 +191,9 @@ func New(cfg Config) *Pipeline {
 	p.helpers = newWorkers(p.goroutines, maxHelpers, 0, (*async).help)
 	p.deliverer = newWorkers(p.goroutines, 1, 1, (*async).deliver)
 	p.asyncs.New = func() any { return &async{operation: operation{p: p}, a: newAttempt(p)} }
+	p.standIns.New = func() any {
+		return &async{operation: operation{p: p}, a: newAttempt(p), standIn: &standIn{ended: make(chan struct{}, 1)}}
+	}
 	p.bundles.New = func() any { return &bundle{a: newAttempt(p)} }
 	p.stopRoutes = rt.OnRouteChange(p.routeChanged)
 	return p

@@ -45,6 +45,7 @@ type table struct {
 // ref is what an attempt needs to know about a queue.
 type ref struct {
 	broker *broker
+	load   *queueLoad
 	name   []byte // of the broker
 	addr   string // of its master
 	id     int32
@@ -152,7 +153,8 @@ func (p *Pipeline) build(t *topic, name string, rt *client.Route, queues []clien
 
 func (p *Pipeline) ref(t *topic, rt *client.Route, brokerName string, id int32) ref {
 	addr := rt.MasterOf(brokerName)
-	return ref{broker: p.faults.broker(master{brokerName, addr}), name: []byte(brokerName), addr: addr, id: id}
+	b := p.faults.broker(master{brokerName, addr})
+	return ref{broker: b, load: &queueLoad{broker: b}, name: []byte(brokerName), addr: addr, id: id}
 }
 
 // noMasterError is returned by a send that has waited in vain for a master of these brokers.

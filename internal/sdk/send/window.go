@@ -12,14 +12,18 @@ import (
 // window limits the number and the size of the asynchronous sends in progress. Senders
 // that find it full wait in line. A message that is larger than the limit is sent when
 // nothing else is in progress.
+//
+// The number may grow while sends are quick, so that a long round trip does not limit the rate. It
+// shrinks again when they queue, because they would run into their timeouts.
 type window struct {
 	hasWaiters atomic.Bool // the line is not empty
 
-	mu       sync.Mutex // guards all below
-	size     int        // maximum number of messages
-	messages int        // free places
-	bytes    int        // free bytes; negative while a message larger than limit is in progress
-	limit    int        // maximum of bytes
+	mu          sync.Mutex // guards all below
+	size        int        // maximum number of messages
+	least, most int        // bounds of size
+	messages    int        // free places; negative after size has shrunk
+	bytes       int        // free bytes; negative while a message larger than limit is in progress
+	limit       int        // maximum of bytes
 
 	first, last *waiter // the line
 	waiters     sync.Pool
@@ -34,7 +38,8 @@ type waiter struct {
 	timeout    *time.Timer
 }
 
-func (w *window) init(messages, bytes int) {
+func (w *window) init(messages, most, bytes int) {
+	w.least, w.most = messages, max(most, messages)
 	w.size, w.messages, w.bytes, w.limit = messages, messages, bytes, bytes
 	w.waiters.New = func() any {
 		wt := &waiter{admit: make(chan struct{}, 1), timeout: time.NewTimer(time.Hour)}
@@ -134,6 +139,20 @@ func (w *window) remove(wt *waiter) {
 	wt.prev, wt.next = nil, nil
 	if w.first == nil {
 		w.hasWaiters.Store(false)
+	}
+}
+
+// adapt changes the size after a send has ended. The release of that send admits waiters.
+func (w *window) adapt(quick bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case quick && w.size < w.most && w.messages < w.size/2:
+		w.size++
+		w.messages++
+	case !quick && w.size > w.least:
+		w.size--
+		w.messages--
 	}
 }
 
