@@ -171,6 +171,9 @@ func TestSendAsyncCost(t *testing.T) {
 // output.
 func TestSendOnewayCost(t *testing.T) {
 	setUpGate(t)
+	// Nothing makes these senders wait. With a processor of its own, the flusher would write as often
+	// as the machine lets it.
+	runtime.GOMAXPROCS(1)
 	const n = 10_000
 	r := newRig(t)
 	r.gate(t, n, cost{1, 100, 0.2}, func() error { return r.oneway(n, 16) })
