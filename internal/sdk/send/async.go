@@ -18,6 +18,7 @@ import (
 //
 //	caller     validates, waits for room in the window, and makes the first attempt if nothing blocks it
 //	starter    makes that attempt instead if the send had to wait for its turn in a lane
+//	dispatcher makes the request of a batch in which the send has waited for its queue
 //	reader     receives the answer (Done)
 //	helpers    do everything that blocks: routes, connections, pauses between attempts
 //	deliverer  runs the callback
@@ -47,8 +48,7 @@ type async struct {
 
 	// piled is set from when it waits for a busy queue until an attempt fails. Alone it would have been
 	// sent at once, so a cancelled context does not keep it from that attempt.
-	piled     bool
-	successor *openBatch // that it is the first of, on its way to the starter
+	piled bool
 
 	selectedIn *table         // the queue has been chosen from this table, and is not chosen again
 	congested  *remoting.Conn // the request is ready, but this connection had no room for it
@@ -160,9 +160,7 @@ func (x *async) launch() {
 // takeTurn continues a send that has waited in its lane. It runs on the starter, which serves
 // all lanes and so must not block.
 func (x *async) takeTurn() {
-	if x.successor != nil {
-		x.sendSuccessor()
-	} else if x.unsettled {
+	if x.unsettled {
 		x.p.helpers.add(x)
 	} else if now := time.Now(); !x.endIfLate(now) {
 		x.began = now
@@ -244,7 +242,7 @@ func (x *async) proceed(mode remoting.Mode) {
 			return
 		}
 	} else if c := x.connected(); c != nil {
-		if !x.waitIfBusy(mode) {
+		if !x.waitIfCrowded(mode) {
 			x.gather(false)
 			x.startOn(c, mode)
 		}
@@ -253,10 +251,10 @@ func (x *async) proceed(mode remoting.Mode) {
 	x.p.helpers.add(x)
 }
 
-// waitIfBusy passes x to the backlog if its queue is busy, and reports whether it has.
-func (x *async) waitIfBusy(mode remoting.Mode) bool {
+// waitIfCrowded passes x to the backlog if others will probably join it, and reports whether it has.
+func (x *async) waitIfCrowded(mode remoting.Mode) bool {
 	p := x.p
-	if p.backlog == nil || p.linger != nil || !x.r.load.busy() || !x.mayWait(x.r.load) {
+	if p.backlog == nil || p.linger != nil || !x.crowded() || !x.mayWait(x.r.load) || x.lane != nil && p.lanes.needsOwnRequest(x.lane) {
 		return false
 	}
 	x.encode()

@@ -12,7 +12,7 @@ import (
 // send keeps the turn in its lane meanwhile, so no key is in two batches. A pipeline has two:
 //
 //	linger   takes all asynchronous sends, and holds them until their time is over
-//	backlog  takes sends for a busy queue, and holds them until a request is answered, see [queueLoad]
+//	backlog  takes sends that pile up, and holds them until their queue is not busy, see [queueLoad]
 type collector struct {
 	p     *Pipeline
 	after time.Duration // the longest that a batch is open
@@ -69,9 +69,7 @@ func (c *collector) wait(x *async, mode remoting.Mode) bool {
 	if !c.add(x, destination{x.last.Topic, x.last.Broker, x.last.ID}, load, mode) {
 		return false
 	}
-	if !load.busy() { // the answer came before the batch was open
-		c.send(c.take(load), mode)
-	}
+	c.p.offer(load)
 	return true
 }
 

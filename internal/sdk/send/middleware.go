@@ -14,9 +14,9 @@ import (
 // wrapper runs asynchronous sends through the middleware. The outer send has the room in
 // the window and the callback. Each call of next makes an inner send and waits for it.
 type wrapper struct {
-	lanes     lanes    // the send with the turn is in the middleware and has not called next yet
-	runners   *workers // one for each outer send, because middleware waits for the outcome
-	callbacks *workers // not the deliverer, or callbacks would delay inner sends
+	lanes     lanes           // the send with the turn is in the middleware and has not called next yet
+	runners   *workers[async] // one for each outer send, because middleware waits for the outcome
+	callbacks *workers[async] // not the deliverer, or callbacks would delay inner sends
 }
 
 // idleRunners is the number of goroutines that are kept for the middleware.

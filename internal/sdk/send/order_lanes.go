@@ -47,6 +47,7 @@ type lane struct {
 	id      laneID
 	active  int // sends that have the turn
 	waiting heap.Heap[follower]
+	unready int // of these, the ones that cannot join a batch of the backlog
 	history laneHistory
 
 	open *openBatch // has the sends that have the turn, or is nil; guarded by the lock of Pipeline.collector
@@ -62,9 +63,10 @@ type laneHistory struct {
 // follower is a send that waits for its turn. It ends with its context, because those
 // before it may have a later deadline.
 type follower struct {
-	x     *async
-	place uint64
-	claim func() bool // false if the context has ended x; nil if it cannot end
+	x       *async
+	place   uint64
+	unready bool
+	claim   func() bool // false if the context has ended x; nil if it cannot end
 }
 
 // enter gives x the turn in a lane. If others have it, x waits and must not be used any more.
@@ -102,6 +104,16 @@ func (l *lanes) takeWaiting(ln *lane) *async {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return ln.pop()
+}
+
+// ownRequest is the number of waiting sends that are worth a request of their own.
+const ownRequest = 32
+
+// needsOwnRequest reports whether the sends that wait in ln are better off without those of other lanes.
+func (l *lanes) needsOwnRequest(ln *lane) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return ln.unready > 0 || ln.waiting.Len() >= ownRequest
 }
 
 // putBack returns sends that have the turn to their places. Those without a lane get a common
@@ -172,7 +184,10 @@ func (ln *lane) admit(x *async) {
 
 func (ln *lane) push(x *async) {
 	x.lane = nil
-	f := follower{x: x, place: x.place}
+	f := follower{x: x, place: x.place, unready: len(x.a.ids) == 0 || x.collected || x.unsettled}
+	if f.unready {
+		ln.unready++
+	}
 	if x.ctx.Done() != nil && (!x.piled || x.unsettled) {
 		f.claim = context.AfterFunc(x.ctx, x.abandon)
 	}
@@ -181,7 +196,11 @@ func (ln *lane) push(x *async) {
 
 func (ln *lane) pop() *async {
 	for ln.waiting.Len() > 0 {
-		if f := ln.waiting.Pop(); f.claim == nil || f.claim() {
+		f := ln.waiting.Pop()
+		if f.unready {
+			ln.unready--
+		}
+		if f.claim == nil || f.claim() {
 			ln.admit(f.x)
 			f.x.renew()
 			return f.x

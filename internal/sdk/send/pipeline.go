@@ -136,9 +136,10 @@ type Pipeline struct {
 	flushes    atomic.Uint32 // calls of flushLinger
 	wrapper    *wrapper      // nil: no middleware
 	maxBundle  int           // in bytes
-	starter    *workers
-	helpers    *workers
-	deliverer  *workers
+	starter    *workers[async]
+	dispatcher *workers[queueLoad]
+	helpers    *workers[async]
+	deliverer  *workers[async]
 	asyncs     sync.Pool // *async
 	standIns   sync.Pool // *async
 	bundles    sync.Pool // *bundle
@@ -187,6 +188,7 @@ func New(cfg Config) *Pipeline {
 		p.wrapper = newWrapper(p)
 	}
 	p.starter = newWorkers(p.goroutines, 1, 1, (*async).takeTurn)
+	p.dispatcher = newWorkers(p.goroutines, 1, 1, p.sendWaiting)
 	p.lanes.resume = p.starter.add
 	p.helpers = newWorkers(p.goroutines, maxHelpers, 0, (*async).help)
 	p.deliverer = newWorkers(p.goroutines, 1, 1, (*async).deliver)

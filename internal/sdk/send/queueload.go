@@ -1,6 +1,7 @@
 package send
 
 import (
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,8 @@ const (
 	// So a broker that keeps up gets 2,000 requests a second for each queue, at any distance, before a
 	// send waits. If it falls behind, it gets fewer and larger ones.
 	requestGap = 500 * time.Microsecond
+	// crowd is the number of sends for each queue from which batches are worth their cost.
+	crowd = 4
 	// maxWait is the longest that a send waits for an answer to another one.
 	maxWait = 5 * time.Millisecond
 
@@ -24,12 +27,14 @@ const (
 	refusedFor = 10 * time.Second
 )
 
-// queueLoad counts the requests that are on their way to a queue. While there are enough of them,
-// further sends wait in one batch, which takes the place of the next request that is answered.
+// queueLoad counts the requests that are on their way to a queue. If many sends are in progress,
+// those for the queue collect in one batch. It leaves as soon as the dispatcher gets to it, or, while the
+// queue has enough requests, when the next one is answered.
 type queueLoad struct {
 	broker   *broker
 	requests atomic.Int32
 	waiting  atomic.Pointer[openBatch] // changed with the lock of Pipeline.backlog
+	due      atomic.Bool               // Pipeline.dispatcher has it
 
 	// Brokers check less in a batch. So a message only waits if one of its kind has been stored alone.
 	kinds        atomic.Uint32
@@ -71,35 +76,24 @@ func (l *queueLoad) busy() bool { return l.requests.Load() >= l.limit() }
 
 // endRequest is called when a request for a queue has ended. It does not block.
 func (p *Pipeline) endRequest(l *queueLoad) {
-	if l.waiting.Load() != nil && l.requests.Load() <= l.limit() && p.succeed(l) {
-		return
-	}
-	// A batch that has been opened meanwhile may not have seen this.
-	if l.requests.Add(-1) < l.limit() && l.waiting.Load() != nil {
-		l.requests.Add(1)
-		p.endRequest(l)
+	l.requests.Add(-1)
+	p.offer(l)
+}
+
+// offer has the batch that waits for a queue sent, if there is one and the queue is not busy.
+func (p *Pipeline) offer(l *queueLoad) {
+	if l.waiting.Load() != nil && !l.busy() && !l.due.Swap(true) {
+		p.dispatcher.add(l)
 	}
 }
 
-// succeed gives the place of a request to the batch that waits, and reports whether there is one. The
-// starter sends it, because that may call selectors.
-func (p *Pipeline) succeed(l *queueLoad) bool {
-	b := p.backlog.take(l)
-	if b == nil {
-		return false
-	}
-	x := b.members[0]
-	x.successor = b
-	p.starter.add(x)
-	return true
-}
-
-// sendSuccessor sends a batch from succeed.
-func (x *async) sendSuccessor() {
-	p, b, l := x.p, x.successor, x.successor.load
-	x.successor = nil
-	p.backlog.send(b, remoting.Try)
-	p.endRequest(l)
+// sendWaiting sends the batch that waits for a queue. It first lets the senders run that are ready
+// to, so that they can join.
+func (p *Pipeline) sendWaiting(l *queueLoad) {
+	runtime.Gosched()
+	p.backlog.send(p.backlog.take(l), remoting.Try)
+	l.due.Store(false)
+	p.offer(l)
 }
 
 // mayWait reports whether the first attempt of a send with a combinable message may wait for a queue.
@@ -110,4 +104,9 @@ func (s *operation) mayWait(l *queueLoad, size int) bool {
 
 func (x *async) mayWait(l *queueLoad) bool {
 	return x.combinable && !x.collected && x.operation.mayWait(l, x.size)
+}
+
+// crowded reports whether so many sends are in progress that others will probably join this one.
+func (s *operation) crowded() bool {
+	return s.p.gate.Inside() > crowd*int64(len(s.tb.refs)) || s.r.load.requests.Load() >= crowd+s.r.load.limit()
 }

@@ -21,7 +21,7 @@ type standIn struct {
 // if there is one, whatever its code.
 func (s *operation) exchange(ctx context.Context, a *attempt, c *remoting.Conn, by time.Time) error {
 	load := s.r.load
-	if s.p.backlog != nil && load.busy() {
+	if s.p.backlog != nil && s.crowded() {
 		if done, err := s.share(ctx, a); done {
 			return err
 		}

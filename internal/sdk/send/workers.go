@@ -8,28 +8,28 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
-// workers runs a function for each async on up to max goroutines, which are started on
+// workers runs a function for each item on up to max goroutines, which are started on
 // demand. keep of them stay when the queue is empty. The window limits the length of
 // the queue.
-type workers struct {
+type workers[T any] struct {
 	g    *run.Group
 	late *run.Group // runs what is added after g has ended
 	max  int
 	keep int
-	do   func(x *async)
+	do   func(x *T)
 
 	mu      sync.Mutex // guards all below
-	queue   fifo.Queue[*async]
+	queue   fifo.Queue[*T]
 	running int
 	idle    int           // of these, sleeping
 	wake    chan struct{} // has a slot for each worker that may sleep
 }
 
-func newWorkers(g *run.Group, limit, keep int, do func(x *async)) *workers {
-	return &workers{g: g, late: run.NewGroup(context.Background()), max: limit, keep: keep, do: do, wake: make(chan struct{}, keep)}
+func newWorkers[T any](g *run.Group, limit, keep int, do func(x *T)) *workers[T] {
+	return &workers[T]{g: g, late: run.NewGroup(context.Background()), max: limit, keep: keep, do: do, wake: make(chan struct{}, keep)}
 }
 
-func (r *workers) add(x *async) {
+func (r *workers[T]) add(x *T) {
 	r.mu.Lock()
 	r.queue.Push(x)
 	if r.idle > 0 {
@@ -48,7 +48,7 @@ func (r *workers) add(x *async) {
 	}
 }
 
-func (r *workers) run(ctx context.Context) {
+func (r *workers[T]) run(ctx context.Context) {
 	for {
 		x, sleep := r.next(ctx.Err() == nil)
 		switch {
@@ -66,9 +66,9 @@ func (r *workers) run(ctx context.Context) {
 	}
 }
 
-// next removes the first async from the queue. If there is none, sleep says whether the
+// next removes the first item from the queue. If there is none, sleep says whether the
 // worker must sleep or end.
-func (r *workers) next(may bool) (x *async, sleep bool) {
+func (r *workers[T]) next(may bool) (x *T, sleep bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if x = r.queue.Pop(); x == nil {
@@ -82,7 +82,7 @@ func (r *workers) next(may bool) (x *async, sleep bool) {
 }
 
 // markAwake marks a sleeping worker as awake.
-func (r *workers) markAwake() {
+func (r *workers[T]) markAwake() {
 	r.mu.Lock()
 	woken := r.idle == 0
 	if !woken {
