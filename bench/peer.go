@@ -16,6 +16,7 @@ var peerRates = map[string]float64{
 	"null/async-256": 10, "null/oneway-16": 10, "null/batch-32x200": 2.5,
 	"null/consume-1k": 4, "null/consume-200": 6,
 	"rmqbroker/sync-1-1k": 3, "rmqbroker/sync-16-1k": 3.5, "rmqbroker/sync-128-1k": 5,
+	"rmqbroker/async-1024": 15, "rmqbroker/consume-1k": 6,
 }
 
 // manyQueues is compared with the same load on few queues, not with another client.

@@ -59,6 +59,7 @@ var workloads = []workload{
 	{Name: "sync-16-1k", Op: "send", Workers: 16, Body: 1024, Text: "synchronous send, 16 goroutines, 1 KiB"},
 	{Name: "sync-128-1k", Op: "send", Workers: 128, Body: 1024, Text: "synchronous send, 128 goroutines, 1 KiB"},
 	{Name: "async-256", Op: "async", Workers: 1, Inflight: 256, Body: 1024, Text: "asynchronous send, 1 goroutine, 256 outstanding, 1 KiB"},
+	{Name: "async-1024", Op: "async", Workers: 1, Inflight: 1024, Body: 1024, Text: "asynchronous send, 1 goroutine, 1,024 outstanding, 1 KiB"},
 	{Name: "oneway-16", Op: "oneway", Workers: 16, Body: 1024, Text: "one-way send, 16 goroutines, 1 KiB; the rate is the broker's"},
 	{Name: "batch-32x200", Op: "batch", Workers: 4, Batch: 32, Body: 200, Text: "synchronous send of 32 messages of 200 B at once, 4 goroutines; ours give each an id"},
 	{Name: "consume-1k", Op: "consume", Workers: 20, Body: 1024, Text: "push consumer, 20 handlers at a time, 1 KiB"},
