@@ -236,10 +236,11 @@ func (c *checks) close(ctx context.Context) error {
 	c.mu.Lock()
 	c.closed = true
 	c.waiting, c.bytes = nil, 0
+	running := c.workers > 0
 	c.mu.Unlock()
 	err := c.tasks.WaitContext(ctx)
 	c.tasks.Cancel(rocketmq.ErrClosed)
-	if err != nil {
+	if err != nil && running {
 		return fmt.Errorf("txn: checks are still running: %w", err)
 	}
 	return nil
