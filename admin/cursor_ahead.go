@@ -45,7 +45,7 @@ func (c *cursor) tellWindow(ctx context.Context, req *wire.PullRequest, h wire.P
 			return
 		}
 		c.ahead = &cursorWindow{bytes: aheadBytes / int64(max(c.sharers, 1)), ready: make(chan struct{}, 1)}
-		c.ahead.Window = readahead.New(readahead.Config{Runtime: c.rt, Reader: c.ahead, Count: view.Count})
+		c.ahead.Window = readahead.New(readahead.Config{Runtime: c.rt, Reader: c.ahead, Count: view.Count, End: c.end})
 	}
 	if conn := c.rt.Connected(ctx, c.addr); conn != nil {
 		c.ahead.Answered(conn, req, &h, body, took)

@@ -31,18 +31,6 @@ type claim struct {
 // Budget returns the budget of the client's consumers, nil if there is no limit.
 func (r *Runtime) Budget() *Budget { return r.budget }
 
-// BeginPullAhead counts a pull that is sent ahead, unless the client has limit unanswered ones.
-func (r *Runtime) BeginPullAhead(limit int32) bool {
-	if r.pullsAhead.Add(1) > limit {
-		r.EndPullAhead()
-		return false
-	}
-	return true
-}
-
-// EndPullAhead undoes [Runtime.BeginPullAhead].
-func (r *Runtime) EndPullAhead() { r.pullsAhead.Add(-1) }
-
 // Limit returns the limit in bytes.
 func (b *Budget) Limit() int64 { return b.limit }
 

@@ -198,6 +198,9 @@ func (r *Runtime) Head() wire.Head {
 	return wire.Head{Signer: r.cfg.Signer, Namespace: r.cfg.NamespaceV2}
 }
 
+// PullsAhead returns the counter of the pulls that were sent ahead and are unanswered.
+func (r *Runtime) PullsAhead() *atomic.Int32 { return &r.pullsAhead }
+
 // Conn returns the connection to addr, or dials it. If it is connected, Conn neither
 // locks nor allocates.
 func (r *Runtime) Conn(ctx context.Context, addr string) (*remoting.Conn, error) {

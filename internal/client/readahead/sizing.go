@@ -34,6 +34,7 @@ type sizing struct {
 	recent  [8]extent // of full pages
 	count   int       // of those that were put into recent
 	usual   extent    // zero: unknown
+	density float64   // messages for each offset
 	fastest time.Duration
 	halves  int // twice the depth
 }
@@ -72,14 +73,18 @@ func (s *sizing) measure(asked int32, p *Page, room Room) {
 	// A range that is pulled twice costs less than one that is left out, so the guess is the second
 	// shortest. That also ignores a single page that was cut at the end of a file.
 	shortest, second := int64(math.MaxInt64), int64(math.MaxInt64)
+	var offsets, messages int64
 	s.usual = extent{}
 	for _, e := range s.recent[:min(s.count, len(s.recent))] {
 		shortest, second = min(shortest, e.offsets), min(second, max(shortest, e.offsets))
 		s.usual.messages, s.usual.bytes = max(s.usual.messages, e.messages), max(s.usual.bytes, e.bytes)
+		offsets, messages = offsets+e.offsets, messages+e.messages
 	}
 	if s.usual.offsets = second; s.count < 4 {
 		s.usual.offsets = shortest
 	}
+	s.density = float64(messages) / float64(offsets)
+	s.usual.messages = min(s.usual.messages, int64(s.askFor(s.usual.offsets, false)))
 }
 
 // chooseAsk adapts the number of messages in a page to their size. Each change voids the guess, so
@@ -95,10 +100,12 @@ func (s *sizing) chooseAsk(e extent, room Room) {
 	}
 }
 
-// askFor returns how many messages to ask for, so that the answer covers a number of offsets.
-func (s *sizing) askFor(offsets int64) int32 {
-	if offsets >= s.usual.offsets {
-		return s.ask
+// askFor returns how many messages to ask for, so that the answer covers a number of offsets. A usual
+// page may be somewhat longer, which limits what is pulled twice and still lets a short guess grow.
+func (s *sizing) askFor(offsets int64, filler bool) int32 {
+	expected := s.density * float64(offsets)
+	if filler {
+		return int32(min(offsets, int64(2*expected)+2, int64(s.ask)))
 	}
-	return int32(min(offsets, 2*offsets*s.usual.messages/s.usual.offsets+2, int64(s.ask)))
+	return int32(min(max(int64(1.25*expected)+1, min(2*offsets, UsualPage)), int64(s.ask)))
 }

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// maxDepth limits the pulls of one window, and maxPerClient the unanswered ones of all windows.
+	// maxDepth limits the pages that a window looks ahead, and maxPerClient the unanswered pulls of all windows.
 	maxDepth     = 64
 	maxPerClient = 256
 	// pause is how long only the reader pulls after a failure or a refusal.
@@ -66,6 +66,7 @@ type Config struct {
 	Runtime *client.Runtime
 	Reader  Reader
 	Count   func(body []byte) int // of the records in an answer
+	End     int64                 // the offset at which the reader stops; 0: none
 
 	Budget     *client.Budget // may be nil
 	PerMessage int64          // what Budget is charged for a message, besides its bytes
@@ -182,8 +183,19 @@ func (w *Window) Fill() {
 	for _, p := range fresh {
 		p.sent = time.Now()
 		if _, err := conn.Start(p, p.sent.Add(w.cfg.Runtime.RequestTimeout()), remoting.Try); err != nil {
-			p.Done(nil, err)
+			w.unsent(p)
 		}
+	}
+}
+
+// unsent forgets a pull that the connection has not taken, and those after it. If the connection is
+// broken, the reader's own pull finds that out.
+func (w *Window) unsent(p *pull) {
+	w.cfg.Runtime.PullsAhead().Add(-1)
+	w.mu.Lock()
+	defer w.unlock()
+	if !p.dropped {
+		w.dropFrom(slices.Index(w.pulls, p))
 	}
 }
 
@@ -203,33 +215,34 @@ func (w *Window) plan(room Room, fresh []*pull) []*pull {
 			continue
 		}
 		to, filler := at+usual.offsets, i < len(w.pulls)
-		if filler {
-			to = min(to, w.pulls[i].from) // its room was counted with the page before
-		} else if to > w.end || len(w.pulls) >= w.size.depth() || !usual.fit(to-w.next, room) {
+		depth := w.size.depth()
+		if filler { // the pages behind it are of no use without it, so they do not count
+			to, depth = min(to, w.pulls[i].from), min(depth+len(w.pulls)-i, 2*maxDepth)
+		}
+		if to > w.end || w.cfg.End > 0 && at >= w.cfg.End || len(w.pulls) >= depth || !usual.fit(to-w.next, room) {
 			return fresh
 		}
-		p := w.newPull(at, to)
+		p := w.newPull(at, to, filler)
 		if p == nil {
 			return fresh
 		}
-		p.filler = filler
 		w.pulls, fresh, at = slices.Insert(w.pulls, i, p), append(fresh, p), to
 	}
 }
 
 // newPull returns nil if the limits of the client allow no further pull.
-func (w *Window) newPull(from, to int64) *pull {
+func (w *Window) newPull(from, to int64, filler bool) *pull {
 	usual := w.size.usual
 	charge := w.charge(usual.messages, usual.bytes)
-	if !w.cfg.Runtime.BeginPullAhead(maxPerClient) {
+	if open := w.cfg.Runtime.PullsAhead(); open.Add(1) > maxPerClient || !w.cfg.Budget.TakeSpare(charge) {
+		open.Add(-1)
 		return nil
 	}
-	if !w.cfg.Budget.TakeSpare(charge) {
-		w.cfg.Runtime.EndPullAhead()
-		return nil
+	p := &pull{w: w, from: from, to: to, filler: filler, request: w.request, Page: Page{Charge: charge}}
+	p.request.Offset, p.request.MaxMsgs = from, w.size.askFor(to-from, filler)
+	if p.ask = w.size.ask; filler {
+		p.ask = p.request.MaxMsgs
 	}
-	p := &pull{w: w, from: from, to: to, request: w.request, Page: Page{Charge: charge}}
-	p.request.Offset, p.request.MaxMsgs = from, w.size.askFor(to-from)
 	return p
 }
 
@@ -240,10 +253,10 @@ func (w *Window) charge(messages, bytes int64) int64 {
 	return bytes + messages*w.cfg.PerMessage
 }
 
-// hold keeps the answer of p, or drops p and the pulls after it if it is larger than the room.
+// hold keeps a copy of the answer of p, or drops p and the pulls after it if it is larger than the room.
 func (w *Window) hold(p *pull, page Page, room Room) {
 	w.end = max(w.end, page.Header.MaxOffset)
-	w.size.measure(p.request.MaxMsgs, &page, room)
+	w.size.measure(p.ask, &page, room)
 	size := int64(len(page.Body))
 	page.Charge = max(p.Charge, w.charge(page.Messages, size))
 	if room.Messages+w.heldMessages+page.Messages > room.MaxMessages || room.Bytes+w.heldBytes+size > room.MaxBytes ||
@@ -252,6 +265,7 @@ func (w *Window) hold(p *pull, page Page, room Room) {
 		w.size.halve()
 		return
 	}
+	page.Body = bytes.Clone(page.Body)
 	p.Page, p.answered = page, true
 	w.heldMessages, w.heldBytes = w.heldMessages+page.Messages, w.heldBytes+size
 	w.endWait(p)
@@ -304,6 +318,7 @@ type pull struct {
 	w        *Window
 	from, to int64 // to is a guess
 	request  wire.PullRequest
+	ask      int32 // the size of pages that its answer says something about
 	sent     time.Time
 	filler   bool // for a range that an earlier pull has left out
 	answered bool
@@ -336,7 +351,7 @@ func (p *pull) Latest() time.Time { return time.Time{} }
 // Done implements [remoting.Exchange].
 func (p *pull) Done(f *wire.Frame, err error) {
 	w := p.w
-	w.cfg.Runtime.EndPullAhead()
+	w.cfg.Runtime.PullsAhead().Add(-1)
 	page := Page{From: p.from, Took: time.Since(p.sent)}
 	decoded := err == nil && page.Header.DecodeExt(f) == nil
 	if decoded && f.Code == wire.RespPullOffsetMoved && string(f.Remark) == wire.RemarkOffsetReset {
@@ -344,7 +359,7 @@ func (p *pull) Done(f *wire.Frame, err error) {
 	}
 	ok := decoded && IsPage(f, p.from, &page.Header)
 	if ok {
-		page.Body, page.Messages = bytes.Clone(f.Body), int64(w.cfg.Count(f.Body))
+		page.Body, page.Messages = f.Body, int64(w.cfg.Count(f.Body))
 	}
 	room := w.cfg.Reader.Room()
 	w.mu.Lock()

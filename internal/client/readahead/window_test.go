@@ -31,6 +31,9 @@ type line struct{ m *model }
 
 func (l *line) Start(x remoting.Exchange, _ time.Time, _ remoting.Mode) (remoting.Token, error) {
 	m := l.m
+	if m.congested && m.rand.IntN(50) == 0 {
+		return remoting.Token{}, remoting.ErrBusy
+	}
 	var f wire.Frame
 	require.NoError(m.t, f.Decode(x.AppendFrame(nil, 1)))
 	var req wire.PullRequest
@@ -55,8 +58,12 @@ type model struct {
 	conn   *line
 	open   []request
 
+	congested bool // the connection refuses some requests
+
 	sizes              []int // of the messages; 0 if the filter skips one
 	count, bytes, scan int   // limits of a page
+	file               int64 // a page ends at each multiple of this offset; 0: never
+	sent               int   // bytes
 
 	room    Room
 	cache   []int64 // sizes
@@ -105,6 +112,9 @@ func (m *model) answer(i int) {
 	h := wire.PullResponse{NextOffset: r.Offset, MaxOffset: int64(len(m.sizes))}
 	var body []byte
 	for n := 0; h.NextOffset < min(h.MaxOffset, r.Offset+int64(m.scan)); h.NextOffset++ {
+		if m.file > 0 && h.NextOffset > r.Offset && h.NextOffset%m.file == 0 {
+			break
+		}
 		size := m.sizes[h.NextOffset]
 		if n > 0 && (n >= min(m.count, int(r.MaxMsgs)) || len(body)+size > m.bytes) {
 			break
@@ -114,6 +124,7 @@ func (m *model) answer(i int) {
 			body, n = append(body, make([]byte, size-8)...), n+1
 		}
 	}
+	m.sent += len(body)
 	if r.x == nil {
 		m.w.Answered(m.conn, &r.PullRequest, &h, body, 0)
 		m.store(&Page{From: r.Offset, Header: h, Body: body})
@@ -211,6 +222,7 @@ func TestNoGapAndNoDuplicate(t *testing.T) {
 			m := newModel(t, seed, 8000, int(seed%2)*cacheLimit)
 			pick := func(of ...int) int { return of[m.rand.IntN(len(of))] }
 			m.room.MaxMessages, m.room.MaxBytes = int64(pick(100, 1000, 5000)), int64(pick(30<<10, 1<<20))
+			m.congested = true
 			every, largest := 1, 0
 			for i := range m.sizes {
 				if m.rand.IntN(1500) == 0 {
@@ -233,7 +245,7 @@ func TestNoGapAndNoDuplicate(t *testing.T) {
 				m.answer(0)
 			}
 			require.Zero(t, m.w.heldBytes)
-			require.True(t, m.w.cfg.Runtime.BeginPullAhead(1), "all pulls have been counted out")
+			require.Zero(t, m.w.cfg.Runtime.PullsAhead().Load())
 			require.True(t, m.budget == nil || m.budget.TakeSpare(cacheLimit/2), "the budget is free")
 			own, pulls = own+m.own, pulls+m.pulls
 		})
@@ -279,7 +291,7 @@ func TestRoundTripsAreSaved(t *testing.T) {
 		"in memory":      {32, func(*model, int) bool { return true }, 20, 0},
 		"cold":           {8, func(*model, int) bool { return true }, 40, 0},
 		"every tenth":    {32, func(_ *model, i int) bool { return i%10 == 0 }, 12, 2},
-		"a random tenth": {32, func(m *model, _ int) bool { return m.rand.IntN(10) == 0 }, 8, 50},
+		"a random tenth": {32, func(m *model, _ int) bool { return m.rand.IntN(10) == 0 }, 8, 60},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -323,6 +335,48 @@ func TestFewPullsIfMoreWouldNotHelp(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The ranges that are left out when messages become larger need many more pulls than were planned for them.
+func TestLargerMessagesDoNotMultiplyThePulls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, 1, 8300, 0)
+		m.count, m.room.MaxBytes = 1024, 4<<20
+		for i := range m.sizes[8000:] {
+			m.sizes[8000+i] = 140 << 10
+		}
+		m.trips(1000, 1000)
+		require.LessOrEqual(t, m.mostOut*140<<10, 4<<20)
+	})
+}
+
+func TestShortPagesDoNotMultiplyTheBytes(t *testing.T) {
+	for _, every := range []int{1, 2, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newModel(t, 1, 50_000, 0)
+			m.count, m.file = 1024, 2000
+			for i := range m.sizes {
+				if i%every != 0 {
+					m.sizes[i] = 0
+				}
+			}
+			trips := m.trips(1000, 1000)
+			t.Logf("every %d: %d round trips, %d bytes for each message of 100", every, trips, m.sent/len(m.got))
+			require.Less(t, m.sent/len(m.got), 150)
+		})
+	}
+}
+
+func TestNothingIsPulledBeyondTheReadersEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, 1, 100_000, 0)
+		m.w.cfg.End = 3200
+		for m.read(); m.next < 3200; m.read() {
+			m.answer(0)
+			m.handle(1000)
+		}
+		require.Len(t, m.open, 1, "the reader's own")
+	})
 }
 
 // rampUp reads until several pulls are on their way.

@@ -258,8 +258,8 @@ func (q *queue) pulled(h *wire.PullResponse, body []byte) {
 // cache. It reports whether the next pull may follow.
 func (q *queue) store(a *readahead.Page, asked int64) bool {
 	h := &a.Header
-	final := q.damaged.Load() >= pullsOfDamaged-1
-	p, resume, err := decodePage(q, a.Body, pullRange{asked, h.NextOffset, h.OffsetDelta, final, asked - a.From}, q.c.publicName, q.topic.keep)
+	at := pullRange{from: asked, next: h.NextOffset, delta: h.OffsetDelta, final: q.damaged.Load() >= pullsOfDamaged-1, overlap: asked - a.From}
+	p, resume, err := decodePage(q, a.Body, at, q.c.publicName, q.topic.keep)
 	if err != nil && resume < 0 {
 		q.damaged.Add(1)
 	} else {
