@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -220,6 +221,77 @@ func TestMembersOfALostBatchAreRetriedWithTheirIDs(t *testing.T) {
 	})
 }
 
+func TestRetriesThatASelectorSpreadsDoNotWaitForEachOther(t *testing.T) {
+	bothWays(t, func(t *testing.T, send sendAll) {
+		c := newPiling(t, 20*time.Millisecond, func(c *testbroker.Cluster) {
+			c.On(testbroker.SendBatch).Times(4).Reply(rocketmq.CodeSystemError, "no")
+		}, producer.WithSelector(selector.Random()))
+		began := time.Now()
+		for _, o := range send(t.Context(), c.p, 800, numberedOrder) {
+			require.NoError(t, o.err)
+		}
+		require.Less(t, time.Since(began), 100*time.Millisecond)
+	})
+}
+
+func TestBusyBrokerFailsSharedSendsAsItFailsSingleOnes(t *testing.T) {
+	bothWays(t, func(t *testing.T, send sendAll) {
+		c := newPiling(t, 100*time.Microsecond, func(c *testbroker.Cluster) { sendsAndBatches(c).Skip(8).Reply(rocketmq.CodeSystemBusy, "busy") })
+		began := time.Now()
+		for _, o := range send(t.Context(), c.p, 1000, numberedOrder) {
+			var failed *rocketmq.SendError
+			require.ErrorAs(t, o.err, &failed)
+			require.Len(t, failed.Attempts, 3)
+			require.NotErrorIs(t, o.err, rocketmq.ErrTimeout)
+		}
+		require.Less(t, time.Since(began), 300*time.Millisecond)
+	})
+}
+
+func singly(call *testbroker.Call) bool { return testbroker.Op(call.Code) != testbroker.SendBatch }
+
+// Apache's compacted topics demand keys, but do not look for them in a batch.
+func TestMessageThatWouldBeRefusedAloneIsNotHiddenInABatch(t *testing.T) {
+	for _, shardingKey := range []string{"", "s"} {
+		bothWays(t, func(t *testing.T, send sendAll) {
+			c := newPiling(t, 100*time.Microsecond, func(c *testbroker.Cluster) {
+				sendsAndBatches(c).Where(func(call *testbroker.Call) bool { return singly(call) && string(call.Body()) == "no key" }).Reply(rocketmq.CodeMessageIllegal, "key is missing")
+			})
+			message := func(i int) *rocketmq.Message {
+				if i%10 == 9 {
+					return &rocketmq.Message{Topic: "orders", ShardingKey: shardingKey, Body: []byte("no key")}
+				}
+				return &rocketmq.Message{Topic: "orders", ShardingKey: shardingKey, Keys: []string{"k"}, Body: []byte("x")}
+			}
+			for range 4 { // each queue refuses one
+				send(t.Context(), c.p, 1, func(int) *rocketmq.Message { return message(9) })
+			}
+			for range 2 {
+				for i, o := range send(t.Context(), c.p, 200, message) {
+					require.Equal(t, i%10 == 9, o.err != nil, "message %d: %v", i, o.err)
+				}
+			}
+			require.Positive(t, c.batches.Load())
+		})
+	}
+}
+
+// Apache 4.9 does not check the right to a topic for a batch.
+func TestRevokedRightIsNoticed(t *testing.T) {
+	bothWays(t, func(t *testing.T, send sendAll) {
+		var revoked atomic.Bool
+		c := newPiling(t, 100*time.Microsecond, func(c *testbroker.Cluster) {
+			sendsAndBatches(c).Where(func(call *testbroker.Call) bool { return revoked.Load() && singly(call) }).Reply(rocketmq.CodeNoPermission, "denied")
+		})
+		revoked.Store(true)
+		time.Sleep(2 * time.Second)
+		send(t.Context(), c.p, 100, numberedOrder)
+		for _, o := range send(t.Context(), c.p, 100, numberedOrder) {
+			require.ErrorIs(t, o.err, rocketmq.ErrNoPermission)
+		}
+	})
+}
+
 // A service often cancels its context as soon as SendAsync has returned. That never kept a message
 // without a key from its first attempt.
 func TestCancelledSendThatWaitsForItsQueueIsStillSent(t *testing.T) {
@@ -359,7 +431,11 @@ func TestRulesOfTestbrokerSeeEachSend(t *testing.T) {
 			n, _ := call.Property("n")
 			seen.Store(n, true)
 		})
-		for i, o := range send(t.Context(), c.p, 100, numberedOrder) {
+		for i, o := range send(t.Context(), c.p, 100, func(i int) *rocketmq.Message {
+			m := numberedOrder(i)
+			m.ShardingKey = []string{"", "k"}[i%2]
+			return m
+		}) {
 			require.NoError(t, o.err)
 			_, ok := seen.Load(strconv.Itoa(i))
 			require.True(t, ok)

@@ -30,8 +30,8 @@
 //
 // A lone send leaves at once. When sends for one queue come faster than the broker answers, those
 // of Send and SendAsync wait for the next answer, at most for 5 ms, and then share one request. Each
-// keeps its own id, queue, result, retries and hooks. If the broker refuses the batch, they are sent
-// singly. [WithAutoBatch] turns this off. [WithLinger] makes larger batches, at the cost of latency.
+// keeps its own id, queue, result, retries and hooks. If the broker refuses the batch, it is
+// divided. [WithAutoBatch] turns this off. [WithLinger] makes larger batches, at the cost of latency.
 //
 // # Retries and duplicates
 //

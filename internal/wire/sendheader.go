@@ -21,7 +21,7 @@ type SendRequest struct {
 	AutoBatch          bool // see FieldAutoBatch
 }
 
-// FieldAutoBatch marks a batch whose messages the SDK sends singly if it is refused. Only package
+// FieldAutoBatch marks a batch that the SDK has made by itself, and divides if it is refused. Only package
 // testbroker looks at it.
 const FieldAutoBatch = "auto"
 

@@ -200,7 +200,15 @@ func (x *async) endIfLate(now time.Time) (gone bool) {
 }
 
 // cancelled reports whether the context keeps x from its next attempt.
-func (x *async) cancelled() bool { return !x.piled && x.ctx.Err() != nil }
+func (x *async) cancelled() bool { return (!x.piled || x.standIn != nil) && x.ctx.Err() != nil }
+
+// attemptContext returns the context in which x waits for a route or a connection.
+func (x *async) attemptContext() context.Context {
+	if x.piled {
+		return context.WithoutCancel(x.ctx) // x.deadline still applies
+	}
+	return x.ctx
+}
 
 // abandon ends a waiting send whose context has ended.
 func (x *async) abandon() {
@@ -225,7 +233,7 @@ func (x *async) lingers() bool {
 
 // combinable reports whether the message, whose batchedSize is given, may share a request with others.
 func (s *operation) combinable(size int) bool {
-	return combinable(s.m, size) && s.batch == nil && s.opts.Extra == nil && s.opts.SysFlag == 0
+	return combinable(s.m, size) && s.opts.Extra == nil && s.opts.SysFlag == 0
 }
 
 // anyQueue reports whether the message is distributed round-robin.
@@ -242,7 +250,9 @@ func (x *async) proceed(mode remoting.Mode) {
 			return
 		}
 	} else if c := x.connected(); c != nil {
-		if !x.waitIfCrowded(mode) {
+		if x.combinable && !x.collected && x.r.load.checkDue(x.began) {
+			x.startOn(c, mode)
+		} else if !x.waitIfCrowded(mode) {
 			x.gather(false)
 			x.startOn(c, mode)
 		}
@@ -280,6 +290,9 @@ func (x *async) connected() *remoting.Conn {
 func (x *async) tryChoose() (ok bool) {
 	if x.selectedIn == x.tb {
 		return true
+	}
+	if x.standIn != nil {
+		return false // a selector would need the caller's message
 	}
 	defer func() { ok = recover() == nil && ok }()
 	if x.choose() != nil {
@@ -357,7 +370,7 @@ func (x *async) partDone() {
 	}
 	defer x.p.endRequest(x.r.load) // last, so that what the answer releases can still join the batch
 	if x.bundle == nil {
-		x.r.load.noteAlone(x.m, x.a)
+		x.r.load.noteAlone(x.m, x.a, x.began)
 	}
 	switch {
 	case x.bundle != nil:
@@ -388,7 +401,7 @@ func (x *async) help() {
 	for !x.unsettled || x.settle() {
 		var c *remoting.Conn
 		if err := x.guard(func() error {
-			c, _, x.a.err = x.connect(x.ctx, x.a)
+			c, _, x.a.err = x.connect(x.attemptContext(), x.a)
 			return nil
 		}); err != nil {
 			x.end(err)
@@ -418,13 +431,13 @@ func (x *async) startPaced(c *remoting.Conn) {
 // lingers.
 func (x *async) awaitRoute() (ready bool) {
 	x.began = time.Now()
-	err := x.findRoute(x.ctx)
+	err := x.findRoute(x.attemptContext())
 	if err == nil {
 		if l := x.p.linger; x.lingers() && l.linger(x, remoting.Later) {
 			l.flush(remoting.Later) // waiting for the route may have used up the time to linger
 			return false
 		}
-		err = x.guard(func() error { return x.setUp(x.ctx, x.a) })
+		err = x.guard(func() error { return x.setUp(x.attemptContext(), x.a) })
 	}
 	if err != nil {
 		x.end(err)
@@ -435,7 +448,7 @@ func (x *async) awaitRoute() (ready bool) {
 // settle decides what follows a failed attempt, and may pause. It returns false if x has ended.
 func (x *async) settle() (again bool) {
 	x.unsettled, x.piled, x.selectedIn = false, false, nil
-	x.collected = x.p.linger != nil // a retry is not delayed
+	x.collected = x.collected || x.p.linger != nil // a retry is not delayed
 	x.err = x.guard(func() (err error) {
 		x.stored, again, err = x.nextStep(x.ctx, x.a, x.a.err)
 		return err

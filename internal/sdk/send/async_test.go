@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
@@ -18,7 +19,7 @@ func TestAsyncIsPassedOnByTheSecond(t *testing.T) {
 			g := run.NewGroup(t.Context())
 			g.Stop() // calls added later stay in the queue
 			p.helpers = newWorkers(g, 0, 0, func(*async) {})
-			x := &async{operation: operation{p: p, r: ref{load: &queueLoad{broker: new(broker)}}}, a: newAttempt(p)}
+			x := &async{operation: operation{p: p, m: new(rocketmq.Message), r: ref{load: &queueLoad{broker: new(broker)}}}, a: newAttempt(p)}
 			if first {
 				x.partDone()
 			} else {

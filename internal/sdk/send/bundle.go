@@ -45,7 +45,7 @@ func (b *bundle) recycle() {
 // add adds m if that does not change its outcome.
 func (b *bundle) add(m *async, now time.Time) bool {
 	x := b.members[0]
-	if !m.combinable || len(b.members) == x.maxShared || !x.tb.mayShare(x.m, m.m) || !m.follow(x) {
+	if !m.combinable || len(b.members) == x.maxShared || !x.tb.mayShare(x.m, m.m) || !m.collected && !x.r.load.accepts(m.m) || !m.follow(x) {
 		return false
 	}
 	// The request has the earliest deadline, and none may lose more than half of its time.
@@ -89,9 +89,9 @@ func (x *async) follow(first *async) bool {
 // gather bundles x with what waits behind it. Sends that have failed together with x may have
 // to pause, so they are only taken if mayBlock is set.
 func (x *async) gather(mayBlock bool) {
-	// Brokers check less in a batch. So a lane begins with a single message, and continues with
-	// one after a refusal.
-	if x.lane == nil || !x.combinable || !x.collected && (!x.ahead.stored || x.p.backlog == nil) {
+	// Brokers check less in a batch. So a lane's own requests begin with a single message, and continue
+	// with one after a refusal.
+	if x.lane == nil || !x.combinable || !x.collected && (!x.ahead.stored || x.p.backlog == nil || !x.r.load.accepts(x.m)) {
 		return
 	}
 	lanes := &x.p.lanes
@@ -115,7 +115,7 @@ func (x *async) gather(mayBlock bool) {
 			break
 		}
 	}
-	b.seal(now, false)
+	b.seal(now)
 }
 
 // sendTogether sends messages that a collector has held in one request. If it would block, or if they
@@ -141,13 +141,12 @@ func (p *Pipeline) sendTogether(xs []*async, mode remoting.Mode) {
 			return
 		}
 	}
-	b.seal(now, x.piled)
+	b.seal(now)
 	x.startOn(c, mode)
 }
 
-// seal makes b the request of its first member, unless that is the only one. auto says that
-// the members have waited for a busy queue.
-func (b *bundle) seal(now time.Time, auto bool) {
+// seal makes b the request of its first member, unless that is the only one.
+func (b *bundle) seal(now time.Time) {
 	x := b.members[0]
 	if len(b.members) == 1 {
 		b.recycle()
@@ -161,7 +160,7 @@ func (b *bundle) seal(now time.Time, auto bool) {
 		a.buf = wire.AppendBatchItem(a.buf, 0, m.a.body, m.a.props)
 	}
 	a.endBatch(x.t, x.tb.batchKey(x.m), x.start)
-	a.head.SysFlag, a.head.AutoBatch = x.a.head.SysFlag, auto
+	a.head.SysFlag, a.head.AutoBatch = x.a.head.SysFlag, x.p.linger == nil || x.piled
 	x.bundle = b
 }
 
@@ -212,14 +211,15 @@ func (a *attempt) refusedAsBatch() bool {
 		a.code == rocketmq.CodeSystemError && strings.Contains(a.remark, "size exceeded")
 }
 
-// disband lets the members of a batch continue without it. Those that have only waited for a busy queue
-// go singly, unless they have failed together. The others return to their lanes.
+// disband lets the members of a batch continue without it. They return to their lanes, and those without
+// one get a common lane. Singly go those that have only waited for their queue and have not failed, and
+// retries that a selector may spread over the queues.
 func (p *Pipeline) disband(members []*async) {
 	p.lanes.putBack(slices.DeleteFunc(members, func(x *async) bool {
 		switch {
 		case x.standIn != nil:
 			x.handBack()
-		case x.piled && !x.unsettled && x.lane == nil:
+		case x.lane == nil && (x.piled && !x.unsettled || x.unsettled && x.hasSelector()):
 			p.starter.add(x)
 		default:
 			return false

@@ -1,6 +1,7 @@
 package send
 
 import (
+	"context"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -25,6 +26,7 @@ const (
 
 	// refusedFor is how long sends do not wait after a broker has refused a batch.
 	refusedFor = 10 * time.Second
+	checkEvery = time.Second
 )
 
 // queueLoad counts the requests that are on their way to a queue. If many sends are in progress,
@@ -36,7 +38,9 @@ type queueLoad struct {
 	waiting  atomic.Pointer[openBatch] // changed with the lock of Pipeline.backlog
 	due      atomic.Bool               // Pipeline.dispatcher has it
 
-	// Brokers check less in a batch. So a message only waits if one of its kind has been stored alone.
+	// Brokers check less in a batch; 4.9 does not even check the right to send to the topic. So a message
+	// only shares a request if one of its kind has been stored alone, and one is sent alone now and then.
+	checkAt      atomic.Int64 // as UnixNano
 	kinds        atomic.Uint32
 	refusedUntil atomic.Int64 // as UnixNano
 }
@@ -53,17 +57,29 @@ func kindOf(m *rocketmq.Message) uint32 {
 	return kind
 }
 
-// noteAlone notes the answer in a to a request that only m was in.
-func (l *queueLoad) noteAlone(m *rocketmq.Message, a *attempt) {
-	if a.err != nil {
-		return
-	}
+// noteAlone notes the answer in a to a request that only m was in, and that began at a time.
+func (l *queueLoad) noteAlone(m *rocketmq.Message, a *attempt, began time.Time) {
 	switch kind := kindOf(m); {
+	case a.err != nil, a.code == rocketmq.CodeSystemBusy:
+	case a.stored():
+		l.checkAt.Store(began.Add(checkEvery).UnixNano())
+		if l.kinds.Load()&kind == 0 {
+			l.kinds.Or(kind)
+		}
 	case a.code == rocketmq.CodeMessageIllegal:
 		l.kinds.And(^kind)
-	case a.stored() && l.kinds.Load()&kind == 0:
-		l.kinds.Or(kind)
+	default:
+		l.kinds.Store(0)
 	}
+}
+
+// accepts reports whether the broker has stored a message like m alone, and refused none since.
+func (l *queueLoad) accepts(m *rocketmq.Message) bool { return l.kinds.Load()&kindOf(m) != 0 }
+
+// checkDue reports whether the caller must send its message alone, so that the broker checks one again.
+func (l *queueLoad) checkDue(now time.Time) bool {
+	at := l.checkAt.Load()
+	return now.UnixNano() > at && l.checkAt.CompareAndSwap(at, now.Add(checkEvery).UnixNano())
 }
 
 // noteRefused notes that the broker has refused a batch.
@@ -99,7 +115,7 @@ func (p *Pipeline) sendWaiting(l *queueLoad) {
 // mayWait reports whether the first attempt of a send with a combinable message may wait for a queue.
 func (s *operation) mayWait(l *queueLoad, size int) bool {
 	return size <= min(maxWaitingSize, s.p.backlog.limit/2) && len(s.failed) == 0 && s.tb != nil && s.tb.batchKey(s.m) == "" &&
-		l.kinds.Load()&kindOf(s.m) != 0 && l.refusedUntil.Load() < s.began.UnixNano()
+		l.accepts(s.m) && l.refusedUntil.Load() < s.began.UnixNano()
 }
 
 func (x *async) mayWait(l *queueLoad) bool {
@@ -109,4 +125,22 @@ func (x *async) mayWait(l *queueLoad) bool {
 // crowded reports whether so many sends are in progress that others will probably join this one.
 func (s *operation) crowded() bool {
 	return s.p.gate.Inside() > crowd*int64(len(s.tb.refs)) || s.r.load.requests.Load() >= crowd+s.r.load.limit()
+}
+
+// exchange sends the request in a, alone or in a batch, and waits for the answer. It returns nil
+// if there is one, whatever its code.
+func (s *operation) exchange(ctx context.Context, a *attempt, c *remoting.Conn, by time.Time) error {
+	load := s.r.load
+	if s.p.backlog != nil && s.crowded() && !load.checkDue(s.began) {
+		if done, err := s.share(ctx, a); done {
+			return err
+		}
+	}
+	load.requests.Add(1)
+	err := a.do(ctx, c, by)
+	if err == nil {
+		load.noteAlone(s.m, a, s.began)
+	}
+	s.p.endRequest(load)
+	return err
 }

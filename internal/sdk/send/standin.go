@@ -3,36 +3,18 @@ package send
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
 // standIn is the part of an async that takes the place of a synchronous send in a batch, for one
-// attempt. It has copies of all that it needs, so the caller may leave when its context ends.
+// attempt. It has a copy of the request, and never looks into the slices and maps of the message. So the
+// caller may leave when its context ends.
 type standIn struct {
 	message rocketmq.Message
 	ended   chan struct{} // has one slot, and is reused
 	over    atomic.Bool   // set by the end or by the caller leaving; the second of them recycles the async
-}
-
-// exchange sends the request in a, alone or in a batch, and waits for the answer. It returns nil
-// if there is one, whatever its code.
-func (s *operation) exchange(ctx context.Context, a *attempt, c *remoting.Conn, by time.Time) error {
-	load := s.r.load
-	if s.p.backlog != nil && s.crowded() {
-		if done, err := s.share(ctx, a); done {
-			return err
-		}
-	}
-	load.requests.Add(1)
-	err := a.do(ctx, c, by)
-	if err == nil {
-		load.noteAlone(s.m, a)
-	}
-	s.p.endRequest(load)
-	return err
 }
 
 // share lets the attempt wait for its queue. If done is false, the message has not been stored, and
