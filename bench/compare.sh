@@ -26,6 +26,7 @@ for commit in "$old" "$new"; do
 	mkdir -p "$src/bench"
 	git archive "$commit" -- . ':!bench' | tar -x -C "$src"
 	cp bench/*.go bench/go.mod bench/go.sum "$src/bench"
+	rm "$src/bench/ours_recent.go"
 	go -C "$src" build -trimpath -o "$tmp/$commit/rmqbroker" ./cmd/rmqbroker
 	go -C "$src/bench" build -trimpath -mod=mod -o "$tmp/$commit/mqbench" .
 done

@@ -12,6 +12,9 @@ import (
 	"github.com/gorocketmq/rocketmq/txn"
 )
 
+// txnOptions is set in ours_recent.go.
+var txnOptions []txn.Option
+
 // ours runs the work with this module's client and its defaults.
 type ours struct {
 	w    workload
@@ -29,7 +32,7 @@ func (d *ours) startSender(nameServer, group string, inflight int) (err error) {
 	}
 	if d.w.Op == "txn" {
 		check := func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil }
-		d.tp, err = txn.NewProducer(d.cl, group, check, txn.WithBackgroundCommit())
+		d.tp, err = txn.NewProducer(d.cl, group, check, txnOptions...)
 		return err
 	}
 	if d.w.Keys > 0 {

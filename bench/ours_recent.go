@@ -1,0 +1,6 @@
+package main
+
+import "github.com/gorocketmq/rocketmq/txn"
+
+// compare.sh leaves out this file, because older commits lack what it uses.
+func init() { txnOptions = []txn.Option{txn.WithBackgroundCommit()} }
