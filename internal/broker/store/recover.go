@@ -230,8 +230,9 @@ func (s *Store) damageBeforeRecords(f *mfile.File, phy, durable int64) int64 {
 			return 0
 		}
 	}
-	// Only what follows the damage has a time that can be trusted.
-	flushed = flushed || hasRecordMagic(following) && recordStoreTime(following) > 0 && recordStoreTime(following) < s.checkpoint.get(cpLog)
+	// Only a record after the damage has a time that can be trusted, and only if it is not torn itself.
+	whole := hasRecordMagic(following) && sizeByFields(following) == recordSize(following)
+	flushed = flushed || whole && recordStoreTime(following) > 0 && recordStoreTime(following) < s.checkpoint.get(cpLog)
 	if !flushed && looksTorn(damaged, at) {
 		return 0
 	}

@@ -144,6 +144,25 @@ func TestRecoveryCutsAtTheBorderOfASector(t *testing.T) {
 	}
 }
 
+// The record after a hole lacks the end of its store time, so it looks older than the last flush.
+func TestRecoveryDistrustsTheTimeOfATornRecord(t *testing.T) {
+	r := newRig(t, false)
+	r.put("T", 0, "first")
+	r.reopen()
+	second := r.put("T", 0, string(slices.Repeat([]byte{'v'}, 1000)))
+	third := r.put("T", 0, "third")
+	r.Abandon()
+	path := filepath.Join(r.cfg.Dir, "commitlog", mfile.FileName(0))
+	b, err := r.cfg.FS.ReadFile(path)
+	require.NoError(t, err)
+	const inStoreTime = 60
+	clear(b[512:1024])
+	clear(b[third.PhyOffset+inStoreTime:])
+	require.NoError(t, r.cfg.FS.WriteFile(path, b))
+	r.open()
+	require.Equal(t, second.PhyOffset, r.LogRange().End)
+}
+
 // A topic whose records are the last of the log stays deleted, however often and
 // however the store ends. A new topic with the same name keeps its messages.
 func TestDeletedTopicStaysDeleted(t *testing.T) {
