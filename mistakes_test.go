@@ -121,8 +121,10 @@ func TestStartWhileTheBrokerRestarts(t *testing.T) {
 	cl, err := rocketmq.NewClient(append(b.ClientOptions(), rocketmq.WithLogger(slog.New(slog.DiscardHandler)))...)
 	require.NoError(t, err)
 	defer func() { _ = cl.Close(t.Context()) }()
-	require.Eventually(t, func() bool { // the name server has noticed
-		err := admin.New(cl).CreateTopic(t.Context(), admin.TopicConfig{Name: "T"})
+	// Another client waits until the name server has noticed, because it may learn the old route meanwhile.
+	watcher := admin.New(b.Client(t))
+	require.Eventually(t, func() bool {
+		err := watcher.CreateTopic(t.Context(), admin.TopicConfig{Name: "T"})
 		return strings.Contains(err.Error(), "no broker is registered")
 	}, 10*time.Second, time.Millisecond)
 	impatient, err := producer.New(cl, producer.WithTimeout(time.Second))
