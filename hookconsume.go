@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// HookConsume is called with the outcome of every message that a push or ordered
-// consumer has passed to its handler, after the handler has returned and before a retry or dead letter
+// HookConsume is called with the outcome of every message that a consumer
+// has passed to its handler, after the handler has returned and before a retry or dead letter
 // is stored. It is also called for unreadable messages, which no handler receives. ctx belongs to the
 // queue and may have ended. It has neither the handler's timeout nor values that middleware has added.
 type HookConsume interface {
@@ -104,6 +104,7 @@ type StuckInfo struct {
 	Cached    int       // how many of them are in memory
 	InFlight  int       // how many of them are being handled or wait for a retry
 	Err       error     // with StuckSuspended why the message failed, otherwise why the last pull or lock request did; may be nil
+	Key       string    // with consumer.ByKey, that of the first unfinished message
 }
 
 // String describes the queue on one line.
@@ -111,6 +112,9 @@ func (s StuckInfo) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s, nothing done since %s, lag %d from offset %d, cached %d, in flight %d",
 		s.Queue, s.Reason, s.Since.Format(time.RFC3339), s.Lag, s.Committed, s.Cached, s.InFlight)
+	if s.Key != "" {
+		fmt.Fprintf(&b, ", key %q", s.Key)
+	}
 	if s.CacheFull {
 		b.WriteString(", cache full")
 	}

@@ -4,7 +4,8 @@
 //   - [Push] calls a handler for each message, many at a time. Failed messages are
 //     retried.
 //   - [Ordered] is like Push, but handles the messages of each queue one after the
-//     other.
+//     other, or with [ByKey] those of each key.
+//   - [Pop] is like Push, but the members share messages instead of queues.
 //   - [Simple] returns messages on request, and the application acknowledges each one.
 //   - [LitePull] returns messages on request, and the application commits offsets.
 //   - [Pull] reads one queue from a given offset.
@@ -47,7 +48,7 @@
 // While the master of a broker does not answer, consumers read from its replicas and commit
 // their offsets there, if the replicas allow it (slaveReadEnable=true). They return when the
 // master is back or another one appears. A replica may lack the newest messages; they are
-// delivered when the master is back. [Ordered] and [Simple] consumers wait for the master,
+// delivered when the master is back. [Ordered], [Pop] and [Simple] consumers wait for the master,
 // because it has the locks and the receipts. In a group that elects its master, replicas always
 // serve consumers, but offsets can only be committed to a master.
 //

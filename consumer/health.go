@@ -39,6 +39,9 @@ const (
 	StateLockLost          QueueState = "lock lost"           // another member has the lock, or it could not be renewed
 	StateWaitingForHandler QueueState = "waiting for handler" // a call from before the lock was lost, or the offset moved, has not returned
 	StateSuspended         QueueState = "suspended"           // after a failure, see SuspendedUntil
+	// StateWaitingForKey means, with [ByKey], that calls are free but no message can begin: all cached
+	// ones wait for others of their key, and the cache or the [Span] allows no more. See [QueueHealth.Key].
+	StateWaitingForKey QueueState = "waiting for key"
 )
 
 // QueueHealth is the state of one queue.
@@ -65,6 +68,10 @@ type QueueHealth struct {
 	// LagUnknown says that Lag is only a lower bound: the master of the queue does not
 	// answer, or the queue has not been pulled in the last 30 s.
 	LagUnknown bool
+	// Key is, with [ByKey], the key of the message at Committed. SuspendedUntil is then about this key.
+	Key string
+	// FailingKeys is, with [ByKey], the number of keys that wait after a failure.
+	FailingKeys int
 }
 
 // Health returns the state of the assigned queues. It does no I/O.
@@ -82,7 +89,7 @@ func publicHealth(q consume.QueueHealth) QueueHealth {
 	return QueueHealth{
 		Queue: q.Queue, Committed: q.Committed, Lag: max(q.Max-q.Committed, 0), Cached: q.Cached, CachedBytes: q.CachedBytes,
 		InFlight: q.Begun, BusySince: q.Busy, SuspendedUntil: q.Until, State: QueueState(q.State), LastPull: q.LastPull, LastError: q.LastError,
-		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown,
+		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown, Key: q.Key, FailingKeys: q.FailingKeys,
 	}
 }
 
@@ -90,6 +97,12 @@ func publicHealth(q consume.QueueHealth) QueueHealth {
 func (q QueueHealth) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s", q.Queue, q.State)
+	if q.Key != "" {
+		fmt.Fprintf(&b, ", at key %q", q.Key)
+	}
+	if !q.SuspendedUntil.IsZero() && q.State != StateSuspended {
+		b.WriteString(", suspended")
+	}
 	if !q.SuspendedUntil.IsZero() {
 		fmt.Fprintf(&b, " until %s", q.SuspendedUntil.Format(time.RFC3339Nano))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/rebalance"
@@ -24,6 +25,7 @@ const (
 	defaultPollSize      = 32        // what one pull usually returns
 	defaultDrainTimeout  = 30 * time.Second
 	defaultStuckAfter    = 45 * time.Second
+	defaultInvisible     = 30 * time.Second
 
 	maxConcurrency = 1 << 16
 	maxBatch       = 1024
@@ -36,40 +38,55 @@ type PushOption interface{ applyPush(c *config) }
 // OrderedOption is an option of [NewOrdered].
 type OrderedOption interface{ applyOrdered(c *config) }
 
+// PopOption is an option of [NewPop].
+type PopOption interface{ applyPop(c *config) }
+
 // LitePullOption is an option of [NewLitePull].
 type LitePullOption interface{ applyLitePull(c *config) }
 
 // SimpleOption is an option of [NewSimple].
 type SimpleOption interface{ applySimple(c *config) }
 
-// Option is an option of [NewPush], [NewOrdered], [NewLitePull] and [NewSimple].
+// Option is an option of [NewPush], [NewOrdered], [NewPop], [NewLitePull] and [NewSimple].
 type Option interface {
 	PushOption
 	OrderedOption
+	PopOption
 	LitePullOption
 	SimpleOption
 }
 
-// HandlerOption is an option of the consumers that call handlers: [NewPush] and
-// [NewOrdered].
+// HandlerOption is an option of the consumers that call handlers: [NewPush],
+// [NewOrdered] and [NewPop].
 type HandlerOption interface {
 	PushOption
 	OrderedOption
+	PopOption
+}
+
+// BackoffOption is an option of the consumers that choose the time of a retry: [NewOrdered] and
+// [NewPop].
+type BackoffOption interface {
+	OrderedOption
+	PopOption
 }
 
 // RetryOption is an option of the consumers whose failed messages are redelivered:
-// [NewPush], [NewOrdered] and [NewSimple].
+// [NewPush], [NewOrdered], [NewPop] and [NewSimple].
 type RetryOption interface {
 	PushOption
 	OrderedOption
+	PopOption
 	SimpleOption
 }
 
 // RebalanceOption is an option of the consumers that divide the queues of a topic
-// among the members of the group: [NewPush], [NewOrdered] and [NewLitePull].
+// among the members of the group: [NewPush], [NewOrdered] and [NewLitePull]. It can be used as a
+// [HandlerOption], but [NewPop] reports it as invalid.
 type RebalanceOption interface {
 	PushOption
 	OrderedOption
+	PopOption
 	LitePullOption
 }
 
@@ -95,6 +112,7 @@ type option func(c *config)
 
 func (o option) applyPush(c *config)     { o(c) }
 func (o option) applyOrdered(c *config)  { o(c) }
+func (o option) applyPop(c *config)      { o(c) }
 func (o option) applyLitePull(c *config) { o(c) }
 func (o option) applySimple(c *config)   { o(c) }
 
@@ -107,7 +125,7 @@ type config struct {
 	onRebalance func(ctx context.Context, r Rebalance)
 	faults      []error
 
-	// Push and Ordered.
+	// Push, Ordered and Pop.
 	subs []subscription
 	wrapping
 	timeout    time.Duration // of a handler
@@ -117,6 +135,12 @@ type config struct {
 	model      Model       // see applyModel
 	modelStore OffsetStore
 	trace      string // topic; "": no traces
+
+	backoff retry.Policy // zero: not set
+
+	// Pop.
+	invisible time.Duration
+	inOrder   bool
 
 	// LitePull and Simple.
 	topics []topicFilter
@@ -134,7 +158,7 @@ type config struct {
 func newConfig[O any](group string, opts []O, apply func(o O, c *config)) *config {
 	c := &config{
 		start: rocketmq.Latest(), drain: defaultDrainTimeout, stuckAfter: defaultStuckAfter,
-		pollSize: defaultPollSize, cache: defaultSettings(),
+		pollSize: defaultPollSize, cache: defaultSettings(), invisible: defaultInvisible,
 	}
 	if err := wire.ValidateGroup(group); err != nil {
 		c.fault("group", "%w", err)
@@ -176,7 +200,7 @@ func (c *config) duration(option string, d time.Duration) {
 
 // StartFrom sets where a new group starts in each queue. Once the group has
 // committed an offset for a queue, StartFrom is ignored. The default is
-// [rocketmq.Latest], as in Java's client. [NewSimple] accepts only Latest and
+// [rocketmq.Latest], as in Java's client. [NewPop] and [NewSimple] accept only Latest and
 // [rocketmq.Earliest].
 //
 // A queue that is added to the topic later is always read from its beginning, so
@@ -215,9 +239,9 @@ func WithStrategy(s rebalance.Strategy) RebalanceOption {
 // WithMaxAttempts limits how often a message is delivered. After n failed attempts
 // it goes to the group's dead-letter topic, %DLQ%group. The default is the limit
 // that the brokers have for the group, 17 attempts unless it was changed; an
-// [Ordered] consumer has no limit by default, as in Java's client.
+// [Ordered] consumer, or a [Pop] with [InOrder], has no limit by default, as in Java's client.
 //
-// If no broker can store the dead letter, a [Push] or [Ordered] keeps the message
+// If no broker can store the dead letter, a consumer with handlers keeps the message
 // and tries to store it again, without another call of the handler.
 //
 // The limit does not apply to messages read from a dead-letter topic; see [Subscribe].
@@ -227,6 +251,19 @@ func WithMaxAttempts(n int) RetryOption {
 			c.fault("WithMaxAttempts", "%d is outside of 1 to %d", n, maxAttempts)
 		}
 		c.attempts = n
+	})
+}
+
+// WithBackoff sets the pauses between the attempts of a message: first after the first
+// failure, then twice as long each time, up to limit. [RetryAfter] takes precedence. By default an
+// ordered consumer always waits 1 s, and a [Pop] as long as a [Push].
+func WithBackoff(first, limit time.Duration) BackoffOption {
+	return option(func(c *config) {
+		c.duration("WithBackoff", first)
+		if limit < first || limit > MaxInvisible {
+			c.fault("WithBackoff", "the limit %s is not between the first pause and %s", limit, MaxInvisible)
+		}
+		c.backoff = retry.Policy{Min: first, Max: limit}
 	})
 }
 

@@ -24,17 +24,22 @@ var options = map[string]struct {
 	f     any
 	takes string
 }{
-	"StartFrom":          {consumer.StartFrom, "Push Ordered LitePull Simple"},
-	"WithStrategy":       {consumer.WithStrategy, "Push Ordered LitePull"},
-	"OnRebalance":        {consumer.OnRebalance, "Push Ordered LitePull"},
-	"WithMaxAttempts":    {consumer.WithMaxAttempts, "Push Ordered Simple"},
-	"WithDrainTimeout":   {consumer.WithDrainTimeout, "Push Ordered Simple"},
-	"Subscribe":          {consumer.Subscribe, "Push Ordered"},
-	"WithHandlerTimeout": {consumer.WithHandlerTimeout, "Push Ordered"},
-	"WithMiddleware":     {consumer.WithMiddleware, "Push Ordered"},
-	"WithStuckAfter":     {consumer.WithStuckAfter, "Push Ordered"},
-	"OnStuck":            {consumer.OnStuck, "Push Ordered"},
-	"WithTrace":          {consumer.WithTrace, "Push Ordered"},
+	"StartFrom":          {consumer.StartFrom, "Push Ordered Pop LitePull Simple"},
+	"WithStrategy":       {consumer.WithStrategy, "Push Ordered Pop LitePull"},
+	"OnRebalance":        {consumer.OnRebalance, "Push Ordered Pop LitePull"},
+	"WithMaxAttempts":    {consumer.WithMaxAttempts, "Push Ordered Pop Simple"},
+	"WithDrainTimeout":   {consumer.WithDrainTimeout, "Push Ordered Pop Simple"},
+	"Subscribe":          {consumer.Subscribe, "Push Ordered Pop"},
+	"WithHandlerTimeout": {consumer.WithHandlerTimeout, "Push Ordered Pop"},
+	"WithMiddleware":     {consumer.WithMiddleware, "Push Ordered Pop"},
+	"WithStuckAfter":     {consumer.WithStuckAfter, "Push Ordered Pop"},
+	"OnStuck":            {consumer.OnStuck, "Push Ordered Pop"},
+	"WithTrace":          {consumer.WithTrace, "Push Ordered Pop"},
+	"WithBackoff":        {consumer.WithBackoff, "Ordered Pop"},
+	"WithInvisible":      {consumer.WithInvisible, "Pop"},
+	"InOrder":            {consumer.InOrder, "Pop"},
+	"ByKey":              {consumer.ByKey, "Subscribe"},
+	"ByKeyFunc":          {consumer.ByKeyFunc, "Subscribe"},
 	"Broadcast":          {consumer.Broadcast, "Push"},
 	"FromTopic":          {consumer.FromTopic, "LitePull Simple"},
 	"FromQueues":         {consumer.FromQueues, "LitePull"},
@@ -52,7 +57,7 @@ var options = map[string]struct {
 // types by assignability, as the compiler does.
 func TestCompilerRejectsOptionsOfOtherConstructors(t *testing.T) {
 	constructors := map[string]any{
-		"Push": consumer.NewPush, "Ordered": consumer.NewOrdered, "LitePull": consumer.NewLitePull, "Simple": consumer.NewSimple,
+		"Push": consumer.NewPush, "Ordered": consumer.NewOrdered, "Pop": consumer.NewPop, "LitePull": consumer.NewLitePull, "Simple": consumer.NewSimple,
 		"Subscribe": consumer.Subscribe,
 	}
 	for option, o := range options {

@@ -11,8 +11,8 @@ import "github.com/gorocketmq/rocketmq"
 // Options, handlers and methods are those of [Push], with these differences:
 //
 //   - A queue has one handler call at a time. [Concurrency] limits the calls over all
-//     queues.
-//   - A failure suspends the queue for a second, or for the time given to [RetryAfter].
+//     queues. With [ByKey], what is said here about a queue applies to each key.
+//   - A failure suspends the queue for a second, or as [RetryAfter] or [WithBackoff] say.
 //     Then the same message is delivered again, before any other.
 //   - There is no limit of attempts by default. With [WithMaxAttempts], or after
 //     [DeadLetter], the message goes to the dead-letter topic and the queue continues.
@@ -35,7 +35,7 @@ type Ordered struct{ member }
 // not closed: further members need clients of their own.
 func NewOrdered(c *rocketmq.Client, group string, opts ...OrderedOption) (*Ordered, error) {
 	o := &Ordered{}
-	if err := o.init(c, group, newConfig(group, opts, OrderedOption.applyOrdered), true); err != nil {
+	if err := o.init(c, group, newConfig(group, opts, OrderedOption.applyOrdered), kindOrdered); err != nil {
 		return nil, err
 	}
 	return o, nil

@@ -26,14 +26,24 @@ type Push struct{ member }
 // own.
 func NewPush(c *rocketmq.Client, group string, opts ...PushOption) (*Push, error) {
 	p := &Push{}
-	if err := p.init(c, group, newConfig(group, opts, PushOption.applyPush), false); err != nil {
+	if err := p.init(c, group, newConfig(group, opts, PushOption.applyPush), kindPush); err != nil {
 		return nil, err
 	}
 	return p, nil
 }
 
-// member is what [Push] and [Ordered] have in common.
+// kind is the constructor of a member.
+type kind uint8
+
+const (
+	kindPush kind = iota
+	kindOrdered
+	kindPop
+)
+
+// member is what [Push], [Ordered] and [Pop] have in common.
 type member struct {
+	kind   kind
 	group  string
 	handle *bridge.Handle
 	free   func() // lets the client have another consumer of the group
@@ -48,8 +58,10 @@ type member struct {
 	err     error         // what Ready returns from then on
 }
 
-func (m *member) init(c *rocketmq.Client, group string, cfg *config, ordered bool) error {
-	cfg.applyModel(!ordered)
+func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) error {
+	m.kind = k
+	cfg.applyModel(k == kindPush)
+	cfg.checkOrder(k)
 	if c == nil {
 		return errNoClient
 	}
@@ -69,13 +81,13 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, ordered boo
 	m.ended = make(chan struct{})
 	if cfg.trace != "" {
 		m.trace = msgtrace.New(msgtrace.Config{Handle: m.handle, Group: group, Role: msgtrace.Consume, Topic: cfg.trace})
-		cfg.traceCalls = traceCalls(m.trace, cfg.timeout, ordered)
+		cfg.traceCalls = traceCalls(m.trace, cfg.timeout, k == kindOrdered || cfg.inOrder)
 	}
 	m.wrap = cfg.wrapping
 	cfg.wrapHandlers()
 	err := cfg.err()
 	if err == nil {
-		err = m.newInner(cfg, ordered)
+		err = m.newInner(cfg)
 	}
 	if err == nil {
 		m.free, err = m.handle.ReserveGroup(group)
@@ -87,18 +99,20 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, ordered boo
 }
 
 // newInner creates the consumer of package consume for the options.
-func (m *member) newInner(cfg *config, ordered bool) error {
+func (m *member) newInner(cfg *config) error {
 	hc := consume.HandlerConfig{
 		Config:        cfg.common(m.handle, m.group),
 		Subscriptions: cfg.subscriptions(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
-		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter,
+		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff,
 	}
 	if cfg.onStuck != nil {
 		hc.Hooks.Stuck = append(hc.Hooks.Stuck, cfg.onStuck)
 	}
 	var err error
 	switch {
-	case ordered:
+	case m.kind == kindPop:
+		m.c, err = consume.NewPop(consume.PopConfig{HandlerConfig: hc, Invisible: cfg.invisible, Ordered: cfg.inOrder})
+	case m.kind == kindOrdered:
 		var c *consume.Ordered
 		if c, err = consume.NewOrdered(consume.OrderedConfig{HandlerConfig: hc, Strategy: cfg.strategyOrDefault()}); err == nil {
 			m.c = c.HandlerConsumer

@@ -55,9 +55,7 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 	if len(cfg.topics) == 0 {
 		cfg.fault("FromTopic", "no topic; at least one is needed")
 	}
-	if k := cfg.start.Kind(); k != rocketmq.PositionEarliest && k != rocketmq.PositionLatest {
-		cfg.fault("StartFrom", "a Simple consumer can start from Earliest or Latest only, brokers support nothing else")
-	}
+	cfg.checkPopStart("Simple")
 	if err := cfg.err(); err != nil {
 		return nil, err
 	}

@@ -104,7 +104,7 @@ func FromQueues(queues ...rocketmq.Queue) LitePullOption {
 
 // Concurrency is how many calls of the subscription's handler run at once, over all
 // queues. The default is 20. An [Ordered] consumer makes one call at a time for each
-// queue.
+// queue, or with [ByKey] for each key.
 //
 // If the member has several queues of the topic, or the group's retry queue, a single
 // queue gets at most three quarters of the calls. So a queue whose handlers hang does not
@@ -139,7 +139,7 @@ func CacheBytes(n int) CacheOption {
 // Span is how far handlers may get ahead of a queue's first message that is not done, in
 // offsets. After a crash all of it may be handled again. The default is 2000, like
 // consumeConcurrentlyMaxSpan of Java's client. It has no effect on an [Ordered]
-// consumer, which handles messages in order.
+// consumer without [ByKey], and none on a [Pop].
 func Span(offsets int) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.Span = offsets })
 }

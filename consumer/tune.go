@@ -19,7 +19,7 @@ import (
 func (m *member) Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption) error {
 	c := &config{wrapping: m.wrap}
 	Subscribe(topic, e, h, opts...).applyPush(c)
-	if c.faults == nil {
+	if c.checkOrder(m.kind); c.faults == nil {
 		c.wrapHandlers()
 	}
 	if err := c.err(); err != nil {
@@ -41,8 +41,12 @@ func (m *member) Unsubscribe(topic string) error { return m.c.Unsubscribe(topic)
 // [rocketmq.ErrInvalidOption] and nothing changes.
 func (m *member) Tune(topic string, opts ...SubscribeOption) error {
 	return m.c.Tune(topic, func(s *consume.Settings) error {
-		applySettings(s, opts)
 		var c config
+		var given consume.Settings
+		if applySettings(&given, opts); given.ByKey {
+			c.fault("ByKey", "topic %q: the order of a subscription cannot be tuned", topic)
+		}
+		applySettings(s, opts)
 		c.checkSettings(topic, *s)
 		return c.err()
 	})

@@ -7,7 +7,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
-// Runner is a consumer that calls handlers, consumer.Push or consumer.Ordered, or a
+// Runner is a consumer that calls handlers, such as consumer.Push, or a
 // service that contains some.
 type Runner interface {
 	Run(ctx context.Context) error
@@ -56,6 +56,8 @@ func abandon(r Runner, g *run.Group) bool {
 	switch r := r.(type) {
 	case *consumer.Push:
 		_ = r.Close(ctx) // Run returns the same error
+	case *consumer.Pop:
+		_ = r.Close(ctx)
 	case *consumer.Ordered:
 		_ = r.Close(ctx)
 	default:

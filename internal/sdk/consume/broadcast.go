@@ -35,7 +35,7 @@ func NewBroadcast(cfg BroadcastConfig) (*Broadcast, error) {
 // dropFailed logs message i of w and counts it as done.
 func dropFailed(d *dispatcher, w *work, i int, o Outcome) {
 	d.c.logFailed(w.views[i], o.Err, "dropping it because broadcasting retries nothing")
-	w.p.q.finish(w.p, w.base+i)
+	w.p.q.finish(w.p, w.at(i))
 }
 
 // everyQueue is the [ownership] of all queues of a topic, without regard to other members.

@@ -67,7 +67,7 @@ func (c *core) ResetOffsets(_ context.Context, topic string, offsets map[wire.Me
 // Offsets implements [client.Consumer].
 func (c *core) Offsets(topic string) map[wire.MessageQueue]int64 {
 	out := make(map[wire.MessageQueue]int64)
-	for _, q := range c.queues() {
+	for _, q := range pulled(c.queues()) {
 		if topic == "" || q.topic.wireName == topic {
 			out[q.topic.wireQueue(q.key)] = q.resumeOffset()
 		}

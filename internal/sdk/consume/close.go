@@ -93,7 +93,11 @@ func (c *HandlerConsumer) drain(ctx context.Context) error {
 		limit, cancel = context.WithTimeout(limit, c.hc.DrainTimeout)
 		defer cancel()
 	}
-	mine, releasing := c.stopAll()
+	left := c.hc.DrainTimeout
+	if !closeBy.IsZero() {
+		left = time.Until(closeBy)
+	}
+	mine, releasing := c.stopAll(left)
 	qs := append(slices.Clone(mine), releasing...) // the latter commit by themselves, but their handlers count
 	var idle []<-chan struct{}
 	for _, q := range qs {
@@ -177,6 +181,9 @@ func (c *HandlerConsumer) awaitHandlers(limit context.Context, qs []*queue, idle
 			c.log.Warn("closing: waiting for handlers to return", args...)
 			continue
 		case <-limit.Done():
+		}
+		for _, q := range qs {
+			q.leaveGaps()
 		}
 		if !slices.ContainsFunc(qs, func(q *queue) bool { return !q.handlersDone() }) {
 			break

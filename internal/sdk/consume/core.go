@@ -222,15 +222,17 @@ func (c *core) queuesAndReleasing() (assigned, releasing []*queue) {
 }
 
 // stopAll keeps the consumer from getting further queues and stops those that it has. It
-// returns them sorted, and those that are being released.
-func (c *core) stopAll() (mine, releasing []*queue) {
+// returns them sorted, and those that are being released. drain is the time that handlers have left.
+func (c *core) stopAll(drain time.Duration) (mine, releasing []*queue) {
 	c.mu.Lock()
 	c.closing = true
 	c.mu.Unlock()
 	mine, releasing = c.queuesAndReleasing()
 	slices.SortFunc(mine, func(a, b *queue) int { return a.key.Compare(b.key) })
 	for _, q := range slices.Concat(mine, releasing) {
-		q.stop()
+		if !q.stopAfterGaps(drain) {
+			q.stop()
+		}
 	}
 	return mine, releasing
 }

@@ -26,8 +26,8 @@ func (q *queue) pulledDamaged(h *wire.PullResponse) {
 		q.pulledNothing(h)
 		return
 	}
-	d := decoder{p: &page{q: q, views: []rocketmq.MessageView{v}, meta: []meta{{sysFlag: undecoded}}, fault: errDamaged}}
-	if q.accept(d.page(), h, h.NextOffset, time.Since(q.sentAt)) {
+	p := &page{q: q, views: []rocketmq.MessageView{v}, meta: []meta{{sysFlag: undecoded}}, fault: errDamaged}
+	if q.accept(p.complete(), h, h.NextOffset, time.Since(q.sentAt)) {
 		q.pullAgain()
 	}
 }
@@ -38,5 +38,5 @@ func (d *dispatcher) dropDamaged(w *work, i int) {
 	r := d.c.newReport(q, w.views[i:i+1], time.Now())
 	r.unfinished(0, out, rocketmq.ConsumeDropped)
 	q.topic.stats.countOutcome(out)
-	q.finish(w.p, w.base+i)
+	q.finish(w.p, w.at(i))
 }

@@ -19,11 +19,13 @@ const maxDeadLetterLevel = 5
 const skipDeadLetter = "skipping it because it is a dead letter already"
 
 // isDeadLetter reports whether v was read from a dead-letter topic.
-func isDeadLetter(v *rocketmq.MessageView) bool { return wire.IsDLQTopic(v.Queue.Topic) }
+func isDeadLetter(v *rocketmq.MessageView) bool {
+	return wire.IsDLQTopic(v.Queue.Topic) || wire.IsDLQTopic(v.Topic) // given back after a POP
+}
 
 // settleDeadLetter retries or skips message i of w, a dead letter that has failed in a [Push].
 func (c *HandlerConsumer) settleDeadLetter(d *dispatcher, w *work, i int, o Outcome) {
-	q, v, at := w.p.q, w.views[i], w.base+i
+	q, v, at := w.p.q, w.views[i], w.at(i)
 	if c.retryOrDeadLetter(v, o) == rocketmq.ConsumeDropped {
 		c.logFailed(v, o.Err, skipDeadLetter)
 		q.finish(w.p, at)

@@ -44,48 +44,6 @@ type processing interface {
 	unsubscribed(d *dispatcher)
 }
 
-// work is a run of messages of one page for one subscription. Workers take batches off it
-// with an atomic counter, several of them at once.
-type work struct {
-	p     *page
-	views []*rocketmq.MessageView
-	base  int // index in the page of the first
-	pos   atomic.Int32
-}
-
-// nextBatch takes the next messages; none is left if from >= len(views).
-func (w *work) nextBatch(size int) (from, to int) {
-	if int(w.pos.Load()) >= len(w.views) {
-		return len(w.views), len(w.views) // keeps the counter from running over
-	}
-	from = int(w.pos.Add(int32(size))) - size
-	return from, min(from+size, len(w.views))
-}
-
-func (w *work) left() int { return len(w.views) - int(w.pos.Load()) }
-
-// lane is the work of one queue that waits in a dispatcher. It exists as long as the queue,
-// whether there is work or not.
-type lane struct {
-	q         *queue
-	items     fifo.Queue[*work]
-	ready     bool      // it is in dispatcher.ready
-	removed   bool      // it is not in dispatcher.lanes any more
-	suspended bool      // no worker may take it, because of a failure
-	until     time.Time // the end of that; zero: not known
-	workers   []*worker // those at work on it
-}
-
-// next returns the first piece of work that is not used up, nil if there is none.
-func (l *lane) next() *work {
-	w := l.items.First()
-	for w != nil && w.left() <= 0 {
-		l.items.Pop()
-		w = l.items.First()
-	}
-	return w
-}
-
 // dispatcher runs the handler of one subscription on up to limit workers. Queues take
 // turns, a page at a time.
 type dispatcher struct {
@@ -160,6 +118,9 @@ func (d *dispatcher) push(w *work) bool {
 		return false
 	}
 	l := d.laneLocked(w.p.q)
+	if r := w.p.receipt; r != nil && r.lane != "" {
+		l = l.ofKey(r.lane)
+	}
 	l.items.Push(w)
 	d.offerLocked(l)
 	wake := d.reserveWorkerLocked(l)
@@ -197,25 +158,28 @@ func (d *dispatcher) detach(q *queue) {
 		return
 	}
 	delete(d.lanes, q)
-	l.removed = true
-	if l.ready {
-		d.ready.DeleteFunc(func(x *lane) bool { return x == l })
-		l.ready = false
+	ready := false
+	for k := range l.all() {
+		ready, k.ready, k.removed = ready || k.ready, false, true
+	}
+	if ready {
+		d.ready.DeleteFunc(func(k *lane) bool { return k.q == q })
 	}
 }
 
 // suspend keeps workers off a lane until resume is called. until is when that will be, zero
-// if it is unknown.
-func (d *dispatcher) suspend(l *lane, until time.Time) {
+// if it is unknown. why is the failure of the message at an offset, or nil.
+func (d *dispatcher) suspend(l *lane, until time.Time, offset int64, why error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	l.suspended, l.until = true, until
+	l.suspended, l.until, l.failedAt, l.failure = true, until, offset, why
 }
 
 func (d *dispatcher) resume(l *lane) {
 	d.mu.Lock()
-	l.suspended, l.until = false, time.Time{}
+	l.suspended, l.until, l.failure = false, time.Time{}, nil
 	d.offerLocked(l)
+	l.retire()
 	wake := d.reserveWorkerLocked(l)
 	d.mu.Unlock()
 	if wake {
@@ -224,8 +188,8 @@ func (d *dispatcher) resume(l *lane) {
 }
 
 // suspendFor suspends a lane for a while.
-func (d *dispatcher) suspendFor(l *lane, pause time.Duration) {
-	d.suspend(l, time.Now().Add(pause))
+func (d *dispatcher) suspendFor(l *lane, pause time.Duration, offset int64, why error) {
+	d.suspend(l, time.Now().Add(pause), offset, why)
 	d.c.timers.after(pause, func() { d.resume(l) })
 }
 
@@ -245,6 +209,7 @@ func (d *dispatcher) claim(me *worker) (at *worker, more bool) {
 		others := d.ready.Len() > 0
 		w := l.next()
 		if w == nil {
+			l.retire()
 			continue
 		}
 		me.lane, me.work = l, w
@@ -279,6 +244,7 @@ func (d *dispatcher) leaveLaneLocked(me *worker) {
 		l.workers = slices.Delete(l.workers, i, i+1)
 	}
 	d.offerLocked(l)
+	l.retire()
 }
 
 // startWorker runs a worker that has been accounted for. The pool has room for the workers
@@ -312,6 +278,7 @@ func (d *dispatcher) run() {
 		at, more := d.claim(me)
 		if at == nil {
 			ended = true
+			kick(d.topic.wake)
 			return
 		}
 		me = at
@@ -360,6 +327,9 @@ func (d *dispatcher) next(me *worker, h *dispatcher, size int) (more bool, wait 
 	if from >= to {
 		return false, 0
 	}
+	if w.p.receipt != nil {
+		kick(d.topic.wake) // fewer popped messages wait
+	}
 	msgs, err := d.prepare(me, from, to)
 	if err == errDamaged {
 		d.dropDamaged(w, from)
@@ -405,7 +375,7 @@ func (d *dispatcher) deliver(me *worker, h *dispatcher, from int, msgs []*rocket
 	if limited {
 		me.beginCall(from, msgs)
 	}
-	if err = h.call(q, msgs); err != nil {
+	if err = h.call(p.context(), msgs); err != nil {
 		return true
 	}
 	if limited && !me.endCall() {
@@ -413,7 +383,7 @@ func (d *dispatcher) deliver(me *worker, h *dispatcher, from int, msgs []*rocket
 	}
 	me.ok += to - from
 	for i := from; i < to; i++ {
-		q.finish(p, w.base+i)
+		q.finish(p, w.at(i))
 	}
 	if d.c.cfg.Hooks.Consume != nil {
 		r := d.c.newReport(q, msgs, began)
@@ -431,7 +401,7 @@ func (d *dispatcher) prepare(me *worker, from, to int) (msgs []*rocketmq.Message
 	w := me.work
 	if msgs = w.views[from:to:to]; w.p.anySealed {
 		limit := w.p.q.topic.inflateLimit()
-		msgs, err = w.p.openBatch(&d.c.inflate, w.base+from, msgs, func(size, last int64) bool {
+		msgs, err = w.open(&d.c.inflate, from, to, func(size, last int64) bool {
 			return me.holdBodies(d.c.budget, size, last) && size < limit
 		})
 		me.endInflating(d.c.budget)
@@ -440,7 +410,7 @@ func (d *dispatcher) prepare(me *worker, from, to int) (msgs []*rocketmq.Message
 		to = end
 	}
 	for i := from; i < to; i++ {
-		w.p.begin(w.base + i)
+		w.p.begin(w.at(i))
 	}
 	return msgs, err
 }
@@ -451,8 +421,7 @@ func unreadable(why error) Outcome {
 }
 
 // call runs the handler and turns a panic into an error.
-func (d *dispatcher) call(q *queue, msgs []*rocketmq.MessageView) (err error) {
-	ctx := q.ctx
+func (d *dispatcher) call(ctx context.Context, msgs []*rocketmq.MessageView) (err error) {
 	if t := d.c.hc.HandlerTimeout; t > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, t, ErrHandlerTimeout)
@@ -468,17 +437,32 @@ func (d *dispatcher) call(q *queue, msgs []*rocketmq.MessageView) (err error) {
 
 // status describes what happens to the messages of one queue.
 func (d *dispatcher) status(q *queue) (s deliveryStatus) {
+	key, keyed := q.firstKey()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	l := d.lanes[q]
 	if l == nil {
 		return s
 	}
-	for _, w := range l.workers {
-		if ns := w.since.Load(); ns != 0 && (s.busy.IsZero() || ns < s.busy.UnixNano()) {
-			s.busy = time.Unix(0, ns)
+	waiting := false
+	for k := range d.lanes[q].all() {
+		for _, w := range k.workers {
+			if ns := w.since.Load(); ns != 0 && (s.busy.IsZero() || ns < s.busy.UnixNano()) {
+				s.busy = time.Unix(0, ns)
+			}
+		}
+		waiting = waiting || k.ready
+		switch {
+		case k.parent == nil || k.failure == nil:
+		case q.pop != nil: // the lanes are those of queues
+			l = k
+		default:
+			s.failingKeys++
 		}
 	}
-	s.suspended, s.until = l.suspended, l.until
+	if k := l.keys[key]; keyed && k != nil {
+		l, s.key, s.keyBound = k, k.key, !waiting && d.active < d.limit
+	}
+	s.suspended, s.until, s.failure = l.suspended, l.until, l.failure
 	return s
 }

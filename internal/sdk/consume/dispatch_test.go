@@ -95,7 +95,7 @@ func TestOrderedLaneHasOneWorker(t *testing.T) {
 	require.Equal(t, map[*queue]int{a: 1, b: 1}, by)
 	la := d.lanes[a]
 	until := time.Now().Add(time.Hour)
-	d.suspend(la, until)
+	d.suspend(la, until, 0, nil)
 	require.Equal(t, deliveryStatus{suspended: true, until: until}, d.status(a))
 	for _, w := range ws {
 		d.mu.Lock()

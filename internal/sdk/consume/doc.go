@@ -13,6 +13,9 @@
 //	[LitePull]      balanced         brokerOffsets    PollConsumer
 //	[AssignedPull]  assignedQueues   brokerOffsets    PollConsumer
 //
+// [NewPop] makes a Push or Ordered whose topics are popped instead, see pop.go. With order by key,
+// an Ordered has a lane for each key, see bykey.go.
+//
 // The [membership] is nonMember for AssignedPull, and groupMember for all others.
 //
 // What a mode keeps about a queue is its [modeState]: the lock of an ordered queue, or what
@@ -45,8 +48,8 @@
 // Every consumer has a rebalance loop, a commit loop and a goroutine for timers, and one for
 // extra heartbeats if it is a member of its group; behind Apache's proxy another asks for the members. With handlers there are two more: one sends
 // failed messages back, one watches for stuck queues. Ordered consumers have one that renews
-// locks, and a handler timeout needs one that looks for overdue calls. Short-lived ones connect,
-// load offsets, release queues and call the listener. All belong to one run.Group. Handlers run on
+// locks, and a handler timeout needs one that looks for overdue calls. Each popped topic has one.
+// Short-lived ones connect, pop, acknowledge, load offsets, release queues and call the listener. All belong to one run.Group. Handlers run on
 // a pool.
 //
 // # Locks

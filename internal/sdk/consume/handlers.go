@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pool"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -29,8 +30,12 @@ type Subscription struct {
 type Settings struct {
 	Concurrency, Batch        int     // for handlers
 	CacheMessages, CacheBytes int     // per queue
-	Span                      int     // per queue; without effect if queues are handled in order
+	Span                      int     // per queue; without effect if a queue has one call at a time
 	Rate                      float64 // messages a second over all queues; 0: no limit
+
+	// These are fixed, and for an [Ordered].
+	ByKey bool                                 // the order is that of each key, not of each queue
+	Key   func(m *rocketmq.MessageView) string // nil: the sharding key
 }
 
 // HandlerConfig is what every consumer with handlers needs.
@@ -41,6 +46,7 @@ type HandlerConfig struct {
 	// panic is a *rocketmq.PanicError.
 	Classify       func(err error, i int) Outcome
 	MaxAttempts    int           // 0: the default of the mode
+	Backoff        retry.Policy  // between attempts whose time the consumer chooses; zero: the default of the mode
 	HandlerTimeout time.Duration // 0: none
 	DrainTimeout   time.Duration
 	StuckAfter     time.Duration
@@ -291,7 +297,10 @@ func (c *HandlerConsumer) status(q *queue) deliveryStatus {
 			all.busy = s.busy
 		}
 		if s.suspended {
-			all.suspended, all.until = true, s.until
+			all.suspended, all.until, all.failure = true, s.until, s.failure
+		}
+		if d.topic == q.topic {
+			all.key, all.keyBound, all.failingKeys = s.key, s.keyBound, s.failingKeys
 		}
 	}
 	return all
@@ -340,7 +349,7 @@ func (c *HandlerConsumer) ConsumeDirectly(ctx context.Context, broker string, re
 	if p.ptrs[0], err = p.open(&c.inflate, 0, p.ptrs[0]); err != nil {
 		err = unreadable(err).Err
 	} else {
-		err = d.call(q, p.ptrs)
+		err = d.call(q.ctx, p.ptrs)
 	}
 	res := wire.ConsumeDirectlyResult{Order: c.role.orderly, AutoCommit: true, Result: wire.ResultSuccess, SpentMillis: time.Since(began).Milliseconds()}
 	var pe *rocketmq.PanicError
@@ -364,7 +373,8 @@ func (c *HandlerConsumer) addSubscription(s Subscription) error {
 	}
 	c.setLimits(t, s.Settings)
 	// The dispatcher comes first: a topic can be pulled as soon as it is in the list.
-	all := append(slices.Clone(c.dispatchers()), newDispatcher(c, t, s))
+	t.byKey, t.key, t.dispatcher = s.ByKey, s.Key, newDispatcher(c, t, s)
+	all := append(slices.Clone(c.dispatchers()), t.dispatcher)
 	c.subs.Store(&all)
 	return c.topics.add(t)
 }

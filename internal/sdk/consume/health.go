@@ -22,6 +22,7 @@ const (
 	StateLockLost       QueueState = "lock lost"
 	StateWaitingHandler QueueState = "waiting for handler"
 	StateSuspended      QueueState = "suspended"
+	StateWaitingKey     QueueState = "waiting for key"
 	StateRevoked        QueueState = "revoked"
 )
 
@@ -39,6 +40,9 @@ type QueueHealth struct {
 	Busy        time.Time            // when the oldest running call of a handler began; zero: none runs
 	Suspended   bool                 // an ordered queue waits after a failure
 	Until       time.Time            // the end of that; zero: when a dead letter is stored
+	Failure     error                // the reason
+	Key         string               // with order by key: that of the message at Committed, which the three above describe
+	FailingKeys int                  // keys that wait after a failure
 	LastPull    time.Time            // last successful answer of the broker
 	LastError   error                // since then
 	Stuck       rocketmq.StuckReason // "": it is not stuck
@@ -50,13 +54,19 @@ type deliveryStatus struct {
 	busy      time.Time // when the oldest running call of a handler began; zero: none runs
 	suspended bool      // after a failure
 	until     time.Time // the end of that; zero: when a dead letter is stored
+	failure   error
 	paused    bool
+
+	// With order by key, the suspension is that of key.
+	key         string // of the first message that is not done
+	keyBound    bool   // there are free workers, but all cached messages wait for others of their key
+	failingKeys int
 }
 
 // phaseStates maps phases to states, for queues that are neither paused nor suspended.
 var phaseStates = [...]QueueState{
 	phaseIdle: StatePulling, phasePulling: StatePulling, phaseConnecting: StateConnecting, phaseWaiting: StateBackingOff,
-	phaseFull: StateCacheFull, phaseReserving: StateCacheFull, phasePaused: StatePaused,
+	phaseFull: StateCacheFull, phaseReserving: StateCacheFull, phasePaused: StatePaused, phasePopping: StatePulling,
 }
 
 // LastRebalance returns when the last complete rebalance ended, and why there was none since.
@@ -78,6 +88,9 @@ func (c *core) Health() []QueueHealth {
 }
 
 func (q *queue) health() QueueHealth {
+	if q.pop != nil {
+		q.pop.update()
+	}
 	begun := len(q.inFlight())
 	d := q.c.delivery.status(q)
 	q.mu.Lock()
@@ -85,11 +98,11 @@ func (q *queue) health() QueueHealth {
 	h := QueueHealth{
 		Queue: q.key, Committed: q.resumeOffsetLocked(), Next: q.next, Max: q.max,
 		Cached: int(q.count.Load()), CachedBytes: q.bytes.Load(), Begun: begun,
-		Busy: d.busy, Suspended: d.suspended, Until: d.until,
+		Busy: d.busy, Suspended: d.suspended, Until: d.until, Failure: d.failure, Key: d.key, FailingKeys: d.failingKeys,
 		LastPull: q.lastPull, LastError: q.lastErr,
 	}
 	current := time.Since(q.lastPull) < pullDeadline || q.phase == phasePulling && time.Since(q.sentAt) > emptyAtOnce // the broker holds the pull
-	h.MaxUnknown = !current || q.lastErr != nil || q.unsure || q.withoutMaster()
+	h.MaxUnknown = !current || q.lastErr != nil || q.unsure || q.pop == nil && q.withoutMaster()
 	if q.watched.reason != "" {
 		h.Stuck, h.StuckSince = q.watched.reason, q.watched.since
 	}
@@ -100,11 +113,13 @@ func (q *queue) health() QueueHealth {
 		h.State = StateRevoked
 	case d.paused || q.topic.paused.Load():
 		h.State = StatePaused // also while a pull waits at the broker
-	case d.suspended:
+	case d.keyBound && q.phase == phaseFull:
+		h.State = StateWaitingKey
+	case d.suspended && !q.topic.byKey:
 		h.State = StateSuspended
 	case q.phase == phasePulling && q.c.cfg.Runtime.Down(q.asked):
 		h.State = StateConnecting
-	case q.phase == phasePulling && q.unsure && q.lastErr != nil:
+	case q.lastErr != nil && (q.phase == phasePulling && q.unsure || q.phase == phasePopping):
 		h.State = StateBackingOff
 	default:
 		h.State = phaseStates[q.phase]

@@ -30,9 +30,15 @@ func (c *core) newReport(q *queue, views []*rocketmq.MessageView, began time.Tim
 	if len(c.cfg.Hooks.Consume) == 0 {
 		return report{}
 	}
-	q.mu.Lock()
-	end := q.max
-	q.mu.Unlock()
+	var end int64
+	if q.pop != nil {
+		rest, _, _ := q.pop.src.State()
+		end = views[len(views)-1].Offset + 1 + rest
+	} else {
+		q.mu.Lock()
+		end = q.max
+		q.mu.Unlock()
+	}
 	return report{c: c, q: q, views: views, took: time.Since(began), max: end}
 }
 

@@ -30,7 +30,7 @@ func (c *core) runningInfo(jstack bool, own map[string]string) []byte {
 	for _, t := range c.topics.all() {
 		info.Status[t.wireName] = t.stats.status(now)
 	}
-	for _, q := range c.queues() {
+	for _, q := range pulled(c.queues()) {
 		info.Queues[q.topic.wireQueue(q.key)] = q.info()
 	}
 	if jstack {

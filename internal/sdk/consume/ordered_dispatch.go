@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,7 +15,7 @@ const suspension = time.Second
 // paused or has reached its rate limit.
 const handlerAgain = 100 * time.Millisecond
 
-// inOrder is the [processing] of each queue by one worker, in the order of its messages.
+// inOrder is the [processing] of each lane by one worker, in the order of its messages.
 type inOrder struct {
 	c     *HandlerConsumer
 	locks *locked
@@ -22,23 +23,38 @@ type inOrder struct {
 
 func (o *inOrder) workersPerQueue(*dispatcher) int { return 1 }
 
-// spanLimit returns no limit: no message is done behind an unfinished one.
-func (o *inOrder) spanLimit(Settings) int { return 0 }
+// spanLimit returns a limit only with order by key. Otherwise no message is done behind an
+// unfinished one.
+func (o *inOrder) spanLimit(s Settings) int {
+	if s.ByKey {
+		return s.Span
+	}
+	return 0
+}
 
-// process checks the lock before each call.
+// process checks the lock before each call. The lanes of keys take turns after each call.
 func (o *inOrder) process(d *dispatcher, me *worker) {
-	w := me.work
+	w, l := me.work, me.lane
 	q := w.p.q
-	lock := lockOf(q)
+	if q.topic.byKey && l.parent == nil {
+		d.sortByKey(l, w)
+		return
+	}
+	if q.pop != nil {
+		defer q.pop.leave(w.p)
+		if !q.pop.enter(w.p) {
+			return
+		}
+	}
 	for !q.stopped.Load() {
-		if !lock.held() {
+		if q.pop == nil && !lockOf(q).held() {
 			o.locks.lose(q, "not renewed in time")
 			return
 		}
 		i := min(int(w.pos.Load()), len(w.views))
-		size := lock.beforeDead(w.views[i:])
+		size := l.beforeDead(w.views[i:])
 		if size == 0 && i < len(w.views) {
-			o.sendDeadLetter(d, me, i, lock.takeDead(w.views[i]))
+			o.sendDeadLetter(d, me, i, l.takeDead(w.views[i]))
 			return
 		}
 		h := d
@@ -46,17 +62,24 @@ func (o *inOrder) process(d *dispatcher, me *worker) {
 			h = o.c.dispatcherOf(w.views[0].Topic)
 		}
 		if h != d && (h == nil || h.paused.Load()) {
-			d.suspendFor(me.lane, handlerAgain)
+			d.suspendFor(l, handlerAgain, 0, nil)
 			return
 		}
-		more, wait := d.next(me, h, min(size, int(h.batch.Load())))
+		size = min(size, int(h.batch.Load()))
+		if q.topic.byKey {
+			if size = q.gaps.admit(w.views[i : i+size]); size == 0 {
+				w.pos.Store(int32(len(w.views))) // they are left to the next owner
+				return
+			}
+		}
+		more, wait := d.next(me, h, size)
 		switch {
 		case wait > 0 && h == d:
 			d.waitForRate(wait)
 		case wait > 0:
-			d.suspendFor(me.lane, max(wait, handlerAgain))
+			d.suspendFor(l, max(wait, handlerAgain), 0, nil)
 		}
-		if !more {
+		if !more || l.parent != nil {
 			return
 		}
 	}
@@ -74,25 +97,24 @@ func (o *inOrder) settleFailed(d *dispatcher, me *worker, from, to int, err erro
 		}
 		r.unfinished(first-from, out, 0)
 		q.topic.stats.countOutcome(out)
-		q.finish(w.p, w.base+first)
+		q.finish(w.p, w.at(first))
 	}
 	if first == to {
 		return true
 	}
 	w.pos.Store(int32(first))
-	if q.interrupted() || out.Kind == Untried {
+	if w.p.interrupted() || out.Kind == Untried {
 		for i := first; i < to; i++ {
 			r.unfinished(i-from, Outcome{Kind: Untried, Err: err}, 0)
 		}
 	}
 	switch {
-	case q.interrupted():
+	case w.p.interrupted():
 		return false
 	case out.Kind == Untried && first > from:
 		return true
 	case out.Kind == Untried:
-		q.noteFailure(err)
-		d.suspendFor(me.lane, suspension) // nothing was done: without a pause it would spin
+		d.holdBack(me.lane, w.views[first], suspension, err) // nothing was done: without a pause it would spin
 		return false
 	}
 	w.views = slices.Clone(w.views) // views that a handler has had are not changed
@@ -107,22 +129,31 @@ func (o *inOrder) settleFailed(d *dispatcher, me *worker, from, to int, err erro
 		after := o.c.retryOrDeadLetter(v, out)
 		r.unfinished(i-from, out, after)
 		if after != rocketmq.ConsumeRetry {
-			lockOf(q).markDead(v, out)
+			me.lane.markDead(v, out)
 			continue
 		}
 		w.countAttempt(i)
 		if pause == 0 {
-			if pause = out.Delay; pause <= 0 {
-				pause = suspension
-			}
-			q.noteFailure(out.Err)
-			o.c.logFailed(v, out.Err, "suspending its queue", "retry_in", pause)
+			pause = cmp.Or(out.Delay, o.c.backoff(v, suspension))
+			o.c.logFailed(v, out.Err, suspending(q), "retry_in", pause)
+			d.holdBack(me.lane, v, pause, out.Err)
 		}
 	}
-	if pause > 0 {
-		d.suspendFor(me.lane, pause)
-	}
 	return pause == 0
+}
+
+// suspending is what the log says about a message that is tried again.
+func suspending(q *queue) string {
+	if q.topic.byKey {
+		return "suspending its key"
+	}
+	return "suspending its queue"
+}
+
+// holdBack suspends a lane because v has failed.
+func (d *dispatcher) holdBack(l *lane, v *rocketmq.MessageView, pause time.Duration, why error) {
+	d.suspendFor(l, pause, v.Offset, why)
+	l.q.gapFailed(v.Offset, v.Attempt, time.Now().Add(pause))
 }
 
 // countAttempt counts an attempt of message i.
@@ -146,10 +177,10 @@ func (o *inOrder) settleRejected(d *dispatcher, me *worker, i int, out Outcome) 
 // it comes from there.
 func (o *inOrder) sendDeadLetter(d *dispatcher, me *worker, i int, out Outcome) {
 	switch w := me.work; {
-	case w.p.q.interrupted():
+	case w.p.interrupted():
 	case isDeadLetter(w.views[i]):
 		o.c.logFailed(w.views[i], out.Err, skipDeadLetter)
-		w.p.q.finish(w.p, w.base+i)
+		w.p.q.finish(w.p, w.at(i))
 		w.pos.Store(int32(i + 1))
 	default:
 		o.c.logFailed(w.views[i], out.Err, "sending it to the dead letters")
@@ -199,7 +230,10 @@ func (m *deadLetter) send() {
 	if !m.w.p.q.beginUse() {
 		return
 	}
-	m.d.suspend(m.l, time.Time{})
+	if s := m.w.p.q.pop; s != nil {
+		s.enter(m.w.p)
+	}
+	m.d.suspend(m.l, time.Time{}, m.w.views[m.i].Offset, m.out.Err)
 	f := newFailedMessage(m.d, m.w, m.i, m.out)
 	f.copy, f.settle = true, m.settle
 	m.d.c.retries.add(f)
@@ -211,16 +245,21 @@ func (m *deadLetter) settle(err error) {
 	c, q := m.d.c, m.w.p.q
 	stopped := q.stopped.Load()
 	if err == nil {
-		q.finish(m.w.p, m.w.base+m.i)
+		q.finish(m.w.p, m.w.at(m.i))
 		m.w.pos.Store(int32(m.i + 1))
+	}
+	if q.pop != nil {
+		q.pop.leave(m.w.p)
 	}
 	q.endUse()
 	switch {
 	case stopped:
+	case err != nil && m.w.p.interrupted():
+		m.d.resume(m.l) // the page is lost, and its lane may have another
 	case err != nil:
-		q.noteFailure(err)
-		c.logNotStored(m.w.views[m.i], err)
-		m.d.suspend(m.l, time.Now().Add(localRetry))
+		v := m.w.views[m.i]
+		c.logNotStored(v, err)
+		m.d.suspend(m.l, time.Now().Add(localRetry), v.Offset, err)
 		c.timers.after(localRetry, m.send)
 	default:
 		m.d.resume(m.l)

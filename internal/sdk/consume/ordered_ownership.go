@@ -179,6 +179,11 @@ func (l *locked) lose(q *queue, why string) {
 	if held && !stopped {
 		l.c.notify(Lost, q)
 	}
+	cause := fmt.Errorf("%w: the lock of queue %s is lost: %s", rocketmq.ErrRevoked, q.key, why)
+	if held && stopped {
+		q.stop() // it may be filling its gaps
+		q.cancel(cause)
+	}
 	if !held || waits || stopped {
 		return
 	}
@@ -187,7 +192,7 @@ func (l *locked) lose(q *queue, why string) {
 	fresh.phase, lockOf(fresh).previous, fresh.offsetPending = phaseAcquiring, q, true
 	lockOf(fresh).lost = true
 	lockOf(fresh).noteRequest(fresh, failure)
-	if l.c.replaceQueue(q, fresh, fmt.Errorf("%w: the lock of queue %s is lost: %s", rocketmq.ErrRevoked, q.key, why)) {
+	if l.c.replaceQueue(q, fresh, cause) {
 		l.locks.askSoon(q.host())
 	}
 }
@@ -207,6 +212,7 @@ func (l *locked) restart(old *queue, next int64) {
 // moveReleased sets the offset that release commits. The next owner reads it once it has
 // the lock.
 func (l *locked) moveReleased(q *queue, next int64) {
+	q.stop() // its gaps do not matter any more
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.pages, q.next, q.committed, q.began = nil, next, -1, -1
@@ -290,7 +296,7 @@ func (l *locked) renewLoop(ctx context.Context) {
 // lockedQueues returns the queues whose locks this member keeps.
 func (l *locked) lockedQueues() []*queue {
 	assigned, releasing := l.c.queuesAndReleasing()
-	return append(assigned, releasing...)
+	return pulled(append(assigned, releasing...))
 }
 
 // renewDue gives up locks that have run out, asks the brokers that are due, and returns how

@@ -21,8 +21,6 @@ type lockState struct {
 
 	dispatcher *dispatcher // that has the messages of a retry queue; only deliver uses it
 
-	dead map[int64]Outcome // messages that have had all their attempts, by offset; only the queue's worker uses it
-
 	// queue.mu guards these.
 	lost     bool  // there was a lock
 	starting bool  // locked.begin runs
@@ -102,35 +100,6 @@ func doneBefore(q *queue) int64 {
 		}
 	}
 	return off
-}
-
-// markDead keeps a message from being handled again. It goes to the dead letters when all
-// before it are done.
-func (s *lockState) markDead(v *rocketmq.MessageView, out Outcome) {
-	if s.dead == nil {
-		s.dead = make(map[int64]Outcome)
-	}
-	out.DelayLevel = -1
-	s.dead[v.Offset] = out
-}
-
-// beforeDead returns how many messages come before the first that is marked as dead.
-func (s *lockState) beforeDead(views []*rocketmq.MessageView) int {
-	if len(s.dead) > 0 {
-		for i, v := range views {
-			if _, dead := s.dead[v.Offset]; dead {
-				return i
-			}
-		}
-	}
-	return len(views)
-}
-
-// takeDead removes the mark and returns the outcome of the last attempt.
-func (s *lockState) takeDead(v *rocketmq.MessageView) Outcome {
-	out := s.dead[v.Offset]
-	delete(s.dead, v.Offset)
-	return out
 }
 
 // commitOffsetLocked returns no offset without the lock: its owner commits.

@@ -52,6 +52,14 @@ func (c *HandlerConsumer) retryOrDeadLetter(v *rocketmq.MessageView, o Outcome) 
 	return rocketmq.ConsumeRetry
 }
 
+// backoff returns the pause after v has failed, if its handler has not chosen one.
+func (c *HandlerConsumer) backoff(v *rocketmq.MessageView, byDefault time.Duration) time.Duration {
+	if c.hc.Backoff.Min == 0 {
+		return byDefault
+	}
+	return c.hc.Backoff.Delay(v.Attempt - 1)
+}
+
 // logPanic reports a handler that has panicked, once for each call.
 func (c *HandlerConsumer) logPanic(w *work, from, to int, err error) {
 	var pe *rocketmq.PanicError

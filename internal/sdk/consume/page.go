@@ -21,11 +21,14 @@ type page struct {
 	views []rocketmq.MessageView
 	ptrs  []*rocketmq.MessageView // of views, in order: handlers get slices of it
 	meta  []meta
+	keys  []string // of views, once they are in the lanes of their keys; queue.mu guards it
 	bits  []uint64 // atomic; one bit for each message that is done, then one for each that is begun
 	left  atomic.Int32
 	first work // all of the page's messages, if they are for one subscription
 	small [2]uint64
 	fault error // why the first record could not be decoded, see unreadable
+
+	receipt *receipt // nil unless it was popped
 
 	anySealed bool
 	charge    atomic.Int64 // what it holds of the client's budget
@@ -58,20 +61,21 @@ func (p *page) open(f *compress.Inflater, i int, v *rocketmq.MessageView) (_ *ro
 	return &opened, err
 }
 
-// openBatch returns msgs, which begin at index from of the page, with their bodies decompressed. It
-// stops before a message that cannot be read, which is an error if it is the first. It also stops
-// when more returns false for the size of the bodies so far, and of the last one.
-func (p *page) openBatch(f *compress.Inflater, from int, msgs []*rocketmq.MessageView, more func(size, last int64) bool) ([]*rocketmq.MessageView, error) {
+// open returns some of the messages with their bodies decompressed. It stops before a message that
+// cannot be read, which is an error if it is the first. It also stops when more returns false for
+// the size of the bodies so far, and of the last one.
+func (w *work) open(f *compress.Inflater, from, to int, more func(size, last int64) bool) ([]*rocketmq.MessageView, error) {
+	p, msgs := w.p, w.views[from:to:to]
 	if !p.anySealed {
 		return msgs, nil
 	}
 	msgs = slices.Clone(msgs)
 	size := int64(0)
 	for i, v := range msgs {
-		if !p.sealed(from + i) {
+		if !p.sealed(w.at(from + i)) {
 			continue
 		}
-		v, err := p.open(f, from+i, v)
+		v, err := p.open(f, w.at(from+i), v)
 		switch {
 		case err != nil && i == 0:
 			return nil, err
@@ -126,7 +130,7 @@ func decodePage(q *queue, body []byte, at pullRange, topicOf func(string) string
 			}
 		}
 	}
-	return d.page(), d.resume, err
+	return d.p.complete(), d.resume, err
 }
 
 // selection is not a part of decoder, whose contents escape to the heap. There, each function
@@ -188,9 +192,8 @@ func (d *decoder) message(r *wire.Record, sub selection) {
 	p.meta = append(p.meta, meta{logOffset: r.PhyOffset, size: r.Size, sysFlag: r.SysFlag &^ undecoded, flag: r.Flag})
 }
 
-// page completes the page when all its messages are in place and do not move any more.
-func (d *decoder) page() *page {
-	p := d.p
+// complete is called when all messages of the page are in place and do not move any more.
+func (p *page) complete() *page {
 	n := len(p.views)
 	p.ptrs = make([]*rocketmq.MessageView, n)
 	for i := range p.views {

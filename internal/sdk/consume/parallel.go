@@ -80,7 +80,7 @@ func (p *parallel) settleRejected(d *dispatcher, me *worker, i int, out Outcome)
 
 // settle does what the outcome of message i of w asks for. In the report it is message n.
 func (p *parallel) settle(d *dispatcher, w *work, i int, o Outcome, r report, n int) {
-	q, at := w.p.q, w.base+i
+	q, at := w.p.q, w.at(i)
 	r.unfinished(n, o, p.failures.decide(w.views[i], o))
 	q.topic.stats.countOutcome(o)
 	switch {
@@ -97,7 +97,7 @@ func (p *parallel) settle(d *dispatcher, w *work, i int, o Outcome, r report, n 
 
 func (p *parallel) putBack(d *dispatcher, w *work, from, to int) {
 	if from < to {
-		d.pushAgain(&work{p: w.p, views: w.views[from:to:to], base: w.base + from})
+		d.pushAgain(&work{p: w.p, views: w.views[from:to:to], base: w.at(from)})
 	}
 }
 
@@ -122,7 +122,7 @@ func (p *parallel) unsubscribed(d *dispatcher) {
 		}
 		for w := l.next(); w != nil; w = l.next() {
 			if from, to := w.nextBatch(len(w.views)); from < to {
-				left = append(left, &work{p: w.p, views: w.views[from:to:to], base: w.base + from})
+				left = append(left, &work{p: w.p, views: w.views[from:to:to], base: w.at(from)})
 			}
 		}
 	}

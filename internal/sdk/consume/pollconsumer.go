@@ -171,7 +171,7 @@ func (l *PollConsumer) Close(ctx context.Context) error {
 
 // shutDown is bounded by ctx, and by the request timeout unless the caller has set a deadline.
 func (l *PollConsumer) shutDown(ctx context.Context) error {
-	qs, _ := l.stopAll()
+	qs, _ := l.stopAll(0)
 	limit := l.requestTimeout()
 	if deadline, ok := run.Granted(ctx); ok {
 		limit = time.Until(deadline)

@@ -36,6 +36,10 @@ func (c *HandlerConsumer) sendFailedBack(d *dispatcher, w *work, i int, o Outcom
 		c.settleDeadLetter(d, w, i, o)
 		return
 	}
+	if s := w.p.q.pop; s != nil {
+		s.failed(d, w, i, o)
+		return
+	}
 	if c.retryOrDeadLetter(v, o) == rocketmq.ConsumeDeadLetter {
 		c.logFailed(v, o.Err, "sending it to the dead letters")
 		o.DelayLevel = -1

@@ -25,6 +25,7 @@ const (
 	phaseReserving               // waits for room in the budget of the client
 	phasePaused                  // the topic is paused
 	phaseAcquiring               // waits until the previous owner has finished
+	phasePopping                 // it is not pulled, see pop.go
 	phaseStopped                 // for good
 )
 
@@ -37,6 +38,7 @@ type queue struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc // ends the context of running handlers
 	state  modeState
+	pop    *popState // state, if the queue stands for a popped topic
 
 	count       atomic.Int64 // unfinished messages in the cache
 	bytes       atomic.Int64 // their encoded size
@@ -52,6 +54,8 @@ type queue struct {
 	users       atomic.Int32 // workers at its messages, and others that keep it from being idle
 	announced   *atomic.Bool // the listener knows that it is assigned; shared with a queue that replaces it
 	damaged     atomic.Int32 // pulls in a row whose first record could not be decoded
+
+	gaps gaps // only with order by key
 
 	ahead atomic.Pointer[readahead.Window] // nil until the queue has been behind; set with mu
 
@@ -191,7 +195,7 @@ func (q *queue) finish(p *page, i int) {
 	if last {
 		q.mu.Lock()
 		// A finished page behind an unfinished one must not keep its bodies.
-		p.views, p.ptrs, p.meta = nil, nil, nil
+		p.views, p.ptrs, p.meta, p.keys = nil, nil, nil, nil
 		q.doneAt = time.Now()
 		q.trimLocked()
 		empty := len(q.pages) == 0
@@ -204,6 +208,11 @@ func (q *queue) finish(p *page, i int) {
 	}
 	if q.full.Load() {
 		q.pullIfRoom()
+	}
+	if q.topic.byKey {
+		q.stopIfNoGaps()
+	} else if q.pop != nil {
+		q.pop.finished(p, i, last)
 	}
 }
 
@@ -258,6 +267,15 @@ func (q *queue) closeIdle() {
 // is closed once no worker uses the queue any more.
 func (q *queue) stop() {
 	q.stopped.Store(true)
+	q.stopPulling()
+	q.c.delivery.detach(q)
+	kick(q.topic.wake)
+	if q.users.Load() == 0 {
+		q.closeIdle()
+	}
+}
+
+func (q *queue) stopPulling() {
 	q.mu.Lock()
 	pulling, conn, token := q.phase == phasePulling, q.conn, q.token
 	q.phase = phaseStopped
@@ -272,10 +290,6 @@ func (q *queue) stop() {
 	}
 	if pulling && conn != nil {
 		conn.Cancel(token)
-	}
-	q.c.delivery.detach(q)
-	if q.users.Load() == 0 {
-		q.closeIdle()
 	}
 }
 

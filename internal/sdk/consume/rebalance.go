@@ -123,8 +123,10 @@ func (c *core) apply(t *topic, wanted []rocketmq.Queue) (gained []rocketmq.Queue
 // neither.
 func (c *core) revoke(q *queue) bool {
 	for {
-		q.revoked.Store(true)
-		q.stop()
+		if !q.stopAfterGaps(c.drainTimeout) {
+			q.revoked.Store(true)
+			q.stop()
+		}
 		c.mu.Lock()
 		now := c.table[q.key]
 		if now == q {

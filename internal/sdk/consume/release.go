@@ -15,11 +15,11 @@ const (
 )
 
 // graceOf returns how long the handlers of a revoked queue may finish undisturbed. They have
-// longer if the application has unsubscribed than if another member is taking over.
+// longer if the application has unsubscribed, or if later messages are done already.
 func (c *core) graceOf(q *queue) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if q.topic.removed || q.draining.Load() {
+	if q.topic.removed || q.topic.byKey || q.draining.Load() {
 		return c.drainTimeout
 	}
 	return releaseGrace

@@ -41,7 +41,7 @@ var errNoRetryBroker = errors.New("no broker to send it to is known")
 // that is returned for other members goes to its own broker last.
 func (r *retrier) targets(f *failedMessage) []client.Broker {
 	var own, before, after []client.Broker
-	host := f.q.host()
+	host := f.host()
 	if route := f.q.topic.route.Load(); route != nil && route.MasterOf(host) != "" {
 		own = append(own, route.Brokers[host])
 	}

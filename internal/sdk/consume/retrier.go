@@ -38,18 +38,22 @@ type failedMessage struct {
 
 // newFailedMessage takes message i of w.
 func newFailedMessage(d *dispatcher, w *work, i int, out Outcome) failedMessage {
-	at := w.base + i
+	at := w.at(i)
 	f := failedMessage{d: d, q: w.p.q, p: w.p, i: at, view: w.views[i], meta: w.p.meta[at], out: out}
 	f.copy = f.needsCopy()
 	return f
 }
 
+// host returns the name of the broker that has the message.
+func (f *failedMessage) host() string { return f.q.topic.host(f.view.Queue) }
+
 // needsCopy reports whether the broker must not make the copy: it would count an attempt, could
 // not decode the record either, or would not add the reason. The record of a static topic may be in
 // the log of the broker that had the queue before, and that of a packed batch has other messages, too.
+// For a popped retry, the broker would name the retry topic as the original one.
 func (f *failedMessage) needsCopy() bool {
 	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.out.DecodeFailure != "" ||
-		f.q.topic.static() || view.Unpacked(f.meta.sysFlag)
+		f.q.topic.static() || f.q.pop != nil || view.Unpacked(f.meta.sysFlag)
 }
 
 // retrier sends failed messages back to their brokers (code 36), which store a copy for the
@@ -139,7 +143,7 @@ func (r *retrier) send(ctx context.Context, f failedMessage, down map[string]err
 	case f.copy:
 		r.sendCopy(ctx, f, down)
 	default:
-		x := &sendBack{r: r, f: f, addr: f.q.topic.masterOnly(f.q.host())}
+		x := &sendBack{r: r, f: f, addr: f.q.topic.masterOnly(f.host())}
 		if r.start(ctx, x.addr, x, down) != nil {
 			f.fellBack, f.copy = true, true
 			r.sendCopy(ctx, f, down)
@@ -167,7 +171,7 @@ func (r *retrier) start(ctx context.Context, addr string, x remoting.Exchange, d
 // stored finishes a message of which a broker has a copy.
 func (r *retrier) stored(f failedMessage) {
 	// The route of a new retry topic may be from before all brokers had registered it.
-	if route := r.topic.route.Load(); route != nil && route.MasterOf(f.q.host()) == "" {
+	if route := r.topic.route.Load(); route != nil && route.MasterOf(f.host()) == "" {
 		r.c.cfg.Runtime.RefreshRoute(r.topic.wireName)
 	}
 	if f.settle != nil {
@@ -185,7 +189,7 @@ func (r *retrier) awaitMaster(f failedMessage, err error) bool {
 		f.waiting = time.Now()
 	}
 	waited := time.Since(f.waiting)
-	if waited >= r.c.requestTimeout() || !f.q.replicated() || err != errNoRetryBroker && !client.MasterGone(err) {
+	if waited >= r.c.requestTimeout() || !f.q.topic.replicated(f.host()) || err != errNoRetryBroker && !client.MasterGone(err) {
 		return false
 	}
 	f.copy, f.tried, f.err = f.copy && !f.fellBack, 0, nil
@@ -248,7 +252,7 @@ func (x *sendBack) AppendFrame(dst []byte, opaque int32) []byte {
 	h.Code, h.Opaque = wire.ReqConsumerSendMsgBack, opaque
 	e := wire.Begin(dst, h)
 	(&wire.SendBackRequest{
-		Offset: x.f.meta.logOffset, Group: string(c.groupWire), DelayLevel: x.f.out.DelayLevel, BrokerName: x.f.q.host(),
+		Offset: x.f.meta.logOffset, Group: string(c.groupWire), DelayLevel: x.f.out.DelayLevel, BrokerName: x.f.host(),
 		OriginMsgID: x.f.view.OffsetID, OriginTopic: x.f.q.topic.wireName, MaxReconsumeTimes: int32(max(c.hc.MaxAttempts-1, 0)),
 	}).EncodeExt(&e)
 	return e.Finish(nil)

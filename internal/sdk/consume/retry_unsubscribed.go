@@ -32,7 +32,7 @@ func (c *HandlerConsumer) returnUnclaimed(w *work) {
 			out = Outcome{Err: errUnclaimed, DelayLevel: -1}
 			c.logFailed(v, out.Err, "sending it to the dead letters")
 		}
-		w.p.begin(w.base + i)
+		w.p.begin(w.at(i))
 		c.retries.add(newFailedMessage(nil, w, i, out))
 	}
 }

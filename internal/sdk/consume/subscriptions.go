@@ -201,6 +201,7 @@ func (d *dispatcher) endWait() {
 // wakeWorkers starts a worker if there is work that it may take. That worker starts more
 // as needed.
 func (d *dispatcher) wakeWorkers() {
+	kick(d.topic.wake)
 	d.mu.Lock()
 	wake := d.ready.Len() > 0 && !d.blockedLocked() && d.addWorkerLocked()
 	d.mu.Unlock()

@@ -35,6 +35,7 @@ type topic struct {
 	wireName  string // with the namespace
 	wireBytes []byte
 	tags      filter.Tags
+	selector  selector.Expr
 	expr      string
 	exprBytes []byte
 	exprType  []byte
@@ -43,6 +44,12 @@ type topic struct {
 	retry     bool        // the group's retry topic
 	paused    atomic.Bool // its queues are not pulled
 	stats     stats
+
+	// Topics with a handler.
+	dispatcher *dispatcher
+	byKey      bool
+	key        func(m *rocketmq.MessageView) string // nil: the sharding key
+	wake       chan struct{}                        // one slot: there may be room for more popped messages
 
 	route       atomic.Pointer[client.Route] // as last seen
 	warnedZero  atomic.Bool                  // that the broker cannot tell "none stored" from 0
@@ -74,7 +81,7 @@ func (c *core) newTopic(name string, expr selector.Expr, s Settings) (*topic, er
 	t := &topic{
 		c: c, name: c.cfg.Runtime.Unwrap(name), written: name, wireName: wireName, wireBytes: []byte(wireName), tags: tags,
 		expr: expr.String(), exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()),
-		since: time.Now(), startTurn: make(chan struct{}, 1),
+		selector: expr, since: time.Now(), startTurn: make(chan struct{}, 1), wake: make(chan struct{}, 1),
 	}
 	t.limits.setCache(s)
 	return t, nil
@@ -213,9 +220,11 @@ func (t *topic) masterOnly(broker string) string {
 }
 
 // replicated reports whether the queue's broker has replicas, and so may get another master.
-func (q *queue) replicated() bool {
-	r := q.topic.route.Load()
-	return r != nil && r.Brokers[q.host()].Replicated()
+func (q *queue) replicated() bool { return q.topic.replicated(q.host()) }
+
+func (t *topic) replicated(broker string) bool {
+	r := t.route.Load()
+	return r != nil && r.Brokers[broker].Replicated()
 }
 
 // proxied reports whether the topic's brokers are behind Apache's proxy.

@@ -23,7 +23,7 @@ type watched struct {
 	done    int64     // messages done at the last look
 	since   time.Time // the last look at which the queue made progress, or had nothing to do
 	reason  rocketmq.StuckReason
-	failure error // of the last message that had to wait here for its retry
+	failure error // of the last dead letter that had to wait here for its retry
 }
 
 // noteFailure keeps the error of a message that holds up its queue, for the watchdog.
@@ -60,6 +60,9 @@ func (c *HandlerConsumer) reportStuck(s rocketmq.StuckInfo) {
 	}
 	args := []any{"queue", s.Queue, "reason", string(s.Reason), "since", s.Since, "lag", s.Lag,
 		"cached", s.Cached, "in_flight", s.InFlight}
+	if s.Key != "" {
+		args = append(args, "key", s.Key)
+	}
 	if !s.BusySince.IsZero() {
 		args = append(args, "busy_since", s.BusySince)
 	}
@@ -73,6 +76,9 @@ func (c *HandlerConsumer) reportStuck(s rocketmq.StuckInfo) {
 // watch looks at a queue. changed reports that the queue got stuck since the last check,
 // or has recovered; then s has no reason.
 func (c *HandlerConsumer) watch(q *queue, now time.Time) (s rocketmq.StuckInfo, changed bool) {
+	if q.pop != nil {
+		q.pop.update()
+	}
 	q.mu.Lock()
 	w := &q.watched
 	was := w.reason
@@ -98,8 +104,14 @@ func (c *HandlerConsumer) watch(q *queue, now time.Time) (s rocketmq.StuckInfo, 
 	return s, q.phase != phaseStopped && (was == "") != (s.Reason == "")
 }
 
-// doneLocked counts the messages that are done.
-func (q *queue) doneLocked() int64 { return q.received - q.count.Load() }
+// doneLocked counts the messages that are done. With order by key, only those count that are
+// committed: one key can stand still while others go on.
+func (q *queue) doneLocked() int64 {
+	if q.topic.byKey {
+		return q.lowestLocked()
+	}
+	return q.received - q.count.Load()
+}
 
 // progressLocked reports whether something was done since the last look, or there is nothing
 // to do.
@@ -126,7 +138,7 @@ func (c *HandlerConsumer) diagnose(q *queue, now time.Time) (s rocketmq.StuckInf
 	defer q.mu.Unlock()
 	s = rocketmq.StuckInfo{
 		Group: c.cfg.Group, CacheFull: q.phase == phaseFull, Since: q.watched.since, BusySince: h.Busy,
-		Committed: h.Committed, Lag: max(h.Max-h.Committed, 0), Cached: h.Cached, InFlight: h.Begun, Err: h.LastError,
+		Committed: h.Committed, Lag: max(h.Max-h.Committed, 0), Cached: h.Cached, InFlight: h.Begun, Err: h.LastError, Key: h.Key,
 	}
 	unreachable := q.failures > 0 && (q.phase != phasePulling || now.Sub(q.sentAt) >= unanswered)
 	behind := h.Next < h.Max
@@ -135,7 +147,7 @@ func (c *HandlerConsumer) diagnose(q *queue, now time.Time) (s rocketmq.StuckInf
 	case q.phase == phaseAcquiring:
 		_, s.Reason = q.state.waitingLocked(q)
 	case h.Suspended && h.Cached > 0:
-		s.Reason, s.Err = rocketmq.StuckSuspended, cmp.Or(q.watched.failure, s.Err)
+		s.Reason, s.Err = rocketmq.StuckSuspended, cmp.Or(h.Failure, s.Err)
 	case !h.Busy.IsZero() && (waiting || behind):
 		s.Reason = rocketmq.StuckHandler
 	case !h.Busy.IsZero():

@@ -50,6 +50,8 @@ type Consumer struct {
 	watches    *run.Group    // what it cuts short
 	turn       atomic.Uint32 // where the next Receive begins
 	groupCheck *groupcheck.Watcher
+	source     bool // it belongs to a [Source]
+	ordered    bool
 
 	opening chan struct{} // one slot: held by the call that joins the group
 	opened  atomic.Bool   // the group was joined
@@ -126,11 +128,8 @@ func (c *Consumer) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := route.NotThroughProxy("receiving by POP"); err != nil {
+		if err := CheckRoute(t.name, route); err != nil {
 			return err
-		}
-		if route.Static() {
-			return fmt.Errorf("%w: topic %q is static, and brokers do not serve such topics by POP", rocketmq.ErrUnsupported, t.name)
 		}
 	}
 	release, err := c.cfg.Adopt(c.Close)
@@ -141,14 +140,12 @@ func (c *Consumer) open(ctx context.Context) error {
 		release()
 		return err
 	}
-	noRoutes := c.cfg.Runtime.OnRouteChange(func(string, *client.Route, *client.Route) { c.serverChanged("") })
-	noOutages := c.cfg.Runtime.OnOutage(c.serverChanged)
+	noServers := c.followServers()
 	noWatch := c.cfg.Runtime.WatchMasters(c.group)
 	c.mu.Lock()
 	c.released = func() {
 		noWatch()
-		noRoutes()
-		noOutages()
+		noServers()
 		release()
 	}
 	c.mu.Unlock()
@@ -160,6 +157,24 @@ func (c *Consumer) open(ctx context.Context) error {
 	c.groupCheck.GroupChanged()
 	c.opened.Store(true)
 	return nil
+}
+
+// CheckRoute returns a [rocketmq.ErrUnsupported] if a topic cannot be received by POP.
+func CheckRoute(topic string, route *client.Route) error {
+	if route.Static() {
+		return fmt.Errorf("%w: topic %q is static, and brokers do not serve such topics by POP", rocketmq.ErrUnsupported, topic)
+	}
+	return route.NotThroughProxy("receiving by POP")
+}
+
+// followServers calls serverChanged until stop is called.
+func (c *Consumer) followServers() (stop func()) {
+	noRoutes := c.cfg.Runtime.OnRouteChange(func(string, *client.Route, *client.Route) { c.serverChanged("") })
+	noOutages := c.cfg.Runtime.OnOutage(c.serverChanged)
+	return func() {
+		noRoutes()
+		noOutages()
+	}
 }
 
 // enter counts a running Receive, until leave is called.

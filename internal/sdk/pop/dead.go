@@ -21,11 +21,16 @@ type limit struct {
 // of the same hash are acknowledged in the background. Messages that cannot be read, or
 // that have had all their attempts, go to the dead-letter topic. If that fails, they
 // are delivered again. Messages that come from a dead-letter topic never go to one: their
-// attempts are those of the group that gave them up.
+// attempts are those of the group that gave them up. The user of a [Source] deals with bodies and
+// attempts itself.
 func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery) []*Delivery {
 	var unwanted, dead []*Delivery
 	keep := got[:0]
 	for _, d := range got {
+		if c.source && x.topic.tags.Match(d.Tag) {
+			keep = append(keep, d)
+			continue
+		}
 		body, err := c.inflate.Inflate(d.Body, d.sysFlag)
 		switch {
 		case !x.topic.tags.Match(d.Tag):

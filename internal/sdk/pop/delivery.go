@@ -18,6 +18,7 @@ type Delivery struct {
 	topic     *topic
 	logOffset int64
 	sysFlag   int32
+	flag      int32
 	item      *item // nil unless it is from a packed batch, which has the handle
 
 	mu       sync.Mutex // guards all below
@@ -100,13 +101,25 @@ func (d *Delivery) ack(ctx context.Context) error {
 	if d.item != nil {
 		return d.ackItem(ctx)
 	}
-	_, err := d.request(ctx, wire.ReqAckMessage, 0)
+	_, err := d.request(ctx, wire.ReqAckMessage, wire.AckRequest{})
 	return err
 }
 
 // Extend sets how long the message stays invisible from now on. This changes the
 // handle.
 func (d *Delivery) Extend(ctx context.Context, invisible time.Duration) error {
+	return d.change(ctx, invisible, false)
+}
+
+// GiveBack makes the message visible now. Only since 5.5 does this not count as an attempt.
+func (d *Delivery) GiveBack(ctx context.Context) error { return d.change(ctx, time.Millisecond, true) }
+
+// Stored returns where the broker has the message, and its flags.
+func (d *Delivery) Stored() (logOffset int64, sysFlag, flag int32) {
+	return d.logOffset, d.sysFlag, d.flag
+}
+
+func (d *Delivery) change(ctx context.Context, invisible time.Duration, untried bool) error {
 	done, err := d.acquire(ctx)
 	if err != nil {
 		return err
@@ -118,7 +131,8 @@ func (d *Delivery) Extend(ctx context.Context, invisible time.Duration) error {
 	if d.item != nil {
 		return d.extendItem(invisible)
 	}
-	f, err := d.request(ctx, wire.ReqChangeMessageInvisibletime, invisible.Milliseconds())
+	sent := time.Now()
+	f, err := d.request(ctx, wire.ReqChangeMessageInvisibletime, wire.AckRequest{InvisibleMillis: invisible.Milliseconds(), Suspend: untried})
 	if err != nil {
 		return err
 	}
@@ -130,14 +144,14 @@ func (d *Delivery) Extend(ctx context.Context, invisible time.Duration) error {
 	defer d.mu.Unlock()
 	d.handle.Start = d.handle.Offset // the new checkpoint has only this message
 	d.handle.PopTime, d.handle.InvisibleMillis, d.handle.ReviveQueue = h.PopTime, h.InvisibleMillis, h.ReviveQueue
-	d.deadline = time.Now().Add(time.Duration(h.InvisibleMillis) * time.Millisecond)
+	d.deadline = sent.Add(invisible) // for ordered messages, the time in the answer counts from the POP
 	return nil
 }
 
-// request sends an acknowledgement, or another request with the same fields.
-func (d *Delivery) request(ctx context.Context, code int32, invisible int64) (f *wire.Frame, err error) {
+// request sends an acknowledgement, or another request with the same fields. It adds the handle to req.
+func (d *Delivery) request(ctx context.Context, code int32, req wire.AckRequest) (f *wire.Frame, err error) {
 	err = d.atMaster(ctx, func() (err error) {
-		f, err = d.requestOnce(ctx, code, invisible)
+		f, err = d.requestOnce(ctx, code, req)
 		return err
 	})
 	return f, err
@@ -173,7 +187,7 @@ func (d *Delivery) atMaster(ctx context.Context, attempt func() error) error {
 	}
 }
 
-func (d *Delivery) requestOnce(ctx context.Context, code int32, invisible int64) (*wire.Frame, error) {
+func (d *Delivery) requestOnce(ctx context.Context, code int32, req wire.AckRequest) (*wire.Frame, error) {
 	if err := d.checkDeadline(); err != nil {
 		return nil, err
 	}
@@ -181,10 +195,9 @@ func (d *Delivery) requestOnce(ctx context.Context, code int32, invisible int64)
 	if err != nil {
 		return nil, err
 	}
-	f, err := d.c.cfg.Runtime.Call(ctx, addr, &wire.Command{Code: code, Ext: &wire.AckRequest{
-		Group: d.c.group, Topic: wire.PopTopic(d.handle.Retry, d.c.group, d.topic.wireName), QueueID: d.handle.QueueID,
-		Handle: d.handle.String(), Offset: d.handle.Offset, InvisibleMillis: invisible,
-	}})
+	req.Group, req.Topic = d.c.group, wire.PopTopic(d.handle.Retry, d.c.group, d.topic.wireName)
+	req.QueueID, req.Handle, req.Offset = d.handle.QueueID, d.handle.String(), d.handle.Offset
+	f, err := d.c.cfg.Runtime.Call(ctx, addr, &wire.Command{Code: code, Ext: &req})
 	var be *rocketmq.BrokerError
 	if errors.As(err, &be) && (be.Code == rocketmq.Code(wire.RespNoMessage) || be.Code == rocketmq.CodeMessageIllegal) {
 		return nil, d.expired(be)

@@ -1,4 +1,4 @@
-// Package pop implements consumer.Simple. Messages are received when the application
+// Package pop implements consumer.Simple, and the requests of consumer.Pop ([Source]). Messages are received when the application
 // asks for them, and acknowledged one by one. The brokers track what each group has
 // received (POP, since Apache RocketMQ 5.0), so there are no offsets, no rebalance and
 // no assigned queues.

@@ -81,7 +81,7 @@ func (c *Consumer) takeItemsLocked(limit int, invisible time.Duration) (x *targe
 		it.attempts++
 		v := it.view
 		v.Attempt = it.attempts
-		it.latest = &Delivery{MessageView: &v, c: c, topic: it.x.topic, sysFlag: it.record.SysFlag, item: it, deadline: now.Add(invisible)}
+		it.latest = &Delivery{MessageView: &v, c: c, topic: it.x.topic, sysFlag: it.record.SysFlag, flag: it.record.Flag, item: it, deadline: now.Add(invisible)}
 		x, due = it.x, append(due, it.latest)
 	}
 	return x, due

@@ -11,11 +11,12 @@ import (
 )
 
 // decode decodes the messages in the answer to a POP. They refer to body. Records that
-// cannot be decoded are left out, and the error joins their errors.
-func (c *Consumer) decode(x *target, h *wire.PopResponse, body []byte) ([]*Delivery, error) {
+// cannot be decoded are left out, and the error joins their errors. Deadlines count from when the
+// request was sent, so that they are never later than the broker's.
+func (c *Consumer) decode(x *target, h *wire.PopResponse, body []byte, sent time.Time) ([]*Delivery, error) {
 	n := view.Count(body)
 	d := decoder{
-		c: c, x: x, h: h, now: time.Now(),
+		c: c, x: x, h: h, sent: sent,
 		views: make([]rocketmq.MessageView, 0, n), all: make([]Delivery, 0, n), ids: make([]byte, 0, n*view.OffsetIDLen),
 	}
 	var r wire.Record
@@ -42,7 +43,7 @@ type decoder struct {
 	c     *Consumer
 	x     *target
 	h     *wire.PopResponse
-	now   time.Time
+	sent  time.Time
 	views []rocketmq.MessageView
 	all   []Delivery
 	ids   []byte   // arena of offset ids
@@ -83,8 +84,8 @@ func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record) {
 	}
 	v.Offset = handle.Offset
 	*m = Delivery{
-		MessageView: v, c: d.c, topic: t, handle: handle, logOffset: r.PhyOffset, sysFlag: r.SysFlag,
-		deadline: d.now.Add(time.Duration(handle.InvisibleMillis) * time.Millisecond),
+		MessageView: v, c: d.c, topic: t, handle: handle, logOffset: r.PhyOffset, sysFlag: r.SysFlag, flag: r.Flag,
+		deadline: d.sent.Add(time.Duration(handle.InvisibleMillis) * time.Millisecond),
 	}
 }
 

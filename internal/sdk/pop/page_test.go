@@ -53,7 +53,7 @@ func TestHandles(t *testing.T) {
 			record(topic, 0, 30, wire.PropPopCK, "29 1700000000001 50000 4 1 b 0 30"),
 			record(topic, 2, 11), record(topic, 2, 12),
 		}, nil)
-		got, err := c.decode(x, &answer, body)
+		got, err := c.decode(x, &answer, body, time.Now())
 		require.NoError(t, err)
 		var handles []string
 		var queues []rocketmq.Queue
@@ -84,21 +84,21 @@ func TestDecodeKeepsWhatItCanRead(t *testing.T) {
 	c, x := newConsumer(t, "")
 	good := record("T", 0, 100)
 	for _, bad := range [][]byte{good[:len(good)-1], {0, 0, 0, 1}, {1}} {
-		got, err := c.decode(x, &answer, append(bytes.Clone(good), bad...))
+		got, err := c.decode(x, &answer, append(bytes.Clone(good), bad...), time.Now())
 		require.ErrorContains(t, err, "message 1 of a POP")
 		require.Len(t, got, 1)
 	}
 	bad := bytes.Clone(good)
 	bad[84] = 1 // the length of the body
-	got, err := c.decode(x, &answer, slices.Concat(good, bad, good, bad, good))
+	got, err := c.decode(x, &answer, slices.Concat(good, bad, good, bad, good), time.Now())
 	require.ErrorContains(t, err, "message 1 of a POP")
 	require.ErrorContains(t, err, "message 3 of a POP")
 	require.Len(t, got, 3)
 
-	got, err = c.decode(x, &answer, record("T", 0, 101, wire.PropPopCK, "1 2 3"))
+	got, err = c.decode(x, &answer, record("T", 0, 101, wire.PropPopCK, "1 2 3"), time.Now())
 	require.NoError(t, err)
 	require.Equal(t, "100 1700000000000 60000 3 0 b 0 101", got[0].handle.String(), "a property that is no handle")
-	got, err = c.decode(x, &answer, nil)
+	got, err = c.decode(x, &answer, nil, time.Now())
 	require.NoError(t, err)
 	require.Empty(t, got)
 }
@@ -110,7 +110,7 @@ func FuzzDecode(f *testing.F) {
 		c, x := newConsumer(t, "")
 		h := answer
 		h.StartOffsets = starts
-		got, _ := c.decode(x, &h, body)
+		got, _ := c.decode(x, &h, body, time.Now())
 		for _, d := range got {
 			if back, err := wire.ParsePopHandle(d.handle.String()); err != nil || back != d.handle {
 				t.Fatalf("%+v: %v", d.handle, err)
@@ -128,7 +128,7 @@ func BenchmarkDecode(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for range b.N {
-		got, err := c.decode(x, &answer, body)
+		got, err := c.decode(x, &answer, body, time.Now())
 		if err != nil || len(got) != 32 {
 			b.Fatal(err)
 		}

@@ -31,6 +31,10 @@ func (c *Consumer) Receive(ctx context.Context, limit int, invisible time.Durati
 		return nil, err
 	}
 	c.groupCheck.Look(c.watches)
+	return c.receive(ctx, limit, invisible)
+}
+
+func (c *Consumer) receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
 	var buf [8]*target
 	for {
 		c.mu.Lock()
@@ -67,13 +71,18 @@ func (c *Consumer) sweep(ctx context.Context, all []*target, limit int, invisibl
 		if err := c.ended(ctx, nil); err != nil {
 			return nil, err
 		}
-		got, more, err := c.pop(ctx, x, addr, limit, invisible)
-		c.notePop(x, addr, len(got) > 0, more, err)
-		if got = c.deliverable(ctx, x, c.keepItems(got, limit)); len(got) > 0 {
+		if got, _ := c.ask(ctx, x, addr, limit, invisible); len(got) > 0 { // the target keeps the error
 			return got, nil
 		}
 	}
 	return nil, nil
+}
+
+// ask sends a POP to a target and returns the messages that the application gets.
+func (c *Consumer) ask(ctx context.Context, x *target, addr string, limit int, invisible time.Duration) ([]*Delivery, error) {
+	got, more, err := c.pop(ctx, x, addr, limit, invisible)
+	c.notePop(x, addr, len(got) > 0, more, err)
+	return c.deliverable(ctx, x, c.keepItems(got, limit)), err
 }
 
 // ended returns why a Receive must end without messages, nil if it can continue.
@@ -177,10 +186,12 @@ func (c *Consumer) pop(ctx context.Context, x *target, addr string, limit int, i
 	req := wire.PopRequest{
 		Group: c.groupWire, Topic: t.wireBytes, QueueID: wire.AnyQueue, MaxMsgs: int32(min(limit, MaxMessages)),
 		InvisibleMillis: invisible.Milliseconds(), InitMode: wire.PopFromMax, ExprType: t.exprType, Expr: t.expr, BornTime: wire.PopNeverLate,
+		Order: c.ordered,
 	}
 	if c.cfg.FromEarliest {
 		req.InitMode = wire.PopFromMin
 	}
+	sent := time.Now()
 	f, err := conn.CallBy(ctx, by, &wire.Command{Code: wire.ReqPopMessage, Ext: &req})
 	if err != nil {
 		return nil, 0, err
@@ -197,7 +208,7 @@ func (c *Consumer) pop(ctx context.Context, x *target, addr string, limit int, i
 		if f.Code == wire.RespPollingTimeout {
 			return nil, h.Rest, nil
 		}
-		got, err := c.decode(x, &h, f.Body)
+		got, err := c.decode(x, &h, f.Body, sent)
 		if err != nil {
 			c.log.Error("cannot decode received messages, they will be delivered again", "topic", t.name, "broker", x.broker, "err", err)
 		}

@@ -47,6 +47,8 @@ type target struct {
 	emptyPops  int       // in a row, although a watch or the broker's count announced messages
 	failures   int       // in a row
 	err        error     // the last one, nil after a success
+	answered   time.Time // the last POP that succeeded
+	rest       int64     // messages that the broker had left then
 }
 
 // refreshLocked appends the targets of the current routes to dst. The caller holds
@@ -110,7 +112,7 @@ func (c *Consumer) notePop(x *target, addr string, found bool, more int64, err e
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	x.err, x.failures = nil, 0
+	x.err, x.failures, x.answered, x.rest = nil, 0, time.Now(), more
 	x.empty = !found && more == 0
 	if found || more == 0 && !x.endedEarly {
 		x.emptyPops = 0
@@ -202,6 +204,7 @@ func (c *Consumer) notify(ctx context.Context, x *target, addr string) (has bool
 	f, err := conn.Call(ctx, &wire.Command{Code: wire.ReqNotification, Ext: &wire.NotificationRequest{
 		Group: c.group, Topic: x.topic.wireName, QueueID: wire.AnyQueue, PollMillis: watchTime.Milliseconds(),
 		BornTime: time.Now().UnixMilli() + x.clockAhead.Load(), // the wait counts from it
+		Order:    c.ordered,
 	}})
 	if err != nil {
 		return false, err

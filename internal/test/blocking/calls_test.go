@@ -392,6 +392,21 @@ var calls = map[string]func(e *env) call{
 		e.run(c)
 		return call{close: c.Close, do: c.Close, orderly: true}
 	},
+	"consumer.Pop.Run": func(e *env) call {
+		c := e.pop()
+		return call{close: c.Close, do: c.Run, endless: true, orderly: true}
+	},
+	"consumer.Pop.Ready": func(e *env) call {
+		e.cluster.On(testbroker.PopMessage).Optional().Reply(rocketmq.CodeSystemBusy, "never ready")
+		c := e.pop()
+		go func() { _ = c.Run(context.Background()) }()
+		return call{close: c.Close, do: c.Ready, endless: true, orderly: true}
+	},
+	"consumer.Pop.Close": func(e *env) call {
+		c := e.pop()
+		e.run(c)
+		return call{close: c.Close, do: c.Close, orderly: true}
+	},
 
 	"consumer.LitePull.Ready": func(e *env) call {
 		c := e.lite()
@@ -575,6 +590,12 @@ func (e *env) push() *consumer.Push {
 
 func (e *env) ordered() *consumer.Ordered {
 	c, err := consumer.NewOrdered(e.cl, "G", consumer.StartFrom(rocketmq.Earliest()), consumer.Subscribe("T", selector.All(), consumer.Each(discard)))
+	require.NoError(e.t, err)
+	return c
+}
+
+func (e *env) pop() *consumer.Pop {
+	c, err := consumer.NewPop(e.cl, "G", consumer.StartFrom(rocketmq.Earliest()), consumer.Subscribe("T", selector.All(), consumer.Each(discard)))
 	require.NoError(e.t, err)
 	return c
 }

@@ -1,0 +1,43 @@
+package consumer
+
+import (
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
+)
+
+// ByKey makes an [Ordered] consumer keep the order of each sharding key instead of each queue.
+// Messages with one key are handled one after the other, in the order in which they were stored.
+// Different keys are handled at once, up to [Concurrency], and take turns after each call. Messages
+// without a key count as one key. A call gets messages of one key.
+//
+// A message that fails or hangs holds back only its key. The other keys of its queue go on until
+// they are [Span] offsets ahead of it, or the cache is full ([CacheMessages], [CacheBytes]). Health
+// then shows [StateWaitingForKey]. The committed offset stays at the first unfinished message, so
+// after a crash the messages that were ahead are handled again, in the order of their keys.
+//
+// When the consumer closes or gives up a queue, it first handles the messages before the last one
+// that has begun, so that the next owner repeats nothing. It starts such calls for three quarters of
+// the drain timeout ([WithDrainTimeout]), or of the time that Close was given. It does not wait for
+// a paused topic, or for a message that fails again at its fifth attempt or later.
+//
+// Members with and without ByKey can share a group. It cannot be changed with Tune.
+func ByKey() SubscribeOption {
+	return setting(func(s *consume.Settings) { s.ByKey, s.Key = true, nil })
+}
+
+// ByKeyFunc is like [ByKey] for producers that set no sharding key: key derives it from a message,
+// and may read the body. Order exists only within a queue, so the producers must still send all
+// messages of a key to one queue. key is called concurrently for different queues, and must return
+// soon. If it panics, that is logged and the message has no key. A nil key is the same as ByKey.
+func ByKeyFunc(key func(m *rocketmq.MessageView) string) SubscribeOption {
+	return setting(func(s *consume.Settings) { s.ByKey, s.Key = true, key })
+}
+
+// checkOrder reports subscriptions with an order that the consumer cannot keep.
+func (c *config) checkOrder(k kind) {
+	for _, s := range c.subs {
+		if s.set.ByKey && k != kindOrdered {
+			c.fault("ByKey", "topic %q: only a consumer of NewOrdered keeps the order of keys", s.topic)
+		}
+	}
+}

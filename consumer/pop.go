@@ -1,0 +1,78 @@
+package consumer
+
+import (
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+)
+
+// Pop is a member of a consumer group that passes messages to handlers, like [Push], but the
+// members share messages instead of queues. So a group can have more members than queues, and a
+// member that hangs holds up only the messages that it has. It corresponds to Java's
+// DefaultMQPushConsumer in POP mode, and both can be members of one group, as can [Simple]
+// consumers. All methods are safe for concurrent use.
+//
+// It needs Apache RocketMQ 5.0 or later, without the proxy; otherwise Run fails with
+// [rocketmq.ErrUnsupported]. Options, handlers and methods are those of Push, with these differences:
+//
+//   - Brokers hide the messages that a member has from the others ([WithInvisible]). The member
+//     extends that time for as long as a handler runs; [WithHandlerTimeout] sets a limit.
+//   - It fetches what its free calls can take, and what quick handlers get to within 50 ms. It gives
+//     back messages that have not begun when it closes or pauses, and after half of the
+//     invisible time. Before Apache RocketMQ 5.5 that raises their Attempt. A message becomes a
+//     dead letter only after it has failed.
+//   - [RetryAfter] is not rounded to a delay level, but limited to [MaxInvisible]. Apache's
+//     brokers may deliver a retry some seconds late.
+//   - [CacheMessages] and [CacheBytes] apply to the whole topic. [Span] and
+//     rocketmq.WithCacheLimit do not apply.
+//   - Health has one entry for each topic, with the queue ID -1 and no broker. Its Committed is 0,
+//     and its Lag includes the messages that any member of the group may still get.
+//
+// Topics with queue.type=BatchCQ are better read by Push; see [Simple.Receive].
+type Pop struct{ member }
+
+// NewPop returns a consumer for the client's cluster. It does no I/O; [Pop.Run] does. All invalid
+// options are reported together, as [rocketmq.ErrInvalidOption]. A client can have one consumer of
+// a group that is not closed: further members need clients of their own.
+func NewPop(c *rocketmq.Client, group string, opts ...PopOption) (*Pop, error) {
+	cfg := newConfig(group, opts, PopOption.applyPop)
+	cfg.checkPopStart("Pop")
+	if cfg.strategy != nil {
+		cfg.fault("WithStrategy", "the members of a Pop do not divide queues")
+	}
+	if cfg.onRebalance != nil {
+		cfg.fault("OnRebalance", "the members of a Pop do not divide queues")
+	}
+	p := &Pop{}
+	if err := p.init(c, group, cfg, kindPop); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (c *config) checkPopStart(consumer string) {
+	if k := c.start.Kind(); k != rocketmq.PositionEarliest && k != rocketmq.PositionLatest {
+		c.fault("StartFrom", "a %s consumer can start from Earliest or Latest only, brokers support nothing else", consumer)
+	}
+}
+
+// WithInvisible sets for how long at a time brokers hide the messages of a [Pop] from other
+// members, between [MinInvisible] and [MaxInvisible]. This is how long messages wait after their
+// member has died or frozen, not a limit for handlers. The default is 30 s.
+func WithInvisible(d time.Duration) PopOption {
+	return option(func(c *config) {
+		if d < MinInvisible || d > MaxInvisible {
+			c.fault("WithInvisible", "%s is not between %s and %s", d, MinInvisible, MaxInvisible)
+		}
+		c.invisible = d
+	})
+}
+
+// InOrder makes a [Pop] handle the messages of each queue one after the other, with the retries of
+// an [Ordered] consumer. A member gets up to 32 messages of a queue, and the broker gives nobody
+// further ones until these are done. Then any member can get the next. All members of the group
+// must use InOrder.
+//
+// If the invisible time cannot be extended, the handler's context ends with [rocketmq.ErrRevoked]
+// shortly before another member can get the queue. A broker that restarts may forget who has it.
+func InOrder() PopOption { return option(func(c *config) { c.inOrder = true }) }

@@ -1,0 +1,148 @@
+package consume
+
+import (
+	"iter"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/fifo"
+)
+
+// work is messages of one page for one subscription. Workers take batches off it with an
+// atomic counter, several of them at once.
+type work struct {
+	p     *page
+	views []*rocketmq.MessageView
+	base  int     // index in the page of the first
+	index []int32 // of each in the page, if they do not follow one another
+	pos   atomic.Int32
+}
+
+// at returns the index in the page of message i.
+func (w *work) at(i int) int {
+	if w.index != nil {
+		return int(w.index[i])
+	}
+	return w.base + i
+}
+
+// nextBatch takes the next messages; none is left if from >= len(views).
+func (w *work) nextBatch(size int) (from, to int) {
+	if int(w.pos.Load()) >= len(w.views) {
+		return len(w.views), len(w.views) // keeps the counter from running over
+	}
+	from = int(w.pos.Add(int32(size))) - size
+	return from, min(from+size, len(w.views))
+}
+
+func (w *work) left() int { return len(w.views) - int(w.pos.Load()) }
+
+// lane is work that waits in a dispatcher. The lane of a queue exists as long as the queue. If the
+// order is by key, it has a further lane for each key that has work. dispatcher.mu guards it.
+type lane struct {
+	q       *queue
+	items   fifo.Queue[*work]
+	ready   bool      // it is in dispatcher.ready
+	removed bool      // its queue is not in dispatcher.lanes any more
+	workers []*worker // those at work on it
+
+	suspended bool      // no worker may take it
+	until     time.Time // the end of that; zero: not known
+	failure   error     // the reason, nil if no message has failed
+	failedAt  int64     // the offset of that message
+
+	dead map[int64]Outcome // messages that have had all their attempts, by offset; only its worker uses it
+
+	// The lane of a queue.
+	keys  map[string]*lane
+	spare []*lane // of keys that have no work any more
+
+	// The lane of a key.
+	parent   *lane
+	key      string
+	incoming int   // messages that dispatcher.pushByKey is about to add
+	filling  *work // where they go
+}
+
+// next returns the first piece of work that is not used up, nil if there is none.
+func (l *lane) next() *work {
+	w := l.items.First()
+	for w != nil && w.left() <= 0 {
+		l.items.Pop()
+		w = l.items.First()
+	}
+	return w
+}
+
+// ofKey returns the lane of a key, and makes it if there is none.
+func (l *lane) ofKey(key string) *lane {
+	k := l.keys[key]
+	if k != nil {
+		return k
+	}
+	if n := len(l.spare); n > 0 {
+		k, l.spare = l.spare[n-1], l.spare[:n-1]
+	} else {
+		k = &lane{q: l.q, parent: l}
+	}
+	if l.keys == nil {
+		l.keys = make(map[string]*lane)
+	}
+	k.key, k.removed = strings.Clone(key), l.removed // the key may be a part of a page
+	l.keys[k.key] = k
+	return k
+}
+
+// retire removes the lane of a key if it has nothing left to do.
+func (l *lane) retire() {
+	if p := l.parent; p != nil && len(l.workers) == 0 && !l.ready && !l.suspended && l.next() == nil {
+		delete(p.keys, l.key)
+		l.dead = nil
+		p.spare = append(p.spare, l)
+	}
+}
+
+// all yields the lane of a queue and those of its keys.
+func (l *lane) all() iter.Seq[*lane] {
+	return func(yield func(*lane) bool) {
+		if !yield(l) {
+			return
+		}
+		for _, k := range l.keys {
+			if !yield(k) {
+				return
+			}
+		}
+	}
+}
+
+// markDead keeps a message from being handled again. It goes to the dead letters when all
+// before it are done.
+func (l *lane) markDead(v *rocketmq.MessageView, out Outcome) {
+	if l.dead == nil {
+		l.dead = make(map[int64]Outcome)
+	}
+	out.DelayLevel = -1
+	l.dead[v.Offset] = out
+}
+
+// beforeDead returns how many messages come before the first that is marked as dead.
+func (l *lane) beforeDead(views []*rocketmq.MessageView) int {
+	if len(l.dead) > 0 {
+		for i, v := range views {
+			if _, dead := l.dead[v.Offset]; dead {
+				return i
+			}
+		}
+	}
+	return len(views)
+}
+
+// takeDead removes the mark and returns the outcome of the last attempt.
+func (l *lane) takeDead(v *rocketmq.MessageView) Outcome {
+	out := l.dead[v.Offset]
+	delete(l.dead, v.Offset)
+	return out
+}

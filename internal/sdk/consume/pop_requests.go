@@ -1,0 +1,170 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
+)
+
+// popRequestAgain is when a request that has failed is repeated.
+const popRequestAgain = 500 * time.Millisecond
+
+type popKind uint8
+
+const (
+	popAck popKind = iota
+	popExtend
+	popRetry
+	popGiveBack
+)
+
+// popRequest is a request about one popped message.
+type popRequest struct {
+	kind  popKind
+	d     *pop.Delivery
+	pause time.Duration // of popRetry
+	of    *receipt      // of popExtend, with the index of the message
+	i     int
+}
+
+// popRequests sends them, on a goroutine for each broker while it has some. Acknowledgements that
+// come together during one round trip share the next request.
+type popRequests struct {
+	s    *popState
+	gate *run.Gate // these goroutines, and calls that receive
+
+	mu       sync.Mutex              // guards all below
+	byBroker map[string][]popRequest // has a broker while its goroutine runs
+	failure  error                   // of acknowledgements, since the gate was shut
+}
+
+func (r *popRequests) add(x popRequest) {
+	broker := x.d.Queue.Broker
+	r.mu.Lock()
+	list, running := r.byBroker[broker]
+	r.byBroker[broker] = append(list, x)
+	r.mu.Unlock()
+	if running || !r.gate.Reenter() {
+		return // after the end of the consumer, the message is redelivered
+	}
+	if !r.s.c.group.Go(func(ctx context.Context) { r.send(ctx, broker) }) {
+		r.gate.Leave()
+	}
+}
+
+func (r *popRequests) send(ctx context.Context, broker string) {
+	defer r.gate.Leave()
+	for {
+		r.mu.Lock()
+		list := r.byBroker[broker]
+		if r.byBroker[broker] = nil; len(list) == 0 {
+			delete(r.byBroker, broker)
+			r.mu.Unlock()
+			return
+		}
+		r.mu.Unlock()
+		var acks []*pop.Delivery
+		var extensions, others []popRequest
+		for _, x := range list {
+			switch x.kind {
+			case popAck:
+				acks = append(acks, x.d)
+			case popExtend:
+				extensions = append(extensions, x)
+			default:
+				others = append(others, x)
+			}
+		}
+		r.ack(ctx, broker, acks)
+		// One after the other, so that no extension replaces the time of a retry.
+		for _, some := range [][]popRequest{extensions, others} {
+			if err := forEach(ctx, some, r.change); err != nil && ctx.Err() == nil {
+				r.s.c.log.Warn("invisible time not changed, messages may come again earlier or later", "broker", broker, "err", firstOf(err))
+			}
+		}
+	}
+}
+
+// firstOf returns the first of joined errors.
+func firstOf(err error) error {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return joined.Unwrap()[0]
+	}
+	return err
+}
+
+func (r *popRequests) ack(ctx context.Context, broker string, all []*pop.Delivery) {
+	if len(all) == 0 {
+		return
+	}
+	var again []*pop.Delivery
+	var failure error
+	lost := 0
+	for i, err := range r.s.src.AckAll(ctx, all) {
+		switch {
+		case err == nil:
+		case rocketmq.IsRetryable(err) && !errors.Is(err, rocketmq.ErrHandle) && r.gate.IsOpen():
+			again = append(again, all[i])
+		default:
+			lost, failure = lost+1, err
+		}
+	}
+	if len(again) > 0 && r.gate.Reenter() && !r.s.c.group.Go(func(ctx context.Context) { r.ackLater(ctx, again) }) {
+		r.gate.Leave()
+	}
+	if lost == 0 {
+		return
+	}
+	r.s.c.log.Warn("messages not acknowledged, they are redelivered", "broker", broker, "messages", lost, "err", failure)
+	if !r.gate.IsOpen() {
+		r.mu.Lock()
+		r.failure = fmt.Errorf("acknowledging %d messages at broker %s: %w", lost, broker, failure)
+		r.mu.Unlock()
+	}
+}
+
+func (r *popRequests) ackLater(ctx context.Context, all []*pop.Delivery) {
+	defer r.gate.Leave()
+	pause := time.NewTimer(popRequestAgain)
+	defer pause.Stop()
+	select {
+	case <-ctx.Done():
+	case <-pause.C:
+		for _, d := range all {
+			r.add(popRequest{kind: popAck, d: d})
+		}
+	}
+}
+
+// change changes the invisible time of a message. If that fails, the time before applies.
+func (r *popRequests) change(ctx context.Context, x popRequest) (err error) {
+	switch {
+	case x.kind == popRetry:
+		err = x.d.Extend(ctx, x.pause)
+	case x.kind == popGiveBack:
+		err = x.d.GiveBack(ctx)
+	case x.of.handle(x.i) != nil && r.s.within(x.d, renewLeft):
+		err = x.d.Extend(ctx, r.s.invisible)
+	}
+	if errors.Is(err, rocketmq.ErrHandle) {
+		return nil // it is visible already
+	}
+	return err
+}
+
+// wait waits until all requests are answered. It returns an error if acknowledgements were lost meanwhile.
+func (r *popRequests) wait(ctx context.Context) error {
+	r.gate.Shut()
+	if err := r.gate.Wait(ctx); err != nil {
+		return fmt.Errorf("acknowledging and giving back messages of topic %q: %w", r.s.q.topic.name, err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.failure
+}
