@@ -1,6 +1,6 @@
-// Command ordered sends the steps of several orders, with the order number as the
-// sharding key. The steps of each order are handled one after the other, and
-// different orders at the same time.
+// Command ordered sends the steps of many orders, with the order number as the sharding key, and
+// handles them twice: one at a time for each queue, and one at a time for each key. Both keep the
+// steps of an order in sequence, even if one fails, but the second is many times as fast.
 package main
 
 import (
@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
@@ -19,7 +20,10 @@ import (
 
 func main() { demo.Main(example) }
 
-const orders = 6
+const (
+	orders = 200
+	work   = 5 * time.Millisecond // of each step, as for a write to a database
+)
 
 var steps = []string{"placed", "paid", "packed", "shipped"}
 
@@ -33,60 +37,61 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 		return err
 	}
 	defer func() { demo.Close(ctx, &err, cl) }()
-
-	var mu sync.Mutex
-	at := make(map[string]int) // completed steps of each order
-	failedOnce := false
-	all := make(chan struct{})
-	c, err := consumer.NewOrdered(cl, e.Name("ordered"), consumer.StartFrom(rocketmq.Earliest()),
-		consumer.Subscribe(topic, selector.Tags("step"), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
-			mu.Lock()
-			defer mu.Unlock()
-			if m.ShardingKey == "order-3" && string(m.Body) == "packed" && !failedOnce {
-				failedOnce = true
-				return errors.New("out of boxes") // the same message is delivered again, before all others
-			}
-			if want := steps[at[m.ShardingKey]]; string(m.Body) != want {
-				return consumer.DeadLetter(fmt.Errorf("%s: %s came before %s", m.ShardingKey, m.Body, want))
-			}
-			if at[m.ShardingKey]++; at[m.ShardingKey] == len(steps) {
-				e.Say("%s has gone through %v (queue %d, last step at attempt %d)", m.ShardingKey, steps, m.Queue.ID, m.Attempt)
-			}
-			total := 0
-			for _, n := range at {
-				total += n
-			}
-			if total == orders*len(steps) {
-				close(all)
-			}
-			return nil
-		})))
-	if err != nil {
-		return err
-	}
 	p, err := producer.New(cl)
 	if err != nil {
 		return err
 	}
-	defer func() { demo.Close(ctx, &err, p) }()
 	for _, step := range steps {
 		for i := range orders {
 			// Messages with the same sharding key go to the same queue.
-			m := &rocketmq.Message{Topic: topic, Tag: "step", ShardingKey: fmt.Sprint("order-", i), Body: []byte(step)}
+			m := &rocketmq.Message{Topic: topic, ShardingKey: fmt.Sprint("order-", i), Body: []byte(step)}
 			if _, err := p.Send(ctx, m); err != nil {
 				return err
 			}
 		}
 	}
-	stop, err := demo.Start(ctx, c)
+	if err := consume(ctx, e, cl, topic, "queue"); err != nil {
+		return err
+	}
+	return consume(ctx, e, cl, topic, "key", consumer.ByKey(), consumer.Concurrency(256))
+}
+
+// consume handles all steps as a new group, and prints the rate.
+func consume(ctx context.Context, e *demo.Env, cl *rocketmq.Client, topic, by string, opts ...consumer.SubscribeOption) (err error) {
+	var (
+		mu    sync.Mutex
+		at    = make(map[string]int) // completed steps of each order
+		done  int
+		began = sync.OnceValue(time.Now)
+	)
+	running, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	finished := errors.New("all steps are done")
+	handle := func(_ context.Context, m *rocketmq.MessageView) error {
+		began()
+		time.Sleep(work)
+		if m.ShardingKey == "order-3" && string(m.Body) == "packed" && m.Attempt == 1 {
+			return errors.New("out of boxes") // it comes again before "shipped"
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if want := steps[at[m.ShardingKey]%len(steps)]; string(m.Body) != want {
+			end(fmt.Errorf("%s: %s came before %s", m.ShardingKey, m.Body, want))
+		}
+		at[m.ShardingKey]++
+		if done++; done == orders*len(steps) {
+			e.Say("order by %s: %d steps in sequence, %.0f a second", by, done, float64(done)/time.Since(began()).Seconds())
+			end(finished)
+		}
+		return nil
+	}
+	c, err := consumer.NewOrdered(cl, e.Name("by-"+by), consumer.StartFrom(rocketmq.Earliest()), consumer.WithBackoff(work, time.Minute),
+		consumer.Subscribe(topic, selector.All(), consumer.Each(handle), opts...))
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, stop()) }()
-	select {
-	case <-all:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := c.Run(running); err != nil || context.Cause(running) == finished {
+		return err
 	}
+	return context.Cause(running)
 }

@@ -17,6 +17,6 @@ func TestMain(m *testing.M) { leak.Main(m) }
 func TestExample(t *testing.T) {
 	var out, diag bytes.Buffer
 	require.Zero(t, demo.Run(t.Context(), nil, &out, &diag, example), &diag)
-	require.Contains(t, out.String(), "order-0 has gone through [placed paid packed shipped]")
-	require.Contains(t, out.String(), "order-3 has gone through")
+	require.Contains(t, out.String(), "order by queue: 800 steps in sequence")
+	require.Contains(t, out.String(), "order by key: 800 steps in sequence")
 }
