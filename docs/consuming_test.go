@@ -33,6 +33,28 @@ func withMessages(t *testing.T, topic string, bodies ...string) (*testbroker.Clu
 
 var succeed = consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })
 
+func TestByKey(t *testing.T) {
+	cluster, client := withMessages(t, "orders", "1001")
+	handler := succeed
+	c, err := consumer.NewOrdered(client, "billing",
+		consumer.Subscribe("orders", selector.All(), handler, consumer.ByKey(), consumer.Concurrency(256)),
+		consumer.WithBackoff(time.Second, time.Minute), consumer.WithMaxAttempts(10))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+	require.NoError(t, cluster.WaitConsumed(t.Context(), "billing", "orders", 1))
+}
+
+func TestPop(t *testing.T) {
+	cluster, client := withMessages(t, "images", "cat.png")
+	handler := succeed
+	c, err := consumer.NewPop(client, "thumbnails",
+		consumer.Subscribe("images", selector.All(), handler, consumer.Concurrency(4)),
+		consumer.WithHandlerTimeout(time.Hour))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+	require.NoError(t, cluster.WaitConsumed(t.Context(), "thumbnails", "images", 1))
+}
+
 func TestPush(t *testing.T) {
 	cluster, client := withMessages(t, "orders", `{"ID": "1001", "Cents": 4200}`)
 	ctx, cancel := context.WithCancel(t.Context())
