@@ -266,3 +266,24 @@ func ExampleDelayFor() {
 	}
 	// Output: pay order 1002
 }
+
+// A POP consumer gets the urgent job first, although it was sent last.
+func ExamplePriorityLevel() {
+	ctx := context.Background()
+	cluster := must(testbroker.Start(ctx, testbroker.TypedTopic("jobs", 4, testbroker.TypePriority)))
+	defer cluster.Close(ctx)
+	client := must(rocketmq.NewClient(cluster.ClientOptions()...))
+	defer client.Close(ctx)
+
+	p := must(producer.New(client))
+	must(p.Send(ctx, &rocketmq.Message{Topic: "jobs", Body: []byte("newsletter"), Priority: rocketmq.PriorityLevel(0)}))
+	must(p.Send(ctx, &rocketmq.Message{Topic: "jobs", Body: []byte("refund"), Priority: rocketmq.PriorityLevel(3)}))
+	fmt.Println(len(cluster.Messages("jobs")), "jobs wait")
+
+	c := must(consumer.NewSimple(client, "workers", consumer.FromTopic("jobs", selector.All()), consumer.StartFrom(rocketmq.Earliest())))
+	m := must(c.Receive(ctx, 1, time.Minute))[0]
+	fmt.Println(string(m.Body), m.Priority(), m.Ack(ctx))
+	// Output:
+	// 2 jobs wait
+	// refund 3 <nil>
+}

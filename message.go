@@ -44,6 +44,8 @@ type Message struct {
 	Properties map[string]string
 	// Delay says when the message is delivered. The zero value means immediately.
 	Delay Delay
+	// Priority lets the message overtake others, see [PriorityLevel]. The zero value means none.
+	Priority Priority
 	// ReplyTo is set in replies to requests, see [NewReply]. A reply may have an empty
 	// body.
 	ReplyTo *ReplyTo
@@ -111,6 +113,9 @@ func (m *Message) check() error {
 	if err := m.Delay.validate(); err != nil {
 		return err
 	}
+	if err := m.checkPriority(); err != nil {
+		return err
+	}
 	return m.checkProperties()
 }
 
@@ -142,6 +147,9 @@ func (m *Message) checkProperties() error {
 			return err
 		}
 		size += len(wire.PropShardingKey) + len(m.ShardingKey) + 2
+	}
+	if m.Priority.set {
+		size += len(wire.PropPriority) + len("2147483647") + 2
 	}
 	if to := m.ReplyTo; to != nil {
 		if err := to.check(); err != nil {

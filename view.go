@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -32,7 +33,9 @@ type MessageView struct {
 }
 
 // Message returns a new message with the same content, for forwarding. It shares no
-// memory with m. The delay and the delivery history are not copied.
+// memory with m. The delay and the delivery history are not copied. A priority is copied as
+// one of the Properties: it applies unless you set Message.Priority, and brokers drop it
+// if you add a delay or a sharding key.
 func (m *MessageView) Message() *Message {
 	return &Message{
 		Topic:       m.Topic,
@@ -42,6 +45,17 @@ func (m *MessageView) Message() *Message {
 		ShardingKey: m.ShardingKey,
 		Properties:  m.Properties.User(),
 	}
+}
+
+// Priority returns the priority with which the message was sent. Other clients find it in the property
+// _SYS_MSG_PRIORITY_.
+func (m *MessageView) Priority() Priority {
+	if s, ok := m.Properties.Lookup(wire.PropPriority); ok {
+		if n, err := strconv.ParseInt(s, 10, 32); err == nil && n >= 0 {
+			return PriorityLevel(int(n))
+		}
+	}
+	return Priority{}
 }
 
 // DecodeFailure returns the reason that consumer.Typed or consumer.Undecodable stored with a dead letter, or "".

@@ -144,3 +144,11 @@ func TestDelay(t *testing.T) {
 	cluster.Advance(time.Hour)
 	require.Empty(t, cluster.Messages("reminders"))
 }
+
+func TestPriority(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.TypedTopic("jobs", 4, testbroker.TypePriority))
+	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
+	_, err := p.Send(ctx, &rocketmq.Message{Topic: "jobs", Priority: rocketmq.PriorityLevel(3), Body: []byte("refund order 1001")})
+	require.NoError(t, err)
+	require.Equal(t, 3, cluster.Messages("jobs")[0].Queue.ID)
+}

@@ -30,7 +30,7 @@
 // also for messages in batches (see record). Requests and replies are exchanged
 // between Java, the Go client and ours. Apache 4.9.7 supports neither timers nor
 // recalls, and Apache's 5.x brokers do not accept replies without a body;
-// everything else runs everywhere.
+// priorities run at 5.5.0, and everything else runs everywhere.
 //
 // # Consuming
 //

@@ -31,6 +31,7 @@ func TestApache(t *testing.T) {
 			beside(t, "operator", is(operatorVersion), func(t *testing.T) { operator(t, c) })
 			beside(t, "metrics", is(metricsVersion), func(t *testing.T) { sameMetrics(t, c) })
 			beside(t, "grpc", is("5.5.0"), func(t *testing.T) { grpcAtApache(t, c) })
+			beside(t, "priorities", is("5.5.0"), func(t *testing.T) { priorities(t, c) })
 			beside(t, "rmq", true, func(t *testing.T) { commandLine(t, v, c) })
 			beside(t, "examples", is(exampleVersion), func(t *testing.T) { examples(t, c) })
 			beside(t, "transactions", !is("5.5.0"), func(t *testing.T) { transactions(t, v, c) })

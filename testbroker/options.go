@@ -117,6 +117,7 @@ const (
 	TypeTransaction TopicType = "TRANSACTION" // messages of transactions
 	TypeDelay       TopicType = "DELAY"       // messages with a delay or a delivery time
 	TypeFIFO        TopicType = "FIFO"        // messages with a sharding key
+	TypePriority    TopicType = "PRIORITY"    // messages with a priority; POP consumers get the highest first
 	TypeNormal      TopicType = "NORMAL"      // all other messages
 	TypeMixed       TopicType = "MIXED"       // a topic for all types
 )

@@ -38,6 +38,7 @@ that is not empty is one. The command stops at the first message that fails.`,
 			stringFlag("sharding-key KEY", "", "messages with the same one go to the same queue"),
 			durationFlag("delay", 0, "deliver after this time; needs brokers of 5.x"),
 			intFlag("delay-level N", 0, 1, "deliver after the delay of this level"),
+			intFlag("priority N", 0, 0, "priority, from 0; needs brokers of 5.4"),
 			stringFlag("file,f FILE", "", "send this file as one message; - is standard input"),
 			intFlag("count,c N", 1, 1, "send each message N times"),
 			boolFlag("quiet,q", "print only errors"),
@@ -76,6 +77,9 @@ func messageFromFlags(c *call) (*rocketmq.Message, error) {
 	m := &rocketmq.Message{
 		Topic: c.arg(0), Tag: c.cmd.String("tag"), Keys: c.cmd.StringSlice("key"),
 		ShardingKey: c.cmd.String("sharding-key"), Properties: c.cmd.StringMap("property"),
+	}
+	if c.cmd.IsSet("priority") {
+		m.Priority = rocketmq.PriorityLevel(c.cmd.Int("priority"))
 	}
 	switch delay, level := c.cmd.Duration("delay"), c.cmd.Int("delay-level"); {
 	case c.cmd.IsSet("file") && c.cmd.NArg() > 1:

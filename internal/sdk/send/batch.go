@@ -47,6 +47,9 @@ func combinable(m *rocketmq.Message, size int) bool {
 		return false
 	}
 	// Brokers look for these in the header of a request only.
+	if _, prioritized := m.Priority.Level(); prioritized {
+		return false
+	}
 	return len(m.Properties) == 0 ||
 		m.Properties[wire.PropPriority] == "" && m.Properties[wire.PropInnerMultiDispatch] == "" && m.Properties[propLiteTopic] == ""
 }

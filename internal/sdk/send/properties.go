@@ -27,8 +27,15 @@ func appendProperties(dst []byte, m *rocketmq.Message, id []byte, extra wire.Pro
 	if m.ReplyTo != nil {
 		dst = appendReplyTo(dst, m.ReplyTo)
 	}
+	level, prioritized := m.Priority.Level()
+	if prioritized {
+		var room [20]byte
+		dst = wire.AppendProperty(dst, wire.PropPriority, strconv.AppendInt(room[:0], int64(level), 10))
+	}
 	for k, v := range m.Properties {
-		dst = wire.AppendProperty(dst, k, v)
+		if !prioritized || k != wire.PropPriority { // a forwarded message has its old priority there
+			dst = wire.AppendProperty(dst, k, v)
+		}
 	}
 	return append(dst, extra...)
 }

@@ -102,8 +102,8 @@ func (p *Pipeline) sendHalf(ctx context.Context, m *rocketmq.Message, immunity t
 	if err := p.validate(m); err != nil {
 		return Half{}, p.Reject(ctx, err, m)
 	}
-	if !m.Delay.IsZero() || m.ReplyTo != nil {
-		return Half{}, p.Reject(ctx, fmt.Errorf("%w: topic %q: the message of a transaction cannot be delayed or be a reply", rocketmq.ErrInvalidMessage, m.Topic), m)
+	if _, prioritized := m.Priority.Level(); prioritized || !m.Delay.IsZero() || m.ReplyTo != nil {
+		return Half{}, p.Reject(ctx, fmt.Errorf("%w: topic %q: the message of a transaction cannot be delayed, have a priority or be a reply", rocketmq.ErrInvalidMessage, m.Topic), m)
 	}
 	if err := p.ensureKnown(ctx, m, Options{Accepted: true}, p.rt.EnsureKnownToMasters); err != nil {
 		return Half{}, err

@@ -32,6 +32,8 @@ func typeOf(p wire.Properties) string {
 		return typeDelay
 	case has(wire.PropShardingKey):
 		return typeFIFO
+	case has(wire.PropPriority):
+		return wire.TypePriority
 	}
 	return typeNormal
 }
@@ -41,6 +43,9 @@ func (s *Server) wrongType(ctx context.Context, r request, topic, actual string)
 	expected, err := s.types.get(ctx, topic)
 	if err != nil {
 		expected = typeUnspecified
+	}
+	if actual == wire.TypePriority && expected != actual { // 5.3.3 does not know priorities
+		actual = typeNormal
 	}
 	if expected == actual || expected == wire.TypeMixed {
 		return false
