@@ -84,6 +84,7 @@ func (c *config) pipeline(h *bridge.Handle) send.Config {
 		AutoBatch:    c.autoBatch,
 		Linger:       c.linger,
 		LingerBytes:  c.lingerBytes,
+		Marshal:      c.marshal,
 	}
 }
 

@@ -20,7 +20,6 @@ type Producer struct {
 	release    func()
 
 	closing run.Once
-	marshal func(any) ([]byte, error) // nil: JSON
 }
 
 // Package txn builds on a producer's pipeline.
@@ -43,7 +42,7 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	p := &Producer{middleware: chain(cfg.middleware), marshal: cfg.marshal}
+	p := &Producer{middleware: chain(cfg.middleware)}
 	pipe := cfg.pipeline(h)
 	if cfg.traceSet {
 		p.trace = msgtrace.New(msgtrace.Config{Handle: h, Group: cfg.group, Role: msgtrace.Produce, Topic: cfg.trace})

@@ -2,8 +2,6 @@ package producer
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"github.com/gorocketmq/rocketmq"
 )
@@ -22,17 +20,9 @@ func WithMarshal(marshal func(v any) ([]byte, error)) Option {
 // The error is [rocketmq.ErrInvalidMessage] if v cannot be encoded, or if its encoding is empty, like that
 // of an empty protocol buffer.
 func (p *Producer) SendValue(ctx context.Context, m *rocketmq.Message, v any, opts ...SendOption) (res rocketmq.SendResult, err error) {
-	if m == nil || len(m.Body) > 0 {
-		err = fmt.Errorf("%w: SendValue needs a message with a topic and without a body", rocketmq.ErrInvalidMessage)
-		return res, p.pipe.Reject(ctx, err, m)
-	}
-	marshal, encoded := p.marshal, *m
-	if marshal == nil {
-		marshal = json.Marshal
-	}
-	if encoded.Body, err = marshal(v); err != nil {
-		err = fmt.Errorf("%w: topic %q: cannot encode %T: %w", rocketmq.ErrInvalidMessage, m.Topic, v, err)
-		return res, p.pipe.Reject(ctx, err, m)
+	encoded, err := p.pipe.Encode(ctx, m, v)
+	if err != nil {
+		return res, err
 	}
 	return p.Send(ctx, &encoded, opts...)
 }

@@ -58,6 +58,9 @@ type Config struct {
 	// ObserveDecision, if not nil, is called before a decision about a half message is
 	// sent. addr is the address of its broker, "" if not known.
 	ObserveDecision func(d *Decision, addr string)
+
+	// Marshal encodes values for [Pipeline.Encode]; nil: JSON.
+	Marshal func(v any) ([]byte, error)
 }
 
 // ValidateGroup reports why name cannot be the name of a producer group.

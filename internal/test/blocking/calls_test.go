@@ -344,6 +344,13 @@ var calls = map[string]func(e *env) call{
 			return err
 		}}
 	},
+	"txn.Producer.SendValue": func(e *env) call {
+		p := e.txn()
+		return call{close: p.Close, do: func(ctx context.Context) error {
+			_, err := p.SendValue(ctx, &rocketmq.Message{Topic: "T"}, 1, func(context.Context, txn.Tx) (txn.State, error) { return txn.Commit, nil })
+			return err
+		}}
+	},
 	"txn.Producer.Begin": func(e *env) call {
 		p := e.txn()
 		return call{close: p.Close, do: func(ctx context.Context) error { return errOf(p.Begin(ctx, message())) }}
