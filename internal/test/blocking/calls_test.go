@@ -415,6 +415,18 @@ var calls = map[string]func(e *env) call{
 		return call{close: c.Close, do: c.Close, orderly: true}
 	},
 
+	"consumer.Combined.Run": func(e *env) call {
+		c := e.push()
+		return call{close: c.Close, do: consumer.Combine(c).Run, endless: true, orderly: true}
+	},
+	"consumer.Combined.Ready": func(e *env) call {
+		c, err := consumer.NewPush(e.cl, "G", consumer.Subscribe("T", selector.All(), consumer.Each(discard)), consumer.WithStrategy(noStrategy{}))
+		require.NoError(e.t, err)
+		all := consumer.Combine(c)
+		go func() { _ = all.Run(context.Background()) }()
+		return call{close: c.Close, do: all.Ready, endless: true, orderly: true}
+	},
+
 	"consumer.LitePull.Ready": func(e *env) call {
 		c := e.lite()
 		return call{close: c.Close, do: c.Ready, endless: true}
