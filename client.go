@@ -59,7 +59,7 @@ func NewClient(opts ...Option) (*Client, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidOption, err)
 	}
 	c.rt = rt
-	c.handle = &bridge.Handle{Runtime: rt, Logger: cfg.logger, Adopt: c.adopt, AfterClose: c.afterClose, ReserveGroup: c.reserveGroup}
+	c.handle = &bridge.Handle{Runtime: rt, Logger: cfg.logger, Trace: cfg.trace, Adopt: c.adopt, AfterClose: c.afterClose, ReserveGroup: c.reserveGroup}
 	for _, h := range cfg.hooks {
 		c.handle.Hooks = append(c.handle.Hooks, h)
 	}

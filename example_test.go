@@ -287,3 +287,19 @@ func ExamplePriorityLevel() {
 	// 2 jobs wait
 	// refund 3 <nil>
 }
+
+// Each producer and consumer of the client records what happens to its messages.
+func ExampleWithTrace() {
+	ctx := context.Background()
+	cluster := must(testbroker.Start(ctx, testbroker.Topic("orders", 1), testbroker.Topic("traces", 1)))
+	defer cluster.Close(ctx)
+
+	client := must(rocketmq.NewClient(append(cluster.ClientOptions(), rocketmq.WithTrace("traces"))...))
+	fmt.Println(sendOrder(ctx, client))
+	fmt.Println(client.Close(ctx)) // sends the remaining records
+	fmt.Println(len(cluster.Messages("traces")), "trace message")
+	// Output:
+	// <nil>
+	// <nil>
+	// 1 trace message
+}

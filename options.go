@@ -1,6 +1,7 @@
 package rocketmq
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -41,6 +42,7 @@ type config struct {
 	timeout     time.Duration
 	maxFrame    int
 	cacheLimit  int
+	trace       string // the topic; "": no traces
 }
 
 func defaultConfig() config {
@@ -146,6 +148,16 @@ func WithHooks(h ...Hook) Option {
 	}
 }
 
+// WithTrace turns on RocketMQ's message traces for all producers of the client, including those of package
+// txn, and for all consumers with handlers. An empty topic means RMQ_SYS_TRACE_TOPIC, which exists on brokers
+// with traceTopicEnable. Any other topic must have been created. Off by default.
+//
+// producer.WithTrace and consumer.WithTrace describe the records, and set another topic for one producer or
+// consumer. Messages of the trace topic itself are never traced.
+func WithTrace(topic string) Option {
+	return func(c *config) { c.trace = cmp.Or(topic, wire.TopicTrace) }
+}
+
 // WithHeartbeat sets the interval of heartbeats to the brokers: 30 s by default, from 1
 // s to 60 s. Brokers consider a client dead after 120 s without one.
 func WithHeartbeat(every time.Duration) Option { return func(c *config) { c.heartbeat = every } }
@@ -216,6 +228,13 @@ func (c *config) validate() error {
 	for _, h := range c.hooks {
 		if !isHook(h) {
 			bad("WithHooks", "%T implements none of the Hook interfaces", h)
+		}
+	}
+	if c.trace != "" {
+		if err := wire.ValidateTopic(c.trace); err != nil {
+			bad("WithTrace", "%v", err)
+		} else if !wire.MaySendTo(c.trace) {
+			bad("WithTrace", "the topic %q is reserved for the system", c.trace)
 		}
 	}
 	if err := clock.CheckUnit(c.heartbeat); err != nil {

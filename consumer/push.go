@@ -79,7 +79,7 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	}
 	m.group, m.handle, m.store, m.drain = group, bridge.Of(c), cfg.store, cfg.drain
 	m.ended = make(chan struct{})
-	if cfg.trace != "" {
+	if cfg.inheritTrace(m.handle); cfg.trace != "" {
 		m.trace = msgtrace.New(msgtrace.Config{Handle: m.handle, Group: group, Role: msgtrace.Consume, Topic: cfg.trace})
 		cfg.traceCalls = traceCalls(m.trace, cfg.timeout, k == kindOrdered || cfg.inOrder)
 	}

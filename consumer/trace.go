@@ -1,11 +1,13 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgtrace"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -15,7 +17,7 @@ import (
 // and the text of the handler's error. The console, "rmq msg history" and Apache's tools read these
 // records. An empty topic means RMQ_SYS_TRACE_TOPIC, which exists on brokers with
 // traceTopicEnable. Any other topic must have been created, and belongs to the client's
-// namespace. Off by default.
+// namespace. The default is that of [rocketmq.WithTrace], or no traces.
 //
 // Whoever may read the trace topic sees the errors, so keep secrets out of them.
 //
@@ -36,6 +38,9 @@ func WithTrace(topic string) HandlerOption {
 		c.trace = topic
 	})
 }
+
+// inheritTrace takes the trace topic of the client, unless the consumer has its own.
+func (c *config) inheritTrace(h *bridge.Handle) { c.trace = cmp.Or(c.trace, h.Trace) }
 
 // lateAfter is how long after its timeout a handler may still return a result that counts.
 const lateAfter = time.Second

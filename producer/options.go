@@ -271,7 +271,8 @@ func WithMiddleware(m ...Middleware) Option {
 // sent, how long that took and whether it succeeded. Apache's tools read these records
 // (mqadmin queryMsgTraceById, the dashboard). An empty topic means RMQ_SYS_TRACE_TOPIC,
 // which exists on brokers with traceTopicEnable. Any other topic must have been
-// created, and belongs to the client's namespace. Off by default.
+// created, and belongs to the client's namespace. The default is that of
+// [rocketmq.WithTrace], or no traces.
 //
 // Tracing never delays a send or makes it fail. Records are sent in the background, at
 // the latest after 5 s. Records that cannot be sent, or that are produced faster than

@@ -33,6 +33,7 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 		return nil, fmt.Errorf("%w: the client is nil", rocketmq.ErrInvalidOption)
 	}
 	cfg := defaultConfig()
+	cfg.trace, cfg.traceSet = h.Trace, h.Trace != ""
 	for _, o := range opts {
 		if o != nil {
 			o(&cfg)

@@ -15,7 +15,8 @@ import (
 type Handle struct {
 	Runtime *client.Runtime
 	Logger  *slog.Logger
-	Hooks   []any // rocketmq.Hook
+	Hooks   []any  // rocketmq.Hook
+	Trace   string // the topic of rocketmq.WithTrace; "": none
 	// Adopt registers a producer or consumer to be closed with the client, in reverse order
 	// of adoption; release unregisters it. grace is its time limit if the client is closed
 	// with a context that has already ended. Adopt fails if the client is closed.

@@ -47,7 +47,7 @@ func (e *EndTransaction) Append(dst []byte) []byte {
 // ObserveDecision records a decision about a half message. It is meant for the
 // Config.ObserveDecision of a pipeline. It never blocks.
 func (t *Tracer) ObserveDecision(d *send.Decision, addr string) {
-	if d.Topic == t.topic {
+	if t.holdsTraces(d.Topic) {
 		return
 	}
 	r := EndTransaction{

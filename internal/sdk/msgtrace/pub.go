@@ -71,7 +71,7 @@ const recordRoom = 320
 // It keeps no reference to o and never blocks.
 func (t *Tracer) Observe(o *send.Outcome) {
 	m := o.Message
-	if o.NoTrace || m.Topic == t.topic {
+	if o.NoTrace || t.holdsTraces(m.Topic) {
 		return
 	}
 	keys := 0

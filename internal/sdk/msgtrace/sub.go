@@ -89,7 +89,7 @@ func (t *Tracer) recordMessages(msgs []*rocketmq.MessageView, record func(b []by
 		}
 	}
 	for i, m := range msgs {
-		if m.Topic == t.topic || m.Properties.Get(wire.PropTraceOn) == "false" {
+		if t.holdsTraces(m.Topic) || m.Properties.Get(wire.PropTraceOn) == "false" {
 			continue
 		}
 		b = record(b, m, i)

@@ -38,6 +38,7 @@ type Config struct {
 // Tracer sends trace records in the background. It is safe for concurrent use.
 type Tracer struct {
 	topic, group, host string
+	clientTopic        string            // of rocketmq.WithTrace; "": none
 	sender             map[string]string // the properties of trace messages
 	newID              func(dst []byte, now time.Time) []byte
 
@@ -98,7 +99,7 @@ func New(cfg Config) *Tracer {
 func newTracer(cfg Config, pipe pipeline) *Tracer {
 	host, _, _ := strings.Cut(cfg.Handle.Runtime.ClientID(), "@")
 	t := &Tracer{
-		topic: cfg.Topic, group: cfg.Group, host: host, newID: cfg.Handle.Runtime.AppendID,
+		topic: cfg.Topic, clientTopic: cfg.Handle.Trace, group: cfg.Group, host: host, newID: cfg.Handle.Runtime.AppendID,
 		sender:     map[string]string{propClient: cfg.Handle.Runtime.ClientID()},
 		pipe:       pipe,
 		log:        cfg.Handle.Logger.With("group", cfg.Group, "topic", cfg.Topic),
@@ -109,6 +110,11 @@ func newTracer(cfg Config, pipe pipeline) *Tracer {
 	t.unhurried, t.hurry = context.WithCancel(context.Background())
 	t.queue.init()
 	return t
+}
+
+// holdsTraces reports whether the messages of a topic are traces, which are not traced again.
+func (t *Tracer) holdsTraces(topic string) bool {
+	return topic == t.topic || t.clientTopic != "" && topic == t.clientTopic
 }
 
 // groupOf returns the name of the producer group that sends the traces. Java clients
