@@ -36,6 +36,16 @@ func TestSendAndSelect(t *testing.T) {
 	s.fails(exitNotFound, "send ordrs a", "topic ordrs does not exist; did you mean orders?")
 }
 
+func TestSendWithPriority(t *testing.T) {
+	s, cluster := withCluster(t)
+	s.ok("send orders a")
+	id := s.object("send orders b --priority 0")["id"].(string)
+	for _, m := range cluster.Messages("orders") {
+		require.Equal(t, map[string]string{"a": "none", "b": "0"}[string(m.Body)], m.Priority().String())
+	}
+	s.ok("msg get "+id, "_SYS_MSG_PRIORITY_=0")
+}
+
 func TestSendStopsAtAFailure(t *testing.T) {
 	s, cluster := withCluster(t)
 	cluster.On(testbroker.SendMessage).Skip(1).Reply(rocketmq.CodeMessageIllegal, "no\x1b")
