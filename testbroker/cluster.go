@@ -88,8 +88,14 @@ func Start(ctx context.Context, opts ...Option) (*Cluster, error) {
 
 func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 	cfg := defaultConfig()
+	var c *Cluster
 	var clientLog *slog.Logger
 	if tb != nil {
+		tb.Cleanup(func() { // the first, so that it follows the logs
+			if c != nil && c.faults.chaos != nil {
+				c.faults.chaos.report(tb)
+			}
+		})
 		log := newTestLog(tb)
 		cfg.logger, clientLog = log.logger(slog.LevelInfo), log.logger(slog.LevelWarn)
 	}
@@ -116,7 +122,7 @@ func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 	}
 	logs := lograte.New(cfg.logger.Handler(), slog.LevelDebug, slog.LevelInfo)
 	cfg.logger = slog.New(logs)
-	c := &Cluster{cfg: cfg, tb: tb, clientLog: clientLog, topics: cfg.topics, turn: make(chan struct{}, 1), net: loopback{}, logs: logs}
+	c = &Cluster{cfg: cfg, tb: tb, clientLog: clientLog, topics: cfg.topics, turn: make(chan struct{}, 1), net: loopback{}, logs: logs}
 	if cfg.virtual {
 		c.net = &virtualNet{}
 	}
@@ -125,6 +131,10 @@ func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 		s = newStrict(cfg.autoCreate)
 	}
 	c.faults = newFaults(s, c.noteLoss)
+	if cfg.chaos {
+		c.faults.chaos = newChaos(c)
+		c.faults.watch.Store(true)
+	}
 	if err := c.start(ctx); err != nil {
 		return nil, errors.Join(err, c.Close(context.WithoutCancel(ctx)))
 	}

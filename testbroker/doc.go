@@ -28,7 +28,8 @@
 // [Cluster.On] makes requests fail: refused, lost, late, cut off, or carried out
 // without an answer. [Cluster.Kill], [Cluster.Freeze], [Cluster.Crash] and
 // [Cluster.FillDisk] do the same to servers. [Strict] fails the test on common mistakes
-// that would otherwise go unnoticed.
+// that would otherwise go unnoticed. [Chaos] injects duplicates, rebalances and early checks
+// by itself.
 //
 // With [Elected] each broker is a group that replaces its [Cluster.Leader] by itself, and with
 // [Replicas] it has slaves. [Cluster.Partition] cuts the network between them.

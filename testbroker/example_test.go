@@ -147,3 +147,19 @@ func ExampleElected() {
 	// error: <nil>
 	// new leader: true
 }
+
+// One of the first two messages is stored twice.
+func ExampleChaos() {
+	ctx := context.Background()
+	cluster := must(testbroker.Start(ctx, testbroker.Topic("orders", 1), testbroker.Chaos(1)))
+	defer cluster.Close(ctx)
+	client := must(rocketmq.NewClient(cluster.ClientOptions()...))
+	defer client.Close(ctx)
+
+	p := must(producer.New(client))
+	for _, order := range []string{"1001", "1002"} {
+		must(p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte(order)}))
+	}
+	fmt.Println(len(cluster.Messages("orders")) > 2, len(cluster.Faults()) > 0)
+	// Output: true true
+}

@@ -13,10 +13,11 @@ import (
 )
 
 // faults holds the rules of a cluster. The taps pass every frame to it as soon as
-// there is a rule, or from the start with [Strict].
+// there is a rule, or from the start with [Strict] or [Chaos].
 type faults struct {
 	g      *run.Group // goroutines that write to connections or delay requests
 	strict *strict    // nil: not strict
+	chaos  *chaos     // nil without the option Chaos
 	cuts   *cuts
 	ending func(server, addr string) // called before a server learns that the connection of a client ends
 	watch  atomic.Bool
@@ -98,6 +99,7 @@ type pendingCall struct {
 	call   *Call
 	rules  []*Handle // rules with AfterApply
 	strict bool      // Strict checks it
+	chaos  onAnswer  // nil: Chaos does not need the response
 }
 
 func opposite(dir int) int { return in + out - dir }
@@ -119,6 +121,9 @@ func (f *faults) applyRules(c *tapConn, dir int, frame []byte) []byte {
 		}
 		for _, h := range p.rules {
 			frame = h.apply(c, dir, frame, d, p.call)
+		}
+		if p.chaos != nil {
+			frame = p.chaos(frame, d)
 		}
 		return frame
 	}
@@ -144,7 +149,10 @@ func (f *faults) applyRules(c *tapConn, dir int, frame []byte) []byte {
 		}
 		taken = taken || h.do != nil
 	}
-	if !call.Oneway && (p.strict || len(p.rules) > 0) {
+	if f.chaos != nil && !taken && dir == in {
+		frame, p.chaos = f.chaos.apply(c, call, frame)
+	}
+	if !call.Oneway && (p.strict || len(p.rules) > 0 || p.chaos != nil) {
 		c.addPending(callID{dir, d.Opaque}, p)
 	}
 	for _, h := range now {

@@ -44,6 +44,8 @@ type config struct {
 	strict               bool
 	proxy                bool
 	reorder              bool
+	chaos                bool
+	seed                 uint64 // of Chaos
 	crashDisk            bool
 	quota                int64 // bytes, 0: none
 	logger               *slog.Logger
@@ -232,6 +234,7 @@ func (c *config) validate() error {
 	if c.proxy && c.autoCreate {
 		bad("Proxy() and AutoCreate(true): Apache's proxy refuses messages for topics that do not exist; create them with Topic")
 	}
+	c.validateChaos(bad)
 	if len(c.grpcRetry) > 0 && slices.Min(c.grpcRetry) < time.Millisecond {
 		bad("GRPCRetry(%v): at least 1ms", c.grpcRetry)
 	}

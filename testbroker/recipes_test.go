@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -271,4 +273,46 @@ func TestRecipeProxy(t *testing.T) {
 	require.NoError(t, err)
 	_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("1001"), Delay: rocketmq.DelayFor(time.Hour)})
 	require.ErrorContains(t, err, "the expected type is NORMAL") // a broker would have accepted it
+}
+
+// billOrders sends three orders to a billing service, and returns when it is idle.
+func billOrders(t *testing.T, bill func(context.Context, *rocketmq.MessageView) error, opts ...testbroker.Option) {
+	cluster := testbroker.New(t, append(opts, testbroker.Topic("orders", 4), testbroker.Virtual())...)
+	billing, err := consumer.NewPush(cluster.Client(t), "billing", consumer.Subscribe("orders", selector.All(), consumer.Each(bill)))
+	require.NoError(t, err)
+	cluster.Run(t, billing)
+	shop := newShop(t, cluster)
+	for _, id := range []string{"1001", "1002", "1003"} {
+		require.NoError(t, shop.Order(t.Context(), id))
+	}
+	require.NoError(t, cluster.WaitIdle(t.Context()))
+}
+
+func TestRecipeChaosFindsTheBug(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var invoices atomic.Int32
+		bill := func(context.Context, *rocketmq.MessageView) error {
+			invoices.Add(1)
+			return nil
+		}
+		billOrders(t, bill)
+		require.EqualValues(t, 3, invoices.Swap(0), "a normal test passes")
+		billOrders(t, bill, testbroker.Chaos(1))
+		require.Greater(t, invoices.Load(), int32(3), "with Chaos it would fail: customers pay twice")
+	})
+}
+
+func TestRecipeChaosIdempotent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var invoices atomic.Int32
+		var billed sync.Map // in a service, a unique key in the transaction that writes the invoice
+		bill := func(_ context.Context, m *rocketmq.MessageView) error {
+			if _, again := billed.LoadOrStore(string(m.Body), true); !again {
+				invoices.Add(1)
+			}
+			return nil
+		}
+		billOrders(t, bill, testbroker.Chaos(rand.Uint64())) // other faults in each run
+		require.EqualValues(t, 3, invoices.Load())
+	})
 }

@@ -175,6 +175,7 @@ type tapConn struct {
 	tls     *tls.Conn // the same as Conn; nil without TLS
 
 	wasFrozen atomic.Bool // its frames may arrive late
+	fragile   atomic.Bool // Chaos must not close it, see survivesCut
 
 	once       sync.Once
 	closed     chan struct{}

@@ -103,7 +103,7 @@ func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
 // failed and will be retried count as finished, and so do messages that the
 // group's subscription skips. Push consumers are made to commit at once;
 // consumers that commit manually have to do it. Consumers that broadcast do
-// not commit.
+// not commit. With [Chaos], messages with the same id count once, when all of them are finished.
 //
 // When ctx ends, WaitConsumed returns the cause. If ctx has no deadline, it
 // gives up after 30 seconds, or after ten minutes with [Virtual].
@@ -115,6 +115,10 @@ func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) 
 			if nudge {
 				b.ReleasePulls(group, topic)
 			}
+		}
+		if c.cfg.chaos && ofApplication(topic) {
+			got, err = c.countDistinct(ctx, group, topic)
+			return got >= int64(n), err
 		}
 		err = c.eachQueue(ctx, topic, func(b *broker.Broker, q rocketmq.Queue) error {
 			off, _ := b.Offset(group, topic, int32(q.ID))
@@ -359,7 +363,9 @@ func (c *Cluster) await(ctx context.Context, look func(ctx context.Context, nudg
 	return repeat(ctx, func(nudge bool) (done bool, err error) {
 		err = c.inTurnUntil(ctx, func(ctx context.Context) error {
 			return c.betweenElections(ctx, func(ctx context.Context) (err error) {
-				if done, err = look(ctx, nudge); done && err == nil {
+				quiet := c.faults.chaos.watchJobs()
+				done, err = look(ctx, nudge)
+				if done = done && quiet(); done && err == nil {
 					err = c.commitTables(ctx)
 				}
 				return err

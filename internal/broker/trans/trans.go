@@ -79,6 +79,7 @@ type Service struct {
 	inherited bool // the goroutine's own: there are transactions from before the start
 
 	table
+	extra    []func() // see inRound; guarded by mu
 	batch    opBatch
 	progress progress
 }
@@ -239,7 +240,14 @@ func (s *Service) round(ctx context.Context) (next int64) {
 		}
 		s.inherited = false
 	}
+	s.mu.Lock()
+	extra := s.extra // before the half messages are read, so that it finds those of its callers
+	s.extra = nil
+	s.mu.Unlock()
 	s.readHalves()
+	for _, f := range extra {
+		f()
+	}
 	s.writeBatch(false)
 	s.checkDue(ctx)
 	s.copyForward(ctx)
