@@ -404,7 +404,7 @@ var calls = map[string]func(e *env) call{
 		return call{close: c.Close, do: c.Run, endless: true, orderly: true}
 	},
 	"consumer.Pop.Ready": func(e *env) call {
-		e.cluster.On(testbroker.PopMessage).Optional().Reply(rocketmq.CodeSystemBusy, "never ready")
+		e.c.On(testbroker.PopMessage).Optional().Reply(rocketmq.CodeSystemBusy, "never ready")
 		c := e.pop()
 		go func() { _ = c.Run(context.Background()) }()
 		return call{close: c.Close, do: c.Ready, endless: true, orderly: true}
