@@ -18,8 +18,8 @@ type Priority struct {
 // unless the broker has priorityOrderAsc=false. It corresponds to Message.setPriority in Java.
 //
 // The broker stores the message in its queue n, or in its last one, whichever queue the producer has
-// chosen. So a topic has as many levels as each broker has queues. Only POP consumers, such as
-// consumer.Simple, read them in order of priority, and only in topics with message.type=PRIORITY.
+// chosen. So a topic has as many levels as each broker has queues. Only consumer.Pop and
+// consumer.Simple read them in order of priority, and only in topics with message.type=PRIORITY.
 // Brokers before 5.4 store the priority and ignore it.
 //
 // A message with a priority cannot have a sharding key or a delay, be a reply, or belong to a

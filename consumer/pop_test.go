@@ -326,3 +326,42 @@ func TestPopOptions(t *testing.T) {
 		}
 	})
 }
+
+// The waits of testbroker end when handlers have succeeded, not when messages were received.
+func TestPopIsWaitedFor(t *testing.T) {
+	for name, wait := range map[string]func(context.Context, *testbroker.Cluster) error{
+		"idle":     func(ctx context.Context, b *testbroker.Cluster) error { return b.WaitIdle(ctx) },
+		"consumed": func(ctx context.Context, b *testbroker.Cluster) error { return b.WaitConsumed(ctx, "G", "T", 4) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachPopForm(t, 2, func(t *testing.T, b *testbroker.Cluster, form consumer.PopOption) {
+				var got received
+				b.Run(t, newPop(t, b.Client(t), form, subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
+					if number(m) == 1 && m.Attempt == 1 {
+						return errRandom
+					}
+					return got.after(20*time.Second)(ctx, m)
+				})))
+				sendKeyed(t, b, 4, modulo(4))
+				require.NoError(t, wait(t.Context(), b))
+				require.Equal(t, 4, got.count())
+			})
+		})
+	}
+}
+
+// Traces record the calls of a Pop, and those with order by key.
+func TestTracesOfPopAndByKey(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		b.CreateTopic("traces", 1)
+		sendKeyed(t, b, 1, modulo(1))
+		cl := b.Client(t, rocketmq.WithTrace("traces"))
+		keyed, err := consumer.NewOrdered(cl, "keyed", earliest, subscribeT(ignore, consumer.ByKey()))
+		require.NoError(t, err)
+		b.Run(t, consumer.Combine(keyed, newPop(t, cl, subscribeT(ignore))))
+		time.Sleep(10 * time.Second)
+		records := fmt.Sprint(bodiesOf(b.Messages("traces")))
+		require.Contains(t, records, "\x01keyed\x01")
+		require.Contains(t, records, "\x01G\x01")
+	})
+}

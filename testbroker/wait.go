@@ -107,6 +107,8 @@ func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
 //
 // When ctx ends, WaitConsumed returns the cause. If ctx has no deadline, it
 // gives up after 30 seconds, or after ten minutes with [Virtual].
+//
+// For a consumer.Pop, a message is finished when its handler has succeeded or it is a dead letter.
 func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) error {
 	got := int64(0)
 	err := c.await(ctx, func(ctx context.Context, nudge bool) (done bool, err error) {
@@ -118,19 +120,36 @@ func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) 
 		}
 		if c.cfg.chaos && ofApplication(topic) {
 			got, err = c.countDistinct(ctx, group, topic)
-			return got >= int64(n), err
+		} else {
+			err = c.eachQueue(ctx, topic, func(b *broker.Broker, q rocketmq.Queue) error {
+				off, _ := b.Offset(group, topic, int32(q.ID))
+				got += off
+				return nil
+			})
 		}
-		err = c.eachQueue(ctx, topic, func(b *broker.Broker, q rocketmq.Queue) error {
-			off, _ := b.Offset(group, topic, int32(q.ID))
-			got += off
-			return nil
-		})
+		for _, b := range c.up() {
+			if err == nil {
+				var open int64
+				open, err = withPopHandlers(ctx, b, group, topic)
+				got = max(got-open, 0)
+			}
+		}
 		return got >= int64(n), err
 	})
 	if err != nil {
 		return fmt.Errorf("testbroker: group %s has finished %d of %d messages of %s%s: %w", group, got, n, topic, c.reason(group, topic), err)
 	}
 	return nil
+}
+
+// withPopHandlers returns how many messages a group of consumer.Pop has received and not finished.
+// Such a group, unlike one of consumer.Simple, subscribes to its retry topic.
+func withPopHandlers(ctx context.Context, b *broker.Broker, group, topic string) (int64, error) {
+	g, _ := b.ConsumerGroup(group)
+	if _, ok := topicsOf(g, false)[wire.RetryTopic(group)]; !ok || g.ConsumeType != wire.ConsumePop {
+		return 0, nil
+	}
+	return b.Unacknowledged(ctx, group, topic)
 }
 
 // reason guesses why a group is not consuming a topic.
@@ -169,6 +188,8 @@ func (c *Cluster) reason(group, topic string) string {
 //
 // When ctx ends, WaitIdle returns the cause. If ctx has no deadline, it gives
 // up after 30 seconds, or after ten minutes with [Virtual].
+//
+// The retries of a consumer.Pop are waited for, like those of an ordered consumer.
 func (c *Cluster) WaitIdle(ctx context.Context) error {
 	var left []backlog
 	joined := false
@@ -226,7 +247,11 @@ func (c *Cluster) unfinished(ctx context.Context, pushOnly, nudge bool) ([]backl
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
 			for _, topic := range slices.Sorted(maps.Keys(groups[group])) {
 				l := backlogOf(b, group, topic)
-				if l.left == 0 {
+				open, err := withPopHandlers(ctx, b, group, topic)
+				if err != nil {
+					return nil, err
+				}
+				if l.left += open; l.left == 0 {
 					continue
 				}
 				all = append(all, l)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"errors"
 	"fmt"
 	"strconv"
@@ -56,6 +57,35 @@ func (b *Broker) SettleDelays(ctx context.Context) error {
 		return err
 	}
 	return b.pop.Settle(ctx)
+}
+
+// Unacknowledged returns how many messages of a topic a group has popped and not acknowledged, including
+// those that wait in its retry topics. To miss none, read the offsets of the topic before the call.
+func (b *Broker) Unacknowledged(ctx context.Context, group, topic string) (n int64, err error) {
+	retries := []string{wire.PopRetryTopic(group, topic), wire.PopRetryTopicV2(group, topic)}
+	eachRetryQueue := func(f func(name string, id int32)) {
+		for _, name := range retries {
+			for _, id := range b.store.Queues(name) {
+				f(name, id)
+			}
+		}
+	}
+	// In the order in which a message is in these places.
+	eachRetryQueue(func(name string, id int32) {
+		offset, _ := b.Offset(group, name, id)
+		n -= max(offset, b.store.MinOffset(name, id))
+	})
+	if err := b.SettleDelays(ctx); err != nil {
+		return 0, err
+	}
+	for q, pending := range b.pop.Unacknowledged(group) {
+		if q.Topic == topic || slices.Contains(retries, q.Topic) {
+			n += pending.Count
+		}
+	}
+	err = b.store.WaitDispatched(ctx)
+	eachRetryQueue(func(name string, id int32) { n += b.store.MaxOffset(name, id) })
+	return n, err
 }
 
 // NextDelayed returns the earliest time at which a delayed message is due, one that

@@ -114,7 +114,8 @@ func (o *inOrder) settleFailed(d *dispatcher, me *worker, from, to int, err erro
 	case out.Kind == Untried && first > from:
 		return true
 	case out.Kind == Untried:
-		d.holdBack(me.lane, w.views[first], suspension, err) // nothing was done: without a pause it would spin
+		d.suspendFor(me.lane, suspension, w.views[first].Offset, err) // nothing was done: without a pause it would spin
+		q.gapFailed(w.views[first].Offset, gapAttempts, time.Time{})  // a handler that is shutting down declines for ever
 		return false
 	}
 	w.views = slices.Clone(w.views) // views that a handler has had are not changed
