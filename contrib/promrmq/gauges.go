@@ -7,7 +7,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 )
 
-// Consumer is a [consumer.Push], [consumer.Ordered] or [consumer.LitePull].
+// Consumer is a [consumer.Push], [consumer.Ordered], [consumer.Pop] or [consumer.LitePull].
 type Consumer interface {
 	Health() consumer.Health
 }

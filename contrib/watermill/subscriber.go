@@ -33,8 +33,11 @@ type SubscriberConfig struct {
 	// a new topic has 8 on each broker.
 	Queues int
 	// Concurrency limits the unacknowledged messages of a subscription. Each queue has at most
-	// one. The default is that of [consumer.Concurrency].
+	// one, or with ByKey each key. The default is that of [consumer.Concurrency].
 	Concurrency int
+	// ByKey keeps the order of each [PublisherConfig.ShardingKey] instead of each queue, so that a
+	// message waits only for those of its key. See [consumer.ByKey].
+	ByKey bool
 	// Consumer, if not nil, returns further options for the consumer of a subscription, such as
 	// [consumer.WithMiddleware] or [consumer.WithMaxAttempts]. It gets the result of [GroupName].
 	Consumer func(group string) []consumer.OrderedOption
@@ -165,6 +168,9 @@ func (s *Subscriber) newConsumer(client *rocketmq.Client, topic string, h consum
 	var limits []consumer.SubscribeOption
 	if s.cfg.Concurrency > 0 {
 		limits = append(limits, consumer.Concurrency(s.cfg.Concurrency))
+	}
+	if s.cfg.ByKey {
+		limits = append(limits, consumer.ByKey())
 	}
 	group := GroupName(s.cfg.ConsumerGroup, topic)
 	opts := []consumer.OrderedOption{consumer.Subscribe(TopicName(topic), selector.All(), h, limits...), consumer.StartFrom(s.cfg.StartFrom)}

@@ -89,3 +89,28 @@ func TestConcurrency(t *testing.T) {
 		require.Equal(t, 25, unacknowledged)
 	})
 }
+
+// One queue has an unacknowledged message for each key.
+func TestByKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("t", 1))
+		pub, err := NewPublisher(PublisherConfig{Client: c.ClientOptions(), ShardingKey: func(_ string, m *message.Message) string { return m.UUID }})
+		require.NoError(t, err)
+		defer pub.Close()
+		for i := range 9 {
+			require.NoError(t, pub.Publish("t", message.NewMessage(strconv.Itoa(i%3), []byte(strconv.Itoa(i)))))
+		}
+		sub, err := NewSubscriber(SubscriberConfig{Client: c.ClientOptions(), ConsumerGroup: "g", ByKey: true})
+		require.NoError(t, err)
+		defer sub.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		msgs, err := sub.Subscribe(ctx, "t")
+		require.NoError(t, err)
+		var got []string
+		for m := range msgs {
+			got = append(got, string(m.Payload))
+		}
+		require.ElementsMatch(t, []string{"0", "1", "2"}, got)
+	})
+}
