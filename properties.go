@@ -105,7 +105,7 @@ func systemProperty(name string) bool {
 	switch name {
 	case wire.PropShardingKey, wire.PropTransactionID, wire.PropTranCheckTimes, wire.PropCheckImmunitySeconds,
 		wire.PropTranPreparedOffset, wire.PropInnerNum, wire.PropInnerBase, wire.PropForwardQueueID, wire.PropRedirect,
-		wire.PropInnerMultiDispatch, wire.PropUnclaimedTimes, wire.PropDecodeFailure, wire.PropOriginGroup:
+		wire.PropInnerMultiDispatch, wire.PropUnclaimedTimes, wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropOriginGroup:
 		return true
 	}
 	return wire.IsReservedProperty(name) || strings.HasPrefix(name, wire.PropTransientPrefix)

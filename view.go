@@ -1,6 +1,7 @@
 package rocketmq
 
 import (
+	"cmp"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -62,6 +63,13 @@ func (m *MessageView) Priority() Priority {
 // Other clients find it in the property DECODE_FAILURE. If the broker refused the copy with the reason, for
 // example because of its size, only the consumer's log has the reason.
 func (m *MessageView) DecodeFailure() string { return m.Properties.Get(wire.PropDecodeFailure) }
+
+// DeadLetterReason returns the first 256 characters of the error with which a dead letter has failed last, or "".
+// Other clients find it in the property DEAD_LETTER_REASON, or in DECODE_FAILURE. Only the consumers of this
+// module that call handlers store it; see consumer.WithDeadLetterReason.
+func (m *MessageView) DeadLetterReason() string {
+	return cmp.Or(m.DecodeFailure(), m.Properties.Get(wire.PropDeadLetterReason))
+}
 
 // LogValue implements [slog.LogValuer]. It returns what identifies the message, but
 // never its body.

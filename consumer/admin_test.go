@@ -114,7 +114,7 @@ func TestRunningInfo(t *testing.T) {
 			"consumerGroup": "G", "messageModel": "CLUSTERING", "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET",
 			"consumeThreadMin": "27", "consumeThreadMax": "27", "consumeMessageBatchMaxSize": "3", "pullBatchSize": "32",
 			"pullThresholdForQueue": "500", "pullThresholdSizeForQueue": "8", "consumeConcurrentlyMaxSpan": "900",
-			"maxReconsumeTimes": "3", "allocateMessageQueueStrategy": "AVG",
+			"maxReconsumeTimes": "3", "allocateMessageQueueStrategy": "AVG", wire.InfoQueueReports: "[]",
 		}
 		require.Equal(t, want, info.Properties)
 		q := info.Queues[wire.MessageQueue{Topic: "T", Broker: "b", QueueID: 1}]

@@ -74,6 +74,9 @@ func (r *running) stop() error {
 // earliest makes a new group begin at the first message.
 var earliest = consumer.StartFrom(rocketmq.Earliest())
 
+// noReasons leaves it to the broker to make dead letters.
+var noReasons = consumer.WithDeadLetterReason(false)
+
 func newPush(t testing.TB, cl *rocketmq.Client, opts ...consumer.PushOption) *consumer.Push {
 	t.Helper()
 	p, err := consumer.NewPush(cl, "G", opts...)

@@ -136,7 +136,8 @@ type config struct {
 	modelStore OffsetStore
 	trace      string // topic; "": no traces
 
-	backoff retry.Policy // zero: not set
+	noReasons bool         // of dead letters
+	backoff   retry.Policy // zero: not set
 
 	// Pop.
 	invisible time.Duration
@@ -252,6 +253,18 @@ func WithMaxAttempts(n int) RetryOption {
 		}
 		c.attempts = n
 	})
+}
+
+// WithDeadLetterReason sets whether a dead letter gets the first 256 characters of its last error, which
+// [rocketmq.MessageView.DeadLetterReason] returns. The default is true. Whoever may read the dead letters sees
+// the errors, so turn it off if they contain secrets. The reason of [Undecodable] is always stored.
+//
+// A reason needs a copy of the message that the consumer sends. If the broker refuses that, for example because of
+// its size, the dead letter has none. Nor has it if the group has another limit of attempts than 17 at a broker
+// that does not tell it: before 5.0, behind Apache's proxy, or without the right to read the group.
+// [WithMaxAttempts] avoids that.
+func WithDeadLetterReason(on bool) HandlerOption {
+	return option(func(c *config) { c.noReasons = !on })
 }
 
 // WithBackoff sets the pauses between the attempts of a message: first after the first

@@ -266,3 +266,24 @@ func ExampleTyped() {
 	}
 	// Output: order 1001 costs 4200
 }
+
+// The errors of this handler name customers, so they are kept out of the dead letters.
+func ExampleWithDeadLetterReason() {
+	cluster, client, stop := exampleCluster("tea")
+	defer stop()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+
+	handler := consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+		cancel() // a service would go on
+		return consumer.DeadLetter(errors.New("the card of customer 7 has expired"))
+	})
+	c := must(consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+		consumer.Subscribe("orders", selector.All(), handler), consumer.WithDeadLetterReason(false)))
+	if err := c.Run(ctx); err != nil {
+		fmt.Println(err)
+	}
+	fmt.Printf("%q\n", cluster.DeadLetters("billing")[0].DeadLetterReason())
+	// Output:
+	// ""
+}

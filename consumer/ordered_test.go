@@ -278,6 +278,7 @@ func TestOrderedDeadLetter(t *testing.T) {
 				require.EqualValues(t, int64(1700000000000), s.h.BornTime)
 				require.Equal(t, map[string]string{
 					"UNIQ_KEY": "id1", "KEYS": "k", "RETRY_TOPIC": "T", "ORIGIN_MESSAGE_ID": "0A00000200002A9F0000000000000001", "WAIT": "false",
+					"DEAD_LETTER_REASON": tc.err.Error(),
 				}, s.props.Map())
 				require.NoError(t, c.stop())
 				require.EqualValues(t, 4, b.stored("T", 0))
@@ -294,12 +295,14 @@ func TestOrderedDeadLetterCannotBeStored(t *testing.T) {
 		putMany(b, 0, 0, 3)
 		var refusing atomic.Bool
 		refusing.Store(true)
-		b.on(wire.ReqSendMessageV2, func(r *remoting.Request) bool {
-			if refusing.Load() {
-				r.Reply(wire.RespSystemError, "disk full", nil, nil)
-			}
-			return refusing.Load()
-		})
+		for _, code := range []int32{wire.ReqSendMessageV2, wire.ReqConsumerSendMsgBack} {
+			b.on(code, func(r *remoting.Request) bool {
+				if refusing.Load() {
+					r.Reply(wire.RespSystemError, "disk full", nil, nil)
+				}
+				return refusing.Load()
+			})
+		}
 		var o sequence
 		c := start(t, newOrdered(t, b.client(), consumer.WithMaxAttempts(2), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
 			if o.add(m); string(m.Body) == "1" {

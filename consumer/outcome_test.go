@@ -49,7 +49,7 @@ func TestOutcomesInsideOtherErrors(t *testing.T) {
 			bubble(t, func(t *testing.T, b *fake) {
 				b.topic("T", 1)
 				putMany(b, 0, 0, 4)
-				c := start(t, newPush(t, b.client(), earliest, consumer.Subscribe("T", selector.All(),
+				c := start(t, newPush(t, b.client(), earliest, noReasons, consumer.Subscribe("T", selector.All(),
 					consumer.HandlerFunc(func(_ context.Context, msgs []*rocketmq.MessageView) error {
 						if len(msgs) == 4 {
 							return tc.err

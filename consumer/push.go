@@ -103,7 +103,7 @@ func (m *member) newInner(cfg *config) error {
 	hc := consume.HandlerConfig{
 		Config:        cfg.common(m.handle, m.group),
 		Subscriptions: cfg.subscriptions(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
-		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff,
+		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff, Reasons: !cfg.noReasons,
 	}
 	if cfg.onStuck != nil {
 		hc.Hooks.Stuck = append(hc.Hooks.Stuck, cfg.onStuck)

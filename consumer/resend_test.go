@@ -70,6 +70,8 @@ func TestFailedMessageIsResent(t *testing.T) {
 				want := map[string]string{"UNIQ_KEY": "id", "TAGS": "a", "RETRY_TOPIC": "T", "ORIGIN_MESSAGE_ID": "0A00000200002A9F0000000000000000", "WAIT": "false"}
 				if tc.delay != "" {
 					want["DELAY"] = tc.delay
+				} else {
+					want["DEAD_LETTER_REASON"] = tc.err.Error()
 				}
 				require.Equal(t, want, s.props.Map())
 				require.NoError(t, c.stop())
@@ -228,7 +230,7 @@ func TestMaxAttemptsAndDeadLetters(t *testing.T) {
 			b.put("T", 0, "m", func(r *wire.Record) { r.ReconsumeTimes = had })
 		}
 		b.put("T", 0, "dead")
-		c := start(t, newPush(t, b.client(), earliest, consumer.WithMaxAttempts(3), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
+		c := start(t, newPush(t, b.client(), earliest, noReasons, consumer.WithMaxAttempts(3), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
 			if string(m.Body) == "dead" {
 				return consumer.DeadLetter(errors.New("no"))
 			}

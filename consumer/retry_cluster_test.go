@@ -93,7 +93,7 @@ func TestRetriesAndDeadLetter(t *testing.T) {
 	require.Eventually(t, func() bool { return len(b.DeadLetters("G")) == 1 }, eventTimeout, time.Millisecond)
 	require.Zero(t, b.Delayed(), "no retry is waiting")
 	dead := b.DeadLetters("G")[0]
-	require.Equal(t, "0", dead.Properties.Get("DELAY"))
+	require.Equal(t, "never", dead.DeadLetterReason())
 	require.Equal(t, "T", dead.Properties.Get("RETRY_TOPIC"))
 	require.Equal(t, first.OffsetID, dead.Properties.Get("ORIGIN_MESSAGE_ID"))
 	require.NoError(t, c.stop())

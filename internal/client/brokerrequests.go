@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -120,7 +121,15 @@ func (r *Runtime) serveConsume(q *remoting.Request) error {
 	}
 	record := append([]byte(nil), q.Frame().Body...)
 	r.answer(q, h.Group, func(ctx context.Context, c Consumer) ([]byte, error) {
-		return c.ConsumeDirectly(ctx, h.BrokerName, record)
+		if !h.Skip {
+			return c.ConsumeDirectly(ctx, h.BrokerName, record)
+		}
+		s, ok := c.(Skipper)
+		if !ok {
+			return nil, errors.New("a consumer without handlers cannot skip a message")
+		}
+		done := wire.ConsumeDirectlyResult{Result: wire.ResultSuccess, Remark: wire.RemarkSkipped}
+		return done.AppendJSON(nil), s.Skip(ctx, h.MsgID, h.SkipOffset)
 	})
 	return nil
 }

@@ -31,6 +31,12 @@ type Consumer interface {
 	ConsumeDirectly(ctx context.Context, broker string, record []byte) ([]byte, error)
 }
 
+// Skipper is a [Consumer] that can give up the message that holds up a queue.
+type Skipper interface {
+	// Skip makes the message with this offset id and queue offset a dead letter.
+	Skip(ctx context.Context, offsetID string, offset int64) error
+}
+
 // ProducerHooks handles the requests of brokers to a producer group. Fields may be nil.
 type ProducerHooks struct {
 	// CheckTransaction handles a broker's question about a half message (code 39). The

@@ -155,6 +155,11 @@ type ConsumeDirectlyRequest struct {
 	MsgID      string
 	BrokerName string
 	Topic      string // 5.x
+
+	// Ours: instead of handling the message, the member is to make it a dead letter and go on. It must be
+	// that of a [QueueReport], with this queue offset. Other members ignore these fields and call their handler.
+	Skip       bool
+	SkipOffset int64
 }
 
 // EncodeExt writes the fields.
@@ -164,6 +169,9 @@ func (h *ConsumeDirectlyRequest) EncodeExt(e *Encoder) {
 	optText(e, "msgId", h.MsgID)
 	optText(e, "brokerName", h.BrokerName)
 	optText(e, "topic", h.Topic)
+	if h.Skip {
+		e.Int("skipOffset", h.SkipOffset)
+	}
 }
 
 // DecodeExt reads the fields.
@@ -172,6 +180,7 @@ func (h *ConsumeDirectlyRequest) DecodeExt(f *Frame) error {
 	*h = ConsumeDirectlyRequest{
 		Group: r.text("consumerGroup"), ClientID: f.Text("clientId"), MsgID: f.Text("msgId"),
 		BrokerName: f.Text("brokerName"), Topic: f.Text("topic"),
+		Skip: f.Text("skipOffset") != "", SkipOffset: r.optInt64("skipOffset"),
 	}
 	return r.err
 }

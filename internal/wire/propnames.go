@@ -65,8 +65,9 @@ const (
 	PropDLQOriginMessageID   = "DLQ_ORIGIN_MESSAGE_ID"
 	PropOriginGroup          = "ORIGIN_GROUP" // Apache 5.5 adds it to POP retries
 	PropCRC32                = "__CRC32#"
-	PropUnclaimedTimes       = "UNCLAIMED_TIMES" // ours: how often members that do not subscribe to its topic put a retry back
-	PropDecodeFailure        = "DECODE_FAILURE"  // ours: why a consumer could not decode a dead letter
+	PropUnclaimedTimes       = "UNCLAIMED_TIMES"    // ours: how often members that do not subscribe to its topic put a retry back
+	PropDeadLetterReason     = "DEAD_LETTER_REASON" // ours: the error of the last attempt
+	PropDecodeFailure        = "DECODE_FAILURE"     // ours: why a consumer could not decode a dead letter
 )
 
 // MsgTypeReply is the message type of the answer to a request.

@@ -66,8 +66,8 @@ func (d *dispatcher) firstSuspendedPast(q *queue, t time.Time) (offset int64, ok
 	defer d.mu.Unlock()
 	if l := d.lanes[q]; l != nil {
 		for k := range l.all() {
-			if k.until.After(t) && (!ok || k.failedAt < offset) {
-				offset, ok = k.failedAt, true
+			if k.until.After(t) && (!ok || k.failure.view.Offset < offset) {
+				offset, ok = k.failure.view.Offset, true
 			}
 		}
 	}

@@ -167,17 +167,26 @@ func (d *dispatcher) detach(q *queue) {
 	}
 }
 
-// suspend keeps workers off a lane until resume is called. until is when that will be, zero
-// if it is unknown. why is the failure of the message at an offset, or nil.
-func (d *dispatcher) suspend(l *lane, until time.Time, offset int64, why error) {
+// suspend keeps workers off a lane until resume is called with the result. until is when that
+// will be, zero if it is unknown.
+func (d *dispatcher) suspend(l *lane, until time.Time, why failure) (suspension int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	l.suspended, l.until, l.failedAt, l.failure = true, until, offset, why
+	if why.since = time.Now(); why.view != nil && l.failure.of(why.view) {
+		why.since = l.failure.since
+	}
+	l.suspended, l.until, l.failure = true, until, why
+	l.suspensions++
+	return l.suspensions
 }
 
-func (d *dispatcher) resume(l *lane) {
+func (d *dispatcher) resume(l *lane, suspension int) {
 	d.mu.Lock()
-	l.suspended, l.until, l.failure = false, time.Time{}, nil
+	if !l.suspended || l.suspensions != suspension {
+		d.mu.Unlock()
+		return
+	}
+	l.suspended, l.until = false, time.Time{}
 	d.offerLocked(l)
 	l.retire()
 	wake := d.reserveWorkerLocked(l)
@@ -188,9 +197,9 @@ func (d *dispatcher) resume(l *lane) {
 }
 
 // suspendFor suspends a lane for a while.
-func (d *dispatcher) suspendFor(l *lane, pause time.Duration, offset int64, why error) {
-	d.suspend(l, time.Now().Add(pause), offset, why)
-	d.c.timers.after(pause, func() { d.resume(l) })
+func (d *dispatcher) suspendFor(l *lane, pause time.Duration, why failure) {
+	suspension := d.suspend(l, time.Now().Add(pause), why)
+	d.c.timers.after(pause, func() { d.resume(l, suspension) })
 }
 
 // claim gives a worker its next piece of work, which stays in its lane until it is used up,
@@ -281,10 +290,13 @@ func (d *dispatcher) run() {
 			kick(d.topic.wake)
 			return
 		}
-		me = at
 		if more {
 			d.startWorker()
 		}
+		if me == nil {
+			at.noteGoroutine()
+		}
+		me = at
 		if q := me.work.p.q; q.beginUse() {
 			d.process(me)
 		} else {
@@ -453,7 +465,7 @@ func (d *dispatcher) status(q *queue) (s deliveryStatus) {
 		}
 		waiting = waiting || k.ready
 		switch {
-		case k.parent == nil || k.failure == nil:
+		case k.parent == nil || !k.suspended:
 		case q.pop != nil: // the lanes are those of queues
 			l = k
 		default:
@@ -463,6 +475,8 @@ func (d *dispatcher) status(q *queue) (s deliveryStatus) {
 	if k := l.keys[key]; keyed && k != nil {
 		l, s.key, s.keyBound = k, k.key, !waiting && d.active < d.limit
 	}
-	s.suspended, s.until, s.failure = l.suspended, l.until, l.failure
+	if l.suspended {
+		s.suspended, s.until, s.failure = true, l.until, l.failure.err
+	}
 	return s
 }

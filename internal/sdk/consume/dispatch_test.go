@@ -95,7 +95,7 @@ func TestOrderedLaneHasOneWorker(t *testing.T) {
 	require.Equal(t, map[*queue]int{a: 1, b: 1}, by)
 	la := d.lanes[a]
 	until := time.Now().Add(time.Hour)
-	d.suspend(la, until, 0, nil)
+	suspension := d.suspend(la, until, failure{})
 	require.Equal(t, deliveryStatus{suspended: true, until: until}, d.status(a))
 	for _, w := range ws {
 		d.mu.Lock()
@@ -105,12 +105,12 @@ func TestOrderedLaneHasOneWorker(t *testing.T) {
 	_, by = takeAll(d)
 	require.Equal(t, map[*queue]int{b: 1}, by, "a is suspended")
 	d.active = d.limit // prevents starting workers
-	d.resume(la)
+	d.resume(la, suspension)
 	d.active = 0
 	_, by = takeAll(d)
 	require.Equal(t, map[*queue]int{a: 1}, by)
 	d.detach(a)
-	d.resume(la)
+	d.resume(la, suspension)
 	_, by = takeAll(d)
 	require.Empty(t, by, "a queue that was detached has no work")
 	require.Equal(t, deliveryStatus{}, d.status(a))

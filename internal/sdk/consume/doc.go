@@ -55,6 +55,6 @@
 // # Locks
 //
 // HandlerConsumer.tuning and AssignedPull.assignMu are taken before others. That of a queue's window is taken
-// after the queue's, and that of the client's budget last. All other mutexes are leaves: none is taken while
-// another is held, and none is held across a call of the connection, the pool or the application.
+// after the queue's, as is that of a receipt, and that of the client's budget last. All other mutexes are leaves:
+// none is taken while another is held, and none is held across a call of the connection, the pool or the application.
 package consume

@@ -47,6 +47,7 @@ type HandlerConfig struct {
 	Classify       func(err error, i int) Outcome
 	MaxAttempts    int           // 0: the default of the mode
 	Backoff        retry.Policy  // between attempts whose time the consumer chooses; zero: the default of the mode
+	Reasons        bool          // dead letters get their last error
 	HandlerTimeout time.Duration // 0: none
 	DrainTimeout   time.Duration
 	StuckAfter     time.Duration
@@ -62,7 +63,8 @@ type HandlerConsumer struct {
 	retries    *retrier
 	background []func(context.Context) // goroutines of the mode
 
-	tuning sync.Mutex // taken before the others: subscriptions are changed one at a time
+	skipping atomic.Bool // Skip runs
+	tuning   sync.Mutex  // taken before the others: subscriptions are changed one at a time
 
 	done       chan struct{}   // closed when Run has returned
 	drainLimit context.Context // ended by a Close whose context ends
@@ -319,7 +321,12 @@ func (c *HandlerConsumer) RunningInfo(_ context.Context, jstack bool) ([]byte, e
 	if d := c.hc.HandlerTimeout; d > 0 {
 		own["consumeTimeout"] = strconv.FormatInt(int64(d/time.Minute), 10)
 	}
-	return c.runningInfo(jstack, own), nil
+	var stacks []byte
+	if jstack {
+		stacks = allStacks()
+	}
+	own[wire.InfoQueueReports] = wire.EncodeQueueReports(c.queueReports(stacks))
+	return c.runningInfo(stacks, own), nil
 }
 
 // ConsumeDirectly implements [client.Consumer]: it handles one message at an operator's

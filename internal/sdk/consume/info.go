@@ -14,10 +14,20 @@ import (
 // stackLimit bounds the goroutine dump that a broker can ask for.
 const stackLimit = 1 << 20
 
+// allStacks returns the stacks of all goroutines, up to 64 MiB.
+func allStacks() []byte {
+	for size := stackLimit; ; size *= 4 {
+		buf := make([]byte, size)
+		if n := runtime.Stack(buf, true); n < size || size >= 64<<20 {
+			return buf[:n]
+		}
+	}
+}
+
 // runningInfo describes the consumer for admin tools, with every field that Java's clients
 // fill in, as far as it exists here. Properties are named as the fields of Java's
 // DefaultMQPushConsumer; own are those of the mode.
-func (c *core) runningInfo(jstack bool, own map[string]string) []byte {
+func (c *core) runningInfo(stacks []byte, own map[string]string) []byte {
 	c.membership.infoRequested()
 	now := time.Now()
 	info := wire.RunningInfo{
@@ -33,10 +43,7 @@ func (c *core) runningInfo(jstack bool, own map[string]string) []byte {
 	for _, q := range pulled(c.queues()) {
 		info.Queues[q.topic.wireQueue(q.key)] = q.info()
 	}
-	if jstack {
-		buf := make([]byte, stackLimit)
-		info.Stack = string(buf[:runtime.Stack(buf, true)])
-	}
+	info.Stack = string(stacks[:min(len(stacks), stackLimit)])
 	return info.AppendJSON(nil)
 }
 

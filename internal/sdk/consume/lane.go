@@ -48,10 +48,10 @@ type lane struct {
 	removed bool      // its queue is not in dispatcher.lanes any more
 	workers []*worker // those at work on it
 
-	suspended bool      // no worker may take it
-	until     time.Time // the end of that; zero: not known
-	failure   error     // the reason, nil if no message has failed
-	failedAt  int64     // the offset of that message
+	suspended   bool      // no worker may take it
+	until       time.Time // the end of that; zero: not known
+	suspensions int       // so far; tells a timer whether its suspension has been ended early
+	failure     failure   // the last one; its message may be done by now
 
 	dead map[int64]Outcome // messages that have had all their attempts, by offset; only its worker uses it
 
@@ -64,6 +64,18 @@ type lane struct {
 	key      string
 	incoming int   // messages that dispatcher.pushByKey is about to add
 	filling  *work // where they go
+}
+
+// failure is why a lane was suspended. The zero value means that no message has failed.
+type failure struct {
+	view    *rocketmq.MessageView // as of the attempt
+	err     error
+	storing bool      // it is on its way to the dead letters
+	since   time.Time // when the message failed first
+}
+
+func (f *failure) of(v *rocketmq.MessageView) bool {
+	return f.view != nil && f.view.Offset == v.Offset && f.view.Queue == v.Queue
 }
 
 // next returns the first piece of work that is not used up, nil if there is none.
@@ -99,7 +111,7 @@ func (l *lane) ofKey(key string) *lane {
 func (l *lane) retire() {
 	if p := l.parent; p != nil && len(l.workers) == 0 && !l.ready && !l.suspended && l.next() == nil {
 		delete(p.keys, l.key)
-		l.dead = nil
+		l.dead, l.failure = nil, failure{}
 		p.spare = append(p.spare, l)
 	}
 }

@@ -52,6 +52,9 @@ func (o *inOrder) process(d *dispatcher, me *worker) {
 			return
 		}
 		i := min(int(w.pos.Load()), len(w.views))
+		if s := q.skip.Load(); s != nil && i < len(w.views) && s.is(w.views[i]) && q.skip.CompareAndSwap(s, nil) {
+			l.markDead(w.views[i], s.out)
+		}
 		size := l.beforeDead(w.views[i:])
 		if size == 0 && i < len(w.views) {
 			o.sendDeadLetter(d, me, i, l.takeDead(w.views[i]))
@@ -62,7 +65,7 @@ func (o *inOrder) process(d *dispatcher, me *worker) {
 			h = o.c.dispatcherOf(w.views[0].Topic)
 		}
 		if h != d && (h == nil || h.paused.Load()) {
-			d.suspendFor(l, handlerAgain, 0, nil)
+			d.suspendFor(l, handlerAgain, failure{})
 			return
 		}
 		size = min(size, int(h.batch.Load()))
@@ -77,7 +80,7 @@ func (o *inOrder) process(d *dispatcher, me *worker) {
 		case wait > 0 && h == d:
 			d.waitForRate(wait)
 		case wait > 0:
-			d.suspendFor(l, max(wait, handlerAgain), 0, nil)
+			d.suspendFor(l, max(wait, handlerAgain), failure{})
 		}
 		if !more || l.parent != nil {
 			return
@@ -114,8 +117,8 @@ func (o *inOrder) settleFailed(d *dispatcher, me *worker, from, to int, err erro
 	case out.Kind == Untried && first > from:
 		return true
 	case out.Kind == Untried:
-		d.suspendFor(me.lane, suspension, w.views[first].Offset, err) // nothing was done: without a pause it would spin
-		q.gapFailed(w.views[first].Offset, gapAttempts, time.Time{})  // a handler that is shutting down declines for ever
+		d.suspendFor(me.lane, suspension, failure{view: w.views[first], err: err}) // nothing was done: without a pause it would spin
+		q.gapFailed(w.views[first].Offset, gapAttempts, time.Time{})               // a handler that is shutting down declines for ever
 		return false
 	}
 	w.views = slices.Clone(w.views) // views that a handler has had are not changed
@@ -153,7 +156,7 @@ func suspending(q *queue) string {
 
 // holdBack suspends a lane because v has failed.
 func (d *dispatcher) holdBack(l *lane, v *rocketmq.MessageView, pause time.Duration, why error) {
-	d.suspendFor(l, pause, v.Offset, why)
+	d.suspendFor(l, pause, failure{view: v, err: why})
 	l.q.gapFailed(v.Offset, v.Attempt, time.Now().Add(pause))
 }
 
@@ -225,6 +228,8 @@ type deadLetter struct {
 	w   *work
 	i   int
 	out Outcome
+
+	suspension int // of the lane
 }
 
 func (m *deadLetter) send() {
@@ -234,7 +239,7 @@ func (m *deadLetter) send() {
 	if s := m.w.p.q.pop; s != nil {
 		s.enter(m.w.p)
 	}
-	m.d.suspend(m.l, time.Time{}, m.w.views[m.i].Offset, m.out.Err)
+	m.suspension = m.d.suspend(m.l, time.Time{}, failure{view: m.w.views[m.i], err: m.out.Err, storing: true})
 	f := newFailedMessage(m.d, m.w, m.i, m.out)
 	f.copy, f.settle = true, m.settle
 	m.d.c.retries.add(f)
@@ -256,13 +261,13 @@ func (m *deadLetter) settle(err error) {
 	switch {
 	case stopped:
 	case err != nil && m.w.p.interrupted():
-		m.d.resume(m.l) // the page is lost, and its lane may have another
+		m.d.resume(m.l, m.suspension) // the page is lost, and its lane may have another
 	case err != nil:
 		v := m.w.views[m.i]
 		c.logNotStored(v, err)
-		m.d.suspend(m.l, time.Now().Add(localRetry), v.Offset, err)
+		m.d.suspend(m.l, time.Now().Add(localRetry), failure{view: v, err: err, storing: true})
 		c.timers.after(localRetry, m.send)
 	default:
-		m.d.resume(m.l)
+		m.d.resume(m.l, m.suspension)
 	}
 }

@@ -218,7 +218,11 @@ var _ client.Consumer = (*PollConsumer)(nil)
 
 // RunningInfo implements [client.Consumer].
 func (l *PollConsumer) RunningInfo(_ context.Context, jstack bool) ([]byte, error) {
-	return l.runningInfo(jstack, nil), nil
+	var stacks []byte
+	if jstack {
+		stacks = allStacks()
+	}
+	return l.runningInfo(stacks, nil), nil
 }
 
 // ConsumeDirectly implements [client.Consumer].

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -78,14 +79,7 @@ func (s *popState) finished(p *page, i int, last bool) {
 // failed hides message i of w until its next attempt, or sends it to the dead letters.
 func (s *popState) failed(d *dispatcher, w *work, i int, o Outcome) {
 	c, v := s.c, w.views[i]
-	limit := c.hc.MaxAttempts
-	if limit == 0 {
-		var known bool
-		if limit, known = s.src.Attempts(v.Queue.Broker); !known {
-			limit = defaultAttempts
-		}
-	}
-	if o.DelayLevel < 0 || v.Attempt >= limit {
+	if o.DelayLevel < 0 || v.Attempt >= cmp.Or(c.hc.MaxAttempts, s.src.Attempts(v.Queue.Broker), defaultAttempts) {
 		o.DelayLevel = -1
 		c.logFailed(v, o.Err, "sending it to the dead letters")
 		c.retries.add(newFailedMessage(d, w, i, o))
@@ -176,11 +170,13 @@ func (s *popState) giveBackWaiting(p *page) {
 	r.mu.Unlock()
 	for i := from; i < to; i++ {
 		s.giveBack(p, i)
+		s.q.finish(p, i)
 	}
 }
 
 // giveBackAll also gives back messages that were interrupted. No worker has the page any more.
 func (s *popState) giveBackAll(p *page) {
+	s.giveBackWaiting(p)
 	for i := range p.receipt.open {
 		s.giveBack(p, i)
 	}
@@ -189,6 +185,5 @@ func (s *popState) giveBackAll(p *page) {
 func (s *popState) giveBack(p *page, i int) {
 	if d := p.receipt.take(i); d != nil {
 		s.requests.add(popRequest{kind: popGiveBack, d: d})
-		s.q.finish(p, i)
 	}
 }

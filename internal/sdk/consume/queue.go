@@ -55,7 +55,8 @@ type queue struct {
 	announced   *atomic.Bool // the listener knows that it is assigned; shared with a queue that replaces it
 	damaged     atomic.Int32 // pulls in a row whose first record could not be decoded
 
-	gaps gaps // only with order by key
+	gaps gaps                        // only with order by key
+	skip atomic.Pointer[skipRequest] // for the worker of an ordered lane
 
 	ahead atomic.Pointer[readahead.Window] // nil until the queue has been behind; set with mu
 

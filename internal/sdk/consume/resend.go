@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -31,7 +32,7 @@ var notCopied = []string{
 	wire.PropTranMsg, wire.PropRealTopic, wire.PropRealQueueID, wire.PropWait, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion,
 	wire.PropTraceOn, wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs,
 	wire.PropTimerEnqueueMs, wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel,
-	wire.PropUnclaimedTimes, wire.PropDecodeFailure,
+	wire.PropUnclaimedTimes, wire.PropDecodeFailure, wire.PropDeadLetterReason,
 }
 
 var errNoRetryBroker = errors.New("no broker to send it to is known")
@@ -79,8 +80,8 @@ func (r *retrier) sendCopy(ctx context.Context, f failedMessage, down map[string
 	}
 	switch {
 	case r.awaitMaster(f, err):
-	case f.out.DecodeFailure != "" && !f.noReason: // the copy may be too large or forbidden, and the log has the reason
-		f.noReason, f.copy, f.tried, f.err = true, false, 0, nil
+	case f.hasReason() && !f.noReason: // the copy may be too large or forbidden, and the log has the reason
+		f.noReason, f.copy, f.tried, f.err = true, f.q.topic.static() || view.Unpacked(f.meta.sysFlag), 0, nil
 		r.put(f, 0)
 	default:
 		r.notStored(f, err)
@@ -125,6 +126,8 @@ func (x *resend) prepare(broker string) {
 	}
 	if text := x.f.out.DecodeFailure; text != "" && !x.f.noReason {
 		p = wire.AppendProperty(p, wire.PropDecodeFailure, propertyValue(text))
+	} else if x.f.reason != "" && !x.f.noReason {
+		p = wire.AppendProperty(p, wire.PropDeadLetterReason, x.f.reason)
 	}
 	if level > 0 {
 		p = wire.AppendProperty(p, wire.PropDelay, strconv.Itoa(int(level)))

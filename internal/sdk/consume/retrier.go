@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -33,7 +34,9 @@ type failedMessage struct {
 	fellBack bool      // copy is set only because the broker did not take the message back
 	waiting  time.Time // since when it waits for a new master; zero: it does not
 
-	noReason bool // no broker took a copy with out.DecodeFailure, so this round goes on without it
+	errText  string // of out.Err, if dead letters get reasons
+	reason   string // errText, once the copy is to have it
+	noReason bool   // no broker took a copy with a reason, so this round goes on without it
 }
 
 // newFailedMessage takes message i of w.
@@ -44,6 +47,8 @@ func newFailedMessage(d *dispatcher, w *work, i int, out Outcome) failedMessage 
 	return f
 }
 
+func (f *failedMessage) hasReason() bool { return f.reason != "" || f.out.DecodeFailure != "" }
+
 // host returns the name of the broker that has the message.
 func (f *failedMessage) host() string { return f.q.topic.host(f.view.Queue) }
 
@@ -52,7 +57,7 @@ func (f *failedMessage) host() string { return f.q.topic.host(f.view.Queue) }
 // the log of the broker that had the queue before, and that of a packed batch has other messages, too.
 // For a popped retry, the broker would name the retry topic as the original one.
 func (f *failedMessage) needsCopy() bool {
-	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.out.DecodeFailure != "" ||
+	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.hasReason() ||
 		f.q.topic.static() || f.q.pop != nil || view.Unpacked(f.meta.sysFlag)
 }
 
@@ -66,6 +71,7 @@ type retrier struct {
 	// maxReturns is how often a retried message that no subscription is for goes back to the
 	// retry topic, see retry_unsubscribed.go.
 	maxReturns int
+	limits     client.AttemptLimits
 
 	mu      sync.Mutex // guards all below
 	list    []failedMessage
@@ -78,7 +84,12 @@ func newRetrier(c *HandlerConsumer) *retrier {
 	return &retrier{c: c, maxReturns: maxReturns, changed: make(chan struct{}), wake: make(chan struct{}, 1)}
 }
 
-func (r *retrier) add(f failedMessage) { r.put(f, 1) }
+func (r *retrier) add(f failedMessage) {
+	if r.c.hc.Reasons && f.out.Kind == Failed && f.out.Err != nil {
+		f.errText = propertyValue(fmt.Sprint(f.out.Err)) // which survives an Error method that panics
+	}
+	r.put(f, 1)
+}
 
 // tryCopy continues with a copy after a broker has refused a message.
 func (r *retrier) tryCopy(f failedMessage) {
@@ -137,6 +148,9 @@ func (r *retrier) run(ctx context.Context) {
 }
 
 func (r *retrier) send(ctx context.Context, f failedMessage, down map[string]error) {
+	if f.errText != "" && !f.hasReason() && !f.noReason && r.lastAttempt(ctx, &f) {
+		f.reason, f.copy = f.errText, true
+	}
 	switch {
 	case f.q.revoked.Load():
 		r.notStored(f, rocketmq.ErrRevoked)
@@ -149,6 +163,23 @@ func (r *retrier) send(ctx context.Context, f failedMessage, down map[string]err
 			r.sendCopy(ctx, f, down)
 		}
 	}
+}
+
+// lastAttempt reports whether a message will become a dead letter. With the group's limit that is only a
+// guess, and the broker decides.
+func (r *retrier) lastAttempt(ctx context.Context, f *failedMessage) bool {
+	if f.out.DelayLevel < 0 || r.c.hc.MaxAttempts > 0 {
+		return f.out.DelayLevel < 0
+	}
+	host := f.host()
+	limit := r.limits.Known(host)
+	if addr := f.q.topic.masterOnly(host); addr != "" && !f.q.topic.proxied() && !r.c.cfg.Runtime.Down(addr) {
+		limit = r.limits.Get(ctx, r.c.cfg.Runtime, string(r.c.groupWire), host, addr)
+	}
+	if limit == 0 {
+		return f.view.Attempt == defaultAttempts
+	}
+	return f.view.Attempt >= limit
 }
 
 // start sends a request to a broker.

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,9 @@ import (
 type worker struct {
 	lane *lane // dispatcher.mu guards it, and the worker reads it
 	work *work
+
+	goroutine atomic.Uint64 // its number in stack traces
+	header    [32]byte      // for noteGoroutine
 
 	batches   int          // for yieldEvery
 	since     atomic.Int64 // when the current call began, ns since 1970; 0: none runs. See tick.
@@ -34,6 +38,18 @@ type call struct {
 	began     time.Time
 	runs      bool
 	abandoned bool // its messages have failed without it
+}
+
+// noteGoroutine notes the calling goroutine, so that a report can show where a handler hangs.
+func (w *worker) noteGoroutine() {
+	id := uint64(0)
+	for _, c := range w.header[len("goroutine "):runtime.Stack(w.header[:], false)] {
+		if c < '0' || c > '9' {
+			break
+		}
+		id = id*10 + uint64(c-'0')
+	}
+	w.goroutine.Store(id)
 }
 
 // beginCall notes that a handler with a time limit is called.

@@ -50,6 +50,7 @@ type Consumer struct {
 	watches    *run.Group    // what it cuts short
 	turn       atomic.Uint32 // where the next Receive begins
 	groupCheck *groupcheck.Watcher
+	limits     client.AttemptLimits
 	source     bool // it belongs to a [Source]
 	ordered    bool
 
@@ -64,8 +65,7 @@ type Consumer struct {
 	changed   chan struct{} // closed, and replaced, when a target has changed
 	released  func()        // ends what open has registered
 	isClosing bool
-	limits    map[string]limit // by broker
-	items     []*item          // of packed batches, not yet acknowledged
+	items     []*item // of packed batches, not yet acknowledged
 }
 
 // topic is one subscription.
@@ -88,7 +88,7 @@ func New(cfg Config) (*Consumer, error) {
 	c := &Consumer{
 		cfg: cfg, log: cfg.Logger.With("group", cfg.Group), group: rt.Wrap(cfg.Group),
 		opening: make(chan struct{}, 1), closing: make(chan struct{}), changed: make(chan struct{}),
-		tasks: run.NewGroup(context.Background()), watches: run.NewGroup(context.Background()), limits: make(map[string]limit),
+		tasks: run.NewGroup(context.Background()), watches: run.NewGroup(context.Background()),
 	}
 	c.groupWire = []byte(c.group)
 	c.groupCheck = groupcheck.New(rt, c, c.log)

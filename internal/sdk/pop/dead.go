@@ -1,21 +1,12 @@
 package pop
 
 import (
+	"cmp"
 	"context"
 	"math"
-	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
-
-// limitKept is how long a group's limit of attempts is cached.
-const limitKept = time.Minute
-
-// limit is a broker's limit of attempts for the group.
-type limit struct {
-	attempts int
-	asked    time.Time
-}
 
 // deliverable returns the messages that the application gets. Messages with another tag
 // of the same hash are acknowledged in the background. Messages that cannot be read, or
@@ -69,32 +60,9 @@ func (c *Consumer) attempts(ctx context.Context, x *target) int {
 		return c.cfg.MaxAttempts
 	}
 	c.mu.Lock()
-	known, addr := c.limits[x.broker], x.addr
+	addr := x.addr
 	c.mu.Unlock()
-	now := time.Now()
-	if known.attempts > 0 && now.Sub(known.asked) < limitKept {
-		return known.attempts
-	}
-	f, err := c.cfg.Runtime.Call(ctx, addr, &wire.Command{Code: wire.ReqGetSubscriptiongroupConfig, Ext: &wire.SubscriptionGroupRequest{Group: c.group}})
-	var g wire.SubscriptionGroup
-	if err == nil {
-		g, err = wire.DecodeSubscriptionGroup(f.Body)
-	}
-	l := limit{int(g.RetryMaxTimes) + 1, now}
-	if ctx.Err() != nil {
-		return math.MaxInt
-	}
-	if err != nil {
-		c.log.Debug("cannot get the limit of attempts", "broker", x.broker, "err", err)
-		if l.attempts = known.attempts; l.attempts == 0 {
-			l.attempts = math.MaxInt
-		}
-	}
-	l.attempts = max(l.attempts, 1)
-	c.mu.Lock()
-	c.limits[x.broker] = l
-	c.mu.Unlock()
-	return l.attempts
+	return cmp.Or(c.limits.Get(ctx, c.cfg.Runtime, c.group, x.broker, addr), math.MaxInt)
 }
 
 // sendDeadLetter sends a message to the dead-letter topic of the group and then

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -60,13 +59,8 @@ func (s *Source) Start(ctx context.Context, invisible time.Duration, take func([
 // Refused reports whether a broker has refused a request permanently.
 func Refused(err error) bool { return fatal(err) }
 
-// Attempts returns the group's limit of attempts at a broker, false if it is unknown.
-func (s *Source) Attempts(broker string) (int, bool) {
-	s.c.mu.Lock()
-	defer s.c.mu.Unlock()
-	n := s.c.limits[broker].attempts
-	return n, n > 0 && n != math.MaxInt
-}
+// Attempts returns the group's limit of attempts at a broker, 0 if it is unknown.
+func (s *Source) Attempts(broker string) int { return s.c.limits.Known(broker) }
 
 // State returns how many messages the brokers had left for the group, when the one answered that
 // has been silent for longest, and why requests fail.

@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// attemptsKept is how long a group's limit of attempts is cached.
+const attemptsKept = time.Minute
+
+// AttemptLimits caches how many attempts the brokers give the messages of one group. The zero value
+// is ready for concurrent use.
+type AttemptLimits struct {
+	mu       sync.Mutex // guards byBroker
+	byBroker map[string]attemptLimit
+}
+
+type attemptLimit struct {
+	attempts int // 0: unknown
+	asked    time.Time
+}
+
+// Known returns the limit that a broker has told last, 0 if it has not.
+func (l *AttemptLimits) Known(broker string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byBroker[broker].attempts
+}
+
+// Get is like Known, but asks the broker at addr unless that was done within a minute. Brokers before
+// 5.0 and Apache's proxy do not tell, and access control may not allow it.
+func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr string) int {
+	l.mu.Lock()
+	limit := l.byBroker[broker]
+	l.mu.Unlock()
+	if time.Since(limit.asked) < attemptsKept {
+		return limit.attempts
+	}
+	limit.asked = time.Now()
+	f, err := r.Call(ctx, addr, &wire.Command{Code: wire.ReqGetSubscriptiongroupConfig, Ext: &wire.SubscriptionGroupRequest{Group: group}})
+	var g wire.SubscriptionGroup
+	if err == nil {
+		g, err = wire.DecodeSubscriptionGroup(f.Body)
+	}
+	switch {
+	case err == nil:
+		limit.attempts = max(int(g.RetryMaxTimes)+1, 1)
+	case ctx.Err() != nil:
+		return limit.attempts
+	default:
+		r.cfg.Logger.Debug("cannot get the limit of attempts", "group", group, "broker", broker, "err", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byBroker == nil {
+		l.byBroker = make(map[string]attemptLimit)
+	}
+	l.byBroker[broker] = limit
+	return limit.attempts
+}
