@@ -59,10 +59,16 @@ const (
 // idLen is the length of a message id.
 const idLen = 32
 
+// IDLen is the length of the ids in [Options].
+const IDLen = idLen
+
 // prepare encodes what all attempts of a send have in common, unless that is done.
 func (a *attempt) prepare(m *rocketmq.Message, o *Options, t *topic, now time.Time) {
 	if len(a.ids) > 0 {
 		return
+	}
+	if a.earlierIDs == nil {
+		a.earlierIDs = o.IDs
 	}
 	a.appendID(now)
 	a.props = appendProperties(a.props[:0], m, a.ids, o.Extra)

@@ -67,6 +67,9 @@ func (tb *table) batchKey(m *rocketmq.Message) string {
 // write the key in the header over that of each message.
 func (tb *table) mayShare(a, b *rocketmq.Message) bool { return tb.batchKey(a) == tb.batchKey(b) }
 
+// Combinable reports whether m means the same in a batch as on its own.
+func Combinable(m *rocketmq.Message) bool { return combinable(m, batchedSize(m)) }
+
 // SendBatch sends messages of one topic with as few requests as they fit into.
 // It returns a result and an error for each message; errs is nil if none has failed.
 // Invalid messages are found before anything is sent: they are the last error.
@@ -78,7 +81,7 @@ func (p *Pipeline) SendBatch(ctx context.Context, ms []*rocketmq.Message, o Opti
 	if err := p.validateBatch(ms); err != nil {
 		return nil, nil, p.Reject(ctx, err, ms...)
 	}
-	b := batching{p: p, opts: o, results: make([]rocketmq.SendResult, len(ms))}
+	b := batching{p: p, opts: o, ids: slices.Clone(o.IDs), results: make([]rocketmq.SendResult, len(ms))}
 	if err := b.send(ctx, part{ms: ms}); err != nil {
 		return nil, nil, err
 	}

@@ -86,6 +86,7 @@ type Options struct {
 	Extra    wire.Properties        // additional encoded properties; ignored in batches
 	SysFlag  int32                  // additional flags; ignored in batches
 	By       time.Time              // deadline, if not zero
+	IDs      []string               // if not nil, the ids of the messages, each of [IDLen] bytes
 }
 
 // Outcome describes the end of a send of one message.
@@ -207,6 +208,9 @@ func New(cfg Config) *Pipeline {
 // defaultTopicQueues is the number of queues that Java clients ask for
 // (defaultTopicQueueNums).
 const defaultTopicQueues = 4
+
+// HasMiddleware reports whether the producer has middleware.
+func (p *Pipeline) HasMiddleware() bool { return p.cfg.Middleware != nil }
 
 // Enter accepts a call that does something else before it sends, and reports whether the
 // pipeline is open. If so, Close waits for [Pipeline.Leave], and until then does not
