@@ -1,0 +1,261 @@
+package sqlmq
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Inbox makes handlers that take effect once for each message. It records the key of a message in
+// the transaction of the handler, and skips messages whose key it has. If two members hold the
+// same message, the second waits for the outcome of the first. It is safe for concurrent use.
+//
+// Keys are separate for each group and topic. The default key is the id of the message, which
+// redeliveries, retries of a send, the [Relay] and resent dead letters all keep, together with its
+// tag, keys and body. The id alone is not unique: Apache's brokers up to 5.3.3 give one id to all
+// messages of a batch from a Java client, and ids repeat after a month.
+//
+// Handlers remove expired keys in small batches as they add new ones; see [WithRetention].
+type Inbox struct {
+	store *Store
+	group string
+	inboxConfig
+}
+
+// InboxOption configures an [Inbox].
+type InboxOption func(*inboxConfig)
+
+type inboxConfig struct {
+	key    func(m *rocketmq.MessageView) string
+	keySet bool
+}
+
+// WithKey replaces the default key by one that is derived from the message, such as the number of
+// a payment. That also covers a sender that sends the same event in two messages. Keys may have any
+// length and any bytes, and are compared exactly. A message whose key is empty goes to the
+// dead-letter topic.
+func WithKey(key func(m *rocketmq.MessageView) string) InboxOption {
+	return func(c *inboxConfig) { c.key, c.keySet = key, true }
+}
+
+// NewInbox returns the inbox of a consumer group. It does no I/O. Members of a broadcasting
+// group each need a name of their own if they share the tables. All invalid arguments are reported
+// together as [rocketmq.ErrInvalidOption].
+func NewInbox(s *Store, group string, opts ...InboxOption) (*Inbox, error) {
+	in := &Inbox{store: s, group: group}
+	apply(&in.inboxConfig, opts)
+	var bad faults
+	if s == nil {
+		bad = append(bad, errNoStore)
+	}
+	if err := wire.ValidateGroup(group); err != nil {
+		bad = append(bad, err)
+	}
+	if in.keySet && in.key == nil {
+		bad.add("WithKey: the function is nil")
+	}
+	if err := bad.err(); err != nil {
+		return nil, err
+	}
+	return in, nil
+}
+
+// Each is like [consumer.Each], but calls f as [Store.Transact] does, and only for messages that
+// have not taken effect. Every error of f rolls the transaction back and fails the message;
+// [consumer.RetryAfter] and [consumer.DeadLetter] work as usual.
+func (in *Inbox) Each(f func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error) consumer.Handler {
+	if f == nil {
+		return nil // reported by Subscribe
+	}
+	s := in.store
+	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+		key, err := in.keyOf(m)
+		if err != nil {
+			return err
+		}
+		err = s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
+			if err := in.record(ctx, tx, key); err != nil {
+				return err
+			}
+			return f(ctx, tx, m)
+		})
+		if err == nil {
+			s.inbox.note(ctx, s, 1)
+		} else if err != errSeen {
+			return rolledBack{err}
+		}
+		return nil
+	})
+}
+
+// Typed is like [Inbox.Each], but decodes the body from JSON first, as [consumer.Typed] does.
+func Typed[T any](in *Inbox, f func(ctx context.Context, tx *sql.Tx, v *T, m *rocketmq.MessageView) error) consumer.Handler {
+	return typed(in, consumer.Typed[T], f)
+}
+
+// TypedWith is like [Typed] for another format; see [consumer.TypedWith].
+func TypedWith[T any](in *Inbox, unmarshal func(body []byte, v any) error, f func(ctx context.Context, tx *sql.Tx, v *T, m *rocketmq.MessageView) error) consumer.Handler {
+	if unmarshal == nil {
+		return nil
+	}
+	return typed(in, func(f valueFunc[T]) consumer.Handler { return consumer.TypedWith(unmarshal, f) }, f)
+}
+
+type valueFunc[T any] = func(context.Context, *T, *rocketmq.MessageView) error
+
+func typed[T any](in *Inbox, decoding func(valueFunc[T]) consumer.Handler, f func(context.Context, *sql.Tx, *T, *rocketmq.MessageView) error) consumer.Handler {
+	if in == nil || f == nil {
+		return nil
+	}
+	// Each attempt decodes again, because the previous one may have changed the value.
+	return in.Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+		return decoding(func(ctx context.Context, v *T, m *rocketmq.MessageView) error {
+			return f(ctx, tx, v, m)
+		}).Handle(ctx, []*rocketmq.MessageView{m})
+	})
+}
+
+// Batch is like [Inbox.Each], but passes all messages of a call that have not taken effect to f,
+// in one transaction. Set their number with [consumer.Batch].
+//
+// A transaction cannot succeed in part. So after any error, also [consumer.Acked] or a
+// [consumer.BatchError] with a failure, it is rolled back, and f is called for each message alone,
+// up to the first that fails. The error of that call decides what happens to the message.
+func (in *Inbox) Batch(f func(ctx context.Context, tx *sql.Tx, msgs []*rocketmq.MessageView) error) consumer.Handler {
+	if f == nil {
+		return nil // reported by Subscribe
+	}
+	call := func(ctx context.Context, tx *sql.Tx, msgs []*rocketmq.MessageView) error {
+		err := f(ctx, tx, msgs)
+		if results, ok := err.(consumer.BatchError); ok && len(results) == len(msgs) && errors.Join(results...) == nil {
+			return nil
+		}
+		return err
+	}
+	alone := in.Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+		return call(ctx, tx, []*rocketmq.MessageView{m})
+	})
+	return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+		if len(msgs) > 1 {
+			err := in.together(ctx, msgs, call)
+			if err == nil {
+				return nil
+			}
+			in.store.log.Warn("batch failed, handling its messages one by one", "group", in.group, "messages", len(msgs), "err", err)
+		}
+		return alone.Handle(ctx, msgs)
+	})
+}
+
+// together handles msgs in one transaction.
+func (in *Inbox) together(ctx context.Context, msgs []*rocketmq.MessageView, f func(context.Context, *sql.Tx, []*rocketmq.MessageView) error) (err error) {
+	s, keys := in.store, make([][]byte, len(msgs))
+	for i, m := range msgs {
+		if keys[i], err = in.keyOf(m); err != nil {
+			return err
+		}
+	}
+	// Duplicates are rare, so first try to record the keys with few statements.
+	err = s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		for chunk := range slices.Chunk(keys, batchRows) {
+			if err := in.record(ctx, tx, chunk...); err != nil {
+				return err
+			}
+		}
+		return f(ctx, tx, slices.Clone(msgs))
+	})
+	if err == errSeen {
+		err = s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
+			var fresh []*rocketmq.MessageView
+			for i, key := range keys {
+				if err := in.record(ctx, tx, key); err == nil {
+					fresh = append(fresh, msgs[i])
+				} else if err != errSeen {
+					return err
+				}
+			}
+			if len(fresh) == 0 {
+				return nil
+			}
+			return f(ctx, tx, fresh)
+		})
+	}
+	if err == nil {
+		s.inbox.note(ctx, s, len(msgs))
+	}
+	return err
+}
+
+var errSeen = errors.New("sqlmq: the message has taken effect before")
+
+// record inserts keys. It returns errSeen if one of them exists.
+func (in *Inbox) record(ctx context.Context, tx *sql.Tx, keys ...[]byte) error {
+	s := in.store
+	statement, args := s.insertKey, make([]any, 0, 2*len(keys))
+	if len(keys) > 1 {
+		statement = s.insertKeys(len(keys))
+	}
+	for _, key := range keys {
+		args = append(args, key, s.retention.Milliseconds())
+	}
+	fresh, err := s.insertNew(ctx, tx, len(keys), statement, args...)
+	if err == nil && !fresh {
+		return errSeen
+	}
+	return s.failed("record the message in the inbox", err)
+}
+
+func (s *Store) insertKeys(n int) string {
+	const row = "(?, {now} + ?)"
+	return s.expand("INSERT INTO {inbox} (id, expires_ms) VALUES " + row + strings.Repeat(", "+row, n-1) + " {unless duplicate}")
+}
+
+var errNoKey = errors.New("sqlmq: the key of the message is empty")
+
+// keyOf returns the primary key of a message. It is stored data, so its computation must not change.
+func (in *Inbox) keyOf(m *rocketmq.MessageView) ([]byte, error) {
+	if in.key != nil {
+		key := in.key(m)
+		if key == "" {
+			return nil, consumer.Undecodable(errNoKey)
+		}
+		return digest(nil, "key", in.group, m.Topic, key), nil
+	}
+	id := m.ID
+	if id == "" {
+		return nil, consumer.Undecodable(errNoKey)
+	}
+	if id == m.OffsetID { // the sender has set no id, and each retry has an offset id of its own
+		if origin := m.Properties.Get(wire.PropOriginMessageID); origin != "" {
+			id = origin
+		}
+	}
+	return digest(m.Body, "id", in.group, m.Topic, id, m.Tag, strings.Join(m.Keys, " ")), nil
+}
+
+// digest hashes fields and a body. Hashes have one length, and no collation or encoding applies to them.
+func digest(body []byte, fields ...string) []byte {
+	b := make([]byte, 0, 256)
+	for _, f := range fields {
+		b = append(binary.AppendUvarint(b, uint64(len(f))), f...)
+	}
+	h := sha256.New()
+	h.Write(b)
+	h.Write(body)
+	return h.Sum(nil)
+}
+
+// rolledBack is the failure of one message. Consumers follow the outermost Acked or BatchError, so
+// one inside of err cannot report the message as done.
+type rolledBack struct{ err error }
+
+func (e rolledBack) Error() string { return e.err.Error() }
+func (e rolledBack) Unwrap() error { return consumer.Acked(0, e.err) }

@@ -1,0 +1,93 @@
+package sqlmq
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/producer"
+)
+
+// Option configures a [Store]. [New] validates all options together and reports every invalid one.
+type Option func(*config)
+
+type config struct {
+	prefix     string
+	retention  time.Duration
+	isolation  sql.IsolationLevel
+	middleware []producer.Middleware
+}
+
+const day = 24 * time.Hour
+
+// WithTablePrefix sets how the names of the tables begin: "rocketmq_" by default. It has up to 40
+// lower-case letters, digits and underscores, and does not begin with a digit. Except with SQLite,
+// a schema and a dot may precede it, as in "shop.mq_".
+func WithTablePrefix(prefix string) Option { return func(c *config) { c.prefix = prefix } }
+
+// WithRetention sets how long an [Inbox] remembers a message: 7 days by default, from one day to
+// ten years. A copy that arrives later takes effect again. Retries take 5 hours by default, and
+// brokers keep messages and dead letters for 3 days; raise it if yours keep them longer.
+func WithRetention(d time.Duration) Option { return func(c *config) { c.retention = d } }
+
+// WithIsolation sets the isolation level of the transactions that the package begins for your
+// functions. The default is that of the database. The guarantees hold at every level.
+func WithIsolation(level sql.IsolationLevel) Option { return func(c *config) { c.isolation = level } }
+
+// WithMiddleware wraps [Store.Add] for each message, as producer.WithMiddleware wraps a send.
+// The outbox stores the message that the middleware passes on, for example with the trace context
+// of the caller. The result has only a MessageID. The first middleware is the outermost.
+func WithMiddleware(m ...producer.Middleware) Option {
+	return func(c *config) { c.middleware = append(c.middleware, m...) }
+}
+
+// apply calls the options that are not nil.
+func apply[C any, O ~func(*C)](c *C, opts []O) {
+	for _, o := range opts {
+		if o != nil {
+			o(c)
+		}
+	}
+}
+
+// faults collects invalid arguments and options.
+type faults []error
+
+func (f *faults) add(format string, args ...any) { *f = append(*f, fmt.Errorf(format, args...)) }
+
+func (f faults) err() error {
+	if len(f) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: sqlmq: %w", rocketmq.ErrInvalidOption, errors.Join(f...))
+}
+
+var validPrefix = regexp.MustCompile(`^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,39}$`)
+
+func newConfig(d Dialect, opts []Option) (c config, bad faults) {
+	c = config{prefix: "rocketmq_", retention: 7 * day}
+	apply(&c, opts)
+	if d < PostgreSQL || d > SQLite {
+		bad.add("%v is not PostgreSQL, MySQL or SQLite", d)
+	}
+	if !validPrefix.MatchString(c.prefix) {
+		bad.add("WithTablePrefix: %q must have 1 to 40 lower-case letters, digits and underscores, and not begin with a digit", c.prefix)
+	} else if d == SQLite && strings.Contains(c.prefix, ".") {
+		bad.add("WithTablePrefix: %q has a schema, which SQLite does not support", c.prefix)
+	}
+	if c.retention < day || c.retention > 3660*day {
+		bad.add("WithRetention: %v is not between one day and ten years", c.retention)
+	}
+	if c.isolation < sql.LevelDefault || c.isolation > sql.LevelLinearizable {
+		bad.add("WithIsolation: %v does not exist", c.isolation)
+	}
+	if slices.ContainsFunc(c.middleware, func(m producer.Middleware) bool { return m == nil }) {
+		bad.add("WithMiddleware: a middleware is nil")
+	}
+	return c, bad
+}

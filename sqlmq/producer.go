@@ -1,0 +1,130 @@
+package sqlmq
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/txn"
+)
+
+// keepCommits is how long the record of a commit is kept. It is not an option, because the
+// process that answers a check must know when another one may have removed the record.
+const keepCommits = 7 * day
+
+// Producer sends transactional messages that are bound to transactions of a database, and answers
+// the brokers' checks. It is safe for concurrent use.
+//
+// The transaction records the id of its message. A check that finds no record inserts a rollback
+// marker under the same primary key, so that a slow transaction can no longer commit. Records of
+// commits are removed after 7 days. Markers are rare, and are kept.
+type Producer struct {
+	store *Store
+	txn   *txn.Producer
+}
+
+// NewProducer is like [txn.NewProducer], for the client of s. All producers of the group must be
+// made by this function and use the same tables, because any of them may get a check.
+func NewProducer(s *Store, group string, opts ...txn.Option) (*Producer, error) {
+	if s == nil {
+		return nil, faults{errNoStore}.err()
+	}
+	p, err := txn.NewProducer(s.client, group, s.check, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return &Producer{store: s, txn: p}, nil
+}
+
+var (
+	errNoStore = errors.New("the store is nil")
+	errMarked  = errors.New("sqlmq: a check has rolled the transaction back before it began")
+)
+
+// Send stores m at a broker, and calls f as [Store.Transact] does. The message is delivered if and
+// only if the transaction commits.
+//
+// The result and the errors are those of [txn.Producer.Send]. The error of f is wrapped in
+// [txn.ErrRolledBack]. If the commit fails, Send asks the database for the outcome. If that fails,
+// too, or if ctx has ended, the error is [txn.ErrUnknown], and a check decides.
+func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, f func(ctx context.Context, tx *sql.Tx) error) (txn.Result, error) {
+	s := p.store
+	if f == nil {
+		return txn.Result{}, fmt.Errorf("%w: sqlmq: the function is nil", rocketmq.ErrInvalidOption)
+	}
+	if err := s.checkSchema(ctx); err != nil {
+		return txn.Result{}, err
+	}
+	res, err := p.txn.Send(ctx, m, func(ctx context.Context, half txn.Tx) (txn.State, error) {
+		began := time.Now()
+		err := s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
+			// First, so that a check waits for the transaction instead of aborting it.
+			if first, err := s.insertNew(ctx, tx, 1, s.insertCommit, half.ID, keepCommits.Milliseconds()); err != nil {
+				return s.failed("record the transaction", err)
+			} else if !first {
+				return errMarked
+			}
+			return f(ctx, tx)
+		})
+		if err == nil {
+			return txn.Commit, nil
+		} else if !errors.Is(err, ErrCommitUnknown) {
+			return txn.Rollback, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		switch state, failure := s.settle(ctx, half.ID, began); {
+		case failure != nil:
+			return txn.Unknown, errors.Join(err, failure)
+		case state == txn.Rollback:
+			return state, fmt.Errorf("sqlmq: the transaction has not committed: %v", err) // no longer ErrCommitUnknown
+		}
+		return txn.Commit, nil
+	})
+	if err == nil {
+		s.outcomes.note(ctx, s, 1)
+	}
+	return res, err
+}
+
+// Close is [txn.Producer.Close]. The database must stay open until it has returned.
+func (p *Producer) Close(ctx context.Context) error { return p.txn.Close(ctx) }
+
+func (s *Store) check(ctx context.Context, half *rocketmq.MessageView) (txn.State, error) {
+	if err := s.checkSchema(ctx); err != nil {
+		return txn.Unknown, err
+	}
+	if n := len(half.TransactionID); n == 0 || n > 64 {
+		return txn.Unknown, fmt.Errorf("sqlmq: a transaction id of %d bytes is not from this package", n)
+	}
+	return s.settle(ctx, half.TransactionID, half.BornAt)
+}
+
+// settle returns the outcome of a transaction, and keeps it from committing if it has none.
+func (s *Store) settle(ctx context.Context, id string, began time.Time) (txn.State, error) {
+	var committed int
+	read := func() error {
+		return s.queryRow(ctx, s.expand("SELECT committed FROM {outcomes} WHERE id = ?"), []any{id}, &committed)
+	}
+	err := read()
+	if errors.Is(err, sql.ErrNoRows) {
+		if time.Since(began) > keepCommits-day { // a day for clocks that differ
+			return txn.Unknown, fmt.Errorf("sqlmq: transaction %s began at %v, so its record may have been removed", id, began)
+		}
+		// The marker does not expire: nothing limits how late the transaction may still try to begin.
+		_, err = s.exec(ctx, s.expand("INSERT INTO {outcomes} (id, committed) VALUES (?, 0) {unless duplicate}"), id)
+		if err == nil || s.dialect.duplicate(err) {
+			err = read()
+		}
+	}
+	switch {
+	case err != nil:
+		return txn.Unknown, s.failed("look up the transaction", err)
+	case committed == 1:
+		return txn.Commit, nil
+	}
+	return txn.Rollback, nil
+}

@@ -1,0 +1,229 @@
+package sqlmq
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
+	"github.com/gorocketmq/rocketmq/producer"
+)
+
+// Relay sends the messages of the outbox, and deletes them when a broker has stored them. All
+// methods are safe for concurrent use.
+//
+// Run one in each process that adds messages. Relays take turns: one that finds messages takes a
+// lease, and returns it when it is idle or reaches no broker. If it dies or hangs, another one takes
+// over after 5 s. Messages may then be sent twice, with the same id.
+//
+// # Order
+//
+// Of two messages with the same topic and sharding key, the second is not sent before a broker has
+// stored the first, if both were added in one transaction, or if the first was committed before the
+// second was added. Transactions that overlap have no order, so lock the row that the key stands
+// for before [Store.Add]. A duplicate may arrive after later messages; an [Inbox] skips it. Delays
+// and changes of a topic's queues affect the order as for any producer.
+//
+// # Failures
+//
+// A message that is refused as invalid or too large is parked: it is logged, counted by
+// [Relay.Health], and kept until [Store.Retry] or [Store.Discard]. All other failures, such as outages,
+// missing topics and missing permissions, are retried without limit, after up to 10 s. In both
+// cases, only later messages with the same topic and sharding key are held back.
+type Relay struct {
+	store    *Store
+	poll     time.Duration
+	producer *producer.Producer
+	release  func()
+
+	stopping context.Context // ends when no further batch may begin
+	stop     context.CancelFunc
+	work     *run.Group // is cancelled when the last batch is given up
+	started  atomic.Bool
+	closing  run.Once
+
+	ready    chan struct{} // is closed when the tables have been checked
+	startErr error
+
+	measured atomic.Pointer[RelayHealth]
+	failure  atomic.Pointer[error]
+}
+
+// RelayOption configures a [Relay].
+type RelayOption func(*relayConfig)
+
+type relayConfig struct {
+	poll     time.Duration
+	producer []producer.Option
+}
+
+// WithPollInterval sets how often an idle relay looks for messages that it was not told about, and
+// for failed ones that are due: every 250 ms by default, at least once an hour.
+func WithPollInterval(d time.Duration) RelayOption { return func(c *relayConfig) { c.poll = d } }
+
+// WithProducer sets options of the producer that sends the messages: timeouts, compression, the
+// queue selector and so on. Middleware is an error here, because it would not get the context of
+// [Store.Add]; use [WithMiddleware].
+func WithProducer(opts ...producer.Option) RelayOption {
+	return func(c *relayConfig) { c.producer = append(c.producer, opts...) }
+}
+
+// drainTimeout is how long a relay that stops waits for its last batch.
+const drainTimeout = 10 * time.Second
+
+// NewRelay returns a relay for the outbox of s. It does no I/O; [Relay.Run] does. Closing the client
+// of s closes the relay. All invalid options are reported together as [rocketmq.ErrInvalidOption].
+func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
+	cfg := relayConfig{poll: 250 * time.Millisecond}
+	apply(&cfg, opts)
+	var bad faults
+	if err := clock.CheckUnit(cfg.poll); err != nil {
+		bad.add("WithPollInterval: %w", err)
+	} else if cfg.poll <= 0 || cfg.poll > time.Hour {
+		bad.add("WithPollInterval: %v is not between 1ms and 1h", cfg.poll)
+	}
+	if s == nil {
+		return nil, append(bad, errNoStore).err()
+	}
+	p, err := producer.New(s.client, cfg.producer...)
+	if err != nil {
+		return nil, errors.Join(bad.err(), err)
+	}
+	if send.Of(p).HasMiddleware() {
+		bad.add("WithProducer: pass middleware to sqlmq.WithMiddleware, so that it gets the context of Add")
+	}
+	if err := bad.err(); err != nil {
+		return nil, errors.Join(err, p.Close(context.Background()))
+	}
+	r := &Relay{store: s, poll: cfg.poll, producer: p, work: run.NewGroup(context.Background()), ready: make(chan struct{})}
+	r.stopping, r.stop = context.WithCancel(context.Background())
+	if r.release, err = s.handle.Adopt(r.end, drainTimeout); err != nil {
+		return nil, errors.Join(fmt.Errorf("sqlmq: %w", err), r.end(context.Background()))
+	}
+	return r, nil
+}
+
+// Run sends messages until ctx ends or the relay is closed. It then finishes its batch, for up to
+// 10 s, and returns like [Relay.Close]. Messages that are left stay in the outbox.
+//
+// Run fails with [ErrSchema] if the tables are unusable when it starts. All other failures of the
+// database and the brokers are logged and retried. It can be called once.
+func (r *Relay) Run(ctx context.Context) error {
+	if r.started.Swap(true) {
+		return errors.New("sqlmq: Run was called before")
+	}
+	if r.stopping.Err() != nil || !r.work.Go(r.serve) {
+		return rocketmq.ErrClosed
+	}
+	select {
+	case <-ctx.Done():
+	case <-r.stopping.Done():
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
+	defer cancel()
+	err := r.Close(ctx)
+	select {
+	case <-r.ready:
+		return cmp.Or(r.startErr, err)
+	default:
+		return err
+	}
+}
+
+// Ready waits until [Relay.Run] has reached the database and checked its tables. The error is
+// [ErrSchema], [rocketmq.ErrClosed] or that of ctx.
+func (r *Relay) Ready(ctx context.Context) error {
+	select {
+	case <-r.ready:
+	case <-r.stopping.Done():
+	case <-ctx.Done():
+		return errors.Join(ctx.Err(), r.Health().Err)
+	}
+	select {
+	case <-r.ready:
+		if r.startErr != nil || r.stopping.Err() == nil {
+			return r.startErr
+		}
+	default:
+	}
+	return rocketmq.ErrClosed
+}
+
+// Close stops the relay and waits for its batch, at most for 10 s. If ctx ends first, it gives the
+// batch up and returns an error; those messages are sent again later. A ctx that has already ended is
+// ignored. The database must stay open until Close has returned. All calls return the same error.
+func (r *Relay) Close(ctx context.Context) error {
+	defer r.release()
+	return r.end(ctx)
+}
+
+func (r *Relay) end(ctx context.Context) error {
+	ctx, cancel := run.Closing(ctx, drainTimeout)
+	defer cancel()
+	return r.closing.Do(ctx, func() error {
+		ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+		defer cancel()
+		r.stop()
+		err := r.work.WaitContext(ctx)
+		r.work.Cancel(rocketmq.ErrClosed)
+		if err != nil {
+			r.store.handle.AfterClose(r.work.Wait) // the client also closes the producer
+			return fmt.Errorf("sqlmq: the relay has not finished its batch: %w", err)
+		}
+		return r.producer.Close(ctx)
+	})
+}
+
+func (r *Relay) serve(ctx context.Context) {
+	for {
+		limited, cancel := context.WithTimeout(r.stopping, statementTimeout)
+		err := r.store.readSchema(limited)
+		cancel()
+		if err == nil || errors.Is(err, ErrSchema) {
+			r.startErr = err
+			r.failure.Store(&err)
+			break
+		}
+		if r.stopping.Err() == nil {
+			r.noteFailure(err)
+		}
+		if !r.pause(min(r.poll, time.Second)) {
+			return
+		}
+	}
+	events, stop := r.store.relays.listen()
+	defer stop()
+	close(r.ready)
+	if r.startErr != nil {
+		r.stop()
+		return
+	}
+	r.work.Go(func(context.Context) { r.measureLoop() })
+	newForwarder(r).loop(ctx, events)
+}
+
+// pause waits, and reports whether the relay is still running.
+func (r *Relay) pause(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-r.stopping.Done():
+		return false
+	}
+}
+
+// noteFailure records why the relay cannot use the database, or nil if it can.
+func (r *Relay) noteFailure(err error) {
+	before := r.failure.Swap(&err)
+	if err != nil {
+		r.store.log.Warn("the relay cannot use the database, trying again", "err", err)
+	} else if before != nil && *before != nil {
+		r.store.log.Info("the relay can use the database again")
+	}
+}
