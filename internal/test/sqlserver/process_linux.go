@@ -1,0 +1,41 @@
+package sqlserver
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+const supported = true
+
+// confine makes cmd run in dir and end with this process. The servers refuse to run as root, so
+// root runs them as nobody.
+func confine(cmd *exec.Cmd, dir string) error {
+	const nobody = 65534
+	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "LC_ALL=C"}
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
+	return os.Chown(dir, nobody, nobody)
+}
+
+// killAll kills p and its children. Those of PostgreSQL each have a process group of their own.
+func killAll(p *os.Process) {
+	if p.Signal(syscall.SIGSTOP) != nil { // so that it neither starts nor reaps any
+		return
+	}
+	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", p.Pid)) // without it, they end on their own
+	for child := range strings.FieldsSeq(string(children)) {
+		if pid, err := strconv.Atoi(child); err == nil {
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
+		}
+	}
+	_ = p.Kill()
+}
+
+func quit(p *os.Process) error { return p.Signal(syscall.SIGQUIT) }
