@@ -38,7 +38,7 @@ func (c *cleaner) note(ctx context.Context, s *Store, rows int) {
 	// Two statements, because a DELETE by time would lock gaps of the index in MySQL.
 	ids, err := queryAll(limited, s, oneColumn, s.expand("SELECT id FROM {"+c.table+"} WHERE expires_ms < {now} ORDER BY expires_ms"+limitBatch))
 	if err == nil {
-		_, err = s.execIn(limited, "{delete from "+c.table+"} WHERE expires_ms < {now} AND id IN", ids)
+		err = s.deleteKeys(limited, "{"+c.table+"}", "id", "expires_ms < {now}", ids)
 	}
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot remove expired rows", "table", c.table, "err", err)

@@ -55,9 +55,7 @@ func (d Dialect) expander(prefix string) func(template string) string {
 		"{by state}", d.pick("", "FORCE INDEX ("+quote(local+"outbox_state")+")", ""),
 	}
 	for _, table := range []string{"meta", "outbox", "inbox", "outcomes"} {
-		name := quote(prefix + table)
-		words = append(words, "{"+table+"}", name,
-			"{delete from "+table+"}", d.pick("DELETE FROM "+name, "DELETE "+name+" FROM "+name+" FORCE INDEX (PRIMARY)", "DELETE FROM "+name))
+		words = append(words, "{"+table+"}", quote(prefix+table))
 	}
 	for _, index := range []string{"outbox_state", "outbox_lane", "inbox_expiry", "outcomes_expiry"} {
 		words = append(words, "{"+index+"}", quote(local+index))

@@ -190,7 +190,7 @@ func (f *forwarder) retryDue() (bool, error) {
 	s, due := f.store, "state = "+stateFailed+" AND due_ms <= {now}"
 	seqs, err := queryAll(ctx, s, oneColumn, s.expand("SELECT seq FROM {outbox} WHERE "+due+" ORDER BY due_ms"+limitBatch))
 	if err == nil {
-		_, err = s.execIn(ctx, "UPDATE {outbox} {by primary key} SET state = "+stateReady+", due_ms = 0 WHERE "+due+" AND seq IN", seqs)
+		err = s.execIn(ctx, "UPDATE {outbox} {by primary key} SET state = "+stateReady+", due_ms = 0 WHERE "+due+" AND seq IN", seqs)
 	}
 	return len(seqs) == batchRows, err
 }
@@ -267,7 +267,7 @@ func (f *forwarder) record(ctx context.Context, b *batch) error {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
 	s := f.store
-	if _, err := s.execIn(ctx, "{delete from outbox} WHERE seq IN", b.stored); err != nil {
+	if err := s.deleteKeys(ctx, "{outbox}", "seq", "TRUE", b.stored); err != nil {
 		return err
 	}
 	if b.recovered {
@@ -282,15 +282,14 @@ func (f *forwarder) record(ctx context.Context, b *batch) error {
 			set, args = "state = "+stateFailed+", due_ms = {now} + ?", append(args, pause.Milliseconds())
 			s.log.Warn("messages of the outbox were not sent, trying again", "topic", g.topic, "messages", len(g.seqs), "retry_in", pause, "err", g.err)
 		}
-		if _, err := s.execIn(ctx, update+"failures = failures + 1, last_error = ?, "+set+ifReady, g.seqs, args...); err != nil {
+		if err := s.execIn(ctx, update+"failures = failures + 1, last_error = ?, "+set+ifReady, g.seqs, args...); err != nil {
 			return err
 		}
 		if g.park {
 			s.log.Error("messages of the outbox are parked", "topic", g.topic, "messages", len(g.seqs), "first", g.firstID, "err", g.err)
 		}
 	}
-	_, err := s.execIn(ctx, update+"state = "+stateWaiting+ifReady, b.blocked)
-	return err
+	return s.execIn(ctx, update+"state = "+stateWaiting+ifReady, b.blocked)
 }
 
 // releaseLanes makes waiting rows ready whose lane has no failed or parked row. It also runs from
@@ -312,6 +311,5 @@ func (f *forwarder) releaseLanes() (bool, error) {
 		return false, err
 	}
 	// All rows of a lane at once, because any that still waited would block the others.
-	_, err = s.execIn(ctx, "UPDATE {outbox} {by lane} SET state = "+stateReady+" WHERE state = "+stateWaiting+" AND lane IN", lanes)
-	return true, err
+	return true, s.execIn(ctx, "UPDATE {outbox} {by lane} SET state = "+stateReady+" WHERE state = "+stateWaiting+" AND lane IN", lanes)
 }

@@ -132,7 +132,7 @@ func (s *Store) Retry(ctx context.Context, id string) error {
 // Discard deletes a parked message, so that the later ones of its key are sent. The error is
 // [rocketmq.ErrNotFound] if no message with this id is parked.
 func (s *Store) Discard(ctx context.Context, id string) error {
-	return s.unpark(ctx, id, "{delete from outbox}")
+	return s.unpark(ctx, id, "DELETE FROM {outbox}")
 }
 
 func (s *Store) unpark(ctx context.Context, id, change string) error {

@@ -185,13 +185,34 @@ const (
 )
 
 // execIn runs a template that ends with IN, for up to batchRows keys. args come before them.
-func (s *Store) execIn(ctx context.Context, template string, keys []any, args ...any) (int64, error) {
+func (s *Store) execIn(ctx context.Context, template string, keys []any, args ...any) error {
 	if len(keys) == 0 {
-		return 0, nil
+		return nil
 	}
-	n := 1 << bits.Len(uint(len(keys)-1)) // few lengths, because drivers cache each statement
-	args = slices.Concat(args, keys, slices.Repeat(keys[:1], n-len(keys)))
-	return s.exec(ctx, s.expand(template+" (?"+strings.Repeat(", ?", n-1)+")"), args...)
+	keys = padded(keys)
+	_, err := s.exec(ctx, s.expand(template+" (?"+strings.Repeat(", ?", len(keys)-1)+")"), slices.Concat(args, keys)...)
+	return err
+}
+
+// padded repeats a key until their number is a power of two, because drivers cache each statement.
+func padded(keys []any) []any {
+	return slices.Concat(keys, slices.Repeat(keys[:1], 1<<bits.Len(uint(len(keys)-1))-len(keys)))
+}
+
+// deleteKeys deletes the rows with up to batchRows primary keys, if they meet a condition.
+func (s *Store) deleteKeys(ctx context.Context, table, column, condition string, keys []any) error {
+	if s.dialect != MySQL || len(keys) == 0 {
+		return s.execIn(ctx, "DELETE FROM "+table+" WHERE "+condition+" AND "+column+" IN", keys)
+	}
+	// With IN, MariaDB scans a small table in spite of FORCE INDEX. A join looks up each key.
+	key := "SELECT CAST(? AS BINARY)"
+	if column == "seq" {
+		key = "SELECT CAST(? AS SIGNED)"
+	}
+	keys = padded(keys)
+	_, err := s.exec(ctx, s.expand("DELETE "+table+" FROM ("+key+" AS k"+strings.Repeat(" UNION ALL "+key, len(keys)-1)+") wanted "+
+		"STRAIGHT_JOIN "+table+" {by primary key} ON "+column+" = k WHERE "+condition), keys...)
+	return err
 }
 
 // insertNew runs an INSERT {unless duplicate} of n rows, and reports whether all were new. It

@@ -1,0 +1,281 @@
+package sqlmqtest
+
+import (
+	"context"
+	"database/sql"
+	"flag"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
+	"github.com/ThreeDotsLabs/watermill/components/forwarder"
+	wmessage "github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	wrmq "github.com/gorocketmq/rocketmq/contrib/watermill"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/sqlmq"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+var (
+	rounds    = flag.Int("rounds", 0, "run TestSpeed with this many rounds")
+	largeRows = flag.Int("rows", 1_000_000, "rows of the large tables of TestSpeed")
+)
+
+const (
+	workers = 16
+	backlog = 20_000 // messages of one measurement
+	samples = 1600   // of the latency
+)
+
+var payload = strings.Repeat("x", 256)
+
+// TestSpeed measures the variants of each figure in turns, and prints medians. See docs/PERFORMANCE.md.
+func TestSpeed(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("needs -rounds; see make bench-sql")
+	}
+	setUp := func() *env {
+		e := newEnv(t, postgres, postgres.newDSN(t), testbroker.Dir(t.TempDir()), testbroker.Topic("latency", 4))
+		e.ctx = t.Context()
+		return e
+	}
+	small, large := setUp(), setUp()
+	large.exec(fmt.Sprintf(`INSERT INTO rocketmq_inbox SELECT sha256(i::text::bytea), %d + i FROM generate_series(1, %d) i`,
+		time.Now().Add(24*time.Hour).UnixMilli(), *largeRows))
+	large.fillOutbox(*largeRows + *rounds*(backlog+2000))
+	for _, e := range []*env{small, large} {
+		e.preload()
+		e.settle()
+	}
+
+	figures := map[string][]float64{}
+	note := func(name string, v float64) { figures[name] = append(figures[name], v) }
+	for i := range *rounds {
+		note("handler", small.handlerRate(fmt.Sprint("plain", i), false))
+		note("inbox", small.handlerRate(fmt.Sprint("inbox", i), true))
+		note("inbox, large", large.handlerRate(fmt.Sprint("inbox", i), true))
+	}
+	for i := range *rounds {
+		note("watermill", small.watermillRate(fmt.Sprint("outbox", i)))
+		small.fillOutbox(backlog)
+		note("relay", small.relayRate())
+		note("relay, large", large.relayRate())
+	}
+	// What is left of the backlog now waits behind parked messages.
+	large.exec("UPDATE rocketmq_outbox SET state = CASE WHEN seq IN (SELECT MIN(seq) FROM rocketmq_outbox GROUP BY lane) THEN 2 ELSE 3 END")
+	large.settle()
+	for range *rounds {
+		note("latency", small.latency())
+		note("latency, large", large.latency())
+	}
+
+	for _, line := range [][3]string{
+		{"handler", "messages/s"}, {"inbox", "messages/s", "handler"}, {"inbox, large", "messages/s", "inbox"},
+		{"watermill", "messages/s"}, {"relay", "messages/s", "watermill"}, {"relay, large", "messages/s", "relay"},
+		{"latency", "us"}, {"latency, large", "us", "latency"},
+	} {
+		v := figures[line[0]]
+		fmt.Printf("%-15s %7.0f %-10s (%.0f to %.0f)", line[0], median(v), line[1], slices.Min(v), slices.Max(v))
+		if line[2] != "" {
+			fmt.Printf("  %.2f x %s", median(v)/median(figures[line[2]]), line[2])
+		}
+		fmt.Println()
+	}
+}
+
+func median(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
+
+// settle does now what PostgreSQL would do in the background during a measurement.
+func (e *env) settle() {
+	for _, statement := range []string{"VACUUM ANALYZE rocketmq_inbox, rocketmq_outbox", "CHECKPOINT"} {
+		_, err := e.db.ExecContext(e.ctx, statement)
+		require.NoError(e.t, err)
+	}
+}
+
+// fillOutbox adds messages with 1000 keys, and copies their rows until there are n.
+func (e *env) fillOutbox(n int) {
+	var msgs []*rocketmq.Message
+	for i := range 1000 {
+		msgs = append(msgs, &rocketmq.Message{Topic: "events", ShardingKey: strconv.Itoa(i), Body: []byte(payload)})
+	}
+	e.add(msgs...)
+	e.exec(fmt.Sprintf(`INSERT INTO rocketmq_outbox (message_id, topic, lane, added_ms, message)
+		SELECT upper(md5(message_id || i)), topic, lane, added_ms, message FROM generate_series(2, %d) i, rocketmq_outbox ORDER BY i, seq`, n/1000))
+}
+
+func (e *env) preload() {
+	p, err := producer.New(e.client)
+	require.NoError(e.t, err)
+	for range backlog / 100 {
+		_, err := p.SendBatch(e.ctx, slices.Repeat([]*rocketmq.Message{message("", payload)}, 100))
+		require.NoError(e.t, err)
+	}
+}
+
+// run runs a consumer or relay until stop is called.
+func (e *env) run(r testbroker.Runner) (stop func()) {
+	ctx, cancel := context.WithCancel(e.ctx)
+	done := background(func() error { return r.Run(ctx) })
+	require.NoError(e.t, r.Ready(ctx))
+	return func() {
+		cancel()
+		require.NoError(e.t, <-done)
+	}
+}
+
+// counter measures the rate of n events. The first tenth is a warm-up.
+type counter struct {
+	n     int64
+	count atomic.Int64
+	times chan time.Time
+}
+
+func newCounter(n int64) *counter { return &counter{n: n, times: make(chan time.Time, 2)} }
+
+func (c *counter) add() {
+	if k := c.count.Add(1); k == c.n/10 || k == c.n {
+		c.times <- time.Now()
+	}
+}
+
+func (c *counter) rate() float64 {
+	began := <-c.times
+	return float64(c.n-c.n/10) / (<-c.times).Sub(began).Seconds()
+}
+
+// OnSend implements rocketmq.HookSend.
+func (c *counter) OnSend(_ context.Context, s rocketmq.SendInfo) {
+	if s.Err == nil {
+		c.add()
+	}
+}
+
+// handlerRate consumes the preloaded messages with a handler that inserts one row in a transaction.
+func (e *env) handlerRate(group string, withInbox bool) float64 {
+	insert := func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error { return e.effect(ctx, tx, m.ID) }
+	h := consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+		tx, err := e.db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		if err := insert(ctx, tx, m); err != nil {
+			return err
+		}
+		return tx.Commit()
+	})
+	if withInbox {
+		h = e.inbox(group).Each(insert)
+	}
+	handled := newCounter(backlog)
+	c, err := consumer.NewPush(e.client, group, consumer.StartFrom(rocketmq.Earliest()),
+		consumer.Subscribe("orders", selector.All(), consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+			err := h.Handle(ctx, msgs)
+			if err == nil {
+				handled.add()
+			}
+			return err
+		}), consumer.Concurrency(workers)))
+	require.NoError(e.t, err)
+	defer e.run(c)()
+	return handled.rate()
+}
+
+func (e *env) relayRate() float64 {
+	sent := newCounter(backlog)
+	s, err := sqlmq.New(e.cluster.Client(e.t, rocketmq.WithHooks(sent)), e.db, e.dialect)
+	require.NoError(e.t, err)
+	r, err := sqlmq.NewRelay(s)
+	require.NoError(e.t, err)
+	defer e.run(r)()
+	return sent.rate()
+}
+
+// watermillRate gives the forwarder batches as large as those of the relay, and no pause between them.
+func (e *env) watermillRate(table string) float64 {
+	log, schema := watermill.NopLogger{}, wsql.DefaultPostgreSQLSchema{SubscribeBatchSize: 512}
+	sub, err := wsql.NewSubscriber(wsql.BeginnerFromStdSQL(e.db), wsql.SubscriberConfig{
+		SchemaAdapter: schema, OffsetsAdapter: wsql.DefaultPostgreSQLOffsetsAdapter{}, PollInterval: time.Millisecond,
+	}, log)
+	require.NoError(e.t, err)
+	require.NoError(e.t, sub.SubscribeInitialize(table))
+	in, err := wsql.NewPublisher(wsql.BeginnerFromStdSQL(e.db), wsql.PublisherConfig{SchemaAdapter: schema}, log)
+	require.NoError(e.t, err)
+	outbox := forwarder.NewPublisher(in, forwarder.PublisherConfig{ForwarderTopic: table})
+	for range backlog / 1000 {
+		var msgs []*wmessage.Message
+		for range 1000 {
+			msgs = append(msgs, wmessage.NewMessage(watermill.NewUUID(), []byte(payload)))
+		}
+		require.NoError(e.t, outbox.Publish("events", msgs...))
+	}
+
+	sent := newCounter(backlog)
+	out, err := wrmq.NewPublisher(wrmq.PublisherConfig{Client: append(e.cluster.ClientOptions(), rocketmq.WithHooks(sent))})
+	require.NoError(e.t, err)
+	f, err := forwarder.NewForwarder(sub, out, log, forwarder.Config{ForwarderTopic: table})
+	require.NoError(e.t, err)
+	done := background(func() error { return f.Run(e.ctx) })
+	rate := sent.rate()
+	require.NoError(e.t, f.Close())
+	require.NoError(e.t, out.Close())
+	require.NoError(e.t, <-done)
+	return rate
+}
+
+// latency returns the median time in microseconds from the call of Commit to the start of an inbox's
+// handler. Each of the workers commits a message every 32 ms, which makes 500 in a second.
+func (e *env) latency() float64 {
+	var commits sync.Map
+	took, group := make(chan float64, samples), fmt.Sprint("latency", databases.Add(1))
+	c, err := consumer.NewPush(e.client, group, consumer.StartFrom(rocketmq.StrictLatest()),
+		consumer.Subscribe("latency", selector.All(), e.inbox(group).Each(func(_ context.Context, _ *sql.Tx, m *rocketmq.MessageView) error {
+			if at, ok := commits.LoadAndDelete(m.ShardingKey); ok {
+				took <- float64(time.Since(at.(time.Time)).Microseconds())
+			}
+			return nil
+		}), consumer.Concurrency(workers)))
+	require.NoError(e.t, err)
+	defer e.run(c)()
+	r, err := sqlmq.NewRelay(e.store)
+	require.NoError(e.t, err)
+	defer e.run(r)()
+
+	var writers []<-chan error
+	stagger := time.Tick(2 * time.Millisecond)
+	for w := range workers {
+		<-stagger
+		writers = append(writers, background(func() (err error) {
+			for i, tick := 0, time.Tick(workers*2*time.Millisecond); i < samples/workers && err == nil; i++ {
+				<-tick
+				key := fmt.Sprint(w, "-", i)
+				err = e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+					defer func() { commits.Store(key, time.Now()) }()
+					return e.store.Add(ctx, tx, &rocketmq.Message{Topic: "latency", ShardingKey: key, Body: []byte(payload)})
+				})
+			}
+			return err
+		}))
+	}
+	for _, w := range writers {
+		require.NoError(e.t, <-w)
+	}
+	var all []float64
+	for range samples {
+		all = append(all, <-took)
+	}
+	return median(all)
+}

@@ -1,0 +1,164 @@
+package sqlmqtest
+
+// docs/DATABASE.md and the READMEs quote this file.
+
+import (
+	"context"
+	"database/sql"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/jmoiron/sqlx"
+	"github.com/stretchr/testify/require"
+	gormpg "gorm.io/driver/postgres"
+	"gorm.io/gorm"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/sqlmq"
+)
+
+type Order struct {
+	ID string `db:"id"`
+}
+
+type Shipment struct {
+	OrderID string `db:"order_id"`
+}
+
+// guide runs f with the tables of the guide.
+func guide(t *testing.T, f func(t *testing.T, e *env, ctx context.Context, placed *rocketmq.Message)) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		e.exec("CREATE TABLE orders (id TEXT); CREATE TABLE shipments (order_id TEXT)")
+		f(t, e, e.ctx, message("1001", `{"ID":"1001"}`))
+	})
+}
+
+// requireShipped checks that the order was written and sent, and that h takes effect once.
+func (e *env) requireShipped(h consumer.Handler) {
+	e.relay(e.store)
+	e.untilSent()
+	stored := e.cluster.Messages("orders")
+	require.Len(e.t, stored, 1)
+	for range 2 {
+		require.NoError(e.t, h.Handle(e.ctx, stored))
+	}
+	require.Equal(e.t, 1, e.count("orders WHERE id = '1001'"))
+	require.Equal(e.t, 1, e.count("shipments"))
+}
+
+func TestGuideOutboxAndInbox(t *testing.T) {
+	guide(t, func(t *testing.T, e *env, ctx context.Context, _ *rocketmq.Message) {
+		client, db := e.client, e.db
+		store, err := sqlmq.New(client, db, sqlmq.PostgreSQL) // or MySQL, SQLite
+		require.NoError(t, err)
+		require.NoError(t, store.CreateTables(ctx))
+		running, stop := context.WithCancel(ctx)
+		done := background(func() error {
+			ctx := running
+			relay, err := sqlmq.NewRelay(store)
+			if err != nil {
+				return err
+			}
+			return relay.Run(ctx) // until ctx ends
+		})
+		err = store.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
+			if _, err := tx.ExecContext(ctx, `INSERT INTO orders VALUES ($1)`, "1001"); err != nil {
+				return err
+			}
+			return store.Add(ctx, tx, &rocketmq.Message{Topic: "orders", ShardingKey: "1001", Body: []byte("1001")})
+		})
+		require.NoError(t, err)
+		e.untilSent()
+		stop()
+		require.NoError(t, <-done)
+
+		inbox, err := sqlmq.NewInbox(store, "shipping")
+		handler := inbox.Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+			_, err := tx.ExecContext(ctx, `INSERT INTO shipments VALUES ($1)`, string(m.Body))
+			return err
+		})
+		require.NoError(t, err)
+		e.requireShipped(handler)
+	})
+}
+
+func TestGuideProducer(t *testing.T) {
+	guide(t, func(t *testing.T, e *env, ctx context.Context, placed *rocketmq.Message) {
+		store := e.store
+		p, err := sqlmq.NewProducer(store, "shop")
+		require.NoError(t, err)
+		_, err = p.Send(ctx, placed, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, `INSERT INTO orders VALUES ($1)`, "1001")
+			return err
+		})
+		require.NoError(t, err)
+		require.Equal(t, 1, e.count("orders"))
+		require.Len(t, e.bodies("1001"), 1)
+	})
+}
+
+func TestGuideGORM(t *testing.T) {
+	guide(t, func(t *testing.T, e *env, ctx context.Context, placed *rocketmq.Message) {
+		store, inbox := e.store, e.inbox("shipping")
+		orm, err := gorm.Open(gormpg.New(gormpg.Config{Conn: e.db}))
+		require.NoError(t, err)
+		require.ErrorIs(t, orm.Transaction(func(tx *gorm.DB) error {
+			require.NoError(t, store.Add(ctx, tx.Statement.ConnPool, placed))
+			return errHandler
+		}), errHandler)
+
+		err = orm.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+			if err := tx.Create(&Order{ID: "1001"}).Error; err != nil {
+				return err
+			}
+			return store.Add(ctx, tx.Statement.ConnPool, placed)
+		})
+		handler := sqlmq.Typed(inbox, func(ctx context.Context, tx *sql.Tx, o *Order, _ *rocketmq.MessageView) error {
+			session := orm.Session(&gorm.Session{Context: ctx, SkipDefaultTransaction: true})
+			session.Statement.ConnPool = tx
+			return session.Create(&Shipment{OrderID: o.ID}).Error
+		})
+		require.NoError(t, err)
+		e.requireShipped(handler)
+		require.Equal(t, 1, e.count("shipments s JOIN rocketmq_inbox i ON s.xmin = i.xmin"), "one transaction wrote both")
+		require.NoError(t, orm.Create(&Order{ID: "1002"}).Error, "orm itself is not bound to it")
+	})
+}
+
+func TestGuideSQLX(t *testing.T) {
+	guide(t, func(t *testing.T, e *env, ctx context.Context, placed *rocketmq.Message) {
+		store, inbox, dbx := e.store, e.inbox("shipping"), sqlx.NewDb(e.db, "pgx")
+		tx := dbx.MustBeginTx(ctx, nil)
+		tx.MustExecContext(ctx, `INSERT INTO orders VALUES ('1001')`)
+		require.NoError(t, store.Add(ctx, tx, placed))
+		require.NoError(t, tx.Commit())
+
+		handler := sqlmq.Typed(inbox, func(ctx context.Context, tx *sql.Tx, o *Order, _ *rocketmq.MessageView) error {
+			txx := &sqlx.Tx{Tx: tx, Mapper: dbx.Mapper}
+			return txx.GetContext(ctx, new(Shipment), `INSERT INTO shipments VALUES ($1) RETURNING *`, o.ID)
+		})
+		e.requireShipped(handler)
+	})
+}
+
+func TestGuidePGX(t *testing.T) {
+	guide(t, func(t *testing.T, e *env, ctx context.Context, placed *rocketmq.Message) {
+		pool, err := pgxpool.New(ctx, e.dsn)
+		require.NoError(t, err)
+		t.Cleanup(pool.Close)
+		client := e.client
+		db := stdlib.OpenDBFromPool(pool)
+		store, err := sqlmq.New(client, db, sqlmq.PostgreSQL)
+		t.Cleanup(func() { db.Close() })
+		require.NoError(t, err)
+		e.store = store
+		e.exec("INSERT INTO orders VALUES ('1001')")
+		e.add(placed)
+		e.requireShipped(e.inbox("shipping").Each(func(ctx context.Context, tx *sql.Tx, _ *rocketmq.MessageView) error {
+			_, err := tx.ExecContext(ctx, `INSERT INTO shipments VALUES ('1001')`)
+			return err
+		}))
+	})
+}

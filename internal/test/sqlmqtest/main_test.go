@@ -1,0 +1,278 @@
+package sqlmqtest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+	_ "modernc.org/sqlite"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/leak"
+	"github.com/gorocketmq/rocketmq/internal/test/sqlserver"
+	"github.com/gorocketmq/rocketmq/sqlmq"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// The tests share one server of each kind, and each has a database or schema of its own.
+var (
+	running sync.Map
+	servers = map[sqlmq.Dialect]func() (*sqlserver.Server, error){
+		sqlmq.PostgreSQL: shared(sqlserver.PostgreSQL),
+		sqlmq.MySQL:      shared(sqlserver.MariaDB),
+	}
+	databases atomic.Int64
+)
+
+func shared(kind sqlserver.Kind) func() (*sqlserver.Server, error) {
+	return sync.OnceValues(func() (*sqlserver.Server, error) {
+		s, err := sqlserver.Start(context.Background(), kind)
+		if err == nil {
+			running.Store(s, nil)
+		}
+		return s, err
+	})
+}
+
+func TestMain(m *testing.M) {
+	code := m.Run()
+	var err error
+	for s := range running.Range {
+		err = errors.Join(err, s.(*sqlserver.Server).Close())
+	}
+	if err = errors.Join(err, goleak.Find(leak.Ignore()...)); err != nil {
+		fmt.Println(err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func started(t *testing.T, s *sqlserver.Server, err error) *sqlserver.Server {
+	t.Helper()
+	if errors.Is(err, sqlserver.ErrNotInstalled) && !sqlserver.Required() {
+		t.Skip(err)
+	}
+	require.NoError(t, err)
+	return s
+}
+
+// target is a database and a driver.
+type target struct {
+	dialect sqlmq.Dialect
+	driver  string
+}
+
+var (
+	postgres = target{sqlmq.PostgreSQL, "pgx"}
+	pq       = target{sqlmq.PostgreSQL, "postgres"}
+	mariadb  = target{sqlmq.MySQL, "mysql"}
+	sqlite   = target{sqlmq.SQLite, "sqlite"}
+
+	all = []target{postgres, pq, mariadb, sqlite}
+	// These run several writing transactions at once.
+	concurrent = []target{postgres, pq, mariadb}
+)
+
+// newDSN returns the name of a new, empty database.
+func (tg target) newDSN(t *testing.T) string {
+	if tg == sqlite {
+		return "file:" + filepath.Join(t.TempDir(), "db") + "?_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)"
+	}
+	s, err := servers[tg.dialect]()
+	dsn, name := started(t, s, err).DSN(), fmt.Sprint("test", databases.Add(1))
+	db := open(t, tg.driver, dsn)
+	defer db.Close()
+	_, err = db.Exec("CREATE SCHEMA " + name)
+	require.NoError(t, err)
+	if tg == mariadb {
+		return strings.TrimSuffix(dsn, "test") + name + "?clientFoundRows=true" // it changes what RowsAffected means
+	}
+	return dsn + "&search_path=" + name
+}
+
+func open(t *testing.T, driver, dsn string) *sql.DB {
+	db, err := sql.Open(driver, dsn)
+	require.NoError(t, err)
+	db.SetMaxIdleConns(20)
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+// env has a cluster, a store with its tables, and the table effects.
+type env struct {
+	target
+	t       *testing.T
+	ctx     context.Context
+	dsn     string
+	db      *sql.DB
+	cluster *testbroker.Cluster
+	client  *rocketmq.Client
+	store   *sqlmq.Store
+}
+
+func on(t *testing.T, targets []target, f func(t *testing.T, e *env), opts ...testbroker.Option) {
+	t.Parallel()
+	for _, tg := range targets {
+		t.Run(tg.driver, func(t *testing.T) {
+			t.Parallel()
+			f(t, newEnv(t, tg, tg.newDSN(t), opts...))
+		})
+	}
+}
+
+func newEnv(t *testing.T, tg target, dsn string, opts ...testbroker.Option) *env {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	t.Cleanup(cancel)
+	e := &env{target: tg, t: t, ctx: ctx, dsn: dsn, db: open(t, tg.driver, dsn)}
+	e.cluster = testbroker.New(t, append(opts, testbroker.Topic("orders", 4), testbroker.Topic("events", 4))...)
+	e.client = e.cluster.Client(t)
+	e.store = e.newStore()
+	require.NoError(t, e.store.CreateTables(ctx))
+	e.exec("CREATE TABLE effects (name VARCHAR(200) NOT NULL)")
+	return e
+}
+
+// newStore returns a store for the same tables, like that of another process.
+func (e *env) newStore(opts ...sqlmq.Option) *sqlmq.Store {
+	s, err := sqlmq.New(e.client, e.db, e.dialect, opts...)
+	require.NoError(e.t, err)
+	return s
+}
+
+// exec runs a statement, also while SQLite is busy.
+func (e *env) exec(statement string) {
+	e.t.Helper()
+	require.NoError(e.t, e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, statement)
+		return err
+	}))
+}
+
+func (e *env) count(from string) (n int) {
+	e.t.Helper()
+	require.NoError(e.t, e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+from).Scan(&n)
+	}))
+	return n
+}
+
+func (e *env) effect(ctx context.Context, tx *sql.Tx, name string) error {
+	statement := "INSERT INTO effects VALUES (?)"
+	if e.dialect == sqlmq.PostgreSQL {
+		statement = "INSERT INTO effects VALUES ($1)"
+	}
+	_, err := tx.ExecContext(ctx, statement, name)
+	return err
+}
+
+// apply is a handler whose effect is the body of the message.
+func (e *env) apply(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+	return e.effect(ctx, tx, string(m.Body))
+}
+
+func (e *env) effects() (names []string) {
+	rows, err := e.db.QueryContext(e.ctx, "SELECT name FROM effects ORDER BY name")
+	require.NoError(e.t, err)
+	defer rows.Close()
+	for rows.Next() {
+		var name string
+		require.NoError(e.t, rows.Scan(&name))
+		names = append(names, name)
+	}
+	require.NoError(e.t, rows.Err())
+	return names
+}
+
+// until waits for a state of the database or the broker.
+func (e *env) until(what string, f func() bool) {
+	e.t.Helper()
+	for tick := time.Tick(5 * time.Millisecond); !f(); {
+		select {
+		case <-tick:
+		case <-e.ctx.Done():
+			e.t.Fatal("timeout: ", what)
+		}
+	}
+}
+
+// untilBlocked waits until a statement on a table of this test waits for a lock.
+func (e *env) untilBlocked() {
+	e.t.Helper()
+	switch e.dialect {
+	case sqlmq.PostgreSQL:
+		e.until("a lock is awaited", func() bool {
+			return e.count(`pg_locks w JOIN pg_locks l USING (pid) JOIN pg_class c ON c.oid = l.relation
+				WHERE NOT w.granted AND c.relnamespace = current_schema()::regnamespace`) > 0
+		})
+	case sqlmq.MySQL:
+		e.until("an insert is running", func() bool {
+			return e.count("information_schema.processlist WHERE db = DATABASE() AND info LIKE 'INSERT%' AND time_ms > 50") > 0
+		})
+	}
+}
+
+func receive[T any](e *env, c <-chan T) (v T) {
+	e.t.Helper()
+	select {
+	case v = <-c:
+	case <-e.ctx.Done():
+		e.t.Fatal("timeout")
+	}
+	return v
+}
+
+func background(f func() error) <-chan error {
+	done := make(chan error, 1)
+	go func() { done <- f() }()
+	return done
+}
+
+func message(key, body string) *rocketmq.Message {
+	return &rocketmq.Message{Topic: "orders", ShardingKey: key, Body: []byte(body)}
+}
+
+func (e *env) add(msgs ...*rocketmq.Message) {
+	e.t.Helper()
+	require.NoError(e.t, e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error { return e.store.Add(ctx, tx, msgs...) }))
+}
+
+func (e *env) relay(s *sqlmq.Store, opts ...sqlmq.RelayOption) *sqlmq.Relay {
+	e.t.Helper()
+	r, err := sqlmq.NewRelay(s, append([]sqlmq.RelayOption{sqlmq.WithPollInterval(20 * time.Millisecond)}, opts...)...)
+	require.NoError(e.t, err)
+	done := background(func() error { return r.Run(e.t.Context()) })
+	e.t.Cleanup(func() { assert.NoError(e.t, <-done) })
+	require.NoError(e.t, r.Ready(e.ctx))
+	return r
+}
+
+func (e *env) untilSent() {
+	e.t.Helper()
+	e.until("the outbox is empty", func() bool { return e.count("rocketmq_outbox") == 0 })
+}
+
+// bodies returns those of the stored messages with a sharding key, in order.
+func (e *env) bodies(key string) (all []string) {
+	for _, m := range e.cluster.Messages("orders") {
+		if m.ShardingKey == key {
+			all = append(all, string(m.Body))
+		}
+	}
+	return all
+}
+
+var errHandler = errors.New("the handler has failed")
