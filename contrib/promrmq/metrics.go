@@ -25,6 +25,7 @@ type Metrics struct {
 	sends    *table[sendSeries]
 	consumes *table[consumeSeries]
 	gauges   gauges
+	outbox   *outboxGauges
 	watched  sync.Map // its keys are *Consumer, one for each call of Watch
 }
 
@@ -45,7 +46,7 @@ func New(opts ...Option) *Metrics {
 	for _, o := range opts {
 		o(&c)
 	}
-	m := &Metrics{gauges: newGauges()}
+	m := &Metrics{gauges: newGauges(), outbox: newOutboxGauges()}
 	m.sends = m.sendTable(c.maxTopics)
 	m.consumes = m.consumeTable(c.maxTopics)
 	return m
@@ -57,6 +58,7 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 		v.Describe(ch)
 	}
 	m.gauges.describe(ch)
+	m.outbox.describe(ch)
 }
 
 // Collect implements [prometheus.Collector]. It sends no requests to brokers.
@@ -67,6 +69,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	for k, queues := range m.queues() {
 		m.gauges.collect(ch, k, queues)
 	}
+	m.outbox.collect(ch)
 }
 
 func (m *Metrics) counter(name, help string, labels ...string) *prometheus.CounterVec {

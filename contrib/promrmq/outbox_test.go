@@ -1,0 +1,38 @@
+package promrmq_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/contrib/promrmq"
+	"github.com/gorocketmq/rocketmq/sqlmq"
+)
+
+var _ promrmq.Relay = (*sqlmq.Relay)(nil)
+
+type relay sqlmq.RelayHealth
+
+func (r relay) Health() sqlmq.RelayHealth { return sqlmq.RelayHealth(r) }
+
+// An unknown backlog is not zero, and two relays of an outbox do not double it.
+func TestWatchRelay(t *testing.T) {
+	m, now := promrmq.New(), time.Now()
+	m.WatchRelay(relay{Table: "a", Measured: now.Add(-time.Second), Backlog: 9})
+	m.WatchRelay(relay{Table: "a", Measured: now, Backlog: 7, Age: 1500 * time.Millisecond, Failing: 2, Parked: 3})
+	m.WatchRelay(relay{Table: "new"})
+	m.WatchRelay(relay{Table: "closed", Measured: now, Err: rocketmq.ErrClosed})
+	m.WatchRelay(relay{Table: "stopped", Measured: now})()
+	got := map[string]float64{}
+	for _, f := range gather(t, m) {
+		for _, s := range f.Metric {
+			got[f.GetName()[len("rocketmq_client_outbox_"):]+" "+s.Label[0].GetValue()] = s.Gauge.GetValue()
+		}
+	}
+	require.Equal(t, map[string]float64{
+		"up a": 1, "backlog_messages a": 7, "age_seconds a": 1.5, "failing_messages a": 2, "parked_messages a": 3,
+		"up new": 0, "up closed": 0,
+	}, got)
+}
