@@ -563,6 +563,19 @@ var notHere = map[string]string{
 	"testbroker.Cluster.Close":          "TestCloseEndsWithItsContext",
 	"testbroker.Cluster.WaitReplicated": "TestWaitReplicatedGivesUp",
 	"testbroker.Cluster.Dial":           "TestDialGivesUpWithContext of internal/base/vnet",
+
+	// These need a database, so their tests are in the module internal/test/sqlmqtest.
+	"sqlmq.Store.CreateTables": "TestCallsEndWithTheirContext",
+	"sqlmq.Store.Transact":     "TestCallsEndWithTheirContext",
+	"sqlmq.Store.Add":          "TestCallsEndWithTheirContext",
+	"sqlmq.Store.Parked":       "TestCallsEndWithTheirContext",
+	"sqlmq.Store.Retry":        "TestCallsEndWithTheirContext",
+	"sqlmq.Store.Discard":      "TestCallsEndWithTheirContext",
+	"sqlmq.Producer.Send":      "TestCallsEndWithTheirContext",
+	"sqlmq.Relay.Run":          "TestCallsEndWithTheirContext",
+	"sqlmq.Relay.Ready":        "TestCallsEndWithTheirContext",
+	"sqlmq.Relay.Close":        "TestCloseWhileTheBrokerHangs",
+	"sqlmq.Producer.Close":     "calls txn.Producer.Close",
 }
 
 // producer returns one that has sent a message.

@@ -1,0 +1,79 @@
+package sqlmq
+
+import (
+	"encoding/hex"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+)
+
+func fullMessage() *rocketmq.Message {
+	return &rocketmq.Message{
+		Topic: "T", Body: []byte{0, 0xff}, Tag: "t", Keys: []string{"a", "b"}, ShardingKey: "s",
+		Properties: map[string]string{"p": "v"}, Delay: rocketmq.DelayFor(time.Second),
+		ReplyTo: &rocketmq.ReplyTo{Client: "c", CorrelationID: "i", TTL: 1},
+	}
+}
+
+// A new field of Message fails this test until the outbox stores it.
+func TestEveryFieldIsStored(t *testing.T) {
+	m := fullMessage()
+	for _, v := range []reflect.Value{reflect.ValueOf(*m), reflect.ValueOf(*m.ReplyTo)} {
+		for field, value := range v.Fields() {
+			require.False(t, value.IsZero(), "set %s in fullMessage, and give it a tag", field.Name)
+		}
+	}
+	for _, m.Delay = range []rocketmq.Delay{{}, m.Delay, rocketmq.DelayLevel(3), rocketmq.DeliverAt(time.UnixMilli(1 << 42))} {
+		back, err := decode(encode(m))
+		require.NoError(t, err)
+		require.Equal(t, m, back)
+	}
+}
+
+// Tables outlive upgrades, so none of these values may change.
+func TestStoredData(t *testing.T) {
+	stored, err := hex.DecodeString("01010154030174040161040162050173060170070176090580a8d6b9070b01630c01690d0102020200ff")
+	require.NoError(t, err)
+	m, err := decode(stored)
+	require.NoError(t, err)
+	require.Equal(t, fullMessage(), m)
+	require.Equal(t, int64(1110960983808969659), laneOf(m))
+
+	view := &rocketmq.MessageView{Topic: "T", ID: "1", Tag: "t", Keys: []string{"a", "b"}, Body: []byte("x")}
+	for want, key := range map[string]func(*rocketmq.MessageView) string{
+		"297b82116126f3ce293b33046204307012b293d4f60147157ab20567a1e1c5b6": nil,
+		"0a13d40af4481906fe725b4a708a9bf3040732d0c9586c88a22414dbf3b0861f": func(*rocketmq.MessageView) string { return "k" },
+	} {
+		got, err := (&Inbox{group: "g", inboxConfig: inboxConfig{key: key}}).keyOf(view)
+		require.NoError(t, err)
+		require.Equal(t, want, hex.EncodeToString(got))
+	}
+}
+
+func TestDecodeRefuses(t *testing.T) {
+	for stored, want := range map[string]error{
+		"": errDamaged, "\x01\x01": errDamaged, "\x01\x01\x05T": errDamaged, "\x01\x08\x01\x80": errDamaged, "\x01\x07\x01v": errDamaged,
+		"\x02": errNewer, "\x01\x7f\x01x": errNewer,
+	} {
+		_, err := decode([]byte(stored))
+		require.ErrorIs(t, err, want, "%q", stored)
+	}
+}
+
+// A valid message that was decoded can be stored again.
+func FuzzDecode(f *testing.F) {
+	f.Add(encode(fullMessage()))
+	f.Fuzz(func(t *testing.T, stored []byte) {
+		m, err := decode(stored)
+		if err != nil || m.Validate() != nil {
+			return
+		}
+		back, err := decode(encode(m))
+		require.NoError(t, err)
+		require.Equal(t, m, back)
+	})
+}
