@@ -119,6 +119,14 @@ cli-times: ## how long the commands of rmq take, the start of rmq dev, and the f
 	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq -rmqbroker $(BIN)/rmqbroker
 
 CHROMIUM ?= chromium
+.PHONY: sql
+sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql and mariadb-server are installed
+	$(GO) -C internal/test/sqlmqtest test
+
+.PHONY: bench-sql
+bench-sql: ## inbox, relay and latency of sqlmq on PostgreSQL, also with a million rows; needs an idle machine; about 3 minutes
+	REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -run TestSpeed -rounds 5
+
 .PHONY: browser
 browser: ## test the web console in CHROMIUM; saves screenshots if SHOTS names a directory
 	$(GO) -C internal/console/browser test -chromium "$(CHROMIUM)" -shots "$(abspath $(SHOTS))"
