@@ -35,13 +35,6 @@ func TestCompleteFiles(t *testing.T) {
 	compilePrograms(t, filepath.Join(root, "bench"), official) // the module that has the official client
 }
 
-// TestTransactionsWithSQLite runs the code of TRANSACTIONS.md in the module that has a database.
-func TestTransactionsWithSQLite(t *testing.T) {
-	root, err := filepath.Abs("../examples/shop")
-	require.NoError(t, err)
-	runTests(t, root, read(t, "docs/transactions_test.go"), read(t, "docs/testdata/sqlite_test.go"))
-}
-
 // overlay makes the go command see files below root that are not written there.
 func overlay(t *testing.T, root string, files map[string]string) (flag string) {
 	t.Helper()

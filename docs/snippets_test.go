@@ -52,7 +52,8 @@ func read(t *testing.T, pattern string) (out string) {
 // their indentation. Each of them must be a complete file.
 func completeFiles(t *testing.T) (files []string) {
 	t.Helper()
-	tested := read(t, "testbroker/recipes_test.go") + read(t, "docs/*_test.go") + read(t, "examples/hello/main.go")
+	tested := read(t, "testbroker/recipes_test.go") + read(t, "docs/*_test.go") + read(t, "examples/hello/main.go") +
+		read(t, "internal/test/sqlmqtest/guide_test.go")
 	tested = indented.ReplaceAllString(tested, "")
 	for name, text := range pages(t) {
 		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
@@ -73,7 +74,7 @@ func completeFiles(t *testing.T) (files []string) {
 func TestSnippets(t *testing.T) {
 	require.NotEmpty(t, completeFiles(t))
 	all := pages(t)
-	for _, name := range []string{"README.md", "docs/PRODUCING.md", "docs/CONSUMING.md", "docs/TRANSACTIONS.md", "docs/TESTING.md"} {
+	for _, name := range []string{"README.md", "docs/PRODUCING.md", "docs/CONSUMING.md", "docs/TRANSACTIONS.md", "docs/DATABASE.md", "docs/TESTING.md"} {
 		require.Regexp(t, goBlock, all[name], name)
 	}
 	for line := range strings.Lines(read(t, "testbroker/recipes_test.go")) {
@@ -81,10 +82,6 @@ func TestSnippets(t *testing.T) {
 			require.Equal(t, 1, strings.Count(all["docs/TESTING.md"], line), "docs/TESTING.md shows each recipe once")
 		}
 	}
-	_, table, _ := strings.Cut(all["docs/TRANSACTIONS.md"], "```sql\n")
-	table, _, _ = strings.Cut(table, "```")
-	require.NotEmpty(t, table)
-	require.Contains(t, schema, table)
 }
 
 // TestCommands checks that the targets and programs exist that the pages tell

@@ -1,10 +1,9 @@
 package docs_test
 
-// TestTransactionsWithSQLite also runs this file on its own, with another openDB.
-
 import (
 	"context"
-	"database/sql"
+	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,48 +14,24 @@ import (
 	"github.com/gorocketmq/rocketmq/txn"
 )
 
-const schema = `
-CREATE TABLE orders (id VARCHAR(64) PRIMARY KEY);
-CREATE TABLE outcomes (id VARCHAR(64) PRIMARY KEY, committed BOOLEAN NOT NULL);
-`
+// Shop stands in for a database with a table of outcomes, which admits one row for each id.
+type Shop struct{ outcomes sync.Map }
 
-type Shop struct{ db *sql.DB }
-
-// insertOrder is the local transaction. It fails if a check has written the outcome first.
-func (s *Shop) insertOrder(ctx context.Context, txID, order string) error {
-	tx, err := s.db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
+func (s *Shop) insertOrder(_ context.Context, txID, order string) error {
+	if _, exists := s.outcomes.LoadOrStore(txID, txn.Commit); exists {
+		return errors.New("a check has aborted order " + order)
 	}
-	defer tx.Rollback()
-	if _, err := tx.ExecContext(ctx, `INSERT INTO outcomes VALUES ($1, TRUE)`, txID); err != nil {
-		return err
-	}
-	if _, err := tx.ExecContext(ctx, `INSERT INTO orders VALUES ($1)`, order); err != nil {
-		return err
-	}
-	return tx.Commit()
+	return nil
 }
 
-// check aborts the transaction unless it has committed, and returns the outcome.
-func (s *Shop) check(ctx context.Context, half *rocketmq.MessageView) (txn.State, error) {
-	id := half.TransactionID
-	if _, err := s.db.ExecContext(ctx, `INSERT INTO outcomes VALUES ($1, FALSE) ON CONFLICT DO NOTHING`, id); err != nil {
-		return txn.Unknown, err
-	}
-	var committed bool
-	if err := s.db.QueryRowContext(ctx, `SELECT committed FROM outcomes WHERE id = $1`, id).Scan(&committed); err != nil {
-		return txn.Unknown, err
-	}
-	if committed {
-		return txn.Commit, nil
-	}
-	return txn.Rollback, nil
+func (s *Shop) check(_ context.Context, half *rocketmq.MessageView) (txn.State, error) {
+	outcome, _ := s.outcomes.LoadOrStore(half.TransactionID, txn.Rollback)
+	return outcome.(txn.State), nil
 }
 
 func newShop(t *testing.T) (*testbroker.Cluster, *Shop, *txn.Producer) {
 	cluster := testbroker.New(t, testbroker.Topic("orders", 4), testbroker.ManualClock(time.Time{}))
-	client, shop := cluster.Client(t), &Shop{openDB(t)}
+	client, shop := cluster.Client(t), new(Shop)
 	p, err := txn.NewProducer(client, "shop", shop.check, txn.WithTopics("orders"))
 	require.NoError(t, err)
 	return cluster, shop, p

@@ -1,5 +1,6 @@
 // Package txn sends a message if, and only if, a local transaction commits, even if
 // processes die in between. It corresponds to TransactionMQProducer of Apache's client.
+// With a SQL database, use sqlmq.Producer, which runs the transaction and answers the checks.
 //
 //	tp, err := txn.NewProducer(client, "order-service", func(ctx context.Context, half *rocketmq.MessageView) (txn.State, error) {
 //		// Called if the outcome was lost. The local transaction may still be running, so keep
@@ -48,7 +49,7 @@
 // that it was rolled back. Keep a table of outcomes with the transaction id as its primary
 // key. The local transaction inserts "committed" along with its data. The [Checker] inserts
 // "aborted" unless there is a row, and answers with the row that is there then. Only one of
-// the two inserts can succeed. docs/TRANSACTIONS.md has the SQL.
+// the two inserts can succeed. Package sqlmq does that for SQL databases.
 //
 // If transactions may take longer than 6 s, set [WithImmunity], so that checks do not abort them.
 //

@@ -16,6 +16,7 @@ import (
 
 // orders stands in for a database. Its table of outcomes has the transaction id as its
 // primary key, so of a local transaction and its check only the first can write a row.
+// Package sqlmq does the same with a SQL database.
 type orders struct {
 	mu       sync.Mutex
 	rows     []string
