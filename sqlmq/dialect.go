@@ -44,7 +44,7 @@ func (d Dialect) expander(prefix string) func(template string) string {
 	words := []string{
 		// Milliseconds since 1970 by the database's clock, whatever the time zone of the session.
 		"{now}", d.pick(
-			"CAST(EXTRACT(EPOCH FROM statement_timestamp()) * 1000 AS BIGINT)",
+			"CAST(date_part('epoch', statement_timestamp()) * 1000 AS BIGINT)",
 			"(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000)",
 			"CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"),
 		// MySQL reports a duplicate instead, because INSERT IGNORE would hide other errors, too.

@@ -56,8 +56,9 @@ func heldIn(state string) string {
 
 func newForwarder(r *Relay) *forwarder {
 	// There is no cursor, because a row with a low number may commit late. A row that has failed was
-	// the first of its lane, so the others do not block it. The first EXISTS is evaluated once.
-	blocked := "CASE WHEN lane = 0 OR failures > 0 OR NOT EXISTS (SELECT 1 FROM {outbox} WHERE state > 0) THEN 0 WHEN " +
+	// the first of its lane, so the others do not block it. MAX is evaluated once, and unlike EXISTS
+	// it makes PostgreSQL use an index.
+	blocked := "CASE WHEN lane = 0 OR failures > 0 OR (SELECT MAX(state) FROM {outbox}) = 0 THEN 0 WHEN " +
 		heldIn(stateFailed) + " OR " + heldIn(stateParked) + " OR " + heldIn(stateWaiting) + " THEN 1 ELSE 0 END"
 	return &forwarder{
 		Relay: r, id: rand.Int64() | 1,
