@@ -190,7 +190,8 @@ func (e *env) handlerRate(group string, withInbox bool) float64 {
 			return err
 		}), consumer.Concurrency(workers)))
 	require.NoError(e.t, err)
-	defer e.run(c)()
+	stopConsumer := e.run(c)
+	defer stopConsumer()
 	return handled.rate()
 }
 
@@ -200,7 +201,8 @@ func (e *env) relayRate() float64 {
 	require.NoError(e.t, err)
 	r, err := sqlmq.NewRelay(s)
 	require.NoError(e.t, err)
-	defer e.run(r)()
+	stopRelay := e.run(r)
+	defer stopRelay()
 	return sent.rate()
 }
 
@@ -249,10 +251,12 @@ func (e *env) latency() float64 {
 			return nil
 		}), consumer.Concurrency(workers)))
 	require.NoError(e.t, err)
-	defer e.run(c)()
+	stopConsumer := e.run(c)
+	defer stopConsumer()
 	r, err := sqlmq.NewRelay(e.store)
 	require.NoError(e.t, err)
-	defer e.run(r)()
+	stopRelay := e.run(r)
+	defer stopRelay()
 
 	var writers []<-chan error
 	stagger := time.Tick(2 * time.Millisecond)

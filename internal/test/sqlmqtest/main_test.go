@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -49,6 +50,7 @@ func shared(kind sqlserver.Kind) func() (*sqlserver.Server, error) {
 }
 
 func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "4") // the tests mostly wait; the command line is parsed later, and wins
 	code := m.Run()
 	var err error
 	for s := range running.Range {

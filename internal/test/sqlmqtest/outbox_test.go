@@ -322,3 +322,17 @@ func TestOutboxRefusesInvalidMessages(t *testing.T) {
 		require.Zero(t, e.count("rocketmq_outbox"))
 	})
 }
+
+// A relay that reaches the database but no broker must not keep the lease.
+func TestOutboxRelayIsCutOff(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		msgs, want := numbered("k", 3)
+		e.add(msgs...)
+		cut := e.cluster.On(testbroker.SendMessage).Group("cut").Reply(rocketmq.CodeSystemBusy, "busy")
+		e.relay(e.store, sqlmq.WithProducer(producer.WithGroup("cut"), producer.WithRetries(0)))
+		require.NoError(t, cut.Wait(e.ctx, 1))
+		e.relay(e.newStore())
+		e.untilSent()
+		require.Equal(t, want, e.bodies("k"))
+	})
+}
