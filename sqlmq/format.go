@@ -27,6 +27,7 @@ const (
 	tagReplyClient // followed by the next two
 	tagReplyCorrelation
 	tagReplyTTL // nanoseconds
+	tagPriority
 )
 
 var (
@@ -65,6 +66,9 @@ func encode(m *rocketmq.Message) []byte {
 		b = appendNumber(b, tagDelayFor, int64(m.Delay.Duration()))
 	case rocketmq.DelayUntil:
 		b = appendNumber(b, tagDeliverAt, m.Delay.Time().UnixMilli())
+	}
+	if level, ok := m.Priority.Level(); ok {
+		b = appendNumber(b, tagPriority, int64(level))
 	}
 	if to := m.ReplyTo; to != nil {
 		b = appendField(b, tagReplyClient, to.Client)
@@ -123,6 +127,8 @@ func decode(b []byte) (*rocketmq.Message, error) {
 			m.Delay = rocketmq.DelayFor(time.Duration(number()))
 		case tagDeliverAt:
 			m.Delay = rocketmq.DeliverAt(time.UnixMilli(number()))
+		case tagPriority:
+			m.Priority = rocketmq.PriorityLevel(int(number()))
 		case tagReplyClient:
 			to.Client = string(value)
 		case tagReplyCorrelation:

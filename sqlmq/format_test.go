@@ -14,7 +14,7 @@ import (
 func fullMessage() *rocketmq.Message {
 	return &rocketmq.Message{
 		Topic: "T", Body: []byte{0, 0xff}, Tag: "t", Keys: []string{"a", "b"}, ShardingKey: "s",
-		Properties: map[string]string{"p": "v"}, Delay: rocketmq.DelayFor(time.Second),
+		Properties: map[string]string{"p": "v"}, Delay: rocketmq.DelayFor(time.Second), Priority: rocketmq.PriorityLevel(0),
 		ReplyTo: &rocketmq.ReplyTo{Client: "c", CorrelationID: "i", TTL: 1},
 	}
 }
@@ -36,7 +36,7 @@ func TestEveryFieldIsStored(t *testing.T) {
 
 // Tables outlive upgrades, so none of these values may change.
 func TestStoredData(t *testing.T) {
-	stored, err := hex.DecodeString("01010154030174040161040162050173060170070176090580a8d6b9070b01630c01690d0102020200ff")
+	stored, err := hex.DecodeString("01010154030174040161040162050173060170070176090580a8d6b9070b01630c01690d01020e0100020200ff")
 	require.NoError(t, err)
 	m, err := decode(stored)
 	require.NoError(t, err)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/xml"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -238,4 +239,33 @@ func TestInboxRetention(t *testing.T) {
 		handle(e.newStore(), "after a restart")
 		require.Equal(t, 1+256+1, e.count("rocketmq_inbox"))
 	})
+}
+
+// The cluster duplicates messages and loses acknowledgements. Each kind of consumer has each effect once.
+func TestInboxWithEveryConsumer(t *testing.T) {
+	on(t, []target{postgres, mariadb, sqlite}, func(t *testing.T, e *env) {
+		const n = 30
+		subscribe := func(group string, opts ...consumer.SubscribeOption) consumer.HandlerOption {
+			return consumer.Subscribe("orders", selector.All(), e.inbox(group).Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+				return e.effect(ctx, tx, group+string(m.Body))
+			}), opts...)
+		}
+		run := func(r testbroker.Runner, err error) {
+			require.NoError(t, err)
+			e.cluster.Run(t, r)
+		}
+		first := consumer.StartFrom(rocketmq.Earliest())
+		run(consumer.NewPush(e.client, "push", subscribe("push"), first))
+		run(consumer.NewOrdered(e.client, "ordered", subscribe("ordered", consumer.ByKey()), first))
+		run(consumer.NewPop(e.client, "pop", subscribe("pop"), first))
+		e.relay(e.store)
+		for i := range n {
+			e.add(message(fmt.Sprint(i%5), fmt.Sprint(i)))
+		}
+		e.untilSent()
+		require.NoError(t, e.cluster.WaitIdle(e.ctx))
+		require.Greater(t, len(e.cluster.Messages("orders")), n)
+		require.Len(t, slices.Compact(e.effects()), 3*n)
+		require.Len(t, e.effects(), 3*n)
+	}, testbroker.Chaos(1))
 }

@@ -53,6 +53,10 @@ func TestOutboxSendsWhatIsCommitted(t *testing.T) {
 		stored := e.cluster.Messages("orders")
 		require.Len(t, stored, 1)
 		require.Equal(t, m, stored[0].Message())
+
+		e.add(&rocketmq.Message{Topic: "events", Body: []byte("x"), Priority: rocketmq.PriorityLevel(2)})
+		e.untilSent()
+		require.Equal(t, "2", e.cluster.Messages("events")[0].Properties.Get("_SYS_MSG_PRIORITY_"))
 	})
 }
 
