@@ -36,7 +36,9 @@ var (
 const (
 	workers = 16
 	backlog = 20_000 // messages of one measurement
-	samples = 1600   // of the latency
+	// A relay counts the rows when it starts. In a large table, that would overlap all of a short run.
+	longRun = 5 * backlog
+	samples = 1600 // of the latency
 )
 
 var payload = strings.Repeat("x", 256)
@@ -54,7 +56,7 @@ func TestSpeed(t *testing.T) {
 	small, large := setUp(), setUp()
 	large.exec(fmt.Sprintf(`INSERT INTO rocketmq_inbox SELECT sha256(i::text::bytea), %d + i FROM generate_series(1, %d) i`,
 		time.Now().Add(24*time.Hour).UnixMilli(), *largeRows))
-	large.fillOutbox(*largeRows + *rounds*(backlog+2000))
+	large.fillOutbox(*largeRows + *rounds*(longRun+2000))
 	for _, e := range []*env{small, large} {
 		e.preload()
 		e.settle()
@@ -70,8 +72,8 @@ func TestSpeed(t *testing.T) {
 	for i := range *rounds {
 		note("watermill", small.watermillRate(fmt.Sprint("outbox", i)))
 		small.fillOutbox(backlog)
-		note("relay", small.relayRate())
-		note("relay, large", large.relayRate())
+		note("relay", small.relayRate(backlog))
+		note("relay, large", large.relayRate(longRun))
 	}
 	// What is left of the backlog now waits behind parked messages.
 	large.exec("UPDATE rocketmq_outbox SET state = CASE WHEN seq IN (SELECT MIN(seq) FROM rocketmq_outbox GROUP BY lane) THEN 2 ELSE 3 END")
@@ -195,8 +197,8 @@ func (e *env) handlerRate(group string, withInbox bool) float64 {
 	return handled.rate()
 }
 
-func (e *env) relayRate() float64 {
-	sent := newCounter(backlog)
+func (e *env) relayRate(n int64) float64 {
+	sent := newCounter(n)
 	s, err := sqlmq.New(e.cluster.Client(e.t, rocketmq.WithHooks(sent)), e.db, e.dialect)
 	require.NoError(e.t, err)
 	r, err := sqlmq.NewRelay(s)
