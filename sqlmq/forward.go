@@ -305,7 +305,13 @@ func (f *forwarder) releaseLanes() (bool, error) {
 	find, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
 	s := f.store
-	lanes, err := queryAll(find, s, oneColumn, s.expand("SELECT lane FROM (SELECT DISTINCT lane FROM {outbox} WHERE state = "+stateWaiting+") o "+
+	const from = " FROM {outbox} WHERE state = " + stateWaiting
+	waiting := "SELECT DISTINCT lane" + from
+	if s.dialect == PostgreSQL { // its DISTINCT reads every row, so jump from lane to lane
+		waiting = "WITH RECURSIVE w (lane) AS (SELECT MIN(lane)" + from + " UNION ALL SELECT (SELECT MIN(lane)" + from +
+			" AND lane > w.lane) FROM w WHERE w.lane IS NOT NULL) SELECT lane FROM w WHERE lane IS NOT NULL"
+	}
+	lanes, err := queryAll(find, s, oneColumn, s.expand("SELECT lane FROM ("+waiting+") o "+
 		"WHERE NOT "+heldIn(stateFailed)+" AND NOT "+heldIn(stateParked)+limitBatch))
 	if err != nil || len(lanes) == 0 {
 		f.nextRelease = time.Now().Add(scanPause(began))

@@ -260,6 +260,7 @@ func (e *env) latency() float64 {
 	stopRelay := e.run(r)
 	defer stopRelay()
 
+	e.until("the relay has counted the rows", func() bool { return !r.Health().Measured.IsZero() })
 	var writers []<-chan error
 	stagger := time.Tick(2 * time.Millisecond)
 	for w := range workers {
