@@ -201,7 +201,7 @@ func (e *RouteError) Error() string {
 	if missing && e.lightQueue() {
 		b.WriteString(" (light queues have no route and are not supported; subscribe to their parent topic)")
 	} else if missing {
-		b.WriteString(" (create the topic with admin.Client.CreateTopic, producer.WithAutoCreate or mqadmin updateTopic)")
+		b.WriteString(" (create the topic with admin.Client.CreateTopic, producer.WithAutoCreate or rmq topic create)")
 	}
 	return b.String()
 }

@@ -93,7 +93,7 @@ func TestRouteError(t *testing.T) {
 		{Addr: "a:1", Err: ErrTimeout}, {Addr: "b:1", Code: CodeTopicNotExist, Remark: "No topic route info"},
 	}}
 	assert.Equal(t, `rocketmq: no route of topic "t": name server a:1: deadline passed before the answer came; name server b:1: TOPIC_NOT_EXIST (17) No topic route info`+
-		` (create the topic with admin.Client.CreateTopic, producer.WithAutoCreate or mqadmin updateTopic)`, err.Error())
+		` (create the topic with admin.Client.CreateTopic, producer.WithAutoCreate or rmq topic create)`, err.Error())
 	assert.ErrorIs(t, err, ErrTopicNotFound)
 	assert.ErrorIs(t, err, ErrTimeout)
 	assert.NotErrorIs(t, err, ErrNameServer, "one did answer")
