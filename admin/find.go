@@ -76,9 +76,17 @@ func (r *record) compare(o *record) int {
 // it is stored: such a message may be the one that somebody is looking for.
 func (a *Client) view(r *record) *rocketmq.MessageView {
 	rt := a.h.Runtime
-	m := &rocketmq.MessageView{Offset: r.QueueOffset, Queue: queueOf(rt, wire.MessageQueue{Topic: string(r.Topic), Broker: r.broker, QueueID: r.QueueID})}
-	view.Message(m, &r.Record, new([]byte), new([]string))
-	m.Topic = rt.Unwrap(cmp.Or(r.originTopic(), r.destination()))
+	room := new(struct { // one allocation for most messages
+		view rocketmq.MessageView
+		id   [view.OffsetIDLen]byte
+		key  [1]string
+	})
+	m, id, keys, stored := &room.view, room.id[:0], room.key[:0], string(r.Topic)
+	m.Offset, m.Queue = r.QueueOffset, queueOf(rt, wire.MessageQueue{Topic: stored, Broker: r.broker, QueueID: r.QueueID})
+	m.Topic = m.Queue.Topic
+	if h := view.Message(m, &r.Record, &id, &keys); h.RetryTopic != "" || wire.IsDLQTopic(stored) || r.waiting() {
+		m.Topic = rt.Unwrap(cmp.Or(r.originTopic(), r.destination()))
+	}
 	if body, err := a.inflater.Inflate(r.Body, r.SysFlag); err == nil {
 		m.Body = body
 	} else {

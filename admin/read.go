@@ -25,13 +25,16 @@ type Range struct {
 	// Queues restricts the range to some queues. Their Topic is ignored, and an empty Broker
 	// stands for all brokers.
 	Queues []rocketmq.Queue
+	// Offsets says where to begin in some queues, for example to continue an earlier call. Their
+	// Topic is ignored. Messages before a time in From are still left out. It cannot be combined with Last.
+	Offsets []QueueOffset
 }
 
 func (s Range) check() error {
 	switch {
 	case s.Last < 0:
 		return invalid("cannot read the last %d messages", s.Last)
-	case s.Last > 0 && (s.From.Kind() != rocketmq.PositionUnset || !s.Until.IsZero()):
+	case s.Last > 0 && (s.From.Kind() != rocketmq.PositionUnset || !s.Until.IsZero() || len(s.Offsets) > 0):
 		return invalid("the last messages cannot be combined with a start or an end")
 	}
 	return nil
@@ -69,6 +72,11 @@ func (a *Client) open(ctx context.Context, topic string, s Range) ([]*cursor, er
 			from := s.From
 			if s.Last > 0 {
 				from = rocketmq.AtOffset(max(c.end-int64(s.Last), 0))
+			}
+			for _, o := range s.Offsets {
+				if o.Queue.Broker == c.queue.Broker && o.Queue.ID == int(c.queue.QueueID) {
+					from = rocketmq.AtOffset(o.Offset)
+				}
 			}
 			if err := c.seek(ctx, from); err != nil {
 				return nil, err

@@ -171,3 +171,14 @@ func TestTailFollowsElections(t *testing.T) {
 		require.Empty(t, errs)
 	}, testbroker.Elected(3))
 }
+
+// Queues without an offset begin at From.
+func TestReadContinuesAtOffsets(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		sent := e.sendEvery(time.Second, 8)
+		s := admin.Range{Offsets: []admin.QueueOffset{{Queue: sent[0].Queue, Offset: 1}, {Queue: sent[1].Queue, Offset: 9}}}
+		require.Equal(t, "2 3 4 6 7", bodies(must(all(e.a.Read(e.ctx, "orders", s)))))
+		s.Last = 1
+		require.ErrorIs(t, errOf(all(e.a.Read(e.ctx, "orders", s))), rocketmq.ErrInvalidOption)
+	})
+}
