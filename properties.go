@@ -88,7 +88,7 @@ func (p Properties) System() map[string]string { return p.filter(true) }
 func (p Properties) filter(system bool) map[string]string {
 	var m map[string]string
 	for k, v := range p.All() {
-		if systemProperty(k) != system {
+		if wire.IsSystemProperty(k) != system {
 			continue
 		}
 		if m == nil {
@@ -97,16 +97,4 @@ func (p Properties) filter(system bool) map[string]string {
 		m[k] = v
 	}
 	return m
-}
-
-// systemProperty is wider than what a sender may not set: some names were never
-// reserved although only brokers and libraries use them.
-func systemProperty(name string) bool {
-	switch name {
-	case wire.PropShardingKey, wire.PropTransactionID, wire.PropTranCheckTimes, wire.PropCheckImmunitySeconds,
-		wire.PropTranPreparedOffset, wire.PropInnerNum, wire.PropInnerBase, wire.PropForwardQueueID, wire.PropRedirect,
-		wire.PropInnerMultiDispatch, wire.PropUnclaimedTimes, wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropOriginGroup:
-		return true
-	}
-	return wire.IsReservedProperty(name) || strings.HasPrefix(name, wire.PropTransientPrefix)
 }

@@ -1,5 +1,7 @@
 package wire
 
+import "strings"
+
 // Names of the properties that have a meaning to clients or brokers, as
 // MessageConst has them.
 const (
@@ -91,4 +93,16 @@ func IsReservedProperty(name string) bool {
 		return true
 	}
 	return false
+}
+
+// IsSystemProperty is wider than [IsReservedProperty]: some names were never
+// reserved although only brokers and libraries use them.
+func IsSystemProperty(name string) bool {
+	switch name {
+	case PropShardingKey, PropTransactionID, PropTranCheckTimes, PropCheckImmunitySeconds,
+		PropTranPreparedOffset, PropInnerNum, PropInnerBase, PropForwardQueueID, PropRedirect,
+		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropOriginGroup:
+		return true
+	}
+	return IsReservedProperty(name) || strings.HasPrefix(name, PropTransientPrefix)
 }
