@@ -316,3 +316,11 @@ func TestRecipeChaosIdempotent(t *testing.T) {
 		require.EqualValues(t, 3, invoices.Load())
 	})
 }
+
+func TestRecipeLoad(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
+	warehouse := newWarehouse(t, cluster)
+	n := cluster.Load("orders", "testdata/orders.jsonl")
+	require.NoError(t, cluster.WaitConsumed(t.Context(), "warehouse", "orders", n))
+	require.Equal(t, 1, warehouse.Shipped()["1001"])
+}
