@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/gorocketmq/rocketmq"
@@ -38,6 +37,10 @@ type ResendResult struct {
 // Without ids, Resend sends the dead letters that have not been resent yet,
 // oldest first. Brokers keep its position as the group's offset in the dead-letter
 // topic. After an error call Resend again; a message may then be delivered twice.
+//
+// Dead letters of ordered consumers keep their order. Those that have been through a retry topic or
+// POP have lost it before, and are sent up to 64 at a time. So the results may include some after
+// one that has failed; the next call leaves those out.
 //
 // With ids, it searches all dead letters of the group and sends those with one of the
 // ids: the message id, the offset id of the original message (ORIGIN_MESSAGE_ID), or
@@ -100,9 +103,12 @@ type resending struct {
 	rt           *client.Runtime
 	group, topic string // on the wire
 	done         []ResendResult
-	readsRetries bool              // checkReadsRetries has passed
-	refusesV2    bool              // the broker has refused a send to %RETRY%group+topic
-	popTopics    map[string]string // results of popRetryTopic, by original topic
+	readsRetries bool                     // checkReadsRetries has passed
+	refusesV2    bool                     // the broker has refused a send to %RETRY%group+topic
+	popTopics    map[string]string        // results of popRetryTopic, by original topic
+	ordered      bool                     // the group's setting
+	members      *wire.ConsumerConnection // nil until the current batch has asked
+	batchSize    int
 }
 
 // wantedIDs has the ids to resend. All brokers share it.
@@ -170,24 +176,23 @@ func (s *resending) all(ctx context.Context, c *cursor) (err error) {
 		if err = c.fill(ctx); err != nil {
 			break
 		}
-		for _, r := range c.page {
-			switch err := s.sendOnce(ctx, r); {
-			case errors.Is(err, errNoOrigin):
-				skipped = errors.Join(skipped, err)
-			case err != nil:
-				return errors.Join(skipped, err, s.commit(ctx, c, r.QueueOffset))
+		for rest := c.page; len(rest) > 0; {
+			var batch []*letter
+			batch, rest = s.nextBatch(rest)
+			s.markResent(ctx, batch)
+			s.sendBatch(ctx, batch)
+			for _, l := range batch {
+				if l.failed() { // the next call finds the copies of later ones
+					return errors.Join(skipped, l.err, s.commit(ctx, c, l.QueueOffset))
+				}
+				if l.err != nil {
+					skipped = errors.Join(skipped, l.err)
+				}
 			}
 		}
 		err = s.commit(ctx, c, c.next)
 	}
 	return errors.Join(skipped, err)
-}
-
-func (s *resending) sendOnce(ctx context.Context, r *record) error {
-	if resent, err := s.a.wasResent(ctx, s.group, r); resent || err != nil {
-		return err
-	}
-	return s.send(ctx, r)
 }
 
 func (s *resending) commit(ctx context.Context, c *cursor, at int64) error {
@@ -212,9 +217,20 @@ func (s *resending) some(ctx context.Context, c *cursor, wanted *wantedIDs) (err
 			latest = append(latest, r)
 		}
 	}
-	for _, r := range slices.Backward(latest) {
-		if err = errors.Join(err, s.send(ctx, r)); errors.Is(err, errReturned) || errors.Is(err, errFIFO) {
-			break
+	for slices.Reverse(latest); len(latest) > 0 && !errors.Is(err, errReturned) && !errors.Is(err, errFIFO); {
+		var batch []*letter
+		batch, latest = s.nextBatch(latest)
+		s.sendBatch(ctx, batch)
+		var untried []*record
+		for _, l := range batch {
+			if l.err != nil {
+				err = errors.Join(err, l.err)
+			} else if !l.resent {
+				untried = append(untried, l.record)
+			}
+		}
+		if len(untried) > 0 {
+			latest = append(untried, latest...)
 		}
 	}
 	return err
@@ -231,17 +247,8 @@ var notCopied = []string{
 }
 
 // send copies a dead letter to the retry topic on the same broker.
-func (s *resending) send(ctx context.Context, rec *record) error {
-	where := fmt.Sprintf("dead letter at offset %d", rec.QueueOffset)
-	topic := rec.originTopic()
-	if topic == "" || strings.HasPrefix(topic, wire.RetryPrefix) {
-		return fmt.Errorf("%s: %w", where, errNoOrigin)
-	}
-	to, err := s.retryTopic(ctx, rec)
-	if err != nil {
-		return fmt.Errorf("%s: %w", where, err)
-	}
-	origin := rec.originID()
+func (s *resending) send(ctx context.Context, l *letter) error {
+	rec, topic, origin := l.record, l.originTopic(), l.originID()
 	p := rec.Properties.Without(nil, notCopied...)
 	p = wire.AppendProperty(p, wire.PropRetryTopic, topic)
 	p = wire.AppendProperty(p, wire.PropOriginMessageID, origin)
@@ -252,32 +259,22 @@ func (s *resending) send(ctx context.Context, rec *record) error {
 	}
 	var res wire.SendResponse
 	f, err := request(ctx, s.rt, rec.addr, &wire.Command{Code: wire.ReqSendMessageV2, Body: rec.Body, Ext: &wire.SendRequest{
-		Group: []byte(s.group), Topic: []byte(to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
+		Group: []byte(s.group), Topic: []byte(l.to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
 		SysFlag: flag, BornTime: rec.BornTime, Flag: rec.Flag, Properties: p, MaxReconsumeTimes: resendLimit,
 	}})
-	// Apache's brokers refuse the "+" in the name; older versions of ours take it for a part of the group.
-	if to == wire.PopRetryTopicV2(s.group, topic) && (refused(err, rocketmq.Code(wire.RespInvalidParameter)) ||
-		refused(err, rocketmq.CodeSystemError) || refused(err, rocketmq.Code(wire.RespSubscriptionGroupNotExist))) {
-		s.refusesV2 = true
-		clear(s.popTopics)
-		return s.send(ctx, rec)
+	if errors.Is(err, rocketmq.ErrNotDurable) {
+		l.resent = true // it is stored
+		return nil
 	}
 	if err == nil {
 		err = res.DecodeExt(f)
 	}
 	if err == nil {
-		err = s.check(ctx, rec.addr, to, string(res.OffsetMsgID))
-	} else if errors.Is(err, rocketmq.ErrNotDurable) {
-		err = nil // it is stored
+		if l.copyID = string(res.OffsetMsgID); l.copyID == "" {
+			err = errors.New("the broker's answer has no id")
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", where, err)
-	}
-	s.done = append(s.done, ResendResult{
-		ID: rec.id(), OriginID: origin, Topic: s.rt.Unwrap(topic),
-		Queue: rocketmq.Queue{Topic: s.rt.Unwrap(s.topic), Broker: rec.broker, ID: int(rec.QueueID)}, Offset: rec.QueueOffset,
-	})
-	return nil
+	return err
 }
 
 // retryTopic returns the topic in which the group looks for a retry of a dead letter. Consumers
@@ -290,10 +287,17 @@ func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error)
 	if !rec.popped() {
 		return plain, nil
 	}
-	members, err := connectionsAt(ctx, s.rt, rec.addr, s.group)
-	if _, subscribed := members.Subscriptions[plain]; subscribed || err != nil { // it has stopped using POP
-		return plain, err
+	if s.members == nil {
+		members, err := connectionsAt(ctx, s.rt, rec.addr, s.group)
+		if err != nil {
+			return "", err
+		}
+		s.members = &members
 	}
+	if _, subscribed := s.members.Subscriptions[plain]; subscribed { // it has stopped using POP
+		return plain, nil
+	}
+	var err error
 	origin := rec.originTopic()
 	if s.popTopics[origin] == "" {
 		s.popTopics[origin], err = s.popRetryTopic(ctx, rec.addr, origin)
@@ -346,7 +350,7 @@ func (s *resending) checkReadsRetries(ctx context.Context, addr string) error {
 	if err != nil && !errors.Is(err, rocketmq.ErrNoPermission) && !errors.Is(err, rocketmq.ErrUnsupported) {
 		return err
 	}
-	if g.ConsumeMessageOrderly {
+	if s.ordered = g.ConsumeMessageOrderly; s.ordered {
 		members, err := connectionsAt(ctx, s.rt, addr, s.group)
 		if _, subscribed := members.Subscriptions[wire.RetryTopic(s.group)]; !subscribed {
 			return cmp.Or(err, errFIFO)

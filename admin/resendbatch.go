@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/base/tally"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Brokers refuse batches for retry topics, so each copy is a request. A batch here is a number of
+// dead letters whose requests are on their way together.
+
+// maxResendBatch limits a batch. The first has one letter and each next one twice as many, so a
+// broker that returns the copies to the dead letters gets few.
+const maxResendBatch = 64
+
+// letter is a dead letter on its way back to its group.
+type letter struct {
+	*record
+	to       string // the retry topic
+	copyID   string // the offset id of the copy; "" if there is nothing to check
+	skip     bool   // it was resent before
+	resent   bool
+	err      error
+	parallel bool // its order does not matter
+}
+
+// nextBatch takes the letters for a batch from a list.
+func (s *resending) nextBatch(records []*record) (batch []*letter, rest []*record) {
+	s.batchSize = min(max(2*s.batchSize, 1), maxResendBatch)
+	n := min(s.batchSize, len(records))
+	for _, r := range records[:n] {
+		batch = append(batch, &letter{record: r})
+	}
+	return batch, records[n:]
+}
+
+// markResent marks the letters that have a copy already, or get one earlier in the batch.
+func (s *resending) markResent(ctx context.Context, batch []*letter) {
+	run.Each(ctx, batch, func(ctx context.Context, l *letter) error {
+		l.skip, l.err = s.a.wasResent(ctx, s.group, l.record)
+		return nil
+	})
+	seen := map[[2]string]bool{}
+	for _, l := range batch {
+		ids := [2]string{l.id(), l.originID()}
+		l.skip, seen[ids] = l.skip || seen[ids] && ids[0] != "", true
+	}
+}
+
+// failed reports whether the letter keeps later ones from being sent.
+func (l *letter) failed() bool { return l.err != nil && !errors.Is(l.err, errNoOrigin) }
+
+// sendBatch sends letters until one fails. Those after it may be neither resent nor have an error.
+func (s *resending) sendBatch(ctx context.Context, batch []*letter) {
+	todo := s.address(ctx, batch)
+	// Apache's brokers handle the requests of a connection in parallel, so only waiting keeps the order.
+	for len(todo) > 0 {
+		n := 1
+		for todo[0].parallel && n < len(todo) && todo[n].parallel {
+			n++
+		}
+		if s.sendTogether(ctx, todo[:n]); slices.ContainsFunc(todo[:n], (*letter).failed) {
+			break
+		}
+		todo = todo[n:]
+	}
+	run.Each(ctx, batch, func(ctx context.Context, l *letter) error {
+		if l.copyID != "" {
+			l.err = s.check(ctx, l.addr, l.to, l.copyID)
+			l.resent = l.err == nil
+		}
+		return nil
+	})
+	before := len(s.done)
+	for _, l := range batch {
+		if l.err != nil {
+			l.err = fmt.Errorf("dead letter at offset %d: %w", l.QueueOffset, l.err)
+		} else if l.resent {
+			s.done = append(s.done, ResendResult{
+				ID: l.id(), OriginID: l.originID(), Topic: s.rt.Unwrap(l.originTopic()),
+				Queue: rocketmq.Queue{Topic: s.rt.Unwrap(s.topic), Broker: l.broker, ID: int(l.QueueID)}, Offset: l.QueueOffset,
+			})
+		}
+	}
+	tally.Add(ctx, len(s.done)-before)
+}
+
+// address finds the retry topic of each letter, and returns those that can be sent.
+func (s *resending) address(ctx context.Context, batch []*letter) (todo []*letter) {
+	s.members = nil // they may have changed
+	for _, l := range batch {
+		if topic := l.originTopic(); l.err == nil && !l.skip {
+			if l.err = errNoOrigin; topic != "" && !wire.IsRetryTopic(topic) {
+				l.to, l.err = s.retryTopic(ctx, l.record)
+			}
+			if l.err == nil {
+				// Ordered consumers retry in place. Whether a group has them is unknown while they are
+				// offline, so a letter keeps its place unless it shows that they have not handled it.
+				l.parallel = !s.ordered && (l.popped() || wire.IsRetryTopic(l.Properties.Text(wire.PropRealTopic)))
+				todo = append(todo, l)
+			}
+		}
+		if l.failed() {
+			break
+		}
+	}
+	return todo
+}
+
+func (s *resending) sendTogether(ctx context.Context, letters []*letter) {
+	if len(letters) == 1 {
+		letters[0].err = s.send(ctx, letters[0])
+	} else {
+		for i, err := range run.Each(ctx, letters, s.send) {
+			letters[i].err = err
+		}
+	}
+	for _, l := range letters {
+		// Apache's brokers refuse the "+" in the name; older versions of ours take it for a part of the group.
+		if l.err != nil && l.to == wire.PopRetryTopicV2(s.group, l.originTopic()) && (refused(l.err, rocketmq.Code(wire.RespInvalidParameter)) ||
+			refused(l.err, rocketmq.CodeSystemError) || refused(l.err, rocketmq.Code(wire.RespSubscriptionGroupNotExist))) {
+			if !s.refusesV2 {
+				s.refusesV2 = true
+				clear(s.popTopics)
+			}
+			if l.to, l.err = s.retryTopic(ctx, l.record); l.err == nil {
+				l.err = s.send(ctx, l)
+			}
+		}
+	}
+}
