@@ -82,7 +82,11 @@ const (
 	// StatePassed means that the group's offset is beyond the message, and there is no retry. The
 	// group has consumed it, unless its filter or a change of offsets has skipped it. With POP,
 	// it may not be acknowledged yet.
-	StatePassed   State = "passed"
+	StatePassed State = "passed"
+	// StateSkipped is StatePassed with a sign that no handler has succeeded: the last traced attempt
+	// has failed or never ended, or none is traced and the group's members subscribe to other tags.
+	// It becomes StateConsumed if the trace of a later success arrives, which takes up to 5 s.
+	StateSkipped  State = "skipped"
 	StateRetrying State = "retrying"
 	StateDead     State = "dead"
 	StateUnknown  State = "unknown" // the group uses broadcasting, so brokers do not have its offsets
@@ -210,8 +214,29 @@ func stateOf(ctx context.Context, rt *client.Runtime, group string, r *record, e
 		}
 		return state, unlessDenied(err)
 	}
-	if offset > r.QueueOffset {
-		state = StatePassed
+	if offset <= r.QueueOffset || err != nil {
+		return state, err
 	}
-	return state, err
+	if skipped(ctx, rt, group, r, events) {
+		return StateSkipped, nil
+	}
+	return StatePassed, nil
+}
+
+// traceDelay is twice the time that the trace of a handler's end takes to arrive.
+const traceDelay = 10 * time.Second
+
+// skipped reports whether something shows that a group has passed a copy without handling it.
+func skipped(ctx context.Context, rt *client.Runtime, group string, r *record, events []Event) bool {
+	members, err := connectionsAt(ctx, rt, r.addr, group)
+	if err != nil || r.popped() { // the state is then less exact, but true
+		return false
+	}
+	for _, e := range slices.Backward(events) {
+		if e.Group == group { // with POP, the offset moves before the handler runs
+			return members.ConsumeType != wire.ConsumePop && (e.Kind == EventFailed || e.Kind == EventDelivered && time.Since(e.Time) > traceDelay)
+		}
+	}
+	sub := members.Subscriptions[string(r.Topic)]
+	return sub.ExprType != wire.ExprSQL && len(sub.Tags) > 0 && !slices.Contains(sub.Tags, r.Properties.Text(wire.PropTags))
 }

@@ -1,6 +1,7 @@
 package admin_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -93,5 +94,23 @@ func TestHistoryWithBroadcasting(t *testing.T) {
 		e.consume("traced", selector.All(), accept, consumer.Broadcast(consumer.MemoryOffsets()), consumer.WithTrace(""))
 		id := e.sendEvery(time.Minute, 1)[0].MessageID
 		require.Equal(t, "[{cache unknown} {traced consumed}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups))
+	})
+}
+
+// A group that has moved on has skipped a message if its last attempt failed, or its filter excludes it.
+func TestHistoryTellsSkippedFromConsumed(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		stuck, err := consumer.NewOrdered(e.client(), "stuck", consumer.WithTrace(""), consumer.StartFrom(rocketmq.Earliest()),
+			consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return errors.New("no") })))
+		run(t, stuck, err)
+		e.consume("filtered", selector.Tags("other"), accept)
+		e.consume("tagged", selector.Tags("paid", "other"), accept)
+		e.consume("traced", selector.All(), accept, consumer.WithTrace(""))
+		id := must(e.a.Send(e.ctx, &rocketmq.Message{Topic: "orders", Tag: "paid", Body: []byte("x")})).MessageID
+		time.Sleep(time.Minute)
+		require.Equal(t, "[{filtered skipped} {stuck retrying} {tagged passed} {traced consumed}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups))
+		must(e.a.ResetOffset(e.ctx, "stuck", "orders", rocketmq.StrictLatest()))
+		time.Sleep(time.Minute)
+		require.Contains(t, must(e.a.History(e.ctx, "orders", id)).Groups, admin.GroupState{Group: "stuck", State: admin.StateSkipped})
 	})
 }
