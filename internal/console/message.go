@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/sdk/timeline"
 )
 
 type messagePage struct {
@@ -55,6 +56,8 @@ func lookOf(kind admin.EventKind) look {
 		return look{"Retry scheduled", "on", "clock", "warn"}
 	case admin.EventDeadLettered:
 		return look{"Dead-lettered", "on", "inbox", "bad"}
+	case timeline.Repeated:
+		return look{"Repeated", "", "retry", "warn"}
 	}
 	return look{string(kind), "by", "arrow", ""}
 }
@@ -70,7 +73,11 @@ func loadMessage(ctx context.Context, v *visit) (any, error) {
 		History: h, States: pageOf(v, h.Groups), Body: showBody(h.Message.Body, v.Param("as")),
 		Size: int64(len(h.Message.Body)), Download: link("topics", v.Name(), "messages", id, "body"),
 	}
-	for _, e := range h.Events {
+	events := h.Events
+	if v.Param("attempts") != "all" {
+		events = timeline.Fold(events)
+	}
+	for _, e := range events {
 		if only := v.Param("group"); only == "" || e.Group == "" || e.Group == only {
 			p.Steps = append(p.Steps, step{e, lookOf(e.Kind), e.Time.Sub(h.Events[0].Time)})
 		}

@@ -6,6 +6,7 @@ import (
 	"embed"
 	"fmt"
 	"html/template"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
@@ -35,7 +36,7 @@ func newView(name string) view {
 // render responds with a whole page or not at all.
 func (v *visit) render(page view, data any) {
 	v.Data = data
-	var html bytes.Buffer
+	var html strings.Builder
 	if err := page().Execute(&html, v); err != nil {
 		v.log.Error("the console cannot show a page", "path", v.r.URL.Path, "err", err)
 		http.Error(v.w, "This page cannot be shown: "+err.Error(), http.StatusInternalServerError)
@@ -43,7 +44,7 @@ func (v *visit) render(page view, data any) {
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.WriteHeader(v.status)
-	_, _ = html.WriteTo(v.w) // the visitor may have left
+	_, _ = io.WriteString(v.w, escapeMarksInHTML(html.String())) // the visitor may have left
 }
 
 func serveStatic(w http.ResponseWriter, r *http.Request) {

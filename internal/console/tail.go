@@ -34,7 +34,7 @@ func (s *Server) tailHandler() handler {
 			defer s.tails.Release(1)
 			end = tail(ctx, v, view)
 		}
-		v.emit("end", end)
+		v.emit("end", escapeMarks(end))
 		return nil
 	}
 }
@@ -50,7 +50,7 @@ func tail(ctx context.Context, v *visit, rows view) (why string) {
 	for m, err := range v.admin.Tail(ctx, v.Name(), admin.Range{Last: tailBacklog}) {
 		if err != nil {
 			why = err.Error()
-			v.emit("problem", why)
+			v.emit("problem", escapeMarks(why))
 			continue
 		}
 		if !contains(m, v.Param("q")) {
@@ -60,7 +60,7 @@ func tail(ctx context.Context, v *visit, rows view) (why string) {
 		if err := rows().ExecuteTemplate(&row, "message-row", rowOf(m)); err != nil {
 			return err.Error()
 		}
-		v.emit("row", row.String())
+		v.emit("row", escapeMarksInHTML(row.String()))
 		if shown++; shown == maxTailMessages {
 			return "Stopped after " + plural(shown, "message")
 		}
