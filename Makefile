@@ -118,6 +118,13 @@ cli-times: ## how long the commands of rmq take, the start of rmq dev, and the f
 	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
 	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq -rmqbroker $(BIN)/rmqbroker
 
+MESSAGES ?= 1000000
+SIZE     ?= 256
+.PHONY: export-times
+export-times: ## time and memory of rmq topic export and import for MESSAGES of SIZE bytes, against the SDK; needs idle Linux and 2 GB of disk
+	$(GO) build -o $(BIN)/rmq ./cmd/rmq
+	$(GO) -C cmd/rmq test -run TestTransferTimes -rmq $(BIN)/rmq -messages $(MESSAGES) -size $(SIZE)
+
 CHROMIUM ?= chromium
 .PHONY: sql
 sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql and mariadb-server are installed

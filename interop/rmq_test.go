@@ -89,6 +89,13 @@ func commandLine(t *testing.T, version string, c *cluster) {
 
 	consolePages(t, c, id)
 
+	file := filepath.Join(t.TempDir(), "Rmq.jsonl")
+	r.do("topic create RmqCopy -q 1", "has 1 queue")
+	r.do("topic export Rmq "+file, "Exported 3 ")
+	r.do("topic import RmqCopy "+file, "Imported 3 ")
+	r.do("topic copy Rmq RmqCopy --tag paid", "Copied 1 ")
+	r.see("topic export RmqCopy", `(?s)"tag":"paid","keys":\["k1"\],"body":"first".*"properties":\{"n":"2"\},"body":"second".*"third".*"first"`)
+
 	r.do("group reset rmq Rmq --to earliest -y", " 0 +3 +0\n")
 	r.do("group clone rmq Rmq --to rmq_copy -y", " 0 +\\S+ +0\n")
 	r.do("group reset rmq_copy Rmq --queue 0 --to 1 -y", " 0 +0 +1\n")
@@ -101,7 +108,7 @@ func commandLine(t *testing.T, version string, c *cluster) {
 	r.do("topic describe Rmq", "Messages: +3")
 	r.do("bench -c 200 --senders 4 --queues 2", "receive +200 ")
 	r.do("group delete rmq rmq_copy rmq_sql -y", "Deleted")
-	r.do("topic delete Rmq -y", "Deleted")
+	r.do("topic delete Rmq RmqCopy -y", "Deleted")
 	r.see("topic describe Rmq", "exit status 4")
 	pairing("rmq", c.name, "commands %d as expected %[1]d", r.commands)
 }

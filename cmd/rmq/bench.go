@@ -56,6 +56,7 @@ type benchmark struct {
 	epoch           time.Time
 	sends, arrivals []millis // latencies, by the number of the message
 	started         atomic.Int64
+	shown           *progressLine
 }
 
 func bench(ctx context.Context, c *call) error {
@@ -86,6 +87,7 @@ func (b *benchmark) run(ctx context.Context) error {
 		return err
 	}
 	b.notef("Sending %s of %d bytes to %s.", count(len(b.sends), "message"), b.cmd.Int("size"), b.target.NameServers)
+	b.shown = b.startProgress("Received", "message", int64(len(b.sends)))
 	var sent, received time.Duration
 	g, ctx := errgroup.WithContext(ctx)
 	timed := func(took *time.Duration, work func() error) {
@@ -99,7 +101,8 @@ func (b *benchmark) run(ctx context.Context) error {
 		timed(&sent, func() error { return b.sendAll(ctx) })
 	})
 	timed(&received, func() error { return b.receiveAll(ctx, startSending) })
-	if err := g.Wait(); err != nil {
+	err := g.Wait()
+	if b.shown.stop(); err != nil {
 		return err
 	}
 	return b.print([]benchRow{b.row("send", sent, b.sends), b.row("receive", received, b.arrivals)})
@@ -146,6 +149,7 @@ func (b *benchmark) receiveAll(ctx context.Context, ready func()) error {
 			return err
 		}
 		if ready(); b.recordArrival(m.Body) {
+			b.shown.done.Add(1)
 			if missing--; missing == 0 {
 				return nil
 			}

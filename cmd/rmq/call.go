@@ -42,14 +42,9 @@ func (c *call) connected(ctx context.Context, do action) (err error) {
 	if c.target, err = c.chooseTarget(); err != nil {
 		return err
 	}
-	opts, err := c.target.options()
-	if err != nil {
-		return err
-	}
 	log, closeLog := c.newLogger()
 	defer closeLog()
-	c.client, err = rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
-	if err != nil {
+	if c.client, err = c.newClient(c.target, log); err != nil {
 		return err
 	}
 	c.admin = admin.New(c.client)
@@ -57,6 +52,14 @@ func (c *call) connected(ctx context.Context, do action) (err error) {
 		err = c.withSuggestion(ctx, do(ctx, c))
 	}
 	return errors.Join(err, c.client.Close(context.WithoutCancel(ctx)))
+}
+
+func (c *call) newClient(t target, log *slog.Logger) (*rocketmq.Client, error) {
+	opts, err := t.options()
+	if err != nil {
+		return nil, err
+	}
+	return rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
 }
 
 // newLogger returns a logger for standard error. It omits warnings, which only repeat

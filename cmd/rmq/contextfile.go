@@ -26,11 +26,17 @@ type contextFile struct {
 	unknown error  // names a key without effect
 }
 
-func (p *process) loadContexts() (*contextFile, error) {
-	f := &contextFile{path: p.getenv("RMQ_CONFIG")}
-	if dir, err := os.UserConfigDir(); f.path == "" && err == nil {
-		f.path = filepath.Join(dir, "rmq", "contexts.json")
+// contextsPath returns "" if the user has no home directory.
+func (p *process) contextsPath() string {
+	path := p.getenv("RMQ_CONFIG")
+	if dir, err := os.UserConfigDir(); path == "" && err == nil {
+		path = filepath.Join(dir, "rmq", "contexts.json")
 	}
+	return path
+}
+
+func (p *process) loadContexts() (*contextFile, error) {
+	f := &contextFile{path: p.contextsPath()}
 	text, err := textfile.Read(f.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

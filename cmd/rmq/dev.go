@@ -10,11 +10,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/cmd/internal/node"
+	"github.com/gorocketmq/rocketmq/cmd/internal/shared"
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/internal/console"
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
@@ -36,9 +39,10 @@ The gRPC clients of RocketMQ 5 get fast retries and short polls.
 
 Port 0 selects a free port. All but the name server also select one if their
 default port is taken.`,
-		examples: []string{"rmq dev", "rmq dev --dir ./data", "rmq dev --port 0 -o json"},
+		examples: []string{"rmq dev", "rmq dev --dir ./data", "rmq dev --topic orders --topic payments:4:fifo", "rmq dev --port 0 -o json"},
 		flags: append([]cli.Flag{
 			stringFlag("dir DIR", "", "keep the data in this directory; otherwise it is deleted"),
+			listFlag("topic NAME[:QUEUES[:TYPE]]", "create this topic, by default with 8 queues"),
 			intFlag("port PORT", 9876, 0, "port of the name server"),
 			intFlag("broker-port PORT", 10911, 0, "port of the broker"),
 			intFlag("console-port PORT", 8080, 0, "port of the console"),
@@ -57,6 +61,7 @@ type devCluster struct {
 	Dir        string `json:"dir"`
 	Data       string `json:"-" text:"Data"`
 
+	topics  []admin.TopicConfig
 	closers []func(context.Context) error
 }
 
@@ -69,6 +74,9 @@ func dev(ctx context.Context, c *call) (err error) {
 	if err != nil {
 		return err
 	}
+	if d.topics, err = devTopics(c); err != nil {
+		return err
+	}
 	defer func() { err = errors.Join(err, shutDown(d.closers...)) }()
 	if err := d.chooseDir(c.cmd.String("dir")); err != nil {
 		return err
@@ -76,11 +84,45 @@ func dev(ctx context.Context, c *call) (err error) {
 	if err := d.start(ctx, c.cmd, grpc, log); err != nil {
 		return err
 	}
+	if err := d.createTopics(ctx, c, log); err != nil {
+		return err
+	}
 	if err := c.done(d, "%s\n%s", formatText(d), d.nextSteps(c)); err != nil {
 		return err
 	}
 	<-ctx.Done()
 	return nil
+}
+
+// devTopics parses --topic, which is like that of rmqbroker.
+func devTopics(c *call) (topics []admin.TopicConfig, err error) {
+	for _, value := range c.cmd.StringSlice("topic") {
+		full := value
+		if !strings.Contains(value, ":") {
+			full += ":1"
+		}
+		t, err := shared.ParseTopic(full)
+		if err != nil {
+			return nil, c.usagef("--topic %s: %v", value, err)
+		}
+		if full != value {
+			t.ReadQueues = 0 // the default, or as many as it has in --dir
+		}
+		topics = append(topics, admin.TopicConfig{Name: t.Name, Queues: int(t.ReadQueues), Attributes: t.Attributes})
+	}
+	return topics, nil
+}
+
+func (d *devCluster) createTopics(ctx context.Context, c *call, log *slog.Logger) error {
+	if len(d.topics) == 0 {
+		return nil
+	}
+	cl, err := c.newClient(target{NameServers: d.NameServer, Namespace: c.cmd.String("namespace")}, log)
+	if err != nil {
+		return err
+	}
+	errs := rows(d.topics, func(t admin.TopicConfig) error { return admin.New(cl).CreateTopic(ctx, t) })
+	return errors.Join(append(errs, cl.Close(ctx))...)
 }
 
 // shutDown closes servers, the last one first.
@@ -166,8 +208,11 @@ func (d *devCluster) nextSteps(c *call) string {
 	if t, err := c.chooseTarget(); err == nil && t.NameServers == d.NameServer && !c.cmd.IsSet("namesrv") && !c.cmd.IsSet("context") {
 		where = ""
 	}
+	topic, create := "greetings", "  rmq topic create greetings"+where+"\n"
+	if len(d.topics) > 0 {
+		topic, create = d.topics[0].Name, ""
+	}
 	return fmt.Sprintf(`Ready. Stop with Ctrl-C. In another terminal, try:
-  rmq topic create greetings%s
-  rmq send greetings hello%[1]s
-  rmq tail greetings --from 10m%[1]s`, where)
+%s  rmq send %s hello%s
+  rmq tail %[2]s --from 10m%[3]s`, create, topic, where)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/base/tally"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -41,7 +42,7 @@ func listDeadLetters(ctx context.Context, c *call) error {
 	}
 	withResent := !c.cmd.Bool("pending")
 	accept := func(l admin.DeadLetter) bool { return (withResent || !l.Resent) && s.accept(l.MessageView) }
-	err = printSelected(s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
+	err = printSelected(c, s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
 	if exitCode(err) == exitNotFound {
 		if _, typo := c.admin.Group(ctx, c.arg(0)); exitCode(typo) == exitNotFound {
 			return typo
@@ -55,7 +56,7 @@ func listUnmarked(ctx context.Context, c *call, s *selection) error {
 	if c.cmd.Bool("pending") {
 		return client.NotThroughProxy("--pending")
 	}
-	err := printSelected(s, c.admin.Read(ctx, wire.DLQTopic(c.arg(0)), s.Range), s.accept, func(m *rocketmq.MessageView) error {
+	err := printSelected(c, s, c.admin.Read(ctx, wire.DLQTopic(c.arg(0)), s.Range), s.accept, func(m *rocketmq.MessageView) error {
 		return c.printDeadLetter(admin.DeadLetter{MessageView: m})
 	})
 	if s.accepted > 0 {
@@ -96,7 +97,9 @@ func resend(ctx context.Context, c *call) error {
 	if len(ids) == 0 {
 		ids = nil // an empty list is an error
 	}
-	resent, err := c.admin.Resend(ctx, group, ids...)
+	shown := c.startProgress("Resent", "dead letter", 0)
+	resent, err := c.admin.Resend(tally.With(ctx, &shown.done), group, ids...)
+	shown.stop()
 	if errors.Is(err, rocketmq.ErrTopicNotFound) && len(resent) == 0 {
 		return notFoundf("group %s has no dead letters", group)
 	}

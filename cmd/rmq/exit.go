@@ -73,13 +73,21 @@ func exitCode(err error) int {
 
 // report prints an error, if there is one, and returns the exit code.
 func (p *process) report(err error) int {
-	if errors.Is(err, context.Canceled) && noResult(err) {
-		err = errors.New("interrupted")
+	if noResult(err) {
+		err = interrupted(err)
 	}
 	if err != nil && !errors.Is(err, errReported) {
 		p.notef("rmq: %s%s", explain(err), advice(err))
 	}
 	return exitCode(err)
+}
+
+// interrupted replaces the error of a context that a signal has ended.
+func interrupted(err error) error {
+	if errors.Is(err, context.Canceled) {
+		return errors.New("interrupted")
+	}
+	return err
 }
 
 // tlsOption is what the hints in TLS errors tell programmers to change.

@@ -136,7 +136,7 @@ var mayBeEmpty = []string{
 func emptyFlag(cmd *cli.Command) string {
 	for _, f := range allFlags(cmd) {
 		name := f.Names()[0]
-		if !f.IsSet() || slices.Contains(mayBeEmpty, name) || name == "key" && cmd.Name == "send" {
+		if !f.IsSet() || slices.Contains(mayBeEmpty, name) || name == "key" && (cmd.Name == "send" || cmd.Name == "request") {
 			continue
 		}
 		if list, _ := f.Get().([]string); f.Get() == "" || slices.Contains(list, "") {

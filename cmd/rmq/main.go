@@ -22,6 +22,7 @@ type process struct {
 	stdout, stderr io.Writer
 	interactive    bool // stdin is a terminal
 	terminal       bool // stdout is a terminal
+	watched        bool // stderr is a terminal
 }
 
 func main() {
@@ -34,7 +35,7 @@ func main() {
 	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, stop) })
 	p := &process{
 		args: os.Args[1:], getenv: os.Getenv, stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr,
-		interactive: isTerminal(os.Stdin), terminal: isTerminal(os.Stdout),
+		interactive: isTerminal(os.Stdin), terminal: isTerminal(os.Stdout), watched: isTerminal(os.Stderr),
 	}
 	os.Exit(p.run(ctx, rootCommand()))
 }
@@ -76,7 +77,7 @@ func rootCommand() command {
 		},
 		flags: globalFlags(),
 		sub: []command{
-			devCommand(), sendCommand(), tailCommand(), consumeCommand(), lagCommand(), topCommand(),
+			devCommand(), sendCommand(), requestCommand(), tailCommand(), consumeCommand(), lagCommand(), topCommand(),
 			topicCommand(), groupCommand(), msgCommand(), dlqCommand(), clusterCommand(), aclCommand(),
 			consoleCommand(), proxyCommand(), benchCommand(), storeCommand(), contextCommand(), versionCommand(),
 		},

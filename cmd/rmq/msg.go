@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/sdk/timeline"
 )
 
 func msgCommand() command {
@@ -41,11 +42,23 @@ func msgCommand() command {
 		}, {
 			use: "history ID", aliases: []string{"trace"}, summary: "Show when a message was sent, delivered, failed and retried",
 			details: ids + `
-Deliveries are only known for consumers that record traces. Without them, a
-group's state is "passed" once its offset is beyond the message. It has then
-consumed or skipped it, or received it with POP or gRPC.`,
+Deliveries are only known for consumers that record traces. Attempts that went
+the same way are folded; -o json has all.
+
+A group's state is "consumed" if a handler has succeeded. It is "skipped" if the
+group has moved on although its last attempt did not succeed, or subscribes to
+other tags. Otherwise it is "passed" once the offset is beyond the message: the
+group has consumed or skipped it, or received it with POP or gRPC.`,
 			examples: []string{"rmq msg history C00002027A7BE552F17054DE24190000"},
 			flags:    []cli.Flag{topic(), listFlag("trace-topic TOPIC", "where traces go instead of RMQ_SYS_TRACE_TOPIC")}, run: showHistory,
+		}, {
+			use: "recall ID", summary: "Cancel a delayed message before it is delivered",
+			details: ids + `
+It may also be the recall handle that its producer got. The message must have
+been sent with a time or duration, not a delay level. Brokers need version 5.3.2
+and recallMessageEnable=true.`,
+			examples: []string{"rmq msg recall C00002027A7BE552F17054DE24190000"},
+			flags:    []cli.Flag{topic(), yesFlag()}, run: recall,
 		}},
 	}
 }
@@ -68,22 +81,32 @@ func listMessages(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	err = printSelected(s, c.admin.Read(ctx, c.arg(0), s.Range), s.accept, c.printMessage)
-	if err == nil && s.full() && s.broker == "" { // Read names the brokers that failed only at its end
-		if _, err := c.admin.TopicStats(ctx, c.arg(0)); exitCode(err) == exitPartial {
-			return err
-		}
+	err = printSelected(c, s, c.admin.Read(ctx, c.arg(0), s.Range), s.accept, c.printMessage)
+	if err == nil && s.full() {
+		return s.missedBrokers(ctx, c)
 	}
 	return err
 }
 
+// missedBrokers is for a selection that is full, because Read names the brokers that failed only at its end.
+func (s *selection) missedBrokers(ctx context.Context, c *call) error {
+	if s.broker == "" {
+		if _, err := c.admin.TopicStats(ctx, c.arg(0)); exitCode(err) == exitPartial {
+			return err
+		}
+	}
+	return nil
+}
+
 // printSelected prints the accepted items until the selection is full.
-func printSelected[T any](s *selection, items iter.Seq2[T, error], accept func(T) bool, show func(T) error) error {
+func printSelected[T any](c *call, s *selection, items iter.Seq2[T, error], accept func(T) bool, show func(T) error) error {
+	shown := c.startProgressBesideOutput("Read", "message")
+	defer shown.stop()
 	for item, err := range items {
 		if err != nil {
 			return partialIf(s.accepted > 0, err)
 		}
-		if accept(item) {
+		if shown.done.Add(1); accept(item) {
 			if err := show(item); err != nil || s.full() {
 				return err
 			}
@@ -152,6 +175,9 @@ func showHistory(ctx context.Context, c *call) error {
 	}
 	if !h.Traced && !c.json() {
 		defer c.notef("No consumer has traced a delivery. Traces need consumer.WithTrace or Java's enableMsgTrace, and take up to 5 s.")
+	}
+	if !c.json() {
+		h.Events = timeline.Fold(h.Events)
 	}
 	states := rows(h.Groups, func(g admin.GroupState) state { return state{g.Group, g.State} })
 	return c.printResult(history{newMessageRow(h.Message), h.Traced, rows(h.Events, newEventRow), states}, partial(err))

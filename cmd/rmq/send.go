@@ -31,11 +31,7 @@ that is not empty is one. The command stops at the first message that fails.`,
 			"rmq send images --file photo.jpg",
 			"rmq send reminders 'pay order 1001' --delay 30m",
 		},
-		flags: []cli.Flag{
-			listFlag("key,k KEY", "key by which the message can be found"),
-			stringFlag("tag,t TAG", "", "tag that consumers can filter by"),
-			pairsFlag("property,p", "property of the message"),
-			stringFlag("sharding-key KEY", "", "messages with the same one go to the same queue"),
+		flags: append(contentFlags(),
 			durationFlag("delay", 0, "deliver after this time; needs brokers of 5.x"),
 			intFlag("delay-level N", 0, 1, "deliver after the delay of this level"),
 			intFlag("priority N", 0, 0, "priority, from 0; needs brokers of 5.4"),
@@ -43,7 +39,7 @@ that is not empty is one. The command stops at the first message that fails.`,
 			intFlag("count,c N", 1, 1, "send each message N times"),
 			boolFlag("quiet,q", "print only errors"),
 			noTraceFlag(),
-		},
+		),
 		run: send,
 	}
 }
@@ -53,24 +49,42 @@ func send(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	opts := []producer.Option{producer.WithTimeout(c.cmd.Duration("timeout"))}
-	if traced, err := c.tracing(ctx); err != nil {
-		return err
-	} else if traced {
-		opts = append(opts, producer.WithTrace(""))
-	}
-	p, err := producer.New(c.client, opts...)
+	p, err := c.newProducer(ctx)
 	if err != nil {
 		return err
 	}
 	s := sender{call: c, producer: p, message: m}
-	switch err = eachBody(ctx, c, s.send); {
+	if s.shown = new(progressLine); !c.interactive || c.cmd.NArg() > 1 { // otherwise the user may be typing
+		s.shown = c.startProgressBesideOutput("Sent", "message")
+	}
+	err = eachBody(ctx, c, s.send)
+	switch s.shown.stop(); {
 	case err != nil && s.sent > 0:
 		err = partial(fmt.Errorf("stopped after %s: %w", count(s.sent, "message"), err))
 	case err == nil && s.sent == 0:
 		c.notef("Standard input was empty, so nothing was sent.")
 	}
 	return errors.Join(err, p.Close(context.WithoutCancel(ctx)))
+}
+
+func (c *call) newProducer(ctx context.Context) (*producer.Producer, error) {
+	opts := []producer.Option{producer.WithTimeout(c.cmd.Duration("timeout"))}
+	if traced, err := c.tracing(ctx); err != nil {
+		return nil, err
+	} else if traced {
+		opts = append(opts, producer.WithTrace(""))
+	}
+	return producer.New(c.client, opts...)
+}
+
+// contentFlags are those of messageFromFlags that every message may have.
+func contentFlags() []cli.Flag {
+	return []cli.Flag{
+		listFlag("key,k KEY", "key by which the message can be found"),
+		stringFlag("tag,t TAG", "", "tag that consumers can filter by"),
+		pairsFlag("property,p", "property of the message"),
+		stringFlag("sharding-key KEY", "", "messages with the same one go to the same queue"),
+	}
 }
 
 func messageFromFlags(c *call) (*rocketmq.Message, error) {
@@ -102,6 +116,7 @@ type sender struct {
 	producer *producer.Producer
 	message  *rocketmq.Message
 	sent     int
+	shown    *progressLine
 }
 
 func (s *sender) send(ctx context.Context, body []byte) error {
@@ -112,6 +127,7 @@ func (s *sender) send(ctx context.Context, body []byte) error {
 			return err
 		}
 		s.sent++
+		s.shown.done.Add(1)
 		if err := s.printSent(r); err != nil {
 			return err
 		}

@@ -68,7 +68,9 @@ func inspectStore(do shared.StoreCommand) action {
 		if err != nil {
 			return c.usagef("%v", err)
 		}
+		shown := c.startProgressBesideOutput("Reading the store", "")
 		damaged, err := do(ctx, dir, c.stdout, c.stderr)
+		shown.stop()
 		if damaged && err == nil {
 			return errors.New("the store is damaged")
 		}

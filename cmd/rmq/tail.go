@@ -55,7 +55,7 @@ func selectionFlags(from string) []cli.Flag {
 	return []cli.Flag{
 		positionFlag("from", "", "where to start (default "+from+")"),
 		intFlag("last N", 0, 1, "start with the newest N messages, before filtering"),
-		intFlag("count,c N", 0, 1, "stop after printing N messages"),
+		intFlag("count,c N", 0, 1, "stop after N messages that match"),
 		intFlag("queue N", 0, 0, "only this queue"),
 		stringFlag("broker BROKER", "", "only messages on this broker"),
 		listFlag("tag,t TAG", "only messages with this tag"),

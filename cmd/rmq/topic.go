@@ -24,7 +24,7 @@ func topicCommand() command {
 		return choiceFlag("type normal|fifo|delay|transaction|priority|mixed", "", "message type; needs brokers of 5.x")
 	}
 	return command{
-		use: "topic", aliases: []string{"topics"}, summary: "Create, inspect and delete topics",
+		use: "topic", aliases: []string{"topics"}, summary: "Create, inspect, export and delete topics",
 		sub: []command{{
 			use: "create NAME...", summary: "Create topics on every broker",
 			details:  "An existing topic keeps its settings, and gets missing queues and attributes.",
@@ -60,7 +60,7 @@ func topicCommand() command {
 			use: "delete TOPIC...", aliases: []string{"rm"}, summary: "Delete topics with their messages",
 			examples: []string{"rmq topic delete orders", "rmq topic delete test-1 test-2 --yes"},
 			flags:    []cli.Flag{yesFlag()}, run: deleteTopics,
-		}},
+		}, exportCommand(), importCommand(), copyCommand()},
 	}
 }
 

@@ -3,12 +3,11 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/gorocketmq/rocketmq/cmd/internal/shared"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -17,22 +16,9 @@ import (
 
 // addTopic parses the value of -topic.
 func (o *options) addTopic(v string) error {
-	name, rest, _ := strings.Cut(v, ":")
-	count, kind, typed := strings.Cut(strings.ToUpper(rest), ":")
-	n, err := strconv.Atoi(count)
-	if err != nil || n < 1 || n > wire.MaxQueues {
-		return errors.New("want NAME:QUEUES, for example orders:8")
-	}
-	t := wire.NewTopicConfig(name)
-	t.ReadQueues, t.WriteQueues = int32(n), int32(n)
-	if typed {
-		if !slices.Contains(wire.MessageTypes(), kind) {
-			return fmt.Errorf("the type must be one of %s", strings.ToLower(strings.Join(wire.MessageTypes(), ", ")))
-		}
-		t.Attributes = map[string]string{wire.AttrMessageType: kind}
-	}
+	t, err := shared.ParseTopic(v)
 	o.topics = append(o.topics, t)
-	return wire.ValidateTopic(name)
+	return err
 }
 
 // mergeTopic returns old with the attributes of t, and at least its queues.

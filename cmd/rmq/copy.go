@@ -1,0 +1,113 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/sdk/msgfile"
+)
+
+func copyCommand() command {
+	return command{
+		use: "copy TOPIC [TARGET]", summary: "Copy messages to another topic or cluster",
+		details: `It is like an export and an import without a file. TARGET is the topic that gets
+the messages, by default one with the same name in --to-context. Only the saved
+settings of that context are used, so it must have its own credentials.
+
+` + importHelp + "\n\n" + positionHelp,
+		examples: []string{
+			"rmq topic copy orders --context prod --to-context staging --from 1h",
+			"rmq topic copy orders orders-paid --tag paid",
+		},
+		flags: append(sourceFlags(), stringFlag("to-context CONTEXT", "", "copy to this cluster; see rmq context"), resumeFlag(), restartFlag()),
+		run:   copyTopic,
+	}
+}
+
+func copyTopic(ctx context.Context, c *call) (err error) {
+	to, topic := c.target, cmp.Or(c.arg(1), c.arg(0))
+	if c.cmd.IsSet("to-context") {
+		saved, err := c.loadContexts()
+		if err != nil {
+			return err
+		}
+		if to, err = saved.usable(c.cmd.String("to-context")); err != nil {
+			return err
+		}
+		if to.AccessKey != "" && to.SecretKey == "" {
+			return c.usagef("context %s has no secret key; save it, or pipe rmq topic export into rmq topic import", c.cmd.String("to-context"))
+		}
+	}
+	if topic == c.arg(0) && to.NameServers == c.target.NameServers && to.Namespace == c.target.Namespace {
+		return c.usagef("this would copy topic %s to itself; name a TARGET, or another cluster with --to-context", topic)
+	}
+	log, closeLog := c.newLogger()
+	defer closeLog()
+	cl, err := c.newClient(to, log)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, cl.Close(context.WithoutCancel(ctx))) }()
+	k, err := c.openCheckpoint(c.arg(0), topic, to.NameServers, to.Namespace)
+	if err != nil {
+		return err
+	}
+	src, err := newSource(c, k)
+	if err != nil {
+		k.release()
+		return err
+	}
+	if err := copyMessages(ctx, src, &transfer{call: c, checkpoint: k, client: cl, topic: topic, verb: "Copied"}); err != nil {
+		if route, ok := errors.AsType[*rocketmq.RouteError](err); ok && route.Topic == topic && len(k.Queues) == 0 {
+			err = fmt.Errorf("in the target cluster %s: %w", to.NameServers, err)
+		}
+		return err
+	}
+	return c.done(object{"topic": topic, "messages": k.Messages}, "Copied %s to %s on %s.", count(k.Messages, "message"), topic, to.NameServers)
+}
+
+func copyMessages(ctx context.Context, src *source, t *transfer) error {
+	index := map[rocketmq.Queue]int{} // of t.Offsets
+	for i, o := range t.Offsets {
+		index[o.Queue] = i
+	}
+	t.Offsets = slices.Clone(t.Offsets) // src reads its own
+	t.advance = func(e *msgfile.Entry) {
+		q := rocketmq.Queue{Broker: e.Broker, ID: e.Queue}
+		i, known := index[q]
+		if !known {
+			i, index[q], t.Offsets = len(t.Offsets), len(t.Offsets), append(t.Offsets, admin.QueueOffset{Queue: q})
+		}
+		t.Offsets[i].Offset = e.At + 1
+	}
+	t.describe = func(e *msgfile.Entry) string {
+		return fmt.Sprintf("the message on %s in queue %d at offset %d", e.Broker, e.Queue, e.At)
+	}
+	t.stopped = func() {
+		if t.Messages == int64(src.accepted) { // all that were read are stored; the next run need not meet the same gap
+			t.Offsets = src.next.list()
+		}
+	}
+	return t.run(ctx, func(yield func(*msgfile.Entry, error) bool) {
+		for m, err := range src.messages(ctx) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			e := &msgfile.Entry{Message: *m.Message(), Broker: m.Queue.Broker, Queue: m.Queue.ID, At: m.Offset}
+			e.Topic = t.topic
+			if err := e.Validate(); err != nil {
+				yield(nil, fmt.Errorf("%s: %w", t.describe(e), err))
+				return
+			}
+			if !yield(e, nil) {
+				return
+			}
+		}
+	})
+}

@@ -1,0 +1,69 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// openPTY returns what a user would see, and the terminal for the program.
+func openPTY(t *testing.T) (screen *bufio.Reader, terminal *os.File) {
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	require.NoError(t, err)
+	t.Cleanup(func() { master.Close() })
+	require.NoError(t, unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0))
+	n, err := unix.IoctlGetUint32(int(master.Fd()), unix.TIOCGPTN)
+	require.NoError(t, err)
+	terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|syscall.O_NOCTTY, 0)
+	require.NoError(t, err)
+	return bufio.NewReader(master), terminal
+}
+
+// Two commands wait at the broker equally long. The one on a terminal shows progress, and erases it.
+func TestProgressOnlyOnATerminal(t *testing.T) {
+	slow.Test(t)
+	s, cluster := withCluster(t)
+	s.ok("send orders a b c")
+	for _, group := range []string{"piped", "watched"} {
+		s.ok("consume orders -c 3 --max-attempts 1 --exec false -g " + group)
+		require.Len(t, cluster.DeadLetters(group), 3)
+	}
+	heldPiped := cluster.On(testbroker.SendMessage).Topic("%RETRY%piped").Hold()
+	held := cluster.On(testbroker.SendMessage).Topic("%RETRY%watched").Skip(1).Hold()
+
+	var out strings.Builder
+	piped := s.process("dlq resend piped --all --timeout 1m")
+	piped.Stdout, piped.Stderr = &out, &out
+	require.NoError(t, piped.Start())
+	require.NoError(t, heldPiped.Wait(t.Context(), 1))
+
+	screen, terminal := openPTY(t)
+	watched := s.process("dlq resend watched --all --timeout 1m")
+	watched.Stdout, watched.Stderr = terminal, terminal
+	require.NoError(t, watched.Start())
+	require.NoError(t, terminal.Close())
+	for line := ""; !regexp.MustCompile(`^Resent 1 dead letter, \d+/s, \d+s`).MatchString(line); {
+		var err error
+		line, err = screen.ReadString('\r')
+		require.NoError(t, err, line)
+	}
+	require.NoError(t, held.Wait(t.Context(), 1))
+	held.Release()
+	heldPiped.Release()
+	rest, _ := io.ReadAll(screen) // it ends with an error when the program has closed the terminal
+	require.NoError(t, watched.Wait())
+	require.Regexp(t, `\r {20,}\rResent 3 dead letters to watched.\r\n$`, string(rest))
+	require.NoError(t, piped.Wait())
+	require.Equal(t, "Resent 3 dead letters to piped.\n", out.String())
+}
