@@ -83,8 +83,8 @@ const (
 	// group has consumed it, unless its filter or a change of offsets has skipped it. With POP,
 	// it may not be acknowledged yet.
 	StatePassed State = "passed"
-	// StateSkipped is StatePassed with a sign that no handler has succeeded: the last traced attempt
-	// has failed or never ended, or none is traced and the group's members subscribe to other tags.
+	// StateSkipped is StatePassed with a sign that no handler has succeeded: the traces end with
+	// repeated failures or a call that never ended, or there are none and the members subscribe to other tags.
 	// It becomes StateConsumed if the trace of a later success arrives, which takes up to 5 s.
 	StateSkipped  State = "skipped"
 	StateRetrying State = "retrying"
@@ -228,14 +228,30 @@ const traceDelay = 10 * time.Second
 
 // skipped reports whether something shows that a group has passed a copy without handling it.
 func skipped(ctx context.Context, rt *client.Runtime, group string, r *record, events []Event) bool {
+	var last Event
+	deliveries := 0 // of this copy
+	for _, e := range events {
+		if e.Group != group {
+			continue
+		}
+		if last = e; e.Kind == EventDelivered {
+			deliveries++
+		} else if e.Kind != EventFailed {
+			deliveries = 0
+		}
+	}
+	// With POP the offset moves before the handler runs, and a retry appears only when it is due. But
+	// then each copy is delivered once.
+	unfinished := last.Kind == EventDelivered && time.Since(last.Time) > traceDelay
+	if deliveries > 1 {
+		return last.Kind == EventFailed || unfinished
+	}
 	members, err := connectionsAt(ctx, rt, r.addr, group)
-	if err != nil || r.popped() { // the state is then less exact, but true
+	if err != nil || len(members.Connections) == 0 { // StatePassed is less exact, but true
 		return false
 	}
-	for _, e := range slices.Backward(events) {
-		if e.Group == group { // with POP, the offset moves before the handler runs
-			return members.ConsumeType != wire.ConsumePop && (e.Kind == EventFailed || e.Kind == EventDelivered && time.Since(e.Time) > traceDelay)
-		}
+	if last.Kind != "" {
+		return unfinished && members.ConsumeType != wire.ConsumePop
 	}
 	sub := members.Subscriptions[string(r.Topic)]
 	return sub.ExprType != wire.ExprSQL && len(sub.Tags) > 0 && !slices.Contains(sub.Tags, r.Properties.Text(wire.PropTags))

@@ -102,7 +102,8 @@ func (s *resending) address(ctx context.Context, batch []*letter) (todo []*lette
 			if l.err == nil {
 				// Ordered consumers retry in place. Whether a group has them is unknown while they are
 				// offline, so a letter keeps its place unless it shows that they have not handled it.
-				l.parallel = !s.ordered && (l.popped() || wire.IsRetryTopic(l.Properties.Text(wire.PropRealTopic)))
+				// Those that use POP in order read no retry topic of POP.
+				l.parallel = !s.ordered && (l.to != wire.RetryTopic(s.group) || wire.IsRetryTopic(l.Properties.Text(wire.PropRealTopic)))
 				todo = append(todo, l)
 			}
 		}
