@@ -71,7 +71,7 @@ func requireNumbered(t *testing.T, cluster *testbroker.Cluster, topic string, n 
 func TestExportAndImportKeepTheContent(t *testing.T) {
 	s, cluster := withCluster(t, testbroker.Topic("copy", 1), testbroker.Topic("listed", 1))
 	s.ok("send orders 'two books' -k a -k b -t paid -p region=eu --sharding-key s")
-	s.pipe("\xff\x00\n\xed\xa0\x80").ok("send orders --file -")
+	s.pipe("\xff\x00\n\xed\xa0\x80").ok("send orders --file - --priority 3")
 	file := tempFile(t, "")
 	s.ok("topic export orders "+file, "Exported 2 messages")
 	require.Contains(t, fileText(t, file), `"body":"two books"`)
@@ -84,6 +84,7 @@ func TestExportAndImportKeepTheContent(t *testing.T) {
 			got, want := cluster.Messages(topic)[i], was.Message()
 			want.Topic = topic
 			require.Equal(t, want, got.Message())
+			require.Equal(t, []string{"none", "3"}[i], got.Priority().String())
 			require.NotEqual(t, was.ID, got.ID)
 		}
 	}
