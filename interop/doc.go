@@ -49,6 +49,10 @@
 // next attempt, messages that are still invisible must not, and after the last
 // attempt they must be dead letters.
 //
+// At Apache 5.3.3 and 5.5.0, our Pop consumer shares a group with Java's in POP mode, and a
+// member with ByKey shares one with Java's ordered consumer. Sixteen Pop members on four queues
+// must all get work, and take over from one whose connections stall. Their dead letters can be resent.
+//
 // Our lite pull consumer shares a group with Java's, on Apache 5.3.3 and on rmqbroker.
 //
 // # Store directories

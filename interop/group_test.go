@@ -25,6 +25,8 @@ import (
 
 const (
 	us         = "our consumer"
+	usByKey    = "our consumer by key"
+	usPop      = "our pop consumer"
 	officialGo = "official go client"
 	java       = "java " // and a version
 )
@@ -77,7 +79,7 @@ func groups(t *testing.T, c *cluster, versions []string) {
 	for _, who := range sharing {
 		t.Run("ordered group with "+who, func(t *testing.T) {
 			t.Parallel()
-			orderedGroup(t, c, who)
+			orderedGroup(t, c, us, who)
 		})
 	}
 	if len(javas) > 1 {
@@ -107,6 +109,7 @@ type group struct {
 	name    string
 	sender  *sender
 	ordered bool
+	byKey   bool // an ordered member keeps only the order of keys
 	pop     bool // members receive and acknowledge single messages
 	poll    bool // members ask for messages and commit
 	most    int  // attempts of a message, 0 for the clients' default
@@ -179,8 +182,8 @@ func (g *group) join(who string) *member {
 		g.oursPopping(m)
 	case who == us && g.poll:
 		g.oursPolling(m)
-	case who == us:
-		g.ours(m)
+	case who == us, who == usByKey, who == usPop:
+		g.ours(m, who)
 	case who == officialGo:
 		cmd := exec.Command(goBuild(g.t, "goclient", "."), "-namesrv", g.c.namesrv, "-topic", topic, "-group", g.name, "-consume", "-retries", retries)
 		cmd.Dir = newDir(g.t, "go-client")
@@ -249,7 +252,7 @@ func (g *group) process(m *member, cmd *exec.Cmd) {
 var errPlanned = errors.New("planned failure")
 
 // ours runs a member with our client.
-func (g *group) ours(m *member) {
+func (g *group) ours(m *member, who string) {
 	g.t.Helper()
 	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(g.c.namesrv))
 	if err != nil {
@@ -278,19 +281,22 @@ func (g *group) ours(m *member) {
 		g.took(m, rec)
 		return err
 	})
-	subscribe, earliest := consumer.Subscribe(g.sender.topic, selector.All(), handler), consumer.StartFrom(rocketmq.Earliest())
+	var opts []consumer.SubscribeOption
+	if who == usByKey {
+		opts = append(opts, consumer.ByKey())
+	}
+	subscribe, earliest := consumer.Subscribe(g.sender.topic, selector.All(), handler, opts...), consumer.StartFrom(rocketmq.Earliest())
 	var most consumer.RetryOption
 	if g.most > 0 {
 		most = consumer.WithMaxAttempts(g.most)
 	}
-	var c interface {
-		Run(ctx context.Context) error
-		Ready(ctx context.Context) error
-		Close(ctx context.Context) error
-	}
-	if g.ordered {
+	var c runner
+	switch {
+	case who == usPop:
+		c, err = consumer.NewPop(cl, g.name, subscribe, earliest, most)
+	case g.ordered:
 		c, err = consumer.NewOrdered(cl, g.name, subscribe, earliest, most)
-	} else {
+	default:
 		c, err = consumer.NewPush(cl, g.name, subscribe, earliest, most)
 	}
 	if err != nil {

@@ -27,6 +27,8 @@ func TestApache(t *testing.T) {
 			with := grouped(v)
 			beside(t, "groups", len(with) > 0 && !is("5.5.0"), func(t *testing.T) { groups(t, c, with) })
 			beside(t, "pop", is(popVersion), func(t *testing.T) { pops(t, v, c) })
+			beside(t, "pop groups", !is("4.9.7"), func(t *testing.T) { popGroups(t, v, c) })
+			beside(t, "by key", !is("4.9.7"), func(t *testing.T) { orderedGroup(t, c, usByKey, java+v) })
 			beside(t, "poll", is(pollVersion), func(t *testing.T) { pollShared(t, v, c) })
 			beside(t, "operator", is(operatorVersion), func(t *testing.T) { operator(t, c) })
 			beside(t, "metrics", is(metricsVersion), func(t *testing.T) { sameMetrics(t, c) })

@@ -113,18 +113,28 @@ func (g *group) checkSuspended(s record) (faults []string) {
 	return faults
 }
 
-// checkOrder checks all calls of ordered members: each queue has one call at a time,
-// and messages are unchanged and in order. If a message is repeated, all messages after
-// it must be repeated, too.
-func (g *group) checkOrder(want int) (faults []string, duplicates int) {
-	sent := make(map[string]record)
-	for _, s := range g.sender.sent {
-		sent[s.key()] = s
+// lane names the messages that are in order with r: those of its queue, or of its key there.
+func (g *group) lane(r record) string {
+	if g.byKey {
+		return r["queue"] + "/" + r["sharding"]
 	}
+	return r["queue"]
+}
+
+// checkOrder checks all calls of ordered members: each lane has one call at a time, each
+// queue one member, and messages are unchanged and in order. If a message is repeated, all
+// messages after it in its lane must be repeated, too.
+func (g *group) checkOrder(want int) (faults []string, duplicates int) {
+	sent, place, length := make(map[string]record), make(map[string]int64), make(map[string]int64)
+	for _, s := range g.sender.sent {
+		sent[s.key()], place[s.key()] = s, length[g.lane(s)]
+		length[g.lane(s)]++
+	}
+	latest := make(map[string]delivery) // by queue: the call that ends last
 	last, next, step := make(map[string]delivery), make(map[string]int64), make(map[string]int64)
 	good := make(map[string]bool)
 	for _, c := range g.all() {
-		s, q := sent[c.key()], c.record["queue"]
+		s, q := sent[c.key()], g.lane(c.record)
 		if s == nil {
 			faults = append(faults, c.key()+": received but never sent")
 			continue
@@ -135,16 +145,23 @@ func (g *group) checkOrder(want int) (faults []string, duplicates int) {
 				faults = append(faults, fmt.Sprintf("%s: %s sent %q, received %q", s.key(), name, s[name], c.record[name]))
 			}
 		}
+		other := latest[s["queue"]]
+		if c.begin < other.end && c.member != other.member {
+			faults = append(faults, fmt.Sprintf("%s and %s had queue %s at once", other.member, c.member, s["queue"]))
+		}
+		if c.end > other.end {
+			latest[s["queue"]] = c
+		}
 		before, some := last[q]
 		if some && c.begin < before.end {
 			faults = append(faults, fmt.Sprintf("%s and %s of queue %s were handled at once, by %s and %s", before.key(), c.key(), q, before.member, c.member))
 		}
 		last[q] = c
-		at, key := c.number(g.t, "offset"), s["sharding"]
+		at, key := place[c.key()], s["sharding"]
 		if at > next[q] {
-			faults = append(faults, fmt.Sprintf("%s of queue %s has offset %d, the next is %d", c.key(), q, at, next[q]))
+			faults = append(faults, fmt.Sprintf("%s of queue %s has place %d, the next is %d", c.key(), q, at, next[q]))
 		}
-		if some && before.record["offset"] != c.record["offset"] && at > before.number(g.t, "offset")+1 {
+		if some && at > place[before.key()]+1 {
 			faults = append(faults, fmt.Sprintf("%s of queue %s came after %s", c.key(), q, before.key()))
 		}
 		if key != "" {
@@ -173,15 +190,15 @@ func (g *group) checkOrder(want int) (faults []string, duplicates int) {
 
 // orderedGroup runs our ordered member and that of another client in one group. Ours
 // leaves under load and returns, then the other one leaves.
-func orderedGroup(t *testing.T, c *cluster, who string) {
-	g := newGroup(t, c, "ordered group with "+who)
-	g.ordered = true
+func orderedGroup(t *testing.T, c *cluster, we, who string) {
+	g := newGroup(t, c, "ordered group of "+we+" with "+who)
+	g.ordered, g.byKey = true, we == usByKey
 	other := g.join(who)
-	ours := g.join(us)
+	ours := g.join(we)
 	g.settle("joining")
 	g.load("steady", nil)
 	g.load("ours leaves", ours)
-	ours = g.join(us)
+	ours = g.join(we)
 	g.settle("back")
 	g.load("other leaves", other)
 	g.leave(ours)
@@ -202,7 +219,7 @@ func orderedGroup(t *testing.T, c *cluster, who string) {
 	if len(faults) > 0 {
 		t.Fatalf("%s\n%s", line, strings.Join(faults[:min(20, len(faults))], "\n"))
 	}
-	pairing(c.name, us+" and "+who+" in order", "%s", line)
+	pairing(c.name, we+" and "+who+" in order", "%s", line)
 }
 
 // loaded is the number of messages sent while members join and leave.
@@ -273,8 +290,11 @@ func (g *group) load(mode string, leaver *member) {
 			}()
 		}
 		<-pace.C
-		m := account(g.message(mode, before+i, "work=3"), before+i)
-		return m, nil
+		work := "work=3"
+		if g.byKey && i%accounts%6 == 0 {
+			work = "work=80" // other keys overtake these, so a member that leaves has gaps to fill
+		}
+		return account(g.message(mode, before+i, work), before+i), nil
 	})
 	if leaver != nil {
 		<-left

@@ -50,7 +50,7 @@ func pops(t *testing.T, version string, c *cluster) {
 	})
 	t.Run("one group", func(t *testing.T) {
 		t.Parallel()
-		popShared(t, version, c)
+		popShared(t, version, c, us)
 	})
 }
 
@@ -120,11 +120,11 @@ func popJava(t *testing.T, version string, c *cluster) {
 }
 
 // popShared runs both clients in one group. Each message is received once.
-func popShared(t *testing.T, version string, c *cluster) {
-	g := newPopGroup(t, c, "pop of both")
+func popShared(t *testing.T, version string, c *cluster, ours string) {
+	g := newPopGroup(t, c, "pop of java and "+ours)
 	g.most = 0
 	g.popMode(version)
-	members := []*member{g.join(us), g.join(java + version)}
+	members := []*member{g.join(ours), g.join(java + version)}
 	plans := []failing{{mode: "first", calls: 1, plan: []string{"work=20"}}, {mode: "fine", n: 400, calls: 1, plan: []string{"work=20"}}}
 	g.send("first", func(i int) (*rocketmq.Message, []producer.SendOption) { // until both are at it
 		if by := g.byMember(); len(by) == 2 || i == 12_000 {
@@ -147,7 +147,10 @@ func popShared(t *testing.T, version string, c *cluster) {
 	if len(faults) > 0 || len(g.all()) != calls {
 		t.Fatalf("%s, want %d calls\n%s", line, calls, strings.Join(faults[:min(20, len(faults))], "\n"))
 	}
-	pairing(c.name, "our simple consumer and java "+version+" pop", "%s", line)
+	if ours == us {
+		ours = "our simple consumer"
+	}
+	pairing(c.name, ours+" and java "+version+" pop", "%s", line)
 }
 
 // byMember returns the number of calls of each member.

@@ -41,6 +41,10 @@ var promises = []promise{
 	{row: "SQL92 filters", check: (*trial).sql},
 	{row: "Broadcasting", check: (*trial).broadcast},
 	{row: "`Ordered`, with dead letters", check: (*trial).ordered},
+	{row: "`Ordered` with `ByKey`", check: (*trial).byKey},
+	{row: "`Pop`: long calls, retries, dead letters", check: (*trial).popHandlers},
+	{row: "`Pop` with `InOrder`", check: (*trial).popInOrder},
+	{row: "`Pop` gives the rest back on `Close`", check: (*trial).popGivesBack},
 	{row: "`LitePull`", check: (*trial).litePull},
 	{row: "`Pull`", check: (*trial).pull},
 	{row: "`Simple` (POP)", check: (*trial).simple},
@@ -414,16 +418,19 @@ func (x *trial) broadcast() error {
 	return nil
 }
 
+// failsInOrder fails for ever for message 0, and once for message 8.
+func failsInOrder(m *rocketmq.MessageView) error {
+	if body := string(m.Body); body == "0" || body == "8" && m.Attempt == 1 {
+		return consumer.RetryAfter(10*time.Millisecond, errFailed)
+	}
+	return nil
+}
+
 func (x *trial) ordered() error {
 	topic := x.topic("FIFO")
 	ms := keyed(numbered(topic, 0, 42))
 	x.send(x.producer(), ms...)
-	in := &inbox{x: x, fail: func(m *rocketmq.MessageView) error {
-		if body := string(m.Body); body == "0" || body == "8" && m.Attempt == 1 {
-			return consumer.RetryAfter(10*time.Millisecond, errFailed)
-		}
-		return nil
-	}}
+	in := &inbox{x: x, fail: failsInOrder}
 	x.start(consumer.NewOrdered(x.subscriber(), x.name, fromEarliest, consumer.WithMaxAttempts(2), in.subscribe(topic, selector.All())))
 	in.expect(ms[1:]...)
 	in.requireOrder()

@@ -72,9 +72,7 @@ var trials atomic.Int32
 
 // try checks the promise at a deployment, and compares the outcome with the table.
 func (p promise) try(t *testing.T, d *deployment) (cell string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	x := &trial{T: t, d: d, ctx: ctx, name: "app-" + strconv.Itoa(int(trials.Add(1)))}
+	x := newTrial(t, d)
 	err := p.check(x)
 	switch {
 	case err == nil:
@@ -115,6 +113,12 @@ type trial struct {
 	name     string    // of its group, and the start of the names of its topics
 	topics   int       // created so far
 	prepared time.Time // when the last one was
+}
+
+func newTrial(t *testing.T, d *deployment) *trial {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	t.Cleanup(cancel)
+	return &trial{T: t, d: d, ctx: ctx, name: "app-" + strconv.Itoa(int(trials.Add(1)))}
 }
 
 // ok ends the test after an error.
@@ -237,7 +241,7 @@ type inbox struct {
 	got []*rocketmq.MessageView
 }
 
-func (in *inbox) subscribe(topic string, e selector.Expr) consumer.HandlerOption {
+func (in *inbox) subscribe(topic string, e selector.Expr, opts ...consumer.SubscribeOption) consumer.HandlerOption {
 	return consumer.Subscribe(topic, e, consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 		if in.fail != nil {
 			if err := in.fail(m); err != nil {
@@ -246,7 +250,7 @@ func (in *inbox) subscribe(topic string, e selector.Expr) consumer.HandlerOption
 		}
 		in.add(m)
 		return nil
-	}))
+	}), opts...)
 }
 
 func (in *inbox) add(ms ...*rocketmq.MessageView) {
