@@ -37,6 +37,9 @@ func loadStore(ctx context.Context, j job) (p point, err error) {
 	if err := d.startSender(j.NameServer, j.Group, 0); err != nil {
 		return p, err
 	}
+	if w.Keys > 0 {
+		return point{Total: int64(w.Count)}, errors.Join(storeKeyed(ctx, d), d.stop())
+	}
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	errs := make([]error, w.Workers)
@@ -104,7 +107,11 @@ func (t *tally) err() error {
 // first message, because clients need different times to start.
 func loadBacklog(d driver, j job) (p point, err error) {
 	t := newTally(int64(j.Work.Count), j.Work.Body)
-	if err := d.startConsumer(j.NameServer, j.Group, j.Work.Workers, t.got); err != nil {
+	order, got := newKeyOrder(j.Work.Keys), t.got
+	if j.Work.Keys > 0 {
+		got = order.around(j.Work.Handling, got)
+	}
+	if err := d.startConsumer(j.NameServer, j.Group, j.Work.Workers, got); err != nil {
 		return p, err
 	}
 	select {
@@ -124,5 +131,5 @@ func loadBacklog(d driver, j job) (p point, err error) {
 	p = between(from, take(t.count.Load(), j.BrokerPID))
 	err = d.stop()
 	p.Total = t.count.Load()
-	return p, errors.Join(err, t.err())
+	return p, errors.Join(err, t.err(), order.err())
 }

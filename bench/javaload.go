@@ -84,7 +84,7 @@ func (l *javaLoad) measure(op string, b *broker) (p point, err error) {
 func (l *javaLoad) run(j job) (p point, err error) {
 	w := j.Work
 	_, err = fmt.Fprintln(l.orders, w.Op, j.NameServer, w.topic(), j.Group, cmp.Or(w.Tag, "*"),
-		w.Workers, w.Inflight, w.Body, w.Count, j.Warmup.Milliseconds(), j.Window.Milliseconds())
+		w.Workers, w.Inflight, w.Body, w.Count, j.Warmup.Milliseconds(), j.Window.Milliseconds(), w.Keys, w.Handling.Milliseconds())
 	var marks []sample
 	for err == nil {
 		var line string

@@ -9,6 +9,7 @@
 // With -network (make bench-network) it compares our client with the official Go client and Apache's Java
 // client, at Apache's broker behind a relay that delays both directions. This result is saved, too. To
 // tune a client, keep a warm broker running with -serve FILE, and measure with -attach FILE -clients ours.
+// The rows of ordered consumers are saved separately, so that -only ordered can replace them.
 //
 // With -grpc (make bench-grpc) the load is the official Java client for gRPC, and Apache's broker runs
 // with its proxy. In each turn the client sends messages of 1 KiB, with 128 calls in flight. Then a simple

@@ -67,6 +67,9 @@ func (w workload) behind(s settings, roundTrip time.Duration) workload {
 	switch w.Op {
 	case "backlog":
 		w.Topic, w.Count = fmt.Sprint("backlog-", s.preload, w.Tag), s.preload
+		if w.Keys > 0 {
+			w.Topic += fmt.Sprint("-keys-", w.Keys)
+		}
 	case "sustain":
 		w.Topic = "sustained-" + unique() // its consumer must find nothing else
 	}
@@ -75,6 +78,9 @@ func (w workload) behind(s settings, roundTrip time.Duration) workload {
 
 // networkWorkloads returns the workloads that -only selects.
 func networkWorkloads(s settings) (ws []workload) {
+	for _, w := range orderedRows {
+		ws = append(ws, w.behind(s, roundTrips[0]))
+	}
 	for _, row := range networkRows {
 		for i, roundTrip := range roundTrips {
 			row.goals = faster(row.times[i])
@@ -97,9 +103,9 @@ func behindNetwork(ctx context.Context, s settings) (err error) {
 	if len(ws) == 0 {
 		return fmt.Errorf("no workload matches -only %q", s.only)
 	}
-	res, err := newResult(s, "network", fmt.Sprintf(
-		"the faster of rocketmq-client-go %s and Apache's Java client, at Apache RocketMQ %s, heap %s; both JVMs warmed up for at least %v",
-		moduleVersion("github.com/apache/rocketmq-client-go/v2"), s.java.versions[0], s.java.heap, s.java.warm))
+	where := fmt.Sprintf("at Apache RocketMQ %s, heap %s; both JVMs warmed up for at least %v", s.java.versions[0], s.java.heap, s.java.warm)
+	res, err := newResult(s, "network", fmt.Sprintf("the faster of rocketmq-client-go %s and Apache's Java client, %s",
+		moduleVersion("github.com/apache/rocketmq-client-go/v2"), where))
 	if err != nil {
 		return err
 	}
@@ -122,8 +128,7 @@ func behindNetwork(ctx context.Context, s settings) (err error) {
 		}
 		res.Reports = append(res.Reports, rep)
 	}
-	res.Method += measuredRoundTrips(res.Reports)
-	return res.finish(s)
+	return finishNetwork(s, res, where)
 }
 
 // warm lets both JVMs compile what the workloads need. Each client takes part, because they use
@@ -146,14 +151,15 @@ func (r *remote) warm(ctx context.Context, s settings, ws []workload) error {
 	if s.network.attach != "" { // the broker is warm
 		candidates = slices.DeleteFunc(slices.Clone(candidates), func(c string) bool { return c != "java" })
 	}
+	ws = slices.DeleteFunc(ws, func(w workload) bool { return len(w.candidates(candidates)) == 0 })
 	s.warmup, s.profiles = 0, ""
-	for len(candidates) > 0 && time.Since(begin) < s.java.warm {
+	for len(ws) > 0 && time.Since(begin) < s.java.warm {
 		for _, w := range ws {
 			b, err := r.prepare(ctx, s, w)
 			if err != nil {
 				return err
 			}
-			for _, client := range candidates {
+			for _, client := range w.candidates(candidates) {
 				if s.window = 500 * time.Millisecond; client == "java" {
 					s.window = 3 * time.Second
 				}
@@ -178,10 +184,11 @@ func (r *remote) compare(ctx context.Context, s settings, w workload) (report, e
 	if w.Op == "sustain" {
 		return r.sustain(ctx, s, b, w)
 	}
-	return alternate(s, w, s.network.clients, func(i, n int) (point, error) {
-		client := s.network.clients[i]
+	candidates := w.candidates(s.network.clients)
+	return alternate(s, w, candidates, func(i, n int) (point, error) {
+		client := candidates[i]
 		p, err := r.measure(ctx, s, b, w, client, n)
-		if err != nil && client != "ours" && ctx.Err() == nil { // one mishap of another client should not end the run
+		if err != nil && client != "ours" && client != ourPush && ctx.Err() == nil { // one mishap of another client should not end the run
 			fmt.Printf("  repeating %s: %v\n", client, err)
 			time.Sleep(3 * time.Second) // for its last messages
 			return r.measure(ctx, s, b, w, client, n)
@@ -213,7 +220,7 @@ func (r *remote) measure(ctx context.Context, s settings, b *broker, w workload,
 	p, err := checkedPoint(s, w, b, func() (point, error) {
 		return r.link.watch(func() (point, error) { return r.load(ctx, s, b, w, client, n) })
 	})
-	if err == nil && w.Keys > 0 && client == "ours" {
+	if err == nil && w.Keys > 0 && w.sends() && client == "ours" {
 		err = b.checkOrder(begins, w.Keys)
 	}
 	return p, err

@@ -114,7 +114,7 @@ func TestTableOfOneClient(t *testing.T) {
 func TestNetworkDocs(t *testing.T) {
 	s, docs := settings{results: t.TempDir()}, t.TempDir()
 	res := result{Name: "network"}
-	for _, w := range networkWorkloads(s)[1:] { // the chart must do without a row
+	for _, w := range networkWorkloads(s)[len(orderedRows)+1:] { // the chart must do without a row
 		res.Reports = append(res.Reports, report{Workload: w.Name, goals: w.goals, Rounds: []round{{Points: []point{
 			{Client: "official", Rate: 1110}, {Client: "java", Rate: 2000}, {Client: "ours", Rate: 9000, RoundTrip: 20.5},
 		}}}})

@@ -12,8 +12,11 @@ import (
 	"github.com/gorocketmq/rocketmq/txn"
 )
 
-// txnOptions is set in ours_recent.go.
-var txnOptions []txn.Option
+// These are set in ours_recent.go.
+var (
+	txnOptions []txn.Option
+	byKey      consumer.SubscribeOption
+)
 
 // ours runs the work with this module's client and its defaults.
 type ours struct {
@@ -96,12 +99,17 @@ func (d *ours) startConsumer(nameServer, group string, workers int, got func([]b
 	if d.w.Tag != "" {
 		wanted = selector.Tags(d.w.Tag)
 	}
-	c, err := consumer.NewPush(d.cl, group,
-		consumer.Subscribe(d.w.topic(), wanted, consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
-			got(m.Body)
-			return nil
-		}), consumer.Concurrency(workers)),
-		consumer.StartFrom(rocketmq.Earliest()))
+	handler := consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+		got(m.Body)
+		return nil
+	})
+	var c interface{ Run(context.Context) error }
+	concurrency, earliest := consumer.Concurrency(workers), consumer.StartFrom(rocketmq.Earliest())
+	if d.w.Keys > 0 {
+		c, err = consumer.NewOrdered(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, concurrency, byKey), earliest)
+	} else {
+		c, err = consumer.NewPush(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, concurrency), earliest)
+	}
 	if err != nil {
 		return err
 	}

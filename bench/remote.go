@@ -145,8 +145,11 @@ func (r *remote) prepare(ctx context.Context, s settings, w workload) (*broker, 
 func (r *remote) load(ctx context.Context, s settings, b *broker, w workload, client string, n int) (point, error) {
 	j := newJob(s, b, w, client, n)
 	j.Group = "bench_" + unique()
-	if client == "java" {
+	switch client {
+	case "java":
 		return r.java.run(j)
+	case ourPush:
+		j.Client, j.Work.Keys = "ours", 0
 	}
 	return runJob(ctx, s, b, j)
 }
@@ -164,7 +167,7 @@ func (b *broker) fillBacklog(ctx context.Context, s settings, w workload) error 
 		return fmt.Errorf("topic %s has %d of %d messages; restart -serve", w.Topic, have, want)
 	}
 	begin := time.Now()
-	fill := workload{Name: "fill", Op: "store", Workers: 8, Body: w.Body, Count: w.Count, Topic: w.Topic, Tag: w.Tag}
+	fill := workload{Name: "fill", Op: "store", Workers: 8, Body: w.Body, Count: w.Count, Topic: w.Topic, Tag: w.Tag, Keys: w.Keys}
 	if _, err := runPoint(ctx, s, fill, "ours", b, 0); err != nil {
 		return err
 	}

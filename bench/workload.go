@@ -41,9 +41,12 @@ type workload struct {
 
 	Topic    string // empty means the default
 	Tag      string // store, backlog: the consumer subscribes to this tag, which every tenth message has
-	Keys     int    // async: our client uses this many sharding keys in turn
+	Keys     int    // async, store: our client uses this many sharding keys in turn; backlog: consumers keep their order
 	Defaults bool   // clients keep their default timeouts, and ours ignores Inflight
 
+	Handling time.Duration // backlog with Keys: what a handler takes
+
+	rival     string        // the only other candidate; empty means all clients
 	roundTrip time.Duration // of the relay
 	cold      bool          // the broker treats stored messages as if they had left memory
 	goals     []goal

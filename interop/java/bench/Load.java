@@ -10,9 +10,12 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicIntegerArray;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.SendCallback;
@@ -28,14 +31,14 @@ import org.apache.rocketmq.common.message.MessageExt;
  * The Java client's load for {@code make bench-network}, with default options. The JVM stays warm
  * because it runs one job for each line of its input:
  *
- * <pre>OP NAMESRV TOPIC GROUP TAG WORKERS INFLIGHT BODY COUNT WARMUP_MS WINDOW_MS</pre>
+ * <pre>OP NAMESRV TOPIC GROUP TAG WORKERS INFLIGHT BODY COUNT WARMUP_MS WINDOW_MS KEYS HANDLING_MS</pre>
  *
  * <p>bench/workload.go describes the fields. It prints {@code mark MESSAGES NANOS} at both ends of
  * the window, and then {@code done TOTAL} or {@code failed REASON}.
  */
 public class Load {
     private final String op, namesrv, topic, group, tag;
-    private final int workers, inflight, size, backlog, warmup, window;
+    private final int workers, inflight, size, backlog, warmup, window, keys, handling;
 
     private final AtomicLong count = new AtomicLong(); // acknowledged or handled
     private final AtomicReference<Throwable> failure = new AtomicReference<>();
@@ -65,6 +68,8 @@ public class Load {
         backlog = job.nextInt();
         warmup = job.nextInt();
         window = job.nextInt();
+        keys = job.nextInt();
+        handling = job.nextInt();
     }
 
     private long run() throws Throwable {
@@ -179,6 +184,27 @@ public class Load {
         }
     }
 
+    /** Returns a listener that checks the order of each key, and works on each message. */
+    private MessageListenerOrderly inOrder(Consumer<List<MessageExt>> tally) {
+        AtomicIntegerArray done = new AtomicIntegerArray(keys);
+        return (msgs, context) -> {
+            for (MessageExt m : msgs) {
+                int serial = (int) ByteBuffer.wrap(m.getBody()).getLong();
+                if (done.get(serial % keys) != serial / keys) {
+                    fail(new IllegalStateException("a message came out of the order of its key"));
+                }
+                try {
+                    Thread.sleep(handling);
+                } catch (InterruptedException e) { // by the shutdown
+                    Thread.currentThread().interrupt();
+                }
+                done.set(serial % keys, serial / keys + 1);
+            }
+            tally.accept(msgs);
+            return ConsumeOrderlyStatus.SUCCESS;
+        };
+    }
+
     /** Reads numbered messages until the window is over or the backlog ends. */
     private void consume() throws Exception {
         AtomicIntegerArray seen = new AtomicIntegerArray(backlog);
@@ -189,7 +215,7 @@ public class Load {
         c.setConsumeThreadMin(workers);
         c.setConsumeThreadMax(workers);
         c.subscribe(topic, tag);
-        c.registerMessageListener((MessageListenerConcurrently) (msgs, context) -> {
+        Consumer<List<MessageExt>> tally = msgs -> {
             for (MessageExt m : msgs) {
                 long serial = m.getBody().length == size ? ByteBuffer.wrap(m.getBody()).getLong() : -1;
                 if (serial < 0 || serial >= backlog || seen.getAndSet((int) serial, 1) != 0) {
@@ -199,8 +225,15 @@ public class Load {
                 }
             }
             begun.countDown();
-            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
-        });
+        };
+        if (keys > 0) {
+            c.registerMessageListener(inOrder(tally));
+        } else {
+            c.registerMessageListener((MessageListenerConcurrently) (msgs, context) -> {
+                tally.accept(msgs);
+                return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+            });
+        }
         c.start();
         try {
             if (!begun.await(30, TimeUnit.SECONDS)) {
