@@ -17,13 +17,14 @@ const (
 	lost         violation = "lost"
 	invented     violation = "invented"
 	reordered    violation = "reordered"
+	overlap      violation = "overlapping calls"
 	notHandled   violation = "not handled"
 	offsetBehind violation = "offsets behind"
 	unequal      violation = "unequal logs"
 	badLock      violation = "lock violations"
 )
 
-var violations = []violation{lost, invented, reordered, notHandled, offsetBehind, unequal, badLock}
+var violations = []violation{lost, invented, reordered, overlap, notHandled, offsetBehind, unequal, badLock}
 
 // verdict is the result of check.
 type verdict struct {
@@ -49,6 +50,7 @@ func check(h *history, replicas []replica) verdict {
 	v.checkStored(h, replicas[0]) // and with that the others, if they are equal
 	v.checkSendOrder(h.sends, replicas[0])
 	v.checkDeliveries(h, replicas[0])
+	v.checkKeys(h, replicas[0])
 	v.checkOffsets(h.offsets)
 	v.checkLocks(h.locks)
 	return v

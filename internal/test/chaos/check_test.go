@@ -42,6 +42,13 @@ func (s sample) deliver(group, body string, at *position) {
 	s.deliveries[group] = append(s.deliveries[group], delivery{body: body, at: at})
 }
 
+// call adds events of a member with ByKey. Offsets 0, 1 and 3 have one key, and 2 has none.
+func (h *history) call(member string, offset int64, kinds ...keyEventKind) {
+	for _, kind := range kinds {
+		h.keyEvents = append(h.keyEvents, keyEvent{member, position{0, offset}, kind})
+	}
+}
+
 func (h *history) lock(call lockCall, result lockResult) {
 	op := porcupine.Operation{Input: call, Output: result, Call: int64(2 * len(h.locks)), Return: math.MaxInt64}
 	if result.known {
@@ -86,6 +93,32 @@ func TestCheckDoctoredHistories(t *testing.T) {
 		}},
 		{"ordered consumer skips", reordered, func(s sample) { slices.Reverse(s.deliveries[orderedGroup][1:3]) }},
 		{"ordered consumer repeats", legal, func(s sample) { s.deliver(orderedGroup, "second", &position{0, 1}) }},
+		{"key passes another that runs", legal, func(s sample) {
+			s.call("a", 0, callBegins)
+			s.call("a", 2, callBegins, callSucceeds)
+		}},
+		{"key is retried, and repeated by the next owner", legal, func(s sample) {
+			s.call("a", 0, callBegins, callFails, callBegins, callSucceeds)
+			s.call("a", 1, callBegins, callSucceeds)
+			s.call("b", 0, callBegins, callSucceeds)
+		}},
+		{"key skips a message", reordered, func(s sample) {
+			s.call("a", 0, callBegins, callSucceeds)
+			s.call("a", 3, callBegins)
+		}},
+		{"key passes its failed message", reordered, func(s sample) {
+			s.call("a", 0, callBegins, callFails)
+			s.call("a", 1, callBegins)
+		}},
+		{"key has two calls", overlap, func(s sample) {
+			s.call("a", 0, callBegins, callSucceeds, callBegins)
+			s.call("a", 1, callBegins)
+		}},
+		{"queue has two members", overlap, func(s sample) {
+			s.call("a", 0, callBegins)
+			s.call("b", 2, callBegins)
+		}},
+		{"group with keys gets nothing", notHandled, func(s sample) { s.deliveries[keyGroup] = nil }},
 		{"consumer misses a message", notHandled, func(s sample) { s.deliveries[pushGroup] = s.deliveries[pushGroup][:2] }},
 		{"consumer gets nothing", notHandled, func(s sample) { s.deliveries[popGroup] = nil }},
 		{"offset falls back", offsetBehind, func(s sample) { s.offsets[2].offset = 1 }},

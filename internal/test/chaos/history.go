@@ -13,6 +13,7 @@ type history struct {
 	sends      []*send    // in the order of their calls
 	byBody     map[string]*send
 	deliveries map[string][]delivery // by consumer group, in the order of handling
+	keyEvents  []keyEvent            // in the order in which they happened
 	offsets    []offsetOp            // of one client, in order
 	locks      []porcupine.Operation
 }

@@ -79,6 +79,7 @@ func (l *load) startAll() {
 	l.consumePush()
 	l.consumeOrdered("ordered-1")
 	l.consumeOrdered("ordered-2")
+	l.consumeByKey()
 	l.consumePop()
 	l.sendSync(15 * time.Millisecond)
 	l.sendAsync()

@@ -38,6 +38,7 @@ func runRound(t *testing.T, p plan, program string, sum *summary) {
 		t.Errorf("%s: %d\n%s", kind, len(list), strings.Join(list[:min(len(list), 5)], "\n"))
 	}
 	assert.NotEmpty(t, l.offsets, "no offset was checked")
+	assert.NotEmpty(t, l.keyEvents, "no key was checked")
 	assert.NotEmpty(t, l.locks, "no lock was checked")
 }
 
