@@ -161,8 +161,12 @@ func (c *Consumer) wait(ctx context.Context, all []*target, changed <-chan struc
 }
 
 // withGrace returns a context for a request that may continue for a moment after ctx
-// has ended.
+// has ended. That of a source continues until the source is closed, because its consumer
+// gives back what arrives late.
 func (c *Consumer) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.source {
+		return context.WithCancel(c.watches.Context())
+	}
 	out, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
 	return out, func() {
