@@ -160,6 +160,7 @@ func (x *trial) popInOrder() error {
 	topic := x.topic("FIFO")
 	ms := keyed(numbered(topic, 0, 42))
 	x.send(x.producer(), ms...)
+	x.prepared = time.Now()
 	in := &inbox{x: x, fail: failsInOrder}
 	for range 2 {
 		if _, _, err := x.runPop(x.subscriber(), consumer.InOrder(), consumer.WithMaxAttempts(2), in.subscribe(topic, selector.All())); err != nil {
@@ -189,6 +190,7 @@ func (x *trial) givesBack(opts ...consumer.PopOption) (*inbox, error) {
 	topic, closing := x.topic("FIFO"), x.latch()
 	ms := keyed(numbered(topic, 0, 42))
 	x.sendToOneQueue(x.producer(), ms)
+	x.prepared = time.Now()
 	var first *consumer.Pop
 	var held atomic.Bool
 	in := &inbox{x: x, fail: func(*rocketmq.MessageView) error {
