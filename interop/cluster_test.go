@@ -58,6 +58,7 @@ func startApache(t *testing.T, version string) *cluster {
 		settings = append(settings, c.exportMetrics(t)...)
 	}
 	c.broking = startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"), settings...)
+	c.broking.killAtEnd(t)
 	// Apache 4.9.7 cannot report its status until it has sampled its statistics, after a second.
 	require.Eventually(t, func() bool {
 		const getBrokerRuntimeInfo = 28

@@ -103,7 +103,10 @@ func (s *apacheSite) broker(t *testing.T, name string, settings ...string) (c *c
 	writeFile(t, filepath.Join(dir, "conf", "plain_acl.yml"), leastAccounts)
 	c = &cluster{name: "apache " + s.version, apache: true, alias: name, namesrv: s.namesrv, broker: fmt.Sprint("127.0.0.1:", freePort(t))}
 	settings = slices.Concat([]string{"mappedFileSizeCommitLog=67108864", "mappedFileSizeConsumeQueue=60000"}, soonChecked, settings)
-	return c, func() { c.broking = startApacheBroker(t, s.version, dir, c, filepath.Join(dir, "store"), settings...) }
+	return c, func() {
+		c.broking = startApacheBroker(t, s.version, dir, c, filepath.Join(dir, "store"), settings...)
+		c.broking.killAtEnd(t)
+	}
 }
 
 // together starts servers at the same time.

@@ -101,6 +101,15 @@ func (s *server) kill(t *testing.T) {
 	<-s.done
 }
 
+// killAtEnd is for brokers whose store nobody reads afterwards. Those of 5.3.3 can take 40 s
+// to shut down, because they wait for each of their idle POP threads in turn.
+func (s *server) killAtEnd(t *testing.T) {
+	t.Cleanup(func() {
+		_ = s.cmd.Process.Kill() // it may have ended
+		<-s.done
+	})
+}
+
 func (s *server) tail(n int) string {
 	b, _ := os.ReadFile(s.log)
 	return end(quiet(string(b)), n)
