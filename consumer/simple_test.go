@@ -249,15 +249,15 @@ func TestSimpleDeadLetterIsRejected(t *testing.T) {
 	})
 }
 
-// A waiting Receive costs one request every 15 s, and returns as soon as a message
+// A waiting Receive costs one request every 3 s, and returns as soon as a message
 // arrives.
 func TestSimpleWaits(t *testing.T) {
 	popBubble(t, func(t *testing.T, b *fake, p *fakePop) {
 		s := newSimple(t, b.client(), fromT)
 		receiveNothing(t, s, 5*time.Minute)
 		_, pops, notices := p.counts()
-		require.InDelta(t, 20, notices, 1)
-		require.InDelta(t, 20, pops, 1)
+		require.InDelta(t, 100, notices, 1)
+		require.InDelta(t, 100, pops, 1)
 
 		var wg sync.WaitGroup
 		for range 10 { // all wait with one request

@@ -14,8 +14,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// watchTime is how long a watch may wait at the broker, as for polls of Java's clients.
-const watchTime = 15 * time.Second
+// watchTime is how long a watch may wait at the broker. It is short because Apache's brokers do not
+// end a watch for a retry, unless they have enableRetryTopicV2.
+const watchTime = 3 * time.Second
 
 // refusedDelay is how long a target is not asked after a permanent refusal.
 const refusedDelay = time.Second
