@@ -169,11 +169,14 @@ func (f *forwarder) step(ctx context.Context) (p progress, err error) {
 			if b.cutOff() {
 				return cutOff, nil
 			} else if full || b.unfinished {
-				return more, nil
+				p = more
 			}
 		}
 	}
-	// Only now, when no row is ready: the first row of a lane is ready while it is retried.
+	// Only after the batch: the first row of a lane is ready while it is retried.
+	if moreDue && p == more {
+		return more, nil
+	}
 	if released, err := f.releaseLanes(); err != nil || released {
 		return more, f.store.failed("release waiting messages", err)
 	}

@@ -40,7 +40,8 @@ type Execer interface {
 // from the send, because only the broker knows the durations of its levels.
 //
 // The error is [rocketmq.ErrInvalidMessage] as for [rocketmq.Message.Validate], [ErrSchema], or that
-// of the database. Roll tx back after an error: it may have some of the messages.
+// of the database. Roll tx back after an error: it may have some of the messages. In a transaction
+// of your own, Add notices missing tables, but does not check their version.
 func (s *Store) Add(ctx context.Context, tx Execer, msgs ...*rocketmq.Message) error {
 	if own, ok := tx.(*sql.Tx); tx == nil || ok && own == nil {
 		return fmt.Errorf("%w: sqlmq: the transaction is nil", rocketmq.ErrInvalidOption)
