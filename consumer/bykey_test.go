@@ -372,3 +372,40 @@ func TestBackoff(t *testing.T) {
 		require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	})
 }
+
+// A call that hangs is reported although no message waits for it.
+func TestByKeyStuckAlone(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 10, modulo(10))
+		c := start(t, newOrdered(t, b.Client(t), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
+			if number(m) == 0 {
+				time.Sleep(70 * time.Second)
+			}
+			return nil
+		}, consumer.ByKey())))
+		time.Sleep(time.Minute)
+		require.Equal(t, rocketmq.StuckHandler, health(t, c, 0).Stuck)
+		require.NoError(t, c.stop())
+	})
+}
+
+// With a limit of memory, workers take turns to decompress.
+func TestCompressedWithCacheLimit(t *testing.T) {
+	for name, kind := range handlerKinds {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+				cl := b.Client(t, rocketmq.WithCacheLimit(64<<20))
+				p, err := producer.New(cl)
+				require.NoError(t, err)
+				for i := range 6 {
+					_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "T", ShardingKey: modulo(2)(i), Body: bytes.Repeat([]byte{byte(i)}, 10_000)})
+					require.NoError(t, err)
+				}
+				var got received
+				b.Run(t, kind(t, cl, got.handle, nil))
+				require.NoError(t, b.WaitIdle(t.Context()))
+				require.Len(t, got.bodies(), 6)
+			})
+		})
+	}
+}

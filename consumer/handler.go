@@ -89,8 +89,8 @@ func (f each) one(ctx context.Context, m *rocketmq.MessageView) (err error) {
 // If the call has not returned a second later, its messages have failed: they are retried,
 // and its result is ignored. The call still counts for [Concurrency], so that a handler that
 // never returns can stop the subscription in the end, which is reported as stuck. An
-// [Ordered] consumer only ends the context and waits for the call, because a queue must
-// not have two calls at a time.
+// [Ordered] consumer, or a [Pop] with [InOrder], only ends the context and waits for the call,
+// because a queue must not have two calls at a time.
 func WithHandlerTimeout(d time.Duration) HandlerOption {
 	return option(func(c *config) {
 		if err := clock.CheckUnit(d); err != nil {

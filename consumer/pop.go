@@ -75,4 +75,5 @@ func WithInvisible(d time.Duration) PopOption {
 //
 // If the invisible time cannot be extended, the handler's context ends with [rocketmq.ErrRevoked]
 // shortly before another member can get the queue. A broker that restarts may forget who has it.
+// [WithHandlerTimeout] only ends the context, so a handler that ignores that keeps its queue.
 func InOrder() PopOption { return option(func(c *config) { c.inOrder = true }) }

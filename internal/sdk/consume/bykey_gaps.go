@@ -42,7 +42,8 @@ func (g *gaps) admit(views []*rocketmq.MessageView) int {
 }
 
 // stopAfterGaps stops the queue once it has no gaps. Of the time that it has, the last quarter is
-// for calls that are running. It returns false, and does nothing, if the queue can be stopped now.
+// for calls that are running. It returns false, and does nothing, if the order is not by key, or the
+// queue is paused or stopped.
 func (q *queue) stopAfterGaps(within time.Duration) bool {
 	if !q.topic.byKey || q.topic.paused.Load() || q.stopped.Load() {
 		return false

@@ -22,8 +22,8 @@ const yieldEvery = 256
 // processing is how workers handle the messages of one queue: in parallel, or in order. It
 // is called once for each piece of work, and for what cannot be handled.
 type processing interface {
-	// workersPerQueue returns how many workers one queue can have. The caller holds d.mu.
-	workersPerQueue(d *dispatcher) int
+	// workersPerLane returns how many workers a lane can have. The caller holds d.mu.
+	workersPerLane(d *dispatcher, l *lane) int
 	// spanLimit returns how many offsets a queue may be read ahead of its first unfinished
 	// message, 0 for no limit.
 	spanLimit(s Settings) int
@@ -86,7 +86,7 @@ func (d *dispatcher) serves(t *topic) bool { return d.topic == t || t.retry }
 
 // offerLocked puts a lane in line if a worker may take it.
 func (d *dispatcher) offerLocked(l *lane) {
-	if !l.ready && !l.removed && !l.suspended && len(l.workers) < d.processing.workersPerQueue(d) && l.next() != nil {
+	if !l.ready && !l.removed && !l.suspended && len(l.workers) < d.processing.workersPerLane(d, l) && l.next() != nil {
 		l.ready = true
 		d.ready.Push(l)
 	}

@@ -79,7 +79,7 @@ func TestALoneQueueHasAll(t *testing.T) {
 	q := newTestQueue()
 	enqueue(d, q, 1000)
 	d.mu.Lock()
-	require.Equal(t, 20, d.processing.workersPerQueue(d))
+	require.Equal(t, 20, d.processing.workersPerLane(d, d.lanes[q]))
 	d.mu.Unlock()
 }
 

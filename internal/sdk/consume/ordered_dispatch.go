@@ -21,7 +21,7 @@ type inOrder struct {
 	locks *locked
 }
 
-func (o *inOrder) workersPerQueue(*dispatcher) int { return 1 }
+func (o *inOrder) workersPerLane(*dispatcher, *lane) int { return 1 }
 
 // spanLimit returns a limit only with order by key. Otherwise no message is done behind an
 // unfinished one.
@@ -82,7 +82,7 @@ func (o *inOrder) process(d *dispatcher, me *worker) {
 		case wait > 0:
 			d.suspendFor(l, max(wait, handlerAgain), failure{})
 		}
-		if !more || l.parent != nil {
+		if !more || l.parent != nil && !me.inflating { // with the turn to inflate, its call is still to come
 			return
 		}
 	}
@@ -173,6 +173,7 @@ func (o *inOrder) settleRejected(d *dispatcher, me *worker, i int, out Outcome) 
 	r := o.c.newReport(q, w.views[i:i+1], time.Now())
 	r.unfinished(0, out, o.c.retryOrDeadLetter(w.views[i], out))
 	q.topic.stats.countOutcome(out)
+	w.pos.Store(int32(i))
 	o.sendDeadLetter(d, me, i, out)
 	return false
 }
@@ -233,11 +234,15 @@ type deadLetter struct {
 }
 
 func (m *deadLetter) send() {
-	if !m.w.p.q.beginUse() {
+	q := m.w.p.q
+	if !q.beginUse() {
 		return
 	}
-	if s := m.w.p.q.pop; s != nil {
-		s.enter(m.w.p)
+	if q.pop != nil && !q.pop.enter(m.w.p) { // the page is lost, and its lane may have another
+		q.pop.leave(m.w.p)
+		q.endUse()
+		m.d.resume(m.l, m.suspension)
+		return
 	}
 	m.suspension = m.d.suspend(m.l, time.Time{}, failure{view: m.w.views[m.i], err: m.out.Err, storing: true})
 	f := newFailedMessage(m.d, m.w, m.i, m.out)
@@ -260,12 +265,10 @@ func (m *deadLetter) settle(err error) {
 	q.endUse()
 	switch {
 	case stopped:
-	case err != nil && m.w.p.interrupted():
-		m.d.resume(m.l, m.suspension) // the page is lost, and its lane may have another
 	case err != nil:
 		v := m.w.views[m.i]
 		c.logNotStored(v, err)
-		m.d.suspend(m.l, time.Now().Add(localRetry), failure{view: v, err: err, storing: true})
+		m.suspension = m.d.suspend(m.l, time.Now().Add(localRetry), failure{view: v, err: err, storing: true})
 		c.timers.after(localRetry, m.send)
 	default:
 		m.d.resume(m.l, m.suspension)

@@ -37,11 +37,11 @@ func useParallel(c *HandlerConsumer, failures failurePolicy) {
 	}
 }
 
-// workersPerQueue returns all workers, less a quarter if there are other queues. A handler
+// workersPerLane returns all workers, less a quarter if there are other queues. A handler
 // that does not return keeps its worker: without this the messages of one queue could
-// occupy all of them.
-func (p *parallel) workersPerQueue(d *dispatcher) int {
-	if len(d.lanes) < 2 {
+// occupy all of them. A popped queue stands for all of its topic.
+func (p *parallel) workersPerLane(d *dispatcher, l *lane) int {
+	if len(d.lanes) < 2 || l.q.pop != nil {
 		return d.limit
 	}
 	return max(1, d.limit-max(1, d.limit/4))
@@ -104,6 +104,10 @@ func (p *parallel) putBack(d *dispatcher, w *work, from, to int) {
 // pushAgain queues messages that a worker had. If the subscription was removed meanwhile,
 // retried messages go back to the retry topic. Others belong to a queue that is revoked.
 func (d *dispatcher) pushAgain(w *work) {
+	if r := w.p.receipt; r != nil {
+		r.noteQueued(w)
+		kick(d.topic.wake)
+	}
 	if !d.push(w) && w.p.q.topic.retry {
 		d.c.returnUnclaimed(w)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,9 +36,10 @@ type receipt struct {
 	lane   string
 	last   *pop.Delivery
 
-	mu    sync.Mutex      // guards all below
-	open  []*pop.Delivery // nil where the last request is on its way
-	users int             // workers that have the ordered page, and dead letters of it that are being stored
+	mu     sync.Mutex      // guards all below
+	open   []*pop.Delivery // nil where the last request is on its way
+	queued []*work         // those of its messages that were queued again
+	users  int             // workers that have the ordered page, and dead letters of it that are being stored
 }
 
 // take returns the handle of message i for its last request, nil if there was one.
@@ -52,6 +54,23 @@ func (r *receipt) handle(i int) *pop.Delivery {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.open[i]
+}
+
+func (r *receipt) noteQueued(w *work) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.queued = append(slices.DeleteFunc(r.queued, func(w *work) bool { return w.left() <= 0 }), w)
+}
+
+// waiting counts the messages of an unordered page that wait for a worker.
+func (p *page) waiting() int {
+	r, n := p.receipt, max(p.first.left(), 0)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, w := range r.queued {
+		n += max(w.left(), 0)
+	}
+	return n
 }
 
 // context returns the context for the handlers of a page.
@@ -79,6 +98,10 @@ func (s *popState) finished(p *page, i int, last bool) {
 // failed hides message i of w until its next attempt, or sends it to the dead letters.
 func (s *popState) failed(d *dispatcher, w *work, i int, o Outcome) {
 	c, v := s.c, w.views[i]
+	if w.p.receipt.handle(w.at(i)) == nil { // an operator has skipped it
+		s.q.finish(w.p, w.at(i))
+		return
+	}
 	if o.DelayLevel < 0 || v.Attempt >= cmp.Or(c.hc.MaxAttempts, s.src.Attempts(v.Queue.Broker), defaultAttempts) {
 		o.DelayLevel = -1
 		c.logFailed(v, o.Err, "sending it to the dead letters")
@@ -166,9 +189,15 @@ func (s *popState) giveBackWaiting(p *page) {
 		}
 		r.cancel(rocketmq.ErrRevoked)
 	}
-	from, to := p.first.nextBatch(len(r.open))
+	var waiting []int
+	for _, w := range append(r.queued, &p.first) {
+		for i, to := w.nextBatch(len(r.open)); i < to; i++ {
+			waiting = append(waiting, w.at(i))
+		}
+	}
+	r.queued = nil
 	r.mu.Unlock()
-	for i := from; i < to; i++ {
+	for _, i := range waiting {
 		s.giveBack(p, i)
 		s.q.finish(p, i)
 	}

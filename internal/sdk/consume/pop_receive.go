@@ -137,23 +137,19 @@ func (s *popState) room() int {
 		return 0
 	}
 	room := int(q.topic.limits.messages.Load()-q.count.Load()) - asked
-	pages, waiting := 0, 0
+	waiting := 0
 	q.mu.Lock()
 	for _, p := range q.pages {
-		switch {
-		case p.left.Load() == 0:
-		case !s.c.role.orderly:
-			waiting += max(p.first.left(), 0)
-		case p.receipt.ctx.Err() == nil:
-			pages++
+		if !s.c.role.orderly {
+			waiting += p.waiting()
 		}
 	}
 	q.mu.Unlock()
 	d.mu.Lock()
-	workers, free := d.limit, d.limit-d.active
+	workers, free, lanes := d.limit, d.limit-d.active, d.ready.Len()
 	d.mu.Unlock()
 	if s.c.role.orderly { // a page is the turn of one worker at one queue
-		return min(room, (workers-pages)*pop.MaxMessages-asked)
+		return min(room, (free-lanes)*pop.MaxMessages-asked)
 	}
 	soon := free*int(d.batch.Load()) + s.ahead(workers)
 	if r := d.rate.Load(); r != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
 
-// popRequestAgain is when a request that has failed is repeated.
+// popRequestAgain is when an acknowledgement that has failed is repeated.
 const popRequestAgain = 500 * time.Millisecond
 
 type popKind uint8

@@ -14,7 +14,8 @@ import (
 // An operator can make the message that holds up a queue a dead letter. If it keeps failing, its
 // lane gives it up as after its last attempt. If its call does not return, there is nothing to wait for:
 // the dead letter is stored, and the queue is replaced by one that begins after the message. That ends
-// the context of the call, and of the other calls at that queue.
+// the context of the call, and of the other calls at that queue. A popped message is acknowledged instead,
+// and only an ordered page has a context of its own to end.
 
 const (
 	// skipWait is how long the lane of a message that has failed has to take it up.

@@ -143,12 +143,13 @@ func (c *HandlerConsumer) diagnose(q *queue, now time.Time) (s rocketmq.StuckInf
 	unreachable := q.failures > 0 && (q.phase != phasePulling || now.Sub(q.sentAt) >= unanswered)
 	behind := h.Next < h.Max
 	waiting := h.Cached > h.Begun
+	overtaken := q.topic.byKey && h.Next-h.Committed > int64(h.Cached)
 	switch {
 	case q.phase == phaseAcquiring:
 		_, s.Reason = q.state.waitingLocked(q)
 	case h.Suspended && h.Cached > 0:
 		s.Reason, s.Err = rocketmq.StuckSuspended, cmp.Or(h.Failure, s.Err)
-	case !h.Busy.IsZero() && (waiting || behind):
+	case !h.Busy.IsZero() && (waiting || behind || overtaken):
 		s.Reason = rocketmq.StuckHandler
 	case !h.Busy.IsZero():
 	case waiting && blocked != "":

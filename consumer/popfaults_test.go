@@ -1,0 +1,103 @@
+package consumer_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// An ordered page is lost while its dead letter cannot be stored. The queue goes on after the outage.
+func TestPopInOrderDeadLetterDuringOutage(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 3, modulo(1))
+		network := &breakableNetwork{dial: b.Dial}
+		var got received
+		var interrupted atomic.Bool
+		c := newPop(t, b.Client(t, rocketmq.WithDialer(network.Dial)), consumer.InOrder(), subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
+			if number(m) > 0 {
+				return got.handle(ctx, m)
+			}
+			if !interrupted.Swap(true) {
+				time.Sleep(time.Second)
+				network.interrupt()
+			}
+			return consumer.DeadLetter(errRandom)
+		}))
+		b.Run(t, c)
+		time.Sleep(time.Minute)
+		network.restore()
+		time.Sleep(time.Minute)
+		got.requireOnceInOrder(t, 2)
+		require.Len(t, b.DeadLetters("G"), 1)
+		for _, h := range c.Health().Queues {
+			require.Zero(t, h.Cached)
+		}
+	})
+}
+
+// A queue that waits for a retry does not keep the only worker from the other queues.
+func TestPopInOrderFailingQueue(t *testing.T) {
+	virtual(t, 2, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 200, modulo(2))
+		var got received
+		b.Run(t, newPop(t, b.Client(t), consumer.InOrder(), subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
+			if m.Queue.ID == 0 {
+				return errRandom
+			}
+			return got.handle(ctx, m)
+		}, consumer.Concurrency(1))))
+		time.Sleep(5 * time.Second)
+		got.requireOnceInOrder(t, 100)
+	})
+}
+
+// The group's retry queue reserves no calls.
+func TestPopConcurrencyAfterResend(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 1, modulo(1))
+		var calls atomic.Int32
+		b.Run(t, newPop(t, b.Client(t), subscribeT(func(context.Context, *rocketmq.MessageView) error {
+			if calls.Add(1) == 1 {
+				return consumer.DeadLetter(errRandom)
+			}
+			time.Sleep(10 * time.Second)
+			return nil
+		}, consumer.Concurrency(4))))
+		require.NoError(t, b.WaitIdle(t.Context()))
+		_, err := admin.New(b.Client(t)).Resend(t.Context(), "G")
+		require.NoError(t, err)
+		require.NoError(t, b.WaitIdle(t.Context()))
+		sendKeyed(t, b, 4, modulo(1))
+		time.Sleep(time.Second)
+		require.EqualValues(t, 6, calls.Load())
+	})
+}
+
+// The untried rest of a batch goes to other members when the consumer pauses.
+func TestPopGivesBackUntried(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 8, modulo(1))
+		var got received
+		var c *consumer.Pop
+		c = newPop(t, b.Client(t), consumer.Subscribe("T", selector.All(), consumer.HandlerFunc(func(_ context.Context, msgs []*rocketmq.MessageView) error {
+			if got.add(msgs[0]); len(msgs) == 1 {
+				return nil
+			}
+			return consumer.Acked(1, c.Pause("T"))
+		}), consumer.Batch(8)))
+		b.Run(t, c)
+		time.Sleep(time.Second)
+		b.Run(t, newPop(t, b.Client(t), subscribeT(got.handle)))
+		time.Sleep(5 * time.Second)
+		require.Len(t, got.bodies(), 8)
+	})
+}
