@@ -130,6 +130,12 @@ CHROMIUM ?= chromium
 sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql and mariadb-server are installed
 	$(GO) -C internal/test/sqlmqtest test
 
+ORDERS ?= 20000
+KILLS  ?= 5
+.PHONY: sql-kill
+sql-kill: ## ORDERS orders on each database at rmqbroker and at APACHE, with kill -9 of each kind of process KILLS times (SEED); needs Linux, a JDK and Maven
+	REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -v -timeout 0 -run TestKill -orders $(ORDERS) -kills $(KILLS) -seed $(SEED) -apache "$(APACHE)"
+
 .PHONY: bench-sql
 bench-sql: ## inbox, relay and latency of sqlmq on PostgreSQL, also with a million rows; needs an idle machine; about 3 minutes
 	REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -run TestSpeed -rounds 5

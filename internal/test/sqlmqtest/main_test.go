@@ -50,6 +50,10 @@ func shared(kind sqlserver.Kind) func() (*sqlserver.Server, error) {
 }
 
 func TestMain(m *testing.M) {
+	if text := os.Getenv(serviceVariable); text != "" {
+		fmt.Println(runService(text))
+		os.Exit(1)
+	}
 	_ = flag.Set("test.parallel", "4") // the tests mostly wait; the command line is parsed later, and wins
 	code := m.Run()
 	var err error
