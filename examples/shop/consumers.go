@@ -4,98 +4,83 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"fmt"
-	"sync/atomic"
+	"errors"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
-// till sends a delayed message for each new order. It arrives when the time for the
-// payment has passed.
-type till struct {
-	names
-	db      *sql.DB
-	tl      *timeline
-	send    *producer.Producer
-	timeout time.Duration
+// services returns the consumers, each with an inbox, and the relay of the outbox.
+func (s *shop) services(cl *rocketmq.Client) (*consumer.Combined, error) {
+	var errs []error
+	once := func(group string, f func(context.Context, *sql.Tx, *event, *rocketmq.MessageView) error) consumer.Handler {
+		inbox, err := sqlmq.NewInbox(s.store, group, sqlmq.WithKey(eventKey))
+		errs = append(errs, err)
+		return sqlmq.Typed(inbox, f)
+	}
+	must := func(r consumer.Runner, err error) consumer.Runner {
+		errs = append(errs, err)
+		return r
+	}
+	start := consumer.StartFrom(rocketmq.Earliest())
+	all := consumer.Combine(
+		must(sqlmq.NewRelay(s.store, sqlmq.WithProducer(producer.WithGroup(s.producers)))),
+		must(consumer.NewPush(cl, s.till, start, consumer.Subscribe(s.orders, selector.Tags(tagPlaced), once(s.till, s.remind)))),
+		must(consumer.NewPush(cl, s.canceller, start, consumer.Subscribe(s.timeouts, selector.Tags(tagLook), once(s.canceller, s.cancel)))),
+		must(consumer.NewPush(cl, s.logistics, start, consumer.Subscribe(s.payments, selector.Tags(tagPaid), once(s.logistics, s.ship)))),
+		must(consumer.NewOrdered(cl, s.ledger, start,
+			consumer.Subscribe(s.payments, selector.Tags(tagPaid, tagRefunded), once(s.ledger, s.book), consumer.ByKey()))),
+	)
+	return all, errors.Join(errs...)
 }
 
-func (s *till) placed(ctx context.Context, m *rocketmq.MessageView) error {
-	e, err := readEvent(m)
-	if err != nil {
-		return err
-	}
-	e.ID = fmt.Sprint("timeout-", e.Order)
+// remind sends a delayed message for a new order, in the transaction of the inbox. It arrives
+// when the time for the payment has passed.
+func (s *shop) remind(ctx context.Context, tx *sql.Tx, e *event, m *rocketmq.MessageView) error {
 	look, err := e.message(s.timeouts, tagLook)
 	if err != nil {
 		return err
 	}
 	look.Delay = rocketmq.DelayFor(s.timeout)
-	if _, err := s.send.Send(ctx, look); err != nil {
-		return consumer.RetryAfter(time.Second, err)
-	}
-	if _, err := s.db.ExecContext(ctx, `insert or ignore into reminders values (?)`, e.Order); err != nil {
+	if _, err := s.exec(ctx, tx, `insert into reminders values (?)`, e.Order); err != nil {
 		return err
+	}
+	if newOrder(e.Order).fate == fateForgetful {
+		s.tl.some("asked", "till", "order %d arrives after %.1f s, when the broker has asked about it", e.Order, time.Since(m.BornAt).Seconds())
 	}
 	s.tl.some("till", "till", "order %d has %v to be paid", e.Order, s.timeout)
-	return nil
+	return s.store.Add(ctx, tx, look)
 }
 
-// canceller cancels orders that were not paid in time.
-type canceller struct {
-	db *sql.DB
-	tl *timeline
-}
-
-func (s *canceller) timeout(ctx context.Context, m *rocketmq.MessageView) error {
-	e, err := readEvent(m)
-	if err != nil {
-		return err
-	}
-	ok, err := changed(ctx, s.db, `update orders set status = 'cancelled' where id = ? and status = 'placed'`, e.Order)
-	if err == nil && ok {
+// cancel cancels an order that was not paid in time.
+func (s *shop) cancel(ctx context.Context, tx *sql.Tx, e *event, _ *rocketmq.MessageView) error {
+	changed, err := s.exec(ctx, tx, `update orders set status = 'cancelled' where id = ? and status = 'placed'`, e.Order)
+	if changed {
 		s.tl.some("cancel", "till", "order %d was not paid in time and is cancelled", e.Order)
 	}
 	return err
 }
 
-// ledger records payments and refunds in the order in which they arrive. It has an
-// ordered consumer, so a refund never comes before its payment.
-type ledger struct {
-	db *sql.DB
-	tl *timeline
-}
-
-func (s *ledger) book(ctx context.Context, m *rocketmq.MessageView) error {
-	e, err := readEvent(m)
-	if err != nil {
+// book adds a line to the ledger of an order. Its consumer keeps the order of each key, so a
+// refund never comes before its payment.
+func (s *shop) book(ctx context.Context, tx *sql.Tx, e *event, _ *rocketmq.MessageView) error {
+	var lines int
+	if err := tx.QueryRowContext(ctx, s.bind(`select count(*) from ledger where order_id = ?`), e.Order).Scan(&lines); err != nil {
 		return err
 	}
-	fresh, err := changed(ctx, s.db, `insert or ignore into ledger (event, order_id, cents) values (?, ?, ?)`, e.ID, e.Order, e.Cents)
-	if err == nil && !fresh {
-		s.tl.some("twice", "ledger", "%s came again and changes nothing", e.ID)
-	}
+	_, err := s.exec(ctx, tx, `insert into ledger values (?, ?, ?)`, e.Order, lines+1, e.Cents)
 	return err
-}
-
-// logistics ships paid orders. It has its own database.
-type logistics struct {
-	db  *sql.DB
-	tl  *timeline
-	new atomic.Bool // understands addresses in the new format
 }
 
 // poisonAttempts is how often logistics tries to read a message.
 const poisonAttempts = 2
 
-func (s *logistics) paid(ctx context.Context, m *rocketmq.MessageView) error {
-	e, err := readEvent(m)
-	if err != nil {
-		return err
-	}
+// ship ships a paid order.
+func (s *shop) ship(ctx context.Context, tx *sql.Tx, e *event, m *rocketmq.MessageView) error {
 	address, err := s.address(e.Address)
 	switch {
 	case err != nil && m.Attempt >= poisonAttempts:
@@ -104,15 +89,7 @@ func (s *logistics) paid(ctx context.Context, m *rocketmq.MessageView) error {
 	case err != nil:
 		return consumer.RetryAfter(time.Second, err)
 	}
-	err = inTx(ctx, s.db, func(tx *sql.Tx) error {
-		fresh, err := changed(ctx, tx, `insert or ignore into shipments values (?, ?)`, e.Order, address)
-		if err != nil || !fresh {
-			return err // it was shipped before
-		}
-		_, err = tx.ExecContext(ctx, `insert into parcels (order_id) values (?)`, e.Order)
-		return err
-	})
-	if err != nil {
+	if _, err := s.exec(ctx, tx, `insert into parcels values (?, ?)`, e.Order, address); err != nil {
 		s.tl.some("down", "logistics", "order %d cannot be shipped, again in a second: %v", e.Order, err)
 		return consumer.RetryAfter(time.Second, err)
 	}
@@ -124,9 +101,9 @@ func (s *logistics) paid(ctx context.Context, m *rocketmq.MessageView) error {
 	return nil
 }
 
-// address decodes an address. The old version of the program only knows plain text.
-func (s *logistics) address(raw json.RawMessage) (text string, err error) {
-	if err = json.Unmarshal(raw, &text); err == nil || !s.new.Load() {
+// address decodes an address. The old version of the logistics only knows plain text.
+func (s *shop) address(raw json.RawMessage) (text string, err error) {
+	if err = json.Unmarshal(raw, &text); err == nil || !s.upgraded.Load() {
 		return text, err
 	}
 	var a struct{ Street, Town string }
@@ -136,19 +113,14 @@ func (s *logistics) address(raw json.RawMessage) (text string, err error) {
 	return a.Street + ", " + a.Town, nil
 }
 
-// outage locks the database of the logistics for d, like a long transaction of another
-// program.
-func outage(ctx context.Context, dir string, d time.Duration, tl *timeline) error {
-	db, err := openDB(ctx, dir, logisticsFile, "", 5000)
-	if err != nil {
+// outage takes the table of the logistics away for d, like a careless migration.
+func (s *shop) outage(ctx context.Context, d time.Duration) error {
+	if _, err := s.exec(ctx, s.db, `alter table parcels rename to old_parcels`); err != nil {
 		return err
 	}
-	defer db.Close()
-	tl.say("logistics", "somebody locks the database of the logistics for %v", d)
-	err = inTx(ctx, db, func(*sql.Tx) error { // begin immediate: the lock is taken
-		pause(ctx, d)
-		return nil
-	})
-	tl.say("logistics", "the database is free again")
+	s.tl.say("logistics", "a migration takes the table of the logistics away for %v", d)
+	pause(ctx, d)
+	defer s.tl.say("logistics", "the migration has ended")
+	_, err := s.exec(context.WithoutCancel(ctx), s.db, `alter table old_parcels rename to parcels`)
 	return err
 }

@@ -90,7 +90,7 @@ func (s *shop) customers(ctx context.Context, n int64, placed *atomic.Int64) err
 // while the shop cannot be reached.
 func (s *shop) customer(ctx context.Context, o order, placed *atomic.Int64) error {
 	for {
-		err := s.placing.place(ctx, o)
+		err := s.place(ctx, o)
 		if errors.Is(err, errNoStock) {
 			return nil
 		}
@@ -108,11 +108,19 @@ func (s *shop) customer(ctx context.Context, o order, placed *atomic.Int64) erro
 	case fateNeverPaid, fateLate:
 		return nil
 	}
-	if err := s.paying.pay(ctx, o); err != nil {
+	if err := s.pay(ctx, o); err != nil {
 		return err
 	}
 	if o.fate == fateRefunded {
-		return s.paying.refund(ctx, o)
+		return s.refund(ctx, o)
 	}
 	return nil
+}
+
+// pause waits for d or until ctx ends.
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
 }

@@ -5,74 +5,85 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"net/url"
 	"path/filepath"
 	"strings"
 
-	_ "modernc.org/sqlite" // the driver "sqlite"
+	_ "github.com/go-sql-driver/mysql" // the driver "mysql"
+	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
+	_ "modernc.org/sqlite"             // the driver "sqlite"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
-// The database of the shop has orders and payments. Events about payments are written
-// to the outbox in the same transaction.
-const shopSchema = `
-create table orders   (id integer primary key, customer integer, cents integer, status text);
-create table outcomes (tx text primary key, committed boolean);
-create table payments (order_id integer primary key, cents integer);
-create table refunds  (order_id integer primary key, cents integer);
-create table reminders (order_id integer primary key);
-create table outbox   (id integer primary key autoincrement, order_id integer, kind text, body text, sent integer default 0);
-create index unsent on outbox (id) where sent = 0;`
+// No key of the last three tables keeps a duplicate out; the inbox does that.
+const schema = `
+create table orders    (id integer primary key, customer integer, cents integer, status text);
+create table payments  (order_id integer primary key, cents integer);
+create table refunds   (order_id integer primary key, cents integer);
+create table reminders (order_id integer);
+create table ledger    (order_id integer, line integer, cents integer, primary key (order_id, line));
+create table parcels   (order_id integer, address text)`
 
-// The database of the ledger has a row for each payment and refund, in order of arrival.
-const ledgerSchema = `
-create table ledger (seq integer primary key autoincrement, event text unique, order_id integer, cents integer);`
+// database has the tables of all services, and those of sqlmq.
+type database struct {
+	dialect     sqlmq.Dialect
+	driver, dsn string
 
-// The database of the logistics has planned and finished shipments.
-const logisticsSchema = `
-create table shipments (order_id integer primary key, address text);
-create table parcels   (id integer primary key autoincrement, order_id integer);`
-
-// openDB opens a database and creates its tables. Writers of other connections wait for
-// each other for up to busy milliseconds.
-func openDB(ctx context.Context, dir, name, schema string, busy int) (*sql.DB, error) {
-	q := url.Values{"_pragma": {fmt.Sprintf("busy_timeout(%d)", busy), "journal_mode(wal)", "synchronous(normal)"}, "_txlock": {"immediate"}}
-	db, err := sql.Open("sqlite", "file:"+filepath.ToSlash(filepath.Join(dir, name))+"?"+q.Encode())
-	if err != nil {
-		return nil, err
-	}
-	db.SetMaxOpenConns(1)
-	if schema != "" {
-		if _, err := db.ExecContext(ctx, schema); err != nil {
-			return nil, errors.Join(fmt.Errorf("database %s: %w", name, err), db.Close())
-		}
-	}
-	return db, nil
+	db    *sql.DB
+	store *sqlmq.Store
 }
 
-// inTx runs f in a transaction, which is rolled back if f fails.
-func inTx(ctx context.Context, db *sql.DB, f func(tx *sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
+// choose takes the value of -db.
+func (d *database) choose(name string) error {
+	switch scheme, rest, _ := strings.Cut(name, "://"); scheme {
+	case "postgres", "postgresql":
+		d.dialect, d.driver, d.dsn = sqlmq.PostgreSQL, "pgx", name
+	case "mysql":
+		d.dialect, d.driver, d.dsn = sqlmq.MySQL, "mysql", rest
+	default:
+		return errors.New("it must begin with postgres:// or mysql://")
+	}
+	return nil
+}
+
+// open opens the chosen database, or else a file of SQLite in dir, and creates the tables.
+func (d *database) open(ctx context.Context, cl *rocketmq.Client, dir string) (err error) {
+	connections := 32
+	if d.driver == "" {
+		d.dialect, d.driver, connections = sqlmq.SQLite, "sqlite", 1
+		d.dsn = "file:" + filepath.ToSlash(filepath.Join(dir, "shop.db")) + "?_pragma=journal_mode(wal)&_pragma=synchronous(normal)"
+	}
+	if d.db, err = sql.Open(d.driver, d.dsn); err != nil {
 		return err
 	}
-	if err := f(tx); err != nil {
-		return errors.Join(err, tx.Rollback())
+	d.db.SetMaxOpenConns(connections)
+	d.db.SetMaxIdleConns(connections)
+	for statement := range strings.SplitSeq(schema, ";") {
+		if _, err := d.exec(ctx, d.db, statement); err != nil {
+			return errors.Join(fmt.Errorf("the shop needs an empty database: %w", err), d.db.Close())
+		}
 	}
-	return tx.Commit()
+	if d.store, err = sqlmq.New(cl, d.db, d.dialect); err == nil {
+		err = d.store.CreateTables(ctx)
+	}
+	if err != nil {
+		return errors.Join(err, d.db.Close())
+	}
+	return nil
 }
 
-// querier and execer are a database or a transaction.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+// bind numbers the parameters of a statement for PostgreSQL.
+func (d *database) bind(statement string) string {
+	for n := 1; d.dialect == sqlmq.PostgreSQL && strings.Contains(statement, "?"); n++ {
+		statement = strings.Replace(statement, "?", fmt.Sprint("$", n), 1)
+	}
+	return statement
 }
 
-type execer interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-}
-
-// changed executes a statement and reports whether it changed a row.
-func changed(ctx context.Context, tx execer, query string, args ...any) (bool, error) {
-	res, err := tx.ExecContext(ctx, query, args...)
+// exec executes a statement and reports whether it changed a row.
+func (d *database) exec(ctx context.Context, tx sqlmq.Execer, statement string, args ...any) (bool, error) {
+	res, err := tx.ExecContext(ctx, d.bind(statement), args...)
 	if err != nil {
 		return false, err
 	}
@@ -81,10 +92,9 @@ func changed(ctx context.Context, tx execer, query string, args ...any) (bool, e
 }
 
 // number runs a query that returns one number.
-func number(ctx context.Context, db *sql.DB, query string, args ...any) (n int64, err error) {
-	err = db.QueryRowContext(ctx, query, args...).Scan(&n)
-	if err != nil {
-		err = fmt.Errorf("%s: %w", strings.TrimSpace(query), err)
+func (d *database) number(ctx context.Context, query string, args ...any) (n int64, err error) {
+	if err = d.db.QueryRowContext(ctx, d.bind(query), args...).Scan(&n); err != nil {
+		err = fmt.Errorf("%s: %w", query, err)
 	}
 	return n, err
 }

@@ -2,8 +2,8 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 )
@@ -45,9 +45,8 @@ func (n names) topics() []topic {
 	return []topic{{n.orders, "TRANSACTION"}, {n.payments, "FIFO"}, {n.timeouts, "DELAY"}}
 }
 
-// event is the body of all messages. Consumers use its ID to recognise duplicates.
+// event is the body of all messages.
 type event struct {
-	ID      string          `json:"id"`
 	Order   int64           `json:"order"`
 	Cents   int64           `json:"cents"`
 	Address json.RawMessage `json:"address,omitempty"` // a string; an object in the new format
@@ -64,9 +63,6 @@ func (e event) message(topic, tag string) (*rocketmq.Message, error) {
 	return &rocketmq.Message{Topic: topic, Tag: tag, Keys: []string{"order-" + key}, ShardingKey: key, Body: body}, nil
 }
 
-func readEvent(m *rocketmq.MessageView) (e event, err error) {
-	if err := json.Unmarshal(m.Body, &e); err != nil {
-		return e, fmt.Errorf("message %s of %s: %w", m.ID, m.Topic, err)
-	}
-	return e, nil
-}
+// eventKey is the key of the inboxes. Unlike the id of a message, it stays the same when an
+// operator sends a dead letter in a new message.
+func eventKey(m *rocketmq.MessageView) string { return m.Tag + " " + strings.Join(m.Keys, " ") }

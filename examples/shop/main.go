@@ -6,19 +6,22 @@
 //	go -C examples/shop run .                     # starts its own broker
 //	go -C examples/shop run . -orders 2000 -chaos # and kills it twice
 //	go -C examples/shop run . -namesrv 127.0.0.1:9876
+//	go -C examples/shop run . -db postgres://USER@127.0.0.1/DATABASE
+//	go -C examples/shop run . -db 'mysql://USER@tcp(127.0.0.1)/DATABASE'
 //	go -C examples/shop run . dead-letters -namesrv 127.0.0.1:9876 -group GROUP [-resend]
+//
+// Without -db it uses SQLite. It creates its tables, and leaves them in a database of yours.
 //
 // If the cluster does not create topics, as behind Apache's proxy, choose a new NAME, create
 // ShopOrders-NAME with the type TRANSACTION, ShopPayments-NAME with FIFO and ShopTimeouts-NAME
 // with DELAY, and pass -run NAME.
 //
-// What it shows:
+// What it shows, mostly with package sqlmq:
 //
-//   - orders.go: an order and its message in one transaction; if the broker does
-//     not learn the outcome, it is looked up in the database
-//   - payments.go: an outbox, and events of one order that stay in order
-//   - consumers.go: a timeout with a delayed message, an ordered consumer, retries
-//     while a database is down, dead letters, and duplicates without effect
+//   - orders.go: an order and a transactional message in one transaction
+//   - payments.go: the outbox, and events of one order that stay in order
+//   - consumers.go: inboxes, so that duplicates have no effect; a timeout with a delayed
+//     message, order by key, retries while a table is missing, and dead letters
 //   - operator.go: listing dead letters and sending them again
 //
 // The last line is the result. The exit status is 0 if the books are balanced, 1 if
@@ -51,6 +54,7 @@ func main() {
 
 // settings has the values of the flags.
 type settings struct {
+	database
 	namesrv        string
 	run            string
 	dir            string
@@ -66,7 +70,8 @@ func parse(args []string, stderr io.Writer) (*settings, error) {
 	fs.SetOutput(stderr)
 	fs.StringVar(&s.namesrv, "namesrv", "", "name servers, host:port separated by ';' (default: a cluster inside this process)")
 	fs.StringVar(&s.run, "run", "", "ends the names of topics and groups (default: a fresh name on a cluster of your own, nothing otherwise)")
-	fs.StringVar(&s.dir, "dir", "", "where the databases and the embedded broker's files are kept, an empty directory (default: a temporary one)")
+	fs.StringVar(&s.dir, "dir", "", "where the database of SQLite and the embedded broker's files are kept, an empty directory (default: a temporary one)")
+	fs.Func("db", "`URL` of an empty database: postgres://USER@HOST/NAME or mysql://USER@tcp(HOST)/NAME (default: SQLite)", s.choose)
 	fs.IntVar(&s.n, "orders", 500, "number of orders")
 	fs.IntVar(&s.rate, "rate", 200, "orders placed in a second, about")
 	fs.IntVar(&s.counters, "counters", 16, "customers served at a time")

@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -10,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/test/leak"
+	"github.com/gorocketmq/rocketmq/internal/test/sqlserver"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -22,12 +25,33 @@ func lastLine(out string) string {
 
 var verdict = regexp.MustCompile(`^orders 150, paid (\d+), shipped (\d+), refunded (\d+), cancelled (\d+), books balanced$`)
 
+// startDatabase returns the value of -db for a new server.
+func startDatabase(t *testing.T, kind sqlserver.Kind) string {
+	s, err := sqlserver.Start(t.Context(), kind)
+	if errors.Is(err, sqlserver.ErrNotInstalled) && !sqlserver.Required() {
+		t.Skip(err)
+	}
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	if kind == sqlserver.MariaDB {
+		return "mysql://" + s.DSN()
+	}
+	return s.DSN()
+}
+
 func TestShop(t *testing.T) {
-	for _, args := range [][]string{nil, {"-chaos"}} {
-		t.Run(strings.Join(args, " "), func(t *testing.T) {
+	for name, c := range map[string]struct {
+		server sqlserver.Kind
+		chaos  bool
+	}{"plain": {}, "chaos": {chaos: true}, "postgresql": {sqlserver.PostgreSQL, true}, "mariadb": {sqlserver.MariaDB, true}} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			args := []string{"-orders", "150", "-rate", "150", "-timeout", "1s", fmt.Sprint("-chaos=", c.chaos)}
+			if c.server != "" {
+				args = append(args, "-db", startDatabase(t, c.server))
+			}
 			var out, diag bytes.Buffer
-			status := run(t.Context(), append([]string{"-orders", "150", "-rate", "150", "-timeout", "1s"}, args...), &out, &diag)
+			status := run(t.Context(), args, &out, &diag)
 			require.Zero(t, status, "%s\n%s", &diag, &out)
 			require.Empty(t, diag.String())
 			got := verdict.FindStringSubmatch(lastLine(out.String()))
@@ -37,14 +61,18 @@ func TestShop(t *testing.T) {
 				require.NotEqual(t, "0", n, lastLine(out.String()))
 			}
 			for _, text := range []string{
-				"written and committed", "rolled back, nobody sees it", "the broker asks about order", "was not paid in time and is cancelled",
+				"written and committed", "rolled back, nobody sees it", "when the broker has asked about it", "was not paid in time and is cancelled",
 				"comes too late and is refused", "is refunded", "cannot be shipped, again in a second", "is shipped at attempt",
 				"to the dead letters", "sent again: ",
 			} {
 				require.Contains(t, out.String(), text)
 			}
-			if args != nil {
+			if c.chaos {
 				require.Equal(t, 2, strings.Count(out.String(), "the broker is killed"))
+			}
+			if c.server != "" {
+				require.Equal(t, 1, run(t.Context(), args, &out, &diag), "a second run")
+				require.Contains(t, diag.String(), "the shop needs an empty database")
 			}
 		})
 	}
@@ -78,7 +106,7 @@ func TestUnbalanced(t *testing.T) {
 
 func TestFlags(t *testing.T) {
 	for _, args := range [][]string{
-		{"-orders", "0"}, {"-rate", "0"}, {"-x"}, {"more"}, {"-timeout", "0s"}, {"-chaos", "-namesrv", "127.0.0.1:1"},
+		{"-orders", "0"}, {"-rate", "0"}, {"-x"}, {"more"}, {"-db", "shop.db"}, {"-timeout", "0s"}, {"-chaos", "-namesrv", "127.0.0.1:1"},
 		{"dead-letters"}, {"dead-letters", "-x"}, {"dead-letters", "-namesrv", "127.0.0.1:1", "more"},
 	} {
 		var out, diag bytes.Buffer

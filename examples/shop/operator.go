@@ -67,7 +67,7 @@ func deadLetters(ctx context.Context, opts []rocketmq.Option, group string, rese
 }
 
 // republish sends all dead letters to their topics again, where Resend does not work, as behind
-// Apache's proxy. Other groups receive them, too. The shop's consumers recognise duplicates.
+// Apache's proxy. Other groups receive them, too. The key of the inboxes covers that.
 func republish(ctx context.Context, cl *rocketmq.Client, group string, out io.Writer) (n int, err error) {
 	p, err := producer.New(cl)
 	if err != nil {
