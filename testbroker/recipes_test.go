@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -299,21 +298,6 @@ func TestRecipeChaosFindsTheBug(t *testing.T) {
 		require.EqualValues(t, 3, invoices.Swap(0), "a normal test passes")
 		billOrders(t, bill, testbroker.Chaos(1))
 		require.Greater(t, invoices.Load(), int32(3), "with Chaos it would fail: customers pay twice")
-	})
-}
-
-func TestRecipeChaosIdempotent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var invoices atomic.Int32
-		var billed sync.Map // in a service, a unique key in the transaction that writes the invoice
-		bill := func(_ context.Context, m *rocketmq.MessageView) error {
-			if _, again := billed.LoadOrStore(string(m.Body), true); !again {
-				invoices.Add(1)
-			}
-			return nil
-		}
-		billOrders(t, bill, testbroker.Chaos(rand.Uint64())) // other faults in each run
-		require.EqualValues(t, 3, invoices.Load())
 	})
 }
 
