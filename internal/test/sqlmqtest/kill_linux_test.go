@@ -33,7 +33,7 @@ var (
 // While services, broker and database are killed with SIGKILL, each event of a committed order has
 // exactly one effect, in order, and no event of a transaction that was rolled back has any.
 func TestKill(t *testing.T) {
-	t.Parallel()
+	// It does not run beside the other tests, whose deadlines do not allow for its load.
 	at := func(name string, find func(*testing.T) string, start func(e *env, program, dir, namesrv string) *broker) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 const repository = "../../.."
@@ -115,7 +116,7 @@ next:
 // broker is a broker process. rmqbroker has its name server inside, so that is killed with it.
 type broker struct {
 	*process
-	addr, ready string
+	namesrv, addr, ready string
 }
 
 // brokerConf writes the configuration that both kinds of brokers read.
@@ -142,7 +143,7 @@ func buildBroker(t *testing.T) string {
 func startOurs(e *env, program, dir, namesrv string) *broker {
 	port := freePort()
 	p := startProcess(e, dir, "broker", nil, program, "-namesrv-listen", namesrv, "-c", brokerConf(e.t, dir, port))
-	return &broker{p, fmt.Sprint("127.0.0.1:", port), "rmqbroker ready"}
+	return &broker{p, namesrv, fmt.Sprint("127.0.0.1:", port), "rmqbroker ready"}
 }
 
 // fetchApache returns the class path of a version. It shares its cache with the interoperability suite.
@@ -170,8 +171,9 @@ func startApache(e *env, jars, dir, namesrv string) *broker {
 	conf, port := filepath.Join(dir, "namesrv.conf"), freePort()
 	require.NoError(e.t, os.WriteFile(conf, []byte(strings.Replace(namesrv, "127.0.0.1:", "bindAddress=127.0.0.1\nlistenPort=", 1)), 0o600))
 	java("namesrv", "namesrv.NamesrvStartup", conf).await("boot success")
-	p := java("broker", "broker.BrokerStartup", brokerConf(e.t, dir, port, "namesrvAddr="+namesrv, "brokerIP2=127.0.0.1", "waitTimeMillsInSendQueue=10000"))
-	return &broker{p, fmt.Sprint("127.0.0.1:", port), "boot success"}
+	p := java("broker", "broker.BrokerStartup", brokerConf(e.t, dir, port, "namesrvAddr="+namesrv, "brokerIP2=127.0.0.1",
+		"waitTimeMillsInSendQueue=10000", "timerWheelEnable=false"))
+	return &broker{p, namesrv, fmt.Sprint("127.0.0.1:", port), "boot success"}
 }
 
 // awaitRegistered waits until the broker has started and the name server lists it.
@@ -179,11 +181,13 @@ func (b *broker) awaitRegistered() {
 	b.await(b.ready)
 	a := admin.New(b.e.client)
 	b.e.poll("the broker is registered", func() bool {
-		if servers, err := a.Cluster(b.e.ctx); err == nil && len(servers) > 0 {
+		// Not Cluster: Apache's broker on a busy machine takes too long to report its status.
+		res, err := a.Do(b.e.ctx, b.namesrv, admin.Request{Code: wire.ReqGetBrokerClusterInfo})
+		if err == nil && bytes.Contains(res.Body, []byte(b.addr)) {
 			return true
 		}
 		// Apache 5.3 may not register until 10 s after its start, unless its permission is set.
-		_ = a.SetBrokerConfig(b.e.ctx, b.addr, map[string]string{"brokerPermission": "6"})
+		_, _ = a.Do(b.e.ctx, b.addr, admin.Request{Code: wire.ReqUpdateBrokerConfig, Body: []byte("brokerPermission=6")})
 		return false
 	})
 }
