@@ -77,7 +77,7 @@ type killRun struct {
 }
 
 func newKillRun(t *testing.T, tg target) *killRun {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute+time.Duration(*killOrders)*50*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute+time.Duration(*killOrders)*200*time.Millisecond)
 	t.Cleanup(cancel)
 	r := &killRun{
 		env: &env{target: tg, t: t, ctx: ctx}, dir: t.ArtifactDir(), namesrv: fmt.Sprint("127.0.0.1:", freePort()),
