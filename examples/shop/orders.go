@@ -21,7 +21,7 @@ func (s *shop) place(ctx context.Context, o order) error {
 	if err != nil {
 		return err
 	}
-	defer s.survive(o)
+	defer func() { s.survive(o, recover()) }()
 	res, err := s.placing.Send(ctx, m, func(ctx context.Context, tx *sql.Tx) error {
 		if _, err := s.exec(ctx, tx, `insert into orders values (?, ?, ?, 'placed')`, o.id, o.customer, o.cents); err != nil {
 			return err
@@ -65,9 +65,9 @@ func crash(tx *sql.Tx) error {
 	panic(errCrash)
 }
 
-// survive ends the panic of crash.
-func (s *shop) survive(o order) {
-	if v := recover(); v == errCrash {
+// survive lets all panics continue but that of crash.
+func (s *shop) survive(o order, v any) {
+	if v == errCrash {
 		s.tl.some("forget", "orders", "order %d is written, but the answer to the broker is lost", o.id)
 	} else if v != nil {
 		panic(v)
