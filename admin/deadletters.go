@@ -19,16 +19,27 @@ type DeadLetter struct {
 	// another dead letter. It is false for users who may not read the group's retries, and at
 	// brokers without an index.
 	Resent bool
+	// Discarded is set if [Client.Discard] has marked it. A letter with neither is pending.
+	Discarded bool
 }
 
 // DeadLetters yields the dead letters of a group like [Client.Read]. They stay until they
-// expire, even if they are resent. If there is none, the error is [rocketmq.ErrNotFound].
+// expire, even if they are resent or discarded. If there is none, the error is [rocketmq.ErrNotFound].
 func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Seq2[DeadLetter, error] {
-	letters := read(ctx, a, wire.DLQTopic(group), s, func(r *record) (DeadLetter, error) {
-		resent, err := a.wasResent(ctx, a.h.Runtime.Wrap(group), r)
-		return DeadLetter{a.view(r), resent}, unlessDenied(err)
-	})
 	return func(yield func(DeadLetter, error) bool) {
+		discarded := map[string]marks{} // by broker
+		letters := read(ctx, a, wire.DLQTopic(group), s, func(r *record) (_ DeadLetter, err error) {
+			rt := a.h.Runtime
+			m, known := discarded[r.broker]
+			if !known {
+				if m, err = marksAt(ctx, rt, rt.Wrap(group), r.broker, r.addr); err != nil {
+					return DeadLetter{}, err
+				}
+				discarded[r.broker] = m
+			}
+			resent, err := a.wasResent(ctx, rt.Wrap(group), r)
+			return DeadLetter{a.view(r), resent, m.has(r)}, unlessDenied(err)
+		})
 		for l, err := range letters {
 			if errors.Is(err, rocketmq.ErrNotFound) {
 				err = notFound("no dead letters of group %s were found", group)

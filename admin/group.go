@@ -173,7 +173,10 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 	if err != nil {
 		return flatten(err)
 	}
-	for _, topic := range append(popped, wire.RetryTopic(name), wire.DLQTopic(name)) {
+	for _, topic := range append(popped, wire.RetryTopic(name), wire.DLQTopic(name), wire.DiscardTopic(name)) {
+		if topic == wire.DiscardTopic(name) && wire.ValidateTopic(rt.Wrap(topic)) != nil {
+			continue // too long to exist
+		}
 		if err := a.DeleteTopic(ctx, topic); err != nil && !errors.Is(err, rocketmq.ErrNotFound) {
 			return flatten(err)
 		}

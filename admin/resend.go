@@ -21,7 +21,7 @@ import (
 // a broker would apply the maximum of the group, which may be 0.
 const resendLimit = 16
 
-// ResendResult is a dead letter that was resent to its group.
+// ResendResult is a dead letter that was resent to its group, or discarded.
 type ResendResult struct {
 	ID       string         // the message id, see rocketmq.MessageView.ID
 	OriginID string         // the offset id of the original message
@@ -34,13 +34,13 @@ type ResendResult struct {
 // retries, with their original topic, keys, tag and id, and start with attempt 1.
 // Other groups do not receive them. No member of the group needs to be online.
 //
-// Without ids, Resend sends the dead letters that have not been resent yet,
+// Without ids, Resend sends the dead letters that are neither resent nor discarded,
 // oldest first. Brokers keep its position as the group's offset in the dead-letter
 // topic. After an error call Resend again; a message may then be delivered twice.
 //
-// Dead letters of ordered consumers keep their order. Those that have been through a retry topic or
-// POP have lost it before, and are sent up to 64 at a time. So the results may include some after
-// one that has failed; the next call leaves those out.
+// Up to 64 letters are sent at a time. Those with the same sharding key keep their order, and so do
+// those without one, unless they show that their consumer was not ordered. So the results may include
+// some after one that has failed; the next call leaves those out.
 //
 // With ids, it searches all dead letters of the group and sends those with one of the
 // ids: the message id, the offset id of the original message (ORIGIN_MESSAGE_ID), or
@@ -63,41 +63,18 @@ type ResendResult struct {
 // in %RETRY%group+topic, but Apache's brokers do not. The error is [rocketmq.ErrUnsupported] if
 // they do not read the first topic (retrieveMessageFromPopRetryTopicV1=false), or another group does.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
-	if ids != nil && len(ids) == 0 {
-		return nil, invalid("the list of ids is empty; to resend all dead letters, pass no list")
-	}
-	rt, r, err := a.directRoute(ctx, wire.DLQTopic(group), "resending dead letters")
-	if errors.Is(err, rocketmq.ErrTopicNotFound) {
-		return nil, notFound("group %s has no dead letters: %w", group, rocketmq.ErrTopicNotFound)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if len(r.Readable) == 0 {
-		return nil, fmt.Errorf("the dead letters of group %s are not readable; change the access of topic %s: %w", group, wire.DLQTopic(group), rocketmq.ErrNoQueue)
-	}
-	wanted := &wantedIDs{ids: ids, found: map[string]bool{}}
-	brokers := brokersOf(r)
-	done, err := fanOut(ctx, "resending dead letters of group "+group, brokers, func(ctx context.Context, broker string) ([]ResendResult, error) {
-		var cursors []*cursor
-		err := atMaster(ctx, rt, broker, brokers[broker], func(addr string) (err error) {
-			cursors, err = openCursors(ctx, rt, r, broker, addr)
-			return err
-		})
-		s := &resending{a: a, rt: rt, group: rt.Wrap(group), topic: r.Topic, popTopics: map[string]string{}}
-		for _, c := range cursors {
-			if len(ids) > 0 {
-				err = errors.Join(err, s.some(ctx, c, wanted))
-			} else {
-				err = errors.Join(err, s.all(ctx, c), damage(c))
-			}
-		}
-		return s.done, err
-	})
-	return done, cmp.Or(err, wanted.missing(group))
+	return a.ResendSelected(ctx, group, DeadLetterSelection{IDs: ids})
 }
 
-// resending is the state of a call of Resend at one broker.
+// ResendSelected is like [Client.Resend] for the dead letters of a selection. The others stay pending.
+//
+// Resend's position stops at the first letter that is not selected. After it, only the broker's index
+// shows which were resent. At brokers without one, later calls send them again.
+func (a *Client) ResendSelected(ctx context.Context, group string, sel DeadLetterSelection) ([]ResendResult, error) {
+	return a.settle(ctx, group, sel, sendingAgain)
+}
+
+// resending is the state of a call that goes through dead letters, at one broker.
 type resending struct {
 	a            *Client
 	rt           *client.Runtime
@@ -109,6 +86,11 @@ type resending struct {
 	ordered      bool                     // the group's setting
 	members      *wire.ConsumerConnection // nil until the current batch has asked
 	batchSize    int
+
+	sel             DeadLetterSelection
+	discards        bool // instead of resending
+	hasDiscardTopic bool
+	marksEnd        int64 // the offset after the last mark that was stored; 0: none was
 }
 
 // wantedIDs has the ids to resend. All brokers share it.
@@ -166,41 +148,7 @@ var errFIFO = fmt.Errorf("the group is ordered, and FIFO consumers of gRPC read 
 // errNoOrigin is the error for a dead letter that has never been a retry.
 var errNoOrigin = errors.New("the dead letter does not say which topic it was sent to")
 
-// all sends the dead letters of a queue that were not sent before.
-func (s *resending) all(ctx context.Context, c *cursor) (err error) {
-	if c.next, _, err = offsetAt(ctx, s.rt, c.addr, s.group, s.topic, c.queue.QueueID); err != nil {
-		return err
-	}
-	var skipped error // single letters
-	for ; err == nil && c.next < c.end; c.page = nil {
-		if err = c.fill(ctx); err != nil {
-			break
-		}
-		for rest := c.page; len(rest) > 0; {
-			var batch []*letter
-			batch, rest = s.nextBatch(rest)
-			s.markResent(ctx, batch)
-			s.sendBatch(ctx, batch)
-			for _, l := range batch {
-				if l.failed() { // the next call finds the copies of later ones
-					return errors.Join(skipped, l.err, s.commit(ctx, c, l.QueueOffset))
-				}
-				if l.err != nil {
-					skipped = errors.Join(skipped, l.err)
-				}
-			}
-		}
-		err = s.commit(ctx, c, c.next)
-	}
-	return errors.Join(skipped, err)
-}
-
-func (s *resending) commit(ctx context.Context, c *cursor, at int64) error {
-	return call(ctx, s.rt, c.addr, wire.ReqUpdateConsumerOffset,
-		&wire.UpdateOffsetRequest{Group: s.group, Topic: s.topic, QueueID: c.queue.QueueID, Offset: at}, nil)
-}
-
-// some sends the wanted dead letters of a queue, for each id the latest one.
+// some resends the wanted dead letters of a queue, for each id the latest one, or discards all of them.
 func (s *resending) some(ctx context.Context, c *cursor, wanted *wantedIDs) (err error) {
 	var found, latest []*record
 	for r, err := range inOrder(ctx, []*cursor{c}) {
@@ -213,19 +161,19 @@ func (s *resending) some(ctx context.Context, c *cursor, wanted *wantedIDs) (err
 	}
 	wanted.noteDamage(damage(c))
 	for _, r := range slices.Backward(found) {
-		if wanted.claim(r) {
+		if wanted.claim(r) || s.discards {
 			latest = append(latest, r)
 		}
 	}
 	for slices.Reverse(latest); len(latest) > 0 && !errors.Is(err, errReturned) && !errors.Is(err, errFIFO); {
 		var batch []*letter
 		batch, latest = s.nextBatch(latest)
-		s.sendBatch(ctx, batch)
+		s.handleBatch(ctx, batch)
 		var untried []*record
 		for _, l := range batch {
 			if l.err != nil {
 				err = errors.Join(err, l.err)
-			} else if !l.resent {
+			} else if !l.done {
 				untried = append(untried, l.record)
 			}
 		}
@@ -243,7 +191,7 @@ var notCopied = []string{
 	wire.PropRealQueueID, wire.PropWait, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion, wire.PropTraceOn,
 	wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs, wire.PropTimerEnqueueMs,
 	wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel, wire.PropRetryTopic,
-	wire.PropDecodeFailure,
+	wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropDeadLetterUnordered,
 }
 
 // send copies a dead letter to the retry topic on the same broker.
@@ -263,7 +211,7 @@ func (s *resending) send(ctx context.Context, l *letter) error {
 		SysFlag: flag, BornTime: rec.BornTime, Flag: rec.Flag, Properties: p, MaxReconsumeTimes: resendLimit,
 	}})
 	if errors.Is(err, rocketmq.ErrNotDurable) {
-		l.resent = true // it is stored
+		l.done = true // it is stored
 		return nil
 	}
 	if err == nil {

@@ -24,8 +24,9 @@ type letter struct {
 	*record
 	to       string // the retry topic
 	copyID   string // the offset id of the copy; "" if there is nothing to check
-	skip     bool   // it was resent before
-	resent   bool
+	skip     bool   // it is not pending, or not selected
+	left     bool   // it is not selected, and may be pending
+	done     bool   // it is resent or discarded
 	err      error
 	parallel bool // its order does not matter
 }
@@ -42,10 +43,14 @@ func (s *resending) nextBatch(records []*record) (batch []*letter, rest []*recor
 
 // markResent marks the letters that have a copy already, or get one earlier in the batch.
 func (s *resending) markResent(ctx context.Context, batch []*letter) {
+	batch = slices.DeleteFunc(slices.Clone(batch), func(l *letter) bool { return l.skip })
 	run.Each(ctx, batch, func(ctx context.Context, l *letter) error {
 		l.skip, l.err = s.a.wasResent(ctx, s.group, l.record)
 		return nil
 	})
+	if s.discards { // a letter that is stored twice needs two marks
+		return
+	}
 	seen := map[[2]string]bool{}
 	for _, l := range batch {
 		ids := [2]string{l.id(), l.originID()}
@@ -56,32 +61,24 @@ func (s *resending) markResent(ctx context.Context, batch []*letter) {
 // failed reports whether the letter keeps later ones from being sent.
 func (l *letter) failed() bool { return l.err != nil && !errors.Is(l.err, errNoOrigin) }
 
-// sendBatch sends letters until one fails. Those after it may be neither resent nor have an error.
-func (s *resending) sendBatch(ctx context.Context, batch []*letter) {
-	todo := s.address(ctx, batch)
-	// Apache's brokers handle the requests of a connection in parallel, so only waiting keeps the order.
-	for len(todo) > 0 {
-		n := 1
-		for todo[0].parallel && n < len(todo) && todo[n].parallel {
-			n++
+// handleBatch resends or discards letters, and notes the results. Those after one that has failed
+// may be neither done nor have an error.
+func (s *resending) handleBatch(ctx context.Context, batch []*letter) {
+	switch {
+	case s.discards:
+		s.discardBatch(ctx, batch)
+	case s.sel.DryRun:
+		for _, l := range s.address(ctx, batch) {
+			l.done = true
 		}
-		if s.sendTogether(ctx, todo[:n]); slices.ContainsFunc(todo[:n], (*letter).failed) {
-			break
-		}
-		todo = todo[n:]
+	default:
+		s.sendBatch(ctx, batch)
 	}
-	run.Each(ctx, batch, func(ctx context.Context, l *letter) error {
-		if l.copyID != "" {
-			l.err = s.check(ctx, l.addr, l.to, l.copyID)
-			l.resent = l.err == nil
-		}
-		return nil
-	})
 	before := len(s.done)
 	for _, l := range batch {
 		if l.err != nil {
 			l.err = fmt.Errorf("dead letter at offset %d: %w", l.QueueOffset, l.err)
-		} else if l.resent {
+		} else if l.done {
 			s.done = append(s.done, ResendResult{
 				ID: l.id(), OriginID: l.originID(), Topic: s.rt.Unwrap(l.originTopic()),
 				Queue: rocketmq.Queue{Topic: s.rt.Unwrap(s.topic), Broker: l.broker, ID: int(l.QueueID)}, Offset: l.QueueOffset,
@@ -89,6 +86,33 @@ func (s *resending) sendBatch(ctx context.Context, batch []*letter) {
 		}
 	}
 	tally.Add(ctx, len(s.done)-before)
+}
+
+// sendBatch sends letters in rounds. Apache's brokers handle the requests of a connection in parallel, so
+// only waiting keeps the order: a round has one letter of each sharding key. A failure stops its key.
+func (s *resending) sendBatch(ctx context.Context, batch []*letter) {
+	last := map[string]*letter{} // by key
+	for todo := s.address(ctx, batch); len(todo) > 0; {
+		var round, later []*letter
+		busy := map[string]bool{}
+		for _, l := range todo {
+			switch key := l.Properties.Text(wire.PropShardingKey); {
+			case l.parallel:
+				round = append(round, l)
+			case busy[key]:
+				later = append(later, l)
+			case last[key] == nil || !last[key].failed():
+				round, busy[key], last[key] = append(round, l), true, l
+			}
+		}
+		s.sendTogether(ctx, round)
+		todo = later
+	}
+	run.Each(ctx, slices.DeleteFunc(slices.Clone(batch), func(l *letter) bool { return l.copyID == "" }), func(ctx context.Context, l *letter) error {
+		l.err = s.check(ctx, l.addr, l.to, l.copyID)
+		l.done = l.err == nil
+		return nil
+	})
 }
 
 // address finds the retry topic of each letter, and returns those that can be sent.
@@ -103,7 +127,8 @@ func (s *resending) address(ctx context.Context, batch []*letter) (todo []*lette
 				// Ordered consumers retry in place. Whether a group has them is unknown while they are
 				// offline, so a letter keeps its place unless it shows that they have not handled it.
 				// Those that use POP in order read no retry topic of POP.
-				l.parallel = !s.ordered && (l.to != wire.RetryTopic(s.group) || wire.IsRetryTopic(l.Properties.Text(wire.PropRealTopic)))
+				l.parallel = !s.ordered && (l.to != wire.RetryTopic(s.group) || wire.IsRetryTopic(l.Properties.Text(wire.PropRealTopic)) ||
+					l.Properties.Text(wire.PropDeadLetterUnordered) != "")
 				todo = append(todo, l)
 			}
 		}

@@ -76,7 +76,7 @@ func (t Topic) Queues() (n int) {
 
 func topicOf(rt *client.Runtime, broker string, c wire.TopicConfig) Topic {
 	// The topics that are named after a broker or a cluster have the bit PermInherit.
-	system := wire.IsSystemTopic(c.Name) || wire.IsRetryTopic(c.Name) || wire.IsDLQTopic(c.Name) ||
+	system := wire.IsSystemTopic(c.Name) || wire.IsRetryTopic(c.Name) || wire.IsDLQTopic(c.Name) || strings.HasSuffix(c.Name, wire.DiscardTopic("")) ||
 		wire.IsReplyTopic(c.Name) || strings.HasPrefix(c.Name, "RMQ_SYS_") || c.Perm&wire.PermInherit != 0
 	return Topic{rt.Unwrap(c.Name), system, []TopicBroker{{broker, int(c.ReadQueues), int(c.WriteQueues), accessOf(c.Perm), c.Attributes}}}
 }

@@ -340,6 +340,7 @@ func (x *trial) retried() error {
 		require.Equal(x, []any{topic, 2, "%RETRY%" + x.name}, []any{m.Topic, m.Attempt, m.Queue.Topic})
 	}
 	require.ElementsMatch(x, []string{"4", "5"}, x.deadLetters(2))
+	x.requireReasons(map[string]int{"4": 1, "5": 2})
 	return nil
 }
 
@@ -435,6 +436,7 @@ func (x *trial) ordered() error {
 	in.expect(ms[1:]...)
 	in.requireOrder()
 	require.Equal(x, []string{"0"}, x.deadLetters(1))
+	x.requireReasons(map[string]int{"0": 2})
 	return nil
 }
 

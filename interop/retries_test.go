@@ -131,6 +131,9 @@ func (g *group) checkDead(lying []record) (faults []string) {
 		if s["mode"] == "at once" {
 			attempts = "1"
 		}
+		if r["p.DEAD_LETTER_REASON"] != "" && r["p.RECONSUME_TIME"] == "1" && r["attempts"] == "2" {
+			r["attempts"] = "1" // the least count with which a copy becomes a dead letter is 2
+		}
 		if r["attempts"] != attempts {
 			faults = append(faults, fmt.Sprintf("%s: a dead letter after %s attempts, want %s", s.key(), r["attempts"], attempts))
 		}

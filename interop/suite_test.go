@@ -330,6 +330,16 @@ func (x *trial) deadLetters(n int) (bodies []string) {
 	return bodies
 }
 
+// requireReasons checks that the dead letters have the error errFailed, and their attempts by body.
+func (x *trial) requireReasons(attempts map[string]int) {
+	x.Helper()
+	for letter, err := range x.d.admin.DeadLetters(x.ctx, x.name, admin.Range{}) {
+		x.ok(err)
+		require.Contains(x, letter.DeadLetterReason(), errFailed.Error())
+		require.Equal(x, attempts[string(letter.Body)], letter.Attempt-1, "attempts of %s", letter.Body)
+	}
+}
+
 // name returns the row as the name of a test.
 func (p promise) name() string {
 	return strings.Join(strings.FieldsFunc(p.row, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }), "_")

@@ -58,6 +58,10 @@ func RetryTopic(group string) string { return RetryPrefix + group }
 // DLQTopic returns the dead-letter topic of a group.
 func DLQTopic(group string) string { return DLQPrefix + group }
 
+// DiscardTopic returns the topic in which package admin marks a group's dead letters as discarded. It
+// begins with the group, so namespaces and permissions for a prefix cover it.
+func DiscardTopic(group string) string { return group + "%DISCARDED" }
+
 // ReplyTopic returns the topic for the reply messages of a cluster.
 func ReplyTopic(cluster string) string { return cluster + replySuffix }
 

@@ -67,9 +67,10 @@ const (
 	PropDLQOriginMessageID   = "DLQ_ORIGIN_MESSAGE_ID"
 	PropOriginGroup          = "ORIGIN_GROUP" // Apache 5.5 adds it to POP retries
 	PropCRC32                = "__CRC32#"
-	PropUnclaimedTimes       = "UNCLAIMED_TIMES"    // ours: how often members that do not subscribe to its topic put a retry back
-	PropDeadLetterReason     = "DEAD_LETTER_REASON" // ours: the error of the last attempt
-	PropDecodeFailure        = "DECODE_FAILURE"     // ours: why a consumer could not decode a dead letter
+	PropUnclaimedTimes       = "UNCLAIMED_TIMES"       // ours: how often members that do not subscribe to its topic put a retry back
+	PropDeadLetterReason     = "DEAD_LETTER_REASON"    // ours: the error of the last attempt
+	PropDeadLetterUnordered  = "DEAD_LETTER_UNORDERED" // ours: its consumer kept no order, so resending need not
+	PropDecodeFailure        = "DECODE_FAILURE"        // ours: why a consumer could not decode a dead letter
 )
 
 // MsgTypeReply is the message type of the answer to a request.
@@ -101,7 +102,7 @@ func IsSystemProperty(name string) bool {
 	switch name {
 	case PropShardingKey, PropTransactionID, PropTranCheckTimes, PropCheckImmunitySeconds,
 		PropTranPreparedOffset, PropInnerNum, PropInnerBase, PropForwardQueueID, PropRedirect,
-		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropOriginGroup:
+		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropDeadLetterUnordered, PropOriginGroup:
 		return true
 	}
 	return IsReservedProperty(name) || strings.HasPrefix(name, PropTransientPrefix)

@@ -32,7 +32,7 @@ var notCopied = []string{
 	wire.PropTranMsg, wire.PropRealTopic, wire.PropRealQueueID, wire.PropWait, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion,
 	wire.PropTraceOn, wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs,
 	wire.PropTimerEnqueueMs, wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel,
-	wire.PropUnclaimedTimes, wire.PropDecodeFailure, wire.PropDeadLetterReason,
+	wire.PropUnclaimedTimes, wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropDeadLetterUnordered,
 }
 
 var errNoRetryBroker = errors.New("no broker to send it to is known")
@@ -129,6 +129,10 @@ func (x *resend) prepare(broker string) {
 	} else if x.f.reason != "" && !x.f.noReason {
 		p = wire.AppendProperty(p, wire.PropDeadLetterReason, x.f.reason)
 	}
+	explained := x.f.hasReason() && !x.f.noReason // otherwise the copy must not grow
+	if explained && x.f.settle == nil {           // ordered consumers wait for their dead letters
+		p = wire.AppendProperty(p, wire.PropDeadLetterUnordered, "true")
+	}
 	if level > 0 {
 		p = wire.AppendProperty(p, wire.PropDelay, strconv.Itoa(int(level)))
 	} else {
@@ -138,6 +142,9 @@ func (x *resend) prepare(broker string) {
 			limit = had - 1
 		}
 		limit = max(limit, 1)
+		if had <= limit && explained { // package admin shows the true count
+			p = wire.AppendProperty(p, wire.PropReconsumeTime, strconv.Itoa(int(had)))
+		}
 		had = max(had, limit+1)
 	}
 	// For a send to a retry topic, Apache's access control demands the right to consume as the
