@@ -82,6 +82,8 @@ func commandLine(t *testing.T, version string, c *cluster) {
 	r.see("lag rmq", `Lag: +2\nBehind: +\d`)
 	r.see("lag", "\nrmq +2 ")
 	r.see("dlq list rmq", id)
+	r.see("dlq reasons", `\n1 +rmq .*declined`)
+	r.see("group list", `\nrmq .* \d\S*s +1\n`)
 	r.do("dlq resend rmq --all", "Resent 1 ")
 	r.do("consume Rmq -g rmq -c 3", id)
 	r.see("msg history --topic Rmq "+id, "(?s)failed.*declined.*dead-lettered.*resent.*succeeded")
@@ -122,7 +124,7 @@ func consolePages(t *testing.T, c *cluster, id string) {
 	defer s.Close(t.Context())
 	pages := map[string]string{
 		"/": c.broker, "/topics?q=Rmq": "/topics/Rmq", "/topics/Rmq": c.called(), "/topics/Rmq/messages": "third", "/topics/Rmq/groups": "rmq_sql",
-		"/groups?q=rmq": "rmq_sql", "/groups/rmq": "Rmq", "/groups/rmq/dead-letters": "first",
+		"/groups?q=rmq": "rmq_sql", "/groups/rmq": "Rmq", "/groups/rmq/dead-letters": "declined",
 		"/search?topic=Rmq&q=k1": "first", "/topics/Rmq/messages/" + id: "declined",
 	}
 	for path, want := range pages {

@@ -18,6 +18,9 @@ const number = `(?:[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[[:al
 // numbers also matches those that belong together, as in times, addresses and fractions.
 var numbers = regexp.MustCompile(number + `(?:[-.,:/+]` + number + `)*`)
 
+// wrappers matches what consumer.DeadLetter and consumer.RetryAfter put before the cause.
+var wrappers = regexp.MustCompile(`^(?:dead letter: |retry after <n>: )+`)
+
 // Pattern replaces the numbers and ids in a text with "<n>". The result is one printable line, and
 // is its own pattern, so users can copy it from a table into a command.
 func Pattern(text string) string {
@@ -28,6 +31,7 @@ func Pattern(text string) string {
 		return r
 	}, text)
 	text = strings.Join(strings.Fields(numbers.ReplaceAllLiteralString(text, "<n>")), " ")
+	text = wrappers.ReplaceAllLiteralString(text, "")
 	// Consumers cut long errors, at a place that depends on the length of their ids.
 	return cmp.Or(strings.TrimSpace(fmt.Sprintf("%.200s", text)), Unknown)
 }

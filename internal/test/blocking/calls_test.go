@@ -160,6 +160,22 @@ var calls = map[string]func(e *env) call{
 		e.c.CreateTopic("%DLQ%G", 1)
 		return call{do: func(ctx context.Context) error { return lastErr(admin.New(e.cl).DeadLetters(ctx, "G", admin.Range{})) }}
 	},
+	"admin.Client.DeadLetterReasons": func(e *env) call {
+		e.c.CreateTopic("%DLQ%G", 1)
+		return call{do: func(ctx context.Context) error { return errOf(admin.New(e.cl).DeadLetterReasons(ctx, "G")) }}
+	},
+	"admin.Client.Discard": func(e *env) call {
+		e.c.CreateTopic("%DLQ%G", 1)
+		return call{do: func(ctx context.Context) error {
+			return errOf(admin.New(e.cl).Discard(ctx, "G", admin.DeadLetterSelection{}))
+		}}
+	},
+	"admin.Client.ResendSelected": func(e *env) call {
+		e.c.CreateTopic("%DLQ%G", 1)
+		return call{do: func(ctx context.Context) error {
+			return errOf(admin.New(e.cl).ResendSelected(ctx, "G", admin.DeadLetterSelection{}))
+		}}
+	},
 	"admin.Client.Resend": func(e *env) call {
 		e.c.CreateTopic("%DLQ%G", 1)
 		return call{do: func(ctx context.Context) error {
