@@ -137,7 +137,7 @@ func TestJSONKeys(t *testing.T) {
 		"topic list":            "[access brokers[] queues system topic type]",
 		"topic route orders":    "[addresses broker cluster]",
 		"topic describe orders": "brokers[access attributes broker queues writeQueues] groups[] inPerSecond messages queues[begin broker end lastStoredAt queue] topic",
-		"group list":            "[broadcasting brokers[] enabled group maxRetries ordered system]",
+		"group list":            "[behindMs broadcasting brokers[] deadLetters enabled group maxRetries ordered system]",
 		"lag":                   "[group lag outPerSecond topics[]]",
 		"lag billing":           "behindMs group lag outPerSecond queues[behindMs broker end lag offset queue topic unacknowledged]",
 		"cluster list":          "[address broker cluster diskPercent id inPerSecond outPerSecond problem role startedAt version]",

@@ -1,13 +1,19 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/base/tally"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -15,20 +21,80 @@ import (
 
 func dlqCommand() command {
 	return command{
-		use: "dlq", summary: "List and resend dead letters",
-		details: "A dead letter is a message that has failed all its attempts in a group.\nrmq msg history shows why.",
+		use: "dlq", summary: "List, resend and discard dead letters",
+		details: "A dead letter is a message that has failed all its attempts in a group.\nIt is pending until it is resent or discarded. rmq dlq reasons shows why they failed.",
 		sub: []command{{
+			use: "reasons [GROUP]", summary: "Count the pending dead letters by group and reason",
+			details:  "Errors that differ only in numbers or ids count as one reason. Only consumers of\nthis SDK store their errors; the reason of other dead letters is " + errtext.Unknown + ".",
+			examples: []string{"rmq dlq reasons", "rmq dlq reasons billing -o json"}, run: listReasons,
+		}, {
 			use: "list GROUP", aliases: []string{"ls"}, summary: "List the dead letters of a group",
-			details:  "Dead letters stay until they expire. Those that were resent are marked.\n\n" + positionHelp,
+			details:  "Dead letters stay until they expire. Those that were resent or discarded are marked.\n\n" + positionHelp,
 			examples: []string{"rmq dlq list billing", "rmq dlq list billing --pending --from 1d -o json"},
-			flags:    append(selectionFlags("earliest"), untilFlag(), boolFlag("pending", "omit those that were resent")),
+			flags:    append(selectionFlags("earliest"), untilFlag(), reasonFlag(), boolFlag("pending", "omit those that were resent or discarded")),
 			run:      listDeadLetters,
 		}, {
 			use: "resend GROUP [ID...]", summary: "Deliver dead letters to their group again",
-			details:  "They start with attempt 1. Other groups do not receive them.\nGroups with --ordered cannot receive them through gRPC.",
-			examples: []string{"rmq dlq resend billing --all", "rmq dlq resend billing C00002027A7BE552F17054DE24190000"},
-			flags:    []cli.Flag{boolFlag("all,a", "all that have not been resent yet")}, run: resend,
+			details: "They start with attempt 1. Other groups do not receive them.\nGroups with --ordered cannot receive them through gRPC.\n" + settleHelp,
+			examples: []string{
+				"rmq dlq resend billing --all", "rmq dlq resend billing C00002027A7BE552F17054DE24190000",
+				"rmq dlq resend billing --reason 'order <n>: timeout' --from 2h --dry-run",
+			},
+			flags: settleFlags(), run: resend,
+		}, {
+			use: "discard GROUP [ID...]", summary: "Mark dead letters as no longer pending",
+			details:  "They stay until they expire, and can still be resent by id. The marks are kept in\nthe topic GROUP%DISCARDED, which is created if necessary.\n" + settleHelp,
+			examples: []string{"rmq dlq discard billing --reason 'card declined' --dry-run", "rmq dlq discard billing --tag test --until 1d"},
+			flags:    append(settleFlags(), yesFlag()), run: discard,
 		}},
+	}
+}
+
+const settleHelp = "Filters select among the pending dead letters; the others stay pending.\n\n" + timeHelp
+
+func reasonFlag() cli.Flag {
+	return stringFlag("reason TEXT", "", "only those with this reason, as rmq dlq reasons shows it")
+}
+
+func settleFlags() []cli.Flag {
+	return []cli.Flag{
+		boolFlag("all,a", "all that are pending"), reasonFlag(), listFlag("tag,t TAG", "only those with this tag"),
+		timeFlag("from", "omit older dead letters"), timeFlag("until", "omit newer dead letters"),
+		boolFlag("dry-run", "list them, and change nothing"),
+	}
+}
+
+type reasonRow struct {
+	Count   int       `json:"count" text:"Count"`
+	Group   string    `json:"group" text:"Group"`
+	First   time.Time `json:"firstAt"`
+	Last    time.Time `json:"lastAt" text:"Last"`
+	Reason  string    `json:"reason"`
+	Label   string    `json:"-" text:"Reason"`
+	Example string    `json:"example"`
+}
+
+func listReasons(ctx context.Context, c *call) error {
+	var groups []string
+	if c.arg(0) != "" {
+		groups = c.argsFrom(0)
+	}
+	all, err := c.admin.DeadLetterReasons(ctx, groups...)
+	if len(all) == 0 && err == nil && groups != nil {
+		if _, typo := c.admin.Group(ctx, c.arg(0)); exitCode(typo) == exitNotFound {
+			return typo
+		}
+	}
+	return c.printResult(rows(all, func(r admin.DeadLetterReason) reasonRow {
+		return reasonRow{r.Count, r.Group, r.First, r.Last, r.Reason, cmp.Or(r.Reason, "(other reasons)"), r.Example}
+	}), partialIf(len(all) > 0, err))
+}
+
+// withReason narrows a selection to the letters that --reason names.
+func withReason(c *call, s *selection) func(*rocketmq.MessageView) bool {
+	want, unset := errtext.Pattern(c.cmd.String("reason")), !c.cmd.IsSet("reason")
+	return func(m *rocketmq.MessageView) bool {
+		return (unset || errtext.Pattern(m.DeadLetterReason()) == want) && s.accept(m)
 	}
 }
 
@@ -40,8 +106,8 @@ func listDeadLetters(ctx context.Context, c *call) error {
 	if c.proxied(ctx) {
 		return listUnmarked(ctx, c, s)
 	}
-	withResent := !c.cmd.Bool("pending")
-	accept := func(l admin.DeadLetter) bool { return (withResent || !l.Resent) && s.accept(l.MessageView) }
+	all, matches := !c.cmd.Bool("pending"), withReason(c, s)
+	accept := func(l admin.DeadLetter) bool { return (all || !l.Resent && !l.Discarded) && matches(l.MessageView) }
 	err = printSelected(c, s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
 	if exitCode(err) == exitNotFound {
 		if _, typo := c.admin.Group(ctx, c.arg(0)); exitCode(typo) == exitNotFound {
@@ -56,11 +122,11 @@ func listUnmarked(ctx context.Context, c *call, s *selection) error {
 	if c.cmd.Bool("pending") {
 		return client.NotThroughProxy("--pending")
 	}
-	err := printSelected(c, s, c.admin.Read(ctx, wire.DLQTopic(c.arg(0)), s.Range), s.accept, func(m *rocketmq.MessageView) error {
+	err := printSelected(c, s, c.admin.Read(ctx, wire.DLQTopic(c.arg(0)), s.Range), withReason(c, s), func(m *rocketmq.MessageView) error {
 		return c.printDeadLetter(admin.DeadLetter{MessageView: m})
 	})
 	if s.accepted > 0 {
-		c.notef("Some may have been resent. Apache's proxy does not tell.")
+		c.notef("Some may have been resent or discarded. Apache's proxy does not tell.")
 	} else if exitCode(err) == exitNotFound {
 		return notFoundf("no dead letters of group %s were found", c.arg(0))
 	}
@@ -70,15 +136,19 @@ func listUnmarked(ctx context.Context, c *call, s *selection) error {
 func (c *call) printDeadLetter(l admin.DeadLetter) error {
 	type row struct {
 		messageRow
-		Resent bool   `json:"resent"`
-		Reason string `json:"reason,omitempty"`
+		Resent        bool   `json:"resent"`
+		Discarded     bool   `json:"discarded"`
+		DecodeFailure string `json:"reason,omitempty"`
+		Error         string `json:"error,omitempty"`
 	}
-	reason, labels := l.DecodeFailure(), []string{"topic=" + l.Topic}
+	reason, labels := l.DeadLetterReason(), []string{"topic=" + l.Topic}
 	if c.json() {
-		return c.printJSON(row{newMessageRow(l.MessageView), l.Resent, reason})
+		return c.printJSON(row{newMessageRow(l.MessageView), l.Resent, l.Discarded, l.DecodeFailure(), reason})
 	}
 	if l.Resent {
 		labels = append([]string{"resent"}, labels...)
+	} else if l.Discarded {
+		labels = append([]string{"discarded"}, labels...)
 	}
 	if reason != "" {
 		labels = append(labels, "("+reason+")")
@@ -86,23 +156,68 @@ func (c *call) printDeadLetter(l admin.DeadLetter) error {
 	return c.printLine(l.MessageView, labels...)
 }
 
+// deadLetterSelection returns what the arguments and the settleFlags select.
+func deadLetterSelection(c *call) (admin.DeadLetterSelection, error) {
+	sel := admin.DeadLetterSelection{
+		Reason: c.cmd.String("reason"), Tags: c.tags(), Period: admin.Period{From: c.time("from"), Until: c.time("until")}, DryRun: c.cmd.Bool("dry-run"),
+	}
+	if ids := c.argsFrom(1); len(ids) > 0 {
+		sel.IDs = ids
+	}
+	if slices.Contains(sel.Tags, "") {
+		return sel, c.usagef("--tag is empty")
+	}
+	if (c.cmd.Bool("all") || slices.ContainsFunc([]string{"reason", "tag", "from", "until"}, c.cmd.IsSet)) == (sel.IDs != nil) {
+		return sel, c.usagef("pass either ids or --all; --reason, --tag, --from and --until select a part of all")
+	}
+	return sel, nil
+}
+
 func resend(ctx context.Context, c *call) error {
-	group, ids := c.arg(0), c.argsFrom(1)
-	if c.cmd.Bool("all") == (len(ids) > 0) {
-		return c.usagef("pass either ids or --all")
+	sel, err := deadLetterSelection(c)
+	if err != nil {
+		return err
 	}
 	if c.proxied(ctx) {
 		return client.NotThroughProxy("resending dead letters")
 	}
-	if len(ids) == 0 {
-		ids = nil // an empty list is an error
+	return settle(ctx, c, sel, c.admin.ResendSelected, "resend", "Resent", "to")
+}
+
+func discard(ctx context.Context, c *call) error {
+	sel, err := deadLetterSelection(c)
+	if err == nil && !sel.DryRun {
+		err = c.confirm(ctx, "discard the selected dead letters of %s", c.arg(0))
 	}
-	shown := c.startProgress("Resent", "dead letter", 0)
-	resent, err := c.admin.Resend(tally.With(ctx, &shown.done), group, ids...)
+	if err != nil {
+		return err
+	}
+	return settle(ctx, c, sel, c.admin.Discard, "discard", "Discarded", "of")
+}
+
+type settleFunc func(context.Context, string, admin.DeadLetterSelection) ([]admin.ResendResult, error)
+
+// settle resends or discards dead letters, and reports that with the given words.
+func settle(ctx context.Context, c *call, sel admin.DeadLetterSelection, f settleFunc, verb, past, preposition string) error {
+	group := c.arg(0)
+	if sel.DryRun {
+		past = "Would " + verb
+	}
+	shown := c.startProgress(past, "dead letter", 0)
+	letters, err := f(tally.With(ctx, &shown.done), group, sel)
 	shown.stop()
-	if errors.Is(err, rocketmq.ErrTopicNotFound) && len(resent) == 0 {
+	if errors.Is(err, rocketmq.ErrTopicNotFound) && len(letters) == 0 {
 		return notFoundf("group %s has no dead letters", group)
 	}
-	result := object{"group": group, "ids": rows(resent, func(r admin.ResendResult) string { return r.ID })}
-	return c.doneUnless(partialIf(len(resent) > 0, err), result, "Resent %s to %s.", count(len(resent), "dead letter"), group)
+	ids := rows(letters, func(r admin.ResendResult) string { return r.ID })
+	result := object{"group": group, "ids": ids}
+	if sel.DryRun {
+		result["dryRun"] = true
+		if len(ids) > 0 && !c.json() {
+			if _, err := fmt.Fprintln(c.stdout, strings.Join(rows(ids, escape), "\n")); err != nil {
+				return err
+			}
+		}
+	}
+	return c.doneUnless(partialIf(len(letters) > 0, err), result, "%s %s %s %s.", past, count(len(letters), "dead letter"), preposition, group)
 }

@@ -17,7 +17,8 @@ func groupCommand() command {
 	return command{
 		use: "group", aliases: []string{"groups"}, summary: "Inspect consumer groups and move their offsets",
 		sub: append([]command{{
-			use: "list", aliases: []string{"ls"}, summary: "List the groups",
+			use: "list", aliases: []string{"ls"}, summary: "List the groups, with their time behind and dead letters",
+			details:  "Dead letters count until they expire. rmq dlq reasons counts the pending ones.",
 			examples: []string{"rmq group list"},
 			flags:    []cli.Flag{boolFlag("all,a", "include system groups")}, run: listGroups,
 		}, {
@@ -72,11 +73,6 @@ func groups(ctx context.Context, c *call, all bool) ([]admin.Group, error) {
 func groupNames(ctx context.Context, c *call) ([]string, error) {
 	list, err := groups(ctx, c, false)
 	return rows(list, func(g admin.Group) string { return g.Name }), err
-}
-
-func listGroups(ctx context.Context, c *call) error {
-	list, err := groups(ctx, c, c.cmd.Bool("all"))
-	return c.printResult(rows(list, newGroupRow), err)
 }
 
 type clientRow struct {

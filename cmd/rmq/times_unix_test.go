@@ -37,7 +37,7 @@ var timedCommands = []string{
 	"group create billing", "consume orders -g billing -c 1 --max-attempts 1 --exec false", "send orders b",
 	"topic list", "topic describe orders", "topic route orders", "tail orders --from 10m -c 1", "tail --generate-shell-completion",
 	"lag", "lag billing", "top --once", "group list", "group describe billing",
-	"msg list orders", "msg find orders k", "msg get ID", "msg history ID", "dlq list billing", "dlq resend billing --all",
+	"msg list orders", "msg find orders k", "msg get ID", "msg history ID", "dlq list billing", "dlq reasons", "dlq resend billing --all",
 	"group reset billing orders --to 1h -y", "group clone billing orders --to audit -y", "group skip billing orders -y",
 	"cluster list", "cluster status", "cluster replicas broker-a", "cluster config get broker-a",
 	"cluster config set broker-a autoCreateTopicEnable=false", "group delete billing -y", "topic delete orders -y",

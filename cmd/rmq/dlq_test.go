@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/selector"
+)
+
+func TestDeadLettersByReason(t *testing.T) {
+	slow.Test(t)
+	s, cluster := withCluster(t)
+	s.ok("send orders 1 2 -t timeout")
+	s.ok("send orders 3 -t declined")
+	s.ok("send orders 4 -t test")
+	push, err := consumer.NewPush(cluster.Client(t), "billing", consumer.StartFrom(rocketmq.Earliest()),
+		consumer.Subscribe("orders", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+			return consumer.DeadLetter(fmt.Errorf("order %s:\u202e %s", m.Body, m.Tag))
+		})))
+	require.NoError(t, err)
+	cluster.Run(t, push)
+	require.NoError(t, cluster.WaitConsumed(t.Context(), "billing", "orders", 4))
+	require.NoError(t, push.Close(t.Context()))
+
+	s.ok("dlq reasons", `REASON\n2 +billing .* order <n>: timeout\n1 .* declined\n1 .* test\n$`)
+	s.ok("dlq list billing --reason 'order <n>: declined'", `^.*\(dead letter: order 3:\\u202e declined\).*\n$`)
+	letter := s.object("dlq list billing -t test")
+	require.Equal(t, []any{"dead letter: order 4:\u202e test", nil, false}, []any{letter["error"], letter["reason"], letter["discarded"]})
+
+	s.fails(exitNotFound, "dlq reasons biling", "did you mean billing?")
+	s.fails(exitUsage, "dlq discard billing --all", "--yes")
+	s.fails(exitUsage, "dlq discard billing -y", "--all")
+	s.fails(exitUsage, "dlq discard billing -y --tag ''", "empty")
+	s.fails(exitUsage, "dlq resend billing --reason ''", "empty")
+	s.fails(exitUsage, "dlq resend billing ID --tag a", "either")
+
+	s.ok("dlq discard billing --all --dry-run", `^(\w+\n){4}Would discard 4 dead letters of billing`)
+	require.Equal(t, true, s.object("dlq resend billing --from 1h --dry-run")["dryRun"])
+	s.ok("dlq resend billing --until 1h", "Resent 0 ")
+	s.ok("dlq discard billing -t test -y", "Discarded 1 dead letter of billing")
+	s.ok("dlq list billing -t test", "  discarded  ")
+	s.ok("dlq resend billing --reason 'order <n>: timeout'", "Resent 2 ")
+	require.Equal(t, "3", s.object("dlq list billing --pending")["body"])
+	s.ok("dlq resend billing --all", "Resent 1 ")
+	s.ok("dlq reasons billing -o json", `^\[\]\n$`)
+	s.ok("group list", `BEHIND +DEAD LETTERS\nbilling .* 4\n`)
+}
