@@ -25,7 +25,9 @@ type messageRow struct {
 	Offset, Size       int64
 	OffsetID, Topic    string
 	Tag, Keys, Preview string
-	Resent             bool // of a dead letter
+
+	Resent, Discarded bool // of a dead letter
+	Reason            string
 }
 
 func rowOf(m *rocketmq.MessageView) messageRow {
@@ -33,6 +35,7 @@ func rowOf(m *rocketmq.MessageView) messageRow {
 		StoredAt: m.StoredAt, Queue: m.Queue, Offset: m.Offset, Size: int64(len(m.Body)),
 		OffsetID: strings.Clone(m.OffsetID), Topic: strings.Clone(m.Topic),
 		Tag: preview([]byte(m.Tag)), Keys: preview([]byte(strings.Join(m.Keys, " "))), Preview: preview(m.Body),
+		Reason: fmt.Sprintf("%.256s", m.DeadLetterReason()),
 	}
 }
 
@@ -45,9 +48,10 @@ func (m messageRow) Link() string {
 	return link("topics", m.Topic, "messages", m.OffsetID)
 }
 
-// contains reports whether the tag, a key or the body of a message matches a filter.
+// contains reports whether the tag, a key, the body or the reason of a message matches a filter.
 func contains(m *rocketmq.MessageView, filter string) bool {
-	return filter == "" || matches(m.Tag, filter) || matches(strings.Join(m.Keys, " "), filter) || matches(string(m.Body), filter)
+	return filter == "" || matches(m.Tag, filter) || matches(strings.Join(m.Keys, " "), filter) || matches(string(m.Body), filter) ||
+		matches(m.DeadLetterReason(), filter)
 }
 
 // scan is a page of messages.
@@ -89,8 +93,8 @@ func rangeOf(v *visit) (r admin.Range, first bookmark, err error) {
 }
 
 // browse returns the page of messages that a request asks for. unpack returns the message in an
-// item, and whether it was resent.
-func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack func(T) (*rocketmq.MessageView, bool)) (scan, error) {
+// item, with the marks that a dead letter may have.
+func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack func(T) admin.DeadLetter) (scan, error) {
 	r, first, err := rangeOf(v)
 	if err != nil {
 		return scan{}, err
@@ -101,7 +105,8 @@ func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack 
 		if err = readErr; err != nil {
 			break
 		}
-		m, resent := unpack(item)
+		letter := unpack(item)
+		m := letter.MessageView
 		if at.advance(m); at.millis == first.millis && at.n < first.n {
 			continue
 		}
@@ -111,7 +116,7 @@ func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack 
 		}
 		if s.Scanned++; contains(m, v.Param("q")) {
 			row := rowOf(m)
-			row.Resent = resent
+			row.Resent, row.Discarded = letter.Resent, letter.Discarded
 			s.Rows = append(s.Rows, row)
 		}
 	}
@@ -124,7 +129,7 @@ func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack 
 
 func loadMessages(ctx context.Context, v *visit) (any, error) {
 	s, err := browse(v, func(r admin.Range) iter.Seq2[*rocketmq.MessageView, error] { return v.admin.Read(ctx, v.Name(), r) },
-		func(m *rocketmq.MessageView) (*rocketmq.MessageView, bool) { return m, false })
+		func(m *rocketmq.MessageView) admin.DeadLetter { return admin.DeadLetter{MessageView: m} })
 	if s.Next != "" { // Read names the brokers that failed only at its end
 		if _, err := v.admin.TopicStats(ctx, v.Name()); partial(err) {
 			v.note(err)
@@ -135,5 +140,5 @@ func loadMessages(ctx context.Context, v *visit) (any, error) {
 
 func loadDeadLetters(ctx context.Context, v *visit) (any, error) {
 	return browse(v, func(r admin.Range) iter.Seq2[admin.DeadLetter, error] { return v.admin.DeadLetters(ctx, v.Name(), r) },
-		func(l admin.DeadLetter) (*rocketmq.MessageView, bool) { return l.MessageView, l.Resent })
+		func(l admin.DeadLetter) admin.DeadLetter { return l })
 }

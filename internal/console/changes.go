@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -59,20 +58,6 @@ func messageOf(v *visit) (*rocketmq.Message, error) {
 		m.Delay = rocketmq.DelayFor(d)
 	}
 	return m, nil
-}
-
-func resend(ctx context.Context, v *visit) (outcome, error) {
-	ids := v.r.PostForm["id"]
-	if v.Param("all") == "1" {
-		ids = nil
-	} else if len(ids) == 0 || slices.Contains(ids, "") {
-		return outcome{}, badInput("select the dead letters to resend")
-	}
-	resent, err := v.admin.Resend(ctx, v.Name(), ids...)
-	if len(resent) == 0 && err != nil {
-		return outcome{}, err
-	}
-	return outcome{Text: "Resent " + plural(len(resent), "dead letter") + "."}, err
 }
 
 func resetOffsets(ctx context.Context, v *visit) (outcome, error) {

@@ -65,7 +65,7 @@ func loadGroups(ctx context.Context, v *visit) (any, error) {
 	}
 	l := pageOf(v, rows)
 	addMembers(ctx, v, l.Rows)
-	return l, nil
+	return addBacklogs(ctx, v, l), nil
 }
 
 type groupPage struct {

@@ -43,8 +43,9 @@ func pages() []page {
 		{"/groups", "groups", "groups", loadGroups, nil},
 		{"/groups/{name}", "group", "groups", loadGroup, nil},
 		{"/groups/{name}/members", "group-members", "groups", loadMembers, nil},
-		{"/groups/{name}/dead-letters", "group-dead", "groups", loadDeadLetters, resend},
+		{"/groups/{name}/dead-letters", "group-dead", "groups", loadDeadLetters, settleInGroup},
 		{"/groups/{name}/reset", "group-reset", "groups", loadGroupTopics, resetOffsets},
+		{"/dead-letters", "dead", "dead", loadReasons, settleByReason},
 		{"/search", "search", "search", loadSearch, nil},
 	}
 }
