@@ -188,3 +188,31 @@ func BenchmarkResend(b *testing.B) {
 		})
 	}
 }
+
+// The rights that the manual names suffice. A user who may not read the marks resends nothing.
+func TestPermissionsForMarks(t *testing.T) {
+	slow.Test(t)
+	root, ann := testbroker.User{Name: "root", Password: "root-secret", Super: true}, testbroker.User{Name: "ann", Password: "ann-secret"}
+	b := testbroker.New(t, testbroker.Topic("T", 1), testbroker.Users(root, ann))
+	ctx, cl := t.Context(), b.Client(t, root.Credentials())
+	send(t, cl, "T", 2)
+	push := must(consumer.NewPush(cl, "G", consumer.StartFrom(rocketmq.Earliest()), newBurier().subscribe("T")))
+	b.Run(t, push)
+	buried(t, b, "G", 2)
+	require.NoError(t, push.Close(ctx))
+	grant := func(resource string, actions ...admin.Action) {
+		require.NoError(t, admin.New(cl).Grant(ctx, admin.Permission{User: "ann", Resource: resource, Actions: actions}))
+	}
+	a, one := admin.New(b.Client(t, ann.Credentials())), admin.DeadLetterSelection{IDs: idsOf(b.DeadLetters("G")[:1])}
+
+	grant("Group:G", "Sub")
+	require.Len(t, must(a.ResendSelected(ctx, "G", admin.DeadLetterSelection{DryRun: true})), 2)
+	require.ErrorIs(t, errOf(a.Discard(ctx, "G", one)), rocketmq.ErrNoPermission)
+	grant("Topic:G%DISCARDED", "Create", "Get", "Pub")
+	require.Len(t, must(a.Discard(ctx, "G", one)), 1)
+	grant("Topic:G%DISCARDED", "Delete")
+	require.ErrorIs(t, errOf(a.Resend(ctx, "G")), rocketmq.ErrNoPermission)
+	require.Empty(t, b.Messages("%RETRY%G"))
+	grant("Topic:G%DISCARDED", "Get")
+	require.Len(t, must(a.Resend(ctx, "G")), 1)
+}

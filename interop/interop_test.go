@@ -52,7 +52,7 @@ func TestApache(t *testing.T) {
 			})
 			beside(t, "our producer", true, func(t *testing.T) { oursToJava(t, v, c) })
 			beside(t, "requests", true, func(t *testing.T) { requests(t, v, c) })
-			beside(t, "reasons", !is("5.5.0"), func(t *testing.T) { reasons(t, c) })
+			beside(t, "reasons", !is("5.5.0"), func(t *testing.T) { reasons(t, c, !is("4.9.7")) })
 			beside(t, "admin", true, func(t *testing.T) { adminAPI(t, c, !is("4.9.7")) })
 		})
 	}
@@ -104,7 +104,7 @@ func TestRmqbroker(t *testing.T) {
 		beside(t, "our producer", true, func(t *testing.T) { oursToJava(t, versions[0], c) })
 		beside(t, "go producer", true, func(t *testing.T) { goToOurs(t, c) })
 		beside(t, "go requests", true, func(t *testing.T) { requestsGo(t, c) })
-		beside(t, "reasons", true, func(t *testing.T) { reasons(t, c) })
+		beside(t, "reasons", true, func(t *testing.T) { reasons(t, c, true) })
 		beside(t, "admin", true, func(t *testing.T) { adminAPI(t, c, true) })
 	})
 	t.Run("stop", func(t *testing.T) {

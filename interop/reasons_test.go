@@ -20,11 +20,10 @@ import (
 )
 
 // reasons checks that dead letters have their error after exactly the attempts that are allowed, and that
-// they can be resent and discarded by it.
-func reasons(t *testing.T, c *cluster) {
+// they can be resent and discarded by it. Brokers of 4.9 do not tell consumers the limit of their group.
+func reasons(t *testing.T, c *cluster, tellsLimit bool) {
 	for _, limit := range []string{"consumer", "group"} {
-		t.Run("limit of the "+limit, func(t *testing.T) {
-			t.Parallel()
+		beside(t, "limit of the "+limit, tellsLimit || limit == "consumer", func(t *testing.T) {
 			byReason(t, c, "reasons_"+limit, limit == "group")
 			pairing("reasons with the limit of the "+limit, c.name, "stored, counted, resent and discarded as expected")
 		})
