@@ -26,15 +26,15 @@ func TestDeadLettersByReason(t *testing.T) {
 	require.NoError(t, p.Close(t.Context()))
 
 	const page = "/dead-letters"
-	v.get(page).shows("card 17 declined billing 3")
+	v.get(page).shows("card 17 declined 3 billing")
 	require.Equal(t, []string{"3"}, v.get("/groups").all(`discarded ones">(\d+)<`))
 	for _, form := range []string{"of=billing&do=discard", "tag=a&do=discard", "of=billing&tag=a", "of=billing&do=drop&tag=a", "of=billing&do=discard&older=x"} {
 		v.post(page, form).has(http.StatusBadRequest)
 	}
 	v.post(page, "of=other&do=resend&tag=a").has(http.StatusNotFound, "has no dead letters")
-	v.post(page, "of=billing&do=count&newer=1h").shows("The selection has 3 dead letters", "billing 3")
+	v.post(page, "of=billing&do=count&newer=1h").shows("The selection has 3 dead letters", "3 billing")
 	v.post(page, "of=billing&do=discard&older=1h").shows("Discarded 0 ")
-	v.post(page, "of=billing&do=discard&tag=a").shows("Discarded 1 dead letter of billing.", "billing 2")
+	v.post(page, "of=billing&do=discard&tag=a").shows("Discarded 1 dead letter of billing.", "2 billing")
 	v.get("/groups/billing/dead-letters").shows("card 17 declined Discarded")
 
 	c.On(testbroker.PullMessage).Times(1).Reply(rocketmq.CodeSystemError, "no")
