@@ -3,14 +3,18 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func TestDeadLettersByReason(t *testing.T) {
@@ -50,4 +54,24 @@ func TestDeadLettersByReason(t *testing.T) {
 	s.ok("dlq resend billing --all", "Resent 1 ")
 	s.ok("dlq reasons billing -o json", `^\[\]\n$`)
 	s.ok("group list", `BEHIND +DEAD LETTERS\nbilling .* 4\n`)
+}
+
+// BenchmarkGroupList lists 1,000 groups that are all behind. Every tenth has a topic for dead letters.
+func BenchmarkGroupList(b *testing.B) {
+	cluster := testbroker.New(b, testbroker.Topic("orders", 1))
+	a := admin.New(cluster.Client(b))
+	_, err := a.Send(b.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("x")})
+	require.NoError(b, err)
+	for i := range 1000 {
+		_, err := a.ResetOffset(b.Context(), fmt.Sprint("group-", i), "orders", rocketmq.Earliest())
+		require.NoError(b, err)
+		if i%10 == 0 {
+			cluster.CreateTopic(fmt.Sprintf("%%DLQ%%group-%d", i), 1)
+		}
+	}
+	s := shell{env: map[string]string{"NAMESRV_ADDR": cluster.NameServers()[0], "RMQ_CONFIG": filepath.Join(b.TempDir(), "none")}}
+	for b.Loop() {
+		code, stderr := s.exec(b.Context(), rootCommand(), "group list", io.Discard)
+		require.Equal(b, exitOK, code, stderr)
+	}
 }
