@@ -276,10 +276,14 @@ func TestOrderedDeadLetter(t *testing.T) {
 				require.Equal(t, tc.count, s.h.ReconsumeTimes)
 				require.Equal(t, tc.limit, s.h.MaxReconsumeTimes, "the count exceeds the limit by any rule that brokers use")
 				require.EqualValues(t, int64(1700000000000), s.h.BornTime)
-				require.Equal(t, map[string]string{
+				want := map[string]string{
 					"UNIQ_KEY": "id1", "KEYS": "k", "RETRY_TOPIC": "T", "ORIGIN_MESSAGE_ID": "0A00000200002A9F0000000000000001", "WAIT": "false",
 					"DEAD_LETTER_REASON": tc.err.Error(),
-				}, s.props.Map())
+				}
+				if tc.count == 2 { // the least that makes a dead letter
+					want["RECONSUME_TIME"] = "1"
+				}
+				require.Equal(t, want, s.props.Map())
 				require.NoError(t, c.stop())
 				require.EqualValues(t, 4, b.stored("T", 0))
 			})

@@ -73,6 +73,12 @@ func TestFailedMessageIsResent(t *testing.T) {
 				} else {
 					want["DEAD_LETTER_REASON"] = tc.err.Error()
 				}
+				if want["DEAD_LETTER_REASON"] != "" {
+					want["DEAD_LETTER_UNORDERED"] = "true"
+				}
+				if name == "dead letter" { // its header says 2
+					want["RECONSUME_TIME"] = "1"
+				}
 				require.Equal(t, want, s.props.Map())
 				require.NoError(t, c.stop())
 				require.EqualValues(t, 1, calls.Load())
