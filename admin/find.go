@@ -32,9 +32,7 @@ func decodeRecords(body []byte, from int64, broker, addr string) (records []*rec
 			return nil, err
 		} else if ok {
 			r.damaged = !view.Unpacked(r.SysFlag) && !r.CheckBody() // a batch has one checksum for all
-			if r.ReconsumeTimes == 2 && wire.IsDLQTopic(string(r.Topic)) && r.Properties.Text(wire.PropReconsumeTime) == "1" {
-				r.ReconsumeTimes = 1 // a consumer's copy needs a count of 2 to become a dead letter
-			}
+			r.ReconsumeTimes = view.ReconsumeTimes(&r.Record)
 			records = append(records, r)
 		}
 	}

@@ -156,6 +156,9 @@ func TestDeadLetterReason(t *testing.T) {
 					want := map[bool]string{true: fmt.Sprintf("dead letter: no such account %0227d", 0)}[on]
 					m := b.DeadLetters("G")[0]
 					require.Equal(t, want, m.DeadLetterReason())
+					if on || name == "push" {
+						require.Equal(t, 2, m.Attempt, "as if the broker had made it")
+					}
 					require.Empty(t, m.Message().Properties, "it is not forwarded")
 				})
 			})

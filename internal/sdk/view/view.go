@@ -39,8 +39,17 @@ func Message(v *rocketmq.MessageView, r *wire.Record, ids *[]byte, keys *[]strin
 	v.Body = r.Body
 	v.BornAt, v.StoredAt = time.UnixMilli(r.BornTime), time.UnixMilli(r.StoreTime)
 	v.BornHost, v.StoreHost = r.BornHost, r.StoreHost
-	v.Attempt = int(r.ReconsumeTimes) + 1
+	v.Attempt = int(ReconsumeTimes(r)) + 1
 	return h
+}
+
+// ReconsumeTimes returns the count of a record. A consumer's copy needs a count of 2 to become a dead
+// letter, so after a single attempt it has the true one in a property.
+func ReconsumeTimes(r *wire.Record) int32 {
+	if r.ReconsumeTimes == 2 && wire.IsDLQTopic(text(r.Topic)) && r.Properties.Text(wire.PropReconsumeTime) == "1" {
+		return 1
+	}
+	return r.ReconsumeTimes
 }
 
 // text is b as a string without a copy. b must not change any more: it is
