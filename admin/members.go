@@ -29,6 +29,7 @@ type GroupMember struct {
 	Connection
 	Subscriptions []Subscription   // sorted by topic, without that for retries
 	Queues        []rocketmq.Queue // assigned to it, sorted
+	Ordered       bool             // it handles the messages of a queue or key in order
 	// Conflicts lists the topics for which it differs from another member: only one of them
 	// subscribes, or their filters differ. Such a group misses messages.
 	Conflicts []string
@@ -51,17 +52,26 @@ func (a *Client) Connections(ctx context.Context, group string) ([]Connection, e
 	if err != nil {
 		return nil, err
 	}
-	all, err := gather(ctx, "listing members of group "+group, brokers, func(ctx context.Context, _, addr string) (all []Connection, err error) {
-		d, err := connectionsAt(ctx, rt, addr, group)
-		for _, c := range d.Connections {
-			all = append(all, Connection{c.ClientID, c.ClientAddr, c.Language, wire.ConsumeMode(d.ConsumeType), d.Model == wire.Broadcasting, addr})
-		}
-		return all, err
-	})
+	all, err := connections(ctx, rt, brokers, group)
 	if len(all) == 0 && err == nil {
 		err = notFound("no member of group %s is online", group)
 	}
+	return all, err
+}
+
+func connections(ctx context.Context, rt *client.Runtime, brokers brokerSet, group string) ([]Connection, error) {
+	all, err := gather(ctx, "listing members of group "+group, brokers, func(ctx context.Context, _, addr string) ([]Connection, error) {
+		return connectionsOf(ctx, rt, addr, group)
+	})
 	return merge(all, func(c *Connection) string { return c.ClientID }, func(_, _ *Connection) {}), err
+}
+
+func connectionsOf(ctx context.Context, rt *client.Runtime, addr, group string) (all []Connection, err error) {
+	d, err := connectionsAt(ctx, rt, addr, group)
+	for _, c := range d.Connections {
+		all = append(all, Connection{c.ClientID, c.ClientAddr, c.Language, wire.ConsumeMode(d.ConsumeType), d.Model == wire.Broadcasting, addr})
+	}
+	return all, err
 }
 
 func connectionsAt(ctx context.Context, rt *client.Runtime, addr, group string) (wire.ConsumerConnection, error) {
@@ -78,15 +88,28 @@ func connectionsAt(ctx context.Context, rt *client.Runtime, addr, group string) 
 func (a *Client) Members(ctx context.Context, group string) ([]GroupMember, error) {
 	conns, err := a.Connections(ctx, group)
 	members, stopped := collect(ctx, conns, func(ctx context.Context, c Connection) ([]GroupMember, error) {
-		return []GroupMember{askMember(ctx, a.h.Runtime, group, c)}, context.Cause(ctx)
+		return []GroupMember{askMember(ctx, a.h.Runtime, group, c, false).GroupMember}, context.Cause(ctx)
 	})
 	markConflicts(members)
 	return members, cmp.Or(err, stopped)
 }
 
-func askMember(ctx context.Context, rt *client.Runtime, group string, c Connection) GroupMember {
-	info, err := query(ctx, rt, c.broker, wire.ReqGetConsumerRunningInfo, &wire.RunningInfoRequest{Group: rt.Wrap(group), ClientID: c.ClientID}, wire.DecodeRunningInfo)
-	m := GroupMember{Connection: c, Err: err}
+// memberState is a member with the details of its running info.
+type memberState struct {
+	GroupMember
+	states    map[rocketmq.Queue]wire.ProcessQueueInfo // of Queues
+	reporting bool                                     // it reports on its queues, and can skip messages
+	reports   []wire.QueueReport
+}
+
+func askMember(ctx context.Context, rt *client.Runtime, group string, c Connection, stacks bool) memberState {
+	info, err := query(ctx, rt, c.broker, wire.ReqGetConsumerRunningInfo, &wire.RunningInfoRequest{Group: rt.Wrap(group), ClientID: c.ClientID, JStack: stacks}, wire.DecodeRunningInfo)
+	m := memberState{GroupMember: GroupMember{Connection: c, Err: err}, states: map[rocketmq.Queue]wire.ProcessQueueInfo{}}
+	m.Ordered = info.Properties[wire.InfoOrderly] == "true"
+	if text, ok := info.Properties[wire.InfoQueueReports]; ok {
+		m.reports, err = wire.DecodeQueueReports(text)
+		m.reporting = err == nil
+	}
 	if agent, ok := strings.CutPrefix(info.Properties[wire.InfoVersion], "gRPC "); ok {
 		m.Language, _, _ = strings.Cut(agent, " ") // brokers only know that of the proxy
 	}
@@ -97,7 +120,7 @@ func askMember(ctx context.Context, rt *client.Runtime, group string, c Connecti
 	}
 	for q, state := range info.Queues {
 		if !state.Dropped {
-			m.Queues = append(m.Queues, queueOf(rt, q))
+			m.Queues, m.states[queueOf(rt, q)] = append(m.Queues, queueOf(rt, q)), state
 		}
 	}
 	slices.SortFunc(m.Subscriptions, func(a, b Subscription) int { return strings.Compare(a.Topic, b.Topic) })

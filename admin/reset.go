@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -126,6 +127,9 @@ func (s *resetting) moveEach(ctx context.Context, broker, addr string, ids []int
 
 // move resets queues at a broker. Unless the position is an offset, ids must be all its queues.
 func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) error {
+	if bridge.IsDryRun(ctx) {
+		return s.plan(ctx, broker, addr, ids)
+	}
 	if s.to.Kind() != rocketmq.PositionOffset {
 		table, err := s.ask(ctx, addr, &wire.ResetOffsetRequest{Topic: s.topic, Group: s.group, Timestamp: s.timestamp(), Force: true})
 		if s.offline(ctx, addr, err) {
@@ -155,6 +159,18 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 			return fmt.Errorf("queue %d: %w", id, err)
 		}
 		s.done = append(s.done, QueueOffset{s.queue(broker, id), s.to.Offset()})
+	}
+	return nil
+}
+
+// plan finds the offsets that move would set.
+func (s *resetting) plan(ctx context.Context, broker, addr string, ids []int32) error {
+	for _, id := range ids {
+		off, err := s.target(ctx, broker, addr, id)
+		if err != nil {
+			return fmt.Errorf("queue %d: %w", id, err)
+		}
+		s.done = append(s.done, QueueOffset{s.queue(broker, id), off})
 	}
 	return nil
 }

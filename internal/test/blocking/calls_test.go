@@ -117,6 +117,15 @@ var calls = map[string]func(e *env) call{
 	"admin.Client.Lags": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.Lags(ctx))
 	}),
+	"admin.Client.Diagnose": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Diagnose(ctx, "G", admin.DiagnoseOptions{}))
+	}),
+	"admin.Client.Diagnoses": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.Diagnoses(ctx, admin.DiagnoseOptions{}))
+	}),
+	"admin.Client.SkipMessage": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.SkipMessage(ctx, "G", rocketmq.Queue{Topic: "T", Broker: "broker-a"}, 0))
+	}),
 	"admin.Client.SkipBacklog": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.SkipBacklog(ctx, "G", "T"))
 	}),

@@ -1,0 +1,221 @@
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// waiting returns the queues of group G that have a reason.
+func waiting(e *env, a *admin.Client) (queues []admin.QueueDiagnosis) {
+	d, err := a.Diagnose(e.ctx, "G", admin.DiagnoseOptions{Stacks: true})
+	require.NoError(e.t, err)
+	for _, q := range d.Queues {
+		if q.Reason != "" {
+			queues = append(queues, q)
+		}
+	}
+	return queues
+}
+
+func awaitPayment(ctx context.Context) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// blockedMember runs an ordered member for which message 0 fails and message 1 hangs.
+func blockedMember(e *env) {
+	c, err := consumer.NewOrdered(e.client(), "G", consumer.StartFrom(rocketmq.Earliest()),
+		consumer.Subscribe("orders", selector.All(), consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+			switch string(m.Body) {
+			case "0":
+				return errors.New("no such account")
+			case "1":
+				return awaitPayment(ctx)
+			}
+			return nil
+		})))
+	run(e.t, c, err)
+}
+
+// Diagnose names a failing and a hanging message, and SkipMessage removes exactly those.
+func TestDiagnoseAndSkip(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		sent := e.sendEvery(0, 8)
+		blockedMember(e)
+		time.Sleep(10 * time.Second)
+		stuck := waiting(e, e.a)
+		require.Len(t, stuck, 2)
+		if stuck[0].Queue != sent[0].Queue {
+			stuck[0], stuck[1] = stuck[1], stuck[0]
+		}
+		require.Equal(t, "no such account", stuck[0].Error)
+		require.Greater(t, stuck[0].Message.Failures, 2)
+		require.Contains(t, stuck[1].Message.Stack, "awaitPayment")
+		require.Equal(t, stuck[0].Behind, must(e.a.Diagnoses(e.ctx, admin.DiagnoseOptions{}))[0].Lag.Behind())
+		for i, q := range stuck {
+			require.True(t, q.Stuck)
+			require.InDelta(t, 10, q.For.Seconds(), 1.5)
+			require.ErrorIs(t, errOf(e.a.SkipMessage(e.ctx, "G", q.Queue, 1)), rocketmq.ErrNotFound)
+			r := must(e.a.SkipMessage(e.ctx, "G", q.Queue, q.Message.Offset))
+			require.Equal(t, []any{sent[i].MessageID, q.Owner, i == 1}, []any{r.ID, r.Owner, r.Note != ""})
+			require.ErrorIs(t, errOf(e.a.SkipMessage(e.ctx, "G", q.Queue, q.Message.Offset)), rocketmq.ErrNotFound)
+		}
+		time.Sleep(10 * time.Second)
+		require.Empty(t, waiting(e, e.a))
+		require.Zero(t, must(e.a.Lag(e.ctx, "G")).Total())
+		require.Len(t, e.DeadLetters("shop%G"), 2)
+	})
+}
+
+// A member that cannot be asked is not taken for healthy, and nothing is skipped behind its back.
+func TestDiagnoseSilentMember(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.sendEvery(0, 1)
+		must(e.a.ResetOffset(e.ctx, "G", "orders", rocketmq.Earliest()))
+		blockedMember(e)
+		time.Sleep(10 * time.Second)
+		e.On(testbroker.Op(wire.ReqGetConsumerRunningInfo)).Drop()
+		unknown := waiting(e, e.a)
+		require.Len(t, unknown, 1)
+		require.Equal(t, admin.StuckUnknown, unknown[0].Reason)
+		require.ErrorContains(t, errOf(e.a.SkipMessage(e.ctx, "G", unknown[0].Queue, 0)), "cannot be asked")
+	})
+}
+
+// A broker that drops the field makes the member call its handler, which is no skip.
+func TestSkipThroughOldBroker(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		q := e.sendEvery(0, 1)[0].Queue
+		blockedMember(e)
+		time.Sleep(10 * time.Second)
+		old := e.intercepted(func(req *wire.Frame) *answer {
+			if req.Code != wire.ReqConsumeMessageDirectly {
+				return nil
+			}
+			return &answer{Body: (&wire.ConsumeDirectlyResult{Result: wire.ResultLater}).AppendJSON(nil)}
+		})
+		require.ErrorIs(t, errOf(old.SkipMessage(e.ctx, "G", q, 0)), rocketmq.ErrUnsupported)
+	})
+}
+
+func TestSkipForOfflineGroup(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		first := e.sendEvery(time.Second, 8)[0]
+		must(e.a.ResetOffset(e.ctx, "G", "orders", rocketmq.Earliest()))
+		require.Equal(t, admin.StuckNoMember, waiting(e, e.a)[0].Reason)
+		require.ErrorIs(t, errOf(e.a.SkipMessage(e.ctx, "G", first.Queue, 1)), rocketmq.ErrNotFound)
+		require.ErrorIs(t, errOf(e.a.SkipMessage(e.ctx, "G", rocketmq.Queue{Topic: "orders"}, 0)), rocketmq.ErrInvalidOption)
+		require.Equal(t, first.MessageID, must(e.a.SkipMessage(e.ctx, "G", first.Queue, 0)).ID)
+		require.EqualValues(t, 7, must(e.a.Lag(e.ctx, "G")).Total())
+		require.Equal(t, "0", bodies(e.DeadLetters("shop%G")))
+	})
+}
+
+// A LitePull that is not polled makes no progress, and its message can be skipped.
+func TestDiagnoseLitePull(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		c := must(consumer.NewLitePull(e.client(), "G", consumer.FromTopic("orders", selector.All())))
+		defer c.Close(e.ctx)
+		require.NoError(t, c.Ready(e.ctx))
+		first := e.sendEvery(0, 1)[0]
+		time.Sleep(10 * time.Second)
+		stuck := waiting(e, e.a)
+		require.Len(t, stuck, 1)
+		require.Equal(t, admin.StuckNoProgress, stuck[0].Reason)
+		require.Equal(t, &admin.BlockingMessage{ID: first.MessageID}, stuck[0].Message)
+		must(e.a.SkipMessage(e.ctx, "G", first.Queue, 0))
+		time.Sleep(time.Minute)
+		require.Empty(t, waiting(e, e.a))
+	})
+}
+
+// The state of a Java member's queue is inferred from two looks at its running info.
+func TestDiagnoseJavaMember(t *testing.T) {
+	type state = wire.ProcessQueueInfo
+	now := func() int64 { return time.Now().UnixMilli() }
+	for name, tc := range map[string]struct {
+		at   func(look int64) state
+		want rocketmq.StuckReason
+	}{
+		"failing":    {func(int64) state { return state{Locked: true, CachedCount: 1, LastConsumeTime: now()} }, rocketmq.StuckSuspended},
+		"hanging":    {func(int64) state { return state{Locked: true, TransactionCount: 1, LastConsumeTime: 1} }, rocketmq.StuckHandler},
+		"no offsets": {func(int64) state { return state{Locked: true, CachedCount: 1} }, admin.StuckNoProgress},
+		"no lock":    {func(int64) state { return state{LastConsumeTime: 1} }, rocketmq.StuckLock},
+		"moving": {func(look int64) state {
+			return state{Locked: true, TransactionCount: 1, TransactionMin: look, LastConsumeTime: now()}
+		}, ""},
+		"slow": {func(look int64) state {
+			return state{Locked: true, TransactionCount: 1, LastConsumeTime: now() - 1500*look}
+		}, admin.StuckUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T, e *env) {
+				q := e.sendEvery(0, 1)[0].Queue
+				if name != "no offsets" {
+					must(e.a.ResetOffset(e.ctx, "G", "orders", rocketmq.Earliest()))
+				}
+				blockedMember(e)
+				time.Sleep(10 * time.Second)
+				var looks atomic.Int64
+				java := e.intercepted(func(req *wire.Frame) *answer {
+					if req.Code != wire.ReqGetConsumerRunningInfo {
+						return nil
+					}
+					info := wire.RunningInfo{
+						Properties: map[string]string{wire.InfoOrderly: "true"},
+						Queues:     map[wire.MessageQueue]state{{Topic: "shop%orders", Broker: q.Broker, QueueID: int32(q.ID)}: tc.at(looks.Add(1) - 1)},
+					}
+					return &answer{Body: info.AppendJSON(nil)}
+				})
+				var got rocketmq.StuckReason
+				for _, q := range waiting(e, java) {
+					got = q.Reason
+					require.Equal(t, got != admin.StuckUnknown, q.Stuck)
+				}
+				require.Equal(t, tc.want, got)
+			})
+		})
+	}
+}
+
+// Members that work through a backlog are not stuck, whatever their kind.
+func TestDiagnoseBusyMembers(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.sendEvery(0, 200)
+		time.Sleep(time.Minute)
+		slowly := consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			time.Sleep(time.Second)
+			return nil
+		}), consumer.Concurrency(4))
+		from := consumer.StartFrom(rocketmq.Earliest())
+		push, err := consumer.NewPush(e.client(), "push", slowly, from)
+		run(t, push, err)
+		ordered, err := consumer.NewOrdered(e.client(), "ordered", slowly, from)
+		run(t, ordered, err)
+		pop, err := consumer.NewPop(e.client(), "pop", slowly, from)
+		run(t, pop, err)
+		for range 4 {
+			time.Sleep(7300 * time.Millisecond)
+			all := must(e.a.Diagnoses(e.ctx, admin.DiagnoseOptions{StuckAfter: 30 * time.Second}))
+			require.Len(t, all, 3)
+			for _, d := range all {
+				require.NotZero(t, d.Lag.Total(), d.Lag.Group)
+				for _, q := range d.Queues {
+					require.False(t, q.Stuck || q.Reason == admin.StuckUnknown, "%s: %+v", d.Lag.Group, q)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,196 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// SkipResult describes a message that [Client.SkipMessage] has made a dead letter.
+type SkipResult struct {
+	ID    string
+	Owner string // the client id of the member that had the queue, or ""
+	Note  string // what else the skip causes, in sentences for people; may be empty
+}
+
+// skipTimeout is longer than the 10 s for which brokers wait for a member.
+const skipTimeout = 12 * time.Second
+
+// SkipMessage makes the message that holds up a queue a dead letter of the group, and lets the group
+// continue after it. Pass the queue and the offset from [Client.Diagnose]. If the group is not at that
+// message any more, nothing is changed, and the error is [rocketmq.ErrNotFound].
+//
+// A running member of this SDK that has handlers does this itself. Skipping a failing message repeats no
+// other. Skipping one whose handler hangs cancels all calls for the queue, and may repeat later messages
+// that were done. An ordered queue then continues only when that handler has returned.
+//
+// For other members and for offline groups, SkipMessage stores the dead letter and moves the offset as
+// [Client.ResetOffset] does. The error is [rocketmq.ErrUnsupported] if such members are online at a
+// broker before 5.2 or use POP, and for broadcasting groups.
+func (a *Client) SkipMessage(ctx context.Context, group string, q rocketmq.Queue, offset int64) (SkipResult, error) {
+	if q.Topic == "" || q.Broker == "" || q.ID < 0 || offset < 0 {
+		return SkipResult{}, invalid("to skip a message, name its topic, broker, queue and offset")
+	}
+	rt, brokers, err := a.groupBrokers(ctx, group)
+	if err != nil {
+		return SkipResult{}, err
+	}
+	if brokers[q.Broker] == nil {
+		return SkipResult{}, notFound("no broker %s is registered with the name servers", q.Broker)
+	}
+	q.Topic = rt.Unwrap(q.Topic)
+	done, err := onMasters(ctx, rt, "skipping a message of group "+group, brokerSet{q.Broker: brokers[q.Broker]},
+		func(ctx context.Context, _, addr string) ([]SkipResult, error) {
+			r, err := (&skipping{a, rt, addr, group, q, offset}).run(ctx)
+			return []SkipResult{r}, err
+		})
+	if err != nil {
+		return SkipResult{}, err
+	}
+	return done[0], nil
+}
+
+// skipping is a call of SkipMessage at the master of the queue.
+type skipping struct {
+	a           *Client
+	rt          *client.Runtime
+	addr, group string
+	queue       rocketmq.Queue
+	offset      int64
+}
+
+func (s *skipping) run(ctx context.Context) (SkipResult, error) {
+	conns, err := connectionsOf(ctx, s.rt, s.addr, s.group)
+	if err != nil {
+		return SkipResult{}, err
+	}
+	if len(conns) > 0 && conns[0].Broadcasting {
+		return SkipResult{}, fmt.Errorf("a broadcasting group has no dead letters: %w", rocketmq.ErrUnsupported)
+	}
+	members, _ := collect(ctx, conns, func(ctx context.Context, c Connection) ([]memberState, error) {
+		return []memberState{askMember(ctx, s.rt, s.group, c, false)}, nil
+	})
+	for _, m := range members {
+		for _, r := range m.reports {
+			if r.OffsetID != "" && r.Offset == s.offset && reportedQueue(s.rt, r) == s.queue {
+				return s.byMember(ctx, m, r)
+			}
+		}
+	}
+	owner := ownerOf(members, s.queue)
+	if owner != nil && owner.reporting {
+		return SkipResult{}, s.notBlocking()
+	}
+	for _, m := range members {
+		switch {
+		case owner != nil:
+		case m.Err != nil:
+			return SkipResult{}, fmt.Errorf("member %s may have the queue, but cannot be asked: %w", m.ClientID, m.Err)
+		case !m.popping() || !m.subscribes(s.queue.Topic):
+		case m.reporting:
+			return SkipResult{}, s.notBlocking()
+		default:
+			return SkipResult{}, fmt.Errorf("member %s uses POP and cannot skip; the message becomes a dead letter after the group's retries: %w", m.ClientID, rocketmq.ErrUnsupported)
+		}
+	}
+	return s.byReset(ctx, owner, len(members) > 0)
+}
+
+func (s *skipping) notBlocking() error {
+	return notFound("the message at offset %d does not hold up queue %d of %s; nothing was changed", s.offset, s.queue.ID, s.queue.Topic)
+}
+
+// byMember sends the request that only members with reports understand. Others would call their handler.
+func (s *skipping) byMember(ctx context.Context, m memberState, r wire.QueueReport) (SkipResult, error) {
+	result := SkipResult{ID: r.ID, Owner: m.ClientID}
+	if r.Reason == string(rocketmq.StuckHandler) || millis(r.BusyFor) > time.Second {
+		result.Note = "The queue's running calls are cancelled, and later messages that were done may be repeated."
+		if m.Ordered {
+			result.Note += " The queue continues only when the handler has returned; if it ignores its context, restart the process."
+		}
+	}
+	if bridge.IsDryRun(ctx) {
+		return result, nil
+	}
+	f, err := s.rt.CallWithin(ctx, max(s.rt.RequestTimeout(), skipTimeout), s.addr, &wire.Command{
+		Code: wire.ReqConsumeMessageDirectly, Ext: &wire.ConsumeDirectlyRequest{
+			Group: s.rt.Wrap(s.group), ClientID: m.ClientID, MsgID: r.OffsetID, Topic: r.Topic, Skip: true, SkipOffset: r.Offset,
+		},
+	})
+	if err != nil {
+		return result, fmt.Errorf("member %s: %w", m.ClientID, err)
+	}
+	var answer struct{ Remark string }
+	if json.Unmarshal(f.Body, &answer) != nil || answer.Remark != wire.RemarkSkipped {
+		return result, fmt.Errorf("the broker does not pass on skips, so the member has called its handler once more; upgrade the broker, or stop the consumers and skip again: %w", rocketmq.ErrUnsupported)
+	}
+	return result, nil
+}
+
+// byReset stores the dead letter and moves the offset. owner may be nil.
+func (s *skipping) byReset(ctx context.Context, owner *memberState, online bool) (result SkipResult, err error) {
+	at, known, err := offsetAt(ctx, s.rt, s.addr, s.rt.Wrap(s.group), s.rt.Wrap(s.queue.Topic), int32(s.queue.ID))
+	if err != nil {
+		return result, err
+	}
+	if owner != nil {
+		result.Owner = owner.ClientID
+		result.Note = "The member continues with its next pull, within about 20 s, and may repeat later messages. Restart it if its handler hangs or its cache is full."
+		if first, held := firstUnfinished(owner.states[s.queue]); held {
+			at, known = first, true
+		}
+	}
+	if !known || at != s.offset {
+		return result, s.notBlocking()
+	}
+	m, err := s.a.messageAt(ctx, s.queue, s.offset)
+	if err != nil {
+		return result, err
+	}
+	result.ID = m.ID
+	_, position, err := wire.ParseOffsetMsgID(m.OffsetID)
+	if err != nil {
+		return result, err
+	}
+	if err := s.checkMovable(ctx, online); err != nil || bridge.IsDryRun(ctx) {
+		return result, err
+	}
+	if err := call(ctx, s.rt, s.addr, wire.ReqConsumerSendMsgBack, &wire.SendBackRequest{
+		Offset: position, Group: s.rt.Wrap(s.group), DelayLevel: -1, OriginMsgID: m.ID, OriginTopic: s.rt.Wrap(m.Topic), BrokerName: s.queue.Broker,
+	}, nil); err != nil {
+		return result, fmt.Errorf("storing the dead letter: %w", err)
+	}
+	if err := s.move(ctx, s.offset+1); err != nil {
+		return result, fmt.Errorf("the dead letter is stored, but the offset has not moved: %w", err)
+	}
+	return result, nil
+}
+
+func (s *skipping) move(ctx context.Context, offset int64) error {
+	_, err := s.a.ResetOffset(ctx, s.group, s.queue.Topic, rocketmq.AtOffset(offset), s.queue)
+	return err
+}
+
+// firstWithQueueReset is V5_2_0.
+const firstWithQueueReset = 453
+
+// checkMovable finds out whether the offset can be moved, before a dead letter exists. Older brokers
+// confirm a reset to where the group already is, so they are told by their version.
+func (s *skipping) checkMovable(ctx context.Context, online bool) error {
+	if online {
+		f, err := request(ctx, s.rt, s.addr, &wire.Command{Code: wire.ReqGetConsumerConnectionList, Ext: &wire.GroupRequest{Group: s.rt.Wrap(s.group)}})
+		if err != nil {
+			return err
+		}
+		if f.Version < firstWithQueueReset {
+			return fmt.Errorf("the members cannot skip, and the broker cannot move one queue while they run; stop them and skip again: %w", rocketmq.ErrUnsupported)
+		}
+	}
+	return s.move(ctx, s.offset)
+}
