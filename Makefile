@@ -118,6 +118,11 @@ cli-times: ## how long the commands of rmq take, the start of rmq dev, and the f
 	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
 	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq -rmqbroker $(BIN)/rmqbroker
 
+.PHONY: doctor-times
+doctor-times: ## how long rmq doctor takes with 1,000 groups; needs an idle machine
+	$(GO) build -o $(BIN)/rmq ./cmd/rmq
+	$(GO) -C cmd/rmq test -run TestDoctorTimes -rmq $(BIN)/rmq
+
 MESSAGES ?= 1000000
 SIZE     ?= 256
 .PHONY: export-times

@@ -32,6 +32,7 @@ func TestThroughApachesProxy(t *testing.T) {
 		"topic create new", "topic list", "topic describe orders", "topic update orders -q 2", "topic delete orders", "topic delete orders --yes",
 		"msg find orders k", "msg get C0", "msg history C0", "dlq list billing --pending", "dlq resend billing --all", "dlq resend audit --all",
 		"dlq reasons", "dlq reasons billing", "dlq discard billing --all -y", "dlq discard billing --all --dry-run",
+		"doctor", "doctor billing", "msg skip billing orders --queue 0 --offset 0", "group skip billing orders --dry-run",
 		"lag", "lag billing --watch", "top", "group list", "group describe billing", "group create new", "group update billing --ordered",
 		"group delete billing", "group skip billing orders", "group clone billing orders --to new --yes",
 		"group reset billing orders --to earliest", "group reset billing orders --to earliest --queue 0 --yes",

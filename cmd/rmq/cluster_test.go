@@ -133,13 +133,13 @@ func TestJSONKeys(t *testing.T) {
 	id := s.object("send orders a")["id"].(string)
 	s.ok("consume orders -g billing -c 1")
 	for line, want := range map[string]string{
-		"send orders b":         "broker id offset offsetId queue topic",
 		"topic list":            "[access brokers[] queues system topic type]",
 		"topic route orders":    "[addresses broker cluster]",
 		"topic describe orders": "brokers[access attributes broker queues writeQueues] groups[] inPerSecond messages queues[begin broker end lastStoredAt queue] topic",
 		"group list":            "[behindMs broadcasting brokers[] deadLetters enabled group maxRetries ordered system]",
 		"lag":                   "[group lag outPerSecond topics[]]",
-		"lag billing":           "behindMs group lag outPerSecond queues[behindMs broker end lag offset queue topic unacknowledged]",
+		"lag billing":           "behindMs group lag outPerSecond queues[behindMs broker end lag offset queue topic unacknowledged] stuckQueues",
+		"doctor":                "findings[] groups servers unchecked[]",
 		"cluster list":          "[address broker cluster diskPercent id inPerSecond outPerSecond problem role startedAt version]",
 		"msg get " + id:         "attempt body bornAt bornHost broker id keys[] offset offsetId properties queue shardingKey storedAt systemProperties tag topic",
 		"msg history " + id:     "events[attempt by detail event group time tookMs] groups[group state] message traced",
@@ -148,6 +148,7 @@ func TestJSONKeys(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(s.ok(line+" -o json")), &v))
 		require.Equal(t, want, shape(v), line)
 	}
+	require.Equal(t, "broker id offset offsetId queue topic", shape(s.object("send orders b"))) // last, because a lag adds keys
 }
 
 func TestUnreadQueuesAreOnlyRemovedByForce(t *testing.T) {

@@ -81,6 +81,8 @@ func choiceFlag(spec, value, usage string) *cli.StringFlag {
 
 func yesFlag() cli.Flag { return boolFlag("yes,y", "do not ask for confirmation") }
 
+func dryRunFlag() cli.Flag { return boolFlag("dry-run", "show what would happen, and change nothing") }
+
 // describe sets the names and the usage, which holds the placeholder, a tab and the text.
 func describe[T, C any, V cli.ValueCreator[T, C]](f *cli.FlagBase[T, C, V], spec, usage string) *cli.FlagBase[T, C, V] {
 	list, holder, _ := strings.Cut(spec, " ")

@@ -3,13 +3,12 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 )
 
@@ -25,7 +24,7 @@ func groupCommand() command {
 			use: "describe GROUP", aliases: []string{"info"}, summary: "Show the settings, lag and clients of a group",
 			examples: []string{"rmq group describe billing"}, run: describeGroup,
 		}, {
-			use: "members GROUP", summary: "List the members, and flag conflicting subscriptions",
+			use: "members GROUP", summary: "List the members, and flag stuck queues and conflicting subscriptions",
 			examples: []string{"rmq group members billing"}, run: listMembers,
 		}, {
 			use: "create NAME", summary: "Create a group on every broker",
@@ -90,7 +89,9 @@ func newClientRow(c admin.Connection) clientRow {
 func describeGroup(ctx context.Context, c *call) error {
 	type details struct {
 		groupRow
-		Online int `json:"online" text:"Online"`
+		Ordered        string `json:"-" text:"Ordered"` // hides the setting
+		OrderedMembers int    `json:"orderedMembers"`
+		Online         int    `json:"online" text:"Online"`
 		progress
 		Clients []clientRow `json:"clients" text:"Clients"`
 	}
@@ -98,16 +99,39 @@ func describeGroup(ctx context.Context, c *call) error {
 	if noResult(err) {
 		return err
 	}
-	lag, lagErr := c.admin.Lag(ctx, c.arg(0))
+	d, lagErr := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: noticeable})
 	if noResult(lagErr) {
 		return lagErr
 	}
-	c.noteStale(lag.Stale)
-	clients, clientsErr := c.admin.Connections(ctx, c.arg(0))
-	if errors.Is(clientsErr, rocketmq.ErrNotFound) { // the group is offline
-		clientsErr = nil
+	c.noteStale(d.Lag.Stale)
+	clients := rows(d.Members, func(m admin.GroupMember) clientRow { return newClientRow(m.Connection) })
+	order, ordered := orderOf(g, d.Members)
+	return c.printResult(details{newGroupRow(g), order, ordered, len(clients), c.newProgress(d), clients}, cmp.Or(d.Err, err, lagErr))
+}
+
+// orderOf describes whether a group keeps the order, and counts the members that do. The setting of
+// the group only concerns gRPC clients; others decide for themselves.
+func orderOf(g admin.Group, members []admin.GroupMember) (text string, ordered int) {
+	answered := 0
+	for _, m := range members {
+		if m.Err == nil {
+			answered++
+		}
+		if m.Ordered {
+			ordered++
+		}
 	}
-	return c.printResult(details{newGroupRow(g), len(clients), newProgress(lag), rows(clients, newClientRow)}, cmp.Or(clientsErr, err, lagErr))
+	switch {
+	case ordered > 0 && ordered == answered:
+		return "yes, by its members", ordered
+	case ordered > 0:
+		return fmt.Sprintf("only by %d of %d members", ordered, len(members)), ordered
+	case g.Ordered:
+		return "yes, for gRPC clients", 0
+	case answered == 0:
+		return "not for gRPC clients; others decide for themselves", 0
+	}
+	return "no", 0
 }
 
 type memberRow struct {
@@ -131,11 +155,21 @@ func newMemberRow(m admin.GroupMember) memberRow {
 }
 
 func listMembers(ctx context.Context, c *call) error {
-	members, err := c.admin.Members(ctx, c.arg(0))
+	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: noticeable})
+	members := d.Members
+	if err != nil || d.Err != nil || len(members) == 0 { // this needs fewer rights, and works through Apache's proxy
+		members, err = c.admin.Members(ctx, c.arg(0))
+	}
 	if slices.ContainsFunc(members, func(m admin.GroupMember) bool { return len(m.Conflicts) > 0 }) {
 		defer c.notef("The group misses messages. Give all members the same subscriptions, or use several groups.")
 	}
-	return c.printResult(rows(members, newMemberRow), err)
+	return c.printResult(rows(members, func(m admin.GroupMember) memberRow {
+		r := newMemberRow(m)
+		if n := stuckQueues(d, m.ClientID); n > 0 {
+			r.Problem = "stuck in " + count(n, "queue") + "; " + c.doctorHint(c.arg(0))
+		}
+		return r
+	}), err)
 }
 
 func setGroup(ctx context.Context, c *call) error {

@@ -67,17 +67,18 @@ func (p *process) run(ctx context.Context, root command) int {
 func rootCommand() command {
 	return command{
 		use: "rmq", summary: "Work with RocketMQ clusters",
-		details: "Exit codes: 0 success, 1 failure, 2 invalid usage, 3 partial success,\n4 not found, 5 access denied.",
+		details: "If messages are not consumed, or something else is wrong, start with rmq doctor.\n\nExit codes: 0 success, 1 failure, 2 invalid usage, 3 partial success,\n4 not found, 5 access denied.",
 		examples: []string{
 			"rmq dev",
 			"rmq topic create orders",
 			"rmq send orders hello",
 			"rmq tail orders --from 10m",
 			"rmq lag -n mq.example.com:9876 -o json",
+			"rmq doctor",
 		},
 		flags: globalFlags(),
 		sub: []command{
-			devCommand(), sendCommand(), requestCommand(), tailCommand(), consumeCommand(), lagCommand(), topCommand(),
+			devCommand(), sendCommand(), requestCommand(), tailCommand(), consumeCommand(), lagCommand(), doctorCommand(), topCommand(),
 			topicCommand(), groupCommand(), msgCommand(), dlqCommand(), clusterCommand(), aclCommand(),
 			consoleCommand(), proxyCommand(), benchCommand(), storeCommand(), contextCommand(), versionCommand(),
 		},

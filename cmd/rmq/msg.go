@@ -59,7 +59,7 @@ been sent with a time or duration, not a delay level. Brokers need version 5.3.2
 and recallMessageEnable=true.`,
 			examples: []string{"rmq msg recall C00002027A7BE552F17054DE24190000"},
 			flags:    []cli.Flag{topic(), yesFlag()}, run: recall,
-		}},
+		}, skipMessageCommand()},
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
 // offsetCommands returns the commands of "rmq group" that move offsets.
@@ -23,16 +24,17 @@ func offsetCommands() []command {
 		},
 		flags: []cli.Flag{
 			positionFlag("to", "", "where to continue (required)"), intFlag("queue N", 0, 0, "only this queue"),
-			stringFlag("broker BROKER", "", "the broker of --queue, if the topic has several"), yesFlag(),
+			stringFlag("broker BROKER", "", "the broker of --queue, if the topic has several"), dryRunFlag(), yesFlag(),
 		},
 		required: []string{"to"}, run: resetOffsets,
 	}, {
 		use: "skip GROUP TOPIC", summary: "Skip all messages that a group has yet to consume",
-		examples: []string{"rmq group skip billing orders"}, flags: []cli.Flag{yesFlag()}, run: skipBacklog,
+		details:  "To skip only the message that holds up a queue, use rmq msg skip.",
+		examples: []string{"rmq group skip billing orders"}, flags: []cli.Flag{dryRunFlag(), yesFlag()}, run: skipBacklog,
 	}, {
 		use: "clone GROUP TOPIC", summary: "Copy the offsets of a group to another one",
 		examples: []string{"rmq group clone billing orders --to billing-v2"},
-		flags:    []cli.Flag{stringFlag("to GROUP", "", "the group that gets the offsets (required)"), yesFlag()},
+		flags:    []cli.Flag{stringFlag("to GROUP", "", "the group that gets the offsets (required)"), dryRunFlag(), yesFlag()},
 		required: []string{"to"}, run: cloneOffsets,
 	}}
 }
@@ -53,10 +55,20 @@ func resetOffsets(ctx context.Context, c *call) error {
 	if len(queues) > 0 {
 		where = fmt.Sprintf("queue %d of %s", queues[0].ID, topic)
 	}
-	if err := c.confirm(ctx, "move %s to %v in %s", group, to, where); err != nil {
+	if err := c.confirmMove(ctx, "move %s to %v in %s", group, to, where); err != nil {
 		return err
 	}
-	return c.moveOffsets(ctx, group, func() ([]admin.QueueOffset, error) { return c.admin.ResetOffset(ctx, group, topic, to, queues...) })
+	return c.moveOffsets(ctx, group, func(ctx context.Context) ([]admin.QueueOffset, error) {
+		return c.admin.ResetOffset(ctx, group, topic, to, queues...)
+	})
+}
+
+// confirmMove is confirm, except in a dry run.
+func (c *call) confirmMove(ctx context.Context, format string, args ...any) error {
+	if c.cmd.Bool("dry-run") {
+		return nil
+	}
+	return c.confirm(ctx, format, args...)
 }
 
 // chosenQueue returns the queue of --queue and --broker, if there is one.
@@ -80,18 +92,22 @@ func (c *call) chosenQueue(ctx context.Context, topic string) ([]rocketmq.Queue,
 }
 
 func skipBacklog(ctx context.Context, c *call) error {
-	if err := c.confirm(ctx, "skip the messages in %s that %s has not consumed", c.arg(1), c.arg(0)); err != nil {
+	if err := c.confirmMove(ctx, "skip the messages in %s that %s has not consumed", c.arg(1), c.arg(0)); err != nil {
 		return err
 	}
-	return c.moveOffsets(ctx, c.arg(0), func() ([]admin.QueueOffset, error) { return c.admin.SkipBacklog(ctx, c.arg(0), c.arg(1)) })
+	return c.moveOffsets(ctx, c.arg(0), func(ctx context.Context) ([]admin.QueueOffset, error) {
+		return c.admin.SkipBacklog(ctx, c.arg(0), c.arg(1))
+	})
 }
 
 func cloneOffsets(ctx context.Context, c *call) error {
 	from, to, topic := c.arg(0), c.cmd.String("to"), c.arg(1)
-	if err := c.confirm(ctx, "replace the offsets of %s in %s with those of %s", to, topic, from); err != nil {
+	if err := c.confirmMove(ctx, "replace the offsets of %s in %s with those of %s", to, topic, from); err != nil {
 		return err
 	}
-	return c.moveOffsets(ctx, to, func() ([]admin.QueueOffset, error) { return c.admin.CloneOffset(ctx, from, to, topic) })
+	return c.moveOffsets(ctx, to, func(ctx context.Context) ([]admin.QueueOffset, error) {
+		return c.admin.CloneOffset(ctx, from, to, topic)
+	})
 }
 
 type queueRow struct {
@@ -103,17 +119,25 @@ type queueRow struct {
 func newQueueRow(q rocketmq.Queue) queueRow { return queueRow{q.Topic, q.Broker, q.ID} }
 
 // moveOffsets calls move. It prints the old offsets, too, so that the user can undo a mistake.
-func (c *call) moveOffsets(ctx context.Context, group string, move func() ([]admin.QueueOffset, error)) error {
+func (c *call) moveOffsets(ctx context.Context, group string, move func(context.Context) ([]admin.QueueOffset, error)) error {
 	type row struct {
 		queueRow
 		Old    *int64 `json:"oldOffset" text:"Old offset"`
 		Offset int64  `json:"offset" text:"New offset"`
+		DryRun bool   `json:"dryRun,omitempty"`
 	}
 	old := map[rocketmq.Queue]*int64{}
 	before, _ := c.admin.Lag(ctx, group) // a new group has no offsets, and move reports other problems
 	for _, q := range before.Queues {
 		old[q.Queue] = &q.Offset
 	}
-	offsets, err := move()
-	return c.printResult(rows(offsets, func(o admin.QueueOffset) row { return row{newQueueRow(o.Queue), old[o.Queue], o.Offset} }), partialIf(len(offsets) > 0, err))
+	dry := c.cmd.Bool("dry-run")
+	if dry {
+		ctx = bridge.DryRun(ctx)
+	}
+	offsets, err := move(ctx)
+	if dry && !noResult(err) {
+		defer c.notef("This was a dry run. Nothing was changed.")
+	}
+	return c.printResult(rows(offsets, func(o admin.QueueOffset) row { return row{newQueueRow(o.Queue), old[o.Queue], o.Offset, dry} }), partialIf(len(offsets) > 0, err))
 }

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+)
+
+func skipMessageCommand() command {
+	return command{
+		use: "skip GROUP TOPIC", summary: "Make the message that holds up a queue a dead letter, and go on",
+		details: `Take the queue and the offset from rmq doctor or rmq lag GROUP. If the group is
+not at that message any more, nothing is changed. The consumers may keep running,
+except those of other SDKs at brokers before 5.2.`,
+		examples: []string{"rmq msg skip billing orders --queue 1 --offset 6"},
+		flags: []cli.Flag{
+			intFlag("queue N", 0, 0, "the queue of the message (required)"),
+			describe(&cli.Int64Flag{}, "offset N", "its offset (required)"),
+			stringFlag("broker BROKER", "", "its broker, if the topic has several"), dryRunFlag(), yesFlag(),
+		},
+		required: []string{"queue", "offset"}, run: skipMessage,
+	}
+}
+
+func skipMessage(ctx context.Context, c *call) error {
+	group, topic, offset := c.arg(0), c.arg(1), c.cmd.Int64("offset")
+	if offset < 0 {
+		return c.usagef("--offset is negative")
+	}
+	queues, err := c.chosenQueue(ctx, topic)
+	if err != nil {
+		return err
+	}
+	q := queues[0]
+	if q.Topic = topic; q.Broker == "" {
+		route, err := c.admin.Route(ctx, topic)
+		if err != nil {
+			return err
+		}
+		for _, b := range route.Brokers {
+			q.Broker = b.Name
+		}
+	}
+	r, err := c.admin.SkipMessage(bridge.DryRun(ctx), group, q, offset)
+	if err != nil {
+		return err
+	}
+	text, dry := "Would make %s a dead letter of %s.", c.cmd.Bool("dry-run")
+	if !dry {
+		question := strings.TrimSuffix(fmt.Sprintf("make %s a dead letter of %s. %s", r.ID, group, r.Note), " ")
+		if err := c.confirm(ctx, "%s", escape(strings.TrimSuffix(question, "."))); err != nil {
+			return err
+		}
+		if r, err = c.admin.SkipMessage(ctx, group, q, offset); err != nil {
+			return err
+		}
+		text = "Skipped %s. It is now a dead letter of %s."
+	}
+	type result struct {
+		Group string `json:"group"`
+		queueRow
+		Offset int64  `json:"offset"`
+		ID     string `json:"id"`
+		Note   string `json:"note,omitempty"`
+		DryRun bool   `json:"dryRun,omitempty"`
+	}
+	return c.done(result{group, newQueueRow(q), offset, r.ID, r.Note, dry}, "%s", strings.TrimSpace(fmt.Sprintf(text, escape(r.ID), group)+"\n"+r.Note))
+}
