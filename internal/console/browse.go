@@ -82,7 +82,7 @@ func rangeOf(v *visit) (r admin.Range, first bookmark, err error) {
 	}
 	from, err := positionOf(v)
 	switch {
-	case from.Kind() == rocketmq.PositionEarliest, from.Kind() == rocketmq.PositionTime:
+	case from.Kind() == rocketmq.PositionEarliest, from.Kind() == rocketmq.PositionTime, from.Kind() == rocketmq.PositionOffset:
 		r.From = from
 	case v.Param("q") != "":
 		r.Last = maxNewestScanned
@@ -112,6 +112,9 @@ func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack 
 		}
 		if !s.Newest && (len(s.Rows) == pageSize || s.Scanned == maxScanned) {
 			s.Next = v.With("at", fmt.Sprintf(bookmarkFormat, at.millis, at.n))
+			if r.From.Kind() == rocketmq.PositionOffset {
+				s.Next = v.With("offset", fmt.Sprint(m.Offset))
+			}
 			break
 		}
 		if s.Scanned++; contains(m, v.Param("q")) {
@@ -128,8 +131,15 @@ func browse[T any](v *visit, read func(admin.Range) iter.Seq2[T, error], unpack 
 }
 
 func loadMessages(ctx context.Context, v *visit) (any, error) {
-	s, err := browse(v, func(r admin.Range) iter.Seq2[*rocketmq.MessageView, error] { return v.admin.Read(ctx, v.Name(), r) },
-		func(m *rocketmq.MessageView) admin.DeadLetter { return admin.DeadLetter{MessageView: m} })
+	queues, err := chosenQueue(ctx, v, v.Name())
+	if err != nil {
+		return nil, err
+	}
+	read := func(r admin.Range) iter.Seq2[*rocketmq.MessageView, error] {
+		r.Queues = queues
+		return v.admin.Read(ctx, v.Name(), r)
+	}
+	s, err := browse(v, read, func(m *rocketmq.MessageView) admin.DeadLetter { return admin.DeadLetter{MessageView: m} })
 	if s.Next != "" { // Read names the brokers that failed only at its end
 		if _, err := v.admin.TopicStats(ctx, v.Name()); partial(err) {
 			v.note(err)

@@ -68,10 +68,31 @@ func resetOffsets(ctx context.Context, v *visit) (outcome, error) {
 	if to.Kind() == rocketmq.PositionTime && time.Until(to.Time()) > time.Minute {
 		return outcome{}, badInput("the time is in the future; to skip all messages, choose Newest")
 	}
-	moved, err := v.admin.ResetOffset(ctx, v.Name(), v.Param("topic"), to)
+	queues, err := chosenQueue(ctx, v, v.Param("topic"))
+	if err != nil {
+		return outcome{}, err
+	}
+	moved, err := v.admin.ResetOffset(ctx, v.Name(), v.Param("topic"), to, queues...)
 	if len(moved) == 0 {
 		return outcome{}, err
 	}
 	text := fmt.Sprintf("Reset the offsets in %s of %s.", plural(len(moved), "queue"), v.Param("topic"))
 	return outcome{text, link("groups", v.Name()), "See the lag"}, err
+}
+
+func skipMessage(ctx context.Context, v *visit) (outcome, error) {
+	offset, err := offsetOf(v)
+	if err != nil {
+		return outcome{}, err
+	}
+	queues, err := chosenQueue(ctx, v, v.Param("topic"))
+	if err != nil {
+		return outcome{}, err
+	}
+	r, err := v.admin.SkipMessage(ctx, v.Name(), queues[0], offset)
+	if err != nil {
+		return outcome{}, err
+	}
+	text := strings.TrimSpace("Message " + r.ID + " is now a dead letter. " + r.Note)
+	return outcome{text, link("groups", v.Name(), "dead-letters"), "See the dead letters"}, nil
 }

@@ -68,23 +68,41 @@ func loadGroups(ctx context.Context, v *visit) (any, error) {
 	return addBacklogs(ctx, v, l), nil
 }
 
+// maxStuck limits the stuck queues that a page explains in detail.
+const maxStuck = 10
+
 type groupPage struct {
-	Group   *groupRow
-	Lag     admin.GroupLag
-	Largest int64 // lag of a queue
-	Queues  list[admin.QueueLag]
-	Charts  []chart
+	Group     *groupRow
+	Lag       admin.GroupLag
+	Largest   int64 // lag of a queue
+	Queues    list[admin.QueueDiagnosis]
+	Stuck     []admin.QueueDiagnosis // at most maxStuck, those with a message first
+	MoreStuck int
+	CanSkip   bool
+	Charts    []chart
 }
 
 func loadGroup(ctx context.Context, v *visit) (any, error) {
-	lag, err := v.admin.Lag(ctx, v.Name())
+	d, err := v.admin.Diagnose(ctx, v.Name(), admin.DiagnoseOptions{Stacks: v.Param("stacks") == "1"})
+	lag := d.Lag
 	if len(lag.Queues) == 0 && v.tolerate(err) != nil {
 		return nil, err
 	}
-	v.note(err)
+	v.note(err, d.Err)
 	rows := groupRows(v, []admin.GroupLag{lag})
-	addMembers(ctx, v, rows)
-	p := groupPage{Group: rows[0], Lag: lag, Largest: 1, Queues: pageOf(v, lag.Queues)}
+	rows[0].Members, rows[0].MembersKnown = len(d.Members), d.Err == nil && err == nil
+	p := groupPage{Group: rows[0], Lag: lag, Largest: 1, Queues: pageOf(v, d.Queues)}
+	p.CanSkip = v.Writable && len(d.Members) > 0 && !d.Members[0].Broadcasting
+	for _, withMessage := range []bool{true, false} {
+		for _, q := range d.Queues {
+			if q.Stuck && q.Reason != admin.StuckNoMember && (q.Message != nil) == withMessage {
+				p.Stuck = append(p.Stuck, q)
+			}
+		}
+	}
+	if len(p.Stuck) > maxStuck {
+		p.Stuck, p.MoreStuck = p.Stuck[:maxStuck], len(p.Stuck)-maxStuck
+	}
 	if !p.Group.Partial { // the lines would show a drop
 		p.Charts = []chart{
 			liveChart("lag", "Lag", []string{"Messages"}, float64(lag.Total())),

@@ -1,7 +1,10 @@
 package console
 
 import (
+	"context"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -17,6 +20,9 @@ func positionOf(v *visit) (rocketmq.Position, error) {
 		return rocketmq.StrictLatest(), nil
 	case "oldest":
 		return rocketmq.Earliest(), nil
+	case "offset":
+		offset, err := offsetOf(v)
+		return rocketmq.AtOffset(offset), err
 	default:
 		if from == "time" {
 			if from = v.Param("time"); from == "" {
@@ -30,4 +36,41 @@ func positionOf(v *visit) (rocketmq.Position, error) {
 		}
 		return rocketmq.AtTime(t), nil
 	}
+}
+
+// offsetOf reads the field "offset", which needs the field "queue".
+func offsetOf(v *visit) (int64, error) {
+	offset, err := strconv.ParseInt(v.Param("offset"), 10, 64)
+	switch {
+	case err != nil || offset < 0:
+		return 0, badInput("%q is not an offset", v.Param("offset"))
+	case v.Param("queue") == "":
+		return 0, badInput("an offset needs a queue")
+	}
+	return offset, nil
+}
+
+// chosenQueue reads the field "queue": BROKER/ID, or ID if only one broker has it. Without it the result is nil.
+func chosenQueue(ctx context.Context, v *visit, topic string) ([]rocketmq.Queue, error) {
+	text := v.Param("queue")
+	if text == "" {
+		return nil, nil
+	}
+	slash := strings.LastIndexByte(text, '/')
+	id, err := strconv.Atoi(text[slash+1:])
+	if err != nil {
+		return nil, badInput("%q is not a queue such as broker-a/0", text)
+	}
+	route, err := v.admin.Route(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	found := slices.DeleteFunc(slices.Clone(route.Readable), func(q rocketmq.Queue) bool { return q.ID != id || slash >= 0 && q.Broker != text[:slash] })
+	switch len(found) {
+	case 0:
+		return nil, badInput("topic %s has no readable queue %s", topic, text)
+	case 1:
+		return found, nil
+	}
+	return nil, badInput("several brokers have a queue %d; name one, as in %s/%[1]d", id, found[0].Broker)
 }

@@ -41,7 +41,7 @@ func pages() []page {
 		{"/topics/{name}/send", "topic-send", "topics", loadRoute, sendMessage},
 		{"/topics/{name}/messages/{id}", "message", "topics", loadMessage, nil},
 		{"/groups", "groups", "groups", loadGroups, nil},
-		{"/groups/{name}", "group", "groups", loadGroup, nil},
+		{"/groups/{name}", "group", "groups", loadGroup, skipMessage},
 		{"/groups/{name}/members", "group-members", "groups", loadMembers, nil},
 		{"/groups/{name}/dead-letters", "group-dead", "groups", loadDeadLetters, settleInGroup},
 		{"/groups/{name}/reset", "group-reset", "groups", loadGroupTopics, resetOffsets},
