@@ -35,6 +35,7 @@ func TestApache(t *testing.T) {
 			beside(t, "grpc", is("5.5.0"), func(t *testing.T) { grpcAtApache(t, c) })
 			beside(t, "priorities", is("5.5.0"), func(t *testing.T) { priorities(t, c) })
 			beside(t, "rmq", true, func(t *testing.T) { commandLine(t, v, c) })
+			beside(t, "stuck queues", !is("5.5.0"), func(t *testing.T) { stuckQueues(t, v, c) })
 			beside(t, "examples", is(exampleVersion), func(t *testing.T) { examples(t, c) })
 			beside(t, "transactions", !is("5.5.0"), func(t *testing.T) { transactions(t, v, c) })
 			beside(t, "timers", is(timerVersion), func(t *testing.T) { timersJava(t, v, c) })
