@@ -141,7 +141,7 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState, online bool)
 	}
 	if owner != nil {
 		result.Owner = owner.ClientID
-		result.Note = "The member continues with its next pull, within about 20 s, and may repeat later messages. Restart it if its handler hangs or its cache is full."
+		result.Note = "The member continues after its next pull, which can take a minute, and may repeat later messages. Restart it if its handler hangs or its cache is full."
 		if first, held := firstUnfinished(owner.states[s.queue]); held {
 			at, known = first, true
 		}
