@@ -18,7 +18,8 @@ import (
 // When the consumer closes or gives up a queue, it first handles the messages before the last one
 // that has begun, so that the next owner repeats nothing. It starts such calls for three quarters of
 // the drain timeout ([WithDrainTimeout]), or of the time that Close was given. It does not wait for
-// a paused topic, or for a message that fails again at its fifth attempt or later.
+// a paused topic, for a message that fails again at its fifth attempt or later, or through a pause
+// of more than a tenth of that time. The next owner then repeats the later messages.
 //
 // Members with and without ByKey can share a group. It cannot be changed with Tune.
 func ByKey() SubscribeOption {

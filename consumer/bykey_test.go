@@ -274,6 +274,7 @@ func TestByKeyLeavesGaps(t *testing.T) {
 	}{
 		"always fails": {handle: func() error { return errRandom }, most: 5 * time.Second},
 		"late retry":   {handle: func() error { return consumer.RetryAfter(time.Hour, nil) }},
+		"long pause":   {handle: func() error { return consumer.RetryAfter(2*time.Second, nil) }},
 		"declined":     {handle: func() error { return consumer.Acked(0, nil) }, most: time.Second},
 		"too slow":     {handle: func() error { time.Sleep(time.Second); return nil }, most: 9 * time.Second},
 		"paused":       {handle: func() error { return errRandom }, pause: true},

@@ -11,15 +11,28 @@ import (
 // queue repeats all that are done after the first unfinished one. So a queue that is given up stops
 // pulling, but goes on with the messages before the last one that has begun.
 
-// gapAttempts is the attempt from which a message that fails is not waited for any more. A message
-// that fails for ever would otherwise stop its queue for the drain timeout at each rebalance.
-const gapAttempts = 5
+// A message that fails for ever would stop all keys of its queue for the drain timeout at each
+// rebalance. So it is not waited for from some attempt on, or through a long pause.
+const (
+	gapAttempts   = 5
+	gapPauseShare = 10 // the longest pause is the drain timeout divided by this
+)
 
 // gaps says which messages of a queue may begin.
 type gaps struct {
 	// end is the offset after the last message that has begun. With the bit endFixed, no later one may.
-	end   atomic.Int64
-	until atomic.Pointer[time.Time] // when the gaps are left as they are; set before endFixed
+	end    atomic.Int64
+	limits atomic.Pointer[gapLimits] // set before endFixed
+}
+
+type gapLimits struct {
+	until time.Time     // when the gaps are left as they are
+	pause time.Duration // the longest that is waited for
+}
+
+// lastRetry returns the latest time of a next attempt that is waited for.
+func (l *gapLimits) lastRetry() time.Time {
+	return time.Now().Add(min(l.pause, time.Until(l.until)))
 }
 
 const endFixed = 1 << 62
@@ -48,13 +61,14 @@ func (q *queue) stopAfterGaps(within time.Duration) bool {
 	if !q.topic.byKey || q.topic.paused.Load() || q.stopped.Load() {
 		return false
 	}
+	pause := within / gapPauseShare
 	within -= within / 4
-	until := time.Now().Add(within)
-	q.gaps.until.Store(&until)
+	limits := &gapLimits{until: time.Now().Add(within), pause: pause}
+	q.gaps.limits.Store(limits)
 	q.gaps.end.Or(endFixed)
 	q.stopPulling()
 	q.c.timers.after(within, q.leaveGaps)
-	if offset, ok := q.topic.dispatcher.firstSuspendedPast(q, until); ok {
+	if offset, ok := q.topic.dispatcher.firstSuspendedPast(q, limits.lastRetry()); ok {
 		q.fillGapsBefore(offset)
 	}
 	q.stopIfNoGaps()
@@ -77,7 +91,7 @@ func (d *dispatcher) firstSuspendedPast(q *queue, t time.Time) (offset int64, ok
 
 // gapFailed is called when an attempt has failed, with the time of the next one.
 func (q *queue) gapFailed(offset int64, attempt int, again time.Time) {
-	if q.gaps.filling() && (attempt >= gapAttempts || again.After(*q.gaps.until.Load())) {
+	if q.gaps.filling() && (attempt >= gapAttempts || again.After(q.gaps.limits.Load().lastRetry())) {
 		q.fillGapsBefore(offset)
 		q.stopIfNoGaps()
 	}

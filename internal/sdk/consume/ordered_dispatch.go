@@ -139,19 +139,20 @@ func (o *inOrder) settleFailed(d *dispatcher, me *worker, from, to int, err erro
 		w.countAttempt(i)
 		if pause == 0 {
 			pause = cmp.Or(out.Delay, o.c.backoff(v, suspension))
-			o.c.logFailed(v, out.Err, suspending(q), "retry_in", pause)
+			o.logSuspended(me.lane, v, out.Err, pause)
 			d.holdBack(me.lane, v, pause, out.Err)
 		}
 	}
 	return pause == 0
 }
 
-// suspending is what the log says about a message that is tried again.
-func suspending(q *queue) string {
-	if q.topic.byKey {
-		return "suspending its key"
+// logSuspended reports a message that is tried again.
+func (o *inOrder) logSuspended(l *lane, v *rocketmq.MessageView, err error, pause time.Duration) {
+	if l.q.topic.byKey {
+		o.c.logFailed(v, err, "suspending its key", "key", l.key, "retry_in", pause)
+	} else {
+		o.c.logFailed(v, err, "suspending its queue", "retry_in", pause)
 	}
-	return "suspending its queue"
 }
 
 // holdBack suspends a lane because v has failed.
