@@ -15,7 +15,7 @@ type RelayHealth struct {
 	Measured time.Time
 	Backlog  int64         // messages that are neither sent nor parked
 	Age      time.Duration // of the oldest of them, by the database's clock; 0 if there is none
-	Failing  int64         // those of the backlog whose last send has failed
+	Failing  int64         // those of the backlog whose last send has failed; the log says why
 	Parked   int64
 	// Err is why the relay cannot use the database, or [rocketmq.ErrClosed]. The numbers may then be
 	// out of date.

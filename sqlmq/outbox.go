@@ -25,7 +25,8 @@ const (
 )
 
 // Execer is the transaction to which [Store.Add] writes: a [*sql.Tx], a *sqlx.Tx, the DBTX of
-// sqlc, or the Statement.ConnPool of a GORM transaction.
+// sqlc, or the Statement.ConnPool of a GORM transaction. A [*sql.DB] is refused as
+// [rocketmq.ErrInvalidOption].
 type Execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
@@ -45,6 +46,9 @@ type Execer interface {
 func (s *Store) Add(ctx context.Context, tx Execer, msgs ...*rocketmq.Message) error {
 	if own, ok := tx.(*sql.Tx); tx == nil || ok && own == nil {
 		return fmt.Errorf("%w: sqlmq: the transaction is nil", rocketmq.ErrInvalidOption)
+	}
+	if _, pool := tx.(interface{ Stats() sql.DBStats }); pool {
+		return fmt.Errorf("%w: sqlmq: Add needs a transaction, not a %T, which would commit the messages at once", rocketmq.ErrInvalidOption, tx)
 	}
 	add := producer.SendFunc(func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult, error) {
 		if err := m.Validate(); err != nil {

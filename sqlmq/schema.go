@@ -94,6 +94,11 @@ func (s *Store) CreateTables(ctx context.Context) error {
 	return s.readSchema(ctx)
 }
 
+// CheckTables returns [ErrSchema] unless the tables exist and have a known version. A service whose
+// tables come from a migration tool should call it before it consumes: an [Inbox] without tables
+// fails every message, which uses up its attempts.
+func (s *Store) CheckTables(ctx context.Context) error { return s.readSchema(ctx) }
+
 var errNoTables = errors.New("call CreateTables, or apply the statements of DDL")
 
 // checkSchema is readSchema until that has succeeded.
@@ -117,7 +122,7 @@ func (s *Store) readSchema(ctx context.Context) error {
 	case errors.Is(err, sql.ErrNoRows):
 		return fmt.Errorf("%w: %smeta has no version: %w", ErrSchema, s.prefix, errNoTables)
 	case err != nil:
-		return s.failed("read the version of the tables", err)
+		return s.failed("read the version of the tables, in the dialect of "+s.dialect.String(), err)
 	}
 	s.checked.Store(true)
 	return nil

@@ -301,7 +301,7 @@ func (c *Cluster) Dial(ctx context.Context, network, addr string) (net.Conn, err
 // ClientOptions returns the options that a client of the cluster needs:
 // addresses, short intervals for heartbeats and route updates, the
 // certificate of [TLS], and the dialer of [Virtual]. If the cluster belongs
-// to a test, the client logs warnings to the test's log.
+// to a test, the client's warnings are logged if the test fails.
 func (c *Cluster) ClientOptions() []rocketmq.Option {
 	opts := []rocketmq.Option{
 		rocketmq.WithNameServers(c.NameServers()...),
@@ -324,8 +324,8 @@ func (c *Cluster) ClientOptions() []rocketmq.Option {
 func (c *Cluster) nextInstance() string { return fmt.Sprintf("client-%06d", c.instances.Add(1)) }
 
 // Client returns a client of the cluster and closes it when the test ends,
-// together with its producers and consumers. It logs warnings to the test's
-// log. opts are applied after [Cluster.ClientOptions]. If the test has failed,
+// together with its producers and consumers. Its warnings are logged if the
+// test fails. opts are applied after [Cluster.ClientOptions]. If the test has failed,
 // running handlers are waited for only a second.
 func (c *Cluster) Client(tb TB, opts ...rocketmq.Option) *rocketmq.Client {
 	tb.Helper()

@@ -151,6 +151,24 @@ func TestDatabaseIsKilled(t *testing.T) {
 	}
 }
 
+func TestCheckTables(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		require.NoError(t, e.store.CheckTables(e.ctx))
+		other, err := sqlmq.New(e.client, e.db, sqlmq.SQLite, sqlmq.WithTablePrefix("other_"))
+		require.NoError(t, err)
+		require.ErrorIs(t, other.CheckTables(e.ctx), sqlmq.ErrSchema)
+		other, err = sqlmq.New(e.client, e.db, sqlmq.PostgreSQL, sqlmq.WithTablePrefix("other_"))
+		require.NoError(t, err)
+		require.ErrorContains(t, other.CheckTables(e.ctx), "dialect of PostgreSQL")
+	})
+}
+
+func TestAddRefusesThePool(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		require.ErrorIs(t, e.store.Add(e.ctx, e.db, message("", "x")), rocketmq.ErrInvalidOption)
+	})
+}
+
 // The calls return when their context ends, although the database has no connection for them.
 func TestCallsEndWithTheirContext(t *testing.T) {
 	on(t, []target{postgres}, func(t *testing.T, e *env) {
@@ -165,11 +183,14 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 		for name, call := range map[string]func(ctx context.Context) error{
 			"CreateTables": e.store.CreateTables,
 			"Transact":     func(ctx context.Context) error { return e.store.Transact(ctx, nothing) },
-			"Add":          func(ctx context.Context) error { return e.store.Add(ctx, e.db, message("", "x")) },
-			"Retry":        func(ctx context.Context) error { return e.store.Retry(ctx, "1") },
-			"Discard":      func(ctx context.Context) error { return e.store.Discard(ctx, "1") },
-			"Handle":       func(ctx context.Context) error { return in.Each(e.apply).Handle(ctx, views("a")) },
-			"Ready":        r.Ready,
+			"CheckTables":  e.store.CheckTables,
+			"Add": func(ctx context.Context) error {
+				return e.store.Add(ctx, struct{ sqlmq.Execer }{e.db}, message("", "x"))
+			},
+			"Retry":   func(ctx context.Context) error { return e.store.Retry(ctx, "1") },
+			"Discard": func(ctx context.Context) error { return e.store.Discard(ctx, "1") },
+			"Handle":  func(ctx context.Context) error { return in.Each(e.apply).Handle(ctx, views("a")) },
+			"Ready":   r.Ready,
 			"Send": func(ctx context.Context) error {
 				_, err := p.Send(ctx, message("", "x"), nothing)
 				return err
