@@ -178,6 +178,9 @@ func (s *popState) leave(p *page) {
 // giveBackWaiting gives back the messages of a page that no worker has taken. An ordered page stays
 // while a message of it is being handled, or waits for its next attempt and can have it here.
 func (s *popState) giveBackWaiting(p *page) {
+	if gate := s.requests.gate; gate.Reenter() { // or close could miss a handle that is taken but not yet sent
+		defer gate.Leave()
+	}
 	r := p.receipt
 	r.mu.Lock()
 	if r.cancel != nil {
