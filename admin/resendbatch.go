@@ -53,8 +53,9 @@ func (s *resending) markResent(ctx context.Context, batch []*letter) {
 	}
 	seen := map[[2]string]bool{}
 	for _, l := range batch {
-		ids := [2]string{l.id(), l.originID()}
-		l.skip, seen[ids] = l.skip || seen[ids] && ids[0] != "", true
+		if ids := [2]string{l.id(), l.originID()}; !l.skip { // a resent letter that has failed again has the same ids
+			l.skip, seen[ids] = seen[ids] && ids[0] != "", true
+		}
 	}
 }
 

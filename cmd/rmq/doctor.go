@@ -118,7 +118,7 @@ func (k *checkup) printReport() error {
 		}
 		line("Owner:", f.Owner)
 		if m := f.Message; m != nil && m.Key != "" {
-			line("Message:", m.ID+", key "+m.Key)
+			line("Message:", m.ID+", sharding key "+m.Key)
 		} else if m != nil {
 			line("Message:", m.ID)
 		}
@@ -143,6 +143,8 @@ func (k *checkup) printReport() error {
 		fmt.Fprintf(&b, "Found %s in %s.\n", count(len(k.Findings), "problem"), scope)
 	case len(k.Unchecked) > 0:
 		fmt.Fprintf(&b, "The checks that ran found nothing in %s.\n", scope)
+	case k.young > 0:
+		fmt.Fprintf(&b, "No findings yet in %s.\n", scope)
 	default:
 		fmt.Fprintf(&b, "No problems in %s.\n", scope)
 	}

@@ -17,7 +17,8 @@ func groupCommand() command {
 		use: "group", aliases: []string{"groups"}, summary: "Inspect consumer groups and move their offsets",
 		sub: append([]command{{
 			use: "list", aliases: []string{"ls"}, summary: "List the groups, with their time behind and dead letters",
-			details:  "Dead letters count until they expire. rmq dlq reasons counts the pending ones.",
+			details: `Dead letters count until they expire. rmq dlq reasons counts the pending ones.
+ORDERED is the setting at the broker. rmq group describe also asks the members.`,
 			examples: []string{"rmq group list"},
 			flags:    []cli.Flag{boolFlag("all,a", "include system groups")}, run: listGroups,
 		}, {

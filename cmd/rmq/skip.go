@@ -15,7 +15,9 @@ func skipMessageCommand() command {
 		use: "skip GROUP TOPIC", summary: "Make the message that holds up a queue a dead letter, and go on",
 		details: `Take the queue and the offset from rmq doctor or rmq lag GROUP. If the group is
 not at that message any more, nothing is changed. The consumers may keep running,
-except those of other SDKs at brokers before 5.2.`,
+except those of other SDKs at brokers before 5.2.
+
+Nothing is lost: rmq dlq resend brings the message back, after later ones.`,
 		examples: []string{"rmq msg skip billing orders --queue 1 --offset 6"},
 		flags: []cli.Flag{
 			intFlag("queue N", 0, 0, "the queue of the message (required)"),
