@@ -107,11 +107,18 @@ func (q *QueueDiagnosis) fromReport(r *wire.QueueReport) {
 	case q.Reason == rocketmq.StuckLock, q.Reason == rocketmq.StuckEarlierHandler, q.Reason == rocketmq.StuckBroker:
 	case q.Lag == 0:
 		q.Reason, q.For, q.Error = "", 0, ""
+	case q.Reason == StuckPaused && q.Behind == 0:
+		q.ageUnknown("the application has paused the topic")
 	case q.Reason == StuckPaused:
 		q.For = q.Behind
 	case q.Behind > 0: // the member counts from its last periodic check, when the queue may have been empty
 		q.For = min(q.For, q.Behind)
 	}
+}
+
+// ageUnknown is for a queue of which only Behind could tell how long it has stood still.
+func (q *QueueDiagnosis) ageUnknown(state string) {
+	q.Reason, q.For, q.Error = StuckUnknown, 0, state+", and the age of the messages is unknown"
 }
 
 // firstUnfinished returns the offset at which a member without reports stands, and whether it has that message.
@@ -141,7 +148,7 @@ func (e *examination) infer(q *QueueDiagnosis, owner *memberState, after time.Du
 	}
 	switch was, _ := firstUnfinished(before); {
 	case q.Behind == 0:
-		q.Reason, q.Error = StuckUnknown, "the owner does not report, and the age of the messages is unknown"
+		q.ageUnknown("the owner does not report")
 	case owner.Ordered && !state.Locked:
 		q.Reason, q.For = rocketmq.StuckLock, idle
 	case !held && idle >= max(after, longestPull):
@@ -183,9 +190,11 @@ func (e *examination) withoutOwner(q *QueueDiagnosis, after time.Duration) {
 	case len(readers) > 0 && all(func(m memberState) bool { return m.reporting && m.popping() }):
 	case len(readers) == 0 || !all(func(m memberState) bool { return m.Mode == "push" && !m.popping() }):
 		q.Reason, q.Error = StuckUnknown, "the members do not report on their queues"
-	case wire.IsRetryTopic(q.Queue.Topic) && q.Behind < longestPull: // members find a new retry topic within 30 s
+	case wire.IsRetryTopic(q.Queue.Topic) && q.Behind > 0 && q.Behind < longestPull: // members find a new retry topic within 30 s
 	case e.earlier == nil: // it may be changing hands
 		e.undecided = true
+	case q.Behind == 0:
+		q.ageUnknown("no member lists the queue as its own")
 	case all(func(m memberState) bool { return m.Ordered && !m.reporting }): // Java only lists queues that it has locked
 		q.Reason, q.For = rocketmq.StuckLock, q.Behind
 	default:

@@ -3,6 +3,8 @@ package admin_test
 import (
 	"context"
 	"errors"
+	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -218,4 +221,62 @@ func TestDiagnoseBusyMembers(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSkipWithoutRetryQueues(t *testing.T) {
+	for _, online := range []bool{false, true} {
+		virtual(t, func(t *testing.T, e *env) {
+			q := e.sendEvery(0, 1)[0].Queue
+			must(e.a.ResetOffset(e.ctx, "G", "orders", rocketmq.Earliest()))
+			if online {
+				blockedMember(e)
+				time.Sleep(10 * time.Second)
+			}
+			a := e.intercepted(func(req *wire.Frame) *answer {
+				if req.Code != wire.ReqGetAllSubscriptiongroupConfig {
+					return nil
+				}
+				return &answer{Body: []byte(`{"subscriptionGroupTable":{"shop%G":{"groupName":"shop%G","retryQueueNums":0}}}`)}
+			})
+			for _, ctx := range []context.Context{bridge.DryRun(e.ctx), e.ctx} {
+				_, err := a.SkipMessage(ctx, "G", q, 0)
+				require.ErrorIs(t, err, rocketmq.ErrUnsupported)
+				require.ErrorContains(t, err, "retryQueueNums=0")
+			}
+			require.EqualValues(t, 1, must(e.a.Lag(e.ctx, "G")).Total())
+		})
+	}
+}
+
+// Only the age of its messages tells for how long these queues have stood still.
+func TestDiagnoseWithoutAges(t *testing.T) {
+	for _, reason := range []rocketmq.StuckReason{admin.StuckPaused, admin.StuckNoOwner, rocketmq.StuckLock} {
+		t.Run(string(reason), func(t *testing.T) {
+			virtual(t, func(t *testing.T, e *env) {
+				c, _ := e.consume("G", selector.All(), accept)
+				require.NoError(t, c.Pause("orders"))
+				time.Sleep(time.Minute)
+				e.sendEvery(0, 1)
+				time.Sleep(time.Minute)
+				var ageless atomic.Bool
+				a := e.intercepted(func(req *wire.Frame) *answer {
+					switch {
+					case req.Code == wire.ReqQueryConsumeTimeSpan && ageless.Load():
+						return &answer{Code: wire.RespSystemError}
+					case req.Code == wire.ReqGetConsumerRunningInfo && reason != admin.StuckPaused:
+						info := wire.RunningInfo{Properties: map[string]string{wire.InfoOrderly: strconv.FormatBool(reason == rocketmq.StuckLock)}}
+						info.Subscriptions = append(info.Subscriptions, wire.Subscription{Topic: "shop%orders"})
+						return &answer{Body: info.AppendJSON(nil)}
+					}
+					return nil
+				})
+				require.Equal(t, reason, waiting(e, a)[0].Reason)
+				ageless.Store(true)
+				all := must(a.Diagnoses(e.ctx, admin.DiagnoseOptions{}))
+				i := slices.IndexFunc(all[0].Queues, func(q admin.QueueDiagnosis) bool { return q.Lag > 0 })
+				require.Equal(t, admin.StuckUnknown, all[0].Queues[i].Reason)
+				require.Contains(t, all[0].Queues[i].Error, "age of the messages")
+			})
+		})
+	}
 }

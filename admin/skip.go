@@ -32,7 +32,7 @@ const skipTimeout = 12 * time.Second
 //
 // For other members and for offline groups, SkipMessage stores the dead letter and moves the offset as
 // [Client.ResetOffset] does. The error is [rocketmq.ErrUnsupported] if such members are online at a
-// broker before 5.2 or use POP, and for broadcasting groups.
+// broker before 5.2 or use POP, for broadcasting groups, and for groups without retry queues.
 func (a *Client) SkipMessage(ctx context.Context, group string, q rocketmq.Queue, offset int64) (SkipResult, error) {
 	if q.Topic == "" || q.Broker == "" || q.ID < 0 || offset < 0 {
 		return SkipResult{}, invalid("to skip a message, name its topic, broker, queue and offset")
@@ -72,6 +72,13 @@ func (s *skipping) run(ctx context.Context) (SkipResult, error) {
 	}
 	if len(conns) > 0 && conns[0].Broadcasting {
 		return SkipResult{}, fmt.Errorf("a broadcasting group has no dead letters: %w", rocketmq.ErrUnsupported)
+	}
+	g, found, err := groupAt(ctx, s.rt, s.addr, s.rt.Wrap(s.group))
+	if err != nil {
+		return SkipResult{}, fmt.Errorf("reading the settings of the group: %w", err)
+	}
+	if found && g.RetryQueues <= 0 { // brokers then confirm a dead letter without storing it
+		return SkipResult{}, fmt.Errorf("the group has retryQueueNums=%d, so the broker would drop the message; set it to 1 and skip again: %w", g.RetryQueues, rocketmq.ErrUnsupported)
 	}
 	members, _ := collect(ctx, conns, func(ctx context.Context, c Connection) ([]memberState, error) {
 		return []memberState{askMember(ctx, s.rt, s.group, c, false)}, nil
