@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/errtext"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -26,8 +27,6 @@ type DeadLetterSelection struct {
 	Reason string
 	Tags   []string // any of them
 	Period Period   // in which they became dead letters
-	// DryRun returns the letters, but changes nothing.
-	DryRun bool
 }
 
 func (sel DeadLetterSelection) check() error {
@@ -38,6 +37,8 @@ func (sel DeadLetterSelection) check() error {
 		return invalid("the list of tags is empty; for all tags, pass no list")
 	case sel.IDs != nil && (sel.Reason != "" || sel.Tags != nil || !p.From.IsZero() || !p.Until.IsZero()):
 		return invalid("ids cannot be combined with a reason, tags or times")
+	case sel.Reason == errtext.Other:
+		return invalid("%s stands for many reasons; name one of them", errtext.Other)
 	case !p.Until.IsZero() && p.Until.Before(p.From):
 		return invalid("the period ends before it begins")
 	}
@@ -68,7 +69,7 @@ func (a *Client) settle(ctx context.Context, group string, sel DeadLetterSelecti
 	}
 	wanted := &wantedIDs{ids: sel.IDs, found: map[string]bool{}}
 	done, err := a.eachDeadQueue(ctx, group, verb, func(ctx context.Context, s *resending, c *cursor) (err error) {
-		if s.sel, s.discards = sel, verb == discarding; s.discards || sel.DryRun {
+		if s.sel, s.discards = sel, verb == discarding; s.discards || bridge.IsDryRun(ctx) {
 			s.batchSize = maxResendBatch
 		}
 		if sel.IDs != nil {
@@ -141,7 +142,7 @@ func (s *resending) eachPending(ctx context.Context, c *cursor, handle func([]*l
 func (s *resending) all(ctx context.Context, c *cursor) error {
 	var skipped error // single letters
 	// Discarding leaves the offset alone: it takes the right to consume, and the marks say everything.
-	moves := !s.sel.DryRun && !s.discards
+	moves := !bridge.IsDryRun(ctx) && !s.discards
 	stopAt := func(l *letter) (err error) {
 		if moves {
 			err = s.commit(ctx, c, l.QueueOffset)

@@ -13,7 +13,9 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -53,8 +55,8 @@ func TestSelectionsLeaveOthersPending(t *testing.T) {
 		e.bury("g", 24, inTurn)
 		require.Equal(t, map[string]int{declined: 12, timeout: 12}, e.pending("g"))
 
-		require.Len(t, must(e.a.ResendSelected(e.ctx, "g", admin.DeadLetterSelection{DryRun: true})), 24)
-		require.Len(t, must(e.a.Discard(e.ctx, "g", admin.DeadLetterSelection{DryRun: true})), 24)
+		require.Len(t, must(e.a.ResendSelected(bridge.DryRun(e.ctx), "g", admin.DeadLetterSelection{})), 24)
+		require.Len(t, must(e.a.Discard(bridge.DryRun(e.ctx), "g", admin.DeadLetterSelection{})), 24)
 		require.ErrorIs(t, errOf(e.a.Topic(e.ctx, "g%DISCARDED")), rocketmq.ErrNotFound)
 		require.Empty(t, e.Messages("%RETRY%shop%g"))
 		require.Empty(t, must(e.a.Discard(e.ctx, "g", admin.DeadLetterSelection{Period: admin.Period{Until: began.Add(-time.Second)}})))
@@ -102,7 +104,8 @@ func TestReasonsAreBoundedAndReportFailures(t *testing.T) {
 		e.bury("g", 3, inTurn)
 		got := must(e.a.DeadLetterReasons(e.ctx))
 		require.Len(t, got, 103)
-		require.Equal(t, []any{"many", "", 5}, []any{got[0].Group, got[0].Reason, got[0].Count})
+		require.Equal(t, []any{"many", "(other)", 5}, []any{got[0].Group, got[0].Reason, got[0].Count})
+		require.ErrorIs(t, errOf(e.a.Discard(e.ctx, "many", admin.DeadLetterSelection{Reason: got[0].Reason})), rocketmq.ErrInvalidOption)
 		require.Equal(t, []any{"g", declined, 2, "dead letter: order 2: declined"}, []any{got[1].Group, got[1].Reason, got[1].Count, got[1].Example})
 		require.True(t, got[1].First.Before(got[1].Last))
 
@@ -110,6 +113,15 @@ func TestReasonsAreBoundedAndReportFailures(t *testing.T) {
 		got, err := e.a.DeadLetterReasons(e.ctx)
 		require.Error(t, err)
 		require.NotEmpty(t, got)
+	})
+}
+
+func TestReasonsReportOtherMissingTopics(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		require.Empty(t, e.pending("g"))
+		e.bury("g", 4, inTurn)
+		e.On(testbroker.Op(wire.ReqQueryConsumerOffset)).Reply(rocketmq.CodeTopicNotExist, "no")
+		require.ErrorIs(t, errOf(e.a.DeadLetterReasons(e.ctx, "g")), rocketmq.ErrTopicNotFound)
 	})
 }
 
@@ -206,7 +218,7 @@ func TestPermissionsForMarks(t *testing.T) {
 	a, one := admin.New(b.Client(t, ann.Credentials())), admin.DeadLetterSelection{IDs: idsOf(b.DeadLetters("G")[:1])}
 
 	grant("Group:G", "Sub")
-	require.Len(t, must(a.ResendSelected(ctx, "G", admin.DeadLetterSelection{DryRun: true})), 2)
+	require.Len(t, must(a.ResendSelected(bridge.DryRun(ctx), "G", admin.DeadLetterSelection{})), 2)
 	require.ErrorIs(t, errOf(a.Discard(ctx, "G", one)), rocketmq.ErrNoPermission)
 	grant("Topic:G%DISCARDED", "Create", "Get", "Pub")
 	require.Len(t, must(a.Discard(ctx, "G", one)), 1)

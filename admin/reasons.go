@@ -27,7 +27,7 @@ type DeadLetterReason struct {
 	Group string
 	// Reason is the first 200 characters of their error, with "<n>" for numbers and for words with
 	// digits. It is "(unknown)" for letters without an error. If the group has more than 100
-	// reasons, it is "" for the rest.
+	// reasons, it is "(other)" for the rest, which cannot be selected by reason.
 	Reason      string
 	Example     string // the error of the newest letter
 	Count       int
@@ -99,7 +99,7 @@ func (a *Client) countReasons(ctx context.Context, counts *reasonCounts) error {
 	if _, partial := errors.AsType[*PartialError](err); err == nil || partial {
 		return err
 	}
-	if errors.Is(err, rocketmq.ErrTopicNotFound) {
+	if errors.Is(err, rocketmq.ErrNotFound) && errors.Is(err, rocketmq.ErrTopicNotFound) { // it has no dead letters
 		return nil
 	}
 	return fmt.Errorf("group %s: %w", counts.group, err)
@@ -111,7 +111,7 @@ func (c *reasonCounts) add(letter *record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.by[reason] == nil && len(c.by) >= maxReasons {
-		reason = ""
+		reason = errtext.Other
 	}
 	r := c.by[reason]
 	if r == nil {

@@ -50,9 +50,11 @@ type ResendResult struct {
 // A dead letter that is damaged in the broker's store is never sent. Resend sends the others,
 // and returns an error that names it. Without ids, the next call continues after it.
 //
-// If the group has never had a dead letter, the error is [rocketmq.ErrTopicNotFound].
-// Stop a group of ordered consumers first: while a member holds a lock, Apache's
-// brokers of 5.x move resent messages straight back to the dead letters. Resend
+// If the group has never had a dead letter, the error is both [rocketmq.ErrTopicNotFound] and
+// [rocketmq.ErrNotFound]. At a busy broker, Resend may see a new dead letter only after a few seconds.
+//
+// Stop a group of ordered consumers first, also a consumer.Pop with InOrder: while a member holds a lock,
+// Apache's brokers of 5.x move resent messages straight back to the dead letters. Resend
 // detects this and returns an error. FIFO consumers of gRPC never receive resent messages. So for a
 // group with [Group.Ordered], the error is [rocketmq.ErrUnsupported], unless members that read
 // retries are online.

@@ -9,6 +9,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/base/tally"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -68,7 +69,7 @@ func (s *resending) handleBatch(ctx context.Context, batch []*letter) {
 	switch {
 	case s.discards:
 		s.discardBatch(ctx, batch)
-	case s.sel.DryRun:
+	case bridge.IsDryRun(ctx):
 		for _, l := range s.address(ctx, batch) {
 			l.done = true
 		}

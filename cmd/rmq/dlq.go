@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/base/tally"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -69,8 +69,7 @@ type reasonRow struct {
 	Group   string    `json:"group" text:"Group"`
 	First   time.Time `json:"firstAt"`
 	Last    time.Time `json:"lastAt" text:"Last"`
-	Reason  string    `json:"reason"`
-	Label   string    `json:"-" text:"Reason"`
+	Reason  string    `json:"reason" text:"Reason"`
 	Example string    `json:"example"`
 }
 
@@ -86,7 +85,7 @@ func listReasons(ctx context.Context, c *call) error {
 		}
 	}
 	return c.printResult(rows(all, func(r admin.DeadLetterReason) reasonRow {
-		return reasonRow{r.Count, r.Group, r.First, r.Last, r.Reason, cmp.Or(r.Reason, "(other reasons)"), r.Example}
+		return reasonRow{r.Count, r.Group, r.First, r.Last, r.Reason, r.Example}
 	}), partialIf(len(all) > 0, err))
 }
 
@@ -159,7 +158,7 @@ func (c *call) printDeadLetter(l admin.DeadLetter) error {
 // deadLetterSelection returns what the arguments and the settleFlags select.
 func deadLetterSelection(c *call) (admin.DeadLetterSelection, error) {
 	sel := admin.DeadLetterSelection{
-		Reason: c.cmd.String("reason"), Tags: c.tags(), Period: admin.Period{From: c.time("from"), Until: c.time("until")}, DryRun: c.cmd.Bool("dry-run"),
+		Reason: c.cmd.String("reason"), Tags: c.tags(), Period: admin.Period{From: c.time("from"), Until: c.time("until")},
 	}
 	if ids := c.argsFrom(1); len(ids) > 0 {
 		sel.IDs = ids
@@ -186,8 +185,8 @@ func resend(ctx context.Context, c *call) error {
 
 func discard(ctx context.Context, c *call) error {
 	sel, err := deadLetterSelection(c)
-	if err == nil && !sel.DryRun {
-		err = c.confirm(ctx, "discard the selected dead letters of %s", c.arg(0))
+	if err == nil && !c.cmd.Bool("dry-run") && !c.cmd.Bool("yes") {
+		err = confirmDiscard(ctx, c, sel)
 	}
 	if err != nil {
 		return err
@@ -195,23 +194,53 @@ func discard(ctx context.Context, c *call) error {
 	return settle(ctx, c, sel, c.admin.Discard, "discard", "Discarded", "of")
 }
 
+// confirmDiscard shows what a selection takes. A reason may select more than its text suggests.
+func confirmDiscard(ctx context.Context, c *call, sel admin.DeadLetterSelection) error {
+	if c.proxied(ctx) {
+		return client.NotThroughProxy(c.cmd.FullName())
+	}
+	shown := c.startProgress("Counted", "dead letter", 0)
+	letters, err := c.admin.Discard(bridge.DryRun(tally.With(ctx, &shown.done)), c.arg(0), sel)
+	shown.stop()
+	if noDeadLetters(err) {
+		return notFoundf("group %s has no dead letters", c.arg(0))
+	}
+	if err != nil && (len(letters) == 0 || ctx.Err() != nil) {
+		return err
+	}
+	what := count(len(letters), "dead letter") + " of " + c.arg(0)
+	if err != nil {
+		c.notef("The count may be incomplete: %s", explain(err))
+		what = "at least " + what
+	}
+	if sel.Reason != "" {
+		what += fmt.Sprintf(" with the reason %q", errtext.Pattern(sel.Reason))
+	}
+	return c.ask(ctx, "discard %s", what)
+}
+
+// noDeadLetters tells a group without dead letters from a broker that lacks another of its topics.
+func noDeadLetters(err error) bool {
+	return errors.Is(err, rocketmq.ErrNotFound) && errors.Is(err, rocketmq.ErrTopicNotFound)
+}
+
 type settleFunc func(context.Context, string, admin.DeadLetterSelection) ([]admin.ResendResult, error)
 
 // settle resends or discards dead letters, and reports that with the given words.
 func settle(ctx context.Context, c *call, sel admin.DeadLetterSelection, f settleFunc, verb, past, preposition string) error {
-	group := c.arg(0)
-	if sel.DryRun {
-		past = "Would " + verb
+	group, dryRun := c.arg(0), c.cmd.Bool("dry-run")
+	if dryRun {
+		ctx, past = bridge.DryRun(ctx), "Would "+verb
 	}
 	shown := c.startProgress(past, "dead letter", 0)
 	letters, err := f(tally.With(ctx, &shown.done), group, sel)
 	shown.stop()
-	if errors.Is(err, rocketmq.ErrTopicNotFound) && len(letters) == 0 {
+	if noDeadLetters(err) && len(letters) == 0 {
 		return notFoundf("group %s has no dead letters", group)
 	}
 	ids := rows(letters, func(r admin.ResendResult) string { return r.ID })
 	result := object{"group": group, "ids": ids}
-	if sel.DryRun {
+	if dryRun {
 		result["dryRun"] = true
 		if len(ids) > 0 && !c.json() {
 			if _, err := fmt.Fprintln(c.stdout, strings.Join(rows(ids, escape), "\n")); err != nil {

@@ -38,7 +38,13 @@ func TestDeadLettersByReason(t *testing.T) {
 	require.Equal(t, []any{"dead letter: order 4:\u202e test", nil, false}, []any{letter["error"], letter["reason"], letter["discarded"]})
 
 	s.fails(exitNotFound, "dlq reasons biling", "did you mean billing?")
-	s.fails(exitUsage, "dlq discard billing --all", "--yes")
+	s.fails(exitUsage, "dlq discard billing --all", "discard 4 dead letters of billing; confirm with --yes")
+	s.fails(exitNotFound, "dlq discard other --all", "group other has no dead letters")
+	asked := s
+	asked.terminal, asked.stdin = true, "n\n"
+	asked.fails(exitFailure, "dlq discard billing --reason 'order 1: timeout'", `discard 2 dead letters of billing with the reason "order <n>: timeout".`)
+	cluster.On(testbroker.SendMessage).Times(1).Reply(rocketmq.CodeTopicNotExist, "no retry topic")
+	s.fails(exitNotFound, "dlq resend billing --all", "no retry topic")
 	s.fails(exitUsage, "dlq discard billing -y", "--all")
 	s.fails(exitUsage, "dlq discard billing -y --tag ''", "empty")
 	s.fails(exitUsage, "dlq resend billing --reason ''", "empty")

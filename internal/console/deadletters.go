@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/base/timetext"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -77,12 +78,15 @@ func settle(ctx context.Context, v *visit, group string, sel admin.DeadLetterSel
 	case "discard":
 		f, done = v.admin.Discard, "Discarded "
 	case "count":
-		f, done, sel.DryRun = v.admin.Discard, "Nothing was changed. The selection has ", true
+		ctx, f, done = bridge.DryRun(ctx), v.admin.Discard, "Nothing was changed. The selection has "
 	default:
 		return outcome{}, badInput("%q is not resend, discard or count", v.Param("do"))
 	}
 	letters, err := f(ctx, group, sel)
-	if len(letters) == 0 && errors.Is(err, rocketmq.ErrTopicNotFound) {
+	if len(letters) == 0 && errors.Is(err, rocketmq.ErrTopicNotFound) && !partial(err) {
+		if !errors.Is(err, rocketmq.ErrNotFound) {
+			return outcome{}, problem{http.StatusBadGateway, "A broker lacks a topic of this group", "", err.Error()}
+		}
 		return outcome{}, problem{http.StatusNotFound, "This group has no dead letters", "Names are case-sensitive.", group}
 	}
 	if len(letters) == 0 && err != nil {

@@ -32,6 +32,8 @@ func TestDeadLettersByReason(t *testing.T) {
 		v.post(page, form).has(http.StatusBadRequest)
 	}
 	v.post(page, "of=other&do=resend&tag=a").has(http.StatusNotFound, "has no dead letters")
+	c.On(testbroker.SendMessage).Times(1).Reply(rocketmq.CodeTopicNotExist, "no retry topic")
+	v.post(page, "of=billing&do=resend&tag=a").has(http.StatusBadGateway, "no retry topic")
 	v.post(page, "of=billing&do=count&newer=1h").shows("The selection has 3 dead letters", "3 billing")
 	v.post(page, "of=billing&do=discard&older=1h").shows("Discarded 0 ")
 	v.post(page, "of=billing&do=discard&tag=a").shows("Discarded 1 dead letter of billing.", "2 billing")

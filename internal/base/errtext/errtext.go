@@ -12,6 +12,9 @@ import (
 // Unknown is the pattern of the empty text.
 const Unknown = "(unknown)"
 
+// Other stands for the patterns that a limited list leaves out.
+const Other = "(other)"
+
 // number matches a UUID, or a word with a digit.
 const number = `(?:[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[[:alnum:]]*[0-9][[:alnum:]]*)`
 
