@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -180,5 +181,58 @@ func TestReadContinuesAtOffsets(t *testing.T) {
 		require.Equal(t, "2 3 4 6 7", bodies(must(all(e.a.Read(e.ctx, "orders", s)))))
 		s.Last = 1
 		require.ErrorIs(t, errOf(all(e.a.Read(e.ctx, "orders", s))), rocketmq.ErrInvalidOption)
+	})
+}
+
+// gaps reads a range, calls each after every message, and returns the gaps and the beginnings.
+func (e *env) gaps(s admin.Range, each func()) (gaps []string, starts []admin.QueueOffset) {
+	s.OnGap = func(_ rocketmq.Queue, err error) { gaps = append(gaps, err.Error()) }
+	s.OnStart = func(o admin.QueueOffset) { starts = append(starts, o) }
+	for _, err := range e.a.Read(e.ctx, "orders", s) {
+		if err != nil {
+			require.ErrorIs(e.t, err, rocketmq.ErrNotFound)
+		}
+		each()
+	}
+	return gaps, starts
+}
+
+func TestReadReportsExpiredMessages(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		p := must(producer.New(e.cl))
+		fill := func(id, n int) {
+			for range n {
+				must(p.Send(e.ctx, &rocketmq.Message{Topic: "orders", Body: make([]byte, 2000)}, producer.To(rocketmq.Queue{Topic: "orders", Broker: "broker-a", ID: id})))
+			}
+			synctest.Wait()
+		}
+		fill(0, 40) // more than a page; none of them stays
+		fill(1, 150)
+		gaps, starts := e.gaps(admin.Range{}, sync.OnceFunc(func() {
+			e.FillDisk("broker-a", 0.87)
+			time.Sleep(200 * time.Second)
+		}))
+		require.Len(t, gaps, 2, "overtaken while reading")
+		gaps, _ = e.gaps(admin.Range{Offsets: starts}, func() {})
+		require.Len(t, gaps, 2, "expired between two calls")
+		require.Regexp(t, "^offsets 0 to 39 of queue .* are gone$", gaps[1])
+		gaps, _ = e.gaps(admin.Range{}, func() {})
+		require.Empty(t, gaps, "expired before the first call")
+
+		require.NoError(t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: "orders", Attributes: map[string]string{"cleanup.policy": "COMPACTION"}}))
+		gaps, _ = e.gaps(admin.Range{Offsets: starts}, func() {})
+		require.Empty(t, gaps, "compacted")
+	}, testbroker.SegmentSize(64<<10))
+}
+
+func TestReadReportsShorterAndRemovedQueues(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		at := func(id int) admin.QueueOffset {
+			return admin.QueueOffset{Queue: rocketmq.Queue{Broker: "broker-a", ID: id}, Offset: 5}
+		}
+		gaps, _ := e.gaps(admin.Range{Offsets: []admin.QueueOffset{at(0), at(7)}}, func() {})
+		require.Len(t, gaps, 2)
+		require.Contains(t, gaps[0], "no longer reaches offset 5")
+		require.Equal(t, "queue 7 on broker-a can no longer be read", gaps[1])
 	})
 }

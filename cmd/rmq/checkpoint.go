@@ -9,6 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/urfave/cli/v3"
@@ -29,6 +32,10 @@ type checkpoint struct {
 	Queues   []rocketmq.Queue    // to which messages are sent
 	Bytes    int64               // of the file that is written
 	Sum      uint32              // of the finished part of the file
+	Gaps     []string            // what is missing from the result; may be ahead of Offsets
+	MoreGaps bool                // than Gaps has room for
+
+	mu sync.Mutex // for the gaps, which the reader notes while the writer saves
 
 	path    string // "" if the command cannot be resumed
 	lock    io.Closer
@@ -112,7 +119,9 @@ func (k *checkpoint) save() error {
 	if k.path == "" {
 		return nil
 	}
+	k.mu.Lock()
 	text, err := json.Marshal(k)
+	k.mu.Unlock()
 	if err == nil {
 		err = os.WriteFile(k.path+".new", text, 0o600)
 	}
@@ -122,19 +131,58 @@ func (k *checkpoint) save() error {
 	return os.Rename(k.path+".new", k.path)
 }
 
+// A checkpoint names this many gaps, each in at most this many characters.
+const maxGaps, maxGapText = 20, 500
+
+// noteGap keeps a gap for finish. A resumed command may meet it again.
+func (k *checkpoint) noteGap(gap error) {
+	text := fmt.Sprintf("%.*s", maxGapText, gap)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case slices.Contains(k.Gaps, text):
+	case len(k.Gaps) < maxGaps:
+		k.Gaps = append(k.Gaps, text)
+	default:
+		k.MoreGaps = true
+	}
+}
+
+// gapText returns lines to append to an error, or "".
+func (k *checkpoint) gapText() string {
+	if len(k.Gaps) == 0 {
+		return ""
+	}
+	text := "\nMessages are missing:\n  " + strings.Join(k.Gaps, "\n  ")
+	if k.MoreGaps {
+		text += "\n  and more"
+	}
+	return text
+}
+
 // finish deletes the checkpoint unless the command has failed with work done, and returns the error
-// for the user.
+// for the user. Gaps of any run make the result partial.
 func (k *checkpoint) finish(err error, workDone bool) error {
 	defer k.release()
+	gaps := k.gapText()
+	if gaps != "" && errors.Is(err, errNoMatch) { // the missing ones may have matched
+		err = nil
+	}
 	if err == nil || !workDone {
 		if k.path != "" {
 			_ = os.Remove(k.path) // it may never have been saved
 		}
-		return err
+		switch {
+		case gaps == "":
+			return err
+		case err == nil:
+			return partial(fmt.Errorf("finished with %s; there is nothing to resume%s", count(k.Messages, "message"), gaps))
+		}
+		return fmt.Errorf("%w%s", interrupted(err), gaps)
 	}
 	hint := ""
 	if k.path != "" {
 		hint = "\nTo continue, repeat the command with --resume"
 	}
-	return partial(fmt.Errorf("stopped after %s: %w%s", count(k.Messages, "message"), interrupted(err), hint))
+	return partial(fmt.Errorf("stopped after %s: %w%s%s", count(k.Messages, "message"), interrupted(err), gaps, hint))
 }

@@ -77,20 +77,27 @@ func copyMessages(ctx context.Context, src *source, t *transfer) error {
 		index[o.Queue] = i
 	}
 	t.Offsets = slices.Clone(t.Offsets) // src reads its own
-	t.advance = func(e *msgfile.Entry) {
-		q := rocketmq.Queue{Broker: e.Broker, ID: e.Queue}
+	stored := func(q rocketmq.Queue) *int64 {
 		i, known := index[q]
 		if !known {
 			i, index[q], t.Offsets = len(t.Offsets), len(t.Offsets), append(t.Offsets, admin.QueueOffset{Queue: q})
 		}
-		t.Offsets[i].Offset = e.At + 1
+		return &t.Offsets[i].Offset
+	}
+	t.advance = func(e *msgfile.Entry) { *stored(rocketmq.Queue{Broker: e.Broker, ID: e.Queue}) = e.At + 1 }
+	start := src.OnStart
+	src.OnStart = func(o admin.QueueOffset) { // before anything is sent
+		start(o)
+		*stored(rocketmq.Queue{Broker: o.Queue.Broker, ID: o.Queue.ID}) = o.Offset
 	}
 	t.describe = func(e *msgfile.Entry) string {
 		return fmt.Sprintf("the message on %s in queue %d at offset %d", e.Broker, e.Queue, e.At)
 	}
 	t.stopped = func() {
-		if t.Messages == int64(src.accepted) { // all that were read are stored; the next run need not meet the same gap
-			t.Offsets = src.next.list()
+		for q, at := range src.next {
+			if offset := stored(q); *offset >= at.taken { // the rest is not selected, so it may expire
+				*offset = at.next
+			}
 		}
 	}
 	return t.run(ctx, func(yield func(*msgfile.Entry, error) bool) {

@@ -15,7 +15,9 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgfile"
+	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -210,18 +212,63 @@ func TestExportResumesWhenABrokerIsBack(t *testing.T) {
 	require.Zero(t, requireNumbered(t, cluster, "orders", 200))
 }
 
-// Messages that have gone between two runs make the second one partial.
-func TestResumeReportsAGap(t *testing.T) {
+// withDamage returns a cluster in which the second of n messages in orders is damaged.
+func withDamage(t *testing.T, n int) (shell, *testbroker.Cluster) {
+	dir := t.TempDir()
+	s, cluster := withCluster(t, testbroker.Dir(dir), testbroker.Topic("copy", 1))
+	s.pipe(numbered(n)).ok("topic import orders")
+	_, at, err := wire.ParseOffsetMsgID(cluster.Messages("orders")[1].OffsetID)
+	require.NoError(t, err)
+	f, err := mfile.OS().Open(filepath.Join(dir, "broker-a", "commitlog", mfile.FileName(0)))
+	require.NoError(t, err)
+	const body = 88
+	f.Data()[at+body] ^= 4
+	require.NoError(t, f.Close())
+	return s, cluster
+}
+
+func TestExportAndCopyRememberDamage(t *testing.T) {
+	const damaged = "offsets [1]: damaged"
+	s, cluster := withDamage(t, 600)
+	file := tempFile(t, "")
+	for _, line := range []string{"topic export orders " + file, "topic copy orders copy"} {
+		down := cluster.On(testbroker.PullMessage).Where(func(c *testbroker.Call) bool {
+			offset, _ := c.Field("queueOffset")
+			return len(offset) > 1
+		}).Reply(rocketmq.CodeSystemError, "down")
+		s.fails(exitPartial, line, damaged+" in the broker's store\nTo continue")
+		down.Remove()
+		_, stderr := s.run(exitPartial, line+" --resume")
+		require.Contains(t, stderr, "finished with 599 messages")
+		require.Equal(t, 1, strings.Count(stderr, damaged), stderr)
+	}
+	s.fails(exitNotFound, "topic copy orders copy --resume", "nothing to resume")
+	require.Equal(t, 599, strings.Count(fileText(t, file), "\n"))
+	require.Len(t, cluster.Messages("copy"), 599)
+	s.fails(exitPartial, "topic export orders --count 2 "+tempFile(t, ""), damaged)
+	s.fails(exitPartial, "topic export orders --tag none", damaged)
+	s.ok("topic export orders --count 1")
+	s.ok("topic export orders --from 2 --tag key0")
+}
+
+func TestExportNoticesARecreatedTopic(t *testing.T) {
 	s, cluster := withCluster(t)
-	s.ok("send orders a b c d")
-	require.Len(t, cluster.Messages("orders"), 4)
-	resumed := command{use: "rmq", flags: globalFlags(), sub: []command{{use: "read TOPIC", flags: sourceFlags(), run: func(ctx context.Context, c *call) error {
-		src, err := newSource(c, &checkpoint{Offsets: positions{{Broker: "broker-a"}: 1}.list()})
-		require.NoError(t, err)
-		src.Offsets[0].Offset = 3 // where the broker would continue if two had expired
-		return readChunks(ctx, src, func(chunk) bool { return true })
-	}}}}
-	code, stderr := s.exec(t.Context(), resumed, "read orders", io.Discard)
-	require.NotEqual(t, exitOK, code)
-	require.Contains(t, stderr, "offsets 1 to 2 of queue")
+	s.pipe(numbered(60)).ok("topic import orders")
+	export := "topic export orders " + tempFile(t, "")
+	down := cluster.On(testbroker.PullMessage).Skip(1).Reply(rocketmq.CodeSystemError, "down")
+	s.fails(exitPartial, export, "--resume")
+	down.Remove()
+	s.ok("topic delete orders -y")
+	s.ok("topic create orders")
+	s.fails(exitPartial, export+" --resume", "no longer reaches offset")
+}
+
+func TestCheckpointBoundsItsGaps(t *testing.T) {
+	var k checkpoint
+	for i := range 2 * maxGaps {
+		k.noteGap(fmt.Errorf("%d%s", i, strings.Repeat("x", 2*maxGapText)))
+	}
+	require.Len(t, k.Gaps, maxGaps)
+	require.Len(t, k.Gaps[0], maxGapText)
+	require.ErrorContains(t, k.finish(nil, true), "and more")
 }
