@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
@@ -43,8 +44,14 @@ func copyTopic(ctx context.Context, c *call) (err error) {
 			return c.usagef("context %s has no secret key; save it, or pipe rmq topic export into rmq topic import", c.cmd.String("to-context"))
 		}
 	}
-	if topic == c.arg(0) && to.NameServers == c.target.NameServers && to.Namespace == c.target.Namespace {
-		return c.usagef("this would copy topic %s to itself; name a TARGET, or another cluster with --to-context", topic)
+	sameName := topic == c.arg(0) && to.Namespace == c.target.Namespace
+	toItself := c.usagef("this would copy topic %s to itself; name a TARGET, or another cluster with --to-context", topic)
+	if sameName && to.NameServers == c.target.NameServers {
+		return toItself
+	}
+	// Otherwise a bad name would count against each message.
+	if err := (&rocketmq.Message{Topic: topic, Body: []byte{0}}).Validate(); err != nil {
+		return err
 	}
 	log, closeLog := c.newLogger()
 	defer closeLog()
@@ -53,6 +60,19 @@ func copyTopic(ctx context.Context, c *call) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, cl.Close(context.WithoutCancel(ctx))) }()
+	if sameName { // one cluster may have several name servers, and each several names
+		from, err := c.admin.Route(ctx, topic)
+		if err != nil {
+			return err
+		}
+		into, err := admin.New(cl).Route(ctx, topic)
+		if err != nil {
+			return fmt.Errorf("in the target cluster %s: %w", to.NameServers, err)
+		}
+		if shareBroker(from, into) {
+			return toItself
+		}
+	}
 	k, err := c.openCheckpoint(c.arg(0), topic, to.NameServers, to.Namespace)
 	if err != nil {
 		return err
@@ -69,6 +89,21 @@ func copyTopic(ctx context.Context, c *call) (err error) {
 		return err
 	}
 	return c.done(object{"topic": topic, "messages": k.Messages}, "Copied %s to %s on %s.", count(k.Messages, "message"), topic, to.NameServers)
+}
+
+func shareBroker(a, b rocketmq.Route) bool {
+	var addrs []string
+	for _, broker := range a.Brokers {
+		addrs = slices.AppendSeq(addrs, maps.Values(broker.Addrs))
+	}
+	for _, broker := range b.Brokers {
+		for _, addr := range broker.Addrs {
+			if slices.Contains(addrs, addr) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func copyMessages(ctx context.Context, src *source, t *transfer) error {
@@ -109,8 +144,9 @@ func copyMessages(ctx context.Context, src *source, t *transfer) error {
 			e := &msgfile.Entry{Message: *m.Message(), Broker: m.Queue.Broker, Queue: m.Queue.ID, At: m.Offset}
 			e.Topic = t.topic
 			if err := e.Validate(); err != nil {
-				yield(nil, fmt.Errorf("%s: %w", t.describe(e), err))
-				return
+				t.noteGap(fmt.Errorf("skipped %s: %w", t.describe(e), err))
+				src.accepted-- // --count is about those that are copied, also after --resume
+				continue
 			}
 			if !yield(e, nil) {
 				return

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -271,4 +272,26 @@ func TestCheckpointBoundsItsGaps(t *testing.T) {
 	require.Len(t, k.Gaps, maxGaps)
 	require.Len(t, k.Gaps[0], maxGapText)
 	require.ErrorContains(t, k.finish(nil, true), "and more")
+}
+
+func TestCopyKnowsItsClusterUnderAnotherName(t *testing.T) {
+	s, cluster := withCluster(t, testbroker.NameServers(2))
+	s.ok("send orders a")
+	s.ok("context set same -n " + cluster.NameServers()[1])
+	s.fails(exitUsage, "topic copy orders --to-context same -n "+cluster.NameServers()[0], "to itself")
+	require.Len(t, cluster.Messages("orders"), 1)
+}
+
+func TestCopySkipsWhatAProducerRefuses(t *testing.T) {
+	s, cluster := withCluster(t, testbroker.Topic("copy", 1))
+	java := cluster.On().Topic("orders").Corrupt(func(frame []byte) []byte {
+		return bytes.ReplaceAll(frame, []byte("new-paid"), []byte("new|paid"))
+	})
+	s.ok("send orders a -t new-paid")
+	java.Remove()
+	s.ok("send orders b c d")
+	require.Len(t, cluster.Messages("orders"), 4)
+	s.fails(exitPartial, "topic copy orders copy --count 2", `skipped the message on broker-a in queue 0 at offset 0: `)
+	require.Len(t, cluster.Messages("copy"), 2)
+	s.fails(exitFailure, "topic copy orders SCHEDULE_TOPIC_XXXX", "takes no messages")
 }
