@@ -591,6 +591,7 @@ var notHere = map[string]string{
 
 	// These need a database, so their tests are in the module internal/test/sqlmqtest.
 	"sqlmq.Store.CreateTables": "TestCallsEndWithTheirContext",
+	"sqlmq.Store.CheckTables":  "TestCallsEndWithTheirContext",
 	"sqlmq.Store.Transact":     "TestCallsEndWithTheirContext",
 	"sqlmq.Store.Add":          "TestCallsEndWithTheirContext",
 	"sqlmq.Store.Parked":       "TestCallsEndWithTheirContext",
