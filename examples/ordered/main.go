@@ -44,7 +44,7 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 	for _, step := range steps {
 		for i := range orders {
 			// Messages with the same sharding key go to the same queue.
-			m := &rocketmq.Message{Topic: topic, ShardingKey: fmt.Sprint("order-", i), Body: []byte(step)}
+			m := &rocketmq.Message{Topic: topic, Tag: "step", ShardingKey: fmt.Sprint("order-", i), Body: []byte(step)}
 			if _, err := p.Send(ctx, m); err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ func consume(ctx context.Context, e *demo.Env, cl *rocketmq.Client, topic, by st
 		return nil
 	}
 	c, err := consumer.NewOrdered(cl, e.Name("by-"+by), consumer.StartFrom(rocketmq.Earliest()), consumer.WithBackoff(work, time.Minute),
-		consumer.Subscribe(topic, selector.All(), consumer.Each(handle), opts...))
+		consumer.Subscribe(topic, selector.Tags("step"), consumer.Each(handle), opts...))
 	if err != nil {
 		return err
 	}
