@@ -148,6 +148,8 @@ func (b *Broker) handleDeleteTopic(r *remoting.Request) {
 	if err := b.DeleteTopic(b.ctx, req.Topic); unconfirmed(r, err) || malformed(r, err) {
 		return
 	}
+	// The client now deletes the route. A registration that is under way would bring it back for good.
+	b.registrar.Wait(b.ctx, registrar.AnnounceTimeout)
 	r.Reply(wire.RespSuccess, "", nil, nil)
 }
 

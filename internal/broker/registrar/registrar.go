@@ -191,8 +191,9 @@ func (r *Registrar) setReplaced(addr string) {
 	}
 }
 
-// Wait blocks until the name servers know all changes so far, at most for the limit. It does not
-// wait for name servers that are down or did not answer within the limit the last time.
+// Wait blocks until the name servers know all changes so far, and have answered a registration that
+// is under way, at most for the limit. It does not wait for name servers that are down or did not
+// answer within the limit the last time.
 func (r *Registrar) Wait(ctx context.Context, limit time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -258,7 +259,7 @@ func (s *nameServer) run(ctx context.Context) {
 			s.conn = nil
 			s.includeAll()
 		}
-		seq := s.work.Begin()
+		seq := s.work.BeginOwn()
 		err := s.register(ctx)
 		switch {
 		case ctx.Err() != nil:

@@ -50,6 +50,15 @@ func (w *Work) Begin() uint64 {
 	return w.asked
 }
 
+// BeginOwn is [Work.Begin] for a round that nobody may have asked for. Others can wait for it all
+// the same, with the result of Begin.
+func (w *Work) BeginOwn() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.asked++
+	return w.asked
+}
+
 // End ends a round, and with it the wait of those who asked before it began.
 func (w *Work) End(seq uint64) {
 	w.mu.Lock()

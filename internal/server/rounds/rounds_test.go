@@ -43,3 +43,13 @@ func TestWorkThatEndsReleasesItsWaiters(t *testing.T) {
 	require.NoError(t, <-done)
 	require.NoError(t, w.Wait(context.Background(), w.Ask()))
 }
+
+func TestWaitForOwnRound(t *testing.T) {
+	w := New()
+	seq := w.BeginOwn()
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.Error(t, w.Wait(ended, w.Begin()))
+	w.End(seq)
+	require.NoError(t, w.Wait(ended, w.Begin()))
+}
