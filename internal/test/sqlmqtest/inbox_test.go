@@ -136,8 +136,12 @@ func TestInboxAcrossCopies(t *testing.T) {
 		}))
 		_, err := e.cluster.AdvanceToNext(e.ctx)
 		require.NoError(t, err)
-		e.until("it is a dead letter", func() bool { return len(e.cluster.DeadLetters("g")) == 1 })
-		_, err = admin.New(e.client).Resend(e.ctx, "g")
+		a := admin.New(e.client)
+		e.until("the name server lists the dead letter's topic", func() bool {
+			_, err := a.Route(e.ctx, "%DLQ%g")
+			return err == nil && len(e.cluster.DeadLetters("g")) == 1
+		})
+		_, err = a.Resend(e.ctx, "g")
 		require.NoError(t, err)
 		for range 4 {
 			require.NoError(t, receive(e, handled))

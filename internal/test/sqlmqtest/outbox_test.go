@@ -309,7 +309,7 @@ func TestOutboxMiddleware(t *testing.T) {
 				return res, err
 			}
 		}))
-		require.NoError(t, s.Add(context.WithValue(e.ctx, traceKey{}, "00-abc"), e.db, message("", "x")))
+		require.NoError(t, s.Add(context.WithValue(e.ctx, traceKey{}, "00-abc"), autocommit{e.db}, message("", "x")))
 		e.relay(s)
 		e.untilSent()
 		stored := e.cluster.Messages("orders")[0]
@@ -320,7 +320,7 @@ func TestOutboxMiddleware(t *testing.T) {
 func TestOutboxRefusesInvalidMessages(t *testing.T) {
 	on(t, []target{sqlite}, func(t *testing.T, e *env) {
 		for _, m := range []*rocketmq.Message{nil, {Topic: "orders"}, {Topic: "orders", Body: bytes.Repeat([]byte{1}, rocketmq.MaxBody+1)}} {
-			require.ErrorIs(t, e.store.Add(e.ctx, e.db, m), rocketmq.ErrInvalidMessage)
+			require.ErrorIs(t, e.store.Add(e.ctx, autocommit{e.db}, m), rocketmq.ErrInvalidMessage)
 		}
 		require.ErrorIs(t, e.store.Add(e.ctx, (*sql.Tx)(nil), message("", "x")), rocketmq.ErrInvalidOption)
 		require.Zero(t, e.count("rocketmq_outbox"))

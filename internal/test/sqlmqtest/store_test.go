@@ -26,7 +26,7 @@ func TestTables(t *testing.T) {
 		prefix := strings.Repeat("x", 39) + "_"
 		s := e.newStore(sqlmq.WithTablePrefix(prefix))
 		require.ErrorContains(t, s.Transact(e.ctx, nothing), "call CreateTables")
-		require.ErrorIs(t, s.Add(e.ctx, e.db, message("", "x")), sqlmq.ErrSchema)
+		require.ErrorIs(t, s.Add(e.ctx, autocommit{e.db}, message("", "x")), sqlmq.ErrSchema)
 		r, err := sqlmq.NewRelay(s)
 		require.NoError(t, err)
 		require.ErrorIs(t, r.Run(e.ctx), sqlmq.ErrSchema)
@@ -67,7 +67,7 @@ func TestDDL(t *testing.T) {
 			e.exec(statement)
 		}
 		s := e.newStore(prefix)
-		require.NoError(t, s.Add(e.ctx, e.db, message("k", "x")))
+		require.NoError(t, s.Add(e.ctx, autocommit{e.db}, message("k", "x")))
 		r := e.relay(s)
 		e.until("it is sent", func() bool { h := r.Health(); return len(e.bodies("k")) == 1 && h.Backlog == 0 && !h.Measured.IsZero() })
 	})
@@ -163,6 +163,9 @@ func TestCheckTables(t *testing.T) {
 	})
 }
 
+// autocommit passes a pool to Add, for tests that need no transaction.
+type autocommit struct{ sqlmq.Execer }
+
 func TestAddRefusesThePool(t *testing.T) {
 	on(t, []target{sqlite}, func(t *testing.T, e *env) {
 		require.ErrorIs(t, e.store.Add(e.ctx, e.db, message("", "x")), rocketmq.ErrInvalidOption)
@@ -185,7 +188,7 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 			"Transact":     func(ctx context.Context) error { return e.store.Transact(ctx, nothing) },
 			"CheckTables":  e.store.CheckTables,
 			"Add": func(ctx context.Context) error {
-				return e.store.Add(ctx, struct{ sqlmq.Execer }{e.db}, message("", "x"))
+				return e.store.Add(ctx, autocommit{e.db}, message("", "x"))
 			},
 			"Retry":   func(ctx context.Context) error { return e.store.Retry(ctx, "1") },
 			"Discard": func(ctx context.Context) error { return e.store.Discard(ctx, "1") },
