@@ -78,6 +78,9 @@ func startNamesrv(t *testing.T, version, dir string, port int, settings ...strin
 	return s
 }
 
+// keepFiles stops brokers from deleting unread messages when this machine's disk is 85% full.
+const keepFiles = "cleanFileForciblyEnable=false"
+
 // startApacheBroker starts Apache's broker of one version at c.broker on a store,
 // with additional settings, and waits until the name server lists it.
 func startApacheBroker(t *testing.T, version, dir string, c *cluster, store string, more ...string) *server {
@@ -102,6 +105,7 @@ func startApacheBroker(t *testing.T, version, dir string, c *cluster, store stri
 		"storePathRootDir=" + store,
 		"storePathCommitLog=" + filepath.Join(store, "commitlog"),
 		"diskMaxUsedSpaceRatio=99",
+		keepFiles,
 		"flushDiskType=ASYNC_FLUSH",
 		"autoCreateTopicEnable=true",
 		"autoCreateSubscriptionGroup=true",
@@ -144,6 +148,7 @@ func startOursWith(t *testing.T, flags, settings []string) *cluster {
 		"autoCreateSubscriptionGroup=true",
 		"traceTopicEnable=true",
 		"recallMessageEnable=true",
+		keepFiles,
 	}, slices.Concat(soonChecked[:2], settings)...), "\n")+"\n")
 	c := &cluster{
 		name:    "rmqbroker",

@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 )
 
 // versions of Apache RocketMQ, the newest first.
@@ -26,7 +29,7 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	if err := prerequisites(); err != nil {
+	if err := errors.Join(prerequisites(), diskSpace(os.TempDir())); err != nil {
 		fmt.Fprintln(os.Stderr, "interop:", err)
 		return 1
 	}
@@ -90,6 +93,20 @@ func prerequisites() error {
 		"  macOS:           brew install openjdk@17 maven\n"+
 		"  The gRPC clients need Python (3.10 or newer) with pip, Node.js with npm, and a current Rust.",
 		strings.Join(missing, ", "))
+}
+
+// diskSpace reports a disk on which Apache's brokers refuse messages. Those of 5.x accept no higher limit.
+func diskSpace(dir string) error {
+	const limit = 90
+	total, available, err := mfile.OS().Usage(dir)
+	if err != nil {
+		return err
+	}
+	if used := 100 - 100*available/max(total, 1); used > limit {
+		return fmt.Errorf("the disk of %s is %d%% full, and Apache's brokers refuse messages above %d%%; "+
+			"free some space (go clean -cache) or set TMPDIR", dir, used, limit)
+	}
+	return nil
 }
 
 // newDir creates a directory below that of the run.

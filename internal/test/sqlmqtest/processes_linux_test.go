@@ -124,7 +124,7 @@ func brokerConf(t *testing.T, dir string, port int, more ...string) string {
 	name := filepath.Join(dir, "broker.conf")
 	require.NoError(t, os.WriteFile(name, []byte(strings.Join(append(more,
 		"brokerName=killed", "brokerIP1=127.0.0.1", "bindAddress=127.0.0.1", fmt.Sprint("listenPort=", port), fmt.Sprint("haListenPort=", port+1),
-		"storePathRootDir="+filepath.Join(dir, "store"), "mappedFileSizeCommitLog=67108864", "diskMaxUsedSpaceRatio=95",
+		"storePathRootDir="+filepath.Join(dir, "store"), "mappedFileSizeCommitLog=67108864", "diskMaxUsedSpaceRatio=95", "cleanFileForciblyEnable=false",
 		"flushDiskType=SYNC_FLUSH", "messageDelayLevel="+strings.TrimSpace(strings.Repeat("1s ", 18)),
 		// A broker that gives a transaction up loses its message, so it may ask for as long as a run takes.
 		"transactionTimeOut=500", "transactionCheckInterval=300", "transactionCheckMax=100000",
