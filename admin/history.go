@@ -94,10 +94,10 @@ const (
 
 // History returns what has happened to the message that [Client.MessageByID] finds.
 //
-// Brokers know when it was sent, stored, retried and moved to the dead letters. Who handled it,
-// and why that failed, is only known for consumers that use consumer.WithTrace or Java's
-// enableMsgTrace; their records arrive within 5 s. traceTopics names where they go, by default
-// RMQ_SYS_TRACE_TOPIC.
+// Brokers know when it was sent, stored, retried and moved to the dead letters, with the reason that
+// the letter has. Who handled it, and why earlier attempts failed, is only known for consumers that
+// use consumer.WithTrace or Java's enableMsgTrace; their records arrive within 5 s. traceTopics names
+// where they go, by default RMQ_SYS_TRACE_TOPIC.
 //
 // Groups and traces that the user may not read are left out. If the message is found but a later
 // step fails, History returns what it knows together with the error.
@@ -180,6 +180,7 @@ func (r *record) event(group string) Event {
 		e.Kind = EventRetryScheduled
 	case wire.IsDLQTopic(string(r.Topic)):
 		e.Kind = EventDeadLettered
+		e.Detail = cmp.Or(r.Properties.Text(wire.PropDecodeFailure), r.Properties.Text(wire.PropDeadLetterReason))
 	case r.ReconsumeTimes == 0:
 		e.Kind, e.Attempt = EventResent, 1
 	default:

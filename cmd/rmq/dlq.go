@@ -238,6 +238,9 @@ func settle(ctx context.Context, c *call, sel admin.DeadLetterSelection, f settl
 	if noDeadLetters(err) && len(letters) == 0 {
 		return notFoundf("group %s has no dead letters", group)
 	}
+	if len(letters) == 0 && err == nil && sel.Reason != "" && !c.json() {
+		defer c.notef("No pending dead letter matches. To see their reasons, run: %s", c.commandLine("dlq reasons", []string{group}))
+	}
 	ids := rows(letters, func(r admin.ResendResult) string { return r.ID })
 	result := object{"group": group, "ids": ids}
 	if dryRun {

@@ -37,6 +37,8 @@ func TestDeadLettersByReason(t *testing.T) {
 	letter := s.object("dlq list billing -t test")
 	require.Equal(t, []any{"dead letter: order 4:\u202e test", nil, false}, []any{letter["error"], letter["reason"], letter["discarded"]})
 
+	s.ok(fmt.Sprint("msg history ", letter["id"]), `dead-lettered +billing .* dead letter: order 4:\\u202e test\n`)
+
 	s.fails(exitNotFound, "dlq reasons biling", "did you mean billing?")
 	s.fails(exitUsage, "dlq discard billing --all", "discard 4 dead letters of billing; confirm with --yes")
 	s.fails(exitNotFound, "dlq discard other --all", "group other has no dead letters")
@@ -53,6 +55,8 @@ func TestDeadLettersByReason(t *testing.T) {
 	s.ok("dlq discard billing --all --dry-run", `^(\w+\n){4}Would discard 4 dead letters of billing`)
 	require.Equal(t, true, s.object("dlq resend billing --from 1h --dry-run")["dryRun"])
 	s.ok("dlq resend billing --until 1h", "Resent 0 ")
+	_, hint := s.run(exitOK, "dlq resend billing --reason timeout")
+	require.Contains(t, hint, "rmq dlq reasons billing")
 	s.ok("dlq discard billing -t test -y", "Discarded 1 dead letter of billing")
 	s.ok("dlq list billing -t test", "  discarded  ")
 	s.ok("dlq resend billing --reason 'order <n>: timeout'", "Resent 2 ")
