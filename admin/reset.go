@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -34,7 +36,8 @@ type QueueOffset struct {
 // [rocketmq.Latest] is the same as [rocketmq.StrictLatest]. The offset of
 // [rocketmq.AtOffset] must exist in every queue that is moved. While the group is online,
 // brokers before 5.2 can neither set an offset nor move single queues; the error is
-// [rocketmq.ErrUnsupported].
+// [rocketmq.ErrUnsupported]. Stop Java members before any reset at such a broker, because they
+// may commit offsets past messages that they have not handled.
 func (a *Client) ResetOffset(ctx context.Context, group, topic string, to rocketmq.Position, queues ...rocketmq.Queue) ([]QueueOffset, error) {
 	switch {
 	case to.Kind() == rocketmq.PositionUnset:
@@ -80,6 +83,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 	}
 	return onMasters(ctx, rt, "reset of group "+group+", topic "+topic, brokers, func(ctx context.Context, broker, addr string) ([]QueueOffset, error) {
 		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic)}
+		s.checkOffsets = sync.OnceValue(func() error { return s.checkSetsOffsets(ctx, addr) })
 		err := move(ctx, s, broker, addr, ids[broker])
 		return s.done, err
 	})
@@ -91,6 +95,7 @@ type resetting struct {
 	group, topic, public string
 	to                   rocketmq.Position
 	done                 []QueueOffset
+	checkOffsets         func() error // checkSetsOffsets, once
 }
 
 func (s *resetting) queue(broker string, id int32) rocketmq.Queue {
@@ -127,6 +132,11 @@ func (s *resetting) moveEach(ctx context.Context, broker, addr string, ids []int
 
 // move resets queues at a broker. Unless the position is an offset, ids must be all its queues.
 func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) error {
+	if s.to.Kind() == rocketmq.PositionOffset {
+		if err := s.checkOffsets(); err != nil {
+			return err
+		}
+	}
 	if bridge.IsDryRun(ctx) {
 		return s.plan(ctx, broker, addr, ids)
 	}
@@ -144,8 +154,7 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 	}
 	for _, id := range ids {
 		q := wire.MessageQueue{Topic: s.topic, Broker: broker, QueueID: id}
-		// A broker that does not support explicit offsets treats this as a reset to
-		// the end without force, which changes nothing.
+		// A broker that checkOffsets has misjudged treats this as a reset to the end without force.
 		table, err := s.ask(ctx, addr, &wire.ResetOffsetRequest{
 			Topic: s.topic, Group: s.group, Timestamp: -1, OneQueue: true, QueueID: id, Offset: s.to.Offset(),
 		})
@@ -153,12 +162,43 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 			return s.commitAll(ctx, broker, addr, ids)
 		}
 		if err == nil && table[q] != s.to.Offset() {
-			err = fmt.Errorf("this broker can only reset whole topics by time while the group is online, stop its consumers first: %w", rocketmq.ErrUnsupported)
+			err = errOnlyByTime
 		}
 		if err != nil {
 			return fmt.Errorf("queue %d: %w", id, err)
 		}
 		s.done = append(s.done, QueueOffset{s.queue(broker, id), s.to.Offset()})
+	}
+	return nil
+}
+
+// firstWithQueueReset is V5_2_0.
+const firstWithQueueReset = 453
+
+var errOnlyByTime = fmt.Errorf("this broker can only reset whole topics by time while the group is online, stop its consumers first: %w", rocketmq.ErrUnsupported)
+
+// checkSetsOffsets fails if the group is online at a broker that leaves resets to the members. Trying
+// is not harmless: that broker resets all queues to where they are, and Java members then drop
+// their cached messages and may commit the offset after them.
+func (s *resetting) checkSetsOffsets(ctx context.Context, addr string) error {
+	f, err := request(ctx, s.rt, addr, &wire.Command{Code: wire.ReqGetConsumerConnectionList, Ext: &wire.GroupRequest{Group: s.group}})
+	if refused(err, rocketmq.CodeConsumerNotOnline) {
+		return nil
+	} else if err != nil {
+		return unlessDenied(err)
+	}
+	can := f.Version >= firstWithQueueReset
+	if f.Version >= wire.Version5 {
+		if f, err = request(ctx, s.rt, addr, &wire.Command{Code: wire.ReqGetBrokerConfig}); unlessDenied(err) != nil {
+			return err
+		} else if err == nil {
+			if _, value, ok := bytes.Cut(f.Body, []byte("useServerSideResetOffset=")); ok {
+				can = bytes.HasPrefix(value, []byte("true"))
+			}
+		}
+	}
+	if !can {
+		return errOnlyByTime
 	}
 	return nil
 }

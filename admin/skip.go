@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -106,7 +108,7 @@ func (s *skipping) run(ctx context.Context) (SkipResult, error) {
 			return SkipResult{}, fmt.Errorf("member %s uses POP and cannot skip; the message becomes a dead letter after the group's retries: %w", m.ClientID, rocketmq.ErrUnsupported)
 		}
 	}
-	return s.byReset(ctx, owner, len(members) > 0)
+	return s.byReset(ctx, owner)
 }
 
 func (s *skipping) notBlocking() error {
@@ -141,7 +143,7 @@ func (s *skipping) byMember(ctx context.Context, m memberState, r wire.QueueRepo
 }
 
 // byReset stores the dead letter and moves the offset. owner may be nil.
-func (s *skipping) byReset(ctx context.Context, owner *memberState, online bool) (result SkipResult, err error) {
+func (s *skipping) byReset(ctx context.Context, owner *memberState) (result SkipResult, err error) {
 	at, known, err := offsetAt(ctx, s.rt, s.addr, s.rt.Wrap(s.group), s.rt.Wrap(s.queue.Topic), int32(s.queue.ID))
 	if err != nil {
 		return result, err
@@ -149,7 +151,9 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState, online bool)
 	if owner != nil {
 		result.Owner = owner.ClientID
 		result.Note = "The member continues after its next pull, which can take a minute, and may repeat later messages. Restart it if its handler hangs or its cache is full."
-		if first, held := firstUnfinished(owner.states[s.queue]); held {
+		if first, held := firstUnfinished(owner.states[s.queue]); held && known && first < at {
+			return result, notFound("the group has been moved to offset %d, but member %s is still at %d; restart it", at, owner.ClientID, first)
+		} else if held {
 			at, known = first, true
 		}
 	}
@@ -165,7 +169,7 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState, online bool)
 	if err != nil {
 		return result, err
 	}
-	if err := s.checkMovable(ctx, online); err != nil || bridge.IsDryRun(ctx) {
+	if err := s.checkMovable(ctx); err != nil || bridge.IsDryRun(ctx) {
 		return result, err
 	}
 	if err := call(ctx, s.rt, s.addr, wire.ReqConsumerSendMsgBack, &wire.SendBackRequest{
@@ -173,31 +177,24 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState, online bool)
 	}, nil); err != nil {
 		return result, fmt.Errorf("storing the dead letter: %w", err)
 	}
-	if err := s.move(ctx, s.offset+1); err != nil {
+	if _, err := s.a.ResetOffset(ctx, s.group, s.queue.Topic, rocketmq.AtOffset(s.offset+1), s.queue); err != nil {
 		return result, fmt.Errorf("the dead letter is stored, but the offset has not moved: %w", err)
 	}
 	return result, nil
 }
 
-func (s *skipping) move(ctx context.Context, offset int64) error {
-	_, err := s.a.ResetOffset(ctx, s.group, s.queue.Topic, rocketmq.AtOffset(offset), s.queue)
-	return err
-}
-
-// firstWithQueueReset is V5_2_0.
-const firstWithQueueReset = 453
-
-// checkMovable finds out whether the offset can be moved, before a dead letter exists. Older brokers
-// confirm a reset to where the group already is, so they are told by their version.
-func (s *skipping) checkMovable(ctx context.Context, online bool) error {
-	if online {
-		f, err := request(ctx, s.rt, s.addr, &wire.Command{Code: wire.ReqGetConsumerConnectionList, Ext: &wire.GroupRequest{Group: s.rt.Wrap(s.group)}})
-		if err != nil {
-			return err
-		}
-		if f.Version < firstWithQueueReset {
-			return fmt.Errorf("the members cannot skip, and the broker cannot move one queue while they run; stop them and skip again: %w", rocketmq.ErrUnsupported)
-		}
+// checkMovable finds out whether the offset can be moved, before a dead letter exists. It asks for an
+// offset that no queue has, because even a reset to where the group is makes members repeat messages.
+func (s *skipping) checkMovable(ctx context.Context) error {
+	_, err := s.a.reset(ctx, s.group, s.queue.Topic, []rocketmq.Queue{s.queue}, func(ctx context.Context, r *resetting, broker, addr string, ids []int32) error {
+		r.to = rocketmq.AtOffset(math.MaxInt64)
+		return r.move(ctx, broker, addr, ids)
+	})
+	switch {
+	case errors.Is(err, errOnlyByTime):
+		return fmt.Errorf("the members cannot skip, and the broker cannot move one queue while they run; stop them and skip again: %w", rocketmq.ErrUnsupported)
+	case errors.Is(err, rocketmq.ErrOffset), refused(err, rocketmq.CodeSystemError) && !errors.Is(err, rocketmq.ErrNoPermission):
+		return nil
 	}
-	return s.move(ctx, s.offset)
+	return err
 }

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v3"
@@ -16,7 +18,7 @@ import (
 func offsetCommands() []command {
 	return []command{{
 		use: "reset GROUP TOPIC", aliases: []string{"seek"}, summary: "Move the offsets of a group backwards or forwards",
-		details: "The group must exist. It may be online.\n\n" + positionHelp,
+		details: "The group must exist. It may be online, but stop Java members at brokers before 5.2.\n\n" + positionHelp,
 		examples: []string{
 			"rmq group reset billing orders --to 2h",
 			"rmq group reset billing orders --to earliest --yes",
@@ -55,12 +57,26 @@ func resetOffsets(ctx context.Context, c *call) error {
 	if len(queues) > 0 {
 		where = fmt.Sprintf("queue %d of %s", queues[0].ID, topic)
 	}
+	if len(queues) == 0 && to.Kind() != rocketmq.PositionOffset {
+		c.warnOfJava(ctx, group, topic)
+	}
 	if err := c.confirmMove(ctx, "move %s to %v in %s", group, to, where); err != nil {
 		return err
 	}
 	return c.moveOffsets(ctx, group, func(ctx context.Context) ([]admin.QueueOffset, error) {
 		return c.admin.ResetOffset(ctx, group, topic, to, queues...)
 	})
+}
+
+// warnOfJava warns if brokers leave a reset to Java members. Those are the brokers that cannot set an offset.
+func (c *call) warnOfJava(ctx context.Context, group, topic string) {
+	conns, _ := c.admin.Connections(ctx, group) // the reset reports problems
+	if !slices.ContainsFunc(conns, func(m admin.Connection) bool { return m.Language == "JAVA" }) {
+		return
+	}
+	if _, err := c.admin.ResetOffset(bridge.DryRun(ctx), group, topic, rocketmq.AtOffset(0)); errors.Is(err, rocketmq.ErrUnsupported) {
+		c.notef("At these brokers, Java members that run during a reset can lose messages. Stop them first.")
+	}
 }
 
 // confirmMove is confirm, except in a dry run.
