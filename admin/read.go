@@ -31,9 +31,10 @@ type Range struct {
 	// Topic is ignored. Messages before a time in From are still left out. It cannot be combined with Last.
 	Offsets []QueueOffset
 	// OnGap, if not nil, is told about messages that cannot be read: they are damaged, they have
-	// expired since the loop began or since Offsets were saved, or their queue no longer reaches its
-	// entry in Offsets. It is called before the next message of that queue is yielded, and the loop has
-	// no error for them. Offsets that compacted and static topics leave out are no gaps. Tail ignores it.
+	// expired since the loop began or since Offsets were saved, their queue can only be written, or it
+	// no longer reaches its entry in Offsets. It is called before the next message of that queue is
+	// yielded, and the loop has no error for them. Offsets that compacted and static topics leave out
+	// are no gaps. Tail ignores it.
 	OnGap func(rocketmq.Queue, error)
 	// OnStart, if set together with OnGap, is told before the first message where each queue begins
 	// that has something to read. In Offsets, these let a later call notice what has expired since.
@@ -69,14 +70,25 @@ func (s Range) offsetOf(c *cursor) (offset int64, ok bool) {
 	return offset, ok
 }
 
+func (a *Client) rangeRoute(ctx context.Context, topic string, s Range) (*client.Runtime, *client.Route, error) {
+	if err := s.check(); err != nil {
+		return nil, nil, err
+	}
+	return a.topicRoute(ctx, topic)
+}
+
 // open returns cursors at the beginning of a range.
 func (a *Client) open(ctx context.Context, topic string, s Range) ([]*cursor, error) {
-	if err := s.check(); err != nil {
-		return nil, err
-	}
-	rt, r, err := a.topicRoute(ctx, topic)
+	rt, r, err := a.rangeRoute(ctx, topic, s)
 	if err != nil {
 		return nil, err
+	}
+	return s.open(ctx, rt, r, topic)
+}
+
+func (s Range) open(ctx context.Context, rt *client.Runtime, r *client.Route, topic string) ([]*cursor, error) {
+	if len(r.Readable) == 0 {
+		return nil, fmt.Errorf("topic %s is not readable; change its access with rmq topic update: %w", topic, rocketmq.ErrNoQueue)
 	}
 	if !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return s.has(q.Broker, q.ID) }) {
 		return nil, fmt.Errorf("reading topic %s: the queues do not exist or are not readable: %w", topic, rocketmq.ErrNoQueue)
@@ -101,6 +113,32 @@ func (a *Client) open(ctx context.Context, topic string, s Range) ([]*cursor, er
 			return []*cursor{c}, nil
 		})
 	})
+}
+
+// reportUnreadable names the queues of a range that have messages, but can only be written.
+func (s Range) reportUnreadable(ctx context.Context, rt *client.Runtime, r *client.Route) (all error) {
+	readable := make(map[client.Queue]bool, len(r.Readable))
+	for _, q := range r.Readable {
+		readable[q] = true
+	}
+	for _, q := range r.Publish {
+		if readable[q] || !s.has(q.Broker, q.ID) {
+			continue
+		}
+		var end wire.OffsetResponse
+		err := call(ctx, rt, r.MasterOf(q.Broker), wire.ReqGetMaxOffset, &wire.QueueRequest{Topic: r.Topic, QueueID: q.ID, BrokerName: q.Broker}, &end)
+		if err == nil && end.Offset == 0 {
+			continue
+		}
+		queue := rocketmq.Queue{Topic: rt.Unwrap(r.Topic), Broker: q.Broker, ID: int(q.ID)}
+		gap := fmt.Errorf("queue %s is written to, but the settings of the topic forbid reading it; see rmq topic describe", queue)
+		if s.OnGap != nil {
+			s.OnGap(queue, gap)
+		} else {
+			all = errors.Join(all, gap)
+		}
+	}
+	return all
 }
 
 // records yields the records of a range, from cursors that were opened for it.
@@ -140,7 +178,8 @@ func (s Range) selected(all iter.Seq2[*record, error]) iter.Seq2[*record, error]
 //
 // An error is the last item. It is [rocketmq.ErrNotFound] if the range has no messages. If some
 // brokers cannot be reached, a [PartialError] follows the messages of the others. Messages that
-// are damaged in a broker's store are skipped, and the error after the others names them.
+// are damaged in a broker's store are skipped, as are queues that can only be written. The error
+// after the others names them.
 func (a *Client) Read(ctx context.Context, topic string, s Range) iter.Seq2[*rocketmq.MessageView, error] {
 	return read(ctx, a, topic, s, func(r *record) (*rocketmq.MessageView, error) { return a.view(r), nil })
 }
@@ -149,7 +188,17 @@ func (a *Client) Read(ctx context.Context, topic string, s Range) iter.Seq2[*roc
 func read[T any](ctx context.Context, a *Client, topic string, s Range, convert func(*record) (T, error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		var zero T
-		cursors, openErr := a.open(ctx, topic, s)
+		rt, route, err := a.rangeRoute(ctx, topic, s)
+		if err != nil {
+			yield(zero, err)
+			return
+		}
+		cursors, openErr := s.open(ctx, rt, route, topic)
+		if len(cursors) > 0 {
+			if hidden := s.reportUnreadable(ctx, rt, route); hidden != nil {
+				openErr = errors.Join(openErr, hidden)
+			}
+		}
 		none := notFound("topic %s has no messages in this range", topic)
 		all := inOrder(ctx, cursors)
 		if s.OnGap != nil {

@@ -25,6 +25,7 @@ type call struct {
 	cmd      *cli.Command // has the flags and the arguments
 	logLevel slog.LevelVar
 	missing  error // why the results that are printed are partial, or nil
+	repeated repeatedSends
 
 	// These are set for commands that need a cluster.
 	target target
@@ -59,7 +60,7 @@ func (c *call) newClient(t target, log *slog.Logger) (*rocketmq.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
+	return rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithHooks(&c.repeated), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
 }
 
 // newLogger returns a logger for standard error. It omits warnings, which only repeat

@@ -65,11 +65,12 @@ func copyTopic(ctx context.Context, c *call) (err error) {
 		if err != nil {
 			return err
 		}
-		into, err := admin.New(cl).Route(ctx, topic)
+		other := admin.New(cl)
+		into, err := other.Route(ctx, topic)
 		if err != nil {
 			return fmt.Errorf("in the target cluster %s: %w", to.NameServers, err)
 		}
-		if shareBroker(from, into) {
+		if shareBroker(from, into) || shareMessage(ctx, c.admin, other, topic) {
 			return toItself
 		}
 	}
@@ -104,6 +105,23 @@ func shareBroker(a, b rocketmq.Route) bool {
 		}
 	}
 	return false
+}
+
+// shareMessage recognizes a cluster behind a proxy: it has the newest message at the same place.
+// A copy would have another id.
+func shareMessage(ctx context.Context, a, b *admin.Client, topic string) bool {
+	first := func(c *admin.Client, s admin.Range) *rocketmq.MessageView {
+		for m := range c.Read(ctx, topic, s) { // nil after an error, which the copy reports if it matters
+			return m
+		}
+		return nil
+	}
+	m := first(a, admin.Range{Last: 1})
+	if m == nil {
+		return false
+	}
+	twin := first(b, admin.Range{From: rocketmq.AtOffset(m.Offset), Queues: []rocketmq.Queue{m.Queue}})
+	return twin != nil && twin.ID == m.ID && twin.StoredAt.Equal(m.StoredAt)
 }
 
 func copyMessages(ctx context.Context, src *source, t *transfer) error {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"github.com/urfave/cli/v3"
 
@@ -122,6 +123,16 @@ func entriesAfter(r io.Reader, name, topic string, n int64, sum uint32) iter.Seq
 	}
 }
 
+// repeatedSends counts the messages that were stored at a later attempt.
+type repeatedSends struct{ atomic.Int64 }
+
+// OnSend implements [rocketmq.HookSend].
+func (r *repeatedSends) OnSend(_ context.Context, s rocketmq.SendInfo) {
+	if s.Attempts > 1 && s.Err == nil {
+		r.Add(1)
+	}
+}
+
 // transfer is the sending half of an import or a copy.
 type transfer struct {
 	*checkpoint
@@ -141,6 +152,9 @@ func (t *transfer) run(ctx context.Context, entries iter.Seq2[*msgfile.Entry, er
 		return errors.New("the same command has stopped halfway; continue with --resume, or send all again with --force")
 	}
 	err := t.send(ctx, entries)
+	if n := t.call.repeated.Load(); n > 0 {
+		t.call.notef("Sent %s again after a failure. The topic may have them twice.", count(n, "message"))
+	}
 	failed, unsure := errors.AsType[*msgfile.SendError](err)
 	if unsure {
 		err = fmt.Errorf("%s: %w\nUp to %d further messages may be stored", t.describe(failed.Entry), err, msgfile.RoundMessages)
