@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -89,7 +90,7 @@ const (
 	StateSkipped  State = "skipped"
 	StateRetrying State = "retrying"
 	StateDead     State = "dead"
-	StateUnknown  State = "unknown" // the group uses broadcasting, so brokers do not have its offsets
+	StateUnknown  State = "unknown" // the group uses broadcasting, or the user may not search its retries and dead letters
 )
 
 // History returns what has happened to the message that [Client.MessageByID] finds.
@@ -123,8 +124,10 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 			owners[name] = group
 		}
 	}
+	var hidden atomic.Bool // the user may not search some of them
 	copies, copiesErr := gather(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
-		copies, _, err := a.copiesAt(ctx, broker, addr, slices.AppendSeq(waitingTopics(), maps.Keys(owners)), id)
+		copies, denied, err := a.copiesAt(ctx, broker, addr, slices.AppendSeq(waitingTopics(), maps.Keys(owners)), id)
+		hidden.CompareAndSwap(false, denied != nil)
 		return copies, err
 	})
 	if len(copies) == 0 { // it is not in the index
@@ -145,7 +148,15 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 		groups = nil
 	}
 	h.Groups, err = collect(ctx, groups, func(ctx context.Context, group string) ([]GroupState, error) {
-		state, err := stateOf(ctx, rt, group, cmp.Or(newest[group], newest[""]), h.Events)
+		r := cmp.Or(newest[group], newest[""])
+		state, err := stateOf(ctx, rt, group, r, h.Events)
+		if err == nil && hidden.Load() && (state == StatePassed || state == StateSkipped) {
+			var denied error
+			_, denied, err = a.copiesAt(ctx, r.broker, r.addr, []string{wire.RetryTopic(rt.Wrap(group)), wire.DLQTopic(rt.Wrap(group))}, id)
+			if denied != nil {
+				state = StateUnknown
+			}
+		}
 		if err != nil {
 			return nil, unlessDenied(err)
 		}

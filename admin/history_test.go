@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -112,5 +113,23 @@ func TestHistoryTellsSkippedFromConsumed(t *testing.T) {
 		must(e.a.ResetOffset(e.ctx, "stuck", "orders", rocketmq.StrictLatest()))
 		time.Sleep(time.Minute)
 		require.Contains(t, must(e.a.History(e.ctx, "orders", id)).Groups, admin.GroupState{Group: "stuck", State: admin.StateSkipped})
+	})
+}
+
+// A user who may not search the dead letters cannot tell a dead message from one that was consumed.
+func TestHistoryWithoutRightsForDeadLetters(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.consume("billing", selector.All(), func(*rocketmq.MessageView) error { return consumer.DeadLetter(errors.New("declined")) })
+		id := e.sendEvery(0, 1)[0].MessageID
+		time.Sleep(time.Minute)
+		restricted := e.intercepted(func(req *wire.Frame) *answer {
+			var h wire.QueryMessageRequest
+			if req.Code == wire.ReqQueryMessage && h.DecodeExt(req) == nil && wire.IsDLQTopic(h.Topic) {
+				return &answer{Code: wire.RespNoPermission, Remark: "User:ann has no permission to access Topic:" + h.Topic}
+			}
+			return nil
+		})
+		require.Equal(t, "[{billing dead}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups))
+		require.Equal(t, "[{billing unknown}]", fmt.Sprint(must(restricted.History(e.ctx, "orders", id)).Groups))
 	})
 }

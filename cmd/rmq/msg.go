@@ -48,7 +48,8 @@ the same way are folded; -o json has all.
 A group's state is "consumed" if a handler has succeeded. It is "skipped" if the
 group has moved on although its last attempt did not succeed, or subscribes to
 other tags. Otherwise it is "passed" once the offset is beyond the message: the
-group has consumed or skipped it, or received it with POP or gRPC.`,
+group has consumed or skipped it, or received it with POP or gRPC. It is "unknown"
+with broadcasting, and if you may not search the group's retries and dead letters.`,
 			examples: []string{"rmq msg history C00002027A7BE552F17054DE24190000"},
 			flags:    []cli.Flag{topic(), listFlag("trace-topic TOPIC", "where traces go instead of RMQ_SYS_TRACE_TOPIC")}, run: showHistory,
 		}, {
