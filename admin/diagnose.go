@@ -93,7 +93,7 @@ func (q QueueDiagnosis) Summary() string {
 		StuckPaused:                  "the application has paused the topic",
 		StuckNoMember:                "no member that subscribes to the topic is online",
 		StuckNoOwner:                 "no member has taken the queue",
-		StuckNoProgress:              "the owner does not fetch its messages",
+		StuckNoProgress:              "the owner makes no progress",
 		StuckUnknown:                 "it is unknown whether the queue moves",
 	}[q.Reason], string(q.Reason))
 }

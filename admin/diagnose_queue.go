@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -154,6 +155,9 @@ func (e *examination) infer(q *QueueDiagnosis, owner *memberState, after time.Du
 	case !held && idle >= max(after, longestPull):
 		q.Reason, q.For = StuckNoProgress, idle
 	case !held:
+	case offset < q.Offset && first != nil && was == offset:
+		q.Reason, q.For = StuckNoProgress, q.Behind
+		q.Error = fmt.Sprintf("the group has been moved to offset %d, but the owner is still at %d", q.Offset, offset)
 	case idle >= after && state.TransactionCount > 0 && e.earlier != nil:
 		q.Reason, q.For, q.Message = rocketmq.StuckHandler, idle, &BlockingMessage{Offset: offset}
 	case e.earlier == nil:
@@ -161,6 +165,9 @@ func (e *examination) infer(q *QueueDiagnosis, owner *memberState, after time.Du
 	case first == nil || was != offset:
 	case owner.Ordered && state.LastConsumeTime > before.LastConsumeTime:
 		q.Reason, q.For, q.Message = rocketmq.StuckSuspended, q.Behind, &BlockingMessage{Offset: offset}
+	case idle >= after && owner.Ordered: // no call has the message, so it may not be at fault
+		q.Reason, q.For = StuckNoProgress, idle
+		q.Error = "a call from before a skip or reset hangs, all its threads are busy, or it pauses after a failure"
 	case idle >= after:
 		q.Reason, q.For, q.Message = StuckNoProgress, idle, &BlockingMessage{Offset: offset}
 	default:

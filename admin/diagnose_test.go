@@ -280,3 +280,87 @@ func TestDiagnoseWithoutAges(t *testing.T) {
 		})
 	}
 }
+
+// javaMember answers for an ordered Java member that stands still with one message in its cache.
+func javaMember(q rocketmq.Queue, offset int64) *answer {
+	info := wire.RunningInfo{
+		Properties: map[string]string{wire.InfoOrderly: "true"},
+		Queues: map[wire.MessageQueue]wire.ProcessQueueInfo{
+			{Topic: "shop%orders", Broker: q.Broker, QueueID: int32(q.ID)}: {Locked: true, CachedCount: 1, CachedMinOffset: offset},
+		},
+	}
+	return &answer{Body: info.AppendJSON(nil)}
+}
+
+// After a skip, a Java member may stay before the message, or hang with the next one in its cache.
+// Neither message is at fault.
+func TestJavaMemberThatDoesNotFollowASkip(t *testing.T) {
+	for offset, want := range []string{"moved to offset 1, but the owner is still at 0", "a call from before a skip"} {
+		virtual(t, func(t *testing.T, e *env) {
+			q := e.sendEvery(0, 8)[0].Queue
+			c, _ := e.consume("G", selector.All(), func(*rocketmq.MessageView) error { return nil })
+			require.NoError(t, c.Pause("orders"))
+			time.Sleep(time.Minute)
+			must(e.a.ResetOffset(e.ctx, "G", "orders", rocketmq.AtOffset(1), q))
+			java := e.intercepted(func(req *wire.Frame) *answer {
+				if req.Code == wire.ReqGetConsumerRunningInfo {
+					return javaMember(q, int64(offset))
+				}
+				return nil
+			})
+			all := waiting(e, java)
+			got := all[slices.IndexFunc(all, func(d admin.QueueDiagnosis) bool { return d.Queue == q })]
+			require.True(t, got.Stuck)
+			require.Contains(t, got.Error, want)
+			require.Nil(t, got.Message)
+			require.ErrorIs(t, errOf(java.SkipMessage(e.ctx, "G", q, 0)), rocketmq.ErrNotFound)
+			require.Empty(t, e.DeadLetters("shop%G"))
+		})
+	}
+}
+
+// A skip that cannot store its dead letter does not make the members repeat anything.
+func TestFailedSkipResetsNothing(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		c := must(consumer.NewLitePull(e.client(), "G", consumer.FromTopic("orders", selector.All())))
+		defer c.Close(e.ctx)
+		require.NoError(t, c.Ready(e.ctx))
+		q := e.sendEvery(0, 1)[0].Queue
+		time.Sleep(10 * time.Second)
+		refusing := e.intercepted(func(req *wire.Frame) *answer {
+			var h wire.ResetOffsetRequest
+			if req.Code == wire.ReqInvokeBrokerToResetOffset && h.DecodeExt(req) == nil && h.Offset <= 1 {
+				t.Errorf("reset to offset %d", h.Offset)
+			}
+			if req.Code == wire.ReqConsumerSendMsgBack {
+				return &answer{Code: wire.RespSystemError}
+			}
+			return nil
+		})
+		require.ErrorContains(t, errOf(refusing.SkipMessage(e.ctx, "G", q, 0)), "storing the dead letter")
+		require.Len(t, waiting(e, e.a), 1)
+	})
+}
+
+// A broker that leaves resets to the members would reset all of them instead of refusing.
+func TestRefusedResetIsNotSent(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		q := e.sendEvery(0, 1)[0].Queue
+		blockedMember(e)
+		time.Sleep(10 * time.Second)
+		must(e.a.ResetOffset(e.ctx, "other", "orders", rocketmq.Earliest()))
+		old := e.intercepted(func(req *wire.Frame) *answer {
+			switch req.Code {
+			case wire.ReqGetBrokerConfig:
+				return &answer{Body: []byte("useServerSideResetOffset=false\n")}
+			case wire.ReqInvokeBrokerToResetOffset:
+				t.Error("the reset was sent")
+			}
+			return nil
+		})
+		for _, ctx := range []context.Context{bridge.DryRun(e.ctx), e.ctx} {
+			require.ErrorIs(t, errOf(old.ResetOffset(ctx, "G", "orders", rocketmq.Latest(), q)), rocketmq.ErrUnsupported)
+			require.ErrorIs(t, errOf(old.CloneOffset(ctx, "other", "G", "orders")), rocketmq.ErrUnsupported)
+		}
+	})
+}

@@ -20,6 +20,9 @@ type Connection struct {
 	// Mode and Broadcasting are what the broker has last heard from any member of the group.
 	Mode         string // push, pull or pop
 	Broadcasting bool
+	// Duplicates counts further connections with this ClientID at one broker. Processes that share
+	// an id take the same queues, and leave others unread.
+	Duplicates int
 
 	broker string // the address of a broker that it is connected to
 }
@@ -63,15 +66,15 @@ func connections(ctx context.Context, rt *client.Runtime, brokers brokerSet, gro
 	all, err := gather(ctx, "listing members of group "+group, brokers, func(ctx context.Context, _, addr string) ([]Connection, error) {
 		return connectionsOf(ctx, rt, addr, group)
 	})
-	return merge(all, func(c *Connection) string { return c.ClientID }, func(_, _ *Connection) {}), err
+	return merge(all, func(c *Connection) string { return c.ClientID }, func(c, other *Connection) { c.Duplicates = max(c.Duplicates, other.Duplicates) }), err
 }
 
 func connectionsOf(ctx context.Context, rt *client.Runtime, addr, group string) (all []Connection, err error) {
 	d, err := connectionsAt(ctx, rt, addr, group)
 	for _, c := range d.Connections {
-		all = append(all, Connection{c.ClientID, c.ClientAddr, c.Language, wire.ConsumeMode(d.ConsumeType), d.Model == wire.Broadcasting, addr})
+		all = append(all, Connection{c.ClientID, c.ClientAddr, c.Language, wire.ConsumeMode(d.ConsumeType), d.Model == wire.Broadcasting, 0, addr})
 	}
-	return all, err
+	return merge(all, func(c *Connection) string { return c.ClientID }, func(c, _ *Connection) { c.Duplicates++ }), err
 }
 
 func connectionsAt(ctx context.Context, rt *client.Runtime, addr, group string) (wire.ConsumerConnection, error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 )
 
@@ -18,10 +19,10 @@ func doctorCommand() command {
 	return command{
 		use: "doctor [GROUP]", summary: "Find out why consumers are stuck or a cluster is unwell, and how to fix it",
 		details: `It changes nothing. For each group, or only GROUP, it looks for stuck queues,
-stale locks, missing and idle members, different subscriptions, and messages that
-will soon expire unread. Without GROUP it also checks name servers, brokers,
-replicas and disks. A member with a hanging handler is asked for its stack,
-which pauses its process for a moment.
+stale locks, missing and idle members, shared client ids, different subscriptions,
+settings that forbid reading, and messages that will soon expire unread. Without
+GROUP it also checks name servers, brokers, replicas and disks. A member with a
+hanging handler is asked for its stack, which pauses its process for a moment.
 
 Exit codes: 0 no problems, 1 problems, 3 none found but some checks failed.`,
 		examples: []string{"rmq doctor", "rmq doctor billing --stuck-after 5s", "rmq doctor -o json"},
@@ -52,8 +53,10 @@ type checkup struct {
 	Findings  []finding `json:"findings"`
 	Unchecked words     `json:"unchecked"`
 
-	young     int                      // queues that stand still, but not for long enough
-	retention map[string]time.Duration // by broker; 0: unknown
+	young      int                      // queues that stand still, but not for long enough
+	retention  map[string]time.Duration // by broker; 0: unknown
+	disabled   map[string]bool          // groups; their finding explains their queues
+	unreadable map[rocketmq.Queue]bool  // likewise
 }
 
 func doctor(ctx context.Context, c *call) error {
@@ -76,6 +79,8 @@ func doctor(ctx context.Context, c *call) error {
 	}
 	k.unchecked("consumer groups", err)
 	k.Groups = len(groups)
+	k.checkDisabled(ctx, groups)
+	k.checkUnreadable(ctx, groups)
 	for _, d := range groups {
 		k.checkGroup(ctx, d)
 	}
@@ -163,7 +168,9 @@ func (k *checkup) printReport() error {
 func (c *call) commandLine(name string, args []string, flags ...any) string {
 	var options []string
 	for pair := range slices.Chunk(flags, 2) {
-		options = append(options, fmt.Sprint("--", pair[0]), fmt.Sprint(pair[1]))
+		if options = append(options, fmt.Sprint("--", pair[0])); pair[1] != true {
+			options = append(options, fmt.Sprint(pair[1]))
+		}
 	}
 	for _, f := range c.cmd.Root().Flags {
 		name := f.Names()[0]

@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -128,6 +129,60 @@ func TestDoctorNoMembers(t *testing.T) {
 	require.Equal(t, "rmq group delete --namesrv "+c.NameServers()[0]+" -- '-old|one'", f.Command)
 	s.fix(f)
 	s.finds(impatient)
+}
+
+func TestDoctorDisabledGroup(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t)
+	c.Run(t, newBilling(t, c, "orders", selector.All()))
+	s.ok("group update billing --enabled=false")
+	s.ok("send orders a")
+	s.finds(impatient, "disabled-group")
+	s.fix(s.finds(impatient+" billing", "disabled-group")[0])
+	s.finds(impatient)
+}
+
+func sendRefund(t *testing.T, c *testbroker.Cluster, queue int) {
+	p, err := producer.New(c.Client(t))
+	require.NoError(t, err)
+	_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "refunds", Body: []byte("a")}, producer.To(rocketmq.Queue{Topic: "refunds", Broker: "broker-a", ID: queue}))
+	require.NoError(t, err)
+}
+
+// hideQueue leaves topic refunds one read queue of two, as mqadmin can.
+func (s shell) hideQueue() {
+	s.ok(fmt.Sprintf("cluster request broker-a --code %d --field topic=refunds --field readQueueNums=1 --field writeQueueNums=2 --field perm=6"+
+		" --field defaultTopic=TBW102 --field topicFilterType=SINGLE_TAG --field order=false", wire.ReqUpdateAndCreateTopic))
+}
+
+func TestDoctorUnreadableQueues(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Topic("refunds", 2))
+	c.Run(t, newBilling(t, c, "refunds", selector.All()))
+	s.ok("topic update refunds --access write-only")
+	s.fix(s.finds(impatient, "unreadable-queues")[0])
+	s.finds(impatient)
+	s.hideQueue()
+	f := s.finds(impatient+" billing", "unreadable-queues")[0]
+	require.Equal(t, "rmq topic update refunds --queues 2", f.Command)
+	s.fix(f)
+	s.finds(impatient)
+}
+
+func TestDoctorSharedClientID(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Topic("refunds", 2))
+	var last *consumer.Push
+	for range 2 {
+		var err error
+		last, err = consumer.NewPush(c.Client(t, rocketmq.WithInstanceName("twin")), "billing", consumer.Subscribe("refunds", selector.All(), consumer.Each(bill)))
+		require.NoError(t, err)
+		c.Run(t, last)
+	}
+	s.ok("group members billing", "2 connections have this id")
+	require.Contains(t, s.finds("doctor", "shared-client-id")[0].Problem, "@twin")
+	require.NoError(t, last.Close(t.Context()))
+	s.finds("doctor")
 }
 
 func TestDoctorIdleMembers(t *testing.T) {

@@ -27,6 +27,7 @@ func (k *checkup) checkGroup(ctx context.Context, d admin.Diagnosis) {
 	}
 	k.checkQueues(d)
 	k.checkAbsent(d)
+	k.checkClientIDs(d)
 	k.checkSubscriptions(d)
 	k.checkIdle(ctx, d)
 	k.checkExpiry(ctx, d)
@@ -36,7 +37,7 @@ func (k *checkup) checkQueues(d admin.Diagnosis) {
 	silent := d.Err != nil || slices.ContainsFunc(d.Members, func(m admin.GroupMember) bool { return m.Err != nil })
 	for _, q := range d.Queues {
 		switch {
-		case q.Reason == admin.StuckNoMember:
+		case q.Reason == admin.StuckNoMember, k.disabled[d.Lag.Group], k.unreadable[q.Queue]:
 		case q.Stuck:
 			k.Findings = append(k.Findings, k.stuckFinding(d, q))
 		case q.Reason == admin.StuckUnknown && !silent:
@@ -97,6 +98,18 @@ func (k *checkup) checkAbsent(d admin.Diagnosis) {
 		f.Advice, f.Command = f.Advice+" Only if the group is no longer needed:", k.commandLine("group delete", []string{f.Group})
 	}
 	k.Findings = append(k.Findings, f)
+}
+
+func (k *checkup) checkClientIDs(d admin.Diagnosis) {
+	for _, m := range d.Members {
+		if m.Duplicates > 0 && !m.Broadcasting && m.Mode != "pop" {
+			k.Findings = append(k.Findings, finding{
+				Kind: "shared-client-id", Group: d.Lag.Group,
+				Problem: fmt.Sprintf("%d members of group %s have the client id %s, so they take the same queues", m.Duplicates+1, d.Lag.Group, m.ClientID),
+				Advice:  "Give each process its own instance name. If there is only one, the broker drops its old connection within two minutes.",
+			})
+		}
+	}
 }
 
 func (k *checkup) checkSubscriptions(d admin.Diagnosis) {

@@ -295,3 +295,30 @@ func TestCopySkipsWhatAProducerRefuses(t *testing.T) {
 	require.Len(t, cluster.Messages("copy"), 2)
 	s.fails(exitFailure, "topic copy orders SCHEDULE_TOPIC_XXXX", "takes no messages")
 }
+
+func TestCopyKnowsItsClusterBehindAProxy(t *testing.T) {
+	s, cluster := withCluster(t, testbroker.Proxy())
+	s.ok("send orders a")
+	s.ok("context set direct -n " + cluster.Addr("namesrv-0"))
+	s.fails(exitUsage, "topic copy orders --to-context direct -n "+cluster.NameServers()[0], "to itself")
+	require.Len(t, cluster.Messages("orders"), 1)
+}
+
+func TestExportNamesUnreadableQueues(t *testing.T) {
+	s, c := withCluster(t, testbroker.Topic("refunds", 2))
+	sendRefund(t, c, 0)
+	s.hideQueue()
+	s.ok("topic export refunds")
+	sendRefund(t, c, 1)
+	for _, line := range []string{"topic export refunds", "msg list refunds", "topic copy refunds orders"} {
+		_, stderr := s.run(exitPartial, line)
+		require.Contains(t, stderr, "refunds/broker-a/1 is written to", line)
+	}
+}
+
+func TestImportReportsRepeatedSends(t *testing.T) {
+	s, cluster := withCluster(t)
+	cluster.On(testbroker.SendMessage).Times(1).Reply(rocketmq.CodeSystemError, "try again")
+	_, stderr := s.pipe(`{"body":"a"}`).run(exitOK, "topic import orders")
+	require.Contains(t, stderr, "Sent 1 message again")
+}

@@ -149,6 +149,9 @@ func newMemberRow(m admin.GroupMember) memberRow {
 	if m.Err == nil {
 		r.QueueCount = new(len(m.Queues))
 	}
+	if m.Duplicates > 0 {
+		r.Problem = cmp.Or(r.Problem, fmt.Sprint(m.Duplicates+1, " connections have this id"))
+	}
 	for _, s := range m.Subscriptions {
 		r.Subscriptions[s.Topic] = s.Filter
 	}

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// checkDisabled finds groups that brokers do not serve. Java members do not report that.
+func (k *checkup) checkDisabled(ctx context.Context, groups []admin.Diagnosis) {
+	active := map[string]bool{}
+	for _, d := range groups {
+		if len(d.Members) > 0 || d.Lag.Total() > 0 {
+			active[d.Lag.Group] = true
+		}
+	}
+	if len(active) == 0 {
+		return
+	}
+	settings, err := k.groupSettings(ctx)
+	if !errors.Is(err, rocketmq.ErrNotFound) {
+		k.unchecked("settings of groups", err)
+	}
+	k.disabled = map[string]bool{}
+	for _, g := range settings {
+		if active[g.Name] && !g.Enabled {
+			k.disabled[g.Name] = true
+			k.Findings = append(k.Findings, finding{
+				Kind: "disabled-group", Group: g.Name, Problem: "group " + g.Name + " is disabled, so it gets no messages",
+				Advice: "Unless that is intended:", Command: k.commandLine("group update", []string{g.Name}, "enabled", true),
+			})
+		}
+	}
+}
+
+func (k *checkup) groupSettings(ctx context.Context) ([]admin.Group, error) {
+	if k.arg(0) == "" {
+		return k.admin.Groups(ctx)
+	}
+	g, err := k.admin.Group(ctx, k.arg(0))
+	return []admin.Group{g}, err
+}
+
+// checkUnreadable finds queues of the groups' topics that only producers can use. Brokers may
+// leave those out of the lag.
+func (k *checkup) checkUnreadable(ctx context.Context, groups []admin.Diagnosis) {
+	routes := map[string]*rocketmq.Route{}
+	for _, d := range groups {
+		for _, q := range d.Queues {
+			if !wire.IsRetryTopic(q.Queue.Topic) {
+				routes[q.Queue.Topic] = new(rocketmq.Route)
+			}
+		}
+		for _, m := range d.Members {
+			for _, s := range m.Subscriptions {
+				routes[s.Topic] = new(rocketmq.Route)
+			}
+		}
+	}
+	k.unreadable = map[rocketmq.Queue]bool{}
+	for topics := range slices.Chunk(slices.Sorted(maps.Keys(routes)), 16) {
+		for i, err := range run.Each(ctx, topics, func(ctx context.Context, topic string) (err error) {
+			*routes[topic], err = k.admin.Route(ctx, topic)
+			return err
+		}) {
+			if !errors.Is(err, rocketmq.ErrTopicNotFound) {
+				k.unchecked("topic "+topics[i], err)
+			}
+			k.checkRoute(*routes[topics[i]])
+		}
+	}
+}
+
+func (k *checkup) checkRoute(r rocketmq.Route) {
+	readable, most := map[string]int{}, 0 // numbers of queues, by broker
+	for _, q := range r.Readable {
+		readable[q.Broker] = max(readable[q.Broker], q.ID+1)
+		most = max(most, q.ID+1)
+	}
+	var hidden []rocketmq.Queue
+	for _, q := range r.Publish {
+		if most = max(most, q.ID+1); q.ID >= readable[q.Broker] {
+			hidden, k.unreadable[q] = append(hidden, q), true
+		}
+	}
+	if len(hidden) == 0 {
+		return
+	}
+	f := finding{
+		Kind: "unreadable-queues", Topic: r.Topic, Broker: hidden[0].Broker,
+		Problem: fmt.Sprintf("producers write to %s of %s that no consumer can read", count(len(hidden), "queue"), r.Topic),
+		Advice:  "Let consumers read all queues:", Command: k.commandLine("topic update", []string{r.Topic}, "queues", most),
+	}
+	if readable[f.Broker] == 0 {
+		f.Advice, f.Command = "The topic is write-only. Unless that is intended:", k.commandLine("topic update", []string{r.Topic}, "access", admin.ReadWrite)
+	}
+	k.Findings = append(k.Findings, f)
+}
