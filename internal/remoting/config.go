@@ -30,6 +30,7 @@ type Config struct {
 	// IdleTimeout closes a connection without pending calls after nothing was sent or
 	// received for this long. Zero means 120 s, negative means never. It is checked
 	// eight times per timeout. It is also the time that a client has to complete a frame.
+	// A pool dials again for calls that come in the last quarter.
 	IdleTimeout time.Duration
 
 	// CallTimeout bounds a [Conn.Call] whose context has no deadline. Zero

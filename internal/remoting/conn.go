@@ -97,7 +97,7 @@ type Conn struct {
 	received atomic.Uint64 // reads that returned bytes
 	sent     atomic.Uint64 // bytes written
 	active   atomic.Int32  // requests in handlers
-	retired  atomic.Bool   // the peer said GO_AWAY
+	retired  atomic.Bool   // the peer said GO_AWAY, or it will soon be closed as idle
 	late     *atomic.Int64 // late responses of all connections to the address; nil: not counted
 	draining *atomic.Bool  // of the server; if true, the response to new requests is GO_AWAY
 	idle     func()        // called when active falls to zero while draining

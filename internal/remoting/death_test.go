@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -171,4 +172,24 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	}
 	require.NoError(t, err, "the next call reconnects")
 	assert.EqualValues(t, 2, opened.Load())
+}
+
+// Apache's servers close a connection after exactly the idle timeout. No call begins on it shortly before.
+func TestPoolAvoidsConnectionsThatAreAboutToExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPool(t, PoolConfig{Dial: func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			t.Cleanup(func() { _ = far.Close() })
+			return near, nil
+		}})
+		first := get(t, p, "broker:1")
+		time.Sleep(DefaultIdleTimeout / 2)
+		require.Same(t, first, get(t, p, "broker:1"))
+		time.Sleep(DefaultIdleTimeout/2 - time.Second)
+		second := get(t, p, "broker:1")
+		require.NotSame(t, first, second)
+		<-first.Done()
+		require.ErrorIs(t, first.Err(), ErrIdle)
+		require.Same(t, second, get(t, p, "broker:1"))
+	})
 }

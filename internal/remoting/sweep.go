@@ -275,7 +275,10 @@ func (c *Conn) tickIdle(now int64) {
 	}
 	c.out.shrink()
 	c.wasIdle.Store(true)
-	if now-st.movedAt >= int64(c.cfg.IdleTimeout) {
+	switch idle := time.Duration(now - st.movedAt); {
+	case idle >= c.cfg.IdleTimeout:
 		c.fail("close", ErrIdle)
+	case idle >= c.cfg.IdleTimeout/4*3 && c.dialed != "":
+		c.retired.Store(true) // or a call could begin just as either end closes it
 	}
 }
