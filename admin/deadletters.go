@@ -21,6 +21,8 @@ type DeadLetter struct {
 	Resent bool
 	// Discarded is set if [Client.Discard] has marked it. A letter with neither is pending.
 	Discarded bool
+	// ResentUnknown is set if the user may not read the group's retries, so Resent says nothing.
+	ResentUnknown bool
 }
 
 // DeadLetters yields the dead letters of a group like [Client.Read]. They stay until they
@@ -38,7 +40,7 @@ func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Se
 				discarded[r.broker] = m
 			}
 			resent, err := a.wasResent(ctx, rt.Wrap(group), r)
-			return DeadLetter{a.view(r), resent, m.has(r)}, unlessDenied(err)
+			return DeadLetter{a.view(r), resent, m.has(r), errors.Is(err, rocketmq.ErrNoPermission)}, unlessDenied(err)
 		})
 		for l, err := range letters {
 			if errors.Is(err, rocketmq.ErrNotFound) {

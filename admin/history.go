@@ -150,7 +150,7 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 	h.Groups, err = collect(ctx, groups, func(ctx context.Context, group string) ([]GroupState, error) {
 		r := cmp.Or(newest[group], newest[""])
 		state, err := stateOf(ctx, rt, group, r, h.Events)
-		if err == nil && hidden.Load() && (state == StatePassed || state == StateSkipped) {
+		if err == nil && hidden.Load() && (state == StatePassed || state == StateSkipped || state == StateDead) {
 			var denied error
 			_, denied, err = a.copiesAt(ctx, r.broker, r.addr, []string{wire.RetryTopic(rt.Wrap(group)), wire.DLQTopic(rt.Wrap(group))}, id)
 			if denied != nil {

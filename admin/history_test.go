@@ -119,17 +119,25 @@ func TestHistoryTellsSkippedFromConsumed(t *testing.T) {
 // A user who may not search the dead letters cannot tell a dead message from one that was consumed.
 func TestHistoryWithoutRightsForDeadLetters(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
-		e.consume("billing", selector.All(), func(*rocketmq.MessageView) error { return consumer.DeadLetter(errors.New("declined")) })
+		e.consume("billing", selector.All(), func(*rocketmq.MessageView) error { return errors.New("declined") }, consumer.WithMaxAttempts(2))
 		id := e.sendEvery(0, 1)[0].MessageID
 		time.Sleep(time.Minute)
-		restricted := e.intercepted(func(req *wire.Frame) *answer {
-			var h wire.QueryMessageRequest
-			if req.Code == wire.ReqQueryMessage && h.DecodeExt(req) == nil && wire.IsDLQTopic(h.Topic) {
-				return &answer{Code: wire.RespNoPermission, Remark: "User:ann has no permission to access Topic:" + h.Topic}
-			}
-			return nil
-		})
+		denying := func(topic func(string) bool) *admin.Client {
+			return e.intercepted(func(req *wire.Frame) *answer {
+				var h wire.QueryMessageRequest
+				if req.Code == wire.ReqQueryMessage && h.DecodeExt(req) == nil && topic(h.Topic) {
+					return &answer{Code: wire.RespNoPermission, Remark: "User:ann has no permission to access Topic:" + h.Topic}
+				}
+				return nil
+			})
+		}
+		restricted := denying(wire.IsDLQTopic)
 		require.Equal(t, "[{billing dead}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups))
 		require.Equal(t, "[{billing unknown}]", fmt.Sprint(must(restricted.History(e.ctx, "orders", id)).Groups))
+
+		restricted = denying(wire.IsRetryTopic)
+		require.Equal(t, "[{billing unknown}]", fmt.Sprint(must(restricted.History(e.ctx, "orders", id)).Groups), "it may have been resent")
+		require.True(t, must(all(restricted.DeadLetters(e.ctx, "billing", admin.Range{})))[0].ResentUnknown)
+		require.False(t, must(all(e.a.DeadLetters(e.ctx, "billing", admin.Range{})))[0].ResentUnknown)
 	})
 }

@@ -318,7 +318,7 @@ func (s *resending) check(ctx context.Context, addr, topic, id string) error {
 	}
 	f, err := request(ctx, s.rt, addr, &wire.Command{Code: wire.ReqViewMessageByID, Ext: &wire.ViewMessageRequest{Offset: phy, Topic: topic}})
 	if err != nil {
-		return err
+		return fmt.Errorf("it has been sent, but it is unknown whether the broker has moved it back to the dead letters: %w", err)
 	}
 	var rec wire.Record
 	if _, err := wire.DecodeRecord(f.Body, &rec); err != nil {

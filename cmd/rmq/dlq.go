@@ -106,8 +106,18 @@ func listDeadLetters(ctx context.Context, c *call) error {
 		return listUnmarked(ctx, c, s)
 	}
 	all, matches := !c.cmd.Bool("pending"), withReason(c, s)
-	accept := func(l admin.DeadLetter) bool { return (all || !l.Resent && !l.Discarded) && matches(l.MessageView) }
+	unsure := false
+	accept := func(l admin.DeadLetter) bool {
+		unsure = unsure || l.ResentUnknown
+		return (all || !l.Resent && !l.Discarded) && matches(l.MessageView)
+	}
 	err = printSelected(c, s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
+	if unsure && err == nil {
+		if !all {
+			return partial(errors.New("some of these may have been resent; you may not read the group's retries"))
+		}
+		c.notef("Some may have been resent. You may not read the group's retries.")
+	}
 	if exitCode(err) == exitNotFound {
 		if _, typo := c.admin.Group(ctx, c.arg(0)); exitCode(typo) == exitNotFound {
 			return typo

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -61,6 +62,10 @@ func TestDeadLettersByReason(t *testing.T) {
 	s.ok("dlq list billing -t test", "  discarded  ")
 	s.ok("dlq resend billing --reason 'order <n>: timeout'", "Resent 2 ")
 	require.Equal(t, "3", s.object("dlq list billing --pending")["body"])
+	denial := cluster.On(testbroker.Op(wire.ReqQueryMessage)).Reply(rocketmq.CodeNoPermission, "denied")
+	_, hint = s.run(exitPartial, "dlq list billing --pending")
+	require.Contains(t, hint, "may have been resent")
+	denial.Remove()
 	s.ok("dlq resend billing --all", "Resent 1 ")
 	s.ok("dlq reasons billing -o json", `^\[\]\n$`)
 	s.ok("group list", `BEHIND +DEAD LETTERS\nbilling .* 4\n`)

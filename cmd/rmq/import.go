@@ -156,10 +156,10 @@ func (t *transfer) run(ctx context.Context, entries iter.Seq2[*msgfile.Entry, er
 		t.call.notef("Sent %s again after a failure. The topic may have them twice.", count(n, "message"))
 	}
 	failed, unsure := errors.AsType[*msgfile.SendError](err)
-	if unsure {
+	if unsure = unsure && (t.Messages > 0 || exitCode(err) != exitDenied); unsure {
 		err = fmt.Errorf("%s: %w\nUp to %d further messages may be stored", t.describe(failed.Entry), err, msgfile.RoundMessages)
 	}
-	return t.finish(err, t.Messages > 0 || t.resumed || unsure && exitCode(err) != exitDenied)
+	return t.finish(err, t.Messages > 0 || t.resumed || unsure)
 }
 
 func (t *transfer) send(ctx context.Context, entries iter.Seq2[*msgfile.Entry, error]) (err error) {

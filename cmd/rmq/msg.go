@@ -175,7 +175,7 @@ func showHistory(ctx context.Context, c *call) error {
 		return c.withSearchHint(err)
 	}
 	if !h.Traced && !c.json() {
-		defer c.notef("No consumer has traced a delivery. Traces need consumer.WithTrace or Java's enableMsgTrace, and take up to 5 s.")
+		defer c.notef("No consumer has traced a delivery, or you may not read the traces. They need consumer.WithTrace or Java's enableMsgTrace, and take up to 5 s.")
 	}
 	if !c.json() {
 		h.Events = timeline.Fold(h.Events)
