@@ -190,8 +190,7 @@ func (r *record) event(group string) Event {
 	case r.waiting():
 		e.Kind = EventRetryScheduled
 	case wire.IsDLQTopic(string(r.Topic)):
-		e.Kind = EventDeadLettered
-		e.Detail = cmp.Or(r.Properties.Text(wire.PropDecodeFailure), r.Properties.Text(wire.PropDeadLetterReason))
+		e.Kind, e.Detail = EventDeadLettered, r.reason()
 	case r.ReconsumeTimes == 0:
 		e.Kind, e.Attempt = EventResent, 1
 	default:
