@@ -73,13 +73,25 @@ func send(t *testing.T, cl *rocketmq.Client, topic string, n int) {
 	p, err := producer.New(cl, producer.WithCompressionThreshold(100),
 		producer.WithTimeout(30*time.Second), producer.WithAttemptTimeout(15*time.Second)) // a late answer would leave a second copy
 	require.NoError(t, err)
+	ends := map[rocketmq.Queue]int64{}
 	for i := range n {
 		m := &rocketmq.Message{Topic: topic, Tag: "tag", Keys: []string{fmt.Sprint("key", i)}, Body: []byte(body(i))}
 		m.Properties = map[string]string{"color": "red"}
-		_, err = p.Send(t.Context(), m)
+		r, err := p.Send(t.Context(), m)
 		require.NoError(t, err)
+		ends[r.Queue] = r.Offset + 1
 	}
 	require.NoError(t, p.Close(t.Context()))
+	// A broker adds a message to its queue after it has answered.
+	require.Eventually(t, func() bool {
+		stats, _ := admin.New(cl).TopicStats(t.Context(), topic)
+		for _, q := range stats.Queues {
+			if q.End >= ends[q.Queue] {
+				delete(ends, q.Queue)
+			}
+		}
+		return len(ends) == 0
+	}, 20*time.Second, time.Millisecond)
 }
 
 // body i is compressed on the way if i is odd.

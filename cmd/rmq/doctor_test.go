@@ -147,6 +147,7 @@ func sendRefund(t *testing.T, c *testbroker.Cluster, queue int) {
 	require.NoError(t, err)
 	_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "refunds", Body: []byte("a")}, producer.To(rocketmq.Queue{Topic: "refunds", Broker: "broker-a", ID: queue}))
 	require.NoError(t, err)
+	require.NotEmpty(t, c.Messages("refunds")) // waits until it is in its queue
 }
 
 // hideQueue leaves topic refunds one read queue of two, as mqadmin can.
