@@ -96,7 +96,7 @@ type StuckInfo struct {
 	Group     string
 	Queue     Queue
 	Reason    StuckReason
-	CacheFull bool      // pulling is paused because the cache is full
+	CacheFull bool      // pulling is paused because the cache is full, or consumer.Span is reached
 	Since     time.Time // when the last message was finished
 	BusySince time.Time // start of the oldest running handler call; zero if there is none
 	Committed int64     // offset of the first unfinished message
@@ -116,7 +116,7 @@ func (s StuckInfo) String() string {
 		fmt.Fprintf(&b, ", key %q", s.Key)
 	}
 	if s.CacheFull {
-		b.WriteString(", cache full")
+		b.WriteString(", cache full or span reached")
 	}
 	if !s.BusySince.IsZero() {
 		fmt.Fprintf(&b, ", handler busy since %s", s.BusySince.Format(time.RFC3339Nano))
