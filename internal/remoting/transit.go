@@ -9,7 +9,8 @@ import (
 // A call is in transit while one of these holds:
 //
 //   - The bytes of an incomplete frame keep arriving.
-//   - Earlier calls keep being answered, and no later one has been.
+//   - Earlier calls keep being answered, and no later one has been. While output waits to be written,
+//     an answer from just before the call counts, too.
 //   - A large request may not have arrived yet. Relays buffer megabytes, so that is estimated from
 //     its size. On Linux the estimate counts from the last byte that the peer has taken.
 //   - The line was congested a moment ago, so the peer may just have got the request.
@@ -46,6 +47,7 @@ type transit struct {
 	untaken             int   // bytes in the kernel that the peer has not acknowledged
 	takenAt             int64 // when that changed
 	sending             bool  // a large request is on its way
+	backedUp            bool  // output waits to be written
 	unheard             bool  // one was given up, and nothing has arrived since: the connection may be dead
 }
 
@@ -83,6 +85,7 @@ func (c *Conn) updateTransit(now int64, heard bool) bool {
 		t.untaken, t.takenAt = untaken, now
 	}
 	t.sending = !t.unheard && min(waited, now-c.sweep.heard, now-t.takenAt) < int64(large.size)*int64(time.Second)/slowestRate
+	t.backedUp = c.out.unwritten()
 	const noticeable = int64(recheckTransit)
 	t.congested.Store(now < t.receivingUntil && t.frameAt-t.frameSince >= noticeable || t.sending && waited >= noticeable)
 	t.moving.Store(t.sending || now-t.answeredAt < answerGap)
@@ -98,7 +101,7 @@ func (c *Conn) postpone(s *slot, now int64) int64 {
 	t := &c.transit
 	x, patient := s.x.(Patient)
 	began := now - int64(c.pend.waited(s))*int64(tick)
-	inLine := !c.pend.overtaken(s) && (t.sending || t.answeredAt > began && now-t.answeredAt < answerGap)
+	inLine := !c.pend.overtaken(s) && (t.sending || (t.answeredAt > began || t.backedUp && t.responses > 0) && now-t.answeredAt < answerGap)
 	if !patient || !inLine && now >= max(t.receivingUntil, t.workingUntil) {
 		return now
 	}
