@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -168,6 +169,7 @@ func TestMasterFreezes(t *testing.T) {
 				var got received
 				stop := begin(t, b, &got)
 				time.Sleep(time.Minute)
+				synctest.Wait() // a poll is renewed at this very moment
 				await := func(body string, limit time.Duration) {
 					t.Helper()
 					b.put("T", 0, body)
