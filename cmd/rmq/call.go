@@ -60,7 +60,10 @@ func (c *call) newClient(t target, log *slog.Logger) (*rocketmq.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithHooks(&c.repeated), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
+	if c.cmd.Name == "import" || c.cmd.Name == "copy" { // a hook costs time for each message, which rmq bench would measure
+		opts = append(opts, rocketmq.WithHooks(&c.repeated))
+	}
+	return rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
 }
 
 // newLogger returns a logger for standard error. It omits warnings, which only repeat

@@ -321,4 +321,10 @@ func TestImportReportsRepeatedSends(t *testing.T) {
 	cluster.On(testbroker.SendMessage).Times(1).Reply(rocketmq.CodeSystemError, "try again")
 	_, stderr := s.pipe(`{"body":"a"}`).run(exitOK, "topic import orders")
 	require.Contains(t, stderr, "Sent 1 message again")
+
+	cluster.CreateTopic("copy", 1)
+	require.Len(t, cluster.Messages("orders"), 1)
+	cluster.On(testbroker.SendMessage).Times(1).Reply(rocketmq.CodeSystemError, "try again")
+	_, stderr = s.run(exitOK, "topic copy orders copy")
+	require.Contains(t, stderr, "Sent 1 message again")
 }

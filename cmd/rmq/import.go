@@ -153,7 +153,7 @@ func (t *transfer) run(ctx context.Context, entries iter.Seq2[*msgfile.Entry, er
 	}
 	err := t.send(ctx, entries)
 	if n := t.call.repeated.Load(); n > 0 {
-		t.call.notef("Sent %s again after a failure. The topic may have them twice.", count(n, "message"))
+		t.call.notef("Sent %s again after a failure. The topic may have duplicates.", count(n, "message"))
 	}
 	failed, unsure := errors.AsType[*msgfile.SendError](err)
 	if unsure = unsure && (t.Messages > 0 || exitCode(err) != exitDenied); unsure {
