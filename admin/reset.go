@@ -177,9 +177,9 @@ const firstWithQueueReset = 453
 
 var errOnlyByTime = fmt.Errorf("this broker can only reset whole topics by time while the group is online, stop its consumers first: %w", rocketmq.ErrUnsupported)
 
-// checkSetsOffsets fails if the group is online at a broker that leaves resets to the members. Trying
-// is not harmless: that broker resets all queues to where they are, and Java members then drop
-// their cached messages and may commit the offset after them.
+// checkSetsOffsets fails if the group is online at a broker that leaves resets to the members. Such a
+// broker must not be asked for an offset: it resets all queues to their committed offsets instead.
+// Java members then drop their cached messages, and may commit the offset after them.
 func (s *resetting) checkSetsOffsets(ctx context.Context, addr string) error {
 	f, err := request(ctx, s.rt, addr, &wire.Command{Code: wire.ReqGetConsumerConnectionList, Ext: &wire.GroupRequest{Group: s.group}})
 	if refused(err, rocketmq.CodeConsumerNotOnline) {

@@ -107,11 +107,11 @@ func shareBroker(a, b rocketmq.Route) bool {
 	return false
 }
 
-// shareMessage recognizes a cluster behind a proxy: it has the newest message at the same place.
-// A copy would have another id.
+// shareMessage reports whether b has the newest message of a, with the same id at the same offset.
+// This recognizes a cluster behind a proxy, whose routes hide the addresses of its brokers.
 func shareMessage(ctx context.Context, a, b *admin.Client, topic string) bool {
 	first := func(c *admin.Client, s admin.Range) *rocketmq.MessageView {
-		for m := range c.Read(ctx, topic, s) { // nil after an error, which the copy reports if it matters
+		for m := range c.Read(ctx, topic, s) { // nil after an error: copying needs no right to read the target
 			return m
 		}
 		return nil
