@@ -37,16 +37,18 @@ func (c cost) within(limit cost) bool {
 	return ok(c.allocs, limit.allocs) && ok(c.bytes, limit.bytes) && ok(c.writes, limit.writes)
 }
 
-// measure runs f, which sends n messages, and returns their cost. Garbage collection is
-// off, because it would empty the pools.
-func (r *rig) measure(t *testing.T, n int, f func() error) cost {
+// measure calls f, which sends n messages, for some rounds and returns the cost of a message.
+// Garbage collection is off, because it would empty the pools.
+func (r *rig) measure(t *testing.T, rounds, n int, f func() error) cost {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	var from, to runtime.MemStats
 	writes := r.writes.Load()
 	runtime.ReadMemStats(&from)
-	require.NoError(t, f())
+	for range rounds {
+		require.NoError(t, f())
+	}
 	runtime.ReadMemStats(&to)
-	per := 1 / float64(n)
+	per := 1 / float64(rounds*n)
 	return cost{
 		allocs: float64(to.Mallocs-from.Mallocs) * per,
 		bytes:  float64(to.TotalAlloc-from.TotalAlloc) * per,
@@ -54,15 +56,17 @@ func (r *rig) measure(t *testing.T, n int, f func() error) cost {
 	}
 }
 
-// gate runs f once to warm up, and then up to five times until the cost is within the
-// limit. Other load on the machine can change how many messages share a write call.
-// Code that has become worse fails all five.
+// gate runs f once to warm up, and then measures up to five times until the cost is within the
+// limit. Other load on the machine changes how many messages share a write call. It also makes
+// sends pile up, so that pooled buffers grow. They grow only once, but by more than a short run
+// may allocate, so each measurement is three times as long as the one before.
+// Code that costs more for each message fails all five.
 func (r *rig) gate(t *testing.T, n int, limit cost, f func() error) {
 	t.Helper()
 	require.NoError(t, f())
 	var c cost
-	for range 5 {
-		if c = r.measure(t, n, f); c.within(limit) {
+	for _, rounds := range []int{1, 3, 9, 27, 81} {
+		if c = r.measure(t, rounds, n, f); c.within(limit) {
 			t.Log(c)
 			return
 		}
