@@ -1,12 +1,16 @@
 package docs_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -42,6 +46,58 @@ func TestByKey(t *testing.T) {
 	require.NoError(t, err)
 	cluster.Run(t, c)
 	require.NoError(t, cluster.WaitConsumed(t.Context(), "billing", "orders", 1))
+}
+
+func TestByKeyFunc(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Topic("orders", 1), testbroker.Virtual())
+		client := cluster.Client(t)
+		_, err := newProducer(t, client).Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("x"), Properties: map[string]string{"order": "1001"}})
+		require.NoError(t, err)
+		byOrder := consumer.ByKeyFunc(func(m *rocketmq.MessageView) string {
+			return cmp.Or(m.ShardingKey, m.Properties.Get("order"))
+		})
+		fail := consumer.Each(func(context.Context, *rocketmq.MessageView) error { return errClosed })
+		stuck := make(chan rocketmq.StuckInfo, 1)
+		c, err := consumer.NewOrdered(client, "billing", consumer.Subscribe("orders", selector.All(), fail, byOrder),
+			consumer.WithBackoff(time.Second, time.Minute), consumer.OnStuck(func(s rocketmq.StuckInfo) { stuck <- s }))
+		require.NoError(t, err)
+		cluster.Run(t, c)
+		require.Equal(t, "1001", (<-stuck).Key)
+	})
+}
+
+func TestHealth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for want, bodies := range map[string][]string{"slow handler": {"1001"}, "stuck": {"1001", "1002"}} {
+			cluster := testbroker.New(t, testbroker.Topic("orders", 1), testbroker.Virtual())
+			client := cluster.Client(t)
+			p := newProducer(t, client)
+			for _, body := range bodies {
+				_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte(body)})
+				require.NoError(t, err)
+			}
+			release := make(chan struct{})
+			hang := consumer.Each(func(context.Context, *rocketmq.MessageView) error { <-release; return nil })
+			c, err := consumer.NewOrdered(client, "billing", consumer.Subscribe("orders", selector.All(), hang))
+			require.NoError(t, err)
+			cluster.Run(t, c)
+			time.Sleep(2 * time.Minute) // virtual time
+
+			var out strings.Builder
+			log := slog.New(slog.NewJSONHandler(&out, nil))
+			for _, q := range c.Health().Queues {
+				if q.Stuck != "" {
+					log.Error("stuck", "queue", q.Queue, "reason", q.Stuck, "lag", q.Lag, "err", q.LastError)
+				} else if !q.BusySince.IsZero() && time.Since(q.BusySince) > time.Minute {
+					log.Error("slow handler", "queue", q.Queue)
+				}
+			}
+			close(release)
+			require.Equal(t, 1, strings.Count(out.String(), "\n"), out.String())
+			require.Contains(t, out.String(), `"msg":"`+want+`"`)
+		}
+	})
 }
 
 func TestPop(t *testing.T) {
