@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -100,4 +101,34 @@ func TestPopGivesBackUntried(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		require.Len(t, got.bodies(), 8)
 	})
+}
+
+// A member whose quick handler begins to hang must not fetch again what it has given back.
+func TestPopStopsFetchingAheadWhenItHangs(t *testing.T) {
+	for _, n := range []int{40, 200, 3000} { // it waits for more messages, or has a backlog
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+				sendKeyed(t, b, n, modulo(1))
+				proceed := make(chan struct{})
+				defer close(proceed)
+				c := newPop(t, b.Client(t), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
+					if time.Sleep(100 * time.Microsecond); number(m) == 30 {
+						<-proceed
+					}
+					return nil
+				}, consumer.Concurrency(1)))
+				b.Run(t, c)
+				cached := func() (n int) {
+					for _, q := range c.Health().Queues {
+						n += q.Cached
+					}
+					return n
+				}
+				time.Sleep(time.Second)
+				require.Greater(t, cached(), 1)
+				time.Sleep(19 * time.Second)
+				require.Equal(t, 1, cached())
+			})
+		})
+	}
 }

@@ -135,7 +135,8 @@ func (s *popState) renew(p *page) {
 	for i := range r.open {
 		if d := r.handle(i); d != nil && s.within(d, renewLeft) {
 			if !due {
-				due, s.perCall = true, 0 // handlers are not quick any more
+				due = true
+				s.forgetRate()
 				s.giveBackWaiting(p)
 			}
 			if r.ctx.Err() == nil {

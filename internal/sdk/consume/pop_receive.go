@@ -170,6 +170,15 @@ func (s *popState) ahead(workers int) int {
 	return int(min(int64(workers)*int64(popAhead/s.perCall), s.q.topic.limits.messages.Load()))
 }
 
+// forgetRate stops fetching ahead until another call has ended, because a page has waited for long.
+// Otherwise the member would receive again what it gives back.
+func (s *popState) forgetRate() {
+	if s.perCall > 0 && s.perCall <= popAhead {
+		s.halt() // running calls of Receive ask for too much
+	}
+	s.perCall, s.seen = 0, s.q.topic.stats.counts(time.Time{})
+}
+
 // accept puts received messages into the cache, as a page for each queue that they come from.
 func (s *popState) accept(got []*pop.Delivery) {
 	for len(got) > 0 {
