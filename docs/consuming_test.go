@@ -105,7 +105,7 @@ func TestPop(t *testing.T) {
 	handler := succeed
 	c, err := consumer.NewPop(client, "thumbnails",
 		consumer.Subscribe("images", selector.All(), handler, consumer.Concurrency(4)),
-		consumer.WithHandlerTimeout(time.Hour))
+		consumer.WithHandlerTimeout(time.Hour), consumer.WithStuckAfter(time.Hour))
 	require.NoError(t, err)
 	cluster.Run(t, c)
 	require.NoError(t, cluster.WaitConsumed(t.Context(), "thumbnails", "images", 1))
