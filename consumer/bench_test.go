@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -118,10 +119,11 @@ func consumeCanned(tb testing.TB, size int, n int64) cost {
 	var handled, limit atomic.Int64
 	limit.Store(math.MaxInt64)
 	done := make(chan struct{})
+	finish := sync.OnceFunc(func() { close(done) })
 	p, err := consumer.NewPush(cl, "bench", consumer.Subscribe("BenchTopic", selector.Tags("TagA"),
 		consumer.Each(func(context.Context, *rocketmq.MessageView) error {
-			if handled.Add(1) == limit.Load() {
-				close(done)
+			if handled.Add(1) >= limit.Load() { // the count may pass the limit before that is stored
+				finish()
 			}
 			return nil
 		})))
