@@ -89,7 +89,7 @@ func reportOf(rt *client.Runtime, members []memberState, q rocketmq.Queue) (by *
 	for i := range members {
 		for k := range members[i].reports {
 			r := &members[i].reports[k]
-			if r.Topic != topic || r.QueueID != wire.AnyQueue && (r.Broker != q.Broker || int(r.QueueID) != q.ID) {
+			if r.Topic != topic || r.Broker != "" && r.Broker != q.Broker || r.QueueID != wire.AnyQueue && int(r.QueueID) != q.ID {
 				continue
 			}
 			if best == nil || cmp.Or(cmp.Compare(min(len(r.OffsetID), 1), min(len(best.OffsetID), 1)), cmp.Compare(r.For, best.For)) > 0 {

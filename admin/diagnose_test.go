@@ -364,3 +364,43 @@ func TestRefusedResetIsNotSent(t *testing.T) {
 		}
 	})
 }
+
+// A Pop member has one state for a topic, but only the queues of a failing broker are stuck.
+func TestDiagnosePopWithFailingBroker(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		c, err := consumer.NewPop(e.client(), "G", consumer.InOrder(), consumer.StartFrom(rocketmq.Earliest()),
+			consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })))
+		run(t, c, err)
+		e.sendEvery(0, 4)
+		time.Sleep(10 * time.Second)
+		e.On(testbroker.Op(wire.ReqPopMessage)).Server("broker-b").Reply(rocketmq.CodeSystemError, "broken")
+		time.Sleep(2 * time.Minute)
+		stuck := waiting(e, e.a)
+		require.Len(t, stuck, 2)
+		for _, q := range stuck {
+			require.Equal(t, []any{"broker-b", rocketmq.StuckBroker}, []any{q.Queue.Broker, q.Reason})
+		}
+	})
+}
+
+// Name servers forget a broker at once, but the members still know that it has queues of the group.
+func TestDiagnoseAfterBrokerHasLeft(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		gone := e.sendEvery(0, 1)[0].Queue.Broker
+		blockedMember(e)
+		time.Sleep(10 * time.Second)
+		e.Kill(gone)
+		time.Sleep(time.Second)
+		d, err := e.a.Diagnose(e.ctx, "G", admin.DiagnoseOptions{})
+		require.Len(t, d.Members, 1)
+		for _, err := range []error{err, errOf(e.a.Diagnoses(e.ctx, admin.DiagnoseOptions{}))} {
+			var partial *admin.PartialError
+			require.ErrorAs(t, err, &partial)
+			require.Len(t, partial.Failed, 1)
+			require.ErrorIs(t, partial.Failed[gone], rocketmq.ErrUnavailable)
+		}
+		e.Restart(gone)
+		time.Sleep(time.Minute)
+		require.Len(t, waiting(e, e.a), 1)
+	})
+}

@@ -17,7 +17,7 @@ const RemarkSkipped = "skipped"
 type QueueReport struct {
 	Topic   string `json:"topic"` // with the namespace
 	Broker  string `json:"broker"`
-	QueueID int32  `json:"queueId"` // AnyQueue: a popped topic as a whole, without a broker
+	QueueID int32  `json:"queueId"` // AnyQueue: a popped topic as a whole, at all brokers unless Broker is set
 
 	Reason  string `json:"reason"`          // a rocketmq.StuckReason, or ReasonPaused
 	For     int64  `json:"for"`             // how long it has been waiting; 0 for ReasonPaused

@@ -106,8 +106,23 @@ func (c *HandlerConsumer) queueReports(stacks []byte) (all []wire.QueueReport) {
 			all, ok = append(all, r), false
 		}
 		if ok {
-			all = append(all, whole)
+			all = append(all, atFailingBrokers(q, whole)...)
 		}
+	}
+	return all
+}
+
+// atFailingBrokers limits a report about the failing requests for a popped topic to the brokers concerned.
+func atFailingBrokers(q *queue, whole wire.QueueReport) (all []wire.QueueReport) {
+	if q.pop != nil && whole.Reason == string(rocketmq.StuckBroker) {
+		for broker, err := range q.pop.src.Failures() {
+			r := whole
+			r.Broker, r.Error = broker, errorText(err)
+			all = append(all, r)
+		}
+	}
+	if all == nil {
+		return []wire.QueueReport{whole}
 	}
 	return all
 }

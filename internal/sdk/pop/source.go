@@ -81,6 +81,19 @@ func (s *Source) State() (rest int64, answered time.Time, err error) {
 	return rest, answered, err
 }
 
+// Failures returns why requests fail, by broker.
+func (s *Source) Failures() map[string]error {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	failures := map[string]error{}
+	for _, x := range s.c.topics[0].targets {
+		if x.err != nil {
+			failures[x.broker] = x.err
+		}
+	}
+	return failures
+}
+
 // AckAll is [Consumer.AckAll].
 func (s *Source) AckAll(ctx context.Context, all []*Delivery) []error { return s.c.AckAll(ctx, all) }
 
