@@ -159,7 +159,8 @@ func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {
 // while members are online, because they would create the group again.
 //
 // Retries that are not due yet remain. A new group with the same name receives them. The same
-// holds for a retry topic of POP that the user may not see, or that another group may use too.
+// holds for a retry topic of POP that the user may not see, or that another group may use too. If the
+// group's own retry topic is also the one for POP of another group, it stays.
 func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 	rt, brokers, err := a.groupBrokers(ctx, name)
 	if err != nil {
@@ -169,11 +170,16 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 		return err
 	}
 	// The group goes last, so that the call can be repeated after an error.
-	popped, err := a.popRetryTopics(ctx, name)
+	retries, err := a.popRetryTopics(ctx, name)
 	if err != nil {
 		return flatten(err)
 	}
-	for _, topic := range append(popped, wire.RetryTopic(name), wire.DLQTopic(name), wire.DiscardTopic(name)) {
+	if shared, err := a.sharesRetryTopic(ctx, rt, name); err != nil {
+		return flatten(err)
+	} else if !shared {
+		retries = append(retries, wire.RetryTopic(name))
+	}
+	for _, topic := range append(retries, wire.DLQTopic(name), wire.DiscardTopic(name)) {
 		if topic == wire.DiscardTopic(name) && wire.ValidateTopic(rt.Wrap(topic)) != nil {
 			continue // too long to exist
 		}
@@ -212,6 +218,38 @@ func (a *Client) popRetryTopics(ctx context.Context, group string) (own []string
 		}
 	}
 	return own, nil
+}
+
+// sharesRetryTopic reports whether the retry topic of a group a_b has the retries of a group a that
+// pops topic b. Apache's brokers create such a group when something is sent to that topic.
+func (a *Client) sharesRetryTopic(ctx context.Context, rt *client.Runtime, group string) (bool, error) {
+	if !strings.Contains(group, "_") {
+		return false, nil
+	}
+	readers := func(topic string) ([]string, error) {
+		groups, err := a.TopicGroups(ctx, topic)
+		if errors.Is(err, rocketmq.ErrNotFound) || errors.Is(err, rocketmq.ErrTopicNotFound) || errors.Is(err, rocketmq.ErrInvalidOption) {
+			return nil, nil
+		}
+		return groups, unlessDenied(err)
+	}
+	ofRetries, err := readers(wire.RetryTopic(group))
+	for i := 1; i < len(group)-1 && err == nil; i++ {
+		if group[i] != '_' {
+			continue
+		}
+		other, topic := group[:i], rt.Unwrap(group[i+1:])
+		if slices.Contains(ofRetries, other) {
+			return true, nil
+		}
+		if !slices.Contains(ofRetries, group) { // the other group has no offset there until its next POP
+			var ofTopic []string
+			if ofTopic, err = readers(topic); slices.Contains(ofTopic, other) {
+				return true, nil
+			}
+		}
+	}
+	return false, err
 }
 
 func (a *Client) checkDeletable(ctx context.Context, group string) error {

@@ -101,7 +101,7 @@ func (a *Client) eachDeadQueue(ctx context.Context, group, verb string, f func(c
 			cursors, err = openCursors(ctx, rt, r, broker, addr)
 			return err
 		})
-		s := &resending{a: a, rt: rt, group: rt.Wrap(group), topic: r.Topic, popTopics: map[string]string{}}
+		s := &resending{a: a, rt: rt, group: rt.Wrap(group), topic: r.Topic, popTopics: map[string]string{}, pending: map[[2]string]bool{}}
 		for _, c := range cursors {
 			err = errors.Join(err, f(ctx, s, c))
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/gorocketmq/rocketmq"
@@ -60,10 +61,11 @@ type ResendResult struct {
 // retries are online.
 //
 // Messages that were received with POP, as by consumer.Simple, usually go to the topic
-// %RETRY%group_topic. Access control and Apache's brokers treat group_topic as a group. At
-// Apache's, it must exist unless they create groups. With enableRetryTopicV2, rmqbroker takes them
-// in %RETRY%group+topic, but Apache's brokers do not. The error is [rocketmq.ErrUnsupported] if
-// they do not read the first topic (retrieveMessageFromPopRetryTopicV1=false), or another group does.
+// %RETRY%group_topic; those whose error a consumer.Pop has stored do not. Access control and Apache's
+// brokers treat group_topic as a group. Apache's create it, or else it must exist.
+// With enableRetryTopicV2, rmqbroker takes them in %RETRY%group+topic, but Apache's brokers do not.
+// The error is [rocketmq.ErrUnsupported] if they do not read the first topic
+// (retrieveMessageFromPopRetryTopicV1=false), or another group does.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
 	return a.ResendSelected(ctx, group, DeadLetterSelection{IDs: ids})
 }
@@ -88,6 +90,7 @@ type resending struct {
 	ordered      bool                     // the group's setting
 	members      *wire.ConsumerConnection // nil until the current batch has asked
 	batchSize    int
+	pending      map[[2]string]bool // the id and origin of each pending letter so far
 
 	sel             DeadLetterSelection
 	discards        bool // instead of resending
@@ -216,6 +219,10 @@ func (s *resending) send(ctx context.Context, l *letter) error {
 		l.done = true // it is stored
 		return nil
 	}
+	if l.to == wire.PopRetryTopic(s.group, topic) && refused(err, rocketmq.Code(wire.RespSubscriptionGroupNotExist)) {
+		return fmt.Errorf("%w; the broker takes the retry topic of POP for that of a group, so create a group %s and resend again",
+			err, strings.TrimPrefix(l.to, wire.RetryPrefix))
+	}
 	if err == nil {
 		err = res.DecodeExt(f)
 	}
@@ -244,7 +251,9 @@ func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error)
 		}
 		s.members = &members
 	}
-	if _, subscribed := s.members.Subscriptions[plain]; subscribed { // it has stopped using POP
+	// Consumers with handlers read both topics. Only those leave this mark.
+	hadHandlers := rec.Properties.Text(wire.PropDeadLetterUnordered) != ""
+	if _, subscribed := s.members.Subscriptions[plain]; subscribed || hadHandlers && len(s.members.Connections) == 0 {
 		return plain, nil
 	}
 	var err error

@@ -42,7 +42,7 @@ func (s *resending) nextBatch(records []*record) (batch []*letter, rest []*recor
 	return batch, records[n:]
 }
 
-// markResent marks the letters that have a copy already, or get one earlier in the batch.
+// markResent marks the letters that have a copy already, or that repeat an earlier pending letter.
 func (s *resending) markResent(ctx context.Context, batch []*letter) {
 	batch = slices.DeleteFunc(slices.Clone(batch), func(l *letter) bool { return l.skip })
 	run.Each(ctx, batch, func(ctx context.Context, l *letter) error {
@@ -52,10 +52,9 @@ func (s *resending) markResent(ctx context.Context, batch []*letter) {
 	if s.discards { // a letter that is stored twice needs two marks
 		return
 	}
-	seen := map[[2]string]bool{}
 	for _, l := range batch {
 		if ids := [2]string{l.id(), l.originID()}; !l.skip { // a resent letter that has failed again has the same ids
-			l.skip, seen[ids] = seen[ids] && ids[0] != "", true
+			l.skip, s.pending[ids] = s.pending[ids] && ids[0] != "", true
 		}
 	}
 }

@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -129,4 +130,72 @@ func TestDeleteGroupWithPopRetries(t *testing.T) {
 			require.Equal(t, shared, errOf(e.a.Route(e.ctx, retries)) == nil)
 		})
 	}
+}
+
+// Apache's brokers take the name of a POP retry topic for that of a group, so it is avoided where possible.
+func TestResendToOfflinePopConsumer(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.sendEvery(0, 1)
+		member := func(handle func(context.Context, *rocketmq.MessageView) error) *consumer.Pop {
+			c, err := consumer.NewPop(e.client(), "billing", consumer.StartFrom(rocketmq.Earliest()), consumer.WithMaxAttempts(2),
+				consumer.Subscribe("orders", selector.All(), consumer.Each(handle)))
+			run(t, c, err)
+			time.Sleep(time.Minute)
+			return c
+		}
+		require.NoError(t, member(func(context.Context, *rocketmq.MessageView) error { return errors.New("no") }).Close(e.ctx))
+
+		require.Len(t, must(withoutPopGroups(e).Resend(e.ctx, "billing")), 1)
+		got := make(chan string, 10)
+		member(func(_ context.Context, m *rocketmq.MessageView) error { got <- m.Topic; return nil })
+		require.Len(t, got, 1)
+		require.Equal(t, "orders", <-got)
+	})
+}
+
+// withoutPopGroups returns a client whose brokers refuse sends to the POP retry topic, like Apache's if they create no groups.
+func withoutPopGroups(e *env) *admin.Client {
+	return e.intercepted(func(f *wire.Frame) *answer {
+		if f.Code == wire.ReqSendMessageV2 && f.Text("b") == "%RETRY%shop%billing_shop%orders" {
+			return &answer{Code: wire.RespSubscriptionGroupNotExist}
+		}
+		return nil
+	})
+}
+
+func TestResendPoppedNamesTheMissingGroup(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.poppedDeadLetter(16, 2)
+		require.ErrorContains(t, errOf(withoutPopGroups(e).Resend(e.ctx, "billing")), "create a group shop%billing_shop%orders")
+	})
+}
+
+// Apache's brokers create the group billing_orders when a letter is resent. It looks unused.
+func TestDeleteGroupKeepsPopRetriesOfAnother(t *testing.T) {
+	slow.Test(t)
+	for _, retries := range []int{16, 0} { // without retries, the group has no offset in that topic
+		virtual(t, func(t *testing.T, e *env) {
+			c := e.poppedDeadLetter(retries, 2)
+			require.NoError(t, errOf(e.a.Resend(e.ctx, "billing")))
+			require.NoError(t, e.a.SetGroup(e.ctx, admin.GroupConfig{Name: "billing_shop%orders"}))
+			require.NoError(t, e.a.DeleteGroup(e.ctx, "billing_shop%orders"))
+			require.ErrorIs(t, errOf(e.a.Group(e.ctx, "billing_shop%orders")), rocketmq.ErrNotFound)
+			require.Len(t, e.receiveAll(c, true), 1)
+		})
+	}
+}
+
+// The name of a group may look like that of a POP retry topic by chance.
+func TestDeleteGroupNamedAfterGroupAndTopic(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		const name = "billing_shop%orders"
+		e.sendEvery(0, 1)
+		e.consume("billing", selector.All(), accept)
+		c, _ := e.consume(name, selector.All(), func(*rocketmq.MessageView) error { return errors.New("no") })
+		time.Sleep(time.Minute)
+		require.NoError(t, c.Close(e.ctx))
+		require.NoError(t, errOf(e.a.Route(e.ctx, wire.RetryTopic(name))))
+		require.NoError(t, e.a.DeleteGroup(e.ctx, name))
+		require.ErrorIs(t, errOf(e.a.Route(e.ctx, wire.RetryTopic(name))), rocketmq.ErrTopicNotFound)
+	})
 }
