@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,10 +107,19 @@ func listDeadLetters(ctx context.Context, c *call) error {
 		return listUnmarked(ctx, c, s)
 	}
 	all, matches := !c.cmd.Bool("pending"), withReason(c, s)
-	unsure := false
+	unsure, listed := false, map[string]bool{}
 	accept := func(l admin.DeadLetter) bool {
 		unsure = unsure || l.ResentUnknown
-		return (all || !l.Resent && !l.Discarded) && matches(l.MessageView)
+		if all {
+			return matches(l.MessageView)
+		}
+		// A letter that is stored twice is resent once.
+		ids := l.ID + " " + cmp.Or(l.Properties.Get(wire.PropOriginMessageID), l.OffsetID)
+		if l.Resent || l.Discarded || listed[ids] || !matches(l.MessageView) {
+			return false
+		}
+		listed[ids] = true
+		return true
 	}
 	err = printSelected(c, s, c.admin.DeadLetters(ctx, c.arg(0), s.Range), accept, c.printDeadLetter)
 	if unsure && err == nil {

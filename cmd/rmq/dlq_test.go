@@ -71,6 +71,24 @@ func TestDeadLettersByReason(t *testing.T) {
 	s.ok("group list", `BEHIND +DEAD LETTERS\nbilling .* 4\n`)
 }
 
+// A letter is stored twice if an answer is lost, or if a broker returns a resent copy.
+func TestDeadLetterStoredTwiceIsPendingOnce(t *testing.T) {
+	s, cluster := withCluster(t)
+	s.ok("send orders 1")
+	cluster.On(testbroker.SendMessage).AfterApply().Times(1).Reply(rocketmq.CodeSystemError, "stored nevertheless")
+	push, err := consumer.NewPush(cluster.Client(t), "billing", consumer.StartFrom(rocketmq.Earliest()),
+		consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			return consumer.DeadLetter(io.EOF)
+		})))
+	require.NoError(t, err)
+	cluster.Run(t, push)
+	require.NoError(t, cluster.WaitIdle(t.Context()))
+
+	s.ok("dlq list billing", `^(.*\n){2}$`)
+	s.ok("dlq list billing --pending", `^.*EOF.*\n$`)
+	s.ok("dlq resend billing --all --dry-run", "Would resend 1 ")
+}
+
 // BenchmarkGroupList lists 1,000 groups that are all behind. Every tenth has a topic for dead letters.
 func BenchmarkGroupList(b *testing.B) {
 	cluster := testbroker.New(b, testbroker.Topic("orders", 1))
