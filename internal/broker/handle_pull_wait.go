@@ -38,8 +38,8 @@ func (op *pullOp) park() bool {
 	if b.polls.Park(op, &op.poll) != longpoll.Parked {
 		return false
 	}
-	// A message may have arrived since the read.
-	if b.store.MaxOffset(place.Topic, place.Queue) > offset {
+	// A message or a reset may have arrived since the read.
+	if b.store.MaxOffset(place.Topic, place.Queue) > offset || b.offsets.ResetPending(place.Group, place.Topic, place.Queue) {
 		b.polls.Wake(place)
 	}
 	return true

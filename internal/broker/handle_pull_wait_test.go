@@ -92,6 +92,23 @@ func TestArrivalBetweenReadAndParking(t *testing.T) {
 	held(t, b, 0)
 }
 
+func TestResetBetweenReadAndParking(t *testing.T) {
+	b, p, _ := pollFixture(t)
+	p.send(b, "T", 0, "consumed")
+	op := b.pulls.Get().(*pullOp)
+	op.req = *holding(pullHeaderOf("CG", "T", 0, 1))
+	require.True(t, op.check())
+	op.read(p.conn(), false)
+	require.EqualValues(t, wire.RespPullNotFound, op.code)
+	b.resetQueue("CG", "T", 0, 0)
+	got, r := openRequest(t)
+	require.True(t, op.wait(r))
+	held(t, b, 0)
+	f := <-got
+	require.EqualValues(t, wire.RespPullOffsetMoved, f.Code)
+	require.Zero(t, pullResponse(t, f).NextOffset)
+}
+
 func TestOnlyTheMatchingTagAnswers(t *testing.T) {
 	b, p, c := pollFixture(t)
 	h := holding(pullHeaderOf("CG", "T", 0, 0))

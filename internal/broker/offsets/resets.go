@@ -6,6 +6,13 @@ import (
 	"slices"
 )
 
+// ResetPending reports whether a queue has a reset that no pull has finished.
+func (t *Table) ResetPending(group, topic string, queueID int32) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.groups[group][topic][queueID].reset != nil
+}
+
 // EncodeResets returns the pending resets, for the followers in an elected group. Without them, the
 // next commit of a consumer that does not know of a reset would undo it.
 func (t *Table) EncodeResets() []byte {
