@@ -226,7 +226,8 @@ func (e *env) untilBlocked() {
 		})
 	case sqlmq.MySQL:
 		e.until("an insert is running", func() bool {
-			return e.count("information_schema.processlist WHERE db = DATABASE() AND info LIKE 'INSERT%' AND time_ms > 50") > 0
+			// Only MariaDB has time_ms, and only it runs the comment.
+			return e.count("information_schema.processlist WHERE db = DATABASE() AND info LIKE 'INSERT%' AND (/*M! time_ms > 50 OR */ time > 1)") > 0
 		})
 	}
 }

@@ -1,6 +1,8 @@
 // Package sqlserver starts throwaway PostgreSQL and MariaDB servers from Debian's packages
 // postgresql and mariadb-server. They keep their data in a temporary directory and listen on a free
 // loopback port. The package imports no driver, and needs Linux.
+//
+// If the environment variable MYSQLD has the path of MySQL's server, that runs in place of MariaDB.
 package sqlserver
 
 import (
@@ -50,7 +52,10 @@ type Server struct {
 func Start(ctx context.Context, kind Kind) (_ *Server, err error) {
 	s := &Server{kind: kind}
 	setup, server, pkg := "initdb", "postgres", "postgresql"
-	if kind == MariaDB {
+	mysqld := os.Getenv("MYSQLD")
+	if kind == MariaDB && mysqld != "" {
+		setup, server, pkg = mysqld, mysqld, "mariadb-server, or the program that MYSQLD names"
+	} else if kind == MariaDB {
 		setup, server, pkg = "mariadb-install-db", "mariadbd", "mariadb-server"
 	} else if kind != PostgreSQL {
 		return nil, fmt.Errorf("unknown kind of server %q", kind)
@@ -81,6 +86,13 @@ func Start(ctx context.Context, kind Kind) (_ *Server, err error) {
 		s.args = common("--bind-address=127.0.0.1", "--port="+s.port, "--socket="+filepath.Join(s.dir, "socket"), "--skip-name-resolve",
 			"--max-connections=200", "--character-set-server=utf8mb4")
 		s.ready = "ready for connections"
+		if mysqld != "" {
+			initFile := filepath.Join(s.dir, "init.sql")
+			if err := os.WriteFile(initFile, []byte("CREATE DATABASE test;\nCREATE USER root@'127.0.0.1';\nGRANT ALL ON *.* TO root@'127.0.0.1';\n"), 0o644); err != nil {
+				return nil, err
+			}
+			setupArgs, s.args = common("--initialize-insecure", "--init-file="+initFile), append(s.args, "--mysqlx=OFF")
+		}
 	}
 	cmd := exec.CommandContext(ctx, setup, setupArgs...)
 	if err := confine(cmd, s.dir); err != nil {
