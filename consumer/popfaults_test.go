@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -131,4 +132,20 @@ func TestPopStopsFetchingAheadWhenItHangs(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Apache's access control wants a permission of its own for the acknowledgement of a retry.
+func TestPopShowsRefusedAcknowledgements(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 1, modulo(1))
+		denial := b.On(testbroker.Op(wire.ReqAckMessage)).Reply(rocketmq.CodeNoPermission, "no Sub for Group:G_T")
+		var got received
+		c := newPop(t, b.Client(t), subscribeT(got.handle))
+		b.Run(t, c)
+		time.Sleep(10 * time.Second)
+		require.ErrorContains(t, c.Health().Queues[1].LastError, "Group:G_T")
+		denial.Remove()
+		time.Sleep(2 * time.Minute)
+		require.NoError(t, c.Health().Queues[1].LastError)
+	})
 }

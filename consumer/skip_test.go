@@ -132,6 +132,45 @@ func TestSkipHangingMessage(t *testing.T) {
 	}
 }
 
+// A skip ends the context of the hanging call of a Pop member, and of no other.
+func TestSkipCancelsPoppedCall(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 2, modulo(1))
+		released, ended := make(chan struct{}), make(chan int, 2)
+		defer close(released)
+		b.Run(t, newPop(t, b.Client(t), subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
+			defer func() { ended <- number(m) }()
+			return hangInPayment(ctx, released)
+		})))
+		time.Sleep(20 * time.Second)
+		require.NoError(t, skip(t, b, queueReports(t, b)[0]))
+		time.Sleep(time.Minute)
+		require.Len(t, ended, 1)
+		require.Zero(t, <-ended)
+		require.Len(t, b.DeadLetters("G"), 1)
+	})
+}
+
+// A Pop member does not ask for messages while its calls are taken, so it cannot know whether some wait.
+func TestReportOfPopWhoseCallsOutliveTheirMessages(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 1, modulo(1))
+		released := make(chan struct{})
+		defer close(released)
+		b.Run(t, newPop(t, b.Client(t), subscribeT(func(context.Context, *rocketmq.MessageView) error {
+			<-released
+			return nil
+		}, consumer.Concurrency(1))))
+		time.Sleep(20 * time.Second)
+		require.NoError(t, skip(t, b, queueReports(t, b)[0]))
+		time.Sleep(time.Minute)
+		reports := queueReports(t, b)
+		require.Len(t, reports, 1)
+		require.Equal(t, []any{string(rocketmq.StuckHandler), ""}, []any{reports[0].Reason, reports[0].OffsetID})
+		require.InDelta(t, 80_000, reports[0].For, 100)
+	})
+}
+
 func TestReportOfPausedTopic(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
 		c := newPush(t, b.Client(t), subscribeT(ignore))

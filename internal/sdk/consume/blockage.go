@@ -143,6 +143,9 @@ func (c *HandlerConsumer) queueReport(q *queue, now time.Time) (r wire.QueueRepo
 			s.Since = now
 		}
 		r.Reason, r.For, r.Error = string(s.Reason), now.Sub(s.Since).Milliseconds(), errorText(s.Err)
+	case q.pop != nil && !s.BusySince.IsZero() && c.blocked(q.topic) == rocketmq.StuckNoFreeHandler:
+		// It asks for no messages, so only the reader of the report knows whether some wait.
+		r.Reason, r.For = string(rocketmq.StuckHandler), now.Sub(s.BusySince).Milliseconds()
 	}
 	return r, r.Reason != ""
 }

@@ -372,7 +372,11 @@ func (d *dispatcher) deliver(me *worker, h *dispatcher, from int, msgs []*rocket
 	w := me.work
 	q, p, to := w.p.q, w.p, from+len(msgs)
 	err := errEnded
-	limited := d.c.hc.HandlerTimeout > 0
+	ctx, cancel := p.callContext()
+	if cancel != nil {
+		defer cancel(nil)
+	}
+	limited := d.c.hc.HandlerTimeout > 0 || cancel != nil
 	var began time.Time
 	if d.c.cfg.Hooks.Consume != nil {
 		began = time.Now()
@@ -385,9 +389,9 @@ func (d *dispatcher) deliver(me *worker, h *dispatcher, from int, msgs []*rocket
 		ok = d.processing.settleFailed(d, me, from, to, err, d.c.newReport(q, msgs, began))
 	}()
 	if limited {
-		me.beginCall(from, msgs)
+		me.beginCall(from, msgs, cancel)
 	}
-	if err = h.call(p.context(), msgs); err != nil {
+	if err = h.call(ctx, msgs); err != nil {
 		return true
 	}
 	if limited && !me.endCall() {

@@ -81,6 +81,15 @@ func (p *page) context() context.Context {
 	return p.q.ctx
 }
 
+// callContext returns the context for one call. The calls of an unordered popped page can be ended
+// one by one; for others cancel is nil.
+func (p *page) callContext() (_ context.Context, cancel context.CancelCauseFunc) {
+	if r := p.receipt; r != nil && r.cancel == nil {
+		return context.WithCancelCause(r.ctx)
+	}
+	return p.context(), nil
+}
+
 // interrupted is [queue.interrupted] for the messages of a page.
 func (p *page) interrupted() bool { return p.q.revoked.Load() || p.context().Err() != nil }
 

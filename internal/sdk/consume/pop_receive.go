@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -237,11 +238,11 @@ func (s *popState) eachPage(f func(p *page)) {
 // it began at offset 0 and had the cached messages, followed by those at the brokers.
 func (s *popState) update() {
 	rest, answered, err := s.src.State()
-	q := s.q
+	q, denied := s.q, s.requests.recentlyDenied()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.next = q.count.Load()
-	q.max, q.lastPull, q.lastErr, q.failures = q.next+rest, answered, err, 0
+	q.max, q.lastPull, q.lastErr, q.failures = q.next+rest, answered, cmp.Or(err, denied), 0
 	q.unsure = s.c.role.orderly // brokers do not count the queues that members have
 	if err != nil {
 		q.failures = 1

@@ -15,6 +15,9 @@ import (
 // popRequestAgain is when an acknowledgement that has failed is repeated.
 const popRequestAgain = 500 * time.Millisecond
 
+// popDeniedFor is how long Health shows that a request was not permitted.
+const popDeniedFor = time.Minute
+
 type popKind uint8
 
 const (
@@ -42,6 +45,8 @@ type popRequests struct {
 	mu       sync.Mutex              // guards all below
 	byBroker map[string][]popRequest // has a broker while its goroutine runs
 	failure  error                   // of acknowledgements, since the gate was shut
+	denied   error                   // the last lack of permission
+	deniedAt time.Time
 }
 
 func (r *popRequests) add(x popRequest) {
@@ -85,10 +90,31 @@ func (r *popRequests) send(ctx context.Context, broker string) {
 		// One after the other, so that no extension replaces the time of a retry.
 		for _, some := range [][]popRequest{extensions, others} {
 			if err := forEach(ctx, some, r.change); err != nil && ctx.Err() == nil {
+				r.noteDenied(firstOf(err))
 				r.s.c.log.Warn("invisible time not changed, messages may come again earlier or later", "broker", broker, "err", firstOf(err))
 			}
 		}
 	}
+}
+
+// noteDenied keeps an error that says that the user lacks a permission. Apache's brokers want one for
+// the retry topic here, although they deliver its messages without.
+func (r *popRequests) noteDenied(err error) {
+	if errors.Is(err, rocketmq.ErrNoPermission) {
+		r.mu.Lock()
+		r.denied, r.deniedAt = err, time.Now()
+		r.mu.Unlock()
+	}
+}
+
+// recentlyDenied returns that error, or nil if it is old.
+func (r *popRequests) recentlyDenied() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.deniedAt) > popDeniedFor {
+		return nil
+	}
+	return r.denied
 }
 
 // firstOf returns the first of joined errors.
@@ -121,6 +147,7 @@ func (r *popRequests) ack(ctx context.Context, broker string, all []*pop.Deliver
 	if lost == 0 {
 		return
 	}
+	r.noteDenied(failure)
 	r.s.c.log.Warn("messages not acknowledged, they are redelivered", "broker", broker, "messages", lost, "err", failure)
 	if !r.gate.IsOpen() {
 		r.mu.Lock()

@@ -15,7 +15,7 @@ import (
 // lane gives it up as after its last attempt. If its call does not return, there is nothing to wait for:
 // the dead letter is stored, and the queue is replaced by one that begins after the message. That ends
 // the context of the call, and of the other calls at that queue. A popped message is acknowledged instead,
-// and only an ordered page has a context of its own to end.
+// which ends the context of its call, or of its ordered page.
 
 const (
 	// skipWait is how long the lane of a message that has failed has to take it up.
@@ -130,6 +130,9 @@ func (c *HandlerConsumer) continueAfter(b blockage) {
 		}
 		if r.cancel != nil {
 			r.cancel(errOffsetMoved)
+		}
+		for _, w := range b.q.topic.dispatcher.workersAtWork() {
+			w.cancelCall(b.p, b.i, errOffsetMoved)
 		}
 	case !b.p.finished(b.i) && !b.q.stopped.Load():
 		c.ownership.restart(b.q, b.view.Offset+1)

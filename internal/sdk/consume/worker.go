@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"context"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -27,7 +28,7 @@ type worker struct {
 	inflating bool         // it has that budget's turn
 
 	mu   sync.Mutex // guards call
-	call call       // kept only if handlers have a time limit
+	call call       // kept only if it has a time limit or can be cancelled
 }
 
 // call is one call of a handler.
@@ -36,6 +37,7 @@ type call struct {
 	from      int
 	msgs      []*rocketmq.MessageView
 	began     time.Time
+	cancel    context.CancelCauseFunc // may be nil
 	runs      bool
 	abandoned bool // its messages have failed without it
 }
@@ -52,10 +54,10 @@ func (w *worker) noteGoroutine() {
 	w.goroutine.Store(id)
 }
 
-// beginCall notes that a handler with a time limit is called.
-func (w *worker) beginCall(from int, msgs []*rocketmq.MessageView) {
+// beginCall notes that a handler is called.
+func (w *worker) beginCall(from int, msgs []*rocketmq.MessageView, cancel context.CancelCauseFunc) {
 	w.mu.Lock()
-	w.call = call{w: w.work, from: from, msgs: msgs, began: time.Now(), runs: true}
+	w.call = call{w: w.work, from: from, msgs: msgs, began: time.Now(), cancel: cancel, runs: true}
 	w.mu.Unlock()
 }
 
@@ -66,6 +68,16 @@ func (w *worker) endCall() bool {
 	ok := !w.call.abandoned
 	w.call = call{}
 	return ok
+}
+
+// cancelCall ends the context of the current call if that has message i of p.
+func (w *worker) cancelCall(p *page, i int, cause error) {
+	w.mu.Lock()
+	c := w.call
+	w.mu.Unlock()
+	if c.cancel != nil && c.w.p == p && c.w.at(c.from) <= i && i <= c.w.at(c.from+len(c.msgs)-1) {
+		c.cancel(cause)
+	}
 }
 
 // abandonCall abandons the current call if it began before a time.
