@@ -161,6 +161,8 @@ func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {
 // Retries that are not due yet remain. A new group with the same name receives them. The same
 // holds for a retry topic of POP that the user may not see, or that another group may use too. If the
 // group's own retry topic is also the one for POP of another group, it stays.
+//
+// After an error, some of its topics may be gone. The error names them, and the call can be repeated.
 func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 	rt, brokers, err := a.groupBrokers(ctx, name)
 	if err != nil {
@@ -179,18 +181,28 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 	} else if !shared {
 		retries = append(retries, wire.RetryTopic(name))
 	}
+	var deleted []string
 	for _, topic := range append(retries, wire.DLQTopic(name), wire.DiscardTopic(name)) {
 		if topic == wire.DiscardTopic(name) && wire.ValidateTopic(rt.Wrap(topic)) != nil {
 			continue // too long to exist
 		}
-		if err := a.DeleteTopic(ctx, topic); err != nil && !errors.Is(err, rocketmq.ErrNotFound) {
-			return flatten(err)
+		if err := a.DeleteTopic(ctx, topic); err == nil {
+			deleted = append(deleted, topic)
+		} else if !errors.Is(err, rocketmq.ErrNotFound) {
+			return withDeleted(flatten(err), deleted)
 		}
 	}
 	_, err = onMasters(ctx, rt, "deleting group "+name, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
 		return nil, call(ctx, rt, addr, wire.ReqDeleteSubscriptiongroup, &wire.DeleteGroupRequest{Group: rt.Wrap(name), CleanOffset: true}, nil)
 	})
-	return err
+	return withDeleted(err, deleted)
+}
+
+func withDeleted(err error, topics []string) error {
+	if err == nil || len(topics) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; the group remains, but these of its topics are deleted: %s", err, strings.Join(topics, ", "))
 }
 
 // popRetryTopics returns the retry topics of POP that belong to a group alone. Their names are

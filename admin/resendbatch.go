@@ -110,7 +110,9 @@ func (s *resending) sendBatch(ctx context.Context, batch []*letter) {
 		todo = later
 	}
 	run.Each(ctx, slices.DeleteFunc(slices.Clone(batch), func(l *letter) bool { return l.copyID == "" }), func(ctx context.Context, l *letter) error {
-		l.err = s.check(ctx, l.addr, l.to, l.copyID)
+		if l.to == wire.RetryTopic(s.group) { // for other topics, brokers do not look at the group's locks
+			l.err = s.check(ctx, l.addr, l.to, l.copyID)
+		}
 		l.done = l.err == nil
 		return nil
 	})

@@ -199,3 +199,38 @@ func TestDeleteGroupNamedAfterGroupAndTopic(t *testing.T) {
 		require.ErrorIs(t, errOf(e.a.Route(e.ctx, wire.RetryTopic(name))), rocketmq.ErrTopicNotFound)
 	})
 }
+
+// At Apache's brokers, reading a POP retry topic takes a permission for the group named like it.
+func TestResendPoppedWithoutReadingTheCopy(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		c := e.poppedDeadLetter(16, 2)
+		a := e.intercepted(func(f *wire.Frame) *answer {
+			if (f.Code == wire.ReqViewMessageByID || f.Code == wire.ReqQueryMessage) && f.Text("topic") == "%RETRY%shop%billing_shop%orders" {
+				return &answer{Code: wire.RespNoPermission}
+			}
+			return nil
+		})
+		for _, want := range []int{1, 0} {
+			resent, err := a.Resend(e.ctx, "billing")
+			require.NoError(t, err)
+			require.Len(t, resent, want)
+		}
+		require.Len(t, e.receiveAll(c, true), 1)
+	})
+}
+
+func TestDeleteGroupSaysWhatIsGone(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		require.NoError(t, e.poppedDeadLetter(16, 2).Close(e.ctx))
+		a := e.intercepted(func(f *wire.Frame) *answer {
+			if f.Code == wire.ReqDeleteTopicInBroker && f.Text("topic") == "%DLQ%shop%billing" {
+				return &answer{Code: wire.RespNoPermission}
+			}
+			return nil
+		})
+		err := a.DeleteGroup(e.ctx, "billing")
+		require.ErrorIs(t, err, rocketmq.ErrNoPermission)
+		require.ErrorContains(t, err, "the group remains, but these of its topics are deleted: %RETRY%billing_shop%orders")
+		require.NoError(t, e.a.DeleteGroup(e.ctx, "billing"))
+	})
+}
