@@ -246,7 +246,7 @@ func loadConsume(d driver, j job) (p point, err error) {
 	var n atomic.Int64
 	total := int64(j.Work.Count)
 	warm := total / 10
-	started, finished := make(chan struct{}), make(chan struct{})
+	started, finished := make(chan sample, 1), make(chan struct{})
 	var wrong atomic.Int64
 	got := func(b []byte) {
 		if len(b) != j.Work.Body {
@@ -254,7 +254,7 @@ func loadConsume(d driver, j job) (p point, err error) {
 		}
 		switch n.Add(1) {
 		case warm:
-			close(started)
+			started <- take(warm, j.BrokerPID) // another goroutine might only run after the last message
 		case total:
 			close(finished)
 		}
@@ -265,8 +265,7 @@ func loadConsume(d driver, j job) (p point, err error) {
 	limit := time.After(90 * time.Second)
 	var from sample
 	select {
-	case <-started:
-		from = take(n.Load(), j.BrokerPID)
+	case from = <-started:
 	case <-limit:
 		return p, fmt.Errorf("%d of %d messages in 90 s", n.Load(), total)
 	}
