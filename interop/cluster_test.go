@@ -114,6 +114,13 @@ func startApacheBroker(t *testing.T, version, dir string, c *cluster, store stri
 		"recallMessageEnable=true",       // ignored before 5.3.2
 		"waitTimeMillsInSendQueue=10000", // default is 200, but a busy machine must not reject messages
 	}, more...), "\n")+"\n")
+	t.Cleanup(func() { // a broker that cannot load its store prints nothing; only its log says why
+		for _, name := range []string{"rocketmq.log", "rocketmqlogs/storeerror.log"} { // of 4.9 and of 5.x
+			if log, _ := os.ReadFile(filepath.Join(dir, "logs", name)); t.Failed() && len(log) > 0 {
+				t.Logf("the end of %s of broker-%s:\n%s", name, version, end(string(log), 20))
+			}
+		}
+	})
 	s, _ := startServer(t, "broker-"+version, "boot success", javaCommand(dir, fetchJars(t, version), serverFlags("512m"),
 		"org.apache.rocketmq.broker.BrokerStartup", "-c", conf))
 	c.waitNamesrv(t, getBrokerClusterInfo, nil, func(code int, body string) bool {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // smallFiles are settings with small files for both sides, so that several files
@@ -90,7 +92,28 @@ func (d *disk) launch(t *testing.T) *server {
 // apache starts Apache's broker on the directory.
 func (d *disk) apache(t *testing.T, version string) *server {
 	t.Helper()
+	if version == "4.9.7" {
+		d.removeEmptyFiles(t)
+	}
 	return startApacheBroker(t, version, javaHome(t, "disk-"+version), d.c, d.store, append(slices.Clone(smallFiles), d.more...)...)
+}
+
+// removeEmptyFiles does what operators of 4.9 must do after a kill. Both brokers create a file of
+// the log or of a queue before they set its size, and 4.9 does not start with one that has none.
+func (d *disk) removeEmptyFiles(t *testing.T) {
+	t.Helper()
+	for _, pattern := range []string{"commitlog/*", "consumequeue/*/*/*"} {
+		names, err := filepath.Glob(filepath.Join(d.store, pattern))
+		require.NoError(t, err)
+		for _, name := range names {
+			info, err := os.Stat(name)
+			require.NoError(t, err)
+			if info.Size() == 0 {
+				t.Logf("removing %s, which is empty", name)
+				require.NoError(t, os.Remove(name))
+			}
+		}
+	}
 }
 
 // check runs "rmqbroker store check" on the directory.

@@ -9,11 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/producer"
 )
@@ -30,6 +33,21 @@ type replicated struct {
 	*disk
 	ours    bool
 	running *server
+}
+
+// killedWhileCreating leaves the log as a kill rarely does: its next file exists, but has no size.
+func (b *replicated) killedWhileCreating(t *testing.T) {
+	t.Helper()
+	dir := filepath.Join(b.store, "commitlog")
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	last, err := files[len(files)-1].Info()
+	require.NoError(t, err)
+	start, err := strconv.ParseInt(last.Name(), 10, 64)
+	require.NoError(t, err)
+	if last.Size() > 0 {
+		writeFile(t, filepath.Join(dir, fmt.Sprintf("%020d", start+last.Size())), "")
+	}
 }
 
 // TestReplication replicates in both directions between Apache's brokers and ours. Both brokers of
@@ -63,6 +81,9 @@ func replicate(t *testing.T, version, namesrv string, oursLeads bool) string {
 	for _, b := range []*replicated{p.slave, p.master} {
 		p.during(b.c.name+" killed", func() {
 			b.running.kill(t)
+			if b == p.slave {
+				b.killedWhileCreating(t)
+			}
 			p.start(b)
 		})
 	}
