@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -109,9 +108,7 @@ const (
 // that have handlers report that themselves. For others, such as Java's, it is inferred from their offsets
 // and times; Diagnose may then wait 1.5 s to see whether a queue moves.
 //
-// Errors are those of [Client.Lag]. A broker that members still read from, but that the name servers
-// have forgotten, is a [*PartialError], too.
-// If members cannot be asked, their queues have the reason [StuckUnknown].
+// Errors are those of [Client.Lag]. If members cannot be asked, their queues have the reason [StuckUnknown].
 func (a *Client) Diagnose(ctx context.Context, group string, o DiagnoseOptions) (Diagnosis, error) {
 	if err := o.check(); err != nil {
 		return Diagnosis{}, err
@@ -122,10 +119,10 @@ func (a *Client) Diagnose(ctx context.Context, group string, o DiagnoseOptions) 
 	}
 	lag.Group = cmp.Or(lag.Group, group)
 	all, err := a.diagnose(ctx, []GroupLag{lag}, lagErr, o)
-	if len(all) == 0 {
+	if err != nil {
 		return Diagnosis{}, err
 	}
-	return all[0], err
+	return all[0], lagErr
 }
 
 // Diagnoses is [Client.Diagnose] for all groups of [Client.Lags]. It takes a few requests for each group.
@@ -137,7 +134,8 @@ func (a *Client) Diagnoses(ctx context.Context, o DiagnoseOptions) ([]Diagnosis,
 	if len(lags) == 0 {
 		return nil, lagErr
 	}
-	return a.diagnose(ctx, lags, lagErr, o)
+	all, err := a.diagnose(ctx, lags, lagErr, o)
+	return all, cmp.Or(err, lagErr)
 }
 
 func (o *DiagnoseOptions) check() error {
@@ -166,13 +164,12 @@ type examination struct {
 	undecided        bool          // a second look would tell more
 }
 
-// diagnose returns lagErr with its results, or another error without any.
 func (a *Client) diagnose(ctx context.Context, lags []GroupLag, lagErr error, o DiagnoseOptions) ([]Diagnosis, error) {
 	rt, brokers, err := a.allBrokers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := &diagnosing{DiagnoseOptions: o, a: a, rt: rt, brokers: responsive(maps.Clone(brokers), lags, lagErr)}
+	s := &diagnosing{DiagnoseOptions: o, a: a, rt: rt, brokers: responsive(brokers, lags, lagErr)}
 	all, err := collect(ctx, lags, func(ctx context.Context, l GroupLag) ([]*examination, error) {
 		e := &examination{Diagnosis: Diagnosis{Lag: l}}
 		s.addAges(ctx, l)
@@ -191,37 +188,10 @@ func (a *Client) diagnose(ctx context.Context, lags []GroupLag, lagErr error, o 
 	if err != nil {
 		return nil, err
 	}
-	results, err := collect(ctx, all, func(ctx context.Context, e *examination) ([]Diagnosis, error) {
+	return collect(ctx, all, func(ctx context.Context, e *examination) ([]Diagnosis, error) {
 		a.identify(ctx, e.Queues)
 		return []Diagnosis{e.Diagnosis}, context.Cause(ctx)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return results, addUnregistered(lagErr, all, brokers)
-}
-
-// addUnregistered adds the brokers that members report on, but whose lag nobody was asked for.
-func addUnregistered(lagErr error, all []*examination, registered brokerSet) error {
-	partial, ok := errors.AsType[*PartialError](lagErr)
-	if lagErr == nil {
-		partial = &PartialError{Op: "reading the lag", Succeeded: slices.Sorted(maps.Keys(registered)), Failed: map[string]error{}}
-	} else if !ok {
-		return lagErr
-	}
-	for _, e := range all {
-		for _, m := range e.members {
-			for _, r := range m.reports {
-				if r.Broker != "" && registered[r.Broker] == nil && !strings.HasPrefix(r.Broker, wire.StaticBrokerName("")) {
-					partial.Failed[r.Broker] = fmt.Errorf("members read from it, but it is not registered: %w", rocketmq.ErrUnavailable)
-				}
-			}
-		}
-	}
-	if len(partial.Failed) == 0 {
-		return nil
-	}
-	return partial
 }
 
 // responsive leaves out the servers that have just failed, so that each group does not wait for them again.

@@ -383,24 +383,22 @@ func TestDiagnosePopWithFailingBroker(t *testing.T) {
 	})
 }
 
-// Name servers forget a broker at once, but the members still know that it has queues of the group.
-func TestDiagnoseAfterBrokerHasLeft(t *testing.T) {
+func TestDiagnoseBusyPopWithFailingBroker(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
-		gone := e.sendEvery(0, 1)[0].Queue.Broker
-		blockedMember(e)
+		done := make(chan struct{})
+		defer close(done)
+		c, err := consumer.NewPop(e.client(), "G", consumer.StartFrom(rocketmq.Earliest()),
+			consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { <-done; return nil })))
+		run(t, c, err)
 		time.Sleep(10 * time.Second)
-		e.Kill(gone)
-		time.Sleep(time.Second)
-		d, err := e.a.Diagnose(e.ctx, "G", admin.DiagnoseOptions{})
-		require.Len(t, d.Members, 1)
-		for _, err := range []error{err, errOf(e.a.Diagnoses(e.ctx, admin.DiagnoseOptions{}))} {
-			var partial *admin.PartialError
-			require.ErrorAs(t, err, &partial)
-			require.Len(t, partial.Failed, 1)
-			require.ErrorIs(t, partial.Failed[gone], rocketmq.ErrUnavailable)
-		}
-		e.Restart(gone)
+		e.On(testbroker.Op(wire.ReqPopMessage)).Server("broker-b").Reply(rocketmq.CodeSystemError, "broken")
 		time.Sleep(time.Minute)
-		require.Len(t, waiting(e, e.a), 1)
+		e.sendEvery(0, 4)
+		time.Sleep(2 * time.Minute)
+		reasons := map[string]rocketmq.StuckReason{}
+		for _, q := range waiting(e, e.a) {
+			reasons[q.Queue.Broker] = q.Reason
+		}
+		require.Equal(t, map[string]rocketmq.StuckReason{"broker-a": rocketmq.StuckHandler, "broker-b": rocketmq.StuckBroker}, reasons)
 	})
 }

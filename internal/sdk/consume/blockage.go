@@ -105,24 +105,24 @@ func (c *HandlerConsumer) queueReports(stacks []byte) (all []wire.QueueReport) {
 			}
 			all, ok = append(all, r), false
 		}
-		if ok {
-			all = append(all, atFailingBrokers(q, whole)...)
+		failing := c.failingBrokers(q, whole, now)
+		if ok && (failing == nil || whole.Reason != string(rocketmq.StuckBroker)) {
+			all = append(all, whole)
 		}
+		all = append(all, failing...)
 	}
 	return all
 }
 
-// atFailingBrokers limits a report about the failing requests for a popped topic to the brokers concerned.
-func atFailingBrokers(q *queue, whole wire.QueueReport) (all []wire.QueueReport) {
-	if q.pop != nil && whole.Reason == string(rocketmq.StuckBroker) {
-		for broker, err := range q.pop.src.Failures() {
-			r := whole
-			r.Broker, r.Error = broker, errorText(err)
-			all = append(all, r)
-		}
+// failingBrokers returns a report for each broker whose requests fail, while a member asks for messages of a popped topic.
+func (c *HandlerConsumer) failingBrokers(q *queue, whole wire.QueueReport, now time.Time) (all []wire.QueueReport) {
+	if q.pop == nil || q.topic.paused.Load() || c.blocked(q.topic) != "" {
+		return nil
 	}
-	if all == nil {
-		return []wire.QueueReport{whole}
+	for _, f := range q.pop.src.Failures() {
+		r := whole
+		r.Broker, r.Reason, r.For, r.Error = f.Broker, string(rocketmq.StuckBroker), now.Sub(f.Since).Milliseconds(), errorText(f.Err)
+		all = append(all, r)
 	}
 	return all
 }

@@ -81,17 +81,23 @@ func (s *Source) State() (rest int64, answered time.Time, err error) {
 	return rest, answered, err
 }
 
-// Failures returns why requests fail, by broker.
-func (s *Source) Failures() map[string]error {
+// Failure says why and since when the requests to a broker fail.
+type Failure struct {
+	Broker string
+	Err    error
+	Since  time.Time
+}
+
+// Failures returns one for each broker whose last request has failed.
+func (s *Source) Failures() (all []Failure) {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
-	failures := map[string]error{}
 	for _, x := range s.c.topics[0].targets {
 		if x.err != nil {
-			failures[x.broker] = x.err
+			all = append(all, Failure{x.broker, x.err, x.errSince})
 		}
 	}
-	return failures
+	return all
 }
 
 // AckAll is [Consumer.AckAll].

@@ -48,6 +48,7 @@ type target struct {
 	emptyPops  int       // in a row, although a watch or the broker's count announced messages
 	failures   int       // in a row
 	err        error     // the last one, nil after a success
+	errSince   time.Time // the first of the failures in a row
 	answered   time.Time // the last POP that succeeded
 	rest       int64     // messages that the broker had left then
 }
@@ -145,6 +146,9 @@ func (c *Consumer) backOff(x *target, addr string, err error) {
 	}
 	x.failures++
 	first := x.failures == 1
+	if x.err == nil {
+		x.errSince = time.Now()
+	}
 	x.err, x.empty, x.retryAt = err, false, time.Now().Add(wait)
 	c.mu.Unlock()
 	if first {
