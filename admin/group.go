@@ -202,7 +202,7 @@ func withDeleted(err error, topics []string) error {
 	if err == nil || len(topics) == 0 {
 		return err
 	}
-	return fmt.Errorf("%w; the group remains, but these of its topics are deleted: %s", err, strings.Join(topics, ", "))
+	return fmt.Errorf("%w; these topics of the group are deleted: %s", err, strings.Join(topics, ", "))
 }
 
 // popRetryTopics returns the retry topics of POP that belong to a group alone. Their names are

@@ -61,8 +61,9 @@ type ResendResult struct {
 // retries are online.
 //
 // Messages that were received with POP, as by consumer.Simple, usually go to the topic
-// %RETRY%group_topic; those whose error a consumer.Pop has stored do not. Access control and Apache's
-// brokers treat group_topic as a group. Apache's create it, or else it must exist.
+// %RETRY%group_topic. Access control and Apache's brokers treat group_topic as a group. Apache's
+// create it, or else it must exist. While no member is online, those whose error a consumer.Pop has
+// stored go to %RETRY%group instead, which only consumers with handlers read.
 // With enableRetryTopicV2, rmqbroker takes them in %RETRY%group+topic, but Apache's brokers do not.
 // The error is [rocketmq.ErrUnsupported] if they do not read the first topic
 // (retrieveMessageFromPopRetryTopicV1=false), or another group does.

@@ -230,7 +230,7 @@ func TestDeleteGroupSaysWhatIsGone(t *testing.T) {
 		})
 		err := a.DeleteGroup(e.ctx, "billing")
 		require.ErrorIs(t, err, rocketmq.ErrNoPermission)
-		require.ErrorContains(t, err, "the group remains, but these of its topics are deleted: %RETRY%billing_shop%orders")
+		require.ErrorContains(t, err, "these topics of the group are deleted: %RETRY%billing_shop%orders")
 		require.NoError(t, e.a.DeleteGroup(e.ctx, "billing"))
 	})
 }

@@ -36,6 +36,8 @@ import (
 //   - when the call takes longer than [WithHandlerTimeout] allows
 //     ([ErrHandlerTimeout]).
 //
+// It may also end as soon as the call returns, so do not pass it to work that goes on.
+//
 // The handler may keep the messages but must not change them.
 type Handler interface {
 	Handle(ctx context.Context, msgs []*rocketmq.MessageView) error

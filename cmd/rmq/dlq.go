@@ -113,8 +113,8 @@ func listDeadLetters(ctx context.Context, c *call) error {
 		if all {
 			return matches(l.MessageView)
 		}
-		// A letter that is stored twice is resent once.
-		ids := l.ID + " " + cmp.Or(l.Properties.Get(wire.PropOriginMessageID), l.OffsetID)
+		// A letter that is stored twice at one broker is resent once.
+		ids := l.Queue.Broker + " " + l.ID + " " + cmp.Or(l.Properties.Get(wire.PropOriginMessageID), l.OffsetID)
 		if l.Resent || l.Discarded || listed[ids] || !matches(l.MessageView) {
 			return false
 		}

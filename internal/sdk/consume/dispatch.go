@@ -376,25 +376,25 @@ func (d *dispatcher) deliver(me *worker, h *dispatcher, from int, msgs []*rocket
 	if cancel != nil {
 		defer cancel(nil)
 	}
-	limited := d.c.hc.HandlerTimeout > 0 || cancel != nil
+	tracked := d.c.hc.HandlerTimeout > 0 || cancel != nil
 	var began time.Time
 	if d.c.cfg.Hooks.Consume != nil {
 		began = time.Now()
 	}
 	defer func() {
-		if err == nil || limited && !me.endCall() {
+		if err == nil || tracked && !me.endCall() {
 			return
 		}
 		d.c.logPanic(w, from, to, err)
 		ok = d.processing.settleFailed(d, me, from, to, err, d.c.newReport(q, msgs, began))
 	}()
-	if limited {
+	if tracked {
 		me.beginCall(from, msgs, cancel)
 	}
 	if err = h.call(ctx, msgs); err != nil {
 		return true
 	}
-	if limited && !me.endCall() {
+	if tracked && !me.endCall() {
 		return true
 	}
 	me.ok += to - from
