@@ -159,8 +159,9 @@ func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {
 // while members are online, because they would create the group again.
 //
 // Retries that are not due yet remain. A new group with the same name receives them. The same
-// holds for a retry topic of POP that the user may not see, or that another group may use too. If the
-// group's own retry topic is also the one for POP of another group, it stays.
+// holds for a retry topic of POP that another group may use too, and for one that the user may not see
+// or the name servers do not list yet, which is logged. If the group's own retry topic is also the one
+// for POP of another group, it stays.
 //
 // After an error, some of its topics may be gone. The error names them, and the call can be repeated.
 func (a *Client) DeleteGroup(ctx context.Context, name string) error {
@@ -181,8 +182,9 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 	} else if !shared {
 		retries = append(retries, wire.RetryTopic(name))
 	}
+	// The first two need permissions of their own. A user who lacks them must not destroy the retries.
 	var deleted []string
-	for _, topic := range append(retries, wire.DLQTopic(name), wire.DiscardTopic(name)) {
+	for _, topic := range append([]string{wire.DiscardTopic(name), wire.DLQTopic(name)}, retries...) {
 		if topic == wire.DiscardTopic(name) && wire.ValidateTopic(rt.Wrap(topic)) != nil {
 			continue // too long to exist
 		}
@@ -212,21 +214,32 @@ func (a *Client) popRetryTopics(ctx context.Context, group string) (own []string
 	if err != nil {
 		return nil, err
 	}
+	kept := func(topic string, err error) {
+		a.h.Logger.Error("keeping a retry topic of POP; a new group of this name receives its messages", "group", group, "topic", topic, "err", err)
+	}
 	for _, q := range slices.CompactFunc(lag.Queues, func(a, b QueueLag) bool { return a.Queue.Topic == b.Queue.Topic }) {
 		topic := q.Queue.Topic
 		if wire.PopNormalTopic(group, topic) == topic {
 			continue
 		}
 		readers, err := a.TopicGroups(ctx, topic)
-		if unlessDenied(err) != nil && !errors.Is(err, rocketmq.ErrNotFound) {
-			return nil, err
-		}
-		if err != nil || slices.ContainsFunc(readers, func(g string) bool { return g != group }) {
+		if errors.Is(err, rocketmq.ErrNotFound) { // Apache's brokers register a new one up to 30 s late
+			kept(topic, err)
 			continue
 		}
-		_, err = a.Group(ctx, strings.TrimPrefix(topic, wire.RetryPrefix))
-		if errors.Is(err, rocketmq.ErrNotFound) || errors.Is(err, rocketmq.ErrInvalidOption) {
+		if slices.ContainsFunc(readers, func(g string) bool { return g != group }) {
+			continue
+		}
+		if err == nil {
+			_, err = a.Group(ctx, strings.TrimPrefix(topic, wire.RetryPrefix))
+		}
+		switch {
+		case errors.Is(err, rocketmq.ErrNotFound), errors.Is(err, rocketmq.ErrInvalidOption):
 			own = append(own, topic)
+		case errors.Is(err, rocketmq.ErrNoPermission):
+			kept(topic, err)
+		case err != nil:
+			return nil, err
 		}
 	}
 	return own, nil

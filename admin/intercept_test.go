@@ -15,7 +15,7 @@ type answer = wire.Command
 
 // intercepted returns a client some of whose requests are answered as by Apache 5.5.0. f returns
 // nil for those that the cluster shall answer. It is called concurrently.
-func (e *env) intercepted(f func(req *wire.Frame) *answer) *admin.Client {
+func (e *env) intercepted(f func(req *wire.Frame) *answer, opts ...rocketmq.Option) *admin.Client {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		server, err := e.Dial(ctx, network, addr)
 		if err != nil {
@@ -55,5 +55,5 @@ func (e *env) intercepted(f func(req *wire.Frame) *answer) *admin.Client {
 		})
 		return near, nil
 	}
-	return admin.New(e.Client(e.t, rocketmq.WithNamespace("shop"), rocketmq.WithDialer(dial)))
+	return admin.New(e.Client(e.t, append(opts, rocketmq.WithNamespace("shop"), rocketmq.WithDialer(dial))...))
 }

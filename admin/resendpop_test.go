@@ -3,6 +3,9 @@ package admin_test
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -219,18 +222,45 @@ func TestResendPoppedWithoutReadingTheCopy(t *testing.T) {
 	})
 }
 
-func TestDeleteGroupSaysWhatIsGone(t *testing.T) {
+func TestDeleteGroupWithoutPermission(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
+		const retries = "%RETRY%billing_shop%orders"
 		require.NoError(t, e.poppedDeadLetter(16, 2).Close(e.ctx))
-		a := e.intercepted(func(f *wire.Frame) *answer {
-			if f.Code == wire.ReqDeleteTopicInBroker && f.Text("topic") == "%DLQ%shop%billing" {
-				return &answer{Code: wire.RespNoPermission}
-			}
-			return nil
-		})
-		err := a.DeleteGroup(e.ctx, "billing")
+		deleteWithout := func(topic string) error {
+			return e.intercepted(func(f *wire.Frame) *answer {
+				if f.Code == wire.ReqDeleteTopicInBroker && f.Text("topic") == topic {
+					return &answer{Code: wire.RespNoPermission}
+				}
+				return nil
+			}).DeleteGroup(e.ctx, "billing")
+		}
+		require.ErrorIs(t, deleteWithout("%DLQ%shop%billing"), rocketmq.ErrNoPermission)
+		require.NoError(t, errOf(e.a.Route(e.ctx, retries)))
+
+		err := deleteWithout("%RETRY%shop%billing_shop%orders")
 		require.ErrorIs(t, err, rocketmq.ErrNoPermission)
-		require.ErrorContains(t, err, "these topics of the group are deleted: %RETRY%billing_shop%orders")
+		require.ErrorContains(t, err, "these topics of the group are deleted: %DLQ%billing")
 		require.NoError(t, e.a.DeleteGroup(e.ctx, "billing"))
 	})
+}
+
+func TestDeleteGroupLogsTheRetryTopicItKeeps(t *testing.T) {
+	for request, refusal := range map[int32]int32{
+		wire.ReqQueryTopicConsumeByWho: wire.RespNoPermission,
+		wire.ReqGetRouteInfoByTopic:    wire.RespTopicNotExist,
+	} {
+		virtual(t, func(t *testing.T, e *env) {
+			require.NoError(t, e.poppedDeadLetter(16, 2).Close(e.ctx))
+			log := must(os.Create(filepath.Join(t.TempDir(), "log")))
+			defer log.Close()
+			a := e.intercepted(func(f *wire.Frame) *answer {
+				if f.Code == request && f.Text("topic") == "%RETRY%shop%billing_shop%orders" {
+					return &answer{Code: refusal}
+				}
+				return nil
+			}, rocketmq.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+			require.NoError(t, a.DeleteGroup(e.ctx, "billing"))
+			require.Regexp(t, `ERROR msg="keeping a retry topic.* topic=%RETRY%billing_shop%orders`, string(must(os.ReadFile(log.Name()))))
+		})
+	}
 }

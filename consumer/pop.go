@@ -25,7 +25,7 @@ import (
 //     brokers may deliver a retry some seconds late.
 //   - [CacheMessages] and [CacheBytes] apply to the whole topic. [Span] and
 //     rocketmq.WithCacheLimit do not apply.
-//   - Health has one entry for each topic, with the queue ID -1 and no broker. Its Committed is 0,
+//   - Health has one entry for each subscribed topic, with the queue ID -1 and no broker. Its Committed is 0,
 //     and its Lag includes the messages that any member of the group may still get.
 //
 // Topics with queue.type=BatchCQ are better read by Push; see [Simple.Receive].

@@ -45,7 +45,7 @@ func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery) 
 			c.AckAll(ctx, unwanted)
 			for _, d := range dead {
 				if err := c.sendDeadLetter(ctx, d); err != nil {
-					c.log.Warn("cannot store a dead letter, the message will be delivered again", "message", d.MessageView, "err", err)
+					c.log.Warn("cannot move a message to the dead letters, it will be delivered again", "message", d.MessageView, "err", err)
 				}
 			}
 		})
