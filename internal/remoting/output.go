@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -290,10 +291,14 @@ func (c *Conn) write(caller, yield bool) {
 			out = out[:tlsChunk] // progress is only seen between writes
 		}
 		n, err := c.nc.Write(out)
-		expired, more := c.out.noteWritten(n, c.cfg.HighWater, c.clearDeadline)
 		if n > 0 {
 			c.sent.Add(uint64(n))
 		}
+		if err != nil && c.guard != nil && peerLeft(err) {
+			// Requests may wait in the socket. The reader serves them, and then closes the connection.
+			n, err = len(out), nil
+		}
+		expired, more := c.out.noteWritten(n, c.cfg.HighWater, c.clearDeadline)
 		switch {
 		case err == nil:
 		case !expired || !errors.Is(err, os.ErrDeadlineExceeded):
@@ -306,6 +311,11 @@ func (c *Conn) write(caller, yield bool) {
 		}
 		yield = more // else the next turn only finds that all is done
 	}
+}
+
+// peerLeft reports whether a write has failed because the peer has closed its socket.
+func peerLeft(err error) bool {
+	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // flush is the flusher goroutine.

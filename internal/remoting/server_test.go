@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -327,4 +328,37 @@ func TestManualClock(t *testing.T) {
 		}
 	}
 	assert.Greater(t, m.Now().Sub(time.Unix(1_700_000_000, 0)), DefaultIdleTimeout)
+}
+
+// Clients that do not wait for an answer may leave before it. Their last requests still count.
+func TestRequestsOfAPeerThatHasLeftAreServed(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("other systems may discard the input of a connection that is reset")
+	}
+	const later = 100
+	var served atomic.Int32
+	entered, left, closed := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	_, addr := serveTCP(t, ServerConfig{Config: Config{
+		Handler: func(r *Request) {
+			if served.Add(1) == 1 {
+				close(entered)
+				<-left
+			}
+			echo(r)
+		},
+		OnClose: func(*Conn, error) { close(closed) },
+	}})
+	nc, err := net.Dial("tcp", addr)
+	require.NoError(t, err)
+	request := (&wire.Command{Code: codeWork}).Append(nil, wire.Head{Encoding: wire.Binary})
+	_, err = nc.Write(request)
+	require.NoError(t, err)
+	within(t, entered, "the first request")
+	_, err = nc.Write(bytes.Repeat(request, later))
+	require.NoError(t, err)
+	require.NoError(t, nc.(*net.TCPConn).SetLinger(0)) // so that the first answer already fails
+	require.NoError(t, nc.Close())
+	close(left)
+	within(t, closed, "the server to close the connection")
+	assert.EqualValues(t, 1+later, served.Load())
 }
