@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -119,6 +120,13 @@ func body(size int) []byte {
 // that is set.
 func loadSend(ctx context.Context, fresh func() driver, j job) (p point, err error) {
 	b := body(j.Work.Body)
+	at := &broker{addr: j.Broker, topic: j.Work.Topic, queues: cmp.Or(j.Work.Queues, queues)}
+	var before int64
+	if j.Work.Op == "txn" { // the topic may have been used before
+		if before, err = at.stored(); err != nil {
+			return p, err
+		}
+	}
 	ds, err := startSenders(ctx, fresh, j, b)
 	if err != nil {
 		return p, err
@@ -128,13 +136,13 @@ func loadSend(ctx context.Context, fresh func() driver, j job) (p point, err err
 	l.acked.Add(int64(len(ds)))
 	count := l.acked.Load
 	var unread error // error from reading the broker's offsets
+	stored := func() int64 {
+		n, err := at.stored()
+		unread = errors.Join(unread, err)
+		return n - before
+	}
 	if j.Work.Op == "oneway" {
-		at := &broker{addr: j.Broker, queues: queues}
-		count = func() int64 {
-			n, err := at.stored()
-			unread = errors.Join(unread, err)
-			return n
-		}
+		count = stored
 	}
 	var wg sync.WaitGroup
 	for i := range j.Work.Workers {
@@ -156,7 +164,10 @@ func loadSend(ctx context.Context, fresh func() driver, j job) (p point, err err
 	}
 	wg.Wait()
 	p.Total = l.sent.Load()
-	// Wait for pending callbacks, or for one-way messages to arrive at the broker.
+	if j.Work.Op == "txn" { // the official client discards unsent commits when it stops
+		count = stored
+	}
+	// Wait for pending callbacks, or for one-way messages and commits to arrive at the broker.
 	for end := time.Now().Add(20 * time.Second); l.failure.Load() == nil && count() != p.Total; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			l.failed(fmt.Errorf("%d of %d messages have arrived in 20 s", count(), p.Total))
