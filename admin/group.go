@@ -159,9 +159,9 @@ func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {
 // while members are online, because they would create the group again.
 //
 // Retries that are not due yet remain. A new group with the same name receives them. The same
-// holds for a retry topic of POP that another group may use too, and for one that the user may not see
-// or the name servers do not list yet, which is logged. If the group's own retry topic is also the one
-// for POP of another group, it stays.
+// holds for a retry topic of POP that another group may use too. DeleteGroup also keeps one that the
+// user may not see or that the name servers do not list yet, and logs that. If the group's own retry
+// topic is also the one for POP of another group, it stays.
 //
 // After an error, some of its topics may be gone. The error names them, and the call can be repeated.
 func (a *Client) DeleteGroup(ctx context.Context, name string) error {

@@ -62,11 +62,13 @@ type ResendResult struct {
 //
 // Messages that were received with POP, as by consumer.Simple, usually go to the topic
 // %RETRY%group_topic. Access control and Apache's brokers treat group_topic as a group. Apache's
-// create it, or else it must exist. While no member is online, those whose error a consumer.Pop has
-// stored go to %RETRY%group instead, which only consumers with handlers read.
+// create it, or else it must exist.
 // With enableRetryTopicV2, rmqbroker takes them in %RETRY%group+topic, but Apache's brokers do not.
 // The error is [rocketmq.ErrUnsupported] if they do not read the first topic
 // (retrieveMessageFromPopRetryTopicV1=false), or another group does.
+//
+// While no member is online, letters with an error from a consumer.Pop go to %RETRY%group instead.
+// Only consumers with handlers read that topic.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
 	return a.ResendSelected(ctx, group, DeadLetterSelection{IDs: ids})
 }

@@ -36,7 +36,7 @@ import (
 //   - when the call takes longer than [WithHandlerTimeout] allows
 //     ([ErrHandlerTimeout]).
 //
-// It may also end as soon as the call returns, so do not pass it to work that goes on.
+// It may also end as soon as the call returns, so do not use it for background work.
 //
 // The handler may keep the messages but must not change them.
 type Handler interface {
