@@ -29,7 +29,24 @@ func (n *breakableNetwork) Dial(ctx context.Context, network, addr string) (net.
 		return nil, syscall.ECONNREFUSED
 	}
 	n.conns = append(n.conns, conn)
-	return conn, nil
+	return breakableConn{conn, n}, nil
+}
+
+// breakableConn reads nothing once an interruption has begun. Otherwise a client could still
+// get answers from one broker after another has seen it leave.
+type breakableConn struct {
+	net.Conn
+	network *breakableNetwork
+}
+
+func (c breakableConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
+	if c.network.down && err == nil {
+		return 0, net.ErrClosed
+	}
+	return n, err
 }
 
 // interrupt closes all connections and refuses new ones until restore is called.
