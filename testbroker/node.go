@@ -148,6 +148,7 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	n.cfg.PropertyFilter = true       // unlike Apache's default
 	n.cfg.TraceTopic = true           // likewise
 	n.cfg.Recall = true               // likewise
+	n.cfg.ReadAfterWrite = true       // so that tests do not depend on the scheduler
 	n.cfg.RegisterEvery = time.Second // also the longest delay after a failure
 	n.cfg.TLS.Dial = cfg.servers.Dial
 	n.cfg.TransactionTimeout, n.cfg.TransactionCheckEvery = cfg.checkAfter, cfg.checkEvery

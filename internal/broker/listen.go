@@ -110,6 +110,9 @@ func listenFast(ctx context.Context, at net.Addr) (net.Listener, error) {
 func (b *Broker) serve(l *listeners) error {
 	full, most := &remoting.Mux{}, &remoting.Mux{}
 	for _, r := range b.routes() {
+		if b.cfg.ReadAfterWrite {
+			r.serve = b.afterWrites(r)
+		}
 		full.Handle(r.code, r.class, r.serve)
 		if r.code == wire.ReqGetAllTopicConfig {
 			r.serve = b.withSlave533(r.serve)

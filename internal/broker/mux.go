@@ -112,6 +112,18 @@ func (b *Broker) routes() []served {
 	}, b.tableRoutes(worker), b.userRoutes(worker), b.accountRoutes(worker))
 }
 
+// afterWrites returns a handler that sees all acknowledged messages. Sends read none, so they do not wait.
+func (b *Broker) afterWrites(s served) remoting.Handler {
+	switch s.code {
+	case wire.ReqSendMessage, wire.ReqSendMessageV2, wire.ReqSendBatchMessage:
+		return s.serve
+	}
+	return func(r *remoting.Request) {
+		b.store.DispatchAcknowledged()
+		s.serve(r)
+	}
+}
+
 // malformed answers a request with code 1 if there is an error, and reports whether there is.
 // Apache's broker answers code 1 for every exception.
 func malformed(r *remoting.Request, err error) bool {

@@ -155,6 +155,10 @@ type Config struct {
 	// Logger receives what operators need to know. By default it is discarded.
 	Logger *slog.Logger
 
+	// ReadAfterWrite lets each request see all messages that were acknowledged before it. Otherwise
+	// they can reach their queues a moment later, as at Apache, and readers never wait for writers.
+	ReadAfterWrite bool
+
 	// ExtraTables are saved with the tables of the broker. They are for tests.
 	ExtraTables []persist.File
 }

@@ -178,6 +178,21 @@ func (d *dispatcher) dispatchGroup(end, n int64) {
 	}
 }
 
+// DispatchAcknowledged makes all records that puts have acknowledged readable through the consume
+// queues, on the caller's goroutine. It does nothing while dispatching fails. OnArrival must not call it.
+func (s *Store) DispatchAcknowledged() {
+	d := s.dispatch
+	if d.dispatched.Load() >= d.log.visible.Load() || d.lastErr.Load() != nil {
+		return
+	}
+	d.owner.Lock()
+	var err error
+	if !d.inlineStopped {
+		err = d.advance(context.Background(), d.log.visible.Load(), true)
+	}
+	d.endInline(err)
+}
+
 // beginInline locks owner, or returns false and leaves the work to another goroutine.
 func (d *dispatcher) beginInline() bool {
 	if d.barrierCount.Load() > 0 || d.failure.Load() != nil {
@@ -370,8 +385,8 @@ func (d *dispatcher) announce(series []record) {
 	clear(d.arrivals) // they may refer to an appender's memory
 }
 
-// runAt calls f on the dispatcher's goroutine after everything before log position
-// pos has been dispatched. It returns a channel that is closed after that.
+// runAt calls f with owner held, after everything before log position pos has been
+// dispatched. It returns a channel that is closed after that.
 func (d *dispatcher) runAt(pos int64, f func()) <-chan struct{} {
 	done := d.addBarrier(pos, f)
 	d.wake()
