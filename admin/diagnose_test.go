@@ -402,3 +402,38 @@ func TestDiagnoseBusyPopWithFailingBroker(t *testing.T) {
 		require.Equal(t, map[string]rocketmq.StuckReason{"broker-a": rocketmq.StuckHandler, "broker-b": rocketmq.StuckBroker}, reasons)
 	})
 }
+
+// A member whose only worker hangs in a resent dead letter does not blame the broker that answers.
+func TestDiagnoseOccupiedPopWithFailingBroker(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		done := make(chan struct{})
+		defer close(done)
+		failed := false
+		c, err := consumer.NewPop(e.client(), "G", consumer.StartFrom(rocketmq.Earliest()),
+			consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+				if !failed {
+					failed = true
+					return consumer.DeadLetter(errors.New("declined"))
+				}
+				<-done
+				return nil
+			}), consumer.Concurrency(1)))
+		run(t, c, err)
+		e.sendEvery(10*time.Second, 1)
+		e.On(testbroker.Op(wire.ReqPopMessage)).Server("broker-b").Reply(rocketmq.CodeSystemError, "broken")
+		time.Sleep(time.Minute)
+		require.Len(t, must(e.a.Resend(e.ctx, "G")), 1)
+		time.Sleep(time.Minute)
+		e.sendEvery(0, 4)
+		time.Sleep(2 * time.Minute)
+		reasons := map[string]rocketmq.StuckReason{}
+		for _, q := range waiting(e, e.a) {
+			if q.Queue.Topic == "orders" {
+				reasons[q.Queue.Broker] = q.Reason
+			} else {
+				reasons[q.Queue.Topic] = q.Reason
+			}
+		}
+		require.Equal(t, map[string]rocketmq.StuckReason{"%RETRY%G": rocketmq.StuckHandler, "broker-b": rocketmq.StuckBroker}, reasons)
+	})
+}

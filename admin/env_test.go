@@ -52,7 +52,7 @@ func (e *env) sendEvery(pause time.Duration, n int) (results []rocketmq.SendResu
 		results = append(results, r)
 		time.Sleep(pause)
 	}
-	synctest.Wait() // brokers add messages to their queues after they have answered
+	synctest.Wait()
 	return results
 }
 

@@ -115,8 +115,9 @@ func (c *HandlerConsumer) queueReports(stacks []byte) (all []wire.QueueReport) {
 }
 
 // failingBrokers returns a report for each broker whose requests fail, while a member asks for messages of a popped topic.
+// They replace a report that would blame all brokers.
 func (c *HandlerConsumer) failingBrokers(q *queue, whole wire.QueueReport, now time.Time) (all []wire.QueueReport) {
-	if q.pop == nil || q.topic.paused.Load() || c.blocked(q.topic) != "" {
+	if q.pop == nil || q.topic.paused.Load() || c.blocked(q.topic) != "" && whole.Reason != string(rocketmq.StuckBroker) {
 		return nil
 	}
 	for _, f := range q.pop.src.Failures() {
