@@ -131,7 +131,8 @@ func TestTwoPollingMembers(t *testing.T) {
 				require.ErrorIs(t, err, context.Canceled)
 			}
 			for body, names := range y.got {
-				if kill && slices.Equal(names, []string{"second", "first"}) {
+				slices.Sort(names) // the crashed member may be the last to record a message
+				if kill && slices.Equal(names, []string{"first", "second"}) {
 					require.NotEqual(t, "second", y.committed[body], "message %s was delivered again although it was committed", body)
 				} else {
 					require.Len(t, names, 1, "message %s", body)
