@@ -31,7 +31,11 @@ func (b *Broker) handleHeartbeat(r *remoting.Request) {
 	}
 	c := clients.Client{ID: hb.ClientID, Conn: r.Conn(), Language: f.Language, Version: f.Version}
 	if b.cfg.Access != nil {
-		c.Caller = b.callerOf(r)
+		caller, ok := b.gate().Authenticate(r)
+		if !ok {
+			return
+		}
+		c.Caller = caller
 	}
 	changed, unlisted := false, false
 	for i := range hb.Consumers {

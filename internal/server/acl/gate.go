@@ -39,15 +39,24 @@ func (g Gate) Guard(next remoting.Handler) remoting.Handler {
 }
 
 func (g Gate) admit(r *remoting.Request) bool {
-	caller, err := g.Engine.authenticate(r.Frame(), r.Conn().RemoteAddr().Addr())
-	if err != nil {
-		g.rejectCredentials(r, err)
+	caller, ok := g.Authenticate(r)
+	if !ok {
 		return false
 	}
 	if g.likeApache() && g.Denied(r, g.Engine.authorizeAsApache(caller, r.Frame())) {
 		return false
 	}
 	return g.ApacheProxy || !g.Denied(r, g.Engine.authorize(caller, r.Frame()))
+}
+
+// Authenticate returns who has sent a request, or rejects it. A caller that is kept for [Engine.Renew]
+// must come from here: looking up its name could find a password that was set meanwhile.
+func (g Gate) Authenticate(r *remoting.Request) (caller Caller, ok bool) {
+	caller, err := g.Engine.authenticate(r.Frame(), r.Conn().RemoteAddr().Addr())
+	if err != nil {
+		g.rejectCredentials(r, err)
+	}
+	return caller, err == nil
 }
 
 func (g Gate) likeApache() bool { return g.ApacheProxy || g.Engine.settings.LikeApache }

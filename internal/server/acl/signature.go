@@ -85,7 +85,7 @@ func (e *Engine) authenticate(f *wire.Frame, from netip.Addr) (Caller, error) {
 	name := field(f, accessKeyField)
 	login := f.Code == wire.ReqAuthGetUser // this is how a password is checked, so no address replaces it
 	if (len(name) == 0 || string(name) == unnamedBroker && !login) && e.trusts(from) {
-		return Caller{user: e.inner, from: from}, nil
+		return Caller{user: e.inner, from: from, anonymous: len(name) == 0}, nil
 	}
 	if len(name) == 0 {
 		return Caller{}, errUnsigned
