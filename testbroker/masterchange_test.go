@@ -370,7 +370,8 @@ func TestMasterChangeKeepsAssignment(t *testing.T) {
 		time.Sleep(25 * time.Second)
 		require.NoError(t, c.WaitReplicated(t.Context()))
 		events.Store(0)
-		time.AfterFunc(2*time.Second, c.On(testbroker.ListConsumers).Reply(rocketmq.CodeSystemError, "no consumer for this group").Remove)
+		// Only the new master does not know the members. The old one may still be asked while it dies.
+		time.AfterFunc(2*time.Second, c.On(testbroker.ListConsumers).Server("broker-a-1").Reply(rocketmq.CodeSystemError, "no consumer for this group").Remove)
 		c.Kill("broker-a")
 		c.Failover("broker-a")
 		time.Sleep(10 * time.Second)
