@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -121,7 +122,11 @@ func TestTail(t *testing.T) {
 		require.Empty(t, errs, "one error for an outage")
 
 		require.NoError(t, e.a.DeleteTopic(e.ctx, "orders"))
-		require.ErrorIs(t, next(t, errs), rocketmq.ErrTopicNotFound)
+		err := next(t, errs)
+		for strings.Contains(err.Error(), "no longer reaches") { // a pull can find its queue emptied first
+			err = next(t, errs)
+		}
+		require.ErrorIs(t, err, rocketmq.ErrTopicNotFound)
 		for range msgs { // it ends
 		}
 	})
