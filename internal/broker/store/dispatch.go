@@ -87,7 +87,7 @@ func (r *record) unit() cq.Unit { return cq.Unit{Phy: r.PhyOffset, Size: r.Size,
 // that holds owner dispatches. Usually that is the goroutine that appended the
 // record, since waking another one would take longer than the work itself.
 // Everything that cannot be done at once (barriers, failures, records that had to
-// wait) is left to the dispatcher's own goroutine.
+// wait) is left to the dispatcher's own goroutine, or to DispatchAcknowledged.
 type dispatcher struct {
 	log       *commitLog
 	clock     clock.Clock
