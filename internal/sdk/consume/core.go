@@ -55,6 +55,7 @@ type core struct {
 	epoch       time.Time
 	round       int // counts rebalances; only their loop uses it
 
+	leaving     atomic.Bool     // the last commit has begun
 	waiting     context.Context // ends when a consumer that closes only waits for brokers
 	markWaiting context.CancelFunc
 
@@ -271,6 +272,7 @@ func (c *core) stopAll(drain time.Duration) (mine, releasing []*queue) {
 // ctx, but keeps the queues of the others from their next owners only for the request timeout.
 func (c *core) leave(ctx context.Context, qs []*queue) error {
 	defer c.group.Cancel(rocketmq.ErrClosed)
+	c.leaving.Store(true)
 	var err error
 	names, by := byBroker(qs, (*queue).host)
 	giving := run.NewGroup(ctx)
@@ -362,6 +364,9 @@ func (c *core) commitLoop(ctx context.Context) {
 			return
 		case <-tick.C:
 		case <-c.commitKick:
+		}
+		if c.leaving.Load() {
+			return // unlike commitFinal, this loop does not ask whether the next owner is further
 		}
 		c.offsets.commit(ctx, c.queues())
 		pause.Reset(commitPause)
