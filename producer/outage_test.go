@@ -2,6 +2,7 @@ package producer_test
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"runtime"
 	"sync"
@@ -91,6 +92,48 @@ func TestFrozenBrokerLeaksNothing(t *testing.T) {
 		require.LessOrEqual(t, runtime.NumGoroutine(), before+5)
 		require.NoError(t, p.Close(t.Context()))
 	})
+}
+
+// A broker that reads nothing fills the connection, and the next send waits for room.
+func TestWaitForRoomEndsWithTheContext(t *testing.T) {
+	for name, send := range map[string]func(context.Context, *producer.Producer, *rocketmq.Message) error{
+		"Send": func(ctx context.Context, p *producer.Producer, m *rocketmq.Message) error {
+			_, err := p.Send(ctx, m)
+			return err
+		},
+		"SendBatch": func(ctx context.Context, p *producer.Producer, m *rocketmq.Message) error {
+			_, err := p.SendBatch(ctx, []*rocketmq.Message{m})
+			return err
+		},
+		"SendOneway": func(ctx context.Context, p *producer.Producer, m *rocketmq.Message) error {
+			return p.SendOneway(ctx, m)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("orders", 1))
+				p, err := producer.New(c.Client(t))
+				require.NoError(t, err)
+				_, err = p.Send(t.Context(), message("orders"))
+				require.NoError(t, err)
+				c.Freeze(c.Brokers()[0])
+				defer c.Thaw(c.Brokers()[0])
+				large := &rocketmq.Message{Topic: "orders", Body: make([]byte, 3<<20)}
+				_, _ = rand.Read(large.Body)
+				for err == nil {
+					ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+					err = p.SendOneway(ctx, large)
+					cancel()
+				}
+
+				ctx, cancel := context.WithCancel(t.Context())
+				time.AfterFunc(100*time.Millisecond, cancel)
+				began := time.Now()
+				require.ErrorIs(t, send(ctx, p, message("orders")), context.Canceled)
+				require.Equal(t, 100*time.Millisecond, time.Since(began))
+			})
+		})
+	}
 }
 
 // Queues that are no longer in the route receive neither messages nor traces.

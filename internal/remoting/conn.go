@@ -23,7 +23,7 @@ const (
 	// Later leaves the writing to the connection's flusher goroutine. It is for callers that
 	// have other work to do, such as asynchronous sends.
 	Later
-	// Try is like Later but never waits: if the output buffer is full, it fails with
+	// Try is like Later but never waits: if the output buffer is full or no turn is free, it fails with
 	// [ErrBusy]. It is for [Exchange.Done] and handlers, which must not block the reader.
 	Try
 	// Urgent is like Try, but a few such requests may exceed a full output buffer. It is for what a server
@@ -286,7 +286,12 @@ func (c *Conn) Cancel(t Token) bool { return c.pend.cancel(t.opaque, nanos(c.bas
 // Oneway sends a request that has no response. An error means that it was not sent; nil means
 // that it was queued, not that it arrived. Oneway waits for room like [Conn.Start].
 func (c *Conn) Oneway(a Appender, deadline time.Time, m Mode) error {
-	if _, err := c.waitRoom(context.Background(), a, deadline, m); err != nil {
+	return c.OnewayContext(context.Background(), a, deadline, m)
+}
+
+// OnewayContext is like [Conn.Oneway], but its wait for room also ends with ctx.
+func (c *Conn) OnewayContext(ctx context.Context, a Appender, deadline time.Time, m Mode) error {
+	if _, err := c.waitRoom(ctx, a, deadline, m); err != nil {
 		return err
 	}
 	size, writer, err := c.out.request(c.cfg.MaxFrame, a, c.pend.next())

@@ -36,7 +36,7 @@ var (
 
 	// ErrBusy says that the output buffer of the connection is full, or no turn is free, and the caller did not
 	// want to wait ([Try]).
-	ErrBusy = errors.New("output buffer of the connection is full")
+	ErrBusy = errors.New("the connection has no room for another request")
 
 	// ErrFrameTooLarge says that a request exceeds the frame limit of the connection. It was
 	// not sent, and the connection remains usable.

@@ -239,7 +239,7 @@ func (o brokerOffsets) commit(ctx context.Context, qs []*queue) {
 		}
 		x.conn, x.flag = conn, wire.FlagOneway
 		if needed {
-			err = conn.Oneway(x, time.Time{}, remoting.Later)
+			err = conn.OnewayContext(ctx, x, time.Time{}, remoting.Later)
 		}
 		if err != nil {
 			down[addr] = true

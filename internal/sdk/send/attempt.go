@@ -185,9 +185,11 @@ func (a *attempt) partDone() {
 }
 
 // oneway passes the request to a connection, and asks for no answer.
-func (a *attempt) oneway(c *remoting.Conn, deadline time.Time) {
+func (a *attempt) oneway(ctx context.Context, c *remoting.Conn, deadline time.Time) {
 	a.flag = wire.FlagOneway
-	a.err = c.Oneway(a, deadline, remoting.Later)
+	if a.err = c.OnewayContext(ctx, a, deadline, remoting.Later); a.err != nil && ctx.Err() != nil {
+		a.err = contextError(ctx)
+	}
 }
 
 // Broker implements [remoting.Forwarded].

@@ -77,7 +77,7 @@ func (s *operation) run(c *remoting.Conn) {
 	for ; c != nil; c = s.prepare() {
 		s.form()
 		if s.records[0].oneway {
-			s.a.oneway(c, s.until())
+			s.a.oneway(s.records[0].ctx, c, s.until())
 			s.conclude()
 			continue
 		}
