@@ -37,8 +37,8 @@ func (r *Runtime) IsProxy(addr string) bool {
 	return ok
 }
 
-// noteProxy records that addr is Apache's proxy. That drops answers while a connection has 64 KiB
-// to write, which a few hundred small ones reach, although the broker has stored their messages.
+// noteProxy records that addr is Apache's proxy. The proxy drops answers while a connection has 64 KiB
+// to write, even if the broker has stored their messages. A few hundred small ones are enough, so calls take turns.
 func (r *Runtime) noteProxy(addr string) {
 	r.proxies.Store(addr, nil)
 	r.pool.LimitCalls(addr)

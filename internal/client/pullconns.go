@@ -39,7 +39,7 @@ type ConnID struct {
 	Number int
 }
 
-// A Lease is the use of a connection for one pull at a time. A nil Lease is one that has ended.
+// A Lease is the use of a connection for one pull at a time. End and Shared accept a nil Lease.
 type Lease struct {
 	ConnID
 	all *pullConns

@@ -58,7 +58,7 @@ const masterWait = time.Second
 func (c *core) copyToMasters(ctx context.Context, qs []*queue) {
 	ctx, cancel := context.WithTimeout(ctx, masterWait)
 	defer cancel()
-	_ = forEach(ctx, qs, func(ctx context.Context, q *queue) error { // if it fails, the master is down after all
+	err := forEach(ctx, qs, func(ctx context.Context, q *queue) error {
 		at := q.topic.place(q.key)
 		at.Addr = q.topic.masterOnly(at.Broker)
 		q.mu.Lock()
@@ -73,6 +73,9 @@ func (c *core) copyToMasters(ctx context.Context, qs []*queue) {
 		}
 		return commitOffset(ctx, c.cfg.Runtime, at, offset, true)
 	})
+	if err != nil {
+		c.log.Debug("only a replica has the last offsets, because its master is down", "err", err)
+	}
 }
 
 // untilBack repeats a request that has failed while the broker of some queues is away, until ctx ends

@@ -231,6 +231,8 @@ func (q *queue) preparePullLocked() {
 	if offset, ok := q.offsetForPullLocked(); ok {
 		h.CommitOffset = offset
 		h.SysFlag |= wire.PullCommitOffset
+	} else if q.topic.proxied() {
+		q.c.commitSoon()
 	}
 }
 
@@ -240,8 +242,7 @@ func (q *queue) offsetForPullLocked() (offset int64, ok bool) {
 		return 0, false // a commit compares the offsets first, see brokerOffsets.follow
 	}
 	if q.topic.proxied() {
-		q.c.commitSoon()
-		return 0, false // commits have another connection, and could overtake the pull
+		return 0, false // commits use another connection, so the pull could bring an older offset after one of them
 	}
 	if q.deleted {
 		return 0, false // see brokerOffsets.uncommitted
