@@ -137,7 +137,7 @@ func (s *resending) storeMarks(ctx context.Context, broker, addr string, spans [
 				err = createAt(ctx, s.rt, addr, topic, 1, nil)
 			}
 			if err == nil { // readers look for its route
-				err = waitListed(ctx, s.rt, topic, []string{broker}, 1)
+				err = waitListed(ctx, s.rt, topic, []string{broker}, atLeast(1))
 			}
 		}
 		if err != nil {

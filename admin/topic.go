@@ -80,7 +80,7 @@ func (a *Client) CreateTopic(ctx context.Context, t TopicConfig) error {
 		return []string{broker}, nil
 	})
 	if len(created) > 0 {
-		if late := waitListed(ctx, rt, topic, created, t.Queues); late != nil {
+		if late := waitListed(ctx, rt, topic, created, atLeast(t.Queues)); late != nil {
 			err = errors.Join(err, fmt.Errorf("topic %s was created, but %w", t.Name, late))
 		}
 		rt.RefreshRoute(topic)
@@ -127,9 +127,9 @@ func topicAt(ctx context.Context, rt *client.Runtime, addr, topic string) (cfg w
 	return cfg, found, err
 }
 
-// waitListed waits until all name servers that respond list the topic with its queues
+// waitListed waits until all name servers that respond list the topic with the wanted queues
 // on the given brokers, for up to the client's request timeout.
-func waitListed(ctx context.Context, rt *client.Runtime, topic string, brokers []string, queues int) error {
+func waitListed(ctx context.Context, rt *client.Runtime, topic string, brokers []string, wanted func(wire.QueueData) bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, rt.RequestTimeout(), rocketmq.ErrTimeout)
 	defer cancel()
 	route := &wire.Command{Code: wire.ReqGetRouteInfoByTopic, Ext: &wire.RouteRequest{Topic: topic, StandardJSONOnly: true}}
@@ -144,7 +144,7 @@ func waitListed(ctx context.Context, rt *client.Runtime, topic string, brokers [
 			late = ""
 		}
 		for addr, f := range answers {
-			if !lists(f, brokers, queues) {
+			if !lists(f, brokers, wanted) {
 				late = "name server " + addr + " does not list it yet"
 			}
 		}
@@ -157,15 +157,19 @@ func waitListed(ctx context.Context, rt *client.Runtime, topic string, brokers [
 	}
 }
 
-// lists reports whether a route has at least the given number of queues on each broker.
-func lists(f *wire.Frame, brokers []string, queues int) bool {
+func atLeast(queues int) func(wire.QueueData) bool {
+	return func(q wire.QueueData) bool { return int(q.ReadQueues) >= queues && int(q.WriteQueues) >= queues }
+}
+
+// lists reports whether a route has the wanted queues on each broker.
+func lists(f *wire.Frame, brokers []string, wanted func(wire.QueueData) bool) bool {
 	if f.Code != wire.RespSuccess {
 		return false
 	}
 	d, err := wire.DecodeRouteData(f.Body)
 	return err == nil && !slices.ContainsFunc(brokers, func(name string) bool {
 		return !slices.ContainsFunc(d.Queues, func(q wire.QueueData) bool {
-			return q.BrokerName == name && int(q.ReadQueues) >= queues && int(q.WriteQueues) >= queues
+			return q.BrokerName == name && wanted(q)
 		})
 	})
 }

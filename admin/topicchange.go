@@ -31,6 +31,9 @@ type TopicChange struct {
 // to write than to read, because nobody would receive their messages. For a static topic the
 // error is [rocketmq.ErrUnsupported].
 //
+// It returns when the name servers list the new numbers of queues. If one does not within the
+// request timeout, the error is [rocketmq.ErrTimeout], and the brokers keep the change.
+//
 // Unless the change is forced, it also refuses to remove queues with messages that a group of the
 // topic has not consumed, or that no group reads. The error is then [ErrUnread]. Brokers do not know
 // how far broadcasting groups are, so all messages count as unread for them. Delayed messages and
@@ -69,7 +72,12 @@ func (a *Client) UpdateTopic(ctx context.Context, name string, change TopicChang
 	if err != nil {
 		return err
 	}
-	return waitListed(ctx, rt, r.Topic, changed, change.WriteQueues)
+	return waitListed(ctx, rt, r.Topic, changed, change.listedAs)
+}
+
+// listedAs reports whether a route's entry has the numbers of queues that c asks for.
+func (c TopicChange) listedAs(q wire.QueueData) bool {
+	return cmp.Or(int32(c.ReadQueues), q.ReadQueues) == q.ReadQueues && cmp.Or(int32(c.WriteQueues), q.WriteQueues) == q.WriteQueues
 }
 
 func (c TopicChange) check() error {

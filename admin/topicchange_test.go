@@ -88,3 +88,21 @@ func TestQueuesReturnIfAMessageArrivesDuringTheChange(t *testing.T) {
 		require.Len(t, must(e.a.Route(e.ctx, "orders")).Readable, 4)
 	})
 }
+
+// Whoever reduces the queues to write relies on producers learning of it.
+func TestChangeThatNoNameServerListsFails(t *testing.T) {
+	for name, change := range map[string]admin.TopicChange{
+		"fewer to write": {WriteQueues: 1},
+		"more to read":   {ReadQueues: 3},
+		"more of both":   {ReadQueues: 3, WriteQueues: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T, e *env) {
+				e.On(testbroker.Op(wire.ReqRegisterBroker)).Drop()
+				err := e.a.UpdateTopic(e.ctx, "orders", change)
+				require.ErrorIs(t, err, rocketmq.ErrTimeout)
+				require.ErrorContains(t, err, "does not list it yet")
+			})
+		})
+	}
+}
