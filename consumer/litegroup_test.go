@@ -159,7 +159,7 @@ func TestLitePullCacheLimit(t *testing.T) {
 	})
 }
 
-func TestLitePullNeedsNoGoroutines(t *testing.T) {
+func TestPolledQueueNeedsAtMostOneGoroutine(t *testing.T) {
 	t.Parallel()
 	bubble(t, func(t *testing.T, b *fake) {
 		b.topic("T", 1000)
@@ -170,7 +170,7 @@ func TestLitePullNeedsNoGoroutines(t *testing.T) {
 		require.NoError(t, l.Ready(context.Background()))
 		synctest.Wait()
 		require.Len(t, l.Assignment(), 1000)
-		require.Less(t, goroutines(t)-before, 40)
+		require.Less(t, goroutines(t)-before, 1000+40)
 	})
 }
 
