@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -48,7 +48,7 @@ func (c *cursor) tellWindow(ctx context.Context, req *wire.PullRequest, h wire.P
 		c.ahead = &cursorWindow{bytes: aheadBytes / int64(max(c.sharers, 1)), ready: make(chan struct{}, 1)}
 		c.ahead.Window = readahead.New(readahead.Config{
 			Runtime: c.rt, Reader: c.ahead, Count: view.Count, End: c.end,
-			Budget: client.NewBudget(0), // aheadBytes is its limit; that of the client is for consumers
+			Budget: budget.New(0), // aheadBytes is its limit; that of the client is for consumers
 		})
 	}
 	if conn := c.rt.Connected(ctx, c.addr); conn != nil {

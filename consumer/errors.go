@@ -5,12 +5,12 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
 // ErrHandlerTimeout is the cause with which the context of a handler ends when the call
 // takes longer than [WithHandlerTimeout] allows. It matches context.DeadlineExceeded.
-var ErrHandlerTimeout = consume.ErrHandlerTimeout
+var ErrHandlerTimeout = dispatch.ErrHandlerTimeout
 
 // DrainError reports what a consumer could not finish before it closed. The messages
 // are not lost: the next owner of the queue handles them again. It matches the cause,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
 // RetryAfter returns an error with which a [Handler] asks for a retry after d. An
@@ -79,9 +80,9 @@ func (e *acked) Unwrap() error { return e.err }
 func (e *acked) result(i int) consume.Outcome {
 	switch {
 	case i < e.n:
-		return consume.Outcome{Kind: consume.Done}
+		return consume.Outcome{Kind: dispatch.Done}
 	case i > e.n || e.err == nil:
-		return consume.Outcome{Kind: consume.Untried}
+		return consume.Outcome{Kind: dispatch.Untried}
 	}
 	return classifyOne(e.err)
 }
@@ -154,7 +155,7 @@ func classify(err error, i int) consume.Outcome {
 // classifyOne returns the outcome of a single message.
 func classifyOne(err error) consume.Outcome {
 	if err == nil {
-		return consume.Outcome{Kind: consume.Done}
+		return consume.Outcome{Kind: dispatch.Done}
 	}
 	var dead *deadLetter
 	if errors.As(err, &dead) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
-	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgtrace"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -55,7 +55,7 @@ func traceCalls(t *msgtrace.Tracer, timeout time.Duration, ordered bool) Middlew
 		defer func() {
 			call.End(outcome, func(i int) (bool, error) {
 				result := classify(err, i)
-				return !late && result.Kind == consume.Done, result.Err
+				return !late && result.Kind == dispatch.Done, result.Err
 			})
 		}()
 		err = h.Handle(ctx, msgs)

@@ -41,7 +41,7 @@ type Config struct {
 
 	HeartbeatEvery, RouteRefresh, RequestTimeout, AttemptTimeout time.Duration // zero: the defaults above
 
-	CacheLimit   int             // see Budget; zero: none
+	CacheLimit   int             // see package budget; zero: none
 	MaxFrame     int             // zero: 16 MiB
 	Encoding     wire.Encoding   // of the headers of sends and pulls
 	CallEncoding wire.Encoding   // of the others; in a binary header, Java takes an empty field for a missing one

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -46,7 +47,7 @@ type Runtime struct {
 	servesClients      sync.Map // by the address of a proxy, whether it serves more than routes
 	pullConns          pullConns
 	watchers           watchers
-	budget             *Budget
+	budget             *budget.Budget
 	pullsAhead         atomic.Int32
 	closing            run.Once
 }
@@ -64,7 +65,7 @@ func New(cfg Config) (*Runtime, error) {
 		ids:   wire.NewIDSource(ip, pid, int32(rand.Uint32())),
 		group: run.NewGroup(context.Background()),
 	}
-	r.budget = NewBudget(int64(cfg.CacheLimit))
+	r.budget = budget.New(int64(cfg.CacheLimit))
 	r.pullConns.at = make(map[string]*[maxPullConns]connUse)
 	r.servers.init(cfg.NameServers)
 	r.routes.init()
@@ -199,6 +200,9 @@ func (r *Runtime) Encoding() wire.Encoding { return r.cfg.Encoding }
 func (r *Runtime) Head() wire.Head {
 	return wire.Head{Signer: r.cfg.Signer, Namespace: r.cfg.NamespaceV2}
 }
+
+// Budget returns the budget of the client's consumers.
+func (r *Runtime) Budget() *budget.Budget { return r.budget }
 
 // PullsAhead returns the counter of the pulls that were sent ahead and are unanswered.
 func (r *Runtime) PullsAhead() *atomic.Int32 { return &r.pullsAhead }

@@ -31,18 +31,35 @@ func (c *Conn) CallBy(ctx context.Context, by time.Time, req *wire.Command) (*wi
 }
 
 func (c *Conn) call(ctx context.Context, req *wire.Command, deadline, latest time.Time) (*wire.Frame, error) {
-	if ctx.Err() != nil {
-		return nil, ctxError(ctx)
-	}
-	x := &call{command: command{req, c.cfg, 0}, latest: latest, done: make(chan struct{})}
-	t, err := c.StartContext(ctx, x, deadline, Inline)
-	if err != nil {
+	x := &call{command: command{req, c.cfg, 0}, latest: latest}
+	if err := x.start(ctx, c, deadline, Inline); err != nil {
 		return nil, err
 	}
+	return x.wait(ctx)
+}
+
+// BeginCall is [Conn.CallBy] in two steps, for a caller that sends many requests in order. It returns when the
+// request is in the output, and wait returns the response. The call is [Forwarded] to the named broker.
+func (c *Conn) BeginCall(ctx context.Context, by time.Time, broker string, req *wire.Command) (wait func(context.Context) (*wire.Frame, error), err error) {
+	x := &call{command: command{req, c.cfg, 0}, broker: broker}
+	x.latest, _ = ctx.Deadline()
+	return x.wait, x.start(ctx, c, by, Later)
+}
+
+func (x *call) start(ctx context.Context, c *Conn, deadline time.Time, m Mode) (err error) {
+	if ctx.Err() != nil {
+		return ctxError(ctx)
+	}
+	x.conn, x.done = c, make(chan struct{})
+	x.token, err = c.StartContext(ctx, x, deadline, m)
+	return err
+}
+
+func (x *call) wait(ctx context.Context) (*wire.Frame, error) {
 	select {
 	case <-x.done:
 	case <-ctx.Done():
-		if c.Cancel(t) {
+		if x.conn.Cancel(x.token) {
 			return nil, ctxError(ctx)
 		}
 		<-x.done // Done is already being called
@@ -88,11 +105,17 @@ func (c command) AppendFrame(dst []byte, opaque int32) []byte {
 // call is the Exchange of Conn.Call.
 type call struct {
 	command
+	broker string
+	conn   *Conn
+	token  Token
 	latest time.Time
 	done   chan struct{}
 	frame  *wire.Frame
 	err    error
 }
+
+// Broker implements Forwarded.
+func (x *call) Broker() string { return x.broker }
 
 // Latest implements Patient.
 func (x *call) Latest() time.Time { return x.latest }

@@ -16,7 +16,7 @@ const MaxTurns = 128
 // Forwarded is an [Exchange] that a proxy passes on to a broker. Only these take turns, so heartbeats
 // and locks never wait.
 type Forwarded interface {
-	Broker() string
+	Broker() string // "": it is not forwarded after all
 }
 
 // target is what a connection knows of one broker behind it. pending.mu guards it.
@@ -41,7 +41,7 @@ func (c *Conn) takeTurn(ctx context.Context, x Exchange, deadline time.Time, m M
 		return deadline, turn{}, nil
 	}
 	f, ok := x.(Forwarded)
-	if !ok {
+	if !ok || f.Broker() == "" {
 		return deadline, turn{}, nil
 	}
 	to, hangs := c.pend.target(f.Broker())

@@ -44,6 +44,9 @@ func (q *Queue[T]) Pop() (x T) {
 	return x
 }
 
+// All returns the elements in order. The slice is valid until the queue is changed.
+func (q *Queue[T]) All() []T { return q.items[q.head:] }
+
 // DeleteFunc removes the elements for which del returns true.
 func (q *Queue[T]) DeleteFunc(del func(x T) bool) {
 	left := slices.DeleteFunc(q.items[q.head:], del)

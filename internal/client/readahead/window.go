@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -68,7 +69,7 @@ type Config struct {
 	Count   func(body []byte) int // of the records in an answer
 	End     int64                 // the offset at which the reader stops; 0: none
 
-	Budget     *client.Budget
+	Budget     *budget.Budget
 	PerMessage int64 // what Budget is charged for a message, besides its bytes
 }
 

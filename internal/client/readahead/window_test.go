@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
@@ -54,7 +55,7 @@ type model struct {
 	t      *testing.T
 	rand   *rand.Rand
 	w      *Window
-	budget *client.Budget
+	budget *budget.Budget
 	conn   *line
 	open   []request
 

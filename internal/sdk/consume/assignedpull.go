@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -38,7 +39,7 @@ type AssignedPullConfig struct {
 // NewAssignedPull makes a consumer. It does no I/O and starts nothing.
 func NewAssignedPull(cfg AssignedPullConfig) (*AssignedPull, error) {
 	a := &AssignedPull{PollConsumer: newPollConsumer(cfg.PollConfig, role{}), settings: cfg.Settings}
-	a.delivery, a.ownership = a, &assignedQueues{plainRelease{a.core}, a}
+	a.delivery, a.ownership = a, &assignedQueues{a.core, a}
 	a.openCore = func(ctx context.Context) error {
 		if err := a.findTopics(ctx); err != nil {
 			return err
@@ -46,7 +47,7 @@ func NewAssignedPull(cfg AssignedPullConfig) (*AssignedPull, error) {
 		if err := a.check(); err != nil {
 			return err
 		}
-		a.start(ctx)
+		a.start(run.NewGroup(context.WithoutCancel(ctx)))
 		return nil
 	}
 	a.expected = func(key rocketmq.Queue, _ bool) bool { return a.wants(key) }
@@ -79,7 +80,7 @@ func (a *AssignedPull) Assign(queues []rocketmq.Queue) error {
 	}
 	a.wanted = wanted
 	if added {
-		a.noteAdded()
+		a.rebalancer.noteAdded()
 	}
 	a.assignMu.Unlock()
 	for _, t := range a.topics.all() {
@@ -167,8 +168,8 @@ func (a *AssignedPull) startOf(q rocketmq.Queue) rocketmq.Position {
 func (a *AssignedPull) check() error {
 	var errs []error
 	for _, t := range a.topics.all() {
-		if t.first != nil { // else it was added a moment ago
-			_, missing := a.wantedOf(t, t.readable(t.first))
+		if t.start.route != nil { // else it was added a moment ago
+			_, missing := a.wantedOf(t, t.readable(t.start.route))
 			errs = append(errs, errMissing(missing))
 		}
 	}
@@ -183,8 +184,8 @@ func errMissing(queues []rocketmq.Queue) error {
 	return errors.Join(errs...)
 }
 
-// attach implements [delivery]. A queue may have been removed by Assign while it was started.
-func (a *AssignedPull) attach(q *queue) {
+// assigned implements [delivery]. A queue may have been removed by Assign while it was started.
+func (a *AssignedPull) assigned(q *queue) {
 	a.announce()
 	if !a.wants(q.key) {
 		a.revoke(q)
@@ -193,7 +194,7 @@ func (a *AssignedPull) attach(q *queue) {
 
 // assignedQueues is the [ownership] of queues that the application names.
 type assignedQueues struct {
-	plainRelease
+	c *core
 	a *AssignedPull
 }
 
@@ -211,8 +212,7 @@ func (o *assignedQueues) assign(ctx context.Context, t *topic) (*assignment, err
 
 // has reports whether a queue is assigned. One that the route does not have any more is kept.
 func (o *assignedQueues) has(key rocketmq.Queue) bool {
-	q, releasing := o.c.find(key)
-	return q != nil && !releasing
+	return o.c.table.find(key, assigned) != nil
 }
 
 func (o *assignedQueues) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, _ bool) error {
@@ -232,19 +232,11 @@ func (o *assignedQueues) prepare(ctx context.Context, t *topic, key rocketmq.Que
 	if err != nil {
 		return nil, err
 	}
-	if stored {
-		q := o.c.newQueue(t, key, off)
-		q.noteStoredLocked(off)
-		return q, nil
+	if !stored {
+		from := o.a.startOf(key)
+		if off, err = o.c.position(ctx, t, key, from); err != nil {
+			return nil, fmt.Errorf("start of queue %s at %s: %w", key, from, err)
+		}
 	}
-	from := o.a.startOf(key)
-	if off, err = o.c.position(ctx, t, key, from); err != nil {
-		return nil, fmt.Errorf("start of queue %s at %s: %w", key, from, err)
-	}
-	q := o.c.newQueue(t, key, off)
-	if err := o.c.offsets.commitNow(ctx, []*queue{q}, false); err != nil {
-		q.cancel(err)
-		return nil, err
-	}
-	return q, nil
+	return o.c.prepareQueue(ctx, t, key, off, stored)
 }

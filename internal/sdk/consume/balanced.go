@@ -19,7 +19,7 @@ var errUnlisted = errors.New("the group's member list does not have this client 
 // balanced is the [ownership] of queues that the members of a group divide among
 // themselves with a strategy.
 type balanced struct {
-	plainRelease
+	c        *core
 	strategy rebalance.Strategy
 
 	// What other brokers say about the members, see memberList.expect.
@@ -43,25 +43,25 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.members.empty() {
-		t.members.expect(b.membersElsewhere(ctx, t))
+	if t.division.members.empty() {
+		t.division.members.expect(b.membersElsewhere(ctx, t))
 	}
-	members, again := t.members.update(listed, connected)
+	members, again := t.division.members.update(listed, connected)
 	if !slices.Contains(listed, self) {
 		// The broker was restarted, or has had no heartbeat yet. This member keeps its
 		// queues for one more round. If it is not listed then, others have them.
 		b.c.heartbeatSoon()
-		if t.unlisted++; t.unlisted == 1 {
+		if t.division.unlisted++; t.division.unlisted == 1 {
 			return nil, errUnlisted
 		}
 		// A broker that does not create groups ignores the heartbeats of one that does not exist.
-		if len(queues) > 0 && len(b.c.queues()) == 0 {
+		if len(queues) > 0 && len(b.c.sources()) == 0 {
 			if err := rt.CreateGroup(ctx, t.place(queues[0])); unknownGroup(err) {
 				return nil, err
 			}
 		}
 	} else {
-		t.unlisted = 0
+		t.division.unlisted = 0
 	}
 	a := &assignment{again: again, shared: slices.ContainsFunc(members, func(id string) bool { return id != self })}
 	if len(queues) > 0 && len(members) > 0 {
@@ -75,7 +75,7 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 			return nil, err
 		}
 	}
-	if t.unlisted > 0 {
+	if t.division.unlisted > 0 {
 		return a, errUnlisted
 	}
 	return a, nil
@@ -84,11 +84,11 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 // membersElsewhere asks other brokers for the members. The answer is used for all topics of
 // one rebalance. Later it could name members that have left.
 func (b *balanced) membersElsewhere(ctx context.Context, t *topic) []string {
-	if b.elsewhereRound != b.c.round {
+	if b.elsewhereRound != b.c.rebalancer.round {
 		ids, asked := b.c.cfg.Runtime.MembersElsewhere(ctx, string(b.c.groupWire), t.wireName)
 		b.elsewhere = ids
 		if asked {
-			b.elsewhereRound = b.c.round
+			b.elsewhereRound = b.c.rebalancer.round
 		}
 	}
 	return b.elsewhere
@@ -137,28 +137,26 @@ func checkAllocation(mine, queues []rocketmq.Queue) error {
 // offset is known.
 func (b *balanced) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, shared bool) error {
 	return b.c.acquireEach(ctx, t, gained, func(ctx context.Context, key rocketmq.Queue) (*queue, error) {
-		return b.prepare(ctx, t, key, shared)
+		offset, stored, err := b.c.startOffset(ctx, t, key, shared)
+		if err != nil {
+			return nil, err
+		}
+		q, err := b.c.prepareQueue(ctx, t, key, offset, stored)
+		if err == nil {
+			q.cursor.pending = stored && shared // the member before may be about to commit
+		}
+		return q, err
 	})
 }
 
-// prepare makes a queue that starts where the group is.
-func (b *balanced) prepare(ctx context.Context, t *topic, key rocketmq.Queue, shared bool) (*queue, error) {
-	offset, stored, err := b.c.startOffset(ctx, t, key, shared)
-	if err != nil {
-		return nil, err
-	}
-	q := b.c.newQueue(t, key, offset)
+// prepareQueue makes a queue that starts at an offset, and commits that unless it is stored. From now on the group
+// must have an offset: a member that took over before the first commit would choose a later start.
+func (c *core) prepareQueue(ctx context.Context, t *topic, key rocketmq.Queue, offset int64, stored bool) (*queue, error) {
+	q := c.newQueue(t, key, offset)
 	if stored {
-		q.noteStoredLocked(offset)
-		if shared { // the member before may be about to commit
-			q.phase, q.offsetPending = phaseAcquiring, true
-		}
-		return q, nil
-	}
-	// From now on the group must have an offset: a member that took over before the first
-	// commit would choose a later start.
-	if err := b.c.offsets.commitNow(ctx, []*queue{q}, false); err != nil {
-		q.cancel(err)
+		q.cursor.noteStoredLocked(offset)
+	} else if err := c.offsets.commitNow(ctx, []*queue{q}, false); err != nil {
+		q.discard()
 		return nil, err
 	}
 	return q, nil

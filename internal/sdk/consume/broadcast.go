@@ -24,23 +24,13 @@ type BroadcastConfig struct {
 func NewBroadcast(cfg BroadcastConfig) (*Broadcast, error) {
 	c := newHandlerConsumer(cfg.HandlerConfig, role{model: wire.Broadcasting})
 	store := newStoredOffsets(c.core, cfg.Offsets)
-	c.ownership, c.offsets = &everyQueue{plainRelease{c.core}, store}, store
-	useParallel(c, failurePolicy{
-		decide: func(*rocketmq.MessageView, Outcome) rocketmq.ConsumeOutcome { return rocketmq.ConsumeDropped },
-		apply:  dropFailed,
-	})
+	c.ownership, c.offsets = &everyQueue{c.core, store}, store
 	return &Broadcast{c}, c.subscribeAll()
-}
-
-// dropFailed logs message i of w and counts it as done.
-func dropFailed(d *dispatcher, w *work, i int, o Outcome) {
-	d.c.logFailed(w.views[i], o.Err, "dropping it because broadcasting retries nothing")
-	w.p.q.finish(w.p, w.at(i))
 }
 
 // everyQueue is the [ownership] of all queues of a topic, without regard to other members.
 type everyQueue struct {
-	plainRelease
+	c     *core
 	store *storedOffsets
 }
 
@@ -62,7 +52,7 @@ func (e *everyQueue) acquire(ctx context.Context, t *topic, gained []rocketmq.Qu
 	if len(stored) > 0 && !e.store.damaged {
 		start = groupStartEarlier
 	}
-	t.groupStart.CompareAndSwap(groupStartUnknown, start)
+	t.start.group.CompareAndSwap(groupStartUnknown, start)
 	var mu sync.Mutex // guards fresh
 	var fresh []*queue
 	err = forEach(ctx, gained, func(ctx context.Context, key rocketmq.Queue) error {
@@ -82,16 +72,16 @@ func (e *everyQueue) acquire(ctx context.Context, t *topic, gained []rocketmq.Qu
 	// Start positions are saved at once: after a crash a later one would be computed, and the
 	// messages in between skipped. If that fails the queues are consumed all the same.
 	e.store.commit(ctx, fresh)
-	e.c.startAll(ctx, t, fresh)
+	e.c.startAll(ctx, fresh)
 	return err
 }
 
 // startOf returns where to start with a queue that the store does not have.
 func (e *everyQueue) startOf(t *topic) rocketmq.Position {
 	switch {
-	case t.groupStart.Load() == groupStartEarlier:
+	case t.start.group.Load() == groupStartEarlier:
 		return rocketmq.Earliest() // all are saved together at first: it was added while the member was away
-	case t.rebalances > 0:
+	case t.division.rounds > 0:
 		return e.c.startSince(t) // it was added, or its broker could not be asked before
 	}
 	return e.c.startOfTopic(t)

@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -26,77 +27,24 @@ type brokerOffsets struct {
 	again time.Duration // when an offset that has not moved is sent once more
 }
 
-// storedOffset returns the group's offset at the broker. stored is false if it has none.
-func (c *core) storedOffset(ctx context.Context, t *topic, q rocketmq.Queue) (offset int64, stored bool, err error) {
-	kind := c.cfg.Start.Kind()
-	exact := !t.retry && (kind == rocketmq.PositionStrictLatest || kind == rocketmq.PositionTime || kind == rocketmq.PositionOffset)
-	offset, version, err := c.queryOffset(ctx, t, q, exact)
-	if err == nil && offset == 0 && exact && version < wire.Version5 {
-		stored, unknown := t.askStored(ctx, c.cfg.Runtime, q)
-		if unknown == nil {
-			return 0, stored, nil
-		}
-		if !t.warnedZero.Swap(true) {
-			c.log.Warn("the broker answers offset 0, which before version 5.0 can also mean that none is stored; the topic is then read from its beginning",
-				"queue", q, "start", c.cfg.Start.String(), "err", unknown)
-		}
-	}
-	return max(offset, 0), offset >= 0, err
+// commitState is what the broker has been told of a cursor's offset. queue.mu guards what is not atomic.
+type commitState struct {
+	highest atomic.Int64 // in any frame that was encoded, see raiseSent
+	late    atomic.Bool  // the last commit is repeated, and another member may have the queue by now
+
+	began     int64          // the stored offset when the queue was acquired, -1 for none
+	sent      int64          // to the broker last, -1 for nothing
+	confirmed int64          // by the broker last, -1 for nothing
+	addr      string         // of the broker that has it
+	at        time.Time      // when it was sent
+	conn      *remoting.Conn // of the last commit, else of the first pull
+	sought    bool           // the application has chosen where the cursor starts
 }
 
-// queryOffset asks the broker for the group's offset, -1 if there is none. Unless exact is
-// set, a broker answers 0 for a young queue as if that were stored; 4.9 always does.
-// version is the broker's.
-func (c *core) queryOffset(ctx context.Context, t *topic, q rocketmq.Queue, exact bool) (offset int64, version int32, err error) {
-	offset, version, err = askCommitted(ctx, c.cfg.Runtime, t.place(q), exact)
-	switch {
-	case notFound(err):
-		return -1, 0, nil
-	case err != nil:
-		return 0, 0, fmt.Errorf("stored offset of queue %s: %w", q, err)
-	}
-	return max(offset, -1), version, nil
-}
-
-func notFound(err error) bool {
-	var be *rocketmq.BrokerError
-	return errors.As(err, &be) && be.Code == rocketmq.CodeQueryNotFound
-}
-
-// position asks the broker for the offset of a position. An offset beyond the end means the end as it is
-// now: if the first pull had to correct it, that would skip what has been sent until then.
-func (c *core) position(ctx context.Context, t *topic, q rocketmq.Queue, at rocketmq.Position) (int64, error) {
-	if at.Kind() != rocketmq.PositionOffset {
-		return askPosition(ctx, c.cfg.Runtime, t.place(q), at)
-	}
-	end, err := askPosition(ctx, c.cfg.Runtime, t.place(q), rocketmq.StrictLatest())
-	return min(at.Offset(), end), err
-}
-
-// offsetRequest is one queue's offset on its way to the broker.
-type offsetRequest struct {
-	q      *queue
-	addr   string
-	conn   *remoting.Conn
-	offset int64
-	h      wire.UpdateOffsetRequest
-	flag   int32
-	done   func(x *offsetRequest, err error) // nil: one-way
-}
-
-// AppendFrame implements [remoting.Appender].
-func (x *offsetRequest) AppendFrame(dst []byte, opaque int32) []byte {
-	if x.q.offsetMoved.Load() && x.flag&wire.FlagOneway != 0 {
-		return dst // the offset that took its place may be on the wire
-	}
-	if !x.q.raiseSent(x.h.Offset) {
-		x.h.Offset = x.q.sentOffset.Load() // more was done since the request was prepared
-	}
-	h := x.q.c.head
-	h.Code, h.Opaque, h.Flag = wire.ReqUpdateConsumerOffset, opaque, x.flag
-	e := wire.Begin(dst, h)
-	x.h.EncodeExt(&e)
-	return e.Finish(nil)
+// noteStoredLocked notes that an offset is the group's, as the broker has it.
+func (cur *cursor) noteStoredLocked(offset int64) {
+	s := &cur.commit
+	s.began, s.sent, s.confirmed, s.at, s.addr = offset, offset, offset, time.Now(), cur.q.topic.commitAddr(cur.q.host())
 }
 
 // raiseSent notes that an offset goes into a frame. It returns false if a higher one was
@@ -104,17 +52,63 @@ func (x *offsetRequest) AppendFrame(dst []byte, opaque int32) []byte {
 //
 // Frames with offsets of one queue are all encoded under the lock of one connection's
 // output, in the order in which they are sent, and they call this meanwhile. When an offset
-// moves backwards a new queue takes the place of the old one.
-func (q *queue) raiseSent(off int64) bool {
+// moves backwards a new cursor takes the place of the old one.
+func (s *commitState) raiseSent(off int64) bool {
 	for {
-		sent := q.sentOffset.Load()
+		sent := s.highest.Load()
 		if off < sent {
 			return false
 		}
-		if off == sent || q.sentOffset.CompareAndSwap(sent, off) {
+		if off == sent || s.highest.CompareAndSwap(sent, off) {
 			return true
 		}
 	}
+}
+
+// mayBeLost reports whether the connection has ended since the broker got the offset.
+// Brokers save offsets every few seconds, so one that was killed may not have it any more.
+func (s *commitState) mayBeLost() bool { return s.conn != nil && s.conn.Err() != nil }
+
+// offsetForPullLocked returns the offset that may be committed where the queue is pulled.
+func (cur *cursor) offsetForPullLocked() (offset int64, ok bool) {
+	switch s := &cur.status; {
+	case !cur.q.c.offsets.withPulls():
+	case s.replica || cur.commit.addr != "" && cur.commit.addr != s.connAddr: // a commit compares the offsets first, see follow
+	case cur.q.topic.proxied(): // commits use another connection, so the pull could bring an older offset after one of them
+	case s.deleted: // see uncommitted
+	default:
+		// Apache's brokers may handle this pull after a later commit, and then go back to its offset. So while
+		// messages are in progress, do not repeat an offset that the broker has confirmed.
+		offset = cur.commitOffsetLocked()
+		return offset, offset > 0 && (offset != cur.commit.confirmed || offset == cur.Next())
+	}
+	return 0, false
+}
+
+// offsetRequest is one queue's offset on its way to the broker.
+type offsetRequest struct {
+	cur    *cursor
+	addr   string
+	conn   *remoting.Conn
+	offset int64
+	h      wire.UpdateOffsetRequest
+	flag   int32
+	result chan<- error // has room; nil: one-way
+}
+
+// AppendFrame implements [remoting.Appender].
+func (x *offsetRequest) AppendFrame(dst []byte, opaque int32) []byte {
+	if x.cur.replaced.Load() && x.flag&wire.FlagOneway != 0 {
+		return dst // the offset that took its place may be on the wire
+	}
+	if !x.cur.commit.raiseSent(x.h.Offset) {
+		x.h.Offset = x.cur.commit.highest.Load() // more was done since the request was prepared
+	}
+	h := x.cur.q.c.cfg.Runtime.Head()
+	h.Code, h.Opaque, h.Flag = wire.ReqUpdateConsumerOffset, opaque, x.flag
+	e := wire.Begin(dst, h)
+	x.h.EncodeExt(&e)
+	return e.Finish(nil)
 }
 
 // Broker implements [remoting.Forwarded].
@@ -122,55 +116,60 @@ func (x *offsetRequest) Broker() string { return x.h.BrokerName }
 
 // Done implements [remoting.Exchange].
 func (x *offsetRequest) Done(f *wire.Frame, err error) {
+	q := x.cur.q
 	if err == nil && f.Code != wire.RespSuccess {
-		err = x.q.c.cfg.Runtime.RefusedAbout(x.h.Topic, wire.ReqUpdateConsumerOffset, x.addr, f)
+		err = q.c.cfg.Runtime.RefusedAbout(x.h.Topic, wire.ReqUpdateConsumerOffset, x.addr, f)
 	}
-	x.done(x, err)
+	if err != nil {
+		err = fmt.Errorf("commit of queue %s: %w", q.key, err)
+	} else {
+		x.sent(true)
+	}
+	x.result <- err
 }
 
-// uncommitted returns a request with the offset to commit at addr, or nil if the broker has
-// it. With all set, only an offset that was stored when the queue was acquired counts as known:
-// a one-way request may have been lost.
-func (o brokerOffsets) uncommitted(q *queue, addr string, now time.Time, all bool) *offsetRequest {
+// uncommitted returns a request with the offset to commit, or nil if the broker has it. With all set,
+// only an offset that was stored when the queue was acquired counts as known: a one-way request may have
+// been lost.
+func (o brokerOffsets) uncommitted(q *queue, now time.Time, all bool) *offsetRequest {
+	addr := q.offsetAddress()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	off := q.state.commitOffsetLocked(q)
+	cur, s := q.cursor, &q.cursor.commit
+	off := cur.commitOffsetLocked()
 	switch {
-	case off < 0, q.offsetMoved.Load(), q.offsetPending:
+	case off < 0, cur.replaced.Load(), cur.pending:
 		return nil // the offset is not this consumer's to commit
-	case q.deleted:
+	case cur.status.deleted:
 		return nil // a new topic with the same name must not get it
-	case addr != q.keeper:
-	case all && off == q.began && off == q.committed:
+	case addr != s.addr:
+	case all && off == s.began && off == s.sent:
 		return nil
-	case !all && off == q.committed && now.Sub(q.commitTime) < o.again && !q.mayBeLostLocked():
+	case !all && off == s.sent && now.Sub(s.at) < o.again && !s.mayBeLost():
 		return nil
 	}
-	return q.newOffsetRequest(addr, off)
+	return cur.newOffsetRequest(addr, off)
 }
 
-func (q *queue) newOffsetRequest(addr string, off int64) *offsetRequest {
-	return &offsetRequest{q: q, addr: addr, offset: off, h: wire.UpdateOffsetRequest{
+func (cur *cursor) newOffsetRequest(addr string, off int64) *offsetRequest {
+	q := cur.q
+	return &offsetRequest{cur: cur, addr: addr, offset: off, h: wire.UpdateOffsetRequest{
 		Group: string(q.c.groupWire), Topic: q.topic.wireName, QueueID: int32(q.key.ID), Offset: off, BrokerName: q.host(),
-		OnlyForward: q.late.Load(),
+		OnlyForward: cur.commit.late.Load(),
 	}}
 }
 
-// mayBeLostLocked reports whether the connection has ended since the broker got the offset.
-// Brokers save offsets every few seconds, so one that was killed may not have it any more.
-func (q *queue) mayBeLostLocked() bool { return q.keeperConn != nil && q.keeperConn.Err() != nil }
-
 // sent notes that the offset was sent to the broker, and whether it has confirmed it.
 func (x *offsetRequest) sent(confirmed bool) {
-	q := x.q
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.mayBeLostLocked() {
-		q.confirmed = -1
+	x.cur.q.mu.Lock()
+	defer x.cur.q.mu.Unlock()
+	s := &x.cur.commit
+	if s.mayBeLost() {
+		s.confirmed = -1
 	}
-	q.committed, q.commitTime, q.keeper, q.keeperConn = x.offset, time.Now(), x.addr, x.conn
+	s.sent, s.at, s.addr, s.conn = x.offset, time.Now(), x.addr, x.conn
 	if confirmed {
-		q.confirmed = x.offset
+		s.confirmed = x.offset
 	}
 }
 
@@ -181,10 +180,10 @@ func (x *offsetRequest) sent(confirmed bool) {
 // It also prepares a commit that is repeated after the connection was lost. Another member may
 // have had the queue meanwhile, so it is only needed if the broker's offset is lower.
 func (o brokerOffsets) follow(ctx context.Context, x *offsetRequest) (needed bool, err error) {
-	q := x.q
+	q, s := x.cur.q, &x.cur.commit
 	q.mu.Lock()
-	moved := q.keeper != "" && q.keeper != x.addr
-	repeated := x.offset == q.committed && q.mayBeLostLocked() && !q.sought
+	moved := s.addr != "" && s.addr != x.addr
+	repeated := x.offset == s.sent && s.mayBeLost() && !s.sought
 	q.mu.Unlock()
 	if !moved && !repeated {
 		return true, nil
@@ -196,7 +195,7 @@ func (o brokerOffsets) follow(ctx context.Context, x *offsetRequest) (needed boo
 		return false, err
 	}
 	if moved {
-		q.raiseSent(off)
+		s.raiseSent(off)
 	}
 	return moved || off < x.offset || off == 0, nil // 0 may mean that there is none
 }
@@ -205,48 +204,54 @@ func (o brokerOffsets) follow(ctx context.Context, x *offsetRequest) (needed boo
 // first, and still takes the offsets of the queues that it is losing. That holds only as long as
 // the connection does: afterwards another broker may have the address.
 func (q *queue) offsetAddress() string {
-	if addr := q.topic.keeper(q.host()); addr != "" {
+	if addr := q.topic.commitAddr(q.host()); addr != "" {
 		return addr
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.replica || q.conn == nil || q.conn.Err() != nil {
-		return ""
+	if s := &q.cursor.status; !s.replica && s.conn != nil && s.conn.Err() == nil {
+		return s.connAddr
 	}
-	return q.addr
+	return ""
 }
 
-func (o brokerOffsets) commit(ctx context.Context, qs []*queue) {
-	down, conns := map[string]bool{}, map[string]*remoting.Conn{}
-	now := time.Now()
+// send calls start for each offset that the broker lacks. It returns the first error of each broker, whose
+// other queues are left out.
+func (o brokerOffsets) send(ctx context.Context, qs []*queue, all bool, start func(x *offsetRequest) error) (errs []error) {
+	down, now := map[string]bool{}, time.Now()
 	for _, q := range qs {
-		addr := q.offsetAddress()
-		x := o.uncommitted(q, addr, now, false)
-		if x == nil || down[addr] {
+		x := o.uncommitted(q, now, all)
+		if x == nil || down[x.addr] {
 			continue
 		}
+		var needed bool
 		var err error
-		conn := conns[addr]
-		if conn == nil || conn.Err() != nil {
-			dial, cancel := context.WithTimeout(ctx, o.c.requestTimeout())
-			conn, err = o.c.dial(dial, addr)
-			cancel()
-			conns[addr] = conn
-		}
-		needed := false
+		x.conn, err = o.c.dial(ctx, client.ConnID{Addr: x.addr})
 		if err == nil {
 			needed, err = o.follow(ctx, x)
 		}
-		x.conn, x.flag = conn, wire.FlagOneway
 		if needed {
-			err = conn.OnewayContext(ctx, x, time.Time{}, remoting.Later)
+			err = start(x)
+		} else if err == nil {
+			x.sent(true)
 		}
 		if err != nil {
-			down[addr] = true
-			o.c.log.Debug("offsets not committed, trying again", "addr", addr, "err", err)
-			continue
+			down[x.addr], errs = true, append(errs, fmt.Errorf("commit of queue %s: %w", q.key, err))
 		}
-		x.sent(!needed)
+	}
+	return errs
+}
+
+func (o brokerOffsets) commit(ctx context.Context, qs []*queue) {
+	for _, err := range o.send(ctx, qs, false, func(x *offsetRequest) error {
+		x.flag = wire.FlagOneway
+		err := x.conn.OnewayContext(ctx, x, time.Time{}, remoting.Later)
+		if err == nil {
+			x.sent(false)
+		}
+		return err
+	}) {
+		o.c.log.Debug("offsets not committed, trying again", "err", err)
 	}
 }
 
@@ -272,7 +277,7 @@ func (o brokerOffsets) commitNow(ctx context.Context, qs []*queue, all bool) err
 func (q *queue) cannotCommit() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.state.commitOffsetLocked(q) < 0
+	return q.cursor.commitOffsetLocked() < 0
 }
 
 // unknownGroup reports whether a broker does not know the group. It creates one with the first
@@ -292,77 +297,33 @@ func (o brokerOffsets) createGroup(ctx context.Context, qs []*queue) bool {
 }
 
 func (o brokerOffsets) commitOnce(ctx context.Context, qs []*queue, all bool) error {
-	var (
-		mu       sync.Mutex // guards the two below
-		errs     []error
-		left     = 1
-		finished = make(chan struct{})
-	)
-	end := func(err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if err != nil {
-			errs = append(errs, err)
-		}
-		if left--; left == 0 {
-			close(finished)
-		}
-	}
-	now := time.Now()
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		deadline = now.Add(o.c.requestTimeout())
+		deadline = time.Now().Add(o.c.requestTimeout())
 	}
-	down := map[string]bool{}
-	for _, q := range qs {
-		addr := q.offsetAddress()
-		x := o.uncommitted(q, addr, now, all)
-		if x == nil {
-			continue
-		}
-		mu.Lock()
-		left++
-		mu.Unlock()
-		x.done = func(x *offsetRequest, err error) {
-			if err != nil {
-				end(fmt.Errorf("commit of queue %s: %w", x.q.key, err))
-				return
-			}
-			x.sent(true)
-			end(nil)
-		}
-		if down[addr] {
-			end(nil) // the broker's first error says enough
-			continue
-		}
-		conn, err := o.c.dial(ctx, addr)
-		needed := false
+	results, started := make(chan error, len(qs)), 0
+	errs := o.send(ctx, qs, all, func(x *offsetRequest) error {
+		x.result = results
+		_, err := x.conn.StartContext(ctx, x, deadline, remoting.Later)
 		if err == nil {
-			needed, err = o.follow(ctx, x)
+			started++
 		}
-		x.conn = conn
-		if needed {
-			_, err = conn.StartContext(ctx, x, deadline, remoting.Later)
-		}
-		if err != nil || !needed {
-			down[addr] = err != nil
-			x.done(x, err)
+		return err
+	})
+	for range started {
+		select {
+		case err := <-results:
+			errs = append(errs, err)
+		case <-ctx.Done():
+			return errors.Join(append(errs, fmt.Errorf("commit of offsets: %w", context.Cause(ctx)))...)
 		}
 	}
-	end(nil)
-	select {
-	case <-finished:
-	case <-ctx.Done():
-		end(fmt.Errorf("commit of offsets: %w", context.Cause(ctx)))
-	}
-	mu.Lock()
-	defer mu.Unlock()
 	return errors.Join(errs...)
 }
 
 // commitLast commits what was done since the last commit, unless the next owner is further.
 func (o brokerOffsets) commitLast(ctx context.Context, q *queue) error {
-	x := o.uncommitted(q, q.offsetAddress(), time.Now(), false)
+	x := o.uncommitted(q, time.Now(), false)
 	if x == nil {
 		return nil
 	}
@@ -372,6 +333,6 @@ func (o brokerOffsets) commitLast(ctx context.Context, q *queue) error {
 	return o.commitNow(ctx, []*queue{q}, false)
 }
 
-func (o brokerOffsets) withPullLocked(q *queue) int64 { return q.state.commitOffsetLocked(q) }
+func (o brokerOffsets) withPulls() bool { return true }
 
 func (o brokerOffsets) cacheEmpty() { o.c.commitSoon() }

@@ -46,20 +46,9 @@ func (c *core) IDsChanged() {
 // ResetOffsets implements [client.Consumer]: an operator moves the offsets of a topic,
 // forwards or back. What is cached of the queues is dropped.
 func (c *core) ResetOffsets(_ context.Context, topic string, offsets map[wire.MessageQueue]int64) {
-	moved := func(q *queue) (int64, bool) {
-		off, ok := offsets[q.topic.wireQueue(q.key)]
-		return max(off, 0), ok && q.topic.wireName == topic
-	}
-	for _, q := range c.queues() {
-		if off, ok := moved(q); ok {
-			c.log.Warn("an operator resets the offset", "queue", q.key, "to", off)
-			c.ownership.restart(q, off)
-		}
-	}
-	_, releasing := c.queuesAndReleasing() // also those that were assigned a moment ago
-	for _, q := range releasing {
-		if off, ok := moved(q); ok {
-			c.ownership.moveReleased(q, off)
+	for _, q := range sourcesIn[*queue](&c.table, anyStage) {
+		if off, ok := offsets[q.topic.wireQueue(q.key)]; ok && q.topic.wireName == topic && q.move(nil, max(off, 0), nil) {
+			c.log.Warn("an operator resets the offset", "queue", q.key, "to", max(off, 0))
 		}
 	}
 }
@@ -67,7 +56,7 @@ func (c *core) ResetOffsets(_ context.Context, topic string, offsets map[wire.Me
 // Offsets implements [client.Consumer].
 func (c *core) Offsets(topic string) map[wire.MessageQueue]int64 {
 	out := make(map[wire.MessageQueue]int64)
-	for _, q := range pulled(c.queues()) {
+	for _, q := range c.queues() {
 		if topic == "" || q.topic.wireName == topic {
 			out[q.topic.wireQueue(q.key)] = q.resumeOffset()
 		}

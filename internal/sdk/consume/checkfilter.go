@@ -22,13 +22,13 @@ func (t *topic) checkFilter(ctx context.Context) error {
 	var last error
 	names := route.BrokerNames()
 	for _, name := range names[:min(len(names), filterBrokers)] {
-		addr := t.keeper(name)
+		addr := t.commitAddr(name)
 		if addr == "" {
 			continue
 		}
 		if route.Proxied { // it accepts every filter without asking the broker
 			last = client.AsTools(t.place(rocketmq.Queue{Broker: name}), func(at client.Place) error {
-				_, _, err := rt.Peek(ctx, at, 0, string(t.exprType), t.expr)
+				_, _, err := rt.Peek(ctx, at, 0, string(t.exprType), t.selector.String())
 				return err
 			})
 		} else {

@@ -86,10 +86,10 @@ func (c *HandlerConsumer) closed() bool {
 	return c.state == stateClosed
 }
 
-// drain closes a running consumer: it ends the pulls, waits for handlers and retries, commits
+// shutDown closes a running consumer: it ends the pulls, waits for handlers and retries, commits
 // the offsets, gives up the queues, leaves the group, and ends the goroutines, in this order.
 // ctx is Run's and has usually ended.
-func (c *HandlerConsumer) drain(ctx context.Context) error {
+func (c *HandlerConsumer) shutDown(ctx context.Context) error {
 	limit, began := c.drainLimit, time.Now()
 	c.runMu.Lock()
 	bounded, closeBy := c.bounded, c.closeBy
@@ -104,37 +104,28 @@ func (c *HandlerConsumer) drain(ctx context.Context) error {
 		left = time.Until(closeBy)
 	}
 	mine, releasing := c.stopAll(left)
-	qs := append(slices.Clone(mine), releasing...) // the latter commit by themselves, but their handlers count
-	var idle []<-chan struct{}
-	for _, q := range qs {
-		for p := q; p != nil; p = p.replaced() {
-			idle = append(idle, p.idle)
-		}
-	}
-	abandoned := c.awaitHandlers(limit, qs, idle)
+	all := slices.Concat(mine, releasing) // the latter commit by themselves, but their handlers count
+	abandoned := c.awaitHandlers(limit, all)
 	if abandoned == nil {
 		c.retries.wait(limit)
 	}
 	c.cancelHandlers(rocketmq.ErrClosed)
-	c.notifyLeaving(limit, mine)
+	c.notifyLeaving(limit, only[*queue](mine))
 
 	last, cancel := c.lastRequests(ctx, began)
 	defer cancel()
-	errs := []error{c.leave(last, mine)}
+	errs := []error{c.leave(last, only[*queue](mine), only[closer](all))}
 	join, stop := context.WithTimeout(context.WithoutCancel(ctx), joinTimeout)
 	defer stop()
 	workers := join
 	if abandoned != nil {
 		workers = limit // has ended: handlers that ignore their context cannot be waited for
 	}
-	if err := c.pool.Close(workers); err != nil && abandoned == nil {
+	if err := c.dispatcher.Close(workers); err != nil && abandoned == nil {
 		errs = append(errs, fmt.Errorf("workers still run: %w", err))
 	}
 	if err := c.group.WaitContext(join); err != nil && abandoned == nil {
 		errs = append(errs, fmt.Errorf("background work still runs: %w", err))
-	}
-	for _, q := range qs {
-		q.cancel(rocketmq.ErrClosed)
 	}
 	err := errors.Join(errs...)
 	if abandoned == nil {
@@ -172,16 +163,16 @@ func (c *HandlerConsumer) lastRequests(ctx context.Context, began time.Time) (co
 
 // awaitHandlers waits until no handler runs. If the limit comes first it ends their context
 // and returns what is left.
-func (c *HandlerConsumer) awaitHandlers(limit context.Context, qs []*queue, idle []<-chan struct{}) *Abandoned {
+func (c *HandlerConsumer) awaitHandlers(limit context.Context, all []source) *Abandoned {
 	notice := time.NewTimer(drainNotice)
 	defer notice.Stop()
-	for i := 0; i < len(idle); {
+	for i := 0; i < len(all); {
 		select {
-		case <-idle[i]:
+		case <-all[i].feed().Cache.Idle():
 			i++
 			continue
 		case <-notice.C:
-			args := []any{"handlers", c.pool.Running()}
+			args := []any{"handlers", c.dispatcher.Running()}
 			if end, ok := limit.Deadline(); ok {
 				left := time.Until(end).Round(100 * time.Millisecond)
 				if left <= 0 {
@@ -193,17 +184,17 @@ func (c *HandlerConsumer) awaitHandlers(limit context.Context, qs []*queue, idle
 			continue
 		case <-limit.Done():
 		}
-		for _, q := range qs {
-			q.leaveGaps()
-		}
-		if !slices.ContainsFunc(qs, func(q *queue) bool { return !q.handlersDone() }) {
-			break
-		}
-		a := &Abandoned{Handlers: c.pool.Running(), Cause: context.Cause(limit)}
-		for _, q := range qs {
-			if offs := q.inFlight(); len(offs) > 0 {
-				a.Queues = append(a.Queues, Leftover{q.key, offs})
+		a, running := &Abandoned{Handlers: c.dispatcher.Running(), Cause: context.Cause(limit)}, false
+		for _, s := range all {
+			f := s.feed()
+			f.StopWithGaps()
+			running = running || !f.Cache.IsIdle()
+			if offsets := f.Cache.Unfinished(true); len(offsets) > 0 {
+				a.Queues = append(a.Queues, Leftover{f.Queue, offsets})
 			}
+		}
+		if !running {
+			break
 		}
 		c.cancelHandlers(rocketmq.ErrClosed)
 		return a

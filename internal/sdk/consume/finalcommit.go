@@ -30,7 +30,7 @@ func replicaIsBehind(err error, qs []*queue) bool {
 // commitFinal commits the offsets of a consumer that closes. It waits for a broker that is down
 // until ctx ends, which must have a deadline.
 func (c *core) commitFinal(ctx context.Context, qs []*queue) error {
-	owned := slices.DeleteFunc(pulled(qs), (*queue).cannotCommit)
+	owned := slices.DeleteFunc(slices.Clone(qs), (*queue).cannotCommit)
 	failed := c.offsets.commitNow(ctx, qs, true)
 	if c.role.model == wire.Broadcasting {
 		return failed
@@ -62,9 +62,9 @@ func (c *core) copyToMasters(ctx context.Context, qs []*queue) {
 		at := q.topic.place(q.key)
 		at.Addr = q.topic.masterOnly(at.Broker)
 		q.mu.Lock()
-		keeper, offset := q.keeper, q.confirmed
+		addr, offset := q.cursor.commit.addr, q.cursor.commit.confirmed
 		q.mu.Unlock()
-		if keeper == at.Addr || offset < 0 {
+		if addr == at.Addr || offset < 0 {
 			return nil
 		}
 		stored, _, err := askCommitted(ctx, c.cfg.Runtime, at, true)
@@ -102,7 +102,7 @@ func (c *core) untilBack(ctx context.Context, qs []*queue, failed error, tooLate
 // its group while the broker was down, and the next owner may be further.
 func (c *core) stillBehind(ctx context.Context, qs []*queue) (behind []*queue, err error) {
 	for _, q := range qs {
-		x := brokerOffsets{c: c}.uncommitted(q, q.offsetAddress(), time.Now(), true)
+		x := brokerOffsets{c: c}.uncommitted(q, time.Now(), true)
 		if x == nil {
 			continue
 		}
@@ -110,8 +110,8 @@ func (c *core) stillBehind(ctx context.Context, qs []*queue) (behind []*queue, e
 		if err != nil {
 			return nil, err
 		}
-		if off < x.offset || off == 0 || q.sought { // 0 may mean that there is none
-			q.late.Store(!q.sought)
+		if s := &x.cur.commit; off < x.offset || off == 0 || s.sought { // 0 may mean that there is none
+			s.late.Store(!s.sought)
 			behind = append(behind, q)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -12,8 +11,10 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/sdk/pool"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -38,6 +39,9 @@ type Settings struct {
 	Key   func(m *rocketmq.MessageView) string // nil: the sharding key
 }
 
+// Outcome is the result for one message.
+type Outcome = dispatch.Outcome
+
 // HandlerConfig is what every consumer with handlers needs.
 type HandlerConfig struct {
 	Config
@@ -58,13 +62,12 @@ type HandlerConfig struct {
 type HandlerConsumer struct {
 	*core
 	hc         HandlerConfig
-	subs       atomic.Pointer[[]*dispatcher] // replaced and never changed
-	processing processing
-	retries    *retrier
-	background []func(context.Context) // goroutines of the mode
+	dispatcher *dispatch.Dispatcher
 
 	skipping atomic.Bool // Skip runs
-	tuning   sync.Mutex  // taken before the others: subscriptions are changed one at a time
+
+	tuning   sync.Mutex // guards settings, and is taken before the others: subscriptions are changed one at a time
+	settings map[*topic]Settings
 
 	done       chan struct{}   // closed when Run has returned
 	stopping   context.Context // ends when the shutdown begins; its cause is for Ready
@@ -73,7 +76,6 @@ type HandlerConsumer struct {
 	endDrain   context.CancelCauseFunc
 
 	runMu   sync.Mutex // guards all below
-	pool    *pool.Pool // nil before Run
 	state   runState
 	runCtx  context.Context         // that of Run; nil before
 	end     context.CancelCauseFunc // ends the running phase of Run
@@ -90,13 +92,15 @@ const (
 	stateClosed
 )
 
-// newHandlerConsumer makes a consumer whose ownership, offsets and processing are not set
-// yet.
+// newHandlerConsumer makes a consumer whose ownership and offsets are not set yet.
 func newHandlerConsumer(cfg HandlerConfig, r role) *HandlerConsumer {
 	r.consumeType = wire.ConsumePassively
-	c := &HandlerConsumer{core: newCore(cfg.Config, r), hc: cfg, done: make(chan struct{})}
-	c.delivery, c.drainTimeout = c, cfg.DrainTimeout
-	c.retries = newRetrier(c)
+	c := &HandlerConsumer{core: newCore(cfg.Config, r), hc: cfg, done: make(chan struct{}), settings: make(map[*topic]Settings)}
+	c.delivery, c.drainTimeout, c.retries = c, cfg.DrainTimeout, newRetrier(c.core, cfg)
+	c.dispatcher = dispatch.New(dispatch.Config{
+		Group: cfg.Group, Logger: c.log, Hooks: cfg.Hooks.Consume, Ordered: r.orderly,
+		Classify: cfg.Classify, Backoff: cfg.Backoff, Timeout: cfg.HandlerTimeout,
+	})
 	c.stopping, c.beginStop = context.WithCancelCause(context.Background())
 	c.drainLimit, c.endDrain = context.WithCancelCause(context.Background())
 	return c
@@ -112,22 +116,22 @@ func (c *HandlerConsumer) subscribeAll() error {
 	return nil
 }
 
-// subscribeRetries adds the group's retry topic.
-func (c *HandlerConsumer) subscribeRetries() error {
-	s := c.hc.Subscriptions[0].Settings
-	t, err := c.newTopic(wire.RetryTopic(c.cfg.Group), selector.Expr{}, s)
+// subscribeWithRetries also adds the group's retry topic, with its ownership.
+func (c *HandlerConsumer) subscribeWithRetries(owner ownership) error {
+	if err := c.subscribeAll(); err != nil {
+		return err
+	}
+	t, err := c.newTopic(wire.RetryTopic(c.cfg.Group), selector.Expr{}, c.hc.Subscriptions[0].Settings)
 	if err != nil {
 		return err
 	}
-	c.setLimits(t, s)
-	t.retry = true
-	c.retries.topic = t
+	t.retry, t.owner, c.retries.topic = true, owner, t
 	return c.topics.add(t)
 }
 
 // Ready is closed once every queue that is assigned of the topics subscribed so far has
 // its start offset and is being pulled.
-func (c *HandlerConsumer) Ready() <-chan struct{} { return c.readiness() }
+func (c *HandlerConsumer) Ready() <-chan struct{} { return c.rebalancer.readiness() }
 
 // Stopping is closed when the shutdown of a consumer that has started begins.
 func (c *HandlerConsumer) Stopping() <-chan struct{} { return c.stopping.Done() }
@@ -163,17 +167,17 @@ func (c *HandlerConsumer) Run(ctx context.Context) error {
 	c.end = end
 	c.runMu.Unlock()
 
-	err := c.open(running)
+	err := c.connect(running)
 	switch {
 	case err == nil:
 		select {
 		case <-running.Done():
 			c.beginStop(rocketmq.ErrClosed)
-			err = c.drain(ctx)
-		case err = <-c.rejected:
+			err = c.shutDown(ctx)
+		case err = <-c.rebalancer.rejected:
 			c.beginStop(err)
 			end(err)
-			_ = c.drain(ctx) // the brokers reject that as well
+			_ = c.shutDown(ctx) // the brokers reject that as well
 		}
 	case running.Err() != nil:
 		err = nil // closed while it opened
@@ -187,155 +191,86 @@ func (c *HandlerConsumer) Run(ctx context.Context) error {
 	return err
 }
 
-// open looks up the topics, joins the group and starts the goroutines.
-func (c *HandlerConsumer) open(ctx context.Context) error {
+// connect looks up the topics, joins the group and starts the goroutines.
+func (c *HandlerConsumer) connect(ctx context.Context) error {
 	if err := c.findTopics(ctx); err != nil {
 		return err
 	}
-	if err := c.openPool(); err != nil {
-		return err
-	}
-	if err := c.join(c); err != nil {
-		return errors.Join(err, c.pool.Close(ctx))
-	}
-	c.start(ctx, append(c.background, c.retries.run, c.watchLoop)...)
-	return nil
-}
-
-// openPool makes the pool that handlers run on.
-func (c *HandlerConsumer) openPool() error {
+	g := run.NewGroup(context.WithoutCancel(ctx))
 	c.tuning.Lock()
-	defer c.tuning.Unlock()
-	workers, err := pool.New(c.workers(), func(v any, stack []byte) {
-		c.log.Error("bug: the consumer itself panicked", "panic", fmt.Sprint(v), "stack", string(stack))
-	})
+	err := c.dispatcher.Open(g)
+	c.tuning.Unlock()
+	if err == nil {
+		if err = c.join(c); err != nil {
+			err = errors.Join(err, c.dispatcher.Close(ctx))
+		}
+	}
 	if err != nil {
+		g.Stop()
 		return err
 	}
-	c.runMu.Lock()
-	c.pool = workers
-	c.runMu.Unlock()
+	c.start(g)
+	g.Go(c.watchLoop)
 	return nil
 }
 
-// dispatchers returns those of all subscriptions.
-func (c *HandlerConsumer) dispatchers() []*dispatcher {
-	if p := c.subs.Load(); p != nil {
-		return *p
-	}
-	return nil
+// newFeed opens one for a source.
+func (c *HandlerConsumer) newFeed(e *entry, messages *cache.Cache, wholeTopic bool) *dispatch.Feed {
+	return c.dispatcher.Feed(dispatch.FeedConfig{
+		Cache: messages, Queue: e.key, Stats: &e.topic.stats.Stats, Handler: e.topic.handler, WholeTopic: wholeTopic,
+	})
 }
 
-// dispatcherOf returns the dispatcher for messages that were sent to a topic, nil if it is
-// not subscribed.
-func (c *HandlerConsumer) dispatcherOf(topic string) *dispatcher {
-	topic = c.publicName(topic)
-	for _, d := range c.dispatchers() {
-		if d.topic.name == topic {
-			return d
-		}
-	}
-	return nil
+func (c *HandlerConsumer) open(cur *cursor) { cur.feed = c.newFeed(&cur.q.entry, cur.Cache, false) }
+
+func (c *HandlerConsumer) assigned(*queue) {}
+
+func (c *HandlerConsumer) deliver(cur *cursor, p *cache.Page) { cur.feed.Push(p, cur) }
+
+func (c *HandlerConsumer) stop(cur *cursor) { cur.feed.Stop() }
+
+func (c *HandlerConsumer) drain(ctx context.Context, q *queue) {
+	c.drainCalls(ctx, &q.entry, q.serving().Cache, q.topic.byKey || q.draining.Load(), q.lock != nil)
 }
 
-// attach implements [delivery].
-func (c *HandlerConsumer) attach(q *queue) {
-	if q.topic.retry {
-		return // its messages are for the handlers of other topics
+// drainCalls gives the handlers of a revoked source a moment to finish undisturbed, and then ends their context.
+// They have the drain timeout if long is set, or the application has unsubscribed.
+func (c *HandlerConsumer) drainCalls(ctx context.Context, e *entry, calls *cache.Cache, long, ordered bool) {
+	grace := releaseGrace
+	c.table.mu.Lock()
+	if long || e.topic.removed {
+		grace = c.drainTimeout
 	}
-	for _, d := range c.dispatchers() {
-		if d.topic == q.topic {
-			d.attach(q)
-		}
+	c.table.mu.Unlock()
+	within := func(d time.Duration) bool {
+		limit, cancel := context.WithTimeout(ctx, d)
+		defer cancel()
+		return await(limit, calls.Idle()) || ctx.Err() != nil
 	}
-}
-
-// detach implements [delivery].
-func (c *HandlerConsumer) detach(q *queue) {
-	for _, d := range c.dispatchers() {
-		if d.serves(q.topic) {
-			d.detach(q)
-		}
-	}
-}
-
-// deliver implements [delivery]. A page of the retry topic is divided by original topic.
-func (c *HandlerConsumer) deliver(p *page) {
-	t := p.q.topic
-	if !t.retry {
-		for _, d := range c.dispatchers() {
-			if d.topic == t {
-				p.first.p, p.first.views = p, p.ptrs
-				d.push(&p.first)
-			}
-		}
-		return // a topic that was unsubscribed a moment ago has none: its queues are being revoked
-	}
-	ptrs := p.ptrs
-	for from := 0; from < len(ptrs); {
-		to := from + 1
-		for to < len(ptrs) && ptrs[to].Topic == ptrs[from].Topic {
-			to++
-		}
-		w := &work{p: p, views: ptrs[from:to:to], base: from}
-		if d := c.dispatcherOf(ptrs[from].Topic); d == nil || !c.processing.pushRetried(d, w) {
-			c.returnUnclaimed(w)
-		}
-		from = to
-	}
-}
-
-// finish implements [delivery]: handlers have a moment to finish undisturbed, then their
-// context ends.
-func (c *HandlerConsumer) finish(ctx context.Context, q *queue) {
-	timer := time.NewTimer(c.graceOf(q))
-	defer timer.Stop()
-	select {
-	case <-q.idle:
+	if within(grace) {
 		return
-	case <-ctx.Done():
+	}
+	calls.Cancel(rocketmq.ErrRevoked)
+	if within(releaseLimit) {
 		return
-	case <-timer.C:
 	}
-	q.cancel(rocketmq.ErrRevoked)
-	timer.Reset(releaseLimit)
-	select {
-	case <-q.idle:
-	case <-ctx.Done():
-	case <-timer.C:
-		c.log.Warn("handlers of a revoked queue do not return", "queue", q.key, "offsets", fmt.Sprint(q.inFlight()))
+	offsets := fmt.Sprint(calls.Unfinished(true))
+	if !ordered {
+		c.log.Warn("handlers of a revoked queue do not return", "queue", e.key, "offsets", offsets)
+		return
 	}
-}
-
-// status implements [delivery].
-func (c *HandlerConsumer) status(q *queue) deliveryStatus {
-	var all deliveryStatus
-	for _, d := range c.dispatchers() {
-		if !d.serves(q.topic) {
-			continue
-		}
-		s := d.status(q)
-		if !s.busy.IsZero() && (all.busy.IsZero() || s.busy.Before(all.busy)) {
-			all.busy = s.busy
-		}
-		if s.suspended {
-			all.suspended, all.until, all.failure = true, s.until, s.failure
-		}
-		if d.topic == q.topic {
-			all.key, all.keyBound, all.failingKeys = s.key, s.keyBound, s.failingKeys
-		}
-	}
-	return all
+	c.log.Warn("the handler of a revoked queue does not return, the next owner waits for it", "queue", e.key, "offsets", offsets)
+	await(ctx, calls.Idle())
 }
 
 var _ client.Consumer = (*HandlerConsumer)(nil)
 
 // RunningInfo implements [client.Consumer].
 func (c *HandlerConsumer) RunningInfo(_ context.Context, jstack bool) ([]byte, error) {
-	workers := strconv.Itoa(c.workers())
+	workers := strconv.Itoa(c.dispatcher.Workers())
 	own := map[string]string{
 		wire.InfoPoolSize: workers, "consumeThreadMin": workers, "consumeThreadMax": workers,
-		"consumeMessageBatchMaxSize": strconv.Itoa(int(c.dispatchers()[0].batch.Load())),
+		"consumeMessageBatchMaxSize": strconv.Itoa(c.dispatcher.Handlers()[0].Load().Batch),
 		"maxReconsumeTimes":          strconv.Itoa(c.hc.MaxAttempts - 1), // -1: the default, also in Java
 	}
 	if d := c.hc.HandlerTimeout; d > 0 {
@@ -356,52 +291,33 @@ func (c *HandlerConsumer) ConsumeDirectly(ctx context.Context, broker string, re
 	if _, err := wire.DecodeRecord(record, &r); err != nil {
 		return nil, err
 	}
-	name := c.publicName(string(r.Topic))
-	t := &topic{c: c.core, name: name, retry: true}
-	q := &queue{c: c.core, topic: t, key: rocketmq.Queue{Topic: name, Broker: broker, ID: int(r.QueueID)}, idle: make(chan struct{})}
-	q.ctx, q.cancel = context.WithCancelCause(ctx)
-	defer q.cancel(nil)
-	p, _, err := decodePage(q, record, pullRange{}, c.publicName, t.keep)
+	key := rocketmq.Queue{Topic: c.publicName(string(r.Topic)), Broker: broker, ID: int(r.QueueID)}
+	p, _, err := cache.Decode(key, record, cache.Range{}, c.publicName, func(string) bool { return true })
 	if err != nil {
 		return nil, err
 	}
-	if len(p.ptrs) != 1 {
-		return nil, fmt.Errorf("the record holds %d messages", len(p.ptrs))
+	if len(p.Views) != 1 {
+		return nil, fmt.Errorf("the record holds %d messages", len(p.Views))
 	}
-	d := c.dispatcherOf(p.views[0].Topic)
-	if d == nil {
-		return nil, fmt.Errorf("group %s does not subscribe to topic %q here", c.cfg.Group, p.views[0].Topic)
+	h := c.dispatcher.HandlerOf(p.Views[0].Topic)
+	if h == nil {
+		return nil, fmt.Errorf("group %s does not subscribe to topic %q here", c.cfg.Group, p.Views[0].Topic)
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	began := time.Now()
-	if p.ptrs[0], err = p.open(&c.inflate, 0, p.ptrs[0]); err != nil {
-		err = unreadable(err).Err
+	if p.Views[0], err = p.Open(c.dispatcher.Inflater(), 0, p.Views[0]); err != nil {
+		err = dispatch.Unreadable(err).Err
 	} else {
-		err = d.call(q.ctx, p.ptrs)
+		err = h.Call(ctx, p.Views)
 	}
 	res := wire.ConsumeDirectlyResult{Order: c.role.orderly, AutoCommit: true, Result: wire.ResultSuccess, SpentMillis: time.Since(began).Milliseconds()}
 	var pe *rocketmq.PanicError
 	switch {
 	case errors.As(err, &pe):
 		res.Result, res.Remark = wire.ResultException, err.Error()
-	case c.hc.Classify(err, 0).Kind != Done:
+	case c.hc.Classify(err, 0).Kind != dispatch.Done:
 		res.Result, res.Remark = wire.ResultLater, err.Error()
 	}
 	return res.AppendJSON(nil), nil
-}
-
-// addSubscription adds a topic and its dispatcher. Calls must not overlap.
-func (c *HandlerConsumer) addSubscription(s Subscription) error {
-	t, err := c.newTopic(s.Topic, s.Expr, s.Settings)
-	if err != nil {
-		return err
-	}
-	if err := c.topics.checkNew(t); err != nil {
-		return err
-	}
-	c.setLimits(t, s.Settings)
-	// The dispatcher comes first: a topic can be pulled as soon as it is in the list.
-	t.byKey, t.key, t.dispatcher = s.ByKey, s.Key, newDispatcher(c, t, s)
-	all := append(slices.Clone(c.dispatchers()), t.dispatcher)
-	c.subs.Store(&all)
-	return c.topics.add(t)
 }

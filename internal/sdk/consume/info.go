@@ -3,6 +3,7 @@ package consume
 import (
 	"maps"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,7 +41,7 @@ func (c *core) runningInfo(stacks []byte, own map[string]string) []byte {
 	for _, t := range c.topics.all() {
 		info.Status[t.wireName] = t.stats.status(now)
 	}
-	for _, q := range pulled(c.queues()) {
+	for _, q := range c.queues() {
 		info.Queues[q.topic.wireQueue(q.key)] = q.info()
 	}
 	info.Stack = string(stacks[:min(len(stacks), stackLimit)])
@@ -61,41 +62,38 @@ func (c *core) properties() map[string]string {
 
 		"consumerGroup": string(c.groupWire), "messageModel": c.role.model, "consumeFromWhere": c.HeartbeatData().From,
 		"allocateMessageQueueStrategy": c.role.strategy, "pullBatchSize": strconv.Itoa(readahead.UsualPage),
-		"pullThresholdForQueue":      strconv.FormatInt(limits.messages.Load(), 10),
-		"pullThresholdSizeForQueue":  strconv.FormatInt(limits.bytes.Load()>>20, 10), // MiB
-		"consumeConcurrentlyMaxSpan": strconv.FormatInt(limits.span.Load(), 10),
+		"pullThresholdForQueue":      strconv.FormatInt(limits.Messages.Load(), 10),
+		"pullThresholdSizeForQueue":  strconv.FormatInt(limits.Bytes.Load()>>20, 10), // MiB
+		"consumeConcurrentlyMaxSpan": strconv.FormatInt(limits.Span.Load(), 10),
 	}
 }
 
 // info is the queue's state as a broker wants it.
 func (q *queue) info() wire.ProcessQueueInfo {
-	i := wire.ProcessQueueInfo{
-		CommitOffset: q.resumeOffset(), CachedMiB: int32(q.bytes.Load() >> 20),
-	}
 	q.mu.Lock()
-	i.LastPullTime, i.LastConsumeTime = millis(q.lastPull), millis(q.doneAt)
-	i.CachedCount, i.CachedMinOffset, i.CachedMaxOffset = q.unfinishedLocked(func(*page, int) bool { return true })
-	q.mu.Unlock()
-	q.state.describe(q, &i)
+	defer q.mu.Unlock()
+	cur := q.cursor
+	_, doneAt := cur.Progress()
+	i := wire.ProcessQueueInfo{
+		CommitOffset: cur.resumeOffsetLocked(), CachedMiB: int32(cur.Bytes() >> 20),
+		LastPullTime: millis(cur.status.answeredAt), LastConsumeTime: millis(doneAt),
+	}
+	cached, begun := cur.Unfinished(false), cur.Unfinished(true)
+	if q.lock == nil {
+		cached = append(cached, begun...)
+	} else { // Java's ordered consumer counts what a handler has as a transaction
+		i.Locked, i.LastLockTime = q.lock.held(), millis(q.lock.lockedAt)
+		i.TransactionCount, i.TransactionMin, i.TransactionMax = extent(begun)
+	}
+	i.CachedCount, i.CachedMinOffset, i.CachedMaxOffset = extent(cached)
 	return i
 }
 
-// unfinishedLocked counts the unfinished messages of a kind, and returns their range of
-// offsets.
-func (q *queue) unfinishedLocked(kind func(p *page, i int) bool) (n int32, first, last int64) {
-	for _, p := range q.pages {
-		for i := range p.views {
-			if p.finished(i) || !kind(p, i) {
-				continue
-			}
-			if n == 0 {
-				first = p.views[i].Offset
-			}
-			last = p.views[i].Offset
-			n++
-		}
+func extent(offsets []int64) (n int32, first, last int64) {
+	if len(offsets) == 0 {
+		return 0, 0, 0
 	}
-	return n, first, last
+	return int32(len(offsets)), slices.Min(offsets), slices.Max(offsets)
 }
 
 // millis is 0 for no time.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -28,7 +29,7 @@ type PollTopic struct {
 // NewLitePull makes a consumer. It does no I/O and starts nothing.
 func NewLitePull(cfg LitePullConfig) (*LitePull, error) {
 	l := newPollConsumer(cfg.PollConfig, role{strategy: cfg.Strategy.Name()})
-	l.ownership = &balanced{plainRelease: plainRelease{l.core}, strategy: cfg.Strategy}
+	l.ownership = &balanced{c: l.core, strategy: cfg.Strategy}
 	l.openCore = func(ctx context.Context) error {
 		if err := l.findTopics(ctx); err != nil {
 			return err
@@ -36,7 +37,7 @@ func NewLitePull(cfg LitePullConfig) (*LitePull, error) {
 		if err := l.join(l); err != nil {
 			return err
 		}
-		l.start(ctx)
+		l.start(run.NewGroup(context.WithoutCancel(ctx)))
 		return nil
 	}
 	l.expected = func(_ rocketmq.Queue, ready bool) bool { return !ready }

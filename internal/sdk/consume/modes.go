@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
-// A consumer is made of the core, which knows no mode, and one implementation of each
-// of the interfaces in this file. The core calls them for events of queues and for
-// pages, never for single messages.
+// A consumer is made of the core, and one implementation of each of the interfaces in this file. The core
+// calls them for events of queues and for pages, never for single messages.
 
 // membership is what a consumer does as a member of its group.
 type membership interface {
@@ -28,31 +27,14 @@ type membership interface {
 	leave(ctx context.Context) error
 }
 
-// ownership decides which queues a consumer has, and when it may pull them.
+// ownership decides which sources a consumer has.
 type ownership interface {
 	// assign returns the queues of a topic that the consumer is to have. Without an
 	// assignment it keeps those that it has. An assignment can come with an error.
 	assign(ctx context.Context, t *topic) (*assignment, error)
-	// acquire starts queues that are new. Queues that fail to start are retried at the next
+	// acquire starts those that are new. Those that fail to start are retried at the next
 	// rebalance.
 	acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, shared bool) error
-	// release waits for the delivered messages of a revoked queue, commits its offset, and
-	// leaves the queue to its next owner.
-	release(ctx context.Context, q *queue)
-	// restart replaces a queue whose offset was moved to next.
-	restart(q *queue, next int64)
-	// moveReleased sets the offset of a queue that is being released.
-	moveReleased(q *queue, next int64)
-	// connectionLost is called when a queue of the broker has lost its connection.
-	connectionLost(broker string)
-	// masterChanged is called when a broker has another master, or one of its servers goes
-	// down or comes back.
-	masterChanged(broker string)
-	// needsMaster reports whether queues wait while their broker has no master that
-	// answers. Otherwise they are pulled from a replica.
-	needsMaster() bool
-	// leave gives up queues whose offsets are committed, because the consumer closes.
-	leave(ctx context.Context, qs []*queue) error
 }
 
 // assignment is what [ownership.assign] decides for one topic.
@@ -72,52 +54,22 @@ type offsets interface {
 	commitNow(ctx context.Context, qs []*queue, all bool) error
 	// commitLast is commitNow for a queue whose next owner may have begun.
 	commitLast(ctx context.Context, q *queue) error
-	// withPullLocked returns the offset to send with the next pull, 0 for none.
-	withPullLocked(q *queue) int64
+	// withPulls reports whether pulls carry offsets.
+	withPulls() bool
 	// cacheEmpty is called when all messages in the cache of a queue are done.
 	cacheEmpty()
 }
 
-// delivery takes messages from the caches to the application.
+// delivery takes messages from the caches of pulled queues to the application. Only drain may block.
 type delivery interface {
-	// attach announces a queue that is in the table and will be pulled.
-	attach(q *queue)
-	// detach drops what waits for delivery of a queue that was stopped.
-	detach(q *queue)
-	// deliver takes a page that has come into its queue's cache. It must not block.
-	deliver(p *page)
-	// finish waits a limited time until the delivered messages of a revoked queue are done.
-	finish(ctx context.Context, q *queue)
-	// status describes what happens to the messages of a queue.
-	status(q *queue) deliveryStatus
+	// open prepares a new cursor.
+	open(cur *cursor)
+	// assigned is called when a queue has been assigned.
+	assigned(q *queue)
+	// deliver takes a page that has come into the cache.
+	deliver(cur *cursor, p *cache.Page)
+	// stop stops the cache, and drops what waits for delivery.
+	stop(cur *cursor)
+	// drain waits until the delivered messages of a revoked queue are done, or their time is up.
+	drain(ctx context.Context, q *queue)
 }
-
-// modeState is what a mode keeps about one queue. queue.mu guards it, as far as the
-// mode does not say otherwise.
-type modeState interface {
-	// commitOffsetLocked returns the offset to commit, -1 for none.
-	commitOffsetLocked(q *queue) int64
-	// skippedLocked notes that no message from one offset up to another is wanted.
-	skippedLocked(from, to int64)
-	// waitingLocked describes a queue in phaseAcquiring, and why it is stuck if it stays
-	// there; "" if it cannot.
-	waitingLocked(q *queue) (QueueState, rocketmq.StuckReason)
-	// replacedLocked returns the replaced queue whose handlers this one waits for, or nil.
-	replacedLocked() *queue
-	// describe completes what a broker is told about the queue.
-	describe(q *queue, i *wire.ProcessQueueInfo)
-}
-
-// doneState is the [modeState] of queues whose messages are done when they are
-// finished in the cache.
-type doneState struct{}
-
-func (doneState) commitOffsetLocked(q *queue) int64 { return q.lowestLocked() }
-
-func (doneState) skippedLocked(_, _ int64) {}
-
-func (doneState) waitingLocked(*queue) (QueueState, rocketmq.StuckReason) { return StateTakingOver, "" }
-
-func (doneState) replacedLocked() *queue { return nil }
-
-func (doneState) describe(*queue, *wire.ProcessQueueInfo) {}

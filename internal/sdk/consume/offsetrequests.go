@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -97,7 +98,7 @@ func commitOffset(ctx context.Context, rt *client.Runtime, p client.Place, offse
 // askStored reports whether a broker before 5.0 has an offset of the group. Only its table of all
 // offsets tells a stored 0 from none. That may be large, so the queues in it are remembered.
 func (t *topic) askStored(ctx context.Context, rt *client.Runtime, q rocketmq.Queue) (bool, error) {
-	if _, known := t.haveOffsets.Load(q); known {
+	if _, known := t.start.haveOffsets.Load(q); known {
 		return true, nil
 	}
 	p := t.place(q)
@@ -108,8 +109,55 @@ func (t *topic) askStored(ctx context.Context, rt *client.Runtime, q rocketmq.Qu
 	all, err := wire.DecodeConsumerOffsets(f.Body)
 	offsets := all.Offsets[p.Topic+"@"+p.Group]
 	for id := range offsets {
-		t.haveOffsets.Store(rocketmq.Queue{Topic: q.Topic, Broker: q.Broker, ID: int(id)}, nil)
+		t.start.haveOffsets.Store(rocketmq.Queue{Topic: q.Topic, Broker: q.Broker, ID: int(id)}, nil)
 	}
 	_, stored := offsets[p.ID]
 	return stored, err
+}
+
+// storedOffset returns the group's offset at the broker. stored is false if it has none.
+func (c *core) storedOffset(ctx context.Context, t *topic, q rocketmq.Queue) (offset int64, stored bool, err error) {
+	kind := c.cfg.Start.Kind()
+	exact := !t.retry && (kind == rocketmq.PositionStrictLatest || kind == rocketmq.PositionTime || kind == rocketmq.PositionOffset)
+	offset, version, err := c.queryOffset(ctx, t, q, exact)
+	if err == nil && offset == 0 && exact && version < wire.Version5 {
+		stored, unknown := t.askStored(ctx, c.cfg.Runtime, q)
+		if unknown == nil {
+			return 0, stored, nil
+		}
+		if !t.start.warnedZero.Swap(true) {
+			c.log.Warn("the broker answers offset 0, which before version 5.0 can also mean that none is stored; the topic is then read from its beginning",
+				"queue", q, "start", c.cfg.Start.String(), "err", unknown)
+		}
+	}
+	return max(offset, 0), offset >= 0, err
+}
+
+// queryOffset asks the broker for the group's offset, -1 if there is none. Unless exact is
+// set, a broker answers 0 for a young queue as if that were stored; 4.9 always does.
+// version is the broker's.
+func (c *core) queryOffset(ctx context.Context, t *topic, q rocketmq.Queue, exact bool) (offset int64, version int32, err error) {
+	offset, version, err = askCommitted(ctx, c.cfg.Runtime, t.place(q), exact)
+	switch {
+	case notFound(err):
+		return -1, 0, nil
+	case err != nil:
+		return 0, 0, fmt.Errorf("stored offset of queue %s: %w", q, err)
+	}
+	return max(offset, -1), version, nil
+}
+
+func notFound(err error) bool {
+	var be *rocketmq.BrokerError
+	return errors.As(err, &be) && be.Code == rocketmq.CodeQueryNotFound
+}
+
+// position asks the broker for the offset of a position. An offset beyond the end means the end as it is
+// now: if the first pull had to correct it, that would skip what has been sent until then.
+func (c *core) position(ctx context.Context, t *topic, q rocketmq.Queue, at rocketmq.Position) (int64, error) {
+	if at.Kind() != rocketmq.PositionOffset {
+		return askPosition(ctx, c.cfg.Runtime, t.place(q), at)
+	}
+	end, err := askPosition(ctx, c.cfg.Runtime, t.place(q), rocketmq.StrictLatest())
+	return min(at.Offset(), end), err
 }

@@ -2,9 +2,9 @@ package consume
 
 import (
 	"context"
-	"slices"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
 // How messages get from the cache to an application that polls.
@@ -57,9 +57,9 @@ func (l *PollConsumer) Poll(ctx context.Context, n int) ([]*rocketmq.MessageView
 		if err := l.ended(ctx); err != nil {
 			return nil, err
 		}
-		if q := l.nextQueue(); q != nil {
-			msgs, more, err := l.takeMessages(q, n)
-			l.putBack(q, more)
+		if cur := l.nextQueue(); cur != nil {
+			msgs, more, err := l.takeMessages(cur, n)
+			l.putBack(cur, more)
 			if len(msgs) > 0 || err != nil {
 				return msgs, err
 			}
@@ -67,7 +67,7 @@ func (l *PollConsumer) Poll(ctx context.Context, n int) ([]*rocketmq.MessageView
 		}
 		select {
 		case <-l.wake:
-		case err := <-l.rejected:
+		case err := <-l.rebalancer.rejected:
 			return nil, err
 		case <-l.life.Done():
 		case <-ctx.Done():
@@ -76,23 +76,23 @@ func (l *PollConsumer) Poll(ctx context.Context, n int) ([]*rocketmq.MessageView
 }
 
 // nextQueue takes the first queue from the line.
-func (l *PollConsumer) nextQueue() *queue {
+func (l *PollConsumer) nextQueue() *cursor {
 	l.pollMu.Lock()
-	q := l.line.Pop()
-	if q != nil {
-		polledOf(q).place = placePoll
+	cur := l.line.Pop()
+	if cur != nil {
+		cur.polled.place = placePoll
 	}
 	more := l.line.Len() > 0
 	l.pollMu.Unlock()
 	if more {
 		kick(l.wake)
 	}
-	return q
+	return cur
 }
 
 // putBack puts a queue at the end of the line if it has more messages.
-func (l *PollConsumer) putBack(q *queue, more bool) {
-	s := polledOf(q)
+func (l *PollConsumer) putBack(cur *cursor, more bool) {
+	s := cur.polled
 	l.pollMu.Lock()
 	switch s.place {
 	case placePoll:
@@ -100,7 +100,7 @@ func (l *PollConsumer) putBack(q *queue, more bool) {
 	case placePollNew:
 		s.place, more = placeNone, true
 	}
-	wake := more && l.enqueueLocked(q)
+	wake := more && l.enqueueLocked(cur)
 	l.pollMu.Unlock()
 	if wake {
 		kick(l.wake)
@@ -108,13 +108,13 @@ func (l *PollConsumer) putBack(q *queue, more bool) {
 }
 
 // enqueue puts a queue with new messages in line.
-func (l *PollConsumer) enqueue(q *queue) {
-	s := polledOf(q)
+func (l *PollConsumer) enqueue(cur *cursor) {
+	s := cur.polled
 	l.pollMu.Lock()
 	if s.place == placePoll {
 		s.place = placePollNew
 	}
-	wake := l.enqueueLocked(q)
+	wake := l.enqueueLocked(cur)
 	l.pollMu.Unlock()
 	if wake {
 		kick(l.wake)
@@ -122,139 +122,63 @@ func (l *PollConsumer) enqueue(q *queue) {
 }
 
 // enqueueLocked puts a queue in line unless it is elsewhere or paused.
-func (l *PollConsumer) enqueueLocked(q *queue) bool {
-	s := polledOf(q)
-	if s.place != placeNone || l.paused[q.key] {
+func (l *PollConsumer) enqueueLocked(cur *cursor) bool {
+	s := cur.polled
+	if s.place != placeNone || l.paused[cur.q.key] {
 		return false
 	}
 	s.place = placeLine
-	l.line.Push(q)
+	l.line.Push(cur)
 	return true
 }
 
-func (l *PollConsumer) leaveLineLocked(q *queue) {
-	l.line.DeleteFunc(func(x *queue) bool { return x == q })
+func (l *PollConsumer) leaveLineLocked(cur *cursor) {
+	l.line.DeleteFunc(func(x *cursor) bool { return x == cur })
 }
 
-// attach implements [delivery].
-func (l *PollConsumer) attach(*queue) { l.announce() }
+func (l *PollConsumer) open(cur *cursor) { cur.polled = &polledState{l: l, mark: cur.madeAt} }
 
-// deliver implements [delivery].
-func (l *PollConsumer) deliver(p *page) { l.enqueue(p.q) }
+func (l *PollConsumer) assigned(*queue) { l.announce() }
 
-// detach implements [delivery].
-func (l *PollConsumer) detach(q *queue) {
-	s := polledOf(q)
+func (l *PollConsumer) deliver(cur *cursor, _ *cache.Page) { l.enqueue(cur) }
+
+func (l *PollConsumer) stop(cur *cursor) {
+	cur.Stop()
 	l.pollMu.Lock()
 	defer l.pollMu.Unlock()
-	if s.place == placeLine {
-		l.leaveLineLocked(q)
+	if cur.polled.place == placeLine {
+		l.leaveLineLocked(cur)
 	}
-	s.place = placeGone
-}
-
-// status implements [delivery].
-func (l *PollConsumer) status(q *queue) deliveryStatus {
-	l.pollMu.Lock()
-	defer l.pollMu.Unlock()
-	return deliveryStatus{paused: l.paused[q.key]}
-}
-
-// Pause keeps the messages of queues from being returned until Resume is called. They are still
-// pulled, up to the limits of the cache; but see pollpaused.go.
-func (l *PollConsumer) Pause(keys []rocketmq.Queue) {
-	qs := l.queues()
-	l.pollMu.Lock()
-	defer l.pollMu.Unlock()
-	for _, key := range l.publicKeys(keys) {
-		l.paused[key] = true
-	}
-	for _, q := range qs {
-		if s := polledOf(q); s.place == placeLine && l.paused[q.key] {
-			l.leaveLineLocked(q)
-			s.place = placeNone
-		}
-	}
-}
-
-// Resume ends a pause.
-func (l *PollConsumer) Resume(keys []rocketmq.Queue) {
-	l.pollMu.Lock()
-	for _, key := range l.publicKeys(keys) {
-		delete(l.paused, key)
-	}
-	l.pollMu.Unlock()
-	for _, q := range l.queues() {
-		l.enqueue(q) // those without messages leave the line with the next poll
-		if !l.status(q).paused {
-			q.resumePull()
-		}
-	}
+	cur.polled.place = placeGone
 }
 
 // takeMessages takes up to n messages of one page and says whether there are more. One poll at a
-// time calls it for a queue.
-func (l *PollConsumer) takeMessages(q *queue, n int) (msgs []*rocketmq.MessageView, more bool, err error) {
-	q.mu.Lock()
-	p, from, to := q.firstMessagesLocked(n)
+// time calls it for a cursor. The messages of one that was stopped are never returned.
+func (l *PollConsumer) takeMessages(cur *cursor, n int) (msgs []*rocketmq.MessageView, more bool, err error) {
+	first := cur.First()
+	p, from := first.Page, first.Index
 	if p == nil {
-		q.mu.Unlock()
 		return nil, false, nil
 	}
-	if msgs = p.ptrs[from:to:to]; p.anySealed {
-		q.mu.Unlock() // the connection's reader wants it
-		limit := q.topic.byteLimit()
-		w := work{p: p, views: msgs, base: from}
-		if msgs, err = w.open(&l.inflate, 0, len(msgs), func(size, _ int64) bool { return size < limit }); err != nil {
-			err = &BodyError{p.ptrs[from], err} // it counts as returned, or no poll would get past it
-		}
-		q.mu.Lock()
-		if q.phase == phaseStopped || !slices.Contains(q.pages, p) { // see unload
-			q.mu.Unlock()
-			return nil, false, nil
+	to := min(from+n, len(p.Views))
+	if msgs = p.Views[from:to:to]; p.AnyNeedsDecoding() {
+		limit := cur.Limits.MaxBytes()
+		msgs, err = p.OpenAll(&l.inflate, msgs, func(i int) int { return from + i }, func(size, _ int64) bool { return size < limit })
+		if err != nil {
+			err = &BodyError{first.View, err} // it counts as returned, or no poll would get past it
 		}
 	}
-	more = l.removeLocked(q, p, from, from+max(len(msgs), 1))
-	q.mu.Unlock()
-	if p.left.Load() == 0 {
-		p.release()
-		q.fillWindow()
+	cur.q.mu.Lock()
+	if cur.q.ended != notEnded || cur.Stopped() || cur.First() != first { // the last: it was unloaded
+		cur.q.mu.Unlock()
+		return nil, false, nil
 	}
-	if q.full.Load() {
-		q.pullIfRoom()
-	}
-	return msgs, more, err
-}
-
-// firstMessagesLocked returns the messages that come next. Those of a queue that was stopped are
-// never returned.
-func (q *queue) firstMessagesLocked(n int) (p *page, from, to int) {
-	if q.phase == phaseStopped {
-		return nil, 0, 0
-	}
-	for _, p := range q.pages {
-		// The bits of a page can all be set a moment before it counts as done.
-		if from := p.lowest(); from < len(p.views) {
-			return p, from, min(from+n, len(p.views))
-		}
-	}
-	return nil, 0, 0
-}
-
-// removeLocked takes messages out of the cache and reports whether more are left.
-func (l *PollConsumer) removeLocked(q *queue, p *page, from, to int) (more bool) {
-	polledOf(q).returnedLocked(p.views[from].Offset)
-	size := int64(0)
+	cur.polled.returned(first.View.Offset)
 	last := false
-	for i := from; i < to; i++ {
-		size += int64(p.meta[i].size)
-		last = p.finish(i)
+	for i := range max(len(msgs), 1) {
+		last = cur.Cache.Finish(p, from+i)
 	}
-	q.count.Add(int64(from - to))
-	q.bytes.Add(-size)
-	if last {
-		p.views, p.ptrs, p.meta = nil, nil, nil
-		q.trimLocked()
-	}
-	return len(q.pages) > 0
+	cur.q.mu.Unlock()
+	cur.madeRoom(last)
+	return msgs, cur.Count() > 0, err
 }

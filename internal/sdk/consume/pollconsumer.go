@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/fifo"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -28,8 +29,9 @@ type PollConfig struct {
 // [delivery] of its core. It connects with the first call that needs a broker.
 type PollConsumer struct {
 	*core
-	manual bool
-	adopt  func() (release func(), err error)
+	manual  bool
+	inflate compress.Inflater
+	adopt   func() (release func(), err error)
 	// openCore looks up the topics and starts the core.
 	openCore func(ctx context.Context) error
 	// expected reports whether a queue that is not assigned may be assigned soon. ready says
@@ -50,7 +52,7 @@ type PollConsumer struct {
 	wake          chan struct{} // one slot: line has something
 
 	pollMu  sync.Mutex // guards all below, and polledState.place
-	line    fifo.Queue[*queue]
+	line    fifo.Queue[*cursor]
 	paused  map[rocketmq.Queue]bool
 	changed chan struct{} // closed with the next announcement; nil: no call waits for it
 }
@@ -64,7 +66,6 @@ func newPollConsumer(cfg PollConfig, r role) *PollConsumer {
 	l.polls.Store(1)
 	l.life, l.end = context.WithCancelCause(context.Background())
 	l.delivery = l
-	l.newState = func(start int64) modeState { return &polledState{l: l, mark: start} }
 	l.offsets = brokerOffsets{l.core, commitAgain}
 	if l.manual {
 		l.offsets = newManualOffsets(l.core)
@@ -123,21 +124,21 @@ func (l *PollConsumer) Open(ctx context.Context) error {
 		}
 		return err
 	}
-	l.timers.after(stallCheckEvery, l.unloadPaused)
+	l.every(stallCheckEvery, l.unloadPaused)
 	l.release = release
 	l.opened.Store(true)
 	return nil
 }
 
-// Ready opens the consumer and waits until it is ready, see ready.go.
+// Ready opens the consumer and waits until it is ready.
 func (l *PollConsumer) Ready(ctx context.Context) error {
 	if err := l.Open(ctx); err != nil {
 		return err
 	}
 	select {
-	case <-l.readiness():
+	case <-l.rebalancer.readiness():
 		return nil
-	case err := <-l.rejected:
+	case err := <-l.rebalancer.rejected:
 		return err
 	case <-l.life.Done():
 		return rocketmq.ErrClosed
@@ -179,7 +180,8 @@ func (l *PollConsumer) closeTimeout() time.Duration { return max(outageWait, l.r
 
 // shutDown is bounded by ctx, and by closeTimeout unless the caller has set a deadline.
 func (l *PollConsumer) shutDown(ctx context.Context) error {
-	qs, _ := l.stopAll(0)
+	mine, _ := l.stopAll(0)
+	qs := only[*queue](mine)
 	limit := l.closeTimeout()
 	if deadline, ok := run.Granted(ctx); ok {
 		limit = time.Until(deadline)
@@ -192,7 +194,7 @@ func (l *PollConsumer) shutDown(ctx context.Context) error {
 	if l.manual {
 		qs = slices.DeleteFunc(qs, (*queue).commitConfirmed)
 	}
-	errs := []error{l.leave(last, qs)}
+	errs := []error{l.leave(last, qs, nil)}
 	join, stop := context.WithTimeout(context.WithoutCancel(ctx), joinTimeout)
 	defer stop()
 	if err := l.group.WaitContext(join); err != nil {

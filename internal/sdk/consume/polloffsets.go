@@ -6,50 +6,50 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 )
 
-// polledState is the [modeState] of a consumer that is polled: it says which messages are done.
+// polledState says which messages of a cursor are done in a consumer that is polled.
 //
 // By default those are all that polls have returned, except for the latest poll: an application
 // that polls again is done with what it got before. That is decided when the offset is sent, so
 // a poll only has to count itself. With manual commits the messages are done that Commit was
 // called for.
 type polledState struct {
-	doneState
 	l *PollConsumer
 
-	place place // PollConsumer.pollMu guards it
+	place    place       // PollConsumer.pollMu guards it
+	unloaded atomic.Bool // see unloadPaused
 
+	// queue.mu guards these.
 	mark     int64  // manual: everything before it is committed; -1: nothing is to be committed
 	lastPoll uint64 // number of the last poll that returned messages of the queue, 0 for none
 	first    int64  // offset of the first message that it returned
 }
 
-func polledOf(q *queue) *polledState { return q.state.(*polledState) }
-
-func (s *polledState) commitOffsetLocked(q *queue) int64 {
+func (s *polledState) commitOffset(cur *cursor) int64 {
 	switch {
 	case s.l.manual:
 		return s.mark
 	case s.lastPoll == s.l.polls.Load():
 		return s.first
 	}
-	return q.lowestLocked()
+	return cur.Lowest()
 }
 
-// skippedLocked advances the mark: where everything before was committed, messages that are not
-// wanted need no commit of the application.
-func (s *polledState) skippedLocked(from, to int64) {
-	if s.mark == from {
+// skipped advances the mark: where everything before was committed, messages that are not
+// wanted need no commit of the application. s may be nil.
+func (s *polledState) skipped(from, to int64) {
+	if s != nil && s.mark == from {
 		s.mark = to
 	}
 }
 
-// returnedLocked notes that the latest poll returns messages from an offset on.
-func (s *polledState) returnedLocked(offset int64) {
+// returned notes that the latest poll returns messages from an offset on.
+func (s *polledState) returned(offset int64) {
 	if now := s.l.polls.Load(); s.lastPoll != now {
 		s.lastPoll, s.first = now, offset
 	}
@@ -61,32 +61,32 @@ type manualOffsets struct{ brokerOffsets }
 
 func newManualOffsets(c *core) manualOffsets { return manualOffsets{brokerOffsets{c, math.MaxInt64}} }
 
-func (manualOffsets) withPullLocked(*queue) int64 { return 0 }
+func (manualOffsets) withPulls() bool { return false }
 
 // outstanding reports whether messages were returned that are not done.
 func (q *queue) outstanding() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	off := q.state.commitOffsetLocked(q)
-	return off >= 0 && off < q.lowestLocked()
+	off := q.cursor.commitOffsetLocked()
+	return off >= 0 && off < q.cursor.Lowest()
 }
 
 // markReturned marks all messages that were returned as done. It reports whether the broker has
 // not confirmed that offset yet, or may have lost it.
 func (q *queue) markReturned() bool {
-	s := polledOf(q)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s.mark, s.lastPoll = q.lowestLocked(), 0
-	return s.mark != q.confirmed || q.mayBeLostLocked()
+	s := q.cursor.polled
+	s.mark, s.lastPoll = q.cursor.Lowest(), 0
+	return s.mark != q.cursor.commit.confirmed || q.cursor.commit.mayBeLost()
 }
 
 // commitConfirmed reports whether the broker has confirmed all that the application committed.
 func (q *queue) commitConfirmed() bool {
-	s := polledOf(q)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return s.mark < 0 || s.mark == q.confirmed
+	s := q.cursor.polled
+	return s.mark < 0 || s.mark == q.cursor.commit.confirmed
 }
 
 // Commit commits what polls have returned of these queues, or of all if none are named, and
@@ -97,32 +97,25 @@ func (l *PollConsumer) Commit(ctx context.Context, keys []rocketmq.Queue) error 
 	if l.life.Err() != nil && !l.leaving.Load() {
 		return rocketmq.ErrClosed
 	}
-	var mine, releasing []*queue
+	var mine, leaving []*queue
 	var errs []error
 	if len(keys) == 0 {
-		l.mu.Lock()
-		mine, releasing = append(values(l.table), values(l.starting)...), values(l.releasing)
-		l.mu.Unlock()
+		mine, leaving = sourcesIn[*queue](&l.table, starting|assigned), sourcesIn[*queue](&l.table, releasing)
 	}
 	for _, key := range keys {
-		if q := l.findStarting(key); q != nil {
+		if q, ok := l.table.find(key, starting|assigned).(*queue); ok {
 			mine = append(mine, q)
-			continue
-		}
-		switch q, gone := l.find(key); {
-		case q == nil:
+		} else if q, ok := l.table.find(key, releasing).(*queue); ok {
+			leaving = append(leaving, q)
+		} else {
 			errs = append(errs, notAssigned(key))
-		case gone:
-			releasing = append(releasing, q)
-		default:
-			mine = append(mine, q)
 		}
 	}
 	confirmed := func(q *queue) bool { return !q.markReturned() }
 	if mine = slices.DeleteFunc(mine, confirmed); len(mine) > 0 {
 		errs = append(errs, l.offsets.commitNow(ctx, mine, true))
 	}
-	for _, q := range slices.DeleteFunc(releasing, confirmed) {
+	for _, q := range slices.DeleteFunc(leaving, confirmed) {
 		errs = append(errs, l.commitReleasing(ctx, q))
 	}
 	l.announce()
@@ -144,9 +137,9 @@ func notAssigned(key rocketmq.Queue) error {
 	return fmt.Errorf("queue %s: %w (%w)", key, errNotAssigned, rocketmq.ErrRevoked)
 }
 
-// finish implements [delivery]. The application has a moment to be done with what it got. The
+// drain implements [delivery]. The application has a moment to be done with what it got. The
 // next owner waits a little for that, too.
-func (l *PollConsumer) finish(ctx context.Context, q *queue) {
+func (l *PollConsumer) drain(ctx context.Context, q *queue) {
 	l.notifyAndWait(ctx, Revoked, q) // the listener may commit
 	timer := time.NewTimer(releaseGrace)
 	defer timer.Stop()
@@ -172,35 +165,27 @@ func (l *PollConsumer) Seek(ctx context.Context, key rocketmq.Queue, to rocketmq
 	if err := l.Open(ctx); err != nil {
 		return err
 	}
-	old, err := l.awaitAssigned(ctx, key)
+	q, err := l.awaitAssigned(ctx, key)
 	if err != nil {
 		return err
 	}
-	t := old.topic
 	asking, cancel := l.bound(ctx)
-	off, err := l.seekOffset(asking, t, key, to)
+	off, err := l.seekOffset(asking, q.topic, key, to)
 	cancel()
 	if err != nil {
 		return fmt.Errorf("seek queue %s to %s: %w", key, to, err)
 	}
-	for {
-		q := l.newQueue(t, key, off)
-		q.announced, q.sought = old.announced, true
-		if l.manual {
-			polledOf(q).mark = -1 // the application decides when to commit
+	sought := func(cur *cursor) {
+		if cur.commit.sought = true; l.manual {
+			cur.polled.mark = -1 // the application decides when to commit
 		}
-		if l.replaceStarting(old, q) {
-			return nil
-		}
-		if l.replaceQueue(old, q, errOffsetMoved) {
-			l.commitSoon()
-			q.startPull()
-			return nil
-		}
-		if old, err = l.awaitAssigned(ctx, key); err != nil {
+	}
+	for !q.move(nil, off, sought) {
+		if q, err = l.awaitAssigned(ctx, key); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // seekOffset returns the offset of a position, and an error if the queue does not have it.
@@ -228,21 +213,18 @@ func (l *PollConsumer) seekOffset(ctx context.Context, t *topic, key rocketmq.Qu
 func (l *PollConsumer) awaitAssigned(ctx context.Context, key rocketmq.Queue) (*queue, error) {
 	for {
 		// Seek calls again with a queue that is still in the table when closing keeps it from
-		// being replaced.
+		// being moved.
 		if err := l.ended(ctx); err != nil {
 			return nil, err
 		}
-		changed, ready := l.announcement(), l.readiness()
+		changed, ready := l.announcement(), l.rebalancer.readiness()
 		select {
 		case <-ready:
 			ready = nil
 		default:
 		}
 		expected := l.expected(key, ready == nil) && !l.inListener(ctx)
-		if q := l.findStarting(key); q != nil {
-			return q, nil
-		}
-		if q, releasing := l.find(key); q != nil && !releasing {
+		if q, ok := l.table.find(key, starting|assigned).(*queue); ok {
 			return q, nil
 		} else if !expected {
 			return nil, notAssigned(key)

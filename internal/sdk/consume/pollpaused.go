@@ -1,54 +1,74 @@
 package consume
 
-import "slices"
+import "github.com/gorocketmq/rocketmq"
 
-// The queues of a topic have one share of the client's budget. Those that the application has paused
-// could fill it, while the application waits for messages of the others. So they give it back.
-
-// unloadPaused empties the caches of paused queues if another queue waits for the budget, now and then
-// regularly until the consumer closes.
-func (l *PollConsumer) unloadPaused() {
-	defer l.timers.after(stallCheckEvery, l.unloadPaused)
-	qs := l.queues()
-	if !slices.ContainsFunc(qs, func(q *queue) bool { return q.reserving() && !l.status(q).paused }) {
-		return
+// Pause keeps the messages of queues from being returned until Resume is called. They are still
+// pulled, up to the limits of the cache; but see unloadPaused.
+func (l *PollConsumer) Pause(keys []rocketmq.Queue) {
+	l.pollMu.Lock()
+	defer l.pollMu.Unlock()
+	for _, key := range l.publicKeys(keys) {
+		l.paused[key] = true
 	}
-	for _, q := range qs {
-		if l.status(q).paused && q.unload() && !l.status(q).paused {
-			q.resumePull() // Resume has come too early to do it
+	l.line.DeleteFunc(func(cur *cursor) bool {
+		if l.paused[cur.q.key] {
+			cur.polled.place = placeNone
 		}
+		return l.paused[cur.q.key]
+	})
+}
+
+// Resume ends a pause.
+func (l *PollConsumer) Resume(keys []rocketmq.Queue) {
+	l.pollMu.Lock()
+	for _, key := range l.publicKeys(keys) {
+		delete(l.paused, key)
+	}
+	l.pollMu.Unlock()
+	for _, q := range l.queues() {
+		l.enqueue(q.current()) // those without messages leave the line with the next poll
+		kick(q.wake)
 	}
 }
 
-func (q *queue) reserving() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.phase == phaseReserving
-}
-
-// unload drops the cache of a polled queue, which pulls it again after resumePull. It returns false
-// and does nothing if an answer may be on its way.
-func (q *queue) unload() bool {
-	q.mu.Lock()
-	held, conn, token, n := q.phase == phasePulling && len(q.pages) > 0, q.conn, q.token, q.pulls
-	q.mu.Unlock()
-	cancelled := held && conn != nil && conn.Cancel(token)
-	q.mu.Lock()
-	if q.phase != phaseFull && !(cancelled && q.phase == phasePulling && q.pulls == n) {
-		q.mu.Unlock()
+// isPaused reports whether the application has paused a queue. s may be nil.
+func (s *polledState) isPaused(key rocketmq.Queue) bool {
+	if s == nil {
 		return false
 	}
-	q.next, q.phase = q.lowestLocked(), phasePaused
-	pages := q.pages
-	q.pages = nil
-	q.count.Store(0)
-	q.bytes.Store(0)
-	q.full.Store(false)
-	q.mu.Unlock()
-	q.resetWindow()
-	q.unreserve()
-	for _, p := range pages {
-		p.release()
+	s.l.pollMu.Lock()
+	defer s.l.pollMu.Unlock()
+	return s.l.paused[key]
+}
+
+// unloadPaused has paused queues empty their caches if another queue waits for the budget. The queues of a topic
+// have one share of it. Those that are paused could fill that, while the application waits for the others.
+func (l *PollConsumer) unloadPaused() {
+	var paused []*cursor
+	needed := false
+	for _, q := range l.queues() {
+		if cur := q.current(); !cur.polled.isPaused(q.key) {
+			needed = needed || wait(cur.wait.Load()) == waitBudget
+		} else if cur.Count() > 0 {
+			paused = append(paused, cur)
+		}
 	}
-	return true
+	if !needed {
+		return
+	}
+	for _, cur := range paused {
+		cur.polled.unloaded.Store(true)
+		cur.q.lookAgain()
+	}
+}
+
+// mustUnload reports whether the cache has to be empty, which lasts until Resume. Only the goroutine calls it.
+func (cur *cursor) mustUnload() bool {
+	s := cur.polled
+	if s == nil || !s.unloaded.Load() {
+		return false
+	}
+	paused := s.isPaused(cur.q.key)
+	s.unloaded.Store(paused)
+	return paused
 }

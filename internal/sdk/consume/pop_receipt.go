@@ -9,16 +9,18 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
 
-// The invisible time is divided into looks. With renewLeft of them left, messages that have begun
+// The invisible time is divided into ticks. With renewLeft of them left, messages that have begun
 // are extended, and others are given back. With lostLeft, an ordered page counts as lost, which
 // gives its handler some time to return before another member gets the queue.
 const (
-	looksPerInvisible = 8
-	renewLeft         = 5
-	lostLeft          = 2
+	renewTicks = 8
+	renewLeft  = 5
+	lostLeft   = 2
 )
 
 // maxInvisible is the longest pause before a retry.
@@ -26,30 +28,22 @@ const maxInvisible = 12 * time.Hour
 
 var errVisible = fmt.Errorf("%w: the invisible time of the messages could not be extended", rocketmq.ErrRevoked)
 
-// receipt is the handles of a popped page.
+// A receipt has the handles of a popped page, and is its [dispatch.Origin].
 type receipt struct {
-	ctx context.Context // of handlers
+	s    *poppedTopic
+	page *cache.Page
+	ctx  context.Context // of handlers
 
 	// An ordered page keeps others from its queue while its last message is invisible. ctx ends
 	// when no further message of it may begin.
 	cancel    context.CancelCauseFunc
-	lane      string
 	last      *pop.Delivery
 	arrived   time.Time
 	committed int64 // the group's offset at the last probe, which alone uses it
 
-	mu     sync.Mutex      // guards all below
-	open   []*pop.Delivery // nil where the last request is on its way
-	queued []*work         // those of its messages that were queued again
-	users  int             // workers that have the ordered page, and dead letters of it that are being stored
-}
-
-// take returns the handle of message i for its last request, nil if there was one.
-func (r *receipt) take(i int) (d *pop.Delivery) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	d, r.open[i] = r.open[i], nil
-	return d
+	mu    sync.Mutex      // guards all below
+	open  []*pop.Delivery // nil where the last request is on its way
+	users int             // of an ordered page, between Begin and End
 }
 
 func (r *receipt) handle(i int) *pop.Delivery {
@@ -58,102 +52,120 @@ func (r *receipt) handle(i int) *pop.Delivery {
 	return r.open[i]
 }
 
-func (r *receipt) noteQueued(w *work) {
+// request sends the last request about message i, unless there was one.
+func (r *receipt) request(i int, x popRequest) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.queued = append(slices.DeleteFunc(r.queued, func(w *work) bool { return w.left() <= 0 }), w)
+	x.d, r.open[i] = r.open[i], nil
+	r.mu.Unlock()
+	if x.d != nil {
+		r.s.requests.add(x)
+	}
 }
 
-// waiting counts the messages of an unordered page that wait for a worker.
-func (p *page) waiting() int {
-	r, n := p.receipt, max(p.first.left(), 0)
+// Begin implements [dispatch.Origin]. It keeps an ordered page from being given back.
+func (r *receipt) Begin() (context.Context, bool) {
+	if r.cancel == nil {
+		return r.ctx, true
+	}
+	r.loseIfLate() // the process may have been suspended
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, w := range r.queued {
-		n += max(w.left(), 0)
+	r.users++
+	r.mu.Unlock()
+	if r.ctx.Err() != nil {
+		r.End()
+		return nil, false
 	}
-	return n
+	return r.ctx, true
 }
 
-// context returns the context for the handlers of a page.
-func (p *page) context() context.Context {
-	if p.receipt != nil {
-		return p.receipt.ctx
-	}
-	return p.q.ctx
-}
-
-// callContext returns the context for one call. The calls of an unordered popped page can be ended
-// one by one; for others cancel is nil.
-func (p *page) callContext() (_ context.Context, cancel context.CancelCauseFunc) {
-	if r := p.receipt; r != nil && r.cancel == nil {
-		return context.WithCancelCause(r.ctx)
-	}
-	return p.context(), nil
-}
-
-// interrupted is [queue.interrupted] for the messages of a page.
-func (p *page) interrupted() bool { return p.q.revoked.Load() || p.context().Err() != nil }
-
-// finished acknowledges message i, unless it was given back or is retried. last says that the page is done.
-func (s *popState) finished(p *page, i int, last bool) {
-	if d := p.receipt.take(i); d != nil {
-		s.requests.add(popRequest{kind: popAck, d: d})
-	}
-	if last && p.receipt.cancel != nil {
-		p.receipt.cancel(nil)
-	}
-	kick(s.q.topic.wake)
-}
-
-// failed hides message i of w until its next attempt, or sends it to the dead letters.
-func (s *popState) failed(d *dispatcher, w *work, i int, o Outcome) {
-	c, v := s.c, w.views[i]
-	if w.p.receipt.handle(w.at(i)) == nil { // an operator has skipped it
-		s.q.finish(w.p, w.at(i))
+// End implements [dispatch.Origin].
+func (r *receipt) End() {
+	if r.cancel == nil {
 		return
 	}
-	if o.DelayLevel < 0 || v.Attempt-s.src.LostAttempts(v.Queue.Broker) >= s.attempts(v.Queue.Broker) {
-		o.DelayLevel = -1
-		c.logFailed(v, o.Err, "sending it to the dead letters")
-		c.retries.add(newFailedMessage(d, w, i, o))
-		return
+	r.mu.Lock()
+	r.users--
+	r.mu.Unlock()
+	if r.ctx.Err() != nil || r.s.cache.Stopped() || r.s.topic.paused.Load() {
+		r.giveBackWaiting()
 	}
-	pause := o.Delay
-	if pause == 0 {
-		pause = c.backoff(v, retryDelay(v, o))
+}
+
+// Finish implements [dispatch.Origin]. It acknowledges the message, unless that was given back or is retried.
+func (r *receipt) Finish(p *cache.Page, i int) {
+	s := r.s
+	last := s.cache.Finish(p, i)
+	r.request(i, popRequest{kind: popAck})
+	if last {
+		if r.cancel != nil {
+			r.cancel(nil)
+		}
+		s.mu.Lock()
+		s.pages = slices.DeleteFunc(s.pages, func(other *receipt) bool { return other == r })
+		s.mu.Unlock()
 	}
-	pause = min(pause, maxInvisible)
-	c.logFailed(v, o.Err, "retrying it", "retry_in", pause)
-	if h := w.p.receipt.take(w.at(i)); h != nil {
-		s.requests.add(popRequest{kind: popRetry, d: h, pause: pause})
+	s.wake()
+}
+
+// Decide implements [dispatch.Origin]. Brokers do not limit the attempts of popped messages.
+func (r *receipt) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome {
+	s := r.s
+	switch {
+	case r.cancel != nil || isDeadLetter(v):
+		return s.c.retries.decide(v, o)
+	case o.DelayLevel < 0 || v.Attempt-s.src.LostAttempts(v.Queue.Broker) >= s.attempts(v.Queue.Broker):
+		return rocketmq.ConsumeDeadLetter
 	}
-	s.q.finish(w.p, w.at(i))
+	return rocketmq.ConsumeRetry
 }
 
 // attempts returns how many attempts the messages of a broker have.
-func (s *popState) attempts(broker string) int {
-	return cmp.Or(s.c.hc.MaxAttempts, s.src.Attempts(broker), defaultAttempts)
+func (s *poppedTopic) attempts(broker string) int {
+	return cmp.Or(s.c.retries.maxAttempts, s.src.Attempts(broker), defaultAttempts)
 }
 
-// within reports whether a message becomes visible within a number of looks.
-func (s *popState) within(d *pop.Delivery, looks time.Duration) bool {
-	return time.Until(d.Deadline()) < s.invisible/looksPerInvisible*looks
-}
-
-// renew keeps the messages of a page that are being handled invisible, and gives back those
-// that have waited too long.
-func (s *popState) renew(p *page) {
-	r, due := p.receipt, false
-	if r.cancel != nil && s.within(r.last, lostLeft) {
-		s.lose(p)
+// Fail implements [dispatch.Origin]. A retry hides the message until its next attempt.
+func (r *receipt) Fail(m dispatch.Message, o Outcome) {
+	s, v := r.s, m.View
+	switch {
+	case r.handle(m.Index) == nil: // an operator has skipped it
+	case isDeadLetter(v) || r.Decide(v, o) != rocketmq.ConsumeRetry:
+		s.c.retries.fail(&s.entry, s.cache, r, m, o)
+		return
+	default:
+		pause := min(o.Pause(v, s.consumer.hc.Backoff, retryDelay(v, o)), maxInvisible)
+		dispatch.LogFailed(s.c.log, v, o.Err, "retrying it", "retry_in", pause)
+		r.request(m.Index, popRequest{kind: popRetry, pause: pause})
 	}
+	r.Finish(m.Page, m.Index)
+}
+
+// GiveUp implements [dispatch.Origin].
+func (r *receipt) GiveUp(m cache.Message, o Outcome, done func(error)) {
+	r.s.c.retries.giveUp(&r.s.entry, r.s.cache, m, o, done)
+}
+
+// QueueEnd implements [dispatch.Origin]. Brokers only tell how many messages all queues have left.
+func (r *receipt) QueueEnd(v *rocketmq.MessageView) int64 {
+	rest, _, _ := r.s.src.State()
+	return v.Offset + 1 + rest
+}
+
+// within reports whether a message becomes visible within a number of ticks.
+func (s *poppedTopic) within(d *pop.Delivery, ticks time.Duration) bool {
+	return time.Until(d.Deadline()) < s.invisible/renewTicks*ticks
+}
+
+// renew keeps the messages that are being handled invisible, and gives back those that have waited too long.
+func (r *receipt) renew() {
+	r.loseIfLate()
+	s, due := r.s, false
 	for i := range r.open {
 		if d := r.handle(i); d != nil && s.within(d, renewLeft) {
 			if !due {
 				due = true
 				s.forgetRate()
-				s.giveBackWaiting(p)
+				r.giveBackWaiting()
 			}
 			if r.ctx.Err() == nil {
 				s.requests.add(popRequest{kind: popExtend, d: d, of: r, i: i})
@@ -162,77 +174,42 @@ func (s *popState) renew(p *page) {
 	}
 }
 
-func (s *popState) lose(p *page) {
-	if r := p.receipt; r.ctx.Err() == nil {
-		s.c.log.Warn("invisible time not extended, another member may get the queue", "queue", r.last.Queue)
+func (r *receipt) loseIfLate() {
+	if r.cancel != nil && r.ctx.Err() == nil && r.s.within(r.last, lostLeft) {
+		r.s.c.log.Warn("invisible time not extended, another member may get the queue", "queue", r.last.Queue)
 		r.cancel(errVisible)
 	}
 }
 
-// enter keeps an ordered page from being given back until leave is called. It reports whether a
-// message of it may begin.
-func (s *popState) enter(p *page) bool {
-	r := p.receipt
-	if s.within(r.last, lostLeft) { // the process may have been suspended
-		s.lose(p)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.users++
-	return r.ctx.Err() == nil
-}
-
-func (s *popState) leave(p *page) {
-	r := p.receipt
-	r.mu.Lock()
-	r.users--
-	r.mu.Unlock()
-	if r.ctx.Err() != nil || s.q.stopped.Load() || s.q.topic.paused.Load() {
-		s.giveBackWaiting(p)
-	}
-}
-
-// giveBackWaiting gives back the messages of a page that no worker has taken. An ordered page stays
+// giveBackWaiting gives back the messages that no worker has taken. An ordered page stays
 // while a message of it is being handled, or waits for its next attempt and can have it here.
-func (s *popState) giveBackWaiting(p *page) {
+func (r *receipt) giveBackWaiting() {
+	s, p := r.s, r.page
 	if gate := s.requests.gate; gate.Reenter() { // or close could miss a handle that is taken but not yet sent
 		defer gate.Leave()
 	}
-	r := p.receipt
-	r.mu.Lock()
 	if r.cancel != nil {
-		next := int(p.first.pos.Load())
-		failed := next < len(r.open) && p.begun(next)
-		if r.users > 0 || failed && r.ctx.Err() == nil && !s.q.stopped.Load() {
-			r.mu.Unlock()
+		r.mu.Lock()
+		next := p.Lowest()
+		stays := r.users > 0 || next < len(p.Views) && p.Begun(next) && r.ctx.Err() == nil && !s.cache.Stopped()
+		if !stays {
+			r.cancel(rocketmq.ErrRevoked)
+		}
+		r.mu.Unlock()
+		if stays {
 			return
 		}
-		r.cancel(rocketmq.ErrRevoked)
 	}
-	var waiting []int
-	for _, w := range append(r.queued, &p.first) {
-		for i, to := w.nextBatch(len(r.open)); i < to; i++ {
-			waiting = append(waiting, w.at(i))
-		}
-	}
-	r.queued = nil
-	r.mu.Unlock()
-	for _, i := range waiting {
-		s.giveBack(p, i)
-		s.q.finish(p, i)
+	for _, i := range s.calls.Recall(p) {
+		r.request(i, popRequest{kind: popGiveBack})
+		r.Finish(p, i)
 	}
 }
 
 // giveBackAll also gives back messages that were interrupted. No worker has the page any more.
-func (s *popState) giveBackAll(p *page) {
-	s.giveBackWaiting(p)
-	for i := range p.receipt.open {
-		s.giveBack(p, i)
-	}
-}
-
-func (s *popState) giveBack(p *page, i int) {
-	if d := p.receipt.take(i); d != nil {
-		s.requests.add(popRequest{kind: popGiveBack, d: d})
+func (r *receipt) giveBackAll() {
+	r.giveBackWaiting()
+	for i := range r.open {
+		r.request(i, popRequest{kind: popGiveBack})
 	}
 }

@@ -1,16 +1,19 @@
 package consume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
 
@@ -24,20 +27,26 @@ const (
 	popRefused = time.Second
 )
 
-// popState is the [modeState] of the queue that stands for a popped topic. It receives messages
-// while handlers can start them soon, and keeps them invisible until they are finished.
-type popState struct {
-	doneState
-	c         *HandlerConsumer
-	q         *queue
+// A poppedTopic is the [source] for all queues of a topic. Its goroutine receives messages while handlers can
+// start them soon, and owns the decision to give them back. The invariant is that every received message is
+// kept invisible until its last request: an acknowledgement, a retry, or its return.
+type poppedTopic struct {
+	entry
+	consumer  *HandlerConsumer
 	src       *pop.Source
+	cache     *cache.Cache
+	calls     *dispatch.Feed
 	invisible time.Duration
 	requests  popRequests
-	ending    run.Once
+	ended     atomic.Bool
+	closing   run.Once
 
 	asked    atomic.Int64 // messages that running calls of Receive may bring
 	receives atomic.Int64 // these calls
 	backlog  atomic.Bool  // the last one brought all that it asked for
+
+	mu    sync.Mutex // guards pages
+	pages []*receipt // that are not finished, in the order of their arrival
 
 	// Only run uses these.
 	receiving context.Context // of the calls of Receive
@@ -46,19 +55,29 @@ type popState struct {
 	perCall   time.Duration // what a worker needs for a message; 0: not known
 }
 
-func newPopState(c *HandlerConsumer, q *queue, invisible time.Duration) (*popState, error) {
+func newPoppedTopic(c *HandlerConsumer, t *topic, key rocketmq.Queue, invisible time.Duration) (*poppedTopic, error) {
 	src, err := pop.NewSource(pop.Config{
-		Runtime: c.cfg.Runtime, Group: c.cfg.Group, Subscriptions: []pop.Subscription{{Topic: q.topic.name, Expr: q.topic.selector}},
+		Runtime: c.cfg.Runtime, Group: c.cfg.Group, Subscriptions: []pop.Subscription{{Topic: t.name, Expr: t.selector}},
 		FromEarliest: c.cfg.Start.Kind() == rocketmq.PositionEarliest, MaxAttempts: c.hc.MaxAttempts,
-		Since: q.topic.since, Late: q.topic.late, DrainTimeout: c.drainTimeout, Logger: c.cfg.Logger,
-	}, c.role.orderly, q.topic.budget)
-	s := &popState{c: c, q: q, src: src, invisible: invisible, halt: func() {}}
+		Since: t.start.since, Late: t.start.late, DrainTimeout: c.drainTimeout, Logger: c.cfg.Logger,
+	}, c.role.orderly, t.limits.Budget)
+	if err != nil {
+		return nil, err
+	}
+	s := &poppedTopic{
+		entry: entry{c: c.core, topic: t, key: key}, consumer: c, src: src, cache: cache.New(c.handlers, &t.limits, 0),
+		invisible: invisible, halt: func() {},
+	}
+	s.calls = c.newFeed(&s.entry, s.cache, true)
 	s.requests = popRequests{s: s, gate: run.NewGate(), byBroker: make(map[string][]popRequest), pending: make(map[string]popPending)}
-	return s, err
+	return s, nil
 }
 
+// wake makes the goroutine look whether there is room for more messages.
+func (s *poppedTopic) wake() { kick(s.topic.handler.Changed()) }
+
 // start makes sure that all brokers know where the group starts.
-func (s *popState) start(ctx context.Context) error {
+func (s *poppedTopic) start(ctx context.Context) error {
 	if !s.requests.gate.Enter() {
 		return nil
 	}
@@ -67,31 +86,30 @@ func (s *popState) start(ctx context.Context) error {
 }
 
 // run is the goroutine. It ends with the context of the handlers.
-func (s *popState) run(context.Context) {
-	q := s.q
-	look := time.NewTicker(s.invisible / looksPerInvisible)
-	defer look.Stop()
+func (s *poppedTopic) run(context.Context) {
+	tick := time.NewTicker(s.invisible / renewTicks)
+	defer tick.Stop()
 	for {
-		if q.stopped.Load() || q.topic.paused.Load() {
+		if s.cache.Stopped() || s.topic.paused.Load() {
 			s.halt()
-			s.eachPage(s.giveBackWaiting)
+			s.eachPage((*receipt).giveBackWaiting)
 		} else {
 			s.receiveMore()
 		}
 		select {
-		case <-q.ctx.Done():
+		case <-s.cache.Context().Done():
 			return
-		case <-q.topic.wake:
-		case <-look.C:
-			s.eachPage(s.renew)
+		case <-s.topic.handler.Changed():
+		case <-tick.C:
+			s.eachPage((*receipt).renew)
 		}
 	}
 }
 
 // receiveMore starts as many calls of Receive as there is room for.
-func (s *popState) receiveMore() {
+func (s *poppedTopic) receiveMore() {
 	if s.receiving == nil || s.receiving.Err() != nil {
-		s.receiving, s.halt = context.WithCancel(s.q.ctx)
+		s.receiving, s.halt = context.WithCancel(s.cache.Context())
 	}
 	ctx := s.receiving
 	for {
@@ -112,76 +130,61 @@ func (s *popState) receiveMore() {
 	}
 }
 
-func (s *popState) receive(ctx context.Context, limit int) {
+func (s *poppedTopic) receive(ctx context.Context, limit int) {
 	defer s.requests.gate.Leave()
 	got, err := s.src.Receive(ctx, limit, s.invisible)
 	s.backlog.Store(len(got) == limit)
 	s.accept(got)
 	if err != nil { // the source has logged it
-		pause := time.NewTimer(popRefused)
-		defer pause.Stop()
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, clock.Real(), popRefused)
 	}
 	s.asked.Add(-int64(limit))
 	s.receives.Add(-1)
-	kick(s.q.topic.wake)
+	s.wake()
 }
 
 // room returns how many more messages to ask for.
-func (s *popState) room() int {
-	q, d := s.q, s.q.topic.dispatcher
+func (s *poppedTopic) room() int {
 	asked := int(s.asked.Load()) // first: a message that arrives meanwhile must not count for neither
-	if q.cacheFull() {
+	if s.cache.Full() {
 		return 0
 	}
-	room := int(q.topic.limits.messages.Load()-q.count.Load()) - asked
-	waiting := 0
-	q.mu.Lock()
-	for _, p := range q.pages {
-		if !s.c.role.orderly {
-			waiting += p.waiting()
-		}
-	}
-	q.mu.Unlock()
-	d.mu.Lock()
-	workers, free, lanes := d.limit, d.limit-d.active, d.ready.Len()
-	d.mu.Unlock()
+	room := int(s.topic.limits.Messages.Load()-s.cache.Count()) - asked
 	if s.c.role.orderly { // a page is the turn of one worker at one queue
-		return min(room, (free-lanes)*pop.MaxMessages-asked)
+		load := s.topic.handler.Load()
+		return min(room, (load.Free-load.Lanes)*pop.MaxMessages-asked)
 	}
-	soon := free*int(d.batch.Load()) + s.ahead(workers)
-	if r := d.rate.Load(); r != nil {
-		soon = min(soon, 1+int(time.Second/r.share))
+	waiting, load := s.calls.Waiting(), s.topic.handler.Load()
+	soon := load.Free*load.Batch + s.ahead(load.Workers)
+	if load.Share > 0 {
+		soon = min(soon, 1+int(time.Second/load.Share))
 	}
 	return min(room, soon-waiting-asked)
 }
 
 // ahead returns how many messages the workers have lately handled within popAhead.
-func (s *popState) ahead(workers int) int {
-	now := s.q.topic.stats.counts(time.Time{})
+func (s *poppedTopic) ahead(workers int) int {
+	now := s.topic.stats.counts(time.Time{})
 	if n := now.ok + now.failed - s.seen.ok - s.seen.failed; n > 0 && now.calls > s.seen.calls {
 		s.perCall, s.seen = max(time.Duration((now.callTime-s.seen.callTime)/n), time.Microsecond), now
 	}
 	if s.perCall == 0 || s.perCall > popAhead {
 		return 0
 	}
-	return int(min(int64(workers)*int64(popAhead/s.perCall), s.q.topic.limits.messages.Load()))
+	return int(min(int64(workers)*int64(popAhead/s.perCall), s.topic.limits.Messages.Load()))
 }
 
 // forgetRate stops fetching ahead until another call has ended, because a page has waited for long.
 // Otherwise the member would receive again what it gives back.
-func (s *popState) forgetRate() {
+func (s *poppedTopic) forgetRate() {
 	if s.perCall > 0 && s.perCall <= popAhead {
 		s.halt() // running calls of Receive ask for too much
 	}
-	s.perCall, s.seen = 0, s.q.topic.stats.counts(time.Time{})
+	s.perCall, s.seen = 0, s.topic.stats.counts(time.Time{})
 }
 
 // accept puts received messages into the cache, as a page for each queue that they come from.
-func (s *popState) accept(got []*pop.Delivery) {
+func (s *poppedTopic) accept(got []*pop.Delivery) {
 	for len(got) > 0 {
 		n := 1
 		for n < len(got) && got[n].Queue == got[0].Queue {
@@ -192,77 +195,82 @@ func (s *popState) accept(got []*pop.Delivery) {
 	}
 }
 
-func (s *popState) acceptPage(got []*pop.Delivery) {
-	q := s.q
-	p := &page{q: q, views: make([]rocketmq.MessageView, len(got)), meta: make([]meta, len(got))}
-	size := int64(0)
+func (s *poppedTopic) acceptPage(got []*pop.Delivery) {
+	views, meta := make([]rocketmq.MessageView, len(got)), make([]cache.Meta, len(got))
 	for i, d := range got {
-		m := &p.meta[i]
-		m.logOffset, m.sysFlag, m.flag = d.Stored()
-		p.views[i], m.sysFlag, m.size = *d.MessageView, m.sysFlag&^undecoded, int32(len(d.Body)+len(d.Properties))
-		size += int64(m.size)
+		m := &meta[i]
+		m.LogOffset, m.SysFlag, m.Flag = d.Stored()
+		views[i], m.Size = *d.MessageView, int32(len(d.Body)+len(d.Properties))
 	}
-	p.complete()
-	p.first.p, p.first.views = p, p.ptrs
-	p.receipt = &receipt{open: got, last: got[len(got)-1], ctx: q.ctx}
+	r := &receipt{s: s, page: cache.NewPage(views, meta), open: got, last: got[len(got)-1], ctx: s.cache.Context()}
 	if from := got[0].Queue; s.c.role.orderly {
-		p.receipt.lane = from.Broker + "/" + strconv.Itoa(from.ID)
-		p.receipt.ctx, p.receipt.cancel = context.WithCancelCause(q.ctx)
-		p.receipt.arrived = time.Now()
-		s.dropEarlier(p.receipt.lane)
-	}
-	q.mu.Lock()
-	// Finished pages must not pile up behind one that hangs.
-	q.pages = append(slices.DeleteFunc(q.pages, func(p *page) bool { return p.left.Load() == 0 }), p)
-	q.received += int64(len(got))
-	q.count.Add(int64(len(got)))
-	q.bytes.Add(size)
-	q.mu.Unlock()
-	q.topic.stats.gotPage(len(got), 0)
-	if q.stopped.Load() || !q.topic.dispatcher.push(&p.first) {
-		s.giveBackWaiting(p)
-	}
-}
-
-// eachPage calls f for the pages that are not finished.
-func (s *popState) eachPage(f func(p *page)) {
-	s.q.mu.Lock()
-	pages := slices.Clone(s.q.pages)
-	s.q.mu.Unlock()
-	for _, p := range pages {
-		if p.left.Load() > 0 {
-			f(p)
+		r.page.Lane, r.arrived = from.Broker+"/"+strconv.Itoa(from.ID), time.Now()
+		r.ctx, r.cancel = context.WithCancelCause(r.ctx)
+		for _, earlier := range s.receipts() {
+			if earlier.page.Lane == r.page.Lane { // see pop_resets.go
+				earlier.drop()
+			}
 		}
 	}
-}
-
-// update copies the state of the source to the queue, for its health. The queue then looks as if
-// it began at offset 0 and had the cached messages, followed by those at the brokers.
-func (s *popState) update() {
-	rest, answered, err := s.src.State()
-	q, denied := s.q, s.requests.recentlyDenied()
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.next = q.count.Load()
-	q.max, q.lastPull, q.lastErr, q.failures = q.next+rest, answered, cmp.Or(err, denied), 0
-	q.unsure = s.c.role.orderly // brokers do not count the queues that members have
-	if err != nil {
-		q.failures = 1
+	s.cache.Add(r.page, 0, 0)
+	s.mu.Lock()
+	s.pages = append(s.pages, r)
+	s.mu.Unlock()
+	s.topic.stats.gotPage(len(got), 0)
+	if s.calls.Push(r.page, r); s.cache.Stopped() || r.ctx.Err() != nil {
+		r.giveBackWaiting()
 	}
 }
 
-func (s *popState) commitOffsetLocked(*queue) int64 { return 0 }
+// receipts returns those of the pages that are not finished.
+func (s *poppedTopic) receipts() []*receipt {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.pages)
+}
 
-// close gives back what is not finished, and waits for the requests. The queue has been stopped.
+func (s *poppedTopic) eachPage(f func(*receipt)) {
+	for _, r := range s.receipts() {
+		f(r)
+	}
+}
+
+// stop implements [source].
+func (s *poppedTopic) stop(why ending, _ time.Duration) bool {
+	if s.ended.Swap(true) {
+		return false
+	}
+	if why == revoked {
+		s.cache.Revoke()
+		defer s.c.group.Go(s.release)
+	}
+	s.calls.Stop()
+	s.wake()
+	return true
+}
+
+// release runs beside the goroutine, which keeps the messages of running calls invisible.
+func (s *poppedTopic) release(ctx context.Context) {
+	s.consumer.drainCalls(ctx, &s.entry, s.cache, false, false)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.c.requestTimeout())
+	defer cancel()
+	_ = s.close(last) // what has failed is in the log
+	s.c.released(s)
+}
+
+// close gives back what is not finished, and waits for the requests. The source has been stopped.
 // The messages of calls that still run stay invisible until their time is over.
-func (s *popState) close(ctx context.Context) error {
-	return s.ending.Do(ctx, func() error {
-		s.q.cancel(rocketmq.ErrRevoked)
-		if s.q.handlersDone() {
-			s.eachPage(s.giveBackAll)
+func (s *poppedTopic) close(ctx context.Context) error {
+	return s.closing.Do(ctx, func() error {
+		s.cache.Cancel(rocketmq.ErrRevoked)
+		if s.cache.IsIdle() {
+			s.eachPage((*receipt).giveBackAll)
 		} else {
-			s.eachPage(s.giveBackWaiting)
+			s.eachPage((*receipt).giveBackWaiting)
 		}
 		return errors.Join(s.requests.wait(ctx), s.src.Close(ctx))
 	})
 }
+
+// feed implements [source].
+func (s *poppedTopic) feed() *dispatch.Feed { return s.calls }

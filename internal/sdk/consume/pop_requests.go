@@ -26,7 +26,7 @@ const popPendingChanges = 4 * parallelRequests
 // popPending counts the finished messages whose last request a broker has not answered.
 type popPending struct {
 	acks, changes int
-	slow          bool // the last acknowledgements have failed, or took longer than a look
+	slow          bool // the last acknowledgements have failed, or took longer than a tick
 	throttled     bool
 }
 
@@ -51,7 +51,7 @@ type popRequest struct {
 // popRequests sends them, on a goroutine for each broker while it has some. Acknowledgements that
 // come together during one round trip share the next request.
 type popRequests struct {
-	s    *popState
+	s    *poppedTopic
 	gate *run.Gate // these goroutines, and calls that receive
 
 	mu       sync.Mutex              // guards all below
@@ -87,7 +87,7 @@ func (r *popRequests) updatePending(broker string, f func(p *popPending)) {
 	defer r.mu.Unlock()
 	p := r.pending[broker]
 	f(&p)
-	acks := max(int(r.s.q.topic.limits.messages.Load()), pop.MaxMessages)
+	acks := max(int(r.s.topic.limits.Messages.Load()), pop.MaxMessages)
 	if p.slow {
 		acks = pop.MaxMessages
 	}
@@ -197,9 +197,9 @@ func (r *popRequests) ack(ctx context.Context, broker string, all []*pop.Deliver
 		}
 		d.Free()
 	}
-	slow := len(again) > 0 || time.Since(began) > r.s.invisible/looksPerInvisible
+	slow := len(again) > 0 || time.Since(began) > r.s.invisible/renewTicks
 	r.updatePending(broker, func(p *popPending) { p.acks, p.slow = p.acks-len(all)+len(again), slow })
-	kick(r.s.q.topic.wake) // memory is free
+	r.s.wake() // memory is free
 	if len(again) > 0 && r.gate.Reenter() && !r.s.c.group.Go(func(ctx context.Context) { r.ackLater(ctx, again) }) {
 		r.gate.Leave()
 	}
@@ -241,7 +241,7 @@ func (r *popRequests) change(ctx context.Context, x popRequest) (err error) {
 	if x.kind != popExtend {
 		x.d.Free()
 		r.updatePending(x.d.Queue.Broker, func(p *popPending) { p.changes-- })
-		kick(r.s.q.topic.wake)
+		r.s.wake()
 	}
 	if errors.Is(err, rocketmq.ErrHandle) {
 		return nil // it is visible already
@@ -257,7 +257,7 @@ func (r *popRequests) wait(ctx context.Context) error {
 	r.mu.Unlock()
 	r.gate.Shut()
 	if err := r.gate.Wait(ctx); err != nil {
-		return fmt.Errorf("acknowledging and giving back messages of topic %q at brokers %q: %w", r.s.q.topic.name, r.unanswered(), err)
+		return fmt.Errorf("acknowledging and giving back messages of topic %q at brokers %q: %w", r.s.topic.name, r.unanswered(), err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -32,10 +32,10 @@ func (c *core) pollMembers(ctx context.Context) {
 func (c *core) createRetryTopic(ctx context.Context) {
 	var brokers []client.Broker
 	for _, t := range c.topics.all() {
-		if t.first == nil || !t.first.Proxied {
+		if t.start.route == nil || !t.start.route.Proxied {
 			continue
 		}
-		for name, b := range t.first.Brokers {
+		for name, b := range t.start.route.Brokers {
 			if b.Master() != "" && !slices.ContainsFunc(brokers, func(o client.Broker) bool { return o.Name == name }) {
 				brokers = append(brokers, b)
 			}

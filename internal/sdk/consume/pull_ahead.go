@@ -6,114 +6,108 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// A queue that has been behind has a [readahead.Window]. Its pages enter the cache when the queue
+// A cursor that has been behind has a [readahead.Window]. Its pages enter the cache when the cursor
 // would otherwise send a pull, so the limits of the cache and of the span apply as without it.
 
 // commitStep is the number of messages from the window after which the offset is committed. Pulls
 // that are sent ahead cannot carry it, because a broker may handle them after a later commit.
 const commitStep = 500
 
-// aheadReader is the [readahead.Reader] of a queue.
-type aheadReader struct{ q *queue }
+// aheadReader is the [readahead.Reader] of a cursor.
+type aheadReader struct{ cur *cursor }
 
 // Room implements [readahead.Reader].
 func (r aheadReader) Room() readahead.Room {
-	q, l := r.q, &r.q.topic.limits
-	room := readahead.Room{Messages: q.count.Load(), Bytes: q.bytes.Load(), MaxMessages: l.messages.Load(), MaxBytes: q.topic.byteLimit()}
-	if room.MaxPage = room.MaxMessages / 4; l.span.Load() > 0 {
-		room.MaxPage = min(room.MaxPage, l.span.Load()/8)
+	cur, l := r.cur, r.cur.Limits
+	room := readahead.Room{Messages: cur.Count(), Bytes: cur.Bytes(), MaxMessages: l.Messages.Load(), MaxBytes: l.MaxBytes()}
+	if room.MaxPage = room.MaxMessages / 4; l.Span.Load() > 0 {
+		room.MaxPage = min(room.MaxPage, l.Span.Load()/8)
 	}
-	if q.topic.paused.Load() {
+	if cur.q.topic.paused.Load() {
 		room.MaxMessages, room.MaxBytes = 0, 0
 	}
 	return room
 }
 
 // Ready implements [readahead.Reader].
-func (r aheadReader) Ready() { r.q.pullAgain() }
+func (r aheadReader) Ready() { kick(r.cur.q.wake) }
 
 // OffsetReset implements [readahead.Reader].
-func (r aheadReader) OffsetReset(next int64) { r.q.resetAnnounced(next) }
+func (r aheadReader) OffsetReset(next int64) { r.cur.resetAnnounced(next) }
 
-// tellWindow passes on a page that the queue's own pull has brought, and makes the window if the
+// tellWindow passes on a page that the cursor's own pull has brought, and makes the window if the
 // queue is behind. There is none behind Apache's proxy, which drops answers when several come at once.
-func (q *queue) tellWindow(h *wire.PullResponse, body []byte) {
-	w := q.ahead.Load()
-	if w == nil && (h.MaxOffset-h.NextOffset <= readahead.UsualPage || q.topic.proxied()) {
+func (p *puller) tellWindow(a *readahead.Page) {
+	w := p.window.Load()
+	if w == nil && (a.Header.MaxOffset-a.Header.NextOffset <= readahead.UsualPage || p.q.topic.proxied()) {
 		return
 	}
-	q.mu.Lock()
-	if w == nil && q.phase != phaseStopped {
+	if w == nil {
 		w = readahead.New(readahead.Config{
-			Runtime: q.c.cfg.Runtime, Reader: aheadReader{q}, Count: view.Count, Budget: q.topic.budget, PerMessage: chargePerMessage,
+			Runtime: p.rt, Reader: aheadReader{p.cursor}, Count: view.Count, Budget: p.Limits.Budget, PerMessage: cache.ChargePerMessage,
 		})
-		q.ahead.Store(w)
+		p.window.Store(w)
 	}
-	conn, took := q.conn, time.Since(q.sentAt)
-	q.mu.Unlock()
-	if w != nil {
-		w.Answered(conn, &q.pull.h, h, body, took)
-	}
+	w.Answered(p.status.conn, &p.request.h, &a.Header, a.Body, a.Took)
 }
 
-// pageLimits returns the most messages and bytes that the queue's own pull asks for.
-func (q *queue) pageLimits() (messages, bytes int32) {
-	w := q.ahead.Load()
+// pageLimits returns the most messages and bytes that the cursor's own pull asks for.
+func (p *puller) pageLimits() (messages, bytes int32) {
+	w := p.window.Load()
 	if w == nil {
 		return readahead.UsualPage, 0
 	}
-	left := min(q.topic.limits.messages.Load()-q.count.Load(), math.MaxInt32)
+	left := min(p.Limits.Messages.Load()-p.Count(), math.MaxInt32)
 	return max(min(w.Ask(), int32(left)), readahead.UsualPage), readahead.PageBytes
 }
 
-// takeAhead does with the window what a pull from the offset and its answer would do. It reports
-// whether the queue is ready for the next pull.
-func (q *queue) takeAhead(w *readahead.Window, conn *remoting.Conn, offset int64) (again bool) {
-	q.unreserve()
-	p, wait := w.Take(conn, offset)
+// takeAhead does with the window what a pull from the offset and its answer would do.
+func (p *puller) takeAhead(w *readahead.Window, offset int64) error {
+	p.q.mu.Lock()
+	p.status.sentAt = time.Now()
+	p.q.mu.Unlock()
+	page, wait := w.Take(p.status.conn, offset)
 	if wait {
 		w.Fill()
-		return false
+		await(p.ctx, p.q.wake)
 	}
-	if p != nil {
-		if !q.store(p, offset) {
-			return false
-		}
-		q.commitAhead(conn)
+	if page == nil {
+		return nil
 	}
-	return q.becomeIdle()
+	err := p.store(page, offset)
+	if err == nil && p.untilSync <= 0 {
+		p.untilSync = commitStep
+		p.commitAhead()
+	}
+	return err
 }
 
-// commitAhead commits the offset if that is due, see commitStep.
-func (q *queue) commitAhead(conn *remoting.Conn) {
-	q.mu.Lock()
-	offset, ok := int64(0), q.received >= q.commitAt
-	if ok {
-		q.commitAt = q.received + commitStep
-		offset, ok = q.offsetForPullLocked()
-	}
-	q.mu.Unlock()
-	if ok && offset > q.sentOffset.Load() {
-		x := q.newOffsetRequest("", offset)
+func (p *puller) commitAhead() {
+	p.q.mu.Lock()
+	offset, ok := p.offsetForPullLocked()
+	p.q.mu.Unlock()
+	if ok && offset > p.commit.highest.Load() {
+		x := p.newOffsetRequest("", offset)
 		x.flag = wire.FlagOneway
-		_ = conn.Oneway(x, time.Time{}, remoting.Try) // the commit loop repeats it
+		_ = p.status.conn.Oneway(x, time.Time{}, remoting.Try) // the commit loop repeats it
 	}
 }
 
 // fillWindow sends pulls ahead if there is room for them.
-func (q *queue) fillWindow() {
-	if w := q.ahead.Load(); w != nil {
+func (cur *cursor) fillWindow() {
+	if w := cur.window.Load(); w != nil {
 		w.Fill()
 	}
 }
 
 // resetWindow drops what was pulled ahead.
-func (q *queue) resetWindow() {
-	if w := q.ahead.Load(); w != nil {
+func (p *puller) resetWindow() {
+	if w := p.window.Load(); w != nil {
 		w.Reset()
 	}
 }

@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/rebalance"
 )
@@ -18,37 +17,18 @@ type PushConfig struct {
 
 // NewPush makes a consumer. It does no I/O and starts nothing.
 func NewPush(cfg PushConfig) (*Push, error) {
-	c := newHandlerConsumer(cfg.HandlerConfig, role{model: wire.Clustering, strategy: cfg.Strategy.Name()})
-	c.ownership = &balanced{plainRelease: plainRelease{c.core}, strategy: cfg.Strategy}
-	c.offsets = brokerOffsets{c.core, commitAgain}
-	useParallel(c, failurePolicy{decide: c.retryOrDeadLetter, apply: c.sendFailedBack})
-	if err := c.subscribeAll(); err != nil {
-		return nil, err
-	}
-	return &Push{c}, c.subscribeRetries()
+	c := newSharingConsumer(cfg.HandlerConfig, cfg.Strategy, false)
+	return &Push{c}, c.subscribeWithRetries(c.ownership)
 }
 
-// sendFailedBack sends message i of w to the retry topic or to the dead letters, unless it is
-// one already.
-func (c *HandlerConsumer) sendFailedBack(d *dispatcher, w *work, i int, o Outcome) {
-	v := w.views[i]
-	if isDeadLetter(v) {
-		c.settleDeadLetter(d, w, i, o)
-		return
+// newSharingConsumer makes a consumer whose group shares the messages, and keeps its offsets at the brokers.
+func newSharingConsumer(cfg HandlerConfig, strategy rebalance.Strategy, ordered bool) *HandlerConsumer {
+	c := newHandlerConsumer(cfg, role{model: wire.Clustering, strategy: strategy.Name(), orderly: ordered})
+	c.offsets = brokerOffsets{c.core, commitAgain}
+	c.ownership = &balanced{c: c.core, strategy: strategy}
+	if ordered {
+		c.locks = &locked{balanced{c: c.core, strategy: strategy}, newLockSchedule()}
+		c.ownership = c.locks
 	}
-	if s := w.p.q.pop; s != nil {
-		s.failed(d, w, i, o)
-		return
-	}
-	if c.retryOrDeadLetter(v, o) == rocketmq.ConsumeDeadLetter {
-		c.logFailed(v, o.Err, "sending it to the dead letters")
-		o.DelayLevel = -1
-	} else {
-		next := "retrying it"
-		if c.hc.MaxAttempts == 0 && v.Attempt >= defaultAttempts {
-			next = "retrying it unless it has had all attempts that the group has at the broker"
-		}
-		c.logFailed(v, o.Err, next, "retry_in", retryDelay(v, o))
-	}
-	c.retries.add(newFailedMessage(d, w, i, o))
+	return c
 }

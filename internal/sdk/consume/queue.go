@@ -1,359 +1,397 @@
 package consume
 
 import (
+	"cmp"
 	"context"
-	"slices"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/client/readahead"
-	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
-// phase is what a queue's pulling is doing.
-type phase uint8
+// This file is the life of a pulled queue, from [queue.run] on.
+//
+// The queue's goroutine owns its pulls and its position. Others cannot move that position. They end the
+// [cursor] that has it: move and loseLock put a new one in its place, and stop ends the last. The goroutine
+// notices because the cursor's context ends.
+//
+// The invariant is that only the current cursor delivers and commits. An ordered queue also needs its lock for
+// both, and delivers only when the calls of the cursor before have returned.
 
 const (
-	phaseIdle       phase = iota // about to pull
-	phasePulling                 // a pull is on its way or waits at the broker
-	phaseConnecting              // waits for a connection
-	phaseWaiting                 // backs off after a failure
-	phaseFull                    // the cache is full
-	phaseReserving               // waits for room in the budget of the client
-	phasePaused                  // the topic is paused
-	phaseAcquiring               // waits until the previous owner has finished
-	phasePopping                 // it is not pulled, see pop.go
-	phaseStopped                 // for good
+	// releaseGrace is how long the handlers of a revoked queue may finish undisturbed.
+	// After releaseLimit more the queue is given up with what is done, unless it is ordered.
+	releaseGrace = time.Second
+	releaseLimit = 3 * time.Second
+
+	// handoverFirst is enough for a notice, a list of members and a commit.
+	handoverFirst = 100 * time.Millisecond
+	// handoverAgain: as long as the offset moves, the owner is still at work.
+	handoverAgain = 50 * time.Millisecond
+	// handoverLimit bounds the whole wait.
+	handoverLimit = time.Second
 )
 
-// queue is one queue while it is assigned to this consumer: its cache, its pulling and
-// its offset.
+var errOffsetMoved = fmt.Errorf("%w: its offset was moved", rocketmq.ErrRevoked)
+
+// A queue is one queue of a topic, while this consumer has it.
 type queue struct {
-	c      *core
-	topic  *topic
-	key    rocketmq.Queue // with the public topic name
-	ctx    context.Context
-	cancel context.CancelCauseFunc // ends the context of running handlers
-	state  modeState
-	pop    *popState // state, if the queue stands for a popped topic
+	entry
+	lock      *lock         // nil unless it is ordered
+	wake      chan struct{} // one slot: what the goroutine waits for may have come
+	announced atomic.Bool   // the listener knows that it is assigned
+	draining  atomic.Bool   // a retry queue that is revoked because a topic was unsubscribed
 
-	count       atomic.Int64 // unfinished messages in the cache
-	bytes       atomic.Int64 // their encoded size
-	pageSize    atomic.Int64 // what the last page needed of the client's budget
-	reserved    atomic.Int64 // of that budget, for the next page
-	probing     atomic.Bool  // a probe is due or on its way, see resets.go
-	full        atomic.Bool  // pulling has stopped because the cache is full
-	stopped     atomic.Bool  // set once, before idle is looked at
-	revoked     atomic.Bool  // stopped, and its unfinished messages are redelivered
-	offsetMoved atomic.Bool  // stopped, and its offset must not be committed any more
-	late        atomic.Bool  // its last commit is repeated, and another member may have it by now
-	draining    atomic.Bool  // a retry queue that is revoked because a topic was unsubscribed
-	sentOffset  atomic.Int64 // the highest offset in any frame that was encoded, see raiseSent
-	users       atomic.Int32 // workers at its messages, and others that keep it from being idle
-	announced   *atomic.Bool // the listener knows that it is assigned; shared with a queue that replaces it
-	damaged     atomic.Int32 // pulls in a row whose first record could not be decoded
-
-	gaps gaps                        // only with order by key
-	skip atomic.Pointer[skipRequest] // for the worker of an ordered lane
-
-	made   time.Time
-	madeAt int64 // its first offset
-
-	resetTo atomic.Pointer[int64] // set by resetAnnounced before it replaces the queue
-
-	ahead atomic.Pointer[readahead.Window] // nil until the queue has been behind; set with mu
-
-	mu    sync.Mutex // guards all below
-	pages []*page    // in the order of offsets; finished ones leave at the head
-	next  int64      // the offset to pull next
-
-	phase         phase
-	offsetPending bool // next is not known yet, or may still change
-
-	pull      pullRequest
-	pulls     uint64 // number of the current pull
-	conn      *remoting.Conn
-	addr      string        // of conn
-	lease     *client.Lease // of the connection for the next pull
-	token     remoting.Token
-	source    int64  // id of the broker that the last answer suggests
-	asked     string // where the last pull went, or waits for a connection
-	replica   bool   // that is not the master
-	displaced bool   // the pull is to be taken back as soon as its token is known
-	failures  int    // of pulls, in a row
-	empties   int    // answers in a row that came at once and brought nothing
-	unmoved   bool   // the last answer moved the offset to where it was
-	deleted   bool   // since the last answer, the master has said that the topic does not exist
-	sentAt    time.Time
-
-	movedAt   time.Time // when the servers of a broker with replicas changed last
-	noReplica time.Time // until then no replica is asked
-
-	received int64     // messages that have come into the cache
-	commitAt int64     // the value of received at which commitAhead is due
-	newest   time.Time // when the last of them was stored
-	doneAt   time.Time // when the last page was finished
-	watched  watched
-
-	lastErr    error
-	lastPull   time.Time      // last successful answer
-	max        int64          // the end of the queue, as of that answer
-	unsure     bool           // that came from a replica without a master, which may lack messages
-	began      int64          // the stored offset when the queue was acquired, -1 for none
-	committed  int64          // sent to the broker last, -1 for nothing
-	keeper     string         // address of the broker that has it
-	commitTime time.Time      // when
-	confirmed  int64          // confirmed by the broker last, -1 for nothing
-	keeperConn *remoting.Conn // of the last commit, else of the first pull; see mayBeLostLocked
-	sought     bool           // the application has chosen where it starts
-	idle       chan struct{}
+	mu        sync.Mutex // guards all below, and parts of its cursors and of its lock
+	cursor    *cursor
+	served    *cursor // whose calls may be running
+	moves     int     // of its offset
+	ended     ending
+	interrupt context.CancelFunc // makes the goroutine look at the servers again; nil before the first pull
+	changedAt time.Time          // when the servers of its broker changed last, if that has replicas
 }
 
-// newQueue makes a queue that is to be pulled from an offset.
+// newQueue makes a queue that is to be pulled from an offset. It must be assigned or discarded.
 func (c *core) newQueue(t *topic, key rocketmq.Queue, offset int64) *queue {
-	q := &queue{
-		c: c, topic: t, key: key, announced: new(atomic.Bool), state: c.newState(offset), made: time.Now(), madeAt: offset,
-		next: offset, began: -1, committed: -1, confirmed: -1, source: client.MasterID, idle: make(chan struct{}),
+	q := &queue{entry: entry{c: c, topic: t, key: key}, wake: make(chan struct{}, 1)}
+	if c.locks != nil {
+		q.lock = &lock{epoch: c.epoch}
 	}
-	q.ctx, q.cancel = context.WithCancelCause(c.handlers)
+	q.cursor = q.newCursor(offset)
+	q.served = q.cursor
 	return q
 }
 
-// noteStoredLocked notes that an offset is the group's, as the broker has it.
-func (q *queue) noteStoredLocked(offset int64) {
-	q.began, q.committed, q.confirmed, q.commitTime = offset, offset, offset, time.Now()
-	q.keeper = q.topic.keeper(q.host())
-}
-
-// lowest returns the offset of the first unfinished message, or the one to pull next if
-// there is none. Everything before it is done.
-func (q *queue) lowest() int64 {
+func (q *queue) current() *cursor {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.lowestLocked()
+	return q.cursor
 }
 
-func (q *queue) lowestLocked() int64 {
-	q.trimLocked()
-	for _, p := range q.pages {
-		// The bits of a page can all be set a moment before it counts as done.
-		if i := p.lowest(); i < len(p.views) {
-			return p.views[i].Offset
+// run implements [source].
+func (q *queue) run(ctx context.Context) {
+	for cur := q.current(); ; {
+		if q.acquire(cur) {
+			cur.pull()
 		}
-	}
-	return q.next
-}
-
-// resumeOffset returns where the group would continue after a crash.
-func (q *queue) resumeOffset() int64 {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.resumeOffsetLocked()
-}
-
-func (q *queue) resumeOffsetLocked() int64 {
-	if off := q.state.commitOffsetLocked(q); off >= 0 {
-		return off
-	}
-	return q.lowestLocked()
-}
-
-// trimLocked drops finished pages at the head.
-func (q *queue) trimLocked() {
-	n := 0
-	for n < len(q.pages) && q.pages[n].left.Load() == 0 {
-		n++
-	}
-	if n == 0 {
-		return
-	}
-	left := copy(q.pages, q.pages[n:]) // a few pointers, rather than a new slice now and then
-	clear(q.pages[left:])
-	q.pages = q.pages[:left]
-}
-
-// cacheFull reports whether the cache has as many messages or bytes as it may.
-func (q *queue) cacheFull() bool {
-	l := &q.topic.limits
-	return q.count.Load() >= l.messages.Load() || q.bytes.Load() >= l.bytes.Load()
-}
-
-// hasRoomLocked reports whether another pull may be sent.
-func (q *queue) hasRoomLocked() bool {
-	span := q.topic.limits.span.Load()
-	switch {
-	case q.cacheFull():
-		return false
-	case len(q.pages) == 0:
-		return true
-	case span > 0 && q.next-q.lowestLocked() > span:
-		// A slow message must not let the distance between the committed and the newest
-		// offset grow without bound: after a crash all of it is handled again.
-		return false
-	case q.reserved.Load() > 0 || q.topic.budget.Spare():
-		return true
-	}
-	q.c.watchBudget()
-	return false
-}
-
-// finish marks message i of a page as done.
-func (q *queue) finish(p *page, i int) {
-	size := int64(p.meta[i].size)
-	last := p.finish(i)
-	q.count.Add(-1)
-	q.bytes.Add(-size)
-	if last {
 		q.mu.Lock()
-		// A finished page behind an unfinished one must not keep its bodies.
-		p.views, p.ptrs, p.meta, p.keys = nil, nil, nil, nil
-		q.doneAt = time.Now()
-		q.trimLocked()
-		empty := len(q.pages) == 0
+		next, ended := q.cursor, q.ended
 		q.mu.Unlock()
-		p.release()
-		if empty {
-			q.c.offsets.cacheEmpty()
+		if next != cur {
+			cur = next
+			continue
 		}
-		q.fillWindow()
-	}
-	if q.full.Load() {
-		q.pullIfRoom()
-	}
-	if q.topic.byKey {
-		q.stopIfNoGaps()
-	} else if q.pop != nil {
-		q.pop.finished(p, i, last)
-	}
-}
-
-// pullIfRoom pulls again if the cache was full and is not any more.
-func (q *queue) pullIfRoom() {
-	if q.cacheFull() {
+		if ended == revoked {
+			q.release(ctx)
+			q.c.released(q)
+		}
 		return
 	}
-	q.mu.Lock()
-	again := q.phase == phaseFull && q.hasRoomLocked()
-	if again {
-		q.phase = phaseIdle
-		q.full.Store(false)
-	}
-	q.mu.Unlock()
-	if again {
-		q.startPull()
-	}
 }
 
-// beginUse keeps the queue from becoming idle until endUse is called. It returns false if
-// the queue was stopped.
-func (q *queue) beginUse() bool {
-	q.users.Add(1)
-	if q.stopped.Load() {
-		q.endUse()
-		return false
-	}
-	return true
-}
-
-func (q *queue) endUse() {
-	if q.users.Add(-1) == 0 && q.stopped.Load() {
-		q.closeIdle()
-	}
-}
-
-func (q *queue) closeIdle() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.users.Load() != 0 {
-		return
-	}
-	select {
-	case <-q.idle:
-	default:
-		close(q.idle)
-	}
-}
-
-// stop ends pulling for good and keeps workers from starting with further messages. idle
-// is closed once no worker uses the queue any more.
-func (q *queue) stop() {
-	q.stopped.Store(true)
-	q.stopPulling()
-	q.c.delivery.detach(q)
-	kick(q.topic.wake)
-	if q.users.Load() == 0 {
-		q.closeIdle()
-	}
-}
-
-func (q *queue) stopPulling() {
-	q.mu.Lock()
-	pulling, conn, token := q.phase == phasePulling, q.conn, q.token
-	if q.phase = phaseStopped; pulling {
-		q.lease.End(pullDeadline)
-	} else {
-		q.lease.End(0)
-	}
-	pages := slices.Clone(q.pages)
-	q.mu.Unlock()
-	for _, p := range pages {
-		p.release()
-	}
-	q.unreserve()
-	if w := q.ahead.Load(); w != nil {
-		w.Close()
-	}
-	if pulling && conn != nil {
-		q.cancelPull(conn, token)
-	}
-}
-
-// cancelPull gives up the pull of a stopped queue, unless its answer may bring a reset for a successor.
-func (q *queue) cancelPull(conn *remoting.Conn, token remoting.Token) {
-	if !q.offsetMoved.Load() {
-		conn.Cancel(token)
-	}
-}
-
-// replaced returns the queue that this one has replaced, as long as it matters.
-func (q *queue) replaced() *queue {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.state.replacedLocked()
-}
-
-// handlersDone reports whether all handlers of a stopped queue have returned, including
-// those of the queues that it has replaced.
-func (q *queue) handlersDone() bool {
-	for p := q; p != nil; p = p.replaced() {
-		select {
-		case <-p.idle:
+// acquire waits until a cursor may be pulled. It returns false if the cursor ends first.
+func (q *queue) acquire(cur *cursor) bool {
+	ctx := cur.pulling
+	for failures := 0; ctx.Err() == nil; {
+		q.mu.Lock()
+		pending, served := cur.pending, q.served
+		held := q.lock == nil || q.lock.held()
+		q.mu.Unlock()
+		switch {
+		case !held:
+			await(ctx, q.wake)
+		case served != cur && !served.IsIdle():
+			await(ctx, served.Idle())
+		case pending && q.lock == nil:
+			q.awaitHandover(ctx, cur)
+		case pending:
+			if err := q.readOffset(ctx, cur); err != nil && ctx.Err() == nil {
+				q.c.log.Warn("queue not started, trying again", "queue", q.key, "err", err)
+				clock.Sleep(ctx, clock.Real(), lockRetry.Delay(failures))
+				failures++
+			}
 		default:
-			return false
-		}
-	}
-	return true
-}
-
-// interrupted reports whether a handler's failure is ignored: its context was ended, or
-// another member has the queue by now.
-func (q *queue) interrupted() bool { return q.revoked.Load() || q.ctx.Err() != nil }
-
-// inFlight lists the offsets of delivered messages that are not finished: a handler has them, or
-// they wait for their retry.
-func (q *queue) inFlight() []int64 {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	var out []int64
-	for _, p := range q.pages {
-		for i := range p.views {
-			if p.begun(i) && !p.finished(i) {
-				out = append(out, p.views[i].Offset)
+			q.c.notifyAndWait(ctx, Assigned, q) // unless the rebalance has done that
+			if q.begin(cur) {
+				return true
 			}
 		}
 	}
-	return out
+	return false
+}
+
+// begin lets a cursor deliver, unless the lock was lost or the cursor has ended meanwhile.
+func (q *queue) begin(cur *cursor) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if cur.pending || cur != q.cursor || q.ended != notEnded || q.lock != nil && !q.lock.held() {
+		return false
+	}
+	cur.started, q.served = true, cur
+	if q.lock != nil {
+		q.lock.lost = false
+	}
+	return true
+}
+
+// awaitHandover reads the offset of a queue without a lock until it does not move any more.
+//
+// The previous owner commits what is done as soon as it hears that the group has changed. But it hears of it
+// when this member does, which may have asked for the offset before. With this wait, only what the owner's
+// handlers are working on is redelivered. The consumer is ready before: the offset will not be lost.
+func (q *queue) awaitHandover(ctx context.Context, cur *cursor) {
+	var notice time.Duration // until the owner hears of the change
+	if q.topic.proxied() {
+		notice = memberPoll
+	}
+	ctx, cancel := context.WithTimeout(ctx, notice+handoverLimit)
+	defer cancel()
+	for pause := notice + handoverFirst; clock.Sleep(ctx, clock.Real(), pause); pause = handoverAgain {
+		if q.topic.requests.Acquire(ctx, 1) != nil {
+			break
+		}
+		off, stored, err := q.c.storedOffset(ctx, q.topic, q.key)
+		q.topic.requests.Release(1)
+		if err != nil {
+			q.c.log.Debug("offset of a queue from another member not read, asking again", "queue", q.key, "err", err)
+			continue
+		}
+		if !stored || off == cur.Next() {
+			break
+		}
+		q.mu.Lock()
+		cur.skipLocked(off)
+		cur.noteStoredLocked(off)
+		q.mu.Unlock()
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	cur.pending = cur.pulling.Err() != nil // a queue that has not begun commits nothing
+}
+
+// readOffset sets a cursor to where the group is. The queue has its lock, so the previous owner has committed.
+func (q *queue) readOffset(ctx context.Context, cur *cursor) error {
+	off, stored, err := q.c.startOffset(ctx, q.topic, q.key, false)
+	if err != nil {
+		return err
+	}
+	q.mu.Lock()
+	cur.commit.sent, cur.commit.began = -1, -1
+	if stored {
+		cur.noteStoredLocked(off)
+	}
+	// What was done here is not done again. If another member has had the lock meanwhile,
+	// it is further, or has repeated a part of it.
+	if cur.continues {
+		off = max(off, q.served.Lowest())
+	}
+	cur.SetNext(off)
+	cur.pending = false
+	q.mu.Unlock()
+	if !stored {
+		err = q.c.offsets.commitNow(ctx, []*queue{q}, false)
+	}
+	if err != nil {
+		q.mu.Lock()
+		cur.pending = true
+		q.mu.Unlock()
+	}
+	return err
+}
+
+// release waits for the delivered messages of a revoked queue, commits its offset, and leaves it to its next
+// owner. An ordered queue does that only when its handler has returned: another member would break the order.
+// Until then its lock is renewed, however long it takes.
+func (q *queue) release(ctx context.Context) {
+	c, self := q.c, []*queue{q}
+	if q.lock == nil {
+		c.offsets.commit(ctx, self) // the next owner is about to ask for the offset
+	}
+	c.delivery.drain(ctx, q)
+	q.cancelCalls(rocketmq.ErrRevoked)
+	c.notifyAndWait(ctx, q.leaveEvent(), q)
+
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.requestTimeout())
+	defer cancel()
+	var err error
+	switch {
+	case q.lock == nil:
+		err = c.offsets.commitLast(last, q)
+	case q.handlersDone():
+		err = c.offsets.commitNow(last, self, true)
+		if err := c.locks.unlock(last, q.host(), self); err != nil {
+			c.log.Warn("revoked queue not unlocked, its next owner waits until the lock expires", "queue", q.key, "err", err)
+		}
+	}
+	if err != nil {
+		c.log.Warn("offset of a revoked queue not committed, its messages are redelivered", "queue", q.key, "err", err)
+	}
+}
+
+// The rest of this file is what other goroutines can do to a queue.
+
+// stop implements [source].
+func (q *queue) stop(why ending, drain time.Duration) bool {
+	q.mu.Lock()
+	cur, running := q.cursor, q.ended == notEnded
+	q.ended = cmp.Or(q.ended, why)
+	q.mu.Unlock()
+	if !running && why == revoked {
+		return false
+	}
+	if cur.feed == nil || !cur.feed.StopWithoutGaps(drain) {
+		if why == revoked {
+			cur.Revoke()
+		}
+		q.c.delivery.stop(cur)
+	}
+	cur.stopPulling()
+	return running
+}
+
+// discard ends a queue that has not been assigned.
+func (q *queue) discard() {
+	q.stop(closed, 0)
+	q.cancelCalls(rocketmq.ErrClosed)
+}
+
+// move continues at another offset, which is committed soon, also if it is lower. What is cached is dropped.
+// It does nothing unless from is the current cursor or nil. set may change the new cursor. move reports whether
+// that will be pulled.
+func (q *queue) move(from *cursor, next int64, set func(*cursor)) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch {
+	case from != nil && from != q.cursor:
+		return false
+	case q.ended != notEnded && q.lock == nil:
+		// The next owner was told, too. What is still done here must not be committed over its offset. That of
+		// an ordered queue reads the offset once it has the lock, so release commits the new one.
+		q.cursor.replaced.Store(true)
+		return false
+	}
+	cur := q.newCursor(next)
+	cur.pending = q.lock != nil && !q.lock.held() // the member that has the lock applies the new offset
+	cur.moved = !cur.pending
+	if set != nil {
+		set(cur)
+	}
+	q.replaceLocked(cur, errOffsetMoved)
+	q.moves++
+	q.c.commitAtOnce()
+	return q.ended == notEnded
+}
+
+// loseLock ends the context of the handler and drops the cache. Nothing is committed, because the next owner
+// has read the offset. The queue then waits for the lock again.
+func (q *queue) loseLock(why string) {
+	if q.lock.lease.Swap(0) == 0 {
+		return
+	}
+	cause := fmt.Errorf("%w: the lock of queue %s is lost: %s", rocketmq.ErrRevoked, q.key, why)
+	q.mu.Lock()
+	old, ended := q.cursor, q.ended != notEnded
+	if !ended {
+		q.c.notify(Lost, q) // before the goroutine can announce the queue again
+	}
+	q.lock.lost = true
+	switch {
+	case ended:
+		old.feed.Stop() // it may be filling its gaps
+		old.Cancel(cause)
+	case old.started:
+		cur := q.newCursor(0)
+		cur.pending, cur.continues = true, true
+		q.replaceLocked(cur, cause)
+	default:
+		old.pending = !old.moved
+	}
+	pulled := !ended && old.started
+	q.mu.Unlock()
+	if pulled {
+		q.c.log.Warn("lock of a queue lost, waiting to get it back", "queue", q.key, "reason", why)
+		q.c.locks.schedule.askSoon(q.host())
+	}
+}
+
+// replaceLocked ends the current cursor at once, with all that its handlers have done since the last commit.
+func (q *queue) replaceLocked(cur *cursor, cause error) {
+	old := q.cursor
+	old.replaced.Store(true)
+	old.Revoke()
+	q.c.delivery.stop(old)
+	old.Cancel(cause) // which ends its pulling
+	if q.cursor = cur; q.lock == nil {
+		q.served = cur
+	}
+	if q.ended != notEnded {
+		q.c.delivery.stop(cur)
+		cur.stopPulling()
+	}
+}
+
+// serversChanged is called when the queue's broker has another master, or one of its servers goes down or
+// comes back. The goroutine ends its pause after a failure, and takes back a pull that waits at the wrong server.
+func (q *queue) serversChanged() {
+	q.mu.Lock()
+	if q.replicated() {
+		// A replica may have dropped the offset that it was sent, and be the master now.
+		q.cursor.commit.at, q.changedAt = time.Time{}, time.Now()
+	}
+	q.mu.Unlock()
+	q.lookAgain()
+}
+
+func (q *queue) lookAgain() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.interrupt != nil {
+		q.interrupt()
+	}
+}
+
+// cancelCalls ends the context of the calls.
+func (q *queue) cancelCalls(cause error) { q.current().Cancel(cause) }
+
+// handlersDone reports whether all calls of a stopped queue have returned.
+func (q *queue) handlersDone() bool { return q.serving().IsIdle() }
+
+func (q *queue) serving() *cursor {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.served
+}
+
+// feed implements [source].
+func (q *queue) feed() *dispatch.Feed { return q.serving().feed }
+
+// blockages implements [source].
+func (q *queue) blockages() (*dispatch.Feed, []dispatch.Blockage) {
+	cur := q.current()
+	if m := cur.First(); m.Page != nil {
+		return cur.feed, []dispatch.Blockage{cur.feed.Blockage(m)}
+	}
+	return cur.feed, nil
+}
+
+// skipped implements [source]. It ends the context of the other calls at the queue, too.
+func (q *queue) skipped(f *dispatch.Feed, m cache.Message) {
+	if cur := q.current(); cur.feed == f && !m.Page.Finished(m.Index) && !cur.Stopped() {
+		q.move(cur, m.View.Offset+1, nil)
+	}
+}
+
+// await waits for a channel, and returns false if ctx ends first.
+func await(ctx context.Context, c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

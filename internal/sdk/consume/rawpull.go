@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/filter"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -98,9 +99,7 @@ func (p *Puller) Pull(ctx context.Context, f Fetch) (Fetched, error) {
 
 // decode converts the answer.
 func (p *Puller) decode(f Fetch, addr string, frame *wire.Frame, keep func(string) bool) (Fetched, error) {
-	switch frame.Code {
-	case wire.RespSuccess, wire.RespPullNotFound, wire.RespPullRetryImmediately, wire.RespPullOffsetMoved:
-	default:
+	if !answersPull(frame.Code) {
 		return Fetched{Next: f.Offset}, p.rt.RefusedAbout(p.rt.Wrap(f.Queue.Topic), wire.ReqPullMessage, addr, frame)
 	}
 	var h wire.PullResponse
@@ -115,26 +114,26 @@ func (p *Puller) decode(f Fetch, addr string, frame *wire.Frame, keep func(strin
 	case wire.RespSuccess:
 	default:
 		if string(frame.Remark) == wire.RemarkDamaged {
-			return out, &BodyError{new(damagedView(f.Queue, &h)), errDamaged}
+			return out, &BodyError{cache.Damaged(f.Queue, h.NextOffset-1).Views[0], cache.ErrDamaged}
 		}
 		return out, nil
 	}
-	pg, resume, err := decodePage(&queue{key: f.Queue}, frame.Body, pullRange{from: f.Offset, next: h.NextOffset, delta: h.OffsetDelta, final: true}, p.rt.Unwrap, keep)
+	pg, resume, err := cache.Decode(f.Queue, frame.Body, cache.Range{From: f.Offset, Next: h.NextOffset, Delta: h.OffsetDelta, Final: true}, p.rt.Unwrap, keep)
 	if err != nil {
 		out.Next = max(resume, f.Offset) // after the last message that could be read
 		err = fmt.Errorf("messages of queue %s from offset %d on cannot be read: %w", f.Queue, out.Next, err)
 	}
-	for i, v := range pg.ptrs {
-		if !pg.sealed(i) {
+	for i, v := range pg.Views {
+		if !pg.NeedsDecoding(i) {
 			continue
 		}
 		var why error
-		if pg.ptrs[i], why = pg.open(&p.inflate, i, v); why != nil {
-			out.Messages, out.Next = pg.ptrs[:i], v.Offset+1
+		if pg.Views[i], why = pg.Open(&p.inflate, i, v); why != nil {
+			out.Messages, out.Next = pg.Views[:i], v.Offset+1
 			return out, &BodyError{v, why}
 		}
 	}
-	out.Messages = pg.ptrs
+	out.Messages = pg.Views
 	return out, err
 }
 

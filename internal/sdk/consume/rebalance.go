@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
 const (
@@ -39,7 +41,7 @@ type gained struct {
 // of all topics before it acquires any, because other members wait for them. A topic that
 // fails does not hold up the others. again is when to look again, 0 for as usual.
 func (c *core) rebalance(ctx context.Context) (again time.Duration, err error) {
-	c.round++
+	c.rebalancer.round++
 	var errs []error
 	fail := func(t *topic, err error) { errs = append(errs, fmt.Errorf("topic %q: %w", t.name, err)) }
 	var all []gained
@@ -62,25 +64,25 @@ func (c *core) rebalance(ctx context.Context) (again time.Duration, err error) {
 		if len(g.queues) == 0 {
 			continue
 		}
-		if err := c.ownership.acquire(ctx, g.t, g.queues, g.shared); err != nil {
+		if err := g.t.owner.acquire(ctx, g.t, g.queues, g.shared); err != nil {
 			fail(g.t, err)
 		}
 	}
 	for _, t := range topics {
-		t.rebalances++
+		t.division.rounds++
 	}
 	return again, errors.Join(errs...)
 }
 
 // assignTopic finds the queues of one topic that this consumer is to have.
 func (c *core) assignTopic(ctx context.Context, t *topic) (*assignment, error) {
-	if !t.retry && t.first == nil {
-		t.late = true
+	if !t.retry && t.start.route == nil {
+		t.start.late = true
 		if err := t.open(ctx, c.cfg.Runtime.Route); err != nil {
 			return nil, err
 		}
 	}
-	return c.ownership.assign(ctx, t)
+	return t.owner.assign(ctx, t)
 }
 
 // apply revokes the queues of a topic that are not wanted and returns those that are new.
@@ -90,17 +92,19 @@ func (c *core) apply(t *topic, wanted []rocketmq.Queue) (gained []rocketmq.Queue
 		want[q] = true
 	}
 	var lost []rocketmq.Queue
-	for _, q := range c.queues() {
-		if q.topic == t && !want[q.key] && c.revoke(q) {
-			lost = append(lost, q.key)
-			q.warnRemoved()
+	for _, s := range c.sources() {
+		if e := s.entryOf(); e.topic == t && !want[e.key] && c.revoke(s) {
+			lost = append(lost, e.key)
+			if q, ok := s.(*queue); ok {
+				q.warnRemoved()
+			}
 		}
 	}
-	c.mu.Lock()
+	c.table.mu.Lock()
 	var news []rocketmq.Queue // not reported yet
 	var pending map[rocketmq.Queue]bool
 	for _, key := range wanted {
-		if c.table[key] != nil || c.releasing[key] != nil {
+		if c.table.sources[key] != nil {
 			continue // one that is being released can be acquired when that is over
 		}
 		gained = append(gained, key)
@@ -112,7 +116,7 @@ func (c *core) apply(t *topic, wanted []rocketmq.Queue) (gained []rocketmq.Queue
 		}
 	}
 	t.announced = pending
-	c.mu.Unlock()
+	c.table.mu.Unlock()
 	if len(lost)+len(news) > 0 {
 		c.reportRebalance(t, wanted, news, lost, nil)
 		c.log.Info("assignment changed", "topic", t.name, "queues", len(wanted), "gained", listQueues(news), "lost", listQueues(lost))
@@ -120,37 +124,17 @@ func (c *core) apply(t *topic, wanted []rocketmq.Queue) (gained []rocketmq.Queue
 	return gained
 }
 
-// revoke stops a queue and moves it from the table to those being released. If the queue
-// was replaced meanwhile, it revokes the replacement. It returns false if the table has
-// neither.
-func (c *core) revoke(q *queue) bool {
-	for {
-		if !q.stopAfterGaps(c.drainTimeout) {
-			q.revoked.Store(true)
-			q.stop()
-		}
-		c.mu.Lock()
-		now := c.table[q.key]
-		if now == q {
-			delete(c.table, q.key)
-			c.releasing[q.key] = q
-		}
-		c.mu.Unlock()
-		switch now {
-		case q:
-			c.group.Go(func(ctx context.Context) {
-				c.ownership.release(ctx, q)
-				c.mu.Lock()
-				delete(c.releasing, q.key)
-				c.mu.Unlock()
-				c.rebalanceSoon() // it may have been assigned to this member again
-			})
-			return true
-		case nil:
-			return false
-		}
-		q = now
+// reportRebalance tells hooks how the queues of a topic were divided.
+func (c *core) reportRebalance(t *topic, assigned, gained, lost []rocketmq.Queue, err error) {
+	if len(c.cfg.Hooks.Rebalance) == 0 {
+		return
 	}
+	info := rocketmq.RebalanceInfo{Group: c.cfg.Group, Topic: t.name, Assigned: sorted(assigned), Gained: sorted(gained), Lost: sorted(lost), Err: err}
+	bridge.CallHooks(c.log, c.cfg.Hooks.Rebalance, func(h rocketmq.HookRebalance) { h.OnRebalance(info) })
+}
+
+func sorted(qs []rocketmq.Queue) []rocketmq.Queue {
+	return slices.SortedFunc(slices.Values(qs), rocketmq.Queue.Compare)
 }
 
 // acquireEach starts new queues that prepare makes.
@@ -168,102 +152,33 @@ func (c *core) acquireEach(ctx context.Context, t *topic, gained []rocketmq.Queu
 			}
 			return err
 		})
-		c.startAll(ctx, t, fresh)
+		c.startAll(ctx, fresh)
 		return err
 	})
 }
 
-// startAll tells the listener about new queues of a topic and starts them.
-func (c *core) startAll(ctx context.Context, t *topic, fresh []*queue) {
-	c.mu.Lock()
+// startAll tells the listener about new queues of a topic, except those that wait for their locks, and
+// assigns them. It returns those for which there is no place any more.
+func (c *core) startAll(ctx context.Context, fresh []*queue) (refused []*queue) {
+	var mine []*queue
 	for _, q := range fresh {
-		c.starting[q.key] = q
-	}
-	c.mu.Unlock()
-	c.notifyAndWait(ctx, Assigned, fresh...)
-	var wait []*queue
-	for _, q := range fresh {
-		waits := q.inHandover()
-		if !c.startQueue(q) {
-			c.notify(Lost, q)
-		} else if waits {
-			wait = append(wait, q)
+		if q.lock == nil || !q.cursor.pending {
+			mine = append(mine, q)
 		}
+		c.table.add(q)
 	}
-	if len(wait) > 0 {
-		c.group.Go(func(ctx context.Context) { c.awaitHandover(ctx, t, wait) })
+	c.notifyAndWait(ctx, Assigned, mine...)
+	for _, q := range fresh {
+		if c.assign(q) {
+			c.delivery.assigned(q)
+			continue
+		}
+		q.discard()
+		c.notify(Lost, q)
+		refused = append(refused, q)
 	}
-}
-
-// startQueue puts a queue, or the one that has replaced it, into the table and sends its
-// first pull. It returns false if there is no place for it any more.
-func (c *core) startQueue(q *queue) bool {
-	c.mu.Lock()
-	if now := c.starting[q.key]; now != nil && now != q {
-		q = now
-		defer c.commitSoon() // its offset was moved
-	}
-	delete(c.starting, q.key)
-	ok := !c.closing && !q.topic.removed && c.table[q.key] == nil
-	if ok {
-		c.table[q.key] = q
-	}
-	c.mu.Unlock()
-	if !ok {
-		q.cancel(rocketmq.ErrClosed)
-		return false
-	}
-	c.delivery.attach(q)
-	q.startPull()
-	return true
-}
-
-// findStarting returns a queue that waits for the listener, or nil.
-func (c *core) findStarting(key rocketmq.Queue) *queue {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.starting[key]
-}
-
-// replaceStarting puts a queue in the place of one that waits for the listener. It returns
-// false and does nothing if the old one does not wait.
-func (c *core) replaceStarting(old, q *queue) bool {
-	c.mu.Lock()
-	ok := c.starting[old.key] == old
-	if ok {
-		c.starting[old.key] = q
-	}
-	c.mu.Unlock()
-	if ok {
-		old.offsetMoved.Store(true)
-		old.stop()
-		old.cancel(errOffsetMoved)
-	}
-	return ok
-}
-
-var errOffsetMoved = fmt.Errorf("%w: its offset was moved", rocketmq.ErrRevoked)
-
-// replaceQueue puts a queue in the place of another one, which ends at once, with all that
-// its handlers have done since the last commit. It returns false, and the new queue is
-// void, if the old one had lost its place before.
-func (c *core) replaceQueue(old, q *queue, why error) bool {
-	old.revoked.Store(true)
-	old.offsetMoved.Store(true)
-	old.stop()
-	old.cancel(why)
-	c.mu.Lock()
-	ok := !c.closing && c.table[old.key] == old
-	if ok {
-		c.table[old.key] = q
-	}
-	c.mu.Unlock()
-	if !ok {
-		q.cancel(rocketmq.ErrRevoked)
-		return false
-	}
-	c.delivery.attach(q)
-	return true
+	c.commitSoon() // the listener may have moved offsets
+	return refused
 }
 
 // listQueues makes a short text of queues, for the log.

@@ -20,7 +20,7 @@ func (c *core) noteRejection(err error) {
 	if last, _ := c.LastRebalance(); !last.IsZero() || !errors.As(err, &refusal) {
 		return
 	}
-	if unknownGroup(refusal) && len(c.queues()) == 0 {
+	if unknownGroup(refusal) && len(c.sources()) == 0 {
 		c.reject(fmt.Errorf("group %q does not exist, and the broker does not create groups: %w", c.cfg.Group, refusal))
 	}
 	if refusal.Code == rocketmq.CodeNotSupported && c.cfg.Runtime.IsProxy(refusal.Addr) {
@@ -41,15 +41,7 @@ func (c *core) noteRejection(err error) {
 
 func (c *core) reject(err error) {
 	select {
-	case c.rejected <- err:
-	default:
-	}
-}
-
-// forgetRejection drops a rejection that nobody has asked for.
-func (c *core) forgetRejection() {
-	select {
-	case <-c.rejected:
+	case c.rebalancer.rejected <- err:
 	default:
 	}
 }

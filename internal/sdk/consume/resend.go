@@ -1,17 +1,12 @@
 package consume
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode"
 
-	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/sdk/view"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -35,81 +30,22 @@ var notCopied = []string{
 	wire.PropUnclaimedTimes, wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropDeadLetterUnordered,
 }
 
-var errNoRetryBroker = errors.New("no broker to send it to is known")
+// reason is what a dead letter says about its failure, if anything.
+type reason struct{ decodeFailure, text string }
 
-// targets returns the brokers to try: the message's own, whatever the route says, since it
-// creates the topic when it needs it, then those of the retry topic that follow it. A message
-// that is returned for other members goes to its own broker last.
-func (r *retrier) targets(f *failedMessage) []client.Broker {
-	var own, before, after []client.Broker
-	host := f.host()
-	if route := f.q.topic.route.Load(); route != nil && route.MasterOf(host) != "" {
-		own = append(own, route.Brokers[host])
-	}
-	if route := r.topic.route.Load(); route != nil {
-		for _, q := range route.Publish {
-			switch {
-			case q.ID != 0 || q.Broker == host:
-			case q.Broker < host:
-				before = append(before, route.Brokers[q.Broker])
-			default:
-				after = append(after, route.Brokers[q.Broker])
-			}
-		}
-	}
-	if f.out.Kind == Unclaimed {
-		return slices.Concat(after, before, own)
-	}
-	return slices.Concat(own, after, before)
-}
-
-// sendCopy sends the copy to the next broker that may take it.
-func (r *retrier) sendCopy(ctx context.Context, f failedMessage, down map[string]error) {
-	err := f.err
-	if err == nil {
-		err = errNoRetryBroker
-	}
-	for ts := r.targets(&f); f.tried < len(ts); {
-		b := ts[f.tried]
-		f.tried++
-		x := &resend{r: r, f: f, addr: b.Master(), broker: b.Name}
-		x.prepare(b.Name)
-		if err = r.start(ctx, x.addr, x, down); err == nil {
-			return
-		}
-	}
-	switch {
-	case r.awaitMaster(f, err):
-	case f.hasReason() && !f.noReason: // the copy may be too large or forbidden, and the log has the reason
-		f.noReason, f.copy, f.tried, f.err = true, f.q.topic.static() || view.Unpacked(f.meta.sysFlag), 0, nil
-		r.put(f, 0)
-	default:
-		r.notStored(f, err)
-	}
-}
-
-// resend is SEND_MESSAGE_V2 of one copy.
-type resend struct {
-	broker string
-	r      *retrier
-	f      failedMessage
-	addr   string
-	h      wire.SendRequest
-}
-
-// prepare makes the header, so that nothing but encoding is left to AppendFrame.
-func (x *resend) prepare(broker string) {
-	v, c := x.f.view, x.r.c
+// copyOf returns the request that stores a copy at a broker.
+func (r *retrier) copyOf(f *failed, broker string, why reason) *wire.Command {
+	v, c, meta := f.View, r.c, f.Meta()
 	had := int32(v.Attempt)
 	props := wire.Properties(v.Properties)
 	origin := props.Text(wire.PropOriginMessageID)
 	if origin == "" {
 		origin = v.OffsetID
 	}
-	level := retryLevel(v, x.f.out)
-	limit := int32(max(c.hc.MaxAttempts-1, 0))
+	level := retryLevel(v, f.out)
+	limit := int32(max(r.maxAttempts-1, 0))
 	times := 0
-	if x.f.out.Kind == Unclaimed {
+	if f.out.Kind == dispatch.Unclaimed {
 		times = unclaimedTimes(v)
 		level = firstRetryLevel + int32(times)
 		times, had, limit = times+1, had-1, had // below any limit
@@ -125,13 +61,13 @@ func (x *resend) prepare(broker string) {
 	if times > 0 {
 		p = wire.AppendProperty(p, wire.PropUnclaimedTimes, strconv.Itoa(times))
 	}
-	if text := x.f.out.DecodeFailure; text != "" && !x.f.noReason {
-		p = wire.AppendProperty(p, wire.PropDecodeFailure, propertyValue(text))
-	} else if x.f.reason != "" && !x.f.noReason {
-		p = wire.AppendProperty(p, wire.PropDeadLetterReason, x.f.reason)
+	if why.decodeFailure != "" {
+		p = wire.AppendProperty(p, wire.PropDecodeFailure, why.decodeFailure)
+	} else if why.text != "" {
+		p = wire.AppendProperty(p, wire.PropDeadLetterReason, why.text)
 	}
-	explained := x.f.hasReason() && !x.f.noReason // otherwise the copy must not grow
-	if explained && x.f.settle == nil {           // ordered consumers wait for their dead letters
+	explained := why != reason{} // otherwise the copy must not grow
+	if explained && !f.awaited {
 		p = wire.AppendProperty(p, wire.PropDeadLetterUnordered, "true")
 	}
 	if level > 0 {
@@ -150,49 +86,18 @@ func (x *resend) prepare(broker string) {
 	}
 	// For a send to a retry topic, Apache's access control demands the right to consume as the
 	// sender's group.
-	x.h = wire.SendRequest{
-		Group: c.groupWire, BrokerName: []byte(broker), Topic: []byte(x.r.topic.wireName), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
-		QueueID: 0, SysFlag: x.f.meta.sysFlag & (wire.SysCompressed | wire.SysCompressionMask), BornTime: v.BornAt.UnixMilli(),
-		Flag: x.f.meta.flag, Properties: p, ReconsumeTimes: had, MaxReconsumeTimes: limit,
+	h := &wire.SendRequest{
+		Group: c.groupWire, BrokerName: []byte(broker), Topic: []byte(r.topic.wireName), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
+		QueueID: 0, SysFlag: meta.SysFlag & (wire.SysCompressed | wire.SysCompressionMask), BornTime: v.BornAt.UnixMilli(),
+		Flag: meta.Flag, Properties: p, ReconsumeTimes: had, MaxReconsumeTimes: limit,
 	}
-	if x.f.meta.sysFlag&wire.SysCompressed == 0 {
-		x.h.SysFlag = 0
+	if meta.SysFlag&wire.SysCompressed == 0 {
+		h.SysFlag = 0
 	}
+	return &wire.Command{Code: wire.ReqSendMessageV2, Ext: h, Body: v.Body}
 }
 
 // propertyValue shortens a text and replaces its control characters, which separate properties.
 func propertyValue(text string) string {
 	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.256s", strings.ToValidUTF8(text, "?")), unicode.IsControl), " ")
-}
-
-// AppendFrame implements [remoting.Exchange].
-func (x *resend) AppendFrame(dst []byte, opaque int32) []byte {
-	h := x.r.c.head
-	h.Code, h.Opaque = wire.ReqSendMessageV2, opaque
-	e := wire.Begin(dst, h)
-	x.h.EncodeExt(&e)
-	return e.Finish(x.f.view.Body)
-}
-
-// Broker implements [remoting.Forwarded].
-func (x *resend) Broker() string { return x.broker }
-
-// Latest implements [remoting.Patient].
-func (x *resend) Latest() time.Time { return time.Time{} }
-
-// Done implements [remoting.Exchange]. A message that is stored and not yet flushed or
-// replicated counts as stored, as in Java's client: otherwise it would be stored again and
-// again.
-func (x *resend) Done(f *wire.Frame, err error) {
-	if err == nil {
-		switch f.Code {
-		case wire.RespSuccess, wire.RespFlushDiskTimeout, wire.RespFlushSlaveTimeout, wire.RespSlaveNotAvailable:
-			x.r.stored(x.f)
-			return
-		}
-		err = x.r.c.cfg.Runtime.Refused(wire.ReqSendMessageV2, x.addr, f)
-	}
-	x.r.c.log.Debug("copy for the retry topic not stored", "message", x.f.view, "addr", x.addr, "err", err)
-	x.f.err = err
-	x.r.tryCopy(x.f)
 }

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -16,20 +17,26 @@ const probeAfter = time.Second
 // comes. Nobody would hear a reset in its answer, so a probe should get there first.
 const formerPulls = pullSuspend + 5*time.Second
 
+// A prober is a source that can ask its brokers for resets.
+type prober interface {
+	source
+	needsProbe() bool
+	probe(ctx context.Context)
+}
+
 // probeResets sends the probes that are due. It does not block.
 func (c *core) probeResets() {
-	var due []*queue
-	for _, q := range c.queues() {
-		if q.needsProbe() && !q.probing.Swap(true) {
-			due = append(due, q)
-		}
-	}
-	_, by := byBroker(due, (*queue).host)
-	for _, qs := range by {
+	due := slices.DeleteFunc(sourcesIn[prober](&c.table, assigned), func(s prober) bool {
+		return !s.needsProbe() || s.entryOf().probing.Swap(true)
+	})
+	_, by := byBroker(due, func(s prober) string { return s.entryOf().host() })
+	for _, some := range by {
 		c.group.Go(func(ctx context.Context) {
-			_ = forEach(ctx, qs, func(ctx context.Context, q *queue) error {
-				defer q.probing.Store(false)
-				q.probe(ctx)
+			_ = forEach(ctx, some, func(ctx context.Context, s prober) error {
+				defer s.entryOf().probing.Store(false)
+				ctx, cancel := context.WithTimeout(ctx, pullDeadline) // Apache's brokers announce a reset only once
+				defer cancel()
+				s.probe(ctx)
 				return nil
 			})
 		})
@@ -39,66 +46,54 @@ func (c *core) probeResets() {
 func (q *queue) needsProbe() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	switch {
-	case q.pop != nil:
-		return q.c.role.orderly && q.count.Load() > 0
-	case q.phase == phaseStopped, q.offsetPending, q.deleted, q.withoutMaster():
+	cur, s := q.cursor, &q.cursor.status
+	switch w := q.waitLocked(); {
+	case w == waitNothing, cur.pending, s.deleted, q.withoutMaster():
 		return false
-	case q.replica:
+	case s.replica:
 		return true
-	case time.Since(q.sentAt) < probeAfter:
+	case time.Since(s.sentAt) < probeAfter:
 		return false
-	case q.phase == phasePulling:
-		return q.resumeOffsetLocked() < q.next || q.failures == 0 && q.next == q.madeAt && time.Since(q.made) < formerPulls
+	case w == waitAnswer:
+		next := cur.Next()
+		return cur.resumeOffsetLocked() < next || s.failures == 0 && next == cur.madeAt && time.Since(cur.made) < formerPulls
+	default:
+		return w != waitConn && w != waitBackoff
 	}
-	return q.phase == phaseFull || q.phase == phaseReserving || q.phase == phasePaused || q.phase == phaseAcquiring
 }
 
-// probe asks the master for a reset. It waits as long as a pull does, because Apache's brokers
-// announce a reset only once.
 func (q *queue) probe(ctx context.Context) {
-	if q.stopped.Load() {
-		return // the announcement is for its successor
-	}
-	ctx, cancel := context.WithTimeout(ctx, pullDeadline)
-	defer cancel()
-	if q.pop != nil {
-		q.pop.probe(ctx)
-		return
+	cur := q.current()
+	if cur.Stopped() {
+		return // the announcement is for the next owner
 	}
 	at := q.topic.place(q.key)
 	at.Addr = q.topic.masterOnly(at.Broker)
-	q.mu.Lock()
-	from := q.next
-	q.mu.Unlock()
-	next, reset, err := q.c.cfg.Runtime.PeekReset(ctx, at, from)
+	next, reset, err := q.c.cfg.Runtime.PeekReset(ctx, at, cur.Next())
 	if err != nil {
 		q.c.log.Debug("broker not asked for a reset", "queue", q.key, "err", err)
 	} else if reset {
-		q.resetAnnounced(next)
+		cur.resetAnnounced(next)
 	}
 }
 
-// resetAnnounced obeys a reset that has come with a probe, with a pull that was sent ahead, or after the
-// queue was stopped.
-func (q *queue) resetAnnounced(next int64) {
+// resetAnnounced obeys a reset that has come with a request of this cursor, which may have been replaced since.
+func (cur *cursor) resetAnnounced(next int64) {
+	q := cur.q
 	q.mu.Lock()
-	there := q.next == next && q.resumeOffsetLocked() == next // it has started at the new offset
+	now := q.cursor
+	there := now.Next() == next && now.resumeOffsetLocked() == next // it has started at the new offset
+	obeyed := cur.resetTo != nil && *cur.resetTo == next            // several of its requests can bring the same
+	if !there {
+		cur.resetTo = &next
+	}
 	q.mu.Unlock()
-	switch {
-	case q.offsetMoved.Load():
-		// The broker still held the pull of a queue that a seek or an earlier reset has replaced.
-		if earlier := q.resetTo.Load(); earlier == nil || *earlier != next {
-			if now, _ := q.c.find(q.key); now != nil && now != q {
-				now.resetAnnounced(next)
-			}
-		}
-	case there:
-	case q.stopped.Load():
-		q.c.ownership.moveReleased(q, next) // its last commit must not undo the reset
-	default:
+	if there || obeyed {
+		return
+	}
+	if again, ok := q.c.table.find(q.key, anyStage).(*queue); ok && again != q { // it was released, and has come back
+		again.current().resetAnnounced(next)
+	} else if q.move(nil, next, nil) {
 		q.c.log.Warn("the broker moved the offset", "queue", q.key, "next", next)
-		q.resetTo.Store(&next)
-		q.c.ownership.restart(q, next)
 	}
 }

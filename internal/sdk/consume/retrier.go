@@ -2,308 +2,260 @@ package consume
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/fifo"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// localRetry is when a message that no broker has taken back is handled again here, as in
-// Java's client.
-const localRetry = 5 * time.Second
+// storesAtOnce limits the failed messages of one broker that are on their way.
+const storesAtOnce = 256
 
-// failedMessage is a message on its way to the retry topic or the dead letters.
-type failedMessage struct {
-	d      *dispatcher // nil if no subscription is for it
-	q      *queue
-	p      *page
-	i      int // index in p
-	view   *rocketmq.MessageView
-	meta   meta
-	out    Outcome
-	copy   bool            // send a copy instead of asking the broker for one, see resend.go
-	tried  int             // how many brokers were sent the copy
-	err    error           // why the last of them did not take it
-	settle func(err error) // finishes or retries the message instead of the retrier; may be nil
+var errNoRetryBroker = fmt.Errorf("%w: no broker to send it to is known", rocketmq.ErrUnavailable)
 
-	fellBack bool      // copy is set only because the broker did not take the message back
-	waiting  time.Time // since when it waits for a new master; zero: it does not
+// A retrier stores failed messages in the retry topic or the dead letters. Each broker's messages have
+// goroutines of their own, so that a dead one delays no other.
+type retrier struct {
+	c           *core
+	topic       *topic // the group's retry topic; nil if it broadcasts
+	maxAttempts int
+	reasons     bool // dead letters get their last error
+	limits      client.AttemptLimits
+	pending     *run.Gate // messages that wait or are on their way
 
-	errText  string // of out.Err, if dead letters get reasons
-	reason   string // errText, once the copy is to have it
-	noReason bool   // no broker took a copy with a reason, so this round goes on without it
+	mu       sync.Mutex // guards backlogs and their contents
+	backlogs map[string]*backlog
 }
 
-// newFailedMessage takes message i of w.
-func newFailedMessage(d *dispatcher, w *work, i int, out Outcome) failedMessage {
-	at := w.at(i)
-	f := failedMessage{d: d, q: w.p.q, p: w.p, i: at, view: w.views[i], meta: w.p.meta[at], out: out}
-	f.copy = f.needsCopy()
+type backlog struct {
+	waiting fifo.Queue[*failed]
+	running int
+	// turn lets messages leave in the order in which they have failed. It is held from taking one
+	// until its first request is in the output, or has to wait for a connection.
+	turn run.Turn
+}
+
+// failed is a message on its way to the retry topic or the dead letters.
+type failed struct {
+	cache.Message
+	from    *entry
+	cache   *cache.Cache
+	out     Outcome
+	errText string // of out.Err, if dead letters get reasons
+	awaited bool   // an ordered lane or an operator waits for it
+	done    func(err error)
+	endTurn func()
+}
+
+func newRetrier(c *core, cfg HandlerConfig) *retrier {
+	return &retrier{c: c, maxAttempts: cfg.MaxAttempts, reasons: cfg.Reasons, pending: run.NewGate(), backlogs: make(map[string]*backlog)}
+}
+
+func (r *retrier) newFailed(e *entry, c *cache.Cache, m cache.Message, o Outcome) *failed {
+	f := &failed{Message: m, from: e, cache: c, out: o}
+	if r.reasons && o.Kind == dispatch.Failed && o.Err != nil {
+		f.errText = propertyValue(fmt.Sprint(o.Err)) // which survives an Error method that panics
+	}
 	return f
 }
 
-func (f *failedMessage) hasReason() bool { return f.reason != "" || f.out.DecodeFailure != "" }
-
 // host returns the name of the broker that has the message.
-func (f *failedMessage) host() string { return f.q.topic.host(f.view.Queue) }
+func (f *failed) host() string { return f.from.topic.host(f.View.Queue) }
 
-// needsCopy reports whether the broker must not make the copy: it would count an attempt, could
-// not decode the record either, or would not add the reason. The record of a static topic may be in
-// the log of the broker that had the queue before, and that of a packed batch has other messages, too.
-// For a popped retry, the broker would name the retry topic as the original one.
-func (f *failedMessage) needsCopy() bool {
-	return f.out.Kind == Unclaimed || f.meta.sysFlag&undecoded != 0 || f.hasReason() ||
-		f.q.topic.static() || f.q.pop != nil || view.Unpacked(f.meta.sysFlag)
-}
-
-// retrier sends failed messages back to their brokers (code 36), which store a copy for the
-// retry topic. If the broker cannot be reached, or refuses, the copy is made here and sent,
-// see resend.go. Until a broker has confirmed one or the other, the message is unfinished and
-// holds the committed offset.
-type retrier struct {
-	c     *HandlerConsumer
-	topic *topic // the group's retry topic
-	// maxReturns is how often a retried message that no subscription is for goes back to the
-	// retry topic, see retry_unsubscribed.go.
-	maxReturns int
-	limits     client.AttemptLimits
-
-	mu      sync.Mutex // guards all below
-	list    []failedMessage
-	pending int           // in list or on their way
-	changed chan struct{} // closed and replaced when pending falls to 0
-	wake    chan struct{} // one slot
-}
-
-func newRetrier(c *HandlerConsumer) *retrier {
-	return &retrier{c: c, maxReturns: maxReturns, changed: make(chan struct{}), wake: make(chan struct{}, 1)}
-}
-
-func (r *retrier) add(f failedMessage) {
-	if r.c.hc.Reasons && f.out.Kind == Failed && f.out.Err != nil {
-		f.errText = propertyValue(fmt.Sprint(f.out.Err)) // which survives an Error method that panics
+// add stores a message in the background, and then calls its done.
+func (r *retrier) add(f *failed) {
+	if !r.pending.Reenter() {
+		return // the consumer has closed, and the message is redelivered
 	}
-	r.put(f, 1)
-}
-
-// tryCopy continues with a copy after a broker has refused a message.
-func (r *retrier) tryCopy(f failedMessage) {
-	f.fellBack, f.copy = f.fellBack || !f.copy, true
-	r.put(f, 0)
-}
-
-func (r *retrier) put(f failedMessage, pending int) {
+	host := f.host()
 	r.mu.Lock()
-	r.list = append(r.list, f)
-	r.pending += pending
+	b := r.backlogs[host]
+	if b == nil {
+		b = &backlog{turn: run.NewTurn()}
+		r.backlogs[host] = b
+	}
+	b.waiting.Push(f)
+	start := b.running < storesAtOnce
+	if start {
+		b.running++
+	}
 	r.mu.Unlock()
-	kick(r.wake)
+	if start {
+		r.c.group.Go(func(ctx context.Context) {
+			for f := r.take(b); f != nil; f = r.take(b) {
+				f.endTurn = sync.OnceFunc(b.turn.Release)
+				err := r.store(ctx, f)
+				f.endTurn()
+				f.done(err)
+				r.pending.Leave()
+			}
+		})
+	}
 }
 
-func (r *retrier) removePending() {
+// take returns the next message with the turn. If there is none, the calling goroutine must end.
+func (r *retrier) take(b *backlog) *failed {
+	b.turn.Take()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.pending--; r.pending == 0 {
-		close(r.changed)
-		r.changed = make(chan struct{})
+	if b.waiting.Len() == 0 {
+		b.running--
+		b.turn.Release()
 	}
+	return b.waiting.Pop()
 }
 
 // wait blocks until no message is on its way, or ctx ends.
 func (r *retrier) wait(ctx context.Context) {
-	r.mu.Lock()
-	pending, changed := r.pending, r.changed
-	r.mu.Unlock()
-	if pending == 0 {
-		return
-	}
-	select {
-	case <-changed:
-	case <-ctx.Done():
-	}
+	r.pending.Shut()
+	_ = r.pending.Wait(ctx) // the others are redelivered
 }
 
-// run is the goroutine. It starts requests, and waits for nothing but connections.
-func (r *retrier) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-r.wake:
-		}
-		r.mu.Lock()
-		list := r.list
-		r.list = nil
-		r.mu.Unlock()
-		down := map[string]error{} // so that a dead broker costs one dial for all messages
-		for _, f := range list {
-			r.send(ctx, f, down)
-		}
+// store returns nil when a broker has stored the message.
+func (r *retrier) store(ctx context.Context, f *failed) error {
+	rt := r.c.cfg.Runtime
+	why := reason{decodeFailure: propertyValue(f.out.DecodeFailure)}
+	if why.decodeFailure == "" && f.errText != "" && r.lastAttempt(ctx, f) {
+		why.text = f.errText
 	}
-}
-
-func (r *retrier) send(ctx context.Context, f failedMessage, down map[string]error) {
-	if f.errText != "" && !f.hasReason() && !f.noReason && r.lastAttempt(ctx, &f) {
-		f.reason, f.copy = f.errText, true
+	err := rt.AcrossElection(ctx, f.from.topic.replicated(f.host()), func() error { return r.storeOnce(ctx, f, why, why == reason{} && !f.prefersCopy()) })
+	if err != nil && why != (reason{}) { // the copy may be too large or forbidden, and the log has the reason
+		err = r.storeOnce(ctx, f, reason{}, true)
 	}
-	switch {
-	case f.q.revoked.Load():
-		r.notStored(f, rocketmq.ErrRevoked)
-	case f.copy:
-		r.sendCopy(ctx, f, down)
-	default:
-		x := &sendBack{r: r, f: f, addr: f.q.topic.masterOnly(f.host())}
-		if r.start(ctx, x.addr, x, down) != nil {
-			f.fellBack, f.copy = true, true
-			r.sendCopy(ctx, f, down)
-		}
-	}
-}
-
-// lastAttempt reports whether a message will become a dead letter. With the group's limit that is only a
-// guess, and the broker decides.
-func (r *retrier) lastAttempt(ctx context.Context, f *failedMessage) bool {
-	if f.out.DelayLevel < 0 || r.c.hc.MaxAttempts > 0 {
-		return f.out.DelayLevel < 0
-	}
-	host := f.host()
-	limit := r.limits.Known(host)
-	if addr := f.q.topic.masterOnly(host); addr != "" && !f.q.topic.proxied() && !r.c.cfg.Runtime.Down(addr) {
-		limit = r.limits.Get(ctx, r.c.cfg.Runtime, string(r.c.groupWire), host, addr)
-	}
-	if limit == 0 {
-		return f.view.Attempt == defaultAttempts
-	}
-	return f.view.Attempt >= limit
-}
-
-// start sends a request to a broker.
-func (r *retrier) start(ctx context.Context, addr string, x remoting.Exchange, down map[string]error) error {
-	if err := down[addr]; err != nil {
-		return err
-	}
-	dial, cancel := context.WithTimeout(ctx, r.c.requestTimeout())
-	conn, err := r.c.dial(dial, addr)
-	cancel()
-	if err == nil {
-		_, err = conn.StartContext(ctx, x, time.Now().Add(r.c.requestTimeout()), remoting.Later)
-	}
-	if err != nil {
-		down[addr] = err
+	// The route of a new retry topic may be from before all brokers had registered it.
+	if route := r.topic.route.Load(); err == nil && route != nil && route.MasterOf(f.host()) == "" {
+		rt.RefreshRoute(r.topic.wireName)
 	}
 	return err
 }
 
-// stored finishes a message of which a broker has a copy.
-func (r *retrier) stored(f failedMessage) {
-	// The route of a new retry topic may be from before all brokers had registered it.
-	if route := r.topic.route.Load(); route != nil && route.MasterOf(f.host()) == "" {
-		r.c.cfg.Runtime.RefreshRoute(r.topic.wireName)
-	}
-	if f.settle != nil {
-		f.settle(nil)
-	} else {
-		f.q.finish(f.p, f.i)
-	}
-	r.removePending()
-}
-
-// awaitMaster sends a message again soon if its broker may be electing a master, and reports
-// whether it will.
-func (r *retrier) awaitMaster(f failedMessage, err error) bool {
-	if f.waiting.IsZero() {
-		f.waiting = time.Now()
-	}
-	waited := time.Since(f.waiting)
-	if waited >= r.c.requestTimeout() || !f.q.topic.replicated(f.host()) || err != errNoRetryBroker && !client.MasterGone(err) {
-		return false
-	}
-	f.copy, f.tried, f.err = f.copy && !f.fellBack, 0, nil
-	r.c.timers.after(max(client.SeekPause(waited), settleDelay), func() { r.put(f, 0) })
-	return true
-}
-
-// notStored keeps a message of which no broker has taken a copy. One that has attempts left
-// is handled once more here, as a new attempt, with a view of its own: the application may
-// still hold the one before. For a dead letter, or a message that no subscription is for,
-// only the copy is tried again.
-func (r *retrier) notStored(f failedMessage, err error) {
-	switch {
-	case f.settle != nil:
-		f.settle(err)
-	case f.q.revoked.Load():
-	case f.out.DelayLevel < 0 || f.out.Kind == Unclaimed:
-		r.c.logNotStored(f.view, err)
-		again := f
-		again.waiting, again.noReason = time.Time{}, false
-		again.copy, again.tried, again.err = f.needsCopy(), 0, nil
-		r.c.timers.after(localRetry, func() {
-			if !f.q.stopped.Load() {
-				r.add(again)
+// storeOnce asks one broker after the other to store a copy. With sendBack, the message's own is first asked to
+// make that itself (code 36). It cannot if the record is one of a static topic, which may be in the log of the
+// broker that had the queue before, or that of a packed batch, which has other messages, too.
+func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack bool) error {
+	defer f.endTurn()
+	sendBack = sendBack && !f.from.topic.static() && !view.Unpacked(f.Meta().SysFlag)
+	err := errNoRetryBroker
+	for _, b := range r.targets(f) {
+		if f.cache.Revoked() {
+			return rocketmq.ErrRevoked
+		}
+		if sendBack && b.Name == f.host() {
+			if err = r.call(ctx, f, b, r.sendBack(f)); err == nil {
+				return nil
 			}
-		})
-	default:
-		wait := f.out.Delay
-		if wait <= 0 {
-			wait = localRetry
+			r.c.log.Debug("message not sent back, sending a copy", "message", f.View, "err", err)
+			if e, ok := errors.AsType[*remoting.ConnError](err); ok && e.Op == "dial" {
+				continue
+			}
 		}
-		r.c.log.Warn("no broker takes a failed message back, retrying it here", "message", f.view, "retry_in", wait, "err", err)
-		r.retryHere(f, wait)
+		if err = r.call(ctx, f, b, r.copyOf(f, b.Name, why)); err == nil {
+			return nil
+		}
+		r.c.log.Debug("copy for the retry topic not stored", "message", f.View, "addr", b.Master(), "err", err)
 	}
-	r.removePending()
+	return err
 }
 
-// retryHere passes a message to its handler again after wait, as a new attempt.
-func (r *retrier) retryHere(f failedMessage, wait time.Duration) {
-	view := *f.view
-	view.Attempt++
-	r.c.timers.after(wait, func() {
-		if !f.q.stopped.Load() {
-			f.d.pushAgain(&work{p: f.p, views: []*rocketmq.MessageView{&view}, base: f.i})
+// prefersCopy reports whether the broker should not make the copy: it would count an attempt, could not decode
+// the record either, or has a limit of attempts that does not apply. For a popped retry, it would name the retry topic as the
+// original one.
+func (f *failed) prefersCopy() bool {
+	return f.out.Kind == dispatch.Unclaimed || f.Meta().Undecoded || f.awaited || f.from.key.ID == int(wire.AnyQueue)
+}
+
+// call makes one request. A message that is stored and not yet flushed or replicated counts as stored, as
+// in Java's client: otherwise it would be stored again and again.
+func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, req *wire.Command) error {
+	rt, addr := r.c.cfg.Runtime, b.Master()
+	if rt.Connected(ctx, addr) == nil {
+		f.endTurn()
+	}
+	conn, err := r.c.dial(ctx, client.ConnID{Addr: addr})
+	if err != nil {
+		return err
+	}
+	wait, err := conn.BeginCall(ctx, time.Now().Add(r.c.requestTimeout()), b.Name, req)
+	if f.endTurn(); err != nil {
+		return err
+	}
+	answer, err := wait(ctx)
+	if err != nil {
+		return err
+	}
+	switch answer.Code {
+	case wire.RespSuccess, wire.RespFlushDiskTimeout, wire.RespFlushSlaveTimeout, wire.RespSlaveNotAvailable:
+		return nil
+	}
+	return rt.Refused(req.Code, addr, answer)
+}
+
+func (r *retrier) sendBack(f *failed) *wire.Command {
+	return &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
+		Offset: f.Meta().LogOffset, Group: r.c.Group(), DelayLevel: f.out.DelayLevel, BrokerName: f.host(),
+		OriginMsgID: f.View.OffsetID, OriginTopic: f.from.topic.wireName, MaxReconsumeTimes: int32(max(r.maxAttempts-1, 0)),
+	}}
+}
+
+// targets returns the brokers to try: the message's own, whatever the route says, since it
+// creates the topic when it needs it, then those of the retry topic that follow it. A message
+// that is returned for other members goes to its own broker last. Those that are down come after all.
+func (r *retrier) targets(f *failed) []client.Broker {
+	var own, before, after []client.Broker
+	host := f.host()
+	if route := f.from.topic.route.Load(); route != nil && route.MasterOf(host) != "" {
+		own = append(own, route.Brokers[host])
+	}
+	if route := r.topic.route.Load(); route != nil {
+		for _, q := range route.Publish {
+			switch {
+			case q.ID != 0 || q.Broker == host:
+			case q.Broker < host:
+				before = append(before, route.Brokers[q.Broker])
+			default:
+				after = append(after, route.Brokers[q.Broker])
+			}
 		}
+	}
+	all := slices.Concat(own, after, before)
+	if f.out.Kind == dispatch.Unclaimed {
+		all = slices.Concat(after, before, own)
+	}
+	var down []client.Broker
+	all = slices.DeleteFunc(all, func(b client.Broker) bool {
+		isDown := r.c.cfg.Runtime.Down(b.Master())
+		if isDown {
+			down = append(down, b)
+		}
+		return isDown
 	})
+	return append(all, down...)
 }
 
-// sendBack is CONSUMER_SEND_MSG_BACK for one message.
-type sendBack struct {
-	r    *retrier
-	f    failedMessage
-	addr string
-}
-
-// AppendFrame implements [remoting.Exchange].
-func (x *sendBack) AppendFrame(dst []byte, opaque int32) []byte {
-	c := x.r.c
-	h := c.head
-	h.Code, h.Opaque = wire.ReqConsumerSendMsgBack, opaque
-	e := wire.Begin(dst, h)
-	(&wire.SendBackRequest{
-		Offset: x.f.meta.logOffset, Group: string(c.groupWire), DelayLevel: x.f.out.DelayLevel, BrokerName: x.f.host(),
-		OriginMsgID: x.f.view.OffsetID, OriginTopic: x.f.q.topic.wireName, MaxReconsumeTimes: int32(max(c.hc.MaxAttempts-1, 0)),
-	}).EncodeExt(&e)
-	return e.Finish(nil)
-}
-
-// Broker implements [remoting.Forwarded].
-func (x *sendBack) Broker() string { return x.f.host() }
-
-// Latest implements [remoting.Patient]: after a timeout a copy would be stored, too.
-func (x *sendBack) Latest() time.Time { return time.Time{} }
-
-// Done implements [remoting.Exchange].
-func (x *sendBack) Done(f *wire.Frame, err error) {
-	if err == nil && f.Code != wire.RespSuccess {
-		err = x.r.c.cfg.Runtime.Refused(wire.ReqConsumerSendMsgBack, x.addr, f)
+// lastAttempt reports whether a message will become a dead letter. With the group's limit that is only a
+// guess, and the broker decides.
+func (r *retrier) lastAttempt(ctx context.Context, f *failed) bool {
+	if f.out.DelayLevel < 0 || r.maxAttempts > 0 {
+		return f.out.DelayLevel < 0
 	}
-	if err == nil {
-		x.r.stored(x.f)
-		return
+	host := f.host()
+	limit := r.limits.Known(host)
+	if addr := f.from.topic.masterOnly(host); addr != "" && !f.from.topic.proxied() && !r.c.cfg.Runtime.Down(addr) {
+		limit = r.limits.Get(ctx, r.c.cfg.Runtime, string(r.c.groupWire), host, addr)
 	}
-	x.r.c.log.Debug("message not sent back, sending a copy", "message", x.f.view, "err", err)
-	x.r.tryCopy(x.f)
+	if limit == 0 {
+		return f.View.Attempt == defaultAttempts
+	}
+	return f.View.Attempt >= limit
 }

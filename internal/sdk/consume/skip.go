@@ -6,14 +6,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
 // An operator can make the message that holds up a queue a dead letter. If it keeps failing, its
 // lane gives it up as after its last attempt. If its call does not return, there is nothing to wait for:
-// the dead letter is stored, and the queue is replaced by one that begins after the message. That ends
+// the dead letter is stored, and the queue continues after the message. That ends
 // the context of the call, and of the other calls at that queue. A popped message is acknowledged instead,
 // which ends the context of its call, or of its ordered page.
 
@@ -25,16 +26,6 @@ const (
 )
 
 var errSkipped = errors.New("skipped by an operator")
-
-// skipRequest asks the worker that comes to a message to give it up.
-type skipRequest struct {
-	view *rocketmq.MessageView
-	out  Outcome
-}
-
-func (s *skipRequest) is(v *rocketmq.MessageView) bool {
-	return v.Offset == s.view.Offset && v.OffsetID == s.view.OffsetID
-}
 
 var _ client.Skipper = (*HandlerConsumer)(nil)
 
@@ -49,46 +40,45 @@ func (c *HandlerConsumer) Skip(ctx context.Context, offsetID string, offset int6
 	defer c.skipping.Store(false)
 	ctx, cancel := context.WithTimeout(ctx, skipWait+c.requestTimeout())
 	defer cancel()
-	for _, q := range c.queues() {
-		for _, b := range c.blockages(q) {
-			if b.view.OffsetID == offsetID && b.view.Offset == offset {
-				c.log.Warn("an operator skips a message", "message", b.view)
-				return c.skip(ctx, b)
+	for _, src := range c.sources() {
+		f, blockages := src.blockages()
+		for _, b := range blockages {
+			if b.View.OffsetID == offsetID && b.View.Offset == offset {
+				c.log.Warn("an operator skips a message", "message", b.View)
+				return c.skip(ctx, src, f, b)
 			}
 		}
 	}
 	return fmt.Errorf("the message at offset %d does not hold up a queue of this member", offset)
 }
 
-func (c *HandlerConsumer) skip(ctx context.Context, b blockage) error {
-	b.out = Outcome{Err: errSkipped, DelayLevel: -1}
-	if b.lane == nil {
-		return c.skipCall(ctx, b)
+func (c *HandlerConsumer) skip(ctx context.Context, src source, f *dispatch.Feed, b dispatch.Blockage) error {
+	out := Outcome{Err: errSkipped, DelayLevel: -1}
+	if !b.Failed {
+		return c.skipCall(ctx, src, f, b.Message, out)
 	}
-	if !b.failure.storing {
-		b.out.Err = fmt.Errorf("%w: %w", errSkipped, b.failure.err)
-		request := &skipRequest{b.view, b.out}
-		b.q.skip.Store(request)
-		b.d.resume(b.lane, b.suspension)
+	if !b.Storing {
+		out.Err = fmt.Errorf("%w: %w", errSkipped, b.Err)
+		withdraw := f.Skip(b, out)
 		soon, cancel := context.WithTimeout(ctx, skipWait)
 		defer cancel()
-		finished := b.awaitFinished(soon)
-		switch untouched := b.q.skip.CompareAndSwap(request, nil); {
+		finished := awaitFinished(soon, b.Message)
+		switch untouched := withdraw(); {
 		case untouched && finished:
 			return errors.New("the message has been handled meanwhile")
 		case untouched:
-			return c.skipCall(ctx, b)
+			return c.skipCall(ctx, src, f, b.Message, out)
 		}
 	}
-	if !b.awaitFinished(ctx) {
+	if !awaitFinished(ctx, b.Message) {
 		return errors.New("no broker has stored the dead letter yet; the member keeps trying")
 	}
 	c.commitSoon()
 	return nil
 }
 
-func (b *blockage) awaitFinished(ctx context.Context) bool {
-	for !b.p.finished(b.i) {
+func awaitFinished(ctx context.Context, m cache.Message) bool {
+	for !m.Page.Finished(m.Index) {
 		if !clock.Sleep(ctx, clock.Real(), skipLook) {
 			return false
 		}
@@ -97,20 +87,18 @@ func (b *blockage) awaitFinished(ctx context.Context) bool {
 }
 
 // skipCall skips a message that no worker comes back to.
-func (c *HandlerConsumer) skipCall(ctx context.Context, b blockage) error {
+func (c *HandlerConsumer) skipCall(ctx context.Context, src source, f *dispatch.Feed, m cache.Message, out Outcome) error {
+	if isDeadLetter(m.View) {
+		src.skipped(f, m)
+		return nil
+	}
 	result := make(chan error, 1)
-	f := b.failedMessage
-	f.copy, f.settle = true, func(err error) {
+	c.retries.giveUp(src.entryOf(), f.Cache, m, out, func(err error) {
 		if err == nil {
-			c.continueAfter(b)
+			src.skipped(f, m)
 		}
 		result <- err
-	}
-	if isDeadLetter(b.view) {
-		f.settle(nil)
-	} else {
-		c.retries.add(f)
-	}
+	})
 	select {
 	case err := <-result:
 		if err != nil {
@@ -119,22 +107,5 @@ func (c *HandlerConsumer) skipCall(ctx context.Context, b blockage) error {
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("it is not known whether the dead letter is stored: %w", context.Cause(ctx))
-	}
-}
-
-func (c *HandlerConsumer) continueAfter(b blockage) {
-	switch r := b.p.receipt; {
-	case r != nil:
-		if d := r.take(b.i); d != nil {
-			b.q.pop.requests.add(popRequest{kind: popAck, d: d})
-		}
-		if r.cancel != nil {
-			r.cancel(errOffsetMoved)
-		}
-		for _, w := range b.q.topic.dispatcher.workersAtWork() {
-			w.cancelCall(b.p, b.i, errOffsetMoved)
-		}
-	case !b.p.finished(b.i) && !b.q.stopped.Load():
-		c.ownership.restart(b.q, b.view.Offset+1)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -46,6 +47,18 @@ const (
 	groupStartNow           // when this member looked
 )
 
+// topicStart is what a member knows about its own start with a topic, and about that of its group.
+type topicStart struct {
+	since time.Time     // when the consumer began with the topic
+	route *client.Route // at that time; nil until it is known
+	late  bool          // it was added while the consumer ran
+
+	turn        run.Turn // one goroutine at a time finds out group
+	group       atomic.Int32
+	warnedZero  atomic.Bool // that the broker cannot tell "none stored" from 0
+	haveOffsets sync.Map    // queues, see askStored
+}
+
 // startOffset finds where to start with a queue: where the group stopped, or for a group
 // without an offset at its start position. "No offset is stored" and "the broker cannot be
 // asked" are different: the second is an error and never a position. stored is false if
@@ -79,7 +92,7 @@ func (c *core) checkZero(ctx context.Context, t *topic, q rocketmq.Queue, shared
 	if offset != 0 || version >= wire.Version5 || err != nil {
 		return max(offset, 0), offset >= 0, err
 	}
-	if _, stored = t.haveOffsets.Load(q); stored || !shared {
+	if _, stored = t.start.haveOffsets.Load(q); stored || !shared {
 		return 0, stored, nil
 	}
 	if !clock.Sleep(ctx, clock.Real(), handoverFirst) { // the previous owner may be about to commit
@@ -107,7 +120,7 @@ func (c *core) commitZero(ctx context.Context, t *topic, q rocketmq.Queue) (int6
 func (c *core) findStart(ctx context.Context, t *topic, q rocketmq.Queue) (offset int64, stored bool, err error) {
 	offset, stored, err = c.storedOffset(ctx, t, q)
 	if stored && offset > 0 { // 0 may be the broker's answer for a young queue
-		t.groupStart.CompareAndSwap(groupStartUnknown, groupStartEarlier)
+		t.start.group.CompareAndSwap(groupStartUnknown, groupStartEarlier)
 	}
 	if stored || err != nil {
 		return offset, stored, err
@@ -117,7 +130,7 @@ func (c *core) findStart(ctx context.Context, t *topic, q rocketmq.Queue) (offse
 	case t.retry || from.Kind() == rocketmq.PositionEarliest:
 		from = rocketmq.Earliest() // retries must not be skipped
 	case !t.hadAtStart(q):
-		if t.first != nil {
+		if t.start.route != nil {
 			if _, err := c.findGroupStart(ctx, t); err != nil {
 				return 0, false, err
 			}
@@ -150,14 +163,14 @@ func (c *core) findStart(ctx context.Context, t *topic, q rocketmq.Queue) (offse
 // hadAtStart reports whether a queue was in the topic's route when this consumer started
 // with the topic.
 func (t *topic) hadAtStart(q rocketmq.Queue) bool {
-	return t.first != nil && slices.Contains(t.first.Readable, client.Queue{Topic: t.wireName, Broker: q.Broker, ID: int32(q.ID)})
+	return t.start.route != nil && slices.Contains(t.start.route.Readable, client.Queue{Topic: t.wireName, Broker: q.Broker, ID: int32(q.ID)})
 }
 
 // startOfAdded returns where to start with a queue that was not there at that time. A group that has
 // started earlier may have missed its first messages, while the broker was away or the route outdated.
 func (c *core) startOfAdded(t *topic, q rocketmq.Queue) rocketmq.Position {
-	if t.first != nil {
-		if _, ok := t.first.Brokers[q.Broker]; ok || t.first.Static() || t.groupStart.Load() == groupStartEarlier {
+	if t.start.route != nil {
+		if _, ok := t.start.route.Brokers[q.Broker]; ok || t.start.route.Static() || t.start.group.Load() == groupStartEarlier {
 			return rocketmq.Earliest()
 		}
 	}
@@ -166,13 +179,13 @@ func (c *core) startOfAdded(t *topic, q rocketmq.Queue) rocketmq.Position {
 
 // startSince returns the start position as it was when this consumer started with the
 // topic: "latest" is that moment.
-func (c *core) startSince(t *topic) rocketmq.Position { return c.startAsOf(t.since) }
+func (c *core) startSince(t *topic) rocketmq.Position { return c.startAsOf(t.start.since) }
 
 // startOfTopic returns the start position for the queues that a topic has at first. One that
 // was added while the consumer ran may be looked up much later. If it had no route until
 // then, it may be new, or its brokers were away: the time is right for both.
 func (c *core) startOfTopic(t *topic) rocketmq.Position {
-	if t.late {
+	if t.start.late {
 		return c.startSince(t)
 	}
 	return c.cfg.Start
@@ -192,16 +205,14 @@ func (c *core) startAsOf(since time.Time) rocketmq.Position {
 // findGroupStart finds out when the group started with a topic that has a queue without an
 // offset. If that is now, it commits the start position of all queues.
 func (c *core) findGroupStart(ctx context.Context, t *topic) (int32, error) {
-	select {
-	case t.startTurn <- struct{}{}:
-		defer func() { <-t.startTurn }()
-	case <-ctx.Done():
-		return 0, context.Cause(ctx)
+	if err := t.start.turn.TakeContext(ctx); err != nil {
+		return 0, err
 	}
-	if start := t.groupStart.Load(); start != groupStartUnknown {
+	defer t.start.turn.Release()
+	if start := t.start.group.Load(); start != groupStartUnknown {
 		return start, nil
 	}
-	all := t.readable(t.first)
+	all := t.readable(t.start.route)
 	start := groupStartNow
 	if c.anyOffset(ctx, t, all) {
 		start = groupStartEarlier
@@ -211,7 +222,7 @@ func (c *core) findGroupStart(ctx context.Context, t *topic) (int32, error) {
 	if ctx.Err() != nil {
 		return 0, context.Cause(ctx)
 	}
-	t.groupStart.Store(start)
+	t.start.group.Store(start)
 	return start, nil
 }
 
@@ -233,7 +244,7 @@ func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue) boo
 		if stored && offset == 0 && version < wire.Version5 {
 			once, _ := tables.LoadOrStore(q.Broker, new(sync.Once))
 			once.(*sync.Once).Do(func() { _, _ = t.askStored(ctx, c.cfg.Runtime, q) })
-			_, stored = t.haveOffsets.Load(q)
+			_, stored = t.start.haveOffsets.Load(q)
 		}
 		if stored {
 			found.Store(true)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -20,8 +21,7 @@ const (
 // by run of calls, not by message.
 type stats struct {
 	pages, pulled, pullTime atomic.Int64 // answers with messages, messages, ns
-	calls, callTime         atomic.Int64 // of handlers; ns
-	ok, failed              atomic.Int64 // messages
+	dispatch.Stats
 
 	mu     sync.Mutex // guards the two below
 	minute []counts   // the oldest first
@@ -41,36 +41,18 @@ func (s *stats) gotPage(messages int, took time.Duration) {
 	s.pullTime.Add(int64(took))
 }
 
-// handled counts calls that have returned, and messages that were done.
-func (s *stats) handled(calls int, took time.Duration, ok int) {
-	s.calls.Add(int64(calls))
-	s.callTime.Add(int64(took))
-	s.ok.Add(int64(ok))
-}
-
-// countOutcome counts a message of a call that did not return nil.
-func (s *stats) countOutcome(o Outcome) {
-	switch o.Kind {
-	case Done:
-		s.ok.Add(1)
-	case Failed:
-		s.failed.Add(1)
-	}
-}
-
 func (s *stats) counts(now time.Time) counts {
 	return counts{
-		now, s.pages.Load(), s.pulled.Load(), s.pullTime.Load(), s.calls.Load(), s.callTime.Load(), s.ok.Load(), s.failed.Load(),
+		now, s.pages.Load(), s.pulled.Load(), s.pullTime.Load(), s.Calls.Load(), s.CallTime.Load(), s.OK.Load(), s.Failed.Load(),
 	}
 }
 
-// sampleStats samples the counters of all topics, now and then regularly until the consumer closes.
+// sampleStats samples the counters of all topics.
 func (c *core) sampleStats() {
 	now := time.Now()
 	for _, t := range c.topics.all() {
 		t.stats.sample(now)
 	}
-	c.timers.after(sampleEvery, c.sampleStats)
 }
 
 // sample keeps the counters if that is due.

@@ -98,10 +98,11 @@ func (s *storedOffsets) commitNow(ctx context.Context, qs []*queue, _ bool) erro
 	defer s.unlock()
 	changed := make(map[rocketmq.Queue]int64)
 	for _, q := range qs {
-		if q.offsetMoved.Load() {
-			continue // another queue has its place, with the new offset
+		cur := q.current()
+		if cur.replaced.Load() {
+			continue // its offset was moved while it was released
 		}
-		key, off := q.topic.storeKey(q.key), q.lowest()
+		key, off := q.topic.storeKey(q.key), cur.Lowest()
 		if had, ok := s.saved[key]; !ok || had != off {
 			changed[key] = off
 		}
@@ -133,7 +134,7 @@ func (s *storedOffsets) commitLast(ctx context.Context, q *queue) error {
 	return s.commitNow(ctx, []*queue{q}, false)
 }
 
-func (s *storedOffsets) withPullLocked(*queue) int64 { return 0 }
+func (s *storedOffsets) withPulls() bool { return false }
 
 // cacheEmpty does nothing: a file is not written that often.
 func (s *storedOffsets) cacheEmpty() {}

@@ -3,14 +3,12 @@ package consume
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"maps"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
 // tableStore is an offset store that records what it is given.
@@ -29,44 +27,42 @@ func (s *tableStore) Save(_ context.Context, _ string, offsets map[rocketmq.Queu
 	return s.err
 }
 
-func newStoredTest(store OffsetStore) (*storedOffsets, *queue) {
-	q := newTestQueue()
-	q.c.log = slog.New(slog.DiscardHandler)
-	q.c.cfg.Runtime, _ = client.New(client.Config{NameServers: []string{"unused:1"}})
+func newStoredTest(t *testing.T, store OffsetStore) (*storedOffsets, *queue) {
+	_, _, q := newTestConsumer(t)
+	q.cursor.SetNext(0)
 	s := newStoredOffsets(q.c, store)
 	q.c.offsets = s
 	return s, q
 }
 
 // Only changed offsets are saved. If that fails, they are saved the next time. After a
-// reset, the old queue saves nothing.
+// reset, the old cursor saves nothing.
 func TestSaveOffsets(t *testing.T) {
 	store, ctx := &tableStore{}, context.Background()
-	s, q := newStoredTest(store)
-	ps := cache(t, q, 3, 1)
-	finishAll(q, ps[0])
+	s, q := newStoredTest(t, store)
+	ps := fill(q, 3)
+	finishAll(q.cursor, ps[0])
 	require.NoError(t, s.commitNow(ctx, []*queue{q}, false))
 	require.NoError(t, s.commitNow(ctx, []*queue{q}, false))
 	require.Equal(t, []map[rocketmq.Queue]int64{{q.key: 1}}, store.saved)
 
-	finishAll(q, ps[1])
+	finishAll(q.cursor, ps[1])
 	store.err = errors.New("down")
 	require.ErrorIs(t, s.commitNow(ctx, []*queue{q}, false), store.err)
 	store.err = nil
 	require.NoError(t, s.commitNow(ctx, []*queue{q}, false))
 	require.Equal(t, []map[rocketmq.Queue]int64{{q.key: 1}, {q.key: 2}, {q.key: 2}}, store.saved)
 
-	fresh := newTestQueue()
-	fresh.c = q.c
-	q.offsetMoved.Store(true)
-	finishAll(q, ps[2])
-	require.NoError(t, s.commitNow(ctx, []*queue{fresh, q}, false))
+	old := q.cursor
+	q.move(nil, 0, nil)
+	finishAll(old, ps[2])
+	require.NoError(t, s.commitNow(ctx, []*queue{q}, false))
 	require.Equal(t, map[rocketmq.Queue]int64{q.key: 0}, store.saved[3], "the offset after the reset")
 }
 
 // Only one call saves at a time. Others wait until their context ends.
 func TestSaveWaitsForItsTurn(t *testing.T) {
-	s, q := newStoredTest(&tableStore{})
+	s, q := newStoredTest(t, &tableStore{})
 	require.NoError(t, s.lock(context.Background()))
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -83,7 +79,7 @@ func TestLoadOffsets(t *testing.T) {
 	other := rocketmq.Queue{Topic: "other", Broker: "b"}
 	ctx := context.Background()
 	store := &tableStore{}
-	s, q := newStoredTest(store)
+	s, q := newStoredTest(t, store)
 	ask := []rocketmq.Queue{q.key}
 	for name, tt := range map[string]struct {
 		table map[rocketmq.Queue]int64

@@ -3,22 +3,41 @@ package consume
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
 // Subscriptions can be added, removed, changed and paused at any time, also before Run.
 
-// subscribed returns the dispatcher of a topic, which may be named with the namespace or without.
-func (c *HandlerConsumer) subscribed(topic string) (*dispatcher, error) {
+// subscribed returns a topic with a handler, which may be named with the namespace or without.
+func (c *HandlerConsumer) subscribed(topic string) (*topic, error) {
 	name := c.cfg.Runtime.Wrap(topic)
-	for _, d := range c.dispatchers() {
-		if d.topic.wireName == name {
-			return d, nil
+	for _, t := range c.topics.all() {
+		if t.wireName == name && !t.retry {
+			return t, nil
 		}
 	}
 	return nil, fmt.Errorf("%w: the consumer of group %q has no subscription of topic %q", rocketmq.ErrInvalidOption, c.cfg.Group, topic)
+}
+
+// addSubscription adds a topic and its handler. Calls must not overlap.
+func (c *HandlerConsumer) addSubscription(s Subscription) error {
+	t, err := c.newTopic(s.Topic, s.Expr, s.Settings)
+	if err != nil {
+		return err
+	}
+	if err := c.topics.checkNew(t); err != nil {
+		return err
+	}
+	// The handler comes first: a topic can be pulled as soon as it is in the list.
+	sub := dispatch.Subscription{Topic: t.name, Handle: s.Handle, Budget: t.limits.Budget, ByKey: s.ByKey, Key: s.Key}
+	t.byKey, t.handler, c.settings[t] = s.ByKey, c.dispatcher.Add(sub, s.ofHandler()), s.Settings
+	return c.topics.add(t)
+}
+
+func (s Settings) ofHandler() dispatch.Settings {
+	return dispatch.Settings{Concurrency: s.Concurrency, Batch: s.Batch, Rate: s.Rate}
 }
 
 // Subscribe adds a subscription. It does no I/O: while the consumer runs, a rebalance follows
@@ -33,9 +52,8 @@ func (c *HandlerConsumer) Subscribe(s Subscription) error {
 	if err := c.addSubscription(s); err != nil {
 		return fmt.Errorf("%w: %w", rocketmq.ErrInvalidOption, err)
 	}
-	c.resizePool()
 	c.updatePause()
-	c.noteAdded()
+	c.rebalancer.noteAdded()
 	return nil
 }
 
@@ -54,21 +72,26 @@ func (c *HandlerConsumer) Unsubscribe(topic string) error {
 func (c *HandlerConsumer) removeSubscription(name string) (*topic, error) {
 	c.tuning.Lock()
 	defer c.tuning.Unlock()
-	d, err := c.subscribed(name)
+	t, err := c.subscribed(name)
 	if err != nil {
 		return nil, err
 	}
-	all := slices.DeleteFunc(slices.Clone(c.dispatchers()), func(o *dispatcher) bool { return o == d })
-	if len(all) == 0 {
+	if len(c.settings) == 1 {
 		return nil, fmt.Errorf("%w: topic %q is the last subscription of group %q; close the consumer instead", rocketmq.ErrInvalidOption, name, c.cfg.Group)
 	}
-	c.subs.Store(&all)
-	c.removeTopic(d.topic)
-	c.processing.unsubscribed(d)
-	c.resizePool()
+	delete(c.settings, t)
+	c.removeTopic(t)
+	c.dispatcher.Remove(t.handler)
+	for _, q := range c.queues() {
+		// Ordered retries may wait in a lane of that handler. When their queue comes back, they go to those that are left.
+		if q.topic.retry && q.lock != nil {
+			q.draining.Store(true)
+			c.revoke(q)
+		}
+	}
 	c.updatePause()
 	c.heartbeatSoon()
-	return d.topic, nil
+	return t, nil
 }
 
 // Tune changes the settings of a subscription at once, unless change returns an error. The
@@ -76,56 +99,22 @@ func (c *HandlerConsumer) removeSubscription(name string) (*topic, error) {
 func (c *HandlerConsumer) Tune(topic string, change func(s *Settings) error) error {
 	c.tuning.Lock()
 	defer c.tuning.Unlock()
-	d, err := c.subscribed(topic)
+	t, err := c.subscribed(topic)
 	if err != nil {
 		return err
 	}
-	s := d.settings
+	s := c.settings[t]
 	if err := change(&s); err != nil {
 		return err
 	}
-	d.settings = s
-	c.setLimits(d.topic, s)
-	if t := c.retries.topic; t != nil && d == c.dispatchers()[0] {
-		c.setLimits(t, s)
+	c.settings[t] = s
+	t.setLimits(s)
+	if retries := c.retries.topic; retries != nil && t == c.topics.all()[0] {
+		retries.setLimits(s)
 	}
-	d.tune(s)
-	c.resizePool()
-	for _, q := range c.queues() {
-		if q.full.Load() {
-			q.pullIfRoom()
-		}
-	}
+	t.handler.Tune(s.ofHandler())
+	c.wakeQueues()
 	return nil
-}
-
-// setLimits sets the cache limits and the span limit of a topic.
-func (c *HandlerConsumer) setLimits(t *topic, s Settings) {
-	t.limits.setCache(s)
-	t.limits.span.Store(int64(c.processing.spanLimit(s)))
-}
-
-// resizePool gives the pool a place for each worker of all dispatchers. The caller holds
-// tuning.
-func (c *HandlerConsumer) resizePool() {
-	size := c.workers()
-	c.runMu.Lock()
-	p := c.pool
-	c.runMu.Unlock()
-	if p != nil {
-		p.Resize(size)
-	}
-}
-
-// workers returns how many handlers can run at a time.
-func (c *HandlerConsumer) workers() int {
-	n := 0
-	for _, d := range c.dispatchers() {
-		d.mu.Lock()
-		n += d.limit
-		d.mu.Unlock()
-	}
-	return n
 }
 
 // Pause stops pulling a topic's queues and handling its messages until Resume is called.
@@ -138,94 +127,28 @@ func (c *HandlerConsumer) Resume(topic string) error { return c.setPaused(topic,
 func (c *HandlerConsumer) setPaused(topic string, paused bool) error {
 	c.tuning.Lock()
 	defer c.tuning.Unlock()
-	d, err := c.subscribed(topic)
-	if err != nil {
+	t, err := c.subscribed(topic)
+	if err != nil || t.paused.Swap(paused) == paused {
 		return err
 	}
-	if d.topic.paused.Swap(paused) == paused {
-		return nil
-	}
 	c.log.Info("pause of a topic changed", "topic", topic, "paused", paused)
-	d.paused.Store(paused)
+	t.handler.SetPaused(paused)
 	c.updatePause()
 	return nil
 }
 
 // updatePause pauses the retry topic while all others are paused: it has retried messages of
-// all topics. Then it wakes what is not paused any more. The caller holds tuning.
+// all topics. The caller holds tuning.
 func (c *HandlerConsumer) updatePause() {
-	paused := true
-	for _, d := range c.dispatchers() {
-		paused = paused && d.paused.Load()
+	if retries := c.retries.topic; retries != nil {
+		retries.paused.Store(!slices.ContainsFunc(c.topics.all(), func(t *topic) bool { return !t.retry && !t.paused.Load() }))
 	}
-	if t := c.retries.topic; t != nil {
-		t.paused.Store(paused)
-	}
-	for _, d := range c.dispatchers() {
-		d.wakeWorkers()
-	}
+	c.wakeQueues()
+}
+
+// wakeQueues makes those that wait look at their limits and their pause again.
+func (c *core) wakeQueues() {
 	for _, q := range c.queues() {
-		if !q.topic.paused.Load() {
-			q.resumePull()
-		}
+		kick(q.wake)
 	}
-}
-
-// tune changes what a dispatcher works with.
-func (d *dispatcher) tune(s Settings) {
-	d.batch.Store(int32(s.Batch))
-	if old := d.rate.Load(); old == nil || s.Rate == 0 || newLimiter(s.Rate).share != old.share {
-		d.rate.Store(newLimiter(s.Rate))
-	}
-	d.mu.Lock()
-	d.limit = s.Concurrency
-	d.surplus.Store(d.active > d.limit)
-	for _, l := range d.lanes {
-		d.offerLocked(l) // one lane may have more workers now
-	}
-	d.mu.Unlock()
-	d.endWait()
-}
-
-// blockedLocked reports whether no worker may take anything.
-func (d *dispatcher) blockedLocked() bool { return d.waiting || d.paused.Load() }
-
-// endWait ends the wait for the rate and wakes the workers.
-func (d *dispatcher) endWait() {
-	d.mu.Lock()
-	d.waiting = false
-	d.mu.Unlock()
-	d.wakeWorkers()
-}
-
-// wakeWorkers starts a worker if there is work that it may take. That worker starts more
-// as needed.
-func (d *dispatcher) wakeWorkers() {
-	kick(d.topic.wake)
-	d.mu.Lock()
-	wake := d.ready.Len() > 0 && !d.blockedLocked() && d.addWorkerLocked()
-	d.mu.Unlock()
-	if wake {
-		d.startWorker()
-	}
-}
-
-// waitForRate keeps workers from taking anything for a while.
-func (d *dispatcher) waitForRate(wait time.Duration) {
-	d.mu.Lock()
-	first := !d.waiting
-	d.waiting = true
-	d.mu.Unlock()
-	if first {
-		d.c.timers.after(wait, d.unblock)
-	}
-}
-
-// reserve charges the rate with up to n messages. It returns the limiter that it has charged,
-// nil if there is none, or how long to wait until the rate allows any.
-func (d *dispatcher) reserve(n int) (r *limiter, wait time.Duration) {
-	if r = d.rate.Load(); r == nil || n <= 0 {
-		return nil, 0
-	}
-	return r, max(r.reserve(n, time.Now()), 0)
 }

@@ -8,23 +8,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/filter"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
-
-// limits bound the cache of each queue of a topic. They can change at any time.
-type limits struct {
-	messages, bytes atomic.Int64
-	span            atomic.Int64 // from the first unfinished offset to the next one to pull; 0: no limit
-}
-
-func (l *limits) setCache(s Settings) {
-	l.messages.Store(int64(s.CacheMessages))
-	l.bytes.Store(int64(s.CacheBytes))
-}
 
 // topic is one topic that messages come from: a subscription of the application, or the
 // group's retry topic.
@@ -34,44 +28,45 @@ type topic struct {
 	written   string // as the application has named it
 	wireName  string // with the namespace
 	wireBytes []byte
-	tags      filter.Tags
 	selector  selector.Expr
-	expr      string
+	tags      filter.Tags
 	exprBytes []byte
 	exprType  []byte
 	version   int64 // of the subscription; brokers keep the newest
-	limits    limits
-	budget    *client.Budget // its share
-	retry     bool           // the group's retry topic
-	paused    atomic.Bool    // its queues are not pulled
-	stats     stats
+	retry     bool  // the group's retry topic
+	byKey     bool
+	owner     ownership
+	handler   *dispatch.Handler // nil for the retry topic, and for one that is polled
 
-	// Topics with a handler.
-	dispatcher *dispatcher
-	byKey      bool
-	key        func(m *rocketmq.MessageView) string // nil: the sharding key
-	wake       chan struct{}                        // one slot: there may be room for more popped messages
+	route    atomic.Pointer[client.Route] // as last seen
+	limits   cache.Limits
+	paused   atomic.Bool // its queues are not pulled
+	stats    stats
+	requests *semaphore.Weighted // for those that its queues make at the same moment
+	start    topicStart
+	division division
 
-	route       atomic.Pointer[client.Route] // as last seen
-	warnedZero  atomic.Bool                  // that the broker cannot tell "none stored" from 0
-	haveOffsets sync.Map                     // queues, see askStored
-	since       time.Time                    // when the consumer began with the topic
-	first       *client.Route                // the route at that time, see startoffset.go
-	late        bool                         // it was added while the consumer ran
-
-	// Only the rebalance loop uses these.
-	rebalances int // that are over
-	unlisted   int // in a row that did not list this member
-	members    memberList
-	checked    *client.Route    // by warnUnreadable
-	hidden     []rocketmq.Queue // what it has found there
-
-	startTurn  chan struct{} // one slot: one goroutine at a time finds out groupStart
-	groupStart atomic.Int32  // see startoffset.go
-
-	// core.mu guards these.
+	// table.mu guards these.
 	removed   bool                    // no queue may be added
 	announced map[rocketmq.Queue]bool // gained, reported, and not started yet
+}
+
+// division is what the rebalance loop remembers about a topic.
+type division struct {
+	rounds   int // that are over
+	unlisted int // in a row that did not list this member
+	members  memberList
+	checked  *client.Route    // by warnUnreadable
+	hidden   []rocketmq.Queue // what it has found there
+}
+
+// setLimits sets those of the caches.
+func (t *topic) setLimits(s Settings) {
+	t.limits.Messages.Store(int64(s.CacheMessages))
+	t.limits.Bytes.Store(int64(s.CacheBytes))
+	if t.c.retries != nil && (!t.c.role.orderly || s.ByKey) { // otherwise no message is done behind an unfinished one
+		t.limits.Span.Store(int64(s.Span))
+	}
 }
 
 // newTopic makes a topic that messages are to come from.
@@ -83,10 +78,11 @@ func (c *core) newTopic(name string, expr selector.Expr, s Settings) (*topic, er
 	wireName := c.cfg.Runtime.Wrap(name)
 	t := &topic{
 		c: c, name: c.cfg.Runtime.Unwrap(name), written: name, wireName: wireName, wireBytes: []byte(wireName), tags: tags,
-		expr: expr.String(), exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()),
-		budget: c.cfg.Runtime.Budget().Share(), selector: expr, since: time.Now(), startTurn: make(chan struct{}, 1), wake: make(chan struct{}, 1),
+		selector: expr, exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()), owner: c.ownership,
+		requests: semaphore.NewWeighted(parallelRequests), start: topicStart{since: time.Now(), turn: run.NewTurn()},
 	}
-	t.limits.setCache(s)
+	t.limits.Budget = c.cfg.Runtime.Budget().Share()
+	t.setLimits(s)
 	return t, nil
 }
 
@@ -144,15 +140,15 @@ func (l *topicList) remove(t *topic) {
 // those that it has with apply.
 func (c *core) removeTopic(t *topic) {
 	c.topics.remove(t)
-	c.mu.Lock()
+	c.table.mu.Lock()
 	t.removed = true
-	c.mu.Unlock()
+	c.table.mu.Unlock()
 }
 
 // open looks up the route of a topic with find, and asks a broker to check its filter,
 // unless that has been done.
 func (t *topic) open(ctx context.Context, find func(ctx context.Context, topic string) (*client.Route, error)) error {
-	if t.first != nil {
+	if t.start.route != nil {
 		return nil
 	}
 	if t.retry {
@@ -172,7 +168,7 @@ func (t *topic) open(ctx context.Context, find func(ctx context.Context, topic s
 			return fmt.Errorf("subscription of topic %q: %w", t.name, err)
 		}
 	}
-	t.first = route
+	t.start.route = route
 	return nil
 }
 
@@ -194,17 +190,17 @@ func (t *topic) host(q rocketmq.Queue) string {
 	return q.Broker
 }
 
-func (q *queue) host() string { return q.topic.host(q.key) }
+func (e *entry) host() string { return e.topic.host(e.key) }
 
 // place returns where the offset of a queue is kept.
 func (t *topic) place(q rocketmq.Queue) client.Place {
 	host := t.host(q)
-	return client.Place{Addr: t.keeper(host), Broker: host, Group: t.c.Group(), Topic: t.wireName, ID: int32(q.ID)}
+	return client.Place{Addr: t.commitAddr(host), Broker: host, Group: t.c.Group(), Topic: t.wireName, ID: int32(q.ID)}
 }
 
-// keeper returns where the offsets of a broker's queues are kept: at the master, or at a
+// commitAddr returns where the offsets of a broker's queues are kept: at the master, or at a
 // replica while there is no master that answers. "" means that no address is known.
-func (t *topic) keeper(broker string) string {
+func (t *topic) commitAddr(broker string) string {
 	r := t.route.Load()
 	if r == nil {
 		return ""
@@ -249,7 +245,7 @@ func (t *topic) keep(tag string) bool { return t.retry || t.tags.Match(tag) }
 // subscription is what heartbeats say about the topic.
 func (t *topic) subscription() wire.Subscription {
 	return wire.Subscription{
-		Topic: t.wireName, Expr: t.expr, ExprType: string(t.exprType),
+		Topic: t.wireName, Expr: t.selector.String(), ExprType: string(t.exprType),
 		Tags: t.tags.Names(), Codes: t.tags.Codes(), Version: t.version,
 	}
 }

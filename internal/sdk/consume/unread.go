@@ -24,7 +24,7 @@ func (q *queue) warnExpired(asked int64, h *wire.PullResponse) bool {
 // warnUnreadable warns once of queues that producers send to, but that cannot be read.
 func (t *topic) warnUnreadable() {
 	route := t.route.Load()
-	if route == nil || route == t.checked {
+	if route == nil || route == t.division.checked {
 		return
 	}
 	readable := make(map[client.Queue]bool, len(route.Readable))
@@ -37,16 +37,16 @@ func (t *topic) warnUnreadable() {
 			hidden = append(hidden, rocketmq.Queue{Topic: t.name, Broker: q.Broker, ID: int(q.ID)})
 		}
 	}
-	if len(hidden) > 0 && !slices.Equal(hidden, t.hidden) {
+	if len(hidden) > 0 && !slices.Equal(hidden, t.division.hidden) {
 		t.c.log.Warn("queues are written to, but the settings of the topic forbid reading them", "queues", listQueues(hidden))
 	}
-	t.checked, t.hidden = route, hidden
+	t.division.checked, t.division.hidden = route, hidden
 }
 
 // warnRemoved warns if a revoked queue has unread messages, and its broker no longer offers it.
 func (q *queue) warnRemoved() {
 	route := q.topic.route.Load()
-	if route == nil || q.pop != nil {
+	if route == nil {
 		return
 	}
 	if _, listed := route.Brokers[q.key.Broker]; !listed ||
@@ -54,7 +54,7 @@ func (q *queue) warnRemoved() {
 		return
 	}
 	q.mu.Lock()
-	unread := q.max - q.resumeOffsetLocked()
+	unread := q.cursor.status.max - q.cursor.resumeOffsetLocked()
 	q.mu.Unlock()
 	if unread > 0 {
 		q.c.log.Warn("a queue with unread messages can no longer be read", "queue", q.key, "at_least", unread)

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 )
 
@@ -24,7 +24,7 @@ const scarceAnswer = 256 << 10
 //
 // A nil account has no limit.
 type account struct {
-	budget *client.Budget
+	budget *budget.Budget
 
 	mu       sync.Mutex // guards all below
 	held     int64      // by answers
@@ -66,23 +66,7 @@ func (a *account) reserve(ctx context.Context, bytes int64) error {
 	if a == nil {
 		return nil
 	}
-	var over atomic.Bool // the grant or the end of the context has come
-	granted := make(chan struct{})
-	a.budget.Reserve(bytes, func(bytes int64) {
-		if over.Swap(true) {
-			a.budget.Release(bytes)
-		}
-		close(granted)
-	})
-	select {
-	case <-granted:
-		return nil
-	case <-ctx.Done():
-		if over.Swap(true) {
-			a.budget.Release(bytes)
-		}
-		return context.Cause(ctx)
-	}
+	return a.budget.Await(ctx, bytes)
 }
 
 // admit exchanges a reservation for the bytes of an answer.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
-	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
 // Source receives one topic for a consumer that is a member of the group by itself. Bodies come
@@ -24,12 +24,12 @@ type Source struct {
 
 // NewSource makes a source for the only subscription of cfg. It does no I/O. If it is ordered,
 // brokers deliver nothing from a queue while messages of it are invisible.
-func NewSource(cfg Config, ordered bool, budget *client.Budget) (*Source, error) {
+func NewSource(cfg Config, ordered bool, share *budget.Budget) (*Source, error) {
 	c, err := New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	c.source, c.ordered, c.memory = true, ordered, &account{budget: budget}
+	c.source, c.ordered, c.memory = true, ordered, &account{budget: share}
 	return &Source{c: c, noServers: c.followServers()}, nil
 }
 

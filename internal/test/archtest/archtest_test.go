@@ -61,6 +61,8 @@ func TestRules(t *testing.T) {
 		{"root from the bridge", map[string]string{"internal/client/bridge/a.go": importing("bridge", modulePath)}, "never import the root"},
 		{"server from the root", map[string]string{"client.go": importing("rocketmq", own+"internal/namesrv")}, "never import each other"},
 		{"server from a role", map[string]string{"consumer/a.go": importing("consumer", own+"internal/broker/store")}, "never import each other"},
+		{"POP from the dispatcher", map[string]string{"internal/sdk/dispatch/a.go": importing("dispatch", own+"internal/sdk/pop")}, "neither sources nor the wire"},
+		{"the wire from the dispatcher", map[string]string{"internal/sdk/dispatch/a.go": importing("dispatch", own+"internal/wire")}, "neither sources nor the wire"},
 		{"server from the pipeline", map[string]string{"internal/sdk/consume/a.go": importing("consume", own+"internal/broker")}, "never import each other"},
 		{"client from the broker", map[string]string{"internal/broker/a.go": importing("broker", own+"internal/client")}, "never import each other"},
 		{"root from the name server", map[string]string{"internal/namesrv/a.go": importing("namesrv", modulePath)}, "never import each other"},

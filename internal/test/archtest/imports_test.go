@@ -71,6 +71,10 @@ var onlyIn = map[string][]string{
 	"github.com/apache/rocketmq-client-go": {},
 }
 
+// dispatcherImports are the packages of the module that the dispatcher may import. It must not know
+// where messages come from, so that a new source needs no change there.
+var dispatcherImports = []string{"", "internal/base", "internal/client/bridge", "internal/compress", "internal/sdk/cache", "internal/sdk/pool"}
+
 // within reports whether a package is one of the list or below one.
 func within(dir string, list []string) bool {
 	return slices.ContainsFunc(list, func(p string) bool {
@@ -115,6 +119,9 @@ func checkImports(s *source) (out []violation) {
 		}
 		if within(s.dir, []string{"internal/wire"}) && !within(dir, []string{"internal/wire"}) {
 			bad("internal/wire imports the standard library only", imported)
+		}
+		if s.dir == "internal/sdk/dispatch" && !within(dir, dispatcherImports) {
+			bad("the dispatcher knows neither sources nor the wire", imported)
 		}
 		to := sideOf(dir)
 		if from == belowRoot && to == sdk {

@@ -1,0 +1,169 @@
+package cache
+
+import (
+	"errors"
+	"math/bits"
+	"slices"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/compress"
+	"github.com/gorocketmq/rocketmq/internal/sdk/view"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// ErrDamaged is the error of a message that a broker has left out. There is nothing to put into the dead letters.
+var ErrDamaged = errors.New("it is damaged in the broker's store")
+
+// ChargePerMessage is the memory that a message in a page needs besides its record.
+const ChargePerMessage = int64(unsafe.Sizeof(rocketmq.MessageView{}) + unsafe.Sizeof(Meta{}) + view.OffsetIDLen)
+
+// A Page is the messages of one answer that the subscription wants. They are views into one copy of the
+// answer's body. Besides that copy a page needs five allocations, and two more for keys. Nothing of it is
+// reused, because handlers may keep messages.
+type Page struct {
+	Views []*rocketmq.MessageView // handlers get slices of it
+	Lane  string                  // if all messages share their place in an order, its name
+
+	views []rocketmq.MessageView
+	meta  []Meta
+	keys  atomic.Pointer[[]string]
+	bits  []uint64 // atomic; one bit for each message that is done, then one for each that is begun
+	small [2]uint64
+	left  atomic.Int32
+	fault error // why a record could not be decoded
+
+	anyEncoded bool
+	charge     atomic.Int64 // what it holds of the budget
+}
+
+// Meta is what a consumer needs to know about a message, and the application does not.
+type Meta struct {
+	LogOffset           int64
+	Size, SysFlag, Flag int32
+	Undecoded           bool // its body is the record
+}
+
+// A Message is one of a page.
+type Message struct {
+	Page  *Page
+	Index int
+	View  *rocketmq.MessageView // as of the current attempt
+}
+
+// Meta returns that of the message.
+func (m Message) Meta() Meta { return m.Page.meta[m.Index] }
+
+// NewPage takes ownership of messages.
+func NewPage(views []rocketmq.MessageView, meta []Meta) *Page {
+	return (&Page{views: views, meta: meta}).complete()
+}
+
+// Damaged returns a page that stands for a record which a broker has left out.
+func Damaged(q rocketmq.Queue, offset int64) *Page {
+	p := NewPage([]rocketmq.MessageView{{Topic: q.Topic, Queue: q, Offset: offset, Attempt: 1}}, []Meta{{Undecoded: true}})
+	p.fault = ErrDamaged
+	return p
+}
+
+// complete is called when all messages of the page are in place and do not move any more.
+func (p *Page) complete() *Page {
+	n := len(p.views)
+	p.Views = make([]*rocketmq.MessageView, n)
+	for i := range p.views {
+		p.Views[i], p.anyEncoded = &p.views[i], p.anyEncoded || p.NeedsDecoding(i)
+	}
+	if p.bits = p.small[:]; n > 64 {
+		p.bits = make([]uint64, 2*((n+63)/64))
+	}
+	p.left.Store(int32(n))
+	return p
+}
+
+// Message returns message i as it has arrived.
+func (p *Page) Message(i int) Message { return Message{p, i, &p.views[i]} }
+
+// SetKeys notes the keys by which the messages are ordered.
+func (p *Page) SetKeys(keys []string) { p.keys.Store(&keys) }
+
+// Key returns the key of message i, false if SetKeys has not been called.
+func (p *Page) Key(i int) (string, bool) {
+	if keys := p.keys.Load(); keys != nil {
+		return (*keys)[i], true
+	}
+	return "", false
+}
+
+// NeedsDecoding reports whether message i is delivered as the result of Open.
+func (p *Page) NeedsDecoding(i int) bool {
+	return p.meta[i].Undecoded || p.meta[i].SysFlag&wire.SysCompressed != 0
+}
+
+// AnyNeedsDecoding reports whether that holds for any message.
+func (p *Page) AnyNeedsDecoding() bool { return p.anyEncoded }
+
+// Open returns a copy of v, the view of message i, with the body decompressed. The page keeps the
+// compressed one, so that the memory is free when the application is done with the copy.
+func (p *Page) Open(f *compress.Inflater, i int, v *rocketmq.MessageView) (_ *rocketmq.MessageView, err error) {
+	if p.meta[i].Undecoded {
+		return nil, p.fault
+	}
+	opened := *v
+	opened.Body, err = f.Inflate(v.Body, p.meta[i].SysFlag)
+	return &opened, err
+}
+
+// OpenAll opens some messages; index returns their places in the page. It stops before a message that
+// cannot be read, which is an error if it is the first. It also stops when more returns false for
+// the size of the bodies so far, and of the last one.
+func (p *Page) OpenAll(f *compress.Inflater, msgs []*rocketmq.MessageView, index func(int) int, more func(size, last int64) bool) ([]*rocketmq.MessageView, error) {
+	msgs = slices.Clone(msgs)
+	size := int64(0)
+	for i, v := range msgs {
+		if !p.NeedsDecoding(index(i)) {
+			continue
+		}
+		v, err := p.Open(f, index(i), v)
+		switch {
+		case err != nil && i == 0:
+			return nil, err
+		case err != nil:
+			return msgs[:i:i], nil
+		}
+		msgs[i], size = v, size+int64(cap(v.Body))
+		if !more(size, int64(cap(v.Body))) {
+			return msgs[: i+1 : i+1], nil
+		}
+	}
+	return msgs, nil
+}
+
+// finish marks message i as done and reports whether that was the last one.
+func (p *Page) finish(i int) bool {
+	atomic.OrUint64(&p.bits[i/64], 1<<(i%64))
+	return p.left.Add(-1) == 0
+}
+
+// Finished reports whether message i is done.
+func (p *Page) Finished(i int) bool { return atomic.LoadUint64(&p.bits[i/64])&(1<<(i%64)) != 0 }
+
+// Begin marks message i as delivered.
+func (p *Page) Begin(i int) { atomic.OrUint64(&p.bits[len(p.bits)/2+i/64], 1<<(i%64)) }
+
+// Begun reports whether message i was delivered.
+func (p *Page) Begun(i int) bool {
+	return atomic.LoadUint64(&p.bits[len(p.bits)/2+i/64])&(1<<(i%64)) != 0
+}
+
+// Lowest returns the index of the first message that is not done. If all are, that is an index
+// after the last one.
+func (p *Page) Lowest() int {
+	done := p.bits[:len(p.bits)/2]
+	for w := range done {
+		if open := ^atomic.LoadUint64(&done[w]); open != 0 {
+			return w*64 + bits.TrailingZeros64(open)
+		}
+	}
+	return len(done) * 64
+}

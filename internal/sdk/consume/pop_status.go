@@ -1,0 +1,77 @@
+package consume
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// snapshot implements [source]. The topic looks like a queue that begins at offset 0 and has the cached
+// messages, followed by those at the brokers.
+func (s *poppedTopic) snapshot() snapshot {
+	x := s.newSnapshot(s.cache, s.calls)
+	rest, answered, err := s.src.State()
+	x.next, x.max = int64(x.cached), int64(x.cached)+rest
+	x.answeredAt, x.err, x.failing = answered, cmp.Or(err, s.requests.recentlyDenied()), err != nil
+	// Brokers do not count the ordered queues that members have.
+	x.maxUnknown = time.Since(answered) >= pullDeadline || x.err != nil || s.c.role.orderly
+	switch {
+	case s.cache.Stopped():
+		x.wait = waitNothing
+	case x.err != nil:
+		x.wait = waitBackoff
+	}
+	return x
+}
+
+// completeReport corrects the report of the whole topic. While the member asks for messages, it returns one
+// for each broker whose requests fail, in place of one that would blame all brokers.
+func (s *poppedTopic) completeReport(whole *wire.QueueReport, x *snapshot, now time.Time) (failing []wire.QueueReport) {
+	if whole.Reason == "" && !x.calls.Busy.IsZero() && x.calls.Blocked == rocketmq.StuckNoFreeHandler {
+		// It asks for no messages, so only the reader of the report knows whether some wait.
+		whole.Reason, whole.For = string(rocketmq.StuckHandler), now.Sub(x.calls.Busy).Milliseconds()
+	}
+	blamed := whole.Reason == string(rocketmq.StuckBroker)
+	if x.paused || x.calls.Blocked != "" && !blamed {
+		return nil
+	}
+	for _, f := range s.src.Failures() {
+		r := *whole
+		r.Broker, r.Reason, r.For, r.Error = f.Broker, string(rocketmq.StuckBroker), now.Sub(f.Since).Milliseconds(), errorText(f.Err)
+		failing = append(failing, r)
+	}
+	if blamed && failing != nil {
+		whole.Reason = ""
+	}
+	return failing
+}
+
+// blockages implements [source].
+func (s *poppedTopic) blockages() (_ *dispatch.Feed, all []dispatch.Blockage) {
+	for _, r := range s.receipts() {
+		p, i := r.page, r.page.Lowest()
+		if i < len(p.Views) && p.Begun(i) && r.handle(i) != nil &&
+			!slices.ContainsFunc(all, func(b dispatch.Blockage) bool { return b.View.Queue == r.last.Queue }) {
+			all = append(all, s.calls.Blockage(p.Message(i)))
+		}
+	}
+	return s.calls, all
+}
+
+// skipped implements [source]. It acknowledges the message, and ends the context of its call or of its ordered page.
+func (s *poppedTopic) skipped(_ *dispatch.Feed, m cache.Message) {
+	for _, r := range s.receipts() {
+		if r.page != m.Page {
+			continue
+		}
+		if r.request(m.Index, popRequest{kind: popAck}); r.cancel != nil {
+			r.cancel(errOffsetMoved)
+		}
+		s.calls.CancelCall(m, errOffsetMoved)
+	}
+}

@@ -1,0 +1,147 @@
+package consume
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/base/retry"
+)
+
+// rebalancer is the state of the rebalance loop.
+//
+// A consumer is ready after a complete rebalance that began when it had all of its topics and
+// queues. ready is closed then, and replaced when the application adds more.
+type rebalancer struct {
+	kick     chan struct{} // one slot
+	rejected chan error    // one slot, see rejected.go
+	round    int           // only the loop uses it
+
+	mu     sync.Mutex // guards all below
+	last   time.Time  // when the last complete rebalance ended
+	failed error      // why there was none since
+	ready  chan struct{}
+	added  bool // topics or queues were added since the last rebalance began
+}
+
+// rebalanceSoon wakes the loop. It never blocks.
+func (c *core) rebalanceSoon() { kick(c.rebalancer.kick) }
+
+// rebalanceLoop divides the queues anew every 20 s, when members or routes change, and
+// soon after a failure.
+func (c *core) rebalanceLoop(ctx context.Context) {
+	r := &c.rebalancer
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	pacer := retry.Pacer{Min: rebalancePause, Max: rebalancePauseMax}
+	failures, warned := 0, false
+	var failingSince time.Time
+	for !c.table.isClosing() { // it would revoke queues whose last commit waits for their broker
+		if r.takeAdded() {
+			c.membership.subscribed(ctx)
+		}
+		began := time.Now()
+		again, err := c.rebalance(ctx)
+		if ctx.Err() != nil || c.table.isClosing() {
+			return // an error may only mean that this member has left
+		}
+		r.noteResult(err)
+		next := rebalanceEvery
+		if again > 0 {
+			next = min(next, again)
+		}
+		pause := pacer.Pause(began, err != nil)
+		if err != nil {
+			c.noteRejection(err)
+			if failures == 0 {
+				failingSince = began
+			}
+			next = min(next, rebalanceRetry.Delay(failures/rebalanceRetries))
+			failures++
+			if worthWarning(err, time.Since(failingSince)) {
+				warned = true
+				c.log.Warn("rebalance incomplete, trying again", "in", next, "err", err)
+			}
+		} else {
+			if warned {
+				c.log.Info("rebalance is complete again", "after", time.Since(failingSince))
+			}
+			failures, warned = 0, false
+			c.membership.rebalanced()
+		}
+		pause = min(pause, next)
+		timer.Reset(pause)
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		timer.Reset(next - pause)
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		case <-r.kick:
+		}
+	}
+}
+
+func (r *rebalancer) noteResult(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failed = err; err != nil {
+		return
+	}
+	r.last = time.Now()
+	select {
+	case <-r.rejected: // nobody has asked for it
+	default:
+	}
+	if !r.added && !isClosed(r.ready) {
+		close(r.ready)
+	}
+}
+
+// LastRebalance returns when the last complete rebalance ended, and why there was none since.
+func (c *core) LastRebalance() (last time.Time, err error) {
+	r := &c.rebalancer
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.last, r.failed
+}
+
+// readiness returns a channel that is closed when the consumer is ready.
+func (r *rebalancer) readiness() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ready
+}
+
+// noteAdded is called after the application has added a topic or a queue.
+func (r *rebalancer) noteAdded() {
+	r.mu.Lock()
+	r.added = true
+	if isClosed(r.ready) {
+		r.ready = make(chan struct{})
+	}
+	r.mu.Unlock()
+	kick(r.kick)
+}
+
+// takeAdded reports whether something was added since the last call. A rebalance must follow.
+func (r *rebalancer) takeAdded() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	added := r.added
+	r.added = false
+	return added
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,77 @@
+package dispatch
+
+import (
+	"fmt"
+	"runtime/debug"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+)
+
+// With order by key, a page first waits in the lane of its queue. A worker finds the keys and
+// moves the messages to the lanes of these keys, where they are handled as those of a queue would
+// be. The source does not do that, because the key may come from the application's code.
+
+// sortByKey moves the messages of a page from the lane of their queue to those of their keys.
+func (h *Handler) sortByKey(l *lane, w *work) {
+	keys := make([]string, len(w.views))
+	if !w.feed.handover.fixed() { // or else the page comes after all that have begun
+		for i, v := range w.views {
+			keys[i] = h.keyOf(w.page, i, v)
+		}
+		w.page.SetKeys(keys)
+		h.pushByKey(l, w, keys)
+	}
+	w.pos.Store(int32(len(keys)))
+}
+
+// keyOf returns the key of v, which is message i of a page, or "" if it cannot be derived.
+func (h *Handler) keyOf(p *cache.Page, i int, v *rocketmq.MessageView) string {
+	if h.sub.Key == nil {
+		return v.ShardingKey
+	}
+	defer func() {
+		if r := recover(); r != nil {
+			h.d.log.Error("the function for keys panicked, the message has no key", "message", v, "panic", fmt.Sprint(r), "stack", string(debug.Stack()))
+		}
+	}()
+	if !p.NeedsDecoding(i) {
+		return h.sub.Key(v)
+	}
+	opened, err := p.Open(&h.d.inflate, i, v)
+	if err != nil {
+		return "" // it is reported when its turn has come
+	}
+	return h.sub.Key(opened)
+}
+
+// pushByKey gives the lane of each key one piece of work with its messages of a page. It wakes no
+// worker: the caller is one, and starts others as needed.
+func (h *Handler) pushByKey(l *lane, all *work, keys []string) {
+	views, index, lanes := make([]*rocketmq.MessageView, len(keys)), make([]int32, len(keys)), make([]*lane, len(keys))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	distinct := 0
+	for i, key := range keys {
+		lanes[i] = l.ofKey(key)
+		if lanes[i].incoming++; lanes[i].incoming == 1 {
+			distinct++
+		}
+	}
+	works := make([]work, distinct)
+	for i, k := range lanes {
+		if n := k.incoming; k.filling == nil {
+			k.filling, works = &works[0], works[1:]
+			k.filling.feed, k.filling.origin, k.filling.page = all.feed, all.origin, all.page
+			k.filling.views, views = views[:0:n], views[n:]
+			k.filling.index, index = index[:0:n], index[n:]
+		}
+		w := k.filling
+		w.views, w.index = append(w.views, all.views[i]), append(w.index, int32(i))
+		if k.incoming--; k.incoming == 0 {
+			k.filling = nil
+			k.items.Push(w)
+			h.offerLocked(k)
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+)
+
+// An Origin is where a page has come from, and where its results go. A new source of messages implements
+// it. Its methods must not block.
+type Origin interface {
+	// Begin is called before each call with messages of the page, and returns the context of the call. If it
+	// returns true, End follows. Otherwise the origin must stop the feed, or recall the page.
+	Begin() (ctx context.Context, ok bool)
+	End()
+	// Finish takes a message that is done.
+	Finish(p *cache.Page, i int)
+	// Decide returns what is to become of a message that has failed.
+	Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome
+	// Fail does that with a message that has no order to keep, and finishes it sooner or later.
+	Fail(m Message, o Outcome)
+	// GiveUp stores an ordered message as a dead letter. It leaves finishing the message to done.
+	GiveUp(m cache.Message, o Outcome, done func(error))
+	// QueueEnd returns the offset at which the queue of a message is known to end.
+	QueueEnd(v *rocketmq.MessageView) int64
+}
+
+// FeedConfig describes a source.
+type FeedConfig struct {
+	Cache *cache.Cache
+	Queue rocketmq.Queue // for the log
+	Stats *Stats
+	// Handler gets all messages. If it is nil, each goes to the handler of its own topic.
+	Handler *Handler
+	// WholeTopic says that the source stands for all queues of its topic. It may occupy all workers, its
+	// calls can be cancelled one by one, and [Handler.Changed] follows its messages.
+	WholeTopic bool
+}
+
+// A Feed is the messages of one cache on their way to the handlers.
+type Feed struct {
+	FeedConfig
+	d     *Dispatcher
+	byKey bool
+	lane  *lane    // at its Handler; it keeps its work after Stop, for Recall
+	host  *Handler // has the lane of an ordered feed without a Handler; only Push uses it
+
+	handover handoverLimit               // only with order by key
+	skip     atomic.Pointer[skipRequest] // for the worker of an ordered lane
+}
+
+// Feed announces a source, so that others leave it workers before its first message comes.
+func (d *Dispatcher) Feed(cfg FeedConfig) *Feed {
+	f := &Feed{FeedConfig: cfg, d: d}
+	if h := cfg.Handler; h != nil {
+		f.byKey = h.sub.ByKey
+		h.mu.Lock()
+		f.lane = h.laneLocked(f)
+		h.mu.Unlock()
+	}
+	return f
+}
+
+// handlers returns those that can have messages of the feed.
+func (f *Feed) handlers() []*Handler {
+	if f.Handler != nil {
+		return []*Handler{f.Handler}
+	}
+	return f.d.Handlers()
+}
+
+// Push passes on a page that is in the cache. It does not block. Calls for a feed without a Handler
+// must not overlap.
+func (f *Feed) Push(p *cache.Page, o Origin) {
+	all := &work{feed: f, origin: o, page: p, views: p.Views}
+	if f.Handler != nil {
+		f.Handler.push(all)
+		return
+	}
+	for from, to := 0, 0; from < len(p.Views); from = to {
+		topic := p.Views[from].Topic
+		for to < len(p.Views) && p.Views[to].Topic == topic {
+			to++
+		}
+		h := f.d.HandlerOf(topic)
+		if h != nil && f.d.cfg.Ordered { // there must be one call at a time, whatever the handler
+			f.host = cmp.Or(f.host, f.d.Handlers()[0])
+			h = f.host
+		}
+		if w := all.part(from, to); h == nil || !h.push(w) {
+			w.failUnclaimed()
+		}
+	}
+}
+
+// Stop keeps further messages from beginning.
+func (f *Feed) Stop() {
+	f.Cache.Stop()
+	for _, h := range f.handlers() {
+		h.detach(f)
+	}
+}
+
+// Recall takes back the messages of a page that no worker has, and returns their indexes. An ordered page
+// must not be between Begin and End. The feed must have a Handler.
+func (f *Feed) Recall(p *cache.Page) (indexes []int) {
+	h := f.Handler
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, w := range h.laneOfLocked(f, p).waiting() {
+		if w.page != p {
+			continue
+		}
+		for i, to := w.nextBatch(len(w.views)); i < to; i++ {
+			indexes = append(indexes, w.at(i))
+		}
+	}
+	return indexes
+}
+
+// Resume ends the pause before the next attempt in the lane of a page, unless it waits for a dead letter.
+func (f *Feed) Resume(p *cache.Page) {
+	h := f.Handler
+	h.mu.Lock()
+	l := h.laneOfLocked(f, p)
+	if l == nil || l.failure.storing {
+		h.mu.Unlock()
+		return
+	}
+	suspension := l.suspensions
+	h.mu.Unlock()
+	h.resume(l, suspension)
+}
+
+// CancelCall ends the context of the call that has a message of a feed for a whole topic.
+func (f *Feed) CancelCall(m cache.Message, cause error) {
+	for _, w := range f.Handler.workersAtWork() {
+		w.cancelCall(m, cause)
+	}
+}
+
+// A Message has failed at a handler, or found none.
+type Message struct {
+	cache.Message
+	h *Handler
+	w *work
+}
+
+// RetryAfter passes the message to its handler again, as a new attempt. That has a view of its own, because
+// the application may still hold the one before.
+func (m Message) RetryAfter(wait time.Duration) {
+	v, w := *m.View, m.w
+	v.Attempt++
+	m.After(wait, func() {
+		m.h.pushAgain(&work{feed: w.feed, origin: w.origin, page: w.page, views: []*rocketmq.MessageView{&v}, base: m.Index})
+	})
+}
+
+// After calls f later, unless the feed was stopped by then. f must not block.
+func (m Message) After(wait time.Duration, f func()) {
+	feed := m.w.feed
+	feed.d.timers.after(wait, func() {
+		if !feed.Cache.Stopped() {
+			f()
+		}
+	})
+}

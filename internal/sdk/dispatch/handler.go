@@ -1,0 +1,315 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/budget"
+	"github.com/gorocketmq/rocketmq/internal/base/fifo"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+)
+
+// Subscription is what is fixed about a [Handler].
+type Subscription struct {
+	Topic  string
+	Handle func(ctx context.Context, msgs []*rocketmq.MessageView) error
+	Budget *budget.Budget                       // for inflated bodies
+	ByKey  bool                                 // the order is that of each key, not of each feed
+	Key    func(m *rocketmq.MessageView) string // nil: the sharding key
+}
+
+// Settings can be changed while a [Handler] is in use.
+type Settings struct {
+	Concurrency, Batch int
+	Rate               float64 // messages a second; 0: no limit
+}
+
+// A Handler gives the lanes of one subscription to its workers. Lanes take turns, a page at a time.
+//
+// The invariant is that a lane which a worker could take is in ready, and that a worker is running or on its
+// way while ready is not empty, unless the handler is paused or waits for its rate.
+type Handler struct {
+	d       *Dispatcher
+	sub     Subscription
+	work    func() // h.run, made once
+	unblock func() // h.endWait, likewise
+	changed chan struct{}
+
+	batch   atomic.Int32
+	rate    atomic.Pointer[limiter] // nil: no limit
+	paused  atomic.Bool
+	surplus atomic.Bool // there are more workers than limit
+
+	mu      sync.Mutex // guards all below
+	limit   int
+	active  int
+	waking  bool // a worker was started and has not looked for work yet
+	waiting bool // the rate allows no call now, and a timer is set
+	closed  bool // its subscription was removed
+	lanes   map[*Feed]*lane
+	ready   fifo.Queue[*lane]
+	spare   []*worker // of workers that have ended
+}
+
+// Tune changes the settings at once.
+func (h *Handler) Tune(s Settings) {
+	h.batch.Store(int32(s.Batch))
+	if old := h.rate.Load(); old == nil || s.Rate == 0 || newLimiter(s.Rate).share != old.share {
+		h.rate.Store(newLimiter(s.Rate))
+	}
+	h.mu.Lock()
+	h.limit = s.Concurrency
+	h.surplus.Store(h.active > h.limit)
+	for _, l := range h.lanes {
+		h.offerLocked(l) // one lane may have more workers now
+	}
+	h.mu.Unlock()
+	h.d.resizePool()
+	h.endWait()
+}
+
+// SetPaused sets whether calls may begin.
+func (h *Handler) SetPaused(paused bool) {
+	h.paused.Store(paused)
+	h.wakeWorkers()
+}
+
+// Changed has one slot. It is filled when the handler's [Load] may have fallen, or its settings have changed.
+func (h *Handler) Changed() chan struct{} { return h.changed }
+
+// offerLocked puts a lane in line if a worker may take it.
+func (h *Handler) offerLocked(l *lane) {
+	if !l.ready && !l.removed && !l.suspended && len(l.workers) < h.workersPerLaneLocked(l) && l.next() != nil {
+		l.ready = true
+		h.ready.Push(l)
+	}
+}
+
+// workersPerLaneLocked returns one for an ordered lane. Others get all workers, less a quarter if there are other
+// feeds. A call that does not return keeps its worker: without this the messages of one queue could occupy all.
+func (h *Handler) workersPerLaneLocked(l *lane) int {
+	switch {
+	case h.d.cfg.Ordered:
+		return 1
+	case len(h.lanes) < 2 || l.feed.WholeTopic:
+		return h.limit
+	}
+	return max(1, h.limit-max(1, h.limit/4))
+}
+
+func (h *Handler) laneLocked(f *Feed) *lane {
+	l := cmp.Or(f.lane, h.lanes[f])
+	if l == nil {
+		l = &lane{feed: f}
+		h.lanes[f] = l
+	}
+	return l
+}
+
+// laneOfLocked returns the lane that a page is pushed to, nil if there is none.
+func (h *Handler) laneOfLocked(f *Feed, p *cache.Page) *lane {
+	l := cmp.Or(f.lane, h.lanes[f])
+	if l != nil && p.Lane != "" {
+		return l.keys[p.Lane]
+	}
+	return l
+}
+
+// push adds work and wakes a worker. It refuses that of a feed without a Handler if the subscription was removed.
+func (h *Handler) push(w *work) bool {
+	h.mu.Lock()
+	if closed := h.closed; w.feed.Handler == nil && (closed || w.feed.Cache.Stopped()) { // detach may have been called
+		h.mu.Unlock()
+		return !closed
+	}
+	l := h.laneLocked(w.feed)
+	if w.page.Lane != "" {
+		l = l.ofKey(w.page.Lane)
+	}
+	l.items.Push(w)
+	h.offerLocked(l)
+	h.wakeAndUnlock(l.ready)
+	return true
+}
+
+// wakeAndUnlock unlocks mu, and starts a worker if one is wanted and may run.
+func (h *Handler) wakeAndUnlock(wanted bool) {
+	wake := wanted && !h.blockedLocked() && h.addWorkerLocked()
+	h.mu.Unlock()
+	if wake {
+		h.startWorker()
+	}
+}
+
+// blockedLocked reports whether no worker may take anything.
+func (h *Handler) blockedLocked() bool { return h.waiting || h.paused.Load() }
+
+// addWorkerLocked accounts for another worker, unless the limit is reached or one is on its way.
+// That one starts the next if it leaves work behind. So slow handlers get all workers, and quick
+// ones do not wake workers that would find nothing to do.
+func (h *Handler) addWorkerLocked() bool {
+	if h.waking || h.active >= h.limit {
+		return false
+	}
+	h.waking = true
+	h.active++
+	return true
+}
+
+// startWorker runs a worker that has been accounted for. The pool has room for the workers
+// of all handlers. If it has none just now, because a worker has left the handler and
+// not yet the pool, the worker gets a goroutine of its own. When the consumer ends both
+// refuse, and the work is abandoned.
+func (h *Handler) startWorker() {
+	if h.d.pool.TryGo(h.work) || h.d.group.Go(func(context.Context) { h.run() }) {
+		return
+	}
+	h.mu.Lock()
+	h.active--
+	h.waking = false
+	h.mu.Unlock()
+}
+
+// wakeWorkers starts a worker if there is work that it may take.
+func (h *Handler) wakeWorkers() {
+	kick(h.changed)
+	h.mu.Lock()
+	h.wakeAndUnlock(h.ready.Len() > 0)
+}
+
+// waitForRate keeps workers from taking anything for a while.
+func (h *Handler) waitForRate(wait time.Duration) {
+	h.mu.Lock()
+	first := !h.waiting
+	h.waiting = true
+	h.mu.Unlock()
+	if first {
+		h.d.timers.after(wait, h.unblock)
+	}
+}
+
+// endWait ends the wait for the rate.
+func (h *Handler) endWait() {
+	h.mu.Lock()
+	h.waiting = false
+	h.mu.Unlock()
+	h.wakeWorkers()
+}
+
+// detach keeps workers off the lanes of a feed for good.
+func (h *Handler) detach(f *Feed) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l := h.lanes[f]
+	if l == nil {
+		return
+	}
+	delete(h.lanes, f)
+	ready := false
+	for k := range l.all() {
+		ready, k.ready, k.removed = ready || k.ready, false, true
+	}
+	if ready {
+		h.ready.DeleteFunc(func(k *lane) bool { return k.feed == f })
+	}
+}
+
+// suspend keeps workers off a lane until resume is called with the result. until is when that
+// will be, zero if it is unknown.
+func (h *Handler) suspend(l *lane, until time.Time, why failure) (suspension int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if why.since = time.Now(); why.view != nil && l.failure.of(why.view) {
+		why.since = l.failure.since
+	}
+	l.suspended, l.until, l.failure = true, until, why
+	l.suspensions++
+	return l.suspensions
+}
+
+// suspendFor suspends a lane for a while.
+func (h *Handler) suspendFor(l *lane, pause time.Duration, why failure) {
+	suspension := h.suspend(l, time.Now().Add(pause), why)
+	h.d.timers.after(pause, func() { h.resume(l, suspension) })
+}
+
+func (h *Handler) resume(l *lane, suspension int) {
+	h.mu.Lock()
+	if !l.suspended || l.suspensions != suspension {
+		h.mu.Unlock()
+		return
+	}
+	l.suspended, l.until = false, time.Time{}
+	h.offerLocked(l)
+	l.retire()
+	h.wakeAndUnlock(l.ready)
+}
+
+// claim gives a worker its next piece of work, which stays in its lane until it is used up,
+// or ends the worker and returns nil. For a new worker me is nil. more says that another
+// worker has been accounted for and must be started.
+func (h *Handler) claim(me *worker) (at *worker, more bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if me == nil {
+		me, h.waking = h.newWorkerLocked(), false
+	}
+	h.leaveLaneLocked(me)
+	for h.ready.Len() > 0 && h.active <= h.limit && !h.blockedLocked() {
+		l := h.ready.Pop()
+		l.ready = false
+		others := h.ready.Len() > 0
+		w := l.next()
+		if w == nil {
+			l.retire()
+			continue
+		}
+		me.lane, me.work = l, w
+		l.workers = append(l.workers, me)
+		h.offerLocked(l)
+		more = others || l.ready && (w.left() > int(h.batch.Load()) || l.items.Len() > 1)
+		return me, more && h.addWorkerLocked()
+	}
+	h.active--
+	h.surplus.Store(h.active > h.limit)
+	h.spare = append(h.spare, me)
+	return nil, false
+}
+
+func (h *Handler) newWorkerLocked() *worker {
+	n := len(h.spare)
+	if n == 0 {
+		return &worker{}
+	}
+	me := h.spare[n-1]
+	h.spare = h.spare[:n-1]
+	return me
+}
+
+func (h *Handler) leaveLaneLocked(me *worker) {
+	l := me.lane
+	if l == nil {
+		return
+	}
+	me.lane, me.work = nil, nil
+	if i := slices.Index(l.workers, me); i >= 0 {
+		l.workers = slices.Delete(l.workers, i, i+1)
+	}
+	h.offerLocked(l)
+	l.retire()
+}
+
+// workersAtWork returns the workers that have a piece of work.
+func (h *Handler) workersAtWork() (ws []*worker) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, l := range h.lanes {
+		ws = append(ws, l.workers...)
+	}
+	return ws
+}

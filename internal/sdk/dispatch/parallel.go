@@ -1,0 +1,94 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
+)
+
+const (
+	// overdueEvery is the interval of checks for handlers that do not return.
+	overdueEvery = 250 * time.Millisecond
+	// overdueGrace is how long a handler may take to return after its context has ended.
+	overdueGrace = time.Second
+)
+
+// settleBatch deals with an unordered call that did not return nil.
+func (h *Handler) settleBatch(r report, err error) {
+	for i := range r.msgs {
+		h.settle(r, r.from+i, h.d.cfg.Classify(err, i))
+	}
+}
+
+// settle does what the outcome of message i of the work asks for.
+func (h *Handler) settle(r report, i int, o Outcome) {
+	w := r.w
+	r.count(i, o, w.origin.Decide(w.views[i], o))
+	switch {
+	case o.Kind == Done:
+		w.finish(i)
+	case w.feed.Cache.Interrupted():
+		// The message is redelivered anyway.
+	case o.Kind == Untried:
+		h.pushAgain(w.part(i, i+1))
+	default:
+		w.origin.Fail(Message{w.message(i), h, w}, o)
+	}
+}
+
+// pushAgain queues messages that a worker had.
+func (h *Handler) pushAgain(w *work) {
+	if !h.push(w) {
+		w.failUnclaimed()
+	}
+	kick(h.changed)
+}
+
+// close fails what waits of the feeds that also serve other handlers, and refuses more of it.
+func (h *Handler) close() {
+	var left []*work
+	h.mu.Lock()
+	h.closed = true
+	for f, l := range h.lanes {
+		if f.Handler != nil {
+			continue
+		}
+		for _, w := range l.waiting() {
+			if from, to := w.nextBatch(len(w.views)); from < to {
+				left = append(left, w.part(from, to))
+			}
+		}
+	}
+	h.mu.Unlock()
+	for _, w := range left {
+		w.failUnclaimed()
+	}
+}
+
+// failUnclaimed returns messages that no subscription is for.
+func (w *work) failUnclaimed() {
+	w.feed.d.log.Warn("retried messages of a topic that is not subscribed, leaving them to other members",
+		"topic", w.views[0].Topic, "queue", w.feed.Queue, "offset", w.views[0].Offset, "messages", len(w.views))
+	for i := range w.views {
+		w.page.Begin(w.at(i))
+		w.origin.Fail(Message{Message: w.message(i), w: w}, Outcome{Kind: Unclaimed, Err: errUnclaimed})
+	}
+}
+
+// failOverdueCalls fails the messages of handlers that do not return although their context has
+// ended a while ago. Such a call keeps its worker, and its result is ignored.
+func (d *Dispatcher) failOverdueCalls(ctx context.Context) {
+	for clock.Sleep(ctx, clock.Real(), overdueEvery) {
+		before := time.Now().Add(-d.cfg.Timeout - overdueGrace)
+		for _, h := range d.Handlers() {
+			for _, me := range h.workersAtWork() {
+				if c, ok := me.abandonCall(before); ok {
+					d.log.Warn("handler does not return, its messages have failed",
+						"queue", c.w.feed.Queue, "offset", c.msgs[0].Offset, "messages", len(c.msgs), "since", c.began)
+					h.settleBatch(c.w.report(c.from, c.msgs, c.began), ErrHandlerTimeout)
+				}
+			}
+		}
+	}
+}

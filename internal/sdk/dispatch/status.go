@@ -1,0 +1,181 @@
+package dispatch
+
+import (
+	"bytes"
+	"fmt"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+)
+
+// Status is what happens to the messages of a feed.
+type Status struct {
+	Busy      time.Time // when the oldest running call began; zero: none runs
+	Suspended bool      // after a failure
+	Until     time.Time // the end of that; zero: when a dead letter is stored
+	Failure   error
+	Blocked   rocketmq.StuckReason // why no worker takes messages, "" if one could
+
+	// With order by key, the suspension is that of Key.
+	Key         string // of the first message that is not done
+	KeyBound    bool   // there are free workers, but all cached messages wait for others of their key
+	FailingKeys int
+}
+
+// Status returns that of the feed.
+func (f *Feed) Status() (s Status) {
+	key, keyed := "", false
+	if m := f.Cache.First(); m.Page != nil {
+		key, keyed = m.Page.Key(m.Index)
+	}
+	for _, h := range f.handlers() {
+		h.addStatus(&s, f, key, keyed)
+	}
+	return s
+}
+
+func (h *Handler) addStatus(s *Status, f *Feed, key string, keyed bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.waiting {
+		s.Blocked = rocketmq.StuckRate
+	} else if h.active >= h.limit && s.Blocked == "" {
+		s.Blocked = rocketmq.StuckNoFreeHandler
+	}
+	all := h.lanes[f]
+	if all == nil {
+		return
+	}
+	l, waiting := all, false
+	for k := range all.all() {
+		for _, w := range k.workers {
+			w.noteIfOlder(&s.Busy)
+		}
+		waiting = waiting || k.ready
+		switch {
+		case k.parent == nil || !k.suspended:
+		case f.byKey:
+			s.FailingKeys++
+		default: // the lanes are those of queues
+			l = k
+		}
+	}
+	if k := all.keys[key]; keyed && k != nil {
+		l, s.Key, s.KeyBound = k, k.key, !waiting && h.active < h.limit
+	}
+	if l.suspended {
+		s.Suspended, s.Until, s.Failure = true, l.until, l.failure.err
+	}
+}
+
+// Load is how much more a handler could do.
+type Load struct {
+	Workers, Free int
+	Lanes         int           // that wait for a worker
+	Batch         int           // messages in a call
+	Share         time.Duration // of the rate, for one message; 0: no limit
+}
+
+// Load returns that of the handler.
+func (h *Handler) Load() Load {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l := Load{Workers: h.limit, Free: h.limit - h.active, Lanes: h.ready.Len(), Batch: int(h.batch.Load())}
+	if r := h.rate.Load(); r != nil {
+		l.Share = r.share
+	}
+	return l
+}
+
+// Waiting counts the messages that wait for a worker, in an unordered feed with a Handler.
+func (f *Feed) Waiting() (n int) {
+	f.Handler.mu.Lock()
+	defer f.Handler.mu.Unlock()
+	for _, w := range f.lane.waiting() {
+		n += max(w.left(), 0)
+	}
+	return n
+}
+
+// A Blockage is what happens to the first unfinished message of a queue.
+type Blockage struct {
+	cache.Message
+	Key string
+
+	Busy      time.Time // of the oldest call at its page; zero: there is none
+	Goroutine uint64    // of that call
+
+	// These are set if the message has failed in an ordered lane.
+	Failed   bool
+	Attempts int
+	Err      error
+	Since    time.Time // its first failure
+	Until    time.Time // its next attempt
+	Storing  bool      // it is on its way to the dead letters
+
+	resume func()
+}
+
+// Blockage describes a message.
+func (f *Feed) Blockage(m cache.Message) Blockage {
+	b := Blockage{Message: m, Key: m.View.ShardingKey}
+	if key, ok := m.Page.Key(m.Index); ok {
+		b.Key = key
+	}
+	for _, h := range f.handlers() {
+		h.describe(f, &b)
+	}
+	return b
+}
+
+func (h *Handler) describe(f *Feed, b *Blockage) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l := h.laneOfLocked(f, b.Page)
+	if l != nil && f.byKey {
+		l = l.keys[b.Key]
+	}
+	if l == nil {
+		return
+	}
+	if x, suspension := l.failure, l.suspensions; x.of(b.View) {
+		b.Failed, b.Attempts, b.Err, b.Since, b.Until, b.Storing = true, x.view.Attempt, x.err, x.since, l.until, x.storing
+		b.resume = func() { h.resume(l, suspension) }
+	}
+	for _, w := range l.workers {
+		if w.work.page == b.Page && b.Page.Begun(b.Index) && w.noteIfOlder(&b.Busy) {
+			b.Goroutine = w.goroutine.Load()
+		}
+	}
+}
+
+// skipRequest asks the worker that comes to a message to give it up.
+type skipRequest struct {
+	view *rocketmq.MessageView
+	out  Outcome
+}
+
+func (s *skipRequest) is(v *rocketmq.MessageView) bool {
+	return v.Offset == s.view.Offset && v.OffsetID == s.view.OffsetID
+}
+
+// Skip asks the lane of a message that has failed to give it up, as after its last attempt. withdraw ends the
+// request, and reports whether the lane had not taken it up. A feed has one request at a time.
+func (f *Feed) Skip(b Blockage, out Outcome) (withdraw func() bool) {
+	request := &skipRequest{b.View, out}
+	f.skip.Store(request)
+	b.resume()
+	return func() bool { return f.skip.CompareAndSwap(request, nil) }
+}
+
+// Stack returns the frames of the handler in the stacks of all goroutines, without those of the consumer.
+func (b *Blockage) Stack(stacks []byte) string {
+	header := fmt.Appendf(nil, "goroutine %d ", b.Goroutine)
+	for stack := range bytes.SplitSeq(stacks, []byte("\n\n")) {
+		if i := bytes.Index(stack, []byte("/dispatch.(*Handler).Call(")); i >= 0 && bytes.HasPrefix(stack, header) {
+			return string(stack[:bytes.LastIndexByte(stack[:i], '\n')])
+		}
+	}
+	return ""
+}

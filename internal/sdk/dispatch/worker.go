@@ -1,0 +1,153 @@
+package dispatch
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/budget"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+)
+
+// worker is the state of a goroutine that calls handlers. It is reused by
+// later goroutines.
+type worker struct {
+	lane *lane // Handler.mu guards it, and the worker reads it
+	work *work
+
+	goroutine atomic.Uint64 // its number in stack traces
+	header    [32]byte      // for noteGoroutine
+
+	batches   int          // for yieldEvery
+	since     atomic.Int64 // when the current call began, ns since 1970; 0: none runs. See tick.
+	calls     int          // since then
+	slow      bool         // calls take long enough to measure each of them
+	ok        int          // messages done since the statistics were updated
+	held      int64        // bytes of the client's budget, for inflated bodies
+	inflating bool         // it has a turn of that budget
+
+	mu   sync.Mutex // guards call
+	call call       // kept only if it has a time limit or can be cancelled
+}
+
+// call is one call of a handler.
+type call struct {
+	w         *work
+	from      int
+	msgs      []*rocketmq.MessageView
+	began     time.Time
+	cancel    context.CancelCauseFunc // may be nil
+	runs      bool
+	abandoned bool // its messages have failed without it
+}
+
+// noteGoroutine notes the calling goroutine, so that a report can show where a handler hangs.
+func (w *worker) noteGoroutine() {
+	id := uint64(0)
+	for _, c := range w.header[len("goroutine "):runtime.Stack(w.header[:], false)] {
+		if c < '0' || c > '9' {
+			break
+		}
+		id = id*10 + uint64(c-'0')
+	}
+	w.goroutine.Store(id)
+}
+
+// beginCall notes that a handler is called.
+func (w *worker) beginCall(from int, msgs []*rocketmq.MessageView, cancel context.CancelCauseFunc) {
+	w.mu.Lock()
+	w.call = call{w: w.work, from: from, msgs: msgs, began: time.Now(), cancel: cancel, runs: true}
+	w.mu.Unlock()
+}
+
+// endCall notes that it has returned. It returns false if the call was abandoned before.
+func (w *worker) endCall() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ok := !w.call.abandoned
+	w.call = call{}
+	return ok
+}
+
+// cancelCall ends the context of the current call if that has a message.
+func (w *worker) cancelCall(m cache.Message, cause error) {
+	w.mu.Lock()
+	c := w.call
+	w.mu.Unlock()
+	if c.cancel != nil && c.w.page == m.Page && c.w.at(c.from) <= m.Index && m.Index <= c.w.at(c.from+len(c.msgs)-1) {
+		c.cancel(cause)
+	}
+}
+
+// abandonCall abandons the current call if it began before a time.
+func (w *worker) abandonCall(before time.Time) (call, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.call.runs || w.call.began.After(before) {
+		return call{}, false
+	}
+	w.call.runs, w.call.abandoned = false, true
+	return w.call, true
+}
+
+// Reading the clock costs as much as the rest of a quick call. So it is read every
+// callsPerTick calls, and for each call if they take longer than slowCall on average. The
+// reported beginning of a call is wrong by callsPerTick * slowCall at most.
+const (
+	callsPerTick = 16
+	slowCall     = 50 * time.Microsecond
+)
+
+// tick notes that a call begins.
+func (w *worker) tick(s *Stats) {
+	if w.calls++; !w.slow && w.calls < callsPerTick && w.since.Load() != 0 {
+		return
+	}
+	now := time.Now().UnixNano()
+	if last := w.since.Swap(now); last != 0 {
+		took := time.Duration(now - last)
+		w.slow = took > slowCall*time.Duration(w.calls)
+		s.handled(w.calls, took, w.ok)
+		w.ok = 0
+	}
+	w.calls = 0
+}
+
+// idle notes that the worker has left its work.
+func (w *worker) idle(s *Stats) {
+	if last := w.since.Swap(0); last != 0 {
+		s.handled(w.calls+1, time.Duration(time.Now().UnixNano()-last), w.ok)
+	}
+	w.calls, w.ok = 0, 0
+}
+
+// noteIfOlder sets t to the beginning of the current call, if one runs and t is zero or later.
+func (w *worker) noteIfOlder(t *time.Time) bool {
+	ns := w.since.Load()
+	older := ns != 0 && (t.IsZero() || ns < t.UnixNano())
+	if older {
+		*t = time.Unix(0, ns)
+	}
+	return older
+}
+
+func (w *worker) endInflating(b *budget.Budget) {
+	if w.inflating {
+		w.inflating = false
+		b.EndInflating()
+	}
+}
+
+// holdBodies notes the size of the inflated bodies that the worker has, and of the last one. It
+// reports whether there is room for another.
+func (w *worker) holdBodies(b *budget.Budget, bytes, last int64) bool {
+	if bytes == w.held && last == 0 {
+		return true
+	}
+	from := w.held
+	w.held = bytes
+	return b.ResizeBodies(from, bytes, last)
+}
