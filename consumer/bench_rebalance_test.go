@@ -2,6 +2,12 @@ package consumer_test
 
 import (
 	"context"
+	"errors"
+	"log/slog"
+	"runtime"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -118,4 +124,65 @@ func settled(qs []consumer.QueueHealth) bool {
 		}
 	}
 	return true
+}
+
+// BenchmarkIdleQueues reports the memory of a consumer for each queue that waits for messages.
+// It includes the offsets that the fake broker keeps.
+func BenchmarkIdleQueues(b *testing.B) {
+	inUse := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapInuse + m.StackInuse)
+	}
+	for _, queues := range []int{1000, 10_000} {
+		b.Run(strconv.Itoa(queues), func(b *testing.B) {
+			for b.Loop() {
+				f := newFake(b)
+				f.topic("T", queues)
+				var pulls sync.WaitGroup
+				pulls.Add(queues)
+				var seen atomic.Int64
+				f.on(wire.ReqPullMessage, func(r *remoting.Request) bool {
+					if r.Drop(); seen.Add(1) <= int64(queues) {
+						pulls.Done()
+					}
+					return true
+				})
+				before := inUse()
+				c := start(b, newPush(b, f.client(), subscribeT(ignore)))
+				pulls.Wait()
+				b.ReportMetric((inUse()-before)/float64(queues), "B/queue")
+				require.NoError(b, c.stop())
+			}
+		})
+	}
+}
+
+// BenchmarkFailingBacklog consumes 20,000 messages that all fail. The broker takes 20 ms to take one back.
+func BenchmarkFailingBacklog(b *testing.B) {
+	const queues, each = 4, 5000
+	for b.Loop() {
+		f := newFake(b)
+		f.topic("T", queues)
+		for q := range queues {
+			putMany(f, q, 0, each)
+		}
+		var back sync.WaitGroup
+		back.Add(queues * each)
+		f.on(wire.ReqConsumerSendMsgBack, func(r *remoting.Request) bool {
+			reply := r.Replier()
+			time.AfterFunc(20*time.Millisecond, func() {
+				reply.Reply(wire.RespSuccess, "", nil, nil)
+				back.Done()
+			})
+			return true
+		})
+		began := time.Now()
+		fail := func(context.Context, *rocketmq.MessageView) error { return errors.New("no") }
+		c := start(b, newPush(b, f.client(rocketmq.WithLogger(slog.New(slog.DiscardHandler))), earliest, subscribeT(fail)))
+		back.Wait()
+		b.ReportMetric(queues*each/time.Since(began).Seconds(), "msg/s")
+		require.NoError(b, c.stop())
+	}
 }

@@ -20,7 +20,8 @@ import (
 )
 
 // storesAtOnce limits the failed messages of one broker that are on their way.
-const storesAtOnce = 256
+// At a round trip of 20 ms that allows about 50,000 a second, see BenchmarkFailingBacklog.
+const storesAtOnce = 1024
 
 var errNoRetryBroker = fmt.Errorf("%w: no broker to send it to is known", rocketmq.ErrUnavailable)
 
