@@ -10,6 +10,8 @@ import (
 var compareWorkloads = []workload{
 	senders("sync", 1, 1), senders("sync", 128, 1),
 	{Name: "consume-1k", Op: "consume", Workers: 20, Body: 1024, Text: "push consumer, 1 KiB", goals: faster(1)},
+	{Name: "consume-200", Op: "consume", Workers: 20, Body: 200, Text: "push consumer, 200 B", goals: faster(1)},
+	costWorkloads[1],
 	connections(10), connections(100), connections(1000),
 }
 
