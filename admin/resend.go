@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -192,32 +193,13 @@ func (s *resending) some(ctx context.Context, c *cursor, wanted *wantedIDs) (err
 	return err
 }
 
-// notCopied lists properties that the copy must not have: those set by the broker, those
-// of a delay, and those of the last attempt.
-var notCopied = []string{
-	wire.PropOriginMessageID, wire.PropDelay, wire.PropReconsumeTime, wire.PropMaxReconsumeTimes, wire.PropTranMsg, wire.PropRealTopic,
-	wire.PropRealQueueID, wire.PropWait, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion, wire.PropTraceOn,
-	wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs, wire.PropTimerEnqueueMs,
-	wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel, wire.PropRetryTopic,
-	wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropDeadLetterUnordered,
-}
-
 // send copies a dead letter to the retry topic on the same broker.
 func (s *resending) send(ctx context.Context, l *letter) error {
 	rec, topic, origin := l.record, l.originTopic(), l.originID()
-	p := rec.Properties.Without(nil, notCopied...)
-	p = wire.AppendProperty(p, wire.PropRetryTopic, topic)
-	p = wire.AppendProperty(p, wire.PropOriginMessageID, origin)
-	p = wire.AppendProperty(p, wire.PropWait, "true") // check reads it
-	flag := rec.SysFlag & wire.SysCompressed
-	if flag != 0 {
-		flag = rec.SysFlag & (wire.SysCompressed | wire.SysCompressionMask)
-	}
+	h := wire.SendRequest{Group: []byte(s.group), Topic: []byte(l.to), DefaultTopicQueues: 4, MaxReconsumeTimes: resendLimit}
+	req := view.Copy(&rec.Record, h, wire.PropRetryTopic, topic, wire.PropOriginMessageID, origin, wire.PropWait, "true") // check reads it
 	var res wire.SendResponse
-	f, err := request(ctx, s.rt, rec.addr, &wire.Command{Code: wire.ReqSendMessageV2, Body: rec.Body, Ext: &wire.SendRequest{
-		Group: []byte(s.group), Topic: []byte(l.to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
-		SysFlag: flag, BornTime: rec.BornTime, Flag: rec.Flag, Properties: p, MaxReconsumeTimes: resendLimit,
-	}})
+	f, err := request(ctx, s.rt, rec.addr, req)
 	if errors.Is(err, rocketmq.ErrNotDurable) {
 		l.done = true // it is stored
 		return nil

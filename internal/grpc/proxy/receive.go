@@ -207,7 +207,7 @@ func (r *reception) unpack(ctx context.Context, m *popped) {
 	batch := &m.receipt
 	var err error
 	for i := 0; i < len(m.items) && err == nil; i++ {
-		c := view.Copy{Record: &m.items[i], Group: batch.group, Topic: batch.topic, Broker: batch.pop.Broker, PopTime: batch.pop.PopTime, Attempts: int(m.record.ReconsumeTimes)}
+		c := view.PoppedCopy{Record: &m.items[i], Group: batch.group, Topic: batch.topic, Broker: batch.pop.Broker, PopTime: batch.pop.PopTime, Attempts: int(m.record.ReconsumeTimes)}
 		_, err = r.s.call(ctx, batch.topic, batch.pop.Broker, c.Retry())
 	}
 	if err == nil {

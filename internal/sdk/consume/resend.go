@@ -1,12 +1,14 @@
 package consume
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -20,58 +22,29 @@ import (
 // level.
 const firstRetryLevel = 3
 
-// notCopied are properties that belong to the stored message and not to its copy: what the
-// broker sets, what delayed the original, and what is set here.
-var notCopied = []string{
-	wire.PropRetryTopic, wire.PropOriginMessageID, wire.PropDelay, wire.PropReconsumeTime, wire.PropMaxReconsumeTimes,
-	wire.PropTranMsg, wire.PropRealTopic, wire.PropRealQueueID, wire.PropWait, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion,
-	wire.PropTraceOn, wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs,
-	wire.PropTimerEnqueueMs, wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel,
-	wire.PropUnclaimedTimes, wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropDeadLetterUnordered,
-}
-
 // reason is what a dead letter says about its failure, if anything.
 type reason struct{ decodeFailure, text string }
 
 // copyOf returns the request that stores a copy at a broker.
 func (r *retrier) copyOf(f *failed, broker string, why reason) *wire.Command {
-	v, c, meta := f.View, r.c, f.Meta()
-	had := int32(v.Attempt)
-	props := wire.Properties(v.Properties)
-	origin := props.Text(wire.PropOriginMessageID)
-	if origin == "" {
-		origin = v.OffsetID
+	v, meta, props := f.View, f.Meta(), wire.Properties(f.View.Properties)
+	had, limit, level := int32(v.Attempt), int32(max(r.maxAttempts-1, 0)), retryLevel(v, f.out)
+	set := []string{
+		wire.PropRetryTopic, cmp.Or(props.Text(wire.PropRetryTopic), r.c.cfg.Runtime.Wrap(v.Topic)),
+		wire.PropOriginMessageID, cmp.Or(props.Text(wire.PropOriginMessageID), v.OffsetID),
+		wire.PropWait, "false", wire.PropDecodeFailure, why.decodeFailure, wire.PropDeadLetterReason, why.text,
 	}
-	level := retryLevel(v, f.out)
-	limit := int32(max(r.maxAttempts-1, 0))
-	times := 0
 	if f.out.Kind == dispatch.Unclaimed {
-		times = unclaimedTimes(v)
-		level = firstRetryLevel + int32(times)
-		times, had, limit = times+1, had-1, had // below any limit
-	}
-	p := props.Without(make([]byte, 0, len(props)+64), notCopied...)
-	topic := props.Text(wire.PropRetryTopic)
-	if topic == "" {
-		topic = c.cfg.Runtime.Wrap(v.Topic)
-	}
-	p = wire.AppendProperty(p, wire.PropRetryTopic, topic)
-	p = wire.AppendProperty(p, wire.PropOriginMessageID, origin)
-	p = wire.AppendProperty(p, wire.PropWait, "false")
-	if times > 0 {
-		p = wire.AppendProperty(p, wire.PropUnclaimedTimes, strconv.Itoa(times))
-	}
-	if why.decodeFailure != "" {
-		p = wire.AppendProperty(p, wire.PropDecodeFailure, why.decodeFailure)
-	} else if why.text != "" {
-		p = wire.AppendProperty(p, wire.PropDeadLetterReason, why.text)
+		times := unclaimedTimes(v)
+		set = append(set, wire.PropUnclaimedTimes, strconv.Itoa(times+1))
+		level, had, limit = firstRetryLevel+int32(times), had-1, had // below any limit
 	}
 	explained := why != reason{} // otherwise the copy must not grow
 	if explained && !f.awaited {
-		p = wire.AppendProperty(p, wire.PropDeadLetterUnordered, "true")
+		set = append(set, wire.PropDeadLetterUnordered, "true")
 	}
 	if level > 0 {
-		p = wire.AppendProperty(p, wire.PropDelay, strconv.Itoa(int(level)))
+		set = append(set, wire.PropDelay, strconv.Itoa(int(level)))
 	} else {
 		// Every broker moves it to the dead letters if the count is above the maximum,
 		// which cannot be 0 in this header.
@@ -80,21 +53,17 @@ func (r *retrier) copyOf(f *failed, broker string, why reason) *wire.Command {
 		}
 		limit = max(limit, 1)
 		if had <= limit && explained { // package admin shows the true count
-			p = wire.AppendProperty(p, wire.PropReconsumeTime, strconv.Itoa(int(had)))
+			set = append(set, wire.PropReconsumeTime, strconv.Itoa(int(had)))
 		}
 		had = max(had, limit+1)
 	}
 	// For a send to a retry topic, Apache's access control demands the right to consume as the
 	// sender's group.
-	h := &wire.SendRequest{
-		Group: c.groupWire, BrokerName: []byte(broker), Topic: []byte(r.topic.wireName), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 4,
-		QueueID: 0, SysFlag: meta.SysFlag & (wire.SysCompressed | wire.SysCompressionMask), BornTime: v.BornAt.UnixMilli(),
-		Flag: meta.Flag, Properties: p, ReconsumeTimes: had, MaxReconsumeTimes: limit,
+	h := wire.SendRequest{
+		Group: r.c.groupWire, BrokerName: []byte(broker), Topic: r.topic.wireBytes, DefaultTopicQueues: 4,
+		ReconsumeTimes: had, MaxReconsumeTimes: limit,
 	}
-	if meta.SysFlag&wire.SysCompressed == 0 {
-		h.SysFlag = 0
-	}
-	return &wire.Command{Code: wire.ReqSendMessageV2, Ext: h, Body: v.Body}
+	return view.Copy(&wire.Record{Body: v.Body, Properties: props, BornTime: v.BornAt.UnixMilli(), Flag: meta.Flag, SysFlag: meta.SysFlag}, h, set...)
 }
 
 // propertyValue shortens a text and replaces its control characters, which separate properties.

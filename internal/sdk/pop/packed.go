@@ -165,7 +165,7 @@ func (c *Consumer) keepBatch(ctx context.Context, b *batch) {
 
 // giveBack moves the unacknowledged messages of a batch to the retry topic, for other members.
 func (c *Consumer) giveBack(ctx context.Context, b *batch) {
-	var copies []view.Copy
+	var copies []view.PoppedCopy
 	c.mu.Lock()
 	c.items = slices.DeleteFunc(c.items, func(it *item) bool {
 		if it.batch == b {
@@ -193,9 +193,9 @@ func (c *Consumer) giveBack(ctx context.Context, b *batch) {
 }
 
 // copy describes a copy of a message of a batch.
-func (d *Delivery) copy(attempts int) view.Copy {
+func (d *Delivery) copy(attempts int) view.PoppedCopy {
 	it := d.item
-	return view.Copy{
+	return view.PoppedCopy{
 		Record: &it.record, Group: d.c.group, Topic: d.topic.wireName, Broker: it.x.broker, PopTime: time.Now().UnixMilli(), Attempts: attempts,
 	}
 }

@@ -2,14 +2,46 @@ package view
 
 import (
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Copy is a popped message that a client stores again for its group, because it is [Unpacked] and
+// notCopied are the properties of a stored message that its copy must not have: what the broker sets, what
+// has delayed it, and what belongs to its last attempt.
+var notCopied = []string{
+	wire.PropTranMsg, wire.PropRealTopic, wire.PropRealQueueID, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion, wire.PropTraceOn,
+	wire.PropDelay, wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs,
+	wire.PropTimerEnqueueMs, wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel,
+	wire.PropReconsumeTime, wire.PropMaxReconsumeTimes, wire.PropUnclaimedTimes,
+	wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropDeadLetterUnordered,
+}
+
+// Copy returns the request that stores a message again, for a retry or as a dead letter. h says where, and
+// with which counts. set has names and values of properties, which replace those of the message; an empty
+// value sets none.
+func Copy(r *wire.Record, h wire.SendRequest, set ...string) *wire.Command {
+	drop := slices.Clone(notCopied)
+	for pair := range slices.Chunk(set, 2) {
+		drop = append(drop, pair[0])
+	}
+	p := r.Properties.Without(nil, drop...)
+	for pair := range slices.Chunk(set, 2) {
+		if pair[1] != "" {
+			p = wire.AppendProperty(p, pair[0], pair[1])
+		}
+	}
+	h.DefaultTopic, h.BornTime, h.Flag, h.Properties = []byte(wire.TopicDefault), r.BornTime, r.Flag, p
+	if r.SysFlag&wire.SysCompressed != 0 {
+		h.SysFlag = r.SysFlag & (wire.SysCompressed | wire.SysCompressionMask)
+	}
+	return &wire.Command{Code: wire.ReqSendMessageV2, Ext: &h, Body: r.Body}
+}
+
+// PoppedCopy is a popped message that a client stores again for its group, because it is [Unpacked] and
 // the broker cannot do that.
-type Copy struct {
+type PoppedCopy struct {
 	Record               *wire.Record
 	Group, Topic, Broker string // on the wire
 	PopTime              int64  // ms
@@ -18,30 +50,20 @@ type Copy struct {
 
 // Retry returns the request that stores the message in the group's retry topic for POP. It has the
 // old form of the name: Apache's brokers refuse sends to the new one, and read both by default.
-func (c Copy) Retry() *wire.Command {
+func (c PoppedCopy) Retry() *wire.Command {
 	return c.send(wire.PopRetryTopic(c.Group, c.Topic), c.Attempts, math.MaxInt32)
 }
 
 // DeadLetter returns the request that makes the message a dead letter. Brokers do that with a retry
 // whose count is above its limit.
-func (c Copy) DeadLetter() *wire.Command {
+func (c PoppedCopy) DeadLetter() *wire.Command {
 	return c.send(wire.RetryTopic(c.Group), max(c.Attempts, 2), 1)
 }
 
-func (c Copy) send(to string, attempts int, limit int32) *wire.Command {
-	r := c.Record
-	// A batch cannot be delayed, but a copy would be.
-	p := r.Properties.Without(nil, wire.PropRetryTopic, wire.PropFirstPopTime, wire.PropPopCK, wire.PropWait, wire.PropTranMsg,
-		wire.PropDelay, wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs)
-	p = wire.AppendProperty(p, wire.PropRetryTopic, c.Topic)
-	p = wire.AppendProperty(p, wire.PropFirstPopTime, strconv.FormatInt(c.PopTime, 10))
-	p = wire.AppendProperty(p, wire.PropWait, "false")
-	h := &wire.SendRequest{
-		Group: []byte(c.Group), Topic: []byte(to), DefaultTopic: []byte(wire.TopicDefault), DefaultTopicQueues: 1,
-		BornTime: r.BornTime, Flag: r.Flag, Properties: p, ReconsumeTimes: int32(attempts), MaxReconsumeTimes: limit, BrokerName: []byte(c.Broker),
+func (c PoppedCopy) send(to string, attempts int, limit int32) *wire.Command {
+	h := wire.SendRequest{
+		Group: []byte(c.Group), Topic: []byte(to), BrokerName: []byte(c.Broker), DefaultTopicQueues: 1,
+		ReconsumeTimes: int32(attempts), MaxReconsumeTimes: limit,
 	}
-	if r.SysFlag&wire.SysCompressed != 0 {
-		h.SysFlag = r.SysFlag & (wire.SysCompressed | wire.SysCompressionMask)
-	}
-	return &wire.Command{Code: wire.ReqSendMessageV2, Ext: h, Body: r.Body}
+	return Copy(c.Record, h, wire.PropRetryTopic, c.Topic, wire.PropFirstPopTime, strconv.FormatInt(c.PopTime, 10), wire.PropWait, "false")
 }
