@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
@@ -98,24 +99,25 @@ func collect[I, T any](ctx context.Context, items []I, f func(context.Context, I
 		item   I
 		result []T
 	}
-	var all []T
-	for chunk := range slices.Chunk(items, maxParallel) {
-		var tasks []*task
-		for _, item := range chunk {
-			tasks = append(tasks, &task{item: item})
-		}
-		errs := run.Each(ctx, tasks, func(ctx context.Context, t *task) (err error) {
-			t.result, err = f(ctx, t.item)
-			return err
-		})
-		for _, t := range tasks {
-			all = append(all, t.result...)
-		}
-		if err := cmp.Or(errs...); err != nil {
-			return all, err
-		}
+	tasks := make([]*task, len(items))
+	for i, item := range items {
+		tasks[i] = &task{item: item}
 	}
-	return all, nil
+	var failed atomic.Bool
+	errs := run.EachLimited(ctx, maxParallel, tasks, func(ctx context.Context, t *task) (err error) {
+		if failed.Load() {
+			return nil
+		}
+		if t.result, err = f(ctx, t.item); err != nil {
+			failed.Store(true)
+		}
+		return err
+	})
+	var all []T
+	for _, t := range tasks {
+		all = append(all, t.result...)
+	}
+	return all, cmp.Or(errs...)
 }
 
 // merge combines what several brokers say about the same things, and sorts these by name.

@@ -110,3 +110,15 @@ func TestGate(t *testing.T) {
 		}
 	})
 }
+
+func TestEachLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		odd, began := errors.New("odd"), time.Now()
+		errs := run.EachLimited(t.Context(), 2, []int{0, 1, 2, 3, 4}, func(_ context.Context, i int) error {
+			time.Sleep(time.Second)
+			return []error{nil, odd}[i%2]
+		})
+		require.Equal(t, []error{nil, odd, nil, odd, nil}, errs)
+		require.Equal(t, 3*time.Second, time.Since(began))
+	})
+}

@@ -111,14 +111,11 @@ func (c *cache[V]) get(key string, maxAge time.Duration, load func() (V, error))
 }
 
 // each calls f for all items, a limited number at a time.
-func each[T any](ctx context.Context, items []T, f func(context.Context, T) error) (results []error) {
+func each[T any](ctx context.Context, items []T, f func(context.Context, T) error) []error {
 	if len(items) == 1 {
 		return []error{f(ctx, items[0])}
 	}
-	for chunk := range slices.Chunk(items, maxBatch) {
-		results = append(results, run.Each(ctx, chunk, f)...)
-	}
-	return results
+	return run.EachLimited(ctx, maxBatch, items, f)
 }
 
 // eachByBroker is like each, but a broker that hangs does not delay the items of others. It returns one of the errors.

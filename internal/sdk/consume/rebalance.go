@@ -216,31 +216,11 @@ func forEach[T any](ctx context.Context, items []T, f func(context.Context, T) e
 	if len(items) == 0 {
 		return nil
 	}
-	var (
-		mu   sync.Mutex // guards the two below
-		errs []error
-		at   int
-	)
-	g := run.NewGroup(ctx)
-	for range min(parallelRequests, len(items)) {
-		g.Go(func(ctx context.Context) {
-			for {
-				mu.Lock()
-				i := at
-				at++
-				mu.Unlock()
-				if i >= len(items) || ctx.Err() != nil {
-					return
-				}
-				if err := f(ctx, items[i]); err != nil {
-					mu.Lock()
-					errs = append(errs, err)
-					mu.Unlock()
-				}
-			}
-		})
-	}
-	g.Wait()
-	g.Cancel(nil)
+	errs := run.EachLimited(ctx, parallelRequests, items, func(ctx context.Context, item T) error {
+		if ctx.Err() != nil {
+			return nil // it is reported once
+		}
+		return f(ctx, item)
+	})
 	return errors.Join(append(errs, ctx.Err())...)
 }
