@@ -2,12 +2,10 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
@@ -17,23 +15,21 @@ var errNoMaster = fmt.Errorf("it has no master at the moment: %w", rocketmq.ErrU
 // an election, so it tries again for a moment. f must be safe to repeat.
 func atMaster(ctx context.Context, rt *client.Runtime, broker string, addrs map[int64]string, f func(addr string) error) error {
 	var failed time.Time
-	for {
-		err := errNoMaster
-		replicas := len(addrs)
-		if addr := addrs[client.MasterID]; addr != "" {
-			err, replicas = f(addr), replicas-1
-		}
+	again := func(err error) bool {
 		if failed.IsZero() {
 			failed = time.Now()
 		}
-		if !tryAnother(err) || replicas == 0 || time.Since(failed) > 2*client.ElectionTime {
-			return err
-		}
-		if !clock.Sleep(ctx, clock.Real(), client.SeekPause(time.Since(failed))) {
-			return errors.Join(err, context.Cause(ctx))
-		}
-		if now, err := brokerAddrs(ctx, rt, broker); err == nil {
-			addrs = now
-		}
+		return tryAnother(err) && (client.Broker{Addrs: addrs}).Replicated() && time.Since(failed) <= 2*client.ElectionTime
 	}
+	return rt.AtMaster(ctx, client.MasterWait{Again: again}, func() error {
+		if !failed.IsZero() {
+			if now, err := brokerAddrs(ctx, rt, broker); err == nil {
+				addrs = now
+			}
+		}
+		if addr := addrs[client.MasterID]; addr != "" {
+			return f(addr)
+		}
+		return errNoMaster
+	})
 }

@@ -70,7 +70,7 @@ func (c *config) pipeline(h *bridge.Handle) send.Config {
 		Group:        c.group,
 		Total:        c.total,
 		Attempt:      c.attempt,
-		Patient:      !c.attemptSet,
+		Extendable:   !c.attemptSet,
 		Retries:      c.retries,
 		Selector:     c.selector,
 		AutoCreate:   c.autoCreate,

@@ -17,8 +17,8 @@ import (
 // unread. So the routes of subscribed topics are compared in the background, and a queue is readable
 // if any name server says so.
 
-// disputes are the readable queues that only some name servers list.
-type disputes struct {
+// routeDifferences are the readable queues that only some name servers list.
+type routeDifferences struct {
 	wake chan struct{} // one slot: due is not empty
 
 	mu     sync.Mutex        // guards all below
@@ -26,7 +26,7 @@ type disputes struct {
 	queues map[string]*Route // by topic; only Readable and Brokers are set
 }
 
-func (d *disputes) init() {
+func (d *routeDifferences) init() {
 	d.wake = make(chan struct{}, 1)
 	d.due, d.queues = make(map[string]bool), make(map[string]*Route)
 }
@@ -36,7 +36,7 @@ func (r *Runtime) compareSoon(topics ...string) {
 	if len(r.servers.list()) < 2 {
 		return
 	}
-	d := &r.disputes
+	d := &r.differences
 	d.mu.Lock()
 	for _, topic := range topics {
 		d.due[topic] = true
@@ -48,11 +48,11 @@ func (r *Runtime) compareSoon(topics ...string) {
 	}
 }
 
-// takeDue returns the topics that are due. With disputed it adds those that have a dispute.
-func (d *disputes) takeDue(disputed bool) []string {
+// takeDue returns the topics that are due. With differing it adds those that have a difference.
+func (d *routeDifferences) takeDue(differing bool) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if disputed {
+	if differing {
 		for topic := range d.queues {
 			d.due[topic] = true
 		}
@@ -62,14 +62,14 @@ func (d *disputes) takeDue(disputed bool) []string {
 	return topics
 }
 
-func (d *disputes) of(topic string) *Route {
+func (d *routeDifferences) of(topic string) *Route {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.queues[topic]
 }
 
-// set records the dispute about a topic, nil for none, and returns the one before.
-func (d *disputes) set(topic string, now *Route) (before *Route) {
+// set records the difference of a topic, nil for none, and returns the one before.
+func (d *routeDifferences) set(topic string, now *Route) (before *Route) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before = d.queues[topic]
@@ -79,7 +79,7 @@ func (d *disputes) set(topic string, now *Route) (before *Route) {
 	return before
 }
 
-// keepComparing compares routes when they are due. It looks at a dispute again soon, because most
+// keepComparing compares routes when they are due. It looks at a difference again soon, because most
 // only mean that a change has not reached all name servers yet.
 func (r *Runtime) keepComparing(ctx context.Context) {
 	backoff := retry.Policy{Min: time.Second, Max: r.cfg.RouteRefresh}.New()
@@ -89,18 +89,18 @@ func (r *Runtime) keepComparing(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.disputes.wake:
+		case <-r.differences.wake:
 		case <-again:
 			timed, again = true, nil
 		}
 		subscribed := r.subscribed()
-		for _, topic := range r.disputes.takeDue(timed) {
+		for _, topic := range r.differences.takeDue(timed) {
 			if !subscribed[topic] {
-				r.disputes.set(topic, nil)
+				r.differences.set(topic, nil)
 				continue
 			}
 			now, listed := r.compare(ctx, topic)
-			before := r.disputes.set(topic, now)
+			before := r.differences.set(topic, now)
 			same := now != nil && now.equal(before)
 			switch {
 			case same && timed:
@@ -112,7 +112,7 @@ func (r *Runtime) keepComparing(ctx context.Context) {
 				r.RefreshRoute(topic)
 			}
 		}
-		if again == nil && r.disputes.any() {
+		if again == nil && r.differences.any() {
 			again = time.After(backoff.Next())
 		}
 	}
@@ -129,7 +129,7 @@ func (r *Runtime) subscribed() map[string]bool {
 	return topics
 }
 
-func (d *disputes) any() bool {
+func (d *routeDifferences) any() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.queues) > 0
@@ -138,13 +138,13 @@ func (d *disputes) any() bool {
 // compare returns the readable queues of a topic that only some name servers list, nil if there are
 // none, and how many each of them lists. Those that have no route of the topic do not count, because
 // clients skip them.
-func (r *Runtime) compare(ctx context.Context, topic string) (disputed *Route, listed map[string]int) {
-	addrs := slices.DeleteFunc(r.servers.list(), func(addr string) bool { return r.health.failedSince(addr, time.Now().Add(-failedFor)) })
+func (r *Runtime) compare(ctx context.Context, topic string) (differing *Route, listed map[string]int) {
+	addrs := slices.DeleteFunc(r.servers.list(), func(addr string) bool { return r.server(addr).failedSince(time.Now().Add(-failedFor)) })
 	routes := make([]*Route, len(addrs))
 	run.Each(ctx, addrs, func(ctx context.Context, addr string) error {
 		f, err := r.askNameServer(ctx, r.cfg.RequestTimeout, addr, routeRequest(topic))
 		if ctx.Err() == nil {
-			r.health.note(addr, true, err)
+			r.server(addr).note(err)
 		}
 		if err == nil && f.Code == wire.RespSuccess {
 			routes[slices.Index(addrs, addr)], _ = r.readRoute(ctx, topic, addr, f)
@@ -161,16 +161,16 @@ func (r *Runtime) compare(ctx context.Context, topic string) (disputed *Route, l
 			}
 		}
 	}
-	disputed = &Route{Topic: topic, Brokers: make(map[string]Broker)}
+	differing = &Route{Topic: topic, Brokers: make(map[string]Broker)}
 	for _, rt := range routes {
 		if rt != nil {
-			disputed.addReadable(rt, func(q Queue) bool { return votes[q] < len(listed) })
+			differing.addReadable(rt, func(q Queue) bool { return votes[q] < len(listed) })
 		}
 	}
-	if len(disputed.Readable) == 0 {
+	if len(differing.Readable) == 0 {
 		return nil, nil
 	}
-	return disputed, listed
+	return differing, listed
 }
 
 // addReadable adds those readable queues of another route that match, and their brokers.

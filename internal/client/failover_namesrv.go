@@ -112,7 +112,7 @@ func (s *nameServerProbe) ask(ctx context.Context, topic string) {
 	if ctx.Err() != nil {
 		return
 	}
-	r.health.note(s.addr, true, err)
+	r.server(s.addr).note(err)
 	if rt == nil {
 		return
 	}

@@ -61,7 +61,7 @@ func TestMasterIsFoundAtAnyNameServer(t *testing.T) {
 		"stale":     func(*probed, int) {},
 		"no routes": func(s *probed, ns int) {
 			s.ns[ns].on(wire.ReqGetRouteInfoByTopic, answerCode(wire.RespTopicNotExist))
-			s.health.note("ns:3", true, ErrConnection) // it was restarted a little earlier
+			s.server("ns:3").note(ErrConnection) // it was restarted a little earlier
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,12 +6,6 @@ import (
 	"time"
 )
 
-// seekGap is the minimum time between two refreshes while a broker has no master that answers.
-const seekGap = 20 * time.Millisecond
-
-// ElectionTime is how long a group of brokers usually needs at most to agree on a new master.
-const ElectionTime = time.Second
-
 // steadyAfter is how long a master must answer until its earlier outages are forgotten.
 const steadyAfter = 30 * time.Second
 
@@ -26,12 +20,6 @@ type missingMaster struct {
 	master string    // the last one that was listed
 	since  time.Time // when the outage began; later if there were breaks in it
 	found  time.Time // when a master answered again; zero during the outage
-}
-
-// trusted reports whether there is a master, and no reason to look for another one.
-func (r *Runtime) trusted(master string) bool {
-	_, out := r.outages.get(master)
-	return master != "" && !out && r.suspects.about(master) == 0
 }
 
 // update updates m from the current routes of topics.
@@ -104,12 +92,4 @@ func (m masterless) delay(now time.Time) (time.Duration, bool) {
 		}
 	}
 	return SeekPause(now.Sub(last)), !last.IsZero()
-}
-
-// SeekPause returns when to look again for a master that has been missing for some time.
-func SeekPause(missing time.Duration) time.Duration {
-	if missing <= ElectionTime {
-		return seekGap
-	}
-	return missing / 10
 }

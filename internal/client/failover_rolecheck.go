@@ -40,7 +40,7 @@ func (r *Runtime) keepWatching(ctx context.Context) {
 		}
 		groups := r.watchers.groups.all()
 		for addr := range masters {
-			if _, probed := r.outages.get(addr); !probed && len(groups) > 0 && !r.IsProxy(addr) {
+			if r.server(addr).is(serverUp) && len(groups) > 0 && !r.IsProxy(addr) {
 				r.group.Go(func(ctx context.Context) { r.checkRole(ctx, addr, *groups[0]) })
 			}
 		}
@@ -63,7 +63,7 @@ func (r *Runtime) checkRole(ctx context.Context, addr, group string) {
 	case err != nil:
 	case f.Code == wire.RespServiceNotAvailable:
 		r.NotServing(addr)
-	case r.suspects.about(addr) == refuses:
-		r.outages.notify(addr) // it was elected again, which no route shows
+	case r.server(addr).shows() == refuses:
+		r.announceOutage(addr) // it was elected again, which no route shows
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -23,36 +22,6 @@ type ServerHealth struct {
 	LateResponses            int64     // responses that arrived after the timeout
 }
 
-// healthTable records the results of background requests.
-type healthTable struct {
-	mu sync.Mutex // guards m
-	m  map[string]ServerHealth
-}
-
-func (h *healthTable) note(addr string, nameServer bool, err error) {
-	now := time.Now()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.m == nil {
-		h.m = make(map[string]ServerHealth)
-	}
-	s := h.m[addr]
-	s.Addr, s.NameServer = addr, nameServer
-	if err == nil {
-		s.LastSuccess = now
-	} else {
-		s.LastFailure, s.LastError = now, err
-	}
-	h.m[addr] = s
-}
-
-func (h *healthTable) failedSince(addr string, t time.Time) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	s := h.m[addr]
-	return s.LastFailure.After(s.LastSuccess) && s.LastFailure.After(t)
-}
-
 // Health returns the state of all name servers, and then of all brokers in the known
 // routes, both sorted by address.
 func (r *Runtime) Health() []ServerHealth {
@@ -65,18 +34,16 @@ func (r *Runtime) Health() []ServerHealth {
 	}
 	live := r.connected()
 	out := make([]ServerHealth, 0, len(known))
-	r.health.mu.Lock()
-	for a, s := range known {
-		if seen, ok := r.health.m[a]; ok {
-			s = seen
+	for a, h := range known {
+		s := r.server(a)
+		s.mu.Lock()
+		h.LastSuccess, h.LastFailure, h.LastError = s.lastSuccess, s.lastFailure, s.lastError
+		s.mu.Unlock()
+		if h.Connected = live[a]; r.began.Load() {
+			h.LateResponses = r.pool.Late(a)
 		}
-		s.Connected = live[a]
-		if r.began.Load() {
-			s.LateResponses = r.pool.Late(a)
-		}
-		out = append(out, s)
+		out = append(out, h)
 	}
-	r.health.mu.Unlock()
 	slices.SortFunc(out, func(a, b ServerHealth) int {
 		if a.NameServer != b.NameServer {
 			if a.NameServer {
@@ -117,7 +84,7 @@ func (r *Runtime) Ping(ctx context.Context) error {
 	}
 	return forEach(ctx, r.brokerAddrs(true), func(ctx context.Context, addr, _ string) error {
 		_, err := r.Exchange(ctx, addr, &wire.Command{Code: wire.ReqGetConsumerListByGroup, Ext: &wire.GroupRequest{Group: wire.GroupPing}})
-		r.health.note(addr, false, err)
+		r.server(addr).note(err)
 		return err
 	})
 }
@@ -127,7 +94,7 @@ func (r *Runtime) Ping(ctx context.Context) error {
 func (r *Runtime) NameServerOutage() error {
 	addrs := r.servers.list()
 	for _, addr := range addrs {
-		if !r.health.failedSince(addr, time.Time{}) {
+		if !r.server(addr).failedSince(time.Time{}) {
 			return nil
 		}
 	}

@@ -31,7 +31,6 @@ type link struct {
 	turn             chan struct{}  // a lock that can be waited for with a context
 	conn             *remoting.Conn // used for the last heartbeat; nil: the broker does not know this client
 	confirmedVersion uint64         // version of the members that the broker has confirmed; 0: none
-	unresponsive     bool           // requests do not wait for a heartbeat to it
 }
 
 func (h *heartbeats) init() {
@@ -103,7 +102,7 @@ func (h *heartbeats) noteSending(l *link, c *remoting.Conn) (confirmed uint64) {
 func (h *heartbeats) confirm(l *link, c *remoting.Conn, version uint64) {
 	h.mu.Lock()
 	if l.conn == c {
-		l.confirmedVersion, l.unresponsive = version, false
+		l.confirmedVersion = version
 	}
 	h.mu.Unlock()
 }
@@ -212,9 +211,9 @@ func (r *Runtime) sendHeartbeats(ctx context.Context) error {
 	return forEach(ctx, r.brokerAddrs(len(now.consumers) == 0 && !now.checks), func(ctx context.Context, addr, _ string) error {
 		err := r.sendHeartbeat(ctx, addr, now.version)
 		if err != nil && ctx.Err() == nil {
-			r.health.note(addr, false, err)
+			r.server(addr).note(err)
 			if errors.Is(err, ErrTimeout) {
-				r.beats.markUnresponsive(addr) // requests no longer wait for it
+				r.server(addr).unresponsive.Store(true) // requests no longer wait for it
 			}
 		}
 		return err
@@ -262,7 +261,8 @@ func (r *Runtime) sendHeartbeat(ctx context.Context, addr string, version uint64
 		return r.Refused(wire.ReqHeartBeat, addr, f)
 	}
 	r.beats.confirm(l, c, now.version)
-	r.health.note(addr, false, nil)
+	r.server(addr).note(nil)
+	r.server(addr).unresponsive.Store(false)
 	return nil
 }
 

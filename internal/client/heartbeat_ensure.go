@@ -36,7 +36,7 @@ func (r *Runtime) ensureKnown(ctx context.Context, topic string, replies bool) {
 	var unaware map[string]struct{}
 	look := func(rt *Route) {
 		for _, b := range rt.Brokers {
-			if a := b.Master(); a != "" && r.beats.unaware(a, version) {
+			if a := b.Master(); a != "" && !r.server(a).unresponsive.Load() && r.beats.unaware(a, version) {
 				if unaware == nil {
 					unaware = make(map[string]struct{})
 				}
@@ -60,10 +60,10 @@ func (r *Runtime) ensureKnown(ctx context.Context, topic string, replies bool) {
 		switch {
 		case err == nil:
 		case ctx.Err() == nil:
-			r.health.note(addr, false, err)
-			r.beats.markUnresponsive(addr)
+			r.server(addr).note(err)
+			r.server(addr).unresponsive.Store(true)
 		case context.Cause(ctx) == context.DeadlineExceeded:
-			r.beats.markUnresponsive(addr)
+			r.server(addr).unresponsive.Store(true)
 		}
 		return err
 	})
@@ -108,19 +108,10 @@ func (r *Runtime) replyRoute(ctx context.Context, cluster string) *Route {
 	return nil
 }
 
-// unaware reports whether the broker at addr does not know all current members, and a
-// heartbeat to it is likely to succeed.
+// unaware reports whether the broker at addr does not know all current members.
 func (h *heartbeats) unaware(addr string, version uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l := h.brokers[addr]
-	return l == nil || !l.unresponsive && (l.conn == nil || l.confirmedVersion < version)
-}
-
-// markUnresponsive leaves a broker to the heartbeats in the background.
-func (h *heartbeats) markUnresponsive(addr string) {
-	l := h.link(addr)
-	h.mu.Lock()
-	l.unresponsive = true
-	h.mu.Unlock()
+	return l == nil || l.conn == nil || l.confirmedVersion < version
 }

@@ -116,7 +116,7 @@ func (r *Runtime) nameServerOrder(ctx context.Context) []string {
 	r.servers.mu.Unlock()
 	rank := func(a string) int {
 		switch {
-		case r.health.failedSince(a, now.Add(-failedFor)):
+		case r.server(a).failedSince(now.Add(-failedFor)):
 			return 2
 		case a == prefer:
 			return 0
@@ -154,7 +154,7 @@ func (r *Runtime) askNameServers(ctx context.Context, req *wire.Command, accept 
 		for addr, start := range waiting {
 			took := time.Since(start)
 			if took >= r.cfg.AttemptTimeout {
-				r.health.note(addr, true, ErrTimeout)
+				r.server(addr).note(ErrTimeout)
 			}
 			asked = append(asked, Answer{Addr: addr, Took: took, Err: cmp.Or(whyEnded(ctx), ErrTimeout)})
 		}
@@ -177,7 +177,7 @@ func (r *Runtime) askNameServers(ctx context.Context, req *wire.Command, accept 
 		switch {
 		case next < len(servers):
 			addr, start := servers[next], time.Now()
-			if next++; answered && r.health.failedSince(addr, start.Add(-failedFor)) {
+			if next++; answered && r.server(addr).failedSince(start.Add(-failedFor)) {
 				continue // not worth the wait: another server has responded
 			}
 			waiting[addr], overdue = start, time.After(r.attemptAt(addr))
@@ -207,7 +207,7 @@ func (r *Runtime) askNameServers(ctx context.Context, req *wire.Command, accept 
 		if x.Err == nil {
 			accepted, x.Err = accept(x.Addr, x.frame)
 		}
-		r.health.note(x.Addr, true, x.Err)
+		r.server(x.Addr).note(x.Err)
 		if x.Err != nil {
 			r.cfg.Logger.Debug("name server did not respond", "addr", x.Addr, "err", x.Err)
 			asked = append(asked, x.Answer)
@@ -258,7 +258,7 @@ func (r *Runtime) AskAllNameServers(ctx context.Context, req *wire.Command) (map
 		start := time.Now()
 		f, err := r.askNameServer(ctx, r.cfg.RequestTimeout, addr, req)
 		if ctx.Err() == nil {
-			r.health.note(addr, true, err)
+			r.server(addr).note(err)
 		}
 		mu.Lock()
 		defer mu.Unlock()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
@@ -25,50 +24,41 @@ const freshFor = time.Second
 
 var errUnlisted = errors.New("the name servers do not say which broker has this address now")
 
-// owners records which broker has an address.
-type owners struct {
-	mu     sync.Mutex // guards byAddr
-	byAddr map[string]owner
-}
-
+// owner is which broker has an address.
 type owner struct {
-	listed   time.Time      // when a route first had the address; zero after the first connection
-	unlisted time.Time      // since when the name servers have failed to name its broker
-	expected string         // the broker that callers mean: from the first route, or the last connection
-	name     string         // the broker that the last check found; "": unknown
-	at       time.Time      // when that check ended
-	conn     *remoting.Conn // the connection that was checked
+	known    bool
+	listed   time.Time       // when a route first had the address; zero after the first connection
+	unlisted time.Time       // since when the name servers have failed to name its broker
+	expected string          // the broker that callers mean: from the first route, or the last connection
+	name     string          // the broker that the last check found; "": unknown
+	at       time.Time       // when that check ended
+	ended    <-chan struct{} // the connection that was checked; the record must not keep its buffers
 }
 
-func (o *owners) update(addr string, change func(x *owner)) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.byAddr == nil {
-		o.byAddr = make(map[string]owner)
+func (r *Runtime) updateOwner(addr string, change func(x *owner)) {
+	s := r.server(addr)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.owner.known {
+		s.owner.known, s.owner.listed = true, time.Now()
 	}
-	x, known := o.byAddr[addr]
-	if !known {
-		x.listed = time.Now()
-		for other, y := range o.byAddr { // addresses that are gone must not keep their connections
-			if y.conn != nil && !y.current() {
-				y.name, y.conn = "", nil
-				o.byAddr[other] = y
-			}
-		}
-	}
-	change(&x)
-	o.byAddr[addr] = x
+	change(&s.owner)
 }
 
 // current reports whether the name still holds. It outlasts its connection for a moment, until the
 // routes are corrected.
 func (x *owner) current() bool {
-	return x.conn.Err() == nil || time.Since(x.at) < DefaultRequestTimeout
+	select {
+	case <-x.ended:
+		return time.Since(x.at) < DefaultRequestTimeout
+	default:
+		return true
+	}
 }
 
 // foreign reports whether addr is known to belong to another broker than the named one.
-func (o *owners) foreign(broker, addr string) (yes bool) {
-	o.update(addr, func(x *owner) {
+func (r *Runtime) foreign(broker, addr string) (yes bool) {
+	r.updateOwner(addr, func(x *owner) {
 		x.expected = cmp.Or(x.expected, broker)
 		yes = x.name != "" && x.name != broker && x.current()
 	})
@@ -83,7 +73,7 @@ func (r *Runtime) admit(ctx context.Context, c *remoting.Conn) error {
 		return nil
 	}
 	fresh := false
-	r.owners.update(addr, func(x *owner) { fresh, x.listed, x.name = time.Since(x.listed) < freshFor, time.Time{}, "" })
+	r.updateOwner(addr, func(x *owner) { fresh, x.listed, x.name = time.Since(x.listed) < freshFor, time.Time{}, "" })
 	if fresh {
 		return nil
 	}
@@ -98,11 +88,11 @@ func (r *Runtime) admit(ctx context.Context, c *remoting.Conn) error {
 		})
 	}
 	former := ""
-	r.owners.update(addr, func(x *owner) {
+	r.updateOwner(addr, func(x *owner) {
 		if name != "" && name != x.expected { // callers may have an old route, even if it has been replaced by now
 			former, x.expected = x.expected, name
 		}
-		x.name, x.at, x.conn = name, time.Now(), c
+		x.name, x.at, x.ended = name, time.Now(), c.Done()
 		switch {
 		case err != errUnlisted:
 			x.unlisted = time.Time{}
@@ -168,7 +158,7 @@ func (r *Runtime) disown(ctx context.Context, addr string) (former string) {
 	for topic := range r.routes.all {
 		for ctx.Err() == nil && !r.Closed() {
 			rt, _ := r.routes.get(topic)
-			name := rt.brokerAt(addr, func(name string) bool { return r.owners.foreign(name, addr) })
+			name := rt.brokerAt(addr, func(name string) bool { return r.foreign(name, addr) })
 			if name == "" {
 				break
 			}

@@ -32,15 +32,12 @@ func closeIfLocalProxy(c *remoting.Conn, f *wire.Frame) {
 }
 
 // IsProxy reports whether the server at addr is known to be Apache's proxy.
-func (r *Runtime) IsProxy(addr string) bool {
-	_, ok := r.proxies.Load(addr)
-	return ok
-}
+func (r *Runtime) IsProxy(addr string) bool { return r.server(addr).proxy.Load() }
 
 // noteProxy records that addr is Apache's proxy. The proxy drops answers while a connection has 64 KiB
 // to write, even if the broker has stored their messages. A few hundred small ones are enough, so calls take turns.
 func (r *Runtime) noteProxy(addr string) {
-	r.proxies.Store(addr, nil)
+	r.server(addr).proxy.Store(true)
 	r.pool.LimitCalls(addr)
 }
 
@@ -61,8 +58,12 @@ func (r *Runtime) addressProxy(ctx context.Context, rt *Route, asked string) {
 // servesClientsAt reports whether the server at addr does more than hand out routes. Apache's proxy
 // always does, so that is assumed until the server denies it.
 func (r *Runtime) servesClientsAt(ctx context.Context, addr string) bool {
-	if known, ok := r.servesClients.Load(addr); ok {
-		return known.(bool)
+	s := r.server(addr)
+	s.mu.Lock()
+	known := s.servesClients
+	s.mu.Unlock()
+	if known != nil {
+		return *known
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.probeTimeout())
 	defer cancel()
@@ -71,7 +72,9 @@ func (r *Runtime) servesClientsAt(ctx context.Context, addr string) bool {
 		return true
 	}
 	serves := f.Code != wire.RespRequestCodeNotSupported
-	r.servesClients.Store(addr, serves)
+	s.mu.Lock()
+	s.servesClients = &serves
+	s.mu.Unlock()
 	return serves
 }
 

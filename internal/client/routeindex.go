@@ -130,3 +130,22 @@ func (r *Runtime) routesInUse() (topics []string) {
 	}
 	return topics
 }
+
+// topicAt returns a topic that has a broker at addr, "" if there is none.
+func (r *Runtime) topicAt(addr string) string {
+	return r.routes.addrs(func(s listing) bool { return s.addr == addr })[addr]
+}
+
+// topicLedBy returns a topic that has a master with replicas at addr, "" if there is none.
+func (r *Runtime) topicLedBy(addr string) string { return r.replicatedMasters()[addr] }
+
+// replicatedMasters returns the masters that have replicas, each with one of their topics.
+func (r *Runtime) replicatedMasters() map[string]string {
+	return r.routes.addrs(func(s listing) bool { return s.master && s.replicated })
+}
+
+// Replicated reports whether a broker has replicas in the known route of a topic.
+func (r *Runtime) Replicated(topic, broker string) bool {
+	rt, ok := r.CachedRoute(topic)
+	return ok && rt.Brokers[broker].Replicated()
+}

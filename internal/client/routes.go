@@ -227,8 +227,8 @@ func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) 
 		}
 		return nil, r.cfg.RouteError(r.Unwrap(topic), asked)
 	}
-	if disputed := r.disputes.of(topic); disputed != nil {
-		rt.addReadable(disputed, func(Queue) bool { return true })
+	if differing := r.differences.of(topic); differing != nil {
+		rt.addReadable(differing, func(Queue) bool { return true })
 	}
 	return rt, nil
 }
@@ -299,7 +299,7 @@ func (r *Runtime) trustNewMasters(rt *Route) {
 	for name := range rt.Brokers {
 		if now := rt.activeMaster(name); known && now != "" && now != before.activeMaster(name) {
 			r.pool.EndBackoff(now)
-			r.suspects.forget(now)
+			r.server(now).show(0)
 		}
 	}
 }
@@ -309,10 +309,10 @@ func (r *Runtime) trustNewMasters(rt *Route) {
 func (r *Runtime) publish(rt *Route) *Route {
 	before, _ := r.routes.get(rt.Topic) // only this flight replaces it
 	if before != nil {
-		rt.keepAway(before, time.Now(), r.cfg.RouteRefresh, func(addr string) bool { _, ok := r.outages.get(addr); return ok })
+		rt.keepAway(before, time.Now(), r.cfg.RouteRefresh, func(addr string) bool { return !r.server(addr).is(serverUp) })
 		rt.keepKeys(before, time.Now())
 	}
-	rt.dropForeign(r.owners.foreign)
+	rt.dropForeign(r.foreign)
 	r.trustNewMasters(rt)
 	if rt.equal(before) {
 		return before

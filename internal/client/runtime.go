@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,14 +38,10 @@ type Runtime struct {
 	beats              heartbeats
 	replies            replies
 	missingReplyTopics missingReplyTopics
-	health             healthTable
-	outages            outages
-	suspects           suspects
-	owners             owners
-	disputes           disputes
+	records            sync.Map // *serverRecord by address
+	onOutage           listeners[func(addr string)]
+	differences        routeDifferences
 	nameServerProbes   sync.Map // *nameServerProbe by the address of its name server
-	proxies            sync.Map // the addresses that are known to be Apache's proxy
-	servesClients      sync.Map // by the address of a proxy, whether it serves more than routes
 	pullConns          pullConns
 	watchers           watchers
 	budget             *budget.Budget
@@ -70,7 +67,7 @@ func New(cfg Config) (*Runtime, error) {
 	r.servers.init(cfg.NameServers)
 	r.routes.init()
 	r.beats.init()
-	r.disputes.init()
+	r.differences.init()
 	return r, nil
 }
 
@@ -195,6 +192,9 @@ func (r *Runtime) RequestTimeout() time.Duration { return r.cfg.RequestTimeout }
 
 // Encoding returns the encoding of the headers of sends and pulls.
 func (r *Runtime) Encoding() wire.Encoding { return r.cfg.Encoding }
+
+// MaxFrame returns the size in bytes above which a response ends its connection.
+func (r *Runtime) MaxFrame() int { return cmp.Or(r.cfg.MaxFrame, wire.DefaultMaxFrame) }
 
 // Head returns what all requests have in common, for those that encode themselves.
 func (r *Runtime) Head() wire.Head {

@@ -117,7 +117,7 @@ type call struct {
 // Broker implements Forwarded.
 func (x *call) Broker() string { return x.broker }
 
-// Latest implements Patient.
+// Latest implements Extendable.
 func (x *call) Latest() time.Time { return x.latest }
 
 // Done implements Exchange.

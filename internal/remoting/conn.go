@@ -232,7 +232,7 @@ func (c *Conn) launch(m Mode, yield bool) {
 }
 
 // waitRoom blocks while the output buffer is full. It returns the deadline, which is later if a
-// slow line has used up the time of a [Patient].
+// slow line has used up the time of an [Extendable].
 func (c *Conn) waitRoom(ctx context.Context, a Appender, deadline time.Time, m Mode) (time.Time, error) {
 	if c.out.full(c.cfg.HighWater) == nil {
 		return deadline, nil
@@ -301,7 +301,7 @@ func (c *Conn) OnewayContext(ctx context.Context, a Appender, deadline time.Time
 		}
 		return err
 	}
-	if _, patient := a.(Patient); patient && size >= largeRequest {
+	if _, patient := a.(Extendable); patient && size >= largeRequest {
 		c.transit.oneway.added.Add(int64(size))
 		c.watch()
 	}

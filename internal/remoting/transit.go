@@ -32,8 +32,8 @@ const (
 // transferTime returns the nanoseconds that size bytes need on the slowest line.
 func transferTime(size int) int64 { return int64(size) * int64(time.Second) / slowestRate }
 
-// Patient is an [Exchange] whose deadline is postponed while it is in transit.
-type Patient interface {
+// Extendable is an [Exchange] whose deadline is postponed while it is in transit.
+type Extendable interface {
 	// Latest returns the time beyond which it is not postponed, zero for none. It must not block.
 	Latest() time.Time
 }
@@ -144,7 +144,7 @@ func (c *Conn) lineMoves(now int64) bool {
 // out. pending.mu is held.
 func (c *Conn) postpone(s *slot, now int64) int64 {
 	t := &c.transit
-	x, patient := s.x.(Patient)
+	x, patient := s.x.(Extendable)
 	began := now - int64(c.pend.waited(s))*int64(tick)
 	inLine := !c.pend.overtaken(s) && (t.sending || (t.answeredAt > began || t.backedUp || t.draining) && now < t.answersUntil)
 	if !patient || !inLine && now >= max(t.receivingUntil, t.workingUntil) {
@@ -155,7 +155,7 @@ func (c *Conn) postpone(s *slot, now int64) int64 {
 
 // postponeWait returns the deadline of a sender that has waited for room.
 func (c *Conn) postponeWait(a Appender, deadline time.Time) time.Time {
-	x, patient := a.(Patient)
+	x, patient := a.(Extendable)
 	if !patient || deadline.IsZero() || !c.transit.moving.Load() {
 		return deadline
 	}

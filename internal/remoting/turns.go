@@ -35,7 +35,7 @@ type turn struct {
 }
 
 // takeTurn waits for a turn if the call needs one. It returns the deadline, which is later by the
-// time of waiting as far as a [Patient] allows.
+// time of waiting as far as an [Extendable] allows.
 func (c *Conn) takeTurn(ctx context.Context, x Exchange, deadline time.Time, m Mode) (time.Time, turn, error) {
 	if c.limited == nil || !c.limited.Load() {
 		return deadline, turn{}, nil
@@ -57,7 +57,7 @@ func (c *Conn) takeTurn(ctx context.Context, x Exchange, deadline time.Time, m M
 		return deadline, turn{}, ErrBusy
 	}
 	latest := deadline
-	if x, ok := x.(Patient); ok && !deadline.IsZero() {
+	if x, ok := x.(Extendable); ok && !deadline.IsZero() {
 		if l := x.Latest(); l.IsZero() || l.After(deadline) {
 			latest = l
 		}

@@ -323,7 +323,7 @@ type pull struct {
 	dropped  bool
 }
 
-var _ remoting.Patient = (*pull)(nil)
+var _ remoting.Extendable = (*pull)(nil)
 
 // until returns where the next pull must begin.
 func (p *pull) until() int64 {
@@ -343,7 +343,7 @@ func (p *pull) AppendFrame(dst []byte, opaque int32) []byte {
 	return e.Finish(nil)
 }
 
-// Latest implements [remoting.Patient]: another pull would only ask for the same bytes again.
+// Latest implements [remoting.Extendable]: another pull would only ask for the same bytes again.
 func (p *pull) Latest() time.Time { return time.Time{} }
 
 // Done implements [remoting.Exchange].

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -81,21 +80,25 @@ func (c *core) copyToMasters(ctx context.Context, qs []*queue) {
 // untilBack repeats a request that has failed while the broker of some queues is away, until ctx ends
 // or it is too late.
 func (c *core) untilBack(ctx context.Context, qs []*queue, failed error, tooLate func() bool, again func() error) error {
-	for err := failed; err != nil; err = again() {
-		if !brokerAway(err) && !replicaIsBehind(err, qs) {
-			if ctx.Err() != nil {
-				return failed // it says more
-			}
-			return err
-		}
+	away := func(err error) bool { return brokerAway(err) || replicaIsBehind(err, qs) }
+	if failed == nil || !away(failed) {
+		return failed
+	}
+	first := true
+	err := c.cfg.Runtime.AtMaster(ctx, client.MasterWait{Again: func(err error) bool { return away(err) && !tooLate() }}, func() error {
 		for _, q := range qs {
 			c.cfg.Runtime.RefreshRoute(q.topic.wireName) // a broker that was stopped has left it
 		}
-		if !clock.Sleep(ctx, clock.Real(), commitPause) || tooLate() {
+		if first || tooLate() {
+			first = false
 			return failed
 		}
+		return again()
+	})
+	if err != nil && (away(err) || ctx.Err() != nil) {
+		return failed // it says more
 	}
-	return nil
+	return err
 }
 
 // stillBehind returns the queues whose offset at the broker is lower. The consumer may have left

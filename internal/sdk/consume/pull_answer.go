@@ -62,7 +62,7 @@ func (x *pullRequest) AppendFrame(dst []byte, opaque int32) []byte {
 	return e.Finish(nil)
 }
 
-// Latest implements [remoting.Patient]: another pull would only ask for the same bytes again.
+// Latest implements [remoting.Extendable]: another pull would only ask for the same bytes again.
 func (x *pullRequest) Latest() time.Time { return time.Time{} }
 
 // Done implements [remoting.Exchange]. It runs on the connection's reader, possibly after the cursor has ended.

@@ -126,31 +126,12 @@ func (d *Delivery) request(ctx context.Context, code int32, req wire.AckRequest)
 // atMaster calls attempt. If there is no master, or it cannot be reached, it does so again
 // within the request timeout, until the handle expires.
 func (d *Delivery) atMaster(ctx context.Context, attempt func() error) error {
-	rt, began := d.c.cfg.Runtime, time.Now()
-	until := began.Add(rt.RequestTimeout())
-	if by, ok := ctx.Deadline(); ok && by.Before(until) {
-		until = by
+	rt := d.c.cfg.Runtime
+	w := client.MasterWait{Again: client.MasterGone, Until: time.Now().Add(rt.RequestTimeout()), Topic: d.topic.wireName}
+	if by := d.Deadline(); by.Before(w.Until) {
+		w.Until = by
 	}
-	if by := d.Deadline(); by.Before(until) {
-		until = by
-	}
-	for {
-		known, _ := rt.CachedRoute(d.topic.wireName)
-		err := attempt()
-		if !client.MasterGone(err) {
-			return err
-		}
-		rt.RefreshRoute(d.topic.wireName)
-		// No route shows it if the broker returns, or the same master is elected again.
-		next := time.Now().Add(client.SeekPause(time.Since(began)))
-		last := !next.Before(until)
-		if last {
-			next = until
-		}
-		if !rt.AwaitRouteChange(ctx, d.topic.wireName, known, next) && (last || ctx.Err() != nil || rt.Closed()) {
-			return err
-		}
-	}
+	return rt.AtMaster(ctx, w, attempt)
 }
 
 func (d *Delivery) send(ctx context.Context, code int32, req wire.AckRequest) (*wire.Frame, error) {

@@ -33,13 +33,13 @@ type attempt struct {
 	enc *encoder
 	to  *queue
 
-	op       int32 // request code
-	flag     int32
-	head     wire.SendRequest
-	body     []byte  // that of the record, or in batch
-	batch    *[]byte // nil for a single message
-	scratch  []byte
-	patience patience
+	op          int32 // request code
+	flag        int32
+	head        wire.SendRequest
+	body        []byte  // that of the record, or in batch
+	batch       *[]byte // nil for a single message
+	scratch     []byte
+	maxDeadline maxDeadline
 
 	answered chan struct{} // for do; has one slot, and is reused
 	then     func()        // for start
@@ -68,9 +68,9 @@ func newAttempt(enc *encoder, then func()) *attempt {
 var defaultTopic = []byte(wire.TopicDefault)
 
 // encode makes the request for some records. A single one is not sent as a batch.
-func (a *attempt) encode(rs []*record, to *queue, p patience) {
+func (a *attempt) encode(rs []*record, to *queue, p maxDeadline) {
 	first := rs[0]
-	a.to, a.patience, a.flag, a.started = to, p, 0, false
+	a.to, a.maxDeadline, a.flag, a.started = to, p, 0, false
 	a.head = wire.SendRequest{
 		Group:              a.enc.group,
 		Topic:              to.tb.topic.bytes,
@@ -195,12 +195,12 @@ func (a *attempt) oneway(ctx context.Context, c *remoting.Conn, deadline time.Ti
 // Broker implements [remoting.Forwarded].
 func (a *attempt) Broker() string { return a.to.Broker }
 
-// Latest implements [remoting.Patient].
+// Latest implements [remoting.Extendable].
 func (a *attempt) Latest() time.Time {
-	if p := &a.patience; p.unlessDown != "" && a.enc.rt.Down(p.unlessDown) {
+	if p := &a.maxDeadline; p.unlessDown != "" && a.enc.rt.Down(p.unlessDown) {
 		return time.Unix(1, 0)
 	}
-	return a.patience.until
+	return a.maxDeadline.until
 }
 
 // AppendFrame implements [remoting.Appender].

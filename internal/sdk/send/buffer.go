@@ -41,9 +41,9 @@ type buffers struct {
 	flushes    atomic.Uint32        // calls of flushLinger
 }
 
-// crowded reports whether so many sends are in progress that others will probably join one for q, or that it
+// othersWillJoin reports whether so many sends are in progress that others will probably join one for q, or that it
 // would wait for its turn at a proxy anyway.
-func (p *Pipeline) crowded(q *queue) bool {
+func (p *Pipeline) othersWillJoin(q *queue) bool {
 	n := p.gate.Inside()
 	return n > crowd*int64(len(q.tb.refs)) || q.requests.Load() >= crowd+q.limit() || n > remoting.MaxTurns && q.tb.route.Proxied
 }
@@ -51,7 +51,7 @@ func (p *Pipeline) crowded(q *queue) bool {
 // worthBatching reports whether the first attempt of a synchronous send should wait for others.
 func (s *operation) worthBatching() bool {
 	r, q := s.records[0], s.to
-	return r.shareable && len(s.failed) == 0 && s.p.crowded(q) && mayWait(r, q) && q.sharing.allows(r, s.began) && !q.sharing.checkDue(r, s.began)
+	return r.shareable && len(s.failed) == 0 && s.p.othersWillJoin(q) && mayWait(r, q) && q.sharing.allows(r, s.began) && !q.sharing.checkDue(r, s.began)
 }
 
 // hold adds r to a buffer, with those that wait behind it. It returns false if r is better off with a

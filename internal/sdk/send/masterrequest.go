@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
@@ -28,38 +29,23 @@ type result struct {
 // run makes attempts until one succeeds or no further attempt is worthwhile. Those that the
 // broker has ignored do not count as retries, unless it is busy: its master may be replaced.
 func (r *masterRequest) run(ctx context.Context, attempt func(ctx context.Context, by time.Time) result) error {
-	tries := 0
-	for n := 0; ; n++ {
-		if ctx.Err() != nil {
-			return contextError(ctx)
-		}
-		known, _ := r.p.rt.CachedRoute(r.topic)
+	if ctx.Err() != nil {
+		return contextError(ctx)
+	}
+	tries, again := 0, false
+	wait := client.MasterWait{Again: func(error) bool { return again }, Until: r.deadline, Topic: r.topic}
+	err := r.p.rt.AtMaster(ctx, wait, func() error {
 		x := r.once(ctx, tries, attempt)
-		if x.err == nil {
-			return nil
-		}
-		busy := errors.Is(x.err, rocketmq.ErrBusy)
-		if busy || !x.ignored {
+		if !x.ignored || errors.Is(x.err, rocketmq.ErrBusy) {
 			tries++
 		}
-		if x.final || !retryable(x.err) || tries > r.p.cfg.Retries || ctx.Err() != nil || r.p.rt.Closed() {
-			return x.err
-		}
-		if !busy {
-			r.p.rt.RefreshRoute(r.topic)
-		}
-		until := time.Now().Add(jitter(retryDelays(x.err).Delay(n)))
-		if until.After(r.deadline) {
-			if busy {
-				return errors.Join(x.err, errNoTimeLeft)
-			}
-			until = r.deadline
-		}
-		r.p.rt.AwaitRouteChange(ctx, r.topic, known, until)
-		if !time.Now().Before(r.deadline) {
-			return errors.Join(x.err, errNoTimeLeft)
-		}
+		again = !x.final && retryable(x.err) && tries <= r.p.cfg.Retries && ctx.Err() == nil
+		return x.err
+	})
+	if again && !time.Now().Before(r.deadline) {
+		return errors.Join(err, errNoTimeLeft)
 	}
+	return err
 }
 
 func (r *masterRequest) once(ctx context.Context, retries int, f func(ctx context.Context, by time.Time) result) result {

@@ -260,22 +260,22 @@ func (s *operation) until() time.Time {
 // attemptTimeout returns the timeout of an attempt after a number of retries. Unless the user has set it,
 // the last attempt has all the time that is left.
 func (p *Pipeline) attemptTimeout(retries int) time.Duration {
-	if p.cfg.Patient && retries >= p.cfg.Retries {
+	if p.cfg.Extendable && retries >= p.cfg.Retries {
 		return p.cfg.Total
 	}
 	return p.cfg.Attempt
 }
 
-// patience says how long a slow line may delay an attempt.
-type patience struct {
+// maxDeadline says how long a slow line may delay an attempt.
+type maxDeadline struct {
 	until      time.Time
 	unlessDown string // the broker's address, if a retry could go to another one
 }
 
-// patience returns that of the attempt that begins now. The retries keep their time.
-func (s *operation) patience() (p patience) {
-	if !s.p.cfg.Patient {
-		return patience{until: s.began}
+// maxDeadline returns that of the attempt that begins now. The retries keep their time.
+func (s *operation) maxDeadline() (p maxDeadline) {
+	if !s.p.cfg.Extendable {
+		return maxDeadline{until: s.began}
 	}
 	retries := s.p.cfg.Retries - s.tries
 	if retries > 0 && len(s.tb.route.Brokers) > 1 && s.p.anyQueue(s.records[0]) {

@@ -26,7 +26,7 @@ type Config struct {
 	Group      string
 	Total      time.Duration          // of a send, including retries
 	Attempt    time.Duration          // of one attempt
-	Patient    bool                   // Attempt is only a default, see attemptTimeout and patience
+	Extendable bool                   // Attempt is only a default, see attemptTimeout and maxDeadline
 	Retries    int                    // maximum number of attempts after the first
 	Selector   selector.QueueSelector // nil: by sharding key, or round-robin
 	AutoCreate int                    // number of queues for topics that do not exist; 0: do not create topics

@@ -200,7 +200,7 @@ func (p *Pipeline) submit(r *record, now time.Time, mode remoting.Mode) {
 		return
 	case !r.to.sharing.allows(r, now) || r.to.sharing.checkDue(r, now):
 		shares = false
-	case p.crowded(r.to) && mayWait(r, r.to) && p.hold(&r.to.waiting, r, now, mode):
+	case p.othersWillJoin(r.to) && mayWait(r, r.to) && p.hold(&r.to.waiting, r, now, mode):
 		return
 	}
 	s := p.newOperation(now, r)
@@ -319,7 +319,7 @@ func (s *operation) form() {
 	if r := s.records[0]; s.sent == 1 {
 		s.p.compress(r)
 	}
-	s.a.encode(s.records[:s.sent], s.to, s.patience())
+	s.a.encode(s.records[:s.sent], s.to, s.maxDeadline())
 }
 
 // answered continues an asynchronous operation whose request has ended. It does not block.

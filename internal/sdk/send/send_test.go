@@ -152,7 +152,7 @@ func newAttemptFor(t *testing.T, then func()) (*attempt, *record) {
 	require.NoError(t, p.encode(r, 0))
 	to := &queue{Queue: rocketmq.Queue{Topic: "t", Broker: "b", ID: 5}, tb: &table{topic: &topic{bytes: []byte("t")}}, broker: p.faults.broker(master{})}
 	a := newAttempt(&p.encoder, then)
-	a.encode([]*record{r}, to, patience{})
+	a.encode([]*record{r}, to, maxDeadline{})
 	return a, r
 }
 

@@ -1,0 +1,84 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/remoting"
+)
+
+// How long to wait for a master. All requests that only a master can carry out wait in [Runtime.AtMaster],
+// except sends, which may choose another broker.
+
+// seekGap is the minimum time between two refreshes while a broker has no master that answers.
+const seekGap = 20 * time.Millisecond
+
+// ElectionTime is how long a group of brokers usually needs at most to agree on a new master.
+const ElectionTime = time.Second
+
+// SeekPause returns when to look again for a master that has been missing for some time.
+func SeekPause(missing time.Duration) time.Duration {
+	if missing <= ElectionTime {
+		return seekGap
+	}
+	return missing / 10
+}
+
+// MasterGone reports whether a request that has failed with err may succeed at the next master.
+func MasterGone(err error) bool {
+	return errors.Is(err, ErrConnection) || errors.Is(err, ErrUnavailable)
+}
+
+// A MasterWait says how [Runtime.AtMaster] waits.
+type MasterWait struct {
+	// Again reports whether to repeat an attempt that has failed.
+	Again func(err error) bool
+	// Until is when the last attempt may begin, unless ctx ends earlier. Zero means no limit.
+	Until time.Time
+	// Topic, unless it is empty, has its route refreshed after each attempt. A change ends the pause.
+	Topic string
+}
+
+// AtMaster calls attempt, which must look up the master itself, until it succeeds or must not be repeated. It
+// returns the last error. The pauses are those of [SeekPause], because no route shows it if the broker returns,
+// or the same master is elected again.
+func (r *Runtime) AtMaster(ctx context.Context, w MasterWait, attempt func() error) error {
+	if deadline, ok := ctx.Deadline(); ok && (w.Until.IsZero() || deadline.Before(w.Until)) {
+		w.Until = deadline
+	}
+	for began := time.Now(); ; {
+		known, _ := r.routes.get(w.Topic)
+		err := attempt()
+		if err == nil || !w.Again(err) || r.Closed() {
+			return err
+		}
+		next := time.Now().Add(SeekPause(time.Since(began)))
+		last := !w.Until.IsZero() && !next.Before(w.Until)
+		switch {
+		case last && w.Topic == "":
+			return err
+		case last:
+			next = w.Until
+		}
+		if w.Topic != "" && !errors.Is(err, remoting.ErrBusy) {
+			r.RefreshRoute(w.Topic)
+		}
+		changed := r.AwaitRouteChange(ctx, w.Topic, known, next)
+		switch {
+		case last && !changed && !time.Now().Before(next), r.Closed():
+			return err
+		case ctx.Err() != nil:
+			return errors.Join(err, context.Cause(ctx))
+		}
+	}
+}
+
+// AcrossElection is [Runtime.AtMaster] for a request that is safe to repeat. It waits for the master of a replicated
+// broker until the deadline of ctx, or else for the request timeout. For any broker it repeats an attempt if a
+// step with a shorter limit, such as a dial, got no answer.
+func (r *Runtime) AcrossElection(ctx context.Context, replicated bool, attempt func() error) error {
+	return r.AtMaster(ctx, MasterWait{Until: time.Now().Add(r.limitFor(ctx)), Again: func(err error) bool {
+		return replicated && MasterGone(err) || errors.Is(err, remoting.ErrSilent) || errors.Is(err, ErrTimeout)
+	}}, attempt)
+}
