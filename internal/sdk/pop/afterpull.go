@@ -23,7 +23,7 @@ const (
 )
 
 // hasKVStore finds out which store a broker has. Like any POP, it fails if the broker does not serve the group.
-func (c *Consumer) hasKVStore(ctx context.Context, at broker) (bool, error) {
+func (c *receiver) hasKVStore(ctx context.Context, at broker) (bool, error) {
 	for range kvAnswers {
 		h, err := c.probe(ctx, at, c.popRequest(at.topic, 0, time.Second))
 		if err != nil || h.ReviveQueue != 0 || h.PopTime == 0 { // ordered POPs ignore pulls, and have another revive queue
@@ -34,7 +34,7 @@ func (c *Consumer) hasKVStore(ctx context.Context, at broker) (bool, error) {
 }
 
 // takeOverFromPulls makes POP continue at the committed offsets, and marks the group.
-func (c *Consumer) takeOverFromPulls(ctx context.Context, at broker) error {
+func (c *receiver) takeOverFromPulls(ctx context.Context, at broker) error {
 	if kv, err := c.hasKVStore(ctx, at); !kv {
 		return err
 	}
@@ -48,7 +48,7 @@ func (c *Consumer) takeOverFromPulls(ctx context.Context, at broker) error {
 	return c.commitFirst(ctx, at, markQueue, 0)
 }
 
-func (c *Consumer) rewindPulls(ctx context.Context, at broker, marked bool) error {
+func (c *receiver) rewindPulls(ctx context.Context, at broker, marked bool) error {
 	before, err := c.pulledAhead(ctx, at)
 	if len(before) == 0 || err != nil {
 		return err
@@ -87,7 +87,7 @@ func (c *Consumer) rewindPulls(ctx context.Context, at broker, marked bool) erro
 type pullPosition struct{ committed, pulled int64 }
 
 // pulledAhead returns the queues in which the group may have pulled more than it has committed.
-func (c *Consumer) pulledAhead(ctx context.Context, at broker) (map[int32]pullPosition, error) {
+func (c *receiver) pulledAhead(ctx context.Context, at broker) (map[int32]pullPosition, error) {
 	ahead := make(map[int32]pullPosition)
 	f, err := c.cfg.Runtime.Call(ctx, at.addr, &wire.Command{Code: wire.ReqGetConsumeStats, Ext: &wire.ConsumeStatsRequest{Group: c.group, Topic: at.topic.wireName}})
 	switch {

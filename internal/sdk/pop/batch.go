@@ -10,7 +10,7 @@ import (
 
 // AckAll acknowledges messages with one request to each broker. It returns one
 // error per message, in their order, or nil if all went well.
-func (c *Consumer) AckAll(ctx context.Context, all []*Delivery) []error {
+func (c *receiver) AckAll(ctx context.Context, all []*Delivery) []error {
 	errs := make([]error, len(all))
 	failed := false
 	fail := func(i int, err error) {
@@ -62,7 +62,7 @@ func (c *Consumer) AckAll(ctx context.Context, all []*Delivery) []error {
 var errNoBatches = errors.New("the broker does not know batches of acknowledgements")
 
 // ackBatch acknowledges messages of one broker.
-func (c *Consumer) ackBatch(ctx context.Context, t *topic, broker string, all []*Delivery, some []int) error {
+func (c *receiver) ackBatch(ctx context.Context, t *topic, broker string, all []*Delivery, some []int) error {
 	if len(some) == 1 {
 		return all[some[0]].ack(ctx)
 	}

@@ -86,9 +86,9 @@ func (d *Delivery) changeAndRelease(ctx context.Context, req wire.AckRequest) er
 		result <- err
 	}
 	started := false
-	if d.c.enter() == nil { // Close is not waiting for the tasks yet
+	if d.c.calls.Enter() { // Close is not waiting for the tasks yet
 		started = d.c.tasks.Go(restore)
-		d.c.leave()
+		d.c.calls.Leave()
 	}
 	if !started {
 		restore(waiting)

@@ -14,7 +14,7 @@ import (
 // are delivered again. Messages that come from a dead-letter topic never go to one: their
 // attempts are those of the group that gave them up. The user of a [Source] deals with bodies and
 // attempts itself.
-func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery) []*Delivery {
+func (c *receiver) deliverable(ctx context.Context, x *target, got []*Delivery) []*Delivery {
 	var unwanted, dead []*Delivery
 	keep := got[:0]
 	for _, d := range got {
@@ -58,7 +58,7 @@ func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery) 
 
 // attempts returns how many attempts a message has: the application's limit, or that of
 // the group at the broker. If the broker does not answer, there is no limit for now.
-func (c *Consumer) attempts(ctx context.Context, x *target) int {
+func (c *receiver) attempts(ctx context.Context, x *target) int {
 	if c.cfg.MaxAttempts > 0 {
 		return c.cfg.MaxAttempts
 	}
@@ -68,7 +68,7 @@ func (c *Consumer) attempts(ctx context.Context, x *target) int {
 	return cmp.Or(c.limits.Get(ctx, c.cfg.Runtime, c.group, x.broker, addr), math.MaxInt)
 }
 
-func (c *Consumer) lostAttempts(x *target) int {
+func (c *receiver) lostAttempts(x *target) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return x.sizes.lost()
@@ -76,7 +76,7 @@ func (c *Consumer) lostAttempts(x *target) int {
 
 // sendDeadLetter sends a message to the dead-letter topic of the group and then
 // acknowledges it.
-func (c *Consumer) sendDeadLetter(ctx context.Context, d *Delivery) error {
+func (c *receiver) sendDeadLetter(ctx context.Context, d *Delivery) error {
 	addr, err := c.master(d.topic, d.Queue.Broker)
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 // Delivery is a received message with its handle.
 type Delivery struct {
 	*rocketmq.MessageView
-	c         *Consumer
+	c         *receiver
 	topic     *topic
 	logOffset int64
 	sysFlag   int32
@@ -163,7 +163,7 @@ func (d *Delivery) expired(cause error) error {
 }
 
 // master returns the address of a broker's master, which takes acknowledgements.
-func (c *Consumer) master(t *topic, broker string) (string, error) {
+func (c *receiver) master(t *topic, broker string) (string, error) {
 	if route, ok := c.cfg.Runtime.CachedRoute(t.wireName); ok {
 		if addr := route.MasterOf(broker); addr != "" {
 			return addr, nil

@@ -20,7 +20,7 @@ const batchLease = time.Minute
 type batch struct {
 	whole Delivery
 	x     *target
-	left  int           // its entries in Consumer.items; guarded by Consumer.mu
+	left  int           // its entries in receiver.items; guarded by receiver.mu
 	done  chan struct{} // closed when left is 0
 }
 
@@ -30,14 +30,14 @@ type item struct {
 	record wire.Record
 	view   rocketmq.MessageView // each delivery has its own copy
 
-	// Guarded by Consumer.mu.
+	// Guarded by receiver.mu.
 	latest   *Delivery // its deadline is when the message is due
 	attempts int       // so far
 }
 
 // keepItems takes over the messages of packed batches in a response. It returns got without those
 // that exceed limit: brokers count a batch as one message.
-func (c *Consumer) keepItems(got []*Delivery, limit int) []*Delivery {
+func (c *receiver) keepItems(got []*Delivery, limit int) []*Delivery {
 	room := limit
 	for _, d := range got {
 		if d.item == nil {
@@ -78,7 +78,7 @@ func (c *Consumer) keepItems(got []*Delivery, limit int) []*Delivery {
 }
 
 // takeItemsLocked returns up to limit messages of one target that are due, and hides them.
-func (c *Consumer) takeItemsLocked(limit int, invisible time.Duration) (x *target, due []*Delivery) {
+func (c *receiver) takeItemsLocked(limit int, invisible time.Duration) (x *target, due []*Delivery) {
 	now := time.Now()
 	for _, it := range c.items {
 		if len(due) == min(limit, MaxMessages) {
@@ -97,7 +97,7 @@ func (c *Consumer) takeItemsLocked(limit int, invisible time.Duration) (x *targe
 }
 
 // nextItemLocked returns when the next message is due.
-func (c *Consumer) nextItemLocked() (due time.Time, ok bool) {
+func (c *receiver) nextItemLocked() (due time.Time, ok bool) {
 	for _, it := range c.items {
 		if at := it.latest.Deadline(); !ok || at.Before(due) {
 			due, ok = at, true
@@ -142,7 +142,7 @@ func (d *Delivery) ackItem(ctx context.Context) error {
 }
 
 // keepBatch extends the handle of a batch until it is done or the consumer is closed.
-func (c *Consumer) keepBatch(ctx context.Context, b *batch) {
+func (c *receiver) keepBatch(ctx context.Context, b *batch) {
 	timer := time.NewTimer(time.Until(b.whole.Deadline()) / 2)
 	defer timer.Stop()
 	for {
@@ -164,7 +164,7 @@ func (c *Consumer) keepBatch(ctx context.Context, b *batch) {
 }
 
 // giveBack moves the unacknowledged messages of a batch to the retry topic, for other members.
-func (c *Consumer) giveBack(ctx context.Context, b *batch) {
+func (c *receiver) giveBack(ctx context.Context, b *batch) {
 	var copies []view.PoppedCopy
 	c.mu.Lock()
 	c.items = slices.DeleteFunc(c.items, func(it *item) bool {

@@ -13,7 +13,7 @@ import (
 // decode decodes the messages in the answer to a POP. They refer to body. Records that
 // cannot be decoded are left out, and the error joins their errors. Deadlines count from when the
 // request was sent, so that they are never later than the broker's.
-func (c *Consumer) decode(x *target, h *wire.PopResponse, body []byte, sent time.Time) ([]*Delivery, error) {
+func (c *receiver) decode(x *target, h *wire.PopResponse, body []byte, sent time.Time) ([]*Delivery, error) {
 	n := view.Count(body)
 	d := decoder{
 		c: c, x: x, h: h, sent: sent, arrived: time.Now(), response: &response{account: c.memory},
@@ -42,7 +42,7 @@ func (c *Consumer) decode(x *target, h *wire.PopResponse, body []byte, sent time
 }
 
 type decoder struct {
-	c             *Consumer
+	c             *receiver
 	x             *target
 	h             *wire.PopResponse
 	sent, arrived time.Time

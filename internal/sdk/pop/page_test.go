@@ -16,11 +16,11 @@ import (
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
-func newConsumer(tb testing.TB, namespace string) (*Consumer, *target) {
+func newConsumer(tb testing.TB, namespace string) (*receiver, *target) {
 	tb.Helper()
 	rt, err := client.New(client.Config{NameServers: []string{"ns:1"}, Namespace: namespace})
 	require.NoError(tb, err)
-	c, err := New(Config{
+	c, err := newReceiver(Config{
 		Runtime: rt, Group: "G", Subscriptions: []Subscription{{"T", selector.All()}}, DrainTimeout: time.Second, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(tb, err)

@@ -20,21 +20,8 @@ const (
 	noTargets = time.Second
 )
 
-// Receive waits for messages of any topic. It returns at least one and at most limit,
-// or an error if ctx has ended, the consumer is closed, or all brokers refuse.
-func (c *Consumer) Receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
-	if err := c.enter(); err != nil {
-		return nil, err
-	}
-	defer c.leave()
-	if err := c.open(ctx); err != nil {
-		return nil, err
-	}
-	c.groupCheck.Look(c.watches)
-	return c.receive(ctx, limit, invisible)
-}
-
-func (c *Consumer) receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
+// receive waits for messages of any topic, see [Consumer.Receive].
+func (c *receiver) receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
 	var buf [8]*target
 	for {
 		c.mu.Lock()
@@ -68,7 +55,7 @@ func (c *Consumer) receive(ctx context.Context, limit int, invisible time.Durati
 }
 
 // sweep sends a POP to one target after the other until one returns messages.
-func (c *Consumer) sweep(ctx context.Context, all []*target, limit int, invisible time.Duration) ([]*Delivery, error) {
+func (c *receiver) sweep(ctx context.Context, all []*target, limit int, invisible time.Duration) ([]*Delivery, error) {
 	first := int(c.turn.Add(1))
 	for i := range all {
 		x := all[(first+i)%len(all)]
@@ -89,7 +76,7 @@ func (c *Consumer) sweep(ctx context.Context, all []*target, limit int, invisibl
 }
 
 // ask returns the messages of a target that the application gets.
-func (c *Consumer) ask(ctx context.Context, x *target, addr string, limit int, invisible time.Duration) []*Delivery {
+func (c *receiver) ask(ctx context.Context, x *target, addr string, limit int, invisible time.Duration) []*Delivery {
 	limit = min(limit, MaxMessages)
 	c.mu.Lock()
 	first := x.sizes.largest == 0
@@ -107,7 +94,7 @@ func (c *Consumer) ask(ctx context.Context, x *target, addr string, limit int, i
 }
 
 // ended returns why a Receive must end without messages, nil if it can continue.
-func (c *Consumer) ended(ctx context.Context, failures error) error {
+func (c *receiver) ended(ctx context.Context, failures error) error {
 	select {
 	case <-c.closing:
 		return rocketmq.ErrClosed
@@ -124,7 +111,7 @@ func (c *Consumer) ended(ctx context.Context, failures error) error {
 
 // wait returns when another sweep may find messages. changed is the channel from before
 // the last sweep.
-func (c *Consumer) wait(ctx context.Context, all []*target, changed <-chan struct{}) error {
+func (c *receiver) wait(ctx context.Context, all []*target, changed <-chan struct{}) error {
 	now := time.Now()
 	var until time.Time // the first retryAt
 	var failures error
@@ -187,7 +174,7 @@ func (c *Consumer) wait(ctx context.Context, all []*target, changed <-chan struc
 // withGrace returns a context for a request that may continue for a moment after ctx
 // has ended. That of a source continues until the source is closed, because its consumer
 // gives back what arrives late.
-func (c *Consumer) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+func (c *receiver) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 	if c.source {
 		return context.WithCancel(c.watches.Context())
 	}

@@ -26,7 +26,7 @@ type repetition struct {
 }
 
 // popRequest returns a POP for all queues of a topic, which the broker answers at once.
-func (c *Consumer) popRequest(t *topic, limit int, invisible time.Duration) wire.PopRequest {
+func (c *receiver) popRequest(t *topic, limit int, invisible time.Duration) wire.PopRequest {
 	return wire.PopRequest{
 		Group: c.groupWire, Topic: t.wireBytes, QueueID: wire.AnyQueue, MaxMsgs: int32(limit), InvisibleMillis: invisible.Milliseconds(),
 		InitMode: wire.PopFromMin, ExprType: t.exprType, Expr: t.expr, BornTime: wire.PopNeverLate, Order: c.ordered,
@@ -34,7 +34,7 @@ func (c *Consumer) popRequest(t *topic, limit int, invisible time.Duration) wire
 }
 
 // pop takes up to limit messages from a target, and updates the target.
-func (c *Consumer) pop(ctx context.Context, x *target, addr string, limit int, invisible time.Duration) []*Delivery {
+func (c *receiver) pop(ctx context.Context, x *target, addr string, limit int, invisible time.Duration) []*Delivery {
 	room := c.memory.answerRoom(c.maxFrame / 4 * 3)
 	c.mu.Lock()
 	req := c.popRequest(x.topic, x.sizes.fit(limit, room), invisible)
@@ -69,7 +69,7 @@ func (c *Consumer) pop(ctx context.Context, x *target, addr string, limit int, i
 }
 
 // chooseAttempt makes req a repetition if one is due, and else a new attempt.
-func (c *Consumer) chooseAttempt(x *target, req *wire.PopRequest) {
+func (c *receiver) chooseAttempt(x *target, req *wire.PopRequest) {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -82,7 +82,7 @@ func (c *Consumer) chooseAttempt(x *target, req *wire.PopRequest) {
 }
 
 // noteLost prepares for the messages that a broker may have returned for a POP that has failed. It returns the error to report.
-func (c *Consumer) noteLost(x *target, req *wire.PopRequest, err error) error {
+func (c *receiver) noteLost(x *target, req *wire.PopRequest, err error) error {
 	invisible := millis(req.InvisibleMillis)
 	be, refused := errors.AsType[*rocketmq.BrokerError](err)
 	oversized := errors.Is(err, wire.ErrFrame) || refused && strings.HasPrefix(be.Remark, remarkOversized)
@@ -106,7 +106,7 @@ func (c *Consumer) noteLost(x *target, req *wire.PopRequest, err error) error {
 }
 
 // exchange sends a POP. body is nil if there are no messages.
-func (c *Consumer) exchange(ctx context.Context, x *target, addr string, req *wire.PopRequest) (h wire.PopResponse, body []byte, err error) {
+func (c *receiver) exchange(ctx context.Context, x *target, addr string, req *wire.PopRequest) (h wire.PopResponse, body []byte, err error) {
 	dialing, stop := c.cfg.Runtime.Limited(ctx)
 	defer stop()
 	by, _ := dialing.Deadline()

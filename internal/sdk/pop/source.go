@@ -17,7 +17,7 @@ import (
 // as they are stored, and messages come however many attempts they have had. They count towards
 // a share of the client's budget until [Delivery.Free].
 type Source struct {
-	c         *Consumer
+	c         *receiver
 	noServers func()
 	watching  sync.Once
 }
@@ -25,7 +25,7 @@ type Source struct {
 // NewSource makes a source for the only subscription of cfg. It does no I/O. If it is ordered,
 // brokers deliver nothing from a queue while messages of it are invisible.
 func NewSource(cfg Config, ordered bool, share *budget.Budget) (*Source, error) {
-	c, err := New(cfg)
+	c, err := newReceiver(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -158,12 +158,12 @@ func (s *Source) Failures() (all []Failure) {
 	return all
 }
 
-// AckAll is [Consumer.AckAll].
+// AckAll is [receiver.AckAll].
 func (s *Source) AckAll(ctx context.Context, all []*Delivery) []error { return s.c.AckAll(ctx, all) }
 
-// Close ends the goroutines. Calls of Receive must have returned.
+// Close ends the goroutines. It must be called once, when the calls of Receive have returned.
 func (s *Source) Close(ctx context.Context) error {
 	s.noServers()
 	defer s.c.memory.close()
-	return s.c.Close(ctx)
+	return s.c.close(ctx, nil)
 }

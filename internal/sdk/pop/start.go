@@ -37,7 +37,7 @@ const (
 const noOffset = -1
 
 // startLocked starts a target in the background, unless that is done or under way. The caller holds c.mu.
-func (c *Consumer) startLocked(x *target) {
+func (c *receiver) startLocked(x *target) {
 	if x.started || x.starting {
 		return
 	}
@@ -58,7 +58,7 @@ func (c *Consumer) startLocked(x *target) {
 }
 
 // awaitStarts waits until none of the targets is starting for which wanted is true. wanted is called with c.mu.
-func (c *Consumer) awaitStarts(ctx context.Context, all []*target, wanted func(*target) bool) error {
+func (c *receiver) awaitStarts(ctx context.Context, all []*target, wanted func(*target) bool) error {
 	for {
 		c.mu.Lock()
 		changed, starting := c.changed, slices.ContainsFunc(all, func(x *target) bool { return x.starting && wanted(x) })
@@ -77,7 +77,7 @@ func (c *Consumer) awaitStarts(ctx context.Context, all []*target, wanted func(*
 }
 
 // awaitFirstStarts makes sure that a new group misses nothing that is sent after a Receive has returned.
-func (c *Consumer) awaitFirstStarts(ctx context.Context, all []*target) {
+func (c *receiver) awaitFirstStarts(ctx context.Context, all []*target) {
 	ctx, cancel := c.withGrace(ctx)
 	defer cancel()
 	if c.awaitStarts(ctx, all, func(x *target) bool { return !x.late }) != nil {
@@ -89,7 +89,7 @@ func (c *Consumer) awaitFirstStarts(ctx context.Context, all []*target) {
 	}
 }
 
-func (c *Consumer) start(ctx context.Context, at broker) error {
+func (c *receiver) start(ctx context.Context, at broker) error {
 	if !c.cfg.FromEarliest {
 		if err := c.startAtLatest(ctx, at); err != nil {
 			return err
@@ -105,7 +105,7 @@ func (c *Consumer) start(ctx context.Context, at broker) error {
 }
 
 // startAtLatest gives a new group its offsets at a broker.
-func (c *Consumer) startAtLatest(ctx context.Context, at broker) error {
+func (c *receiver) startAtLatest(ctx context.Context, at broker) error {
 	missing, err := c.withoutOffset(ctx, at, at.queues, true)
 	if len(missing) == 0 || err != nil {
 		return err
@@ -127,7 +127,7 @@ func (c *Consumer) startAtLatest(ctx context.Context, at broker) error {
 }
 
 // isNewGroup reports whether the group had no offset in a topic when this member first looked.
-func (c *Consumer) isNewGroup(ctx context.Context, t *topic) (bool, error) {
+func (c *receiver) isNewGroup(ctx context.Context, t *topic) (bool, error) {
 	select {
 	case t.startTurn <- struct{}{}:
 		defer func() { <-t.startTurn }()
@@ -153,7 +153,7 @@ func (c *Consumer) isNewGroup(ctx context.Context, t *topic) (bool, error) {
 }
 
 // startNow makes the broker set the offsets, without taking messages.
-func (c *Consumer) startNow(ctx context.Context, at broker, missing []int32) error {
+func (c *receiver) startNow(ctx context.Context, at broker, missing []int32) error {
 	req := c.popRequest(at.topic, 0, time.Millisecond)
 	req.InitMode = wire.PopFromMax
 	_, err := c.probe(ctx, at, req)
@@ -175,7 +175,7 @@ func (c *Consumer) startNow(ctx context.Context, at broker, missing []int32) err
 }
 
 // probe sends a POP whose messages are of no interest.
-func (c *Consumer) probe(ctx context.Context, at broker, req wire.PopRequest) (wire.PopResponse, error) {
+func (c *receiver) probe(ctx context.Context, at broker, req wire.PopRequest) (wire.PopResponse, error) {
 	h, _, err := c.exchange(ctx, at.target, at.addr, &req)
 	if err == nil && req.QueueID == wire.AnyQueue {
 		c.mu.Lock()
@@ -186,7 +186,7 @@ func (c *Consumer) probe(ctx context.Context, at broker, req wire.PopRequest) (w
 }
 
 // startSince commits the offsets that queues had when this member began.
-func (c *Consumer) startSince(ctx context.Context, at broker, missing []int32) error {
+func (c *receiver) startSince(ctx context.Context, at broker, missing []int32) error {
 	missing, err := c.withoutOffset(ctx, at, missing, false) // young queues are read from their beginning
 	if err != nil {
 		return err
@@ -211,7 +211,7 @@ func (c *Consumer) startSince(ctx context.Context, at broker, missing []int32) e
 }
 
 // commitFirst commits an offset unless another member has been faster.
-func (c *Consumer) commitFirst(ctx context.Context, at broker, id int32, offset int64) error {
+func (c *receiver) commitFirst(ctx context.Context, at broker, id int32, offset int64) error {
 	if stored, err := c.committed(ctx, at, at.topic.wireName, id, true); stored != noOffset || err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (c *Consumer) commitFirst(ctx context.Context, at broker, id int32, offset 
 }
 
 // awaitOffsets waits a moment for missing offsets, because another member may be starting the group.
-func (c *Consumer) awaitOffsets(ctx context.Context, at broker, missing []int32) (err error) {
+func (c *receiver) awaitOffsets(ctx context.Context, at broker, missing []int32) (err error) {
 	for began := time.Now(); time.Since(began) < groupStartLimit; {
 		if !clock.Sleep(ctx, clock.Real(), lookAgain) {
 			return context.Cause(ctx)
@@ -237,7 +237,7 @@ func (c *Consumer) awaitOffsets(ctx context.Context, at broker, missing []int32)
 }
 
 // withoutOffset returns the queues in which the group has no offset, see [Consumer.committed].
-func (c *Consumer) withoutOffset(ctx context.Context, at broker, queues []int32, exact bool) (missing []int32, err error) {
+func (c *receiver) withoutOffset(ctx context.Context, at broker, queues []int32, exact bool) (missing []int32, err error) {
 	offsets, err := c.allCommitted(ctx, at, queues, exact)
 	for i, offset := range offsets {
 		if offset == noOffset {
@@ -248,7 +248,7 @@ func (c *Consumer) withoutOffset(ctx context.Context, at broker, queues []int32,
 }
 
 // allCommitted returns the group's offsets in queues of a target, in their order.
-func (c *Consumer) allCommitted(ctx context.Context, at broker, queues []int32, exact bool) ([]int64, error) {
+func (c *receiver) allCommitted(ctx context.Context, at broker, queues []int32, exact bool) ([]int64, error) {
 	offsets := make([]int64, len(queues))
 	if err := cmp.Or(run.Each(ctx, queues, func(ctx context.Context, id int32) (err error) {
 		offsets[slices.Index(queues, id)], err = c.committed(ctx, at, at.topic.wireName, id, exact)
@@ -261,14 +261,14 @@ func (c *Consumer) allCommitted(ctx context.Context, at broker, queues []int32, 
 
 // committed returns the group's offset in a queue. Unless that is to be exact, brokers answer 0 for
 // a queue without one whose first message is in memory.
-func (c *Consumer) committed(ctx context.Context, at broker, topic string, id int32, exact bool) (int64, error) {
+func (c *receiver) committed(ctx context.Context, at broker, topic string, id int32, exact bool) (int64, error) {
 	return c.askOffset(ctx, at, &wire.Command{Code: wire.ReqQueryConsumerOffset, Ext: &wire.QueryOffsetRequest{
 		Group: c.group, Topic: topic, QueueID: id, BrokerName: at.broker, HasSetZero: exact,
 	}})
 }
 
 // askOffset makes a request that is answered with an offset.
-func (c *Consumer) askOffset(ctx context.Context, at broker, req *wire.Command) (int64, error) {
+func (c *receiver) askOffset(ctx context.Context, at broker, req *wire.Command) (int64, error) {
 	f, err := c.cfg.Runtime.Exchange(ctx, at.addr, req)
 	switch {
 	case err != nil:
@@ -283,6 +283,6 @@ func (c *Consumer) askOffset(ctx context.Context, at broker, req *wire.Command) 
 	return max(h.Offset, noOffset), err
 }
 
-func (c *Consumer) place(at broker, id int32) client.Place {
+func (c *receiver) place(at broker, id int32) client.Place {
 	return client.Place{Addr: at.addr, Broker: at.broker, Group: c.group, Topic: at.topic.wireName, ID: id}
 }

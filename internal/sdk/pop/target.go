@@ -38,7 +38,7 @@ type target struct {
 	broker     string
 	clockAhead atomic.Int64 // the broker's clock minus ours at the last POP, in ms
 
-	// Guarded by Consumer.mu.
+	// Guarded by receiver.mu.
 	addr       string
 	queues     []int32 // never changed in place
 	started    bool    // see start.go
@@ -66,10 +66,10 @@ type broker struct {
 	queues []int32
 }
 
-func (c *Consumer) brokerOfLocked(x *target) broker { return broker{x, x.addr, x.queues} }
+func (c *receiver) brokerOfLocked(x *target) broker { return broker{x, x.addr, x.queues} }
 
 // brokersOf returns the targets of a topic's current route.
-func (c *Consumer) brokersOf(t *topic) (all []broker) {
+func (c *receiver) brokersOf(t *topic) (all []broker) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refreshLocked(nil)
@@ -81,7 +81,7 @@ func (c *Consumer) brokersOf(t *topic) (all []broker) {
 
 // refreshLocked appends the targets of the current routes to dst. The caller holds
 // c.mu.
-func (c *Consumer) refreshLocked(dst []*target) []*target {
+func (c *receiver) refreshLocked(dst []*target) []*target {
 	for _, t := range c.topics {
 		if route, ok := c.cfg.Runtime.CachedRoute(t.wireName); ok && route != t.route {
 			t.setRoute(route, c.cfg.Late || t.route != nil)
@@ -123,7 +123,7 @@ func (t *topic) setRoute(route *client.Route, late bool) {
 
 // serverChanged is called when a route has changed, and when the server at addr does not answer
 // any more, or again. It wakes the waiting calls of Receive.
-func (c *Consumer) serverChanged(addr string) {
+func (c *receiver) serverChanged(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.topics {
@@ -138,7 +138,7 @@ func (c *Consumer) serverChanged(addr string) {
 
 // notePop updates a target after a POP. largest is the size of its largest message, 0 for none, and more is how many
 // messages the broker has left. A repetition tells only of one queue.
-func (c *Consumer) notePop(x *target, largest, more int64, repeated bool) {
+func (c *receiver) notePop(x *target, largest, more int64, repeated bool) {
 	found := largest > 0
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,7 +166,7 @@ func (c *Consumer) notePop(x *target, largest, more int64, repeated bool) {
 }
 
 // backOff sets when a target may be asked again after a failure at addr.
-func (c *Consumer) backOff(x *target, addr string, err error) {
+func (c *receiver) backOff(x *target, addr string, err error) {
 	c.mu.Lock()
 	if x.addr != addr { // there is another master already
 		c.mu.Unlock()
@@ -212,7 +212,7 @@ func refusal(code int32, addr string, f *wire.Frame) error {
 
 // watchLocked asks the broker to report when a target has messages. The caller holds
 // c.mu.
-func (c *Consumer) watchLocked(x *target) {
+func (c *receiver) watchLocked(x *target) {
 	addr := x.addr
 	ctx, cancel := context.WithCancel(c.watches.Context())
 	x.watched, x.endWatch = true, cancel
@@ -233,7 +233,7 @@ func (c *Consumer) watchLocked(x *target) {
 }
 
 // notify sends one NOTIFICATION request and waits for the answer.
-func (c *Consumer) notify(ctx context.Context, x *target, addr string) (has bool, err error) {
+func (c *receiver) notify(ctx context.Context, x *target, addr string) (has bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, watchTime+c.cfg.Runtime.RequestTimeout())
 	defer cancel()
 	conn, err := c.cfg.Runtime.Conn(ctx, addr)

@@ -18,7 +18,7 @@ const unreadEvery = time.Minute
 
 // watchUnread warns of retries that this consumer does not get, whenever there are more than before. A consumer
 // without handlers does not read the retry topic of pulls, and an ordered one not that of POP.
-func (c *Consumer) watchUnread(ctx context.Context) {
+func (c *receiver) watchUnread(ctx context.Context) {
 	warned := make(map[[2]string]int64) // by broker and topic
 	for {
 		asked := make(map[[2]string]bool)
@@ -56,7 +56,7 @@ func (c *Consumer) watchUnread(ctx context.Context) {
 }
 
 // warnCompacted warns if a group that is at the beginning of a topic misses messages that only the compaction log has.
-func (c *Consumer) warnCompacted(ctx context.Context, at broker) error {
+func (c *receiver) warnCompacted(ctx context.Context, at broker) error {
 	var missed atomic.Bool
 	errs := run.Each(ctx, at.queues, func(ctx context.Context, id int32) error {
 		p := c.place(at, id)
@@ -82,7 +82,7 @@ func (c *Consumer) warnCompacted(ctx context.Context, at broker) error {
 }
 
 // countUnread returns the group's lag in a topic at a broker, or 0 if a member subscribes to it.
-func (c *Consumer) countUnread(ctx context.Context, at broker, topic string) (lag int64, err error) {
+func (c *receiver) countUnread(ctx context.Context, at broker, topic string) (lag int64, err error) {
 	// Brokers leave topics without a subscriber out of the statistics of a group.
 	f, err := c.cfg.Runtime.Exchange(ctx, at.addr, &wire.Command{Code: wire.ReqGetTopicStatsInfo, Ext: &wire.TopicRequest{Topic: topic}})
 	if err != nil {
