@@ -19,7 +19,7 @@ func atMaster(ctx context.Context, rt *client.Runtime, broker string, addrs map[
 		if failed.IsZero() {
 			failed = time.Now()
 		}
-		return tryAnother(err) && (client.Broker{Addrs: addrs}).Replicated() && time.Since(failed) <= 2*client.ElectionTime
+		return tryAnother(err) && (client.Broker{Addrs: addrs}).Replicated() && time.Since(failed) <= client.ElectionLimit
 	}
 	return rt.AtMaster(ctx, client.MasterWait{Again: again}, func() error {
 		if !failed.IsZero() {

@@ -131,7 +131,7 @@ func settled(qs []consumer.QueueHealth) bool {
 func BenchmarkIdleQueues(b *testing.B) {
 	inUse := func() float64 {
 		var m runtime.MemStats
-		runtime.GC()
+		runtime.GC() // revive:disable-line:call-to-gc garbage must not count
 		runtime.ReadMemStats(&m)
 		return float64(m.HeapInuse + m.StackInuse)
 	}

@@ -90,11 +90,11 @@ func NewLitePull(c *rocketmq.Client, group string, opts ...LitePullOption) (*Lit
 	for _, t := range cfg.topics {
 		topics = append(topics, consume.PollTopic{Topic: t.topic, Expr: t.expr, Settings: cfg.cache})
 	}
-	l, err := consume.NewLitePull(consume.LitePullConfig{PollConfig: pc, Topics: topics, Strategy: cfg.strategyOrDefault()})
+	l, err := consume.NewLitePull(pc, topics, cfg.strategyOrDefault())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", rocketmq.ErrInvalidOption, err)
 	}
-	p.l = l.PollConsumer
+	p.l = l
 	if p.free, err = h.ReserveGroup(group); err != nil {
 		return nil, err
 	}

@@ -111,22 +111,11 @@ func (m *member) newInner(cfg *config) error {
 	var err error
 	switch {
 	case m.kind == kindPop:
-		m.c, err = consume.NewPop(consume.PopConfig{HandlerConfig: hc, Invisible: cfg.invisible, Ordered: cfg.inOrder})
-	case m.kind == kindOrdered:
-		var c *consume.Ordered
-		if c, err = consume.NewOrdered(consume.OrderedConfig{HandlerConfig: hc, Strategy: cfg.strategyOrDefault()}); err == nil {
-			m.c = c.HandlerConsumer
-		}
-	case cfg.store != nil:
-		var c *consume.Broadcast
-		if c, err = consume.NewBroadcast(consume.BroadcastConfig{HandlerConfig: hc, Offsets: cfg.store}); err == nil {
-			m.c = c.HandlerConsumer
-		}
+		m.c, err = consume.NewPop(hc, cfg.invisible, cfg.inOrder)
+	case m.kind != kindOrdered && cfg.store != nil:
+		m.c, err = consume.NewBroadcast(hc, cfg.store)
 	default:
-		var c *consume.Push
-		if c, err = consume.NewPush(consume.PushConfig{HandlerConfig: hc, Strategy: cfg.strategyOrDefault()}); err == nil {
-			m.c = c.HandlerConsumer
-		}
+		m.c, err = consume.NewPush(hc, cfg.strategyOrDefault(), m.kind == kindOrdered)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", rocketmq.ErrInvalidOption, err)

@@ -42,10 +42,7 @@ func (r *Runtime) compareSoon(topics ...string) {
 		d.due[topic] = true
 	}
 	d.mu.Unlock()
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	run.Kick(d.wake)
 }
 
 // takeDue returns the topics that are due. With differing it adds those that have a difference.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -35,10 +36,7 @@ func (r *Runtime) wakeNameServerProbes() {
 		if !running {
 			r.group.Go(s.run)
 		}
-		select {
-		case s.wake <- struct{}{}:
-		default:
-		}
+		run.Kick(s.wake)
 	}
 }
 

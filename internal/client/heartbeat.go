@@ -40,10 +40,7 @@ func (h *heartbeats) init() {
 
 // sendSoon triggers heartbeats to the brokers that do not know all current members.
 func (h *heartbeats) sendSoon() {
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	run.Kick(h.wake)
 }
 
 // link returns the state of the broker at addr.

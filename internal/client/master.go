@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -8,14 +9,19 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
-// How long to wait for a master. All requests that only a master can carry out wait in [Runtime.AtMaster],
-// except sends, which may choose another broker.
+// How long to wait for a master. A request that only a master can carry out waits in [Runtime.AtMaster], at the
+// pace of [SeekPause], until the deadline that its caller has for it. Without one that is the request timeout,
+// or [ElectionLimit] if nothing but an election is worth waiting for. Sends have the same pace in a loop of their own,
+// because they may choose another broker. Pulls and locks do not wait: they are repeated for ever.
 
 // seekGap is the minimum time between two refreshes while a broker has no master that answers.
 const seekGap = 20 * time.Millisecond
 
 // ElectionTime is how long a group of brokers usually needs at most to agree on a new master.
 const ElectionTime = time.Second
+
+// ElectionLimit is how long an election is waited for if it is not known that one takes place.
+const ElectionLimit = 2 * ElectionTime
 
 // SeekPause returns when to look again for a master that has been missing for some time.
 func SeekPause(missing time.Duration) time.Duration {
@@ -81,4 +87,29 @@ func (r *Runtime) AcrossElection(ctx context.Context, replicated bool, attempt f
 	return r.AtMaster(ctx, MasterWait{Until: time.Now().Add(r.limitFor(ctx)), Again: func(err error) bool {
 		return replicated && MasterGone(err) || errors.Is(err, remoting.ErrSilent) || errors.Is(err, ErrTimeout)
 	}}, attempt)
+}
+
+var errNoWritableQueue = errors.New("no broker of the topic has a master")
+
+// AwaitMaster fetches a route that has no queue to write to. If that is still so because brokers have no
+// master, it waits for one until ctx ends. With an error it returns the latest known route.
+func (r *Runtime) AwaitMaster(ctx context.Context, rt *Route) (*Route, error) {
+	_, fetched := r.FetchRoute(ctx, rt.Topic)
+	err := r.AtMaster(ctx, MasterWait{Topic: rt.Topic, Again: func(err error) bool { return err == errNoWritableQueue }}, func() error {
+		if now, ok := r.routes.get(rt.Topic); ok {
+			rt = now
+		}
+		if len(rt.Publish) > 0 || len(rt.Masterless) == 0 {
+			return fetched
+		}
+		fetched = nil
+		return errNoWritableQueue
+	})
+	switch {
+	case !errors.Is(err, errNoWritableQueue):
+		return rt, err
+	case r.Closed():
+		return rt, ErrClosed
+	}
+	return rt, cmp.Or(context.Cause(ctx), context.DeadlineExceeded)
 }

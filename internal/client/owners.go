@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -48,12 +49,7 @@ func (r *Runtime) updateOwner(addr string, change func(x *owner)) {
 // current reports whether the name still holds. It outlasts its connection for a moment, until the
 // routes are corrected.
 func (x *owner) current() bool {
-	select {
-	case <-x.ended:
-		return time.Since(x.at) < DefaultRequestTimeout
-	default:
-		return true
-	}
+	return !run.IsClosed(x.ended) || time.Since(x.at) < DefaultRequestTimeout
 }
 
 // foreign reports whether addr is known to belong to another broker than the named one.

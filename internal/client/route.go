@@ -146,10 +146,7 @@ func (r *Route) clone() *Route {
 	return &c
 }
 
-// keepKeysFor is longer than an election, and shorter than the default timeout of a send.
-const keepKeysFor = 2 * time.Second
-
-// keepKeys sets Keyed and KeyedUntil.
+// keepKeys sets Keyed and KeyedUntil. That time is shorter than the default timeout of a send.
 func (r *Route) keepKeys(before *Route, now time.Time) {
 	for _, name := range r.Masterless {
 		switch {
@@ -157,7 +154,7 @@ func (r *Route) keepKeys(before *Route, now time.Time) {
 		case now.Before(before.KeyedUntil):
 			r.Keyed, r.KeyedUntil = before.Keyed, before.KeyedUntil
 		case before.activeMaster(name) != "":
-			r.Keyed, r.KeyedUntil = before.Publish, now.Add(keepKeysFor)
+			r.Keyed, r.KeyedUntil = before.Publish, now.Add(ElectionLimit)
 		}
 	}
 }

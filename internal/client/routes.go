@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -396,28 +397,6 @@ func (r *Runtime) AwaitRouteChange(ctx context.Context, topic string, known *Rou
 	}
 }
 
-// AwaitMaster fetches a route that has no queue to write to. If that is still so because
-// brokers have no master, it waits for one. With an error it returns the latest known route.
-func (r *Runtime) AwaitMaster(ctx context.Context, rt *Route) (*Route, error) {
-	now, err := r.FetchRoute(ctx, rt.Topic)
-	if err == nil {
-		rt = now
-	}
-	for len(rt.Publish) == 0 && len(rt.Masterless) > 0 {
-		r.RefreshRoute(rt.Topic)
-		r.AwaitRouteChange(ctx, rt.Topic, rt, time.Now().Add(refreshGap))
-		if ctx.Err() != nil {
-			return rt, context.Cause(ctx)
-		}
-		if r.Closed() {
-			return rt, ErrClosed
-		}
-		rt, _ = r.routes.get(rt.Topic)
-		err = nil
-	}
-	return rt, err
-}
-
 // RefreshRoute requests a refresh of a route in the background. It is cheap enough to
 // be called after every failure.
 func (r *Runtime) RefreshRoute(topic string) {
@@ -428,10 +407,7 @@ func (r *Runtime) RefreshRoute(topic string) {
 		c.asked[topic] = time.Now()
 	}
 	c.mu.Unlock()
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	run.Kick(c.wake)
 	r.start()
 }
 
@@ -439,10 +415,7 @@ func (r *Runtime) RefreshRoute(topic string) {
 // for the beginning and the end of an outage.
 func (r *Runtime) refreshNow(topic string) {
 	r.RefreshRoute(topic)
-	select {
-	case r.routes.hurry <- struct{}{}:
-	default:
-	}
+	run.Kick(r.routes.hurry)
 }
 
 // nextChange returns a channel that is closed when any route changes.
@@ -472,10 +445,7 @@ func (r *Runtime) refreshOutdated(topics []string) {
 
 func (c *routeCache) wakeNow() {
 	for _, ch := range [...]chan struct{}{c.wake, c.hurry} {
-		select {
-		case ch <- struct{}{}:
-		default:
-		}
+		run.Kick(ch)
 	}
 }
 

@@ -23,8 +23,9 @@ import (
 //	 +-------------------+-----------------------+  it answers, or no route has it
 //
 // A broker is suspected when its connection is lost or cannot be made, or when it leaves a request unanswered.
-// Whoever changes it from up starts its probe, and that goroutine owns it until it is up again. So the invariant is
-// that a server which is not up is being probed. Apart from that, a master that answers may show a symptom of
+// Whoever changes it from up starts its probe, which owns the outage; only the greeting of a new master can end
+// that earlier. So the invariant is that a server which is not up is being probed.
+// Apart from that, a master that answers may show a symptom of
 // having lost its role.
 
 type serverState uint32

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/budget"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 // Limits bound each cache of a topic. They can change at any time.
@@ -57,14 +58,9 @@ func (c *Cache) Context() context.Context { return c.ctx }
 // Cancel ends that context.
 func (c *Cache) Cancel(cause error) { c.cancel(cause) }
 
-// Add takes a page, which may be empty, and the bytes of the budget that were charged for it.
+// Add takes a page that is not empty, and the bytes of the budget that were charged for it.
 // next is the offset that follows it.
 func (c *Cache) Add(p *Page, charge, next int64) {
-	if len(p.Views) == 0 {
-		c.Limits.Budget.Release(charge)
-		c.SetNext(next)
-		return
-	}
 	size := int64(0)
 	for i := range p.meta {
 		size += int64(p.meta[i].Size)
@@ -251,14 +247,7 @@ func (c *Cache) Stopped() bool { return c.stopped.Load() }
 func (c *Cache) Idle() <-chan struct{} { return c.idle }
 
 // IsIdle reports whether Idle is closed.
-func (c *Cache) IsIdle() bool {
-	select {
-	case <-c.idle:
-		return true
-	default:
-		return false
-	}
-}
+func (c *Cache) IsIdle() bool { return run.IsClosed(c.idle) }
 
 // Revoke notes that the unfinished messages will be delivered again, here or to another member.
 func (c *Cache) Revoke() { c.revoked.Store(true) }

@@ -10,22 +10,13 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Broadcast handles all messages of its topics in parallel, as every other member does. Offsets
-// are kept in an [OffsetStore] of its own, and a message that fails is dropped.
-type Broadcast struct{ *HandlerConsumer }
-
-// BroadcastConfig configures a [Broadcast].
-type BroadcastConfig struct {
-	HandlerConfig // MaxAttempts has no effect
-	Offsets       OffsetStore
-}
-
-// NewBroadcast makes a consumer. It does no I/O and starts nothing.
-func NewBroadcast(cfg BroadcastConfig) (*Broadcast, error) {
-	c := newHandlerConsumer(cfg.HandlerConfig, role{model: wire.Broadcasting})
-	store := newStoredOffsets(c.core, cfg.Offsets)
+// NewBroadcast makes a consumer that handles all messages of its topics, as every other member does. A message
+// that fails is dropped. It does no I/O and starts nothing.
+func NewBroadcast(cfg HandlerConfig, offsets OffsetStore) (*HandlerConsumer, error) {
+	c := newHandlerConsumer(cfg, role{model: wire.Broadcasting})
+	store := newStoredOffsets(c.core, offsets)
 	c.ownership, c.offsets = &everyQueue{c.core, store}, store
-	return &Broadcast{c}, c.subscribeAll()
+	return c, c.subscribeAll()
 }
 
 // everyQueue is the [ownership] of all queues of a topic, without regard to other members.
@@ -87,7 +78,7 @@ func (e *everyQueue) startOf(t *topic) rocketmq.Position {
 	return e.c.startOfTopic(t)
 }
 
-// OffsetStore keeps the offsets of a [Broadcast]. It is the interface of the same name in
+// OffsetStore keeps the offsets of a broadcasting consumer. It is the interface of the same name in
 // package consumer.
 type OffsetStore interface {
 	Load(ctx context.Context, group string, queues []rocketmq.Queue) (map[rocketmq.Queue]int64, error)

@@ -39,7 +39,7 @@ func (c *core) Topics() []string {
 
 // IDsChanged implements [client.Consumer].
 func (c *core) IDsChanged() {
-	c.membership.groupChanged()
+	c.member.GroupChanged()
 	c.rebalanceSoon()
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 const (
@@ -21,13 +23,13 @@ type committer struct {
 }
 
 // commitSoon wakes the loop. It never blocks.
-func (c *core) commitSoon() { kick(c.committer.kick) }
+func (c *core) commitSoon() { run.Kick(c.committer.kick) }
 
 // commitAtOnce is commitSoon without the pause between two rounds. It is for an offset that was moved:
 // Apache's brokers store the old one that comes with the pull whose answer announces a reset.
 func (c *core) commitAtOnce() {
 	c.commitSoon()
-	kick(c.committer.hurry)
+	run.Kick(c.committer.hurry)
 }
 
 func (c *core) commitLoop(ctx context.Context) {

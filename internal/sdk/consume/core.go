@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
@@ -41,8 +42,8 @@ type core struct {
 	epoch     time.Time
 
 	// What differs between the modes, see modes.go.
-	membership   membership // nonMember until join
-	ownership    ownership  // of the subscribed topics
+	member       *groupcheck.Watcher // nil unless it has joined its group
+	ownership    ownership           // of the subscribed topics
 	offsets      offsets
 	delivery     delivery
 	locks        *locked       // nil unless queues are ordered
@@ -79,7 +80,7 @@ func (c *core) requestTimeout() time.Duration { return c.cfg.Runtime.RequestTime
 func newCore(cfg Config, r role) *core {
 	c := &core{
 		cfg: cfg, log: cfg.Logger.With("group", cfg.Group), groupWire: []byte(cfg.Runtime.Wrap(cfg.Group)),
-		role: r, epoch: time.Now(), membership: nonMember{}, heartbeatKick: make(chan struct{}, 1),
+		role: r, epoch: time.Now(), heartbeatKick: make(chan struct{}, 1),
 		table:      table{sources: make(map[rocketmq.Queue]source)},
 		rebalancer: rebalancer{kick: make(chan struct{}, 1), rejected: make(chan error, 1), ready: make(chan struct{})},
 		committer:  committer{kick: make(chan struct{}, 1), hurry: make(chan struct{}, 1)},
@@ -116,7 +117,9 @@ func (c *core) start(g *run.Group) {
 	}
 	c.group.Go(func(ctx context.Context) {
 		c.rebalancer.takeAdded() // the first heartbeat has all topics
-		c.membership.start(ctx)
+		if c.member != nil {
+			c.introduce(ctx)
+		}
 		defer c.cfg.Runtime.OnRouteChange(c.routeChanged)()
 		defer c.cfg.Runtime.OnOutage(c.serverChanged)()
 		defer c.cfg.Runtime.WatchMasters(string(c.groupWire))()
@@ -137,13 +140,6 @@ func (c *core) every(d time.Duration, f func()) {
 	})
 }
 
-func (c *core) heartbeat(ctx context.Context) {
-	if err := c.cfg.Runtime.HeartbeatNow(ctx); err != nil {
-		c.log.Debug("heartbeat failed", "err", err) // the client repeats it, and warns
-		c.noteRejection(err)
-	}
-}
-
 // routeChanged stores a new route at once, so that pulls follow a broker that moved, and
 // starts a rebalance.
 func (c *core) routeChanged(name string, before, after *client.Route) {
@@ -152,7 +148,9 @@ func (c *core) routeChanged(name string, before, after *client.Route) {
 			continue
 		}
 		t.route.Store(after)
-		c.membership.groupChanged() // a strategy may leave out new queues
+		if c.member != nil {
+			c.member.GroupChanged() // a strategy may leave out new queues
+		}
 		c.rebalanceSoon()
 		if before == nil {
 			continue
@@ -180,7 +178,7 @@ func (c *core) masterChanged(broker string) {
 	}
 	c.commitSoon()
 	if replicated {
-		kick(c.committer.hurry)
+		run.Kick(c.committer.hurry)
 	}
 	c.rebalanceSoon()
 }
@@ -205,29 +203,6 @@ func (c *core) serverChanged(addr string) {
 		}
 	}
 }
-
-// heartbeatLoop sends extra heartbeats: when a broker does not know this member, and
-// when a subscription is removed.
-func (c *core) heartbeatLoop(ctx context.Context) {
-	for await(ctx, c.heartbeatKick) {
-		c.heartbeat(ctx)
-		c.rebalanceSoon()
-		clock.Sleep(ctx, clock.Real(), heartbeatPause)
-	}
-}
-
-// heartbeatPause is the least time between two extra heartbeats.
-const heartbeatPause = 500 * time.Millisecond
-
-func kick(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-// heartbeatSoon wakes the loop. It never blocks.
-func (c *core) heartbeatSoon() { kick(c.heartbeatKick) }
 
 // leave commits the offsets of queues that were stopped, gives them up, closes other sources, leaves the
 // group, and ends the goroutines without waiting for them. A broker that does not answer may use up all of
@@ -256,15 +231,12 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	if giving.WaitContext(given) != nil {
 		c.markWaiting()
 	}
-	left := c.membership.leave(ctx)
+	var left error
+	if c.member != nil {
+		left = c.cfg.Runtime.UnregisterConsumer(ctx, c.Group())
+	}
 	giving.Wait()
 	return errors.Join(slices.Concat(errs, otherErrs, []error{left})...)
-}
-
-// A closer is a source that makes its last requests by itself.
-type closer interface {
-	source
-	close(ctx context.Context) error
 }
 
 // reportWaiting calls [run.Waiting] for the context of a Close when the consumer only waits for brokers.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
@@ -94,7 +95,7 @@ func (cur *cursor) madeRoom(page bool) {
 		cur.fillWindow()
 	}
 	if w := wait(cur.wait.Load()); (w == waitRoom || w == waitSpare) && cur.obstacle() != w {
-		kick(cur.q.wake)
+		run.Kick(cur.q.wake)
 	}
 }
 

@@ -1,9 +1,8 @@
 // Package consume is the pipeline behind package consumer. It decides which sources a consumer has, fills
 // their caches and commits offsets. Package dispatch calls the handlers.
 //
-//	pulled queue (queue.go) ---------+                 +--> handlers (package dispatch)
-//	                                 +--> cache.Page --+
-//	popped topic (pop_receive.go) ---+                 +--> polls (poll.go)
+//	popped topic (pop_receive.go) --> cache.Page --> handlers (package dispatch)
+//	pulled queue (queue.go) --------> cache.Page --> handlers, or polls (poll.go)
 //
 // # Where to look
 //
@@ -17,15 +16,14 @@
 //
 // Each mode has a file with its constructor, which gives the core an implementation of each interface in modes.go:
 //
-//	                [ownership]      [offsets]        [delivery]
-//	[Push]          balanced         brokerOffsets    HandlerConsumer
-//	[Ordered]       locked           brokerOffsets    HandlerConsumer
-//	[NewPop]        popped           brokerOffsets    HandlerConsumer
-//	[Broadcast]     everyQueue       storedOffsets    HandlerConsumer
-//	[LitePull]      balanced         brokerOffsets    PollConsumer
-//	[AssignedPull]  assignedQueues   brokerOffsets    PollConsumer
+//	                   [ownership]          [offsets]       [delivery]
+//	[NewPush]          balanced or locked   brokerOffsets   HandlerConsumer
+//	[NewPop]           popped               brokerOffsets   HandlerConsumer
+//	[NewBroadcast]     everyQueue           storedOffsets   HandlerConsumer
+//	[NewLitePull]      balanced             brokerOffsets   PollConsumer
+//	[NewAssignedPull]  assignedQueues       brokerOffsets   PollConsumer
 //
-// The [membership] is nonMember for AssignedPull, and groupMember for all others. [Puller] shares only the requests.
+// All but the last join their group. [Puller] shares only the requests.
 //
 // A message is finished when its handler has succeeded, when a broker has taken a copy for the
 // retry topic, or when a poll has returned it. The committed offset is that of the first message

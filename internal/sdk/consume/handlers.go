@@ -34,7 +34,7 @@ type Settings struct {
 	Span                      int     // per queue; without effect if a queue has one call at a time
 	Rate                      float64 // messages a second over all queues; 0: no limit
 
-	// These are fixed, and for an [Ordered].
+	// These are fixed, and for an ordered consumer.
 	ByKey bool                                 // the order is that of each key, not of each queue
 	Key   func(m *rocketmq.MessageView) string // nil: the sharding key
 }
@@ -210,7 +210,7 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 		return err
 	}
 	c.start(g)
-	g.Go(c.watchLoop)
+	c.every(max(c.hc.StuckAfter/watchShare, time.Millisecond), c.watchAll)
 	return nil
 }
 

@@ -29,7 +29,7 @@ func allStacks() []byte {
 // fill in, as far as it exists here. Properties are named as the fields of Java's
 // DefaultMQPushConsumer; own are those of the mode.
 func (c *core) runningInfo(stacks []byte, own map[string]string) []byte {
-	c.membership.infoRequested()
+	c.member.Asked()
 	now := time.Now()
 	info := wire.RunningInfo{
 		Properties:    c.properties(),

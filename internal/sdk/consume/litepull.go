@@ -9,27 +9,17 @@ import (
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
-// LitePull is polled by its application. The members of its group divide the queues.
-type LitePull struct{ *PollConsumer }
-
-// LitePullConfig configures a [LitePull].
-type LitePullConfig struct {
-	PollConfig
-	Topics   []PollTopic
-	Strategy rebalance.Strategy
-}
-
-// PollTopic is a topic that a [LitePull] subscribes to.
+// PollTopic is a topic that a polled consumer subscribes to.
 type PollTopic struct {
 	Topic string
 	Expr  selector.Expr
 	Settings
 }
 
-// NewLitePull makes a consumer. It does no I/O and starts nothing.
-func NewLitePull(cfg LitePullConfig) (*LitePull, error) {
-	l := newPollConsumer(cfg.PollConfig, role{strategy: cfg.Strategy.Name()})
-	l.ownership = &balanced{c: l.core, strategy: cfg.Strategy}
+// NewLitePull makes a polled consumer whose group divides the queues. It does no I/O and starts nothing.
+func NewLitePull(cfg PollConfig, topics []PollTopic, strategy rebalance.Strategy) (*PollConsumer, error) {
+	l := newPollConsumer(cfg, role{strategy: strategy.Name()})
+	l.ownership = &balanced{c: l.core, strategy: strategy}
 	l.openCore = func(ctx context.Context) error {
 		if err := l.findTopics(ctx); err != nil {
 			return err
@@ -41,7 +31,7 @@ func NewLitePull(cfg LitePullConfig) (*LitePull, error) {
 		return nil
 	}
 	l.expected = func(_ rocketmq.Queue, ready bool) bool { return !ready }
-	for _, s := range cfg.Topics {
+	for _, s := range topics {
 		t, err := l.newTopic(s.Topic, s.Expr, s.Settings)
 		if err == nil {
 			err = l.topics.add(t)
@@ -50,5 +40,5 @@ func NewLitePull(cfg LitePullConfig) (*LitePull, error) {
 			return nil, err
 		}
 	}
-	return &LitePull{l}, nil
+	return l, nil
 }

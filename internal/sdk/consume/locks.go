@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -23,8 +24,6 @@ import (
 // is handled twice.
 const (
 	lockLease = 40 * time.Second
-	// lockExpires is how long brokers keep the locks of a member that has died.
-	lockExpires = 60 * time.Second
 	// lockGrace is how long a closing consumer waits for the answer to a request for locks.
 	lockGrace = joinTimeout / 2
 )
@@ -61,7 +60,7 @@ func (q *queue) noteLockRequest(at time.Time, granted bool, err error) {
 	if q.lock.failure = err; granted {
 		q.lock.lease.Store(int64(at.Add(lockLease).Sub(q.lock.epoch)))
 		q.lock.lockedAt = at
-		kick(q.wake)
+		run.Kick(q.wake)
 	}
 }
 
@@ -180,7 +179,7 @@ func (l *locked) renew(ctx context.Context, broker string) {
 	refused := len(qs) - len(granted)
 	if err == nil && l.schedule.noteRefused(broker, began, refused > 0) {
 		l.c.log.Warn("waiting for the locks of queues that another member has; if that member has died, the broker frees them soon",
-			"broker", broker, "queues", refused, "at_most", (lockExpires - lockNotice).String())
+			"broker", broker, "queues", refused, "at_most", (brokerLease - lockNotice).String())
 	}
 	failing := l.schedule.noteResult(broker, began, refused == 0, err)
 	if err != nil && ctx.Err() == nil && worthWarning(err, failing) {

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 const (
@@ -87,7 +88,7 @@ func (l *lockSchedule) askSoon(name string) {
 	b.attempts, b.again = 0, true
 	b.next = b.asked.Add(max(b.pacer.Last(), b.pacer.Min))
 	l.mu.Unlock()
-	kick(l.kick)
+	run.Kick(l.kick)
 }
 
 // askNow schedules a lock request immediately, because the broker has another master. That
@@ -97,7 +98,7 @@ func (l *lockSchedule) askNow(name string) {
 	b := l.brokerLocked(name)
 	b.attempts, b.again, b.next = 0, true, time.Now()
 	l.mu.Unlock()
-	kick(l.kick)
+	run.Kick(l.kick)
 }
 
 // noteFirst notes the result of the first request for some queues.
@@ -113,7 +114,7 @@ func (l *lockSchedule) noteFirst(name string, at time.Time, refused bool) {
 		b.next, b.attempts = next, 0
 	}
 	l.mu.Unlock()
-	kick(l.kick)
+	run.Kick(l.kick)
 }
 
 // begin notes that a request is put together.
@@ -126,7 +127,7 @@ func (l *lockSchedule) begin(name string) {
 // noteResult notes the result of a request that renews locks: an error, or whether all
 // queues have their lock. It returns for how long requests have failed.
 func (l *lockSchedule) noteResult(name string, at time.Time, complete bool, err error) (failing time.Duration) {
-	defer kick(l.kick)
+	defer run.Kick(l.kick)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b := l.brokerLocked(name)

@@ -8,7 +8,7 @@ import (
 )
 
 // quietFor is enough for an election and for the attempt that follows it.
-const quietFor = 3 * time.Second
+const quietFor = client.ElectionLimit + client.ElectionTime
 
 // worthWarning reports whether to log err, after attempts have been failing for some time. What
 // every change of the master causes is logged only if it lasts.

@@ -3,56 +3,50 @@ package consume
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// groupMember is the [membership] of a consumer that has joined its group.
-type groupMember struct {
-	c          *core
-	groupCheck *groupcheck.Watcher
-}
-
 // join makes the consumer a member of its group. self is the whole consumer.
 func (c *core) join(self client.Consumer) error {
-	c.membership = groupMember{c, groupcheck.New(c.cfg.Runtime, self, c.log)}
-	c.membership.groupChanged()
+	c.member = groupcheck.New(c.cfg.Runtime, self, c.log)
+	c.member.GroupChanged()
 	return c.cfg.Runtime.RegisterConsumer(self)
 }
 
-func (m groupMember) start(ctx context.Context) {
-	m.c.group.Go(m.c.heartbeatLoop)
-	if m.c.role.model == wire.Clustering && slices.ContainsFunc(m.c.topics.all(), (*topic).proxied) {
-		m.c.group.Go(m.c.pollMembers)
+// introduce tells the brokers about a member, before its first rebalance.
+func (c *core) introduce(ctx context.Context) {
+	c.group.Go(c.heartbeatLoop)
+	if c.role.model == wire.Clustering && slices.ContainsFunc(c.topics.all(), (*topic).proxied) {
+		c.group.Go(c.pollMembers)
 	}
-	m.c.cfg.Runtime.Announce(ctx, m.c.group, m.c.Topics()...)
+	c.cfg.Runtime.Announce(ctx, c.group, c.Topics()...)
 }
 
-func (m groupMember) subscribed(ctx context.Context) { m.c.cfg.Runtime.Announce(ctx, m.c.group) }
-
-func (m groupMember) rebalanced() { m.groupCheck.Look(m.c.group) }
-
-func (m groupMember) groupChanged() { m.groupCheck.GroupChanged() }
-
-func (m groupMember) infoRequested() { m.groupCheck.Asked() }
-
-func (m groupMember) leave(ctx context.Context) error {
-	return m.c.cfg.Runtime.UnregisterConsumer(ctx, string(m.c.groupWire))
+func (c *core) heartbeat(ctx context.Context) {
+	if err := c.cfg.Runtime.HeartbeatNow(ctx); err != nil {
+		c.log.Debug("heartbeat failed", "err", err) // the client repeats it, and warns
+		c.noteRejection(err)
+	}
 }
 
-// nonMember is the [membership] of a consumer that only uses the offsets of its group.
-type nonMember struct{}
+// heartbeatLoop sends extra heartbeats: when a broker does not know this member, and
+// when a subscription is removed.
+func (c *core) heartbeatLoop(ctx context.Context) {
+	for await(ctx, c.heartbeatKick) {
+		c.heartbeat(ctx)
+		c.rebalanceSoon()
+		clock.Sleep(ctx, clock.Real(), heartbeatPause)
+	}
+}
 
-func (nonMember) start(context.Context) {}
+// heartbeatPause is the least time between two extra heartbeats.
+const heartbeatPause = 500 * time.Millisecond
 
-func (nonMember) subscribed(context.Context) {}
-
-func (nonMember) rebalanced() {}
-
-func (nonMember) groupChanged() {}
-
-func (nonMember) infoRequested() {}
-
-func (nonMember) leave(context.Context) error { return nil }
+// heartbeatSoon wakes the loop. It never blocks.
+func (c *core) heartbeatSoon() { run.Kick(c.heartbeatKick) }

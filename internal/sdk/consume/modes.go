@@ -11,22 +11,6 @@ import (
 // A consumer is made of the core, and one implementation of each of the interfaces in this file. The core
 // calls them for events of queues and for pages, never for single messages.
 
-// membership is what a consumer does as a member of its group.
-type membership interface {
-	// start tells the brokers about the consumer, before the first rebalance.
-	start(ctx context.Context)
-	// subscribed tells them about added topics, before the rebalance that starts these.
-	subscribed(ctx context.Context)
-	// rebalanced is called after each complete rebalance.
-	rebalanced()
-	// groupChanged is called when members may have joined or left.
-	groupChanged()
-	// infoRequested is called when a broker asks for the consumer's running info.
-	infoRequested()
-	// leave tells the brokers that the consumer closes.
-	leave(ctx context.Context) error
-}
-
 // ownership decides which sources a consumer has.
 type ownership interface {
 	// assign returns the queues of a topic that the consumer is to have. Without an

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
@@ -85,7 +86,7 @@ func (l *PollConsumer) nextQueue() *cursor {
 	more := l.line.Len() > 0
 	l.pollMu.Unlock()
 	if more {
-		kick(l.wake)
+		run.Kick(l.wake)
 	}
 	return cur
 }
@@ -103,7 +104,7 @@ func (l *PollConsumer) putBack(cur *cursor, more bool) {
 	wake := more && l.enqueueLocked(cur)
 	l.pollMu.Unlock()
 	if wake {
-		kick(l.wake)
+		run.Kick(l.wake)
 	}
 }
 
@@ -117,7 +118,7 @@ func (l *PollConsumer) enqueue(cur *cursor) {
 	wake := l.enqueueLocked(cur)
 	l.pollMu.Unlock()
 	if wake {
-		kick(l.wake)
+		run.Kick(l.wake)
 	}
 }
 

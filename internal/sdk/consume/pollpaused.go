@@ -1,6 +1,9 @@
 package consume
 
-import "github.com/gorocketmq/rocketmq"
+import (
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+)
 
 // Pause keeps the messages of queues from being returned until Resume is called. They are still
 // pulled, up to the limits of the cache; but see unloadPaused.
@@ -27,7 +30,7 @@ func (l *PollConsumer) Resume(keys []rocketmq.Queue) {
 	l.pollMu.Unlock()
 	for _, q := range l.queues() {
 		l.enqueue(q.current()) // those without messages leave the line with the next poll
-		kick(q.wake)
+		run.Kick(q.wake)
 	}
 }
 

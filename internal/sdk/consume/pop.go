@@ -16,18 +16,11 @@ import (
 // divided and pulled, as in Java's client. It has dead letters that were sent again, and retries from before the
 // group changed to POP.
 
-// PopConfig configures a POP consumer.
-type PopConfig struct {
-	HandlerConfig
-	Invisible time.Duration
-	Ordered   bool
-}
-
 // NewPop makes a consumer. It does no I/O and starts nothing.
-func NewPop(cfg PopConfig) (*HandlerConsumer, error) {
-	c := newSharingConsumer(cfg.HandlerConfig, rebalance.Averagely(), cfg.Ordered)
+func NewPop(cfg HandlerConfig, invisible time.Duration, ordered bool) (*HandlerConsumer, error) {
+	c := newSharingConsumer(cfg, rebalance.Averagely(), ordered)
 	pulled := c.ownership
-	c.role.consumeType, c.ownership = wire.ConsumePop, &popped{c, cfg.Invisible}
+	c.role.consumeType, c.ownership = wire.ConsumePop, &popped{c, invisible}
 	return c, c.subscribeWithRetries(pulled)
 }
 

@@ -74,7 +74,7 @@ func newPoppedTopic(c *HandlerConsumer, t *topic, key rocketmq.Queue, invisible 
 }
 
 // wake makes the goroutine look whether there is room for more messages.
-func (s *poppedTopic) wake() { kick(s.topic.handler.Changed()) }
+func (s *poppedTopic) wake() { run.Kick(s.topic.handler.Changed()) }
 
 // start makes sure that all brokers know where the group starts.
 func (s *poppedTopic) start(ctx context.Context) error {

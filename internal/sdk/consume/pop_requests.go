@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
@@ -217,11 +218,7 @@ func (r *popRequests) ack(ctx context.Context, broker string, all []*pop.Deliver
 
 func (r *popRequests) ackLater(ctx context.Context, all []*pop.Delivery) {
 	defer r.gate.Leave()
-	pause := time.NewTimer(popRequestAgain)
-	defer pause.Stop()
-	select {
-	case <-ctx.Done():
-	case <-pause.C:
+	if clock.Sleep(ctx, clock.Real(), popRequestAgain) {
 		for _, d := range all {
 			r.enqueue(popRequest{kind: popAck, d: d})
 		}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
@@ -35,7 +36,7 @@ func (r aheadReader) Room() readahead.Room {
 }
 
 // Ready implements [readahead.Reader].
-func (r aheadReader) Ready() { kick(r.cur.q.wake) }
+func (r aheadReader) Ready() { run.Kick(r.cur.q.wake) }
 
 // OffsetReset implements [readahead.Reader].
 func (r aheadReader) OffsetReset(next int64) { r.cur.resetAnnounced(next) }

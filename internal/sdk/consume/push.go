@@ -5,20 +5,14 @@ import (
 	"github.com/gorocketmq/rocketmq/rebalance"
 )
 
-// Push handles messages in parallel. The members of its group divide the queues, offsets are
-// kept at the brokers, and failed messages are redelivered from the group's retry topic.
-type Push struct{ *HandlerConsumer }
-
-// PushConfig configures a [Push].
-type PushConfig struct {
-	HandlerConfig // MaxAttempts 0: the group's limit at the broker
-	Strategy      rebalance.Strategy
-}
-
-// NewPush makes a consumer. It does no I/O and starts nothing.
-func NewPush(cfg PushConfig) (*Push, error) {
-	c := newSharingConsumer(cfg.HandlerConfig, cfg.Strategy, false)
-	return &Push{c}, c.subscribeWithRetries(c.ownership)
+// NewPush makes a consumer whose group divides the queues. It does no I/O and starts nothing.
+//
+// Without order, failed messages are redelivered from the group's retry topic, and MaxAttempts 0 means the
+// group's limit at the broker. With order, queues are locked, a message that fails is handled again before
+// the next one, and MaxAttempts 0 means no limit.
+func NewPush(cfg HandlerConfig, strategy rebalance.Strategy, ordered bool) (*HandlerConsumer, error) {
+	c := newSharingConsumer(cfg, strategy, ordered)
+	return c, c.subscribeWithRetries(c.ownership)
 }
 
 // newSharingConsumer makes a consumer whose group shares the messages, and keeps its offsets at the brokers.

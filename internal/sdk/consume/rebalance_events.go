@@ -98,10 +98,7 @@ func (c *core) inListener(ctx context.Context) bool { return ctx.Value(listenerK
 // returned, or ctx ends.
 func (c *core) notifyAndWait(ctx context.Context, kind EventKind, qs ...*queue) {
 	if done := c.notify(kind, qs...); done != nil {
-		select {
-		case <-done:
-		case <-ctx.Done():
-		}
+		await(ctx, done)
 	}
 }
 

@@ -5,7 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 // rebalancer is the state of the rebalance loop.
@@ -25,7 +27,7 @@ type rebalancer struct {
 }
 
 // rebalanceSoon wakes the loop. It never blocks.
-func (c *core) rebalanceSoon() { kick(c.rebalancer.kick) }
+func (c *core) rebalanceSoon() { run.Kick(c.rebalancer.kick) }
 
 // rebalanceLoop divides the queues anew every 20 s, when members or routes change, and
 // soon after a failure.
@@ -37,8 +39,8 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 	failures, warned := 0, false
 	var failingSince time.Time
 	for !c.table.isClosing() { // it would revoke queues whose last commit waits for their broker
-		if r.takeAdded() {
-			c.membership.subscribed(ctx)
+		if r.takeAdded() && c.member != nil {
+			c.cfg.Runtime.Announce(ctx, c.group)
 		}
 		began := time.Now()
 		again, err := c.rebalance(ctx)
@@ -67,15 +69,12 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 				c.log.Info("rebalance is complete again", "after", time.Since(failingSince))
 			}
 			failures, warned = 0, false
-			c.membership.rebalanced()
+			if c.member != nil {
+				c.member.Look(c.group)
+			}
 		}
 		pause = min(pause, next)
-		timer.Reset(pause)
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
+		clock.Sleep(ctx, clock.Real(), pause)
 		timer.Reset(next - pause)
 		select {
 		case <-ctx.Done():
@@ -97,7 +96,7 @@ func (r *rebalancer) noteResult(err error) {
 	case <-r.rejected: // nobody has asked for it
 	default:
 	}
-	if !r.added && !isClosed(r.ready) {
+	if !r.added && !run.IsClosed(r.ready) {
 		close(r.ready)
 	}
 }
@@ -121,11 +120,11 @@ func (r *rebalancer) readiness() <-chan struct{} {
 func (r *rebalancer) noteAdded() {
 	r.mu.Lock()
 	r.added = true
-	if isClosed(r.ready) {
+	if run.IsClosed(r.ready) {
 		r.ready = make(chan struct{})
 	}
 	r.mu.Unlock()
-	kick(r.kick)
+	run.Kick(r.kick)
 }
 
 // takeAdded reports whether something was added since the last call. A rebalance must follow.
@@ -135,13 +134,4 @@ func (r *rebalancer) takeAdded() bool {
 	added := r.added
 	r.added = false
 	return added
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

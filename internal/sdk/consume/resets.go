@@ -17,13 +17,6 @@ const probeAfter = time.Second
 // comes. Nobody would hear a reset in its answer, so a probe should get there first.
 const formerPulls = pullSuspend + 5*time.Second
 
-// A prober is a source that can ask its brokers for resets.
-type prober interface {
-	source
-	needsProbe() bool
-	probe(ctx context.Context)
-}
-
 // probeResets sends the probes that are due. It does not block.
 func (c *core) probeResets() {
 	due := slices.DeleteFunc(sourcesIn[prober](&c.table, assigned), func(s prober) bool {

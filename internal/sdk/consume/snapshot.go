@@ -9,8 +9,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
-// Each source describes itself with a [snapshot]. Health, the watchdog and the reports for brokers see nothing
-// else of it. To add a reason why a queue waits, add it to waits, and have the source report it.
+// Each source describes itself with a [snapshot], for Health, the watchdog and the reports for brokers.
+// To add a reason why a queue waits, add it to waits, and have the source report it.
 
 // A wait is what a source itself is waiting for.
 type wait uint32

@@ -12,8 +12,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
-// A source brings messages into a cache: a pulled [queue], or a [poppedTopic]. To add a kind, implement this,
-// a [dispatch.Origin] for its pages, and an [ownership] that makes it.
+// A source brings messages into a cache: a pulled [queue], or a [poppedTopic]. To add a kind, implement this, and
+// closer and prober if they apply. Its pages need a [dispatch.Origin], and an [ownership] makes it.
 type source interface {
 	entryOf() *entry
 	// run is its goroutine.
@@ -31,6 +31,19 @@ type source interface {
 	blockages() (*dispatch.Feed, []dispatch.Blockage)
 	// skipped continues after a message that has become a dead letter although its call has not returned.
 	skipped(f *dispatch.Feed, m cache.Message)
+}
+
+// A closer is a source that makes its last requests by itself.
+type closer interface {
+	source
+	close(ctx context.Context) error
+}
+
+// A prober is a source that can ask its brokers for resets.
+type prober interface {
+	source
+	needsProbe() bool
+	probe(ctx context.Context)
 }
 
 // ending is why a source was stopped.

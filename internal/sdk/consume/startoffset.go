@@ -260,14 +260,7 @@ func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue) boo
 func (c *core) awaitOffset(ctx context.Context, t *topic, q rocketmq.Queue) {
 	ctx, cancel := context.WithTimeout(ctx, groupStartLimit)
 	defer cancel()
-	again := time.NewTicker(groupStartAgain)
-	defer again.Stop()
-	for {
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			return
-		}
+	for clock.Sleep(ctx, clock.Real(), groupStartAgain) {
 		if _, stored, err := c.storedOffset(ctx, t, q); stored && err == nil {
 			return
 		}

@@ -6,36 +6,32 @@ import (
 	"fmt"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 // storedOffsets is the [offsets] of a consumer that keeps them in an [OffsetStore].
 type storedOffsets struct {
 	c       *core
 	store   OffsetStore
-	group   string
 	damaged bool // the store has lost offsets, so a missing one means nothing; only the rebalance loop uses it
 
-	// turn has one slot: offsets are read from the queues and saved by one goroutine at a
+	// With turn, offsets are read from the queues and saved by one goroutine at a
 	// time, so that the store has the latest ones. It guards what is below.
-	turn    chan struct{}
+	turn    run.Turn
 	saved   map[rocketmq.Queue]int64 // what the store has
 	failing bool                     // the last save failed
 }
 
 func newStoredOffsets(c *core, store OffsetStore) *storedOffsets {
-	return &storedOffsets{c: c, store: store, group: string(c.groupWire), turn: make(chan struct{}, 1), saved: make(map[rocketmq.Queue]int64)}
+	return &storedOffsets{c: c, store: store, turn: run.NewTurn(), saved: make(map[rocketmq.Queue]int64)}
 }
 
 func (s *storedOffsets) lock(ctx context.Context) error {
-	select {
-	case s.turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("the offset store does not return from a call: %w", context.Cause(ctx))
+	if err := s.turn.TakeContext(ctx); err != nil {
+		return fmt.Errorf("the offset store does not return from a call: %w", err)
 	}
+	return nil
 }
-
-func (s *storedOffsets) unlock() { <-s.turn }
 
 // storeKey returns a queue as the store knows it. Stores have the topic as the application has
 // written it, which may be with the namespace.
@@ -52,13 +48,13 @@ func (s *storedOffsets) load(ctx context.Context, t *topic, queues []rocketmq.Qu
 	if err := s.lock(ctx); err != nil {
 		return nil, err
 	}
-	defer s.unlock()
+	defer s.turn.Release()
 	start := s.c.cfg.Start.String()
 	keys := make([]rocketmq.Queue, len(queues))
 	for i, q := range queues {
 		keys[i] = t.storeKey(q)
 	}
-	all, err := s.store.Load(ctx, s.group, keys)
+	all, err := s.store.Load(ctx, s.c.Group(), keys)
 	switch {
 	case errors.Is(err, ErrOffsetsDamaged):
 		s.damaged = true
@@ -95,7 +91,7 @@ func (s *storedOffsets) commitNow(ctx context.Context, qs []*queue, _ bool) erro
 	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.unlock()
+	defer s.turn.Release()
 	changed := make(map[rocketmq.Queue]int64)
 	for _, q := range qs {
 		cur := q.current()
@@ -110,7 +106,7 @@ func (s *storedOffsets) commitNow(ctx context.Context, qs []*queue, _ bool) erro
 	if len(changed) == 0 {
 		return nil
 	}
-	if err := s.store.Save(ctx, s.group, changed); err != nil {
+	if err := s.store.Save(ctx, s.c.Group(), changed); err != nil {
 		err = fmt.Errorf("offsets of %d queues not saved: %w", len(changed), err)
 		if s.failing {
 			s.c.log.Debug("offsets still not saved, trying again", "err", err)

@@ -69,7 +69,7 @@ func TestSaveWaitsForItsTurn(t *testing.T) {
 	require.ErrorIs(t, s.commitNow(ctx, []*queue{q}, false), context.Canceled)
 	_, err := s.load(ctx, q.topic, []rocketmq.Queue{q.key})
 	require.ErrorIs(t, err, context.Canceled)
-	s.unlock()
+	s.turn.Release()
 	require.NoError(t, s.commitNow(context.Background(), []*queue{q}, false))
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
@@ -149,6 +150,6 @@ func (c *HandlerConsumer) updatePause() {
 // wakeQueues makes those that wait look at their limits and their pause again.
 func (c *core) wakeQueues() {
 	for _, q := range c.queues() {
-		kick(q.wake)
+		run.Kick(q.wake)
 	}
 }

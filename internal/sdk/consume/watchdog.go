@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"context"
 	"sync"
 	"time"
 
@@ -45,19 +44,10 @@ func (w *watched) deadLetterFailure() error {
 	return w.failure
 }
 
-// watchLoop finds sources that make no progress.
-func (c *HandlerConsumer) watchLoop(ctx context.Context) {
-	tick := time.NewTicker(max(c.hc.StuckAfter/watchShare, time.Millisecond))
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		for _, src := range c.sources() {
-			c.watch(src.entryOf(), src.snapshot(), time.Now())
-		}
+// watchAll finds sources that make no progress.
+func (c *HandlerConsumer) watchAll() {
+	for _, src := range c.sources() {
+		c.watch(src.entryOf(), src.snapshot(), time.Now())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
@@ -34,7 +35,7 @@ func (h *Handler) run() {
 		at, more := h.claim(me)
 		if at == nil {
 			ended = true
-			kick(h.changed)
+			run.Kick(h.changed)
 			return
 		}
 		if more {
@@ -133,7 +134,7 @@ func (h *Handler) take(me *worker, size int) (from int, msgs []*rocketmq.Message
 		return from, nil, nil
 	}
 	if w.feed.WholeTopic {
-		kick(h.changed)
+		run.Kick(h.changed)
 	}
 	if msgs = w.views[from:to:to]; w.page.AnyNeedsDecoding() {
 		limit := w.feed.Cache.Limits.MaxBytes()

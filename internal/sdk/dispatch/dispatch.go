@@ -133,10 +133,3 @@ func (d *Dispatcher) resizePool() {
 
 // Inflater returns the one that decompresses bodies for handlers.
 func (d *Dispatcher) Inflater() *compress.Inflater { return &d.inflate }
-
-func kick(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

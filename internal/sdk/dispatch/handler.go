@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/base/fifo"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
@@ -177,7 +178,7 @@ func (h *Handler) startWorker() {
 
 // wakeWorkers starts a worker if there is work that it may take.
 func (h *Handler) wakeWorkers() {
-	kick(h.changed)
+	run.Kick(h.changed)
 	h.mu.Lock()
 	h.wakeAndUnlock(h.ready.Len() > 0)
 }

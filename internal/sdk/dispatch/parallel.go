@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 const (
@@ -42,7 +43,7 @@ func (h *Handler) pushAgain(w *work) {
 	if !h.push(w) {
 		w.failUnclaimed()
 	}
-	kick(h.changed)
+	run.Kick(h.changed)
 }
 
 // close fails what waits of the feeds that also serve other handlers, and refuses more of it.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/heap"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 // timers runs functions later, all on one goroutine, so that a thousand lanes that wait
@@ -32,7 +33,7 @@ func (t *timers) after(d time.Duration, f func()) {
 	first := t.heap.Push(e)
 	t.mu.Unlock()
 	if first {
-		kick(t.wake)
+		run.Kick(t.wake)
 	}
 }
 

@@ -341,7 +341,7 @@ func (s *operation) mayGetMaster(now time.Time) bool {
 // itself busy may have become a replica, but only if it has any, and that would be known soon.
 func (s *operation) mayGetRoute(now time.Time, refusal error) bool {
 	return s.p.cfg.Retries > 0 && (!errors.Is(refusal, rocketmq.ErrBusy) ||
-		s.tb.route.Brokers[string(s.to.name)].Replicated() && now.Sub(s.since) < 2*client.ElectionTime)
+		s.tb.route.Brokers[string(s.to.name)].Replicated() && now.Sub(s.since) < client.ElectionLimit)
 }
 
 // next chooses the queue after a failure. If its broker has already failed in this
