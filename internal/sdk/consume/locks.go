@@ -64,6 +64,20 @@ func (q *queue) noteLockRequest(at time.Time, granted bool, err error) {
 	}
 }
 
+// renewLockSoon is called when the broker may have been restarted, and then has no locks.
+func (q *queue) renewLockSoon() {
+	if q.lock != nil {
+		q.c.locks.schedule.askSoon(q.host())
+	}
+}
+
+// waitsToStart reports whether the queue has no pulls yet that would show a restart of its broker.
+func (q *queue) waitsToStart() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return waits[q.waitLocked()].acquiring
+}
+
 // locked is the [ownership] of queues that the members of a group divide, and that they
 // lock at the brokers.
 type locked struct {
@@ -177,11 +191,12 @@ func (l *locked) renew(ctx context.Context, broker string) {
 	}
 	granted, err := l.lock(ctx, broker, qs)
 	refused := len(qs) - len(granted)
+	complete := refused == 0 && !slices.ContainsFunc(granted, (*queue).waitsToStart)
 	if err == nil && l.schedule.noteRefused(broker, began, refused > 0) {
 		l.c.log.Warn("waiting for the locks of queues that another member has; if that member has died, the broker frees them soon",
 			"broker", broker, "queues", refused, "at_most", (brokerLease - lockNotice).String())
 	}
-	failing := l.schedule.noteResult(broker, began, refused == 0, err)
+	failing := l.schedule.noteResult(broker, began, complete, err)
 	if err != nil && ctx.Err() == nil && worthWarning(err, failing) {
 		l.c.log.Warn("queue locks not renewed, trying again", "broker", broker, "queues", len(qs), "err", err)
 	}

@@ -125,7 +125,7 @@ func (l *lockSchedule) begin(name string) {
 }
 
 // noteResult notes the result of a request that renews locks: an error, or whether all
-// queues have their lock. It returns for how long requests have failed.
+// queues have their lock and are being consumed. It returns for how long requests have failed.
 func (l *lockSchedule) noteResult(name string, at time.Time, complete bool, err error) (failing time.Duration) {
 	defer run.Kick(l.kick)
 	l.mu.Lock()

@@ -214,7 +214,7 @@ func (p *puller) connect() error {
 	q.mu.Unlock()
 	if again {
 		q.c.commitSoon()
-		q.connectionLost()
+		q.renewLockSoon()
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func (p *puller) reserve(next int64) error {
 		if b.Await(p.ctx, p.pageSize) != nil {
 			return errInterrupted
 		}
-		if p.q.topic.paused.Load() {
+		if p.q.topic.paused.Load() || p.status.conn.Err() != nil { // that may have taken long
 			b.Release(p.pageSize)
 			return errInterrupted
 		}
@@ -355,7 +355,7 @@ func (p *puller) backOff(err error) {
 	p.resetWindow()
 	if s.conn == nil || s.conn.Err() != nil {
 		p.rt.Suspect(s.asked)
-		q.connectionLost()
+		q.renewLockSoon()
 	}
 	if pulled && timeout && p.lease.Shared() {
 		q.c.log.Warn("the proxy has not answered a pull, so a reset of the queue may be lost; "+
@@ -372,13 +372,6 @@ func (p *puller) pause(d time.Duration) {
 		if addr, _ := p.server(); addr != "" && !p.rt.Down(addr) {
 			return
 		}
-	}
-}
-
-// connectionLost renews the locks: a broker that was restarted has none.
-func (q *queue) connectionLost() {
-	if q.lock != nil {
-		q.c.locks.schedule.askSoon(q.host())
 	}
 }
 

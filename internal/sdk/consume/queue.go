@@ -97,16 +97,24 @@ func (q *queue) run(ctx context.Context) {
 // acquire waits until a cursor may be pulled. It returns false if the cursor ends first.
 func (q *queue) acquire(cur *cursor) bool {
 	ctx := cur.pulling
+	// Without pulls the queue does not notice a broker that restarts and forgets its locks.
+	// So after waiting for anything else, it needs a lock that was granted since.
+	var waited time.Time
+	confirmLock := func() {
+		waited = time.Now()
+		q.renewLockSoon()
+	}
 	for failures := 0; ctx.Err() == nil; {
 		q.mu.Lock()
 		pending, served := cur.pending, q.served
-		held := q.lock == nil || q.lock.held()
+		held := q.lock == nil || q.lock.held() && !q.lock.lockedAt.Before(waited)
 		q.mu.Unlock()
 		switch {
 		case !held:
 			await(ctx, q.wake)
 		case served != cur && !served.IsIdle():
 			await(ctx, served.Idle())
+			confirmLock()
 		case pending && q.lock == nil:
 			q.awaitHandover(ctx, cur)
 		case pending:
@@ -114,6 +122,7 @@ func (q *queue) acquire(cur *cursor) bool {
 				q.c.log.Warn("queue not started, trying again", "queue", q.key, "err", err)
 				clock.Sleep(ctx, clock.Real(), lockRetry.Delay(failures))
 				failures++
+				confirmLock()
 			}
 		default:
 			q.c.notifyAndWait(ctx, Assigned, q) // unless the rebalance has done that
@@ -304,18 +313,16 @@ func (q *queue) loseLock(why string) {
 	case ended:
 		old.feed.Stop() // it may be filling its gaps
 		old.Cancel(cause)
-	case old.started:
+	case old.started || !old.moved: // an offset that it has read, or is reading, is outdated
 		cur := q.newCursor(0)
-		cur.pending, cur.continues = true, true
+		cur.pending, cur.continues = true, old.started || old.continues
 		q.replaceLocked(cur, cause)
-	default:
-		old.pending = !old.moved
 	}
 	pulled := !ended && old.started
 	q.mu.Unlock()
 	if pulled {
 		q.c.log.Warn("lock of a queue lost, waiting to get it back", "queue", q.key, "reason", why)
-		q.c.locks.schedule.askSoon(q.host())
+		q.renewLockSoon()
 	}
 }
 

@@ -145,3 +145,16 @@ func TestReplicaThatFailsIsLeftAtOnce(t *testing.T) {
 	addr, _ := p.server()
 	require.Equal(t, "master:1", addr, "whatever the master suggests")
 }
+
+// A cursor that waits for its lock has no offset yet, so it is not where a reset to 0 wants it.
+func TestResetToZeroAfterALostLock(t *testing.T) {
+	c, _, q := newTestConsumer(t)
+	c.locks, q.lock = &locked{schedule: newLockSchedule()}, &lock{epoch: time.Now()}
+	q.noteLockRequest(time.Now(), true, nil)
+	first := q.cursor
+	require.True(t, q.begin(first))
+	q.loseLock("test")
+	require.True(t, q.cursor.continues)
+	first.resetAnnounced(0)
+	require.False(t, q.cursor.continues, "it would skip what the first has done")
+}

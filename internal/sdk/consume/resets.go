@@ -75,8 +75,8 @@ func (cur *cursor) resetAnnounced(next int64) {
 	q := cur.q
 	q.mu.Lock()
 	now := q.cursor
-	there := now.Next() == next && now.resumeOffsetLocked() == next // it has started at the new offset
-	obeyed := cur.resetTo != nil && *cur.resetTo == next            // several of its requests can bring the same
+	there := !now.pending && now.Next() == next && now.resumeOffsetLocked() == next // it has started at the new offset
+	obeyed := cur.resetTo != nil && *cur.resetTo == next                            // several of its requests can bring the same
 	if !there {
 		cur.resetTo = &next
 	}

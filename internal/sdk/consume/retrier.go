@@ -149,9 +149,6 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 	sendBack = sendBack && !f.from.topic.static() && !view.Unpacked(f.Meta().SysFlag)
 	err := errNoRetryBroker
 	for _, b := range r.targets(f) {
-		if f.cache.Revoked() {
-			return rocketmq.ErrRevoked
-		}
 		if sendBack && b.Name == f.host() {
 			if err = r.call(ctx, f, b, r.sendBack(f)); err == nil {
 				return nil
@@ -179,6 +176,9 @@ func (f *failed) prefersCopy() bool {
 // call makes one request. A message that is stored and not yet flushed or replicated counts as stored, as
 // in Java's client: otherwise it would be stored again and again.
 func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, req *wire.Command) error {
+	if f.cache.Revoked() {
+		return rocketmq.ErrRevoked // its next owner gets the message anyway
+	}
 	rt, addr := r.c.cfg.Runtime, b.Master()
 	if rt.Connected(ctx, addr) == nil {
 		f.endTurn()

@@ -1,0 +1,105 @@
+package consumer_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// The lock is lost while the answer with the offset is on its way.
+func TestOrderedReadsTheOffsetAgainIfTheLockWasLost(t *testing.T) {
+	bubble(t, func(t *testing.T, b *fake) {
+		b.topic("T", 2)
+		putMany(b, 0, 0, 10)
+		b.setOffset(0, 2)
+		b.setLockOwner("T", 0, "other")
+		b.setLockOwner("T", 1, "other") // keeps the member asking once a second
+		var o sequence
+		c := start(t, newOrdered(t, b.client(), subscribeT(o.handle)))
+		time.Sleep(3 * time.Second)
+		var slow atomic.Bool
+		slow.Store(true)
+		asked := make(chan struct{})
+		b.on(wire.ReqQueryConsumerOffset, func(r *remoting.Request) bool {
+			if slow.CompareAndSwap(true, false) {
+				close(asked)
+				later := r.Replier()
+				time.AfterFunc(2*time.Second, func() { later.Reply(wire.RespSuccess, "", &wire.OffsetResponse{Offset: 2}, nil) })
+				return true
+			}
+			return false
+		})
+		b.setLockOwner("T", 0, "")
+		<-asked
+		b.setLockOwner("T", 0, "other") // the broker has lost its locks, and the other member was faster
+		time.Sleep(10 * time.Second)
+		require.Empty(t, o.String())
+		b.setOffset(0, 8) // the other member has handled 2..7
+		b.setLockOwner("T", 0, "")
+		time.Sleep(3 * time.Second)
+		synctest.Wait()
+		require.Equal(t, "8 9", o.String())
+		require.NoError(t, c.stop())
+	})
+}
+
+// The broker loses its locks and the connection while the offset is read.
+func TestOrderedConfirmsItsLockAfterAFailedStart(t *testing.T) {
+	bubble(t, func(t *testing.T, b *fake) {
+		b.topic("T", 1)
+		putMany(b, 0, 0, 10)
+		b.setOffset(0, 2)
+		b.setLockOwner("T", 0, "other")
+		var o sequence
+		c := start(t, newOrdered(t, b.client(), subscribeT(o.handle)))
+		time.Sleep(3 * time.Second)
+		var once atomic.Bool
+		b.on(wire.ReqQueryConsumerOffset, func(r *remoting.Request) bool {
+			if once.Swap(true) {
+				return false
+			}
+			b.setLockOwner("T", 0, "other")
+			r.Drop()
+			r.Conn().Close(remoting.ErrClosed)
+			return true
+		})
+		b.setLockOwner("T", 0, "")
+		time.Sleep(15 * time.Second)
+		require.Empty(t, o.String())
+		require.NoError(t, c.stop())
+	})
+}
+
+// The broker loses its locks while a reset waits for the handler.
+func TestOrderedConfirmsItsLockAfterASlowHandler(t *testing.T) {
+	bubble(t, func(t *testing.T, b *fake) {
+		b.topic("T", 1)
+		putMany(b, 0, 0, 10)
+		var o sequence
+		gate := make(chan struct{})
+		c := start(t, newOrdered(t, b.client(), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
+			if o.add(m); string(m.Body) == "0" {
+				<-gate
+			}
+			return nil
+		})))
+		time.Sleep(time.Second)
+		b.resetOffset("T", 0, 5)
+		time.Sleep(2 * time.Second)
+		b.setLockOwner("T", 0, "other")
+		b.member().Close(remoting.ErrClosed)
+		time.Sleep(5 * time.Second)
+		close(gate)
+		time.Sleep(2 * time.Second)
+		require.Equal(t, "0", o.String())
+		require.NoError(t, c.stop())
+	})
+}
