@@ -103,3 +103,20 @@ func TestOrderedConfirmsItsLockAfterASlowHandler(t *testing.T) {
 		require.NoError(t, c.stop())
 	})
 }
+
+// A broker that is starting accepts requests and carries them out much later. One for locks must not be its last.
+func TestOrderedUnlocksAfterTheTimeOfCloseIsUp(t *testing.T) {
+	bubble(t, func(t *testing.T, b *fake) {
+		b.topic("T", 1)
+		c := start(t, newOrdered(t, b.client(), earliest, subscribeT(ignore)))
+		b.on(wire.ReqUpdateConsumerOffset, func(r *remoting.Request) bool {
+			r.Drop()
+			return true
+		})
+		putMany(b, 0, 0, 3)
+		time.Sleep(time.Second)
+		require.Error(t, c.stop())
+		synctest.Wait()
+		require.Empty(t, b.lockOwner("T", 0))
+	})
+}

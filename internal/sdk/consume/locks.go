@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,10 +130,23 @@ func (l *locked) leave(ctx context.Context, broker string, qs []*queue) error {
 	}
 	began := time.Now()
 	expired := func() bool { return time.Since(began) > brokerLease }
-	return l.c.untilBack(ctx, qs, l.unlock(ctx, broker, qs), expired, func() error {
+	err := l.c.untilBack(ctx, qs, l.unlock(ctx, broker, qs), expired, func() error {
 		_, err := l.call(ctx, wire.ReqUnlockBatchMQ, broker, qs)
 		return err
 	})
+	if err == nil {
+		return nil
+	}
+	// A broker that is starting may carry out a request for locks after this member has gone.
+	for _, q := range qs {
+		q.lock.released.Store(true)
+	}
+	if addr, req := l.request(wire.ReqUnlockBatchMQ, broker, qs); addr != "" {
+		if conn := l.c.cfg.Runtime.Connected(ctx, addr); conn != nil {
+			_ = conn.CallOneway(req)
+		}
+	}
+	return err
 }
 
 // renewLoop is the goroutine that keeps the locks.
@@ -244,20 +258,22 @@ func (l *locked) askLocks(ctx context.Context, broker string, qs []*queue) (map[
 	return held, nil
 }
 
-func (l *locked) call(ctx context.Context, code int32, broker string, qs []*queue) (*wire.Frame, error) {
-	rt := l.c.cfg.Runtime
-	body := wire.LockBody{Group: string(l.c.groupWire), ClientID: rt.ClientID()}
-	addr := ""
+// request returns one about the locks of queues, and the address of their master.
+func (l *locked) request(code int32, broker string, qs []*queue) (addr string, _ *wire.Command) {
+	body := wire.LockBody{Group: l.c.Group(), ClientID: l.c.cfg.Runtime.ClientID()}
 	for _, q := range qs {
 		body.Queues = append(body.Queues, q.topic.wireQueue(q.key))
-		if addr == "" {
-			addr = q.topic.masterOnly(broker)
-		}
+		addr = cmp.Or(addr, q.topic.masterOnly(broker))
 	}
+	return addr, &wire.Command{Code: code, Body: body.AppendJSON(nil)}
+}
+
+func (l *locked) call(ctx context.Context, code int32, broker string, qs []*queue) (*wire.Frame, error) {
+	addr, req := l.request(code, broker, qs)
 	if addr == "" {
 		return nil, fmt.Errorf("queue locks of broker %s: no master is known: %w", broker, rocketmq.ErrUnavailable)
 	}
-	return rt.Call(ctx, addr, &wire.Command{Code: code, Body: body.AppendJSON(nil)})
+	return l.c.cfg.Runtime.Call(ctx, addr, req)
 }
 
 // unlock releases the locks of queues whose handlers have returned and whose offsets are
