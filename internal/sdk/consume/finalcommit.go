@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -26,10 +27,27 @@ func replicaIsBehind(err error, qs []*queue) bool {
 		slices.ContainsFunc(qs, func(q *queue) bool { return q.replicated() && q.topic.masterOnly(q.host()) != be.Addr })
 }
 
+// overtakeTime is how long a request may wait in a broker's thread pool, while later ones are carried out.
+const overtakeTime = 200 * time.Millisecond
+
+// awaitEarlierCommits comes before a last commit. If a queue has just been moved back, the broker may
+// still store a higher offset that came with a pull or a one-way commit, and nothing would correct that.
+func awaitEarlierCommits(ctx context.Context, qs []*queue) {
+	for _, q := range qs {
+		q.mu.Lock()
+		left := overtakeTime - time.Since(q.movedBack)
+		q.mu.Unlock()
+		if left > 0 {
+			clock.Sleep(ctx, clock.Real(), left)
+		}
+	}
+}
+
 // commitFinal commits the offsets of a consumer that closes. It waits for a broker that is down
 // until ctx ends, which must have a deadline.
 func (c *core) commitFinal(ctx context.Context, qs []*queue) error {
 	owned := slices.DeleteFunc(slices.Clone(qs), (*queue).cannotCommit)
+	awaitEarlierCommits(ctx, qs)
 	failed := c.offsets.commitNow(ctx, qs, true)
 	if c.role.model == wire.Broadcasting {
 		return failed

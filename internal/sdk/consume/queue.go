@@ -49,8 +49,9 @@ type queue struct {
 
 	mu        sync.Mutex // guards all below, and parts of its cursors and of its lock
 	cursor    *cursor
-	served    *cursor // whose calls may be running
-	moves     int     // of its offset
+	served    *cursor   // whose calls may be running
+	movedBack time.Time // when it last went below an offset that was sent
+	moves     int       // of its offset
 	ended     ending
 	interrupt context.CancelFunc // makes the goroutine look at the servers again; nil before the first pull
 	changedAt time.Time          // when the servers of its broker changed last, if that has replicas
@@ -227,6 +228,7 @@ func (q *queue) release(ctx context.Context) {
 
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.requestTimeout())
 	defer cancel()
+	awaitEarlierCommits(last, self)
 	var err error
 	switch {
 	case q.lock == nil:
@@ -289,6 +291,9 @@ func (q *queue) move(from *cursor, next int64, set func(*cursor)) bool {
 	cur.moved = !cur.pending
 	if set != nil {
 		set(cur)
+	}
+	if next < q.cursor.commit.highest.Load() {
+		q.movedBack = time.Now()
 	}
 	q.replaceLocked(cur, errOffsetMoved)
 	q.moves++
