@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -12,11 +11,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
-
-// yieldEvery is the number of batches after which a worker lets other goroutines run.
-// Quick handlers never block, and without this the connection's reader would wait for
-// whole time slices of all the workers.
-const yieldEvery = 256
 
 // run is a worker.
 func (h *Handler) run() {
@@ -119,9 +113,6 @@ func (h *Handler) next(ctx context.Context, me *worker, to *Handler, size int) (
 		return false, 0
 	}
 	me.holdBodies(h.sub.Budget, 0, 0)
-	if me.batches++; me.batches%yieldEvery == 0 {
-		runtime.Gosched()
-	}
 	return true, 0
 }
 

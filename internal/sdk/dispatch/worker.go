@@ -21,7 +21,6 @@ type worker struct {
 	goroutine atomic.Uint64 // its number in stack traces
 	header    [32]byte      // for noteGoroutine
 
-	batches   int          // for yieldEvery
 	since     atomic.Int64 // when the current call began, ns since 1970; 0: none runs. See tick.
 	calls     int          // since then
 	slow      bool         // calls take long enough to measure each of them
