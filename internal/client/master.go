@@ -47,8 +47,8 @@ type MasterWait struct {
 }
 
 // AtMaster calls attempt, which must look up the master itself, until it succeeds or must not be repeated. It
-// returns the last error. The pauses are those of [SeekPause], because no route shows it if the broker returns,
-// or the same master is elected again.
+// returns the last error. It does not just wait for a route, because none shows it if the broker returns, or the same
+// master is elected again. The pauses are those of [SeekPause], up to the pause between two dials.
 func (r *Runtime) AtMaster(ctx context.Context, w MasterWait, attempt func() error) error {
 	if deadline, ok := ctx.Deadline(); ok && (w.Until.IsZero() || deadline.Before(w.Until)) {
 		w.Until = deadline
@@ -59,7 +59,7 @@ func (r *Runtime) AtMaster(ctx context.Context, w MasterWait, attempt func() err
 		if err == nil || !w.Again(err) || r.Closed() {
 			return err
 		}
-		next := time.Now().Add(SeekPause(time.Since(began)))
+		next := time.Now().Add(min(SeekPause(time.Since(began)), maxDialBackoff))
 		last := !w.Until.IsZero() && !next.Before(w.Until)
 		switch {
 		case last && w.Topic == "":

@@ -22,7 +22,7 @@ func TestAtMaster(t *testing.T) {
 		least, most             time.Duration
 	}{
 		"a quick election":   {failFor: 50 * time.Millisecond, least: 60 * time.Millisecond, most: 60 * time.Millisecond},
-		"a long outage":      {failFor: time.Minute, least: time.Minute, most: 66 * time.Second},
+		"a long outage":      {failFor: time.Minute, least: time.Minute, most: time.Minute + maxDialBackoff},
 		"another error":      {failFor: time.Second, then: refused, want: refused, least: time.Second, most: time.Second},
 		"until":              {failFor: time.Hour, until: 2 * time.Second, want: gone, least: 1800 * time.Millisecond, most: 2 * time.Second},
 		"the caller's limit": {failFor: time.Hour, until: time.Minute, deadline: time.Second, want: gone, least: 980 * time.Millisecond, most: time.Second},
