@@ -8,8 +8,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -165,16 +167,7 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 		return s.commitAll(ctx, broker, addr, ids)
 	}
 	if s.to.Kind() != rocketmq.PositionOffset {
-		table, err := s.ask(ctx, addr, &wire.ResetOffsetRequest{Topic: s.topic, Group: s.group, Timestamp: s.timestamp(), Force: true})
-		if s.offline(ctx, addr, err) {
-			return s.commitAll(ctx, broker, addr, ids)
-		}
-		for _, id := range ids {
-			if off, ok := table[wire.MessageQueue{Topic: s.topic, Broker: broker, QueueID: id}]; ok {
-				s.done = append(s.done, QueueOffset{s.queue(broker, id), off})
-			}
-		}
-		return err
+		return s.moveByTime(ctx, broker, addr, ids)
 	}
 	for _, id := range ids {
 		q := wire.MessageQueue{Topic: s.topic, Broker: broker, QueueID: id}
@@ -194,6 +187,40 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 		s.done = append(s.done, QueueOffset{s.queue(broker, id), s.to.Offset()})
 	}
 	return nil
+}
+
+// memberStart is how long a reset waits for members that are starting. They would miss its announcement.
+const memberStart = time.Second
+
+// moveByTime resets all queues at a broker with one request.
+func (s *resetting) moveByTime(ctx context.Context, broker, addr string, ids []int32) error {
+	req := &wire.ResetOffsetRequest{Topic: s.topic, Group: s.group, Timestamp: s.timestamp(), Force: true}
+	table, err := s.ask(ctx, addr, req)
+	if s.offline(ctx, addr, err) {
+		return s.commitAll(ctx, broker, addr, ids)
+	}
+	if refused(err, rocketmq.CodeSystemError) && s.sharesQueues(ctx, addr) {
+		// A broker that leaves resets to the members refuses one unless the group has an offset in each queue.
+		if !clock.Sleep(ctx, clock.Real(), memberStart) {
+			return context.Cause(ctx)
+		}
+		err = s.commitAll(ctx, broker, addr, ids)
+		if s.done = nil; err == nil { // running members commit over them unless they are told
+			table, err = s.ask(ctx, addr, req)
+		}
+	}
+	for _, id := range ids {
+		if off, ok := table[wire.MessageQueue{Topic: s.topic, Broker: broker, QueueID: id}]; ok {
+			s.done = append(s.done, QueueOffset{s.queue(broker, id), off})
+		}
+	}
+	return err
+}
+
+// sharesQueues reports whether the group is online and keeps its offsets at the broker.
+func (s *resetting) sharesQueues(ctx context.Context, addr string) bool {
+	group, err := connectionsAt(ctx, s.rt, addr, s.group)
+	return err == nil && len(group.Connections) > 0 && group.Model != wire.Broadcasting
 }
 
 // firstWithQueueReset is V5_2_0.

@@ -150,6 +150,27 @@ func TestResetThatIsPushed(t *testing.T) {
 	got.is(t, want)
 }
 
+// Brokers that push resets refuse one while a queue has no offset, as it has when a member is starting.
+func TestResetOfARunningGroupThatLacksAnOffset(t *testing.T) {
+	b, _, client := pushing(t)
+	require.NoError(t, b.CreateTopic(t.Context(), "T", 1))
+	require.NoError(t, b.CreateTopic(t.Context(), "Next", 1))
+	cl := client()
+	send(t, cl, "T", 1)
+	send(t, cl, "Next", 5)
+	got := &seen{n: map[int64]int{}}
+	p, err := consumer.NewPush(client(), "G", consumer.StartFrom(rocketmq.Earliest()), consumer.Subscribe("T", selector.All(), got.handler()))
+	require.NoError(t, err)
+	run(t, p, nil)
+	got.is(t, map[int64]int{0: 1})
+
+	offs, err := admin.New(cl).ResetOffset(t.Context(), "G", "Next", rocketmq.Latest())
+	require.NoError(t, err)
+	require.Equal(t, []admin.QueueOffset{{Queue: rocketmq.Queue{Topic: "Next", Broker: "broker-a"}, Offset: 5}}, offs)
+	stored, _ := b.Offset("G", "Next", 0)
+	require.EqualValues(t, 5, stored)
+}
+
 func TestResetRefusals(t *testing.T) {
 	_, _, client := pushing(t)
 	a := admin.New(client())
