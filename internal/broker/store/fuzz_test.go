@@ -1,6 +1,7 @@
 package store_test
 
 import (
+	"bytes"
 	"path/filepath"
 	"testing"
 
@@ -29,6 +30,7 @@ func FuzzRecover(f *testing.F) {
 	f.Add(append(rec(0, 3, "one"), rec(int64(len(one)), 0, "back")...))
 	f.Add(append(rec(0, 0, "one"), rec(0, 1, "wrong place")...))
 	f.Add(one[:len(one)-3])
+	f.Add(append(bytes.Repeat([]byte("x"), 102), rec(102, 0, "only its header")[:36]...))
 	f.Add(wire.AppendBlank(nil, 4096))
 	f.Add(append(rec(0, 0, "one"), wire.AppendBlank(nil, 4096-len(one))...))
 	f.Add(append(rec(0, 1<<40, "far"), one...))

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -174,6 +175,8 @@ func (s *Store) scanLog(from, durable int64) logEnd {
 	found := logEnd{phy: from}
 	var r, last wire.Record
 	var before logEnd // the end if the last record is dropped
+	// The log must not end after damage that was skipped: the next recovery would end it before.
+	sound := found
 	for _, f := range s.log.seq.Files() {
 		if f.Start() < from {
 			continue
@@ -184,9 +187,10 @@ func (s *Store) scanLog(from, durable int64) logEnd {
 				what, why, last = foundEnd, lost, wire.Record{}
 			}
 			if what == foundRecord {
-				before = found
+				before = sound
 				found.storeTime, last = r.StoreTime, r
 			} else if what == foundEnd {
+				sound.reason = cmp.Or(sound.reason, why)
 				if n = s.damageBeforeRecords(f, found.phy, durable); n > 0 {
 					s.log.reportDamage(found.phy, why)
 					last = wire.Record{}
@@ -194,11 +198,12 @@ func (s *Store) scanLog(from, durable int64) logEnd {
 					before.reason = lost
 					return before
 				} else {
-					found.reason = why
-					return found
+					return sound
 				}
 			}
-			b, found.phy = b[n:], found.phy+n
+			if b, found.phy = b[n:], found.phy+n; what != foundEnd {
+				sound = found
+			}
 		}
 	}
 	return found
