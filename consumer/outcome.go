@@ -157,6 +157,9 @@ func classifyOne(err error) consume.Outcome {
 	if err == nil {
 		return consume.Outcome{Kind: dispatch.Done}
 	}
+	if _, ok := errors.AsType[*dispatch.Postponed](err); ok {
+		return consume.Outcome{Kind: dispatch.Untried, Err: err}
+	}
 	var dead *deadLetter
 	if errors.As(err, &dead) {
 		return consume.Outcome{Err: err, DelayLevel: -1, DecodeFailure: dead.decodeFailure}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
@@ -179,10 +180,28 @@ func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int
 			h.settleBatch(r, err)
 		}
 	}()
-	if tracked {
-		me.beginCall(from, msgs, cancel)
+	for {
+		if tracked {
+			me.beginCall(from, msgs, cancel)
+		}
+		if err = to.Call(ctx, msgs); err == nil {
+			break
+		}
+		if cfg.Ordered || !h.postponed(err, len(msgs)) {
+			return true
+		}
+		if tracked && !me.endCall() {
+			err = nil // the call was abandoned, and its messages are settled
+			return true
+		}
+		// The worker keeps the messages. Back in their lane, popped ones would be given back to the
+		// broker, which counts an attempt before 5.5.
+		if !clock.Sleep(ctx, clock.Real(), postponeFor) || w.feed.Cache.Stopped() || to.paused.Load() || w.page.Finished(w.at(from)) {
+			return true
+		}
+		err = errEnded
 	}
-	if err = to.Call(ctx, msgs); err != nil || tracked && !me.endCall() {
+	if tracked && !me.endCall() {
 		return true
 	}
 	me.ok += len(msgs)

@@ -34,10 +34,20 @@ const (
 	Unclaimed             // for no subscription: to be left to others, without counting an attempt
 )
 
+// Postponed is the error of a handler that cannot look at a message now, for a reason that is not the
+// message's. The message is [Untried], and is offered again after a pause.
+type Postponed struct{ Err error }
+
+// Error implements error.
+func (e *Postponed) Error() string { return e.Err.Error() }
+
+// Unwrap returns the reason.
+func (e *Postponed) Unwrap() error { return e.Err }
+
 // Outcome is the result for one message.
 type Outcome struct {
 	Kind       Kind
-	Err        error         // why it failed
+	Err        error         // why it failed, or was postponed
 	DelayLevel int32         // until the broker delivers it again; 0: by attempt, below 0: the dead-letter topic
 	Delay      time.Duration // the same for a retry in this process; 0: the default
 

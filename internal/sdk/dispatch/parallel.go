@@ -13,7 +13,19 @@ const (
 	overdueEvery = 250 * time.Millisecond
 	// overdueGrace is how long a handler may take to return after its context has ended.
 	overdueGrace = time.Second
+	// postponeFor is the pause before postponed messages are offered again.
+	postponeFor = 500 * time.Millisecond
 )
+
+// postponed reports whether a call has postponed its first message, and has tried none of its n.
+func (h *Handler) postponed(err error, n int) bool {
+	for i := range n {
+		if o := h.d.cfg.Classify(err, i); o.Kind != Untried || i == 0 && o.Err == nil {
+			return false
+		}
+	}
+	return true
+}
 
 // settleBatch deals with an unordered call that did not return nil.
 func (h *Handler) settleBatch(r report, err error) {
@@ -31,6 +43,8 @@ func (h *Handler) settle(r report, i int, o Outcome) {
 		w.finish(i)
 	case w.feed.Cache.Interrupted():
 		// The message is redelivered anyway.
+	case o.Kind == Untried && w.page.Finished(w.at(i)):
+		// An operator has skipped it.
 	case o.Kind == Untried:
 		h.pushAgain(w.part(i, i+1))
 	default:
