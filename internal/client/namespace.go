@@ -43,3 +43,6 @@ func splitPrefix(name string) (prefix, rest string) {
 	}
 	return "", name
 }
+
+// Namespaces returns the prefix of names, and the namespace that requests carry in their header.
+func (r *Runtime) Namespaces() (v1, v2 string) { return r.cfg.Namespace, r.cfg.NamespaceV2 }

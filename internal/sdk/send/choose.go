@@ -1,6 +1,7 @@
 package send
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"runtime/debug"
@@ -43,6 +44,41 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 		r.to = tb.refs[i]
 	}
 	return err
+}
+
+// BrokerOf returns the name of the broker to which the sharding key of m leads. It returns "" if the
+// message can go to any broker of its topic, or if that is not known without waiting.
+func (p *Pipeline) BrokerOf(m *rocketmq.Message) string {
+	tb := p.knownTable(m.Topic)
+	if tb == nil || m.ShardingKey == "" || tb.topic.selectorVaries.Load() {
+		return ""
+	}
+	if tb.keyed != nil && time.Now().Before(tb.route.KeyedUntil) {
+		tb = tb.keyed
+	}
+	if p.cfg.Selector == nil {
+		return string(tb.refs[selector.HashIndex(m.ShardingKey, len(tb.refs))].name)
+	}
+	r := p.newRecord(context.Background(), m, new(Options))
+	defer p.recycle(r)
+	r.async = true // a panic is left to the send
+	i, err := selectedQueue(p.cfg.Selector, tb, r, nil)
+	if err != nil {
+		return ""
+	}
+	if again, _ := selectedQueue(p.cfg.Selector, tb, r, nil); again != i {
+		tb.topic.selectorVaries.Store(true) // further questions would make it skip queues
+		return ""
+	}
+	return string(tb.refs[i].name)
+}
+
+// KnownBrokers returns the number of brokers of a topic, or 0 if that is not known without waiting.
+func (p *Pipeline) KnownBrokers(topic string) int {
+	if tb := p.knownTable(topic); tb != nil {
+		return len(tb.route.Brokers)
+	}
+	return 0
 }
 
 // roundRobin returns the index of the next queue in turn. It prefers brokers that are

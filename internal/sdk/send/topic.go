@@ -30,7 +30,8 @@ type topic struct {
 	sharing  sync.Map // *sharing by *broker; it outlasts tables
 	warnings warnings
 
-	random chance.Sequence
+	random         chance.Sequence
+	selectorVaries atomic.Bool // it has chosen two queues for one message; see BrokerOf
 }
 
 // table has the queues of a topic, prepared for sending. Only its buffers change.
