@@ -24,7 +24,7 @@ jobs:
         with:
           go-version-file: go.mod
           cache-dependency-path: "**/go.sum"
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends postgresql mariadb-server # .ci/run could only as root
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends postgresql pgbouncer mariadb-server # .ci/run could only as root
       - run: bash .ci/run
 
   test:

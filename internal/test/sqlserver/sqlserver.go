@@ -88,7 +88,7 @@ func Start(ctx context.Context, kind Kind) (_ *Server, err error) {
 		s.ready = "ready for connections"
 		if mysqld != "" {
 			initFile := filepath.Join(s.dir, "init.sql")
-			if err := os.WriteFile(initFile, []byte("CREATE DATABASE test;\nCREATE USER root@'127.0.0.1';\nGRANT ALL ON *.* TO root@'127.0.0.1';\n"), 0o644); err != nil {
+			if err := os.WriteFile(initFile, []byte("CREATE DATABASE test;\nCREATE USER root@'127.0.0.1';\nGRANT ALL ON *.* TO root@'127.0.0.1' WITH GRANT OPTION;\n"), 0o644); err != nil {
 				return nil, err
 			}
 			setupArgs, s.args = common("--initialize-insecure", "--init-file="+initFile), append(s.args, "--mysqlx=OFF")
