@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var publicPackages = []string{"", "admin", "consumer", "producer", "rebalance", "selector", "sqlmq", "testbroker", "txn"}
+var publicPackages = []string{"", "admin", "consumer", "producer", "rebalance", "selector", "sqlmq", "sqlmq/outboxhttp", "testbroker", "txn"}
 
 // TestClientsDoNotLinkTheBroker checks that only testbroker needs the libraries of the broker.
 func TestClientsDoNotLinkTheBroker(t *testing.T) {

@@ -13,11 +13,14 @@ type cleaner struct {
 	inserted atomic.Int64 // since the last batch
 	last     atomic.Int64 // Unix time of the last batch
 	busy     atomic.Bool
+	// from is the expiry of the last row that was removed. The index keeps the entries before it
+	// while an old snapshot is open. It belongs to the call that has set busy.
+	from int64
 }
 
 // A batch is removed after this many new rows, or with the first one after this many seconds.
 const (
-	cleanAfterRows    = batchRows / 2
+	cleanAfterRows    = pageRows / 2
 	cleanAfterSeconds = 60
 )
 
@@ -35,12 +38,26 @@ func (c *cleaner) note(ctx context.Context, s *Store, rows int) {
 	}
 	limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	// Two statements, because a DELETE by time would lock gaps of the index in MySQL.
-	ids, err := queryAll(limited, s, oneColumn, s.expand("SELECT id FROM {"+c.table+"} WHERE expires_ms < {now} ORDER BY expires_ms"+limitBatch))
-	if err == nil {
-		err = s.deleteKeys(limited, "{"+c.table+"}", "id", "expires_ms < {now}", ids)
-	}
-	if err != nil && ctx.Err() == nil {
+	if err := c.removeBatch(limited, s); err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot remove expired rows", "table", c.table, "err", err)
 	}
+}
+
+// removeBatch uses two statements, because a DELETE by time would lock gaps of the index in MySQL.
+func (c *cleaner) removeBatch(ctx context.Context, s *Store) error {
+	var ids []any
+	var id any
+	var last int64
+	err := s.read(ctx, func(v *snapshot) error {
+		ids = nil
+		return v.each("SELECT id, expires_ms FROM {"+c.table+"} {by "+c.table+"_expiry} WHERE expires_ms >= ? AND expires_ms < {now} ORDER BY expires_ms LIMIT ?",
+			[]any{c.from, pageRows}, []any{&id, &last}, func() { ids = append(ids, id) })
+	})
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	if _, err = s.write(ctx, s.deleteByKeys("{"+c.table+"}", "id", len(ids))+" AND expires_ms < {now}", ids...); err == nil {
+		c.from = last
+	}
+	return err
 }

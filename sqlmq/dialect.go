@@ -1,7 +1,7 @@
 package sqlmq
 
 import (
-	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,81 +35,109 @@ func (d Dialect) pick(postgres, mysql, sqlite string) string {
 	return [...]string{PostgreSQL: postgres, MySQL: mysql, SQLite: sqlite}[d]
 }
 
-// expander returns a function that turns a template into a statement. Templates have ? for
-// parameters, and names in braces for tables and for what differs between databases.
+// durable is 0. On PostgreSQL it also makes its transaction wait for the disk when it commits. With
+// synchronous_commit=off, a crash could otherwise undo a transaction whose message has left.
+const durable = "CASE WHEN current_setting('synchronous_commit') = 'off' THEN 0 * length(set_config('synchronous_commit', 'local', true)) ELSE 0 END"
+
+// expander returns a function that replaces the names in braces of a template: tables, and what
+// differs between databases. It leaves the ? of parameters.
 func (d Dialect) expander(prefix string) func(template string) string {
 	q := d.pick(`"`, "`", `"`)
 	quote := func(name string) string { return q + strings.ReplaceAll(name, ".", q+"."+q) + q }
 	local := prefix[strings.IndexByte(prefix, '.')+1:]
+	// PostgreSQL drops a column from ORDER BY if it is compared with =, and other indexes then have the order, too.
+	inSpan := func(state int) string {
+		const plain = "state = %d ORDER BY seq"
+		return "due_ms = 0 AND seq > ? AND seq <= ? AND " + fmt.Sprintf(d.pick("state = ANY('{%d}') ORDER BY state, seq", plain, plain), state)
+	}
 	words := []string{
 		// Milliseconds since 1970 by the database's clock, whatever the time zone of the session.
 		"{now}", d.pick(
 			"CAST(date_part('epoch', statement_timestamp()) * 1000 AS BIGINT)",
 			"(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000)",
 			"CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"),
+		"{durably}", d.pick("+ "+durable, "", ""),
 		// MySQL reports a duplicate instead, because INSERT IGNORE would hide other errors, too.
-		"{unless duplicate}", d.pick("ON CONFLICT DO NOTHING", "", "ON CONFLICT DO NOTHING"),
+		"{unless duplicate}", d.pick("ON CONFLICT (id) DO NOTHING", "", "ON CONFLICT (id) DO NOTHING"),
+		"{ready}", strconv.Itoa(stateReady), "{deferred}", strconv.Itoa(stateDeferred),
+		"{parked}", strconv.Itoa(stateParked), "{waiting}", strconv.Itoa(stateWaiting),
+		"{in list}", d.pick("= ANY(?)", "IN (?)", "IN (?)"),
+		"{size}", d.pick("OCTET_LENGTH(message)", "OCTET_LENGTH(message)", "LENGTH(message)"),
+		"{exact topic}", d.pick("topic", "CAST(topic AS BINARY)", "topic"),
+		"{ready in span}", inSpan(stateReady), "{parked in span}", inSpan(stateParked),
+		"{in its lane}", d.pick("h.lane BETWEEN o.lane AND o.lane ORDER BY h.lane", "h.lane = o.lane", "h.lane = o.lane"),
 		// MySQL scans small tables, and then waits for rows that other transactions have not committed.
 		"{by primary key}", d.pick("", "FORCE INDEX (PRIMARY)", ""),
-		"{by lane}", d.pick("", "FORCE INDEX ("+quote(local+"outbox_lane")+")", ""),
-		"{by state}", d.pick("", "FORCE INDEX ("+quote(local+"outbox_state")+")", ""),
 	}
-	for _, table := range []string{"meta", "outbox", "inbox", "outcomes"} {
+	for _, table := range tables {
 		words = append(words, "{"+table+"}", quote(prefix+table))
 	}
-	for _, index := range []string{"outbox_state", "outbox_lane", "inbox_expiry", "outcomes_expiry"} {
-		words = append(words, "{"+index+"}", quote(local+index))
+	for _, index := range indexes {
+		name := quote(local + index.name)
+		words = append(words, "{"+index.name+"}", name, "{by "+index.name+"}", d.pick("", "FORCE INDEX ("+name+")", "INDEXED BY "+name))
 	}
-	replacer := strings.NewReplacer(words...)
-	return func(template string) string {
-		text := replacer.Replace(template)
-		if d != PostgreSQL {
-			return text
+	return strings.NewReplacer(words...).Replace
+}
+
+// replaceParameters replaces each ? of a statement.
+func replaceParameters(statement string, with func(b []byte, i int) []byte) string {
+	b := make([]byte, 0, 2*len(statement))
+	for i := 0; ; i++ {
+		before, after, found := strings.Cut(statement, "?")
+		if b = append(b, before...); !found {
+			return string(b)
 		}
-		var b strings.Builder
-		for n := 1; ; n++ {
-			before, after, found := strings.Cut(text, "?")
-			b.WriteString(before)
-			if !found {
-				return b.String()
-			}
-			b.WriteString("$" + strconv.Itoa(n))
-			text = after
+		b, statement = with(b, i), after
+	}
+}
+
+// withParameters returns a statement whose arguments the driver binds.
+func (d Dialect) withParameters(statement string) string {
+	if d != PostgreSQL {
+		return statement
+	}
+	return replaceParameters(statement, func(b []byte, i int) []byte { return strconv.AppendInt(append(b, '$'), int64(i+1), 10) })
+}
+
+// withLiterals returns a statement that contains its arguments. Text is written as numbers, so
+// that neither its content nor a setting for quotes, escapes or encodings can change the statement.
+func (d Dialect) withLiterals(statement string, args []any) string {
+	return replaceParameters(statement, func(b []byte, i int) []byte {
+		switch v := args[i].(type) {
+		case int:
+			return strconv.AppendInt(b, int64(v), 10)
+		case []int64:
+			return append(appendList(append(b, d.pick("'{", "", "")...), v), d.pick("}'", "", "")...)
+		case []byte:
+			return fmt.Appendf(b, d.pick("decode('%x', 'hex')", "x'%x'", "x'%x'"), v)
+		case string:
+			return fmt.Appendf(b, d.pick("convert_from(decode('%x', 'hex'), 'UTF8')", "x'%x'", "char(%s)"), d.spell(v))
 		}
+		return strconv.AppendInt(b, args[i].(int64), 10)
+	})
+}
+
+// spell returns a text, or for SQLite its code points, because its databases can be in UTF-16.
+func (d Dialect) spell(text string) []byte {
+	if d != SQLite {
+		return []byte(text)
 	}
-}
-
-// Errors are recognized without their types, which belong to the drivers. Those of PostgreSQL
-// have a method for the code; the others have it in their text.
-
-func hasState(err error, states ...string) bool {
-	var e interface{ SQLState() string }
-	return errors.As(err, &e) && slices.Contains(states, e.SQLState())
-}
-
-func hasText(err error, texts ...string) bool {
-	return err != nil && slices.ContainsFunc(texts, func(t string) bool { return strings.Contains(err.Error(), t) })
-}
-
-// conflict reports whether the database has refused a transaction because of another one.
-func (d Dialect) conflict(err error) bool {
-	switch d {
-	case PostgreSQL:
-		return hasState(err, "40001", "40P01")
-	case MySQL:
-		return hasText(err, "Error 1213", "Error 1020") // deadlock; MariaDB's snapshot isolation
+	var b []byte
+	for part := range slices.Chunk([]rune(text), 100) { // a function has at most 127 arguments
+		if b != nil {
+			b = append(b, ") || char("...)
+		}
+		b = appendList(b, part)
 	}
-	return hasText(err, "database is locked", "database table is locked", "SQLITE_BUSY")
+	return b
 }
 
-func (d Dialect) duplicate(err error) bool { return d == MySQL && hasText(err, "Error 1062") }
-
-func (d Dialect) missingTable(err error) bool {
-	switch d {
-	case PostgreSQL:
-		return hasState(err, "42P01")
-	case MySQL:
-		return hasText(err, "Error 1146")
+func appendList[T int64 | rune](b []byte, list []T) []byte {
+	for i, n := range list {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = strconv.AppendInt(b, int64(n), 10)
 	}
-	return hasText(err, "no such table")
+	return b
 }

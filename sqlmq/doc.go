@@ -1,6 +1,7 @@
 // Package sqlmq connects messages to the transactions of a SQL database, so that a change is
 // announced if and only if it commits, and a message takes effect once. It supports PostgreSQL,
-// MySQL 8, MariaDB and SQLite through database/sql, and imports no driver.
+// MySQL 8, MariaDB and SQLite through database/sql, and imports no driver. The module contrib/pgxmq
+// has the same for the native interface of pgx.
 //
 // A [Store] has the tables. There are two ways to send, and one to receive:
 //
@@ -18,5 +19,5 @@
 // Functions that get a transaction must return every error of its statements, and must neither
 // commit it nor roll it back. After a deadlock, MySQL runs further statements outside of it.
 //
-// docs/DATABASE.md is the guide.
+// docs/DATABASE.md is the guide, and docs/DATABASE-PRODUCTION.md has privileges, poolers and repairs.
 package sqlmq

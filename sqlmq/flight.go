@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,200 +14,188 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 )
 
-// batch is the outcome of sending some rows. The lists have their numbers.
-type batch struct {
-	stored, blocked []any
-	failed          map[failureKind]*failure
-	recovered       bool // a row that had failed is stored
-	unfinished      bool // some rows are still ready
+// A flight sends some lanes to one destination, on a goroutine of its own. Rows that it neither stores nor
+// fails are read again.
+type flight struct {
+	to      *destination
+	rows    []*row
+	bytes   int64
+	awaited bool
+	began   time.Time
+
+	// These belong to the goroutine until it has ended.
+	lanes  []*lane
+	window window
+	stored []*row
+	failed []*lane // with their first row
+	broken bool    // the destination has failed
+	took   time.Duration
 }
 
-// failure has rows that failed in the same way, so that one statement can record them.
-type failure struct {
-	failureKind
-	err     error
-	firstID string
-	seqs    []any
-}
-
-type failureKind struct {
-	topic    string
-	failures int // before this one
-	park     bool
-	reason   string // if park is set
-}
-
-// cutOff reports whether the relay may have no connection to the brokers.
-func (b *batch) cutOff() bool {
-	for _, g := range b.failed {
-		if len(b.stored) == 0 && rocketmq.IsRetryable(g.err) {
-			return true
-		}
-	}
-	return false
-}
-
-// refused reports whether a message will fail again whatever happens to the cluster, unless its limits are changed.
-func refused(err error) bool {
-	return errors.Is(err, errDamaged) ||
-		(errors.Is(err, rocketmq.ErrInvalidMessage) || errors.Is(err, rocketmq.ErrTooLarge)) && !rocketmq.IsRetryable(err)
-}
-
-// lane has the rows of a batch that must be sent in order. A row without a sharding key has its own.
+// lane has the rows of a page that must be sent in order. A row without a sharding key has its own.
 type lane struct {
-	rows  []outgoing
-	alone bool // a request with several of them was refused
+	rows  []*row
+	msgs  []*rocketmq.Message // of the first rows, up to one that cannot be decoded
+	alone bool                // a request with several of them was refused
 
 	// Of the last request.
 	tried, stored int
 	err           error
 }
 
-type outgoing struct {
-	*row
-	m   *rocketmq.Message
-	err error // why there is no m
-}
-
-// A lane with at least minRun small messages in a row sends them in one request. Shorter ones
-// do better by sharing requests with other lanes.
 const (
+	// A lane with at least minRun small messages in a row sends them in one request. Shorter ones
+	// do better by sharing requests with other lanes.
 	minRun   = 8
 	runBytes = 4096 // larger bodies would lose their compression
 )
 
-// send sends rows in waves, with one request of each lane. The producer's own order is not enough: it
+// run sends in waves, with at most one request of each lane. The producer's own order is not enough: it
 // goes on with a key after a message has failed. It does combine the messages of different lanes.
-func (f *forwarder) send(ctx context.Context, rows []row) *batch {
-	b, began := new(batch), time.Now()
-	var lanes []*lane
-	byKey := map[int64]*lane{}
-	for i := range rows {
-		r := &rows[i]
-		if r.blocked {
-			b.blocked = append(b.blocked, r.seq)
-			continue
-		}
-		l := byKey[r.lane]
-		if l == nil {
-			l = new(lane)
-			lanes = append(lanes, l)
-			if r.lane != 0 {
-				byKey[r.lane] = l
-			}
-		}
-		l.rows = append(l.rows, r.outgoing())
-	}
-	pipe, requests := send.Of(f.producer), run.NewGroup(context.Background())
+func (f *flight) run(ctx, stopping context.Context, pipe *send.Pipeline) {
+	requests := run.NewGroup(context.Background())
 	defer requests.Stop()
-	for len(lanes) > 0 {
+	lanes := slices.DeleteFunc(f.lanes, func(l *lane) bool {
+		l.decode()
+		return !f.note(l)
+	})
+	for len(lanes) > 0 && !f.broken && f.took < renewAfter && (f.took == 0 || stopping.Err() == nil) {
+		began, n, bytes := time.Now(), 0, int64(0)
+		for ; n < len(lanes) && bytes < f.window.bytes; n++ {
+			bytes += lanes[n].plan(f.window.bytes - bytes)
+		}
+		// Asynchronous sends are cheaper, but share a few goroutines when they wait for a route or a
+		// connection. So they are only for large waves, which a destination gets while it works.
+		async := bytes > firstWindow+runBytes && n > 32
 		var wave sync.WaitGroup
-		wave.Add(len(lanes))
-		for _, l := range lanes {
-			l.start(ctx, pipe, requests, wave.Done)
+		wave.Add(n)
+		for _, l := range lanes[:n] {
+			if async && l.tried == 1 {
+				pipe.SendAsync(ctx, l.msgs[0], l.options(), func(_ rocketmq.SendResult, err error) {
+					l.noteResult(nil, err)
+					wave.Done()
+				})
+			} else {
+				requests.Go(func(context.Context) {
+					defer wave.Done()
+					l.send(ctx, pipe)
+				})
+			}
 		}
 		wave.Wait()
-		left := lanes[:0]
-		for _, l := range lanes {
-			if b.note(l) {
-				left = append(left, l)
+		before := len(f.stored)
+		for _, l := range lanes[:n] {
+			if f.note(l) {
+				lanes = append(lanes, l)
 			}
 		}
-		if lanes = left; len(lanes) > 0 && (time.Since(began) > renewAfter || f.stopping.Err() != nil) {
-			b.unfinished = true
-			break
+		if f.broken || len(f.stored) > before {
+			f.window.adapt(bytes, time.Since(began), f.broken)
 		}
+		lanes, f.took = lanes[n:], time.Since(f.began)
 	}
-	return b
 }
 
-func (r *row) outgoing() outgoing {
-	m, err := decode(r.stored)
-	if err == nil && len(r.id) != send.IDLen {
-		return outgoing{row: r, err: fmt.Errorf("%w: its id has %d bytes", errDamaged, len(r.id))}
+// decode sets msgs, and err if the first row is at fault.
+func (l *lane) decode() {
+	for i, r := range l.rows {
+		if !r.loaded() {
+			return
+		}
+		m, err := decode(r.stored)
+		if err == nil && len(r.id) != send.IDLen {
+			err = fmt.Errorf("%w: its id has %d bytes", errDamaged, len(r.id))
+		}
+		if err != nil {
+			if i == 0 {
+				l.err = err
+			}
+			return
+		}
+		if m.Delay.Kind() == rocketmq.DelayByDuration {
+			// It stays a delayed message, because Apache's proxy takes no others for such a topic.
+			m.Delay = rocketmq.DelayFor(max(m.Delay.Duration()-r.age(), time.Millisecond))
+		}
+		l.msgs = append(l.msgs, m)
 	}
-	if err == nil && m.Delay.Kind() == rocketmq.DelayByDuration {
-		// It stays a delayed message, because Apache's proxy takes no others for such a topic.
-		m.Delay = rocketmq.DelayFor(max(m.Delay.Duration()-time.Duration(max(r.ageMs, 0))*time.Millisecond, time.Millisecond))
-	}
-	return outgoing{r, m, err}
 }
 
-// start begins the next request of the lane, and calls done when it has ended.
-func (l *lane) start(ctx context.Context, pipe *send.Pipeline, requests *run.Group, done func()) {
-	first := l.rows[0]
-	l.tried, l.stored, l.err = 1, 0, first.err
-	if first.err != nil {
-		done()
-		return
-	}
+// plan chooses the messages of the next request, which exceeds room by less than one, and returns their size.
+func (l *lane) plan(room int64) (bytes int64) {
 	n := 0
-	for !l.alone && n < len(l.rows) && l.rows[n].batchable() {
+	for !l.alone && n < len(l.msgs) && len(l.msgs[n].Body) < runBytes && send.Combinable(l.msgs[n]) {
 		n++
 	}
 	if n < minRun {
-		pipe.SendAsync(ctx, first.m, send.Options{IDs: []string{first.id}}, func(_ rocketmq.SendResult, err error) {
-			if l.err = err; err == nil {
-				l.stored = 1
-			}
-			done()
-		})
-		return
+		n = 1
 	}
-	msgs, ids := make([]*rocketmq.Message, n), make([]string, n)
-	for i, r := range l.rows[:n] {
-		msgs[i], ids[i] = r.m, r.id
+	for l.tried = 0; l.tried < n && bytes < room; l.tried++ {
+		bytes += l.rows[l.tried].size + messageOverhead
 	}
-	requests.Go(func(context.Context) {
-		defer done()
-		var errs []error
-		l.tried = n
-		_, errs, l.err = pipe.SendBatch(ctx, msgs, send.Options{IDs: ids})
-		for l.err == nil && l.stored < n {
-			if errs != nil && errs[l.stored] != nil {
-				l.err = errs[l.stored]
-			} else {
-				l.stored++
-			}
-		}
-	})
+	return bytes
 }
 
-func (r outgoing) batchable() bool {
-	return r.err == nil && len(r.m.Body) < runBytes && send.Combinable(r.m)
+func (l *lane) options() send.Options {
+	ids := make([]string, l.tried)
+	for i := range ids {
+		ids[i] = l.rows[i].id
+	}
+	return send.Options{IDs: ids}
+}
+
+func (l *lane) send(ctx context.Context, pipe *send.Pipeline) {
+	var errs []error
+	var err error
+	defer func() {
+		if v := recover(); v != nil { // of the user's selector
+			err = &rocketmq.PanicError{Value: v, Stack: debug.Stack()}
+		}
+		l.noteResult(errs, err)
+	}()
+	if l.tried == 1 {
+		_, err = pipe.Send(ctx, l.msgs[0], l.options())
+	} else {
+		_, errs, err = pipe.SendBatch(ctx, l.msgs[:l.tried], l.options())
+	}
+}
+
+func (l *lane) noteResult(errs []error, err error) {
+	if l.stored, l.err = l.tried, err; err != nil {
+		l.stored = 0
+	} else if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+		l.stored, l.err = i, errs[i]
+	}
 }
 
 // note takes the outcome of the last request of l, and reports whether l can go on.
-func (b *batch) note(l *lane) bool {
-	for _, r := range l.rows[:l.stored] {
-		b.stored = append(b.stored, r.seq)
-		b.recovered = b.recovered || r.failures > 0
-	}
-	l.rows = l.rows[l.stored:]
-	if l.err == nil {
-		return len(l.rows) > 0
-	}
-	if l.tried > 1 && !rocketmq.IsRetryable(l.err) {
+func (f *flight) note(l *lane) bool {
+	f.stored, l.rows, l.msgs = append(f.stored, l.rows[:l.stored]...), l.rows[l.stored:], l.msgs[l.stored:]
+	switch {
+	case l.err == nil:
+		return len(l.msgs) > 0
+	case l.destinationFailed():
+		f.broken = true
+	case l.tried > 1:
 		l.alone = true // to find the message that is at fault
 		return true
 	}
-	r := l.rows[0]
-	kind := failureKind{failures: r.failures, park: refused(l.err)}
-	if r.m != nil {
-		kind.topic = r.m.Topic
-	}
-	if kind.park {
-		kind.reason = l.err.Error()
-	}
-	if b.failed == nil {
-		b.failed = map[failureKind]*failure{}
-	}
-	if b.failed[kind] == nil {
-		b.failed[kind] = &failure{failureKind: kind, err: l.err, firstID: r.id}
-	}
-	b.failed[kind].seqs = append(b.failed[kind].seqs, r.seq)
-	for _, r := range l.rows[1:] {
-		b.blocked = append(b.blocked, r.seq)
-	}
+	f.failed = append(f.failed, l)
 	return false
+}
+
+// destinationFailed reports whether other messages would fail as the first of l has.
+func (l *lane) destinationFailed() bool {
+	_, answered := errors.AsType[*rocketmq.BrokerError](l.err)
+	if len(l.msgs) == 0 || refused(l.err) || answered && l.msgs[0].ReplyTo != nil { // its client may be gone
+		return false
+	}
+	return rocketmq.IsRetryable(l.err) || slices.ContainsFunc([]error{
+		rocketmq.ErrTopicNotFound, rocketmq.ErrNoQueue, rocketmq.ErrNoPermission, rocketmq.ErrUnauthorized, rocketmq.ErrNotDurable,
+	}, func(target error) bool { return errors.Is(l.err, target) })
+}
+
+// refused reports whether a message will fail again whatever happens to the cluster, unless its limits are changed.
+func refused(err error) bool {
+	return errors.Is(err, errDamaged) ||
+		(errors.Is(err, rocketmq.ErrInvalidMessage) || errors.Is(err, rocketmq.ErrTooLarge)) && !rocketmq.IsRetryable(err)
 }

@@ -2,6 +2,8 @@ package sqlmq
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -15,7 +17,7 @@ type RelayHealth struct {
 	Measured time.Time
 	Backlog  int64         // messages that are neither sent nor parked
 	Age      time.Duration // of the oldest of them, by the database's clock; 0 if there is none
-	Failing  int64         // those of the backlog whose last send has failed; the log says why
+	Failing  int64         // those of the backlog whose last send has failed; [Store.Topics] says why
 	Parked   int64
 	// Err is why the relay cannot use the database, or [rocketmq.ErrClosed]. The numbers may then be
 	// out of date.
@@ -43,28 +45,15 @@ func scanPause(began time.Time) time.Duration {
 }
 
 func (r *Relay) measureLoop() {
-	query := r.store.expand("SELECT state, COUNT(*), {now} - MIN(added_ms), SUM(CASE WHEN failures > 0 THEN 1 ELSE 0 END) FROM {outbox} GROUP BY state")
-	type count struct {
-		state              string
-		rows, age, failing int64
-	}
 	for {
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(r.stopping, statementTimeout)
-		counts, err := queryAll(ctx, r.store, func(c *count) []any { return []any{&c.state, &c.rows, &c.age, &c.failing} }, query)
-		cancel()
+		topics, err := r.spans.census(r.stopping, r.store)
 		if r.stopping.Err() != nil {
 			return
 		}
 		h := RelayHealth{Measured: began}
-		for _, c := range counts {
-			if c.state == stateParked {
-				h.Parked = c.rows
-				continue
-			}
-			h.Backlog += c.rows
-			h.Failing += c.failing
-			h.Age = max(h.Age, time.Duration(c.age)*time.Millisecond)
+		for _, t := range topics {
+			h.Backlog, h.Failing, h.Parked, h.Age = h.Backlog+t.Backlog, h.Failing+t.Failing, h.Parked+t.Parked, max(h.Age, t.Age)
 		}
 		if err != nil {
 			h = r.Health()
@@ -75,4 +64,87 @@ func (r *Relay) measureLoop() {
 			return
 		}
 	}
+}
+
+// TopicHealth is the state of one topic in an outbox. The numbers mean the same as in [RelayHealth].
+type TopicHealth struct {
+	Topic   string
+	Backlog int64
+	Age     time.Duration
+	Failing int64
+	Parked  int64
+	// Reason is the last error of the newest message that is failing or parked. It is empty if there
+	// is none: the relays are then behind, or none is running.
+	Reason string
+}
+
+// Topics returns the topics that have messages in the outbox, sorted by name. It reads the whole table,
+// in short statements.
+func (s *Store) Topics(ctx context.Context) ([]TopicHealth, error) {
+	if err := s.checkOnce(ctx); err != nil {
+		return nil, err
+	}
+	counts := topicCounts{}
+	if _, err := counts.add(ctx, s.read, everything); err != nil {
+		return nil, s.failed("count the rows of the outbox", err)
+	}
+	var topics []TopicHealth
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		t := counts[name]
+		if t.lastFailed != 0 {
+			if err := s.read(ctx, func(v *snapshot) error {
+				rows, err := v.rowsAt([]int64{t.lastFailed}, withDetails)
+				if len(rows) > 0 {
+					t.Reason = rows[0].reason
+				}
+				return err
+			}); err != nil {
+				return nil, s.failed("read the outbox", err)
+			}
+		}
+		topics = append(topics, t.TopicHealth)
+	}
+	return topics, nil
+}
+
+type topicCount struct {
+	TopicHealth
+	lastFailed int64 // the number of a row
+}
+
+type topicCounts map[string]topicCount
+
+// add counts the rows of a span, and returns the part of it that has them.
+func (c topicCounts) add(ctx context.Context, read func(context.Context, func(*snapshot) error) error, in span) (used span, err error) {
+	const query = "SELECT name, state, COUNT(*), COUNT(failed), COALESCE(MAX(failed), 0), {now} - MIN(added_ms), MIN(seq), MAX(seq) FROM (" +
+		"SELECT {exact topic} AS name, state, CASE WHEN failures > 0 THEN seq END AS failed, added_ms, seq FROM {outbox} {by primary key} " +
+		"WHERE seq > ? AND seq <= ? ORDER BY seq LIMIT ?) t GROUP BY name, state LIMIT ?"
+	type group struct {
+		topic                                               string
+		state, rows, failed, lastFailed, ageMs, first, last int64
+	}
+	used = span{after: in.upTo, upTo: in.after}
+	for rows := int64(scanRows); rows == scanRows; {
+		var groups []group
+		if err := read(ctx, func(v *snapshot) error {
+			var g group
+			groups = nil
+			return v.each(query, []any{used.upTo, in.upTo, scanRows, scanRows},
+				[]any{&g.topic, &g.state, &g.rows, &g.failed, &g.lastFailed, &g.ageMs, &g.first, &g.last}, func() { groups = append(groups, g) })
+		}); err != nil {
+			return used, err
+		}
+		rows = 0
+		for _, g := range groups {
+			rows, used = rows+g.rows, span{min(used.after, g.first-1), max(used.upTo, g.last)}
+			t := c[g.topic]
+			if t.Topic, t.lastFailed = g.topic, max(t.lastFailed, g.lastFailed); g.state == stateParked {
+				t.Parked += g.rows
+			} else {
+				t.Backlog, t.Failing, t.Age = t.Backlog+g.rows, t.Failing+g.failed, max(t.Age, time.Duration(g.ageMs)*time.Millisecond)
+			}
+			c[g.topic] = t
+		}
+	}
+	return used, nil
 }

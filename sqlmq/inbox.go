@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -22,6 +23,10 @@ import (
 // redeliveries, retries of a send, the [Relay] and resent dead letters all keep, together with its
 // tag, keys and body. The id alone is not unique: Apache's brokers up to 5.3.3 give one id to all
 // messages of a batch from a Java client, and ids repeat after a month.
+//
+// While the database cannot be used, messages wait in the consumer and lose no attempt. That holds
+// for every failure before the handler is called. If the database fails during the call, the message is
+// tried once more at once. Middleware must keep such an error in the chain of the one that it returns.
 //
 // Handlers remove expired keys in small batches as they add new ones; see [WithRetention].
 type Inbox struct {
@@ -72,28 +77,43 @@ func NewInbox(s *Store, group string, opts ...InboxOption) (*Inbox, error) {
 // have not taken effect. Every error of f rolls the transaction back and fails the message;
 // [consumer.RetryAfter] and [consumer.DeadLetter] work as usual.
 func (in *Inbox) Each(f func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error) consumer.Handler {
-	if f == nil {
+	return in.store.std.Each(in, f)
+}
+
+// Each is [Inbox.Each]. in must belong to the adapter's store; otherwise the handler is nil.
+func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocketmq.MessageView) error) consumer.Handler {
+	if f == nil || in == nil || in.store != a.store {
 		return nil // reported by Subscribe
 	}
-	s := in.store
 	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 		key, err := in.keyOf(m)
 		if err != nil {
 			return err
 		}
-		err = s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
-			if err := in.record(ctx, tx, key); err != nil {
-				return err
-			}
-			return f(ctx, tx, m)
-		})
-		if err == nil {
-			s.inbox.note(ctx, s, 1)
-		} else if err != errSeen {
+		call := func(ctx context.Context, tx T) error { return f(ctx, tx, m) }
+		why, err := a.transact(ctx, in.claim(key), call)
+		// The second transaction tells an outage from a message that breaks its connection.
+		if why == interrupted && ctx.Err() == nil {
+			why, err = a.transact(ctx, in.claim(key), call)
+		}
+		switch {
+		case err == nil:
+			a.noteKeys(ctx, 1)
+		case err == errClaimed:
+		case why == unavailable:
+			a.store.log.Warn("the inbox cannot use the database, messages wait", "group", in.group, "err", err)
+			return &dispatch.Postponed{Err: err}
+		default:
 			return rolledBack{err}
 		}
 		return nil
 	})
+}
+
+func (a *Adapter[T]) noteKeys(ctx context.Context, n int) {
+	if a.enclosing(ctx) == nil { // the cleaner needs a connection of its own
+		a.store.inbox.note(ctx, a.store, n)
+	}
 }
 
 // Typed is like [Inbox.Each], but decodes the body from JSON first, as [consumer.Typed] does.
@@ -130,92 +150,94 @@ func typed[T any](in *Inbox, decoding func(valueFunc[T]) consumer.Handler, f fun
 // [consumer.BatchError] with a failure, it is rolled back, and f is called for each message alone,
 // up to the first that fails. The error of that call decides what happens to the message.
 func (in *Inbox) Batch(f func(ctx context.Context, tx *sql.Tx, msgs []*rocketmq.MessageView) error) consumer.Handler {
-	if f == nil {
-		return nil // reported by Subscribe
-	}
-	call := func(ctx context.Context, tx *sql.Tx, msgs []*rocketmq.MessageView) error {
+	return in.store.std.Batch(in, f)
+}
+
+// Batch is [Inbox.Batch]. in must belong to the adapter's store; otherwise the handler is nil.
+func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*rocketmq.MessageView) error) consumer.Handler {
+	call := func(ctx context.Context, tx T, msgs []*rocketmq.MessageView) error {
 		err := f(ctx, tx, msgs)
 		if results, ok := err.(consumer.BatchError); ok && len(results) == len(msgs) && errors.Join(results...) == nil {
 			return nil
 		}
 		return err
 	}
-	alone := in.Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+	alone := a.Each(in, func(ctx context.Context, tx T, m *rocketmq.MessageView) error {
 		return call(ctx, tx, []*rocketmq.MessageView{m})
 	})
+	if f == nil || alone == nil {
+		return nil // reported by Subscribe
+	}
 	return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
 		if len(msgs) > 1 {
-			err := in.together(ctx, msgs, call)
-			if err == nil {
+			why, err := a.together(ctx, in, msgs, call)
+			switch {
+			case err == nil:
+				a.noteKeys(ctx, len(msgs))
 				return nil
+			case why == unavailable:
+			case ctx.Err() != nil:
+				return rolledBack{err} // with no time left, the first message would be postponed for ever
+			default:
+				in.store.log.Warn("batch failed, handling its messages one by one", "group", in.group, "messages", len(msgs), "err", err)
 			}
-			in.store.log.Warn("batch failed, handling its messages one by one", "group", in.group, "messages", len(msgs), "err", err)
 		}
 		return alone.Handle(ctx, msgs)
 	})
 }
 
 // together handles msgs in one transaction.
-func (in *Inbox) together(ctx context.Context, msgs []*rocketmq.MessageView, f func(context.Context, *sql.Tx, []*rocketmq.MessageView) error) (err error) {
-	s, keys := in.store, make([][]byte, len(msgs))
+func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.MessageView, f func(context.Context, T, []*rocketmq.MessageView) error) (why cause, err error) {
+	keys := make([][]byte, len(msgs))
 	for i, m := range msgs {
 		if keys[i], err = in.keyOf(m); err != nil {
-			return err
+			return rejected, err
 		}
 	}
 	// Duplicates are rare, so first try to record the keys with few statements.
-	err = s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		for chunk := range slices.Chunk(keys, batchRows) {
-			if err := in.record(ctx, tx, chunk...); err != nil {
+	n := min(len(keys), pageRows)
+	why, err = a.transact(ctx, in.claim(keys[:n]...), func(ctx context.Context, tx T) error {
+		for chunk := range slices.Chunk(keys[n:], pageRows) {
+			if err := a.insert(ctx, tx, in.claim(chunk...)); err != nil {
 				return err
 			}
 		}
 		return f(ctx, tx, slices.Clone(msgs))
 	})
-	if err == errSeen {
-		err = s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
-			var fresh []*rocketmq.MessageView
-			for i, key := range keys {
-				if err := in.record(ctx, tx, key); err == nil {
-					fresh = append(fresh, msgs[i])
-				} else if err != errSeen {
-					return err
-				}
-			}
-			if len(fresh) == 0 {
-				return nil
-			}
-			return f(ctx, tx, fresh)
-		})
+	if err != errClaimed {
+		return why, err
 	}
-	if err == nil {
-		s.inbox.note(ctx, s, len(msgs))
-	}
-	return err
+	return a.transact(ctx, claim{}, func(ctx context.Context, tx T) error {
+		var fresh []*rocketmq.MessageView
+		for i, key := range keys {
+			if err := a.insert(ctx, tx, in.claim(key)); err == nil {
+				fresh = append(fresh, msgs[i])
+			} else if err != errClaimed {
+				return err
+			}
+		}
+		if len(fresh) == 0 {
+			return nil
+		}
+		return f(ctx, tx, fresh)
+	})
 }
 
-var errSeen = errors.New("sqlmq: the message has taken effect before")
-
-// record inserts keys. It returns errSeen if one of them exists.
-func (in *Inbox) record(ctx context.Context, tx *sql.Tx, keys ...[]byte) error {
+func (in *Inbox) claim(keys ...[]byte) claim {
 	s := in.store
-	statement, args := s.insertKey, make([]any, 0, 2*len(keys))
+	c := claim{s.insertKey, make([]any, 0, 2*len(keys)), len(keys)}
 	if len(keys) > 1 {
-		statement = s.insertKeys(len(keys))
+		c.statement = s.insertKeys(len(keys))
 	}
 	for _, key := range keys {
-		args = append(args, key, s.retention.Milliseconds())
+		c.args = append(c.args, key, s.retention.Milliseconds())
 	}
-	fresh, err := s.insertNew(ctx, tx, len(keys), statement, args...)
-	if err == nil && !fresh {
-		return errSeen
-	}
-	return s.failed("record the message in the inbox", err)
+	return c
 }
 
 func (s *Store) insertKeys(n int) string {
-	const row = "(?, {now} + ?)"
-	return s.expand("INSERT INTO {inbox} (id, expires_ms) VALUES " + row + strings.Repeat(", "+row, n-1) + " {unless duplicate}")
+	return s.dialect.withParameters(s.expand("INSERT INTO {inbox} (id, expires_ms) VALUES (?, {now} + ? {durably})" +
+		strings.Repeat(", (?, {now} + ?)", n-1) + " {unless duplicate}"))
 }
 
 var errNoKey = errors.New("sqlmq: the key of the message is empty")

@@ -42,6 +42,8 @@ func WithIsolation(level sql.IsolationLevel) Option { return func(c *config) { c
 // WithMiddleware wraps [Store.Add] for each message, as producer.WithMiddleware wraps a send.
 // The outbox stores the message that the middleware passes on, for example with the trace context
 // of the caller. The result has only a MessageID. The first middleware is the outermost.
+//
+// Middleware gets the outcome of its message, so Add then needs a statement for each.
 func WithMiddleware(m ...producer.Middleware) Option {
 	return func(c *config) { c.middleware = append(c.middleware, m...) }
 }
@@ -66,6 +68,10 @@ func (f faults) err() error {
 	}
 	return fmt.Errorf("%w: sqlmq: %w", rocketmq.ErrInvalidOption, errors.Join(f...))
 }
+
+func invalid(format string, args ...any) error { return faults{fmt.Errorf(format, args...)}.err() }
+
+var errNoFunction = invalid("the function is nil")
 
 var validPrefix = regexp.MustCompile(`^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,39}$`)
 

@@ -50,25 +50,34 @@ var (
 // The result and the errors are those of [txn.Producer.Send]. The error of f is wrapped in
 // [txn.ErrRolledBack]. If the commit fails, Send asks the database for the outcome. If that fails,
 // too, or if ctx has ended, the error is [txn.ErrUnknown], and a check decides.
+//
+// Send cannot join another transaction, as Transact does. With the context of one, such as that of an
+// [Inbox] handler, it fails with [rocketmq.ErrInvalidOption]; use [Store.Add] there.
 func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, f func(ctx context.Context, tx *sql.Tx) error) (txn.Result, error) {
-	s := p.store
-	if f == nil {
-		return txn.Result{}, fmt.Errorf("%w: sqlmq: the function is nil", rocketmq.ErrInvalidOption)
+	return p.store.std.Send(ctx, p, m, f)
+}
+
+// Send is [Producer.Send]. p must belong to the adapter's store.
+func (a *Adapter[T]) Send(ctx context.Context, p *Producer, m *rocketmq.Message, f func(ctx context.Context, tx T) error) (txn.Result, error) {
+	s := a.store
+	switch {
+	case f == nil:
+		return txn.Result{}, errNoFunction
+	case p == nil || p.store != s:
+		return txn.Result{}, invalid("the producer does not belong to this store")
+	case a.enclosing(ctx) != nil:
+		return txn.Result{}, invalid("Send would commit apart from the transaction that is running; add the message to the outbox")
 	}
-	if err := s.checkSchema(ctx); err != nil {
+	if err := s.checkOnce(ctx); err != nil {
 		return txn.Result{}, err
 	}
 	res, err := p.txn.Send(ctx, m, func(ctx context.Context, half txn.Tx) (txn.State, error) {
 		began := time.Now()
-		err := s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
-			// First, so that a check waits for the transaction instead of aborting it.
-			if first, err := s.insertNew(ctx, tx, 1, s.insertCommit, half.ID, keepCommits.Milliseconds()); err != nil {
-				return s.failed("record the transaction", err)
-			} else if !first {
-				return errMarked
-			}
-			return f(ctx, tx)
-		})
+		// The record comes first, so that a check waits for the transaction instead of aborting it.
+		_, err := a.transact(ctx, claim{s.insertCommit, []any{half.ID, keepCommits.Milliseconds()}, 1}, f)
+		if err == errClaimed {
+			err = errMarked
+		}
 		if err == nil {
 			return txn.Commit, nil
 		} else if !errors.Is(err, ErrCommitUnknown) {
@@ -94,7 +103,7 @@ func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, f func(ctx con
 func (p *Producer) Close(ctx context.Context) error { return p.txn.Close(ctx) }
 
 func (s *Store) check(ctx context.Context, half *rocketmq.MessageView) (txn.State, error) {
-	if err := s.checkSchema(ctx); err != nil {
+	if err := s.checkOnce(ctx); err != nil {
 		return txn.Unknown, err
 	}
 	if n := len(half.TransactionID); n == 0 || n > 64 {
@@ -107,7 +116,9 @@ func (s *Store) check(ctx context.Context, half *rocketmq.MessageView) (txn.Stat
 func (s *Store) settle(ctx context.Context, id string, began time.Time) (txn.State, error) {
 	var committed int
 	read := func() error {
-		return s.queryRow(ctx, s.expand("SELECT committed FROM {outcomes} WHERE id = ?"), []any{id}, &committed)
+		return s.read(ctx, func(v *snapshot) error {
+			return v.one("SELECT committed FROM {outcomes} WHERE id = ?", []any{id}, &committed)
+		})
 	}
 	err := read()
 	if errors.Is(err, sql.ErrNoRows) {
@@ -115,7 +126,7 @@ func (s *Store) settle(ctx context.Context, id string, began time.Time) (txn.Sta
 			return txn.Unknown, fmt.Errorf("sqlmq: transaction %s began at %v, so its record may have been removed", id, began)
 		}
 		// The marker does not expire: nothing limits how late the transaction may still try to begin.
-		_, err = s.exec(ctx, s.expand("INSERT INTO {outcomes} (id, committed) VALUES (?, 0) {unless duplicate}"), id)
+		_, err = s.write(ctx, "INSERT INTO {outcomes} (id, committed) VALUES (?, 0 {durably}) {unless duplicate}", id)
 		if err == nil || s.dialect.duplicate(err) {
 			err = read()
 		}

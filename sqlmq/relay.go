@@ -36,6 +36,9 @@ import (
 // [Relay.Health], and kept until [Store.Retry] or [Store.Discard]. All other failures, such as outages,
 // missing topics and missing permissions, are retried without limit, after up to 10 s. In both
 // cases, only later messages with the same topic and sharding key are held back.
+//
+// A topic or broker that fails or is slow delays the others once, by about 200 ms. Its messages are
+// then set aside, and it gets only as many at a time as it has lately taken.
 type Relay struct {
 	store    *Store
 	poll     time.Duration
@@ -51,6 +54,7 @@ type Relay struct {
 	ready    chan struct{} // is closed when the tables have been checked
 	startErr error
 
+	spans    spans
 	measured atomic.Pointer[RelayHealth]
 	failure  atomic.Pointer[error]
 }
@@ -63,8 +67,8 @@ type relayConfig struct {
 	producer []producer.Option
 }
 
-// WithPollInterval sets how often an idle relay looks for messages that it was not told about, and
-// for failed ones that are due: every 250 ms by default, at least once an hour.
+// WithPollInterval sets how often an idle relay looks for messages that it was not told about: every
+// 250 ms by default, at least once an hour.
 func WithPollInterval(d time.Duration) RelayOption { return func(c *relayConfig) { c.poll = d } }
 
 // WithProducer sets options of the producer that sends the messages: timeouts, compression, the
@@ -91,7 +95,8 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 	if s == nil {
 		return nil, append(bad, errNoStore).err()
 	}
-	p, err := producer.New(s.client, cfg.producer...)
+	// Each destination has its own window. In a common one, a dead broker would leave no room for others.
+	p, err := producer.New(s.client, append([]producer.Option{producer.WithMaxInFlight(1 << 16), producer.WithMaxInFlightBytes(1 << 30)}, cfg.producer...)...)
 	if err != nil {
 		return nil, errors.Join(bad.err(), err)
 	}
@@ -112,7 +117,8 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 // Run sends messages until ctx ends or the relay is closed. It then finishes its batch, for up to
 // 10 s, and returns like [Relay.Close]. Messages that are left stay in the outbox.
 //
-// Run fails with [ErrSchema] if the tables are unusable when it starts. All other failures of the
+// Run fails with [ErrSchema] if the tables are unusable when it starts, as
+// [Store.CheckTables] does, but it needs no right to insert. All other failures of the
 // database and the brokers are logged and retried. It can be called once.
 func (r *Relay) Run(ctx context.Context) error {
 	if r.started.Swap(true) {
@@ -183,7 +189,7 @@ func (r *Relay) end(ctx context.Context) error {
 func (r *Relay) serve(ctx context.Context) {
 	for {
 		limited, cancel := context.WithTimeout(r.stopping, statementTimeout)
-		err := r.store.readSchema(limited)
+		err := r.store.checkForRelay(limited)
 		cancel()
 		if err == nil || errors.Is(err, ErrSchema) {
 			r.startErr = err
@@ -205,7 +211,7 @@ func (r *Relay) serve(ctx context.Context) {
 		return
 	}
 	r.work.Go(func(context.Context) { r.measureLoop() })
-	newForwarder(r).loop(ctx, events)
+	newForwarder(ctx, r).loop(ctx, events)
 }
 
 // pause waits, and reports whether the relay is still running.

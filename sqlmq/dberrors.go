@@ -1,0 +1,98 @@
+package sqlmq
+
+import (
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+)
+
+// Errors are recognized without their types, which belong to the drivers. Those of PostgreSQL
+// have a method for the code; the others have it in their text.
+
+// hasState reports whether the SQLSTATE of an error begins with one of the prefixes.
+func hasState(err error, prefixes ...string) bool {
+	var (
+		state  string
+		common interface{ SQLState() string }
+		bun    interface{ Field(byte) string }
+		oldPQ  interface{ Get(byte) string }
+	)
+	switch {
+	case errors.As(err, &common):
+		state = common.SQLState()
+	case errors.As(err, &bun):
+		state = bun.Field('C')
+	case errors.As(err, &oldPQ):
+		state = oldPQ.Get('C')
+	}
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(state, p) })
+}
+
+func hasText(err error, texts ...string) bool {
+	return err != nil && slices.ContainsFunc(texts, func(t string) bool { return strings.Contains(err.Error(), t) })
+}
+
+// is reports whether err has one of the codes that are meant for d. They are separated by commas.
+func (d Dialect) is(err error, postgres, mysql, sqlite string) bool {
+	codes := d.pick(postgres, mysql, sqlite)
+	if err == nil || codes == "" {
+		return false
+	}
+	for code := range strings.SplitSeq(codes, ",") {
+		if d == PostgreSQL && hasState(err, code) || d == MySQL && hasText(err, "Error "+code) || d == SQLite && hasText(err, code) {
+			return true
+		}
+	}
+	return false
+}
+
+// conflict reports whether the database has refused a transaction because of another one. MySQL's codes
+// are those of a deadlock, of MariaDB's snapshot isolation, and of group replication.
+func (d Dialect) conflict(err error) bool {
+	return d.is(err, "40001,40P01", "1213,1020,3101", "database is locked,database table is locked,SQLITE_BUSY")
+}
+
+func (d Dialect) duplicate(err error) bool { return d.is(err, "", "1062", "") }
+func (d Dialect) denied(err error) bool    { return d.is(err, "42501", "1142,1143", "") }
+
+func (d Dialect) readOnly(err error) bool {
+	return d.is(err, "25006", "1290,1792,1836", "readonly database")
+}
+
+// outage reports whether the server says that it is shutting down, read-only or full.
+func (d Dialect) outage(err error) bool {
+	return d.readOnly(err) || d.is(err, "08,53,57P,58", "1021,1047,1053,1114,1927", "disk is full,disk I/O error")
+}
+
+// disconnected reports whether the error of a driver means that it has lost its connection.
+func disconnected(err error) bool {
+	_, network := errors.AsType[*net.OpError](err)
+	return network || errors.Is(err, driver.ErrBadConn) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		hasText(err, "invalid connection", "conn closed")
+}
+
+var errNoTables = errors.New("call CreateTables, or apply the statements of DDL")
+
+// failed describes the error of one of the package's own statements.
+func (s *Store) failed(what string, err error) error {
+	d, hint := s.dialect, ""
+	switch {
+	case err == nil, errors.Is(err, ErrSchema):
+		return err
+	case d.is(err, "42P01", "1146", "no such table,no such index"):
+		return fmt.Errorf("%w: %w: %w", ErrSchema, err, errNoTables)
+	case d.denied(err):
+		return fmt.Errorf("%w: %s: %w", ErrSchema, what, err)
+	case d.is(err, "42703,42P10", "1054,1176", "no such column,has no column,does not match any PRIMARY KEY"):
+		return fmt.Errorf("%w: they differ from those of DDL: %s: %w", ErrSchema, what, err)
+	case d.readOnly(err):
+		hint = "; connect to the primary, and turn off " + d.pick("default_transaction_read_only", "read_only and transaction_read_only", "query_only")
+	case d.is(err, "26000,42P05", "", ""):
+		hint = "; behind a pooler that does not keep prepared statements, set default_query_exec_mode=exec for pgx, or max_prepared_statements in PgBouncer 1.21 or later"
+	}
+	return fmt.Errorf("sqlmq: %s: %w%s", what, err, hint)
+}

@@ -1,0 +1,193 @@
+package sqlmq
+
+// All transactions of the user's functions run here, whatever their driver.
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+)
+
+// Transact is [Store.Transact].
+func (a *Adapter[T]) Transact(ctx context.Context, f func(ctx context.Context, tx T) error) error {
+	if f == nil {
+		return errNoFunction
+	}
+	_, err := a.transact(ctx, claim{}, f)
+	return err
+}
+
+// A claim is an INSERT {unless duplicate} whose rows must all be new. It waits for transactions that
+// have inserted one of the keys. Unlike a SELECT, it does not depend on a snapshot.
+type claim struct {
+	statement string
+	args      []any
+	rows      int
+}
+
+var errClaimed = errors.New("sqlmq: the key is recorded already")
+
+func (s *Store) claimResult(c claim, rows int64, err error) error {
+	if s.dialect.duplicate(err) || err == nil && rows != int64(c.rows) {
+		return errClaimed
+	}
+	return s.failed("begin the transaction", err)
+}
+
+func (a *Adapter[T]) insert(ctx context.Context, tx T, c claim) error {
+	rows, err := a.driver.Exec(ctx, tx, c.statement, c.args...)
+	return a.store.claimResult(c, rows, err)
+}
+
+// A cause says why a transaction has failed.
+type cause int
+
+const (
+	rejected    cause = iota // by the function, or because of what it did
+	unavailable              // the database failed before the function was called
+	interrupted              // the database failed later
+	misused                  // the function has ended the transaction, so it must not be called again
+)
+
+// transaction is what the functions in one transaction share.
+type transaction struct {
+	store      *Store
+	driver, tx any
+	added      atomic.Bool           // the store's outbox has new messages
+	doomed     atomic.Pointer[error] // a function that has joined could not be undone alone
+}
+
+// A scope is the call of one function in a transaction. The function's context has it.
+type scope struct {
+	*transaction
+	outer *scope // of any database; nil if there is none
+	depth int
+	turn  run.Turn // of the calls that join; their savepoints must not overlap
+	ended atomic.Bool
+}
+
+type scopeKey struct{}
+
+// enclosing returns the innermost running scope of ctx on the adapter's database, or nil.
+func (a *Adapter[T]) enclosing(ctx context.Context) *scope {
+	in, _ := ctx.Value(scopeKey{}).(*scope)
+	for in != nil && (in.ended.Load() || in.driver != any(a.driver) && in.store.db != a.store.db) {
+		in = in.outer
+	}
+	return in
+}
+
+// call calls f in a new scope, and waits for the goroutines that have joined it.
+func (a *Adapter[T]) call(ctx context.Context, t *transaction, depth int, f func(context.Context, T) error) (err error) {
+	in := &scope{transaction: t, depth: depth, turn: run.NewTurn()}
+	in.outer, _ = ctx.Value(scopeKey{}).(*scope)
+	defer func() {
+		in.turn.Take()
+		in.ended.Store(true)
+		in.turn.Release()
+		if doomed := t.doomed.Load(); doomed != nil && err == nil {
+			err = *doomed
+		}
+	}()
+	return f(context.WithValue(ctx, scopeKey{}, in), t.tx.(T))
+}
+
+// transact is Transact for a transaction that begins with a claim. It may return errClaimed.
+func (a *Adapter[T]) transact(ctx context.Context, first claim, f func(context.Context, T) error) (why cause, err error) {
+	for in := a.enclosing(ctx); in != nil; in = a.enclosing(ctx) {
+		if err := in.turn.TakeContext(ctx); err != nil {
+			return rejected, err
+		}
+		if !in.ended.Load() {
+			return rejected, a.join(ctx, in, first, f)
+		}
+		in.turn.Release()
+	}
+	if err := a.store.checkOnce(ctx); err != nil {
+		return unavailable, err
+	}
+	err = repeat(ctx, func(err error) bool { return why != misused && a.store.dialect.conflict(err) }, func() (err error) {
+		why, err = a.attempt(ctx, first, f)
+		return err
+	})
+	return why, err
+}
+
+func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Context, T) error) (cause, error) {
+	s := a.store
+	tx, end, rows, err := a.driver.Begin(ctx, s.isolation, first.statement, first.args...)
+	open := err == nil
+	defer func() {
+		if open {
+			_ = end(ctx, false) // after a panic or errClaimed
+		}
+	}()
+	if err := s.claimResult(first, rows, err); err != nil {
+		return unavailable, err
+	}
+	t := &transaction{store: s, driver: a.driver, tx: tx}
+	err = a.call(ctx, t, 0, f)
+	open = false
+	ending := end(ctx, err == nil)
+	if err == nil && t.added.Load() {
+		s.relays.notify(committed)
+	}
+	switch {
+	case ending == nil:
+	case err == nil:
+		err = fmt.Errorf("%w: %w", ErrCommitUnknown, ending)
+	case errors.Is(ending, sql.ErrTxDone) && ctx.Err() == nil:
+		return misused, fmt.Errorf("%w: the function has ended it: %w", ErrCommitUnknown, err)
+	}
+	// A network error of f may be about another server, so only that of the end counts.
+	if err != nil && (disconnected(ending) || s.dialect.outage(ending) || s.dialect.outage(err)) {
+		return interrupted, err
+	}
+	return rejected, err
+}
+
+var errPanicked = errors.New("sqlmq: a function in the transaction has panicked")
+
+// join calls f in a savepoint of a running transaction, and releases the turn of its scope.
+func (a *Adapter[T]) join(ctx context.Context, in *scope, first claim, f func(context.Context, T) error) (err error) {
+	defer in.turn.Release()
+	tx, ok := in.tx.(T)
+	if !ok {
+		return invalid("the function cannot join the transaction that is running, which is a %T", in.tx)
+	}
+	if doomed := in.doomed.Load(); doomed != nil {
+		return *doomed
+	}
+	savepoint := func(ctx context.Context, verb string) error {
+		_, err := a.driver.Exec(ctx, tx, verb+"SAVEPOINT sqlmq_"+strconv.Itoa(in.depth))
+		return a.store.failed("join the transaction", err)
+	}
+	if err := savepoint(ctx, ""); err != nil {
+		return err
+	}
+	err = errPanicked
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), statementTimeout)
+		defer cancel()
+		if err == nil {
+			if err = savepoint(ctx, "RELEASE "); err == nil {
+				return
+			}
+		}
+		// After a conflict only a new transaction helps, and MySQL has already rolled this one back.
+		if a.store.dialect.conflict(err) || savepoint(ctx, "ROLLBACK TO ") != nil || savepoint(ctx, "RELEASE ") != nil {
+			in.doomed.CompareAndSwap(nil, new(fmt.Errorf("sqlmq: a part of the transaction has failed: %w", err)))
+		}
+	}()
+	if first.statement != "" {
+		if err := a.insert(ctx, tx, first); err != nil {
+			return err
+		}
+	}
+	return a.call(ctx, in.transaction, in.depth+1, f)
+}
