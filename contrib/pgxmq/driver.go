@@ -1,0 +1,83 @@
+package pgxmq
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/sqlmq"
+)
+
+// driver is the [sqlmq.Driver] of a pool.
+type driver struct{ pool *pgxpool.Pool }
+
+func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement string, args ...any) (tx pgx.Tx, end sqlmq.EndFunc, rows int64, err error) {
+	opts, err := txOptions(level)
+	if err != nil {
+		return nil, nil, 0, err
+	}
+	conn, err := d.pool.Acquire(ctx)
+	if err != nil {
+		return nil, nil, 0, err
+	}
+	end = func(ctx context.Context, commit bool) (err error) {
+		defer conn.Release() // it closes a connection that is still in a transaction
+		if commit {
+			err = tx.Commit(ctx)
+		} else if tx != nil {
+			err = tx.Rollback(ctx)
+		}
+		if errors.Is(err, pgx.ErrTxClosed) {
+			return sql.ErrTxDone
+		}
+		return err
+	}
+	if statement == "" {
+		tx, err = conn.BeginTx(ctx, opts)
+	} else {
+		var b pgx.Batch
+		b.BeginTx(opts)
+		b.Queue(statement, args...).Exec(func(tag pgconn.CommandTag) error {
+			rows = tag.RowsAffected()
+			return nil
+		})
+		results := conn.SendBatch(ctx, &b)
+		tx, err = results.Tx(), results.Close()
+	}
+	if err != nil {
+		_ = end(ctx, false) // err is the cause
+		return nil, nil, 0, err
+	}
+	return tx, end, rows, nil
+}
+
+func txOptions(level sql.IsolationLevel) (opts pgx.TxOptions, err error) {
+	switch level {
+	case sql.LevelDefault:
+	case sql.LevelReadUncommitted, sql.LevelReadCommitted:
+		opts.IsoLevel = pgx.ReadCommitted
+	case sql.LevelRepeatableRead, sql.LevelSnapshot:
+		opts.IsoLevel = pgx.RepeatableRead
+	case sql.LevelSerializable:
+		opts.IsoLevel = pgx.Serializable
+	default:
+		err = fmt.Errorf("%w: pgxmq: PostgreSQL has no isolation level %v", rocketmq.ErrInvalidOption, level)
+	}
+	return opts, err
+}
+
+func (driver) Exec(ctx context.Context, tx pgx.Tx, statement string, args ...any) (int64, error) {
+	tag, err := tx.Exec(ctx, statement, args...)
+	return tag.RowsAffected(), err
+}
+
+func (driver) QueryInt(ctx context.Context, tx pgx.Tx, query string) (n int64, err error) {
+	err = tx.QueryRow(ctx, query).Scan(&n)
+	return n, err
+}
