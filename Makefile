@@ -147,7 +147,7 @@ export-times: ## time and memory of rmq topic export and import for MESSAGES of 
 
 CHROMIUM ?= chromium
 .PHONY: sql
-sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql and mariadb-server are installed
+sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql, pgbouncer and mariadb-server are installed
 	$(GO) -C internal/test/sqlmqtest test
 
 ORDERS ?= 20000
@@ -157,8 +157,8 @@ sql-kill: ## ORDERS orders on each database at rmqbroker and at APACHE, with kil
 	REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -v -timeout 0 -run TestKill -orders $(ORDERS) -kills $(KILLS) -seed $(SEED) -apache "$(APACHE)"
 
 .PHONY: bench-sql
-bench-sql: ## inbox, relay and latency of sqlmq on PostgreSQL, also with a million rows; needs an idle machine; about 3 minutes
-	REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -run TestSpeed -rounds 5
+bench-sql: ## inbox, relay and latency of sqlmq on PostgreSQL, also with a million rows; needs an idle machine; about 10 minutes
+	REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -timeout 0 -run TestSpeed -rounds 5
 
 .PHONY: browser
 browser: ## test the web console in CHROMIUM; saves screenshots if SHOTS names a directory

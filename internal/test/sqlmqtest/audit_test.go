@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
 // placedOrder is a row of the table orders. One without events records that the order was rolled back.
@@ -19,9 +21,9 @@ type placedOrder struct {
 
 // createOrderTables creates the tables of the services. No key of applied keeps a duplicate out.
 func createOrderTables(e *env) {
-	serial := map[target]string{postgres: "BIGSERIAL PRIMARY KEY", mariadb: "BIGINT AUTO_INCREMENT PRIMARY KEY", sqlite: "INTEGER PRIMARY KEY"}
+	serial := map[sqlmq.Dialect]string{sqlmq.PostgreSQL: "BIGSERIAL PRIMARY KEY", sqlmq.MySQL: "BIGINT AUTO_INCREMENT PRIMARY KEY", sqlmq.SQLite: "INTEGER PRIMARY KEY"}
 	e.exec("CREATE TABLE orders (id INTEGER PRIMARY KEY, attempt BIGINT NOT NULL, events INTEGER NOT NULL)")
-	e.exec("CREATE TABLE applied (seq " + serial[e.target] + ", id INTEGER NOT NULL, attempt BIGINT NOT NULL, step INTEGER NOT NULL)")
+	e.exec("CREATE TABLE applied (seq " + serial[e.dialect] + ", id INTEGER NOT NULL, attempt BIGINT NOT NULL, step INTEGER NOT NULL)")
 	e.exec("CREATE TABLE plan (allowed INTEGER NOT NULL)")
 	e.exec("INSERT INTO plan VALUES (0)")
 }

@@ -17,6 +17,7 @@ import (
 	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 	"github.com/ThreeDotsLabs/watermill/components/forwarder"
 	wmessage "github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
@@ -53,10 +54,10 @@ func TestSpeed(t *testing.T) {
 		e.ctx = t.Context()
 		return e
 	}
-	small, large := setUp(), setUp()
+	small, large, dead := setUp(), setUp(), setUp()
 	large.exec(fmt.Sprintf(`INSERT INTO rocketmq_inbox SELECT sha256(i::text::bytea), %d + i FROM generate_series(1, %d) i`,
 		time.Now().Add(24*time.Hour).UnixMilli(), *largeRows))
-	large.fillOutbox(*largeRows + *rounds*(longRun+2000))
+	large.fillOutbox("events", *largeRows+*rounds*(longRun+2000))
 	for _, e := range []*env{small, large} {
 		e.preload()
 		e.settle()
@@ -64,16 +65,42 @@ func TestSpeed(t *testing.T) {
 
 	figures := map[string][]float64{}
 	note := func(name string, v float64) { figures[name] = append(figures[name], v) }
-	for i := range *rounds {
-		note("handler", small.handlerRate(fmt.Sprint("plain", i), false))
-		note("inbox", small.handlerRate(fmt.Sprint("inbox", i), true))
-		note("inbox, large", large.handlerRate(fmt.Sprint("inbox", i), true))
+	for range *rounds {
+		for _, v := range []struct {
+			name    string
+			e       *env
+			handler func(e *env, group string) consumer.Handler
+		}{
+			{"handler", small, plainHandler}, {"inbox", small, inboxHandler}, {"inbox, large", large, inboxHandler},
+			{"pgx handler", small, plainNativeHandler}, {"pgx inbox", small, nativeInboxHandler},
+		} {
+			group := fmt.Sprint("group", databases.Add(1))
+			note(v.name, v.e.handlerRate(group, v.handler(v.e, group)))
+		}
 	}
+	for range *rounds {
+		note("past missing", dead.timePast("missing"))
+		note("past hanging", dead.timePast("orders"))
+	}
+	dead.fillOutbox("missing", *largeRows)
+	dead.settle()
+	for range *rounds {
+		dead.fillOutbox("events", backlog)
+		note("relay, new dead", dead.relayRate(backlog))
+	}
+	r := dead.relay(dead.store)
+	dead.poll("the dead topic is set aside", func() bool {
+		return dead.count("(SELECT 1 FROM rocketmq_outbox WHERE state = 0 ORDER BY due_ms, seq LIMIT 1) t") == 0
+	})
+	require.NoError(t, r.Close(dead.ctx))
+	dead.settle()
 	for i := range *rounds {
 		note("watermill", small.watermillRate(fmt.Sprint("outbox", i)))
-		small.fillOutbox(backlog)
+		small.fillOutbox("events", backlog)
 		note("relay", small.relayRate(backlog))
 		note("relay, large", large.relayRate(longRun))
+		dead.fillOutbox("events", longRun)
+		note("relay, dead", dead.relayRate(longRun))
 	}
 	// What is left of the backlog now waits behind parked messages.
 	large.exec("UPDATE rocketmq_outbox SET state = CASE WHEN seq IN (SELECT MIN(seq) FROM rocketmq_outbox GROUP BY lane) THEN 2 ELSE 3 END")
@@ -85,7 +112,9 @@ func TestSpeed(t *testing.T) {
 
 	for _, line := range [][3]string{
 		{"handler", "messages/s"}, {"inbox", "messages/s", "handler"}, {"inbox, large", "messages/s", "inbox"},
+		{"pgx handler", "messages/s"}, {"pgx inbox", "messages/s", "pgx handler"},
 		{"watermill", "messages/s"}, {"relay", "messages/s", "watermill"}, {"relay, large", "messages/s", "relay"},
+		{"relay, dead", "messages/s", "relay"}, {"relay, new dead", "messages/s", "relay"}, {"past missing", "ms"}, {"past hanging", "ms"},
 		{"latency", "us"}, {"latency, large", "us", "latency"},
 	} {
 		v := figures[line[0]]
@@ -108,14 +137,15 @@ func (e *env) settle() {
 }
 
 // fillOutbox adds messages with 1000 keys, and copies their rows until there are n.
-func (e *env) fillOutbox(n int) {
+func (e *env) fillOutbox(topic string, n int) {
 	var msgs []*rocketmq.Message
 	for i := range 1000 {
-		msgs = append(msgs, &rocketmq.Message{Topic: "events", ShardingKey: strconv.Itoa(i), Body: []byte(payload)})
+		msgs = append(msgs, &rocketmq.Message{Topic: topic, ShardingKey: strconv.Itoa(i), Body: []byte(payload)})
 	}
 	e.add(msgs...)
 	e.exec(fmt.Sprintf(`INSERT INTO rocketmq_outbox (message_id, topic, lane, added_ms, message)
-		SELECT upper(md5(message_id || i)), topic, lane, added_ms, message FROM generate_series(2, %d) i, rocketmq_outbox ORDER BY i, seq`, n/1000))
+		SELECT upper(md5(message_id || i)), topic, lane, added_ms, message FROM generate_series(2, %d) i,
+		(SELECT * FROM rocketmq_outbox ORDER BY seq DESC LIMIT 1000) added ORDER BY i, seq`, n/1000))
 }
 
 func (e *env) preload() {
@@ -165,23 +195,54 @@ func (c *counter) OnSend(_ context.Context, s rocketmq.SendInfo) {
 	}
 }
 
-// handlerRate consumes the preloaded messages with a handler that inserts one row in a transaction.
-func (e *env) handlerRate(group string, withInbox bool) float64 {
-	insert := func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error { return e.effect(ctx, tx, m.ID) }
-	h := consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+// The handlers insert one row in a transaction.
+
+func plainHandler(e *env, _ string) consumer.Handler {
+	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 		tx, err := e.db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
 		}
 		defer tx.Rollback()
-		if err := insert(ctx, tx, m); err != nil {
+		if err := e.effect(ctx, tx, m.ID); err != nil {
 			return err
 		}
 		return tx.Commit()
 	})
-	if withInbox {
-		h = e.inbox(group).Each(insert)
-	}
+}
+
+func inboxHandler(e *env, group string) consumer.Handler {
+	return e.inbox(group).Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error { return e.effect(ctx, tx, m.ID) })
+}
+
+func plainNativeHandler(e *env, _ string) consumer.Handler {
+	pool := e.pool()
+	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+		return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return nativeEffect(ctx, tx, m.ID) })
+	})
+}
+
+func nativeInboxHandler(e *env, group string) consumer.Handler {
+	return e.nativeInbox(e.native(), group).Each(func(ctx context.Context, tx pgx.Tx, m *rocketmq.MessageView) error {
+		return nativeEffect(ctx, tx, m.ID)
+	})
+}
+
+// timePast returns the milliseconds from the start of a relay until it has sent a message that is behind 32,768
+// without a key. Their topic is missing, or it is "orders", whose broker does not answer.
+func (e *env) timePast(topic string) float64 {
+	defer e.exec("TRUNCATE rocketmq_outbox")
+	e.addCopies(&rocketmq.Message{Topic: topic, Body: []byte(payload)}, 15)
+	e.add(slices.Repeat([]*rocketmq.Message{{Topic: "events", Body: []byte(payload)}}, 10)...)
+	defer e.cluster.On(sends...).Topic("orders").Optional().Drop().Remove()
+	began := time.Now()
+	sent, stop := e.countingRelay(10)
+	defer stop()
+	return float64((<-sent.times).Sub(began).Milliseconds())
+}
+
+// handlerRate consumes the preloaded messages.
+func (e *env) handlerRate(group string, h consumer.Handler) float64 {
 	handled := newCounter(backlog)
 	c, err := consumer.NewPush(e.client, group, consumer.StartFrom(rocketmq.Earliest()),
 		consumer.Subscribe("orders", selector.All(), consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
@@ -198,14 +259,18 @@ func (e *env) handlerRate(group string, withInbox bool) float64 {
 }
 
 func (e *env) relayRate(n int64) float64 {
-	sent := newCounter(n)
+	sent, stop := e.countingRelay(n)
+	defer stop()
+	return sent.rate()
+}
+
+func (e *env) countingRelay(n int64) (sent *counter, stop func()) {
+	sent = newCounter(n)
 	s, err := sqlmq.New(e.cluster.Client(e.t, rocketmq.WithHooks(sent)), e.db, e.dialect)
 	require.NoError(e.t, err)
 	r, err := sqlmq.NewRelay(s)
 	require.NoError(e.t, err)
-	stopRelay := e.run(r)
-	defer stopRelay()
-	return sent.rate()
+	return sent, e.run(r)
 }
 
 // watermillRate gives the forwarder batches as large as those of the relay, and no pause between them.

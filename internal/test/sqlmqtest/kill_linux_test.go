@@ -1,6 +1,7 @@
 package sqlmqtest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -38,14 +39,21 @@ func TestKill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			program := find(t)
-			for _, tg := range []target{postgres, mariadb, sqlite} {
-				t.Run(tg.driver, func(t *testing.T) {
+			for _, tg := range []target{postgres, pooledPQ, mariadb, sqlite} {
+				t.Run(tg.name(), func(t *testing.T) {
 					t.Parallel()
 					r := newKillRun(t, tg)
 					r.broker = start(r.env, program, r.dir, r.namesrv)
 					r.run()
 				})
 			}
+			t.Run("beside the release", func(t *testing.T) {
+				t.Parallel()
+				released := releasedService(t)
+				r := newKillRun(t, postgres)
+				r.broker, r.released = start(r.env, program, r.dir, r.namesrv), released
+				r.run()
+			})
 		})
 	}
 	at("rmqbroker", buildBroker, startOurs)
@@ -71,6 +79,7 @@ type killRun struct {
 	broker   *broker
 	services map[string][]*process
 	random   *rand.Rand
+	released string // if it is set, one instance of each service is this program
 
 	allowed          int // the highest order that the services may place
 	kills, underLoad map[string]int
@@ -85,13 +94,18 @@ func newKillRun(t *testing.T, tg target) *killRun {
 		kills: map[string]int{}, underLoad: map[string]int{},
 	}
 	r.dsn = "file:" + filepath.Join(r.dir, "db") + "?_pragma=busy_timeout(60000)&_pragma=journal_mode(WAL)&_pragma=synchronous(NORMAL)&_txlock=immediate"
-	if kind, ok := map[target]sqlserver.Kind{postgres: sqlserver.PostgreSQL, mariadb: sqlserver.MariaDB}[tg]; ok {
+	if kind, ok := map[target]sqlserver.Kind{postgres: sqlserver.PostgreSQL, pooledPQ: sqlserver.PostgreSQL, mariadb: sqlserver.MariaDB}[tg]; ok {
 		s, err := sqlserver.Start(ctx, kind)
 		r.server = started(t, s, err)
 		t.Cleanup(func() { assert.NoError(t, s.Close()) })
 		r.dsn = s.DSN()
 	}
 	r.db = open(t, tg.driver, r.dsn)
+	if tg.pooled { // only the services use it
+		s, err := sqlserver.StartPooler(ctx, r.server)
+		r.dsn = started(t, s, err).DSN()
+		t.Cleanup(func() { assert.NoError(t, s.Close()) })
+	}
 	var err error
 	r.client, err = rocketmq.NewClient(rocketmq.WithNameServers(r.namesrv), rocketmq.WithLogger(slog.New(slog.DiscardHandler)))
 	require.NoError(t, err)
@@ -146,26 +160,13 @@ func (r *killRun) startServices(lead int) {
 	self, err := os.Executable()
 	require.NoError(r.t, err)
 	for _, kind := range []string{receiver, orderService} {
-		for instance := range 2 {
+		for instance, program := range []string{self, cmp.Or(r.released, self)} {
 			s := &service{Receiver: kind == receiver, Instance: instance, NameServer: r.namesrv, Dialect: r.dialect, Driver: r.driver, DSN: r.dsn, Lead: lead}
 			text, err := json.Marshal(s)
 			require.NoError(r.t, err)
-			r.services[kind] = append(r.services[kind], startProcess(r.env, r.dir, s.name(), []string{serviceVariable + "=" + string(text)}, self))
+			r.services[kind] = append(r.services[kind], startProcess(r.env, r.dir, s.name(), []string{serviceVariable + "=" + string(text)}, program))
 		}
 	}
-}
-
-// poll is like until, for conditions that are costly to check.
-func (e *env) poll(what string, f func() bool) {
-	e.t.Helper()
-	var next time.Time
-	e.until(what, func() bool {
-		if time.Now().Before(next) {
-			return false
-		}
-		defer func() { next = time.Now().Add(100 * time.Millisecond) }()
-		return f()
-	})
 }
 
 // number runs a query for one number. Unlike count, it does not take SQLite's write lock.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,10 +16,12 @@ import (
 	"time"
 
 	_ "github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	_ "github.com/lib/pq"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	_ "github.com/uptrace/bun/driver/pgdriver"
 	"go.uber.org/goleak"
 	_ "modernc.org/sqlite"
 
@@ -36,6 +39,16 @@ var (
 		sqlmq.PostgreSQL: shared(sqlserver.PostgreSQL),
 		sqlmq.MySQL:      shared(sqlserver.MariaDB),
 	}
+	pooler = sync.OnceValues(func() (*sqlserver.Server, error) {
+		s, err := servers[sqlmq.PostgreSQL]()
+		if err == nil {
+			s, err = sqlserver.StartPooler(context.Background(), s)
+		}
+		if err == nil {
+			running.Store(s, nil)
+		}
+		return s, err
+	})
 	databases atomic.Int64
 )
 
@@ -58,7 +71,7 @@ func TestMain(m *testing.M) {
 	code := m.Run()
 	var err error
 	for s := range running.Range {
-		err = errors.Join(err, s.(*sqlserver.Server).Close())
+		err = errors.Join(err, s.(io.Closer).Close())
 	}
 	if err = errors.Join(err, goleak.Find(leak.Ignore()...)); err != nil {
 		fmt.Println(err)
@@ -80,18 +93,34 @@ func started(t *testing.T, s *sqlserver.Server, err error) *sqlserver.Server {
 type target struct {
 	dialect sqlmq.Dialect
 	driver  string
+	pooled  bool // behind PgBouncer
 }
 
 var (
-	postgres = target{sqlmq.PostgreSQL, "pgx"}
-	pq       = target{sqlmq.PostgreSQL, "postgres"}
-	mariadb  = target{sqlmq.MySQL, "mysql"}
-	sqlite   = target{sqlmq.SQLite, "sqlite"}
+	postgres  = target{sqlmq.PostgreSQL, "pgx", false}
+	pq        = target{sqlmq.PostgreSQL, "postgres", false}
+	bun       = target{sqlmq.PostgreSQL, "pg", false}
+	pooledPGX = target{sqlmq.PostgreSQL, "pgx", true}
+	pooledPQ  = target{sqlmq.PostgreSQL, "postgres", true}
+	pooledBun = target{sqlmq.PostgreSQL, "pg", true}
+	mariadb   = target{sqlmq.MySQL, "mysql", false}
+	sqlite    = target{sqlmq.SQLite, "sqlite", false}
 
-	all = []target{postgres, pq, mariadb, sqlite}
+	all = []target{postgres, pq, pooledPGX, pooledPQ, mariadb, sqlite}
 	// These run several writing transactions at once.
-	concurrent = []target{postgres, pq, mariadb}
+	concurrent = []target{postgres, pq, pooledPGX, pooledPQ, mariadb}
+	dialects   = []target{postgres, mariadb, sqlite}
 )
+
+func (tg target) name() string {
+	if tg.pooled {
+		return "pooled-" + tg.driver
+	}
+	return tg.driver
+}
+
+// unprepared is what every program with pgx needs behind PgBouncer before 1.21.
+const unprepared = "&default_query_exec_mode=exec"
 
 // newDSN returns the name of a new, empty database.
 func (tg target) newDSN(t *testing.T) string {
@@ -102,6 +131,15 @@ func (tg target) newDSN(t *testing.T) string {
 	dsn, name := started(t, s, err).DSN(), fmt.Sprint("test", databases.Add(1))
 	db := open(t, tg.driver, dsn)
 	defer db.Close()
+	if tg.pooled { // PgBouncer does not pass search_path on
+		_, err = db.Exec("CREATE DATABASE " + name)
+		require.NoError(t, err)
+		s, err = pooler()
+		if dsn = strings.Replace(started(t, s, err).DSN(), "/postgres?", "/"+name+"?", 1); tg == pooledPGX {
+			dsn += unprepared
+		}
+		return dsn
+	}
 	_, err = db.Exec("CREATE SCHEMA " + name)
 	require.NoError(t, err)
 	if tg == mariadb {
@@ -128,12 +166,13 @@ type env struct {
 	cluster *testbroker.Cluster
 	client  *rocketmq.Client
 	store   *sqlmq.Store
+	pgxPool *pgxpool.Pool // see pool
 }
 
 func on(t *testing.T, targets []target, f func(t *testing.T, e *env), opts ...testbroker.Option) {
 	t.Parallel()
 	for _, tg := range targets {
-		t.Run(tg.driver, func(t *testing.T) {
+		t.Run(tg.name(), func(t *testing.T) {
 			t.Parallel()
 			f(t, newEnv(t, tg, tg.newDSN(t), opts...))
 		})
@@ -141,7 +180,7 @@ func on(t *testing.T, targets []target, f func(t *testing.T, e *env), opts ...te
 }
 
 func newEnv(t *testing.T, tg target, dsn string, opts ...testbroker.Option) *env {
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	e := &env{target: tg, t: t, ctx: ctx, dsn: dsn, db: open(t, tg.driver, dsn)}
 	e.cluster = testbroker.New(t, append(opts, testbroker.Topic("orders", 4), testbroker.Topic("events", 4))...)
@@ -215,6 +254,19 @@ func (e *env) until(what string, f func() bool) {
 	}
 }
 
+// poll is like until, for conditions that are costly to check.
+func (e *env) poll(what string, f func() bool) {
+	e.t.Helper()
+	var next time.Time
+	e.until(what, func() bool {
+		if time.Now().Before(next) {
+			return false
+		}
+		defer func() { next = time.Now().Add(100 * time.Millisecond) }()
+		return f()
+	})
+}
+
 // untilBlocked waits until a statement on a table of this test waits for a lock.
 func (e *env) untilBlocked() {
 	e.t.Helper()
@@ -222,7 +274,8 @@ func (e *env) untilBlocked() {
 	case sqlmq.PostgreSQL:
 		e.until("a lock is awaited", func() bool {
 			return e.count(`pg_locks w JOIN pg_locks l USING (pid) JOIN pg_class c ON c.oid = l.relation
-				WHERE NOT w.granted AND c.relnamespace = current_schema()::regnamespace`) > 0
+				WHERE NOT w.granted AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+				AND c.relnamespace = current_schema()::regnamespace`) > 0
 		})
 	case sqlmq.MySQL:
 		e.until("an insert is running", func() bool {

@@ -62,6 +62,12 @@ func (f faulty) Driver() driver.Driver { return f.db.Driver() }
 
 func (f faulty) Connect(context.Context) (driver.Conn, error) {
 	c, err := f.Driver().Open(f.dsn)
+	if f.pooled && err == nil { // a wrapper that prepares every statement does not work there
+		return struct {
+			faultyConn
+			driver.ExecerContext
+		}{faultyConn{c, f}, c.(driver.ExecerContext)}, nil
+	}
 	return faultyConn{c, f}, err
 }
 

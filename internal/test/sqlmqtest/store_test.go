@@ -145,7 +145,8 @@ func TestDatabaseIsKilled(t *testing.T) {
 			held.Release()
 			e.until("health shows it", func() bool { return r.Health().Err != nil })
 			require.NoError(t, server.Restart(e.ctx))
-			e.until("it has recovered", func() bool { h := r.Health(); return h.Err == nil && h.Backlog == 0 && len(e.bodies("k")) > 5 })
+			e.until("it has recovered", func() bool { h := r.Health(); return h.Err == nil && h.Backlog == 0 && len(e.bodies("k")) >= 5 })
+			e.untilSent()
 			require.Equal(t, want, e.firsts("k"))
 		})
 	}
@@ -172,6 +173,8 @@ func TestAddRefusesThePool(t *testing.T) {
 	})
 }
 
+func errorOf[T any](_ T, err error) error { return err }
+
 // The calls return when their context ends, although the database has no connection for them.
 func TestCallsEndWithTheirContext(t *testing.T) {
 	on(t, []target{postgres}, func(t *testing.T, e *env) {
@@ -190,10 +193,14 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 			"Add": func(ctx context.Context) error {
 				return e.store.Add(ctx, autocommit{e.db}, message("", "x"))
 			},
-			"Retry":   func(ctx context.Context) error { return e.store.Retry(ctx, "1") },
-			"Discard": func(ctx context.Context) error { return e.store.Discard(ctx, "1") },
-			"Handle":  func(ctx context.Context) error { return in.Each(e.apply).Handle(ctx, views("a")) },
-			"Ready":   r.Ready,
+			"Retry":      func(ctx context.Context) error { return e.store.Retry(ctx, "1") },
+			"Discard":    func(ctx context.Context) error { return e.store.Discard(ctx, "1") },
+			"Handle":     func(ctx context.Context) error { return in.Each(e.apply).Handle(ctx, views("a")) },
+			"Ready":      r.Ready,
+			"Topics":     func(ctx context.Context) error { return errorOf(e.store.Topics(ctx)) },
+			"RetryAll":   func(ctx context.Context) error { return errorOf(e.store.RetryAll(ctx, sqlmq.ByID("1"))) },
+			"DiscardAll": func(ctx context.Context) error { return errorOf(e.store.DiscardAll(ctx, sqlmq.ByID("1"))) },
+			"Redirect":   func(ctx context.Context) error { return errorOf(e.store.Redirect(ctx, sqlmq.ByID("1"), "t")) },
 			"Send": func(ctx context.Context) error {
 				_, err := p.Send(ctx, message("", "x"), nothing)
 				return err

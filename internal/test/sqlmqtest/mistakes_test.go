@@ -1,0 +1,166 @@
+package sqlmqtest
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/stretchr/testify/require"
+	gormpg "gorm.io/driver/postgres"
+	"gorm.io/gorm"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/sqlmq"
+)
+
+func TestTransactJoinsTheHandler(t *testing.T) {
+	on(t, all, func(t *testing.T, e *env) {
+		write := func(ctx context.Context, s *sqlmq.Store, name string, result error) error {
+			return s.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
+				return errors.Join(e.effect(ctx, tx, name), s.Add(ctx, tx, message("", name)), result)
+			})
+		}
+		var ended context.Context
+		for _, outcome := range []error{errHandler, nil, nil} {
+			err := e.inbox("g").Each(func(ctx context.Context, _ *sql.Tx, _ *rocketmq.MessageView) error {
+				ended = ctx
+				beside := background(func() error { return write(ctx, e.newStore(), "beside", nil) })
+				require.ErrorIs(t, write(ctx, e.store, "undone", errHandler), errHandler)
+				require.NoError(t, e.store.Transact(ctx, func(ctx context.Context, _ *sql.Tx) error { return write(ctx, e.store, "nested", nil) }))
+				require.Panics(t, func() {
+					_ = e.store.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error { panic(fmt.Sprint(e.effect(ctx, tx, "panicked"))) })
+				})
+				require.NoError(t, receive(e, beside))
+				return outcome
+			}).Handle(e.ctx, views("a"))
+			require.ErrorIs(t, err, outcome)
+		}
+		require.NoError(t, write(ended, e.store, "later", nil))
+		require.Equal(t, []string{"beside", "later", "nested"}, e.effects())
+		require.Equal(t, 3, e.count("rocketmq_outbox"))
+	})
+}
+
+// A conflict repeats the whole transaction, also if the outer function ignores it.
+func TestConflictOfAJoinedFunction(t *testing.T) {
+	on(t, []target{mariadb}, func(t *testing.T, e *env) {
+		calls := 0
+		require.NoError(t, e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+			if calls++; calls == 1 {
+				_ = e.store.Transact(ctx, func(context.Context, *sql.Tx) error { return &mysql.MySQLError{Number: 1213} })
+			}
+			return e.effect(ctx, tx, fmt.Sprint(calls))
+		}))
+		require.Equal(t, []string{"2"}, e.effects())
+	})
+}
+
+func TestSendInAHandlerIsRefused(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		require.ErrorIs(t, e.inbox("g").Each(func(ctx context.Context, _ *sql.Tx, _ *rocketmq.MessageView) error {
+			_, err := e.producer(e.db).Send(ctx, message("", "x"), nothing)
+			return err
+		}).Handle(e.ctx, views("a")), rocketmq.ErrInvalidOption)
+	})
+}
+
+func TestAddRefusesWhatCommitsAtOnce(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		conn, err := e.db.Conn(e.ctx)
+		require.NoError(t, err)
+		defer conn.Close()
+		// gorm.Open with PrepareStmt would leave a goroutine behind.
+		orm, err := gorm.Open(gormpg.New(gormpg.Config{Conn: e.db}))
+		require.NoError(t, err)
+		for _, pool := range []sqlmq.Execer{conn, orm.Statement.ConnPool, &gorm.PreparedStmtDB{ConnPool: e.db}} {
+			require.ErrorIs(t, e.store.Add(e.ctx, pool, message("", "x")), rocketmq.ErrInvalidOption)
+		}
+		require.NoError(t, e.store.Add(e.ctx, &gorm.PreparedStmtTX{}), "its transaction has the methods of a pool, too")
+	})
+}
+
+func TestOneNamespaceOwnsTheTables(t *testing.T) {
+	on(t, all, func(t *testing.T, e *env) {
+		var s *sqlmq.Store
+		for _, ns := range []rocketmq.Option{rocketmq.WithNamespace("other"), rocketmq.WithNamespaceV2("other")} {
+			var err error
+			s, err = sqlmq.New(e.cluster.Client(t, ns), e.db, e.dialect)
+			require.NoError(t, err)
+			require.ErrorContains(t, s.CreateTables(e.ctx), `another namespace than "other"`)
+			require.ErrorIs(t, s.Transact(e.ctx, nothing), sqlmq.ErrSchema)
+			r, err := sqlmq.NewRelay(s)
+			require.NoError(t, err)
+			require.ErrorIs(t, r.Run(e.ctx), sqlmq.ErrSchema)
+			tx, err := e.db.BeginTx(e.ctx, nil)
+			require.NoError(t, err)
+			require.ErrorIs(t, s.Add(e.ctx, tx, message("", "x")), sqlmq.ErrSchema)
+			require.ErrorIs(t, s.Add(e.ctx, struct{ *sql.Tx }{tx}, message("", "x")), sqlmq.ErrSchema)
+			require.NoError(t, tx.Rollback())
+		}
+		e.exec("DELETE FROM rocketmq_meta WHERE id = 2")
+		require.NoError(t, s.CheckTables(e.ctx))
+	})
+}
+
+type countingTx struct {
+	*sql.Tx
+	statements int
+}
+
+func (tx *countingTx) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	tx.statements++
+	return tx.Tx.ExecContext(ctx, query, args...)
+}
+
+func TestAddSharesStatements(t *testing.T) {
+	on(t, all, func(t *testing.T, e *env) {
+		msgs, want := numbered("k", 200)
+		large := message("large", strings.Repeat("x", 600<<10))
+		require.NoError(t, e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+			counted := &countingTx{Tx: tx}
+			err := e.store.Add(ctx, counted, append(msgs, large, large)...)
+			require.Equal(t, 3, counted.statements)
+			return err
+		}))
+		e.relay(e.store)
+		e.untilSent()
+		require.Equal(t, want, e.bodies("k"))
+		require.Len(t, e.firsts("large"), 2)
+	})
+}
+
+// The first commit fails as a driver or server would fail it, and the transaction is repeated.
+func TestConflictsOfOtherDrivers(t *testing.T) {
+	on(t, []target{bun, mariadb, sqlite}, func(t *testing.T, e *env) {
+		var failed atomic.Bool
+		db := e.db
+		if e.target != bun {
+			db = faulty{env: e, commit: func(tx driver.Tx) error {
+				switch {
+				case failed.Swap(true):
+					return tx.Commit()
+				case e.target == sqlite: // modernc.org/sqlite before v1.46.1 leaves it open
+					return errors.New("database is locked (5) (SQLITE_BUSY)")
+				}
+				return errors.Join(tx.Rollback(), &mysql.MySQLError{Number: 3101, Message: "Plugin instructed the server to rollback the current transaction."})
+			}}.open()
+		}
+		s, err := sqlmq.New(e.client, db, e.dialect)
+		require.NoError(t, err)
+		require.NoError(t, s.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+			if e.target == bun && !failed.Swap(true) {
+				_, err := tx.ExecContext(ctx, "DO 'BEGIN RAISE serialization_failure; END'")
+				return err
+			}
+			return e.effect(ctx, tx, "once")
+		}))
+		require.True(t, failed.Load())
+		require.Equal(t, []string{"once"}, e.effects())
+	})
+}

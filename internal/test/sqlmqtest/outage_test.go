@@ -1,0 +1,100 @@
+package sqlmqtest
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/sqlserver"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// Each message has a single attempt. The database dies during some calls, and before the others.
+func TestOutageCostsNoAttempt(t *testing.T) {
+	t.Parallel()
+	for tg, kind := range map[target]sqlserver.Kind{postgres: sqlserver.PostgreSQL, pq: sqlserver.PostgreSQL, mariadb: sqlserver.MariaDB} {
+		t.Run(tg.driver, func(t *testing.T) {
+			t.Parallel()
+			server, err := sqlserver.Start(t.Context(), kind)
+			started(t, server, err)
+			t.Cleanup(func() { require.NoError(t, server.Close()) })
+			e := newEnv(t, tg, server.DSN())
+			_, bodies := numbered("m", 20)
+			e.send(bodies...)
+
+			type counts struct{ calls, failures atomic.Int32 }
+			groups, killed := map[string]*counts{}, make(chan struct{})
+			subscribe := func(group string, opts ...consumer.SubscribeOption) consumer.HandlerOption {
+				n := new(counts)
+				groups[group] = n
+				h := e.inbox(group).Batch(func(ctx context.Context, tx *sql.Tx, msgs []*rocketmq.MessageView) (err error) {
+					first := n.calls.Add(1) == 1
+					if !first {
+						<-killed // a statement fails
+					}
+					for i := 0; i < len(msgs) && err == nil; i++ {
+						assert.Equal(t, 1, msgs[i].Attempt, group)
+						err = e.effect(ctx, tx, fmt.Sprint(group, msgs[i].Body))
+					}
+					<-killed // the commit fails
+					return err
+				})
+				return consumer.Subscribe("orders", selector.All(), consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+					err := h.Handle(ctx, msgs)
+					if err != nil {
+						n.failures.Add(1)
+					}
+					return err
+				}), append(opts, consumer.Concurrency(3))...)
+			}
+			run := func(r testbroker.Runner, err error) {
+				require.NoError(t, err)
+				e.cluster.Run(t, r)
+			}
+			first, once := consumer.StartFrom(rocketmq.Earliest()), consumer.WithMaxAttempts(1)
+			run(consumer.NewPush(e.client, "push", subscribe("push"), first, once))
+			run(consumer.NewPush(e.client, "batch", subscribe("batch", consumer.Batch(4)), first, once, consumer.WithHandlerTimeout(time.Minute)))
+			run(consumer.NewPush(e.client, "broadcast", subscribe("broadcast"), first, consumer.Broadcast(consumer.MemoryOffsets())))
+			run(consumer.NewOrdered(e.client, "ordered", subscribe("ordered"), first, once))
+			run(consumer.NewOrdered(e.client, "bykey", subscribe("bykey", consumer.ByKey()), first, once))
+			run(consumer.NewPop(e.client, "pop", subscribe("pop"), first, once))
+			run(consumer.NewPop(e.client, "inorder", subscribe("inorder"), first, once, consumer.InOrder()))
+			for group, n := range groups {
+				e.until(group+" is in a call", func() bool { return n.calls.Load() > 0 })
+			}
+			server.Kill()
+			close(killed)
+			for group, n := range groups {
+				e.until(group+" has failed several times", func() bool { return n.failures.Load() > 3 })
+				require.Empty(t, e.cluster.DeadLetters(group), group)
+			}
+			require.NoError(t, server.Restart(e.ctx))
+			fresh := e.through(e.dsn)
+			e.until("all have taken effect", func() bool { return fresh.count("effects") == len(groups)*len(bodies) })
+		})
+	}
+}
+
+// A message that breaks its connection every time is no outage.
+func TestPoisonThatEndsItsSession(t *testing.T) {
+	on(t, []target{postgres, pq}, func(t *testing.T, e *env) {
+		e.send("poison")
+		c, err := consumer.NewPush(e.client, "g", consumer.StartFrom(rocketmq.Earliest()), consumer.WithMaxAttempts(1),
+			consumer.Subscribe("orders", selector.All(), e.inbox("g").Each(func(ctx context.Context, tx *sql.Tx, _ *rocketmq.MessageView) error {
+				_, err := tx.ExecContext(ctx, "SELECT pg_terminate_backend(pg_backend_pid())")
+				return err
+			})))
+		require.NoError(t, err)
+		e.cluster.Run(t, c)
+		e.until("it is a dead letter", func() bool { return len(e.cluster.DeadLetters("g")) == 1 })
+	})
+}
