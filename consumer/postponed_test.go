@@ -3,6 +3,7 @@ package consumer_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -33,7 +34,8 @@ func TestPostponedMessagesWait(t *testing.T) {
 				}
 				return got.handle(ctx, m)
 			}, consumer.Concurrency(2))))
-		time.Sleep(2 * time.Minute)
+		time.Sleep(2*time.Minute + 100*time.Millisecond)
+		require.Contains(t, fmt.Sprint(c.Health().Queues), "suspended")
 		require.Less(t, calls.Load(), int32(500))
 		up.Store(true)
 		time.Sleep(10 * time.Second)

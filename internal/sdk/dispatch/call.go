@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
@@ -159,6 +158,9 @@ func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int
 		ctx, cancel = context.WithCancelCause(ctx)
 		defer cancel(nil)
 	}
+	if cfg.Timeout > 0 && !cfg.Ordered {
+		ctx = context.WithValue(ctx, workerKey{}, me)
+	}
 	tracked := cfg.Timeout > 0 || cancel != nil
 	var began time.Time
 	if cfg.Hooks != nil {
@@ -194,12 +196,10 @@ func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int
 			err = nil // the call was abandoned, and its messages are settled
 			return true
 		}
-		// The worker keeps the messages. Back in their lane, popped ones would be given back to the
-		// broker, which counts an attempt before 5.5.
-		if !clock.Sleep(ctx, clock.Real(), postponeFor) || w.feed.Cache.Stopped() || to.paused.Load() || w.page.Finished(w.at(from)) {
+		if !me.keep(ctx, to, w.report(from, msgs, began), err) {
 			return true
 		}
-		err = errEnded
+		err, began = errEnded, time.Now()
 	}
 	if tracked && !me.endCall() {
 		return true

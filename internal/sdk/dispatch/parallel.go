@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
@@ -23,6 +24,20 @@ func (h *Handler) postponed(err error, n int) bool {
 		if o := h.d.cfg.Classify(err, i); o.Kind != Untried || i == 0 && o.Err == nil {
 			return false
 		}
+	}
+	return true
+}
+
+// keep pauses with the messages of such a call, and reports whether to offer them again. Back in their
+// lane, popped ones would be given back to the broker, which counts an attempt before 5.5.
+func (w *worker) keep(ctx context.Context, to *Handler, r report, why error) bool {
+	w.postponed.Store(&why)
+	defer w.postponed.Store(nil)
+	if !clock.Sleep(ctx, clock.Real(), postponeFor) || r.w.feed.Cache.Stopped() || to.paused.Load() || r.w.page.Finished(r.w.at(r.from)) {
+		return false
+	}
+	for i := range r.msgs {
+		r.tell(r.from+i, rocketmq.ConsumeUntried, Outcome{})
 	}
 	return true
 }

@@ -51,6 +51,9 @@ func (h *Handler) addStatus(s *Status, f *Feed, key string, keyed bool) {
 	for k := range all.all() {
 		for _, w := range k.workers {
 			w.noteIfOlder(&s.Busy)
+			if why := w.postponed.Load(); why != nil {
+				s.Suspended, s.Until, s.Failure = true, time.Now().Add(postponeFor), *why
+			}
 		}
 		waiting = waiting || k.ready
 		switch {

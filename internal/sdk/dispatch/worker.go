@@ -2,13 +2,13 @@ package dispatch
 
 import (
 	"context"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/budget"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
@@ -28,6 +28,8 @@ type worker struct {
 	held      int64        // bytes of the client's budget, for inflated bodies
 	inflating bool         // it has a turn of that budget
 
+	postponed atomic.Pointer[error] // why it waits with its messages; usually nil
+
 	mu   sync.Mutex // guards call
 	call call       // kept only if it has a time limit or can be cancelled
 }
@@ -41,18 +43,24 @@ type call struct {
 	cancel    context.CancelCauseFunc // may be nil
 	runs      bool
 	abandoned bool // its messages have failed without it
+
+	mayPostpone bool
+	spareUntil  time.Time // its time to return after that
 }
 
 // noteGoroutine notes the calling goroutine, so that a report can show where a handler hangs.
-func (w *worker) noteGoroutine() {
-	id := uint64(0)
-	for _, c := range w.header[len("goroutine "):runtime.Stack(w.header[:], false)] {
-		if c < '0' || c > '9' {
-			break
-		}
-		id = id*10 + uint64(c-'0')
+func (w *worker) noteGoroutine() { w.goroutine.Store(run.GoroutineID(&w.header)) }
+
+type workerKey struct{}
+
+// MayPostpone says whether the handler with this context waits for something whose failure it would report
+// as [Postponed]. Its call is not abandoned meanwhile, because that would count as an attempt.
+func MayPostpone(ctx context.Context, may bool) {
+	if w, ok := ctx.Value(workerKey{}).(*worker); ok {
+		w.mu.Lock()
+		w.call.mayPostpone, w.call.spareUntil = may, time.Now().Add(overdueGrace)
+		w.mu.Unlock()
 	}
-	w.goroutine.Store(id)
 }
 
 // beginCall notes that a handler is called.
@@ -85,7 +93,7 @@ func (w *worker) cancelCall(m cache.Message, cause error) {
 func (w *worker) abandonCall(before time.Time) (call, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.call.runs || w.call.began.After(before) {
+	if !w.call.runs || w.call.began.After(before) || w.call.mayPostpone || time.Now().Before(w.call.spareUntil) {
 		return call{}, false
 	}
 	w.call.runs, w.call.abandoned = false, true
