@@ -80,7 +80,7 @@ func Start(ctx context.Context, kind Kind) (_ *Server, err error) {
 	s.ready = "ready to accept connections"
 	if kind == MariaDB {
 		common := func(more ...string) []string {
-			return append([]string{"--no-defaults", "--datadir=" + data, "--tmpdir=" + s.dir, "--innodb-log-file-size=32M"}, more...)
+			return append([]string{"--no-defaults", "--datadir=" + data, "--tmpdir=" + s.dir, "--loose-innodb-log-file-size=32M"}, more...)
 		}
 		setupArgs = common("--auth-root-authentication-method=normal", "--skip-name-resolve")
 		s.args = common("--bind-address=127.0.0.1", "--port="+s.port, "--socket="+filepath.Join(s.dir, "socket"), "--skip-name-resolve",
