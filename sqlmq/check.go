@@ -10,8 +10,8 @@ import (
 
 // CheckTables returns [ErrSchema] unless the tables exist with a known version, belong to the namespace
 // of the client, and have no setting that would break a guarantee. It also runs each kind of statement
-// without changing a row, which finds missing privileges and a read-only database. Settings with
-// which a crash of the database can lose commits are logged as warnings.
+// without changing a row, which finds missing privileges. A read-only database is another error, because
+// a failover may end that. Settings with which a crash of the database can lose commits are logged as warnings.
 //
 // A service whose tables come from a migration tool should call it when it starts.
 // docs/DATABASE-PRODUCTION.md lists the privileges and settings.
@@ -30,12 +30,12 @@ func (s *Store) CheckTables(ctx context.Context) error {
 
 // checkForRelay is the part of CheckTables that a relay needs.
 func (s *Store) checkForRelay(ctx context.Context) error {
-	if err := s.checkDatabase(ctx); err != nil {
+	if err := s.checkAndClaim(ctx); err != nil {
 		return err
 	}
 	none := []int64{-1}
 	deletion, args := s.deleteStatement(none, false)
-	_, err := s.update(ctx, none, "state = 0, due_ms = 0, failures = 0, last_error = '0'", "")
+	err := s.deferRows(ctx, []*row{{seq: -1}}, countFailure, "none")
 	return errors.Join(s.failed("UPDATE on "+s.prefix+"outbox", err),
 		s.try(ctx, "DELETE", "outbox", deletion, args...),
 		s.try(ctx, "UPDATE", "meta", "UPDATE {meta} SET relay = 0, relay_until_ms = 0 WHERE id = -1"))
@@ -46,9 +46,29 @@ func (s *Store) try(ctx context.Context, privilege, table, template string, args
 	return s.failed(privilege+" on "+s.prefix+table, err)
 }
 
-// checkOnce is checkDatabase until that has succeeded.
+// checkOnce is checkAndClaim until that has succeeded.
 func (s *Store) checkOnce(ctx context.Context) error {
 	if s.checked.Load() {
+		return nil
+	}
+	return s.checkAndClaim(ctx)
+}
+
+func (s *Store) checkAndClaim(ctx context.Context) error {
+	if err := s.checkDatabase(ctx); err != nil {
+		return err
+	}
+	if err := s.claimNamespace(ctx); err != nil {
+		return s.failed("check the namespace of the tables", err)
+	}
+	s.namespaceChecked.Store(true)
+	s.checked.Store(true)
+	return nil
+}
+
+// checkForRepair leaves out the namespace. A tool sends nothing, and must not claim the tables of a service.
+func (s *Store) checkForRepair(ctx context.Context) error {
+	if s.databaseChecked.Load() {
 		return nil
 	}
 	return s.checkDatabase(ctx)
@@ -78,6 +98,8 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 				return err
 			}
 			s.incrementalSort.Store(has)
+			driver := fmt.Sprintf("%T", s.db.Driver())
+			s.silentRollback.Store(driver != "*stdlib.Driver" && driver != "*pq.Driver")
 		}
 		refuse, warn := s.settings()
 		problems, err := v.matching(refuse)
@@ -92,11 +114,7 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 	if err != nil {
 		return s.failed("check the tables, in the dialect of "+s.dialect.String(), err)
 	}
-	if err := s.claimNamespace(ctx); err != nil {
-		return s.failed("check the namespace of the tables", err)
-	}
-	s.namespaceChecked.Store(true)
-	if !s.checked.Swap(true) && len(warnings) > 0 {
+	if !s.databaseChecked.Swap(true) && len(warnings) > 0 {
 		s.log.Warn("the database is not set up for production", "problems", strings.Join(warnings, "; "))
 	}
 	return nil

@@ -1,6 +1,7 @@
 package sqlmq
 
 import (
+	"context"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -75,6 +76,8 @@ func disconnected(err error) bool {
 		hasText(err, "invalid connection", "conn closed")
 }
 
+const noAnswer = "the database does not answer, or the pool has no free connection"
+
 var errNoTables = errors.New("call CreateTables, or apply the statements of DDL")
 
 // failed describes the error of one of the package's own statements.
@@ -86,13 +89,19 @@ func (s *Store) failed(what string, err error) error {
 	case d.is(err, "42P01", "1146", "no such table,no such index"):
 		return fmt.Errorf("%w: %w: %w", ErrSchema, err, errNoTables)
 	case d.denied(err):
-		return fmt.Errorf("%w: %s: %w", ErrSchema, what, err)
+		return fmt.Errorf("%w: %s: %w; docs/DATABASE-PRODUCTION.md has the grants", ErrSchema, what, err)
 	case d.is(err, "42703,42P10", "1054,1176", "no such column,has no column,does not match any PRIMARY KEY"):
 		return fmt.Errorf("%w: they differ from those of DDL: %s: %w", ErrSchema, what, err)
+	case errors.Is(err, context.DeadlineExceeded):
+		hint = "; " + noAnswer
+	case d.is(err, "", "1067", ""):
+		hint = "; create them in a session without EMPTY_STRING_IS_NULL in its sql_mode"
+	case d == MySQL && hasText(err, `parsing "\x00`):
+		hint = "; character_set_results must be compatible with ASCII"
 	case d.readOnly(err):
 		hint = "; connect to the primary, and turn off " + d.pick("default_transaction_read_only", "read_only and transaction_read_only", "query_only")
 	case d.is(err, "26000,42P05", "", ""):
-		hint = "; behind a pooler that does not keep prepared statements, set default_query_exec_mode=exec for pgx, or max_prepared_statements in PgBouncer 1.21 or later"
+		hint = "; behind a pooler that does not keep prepared statements, set default_query_exec_mode=cache_describe for pgx, or max_prepared_statements in PgBouncer 1.21 or later"
 	}
 	return fmt.Errorf("sqlmq: %s: %w%s", what, err, hint)
 }

@@ -5,7 +5,6 @@ package sqlmq
 
 import (
 	"context"
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -13,8 +12,10 @@ import (
 
 const (
 	firstLane = math.MinInt64
-	// roundPause follows a round through a topic in which nothing could be sent.
-	roundPause = 250 * time.Millisecond
+	// After a round in which nothing could be sent, a topic pauses until a retry is due, within these limits.
+	// Pauses end at their multiples, so that topics share a turn with the lease.
+	minRoundPause = 250 * time.Millisecond
+	maxRoundPause = 2 * time.Second
 )
 
 // deferredRows is what a forwarder knows of the rows that are not ready. Only its pace depends on that.
@@ -31,6 +32,8 @@ type deferredTopic struct {
 	first    int64     // place
 	next     int64     // where the round continues
 	advanced bool      // in this round
+	retryAt  time.Time // the earliest in this round
+	shortcut bool      // the last page had remembered places instead
 	due      time.Time // of the next page
 }
 
@@ -40,6 +43,17 @@ func (d *deferredRows) note(rows []*row) {
 		if d.topics[r.topic] == nil {
 			first := firstPlace(r.topic)
 			d.topics[r.topic] = &deferredTopic{name: r.topic, first: first, next: first}
+		}
+	}
+}
+
+// wake is note for rows that this relay defers. It ends the pause after a round.
+func (d *deferredRows) wake(rows []*row) {
+	d.note(rows)
+	for _, r := range rows {
+		t := d.topics[r.topic]
+		if t.advanced = t.next != t.first; !t.advanced { // or the round may have passed the row
+			t.due = time.Now()
 		}
 	}
 }
@@ -76,6 +90,10 @@ func (f *forwarder) sendDeferred(ctx context.Context) error {
 	if t == nil || due.After(began) {
 		return nil
 	}
+	if t.next == t.first {
+		t.retryAt = began.Add(maxRoundPause).Truncate(maxRoundPause)
+	}
+	t.shortcut = !t.shortcut && t.next != t.first && len(f.sender.topics[t.name]) > 1
 	var p deferredPage
 	if err := f.read(func(v *snapshot) (err error) {
 		p, err = f.readDeferred(v, t)
@@ -85,6 +103,9 @@ func (f *forwarder) sendDeferred(ctx context.Context) error {
 	}
 	if len(p.rows) == 0 && t.next == t.first {
 		delete(f.deferred.topics, t.name)
+		for _, d := range f.sender.topics[t.name] {
+			clear(d.offsets)
+		}
 		return nil
 	}
 	f.pending.waiting, f.pending.deferred = append(f.pending.waiting, p.waiting...), append(f.pending.deferred, p.released...)
@@ -92,22 +113,42 @@ func (f *forwarder) sendDeferred(ctx context.Context) error {
 	err := f.send(ctx, p.free)
 
 	advanced := f.sender.started > flights || len(p.waiting)+len(p.released) > 0
-	var pause time.Duration
-	if t.advanced = t.advanced || advanced; advanced {
-		f.worked = time.Now()
-	} else {
-		pause = 9 * took // the search for rows that can be sent takes a tenth of the time
+	if t.advanced, t.due = t.advanced || advanced, time.Now(); !advanced && len(p.rows) > 0 {
+		t.due = t.due.Add(min(9*took, maxRoundPause)) // the search for rows that can be sent takes a tenth of the time
 	}
-	if len(p.rows) == f.limit {
+	switch {
+	case t.shortcut:
+	case len(p.rows) == f.limit:
 		t.next = p.rows[len(p.rows)-1].place + 1
-	} else {
-		if pause = max(pause, roundPause); t.advanced {
-			pause = 0
+	default:
+		if !t.advanced {
+			t.due = time.Now().Add(max(time.Until(t.retryAt), 0) + minRoundPause).Truncate(minRoundPause)
 		}
 		t.next, t.advanced = t.first, false
 	}
-	t.due = time.Now().Add(pause)
 	return err
+}
+
+// remembered returns the rows at some places that the open destinations of a topic remember.
+func (f *forwarder) remembered(v *snapshot, t *deferredTopic) (all []*row, err error) {
+	now, seen := time.Now(), map[int64]bool{}
+	for _, d := range f.sender.topics[t.name] {
+		for offset := range d.offsets {
+			if !d.open(now) || len(seen) == 64 || len(all) == f.limit {
+				break
+			} else if seen[offset] {
+				continue
+			}
+			rows, err := v.deferredBetween(t.first+offset, t.first+offset, f.limit-len(all))
+			if err != nil {
+				return nil, err
+			} else if len(rows) == 0 {
+				delete(d.offsets, offset)
+			}
+			seen[offset], all = true, append(all, rows...)
+		}
+	}
+	return all, nil
 }
 
 type deferredPage struct {
@@ -118,7 +159,12 @@ type deferredPage struct {
 }
 
 func (f *forwarder) readDeferred(v *snapshot, t *deferredTopic) (p deferredPage, err error) {
-	if p.rows, err = v.deferredBetween(t.next, t.first+placesOfTopic, f.limit); err != nil || len(p.rows) == 0 {
+	if t.shortcut {
+		p.rows, err = f.remembered(v, t)
+	} else {
+		p.rows, err = v.deferredBetween(t.next, t.first+placesOfTopic, f.limit)
+	}
+	if err != nil || len(p.rows) == 0 {
 		return p, err
 	}
 	// Relays of release 9a398a79 make deferred rows ready, and defer rows without a place. Either may be
@@ -145,10 +191,14 @@ func (f *forwarder) readDeferred(v *snapshot, t *deferredTopic) (p deferredPage,
 	now, stopped := time.Now(), map[int64]bool{}
 	for _, r := range p.rows {
 		lane, first := held[r.lane], r.lane == 0 || r.failures > 0
+		behind, retryAt := r.lane != 0 && stopped[r.lane], f.deferred.retryAt[r.seq]
+		if !behind && retryAt.Before(t.retryAt) {
+			t.retryAt = retryAt
+		}
 		switch {
 		case !first && lane.has(stateParked):
 			p.waiting = append(p.waiting, r)
-		case r.lane != 0 && stopped[r.lane], f.deferred.retryAt[r.seq].After(now):
+		case behind, retryAt.After(now):
 		case first || !lane.has(stateWaiting) && len(unplaced) == 0 && !(lane.has(stateReady) && afterReady(r)):
 			free = append(free, r.seq)
 			continue
@@ -170,65 +220,5 @@ func (f *forwarder) readDeferred(v *snapshot, t *deferredTopic) (p deferredPage,
 const releaseRows = 4 * pageRows
 
 func (v *snapshot) deferredBetween(from, to int64, limit int) ([]*row, error) {
-	return v.rows(withKeys, "{by outbox_state} WHERE state = {deferred} AND due_ms BETWEEN ? AND ? ORDER BY due_ms, seq LIMIT ?", from, to, limit)
-}
-
-// survey finds what other processes have left: topics with deferred rows, deferred rows without a
-// place, and waiting rows whose lane has no parked one. It needs no lease.
-func (f *forwarder) survey(ctx context.Context) error {
-	d, began := &f.deferred, time.Now()
-	if began.Before(d.nextSurvey) {
-		return nil
-	}
-	maps.DeleteFunc(d.retryAt, func(_ int64, at time.Time) bool { return at.Before(began) })
-	f.sender.forgetIdle()
-	var unplaced, waiting []*row
-	var parked map[int64]stateSet
-	if err := f.read(func(v *snapshot) (err error) {
-		if empty, err := v.empty(f.spans.get()); err != nil || empty {
-			return err
-		}
-		for from := int64(math.MinInt64 + 1); from < 0; {
-			rows, err := v.deferredBetween(from, -1, 1)
-			if err != nil {
-				return err
-			} else if len(rows) == 0 {
-				break
-			}
-			d.note(rows)
-			from = rows[0].place | placesOfTopic + 1
-		}
-		if unplaced, err = v.deferredBetween(0, math.MaxInt64, f.limit); err != nil {
-			return err
-		}
-		if waiting, err = v.rows(withKeys, "{by outbox_lane} WHERE state = {waiting} AND lane > ? ORDER BY lane LIMIT ?", d.nextLane, f.limit); err == nil {
-			parked, err = v.laneStates(waiting, stateParked)
-		}
-		return err
-	}); err != nil {
-		return err
-	}
-	pause := min(50*time.Since(began), leaseTime)
-	if d.nextLane = firstLane; len(waiting) == f.limit {
-		d.nextLane = waiting[len(waiting)-1].lane
-	} else {
-		pause = max(pause, time.Second)
-	}
-	d.surveyMore = len(waiting) == f.limit || len(unplaced) == f.limit
-	found := append(unplaced, slices.DeleteFunc(waiting, func(r *row) bool { return parked[r.lane] != 0 })...)
-	if d.surveyMore && len(found) > 0 {
-		pause = 0
-	}
-	d.nextSurvey, f.pending.deferred = time.Now().Add(pause), append(f.pending.deferred, found...)
-	return f.record(ctx)
-}
-
-// empty reports whether the outbox has no row. Unlike the other queries of a survey, it skips deleted ones.
-func (v *snapshot) empty(list []span) (bool, error) {
-	for _, in := range list {
-		if found, err := v.first("SELECT seq FROM {outbox} {by primary key} WHERE seq > ? AND seq <= ? ORDER BY seq", []any{in.after, in.upTo}, new(int64)); err != nil || found {
-			return false, err
-		}
-	}
-	return true, nil
+	return v.rows(withKeys, "{by outbox_state} WHERE state = {deferred} AND due_ms > ? AND due_ms <= ? ORDER BY due_ms, seq LIMIT ?", from-1, to, limit)
 }

@@ -35,7 +35,7 @@ func (d Dialect) pick(postgres, mysql, sqlite string) string {
 	return [...]string{PostgreSQL: postgres, MySQL: mysql, SQLite: sqlite}[d]
 }
 
-// durable is 0. On PostgreSQL it also makes its transaction wait for the disk when it commits. With
+// durable is an expression of PostgreSQL whose value is 0. It makes its transaction wait for the disk when it commits. With
 // synchronous_commit=off, a crash could otherwise undo a transaction whose message has left.
 const durable = "CASE WHEN current_setting('synchronous_commit') = 'off' THEN 0 * length(set_config('synchronous_commit', 'local', true)) ELSE 0 END"
 

@@ -90,7 +90,7 @@ func (f *flight) run(ctx, stopping context.Context, pipe *send.Pipeline) {
 			}
 		}
 		if f.broken || len(f.stored) > before {
-			f.window.adapt(bytes, time.Since(began), f.broken)
+			f.window.adapt(bytes, time.Since(began), n == 1 && lanes[0].tried == 1, f.broken)
 		}
 		lanes, f.took = lanes[n:], time.Since(f.began)
 	}
@@ -183,15 +183,21 @@ func (f *flight) note(l *lane) bool {
 	return false
 }
 
-// destinationFailed reports whether other messages would fail as the first of l has.
+// destinationFailed reports whether other messages would fail as the first of l has. Brokers also use
+// SYSTEM_ERROR for faults of one message, such as a reply whose client is gone.
 func (l *lane) destinationFailed() bool {
-	_, answered := errors.AsType[*rocketmq.BrokerError](l.err)
-	if len(l.msgs) == 0 || refused(l.err) || answered && l.msgs[0].ReplyTo != nil { // its client may be gone
-		return false
+	return !refused(l.err) && slices.ContainsFunc([]error{
+		rocketmq.ErrTimeout, rocketmq.ErrConnection, rocketmq.ErrBusy, rocketmq.ErrUnavailable, rocketmq.ErrNameServer, rocketmq.ErrNotDurable,
+		rocketmq.ErrTopicNotFound, rocketmq.ErrNoQueue, rocketmq.ErrNoPermission, rocketmq.ErrUnauthorized,
+	}, func(target error) bool { return errors.Is(l.cause(), target) })
+}
+
+// cause returns the error of l without the details of its attempts.
+func (l *lane) cause() error {
+	if e, ok := errors.AsType[*rocketmq.SendError](l.err); ok && e.Cause != nil {
+		return e.Cause
 	}
-	return rocketmq.IsRetryable(l.err) || slices.ContainsFunc([]error{
-		rocketmq.ErrTopicNotFound, rocketmq.ErrNoQueue, rocketmq.ErrNoPermission, rocketmq.ErrUnauthorized, rocketmq.ErrNotDurable,
-	}, func(target error) bool { return errors.Is(l.err, target) })
+	return l.err
 }
 
 // refused reports whether a message will fail again whatever happens to the cluster, unless its limits are changed.

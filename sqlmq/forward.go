@@ -20,6 +20,7 @@ const (
 	// because it is not told about the commits of other processes.
 	keepIdle  = 250 * time.Millisecond
 	quickPoll = 8 * time.Millisecond
+	slowPoll  = 100 * time.Millisecond // while it only has messages that fail
 	// yieldFor is how long a relay that reaches no broker leaves the lease to others.
 	yieldFor = 300 * time.Millisecond
 )
@@ -85,8 +86,8 @@ func (f *forwarder) loop(ctx context.Context, events *listener) {
 		case !f.lease.held():
 		case time.Since(f.worked) <= keepIdle:
 			wait = quickPoll
-		case f.sender.busy():
-			wait = min(wait, keepIdle)
+		case f.sender.busy() || f.untilDeferred(slowPoll) < slowPoll:
+			wait = min(wait, slowPoll)
 		default:
 			f.lease.giveBack(ctx)
 			wait = f.poll

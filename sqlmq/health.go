@@ -2,6 +2,7 @@ package sqlmq
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -35,6 +36,8 @@ func (r *Relay) Health() (h RelayHealth) {
 		h.Err = *err
 	} else if r.stopping.Err() != nil {
 		h.Err = rocketmq.ErrClosed
+	} else if since := r.counting.Load(); h.Err == nil && since != nil && time.Since(*since) > leaseTime {
+		h.Err = errors.New("sqlmq: " + noAnswer)
 	}
 	return h
 }
@@ -45,9 +48,14 @@ func scanPause(began time.Time) time.Duration {
 }
 
 func (r *Relay) measureLoop() {
+	read := func(ctx context.Context, f func(*snapshot) error) error {
+		r.counting.Store(new(time.Now()))
+		defer r.counting.Store(nil)
+		return r.store.readBriefly(ctx, f)
+	}
 	for {
 		began := time.Now()
-		topics, err := r.spans.census(r.stopping, r.store)
+		topics, err := r.spans.census(r.stopping, r.store.dialect, read)
 		if r.stopping.Err() != nil {
 			return
 		}
@@ -81,7 +89,7 @@ type TopicHealth struct {
 // Topics returns the topics that have messages in the outbox, sorted by name. It reads the whole table,
 // in short statements.
 func (s *Store) Topics(ctx context.Context) ([]TopicHealth, error) {
-	if err := s.checkOnce(ctx); err != nil {
+	if err := s.checkForRepair(ctx); err != nil {
 		return nil, err
 	}
 	counts := topicCounts{}
@@ -114,8 +122,10 @@ type topicCount struct {
 
 type topicCounts map[string]topicCount
 
+type readFunc func(context.Context, func(*snapshot) error) error
+
 // add counts the rows of a span, and returns the part of it that has them.
-func (c topicCounts) add(ctx context.Context, read func(context.Context, func(*snapshot) error) error, in span) (used span, err error) {
+func (c topicCounts) add(ctx context.Context, read readFunc, in span) (used span, err error) {
 	const query = "SELECT name, state, COUNT(*), COUNT(failed), COALESCE(MAX(failed), 0), {now} - MIN(added_ms), MIN(seq), MAX(seq) FROM (" +
 		"SELECT {exact topic} AS name, state, CASE WHEN failures > 0 THEN seq END AS failed, added_ms, seq FROM {outbox} {by primary key} " +
 		"WHERE seq > ? AND seq <= ? ORDER BY seq LIMIT ?) t GROUP BY name, state LIMIT ?"

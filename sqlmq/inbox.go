@@ -26,7 +26,7 @@ import (
 //
 // While the database cannot be used, messages wait in the consumer and lose no attempt. That holds
 // for every failure before the handler is called. If the database fails during the call, the message is
-// tried once more at once. Middleware must keep such an error in the chain of the one that it returns.
+// tried once more at once, unless its context has ended. Middleware must keep such an error in the chain of the one that it returns.
 //
 // Handlers remove expired keys in small batches as they add new ones; see [WithRetention].
 type Inbox struct {
@@ -91,10 +91,10 @@ func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocket
 			return err
 		}
 		call := func(ctx context.Context, tx T) error { return f(ctx, tx, m) }
-		why, err := a.transact(ctx, in.claim(key), call)
+		why, err := a.handle(ctx, in.claim(key), call)
 		// The second transaction tells an outage from a message that breaks its connection.
 		if why == interrupted && ctx.Err() == nil {
-			why, err = a.transact(ctx, in.claim(key), call)
+			why, err = a.handle(ctx, in.claim(key), call)
 		}
 		switch {
 		case err == nil:
@@ -107,6 +107,16 @@ func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocket
 			return rolledBack{err}
 		}
 		return nil
+	})
+}
+
+// handle is transact for a consumer. Some drivers outlast their context while the database hangs.
+func (a *Adapter[T]) handle(ctx context.Context, first claim, f func(context.Context, T) error) (cause, error) {
+	dispatch.MayPostpone(ctx, true)
+	defer dispatch.MayPostpone(ctx, false)
+	return a.transact(ctx, first, func(ctx context.Context, tx T) error {
+		dispatch.MayPostpone(ctx, false)
+		return f(ctx, tx)
 	})
 }
 
@@ -196,7 +206,7 @@ func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.M
 	}
 	// Duplicates are rare, so first try to record the keys with few statements.
 	n := min(len(keys), pageRows)
-	why, err = a.transact(ctx, in.claim(keys[:n]...), func(ctx context.Context, tx T) error {
+	why, err = a.handle(ctx, in.claim(keys[:n]...), func(ctx context.Context, tx T) error {
 		for chunk := range slices.Chunk(keys[n:], pageRows) {
 			if err := a.insert(ctx, tx, in.claim(chunk...)); err != nil {
 				return err
@@ -207,7 +217,7 @@ func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.M
 	if err != errClaimed {
 		return why, err
 	}
-	return a.transact(ctx, claim{}, func(ctx context.Context, tx T) error {
+	return a.handle(ctx, claim{}, func(ctx context.Context, tx T) error {
 		var fresh []*rocketmq.MessageView
 		for i, key := range keys {
 			if err := a.insert(ctx, tx, in.claim(key)); err == nil {

@@ -26,8 +26,8 @@ type Selection struct {
 // ByID selects the message with an id.
 func ByID(id string) Selection { return Selection{id: id, valid: id != ""} }
 
-// ByKey selects the messages of a topic with a sharding key.
-func ByKey(topic, shardingKey string) Selection {
+// ByShardingKey selects the messages of a topic with a sharding key.
+func ByShardingKey(topic, shardingKey string) Selection {
 	lane := laneOf(&rocketmq.Message{Topic: topic, ShardingKey: shardingKey})
 	return Selection{topic: topic, key: shardingKey, lane: lane, valid: topic != "" && lane != 0}
 }
@@ -60,7 +60,7 @@ func (s *Store) walk(ctx context.Context, sel Selection, dir direction, f func([
 	if !sel.valid {
 		return invalid("the selection has an empty id, topic or sharding key")
 	}
-	if err := s.checkOnce(ctx); err != nil {
+	if err := s.checkForRepair(ctx); err != nil {
 		return err
 	}
 	query, c, what := "{by primary key} WHERE seq > ? AND seq <= ? ORDER BY seq", withKeys, "message of the outbox"
@@ -126,7 +126,7 @@ type Entry struct {
 	Topic   string
 	Message *rocketmq.Message // nil if the row is damaged
 	AddedAt time.Time         // by the database's clock
-	// Failures counts its sends. It is 0 for a message that waits for its turn: behind an earlier one of
+	// Failures counts its failed sends. It is 0 for a message that waits for its turn: behind an earlier one of
 	// its sharding key, or while the relay tries others of a failing topic.
 	Failures int
 	Reason   string // the last error

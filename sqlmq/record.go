@@ -71,7 +71,7 @@ func (f *forwarder) record(ctx context.Context) (err error) {
 		}
 	}
 	write(&o.deferred, func(ctx context.Context, rows []*row) error {
-		f.deferred.note(rows)
+		f.deferred.wake(rows)
 		return s.deferRows(ctx, rows, "")
 	})
 	write(&o.waiting, func(ctx context.Context, rows []*row) error {
@@ -81,14 +81,18 @@ func (f *forwarder) record(ctx context.Context) (err error) {
 	return s.failed("record what was sent", err)
 }
 
+const countFailure = ", failures = failures + 1, last_error = ?"
+
 func (f *forwarder) recordFailure(ctx context.Context, park bool, rows []*row, why error) error {
-	const count = ", failures = failures + 1, last_error = ?"
 	s, reason := f.store, printable(why.Error())
 	if park {
-		_, err := s.update(ctx, seqsOf(rows), "state = {parked}, due_ms = 0"+count, "", reason)
+		_, err := s.update(ctx, seqsOf(rows), "state = {parked}, due_ms = 0"+countFailure, "", reason)
 		if err == nil {
 			s.log.Error("messages of the outbox are parked", "topic", rows[0].topic, "messages", len(rows), "first", rows[0].id, "err", why)
 		}
+		return err
+	}
+	if err := s.deferRows(ctx, rows, countFailure, reason); err != nil {
 		return err
 	}
 	s.log.Warn("messages of the outbox were not sent, trying again", "topic", rows[0].topic, "messages", len(rows), "err", why)
@@ -96,6 +100,6 @@ func (f *forwarder) recordFailure(ctx context.Context, park bool, rows []*row, w
 	for _, r := range rows {
 		f.deferred.retryAt[r.seq] = now.Add(retry.Policy{Min: 250 * time.Millisecond, Max: 10 * time.Second}.Delay(int(r.failures)))
 	}
-	f.deferred.note(rows)
-	return s.deferRows(ctx, rows, count, reason)
+	f.deferred.wake(rows)
+	return nil
 }

@@ -37,8 +37,9 @@ import (
 // missing topics and missing permissions, are retried without limit, after up to 10 s. In both
 // cases, only later messages with the same topic and sharding key are held back.
 //
-// A topic or broker that fails or is slow delays the others once, by about 200 ms. Its messages are
-// then set aside, and it gets only as many at a time as it has lately taken.
+// The messages of a topic or broker that fails or is slow are set aside after 200 ms, and it gets only
+// as many at a time as it has lately taken. Until a large backlog is set aside, other messages wait for
+// the time that the database takes to read past it.
 type Relay struct {
 	store    *Store
 	poll     time.Duration
@@ -55,6 +56,7 @@ type Relay struct {
 	startErr error
 
 	spans    spans
+	counting atomic.Pointer[time.Time] // since when a query for measured has been running
 	measured atomic.Pointer[RelayHealth]
 	failure  atomic.Pointer[error]
 }

@@ -12,18 +12,22 @@ import (
 
 // Retry lets the relays send a parked message again, before the others of its key. The error is
 // [rocketmq.ErrNotFound] if no message with this id is parked. See also [Store.RetryAll].
-func (s *Store) Retry(ctx context.Context, id string) error { return s.unpark(ctx, id, s.retryRows) }
+func (s *Store) Retry(ctx context.Context, id string) error {
+	return s.unpark(ctx, id, "retried", s.retryRows)
+}
 
 // Discard deletes a parked message, so that the later ones of its key are sent. The error is
 // [rocketmq.ErrNotFound] if no message with this id is parked. See also [Store.DiscardAll].
-func (s *Store) Discard(ctx context.Context, id string) error { return s.unpark(ctx, id, s.deleteRows) }
+func (s *Store) Discard(ctx context.Context, id string) error {
+	return s.unpark(ctx, id, "discarded", s.deleteRows)
+}
 
 // change changes those of some rows that meet a condition, and returns their number.
 type change func(ctx context.Context, rows []*row, condition string) (int64, error)
 
-func (s *Store) unpark(ctx context.Context, id string, c change) error {
+func (s *Store) unpark(ctx context.Context, id, what string, c change) error {
 	if id != "" {
-		if n, err := s.repair(ctx, Selection{id: id, parked: true, valid: true}, oldestFirst, c); n > 0 || err != nil {
+		if n, err := s.repair(ctx, Selection{id: id, parked: true, valid: true}, oldestFirst, what, c); n > 0 || err != nil {
 			return err
 		}
 	}
@@ -35,7 +39,7 @@ func (s *Store) unpark(ctx context.Context, id string, c change) error {
 //
 // After another error, the number says how many are done; call it again for the rest.
 func (s *Store) RetryAll(ctx context.Context, sel Selection) (int64, error) {
-	return s.repair(ctx, sel, oldestFirst, s.retryRows)
+	return s.repair(ctx, sel, oldestFirst, "retried", s.retryRows)
 }
 
 func (s *Store) retryRows(ctx context.Context, rows []*row, condition string) (int64, error) {
@@ -46,10 +50,10 @@ func (s *Store) retryRows(ctx context.Context, rows []*row, condition string) (i
 // DiscardAll deletes the selected messages, whether they are parked or not, and returns their number.
 // Those that a relay is sending at that moment may still arrive. The errors are as for [Store.RetryAll].
 func (s *Store) DiscardAll(ctx context.Context, sel Selection) (int64, error) {
-	return s.repair(ctx, sel, newestFirst, s.deleteRows) // the first of a key holds back the others until the end
+	return s.repair(ctx, sel, newestFirst, "discarded", s.deleteRows) // the first of a key holds back the others until the end
 }
 
-func (s *Store) repair(ctx context.Context, sel Selection, dir direction, c change) (total int64, err error) {
+func (s *Store) repair(ctx context.Context, sel Selection, dir direction, what string, c change) (total int64, err error) {
 	condition := ""
 	if sel.parked {
 		condition = "AND state + 0 = {parked}"
@@ -61,7 +65,14 @@ func (s *Store) repair(ctx context.Context, sel Selection, dir direction, c chan
 		}
 		return s.failed("change the outbox", err)
 	})
+	s.logRepair(what, sel, total)
 	return total, err
+}
+
+func (s *Store) logRepair(what string, sel Selection, n int64, args ...any) {
+	if n > 0 {
+		s.log.Warn("messages of the outbox were "+what, append(args, "with", sel.String(), "messages", n)...)
+	}
 }
 
 // release defers one row behind each of rows that was parked. A relay that meets it defers the others.
@@ -90,8 +101,8 @@ func (s *Store) release(ctx context.Context, rows []*row) {
 }
 
 // Redirect moves the selected messages to another topic, and returns their number. They keep their ids and their
-// order, and follow the messages that were added for that topic before. Those that a relay is sending at that
-// moment may arrive at both topics.
+// order, and follow the messages that were added for that topic before. If the old topic takes a message while
+// the call runs, that may arrive at both.
 //
 // The errors are as for [Store.RetryAll], or [rocketmq.ErrInvalidMessage] for an invalid topic. It stops at a
 // damaged message; discard that one.
@@ -99,17 +110,17 @@ func (s *Store) Redirect(ctx context.Context, sel Selection, topic string) (tota
 	if err := (&rocketmq.Message{Topic: topic, Body: []byte{0}}).Validate(); err != nil {
 		return 0, err
 	}
-	// Parked rows are deleted last, or those behind them would be sent to the old topic. If the call is
+	// Rows that hold back their key are deleted last, or the others would be sent to the old topic. If the call is
 	// repeated after an error, they are copied again, with the same ids.
-	var parked []*row
+	var firsts []*row
 	err = s.walk(ctx, sel, oldestFirst, func(rows []*row) error {
 		return s.withMessages(ctx, rows, func(rows []*row) error {
 			var moved []int64
 			for _, r := range rows {
 				if r.topic == topic {
 					return invalid("message %q already has the topic %q", r.id, topic)
-				} else if r.state == stateParked && r.lane != 0 && sel.id == "" {
-					parked = append(parked, &row{seq: r.seq, lane: r.lane, state: r.state})
+				} else if r.lane != 0 && (r.failures > 0 || r.state == stateParked) {
+					firsts = append(firsts, &row{seq: r.seq, lane: r.lane, state: r.state})
 				} else {
 					moved = append(moved, r.seq)
 				}
@@ -117,25 +128,26 @@ func (s *Store) Redirect(ctx context.Context, sel Selection, topic string) (tota
 			err := s.copyTo(ctx, topic, rows, moved)
 			if err == nil {
 				total += int64(len(rows))
-				s.release(ctx, rows)
+				s.relays.notify(committed)
 			}
 			return err
 		})
 	})
-	for rows := range slices.Chunk(parked, pageRows) {
+	for rows := range slices.Chunk(firsts, pageRows) {
 		if err == nil {
 			_, err = s.deleteRows(ctx, rows, "")
 			err = s.failed("change the outbox", err)
 			s.release(ctx, rows)
 		}
 	}
+	s.logRepair("redirected", sel, total, "to", topic)
 	return total, err
 }
 
 // copyTo adds copies of rows for a topic, and deletes some rows in the same transaction. A row never
 // changes its topic or lane, because a relay may have read them.
 func (s *Store) copyTo(ctx context.Context, topic string, rows []*row, remove []int64) error {
-	return s.Transact(context.WithValue(ctx, scopeKey{}, nil), func(ctx context.Context, tx *sql.Tx) error {
+	_, err := s.std.attempts(ctx, claim{}, func(ctx context.Context, tx *sql.Tx) error {
 		w := inserter{store: s, exec: func(ctx context.Context, statement string, args ...any) (int64, error) {
 			return s.std.driver.Exec(ctx, tx, statement, args...)
 		}}
@@ -160,4 +172,5 @@ func (s *Store) copyTo(ctx context.Context, topic string, rows []*row, remove []
 		}
 		return nil
 	})
+	return err
 }

@@ -4,8 +4,10 @@ package sqlmq
 // explains the states.
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -26,6 +28,12 @@ const placesOfTopic = 1<<31 - 1
 // firstPlace returns the lowest place of a topic.
 func firstPlace(topic string) int64 {
 	return -(int64(binary.BigEndian.Uint32(digest(nil, topic))>>1) + 1) << 31
+}
+
+// offset returns how far the place of a row is from the first of its topic.
+func (r *row) offset() int64 {
+	n := cmp.Or(r.lane, r.seq) % placesOfTopic
+	return max(n, -n)
 }
 
 // inlineBytes is the size up to which a message is read with its row.
@@ -168,9 +176,9 @@ func (v *snapshot) heldLanes(rows []*row) (map[int64]stateSet, error) {
 	return v.laneStates(rows, stateDeferred, stateParked, stateWaiting)
 }
 
-// waitingIn returns some waiting rows of a lane, in no order.
+// waitingIn returns some waiting rows of a lane, in no order. With equal bounds, MariaDB would sort them all.
 func (v *snapshot) waitingIn(lane int64, limit int) ([]*row, error) {
-	return v.rows(withKeys, "{by outbox_lane} WHERE state = {waiting} AND lane BETWEEN ? AND ? ORDER BY lane LIMIT ?", lane, lane, limit)
+	return v.rows(withKeys, "{by outbox_lane} WHERE state = {waiting} AND lane > ? AND lane <= ? ORDER BY lane LIMIT ?", lane-1, lane, limit)
 }
 
 // forRows completes an UPDATE or DELETE with the condition that names its rows. More may follow with AND.
@@ -215,8 +223,8 @@ func (s *Store) deferRows(ctx context.Context, rows []*row, also string, args ..
 	for topic, seqs := range byTopic {
 		first, firstArgs = first+" WHEN seq {in list} THEN ?", append(firstArgs, seqs, firstPlace(topic))
 	}
-	_, err := s.update(ctx, seqsOf(rows), "state = {deferred}, due_ms = CASE"+first+" END + ABS(CASE WHEN lane = 0 THEN seq ELSE lane END % "+
-		strconv.Itoa(placesOfTopic)+")"+also, unlessParked, append(firstArgs, args...)...)
+	offset := fmt.Sprintf(s.dialect.pick("MOD(%s, %d)", "MOD(%s, %d)", "%s %% %d"), "CASE WHEN lane = 0 THEN seq ELSE lane END", placesOfTopic)
+	_, err := s.update(ctx, seqsOf(rows), "state = {deferred}, due_ms = CASE"+first+" END + ABS("+offset+")"+also, unlessParked, append(firstArgs, args...)...)
 	return err
 }
 

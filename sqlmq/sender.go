@@ -41,9 +41,23 @@ type destination struct {
 	failures      int       // flights in a row
 	slow          bool      // the last flight took longer than patience
 	opens         time.Time // when the next may start
+
+	// offsets has those of the places of some of its deferred rows, so that these need not be searched
+	// among the backlog of another broker.
+	offsets map[int64]bool
 }
 
-func (d *destination) troubled() bool { return d.flight != nil || d.failures > 0 || d.slow }
+func (d *destination) remember(r *row) {
+	if len(d.offsets) < scanRows {
+		d.offsets[r.offset()] = true
+	}
+}
+
+func (d *destination) open(now time.Time) bool { return d.flight == nil && !d.opens.After(now) }
+
+func (d *destination) troubled() bool {
+	return d != nil && (d.flight != nil || d.failures > 0)
+}
 
 func newSender(ctx context.Context, r *Relay, out *outcome) *sender {
 	return &sender{
@@ -62,6 +76,17 @@ func (s *sender) troubled(topic string) bool {
 		}
 	}
 	return false
+}
+
+// partlyTroubled reports whether some brokers of a topic fail or are slow, but not all.
+func (s *sender) partlyTroubled(topic string) bool {
+	n := 0
+	for broker, d := range s.topics[topic] {
+		if broker != "" && d.troubled() {
+			n++
+		}
+	}
+	return 0 < n && n < s.pipe.KnownBrokers(topic)
 }
 
 // opensAt returns when a destination of a topic can take rows. That is not known while all have a flight.
@@ -147,7 +172,7 @@ func (s *sender) lookUp(lanes []*lane) (spread map[string]bool) {
 	}
 	var unknown []string
 	for topic := range spread {
-		if d := s.topics[topic][""]; s.pipe.KnownBrokers(topic) == 0 && (d == nil || !d.troubled()) {
+		if s.pipe.KnownBrokers(topic) == 0 && !s.topics[topic][""].troubled() {
 			unknown = append(unknown, topic)
 		}
 	}
@@ -173,18 +198,18 @@ func (s *sender) assign(lanes []*lane, spread map[string]bool) (flights []*fligh
 		if first.lane != 0 && spread[first.topic] {
 			if !first.loaded() {
 				continue
-			} else if m, err := decode(first.stored); err == nil {
-				broker = s.pipe.BrokerOf(m)
 			}
+			broker = s.brokerOf(first)
 		}
 		d := s.destination(first.topic, broker)
-		if d.flight != nil || d.opens.After(now) || s.late[first.seq] {
+		if !d.open(now) || s.late[first.seq] {
+			d.remember(first)
 			s.out.postpone(l.rows...)
 			continue
 		}
 		f := planned[d]
 		if f == nil {
-			f = &flight{to: d, window: d.window, awaited: !d.troubled()}
+			f = &flight{to: d, window: d.window, awaited: !d.troubled() && !d.slow}
 			planned[d], flights = f, append(flights, f)
 		}
 		if !f.awaited { // any number of these may be on their way, so they get little memory
@@ -202,13 +227,20 @@ func (s *sender) assign(lanes []*lane, spread map[string]bool) (flights []*fligh
 	return flights
 }
 
+func (s *sender) brokerOf(r *row) string {
+	if m, err := decode(r.stored); err == nil {
+		return s.pipe.BrokerOf(m)
+	}
+	return ""
+}
+
 func (s *sender) destination(topic, broker string) *destination {
 	d := s.topics[topic][broker]
 	if d == nil {
 		if s.topics[topic] == nil {
 			s.topics[topic] = map[string]*destination{}
 		}
-		d = &destination{topic: topic, broker: broker}
+		d = &destination{topic: topic, broker: broker, offsets: map[int64]bool{}}
 		s.topics[topic][broker] = d
 	}
 	return d
@@ -275,8 +307,9 @@ func (s *sender) conclude(f *flight) {
 	for _, l := range f.failed {
 		kind := failureKind{topic: d.topic, broker: d.broker, park: refused(l.err)}
 		if !l.destinationFailed() {
-			kind.reason = l.err.Error()
+			kind.reason = l.cause().Error()
 		}
+		d.remember(l.rows[0])
 		s.out.fail(kind, l.rows[0], l.err)
 	}
 	d.flight, d.window, d.slow, d.opens = nil, f.window, f.took > patience, time.Now()

@@ -1,6 +1,6 @@
 package sqlmq
 
-// Outside of the user's transactions, the package reaches the database in two ways: read and write.
+// Relays and checks reach the database in two ways: read and write.
 // Neither leaves anything in a session or relies on it, because a pooler may give each transaction
 // another one. Neither holds a lock on rows between two round trips, so a frozen process blocks no other.
 

@@ -51,9 +51,9 @@ func (p *spans) get() []span {
 func (p *spans) forget() { p.current.Store(nil) }
 
 // census counts the rows of the outbox, and narrows the spans to them.
-func (p *spans) census(ctx context.Context, s *Store) (topicCounts, error) {
-	if s.dialect == PostgreSQL {
-		if err := s.readBriefly(ctx, p.settle); err != nil {
+func (p *spans) census(ctx context.Context, d Dialect, read readFunc) (topicCounts, error) {
+	if d == PostgreSQL {
+		if err := read(ctx, p.settle); err != nil {
 			p.forget()
 			return nil, err
 		}
@@ -69,7 +69,7 @@ func (p *spans) census(ctx context.Context, s *Store) (topicCounts, error) {
 	counts := topicCounts{}
 	var narrowed []span
 	for _, in := range list {
-		used, err := counts.add(ctx, s.readBriefly, in)
+		used, err := counts.add(ctx, read, in)
 		switch {
 		case err != nil:
 			return nil, err

@@ -31,8 +31,10 @@ type Store struct {
 	std     *Adapter[*sql.Tx]
 
 	checked          atomic.Bool // see checkOnce
+	databaseChecked  atomic.Bool
 	namespaceChecked atomic.Bool // also by an Add in a transaction of the user
 	incrementalSort  atomic.Bool // PostgreSQL has that setting
+	silentRollback   atomic.Bool // the driver may report success when PostgreSQL answers COMMIT with ROLLBACK, as Bun's does
 
 	insertMessage, insertKey, insertCommit string
 
@@ -73,8 +75,9 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 //
 // If ctx comes from a handler of an [Inbox], or from another running transaction of this package on
 // the same [sql.DB], f joins that transaction and commits with it. An error of f then undoes only
-// the work of f. Calls with the same ctx take turns, so f must pass on the context that it gets. For a
-// transaction that commits on its own, use a context that is not derived from the handler's.
+// the work of f. Calls from several goroutines take turns, so pass them the context that f gets. A
+// stricter [WithIsolation] than that of the transaction is refused as [rocketmq.ErrInvalidOption]. To
+// commit on its own, also in a goroutine with [context.WithoutCancel], use [WithoutTransaction].
 //
 // After [ErrCommitUnknown] the transaction may have committed; after any other error it has not.
 func (s *Store) Transact(ctx context.Context, f func(ctx context.Context, tx *sql.Tx) error) error {

@@ -3,6 +3,7 @@ package sqlmq
 // All transactions of the user's functions run here, whatever their driver.
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -69,9 +70,30 @@ type scope struct {
 	depth int
 	turn  run.Turn // of the calls that join; their savepoints must not overlap
 	ended atomic.Bool
+
+	inner     atomic.Pointer[scope] // of the last call that has joined
+	goroutine uint64                // of a call that has joined
 }
 
 type scopeKey struct{}
+
+// WithoutTransaction returns a context with which [Store.Transact] begins a transaction of its own, although
+// ctx belongs to a running one. Use it for work that must stay if that rolls back, such as a log of
+// attempts, and for goroutines that outlive it. In the handler of an [Inbox], such work can take effect several times.
+func WithoutTransaction(ctx context.Context) context.Context {
+	return context.WithValue(ctx, scopeKey{}, nil)
+}
+
+// innermost returns the scope in which the calling goroutine runs. A function that has joined may use the
+// context of an outer one, and would then wait for its own turn.
+func (in *scope) innermost(goroutine uint64) *scope {
+	for next := in.inner.Load(); next != nil && !next.ended.Load(); next = next.inner.Load() {
+		if next.goroutine == goroutine {
+			in = next
+		}
+	}
+	return in
+}
 
 // enclosing returns the innermost running scope of ctx on the adapter's database, or nil.
 func (a *Adapter[T]) enclosing(ctx context.Context) *scope {
@@ -83,40 +105,48 @@ func (a *Adapter[T]) enclosing(ctx context.Context) *scope {
 }
 
 // call calls f in a new scope, and waits for the goroutines that have joined it.
-func (a *Adapter[T]) call(ctx context.Context, t *transaction, depth int, f func(context.Context, T) error) (err error) {
-	in := &scope{transaction: t, depth: depth, turn: run.NewTurn()}
+func (a *Adapter[T]) call(ctx context.Context, in *scope, f func(context.Context, T) error) (err error) {
+	in.turn = run.NewTurn()
 	in.outer, _ = ctx.Value(scopeKey{}).(*scope)
 	defer func() {
 		in.turn.Take()
 		in.ended.Store(true)
 		in.turn.Release()
-		if doomed := t.doomed.Load(); doomed != nil && err == nil {
+		if doomed := in.doomed.Load(); doomed != nil && err == nil {
 			err = *doomed
 		}
 	}()
-	return f(context.WithValue(ctx, scopeKey{}, in), t.tx.(T))
+	return f(context.WithValue(ctx, scopeKey{}, in), in.tx.(T))
 }
 
 // transact is Transact for a transaction that begins with a claim. It may return errClaimed.
 func (a *Adapter[T]) transact(ctx context.Context, first claim, f func(context.Context, T) error) (why cause, err error) {
 	for in := a.enclosing(ctx); in != nil; in = a.enclosing(ctx) {
+		goroutine := run.GoroutineID(new([32]byte))
+		in = in.innermost(goroutine)
 		if err := in.turn.TakeContext(ctx); err != nil {
 			return rejected, err
 		}
 		if !in.ended.Load() {
-			return rejected, a.join(ctx, in, first, f)
+			return rejected, a.join(ctx, in, goroutine, first, f)
 		}
 		in.turn.Release()
 	}
 	if err := a.store.checkOnce(ctx); err != nil {
 		return unavailable, err
 	}
+	return a.attempts(ctx, first, f)
+}
+
+func (a *Adapter[T]) attempts(ctx context.Context, first claim, f func(context.Context, T) error) (why cause, err error) {
 	err = repeat(ctx, func(err error) bool { return why != misused && a.store.dialect.conflict(err) }, func() (err error) {
 		why, err = a.attempt(ctx, first, f)
 		return err
 	})
 	return why, err
 }
+
+var errIgnored = errors.New("sqlmq: rolled back, because the function has ignored the error of a statement")
 
 func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Context, T) error) (cause, error) {
 	s := a.store
@@ -127,11 +157,18 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 			_ = end(ctx, false) // after a panic or errClaimed
 		}
 	}()
-	if err := s.claimResult(first, rows, err); err != nil {
+	if err := cmp.Or(s.claimResult(first, rows, err), ctx.Err()); err != nil {
 		return unavailable, err
 	}
 	t := &transaction{store: s, driver: a.driver, tx: tx}
-	err = a.call(ctx, t, 0, f)
+	err = a.call(ctx, &scope{transaction: t}, f)
+	if err == nil && s.silentRollback.Load() {
+		if _, probe := a.driver.Exec(ctx, tx, "SELECT 1"); hasState(probe, "25P02") {
+			err = errIgnored
+		} else {
+			err = probe
+		}
+	}
 	open = false
 	ending := end(ctx, err == nil)
 	if err == nil && t.added.Load() {
@@ -139,10 +176,13 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 	}
 	switch {
 	case ending == nil:
-	case err == nil:
-		err = fmt.Errorf("%w: %w", ErrCommitUnknown, ending)
 	case errors.Is(ending, sql.ErrTxDone) && ctx.Err() == nil:
-		return misused, fmt.Errorf("%w: the function has ended it: %w", ErrCommitUnknown, err)
+		return misused, fmt.Errorf("%w: the function has ended it: %w", ErrCommitUnknown, cmp.Or(err, ending))
+	case err != nil:
+	case hasText(ending, "unexpectedly resulted in rollback", "in a failed transaction"): // pgx and lib/pq
+		err = fmt.Errorf("%w: %w", errIgnored, ending)
+	default:
+		err = fmt.Errorf("%w: %w", ErrCommitUnknown, ending)
 	}
 	// A network error of f may be about another server, so only that of the end counts.
 	if err != nil && (disconnected(ending) || s.dialect.outage(ending) || s.dialect.outage(err)) {
@@ -154,11 +194,14 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 var errPanicked = errors.New("sqlmq: a function in the transaction has panicked")
 
 // join calls f in a savepoint of a running transaction, and releases the turn of its scope.
-func (a *Adapter[T]) join(ctx context.Context, in *scope, first claim, f func(context.Context, T) error) (err error) {
+func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, first claim, f func(context.Context, T) error) (err error) {
 	defer in.turn.Release()
 	tx, ok := in.tx.(T)
 	if !ok {
 		return invalid("the function cannot join the transaction that is running, which is a %T", in.tx)
+	}
+	if want := a.store.isolation; want > max(in.store.isolation, sql.LevelReadCommitted) {
+		return invalid("the function needs the isolation level %v, but the transaction that is running has %v", want, in.store.isolation)
 	}
 	if doomed := in.doomed.Load(); doomed != nil {
 		return *doomed
@@ -189,5 +232,7 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, first claim, f func(co
 			return err
 		}
 	}
-	return a.call(ctx, in.transaction, in.depth+1, f)
+	inner := &scope{transaction: in.transaction, depth: in.depth + 1, goroutine: goroutine}
+	in.inner.Store(inner)
+	return a.call(ctx, inner, f)
 }

@@ -7,17 +7,18 @@ const (
 	maxWindow   = 16 << 20
 	// messageOverhead stands for the header of a message.
 	messageOverhead = 256
-	// maxQueueing is how much longer than the quickest one a wave may take for the window to grow.
-	maxQueueing = 150 * time.Millisecond
+	// A window grows quickly up to what takes waveTime, and shrinks if a wave takes longer than
+	// maxWaveTime. An attempt has a second by default.
+	waveTime    = 450 * time.Millisecond
+	maxWaveTime = 700 * time.Millisecond
 )
 
 // window limits the bytes that are on their way to a destination, as TCP's does. Messages that time out
 // on a slow line still arrive, so sending as many again would only store copies.
 type window struct {
-	bytes    int64 // a wave has at least one message
-	careful  int64 // from here on it grows slowly
-	// quickest estimates the time of a wave on an empty line. It rises from 0, because others may fill the line.
-	quickest time.Duration
+	bytes   int64         // a wave has at least one message
+	careful int64         // from here on it grows slowly
+	latency time.Duration // does not count, because even a single message takes that much too long
 }
 
 // begin gives a new window its share, as one of n that may use the same line.
@@ -27,23 +28,23 @@ func (w *window) begin(n int) {
 	}
 }
 
-// adapt takes the outcome of a wave.
-func (w *window) adapt(sent int64, took time.Duration, failed bool) {
-	if !failed {
-		w.quickest = min(w.quickest, took)
+// adapt takes the outcome of a wave. single says that it had one message.
+func (w *window) adapt(sent int64, took time.Duration, single, failed bool) {
+	if excess := max(took-waveTime/2, 0); !failed && (excess < w.latency || single && took > maxWaveTime) {
+		w.latency = excess
 	}
-	switch queueing := took - w.quickest; {
-	case failed || queueing > 4*maxQueueing:
-		w.bytes, w.careful = max(min(sent, w.bytes)/4, messageOverhead), sent/2
-		if !failed {
-			w.quickest += queueing / 4 // the broker may have become slower for any load
+	switch took -= w.latency; {
+	case failed || took > maxWaveTime:
+		if w.bytes = max(min(sent, w.bytes)/4, messageOverhead); failed && !single {
+			w.careful = sent / 2
 		}
 	case sent < w.bytes:
-	case queueing > maxQueueing:
-		w.quickest += queueing / 32
-	case w.bytes < w.careful:
-		w.bytes = min(2*sent, maxWindow)
+	case took > waveTime:
+		w.bytes += w.bytes / 32
+	case took > waveTime*3/4 || w.bytes >= w.careful:
+		w.bytes += w.bytes / 8
 	default:
-		w.bytes = min(sent+sent/8, maxWindow)
+		w.bytes = w.bytes * int64(waveTime) / int64(max(took, waveTime/2))
 	}
+	w.bytes = min(w.bytes, maxWindow)
 }

@@ -43,7 +43,7 @@ func New(c *rocketmq.Client, pool *pgxpool.Pool, opts ...sqlmq.Option) (_ *Store
 	return s, nil
 }
 
-// Close ends the goroutine of the store. Stop its relays, producers and consumers first. The pool stays open.
+// Close closes the [sql.DB] through which the store uses the pool. Stop its relays, producers and consumers first. The pool stays open.
 func (s *Store) Close() error { return s.db.Close() }
 
 // Transact is [sqlmq.Store.Transact]. It joins a running transaction of any store on the same pool.

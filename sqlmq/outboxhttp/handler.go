@@ -2,11 +2,12 @@
 //
 //	GET  /                     the topics that have messages, and why they wait
 //	GET  /messages?SELECTION   the oldest 100 messages, or limit=N up to 10,000, without their bodies
+//	GET  /parked?SELECTION     likewise, but only parked ones
 //	POST /retry?SELECTION      try those now that are parked or have failed
 //	POST /discard?SELECTION    delete them
 //	POST /redirect?SELECTION&to=TOPIC
 //
-// A selection is id=ID, topic=TOPIC, or topic=TOPIC&key=SHARDING_KEY. Parameters may also be in the body
+// A selection is id=ID, topic=TOPIC, or topic=TOPIC&shardingKey=KEY. Parameters may also be in the body
 // of a form. Empty, repeated and unknown ones are refused, so a mistake does not select more.
 //
 // Answers are JSON. A failure has the key "error", and the status 400 for a wrong request, 404 if
@@ -37,6 +38,8 @@ import (
 // repairs that a browser sends from another origin.
 func Handler(s *sqlmq.Store) http.Handler { return http.NewCrossOriginProtection().Handler(handler{s}) }
 
+const usage = "use GET /, /messages or /parked, or POST /retry, /discard or /redirect, without a slash after the name"
+
 type handler struct{ store *sqlmq.Store }
 
 // object is a JSON object.
@@ -48,17 +51,17 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch action {
 	case "":
 		serve = h.topics
-	case "messages":
-		serve = h.messages
+	case "messages", "parked":
+		serve = func(r *http.Request, answer object) error { return h.messages(r, action == "parked", answer) }
 	case "retry", "discard", "redirect":
 		method, serve = http.MethodPost, func(r *http.Request, answer object) error { return h.repair(r, action, answer) }
 	default:
-		reply(w, http.StatusNotFound, object{"error": "use GET / or /messages, or POST /retry, /discard or /redirect"})
+		reply(w, http.StatusNotFound, object{"error": usage})
 		return
 	}
 	if r.Method != method {
 		w.Header().Set("Allow", method)
-		reply(w, http.StatusMethodNotAllowed, object{"error": "use " + method})
+		reply(w, http.StatusMethodNotAllowed, object{"error": usage})
 		return
 	}
 	answer, status := object{}, http.StatusOK
@@ -107,16 +110,16 @@ func parameters(r *http.Request, allowed ...string) (url.Values, error) {
 }
 
 func selection(r *http.Request, also ...string) (sqlmq.Selection, error) {
-	p, err := parameters(r, append([]string{"id", "topic", "key"}, also...)...)
+	p, err := parameters(r, append([]string{"id", "topic", "shardingKey"}, also...)...)
 	switch {
 	case err != nil:
 		return sqlmq.Selection{}, err
-	case p.Has("id") == p.Has("topic"), p.Has("id") && p.Has("key"):
-		return sqlmq.Selection{}, badRequest("select messages by id, by topic, or by topic and key")
+	case p.Has("id") == p.Has("topic"), p.Has("id") && p.Has("shardingKey"):
+		return sqlmq.Selection{}, badRequest("select messages by id, by topic, or by topic and shardingKey")
 	case p.Has("id"):
 		return sqlmq.ByID(p.Get("id")), nil
-	case p.Has("key"):
-		return sqlmq.ByKey(p.Get("topic"), p.Get("key")), nil
+	case p.Has("shardingKey"):
+		return sqlmq.ByShardingKey(p.Get("topic"), p.Get("shardingKey")), nil
 	}
 	return sqlmq.ByTopic(p.Get("topic")), nil
 }
@@ -132,7 +135,7 @@ type topic struct {
 
 func (h handler) topics(r *http.Request, answer object) error {
 	if _, err := parameters(r); err != nil {
-		return err
+		return badRequest("the list of topics takes no parameters; " + usage)
 	}
 	found, err := h.store.Topics(r.Context())
 	if err != nil {
@@ -160,7 +163,7 @@ type message struct {
 	Reason      string    `json:"reason,omitempty"`
 }
 
-func (h handler) messages(r *http.Request, answer object) error {
+func (h handler) messages(r *http.Request, parked bool, answer object) error {
 	sel, err := selection(r, "limit")
 	if err != nil {
 		return err
@@ -175,6 +178,8 @@ func (h handler) messages(r *http.Request, answer object) error {
 	for e, err := range h.store.Entries(r.Context(), sel) {
 		if err != nil {
 			return err
+		} else if parked && !e.Parked {
+			continue
 		} else if more = len(list) == limit; more {
 			break
 		}

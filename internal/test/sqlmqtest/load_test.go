@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"fmt"
 	"io"
+	mathrand "math/rand/v2"
 	"net"
 	"slices"
 	"strings"
@@ -271,5 +272,84 @@ func TestOldSnapshot(t *testing.T) {
 		e.exec("TRUNCATE rocketmq_outbox RESTART IDENTITY")
 		e.add(message("k", "numbered"), message("k", "anew"))
 		e.untilSent()
+	})
+}
+
+// refusePoison makes the broker answer messages with that body as it answers faults of its own.
+func (e *env) refusePoison() {
+	e.cluster.On(sends...).Topic("orders").Where(func(c *testbroker.Call) bool { return strings.Contains(string(c.Body()), "poison") }).
+		Reply(rocketmq.CodeSystemError, "no")
+}
+
+func TestFailingMessagesHoldBackNoOther(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		e.refusePoison()
+		e.addCopies(message("", "poison"), 10)
+		e.relay(e.store)
+		e.poll("all have been tried", func() bool { return e.count("rocketmq_outbox WHERE failures = 0") == 0 })
+		e.add(message("k", "good"))
+		e.until("the good one is sent", func() bool { return len(e.bodies("k")) == 1 })
+	})
+}
+
+// Three relays send while brokers refuse and delay at random, and leases end early.
+func TestOrderWithRandomFailures(t *testing.T) {
+	on(t, []target{postgres, pooledPQ, mariadb}, func(t *testing.T, e *env) {
+		oneIn := func(n int) *testbroker.Rule {
+			return e.cluster.On(sends...).Optional().Where(func(*testbroker.Call) bool { return mathrand.N(n) == 0 })
+		}
+		faults := []*testbroker.Handle{
+			e.cluster.On(sends...).Server("broker-a").Reply(rocketmq.CodeNoPermission, "down"),
+			oneIn(30).Reply(rocketmq.CodeSystemError, "no"), oneIn(30).Reply(rocketmq.CodeSystemBusy, "busy"), oneIn(60).Delay(250 * time.Millisecond),
+		}
+		for range 3 {
+			e.relay(e.newStore(), sqlmq.WithProducer(producer.WithRetries(0)))
+		}
+		added := map[string]int{}
+		for round := range 10 {
+			var msgs []*rocketmq.Message
+			for range 1200 {
+				key := fmt.Sprint("k", mathrand.N(1+mathrand.N(300)))
+				msgs = append(msgs, message(key, fmt.Sprint(added[key])))
+				added[key]++
+			}
+			e.add(msgs...)
+			e.exec("UPDATE rocketmq_meta SET relay_until_ms = 0")
+			e.poll("most rows have been read", func() bool { return e.count("rocketmq_outbox WHERE state = 0") < 1000 })
+			if round >= 6 {
+				faults[round-6].Remove()
+			}
+		}
+		e.poll("the outbox is empty", func() bool { return e.count("rocketmq_outbox") == 0 })
+		seen, next := map[string]bool{}, map[string]int{}
+		for _, m := range e.cluster.Messages("orders") {
+			if !seen[m.ID] {
+				require.Equal(t, fmt.Sprint(next[m.ShardingKey]), string(m.Body), m.ShardingKey)
+				seen[m.ID] = true
+				next[m.ShardingKey]++
+			}
+		}
+		require.Equal(t, added, next)
+	}, testbroker.Brokers(2))
+}
+
+// The work of MariaDB grows with the rows of a key, not with their square.
+func TestLongKeyOnMariaDB(t *testing.T) {
+	on(t, []target{mariadb}, func(t *testing.T, e *env) {
+		const n = 1 << 15
+		e.addCopies(message("k", "x"), 15)
+		e.exec("UPDATE rocketmq_outbox SET state = CASE WHEN seq = 1 THEN 2 ELSE 3 END")
+		one := e.through(e.dsn)
+		one.db.SetMaxOpenConns(1)
+		require.NoError(t, one.store.Discard(e.ctx, e.parked()[0].ID))
+		began := time.Now()
+		e.relay(one.store)
+		e.poll("the outbox is empty", func() bool { return e.count("rocketmq_outbox") == 0 })
+		var sorted, read int
+		require.NoError(t, one.db.QueryRowContext(e.ctx, "SHOW SESSION STATUS LIKE 'Handler_read_next'").Scan(new(string), &read))
+		require.NoError(t, one.db.QueryRowContext(e.ctx, "SHOW SESSION STATUS LIKE 'Sort_rows'").Scan(new(string), &sorted))
+		t.Log(read, "read,", sorted, "sorted")
+		require.Less(t, sorted, n/4)
+		require.Less(t, read, n*(5+int(time.Since(began).Seconds())), "the relay counts them up to once a second")
 	})
 }

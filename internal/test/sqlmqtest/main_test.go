@@ -120,7 +120,7 @@ func (tg target) name() string {
 }
 
 // unprepared is what every program with pgx needs behind PgBouncer before 1.21.
-const unprepared = "&default_query_exec_mode=exec"
+const unprepared = "&default_query_exec_mode=cache_describe"
 
 // newDSN returns the name of a new, empty database.
 func (tg target) newDSN(t *testing.T) string {

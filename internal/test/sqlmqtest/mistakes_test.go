@@ -164,3 +164,28 @@ func TestConflictsOfOtherDrivers(t *testing.T) {
 		require.Equal(t, []string{"once"}, e.effects())
 	})
 }
+
+func TestLimitsOfJoining(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		require.ErrorIs(t, e.store.Transact(e.ctx, func(ctx context.Context, _ *sql.Tx) error {
+			require.ErrorIs(t, e.newStore(sqlmq.WithIsolation(sql.LevelSerializable)).Transact(ctx, nothing), rocketmq.ErrInvalidOption)
+			require.NoError(t, e.store.Transact(ctx, func(context.Context, *sql.Tx) error {
+				return e.store.Transact(ctx, func(_ context.Context, tx *sql.Tx) error { return e.effect(ctx, tx, "with the outer context") })
+			}))
+			require.NoError(t, e.store.Transact(sqlmq.WithoutTransaction(ctx), func(ctx context.Context, tx *sql.Tx) error { return e.effect(ctx, tx, "apart") }))
+			return errHandler
+		}), errHandler)
+		require.Equal(t, []string{"apart"}, e.effects())
+	})
+}
+
+func TestIgnoredErrorIsARollback(t *testing.T) {
+	on(t, []target{postgres, pq, bun}, func(t *testing.T, e *env) {
+		err := e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+			_, _ = tx.ExecContext(ctx, "SELECT 1/0")
+			return nil
+		})
+		require.ErrorContains(t, err, "ignored the error")
+		require.NotErrorIs(t, err, sqlmq.ErrCommitUnknown)
+	})
+}

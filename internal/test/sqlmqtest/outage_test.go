@@ -98,3 +98,45 @@ func TestPoisonThatEndsItsSession(t *testing.T) {
 		e.until("it is a dead letter", func() bool { return len(e.cluster.DeadLetters("g")) == 1 })
 	})
 }
+
+// lib/pq outlasts its context while the database hangs. A consumer abandons the call of another handler
+// that began later, but not that of the inbox.
+func TestHangingDriverCostsNoAttempt(t *testing.T) {
+	on(t, []target{pq}, func(t *testing.T, e *env) {
+		hanging, resume := make(chan struct{}, 1000), make(chan struct{})
+		frozen := *e
+		frozen.db = faulty{env: e, begin: func() { hanging <- struct{}{}; receive(e, resume) }}.open()
+		frozen.store = frozen.newStore()
+		require.NoError(t, frozen.store.CheckTables(e.ctx))
+		h := frozen.inbox("g").Each(e.apply)
+		c, err := consumer.NewPush(e.client, "g", consumer.StartFrom(rocketmq.Earliest()), consumer.WithMaxAttempts(1), consumer.WithHandlerTimeout(3*time.Second),
+			consumer.Subscribe("orders", selector.All(), consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+				if string(msgs[0].Body) == "good" {
+					return h.Handle(ctx, msgs)
+				}
+				receive(e, resume)
+				return nil
+			})))
+		require.NoError(t, err)
+		e.cluster.Run(t, c)
+		e.send("good")
+		receive(e, hanging)
+		e.send("hangs")
+		e.until("a call is abandoned", func() bool { return len(e.cluster.DeadLetters("g")) > 0 })
+		close(resume)
+		e.until("the other takes effect", func() bool { return e.count("effects") == 1 })
+		require.Len(t, e.cluster.DeadLetters("g"), 1)
+	})
+}
+
+func TestHealthShowsAFullPool(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		e.db.SetMaxOpenConns(1)
+		r := e.relay(e.store)
+		taken, err := e.db.Conn(e.ctx)
+		require.NoError(t, err)
+		defer taken.Close()
+		e.until("health shows it", func() bool { return r.Health().Err != nil })
+		require.ErrorContains(t, r.Health().Err, "no free connection")
+	})
+}

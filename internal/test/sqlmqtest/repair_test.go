@@ -50,9 +50,9 @@ func TestRepairMisspeltTopic(t *testing.T) {
 		entries := e.entries(sqlmq.ByTopic("Orders"))
 		require.Equal(t, msgs[701], entries[701].Message)
 		require.Equal(t, 1, e.changed(e.store.DiscardAll(e.ctx, sqlmq.ByID(entries[702].ID))))
-		require.Equal(t, 1, e.changed(e.store.DiscardAll(e.ctx, sqlmq.ByKey("Orders", "K"))))
+		require.Equal(t, 1, e.changed(e.store.DiscardAll(e.ctx, sqlmq.ByShardingKey("Orders", "K"))))
 		require.Equal(t, 1, e.changed(e.store.DiscardAll(e.ctx, sqlmq.ByTopic("ORDERS"))))
-		for _, empty := range []sqlmq.Selection{{}, sqlmq.ByID(""), sqlmq.ByTopic(""), sqlmq.ByKey("Orders", "")} {
+		for _, empty := range []sqlmq.Selection{{}, sqlmq.ByID(""), sqlmq.ByTopic(""), sqlmq.ByShardingKey("Orders", "")} {
 			require.ErrorIs(t, errorOf(e.store.DiscardAll(e.ctx, empty)), rocketmq.ErrInvalidOption)
 		}
 		require.ErrorIs(t, errorOf(e.store.RetryAll(e.ctx, sqlmq.ByTopic("' OR ''='"))), rocketmq.ErrNotFound)
@@ -78,8 +78,8 @@ func TestRepairParkedKeys(t *testing.T) {
 		e.until("three are parked", func() bool { return len(e.parked()) == 3 })
 		require.NoError(t, r.Close(e.ctx))
 		e.relay(e.store)
-		require.Equal(t, 1500, e.changed(e.store.DiscardAll(e.ctx, sqlmq.ByKey("orders", "discarded"))))
-		require.Equal(t, 1500, e.changed(e.store.Redirect(e.ctx, sqlmq.ByKey("orders", "redirected"), "events")))
+		require.Equal(t, 1500, e.changed(e.store.DiscardAll(e.ctx, sqlmq.ByShardingKey("orders", "discarded"))))
+		require.Equal(t, 1500, e.changed(e.store.Redirect(e.ctx, sqlmq.ByShardingKey("orders", "redirected"), "events")))
 		require.Equal(t, 1, e.changed(e.store.RetryAll(e.ctx, sqlmq.ByTopic("orders"))))
 		e.untilSent()
 		_, want := numbered("retried", 1500)
@@ -110,7 +110,7 @@ func TestRepairOverHTTP(t *testing.T) {
 			require.Contains(t, string(text), want, request)
 			require.NotContains(t, string(text), "secret")
 		}
-		for _, query := range []string{"", "key=k", "topic=orders&key=", "topic=orders&kee=k", "topic=orders&id=1", "topic=orders&topic=x", "topic=orders&key=%zz", "topic=orders&to=x"} {
+		for _, query := range []string{"", "shardingKey=k", "topic=orders&shardingKey=", "topic=orders&kee=k", "topic=orders&id=1", "topic=orders&topic=x", "topic=orders&shardingKey=%zz", "topic=orders&to=x"} {
 			try("POST /discard?"+query, "", 400, `"error"`)
 		}
 		try("POST /discard?topic=orders", `{"key":"k"}`, 400, "the body must", "Content-Type", "application/json")
@@ -120,12 +120,37 @@ func TestRepairOverHTTP(t *testing.T) {
 		try("POST /redirect?topic=orders", "", 400, "parameter to")
 		try("GET /", "", 200, `"backlog": 3`)
 		try("GET /messages?topic=orders&limit=2", "", 200, `"more": true`)
-		try("GET /messages?topic=orders&key=k&limit=2", "", 200, `"more": false`)
+		try("GET /messages?topic=orders&shardingKey=k&limit=2", "", 200, `"more": false`)
+		try("GET /parked?topic=orders", "", 200, `"messages": []`)
+		try("POST /retry/?id=1", "", 405, "without a slash")
 		try("POST /retry?id=1", "", 404, "no message")
-		try("POST /discard", "topic=orders&key=a%26b", 200, `"changed": 1`, "Content-Type", "application/x-www-form-urlencoded")
+		try("POST /discard", "topic=orders&shardingKey=a%26b", 200, `"changed": 1`, "Content-Type", "application/x-www-form-urlencoded")
 		try("POST /redirect?topic=orders&to=events", "", 200, `"changed": 2`)
 		try("GET /", "", 200, `"topic": "events"`)
 		e.exec("DROP TABLE rocketmq_outbox")
 		try("GET /", "", 500, "unusable tables")
+	})
+}
+
+func TestRedirectFailingKey(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		e.refusePoison()
+		msgs, _ := numbered("k", 5000)
+		msgs[0].Body = []byte("poison")
+		e.add(msgs...)
+		e.relay(e.store)
+		e.poll("it has failed", func() bool { return e.count("rocketmq_outbox WHERE failures > 0") == 1 })
+		require.Equal(t, 5000, e.changed(e.store.Redirect(e.ctx, sqlmq.ByTopic("orders"), "events")))
+		e.untilSent()
+		require.Empty(t, e.bodies("k"))
+	})
+}
+
+func TestRepairsClaimNoNamespace(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		e.add(message("k", "x"))
+		e.exec("DELETE FROM rocketmq_meta WHERE id = 2")
+		require.Equal(t, 1, e.changed(e.newStore().Redirect(e.ctx, sqlmq.ByTopic("orders"), "events")))
+		require.Equal(t, 1, e.count("rocketmq_meta"))
 	})
 }

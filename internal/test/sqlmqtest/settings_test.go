@@ -75,6 +75,7 @@ func TestSettingsWithoutEffect(t *testing.T) {
 		postgres: {
 			"default_transaction_isolation=serializable", "TimeZone=Pacific/Kiritimati", "synchronous_commit=off", "enable_indexscan=off",
 			"plan_cache_mode=force_generic_plan", "standard_conforming_strings=off", "default_query_exec_mode=simple_protocol",
+			"default_query_exec_mode=exec",
 		},
 		pq:        {"bytea_output=escape", "binary_parameters=yes"},
 		bun:       {"application_name=bun"},
@@ -82,7 +83,7 @@ func TestSettingsWithoutEffect(t *testing.T) {
 		mariadb: {
 			"tx_isolation='READ-UNCOMMITTED'", "tx_isolation='SERIALIZABLE'", "sql_select_limit=0", "time_zone='-11:00'", "interpolateParams=true",
 			"sql_mode='ANSI,TRADITIONAL,NO_BACKSLASH_ESCAPES,ONLY_FULL_GROUP_BY,HIGH_NOT_PRECEDENCE'", "sql_mode=''", "charset=latin1",
-			"auto_increment_increment=7", "clientFoundRows=false", "unique_checks=0",
+			"auto_increment_increment=7", "clientFoundRows=false", "unique_checks=0", "sql_mode=/*M! 'ORACLE,EMPTY_STRING_IS_NULL,' */ 'ANSI_QUOTES'",
 		},
 		sqlite: {"_pragma=reverse_unordered_selects(1)", "_txlock=exclusive"},
 	} {
@@ -206,7 +207,7 @@ func TestPoolerWithPreparedStatements(t *testing.T) {
 			err = e.through(strings.TrimSuffix(e.dsn, unprepared)).store.CheckTables(e.ctx)
 			return err != nil
 		})
-		require.ErrorContains(t, err, "default_query_exec_mode=exec")
+		require.ErrorContains(t, err, "default_query_exec_mode=cache_describe")
 		r, err := sqlmq.NewRelay(e.through(strings.TrimSuffix(e.dsn, unprepared)).store)
 		require.NoError(t, err)
 		done := background(func() error { return r.Run(e.ctx) })
