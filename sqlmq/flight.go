@@ -61,7 +61,7 @@ func (f *flight) run(ctx, stopping context.Context, pipe *send.Pipeline) {
 	})
 	for len(lanes) > 0 && !f.broken && f.took < renewAfter && (f.took == 0 || stopping.Err() == nil) {
 		began, n, bytes := time.Now(), 0, int64(0)
-		for ; n < len(lanes) && bytes < f.window.bytes; n++ {
+		for ; n < len(lanes) && bytes < f.window.bytes && (n == 0 || f.window.answers); n++ {
 			bytes += lanes[n].plan(f.window.bytes - bytes)
 		}
 		// Asynchronous sends are cheaper, but share a few goroutines when they wait for a route or a
@@ -89,7 +89,7 @@ func (f *flight) run(ctx, stopping context.Context, pipe *send.Pipeline) {
 				lanes = append(lanes, l)
 			}
 		}
-		if f.broken || len(f.stored) > before {
+		if f.window.answers = !f.broken; f.broken || len(f.stored) > before {
 			f.window.adapt(bytes, time.Since(began), n == 1 && lanes[0].tried == 1, f.broken)
 		}
 		lanes, f.took = lanes[n:], time.Since(f.began)

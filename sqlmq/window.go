@@ -19,6 +19,10 @@ type window struct {
 	bytes   int64         // a wave has at least one message
 	careful int64         // from here on it grows slowly
 	latency time.Duration // does not count, because even a single message takes that much too long
+
+	// Until the destination answers, a wave has one request. Apache's proxy asks the broker about a topic that
+	// is new to it, and each request blocks one of its few threads meanwhile.
+	answers bool
 }
 
 // begin gives a new window its share, as one of n that may use the same line.
