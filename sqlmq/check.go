@@ -97,7 +97,7 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			s.incrementalSort.Store(has)
+			s.postgres13.Store(has)
 			driver := fmt.Sprintf("%T", s.db.Driver())
 			s.silentRollback.Store(driver != "*stdlib.Driver" && driver != "*pq.Driver")
 		}

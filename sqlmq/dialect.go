@@ -37,7 +37,7 @@ func (d Dialect) pick(postgres, mysql, sqlite string) string {
 
 // durable is an expression of PostgreSQL whose value is 0. It makes its transaction wait for the disk when it commits. With
 // synchronous_commit=off, a crash could otherwise undo a transaction whose message has left.
-const durable = "CASE WHEN current_setting('synchronous_commit') = 'off' THEN 0 * length(set_config('synchronous_commit', 'local', true)) ELSE 0 END"
+const durable = "CASE WHEN current_setting('synchronous_commit') <> 'off' THEN 0 WHEN set_config('synchronous_commit', 'local', true) IS NOT NULL THEN 0 END"
 
 // expander returns a function that replaces the names in braces of a template: tables, and what
 // differs between databases. It leaves the ? of parameters.

@@ -42,19 +42,22 @@ func (r *Relay) Health() (h RelayHealth) {
 	return h
 }
 
-// scanPause returns the pause after a query whose duration grows with the table.
-func scanPause(began time.Time) time.Duration {
-	return min(max(time.Second, 50*time.Since(began)), time.Minute)
-}
-
 func (r *Relay) measureLoop() {
+	var busy time.Duration
 	read := func(ctx context.Context, f func(*snapshot) error) error {
-		r.counting.Store(new(time.Now()))
-		defer r.counting.Store(nil)
-		return r.store.readBriefly(ctx, f)
+		began := time.Now()
+		r.counting.Store(&began)
+		err := r.store.readBriefly(ctx, f)
+		r.counting.Store(nil)
+		took := time.Since(began)
+		if busy += took; err == nil && busy > 100*time.Millisecond { // a large table must not slow the sends
+			r.pause(min(3*took, 100*time.Millisecond))
+		}
+		return err
 	}
 	for {
 		began := time.Now()
+		busy = 0
 		topics, err := r.spans.census(r.stopping, r.store.dialect, read)
 		if r.stopping.Err() != nil {
 			return
@@ -64,11 +67,11 @@ func (r *Relay) measureLoop() {
 			h.Backlog, h.Failing, h.Parked, h.Age = h.Backlog+t.Backlog, h.Failing+t.Failing, h.Parked+t.Parked, max(h.Age, t.Age)
 		}
 		if err != nil {
-			h = r.Health()
+			h, busy = r.Health(), 0
 			h.Err = r.store.failed("count the rows of the outbox", err)
 		}
 		r.measured.Store(&h)
-		if !r.pause(scanPause(began)) {
+		if !r.pause(min(max(time.Second, 50*busy), time.Minute)) {
 			return
 		}
 	}

@@ -66,8 +66,8 @@ func (s *Store) onConnection(ctx context.Context, f func(*sql.Conn) error) error
 func (s *Store) fixedPlans() string {
 	const always = "SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; " +
 		"SET LOCAL enable_indexscan = on; SET LOCAL enable_tidscan = on; SET LOCAL jit = off; SET LOCAL max_parallel_workers_per_gather = 0; "
-	if s.incrementalSort.Load() {
-		return always + "SET LOCAL enable_incremental_sort = off; "
+	if s.postgres13.Load() {
+		return always + "SET LOCAL enable_incremental_sort = off; SET LOCAL plan_cache_mode = force_generic_plan; "
 	}
 	return always
 }
@@ -129,6 +129,14 @@ func (s *Store) read(ctx context.Context, f func(v *snapshot) error) error {
 		"BEGIN")
 	return s.onConnection(ctx, func(conn *sql.Conn) error {
 		_, err := s.execAll(ctx, conn, begin)
+		if s.dialect.is(err, "", "1295", "") { // a wrapper of the driver has prepared START TRANSACTION, which MySQL cannot
+			tx, err := conn.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+			if err != nil {
+				return err
+			}
+			defer tx.Rollback()
+			return f(&snapshot{s, ctx, conn})
+		}
 		if err == nil {
 			err = f(&snapshot{s, ctx, conn})
 		}

@@ -33,7 +33,7 @@ type Store struct {
 	checked          atomic.Bool // see checkOnce
 	databaseChecked  atomic.Bool
 	namespaceChecked atomic.Bool // also by an Add in a transaction of the user
-	incrementalSort  atomic.Bool // PostgreSQL has that setting
+	postgres13       atomic.Bool // or later
 	silentRollback   atomic.Bool // the driver may report success when PostgreSQL answers COMMIT with ROLLBACK, as Bun's does
 
 	insertMessage, insertKey, insertCommit string

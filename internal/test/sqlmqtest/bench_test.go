@@ -2,7 +2,9 @@ package sqlmqtest
 
 import (
 	"context"
+	"crypto/sha256"
 	"database/sql"
+	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -18,6 +20,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/components/forwarder"
 	wmessage "github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
@@ -72,7 +75,7 @@ func TestSpeed(t *testing.T) {
 			handler func(e *env, group string) consumer.Handler
 		}{
 			{"handler", small, plainHandler}, {"inbox", small, inboxHandler}, {"inbox, large", large, inboxHandler},
-			{"pgx handler", small, plainNativeHandler}, {"pgx inbox", small, nativeInboxHandler},
+			{"pgx handler", small, plainNativeHandler}, {"pgx inbox", small, nativeInboxHandler}, {"pgx bare", small, bareInboxHandler},
 		} {
 			group := fmt.Sprint("group", databases.Add(1))
 			note(v.name, v.e.handlerRate(group, v.handler(v.e, group)))
@@ -112,7 +115,7 @@ func TestSpeed(t *testing.T) {
 
 	for _, line := range [][3]string{
 		{"handler", "messages/s"}, {"inbox", "messages/s", "handler"}, {"inbox, large", "messages/s", "inbox"},
-		{"pgx handler", "messages/s"}, {"pgx inbox", "messages/s", "pgx handler"},
+		{"pgx handler", "messages/s"}, {"pgx inbox", "messages/s", "pgx handler"}, {"pgx bare", "messages/s", "pgx handler"},
 		{"watermill", "messages/s"}, {"relay", "messages/s", "watermill"}, {"relay, large", "messages/s", "relay"},
 		{"relay, dead", "messages/s", "relay"}, {"relay, new dead", "messages/s", "relay"}, {"past missing", "ms"}, {"past hanging", "ms"},
 		{"latency", "us"}, {"latency, large", "us", "latency"},
@@ -225,6 +228,21 @@ func plainNativeHandler(e *env, _ string) consumer.Handler {
 func nativeInboxHandler(e *env, group string) consumer.Handler {
 	return e.nativeInbox(e.native(), group).Each(func(ctx context.Context, tx pgx.Tx, m *rocketmq.MessageView) error {
 		return nativeEffect(ctx, tx, m.ID)
+	})
+}
+
+// bareInboxHandler does the least that an inbox on this table can: a plain INSERT that travels with BEGIN.
+func bareInboxHandler(e *env, group string) consumer.Handler {
+	pool := e.pool()
+	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+		return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
+			var b pgx.Batch
+			key := sha256.Sum256([]byte(group + m.ID))
+			b.BeginTx(pgx.TxOptions{})
+			b.Queue("INSERT INTO rocketmq_inbox VALUES ($1, $2)", key[:], time.Now().AddDate(0, 0, 7).UnixMilli())
+			results := conn.SendBatch(ctx, &b)
+			return errors.Join(results.Close(), nativeEffect(ctx, results.Tx(), m.ID), results.Tx().Commit(ctx))
+		})
 	})
 }
 

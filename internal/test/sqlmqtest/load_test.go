@@ -47,6 +47,7 @@ func TestDeadTopicsHoldBackNoOther(t *testing.T) {
 		e.until("the healthy topic is sent", func() bool { return len(e.bodies("k")) == 3 })
 		require.Equal(t, want, e.bodies("k"))
 		require.Less(t, e.count("rocketmq_outbox WHERE failures > 0"), 1000, "a missing topic is only probed")
+		require.LessOrEqual(t, hanging.Hits(), 1, "a topic that has never answered gets one request")
 		hanging.Release()
 		e.cluster.CreateTopic("missing", 1)
 		e.poll("the outbox is empty", func() bool { return e.count("rocketmq_outbox") == 0 })

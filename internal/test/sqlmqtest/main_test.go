@@ -279,8 +279,10 @@ func (e *env) untilBlocked() {
 		})
 	case sqlmq.MySQL:
 		e.until("an insert is running", func() bool {
-			// Only MariaDB has time_ms, and only it runs the comment.
-			return e.count("information_schema.processlist WHERE db = DATABASE() AND info LIKE 'INSERT%' AND (/*M! time_ms > 50 OR */ time > 1)") > 0
+			if os.Getenv("MYSQLD") != "" { // its list of processes fails on binary arguments
+				return e.count("performance_schema.data_locks WHERE object_schema = DATABASE() AND lock_status = 'WAITING'") > 0
+			}
+			return e.count("information_schema.processlist WHERE db = DATABASE() AND info LIKE 'INSERT%' AND time_ms > 50") > 0
 		})
 	}
 }

@@ -77,7 +77,7 @@ type faultyConn struct {
 }
 
 func (c faultyConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, error) {
-	if c.f.begin != nil {
+	if c.f.begin != nil && opts.Isolation == 0 { // not for a snapshot
 		c.f.begin()
 	}
 	tx, err := c.Conn.(driver.ConnBeginTx).BeginTx(ctx, opts)
