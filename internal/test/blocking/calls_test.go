@@ -584,6 +584,7 @@ var calls = map[string]func(e *env) call{
 var notHere = map[string]string{
 	"rocketmq.ResolverFunc.Resolve":     "calls the user's function",
 	"consumer.HandlerFunc.Handle":       "calls the user's function",
+	"sqlmq.WithoutTransaction":          "only derives a context",
 	"testbroker.Start":                  "TestStartThatIsCutShort",
 	"testbroker.Cluster.Close":          "TestCloseEndsWithItsContext",
 	"testbroker.Cluster.WaitReplicated": "TestWaitReplicatedGivesUp",
