@@ -50,3 +50,51 @@ func TestPostponedMessagesWait(t *testing.T) {
 		require.Empty(t, b.DeadLetters("G"))
 	})
 }
+
+// Messages that wait for a worker are not given back meanwhile, because that costs an attempt before 5.5.
+func TestPostponingKeepsWaitingMessages(t *testing.T) {
+	for name, outage := range map[string]func(ctx context.Context, up <-chan struct{}) error{
+		"fails": func(_ context.Context, up <-chan struct{}) error {
+			select {
+			case <-up:
+				return nil
+			default:
+				return &dispatch.Postponed{Err: errors.New("down")}
+			}
+		},
+		"hangs": func(ctx context.Context, up <-chan struct{}) error {
+			dispatch.MayPostpone(ctx, true)
+			defer dispatch.MayPostpone(ctx, false)
+			<-up
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+				sendKeyed(t, b, 200, modulo(1))
+				var got received
+				var givenBack atomic.Int32
+				b.On(testbroker.ChangeInvisible).Optional().Where(func(c *testbroker.Call) bool {
+					if v, _ := c.Field("suspend"); v == "true" {
+						givenBack.Add(1)
+					}
+					return false
+				}).Drop()
+				up := make(chan struct{})
+				start(t, newPop(t, b.Client(t), subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
+					if got.count() >= 60 {
+						if err := outage(ctx, up); err != nil {
+							return err
+						}
+					}
+					return got.after(time.Millisecond)(ctx, m)
+				}, consumer.Concurrency(2))))
+				time.Sleep(2 * time.Minute)
+				close(up)
+				time.Sleep(10 * time.Second)
+				require.Equal(t, 200, got.count())
+				require.Zero(t, givenBack.Load())
+			})
+		})
+	}
+}

@@ -165,7 +165,10 @@ func (r *receipt) renew() {
 			if !due {
 				due = true
 				s.forgetRate()
-				r.giveBackWaiting()
+				// Before 5.5 that costs an attempt, which an outage must not.
+				if r.cancel != nil || !s.calls.Handler.Postponing() {
+					r.giveBackWaiting()
+				}
 			}
 			if r.ctx.Err() == nil {
 				s.requests.add(popRequest{kind: popExtend, d: d, of: r, i: i})

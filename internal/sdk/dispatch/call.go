@@ -158,10 +158,10 @@ func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int
 		ctx, cancel = context.WithCancelCause(ctx)
 		defer cancel(nil)
 	}
-	if cfg.Timeout > 0 && !cfg.Ordered {
+	tracked := cfg.Timeout > 0 || cancel != nil
+	if tracked && !cfg.Ordered {
 		ctx = context.WithValue(ctx, workerKey{}, me)
 	}
-	tracked := cfg.Timeout > 0 || cancel != nil
 	var began time.Time
 	if cfg.Hooks != nil {
 		began = time.Now()

@@ -46,6 +46,8 @@ type Handler struct {
 	paused  atomic.Bool
 	surplus atomic.Bool // there are more workers than limit
 
+	lastPostponed atomic.Int64 // ns since 1970
+
 	mu      sync.Mutex // guards all below
 	limit   int
 	active  int

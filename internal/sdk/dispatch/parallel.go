@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -33,6 +34,7 @@ func (h *Handler) postponed(err error, n int) bool {
 func (w *worker) keep(ctx context.Context, to *Handler, r report, why error) bool {
 	w.postponed.Store(&why)
 	defer w.postponed.Store(nil)
+	to.lastPostponed.Store(time.Now().UnixNano())
 	if !clock.Sleep(ctx, clock.Real(), postponeFor) || r.w.feed.Cache.Stopped() || to.paused.Load() || r.w.page.Finished(r.w.at(r.from)) {
 		return false
 	}
@@ -40,6 +42,12 @@ func (w *worker) keep(ctx context.Context, to *Handler, r report, why error) boo
 		r.tell(r.from+i, rocketmq.ConsumeUntried, Outcome{})
 	}
 	return true
+}
+
+// Postponing reports whether the handler has just postponed messages, or waits so long that it is likely to.
+func (h *Handler) Postponing() bool {
+	return time.Since(time.Unix(0, h.lastPostponed.Load())) < 2*postponeFor+overdueGrace ||
+		slices.ContainsFunc(h.workersAtWork(), (*worker).waitsLong)
 }
 
 // settleBatch deals with an unordered call that did not return nil.

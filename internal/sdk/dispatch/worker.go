@@ -63,6 +63,13 @@ func MayPostpone(ctx context.Context, may bool) {
 	}
 }
 
+// waitsLong reports whether such a wait has lasted for overdueGrace.
+func (w *worker) waitsLong() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.call.mayPostpone && time.Now().After(w.call.spareUntil)
+}
+
 // beginCall notes that a handler is called.
 func (w *worker) beginCall(from int, msgs []*rocketmq.MessageView, cancel context.CancelCauseFunc) {
 	w.mu.Lock()
