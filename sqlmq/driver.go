@@ -15,6 +15,7 @@ import (
 type Driver[T comparable] interface {
 	// Begin starts a transaction. Unless statement is empty, it also runs that, if possible in the same
 	// round trip, and returns the number of rows that it has changed. After an error, no transaction is open.
+	// When ctx ends, the transaction must roll back and free its place in the pool, even if end is never called.
 	Begin(ctx context.Context, level sql.IsolationLevel, statement string, args ...any) (tx T, end EndFunc, rows int64, err error)
 	// Exec runs a statement, and returns the number of rows that it has changed.
 	Exec(ctx context.Context, tx T, statement string, args ...any) (rows int64, err error)
@@ -74,8 +75,12 @@ func (d stdDriver) Begin(ctx context.Context, level sql.IsolationLevel, statemen
 	if tx, err = begin(ctx, &sql.TxOptions{Isolation: level}); err != nil {
 		return nil, nil, 0, release(err)
 	}
+	stop := func() bool { return true }
+	if conn != nil { // a function that hangs must not keep it from the pool
+		stop = context.AfterFunc(ctx, func() { _ = conn.Close() })
+	}
 	end = func(_ context.Context, commit bool) error {
-		if commit {
+		if stop(); commit {
 			return release(tx.Commit())
 		}
 		return release(tx.Rollback())

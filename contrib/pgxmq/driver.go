@@ -26,18 +26,6 @@ func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement s
 	if err != nil {
 		return nil, nil, 0, err
 	}
-	end = func(ctx context.Context, commit bool) (err error) {
-		defer conn.Release() // it closes a connection that is still in a transaction
-		if commit {
-			err = tx.Commit(ctx)
-		} else if tx != nil {
-			err = tx.Rollback(ctx)
-		}
-		if errors.Is(err, pgx.ErrTxClosed) {
-			return sql.ErrTxDone
-		}
-		return err
-	}
 	if statement == "" {
 		tx, err = conn.BeginTx(ctx, opts)
 	} else {
@@ -51,10 +39,41 @@ func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement s
 		tx, err = results.Tx(), results.Close()
 	}
 	if err != nil {
-		_ = end(ctx, false) // err is the cause
+		_ = finish(ctx, conn, tx, false) // err is the cause
 		return nil, nil, 0, err
 	}
-	return tx, end, rows, nil
+	return tx, endWith(ctx, conn, tx), rows, nil
+}
+
+// endWith returns the end of a transaction, and also ends it with ctx, as database/sql does. A handler that
+// hangs would otherwise keep its key of the inbox locked.
+func endWith(ctx context.Context, conn *pgxpool.Conn, tx pgx.Tx) sqlmq.EndFunc {
+	// Only the socket may be closed while the function still uses tx.
+	socket, taken := conn.Conn().PgConn().Conn(), make(chan *pgx.Conn, 1)
+	stop := context.AfterFunc(ctx, func() {
+		_ = socket.Close() // pgx may have closed it
+		taken <- conn.Hijack()
+	})
+	return func(ending context.Context, commit bool) error {
+		if stop() {
+			return finish(ending, conn, tx, commit)
+		}
+		_ = (<-taken).Close(ctx) // its socket is closed
+		return ctx.Err()
+	}
+}
+
+func finish(ctx context.Context, conn *pgxpool.Conn, tx pgx.Tx, commit bool) (err error) {
+	defer conn.Release() // it closes a connection that is still in a transaction
+	if commit {
+		err = tx.Commit(ctx)
+	} else if tx != nil {
+		err = tx.Rollback(ctx)
+	}
+	if errors.Is(err, pgx.ErrTxClosed) {
+		return sql.ErrTxDone
+	}
+	return err
 }
 
 func txOptions(level sql.IsolationLevel) (opts pgx.TxOptions, err error) {
