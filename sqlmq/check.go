@@ -16,11 +16,11 @@ import (
 // A service whose tables come from a migration tool should call it when it starts.
 // docs/DATABASE-PRODUCTION.md lists the privileges and settings.
 func (s *Store) CheckTables(ctx context.Context) error {
-	if err := s.checkForRelay(ctx); err != nil {
+	if err := s.checkAndClaim(ctx); err != nil {
 		return err
 	}
 	const none = " FROM (SELECT 1 AS n) t WHERE 1 = 0"
-	return errors.Join(
+	return errors.Join(s.tryRelaying(ctx),
 		s.try(ctx, "INSERT", "outbox", "INSERT INTO {outbox} (message_id, topic, lane, message, added_ms) SELECT '0', '0', 0, '0', 0"+none),
 		s.try(ctx, "INSERT", "inbox", "INSERT INTO {inbox} (id, expires_ms) SELECT '0', 0"+none+" {unless duplicate}"),
 		s.try(ctx, "DELETE", "inbox", s.deleteByKeys("{inbox}", "id", 1), []byte("0")),
@@ -33,6 +33,10 @@ func (s *Store) checkForRelay(ctx context.Context) error {
 	if err := s.checkAndClaim(ctx); err != nil {
 		return err
 	}
+	return s.tryRelaying(ctx)
+}
+
+func (s *Store) tryRelaying(ctx context.Context) error {
 	none := []int64{-1}
 	deletion, args := s.deleteStatement(none, false)
 	err := s.deferRows(ctx, []*row{{seq: -1}}, countFailure, "none")

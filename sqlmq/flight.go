@@ -52,7 +52,7 @@ const (
 
 // run sends in waves, with at most one request of each lane. The producer's own order is not enough: it
 // goes on with a key after a message has failed. It does combine the messages of different lanes.
-func (f *flight) run(ctx, stopping context.Context, pipe *send.Pipeline) {
+func (f *flight) run(ctx, stopping context.Context, retrying, once *send.Pipeline) {
 	requests := run.NewGroup(context.Background())
 	defer requests.Stop()
 	lanes := slices.DeleteFunc(f.lanes, func(l *lane) bool {
@@ -67,6 +67,10 @@ func (f *flight) run(ctx, stopping context.Context, pipe *send.Pipeline) {
 		// Asynchronous sends are cheaper, but share a few goroutines when they wait for a route or a
 		// connection. So they are only for large waves, which a destination gets while it works.
 		async := bytes > firstWindow+runBytes && n > 32
+		pipe := retrying
+		if f.window.late {
+			pipe = once
+		}
 		var wave sync.WaitGroup
 		wave.Add(n)
 		for _, l := range lanes[:n] {
@@ -83,6 +87,8 @@ func (f *flight) run(ctx, stopping context.Context, pipe *send.Pipeline) {
 			}
 		}
 		wave.Wait()
+		f.window.late = f.window.late && time.Since(began) > waveTime ||
+			slices.ContainsFunc(lanes[:n], func(l *lane) bool { return errors.Is(l.cause(), rocketmq.ErrTimeout) })
 		before := len(f.stored)
 		for _, l := range lanes[:n] {
 			if f.note(l) {

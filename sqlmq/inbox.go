@@ -6,8 +6,10 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
@@ -25,14 +27,16 @@ import (
 // messages of a batch from a Java client, and ids repeat after a month.
 //
 // While the database cannot be used, messages wait in the consumer and lose no attempt. That holds
-// for every failure before the handler is called. If the database fails during the call, the message is
-// tried once more at once, unless its context has ended. Middleware must keep such an error in the chain of the one that it returns.
+// for a full disk, and for every failure of the database before the handler is called, also [ErrSchema]. If it
+// fails during the call, the message is tried once more at once, unless its context has ended. Middleware
+// must keep such an error in the chain of the one that it returns.
 //
 // Handlers remove expired keys in small batches as they add new ones; see [WithRetention].
 type Inbox struct {
 	store *Store
 	group string
 	inboxConfig
+	waiting atomic.Bool // messages were postponed since the last commit
 }
 
 // InboxOption configures an [Inbox].
@@ -85,24 +89,39 @@ func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocket
 	if f == nil || in == nil || in.store != a.store {
 		return nil // reported by Subscribe
 	}
+	return unlessEnded(a.each(in, f))
+}
+
+// unlessEnded fails a call whose time was used up before it came to the inbox. That is no outage.
+func unlessEnded(h consumer.Handler) consumer.Handler {
+	return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+		if err := ctx.Err(); err != nil {
+			return rolledBack{fmt.Errorf("sqlmq: the context has ended before the call of the inbox: %w", err)}
+		}
+		return h.Handle(ctx, msgs)
+	})
+}
+
+func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.MessageView) error) consumer.Handler {
 	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 		key, err := in.keyOf(m)
 		if err != nil {
 			return err
 		}
 		call := func(ctx context.Context, tx T) error { return f(ctx, tx, m) }
-		why, err := a.handle(ctx, in.claim(key), call)
+		why, err := a.handle(ctx, in.claim(key), nil, call)
 		// The second transaction tells an outage from a message that breaks its connection.
 		if why == interrupted && ctx.Err() == nil {
-			why, err = a.handle(ctx, in.claim(key), call)
+			why, err = a.handle(ctx, in.claim(key), nil, call)
 		}
 		switch {
 		case err == nil:
-			a.noteKeys(ctx, 1)
+			a.committed(ctx, in, 1)
 		case err == errClaimed:
 		case why == unavailable:
+			in.waiting.Store(true)
 			a.store.log.Warn("the inbox cannot use the database, messages wait", "group", in.group, "err", err)
-			return &dispatch.Postponed{Err: err}
+			return rolledBack{&dispatch.Postponed{Err: err}}
 		default:
 			return rolledBack{err}
 		}
@@ -110,17 +129,36 @@ func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocket
 	})
 }
 
-// handle is transact for a consumer. Some drivers outlast their context while the database hangs.
-func (a *Adapter[T]) handle(ctx context.Context, first claim, f func(context.Context, T) error) (cause, error) {
-	dispatch.MayPostpone(ctx, true)
+// handle is transact for a consumer. more is nil, or makes further claims before f is called.
+func (a *Adapter[T]) handle(ctx context.Context, first claim, more, f func(context.Context, T) error) (cause, error) {
+	dispatch.MayPostpone(ctx, true) // some drivers outlast their context while the database hangs
 	defer dispatch.MayPostpone(ctx, false)
-	return a.transact(ctx, first, func(ctx context.Context, tx T) error {
+	called := false
+	why, err := a.transact(ctx, first, func(ctx context.Context, tx T) error {
+		if called = false; more != nil {
+			if err := more(ctx, tx); err != nil {
+				return err
+			}
+		}
+		called = true
 		dispatch.MayPostpone(ctx, false)
 		return f(ctx, tx)
 	})
+	switch d := a.store.dialect; {
+	case err == nil, why == misused:
+	case more != nil && !called:
+		why = unavailable
+	case d.full(err), d.otherSession(err):
+		why, err = unavailable, a.store.failed("handle the message", err)
+	}
+	return why, err
 }
 
-func (a *Adapter[T]) noteKeys(ctx context.Context, n int) {
+// committed follows a transaction that has recorded n keys.
+func (a *Adapter[T]) committed(ctx context.Context, in *Inbox, n int) {
+	if in.waiting.Load() && in.waiting.Swap(false) {
+		a.store.log.Info("the inbox can use the database again", "group", in.group)
+	}
 	if a.enclosing(ctx) == nil { // the cleaner needs a connection of its own
 		a.store.inbox.note(ctx, a.store, n)
 	}
@@ -165,6 +203,9 @@ func (in *Inbox) Batch(f func(ctx context.Context, tx *sql.Tx, msgs []*rocketmq.
 
 // Batch is [Inbox.Batch]. in must belong to the adapter's store; otherwise the handler is nil.
 func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*rocketmq.MessageView) error) consumer.Handler {
+	if f == nil || in == nil || in.store != a.store {
+		return nil // reported by Subscribe
+	}
 	call := func(ctx context.Context, tx T, msgs []*rocketmq.MessageView) error {
 		err := f(ctx, tx, msgs)
 		if results, ok := err.(consumer.BatchError); ok && len(results) == len(msgs) && errors.Join(results...) == nil {
@@ -172,18 +213,15 @@ func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*
 		}
 		return err
 	}
-	alone := a.Each(in, func(ctx context.Context, tx T, m *rocketmq.MessageView) error {
+	alone := a.each(in, func(ctx context.Context, tx T, m *rocketmq.MessageView) error {
 		return call(ctx, tx, []*rocketmq.MessageView{m})
 	})
-	if f == nil || alone == nil {
-		return nil // reported by Subscribe
-	}
-	return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+	return unlessEnded(consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
 		if len(msgs) > 1 {
 			why, err := a.together(ctx, in, msgs, call)
 			switch {
 			case err == nil:
-				a.noteKeys(ctx, len(msgs))
+				a.committed(ctx, in, len(msgs))
 				return nil
 			case why == unavailable:
 			case ctx.Err() != nil:
@@ -193,7 +231,7 @@ func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*
 			}
 		}
 		return alone.Handle(ctx, msgs)
-	})
+	}))
 }
 
 // together handles msgs in one transaction.
@@ -212,13 +250,14 @@ func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.M
 				return err
 			}
 		}
-		return f(ctx, tx, slices.Clone(msgs))
-	})
+		return nil
+	}, func(ctx context.Context, tx T) error { return f(ctx, tx, slices.Clone(msgs)) })
 	if err != errClaimed {
 		return why, err
 	}
+	var fresh []*rocketmq.MessageView
 	return a.handle(ctx, claim{}, func(ctx context.Context, tx T) error {
-		var fresh []*rocketmq.MessageView
+		fresh = nil
 		for i, key := range keys {
 			if err := a.insert(ctx, tx, in.claim(key)); err == nil {
 				fresh = append(fresh, msgs[i])
@@ -226,6 +265,8 @@ func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.M
 				return err
 			}
 		}
+		return nil
+	}, func(ctx context.Context, tx T) error {
 		if len(fresh) == 0 {
 			return nil
 		}

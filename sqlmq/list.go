@@ -14,8 +14,8 @@ import (
 // A Selection names messages of the outbox. One with an empty argument, and the zero value, are
 // refused as [rocketmq.ErrInvalidOption]. Names are compared exactly.
 //
-// The table has no index for a selection, so a call reads all its rows, in short statements. It
-// leaves out messages that are added after it has begun.
+// Only [AllParked] has an index; with the others, a call reads all rows of the table, in short
+// statements. It leaves out messages that are added after it has begun.
 type Selection struct {
 	id, topic, key string
 	lane           int64
@@ -35,19 +35,38 @@ func ByShardingKey(topic, shardingKey string) Selection {
 // ByTopic selects the messages of a topic.
 func ByTopic(topic string) Selection { return Selection{topic: topic, valid: topic != ""} }
 
-// String describes the selection.
-func (sel Selection) String() string {
+// AllParked selects the parked messages of all topics.
+func AllParked() Selection { return Selection{parked: true, valid: true} }
+
+// condition describes the selection.
+func (sel Selection) condition() string {
 	switch {
-	case sel.topic == "":
-		return fmt.Sprintf("the id %q", sel.id)
+	case sel.id != "":
+		return fmt.Sprintf("has the id %q", sel.id)
 	case sel.key != "":
-		return fmt.Sprintf("the topic %q and the sharding key %q", sel.topic, sel.key)
+		return fmt.Sprintf("has the topic %q and the sharding key %q", sel.topic, sel.key)
+	case sel.topic != "":
+		return fmt.Sprintf("has the topic %q", sel.topic)
 	}
-	return fmt.Sprintf("the topic %q", sel.topic)
+	return "is parked"
 }
 
 func (sel Selection) excludes(r *row) bool {
 	return sel.id != "" && r.id != sel.id || sel.topic != "" && r.topic != sel.topic || sel.lane != 0 && r.lane != sel.lane
+}
+
+// The rows of a span, for [snapshot.rows].
+const (
+	inSpan       = "{by primary key} WHERE seq > ? AND seq <= ? ORDER BY seq"
+	parkedInSpan = "{by outbox_state} WHERE {parked in span}"
+)
+
+// upToNewest ends a span that has no end yet at the newest row.
+func (v *snapshot) upToNewest(in span) (_ span, err error) {
+	if in == everything {
+		_, err = v.first("SELECT seq FROM {outbox} {by primary key} ORDER BY seq DESC", nil, &in.upTo)
+	}
+	return in, err
 }
 
 type direction bool
@@ -63,23 +82,20 @@ func (s *Store) walk(ctx context.Context, sel Selection, dir direction, f func([
 	if err := s.checkForRepair(ctx); err != nil {
 		return err
 	}
-	query, c, what := "{by primary key} WHERE seq > ? AND seq <= ? ORDER BY seq", withKeys, "message of the outbox"
-	if sel.parked {
-		query, what = "{by outbox_state} WHERE {parked in span}", "parked message"
+	query, c := inSpan, withKeys
+	if sel.parked { // each is the first of its key, so their order does not matter
+		query, dir = parkedInSpan, oldestFirst
 	} else if dir == newestFirst {
 		query += " DESC"
 	}
 	if sel.id != "" {
 		c = withDetails
 	}
-	result := fmt.Errorf("%w: sqlmq: no %s has %v", rocketmq.ErrNotFound, what, sel)
+	result := fmt.Errorf("%w: sqlmq: no message of the outbox %s", rocketmq.ErrNotFound, sel.condition())
 	for in := everything; ; {
 		var rows []*row
 		if err := s.read(ctx, func(v *snapshot) (err error) {
-			if in == everything {
-				_, err = v.first("SELECT seq FROM {outbox} {by primary key} ORDER BY seq DESC", nil, &in.upTo)
-			}
-			if err == nil {
+			if in, err = v.upToNewest(in); err == nil {
 				rows, err = v.rows(c, query+" LIMIT ?", in.after, in.upTo, scanRows)
 			}
 			return err
@@ -124,7 +140,7 @@ func (s *Store) withMessages(ctx context.Context, rows []*row, f func([]*row) er
 type Entry struct {
 	ID      string
 	Topic   string
-	Message *rocketmq.Message // nil if the row is damaged
+	Message *rocketmq.Message // nil if the row is damaged, or from a newer version of the library
 	AddedAt time.Time         // by the database's clock
 	// Failures counts its failed sends. It is 0 for a message that waits for its turn: behind an earlier one of
 	// its sharding key, or while the relay tries others of a failing topic.
@@ -168,7 +184,7 @@ type Parked struct {
 // [Store.Retry] and [Store.Discard]. It ends after an error.
 func (s *Store) Parked(ctx context.Context) iter.Seq2[Parked, error] {
 	return func(yield func(Parked, error) bool) {
-		for e, err := range s.Entries(ctx, Selection{parked: true, valid: true}) {
+		for e, err := range s.Entries(ctx, AllParked()) {
 			if !yield(Parked{e.ID, e.Message, e.AddedAt, e.Reason}, err) {
 				return
 			}

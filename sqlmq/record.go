@@ -86,7 +86,7 @@ const countFailure = ", failures = failures + 1, last_error = ?"
 func (f *forwarder) recordFailure(ctx context.Context, park bool, rows []*row, why error) error {
 	s, reason := f.store, printable(why.Error())
 	if park {
-		_, err := s.update(ctx, seqsOf(rows), "state = {parked}, due_ms = 0"+countFailure, "", reason)
+		_, err := s.update(ctx, seqsOf(rows), "state = {parked}, due_ms = 0"+countFailure, unlessParked, reason)
 		if err == nil {
 			s.log.Error("messages of the outbox are parked", "topic", rows[0].topic, "messages", len(rows), "first", rows[0].id, "err", why)
 		}

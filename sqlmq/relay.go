@@ -44,6 +44,7 @@ type Relay struct {
 	store    *Store
 	poll     time.Duration
 	producer *producer.Producer
+	once     *producer.Producer // makes one attempt, which has the whole timeout; see window.late
 	release  func()
 
 	stopping context.Context // ends when no further batch may begin
@@ -74,8 +75,9 @@ type relayConfig struct {
 func WithPollInterval(d time.Duration) RelayOption { return func(c *relayConfig) { c.poll = d } }
 
 // WithProducer sets options of the producer that sends the messages: timeouts, compression, the
-// queue selector and so on. Middleware is an error here, because it would not get the context of
-// [Store.Add]; use [WithMiddleware].
+// queue selector and so on. Raise [producer.WithTimeout] if brokers can need more than 3 s to answer, or
+// their messages are stored again and again. Middleware is an error here, because it would not get
+// the context of [Store.Add]; use [WithMiddleware].
 func WithProducer(opts ...producer.Option) RelayOption {
 	return func(c *relayConfig) { c.producer = append(c.producer, opts...) }
 }
@@ -98,7 +100,8 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 		return nil, append(bad, errNoStore).err()
 	}
 	// Each destination has its own window. In a common one, a dead broker would leave no room for others.
-	p, err := producer.New(s.client, append([]producer.Option{producer.WithMaxInFlight(1 << 16), producer.WithMaxInFlightBytes(1 << 30)}, cfg.producer...)...)
+	options := append([]producer.Option{producer.WithMaxInFlight(1 << 16), producer.WithMaxInFlightBytes(1 << 30)}, cfg.producer...)
+	p, err := producer.New(s.client, options...)
 	if err != nil {
 		return nil, errors.Join(bad.err(), err)
 	}
@@ -108,7 +111,11 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 	if err := bad.err(); err != nil {
 		return nil, errors.Join(err, p.Close(context.Background()))
 	}
-	r := &Relay{store: s, poll: cfg.poll, producer: p, work: run.NewGroup(context.Background()), ready: make(chan struct{})}
+	once, err := producer.New(s.client, append(options, producer.WithRetries(0))...)
+	if err != nil {
+		return nil, errors.Join(err, p.Close(context.Background()))
+	}
+	r := &Relay{store: s, poll: cfg.poll, producer: p, once: once, work: run.NewGroup(context.Background()), ready: make(chan struct{})}
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	if r.release, err = s.handle.Adopt(r.end, drainTimeout); err != nil {
 		return nil, errors.Join(fmt.Errorf("sqlmq: %w", err), r.end(context.Background()))
@@ -181,10 +188,10 @@ func (r *Relay) end(ctx context.Context) error {
 		err := r.work.WaitContext(ctx)
 		r.work.Cancel(rocketmq.ErrClosed)
 		if err != nil {
-			r.store.handle.AfterClose(r.work.Wait) // the client also closes the producer
+			r.store.handle.AfterClose(r.work.Wait) // the client also closes the producers
 			return fmt.Errorf("sqlmq: the relay has not finished its batch: %w", err)
 		}
-		return r.producer.Close(ctx)
+		return errors.Join(r.producer.Close(ctx), r.once.Close(ctx))
 	})
 }
 

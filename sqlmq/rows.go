@@ -201,13 +201,18 @@ func (s *Store) forRows(seqs []int64, lock bool, change string, args ...any) (st
 }
 
 // update changes those of up to pageRows rows that meet a condition, which is empty or begins with AND.
-// It must not fit an index: write state + 0.
+// It must not fit an index: write state + 0. args are those of set.
 func (s *Store) update(ctx context.Context, seqs []int64, set, condition string, args ...any) (int64, error) {
 	if len(seqs) == 0 {
 		return 0, nil
 	}
+	template, args := s.updateStatement(seqs, set, condition, args...)
+	return s.write(ctx, template, args...)
+}
+
+func (s *Store) updateStatement(seqs []int64, set, condition string, args ...any) (string, []any) {
 	template, args := s.forRows(seqs, true, "UPDATE {outbox} {by primary key} SET "+set, args...)
-	return s.write(ctx, template+" "+condition, args...)
+	return template + " " + condition, args
 }
 
 const unlessParked = "AND state + 0 <> {parked}"

@@ -18,6 +18,7 @@ const patience = 200 * time.Millisecond
 // sender gives rows to their destinations. It belongs to the forwarder's goroutine, and runs no statement.
 type sender struct {
 	pipe     *send.Pipeline
+	once     *send.Pipeline  // without retries
 	ctx      context.Context // of the sends
 	stopping context.Context
 	out      *outcome
@@ -61,7 +62,7 @@ func (d *destination) troubled() bool {
 
 func newSender(ctx context.Context, r *Relay, out *outcome) *sender {
 	return &sender{
-		pipe: send.Of(r.producer), ctx: ctx, stopping: r.stopping, out: out, topics: map[string]map[string]*destination{},
+		pipe: send.Of(r.producer), once: send.Of(r.once), ctx: ctx, stopping: r.stopping, out: out, topics: map[string]map[string]*destination{},
 		group: run.NewGroup(context.Background()), ended: make(chan *flight), late: map[int64]bool{},
 	}
 }
@@ -256,7 +257,7 @@ func (s *sender) start(f *flight, n int) {
 		s.stuckSince = f.began
 	}
 	s.group.Go(func(context.Context) {
-		f.run(s.ctx, s.stopping, s.pipe)
+		f.run(s.ctx, s.stopping, s.pipe, s.once)
 		s.ended <- f
 	})
 }

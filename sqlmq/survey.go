@@ -61,7 +61,7 @@ func (f *forwarder) survey(ctx context.Context) error {
 // empty reports whether the outbox has no row. Unlike the other queries of a survey, it skips deleted ones.
 func (v *snapshot) empty(list []span) (bool, error) {
 	for _, in := range list {
-		if found, err := v.first("SELECT seq FROM {outbox} {by primary key} WHERE seq > ? AND seq <= ? ORDER BY seq", []any{in.after, in.upTo}, new(int64)); err != nil || found {
+		if found, err := v.first("SELECT seq FROM {outbox} "+inSpan, []any{in.after, in.upTo}, new(int64)); err != nil || found {
 			return false, err
 		}
 	}

@@ -50,7 +50,7 @@ type cause int
 
 const (
 	rejected    cause = iota // by the function, or because of what it did
-	unavailable              // the database failed before the function was called
+	unavailable              // the database failed before the function was called, or is full
 	interrupted              // the database failed later
 	misused                  // the function has ended the transaction, so it must not be called again
 )
@@ -72,7 +72,9 @@ type scope struct {
 	ended atomic.Bool
 
 	inner     atomic.Pointer[scope] // of the last call that has joined
-	goroutine uint64                // of a call that has joined
+	goroutine uint64
+	// concurrent says that an outer function runs on another goroutine. A savepoint may then have its statements, too.
+	concurrent bool
 }
 
 type scopeKey struct{}
@@ -161,7 +163,7 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 		return unavailable, err
 	}
 	t := &transaction{store: s, driver: a.driver, tx: tx}
-	err = a.call(ctx, &scope{transaction: t}, f)
+	err = a.call(ctx, &scope{transaction: t, goroutine: run.GoroutineID(new([32]byte))}, f)
 	if err == nil && s.silentRollback.Load() {
 		if _, probe := a.driver.Exec(ctx, tx, "SELECT 1"); hasState(probe, "25P02") {
 			err = errIgnored
@@ -177,7 +179,7 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 	switch {
 	case ending == nil:
 	case errors.Is(ending, sql.ErrTxDone) && ctx.Err() == nil:
-		return misused, fmt.Errorf("%w: the function has ended it: %w", ErrCommitUnknown, cmp.Or(err, ending))
+		return misused, fmt.Errorf("%w: the function must not call Commit or Rollback, not even with defer: %w", ErrCommitUnknown, cmp.Or(err, ending))
 	case err != nil:
 	case hasText(ending, "unexpectedly resulted in rollback", "in a failed transaction"): // pgx and lib/pq
 		err = fmt.Errorf("%w: %w", errIgnored, ending)
@@ -198,7 +200,7 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 	defer in.turn.Release()
 	tx, ok := in.tx.(T)
 	if !ok {
-		return invalid("the function cannot join the transaction that is running, which is a %T", in.tx)
+		return invalid("the function takes a %T, and cannot join the %T that is running; call Transact of the store that began that", tx, in.tx)
 	}
 	if want := a.store.isolation; want > max(in.store.isolation, sql.LevelReadCommitted) {
 		return invalid("the function needs the isolation level %v, but the transaction that is running has %v", want, in.store.isolation)
@@ -213,6 +215,7 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 	if err := savepoint(ctx, ""); err != nil {
 		return err
 	}
+	inner := &scope{transaction: in.transaction, depth: in.depth + 1, goroutine: goroutine, concurrent: in.concurrent || in.goroutine != goroutine}
 	err = errPanicked
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), statementTimeout)
@@ -221,6 +224,11 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 			if err = savepoint(ctx, "RELEASE "); err == nil {
 				return
 			}
+		}
+		if inner.concurrent {
+			in.doomed.CompareAndSwap(nil, new(fmt.Errorf("sqlmq: a part of the transaction has failed in another goroutine, "+
+				"and cannot be undone alone; see WithoutTransaction: %w", err)))
+			return
 		}
 		// After a conflict only a new transaction helps, and MySQL has already rolled this one back.
 		if a.store.dialect.conflict(err) || savepoint(ctx, "ROLLBACK TO ") != nil || savepoint(ctx, "RELEASE ") != nil {
@@ -232,7 +240,6 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 			return err
 		}
 	}
-	inner := &scope{transaction: in.transaction, depth: in.depth + 1, goroutine: goroutine}
 	in.inner.Store(inner)
 	return a.call(ctx, inner, f)
 }

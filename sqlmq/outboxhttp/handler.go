@@ -2,7 +2,7 @@
 //
 //	GET  /                     the topics that have messages, and why they wait
 //	GET  /messages?SELECTION   the oldest 100 messages, or limit=N up to 10,000, without their bodies
-//	GET  /parked?SELECTION     likewise, but only parked ones
+//	GET  /parked               likewise the parked ones of all topics
 //	POST /retry?SELECTION      try those now that are parked or have failed
 //	POST /discard?SELECTION    delete them
 //	POST /redirect?SELECTION&to=TOPIC
@@ -156,15 +156,20 @@ type message struct {
 	Tag         string    `json:"tag,omitempty"`
 	Keys        []string  `json:"keys,omitempty"`
 	BodyBytes   int       `json:"bodyBytes,omitempty"`
-	Damaged     bool      `json:"damaged,omitempty"`
+	Unreadable  bool      `json:"unreadable,omitempty"` // damaged, or from a newer version
 	AddedAt     time.Time `json:"addedAt"`
 	Failures    int       `json:"failures"`
 	Parked      bool      `json:"parked"`
 	Reason      string    `json:"reason,omitempty"`
 }
 
-func (h handler) messages(r *http.Request, parked bool, answer object) error {
-	sel, err := selection(r, "limit")
+func (h handler) messages(r *http.Request, parked bool, answer object) (err error) {
+	sel := sqlmq.AllParked()
+	if parked {
+		_, err = parameters(r, "limit")
+	} else {
+		sel, err = selection(r, "limit")
+	}
 	if err != nil {
 		return err
 	}
@@ -178,12 +183,10 @@ func (h handler) messages(r *http.Request, parked bool, answer object) error {
 	for e, err := range h.store.Entries(r.Context(), sel) {
 		if err != nil {
 			return err
-		} else if parked && !e.Parked {
-			continue
 		} else if more = len(list) == limit; more {
 			break
 		}
-		out := message{ID: e.ID, Topic: e.Topic, Damaged: e.Message == nil, AddedAt: e.AddedAt.UTC(), Failures: e.Failures, Parked: e.Parked, Reason: e.Reason}
+		out := message{ID: e.ID, Topic: e.Topic, Unreadable: e.Message == nil, AddedAt: e.AddedAt.UTC(), Failures: e.Failures, Parked: e.Parked, Reason: e.Reason}
 		if m := e.Message; m != nil {
 			out.ShardingKey, out.Tag, out.Keys, out.BodyBytes = m.ShardingKey, m.Tag, m.Keys, len(m.Body)
 		}

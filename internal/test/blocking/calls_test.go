@@ -598,6 +598,7 @@ var notHere = map[string]string{
 	"sqlmq.Store.Parked":       "TestCallsEndWithTheirContext",
 	"sqlmq.Store.Retry":        "TestCallsEndWithTheirContext",
 	"sqlmq.Store.Discard":      "TestCallsEndWithTheirContext",
+	"sqlmq.Store.WaitSent":     "TestCallsEndWithTheirContext",
 	"sqlmq.Store.Topics":       "TestCallsEndWithTheirContext",
 	"sqlmq.Store.Entries":      "TestCallsEndWithTheirContext",
 	"sqlmq.Store.RetryAll":     "TestCallsEndWithTheirContext",

@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/contrib/pgxmq"
 	"github.com/gorocketmq/rocketmq/internal/test/sqlmqtest/shopdb"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 	"github.com/gorocketmq/rocketmq/sqlmq/outboxhttp"
 )
@@ -74,7 +75,7 @@ func TestGuideOutboxAndInbox(t *testing.T) {
 			return store.Add(ctx, tx, &rocketmq.Message{Topic: "orders", ShardingKey: "1001", Body: []byte("1001")})
 		})
 		require.NoError(t, err)
-		e.untilSent()
+		require.NoError(t, store.WaitSent(ctx))
 		stop()
 		require.NoError(t, <-done)
 
@@ -171,6 +172,25 @@ func TestGuidePGX(t *testing.T) {
 		require.NoError(t, err)
 		e.requireShipped(handler)
 		require.Equal(t, 1, e.count("shipments s JOIN rocketmq_inbox i ON s.xmin = i.xmin"), "one transaction wrote both")
+	})
+}
+
+func TestGuideTesting(t *testing.T) {
+	on(t, all, func(t *testing.T, e *env) {
+		ctx, cluster, store := e.ctx, e.cluster, e.store
+		relay, err := sqlmq.NewRelay(store)
+		require.NoError(t, err)
+		shipping, err := consumer.NewOrdered(e.client, "shipping", consumer.Subscribe("orders", selector.All(), e.inbox("shipping").Each(e.apply)))
+		require.NoError(t, err)
+		msgs, _ := numbered("k", 10)
+		placeOrders := func() { e.add(msgs...) }
+
+		cluster.Run(t, consumer.Combine(relay, shipping))
+		placeOrders()
+		require.NoError(t, store.WaitSent(ctx))
+		require.NoError(t, cluster.WaitIdle(ctx))
+
+		require.Len(t, e.effects(), 10)
 	})
 }
 

@@ -173,6 +173,18 @@ func TestSlowLine(t *testing.T) {
 	}
 }
 
+// The broker stores each message, but answers later than an attempt waits by default.
+func TestSlowBroker(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		msgs, want := numbered("k", 200)
+		e.add(msgs...)
+		e.cluster.On(sends...).Delay(1200 * time.Millisecond)
+		e.relay(e.store)
+		require.NoError(t, e.store.WaitSent(e.ctx))
+		require.Equal(t, want, e.firsts("k"))
+	})
+}
+
 // pagesRead returns how often PostgreSQL has read a page of the outbox or its indexes. The relay must
 // share the only connection of e.
 func (e *env) pagesRead() (n int) {

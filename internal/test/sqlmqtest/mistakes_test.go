@@ -47,6 +47,39 @@ func TestTransactJoinsTheHandler(t *testing.T) {
 	})
 }
 
+// Rolling back to the savepoint of another goroutine would also undo what the handler has written meanwhile.
+func TestJoinedGoroutineCannotUndoTheHandler(t *testing.T) {
+	on(t, dialects, func(t *testing.T, e *env) {
+		for _, nested := range []bool{false, true} {
+			began, written := make(chan struct{}), make(chan struct{})
+			fail := func(context.Context, *sql.Tx) error {
+				close(began)
+				<-written
+				return errHandler
+			}
+			err := e.inbox("g").Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+				beside := background(func() error {
+					return e.store.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
+						if !nested {
+							return fail(ctx, tx)
+						}
+						_ = e.store.Transact(ctx, fail)
+						return nil
+					})
+				})
+				<-began
+				err := e.apply(ctx, tx, m)
+				close(written)
+				<-beside
+				return err
+			}).Handle(e.ctx, views("a"))
+			require.ErrorIs(t, err, errHandler)
+			require.ErrorContains(t, err, "WithoutTransaction")
+			require.Zero(t, e.count("rocketmq_inbox"))
+		}
+	})
+}
+
 // A conflict repeats the whole transaction, also if the outer function ignores it.
 func TestConflictOfAJoinedFunction(t *testing.T) {
 	on(t, []target{mariadb}, func(t *testing.T, e *env) {

@@ -3,16 +3,21 @@ package sqlmqtest
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/test/sqlserver"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -126,6 +131,96 @@ func TestHangingDriverCostsNoAttempt(t *testing.T) {
 		close(resume)
 		e.until("the other takes effect", func() bool { return e.count("effects") == 1 })
 		require.Len(t, e.cluster.DeadLetters("g"), 1)
+	})
+}
+
+// When its context ends, a handler that hangs gives up its key and the only connection.
+func TestHangingHandlerHoldsNothing(t *testing.T) {
+	on(t, []target{postgres, pq, mariadb, sqlite}, func(t *testing.T, e *env) {
+		e.db.SetMaxOpenConns(1)
+		var before func()
+		handlers := []consumer.Handler{e.inbox("std").Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+			before()
+			return e.apply(ctx, tx, m)
+		})}
+		if e.target == postgres {
+			pool, err := pgxpool.New(e.ctx, e.dsn+"&pool_max_conns=1")
+			require.NoError(t, err)
+			e.pgxPool = pool
+			t.Cleanup(pool.Close)
+			handlers = append(handlers, e.nativeInbox(e.native(), "native").Each(func(ctx context.Context, tx pgx.Tx, m *rocketmq.MessageView) error {
+				before()
+				return nativeEffect(ctx, tx, string(m.Body))
+			}))
+		}
+		for i, h := range handlers {
+			ctx, cancel := context.WithCancel(e.ctx)
+			hanging, resume := make(chan struct{}), make(chan struct{})
+			before = func() { close(hanging); <-resume }
+			first := background(func() error { return h.Handle(ctx, views("a")) })
+			receive(e, hanging)
+			before = func() {}
+			cancel()
+			err := h.Handle(e.ctx, views("a"))
+			close(resume)
+			require.NoError(t, err)
+			require.Error(t, receive(e, first))
+			require.Len(t, e.effects(), i+1)
+		}
+	})
+}
+
+func postponed(err error) bool {
+	_, ok := errors.AsType[*dispatch.Postponed](err)
+	return ok
+}
+
+// Middleware has used up the time of the call.
+func TestEndedContextIsNoOutage(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		ctx, cancel := context.WithTimeout(e.ctx, 0)
+		defer cancel()
+		for _, h := range []consumer.Handler{e.inbox("g").Each(e.apply), e.inbox("g").Batch(ignore)} {
+			err := h.Handle(ctx, views("a", "b"))
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.False(t, postponed(err))
+		}
+	})
+}
+
+func ignore(context.Context, *sql.Tx, []*rocketmq.MessageView) error { return nil }
+
+// The key of the message still fits, but not the row of the handler.
+func TestFullDatabaseCostsNoAttempt(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		e.db.SetMaxOpenConns(1)
+		_, err := e.db.ExecContext(e.ctx, "PRAGMA max_page_count = 1")
+		require.NoError(t, err)
+		large := func(ctx context.Context, tx *sql.Tx) error { return e.effect(ctx, tx, strings.Repeat("x", 9000)) }
+		for _, h := range []consumer.Handler{
+			e.inbox("g").Each(func(ctx context.Context, tx *sql.Tx, _ *rocketmq.MessageView) error { return large(ctx, tx) }),
+			e.inbox("g").Batch(func(ctx context.Context, tx *sql.Tx, _ []*rocketmq.MessageView) error { return large(ctx, tx) }),
+		} {
+			err := h.Handle(e.ctx, views("a", "b"))
+			require.ErrorContains(t, err, "full")
+			require.True(t, postponed(err))
+		}
+	})
+}
+
+// One message of a batch is a duplicate, and the time ends while another member has the next.
+func TestWaitingForAKeyCostsNoAttempt(t *testing.T) {
+	on(t, []target{mariadb}, func(t *testing.T, e *env) {
+		in := e.inbox("g")
+		require.NoError(t, in.Each(e.apply).Handle(e.ctx, views("a")))
+		require.NoError(t, in.Each(func(context.Context, *sql.Tx, *rocketmq.MessageView) error {
+			ctx, cancel := context.WithCancel(e.ctx)
+			batch := background(func() error { return in.Batch(ignore).Handle(ctx, views("a", "b")) })
+			e.untilBlocked()
+			cancel()
+			require.True(t, postponed(receive(e, batch)))
+			return nil
+		}).Handle(e.ctx, views("b")))
 	})
 }
 

@@ -1,9 +1,13 @@
 package sqlmqtest
 
 import (
+	"bytes"
+	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -121,7 +125,10 @@ func TestRepairOverHTTP(t *testing.T) {
 		try("GET /", "", 200, `"backlog": 3`)
 		try("GET /messages?topic=orders&limit=2", "", 200, `"more": true`)
 		try("GET /messages?topic=orders&shardingKey=k&limit=2", "", 200, `"more": false`)
-		try("GET /parked?topic=orders", "", 200, `"messages": []`)
+		try("GET /parked", "", 200, `"messages": []`)
+		e.exec("UPDATE rocketmq_outbox SET state = 2 WHERE seq = 1")
+		try("GET /parked?limit=1", "", 200, `"parked": true`)
+		try("GET /parked?topic=orders", "", 400, "is not one of")
 		try("POST /retry/?id=1", "", 405, "without a slash")
 		try("POST /retry?id=1", "", 404, "no message")
 		try("POST /discard", "topic=orders&shardingKey=a%26b", 200, `"changed": 1`, "Content-Type", "application/x-www-form-urlencoded")
@@ -143,6 +150,70 @@ func TestRedirectFailingKey(t *testing.T) {
 		require.Equal(t, 5000, e.changed(e.store.Redirect(e.ctx, sqlmq.ByTopic("orders"), "events")))
 		e.untilSent()
 		require.Empty(t, e.bodies("k"))
+	})
+}
+
+// The copy is committed, but the parked row cannot be deleted.
+func TestRedirectIsRepeated(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		e.add(message("k", "a"))
+		e.exec("UPDATE rocketmq_outbox SET state = 2, failures = 1")
+		sel := sqlmq.ByID(e.parked()[0].ID)
+		e.exec("CREATE TRIGGER refuse BEFORE DELETE ON rocketmq_outbox BEGIN SELECT RAISE(ABORT, 'interrupted'); END")
+		require.ErrorContains(t, errorOf(e.store.Redirect(e.ctx, sel, "events")), "interrupted")
+		e.exec("DROP TRIGGER refuse")
+		require.Zero(t, e.changed(e.store.RetryAll(e.ctx, sel)), "it must not go to both topics")
+		require.Zero(t, e.changed(e.store.Redirect(e.ctx, sel, "events")))
+		require.Empty(t, e.entries(sqlmq.ByTopic("orders")))
+		require.Len(t, e.entries(sqlmq.ByTopic("events")), 1)
+	})
+}
+
+// Each message is moved by one of the calls, and those for a topic keep their order.
+func TestRepairsOverlap(t *testing.T) {
+	on(t, all, func(t *testing.T, e *env) {
+		var msgs []*rocketmq.Message
+		for i := range 3000 {
+			msgs = append(msgs, &rocketmq.Message{Topic: "odrers", ShardingKey: fmt.Sprint(i % 10), Body: fmt.Appendf(nil, "%04d", i)})
+		}
+		e.add(msgs...)
+		e.exec("UPDATE rocketmq_outbox SET failures = 1 WHERE seq <= 10")
+		targets := []string{"orders", "orders", "events"}
+		var moved atomic.Int64
+		var calls []<-chan error
+		for _, to := range targets {
+			calls = append(calls, background(func() error {
+				n, err := e.store.Redirect(e.ctx, sqlmq.ByTopic("odrers"), to)
+				moved.Add(n)
+				return err
+			}))
+		}
+		for _, call := range calls {
+			if err := receive(e, call); err != nil {
+				require.ErrorIs(t, err, rocketmq.ErrNotFound)
+			}
+		}
+		require.EqualValues(t, len(msgs), moved.Load())
+		require.Equal(t, len(msgs), e.count("rocketmq_outbox"))
+		for _, to := range targets[1:] {
+			require.True(t, slices.IsSortedFunc(e.entries(sqlmq.ByTopic(to)), func(a, b sqlmq.Entry) int { return bytes.Compare(a.Message.Body, b.Message.Body) }))
+		}
+		require.Empty(t, e.entries(sqlmq.ByTopic("odrers")))
+	})
+}
+
+func TestRepairAllParked(t *testing.T) {
+	on(t, dialects, func(t *testing.T, e *env) {
+		for _, key := range []string{"a", "b"} {
+			e.add(message(key, strings.Repeat("x", 2000)), message(key, "behind"))
+		}
+		e.relay(e.store, sqlmq.WithProducer(producer.WithMaxBody(1024)))
+		e.until("both are parked", func() bool { return len(e.entries(sqlmq.AllParked())) == 2 })
+		require.ErrorIs(t, e.store.WaitSent(e.ctx), rocketmq.ErrInvalidMessage)
+		require.Equal(t, 2, e.changed(e.store.DiscardAll(e.ctx, sqlmq.AllParked())))
+		require.NoError(t, e.store.WaitSent(e.ctx))
+		require.Equal(t, []string{"behind", "behind"}, append(e.bodies("a"), e.bodies("b")...))
+		require.ErrorIs(t, errorOf(e.store.RetryAll(e.ctx, sqlmq.AllParked())), rocketmq.ErrNotFound)
 	})
 }
 

@@ -219,6 +219,18 @@ func TestPoolerWithPreparedStatements(t *testing.T) {
 	})
 }
 
+// Such an error of the handler's own statement is not the fault of its message.
+func TestLostStatementCostsNoAttempt(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		err := e.inbox("g").Each(func(ctx context.Context, tx *sql.Tx, _ *rocketmq.MessageView) error {
+			_, err := tx.ExecContext(ctx, "EXECUTE prepared_elsewhere")
+			return err
+		}).Handle(e.ctx, views("a"))
+		require.True(t, postponed(err))
+		require.ErrorContains(t, err, "cache_describe")
+	})
+}
+
 // grants are those of docs/DATABASE-PRODUCTION.md, apart from SELECT and the optional ones.
 var grants = []string{
 	"INSERT ON rocketmq_outbox", "UPDATE ON rocketmq_outbox", "DELETE ON rocketmq_outbox", "UPDATE ON rocketmq_meta",

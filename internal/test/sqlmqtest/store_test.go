@@ -197,6 +197,7 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 			"Discard":    func(ctx context.Context) error { return e.store.Discard(ctx, "1") },
 			"Handle":     func(ctx context.Context) error { return in.Each(e.apply).Handle(ctx, views("a")) },
 			"Ready":      r.Ready,
+			"WaitSent":   e.store.WaitSent,
 			"Topics":     func(ctx context.Context) error { return errorOf(e.store.Topics(ctx)) },
 			"RetryAll":   func(ctx context.Context) error { return errorOf(e.store.RetryAll(ctx, sqlmq.ByID("1"))) },
 			"DiscardAll": func(ctx context.Context) error { return errorOf(e.store.DiscardAll(ctx, sqlmq.ByID("1"))) },
