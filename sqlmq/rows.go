@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -167,13 +168,36 @@ func (v *snapshot) laneStates(rows []*row, states ...int) (map[int64]stateSet, e
 
 // heldLanes is laneStates for the states that hold back a ready row.
 func (v *snapshot) heldLanes(rows []*row) (map[int64]stateSet, error) {
-	if len(rows) > 32 { // usually no row at all is in such a state
+	if len(rows) > 32 { // usually no row at all is in such a state, or only those of another topic
 		var highest int
 		if _, err := v.first("SELECT state FROM {outbox} {by outbox_lane} ORDER BY state DESC, lane DESC", nil, &highest); err != nil || highest == stateReady {
 			return nil, err
+		} else if highest == stateDeferred {
+			if may, err := v.mayHaveDeferred(rows); err != nil || !may {
+				return nil, err
+			}
+			return v.laneStates(rows, stateDeferred)
 		}
 	}
 	return v.laneStates(rows, stateDeferred, stateParked, stateWaiting)
+}
+
+// mayHaveDeferred returns false only if the topics of rows have no deferred row.
+func (v *snapshot) mayHaveDeferred(rows []*row) (bool, error) {
+	var topics []string
+	for _, r := range rows {
+		if !slices.Contains(topics, r.topic) {
+			if topics = append(topics, r.topic); len(topics) > len(rows)/32 { // asking for each lane costs less
+				return true, nil
+			}
+		}
+	}
+	found, err := v.deferredBetween(0, math.MaxInt64, 1) // without a place
+	for i := 0; i < len(topics) && err == nil && len(found) == 0; i++ {
+		first := firstPlace(topics[i])
+		found, err = v.deferredBetween(first, first+placesOfTopic, 1)
+	}
+	return len(found) > 0, err
 }
 
 // waitingIn returns some waiting rows of a lane, in no order. With equal bounds, MariaDB would sort them all.

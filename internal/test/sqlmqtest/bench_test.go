@@ -52,81 +52,108 @@ func TestSpeed(t *testing.T) {
 	if *rounds == 0 {
 		t.Skip("needs -rounds; see make bench-sql")
 	}
-	setUp := func() *env {
-		e := newEnv(t, postgres, postgres.newDSN(t), testbroker.Dir(t.TempDir()), testbroker.Topic("latency", 4))
-		e.ctx = t.Context()
-		return e
+	t.Run("inbox", inboxSpeed)
+	t.Run("relay", relaySpeed)
+	t.Run("latency", latencySpeed)
+}
+
+func speedEnv(t *testing.T) *env {
+	e := newEnv(t, postgres, postgres.newDSN(t), testbroker.Dir(t.TempDir()), testbroker.Topic("latency", 4))
+	e.ctx = t.Context()
+	return e
+}
+
+// A variant is one line of the results. base names the one that it is compared with.
+type variant struct {
+	name, base string
+	measure    func() float64
+}
+
+// compare measures each variant once in a round. The next round reverses their order.
+func compare(rounds int, unit string, variants ...variant) {
+	figures := map[string][]float64{}
+	order := slices.Clone(variants)
+	for range rounds {
+		for _, v := range order {
+			figures[v.name] = append(figures[v.name], v.measure())
+		}
+		slices.Reverse(order)
 	}
-	small, large, dead := setUp(), setUp(), setUp()
-	large.exec(fmt.Sprintf(`INSERT INTO rocketmq_inbox SELECT sha256(i::text::bytea), %d + i FROM generate_series(1, %d) i`,
+	for _, v := range variants {
+		all := figures[v.name]
+		fmt.Printf("%-15s %7.0f %-10s (%.0f to %.0f)", v.name, median(all), unit, slices.Min(all), slices.Max(all))
+		if v.base != "" {
+			fmt.Printf("  %.2f x %s", median(all)/median(figures[v.base]), v.base)
+		}
+		fmt.Println()
+	}
+}
+
+func (e *env) fillInbox() {
+	e.exec(fmt.Sprintf(`INSERT INTO rocketmq_inbox SELECT sha256(i::text::bytea), %d + i FROM generate_series(1, %d) i`,
 		time.Now().Add(24*time.Hour).UnixMilli(), *largeRows))
-	large.fillOutbox("events", *largeRows+*rounds*(longRun+2000))
+}
+
+func inboxSpeed(t *testing.T) {
+	small, large := speedEnv(t), speedEnv(t)
+	large.fillInbox()
 	for _, e := range []*env{small, large} {
 		e.preload()
 		e.settle()
 	}
-
-	figures := map[string][]float64{}
-	note := func(name string, v float64) { figures[name] = append(figures[name], v) }
-	for range *rounds {
-		for _, v := range []struct {
-			name    string
-			e       *env
-			handler func(e *env, group string) consumer.Handler
-		}{
-			{"handler", small, plainHandler}, {"inbox", small, inboxHandler}, {"inbox, large", large, inboxHandler},
-			{"pgx handler", small, plainNativeHandler}, {"pgx inbox", small, nativeInboxHandler}, {"pgx bare", small, bareInboxHandler},
-		} {
+	rate := func(e *env, handler func(e *env, group string) consumer.Handler) func() float64 {
+		return func() float64 {
+			if e == small { // or later variants would meet a larger table
+				e.exec("TRUNCATE rocketmq_inbox, effects")
+			}
 			group := fmt.Sprint("group", databases.Add(1))
-			note(v.name, v.e.handlerRate(group, v.handler(v.e, group)))
+			return e.handlerRate(group, handler(e, group))
 		}
 	}
-	for range *rounds {
-		note("past missing", dead.timePast("missing"))
-		note("past hanging", dead.timePast("orders"))
+	// The differences are small, so these get more rounds.
+	compare(3**rounds, "messages/s", variant{"pgx handler", "", rate(small, plainNativeHandler)},
+		variant{"pgx inbox", "pgx handler", rate(small, nativeInboxHandler)}, variant{"pgx bare", "pgx handler", rate(small, bareInboxHandler)})
+	compare(*rounds, "messages/s", variant{"handler", "", rate(small, plainHandler)},
+		variant{"inbox", "handler", rate(small, inboxHandler)}, variant{"inbox, large", "inbox", rate(large, inboxHandler)})
+}
+
+func relaySpeed(t *testing.T) {
+	small, large, dead := speedEnv(t), speedEnv(t), speedEnv(t)
+	compare(*rounds, "ms", variant{"past missing", "", func() float64 { return dead.timePast("missing") }},
+		variant{"past hanging", "", func() float64 { return dead.timePast("orders") }})
+
+	drain := func(e *env, n int) func() float64 {
+		return func() float64 {
+			e.fillOutbox("events", n)
+			return e.relayRate(int64(n))
+		}
 	}
 	dead.fillOutbox("missing", *largeRows)
 	dead.settle()
-	for range *rounds {
-		dead.fillOutbox("events", backlog)
-		note("relay, new dead", dead.relayRate(backlog))
-	}
+	compare(*rounds, "messages/s", variant{"relay, short", "", drain(small, backlog)}, variant{"relay, new dead", "relay, short", drain(dead, backlog)})
+
 	r := dead.relay(dead.store)
 	dead.poll("the dead topic is set aside", func() bool {
 		return dead.count("(SELECT 1 FROM rocketmq_outbox WHERE state = 0 ORDER BY due_ms, seq LIMIT 1) t") == 0
 	})
 	require.NoError(t, r.Close(dead.ctx))
+	large.fillOutbox("events", *largeRows+*rounds*(longRun+2000))
 	dead.settle()
-	for i := range *rounds {
-		note("watermill", small.watermillRate(fmt.Sprint("outbox", i)))
-		small.fillOutbox("events", backlog)
-		note("relay", small.relayRate(backlog))
-		note("relay, large", large.relayRate(longRun))
-		dead.fillOutbox("events", longRun)
-		note("relay, dead", dead.relayRate(longRun))
-	}
-	// What is left of the backlog now waits behind parked messages.
+	large.settle()
+	compare(*rounds, "messages/s",
+		variant{"watermill", "", func() float64 { return small.watermillRate(fmt.Sprint("outbox", databases.Add(1))) }},
+		variant{"relay", "watermill", drain(small, longRun)},
+		variant{"relay, large", "relay", func() float64 { return large.relayRate(longRun) }},
+		variant{"relay, dead", "relay", drain(dead, longRun)})
+}
+
+func latencySpeed(t *testing.T) {
+	small, large := speedEnv(t), speedEnv(t)
+	large.fillInbox()
+	large.fillOutbox("events", *largeRows)
 	large.exec("UPDATE rocketmq_outbox SET state = CASE WHEN seq IN (SELECT MIN(seq) FROM rocketmq_outbox GROUP BY lane) THEN 2 ELSE 3 END")
 	large.settle()
-	for range *rounds {
-		note("latency", small.latency())
-		note("latency, large", large.latency())
-	}
-
-	for _, line := range [][3]string{
-		{"handler", "messages/s"}, {"inbox", "messages/s", "handler"}, {"inbox, large", "messages/s", "inbox"},
-		{"pgx handler", "messages/s"}, {"pgx inbox", "messages/s", "pgx handler"}, {"pgx bare", "messages/s", "pgx handler"},
-		{"watermill", "messages/s"}, {"relay", "messages/s", "watermill"}, {"relay, large", "messages/s", "relay"},
-		{"relay, dead", "messages/s", "relay"}, {"relay, new dead", "messages/s", "relay"}, {"past missing", "ms"}, {"past hanging", "ms"},
-		{"latency", "us"}, {"latency, large", "us", "latency"},
-	} {
-		v := figures[line[0]]
-		fmt.Printf("%-15s %7.0f %-10s (%.0f to %.0f)", line[0], median(v), line[1], slices.Min(v), slices.Max(v))
-		if line[2] != "" {
-			fmt.Printf("  %.2f x %s", median(v)/median(figures[line[2]]), line[2])
-		}
-		fmt.Println()
-	}
+	compare(*rounds, "us", variant{"latency", "", small.latency}, variant{"latency, large", "latency", large.latency})
 }
 
 func median(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
