@@ -445,8 +445,14 @@ func (x *trial) skipsWhilePaused() {
 	x.publishMore(o.topic, &ms, 160)
 	x.lull()
 	x.skipBacklog(o.topic)
+	// A queue whose pull is not answered yet has nothing cached either, so its offset must have moved, too.
+	end := x.ends(o.topic)
 	x.until("the member has dropped the backlog", func() bool {
-		return !slices.ContainsFunc(m.queues(o.topic), func(q consumer.QueueHealth) bool { return q.Cached > 0 })
+		cached, done := 0, 0
+		for _, q := range m.queues(o.topic) {
+			cached, done = cached+q.Cached, done+int(q.Committed)
+		}
+		return cached == 0 && (done == end || x.path == asPop || x.path == asInOrder)
 	})
 	x.ok(m.resume())
 	later := x.publishMore(o.topic, &ms, 16)
