@@ -67,11 +67,11 @@ func (d Dialect) readOnly(err error) bool {
 // otherSession reports whether a prepared statement is missing or exists already, as happens behind a pooler.
 func (d Dialect) otherSession(err error) bool { return d.is(err, "26000,42P05", "", "") }
 
-func (d Dialect) full(err error) bool { return d.is(err, "53100", "1021,1114", "disk is full") }
+func (d Dialect) diskFull(err error) bool { return d.is(err, "53100", "1021", "disk is full") }
 
 // outage reports whether the server says that it is shutting down, read-only or out of something.
 func (d Dialect) outage(err error) bool {
-	return d.readOnly(err) || d.full(err) || d.is(err, "08,53,57P,58", "1047,1053,1927", "disk I/O error")
+	return d.readOnly(err) || d.diskFull(err) || d.is(err, "08,53,57P,58", "1047,1053,1114,1927", "disk I/O error")
 }
 
 // disconnected reports whether the error of a driver means that it has lost its connection.
@@ -81,7 +81,10 @@ func disconnected(err error) bool {
 		hasText(err, "invalid connection", "conn closed")
 }
 
-const noAnswer = "the database does not answer, or the pool has no free connection"
+const (
+	noAnswer   = "the database does not answer, or the pool has no free connection"
+	poolerHint = "behind a pooler that does not keep prepared statements, set default_query_exec_mode=cache_describe for pgx, or max_prepared_statements in PgBouncer 1.21 or later"
+)
 
 var errNoTables = errors.New("call CreateTables, or apply the statements of DDL")
 
@@ -106,7 +109,7 @@ func (s *Store) failed(what string, err error) error {
 	case d.readOnly(err):
 		hint = "; connect to the primary, and turn off " + d.pick("default_transaction_read_only", "read_only and transaction_read_only", "query_only")
 	case d.otherSession(err):
-		hint = "; behind a pooler that does not keep prepared statements, set default_query_exec_mode=cache_describe for pgx, or max_prepared_statements in PgBouncer 1.21 or later"
+		hint = "; " + poolerHint
 	}
 	return fmt.Errorf("sqlmq: %s: %w%s", what, err, hint)
 }

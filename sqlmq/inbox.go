@@ -144,12 +144,8 @@ func (a *Adapter[T]) handle(ctx context.Context, first claim, more, f func(conte
 		dispatch.MayPostpone(ctx, false)
 		return f(ctx, tx)
 	})
-	switch d := a.store.dialect; {
-	case err == nil, why == misused:
-	case more != nil && !called:
+	if err != nil && why != misused && (more != nil && !called || a.store.dialect.diskFull(err)) {
 		why = unavailable
-	case d.full(err), d.otherSession(err):
-		why, err = unavailable, a.store.failed("handle the message", err)
 	}
 	return why, err
 }

@@ -79,6 +79,18 @@ func (a *Adapter[T]) call(ctx context.Context, in *scope, f func(context.Context
 	return f(context.WithValue(ctx, scopeKey{}, in), in.tx.(T))
 }
 
+// calls returns how many functions are running from the first of the transaction to the one that has ctx,
+// also in other transactions.
+func (in *scope) calls(ctx context.Context) int {
+	others := 0
+	for s, _ := ctx.Value(scopeKey{}).(*scope); s != nil && (s.transaction != in.transaction || s.depth > 0); s = s.outer {
+		if s.transaction != in.transaction && !s.ended.Load() {
+			others++
+		}
+	}
+	return in.depth + 1 + others
+}
+
 // callsOnStack returns the number of scopes that the calling goroutine has entered. Noting the goroutine of
 // each transaction instead would cost a tenth of an inbox's rate.
 func callsOnStack() (n int) {
@@ -118,7 +130,7 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 		return err
 	}
 	// If an outer function runs on another goroutine, the savepoint may get its statements, too.
-	concurrent := callsOnStack() <= in.depth
+	concurrent := callsOnStack() < in.calls(ctx)
 	err = errPanicked
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), statementTimeout)

@@ -88,7 +88,7 @@ func (s *Store) walk(ctx context.Context, sel Selection, dir direction, f func([
 	} else if dir == newestFirst {
 		query += " DESC"
 	}
-	if sel.id != "" {
+	if sel.topic == "" {
 		c = withDetails
 	}
 	result := fmt.Errorf("%w: sqlmq: no message of the outbox %s", rocketmq.ErrNotFound, sel.condition())

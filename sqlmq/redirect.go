@@ -26,7 +26,8 @@ var errRowsChanged = errors.New("sqlmq: a relay or another repair keeps changing
 
 // Redirect moves the selected messages to another topic, and returns their number. They keep their ids and their
 // order, and follow the messages that were added for that topic before. Each is moved once, also if calls overlap
-// or are repeated. If the old topic takes a message while the call runs, that may arrive at both.
+// or are repeated. Messages of their keys that are not selected go on to the old topic. If that takes a
+// selected message while the call runs, it may arrive at both.
 //
 // The errors are as for [Store.RetryAll], [rocketmq.ErrInvalidMessage] for an invalid topic, or
 // [rocketmq.ErrInvalidOption] if all selected messages have that topic. It stops at a message that is damaged or

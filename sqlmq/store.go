@@ -68,10 +68,10 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 // Transact calls f in a transaction, and commits it if f returns nil. If f has added messages
 // to the outbox, the relays of this store send them at once.
 //
-// After a deadlock, a serialization failure or SQLITE_BUSY it calls f again in a new transaction,
-// until ten attempts have failed and 10 s have passed. For that, f must return the errors of its
-// statements, wrapped or not. It must not end the transaction itself. If it panics, the
-// transaction is rolled back and the panic continues.
+// After a deadlock, a serialization failure, SQLITE_BUSY or a prepared statement that a pooler has
+// lost, it calls f again in a new transaction, until ten attempts have failed and 10 s have passed.
+// For that, f must return the errors of its statements, wrapped or not. It must not end the
+// transaction itself. If it panics, the transaction is rolled back and the panic continues.
 //
 // If ctx comes from a handler of an [Inbox], or from another running transaction of this package on
 // the same [sql.DB], f joins that transaction and commits with it. An error of f rolls back to a

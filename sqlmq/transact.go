@@ -48,7 +48,7 @@ type cause int
 
 const (
 	rejected    cause = iota // by the function, or because of what it did
-	unavailable              // the database failed before the function was called, or is full
+	unavailable              // the database failed before the function was called, or its disk is full
 	interrupted              // the database failed later
 	misused                  // the function has ended the transaction, so it must not be called again
 )
@@ -73,8 +73,11 @@ func (a *Adapter[T]) transact(ctx context.Context, first claim, f func(context.C
 }
 
 func (a *Adapter[T]) attempts(ctx context.Context, first claim, f func(context.Context, T) error) (why cause, err error) {
-	err = repeat(ctx, func(err error) bool { return why != misused && a.store.dialect.conflict(err) }, func() (err error) {
-		why, err = a.attempt(ctx, first, f)
+	d := a.store.dialect
+	err = repeat(ctx, func(err error) bool { return why != misused && (d.conflict(err) || d.otherSession(err)) }, func() (err error) {
+		if why, err = a.attempt(ctx, first, f); d.otherSession(err) {
+			a.store.log.Warn("a transaction has failed", "err", err, "hint", poolerHint)
+		}
 		return err
 	})
 	return why, err
@@ -112,6 +115,8 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 	case ending == nil:
 	case errors.Is(ending, sql.ErrTxDone) && ctx.Err() == nil:
 		return misused, fmt.Errorf("%w: the function must not call Commit or Rollback, not even with defer: %w", ErrCommitUnknown, cmp.Or(err, ending))
+	case ctx.Err() != nil && (disconnected(err) || errors.Is(err, sql.ErrTxDone)): // the driver has ended it for the context
+		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	case err != nil:
 	case hasText(ending, "unexpectedly resulted in rollback", "in a failed transaction"): // pgx and lib/pq
 		err = fmt.Errorf("%w: %w", errIgnored, ending)

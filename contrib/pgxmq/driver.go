@@ -42,12 +42,12 @@ func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement s
 		_ = finish(ctx, conn, tx, false) // err is the cause
 		return nil, nil, 0, err
 	}
-	return tx, endWith(ctx, conn, tx), rows, nil
+	return tx, d.endWith(ctx, conn, tx), rows, nil
 }
 
 // endWith returns the end of a transaction, and also ends it with ctx, as database/sql does. A handler that
 // hangs would otherwise keep its key of the inbox locked.
-func endWith(ctx context.Context, conn *pgxpool.Conn, tx pgx.Tx) sqlmq.EndFunc {
+func (d driver) endWith(ctx context.Context, conn *pgxpool.Conn, tx pgx.Tx) sqlmq.EndFunc {
 	// Only the socket may be closed while the function still uses tx.
 	socket, taken := conn.Conn().PgConn().Conn(), make(chan *pgx.Conn, 1)
 	stop := context.AfterFunc(ctx, func() {
@@ -58,7 +58,11 @@ func endWith(ctx context.Context, conn *pgxpool.Conn, tx pgx.Tx) sqlmq.EndFunc {
 		if stop() {
 			return finish(ending, conn, tx, commit)
 		}
-		_ = (<-taken).Close(ctx) // its socket is closed
+		dead := <-taken
+		if hook := d.pool.Config().BeforeClose; hook != nil {
+			hook(dead)
+		}
+		_ = dead.Close(ctx) // its socket is closed
 		return ctx.Err()
 	}
 }

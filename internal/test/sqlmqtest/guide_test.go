@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jmoiron/sqlx"
@@ -177,7 +178,7 @@ func TestGuidePGX(t *testing.T) {
 
 func TestGuideTesting(t *testing.T) {
 	on(t, all, func(t *testing.T, e *env) {
-		ctx, cluster, store := e.ctx, e.cluster, e.store
+		cluster, store := e.cluster, e.store
 		relay, err := sqlmq.NewRelay(store)
 		require.NoError(t, err)
 		shipping, err := consumer.NewOrdered(e.client, "shipping", consumer.Subscribe("orders", selector.All(), e.inbox("shipping").Each(e.apply)))
@@ -187,6 +188,8 @@ func TestGuideTesting(t *testing.T) {
 
 		cluster.Run(t, consumer.Combine(relay, shipping))
 		placeOrders()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // a misspelt topic is retried for ever
+		defer cancel()
 		require.NoError(t, store.WaitSent(ctx))
 		require.NoError(t, cluster.WaitIdle(ctx))
 

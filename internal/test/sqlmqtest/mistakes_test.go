@@ -50,7 +50,9 @@ func TestTransactJoinsTheHandler(t *testing.T) {
 // Rolling back to the savepoint of another goroutine would also undo what the handler has written meanwhile.
 func TestJoinedGoroutineCannotUndoTheHandler(t *testing.T) {
 	on(t, dialects, func(t *testing.T, e *env) {
-		for _, nested := range []bool{false, true} {
+		elsewhere := newEnv(t, sqlite, sqlite.newDSN(t)).store
+		// The goroutine calls Transact directly, or inside of a transaction on this or another database.
+		for _, around := range []*sqlmq.Store{nil, e.store, elsewhere} {
 			began, written := make(chan struct{}), make(chan struct{})
 			fail := func(context.Context, *sql.Tx) error {
 				close(began)
@@ -59,10 +61,10 @@ func TestJoinedGoroutineCannotUndoTheHandler(t *testing.T) {
 			}
 			err := e.inbox("g").Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
 				beside := background(func() error {
-					return e.store.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
-						if !nested {
-							return fail(ctx, tx)
-						}
+					if around == nil {
+						return e.store.Transact(ctx, fail)
+					}
+					return around.Transact(ctx, func(ctx context.Context, _ *sql.Tx) error {
 						_ = e.store.Transact(ctx, fail)
 						return nil
 					})
@@ -77,6 +79,12 @@ func TestJoinedGoroutineCannotUndoTheHandler(t *testing.T) {
 			require.ErrorContains(t, err, "WithoutTransaction")
 			require.Zero(t, e.count("rocketmq_inbox"))
 		}
+		require.NoError(t, e.store.Transact(e.ctx, func(ctx context.Context, _ *sql.Tx) error {
+			return elsewhere.Transact(ctx, func(ctx context.Context, _ *sql.Tx) error {
+				_ = e.store.Transact(ctx, func(context.Context, *sql.Tx) error { return errHandler })
+				return nil
+			})
+		}), "on the same goroutine, it is undone alone")
 	})
 }
 

@@ -164,9 +164,22 @@ func TestHangingHandlerHoldsNothing(t *testing.T) {
 			err := h.Handle(e.ctx, views("a"))
 			close(resume)
 			require.NoError(t, err)
-			require.Error(t, receive(e, first))
+			require.ErrorIs(t, receive(e, first), context.Canceled)
 			require.Len(t, e.effects(), i+1)
 		}
+	})
+}
+
+// The connection of a transaction is closed when its context ends, but the error names the context.
+func TestNativeErrorOfAnEndedContext(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		s := e.native()
+		ctx, cancel := context.WithCancel(e.ctx)
+		require.ErrorIs(t, s.Transact(ctx, func(_ context.Context, tx pgx.Tx) error {
+			cancel()
+			e.until("the connection has left the pool", func() bool { return e.pool().Stat().AcquiredConns() == 0 })
+			return nativeEffect(e.ctx, tx, "x")
+		}), context.Canceled)
 	})
 }
 

@@ -162,7 +162,10 @@ func TestRedirectIsRepeated(t *testing.T) {
 		e.exec("CREATE TRIGGER refuse BEFORE DELETE ON rocketmq_outbox BEGIN SELECT RAISE(ABORT, 'interrupted'); END")
 		require.ErrorContains(t, errorOf(e.store.Redirect(e.ctx, sel, "events")), "interrupted")
 		e.exec("DROP TRIGGER refuse")
-		require.Zero(t, e.changed(e.store.RetryAll(e.ctx, sel)), "it must not go to both topics")
+		require.Zero(t, e.changed(e.store.RetryAll(e.ctx, sqlmq.ByTopic("orders"))), "it must not go to both topics")
+		for _, other := range []sqlmq.Selection{sel, sqlmq.AllParked()} {
+			require.ErrorContains(t, errorOf(e.store.DiscardAll(e.ctx, other)), "being redirected")
+		}
 		require.Zero(t, e.changed(e.store.Redirect(e.ctx, sel, "events")))
 		require.Empty(t, e.entries(sqlmq.ByTopic("orders")))
 		require.Len(t, e.entries(sqlmq.ByTopic("events")), 1)

@@ -219,15 +219,17 @@ func TestPoolerWithPreparedStatements(t *testing.T) {
 	})
 }
 
-// Such an error of the handler's own statement is not the fault of its message.
-func TestLostStatementCostsNoAttempt(t *testing.T) {
+// The next transaction may get a session that has the handler's statement.
+func TestLostStatementIsRepeated(t *testing.T) {
 	on(t, []target{postgres}, func(t *testing.T, e *env) {
-		err := e.inbox("g").Each(func(ctx context.Context, tx *sql.Tx, _ *rocketmq.MessageView) error {
-			_, err := tx.ExecContext(ctx, "EXECUTE prepared_elsewhere")
-			return err
-		}).Handle(e.ctx, views("a"))
-		require.True(t, postponed(err))
-		require.ErrorContains(t, err, "cache_describe")
+		calls := 0
+		require.NoError(t, e.inbox("g").Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
+			if calls++; calls <= 3 {
+				return errorOf(tx.ExecContext(ctx, "EXECUTE prepared_elsewhere"))
+			}
+			return e.apply(ctx, tx, m)
+		}).Handle(e.ctx, views("a")))
+		require.Equal(t, []string{"a"}, e.effects())
 	})
 }
 
