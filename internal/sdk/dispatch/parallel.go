@@ -46,8 +46,9 @@ func (w *worker) keep(ctx context.Context, to *Handler, r report, why error) boo
 
 // Postponing reports whether the handler has just postponed messages, or waits so long that it is likely to.
 func (h *Handler) Postponing() bool {
-	return time.Since(time.Unix(0, h.lastPostponed.Load())) < 2*postponeFor+overdueGrace ||
-		slices.ContainsFunc(h.workersAtWork(), (*worker).waitsLong)
+	// The workers come first, because a long wait sets lastPostponed when it ends.
+	return slices.ContainsFunc(h.workersAtWork(), (*worker).waitsLong) ||
+		time.Since(time.Unix(0, h.lastPostponed.Load())) < 2*postponeFor+overdueGrace
 }
 
 // settleBatch deals with an unordered call that did not return nil.

@@ -58,16 +58,21 @@ type workerKey struct{}
 func MayPostpone(ctx context.Context, may bool) {
 	if w, ok := ctx.Value(workerKey{}).(*worker); ok {
 		w.mu.Lock()
+		if c := &w.call; c.runs && c.waitsLong() && c.w.feed.Handler != nil {
+			c.w.feed.Handler.lastPostponed.Store(time.Now().UnixNano())
+		}
 		w.call.mayPostpone, w.call.spareUntil = may, time.Now().Add(overdueGrace)
 		w.mu.Unlock()
 	}
 }
 
 // waitsLong reports whether such a wait has lasted for overdueGrace.
+func (c *call) waitsLong() bool { return c.mayPostpone && time.Now().After(c.spareUntil) }
+
 func (w *worker) waitsLong() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.call.mayPostpone && time.Now().After(w.call.spareUntil)
+	return w.call.waitsLong()
 }
 
 // beginCall notes that a handler is called.
