@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20261229112614-0dd79581f0ef
+	github.com/gorocketmq/rocketmq v0.0.0-20261229121751-a12f90ab243a
 	github.com/jackc/pgx/v5 v5.13.0
 )
 
