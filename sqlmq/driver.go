@@ -75,12 +75,13 @@ func (d stdDriver) Begin(ctx context.Context, level sql.IsolationLevel, statemen
 	if tx, err = begin(ctx, &sql.TxOptions{Isolation: level}); err != nil {
 		return nil, nil, 0, release(err)
 	}
-	stop := func() bool { return true }
-	if conn != nil { // a function that hangs must not keep it from the pool
-		stop = context.AfterFunc(ctx, func() { _ = conn.Close() })
+	stop := func() {}
+	if conn != nil {
+		stop = closeWith(ctx, conn)
 	}
 	end = func(_ context.Context, commit bool) error {
-		if stop(); commit {
+		stop()
+		if commit {
 			return release(tx.Commit())
 		}
 		return release(tx.Rollback())
@@ -91,6 +92,21 @@ func (d stdDriver) Begin(ctx context.Context, level sql.IsolationLevel, statemen
 		}
 	}
 	return tx, end, rows, err
+}
+
+// closeWith returns conn to its pool when ctx ends, so that a function that hangs cannot keep it. stop
+// prevents that, or waits until it is done.
+func closeWith(ctx context.Context, conn *sql.Conn) (stop func()) {
+	closed := make(chan struct{})
+	prevent := context.AfterFunc(ctx, func() {
+		defer close(closed)
+		_ = conn.Close() // a dead one is closed already
+	})
+	return func() {
+		if !prevent() {
+			<-closed
+		}
+	}
 }
 
 func (stdDriver) Exec(ctx context.Context, tx *sql.Tx, statement string, args ...any) (int64, error) {
