@@ -26,10 +26,10 @@ import (
 // tag, keys and body. The id alone is not unique: Apache's brokers up to 5.3.3 give one id to all
 // messages of a batch from a Java client, and ids repeat after a month.
 //
-// While the database cannot be used, messages wait in the consumer and lose no attempt. That holds
-// for a full disk, and for every failure of the database before the handler is called, also [ErrSchema]. If it
-// fails during the call, the message is tried once more at once, unless its context has ended. Middleware
-// must keep such an error in the chain of the one that it returns.
+// While the database cannot be used, messages wait in the consumer and lose no attempt. That covers
+// a full disk, and every failure before the handler is called, such as [ErrSchema]. If the database fails
+// during the call, the message gets a second try at once, unless its context has ended. Middleware must
+// return or wrap the inbox's error, or the attempt counts.
 //
 // Handlers remove expired keys in small batches as they add new ones; see [WithRetention].
 type Inbox struct {

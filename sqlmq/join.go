@@ -79,8 +79,8 @@ func (a *Adapter[T]) call(ctx context.Context, in *scope, f func(context.Context
 	return f(context.WithValue(ctx, scopeKey{}, in), in.tx.(T))
 }
 
-// calls returns how many functions are running from the first of the transaction to the one that has ctx,
-// also in other transactions.
+// calls returns what callsOnStack would be if the whole transaction ran on the goroutine that has ctx. Scopes
+// of other transactions that have begun inside of it count, too.
 func (in *scope) calls(ctx context.Context) int {
 	others := 0
 	for s, _ := ctx.Value(scopeKey{}).(*scope); s != nil && (s.transaction != in.transaction || s.depth > 0); s = s.outer {
@@ -114,7 +114,7 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 	defer in.turn.Release()
 	tx, ok := in.tx.(T)
 	if !ok {
-		return invalid("the function takes a %T, and cannot join the %T that is running; call Transact of the store that began that", tx, in.tx)
+		return invalid("the function takes a %T, but the running transaction is a %T; use the store that has begun it", tx, in.tx)
 	}
 	if want := a.store.isolation; want > max(in.store.isolation, sql.LevelReadCommitted) {
 		return invalid("the function needs the isolation level %v, but the transaction that is running has %v", want, in.store.isolation)

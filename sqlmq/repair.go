@@ -36,7 +36,7 @@ func (s *Store) unpark(ctx context.Context, id, what string, c change) error {
 
 // RetryAll lets the relays try those of the selected messages now that are parked or have failed, and
 // returns their number. The error is [rocketmq.ErrNotFound] if the outbox has no selected message, and
-// [rocketmq.ErrInvalidOption] if a [Store.Redirect] of one is unfinished and the selection has no topic.
+// [rocketmq.ErrInvalidOption] if [ByID] or [AllParked] meets a message whose [Store.Redirect] is unfinished.
 //
 // After another error, at least that many are done; call it again for the rest.
 func (s *Store) RetryAll(ctx context.Context, sel Selection) (int64, error) {
@@ -60,7 +60,7 @@ func (s *Store) repair(ctx context.Context, sel Selection, dir direction, what s
 		condition = "AND state + 0 = {parked}"
 	}
 	err = s.walk(ctx, sel, dir, func(rows []*row) error {
-		// Without the mark, the rest of its key would go to the old topic. Selections of a key or topic include that rest.
+		// A redirect's mark keeps the rest of its key from the old topic, so it may only go together with that rest.
 		if i := slices.IndexFunc(rows, func(r *row) bool { return r.reason == redirected }); i >= 0 && sel.topic == "" {
 			return invalid("message %q is being redirected from %q; if that was interrupted, repeat it", rows[i].id, rows[i].topic)
 		}

@@ -74,12 +74,14 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 // transaction itself. If it panics, the transaction is rolled back and the panic continues.
 //
 // If ctx comes from a handler of an [Inbox], or from another running transaction of this package on
-// the same [sql.DB], f joins that transaction and commits with it. An error of f rolls back to a
-// savepoint, so no other goroutine may use the transaction directly meanwhile. Calls from other
-// goroutines take turns, and the error of one fails the whole transaction. So does a context that
-// ends during a statement. A stricter [WithIsolation] than that of the transaction is refused as
-// [rocketmq.ErrInvalidOption]. To commit on its own, also in a goroutine with [context.WithoutCancel],
-// use [WithoutTransaction].
+// the same [sql.DB], f joins that transaction and commits with it. To commit f on its own, use
+// [WithoutTransaction]; [context.WithoutCancel] does not do that. When f joins:
+//
+//   - An error of f rolls back to a savepoint. That undoes all statements since f began, so other
+//     goroutines must not use the transaction directly while f runs.
+//   - Other goroutines may call Transact, and take turns. If such a call fails, the whole transaction fails.
+//   - The whole transaction also fails if ctx ends during a statement.
+//   - A stricter [WithIsolation] than that of the transaction is refused as [rocketmq.ErrInvalidOption].
 //
 // After [ErrCommitUnknown] the transaction may have committed; after any other error it has not.
 func (s *Store) Transact(ctx context.Context, f func(ctx context.Context, tx *sql.Tx) error) error {

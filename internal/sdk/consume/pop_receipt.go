@@ -165,7 +165,7 @@ func (r *receipt) renew() {
 			if !due {
 				due = true
 				s.forgetRate()
-				// Before 5.5 that costs an attempt, which an outage must not.
+				// Brokers before 5.5 count giving back as an attempt, and postponed messages must lose none.
 				if r.cancel != nil || !s.calls.Handler.Postponing() {
 					r.giveBackWaiting()
 				}

@@ -46,7 +46,7 @@ type Handler struct {
 	paused  atomic.Bool
 	surplus atomic.Bool // there are more workers than limit
 
-	lastPostponed atomic.Int64 // or the end of a long wait, see MayPostpone; ns since 1970
+	lastPostponed atomic.Int64 // when a call was postponed or ended a long wait, in ns since 1970
 
 	mu      sync.Mutex // guards all below
 	limit   int
