@@ -42,6 +42,10 @@ type Route struct {
 	Publish  []Queue // writable queues of brokers that have a master, sorted by broker and id
 	Readable []Queue // readable queues, sorted likewise
 	Brokers  []RouteBroker
+	// BrokerOrder has the names of the brokers in the order in which the name server listed
+	// them when the route last changed; selector.InRouteOrder goes by it. It is nil if the
+	// topic fixes the order of its queues: if it is static or has an order configuration.
+	BrokerOrder []string
 }
 
 // RouteBroker is one broker group of a [Route]: a master and its replicas.

@@ -142,7 +142,7 @@ func (a *Client) Route(ctx context.Context, topic string) (rocketmq.Route, error
 		}
 		return out
 	}
-	route := rocketmq.Route{Topic: rt.Unwrap(r.Topic), Publish: public(r.Publish), Readable: public(r.Readable)}
+	route := rocketmq.Route{Topic: rt.Unwrap(r.Topic), Publish: public(r.Publish), Readable: public(r.Readable), BrokerOrder: slices.Clone(r.Listed)}
 	for _, name := range r.BrokerNames() {
 		b := r.Brokers[name]
 		route.Brokers = append(route.Brokers, rocketmq.RouteBroker{Name: name, Cluster: b.Cluster, Addrs: maps.Clone(b.Addrs)})

@@ -79,6 +79,8 @@
 // keys move, when it repeats an ordered message without an answer, and for the first one-way
 // message with a key.
 //
-// The official Go client maps keys to other queues. While its producers send to the
-// same topic, use WithSelector(selector.HashFNV()).
+// The hash selector of the official Go client maps keys to other queues. While its producers
+// send to the same topic, use WithSelector(selector.InRouteOrder(selector.HashFNV())) for its
+// release 2.1.2, and WithSelector(selector.HashFNV()) for its master branch. The command
+// "rmq topic selector" tells from the stored messages which selector fits.
 package producer

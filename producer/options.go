@@ -121,8 +121,10 @@ func WithRetries(n int) Option { return func(c *config) { c.retries = n } }
 
 // WithSelector sets how the queue of a message is chosen. By default, messages with a
 // sharding key go to the queue that selector.Hash returns, as in Java, and all others are
-// distributed round-robin over the brokers that have not failed recently. Use
-// selector.HashFNV if producers with the official Go client send to the same topic.
+// distributed round-robin over the brokers that have not failed recently. If producers with
+// the hash selector of the official Go client send to the same topic, use
+// selector.InRouteOrder(selector.HashFNV()) for its release 2.1.2, and selector.HashFNV()
+// for its master branch; package selector has the details.
 func WithSelector(s selector.QueueSelector) Option { return func(c *config) { c.selector = s } }
 
 // WithAutoCreate lets sends create a topic that does not exist, with the given number

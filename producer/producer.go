@@ -91,7 +91,8 @@ func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, opts ...SendOp
 }
 
 // Queues returns the queues that can currently receive messages of a topic, sorted by
-// broker and id.
+// broker and id. If the selector of [WithSelector] is selector.InRouteOrder or
+// selector.InReverseRouteOrder, the brokers are in that order instead.
 func (p *Producer) Queues(ctx context.Context, topic string) ([]rocketmq.Queue, error) {
 	return p.pipe.Queues(ctx, topic)
 }

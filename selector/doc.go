@@ -5,7 +5,7 @@
 //
 // A [QueueSelector] says which queue a producer sends a message to:
 //
-//	producer.New(client, producer.WithSelector(selector.HashFNV()))
+//	producer.New(client, producer.WithSelector(selector.RoundRobin()))
 //
 // # Sharding keys and other clients
 //
@@ -13,5 +13,12 @@
 // the topic send them to the same queue. By default, and with [Hash], producers choose
 // the same queue as Java's SelectMessageQueueByHash. The hash selector of the official
 // Go client (rocketmq-client-go) chooses other queues. While such producers send to the
-// same topic, for example during a migration, use [HashFNV].
+// same topic, for example during a migration, use the selector that matches theirs:
+//
+//	InRouteOrder(HashFNV())  // release 2.1.2
+//	HashFNV()                // its master branch
+//
+// Older releases, and a process with several producers, may need [InReverseRouteOrder]. On a
+// topic with one broker, all three choose the same queue. The command "rmq topic selector"
+// tells from the stored messages of a topic which one fits.
 package selector

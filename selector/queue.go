@@ -14,10 +14,10 @@ import (
 // send a message, and by many goroutines at once.
 type QueueSelector interface {
 	// Select returns an index into queues. The list is not empty, and is sorted by
-	// broker and id, or in the order that the topic's configuration defines; it must
-	// not be changed or kept. avoid is the broker of the previous attempt, which
-	// failed, or "" on the first attempt. Selectors that keep messages together ignore
-	// it. If Select returns an error, the send fails.
+	// broker and id, or in the order that the topic's configuration defines, or as
+	// [InRouteOrder] arranges it; it must not be changed or kept. avoid is the broker of
+	// the previous attempt, which failed, or "" on the first attempt. Selectors that keep
+	// messages together ignore it. If Select returns an error, the send fails.
 	Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error)
 }
 
@@ -55,10 +55,11 @@ func Random() QueueSelector {
 // The official Go client (rocketmq-client-go) chooses other queues: see [HashFNV].
 func Hash() QueueSelector { return &hash{index: HashIndex} }
 
-// HashFNV is like [Hash], but chooses the same queue as NewHashQueueSelector of the
-// official Go client on 64-bit machines. Use it while producers with that client send
-// to the same topic, because messages are in order only if all producers choose the
-// same queue.
+// HashFNV is like [Hash], but has the hash function of NewHashQueueSelector of the
+// official Go client on 64-bit machines. It chooses the same queue as the master branch of
+// that client, which sorts brokers by name. Its releases up to 2.1.2 do not: on a topic
+// with several brokers, they need [InRouteOrder] or [InReverseRouteOrder] around HashFNV.
+// Messages are in order only if all producers of a topic choose the same queue.
 //
 // To change from one selector to the other, stop all producers of the topic, wait until
 // the consumers have caught up, and start the producers with the new selector.

@@ -34,6 +34,9 @@ func makeRoute(topic string, d *wire.RouteData) *Route {
 		if !ok {
 			continue
 		}
+		if d.OrderTopicConf == "" {
+			rt.Listed = append(rt.Listed, q.BrokerName)
+		}
 		if q.Perm&wire.PermRead != 0 {
 			rt.Readable = appendQueues(rt.Readable, topic, q.BrokerName, int(q.ReadQueues))
 		}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,6 +17,7 @@ func TestStaticRoute(t *testing.T) {
 	}
 	rt := makeRoute("t", &d)
 	require.True(t, rt.Static())
+	require.Nil(t, rt.Listed)
 	require.Equal(t, rt.Readable, rt.Publish)
 	var hosts []string
 	for i, q := range rt.Readable {
@@ -36,5 +38,21 @@ func TestActingMasterIsNoMaster(t *testing.T) {
 		require.Equal(t, c.masterless, rt.Masterless)
 		require.Empty(t, rt.Publish)
 		require.Len(t, rt.Readable, 2)
+	}
+}
+
+func TestRouteKeepsListedOrder(t *testing.T) {
+	route := func(brokers ...string) *Route {
+		d := routeOf(2, brokers...)
+		return makeRoute("t", &d)
+	}
+	before := route("b=b:1", "c=c:1", "a=a:1")
+	require.Equal(t, []string{"b", "c", "a"}, before.Listed)
+	require.True(t, route("a=a:1", "b=b:1", "c=c:1").equal(before), "another order alone is no change")
+
+	for _, left := range [][]string{{"b=b:1", "c=c:1"}, {"b=b:1", "a=a:1"}, {"c=c:1", "a=a:1"}, {"a=a:1"}, {"c=c:1"}} {
+		rt := route(left...)
+		rt.keepAway(before, time.Now(), time.Minute, func(string) bool { return true })
+		require.Equal(t, before.Listed, rt.Listed, "brokers that are away keep their places")
 	}
 }

@@ -54,6 +54,9 @@ type Route struct {
 	Publish  []Queue // writable, of brokers with a master, sorted by broker and id; or as the topic's order configuration has them
 	Readable []Queue // readable; sorted by broker and id
 	Brokers  map[string]Broker
+	// Listed has the names of the brokers in the order of the queues in the name server's answer. It
+	// is nil if the topic is static or has an order configuration. Another order alone is no change.
+	Listed []string
 	// Proxied is true if the route came from Apache's proxy. All brokers then have the proxy's
 	// address, and it forwards requests by the name of the broker.
 	Proxied bool
@@ -62,8 +65,9 @@ type Route struct {
 	Masterless []string
 	// Keyed is what Publish was before a broker with replicas lost its master. Until KeyedUntil
 	// sharding keys choose from it, so that they keep their queues during an election.
-	Keyed      []Queue
-	KeyedUntil time.Time
+	Keyed       []Queue
+	KeyedListed []string // what Listed was then
+	KeyedUntil  time.Time
 
 	unused *atomic.Int64        // periodic refreshes since the last use; shared by the versions of a route
 	hosts  map[Queue]string     // of a static topic: the broker that has each queue now
@@ -136,6 +140,24 @@ func (r *Route) keepAway(before *Route, now time.Time, limit time.Duration, sile
 	if r.away != nil {
 		slices.SortFunc(r.Readable, compareQueues)
 		slices.Sort(r.Masterless)
+		r.keepPlaces(before)
+	}
+}
+
+// keepPlaces puts each broker that is away into Listed, behind the one that it followed before.
+func (r *Route) keepPlaces(before *Route) {
+	if r.Listed == nil {
+		return
+	}
+	r.Listed = slices.Clone(r.Listed) // a clone shares it with a published route
+	next := 0
+	for _, name := range before.Listed {
+		if i := slices.Index(r.Listed, name); i >= 0 {
+			next = i + 1
+		} else if _, away := r.away[name]; away {
+			r.Listed = slices.Insert(r.Listed, next, name)
+			next++
+		}
 	}
 }
 
@@ -146,15 +168,15 @@ func (r *Route) clone() *Route {
 	return &c
 }
 
-// keepKeys sets Keyed and KeyedUntil. That time is shorter than the default timeout of a send.
+// keepKeys sets Keyed, KeyedListed and KeyedUntil. That time is shorter than the default timeout of a send.
 func (r *Route) keepKeys(before *Route, now time.Time) {
 	for _, name := range r.Masterless {
 		switch {
 		case !r.Brokers[name].Replicated():
 		case now.Before(before.KeyedUntil):
-			r.Keyed, r.KeyedUntil = before.Keyed, before.KeyedUntil
+			r.Keyed, r.KeyedListed, r.KeyedUntil = before.Keyed, before.KeyedListed, before.KeyedUntil
 		case before.activeMaster(name) != "":
-			r.Keyed, r.KeyedUntil = before.Publish, now.Add(ElectionLimit)
+			r.Keyed, r.KeyedListed, r.KeyedUntil = before.Publish, before.Listed, now.Add(ElectionLimit)
 		}
 	}
 }
@@ -166,9 +188,9 @@ func compareQueues(a, b Queue) int {
 	return int(a.ID) - int(b.ID)
 }
 
-// equal compares everything except the version.
+// equal compares everything except the version and the order of Listed.
 func (r *Route) equal(o *Route) bool {
-	if o == nil || r.Topic != o.Topic || r.Proxied != o.Proxied || !maps.Equal(r.hosts, o.hosts) || !slices.Equal(r.Publish, o.Publish) || !slices.Equal(r.Readable, o.Readable) || !slices.Equal(r.Masterless, o.Masterless) || len(r.Brokers) != len(o.Brokers) {
+	if o == nil || r.Topic != o.Topic || r.Proxied != o.Proxied || (r.Listed == nil) != (o.Listed == nil) || !maps.Equal(r.hosts, o.hosts) || !slices.Equal(r.Publish, o.Publish) || !slices.Equal(r.Readable, o.Readable) || !slices.Equal(r.Masterless, o.Masterless) || len(r.Brokers) != len(o.Brokers) {
 		return false
 	}
 	for name, b := range r.Brokers {

@@ -27,14 +27,15 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 		tb = tb.keyed
 	}
 	if r.m.ShardingKey != "" && !r.opts.Fixed {
-		p.warnIfKeysMove(tb)
+		p.warnIfKeysMove(tb, sel)
 	}
 	var i int
 	switch {
 	case r.opts.Fixed:
 		i, err = p.fixedQueue(tb, r)
 	case sel != nil:
-		i, err = selectedQueue(sel, tb, r, failed)
+		r.to, err = selectedQueue(sel, tb, r, failed)
+		return err
 	case r.m.ShardingKey != "":
 		i = selector.HashIndex(r.m.ShardingKey, len(tb.queues))
 	default:
@@ -62,15 +63,15 @@ func (p *Pipeline) BrokerOf(m *rocketmq.Message) string {
 	r := p.newRecord(context.Background(), m, new(Options))
 	defer p.recycle(r)
 	r.async = true // a panic is left to the send
-	i, err := selectedQueue(p.cfg.Selector, tb, r, nil)
+	q, err := selectedQueue(p.cfg.Selector, tb, r, nil)
 	if err != nil {
 		return ""
 	}
-	if again, _ := selectedQueue(p.cfg.Selector, tb, r, nil); again != i {
+	if again, _ := selectedQueue(p.cfg.Selector, tb, r, nil); again != q {
 		tb.topic.selectorVaries.Store(true) // further questions would make it skip queues
 		return ""
 	}
-	return string(tb.refs[i].name)
+	return string(q.name)
 }
 
 // KnownBrokers returns the number of brokers of a topic, or 0 if that is not known without waiting.
@@ -132,9 +133,9 @@ type selectorError struct{ error }
 // Unwrap returns what went wrong.
 func (e *selectorError) Unwrap() error { return e.error }
 
-// selectedQueue returns the index of the queue that the selector chooses. If the send has no
+// selectedQueue returns the queue that the selector chooses, or nil and an error. If the send has no
 // caller that a panic could reach, that becomes its error.
-func selectedQueue(sel selector.QueueSelector, tb *table, r *record, failed history) (i int, err error) {
+func selectedQueue(sel selector.QueueSelector, tb *table, r *record, failed history) (_ *queue, err error) {
 	if r.async {
 		defer func() {
 			if v := recover(); v != nil {
@@ -146,11 +147,13 @@ func selectedQueue(sel selector.QueueSelector, tb *table, r *record, failed hist
 	if len(failed) > 0 {
 		avoid = failed[len(failed)-1].Queue.Broker
 	}
-	switch i, err = sel.Select(r.m, tb.queues, avoid); {
+	sel, from := tb.lineupFor(sel)
+	i, err := sel.Select(r.m, from.queues, avoid)
+	switch {
 	case err != nil:
-		return 0, &selectorError{fmt.Errorf("queue selector: %w", err)}
+		return nil, &selectorError{fmt.Errorf("queue selector: %w", err)}
 	case i < 0 || i >= len(tb.queues):
-		return 0, &selectorError{fmt.Errorf("queue selector: index %d is outside of the %d queues", i, len(tb.queues))}
+		return nil, &selectorError{fmt.Errorf("queue selector: index %d is outside of the %d queues", i, len(tb.queues))}
 	}
-	return i, nil
+	return from.refs[i], nil
 }

@@ -66,7 +66,7 @@ func ValidateGroup(name string) error {
 	if err := wire.ValidateGroup(name); err != nil {
 		return err
 	}
-	if name == wire.GroupDefaultProd || strings.HasPrefix(name, "%") {
+	if strings.HasPrefix(name, "%") {
 		return fmt.Errorf("the group %q is reserved", name)
 	}
 	return nil
@@ -232,7 +232,7 @@ func (p *Pipeline) Flush(ctx context.Context) error {
 }
 
 // Queues returns the queues that can receive messages of a topic, in the order in which
-// selectors get them.
+// the pipeline's selector gets them.
 func (p *Pipeline) Queues(ctx context.Context, topic string) ([]rocketmq.Queue, error) {
 	if !p.gate.Enter() {
 		return nil, rocketmq.ErrClosed
@@ -244,7 +244,8 @@ func (p *Pipeline) Queues(ctx context.Context, topic string) ([]rocketmq.Queue, 
 	if err != nil {
 		return nil, err
 	}
-	return append([]rocketmq.Queue(nil), tb.queues...), nil
+	_, l := tb.lineupFor(p.cfg.Selector)
+	return append([]rocketmq.Queue(nil), l.queues...), nil
 }
 
 // Close rejects new sends, waits for those in progress and leaves the producer group.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/chance"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/selector"
 )
 
 // topics has the topics that messages were sent to.
@@ -40,6 +42,8 @@ type table struct {
 	route  *client.Route
 	queues []rocketmq.Queue // for selectors, with the topic name without the namespace
 	refs   []*queue         // one for each of queues
+	// listed and reversed have the same queues for selector.InRouteOrder and InReverseRouteOrder.
+	listed, reversed lineup
 	// borrowed is set if the route is the default topic's, because the topic
 	// itself does not exist yet.
 	borrowed bool
@@ -47,6 +51,52 @@ type table struct {
 	keyed    *table // of route.Keyed; usually nil
 
 	lingering buffer // of records for any queue
+}
+
+// lineup has the queues of a table in the order in which a selector gets them.
+type lineup struct {
+	queues []rocketmq.Queue
+	refs   []*queue // one for each of queues
+}
+
+// lineUp sets listed and reversed. Without names of brokers, the queues keep their order.
+func (tb *table) lineUp(brokers []string) {
+	if len(brokers) < 2 {
+		tb.listed = lineup{tb.queues, tb.refs}
+		tb.reversed = tb.listed
+		return
+	}
+	place := make(map[string]int, len(brokers))
+	for i, name := range brokers {
+		place[name] = i
+	}
+	sorted := func(sign int) lineup {
+		l := lineup{make([]rocketmq.Queue, len(tb.refs)), slices.Clone(tb.refs)}
+		slices.SortStableFunc(l.refs, func(a, b *queue) int { return sign * (place[a.Broker] - place[b.Broker]) })
+		for i, q := range l.refs {
+			l.queues[i] = q.Queue
+		}
+		return l
+	}
+	tb.listed, tb.reversed = sorted(1), sorted(-1)
+}
+
+// routeOrdered is what selector.InRouteOrder and selector.InReverseRouteOrder return.
+type routeOrdered interface {
+	RouteOrder() (inner selector.QueueSelector, reverse bool)
+}
+
+// lineupFor returns the selector to call in place of sel, and the queues to call it with.
+func (tb *table) lineupFor(sel selector.QueueSelector) (selector.QueueSelector, lineup) {
+	o, ok := sel.(routeOrdered)
+	if !ok {
+		return sel, lineup{tb.queues, tb.refs}
+	}
+	inner, reverse := o.RouteOrder()
+	if reverse {
+		return inner, tb.reversed
+	}
+	return inner, tb.listed
 }
 
 // queue is a queue of a table, with what waits for it.
@@ -144,9 +194,11 @@ func (p *Pipeline) makeTable(ctx context.Context, name string) (*table, error) {
 		tb := &table{topic: t, route: rt, borrowed: borrowed, made: time.Now()}
 		tb.lingering.tb = tb
 		tb.queues, tb.refs = p.build(tb, name, rt.Publish)
+		tb.lineUp(rt.Listed)
 		if len(rt.Keyed) > 0 && !borrowed {
 			tb.keyed = &table{topic: t, route: rt}
 			tb.keyed.queues, tb.keyed.refs = p.build(tb, name, rt.Keyed)
+			tb.keyed.lineUp(rt.KeyedListed)
 		}
 		if len(rt.Publish) == 0 && len(rt.Masterless) > 0 && !borrowed {
 			return p.makeTable(ctx, name) // the master has gone meanwhile

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/selector"
 )
 
 // warnings is what a topic needs to log the cases in which a producer cannot keep the order of a key.
@@ -16,13 +18,18 @@ type warnings struct {
 // warnEvery limits the warnings about repeated messages of a topic.
 const warnEvery = time.Minute
 
-// warnIfKeysMove is called when the queue of a sharding key is chosen from tb.
-func (p *Pipeline) warnIfKeysMove(tb *table) {
+// warnIfKeysMove is called when the queue of a sharding key is chosen from tb, by sel if that is not nil.
+func (p *Pipeline) warnIfKeysMove(tb *table, sel selector.QueueSelector) {
 	w := &tb.topic.warnings
 	if w.keyedBy.Load() == tb {
 		return
 	}
-	if before := w.keyedBy.Swap(tb); before != nil && !slices.Equal(before.queues, tb.queues) {
+	before := w.keyedBy.Swap(tb)
+	if before == nil {
+		return
+	}
+	_, was := before.lineupFor(sel)
+	if _, is := tb.lineupFor(sel); !slices.Equal(was.queues, is.queues) {
 		p.cfg.Handle.Logger.Warn("sharding keys move to other queues; consumers may handle newer messages of a key before older ones",
 			"topic", tb.queues[0].Topic, "queuesBefore", len(before.queues), "queues", len(tb.queues))
 	}
