@@ -1,6 +1,7 @@
 package namesrv
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -56,13 +57,28 @@ func (t *tables) zoneRoute(topic, zone string) []byte {
 func (t *tables) routeData(topic string) (*wire.RouteData, bool) {
 	queues := t.topics[topic]
 	d := &wire.RouteData{OrderTopicConf: t.order[topic]}
-	for _, name := range slices.Sorted(maps.Keys(queues)) {
+	for _, name := range inHashMapOrder(slices.Collect(maps.Keys(queues))) {
 		d.Queues = append(d.Queues, queues[name])
 		if b := t.brokers[name]; b != nil {
 			d.Brokers = append(d.Brokers, *b)
 		}
 	}
 	return d, len(d.Brokers) > 0
+}
+
+// inHashMapOrder sorts names as Java iterates over a HashMap with these keys, and returns them.
+// Clients that do not sort a route's brokers choose the queue of a key by this order.
+func inHashMapOrder(names []string) []string {
+	buckets := uint32(16)
+	for len(names) > int(buckets/4*3) {
+		buckets *= 2
+	}
+	bucket := func(name string) uint32 {
+		h := uint32(wire.JavaHash(name))
+		return (h ^ h>>16) % buckets
+	}
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(bucket(a), bucket(b)), cmp.Compare(a, b)) })
+	return names
 }
 
 // clusterInfo returns all clusters with their brokers.

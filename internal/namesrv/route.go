@@ -13,9 +13,12 @@ import (
 //	             (Apache's remark), 1 if the topic is missing
 //	    format   standard JSON for clients of 4.9.4 and later and for those that
 //	             request it, otherwise, and for routes of one zone, fastjson's dialect
+//	    order    that of Java's HashMap of the names: broker-b, broker-c, broker-a
 //
-// Unlike Apache: brokers are sorted by name, and filterServerTable is always empty (filter
-// servers were removed in 4.3). Static topics (topicQueueMappingByBroker) are not supported.
+// Unlike Apache: the order depends only on the names. Apache lists names of one hash bucket in
+// the order of their registration, and keeps the larger table of a topic that once had more
+// than 12 brokers. filterServerTable is always empty (filter servers were removed in 4.3).
+// Static topics (topicQueueMappingByBroker) are not supported.
 // As by default in Apache, a slave is never presented as master (supportActingMaster), and
 // routes are answered immediately after the start (needWaitForService).
 

@@ -1,6 +1,7 @@
 package namesrv
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -330,4 +331,23 @@ func TestZoneRoute(t *testing.T) {
 	all, ok := tb.routeData("T")
 	require.True(t, ok)
 	require.Len(t, all.Brokers, 3, "the filter works on a copy")
+}
+
+// The orders are those of a HashMap in OpenJDK, whose table grows with the 13th key.
+func TestRouteListsBrokersAsApache(t *testing.T) {
+	for _, want := range []string{"ba", "bca", "dbca", "jkhifgdebcal", "jkhifgdelmbca", "jkhifgderspqnolmbcazxyvwtu"} {
+		tb := newTables()
+		for i := range len(want) {
+			name := "broker-" + string(rune('a'+i))
+			mustRegister(t, tb, report(name, 0, name+":1", "T", "U"))
+		}
+		d, _ := tb.routeData("T")
+		var queues, brokers string
+		for i := range d.Queues {
+			queues += strings.TrimPrefix(d.Queues[i].BrokerName, "broker-")
+			brokers += strings.TrimPrefix(d.Brokers[i].BrokerName, "broker-")
+		}
+		require.Equal(t, want, queues)
+		require.Equal(t, want, brokers)
+	}
 }
