@@ -18,7 +18,8 @@
 //	InRouteOrder(HashFNV())  // release 2.1.2
 //	HashFNV()                // its master branch
 //
-// Older releases, and a process with several producers, may need [InReverseRouteOrder]. On a
-// topic with one broker, all three choose the same queue. The command "rmq topic selector"
-// tells from the stored messages of a topic which one fits.
+// Releases 2.0.0 to 2.1.1 need [InReverseRouteOrder] instead, and so may a process with 2.1.2
+// that has several producers or also consumes the topic. On a topic with one broker, all three
+// choose the same queue. The command "rmq topic selector" tells from the stored messages of a
+// topic which one fits.
 package selector

@@ -11,7 +11,7 @@ import (
 // queues still ascend. Static topics and those with an order configuration keep their order.
 //
 // InRouteOrder(HashFNV()) chooses the same queue as NewHashQueueSelector of release 2.1.2 of
-// the official Go client, in a process with one producer.
+// the official Go client, in a process with one producer and no consumer of the topic.
 //
 // Only a producer knows that order, so pass the result directly to producer.WithSelector or
 // producer.Via. Its Select method returns an error, for example if another selector calls
@@ -22,8 +22,9 @@ func InRouteOrder(s QueueSelector) QueueSelector { return inOrder(s, false) }
 // server lists last. The ids of a broker's queues still ascend.
 //
 // Releases up to 2.1.2 of the official Go client reverse their list of brokers each time
-// they use it. Which order a process ends up with depends on the release and on its number
-// of producers; "rmq topic selector" tells it from the stored messages.
+// they use it. A process with one producer ends up with this order in 2.0.0 to 2.1.1. So may
+// one with 2.1.2 that has several producers or also consumes the topic. The command
+// "rmq topic selector" tells the order from the stored messages.
 func InReverseRouteOrder(s QueueSelector) QueueSelector { return inOrder(s, true) }
 
 var (
