@@ -10,6 +10,7 @@ func TestThroughApachesProxy(t *testing.T) {
 	s, cluster := withCluster(t, testbroker.Proxy(), testbroker.Topic("load", 2))
 	s.ok("send orders tea --key k", "Sent")
 	s.ok("topic route orders", "broker-a")
+	s.ok("topic selector orders", "no-keys")
 	s.ok("tail orders --from earliest --count 1", "tea")
 	s.ok("msg list orders", "tea")
 	s.ok("consume orders -g billing --count 1 --exec 'exit 1' --max-attempts 1")

@@ -135,6 +135,7 @@ func TestJSONKeys(t *testing.T) {
 	for line, want := range map[string]string{
 		"topic list":            "[access brokers[] queues system topic type]",
 		"topic route orders":    "[addresses broker cluster]",
+		"topic selector orders": "candidates[agreeingKeys queueOrder selector] explanation hosts[] keys messages selector setting topic verdict",
 		"topic describe orders": "brokers[access attributes broker queues writeQueues] groups[] inPerSecond messages queues[begin broker end lastStoredAt queue] topic",
 		"group list":            "[behindMs broadcasting brokers[] deadLetters enabled group maxRetries ordered system]",
 		"lag":                   "[group lag outPerSecond topics[]]",

@@ -60,7 +60,7 @@ func topicCommand() command {
 			use: "delete TOPIC...", aliases: []string{"rm"}, summary: "Delete topics with their messages",
 			examples: []string{"rmq topic delete orders", "rmq topic delete test-1 test-2 --yes"},
 			flags:    []cli.Flag{yesFlag()}, run: deleteTopics,
-		}, exportCommand(), importCommand(), copyCommand()},
+		}, selectorCommand(), exportCommand(), importCommand(), copyCommand()},
 	}
 }
 
