@@ -42,8 +42,6 @@ func TestAllInvalidOptionsAreReported(t *testing.T) {
 		require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 		require.ErrorContains(t, err, want)
 	}
-	_, err = consumer.NewPush(cl, "G")
-	require.ErrorContains(t, err, "no subscription")
 	_, err = consumer.NewPush(nil, "G", consumer.Subscribe("T", selector.All(), h))
 	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	p, err := consumer.NewPush(cl, "G", consumer.Subscribe("T", selector.All(), h, nil), consumer.StartFrom(rocketmq.Position{}))

@@ -321,7 +321,7 @@ func TestPopOptions(t *testing.T) {
 		_, err := consumer.NewPop(b.client(), "G", consumer.WithInvisible(time.Millisecond), consumer.StartFrom(rocketmq.AtOffset(1)),
 			consumer.WithStrategy(rebalance.Averagely()), consumer.OnRebalance(func(context.Context, consumer.Rebalance) {}))
 		require.True(t, errors.Is(err, rocketmq.ErrInvalidOption))
-		for _, option := range []string{"WithInvisible", "StartFrom", "WithStrategy", "OnRebalance", "Subscribe"} {
+		for _, option := range []string{"WithInvisible", "StartFrom", "WithStrategy", "OnRebalance"} {
 			require.ErrorContains(t, err, option)
 		}
 	})

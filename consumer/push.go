@@ -65,9 +65,6 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	if c == nil {
 		return errNoClient
 	}
-	if len(cfg.subs) == 0 {
-		cfg.fault("Subscribe", "no subscription; at least one is needed")
-	}
 	if cfg.store != nil && cfg.strategy != nil {
 		cfg.fault("WithStrategy", "Broadcast reads all queues, there is nothing to divide: leave WithStrategy out")
 	}
@@ -102,7 +99,7 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 func (m *member) newInner(cfg *config) error {
 	hc := consume.HandlerConfig{
 		Config:        cfg.common(m.handle, m.group),
-		Subscriptions: cfg.subscriptions(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
+		Subscriptions: cfg.subscriptions(), Defaults: defaultSettings(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
 		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff, Reasons: !cfg.noReasons,
 	}
 	if cfg.onStuck != nil {

@@ -50,9 +50,10 @@ type topicFilter struct {
 	expr  selector.Expr
 }
 
-// Subscribe passes the messages of a topic that e selects to h. A consumer needs at
-// least one subscription and can have one for each topic. All members of a group must
-// have the same subscriptions, or messages are lost; see the package documentation.
+// Subscribe passes the messages of a topic that e selects to h. A consumer can have one
+// subscription for each topic. While it has none it is no member of its group; see
+// [Push.Subscribe]. All members of a group must have the same subscriptions, or messages
+// are lost; see the package documentation.
 //
 // The topic can be %DLQ%group, the dead letters of a group. It does not exist before the
 // first one, unless it is created with package admin. Its messages have their original

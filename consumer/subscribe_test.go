@@ -58,7 +58,6 @@ func TestSubscribeWhileRunning(t *testing.T) {
 
 func TestUnsubscribeWhileRunning(t *testing.T) {
 	withRunningConsumer(t, func(t *testing.T, b *fake, c *running, got *received) {
-		require.ErrorIs(t, c.Unsubscribe("T"), rocketmq.ErrInvalidOption, "the last topic")
 		require.ErrorIs(t, c.Unsubscribe("U"), rocketmq.ErrInvalidOption, "unknown")
 		running, finish := make(chan struct{}), make(chan struct{})
 		slow := consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {

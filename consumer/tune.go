@@ -31,7 +31,8 @@ func (m *member) Subscribe(topic string, e selector.Expr, h Handler, opts ...Sub
 // Unsubscribe removes a subscription. Running handlers can finish within the drain timeout
 // ([WithDrainTimeout]); after that their context ends. The offsets are committed, so
 // that the group continues there when it subscribes to the topic again. It does not block. If
-// the topic is not subscribed, or is the last one, the error is [rocketmq.ErrInvalidOption].
+// the topic is not subscribed, the error is [rocketmq.ErrInvalidOption]. After its last subscription the
+// consumer leaves the group, so that the other members get its queues, until it subscribes again.
 func (m *member) Unsubscribe(topic string) error { return m.c.Unsubscribe(topic) }
 
 // Tune changes options of a subscription: [Concurrency], [Rate], [Batch],

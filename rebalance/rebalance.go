@@ -26,6 +26,9 @@ type Input struct {
 	Self         string           // client id of this member
 	Members      []string         // client ids of all members, in Java's sort order
 	Queues       []rocketmq.Queue // readable queues of the topic, sorted by broker name and id
+	// BrokerTopic is Topic as brokers know it, with the namespace. Other clients hash that name.
+	// If it is empty, it is the same as Topic.
+	BrokerTopic string
 }
 
 // Strategy divides the queues of a topic among the members of a group. Implementations
@@ -80,10 +83,20 @@ func AveragelyByCircle() Strategy {
 // ConsistentHash assigns queues with a hash ring, on which each member has the given
 // number of virtual nodes; 0 means 10. When a member joins or leaves, few queues move
 // between the other members, but members can have quite different numbers of queues. It
-// corresponds to Java's AllocateMessageQueueConsistentHash.
+// corresponds to Java's AllocateMessageQueueConsistentHash. The official Go client has another
+// ring: see [ConsistentHashCRC].
 func ConsistentHash(virtual int) Strategy {
 	return strategy{"CONSISTENT_HASH", func(in Input) ([]rocketmq.Queue, error) {
-		return alloc.ConsistentHash(in.Self, in.Members, in.Queues, virtual), nil
+		return alloc.OnRing(alloc.JavaRing, in.Self, in.Members, in.Queues, in.BrokerTopic, virtual), nil
+	}}
+}
+
+// ConsistentHashCRC is like [ConsistentHash], with the ring of AllocateByConsistentHash of the official Go
+// client (rocketmq-client-go). Use it in a group with members on that client, with their number of
+// virtual nodes. Members with different rings leave some queues without an owner.
+func ConsistentHashCRC(virtual int) Strategy {
+	return strategy{"CONSISTENT_HASH_CRC", func(in Input) ([]rocketmq.Queue, error) {
+		return alloc.OnRing(alloc.GoClientRing, in.Self, in.Members, in.Queues, in.BrokerTopic, virtual), nil
 	}}
 }
 

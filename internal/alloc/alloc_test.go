@@ -86,7 +86,7 @@ func strategy(t testing.TB, v vector) func(string, []string, []alloc.Queue) ([]a
 		return plain(alloc.ByCircle[alloc.Queue])
 	case "CONSISTENT_HASH":
 		return plain(func(s string, m []string, q []alloc.Queue) []alloc.Queue {
-			return alloc.ConsistentHash(s, m, q, v.VirtualNodes)
+			return alloc.OnRing(alloc.JavaRing, s, m, q, "", v.VirtualNodes)
 		})
 	case "MACHINE_ROOM":
 		return plain(func(s string, m []string, q []alloc.Queue) []alloc.Queue {
@@ -173,7 +173,7 @@ func TestDivisionsAreCompleteAndDisjoint(t *testing.T) {
 		"averagely": alloc.Averagely[alloc.Queue],
 		"circle":    alloc.ByCircle[alloc.Queue],
 		"hash": func(s string, m []string, q []alloc.Queue) []alloc.Queue {
-			return alloc.ConsistentHash(s, m, q, 0)
+			return alloc.OnRing(alloc.JavaRing, s, m, q, "", 0)
 		},
 		"room": func(s string, m []string, q []alloc.Queue) []alloc.Queue {
 			return alloc.MachineRoom(s, m, q, []string{"r"})
@@ -228,6 +228,6 @@ func BenchmarkConsistentHash(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		alloc.ConsistentHash(members[3], members, queues, 0)
+		alloc.OnRing(alloc.JavaRing, members[3], members, queues, "", 0)
 	}
 }

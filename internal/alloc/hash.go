@@ -1,8 +1,10 @@
 package alloc
 
 import (
+	"cmp"
 	"crypto/md5" // fixed by the peers' algorithm; nothing is protected with it
 	"encoding/binary"
+	"hash/crc32"
 	"slices"
 	"sort"
 	"strconv"
@@ -16,10 +18,33 @@ type point struct {
 	member int
 }
 
-// ConsistentHash places virtual points for each member on a ring, and assigns each
-// queue to the member of the next point (AllocateMessageQueueConsistentHash). If
-// virtual is not positive, it is [VirtualNodes]. The queues keep their order.
-func ConsistentHash[Q AnyQueue](self string, members []string, queues []Q, virtual int) []Q {
+// Ring says where members and queues are on a hash ring.
+type Ring struct {
+	appendPoint func(dst []byte, member string, k int64) []byte // the text of a member's point k
+	hash        func(text []byte) uint32
+	inclusive   bool // a queue belongs to a point with the same hash, not to the next one
+}
+
+// JavaRing is that of AllocateMessageQueueConsistentHash.
+var JavaRing = Ring{
+	func(dst []byte, member string, k int64) []byte {
+		return strconv.AppendInt(append(append(dst, member...), '-'), k, 10)
+	},
+	ringHash, true,
+}
+
+// GoClientRing is that of the official Go client.
+var GoClientRing = Ring{
+	func(dst []byte, member string, k int64) []byte {
+		return append(strconv.AppendInt(dst, k, 10), member...)
+	},
+	crc32.ChecksumIEEE, false,
+}
+
+// OnRing places virtual points for each member on a ring, and assigns each queue to the member of the
+// next point. A topic that is not empty is hashed instead of that of the queues. If virtual is not
+// positive, it is [VirtualNodes]. The queues keep their order.
+func OnRing[Q AnyQueue](r Ring, self string, members []string, queues []Q, topic string, virtual int) []Q {
 	me := slices.Index(members, self)
 	if me < 0 {
 		return nil
@@ -31,10 +56,8 @@ func ConsistentHash[Q AnyQueue](self string, members []string, queues []Q, virtu
 	var key []byte
 	for i, m := range members {
 		for k := range virtual {
-			key = append(key[:0], m...)
-			key = append(key, '-')
-			key = strconv.AppendInt(key, int64(k), 10)
-			ring = append(ring, point{ringHash(key), i})
+			key = r.appendPoint(key[:0], m, int64(k))
+			ring = append(ring, point{r.hash(key), i})
 		}
 	}
 	// Two points on one spot: the one put later replaces the earlier, as in a
@@ -50,9 +73,11 @@ func ConsistentHash[Q AnyQueue](self string, members []string, queues []Q, virtu
 	})
 	var out []Q
 	for _, q := range queues {
-		key = AppendText(key[:0], Queue(q))
-		h := ringHash(key)
-		at := sort.Search(len(ring), func(i int) bool { return ring[i].hash >= h })
+		named := Queue(q)
+		named.Topic = cmp.Or(topic, named.Topic)
+		key = AppendText(key[:0], named)
+		h := r.hash(key)
+		at := sort.Search(len(ring), func(i int) bool { return ring[i].hash > h || r.inclusive && ring[i].hash == h })
 		if at == len(ring) {
 			at = 0
 		}

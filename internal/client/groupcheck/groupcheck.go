@@ -134,7 +134,11 @@ func (w *Watcher) look(ctx context.Context) bool {
 
 // connections asks a broker for the connections of the group.
 func (w *Watcher) connections(ctx context.Context) (group wire.ConsumerConnection, addr string, err error) {
-	route, err := w.rt.Route(ctx, w.member.Topics()[0])
+	topics := w.member.Topics()
+	if len(topics) == 0 {
+		return group, "", errors.New("the member has no subscription any more")
+	}
+	route, err := w.rt.Route(ctx, topics[0])
 	if err != nil {
 		return group, "", err
 	}

@@ -15,7 +15,8 @@ const (
 	DifferentDivision = "members of a consumer group divide its queues differently, so some may have no owner; " +
 		"give all the same strategy, and let all or none broadcast"
 	NoOwner = "no member of the consumer group has these queues, so their messages wait until they expire; " +
-		"the rebalance strategies must cover all queues, also those of the retry topic"
+		"the rebalance strategies must cover all queues, also those of the retry topic; " +
+		"beside the consistent hashing of the official Go client, use rebalance.ConsistentHashCRC"
 )
 
 // Names of strategies, as members report them.

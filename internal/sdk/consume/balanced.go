@@ -70,7 +70,7 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 		// not noticed that an old one is dead. The member has one share all the same.
 		members = slices.Compact(members)
 		alloc.SortQueues(queues)
-		a.queues, err = b.allocate(rebalance.Input{Group: b.c.cfg.Group, Topic: t.name, Self: self, Members: members, Queues: queues})
+		a.queues, err = b.allocate(rebalance.Input{Group: b.c.cfg.Group, Topic: t.name, BrokerTopic: t.wireName, Self: self, Members: members, Queues: queues})
 		if err != nil {
 			return nil, err
 		}

@@ -51,6 +51,7 @@ type core struct {
 	drainTimeout time.Duration // 0 without handlers
 
 	topics     topicList
+	membership membership
 	table      table
 	rebalancer rebalancer
 	committer  committer
@@ -233,7 +234,7 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	}
 	var left error
 	if c.member != nil {
-		left = c.cfg.Runtime.UnregisterConsumer(ctx, c.Group())
+		left = c.unregister(ctx)
 	}
 	giving.Wait()
 	return errors.Join(slices.Concat(errs, otherErrs, []error{left})...)

@@ -45,7 +45,8 @@ type Outcome = dispatch.Outcome
 // HandlerConfig is what every consumer with handlers needs.
 type HandlerConfig struct {
 	Config
-	Subscriptions []Subscription // at least one
+	Subscriptions []Subscription
+	Defaults      Settings // of the retry topic, until there is a subscription
 	// Classify returns what the error of a handler means for message i of its batch. A
 	// panic is a *rocketmq.PanicError.
 	Classify       func(err error, i int) Outcome
@@ -121,11 +122,12 @@ func (c *HandlerConsumer) subscribeWithRetries(owner ownership) error {
 	if err := c.subscribeAll(); err != nil {
 		return err
 	}
-	t, err := c.newTopic(wire.RetryTopic(c.cfg.Group), selector.Expr{}, c.hc.Subscriptions[0].Settings)
+	t, err := c.newTopic(wire.RetryTopic(c.cfg.Group), selector.Expr{}, c.hc.Defaults)
 	if err != nil {
 		return err
 	}
 	t.retry, t.owner, c.retries.topic = true, owner, t
+	c.limitRetries()
 	return c.topics.add(t)
 }
 
@@ -270,8 +272,10 @@ func (c *HandlerConsumer) RunningInfo(_ context.Context, jstack bool) ([]byte, e
 	workers := strconv.Itoa(c.dispatcher.Workers())
 	own := map[string]string{
 		wire.InfoPoolSize: workers, "consumeThreadMin": workers, "consumeThreadMax": workers,
-		"consumeMessageBatchMaxSize": strconv.Itoa(c.dispatcher.Handlers()[0].Load().Batch),
-		"maxReconsumeTimes":          strconv.Itoa(c.hc.MaxAttempts - 1), // -1: the default, also in Java
+		"maxReconsumeTimes": strconv.Itoa(c.hc.MaxAttempts - 1), // -1: the default, also in Java
+	}
+	if all := c.dispatcher.Handlers(); len(all) > 0 {
+		own["consumeMessageBatchMaxSize"] = strconv.Itoa(all[0].Load().Batch)
 	}
 	if d := c.hc.HandlerTimeout; d > 0 {
 		own["consumeTimeout"] = strconv.FormatInt(int64(d/time.Minute), 10)

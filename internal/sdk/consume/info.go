@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -55,7 +56,10 @@ func (c *core) properties() map[string]string {
 			servers = append(servers, s.Addr)
 		}
 	}
-	limits := &c.topics.all()[0].limits
+	limits := new(cache.Limits)
+	if all := c.topics.all(); len(all) > 0 {
+		limits = &all[0].limits
+	}
 	return map[string]string{
 		wire.InfoNameserver: strings.Join(servers, ";"), wire.InfoOrderly: strconv.FormatBool(c.role.orderly), wire.InfoPoolSize: "0",
 		wire.InfoType: c.role.consumeType, wire.InfoVersion: "V5_3_3", wire.InfoStart: strconv.FormatInt(c.epoch.UnixMilli(), 10),

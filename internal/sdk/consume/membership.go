@@ -2,30 +2,91 @@ package consume
 
 import (
 	"context"
-	"slices"
+	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// join makes the consumer a member of its group. self is the whole consumer.
+// membership says whether brokers list the consumer. It is listed only while it has a subscription: a member
+// gets a share of the queues of the others' topics, and its heartbeats remove their subscriptions.
+// After join, only the rebalance loop changes it.
+type membership struct {
+	self    client.Consumer // the whole consumer
+	listed  bool
+	late    bool // it had no subscription at first
+	proxied bool // see noticeProxy
+
+	mu    sync.Mutex // is held while the consumer registers, and guards ended
+	ended bool
+}
+
+// join makes the consumer a member of its group, now or with its first subscription.
 func (c *core) join(self client.Consumer) error {
 	c.member = groupcheck.New(c.cfg.Runtime, self, c.log)
 	c.member.GroupChanged()
-	return c.cfg.Runtime.RegisterConsumer(self)
+	m := &c.membership
+	if m.self, m.late = self, c.topics.idle(); m.late {
+		c.log.Info("the consumer has no subscription; it joins its group with the first")
+		return nil
+	}
+	return c.register()
+}
+
+func (c *core) register() error {
+	m := &c.membership
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ended {
+		return rocketmq.ErrClosed
+	}
+	err := c.cfg.Runtime.RegisterConsumer(m.self)
+	m.listed = err == nil
+	return err
+}
+
+// updateMembership joins or leaves the group after subscriptions have changed. added is whether there are new ones.
+func (c *core) updateMembership(ctx context.Context, added bool) error {
+	m := &c.membership
+	switch idle := c.topics.idle(); {
+	case idle && m.listed:
+		m.listed = false
+		ctx, cancel := c.cfg.Runtime.Limited(ctx)
+		defer cancel()
+		return c.cfg.Runtime.UnregisterConsumer(ctx, c.Group())
+	case idle:
+		return nil
+	case !m.listed:
+		if err := c.register(); err != nil {
+			return err
+		}
+	case !added:
+		return nil
+	}
+	c.cfg.Runtime.Announce(ctx, c.group)
+	return nil
+}
+
+// unregister leaves the group for good.
+func (c *core) unregister(ctx context.Context) error {
+	m := &c.membership
+	m.mu.Lock()
+	m.ended = true
+	m.mu.Unlock()
+	return c.cfg.Runtime.UnregisterConsumer(ctx, c.Group())
 }
 
 // introduce tells the brokers about a member, before its first rebalance.
 func (c *core) introduce(ctx context.Context) {
 	c.group.Go(c.heartbeatLoop)
-	if c.role.model == wire.Clustering && slices.ContainsFunc(c.topics.all(), (*topic).proxied) {
-		c.group.Go(c.pollMembers)
+	c.noticeProxy(ctx)
+	if c.membership.listed {
+		c.cfg.Runtime.Announce(ctx, c.group, c.Topics()...)
 	}
-	c.cfg.Runtime.Announce(ctx, c.group, c.Topics()...)
 }
 
 func (c *core) heartbeat(ctx context.Context) {

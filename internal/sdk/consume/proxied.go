@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Apache's proxy keeps the members of a group itself. Brokers get no heartbeats, and members get no
@@ -15,11 +16,28 @@ import (
 // memberPoll is how often a member behind the proxy asks whether its group has changed.
 const memberPoll = time.Second
 
+// noticeProxy starts what a member needs behind the proxy, when its first topic there has a route.
+func (c *core) noticeProxy(ctx context.Context) {
+	m := &c.membership
+	if m.proxied || c.role.model != wire.Clustering || !slices.ContainsFunc(c.topics.all(), (*topic).proxied) {
+		return
+	}
+	m.proxied = true
+	c.group.Go(c.pollMembers)
+	if m.late && c.retries != nil {
+		c.createRetryTopic(ctx)
+	}
+}
+
 // pollMembers does what a broker's notice would.
 func (c *core) pollMembers(ctx context.Context) {
 	var known []string
 	for clock.Sleep(ctx, clock.Real(), memberPoll) {
-		ids, _, err := c.cfg.Runtime.Members(ctx, c.Group(), c.topics.all()[0].wireName)
+		topics := c.topics.all()
+		if len(topics) == 0 || topics[0].retry {
+			continue
+		}
+		ids, _, err := c.cfg.Runtime.Members(ctx, c.Group(), topics[0].wireName)
 		if slices.Sort(ids); err == nil && !slices.Equal(ids, known) {
 			known = ids
 			c.IDsChanged()

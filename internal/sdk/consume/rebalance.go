@@ -76,6 +76,9 @@ func (c *core) rebalance(ctx context.Context) (again time.Duration, err error) {
 
 // assignTopic finds the queues of one topic that this consumer is to have.
 func (c *core) assignTopic(ctx context.Context, t *topic) (*assignment, error) {
+	if t.retry && c.topics.idle() {
+		return &assignment{}, nil
+	}
 	if !t.retry && t.start.route == nil {
 		t.start.late = true
 		if err := t.open(ctx, c.cfg.Runtime.Route); err != nil {

@@ -2,9 +2,11 @@ package consume
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
@@ -39,13 +41,18 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 	failures, warned := 0, false
 	var failingSince time.Time
 	for !c.table.isClosing() { // it would revoke queues whose last commit waits for their broker
-		if r.takeAdded() && c.member != nil {
-			c.cfg.Runtime.Announce(ctx, c.group)
+		if added := r.takeAdded(); c.member != nil {
+			if err := c.updateMembership(ctx, added); err != nil && !errors.Is(err, rocketmq.ErrClosed) && ctx.Err() == nil {
+				c.log.Warn("not all brokers know that the subscriptions have changed", "err", err)
+			}
 		}
 		began := time.Now()
 		again, err := c.rebalance(ctx)
 		if ctx.Err() != nil || c.table.isClosing() {
 			return // an error may only mean that this member has left
+		}
+		if c.member != nil {
+			c.noticeProxy(ctx)
 		}
 		r.noteResult(err)
 		next := rebalanceEvery
@@ -69,7 +76,7 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 				c.log.Info("rebalance is complete again", "after", time.Since(failingSince))
 			}
 			failures, warned = 0, false
-			if c.member != nil {
+			if c.membership.listed {
 				c.member.Look(c.group)
 			}
 		}

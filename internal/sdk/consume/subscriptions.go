@@ -53,12 +53,13 @@ func (c *HandlerConsumer) Subscribe(s Subscription) error {
 	if err := c.addSubscription(s); err != nil {
 		return fmt.Errorf("%w: %w", rocketmq.ErrInvalidOption, err)
 	}
+	c.limitRetries()
 	c.updatePause()
 	c.rebalancer.noteAdded()
 	return nil
 }
 
-// Unsubscribe removes a subscription, but not the last one. Its queues are revoked: running
+// Unsubscribe removes a subscription. Its queues are revoked: running
 // handlers finish, and the offsets are committed. Retried messages of the topic are left to
 // other members.
 func (c *HandlerConsumer) Unsubscribe(topic string) error {
@@ -77,9 +78,6 @@ func (c *HandlerConsumer) removeSubscription(name string) (*topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(c.settings) == 1 {
-		return nil, fmt.Errorf("%w: topic %q is the last subscription of group %q; close the consumer instead", rocketmq.ErrInvalidOption, name, c.cfg.Group)
-	}
 	delete(c.settings, t)
 	c.removeTopic(t)
 	c.dispatcher.Remove(t.handler)
@@ -90,13 +88,24 @@ func (c *HandlerConsumer) removeSubscription(name string) (*topic, error) {
 			c.revoke(q)
 		}
 	}
+	c.limitRetries()
 	c.updatePause()
-	c.heartbeatSoon()
+	if c.topics.idle() {
+		c.rebalanceSoon()
+	} else {
+		c.heartbeatSoon()
+	}
 	return t, nil
 }
 
-// Tune changes the settings of a subscription at once, unless change returns an error. The
-// retry topic has the cache limits of the first subscription.
+// limitRetries gives the retry topic the cache limits of the first subscription. The caller holds tuning.
+func (c *HandlerConsumer) limitRetries() {
+	if retries := c.retries.topic; retries != nil && !c.topics.idle() {
+		retries.setLimits(c.settings[c.topics.all()[0]])
+	}
+}
+
+// Tune changes the settings of a subscription at once, unless change returns an error.
 func (c *HandlerConsumer) Tune(topic string, change func(s *Settings) error) error {
 	c.tuning.Lock()
 	defer c.tuning.Unlock()
@@ -110,9 +119,7 @@ func (c *HandlerConsumer) Tune(topic string, change func(s *Settings) error) err
 	}
 	c.settings[t] = s
 	t.setLimits(s)
-	if retries := c.retries.topic; retries != nil && t == c.topics.all()[0] {
-		retries.setLimits(s)
-	}
+	c.limitRetries()
 	t.handler.Tune(s.ofHandler())
 	c.wakeQueues()
 	return nil

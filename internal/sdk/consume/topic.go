@@ -102,6 +102,12 @@ func (l *topicList) all() []*topic {
 	return nil
 }
 
+// idle reports whether no topic is subscribed. The retry topic does not count.
+func (l *topicList) idle() bool {
+	all := l.all()
+	return len(all) == 0 || all[0].retry
+}
+
 // checkNew returns an error if the list has the topic.
 func (l *topicList) checkNew(t *topic) error {
 	if slices.ContainsFunc(l.all(), func(o *topic) bool { return o.wireName == t.wireName }) {

@@ -56,7 +56,7 @@ func New(cfg Config) *Dispatcher {
 
 // Open makes the pool of workers, and starts goroutines in g.
 func (d *Dispatcher) Open(g *run.Group) (err error) {
-	d.pool, err = pool.New(d.Workers(), func(v any, stack []byte) {
+	d.pool, err = pool.New(max(d.Workers(), 1), func(v any, stack []byte) {
 		d.log.Error("bug: the consumer itself panicked", "panic", fmt.Sprint(v), "stack", string(stack))
 	})
 	if err != nil {

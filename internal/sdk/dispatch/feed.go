@@ -87,8 +87,8 @@ func (f *Feed) Push(p *cache.Page, o Origin) {
 			to++
 		}
 		h := f.d.HandlerOf(topic)
-		if h != nil && f.d.cfg.Ordered { // there must be one call at a time, whatever the handler
-			f.host = cmp.Or(f.host, f.d.Handlers()[0])
+		if all := f.d.Handlers(); h != nil && len(all) > 0 && f.d.cfg.Ordered { // there must be one call at a time, whatever the handler
+			f.host = cmp.Or(f.host, all[0])
 			h = f.host
 		}
 		if w := all.part(from, to); h == nil || !h.push(w) {
