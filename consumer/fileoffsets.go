@@ -2,11 +2,11 @@ package consumer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,7 +23,8 @@ import (
 //
 // The format is that of Java's LocalFileOffsetStore. To replace a Java client, pass its
 // directory ~/.rocketmq_offsets/CLIENTID. In the name of the group, bytes other than
-// letters, digits, - and _ are written as %XX.
+// letters, digits, - and _ are written as %XX. To replace the official Go client, use
+// [GoClientOffsets].
 //
 // Files are replaced atomically, and the previous version is kept as offsets.json.bak.
 // If offsets.json is missing or damaged at the start, the store uses the backup, so
@@ -31,11 +32,21 @@ import (
 // backup, the queues start at [StartFrom]. Both cases are logged as errors, see
 // [ErrOffsetsDamaged], and a damaged file is kept as offsets.json.damaged.
 func FileOffsets(dir string) OffsetStore {
-	return &fileOffsets{dir: dir, groups: make(map[string]*offsetFile)}
+	return newFileOffsets(dir, func(group string) *offsetFile {
+		return &offsetFile{
+			path: filepath.Join(dir, fileName(group), "offsets.json"), format: javaFormat{},
+			unreadable: func() string { return newestGoClientFile(filepath.Join(dir, group), "") },
+		}
+	})
+}
+
+func newFileOffsets(dir string, fileOf func(group string) *offsetFile) *fileOffsets {
+	return &fileOffsets{dir: dir, fileOf: fileOf, groups: make(map[string]*offsetFile)}
 }
 
 type fileOffsets struct {
 	dir    string
+	fileOf func(group string) *offsetFile
 	claims claims
 
 	mu     sync.Mutex // guards groups
@@ -44,13 +55,33 @@ type fileOffsets struct {
 
 // offsetFile is the file of one group.
 type offsetFile struct {
-	path string
+	path        string
+	format      offsetFormat
+	topicPrefix string // the namespace, if the topics in the file always have it
+
+	// While there is no file, these find others. They are nil, or return "", if there is none.
+	predecessor func() string // one to continue with
+	unreadable  func() string // one of the official Go client, which is reported
 
 	turn   chan struct{} // has one slot; holding it protects the files and the fields below
 	loaded bool
 	whole  bool  // the file at path is valid
 	damage error // not returned yet
 	table  map[rocketmq.Queue]int64
+}
+
+// offsetFormat is the encoding of a file. The errors of decode match errDamaged.
+type offsetFormat interface {
+	encode(table map[rocketmq.Queue]int64) []byte
+	decode(data []byte) (map[rocketmq.Queue]int64, error)
+}
+
+// key returns a queue as the file has it.
+func (f *offsetFile) key(q rocketmq.Queue) rocketmq.Queue {
+	if !strings.HasPrefix(q.Topic, f.topicPrefix) {
+		q.Topic = f.topicPrefix + q.Topic
+	}
+	return q
 }
 
 // errDamaged means that a file does not contain offsets.
@@ -60,11 +91,15 @@ var errDamaged = errors.New("not a file of offsets")
 func (s *fileOffsets) lockFile(ctx context.Context, group string) (*offsetFile, error) {
 	s.mu.Lock()
 	f := s.groups[group]
-	if f == nil {
-		f = &offsetFile{path: filepath.Join(s.dir, fileName(group), "offsets.json"), turn: make(chan struct{}, 1)}
-		s.groups[group] = f
-	}
 	s.mu.Unlock()
+	if f == nil {
+		made := s.fileOf(group) // it may ask the operating system
+		made.turn = make(chan struct{}, 1)
+		s.mu.Lock()
+		f = cmp.Or(s.groups[group], made)
+		s.groups[group] = f
+		s.mu.Unlock()
+	}
 	select {
 	case f.turn <- struct{}{}:
 		return f, nil
@@ -119,7 +154,13 @@ func (s *fileOffsets) Load(ctx context.Context, group string, queues []rocketmq.
 	}
 	damage := f.damage
 	f.damage = nil
-	return pick(f.table, queues), damage
+	offsets := make(map[rocketmq.Queue]int64, len(queues))
+	for _, q := range queues {
+		if off, ok := f.table[f.key(q)]; ok {
+			offsets[q] = off
+		}
+	}
+	return offsets, damage
 }
 
 // Save implements [OffsetStore].
@@ -132,7 +173,9 @@ func (s *fileOffsets) Save(ctx context.Context, group string, offsets map[rocket
 	if err := f.read(); err != nil {
 		return err
 	}
-	maps.Copy(f.table, offsets)
+	for q, off := range offsets {
+		f.table[f.key(q)] = off
+	}
 	return f.write()
 }
 
@@ -142,7 +185,7 @@ func (f *offsetFile) read() error {
 	if f.loaded {
 		return nil
 	}
-	table, err := readOffsets(f.path)
+	table, err := f.readFile(f.path)
 	if err == nil {
 		f.loaded, f.whole, f.table, f.damage = true, true, table, nil
 		return nil
@@ -151,13 +194,17 @@ func (f *offsetFile) read() error {
 	if !missing && !errors.Is(err, errDamaged) {
 		return err
 	}
-	table, bakErr := readOffsets(f.path + ".bak")
+	table, bakErr := f.readFile(f.path + ".bak")
 	var damage error
 	switch noBackup := errors.Is(bakErr, fs.ErrNotExist); {
 	case bakErr == nil:
 		damage = fmt.Errorf("%w: %w; going on with %s.bak, which is older", ErrOffsetsDamaged, err, f.path)
 	case missing && noBackup:
-		table = make(map[rocketmq.Queue]int64)
+		if table, err = f.inherit(); errors.Is(err, ErrOffsetsDamaged) {
+			damage = err
+		} else if err != nil {
+			return err
+		}
 	case noBackup:
 		damage = fmt.Errorf("%w: %w; there is no backup yet", ErrOffsetsDamaged, err)
 	case errors.Is(bakErr, errDamaged):
@@ -172,17 +219,34 @@ func (f *offsetFile) read() error {
 	return nil
 }
 
+// inherit returns the offsets with which a new file begins.
+func (f *offsetFile) inherit() (map[rocketmq.Queue]int64, error) {
+	if f.unreadable != nil {
+		if path := f.unreadable(); path != "" {
+			return nil, fmt.Errorf("%w: %s is a file of the official Go client, which only GoClientOffsets continues", ErrOffsetsDamaged, path)
+		}
+	}
+	if f.predecessor == nil {
+		return nil, nil
+	}
+	path := f.predecessor()
+	if path == "" {
+		return nil, nil
+	}
+	table, err := f.readFile(path)
+	if errors.Is(err, errDamaged) {
+		err = fmt.Errorf("%w: %w", ErrOffsetsDamaged, err)
+	}
+	return table, err
+}
+
 // write replaces the file. At any time, offsets.json or its backup is valid.
 func (f *offsetFile) write() error {
 	if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
 		return err
 	}
-	t := wire.OffsetTable{Offsets: make(map[wire.MessageQueue]int64, len(f.table))}
-	for q, off := range f.table {
-		t.Offsets[wire.MessageQueue{Topic: q.Topic, Broker: q.Broker, QueueID: int32(q.ID)}] = off
-	}
 	tmp := f.path + ".tmp"
-	if err := writeSynced(tmp, append(t.AppendJSON(nil), '\n')); err != nil {
+	if err := writeSynced(tmp, append(f.format.encode(f.table), '\n')); err != nil {
 		return err
 	}
 	// A damaged file must not replace a good backup.
@@ -225,22 +289,32 @@ func syncDir(dir string) {
 	_ = h.Close()
 }
 
-// readOffsets reads a file. An error other than errDamaged comes from the operating
+// readFile reads a file. An error other than errDamaged comes from the operating
 // system.
-func readOffsets(path string) (map[rocketmq.Queue]int64, error) {
+func (f *offsetFile) readFile(path string) (map[rocketmq.Queue]int64, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	table, err := parseOffsets(data)
+	table, err := f.format.decode(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return table, nil
 }
 
-// parseOffsets parses what Java's clients and this package write.
-func parseOffsets(data []byte) (map[rocketmq.Queue]int64, error) {
+// javaFormat is that of Java's LocalFileOffsetStore.
+type javaFormat struct{}
+
+func (javaFormat) encode(table map[rocketmq.Queue]int64) []byte {
+	t := wire.OffsetTable{Offsets: make(map[wire.MessageQueue]int64, len(table))}
+	for q, off := range table {
+		t.Offsets[wire.MessageQueue{Topic: q.Topic, Broker: q.Broker, QueueID: int32(q.ID)}] = off
+	}
+	return t.AppendJSON(nil)
+}
+
+func (javaFormat) decode(data []byte) (map[rocketmq.Queue]int64, error) {
 	t, err := wire.DecodeOffsetTable(data)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
