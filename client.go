@@ -95,7 +95,7 @@ func (c *config) runtime() client.Config {
 	if c.resolver != nil {
 		cc.Resolve = resolveWith(c.resolver)
 	}
-	if c.credentials != nil {
+	if c.credentials != nil && c.credentials != CredentialsProvider(staticCredentials{}) {
 		s := &signer{provider: c.credentials}
 		cc.Signer, cc.BeforeRequest = s, s.refresh
 	}
@@ -286,6 +286,7 @@ func publicRoute(name string, rt *client.Route) Route {
 		return r
 	}
 	r.Publish, r.Readable = publicQueues(name, rt.Publish), publicQueues(name, rt.Readable)
+	r.BrokerOrder = slices.Clone(rt.Listed)
 	for _, b := range rt.BrokerNames() {
 		r.Brokers = append(r.Brokers, RouteBroker(rt.Brokers[b]))
 	}

@@ -11,7 +11,8 @@ import (
 	"sync/atomic"
 )
 
-// Credentials authenticate requests to servers with access control.
+// Credentials authenticate requests to servers with access control. With the zero value, requests are
+// not signed, so a configuration can leave the keys empty. One key without the other is [ErrUnauthorized].
 type Credentials struct {
 	AccessKey, SecretKey string
 	SecurityToken        string // of temporary credentials, else ""
@@ -54,7 +55,7 @@ func (s *signer) refresh(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: credentials provider: %w", ErrUnauthorized, err)
 	}
-	if c.AccessKey == "" || c.SecretKey == "" {
+	if c != (Credentials{}) && (c.AccessKey == "" || c.SecretKey == "") {
 		return fmt.Errorf("%w: credentials provider: %w", ErrUnauthorized, errors.New("access key or secret key is empty"))
 	}
 	if old := s.now.Load(); old == nil || *old != c {
@@ -66,8 +67,8 @@ func (s *signer) refresh(ctx context.Context) error {
 // Sign implements wire.Signer: base64 of HMAC-SHA1.
 func (s *signer) Sign() (accessKey, securityToken string, signature func(content []byte) string) {
 	c := s.now.Load()
-	if c == nil {
-		c = &Credentials{}
+	if c == nil || c.AccessKey == "" {
+		return "", "", nil
 	}
 	return c.AccessKey, c.SecurityToken, func(content []byte) string {
 		h := hmac.New(sha1.New, []byte(c.SecretKey))

@@ -37,7 +37,8 @@ type Message struct {
 	// found at the broker. They must not contain white space.
 	Keys []string
 	// ShardingKey selects the queue: by default, messages with the same key go to the
-	// same queue, and so can be consumed in order.
+	// same queue, and so can be consumed in order. It is stored under both names that
+	// other clients read: __SHARDINGKEY for Java, and SHARDING_KEY for the official Go client.
 	ShardingKey string
 	// Properties are application-defined. Names that RocketMQ uses itself, empty names,
 	// empty values, and the characters 0x01 and 0x02 are not allowed.
@@ -49,6 +50,8 @@ type Message struct {
 	// ReplyTo is set in replies to requests, see [NewReply]. A reply may have an empty
 	// body.
 	ReplyTo *ReplyTo
+	// Verbatim sets the id, the flag or reserved properties. It is usually nil.
+	Verbatim *Verbatim
 }
 
 // ReplyTo identifies the request that a message answers.
@@ -67,6 +70,10 @@ func (m *Message) Clone() *Message {
 	if m.ReplyTo != nil {
 		to := *m.ReplyTo
 		c.ReplyTo = &to
+	}
+	if m.Verbatim != nil {
+		v := *m.Verbatim
+		c.Verbatim = &v
 	}
 	return &c
 }
@@ -105,7 +112,7 @@ func (m *Message) check() error {
 		return errors.New("the topic is one of the system's own and takes no messages")
 	}
 	switch {
-	case len(m.Body) == 0 && m.ReplyTo == nil:
+	case len(m.Body) == 0 && m.ReplyTo == nil && m.Verbatim == nil:
 		return errors.New("the body is empty")
 	case len(m.Body) > MaxBody:
 		return fmt.Errorf("%w: the body has %d bytes, the limit is %d", ErrTooLarge, len(m.Body), MaxBody)
@@ -157,16 +164,21 @@ func (m *Message) checkProperties() error {
 		}
 		size += len(wire.PropReplyToClient) + len(to.Client) + len(wire.PropCorrelationID) + len(to.CorrelationID) + 4
 	}
+	if m.Verbatim != nil {
+		n, err := m.Verbatim.check(m)
+		if err != nil {
+			return err
+		}
+		size += n
+	}
 	for k, v := range m.Properties {
 		switch {
 		case k == "":
 			return errors.New("a property has no name")
 		case v == "":
 			return fmt.Errorf("property %q is empty: brokers drop empty values, leave it out", clip(k))
-		case k == wire.PropShardingKey:
-			return fmt.Errorf("property %q: set Message.ShardingKey instead", k)
-		case wire.IsReservedProperty(k):
-			return fmt.Errorf("property %q: the name is reserved, use Tag, Keys, Delay or another name", clip(k))
+		case k == wire.PropShardingKey || wire.IsReservedProperty(k):
+			return reservedError(k)
 		}
 		if err := checkValue("name of property", k); err != nil {
 			return err

@@ -12,6 +12,8 @@ type SendResult struct {
 	Offset        int64 // in Queue
 	Status        SendStatus
 	RecallHandle  string // cancels a timer message, see producer.Producer.Recall; needs a 5.x broker
+	Region        string // the broker's regionId; "" if it has the default, DefaultRegion
+	NoTrace       bool   // the broker has turned message traces off (traceOn=false)
 }
 
 // LogValue implements [slog.LogValuer].

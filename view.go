@@ -31,6 +31,7 @@ type MessageView struct {
 	BornAt, StoredAt    time.Time // by the clocks of the sender and the broker
 	BornHost, StoreHost netip.AddrPort
 	Attempt             int // 1 on first delivery
+	Header              RecordHeader
 }
 
 // Message returns a new message with the same content, for forwarding. It shares no

@@ -16,6 +16,7 @@ import (
 //
 // A request that the broker refuses as too large or invalid is divided, and the first message
 // may take a request of its own; see Batches in the package comment. So a batch is not atomic.
+// Delayed messages and replies, which brokers do not take in a batch, each have a request, too.
 //
 // The messages of a request are stored in one queue, one after another. Messages with a
 // sharding key go to the queue of their key, and all messages go to the queue of [To]
@@ -26,8 +27,8 @@ import (
 //
 // SendBatch returns one result for each message, in the same order. If some messages
 // were not stored, the error is a [BatchError]. If one of them is invalid, nothing is
-// sent and there are no results. Apart from the reasons of Message.Validate, a message is invalid in
-// a batch if it has a different topic or a delay.
+// sent and there are no results. Apart from the reasons of [Producer.Send], a message is
+// invalid if it has another topic than the first.
 func (p *Producer) SendBatch(ctx context.Context, ms []*rocketmq.Message, opts ...SendOption) ([]rocketmq.SendResult, error) {
 	if p.middleware != nil {
 		return p.sendBatchWrapped(ctx, ms, opts)

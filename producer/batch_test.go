@@ -66,13 +66,12 @@ func TestIllegalBatches(t *testing.T) {
 		}),
 		"message 1 of the batch: ": batch(3, func(i int, m *rocketmq.Message) {
 			if i == 1 {
-				m.Delay = rocketmq.DelayLevel(1)
+				m.Delay = rocketmq.DelayLevel(-1)
 			}
 		}),
-		"takes no messages|in a batch": batch(2, func(_ int, m *rocketmq.Message) { m.Topic = "%RETRY%g" }),
-		"empty":                        {},
-		"is nil":                       {nil},
-		"the limit is":                 batch(1, func(_ int, m *rocketmq.Message) { m.Body = make([]byte, rocketmq.MaxBody+1) }),
+		"empty":        {},
+		"is nil":       {nil},
+		"the limit is": batch(1, func(_ int, m *rocketmq.Message) { m.Body = make([]byte, rocketmq.MaxBody+1) }),
 	} {
 		res, err := p.SendBatch(t.Context(), ms)
 		require.ErrorIs(t, err, rocketmq.ErrInvalidMessage, want)

@@ -136,7 +136,7 @@ func TestMiddlewareChangesOutcome(t *testing.T) {
 	require.NoError(t, err)
 	_, err = p.SendBatch(t.Context(), nil)
 	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
-	_, err = p.SendBatch(t.Context(), batch(2, func(i int, m *rocketmq.Message) { m.Delay = rocketmq.DelayLevel(1) }))
+	_, err = p.SendBatch(t.Context(), batch(2, func(i int, m *rocketmq.Message) { m.Delay = rocketmq.DelayLevel(-1) }))
 	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
 }
 

@@ -379,7 +379,7 @@ func TestOptions(t *testing.T) {
 		require.ErrorContains(t, err, name, "all invalid options are listed")
 	}
 	for _, o := range []producer.Option{
-		producer.WithGroup(""), producer.WithGroup("DEFAULT_PRODUCER"), producer.WithTimeout(0), producer.WithAttemptTimeout(0), producer.WithAttemptTimeout(4 * time.Second),
+		producer.WithGroup(""), producer.WithGroup("%G"), producer.WithTimeout(0), producer.WithAttemptTimeout(0), producer.WithAttemptTimeout(4 * time.Second),
 		producer.WithRetries(17), producer.WithAutoCreate(1025), producer.WithMaxBody(0), producer.WithMaxInFlight(0), producer.WithMaxInFlightBytes(0), producer.WithMiddleware(nil),
 		producer.WithLinger(0, 1), producer.WithLinger(time.Millisecond, 0), producer.WithLinger(3*time.Second, 1), producer.WithLinger(time.Millisecond, 5<<20),
 		producer.WithCompression(9), producer.WithCompressionLevel(0), producer.WithCompressionLevel(10), producer.WithCompressionThreshold(-1),

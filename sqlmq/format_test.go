@@ -19,14 +19,16 @@ func fullMessage() *rocketmq.Message {
 	}
 }
 
-// A new field of Message fails this test until the outbox stores it.
+// A new field of Message fails this test until the outbox stores it. It refuses Verbatim.
 func TestEveryFieldIsStored(t *testing.T) {
 	m := fullMessage()
 	for _, v := range []reflect.Value{reflect.ValueOf(*m), reflect.ValueOf(*m.ReplyTo)} {
 		for field, value := range v.Fields() {
-			require.False(t, value.IsZero(), "set %s in fullMessage, and give it a tag", field.Name)
+			require.Equal(t, field.Name == "Verbatim", value.IsZero(), "set %s in fullMessage, and give it a tag", field.Name)
 		}
 	}
+	err := new(inserter).add(t.Context(), "id", &rocketmq.Message{Topic: "T", Verbatim: new(rocketmq.Verbatim)}, 0)
+	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
 	for _, m.Delay = range []rocketmq.Delay{{}, m.Delay, rocketmq.DelayLevel(3), rocketmq.DeliverAt(time.UnixMilli(1 << 42))} {
 		back, err := decode(encode(m))
 		require.NoError(t, err)

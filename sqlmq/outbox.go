@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -133,6 +134,9 @@ type inserter struct {
 func (w *inserter) add(ctx context.Context, id string, m *rocketmq.Message, ageMs int64) error {
 	if err := m.Validate(); err != nil {
 		return err
+	}
+	if m.Verbatim != nil {
+		return fmt.Errorf("%w: topic %q: the outbox does not store Message.Verbatim", rocketmq.ErrInvalidMessage, m.Topic)
 	}
 	stored := encode(m)
 	if w.rows == insertRows || w.bytes+len(stored) > insertBytes {

@@ -81,6 +81,10 @@ func (c *checks) receive(addr string, f *wire.Frame) {
 		c.p.log.Warn("ignoring a transaction check with a malformed message", "addr", addr, "err", err)
 		return
 	}
+	if c.p.foreign(string(r.Topic)) {
+		c.p.log.Warn("ignoring a transaction check about another namespace; services in different namespaces need different names for their unprefixed groups", "topic", string(r.Topic))
+		return
+	}
 	id := r.Properties.Text(wire.PropUniqKey)
 	if id == "" {
 		id = h.OffsetMsgID

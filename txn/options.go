@@ -22,6 +22,7 @@ type config struct {
 	concurrency  int
 	checkTimeout time.Duration
 	background   bool
+	unprefixed   bool
 }
 
 func defaultConfig() config {

@@ -80,11 +80,17 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 		tasks: run.NewGroup(context.Background()), background: run.NewGroup(context.Background()),
 	}
 	p.checks = newChecks(p, check)
+	if cfg.unprefixed {
+		p.pipe.UnprefixGroup()
+	}
 	if err := p.pipe.HandleTransactions(&send.Transactions{Check: p.checks.receive, Close: p.end}); err != nil {
 		return nil, fmt.Errorf("txn: %w", err)
 	}
 	if cfg.immunity >= lateCheck*30*time.Second { // the default transactionCheckInterval
 		p.log.Warn("with so long an immunity, Apache's brokers may discard a transaction before they check it; raise their transactionCheckMax", "immunity", cfg.immunity)
+	}
+	if group == wire.GroupDefaultProd {
+		p.log.Warn("every service that sets no group in the official clients is in this one, and may be asked about the transactions of the others; give each service a group of its own")
 	}
 	p.tasks.Go(p.findBrokers)
 	return p, nil
@@ -111,6 +117,7 @@ func (p *Producer) findBrokers(ctx context.Context) {
 				p.log.Warn("behind Apache's proxy, name the topics with txn.WithTopics; otherwise this producer gets no checks before its first transaction")
 			case err == nil:
 				p.keepChecksComing(t)
+				p.warnOfUnprefixed(ctx, route)
 			default:
 				p.log.Debug("no route of a topic that may have transactions, trying again", "topic", t, "err", err)
 				missing = append(missing, t)

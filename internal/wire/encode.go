@@ -11,7 +11,7 @@ import (
 // Signer signs requests, as AclClientRPCHook does.
 type Signer interface {
 	// Sign returns the access key, the security token ("" if there is none), and a
-	// function that signs the content.
+	// function that signs the content. Without a function, the request is not signed.
 	Sign() (accessKey, securityToken string, signature func(content []byte) string)
 }
 
@@ -184,6 +184,10 @@ func (e *Encoder) FinishFunc(size int, f func(b []byte) []byte) []byte {
 // fields, sorted by name, followed by the body.
 func (e *Encoder) finishSigned(body []byte) []byte {
 	key, token, signature := e.h.Signer.Sign()
+	if signature == nil {
+		e.h.Signer = nil
+		return e.Finish(body)
+	}
 	e.Text("AccessKey", key)
 	if token != "" {
 		e.Text("SecurityToken", token)

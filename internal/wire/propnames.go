@@ -56,6 +56,7 @@ const (
 	PropPopCKOffset          = "POP_CK_OFFSET"
 	PropFirstPopTime         = "1ST_POP_TIME"
 	PropShardingKey          = "__SHARDINGKEY"
+	PropGoShardingKey        = "SHARDING_KEY"       // the name that the official Go client uses instead
 	PropPriority             = "_SYS_MSG_PRIORITY_" // from 0; selects the queue
 	PropForwardQueueID       = "PROPERTY_FORWARD_QUEUE_ID"
 	PropRedirect             = "REDIRECT"
@@ -91,6 +92,18 @@ func IsReservedProperty(name string) bool {
 		PropTimerDelayMs, PropTimerDelaySec, PropTimerDeliverMs, PropTimerEnqueueMs, PropTimerDequeueMs, PropTimerRollTimes,
 		PropTimerOutMs, PropTimerDelUniqKey, PropTimerDelayLevel, PropBornHost, PropBornTimestamp, PropDLQOriginTopic,
 		PropDLQOriginMessageID, PropCRC32, PropDupInfo, PropTranPreparedOffset:
+		return true
+	}
+	return false
+}
+
+// IsInertProperty reports whether a name is reserved, although its value changes neither where nor when a
+// broker delivers the message, and brokers do not replace it.
+func IsInertProperty(name string) bool {
+	switch name {
+	case PropKeys, PropTags, PropBuyerID, PropOriginMessageID, PropTransferFlag, PropCorrectionFlag, PropMQ2Flag,
+		PropExtendUniqInfo, PropInstanceID, PropCorrelationID, PropReplyToClient, PropTTL, PropArriveTime, PropMsgType,
+		PropBornTimestamp:
 		return true
 	}
 	return false

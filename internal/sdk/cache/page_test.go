@@ -53,7 +53,8 @@ func TestDecodePageFillsTheView(t *testing.T) {
 	require.Equal(t, &rocketmq.MessageView{
 		ID: "uniq", OffsetID: "0A00000200002A9F000000000000138C", TransactionID: "uniq", Topic: "T", Tag: "a",
 		Keys: []string{"k1", "k2"}, ShardingKey: "s", Body: []byte("hello"), Properties: rocketmq.Properties(r.Properties),
-		Queue: testQueue, Offset: 104, BornAt: time.UnixMilli(1700000000123), StoredAt: time.UnixMilli(1700000000456),
+		Header: rocketmq.RecordHeader{Flag: r.Flag, SysFlag: r.SysFlag, Size: int32(len(encode(r))), BodyCRC: int32(wire.BodyCRC(r.Body))},
+		Queue:  testQueue, Offset: 104, BornAt: time.UnixMilli(1700000000123), StoredAt: time.UnixMilli(1700000000456),
 		BornHost: r.BornHost, StoreHost: r.StoreHost, Attempt: 3,
 	}, v)
 	require.Equal(t, map[string]string{"color": "red"}, v.Properties.User())

@@ -1,6 +1,7 @@
 package send
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,7 +86,7 @@ func (a *attempt) encode(rs []*record, to *queue, p maxDeadline) {
 		if a.op, a.body, a.head.Properties = wire.ReqSendMessageV2, first.body, first.props; len(first.props) == 0 {
 			a.head.Properties = a.properties(first)
 		}
-		if first.m.ReplyTo != nil {
+		if a.head.Flag = first.flag; first.m.ReplyTo != nil {
 			a.op = wire.ReqSendReplyMessageV2
 		}
 		return
@@ -94,7 +95,7 @@ func (a *attempt) encode(rs []*record, to *queue, p maxDeadline) {
 	origin := to.broker.origin.Load()
 	for _, r := range rs {
 		a.scratch = append(a.properties(r), origin.props...)
-		a.body = wire.AppendBatchItem(a.body, 0, r.body, a.scratch)
+		a.body = wire.AppendBatchItem(a.body, r.flag, r.body, a.scratch)
 	}
 	a.scratch = wire.AppendProperty(a.scratch[:0], wire.PropWait, "true")
 	if key := to.tb.batchKey(first.m); key != "" {
@@ -263,9 +264,12 @@ func (a *attempt) results(rs []*record) {
 	q, status := a.to.Queue, statusOf(a.code)
 	q.ID = int(a.queueID) // the broker may have chosen another one
 	for i, r := range rs {
-		id := ids[i*idLen : (i+1)*idLen]
+		id := cmp.Or(r.givenID, ids[i*idLen:(i+1)*idLen])
 		*r.res = rocketmq.SendResult{MessageID: id, TransactionID: id, Queue: q, Offset: a.offset + int64(i), Status: status, RecallHandle: a.recall}
 		r.res.OffsetID, offsetIDs, _ = strings.Cut(offsetIDs, ",")
+		if r.res.NoTrace = !a.origin.traceOn; a.origin.region != defaultRegion {
+			r.res.Region = a.origin.region
+		}
 		r.origin = a.origin
 	}
 	if res := rs[0].res; len(rs) == 1 && len(a.txnID) > 0 && string(a.txnID) != res.MessageID {

@@ -3,7 +3,6 @@ package send
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -34,8 +33,11 @@ func (p *Pipeline) SendBatch(ctx context.Context, ms []*rocketmq.Message, o Opti
 		return nil, nil, p.Reject(ctx, err, ms...)
 	}
 	results = make([]rocketmq.SendResult, len(ms))
-	b := p.newBatch(ctx, ms, &o, results)
+	b, err := p.newBatch(ctx, ms, &o, results)
 	defer p.recycleBatch(b)
+	if err != nil {
+		return nil, nil, p.Reject(ctx, err, ms...)
+	}
 	if _, err := p.awaitEarlier(&p.keys, &b.call, ms...); err != nil {
 		return nil, nil, p.Reject(ctx, p.notSent(ms[0], err), ms...)
 	}
@@ -61,33 +63,24 @@ func (p *Pipeline) SendBatch(ctx context.Context, ms []*rocketmq.Message, o Opti
 
 // validateBatch reports what brokers would reject.
 func (p *Pipeline) validateBatch(ms []*rocketmq.Message) error {
-	bad := func(i int, err error) error {
-		return fmt.Errorf("message %d of the batch: %w", i, err)
-	}
 	if len(ms) == 0 {
 		return fmt.Errorf("%w: the batch is empty", rocketmq.ErrInvalidMessage)
 	}
 	for i, m := range ms {
 		if err := p.validate(m); err != nil {
-			return bad(i, err)
+			return inBatch(i, err)
 		}
-		var why error
-		switch {
-		case p.rt.Unwrap(m.Topic) != p.rt.Unwrap(ms[0].Topic):
-			why = fmt.Errorf("its topic is %q, that of the first is %q; a batch has one topic", m.Topic, ms[0].Topic)
-		case !m.Delay.IsZero():
-			why = errors.New("it is delayed; brokers take no delayed messages in a batch")
-		case !batchable(m):
-			why = fmt.Errorf("brokers take no messages for the topic %q in a batch", m.Topic)
-		}
-		if why != nil {
-			return bad(i, fmt.Errorf("%w: %w", rocketmq.ErrInvalidMessage, why))
+		if p.rt.Unwrap(m.Topic) != p.rt.Unwrap(ms[0].Topic) {
+			return inBatch(i, fmt.Errorf("%w: its topic is %q, that of the first is %q; a batch has one topic", rocketmq.ErrInvalidMessage, m.Topic, ms[0].Topic))
 		}
 	}
 	return nil
 }
 
-func (p *Pipeline) newBatch(ctx context.Context, ms []*rocketmq.Message, o *Options, results []rocketmq.SendResult) *batch {
+func inBatch(i int, err error) error { return fmt.Errorf("message %d of the batch: %w", i, err) }
+
+// newBatch returns a batch that must be recycled, also with an error.
+func (p *Pipeline) newBatch(ctx context.Context, ms []*rocketmq.Message, o *Options, results []rocketmq.SendResult) (*batch, error) {
 	b, _ := p.pools.batches.Get().(*batch)
 	if b == nil {
 		b = new(batch)
@@ -97,10 +90,12 @@ func (p *Pipeline) newBatch(ctx context.Context, ms []*rocketmq.Message, o *Opti
 	for i, m := range ms {
 		r := &b.memory[i]
 		r.call, r.m, r.res = &b.call, m, &results[i]
-		_ = p.encode(r, i) // only delayed messages fail
+		if err := p.encode(r, i); err != nil {
+			return b, inBatch(i, err)
+		}
 		b.records = append(b.records, r)
 	}
-	return b
+	return b, nil
 }
 
 func (p *Pipeline) recycleBatch(b *batch) {

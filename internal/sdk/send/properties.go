@@ -10,7 +10,15 @@ import (
 // appendProperties encodes the properties of a valid message: those of the library, the
 // fields of the message, and those of the application.
 func appendProperties(dst []byte, m *rocketmq.Message, id []byte, extra wire.Properties) []byte {
-	dst = wire.AppendProperty(dst, wire.PropUniqKey, id)
+	start := len(dst)
+	if v := m.Verbatim; v != nil && v.ID != "" {
+		dst = wire.AppendProperty(dst, wire.PropUniqKey, v.ID)
+	} else {
+		dst = wire.AppendProperty(dst, wire.PropUniqKey, id)
+	}
+	if m.Verbatim != nil {
+		dst = append(dst, m.Verbatim.Properties...)
+	}
 	dst = wire.AppendProperty(dst, wire.PropWait, "true")
 	if m.Tag != "" {
 		dst = wire.AppendProperty(dst, wire.PropTags, m.Tag)
@@ -37,8 +45,15 @@ func appendProperties(dst []byte, m *rocketmq.Message, id []byte, extra wire.Pro
 			dst = wire.AppendProperty(dst, k, v)
 		}
 	}
+	if key := m.ShardingKey; key != "" && len(dst)-start+len(key) <= roomForSecondKey && m.Properties[wire.PropGoShardingKey] == "" {
+		dst = wire.AppendProperty(dst, wire.PropGoShardingKey, key)
+	}
 	return append(dst, extra...)
 }
+
+// roomForSecondKey is the size up to which properties get the sharding key under its second name, too.
+// That copy must not bring a valid message near the limit of the brokers.
+const roomForSecondKey = wire.MaxProperties - 2048
 
 // appendKeys appends the keys with a space between them.
 func appendKeys(dst []byte, keys []string) []byte {

@@ -1,6 +1,7 @@
 package send
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -56,10 +57,12 @@ type record struct {
 
 	// All attempts have the same.
 	id      [idLen]byte
-	props   []byte // empty in a SendBatch, which encodes them straight into its requests
+	props   []byte // usually empty in a SendBatch, which encodes them straight into its requests
 	body    []byte // that of the message, or in buf
 	buf     []byte
 	sysFlag int32
+	givenID string // replaces id, see rocketmq.Verbatim
+	flag    int32
 
 	compressible bool // the body is large, and compress has not been called
 	shareable    bool
@@ -156,9 +159,12 @@ func (p *Pipeline) encode(r *record, i int) error {
 	} else {
 		p.rt.AppendID(r.id[:0], r.start)
 	}
+	if v := m.Verbatim; v != nil {
+		r.givenID, r.flag = v.ID, v.Flag
+	}
 	r.body, r.sysFlag, r.compressible = m.Body, r.opts.SysFlag, p.encoder.compressor.Wants(m.Body)
 	p.classify(r)
-	if r.way != given {
+	if r.way != given || isTimer(m) {
 		r.props = appendProperties(r.props, m, r.id[:], r.opts.Extra)
 	}
 	if r.way == automatic {
@@ -251,7 +257,7 @@ func (p *Pipeline) report(r *record) {
 	}
 	if r.to != nil {
 		if info.Queue, info.Addr = r.to.Queue, r.to.addr; info.MessageID == "" {
-			info.MessageID = string(r.id[:])
+			info.MessageID = cmp.Or(r.givenID, string(r.id[:]))
 		}
 	}
 	if r.err == nil {

@@ -125,15 +125,15 @@ func TestFaultsLetOneProbeThrough(t *testing.T) {
 func TestAppendProperties(t *testing.T) {
 	at := time.UnixMilli(1700000000123)
 	for want, m := range map[string]*rocketmq.Message{
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02":                                      {},
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02TAGS\x01t\x02":                         {Tag: "t"},
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02KEYS\x01a\x02":                         {Keys: []string{"a"}},
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02KEYS\x01a b c\x02":                     {Keys: []string{"a", "b", "c"}},
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02__SHARDINGKEY\x01s\x02":                {ShardingKey: "s"},
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02DELAY\x0118\x02":                       {Delay: rocketmq.DelayLevel(18)},
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02TIMER_DELAY_MS\x011500\x02":            {Delay: rocketmq.DelayFor(1500 * time.Millisecond)},
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02TIMER_DELIVER_MS\x011700000000123\x02": {Delay: rocketmq.DeliverAt(at)},
-		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02TAGS\x01t\x02own\x01v\x02":             {Tag: "t", Properties: map[string]string{"own": "v"}},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02":                                            {},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02TAGS\x01t\x02":                               {Tag: "t"},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02KEYS\x01a\x02":                               {Keys: []string{"a"}},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02KEYS\x01a b c\x02":                           {Keys: []string{"a", "b", "c"}},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02__SHARDINGKEY\x01s\x02SHARDING_KEY\x01s\x02": {ShardingKey: "s"},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02DELAY\x0118\x02":                             {Delay: rocketmq.DelayLevel(18)},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02TIMER_DELAY_MS\x011500\x02":                  {Delay: rocketmq.DelayFor(1500 * time.Millisecond)},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02TIMER_DELIVER_MS\x011700000000123\x02":       {Delay: rocketmq.DeliverAt(at)},
+		"UNIQ_KEY\x01ID\x02WAIT\x01true\x02TAGS\x01t\x02own\x01v\x02":                   {Tag: "t", Properties: map[string]string{"own": "v"}},
 	} {
 		got := appendProperties(nil, m, []byte("ID"), nil)
 		assert.Equal(t, want, string(got))

@@ -20,7 +20,7 @@ import (
 
 // batchable reports whether brokers accept m in a batch.
 func batchable(m *rocketmq.Message) bool {
-	return m.Delay.IsZero() && m.ReplyTo == nil && !wire.IsRetryTopic(m.Topic) && len(m.Topic) <= wire.MaxTopicV1
+	return m.Delay.IsZero() && m.ReplyTo == nil && len(m.Body) > 0 && !wire.IsRetryTopic(m.Topic) && len(m.Topic) <= wire.MaxTopicV1
 }
 
 // propLiteTopic is the property with which Apache 5.5 copies a message to a light queue.
@@ -86,7 +86,13 @@ const (
 
 // batchedSize returns the size of m in a batch, as the broker computes it.
 func batchedSize(m *rocketmq.Message) int {
-	n := recordRoom + len(m.Topic) + len(m.Body) + len(m.Tag) + len(m.ShardingKey)
+	n := recordRoom + len(m.Topic) + len(m.Body) + len(m.Tag)
+	if m.ShardingKey != "" {
+		n += 2*len(m.ShardingKey) + len(wire.PropGoShardingKey) + 2
+	}
+	if v := m.Verbatim; v != nil {
+		n += len(v.ID) + len(v.Properties)
+	}
 	for _, k := range m.Keys {
 		n += len(k) + 1
 	}

@@ -50,6 +50,9 @@ func (p *Pipeline) HandleTransactions(t *Transactions) error {
 	return nil
 }
 
+// UnprefixGroup takes the namespace out of the name of the producer group. It must be called first.
+func (p *Pipeline) UnprefixGroup() { p.encoder.group = []byte(p.cfg.Group) }
+
 // RequestChecks makes Apache's proxy join the group at the brokers of a topic. It does that for every
 // half message before it looks for the broker, so this one has neither a broker nor a valid queue.
 func (p *Pipeline) RequestChecks(ctx context.Context, topic string) error {

@@ -3,6 +3,7 @@
 package view
 
 import (
+	"cmp"
 	"strings"
 	"time"
 	"unsafe"
@@ -40,6 +41,7 @@ func Message(v *rocketmq.MessageView, r *wire.Record, ids *[]byte, keys *[]strin
 	v.BornAt, v.StoredAt = time.UnixMilli(r.BornTime), time.UnixMilli(r.StoreTime)
 	v.BornHost, v.StoreHost = r.BornHost, r.StoreHost
 	v.Attempt = int(ReconsumeTimes(r)) + 1
+	v.Header = rocketmq.RecordHeader{Flag: r.Flag, SysFlag: r.SysFlag, Size: r.Size, BodyCRC: int32(r.BodyCRC), PreparedOffset: r.PreparedOffset}
 	return h
 }
 
@@ -76,6 +78,8 @@ func Properties(v *rocketmq.MessageView, props string, arena *[]string) (h Histo
 			v.Keys = split(value, arena)
 		case wire.PropShardingKey:
 			v.ShardingKey = value
+		case wire.PropGoShardingKey:
+			v.ShardingKey = cmp.Or(v.ShardingKey, value)
 		case wire.PropRetryTopic:
 			h.RetryTopic = value
 		case wire.PropPopCK:

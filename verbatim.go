@@ -1,0 +1,84 @@
+package rocketmq
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Verbatim has the parts of a message that programs on other clients can set, and that this library
+// otherwise chooses or refuses. Use it where consumers depend on what such a program has sent.
+// A message with a Verbatim may have an empty body. The outbox of package sqlmq does not take it.
+type Verbatim struct {
+	// ID replaces the id that the producer would generate. It has at most 128 bytes. Consumers that
+	// drop duplicates, such as the inbox of package sqlmq, take messages with one id for copies.
+	ID string
+	// Flag is a number for the application, which brokers only store. See [RecordHeader].
+	Flag int32
+	// Properties may have the reserved names that mean nothing to brokers, such as CORRELATION_ID, TTL
+	// and BUYER_ID. They may have TAGS and KEYS if the message has no Tag and no Keys, with any value.
+	Properties Properties
+}
+
+// RecordHeader has the numbers that a broker stores with a message, and that few applications need.
+type RecordHeader struct {
+	Flag           int32 // set by the sender, see [Verbatim]
+	SysFlag        int32 // the bits of Apache's MessageSysFlag
+	Size           int32 // of the stored record, in bytes
+	BodyCRC        int32 // of the body as it is stored
+	PreparedOffset int64 // of the half message in the commit log; 0 without a transaction
+}
+
+const maxVerbatimID = 128
+
+// check validates the Verbatim of m, and returns the size that it adds to the encoded properties.
+func (v *Verbatim) check(m *Message) (size int, err error) {
+	if len(v.ID) > maxVerbatimID {
+		return 0, fmt.Errorf("the id has %d bytes, the limit is %d", len(v.ID), maxVerbatimID)
+	}
+	if err := checkValue("id", v.ID); err != nil {
+		return 0, err
+	}
+	if v.Properties != "" && !strings.HasSuffix(string(v.Properties), valueEnd) {
+		return 0, fmt.Errorf("the verbatim properties %q are not encoded; NewProperties makes them", clip(string(v.Properties)))
+	}
+	for name, value := range v.Properties.All() {
+		switch {
+		case !wire.IsInertProperty(name):
+			return 0, fmt.Errorf("property %q cannot be verbatim: it is not reserved, or brokers act on it", clip(name))
+		case name == wire.PropTags && m.Tag != "", name == wire.PropKeys && len(m.Keys) > 0:
+			return 0, fmt.Errorf("property %q is set twice, verbatim and by a field of the message", name)
+		}
+		if err := checkValue(name, value); err != nil {
+			return 0, err
+		}
+	}
+	return len(v.ID) + len(v.Properties), nil
+}
+
+// reservedError says what to do instead of setting a reserved name in Message.Properties.
+func reservedError(name string) error {
+	remedy := "leave it out"
+	switch name {
+	case wire.PropTags:
+		remedy = "set Message.Tag instead"
+	case wire.PropKeys:
+		remedy = "set Message.Keys instead"
+	case wire.PropShardingKey:
+		remedy = "set Message.ShardingKey instead"
+	case wire.PropDelay:
+		remedy = "set Message.Delay to DelayLevel instead"
+	case wire.PropTimerDelaySec, wire.PropTimerDelayMs:
+		remedy = "set Message.Delay to DelayFor instead"
+	case wire.PropTimerDeliverMs:
+		remedy = "set Message.Delay to DeliverAt instead"
+	case wire.PropUniqKey:
+		remedy = "leave it out, or set Verbatim.ID"
+	default:
+		if wire.IsInertProperty(name) {
+			remedy = "use another name, or Verbatim.Properties"
+		}
+	}
+	return fmt.Errorf("property %q: the name is reserved: %s; to send a received message on, use MessageView.Message", name, remedy)
+}
