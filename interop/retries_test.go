@@ -54,7 +54,11 @@ func retries(t *testing.T, c *cluster, who string) {
 			if i == p.n {
 				return nil, nil
 			}
-			return g.message(p.mode, i, p.plan...), nil
+			m := g.message(p.mode, i, p.plan...)
+			if i%2 == 0 { // it must arrive with every attempt, whichever name the client knows it by
+				m.ShardingKey = "key " + strconv.Itoa(i)
+			}
+			return m, nil
 		})
 		if calls += p.n * p.calls; p.dead {
 			dead += p.n

@@ -88,6 +88,7 @@ func received(m *primitive.MessageExt) url.Values {
 	v.Set("topic", m.Topic)
 	v.Set("tag", m.GetTags())
 	v.Set("keys", m.GetKeys())
+	v.Set("sharding", m.GetShardingKey())
 	v.Set("size", strconv.Itoa(len(m.Body)))
 	v.Set("sha", fmt.Sprintf("%x", sha256.Sum256(m.Body)))
 	v.Set("id", m.MsgId)
@@ -101,6 +102,5 @@ func received(m *primitive.MessageExt) url.Values {
 			v.Set("p."+name, value)
 		}
 	}
-	v.Set("sharding", m.GetProperty("__SHARDINGKEY")) // this client uses another name for its own
 	return v
 }

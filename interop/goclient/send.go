@@ -26,14 +26,14 @@ type records struct {
 }
 
 // add adds a message; i is its index in the batch with result res. One-way messages
-// have no result, so their position is unknown. This client stores the sharding key
-// in another property than Java's, so other clients do not see it.
+// have no result, so their position is unknown.
 func (rs *records) add(mode string, m *primitive.Message, body []byte, res *primitive.SendResult, i int) {
 	v := url.Values{}
 	v.Set("mode", mode)
 	v.Set("topic", m.Topic)
 	v.Set("tag", m.GetTags())
 	v.Set("keys", m.GetKeys())
+	v.Set("sharding", m.GetShardingKey())
 	v.Set("size", strconv.Itoa(len(body)))
 	v.Set("sha", fmt.Sprintf("%x", sha256.Sum256(body)))
 	for name, value := range m.GetProperties() {
