@@ -1,7 +1,7 @@
 // Command goclient runs one of several tasks with the official Go client. With -out
 // it sends messages in every way that the client supports, and writes the results
 // to that file. With -ask it sends requests. With -consume it is a member of the
-// group until it is stopped.
+// group until it is stopped. With -role it plays a part in a roll-over, see [part].
 //
 // Otherwise it makes a round trip: a push consumer subscribes to the tags a and b,
 // and a producer synchronously sends n messages with these tags, and some with tag
@@ -41,12 +41,25 @@ func main() {
 	consume := flag.Bool("consume", false, "consume as the messages say, until SIGTERM")
 	retries := flag.Int("retries", -1, "with -consume, the client's maximum; -1 for its default")
 	wait := flag.Duration("wait", time.Minute, "how long to wait for the last message")
+	var p part
+	flag.StringVar(&p.role, "role", "", "part in a roll-over: send, open, settle, ordered, broadcast or ring")
+	flag.StringVar(&p.namespace, "namespace", "", "with -role, the namespace")
+	flag.StringVar(&p.instance, "instance", "", "with -role, the instance name")
+	flag.IntVar(&p.first, "first", 0, "with -role, the number of the first message to send or to expect")
 	flag.Parse()
 	if *topic == "" || *group == "" || *n < 1 {
 		fmt.Fprintln(os.Stderr, "goclient: -topic, -group and a positive -n are needed")
 		os.Exit(2)
 	}
 	rlog.SetLogLevel("error")
+	if p.role != "" {
+		p.namesrv, p.topic, p.group, p.n = *namesrv, *topic, *group, *n
+		if err := p.play(); err != nil {
+			fmt.Fprintln(os.Stderr, "goclient:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	if *out != "" {
 		if err := sendAll(*namesrv, *topic, *group, *out); err != nil {
 			fmt.Fprintln(os.Stderr, "goclient:", err)
