@@ -177,7 +177,7 @@ func (m *Message) checkProperties() error {
 			return errors.New("a property has no name")
 		case v == "":
 			return fmt.Errorf("property %q is empty: brokers drop empty values, leave it out", clip(k))
-		case k == wire.PropShardingKey || wire.IsReservedProperty(k):
+		case IsReservedProperty(k):
 			return reservedError(k)
 		}
 		if err := checkValue("name of property", k); err != nil {

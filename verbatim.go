@@ -57,6 +57,11 @@ func (v *Verbatim) check(m *Message) (size int, err error) {
 	return len(v.ID) + len(v.Properties), nil
 }
 
+// IsReservedProperty reports whether Message.Properties must not have a name, because RocketMQ uses it.
+func IsReservedProperty(name string) bool {
+	return name == wire.PropShardingKey || wire.IsReservedProperty(name)
+}
+
 // reservedError says what to do instead of setting a reserved name in Message.Properties.
 func reservedError(name string) error {
 	remedy := "leave it out"

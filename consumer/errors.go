@@ -5,12 +5,16 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
 
 // ErrHandlerTimeout is the cause with which the context of a handler ends when the call
 // takes longer than [WithHandlerTimeout] allows. It matches context.DeadlineExceeded.
 var ErrHandlerTimeout = dispatch.ErrHandlerTimeout
+
+// ErrGroupTaken is returned by a constructor if the client has a consumer of the group that is not closed.
+var ErrGroupTaken = client.ErrGroupTaken
 
 // DrainError reports what a consumer could not finish before it closed. The messages
 // are not lost: the next owner of the queue handles them again. It matches the cause,
