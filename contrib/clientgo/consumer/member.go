@@ -1,0 +1,338 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	sdk "github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/rebalance"
+	"github.com/gorocketmq/rocketmq/selector"
+
+	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
+	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// runner is a Push or an Ordered of the engine.
+type runner interface {
+	sdk.Runner
+	Subscribe(topic string, e selector.Expr, h sdk.Handler, opts ...sdk.SubscribeOption) error
+	Unsubscribe(topic string) error
+	Tune(topic string, opts ...sdk.SubscribeOption) error
+	Pause(topic string) error
+	Resume(topic string) error
+	Health() sdk.Health
+}
+
+type holder = engine.Holder
+
+// member is what push and pull consumers have in common: the engine's consumer between Start and Shutdown.
+type member struct {
+	holder
+	user      *engine.User
+	opts      consumerOptions
+	group     string                // with the namespace
+	intercept primitive.Interceptor // nil: none
+	pacers    sync.Map              // *pacer by rocketmq.Queue
+
+	starting sync.Mutex      // is held by Start
+	running  context.Context // of the runner
+	stop     context.CancelFunc
+
+	mu     sync.Mutex // guards all below
+	subs   map[string]*subscription
+	runner runner        // nil before Start
+	done   chan struct{} // closed when the runner has returned
+	paused bool
+	ended  bool
+}
+
+type subscription struct {
+	expr   selector.Expr
+	handle atomic.Value // sdk.HandlerFunc
+}
+
+func (m *member) open(opts []Option) error {
+	m.opts.model, m.opts.retries, m.subs = Clustering, -1, map[string]*subscription{}
+	for _, set := range opts {
+		if set != nil {
+			set(&m.opts)
+		}
+	}
+	m.user, m.intercept = engine.UserOf(m), primitive.ChainInterceptors(m.opts.Interceptors...)
+	m.running, m.stop = context.WithCancel(context.Background())
+	m.group = engine.Namespace(m.opts.Namespace).Wrap(cmp.Or(m.opts.Group, "DEFAULT_CONSUMER"))
+	return m.user.Open(&m.opts.Settings)
+}
+
+// positive returns n, or the default if it is below 1.
+func positive(n, standard int) int { return cmp.Or(max(n, 0), standard) }
+
+// attempts returns how often a message is delivered. An ordered consumer has no such limit by default,
+// but applies this one to results that the official client drops.
+func (o *consumerOptions) attempts() int {
+	switch {
+	case o.retries == -1:
+		return 17
+	case o.ordered:
+		return int(min(max(o.retries, -1), math.MaxInt32-2)) + 2
+	}
+	return int(min(max(o.retries, 0), math.MaxInt32-1)) + 1
+}
+
+func (o *consumerOptions) position() (rocketmq.Position, error) {
+	switch {
+	case o.from == ConsumeFromFirstOffset:
+		return rocketmq.Earliest(), nil
+	case o.from != ConsumeFromTimestamp:
+		return rocketmq.Latest(), nil
+	case o.timestamp == "":
+		return rocketmq.AtTime(time.Now().Add(-30 * time.Minute)), nil
+	}
+	t, err := time.Parse("20060102150405", o.timestamp)
+	return rocketmq.AtTime(t), err
+}
+
+func (m *member) strategy() sdk.RebalanceOption {
+	if m.opts.strategy == nil {
+		return sdk.WithStrategy(rebalance.Averagely())
+	}
+	return sdk.WithStrategy(custom{m.opts.strategy, m.user.NS})
+}
+
+func (m *member) newRunner() (runner, error) {
+	o := &m.opts
+	from, err := o.position()
+	if err != nil {
+		return nil, fmt.Errorf("WithConsumeTimestamp: %w", err)
+	}
+	common := []interface {
+		sdk.PushOption
+		sdk.OrderedOption
+	}{sdk.StartFrom(from), sdk.WithDrainTimeout(engine.ShutdownWait)}
+	if m.user.TraceTopic != "" {
+		common = append(common, sdk.WithTrace(m.user.TraceTopic))
+	}
+	if o.topicMessages > 0 || o.topicMiB > 0 {
+		common = append(common, sdk.OnRebalance(m.shareLimits()))
+	}
+	if o.model == Clustering {
+		common = append(common, m.strategy())
+		if !o.ordered || o.retries != -1 {
+			common = append(common, sdk.WithMaxAttempts(o.attempts()))
+		}
+	}
+	var push []sdk.PushOption
+	var ordered []sdk.OrderedOption
+	for _, opt := range common {
+		push, ordered = append(push, opt), append(ordered, opt)
+	}
+	if o.model != Clustering {
+		push = append(push, sdk.Broadcast(sdk.GoClientOffsets("", m.user.Instance)))
+	} else if o.ordered {
+		return sdk.NewOrdered(m.user.Client, m.group, ordered...)
+	}
+	return sdk.NewPush(m.user.Client, m.group, push...)
+}
+
+// limits returns the cache limits of a topic of which the member has some queues.
+func (o *consumerOptions) limits(queues int) []sdk.SubscribeOption {
+	messages, bytes := positive(o.queueMessages, 1024), min(positive(o.queueMiB, 512), 1024)*Mb
+	if o.topicMessages > 0 {
+		messages = max(o.topicMessages/queues, 1)
+	}
+	if o.topicMiB > 0 {
+		bytes = max(min(o.topicMiB, 1024)*Mb/queues, 1)
+	}
+	return []sdk.SubscribeOption{sdk.CacheMessages(messages), sdk.CacheBytes(bytes)}
+}
+
+// shareLimits returns a listener that divides the limits of a topic among its queues.
+func (m *member) shareLimits() func(context.Context, sdk.Rebalance) {
+	queues := map[string]int{}
+	return func(_ context.Context, r sdk.Rebalance) {
+		if r.Kind == sdk.Assigned {
+			queues[r.Topic] += len(r.Queues)
+		} else {
+			queues[r.Topic] -= len(r.Queues)
+		}
+		_ = m.current().Tune(r.Topic, m.opts.limits(max(queues[r.Topic], 1))...) // it fails for the retry topic
+	}
+}
+
+func (m *member) current() runner {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.runner
+}
+
+// add passes a subscription to the runner. The caller holds mu.
+func (m *member) add(topic string, s *subscription) error {
+	o := &m.opts
+	calls := min(positive(o.goroutines, 20), 1<<16)
+	if o.ordered && o.model == Clustering {
+		calls = 1024 // the official client has one for each queue
+	} else if o.ordered {
+		calls = 1 // the engine has no order with broadcasting
+	}
+	err := m.runner.Subscribe(topic, s.expr, sdk.HandlerFunc(func(ctx context.Context, views []*rocketmq.MessageView) error {
+		return s.handle.Load().(sdk.HandlerFunc)(ctx, views)
+	}), append(o.limits(1), sdk.Concurrency(calls), sdk.Batch(min(positive(o.batch, 1), 1024)), sdk.Span(positive(o.span, 1000)), sdk.Rate(float64(max(o.tps, 0))))...)
+	if err == nil && m.paused {
+		err = m.runner.Pause(topic)
+	}
+	return err
+}
+
+func (m *member) subscribe(topic string, sel MessageSelector, handle sdk.HandlerFunc) error {
+	expr, err := sel.expr()
+	if err != nil {
+		return fmt.Errorf("topic %s: %w", topic, err)
+	}
+	topic = m.user.NS.Wrap(topic)
+	m.mu.Lock()
+	old, ended := m.subs[topic], m.ended
+	m.mu.Unlock()
+	switch {
+	case ended:
+		return mqerrors.ErrStartTopic
+	case old != nil && old.expr == expr:
+		old.handle.Store(handle)
+		return nil
+	case old != nil:
+		_ = m.Unsubscribe(topic)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := &subscription{expr: expr}
+	s.handle.Store(handle)
+	if m.runner != nil {
+		if err := m.add(topic, s); err != nil {
+			return err
+		}
+	}
+	m.subs[topic] = s
+	return nil
+}
+
+func (m *member) Unsubscribe(topic string) error {
+	topic = m.user.NS.Wrap(topic)
+	m.mu.Lock()
+	r, subscribed := m.runner, m.subs[topic] != nil
+	delete(m.subs, topic)
+	m.mu.Unlock()
+	if r == nil || !subscribed {
+		return nil
+	}
+	return r.Unsubscribe(topic) // without the lock, because it calls hooks
+}
+
+func (m *member) setPaused(paused bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.paused == paused {
+		return
+	}
+	m.paused = paused
+	for topic := range m.subs {
+		if m.runner != nil && paused {
+			_ = m.runner.Pause(topic) // the topic is subscribed
+		} else if m.runner != nil {
+			_ = m.runner.Resume(topic)
+		}
+	}
+}
+
+// startWait is how long Start waits for the first queues. The locks of an ordered group may take a minute.
+const startWait = 10 * time.Second
+
+func (m *member) Start() error {
+	m.starting.Lock()
+	defer m.starting.Unlock()
+	r, err := m.launch()
+	if r != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), startWait)
+		defer cancel()
+		if err = r.Ready(ctx); ctx.Err() != nil {
+			engine.Log.Warn("the consumer has not got its queues yet, and goes on in the background", "group", m.group)
+			err = nil
+		}
+	}
+	if err != nil {
+		m.shutdown(nil)
+	}
+	return engine.Err(err)
+}
+
+// launch runs the engine's consumer and returns it, unless that was done before.
+func (m *member) launch() (runner, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ended {
+		return nil, mqerrors.ErrStartTopic
+	} else if m.runner != nil {
+		return nil, nil
+	}
+	r, err := m.newRunner()
+	if errors.Is(err, sdk.ErrGroupTaken) {
+		return nil, mqerrors.ErrCreated
+	} else if err != nil {
+		return nil, err
+	}
+	m.runner, m.done = r, make(chan struct{})
+	for topic, s := range m.subs {
+		err = errors.Join(err, m.add(topic, s))
+		m.user.NoteConsumed(topic)
+	}
+	if err != nil {
+		m.stop() // Run then only frees the group
+	}
+	go func(done chan struct{}) {
+		defer close(done)
+		if err := r.Run(m.running); m.running.Err() != nil {
+			engine.Unfinished(err)
+		} else if err != nil {
+			engine.Log.Error("the consumer has stopped", "group", m.group, "err", err)
+		}
+	}(m.done)
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// leave ends the runner and waits for it.
+func (m *member) leave() {
+	m.stop()
+	m.mu.Lock()
+	done := m.done
+	m.mu.Unlock()
+	if done != nil {
+		<-done
+	}
+}
+
+// shutdown also calls last, if that is not nil.
+func (m *member) shutdown(last func(context.Context) error) {
+	m.mu.Lock()
+	again := m.ended
+	m.ended = true
+	m.mu.Unlock()
+	if again {
+		return
+	}
+	m.leave()
+	ctx, cancel := context.WithTimeout(context.Background(), engine.ShutdownWait)
+	defer cancel()
+	if last != nil {
+		engine.Unfinished(last(ctx))
+	}
+	m.user.Release(ctx)
+}

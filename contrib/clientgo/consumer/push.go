@@ -1,0 +1,236 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	sdk "github.com/gorocketmq/rocketmq/consumer"
+
+	"github.com/apache/rocketmq-client-go/v2/hooks"
+	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
+)
+
+type pushConsumer struct{ member }
+
+type callback = func(context.Context, ...*primitive.MessageExt) (ConsumeResult, error)
+
+// NewPushConsumer returns a consumer that is not started yet.
+//
+//revive:disable-next-line:unexported-return the official signature
+func NewPushConsumer(opts ...Option) (*pushConsumer, error) {
+	c := new(pushConsumer)
+	if err := c.open(opts); err != nil {
+		return nil, err
+	}
+	if c.opts.ordered && c.opts.manualCommit {
+		engine.NoEffect("WithAutoCommit(false)", "ConsumeSuccess commits a message like Commit, so it does not come again after a crash or a Rollback")
+	}
+	return c, nil
+}
+
+func (c *pushConsumer) Shutdown() error {
+	c.shutdown(nil)
+	return nil
+}
+
+func (c *pushConsumer) Suspend() { c.setPaused(true) }
+func (c *pushConsumer) Resume()  { c.setPaused(false) }
+
+func (c *pushConsumer) GetOffsetDiffMap() map[string]int64 {
+	lags := map[string]int64{}
+	if r := c.current(); r != nil {
+		for _, q := range r.Health().Queues {
+			lags[c.user.NS.Wrap(q.Queue.Topic)] += q.Lag
+		}
+	}
+	return lags
+}
+
+func (c *pushConsumer) Subscribe(topic string, selector MessageSelector, f func(context.Context, ...*primitive.MessageExt) (ConsumeResult, error)) error {
+	if f == nil {
+		return errors.New("the function of a subscription is nil")
+	}
+	return c.subscribe(topic, selector, func(ctx context.Context, views []*rocketmq.MessageView) error {
+		msgs := c.receive(views)
+		switch {
+		case !c.pace(ctx, views):
+			return sdk.Acked(0, nil)
+		case len(msgs) == 0:
+			return nil
+		case c.opts.ordered:
+			return c.inOrder(ctx, f, msgs)
+		case c.opts.limiter != nil:
+			c.opts.limiter(strings.TrimPrefix(msgs[0].Topic, c.opts.Namespace+"%"))
+		}
+		own := primitive.NewConsumeConcurrentlyContext()
+		own.MQ = *msgs[0].Queue
+		result, err := c.call(primitive.WithConcurrentlyCtx(context.Background(), own), f, msgs)
+		return concurrentOutcome(result, err, own.DelayLevelWhenNextConsume)
+	})
+}
+
+// receive translates messages, and returns those that the filters keep.
+func (m *member) receive(views []*rocketmq.MessageView) []*primitive.MessageExt {
+	msgs := m.user.NS.Incoming(views...)
+	for _, filter := range m.opts.filters {
+		if len(msgs) == 0 {
+			break
+		}
+		if kept, err := filter(&hooks.FilterMessageContext{ConsumerGroup: m.group, Msg: msgs, MQ: msgs[0].Queue}); err != nil {
+			engine.Log.Error("a filter hook has failed, keeping its messages", "group", m.group, "err", err)
+		} else {
+			msgs = kept
+		}
+	}
+	return msgs
+}
+
+// pacer spreads the messages of a queue over the intervals of WithPullInterval.
+type pacer struct {
+	mu    sync.Mutex // guards all below
+	begin time.Time  // of the interval that is being filled
+	count int
+}
+
+// pace waits until the messages are due, and reports whether they may still be handled.
+func (m *member) pace(ctx context.Context, views []*rocketmq.MessageView) bool {
+	if m.opts.interval <= 0 {
+		return true
+	}
+	v, _ := m.pacers.LoadOrStore(views[0].Queue, new(pacer))
+	p, now := v.(*pacer), time.Now()
+	p.mu.Lock()
+	if next := p.begin.Add(m.opts.interval); now.After(next) {
+		p.begin, p.count = now, 0
+	} else if p.count >= positive(m.opts.pullBatch, 32) {
+		p.begin, p.count = next, 0
+	}
+	p.count += len(views)
+	wait := p.begin.Sub(now)
+	p.mu.Unlock()
+	return wait <= 0 || m.sleep(ctx, wait)
+}
+
+// sleep reports whether d has passed before the queue was lost and before Shutdown.
+func (m *member) sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+	case <-m.running.Done():
+	}
+	return false
+}
+
+// describe adds what interceptors and the application's function find in their context.
+func (m *member) describe(ctx context.Context, mode primitive.CommunicationMode, msgs []*primitive.MessageExt, q *primitive.MessageQueue) (context.Context, *primitive.ConsumeMessageContext) {
+	about := &primitive.ConsumeMessageContext{ConsumerGroup: m.group, Msgs: msgs, MQ: q, Properties: map[string]string{}}
+	return primitive.WithMethod(primitive.WithConsumerCtx(ctx, about), mode), about
+}
+
+func noteResult(about *primitive.ConsumeMessageContext, result ConsumeResult) {
+	kind := primitive.FailedReturn
+	if about.Success = result == ConsumeSuccess; about.Success {
+		kind = primitive.SuccessReturn
+	}
+	about.Properties[primitive.PropCtxType] = string(kind)
+}
+
+var errPanic = errors.New("the function has panicked")
+
+// call calls f inside the interceptors. A panic is a failure.
+func (c *pushConsumer) call(ctx context.Context, f callback, msgs []*primitive.MessageExt) (result ConsumeResult, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			result, err = ConsumeRetryLater, fmt.Errorf("%w: %v", errPanic, v)
+			engine.Log.Error("a consumer's function has panicked", "group", c.group, "panic", fmt.Sprint(v), rlog.LogKeyStack, string(debug.Stack()))
+			if primitive.PanicHandler != nil || primitive.DefaultPanicHandler != nil {
+				primitive.WithRecover(func() { panic(v) })
+			}
+		}
+	}()
+	ctx, about := c.describe(ctx, primitive.ConsumerPush, msgs, msgs[0].Queue)
+	if c.intercept == nil {
+		result, err = f(ctx, msgs...)
+	} else {
+		reply, called := new(ConsumeResultHolder), false
+		err = c.intercept(ctx, msgs, reply, func(ctx context.Context, req, reply any) (err error) {
+			holder := reply.(*ConsumeResultHolder)
+			holder.ConsumeResult, called = ConsumeRetryLater, true // it stays if an interceptor recovers from a panic
+			holder.ConsumeResult, err = f(ctx, req.([]*primitive.MessageExt)...)
+			noteResult(about, holder.ConsumeResult)
+			return err
+		})
+		if result = reply.ConsumeResult; err != nil && !called && result == ConsumeSuccess {
+			engine.WarnOnce("an interceptor has returned an error without calling the function; the official client drops such messages, this one retries them", "group", c.group)
+			result = ConsumeRetryLater
+		}
+	}
+	if err != nil && result == ConsumeSuccess {
+		engine.Log.Warn("a call has returned ConsumeSuccess with an error; its messages count as consumed", "group", c.group, "err", err)
+	}
+	return result, err
+}
+
+var errNoSuccess = errors.New("the result was not ConsumeSuccess")
+
+// The delay levels of a broker with the default configuration. The engine turns a delay back into its level.
+var levelSeconds = [...]time.Duration{1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200}
+
+func concurrentOutcome(result ConsumeResult, err error, level int) error {
+	if result == ConsumeSuccess {
+		return nil
+	}
+	switch err = failure(err); {
+	case level < 0:
+		return sdk.DeadLetter(err)
+	case level > 0:
+		return sdk.RetryAfter(levelSeconds[min(level, len(levelSeconds))-1]*time.Second, err)
+	}
+	return err
+}
+
+// failure keeps only the text of an error, because only the result decides.
+func failure(err error) error { return errors.New(fmt.Sprint(cmp.Or(err, errNoSuccess))) }
+
+// inOrder makes the call of an ordered consumer. With broadcasting it also repeats it, which the engine does not.
+func (c *pushConsumer) inOrder(ctx context.Context, f callback, msgs []*primitive.MessageExt) error {
+	for {
+		own := primitive.NewConsumeOrderlyContext()
+		own.MQ = *msgs[0].Queue
+		attempt := int(msgs[0].ReconsumeTimes) + 1
+		result, err := c.call(primitive.WithOrderlyCtx(context.Background(), own), f, msgs)
+		if result == ConsumeSuccess || result == Commit {
+			return nil
+		}
+		if result != SuspendCurrentQueueAMoment && !errors.Is(err, errPanic) {
+			engine.WarnOnce("an ordered consumer has returned ConsumeRetryLater or Rollback; the official client drops such messages, "+
+				"this one holds their queue, retries them, and in the end makes them dead letters", "group", c.group, "attempts", c.opts.attempts())
+		}
+		if attempt >= c.opts.attempts() && (result != SuspendCurrentQueueAMoment || c.opts.retries != -1) {
+			return sdk.DeadLetter(failure(err))
+		}
+		pause := cmp.Or(max(c.opts.suspend, 0), time.Second)
+		if own.SuspendCurrentQueueTimeMillis >= 0 {
+			pause = time.Duration(own.SuspendCurrentQueueTimeMillis) * time.Millisecond
+		}
+		if pause = max(pause, 10*time.Millisecond); c.opts.model == Clustering {
+			return sdk.RetryAfter(pause, failure(err))
+		}
+		if !c.sleep(ctx, pause) {
+			return sdk.Acked(0, nil)
+		}
+		for _, m := range msgs {
+			m.ReconsumeTimes++
+		}
+	}
+}

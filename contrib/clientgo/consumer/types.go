@@ -1,0 +1,118 @@
+// Package consumer has the consumers and their options. Package rocketmq documents their methods.
+package consumer
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq/selector"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// Mb is the unit of the options for sizes.
+const Mb = 1 << 20
+
+// MessageModel says whether the members of a group share its messages.
+type MessageModel int
+
+// The models. With BroadCasting each member gets all messages, and one that fails is logged and dropped.
+const (
+	BroadCasting MessageModel = iota
+	Clustering
+)
+
+// String returns the name of the constant.
+func (mode MessageModel) String() string {
+	switch mode {
+	case BroadCasting:
+		return "BroadCasting"
+	case Clustering:
+		return "Clustering"
+	}
+	return "Unknown"
+}
+
+// ConsumeFromWhere is where a group without offsets starts.
+type ConsumeFromWhere int
+
+// The start positions; see also [WithConsumeTimestamp].
+const (
+	ConsumeFromLastOffset ConsumeFromWhere = iota
+	ConsumeFromFirstOffset
+	ConsumeFromTimestamp
+)
+
+// ExpressionType is the language of a [MessageSelector].
+type ExpressionType string
+
+// The languages.
+const (
+	TAG   = ExpressionType("TAG") // "a || b"; "" and "*" select all messages
+	SQL92 = ExpressionType("SQL92")
+)
+
+// IsTagType reports whether a type is TAG, which is the default.
+func IsTagType(exp string) bool { return exp == "" || exp == string(TAG) }
+
+// MessageSelector selects messages of a topic. The zero value selects all.
+type MessageSelector struct {
+	Type       ExpressionType
+	Expression string
+}
+
+func (s MessageSelector) expr() (e selector.Expr, err error) {
+	switch {
+	case s.Type == SQL92:
+		e = selector.SQL(s.Expression)
+	case !IsTagType(string(s.Type)):
+		return e, fmt.Errorf("the type of the selector is %q; it must be TAG or SQL92", s.Type)
+	default:
+		if tags := slices.DeleteFunc(strings.Split(s.Expression, "||"), func(t string) bool { return strings.TrimSpace(t) == "" }); len(tags) > 0 {
+			e = selector.Tags(tags...)
+		}
+	}
+	return e, e.Validate()
+}
+
+// ConsumeResult says what happens to the messages of a call. An error beside it is only logged.
+//
+// A concurrent consumer retries them after any result but ConsumeSuccess. An ordered one takes Commit for
+// a success, too, and otherwise pauses the queue and delivers them again: after SuspendCurrentQueueAMoment
+// without a limit by default, after any other result 17 times in all. Then they are dead letters.
+type ConsumeResult int
+
+// The results.
+const (
+	ConsumeSuccess ConsumeResult = iota
+	ConsumeRetryLater
+	Commit
+	Rollback
+	SuspendCurrentQueueAMoment
+)
+
+// ConsumeResultHolder is the reply in which an interceptor finds the result, and may change it.
+type ConsumeResultHolder struct{ ConsumeResult }
+
+// Limiter is called before each call of a concurrent consumer, and may block. topic has no namespace.
+type Limiter func(topic string)
+
+// CreateReplyMessage returns the answer to a request. Send it like any other message.
+func CreateReplyMessage(requestMessage *primitive.MessageExt, body []byte) (*primitive.Message, error) {
+	if requestMessage == nil || requestMessage.GetProperty(primitive.PropertyCluster) == "" {
+		return nil, errors.New("a reply needs a received message, with the property CLUSTER")
+	}
+	reply := primitive.NewMessage(requestMessage.GetProperty(primitive.PropertyCluster)+"_REPLY_TOPIC", body)
+	reply.WithProperty(primitive.PropertyMsgType, "reply")
+	for _, name := range []string{primitive.PropertyCorrelationID, primitive.PropertyMessageReplyToClient, primitive.PropertyMessageTTL} {
+		reply.WithProperty(name, requestMessage.GetProperty(name))
+	}
+	return reply, nil
+}
+
+// GetReplyToClient returns the id of the client that waits for the reply to a request.
+func GetReplyToClient(msg *primitive.MessageExt) string {
+	return msg.GetProperty(primitive.PropertyMessageReplyToClient)
+}

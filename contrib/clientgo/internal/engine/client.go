@@ -1,0 +1,229 @@
+// Package engine has what producers, consumers and the admin of this module share: the clients of the
+// engine, the translation of messages, and the log.
+package engine
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+
+	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// ShutdownWait is how long Shutdown waits for running work. The official client does not wait, so programs
+// may call it from a callback, or while a handler waits for them.
+const ShutdownWait = 5 * time.Second
+
+// Settings are the options that producers, consumers and the admin have in common.
+type Settings struct {
+	Group, Instance, Unit, Namespace string
+	Resolver                         primitive.NsResolver
+	Credentials                      primitive.Credentials
+	TLS                              bool
+	Timeout                          time.Duration
+	Trace                            *primitive.TraceConfig
+	Interceptors                     []primitive.Interceptor
+}
+
+// Given is a resolver that stands for a client of the application.
+type Given struct{ Client *rocketmq.Client }
+
+// Resolve returns the name servers that the client knows.
+func (g Given) Resolve() (addrs []string) {
+	for _, s := range g.Client.Health().NameServers {
+		addrs = append(addrs, s.Addr)
+	}
+	return addrs
+}
+
+// Description implements [primitive.NsResolver].
+func (g Given) Description() string { return "the client " + g.Client.ID() }
+
+// Namespace is put before names by this module, not by the client, because programs see it.
+type Namespace string
+
+// Wrap returns a topic or group with the namespace.
+func (ns Namespace) Wrap(name string) string {
+	if ns == "" || strings.HasPrefix(name, "%") || strings.HasPrefix(name, string(ns)+"%") {
+		return name
+	}
+	return string(ns) + "%" + name
+}
+
+// User is a producer, consumer or admin with its share of a client.
+type User struct {
+	Client *rocketmq.Client
+	NS     Namespace
+	// Instance is the part of the official client's id after the address; "" for its default.
+	Instance string
+	// TraceTopic is "" without traces.
+	TraceTopic string
+
+	shared  *shared // nil if the client is the application's
+	release sync.Once
+}
+
+// As in the official client, those with the same instance name share connections and an id.
+type clientKey struct {
+	instance, servers string
+	credentials       primitive.Credentials
+	tls               bool
+	timeout           time.Duration
+}
+
+type shared struct {
+	key    clientKey
+	client *rocketmq.Client
+	users  int
+	topics sync.Map // that its consumers have started with; see QueueOrder
+}
+
+var clients = struct {
+	sync.Mutex // guards byKey and the users of each
+	byKey      map[clientKey]*shared
+}{byKey: map[clientKey]*shared{}}
+
+// Open makes u a user of the client for the settings. It asks the resolver.
+func (u *User) Open(s *Settings) error {
+	u.NS, u.Instance = Namespace(s.Namespace), s.Instance
+	if u.Instance == "DEFAULT" {
+		u.Instance = ""
+	} else if u.Instance != "" && s.Unit != "" {
+		u.Instance += "@" + s.Unit
+	}
+	resolver := cmp.Or[primitive.NsResolver](s.Resolver, primitive.NewEnvResolver())
+	if h, ok := resolver.(*primitive.HttpResolver); ok {
+		h.DomainWithUnit(s.Unit)
+	}
+	addrs := slices.Sorted(slices.Values(resolver.Resolve()))
+	u.TraceTopic = traceTopic(s, addrs)
+	if given, ok := resolver.(Given); ok {
+		if u.Client = given.Client; !s.Credentials.IsEmpty() || s.TLS || s.Timeout != 0 {
+			NoEffect("an option for credentials, TLS or timeouts", "with native.Resolver, those of the client apply")
+		}
+		return nil
+	}
+	if len(addrs) == 0 {
+		return fmt.Errorf("no name server addr found with resolver: %s: %w", resolver.Description(), mqerrors.ErrNoNameserver)
+	}
+	key := clientKey{u.Instance, strings.Join(addrs, ";"), s.Credentials, s.TLS, s.Timeout}
+	clients.Lock()
+	defer clients.Unlock()
+	if u.shared = clients.byKey[key]; u.shared == nil {
+		c, err := rocketmq.NewClient(key.options(resolver)...)
+		if err != nil {
+			return err
+		}
+		u.shared = &shared{key: key, client: c}
+		clients.byKey[key] = u.shared
+	}
+	u.shared.users++
+	u.Client = u.shared.client
+	return nil
+}
+
+func (k clientKey) options(r primitive.NsResolver) []rocketmq.Option {
+	opts := []rocketmq.Option{
+		rocketmq.WithLogger(Log), rocketmq.WithNameServers(k.servers),
+		rocketmq.WithResolver(rocketmq.ResolverFunc(func(context.Context) ([]string, error) { return r.Resolve(), nil })),
+		rocketmq.WithInstanceName(strings.NewReplacer("@", "_", " ", "_", ";", "_").Replace(k.instance)),
+		rocketmq.WithRequestTimeout(max(k.timeout, 3*time.Second)),
+	}
+	if !k.credentials.IsEmpty() {
+		opts = append(opts, rocketmq.WithCredentials(credentials(k.credentials)))
+	}
+	if k.tls {
+		opts = append(opts, rocketmq.WithTLS(new(tls.Config)))
+	}
+	return opts
+}
+
+type credentials rocketmq.Credentials
+
+func (c credentials) Credentials(context.Context) (rocketmq.Credentials, error) {
+	return rocketmq.Credentials(c), nil
+}
+
+func traceTopic(s *Settings, addrs []string) string {
+	t := s.Trace
+	if t == nil {
+		return ""
+	}
+	theirs := t.NamesrvAddrs
+	if len(theirs) == 0 && t.Resolver != nil {
+		theirs = t.Resolver.Resolve()
+	}
+	if len(theirs) > 0 && !slices.Equal(slices.Sorted(slices.Values(theirs)), addrs) || !t.IsEmpty() && t.Credentials != s.Credentials {
+		NoEffect("a TraceConfig with its own name servers or credentials", "traces go to the cluster of the messages")
+	}
+	if t.Access == primitive.Cloud {
+		return "rmq_sys_TRACE_DATA_" + t.TraceTopic
+	}
+	return cmp.Or(t.TraceTopic, "RMQ_SYS_TRACE_TOPIC")
+}
+
+// Release closes the client if u was its last user and it is not the application's.
+func (u *User) Release(ctx context.Context) {
+	u.release.Do(func() {
+		if u.shared == nil {
+			return
+		}
+		clients.Lock()
+		u.shared.users--
+		last := u.shared.users == 0
+		if last {
+			delete(clients.byKey, u.shared.key)
+		}
+		clients.Unlock()
+		if last {
+			Unfinished(u.Client.Close(ctx))
+		}
+	})
+}
+
+// Unfinished logs the error of a Shutdown. Programs do not expect one from the official client.
+func Unfinished(err error) {
+	if err != nil {
+		Log.Warn("shutdown has not finished everything", "err", err)
+	}
+}
+
+// Holder is embedded in the types that constructors return, so that package native finds their client.
+type Holder struct{ user User }
+
+func (h *Holder) engineUser() *User { return &h.user }
+
+// UserOf returns the User of a value that embeds a Holder, or nil.
+func UserOf(v any) *User {
+	if h, ok := v.(interface{ engineUser() *User }); ok {
+		return h.engineUser()
+	}
+	return nil
+}
+
+// Err adds what programs look for in the errors of the official client.
+func Err(err error) error {
+	if route, ok := errors.AsType[*rocketmq.RouteError](err); ok && errors.Is(route, rocketmq.ErrTopicNotFound) {
+		return fmt.Errorf("the topic=%s route info not found, it may not exist: %w: %w", route.Topic, mqerrors.ErrTopicNotExist, err)
+	}
+	if b, ok := errors.AsType[*rocketmq.BrokerError](err); ok {
+		return &refusal{err, primitive.MQBrokerErr{ResponseCode: int16(b.Code), ErrorMessage: b.Remark}}
+	}
+	return err
+}
+
+type refusal struct {
+	error
+	answer primitive.MQBrokerErr
+}
+
+func (e *refusal) Unwrap() []error { return []error{e.error, e.answer} }

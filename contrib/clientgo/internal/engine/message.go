@@ -1,0 +1,151 @@
+package engine
+
+import (
+	"bytes"
+	"compress/zlib"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// MaxBody is the largest body that the engine sends. The official client leaves the limit to the broker.
+const MaxBody = 64 << 20
+
+// verbatim has the reserved names that programs use for their own values.
+var verbatim = []string{
+	primitive.PropertyTags, primitive.PropertyKeys, primitive.PropertyCorrelationID, primitive.PropertyMessageReplyToClient, primitive.PropertyMessageTTL,
+	primitive.PropertyMsgType, primitive.PropertyBuyerId, primitive.PropertyOriginMessageId, primitive.PropertyTransferFlag, primitive.PropertyCorrectionFlag,
+	primitive.PropertyMQ2Flag, primitive.PropertyReplyMessageArriveTime, "EXTEND_UNIQ_INFO", "INSTANCE_ID", "BORN_TIMESTAMP",
+}
+
+// Outgoing translates a message. The result shares the body.
+//
+// The sharding key stays a property: the official client does not choose a queue by it unless the selector
+// does, and Apache's proxy would take the engine's key for a FIFO message.
+func Outgoing(m *primitive.Message) (*rocketmq.Message, error) {
+	both := &struct {
+		rocketmq.Message
+		verbatim rocketmq.Verbatim
+	}{Message: rocketmq.Message{Topic: m.Topic, Body: m.Body, Properties: m.GetProperties()}}
+	out, props := &both.Message, both.Properties
+	out.Verbatim, both.verbatim.Flag = &both.verbatim, m.Flag
+	var err error
+	if out.Delay, err = delay(props); err != nil {
+		return nil, err
+	}
+	if m.Compress && len(m.Body) == 0 && len(m.CompressedBody) > 0 {
+		if out.Body, err = inflate(m.CompressedBody); err != nil {
+			return nil, fmt.Errorf("%w: CompressedBody: %w", rocketmq.ErrInvalidMessage, err)
+		}
+	}
+	if props[primitive.PropertyMsgType] == "reply" && strings.HasSuffix(m.Topic, "_REPLY_TOPIC") {
+		ttl, _ := strconv.ParseInt(props[primitive.PropertyMessageTTL], 10, 32)
+		out.ReplyTo = &rocketmq.ReplyTo{Client: props[primitive.PropertyMessageReplyToClient], CorrelationID: props[primitive.PropertyCorrelationID], TTL: time.Duration(ttl) * time.Millisecond}
+		for _, name := range []string{primitive.PropertyMsgType, primitive.PropertyMessageTTL, primitive.PropertyMessageReplyToClient, primitive.PropertyCorrelationID} {
+			delete(props, name)
+		}
+	}
+	for name, value := range props {
+		if valid := strings.ToValidUTF8(value, "\ufffd"); valid != value { // as brokers would
+			value, props[name] = valid, valid
+		}
+		switch {
+		case name == "" || value == "":
+		case name == primitive.PropertyUniqueClientMessageIdKeyIndex:
+			both.verbatim.ID = value
+		case name == primitive.PropertyTags && !strings.Contains(value, "|") && strings.TrimSpace(value) == value:
+			out.Tag = value
+		case name == primitive.PropertyKeys && !strings.ContainsAny(value, "\t\r\n") && !strings.Contains(" "+value+" ", "  "):
+			out.Keys = strings.Split(value, primitive.PropertyKeySeparator)
+		case name == "__SHARDINGKEY":
+			out.ShardingKey = value
+		case !rocketmq.IsReservedProperty(name):
+			continue
+		case slices.Contains(verbatim, name):
+			if strings.ContainsAny(value, "\x01\x02") {
+				return nil, fmt.Errorf("%w: property %s has a byte that is a separator of the protocol", rocketmq.ErrInvalidMessage, name)
+			}
+			both.verbatim.Properties += rocketmq.NewProperties(map[string]string{name: value})
+		}
+		delete(props, name) // other reserved names describe an earlier delivery
+	}
+	return out, nil
+}
+
+// delay reads the properties that delay a message. As at brokers, a level comes before the timers.
+func delay(props map[string]string) (rocketmq.Delay, error) {
+	for _, name := range [...]string{primitive.PropertyDelayTimeLevel, "TIMER_DELAY_SEC", "TIMER_DELAY_MS", primitive.PropertyTimerDeliverMS} {
+		if props[name] == "" {
+			continue
+		}
+		n, err := strconv.ParseInt(props[name], 10, 64)
+		switch {
+		case err != nil:
+			return rocketmq.Delay{}, fmt.Errorf("%w: property %s: %w", rocketmq.ErrInvalidMessage, name, err)
+		case n <= 0:
+		case name == primitive.PropertyDelayTimeLevel:
+			return rocketmq.DelayLevel(int(min(n, 1<<30))), nil
+		case name == "TIMER_DELAY_SEC":
+			return rocketmq.DelayFor(time.Duration(min(n, 1<<32)) * time.Second), nil
+		case name == "TIMER_DELAY_MS":
+			return rocketmq.DelayFor(time.Duration(min(n, 1<<42)) * time.Millisecond), nil
+		default:
+			return rocketmq.DeliverAt(time.UnixMilli(n)), nil
+		}
+	}
+	return rocketmq.Delay{}, nil
+}
+
+func inflate(compressed []byte) ([]byte, error) {
+	z, err := zlib.NewReader(bytes.NewReader(compressed))
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(io.LimitReader(z, MaxBody+1)) // the engine refuses one that was cut
+}
+
+// Incoming translates received messages. They get bodies of their own, because programs change them.
+func (ns Namespace) Incoming(views ...*rocketmq.MessageView) []*primitive.MessageExt {
+	msgs, now := make([]*primitive.MessageExt, len(views)), time.Now().UnixMilli()
+	for i, v := range views {
+		h := &v.Header
+		m := &primitive.MessageExt{
+			Message: primitive.Message{Topic: ns.Wrap(v.Topic), Body: bytes.Clone(v.Body), Flag: h.Flag, TransactionId: strings.Clone(v.TransactionID), Queue: ns.Queue(v.Queue)},
+			MsgId:   strings.Clone(v.ID), OffsetMsgId: strings.Clone(v.OffsetID), QueueOffset: v.Offset, ReconsumeTimes: int32(v.Attempt - 1),
+			BornTimestamp: v.BornAt.UnixMilli(), BornHost: v.BornHost.String(), StoreTimestamp: v.StoredAt.UnixMilli(), StoreHost: v.StoreHost.String(),
+			StoreSize: h.Size, SysFlag: h.SysFlag, BodyCRC: h.BodyCRC, PreparedTransactionOffset: h.PreparedOffset,
+		}
+		m.CommitLogOffset, _ = strconv.ParseInt(v.OffsetID[max(len(v.OffsetID)-16, 0):], 16, 64)
+		var room [512]byte
+		props := append(append(room[:0], v.Properties...), "\x02"+primitive.PropertyConsumeStartTime+"\x01"...)
+		m.UnmarshalProperties(strconv.AppendInt(props, now, 10))
+		msgs[i] = m
+	}
+	return msgs
+}
+
+// Queue translates a queue.
+func (ns Namespace) Queue(q rocketmq.Queue) *primitive.MessageQueue {
+	return &primitive.MessageQueue{Topic: ns.Wrap(q.Topic), BrokerName: q.Broker, QueueId: q.ID}
+}
+
+// Queues translates queues.
+func (ns Namespace) Queues(queues []rocketmq.Queue) []*primitive.MessageQueue {
+	out := make([]*primitive.MessageQueue, len(queues))
+	for i, q := range queues {
+		out[i] = ns.Queue(q)
+	}
+	return out
+}
+
+// Own translates a queue back.
+func (ns Namespace) Own(q *primitive.MessageQueue) rocketmq.Queue {
+	return rocketmq.Queue{Topic: ns.Wrap(q.Topic), Broker: q.BrokerName, ID: q.QueueId}
+}

@@ -1,0 +1,150 @@
+package producer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	sdk "github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+
+	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
+	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// parcel is what one call of the engine sends.
+type parcel struct {
+	by    *sdk.Producer
+	msgs  []*rocketmq.Message
+	index []int // of each in the application's call
+	to    rocketmq.Queue
+	opts  []sdk.SendOption
+}
+
+// translate gives a single message its id first, which programs read from it afterwards.
+func translate(msgs []*primitive.Message, m *primitive.Message) (*rocketmq.Message, error) {
+	if len(msgs) == 1 && m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex) == "" {
+		m.WithProperty(primitive.PropertyUniqueClientMessageIdKeyIndex, primitive.CreateUniqID())
+	}
+	return engine.Outgoing(m)
+}
+
+// orderOf returns the order of the queues of a topic. It never changes.
+func (p *defaultProducer) orderOf(topic string) engine.Order {
+	o, known := p.orders.Load(topic)
+	if !known {
+		if o, known = p.orders.LoadOrStore(topic, cmp.Or(p.order, p.user.QueueOrder(topic))); !known {
+			engine.Log.Info("order of the brokers for the queue selector; ROCKETMQ_GO_QUEUE_ORDER overrides it", "topic", topic, "order", o)
+		}
+	}
+	return o.(engine.Order)
+}
+
+// via returns a selector of the engine that asks the producer's in each attempt.
+func (p *defaultProducer) via(m *primitive.Message) selector.QueueSelector {
+	return inOrder(p.orderOf(m.Topic), selector.QueueFunc(func(_ *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
+		return p.choose(m, queues, avoid)
+	}))
+}
+
+// pack translates messages and divides them by their queues. If the caller does not wait, they share no
+// memory with its own, and their queues are chosen now, so that the engine keeps their order.
+func (p *defaultProducer) pack(ctx context.Context, msgs []*primitive.Message, waits bool) (parcels []*parcel, err error) {
+	for i, m := range msgs {
+		out, err := translate(msgs, m)
+		if err != nil {
+			return nil, err
+		}
+		if !waits {
+			out.Body = bytes.Clone(out.Body)
+		}
+		one := &parcel{msgs: []*rocketmq.Message{out}, index: []int{i}}
+		if one.by, err = p.engine(variant{large: len(out.Body) > rocketmq.MaxBody}); err != nil {
+			return nil, err
+		}
+		chooser := m
+		if m.Queue == nil && p.opts.selector == (manual{}) { // the official client only looks at the first
+			chooser = msgs[0]
+		}
+		switch {
+		case p.anyQueue(m) || out.ReplyTo != nil:
+		case waits && len(msgs) == 1:
+			one.opts = []sdk.SendOption{sdk.Via(p.via(m))}
+		default:
+			if one.to, err = p.queueOf(ctx, chooser); err != nil {
+				return nil, err
+			}
+			one.opts = []sdk.SendOption{sdk.To(one.to)}
+		}
+		if k := slices.IndexFunc(parcels, func(o *parcel) bool { return o.by == one.by && o.to == one.to }); k >= 0 {
+			parcels[k].msgs, parcels[k].index = append(parcels[k].msgs, out), append(parcels[k].index, i)
+		} else {
+			parcels = append(parcels, one)
+		}
+	}
+	return parcels, nil
+}
+
+func (p *defaultProducer) queueOf(ctx context.Context, m *primitive.Message) (q rocketmq.Queue, err error) {
+	e, err := p.engine(variant{order: p.orderOf(m.Topic)})
+	if err != nil {
+		return q, err
+	}
+	queues, err := e.Queues(ctx, m.Topic)
+	if err != nil {
+		return q, engine.Err(err)
+	}
+	i, err := p.choose(m, queues, "")
+	return queues[i], err
+}
+
+// send sends the parcels of a call with n messages, and waits for the answers.
+func (p *defaultProducer) send(ctx context.Context, parcels []*parcel, n int, res *primitive.SendResult) error {
+	if n == 1 {
+		r, err := parcels[0].by.Send(ctx, parcels[0].msgs[0], parcels[0].opts...)
+		return p.report(res, err, r)
+	}
+	all := make([]rocketmq.SendResult, n)
+	for _, part := range parcels {
+		results, err := part.by.SendBatch(ctx, part.msgs, part.opts...)
+		if err != nil {
+			return engine.Err(err)
+		}
+		for k, r := range results {
+			all[part.index[k]] = r
+		}
+	}
+	return p.report(res, nil, all...)
+}
+
+var statuses = [...]primitive.SendStatus{
+	rocketmq.SendUnknown: primitive.SendUnknownError, rocketmq.SendOK: primitive.SendOK, rocketmq.SendFlushTimeout: primitive.SendFlushDiskTimeout,
+	rocketmq.SendReplicaTimeout: primitive.SendFlushSlaveTimeout, rocketmq.SendNoReplica: primitive.SendSlaveNotAvailable,
+}
+
+// report sets res unless there is an error.
+func (p *defaultProducer) report(res *primitive.SendResult, err error, results ...rocketmq.SendResult) error {
+	if errors.Is(err, rocketmq.ErrClosed) {
+		return errors.Join(mqerrors.ErrNotRunning, err)
+	} else if err != nil {
+		return engine.Err(err)
+	}
+	r := results[0]
+	*res = primitive.SendResult{
+		MsgID: r.MessageID, OffsetMsgID: r.OffsetID, TransactionID: r.TransactionID, Status: statuses[r.Status],
+		MessageQueue: p.user.NS.Queue(r.Queue), QueueOffset: r.Offset, RegionID: cmp.Or(r.Region, "DefaultRegion"), TraceOn: !r.NoTrace,
+	}
+	if len(results) > 1 {
+		ids, offsetIDs := make([]string, len(results)), make([]string, len(results))
+		for i, r := range results {
+			ids[i], offsetIDs[i], res.Status = r.MessageID, r.OffsetID, max(res.Status, statuses[r.Status])
+		}
+		res.MsgID, res.OffsetMsgID = strings.Join(ids, ","), strings.Join(offsetIDs, ",")
+	}
+	return nil
+}

@@ -1,0 +1,218 @@
+// Package producer has the producers and their options. Package rocketmq documents their methods.
+package producer
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	sdk "github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+
+	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
+	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+type holder = engine.Holder
+
+type defaultProducer struct {
+	holder
+	user      *engine.User
+	opts      *producerOptions
+	intercept primitive.Interceptor // nil: none
+	order     engine.Order          // "": that of the replaced version
+	orders    sync.Map              // engine.Order by topic, from the first send on
+	routed    sync.Map              // topics that were found to exist
+
+	running atomic.Bool
+	tasks   sync.WaitGroup // goroutines for callbacks
+
+	mu      sync.Mutex // guards all below
+	ended   bool
+	engines map[variant]*sdk.Producer
+}
+
+// variant says what an engine's producer is set up for. Most programs need only the zero value.
+type variant struct {
+	order engine.Order // for its Queues
+	large bool         // for bodies that only compression brings below the brokers' limit
+}
+
+// NewDefaultProducer returns a producer that is not started yet.
+//
+//revive:disable-next-line:unexported-return the official signature
+func NewDefaultProducer(opts ...Option) (*defaultProducer, error) {
+	p := new(defaultProducer)
+	if err := p.open(opts); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *defaultProducer) open(opts []Option) (err error) {
+	p.user, p.opts, p.engines = engine.UserOf(p), newOptions(opts), map[variant]*sdk.Producer{}
+	p.intercept = primitive.ChainInterceptors(p.opts.Interceptors...)
+	if p.order, err = engine.ChosenOrder(); err != nil {
+		return err
+	}
+	return p.user.Open(&p.opts.Settings)
+}
+
+func (p *defaultProducer) Start() error {
+	_, err := p.engine(variant{})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.running.Store(err == nil && !p.ended)
+	return err
+}
+
+func (p *defaultProducer) engine(v variant) (*sdk.Producer, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		return nil, mqerrors.ErrNotRunning
+	}
+	if e := p.engines[v]; e != nil {
+		return e, nil
+	}
+	opts := append(p.opts.forEngine(p.user.TraceTopic), sdk.WithWeakAck())
+	if v.order != "" {
+		opts = append(opts, sdk.WithSelector(inOrder(v.order, selector.RoundRobin())))
+	}
+	if v.large {
+		opts = append(opts, sdk.WithMaxBody(engine.MaxBody))
+	}
+	e, err := sdk.New(p.user.Client, opts...)
+	if err == nil {
+		p.engines[v] = e
+	}
+	return e, err
+}
+
+func (p *defaultProducer) Shutdown() error {
+	p.shutdown(nil)
+	return nil
+}
+
+// shutdown also calls first, if that is not nil.
+func (p *defaultProducer) shutdown(first func(context.Context) error) {
+	p.mu.Lock()
+	again := p.ended
+	p.ended = true
+	p.running.Store(false)
+	p.mu.Unlock()
+	if again {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), engine.ShutdownWait)
+	defer cancel()
+	if first != nil {
+		engine.Unfinished(first(ctx))
+	}
+	for _, e := range p.engines {
+		engine.Unfinished(e.Flush(ctx))
+	}
+	idle := make(chan struct{})
+	go func() { // it ends with the last callback
+		p.tasks.Wait()
+		close(idle)
+	}()
+	select {
+	case <-idle:
+	case <-ctx.Done():
+	}
+	for _, e := range p.engines {
+		engine.Unfinished(e.Close(ctx))
+	}
+	p.user.Release(ctx)
+}
+
+// begin counts a task that Shutdown waits for, unless that has begun.
+func (p *defaultProducer) begin() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		return mqerrors.ErrNotRunning
+	}
+	p.tasks.Add(1)
+	return nil
+}
+
+// accept checks the messages of a call, and gives them the namespace. It returns what interceptors get.
+func (p *defaultProducer) accept(msgs []*primitive.Message) (*primitive.Message, error) {
+	switch {
+	case !p.running.Load():
+		return nil, mqerrors.ErrNotRunning
+	case len(msgs) == 0:
+		return nil, mqerrors.ErrMessageEmpty
+	}
+	for _, m := range msgs {
+		switch {
+		case m == nil:
+			return nil, mqerrors.ErrMessageEmpty
+		case m.Topic == "":
+			return nil, mqerrors.ErrTopicEmpty
+		case p.user.NS.Wrap(m.Topic) != p.user.NS.Wrap(msgs[0].Topic):
+			return nil, mqerrors.ErrMultipleTopics
+		}
+	}
+	for _, m := range msgs {
+		// A cluster has one reply topic for all namespaces.
+		if topic := p.user.NS.Wrap(m.Topic); topic != m.Topic && !strings.HasSuffix(topic, "_REPLY_TOPIC") {
+			m.Topic = topic
+		}
+	}
+	if len(msgs) == 1 || p.intercept == nil {
+		return msgs[0], nil
+	}
+	return &primitive.Message{Topic: msgs[0].Topic, Queue: msgs[0].Queue, Batch: true, Body: MarshalMessageBatch(msgs...)}, nil
+}
+
+// MarshalMessageBatch returns the body of a request with several messages.
+func MarshalMessageBatch(msgs ...*primitive.Message) (body []byte) {
+	for _, m := range msgs {
+		body = append(body, m.Marshal()...)
+	}
+	return body
+}
+
+// through calls send inside the interceptors. reply is nil unless the mode is synchronous.
+func (p *defaultProducer) through(ctx context.Context, mode primitive.CommunicationMode, msgs []*primitive.Message, reply *primitive.SendResult,
+	send func(context.Context, []*primitive.Message, *primitive.SendResult) error) error {
+	req, err := p.accept(msgs)
+	if err != nil {
+		return err
+	}
+	if ctx == nil {
+		ctx = context.Background()
+	}
+	if p.intercept == nil {
+		return send(ctx, msgs, reply)
+	}
+	ctx = primitive.WithMethod(ctx, mode)
+	if reply == nil {
+		return p.intercept(ctx, req, nil, func(ctx context.Context, _, _ any) error { return send(ctx, msgs, nil) })
+	}
+	host, _, _ := strings.Cut(p.user.Client.ID(), "@")
+	pc := &primitive.ProducerCtx{
+		ProducerGroup: p.opts.Group, CommunicationMode: mode, BornHost: host, SendResult: reply,
+		Message: primitive.Message{Topic: req.Topic, Body: req.Body, Flag: req.Flag, TransactionId: req.TransactionId, Batch: req.Batch, Queue: req.Queue},
+	}
+	pc.Message.WithProperties(req.GetProperties())
+	return p.intercept(primitive.WithProducerCtx(ctx, pc), req, reply, func(ctx context.Context, passed, reply any) error {
+		res, msgs := reply.(*primitive.SendResult), msgs
+		if len(msgs) == 1 {
+			msgs = []*primitive.Message{passed.(*primitive.Message)}
+		}
+		err := send(ctx, msgs, res)
+		first, _, _ := strings.Cut(res.OffsetMsgID, ",")
+		if id, err := primitive.UnmarshalMsgID([]byte(first)); err == nil {
+			pc.MQ, pc.BrokerAddr = *res.MessageQueue, net.JoinHostPort(id.Addr, strconv.Itoa(id.Port))
+		}
+		return err
+	})
+}

@@ -1,0 +1,92 @@
+package producer
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/selector"
+
+	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// QueueSelector chooses one of mqs for a message; with nil the send fails. lastBrokerName is the broker of
+// an attempt that has failed, or "".
+//
+// The brokers in mqs have the order that they have in the version of the official client that the program
+// requires, so keys keep their queues. The environment variable ROCKETMQ_GO_QUEUE_ORDER overrides that;
+// "rmq topic selector" tells its value for a topic.
+type QueueSelector interface {
+	Select(msg *primitive.Message, mqs []*primitive.MessageQueue, lastBrokerName string) *primitive.MessageQueue
+}
+
+// NewRoundRobinQueueSelector uses the queues of each topic in turn.
+func NewRoundRobinQueueSelector() QueueSelector { return &builtin{selector.RoundRobin(), false} }
+
+// NewRandomQueueSelector chooses a random queue.
+func NewRandomQueueSelector() QueueSelector { return &builtin{selector.Random(), false} }
+
+// NewHashQueueSelector sends messages with the same sharding key to the same queue, and others to any.
+func NewHashQueueSelector() QueueSelector { return &builtin{selector.HashFNV(), true} }
+
+// NewManualQueueSelector chooses the Queue of the message.
+func NewManualQueueSelector() QueueSelector { return manual{} }
+
+type manual struct{}
+
+func (manual) Select(msg *primitive.Message, _ []*primitive.MessageQueue, _ string) *primitive.MessageQueue {
+	return msg.Queue
+}
+
+// builtin is a selector of the engine.
+type builtin struct {
+	engine selector.QueueSelector
+	byKey  bool
+}
+
+func (s *builtin) Select(msg *primitive.Message, mqs []*primitive.MessageQueue, lastBrokerName string) *primitive.MessageQueue {
+	queues := make([]rocketmq.Queue, len(mqs))
+	for i, q := range mqs {
+		queues[i] = engine.Namespace("").Own(q)
+	}
+	i, err := s.index(msg, queues, lastBrokerName)
+	if err != nil {
+		return nil
+	}
+	return mqs[i]
+}
+
+func (s *builtin) index(msg *primitive.Message, queues []rocketmq.Queue, avoid string) (int, error) {
+	return s.engine.Select(&rocketmq.Message{Topic: msg.Topic, ShardingKey: msg.GetShardingKey()}, queues, avoid)
+}
+
+// anyQueue reports whether the engine may choose the queue. It then avoids brokers that have failed.
+func (p *defaultProducer) anyQueue(msg *primitive.Message) bool {
+	s, ok := p.opts.selector.(*builtin)
+	return p.opts.selector == nil || ok && (!s.byKey || msg.GetShardingKey() == "")
+}
+
+// choose returns the index of the queue that the producer's selector chooses.
+func (p *defaultProducer) choose(msg *primitive.Message, queues []rocketmq.Queue, avoid string) (int, error) {
+	if s, ok := p.opts.selector.(*builtin); ok {
+		return s.index(msg, queues, avoid)
+	}
+	q := p.opts.selector.Select(msg, p.user.NS.Queues(queues), avoid)
+	i := slices.IndexFunc(queues, func(o rocketmq.Queue) bool { return q != nil && o.Broker == q.BrokerName && o.ID == q.QueueId })
+	if i < 0 {
+		return 0, fmt.Errorf("%w: the selector chose %s, which is not in the route of topic %s", rocketmq.ErrNoQueue, q, msg.Topic)
+	}
+	return i, nil
+}
+
+// inOrder returns a selector that gives s the queues in an order.
+func inOrder(o engine.Order, s selector.QueueSelector) selector.QueueSelector {
+	switch o {
+	case engine.Route:
+		return selector.InRouteOrder(s)
+	case engine.Reverse:
+		return selector.InReverseRouteOrder(s)
+	}
+	return s
+}

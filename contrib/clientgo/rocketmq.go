@@ -1,0 +1,100 @@
+// Package rocketmq has the API of rocketmq-client-go 2.1.2 on the engine of github.com/gorocketmq/rocketmq.
+// It is not the Apache Software Foundation's client, and has none of its code.
+//
+// A replace directive in go.mod makes a program use it. The module's README has that line, and lists
+// what behaves differently. Package native leads to the engine's own API.
+package rocketmq
+
+import (
+	"context"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/internal"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
+)
+
+// Producer sends messages between Start and Shutdown. Several messages in one call must have one topic.
+type Producer interface {
+	Start() error
+	// Shutdown waits up to 5 s for the sends in progress and their callbacks.
+	Shutdown() error
+	// SendSync waits until the broker has stored the messages. Check the Status of the result, too.
+	SendSync(ctx context.Context, mq ...*primitive.Message) (*primitive.SendResult, error)
+	// SendAsync either returns an error, or calls the function once, on a goroutine of its own.
+	SendAsync(ctx context.Context, mq func(ctx context.Context, result *primitive.SendResult, err error), msg ...*primitive.Message) error
+	// SendOneWay asks for no answer, so messages may be lost.
+	SendOneWay(ctx context.Context, mq ...*primitive.Message) error
+	// Request waits up to ttl for a reply; see [consumer.CreateReplyMessage].
+	Request(ctx context.Context, ttl time.Duration, msg *primitive.Message) (*primitive.Message, error)
+	// RequestAsync passes the outcome of a Request to the callback.
+	RequestAsync(ctx context.Context, ttl time.Duration, callback internal.RequestCallback, msg *primitive.Message) error
+}
+
+// TransactionProducer sends messages that are delivered only if a local transaction commits.
+type TransactionProducer interface {
+	Start() error
+	Shutdown() error
+	// SendMessageInTransaction returns no error for a rollback or an unknown outcome; see the State of the
+	// result. It returns a result and an error if the broker did not follow that state.
+	SendMessageInTransaction(ctx context.Context, mq *primitive.Message) (*primitive.TransactionSendResult, error)
+}
+
+// PushConsumer calls a function with the messages of each subscribed topic.
+type PushConsumer interface {
+	// Start returns when the consumer has its queues, or after 10 s. It fails if a topic does not exist.
+	Start() error
+	// Shutdown waits up to 5 s for running calls, commits the offsets and leaves the group.
+	Shutdown() error
+	// Subscribe adds or replaces the subscription of a topic, before or after Start.
+	Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error)) error
+	Unsubscribe(topic string) error
+	// Suspend stops the calls until Resume.
+	Suspend()
+	Resume()
+	// GetOffsetDiffMap returns the lag in this member's queues, by topic.
+	GetOffsetDiffMap() map[string]int64
+}
+
+// PullConsumer returns messages on request. Use either Poll and ACK, or Pull, UpdateOffset and PersistOffset.
+type PullConsumer interface {
+	Start() error
+	Subscribe(topic string, selector consumer.MessageSelector) error
+	Unsubscribe(topic string) error
+	// Shutdown commits what was acknowledged or updated, and leaves the group.
+	Shutdown() error
+	// Poll returns messages of one queue, or [consumer.ErrNoNewMsg] after the timeout.
+	Poll(ctx context.Context, timeout time.Duration) (*consumer.ConsumeRequest, error)
+	// ACK finishes the messages of a Poll. With another result than success they are retried.
+	ACK(ctx context.Context, cr *consumer.ConsumeRequest, consumeResult consumer.ConsumeResult)
+	// Pull reads one of the member's queues at its offset, which only UpdateOffset moves.
+	Pull(ctx context.Context, numbers int) (*primitive.PullResult, error)
+	// PullFrom reads any queue at any offset. It waits up to 20 s for a message.
+	PullFrom(ctx context.Context, queue *primitive.MessageQueue, offset int64, numbers int) (*primitive.PullResult, error)
+	// UpdateOffset sets the offset of a queue. It is committed within 5 s, or by PersistOffset.
+	UpdateOffset(queue *primitive.MessageQueue, offset int64) error
+	PersistOffset(ctx context.Context, topic string) error
+	// CurrentOffset returns the offset of a queue, -1 if the group has none.
+	CurrentOffset(queue *primitive.MessageQueue) (int64, error)
+}
+
+// NewProducer returns a producer that is not started yet.
+func NewProducer(opts ...producer.Option) (Producer, error) {
+	return producer.NewDefaultProducer(opts...)
+}
+
+// NewTransactionProducer returns a producer that is not started yet.
+func NewTransactionProducer(listener primitive.TransactionListener, opts ...producer.Option) (TransactionProducer, error) {
+	return producer.NewTransactionProducer(listener, opts...)
+}
+
+// NewPushConsumer returns a consumer that is not started yet.
+func NewPushConsumer(opts ...consumer.Option) (PushConsumer, error) {
+	return consumer.NewPushConsumer(opts...)
+}
+
+// NewPullConsumer returns a consumer that is not started yet.
+func NewPullConsumer(opts ...consumer.Option) (PullConsumer, error) {
+	return consumer.NewPullConsumer(opts...)
+}
