@@ -112,7 +112,7 @@ func (m *Message) check() error {
 		return errors.New("the topic is one of the system's own and takes no messages")
 	}
 	switch {
-	case len(m.Body) == 0 && m.ReplyTo == nil && m.Verbatim == nil:
+	case len(m.Body) == 0 && m.ReplyTo == nil:
 		return errors.New("the body is empty")
 	case len(m.Body) > MaxBody:
 		return fmt.Errorf("%w: the body has %d bytes, the limit is %d", ErrTooLarge, len(m.Body), MaxBody)

@@ -88,8 +88,7 @@ func (p Properties) System() map[string]string { return p.filter(true) }
 func (p Properties) filter(system bool) map[string]string {
 	var m map[string]string
 	for k, v := range p.All() {
-		// Producers of this library store the key under both names.
-		if isSystem := wire.IsSystemProperty(k) || k == wire.PropGoShardingKey && v == p.Get(wire.PropShardingKey); isSystem != system {
+		if wire.IsSystemProperty(k, p.Get) != system {
 			continue
 		}
 		if m == nil {

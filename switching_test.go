@@ -71,7 +71,7 @@ func TestVerbatimIsChecked(t *testing.T) {
 		"set twice":          {Properties: rocketmq.NewProperties(map[string]string{"TAGS": "b"})},
 		"properties take 40": {Properties: rocketmq.NewProperties(map[string]string{"TTL": strings.Repeat("1", 40000)})},
 	} {
-		err := (&rocketmq.Message{Topic: "T", Tag: "a", Verbatim: &v}).Validate()
+		err := (&rocketmq.Message{Topic: "T", Tag: "a", Body: []byte("m"), Verbatim: &v}).Validate()
 		require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
 		require.ErrorContains(t, err, want)
 	}

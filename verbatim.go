@@ -9,7 +9,7 @@ import (
 
 // Verbatim has the parts of a message that programs on other clients can set, and that this library
 // otherwise chooses or refuses. Use it where consumers depend on what such a program has sent.
-// A message with a Verbatim may have an empty body. The outbox of package sqlmq does not take it.
+// The outbox of package sqlmq does not take it.
 type Verbatim struct {
 	// ID replaces the id that the producer would generate. It has at most 128 bytes. Consumers that
 	// drop duplicates, such as the inbox of package sqlmq, take messages with one id for copies.

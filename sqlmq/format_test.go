@@ -27,7 +27,7 @@ func TestEveryFieldIsStored(t *testing.T) {
 			require.Equal(t, field.Name == "Verbatim", value.IsZero(), "set %s in fullMessage, and give it a tag", field.Name)
 		}
 	}
-	err := new(inserter).add(t.Context(), "id", &rocketmq.Message{Topic: "T", Verbatim: new(rocketmq.Verbatim)}, 0)
+	err := new(inserter).add(t.Context(), "id", &rocketmq.Message{Topic: "T", Body: []byte("m"), Verbatim: new(rocketmq.Verbatim)}, 0)
 	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
 	for _, m.Delay = range []rocketmq.Delay{{}, m.Delay, rocketmq.DelayLevel(3), rocketmq.DeliverAt(time.UnixMilli(1 << 42))} {
 		back, err := decode(encode(m))

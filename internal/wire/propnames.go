@@ -110,9 +110,11 @@ func IsInertProperty(name string) bool {
 }
 
 // IsSystemProperty is wider than [IsReservedProperty]: some names were never
-// reserved although only brokers and libraries use them.
-func IsSystemProperty(name string) bool {
+// reserved although only brokers and libraries use them. get returns a property of the same message.
+func IsSystemProperty(name string, get func(name string) string) bool {
 	switch name {
+	case PropGoShardingKey:
+		return get(name) == get(PropShardingKey) // our producers store the key under both names
 	case PropShardingKey, PropTransactionID, PropTranCheckTimes, PropCheckImmunitySeconds,
 		PropTranPreparedOffset, PropInnerNum, PropInnerBase, PropForwardQueueID, PropRedirect,
 		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropDeadLetterUnordered, PropOriginGroup:

@@ -52,7 +52,7 @@ func Append(dst []byte, m *rocketmq.MessageView) []byte {
 func appendProperties(dst []byte, p rocketmq.Properties) []byte {
 	before := `,"properties":{`
 	for name, value := range p.All() {
-		if !wire.IsSystemProperty(name) {
+		if !wire.IsSystemProperty(name, p.Get) {
 			dst, before = appendString(append(appendString(append(dst, before...), name), ':'), value), ","
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 // batchable reports whether brokers accept m in a batch.
 func batchable(m *rocketmq.Message) bool {
-	return m.Delay.IsZero() && m.ReplyTo == nil && len(m.Body) > 0 && !wire.IsRetryTopic(m.Topic) && len(m.Topic) <= wire.MaxTopicV1
+	return m.Delay.IsZero() && m.ReplyTo == nil && !wire.IsRetryTopic(m.Topic) && len(m.Topic) <= wire.MaxTopicV1
 }
 
 // propLiteTopic is the property with which Apache 5.5 copies a message to a light queue.
