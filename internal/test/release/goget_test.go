@@ -39,6 +39,10 @@ func TestGoGet(t *testing.T) {
 	for _, dir := range o.contrib {
 		t.Run(dir, func(t *testing.T) {
 			module := sdk + "/" + dir
+			if dir == "contrib/clientgo" {
+				replaceOfficialClient(t, user, o)
+				return
+			}
 			t.Cleanup(func() {
 				if t.Failed() {
 					t.Logf("If it needs a newer SDK, run: make contrib-pin CONTRIB=%s REV=<a commit on main>", dir)
@@ -72,6 +76,19 @@ func TestGoGet(t *testing.T) {
 		// Other tests compile these files; -n only checks that the module can be installed.
 		user.with("GOBIN="+t.TempDir()).run(t, "go", "install", "-n", sdk+"/cmd/rmq@"+o.head, sdk+"/cmd/rmqbroker@"+o.head)
 	})
+}
+
+const officialClient = "github.com/apache/rocketmq-client-go/v2"
+
+// replaceOfficialClient adds the line of docs/MIGRATION.md to a program on the official client.
+func replaceOfficialClient(t *testing.T, user shell, o *origin) {
+	shell{filepath.Join(o.root, "contrib", "clientgo"), []string{"GOWORK=off"}}.run(t, "go", "mod", "download")
+	app := newApp(t, user, officialClient)
+	app.run(t, "go", "mod", "edit", "-require", officialClient+"@v2.1.2", "-replace", officialClient+"="+sdk+"/contrib/clientgo/v2@"+o.head)
+	app.run(t, "go", "mod", "tidy")
+	require.Equal(t, "v2.1.2", app.run(t, "go", "list", "-m", "-f", "{{.Version}}", officialClient), "the module reads which version it replaces")
+	require.Contains(t, app.run(t, "go", "list", "-deps", "."), sdk+"/producer")
+	build(t, app, officialClient)
 }
 
 func newOrigin(t *testing.T) *origin {
