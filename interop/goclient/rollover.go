@@ -156,9 +156,7 @@ func (p part) consume() (shutdown func() error, err error) {
 	}
 	return func() error {
 		time.Sleep(500 * time.Millisecond) // Shutdown does not wait until the last calls have moved the offsets
-		err := c.Shutdown()
-		time.Sleep(500 * time.Millisecond) // nor until the brokers have them
-		return err
+		return c.Shutdown()
 	}, c.Start()
 }
 
