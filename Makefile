@@ -291,6 +291,17 @@ bench-java: mqbench ## rmqbroker and Apache's broker in turns under our client; 
 bench-network: mqbench ## our client, the official Go client and Java's at Apache's broker, 2 and 20 ms away; needs Linux, a JDK, Maven and 25 GB of disk; about 12 minutes (BENCHFLAGS, APACHE)
 	$(MQBENCH) $(SAVED) -network -apache "$(APACHE)" -javawarm 60s -warmup 500ms -preload 400000 -warmmem 512 $(BENCHFLAGS)
 
+CLIENTGO := github.com/apache/rocketmq-client-go/v2
+SWITCH   := $(BIN)/switch
+.PHONY: bench-switch
+bench-switch: mqbench ## one program with release 2.1.2 of the official Go client and with contrib/clientgo, at Apache's broker; needs Linux, a JDK and Maven; about 3 minutes (BENCHFLAGS, APACHE)
+	@mkdir -p $(SWITCH) && cp bench/go.mod $(SWITCH)/ && cat bench/go.sum interop/goclient/release.sum > $(SWITCH)/go.sum
+	$(GO) mod edit -require $(CLIENTGO)@v2.1.2 $(SWITCH)/go.mod
+	$(GO) -C bench build -mod=mod -modfile $(SWITCH)/go.mod -o $(SWITCH)/official .
+	$(GO) mod edit -replace $(CLIENTGO)=../contrib/clientgo $(SWITCH)/go.mod
+	$(GO) -C bench build -mod=mod -modfile $(SWITCH)/go.mod -o $(SWITCH)/ours .
+	$(MQBENCH) $(SAVED) -switch $(SWITCH) -apache "$(APACHE)" -javawarm 60s -warmup 500ms -preload 400000 -warmmem 512 $(BENCHFLAGS)
+
 .PHONY: bench-nats
 bench-nats: mqbench ## our client and broker and those of NATS JetStream in turns; about 2 minutes (BENCHFLAGS)
 	$(MQBENCH) $(SAVED) -nats -window 2s -warmup 500ms -warmmem 1536 $(BENCHFLAGS)

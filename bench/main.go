@@ -11,6 +11,9 @@
 // tune a client, keep a warm broker running with -serve FILE, and measure with -attach FILE -clients ours.
 // The rows of ordered consumers are saved separately, so that -only ordered can replace them.
 //
+// With -switch DIR (make bench-switch) it compares two builds of itself that use only the official API for
+// their loads: DIR/official has that client, and DIR/ours has contrib/clientgo in its place. This result is saved.
+//
 // With -grpc (make bench-grpc) the load is the official Java client for gRPC, and Apache's broker runs
 // with its proxy. In each turn the client sends messages of 1 KiB, with 128 calls in flight. Then a simple
 // consumer must receive and acknowledge each of them once. Rounds are not repeated.
@@ -54,6 +57,7 @@ type settings struct {
 	stolen     float64 // percent of the machine's time that the host may take
 	mqbench    string  // this program
 	base       string
+	builds     string // directory of the two programs of -switch
 	results    string
 	command    string
 	commit     string
@@ -112,6 +116,7 @@ func benchMain() (err error) {
 	elected := flag.Bool("elected", false, "measure groups that elect their master, also those of -apache (see make bench-elected)")
 	flag.BoolVar(&s.grpc, "grpc", false, "with -apache: compare under the official Java client for gRPC (see make bench-grpc)")
 	network := flag.Bool("network", false, "with -apache: compare clients at its broker behind a delaying relay (see make bench-network)")
+	flag.StringVar(&s.builds, "switch", "", "with -apache: compare the programs official and ours in this directory (see make bench-switch)")
 	candidates := flag.String("clients", strings.Join(networkClients, ","), "with -network: clients to measure, comma-separated")
 	flag.DurationVar(&s.network.sustain, "sustain", time.Minute, "with -network: duration of the sustained load")
 	flag.StringVar(&s.network.serve, "serve", "", "with -network: only warm up the broker, describe it in this file, and keep it until interrupted")
@@ -138,6 +143,9 @@ func benchMain() (err error) {
 	}
 	if *network {
 		s.network.clients, run = strings.Split(*candidates, ","), behindNetwork
+	}
+	if s.builds != "" {
+		run = switched
 	}
 	if *elected {
 		run = elections

@@ -105,7 +105,7 @@ func behindNetwork(ctx context.Context, s settings) (err error) {
 	}
 	where := fmt.Sprintf("at Apache RocketMQ %s, heap %s; both JVMs warmed up for at least %v", s.java.versions[0], s.java.heap, s.java.warm)
 	res, err := newResult(s, "network", fmt.Sprintf("the faster of rocketmq-client-go %s and Apache's Java client, %s",
-		moduleVersion("github.com/apache/rocketmq-client-go/v2"), where))
+		moduleVersion(officialModule), where))
 	if err != nil {
 		return err
 	}
@@ -120,15 +120,23 @@ func behindNetwork(ctx context.Context, s settings) (err error) {
 	if s.network.serve != "" {
 		return r.serve(ctx, s.network.serve)
 	}
+	if res.Reports, err = r.compareAll(ctx, s, ws); err != nil {
+		return err
+	}
+	return finishNetwork(s, res, where)
+}
+
+// compareAll measures workloads. If one fails, it prints the table of those before it.
+func (r *remote) compareAll(ctx context.Context, s settings, ws []workload) (reports []report, err error) {
 	for _, w := range ws {
 		rep, err := r.compare(ctx, s, w)
 		if err != nil {
-			fmt.Print("\n", table(res.Reports))
-			return err
+			fmt.Print("\n", table(reports))
+			return nil, err
 		}
-		res.Reports = append(res.Reports, rep)
+		reports = append(reports, rep)
 	}
-	return finishNetwork(s, res, where)
+	return reports, nil
 }
 
 // warm lets both JVMs compile what the workloads need. Each client takes part, because they use

@@ -23,7 +23,9 @@ type remote struct {
 	broker   *broker
 	attached bool // the broker belongs to another process
 	link     *link
-	java     *javaLoad // nil unless that client is selected
+	java     *javaLoad         // nil unless that client is selected
+	direct   bool              // clients are told to bypass the relay
+	builds   map[string]string // by client, the programs that run the loads of official.go in its place
 }
 
 func startRemote(ctx context.Context, s settings) (r *remote, err error) {
@@ -127,7 +129,7 @@ func (r *remote) checkSize() error {
 func (r *remote) prepare(ctx context.Context, s settings, w workload) (*broker, error) {
 	b := *r.broker
 	b.topic, b.queues = w.Topic, w.Queues
-	if err := errors.Join(b.createTopic(), b.setCold(w.cold), r.link.set(0)); err != nil {
+	if err := errors.Join(r.bypass(w.direct), b.createTopic(), b.setCold(w.cold), r.link.set(0)); err != nil {
 		return nil, err
 	}
 	if w.Op == "backlog" {
@@ -145,6 +147,9 @@ func (r *remote) prepare(ctx context.Context, s settings, w workload) (*broker, 
 func (r *remote) load(ctx context.Context, s settings, b *broker, w workload, client string, n int) (point, error) {
 	j := newJob(s, b, w, client, n)
 	j.Group = "bench_" + unique()
+	if program := r.builds[client]; program != "" {
+		s.mqbench, j.Client = program, "official"
+	}
 	switch client {
 	case "java":
 		return r.java.run(j)

@@ -48,6 +48,7 @@ type workload struct {
 
 	rival     string        // the only other candidate; empty means all clients
 	roundTrip time.Duration // of the relay
+	direct    bool          // clients bypass the relay
 	cold      bool          // the broker treats stored messages as if they had left memory
 	goals     []goal
 }
