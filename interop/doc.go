@@ -55,6 +55,13 @@
 //
 // Our lite pull consumer shares a group with Java's, on Apache 5.3.3 and on rmqbroker.
 //
+// # Programs for the official Go client
+//
+// The directory switching has scenarios for the API of rocketmq-client-go. TestSwitching builds them with
+// release 2.1.2 and with contrib/clientgo, and runs both at Apache 5.3.3 with two brokers.
+// testdata/switching.txt says what they must observe, and lists the differences. TestSwitchingBundled runs
+// the second build at testbroker, and needs only the tag slow. Select a part with -run TestSwitching/retry/module.
+//
 // # Store directories
 //
 // TestDisk exchanges store directories. Apache 5.3.3 and 4.9.7 open what rmqbroker
