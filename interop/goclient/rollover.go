@@ -91,10 +91,11 @@ func (p part) transact() (shutdown func() error, err error) {
 	if err == nil {
 		err = sender.Start()
 	}
+	first, n := p.first, p.n
 	if p.role == "settle" { // the client registers only with the brokers of topics that it has sent to
-		p.first, p.n = -1, 1
+		first, n = -1, 1
 	}
-	for i := p.first; err == nil && i < p.first+p.n; i++ {
+	for i := first; err == nil && i < first+n; i++ {
 		_, err = sender.SendMessageInTransaction(context.Background(), primitive.NewMessage(p.topic, []byte(strconv.Itoa(i))))
 	}
 	if err != nil {
