@@ -1,8 +1,11 @@
 package primitive
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
+
+	"github.com/gorocketmq/rocketmq"
 )
 
 // SendStatus says how safely a message is stored.
@@ -100,6 +103,11 @@ func (r *PullResult) GetBody() (body []byte) {
 // String describes the result.
 func (r *PullResult) String() string {
 	return fmt.Sprintf("PullResult [status=%d, messages=%d, nextBeginOffset=%d]", r.Status, len(r.messages), r.NextBeginOffset)
+}
+
+// IsRemotingErr reports whether a server could not be reached, or has not answered in time.
+func IsRemotingErr(err error) bool {
+	return errors.Is(err, rocketmq.ErrConnection) || errors.Is(err, rocketmq.ErrTimeout) || errors.Is(err, rocketmq.ErrNameServer)
 }
 
 // MQBrokerErr is the refusal of a broker. Errors that wrap one also wrap the engine's rocketmq.BrokerError.
