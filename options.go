@@ -154,6 +154,8 @@ func WithHooks(h ...Hook) Option {
 // txn, and for all consumers with handlers. An empty topic means RMQ_SYS_TRACE_TOPIC, which exists on brokers
 // with traceTopicEnable. Any other topic must have been created. Off by default.
 //
+// The topic "rmq_sys_TRACE_DATA_" gets the region of the brokers appended, as cloud services expect.
+//
 // producer.WithTrace and consumer.WithTrace describe the records, and set another topic for one producer or
 // consumer. Messages of the trace topic itself are never traced.
 func WithTrace(topic string) Option {

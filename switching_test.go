@@ -56,8 +56,8 @@ func TestVerbatimArrivesInEveryWay(t *testing.T) {
 		require.Len(t, stored, len(ids))
 		for i, m := range stored {
 			require.Equal(t, []any{"order-7", "order-7", int32(9), "a|b", []string{"k\t1"}, "c", "5"},
-				[]any{ids[i], m.ID, m.Header.Flag, m.Tag, m.Keys, m.Properties.Get("CORRELATION_ID"), m.Properties.Get("TTL")})
-			require.Greater(t, m.Header.Size, int32(100))
+				[]any{ids[i], m.ID, m.Record.Flag, m.Tag, m.Keys, m.Properties.Get("CORRELATION_ID"), m.Properties.Get("TTL")})
+			require.Greater(t, m.Record.Size, int32(100))
 		}
 	})
 }
@@ -66,7 +66,7 @@ func TestVerbatimIsChecked(t *testing.T) {
 	for want, v := range map[string]rocketmq.Verbatim{
 		"the limit is 128":   {ID: strings.Repeat("x", 129)},
 		"separator":          {ID: "a\x01"},
-		"not encoded":        {Properties: "TTL=5"},
+		"not encoded":        {Properties: "junk\x02"},
 		"brokers act on it":  {Properties: rocketmq.NewProperties(map[string]string{"DELAY": "1"})},
 		"set twice":          {Properties: rocketmq.NewProperties(map[string]string{"TAGS": "b"})},
 		"properties take 40": {Properties: rocketmq.NewProperties(map[string]string{"TTL": strings.Repeat("1", 40000)})},
@@ -111,11 +111,33 @@ func TestShardingKeyHasBothNames(t *testing.T) {
 			require.Equal(t, theirs, m.Properties.User())
 		}
 		require.ElementsMatch(t, []string{"theirs", "ours"}, keys)
+
+		forwarded := b.Messages("T")[0].Message()
+		forwarded.ShardingKey = "new"
+		_, err := p.Send(t.Context(), forwarded)
+		require.NoError(t, err)
+		require.Equal(t, "new", b.Messages("T")[2].Properties.Get("SHARDING_KEY"))
 	})
 	simulate(t, "a key that fits only once", func(t *testing.T, b *testbroker.Cluster) {
 		key := strings.Repeat("k", 32000)
 		everyWay(t, b.Client(t), &rocketmq.Message{Topic: "T", Body: []byte("m"), ShardingKey: key})
 		require.Equal(t, key, b.Messages("T")[0].ShardingKey)
+	})
+}
+
+func TestCloudTraceTopicGetsTheRegion(t *testing.T) {
+	simulate(t, "send and consume", func(t *testing.T, b *testbroker.Cluster) {
+		// Only a cloud has such a topic, so the client gets no further than asking for its route.
+		b.On().Topic("rmq_sys_TRACE_DATA_DefaultRegion").Observe(func(*testbroker.Call) {})
+		without := b.On().Topic("rmq_sys_TRACE_DATA_").Optional().Observe(func(*testbroker.Call) {})
+		cl := b.Client(t, rocketmq.WithTrace("rmq_sys_TRACE_DATA_"))
+		c, err := consumer.NewPush(cl, "G", fromEarliest, consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })))
+		require.NoError(t, err)
+		b.Run(t, c)
+		_, err = newProducer(t, cl).Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("m")})
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		require.Zero(t, without.Hits())
 	})
 }
 

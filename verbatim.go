@@ -2,7 +2,6 @@ package rocketmq
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -14,20 +13,23 @@ type Verbatim struct {
 	// ID replaces the id that the producer would generate. It has at most 128 bytes. Consumers that
 	// drop duplicates, such as the inbox of package sqlmq, take messages with one id for copies.
 	ID string
-	// Flag is a number for the application, which brokers only store. See [RecordHeader].
+	// Flag is a number for the application, which brokers only store. See [RecordInfo].
 	Flag int32
 	// Properties may have the reserved names that mean nothing to brokers, such as CORRELATION_ID, TTL
 	// and BUYER_ID. They may have TAGS and KEYS if the message has no Tag and no Keys, with any value.
 	Properties Properties
 }
 
-// RecordHeader has the numbers that a broker stores with a message, and that few applications need.
-type RecordHeader struct {
+// RecordInfo has the numbers that a broker has about a message, and that few applications need.
+type RecordInfo struct {
 	Flag           int32 // set by the sender, see [Verbatim]
 	SysFlag        int32 // the bits of Apache's MessageSysFlag
 	Size           int32 // of the stored record, in bytes
 	BodyCRC        int32 // of the body as it is stored
 	PreparedOffset int64 // of the half message in the commit log; 0 without a transaction
+	// MinOffset and MaxOffset are the offsets of the oldest message of the queue and of the next one to be
+	// stored, when the message was pulled. They are 0 if it was received in another way.
+	MinOffset, MaxOffset int64
 }
 
 const maxVerbatimID = 128
@@ -40,9 +42,6 @@ func (v *Verbatim) check(m *Message) (size int, err error) {
 	if err := checkValue("id", v.ID); err != nil {
 		return 0, err
 	}
-	if v.Properties != "" && !strings.HasSuffix(string(v.Properties), valueEnd) {
-		return 0, fmt.Errorf("the verbatim properties %q are not encoded; NewProperties makes them", clip(string(v.Properties)))
-	}
 	for name, value := range v.Properties.All() {
 		switch {
 		case !wire.IsInertProperty(name):
@@ -53,8 +52,12 @@ func (v *Verbatim) check(m *Message) (size int, err error) {
 		if err := checkValue(name, value); err != nil {
 			return 0, err
 		}
+		size += len(name) + len(value) + 2
 	}
-	return len(v.ID) + len(v.Properties), nil
+	if size != len(v.Properties) {
+		return 0, fmt.Errorf("the verbatim properties %q are not encoded; NewProperties makes them", clip(string(v.Properties)))
+	}
+	return len(v.ID) + size, nil
 }
 
 // IsReservedProperty reports whether Message.Properties must not have a name, because RocketMQ uses it.

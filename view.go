@@ -31,7 +31,7 @@ type MessageView struct {
 	BornAt, StoredAt    time.Time // by the clocks of the sender and the broker
 	BornHost, StoreHost netip.AddrPort
 	Attempt             int // 1 on first delivery
-	Header              RecordHeader
+	Record              RecordInfo
 }
 
 // Message returns a new message with the same content, for forwarding. It shares no
@@ -39,13 +39,17 @@ type MessageView struct {
 // one of the Properties: it applies unless you set Message.Priority, and brokers drop it
 // if you add a delay or a sharding key.
 func (m *MessageView) Message() *Message {
+	properties := m.Properties.User()
+	if properties[wire.PropGoShardingKey] == m.ShardingKey { // it must follow a change of the field
+		delete(properties, wire.PropGoShardingKey)
+	}
 	return &Message{
 		Topic:       m.Topic,
 		Body:        slices.Clone(m.Body),
 		Tag:         m.Tag,
 		Keys:        slices.Clone(m.Keys),
 		ShardingKey: m.ShardingKey,
-		Properties:  m.Properties.User(),
+		Properties:  properties,
 	}
 }
 

@@ -462,5 +462,5 @@ func (r *rollOver) consumer(cl *rocketmq.Client, role, instance string, first in
 		store := consumer.GoClientOffsets(filepath.Join(r.home, ".rocketmq_client_go"), instance)
 		return consumer.NewPush(cl, r.group, subscribe, start, consumer.Broadcast(store))
 	}
-	return consumer.NewPush(cl, r.group, subscribe, start, consumer.WithStrategy(rebalance.ConsistentHashCRC(rollVirtualNodes)))
+	return consumer.NewPush(cl, r.group, subscribe, start, consumer.WithStrategy(rebalance.GoClientConsistentHash(rollVirtualNodes)))
 }

@@ -84,18 +84,18 @@ func AveragelyByCircle() Strategy {
 // number of virtual nodes; 0 means 10. When a member joins or leaves, few queues move
 // between the other members, but members can have quite different numbers of queues. It
 // corresponds to Java's AllocateMessageQueueConsistentHash. The official Go client has another
-// ring: see [ConsistentHashCRC].
+// ring: see [GoClientConsistentHash].
 func ConsistentHash(virtual int) Strategy {
 	return strategy{"CONSISTENT_HASH", func(in Input) ([]rocketmq.Queue, error) {
 		return alloc.OnRing(alloc.JavaRing, in.Self, in.Members, in.Queues, in.BrokerTopic, virtual), nil
 	}}
 }
 
-// ConsistentHashCRC is like [ConsistentHash], with the ring of AllocateByConsistentHash of the official Go
+// GoClientConsistentHash is like [ConsistentHash], with the ring of AllocateByConsistentHash of the official Go
 // client (rocketmq-client-go). Use it in a group with members on that client, with their number of
 // virtual nodes. Members with different rings leave some queues without an owner.
-func ConsistentHashCRC(virtual int) Strategy {
-	return strategy{"CONSISTENT_HASH_CRC", func(in Input) ([]rocketmq.Queue, error) {
+func GoClientConsistentHash(virtual int) Strategy {
+	return strategy{"GO_CLIENT_CONSISTENT_HASH", func(in Input) ([]rocketmq.Queue, error) {
 		return alloc.OnRing(alloc.GoClientRing, in.Self, in.Members, in.Queues, in.BrokerTopic, virtual), nil
 	}}
 }

@@ -26,13 +26,13 @@ func shareOf(t *testing.T, s rebalance.Strategy, self, topic, brokerTopic string
 }
 
 // The shares are the results of AllocateByConsistentHash(10) of rocketmq-client-go 2.1.2.
-func TestConsistentHashCRCIsTheRingOfTheGoClient(t *testing.T) {
+func TestGoClientConsistentHashIsTheRingOfTheGoClient(t *testing.T) {
 	for self, want := range map[string]string{
 		"10.0.0.1@a": "a0 a2 b3 b5 b7 ",
 		"10.0.0.2@b": "a5 a6 ",
 		"10.0.0.3@c": "a1 a3 a4 a7 b0 b1 b2 b4 b6 ",
 	} {
-		require.Equal(t, want, shareOf(t, rebalance.ConsistentHashCRC(10), self, "T", "ns%T"))
+		require.Equal(t, want, shareOf(t, rebalance.GoClientConsistentHash(10), self, "T", "ns%T"))
 	}
 }
 

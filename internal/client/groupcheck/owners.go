@@ -16,7 +16,7 @@ const (
 		"give all the same strategy, and let all or none broadcast"
 	NoOwner = "no member of the consumer group has these queues, so their messages wait until they expire; " +
 		"the rebalance strategies must cover all queues, also those of the retry topic; " +
-		"beside the consistent hashing of the official Go client, use rebalance.ConsistentHashCRC"
+		"beside the consistent hashing of the official Go client, use rebalance.GoClientConsistentHash"
 )
 
 // Names of strategies, as members report them.

@@ -12,6 +12,7 @@ import (
 // Range describes the request and the header of a pull response.
 type Range struct {
 	From, Next int64 // the offset that was pulled, and the one to pull next
+	Min, Max   int64 // of the queue
 	Delta      int64 // to be added to the offsets of the records
 	Final      bool  // a first record that cannot be decoded is a message: pulling again did not help
 	Overlap    int64 // offsets before From that the response has, because it was pulled ahead
@@ -27,7 +28,7 @@ func (at Range) known(offset int64) bool { return offset < at.From && offset >= 
 func Decode(q rocketmq.Queue, body []byte, at Range, topicOf func(string) string, keep func(tag string) bool) (p *Page, resume int64, err error) {
 	n := view.Count(body)
 	d := decoder{
-		q: q, delta: at.Delta, resume: -1,
+		q: q, delta: at.Delta, min: at.Min, max: at.Max, resume: -1,
 		p:   &Page{views: make([]rocketmq.MessageView, 0, n), meta: make([]Meta, 0, n)},
 		ids: make([]byte, 0, n*view.OffsetIDLen),
 	}
@@ -60,12 +61,13 @@ type selection struct {
 }
 
 type decoder struct {
-	q      rocketmq.Queue
-	delta  int64
-	p      *Page
-	ids    []byte   // arena of offset ids
-	keys   []string // arena of keys
-	resume int64    // after the last message; -1: there was none
+	q        rocketmq.Queue
+	delta    int64
+	min, max int64
+	p        *Page
+	ids      []byte   // arena of offset ids
+	keys     []string // arena of keys
+	resume   int64    // after the last message; -1: there was none
 }
 
 // unreadable adds a record that cannot be decoded as a message whose body is the record, so that it
@@ -108,5 +110,6 @@ func (d *decoder) message(r *wire.Record, sub selection) {
 	}
 	v.Queue = d.q
 	v.Offset = r.QueueOffset + d.delta
+	v.Record.MinOffset, v.Record.MaxOffset = d.min, d.max
 	p.meta = append(p.meta, Meta{LogOffset: r.PhyOffset, Size: r.Size, SysFlag: r.SysFlag, Flag: r.Flag})
 }

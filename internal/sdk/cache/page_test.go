@@ -44,7 +44,7 @@ func encode(rs ...wire.Record) []byte {
 func TestDecodePageFillsTheView(t *testing.T) {
 	r := record(4, "hello", "UNIQ_KEY", "uniq", "TAGS", "a", "KEYS", "k1  k2 ", "__SHARDINGKEY", "s", "color", "red", "TRAN_MSG", "true")
 	r.ReconsumeTimes = 2
-	p, resume, err := Decode(testQueue, encode(r), Range{Delta: 100}, same, all)
+	p, resume, err := Decode(testQueue, encode(r), Range{Delta: 100, Min: 100, Max: 200}, same, all)
 	require.NoError(t, err)
 	require.EqualValues(t, 105, resume)
 	require.Len(t, p.Views, 1)
@@ -53,7 +53,7 @@ func TestDecodePageFillsTheView(t *testing.T) {
 	require.Equal(t, &rocketmq.MessageView{
 		ID: "uniq", OffsetID: "0A00000200002A9F000000000000138C", TransactionID: "uniq", Topic: "T", Tag: "a",
 		Keys: []string{"k1", "k2"}, ShardingKey: "s", Body: []byte("hello"), Properties: rocketmq.Properties(r.Properties),
-		Header: rocketmq.RecordHeader{Flag: r.Flag, SysFlag: r.SysFlag, Size: int32(len(encode(r))), BodyCRC: int32(wire.BodyCRC(r.Body))},
+		Record: rocketmq.RecordInfo{MinOffset: 100, MaxOffset: 200, Flag: r.Flag, SysFlag: r.SysFlag, Size: int32(len(encode(r))), BodyCRC: int32(wire.BodyCRC(r.Body))},
 		Queue:  testQueue, Offset: 104, BornAt: time.UnixMilli(1700000000123), StoredAt: time.UnixMilli(1700000000456),
 		BornHost: r.BornHost, StoreHost: r.StoreHost, Attempt: 3,
 	}, v)

@@ -179,7 +179,7 @@ func (p *puller) handle(a *answer) error {
 // store takes ownership of an answer, and puts its messages from the offset asked on into the cache.
 func (p *puller) store(a *readahead.Page, asked int64) error {
 	q, h := p.q, &a.Header
-	at := cache.Range{From: asked, Next: h.NextOffset, Delta: h.OffsetDelta, Final: p.damaged >= pullsOfDamaged-1, Overlap: asked - a.From}
+	at := cache.Range{From: asked, Next: h.NextOffset, Min: h.MinOffset, Max: h.MaxOffset, Delta: h.OffsetDelta, Final: p.damaged >= pullsOfDamaged-1, Overlap: asked - a.From}
 	page, resume, err := cache.Decode(q.key, a.Body, at, q.c.publicName, q.topic.keep)
 	if p.damaged++; err == nil || resume >= 0 {
 		p.damaged = 0

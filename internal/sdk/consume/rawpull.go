@@ -118,7 +118,7 @@ func (p *Puller) decode(f Fetch, addr string, frame *wire.Frame, keep func(strin
 		}
 		return out, nil
 	}
-	pg, resume, err := cache.Decode(f.Queue, frame.Body, cache.Range{From: f.Offset, Next: h.NextOffset, Delta: h.OffsetDelta, Final: true}, p.rt.Unwrap, keep)
+	pg, resume, err := cache.Decode(f.Queue, frame.Body, cache.Range{From: f.Offset, Next: h.NextOffset, Min: h.MinOffset, Max: h.MaxOffset, Delta: h.OffsetDelta, Final: true}, p.rt.Unwrap, keep)
 	if err != nil {
 		out.Next = max(resume, f.Offset) // after the last message that could be read
 		err = fmt.Errorf("messages of queue %s from offset %d on cannot be read: %w", f.Queue, out.Next, err)

@@ -1,6 +1,8 @@
 package msgtrace
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -111,6 +113,9 @@ func newTracer(cfg Config, pipe pipeline) *Tracer {
 	t.queue.init()
 	return t
 }
+
+// cloudPrefix is a trace topic to which the region of the brokers is added, as with Java's AccessChannel.CLOUD.
+const cloudPrefix = "rmq_sys_TRACE_DATA_"
 
 // holdsTraces reports whether the messages of a topic are traces, which are not traced again.
 func (t *Tracer) holdsTraces(topic string) bool {
@@ -226,6 +231,11 @@ func (t *Tracer) ending(ctx context.Context) bool {
 func (t *Tracer) deliver(ctx context.Context, batch []entry) bool {
 	n := len(batch)
 	m := message(t.topic, batch)
+	if t.topic == cloudPrefix { // each kind of entry begins with its type, the time and the region
+		if fields := bytes.SplitN(m.Body, []byte{1}, 4); len(fields) == 4 {
+			m.Topic += cmp.Or(string(fields[2]), defaultRegion)
+		}
+	}
 	m.Properties = t.sender
 	clear(batch)
 	if !t.failing.Load() {

@@ -41,7 +41,7 @@ func Message(v *rocketmq.MessageView, r *wire.Record, ids *[]byte, keys *[]strin
 	v.BornAt, v.StoredAt = time.UnixMilli(r.BornTime), time.UnixMilli(r.StoreTime)
 	v.BornHost, v.StoreHost = r.BornHost, r.StoreHost
 	v.Attempt = int(ReconsumeTimes(r)) + 1
-	v.Header = rocketmq.RecordHeader{Flag: r.Flag, SysFlag: r.SysFlag, Size: r.Size, BodyCRC: int32(r.BodyCRC), PreparedOffset: r.PreparedOffset}
+	v.Record = rocketmq.RecordInfo{Flag: r.Flag, SysFlag: r.SysFlag, Size: r.Size, BodyCRC: int32(r.BodyCRC), PreparedOffset: r.PreparedOffset}
 	return h
 }
 
