@@ -61,6 +61,7 @@
 // release 2.1.2 and with contrib/clientgo, and runs both at Apache 5.3.3 with two brokers.
 // testdata/switching.txt says what they must observe, and lists the differences. TestSwitchingBundled runs
 // the second build at testbroker, and needs only the tag slow. Select a part with -run TestSwitching/retry/module.
+// TestRollOver changes between that client and this module, in both directions, at three brokers.
 //
 // # Store directories
 //

@@ -3,6 +3,7 @@ package rocketmq_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 
 	rocketmq "github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/native"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
@@ -44,13 +46,13 @@ func simulate(t *testing.T, f func(w world), opts ...testbroker.Option) {
 	})
 }
 
-// logger keeps the warnings.
+// logger keeps the notes and warnings.
 type logger struct {
 	rlog.Logger
 	warnings list
 }
 
-func (*logger) Info(string, map[string]any)            {}
+func (l *logger) Info(msg string, _ map[string]any)    { l.warnings.add(msg) }
 func (*logger) Error(string, map[string]any)           {}
 func (l *logger) Warning(msg string, _ map[string]any) { l.warnings.add(msg) }
 
@@ -265,9 +267,14 @@ func TestUpdatedOffsetsAreCommittedAndStay(t *testing.T) {
 func TestAsynchronousSendsKeepTheOrderOfAKey(t *testing.T) {
 	simulate(t, func(w world) {
 		p, body := w.producer(producer.WithQueueSelector(producer.NewHashQueueSelector())), make([]byte, 0, 8)
-		for _, n := range numbers(200) {
+		for part := range slices.Chunk(numbers(200), 4) {
 			ctx, cancel := context.WithCancel(w.Context())
-			require.NoError(w.T, p.SendAsync(ctx, nil, primitive.NewMessage("T", append(body, n...)).WithShardingKey("k")))
+			var msgs []*primitive.Message
+			for _, n := range part[1:] {
+				msgs = append(msgs, primitive.NewMessage("T", []byte(n)).WithShardingKey("k"))
+			}
+			require.NoError(w.T, p.SendAsync(ctx, nil, primitive.NewMessage("T", append(body, part[0]...)).WithShardingKey("k")))
+			require.NoError(w.T, p.SendAsync(ctx, nil, msgs...))
 			cancel()
 		}
 		require.NoError(w.T, p.Shutdown())
@@ -278,6 +285,84 @@ func TestAsynchronousSendsKeepTheOrderOfAKey(t *testing.T) {
 		}
 		require.Equal(w.T, numbers(200), got)
 	}, testbroker.Reorder(), testbroker.Brokers(2))
+}
+
+func TestInvalidMessageStopsTheWholeBatch(t *testing.T) {
+	simulate(t, func(w world) {
+		var msgs []*primitive.Message
+		for _, n := range append(numbers(8), "") {
+			msgs = append(msgs, primitive.NewMessage("T", []byte(n)).WithShardingKey("k"+n))
+		}
+		_, err := w.producer(producer.WithQueueSelector(producer.NewHashQueueSelector())).SendSync(w.Context(), msgs...)
+		require.ErrorIs(w.T, err, gorocketmq.ErrInvalidMessage)
+		require.Empty(w.T, w.Messages("T"))
+	}, testbroker.Brokers(3))
+}
+
+// verdict is a listener that leaves its transactions open, and then gives this answer.
+type verdict primitive.LocalTransactionState
+
+func (verdict) ExecuteLocalTransaction(*primitive.Message) primitive.LocalTransactionState {
+	return primitive.UnknowState
+}
+
+func (v verdict) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
+	return primitive.LocalTransactionState(v)
+}
+
+func TestChecksDoNotReachAnotherServicesListener(t *testing.T) {
+	simulate(t, func(w world) {
+		start := func(namespace string, answer primitive.LocalTransactionState) (rocketmq.TransactionProducer, error) {
+			p, err := rocketmq.NewTransactionProducer(verdict(answer), producer.WithNamespace(namespace), producer.WithNsResolver(native.Resolver(w.client)))
+			require.NoError(w.T, err)
+			return p, p.Start()
+		}
+		b, err := start("b", primitive.CommitMessageState)
+		require.NoError(w.T, err)
+		_, err = start("a", primitive.RollbackMessageState)
+		require.Equal(w.T, errors.ErrProducerCreated, err)
+		_, err = b.SendMessageInTransaction(w.Context(), primitive.NewMessage("T", []byte("m")))
+		require.NoError(w.T, err)
+		require.NoError(w.T, b.Shutdown())
+
+		for _, turn := range []struct {
+			namespace string
+			answer    primitive.LocalTransactionState
+		}{{"a", primitive.RollbackMessageState}, {"b", primitive.CommitMessageState}} {
+			p, err := start(turn.namespace, turn.answer)
+			require.NoError(w.T, err)
+			time.Sleep(2 * time.Minute)
+			require.NoError(w.T, p.Shutdown())
+		}
+		require.Len(w.T, w.Messages("b%T"), 1)
+	}, testbroker.Topic("b%T", 1))
+}
+
+func TestStartFailsWithoutBrokers(t *testing.T) {
+	simulate(t, func(w world) {
+		w.Kill("broker-a")
+		c, err := rocketmq.NewPullConsumer(w.options(nil)...)
+		require.NoError(w.T, err)
+		require.NoError(w.T, c.Subscribe("T", consumer.MessageSelector{}))
+		require.ErrorContains(w.T, c.Start(), "route info not found")
+	})
+}
+
+func TestCallThatHangsIsRetried(t *testing.T) {
+	simulate(t, func(w world) {
+		w.send("m")
+		retried := make(chan string)
+		w.push(func(m *primitive.MessageExt) consumer.ConsumeResult {
+			if m.ReconsumeTimes == 0 {
+				time.Sleep(time.Minute)
+			} else {
+				retried <- m.GetProperty(primitive.PropertyMaxOffset)
+			}
+			return consumer.ConsumeSuccess
+		}, consumer.WithConsumeTimeout(5*time.Second))
+		require.Equal(w.T, "1", <-retried)
+		time.Sleep(time.Minute)
+	})
 }
 
 func TestQueueOrderFromTheEnvironment(t *testing.T) {

@@ -16,16 +16,17 @@ import (
 )
 
 // Producer sends messages between Start and Shutdown. Several messages in one call must have one topic.
+// They may take several requests, so after an error some of them may be stored.
 type Producer interface {
 	Start() error
 	// Shutdown waits up to 5 s for the sends in progress and their callbacks.
 	Shutdown() error
 	// SendSync waits until the broker has stored the messages. Check the Status of the result, too.
-	SendSync(ctx context.Context, mq ...*primitive.Message) (*primitive.SendResult, error)
+	SendSync(ctx context.Context, msgs ...*primitive.Message) (*primitive.SendResult, error)
 	// SendAsync either returns an error, or calls the function once, on a goroutine of its own.
-	SendAsync(ctx context.Context, mq func(ctx context.Context, result *primitive.SendResult, err error), msg ...*primitive.Message) error
+	SendAsync(ctx context.Context, done func(context.Context, *primitive.SendResult, error), msgs ...*primitive.Message) error
 	// SendOneWay asks for no answer, so messages may be lost.
-	SendOneWay(ctx context.Context, mq ...*primitive.Message) error
+	SendOneWay(ctx context.Context, msgs ...*primitive.Message) error
 	// Request waits up to ttl for a reply; see [consumer.CreateReplyMessage].
 	Request(ctx context.Context, ttl time.Duration, msg *primitive.Message) (*primitive.Message, error)
 	// RequestAsync passes the outcome of a Request to the callback.
@@ -38,12 +39,12 @@ type TransactionProducer interface {
 	Shutdown() error
 	// SendMessageInTransaction returns no error for a rollback or an unknown outcome; see the State of the
 	// result. It returns a result and an error if the broker did not follow that state.
-	SendMessageInTransaction(ctx context.Context, mq *primitive.Message) (*primitive.TransactionSendResult, error)
+	SendMessageInTransaction(ctx context.Context, msg *primitive.Message) (*primitive.TransactionSendResult, error)
 }
 
 // PushConsumer calls a function with the messages of each subscribed topic.
 type PushConsumer interface {
-	// Start returns when the consumer has its queues, or after 10 s. It fails if a topic does not exist.
+	// Start returns when the consumer has its queues, or after 10 s. It fails if a topic has no route by then.
 	Start() error
 	// Shutdown waits up to 5 s for running calls, commits the offsets and leaves the group.
 	Shutdown() error
@@ -64,11 +65,13 @@ type PullConsumer interface {
 	Unsubscribe(topic string) error
 	// Shutdown commits what was acknowledged or updated, and leaves the group.
 	Shutdown() error
-	// Poll returns messages of one queue, or [consumer.ErrNoNewMsg] after the timeout.
+	// Poll returns messages of one queue, or [consumer.ErrNoNewMsg] after the timeout. They come in the order
+	// of the queue as long as each Poll has followed the ACK of the one before.
 	Poll(ctx context.Context, timeout time.Duration) (*consumer.ConsumeRequest, error)
 	// ACK finishes the messages of a Poll. With another result than success they are retried.
-	ACK(ctx context.Context, cr *consumer.ConsumeRequest, consumeResult consumer.ConsumeResult)
-	// Pull reads one of the member's queues at its offset, which only UpdateOffset moves.
+	ACK(ctx context.Context, cr *consumer.ConsumeRequest, result consumer.ConsumeResult)
+	// Pull reads one of the member's queues at its offset, which only UpdateOffset moves. From the first
+	// call of either on, Subscribe fails.
 	Pull(ctx context.Context, numbers int) (*primitive.PullResult, error)
 	// PullFrom reads any queue at any offset. It waits up to 20 s for a message.
 	PullFrom(ctx context.Context, queue *primitive.MessageQueue, offset int64, numbers int) (*primitive.PullResult, error)

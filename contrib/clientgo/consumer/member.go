@@ -42,9 +42,11 @@ type member struct {
 	intercept primitive.Interceptor // nil: none
 	pacers    sync.Map              // *pacer by rocketmq.Queue
 
-	starting sync.Mutex      // is held by Start
+	started  func() error    // start, once
+	changing chan struct{}   // has one slot, for Subscribe and Unsubscribe
 	running  context.Context // of the runner
 	stop     context.CancelFunc
+	reported atomic.Bool // Start has returned nil
 
 	mu     sync.Mutex // guards all below
 	subs   map[string]*subscription
@@ -67,6 +69,7 @@ func (m *member) open(opts []Option) error {
 		}
 	}
 	m.user, m.intercept = engine.UserOf(m), primitive.ChainInterceptors(m.opts.Interceptors...)
+	m.started, m.changing = sync.OnceValue(m.start), make(chan struct{}, 1)
 	m.running, m.stop = context.WithCancel(context.Background())
 	m.group = engine.Namespace(m.opts.Namespace).Wrap(cmp.Or(m.opts.Group, "DEFAULT_CONSUMER"))
 	return m.user.Open(&m.opts.Settings)
@@ -125,6 +128,9 @@ func (m *member) newRunner() (runner, error) {
 	}
 	if o.model == Clustering {
 		common = append(common, m.strategy())
+		if !o.ordered && o.callLimit > 0 {
+			common = append(common, sdk.WithHandlerTimeout(max(o.callLimit, time.Second)))
+		}
 		if !o.ordered || o.retries != -1 {
 			common = append(common, sdk.WithMaxAttempts(o.attempts()))
 		}
@@ -184,7 +190,7 @@ func (m *member) add(topic string, s *subscription) error {
 	}
 	err := m.runner.Subscribe(topic, s.expr, sdk.HandlerFunc(func(ctx context.Context, views []*rocketmq.MessageView) error {
 		return s.handle.Load().(sdk.HandlerFunc)(ctx, views)
-	}), append(o.limits(1), sdk.Concurrency(calls), sdk.Batch(min(positive(o.batch, 1), 1024)), sdk.Span(positive(o.span, 1000)), sdk.Rate(float64(max(o.tps, 0))))...)
+	}), append(o.limits(1), sdk.Concurrency(calls), sdk.Batch(min(positive(o.batch, 1), 1024)), sdk.Span(positive(o.span, 2000)), sdk.Rate(float64(max(o.tps, 0))))...)
 	if err == nil && m.paused {
 		err = m.runner.Pause(topic)
 	}
@@ -197,6 +203,8 @@ func (m *member) subscribe(topic string, sel MessageSelector, handle sdk.Handler
 		return fmt.Errorf("topic %s: %w", topic, err)
 	}
 	topic = m.user.NS.Wrap(topic)
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
 	m.mu.Lock()
 	old, ended := m.subs[topic], m.ended
 	m.mu.Unlock()
@@ -207,7 +215,7 @@ func (m *member) subscribe(topic string, sel MessageSelector, handle sdk.Handler
 		old.handle.Store(handle)
 		return nil
 	case old != nil:
-		_ = m.Unsubscribe(topic)
+		_ = m.remove(topic)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -223,7 +231,12 @@ func (m *member) subscribe(topic string, sel MessageSelector, handle sdk.Handler
 }
 
 func (m *member) Unsubscribe(topic string) error {
-	topic = m.user.NS.Wrap(topic)
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
+	return m.remove(m.user.NS.Wrap(topic))
+}
+
+func (m *member) remove(topic string) error {
 	m.mu.Lock()
 	r, subscribed := m.runner, m.subs[topic] != nil
 	delete(m.subs, topic)
@@ -253,32 +266,40 @@ func (m *member) setPaused(paused bool) {
 // startWait is how long Start waits for the first queues. The locks of an ordered group may take a minute.
 const startWait = 10 * time.Second
 
-func (m *member) Start() error {
-	m.starting.Lock()
-	defer m.starting.Unlock()
+func (m *member) Start() error { return m.started() }
+
+func (m *member) start() error {
 	r, err := m.launch()
-	if r != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), startWait)
-		defer cancel()
-		if err = r.Ready(ctx); ctx.Err() != nil {
-			engine.Log.Warn("the consumer has not got its queues yet, and goes on in the background", "group", m.group)
-			err = nil
-		}
+	if err == nil {
+		err = m.awaitQueues(r)
 	}
 	if err != nil {
 		m.shutdown(nil)
 	}
+	m.reported.Store(err == nil)
 	return engine.Err(err)
 }
 
-// launch runs the engine's consumer and returns it, unless that was done before.
+func (m *member) awaitQueues(r runner) error {
+	ctx, cancel := context.WithTimeout(context.Background(), startWait)
+	defer cancel()
+	if err := r.Ready(ctx); ctx.Err() == nil {
+		return err
+	}
+	// Until its first rebalance the engine may still fail, and nobody would learn of that.
+	if h := r.Health(); len(h.Queues) == 0 && h.Rebalanced.IsZero() && h.RebalanceError == nil {
+		return fmt.Errorf("route info not found: group %s has reached no broker of its topics in %s: %w", m.group, startWait, rocketmq.ErrUnavailable)
+	}
+	engine.Log.Warn("the consumer has not got all of its queues yet, and goes on in the background", "group", m.group)
+	return nil
+}
+
+// launch runs the engine's consumer and returns it.
 func (m *member) launch() (runner, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.ended {
 		return nil, mqerrors.ErrStartTopic
-	} else if m.runner != nil {
-		return nil, nil
 	}
 	r, err := m.newRunner()
 	if errors.Is(err, sdk.ErrGroupTaken) {
@@ -298,7 +319,7 @@ func (m *member) launch() (runner, error) {
 		defer close(done)
 		if err := r.Run(m.running); m.running.Err() != nil {
 			engine.Unfinished(err)
-		} else if err != nil {
+		} else if err != nil && m.reported.Load() {
 			engine.Log.Error("the consumer has stopped", "group", m.group, "err", err)
 		}
 	}(m.done)

@@ -22,9 +22,9 @@ type consumerOptions struct {
 	filters   []hooks.FilterMessageHook
 	limiter   Limiter
 
-	ordered, manualCommit bool
-	retries               int32
-	suspend, interval     time.Duration
+	ordered, manualCommit        bool
+	retries                      int32
+	suspend, interval, callLimit time.Duration
 
 	goroutines, batch, pullBatch, span, tps          int
 	queueMessages, topicMessages, queueMiB, topicMiB int
@@ -103,6 +103,12 @@ func WithSuspendCurrentQueueTimeMillis(suspendT time.Duration) Option {
 	return func(o *consumerOptions) { o.suspend = suspendT }
 }
 
+// WithConsumeTimeout retries the messages of a concurrent call that has taken longer: 15 min by default, and at
+// least 1 s. The call goes on, and its context never ends. It does not apply to broadcasting.
+func WithConsumeTimeout(timeout time.Duration) Option {
+	return func(o *consumerOptions) { o.callLimit = timeout }
+}
+
 // WithAutoCommit has no effect: a success is always committed. The official client only looks at it in
 // ordered consumers, which log that.
 func WithAutoCommit(auto bool) Option { return func(o *consumerOptions) { o.manualCommit = !auto } }
@@ -155,7 +161,7 @@ func WithPullInterval(interval time.Duration) Option {
 }
 
 // WithConsumeConcurrentlyMaxSpan sets how many offsets calls may get ahead of a queue's first unfinished
-// message, 1000 by default.
+// message, 2000 by default.
 func WithConsumeConcurrentlyMaxSpan(consumeConcurrentlyMaxSpan int) Option {
 	return func(o *consumerOptions) { o.span = consumeConcurrentlyMaxSpan }
 }
@@ -185,14 +191,9 @@ func WithPullThresholdSizeForTopic(pullThresholdSizeForTopic int) Option {
 func ignored(set bool, name, why string) Option {
 	return func(*consumerOptions) {
 		if set {
-			engine.NoEffect("consumer."+name, why)
+			engine.Needless("consumer."+name, why)
 		}
 	}
-}
-
-// WithConsumeTimeout has no effect. As in the official client, the context of a call never ends.
-func WithConsumeTimeout(timeout time.Duration) Option {
-	return ignored(timeout != 0, "WithConsumeTimeout", "a call may take any time; a queue that makes no progress is logged")
 }
 
 // WithConsumerPullTimeout has no effect.

@@ -60,12 +60,15 @@ func NewPullConsumer(options ...Option) (*defaultPullConsumer, error) {
 		return nil, err
 	}
 	// With one handler, Poll returns the messages of a queue in their order.
-	c.paused, c.opts.ordered, c.opts.goroutines, c.opts.batch = true, false, 1, positive(c.opts.pullBatch, 32)
+	c.paused, c.opts.ordered, c.opts.goroutines, c.opts.batch, c.opts.callLimit = true, false, 1, positive(c.opts.pullBatch, 32), 0
 	c.raw, c.rawErr = sdk.NewPull(c.user.Client, c.group)
 	return c, nil
 }
 
 func (c *defaultPullConsumer) Subscribe(topic string, selector MessageSelector) error {
+	if m, _ := c.state(); m != nil && c.usable() == nil {
+		return errors.New("a pull consumer cannot subscribe after its first Pull or UpdateOffset")
+	}
 	if err := c.subscribe(topic, selector, c.offer); err != nil {
 		return err
 	}
@@ -73,6 +76,15 @@ func (c *defaultPullConsumer) Subscribe(topic string, selector MessageSelector) 
 	defer c.useMu.Unlock()
 	c.topic, c.selector = c.user.NS.Wrap(topic), selector
 	return nil
+}
+
+func (c *defaultPullConsumer) Unsubscribe(topic string) error {
+	c.useMu.Lock()
+	if c.topic == c.user.NS.Wrap(topic) {
+		c.topic = ""
+	}
+	c.useMu.Unlock()
+	return c.member.Unsubscribe(topic)
 }
 
 // offer is the handler of all topics.

@@ -25,7 +25,7 @@ type manualOffsets struct {
 	stop   context.CancelFunc // ends the commits in the background
 	tasks  sync.WaitGroup
 
-	committing sync.Mutex // is held while offsets are sent, so that an older one cannot come last
+	committing chan struct{} // has one slot, which is taken while offsets are sent, so that an older one cannot come last
 
 	mu      sync.Mutex               // guards all below
 	offsets map[rocketmq.Queue]int64 // that are not committed yet
@@ -48,7 +48,7 @@ func (c *defaultPullConsumer) takeOver() (*manualOffsets, error) {
 	}
 	topic, sel := c.topic, c.selector
 	ctx, stop := context.WithCancel(context.Background())
-	m := &manualOffsets{offsets: map[rocketmq.Queue]int64{}, stop: stop}
+	m := &manualOffsets{offsets: map[rocketmq.Queue]int64{}, stop: stop, committing: make(chan struct{}, 1)}
 	m.joined = sync.OnceValues(func() (*sdk.LitePull, error) {
 		if c.leave(); topic == "" {
 			return nil, nil
@@ -58,13 +58,12 @@ func (c *defaultPullConsumer) takeOver() (*manualOffsets, error) {
 		return sdk.NewLitePull(c.user.Client, c.group, sdk.FromTopic(topic, expr), sdk.StartFrom(from), c.strategy(), sdk.WithManualCommit(), sdk.CacheMessages(1))
 	})
 	m.tasks.Go(func() {
-		for ctx.Err() == nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(5 * time.Second):
-				if err := c.commit(ctx, m); err != nil && ctx.Err() == nil {
-					engine.Log.Warn("offsets not committed, trying again", "group", c.group, "err", err)
-				}
+		if lite, _ := m.joined(); lite != nil {
+			_ = lite.Ready(ctx) // it joins the group; Pull tries again, and returns the error
+		}
+		for sleep(ctx, nil, 5*time.Second) {
+			if err := c.commit(ctx, m); err != nil && ctx.Err() == nil {
+				engine.Log.Warn("offsets not committed, trying again", "group", c.group, "err", err)
 			}
 		}
 	})
@@ -102,7 +101,10 @@ func (c *defaultPullConsumer) Pull(ctx context.Context, numbers int) (*primitive
 		return nil, err
 	}
 	lite, err := m.joined()
-	if err == nil && lite == nil {
+	c.useMu.Lock()
+	subscribed := c.topic != ""
+	c.useMu.Unlock()
+	if err == nil && (lite == nil || !subscribed) {
 		err = errors.New("no topic is subscribed")
 	} else if err == nil {
 		err = lite.Ready(ctx)
@@ -114,7 +116,7 @@ func (c *defaultPullConsumer) Pull(ctx context.Context, numbers int) (*primitive
 	queues := lite.Assignment()
 	for i := range len(queues) + 1 {
 		if len(queues) == 0 {
-			c.sleepFor(ctx, time.Second)
+			sleep(ctx, nil, time.Second)
 			break
 		}
 		q := c.user.NS.Queue(queues[int(m.turn.Add(1)-1)%len(queues)])
@@ -134,13 +136,6 @@ func (c *defaultPullConsumer) Pull(ctx context.Context, numbers int) (*primitive
 		}
 	}
 	return &primitive.PullResult{Status: primitive.PullNoNewMsg}, nil
-}
-
-func (*defaultPullConsumer) sleepFor(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 func (c *defaultPullConsumer) PullFrom(ctx context.Context, queue *primitive.MessageQueue, offset int64, numbers int) (*primitive.PullResult, error) {
@@ -234,8 +229,12 @@ func (c *defaultPullConsumer) PersistOffset(ctx context.Context, _ string) error
 }
 
 func (c *defaultPullConsumer) commit(ctx context.Context, m *manualOffsets) error {
-	m.committing.Lock()
-	defer m.committing.Unlock()
+	select {
+	case m.committing <- struct{}{}:
+		defer func() { <-m.committing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	m.mu.Lock()
 	offsets := maps.Clone(m.offsets)
 	m.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -32,7 +33,10 @@ func NewPushConsumer(opts ...Option) (*pushConsumer, error) {
 		return nil, err
 	}
 	if c.opts.ordered && c.opts.manualCommit {
-		engine.NoEffect("WithAutoCommit(false)", "ConsumeSuccess commits a message like Commit, so it does not come again after a crash or a Rollback")
+		engine.Once(slog.LevelError, "WithAutoCommit(false) has no effect: ConsumeSuccess commits a message like Commit, so it does not come again after a crash or a Rollback")
+	}
+	if c.opts.callLimit <= 0 {
+		c.opts.callLimit = 15 * time.Minute
 	}
 	return c, nil
 }
@@ -117,16 +121,16 @@ func (m *member) pace(ctx context.Context, views []*rocketmq.MessageView) bool {
 	p.count += len(views)
 	wait := p.begin.Sub(now)
 	p.mu.Unlock()
-	return wait <= 0 || m.sleep(ctx, wait)
+	return wait <= 0 || sleep(ctx, m.running.Done(), wait)
 }
 
-// sleep reports whether d has passed before the queue was lost and before Shutdown.
-func (m *member) sleep(ctx context.Context, d time.Duration) bool {
+// sleep reports whether d has passed before ctx has ended and before stop was closed.
+func sleep(ctx context.Context, stop <-chan struct{}, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true
 	case <-ctx.Done():
-	case <-m.running.Done():
+	case <-stop:
 	}
 	return false
 }
@@ -171,7 +175,7 @@ func (c *pushConsumer) call(ctx context.Context, f callback, msgs []*primitive.M
 			return err
 		})
 		if result = reply.ConsumeResult; err != nil && !called && result == ConsumeSuccess {
-			engine.WarnOnce("an interceptor has returned an error without calling the function; the official client drops such messages, this one retries them", "group", c.group)
+			engine.Once(slog.LevelError, "an interceptor has returned an error without calling the function; the official client drops such messages, this one retries them", "group", c.group)
 			result = ConsumeRetryLater
 		}
 	}
@@ -213,8 +217,8 @@ func (c *pushConsumer) inOrder(ctx context.Context, f callback, msgs []*primitiv
 			return nil
 		}
 		if result != SuspendCurrentQueueAMoment && !errors.Is(err, errPanic) {
-			engine.WarnOnce("an ordered consumer has returned ConsumeRetryLater or Rollback; the official client drops such messages, "+
-				"this one holds their queue, retries them, and in the end makes them dead letters", "group", c.group, "attempts", c.opts.attempts())
+			engine.Once(slog.LevelError, "an ordered consumer has returned ConsumeRetryLater or Rollback; the official client drops such messages, "+
+				"this one holds their queue, retries them, and in the end makes them dead letters, unless it broadcasts", "group", c.group, "attempts", c.opts.attempts())
 		}
 		if attempt >= c.opts.attempts() && (result != SuspendCurrentQueueAMoment || c.opts.retries != -1) {
 			return sdk.DeadLetter(failure(err))
@@ -226,7 +230,7 @@ func (c *pushConsumer) inOrder(ctx context.Context, f callback, msgs []*primitiv
 		if pause = max(pause, 10*time.Millisecond); c.opts.model == Clustering {
 			return sdk.RetryAfter(pause, failure(err))
 		}
-		if !c.sleep(ctx, pause) {
+		if !sleep(ctx, c.running.Done(), pause) {
 			return sdk.Acked(0, nil)
 		}
 		for _, m := range msgs {

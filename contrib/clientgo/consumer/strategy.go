@@ -58,7 +58,7 @@ func AllocateByMachineRoom(consumeridcs []string) AllocateStrategy {
 
 // AllocateByConsistentHash assigns queues with the hash ring of the official client.
 func AllocateByConsistentHash(virtualNodeCnt int) AllocateStrategy {
-	return strategyOf(rebalance.ConsistentHashCRC(virtualNodeCnt))
+	return strategyOf(rebalance.GoClientConsistentHash(virtualNodeCnt))
 }
 
 // custom is a strategy of the application for the engine.

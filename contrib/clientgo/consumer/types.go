@@ -2,6 +2,7 @@
 package consumer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/selector"
 
+	"github.com/apache/rocketmq-client-go/v2/internal/engine"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
@@ -26,13 +28,7 @@ const (
 
 // String returns the name of the constant.
 func (mode MessageModel) String() string {
-	switch mode {
-	case BroadCasting:
-		return "BroadCasting"
-	case Clustering:
-		return "Clustering"
-	}
-	return "Unknown"
+	return cmp.Or(map[MessageModel]string{BroadCasting: "BroadCasting", Clustering: "Clustering"}[mode], "Unknown")
 }
 
 // ConsumeFromWhere is where a group without offsets starts.
@@ -81,7 +77,8 @@ func (s MessageSelector) expr() (e selector.Expr, err error) {
 //
 // A concurrent consumer retries them after any result but ConsumeSuccess. An ordered one takes Commit for
 // a success, too, and otherwise pauses the queue and delivers them again: after SuspendCurrentQueueAMoment
-// without a limit by default, after any other result 17 times in all. Then they are dead letters.
+// without a limit by default, after any other result 17 times in all. Then they are dead letters,
+// or with broadcasting are logged and dropped.
 type ConsumeResult int
 
 // The results.
@@ -106,7 +103,7 @@ func CreateReplyMessage(requestMessage *primitive.MessageExt, body []byte) (*pri
 	}
 	reply := primitive.NewMessage(requestMessage.GetProperty(primitive.PropertyCluster)+"_REPLY_TOPIC", body)
 	reply.WithProperty(primitive.PropertyMsgType, "reply")
-	for _, name := range []string{primitive.PropertyCorrelationID, primitive.PropertyMessageReplyToClient, primitive.PropertyMessageTTL} {
+	for _, name := range engine.RequestProperties {
 		reply.WithProperty(name, requestMessage.GetProperty(name))
 	}
 	return reply, nil

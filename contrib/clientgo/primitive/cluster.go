@@ -27,7 +27,7 @@ func (c Credentials) IsEmpty() bool { return c.AccessKey == "" || c.SecretKey ==
 // AccessChannel says whose cluster it is.
 type AccessChannel int
 
-// With Cloud, the trace topic gets the prefix rmq_sys_TRACE_DATA_.
+// With Cloud, the trace topic is rmq_sys_TRACE_DATA_ followed by the region of the brokers.
 const (
 	Local AccessChannel = iota
 	Cloud

@@ -138,7 +138,8 @@ func (m *Message) UnmarshalProperties(data []byte) {
 	}
 	m.mu.Unlock()
 	if !first {
-		m.change(func(p map[string]string) { maps.Insert(p, rocketmq.Properties(data).All()) })
+		more := rocketmq.Properties(data)
+		m.change(func(p map[string]string) { maps.Insert(p, more.All()) })
 	}
 }
 

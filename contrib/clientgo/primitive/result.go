@@ -3,7 +3,6 @@ package primitive
 import (
 	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/gorocketmq/rocketmq"
 )
@@ -118,5 +117,5 @@ type MQBrokerErr struct {
 
 // Error implements error.
 func (e MQBrokerErr) Error() string {
-	return "CODE: " + strconv.Itoa(int(e.ResponseCode)) + "  DESC: " + e.ErrorMessage
+	return fmt.Sprintf("CODE: %d  DESC: %s", e.ResponseCode, e.ErrorMessage)
 }

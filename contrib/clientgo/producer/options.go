@@ -2,6 +2,7 @@ package producer
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ type producerOptions struct {
 }
 
 func newOptions(opts []Option) *producerOptions {
-	o := &producerOptions{retries: 3, queues: 4, threshold: 4096, level: 5}
+	o := &producerOptions{selector: NewRoundRobinQueueSelector(), retries: 3, queues: 4, threshold: 4096, level: 5}
 	o.Group = "DEFAULT_PRODUCER"
 	for _, set := range opts {
 		if set != nil {
@@ -52,7 +53,7 @@ func (o *producerOptions) forEngine(traceTopic string) []sdk.Option {
 	if traceTopic != "" {
 		opts = append(opts, sdk.WithTrace(traceTopic))
 	}
-	return opts
+	return slices.Clip(opts)
 }
 
 // WithGroupName sets the producer group, DEFAULT_PRODUCER by default. It never gets the namespace.
@@ -111,7 +112,13 @@ func WithSendMsgTimeout(duration time.Duration) Option {
 func WithRetry(retries int) Option { return func(o *producerOptions) { o.retries = retries } }
 
 // WithQueueSelector sets how queues are chosen. The default is round robin, also with a sharding key.
-func WithQueueSelector(s QueueSelector) Option { return func(o *producerOptions) { o.selector = s } }
+func WithQueueSelector(s QueueSelector) Option {
+	return func(o *producerOptions) {
+		if s != nil {
+			o.selector = s
+		}
+	}
+}
 
 // WithInterceptor wraps each call that sends. The first interceptor is the outermost.
 func WithInterceptor(f ...primitive.Interceptor) Option {
@@ -149,7 +156,7 @@ func WithCreateTopicKey(topic string) Option {
 func WithVIPChannel(enable bool) Option {
 	return func(*producerOptions) {
 		if enable {
-			engine.NoEffect("WithVIPChannel", "the official client ignores it, too")
+			engine.Needless("WithVIPChannel", "the official client ignores it, too")
 		}
 	}
 }

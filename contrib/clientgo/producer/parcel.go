@@ -60,6 +60,11 @@ func (p *defaultProducer) pack(ctx context.Context, msgs []*primitive.Message, w
 		if err != nil {
 			return nil, err
 		}
+		if len(msgs) > 1 && len(out.Body) <= rocketmq.MaxBody { // before any part is sent
+			if err := out.Validate(); err != nil {
+				return nil, err
+			}
+		}
 		if !waits {
 			out.Body = bytes.Clone(out.Body)
 		}
@@ -67,16 +72,15 @@ func (p *defaultProducer) pack(ctx context.Context, msgs []*primitive.Message, w
 		if one.by, err = p.engine(variant{large: len(out.Body) > rocketmq.MaxBody}); err != nil {
 			return nil, err
 		}
-		chooser := m
-		if m.Queue == nil && p.opts.selector == (manual{}) { // the official client only looks at the first
-			chooser = msgs[0]
-		}
+		_, byHand := p.opts.selector.(manual)
 		switch {
-		case p.anyQueue(m) || out.ReplyTo != nil:
+		case out.ReplyTo != nil || p.anyQueue(m) && (waits || len(msgs) == 1):
+		case i > 0 && parcels[0].opts != nil && (p.anyQueue(m) || byHand && m.Queue == nil): // it stays with the first
+			one.to, one.opts = parcels[0].to, parcels[0].opts
 		case waits && len(msgs) == 1:
 			one.opts = []sdk.SendOption{sdk.Via(p.via(m))}
 		default:
-			if one.to, err = p.queueOf(ctx, chooser); err != nil {
+			if one.to, err = p.queueOf(ctx, m); err != nil {
 				return nil, err
 			}
 			one.opts = []sdk.SendOption{sdk.To(one.to)}

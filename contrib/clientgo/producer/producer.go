@@ -23,6 +23,7 @@ type defaultProducer struct {
 	holder
 	user      *engine.User
 	opts      *producerOptions
+	common    []sdk.Option          // of all producers of the engine
 	intercept primitive.Interceptor // nil: none
 	order     engine.Order          // "": that of the replaced version
 	orders    sync.Map              // engine.Order by topic, from the first send on
@@ -59,7 +60,9 @@ func (p *defaultProducer) open(opts []Option) (err error) {
 	if p.order, err = engine.ChosenOrder(); err != nil {
 		return err
 	}
-	return p.user.Open(&p.opts.Settings)
+	err = p.user.Open(&p.opts.Settings)
+	p.common = p.opts.forEngine(p.user.TraceTopic)
+	return err
 }
 
 func (p *defaultProducer) Start() error {
@@ -79,7 +82,7 @@ func (p *defaultProducer) engine(v variant) (*sdk.Producer, error) {
 	if e := p.engines[v]; e != nil {
 		return e, nil
 	}
-	opts := append(p.opts.forEngine(p.user.TraceTopic), sdk.WithWeakAck())
+	opts := append(p.common, sdk.WithWeakAck())
 	if v.order != "" {
 		opts = append(opts, sdk.WithSelector(inOrder(v.order, selector.RoundRobin())))
 	}

@@ -11,16 +11,6 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
-// QueueSelector chooses one of mqs for a message; with nil the send fails. lastBrokerName is the broker of
-// an attempt that has failed, or "".
-//
-// The brokers in mqs have the order that they have in the version of the official client that the program
-// requires, so keys keep their queues. The environment variable ROCKETMQ_GO_QUEUE_ORDER overrides that;
-// "rmq topic selector" tells its value for a topic.
-type QueueSelector interface {
-	Select(msg *primitive.Message, mqs []*primitive.MessageQueue, lastBrokerName string) *primitive.MessageQueue
-}
-
 // NewRoundRobinQueueSelector uses the queues of each topic in turn.
 func NewRoundRobinQueueSelector() QueueSelector { return &builtin{selector.RoundRobin(), false} }
 
@@ -35,17 +25,13 @@ func NewManualQueueSelector() QueueSelector { return manual{} }
 
 type manual struct{}
 
-func (manual) Select(msg *primitive.Message, _ []*primitive.MessageQueue, _ string) *primitive.MessageQueue {
-	return msg.Queue
-}
-
 // builtin is a selector of the engine.
 type builtin struct {
 	engine selector.QueueSelector
 	byKey  bool
 }
 
-func (s *builtin) Select(msg *primitive.Message, mqs []*primitive.MessageQueue, lastBrokerName string) *primitive.MessageQueue {
+func (s *builtin) pick(msg *primitive.Message, mqs []*primitive.MessageQueue, lastBrokerName string) *primitive.MessageQueue {
 	queues := make([]rocketmq.Queue, len(mqs))
 	for i, q := range mqs {
 		queues[i] = engine.Namespace("").Own(q)
@@ -64,7 +50,7 @@ func (s *builtin) index(msg *primitive.Message, queues []rocketmq.Queue, avoid s
 // anyQueue reports whether the engine may choose the queue. It then avoids brokers that have failed.
 func (p *defaultProducer) anyQueue(msg *primitive.Message) bool {
 	s, ok := p.opts.selector.(*builtin)
-	return p.opts.selector == nil || ok && (!s.byKey || msg.GetShardingKey() == "")
+	return ok && (!s.byKey || msg.GetShardingKey() == "")
 }
 
 // choose returns the index of the queue that the producer's selector chooses.
@@ -72,7 +58,7 @@ func (p *defaultProducer) choose(msg *primitive.Message, queues []rocketmq.Queue
 	if s, ok := p.opts.selector.(*builtin); ok {
 		return s.index(msg, queues, avoid)
 	}
-	q := p.opts.selector.Select(msg, p.user.NS.Queues(queues), avoid)
+	q := ask(p.opts.selector, msg, p.user.NS.Queues(queues), avoid)
 	i := slices.IndexFunc(queues, func(o rocketmq.Queue) bool { return q != nil && o.Broker == q.BrokerName && o.ID == q.QueueId })
 	if i < 0 {
 		return 0, fmt.Errorf("%w: the selector chose %s, which is not in the route of topic %s", rocketmq.ErrNoQueue, q, msg.Topic)

@@ -1,9 +1,12 @@
 package producer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -73,8 +76,12 @@ func (p *defaultProducer) SendAsync(ctx context.Context, f func(context.Context,
 			return err
 		}
 		// The official client has written the request by now, so programs cancel the context at once.
-		ctx, res, n := context.WithoutCancel(ctx), new(primitive.SendResult), len(msgs)
-		done := func(err error) {
+		ctx = context.WithoutCancel(ctx)
+		results, errs, left := make([]rocketmq.SendResult, len(msgs)), make([]error, len(msgs)), new(atomic.Int64)
+		left.Store(int64(len(msgs)))
+		done := func() {
+			res := new(primitive.SendResult)
+			err := p.report(res, cmp.Or(errs...), results...)
 			if err != nil {
 				res = nil
 			}
@@ -84,13 +91,15 @@ func (p *defaultProducer) SendAsync(ctx context.Context, f func(context.Context,
 				engine.Log.Error("an asynchronous send without a callback has failed", "err", err)
 			}
 		}
-		if n > 1 {
-			p.finish(func() { done(p.send(ctx, parcels, n, res)) })
-			return nil
+		for _, part := range parcels {
+			for k, i := range part.index { // the engine makes batches of them
+				part.by.SendAsync(ctx, part.msgs[k], func(r rocketmq.SendResult, err error) {
+					if results[i], errs[i] = r, err; left.Add(-1) == 0 {
+						p.finish(done)
+					}
+				}, part.opts...)
+			}
 		}
-		parcels[0].by.SendAsync(ctx, parcels[0].msgs[0], func(r rocketmq.SendResult, err error) {
-			p.finish(func() { done(p.report(res, err, r)) })
-		}, parcels[0].opts...)
 		return nil
 	})
 }
@@ -124,6 +133,11 @@ func (p *defaultProducer) RequestAsync(ctx context.Context, timeout time.Duratio
 func (p *defaultProducer) request(ctx context.Context, timeout time.Duration, one *parcel) (*primitive.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	verbatim := maps.Collect(one.msgs[0].Verbatim.Properties.All())
+	for _, name := range engine.RequestProperties { // the engine sets them
+		delete(verbatim, name)
+	}
+	one.msgs[0].Verbatim.Properties = rocketmq.NewProperties(verbatim)
 	view, err := one.by.Request(ctx, one.msgs[0], one.opts...)
 	if errors.Is(err, rocketmq.ErrTimeout) {
 		return nil, fmt.Errorf("%w: %w", mqerrors.ErrRequestTimeout, err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/gorocketmq/rocketmq"
@@ -40,11 +41,28 @@ func NewTransactionProducer(listener primitive.TransactionListener, opts ...Opti
 		if err := p.Start(); err != nil {
 			return nil, err
 		}
+		if _, taken := checkers.LoadOrStore(t.group(), t); taken {
+			p.shutdown(nil)
+			return nil, mqerrors.ErrProducerCreated
+		}
 		return txn.NewProducer(p.user.Client, p.opts.Group, t.check, txn.WithUnprefixedGroup(), txn.WithCheckConcurrency(1),
-			txn.WithProducer(append(p.opts.forEngine(p.user.TraceTopic), sdk.WithMaxBody(engine.MaxBody),
+			txn.WithProducer(append(p.common, sdk.WithMaxBody(engine.MaxBody),
 				sdk.WithMiddleware(t.sendHalf), sdk.WithSelector(selector.QueueFunc(t.queue)))...))
 	})
 	return t, nil
+}
+
+// checkers has the running *transactionProducer of each group of a client. A second one would get the
+// checks of the first, and its listener would know nothing of them.
+var checkers sync.Map
+
+type clientGroup struct {
+	client *rocketmq.Client
+	group  string
+}
+
+func (t *transactionProducer) group() clientGroup {
+	return clientGroup{t.p.user.Client, t.p.opts.Group}
 }
 
 func (t *transactionProducer) Start() error {
@@ -59,6 +77,7 @@ func (t *transactionProducer) Shutdown() error {
 		}
 		return nil
 	})
+	checkers.CompareAndDelete(t.group(), t)
 	return nil
 }
 
@@ -73,6 +92,10 @@ func stateOf(s primitive.LocalTransactionState) txn.State {
 }
 
 func (t *transactionProducer) check(_ context.Context, half *rocketmq.MessageView) (state txn.State, _ error) {
+	// A client with a namespace has removed its own, and passes on no checks about others.
+	if u := t.p.user; u.NS.Wrap(half.Topic) != half.Topic && (!u.GivenClient() || strings.Contains(half.Topic, "%")) {
+		return txn.Unknown, fmt.Errorf("topic %s is not in namespace %s; services in different namespaces need different producer groups", half.Topic, u.NS)
+	}
 	primitive.WithRecover(func() { state = stateOf(t.listener.CheckLocalTransaction(t.p.user.NS.Incoming(half)[0])) })
 	return state, nil
 }

@@ -34,6 +34,9 @@ type Settings struct {
 	Interceptors                     []primitive.Interceptor
 }
 
+// GivenClient reports whether the client is the application's, and so may have a namespace.
+func (u *User) GivenClient() bool { return u.shared == nil }
+
 // Given is a resolver that stands for a client of the application.
 type Given struct{ Client *rocketmq.Client }
 
@@ -166,7 +169,7 @@ func traceTopic(s *Settings, addrs []string) string {
 		NoEffect("a TraceConfig with its own name servers or credentials", "traces go to the cluster of the messages")
 	}
 	if t.Access == primitive.Cloud {
-		return "rmq_sys_TRACE_DATA_" + t.TraceTopic
+		return "rmq_sys_TRACE_DATA_" // the engine adds the region
 	}
 	return cmp.Or(t.TraceTopic, "RMQ_SYS_TRACE_TOPIC")
 }
@@ -213,17 +216,19 @@ func UserOf(v any) *User {
 // Err adds what programs look for in the errors of the official client.
 func Err(err error) error {
 	if route, ok := errors.AsType[*rocketmq.RouteError](err); ok && errors.Is(route, rocketmq.ErrTopicNotFound) {
-		return fmt.Errorf("the topic=%s route info not found, it may not exist: %w: %w", route.Topic, mqerrors.ErrTopicNotExist, err)
+		return &translated{fmt.Sprintf("the topic=%s route info not found, it may not exist", route.Topic), [...]error{err, mqerrors.ErrTopicNotExist}}
 	}
 	if b, ok := errors.AsType[*rocketmq.BrokerError](err); ok {
-		return &refusal{err, primitive.MQBrokerErr{ResponseCode: int16(b.Code), ErrorMessage: b.Remark}}
+		return &translated{err.Error(), [...]error{err, primitive.MQBrokerErr{ResponseCode: int16(b.Code), ErrorMessage: b.Remark}}}
 	}
 	return err
 }
 
-type refusal struct {
-	error
-	answer primitive.MQBrokerErr
+// translated is an error of the engine and its counterpart.
+type translated struct {
+	text string
+	both [2]error
 }
 
-func (e *refusal) Unwrap() []error { return []error{e.error, e.answer} }
+func (e *translated) Error() string   { return e.text }
+func (e *translated) Unwrap() []error { return e.both[:] }

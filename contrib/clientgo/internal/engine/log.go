@@ -15,15 +15,19 @@ var Log = slog.New(handler{})
 
 var warned sync.Map
 
-// WarnOnce logs a difference from the official client, once for each text in the process.
-func WarnOnce(text string, args ...any) {
+// Once logs a difference from the official client, once for each text in the process. Many programs only
+// log errors, so a difference in what happens to messages is one.
+func Once(level slog.Level, text string, args ...any) {
 	if _, again := warned.LoadOrStore(text, true); !again {
-		Log.Warn(text, args...)
+		Log.Log(context.Background(), level, text, args...)
 	}
 }
 
-// NoEffect says once that an option is ignored, and why.
-func NoEffect(option, why string) { WarnOnce(option + " has no effect: " + why) }
+// NoEffect warns once that an option is ignored, and says why.
+func NoEffect(option, why string) { Once(slog.LevelWarn, option+" has no effect: "+why) }
+
+// Needless is like [NoEffect] for an option that nobody misses.
+func Needless(option, why string) { Once(slog.LevelInfo, option+" has no effect: "+why) }
 
 type handler struct{ fields map[string]any }
 
@@ -33,6 +37,9 @@ func (handler) Enabled(_ context.Context, l slog.Level) bool {
 }
 
 func (h handler) Handle(_ context.Context, r slog.Record) error {
+	if r.Message == "pause of a topic changed" { // pull consumers pause theirs unasked
+		return nil
+	}
 	h = h.clone()
 	r.Attrs(func(a slog.Attr) bool {
 		h.add("", a)
@@ -73,6 +80,7 @@ func (h handler) add(prefix string, a slog.Attr) {
 		for _, part := range v.Group() {
 			h.add(prefix+a.Key+".", part)
 		}
+	case v.Any() == nil:
 	case a.Key == "err":
 		h.fields[rlog.LogKeyUnderlayError] = v.Any()
 	case a.Key == "group":

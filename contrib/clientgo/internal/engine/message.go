@@ -2,12 +2,13 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"compress/zlib"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -18,11 +19,20 @@ import (
 // MaxBody is the largest body that the engine sends. The official client leaves the limit to the broker.
 const MaxBody = 64 << 20
 
-// verbatim has the reserved names that programs use for their own values.
-var verbatim = []string{
-	primitive.PropertyTags, primitive.PropertyKeys, primitive.PropertyCorrelationID, primitive.PropertyMessageReplyToClient, primitive.PropertyMessageTTL,
-	primitive.PropertyMsgType, primitive.PropertyBuyerId, primitive.PropertyOriginMessageId, primitive.PropertyTransferFlag, primitive.PropertyCorrectionFlag,
-	primitive.PropertyMQ2Flag, primitive.PropertyReplyMessageArriveTime, "EXTEND_UNIQ_INFO", "INSTANCE_ID", "BORN_TIMESTAMP",
+// RequestProperties lead from a request to its reply.
+var RequestProperties = [...]string{primitive.PropertyCorrelationID, primitive.PropertyMessageReplyToClient, primitive.PropertyMessageTTL}
+
+var verbatimNames sync.Map // bool by reserved name
+
+// mayBeVerbatim reports whether the engine sends a reserved property as it is.
+func mayBeVerbatim(name string) bool {
+	may, known := verbatimNames.Load(name)
+	if !known {
+		probe := rocketmq.Message{Topic: "T", Body: []byte{0}, Verbatim: &rocketmq.Verbatim{Properties: rocketmq.NewProperties(map[string]string{name: "1"})}}
+		may = probe.Validate() == nil
+		verbatimNames.Store(strings.Clone(name), may)
+	}
+	return may.(bool)
 }
 
 // Outgoing translates a message. The result shares the body.
@@ -48,7 +58,8 @@ func Outgoing(m *primitive.Message) (*rocketmq.Message, error) {
 	if props[primitive.PropertyMsgType] == "reply" && strings.HasSuffix(m.Topic, "_REPLY_TOPIC") {
 		ttl, _ := strconv.ParseInt(props[primitive.PropertyMessageTTL], 10, 32)
 		out.ReplyTo = &rocketmq.ReplyTo{Client: props[primitive.PropertyMessageReplyToClient], CorrelationID: props[primitive.PropertyCorrelationID], TTL: time.Duration(ttl) * time.Millisecond}
-		for _, name := range []string{primitive.PropertyMsgType, primitive.PropertyMessageTTL, primitive.PropertyMessageReplyToClient, primitive.PropertyCorrelationID} {
+		delete(props, primitive.PropertyMsgType)
+		for _, name := range RequestProperties {
 			delete(props, name)
 		}
 	}
@@ -65,10 +76,10 @@ func Outgoing(m *primitive.Message) (*rocketmq.Message, error) {
 		case name == primitive.PropertyKeys && !strings.ContainsAny(value, "\t\r\n") && !strings.Contains(" "+value+" ", "  "):
 			out.Keys = strings.Split(value, primitive.PropertyKeySeparator)
 		case name == "__SHARDINGKEY":
-			out.ShardingKey = value
+			out.ShardingKey = cmp.Or(m.GetShardingKey(), value) // that of a forwarded message may be out of date
 		case !rocketmq.IsReservedProperty(name):
 			continue
-		case slices.Contains(verbatim, name):
+		case mayBeVerbatim(name):
 			if strings.ContainsAny(value, "\x01\x02") {
 				return nil, fmt.Errorf("%w: property %s has a byte that is a separator of the protocol", rocketmq.ErrInvalidMessage, name)
 			}
@@ -115,7 +126,7 @@ func inflate(compressed []byte) ([]byte, error) {
 func (ns Namespace) Incoming(views ...*rocketmq.MessageView) []*primitive.MessageExt {
 	msgs, now := make([]*primitive.MessageExt, len(views)), time.Now().UnixMilli()
 	for i, v := range views {
-		h := &v.Header
+		h := &v.Record
 		m := &primitive.MessageExt{
 			Message: primitive.Message{Topic: ns.Wrap(v.Topic), Body: bytes.Clone(v.Body), Flag: h.Flag, TransactionId: strings.Clone(v.TransactionID), Queue: ns.Queue(v.Queue)},
 			MsgId:   strings.Clone(v.ID), OffsetMsgId: strings.Clone(v.OffsetID), QueueOffset: v.Offset, ReconsumeTimes: int32(v.Attempt - 1),
@@ -124,11 +135,18 @@ func (ns Namespace) Incoming(views ...*rocketmq.MessageView) []*primitive.Messag
 		}
 		m.CommitLogOffset, _ = strconv.ParseInt(v.OffsetID[max(len(v.OffsetID)-16, 0):], 16, 64)
 		var room [512]byte
-		props := append(append(room[:0], v.Properties...), "\x02"+primitive.PropertyConsumeStartTime+"\x01"...)
-		m.UnmarshalProperties(strconv.AppendInt(props, now, 10))
+		props := appendNumber(append(room[:0], v.Properties...), primitive.PropertyConsumeStartTime, now)
+		if h.MaxOffset > 0 {
+			props = appendNumber(appendNumber(props, primitive.PropertyMinOffset, h.MinOffset), primitive.PropertyMaxOffset, h.MaxOffset)
+		}
+		m.UnmarshalProperties(props)
 		msgs[i] = m
 	}
 	return msgs
+}
+
+func appendNumber(props []byte, name string, n int64) []byte {
+	return strconv.AppendInt(append(append(append(props, 2), name...), 1), n, 10)
 }
 
 // Queue translates a queue.
