@@ -314,3 +314,30 @@ func TestGoClientOffsets(t *testing.T) {
 		require.ErrorIs(t, err, consumer.ErrOffsetsDamaged, damaged)
 	}
 }
+
+func TestCommitThatAPullHasUndoneIsRepeated(t *testing.T) {
+	simulate(t, "unsubscribe", func(t *testing.T, b *testbroker.Cluster) {
+		cl, q := b.Client(t), rocketmq.Queue{Topic: "T", Broker: "broker-a"}
+		c, err := consumer.NewPush(cl, "G", fromEarliest, consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			time.Sleep(10 * time.Millisecond)
+			return nil
+		})))
+		require.NoError(t, err)
+		b.Run(t, c)
+		p := newProducer(t, cl)
+		send := func() {
+			_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("m")})
+			require.NoError(t, err)
+		}
+		send()
+		time.Sleep(2 * time.Second)
+		// The pull after the second message has the offset 1, and waits while the broker stores 2.
+		b.On(testbroker.PullMessage).Topic("T").Times(1).Delay(100 * time.Millisecond)
+		send()
+		time.Sleep(time.Second)
+		require.NoError(t, c.Unsubscribe("T"))
+		time.Sleep(time.Second)
+		offset, _ := b.Offset("G", q)
+		require.EqualValues(t, 2, offset)
+	})
+}

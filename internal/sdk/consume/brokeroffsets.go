@@ -39,6 +39,14 @@ type commitState struct {
 	at        time.Time      // when it was sent
 	conn      *remoting.Conn // of the last commit, else of the first pull
 	sought    bool           // the application has chosen where the cursor starts
+	pulled    int64          // that the last pull with an offset had
+	pulledAt  time.Time      // when that pull was prepared
+}
+
+// mayBeUndone reports whether the last commit followed a pull with a lower offset so closely that
+// the broker may have handled the pull afterwards.
+func (s *commitState) mayBeUndone() bool {
+	return s.pulled < s.sent && s.at.Sub(s.pulledAt) < time.Second
 }
 
 // noteStoredLocked notes that an offset is the group's, as the broker has it.
@@ -80,7 +88,10 @@ func (cur *cursor) offsetForPullLocked() (offset int64, ok bool) {
 		// Apache's brokers may handle this pull after a later commit, and then go back to its offset. So while
 		// messages are in progress, do not repeat an offset that the broker has confirmed.
 		offset = cur.commitOffsetLocked()
-		return offset, offset > 0 && (offset != cur.commit.confirmed || offset == cur.Next())
+		if ok = offset > 0 && (offset != cur.commit.confirmed || offset == cur.Next()); ok {
+			cur.commit.pulled, cur.commit.pulledAt = offset, time.Now()
+		}
+		return offset, ok
 	}
 	return 0, false
 }
@@ -145,7 +156,7 @@ func (o brokerOffsets) uncommitted(q *queue, now time.Time, all bool) *offsetReq
 	case addr != s.addr:
 	case all && off == s.began && off == s.sent:
 		return nil
-	case !all && off == s.sent && now.Sub(s.at) < o.again && !s.mayBeLost():
+	case !all && off == s.sent && now.Sub(s.at) < o.again && !s.mayBeLost() && !s.mayBeUndone():
 		return nil
 	}
 	return cur.newOffsetRequest(addr, off)
