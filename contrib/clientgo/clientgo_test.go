@@ -287,6 +287,40 @@ func TestAsynchronousSendsKeepTheOrderOfAKey(t *testing.T) {
 	}, testbroker.Reorder(), testbroker.Brokers(2))
 }
 
+func TestKeysKeepTheirQueuesOverARestart(t *testing.T) {
+	simulate(t, func(w world) {
+		p := w.producer(producer.WithQueueSelector(producer.NewHashQueueSelector()))
+		brokers := func(topic string) (all string) {
+			for _, key := range numbers(6) {
+				if res, err := p.SendSync(w.Context(), primitive.NewMessage(topic, []byte("m")).WithShardingKey(key)); err != nil {
+					all += "-"
+				} else {
+					all += strings.TrimPrefix(res.MessageQueue.BrokerName, "broker-")
+				}
+			}
+			return all
+		}
+		usual := brokers("T")
+		require.Contains(w.T, usual, "b")
+		w.Kill("broker-b")
+		require.Equal(w.T, strings.ReplaceAll(usual, "b", "-"), brokers("T"))
+		w.Restart("broker-b")
+		time.Sleep(40 * time.Second)
+		require.Equal(w.T, usual, brokers("T"))
+
+		_, err := p.SendSync(w.Context(), primitive.NewMessage("new", []byte("m")).WithShardingKey("k"))
+		require.NoError(w.T, err)
+		time.Sleep(5 * time.Second)
+		require.NotContains(w.T, brokers("new"), "-", "a new topic is at one broker only")
+
+		w.Kill("broker-b")
+		brokers("T")
+		time.Sleep(time.Minute)
+		require.Equal(w.T, "aaaaaa", brokers("T"))
+		require.Contains(w.T, w.log.warnings.String(), "keys move")
+	}, testbroker.Brokers(2), testbroker.AutoCreate(true))
+}
+
 func TestInvalidMessageStopsTheWholeBatch(t *testing.T) {
 	simulate(t, func(w world) {
 		var msgs []*primitive.Message

@@ -44,7 +44,8 @@ type TransactionProducer interface {
 
 // PushConsumer calls a function with the messages of each subscribed topic.
 type PushConsumer interface {
-	// Start returns when the consumer has its queues, or after 10 s. It fails if a topic has no route by then.
+	// Start returns when the consumer has its queues, or after 10 s. It fails if a topic has no route,
+	// or if a broker refuses the consumer.
 	Start() error
 	// Shutdown waits up to 5 s for running calls, commits the offsets and leaves the group.
 	Shutdown() error

@@ -24,7 +24,7 @@ type Admin interface {
 	CreateTopic(ctx context.Context, opts ...OptionCreate) error
 	// DeleteTopic deletes a topic at one broker, or without an address at all, and at the name servers.
 	DeleteTopic(ctx context.Context, opts ...OptionDelete) error
-	GetAllSubscriptionGroup(ctx context.Context, brokerAddr string, timeoutMillis time.Duration) (*SubscriptionGroupWrapper, error)
+	GetAllSubscriptionGroup(ctx context.Context, brokerAddr string, timeout time.Duration) (*SubscriptionGroupWrapper, error)
 	FetchAllTopicList(ctx context.Context) (*TopicList, error)
 	// FetchPublishMessageQueues returns the queues that take messages, sorted.
 	FetchPublishMessageQueues(ctx context.Context, topic string) ([]*primitive.MessageQueue, error)
@@ -54,7 +54,7 @@ type admin struct {
 //revive:disable-next-line:unexported-return the official signature
 func NewAdmin(opts ...AdminOption) (*admin, error) {
 	a := new(admin)
-	a.user = engine.UserOf(a)
+	a.user = engine.UserOf(&a.holder)
 	if err := a.user.Open(&apply(adminOptions{}, opts).Settings); err != nil {
 		return nil, err
 	}
@@ -130,8 +130,8 @@ func (a *admin) DeleteTopic(ctx context.Context, opts ...OptionDelete) error {
 	return err
 }
 
-func (a *admin) GetAllSubscriptionGroup(ctx context.Context, brokerAddr string, timeoutMillis time.Duration) (*SubscriptionGroupWrapper, error) {
-	ctx, cancel := context.WithTimeout(ctx, max(timeoutMillis, 3*time.Second)) // its name makes programs pass milliseconds
+func (a *admin) GetAllSubscriptionGroup(ctx context.Context, brokerAddr string, timeout time.Duration) (*SubscriptionGroupWrapper, error) {
+	ctx, cancel := context.WithTimeout(ctx, max(timeout, 3*time.Second)) // its official name makes programs pass milliseconds
 	defer cancel()
 	groups := new(SubscriptionGroupWrapper)
 	if err := a.ask(ctx, brokerAddr, getAllGroups, nil, groups); err != nil {

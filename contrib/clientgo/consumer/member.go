@@ -68,7 +68,7 @@ func (m *member) open(opts []Option) error {
 			set(&m.opts)
 		}
 	}
-	m.user, m.intercept = engine.UserOf(m), primitive.ChainInterceptors(m.opts.Interceptors...)
+	m.user, m.intercept = engine.UserOf(&m.holder), primitive.ChainInterceptors(m.opts.Interceptors...)
 	m.started, m.changing = sync.OnceValue(m.start), make(chan struct{}, 1)
 	m.running, m.stop = context.WithCancel(context.Background())
 	m.group = engine.Namespace(m.opts.Namespace).Wrap(cmp.Or(m.opts.Group, "DEFAULT_CONSUMER"))
@@ -283,7 +283,9 @@ func (m *member) start() error {
 func (m *member) awaitQueues(r runner) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startWait)
 	defer cancel()
-	if err := r.Ready(ctx); ctx.Err() == nil {
+	if err := r.Ready(ctx); m.running.Err() != nil { // a handler has called Shutdown
+		return nil
+	} else if ctx.Err() == nil {
 		return err
 	}
 	// Until its first rebalance the engine may still fail, and nobody would learn of that.

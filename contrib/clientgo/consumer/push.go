@@ -221,6 +221,7 @@ func (c *pushConsumer) inOrder(ctx context.Context, f callback, msgs []*primitiv
 				"this one holds their queue, retries them, and in the end makes them dead letters, unless it broadcasts", "group", c.group, "attempts", c.opts.attempts())
 		}
 		if attempt >= c.opts.attempts() && (result != SuspendCurrentQueueAMoment || c.opts.retries != -1) {
+			engine.Log.Error("an ordered consumer gives up on a message", "group", c.group, rlog.LogKeyMessageId, msgs[0].MsgId, "attempts", attempt, "err", err)
 			return sdk.DeadLetter(failure(err))
 		}
 		pause := cmp.Or(max(c.opts.suspend, 0), time.Second)

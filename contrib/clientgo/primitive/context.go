@@ -164,9 +164,11 @@ func GetOrderlyCtx(ctx context.Context) (*ConsumeOrderlyContext, bool) {
 	return from[*ConsumeOrderlyContext](ctx)
 }
 
-// PanicHandler, or else DefaultPanicHandler, gets the panics of consumers' functions, checks and
-// callbacks. The second name is that of versions after release 2.1.2.
-var PanicHandler, DefaultPanicHandler func(any)
+// PanicHandler gets the panics of consumers' functions, checks and callbacks.
+var PanicHandler func(any)
+
+// DefaultPanicHandler is its name after release 2.1.2. It applies if PanicHandler is nil.
+var DefaultPanicHandler func(any)
 
 // WithRecover calls fn. If there is a [PanicHandler], it gets a panic instead of the caller.
 func WithRecover(fn func()) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	sdk "github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/selector"
 
 	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/internal/engine"
@@ -34,26 +33,8 @@ func translate(msgs []*primitive.Message, m *primitive.Message) (*rocketmq.Messa
 	return engine.Outgoing(m)
 }
 
-// orderOf returns the order of the queues of a topic. It never changes.
-func (p *defaultProducer) orderOf(topic string) engine.Order {
-	o, known := p.orders.Load(topic)
-	if !known {
-		if o, known = p.orders.LoadOrStore(topic, cmp.Or(p.order, p.user.QueueOrder(topic))); !known {
-			engine.Log.Info("order of the brokers for the queue selector; ROCKETMQ_GO_QUEUE_ORDER overrides it", "topic", topic, "order", o)
-		}
-	}
-	return o.(engine.Order)
-}
-
-// via returns a selector of the engine that asks the producer's in each attempt.
-func (p *defaultProducer) via(m *primitive.Message) selector.QueueSelector {
-	return inOrder(p.orderOf(m.Topic), selector.QueueFunc(func(_ *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
-		return p.choose(m, queues, avoid)
-	}))
-}
-
 // pack translates messages and divides them by their queues. If the caller does not wait, they share no
-// memory with its own, and their queues are chosen now, so that the engine keeps their order.
+// memory with its own.
 func (p *defaultProducer) pack(ctx context.Context, msgs []*primitive.Message, waits bool) (parcels []*parcel, err error) {
 	for i, m := range msgs {
 		out, err := translate(msgs, m)
@@ -77,8 +58,6 @@ func (p *defaultProducer) pack(ctx context.Context, msgs []*primitive.Message, w
 		case out.ReplyTo != nil || p.anyQueue(m) && (waits || len(msgs) == 1):
 		case i > 0 && parcels[0].opts != nil && (p.anyQueue(m) || byHand && m.Queue == nil): // it stays with the first
 			one.to, one.opts = parcels[0].to, parcels[0].opts
-		case waits && len(msgs) == 1:
-			one.opts = []sdk.SendOption{sdk.Via(p.via(m))}
 		default:
 			if one.to, err = p.queueOf(ctx, m); err != nil {
 				return nil, err
@@ -92,19 +71,6 @@ func (p *defaultProducer) pack(ctx context.Context, msgs []*primitive.Message, w
 		}
 	}
 	return parcels, nil
-}
-
-func (p *defaultProducer) queueOf(ctx context.Context, m *primitive.Message) (q rocketmq.Queue, err error) {
-	e, err := p.engine(variant{order: p.orderOf(m.Topic)})
-	if err != nil {
-		return q, err
-	}
-	queues, err := e.Queues(ctx, m.Topic)
-	if err != nil {
-		return q, engine.Err(err)
-	}
-	i, err := p.choose(m, queues, "")
-	return queues[i], err
 }
 
 // send sends the parcels of a call with n messages, and waits for the answers.

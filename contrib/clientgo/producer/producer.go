@@ -26,7 +26,7 @@ type defaultProducer struct {
 	common    []sdk.Option          // of all producers of the engine
 	intercept primitive.Interceptor // nil: none
 	order     engine.Order          // "": that of the replaced version
-	orders    sync.Map              // engine.Order by topic, from the first send on
+	topics    sync.Map              // *topicQueues by topic
 	routed    sync.Map              // topics that were found to exist
 
 	running atomic.Bool

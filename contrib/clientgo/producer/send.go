@@ -23,11 +23,16 @@ func (p *defaultProducer) SendSync(ctx context.Context, msgs ...*primitive.Messa
 	}
 	res := primitive.NewSendResult()
 	return res, p.through(ctx, primitive.SendSync, msgs, res, func(ctx context.Context, msgs []*primitive.Message, res *primitive.SendResult) error {
-		parcels, err := p.pack(ctx, msgs, true)
-		if err != nil {
-			return err
+		for again := len(msgs) == 1; ; again = false {
+			parcels, err := p.pack(ctx, msgs, true)
+			if err != nil {
+				return err
+			}
+			// If the queue has left the route meanwhile, the selector may choose another one.
+			if err = p.send(ctx, parcels, len(msgs), res); !again || !errors.Is(err, rocketmq.ErrNoQueue) {
+				return err
+			}
 		}
-		return p.send(ctx, parcels, len(msgs), res)
 	})
 }
 

@@ -40,20 +40,20 @@ func (h handler) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == "pause of a topic changed" { // pull consumers pause theirs unasked
 		return nil
 	}
-	h = h.clone()
+	line := h.clone()
 	r.Attrs(func(a slog.Attr) bool {
-		h.add("", a)
+		line.add("", a)
 		return true
 	})
 	switch {
 	case r.Level >= slog.LevelError:
-		rlog.Error(r.Message, h.fields)
+		rlog.Error(r.Message, line.fields)
 	case r.Level >= slog.LevelWarn:
-		rlog.Warning(r.Message, h.fields)
+		rlog.Warning(r.Message, line.fields)
 	case r.Level >= slog.LevelInfo:
-		rlog.Info(r.Message, h.fields)
+		rlog.Info(r.Message, line.fields)
 	default:
-		rlog.Debug(r.Message, h.fields)
+		rlog.Debug(r.Message, line.fields)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (h handler) clone() handler {
 	return handler{fields}
 }
 
-func (h handler) add(prefix string, a slog.Attr) {
+func (h *handler) add(prefix string, a slog.Attr) {
 	switch v := a.Value.Resolve(); {
 	case v.Kind() == slog.KindGroup:
 		for _, part := range v.Group() {
