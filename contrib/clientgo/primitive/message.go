@@ -2,6 +2,7 @@
 package primitive
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"strconv"
@@ -63,7 +64,7 @@ type Message struct {
 	Queue          *MessageQueue // for the manual selector
 
 	mu sync.RWMutex // guards all below
-	// A received message keeps its properties encoded until they are changed, so that it costs no map.
+	// The properties stay encoded as long as they are only added and read, so that most messages cost no map.
 	encoded    rocketmq.Properties
 	properties map[string]string
 }
@@ -90,9 +91,22 @@ func (m *Message) WithProperties(p map[string]string) {
 
 // WithProperty sets a property, unless its name or value is empty.
 func (m *Message) WithProperty(key, value string) {
-	if key != "" && value != "" {
+	if key == "" || value == "" {
+		return
+	}
+	m.mu.Lock()
+	plain := m.properties == nil && len(m.encoded) < 1024 && m.encoded.Get(key) == "" && !hasSeparator(key) && !hasSeparator(value)
+	if plain {
+		m.encoded += rocketmq.Properties(key + "\x01" + value + "\x02")
+	}
+	m.mu.Unlock()
+	if !plain {
 		m.change(func(p map[string]string) { p[key] = value })
 	}
+}
+
+func hasSeparator(s string) bool {
+	return strings.IndexByte(s, 1) >= 0 || strings.IndexByte(s, 2) >= 0
 }
 
 // RemoveProperty removes a property and returns its value.
@@ -124,15 +138,26 @@ func (m *Message) GetProperties() map[string]string {
 	return maps.Clone(m.properties)
 }
 
-// MarshallProperties returns the properties as the protocol encodes them.
+// MarshallProperties returns the properties as the protocol encodes them. A byte 0x02 in a name or value
+// becomes 0x01, so that it cannot begin another property; producers refuse both.
 func (m *Message) MarshallProperties() string {
-	return string(rocketmq.NewProperties(m.GetProperties()))
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.properties == nil {
+		return string(m.encoded)
+	}
+	var b strings.Builder
+	for name, value := range m.properties {
+		b.WriteString(strings.ReplaceAll(name+"\x01"+value, "\x02", "\x01"))
+		b.WriteByte(2)
+	}
+	return b.String()
 }
 
 // UnmarshalProperties adds encoded properties.
 func (m *Message) UnmarshalProperties(data []byte) {
 	m.mu.Lock()
-	first := m.properties == nil && m.encoded == ""
+	first := m.properties == nil && m.encoded == "" && bytes.HasSuffix(data, []byte{2})
 	if first {
 		m.encoded = rocketmq.Properties(data)
 	}

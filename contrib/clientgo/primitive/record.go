@@ -11,7 +11,6 @@ import (
 	"io"
 	"net/netip"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,7 +53,7 @@ func UnmarshalMsgID(id []byte) (*MessageID, error) {
 
 var (
 	idCount  atomic.Uint32
-	idPrefix = sync.OnceValue(func() (prefix [10]byte) {
+	idPrefix = sync.OnceValue(func() (prefix [16]byte) {
 		_, _ = rand.Read(prefix[:])
 		return prefix
 	})
@@ -62,10 +61,15 @@ var (
 
 // CreateUniqID returns a new message id. As in Java's, its end has the time within the month, by which tools find the message.
 func CreateUniqID() string {
-	now, prefix := time.Now(), idPrefix()
+	now, id := time.Now(), idPrefix()
 	year, month, _ := now.Date()
-	id := be.AppendUint32(prefix[:], uint32(now.Sub(time.Date(year, month, 1, 0, 0, 0, 0, time.Local)).Milliseconds()))
-	return strings.ToUpper(hex.EncodeToString(be.AppendUint16(id, uint16(idCount.Add(1)))))
+	be.PutUint32(id[10:], uint32(now.Sub(time.Date(year, month, 1, 0, 0, 0, 0, time.Local)).Milliseconds()))
+	be.PutUint16(id[14:], uint16(idCount.Add(1)))
+	var text [2 * len(id)]byte
+	for i, b := range id {
+		text[2*i], text[2*i+1] = "0123456789ABCDEF"[b>>4], "0123456789ABCDEF"[b&15]
+	}
+	return string(text[:])
 }
 
 // Pid returns the low bits of the process id.

@@ -23,6 +23,11 @@ type parcel struct {
 	index []int // of each in the application's call
 	to    rocketmq.Queue
 	opts  []sdk.SendOption
+
+	// Memory for the usual call, with one message.
+	oneMsg    [1]*rocketmq.Message
+	oneIndex  [1]int
+	oneParcel [1]*parcel
 }
 
 // translate gives a single message its id first, which programs read from it afterwards.
@@ -49,7 +54,10 @@ func (p *defaultProducer) pack(ctx context.Context, msgs []*primitive.Message, w
 		if !waits {
 			out.Body = bytes.Clone(out.Body)
 		}
-		one := &parcel{msgs: []*rocketmq.Message{out}, index: []int{i}}
+		one := &parcel{oneMsg: [1]*rocketmq.Message{out}, oneIndex: [1]int{i}}
+		if one.msgs, one.index = one.oneMsg[:], one.oneIndex[:]; i == 0 {
+			parcels = one.oneParcel[:0]
+		}
 		if one.by, err = p.engine(variant{large: len(out.Body) > rocketmq.MaxBody}); err != nil {
 			return nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"compress/zlib"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -39,64 +40,56 @@ func mayBeVerbatim(name string) bool {
 //
 // The sharding key stays a property: the official client does not choose a queue by it unless the selector
 // does, and Apache's proxy would take the engine's key for a FIFO message.
-func Outgoing(m *primitive.Message) (*rocketmq.Message, error) {
+func Outgoing(m *primitive.Message) (_ *rocketmq.Message, err error) {
 	both := &struct {
 		rocketmq.Message
 		verbatim rocketmq.Verbatim
-	}{Message: rocketmq.Message{Topic: m.Topic, Body: m.Body, Properties: m.GetProperties()}}
-	out, props := &both.Message, both.Properties
-	out.Verbatim, both.verbatim.Flag = &both.verbatim, m.Flag
-	var err error
-	if out.Delay, err = delay(props); err != nil {
-		return nil, err
-	}
+	}{rocketmq.Message{Topic: m.Topic, Body: m.Body}, rocketmq.Verbatim{Flag: m.Flag}}
+	out, verbatim := &both.Message, &both.verbatim
+	out.Verbatim = verbatim
 	if m.Compress && len(m.Body) == 0 && len(m.CompressedBody) > 0 {
 		if out.Body, err = inflate(m.CompressedBody); err != nil {
 			return nil, fmt.Errorf("%w: CompressedBody: %w", rocketmq.ErrInvalidMessage, err)
 		}
 	}
-	if props[primitive.PropertyMsgType] == "reply" && strings.HasSuffix(m.Topic, "_REPLY_TOPIC") {
-		ttl, _ := strconv.ParseInt(props[primitive.PropertyMessageTTL], 10, 32)
-		out.ReplyTo = &rocketmq.ReplyTo{Client: props[primitive.PropertyMessageReplyToClient], CorrelationID: props[primitive.PropertyCorrelationID], TTL: time.Duration(ttl) * time.Millisecond}
-		delete(props, primitive.PropertyMsgType)
-		for _, name := range RequestProperties {
-			delete(props, name)
-		}
+	props := rocketmq.Properties(strings.ToValidUTF8(m.MarshallProperties(), "\ufffd")) // as brokers would
+	if strings.HasSuffix(m.Topic, "_REPLY_TOPIC") && props.Get(primitive.PropertyMsgType) == "reply" {
+		ttl, _ := strconv.ParseInt(props.Get(primitive.PropertyMessageTTL), 10, 32)
+		out.ReplyTo = &rocketmq.ReplyTo{Client: props.Get(primitive.PropertyMessageReplyToClient), CorrelationID: props.Get(primitive.PropertyCorrelationID), TTL: time.Duration(ttl) * time.Millisecond}
 	}
-	for name, value := range props {
-		if valid := strings.ToValidUTF8(value, "\ufffd"); valid != value { // as brokers would
-			value, props[name] = valid, valid
-		}
+	for name, value := range props.All() {
 		switch {
-		case name == "" || value == "":
 		case name == primitive.PropertyUniqueClientMessageIdKeyIndex:
-			both.verbatim.ID = value
+			verbatim.ID = value
 		case name == primitive.PropertyTags && !strings.Contains(value, "|") && strings.TrimSpace(value) == value:
 			out.Tag = value
 		case name == primitive.PropertyKeys && !strings.ContainsAny(value, "\t\r\n") && !strings.Contains(" "+value+" ", "  "):
 			out.Keys = strings.Split(value, primitive.PropertyKeySeparator)
 		case name == "__SHARDINGKEY":
-			out.ShardingKey = cmp.Or(m.GetShardingKey(), value) // that of a forwarded message may be out of date
-		case !rocketmq.IsReservedProperty(name):
-			continue
-		case mayBeVerbatim(name):
-			if strings.ContainsAny(value, "\x01\x02") {
-				return nil, fmt.Errorf("%w: property %s has a byte that is a separator of the protocol", rocketmq.ErrInvalidMessage, name)
+			out.ShardingKey = cmp.Or(props.Get(primitive.PropertyShardingKey), value) // that of a forwarded message may be out of date
+		case slices.Contains(delays[:], name):
+			if out.Delay, err = delay(props); err != nil {
+				return nil, err
 			}
-			both.verbatim.Properties += rocketmq.NewProperties(map[string]string{name: value})
+		case !rocketmq.IsReservedProperty(name):
+			if out.Properties == nil {
+				out.Properties = map[string]string{}
+			}
+			out.Properties[name] = value
+		case out.ReplyTo != nil && (name == primitive.PropertyMsgType || slices.Contains(RequestProperties[:], name)):
+		case mayBeVerbatim(name): // other reserved names describe an earlier delivery
+			verbatim.Properties += rocketmq.NewProperties(map[string]string{name: value})
 		}
-		delete(props, name) // other reserved names describe an earlier delivery
 	}
 	return out, nil
 }
 
-// delay reads the properties that delay a message. As at brokers, a level comes before the timers.
-func delay(props map[string]string) (rocketmq.Delay, error) {
-	for _, name := range [...]string{primitive.PropertyDelayTimeLevel, "TIMER_DELAY_SEC", "TIMER_DELAY_MS", primitive.PropertyTimerDeliverMS} {
-		if props[name] == "" {
-			continue
-		}
-		n, err := strconv.ParseInt(props[name], 10, 64)
+// delays are the properties that delay a message. As at brokers, the first one counts.
+var delays = [...]string{primitive.PropertyDelayTimeLevel, "TIMER_DELAY_SEC", "TIMER_DELAY_MS", primitive.PropertyTimerDeliverMS}
+
+func delay(props rocketmq.Properties) (rocketmq.Delay, error) {
+	for _, name := range delays {
+		n, err := strconv.ParseInt(cmp.Or(props.Get(name), "0"), 10, 64)
 		switch {
 		case err != nil:
 			return rocketmq.Delay{}, fmt.Errorf("%w: property %s: %w", rocketmq.ErrInvalidMessage, name, err)
@@ -134,12 +127,12 @@ func (ns Namespace) Incoming(views ...*rocketmq.MessageView) []*primitive.Messag
 			StoreSize: h.Size, SysFlag: h.SysFlag, BodyCRC: h.BodyCRC, PreparedTransactionOffset: h.PreparedOffset,
 		}
 		m.CommitLogOffset, _ = strconv.ParseInt(v.OffsetID[max(len(v.OffsetID)-16, 0):], 16, 64)
-		var room [512]byte
-		props := appendNumber(append(room[:0], v.Properties...), primitive.PropertyConsumeStartTime, now)
+		var room [1024]byte
+		props := appendNumber(append(room[:0], strings.TrimSuffix(string(v.Properties), "\x02")...), primitive.PropertyConsumeStartTime, now)
 		if h.MaxOffset > 0 {
 			props = appendNumber(appendNumber(props, primitive.PropertyMinOffset, h.MinOffset), primitive.PropertyMaxOffset, h.MaxOffset)
 		}
-		m.UnmarshalProperties(props)
+		m.UnmarshalProperties(append(props, 2))
 		msgs[i] = m
 	}
 	return msgs
