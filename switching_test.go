@@ -309,7 +309,7 @@ func TestGoClientOffsets(t *testing.T) {
 	require.ErrorIs(t, err, consumer.ErrOffsetsDamaged)
 	require.ErrorContains(t, err, "GoClientOffsets")
 
-	for _, damaged := range []string{"", "{}", theirs[:40], `{"offsetTable":{"T":1}}`} {
+	for _, damaged := range []string{"", "{}", theirs[:40], strings.Replace(theirs, ":7", ":null", 1), `{"offsetTable":{"T":1}}`} {
 		_, err = consumer.GoClientOffsets(prepare(damaged), "web").Load(t.Context(), "ns%G", queues)
 		require.ErrorIs(t, err, consumer.ErrOffsetsDamaged, damaged)
 	}

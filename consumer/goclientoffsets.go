@@ -79,7 +79,7 @@ func newestGoClientFile(groupDir, instance string) (path string) {
 type goClientFormat struct{}
 
 type goClientTable struct {
-	Offsets map[string]int64 `json:"offsetTable"`
+	Offsets map[string]*int64 `json:"offsetTable"`
 }
 
 type goClientQueue struct {
@@ -89,10 +89,10 @@ type goClientQueue struct {
 }
 
 func (goClientFormat) encode(table map[rocketmq.Queue]int64) []byte {
-	t := goClientTable{make(map[string]int64, len(table))}
+	t := goClientTable{make(map[string]*int64, len(table))}
 	for q, off := range table {
 		key, _ := json.Marshal(goClientQueue(q)) // strings and numbers cannot fail
-		t.Offsets[string(key)] = off
+		t.Offsets[string(key)] = &off
 	}
 	data, _ := json.Marshal(t)
 	return data
@@ -112,8 +112,11 @@ func (goClientFormat) decode(data []byte) (map[rocketmq.Queue]int64, error) {
 		if err := json.Unmarshal([]byte(key), &q); err != nil || q.Topic == "" || q.Broker == "" || q.ID < 0 {
 			return nil, fmt.Errorf("%w: %q is no queue", errDamaged, key)
 		}
-		if off >= 0 { // that client writes -1 for a queue without an offset
-			table[rocketmq.Queue(q)] = off
+		if off == nil {
+			return nil, fmt.Errorf("%w: the offset of %q is null", errDamaged, key)
+		}
+		if *off >= 0 { // that client writes -1 for a queue without an offset
+			table[rocketmq.Queue(q)] = *off
 		}
 	}
 	return table, nil
