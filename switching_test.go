@@ -3,6 +3,7 @@ package rocketmq_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -340,4 +341,53 @@ func TestCommitThatAPullHasUndoneIsRepeated(t *testing.T) {
 		offset, _ := b.Offset("G", q)
 		require.EqualValues(t, 2, offset)
 	})
+}
+
+func TestKeysWaitForABrokerThatRestarts(t *testing.T) {
+	ways := map[string]func(*producer.Producer, context.Context, *rocketmq.Message) (rocketmq.SendResult, error){
+		"Send": func(p *producer.Producer, ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult, error) {
+			return p.Send(ctx, m, producer.Via(selector.InRouteOrder(selector.HashFNV())))
+		},
+		"SendAsync": func(p *producer.Producer, ctx context.Context, m *rocketmq.Message) (res rocketmq.SendResult, err error) {
+			p.SendAsync(ctx, m, func(r rocketmq.SendResult, e error) { res, err = r, e })
+			flushed := p.Flush(ctx)
+			return res, errors.Join(err, flushed)
+		},
+		"SendBatch": func(p *producer.Producer, ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult, error) {
+			results, err := p.SendBatch(ctx, []*rocketmq.Message{m, m})
+			return append(results, rocketmq.SendResult{})[0], err
+		},
+	}
+	for name, send := range ways {
+		simulate(t, name, func(t *testing.T, b *testbroker.Cluster) {
+			p := newProducer(t, b.Client(t), producer.WithKeepQueues(time.Minute))
+			brokers := func(keys ...string) (all string) {
+				for _, key := range keys {
+					res, err := send(p, t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("m"), ShardingKey: key})
+					if err != nil {
+						res.Queue.Broker = "-"
+					}
+					all += strings.TrimPrefix(res.Queue.Broker, "broker-")
+				}
+				return all
+			}
+			usual := brokers("0", "1")
+			require.Contains(t, []string{"ab", "ba"}, usual)
+			for range 2 { // with no send between the outages
+				b.Kill("broker-b")
+				require.Equal(t, strings.Replace(usual, "b", "-", 1), brokers("0", "1"))
+				time.Sleep(40 * time.Second) // the route no longer keeps the broker
+				require.Equal(t, strings.Replace(usual, "b", "-", 1), brokers("0", "1"))
+				_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("no key")})
+				require.NoError(t, err)
+				b.Restart("broker-b")
+				time.Sleep(2 * time.Minute)
+			}
+			require.Equal(t, usual, brokers("0", "1"))
+			b.Kill("broker-b")
+			brokers("0", "1")
+			time.Sleep(2 * time.Minute)
+			require.Equal(t, "aa", brokers("0", "1"))
+		}, testbroker.Brokers(2))
+	}
 }

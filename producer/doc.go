@@ -75,9 +75,9 @@
 // The queue of a key depends on the queues that take messages. When these change, for
 // example because a broker dies or returns, keys move to other queues. Consumers may then
 // handle newer messages of a key before older ones. If a broker with replicas loses its
-// master, keys wait two seconds for a new one before they move. The producer logs a warning when
-// keys move, when it repeats an ordered message without an answer, and for the first one-way
-// message with a key.
+// master, keys wait two seconds for a new one before they move; [WithKeepQueues] lets them wait
+// for any broker. The producer logs a warning when keys move, when it repeats an ordered message
+// without an answer, and for the first one-way message with a key.
 //
 // The hash selector of the official Go client maps keys to other queues. While its producers
 // send to the same topic, use WithSelector(selector.InRouteOrder(selector.HashFNV())) for its

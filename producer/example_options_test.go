@@ -65,7 +65,7 @@ func ExampleWithAutoCreate() {
 	ctx, cluster, client, stop := exampleCluster(testbroker.AutoCreate(true))
 	defer stop()
 
-	p := must(producer.New(client, producer.WithAutoCreate(2), producer.WithGroup("shop")))
+	p := must(producer.New(client, producer.WithAutoCreate(2), producer.WithGroup("shop"), producer.WithKeepQueues(time.Minute)))
 	must(p.Send(ctx, &rocketmq.Message{Topic: "refunds", Body: []byte("order 1001")}))
 	fmt.Println(len(cluster.Messages("refunds")))
 	// Output: 1

@@ -28,6 +28,7 @@ type config struct {
 	autoCreate int
 	auto       bool
 	weakAck    bool
+	keepQueues time.Duration
 	maxBody    int
 
 	avoidance    Avoidance
@@ -75,6 +76,7 @@ func (c *config) pipeline(h *bridge.Handle) send.Config {
 		Selector:     c.selector,
 		AutoCreate:   c.autoCreate,
 		WeakAck:      c.weakAck,
+		KeepQueues:   c.keepQueues,
 		MaxBody:      c.maxBody,
 		AvoidFor:     c.avoidance.after,
 		Compression:  compress.Config{Type: c.codec.flag(), Level: c.level, Threshold: c.threshold},
@@ -133,6 +135,14 @@ func WithSelector(s selector.QueueSelector) Option { return func(c *config) { c.
 func WithAutoCreate(queues int) Option {
 	return func(c *config) { c.autoCreate, c.auto = queues, true }
 }
+
+// WithKeepQueues keeps sharding keys at their queues for the first d of a broker's outage, so that a restart
+// does not break their order. Sends for these queues wait for the broker, and fail after their timeout.
+// Selectors, [To] and [Producer.Queues] keep the queues, too; other messages avoid them.
+//
+// By default keys move to the other brokers at once, or after 2 s if the broker has replicas. A producer
+// that has not sent to the topic before the outage does not know the queues, and never waits.
+func WithKeepQueues(d time.Duration) Option { return func(c *config) { c.keepQueues = d } }
 
 // WithWeakAck makes a send succeed as soon as the master has stored the message, even
 // if it was not flushed or replicated in time. By default such a send returns
@@ -320,6 +330,11 @@ func (c *config) validate() error {
 	}
 	if c.retries < 0 || c.retries > 16 {
 		bad("WithRetries", "%d is not in the range 0 to 16", c.retries)
+	}
+	if err := clock.CheckUnit(c.keepQueues); err != nil {
+		bad("WithKeepQueues", "%v", err)
+	} else if c.keepQueues < 0 {
+		bad("WithKeepQueues", "%s is negative", c.keepQueues)
 	}
 	if c.auto && (c.autoCreate < 1 || c.autoCreate > 1024) {
 		bad("WithAutoCreate", "%d queues are not in the range 1 to 1024", c.autoCreate)

@@ -50,9 +50,10 @@ func (b Broker) Any(id int64) string {
 // Route lists the queues and brokers of a topic. It is immutable.
 type Route struct {
 	Topic    string
-	Version  uint64  // increases with each change of any route
-	Publish  []Queue // writable, of brokers with a master, sorted by broker and id; or as the topic's order configuration has them
-	Readable []Queue // readable; sorted by broker and id
+	Version  uint64    // increases with each change of any route
+	Since    time.Time // when it replaced the one before
+	Publish  []Queue   // writable, of brokers with a master, sorted by broker and id; or as the topic's order configuration has them
+	Readable []Queue   // readable; sorted by broker and id
 	Brokers  map[string]Broker
 	// Listed has the names of the brokers in the order of the queues in the name server's answer. It
 	// is nil if the topic is static or has an order configuration. Another order alone is no change.
@@ -188,7 +189,7 @@ func compareQueues(a, b Queue) int {
 	return int(a.ID) - int(b.ID)
 }
 
-// equal compares everything except the version and the order of Listed.
+// equal compares everything except the version, Since and the order of Listed.
 func (r *Route) equal(o *Route) bool {
 	if o == nil || r.Topic != o.Topic || r.Proxied != o.Proxied || (r.Listed == nil) != (o.Listed == nil) || !maps.Equal(r.hosts, o.hosts) || !slices.Equal(r.Publish, o.Publish) || !slices.Equal(r.Readable, o.Readable) || !slices.Equal(r.Masterless, o.Masterless) || len(r.Brokers) != len(o.Brokers) {
 		return false

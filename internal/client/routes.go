@@ -320,7 +320,7 @@ func (r *Runtime) publish(rt *Route) *Route {
 	}
 	c := &r.routes
 	c.mu.Lock()
-	rt.Version = c.seq.Add(1)
+	rt.Version, rt.Since = c.seq.Add(1), time.Now()
 	if rt.unused = new(atomic.Int64); before != nil {
 		rt.unused = before.unused
 		c.index.set(before, false)

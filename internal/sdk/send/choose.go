@@ -23,8 +23,8 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 	if sel == nil {
 		sel = p.cfg.Selector
 	}
-	if tb.keyed != nil && !r.opts.Fixed && !p.anyQueue(r) && time.Now().Before(tb.route.KeyedUntil) {
-		tb = tb.keyed
+	if !p.anyQueue(r) && (!r.opts.Fixed || p.cfg.KeepQueues > 0) {
+		tb = p.forKeys(tb)
 	}
 	if r.m.ShardingKey != "" && !r.opts.Fixed {
 		p.warnIfKeysMove(tb, sel)
@@ -54,9 +54,7 @@ func (p *Pipeline) BrokerOf(m *rocketmq.Message) string {
 	if tb == nil || m.ShardingKey == "" || tb.topic.selectorVaries.Load() {
 		return ""
 	}
-	if tb.keyed != nil && time.Now().Before(tb.route.KeyedUntil) {
-		tb = tb.keyed
-	}
+	tb = p.forKeys(tb)
 	if p.cfg.Selector == nil {
 		return string(tb.refs[selector.HashIndex(m.ShardingKey, len(tb.refs))].name)
 	}

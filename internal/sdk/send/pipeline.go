@@ -31,6 +31,7 @@ type Config struct {
 	Selector   selector.QueueSelector // nil: by sharding key, or round-robin
 	AutoCreate int                    // number of queues for topics that do not exist; 0: do not create topics
 	WeakAck    bool                   // succeed if the message was stored, but not flushed or replicated in time
+	KeepQueues time.Duration          // how long keys and selectors keep the queues of a broker that is down
 	MaxBody    int                    // largest body in bytes; 0: rocketmq.MaxBody
 
 	// AvoidFor returns how long to avoid a broker after an answer that took latency.
@@ -243,6 +244,9 @@ func (p *Pipeline) Queues(ctx context.Context, topic string) ([]rocketmq.Queue, 
 	tb, err := p.table(ctx, topic)
 	if err != nil {
 		return nil, err
+	}
+	if p.cfg.KeepQueues > 0 {
+		tb = p.forKeys(tb)
 	}
 	_, l := tb.lineupFor(p.cfg.Selector)
 	return append([]rocketmq.Queue(nil), l.queues...), nil

@@ -178,6 +178,7 @@ func TestAttemptReadsAnswers(t *testing.T) {
 	require.NoError(t, a.err)
 	require.Equal(t, rocketmq.SendResult{
 		MessageID: id, OffsetID: "OFF", TransactionID: id, Queue: rocketmq.Queue{Topic: "t", Broker: "b", ID: 3}, Offset: 9, Status: rocketmq.SendOK, RecallHandle: "handle",
+		NoTrace: true, // the answer has TRACE_ON=false
 	}, result())
 
 	a.Done(answerOf(t, 12, "late", &wire.SendResponse{OffsetMsgID: []byte("OFF"), TransactionID: []byte("OTHER")}), nil)

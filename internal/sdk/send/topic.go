@@ -29,8 +29,9 @@ type topic struct {
 	table atomic.Pointer[table]
 	turn  atomic.Uint32 // counter for round-robin
 
-	sharing  sync.Map // *sharing by *broker; it outlasts tables
-	warnings warnings
+	sharing    sync.Map // *sharing by *broker; it outlasts tables
+	warnings   warnings
+	chosenFrom atomic.Pointer[table] // by the last key or selector; only with Config.KeepQueues
 
 	random         chance.Sequence
 	selectorVaries atomic.Bool // it has chosen two queues for one message; see BrokerOf
@@ -48,7 +49,11 @@ type table struct {
 	// itself does not exist yet.
 	borrowed bool
 	made     time.Time
-	keyed    *table // of route.Keyed; usually nil
+
+	publish []client.Queue // what queues was made of
+	brokers []string       // in the order of the route
+	keyed   *table         // see keyed.go; usually nil
+	until   time.Time      // for which a keyed table applies
 
 	lingering buffer // of records for any queue
 }
@@ -191,14 +196,12 @@ func (p *Pipeline) makeTable(ctx context.Context, name string) (*table, error) {
 	}
 	t := p.topics.add(name, wireName)
 	for {
-		tb := &table{topic: t, route: rt, borrowed: borrowed, made: time.Now()}
+		tb := &table{topic: t, route: rt, borrowed: borrowed, made: time.Now(), publish: rt.Publish, brokers: rt.Listed}
 		tb.lingering.tb = tb
 		tb.queues, tb.refs = p.build(tb, name, rt.Publish)
 		tb.lineUp(rt.Listed)
-		if len(rt.Keyed) > 0 && !borrowed {
-			tb.keyed = &table{topic: t, route: rt}
-			tb.keyed.queues, tb.keyed.refs = p.build(tb, name, rt.Keyed)
-			tb.keyed.lineUp(rt.KeyedListed)
+		if !borrowed {
+			p.addKeyed(tb, name, tb.made)
 		}
 		if len(rt.Publish) == 0 && len(rt.Masterless) > 0 && !borrowed {
 			return p.makeTable(ctx, name) // the master has gone meanwhile
