@@ -292,7 +292,9 @@ func TestKeysKeepTheirQueuesOverARestart(t *testing.T) {
 		p := w.producer(producer.WithQueueSelector(producer.NewHashQueueSelector()))
 		brokers := func(topic string) (all string) {
 			for _, key := range numbers(6) {
-				if res, err := p.SendSync(w.Context(), primitive.NewMessage(topic, []byte("m")).WithShardingKey(key)); err != nil {
+				ctx, cancel := context.WithTimeout(w.Context(), 3*time.Second)
+				defer cancel()
+				if res, err := p.SendSync(ctx, primitive.NewMessage(topic, []byte("m")).WithShardingKey(key)); err != nil {
 					all += "-"
 				} else {
 					all += strings.TrimPrefix(res.MessageQueue.BrokerName, "broker-")
@@ -317,8 +319,28 @@ func TestKeysKeepTheirQueuesOverARestart(t *testing.T) {
 		brokers("T")
 		time.Sleep(time.Minute)
 		require.Equal(w.T, "aaaaaa", brokers("T"))
-		require.Contains(w.T, w.log.warnings.String(), "keys move")
 	}, testbroker.Brokers(2), testbroker.AutoCreate(true))
+}
+
+// avoiding chooses the first queue, but not at the broker that has failed.
+type avoiding struct{}
+
+func (avoiding) Select(_ *primitive.Message, mqs []*primitive.MessageQueue, failed string) *primitive.MessageQueue {
+	return mqs[slices.IndexFunc(mqs, func(q *primitive.MessageQueue) bool { return q.BrokerName != failed })]
+}
+
+func TestSendsWithoutAKeyFailOver(t *testing.T) {
+	simulate(t, func(w world) {
+		w.On(testbroker.SendMessage).Server("broker-b").Reply(gorocketmq.CodeSystemBusy, "busy")
+		m := func() *primitive.Message { return primitive.NewMessage("T", []byte("m")) }
+		_, err := w.producer(producer.WithQueueSelector(avoiding{})).SendSync(w.Context(), m())
+		require.NoError(w.T, err)
+		p, done := w.producer(), make(chan error)
+		for range 4 {
+			require.NoError(w.T, p.SendAsync(w.Context(), func(_ context.Context, _ *primitive.SendResult, err error) { done <- err }, m(), m()))
+			require.NoError(w.T, <-done)
+		}
+	}, testbroker.Brokers(2))
 }
 
 func TestInvalidMessageStopsTheWholeBatch(t *testing.T) {

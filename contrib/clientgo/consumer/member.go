@@ -266,7 +266,15 @@ func (m *member) setPaused(paused bool) {
 // startWait is how long Start waits for the first queues. The locks of an ordered group may take a minute.
 const startWait = 10 * time.Second
 
-func (m *member) Start() error { return m.started() }
+func (m *member) Start() error {
+	m.mu.Lock()
+	ended := m.ended
+	m.mu.Unlock()
+	if ended {
+		return mqerrors.ErrStartTopic
+	}
+	return m.started()
+}
 
 func (m *member) start() error {
 	r, err := m.launch()

@@ -148,6 +148,9 @@ func (m *Message) MarshallProperties() string {
 	}
 	var b strings.Builder
 	for name, value := range m.properties {
+		if hasSeparator(name) { // at its start, the property would have no name and be dropped
+			name = "?" + name
+		}
 		b.WriteString(strings.ReplaceAll(name+"\x01"+value, "\x02", "\x01"))
 		b.WriteByte(2)
 	}

@@ -43,6 +43,7 @@ func (o *producerOptions) forEngine(traceTopic string) []sdk.Option {
 	}
 	opts := []sdk.Option{
 		sdk.WithGroup(o.Group), sdk.WithRetries(retries), sdk.WithAttemptTimeout(attempt), sdk.WithTimeout(attempt * time.Duration(retries+1)),
+		sdk.WithKeepQueues(30 * time.Second), // the official client takes that long to notice an outage
 		sdk.WithAutoCreate(min(max(o.queues, 1), 1024)), sdk.WithCompressionThreshold(max(o.threshold, 1)),
 	}
 	if o.level >= 1 && o.level <= 9 {

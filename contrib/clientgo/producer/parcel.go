@@ -58,15 +58,21 @@ func (p *defaultProducer) pack(ctx context.Context, msgs []*primitive.Message, w
 		if one.msgs, one.index = one.oneMsg[:], one.oneIndex[:]; i == 0 {
 			parcels = one.oneParcel[:0]
 		}
-		if one.by, err = p.engine(variant{large: len(out.Body) > rocketmq.MaxBody}); err != nil {
+		v := variant{large: len(out.Body) > rocketmq.MaxBody}
+		if out.ReplyTo == nil && !p.anyQueue(m) {
+			v.order = p.orderOf(m.Topic)
+		}
+		if one.by, err = p.engine(v); err != nil {
 			return nil, err
 		}
 		_, byHand := p.opts.selector.(manual)
 		switch {
-		case out.ReplyTo != nil || p.anyQueue(m) && (waits || len(msgs) == 1):
-		case i > 0 && parcels[0].opts != nil && (p.anyQueue(m) || byHand && m.Queue == nil): // it stays with the first
+		case v.order == "":
+		case waits && len(msgs) == 1:
+			one.opts = []sdk.SendOption{sdk.Via(p.via(m))}
+		case i > 0 && byHand && m.Queue == nil: // the official client only looks at the first
 			one.to, one.opts = parcels[0].to, parcels[0].opts
-		default:
+		default: // the engine keeps the order of the sends to one queue
 			if one.to, err = p.queueOf(ctx, m); err != nil {
 				return nil, err
 			}

@@ -26,7 +26,7 @@ type defaultProducer struct {
 	common    []sdk.Option          // of all producers of the engine
 	intercept primitive.Interceptor // nil: none
 	order     engine.Order          // "": that of the replaced version
-	topics    sync.Map              // *topicQueues by topic
+	orders    sync.Map              // engine.Order by topic, from the first send on
 	routed    sync.Map              // topics that were found to exist
 
 	running atomic.Bool
@@ -39,7 +39,7 @@ type defaultProducer struct {
 
 // variant says what an engine's producer is set up for. Most programs need only the zero value.
 type variant struct {
-	order engine.Order // for its Queues
+	order engine.Order // "" for messages that may go to any queue
 	large bool         // for bodies that only compression brings below the brokers' limit
 }
 

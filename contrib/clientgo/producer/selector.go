@@ -1,6 +1,8 @@
 package producer
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -64,6 +66,38 @@ func (p *defaultProducer) choose(msg *primitive.Message, queues []rocketmq.Queue
 		return 0, fmt.Errorf("%w: the selector chose %s, which is not in the route of topic %s", rocketmq.ErrNoQueue, q, msg.Topic)
 	}
 	return i, nil
+}
+
+// orderOf returns the order of the queues of a topic. It never changes.
+func (p *defaultProducer) orderOf(topic string) engine.Order {
+	o, known := p.orders.Load(topic)
+	if !known {
+		if o, known = p.orders.LoadOrStore(topic, cmp.Or(p.order, p.user.QueueOrder(topic))); !known {
+			engine.Log.Info("order of the brokers for the queue selector; ROCKETMQ_GO_QUEUE_ORDER overrides it", "topic", topic, "order", o)
+		}
+	}
+	return o.(engine.Order)
+}
+
+// via returns a selector of the engine that asks the producer's in each attempt.
+func (p *defaultProducer) via(m *primitive.Message) selector.QueueSelector {
+	return inOrder(p.orderOf(m.Topic), selector.QueueFunc(func(_ *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
+		return p.choose(m, queues, avoid)
+	}))
+}
+
+// queueOf asks the producer's selector once, for a send that must know its queue beforehand.
+func (p *defaultProducer) queueOf(ctx context.Context, m *primitive.Message) (q rocketmq.Queue, err error) {
+	e, err := p.engine(variant{order: p.orderOf(m.Topic)})
+	if err != nil {
+		return q, err
+	}
+	queues, err := e.Queues(ctx, m.Topic)
+	if err != nil {
+		return q, engine.Err(err)
+	}
+	i, err := p.choose(m, queues, "")
+	return queues[i], err
 }
 
 // inOrder returns a selector that gives s the queues in an order.

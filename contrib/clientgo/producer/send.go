@@ -23,16 +23,11 @@ func (p *defaultProducer) SendSync(ctx context.Context, msgs ...*primitive.Messa
 	}
 	res := primitive.NewSendResult()
 	return res, p.through(ctx, primitive.SendSync, msgs, res, func(ctx context.Context, msgs []*primitive.Message, res *primitive.SendResult) error {
-		for again := len(msgs) == 1; ; again = false {
-			parcels, err := p.pack(ctx, msgs, true)
-			if err != nil {
-				return err
-			}
-			// If the queue has left the route meanwhile, the selector may choose another one.
-			if err = p.send(ctx, parcels, len(msgs), res); !again || !errors.Is(err, rocketmq.ErrNoQueue) {
-				return err
-			}
+		parcels, err := p.pack(ctx, msgs, true)
+		if err != nil {
+			return err
 		}
+		return p.send(ctx, parcels, len(msgs), res)
 	})
 }
 
@@ -96,13 +91,24 @@ func (p *defaultProducer) SendAsync(ctx context.Context, f func(context.Context,
 				engine.Log.Error("an asynchronous send without a callback has failed", "err", err)
 			}
 		}
+		note := func(i int, r rocketmq.SendResult, err error) {
+			if results[i], errs[i] = r, err; left.Add(-1) == 0 {
+				p.finish(done)
+			}
+		}
 		for _, part := range parcels {
-			for k, i := range part.index { // the engine makes batches of them
-				part.by.SendAsync(ctx, part.msgs[k], func(r rocketmq.SendResult, err error) {
-					if results[i], errs[i] = r, err; left.Add(-1) == 0 {
-						p.finish(done)
+			if len(part.msgs) > 1 && part.opts == nil { // they stay together, at any broker that takes them
+				go func() { // the task of the call covers it
+					stored, err := part.by.SendBatch(ctx, part.msgs)
+					stored = append(stored, make([]rocketmq.SendResult, len(part.msgs)-len(stored))...)
+					for k, i := range part.index {
+						note(i, stored[k], err)
 					}
-				}, part.opts...)
+				}()
+				continue
+			}
+			for k, i := range part.index {
+				part.by.SendAsync(ctx, part.msgs[k], func(r rocketmq.SendResult, err error) { note(i, r, err) }, part.opts...)
 			}
 		}
 		return nil

@@ -66,8 +66,10 @@ func (t *transactionProducer) group() clientGroup {
 }
 
 func (t *transactionProducer) Start() error {
-	_, err := t.started()
-	return err
+	if _, err := t.started(); err != nil || t.p.running.Load() {
+		return err
+	}
+	return mqerrors.ErrNotRunning
 }
 
 func (t *transactionProducer) Shutdown() error {
