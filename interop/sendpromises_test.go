@@ -172,7 +172,7 @@ func (x *trial) sentWithDelay() {
 	}
 	began := time.Now()
 	receipts := x.sender(senderOptions{topic: topic}).send(ms)
-	if x.path == bySendBatch || x.path == byTransaction {
+	if x.path == byTransaction {
 		x.allFailed(receipts, rocketmq.ErrInvalidMessage)
 		return
 	}
