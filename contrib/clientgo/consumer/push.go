@@ -66,7 +66,8 @@ func (c *pushConsumer) Subscribe(topic string, selector MessageSelector, f func(
 	return c.subscribe(topic, selector, func(ctx context.Context, views []*rocketmq.MessageView) error {
 		msgs := c.receive(views)
 		switch {
-		case !c.pace(ctx, views):
+		// The engine makes calls for a moment after Shutdown has begun. They must not overtake one that was given back.
+		case !c.pace(ctx, views) || c.running.Err() != nil:
 			return sdk.Acked(0, nil)
 		case len(msgs) == 0:
 			return nil
