@@ -391,3 +391,23 @@ func TestKeysWaitForABrokerThatRestarts(t *testing.T) {
 		}, testbroker.Brokers(2))
 	}
 }
+
+func TestKeepQueuesWarnsWhenASelectorLosesQueues(t *testing.T) {
+	simulate(t, "no sharding key", func(t *testing.T, b *testbroker.Cluster) {
+		warnings := make(lines, 100)
+		cl := b.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))))
+		p := newProducer(t, cl, producer.WithKeepQueues(time.Second), producer.WithSelector(selector.RoundRobin()))
+		m := &rocketmq.Message{Topic: "T", Body: []byte("m")}
+		_, err := p.Send(t.Context(), m)
+		require.NoError(t, err)
+		b.Kill("broker-b")
+		time.Sleep(2 * time.Minute)
+		_, err = p.Send(t.Context(), m)
+		require.NoError(t, err)
+		var logged string
+		for len(warnings) > 0 {
+			logged += <-warnings
+		}
+		require.Contains(t, logged, "keys")
+	}, testbroker.Brokers(2))
+}

@@ -26,7 +26,8 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 	if !p.anyQueue(r) && (!r.opts.Fixed || p.cfg.KeepQueues > 0) {
 		tb = p.forKeys(tb)
 	}
-	if r.m.ShardingKey != "" && !r.opts.Fixed {
+	// With KeepQueues, the key may be one that only a selector or the caller knows.
+	if r.m.ShardingKey != "" && !r.opts.Fixed || p.cfg.KeepQueues > 0 && !p.anyQueue(r) {
 		p.warnIfKeysMove(tb, sel)
 	}
 	var i int
