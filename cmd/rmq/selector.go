@@ -174,7 +174,7 @@ func findSelector(ctx context.Context, c *call) error {
 	}
 	seen, byHost := placements{}, map[string]placements{}
 	err = printSelected(c, s, c.admin.Read(ctx, c.arg(0), s.Range), s.accept, func(m *rocketmq.MessageView) error {
-		if key := cmp.Or(m.ShardingKey, m.Properties.Get("SHARDING_KEY")); key != "" {
+		if key := m.ShardingKey; key != "" {
 			host, q := m.BornHost.Addr().String(), rocketmq.Queue{Topic: route.Topic, Broker: strings.Clone(m.Queue.Broker), ID: m.Queue.ID}
 			if byHost[host] == nil {
 				byHost[host] = placements{}
