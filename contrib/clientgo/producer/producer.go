@@ -145,22 +145,22 @@ func (p *defaultProducer) begin() error {
 	return nil
 }
 
-// accept checks the messages of a call, and gives them the namespace. It returns what interceptors get.
-func (p *defaultProducer) accept(msgs []*primitive.Message) (*primitive.Message, error) {
+// accept checks the messages of a call, and gives them the namespace.
+func (p *defaultProducer) accept(msgs []*primitive.Message) error {
 	switch {
 	case !p.running.Load():
-		return nil, mqerrors.ErrNotRunning
+		return mqerrors.ErrNotRunning
 	case len(msgs) == 0:
-		return nil, mqerrors.ErrMessageEmpty
+		return mqerrors.ErrMessageEmpty
 	}
 	for _, m := range msgs {
 		switch {
 		case m == nil:
-			return nil, mqerrors.ErrMessageEmpty
+			return mqerrors.ErrMessageEmpty
 		case m.Topic == "":
-			return nil, mqerrors.ErrTopicEmpty
+			return mqerrors.ErrTopicEmpty
 		case p.user.NS.Wrap(m.Topic) != p.user.NS.Wrap(msgs[0].Topic):
-			return nil, mqerrors.ErrMultipleTopics
+			return mqerrors.ErrMultipleTopics
 		}
 	}
 	for _, m := range msgs {
@@ -169,10 +169,7 @@ func (p *defaultProducer) accept(msgs []*primitive.Message) (*primitive.Message,
 			m.Topic = topic
 		}
 	}
-	if len(msgs) == 1 || p.intercept == nil {
-		return msgs[0], nil
-	}
-	return &primitive.Message{Topic: msgs[0].Topic, Queue: msgs[0].Queue, Batch: true, Body: MarshalMessageBatch(msgs...)}, nil
+	return nil
 }
 
 // MarshalMessageBatch returns the body of a request with several messages.
@@ -186,8 +183,7 @@ func MarshalMessageBatch(msgs ...*primitive.Message) (body []byte) {
 // through calls send inside the interceptors. reply is nil unless the mode is synchronous.
 func (p *defaultProducer) through(ctx context.Context, mode primitive.CommunicationMode, msgs []*primitive.Message, reply *primitive.SendResult,
 	send func(context.Context, []*primitive.Message, *primitive.SendResult) error) error {
-	req, err := p.accept(msgs)
-	if err != nil {
+	if err := p.accept(msgs); err != nil {
 		return err
 	}
 	if ctx == nil {
@@ -196,7 +192,10 @@ func (p *defaultProducer) through(ctx context.Context, mode primitive.Communicat
 	if p.intercept == nil {
 		return send(ctx, msgs, reply)
 	}
-	ctx = primitive.WithMethod(ctx, mode)
+	ctx, req := primitive.WithMethod(ctx, mode), msgs[0]
+	if len(msgs) > 1 {
+		req = &primitive.Message{Topic: req.Topic, Queue: req.Queue, Batch: true, Body: MarshalMessageBatch(msgs...)}
+	}
 	if reply == nil {
 		return p.intercept(ctx, req, nil, func(ctx context.Context, _, _ any) error { return send(ctx, msgs, nil) })
 	}

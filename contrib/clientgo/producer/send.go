@@ -18,7 +18,7 @@ import (
 )
 
 func (p *defaultProducer) SendSync(ctx context.Context, msgs ...*primitive.Message) (*primitive.SendResult, error) {
-	if _, err := p.accept(msgs); err != nil {
+	if err := p.accept(msgs); err != nil {
 		return nil, err
 	}
 	res := primitive.NewSendResult()

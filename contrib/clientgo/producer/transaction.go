@@ -154,7 +154,7 @@ func (t *transactionProducer) queue(m *rocketmq.Message, queues []rocketmq.Queue
 }
 
 func (t *transactionProducer) SendMessageInTransaction(ctx context.Context, msg *primitive.Message) (*primitive.TransactionSendResult, error) {
-	if _, err := t.p.accept([]*primitive.Message{msg}); err != nil {
+	if err := t.p.accept([]*primitive.Message{msg}); err != nil {
 		return nil, err
 	}
 	inner, err := t.started()
