@@ -39,6 +39,8 @@ type Diagnosis struct {
 	Members []GroupMember // sorted by client id; empty if the group is offline
 	// Queues has those of Lag, and others in which a member is waiting; sorted.
 	Queues []QueueDiagnosis
+	// Failures says how often its handlers fail, which the lag does not show.
+	Failures Failures
 	// Err is set if the members could not be listed, so some may be missing.
 	Err error
 }
@@ -188,6 +190,7 @@ func (a *Client) diagnose(ctx context.Context, lags []GroupLag, lagErr error, o 
 	if err != nil {
 		return nil, err
 	}
+	s.addFailures(ctx, all)
 	return collect(ctx, all, func(ctx context.Context, e *examination) ([]Diagnosis, error) {
 		a.identify(ctx, e.Queues)
 		return []Diagnosis{e.Diagnosis}, context.Cause(ctx)

@@ -100,6 +100,7 @@ func (a *Client) Members(ctx context.Context, group string) ([]GroupMember, erro
 // memberState is a member with the details of its running info.
 type memberState struct {
 	GroupMember
+	info      wire.RunningInfo
 	states    map[rocketmq.Queue]wire.ProcessQueueInfo // of Queues
 	reporting bool                                     // it reports on its queues, and can skip messages
 	reports   []wire.QueueReport
@@ -107,7 +108,7 @@ type memberState struct {
 
 func askMember(ctx context.Context, rt *client.Runtime, group string, c Connection, stacks bool) memberState {
 	info, err := query(ctx, rt, c.broker, wire.ReqGetConsumerRunningInfo, &wire.RunningInfoRequest{Group: rt.Wrap(group), ClientID: c.ClientID, JStack: stacks}, wire.DecodeRunningInfo)
-	m := memberState{GroupMember: GroupMember{Connection: c, Err: err}, states: map[rocketmq.Queue]wire.ProcessQueueInfo{}}
+	m := memberState{GroupMember: GroupMember{Connection: c, Err: err}, info: info, states: map[rocketmq.Queue]wire.ProcessQueueInfo{}}
 	m.Ordered = info.Properties[wire.InfoOrderly] == "true"
 	if text, ok := info.Properties[wire.InfoQueueReports]; ok {
 		m.reports, err = wire.DecodeQueueReports(text)

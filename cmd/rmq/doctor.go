@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/doctor"
 )
 
 func doctorCommand() command {
@@ -26,8 +23,8 @@ hanging handler is asked for its stack, which pauses its process for a moment.
 
 Exit codes: 0 no problems, 1 problems, 3 none found but some checks failed.`,
 		examples: []string{"rmq doctor", "rmq doctor billing --stuck-after 5s", "rmq doctor -o json"},
-		flags:    []cli.Flag{durationFlag("stuck-after", 30*time.Second, "report queues that stand still for this long")},
-		run:      doctor,
+		flags:    []cli.Flag{durationFlag("stuck-after", doctor.DefaultStuckAfter, "report queues that stand still for this long")},
+		run:      runDoctor,
 	}
 }
 
@@ -45,7 +42,21 @@ type finding struct {
 	Command string `json:"command,omitempty"`
 }
 
-// checkup is a run of rmq doctor, and its result.
+func (c *call) newFinding(f doctor.Finding) finding {
+	out := finding{Kind: f.Kind, Group: f.Group, Topic: f.Topic, Broker: f.Broker, Address: f.Address, Problem: f.Problem, Advice: f.Advice}
+	if f.Queue != nil {
+		out.Queue, out.queueState = &f.Queue.Queue.ID, newQueueState(*f.Queue)
+	}
+	if f.Cause != nil {
+		out.Error = explain(f.Cause)
+	}
+	if f.Command != nil {
+		out.Command = f.Command.Line(c.connectionFlags()...)
+	}
+	return out
+}
+
+// checkup is the result of rmq doctor.
 type checkup struct {
 	*call     `json:"-"`
 	Servers   int       `json:"servers"`
@@ -53,39 +64,17 @@ type checkup struct {
 	Findings  []finding `json:"findings"`
 	Unchecked words     `json:"unchecked"`
 
-	young      int                      // queues that stand still, but not for long enough
-	retention  map[string]time.Duration // by broker; 0: unknown
-	disabled   map[string]bool          // groups; their finding explains their queues
-	unreadable map[rocketmq.Queue]bool  // likewise
+	young int
 }
 
-func doctor(ctx context.Context, c *call) error {
-	k := &checkup{call: c, Findings: []finding{}, retention: map[string]time.Duration{}}
-	options := admin.DiagnoseOptions{StuckAfter: c.cmd.Duration("stuck-after"), Stacks: true}
-	var groups []admin.Diagnosis
-	var err error
-	if c.arg(0) != "" {
-		groups = make([]admin.Diagnosis, 1)
-		if groups[0], err = c.admin.Diagnose(ctx, c.arg(0), options); noResult(err) {
-			return err
-		}
-	} else {
-		if err := k.checkCluster(ctx); err != nil {
-			return err
-		}
-		if groups, err = c.admin.Diagnoses(ctx, options); exitCode(err) == exitDenied {
-			err = fmt.Errorf("%w; try rmq doctor GROUP", err)
-		}
+func runDoctor(ctx context.Context, c *call) error {
+	r, err := doctor.Check(ctx, c.client, doctor.Options{Group: c.arg(0), StuckAfter: c.cmd.Duration("stuck-after"), Stacks: true})
+	if err != nil {
+		return err
 	}
-	k.unchecked("consumer groups", err)
-	k.Groups = len(groups)
-	k.checkDisabled(ctx, groups)
-	k.checkUnreadable(ctx, groups)
-	for _, d := range groups {
-		k.checkGroup(ctx, d)
-	}
-	if ctx.Err() != nil {
-		return ctx.Err()
+	k := &checkup{call: c, Servers: len(r.Servers), Groups: len(r.Groups), Findings: rows(r.Findings, c.newFinding), young: r.Young}
+	for _, u := range r.Unchecked {
+		k.Unchecked = append(k.Unchecked, u.What+": "+strings.ReplaceAll(explain(u.Err), "\n", "; "))
 	}
 	if err := k.printReport(); err != nil {
 		return err
@@ -97,16 +86,6 @@ func doctor(ctx context.Context, c *call) error {
 		return partial(errReported)
 	}
 	return nil
-}
-
-// unchecked notes that a check has failed, if it has.
-func (k *checkup) unchecked(what string, err error) {
-	if err == nil {
-		return
-	}
-	if line := what + ": " + strings.ReplaceAll(explain(err), "\n", "; "); !slices.Contains(k.Unchecked, line) {
-		k.Unchecked = append(k.Unchecked, line)
-	}
 }
 
 func (k *checkup) printReport() error {
@@ -163,15 +142,13 @@ func (k *checkup) printReport() error {
 	return err
 }
 
-// commandLine returns a command of rmq for the shell. It has the flags with which the cluster was chosen,
-// except the secret. flags are names and values.
+// commandLine returns a command of rmq for the same cluster. flags are names and values.
 func (c *call) commandLine(name string, args []string, flags ...any) string {
-	var options []string
-	for pair := range slices.Chunk(flags, 2) {
-		if options = append(options, fmt.Sprint("--", pair[0])); pair[1] != true {
-			options = append(options, fmt.Sprint(pair[1]))
-		}
-	}
+	return doctor.Command{Name: name, Args: args, Flags: flags}.Line(c.connectionFlags()...)
+}
+
+// connectionFlags returns the flags with which the cluster was chosen, except the secret.
+func (c *call) connectionFlags() (options []string) {
 	for _, f := range c.cmd.Root().Flags {
 		name := f.Names()[0]
 		if !c.cmd.IsSet(name) || slices.Contains([]string{"secret-key", "output", "verbose", "help"}, name) {
@@ -186,16 +163,5 @@ func (c *call) commandLine(name string, args []string, flags ...any) string {
 			options = append(options, "--"+name, fmt.Sprint(value))
 		}
 	}
-	all := slices.Concat(args, options)
-	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
-		all = slices.Concat(options, []string{"--"}, args)
-	}
-	return strings.Join(append([]string{"rmq", name}, rows(all, shellQuote)...), " ")
-}
-
-func shellQuote(word string) string {
-	if plain, _ := regexp.MatchString(`^[\w%+./:=-]+$`, word); plain {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	return options
 }

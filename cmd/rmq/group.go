@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/doctor"
 )
 
 func groupCommand() command {
@@ -100,7 +101,7 @@ func describeGroup(ctx context.Context, c *call) error {
 	if noResult(err) {
 		return err
 	}
-	d, lagErr := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: noticeable})
+	d, lagErr := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable})
 	if noResult(lagErr) {
 		return lagErr
 	}
@@ -159,7 +160,7 @@ func newMemberRow(m admin.GroupMember) memberRow {
 }
 
 func listMembers(ctx context.Context, c *call) error {
-	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: noticeable})
+	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable})
 	members := d.Members
 	if err != nil || d.Err != nil || len(members) == 0 { // this needs fewer rights, and works through Apache's proxy
 		members, err = c.admin.Members(ctx, c.arg(0))

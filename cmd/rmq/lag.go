@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/doctor"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -46,7 +45,7 @@ func lag(ctx context.Context, c *call) (any, error) {
 		Group string `json:"group" text:"Group"`
 		progress
 	}
-	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: noticeable})
+	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable})
 	c.noteStale(d.Lag.Stale)
 	return details{c.arg(0), c.newProgress(d)}, err
 }
@@ -94,9 +93,6 @@ func usedQueues(l admin.GroupLag) []admin.QueueLag {
 func unused(q admin.QueueLag) bool {
 	return q.Lag == 0 && strings.HasPrefix(q.Queue.Topic, wire.RetryTopic(""))
 }
-
-// noticeable is how long a queue stands still before its cause is shown.
-const noticeable = 3 * time.Second
 
 // progress is the lag of a group in detail.
 type progress struct {
@@ -153,11 +149,7 @@ func newQueueState(q admin.QueueDiagnosis) queueState {
 
 // notable reports whether a queue is more than just busy.
 func notable(q admin.QueueDiagnosis) bool {
-	return q.Stuck || failing(q) || q.Reason == admin.StuckUnknown || q.Reason == admin.StuckNoMember || q.Reason == admin.StuckPaused
-}
-
-func failing(q admin.QueueDiagnosis) bool {
-	return q.Reason == rocketmq.StuckSuspended && q.Message != nil
+	return q.Stuck || doctor.Failing(q) || q.Reason == admin.StuckUnknown || q.Reason == admin.StuckNoMember || q.Reason == admin.StuckPaused
 }
 
 // causeOf returns one short line.
@@ -186,7 +178,7 @@ func stuckQueues(d admin.Diagnosis, owner string) (n int) {
 }
 
 func (c *call) doctorHint(group string) string {
-	return "see " + c.commandLine("doctor", []string{group}, "stuck-after", noticeable)
+	return "see " + c.commandLine("doctor", []string{group}, "stuck-after", doctor.Noticeable)
 }
 
 func (c *call) newProgress(d admin.Diagnosis) progress {

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/base/timetext"
 )
 
 const timeLayout = "2006-01-02 15:04:05.000"
@@ -94,16 +96,10 @@ func (m millis) MarshalJSON() ([]byte, error) {
 }
 
 func (m millis) String() string {
-	switch d := time.Duration(m); {
-	case d == 0:
+	if m == 0 {
 		return ""
-	case d < time.Second:
-		return strconv.FormatFloat(d.Round(time.Microsecond).Seconds()*1000, 'g', 4, 64) + "ms"
-	case d < time.Minute:
-		return d.Round(100 * time.Millisecond).String()
-	default:
-		return d.Round(time.Second).String()
 	}
+	return timetext.Short(time.Duration(m))
 }
 
 // words is a list in one cell. It is never null in JSON.

@@ -25,7 +25,7 @@ const (
 // package alone.
 var sides = map[string]side{
 	"": sdk, "producer": sdk, "consumer": sdk, "txn": sdk, "admin": sdk, "selector": sdk, "rebalance": sdk, "sqlmq": sdk,
-	"internal/sdk": sdk, "internal/console": sdk, "internal/grpc/proxy": sdk,
+	"internal/sdk": sdk, "internal/console": sdk, "internal/doctor": sdk, "internal/grpc/proxy": sdk,
 	"internal/client": belowRoot,
 	"internal/broker": server, "internal/namesrv": server, "internal/server": server,
 	"internal/wire": protocol, "internal/remoting": protocol, "internal/filter": protocol, "internal/alloc": protocol,

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -32,19 +32,19 @@ func (k *checkup) checkDisabled(ctx context.Context, groups []admin.Diagnosis) {
 	for _, g := range settings {
 		if active[g.Name] && !g.Enabled {
 			k.disabled[g.Name] = true
-			k.Findings = append(k.Findings, finding{
+			k.add(Finding{
 				Kind: "disabled-group", Group: g.Name, Problem: "group " + g.Name + " is disabled, so it gets no messages",
-				Advice: "Unless that is intended:", Command: k.commandLine("group update", []string{g.Name}, "enabled", true),
+				Advice: "Unless that is intended:", Command: command("group update", []string{g.Name}, "enabled", true),
 			})
 		}
 	}
 }
 
 func (k *checkup) groupSettings(ctx context.Context) ([]admin.Group, error) {
-	if k.arg(0) == "" {
+	if k.Group == "" {
 		return k.admin.Groups(ctx)
 	}
-	g, err := k.admin.Group(ctx, k.arg(0))
+	g, err := k.admin.Group(ctx, k.Group)
 	return []admin.Group{g}, err
 }
 
@@ -93,13 +93,13 @@ func (k *checkup) checkRoute(r rocketmq.Route) {
 	if len(hidden) == 0 {
 		return
 	}
-	f := finding{
+	f := Finding{
 		Kind: "unreadable-queues", Topic: r.Topic, Broker: hidden[0].Broker,
 		Problem: fmt.Sprintf("producers write to %s of %s that no consumer can read", count(len(hidden), "queue"), r.Topic),
-		Advice:  "Let consumers read all queues:", Command: k.commandLine("topic update", []string{r.Topic}, "queues", most),
+		Advice:  "Let consumers read all queues:", Command: command("topic update", []string{r.Topic}, "queues", most),
 	}
 	if readable[f.Broker] == 0 {
-		f.Advice, f.Command = "The topic is write-only. Unless that is intended:", k.commandLine("topic update", []string{r.Topic}, "access", admin.ReadWrite)
+		f.Advice, f.Command = "The topic is write-only. Unless that is intended:", command("topic update", []string{r.Topic}, "access", admin.ReadWrite)
 	}
-	k.Findings = append(k.Findings, f)
+	k.add(f)
 }

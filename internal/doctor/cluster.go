@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"cmp"
@@ -26,16 +26,17 @@ const settleTime = time.Second
 func (k *checkup) checkCluster(ctx context.Context) error {
 	servers, err := k.admin.Cluster(ctx)
 	noBrokers := errors.Is(err, rocketmq.ErrUnavailable) && !errors.Is(err, rocketmq.ErrNameServer)
-	denied, ok := errors.AsType[*rocketmq.AccessError](err)
-	if len(servers) == 0 && !noBrokers || !anyAnswers(servers) && ok && !denied.Authenticated {
+	refusal, ok := errors.AsType[*rocketmq.AccessError](err)
+	answers := func(s admin.Server) bool { return s.Err == nil }
+	if len(servers) == 0 && !noBrokers || !slices.ContainsFunc(servers, answers) && ok && !refusal.Authenticated {
 		return err
 	}
 	if len(servers) == 0 {
-		k.Findings = append(k.Findings, finding{
+		k.add(Finding{
 			Kind: "no-master", Problem: "no broker is registered with the name servers", Advice: "Start the brokers, and check their namesrvAddr.",
 		})
 	}
-	k.Servers = len(servers)
+	k.Servers = servers
 	k.checkNameServers(ctx)
 	for i, s := range servers {
 		if s.ID != 0 && (i == 0 || servers[i-1].Broker != s.Broker) {
@@ -48,23 +49,19 @@ func (k *checkup) checkCluster(ctx context.Context) error {
 }
 
 func (k *checkup) noMaster(slave admin.Server) {
-	f := finding{Kind: "no-master", Broker: slave.Broker, Problem: slave.Broker + " has no master, so it accepts no messages", Advice: "Start the master."}
+	f := Finding{Kind: "no-master", Broker: slave.Broker, Problem: slave.Broker + " has no master, so it accepts no messages", Advice: "Start the master."}
 	switch {
 	case slave.Member != "":
 		f.Advice = "Start a majority of its members, so that they can elect one."
 	case slave.Role != "": // Apache's slaves cannot be promoted
 		f.Advice = "Start the master. If it is lost, promote a slave, which loses the messages that it has not copied:"
-		f.Command = k.commandLine("cluster promote", []string{slave.Broker})
+		f.Command = command("cluster promote", []string{slave.Broker})
 	}
-	k.Findings = append(k.Findings, f)
+	k.add(f)
 }
 
 func (k *checkup) addAt(s admin.Server, kind, problem string, cause error, advice string) {
-	f := finding{Kind: kind, Broker: s.Broker, Address: s.Addr, Problem: s.Broker + " at " + s.Addr + " " + problem, Advice: advice}
-	if cause != nil {
-		f.Error = explain(cause)
-	}
-	k.Findings = append(k.Findings, f)
+	k.add(Finding{Kind: kind, Broker: s.Broker, Address: s.Addr, Problem: s.Broker + " at " + s.Addr + " " + problem, Cause: cause, Advice: advice})
 }
 
 // defaultDiskLimit is the default of diskSpaceCleanForciblyRatio, which brokers of 4.9 do not show.
@@ -72,7 +69,7 @@ const defaultDiskLimit = 85
 
 func (k *checkup) checkServer(ctx context.Context, s admin.Server) {
 	if s.Err != nil {
-		if errors.As(s.Err, new(*rocketmq.BrokerError)) || exitCode(s.Err) == exitDenied {
+		if errors.As(s.Err, new(*rocketmq.BrokerError)) || denied(s.Err) {
 			k.unchecked(s.Broker+" at "+s.Addr, s.Err)
 			return
 		}
@@ -143,12 +140,12 @@ func (k *checkup) checkNameServers(ctx context.Context) {
 	slices.SortFunc(views, func(a, b *nameServerView) int { return cmp.Compare(a.addr, b.addr) })
 	before := k.compareNameServers(ctx, views)
 	views = slices.DeleteFunc(views, func(v *nameServerView) bool {
-		if errors.As(v.err, new(*rocketmq.BrokerError)) || exitCode(v.err) == exitDenied {
+		if errors.As(v.err, new(*rocketmq.BrokerError)) || denied(v.err) {
 			k.unchecked("name server "+v.addr, v.err)
 		} else if v.err != nil {
-			k.Findings = append(k.Findings, finding{
+			k.add(Finding{
 				Kind: "unreachable-name-server", Address: v.addr, Problem: "the name server " + v.addr + " does not answer",
-				queueState: queueState{Error: explain(v.err)}, Advice: "Start it, or remove it from the addresses of clients and brokers.",
+				Cause: v.err, Advice: "Start it, or remove it from the addresses of clients and brokers.",
 			})
 		}
 		return v.err != nil
@@ -168,7 +165,7 @@ func (k *checkup) checkNameServers(ctx context.Context) {
 		if len(missing) > 1 {
 			what += fmt.Sprintf(" and %d more", len(missing)-1)
 		}
-		k.Findings = append(k.Findings, finding{
+		k.add(Finding{
 			Kind: "name-servers-disagree", Address: v.addr, Problem: fmt.Sprintf("the name server %s lacks %s, which another one lists", v.addr, what),
 			Advice: "Check that each broker has all name servers in its namesrvAddr, and can reach them. Restart one that lists what was deleted.",
 		})

@@ -1,0 +1,5 @@
+package doctor
+
+import "context"
+
+func (k *checkup) checkTransactions(context.Context) {}
