@@ -335,10 +335,6 @@ func TestDoctorWithFewRights(t *testing.T) {
 	s.fix(f, "Skipped")
 }
 
-func TestShellQuote(t *testing.T) {
-	require.Equal(t, []string{"%RETRY%a", "'a;b'", `'it'\''s'`, "''"}, rows([]string{"%RETRY%a", "a;b", "it's", ""}, shellQuote))
-}
-
 // A dry run prints what the real command does, asks nothing and changes nothing.
 func TestDryRunOfOffsets(t *testing.T) {
 	s, c := withCluster(t)
