@@ -22,8 +22,8 @@ type DeadLetterSelection struct {
 	// IDs selects letters as [Client.Resend] does, pending or not. It cannot be combined with Reason,
 	// Tags or Period.
 	IDs []string
-	// Reason is a [DeadLetterReason.Reason], or the whole error of a letter. It selects all letters
-	// whose errors differ from it only in numbers and ids.
+	// Reason is a [DeadLetterReason.Reason], or the whole error of a letter. In it, "<n>" stands for
+	// any number or id, and a number only for itself: "order <n>: HTTP 404" leaves out the 503s.
 	Reason string
 	Tags   []string // any of them
 	Period Period   // in which they became dead letters
@@ -37,20 +37,22 @@ func (sel DeadLetterSelection) check() error {
 		return invalid("the list of tags is empty; for all tags, pass no list")
 	case sel.IDs != nil && (sel.Reason != "" || sel.Tags != nil || !p.From.IsZero() || !p.Until.IsZero()):
 		return invalid("ids cannot be combined with a reason, tags or times")
-	case sel.Reason == errtext.Other:
-		return invalid("%s stands for many reasons; name one of them", errtext.Other)
 	case !p.Until.IsZero() && p.Until.Before(p.From):
 		return invalid("the period ends before it begins")
+	case sel.Reason != "":
+		if err := errtext.CheckReason(sel.Reason); err != nil {
+			return invalid("%v", err)
+		}
 	}
 	return nil
 }
 
-// selects reports whether a letter passes the filters. The selection's Reason is a pattern by now.
+// selects reports whether a letter passes the filters.
 func (s *resending) selects(r *record) bool {
 	from, until := s.sel.Period.millis()
 	return r.StoreTime >= from && r.StoreTime <= until &&
 		(s.sel.Tags == nil || slices.Contains(s.sel.Tags, r.Properties.Text(wire.PropTags))) &&
-		(s.sel.Reason == "" || s.sel.Reason == errtext.Pattern(r.reason()))
+		(s.sel.Reason == "" || errtext.Matches(s.sel.Reason, r.reason()))
 }
 
 // What settle does with dead letters, as errors call it.
@@ -63,9 +65,6 @@ const (
 func (a *Client) settle(ctx context.Context, group string, sel DeadLetterSelection, verb string) ([]ResendResult, error) {
 	if err := sel.check(); err != nil {
 		return nil, err
-	}
-	if sel.Reason != "" {
-		sel.Reason = errtext.Pattern(sel.Reason)
 	}
 	wanted := &wantedIDs{ids: sel.IDs, found: map[string]bool{}}
 	done, err := a.eachDeadQueue(ctx, group, verb, func(ctx context.Context, s *resending, c *cursor) (err error) {

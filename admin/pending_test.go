@@ -61,7 +61,8 @@ func TestSelectionsLeaveOthersPending(t *testing.T) {
 		require.Empty(t, e.Messages("%RETRY%shop%g"))
 		require.Empty(t, must(e.a.Discard(e.ctx, "g", admin.DeadLetterSelection{Period: admin.Period{Until: began.Add(-time.Second)}})))
 
-		require.Len(t, must(e.a.ResendSelected(e.ctx, "g", admin.DeadLetterSelection{Reason: "order 7: timeout", Tags: []string{"third"}})), 4)
+		require.Len(t, must(e.a.Discard(bridge.DryRun(e.ctx), "g", admin.DeadLetterSelection{Reason: "order 7: timeout"})), 1)
+		require.Len(t, must(e.a.ResendSelected(e.ctx, "g", admin.DeadLetterSelection{Reason: timeout, Tags: []string{"third"}})), 4)
 		require.Equal(t, map[string]int{declined: 12, timeout: 8}, e.pending("g"))
 		require.Len(t, must(e.a.Discard(e.ctx, "g", admin.DeadLetterSelection{Reason: timeout})), 8)
 		require.Equal(t, map[string]int{declined: 12}, e.pending("g"))

@@ -26,7 +26,7 @@ func dlqCommand() command {
 		details: "A dead letter is a message that has failed all its attempts in a group.\nIt is pending until it is resent or discarded. rmq dlq reasons shows why they failed.",
 		sub: []command{{
 			use: "reasons [GROUP]", summary: "Count the pending dead letters by group and reason",
-			details:  "Errors that differ only in numbers or ids count as one reason. Only consumers of\nthis SDK store their errors; the reason of other dead letters is " + errtext.Unknown + ".",
+			details:  "Errors that differ only in numbers or ids count as one reason. rmq dlq list\n--reason shows them. Only consumers of this SDK store their errors; the reason of\nother dead letters is " + errtext.Unknown + ".",
 			examples: []string{"rmq dlq reasons", "rmq dlq reasons billing -o json"}, run: listReasons,
 		}, {
 			use: "list GROUP", aliases: []string{"ls"}, summary: "List the dead letters of a group",
@@ -54,7 +54,14 @@ func dlqCommand() command {
 const settleHelp = "Filters select among the pending dead letters; the others stay pending.\n\n" + timeHelp
 
 func reasonFlag() cli.Flag {
-	return stringFlag("reason TEXT", "", "only those with this reason, as rmq dlq reasons shows it")
+	f := stringFlag("reason TEXT", "", "only those with this error; <n> is any number or id")
+	f.Validator = func(reason string) error {
+		if reason == "" { // refused like other empty flags
+			return nil
+		}
+		return errtext.CheckReason(reason)
+	}
+	return f
 }
 
 func settleFlags() []cli.Flag {
@@ -85,6 +92,11 @@ func listReasons(ctx context.Context, c *call) error {
 			return typo
 		}
 	}
+	mixed := func(r admin.DeadLetterReason) bool { return r.Count > 1 && strings.Contains(r.Reason, errtext.Any) }
+	if i := slices.IndexFunc(all, mixed); i >= 0 && !c.json() {
+		defer c.notef("%s is any number or id. With a number in its place, --reason selects only that one. To see the numbers, run:\n  %s",
+			errtext.Any, c.commandLine("dlq list", []string{all[i].Group}, "pending", true, "reason", all[i].Reason))
+	}
 	return c.printResult(rows(all, func(r admin.DeadLetterReason) reasonRow {
 		return reasonRow{r.Count, r.Group, r.First, r.Last, r.Reason, r.Example}
 	}), partialIf(len(all) > 0, err))
@@ -92,9 +104,9 @@ func listReasons(ctx context.Context, c *call) error {
 
 // withReason narrows a selection to the letters that --reason names.
 func withReason(c *call, s *selection) func(*rocketmq.MessageView) bool {
-	want, unset := errtext.Pattern(c.cmd.String("reason")), !c.cmd.IsSet("reason")
+	reason := c.cmd.String("reason")
 	return func(m *rocketmq.MessageView) bool {
-		return (unset || errtext.Pattern(m.DeadLetterReason()) == want) && s.accept(m)
+		return (reason == "" || errtext.Matches(reason, m.DeadLetterReason())) && s.accept(m)
 	}
 }
 
@@ -214,7 +226,7 @@ func discard(ctx context.Context, c *call) error {
 	return settle(ctx, c, sel, c.admin.Discard, "discard", "Discarded", "of")
 }
 
-// confirmDiscard shows what a selection takes. A reason may select more than its text suggests.
+// confirmDiscard shows what a selection takes.
 func confirmDiscard(ctx context.Context, c *call, sel admin.DeadLetterSelection) error {
 	if c.proxied(ctx) {
 		return client.NotThroughProxy(c.cmd.FullName())
@@ -234,7 +246,7 @@ func confirmDiscard(ctx context.Context, c *call, sel admin.DeadLetterSelection)
 		what = "at least " + what
 	}
 	if sel.Reason != "" {
-		what += fmt.Sprintf(" with the reason %q", errtext.Pattern(sel.Reason))
+		what += fmt.Sprintf(" with the reason %q", sel.Reason)
 	}
 	return c.ask(ctx, "discard %s", what)
 }

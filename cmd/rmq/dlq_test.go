@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -45,7 +46,14 @@ func TestDeadLettersByReason(t *testing.T) {
 	s.fails(exitNotFound, "dlq discard other --all", "group other has no dead letters")
 	asked := s
 	asked.terminal, asked.stdin = true, "n\n"
-	asked.fails(exitFailure, "dlq discard billing --reason 'order 1: timeout'", `discard 2 dead letters of billing with the reason "order <n>: timeout".`)
+	asked.fails(exitFailure, "dlq discard billing --reason 'order 1: timeout'", `discard 1 dead letter of billing with the reason "order 1: timeout".`)
+	s.ok("dlq resend billing --reason 'order 2: timeout' --dry-run", "Would resend 1 ")
+	s.ok("dlq list billing --reason 'order 2: timeout'", `^.*order 2.*\n$`)
+	_, advice := s.run(exitOK, "dlq reasons")
+	_, suggested, _ := strings.Cut(advice, "\n  rmq ")
+	s.ok(suggested, `^.*order 1:.*\n.*order 2:.*\n$`)
+	s.fails(exitUsage, "dlq discard billing -y --reason ' '", "blank")
+	s.fails(exitUsage, "dlq list billing --reason (other)", "many reasons")
 	cluster.On(testbroker.SendMessage).Times(1).Reply(rocketmq.CodeTopicNotExist, "no retry topic")
 	s.fails(exitNotFound, "dlq resend billing --all", "no retry topic")
 	s.fails(exitUsage, "dlq discard billing -y", "--all")

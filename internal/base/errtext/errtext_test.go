@@ -25,3 +25,45 @@ func TestPattern(t *testing.T) {
 		require.Equal(t, want, Pattern(want))
 	}
 }
+
+func TestMatches(t *testing.T) {
+	long := strings.Repeat("x", 210)
+	for _, c := range []struct {
+		reason, text string
+		want         bool
+	}{
+		{"HTTP 404", "dead letter: HTTP  404\n", true},
+		{"HTTP 404", "HTTP 503", false},
+		{"HTTP 404", "HTTP 4040", false},
+		{"HTTP 404", "HTTP <n>", false},
+		{"HTTP", "HTTP 404", false},
+		{"HTTP <n>", "retry after 1.5s: HTTP 503", true},
+		{"order <n>: HTTP 404", "order A17: HTTP 404", true},
+		{"order <n>: HTTP 404", "order 404: HTTP 503", false},
+		{"want <n>, got 2", "want <n>, got 2", true},
+		{"dial 10.0.0.7:80", "dial 10.0.0.8:80", false},
+		{"retry after 1s: no", "retry after 1s: no", true},
+		{"retry after 1s: no", "retry after 2s: no", false},
+		{Unknown, "", true},
+		{Unknown, "no", false},
+		{long + " 404", long + " 503", false},
+		{long + " timeout", long + " declined", false},
+		{long + long, (long + long)[:maxStored], true},
+	} {
+		require.Equal(t, c.want, Matches(c.reason, c.text), "%q for %q", c.reason, c.text)
+		require.True(t, Matches(Pattern(c.text), c.text), c.text)
+	}
+	require.ErrorContains(t, CheckReason(" \t"), "blank")
+	require.ErrorContains(t, CheckReason(" "+Other), "many reasons")
+	require.NoError(t, CheckReason(Unknown))
+}
+
+// What rmq prints about a letter selects that letter.
+func FuzzMatches(f *testing.F) {
+	f.Add("dead letter: retry after 1m0s: order 7-8 <n>9 \xff")
+	f.Add(strings.Repeat("a1 ", 90))
+	f.Fuzz(func(t *testing.T, text string) {
+		require.True(t, Matches(Pattern(text), text))
+		require.True(t, CheckReason(text) != nil || Matches(text, text))
+	})
+}
