@@ -46,6 +46,9 @@ type Route struct {
 	// them when the route last changed; selector.InRouteOrder goes by it. It is nil if the
 	// topic fixes the order of its queues: if it is static or has an order configuration.
 	BrokerOrder []string
+	// Missing names the brokers that should be there, but are not registered with the name servers.
+	// They may have further queues of the topic. Only package admin sets it.
+	Missing []string
 }
 
 // RouteBroker is one broker group of a [Route]: a master and its replicas.

@@ -39,8 +39,8 @@ func (a *Client) runtime() (*client.Runtime, error) {
 	return a.h.Runtime, nil
 }
 
-// topicRoute asks a name server for the route of a topic.
-func (a *Client) topicRoute(ctx context.Context, topic string) (*client.Runtime, *client.Route, error) {
+// topicRoute asks a name server for the route of a topic. For named, see fetchRoute.
+func (a *Client) topicRoute(ctx context.Context, topic string, named ...string) (*client.Runtime, *client.Route, error) {
 	rt, err := a.runtime()
 	if err != nil {
 		return nil, nil, err
@@ -48,8 +48,8 @@ func (a *Client) topicRoute(ctx context.Context, topic string) (*client.Runtime,
 	if topic == "" {
 		return nil, nil, invalid("the topic is empty")
 	}
-	r, err := rt.FetchRoute(ctx, rt.Wrap(topic))
-	if err = rt.WhyNotFound(ctx, rt.Wrap(topic), err); errors.Is(err, rocketmq.ErrTopicNotFound) {
+	r, err := fetchRoute(ctx, rt, rt.Wrap(topic), named...)
+	if errors.Is(err, rocketmq.ErrTopicNotFound) {
 		err = notFoundError{err}
 	}
 	return rt, r, err

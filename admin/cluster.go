@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -29,8 +31,9 @@ type Server struct {
 	Status            map[string]string // all that it reports, as mqadmin brokerStatus prints it
 }
 
-// Cluster returns all servers that are registered with the name servers, sorted by broker and
-// id. Those that do not answer have [Replica.Err] set, and are named in the error.
+// Cluster returns all servers, sorted by broker and id. Those that do not answer have [Replica.Err] set,
+// and are named in the error. So are those that are missing from the name servers: they are the last
+// of their broker, with the id -1, the address that they had if that is known, and [ErrBrokerMissing].
 func (a *Client) Cluster(ctx context.Context) ([]Server, error) {
 	rt, err := a.runtime()
 	if err != nil {
@@ -40,18 +43,54 @@ func (a *Client) Cluster(ctx context.Context) ([]Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	brokers, err := inCluster(all, "")
-	if err != nil {
-		return nil, err
+	gone := map[string][]Server{}
+	for _, e := range missing(ctx, rt, all.lacksServers) {
+		gone[e.Name] = missingServers(e, all.servers(e.Name))
 	}
-	return fanOut(ctx, "getting the status", brokers, func(ctx context.Context, name string) ([]Server, error) {
-		return collect(ctx, slices.Sorted(maps.Keys(brokers[name])), func(ctx context.Context, id int64) ([]Server, error) {
-			s := Server{Cluster: all[name].Cluster, Broker: name, Replica: Replica{ID: id, Addr: brokers[name][id]}}
-			s.Status, s.Err = s.ask(ctx, rt, rt.RequestTimeout())
-			s.readStatus()
-			return []Server{s}, s.Err
+	var servers []Server
+	brokers, err := inCluster(ctx, rt, all, "")
+	if err == nil {
+		servers, err = fanOut(ctx, "getting the status", brokers, func(ctx context.Context, name string) ([]Server, error) {
+			servers, err := statusOf(ctx, rt, name, all[name])
+			for _, s := range gone[name] {
+				err = cmp.Or(err, s.Err)
+			}
+			return servers, err
 		})
-	})
+	}
+	servers = slices.Concat(servers, slices.Concat(slices.Collect(maps.Values(gone))...))
+	slices.SortStableFunc(servers, func(a, b Server) int { return strings.Compare(a.Broker, b.Broker) })
+	return servers, err
+}
+
+// statusOf asks all servers of a broker, even if some fail.
+func statusOf(ctx context.Context, rt *client.Runtime, name string, b wire.BrokerData) ([]Server, error) {
+	ids := slices.Sorted(maps.Keys(b.Addrs))
+	servers := make([]Server, len(ids))
+	return servers, cmp.Or(run.Each(ctx, ids, func(ctx context.Context, id int64) error {
+		s := &servers[slices.Index(ids, id)]
+		*s = Server{Cluster: b.Cluster, Broker: name, Replica: Replica{ID: id, Addr: b.Addrs[id]}}
+		s.Status, s.Err = s.ask(ctx, rt, rt.RequestTimeout())
+		s.readStatus()
+		return s.Err
+	})...)
+}
+
+// missingServers returns those that a broker lacks, given the addresses that are registered.
+func missingServers(e roster.Entry, registered []string) []Server {
+	addrs := slices.DeleteFunc(slices.Clone(e.Servers), func(addr string) bool { return slices.Contains(registered, addr) })
+	servers := make([]Server, max(len(e.Servers)-len(registered), 1))
+	for i := range servers {
+		s := &servers[i]
+		*s = Server{Cluster: e.Cluster, Broker: e.Name, Replica: Replica{ID: -1, Err: errMissing(e.Name)}}
+		if len(addrs) == len(servers) { // otherwise some have moved, and it is not known which
+			s.Addr = addrs[i]
+		}
+		if len(registered) > 0 {
+			s.Err = missingError{"one of its servers is missing from the name servers; if that is retired, run rmq cluster forget " + e.Name}
+		}
+	}
+	return servers
 }
 
 // readStatus sets the fields that are taken from Status. Those that are missing there stay zero.
@@ -69,12 +108,13 @@ func (s *Server) readStatus() {
 }
 
 // registered returns the brokers that any name server knows, by name.
-func registered(ctx context.Context, rt *client.Runtime) (map[string]wire.BrokerData, error) {
+func registered(ctx context.Context, rt *client.Runtime) (registry, error) {
+	asked := time.Now()
 	answers, err := rt.AskAllNameServers(ctx, &wire.Command{Code: wire.ReqGetBrokerClusterInfo})
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]wire.BrokerData{}
+	all := registry{}
 	for _, addr := range slices.Sorted(maps.Keys(answers)) { // they may disagree after a failover
 		f := answers[addr]
 		switch f.Code {
@@ -98,11 +138,12 @@ func registered(ctx context.Context, rt *client.Runtime) (map[string]wire.Broker
 			}
 		}
 	}
+	all.remember(rt, asked)
 	return all, nil
 }
 
-// inCluster returns the brokers of a cluster, or all if it is "".
-func inCluster(all map[string]wire.BrokerData, cluster string) (brokerSet, error) {
+// inCluster returns the brokers of a cluster, or all if it is "". That includes those that are missing.
+func inCluster(ctx context.Context, rt *client.Runtime, all registry, cluster string) (brokerSet, error) {
 	brokers := brokerSet{}
 	for name, b := range all {
 		if cluster == "" || b.Cluster == cluster {
@@ -111,6 +152,11 @@ func inCluster(all map[string]wire.BrokerData, cluster string) (brokerSet, error
 	}
 	switch {
 	case len(brokers) > 0:
+		for _, e := range missing(ctx, rt, all.lacks) {
+			if cluster == "" || e.Cluster == "" || e.Cluster == cluster {
+				brokers[e.Name] = nil
+			}
+		}
 		return brokers, nil
 	case cluster != "":
 		return nil, fmt.Errorf("no broker of cluster %s is registered with the name servers: %w", cluster, rocketmq.ErrUnavailable)
@@ -124,5 +170,5 @@ func clusterBrokers(ctx context.Context, rt *client.Runtime, cluster string) (br
 	if err != nil {
 		return nil, err
 	}
-	return inCluster(all, cluster)
+	return inCluster(ctx, rt, all, cluster)
 }

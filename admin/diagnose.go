@@ -120,11 +120,12 @@ func (a *Client) Diagnose(ctx context.Context, group string, o DiagnoseOptions) 
 		return Diagnosis{}, lagErr
 	}
 	lag.Group = cmp.Or(lag.Group, group)
+	known := len(a.h.Runtime.Roster().Brokers())
 	all, err := a.diagnose(ctx, []GroupLag{lag}, lagErr, o)
 	if err != nil {
 		return Diagnosis{}, err
 	}
-	return all[0], lagErr
+	return all[0], a.orNewlyMissing(ctx, "getting the lag of group "+group, known, lagErr)
 }
 
 // Diagnoses is [Client.Diagnose] for all groups of [Client.Lags]. It takes a few requests for each group.
@@ -136,8 +137,9 @@ func (a *Client) Diagnoses(ctx context.Context, o DiagnoseOptions) ([]Diagnosis,
 	if len(lags) == 0 {
 		return nil, lagErr
 	}
+	known := len(a.h.Runtime.Roster().Brokers())
 	all, err := a.diagnose(ctx, lags, lagErr, o)
-	return all, cmp.Or(err, lagErr)
+	return all, a.orNewlyMissing(ctx, "getting the lag of all groups", known, cmp.Or(err, lagErr))
 }
 
 func (o *DiagnoseOptions) check() error {

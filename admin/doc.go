@@ -29,8 +29,15 @@
 // A search never returns an empty result without an error.
 //
 // Changes go to the master of each broker. Queries go to a slave if the master is gone. If only
-// some brokers fail, a call returns the results of the others together with a [PartialError]. A
-// broker that has left the name servers is not asked, and is not reported as failed.
+// some brokers fail, a call returns the results of the others together with a [PartialError].
+//
+// # Missing brokers
+//
+// Name servers drop a broker that has stopped. So a rocketmq.Client remembers the brokers that it has
+// seen, or that members of a group have named. One that is no longer registered fails in each call, with
+// [ErrBrokerMissing]. That includes calls about topics, since nobody can tell which ones it has.
+// [Client.ExpectBrokers] adds brokers that the client cannot have seen, and [Client.ForgetBroker]
+// removes one that is retired.
 //
 // # Behind Apache's proxy
 //

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -14,14 +13,17 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
-// brokerSet has the addresses of brokers, by name and id.
+// brokerSet has the addresses of brokers, by name and id. A broker without addresses is missing.
 type brokerSet map[string]map[int64]string
 
-// brokersOf returns the brokers that have a topic.
+// brokersOf returns the brokers that have a topic, or may have it.
 func brokersOf(r *client.Route) brokerSet {
 	brokers := brokerSet{}
 	for name, b := range r.Brokers {
 		brokers[name] = b.Addrs
+	}
+	for _, name := range r.Missing {
+		brokers[name] = nil
 	}
 	return brokers
 }
@@ -40,6 +42,9 @@ func fanOut[T any](ctx context.Context, op string, brokers brokerSet, f func(ctx
 	names := slices.Sorted(maps.Keys(brokers))
 	results := make([][]T, len(names))
 	errs := run.Each(ctx, names, func(ctx context.Context, name string) (err error) {
+		if len(brokers[name]) == 0 {
+			return errMissing(name)
+		}
 		results[slices.Index(names, name)], err = f(ctx, name)
 		return err
 	})
@@ -76,7 +81,6 @@ func onMasters[T any](ctx context.Context, rt *client.Runtime, op string, broker
 // for queries.
 func gather[T any](ctx context.Context, op string, brokers brokerSet, f brokerFunc[T]) ([]T, error) {
 	return fanOut(ctx, op, brokers, func(ctx context.Context, name string) (result []T, err error) {
-		err = fmt.Errorf("none of its servers is registered: %w", rocketmq.ErrUnavailable)
 		for _, id := range slices.Sorted(maps.Keys(brokers[name])) {
 			if result, err = f(ctx, name, brokers[name][id]); !tryAnother(err) {
 				break

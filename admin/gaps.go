@@ -7,12 +7,14 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // gapFinder follows the offsets of each queue for [Range.OnGap].
 type gapFinder struct {
 	Range
+	route  *client.Route
 	trails map[trailKey]*trail
 	topic  func() Topic // asks the brokers at the first call
 }
@@ -28,8 +30,8 @@ type trail struct {
 	want int64
 }
 
-func (a *Client) newGapFinder(ctx context.Context, topic string, s Range) *gapFinder {
-	return &gapFinder{Range: s, trails: map[trailKey]*trail{}, topic: sync.OnceValue(func() Topic {
+func (a *Client) newGapFinder(ctx context.Context, topic string, s Range, r *client.Route) *gapFinder {
+	return &gapFinder{Range: s, route: r, trails: map[trailKey]*trail{}, topic: sync.OnceValue(func() Topic {
 		t, _ := a.Topic(ctx, topic) // in doubt, the topic is not compacted and gaps are reported
 		return t
 	})}
@@ -108,7 +110,8 @@ func (g *gapFinder) start(ctx context.Context, cursors []*cursor) (trails []*tra
 	for _, o := range g.Offsets {
 		id := int32(o.Queue.ID)
 		answered := func(c *cursor) bool { return c.queue.Broker == o.Queue.Broker && c.host == c.queue.Broker }
-		if g.trails[trailKey{o.Queue.Broker, id}] == nil && g.has(o.Queue.Broker, id) && slices.ContainsFunc(cursors, answered) {
+		_, asked := brokersOf(g.route)[o.Queue.Broker] // if not, it has lost the topic or is forgotten
+		if g.trails[trailKey{o.Queue.Broker, id}] == nil && g.has(o.Queue.Broker, id) && (!asked && !g.route.Static() || slices.ContainsFunc(cursors, answered)) {
 			g.OnGap(o.Queue, fmt.Errorf("queue %d on %s can no longer be read", id, o.Queue.Broker))
 		}
 	}

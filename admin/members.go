@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -90,11 +91,15 @@ func connectionsAt(ctx context.Context, rt *client.Runtime, addr, group string) 
 // [rocketmq.ErrNotFound].
 func (a *Client) Members(ctx context.Context, group string) ([]GroupMember, error) {
 	conns, err := a.Connections(ctx, group)
+	if len(conns) == 0 {
+		return nil, err
+	}
+	known := len(a.h.Runtime.Roster().Brokers())
 	members, stopped := collect(ctx, conns, func(ctx context.Context, c Connection) ([]GroupMember, error) {
 		return []GroupMember{askMember(ctx, a.h.Runtime, group, c, false).GroupMember}, context.Cause(ctx)
 	})
 	markConflicts(members)
-	return members, cmp.Or(err, stopped)
+	return members, a.orNewlyMissing(ctx, "listing members of group "+group, known, cmp.Or(err, stopped))
 }
 
 // memberState is a member with the details of its running info.
@@ -107,8 +112,10 @@ type memberState struct {
 }
 
 func askMember(ctx context.Context, rt *client.Runtime, group string, c Connection, stacks bool) memberState {
+	asked := time.Now()
 	info, err := query(ctx, rt, c.broker, wire.ReqGetConsumerRunningInfo, &wire.RunningInfoRequest{Group: rt.Wrap(group), ClientID: c.ClientID, JStack: stacks}, wire.DecodeRunningInfo)
 	m := memberState{GroupMember: GroupMember{Connection: c, Err: err}, info: info, states: map[rocketmq.Queue]wire.ProcessQueueInfo{}}
+	hearOfBrokers(rt, info, asked)
 	m.Ordered = info.Properties[wire.InfoOrderly] == "true"
 	if text, ok := info.Properties[wire.InfoQueueReports]; ok {
 		m.reports, err = wire.DecodeQueueReports(text)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -26,8 +27,11 @@ type Range struct {
 	// Queues restricts the range to some queues. Their Topic is ignored, and an empty Broker
 	// stands for all brokers.
 	Queues []rocketmq.Queue
+	// Broker restricts the range to the queues of one broker. Others are then not asked.
+	Broker string
 	// Offsets says where to begin in some queues, for example to continue an earlier call. Their
 	// Topic is ignored. Messages before a time in From are still left out. It cannot be combined with Last.
+	// A broker that they name and that is not registered counts as missing.
 	Offsets []QueueOffset
 	// OnGap, if not nil, is told about messages that cannot be read: they are damaged, they have
 	// expired since the loop began or since Offsets were saved, their queue can only be written, or it
@@ -51,9 +55,15 @@ func (s Range) check() error {
 }
 
 func (s Range) has(broker string, id int32) bool {
-	return len(s.Queues) == 0 || slices.ContainsFunc(s.Queues, func(q rocketmq.Queue) bool {
+	return s.reaches(broker) && (len(s.Queues) == 0 || slices.ContainsFunc(s.Queues, func(q rocketmq.Queue) bool {
 		return q.ID == int(id) && (q.Broker == "" || q.Broker == broker)
-	})
+	}))
+}
+
+// reaches reports whether the range may have queues of a broker.
+func (s Range) reaches(broker string) bool {
+	return (s.Broker == "" || s.Broker == broker) &&
+		(len(s.Queues) == 0 || slices.ContainsFunc(s.Queues, func(q rocketmq.Queue) bool { return q.Broker == "" || q.Broker == broker }))
 }
 
 func (s Range) tooEarly(r *record) bool {
@@ -73,7 +83,13 @@ func (a *Client) rangeRoute(ctx context.Context, topic string, s Range) (*client
 	if err := s.check(); err != nil {
 		return nil, nil, err
 	}
-	return a.topicRoute(ctx, topic)
+	var named []string
+	for _, o := range s.Offsets {
+		if name := o.Queue.Broker; name != "" && !slices.Contains(named, name) {
+			named = append(named, name)
+		}
+	}
+	return a.topicRoute(ctx, topic, named...)
 }
 
 // open returns cursors at the beginning of a range.
@@ -86,13 +102,16 @@ func (a *Client) open(ctx context.Context, topic string, s Range) ([]*cursor, er
 }
 
 func (s Range) open(ctx context.Context, rt *client.Runtime, r *client.Route, topic string) ([]*cursor, error) {
-	if len(r.Readable) == 0 {
-		return nil, fmt.Errorf("topic %s is not readable; change its access with rmq topic update: %w", topic, rocketmq.ErrNoQueue)
-	}
-	if !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return s.has(q.Broker, q.ID) }) {
+	brokers := brokersOf(r)
+	maps.DeleteFunc(brokers, func(name string, _ map[int64]string) bool { return !r.Static() && !s.reaches(name) })
+	switch {
+	case slices.ContainsFunc(r.Missing, s.reaches):
+	case len(r.Readable) == 0:
+		return nil, fmt.Errorf("topic %s is not readable; change its access with rmq topic update, or the brokerPermission of its brokers: %w", topic, rocketmq.ErrNoQueue)
+	case !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return s.has(q.Broker, q.ID) }):
 		return nil, fmt.Errorf("reading topic %s: the queues do not exist or are not readable: %w", topic, rocketmq.ErrNoQueue)
 	}
-	return gather(ctx, "reading topic "+topic, brokersOf(r), func(ctx context.Context, broker, addr string) ([]*cursor, error) {
+	return gather(ctx, "reading topic "+topic, brokers, func(ctx context.Context, broker, addr string) ([]*cursor, error) {
 		all, err := openCursors(ctx, rt, r, broker, addr)
 		if err != nil {
 			return nil, err
@@ -201,7 +220,7 @@ func read[T any](ctx context.Context, a *Client, topic string, s Range, convert 
 		none := notFound("topic %s has no messages in this range", topic)
 		all := inOrder(ctx, cursors)
 		if s.OnGap != nil {
-			all = a.newGapFinder(ctx, topic, s).inOrder(ctx, cursors)
+			all = a.newGapFinder(ctx, topic, s, route).inOrder(ctx, cursors)
 		}
 		for r, err := range s.selected(all) {
 			item := zero

@@ -37,7 +37,7 @@ type Replica struct {
 }
 
 // Replicas returns the master and the slaves of a broker, the master first. It lists only
-// servers that are registered with the name servers.
+// servers that are registered with the name servers; [Client.Cluster] also has those that are missing.
 func (a *Client) Replicas(ctx context.Context, broker string) ([]Replica, error) {
 	rt, err := a.runtime()
 	if err != nil {
@@ -56,9 +56,12 @@ func brokerAddrs(ctx context.Context, rt *client.Runtime, broker string) (map[in
 	if err != nil {
 		return nil, err
 	}
-	addrs := brokers[broker]
-	if len(addrs) == 0 {
+	addrs, known := brokers[broker]
+	if !known {
 		return nil, notFound("no broker of this name is registered with the name servers: %w", rocketmq.ErrUnavailable)
+	}
+	if len(addrs) == 0 {
+		return nil, errMissing(broker)
 	}
 	return addrs, nil
 }

@@ -81,8 +81,14 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 			ids[q.Broker], brokers[q.Broker] = append(ids[q.Broker], q.ID), r.Brokers[q.Broker].Addrs
 		}
 	}
+	for _, name := range r.Missing {
+		if (Range{Queues: chosen}).reaches(name) {
+			brokers[name] = nil
+		}
+	}
 	for _, want := range chosen {
-		if !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return Range{Queues: []rocketmq.Queue{want}}.has(q.Broker, q.ID) }) {
+		mayBeMissing := slices.ContainsFunc(r.Missing, Range{Queues: []rocketmq.Queue{want}}.reaches)
+		if !mayBeMissing && !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return Range{Queues: []rocketmq.Queue{want}}.has(q.Broker, q.ID) }) {
 			return nil, notFound("topic %s has no readable queue %d on %s", topic, want.ID, cmp.Or(want.Broker, "any broker"))
 		}
 	}

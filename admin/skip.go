@@ -43,7 +43,7 @@ func (a *Client) SkipMessage(ctx context.Context, group string, q rocketmq.Queue
 	if err != nil {
 		return SkipResult{}, err
 	}
-	if brokers[q.Broker] == nil {
+	if _, known := brokers[q.Broker]; !known {
 		return SkipResult{}, notFound("no broker %s is registered with the name servers", q.Broker)
 	}
 	q.Topic = rt.Unwrap(q.Topic)

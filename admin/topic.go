@@ -45,7 +45,7 @@ type TopicConfig struct {
 // on all brokers together, or if attributes are given.
 //
 // If some brokers fail, the topic exists on the others, and the error is a
-// [PartialError]. An invalid configuration is [rocketmq.ErrInvalidOption].
+// [PartialError]. A broker that is missing only causes a warning in the log. An invalid configuration is [rocketmq.ErrInvalidOption].
 func (a *Client) CreateTopic(ctx context.Context, t TopicConfig) error {
 	rt, err := a.runtime()
 	if err != nil {
@@ -64,6 +64,12 @@ func (a *Client) CreateTopic(ctx context.Context, t TopicConfig) error {
 	brokers, err := clusterBrokers(ctx, rt, t.Cluster)
 	if err != nil {
 		return fmt.Errorf("creating topic %s: %w", t.Name, err)
+	}
+	for name, addrs := range brokers {
+		if len(addrs) == 0 { // services must be able to start during an outage
+			a.h.Logger.Warn("a broker is missing from the name servers, creating the topic without it", "topic", t.Name, "broker", name)
+			delete(brokers, name)
+		}
 	}
 	switch static, err := staticRoute(ctx, rt, t.Name); {
 	case err != nil:

@@ -177,9 +177,12 @@ func (a *Client) DeleteTopic(ctx context.Context, name string) error {
 	_, err = onMasters(ctx, rt, "deleting topic "+name, brokersOf(r), func(ctx context.Context, _, addr string) ([]struct{}, error) {
 		return nil, call(ctx, rt, addr, wire.ReqDeleteTopicInBroker, &wire.TopicRequest{Topic: r.Topic}, nil)
 	})
-	if err != nil {
+	// A missing broker registers its topics again when it returns, so the route can go without it.
+	some, _ := errors.AsType[*PartialError](err)
+	if err != nil && (some == nil || len(some.Failed) > len(r.Missing)) {
 		return err
 	}
+	incomplete := err
 	answers, err := rt.AskAllNameServers(ctx, &wire.Command{Code: wire.ReqDeleteTopicInNameServer, Ext: &wire.DeleteTopicInNamesrvRequest{Topic: r.Topic}})
 	for addr, f := range answers {
 		if f.Code != wire.RespSuccess {
@@ -189,5 +192,5 @@ func (a *Client) DeleteTopic(ctx context.Context, name string) error {
 	if err != nil {
 		return fmt.Errorf("topic %s was deleted, but not its route: %w", name, err)
 	}
-	return nil
+	return incomplete
 }

@@ -130,7 +130,8 @@ func (a *Client) Topic(ctx context.Context, name string) (Topic, error) {
 
 func noTopic(name string) error { return notFound("topic %s: %w", name, rocketmq.ErrTopicNotFound) }
 
-// Route asks a name server which brokers and queues a topic has.
+// Route asks a name server which brokers and queues a topic has. It asks no broker. If some are missing,
+// it returns the others without an error, and names those in [rocketmq.Route.Missing].
 func (a *Client) Route(ctx context.Context, topic string) (rocketmq.Route, error) {
 	rt, r, err := a.topicRoute(ctx, topic)
 	if err != nil {
@@ -142,7 +143,7 @@ func (a *Client) Route(ctx context.Context, topic string) (rocketmq.Route, error
 		}
 		return out
 	}
-	route := rocketmq.Route{Topic: rt.Unwrap(r.Topic), Publish: public(r.Publish), Readable: public(r.Readable), BrokerOrder: slices.Clone(r.Listed)}
+	route := rocketmq.Route{Topic: rt.Unwrap(r.Topic), Publish: public(r.Publish), Readable: public(r.Readable), BrokerOrder: slices.Clone(r.Listed), Missing: r.Missing}
 	for _, name := range r.BrokerNames() {
 		b := r.Brokers[name]
 		route.Brokers = append(route.Brokers, rocketmq.RouteBroker{Name: name, Cluster: b.Cluster, Addrs: maps.Clone(b.Addrs)})

@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
 // call is one run of a command.
@@ -29,6 +30,7 @@ type call struct {
 
 	// These are set for commands that need a cluster.
 	target target
+	roster *savedRoster
 	client *rocketmq.Client
 	admin  *admin.Client
 }
@@ -48,7 +50,9 @@ func (c *call) connected(ctx context.Context, do action) (err error) {
 	if c.client, err = c.newClient(c.target, log); err != nil {
 		return err
 	}
-	c.admin = admin.New(c.client)
+	c.admin, c.roster = admin.New(c.client), c.loadRoster(c.target)
+	bridge.Of(c.client).Runtime.UseRoster(&c.roster.Roster)
+	defer func() { _ = c.roster.save() }() // noteFirstLook shows if this never works
 	if err = c.checkOffset(ctx); err == nil {
 		err = c.withSuggestion(ctx, do(ctx, c))
 	}

@@ -24,7 +24,7 @@ func clusterCommand() command {
 			examples: []string{"rmq cluster list"}, run: listServers,
 		}, {
 			use: "status [BROKER] [KEY...]", summary: "Check all servers, or show the statistics of one",
-			details:  "Without BROKER it fails if a server has a problem or a broker has no master.\n" + server,
+			details:  "Without BROKER it fails if a server is missing or has a problem, or if a broker\nhas no master.\n" + server,
 			examples: []string{"rmq cluster status", "rmq cluster status broker-a putTps"}, run: clusterStatus,
 		}, {
 			use: "config", summary: "Read and change the settings of a server",
@@ -35,7 +35,7 @@ func clusterCommand() command {
 				use: "set BROKER KEY=VALUE...", summary: "Change settings while the server runs", details: server,
 				examples: []string{"rmq cluster config set broker-a autoCreateTopicEnable=false"}, run: setConfig,
 			}},
-		}}, replicaCommands(), []command{{
+		}}, replicaCommands(), []command{forgetCommand(), {
 			use: "request BROKER", summary: "Send a raw request of the remoting protocol", details: server,
 			examples: []string{"rmq cluster request broker-a --code 30 --field topic=orders --field queueId=0"},
 			flags: []cli.Flag{
@@ -66,6 +66,9 @@ func newServerRow(s admin.Server) serverRow {
 		Cluster: s.Cluster, Broker: s.Broker, ID: s.ID, Address: s.Addr, Role: roleOf(s.Replica), Version: s.Version,
 		Started: s.Started, Problem: errorText(cmp.Or(s.Err, s.Problem)),
 	}
+	if isMissing(s) {
+		r.Role = "missing"
+	}
 	if s.Err == nil {
 		r.In, r.Out, r.Disk = &s.InRate, &s.OutRate, new(100*s.DiskUsed)
 	}
@@ -93,10 +96,11 @@ func clusterStatus(ctx context.Context, c *call) error {
 	}
 	name := c.arg(0)
 	if name == "" {
+		defer c.noteFirstLook()
 		return c.doneUnless(problemsOf(servers), object{"servers": len(servers)}, "No problems on %s.", count(len(servers), "registered server"))
 	}
 	for _, s := range servers {
-		if s.Addr == name || s.Broker == name && s.ID == 0 {
+		if s.Addr == name || s.Broker == name && s.ID <= 0 {
 			return c.printSettings(s.Status, s.Err)
 		}
 	}
@@ -106,11 +110,11 @@ func clusterStatus(ctx context.Context, c *call) error {
 func problemsOf(servers []admin.Server) error {
 	var problems []error
 	for i, s := range servers {
-		if s.ID != 0 && (i == 0 || servers[i-1].Broker != s.Broker) {
+		if s.ID > 0 && (i == 0 || servers[i-1].Broker != s.Broker) {
 			problems = append(problems, fmt.Errorf("%s has no master", s.Broker))
 		}
 		if err := cmp.Or(s.Err, s.Problem); err != nil {
-			problems = append(problems, fmt.Errorf("%s at %s: %w", s.Broker, s.Addr, err))
+			problems = append(problems, fmt.Errorf("%s: %w", strings.TrimSuffix(s.Broker+" at "+s.Addr, " at "), err))
 		}
 	}
 	return errors.Join(problems...)

@@ -44,7 +44,9 @@ func serveConsole(ctx context.Context, c *call) error {
 	log, closeLog := c.newLogger()
 	defer closeLog()
 	c.showWarnings()
-	cfg.Logger = log
+	saved := c.loadRoster(t)
+	defer func() { _ = saved.save() }() // the console works without the file
+	cfg.Logger, cfg.Roster = log, &saved.Roster
 	s, err := console.Start(ctx, cfg)
 	if cannotListen(err) {
 		return fmt.Errorf("%w; choose another address with --listen", err)

@@ -15,7 +15,7 @@ Without any of them, rmq uses ` + defaultNameServer + `. Contexts are saved in t
 $RMQ_CONFIG, or rmq/contexts.json in your configuration directory.`,
 		sub: []command{{
 			use: "set CONTEXT", aliases: []string{"add"}, summary: "Create or change a context",
-			details: "It saves the global flags for name servers, namespace, credentials and TLS.",
+			details: "It saves the global flags for name servers, namespace, expected brokers,\ncredentials and TLS.",
 			examples: []string{
 				"rmq context set staging -n ns1:9876,ns2:9876",
 				"rmq context set prod -n mq:9876 --tls --access-key ops --secret-stdin < secret.txt",
@@ -112,9 +112,13 @@ type targetRow struct {
 	Namespace   string `json:"namespace" text:"Namespace"`
 	AccessKey   string `json:"accessKey" text:"Access key"`
 	TLS         bool   `json:"tls" text:"TLS"`
+
+	ExpectBrokers string `json:"expectBrokers,omitempty" text:"Expected brokers"`
 }
 
-func (t target) row() targetRow { return targetRow{t.NameServers, t.Namespace, t.AccessKey, t.TLS} }
+func (t target) row() targetRow {
+	return targetRow{t.NameServers, t.Namespace, t.AccessKey, t.TLS, t.ExpectBrokers}
+}
 
 func listContexts(_ context.Context, c *call, f *contextFile) error {
 	type row struct {

@@ -84,6 +84,9 @@ func dev(ctx context.Context, c *call) (err error) {
 	if err := d.start(ctx, c.cmd, grpc, log); err != nil {
 		return err
 	}
+	for _, path := range c.rosterPaths(d.NameServer) {
+		_ = os.Remove(path) // if there is one, another cluster has had this address
+	}
 	if err := d.createTopics(ctx, c, log); err != nil {
 		return err
 	}

@@ -79,6 +79,7 @@ func runDoctor(ctx context.Context, c *call) error {
 	if err := k.printReport(); err != nil {
 		return err
 	}
+	c.noteFirstLook()
 	switch {
 	case len(k.Findings) > 0:
 		return codedError{exitFailure, errReported}

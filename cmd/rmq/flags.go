@@ -131,7 +131,7 @@ func optional[T any](cmd *cli.Command, flag string) *T {
 // mayBeEmpty has the flags for which "" means "none". For the others it would mean "any", "everywhere"
 // or "unchecked", and is probably an unset variable.
 var mayBeEmpty = []string{
-	"namespace", "access-key", "secret-key", "tls-ca", "tls-cert", "tls-key", "grpc-retry", "tag", "sharding-key", "body", "conf", "host",
+	"namespace", "expect-brokers", "access-key", "secret-key", "tls-ca", "tls-cert", "tls-key", "grpc-retry", "tag", "sharding-key", "body", "conf", "host",
 }
 
 // emptyFlag returns the name of a flag that must not be empty but is, or "".
@@ -169,6 +169,7 @@ func globalFlags() []cli.Flag {
 		stringFlag("context CONTEXT", "", "use these saved settings; see rmq context"),
 		choiceFlag("output,o table|json", "table", "output format"),
 		stringFlag("namespace NAME", "", "namespace of topics and groups"),
+		stringFlag("expect-brokers NAMES", "", "brokers that must be there, separated by commas"),
 		stringFlag("access-key USER", "", "user name ($RMQ_ACCESS_KEY)"),
 		stringFlag("secret-key SECRET", "", "password ($RMQ_SECRET_KEY)"),
 		boolFlag("tls", "use TLS; implied by the other TLS flags"),

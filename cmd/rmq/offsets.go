@@ -103,6 +103,9 @@ func (c *call) chosenQueue(ctx context.Context, topic string) ([]rocketmq.Queue,
 		if len(route.Brokers) > 1 {
 			return nil, c.usagef("topic %s is on several brokers; name one with --broker", topic)
 		}
+		if len(route.Missing) > 0 {
+			return nil, c.usagef("topic %s may also be on %s, which is missing; name a broker with --broker", topic, words(route.Missing))
+		}
 	}
 	return []rocketmq.Queue{{Broker: broker, ID: c.cmd.Int("queue")}}, nil
 }

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 )
 
@@ -29,6 +31,18 @@ func markPartial(doc []byte, cause error) ([]byte, error) {
 		return mark(doc), nil
 	}
 	return slices.Concat([]byte("["), bytes.Join(rows(items, mark), []byte(",")), []byte("]")), nil
+}
+
+// missingFrom returns an error if a route may lack the queues of missing brokers.
+func missingFrom(r rocketmq.Route, op string) error {
+	if len(r.Missing) == 0 {
+		return nil
+	}
+	some := &admin.PartialError{Op: op, Succeeded: rows(r.Brokers, func(b rocketmq.RouteBroker) string { return b.Name }), Failed: map[string]error{}}
+	for _, name := range r.Missing {
+		some.Failed[name] = fmt.Errorf("it is %w; if it is retired, run rmq cluster forget %s", admin.ErrBrokerMissing, name)
+	}
+	return some
 }
 
 // noteStale warns about figures that come from slaves.

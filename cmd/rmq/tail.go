@@ -77,7 +77,7 @@ type selection struct {
 
 func newSelection(c *call) (s *selection, err error) {
 	s = &selection{
-		Range:  admin.Range{From: c.position("from"), Until: c.time("until"), Last: c.cmd.Int("last")},
+		Range:  admin.Range{From: c.position("from"), Until: c.time("until"), Last: c.cmd.Int("last"), Broker: c.cmd.String("broker")},
 		broker: c.cmd.String("broker"), key: c.cmd.String("key"), tags: c.tags(),
 		properties: c.cmd.StringMap("property"), limit: c.cmd.Int("count"),
 	}
@@ -108,8 +108,7 @@ func (s *selection) accept(m *rocketmq.MessageView) bool {
 		}
 	}
 	switch {
-	case s.broker != "" && m.Queue.Broker != s.broker,
-		s.key != "" && !slices.Contains(m.Keys, s.key),
+	case s.key != "" && !slices.Contains(m.Keys, s.key),
 		len(s.tags) > 0 && !slices.Contains(s.tags, m.Tag),
 		!s.body.Match(m.Body):
 		return false

@@ -27,6 +27,8 @@ type target struct {
 	TLSKey      string `json:"tlsKey,omitempty"`
 	TLSInsecure bool   `json:"tlsInsecure,omitempty"`
 
+	ExpectBrokers string `json:"expectBrokers,omitempty"` // separated by commas
+
 	context string // the one that chooseTarget has used, if any
 }
 
@@ -67,6 +69,7 @@ func (c *call) chooseTarget() (target, error) {
 func (t *target) applyFlags(cmd *cli.Command) {
 	override(cmd, "namesrv", &t.NameServers)
 	override(cmd, "namespace", &t.Namespace)
+	override(cmd, "expect-brokers", &t.ExpectBrokers)
 	override(cmd, "access-key", &t.AccessKey)
 	override(cmd, "secret-key", &t.SecretKey)
 	override(cmd, "tls-ca", &t.TLSCA)

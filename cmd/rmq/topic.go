@@ -84,6 +84,9 @@ func createTopic(ctx context.Context, c *call, name string) error {
 	if routeErr != nil {
 		return errors.Join(err, routeErr)
 	}
+	if c.cmd.String("cluster") == "" {
+		err = cmp.Or(err, missingFrom(route, "creating topic "+name))
+	}
 	brokers := words(rows(route.Brokers, func(b rocketmq.RouteBroker) string { return b.Name }))
 	return c.doneUnless(err, object{"topic": name, "queues": len(route.Readable), "brokers": brokers},
 		"Topic %s has %s on %s.", name, count(len(route.Readable), "queue"), brokers)
@@ -179,7 +182,7 @@ func showRoute(ctx context.Context, c *call) error {
 			r.Addresses[strconv.FormatInt(id, 10)] = addr
 		}
 		return r
-	}), err)
+	}), cmp.Or(err, missingFrom(route, "getting the route of topic "+c.arg(0))))
 }
 
 func updateTopic(ctx context.Context, c *call) error {

@@ -225,6 +225,14 @@ func (r *Runtime) askNameServers(ctx context.Context, req *wire.Command, accept 
 	}
 }
 
+// AskNameServers passes the successful responses of one name server after the other to enough, until
+// that returns true. The client then prefers that server. One that hangs costs at most the attempt timeout.
+func (r *Runtime) AskNameServers(ctx context.Context, req *wire.Command, enough func(*wire.Frame) bool) {
+	if r.ready(ctx) == nil {
+		r.askNameServers(ctx, req, func(_ string, f *wire.Frame) (bool, error) { return f.Code == wire.RespSuccess && enough(f), nil })
+	}
+}
+
 // attemptAt returns the attempt timeout of a name server. If its next dial is not due yet, the
 // time starts then.
 func (r *Runtime) attemptAt(addr string) time.Duration {

@@ -69,6 +69,9 @@ type Route struct {
 	Keyed       []Queue
 	KeyedListed []string // what Listed was then
 	KeyedUntil  time.Time
+	// Missing has the brokers that may have further queues, but are not registered. Only package admin
+	// sets it, in a result of [Route.Registered].
+	Missing []string
 
 	unused *atomic.Int64        // periodic refreshes since the last use; shared by the versions of a route
 	hosts  map[Queue]string     // of a static topic: the broker that has each queue now
@@ -160,6 +163,18 @@ func (r *Route) keepPlaces(before *Route) {
 			next++
 		}
 	}
+}
+
+// Registered returns a copy without the brokers that are only kept while they are away.
+func (r *Route) Registered() *Route {
+	c := r.clone()
+	away := func(name string) bool { return !r.away[name].IsZero() }
+	maps.DeleteFunc(c.Brokers, func(name string, _ Broker) bool { return away(name) })
+	if c.away = nil; len(r.away) > 0 {
+		c.Readable = slices.DeleteFunc(slices.Clone(r.Readable), func(q Queue) bool { return away(q.Broker) })
+		c.Listed, c.Masterless = slices.DeleteFunc(slices.Clone(r.Listed), away), slices.DeleteFunc(slices.Clone(r.Masterless), away)
+	}
+	return c
 }
 
 // clone returns a copy that can be published.

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -213,6 +214,7 @@ func routeRequest(topic string) *wire.Command {
 func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) {
 	// A restarted name server has no routes for a while, so ask the others as well.
 	var rt *Route
+	began := time.Now()
 	f, asked := r.askNameServers(ctx, routeRequest(topic), func(addr string, f *wire.Frame) (_ bool, err error) {
 		if f.Code != wire.RespSuccess {
 			return false, nil
@@ -227,6 +229,9 @@ func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) 
 			}
 		}
 		return nil, r.cfg.RouteError(r.Unwrap(topic), asked)
+	}
+	for name, b := range rt.Brokers {
+		r.Roster().Merge(roster.Entry{Name: name, Cluster: b.Cluster, Seen: began})
 	}
 	if differing := r.differences.of(topic); differing != nil {
 		rt.addReadable(differing, func(Queue) bool { return true })

@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -34,6 +35,7 @@ type Runtime struct {
 
 	servers            nameServers
 	routes             routeCache
+	roster             atomic.Pointer[roster.Roster]
 	members            members
 	beats              heartbeats
 	replies            replies
@@ -66,10 +68,17 @@ func New(cfg Config) (*Runtime, error) {
 	r.pullConns.at = make(map[string]*[maxPullConns]connUse)
 	r.servers.init(cfg.NameServers)
 	r.routes.init()
+	r.roster.Store(new(roster.Roster))
 	r.beats.init()
 	r.differences.init()
 	return r, nil
 }
+
+// Roster returns the brokers that the cluster should have. Each route adds to it.
+func (r *Runtime) Roster() *roster.Roster { return r.roster.Load() }
+
+// UseRoster replaces the roster with one that is saved, or shared with other clients of the cluster.
+func (r *Runtime) UseRoster(shared *roster.Roster) { r.roster.Store(shared) }
 
 // start creates the pool and starts the background goroutines, once.
 func (r *Runtime) start() {

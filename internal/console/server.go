@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
@@ -26,6 +27,8 @@ type Config struct {
 	// ClientOptions say how to reach the cluster. Credentials among them are not used: if the
 	// cluster has access control, visitors log in.
 	ClientOptions []rocketmq.Option
+	// Roster has the brokers that the cluster should have. If it is nil, the console knows those that it has seen.
+	Roster *roster.Roster
 	// Writable lets visitors send messages, create topics, reset offsets and resend dead letters.
 	Writable bool
 	// Hosts are host names under which browsers may reach the console, besides IP addresses,
@@ -75,7 +78,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		loads: semaphore.NewWeighted(maxLoads), downloads: semaphore.NewWeighted(maxDownloads), tails: semaphore.NewWeighted(maxTails),
 		logins: newThrottle(),
 	}
-	s.sessions = &sessions{options: cfg.ClientOptions, tasks: s.tasks, log: cfg.Logger}
+	s.sessions = &sessions{options: cfg.ClientOptions, roster: cmp.Or(cfg.Roster, new(roster.Roster)), tasks: s.tasks, log: cfg.Logger}
 	if s.anonymous, err = s.sessions.connect("", ""); err != nil {
 		return nil, errors.Join(fmt.Errorf("console: %w", err), l.Close())
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 )
 
 // Limits of sessions. A login over a limit ends the oldest session.
@@ -21,18 +23,20 @@ const (
 	maxUserSessions = 8
 )
 
-// session is a visitor's own client of the cluster. Sessions share nothing.
+// session is a visitor's own client of the cluster. Sessions share only the names of brokers.
 type session struct {
-	user  string // "" for the session of all visitors of a cluster without access control
-	token string
-	admin *admin.Client
-	ctx   context.Context // ends with the session
-	end   context.CancelFunc
+	user   string // "" for the session of all visitors of a cluster without access control
+	token  string
+	client *rocketmq.Client
+	admin  *admin.Client
+	ctx    context.Context // ends with the session
+	end    context.CancelFunc
 }
 
 // sessions creates sessions and keeps those of users who have logged in.
 type sessions struct {
 	options []rocketmq.Option
+	roster  *roster.Roster
 	tasks   *run.Group
 	log     *slog.Logger
 
@@ -53,7 +57,8 @@ func (ss *sessions) connect(user, password string) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &session{user: user, token: rand.Text(), admin: admin.New(c)}
+	bridge.Of(c).Runtime.UseRoster(ss.roster)
+	s := &session{user: user, token: rand.Text(), client: c, admin: admin.New(c)}
 	s.ctx, s.end = context.WithCancel(ss.tasks.Context())
 	closeAtEnd := func(context.Context) {
 		select {

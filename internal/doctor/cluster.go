@@ -31,7 +31,7 @@ func (k *checkup) checkCluster(ctx context.Context) error {
 	if len(servers) == 0 && !noBrokers || !slices.ContainsFunc(servers, answers) && ok && !refusal.Authenticated {
 		return err
 	}
-	if len(servers) == 0 {
+	if !slices.ContainsFunc(servers, func(s admin.Server) bool { return s.ID >= 0 }) {
 		k.add(Finding{
 			Kind: "no-master", Problem: "no broker is registered with the name servers", Advice: "Start the brokers, and check their namesrvAddr.",
 		})
@@ -39,7 +39,7 @@ func (k *checkup) checkCluster(ctx context.Context) error {
 	k.Servers = servers
 	k.checkNameServers(ctx)
 	for i, s := range servers {
-		if s.ID != 0 && (i == 0 || servers[i-1].Broker != s.Broker) {
+		if s.ID > 0 && (i == 0 || servers[i-1].Broker != s.Broker) {
 			k.noMaster(s)
 		}
 		k.checkServer(ctx, s)
@@ -68,6 +68,9 @@ func (k *checkup) addAt(s admin.Server, kind, problem string, cause error, advic
 const defaultDiskLimit = 85
 
 func (k *checkup) checkServer(ctx context.Context, s admin.Server) {
+	if errors.Is(s.Err, admin.ErrBrokerMissing) {
+		return // see checkMissing
+	}
 	if s.Err != nil {
 		if errors.As(s.Err, new(*rocketmq.BrokerError)) || denied(s.Err) {
 			k.unchecked(s.Broker+" at "+s.Addr, s.Err)

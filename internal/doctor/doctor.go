@@ -55,6 +55,7 @@ type checkup struct {
 	client *rocketmq.Client
 	admin  *admin.Client
 
+	lacking    bool                     // a check has met a missing broker
 	noted      map[string]bool          // the entries of Unchecked, as text
 	retention  map[string]time.Duration // by broker; 0: unknown
 	disabled   map[string]bool          // groups; their finding explains their queues
@@ -87,6 +88,7 @@ func Check(ctx context.Context, c *rocketmq.Client, o Options) (*Report, error) 
 	}
 	k.checkTags(ctx)
 	k.checkTransactions(ctx)
+	k.checkMissing(ctx)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -99,6 +101,12 @@ func (k *checkup) add(f Finding) { k.Findings = append(k.Findings, f) }
 func (k *checkup) unchecked(what string, err error) {
 	if err == nil {
 		return
+	}
+	if errors.Is(err, admin.ErrBrokerMissing) {
+		k.lacking = true
+		if onlyMissing(err) { // its finding says so once
+			return
+		}
 	}
 	if text := what + ": " + err.Error(); !k.noted[text] {
 		k.noted[text], k.Unchecked = true, append(k.Unchecked, Unchecked{what, err})

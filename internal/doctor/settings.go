@@ -73,6 +73,7 @@ func (k *checkup) checkUnreadable(ctx context.Context, groups []admin.Diagnosis)
 			if !errors.Is(err, rocketmq.ErrTopicNotFound) {
 				k.unchecked("topic "+topics[i], err)
 			}
+			k.lacking = k.lacking || len(routes[topics[i]].Missing) > 0
 			k.checkRoute(*routes[topics[i]])
 		}
 	}

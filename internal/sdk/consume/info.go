@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -63,6 +64,8 @@ func (c *core) properties() map[string]string {
 	return map[string]string{
 		wire.InfoNameserver: strings.Join(servers, ";"), wire.InfoOrderly: strconv.FormatBool(c.role.orderly), wire.InfoPoolSize: "0",
 		wire.InfoType: c.role.consumeType, wire.InfoVersion: "V5_3_3", wire.InfoStart: strconv.FormatInt(c.epoch.UnixMilli(), 10),
+
+		roster.InfoKey: c.cfg.Runtime.Roster().Report(),
 
 		"consumerGroup": string(c.groupWire), "messageModel": c.role.model, "consumeFromWhere": c.HeartbeatData().From,
 		"allocateMessageQueueStrategy": c.role.strategy, "pullBatchSize": strconv.Itoa(readahead.UsualPage),

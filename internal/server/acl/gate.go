@@ -32,7 +32,7 @@ func (g Gate) Guard(next remoting.Handler) remoting.Handler {
 		return next
 	}
 	return func(r *remoting.Request) {
-		if isPublic(r.Frame().Code) && !g.ApacheProxy || g.admit(r) {
+		if (isPublic(r.Frame().Code) || listsForgotten(r.Frame())) && !g.ApacheProxy || g.admit(r) {
 			next(r)
 		}
 	}

@@ -22,6 +22,11 @@ func isPublic(code int32) bool {
 	return code == wire.ReqGetRouteInfoByTopic || code == wire.ReqGetBrokerClusterInfo
 }
 
+// listsForgotten reports whether a request asks which brokers are retired, which belongs to the list of brokers.
+func listsForgotten(f *wire.Frame) bool {
+	return f.Code == wire.ReqGetKvlistByNamespace && f.Text("namespace") == wire.NamespaceForgotten
+}
+
 // HasRule reports whether a request has a rule. Others need a super user. The tests of servers
 // use it to find requests that were forgotten.
 func HasRule(code int32) bool { return isPublic(code) || rules[code] != nil }
