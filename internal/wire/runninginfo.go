@@ -16,6 +16,7 @@ type RunningInfo struct {
 	Properties    map[string]string
 	Subscriptions []Subscription
 	Queues        map[MessageQueue]ProcessQueueInfo
+	Pops          bool                     // a Java member has queues from which it pops; only decoded
 	Status        map[string]ConsumeStatus // by topic
 	UserInfo      map[string]string        // 5.x
 	Stack         string                   // of the threads, if asked for
@@ -120,6 +121,8 @@ func DecodeRunningInfo(b []byte) (RunningInfo, error) {
 					d.Queues[q] = r.processQueue()
 				}
 			})
+		case "mqPopTable":
+			r.object(func(jsonKey) { d.Pops = true })
 		case "properties":
 			d.Properties = r.textMap()
 		case "statusTable":

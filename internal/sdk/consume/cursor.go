@@ -125,16 +125,18 @@ func (cur *cursor) Finish(p *cache.Page, i int) {
 
 // Decide implements [dispatch.Origin].
 func (cur *cursor) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome {
-	return cur.q.c.retries.decide(v, o)
+	return cur.q.topic.decided(v, o, cur.q.c.retries.decide(v, o))
 }
 
 // Fail implements [dispatch.Origin].
 func (cur *cursor) Fail(m dispatch.Message, o Outcome) {
+	cur.q.topic.noteFailure(m.View, o, cur.Decide(m.View, o))
 	cur.q.c.retries.fail(&cur.q.entry, cur.Cache, cur, m, o)
 }
 
 // GiveUp implements [dispatch.Origin].
 func (cur *cursor) GiveUp(m cache.Message, o Outcome, done func(error)) {
+	cur.q.topic.noteFailure(m.View, o, rocketmq.ConsumeDeadLetter)
 	cur.q.c.retries.giveUp(&cur.q.entry, cur.Cache, m, o, done)
 }
 

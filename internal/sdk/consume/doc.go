@@ -10,6 +10,7 @@
 //	queue.go       the life of a pulled queue; its pulls are in pull.go
 //	snapshot.go    why a source waits
 //	failed.go      what becomes of a message that has failed
+//	streak.go      whether all messages fail, for admin tools
 //	rebalance.go   how sources come and go
 //
 // # Modes

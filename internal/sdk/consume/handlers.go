@@ -285,6 +285,7 @@ func (c *HandlerConsumer) RunningInfo(_ context.Context, jstack bool) ([]byte, e
 		stacks = allStacks()
 	}
 	own[wire.InfoQueueReports] = wire.EncodeQueueReports(c.queueReports(stacks))
+	own[wire.InfoFailureReports] = wire.EncodeFailureReports(c.failureReports())
 	return c.runningInfo(stacks, own), nil
 }
 

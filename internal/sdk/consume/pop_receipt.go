@@ -112,7 +112,7 @@ func (r *receipt) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOut
 	s := r.s
 	switch {
 	case r.cancel != nil || isDeadLetter(v):
-		return s.c.retries.decide(v, o)
+		return s.topic.decided(v, o, s.c.retries.decide(v, o))
 	case o.DelayLevel < 0 || v.Attempt-s.src.LostAttempts(v.Queue.Broker) >= s.attempts(v.Queue.Broker):
 		return rocketmq.ConsumeDeadLetter
 	}
@@ -127,9 +127,11 @@ func (s *poppedTopic) attempts(broker string) int {
 // Fail implements [dispatch.Origin]. A retry hides the message until its next attempt.
 func (r *receipt) Fail(m dispatch.Message, o Outcome) {
 	s, v := r.s, m.View
+	after := r.Decide(v, o)
+	s.topic.noteFailure(v, o, after)
 	switch {
 	case r.handle(m.Index) == nil: // an operator has skipped it
-	case isDeadLetter(v) || r.Decide(v, o) != rocketmq.ConsumeRetry:
+	case isDeadLetter(v) || after != rocketmq.ConsumeRetry:
 		s.c.retries.fail(&s.entry, s.cache, r, m, o)
 		return
 	default:
@@ -142,6 +144,7 @@ func (r *receipt) Fail(m dispatch.Message, o Outcome) {
 
 // GiveUp implements [dispatch.Origin].
 func (r *receipt) GiveUp(m cache.Message, o Outcome, done func(error)) {
+	r.s.topic.noteFailure(m.View, o, rocketmq.ConsumeDeadLetter)
 	r.s.c.retries.giveUp(&r.s.entry, r.s.cache, m, o, done)
 }
 

@@ -52,6 +52,7 @@ func (c *core) sampleStats() {
 	now := time.Now()
 	for _, t := range c.topics.all() {
 		t.stats.sample(now)
+		t.failures.observe(now, t.successes())
 	}
 }
 
@@ -71,6 +72,27 @@ func keepSample(list []counts, c counts, every time.Duration) []counts {
 		list = append(list[:0], list[1:]...)
 	}
 	return append(list, c)
+}
+
+// lastMinute counts the attempts since the oldest sample.
+func (s *stats) lastMinute() (failed, ok int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var m counts
+	if len(s.minute) == samplesKept { // a topic that was added later has no sample from its beginning
+		m = s.minute[0]
+	}
+	return s.Failed.Load() - m.failed, s.OK.Load() - m.ok
+}
+
+// lately counts the successes of the last 10 to 20 s.
+func (s *stats) lately() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := len(s.minute); n >= 2 {
+		return s.OK.Load() - s.minute[n-2].ok
+	}
+	return s.OK.Load()
 }
 
 // status returns what has happened since the oldest samples.

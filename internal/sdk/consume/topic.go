@@ -42,6 +42,7 @@ type topic struct {
 	limits   cache.Limits
 	paused   atomic.Bool // its queues are not pulled
 	stats    stats
+	failures failures
 	requests *semaphore.Weighted // for those that its queues make at the same moment
 	start    topicStart
 	division division
