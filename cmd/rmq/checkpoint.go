@@ -27,8 +27,12 @@ func resumeFlag() cli.Flag { return boolFlag("resume", "continue where the same 
 // the command has succeeded. It is never ahead of what was done.
 type checkpoint struct {
 	Began    time.Time           // what times such as --from 2h refer to
-	Messages int64               // that are written or stored
+	Messages int64               // that are written or stored, up to the first that is not
+	Ahead    map[uint64]int      // how many later ones are stored, by msgfile.Entry.Identity
+	Unsure   int                 // at most this many were stored by requests that have failed
+	Sending  bool                // the run has not ended in order, so Unsure lacks its last requests
 	Offsets  []admin.QueueOffset // where to continue reading a topic
+	Brokers  map[string]bool     // that have had that topic (true), or were missing and may have it
 	Queues   []rocketmq.Queue    // to which messages are sent
 	Bytes    int64               // of the file that is written
 	Sum      uint32              // of the finished part of the file
@@ -131,6 +135,15 @@ func (k *checkpoint) save() error {
 	return os.Rename(k.path+".new", k.path)
 }
 
+// total returns the number of messages that are written or stored.
+func (k *checkpoint) total() int64 {
+	n := k.Messages
+	for _, times := range k.Ahead {
+		n += int64(times)
+	}
+	return n
+}
+
 // A checkpoint names this many gaps, each in at most this many characters.
 const maxGaps, maxGapText = 20, 500
 
@@ -176,7 +189,7 @@ func (k *checkpoint) finish(err error, workDone bool) error {
 		case gaps == "":
 			return err
 		case err == nil:
-			return partial(fmt.Errorf("finished with %s; there is nothing to resume%s", count(k.Messages, "message"), gaps))
+			return partial(fmt.Errorf("finished with %s; there is nothing to resume%s", count(k.total(), "message"), gaps))
 		}
 		return fmt.Errorf("%w%s", interrupted(err), gaps)
 	}
@@ -184,5 +197,5 @@ func (k *checkpoint) finish(err error, workDone bool) error {
 	if k.path != "" {
 		hint = "\nTo continue, repeat the command with --resume"
 	}
-	return partial(fmt.Errorf("stopped after %s: %w%s%s", count(k.Messages, "message"), interrupted(err), gaps, hint))
+	return partial(fmt.Errorf("stopped after %s: %w%s%s", count(k.total(), "message"), interrupted(err), gaps, hint))
 }

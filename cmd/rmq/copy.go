@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
@@ -78,7 +79,7 @@ func copyTopic(ctx context.Context, c *call) (err error) {
 	if err != nil {
 		return err
 	}
-	src, err := newSource(c, k)
+	src, err := newSource(ctx, c, k)
 	if err != nil {
 		k.release()
 		return err
@@ -89,7 +90,7 @@ func copyTopic(ctx context.Context, c *call) (err error) {
 		}
 		return err
 	}
-	return c.done(object{"topic": topic, "messages": k.Messages}, "Copied %s to %s on %s.", count(k.Messages, "message"), topic, to.NameServers)
+	return c.done(object{"topic": topic, "messages": k.total()}, "Copied %s to %s on %s.", count(k.total(), "message"), topic, to.NameServers)
 }
 
 func shareBroker(a, b rocketmq.Route) bool {
@@ -153,21 +154,24 @@ func copyMessages(ctx context.Context, src *source, t *transfer) error {
 			}
 		}
 	}
-	return t.run(ctx, func(yield func(*msgfile.Entry, error) bool) {
-		for m, err := range src.messages(ctx) {
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			e := &msgfile.Entry{Message: *m.Message(), Broker: m.Queue.Broker, Queue: m.Queue.ID, At: m.Offset}
-			e.Topic = t.topic
-			if err := e.Validate(); err != nil {
-				t.noteGap(fmt.Errorf("skipped %s: %w", t.describe(e), err))
-				src.accepted-- // --count is about those that are copied, also after --resume
-				continue
-			}
-			if !yield(e, nil) {
-				return
+	t.refused = func(e *msgfile.Entry, err error) { t.noteGap(fmt.Errorf("skipped %s: %w", t.describe(e), err)) }
+	return t.run(ctx, func(shown *progressLine) iter.Seq2[*msgfile.Entry, error] {
+		return func(yield func(*msgfile.Entry, error) bool) {
+			for m, err := range src.messages(ctx, shown) {
+				if err != nil {
+					yield(nil, err)
+					return
+				}
+				e := &msgfile.Entry{Message: *m.Message(), Broker: m.Queue.Broker, Queue: m.Queue.ID, At: m.Offset}
+				e.Topic = t.topic
+				if err := e.Prepare(); err != nil {
+					t.refused(e, err)
+					src.accepted-- // --count is about those that are copied, also after --resume
+					continue
+				}
+				if !yield(e, nil) {
+					return
+				}
 			}
 		}
 	})

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -175,10 +174,10 @@ func TestCopyResumes(t *testing.T) {
 	s.pipe(numbered(n)).ok("topic import from")
 
 	refusal := cluster.On(testbroker.SendBatch).Topic("refused").Skip(4).Reply(rocketmq.CodeNoPermission, "closed")
-	s.fails(exitPartial, "topic copy from refused --from 1h", "stopped after 4096 messages")
+	s.fails(exitPartial, "topic copy from refused --from 1h", "closed\nTo continue")
 	refusal.Remove()
 	s.ok("topic copy from refused --from 1h --resume", fmt.Sprint("Copied ", n))
-	require.Less(t, requireNumbered(t, cluster, "refused", n), msgfile.RoundMessages)
+	require.Zero(t, requireNumbered(t, cluster, "refused", n))
 
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
@@ -282,17 +281,15 @@ func TestCopyKnowsItsClusterUnderAnotherName(t *testing.T) {
 	require.Len(t, cluster.Messages("orders"), 1)
 }
 
-func TestCopySkipsWhatAProducerRefuses(t *testing.T) {
+// A message that only just fitted into the source must not hold up the others for ever.
+func TestCopySkipsWhatTheTargetRefuses(t *testing.T) {
 	s, cluster := withCluster(t, testbroker.Topic("copy", 1))
-	java := cluster.On().Topic("orders").Corrupt(func(frame []byte) []byte {
-		return bytes.ReplaceAll(frame, []byte("new-paid"), []byte("new|paid"))
-	})
-	s.ok("send orders a -t new-paid")
-	java.Remove()
+	s.pipe(`{"body":"a","properties":{"p":"` + strings.Repeat("p", 32400) + `"}}`).ok("topic import orders")
 	s.ok("send orders b c d")
-	require.Len(t, cluster.Messages("orders"), 4)
-	s.fails(exitPartial, "topic copy orders copy --count 2", `skipped the message on broker-a in queue 0 at offset 0: `)
-	require.Len(t, cluster.Messages("copy"), 2)
+	cluster.On(testbroker.SendMessage).Topic("copy").Times(1).Reply(rocketmq.CodeMessageIllegal, "too long")
+	_, stderr := s.run(exitPartial, "topic copy orders copy")
+	require.Regexp(t, `(?s)finished with 3 messages.*skipped the message on broker-a in queue 0 at offset 0: .*too long`, stderr)
+	require.Len(t, cluster.Messages("copy"), 3)
 	s.fails(exitFailure, "topic copy orders SCHEDULE_TOPIC_XXXX", "takes no messages")
 }
 

@@ -46,7 +46,7 @@ func (s shell) killAfterCheckpoint(line string) {
 			text, _ := os.ReadFile(name)
 			_ = json.Unmarshal(text, &k)
 		}
-		return k.Messages > 0
+		return k.total() > 0
 	}, patience, time.Millisecond)
 	s.fails(exitFailure, line+" --resume", "running already")
 }
@@ -60,7 +60,9 @@ func TestResumeAfterKill(t *testing.T) {
 	held := cluster.On(testbroker.SendBatch).Skip(4).Optional().Hold()
 	s.killAfterCheckpoint("topic import to " + in)
 	held.Remove()
-	s.ok("topic import to --resume "+in, fmt.Sprint("Imported ", n))
+	stdout, stderr := s.run(exitOK, "topic import to --resume "+in)
+	require.Contains(t, stdout, fmt.Sprint("Imported ", n))
+	require.Contains(t, stderr, "Up to 4096 messages may have been stored")
 	require.LessOrEqual(t, requireNumbered(t, cluster, "to", n), msgfile.RoundMessages)
 
 	s.ok("topic import orders " + in)
@@ -74,4 +76,16 @@ func TestResumeAfterKill(t *testing.T) {
 	require.NoFileExists(t, out)
 	s.ok("topic export orders --resume "+out, fmt.Sprint("Exported ", n))
 	require.True(t, s.ok("topic export orders") == fileText(t, out), "the file differs from one that was written at once")
+}
+
+// What one broker has stored is saved while the other still holds up the round.
+func TestKillWhileATargetBrokerHangs(t *testing.T) {
+	slow.Test(t)
+	s, cluster := withCluster(t, testbroker.Brokers(2))
+	line := "topic import orders " + tempFile(t, numbered(100))
+	lost := cluster.On(testbroker.SendMessage, testbroker.SendBatch).Server("broker-b").Drop()
+	s.killAfterCheckpoint(line)
+	lost.Remove()
+	s.ok(line+" --resume", "Imported 100 messages")
+	require.Zero(t, requireNumbered(t, cluster, "orders", 100))
 }

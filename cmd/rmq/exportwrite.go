@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgfile"
 )
 
@@ -29,22 +30,23 @@ type chunk struct {
 // writeMessages writes the selected messages from the checkpoint on, and moves that. Reading and
 // writing take about the same time, so each has a goroutine.
 func writeMessages(ctx context.Context, c *call, k *checkpoint, w io.Writer, shown *progressLine) error {
-	src, err := newSource(c, k)
+	src, err := newSource(ctx, c, k)
 	if err == nil {
 		err = k.save()
 	}
 	if err != nil {
 		return err
 	}
+	shown.resumeAt(k.Messages)
 	chunks, writer := make(chan chunk, 1), run.NewGroup(context.WithoutCancel(ctx))
 	defer writer.Stop()
 	var writeErr error
 	writer.Go(func(context.Context) {
-		if writeErr = writeChunks(chunks, k, w, shown); writeErr != nil {
+		if writeErr = writeChunks(c, chunks, k, w, shown); writeErr != nil {
 			writer.Cancel(writeErr)
 		}
 	})
-	err = readChunks(ctx, src, func(next chunk) bool {
+	err = readChunks(ctx, src, shown, func(next chunk) bool {
 		select {
 		case chunks <- next:
 			return true
@@ -58,10 +60,10 @@ func writeMessages(ctx context.Context, c *call, k *checkpoint, w io.Writer, sho
 }
 
 // readChunks passes on chunks until pass returns false. The last one has a checkpoint, also after an error.
-func readChunks(ctx context.Context, src *source, pass func(chunk) bool) (failure error) {
+func readChunks(ctx context.Context, src *source, shown *progressLine, pass func(chunk) bool) (failure error) {
 	var open chunk
 	size, passed := 0, 0
-	for m, err := range src.messages(ctx) {
+	for m, err := range src.messages(ctx, shown) {
 		if failure = err; err != nil {
 			break
 		}
@@ -82,12 +84,15 @@ func readChunks(ctx context.Context, src *source, pass func(chunk) bool) (failur
 	return failure
 }
 
-func writeChunks(chunks <-chan chunk, k *checkpoint, w io.Writer, shown *progressLine) error {
+func writeChunks(c *call, chunks <-chan chunk, k *checkpoint, w io.Writer, shown *progressLine) error {
 	var lines []byte
 	for next := range chunks {
 		lines = lines[:0]
 		for _, m := range next.messages {
-			lines = msgfile.Append(lines, m)
+			begin := len(lines)
+			if lines = msgfile.Append(lines, m); len(lines)-begin > textfile.MaxSize {
+				c.notef("The line of message %s is too long for rmq topic import. rmq topic copy takes the message.", m.ID)
+			}
 		}
 		if _, err := w.Write(lines); err != nil {
 			return err

@@ -9,14 +9,12 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgfile"
-	"github.com/gorocketmq/rocketmq/producer"
 )
 
 const importHelp = `The topic must exist. Messages get new ids and times, and are delivered at once.
@@ -33,7 +31,8 @@ func importCommand() command {
 		details: importHelp + `
 
 Without FILE, or with -, it reads standard input. It also takes what rmq msg list
-prints with -o json. It stops at the first bad line, after sending those before.`,
+prints with -o json. It stops at the first bad line, after sending those before.
+To send each line of a file as a body, use rmq send.`,
 		examples: []string{"rmq topic import orders orders.jsonl", "rmq topic import orders orders.jsonl --resume"},
 		flags:    []cli.Flag{resumeFlag(), restartFlag()},
 		run:      importTopic,
@@ -54,12 +53,20 @@ func importTopic(ctx context.Context, c *call) error {
 	t := transfer{call: c, checkpoint: k, client: c.client, topic: c.arg(0), verb: "Imported", typed: c.interactive && name == "standard input"}
 	t.advance = func(e *msgfile.Entry) { k.Sum, last = e.Sum, e.At }
 	t.describe = func(e *msgfile.Entry) string { return fmt.Sprintf("%s: line %d", name, e.At) }
-	if err = t.run(ctx, entriesAfter(in, name, t.topic, k.Messages, k.Sum)); err != nil && k.path == "" && last > 0 {
+	err = t.run(ctx, func(shown *progressLine) iter.Seq2[*msgfile.Entry, error] {
+		return notingIgnored(c, name, entriesAfter(withEstimate(in, t.topic, shown), name, k.Messages, k.Sum))
+	})
+	switch later := k.total() - k.Messages; {
+	case err != nil && k.path == "" && later > 0:
+		return fmt.Errorf("%w\nAll lines before line %d are imported, and %d of the others", err, last+1, later)
+	case err != nil && k.path == "" && last > 0:
 		return fmt.Errorf("%w\nAll lines up to %d are imported", err, last)
-	} else if err != nil {
+	case err != nil:
 		return err
+	case later > 0:
+		c.notef("An earlier run had stored %s that the file no longer has. Lines that were changed since are there in both forms.", count(later, "line"))
 	}
-	return c.done(object{"topic": t.topic, "messages": k.Messages}, "Imported %s into %s.", count(k.Messages, "message"), t.topic)
+	return c.done(object{"topic": t.topic, "messages": k.total()}, "Imported %s into %s.", count(k.total(), "message"), t.topic)
 }
 
 func openImport(ctx context.Context, c *call, name string) (io.ReadCloser, *checkpoint, error) {
@@ -97,12 +104,85 @@ func openImport(ctx context.Context, c *call, name string) (io.ReadCloser, *chec
 	return f, k, nil
 }
 
+// countingReader counts the bytes that are read.
+type countingReader struct {
+	io.Reader
+	n int64
+}
+
+func (r *countingReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b)
+	r.n += int64(n)
+	return n, err
+}
+
+// withEstimate yields the messages of a file, and tells from their sizes so far how many it has. To count
+// them would take a second pass.
+func withEstimate(in io.Reader, topic string, shown *progressLine) iter.Seq2[*msgfile.Entry, error] {
+	var size int64
+	if f, ok := in.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			size = info.Size()
+		}
+	}
+	return func(yield func(*msgfile.Entry, error) bool) {
+		var messages, consumed int64
+		r := &countingReader{Reader: in}
+		shown.roughly.Store(true)
+		for e, err := range msgfile.Read(r, topic) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if consumed != r.n { // the lines in what was read before are all counted now
+				shown.total.Store(int64(float64(messages) / float64(max(consumed, 1)) * float64(size)))
+				consumed = r.n
+			}
+			if messages++; !yield(e, nil) {
+				return
+			}
+		}
+		shown.total.Store(messages)
+		shown.roughly.Store(false)
+	}
+}
+
+// maxIgnored is the number of ignored keys that an import names.
+const maxIgnored = 10
+
+// notingIgnored names each key that is ignored, where it first occurs.
+func notingIgnored(c *call, name string, entries iter.Seq2[*msgfile.Entry, error]) iter.Seq2[*msgfile.Entry, error] {
+	return func(yield func(*msgfile.Entry, error) bool) {
+		var named []string
+		hint := ` Only "body" becomes the body; ` + msgfile.BodyHint + "."
+		for e, err := range entries {
+			if before := len(named); err == nil && before <= maxIgnored {
+				for _, key := range e.Ignored {
+					if key = fmt.Sprintf("%.40q", key); len(named) <= maxIgnored && !slices.Contains(named, key) {
+						named = append(named, key)
+					}
+				}
+				if len(named) > maxIgnored {
+					named[maxIgnored] = "further keys"
+				}
+				if len(named) > before {
+					c.notef("%s: line %d: ignoring %s, here and in later lines.%s", name, e.At, strings.Join(named[before:], ", "), hint)
+					hint = ""
+				}
+			}
+			if !yield(e, err) {
+				return
+			}
+		}
+	}
+}
+
 // entriesAfter yields the messages of a file after the first n, which must have a checksum.
-func entriesAfter(r io.Reader, name, topic string, n int64, sum uint32) iter.Seq2[*msgfile.Entry, error] {
+func entriesAfter(all iter.Seq2[*msgfile.Entry, error], name string, n int64, sum uint32) iter.Seq2[*msgfile.Entry, error] {
 	return func(yield func(*msgfile.Entry, error) bool) {
 		var read int64
 		changed := false
-		for e, err := range msgfile.Read(r, topic) {
+		for e, err := range all {
 			if err != nil {
 				yield(nil, fmt.Errorf("%s: %w", name, err))
 				return
@@ -121,79 +201,4 @@ func entriesAfter(r io.Reader, name, topic string, n int64, sum uint32) iter.Seq
 			yield(nil, notFoundf("%s has no messages", name))
 		}
 	}
-}
-
-// repeatedSends counts the messages that were stored at a later attempt.
-type repeatedSends struct{ atomic.Int64 }
-
-// OnSend implements [rocketmq.HookSend].
-func (r *repeatedSends) OnSend(_ context.Context, s rocketmq.SendInfo) {
-	if s.Attempts > 1 && s.Err == nil {
-		r.Add(1)
-	}
-}
-
-// transfer is the sending half of an import or a copy.
-type transfer struct {
-	*checkpoint
-	call        *call
-	client      *rocketmq.Client
-	topic, verb string
-	typed       bool                        // the user types the input, so progress would disturb
-	advance     func(*msgfile.Entry)        // moves the checkpoint past an entry that is stored
-	describe    func(*msgfile.Entry) string // for errors
-	stopped     func()                      // if not nil, may move the checkpoint once more after a failure
-}
-
-// run sends the entries, and finishes the checkpoint.
-func (t *transfer) run(ctx context.Context, entries iter.Seq2[*msgfile.Entry, error]) error {
-	if t.found && !t.resumed && !t.call.cmd.Bool("force") {
-		t.release()
-		return errors.New("the same command has stopped halfway; continue with --resume, or send all again with --force")
-	}
-	err := t.send(ctx, entries)
-	if n := t.call.repeated.Load(); n > 0 {
-		t.call.notef("Sent %s again after a failure. The topic may have duplicates.", count(n, "message"))
-	}
-	failed, unsure := errors.AsType[*msgfile.SendError](err)
-	if unsure = unsure && (t.Messages > 0 || exitCode(err) != exitDenied); unsure {
-		err = fmt.Errorf("%s: %w\nUp to %d further messages may be stored", t.describe(failed.Entry), err, msgfile.RoundMessages)
-	}
-	return t.finish(err, t.Messages > 0 || t.resumed || unsure)
-}
-
-func (t *transfer) send(ctx context.Context, entries iter.Seq2[*msgfile.Entry, error]) (err error) {
-	// An attempt that is given up early may be stored nevertheless, and so twice.
-	limit := t.call.cmd.Duration("timeout")
-	p, err := producer.New(t.client, producer.WithTimeout(2*limit), producer.WithAttemptTimeout(limit))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, p.Close(context.WithoutCancel(ctx))) }()
-	if len(t.Queues) == 0 {
-		if t.Queues, err = p.Queues(ctx, t.topic); err != nil {
-			return err
-		}
-	}
-	if err := t.save(); err != nil {
-		return err
-	}
-	shown := new(progressLine)
-	if !t.typed {
-		shown = t.call.startProgress(t.verb, "message", 0)
-	}
-	defer shown.stop()
-	s := msgfile.Sender{Producer: p, Queues: t.Queues, Stored: func(round []*msgfile.Entry) error {
-		for _, e := range round {
-			t.advance(e)
-		}
-		t.Messages += int64(len(round))
-		shown.done.Add(int64(len(round)))
-		return t.save()
-	}}
-	if err = s.Send(ctx, entries); err != nil && t.stopped != nil {
-		t.stopped()
-		err = errors.Join(err, t.save())
-	}
-	return err
 }

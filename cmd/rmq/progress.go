@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"sync/atomic"
 	"time"
@@ -16,7 +17,11 @@ const progressInterval = 250 * time.Millisecond
 
 // progressLine shows on standard error how far a command is. The zero value only counts.
 type progressLine struct {
-	done atomic.Int64
+	done    atomic.Int64
+	passed  atomic.Int64 // read, but not selected
+	earlier atomic.Int64 // the part of done that is from earlier runs
+	total   atomic.Int64 // of done and passed at the end; 0 while it is unknown
+	roughly atomic.Bool  // total is an estimate
 
 	call           *call
 	stdout, stderr io.Writer // of the call, which gets others meanwhile
@@ -26,8 +31,9 @@ type progressLine struct {
 	midLine        bool     // other output has not ended its line
 }
 
-// startProgress shows "Resent 12 dead letters", with the total if that is not 0, or only the verb if
-// there is no noun. It does nothing unless standard error is a terminal. The caller must call stop.
+// startProgress shows "Resent 12 dead letters", with the total and the time left if the total is not 0,
+// or only the verb if there is no noun. It does nothing unless standard error is a terminal. The caller
+// must call stop.
 func (c *call) startProgress(verb, noun string, total int64) *progressLine {
 	if !c.watched {
 		return new(progressLine)
@@ -36,6 +42,7 @@ func (c *call) startProgress(verb, noun string, total int64) *progressLine {
 	if c.stderr = (erasingWriter{p, c.stderr}); c.terminal {
 		c.stdout = erasingWriter{p, c.stdout}
 	}
+	p.total.Store(total)
 	begin := time.Now()
 	p.drawing.Go(func(ctx context.Context) {
 		tick := time.NewTicker(progressInterval)
@@ -43,7 +50,7 @@ func (c *call) startProgress(verb, noun string, total int64) *progressLine {
 		for {
 			select {
 			case <-tick.C:
-				p.draw(progressText(verb, noun, p.done.Load(), total, time.Since(begin)))
+				p.draw(p.text(verb, noun, time.Since(begin)))
 			case <-ctx.Done():
 				return
 			}
@@ -63,15 +70,38 @@ func (c *call) startProgressBesideOutput(verb, noun string) *progressLine {
 	return c.startProgress(verb, noun, 0)
 }
 
-func progressText(verb, noun string, done, total int64, took time.Duration) string {
-	rate, since := float64(done)/took.Seconds(), took.Truncate(time.Second)
-	switch {
-	case noun == "":
-		return fmt.Sprintf("%s, %v", verb, since)
-	case total > 0:
-		return fmt.Sprintf("%s %d of %s, %.0f/s, %v", verb, done, count(total, noun), rate, since)
+// resumeAt counts what earlier runs have done, but not for the rate.
+func (p *progressLine) resumeAt(done int64) {
+	p.earlier.Store(done)
+	p.done.Store(done)
+}
+
+// findTotal lets f find the total while the command works, unless nobody would see it.
+func (p *progressLine) findTotal(f func(context.Context) int64) {
+	if p.drawing != nil {
+		p.drawing.Go(func(ctx context.Context) { p.total.Store(f(ctx)) })
 	}
-	return fmt.Sprintf("%s %s, %.0f/s, %v", verb, count(done, noun), rate, since)
+}
+
+func (p *progressLine) text(verb, noun string, took time.Duration) string {
+	done, passed, total := p.done.Load(), p.passed.Load(), p.total.Load()
+	rate, when := float64(done+passed-p.earlier.Load())/took.Seconds(), took.Truncate(time.Second).String()
+	if noun == "" {
+		return verb + ", " + when
+	}
+	amount, known := count(done, noun), total > 0 && total >= done+passed
+	switch {
+	case known && passed > 0:
+		amount += fmt.Sprintf(", read %d of %d", done+passed, total)
+	case known && p.roughly.Load():
+		amount = fmt.Sprintf("%d of about %s", done, count(total, noun))
+	case known:
+		amount = fmt.Sprintf("%d of %s", done, count(total, noun))
+	}
+	if known && rate > 0 {
+		when = fmt.Sprint(time.Duration(math.Ceil(float64(total-done-passed)/rate))*time.Second, " left")
+	}
+	return fmt.Sprintf("%s %s, %.0f/s, %s", verb, amount, rate, when)
 }
 
 // draw uses no escape sequences, which some terminals of Windows would print.

@@ -6,9 +6,11 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -66,4 +68,47 @@ func TestProgressOnlyOnATerminal(t *testing.T) {
 	require.Regexp(t, `\r {20,}\rResent 3 dead letters to watched.\r\n$`, string(rest))
 	require.NoError(t, piped.Wait())
 	require.Equal(t, "Resent 3 dead letters to piped.\n", out.String())
+}
+
+func TestTransfersShowTheirTotal(t *testing.T) {
+	slow.Test(t)
+	s, cluster := withCluster(t, testbroker.Topic("to", 1))
+	s.pipe(numbered(700)).ok("topic import orders")
+	last := cluster.Messages("orders")[699].StoredAt
+	require.Eventually(t, func() bool { return time.Since(last) > 2*time.Millisecond }, patience, time.Millisecond)
+	s.pipe(numbered(100)).ok("topic import orders")
+	pull := func() *testbroker.Rule {
+		return cluster.On(testbroker.PullMessage).Where(func(c *testbroker.Call) bool {
+			field, _ := c.Field("queueOffset")
+			offset, _ := strconv.Atoi(field)
+			return offset > 10 && offset < 600
+		})
+	}
+	send := func() *testbroker.Rule { return cluster.On(testbroker.SendBatch) }
+	for _, c := range []struct {
+		line, want string
+		held       func() *testbroker.Rule
+	}{
+		{"import to " + tempFile(t, numbered(100)), `Imported 0 of 100 messages`, send},
+		{"import to " + tempFile(t, strings.Repeat(`{"body":"same"}`+"\n", 10000)), `Imported 0 of about (99|100)\d\d messages`, send},
+		{"copy orders to --from 10", `Copied 0 of 790 messages`, send},
+		{"copy orders to --count 50", `Copied 0 of 50 messages`, send},
+		{fmt.Sprint("export orders ", tempFile(t, ""), " --until @", last.UnixMilli()), `Exported \d+ of about (699|70\d) messages`, pull},
+		{"export orders --tag key0 " + tempFile(t, ""), `Exported 0 messages, read \d+ of 800, \d+/s, \w+ left`, pull},
+	} {
+		held := c.held().Hold()
+		screen, terminal := openPTY(t)
+		cmd := s.process("topic " + c.line + " --timeout 20s")
+		cmd.Stderr = terminal
+		require.NoError(t, cmd.Start())
+		require.NoError(t, terminal.Close())
+		for seen := ""; !regexp.MustCompile(c.want).MatchString(seen); {
+			char, err := screen.ReadByte()
+			require.NoError(t, err, "%s: %q", c.line, seen)
+			seen += string(char)
+		}
+		held.Release()
+		held.Remove()
+		require.NoError(t, cmd.Wait(), c.line)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 )
 
@@ -38,20 +39,24 @@ func TestFormat(t *testing.T) {
 	entries, err := readAll("\ufeff\r\n" + line)
 	require.NoError(t, err)
 	m.Topic = "T"
-	require.Equal(t, []*Entry{{Message: *m.Message(), Broker: "b", Queue: 3, At: 2, Sum: entries[0].Sum}}, entries)
+	require.Equal(t, []*Entry{{Message: *m.Message(), Broker: "b", Queue: 3, At: 2, Sum: entries[0].Sum, line: line[:len(line)-1]}}, entries)
 }
 
 func TestBadLinesAreNamed(t *testing.T) {
 	for line, want := range map[string]string{
-		`hello`:                                   `want a JSON object at column 1, found "hello"`,
-		`[{"body":"x"}]`:                          "want a JSON object",
-		`{"body":"x`:                              "ends where a closing quote",
-		`{`:                                       "on one line",
-		`{"body":"x"}{"body":"y"}`:                "want the end of the line at column 13",
-		`{"body":"x",}`:                           "want a string",
-		`{"body":{"a":1}}`:                        `"body": want a string`,
-		`{"body":""}`:                             "the body is empty",
-		`{"tag":"x"}`:                             `want either "body" or "bodyBase64"`,
+		`hello`:                              `want a JSON object at column 1, found "hello"; to send each line as a body`,
+		`[{"body":"x"}]`:                     "want a JSON object",
+		`{"body":"x`:                         "ends where a closing quote",
+		`{`:                                  "on one line",
+		`{"body":"x"}{"body":"y"}`:           "want the end of the line at column 13",
+		`{"body":"x",}`:                      "want a string",
+		`{"body":{"a":1}}`:                   `"body": want a string`,
+		`{"body":"x","tag":"a|\u0002"}`:      "separator",
+		`{"body":"x","keys":[""]}`:           "must not be empty",
+		`{"body":"x","properties":{"n":""}}`: "is empty",
+		`{"body":"x","properties":{"":"1"}}`: "no name",
+		`{"body":"x","properties":{"a\u0001":"1"}}`: "separators",
+		`{"tag":"x"}`:                             `want either "body" or "bodyBase64"; to send each line as a body, use rmq send`,
 		`{"body":"x","bodyBase64":"eA=="}`:        "want either",
 		`{"bodyBase64":"e!"}`:                     "illegal base64",
 		`{"body":"x","body":"y"}`:                 "occurs twice",
@@ -84,22 +89,35 @@ func TestLargestBodyOfControlCharacters(t *testing.T) {
 	require.True(t, bytes.Equal(body, entries[0].Body))
 }
 
+func TestPropertiesThatNoBrokerStores(t *testing.T) {
+	_, err := readAll(`{"body":"x","tag":"` + strings.Repeat("t", rocketmq.MaxProperties-20) + `"}`)
+	require.ErrorIs(t, err, rocketmq.ErrTooLarge)
+}
+
+// The line of any stored message can be read.
+func FuzzStoredProperties(f *testing.F) {
+	f.Add("TAGS\x01 a||b\x01\x02KEYS\x01k\t1  \n\x02__SHARDINGKEY\x01\x01\x02\xff\x01\xfe\x02DELAY\x013\x02e\x01")
+	f.Fuzz(func(t *testing.T, properties string) {
+		var m rocketmq.MessageView
+		view.Properties(&m, properties[:min(len(properties), 4096)], new([]string))
+		_, err := readAll(string(Append(nil, &m)))
+		require.NoError(t, err)
+	})
+}
+
 // Each body survives, and no line can control a terminal.
 func FuzzRoundTrip(f *testing.F) {
 	for _, body := range []string{"plain text, long enough for words", "\xff\xfe\x00", "\ufffd\U000e0001\U0001f600\x7f\u0085", `1234567"\12345678`, "\xed\xa0\x80"} {
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if len(body) == 0 {
-			return
-		}
 		line := string(Append(nil, &rocketmq.MessageView{Body: body}))
 		require.True(t, json.Valid([]byte(line)), line)
 		require.Equal(t, len(line)-1, strings.IndexFunc(line, func(r rune) bool { return !strconv.IsGraphic(r) }))
 		require.Equal(t, utf8.Valid(body), strings.Contains(line, `"body":`))
 		entries, err := readAll(line)
 		require.NoError(t, err)
-		require.Equal(t, body, entries[0].Body)
+		require.Equal(t, string(body), string(entries[0].Body))
 	})
 }
 
@@ -129,7 +147,7 @@ func FuzzRead(f *testing.F) {
 		}
 		require.Equal(t, body+string(want.Body), string(got.Body))
 		require.Equal(t, strings.Join(want.Keys, "\x00"), strings.Join(got.Keys, "\x00"))
-		got.Body, want.Body, got.Keys, want.Keys = nil, nil, nil, nil
+		got.Body, want.Body, got.Keys, want.Keys, got.Ignored = nil, nil, nil, nil, nil
 		require.Equal(t, want, got)
 	})
 }

@@ -16,16 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 )
 
-// Entry is a message to send, and where it comes from.
-type Entry struct {
-	rocketmq.Message
-	Broker string // of the queue that it was in
-	Queue  int
-	At     int64  // the number of its line; in a topic, its offset
-	Sum    uint32 // the checksum of the lines up to its own, without empty ones
-}
-
-// Read yields the messages of a file as valid messages for a topic. It skips empty lines. An error
+// Read yields the messages of a file as prepared entries for a topic. It skips empty lines. An error
 // names its line, and is the last item.
 func Read(r io.Reader, topic string) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
@@ -36,12 +27,12 @@ func Read(r io.Reader, topic string) iter.Seq2[*Entry, error] {
 				continue
 			}
 			sum = crc32.Update(sum, crc32.IEEETable, line)
-			e := &Entry{Message: rocketmq.Message{Topic: topic}, At: number, Sum: sum}
+			e := &Entry{Message: rocketmq.Message{Topic: topic}, At: number, Sum: sum, line: string(line)}
 			if err == nil {
-				err = e.parse(string(line))
+				err = e.parse(e.line)
 			}
 			if err == nil {
-				err = e.Validate()
+				err = e.Prepare()
 			}
 			if err != nil {
 				yield(nil, fmt.Errorf("line %d: %w", number, err))
@@ -68,6 +59,15 @@ const (
 
 var usedKeys = [...]string{"body", "bodyBase64", "tag", "keys", "shardingKey", "properties", "broker", "queue"}
 
+// listedKeys are those that rmq prints besides the keys of an export, in lines that have the first of them.
+var listedKeys = []string{
+	"offsetId", "storedIn", "systemProperties", "bornAt", "bornHost", "dueAt", "attempt",
+	"resent", "discarded", "reason", "error", "partial", "failedBrokers",
+}
+
+// BodyHint is for those whose lines are payloads rather than messages.
+const BodyHint = "to send each line as a body, use rmq send"
+
 // parse sets the fields that a line has. They share its memory.
 func (e *Entry) parse(line string) error {
 	if !utf8.ValidString(line) {
@@ -76,15 +76,22 @@ func (e *Entry) parse(line string) error {
 	s := scanner{line: line, rest: line}
 	var seen [len(usedKeys)]bool
 	bodies := 0
+	if s.skipSpace(); !strings.HasPrefix(s.rest, "{") {
+		s.want("a JSON object")
+		return fmt.Errorf("%w; %s", s.err, BodyHint)
+	}
 	s.list('{', '}', "a JSON object", func() {
 		name := s.name()
 		key := slices.Index(usedKeys[:], name)
 		switch {
 		case s.err != nil:
+		case name == "id", name == "topic", name == "offset", name == "storedAt":
+			s.skip()
 		case key < 0:
 			if meant := misspelt(name); meant != "" {
 				s.failf("unknown key %q; did you mean %q?", name, meant)
 			}
+			e.Ignored = append(e.Ignored, name)
 			s.skip()
 		case seen[key]:
 			s.failf("the key %q occurs twice", name)
@@ -102,8 +109,13 @@ func (e *Entry) parse(line string) error {
 	if s.skipSpace(); s.rest != "" {
 		s.want("the end of the line")
 	}
-	if bodies != 1 {
+	if bodies == 0 {
+		s.failf(`want either "body" or "bodyBase64"; %s`, BodyHint)
+	} else if bodies > 1 {
 		s.failf(`want either "body" or "bodyBase64"`)
+	}
+	if slices.Contains(e.Ignored, listedKeys[0]) {
+		e.Ignored = slices.DeleteFunc(e.Ignored, func(name string) bool { return slices.Contains(listedKeys, name) })
 	}
 	return s.err
 }
@@ -139,10 +151,6 @@ func (e *Entry) parseValue(s *scanner, key int) {
 // misspelt returns the key that an unknown one probably stands for, or "". Other unknown keys are
 // ignored, because later versions may print more.
 func misspelt(name string) string {
-	switch name {
-	case "id", "topic", "offset", "storedAt":
-		return ""
-	}
 	name = strings.Map(func(r rune) rune {
 		if r == '_' || r == '-' || r == ' ' {
 			return -1
