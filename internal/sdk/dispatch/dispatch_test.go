@@ -122,9 +122,27 @@ func TestOrderedLaneHasOneWorker(t *testing.T) {
 	require.Equal(t, Status{}, a.Status())
 }
 
+// The first calls of a worker, and one after a look at it, have their own beginning.
+func TestTickAfterLook(t *testing.T) {
+	for _, w := range []*worker{{}, {quick: true}} {
+		var s Stats
+		var seen time.Time
+		began := time.Now().Add(-time.Minute)
+		w.since.Store(began.UnixNano())
+		if w.quick {
+			require.True(t, w.noteIfOlder(&seen))
+			require.False(t, w.noteIfOlder(&seen))
+			require.True(t, seen.Equal(began))
+		}
+		w.tick(&s)
+		require.Greater(t, w.since.Load(), began.UnixNano())
+		require.InDelta(t, float64(time.Minute), float64(s.CallTime.Load()), 1e9)
+	}
+}
+
 // Slow calls are measured one by one, quick ones in groups.
 func TestTick(t *testing.T) {
-	w := &worker{}
+	w := &worker{quick: true}
 	var s Stats
 	w.tick(&s)
 	began := w.since.Load()
@@ -135,7 +153,7 @@ func TestTick(t *testing.T) {
 	}
 	w.since.Store(time.Now().Add(-time.Minute).UnixNano())
 	w.tick(&s)
-	require.True(t, w.slow)
+	require.False(t, w.quick)
 	for range 3 {
 		before := time.Now().UnixNano()
 		w.since.Store(before - int64(time.Second))
@@ -144,7 +162,7 @@ func TestTick(t *testing.T) {
 	}
 	w.since.Store(time.Now().UnixNano())
 	w.tick(&s)
-	require.False(t, w.slow)
+	require.True(t, w.quick)
 	w.ok = 30
 	w.idle(&s)
 	require.Zero(t, w.since.Load())

@@ -21,9 +21,9 @@ type worker struct {
 	goroutine atomic.Uint64 // its number in stack traces
 	header    [32]byte      // for noteGoroutine
 
-	since     atomic.Int64 // when the current call began, ns since 1970; 0: none runs. See tick.
+	since     atomic.Int64 // when the current call began, ns since 1970; 0: none runs; negative: it has been read. See tick.
 	calls     int          // since then
-	slow      bool         // calls take long enough to measure each of them
+	quick     bool         // calls are too short to measure each of them
 	ok        int          // messages done since the statistics were updated
 	held      int64        // bytes of the client's budget, for inflated bodies
 	inflating bool         // it has a turn of that budget
@@ -112,9 +112,9 @@ func (w *worker) abandonCall(before time.Time) (call, bool) {
 	return w.call, true
 }
 
-// Reading the clock costs as much as the rest of a quick call. So it is read every
-// callsPerTick calls, and for each call if they take longer than slowCall on average. The
-// reported beginning of a call is wrong by callsPerTick * slowCall at most.
+// Reading the clock costs as much as the rest of a quick call. So it is read only every callsPerTick
+// calls while they take at most slowCall on average, and after each look at the worker. If calls become
+// slow, the reported beginning of one is thus early by at most the interval of the watchdog.
 const (
 	callsPerTick = 16
 	slowCall     = 50 * time.Microsecond
@@ -122,13 +122,13 @@ const (
 
 // tick notes that a call begins.
 func (w *worker) tick(s *Stats) {
-	if w.calls++; !w.slow && w.calls < callsPerTick && w.since.Load() != 0 {
+	if w.calls++; w.quick && w.calls < callsPerTick && w.since.Load() > 0 {
 		return
 	}
 	now := time.Now().UnixNano()
 	if last := w.since.Swap(now); last != 0 {
-		took := time.Duration(now - last)
-		w.slow = took > slowCall*time.Duration(w.calls)
+		took := time.Duration(now - max(last, -last))
+		w.quick = took <= slowCall*time.Duration(w.calls)
 		s.handled(w.calls, took, w.ok)
 		w.ok = 0
 	}
@@ -138,7 +138,7 @@ func (w *worker) tick(s *Stats) {
 // idle notes that the worker has left its work.
 func (w *worker) idle(s *Stats) {
 	if last := w.since.Swap(0); last != 0 {
-		s.handled(w.calls+1, time.Duration(time.Now().UnixNano()-last), w.ok)
+		s.handled(w.calls+1, time.Duration(time.Now().UnixNano()-max(last, -last)), w.ok)
 	}
 	w.calls, w.ok = 0, 0
 }
@@ -146,6 +146,10 @@ func (w *worker) idle(s *Stats) {
 // noteIfOlder sets t to the beginning of the current call, if one runs and t is zero or later.
 func (w *worker) noteIfOlder(t *time.Time) bool {
 	ns := w.since.Load()
+	if ns > 0 {
+		w.since.CompareAndSwap(ns, -ns)
+	}
+	ns = max(ns, -ns)
 	older := ns != 0 && (t.IsZero() || ns < t.UnixNano())
 	if older {
 		*t = time.Unix(0, ns)
