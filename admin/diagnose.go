@@ -23,11 +23,14 @@ const (
 	StuckNoOwner    rocketmq.StuckReason = "no owner"    // members subscribe, but none has taken the queue
 	StuckNoProgress rocketmq.StuckReason = "no progress" // the owner finishes nothing, and does not say why
 	StuckUnknown    rocketmq.StuckReason = "unknown"     // it cannot be told whether the queue moves; see Error
+	StuckBeyondEnd  rocketmq.StuckReason = "beyond end"  // the queue ends before the group's offset, so new messages are missed
+	StuckBehind     rocketmq.StuckReason = "behind"      // an ordered queue moves, but is far behind the others; never Stuck
 )
 
 // DiagnoseOptions has the settings for [Client.Diagnose].
 type DiagnoseOptions struct {
-	// StuckAfter is how long a queue must stand still to count as stuck. The default is 3 s.
+	// StuckAfter is how long a queue must stand still to count as stuck. The default is 3 s. A call that is
+	// ordinary for its member may take longer. [StuckBehind] takes four times as long.
 	StuckAfter time.Duration
 	// Stacks asks members with a hanging handler for its stack, which pauses their process for a moment.
 	Stacks bool
@@ -51,16 +54,19 @@ type QueueDiagnosis struct {
 	Owner string // a client id; "" if there is none, or members share the queue
 	// Reason is "" if the queue moves or has nothing to do. A busy queue may have one without being Stuck.
 	Reason rocketmq.StuckReason
-	Stuck  bool // For has reached StuckAfter
+	Stuck  bool // For has reached StuckAfter, or the reason is StuckBeyondEnd
 	// For is how long the queue has stood still. If no member can tell, it is the age of the first
 	// waiting message, which may be longer.
-	For     time.Duration
-	Error   string           // of the last attempt or request, or why the reason is unknown
-	Message *BlockingMessage // nil unless a single message holds up the queue
+	For   time.Duration
+	Error string // of the last attempt or request, or what the reason is inferred from
+	// Message is nil unless a single message is known to hold up the queue. It is never a guess: if a
+	// member may just be slow, the reason is StuckUnknown.
+	Message *BlockingMessage
+	HotKey  string // with StuckBehind, the key of most waiting messages; "" if none is known
 }
 
 // BlockingMessage is a message that holds up its queue. Only members of this SDK that have handlers
-// report Failures and Stack.
+// report Failures. Java's have a Stack if it is clear which of their threads has the message.
 type BlockingMessage struct {
 	Offset   int64
 	ID, Key  string // Key is the sharding key, or the one that the consumer has derived
@@ -79,8 +85,12 @@ func (q QueueDiagnosis) Summary() string {
 		return fmt.Sprintf("the message at offset %d keeps failing", m.Offset)
 	case m != nil && q.Reason == rocketmq.StuckHandler:
 		return fmt.Sprintf("the handler of the message at offset %d has not returned", m.Offset)
-	case m != nil && q.Reason == StuckNoProgress:
-		return fmt.Sprintf("the owner does not finish the message at offset %d", m.Offset)
+	case q.Reason == StuckBeyondEnd:
+		return fmt.Sprintf("the group is at offset %d, but the queue ends at %d", q.Offset, q.End)
+	case q.Reason == StuckBehind && q.HotKey != "":
+		return fmt.Sprintf("it moves, but is %v behind, and most waiting messages have the key %q", rounded(q.Behind), q.HotKey)
+	case q.Reason == StuckBehind:
+		return fmt.Sprintf("it moves, but is %v behind, unlike the other queues", rounded(q.Behind))
 	}
 	return cmp.Or(map[rocketmq.StuckReason]string{
 		rocketmq.StuckLock:           "another client holds the lock of the queue",
@@ -104,11 +114,12 @@ const (
 	defaultStuckAfter = 3 * time.Second
 	// secondLook is longer than the second for which Java suspends a queue after a failure.
 	secondLook = 1500 * time.Millisecond
+	maxLooks   = 3
 )
 
 // Diagnose returns the lag of a group, and what each of its queues is waiting for. Members of this SDK
 // that have handlers report that themselves. For others, such as Java's, it is inferred from their offsets
-// and times; Diagnose may then wait 1.5 s to see whether a queue moves.
+// and times; Diagnose may then wait up to 3 s to see whether a queue moves.
 //
 // Errors are those of [Client.Lag]. If members cannot be asked, their queues have the reason [StuckUnknown].
 func (a *Client) Diagnose(ctx context.Context, group string, o DiagnoseOptions) (Diagnosis, error) {
@@ -158,14 +169,16 @@ type diagnosing struct {
 	a       *Client
 	rt      *client.Runtime
 	brokers brokerSet
-	silent  sync.Map // the error of each client that has timed out, so that its other groups do not wait, too
+	silent  sync.Map // the error of each client or server that has timed out, so that its other groups do not wait, too
 }
 
 // examination is what is known of a group so far.
 type examination struct {
 	Diagnosis
-	members, earlier []memberState // earlier: at the first look, if there has been a second one
-	undecided        bool          // a second look would tell more
+	began     time.Time // when the ages of its messages were read
+	members   []memberState
+	earlier   [][]memberState // the members at the looks before
+	undecided bool            // another look would tell more
 }
 
 func (a *Client) diagnose(ctx context.Context, lags []GroupLag, lagErr error, o DiagnoseOptions) ([]Diagnosis, error) {
@@ -177,14 +190,18 @@ func (a *Client) diagnose(ctx context.Context, lags []GroupLag, lagErr error, o 
 	all, err := collect(ctx, lags, func(ctx context.Context, l GroupLag) ([]*examination, error) {
 		e := &examination{Diagnosis: Diagnosis{Lag: l}}
 		s.addAges(ctx, l)
+		e.began = time.Now()
 		s.examine(ctx, e)
 		return []*examination{e}, context.Cause(ctx)
 	})
-	again := slices.DeleteFunc(slices.Clone(all), func(e *examination) bool { return !e.undecided })
-	if err == nil && len(again) > 0 {
+	for look := 1; look < maxLooks && err == nil; look++ {
+		again := slices.DeleteFunc(slices.Clone(all), func(e *examination) bool { return !e.undecided })
+		if len(again) == 0 {
+			break
+		}
 		clock.Sleep(ctx, clock.Real(), secondLook)
 		_, err = collect(ctx, again, func(ctx context.Context, e *examination) ([]struct{}, error) {
-			e.earlier = e.members
+			e.earlier = append(e.earlier, e.members)
 			s.examine(ctx, e)
 			return nil, context.Cause(ctx)
 		})
@@ -194,6 +211,11 @@ func (a *Client) diagnose(ctx context.Context, lags []GroupLag, lagErr error, o 
 	}
 	s.addFailures(ctx, all)
 	return collect(ctx, all, func(ctx context.Context, e *examination) ([]Diagnosis, error) {
+		if s.Stacks {
+			s.addJavaStacks(ctx, e)
+		}
+		s.markBeyondEnd(ctx, e)
+		s.markBehind(ctx, e)
 		a.identify(ctx, e.Queues)
 		return []Diagnosis{e.Diagnosis}, context.Cause(ctx)
 	})
@@ -245,7 +267,7 @@ func (s *diagnosing) examine(ctx context.Context, e *examination) {
 		e.Members = append(e.Members, m.GroupMember)
 	}
 	markConflicts(e.Members)
-	e.judge(s.rt, s.queuesOf(ctx, e), s.StuckAfter)
+	s.judge(ctx, e)
 }
 
 func (s *diagnosing) ask(ctx context.Context, group string, c Connection) memberState {
@@ -253,9 +275,7 @@ func (s *diagnosing) ask(ctx context.Context, group string, c Connection) member
 		return memberState{GroupMember: GroupMember{Connection: c, Err: err.(error)}}
 	}
 	m := askMember(ctx, s.rt, group, c, false)
-	if errors.Is(m.Err, rocketmq.ErrTimeout) || refused(m.Err, rocketmq.Code(wire.RespConsumeMsgTimeout)) {
-		s.silent.Store(c.ClientID, m.Err)
-	}
+	s.noteTimeout(c.ClientID, m.Err)
 	hangs := func(r wire.QueueReport) bool { return r.BusyFor > 0 && millis(r.BusyFor) >= s.StuckAfter }
 	if s.Stacks && slices.ContainsFunc(m.reports, hangs) {
 		if withStacks := askMember(ctx, s.rt, group, c, true); withStacks.Err == nil {
@@ -263,6 +283,12 @@ func (s *diagnosing) ask(ctx context.Context, group string, c Connection) member
 		}
 	}
 	return m
+}
+
+func (s *diagnosing) noteTimeout(who string, err error) {
+	if errors.Is(err, rocketmq.ErrTimeout) || refused(err, rocketmq.Code(wire.RespConsumeMsgTimeout)) {
+		s.silent.Store(who, err)
+	}
 }
 
 // identify reads the blocking messages of which only the offset is known, if the user may.

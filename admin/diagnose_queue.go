@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -46,25 +45,26 @@ func (s *diagnosing) queuesOf(ctx context.Context, e *examination) []QueueLag {
 }
 
 // judge sets the diagnosis of each queue from what the members have said.
-func (e *examination) judge(rt *client.Runtime, queues []QueueLag, after time.Duration) {
+func (s *diagnosing) judge(ctx context.Context, e *examination) {
 	e.Queues, e.undecided = nil, false
-	for _, l := range queues {
+	for _, l := range s.queuesOf(ctx, e) {
 		q := QueueDiagnosis{QueueLag: l}
 		owner := ownerOf(e.members, l.Queue)
 		if owner != nil {
 			q.Owner = owner.ClientID
 		}
-		switch m, r := reportOf(rt, e.members, l.Queue); {
+		switch m, r := reportOf(s.rt, e.members, l.Queue); {
 		case r != nil:
 			q.Owner = m.ClientID
 			q.fromReport(r)
+			q.excuseSlow(m, s.pace(m, l.Queue))
 		case l.Lag == 0, owner != nil && owner.reporting, len(e.members) > 0 && e.members[0].Broadcasting:
 		case owner != nil:
-			e.infer(&q, owner, after)
+			s.infer(ctx, e, &q, owner)
 		default:
-			e.withoutOwner(&q, after)
+			e.withoutOwner(&q, s.StuckAfter)
 		}
-		q.Stuck = q.Reason != "" && q.Reason != StuckUnknown && q.For >= after
+		q.Stuck = q.Reason != "" && q.Reason != StuckUnknown && q.For >= s.StuckAfter
 		e.Queues = append(e.Queues, q)
 	}
 }
@@ -117,62 +117,31 @@ func (q *QueueDiagnosis) fromReport(r *wire.QueueReport) {
 	}
 }
 
+// excuseSlow takes back the reason of a queue that only waits for calls of their member's usual length.
+func (q *QueueDiagnosis) excuseSlow(m *memberState, p pace) {
+	if q.For < p.after || q.Reason != rocketmq.StuckHandler && q.Reason != rocketmq.StuckNoFreeHandler {
+		return
+	}
+	longest := q.For
+	if q.Message == nil { // it waits for its turn
+		longest = 0
+		for _, r := range m.reports {
+			longest = max(longest, millis(r.BusyFor))
+		}
+	}
+	switch {
+	case !p.ordinary(longest):
+	case p.ok > 0:
+		*q = QueueDiagnosis{QueueLag: q.QueueLag, Owner: q.Owner}
+	case longest >= p.after: // the mean may be that of calls that hung
+		*q = QueueDiagnosis{QueueLag: q.QueueLag, Owner: q.Owner, Reason: StuckUnknown}
+		q.Error = "a call has run for " + rounded(longest).String() + ", and none has succeeded lately; " + p.measure()
+	}
+}
+
 // ageUnknown is for a queue of which only Behind could tell how long it has stood still.
 func (q *QueueDiagnosis) ageUnknown(state string) {
 	q.Reason, q.For, q.Error = StuckUnknown, 0, state+", and the age of the messages is unknown"
-}
-
-// firstUnfinished returns the offset at which a member without reports stands, and whether it has that message.
-func firstUnfinished(s wire.ProcessQueueInfo) (offset int64, held bool) {
-	switch {
-	case s.TransactionCount > 0:
-		return s.TransactionMin, true
-	case s.CachedCount > 0:
-		return s.CachedMinOffset, true
-	}
-	return s.CommitOffset, false
-}
-
-// infer judges a queue with a lag whose owner has no reports. Java sets LastConsumeTime when an ordered
-// call begins, and when a concurrent one ends.
-func (e *examination) infer(q *QueueDiagnosis, owner *memberState, after time.Duration) {
-	state := owner.states[q.Queue]
-	offset, held := firstUnfinished(state)
-	if state.CommitOffset > q.Offset || q.Behind > 0 && q.Behind < after {
-		return // it has moved since its last commit, or the message is too young to be stuck
-	}
-	idle := min(time.Since(time.UnixMilli(state.LastConsumeTime)), q.Behind) // Behind limits the error of a wrong clock
-	var before wire.ProcessQueueInfo
-	first := ownerOf(e.earlier, q.Queue)
-	if first != nil {
-		before = first.states[q.Queue]
-	}
-	switch was, _ := firstUnfinished(before); {
-	case q.Behind == 0:
-		q.ageUnknown("the owner does not report")
-	case owner.Ordered && !state.Locked:
-		q.Reason, q.For = rocketmq.StuckLock, idle
-	case !held && idle >= max(after, longestPull):
-		q.Reason, q.For = StuckNoProgress, idle
-	case !held:
-	case offset < q.Offset && first != nil && was == offset:
-		q.Reason, q.For = StuckNoProgress, q.Behind
-		q.Error = fmt.Sprintf("the group has been moved to offset %d, but the owner is still at %d", q.Offset, offset)
-	case idle >= after && state.TransactionCount > 0 && e.earlier != nil:
-		q.Reason, q.For, q.Message = rocketmq.StuckHandler, idle, &BlockingMessage{Offset: offset}
-	case e.earlier == nil:
-		e.undecided = true
-	case first == nil || was != offset:
-	case owner.Ordered && state.LastConsumeTime > before.LastConsumeTime:
-		q.Reason, q.For, q.Message = rocketmq.StuckSuspended, q.Behind, &BlockingMessage{Offset: offset}
-	case idle >= after && owner.Ordered: // no call has the message, so it may not be at fault
-		q.Reason, q.For = StuckNoProgress, idle
-		q.Error = "a call from before a skip or reset hangs, all its threads are busy, or it pauses after a failure"
-	case idle >= after:
-		q.Reason, q.For, q.Message = StuckNoProgress, idle, &BlockingMessage{Offset: offset}
-	default:
-		q.Reason, q.Error = StuckUnknown, "the owner does not report, and its offset has not moved for "+secondLook.String()
-	}
 }
 
 // withoutOwner judges a queue with a lag that no member lists as its own.

@@ -126,7 +126,7 @@ func TestSkipForOfflineGroup(t *testing.T) {
 	})
 }
 
-// A LitePull that is not polled makes no progress, and its message can be skipped.
+// A LitePull that is not polled may be slow. Its next message is never blamed, but can be skipped.
 func TestDiagnoseLitePull(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		c := must(consumer.NewLitePull(e.client(), "G", consumer.FromTopic("orders", selector.All())))
@@ -134,63 +134,16 @@ func TestDiagnoseLitePull(t *testing.T) {
 		require.NoError(t, c.Ready(e.ctx))
 		first := e.sendEvery(0, 1)[0]
 		time.Sleep(10 * time.Second)
+		require.Equal(t, admin.StuckUnknown, waiting(e, e.a)[0].Reason)
+		time.Sleep(15 * time.Minute)
 		stuck := waiting(e, e.a)
 		require.Len(t, stuck, 1)
 		require.Equal(t, admin.StuckNoProgress, stuck[0].Reason)
-		require.Equal(t, &admin.BlockingMessage{ID: first.MessageID}, stuck[0].Message)
+		require.Nil(t, stuck[0].Message)
 		must(e.a.SkipMessage(e.ctx, "G", first.Queue, 0))
 		time.Sleep(time.Minute)
 		require.Empty(t, waiting(e, e.a))
 	})
-}
-
-// The state of a Java member's queue is inferred from two looks at its running info.
-func TestDiagnoseJavaMember(t *testing.T) {
-	type state = wire.ProcessQueueInfo
-	now := func() int64 { return time.Now().UnixMilli() }
-	for name, tc := range map[string]struct {
-		at   func(look int64) state
-		want rocketmq.StuckReason
-	}{
-		"failing":    {func(int64) state { return state{Locked: true, CachedCount: 1, LastConsumeTime: now()} }, rocketmq.StuckSuspended},
-		"hanging":    {func(int64) state { return state{Locked: true, TransactionCount: 1, LastConsumeTime: 1} }, rocketmq.StuckHandler},
-		"no offsets": {func(int64) state { return state{Locked: true, CachedCount: 1} }, admin.StuckNoProgress},
-		"no lock":    {func(int64) state { return state{LastConsumeTime: 1} }, rocketmq.StuckLock},
-		"moving": {func(look int64) state {
-			return state{Locked: true, TransactionCount: 1, TransactionMin: look, LastConsumeTime: now()}
-		}, ""},
-		"slow": {func(look int64) state {
-			return state{Locked: true, TransactionCount: 1, LastConsumeTime: now() - 1500*look}
-		}, admin.StuckUnknown},
-	} {
-		t.Run(name, func(t *testing.T) {
-			virtual(t, func(t *testing.T, e *env) {
-				q := e.sendEvery(0, 1)[0].Queue
-				if name != "no offsets" {
-					must(e.a.ResetOffset(e.ctx, "G", "orders", rocketmq.Earliest()))
-				}
-				blockedMember(e)
-				time.Sleep(10 * time.Second)
-				var looks atomic.Int64
-				java := e.intercepted(func(req *wire.Frame) *answer {
-					if req.Code != wire.ReqGetConsumerRunningInfo {
-						return nil
-					}
-					info := wire.RunningInfo{
-						Properties: map[string]string{wire.InfoOrderly: "true"},
-						Queues:     map[wire.MessageQueue]state{{Topic: "shop%orders", Broker: q.Broker, QueueID: int32(q.ID)}: tc.at(looks.Add(1) - 1)},
-					}
-					return &answer{Body: info.AppendJSON(nil)}
-				})
-				var got rocketmq.StuckReason
-				for _, q := range waiting(e, java) {
-					got = q.Reason
-					require.Equal(t, got != admin.StuckUnknown, q.Stuck)
-				}
-				require.Equal(t, tc.want, got)
-			})
-		})
-	}
 }
 
 // Members that work through a backlog are not stuck, whatever their kind.

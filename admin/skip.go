@@ -151,6 +151,9 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 	if owner != nil {
 		result.Owner = owner.ClientID
 		result.Note = "The member continues after its next pull, which can take a minute, and may repeat later messages. Restart it if its handler hangs or its cache is full."
+		if !owner.Ordered && owner.Mode == "push" {
+			result.Note = "The member continues after its next pull, which can take a minute, and repeats the later messages. A call that hangs keeps its thread. Restart the member if that was its last one, or its cache is full."
+		}
 		if first, held := firstUnfinished(owner.states[s.queue]); held && known && first < at {
 			return result, notFound("the group has been moved to offset %d, but member %s is still at %d; restart it", at, owner.ClientID, first)
 		} else if held {

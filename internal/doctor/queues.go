@@ -24,9 +24,15 @@ func (k *checkup) checkQueues(d admin.Diagnosis) {
 	silent := d.Err != nil || slices.ContainsFunc(d.Members, func(m admin.GroupMember) bool { return m.Err != nil })
 	for _, q := range d.Queues {
 		switch {
+		case q.Reason == admin.StuckBeyondEnd:
+			k.add(beyondEndFinding(d, q))
 		case q.Reason == admin.StuckNoMember, k.disabled[d.Lag.Group], k.unreadable[q.Queue]:
 		case q.Stuck:
-			k.add(k.stuckFinding(d, q))
+			k.add(stuckFinding(d, q))
+		case q.Reason == admin.StuckBehind:
+			k.add(hotFinding(d, q))
+		case q.Reason == admin.StuckUnknown && q.Owner != "":
+			k.unchecked(placeOf(d, q), errors.New(q.Error))
 		case q.Reason == admin.StuckUnknown && !silent:
 			k.unchecked("group "+d.Lag.Group+", topic "+q.Queue.Topic, errors.New(q.Error))
 		case q.For >= Noticeable || Failing(q):
@@ -35,12 +41,40 @@ func (k *checkup) checkQueues(d admin.Diagnosis) {
 	}
 }
 
-func (k *checkup) stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
-	group := d.Lag.Group
-	f := Finding{
-		Kind: "stuck-queue", Group: group, Topic: q.Queue.Topic, Broker: q.Queue.Broker, Queue: &q,
-		Problem: fmt.Sprintf("group %s, queue %d of %s on %s, for %v: %s", group, q.Queue.ID, q.Queue.Topic, q.Queue.Broker, timetext.Short(q.For), q.Summary()),
+func placeOf(d admin.Diagnosis, q admin.QueueDiagnosis) string {
+	return fmt.Sprintf("group %s, queue %d of %s on %s", d.Lag.Group, q.Queue.ID, q.Queue.Topic, q.Queue.Broker)
+}
+
+func queueFinding(kind string, d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
+	place := placeOf(d, q)
+	if q.For > 0 {
+		place += fmt.Sprintf(", for %v", timetext.Short(q.For))
 	}
+	return Finding{Kind: kind, Group: d.Lag.Group, Topic: q.Queue.Topic, Broker: q.Queue.Broker, Queue: &q, Problem: place + ": " + q.Summary()}
+}
+
+// beyondEndFinding goes back to the start, because nothing tells which of the messages the group has had.
+func beyondEndFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
+	f := queueFinding("offset-beyond-end", d, q)
+	f.Advice = "The topic was created again, the broker has lost messages, or the offset was set wrongly. Consumers will jump over " +
+		"what the queue has. Read it from its start, which may repeat messages, or from a time before that happened:"
+	f.Command = command("group reset", []string{f.Group, f.Topic}, "broker", f.Broker, "queue", q.Queue.ID, "to", "earliest")
+	return f
+}
+
+func hotFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
+	f := queueFinding("hot-queue", d, q)
+	f.Advice = "Its messages are handled one after another, so more members or threads do not help. " +
+		"Make the handler faster, let it take batches, or spread the keys over the queues. consumer.ByKey handles different keys at once."
+	if q.HotKey != "" {
+		f.Advice = "The messages of a key are handled one after another, so more members, threads or queues do not help. " +
+			"Make the handler faster, let it take batches, or split the key where its order does not matter."
+	}
+	return f
+}
+
+func stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
+	f := queueFinding("stuck-queue", d, q)
 	f.Advice = cmp.Or(map[rocketmq.StuckReason]string{
 		rocketmq.StuckLock:           "A lock expires 60 s after its holder has stopped. If this lasts longer, stop the process that still renews it.",
 		rocketmq.StuckEarlierHandler: "Restart the owner, and make its handler return when its context ends.",
@@ -61,7 +95,10 @@ func (k *checkup) stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Findin
 	if q.Reason != rocketmq.StuckSuspended {
 		f.Advice = "Restart the owner to try again, or make the message a dead letter:"
 	}
-	f.Command = command("msg skip", []string{group, f.Topic}, "broker", f.Broker, "queue", q.Queue.ID, "offset", q.Message.Offset)
+	if q.Reason == rocketmq.StuckHandler && q.Lag > 1 && !d.Members[0].Ordered && d.Members[0].Mode != "pop" {
+		f.Advice = fmt.Sprintf("Restart the owner to try again, or make the message a dead letter. Either repeats up to %s:", count(q.Lag-1, "later message"))
+	}
+	f.Command = command("msg skip", []string{f.Group, f.Topic}, "broker", f.Broker, "queue", q.Queue.ID, "offset", q.Message.Offset)
 	return f
 }
 

@@ -34,6 +34,11 @@ type QueueReport struct {
 	RetryIn  int64  `json:"retryIn,omitempty"`
 	BusyFor  int64  `json:"busyFor,omitempty"` // of the call that has it
 	Stack    string `json:"stack,omitempty"`   // of that call, if the request has asked for stacks
+
+	// Ordered members say what limits the queue.
+	Width  int64  `json:"width,omitempty"`  // how many of its cached messages can be in calls at once
+	Turn   int64  `json:"turn,omitempty"`   // how many get a handler in a row while other queues may wait for one
+	HotKey string `json:"hotKey,omitempty"` // with order by key: it has most of them, and other keys have passed it
 }
 
 // ReasonPaused is the QueueReport.Reason of a topic that the application has paused.

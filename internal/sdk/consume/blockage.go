@@ -28,7 +28,11 @@ func (c *HandlerConsumer) queueReports(stacks []byte) (all []wire.QueueReport) {
 		if popped, ok := src.(*poppedTopic); ok {
 			failing = popped.completeReport(&whole, &s, now)
 		}
-		_, blockages := src.blockages()
+		feed, blockages := src.blockages()
+		if c.role.orderly && feed != nil && s.cached > 0 {
+			b := feed.Bottleneck()
+			whole.Width, whole.Turn, whole.HotKey = int64(b.Width), int64(b.Turn), shorten(b.HotKey, reportText)
+		}
 		blockages = slices.DeleteFunc(blockages, func(b dispatch.Blockage) bool { return !b.Failed && b.Busy.IsZero() })
 		for _, b := range blockages {
 			r := c.messageReport(whole, &b, now)

@@ -101,6 +101,63 @@ func (f *Feed) Waiting() (n int) {
 	return n
 }
 
+// A Bottleneck is what limits an ordered feed.
+type Bottleneck struct {
+	Width  int    // how many of its cached messages can be in calls at once
+	Turn   int    // how many get a worker in a row, if there are more feeds than workers
+	HotKey string // with order by key: it has two thirds of them, and a later message of another key is done
+}
+
+// Bottleneck returns that of the feed.
+func (f *Feed) Bottleneck() Bottleneck {
+	h := f.Handler
+	if h == nil {
+		return Bottleneck{Width: 1}
+	}
+	load := h.Load()
+	b := Bottleneck{Width: load.Batch}
+	if f.byKey {
+		keys, hot := f.waitingKeys()
+		if b.HotKey = hot; hot == "" {
+			b.Width *= min(keys, load.Workers)
+		}
+		return b
+	}
+	h.mu.Lock()
+	shared := len(h.lanes) > h.limit
+	h.mu.Unlock()
+	if shared {
+		for _, p := range f.Cache.Pages() {
+			b.Turn = max(b.Turn, len(p.Views))
+		}
+	}
+	return b
+}
+
+// waitingKeys returns the number of keys with unfinished messages, and Bottleneck.HotKey.
+func (f *Feed) waitingKeys() (keys int, hotKey string) {
+	waiting, total, passed := map[string]int{}, 0, false
+	for _, p := range f.Cache.Pages() {
+		for i := range p.Views {
+			switch key, known := p.Key(i); {
+			case !known:
+			case p.Finished(i):
+				passed = passed || total > 0 && key != hotKey
+			default:
+				if total == 0 { // the oldest message is of the key that is furthest behind
+					hotKey = key
+				}
+				waiting[key]++
+				total++
+			}
+		}
+	}
+	if !passed || 3*waiting[hotKey] < 2*total {
+		hotKey = ""
+	}
+	return len(waiting), hotKey
+}
+
 // A Blockage is what happens to the first unfinished message of a queue.
 type Blockage struct {
 	cache.Message
