@@ -38,12 +38,16 @@ func (k *checkup) checkCluster(ctx context.Context) error {
 	}
 	k.Servers = servers
 	k.checkNameServers(ctx)
+	permissions := map[string]int32{}
 	for i, s := range servers {
 		if s.ID > 0 && (i == 0 || servers[i-1].Broker != s.Broker) {
 			k.noMaster(s)
 		}
-		k.checkServer(ctx, s)
+		if p, err := strconv.ParseInt(k.checkServer(ctx, s)["brokerPermission"], 10, 32); err == nil && s.ID == 0 {
+			permissions[s.Broker] = int32(p)
+		}
 	}
+	k.checkPermissions(permissions)
 	k.checkReplicas(ctx, servers)
 	return nil
 }
@@ -67,18 +71,19 @@ func (k *checkup) addAt(s admin.Server, kind, problem string, cause error, advic
 // defaultDiskLimit is the default of diskSpaceCleanForciblyRatio, which brokers of 4.9 do not show.
 const defaultDiskLimit = 85
 
-func (k *checkup) checkServer(ctx context.Context, s admin.Server) {
-	if errors.Is(s.Err, admin.ErrBrokerMissing) {
-		return // see checkMissing
+// checkServer returns the settings of the server, if it tells them.
+func (k *checkup) checkServer(ctx context.Context, s admin.Server) map[string]string {
+	if isMissing(s) {
+		return nil // see checkMissing
 	}
 	if s.Err != nil {
 		if errors.As(s.Err, new(*rocketmq.BrokerError)) || denied(s.Err) {
 			k.unchecked(s.Broker+" at "+s.Addr, s.Err)
-			return
+			return nil
 		}
 		k.addAt(s, "unreachable-broker", "is registered, but does not answer", s.Err,
 			"If it runs, check firewalls, and set its brokerIP1 to an address that clients can reach.")
-		return
+		return nil
 	}
 	settings, _ := k.admin.BrokerConfig(ctx, s.Addr) // without them the default applies
 	limit, _ := strconv.Atoi(settings["diskSpaceCleanForciblyRatio"])
@@ -93,6 +98,7 @@ func (k *checkup) checkServer(ctx context.Context, s admin.Server) {
 	case s.Problem != nil && s.ID == 0:
 		k.addAt(s, "no-master", "refuses messages", s.Problem, "Look at its log, and check its slaves.")
 	}
+	return settings
 }
 
 // checkReplicas finds slaves that copy nothing, or that still lack what their master had a moment ago.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -44,8 +45,9 @@ type Finding struct {
 
 // Unchecked is a check that has failed.
 type Unchecked struct {
-	What string
-	Err  error
+	What  string
+	Err   error
+	Group string // "" unless it concerns only that one
 }
 
 // checkup is a call of Check.
@@ -56,6 +58,7 @@ type checkup struct {
 	admin  *admin.Client
 
 	lacking    bool                     // a check has met a missing broker
+	closed     map[string]bool          // brokers that let no consumer read
 	noted      map[string]bool          // the entries of Unchecked, as text
 	retention  map[string]time.Duration // by broker; 0: unknown
 	disabled   map[string]bool          // groups; their finding explains their queues
@@ -64,7 +67,7 @@ type checkup struct {
 
 // Check examines the cluster of c. It fails only if nothing at all can be checked.
 func Check(ctx context.Context, c *rocketmq.Client, o Options) (*Report, error) {
-	k := &checkup{Options: o, client: c, admin: admin.New(c), noted: map[string]bool{}, retention: map[string]time.Duration{}}
+	k := &checkup{Options: o, client: c, admin: admin.New(c), closed: map[string]bool{}, noted: map[string]bool{}, retention: map[string]time.Duration{}}
 	options := admin.DiagnoseOptions{StuckAfter: o.StuckAfter, Stacks: o.Stacks}
 	var err error
 	if o.Group != "" {
@@ -84,7 +87,13 @@ func Check(ctx context.Context, c *rocketmq.Client, o Options) (*Report, error) 
 	k.checkDisabled(ctx, k.Groups)
 	k.checkUnreadable(ctx, k.Groups)
 	for _, d := range k.Groups {
+		before := len(k.Unchecked)
 		k.checkGroup(ctx, d)
+		for i := before; i < len(k.Unchecked); i++ {
+			if u := &k.Unchecked[i]; strings.HasPrefix(u.What, "group ") {
+				u.Group = d.Lag.Group
+			}
+		}
 	}
 	k.checkTags(ctx)
 	k.checkTransactions(ctx)
@@ -109,7 +118,7 @@ func (k *checkup) unchecked(what string, err error) {
 		}
 	}
 	if text := what + ": " + err.Error(); !k.noted[text] {
-		k.noted[text], k.Unchecked = true, append(k.Unchecked, Unchecked{what, err})
+		k.noted[text], k.Unchecked = true, append(k.Unchecked, Unchecked{What: what, Err: err})
 	}
 }
 

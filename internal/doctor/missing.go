@@ -55,7 +55,7 @@ func (k *checkup) checkMissing(ctx context.Context) {
 		found = append(found, f)
 	}
 	if k.lacking && len(found) == 0 {
-		k.Unchecked = append(k.Unchecked, Unchecked{"some queues", fmt.Errorf("a broker that has them is, or just was, %w", admin.ErrBrokerMissing)})
+		k.Unchecked = append(k.Unchecked, Unchecked{What: "some queues", Err: fmt.Errorf("a broker that has them is, or just was, %w", admin.ErrBrokerMissing)})
 	}
 	k.Findings = append(found, k.Findings...)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
@@ -74,20 +75,73 @@ func (k *checkup) checkUnreadable(ctx context.Context, groups []admin.Diagnosis)
 				k.unchecked("topic "+topics[i], err)
 			}
 			k.lacking = k.lacking || len(routes[topics[i]].Missing) > 0
-			k.checkRoute(*routes[topics[i]])
+			k.checkRoute(ctx, *routes[topics[i]])
+		}
+	}
+	for _, d := range groups {
+		for _, q := range d.Queues {
+			if k.closed[q.Queue.Broker] {
+				k.unreadable[q.Queue] = true
+			}
 		}
 	}
 }
 
-func (k *checkup) checkRoute(r rocketmq.Route) {
+// unreadableBroker reports a broker that lets no consumer read, once.
+func (k *checkup) unreadableBroker(name string) {
+	if !k.closed[name] {
+		k.closed[name] = true
+		k.brokerPermission(name, "lets no consumer read any of its topics, because of its brokerPermission")
+	}
+}
+
+func (k *checkup) brokerPermission(name, problem string) {
+	k.add(Finding{
+		Kind: "broker-permission", Broker: name, Problem: name + " " + problem,
+		Advice:  "Unless that is intended, allow reading and writing, and put that into the broker's configuration file:",
+		Command: command("cluster config set", []string{name, "brokerPermission=6"}),
+	})
+}
+
+// checkPermissions finds masters that serve no consumers, or that all refuse messages. That some do is
+// how brokers are drained. permissions has the brokerPermission of those that tell it.
+func (k *checkup) checkPermissions(permissions map[string]int32) {
+	writable := slices.ContainsFunc(k.Servers, func(s admin.Server) bool {
+		p, known := permissions[s.Broker]
+		return s.ID == 0 && s.Err == nil && (!known || p&wire.PermWrite != 0)
+	})
+	for _, name := range slices.Sorted(maps.Keys(permissions)) {
+		if permissions[name]&wire.PermRead == 0 {
+			k.unreadableBroker(name)
+		} else if !writable {
+			k.brokerPermission(name, "accepts no messages because of its brokerPermission, and no other broker does")
+		}
+	}
+}
+
+func (k *checkup) checkRoute(ctx context.Context, r rocketmq.Route) {
 	readable, most := map[string]int{}, 0 // numbers of queues, by broker
 	for _, q := range r.Readable {
 		readable[q.Broker] = max(readable[q.Broker], q.ID+1)
 		most = max(most, q.ID+1)
 	}
+	// A broker's own permission narrows that of its topics in the route.
+	closed := map[string]bool{}
+	static := len(r.Readable) > 0 && strings.HasPrefix(r.Readable[0].Broker, wire.StaticBrokerName(""))
+	if !static && slices.ContainsFunc(r.Brokers, func(b rocketmq.RouteBroker) bool { return readable[b.Name] == 0 }) {
+		t, err := k.admin.Topic(ctx, r.Topic)
+		if k.unchecked("topic "+r.Topic, err); len(t.Brokers) == 0 {
+			return
+		}
+		for _, b := range t.Brokers {
+			if closed[b.Broker] = readable[b.Broker] == 0 && b.ReadQueues > 0 && (b.Access == admin.ReadWrite || b.Access == admin.ReadOnly); closed[b.Broker] {
+				k.unreadableBroker(b.Broker)
+			}
+		}
+	}
 	var hidden []rocketmq.Queue
 	for _, q := range r.Publish {
-		if most = max(most, q.ID+1); q.ID >= readable[q.Broker] {
+		if most = max(most, q.ID+1); q.ID >= readable[q.Broker] && !closed[q.Broker] {
 			hidden, k.unreadable[q] = append(hidden, q), true
 		}
 	}
