@@ -102,6 +102,7 @@ func settle(ctx context.Context, v *visit, group string, sel admin.DeadLetterSel
 type groupsPage struct {
 	list[*groupRow]
 	Backlogs []*backlog
+	Checking bool // the health of the groups is not known yet
 }
 
 type backlog struct {
@@ -122,6 +123,9 @@ func addBacklogs(ctx context.Context, v *visit, l list[*groupRow]) groupsPage {
 			err = nil
 		}
 		b.Dead, b.DeadKnown = stats.Messages(), err == nil || partial(err)
+		if !partial(err) && errors.Is(err, admin.ErrBrokerMissing) { // it has none at the others
+			b.DeadKnown, err = true, nil
+		}
 		if b.Group.Lag == 0 || err != nil && !forbidden(err) && !partial(err) {
 			return err
 		}

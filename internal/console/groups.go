@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/doctor"
 )
 
 type groupRow struct {
@@ -16,6 +17,7 @@ type groupRow struct {
 	Rate    float64
 	Lag     int64
 	Members int
+	Health  health
 
 	LagKnown, MembersKnown bool
 	Partial                bool // Lag lacks some brokers
@@ -39,9 +41,11 @@ func topicsOf(l admin.GroupLag) (topics []string) {
 	return slices.Compact(topics)
 }
 
-// byLag sorts rows, the largest lag first.
-func byLag(rows []*groupRow) []*groupRow {
-	slices.SortStableFunc(rows, func(a, b *groupRow) int { return cmp.Compare(b.Lag, a.Lag) })
+// byUrgency sorts rows: those with findings first, and then the largest lag.
+func byUrgency(rows []*groupRow) []*groupRow {
+	slices.SortStableFunc(rows, func(a, b *groupRow) int {
+		return cmp.Or(cmp.Compare(min(len(b.Health.Findings), 1), min(len(a.Health.Findings), 1)), cmp.Compare(b.Lag, a.Lag))
+	})
 	return rows
 }
 
@@ -60,12 +64,16 @@ func loadGroups(ctx context.Context, v *visit) (any, error) {
 		return nil, err
 	}
 	rows := groupRows(v, keep(lags, func(l admin.GroupLag) bool { return matches(l.Group, v.Param("q")) }))
+	checked := v.checkup(ctx, "")
+	addHealth(v, checked, rows)
 	if v.Param("sort") != "name" {
-		rows = byLag(rows)
+		rows = byUrgency(rows)
 	}
 	l := pageOf(v, rows)
 	addMembers(ctx, v, l.Rows)
-	return addBacklogs(ctx, v, l), nil
+	p := addBacklogs(ctx, v, l)
+	p.Checking = checked == nil
+	return p, nil
 }
 
 // maxStuck limits the stuck queues that a page explains in detail.
@@ -80,6 +88,8 @@ type groupPage struct {
 	MoreStuck int
 	CanSkip   bool
 	Charts    []chart
+	Failures  admin.Failures
+	Findings  findings // but for those in Stuck
 }
 
 func loadGroup(ctx context.Context, v *visit) (any, error) {
@@ -91,7 +101,7 @@ func loadGroup(ctx context.Context, v *visit) (any, error) {
 	v.note(err, d.Err)
 	rows := groupRows(v, []admin.GroupLag{lag})
 	rows[0].Members, rows[0].MembersKnown = len(d.Members), d.Err == nil && err == nil
-	p := groupPage{Group: rows[0], Lag: lag, Largest: 1, Queues: pageOf(v, d.Queues)}
+	p := groupPage{Group: rows[0], Lag: lag, Largest: 1, Queues: pageOf(v, d.Queues), Failures: d.Failures}
 	p.CanSkip = v.Writable && len(d.Members) > 0 && !d.Members[0].Broadcasting
 	for _, withMessage := range []bool{true, false} {
 		for _, q := range d.Queues {
@@ -100,6 +110,9 @@ func loadGroup(ctx context.Context, v *visit) (any, error) {
 			}
 		}
 	}
+	p.Findings = findingsOf(v, v.checkup(ctx, v.Name()), func(f doctor.Finding) bool {
+		return f.Queue != nil && slices.ContainsFunc(p.Stuck, func(q admin.QueueDiagnosis) bool { return q.Queue == f.Queue.Queue && q.Reason == f.Queue.Reason })
+	})
 	if len(p.Stuck) > maxStuck {
 		p.Stuck, p.MoreStuck = p.Stuck[:maxStuck], len(p.Stuck)-maxStuck
 	}

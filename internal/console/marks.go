@@ -1,18 +1,21 @@
 package console
 
 import (
-	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"unicode"
 	"unicode/utf8"
 )
 
-// isMark reports whether r changes the direction of text, with which a message could pass for another.
-func isMark(r rune) bool { return r >= '\u061c' && unicode.Is(unicode.Bidi_Control, r) }
+// isMark reports whether r is a control character, which browsers show as a box or not at all, or changes
+// the direction of text, with which a message could pass for another. Tabs and line breaks are neither.
+func isMark(r rune) bool {
+	return unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r' || r >= '\u061c' && unicode.Is(unicode.Bidi_Control, r)
+}
 
-// escapeMarks writes the direction marks in a text as the command line does.
+// escapeMarks writes the marks in a text as the command line does.
 func escapeMarks(text string) string {
 	var b strings.Builder
 	for {
@@ -21,7 +24,7 @@ func escapeMarks(text string) string {
 			return b.String() + text
 		}
 		r, size := utf8.DecodeRuneInString(text[i:])
-		fmt.Fprintf(&b, `%s\u%04x`, text[:i], r)
+		b.WriteString(text[:i] + strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
 		text = text[i+size:]
 	}
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 
 	"github.com/gorocketmq/rocketmq/admin"
 )
@@ -18,11 +19,13 @@ type overview struct {
 	Lag      int64
 	Lagging  []*groupRow
 	Charts   []chart
+	Findings findings
 }
 
 type serverRow struct {
 	admin.Server
 	Missing int64 // bytes of the master's log
+	Gone    bool  // from the name servers
 }
 
 func loadOverview(ctx context.Context, v *visit) (any, error) {
@@ -32,13 +35,15 @@ func loadOverview(ctx context.Context, v *visit) (any, error) {
 	if o.Up == 0 {
 		return nil, err
 	}
+	checked := v.checkup(ctx, "")
 	lags, lagErr := v.admin.Lags(ctx)
 	v.note(err, lagErr)
 	o.Charts = []chart{liveChart("rates", "Messages per second", []string{"In", "Out"}, o.In, o.Out)}
 	if o.LagKnown = lagErr == nil || partial(lagErr); o.LagKnown {
-		o.addLags(v, lags)
+		o.addLags(v, lags, checked)
 		addMembers(ctx, v, o.Lagging)
 	}
+	o.Findings = findingsOf(v, checked, nil)
 	return o, nil
 }
 
@@ -52,15 +57,17 @@ func (o *overview) addServers(servers []admin.Server) {
 			o.In, ends[s.Broker] = o.In+s.InRate, s.LogEnd
 		}
 		o.Out += s.OutRate
-		o.Servers = append(o.Servers, serverRow{s, max(ends[s.Broker]-s.LogEnd, 0)})
+		o.Servers = append(o.Servers, serverRow{s, max(ends[s.Broker]-s.LogEnd, 0), errors.Is(s.Err, admin.ErrBrokerMissing)})
 	}
 }
 
-func (o *overview) addLags(v *visit, lags []admin.GroupLag) {
+func (o *overview) addLags(v *visit, lags []admin.GroupLag, checked *checkup) {
 	o.Groups = len(lags)
-	for _, g := range byLag(groupRows(v, lags)) {
+	rows := groupRows(v, lags)
+	addHealth(v, checked, rows)
+	for _, g := range byUrgency(rows) {
 		o.Lag += g.Lag
-		if g.Lag > 0 && len(o.Lagging) < topGroups {
+		if (g.Lag > 0 || len(g.Health.Findings) > 0) && len(o.Lagging) < topGroups {
 			o.Lagging = append(o.Lagging, g)
 		}
 	}

@@ -45,8 +45,8 @@ func TestFirstSteps(t *testing.T) {
 		}
 		v.get("/search?topic=orders&q=k3").shows("No message found")
 		v.post("/groups/billing/reset", "topic=orders&from=oldest").shows("3 queues of orders")
-		v.get("/").shows("billing Offline orders 0 1")
-		v.get("/topics/orders/groups").shows("billing Offline orders 0 1")
+		v.get("/").shows("Offline orders 0")
+		v.get("/topics/orders/groups").shows("Offline orders 0")
 		v.post("/groups/billing/reset", "topic=orders&from=newest").shows()
 		v.get("/groups/billing").shows("Lag 0")
 		for _, p := range pages() {
@@ -103,7 +103,7 @@ func TestConflictingMembers(t *testing.T) {
 	require.NotContains(t, v.get("/groups/billing/members").shows("GO push orders *").text(), "differ")
 	billing(t, c, selector.Tags("paid"), nil)
 	v.get("/groups/billing/members").shows("The subscriptions to orders differ")
-	v.get("/groups").shows("billing 2 online")
+	v.await("/groups", "billing different-subscriptions 2 online")
 }
 
 func TestPagesOfTopics(t *testing.T) {

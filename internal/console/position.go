@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,6 +67,9 @@ func chosenQueue(ctx context.Context, v *visit, topic string) ([]rocketmq.Queue,
 		return nil, err
 	}
 	found := slices.DeleteFunc(slices.Clone(route.Readable), func(q rocketmq.Queue) bool { return q.ID != id || slash >= 0 && q.Broker != text[:slash] })
+	if len(route.Missing) > 0 && (slash < 0 || slices.Contains(route.Missing, text[:slash])) {
+		return nil, problem{http.StatusBadGateway, missingTitle, "It may have this queue. Name a queue of another one, as in broker-a/0.", strings.Join(route.Missing, ", ")}
+	}
 	switch len(found) {
 	case 0:
 		return nil, badInput("topic %s has no readable queue %s", topic, text)

@@ -28,6 +28,8 @@ var (
 	errThrottled = problem{http.StatusTooManyRequests, "Too many failed logins", "Wait a few seconds and try again.", ""}
 )
 
+const missingTitle, missingAdvice = "A broker is missing", "The result covers only the servers that are registered."
+
 func badInput(format string, args ...any) problem {
 	return problem{http.StatusBadRequest, "Invalid input", "", fmt.Sprintf(format, args...)}
 }
@@ -43,6 +45,8 @@ func explain(err error) problem {
 	switch {
 	case is(admin.ErrTooMany):
 		return problem{http.StatusOK, "Too many messages match", "Only the newest are shown.", ""}
+	case is(admin.ErrBrokerMissing):
+		return problem{http.StatusBadGateway, missingTitle, missingAdvice, detail}
 	case partial(err):
 		return problem{http.StatusBadGateway, "Some brokers failed", "The result covers only the others.", detail}
 	case is(rocketmq.ErrUnauthorized, rocketmq.ErrNoPermission):
@@ -82,7 +86,7 @@ func (v *visit) note(errs ...error) {
 		if err == nil {
 			continue
 		}
-		v.Partial = v.Partial || partial(err)
+		v.Partial = v.Partial || partial(err) || errors.Is(err, admin.ErrBrokerMissing)
 		if unauthenticated(err) {
 			v.rejection = err
 		}
@@ -97,6 +101,14 @@ func (v *visit) noteStale(brokers []string) {
 	if len(brokers) > 0 {
 		v.Partial = true
 		v.note(problem{http.StatusOK, "A master does not answer", "The figures are those of a slave, and may be too small.", strings.Join(brokers, ", ")})
+	}
+}
+
+// noteMissing warns about a route that may lack the queues of missing brokers.
+func (v *visit) noteMissing(brokers []string) {
+	if len(brokers) > 0 {
+		v.Partial = true
+		v.note(problem{http.StatusOK, missingTitle, missingAdvice, strings.Join(brokers, ", ")})
 	}
 }
 

@@ -50,6 +50,14 @@ func pages() []page {
 	}
 }
 
+// Pages returns the patterns of the paths of all pages.
+func Pages() (patterns []string) {
+	for _, p := range pages() {
+		patterns = append(patterns, p.path)
+	}
+	return patterns
+}
+
 func loadNothing(context.Context, *visit) (any, error) { return nil, nil }
 
 func (s *Server) routes() http.Handler {
@@ -125,6 +133,7 @@ func (s *Server) load(ctx context.Context, p page, v *visit) (data any, err erro
 			return nil, errReadOnly
 		}
 		v.Done, err = p.change(ctx, v)
+		v.checkups.discard()
 		v.logChange(ctx, err)
 		v.fail(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client/roster"
+	"github.com/gorocketmq/rocketmq/internal/doctor"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
@@ -38,6 +39,8 @@ type Config struct {
 	TLS *tls.Config
 	// Logger gets logins, changes and failures. Nil discards them.
 	Logger *slog.Logger
+	// StuckAfter is how long a queue must stand still for a finding; by default as for rmq doctor.
+	StuckAfter time.Duration
 }
 
 // Limits of HTTP connections.
@@ -79,6 +82,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		logins: newThrottle(),
 	}
 	s.sessions = &sessions{options: cfg.ClientOptions, roster: cmp.Or(cfg.Roster, new(roster.Roster)), tasks: s.tasks, log: cfg.Logger}
+	s.sessions.stuckAfter = cmp.Or(cfg.StuckAfter, doctor.DefaultStuckAfter)
 	if s.anonymous, err = s.sessions.connect("", ""); err != nil {
 		return nil, errors.Join(fmt.Errorf("console: %w", err), l.Close())
 	}

@@ -31,6 +31,10 @@ type session struct {
 	admin  *admin.Client
 	ctx    context.Context // ends with the session
 	end    context.CancelFunc
+
+	tasks      *run.Group
+	stuckAfter time.Duration
+	checkups   checkups
 }
 
 // sessions creates sessions and keeps those of users who have logged in.
@@ -39,6 +43,8 @@ type sessions struct {
 	roster  *roster.Roster
 	tasks   *run.Group
 	log     *slog.Logger
+
+	stuckAfter time.Duration // for the checks of doctor
 
 	mu     sync.Mutex
 	active []*session // the oldest first
@@ -58,7 +64,8 @@ func (ss *sessions) connect(user, password string) (*session, error) {
 		return nil, err
 	}
 	bridge.Of(c).Runtime.UseRoster(ss.roster)
-	s := &session{user: user, token: rand.Text(), client: c, admin: admin.New(c)}
+	s := &session{user: user, token: rand.Text(), client: c, admin: admin.New(c), tasks: ss.tasks, stuckAfter: ss.stuckAfter}
+	s.checkups.discard()
 	s.ctx, s.end = context.WithCancel(ss.tasks.Context())
 	closeAtEnd := func(context.Context) {
 		select {

@@ -93,7 +93,11 @@ func arrivalsChart(ctx context.Context, v *visit) (chart, error) {
 }
 
 // loadRoute is for pages that only need the topic to exist.
-func loadRoute(ctx context.Context, v *visit) (any, error) { return v.admin.Route(ctx, v.Name()) }
+func loadRoute(ctx context.Context, v *visit) (any, error) {
+	route, err := v.admin.Route(ctx, v.Name())
+	v.noteMissing(route.Missing)
+	return route, err
+}
 
 func loadTopicGroups(ctx context.Context, v *visit) (any, error) {
 	names, err := v.admin.TopicGroups(ctx, v.Name())
@@ -113,5 +117,6 @@ func loadTopicGroups(ctx context.Context, v *visit) (any, error) {
 		return err
 	})...)
 	addMembers(ctx, v, l.Rows)
+	addHealth(v, v.checkup(ctx, ""), l.Rows)
 	return l, nil
 }

@@ -37,7 +37,7 @@ func open(t *testing.T, cluster ...testbroker.Option) (*tab, *testbroker.Cluster
 		t.Skip("make browser runs this")
 	}
 	c := testbroker.New(t, cluster...)
-	s, err := console.Start(t.Context(), console.Config{Addr: "127.0.0.1:0", ClientOptions: c.ClientOptions(), Writable: true})
+	s, err := console.Start(t.Context(), console.Config{Addr: "127.0.0.1:0", ClientOptions: c.ClientOptions(), Writable: true, StuckAfter: time.Second})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close(context.Background())) })
 	b := &tab{t, startChromium(t), s.URL()}
@@ -123,11 +123,21 @@ func (b *tab) use(s screen) {
 // inspect checks the present page on every screen, and saves screenshots.
 func (b *tab) inspect(name string) {
 	b.t.Helper()
-	b.until(`!document.querySelector("#problems *, .empty[role=alert], [data-chart]:not(:has(canvas))")`)
+	b.until(`!document.querySelector("#problems *, .empty[role=alert]")`)
+	b.inspectAny(name)
+}
+
+// inspectAny is inspect for a page that may report problems.
+func (b *tab) inspectAny(name string) {
+	b.t.Helper()
+	b.until(`!document.querySelector("[data-checking], [data-chart]:not(:has(canvas))")`)
 	b.until(`[...document.querySelectorAll("input:not([type=hidden]), select, textarea")].every(e => e.labels.length || e.ariaLabel)`)
 	for _, s := range []screen{phone, dark, light} {
 		b.use(s)
 		b.until("innerWidth == %d && document.documentElement.scrollWidth <= innerWidth", s.width)
+		if s != phone { // no column is cut off
+			b.until(`[...document.querySelectorAll(".scroll")].every(e => e.scrollWidth <= e.clientWidth)`)
+		}
 		if *shots != "" {
 			png, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
 			require.NoError(b.t, err)

@@ -1,7 +1,7 @@
 // Pages are complete HTML. This adds local times, refreshing, shortcuts, charts and the live tail.
 import { drawCharts, redrawCharts } from "./charts.js";
 
-const refreshMillis = 5000;
+const refreshMillis = () => (document.querySelector("[data-checking]") ? 1000 : 5000);
 const tailRows = 200;
 
 const one = (selector, root = document) => root.querySelector(selector);
@@ -48,7 +48,7 @@ function replace(old, fresh) {
 
 async function refresh() {
   if (!document.hidden) await load(location.href);
-  setTimeout(refresh, refreshMillis);
+  setTimeout(refresh, refreshMillis());
 }
 
 function filterWhileTyping(form) {
@@ -151,4 +151,4 @@ localizeTimes(document);
 drawCharts(document);
 all("form[data-filter]").forEach(filterWhileTyping);
 all("[data-tail]").forEach(tail);
-if (one("[data-live]:not(#problems)")) setTimeout(refresh, refreshMillis);
+if (one("[data-live]:not(#problems)")) setTimeout(refresh, refreshMillis());
