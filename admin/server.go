@@ -43,7 +43,7 @@ func (a *Client) Do(ctx context.Context, server string, r Request) (Response, er
 	}
 	f, err := rt.ExchangeWithin(ctx, rt.RequestTimeout(), addr, &wire.Command{Code: r.Code, Ext: wire.ExtFields(r.Fields), Body: r.Body})
 	if err != nil {
-		return Response{}, err
+		return Response{}, fmt.Errorf("%s: %w", server, err)
 	}
 	resp := Response{Code: rocketmq.Code(f.Code), Remark: string(f.Remark), Fields: map[string]string{}, Body: f.Body}
 	for i := range f.NumFields() {

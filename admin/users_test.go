@@ -60,8 +60,8 @@ func TestUsersShowsMissedChanges(t *testing.T) {
 		require.NoError(t, a.CreateUser(ctx, admin.User{Name: "eve"}, "two"))
 		c.Kill("broker-b")
 		synctest.Wait() // until the name server has noticed
-		require.NoError(t, a.UpdateUser(ctx, admin.User{Name: "ann", Disabled: true}))
-		require.NoError(t, a.DeleteUser(ctx, "eve"))
+		require.ErrorIs(t, a.UpdateUser(ctx, admin.User{Name: "ann", Disabled: true}), admin.ErrBrokerMissing)
+		require.ErrorIs(t, a.DeleteUser(ctx, "eve"), admin.ErrBrokerMissing)
 		c.Restart("broker-b")
 		require.Equal(t, []admin.User{
 			{Name: "ann", Disabled: true, MissingOn: []string{"broker-b"}},

@@ -66,9 +66,6 @@ func newServerRow(s admin.Server) serverRow {
 		Cluster: s.Cluster, Broker: s.Broker, ID: s.ID, Address: s.Addr, Role: roleOf(s.Replica), Version: s.Version,
 		Started: s.Started, Problem: errorText(cmp.Or(s.Err, s.Problem)),
 	}
-	if isMissing(s) {
-		r.Role = "missing"
-	}
 	if s.Err == nil {
 		r.In, r.Out, r.Disk = &s.InRate, &s.OutRate, new(100*s.DiskUsed)
 	}
@@ -101,7 +98,10 @@ func clusterStatus(ctx context.Context, c *call) error {
 	}
 	for _, s := range servers {
 		if s.Addr == name || s.Broker == name && s.ID <= 0 {
-			return c.printSettings(s.Status, s.Err)
+			if s.Err != nil {
+				return fmt.Errorf("%s: %w", name, s.Err)
+			}
+			return c.printSettings(s.Status, nil)
 		}
 	}
 	return notFoundf("no master or address %s is registered", name)

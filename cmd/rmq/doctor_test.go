@@ -73,7 +73,11 @@ func bill(ctx context.Context, m *rocketmq.MessageView) error {
 }
 
 func newBilling(t *testing.T, c *testbroker.Cluster, topic string, filter selector.Expr) *consumer.Ordered {
-	m, err := consumer.NewOrdered(c.Client(t), "billing", consumer.StartFrom(rocketmq.Earliest()), consumer.WithStuckAfter(time.Second),
+	return newBillingOf(t, c.Client(t), topic, filter)
+}
+
+func newBillingOf(t *testing.T, cl *rocketmq.Client, topic string, filter selector.Expr) *consumer.Ordered {
+	m, err := consumer.NewOrdered(cl, "billing", consumer.StartFrom(rocketmq.Earliest()), consumer.WithStuckAfter(time.Second),
 		consumer.Subscribe(topic, filter, consumer.Each(bill)))
 	require.NoError(t, err)
 	return m

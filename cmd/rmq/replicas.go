@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/cmd/internal/shared"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 )
 
 // replicaCommands returns the commands of "rmq cluster" for the servers of one broker.
@@ -58,7 +61,22 @@ func listReplicas(ctx context.Context, c *call) error {
 		End      *int64 `json:"-" text:"Log end"`
 		Problem  string `json:"problem" text:"Problem"`
 	}
-	all, err := c.admin.Replicas(ctx, c.arg(0))
+	broker := c.arg(0)
+	all, err := c.admin.Replicas(ctx, broker)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(c.roster.Brokers(), func(e roster.Entry) bool { return e.Name == broker && len(e.Servers) > len(all) }) {
+		servers, _ := c.admin.Cluster(ctx) // only its rows for missing servers are needed
+		for _, s := range servers {
+			if s.Broker == broker && isMissing(s) {
+				all = append(all, s.Replica)
+			}
+		}
+	}
+	if i := slices.IndexFunc(all, func(r admin.Replica) bool { return r.Err != nil }); i >= 0 {
+		err = partial(fmt.Errorf("%s: %w", broker, all[i].Err))
+	}
 	return c.printResult(rows(all, func(r admin.Replica) row {
 		begin, end := &r.LogBegin, &r.LogEnd
 		if r.Err != nil {
@@ -70,7 +88,10 @@ func listReplicas(ctx context.Context, c *call) error {
 
 // roleOf falls back on the id, because Apache's brokers do not report their role.
 func roleOf(r admin.Replica) string {
-	if r.ID == 0 {
+	switch {
+	case r.ID < 0:
+		return "MISSING"
+	case r.ID == 0:
 		return cmp.Or(r.Role, "MASTER")
 	}
 	return cmp.Or(r.Role, "SLAVE")

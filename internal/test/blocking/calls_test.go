@@ -117,6 +117,9 @@ var calls = map[string]func(e *env) call{
 	"admin.Client.Lags": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.Lags(ctx))
 	}),
+	"admin.Client.GroupSummaries": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.GroupSummaries(ctx))
+	}),
 	"admin.Client.Diagnose": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.Diagnose(ctx, "G", admin.DiagnoseOptions{}))
 	}),
@@ -259,6 +262,9 @@ var calls = map[string]func(e *env) call{
 			_, err := admin.New(e.cl).Replicas(ctx, "broker-a")
 			return err
 		}}
+	},
+	"admin.Client.ForgetBroker": func(e *env) call {
+		return call{asks: "namesrv-0", do: func(ctx context.Context) error { return admin.New(e.cl).ForgetBroker(ctx, "broker-z") }}
 	},
 	"admin.Client.Promote": func(e *env) call {
 		return call{asks: "namesrv-0", do: func(ctx context.Context) error {

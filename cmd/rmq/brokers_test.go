@@ -1,0 +1,137 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// elsewhere returns a shell for the same cluster on a machine that has never seen it.
+func (s shell) elsewhere() shell {
+	other := newShell(s.t)
+	other.env["NAMESRV_ADDR"] = s.env["NAMESRV_ADDR"]
+	return other
+}
+
+func TestMissingBroker(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Brokers(2))
+	colleague := s.elsewhere()
+	_, note := s.run(exitOK, "doctor")
+	require.Contains(t, note, "has not seen this cluster before, and found broker-a,broker-b")
+	_, note = s.run(exitOK, "doctor")
+	require.Empty(t, note)
+	colleague.ok("send orders a b")
+	s.fails(exitFailure, "cluster forget broker-b --yes", "stop it first")
+
+	c.Kill("broker-b")
+	f := s.finds("doctor", "missing-broker")[0]
+	require.Regexp(t, `broker-b is missing .*last seen .* ago at `+c.Addr("broker-b"), f.Problem)
+	out, _ := s.run(exitPartial, "cluster list")
+	require.Regexp(t, `broker-b +-1 .* MISSING`, out)
+	colleague.run(exitPartial, "topic export orders")
+	colleague.ok("topic export orders --broker broker-a")
+
+	c.Restart("broker-b")
+	s.finds("doctor")
+	c.Kill("broker-b")
+	s.fix(s.finds("doctor", "missing-broker")[0], "Forgot")
+	s.finds("doctor")
+	colleague.ok("topic export orders")
+
+	c.Restart("broker-b") // it was not retired after all
+	s.until("cluster status broker-b", exitOK)
+	c.Kill("broker-b")
+	s.finds("doctor", "missing-broker")
+}
+
+func TestExpectedBrokers(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t)
+	s.finds("doctor --expect-brokers broker-a,broker-b", "missing-broker")
+	s.finds("doctor") // a misspelt name is not remembered
+
+	delete(s.env, "NAMESRV_ADDR")
+	s.ok("context set prod --expect-brokers broker-a,broker-b -n " + c.NameServers()[0])
+	s.ok("context use prod")
+	s.run(exitPartial, "lag")
+	s.fix(s.finds("doctor", "missing-broker")[0])
+	s.finds("doctor")
+	require.Equal(t, "broker-a", s.object("context show")["expectBrokers"])
+}
+
+func TestMembersNameMissingBroker(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Brokers(2))
+	c.Run(t, newBilling(t, c, "orders", selector.All()))
+	s.ok("send orders a b")
+	require.NoError(t, c.WaitIdle(t.Context()))
+	c.Kill("broker-b")
+	defer c.Restart("broker-b") // for the consumer to close
+	s.until("topic route orders", exitPartial)
+	s.elsewhere().finds("doctor", "missing-broker")
+	s.elsewhere().finds("doctor billing", "missing-broker")
+	s.elsewhere().run(exitPartial, "lag billing")
+	s.elsewhere().run(exitPartial, "lag")
+
+	s.ok("cluster forget broker-b --yes")
+	s.elsewhere().finds("doctor")
+}
+
+func TestMissingReplica(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Replicas(1))
+	s.finds("doctor")
+	slave := c.Replicas("broker-a")[1].Server
+	c.Kill(slave)
+	f := s.finds("doctor", "missing-replica")[0]
+	require.Contains(t, f.Problem, c.Addr(slave))
+	s.fails(exitFailure, "cluster status", "one of its servers is missing")
+	out, _ := s.run(exitPartial, "cluster replicas broker-a")
+	require.Contains(t, out, "MISSING")
+	s.ok("lag") // the master has everything
+	s.fix(f)
+	s.finds("doctor")
+	c.Kill("broker-a")
+	s.finds("doctor", "missing-broker", "no-master")
+}
+
+func TestDamagedRoster(t *testing.T) {
+	s, _ := withCluster(t)
+	s.ok("topic list")
+	files, err := filepath.Glob(filepath.Join(filepath.Dir(s.env["RMQ_CONFIG"]), "rmq-brokers", "*"))
+	require.NoError(t, err)
+	require.Len(t, files, 1)
+	require.NoError(t, os.WriteFile(files[0], []byte(`[{"name":"broker-`), 0o600))
+	_, note := s.run(exitOK, "topic list")
+	require.Contains(t, note, "will not be missed")
+	_, note = s.run(exitOK, "topic list")
+	require.Empty(t, note)
+}
+
+func TestDoctorBrokerPermission(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Brokers(2))
+	c.Run(t, newBilling(t, c, "orders", selector.All()))
+	s.ok("send orders a b")
+	require.NoError(t, c.WaitIdle(t.Context()))
+	s.ok("cluster config set broker-b brokerPermission=2")
+	s.ok("send orders c d")
+	f := s.finds(impatient, "broker-permission")[0]
+	require.Equal(t, f, s.finds(impatient+" billing", "broker-permission")[0])
+	s.fix(f)
+	s.finds(impatient)
+	require.NoError(t, c.WaitConsumed(t.Context(), "billing", "orders", 4))
+
+	s.ok("cluster config set broker-b brokerPermission=4") // as for draining it
+	s.finds("doctor")
+	s.ok("cluster config set broker-a brokerPermission=4")
+	s.fix(s.finds("doctor", "broker-permission", "broker-permission")[0])
+	s.finds("doctor")
+}
