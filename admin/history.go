@@ -19,7 +19,7 @@ import (
 type History struct {
 	Message *rocketmq.MessageView
 	Events  []Event      // oldest first, by the clocks of the machines involved
-	Groups  []GroupState // of the groups that consume the topic, sorted by name; none if it was recalled or rolled back
+	Groups  []GroupState // of the groups that consume the topic, sorted by name; none if it was recalled, rolled back or given up
 	Traced  bool         // at least one consumer has recorded a delivery
 }
 
@@ -34,8 +34,8 @@ type Event struct {
 	Detail  string        // the queue and offset, or why the handler failed
 }
 
-// EventKind says what has happened. Only traces record EventRolledBack, EventDelivered,
-// EventSucceeded and EventFailed.
+// EventKind says what has happened. Only traces record EventDelivered, EventSucceeded and EventFailed,
+// and the time of EventRolledBack; without them it has that of the last half message.
 type EventKind string
 
 // The kinds of events.
@@ -43,6 +43,7 @@ const (
 	EventSent           EventKind = "sent"
 	EventPrepared       EventKind = "prepared" // stored as the half message of a transaction
 	EventRolledBack     EventKind = "rolled back"
+	EventGivenUp        EventKind = "given up" // see [GivenUpTransaction]
 	EventDelayed        EventKind = "delayed"
 	EventRecalled       EventKind = "recalled"
 	EventStored         EventKind = "stored" // visible to consumers
@@ -61,7 +62,7 @@ func (e Event) withdraws() bool { return e.Kind == EventRecalled || e.Kind == Ev
 // compare orders events by time. Within a millisecond, causes come before their effects.
 func (e Event) compare(o Event) int {
 	order := []EventKind{
-		EventSent, EventPrepared, EventRolledBack, EventDelayed, EventRecalled, EventStored, EventResent, EventRetried,
+		EventSent, EventPrepared, EventRolledBack, EventGivenUp, EventDelayed, EventRecalled, EventStored, EventResent, EventRetried,
 		EventDelivered, EventSucceeded, EventFailed, EventRetryScheduled, EventDeadLettered,
 	}
 	return cmp.Or(e.Time.Compare(o.Time), cmp.Compare(e.Attempt, o.Attempt), slices.Index(order, e.Kind)-slices.Index(order, o.Kind))
@@ -90,7 +91,9 @@ const (
 	StateSkipped  State = "skipped"
 	StateRetrying State = "retrying"
 	StateDead     State = "dead"
-	StateUnknown  State = "unknown" // the group uses broadcasting, or the user may not search its retries and dead letters
+	// StateUnknown means that the group uses broadcasting, or that the user may not search its retries and
+	// dead letters, or the records of a transaction.
+	StateUnknown State = "unknown"
 )
 
 // History returns what has happened to the message that [Client.MessageByID] finds.
@@ -108,11 +111,14 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 		return History{}, err
 	}
 	h := History{Message: a.view(found)}
-	topic, id = h.Message.Topic, h.Message.ID
 	rt, brokers, err := a.allBrokers(ctx)
 	if err != nil {
 		return h, err
 	}
+	if found.givenUp() {
+		h.Message.Topic = rt.Unwrap(found.Properties.Text(wire.PropRealTopic))
+	}
+	topic, id = h.Message.Topic, h.Message.ID
 	groups, groupsErr := a.TopicGroups(ctx, topic)
 	traced, traceErr := a.tracedEvents(ctx, brokers, id, traceTopics)
 
@@ -133,21 +139,37 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 	if len(copies) == 0 { // it is not in the index
 		copies = append(copies, found)
 	}
+	txn, txnErr := a.transactionOf(ctx, copies, rt.Wrap(topic))
+	copies = append(copies, txn.copies...)
 	slices.SortFunc(copies, (*record).compare)
+	copies = slices.CompactFunc(copies, func(a, b *record) bool { return a.compare(b) == 0 })
 
 	h.Events = append(traced, Event{Time: time.UnixMilli(copies[0].BornTime), Kind: EventSent, By: copies[0].BornHost.String()})
 	newest := map[string]*record{"": found} // by group
 	for _, r := range copies {
-		if group, ok := owners[r.destination()]; ok {
+		switch group, ok := owners[r.destination()]; {
+		case r.givenUp():
+			h.Events = append(h.Events, txn.givenUpEvent(r))
+		case ok && r.half() && !newest[""].waiting(): // Apache's brokers may go on checking after a commit
+			h.Events = append(h.Events, r.event(group))
+		case ok:
 			h.Events, newest[group] = append(h.Events, r.event(group)), r
 		}
 	}
+	if txn.state == rolledBack && !slices.ContainsFunc(h.Events, Event.withdraws) {
+		h.Events = append(h.Events, Event{
+			Time: time.UnixMilli(txn.last.StoreTime), Kind: EventRolledBack, By: txn.last.broker, Detail: "at this time or later; it will never be delivered",
+		})
+	}
 	slices.SortStableFunc(h.Events, Event.compare)
 	h.Traced = slices.ContainsFunc(traced, func(e Event) bool { return e.Group != "" })
-	if newest[""].waiting() && slices.ContainsFunc(h.Events, Event.withdraws) {
+	if txn.state == givenUp || newest[""].waiting() && slices.ContainsFunc(h.Events, Event.withdraws) {
 		groups = nil
 	}
 	h.Groups, err = collect(ctx, groups, func(ctx context.Context, group string) ([]GroupState, error) {
+		if txn.state == unknownOutcome {
+			return []GroupState{{group, StateUnknown}}, nil
+		}
 		r := cmp.Or(newest[group], newest[""])
 		state, err := stateOf(ctx, rt, group, r, h.Events)
 		if err == nil && hidden.Load() && (state == StatePassed || state == StateSkipped || state == StateDead) {
@@ -162,7 +184,7 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 		}
 		return []GroupState{{group, state}}, nil
 	})
-	return h, cmp.Or(copiesErr, unlessDenied(groupsErr), traceErr, err)
+	return h, cmp.Or(copiesErr, txnErr, unlessDenied(groupsErr), traceErr, err)
 }
 
 func unlessDenied(err error) error {
@@ -176,7 +198,7 @@ func unlessDenied(err error) error {
 func (r *record) event(group string) Event {
 	e := Event{Time: time.UnixMilli(r.StoreTime), Group: group, By: r.broker, Attempt: int(r.ReconsumeTimes)}
 	switch {
-	case string(r.Topic) == wire.TopicHalf:
+	case r.half():
 		e.Kind = EventPrepared
 	case r.waiting() && r.Properties.Text(wire.PropTimerDelUniqKey) != "":
 		e.Kind = EventRecalled
