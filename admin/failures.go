@@ -153,6 +153,7 @@ type failingGroup struct {
 	allMembers bool
 	witnesses  []witness // the members that count their failures
 	late       int64     // of Retries: those that have failed at least three times
+	newest     newLetters
 }
 
 func (s *diagnosing) addFailures(ctx context.Context, all []*examination) {
@@ -181,7 +182,9 @@ func (a *Client) judgeFailures(ctx context.Context, brokers brokerSet, groups []
 			g.Retries.Exact, g.DeadLetters.Exact = false, false
 			g.allMembers = g.allMembers && len(g.members) > 0 // a member joins all brokers of its topics
 		}
-		g.hearMembers(rt)
+		if g.hearMembers(rt); g.LastError == "" {
+			g.noteError(g.newest.reason, g.newest.last)
+		}
 		for _, topic := range g.topics() {
 			t, failing := g.byStreaks(topic, after)
 			if !failing {

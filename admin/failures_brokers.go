@@ -67,7 +67,9 @@ func countAtBrokers(ctx context.Context, rt *client.Runtime, brokers brokerSet, 
 	for _, l := range letters {
 		g := byName[l.group]
 		g.DeadLetters.add(Count{l.n, l.denied == nil})
-		g.noteError(l.reason, l.last)
+		if l.last.After(g.newest.last) {
+			g.newest = l
+		}
 		g.Err = cmp.Or(g.Err, l.denied)
 	}
 }

@@ -114,8 +114,8 @@ func (g *failingGroup) byRates(ctx context.Context, rt *client.Runtime, brokers 
 	switch {
 	case failed < fewestFailing:
 		return t, false
-	case some.Broadcasting:
-		return t, true
+	case some.Broadcasting: // Java's first rate is that of 10 s, in which one failure looks like six
+		return t, failed >= 6*fewestFailing || some.info.Status[rt.Wrap(topic)].FailedCount >= fewestFailing
 	case some.Ordered: // one message can account for all failures
 		return t, g.DeadLetters.N >= fewestFailing
 	case some.pops():
