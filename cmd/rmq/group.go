@@ -17,9 +17,10 @@ func groupCommand() command {
 	return command{
 		use: "group", aliases: []string{"groups"}, summary: "Inspect consumer groups and move their offsets",
 		sub: append([]command{{
-			use: "list", aliases: []string{"ls"}, summary: "List the groups, with their time behind and dead letters",
+			use: "list", aliases: []string{"ls"}, summary: "List the groups, with their time behind, failures and dead letters",
 			details: `Dead letters count until they expire. rmq dlq reasons counts the pending ones.
-ORDERED is the setting at the broker. rmq group describe also asks the members.`,
+ORDERED is the setting at the broker. rmq group describe also asks the members.
+For FAILED/MIN and RETRIES, see rmq lag --help.`,
 			examples: []string{"rmq group list"},
 			flags:    []cli.Flag{boolFlag("all,a", "include system groups")}, run: listGroups,
 		}, {
@@ -93,7 +94,8 @@ func describeGroup(ctx context.Context, c *call) error {
 		groupRow
 		Ordered        string `json:"-" text:"Ordered"` // hides the setting
 		OrderedMembers int    `json:"orderedMembers"`
-		Online         int    `json:"online" text:"Online"`
+		Online         int    `json:"online"`
+		OnlineText     string `json:"-" text:"Online"`
 		progress
 		Clients []clientRow `json:"clients" text:"Clients"`
 	}
@@ -108,7 +110,8 @@ func describeGroup(ctx context.Context, c *call) error {
 	c.noteStale(d.Lag.Stale)
 	clients := rows(d.Members, func(m admin.GroupMember) clientRow { return newClientRow(m.Connection) })
 	order, ordered := orderOf(g, d.Members)
-	return c.printResult(details{newGroupRow(g), order, ordered, len(clients), c.newProgress(d), clients}, cmp.Or(d.Err, err, lagErr))
+	online := atLeast(fmt.Sprint(len(clients)), d.Err == nil && lagErr == nil)
+	return c.printResult(details{newGroupRow(g), order, ordered, len(clients), online, c.newProgress(d, lagErr), clients}, cmp.Or(d.Err, err, lagErr))
 }
 
 // orderOf describes whether a group keeps the order, and counts the members that do. The setting of

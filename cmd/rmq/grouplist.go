@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
@@ -16,10 +18,13 @@ import (
 // listedGroup is a row of rmq group list. What the user may not see is nil.
 type listedGroup struct {
 	groupRow
-	Behind        millis   `json:"behindMs" text:"Behind"`
+	Behind        millis   `json:"behindMs"`
+	BehindText    string   `json:"-" text:"Behind"`
 	BehindUnknown bool     `json:"behindUnknown,omitempty"`
-	DeadLetters   *int64   `json:"deadLetters" text:"Dead letters"`
+	DeadLetters   *int64   `json:"deadLetters"`
+	DeadText      string   `json:"-" text:"Dead letters"`
 	Stale         []string `json:"staleBrokers,omitempty"`
+	groupTrouble
 }
 
 func listGroups(ctx context.Context, c *call) error {
@@ -32,53 +37,61 @@ func listGroups(ctx context.Context, c *call) error {
 		}
 		err = cmp.Or(err, partialIf(true, cmp.Or(addBehind(ctx, c, byName), addDeadLetters(ctx, c, byName))))
 	}
-	stale := slices.Concat(rows(table, func(g listedGroup) []string { return g.Stale })...)
-	c.noteStale(slices.Compact(slices.Sorted(slices.Values(stale))))
 	return c.printResult(table, err)
 }
 
-// addBehind asks only about the groups that have a lag.
+// addBehind also adds the failures. It asks for the time only of the groups that have a lag.
 func addBehind(ctx context.Context, c *call, byName map[string]*listedGroup) error {
-	lags, err := c.admin.Lags(ctx)
+	all, err := summaries(ctx, c)
 	var lagging []*listedGroup
 	for _, g := range byName {
-		g.BehindUnknown = err != nil
+		g.setBehind(0, err == nil)
 	}
-	for _, l := range lags {
-		if g := byName[l.Group]; g != nil {
-			if g.Stale = l.Stale; l.Total() > 0 {
-				g.BehindUnknown, lagging = true, append(lagging, g)
+	for _, s := range all {
+		if g := byName[s.Lag.Group]; g != nil {
+			g.Stale, g.groupTrouble = s.Lag.Stale, newGroupTrouble(s)
+			if g.setBehind(0, s.Lag.Total() == 0 && !newTotalLag(s.Lag, err).Incomplete); s.Lag.Total() > 0 {
+				lagging = append(lagging, g)
 			}
 		}
 	}
 	return cmp.Or(unlessHidden(err), forGroups(ctx, lagging, func(ctx context.Context, g *listedGroup) error {
 		l, err := c.admin.Lag(ctx, g.Group)
-		g.Behind, g.BehindUnknown = millis(l.Behind()), l.Behind() == 0 && (err != nil || l.Total() > 0)
+		g.setBehind(l.Behind(), !newTotalLag(l, err).Incomplete && (l.Behind() > 0 || l.Total() == 0))
 		return err
 	}))
+}
+
+func (g *listedGroup) setBehind(d time.Duration, complete bool) {
+	g.Behind, g.BehindText, g.BehindUnknown = millis(d), behindText(d, complete), d == 0 && !complete
+}
+
+func (g *listedGroup) setDeadLetters(n int64, complete bool) {
+	if g.DeadLetters, g.DeadText = &n, atLeast(fmt.Sprint(n), complete); n == 0 && !complete {
+		g.DeadLetters = nil
+	}
 }
 
 // addDeadLetters asks only about the groups that have a topic for them.
 func addDeadLetters(ctx context.Context, c *call, byName map[string]*listedGroup) error {
 	topics, err := c.admin.Topics(ctx)
+	for _, g := range byName {
+		g.setDeadLetters(0, err == nil && len(g.Stale) == 0)
+	}
 	if noResult(err) {
 		return unlessHidden(err)
-	}
-	for _, g := range byName {
-		g.DeadLetters = new(int64)
 	}
 	var failing []*listedGroup
 	for _, t := range topics {
 		if name, ok := strings.CutPrefix(t.Name, wire.DLQPrefix); ok && byName[name] != nil {
-			byName[name].DeadLetters, failing = nil, append(failing, byName[name])
+			byName[name].setDeadLetters(0, false)
+			failing = append(failing, byName[name])
 		}
 	}
 	return cmp.Or(err, forGroups(ctx, failing, func(ctx context.Context, g *listedGroup) error {
-		stats, err := c.admin.TopicStats(ctx, wire.DLQTopic(g.Group))
-		if !noResult(err) {
-			g.DeadLetters = new(stats.Messages())
-		}
-		return err
+		stats, statsErr := c.admin.TopicStats(ctx, wire.DLQTopic(g.Group))
+		g.setDeadLetters(stats.Messages(), err == nil && statsErr == nil && len(stats.Stale) == 0)
+		return statsErr
 	}))
 }
 

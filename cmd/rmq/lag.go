@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v3"
 
@@ -21,7 +23,11 @@ member that has it, and what it is waiting for. rmq doctor says how to fix that.
 Out/s counts what members have fetched in the last minute, not what is handled.
 Consumers commit their offsets every few seconds, so they may be a little further.
 Messages that a POP or gRPC consumer has received count until it acknowledges
-them, although the offset has moved on. Apache's brokers do not report those.`,
+them, although the offset has moved on. Apache's brokers do not report those.
+
+A message that fails leaves the lag. Failed/min counts the attempts that members
+report, and Retries the messages that wait at the brokers for another attempt.
+"12+" means at least 12, and "?" that a figure is unknown.`,
 		examples: []string{"rmq lag", "rmq lag billing --watch", "rmq lag billing -o json"},
 		flags:    []cli.Flag{boolFlag("watch,w", "repeat until Ctrl-C"), intervalFlag()},
 		run: func(ctx context.Context, c *call) error {
@@ -29,8 +35,8 @@ them, although the offset has moved on. Apache's brokers do not report those.`,
 				return c.watch(ctx, lag)
 			}
 			v, err := lag(ctx, c)
-			if all, _ := v.([]lagRow); c.terminal && !c.json() && slices.ContainsFunc(all, func(r lagRow) bool { return r.Lag > 0 }) {
-				defer c.notef("To find out whether a group is stuck, run: %s", c.commandLine("doctor", nil))
+			if all, _ := v.([]lagRow); c.terminal && !c.json() && slices.ContainsFunc(all, func(r lagRow) bool { return r.Lag > 0 || r.Problem != "" }) {
+				defer c.notef("To find out whether a group is stuck or failing, run: %s", c.commandLine("doctor", nil))
 			}
 			return c.printResult(v, err)
 		},
@@ -47,42 +53,75 @@ func lag(ctx context.Context, c *call) (any, error) {
 	}
 	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable})
 	c.noteStale(d.Lag.Stale)
-	return details{c.arg(0), c.newProgress(d)}, err
+	return details{c.arg(0), c.newProgress(d, err)}, err
+}
+
+// summaries also warns about those that come from slaves.
+func summaries(ctx context.Context, c *call) ([]admin.GroupSummary, error) {
+	all, err := c.admin.GroupSummaries(ctx)
+	stale := slices.Concat(rows(all, func(s admin.GroupSummary) []string { return s.Lag.Stale })...)
+	c.noteStale(slices.Compact(slices.Sorted(slices.Values(stale))))
+	return all, err
 }
 
 func lagRows(ctx context.Context, c *call) ([]lagRow, error) {
-	all, err := c.admin.Lags(ctx)
-	stale := slices.Concat(rows(all, func(l admin.GroupLag) []string { return l.Stale })...)
-	c.noteStale(slices.Compact(slices.Sorted(slices.Values(stale))))
-	return rows(all, newLagRow), err
+	all, err := summaries(ctx, c)
+	return rows(all, func(s admin.GroupSummary) lagRow { return newLagRow(s, err) }), err
 }
 
 // totalLag is the lag of a group, and why it may be wrong.
 type totalLag struct {
-	Lag       int64    `json:"lag"`
-	Known     *int64   `json:"-" text:"Lag"`
-	NoOffsets bool     `json:"noOffsets,omitempty"`
-	Stale     []string `json:"staleBrokers,omitempty"`
+	Lag        int64    `json:"lag"`
+	Text       string   `json:"-" text:"Lag"`
+	Incomplete bool     `json:"lagIncomplete,omitempty"`
+	NoOffsets  bool     `json:"noOffsets,omitempty"`
+	BeyondEnd  int      `json:"offsetsBeyondEnd,omitempty"`
+	Stale      []string `json:"staleBrokers,omitempty"`
 }
 
-func newTotalLag(l admin.GroupLag) totalLag {
-	t := totalLag{Lag: l.Total(), NoOffsets: len(l.Queues) == 0, Stale: l.Stale}
-	if !t.NoOffsets {
-		t.Known = new(t.Lag)
+// newTotalLag takes the error that came with l.
+func newTotalLag(l admin.GroupLag, err error) totalLag {
+	t := totalLag{Lag: l.Total(), NoOffsets: len(l.Queues) == 0, BeyondEnd: offsetsBeyondEnd(l), Stale: l.Stale}
+	t.Incomplete = !fromAllMasters(l, err) || t.BeyondEnd > 0
+	if !t.NoOffsets || t.Incomplete {
+		t.Text = atLeast(fmt.Sprint(t.Lag), !t.Incomplete)
 	}
 	return t
+}
+
+func fromAllMasters(l admin.GroupLag, err error) bool { return err == nil && len(l.Stale) == 0 }
+
+// beyondEnd reports whether a group will jump over the next messages of a queue. A slave may just lack them.
+func beyondEnd(l admin.GroupLag, q admin.QueueLag) bool {
+	return q.Offset > q.End && !slices.Contains(l.Stale, q.Queue.Broker)
+}
+
+func offsetsBeyondEnd(l admin.GroupLag) (n int) {
+	for _, q := range l.Queues {
+		if beyondEnd(l, q) {
+			n++
+		}
+	}
+	return n
+}
+
+func rateText(l admin.GroupLag, err error) string {
+	return atLeast(fmt.Sprintf("%.1f", l.Rate), fromAllMasters(l, err))
 }
 
 type lagRow struct {
 	Group string `json:"group" text:"Group"`
 	totalLag
-	Rate   float64 `json:"outPerSecond" text:"Out/s"`
-	Topics words   `json:"topics" text:"Topics"`
+	Rate     float64 `json:"outPerSecond"`
+	RateText string  `json:"-" text:"Out/s"`
+	Topics   words   `json:"topics" text:"Topics"`
+	groupTrouble
 }
 
-func newLagRow(l admin.GroupLag) lagRow {
+func newLagRow(s admin.GroupSummary, err error) lagRow {
+	l := s.Lag
 	topics := rows(usedQueues(l), func(q admin.QueueLag) string { return q.Queue.Topic })
-	return lagRow{l.Group, newTotalLag(l), l.Rate, slices.Compact(topics)}
+	return lagRow{l.Group, newTotalLag(l, err), l.Rate, rateText(l, err), slices.Compact(topics), newGroupTrouble(s)}
 }
 
 // usedQueues omits the queues for retries while nothing waits in them.
@@ -91,26 +130,32 @@ func usedQueues(l admin.GroupLag) []admin.QueueLag {
 }
 
 func unused(q admin.QueueLag) bool {
-	return q.Lag == 0 && strings.HasPrefix(q.Queue.Topic, wire.RetryTopic(""))
+	return q.Lag == 0 && q.Offset <= q.End && strings.HasPrefix(q.Queue.Topic, wire.RetryTopic(""))
 }
 
 // progress is the lag of a group in detail.
 type progress struct {
 	totalLag
-	Behind    millis        `json:"behindMs" text:"Behind"`
-	Rate      float64       `json:"outPerSecond"`
-	RateText  string        `json:"-" text:"Out/s"`
-	Stuck     int           `json:"stuckQueues"`
-	StuckText string        `json:"-" text:"Stuck"`
-	Queues    []queueLagRow `json:"queues" text:"Queues"`
+	Behind     millis  `json:"behindMs"`
+	BehindText string  `json:"-" text:"Behind"`
+	Rate       float64 `json:"outPerSecond"`
+	RateText   string  `json:"-" text:"Out/s"`
+	Stuck      int     `json:"stuckQueues"`
+	StuckText  string  `json:"-" text:"Stuck"`
+	failureRow
+	DeadText    string        `json:"-" text:"Dead letters"`
+	ErrorText   string        `json:"-" text:"Last error"`
+	FailingText string        `json:"-" text:"Failing"`
+	Queues      []queueLagRow `json:"queues" text:"Queues"`
 }
 
 type queueLagRow struct {
 	queueRow
-	Offset int64  `json:"offset" text:"Offset"`
-	End    int64  `json:"end" text:"End"`
-	Lag    int64  `json:"lag" text:"Lag"`
-	Behind millis `json:"behindMs" text:"Behind"`
+	Offset  int64  `json:"offset" text:"Offset"`
+	End     int64  `json:"end" text:"End"`
+	Lag     int64  `json:"lag"`
+	LagText string `json:"-" text:"Lag"`
+	Behind  millis `json:"behindMs" text:"Behind"`
 	queueState
 	Cause string `json:"-" text:"Cause"`
 
@@ -181,9 +226,28 @@ func (c *call) doctorHint(group string) string {
 	return "see " + c.commandLine("doctor", []string{group}, "stuck-after", doctor.Noticeable)
 }
 
-func (c *call) newProgress(d admin.Diagnosis) progress {
+// behindText is empty if nothing is known to wait.
+func behindText(d time.Duration, complete bool) string {
+	if d == 0 && complete {
+		return ""
+	}
+	return atLeast(millis(d).String(), complete)
+}
+
+// newProgress takes the error that came with d.
+func (c *call) newProgress(d admin.Diagnosis, err error) progress {
 	l := d.Lag
-	p := progress{totalLag: newTotalLag(l), Behind: millis(l.Behind()), Rate: l.Rate, RateText: fmt.Sprintf("%.1f", l.Rate), Stuck: stuckQueues(d, "")}
+	p := progress{
+		totalLag: newTotalLag(l, err), Behind: millis(l.Behind()), Rate: l.Rate, RateText: rateText(l, err), Stuck: stuckQueues(d, ""),
+		failureRow: newFailureRow(d.Failures),
+	}
+	p.BehindText, p.ErrorText = behindText(l.Behind(), !p.Incomplete), p.lastError(200)
+	if p.DeadLetters.N > 0 {
+		p.DeadText = fmt.Sprint(p.DeadLetters, " in the last 10 minutes")
+	}
+	if len(p.Failing) > 0 {
+		p.FailingText = strings.Join(append(rows(d.Failures.Failing, admin.FailingTopic.Summary), c.doctorHint(l.Group)), "; ")
+	}
 	if p.Stuck > 0 {
 		p.StuckText = count(p.Stuck, "queue") + "; " + c.doctorHint(l.Group)
 		if l.Rate > 0 {
@@ -192,9 +256,14 @@ func (c *call) newProgress(d admin.Diagnosis) progress {
 	}
 	shown := slices.DeleteFunc(slices.Clone(d.Queues), func(q admin.QueueDiagnosis) bool { return unused(q.QueueLag) && !q.Stuck })
 	p.Queues = rows(shown, func(q admin.QueueDiagnosis) queueLagRow {
-		return queueLagRow{
-			newQueueRow(q.Queue), q.Offset, q.End, q.Lag, millis(q.Behind), newQueueState(q), causeOf(q), q.Unacknowledged, q.Lag > 0 && q.Behind == 0,
+		r := queueLagRow{
+			newQueueRow(q.Queue), q.Offset, q.End, q.Lag, atLeast(fmt.Sprint(q.Lag), q.Offset <= q.End && !slices.Contains(l.Stale, q.Queue.Broker)),
+			millis(q.Behind), newQueueState(q), causeOf(q), q.Unacknowledged, q.Lag > 0 && q.Behind == 0,
 		}
+		if beyondEnd(l, q.QueueLag) {
+			r.Cause = cmp.Or(r.Cause, "the offset is beyond the end of the queue")
+		}
+		return r
 	})
 	return p
 }

@@ -49,7 +49,8 @@ A group's state is "consumed" if a handler has succeeded. It is "skipped" if the
 group has moved on although its last attempt did not succeed, or subscribes to
 other tags. Otherwise it is "passed" once the offset is beyond the message: the
 group has consumed or skipped it, or received it with POP or gRPC. It is "unknown"
-with broadcasting, and if you may not search the group's retries and dead letters.`,
+with broadcasting, and if you may not search the group's retries and dead letters.
+A transaction that was rolled back or given up has no groups: none will get it.`,
 			examples: []string{"rmq msg history C00002027A7BE552F17054DE24190000"},
 			flags:    []cli.Flag{topic(), listFlag("trace-topic TOPIC", "where traces go instead of RMQ_SYS_TRACE_TOPIC")}, run: showHistory,
 		}, {
@@ -60,7 +61,7 @@ been sent with a time or duration, not a delay level. Brokers need version 5.3.2
 and recallMessageEnable=true.`,
 			examples: []string{"rmq msg recall C00002027A7BE552F17054DE24190000"},
 			flags:    []cli.Flag{topic(), yesFlag()}, run: recall,
-		}, skipMessageCommand()},
+		}, skipMessageCommand(), recheckCommand()},
 	}
 }
 
@@ -174,7 +175,11 @@ func showHistory(ctx context.Context, c *call) error {
 	if h.Message == nil {
 		return c.withSearchHint(err)
 	}
-	if !h.Traced && !c.json() {
+	switch last := len(h.Events) - 1; {
+	case c.json():
+	case last >= 0 && h.Events[last].Kind == admin.EventGivenUp && len(h.Groups) == 0:
+		defer c.notef("The broker has given up this transaction. To ask its producers again, run: %s", c.commandLine("msg recheck", []string{h.Message.Topic, h.Message.ID}))
+	case !h.Traced:
 		defer c.notef("No consumer has traced a delivery, or you may not read the traces. They need consumer.WithTrace or Java's enableMsgTrace, and take up to 5 s.")
 	}
 	if !c.json() {

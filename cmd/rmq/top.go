@@ -16,7 +16,7 @@ const maxTopTopics = 500
 func topCommand() command {
 	return command{
 		use: "top [TOPIC...]", summary: "Watch the brokers, the busiest topics and the largest lags",
-		details:  "Rates are those that the brokers report: averages over up to a minute.\nIf the cluster has more than 500 topics, name those to watch.",
+		details:  "Rates are those that the brokers report: averages over up to a minute.\nIf the cluster has more than 500 topics, name those to watch.\nGroups whose messages all fail come first; see rmq lag --help.",
 		examples: []string{"rmq top", "rmq top orders payments --interval 10s", "rmq top --once -o json"},
 		flags:    []cli.Flag{intFlag("rows N", 10, 1, "number of topics and of groups"), boolFlag("once", "print once and exit"), intervalFlag()},
 		run: func(ctx context.Context, c *call) error {
@@ -29,10 +29,12 @@ func topCommand() command {
 }
 
 type topicRateRow struct {
-	Topic    string   `json:"topic" text:"Topic"`
-	Rate     float64  `json:"inPerSecond" text:"In/s"`
-	Messages int64    `json:"messages" text:"Messages"`
-	Stale    []string `json:"staleBrokers,omitempty"`
+	Topic        string   `json:"topic" text:"Topic"`
+	Rate         float64  `json:"inPerSecond"`
+	RateText     string   `json:"-" text:"In/s"`
+	Messages     int64    `json:"messages"`
+	MessagesText string   `json:"-" text:"Messages"`
+	Stale        []string `json:"staleBrokers,omitempty"`
 }
 
 func top(ctx context.Context, c *call) (any, error) {
@@ -50,7 +52,9 @@ func top(ctx context.Context, c *call) (any, error) {
 		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(b.Messages, a.Messages))
 	})
 	lags, lagsErr := lagRows(ctx, c)
-	slices.SortStableFunc(lags, func(a, b lagRow) int { return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(b.Rate, a.Rate)) })
+	slices.SortStableFunc(lags, func(a, b lagRow) int { // the lag of the first two kinds says nothing
+		return cmp.Or(len(b.Failing)-len(a.Failing), b.BeyondEnd-a.BeyondEnd, cmp.Compare(b.Lag, a.Lag), cmp.Compare(b.Rate, a.Rate))
+	})
 	n := c.cmd.Int("rows")
 	return overview{rows(servers, newServerRow), rates[:min(n, len(rates))], lags[:min(n, len(lags))]},
 		partialIf(anyAnswers(servers), cmp.Or(err, lagsErr, ratesErr))
@@ -70,7 +74,8 @@ func topicRates(ctx context.Context, c *call) (rates []topicRateRow, err error) 
 		g.Go(func() error {
 			s, err := c.admin.TopicStats(ctx, name)
 			if !noResult(err) {
-				rates[i] = topicRateRow{name, s.Rate, s.Messages(), s.Stale}
+				all, n := err == nil && len(s.Stale) == 0, s.Messages()
+				rates[i] = topicRateRow{name, s.Rate, atLeast(fmt.Sprintf("%.1f", s.Rate), all), n, atLeast(fmt.Sprint(n), all), s.Stale}
 			}
 			return err
 		})

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/admin"
+)
+
+// countCell is a count that may be a lower bound. In JSON it is null if nothing is known.
+type countCell admin.Count
+
+func (t countCell) String() string { return admin.Count(t).String() }
+
+func (t countCell) MarshalJSON() ([]byte, error) {
+	if t == (countCell{}) {
+		return []byte("null"), nil
+	}
+	return json.Marshal(object{"count": t.N, "exact": t.Exact})
+}
+
+// atLeast marks a figure that lacks a part, as a count does.
+func atLeast(figure string, complete bool) string {
+	switch {
+	case complete:
+		return figure
+	case strings.Trim(figure, "0.") == "":
+		return "?"
+	}
+	return figure + "+"
+}
+
+// failureRow has the failures of a group.
+type failureRow struct {
+	Failed      countCell `json:"failedPerMinute" text:"Failed/min"`
+	Succeeded   countCell `json:"succeededPerMinute"`
+	Retries     countCell `json:"waitingRetries" text:"Retries"`
+	DeadLetters countCell `json:"recentDeadLetters"`
+	Failing     words     `json:"failingTopics"`
+	LastError   string    `json:"lastError,omitempty"`
+	LastErrorAt time.Time `json:"lastErrorAt,omitzero"`
+}
+
+func newFailureRow(f admin.Failures) failureRow {
+	topics := rows(f.Failing, func(t admin.FailingTopic) string { return t.Topic })
+	return failureRow{countCell(f.Failed), countCell(f.Succeeded), countCell(f.Retries), countCell(f.DeadLetters), topics, f.LastError, f.LastErrorAt}
+}
+
+// lastError returns the age of the last error, and its first characters.
+func (r failureRow) lastError(characters int) string {
+	if r.LastError == "" {
+		return ""
+	}
+	text := fmt.Sprintf("%.*s", characters, r.LastError)
+	if text != r.LastError {
+		text += "..."
+	}
+	return fmt.Sprintf("%v ago: %s", max(time.Since(r.LastErrorAt), 0).Round(time.Second), text)
+}
+
+// groupTrouble is what a list says about a group beside its lag.
+type groupTrouble struct {
+	failureRow
+	Problem string `json:"-" text:"Problem"`
+}
+
+func newGroupTrouble(s admin.GroupSummary) groupTrouble {
+	r := newFailureRow(s.Failures)
+	var parts []string
+	if len(r.Failing) > 0 {
+		parts = append(parts, "failing in "+r.Failing.String())
+	}
+	if offsetsBeyondEnd(s.Lag) > 0 {
+		parts = append(parts, "offset beyond the end of a queue")
+	}
+	if r.DeadLetters.N > 0 {
+		parts = append(parts, fmt.Sprintf("%v dead in 10m", r.DeadLetters))
+	}
+	if r.LastError != "" {
+		parts = append(parts, "error "+r.lastError(60))
+	}
+	return groupTrouble{r, strings.Join(parts, "; ")}
+}
