@@ -76,7 +76,7 @@ func TestDeadLettersByReason(t *testing.T) {
 	denial.Remove()
 	s.ok("dlq resend billing --all", "Resent 1 ")
 	s.ok("dlq reasons billing -o json", `^\[\]\n$`)
-	s.ok("group list", `BEHIND +DEAD LETTERS\nbilling .* 4\n`)
+	s.ok("group list", `BEHIND +DEAD LETTERS.*\nbilling .* broker-a +\S+ +4\s`)
 }
 
 // A letter is stored twice if an answer is lost, or if a broker returns a resent copy.

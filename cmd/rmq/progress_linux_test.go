@@ -107,6 +107,7 @@ func TestTransfersShowTheirTotal(t *testing.T) {
 			require.NoError(t, err, "%s: %q", c.line, seen)
 			seen += string(char)
 		}
+		require.NoError(t, held.Wait(t.Context(), 1))
 		held.Release()
 		held.Remove()
 		require.NoError(t, cmd.Wait(), c.line)

@@ -55,8 +55,7 @@ func (t *transfer) run(ctx context.Context, entries entrySource) error {
 		t.call.notef("Sent %s again after a failure. The topic may have duplicates.", count(n, "message"))
 	}
 	if t.Unsure > 0 {
-		t.call.notef("Up to %s may have been stored without an answer from the broker. Those are there more than once when the %s is finished.",
-			count(t.Unsure, "message"), t.call.cmd.Name)
+		t.call.notef("Up to %s may have been stored without an answer from the broker. The topic may get duplicates of those.", count(t.Unsure, "message"))
 	}
 	failed, begun := errors.AsType[*msgfile.SendError](err)
 	if begun = begun && (t.total() > 0 || exitCode(err) != exitDenied); begun {

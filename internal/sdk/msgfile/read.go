@@ -76,7 +76,7 @@ func (e *Entry) parse(line string) error {
 	s := scanner{line: line, rest: line}
 	var seen [len(usedKeys)]bool
 	bodies := 0
-	if s.skipSpace(); !strings.HasPrefix(s.rest, "{") {
+	if s.skipSpace(); strings.IndexAny(s.rest, "{[") != 0 { // an array is rather one of messages
 		s.want("a JSON object")
 		return fmt.Errorf("%w; %s", s.err, BodyHint)
 	}
