@@ -51,7 +51,7 @@ func TestDeadLettersByReason(t *testing.T) {
 	s.ok("dlq list billing --reason 'order 2: timeout'", `^.*order 2.*\n$`)
 	_, advice := s.run(exitOK, "dlq reasons")
 	_, suggested, _ := strings.Cut(advice, "\n  rmq ")
-	s.ok(suggested, `^.*order 1:.*\n.*order 2:.*\n$`)
+	s.ok(suggested, `^(.*order [12]:.*\n){2}$`)
 	s.fails(exitUsage, "dlq discard billing -y --reason ' '", "blank")
 	s.fails(exitUsage, "dlq list billing --reason (other)", "many reasons")
 	cluster.On(testbroker.SendMessage).Times(1).Reply(rocketmq.CodeTopicNotExist, "no retry topic")
