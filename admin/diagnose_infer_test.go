@@ -1,6 +1,7 @@
 package admin_test
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,6 +32,7 @@ type java struct {
 	filter     string
 	clock      time.Duration // its error
 	moves      bool
+	pops       bool
 }
 
 func (j java) info(queues []rocketmq.Queue, first time.Time) *answer {
@@ -59,6 +61,9 @@ func (j java) info(queues []rocketmq.Queue, first time.Time) *answer {
 			s.LastLockTime = first.Add(-j.taken).UnixMilli()
 		}
 		info.Queues[wire.MessageQueue{Topic: "shop%orders", Broker: q.Broker, QueueID: int32(q.ID)}] = s
+	}
+	if j.pops {
+		return &answer{Body: bytes.Replace(info.AppendJSON(nil), []byte(`"mqPopTable":{`), []byte(`"mqPopTable":{{"queueId":-1}:{}`), 1)}
 	}
 	return &answer{Body: info.AppendJSON(nil)}
 }
@@ -160,6 +165,20 @@ func TestJavaMemberIsMeasuredByTheMessageBefore(t *testing.T) {
 			j.properties = map[string]string{wire.InfoStart: fmt.Sprint(first.Add(-start).UnixMilli())}
 			require.Equal(t, want, diagnosisOf(e, j.as(e, queues), queues[0]).Reason)
 		}
+	})
+}
+
+// A backlog that a member does not list has not been left behind if the member uses POP, or has just started.
+func TestJavaMemberWithoutQueues(t *testing.T) {
+	slow.Test(t)
+	virtual(t, func(t *testing.T, e *env) {
+		q := behindAsJava(e)[0]
+		require.True(t, diagnosisOf(e, java{}.as(e, nil), q).Stuck)
+		young := java{properties: map[string]string{wire.InfoStart: fmt.Sprint(time.Now().UnixMilli())}}
+		require.False(t, diagnosisOf(e, young.as(e, nil), q).Stuck)
+		pop := java{pops: true}.as(e, nil)
+		require.Equal(t, admin.StuckUnknown, diagnosisOf(e, pop, q).Reason)
+		require.ErrorIs(t, errOf(pop.SkipMessage(e.ctx, "G", q, 0)), rocketmq.ErrUnsupported)
 	})
 }
 

@@ -148,10 +148,12 @@ func (q *QueueDiagnosis) ageUnknown(state string) {
 func (e *examination) withoutOwner(q *QueueDiagnosis, after time.Duration) {
 	failure := e.Err
 	var readers []memberState
+	waited := q.Behind // queues change hands when a member starts, however old their messages are
 	for _, m := range e.members {
 		failure = cmp.Or(failure, m.Err)
 		if m.subscribes(q.Queue.Topic) {
 			readers = append(readers, m)
+			waited = min(waited, max(m.now(nil).Sub(time.UnixMilli(m.setting(wire.InfoStart))), 0))
 		}
 	}
 	all := func(f func(memberState) bool) bool {
@@ -172,9 +174,9 @@ func (e *examination) withoutOwner(q *QueueDiagnosis, after time.Duration) {
 	case q.Behind == 0:
 		q.ageUnknown("no member lists the queue as its own")
 	case all(func(m memberState) bool { return m.Ordered && !m.reporting }): // Java only lists queues that it has locked
-		q.Reason, q.For = rocketmq.StuckLock, q.Behind
+		q.Reason, q.For = rocketmq.StuckLock, waited
 	default:
-		q.Reason, q.For = StuckNoOwner, q.Behind
+		q.Reason, q.For = StuckNoOwner, waited
 	}
 }
 
@@ -187,5 +189,5 @@ func (m memberState) subscribes(topic string) bool {
 func (m memberState) choosesQueues() bool { return m.Mode == "pull" && len(m.Subscriptions) == 0 }
 
 func (m memberState) popping() bool {
-	return m.Mode == "pop" || slices.ContainsFunc(m.Queues, func(q rocketmq.Queue) bool { return q.ID == int(wire.AnyQueue) })
+	return m.Mode == "pop" || m.info.Pops || slices.ContainsFunc(m.Queues, func(q rocketmq.Queue) bool { return q.ID == int(wire.AnyQueue) })
 }

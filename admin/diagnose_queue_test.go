@@ -3,8 +3,11 @@ package admin_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -119,6 +122,20 @@ func TestDiagnoseHotKey(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A consumer that starts at an offset beyond the end says what it may have missed.
+func TestConsumerWarnsBeyondEnd(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		q := e.sendEvery(0, 4)[0].Queue
+		require.NoError(t, must(consumer.NewPull(e.client(), "G")).Commit(e.ctx, q, 5000))
+		var log strings.Builder
+		c, err := consumer.NewPush(e.Client(t, rocketmq.WithNamespace("shop"), rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), "G", takes(0))
+		run(t, c, err)
+		time.Sleep(time.Second)
+		synctest.Wait()
+		require.Contains(t, log.String(), "the queue ends before the offset of the group")
+	})
 }
 
 // An offset beyond the end is reported only if the master confirms it.
