@@ -135,7 +135,7 @@ remembered again.`,
 func forgetBrokers(ctx context.Context, c *call) error {
 	names := c.argsFrom(0)
 	servers, _ := c.admin.Cluster(ctx) // Apache's proxy does not tell, and ForgetBroker reports other problems
-	var retired []string // those without any server
+	var retired []string               // those without any server
 	for _, name := range names {
 		own := slices.DeleteFunc(slices.Clone(servers), func(s admin.Server) bool { return s.Broker != name })
 		if len(own) > 0 && !slices.ContainsFunc(own, isMissing) {

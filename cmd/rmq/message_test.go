@@ -146,6 +146,8 @@ func TestHabitsFromOtherTools(t *testing.T) {
 	s.ok("send orders -t paid -- -")
 	require.Len(t, cluster.Messages("orders"), 1)
 	s.ok("msg list orders -t 'new || paid'", "paid")
+	s.fails(exitUsage, "msg list orders -t paid||", "empty part")
+	s.fails(exitNotFound, "msg list orders -t 'paid '", "no message matches")
 	s.ok("msg list orders -t *", "paid")
 	s.ok("consume orders -g billing -c 1 -t new||paid", "paid")
 	s.fails(exitUsage, "send orders -", "--file -")

@@ -84,6 +84,9 @@ func newSelection(c *call) (s *selection, err error) {
 	if c.cmd.IsSet("queue") {
 		s.Queues = []rocketmq.Queue{{Broker: s.broker, ID: c.cmd.Int("queue")}}
 	}
+	if slices.ContainsFunc(c.cmd.StringSlice("tag"), func(value string) bool { return value != "" && slices.Contains(splitTags(value), "") }) {
+		return nil, c.usagef("--tag has an empty part") // probably an unset variable, which would add messages without a tag
+	}
 	if s.body, err = regexp.Compile(c.cmd.String("grep")); err != nil {
 		return nil, c.usagef("--grep: %v", err)
 	}
@@ -93,12 +96,20 @@ func newSelection(c *call) (s *selection, err error) {
 // tags returns the tags to select, or nil for all. As in a subscription, --tag may be "a || b" or "*".
 func (c *call) tags() (tags []string) {
 	for _, value := range c.cmd.StringSlice("tag") {
-		tags = append(tags, rows(strings.Split(value, "||"), strings.TrimSpace)...)
+		tags = append(tags, splitTags(value)...)
 	}
 	if slices.Contains(tags, "*") {
 		return nil
 	}
 	return tags
+}
+
+// splitTags leaves a single tag as it is: "paid " from a Java producer is not "paid".
+func splitTags(value string) []string {
+	if !strings.Contains(value, "||") {
+		return []string{value}
+	}
+	return rows(strings.Split(value, "||"), strings.TrimSpace)
 }
 
 func (s *selection) accept(m *rocketmq.MessageView) bool {
