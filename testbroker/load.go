@@ -45,7 +45,7 @@ func (c *Cluster) load(ctx context.Context, topic, file string, opts []rocketmq.
 		return nil
 	}}
 	// On a busy machine, a shorter attempt could be repeated and leave messages twice.
-	if s.Producer, err = producer.New(cl, producer.WithTimeout(loadTimeout), producer.WithAttemptTimeout(loadTimeout)); err != nil {
+	if s.Producer, err = producer.New(cl, producer.WithTimeout(loadTimeout), producer.WithAttemptTimeout(loadTimeout), producer.WithMaxBody(msgfile.MaxBody)); err != nil {
 		return 0, err
 	}
 	if s.Queues, err = s.Producer.Queues(ctx, topic); err != nil {

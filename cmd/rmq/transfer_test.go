@@ -179,6 +179,7 @@ func TestTransfersTakeLargeBodies(t *testing.T) {
 	s.pipe(`{"body":"a"}` + "\n" + `{"body":"` + strings.Repeat("b", rocketmq.MaxBody+1) + `"}`).ok("topic import orders")
 	s.ok("topic copy orders copied", "Copied 2 ")
 	require.Equal(t, rocketmq.MaxBody+1, len(cluster.Messages("copied")[1].Body))
+	require.Equal(t, 2, cluster.Load("copied", tempFile(t, s.ok("topic export orders"))))
 }
 
 func TestImportNamesIgnoredKeys(t *testing.T) {
