@@ -295,6 +295,9 @@ func outageQuestions() (all []question) {
 		methodQuestion("Diagnoses", func(ctx context.Context, a *admin.Client, _ string) error {
 			return failureOf(a.Diagnoses(ctx, admin.DiagnoseOptions{}))
 		}),
+		methodQuestion("GivenUpTransactions", func(ctx context.Context, a *admin.Client, _ string) error {
+			return failureOf(a.GivenUpTransactions(ctx, admin.Period{}, 0))
+		}),
 		methodQuestion("Group", func(ctx context.Context, a *admin.Client, _ string) error { return failureOf(a.Group(ctx, "billing")) }),
 		methodQuestion("Groups", func(ctx context.Context, a *admin.Client, _ string) error { return failureOf(a.Groups(ctx)) }),
 		methodQuestion("GroupSummaries", func(ctx context.Context, a *admin.Client, _ string) error { return failureOf(a.GroupSummaries(ctx)) }),
@@ -334,6 +337,7 @@ func outageChanges() []question {
 		commandQuestion("group create", "fresh"),
 		commandQuestion("group update", "billing --max-retries 3"),
 		commandQuestion("group delete", "old --yes"),
+		commandQuestion("msg recheck", "orders --yes"),
 		commandQuestion("msg recall", "ID --yes"),
 		commandQuestion("msg skip", "billing orders --queue 0 --offset 0 --broker broker-b --yes"),
 		commandQuestion("cluster config set", "broker-b brokerPermission=6"),
@@ -347,7 +351,7 @@ var notQuestions = strings.Split("rmq send,rmq request,rmq consume,rmq bench,rmq
 	"rmq cluster members,rmq cluster forget,rmq cluster request,rmq acl user create,rmq acl user update,rmq acl user password,rmq acl user delete,rmq acl grant,page /new-topic,"+
 	"admin.AddMember,admin.RemoveMember,admin.Promote,admin.Handover,admin.ElectionStatus,admin.Do,admin.Send,admin.ExpectBrokers,admin.ForgetBroker,"+
 	"admin.CreateTopic,admin.UpdateTopic,admin.DeleteTopic,admin.SetGroup,admin.DeleteGroup,admin.ResetOffset,admin.SkipBacklog,admin.CloneOffset,"+
-	"admin.SkipMessage,admin.Resend,admin.ResendSelected,admin.Discard,admin.SetBrokerConfig,admin.CreateUser,admin.UpdateUser,admin.SetPassword,"+
+	"admin.SkipMessage,admin.RecheckTransaction,admin.Resend,admin.ResendSelected,admin.Discard,admin.SetBrokerConfig,admin.CreateUser,admin.UpdateUser,admin.SetPassword,"+
 	"admin.DeleteUser,admin.Grant,admin.Revoke", ",")
 
 func TestOutageTableIsWhole(t *testing.T) {

@@ -120,6 +120,12 @@ var calls = map[string]func(e *env) call{
 	"admin.Client.GroupSummaries": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.GroupSummaries(ctx))
 	}),
+	"admin.Client.GivenUpTransactions": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.GivenUpTransactions(ctx, admin.Period{}, 0))
+	}),
+	"admin.Client.RecheckTransaction": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return a.RecheckTransaction(ctx, admin.GivenUpTransaction{Topic: "orders", Broker: "broker-a", OffsetID: "7F00000100002A9F0000000000000000"})
+	}),
 	"admin.Client.Diagnose": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.Diagnose(ctx, "G", admin.DiagnoseOptions{}))
 	}),
