@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -82,4 +84,33 @@ func newGroupTrouble(s admin.GroupSummary) groupTrouble {
 		parts = append(parts, "error "+r.lastError(60))
 	}
 	return groupTrouble{r, strings.Join(parts, "; ")}
+}
+
+// summarizer gets the state of all groups, again and again. Failures take a request to each member, so
+// with hundreds of groups it keeps them for up to 10 s.
+type summarizer struct {
+	failures map[string]admin.Failures // by group
+	until    time.Time
+}
+
+// summaries also warns about figures that come from slaves.
+func (z *summarizer) summaries(ctx context.Context, c *call) (all []admin.GroupSummary, err error) {
+	if time.Now().Before(z.until) {
+		var lags []admin.GroupLag
+		if lags, err = c.admin.Lags(ctx); err != nil { // they may no longer be complete
+			*z = summarizer{}
+		}
+		all = rows(lags, func(l admin.GroupLag) admin.GroupSummary {
+			return admin.GroupSummary{Lag: l, Failures: z.failures[l.Group]}
+		})
+	} else {
+		all, err = c.admin.GroupSummaries(ctx)
+		*z = summarizer{map[string]admin.Failures{}, time.Now().Add(time.Duration(min(len(all)/100, 10)) * time.Second)}
+		for _, s := range all {
+			z.failures[s.Lag.Group] = s.Failures
+		}
+	}
+	stale := slices.Concat(rows(all, func(s admin.GroupSummary) []string { return s.Lag.Stale })...)
+	c.noteStale(slices.Compact(slices.Sorted(slices.Values(stale))))
+	return all, err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"sync/atomic"
 	"testing"
@@ -141,4 +142,24 @@ func TestLagThatLacksAPartIsMarked(t *testing.T) {
 	require.Regexp(t, `\? .* offset beyond the end`, formatText([]lagRow{newLagRow(beyond, nil)}))
 	beyond.Lag.Stale = []string{"a"}
 	require.Empty(t, newLagRow(beyond, nil).Problem)
+}
+
+// A watch of many groups does not ask for their members in every round.
+func TestWatchKeepsFailuresOfManyGroups(t *testing.T) {
+	slow.Test(t)
+	_, c := withCluster(t)
+	a := admin.New(c.Client(t))
+	for i := range 100 {
+		require.NoError(t, a.SetGroup(t.Context(), admin.GroupConfig{Name: fmt.Sprint("group-", i)}))
+	}
+	var z summarizer
+	first, err := z.summaries(t.Context(), &call{admin: a})
+	require.NoError(t, err)
+	require.WithinDuration(t, time.Now(), z.until, time.Minute)
+	z.until = time.Now().Add(time.Hour)
+	z.failures["group-0"] = admin.Failures{LastError: "kept"}
+	second, err := z.summaries(t.Context(), &call{admin: a})
+	require.NoError(t, err)
+	require.Equal(t, "kept", second[0].Failures.LastError)
+	require.Equal(t, first[1:], second[1:])
 }

@@ -42,7 +42,7 @@ func listGroups(ctx context.Context, c *call) error {
 
 // addBehind also adds the failures. It asks for the time only of the groups that have a lag.
 func addBehind(ctx context.Context, c *call, byName map[string]*listedGroup) error {
-	all, err := summaries(ctx, c)
+	all, err := new(summarizer).summaries(ctx, c)
 	var lagging []*listedGroup
 	for _, g := range byName {
 		g.setBehind(0, err == nil)

@@ -32,9 +32,9 @@ report, and Retries the messages that wait at the brokers for another attempt.
 		flags:    []cli.Flag{boolFlag("watch,w", "repeat until Ctrl-C"), intervalFlag()},
 		run: func(ctx context.Context, c *call) error {
 			if c.cmd.Bool("watch") || c.cmd.IsSet("interval") {
-				return c.watch(ctx, lag)
+				return c.watch(ctx, new(summarizer).lag)
 			}
-			v, err := lag(ctx, c)
+			v, err := new(summarizer).lag(ctx, c)
 			if all, _ := v.([]lagRow); c.terminal && !c.json() && slices.ContainsFunc(all, func(r lagRow) bool { return r.Lag > 0 || r.Problem != "" }) {
 				defer c.notef("To find out whether a group is stuck or failing, run: %s", c.commandLine("doctor", nil))
 			}
@@ -43,9 +43,9 @@ report, and Retries the messages that wait at the brokers for another attempt.
 	}
 }
 
-func lag(ctx context.Context, c *call) (any, error) {
+func (z *summarizer) lag(ctx context.Context, c *call) (any, error) {
 	if c.arg(0) == "" {
-		return lagRows(ctx, c)
+		return z.lagRows(ctx, c)
 	}
 	type details struct {
 		Group string `json:"group" text:"Group"`
@@ -56,16 +56,8 @@ func lag(ctx context.Context, c *call) (any, error) {
 	return details{c.arg(0), c.newProgress(d, err)}, err
 }
 
-// summaries also warns about those that come from slaves.
-func summaries(ctx context.Context, c *call) ([]admin.GroupSummary, error) {
-	all, err := c.admin.GroupSummaries(ctx)
-	stale := slices.Concat(rows(all, func(s admin.GroupSummary) []string { return s.Lag.Stale })...)
-	c.noteStale(slices.Compact(slices.Sorted(slices.Values(stale))))
-	return all, err
-}
-
-func lagRows(ctx context.Context, c *call) ([]lagRow, error) {
-	all, err := summaries(ctx, c)
+func (z *summarizer) lagRows(ctx context.Context, c *call) ([]lagRow, error) {
+	all, err := z.summaries(ctx, c)
 	return rows(all, func(s admin.GroupSummary) lagRow { return newLagRow(s, err) }), err
 }
 

@@ -21,9 +21,9 @@ func topCommand() command {
 		flags:    []cli.Flag{intFlag("rows N", 10, 1, "number of topics and of groups"), boolFlag("once", "print once and exit"), intervalFlag()},
 		run: func(ctx context.Context, c *call) error {
 			if c.cmd.Bool("once") {
-				return c.printResult(top(ctx, c))
+				return c.printResult(new(summarizer).top(ctx, c))
 			}
-			return c.watch(ctx, top)
+			return c.watch(ctx, new(summarizer).top)
 		},
 	}
 }
@@ -37,7 +37,7 @@ type topicRateRow struct {
 	Stale        []string `json:"staleBrokers,omitempty"`
 }
 
-func top(ctx context.Context, c *call) (any, error) {
+func (z *summarizer) top(ctx context.Context, c *call) (any, error) {
 	type overview struct {
 		Servers []serverRow    `json:"servers" text:"Servers"`
 		Topics  []topicRateRow `json:"topics" text:"Topics"`
@@ -51,7 +51,7 @@ func top(ctx context.Context, c *call) (any, error) {
 	slices.SortStableFunc(rates, func(a, b topicRateRow) int {
 		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(b.Messages, a.Messages))
 	})
-	lags, lagsErr := lagRows(ctx, c)
+	lags, lagsErr := z.lagRows(ctx, c)
 	slices.SortStableFunc(lags, func(a, b lagRow) int { // the lag of the first two kinds says nothing
 		return cmp.Or(len(b.Failing)-len(a.Failing), b.BeyondEnd-a.BeyondEnd, cmp.Compare(b.Lag, a.Lag), cmp.Compare(b.Rate, a.Rate))
 	})
