@@ -70,7 +70,7 @@ func (k *checkup) givenUpFinding(ctx context.Context, all []admin.GivenUpTransac
 	oldest := slices.MinFunc(all, func(a, b admin.GivenUpTransaction) int { return a.SentAt.Compare(b.SentAt) })
 	if age := time.Since(oldest.SentAt); age > time.Hour { // no broker keeps messages for less
 		if kept := k.retentionOf(ctx, oldest.Broker); kept > 0 && age > kept {
-			f.Advice = fmt.Sprintf("Apache's brokers do not ask about one that is older than fileReservedTime, so raise that above %.0f. %s", age.Hours()+1, f.Advice)
+			f.Advice = fmt.Sprintf("Apache's brokers do not ask about one that is older than fileReservedTime, so raise that above %.0f hours. %s", age.Hours()+1, f.Advice)
 		}
 	}
 	return f
