@@ -116,6 +116,11 @@ func TestRunningInfo(t *testing.T) {
 			"pullThresholdForQueue": "500", "pullThresholdSizeForQueue": "8", "consumeConcurrentlyMaxSpan": "900",
 			"maxReconsumeTimes": "3", "allocateMessageQueueStrategy": "AVG", wire.InfoQueueReports: "[]",
 		}
+		failures, err := wire.DecodeFailureReports(info.Properties[wire.InfoFailureReports])
+		require.NoError(t, err)
+		require.Equal(t, "T 6 60 no", fmt.Sprint(failures[0].Topic, " ", failures[0].Failed, failures[0].Succeeded, " ", failures[0].Error))
+		delete(info.Properties, wire.InfoFailureReports)
+		delete(info.Properties, "brokersSeen") // it has ages
 		require.Equal(t, want, info.Properties)
 		q := info.Queues[wire.MessageQueue{Topic: "T", Broker: "b", QueueID: 1}]
 		require.InDelta(t, last.UnixMilli(), q.LastConsumeTime, 110)
