@@ -83,6 +83,6 @@ func cloneQueue(ctx context.Context, s resetting, from, broker, addr string, id 
 		return nil, err
 	}
 	s.to, s.done = rocketmq.AtOffset(max(offset, oldest)), nil
-	err = s.move(ctx, broker, addr, []int32{id})
+	err = s.moveEach(ctx, broker, addr, []int32{id}) // it refuses an offset beyond the end
 	return s.done, err
 }

@@ -59,6 +59,12 @@ func (a *Client) ResetOffset(ctx context.Context, group, topic string, to rocket
 		if s.to = to; len(queues) > 0 {
 			return s.moveEach(ctx, broker, addr, ids)
 		}
+		if to.Kind() == rocketmq.PositionOffset { // Apache's brokers accept one beyond the end
+			err := s.plan(ctx, broker, addr, ids)
+			if s.done = nil; err != nil {
+				return err
+			}
+		}
 		return s.move(ctx, broker, addr, ids)
 	})
 }
