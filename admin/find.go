@@ -220,7 +220,8 @@ func (a *Client) find(ctx context.Context, topic, id string) (*record, error) {
 }
 
 func (r *record) belongsTo(topic string) bool {
-	return topic == string(r.Topic) || topic == r.destination() || topic == r.originTopic()
+	return topic == string(r.Topic) || topic == r.destination() || topic == r.originTopic() ||
+		r.givenUp() && topic == r.Properties.Text(wire.PropRealTopic)
 }
 
 // findAt searches one server. Both kinds of id look alike, so it tries both.
@@ -245,7 +246,7 @@ func (a *Client) findAt(ctx context.Context, broker, addr, topic, id string) ([]
 	}
 	found, denied, err := a.copiesAt(ctx, broker, addr, topics, id)
 	if len(found) == 0 && err == nil {
-		found, _, err = a.copiesAt(ctx, broker, addr, waitingTopics(), id)
+		found, _, err = a.copiesAt(ctx, broker, addr, append(waitingTopics(), wire.TopicTranCheckMax), id)
 	}
 	if len(found) > 0 {
 		return found, nil
