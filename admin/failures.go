@@ -103,7 +103,7 @@ func (a *Client) GroupSummaries(ctx context.Context) ([]GroupSummary, error) {
 	if err != nil {
 		return nil, err
 	}
-	brokers = responsive(brokers, lags, lagErr)
+	brokers, known := responsive(brokers, lags, lagErr), len(rt.Roster().Brokers())
 	var silent sync.Map // client ids, and under "" the error of brokers; other groups do not wait for them again
 	groups, _ := collect(ctx, lags, func(ctx context.Context, l GroupLag) ([]*failingGroup, error) {
 		g := &failingGroup{lag: l}
@@ -118,7 +118,7 @@ func (a *Client) GroupSummaries(ctx context.Context) ([]GroupSummary, error) {
 	for i, g := range groups {
 		all[i] = GroupSummary{g.lag, g.Failures}
 	}
-	return all, lagErr
+	return all, a.orNewlyMissing(ctx, "getting the lag of all groups", known, lagErr)
 }
 
 // askBriefly returns the members of a group, and whether those are all.

@@ -22,7 +22,7 @@ func (g *failingGroup) hearMembers(rt *client.Runtime) {
 	complete := g.allMembers
 	for i := range g.members {
 		m := &g.members[i]
-		if m.pops() { // brokers do not tell which invisible messages have failed
+		if m.popping() { // brokers do not tell which invisible messages have failed
 			g.Retries.Exact = false
 		}
 		reports, exact := m.failureReports()
@@ -40,8 +40,6 @@ func (g *failingGroup) hearMembers(rt *client.Runtime) {
 	}
 	g.Failed.Exact, g.Succeeded.Exact = complete, complete
 }
-
-func (m *memberState) pops() bool { return m.popping() || m.info.Pops }
 
 // failureReports returns none for a member that does not answer, or has no handlers.
 func (m *memberState) failureReports() (all []wire.FailureReport, exact bool) {
@@ -118,7 +116,7 @@ func (g *failingGroup) byRates(ctx context.Context, rt *client.Runtime, brokers 
 		return t, failed >= 6*fewestFailing || some.info.Status[rt.Wrap(topic)].FailedCount >= fewestFailing
 	case some.Ordered: // one message can account for all failures
 		return t, g.DeadLetters.N >= fewestFailing
-	case some.pops():
+	case some.popping():
 		return t, g.popRetriesFail(ctx, rt, brokers, topic)
 	}
 	return t, g.late+g.DeadLetters.N >= fewestFailing || g.Retries == Count{} && failedAgain >= fewestFailing

@@ -16,10 +16,11 @@ func doctorCommand() command {
 	return command{
 		use: "doctor [GROUP]", summary: "Find out why consumers are stuck or a cluster is unwell, and how to fix it",
 		details: `It changes nothing. For each group, or only GROUP, it looks for stuck queues,
-stale locks, missing and idle members, shared client ids, different subscriptions,
-settings that forbid reading, and messages that will soon expire unread. Without
-GROUP it also checks name servers, brokers, replicas and disks. A member with a
-hanging handler is asked for its stack, which pauses its process for a moment.
+failing handlers, hot keys, offsets beyond the end, missing and idle members, wrong
+subscriptions and settings, missing brokers, and messages that will soon expire
+unread. Without GROUP it also checks name servers, brokers, replicas, disks and
+transactions. A member with a hanging handler is asked for its stack, which pauses
+its process for a moment.
 
 Exit codes: 0 no problems, 1 problems, 3 none found but some checks failed.`,
 		examples: []string{"rmq doctor", "rmq doctor billing --stuck-after 5s", "rmq doctor -o json"},
@@ -63,6 +64,7 @@ type checkup struct {
 	Groups    int       `json:"groups"`
 	Findings  []finding `json:"findings"`
 	Unchecked words     `json:"unchecked"`
+	Denied    words     `json:"notAllowed,omitempty"`
 
 	young int
 }
@@ -72,7 +74,7 @@ func runDoctor(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	k := &checkup{call: c, Servers: len(r.Servers), Groups: len(r.Groups), Findings: rows(r.Findings, c.newFinding), young: r.Young}
+	k := &checkup{call: c, Servers: len(r.Servers), Groups: len(r.Groups), Findings: rows(r.Findings, c.newFinding), Denied: r.Denied, young: r.Young}
 	for _, u := range r.Unchecked {
 		k.Unchecked = append(k.Unchecked, u.What+": "+strings.ReplaceAll(explain(u.Err), "\n", "; "))
 	}
@@ -122,11 +124,14 @@ func (k *checkup) printReport() error {
 	for _, text := range k.Unchecked {
 		fmt.Fprintf(&b, "Not checked: %s\n", escape(text))
 	}
+	if len(k.Denied) > 0 {
+		fmt.Fprintf(&b, "Not checked for lack of permissions: %s.\n", strings.Join(k.Denied, "; "))
+	}
 	scope := cmp.Or(escape(k.arg(0)), count(k.Servers, "server")+" and "+count(k.Groups, "group"))
 	switch {
 	case len(k.Findings) > 0:
 		fmt.Fprintf(&b, "Found %s in %s.\n", count(len(k.Findings), "problem"), scope)
-	case len(k.Unchecked) > 0:
+	case len(k.Unchecked)+len(k.Denied) > 0:
 		fmt.Fprintf(&b, "The checks that ran found nothing in %s.\n", scope)
 	case k.young > 0:
 		fmt.Fprintf(&b, "No findings yet in %s.\n", scope)

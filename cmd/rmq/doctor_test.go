@@ -252,8 +252,10 @@ func TestDoctorNoMaster(t *testing.T) {
 	slow.Test(t)
 	s, c := withCluster(t, testbroker.Replicas(1))
 	require.NoError(t, c.WaitReplicated(t.Context()))
+	s.finds("doctor")
 	c.Kill("broker-a")
 	s.fix(s.finds("doctor", "no-master")[0])
+	s.fix(s.finds("doctor", "missing-replica")[0])
 	s.finds("doctor")
 }
 

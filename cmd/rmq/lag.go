@@ -162,6 +162,7 @@ type queueState struct {
 	For     millis           `json:"waitingMs,omitempty"`
 	Error   string           `json:"error,omitempty"`
 	Message *blockingMessage `json:"message,omitempty"`
+	HotKey  string           `json:"hotKey,omitempty"`
 }
 
 type blockingMessage struct {
@@ -177,7 +178,7 @@ func newQueueState(q admin.QueueDiagnosis) queueState {
 	if !notable(q) {
 		return s
 	}
-	s.Reason, s.For, s.Error = string(q.Reason), millis(q.For), q.Error
+	s.Reason, s.For, s.Error, s.HotKey = string(q.Reason), millis(q.For), q.Error, q.HotKey
 	if m := q.Message; m != nil {
 		s.Message = &blockingMessage{m.Offset, m.ID, m.Key, m.Failures, m.Stack}
 	}
@@ -186,7 +187,8 @@ func newQueueState(q admin.QueueDiagnosis) queueState {
 
 // notable reports whether a queue is more than just busy.
 func notable(q admin.QueueDiagnosis) bool {
-	return q.Stuck || doctor.Failing(q) || q.Reason == admin.StuckUnknown || q.Reason == admin.StuckNoMember || q.Reason == admin.StuckPaused
+	return q.Stuck || doctor.Failing(q) || q.Reason == admin.StuckUnknown || q.Reason == admin.StuckNoMember || q.Reason == admin.StuckPaused ||
+		q.Reason == admin.StuckBehind
 }
 
 // causeOf returns one short line.

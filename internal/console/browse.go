@@ -141,8 +141,10 @@ func loadMessages(ctx context.Context, v *visit) (any, error) {
 	}
 	s, err := browse(v, read, func(m *rocketmq.MessageView) admin.DeadLetter { return admin.DeadLetter{MessageView: m} })
 	if s.Next != "" { // Read names the brokers that failed only at its end
-		if _, err := v.admin.TopicStats(ctx, v.Name()); partial(err) {
-			v.note(err)
+		for _, err := range read(admin.Range{From: rocketmq.StrictLatest()}) {
+			if partial(err) {
+				v.note(err)
+			}
 		}
 	}
 	return s, err

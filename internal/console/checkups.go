@@ -103,6 +103,7 @@ type findings struct {
 	Unchecked []doctor.Unchecked
 	Partial   bool // the page itself has met a problem, which may be newer than the report
 	Young     int
+	Denied    []string
 }
 
 // findingsOf returns what a page shows of a check. omit, if not nil, leaves out what the page shows otherwise.
@@ -113,7 +114,7 @@ func findingsOf(v *visit, k *checkup, omit func(doctor.Finding) bool) findings {
 	case k.Err != nil:
 		return findings{At: k.At, Unchecked: []doctor.Unchecked{{What: "everything", Err: k.Err}}}
 	}
-	f := findings{At: k.At, Found: k.Findings, Unchecked: k.Unchecked[:min(len(k.Unchecked), maxFindings)], Partial: len(v.Problems) > 0, Young: k.Young}
+	f := findings{At: k.At, Found: k.Findings, Unchecked: k.Unchecked[:min(len(k.Unchecked), maxFindings)], Partial: len(v.Problems) > 0, Young: k.Young, Denied: k.Denied}
 	if omit != nil {
 		f.Found = slices.DeleteFunc(slices.Clone(f.Found), omit)
 	}
@@ -136,7 +137,7 @@ func addHealth(v *visit, k *checkup, rows []*groupRow) {
 	if k == nil || k.Err != nil {
 		return
 	}
-	byGroup, doubt := map[string]*health{}, v.Partial
+	byGroup, doubt := map[string]*health{}, v.Partial || len(k.Denied) > 0
 	for _, d := range k.Groups {
 		byGroup[d.Lag.Group] = &health{Failures: d.Failures, Fine: !slices.ContainsFunc(d.Queues, doctor.Failing)}
 	}

@@ -36,6 +36,8 @@ func lookOf(kind admin.EventKind) look {
 		return look{"Waiting for its transaction", "on", "clock", ""}
 	case admin.EventRolledBack:
 		return look{"Rolled back", "by", "cross", "bad"}
+	case admin.EventGivenUp:
+		return look{"Given up", "on", "cross", "bad"}
 	case admin.EventDelayed:
 		return look{"Delayed", "on", "clock", ""}
 	case admin.EventRecalled:

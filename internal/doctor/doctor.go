@@ -29,7 +29,8 @@ type Report struct {
 	Groups    []admin.Diagnosis
 	Findings  []Finding
 	Unchecked []Unchecked
-	Young     int // queues that stand still, but not for long enough
+	Denied    []string // optional checks for which the user lacks a permission
+	Young     int      // queues that stand still, but not for long enough
 }
 
 // Finding is a problem. Scripts rely on Kind and on the fields that say where it is.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
@@ -49,5 +50,7 @@ func (k *checkup) checkFailures(d admin.Diagnosis) {
 func (k *checkup) optional(what string, err error) {
 	if !errors.Is(err, rocketmq.ErrNoPermission) {
 		k.unchecked(what, err)
+	} else if kind, _, _ := strings.Cut(what, " of "); !slices.Contains(k.Denied, kind) {
+		k.Denied = append(k.Denied, kind)
 	}
 }

@@ -39,7 +39,8 @@ func (k *checkup) checkMissing(ctx context.Context) {
 	var found []Finding
 	for i, s := range servers {
 		whole := i == 0 || servers[i-1].Broker != s.Broker
-		if !isMissing(s) || !whole && (k.Group != "" || isMissing(servers[i-1])) {
+		hasMaster := slices.ContainsFunc(servers[:i], func(o admin.Server) bool { return o.Broker == s.Broker && o.ID == 0 })
+		if !isMissing(s) || !whole && (k.Group != "" || isMissing(servers[i-1]) || !hasMaster) { // no-master says more
 			continue
 		}
 		e := known[s.Broker]
