@@ -21,6 +21,11 @@
 // TestFeatures, TestPromises and TestModel run at testbroker, and need no build tag. Begin with
 // table_test.go to add a promise or a path.
 //
+// # Incidents
+//
+// TestOutage, TestWithoutLag and the parts "stuck" of TestApache stage what rmq doctor must find.
+// TestHealthyGroups runs it against healthy groups of Go and Java for 90 s, or as long as the flag -load says.
+//
 // # Sending
 //
 // There are pairings for every way to send. The Java consumer reads what our
