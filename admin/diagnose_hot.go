@@ -28,7 +28,9 @@ func (s *diagnosing) markBehind(ctx context.Context, e *examination) {
 		owner := &e.members[at]
 		p := s.pace(owner, q.Queue)
 		_, r := reportOf(s.rt, e.members, q.Queue)
-		if r == nil {
+		if r == nil && owner.reporting { // it waits for nothing
+			continue
+		} else if r == nil {
 			r = inferredReport(owner, q.Queue, p)
 		}
 		// The last queues of an even backlog are old, too, but have little more than a turn left.

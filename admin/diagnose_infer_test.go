@@ -117,6 +117,7 @@ func TestDiagnoseJavaMember(t *testing.T) {
 		"ordered, hanging":           {java{ordered: true, state: inCall, idle: 40 * s, status: quick}, hangs, true},
 		"ordered, hanging batch":     {java{ordered: true, state: state{Locked: true, TransactionCount: 8}, idle: 40 * s, status: quick}, hangs, false},
 		"ordered, past its timeout":  {java{ordered: true, state: inCall, idle: 200 * s, properties: map[string]string{"consumeTimeout": "3"}}, hangs, true},
+		"ordered, always that slow":  {java{ordered: true, state: inCall, idle: 80 * s, status: slowly, properties: map[string]string{"consumeTimeout": "1"}}, unknown, false},
 		"ordered, slow":              {java{ordered: true, state: inCall, idle: 40 * s, status: slowly}, "", false},
 		"ordered, slower than usual": {java{ordered: true, state: inCall, idle: 200 * s, status: slowly}, unknown, false},
 		"ordered, first call":        {java{ordered: true, state: inCall, idle: 40 * s}, unknown, false},

@@ -70,7 +70,7 @@ func (p pace) ordinary(d time.Duration) bool {
 
 // hangs reports whether slowness does not explain a call of this length. One that is not ordinary either may be both.
 func (p pace) hangs(d time.Duration) bool {
-	return d >= max(p.after, min(cmp.Or(hangingCall*p.usual, p.timeout), p.timeout))
+	return d >= max(p.after, ordinaryCall*p.usual, min(cmp.Or(hangingCall*p.usual, p.timeout), p.timeout))
 }
 
 // measure says what a call was compared with.

@@ -29,7 +29,7 @@ func (c *HandlerConsumer) queueReports(stacks []byte) (all []wire.QueueReport) {
 			failing = popped.completeReport(&whole, &s, now)
 		}
 		feed, blockages := src.blockages()
-		if c.role.orderly && feed != nil && s.cached > 0 {
+		if c.role.orderly && feed != nil && s.cached > 0 && !s.calls.Suspended {
 			b := feed.Bottleneck()
 			whole.Width, whole.Turn, whole.HotKey = int64(b.Width), int64(b.Turn), shorten(b.HotKey, reportText)
 		}
