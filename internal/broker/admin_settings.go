@@ -56,6 +56,9 @@ func (b *Broker) updateConfig(conf string) error {
 		err = b.applyRoleKeys(ctx, role) // the only step that can fail for valid values
 	}
 	if err == nil && len(live) > 0 {
+		if _, set := live["brokerPermission"]; set {
+			b.registrar.ResetPermission()
+		}
 		b.reconfigure(next)
 		b.log.Warn("settings changed; broker.conf must say the same before the next restart", "settings", live)
 	}

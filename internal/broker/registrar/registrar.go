@@ -61,6 +61,7 @@ type Registrar struct {
 	started       time.Time
 	settleTimeout time.Duration
 
+	resets     atomic.Int32 // calls of ResetPermission
 	permission atomic.Int32 // brokerPermission, which limits that of every topic
 
 	pool    *remoting.Pool
@@ -90,6 +91,7 @@ type nameServer struct {
 
 	// Used by the goroutine only.
 	conn   *remoting.Conn              // of the last registration
+	resets int32                       // Registrar.resets at that time
 	perm   int32                       // the broker's permission in it
 	master wire.RegisterBrokerResponse // the last answer that named the master
 	second *secondMasterError          // why the last registration was not sent, or nil
@@ -123,6 +125,10 @@ func (r *Registrar) SetElected(proveLead func(context.Context) error) { r.proveL
 
 // SetPermission changes the permission of the broker, from the next registration on.
 func (r *Registrar) SetPermission(perm int32) { r.permission.Store(perm) }
+
+// ResetPermission makes the next registration replace the permissions that the name servers have, as after a
+// change. Apache's brokers do that whenever brokerPermission is set, which undoes wipeWritePerm.
+func (r *Registrar) ResetPermission() { r.resets.Add(1) }
 
 // Call sends a request to a name server or to another broker, with the TLS settings and the
 // credentials of this one.
@@ -329,8 +335,8 @@ func (s *nameServer) register(ctx context.Context) error {
 	s.mu.Unlock()
 
 	s.conn = conn
-	if perm := s.r.permission.Load(); perm != s.perm {
-		s.perm, whole = perm, true
+	if perm, resets := s.r.permission.Load(), s.r.resets.Load(); perm != s.perm || resets != s.resets {
+		s.perm, s.resets, whole = perm, resets, true
 		if !slave { // here, so that no partial registration uses up the new version
 			s.r.topics.Touch()
 		}
