@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -250,8 +251,8 @@ func (r *Runtime) askNameServer(ctx context.Context, limit time.Duration, addr s
 
 // AskAllNameServers sends one request to all name servers at the same time and
 // returns the answers by address, whatever their codes. Each has the request
-// timeout; those that do not answer in time are left out. If none answers the
-// error is a [*PingError].
+// timeout, or a part of it if it has just failed and another has not; those that do not
+// answer in time are left out. If none answers the error is a [*PingError].
 func (r *Runtime) AskAllNameServers(ctx context.Context, req *wire.Command) (map[string]*wire.Frame, error) {
 	if err := r.ready(ctx); err != nil {
 		return nil, err
@@ -260,12 +261,17 @@ func (r *Runtime) AskAllNameServers(ctx context.Context, req *wire.Command) (map
 	for _, addr := range r.nameServerOrder(ctx) {
 		servers[addr] = struct{}{}
 	}
+	suspect := func(addr string) bool { return r.server(addr).failedSince(time.Now().Add(-failedFor)) }
+	someWell := slices.ContainsFunc(slices.Collect(maps.Keys(servers)), func(addr string) bool { return !suspect(addr) })
 	var mu sync.Mutex // guards answers and failed
 	answers, failed := make(map[string]*wire.Frame), []Answer{}
 	_ = forEach(ctx, servers, func(ctx context.Context, addr string, _ struct{}) error {
-		start := time.Now()
-		f, err := r.askNameServer(ctx, r.cfg.RequestTimeout, addr, req)
-		if ctx.Err() == nil {
+		start, limit, brief := time.Now(), r.cfg.RequestTimeout, someWell && suspect(addr)
+		if brief {
+			limit = min(limit, r.probeTimeout())
+		}
+		f, err := r.askNameServer(ctx, limit, addr, req)
+		if ctx.Err() == nil && (err == nil || !brief) { // it gets the full time again after failedFor
 			r.server(addr).note(err)
 		}
 		mu.Lock()
