@@ -22,7 +22,7 @@ func (a *Client) Arrivals(ctx context.Context, topic string, times []time.Time) 
 	if err != nil {
 		return nil, err
 	}
-	queues, err := gather(ctx, "counting messages of topic "+topic, brokersOf(r), func(ctx context.Context, _, addr string) ([][]int64, error) {
+	queues, err := gatherMessages(ctx, "counting messages of topic "+topic, brokersOf(r), func(ctx context.Context, _, addr string) ([][]int64, error) {
 		stats, err := topicStatsAt(ctx, rt, addr, r.Topic)
 		if err != nil {
 			return nil, err

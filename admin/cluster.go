@@ -139,6 +139,7 @@ func registered(ctx context.Context, rt *client.Runtime) (registry, error) {
 		}
 	}
 	all.remember(rt, asked)
+	withdrawNotes(ctx, rt, all)
 	return all, nil
 }
 

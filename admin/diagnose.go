@@ -24,16 +24,18 @@ const (
 	StuckNoProgress rocketmq.StuckReason = "no progress" // the owner finishes nothing, and does not say why
 	StuckUnknown    rocketmq.StuckReason = "unknown"     // it cannot be told whether the queue moves; see Error
 	StuckBeyondEnd  rocketmq.StuckReason = "beyond end"  // the queue ends before the group's offset, so new messages are missed
-	StuckBehind     rocketmq.StuckReason = "behind"      // an ordered queue moves, but is far behind the others; never Stuck
+	StuckHot        rocketmq.StuckReason = "hot"         // an ordered queue moves, but is far behind the others; never Stuck
 )
 
 // DiagnoseOptions has the settings for [Client.Diagnose].
 type DiagnoseOptions struct {
 	// StuckAfter is how long a queue must stand still to count as stuck. The default is 3 s. A call that is
-	// ordinary for its member may take longer. [StuckBehind] takes four times as long.
+	// ordinary for its member may take longer. [StuckHot] takes four times as long.
 	StuckAfter time.Duration
 	// Stacks asks members with a hanging handler for its stack, which pauses their process for a moment.
 	Stacks bool
+	// Failures sets [Diagnosis.Failures]. That reads up to 512 waiting retries of each delay at each broker.
+	Failures bool
 }
 
 // Diagnosis says why a consumer group is behind.
@@ -42,7 +44,7 @@ type Diagnosis struct {
 	Members []GroupMember // sorted by client id; empty if the group is offline
 	// Queues has those of Lag, and others in which a member is waiting; sorted.
 	Queues []QueueDiagnosis
-	// Failures says how often its handlers fail, which the lag does not show.
+	// Failures says how often its handlers fail, which the lag does not show; see [DiagnoseOptions.Failures].
 	Failures Failures
 	// Err is set if the members could not be listed, so some may be missing.
 	Err error
@@ -62,7 +64,7 @@ type QueueDiagnosis struct {
 	// Message is nil unless a single message is known to hold up the queue. It is never a guess: if a
 	// member may just be slow, the reason is StuckUnknown.
 	Message *BlockingMessage
-	HotKey  string // with StuckBehind, the key of most waiting messages; "" if none is known
+	HotKey  string // with StuckHot, the key of most waiting messages; "" if none is known
 }
 
 // BlockingMessage is a message that holds up its queue. Only members of this SDK that have handlers
@@ -87,9 +89,9 @@ func (q QueueDiagnosis) Summary() string {
 		return fmt.Sprintf("the handler of the message at offset %d has not returned", m.Offset)
 	case q.Reason == StuckBeyondEnd:
 		return fmt.Sprintf("the group is at offset %d, but the queue ends at %d", q.Offset, q.End)
-	case q.Reason == StuckBehind && q.HotKey != "":
+	case q.Reason == StuckHot && q.HotKey != "":
 		return fmt.Sprintf("it moves, but is %v behind, and most waiting messages have the key %q", rounded(q.Behind), q.HotKey)
-	case q.Reason == StuckBehind:
+	case q.Reason == StuckHot:
 		return fmt.Sprintf("it moves, but is %v behind, unlike the other queues", rounded(q.Behind))
 	}
 	return cmp.Or(map[rocketmq.StuckReason]string{
@@ -209,13 +211,19 @@ func (a *Client) diagnose(ctx context.Context, lags []GroupLag, lagErr error, o 
 	if err != nil {
 		return nil, err
 	}
-	s.addFailures(ctx, all)
+	if o.Failures {
+		s.addFailures(ctx, all)
+	}
 	return collect(ctx, all, func(ctx context.Context, e *examination) ([]Diagnosis, error) {
 		if s.Stacks {
 			s.addJavaStacks(ctx, e)
 		}
-		s.markBeyondEnd(ctx, e)
-		s.markBehind(ctx, e)
+		for i, q := range e.Queues {
+			if e.Lag.beyondEnd(q.QueueLag) {
+				e.Queues[i] = QueueDiagnosis{QueueLag: q.QueueLag, Owner: q.Owner, Reason: StuckBeyondEnd, Stuck: true}
+			}
+		}
+		s.markHot(ctx, e)
 		a.identify(ctx, e.Queues)
 		return []Diagnosis{e.Diagnosis}, context.Cause(ctx)
 	})

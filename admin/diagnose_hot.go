@@ -16,8 +16,8 @@ const (
 	keySample = 64
 )
 
-// markBehind finds ordered queues that move, but are far behind the others.
-func (s *diagnosing) markBehind(ctx context.Context, e *examination) {
+// markHot finds ordered queues that move, but are far behind the others.
+func (s *diagnosing) markHot(ctx context.Context, e *examination) {
 	for i := range e.Queues {
 		q := &e.Queues[i]
 		busy := q.Reason == "" || q.Reason == rocketmq.StuckHandler || q.Reason == rocketmq.StuckNoFreeHandler
@@ -41,7 +41,7 @@ func (s *diagnosing) markBehind(ctx context.Context, e *examination) {
 		case !owner.reporting && p.failed > 0 && !e.moved(q, owner):
 			q.Reason, q.Error = StuckUnknown, "it is far behind the others, and the owner does not tell whether its failures are there"
 		default:
-			*q = QueueDiagnosis{QueueLag: q.QueueLag, Owner: q.Owner, Reason: StuckBehind, HotKey: r.HotKey}
+			*q = QueueDiagnosis{QueueLag: q.QueueLag, Owner: q.Owner, Reason: StuckHot, HotKey: r.HotKey}
 			if q.HotKey == "" {
 				q.HotKey = s.a.commonKey(ctx, q.QueueLag)
 			}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -23,7 +24,7 @@ func (s *diagnosing) queuesOf(ctx context.Context, e *examination) []QueueLag {
 	}
 	for _, m := range e.members {
 		for _, r := range m.reports {
-			if q := reportedQueue(s.rt, r); r.QueueID != wire.AnyQueue && !listed[q] {
+			if q := reportedQueue(s.rt, r); r.QueueID != wire.AnyQueue && !listed[q] && !s.onlyBrokerFails(r) {
 				queues, listed[q] = append(queues, QueueLag{Queue: q, Offset: r.Offset, End: r.Offset + r.Waiting, Lag: r.Waiting}), true
 			}
 		}
@@ -42,6 +43,11 @@ func (s *diagnosing) queuesOf(ctx context.Context, e *examination) []QueueLag {
 	}
 	slices.SortFunc(queues, func(a, b QueueLag) int { return a.Queue.Compare(b.Queue) })
 	return queues
+}
+
+// onlyBrokerFails reports whether a member says no more than the error of the lag: that a broker is out. It has no offsets then.
+func (s *diagnosing) onlyBrokerFails(r wire.QueueReport) bool {
+	return s.brokers[r.Broker] == nil && r.OffsetID == "" && !strings.HasPrefix(r.Broker, wire.StaticBrokerName(""))
 }
 
 // judge sets the diagnosis of each queue from what the members have said.

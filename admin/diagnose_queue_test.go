@@ -36,7 +36,7 @@ func takes(d time.Duration, opts ...consumer.SubscribeOption) consumer.HandlerOp
 func notable(e *env) (queues []admin.QueueDiagnosis) {
 	for _, d := range must(e.a.Diagnoses(e.ctx, admin.DiagnoseOptions{StuckAfter: 30 * time.Second})) {
 		queues = append(queues, slices.DeleteFunc(d.Queues, func(q admin.QueueDiagnosis) bool {
-			return !q.Stuck && q.Reason != admin.StuckUnknown && q.Reason != admin.StuckBehind
+			return !q.Stuck && q.Reason != admin.StuckUnknown && q.Reason != admin.StuckHot
 		})...)
 	}
 	return queues
@@ -112,7 +112,7 @@ func TestDiagnoseHotKey(t *testing.T) {
 				found := notable(e)
 				require.Len(t, found, 1)
 				q := found[0]
-				require.Equal(t, []any{hot, admin.StuckBehind, tc.want, false}, []any{q.Queue, q.Reason, q.HotKey, q.Stuck})
+				require.Equal(t, []any{hot, admin.StuckHot, tc.want, false}, []any{q.Queue, q.Reason, q.HotKey, q.Stuck})
 				require.Nil(t, q.Message)
 				for i := range 600 {
 					send(fmt.Sprint("whale-", i))
@@ -163,7 +163,7 @@ func TestDiagnoseBeyondEnd(t *testing.T) {
 			})
 		}
 		require.Empty(t, waiting(e, endsAt(&answer{Ext: wire.ExtFields{"offset": "5000"}})), "the queue has grown meanwhile")
-		require.Equal(t, admin.StuckUnknown, waiting(e, endsAt(&answer{Code: wire.RespSystemError}))[0].Reason)
+		require.ErrorAs(t, errOf(endsAt(&answer{Code: wire.RespSystemError}).Lag(e.ctx, "G")), new(*admin.PartialError))
 		require.Empty(t, waiting(e, e.static(10, 20_000)))
 
 		e.Freeze(q.Broker)

@@ -28,7 +28,8 @@
 // If a topic, group, message or user does not exist, the error matches [rocketmq.ErrNotFound].
 // A search never returns an empty result without an error.
 //
-// Changes go to the master of each broker. Queries go to a slave if the master is gone. If only
+// Changes go to the master of each broker. Queries go to a slave if the master is gone. It may be
+// behind, so results then have the broker in Stale, or those with messages come with a [PartialError]. If only
 // some brokers fail, a call returns the results of the others together with a [PartialError].
 //
 // # Missing brokers

@@ -91,7 +91,9 @@ func TestQueriesGoToSlaves(t *testing.T) {
 		e.sendEvery(time.Second, 4)
 		require.NoError(t, e.WaitReplicated(e.ctx))
 		e.Kill("broker-a")
-		require.Equal(t, "0 1 2 3", bodies(must(all(e.a.Read(e.ctx, "orders", admin.Range{})))))
+		read, err := all(e.a.Read(e.ctx, "orders", admin.Range{}))
+		require.Equal(t, "0 1 2 3", bodies(read))
+		require.ErrorAs(t, err, new(*admin.PartialError), "the slave may be behind")
 	}, testbroker.Replicas(1))
 }
 

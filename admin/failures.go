@@ -25,8 +25,8 @@ type Failures struct {
 	// Retries counts the failed messages that wait at the brokers for their next attempt. It is
 	// not exact if hundreds of messages wait with one delay, or with POP.
 	Retries Count
-	// DeadLetters counts those of the last 10 minutes, even if they were resent or discarded.
-	DeadLetters Count
+	// RecentDeadLetters counts those of the last 10 minutes, even if they were resent or discarded.
+	RecentDeadLetters Count
 	// LastError is that of the last failure in the past hour, at LastErrorAt. Only members of this SDK tell it.
 	LastError   string
 	LastErrorAt time.Time
@@ -67,9 +67,9 @@ func (c *Count) add(o Count) { c.N, c.Exact = c.N+o.N, c.Exact && o.Exact }
 
 // Summary describes the failures in a phrase for people, without their Error. The wording may change.
 func (t FailingTopic) Summary() string {
-	text := "all or nearly all messages of " + t.Topic + " fail"
+	text := "all or nearly all recent messages of " + t.Topic + " have failed"
 	if t.For >= time.Second {
-		text += fmt.Sprintf(", for at least %s", timetext.Short(t.For.Truncate(time.Second)))
+		text += fmt.Sprintf(", the first at least %s ago", timetext.Short(t.For.Truncate(time.Second)))
 	}
 	return text
 }
@@ -81,7 +81,7 @@ type GroupSummary struct {
 }
 
 const (
-	// failuresKept is the period of Failures.DeadLetters.
+	// failuresKept is the period of Failures.RecentDeadLetters.
 	failuresKept = 10 * time.Minute
 	// fewestFailing is how many messages must fail before that says something about the handler.
 	fewestFailing = 3
@@ -179,7 +179,7 @@ func (a *Client) judgeFailures(ctx context.Context, brokers brokerSet, groups []
 	countAtBrokers(ctx, rt, brokers, groups)
 	_, _ = collect(ctx, groups, func(ctx context.Context, g *failingGroup) ([]struct{}, error) {
 		if len(brokers) < len(expected) || len(g.lag.Stale) > 0 {
-			g.Retries.Exact, g.DeadLetters.Exact = false, false
+			g.Retries.Exact, g.RecentDeadLetters.Exact = false, false
 			g.allMembers = g.allMembers && len(g.members) > 0 // a member joins all brokers of its topics
 		}
 		if g.hearMembers(rt); g.LastError == "" {

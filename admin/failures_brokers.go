@@ -55,7 +55,7 @@ func countAtBrokers(ctx context.Context, rt *client.Runtime, brokers brokerSet, 
 	})
 	complete := retriesErr == nil && !slices.ContainsFunc(levels, func(l delayLevel) bool { return !l.complete })
 	for _, g := range groups {
-		g.Retries.Exact, g.DeadLetters.Exact, g.Err = complete, lettersErr == nil, cmp.Or(retriesErr, lettersErr)
+		g.Retries.Exact, g.RecentDeadLetters.Exact, g.Err = complete, lettersErr == nil, gravest(retriesErr, lettersErr)
 	}
 	for _, l := range levels {
 		for name, n := range l.groups {
@@ -66,12 +66,17 @@ func countAtBrokers(ctx context.Context, rt *client.Runtime, brokers brokerSet, 
 	}
 	for _, l := range letters {
 		g := byName[l.group]
-		g.DeadLetters.add(Count{l.n, l.denied == nil})
+		g.RecentDeadLetters.add(Count{l.n, l.denied == nil})
 		if l.last.After(g.newest.last) {
 			g.newest = l
 		}
-		g.Err = cmp.Or(g.Err, l.denied)
+		g.Err = gravest(g.Err, l.denied)
 	}
+}
+
+// gravest returns one of two errors. A missing permission must not hide a failure.
+func gravest(a, b error) error {
+	return cmp.Or(unlessDenied(a), unlessDenied(b), a, b)
 }
 
 // delayLevel counts the retries that wait with one delay.
@@ -195,7 +200,7 @@ func (g *failingGroup) popRetriesFail(ctx context.Context, rt *client.Runtime, b
 			return queues[0].before(ctx, queues[0].end, 32)
 		})
 	})
-	g.Err = cmp.Or(g.Err, err)
+	g.Err = gravest(g.Err, err)
 	return len(slices.DeleteFunc(newest, func(r *record) bool {
 		return r.ReconsumeTimes < 2 || time.Since(time.UnixMilli(r.StoreTime)) > failuresKept
 	})) >= fewestFailing

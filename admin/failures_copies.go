@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -21,7 +20,7 @@ const (
 // byCopies judges a topic by what has become of the last messages that the group has passed. It is for
 // failures that no member remembers: Java's forget after a minute, and others may have ended.
 func (g *failingGroup) byCopies(ctx context.Context, a *Client, brokers brokerSet, topic string, after time.Duration) (t FailingTopic, failing bool) {
-	if g.Retries.N+g.DeadLetters.N < fewestFailing || slices.ContainsFunc(g.witnesses, func(w witness) bool {
+	if g.Retries.N+g.RecentDeadLetters.N < fewestFailing || slices.ContainsFunc(g.witnesses, func(w witness) bool {
 		return w.topics[topic].SucceededAgo > 0 || w.succeeds(g.lag.Group, topic)
 	}) {
 		return t, false
@@ -48,7 +47,7 @@ func (g *failingGroup) byCopies(ctx context.Context, a *Client, brokers brokerSe
 	if t.For = last.Sub(first); dead >= fewestFailing {
 		t.For = time.Since(first)
 	}
-	g.Err = cmp.Or(g.Err, err)
+	g.Err = gravest(g.Err, err)
 	if err != nil || n < fewestFailing || t.For < after || g.restartedSince(last) {
 		return t, false
 	}
@@ -58,8 +57,7 @@ func (g *failingGroup) byCopies(ctx context.Context, a *Client, brokers brokerSe
 // restartedSince reports whether all members have started after a time, and so may have another handler.
 func (g *failingGroup) restartedSince(t time.Time) bool {
 	return len(g.members) > 0 && !slices.ContainsFunc(g.members, func(m memberState) bool {
-		started, _ := strconv.ParseInt(m.info.Properties[wire.InfoStart], 10, 64)
-		return started <= t.UnixMilli()
+		return m.setting(wire.InfoStart) <= t.UnixMilli()
 	})
 }
 

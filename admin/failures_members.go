@@ -115,9 +115,9 @@ func (g *failingGroup) byRates(ctx context.Context, rt *client.Runtime, brokers 
 	case some.Broadcasting: // Java's first rate is that of 10 s, in which one failure looks like six
 		return t, failed >= 6*fewestFailing || some.info.Status[rt.Wrap(topic)].FailedCount >= fewestFailing
 	case some.Ordered: // one message can account for all failures
-		return t, g.DeadLetters.N >= fewestFailing
+		return t, g.RecentDeadLetters.N >= fewestFailing
 	case some.popping():
 		return t, g.popRetriesFail(ctx, rt, brokers, topic)
 	}
-	return t, g.late+g.DeadLetters.N >= fewestFailing || g.Retries == Count{} && failedAgain >= fewestFailing
+	return t, g.late+g.RecentDeadLetters.N >= fewestFailing || g.Retries == Count{} && failedAgain >= fewestFailing
 }

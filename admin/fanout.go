@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -20,6 +21,9 @@ type brokerSet map[string]map[int64]string
 func brokersOf(r *client.Route) brokerSet {
 	brokers := brokerSet{}
 	for name, b := range r.Brokers {
+		brokers[name] = b.Addrs
+	}
+	for name, b := range r.Unsure {
 		brokers[name] = b.Addrs
 	}
 	for _, name := range r.Missing {
@@ -56,7 +60,8 @@ func fanOut[T any](ctx context.Context, op string, brokers brokerSet, f func(ctx
 			partial.Failed[name] = errs[i]
 		}
 	}
-	if len(partial.Succeeded) > 0 && len(partial.Failed) > 0 {
+	hasResult := len(partial.Succeeded) > 0 || slices.Contains(errs, errSlaveOnly)
+	if hasResult && len(partial.Failed) > 0 {
 		return slices.Concat(results...), partial
 	}
 	return slices.Concat(results...), errors.Join(partial.Unwrap()...)
@@ -90,8 +95,24 @@ func gather[T any](ctx context.Context, op string, brokers brokerSet, f brokerFu
 	})
 }
 
+var errSlaveOnly = fmt.Errorf("its master is out, and its slave may lack recent messages: %w", rocketmq.ErrUnavailable)
+
+// gatherMessages is gather for calls that cannot mark a result as stale. It keeps what a slave has returned,
+// but counts the broker as failed.
+func gatherMessages[T any](ctx context.Context, op string, brokers brokerSet, f brokerFunc[T]) ([]T, error) {
+	return gather(ctx, op, brokers, func(ctx context.Context, broker, addr string) ([]T, error) {
+		result, err := f(ctx, broker, addr)
+		if err == nil && brokers.stale(broker, addr) != nil {
+			err = errSlaveOnly
+		}
+		return result, err
+	})
+}
+
 // tryAnother reports whether another server of the same broker may do better.
-func tryAnother(err error) bool { return client.MasterGone(err) || errors.Is(err, rocketmq.ErrTimeout) }
+func tryAnother(err error) bool {
+	return err != errSlaveOnly && (client.MasterGone(err) || errors.Is(err, rocketmq.ErrTimeout))
+}
 
 // maxParallel limits the requests that one call has in progress at a broker.
 const maxParallel = 16

@@ -142,7 +142,7 @@ func (a *Client) MessagesByKey(ctx context.Context, topic, key string, p Period)
 	if err != nil {
 		return nil, err
 	}
-	records, err := gather(ctx, "searching topic "+topic, brokersOf(r), func(ctx context.Context, broker, addr string) ([]*record, error) {
+	records, err := gatherMessages(ctx, "searching topic "+topic, brokersOf(r), func(ctx context.Context, broker, addr string) ([]*record, error) {
 		found, err := a.lookUp(ctx, search{broker: broker, addr: addr, topic: r.Topic, key: key}, p)
 		if len(found) > 0 || err != nil {
 			return found, err
@@ -203,7 +203,7 @@ func (a *Client) find(ctx context.Context, topic, id string) (*record, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := gather(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
+	found, err := gatherMessages(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
 		return a.findAt(ctx, broker, addr, rt.Wrap(topic), id)
 	})
 	found = slices.DeleteFunc(found, func(r *record) bool {

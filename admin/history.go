@@ -131,7 +131,7 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 		}
 	}
 	var hidden atomic.Bool // the user may not search some of them
-	copies, copiesErr := gather(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
+	copies, copiesErr := gatherMessages(ctx, "searching for message "+id, brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
 		copies, denied, err := a.copiesAt(ctx, broker, addr, slices.AppendSeq(waitingTopics(), maps.Keys(owners)), id)
 		hidden.CompareAndSwap(false, denied != nil)
 		return copies, err

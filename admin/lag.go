@@ -32,7 +32,7 @@ type GroupLag struct {
 // QueueLag says how far a group is behind in a queue.
 type QueueLag struct {
 	Queue          rocketmq.Queue
-	Offset         int64         // of the next message to consume
+	Offset         int64         // of the next message to consume; if it is beyond End, the group will miss messages
 	End            int64         // the offset of the next message to be stored
 	Unacknowledged int64         // messages before Offset that were received with POP or gRPC, and are still invisible
 	Lag            int64         // those, and the messages from Offset to End, even if the group's filter skips them
@@ -70,7 +70,7 @@ func (a *Client) Lag(ctx context.Context, group string) (GroupLag, error) {
 		}
 		l := lagOf(rt, group, d)
 		l.Stale = brokers.stale(broker, addr)
-		return []GroupLag{l}, setBehind(ctx, rt, addr, l)
+		return []GroupLag{l}, cmp.Or(confirmEnds(ctx, rt, addr, l), setBehind(ctx, rt, addr, l))
 	})
 	if len(parts) == 0 {
 		return GroupLag{}, err
@@ -104,7 +104,7 @@ func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
 		for i := range lags {
 			lags[i].Stale = brokers.stale(broker, addr)
 		}
-		return lags, err
+		return lags, cmp.Or(err, confirmEnds(ctx, rt, addr, lags...))
 	})
 	lags := mergeLags(parts)
 	return lags, cmp.Or(err, a.fixStaticLags(ctx, brokers, lags, false))
@@ -152,6 +152,33 @@ func mergeLags(parts []GroupLag) []GroupLag {
 		slices.SortFunc(l.Queues, func(a, b QueueLag) int { return a.Queue.Compare(b.Queue) })
 	}
 	return lags
+}
+
+// confirmEnds asks again for the ends that offsets are beyond. Brokers read the end first, so a quick group
+// can seem to be ahead.
+func confirmEnds(ctx context.Context, rt *client.Runtime, addr string, lags ...GroupLag) error {
+	var beyond []*QueueLag
+	for _, l := range lags {
+		for i := range l.Queues {
+			if l.beyondEnd(l.Queues[i]) {
+				beyond = append(beyond, &l.Queues[i])
+			}
+		}
+	}
+	_, err := collect(ctx, beyond, func(ctx context.Context, q *QueueLag) ([]struct{}, error) {
+		end, err := queueEnd(ctx, rt, addr, rt.Wrap(q.Queue.Topic), int32(q.Queue.ID), wire.ReqGetMaxOffset)
+		if static, _ := staticRoute(ctx, rt, q.Queue.Topic); static != nil { // fixStaticLags replaces the queue
+			return nil, nil
+		}
+		q.End = max(q.End, min(end, q.Offset))
+		return nil, unlessDenied(err)
+	})
+	return err
+}
+
+// beyondEnd reports whether the group will jump over the next messages of a queue. A slave may just lack them.
+func (l GroupLag) beyondEnd(q QueueLag) bool {
+	return q.Offset > q.End && !slices.Contains(l.Stale, q.Queue.Broker)
 }
 
 // setBehind asks a broker for the age of the next message in each queue that has a lag.

@@ -26,6 +26,16 @@ func (e missingError) Error() string { return e.text }
 
 func (missingError) Unwrap() []error { return []error{ErrBrokerMissing, rocketmq.ErrUnavailable} }
 
+// unroutedError means that only missing brokers may have a topic.
+type unroutedError struct{ missingError }
+
+// noRouteError is that for [Client.Route], which programs call to find out whether to create a topic.
+type noRouteError struct{ error }
+
+func (e noRouteError) Unwrap() []error {
+	return []error{e.error, rocketmq.ErrTopicNotFound, rocketmq.ErrNotFound}
+}
+
 func errMissing(broker string) error {
 	return missingError{"it is missing from the name servers; if it is retired, run rmq cluster forget " + broker}
 }
@@ -36,36 +46,6 @@ func (a *Client) ExpectBrokers(names ...string) {
 	if rt, err := a.runtime(); err == nil {
 		rt.Roster().Expect(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" })...)
 	}
-}
-
-// ForgetBroker says that a broker, or a replica of it, was stopped for good, so that it no longer counts
-// as missing. If it registers again, it is remembered again.
-//
-// The name servers keep a note of this, so it reaches all other clients, except those that expect the
-// broker or use Apache's proxy. If they do not store it, only this client has forgotten the broker, and
-// the error says so.
-func (a *Client) ForgetBroker(ctx context.Context, name string) error {
-	rt, err := a.runtime()
-	if err != nil {
-		return err
-	}
-	if name == "" {
-		return invalid("the name of the broker is empty")
-	}
-	at := rt.Roster().Forget(name)
-	answers, err := rt.AskAllNameServers(ctx, &wire.Command{
-		Code: wire.ReqPutKVConfig, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten, Key: name, Value: at.UTC().Format(time.RFC3339Nano)},
-	})
-	for _, addr := range slices.Sorted(maps.Keys(answers)) {
-		if f := answers[addr]; f.Code != wire.RespSuccess {
-			rt.DetectProxy(ctx, addr) // so that the error can name it
-			err = errors.Join(err, rt.Refused(wire.ReqPutKVConfig, addr, f))
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("other clients may still miss broker %s: %w", name, err)
-	}
-	return nil
 }
 
 // registry is the brokers that name servers list, by name.
@@ -93,22 +73,13 @@ func (reg registry) remember(rt *client.Runtime, asked time.Time) {
 	}
 }
 
-// missing returns the brokers of the roster that are gone, unless somebody has had them forgotten.
-func missing(ctx context.Context, rt *client.Runtime, gone func(roster.Entry) bool) []roster.Entry {
-	if !slices.ContainsFunc(rt.Roster().Brokers(), gone) {
+// missing returns the brokers of the roster and of named that are gone, unless somebody has had them forgotten.
+func missing(ctx context.Context, rt *client.Runtime, gone func(roster.Entry) bool, named ...string) []roster.Entry {
+	if !slices.ContainsFunc(rt.Roster().Brokers(named...), gone) {
 		return nil
 	}
-	// Each name server has its own notes. Without an answer, the brokers stay missing.
-	rt.AskNameServers(ctx, &wire.Command{Code: wire.ReqGetKvlistByNamespace, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten}}, func(f *wire.Frame) bool {
-		notes, _ := wire.DecodeKVTable(f.Body)
-		for name, text := range notes.Table {
-			if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
-				rt.Roster().Merge(roster.Entry{Name: name, Forgotten: at})
-			}
-		}
-		return false
-	})
-	return slices.DeleteFunc(rt.Roster().Brokers(), func(e roster.Entry) bool { return !gone(e) })
+	readNotes(ctx, rt)
+	return slices.DeleteFunc(rt.Roster().Brokers(named...), func(e roster.Entry) bool { return !gone(e) })
 }
 
 // listed returns the brokers that a route from the name servers can be trusted to include. Unlike
@@ -116,6 +87,7 @@ func missing(ctx context.Context, rt *client.Runtime, gone func(roster.Entry) bo
 // known brokers, if there is one. The result is nil if they do not tell, as Apache's proxy does not.
 func listed(ctx context.Context, rt *client.Runtime) (everywhere registry) {
 	asked, known := time.Now(), rt.Roster().Brokers()
+	defer func() { withdrawNotes(ctx, rt, everywhere) }()
 	rt.AskNameServers(ctx, &wire.Command{Code: wire.ReqGetBrokerClusterInfo}, func(f *wire.Frame) bool {
 		info, err := wire.DecodeClusterInfo(f.Body)
 		if err != nil {
@@ -136,8 +108,8 @@ func listed(ctx context.Context, rt *client.Runtime) (everywhere registry) {
 
 // listedAtProxy is listed for Apache's proxy, which only answers for topics. Each broker has one of its
 // own name, unless that is turned off or hidden, so the result is nil if none has.
-func listedAtProxy(ctx context.Context, rt *client.Runtime) (reg registry) {
-	for _, e := range rt.Roster().Brokers() {
+func listedAtProxy(ctx context.Context, rt *client.Runtime, named []string) (reg registry) {
+	for _, e := range rt.Roster().Brokers(named...) {
 		rt.AskNameServers(ctx, &wire.Command{Code: wire.ReqGetRouteInfoByTopic, Ext: &wire.RouteRequest{Topic: e.Name, StandardJSONOnly: true}}, func(f *wire.Frame) bool {
 			route, _ := wire.DecodeRouteData(f.Body)
 			for _, b := range route.Brokers {
@@ -168,20 +140,18 @@ func fetchRoute(ctx context.Context, rt *client.Runtime, topic string, named ...
 		} else if err == nil {
 			r = r.Registered()
 		}
-		if r == nil || !r.Static() {
-			for _, name := range named {
-				rt.Roster().Merge(roster.Entry{Name: name, Seen: roster.Once()})
-			}
+		if r != nil && r.Static() { // its queues name no real broker
+			named = nil
 		}
-		if !slices.ContainsFunc(rt.Roster().Brokers(), unrouted) || before == nil {
+		if !slices.ContainsFunc(rt.Roster().Brokers(named...), unrouted) || before == nil {
 			break
 		}
 		if after = listed(ctx, rt); after == nil || maps.EqualFunc(before, after, func(_, _ wire.BrokerData) bool { return true }) {
 			break
 		}
 	}
-	if before == nil && slices.ContainsFunc(rt.Roster().Brokers(), unrouted) {
-		before = listedAtProxy(ctx, rt)
+	if before == nil && slices.ContainsFunc(rt.Roster().Brokers(named...), unrouted) {
+		before = listedAtProxy(ctx, rt, named)
 	}
 	var absent []string
 	for _, e := range missing(ctx, rt, func(e roster.Entry) bool {
@@ -189,19 +159,28 @@ func fetchRoute(ctx context.Context, rt *client.Runtime, topic string, named ...
 			return unrouted(e) && slices.Contains(named, e.Name)
 		}
 		return unrouted(e) && (before.lacks(e) || after != nil && after.lacks(e))
-	}) {
+	}, named...) {
 		absent = append(absent, e.Name)
+	}
+	unsure := map[string]client.Broker{} // only a master tells the name servers which topics it has
+	for name, b := range before {
+		if b.Addrs[client.MasterID] == "" && !routed(name) {
+			unsure[name] = client.Broker{Name: name, Addrs: b.Addrs}
+		}
 	}
 	switch {
 	case ctx.Err() != nil: // the lists may be incomplete
 		return nil, context.Cause(ctx)
 	case err != nil && len(absent) > 0:
-		return nil, missingError{fmt.Sprintf("no registered broker has topic %s, but it may be on %s, missing from the name servers; if retired, see rmq cluster forget",
-			rt.Unwrap(topic), strings.Join(absent, ", "))}
+		return nil, unroutedError{missingError{fmt.Sprintf("no registered broker has topic %s, but it may be on %s, missing from the name servers; if retired, see rmq cluster forget",
+			rt.Unwrap(topic), strings.Join(absent, ", "))}}
+	case err != nil && len(unsure) > 0:
+		return nil, unroutedError{missingError{fmt.Sprintf("no registered master has topic %s, but it may be on %s, whose master is missing from the name servers",
+			rt.Unwrap(topic), strings.Join(slices.Sorted(maps.Keys(unsure)), ", "))}}
 	case err != nil:
 		return nil, rt.WhyNotFound(ctx, topic, err)
 	}
-	r.Missing = slices.Compact(slices.Sorted(slices.Values(append(absent, unservedIn(r, before)...))))
+	r.Unsure, r.Missing = unsure, slices.Compact(slices.Sorted(slices.Values(append(absent, unservedIn(r, before)...))))
 	return r, nil
 }
 

@@ -31,6 +31,7 @@ func TestForgetBroker(t *testing.T) {
 			require.Equal(t, []string{"broker-b"}, route.Missing)
 			require.Len(t, route.Brokers, 1)
 		}
+		require.ErrorIs(t, errOf(e.a.Route(e.ctx, "fresh")), rocketmq.ErrTopicNotFound)
 		require.NoError(t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: "fresh"}), "a service can start")
 
 		time.Sleep(time.Second)
@@ -55,6 +56,7 @@ func TestOffsetsOfMissingBroker(t *testing.T) {
 		}
 		require.ErrorIs(t, errOf(all(e.a.Read(e.ctx, "orders", span))), admin.ErrBrokerMissing)
 		require.Empty(t, gaps)
+		must(e.a.Topics(e.ctx)) // the name may be wrong, so it only counts for that call
 		require.NoError(t, e.a.ForgetBroker(e.ctx, "broker-b"))
 		require.Len(t, must(all(e.a.Read(e.ctx, "orders", span))), 2)
 		require.Equal(t, []string{"queue 0 on broker-b can no longer be read"}, gaps)

@@ -108,10 +108,12 @@ func (s Range) open(ctx context.Context, rt *client.Runtime, r *client.Route, to
 	case slices.ContainsFunc(r.Missing, s.reaches):
 	case len(r.Readable) == 0:
 		return nil, fmt.Errorf("topic %s is not readable; change its access with rmq topic update, or the brokerPermission of its brokers: %w", topic, rocketmq.ErrNoQueue)
+	case len(s.Queues) == 0 && !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return s.reaches(q.Broker) }):
+		return nil, notFound("topic %s has no readable queue on %s", topic, s.Broker)
 	case !slices.ContainsFunc(r.Readable, func(q client.Queue) bool { return s.has(q.Broker, q.ID) }):
 		return nil, fmt.Errorf("reading topic %s: the queues do not exist or are not readable: %w", topic, rocketmq.ErrNoQueue)
 	}
-	return gather(ctx, "reading topic "+topic, brokers, func(ctx context.Context, broker, addr string) ([]*cursor, error) {
+	return gatherMessages(ctx, "reading topic "+topic, brokers, func(ctx context.Context, broker, addr string) ([]*cursor, error) {
 		all, err := openCursors(ctx, rt, r, broker, addr)
 		if err != nil {
 			return nil, err
@@ -127,6 +129,11 @@ func (s Range) open(ctx context.Context, rt *client.Runtime, r *client.Route, to
 			}
 			if err := c.seek(ctx, from); err != nil {
 				return nil, err
+			}
+			if brokers.stale(broker, addr) != nil { // Apache's slaves refuse pulls by default, which must not end the reading of the others
+				if err := c.fill(ctx); err != nil {
+					return nil, fmt.Errorf("its master is out, and its slave cannot be read; see slaveReadEnable: %w", err)
+				}
 			}
 			return []*cursor{c}, nil
 		})

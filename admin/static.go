@@ -125,6 +125,7 @@ func (s staticLag) queue(ctx context.Context, c *cursor, segments []wire.QueueSe
 		l.End = part.LogicalOffset + s.physical.Queues[i].End - part.Start
 		l.Lag += max(l.End-max(l.Offset, part.LogicalOffset), 0)
 	}
+	l.End = max(l.End, l.Offset) // offsets skip ahead when a queue moves
 	if s.withAge && l.Lag > 0 {
 		c.end = l.End
 		if err = unlessDenied(c.fill(ctx)); len(c.page) > 0 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -74,6 +75,11 @@ func (t *tail) run(ctx context.Context) error {
 	cursors, err := t.a.open(ctx, t.topic, t.span)
 	if len(cursors) == 0 {
 		return flatten(err)
+	}
+	if some, ok := errors.AsType[*PartialError](err); ok { // it follows a master that returns
+		if maps.DeleteFunc(some.Failed, func(_ string, err error) bool { return err == errSlaveOnly }); len(some.Failed) == 0 {
+			err = nil
+		}
 	}
 	if err != nil && !t.yield(nil, err) {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -131,9 +132,13 @@ func (a *Client) Topic(ctx context.Context, name string) (Topic, error) {
 func noTopic(name string) error { return notFound("topic %s: %w", name, rocketmq.ErrTopicNotFound) }
 
 // Route asks a name server which brokers and queues a topic has. It asks no broker. If some are missing,
-// it returns the others without an error, and names those in [rocketmq.Route.Missing].
+// it returns the others without an error, and names those in [rocketmq.Route.Missing]. If none of the others has the
+// topic, the error matches both [rocketmq.ErrTopicNotFound] and [ErrBrokerMissing].
 func (a *Client) Route(ctx context.Context, topic string) (rocketmq.Route, error) {
 	rt, r, err := a.topicRoute(ctx, topic)
+	if errors.As(err, new(unroutedError)) {
+		err = noRouteError{err}
+	}
 	if err != nil {
 		return rocketmq.Route{}, err
 	}

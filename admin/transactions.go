@@ -28,22 +28,23 @@ type GivenUpTransaction struct {
 	GivenUpAt     time.Time
 }
 
-// GivenUpTransactions returns the transactions that brokers have given up in a period, oldest first, without
-// those that were rechecked or committed afterwards. It takes up to four requests for each. If limit is positive,
+// GivenUpTransactions returns the transactions of a topic, or with "" of all, that brokers have given up in a period,
+// oldest first, without those that were rechecked or committed afterwards. It takes up to four requests for each. If limit is positive,
 // it only looks at that many of the newest at each broker, and returns [ErrTooMany] with them if there are more.
 //
 // The user must be allowed to read TRANS_CHECK_MAX_TIME_TOPIC, and to search the half messages and the topics.
-func (a *Client) GivenUpTransactions(ctx context.Context, p Period, limit int) ([]GivenUpTransaction, error) {
+func (a *Client) GivenUpTransactions(ctx context.Context, topic string, p Period, limit int) ([]GivenUpTransaction, error) {
 	rt, brokers, err := a.allBrokers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var cut atomic.Bool
-	records, err := gather(ctx, "listing transactions that were given up", brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
+	records, err := gatherMessages(ctx, "listing transactions that were given up", brokers, func(ctx context.Context, broker, addr string) ([]*record, error) {
 		all, more, err := givenUpAt(ctx, rt, broker, addr, p, limit)
 		if cut.CompareAndSwap(false, more); err != nil {
 			return nil, err
 		}
+		all = slices.DeleteFunc(all, func(r *record) bool { return topic != "" && r.Properties.Text(wire.PropRealTopic) != rt.Wrap(topic) })
 		return collect(ctx, all, a.unlessRevived)
 	})
 	slices.SortFunc(records, (*record).compare)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,8 +14,10 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/client/roster"
 )
 
@@ -32,10 +33,14 @@ func splitList(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
 }
 
-func (p *process) rosterPaths(nameServers string) (paths []string) {
+// rosterPaths keeps contexts apart, because a forwarded port may lead to one cluster after another.
+func (p *process) rosterPaths(t target) (paths []string) {
 	if contexts := p.contextsPath(); contexts != "" {
-		for _, addr := range splitList(nameServers) {
+		for _, addr := range splitList(t.NameServers) {
 			name := url.QueryEscape(strings.Replace(strings.ToLower(addr), "localhost:", "127.0.0.1:", 1))
+			if t.context != "" {
+				name = url.QueryEscape(t.context) + "@" + name
+			}
 			paths = append(paths, filepath.Join(filepath.Dir(contexts), "rmq-brokers", name+".json"))
 		}
 	}
@@ -44,14 +49,21 @@ func (p *process) rosterPaths(nameServers string) (paths []string) {
 
 // loadRoster returns the brokers that a target should have.
 func (p *process) loadRoster(t target) *savedRoster {
-	s := &savedRoster{paths: p.rosterPaths(t.NameServers)}
+	s := &savedRoster{paths: p.rosterPaths(t)}
 	for _, path := range s.paths {
 		if err := s.read(path); err != nil {
 			p.notef("%s: %v. Brokers that only this file names will not be missed.", path, err)
 		}
 	}
-	s.Expect(splitList(t.ExpectBrokers)...)
+	s.Expect(t.ExpectBrokers...)
 	s.blank = len(s.Brokers()) == 0
+	return s
+}
+
+// useRoster gives that to a client.
+func (p *process) useRoster(c *rocketmq.Client, t target) *savedRoster {
+	s := p.loadRoster(t)
+	bridge.Of(c).Runtime.UseRoster(&s.Roster)
 	return s
 }
 
@@ -111,12 +123,12 @@ func replaceFile(path string, content []byte) error {
 	return err
 }
 
-// noteFirstLook qualifies a verdict on a cluster about which rmq knew nothing. That is always so where
-// it cannot save files.
+// noteFirstLook qualifies the result of a command in a cluster about which rmq knew nothing. That is always
+// so where it cannot save files. Producers and consumers claim nothing about the whole cluster.
 func (c *call) noteFirstLook() {
-	if c.roster.blank {
-		names := rows(c.roster.Brokers(), func(e roster.Entry) string { return e.Name })
-		c.notef("rmq has not seen this cluster before, and found %s. If it should have more brokers, name all with --expect-brokers.", words(names))
+	names := rows(c.roster.Brokers(), func(e roster.Entry) string { return e.Name })
+	if c.roster.blank && len(names) > 0 && !slices.Contains([]string{"send", "request", "consume", "bench", "proxy"}, c.cmd.Name) {
+		c.notef("rmq has not seen this cluster before, and only knows of %s. If it should have more brokers, results lack their part; name all with --expect-brokers.", words(names))
 	}
 }
 
@@ -144,8 +156,8 @@ func forgetBrokers(ctx context.Context, c *call) error {
 		if len(own) == 0 || isMissing(own[0]) {
 			retired = append(retired, name)
 		}
-		if known := rows(c.roster.Brokers(), func(e roster.Entry) string { return e.Name }); !slices.Contains(known, name) {
-			c.notef("rmq does not miss %s on this machine%s", name, cmp.Or(didYouMean(name, known), "."))
+		if !slices.ContainsFunc(append(c.roster.Entries(), c.roster.Brokers()...), func(e roster.Entry) bool { return e.Name == name }) {
+			return notFoundf("rmq does not know %s on this machine; if others miss it, add --expect-brokers %[1]s", name)
 		}
 	}
 	if err := c.ask(ctx, "stop reporting what is missing of %s, for all users of the cluster", words(names)); err != nil {
@@ -167,8 +179,8 @@ func (c *call) stopExpecting(retired []string) error {
 		return err
 	}
 	t := f.Contexts[c.target.context]
-	if expected := splitList(t.ExpectBrokers); slices.ContainsFunc(expected, isRetired) {
-		t.ExpectBrokers = strings.Join(slices.DeleteFunc(expected, isRetired), ",")
+	if slices.ContainsFunc(t.ExpectBrokers, isRetired) {
+		t.ExpectBrokers = slices.DeleteFunc(t.ExpectBrokers, isRetired)
 		f.Contexts[c.target.context] = t
 		return f.save()
 	}

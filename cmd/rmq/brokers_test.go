@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -22,12 +24,15 @@ func (s shell) elsewhere() shell {
 func TestMissingBroker(t *testing.T) {
 	slow.Test(t)
 	s, c := withCluster(t, testbroker.Brokers(2))
-	colleague := s.elsewhere()
-	_, note := s.run(exitOK, "doctor")
-	require.Contains(t, note, "has not seen this cluster before, and found broker-a,broker-b")
+	s, colleague := s.elsewhere(), s.elsewhere()
+	_, note := s.run(exitOK, "lag")
+	require.Contains(t, note, "has not seen this cluster before, and only knows of broker-a,broker-b")
 	_, note = s.run(exitOK, "doctor")
 	require.Empty(t, note)
 	colleague.ok("send orders a b")
+	sleeper := s.elsewhere()
+	sleeper.ok("topic list")
+	s.fails(exitNotFound, "cluster forget broker-x --yes", "does not know broker-x")
 	s.fails(exitFailure, "cluster forget broker-b --yes", "stop it first")
 
 	c.Kill("broker-b")
@@ -36,7 +41,9 @@ func TestMissingBroker(t *testing.T) {
 	out, _ := s.run(exitPartial, "cluster list")
 	require.Regexp(t, `broker-b +-1 .* MISSING`, out)
 	colleague.run(exitPartial, "topic export orders")
-	colleague.ok("topic export orders --broker broker-a")
+	_, note = colleague.pipe(colleague.ok("topic export orders --broker broker-a")).run(exitOK, "topic import orders")
+	require.Contains(t, note, "The target lacks broker-b")
+	colleague.fails(exitNotFound, "msg list orders --broker broker-z", "no readable queue on broker-z")
 
 	c.Restart("broker-b")
 	s.finds("doctor")
@@ -49,6 +56,19 @@ func TestMissingBroker(t *testing.T) {
 	s.until("cluster status broker-b", exitOK)
 	c.Kill("broker-b")
 	s.finds("doctor", "missing-broker")
+	sleeper.finds("doctor", "missing-broker")
+}
+
+func TestExportWithoutForgottenBroker(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Brokers(2))
+	s.ok("send orders a b")
+	c.Kill("broker-b")
+	s.until("topic route orders", exitPartial)
+	export := "topic export orders " + filepath.Join(t.TempDir(), "orders.jsonl")
+	s.fails(exitPartial, export, "--resume")
+	s.ok("cluster forget broker-b --yes")
+	s.fails(exitPartial, export+" --resume", "not yet read from broker-b")
 }
 
 func TestExpectedBrokers(t *testing.T) {
@@ -63,7 +83,7 @@ func TestExpectedBrokers(t *testing.T) {
 	s.run(exitPartial, "lag")
 	s.fix(s.finds("doctor", "missing-broker")[0])
 	s.finds("doctor")
-	require.Equal(t, "broker-a", s.object("context show")["expectBrokers"])
+	require.Equal(t, []any{"broker-a"}, s.object("context show")["expectBrokers"])
 }
 
 func TestMembersNameMissingBroker(t *testing.T) {
@@ -87,7 +107,9 @@ func TestMembersNameMissingBroker(t *testing.T) {
 func TestMissingReplica(t *testing.T) {
 	slow.Test(t)
 	s, c := withCluster(t, testbroker.Replicas(1))
+	sleeper := s.elsewhere()
 	s.finds("doctor")
+	sleeper.finds("doctor")
 	slave := c.Replicas("broker-a")[1].Server
 	c.Kill(slave)
 	f := s.finds("doctor", "missing-replica")[0]
@@ -100,6 +122,7 @@ func TestMissingReplica(t *testing.T) {
 	s.finds("doctor")
 	c.Kill("broker-a")
 	s.finds("doctor", "missing-broker", "no-master")
+	sleeper.finds("doctor", "missing-broker", "no-master")
 }
 
 func TestDamagedRoster(t *testing.T) {
@@ -132,6 +155,45 @@ func TestDoctorBrokerPermission(t *testing.T) {
 	s.ok("cluster config set broker-b brokerPermission=4") // as for draining it
 	s.finds("doctor")
 	s.ok("cluster config set broker-a brokerPermission=4")
-	s.fix(s.finds("doctor", "broker-permission", "broker-permission")[0])
+	for _, f := range s.finds("doctor", "broker-permission", "broker-permission") {
+		s.fix(f)
+	}
 	s.finds("doctor")
+
+	for _, broker := range c.Brokers() {
+		s.ok(fmt.Sprintf("cluster request %s --code %d --field brokerName=%s", c.NameServers()[0], wire.ReqWipeWritePermOfBroker, broker))
+	}
+	s.fix(s.finds("doctor billing", "broker-permission", "broker-permission")[0])
+	s.finds("doctor")
+}
+
+func TestOnlySlaveAnswers(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Replicas(1))
+	s.ok("send orders a -k k")
+	require.NoError(t, c.WaitReplicated(t.Context()))
+	c.Kill("broker-a")
+	for _, line := range []string{"topic export orders", "msg list orders", "msg list orders --count 1", "msg find orders k"} {
+		s.until(line, exitPartial)
+		out, note := s.run(exitPartial, line)
+		require.NotEmpty(t, out, line)
+		require.Contains(t, note, "its slave may lack recent messages", line)
+	}
+	s.fails(exitFailure, "dlq list billing", "whose master is missing")
+}
+
+func TestDoctorUnreadBroker(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Brokers(2))
+	s.ok("cluster config set broker-b autoCreateSubscriptionGroup=false")
+	s.ok("send orders a b")
+	member := newBilling(t, c, "orders", selector.All())
+	ended := make(chan error, 1)
+	go func() { ended <- member.Run(t.Context()) }() // it does not get ready
+	s.finds("doctor", "unread-broker")
+	s.fix(s.finds("doctor billing", "unread-broker")[0])
+	require.NoError(t, c.WaitConsumed(t.Context(), "billing", "orders", 2))
+	s.finds("doctor")
+	require.NoError(t, member.Close(t.Context()))
+	require.NoError(t, <-ended)
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
 // call is one run of a command.
@@ -50,9 +49,11 @@ func (c *call) connected(ctx context.Context, do action) (err error) {
 	if c.client, err = c.newClient(c.target, log); err != nil {
 		return err
 	}
-	c.admin, c.roster = admin.New(c.client), c.loadRoster(c.target)
-	bridge.Of(c.client).Runtime.UseRoster(&c.roster.Roster)
-	defer func() { _ = c.roster.save() }() // noteFirstLook shows if this never works
+	c.admin, c.roster = admin.New(c.client), c.useRoster(c.client, c.target)
+	defer func() {
+		_ = c.roster.save() // noteFirstLook shows if this never works
+		c.noteFirstLook()
+	}()
 	if err = c.checkOffset(ctx); err == nil {
 		err = c.withSuggestion(ctx, do(ctx, c))
 	}

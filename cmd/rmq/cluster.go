@@ -93,7 +93,6 @@ func clusterStatus(ctx context.Context, c *call) error {
 	}
 	name := c.arg(0)
 	if name == "" {
-		defer c.noteFirstLook()
 		return c.doneUnless(problemsOf(servers), object{"servers": len(servers)}, "No problems on %s.", count(len(servers), "registered server"))
 	}
 	for _, s := range servers {

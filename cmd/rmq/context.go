@@ -113,7 +113,7 @@ type targetRow struct {
 	AccessKey   string `json:"accessKey" text:"Access key"`
 	TLS         bool   `json:"tls" text:"TLS"`
 
-	ExpectBrokers string `json:"expectBrokers,omitempty" text:"Expected brokers"`
+	ExpectBrokers words `json:"expectBrokers,omitempty" text:"Expected brokers"`
 }
 
 func (t target) row() targetRow {

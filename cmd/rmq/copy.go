@@ -61,7 +61,9 @@ func copyTopic(ctx context.Context, c *call) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, cl.Close(context.WithoutCancel(ctx))) }()
-	if sameName { // one cluster may have several name servers, and each several names
+	remembered := c.useRoster(cl, to)
+	defer func() { _ = remembered.save() }() // the copy does not depend on it
+	if sameName {                            // one cluster may have several name servers, and each several names
 		from, err := c.admin.Route(ctx, topic)
 		if err != nil {
 			return err

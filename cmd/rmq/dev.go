@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/cmd/internal/node"
 	"github.com/gorocketmq/rocketmq/cmd/internal/shared"
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/console"
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
@@ -84,9 +85,7 @@ func dev(ctx context.Context, c *call) (err error) {
 	if err := d.start(ctx, c.cmd, grpc, log); err != nil {
 		return err
 	}
-	for _, path := range c.rosterPaths(d.NameServer) {
-		_ = os.Remove(path) // if there is one, another cluster has had this address
-	}
+	d.replaceRoster(c)
 	if err := d.createTopics(ctx, c, log); err != nil {
 		return err
 	}
@@ -96,6 +95,18 @@ func dev(ctx context.Context, c *call) (err error) {
 	<-ctx.Done()
 	return nil
 }
+
+// replaceRoster tells later commands which broker this cluster has. Another one may have had its address.
+func (d *devCluster) replaceRoster(c *call) {
+	s := savedRoster{paths: c.rosterPaths(target{NameServers: d.NameServer})}
+	for _, path := range s.paths {
+		_ = os.Remove(path) // there may be none
+	}
+	s.Merge(roster.Entry{Name: devBroker, Seen: time.Now()})
+	_ = s.save() // commands say so if they find none
+}
+
+const devBroker = "broker-a"
 
 // devTopics parses --topic, which is like that of rmqbroker.
 func devTopics(c *call) (topics []admin.TopicConfig, err error) {
@@ -156,7 +167,7 @@ func (d *devCluster) chooseDir(dir string) (err error) {
 func devConfig(dir string) config.Config {
 	cfg := config.Default()
 	cfg.TraceTopic, cfg.Recall, cfg.PropertyFilter = true, true, true
-	cfg.Name, cfg.Store.Dir = "broker-a", dir
+	cfg.Name, cfg.Store.Dir = devBroker, dir
 	// The disk of a laptop is often fuller than a server would allow.
 	cfg.Store.DiskCleanPercent, cfg.Store.DiskFullPercent = 100, 99
 	return cfg

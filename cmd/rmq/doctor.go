@@ -9,6 +9,8 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/doctor"
 )
 
@@ -22,7 +24,8 @@ unread. Without GROUP it also checks name servers, brokers, replicas, disks and
 transactions. A member with a hanging handler is asked for its stack, which pauses
 its process for a moment.
 
-Exit codes: 0 no problems, 1 problems, 3 none found but some checks failed.`,
+Exit codes: 0 no problems in what the user may check, 1 problems, 3 none found but
+some checks failed.`,
 		examples: []string{"rmq doctor", "rmq doctor billing --stuck-after 5s", "rmq doctor -o json"},
 		flags:    []cli.Flag{durationFlag("stuck-after", doctor.DefaultStuckAfter, "report queues that stand still for this long")},
 		run:      runDoctor,
@@ -64,7 +67,8 @@ type checkup struct {
 	Groups    int       `json:"groups"`
 	Findings  []finding `json:"findings"`
 	Unchecked words     `json:"unchecked"`
-	Denied    words     `json:"notAllowed,omitempty"`
+	Denied    words     `json:"denied,omitempty"`
+	FirstLook bool      `json:"firstLook,omitempty"`
 
 	young int
 }
@@ -74,14 +78,13 @@ func runDoctor(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	k := &checkup{call: c, Servers: len(r.Servers), Groups: len(r.Groups), Findings: rows(r.Findings, c.newFinding), Denied: r.Denied, young: r.Young}
+	k := &checkup{call: c, Servers: len(r.Servers), Groups: len(r.Groups), Findings: rows(r.Findings, c.newFinding), Denied: r.Denied, FirstLook: c.roster.blank, young: r.Young}
 	for _, u := range r.Unchecked {
 		k.Unchecked = append(k.Unchecked, u.What+": "+strings.ReplaceAll(explain(u.Err), "\n", "; "))
 	}
 	if err := k.printReport(); err != nil {
 		return err
 	}
-	c.noteFirstLook()
 	switch {
 	case len(k.Findings) > 0:
 		return codedError{exitFailure, errReported}
@@ -109,7 +112,11 @@ func (k *checkup) printReport() error {
 		} else if m != nil {
 			line("Message:", m.ID)
 		}
-		line("Error:", f.Error)
+		if f.Reason == string(rocketmq.StuckHandler) || f.Reason == string(admin.StuckNoProgress) {
+			line("Detail:", f.Error)
+		} else {
+			line("Error:", f.Error)
+		}
 		if f.Message != nil {
 			title := "Stack:"
 			for frame := range strings.Lines(f.Message.Stack) {

@@ -47,7 +47,7 @@ type failureRow struct {
 
 func newFailureRow(f admin.Failures) failureRow {
 	topics := rows(f.Failing, func(t admin.FailingTopic) string { return t.Topic })
-	return failureRow{countCell(f.Failed), countCell(f.Succeeded), countCell(f.Retries), countCell(f.DeadLetters), topics, f.LastError, f.LastErrorAt}
+	return failureRow{countCell(f.Failed), countCell(f.Succeeded), countCell(f.Retries), countCell(f.RecentDeadLetters), topics, f.LastError, f.LastErrorAt}
 }
 
 // lastError returns the age of the last error, and its first characters.
@@ -65,7 +65,7 @@ func (r failureRow) lastError(characters int) string {
 // groupTrouble is what a list says about a group beside its lag.
 type groupTrouble struct {
 	failureRow
-	Problem string `json:"-" text:"Problem"`
+	Problem string `json:"-" text:"Notes"`
 }
 
 func newGroupTrouble(s admin.GroupSummary) groupTrouble {
@@ -86,8 +86,8 @@ func newGroupTrouble(s admin.GroupSummary) groupTrouble {
 	return groupTrouble{r, strings.Join(parts, "; ")}
 }
 
-// summarizer gets the state of all groups, again and again. Failures take a request to each member, so
-// with hundreds of groups it keeps them for up to 10 s.
+// summarizer gets the state of all groups, again and again. Failures take a request to each member, and
+// reading the retries, so it keeps them for 10 s.
 type summarizer struct {
 	failures map[string]admin.Failures // by group
 	until    time.Time
@@ -105,7 +105,7 @@ func (z *summarizer) summaries(ctx context.Context, c *call) (all []admin.GroupS
 		})
 	} else {
 		all, err = c.admin.GroupSummaries(ctx)
-		*z = summarizer{map[string]admin.Failures{}, time.Now().Add(time.Duration(min(len(all)/100, 10)) * time.Second)}
+		*z = summarizer{map[string]admin.Failures{}, time.Now().Add(10 * time.Second)}
 		for _, s := range all {
 			z.failures[s.Lag.Group] = s.Failures
 		}

@@ -41,7 +41,7 @@ func TestDoctorFailingGroup(t *testing.T) {
 	s.ok("send orders a b c")
 	f := s.finds(impatient, "failing-group")[0]
 	require.Contains(t, f.Error, "database")
-	s.shows("lag billing", `Dead letters: +3 in the last 10 minutes\nLast error: .* ago: .*no \\x1b\[31mdatabase\nFailing: +all or nearly all messages of orders fail`)
+	s.shows("lag billing", `Dead letters: +3 in the last 10 minutes\nLast error: .* ago: .*no \\x1b\[31mdatabase\nFailing: +all or nearly all recent messages of orders have failed`)
 	s.ok("group describe billing", "Failing: .*see rmq doctor billing")
 	for _, list := range []string{"lag", "group list", "top --once"} {
 		s.ok(list, `billing .* 5 +2 +3 dead in 10m; error .* ago: .*no \\x1b`)

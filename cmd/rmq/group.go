@@ -103,7 +103,7 @@ func describeGroup(ctx context.Context, c *call) error {
 	if noResult(err) {
 		return err
 	}
-	d, lagErr := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable})
+	d, lagErr := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable, Failures: true})
 	if noResult(lagErr) {
 		return lagErr
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,7 +50,7 @@ func (z *summarizer) lag(ctx context.Context, c *call) (any, error) {
 		Group string `json:"group" text:"Group"`
 		progress
 	}
-	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable})
+	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable, Failures: true})
 	c.noteStale(d.Lag.Stale)
 	return details{c.arg(0), c.newProgress(d, err)}, err
 }
@@ -83,14 +82,10 @@ func newTotalLag(l admin.GroupLag, err error) totalLag {
 
 func fromAllMasters(l admin.GroupLag, err error) bool { return err == nil && len(l.Stale) == 0 }
 
-// beyondEnd reports whether a group will jump over the next messages of a queue. A slave may just lack them.
-func beyondEnd(l admin.GroupLag, q admin.QueueLag) bool {
-	return q.Offset > q.End && !slices.Contains(l.Stale, q.Queue.Broker)
-}
-
+// offsetsBeyondEnd counts the queues whose next messages the group will jump over. A slave may just lack them.
 func offsetsBeyondEnd(l admin.GroupLag) (n int) {
 	for _, q := range l.Queues {
-		if beyondEnd(l, q) {
+		if q.Offset > q.End && !slices.Contains(l.Stale, q.Queue.Broker) {
 			n++
 		}
 	}
@@ -188,7 +183,7 @@ func newQueueState(q admin.QueueDiagnosis) queueState {
 // notable reports whether a queue is more than just busy.
 func notable(q admin.QueueDiagnosis) bool {
 	return q.Stuck || doctor.Failing(q) || q.Reason == admin.StuckUnknown || q.Reason == admin.StuckNoMember || q.Reason == admin.StuckPaused ||
-		q.Reason == admin.StuckBehind
+		q.Reason == admin.StuckHot
 }
 
 // causeOf returns one short line.
@@ -236,7 +231,7 @@ func (c *call) newProgress(d admin.Diagnosis, err error) progress {
 		failureRow: newFailureRow(d.Failures),
 	}
 	p.BehindText, p.ErrorText = behindText(l.Behind(), !p.Incomplete), p.lastError(200)
-	if p.DeadLetters.N > 0 {
+	if p.DeadLetters.N > 0 || !p.DeadLetters.Exact {
 		p.DeadText = fmt.Sprint(p.DeadLetters, " in the last 10 minutes")
 	}
 	if len(p.Failing) > 0 {
@@ -250,14 +245,10 @@ func (c *call) newProgress(d admin.Diagnosis, err error) progress {
 	}
 	shown := slices.DeleteFunc(slices.Clone(d.Queues), func(q admin.QueueDiagnosis) bool { return unused(q.QueueLag) && !q.Stuck })
 	p.Queues = rows(shown, func(q admin.QueueDiagnosis) queueLagRow {
-		r := queueLagRow{
+		return queueLagRow{
 			newQueueRow(q.Queue), q.Offset, q.End, q.Lag, atLeast(fmt.Sprint(q.Lag), q.Offset <= q.End && !slices.Contains(l.Stale, q.Queue.Broker)),
 			millis(q.Behind), newQueueState(q), causeOf(q), q.Unacknowledged, q.Lag > 0 && q.Behind == 0,
 		}
-		if beyondEnd(l, q.QueueLag) {
-			r.Cause = cmp.Or(r.Cause, "the offset is beyond the end of the queue")
-		}
-		return r
 	})
 	return p
 }

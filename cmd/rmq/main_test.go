@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/test/leak"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -47,6 +48,10 @@ func newShell(t *testing.T) shell {
 func withCluster(t *testing.T, opts ...testbroker.Option) (shell, *testbroker.Cluster) {
 	s, cluster := newShell(t), testbroker.New(t, append(opts, testbroker.Topic("orders", 1))...)
 	s.env["NAMESRV_ADDR"] = cluster.NameServers()[0]
+	p := process{getenv: func(name string) string { return s.env[name] }}
+	known := p.loadRoster(target{NameServers: s.env["NAMESRV_ADDR"]}) // so that no command warns of its first look
+	known.Merge(roster.Entry{Name: "broker-a", Seen: time.Now()})
+	require.NoError(t, known.save())
 	return s, cluster
 }
 

@@ -92,7 +92,7 @@ func listMessages(ctx context.Context, c *call) error {
 
 // missedBrokers is for a selection that is full, because Read names the brokers that failed only at its end.
 func (s *selection) missedBrokers(ctx context.Context, c *call) error {
-	if s.broker == "" {
+	if s.Broker == "" {
 		// This asks the same brokers, also through Apache's proxy, and reads nothing.
 		for _, err := range c.admin.Read(ctx, c.arg(0), admin.Range{From: rocketmq.StrictLatest(), Queues: s.Queues}) {
 			if exitCode(err) == exitPartial {

@@ -43,7 +43,7 @@ type outageScene struct {
 	killed  bool
 }
 
-// outageTimeout is the request timeout. If a busy machine exceeds it, the answer is incomplete, too.
+// outageTimeout is the request timeout.
 const outageTimeout = time.Second
 
 func newOutageScene(t *testing.T) *outageScene {
@@ -125,6 +125,15 @@ type question struct {
 	routeOnly bool
 }
 
+// askUntil repeats a question, because on a busy machine the servers that are well may miss the timeout, too.
+func (s *outageScene) askUntil(q question, enough func(answer) bool) answer {
+	for end := time.Now().Add(patience); ; {
+		if a := q.ask(s.t.Context(), s); enough(a) || time.Now().After(end) {
+			return a
+		}
+	}
+}
+
 func commandQuestion(name, rest string) question {
 	return question{name: "rmq " + name, ask: func(ctx context.Context, s *outageScene) answer {
 		var out strings.Builder
@@ -163,7 +172,11 @@ func pageQuestion(pattern, path string) question {
 func methodQuestion(name string, call func(ctx context.Context, a *admin.Client, id string) error) question {
 	return question{name: "admin." + name, ask: func(ctx context.Context, s *outageScene) answer {
 		err := call(ctx, s.admin, s.id)
-		return answer{err == nil || errors.Is(err, rocketmq.ErrNotFound) || errors.Is(err, rocketmq.ErrTopicNotFound), fmt.Sprint(err)}
+		none := errors.Is(err, rocketmq.ErrNotFound) || errors.Is(err, rocketmq.ErrTopicNotFound)
+		if name == "Route" { // it says both, for programs that then create the topic
+			none = none && !errors.Is(err, admin.ErrBrokerMissing)
+		}
+		return answer{err == nil || none, fmt.Sprint(err)}
 	}}
 }
 
@@ -296,7 +309,7 @@ func outageQuestions() (all []question) {
 			return failureOf(a.Diagnoses(ctx, admin.DiagnoseOptions{}))
 		}),
 		methodQuestion("GivenUpTransactions", func(ctx context.Context, a *admin.Client, _ string) error {
-			return failureOf(a.GivenUpTransactions(ctx, admin.Period{}, 0))
+			return failureOf(a.GivenUpTransactions(ctx, "", admin.Period{}, 0))
 		}),
 		methodQuestion("Group", func(ctx context.Context, a *admin.Client, _ string) error { return failureOf(a.Group(ctx, "billing")) }),
 		methodQuestion("Groups", func(ctx context.Context, a *admin.Client, _ string) error { return failureOf(a.Groups(ctx)) }),
@@ -400,25 +413,26 @@ func TestOutage(t *testing.T) {
 			t.Parallel()
 			s, left := newOutageScene(t), name == "has left"
 			for _, q := range outageQuestions() {
-				a := q.ask(t.Context(), s)
+				a := s.askUntil(q, func(a answer) bool { return a.complete })
 				require.True(t, a.complete, "%s before the outage: %s", q.name, a.text)
 			}
 			outage(s)
 			check := func(q question) {
-				if a := q.ask(t.Context(), s); q.routeOnly && !left {
+				a := s.askUntil(q, func(a answer) bool {
+					return a.complete || (!q.routeOnly || left) && strings.Contains(a.text, "broker-b")
+				})
+				if q.routeOnly && !left {
 					assert.True(t, a.complete, "%s: %s", q.name, a.text)
 				} else if assert.False(t, a.complete, "%s: %s", q.name, a.text) {
 					assert.Contains(t, a.text, "broker-b", q.name)
 				}
 			}
 			var others sync.WaitGroup
-			pages := make(chan struct{}, 8) // as many as the console loads at once
+			turns := make(chan struct{}, 32)
 			for _, q := range append(outageQuestions(), outageChanges()...) {
 				others.Go(func() {
-					if strings.HasPrefix(q.name, "page") {
-						pages <- struct{}{}
-						defer func() { <-pages }()
-					}
+					turns <- struct{}{}
+					defer func() { <-turns }()
 					check(q)
 				})
 			}

@@ -39,13 +39,13 @@ type transactionRow struct {
 }
 
 func recheck(ctx context.Context, c *call) error {
-	all, listErr := c.admin.GivenUpTransactions(ctx, admin.Period{From: c.time("from")}, 0)
+	all, listErr := c.admin.GivenUpTransactions(ctx, c.arg(0), admin.Period{From: c.time("from")}, 0)
 	if noResult(listErr) {
 		return listErr
 	}
 	topic, ids, group := c.arg(0), c.argsFrom(1), c.cmd.String("producer-group")
 	all = slices.DeleteFunc(all, func(t admin.GivenUpTransaction) bool {
-		return t.Topic != topic || c.cmd.IsSet("producer-group") && t.ProducerGroup != group || len(ids) > 0 && !slices.Contains(ids, t.ID)
+		return c.cmd.IsSet("producer-group") && t.ProducerGroup != group || len(ids) > 0 && !slices.Contains(ids, t.ID)
 	})
 	for _, id := range ids {
 		if listErr == nil && !slices.ContainsFunc(all, func(t admin.GivenUpTransaction) bool { return t.ID == id }) {

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/timetext"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
 )
 
 // sourceFlags lack --last, which keeps its messages in memory.
@@ -91,9 +92,9 @@ func newSource(ctx context.Context, c *call, k *checkpoint) (*source, error) {
 	for _, name := range slices.Concat(listed, missing) {
 		k.Brokers[name] = k.Brokers[name] || slices.Contains(listed, name)
 	}
-	for name, hadTopic := range k.Brokers {
+	for name := range k.Brokers {
 		s.Offsets = append(s.Offsets, admin.QueueOffset{Queue: rocketmq.Queue{Broker: name, ID: noQueue}})
-		if hadTopic && !slices.Contains(listed, name) {
+		if !slices.Contains(listed, name) {
 			s.unlisted = append(s.unlisted, name)
 		}
 	}
@@ -163,7 +164,9 @@ func (s *source) messages(ctx context.Context, shown *progressLine) iter.Seq2[*r
 func (s *source) noteRetired(ctx context.Context) error {
 	listed, _, err := s.brokers(ctx) // one may have returned just before it was read
 	for _, name := range s.unlisted {
-		if err == nil && !slices.Contains(listed, name) {
+		// One that was missing from the start may never have had the topic. That is only known if it is back.
+		back := slices.ContainsFunc(s.call.roster.Brokers(), func(e roster.Entry) bool { return e.Name == name && e.Seen.After(s.saved.Began) })
+		if err == nil && !slices.Contains(listed, name) && (s.saved.Brokers[name] || !back) {
 			s.saved.noteGap(fmt.Errorf("what was not yet read from %s, which is retired or no longer has the topic", name))
 		}
 	}

@@ -68,7 +68,7 @@ func selectionFlags(from string) []cli.Flag {
 // selection holds the selectionFlags, and counts the messages that match.
 type selection struct {
 	admin.Range
-	broker, key     string
+	key             string
 	tags            []string
 	properties      map[string]string
 	body            *regexp.Regexp
@@ -77,12 +77,12 @@ type selection struct {
 
 func newSelection(c *call) (s *selection, err error) {
 	s = &selection{
-		Range:  admin.Range{From: c.position("from"), Until: c.time("until"), Last: c.cmd.Int("last"), Broker: c.cmd.String("broker")},
-		broker: c.cmd.String("broker"), key: c.cmd.String("key"), tags: c.tags(),
+		Range: admin.Range{From: c.position("from"), Until: c.time("until"), Last: c.cmd.Int("last"), Broker: c.cmd.String("broker")},
+		key:   c.cmd.String("key"), tags: c.tags(),
 		properties: c.cmd.StringMap("property"), limit: c.cmd.Int("count"),
 	}
 	if c.cmd.IsSet("queue") {
-		s.Queues = []rocketmq.Queue{{Broker: s.broker, ID: c.cmd.Int("queue")}}
+		s.Queues = []rocketmq.Queue{{Broker: s.Broker, ID: c.cmd.Int("queue")}}
 	}
 	if slices.ContainsFunc(c.cmd.StringSlice("tag"), func(value string) bool { return value != "" && slices.Contains(splitTags(value), "") }) {
 		return nil, c.usagef("--tag has an empty part") // probably an unset variable, which would add messages without a tag

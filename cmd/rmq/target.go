@@ -27,7 +27,7 @@ type target struct {
 	TLSKey      string `json:"tlsKey,omitempty"`
 	TLSInsecure bool   `json:"tlsInsecure,omitempty"`
 
-	ExpectBrokers string `json:"expectBrokers,omitempty"` // separated by commas
+	ExpectBrokers []string `json:"expectBrokers,omitempty"`
 
 	context string // the one that chooseTarget has used, if any
 }
@@ -69,7 +69,9 @@ func (c *call) chooseTarget() (target, error) {
 func (t *target) applyFlags(cmd *cli.Command) {
 	override(cmd, "namesrv", &t.NameServers)
 	override(cmd, "namespace", &t.Namespace)
-	override(cmd, "expect-brokers", &t.ExpectBrokers)
+	if cmd.IsSet("expect-brokers") {
+		t.ExpectBrokers = splitList(cmd.String("expect-brokers"))
+	}
 	override(cmd, "access-key", &t.AccessKey)
 	override(cmd, "secret-key", &t.SecretKey)
 	override(cmd, "tls-ca", &t.TLSCA)

@@ -61,6 +61,12 @@ func (t *transfer) run(ctx context.Context, entries entrySource) error {
 	if begun = begun && (t.total() > 0 || exitCode(err) != exitDenied); begun {
 		err = fmt.Errorf("%s: %w", t.describe(failed.Entry), err)
 	}
+	if begun {
+		route, _ := admin.New(t.client).Route(ctx, t.topic) // without it, the error of the send must do
+		if i := slices.IndexFunc(t.Queues, func(q rocketmq.Queue) bool { return slices.Contains(route.Missing, q.Broker) }); i >= 0 {
+			err = fmt.Errorf("%w\n%s is missing from the name servers", err, t.Queues[i].Broker)
+		}
+	}
 	if errors.Is(err, rocketmq.ErrNotDurable) {
 		err = fmt.Errorf("%w\nThe master has stored these messages, so they count as sent", err)
 	}
@@ -77,6 +83,10 @@ func (t *transfer) send(ctx context.Context, entries entrySource) (err error) {
 	defer func() { err = errors.Join(err, p.Close(context.WithoutCancel(ctx))) }()
 	if len(t.Queues) == 0 {
 		t.Queues, err = p.Queues(ctx, t.topic)
+		if route, _ := admin.New(t.client).Route(ctx, t.topic); len(route.Missing) > 0 {
+			t.call.notef("The target lacks %s, which is missing from the name servers. All messages go to the other brokers, so "+
+				"sharding keys may be in other queues than producers choose when it is back.", words(route.Missing))
+		}
 	} else if t.Unsure > 0 {
 		err = t.stillHanging(ctx)
 	}

@@ -69,9 +69,10 @@ type Route struct {
 	Keyed       []Queue
 	KeyedListed []string // what Listed was then
 	KeyedUntil  time.Time
-	// Missing has the brokers that may have further queues, but are not registered. Only package admin
-	// sets it, in a result of [Route.Registered].
+	// Missing and Unsure have the brokers that may have further queues, because they are not registered or
+	// only their slaves are. Only package admin sets them, in a result of [Route.Registered].
 	Missing []string
+	Unsure  map[string]Broker
 
 	unused *atomic.Int64        // periodic refreshes since the last use; shared by the versions of a route
 	hosts  map[Queue]string     // of a static topic: the broker that has each queue now

@@ -35,6 +35,7 @@ type checkups struct {
 	mu      sync.Mutex
 	last    map[string]*checkup
 	running map[string]chan struct{} // closed at the end
+	changed time.Time                // a check that began earlier is outdated
 }
 
 // checkup returns a recent check of a group or of the cluster, or nil if there is none yet.
@@ -78,9 +79,8 @@ func (s *session) runCheckup(group string, done chan struct{}) {
 	c := &s.checkups
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.running[group] == done {
+	if delete(c.running, group); !began.Before(c.changed) {
 		c.last[group] = &checkup{report, err, time.Now(), time.Since(began)}
-		delete(c.running, group)
 	}
 }
 
@@ -88,7 +88,8 @@ func (s *session) runCheckup(group string, done chan struct{}) {
 func (c *checkups) discard() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last, c.running = map[string]*checkup{}, map[string]chan struct{}{}
+	clear(c.last)
+	c.changed = time.Now()
 }
 
 // maxFindings limits the findings, and the failed checks, that a page explains.
@@ -158,7 +159,9 @@ func addHealth(v *visit, k *checkup, rows []*groupRow) {
 	}
 	for _, g := range rows {
 		if h := byGroup[g.Name]; h != nil {
-			g.Health = *h
+			if g.Health = *h; v.Partial { // the report may be from before the outage
+				g.Health.Failures.Retries.Exact = false
+			}
 			g.Health.Fine = h.Fine && !doubt && !h.Unchecked && len(h.Findings) == 0 && !slices.ContainsFunc(g.Topics, func(t string) bool { return troubled[t] })
 		}
 	}

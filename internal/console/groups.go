@@ -20,13 +20,14 @@ type groupRow struct {
 	Health  health
 
 	LagKnown, MembersKnown bool
-	Partial                bool // Lag lacks some brokers
+	Partial                bool // Lag lacks some brokers or queues
 }
 
 func groupRows(v *visit, lags []admin.GroupLag) (rows []*groupRow) {
 	for _, l := range lags {
 		v.noteStale(l.Stale)
-		rows = append(rows, &groupRow{Name: l.Group, Topics: topicsOf(l), Rate: l.Rate, Lag: l.Total(), LagKnown: len(l.Queues) > 0, Partial: v.Partial})
+		beyondEnd := slices.ContainsFunc(l.Queues, func(q admin.QueueLag) bool { return q.Offset > q.End })
+		rows = append(rows, &groupRow{Name: l.Group, Topics: topicsOf(l), Rate: l.Rate, Lag: l.Total(), LagKnown: len(l.Queues) > 0, Partial: v.Partial || beyondEnd})
 	}
 	return rows
 }
@@ -93,7 +94,7 @@ type groupPage struct {
 }
 
 func loadGroup(ctx context.Context, v *visit) (any, error) {
-	d, err := v.admin.Diagnose(ctx, v.Name(), admin.DiagnoseOptions{Stacks: v.Param("stacks") == "1"})
+	d, err := v.admin.Diagnose(ctx, v.Name(), admin.DiagnoseOptions{Stacks: v.Param("stacks") == "1", Failures: true})
 	lag := d.Lag
 	if len(lag.Queues) == 0 && v.tolerate(err) != nil {
 		return nil, err

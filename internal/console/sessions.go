@@ -65,7 +65,7 @@ func (ss *sessions) connect(user, password string) (*session, error) {
 	}
 	bridge.Of(c).Runtime.UseRoster(ss.roster)
 	s := &session{user: user, token: rand.Text(), client: c, admin: admin.New(c), tasks: ss.tasks, stuckAfter: ss.stuckAfter}
-	s.checkups.discard()
+	s.checkups.last, s.checkups.running = map[string]*checkup{}, map[string]chan struct{}{}
 	s.ctx, s.end = context.WithCancel(ss.tasks.Context())
 	closeAtEnd := func(context.Context) {
 		select {

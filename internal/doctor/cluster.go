@@ -38,16 +38,12 @@ func (k *checkup) checkCluster(ctx context.Context) error {
 	}
 	k.Servers = servers
 	k.checkNameServers(ctx)
-	permissions := map[string]int32{}
 	for i, s := range servers {
 		if s.ID > 0 && (i == 0 || servers[i-1].Broker != s.Broker) {
 			k.noMaster(s)
 		}
-		if p, err := strconv.ParseInt(k.checkServer(ctx, s)["brokerPermission"], 10, 32); err == nil && s.ID == 0 {
-			permissions[s.Broker] = int32(p)
-		}
+		k.checkServer(ctx, s)
 	}
-	k.checkPermissions(permissions)
 	k.checkReplicas(ctx, servers)
 	return nil
 }
@@ -68,22 +64,37 @@ func (k *checkup) addAt(s admin.Server, kind, problem string, cause error, advic
 	k.add(Finding{Kind: kind, Broker: s.Broker, Address: s.Addr, Problem: s.Broker + " at " + s.Addr + " " + problem, Cause: cause, Advice: advice})
 }
 
+const unreachableAdvice = "Check that its process runs, and is not paused or short of memory. " +
+	"If it is well, check firewalls, and set its brokerIP1 to an address that clients can reach."
+
+// checkFailedBrokers finds the brokers that have not answered for a group.
+func (k *checkup) checkFailedBrokers(err error) {
+	some, ok := errors.AsType[*admin.PartialError](err)
+	if !ok {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(some.Failed)) {
+		if cause := some.Failed[name]; errors.Is(cause, rocketmq.ErrTimeout) || errors.Is(cause, rocketmq.ErrConnection) {
+			k.add(Finding{Kind: "unreachable-broker", Broker: name, Problem: name + " is registered, but does not answer", Cause: cause, Advice: unreachableAdvice})
+		}
+	}
+}
+
 // defaultDiskLimit is the default of diskSpaceCleanForciblyRatio, which brokers of 4.9 do not show.
 const defaultDiskLimit = 85
 
-// checkServer returns the settings of the server, if it tells them.
-func (k *checkup) checkServer(ctx context.Context, s admin.Server) map[string]string {
+func (k *checkup) checkServer(ctx context.Context, s admin.Server) {
 	if isMissing(s) {
-		return nil // see checkMissing
+		return // see checkMissing
 	}
 	if s.Err != nil {
 		if errors.As(s.Err, new(*rocketmq.BrokerError)) || denied(s.Err) {
 			k.unchecked(s.Broker+" at "+s.Addr, s.Err)
-			return nil
+			return
 		}
 		k.addAt(s, "unreachable-broker", "is registered, but does not answer", s.Err,
-			"If it runs, check firewalls, and set its brokerIP1 to an address that clients can reach.")
-		return nil
+			unreachableAdvice)
+		return
 	}
 	settings, _ := k.admin.BrokerConfig(ctx, s.Addr) // without them the default applies
 	limit, _ := strconv.Atoi(settings["diskSpaceCleanForciblyRatio"])
@@ -98,7 +109,6 @@ func (k *checkup) checkServer(ctx context.Context, s admin.Server) map[string]st
 	case s.Problem != nil && s.ID == 0:
 		k.addAt(s, "no-master", "refuses messages", s.Problem, "Look at its log, and check its slaves.")
 	}
-	return settings
 }
 
 // checkReplicas finds slaves that copy nothing, or that still lack what their master had a moment ago.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -58,24 +59,27 @@ type checkup struct {
 	client *rocketmq.Client
 	admin  *admin.Client
 
-	lacking    bool                     // a check has met a missing broker
-	closed     map[string]bool          // brokers that let no consumer read
-	noted      map[string]bool          // the entries of Unchecked, as text
-	retention  map[string]time.Duration // by broker; 0: unknown
-	disabled   map[string]bool          // groups; their finding explains their queues
-	unreadable map[rocketmq.Queue]bool  // likewise
+	lagPartial bool                         // some brokers are missing from the lags
+	oldest     map[rocketmq.Queue]time.Time // by topic and broker
+	lacking    bool                         // a check has met a missing broker
+	closed     map[string]bool              // brokers that let no consumer read
+	noted      map[string]bool              // what is reported only once, as text
+	retention  map[string]time.Duration     // by broker; 0: unknown
+	disabled   map[string]bool              // groups; their finding explains their queues
+	unreadable map[rocketmq.Queue]bool      // likewise
 }
 
 // Check examines the cluster of c. It fails only if nothing at all can be checked.
 func Check(ctx context.Context, c *rocketmq.Client, o Options) (*Report, error) {
-	k := &checkup{Options: o, client: c, admin: admin.New(c), closed: map[string]bool{}, noted: map[string]bool{}, retention: map[string]time.Duration{}}
-	options := admin.DiagnoseOptions{StuckAfter: o.StuckAfter, Stacks: o.Stacks}
+	k := &checkup{Options: o, client: c, admin: admin.New(c), closed: map[string]bool{}, oldest: map[rocketmq.Queue]time.Time{}, noted: map[string]bool{}, retention: map[string]time.Duration{}}
+	options := admin.DiagnoseOptions{StuckAfter: o.StuckAfter, Stacks: o.Stacks, Failures: true}
 	var err error
 	if o.Group != "" {
 		k.Groups = make([]admin.Diagnosis, 1)
 		if k.Groups[0], err = k.admin.Diagnose(ctx, o.Group, options); err != nil && !partial(err) {
 			return nil, err
 		}
+		k.checkFailedBrokers(err)
 	} else {
 		if err := k.checkCluster(ctx); err != nil {
 			return nil, err
@@ -85,6 +89,7 @@ func Check(ctx context.Context, c *rocketmq.Client, o Options) (*Report, error) 
 		}
 	}
 	k.unchecked("consumer groups", err)
+	k.lagPartial = err != nil
 	k.checkDisabled(ctx, k.Groups)
 	k.checkUnreadable(ctx, k.Groups)
 	for _, d := range k.Groups {
@@ -114,7 +119,7 @@ func (k *checkup) unchecked(what string, err error) {
 	}
 	if errors.Is(err, admin.ErrBrokerMissing) {
 		k.lacking = true
-		if onlyMissing(err) { // its finding says so once
+		if partial(err) && onlyBecauseOf(err, admin.ErrBrokerMissing) { // its finding says so once
 			return
 		}
 	}
@@ -124,6 +129,14 @@ func (k *checkup) unchecked(what string, err error) {
 }
 
 func partial(err error) bool { return errors.As(err, new(*admin.PartialError)) }
+
+// onlyBecauseOf reports whether all brokers that have failed have done so for one cause.
+func onlyBecauseOf(err, cause error) bool {
+	if each, ok := err.(interface{ Unwrap() []error }); ok && len(each.Unwrap()) > 1 && errors.Is(err, cause) {
+		return !slices.ContainsFunc(each.Unwrap(), func(err error) bool { return !errors.Is(err, cause) })
+	}
+	return errors.Is(err, cause)
+}
 
 // denied reports whether all servers that were asked have refused the user.
 func denied(err error) bool {

@@ -28,7 +28,7 @@ func (k *checkup) checkFailures(d admin.Diagnosis) {
 			found.Problem += fmt.Sprintf(", at %d of %d members such as %s", n, len(d.Members), t.Members[0])
 		}
 		found.Problem += fmt.Sprintf(": %s (failures per minute: %v, waiting retries: %v, dead letters in 10 minutes: %v)",
-			t.Summary(), f.Failed, f.Retries, f.DeadLetters)
+			t.Summary(), f.Failed, f.Retries, f.RecentDeadLetters)
 		if t.Error != "" {
 			found.Cause = errors.New(t.Error)
 		} else {
@@ -37,7 +37,7 @@ func (k *checkup) checkFailures(d admin.Diagnosis) {
 		switch {
 		case len(d.Members) > 0 && d.Members[0].Broadcasting:
 			found.Advice += " Broadcasting retries nothing, so these messages are lost to the member."
-		case f.DeadLetters.N > 0:
+		case f.RecentDeadLetters.N > 0:
 			found.Advice += " After the repair, deliver the dead letters again:"
 			found.Command = command("dlq resend", []string{d.Lag.Group}, "all", true)
 		}
@@ -48,7 +48,7 @@ func (k *checkup) checkFailures(d admin.Diagnosis) {
 // optional is like unchecked, for a check that needs more permissions than the others. Users who lack
 // them must still be able to get the exit code 0.
 func (k *checkup) optional(what string, err error) {
-	if !errors.Is(err, rocketmq.ErrNoPermission) {
+	if !onlyBecauseOf(err, rocketmq.ErrNoPermission) {
 		k.unchecked(what, err)
 	} else if kind, _, _ := strings.Cut(what, " of "); !slices.Contains(k.Denied, kind) {
 		k.Denied = append(k.Denied, kind)

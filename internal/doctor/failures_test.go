@@ -117,7 +117,7 @@ func TestFailingGroup(t *testing.T) {
 					require.Equal(s.t, "orders", r.Findings[0].Topic)
 					f := r.Groups[0].Failures
 					require.Equal(s.t, map[string]string{"push": "20 0", "pop": "? 0", "broadcasting": "0 0", "ordered": "0 20", "dead letters": "0 20"}[name],
-						fmt.Sprint(f.Retries, f.DeadLetters))
+						fmt.Sprint(f.Retries, f.RecentDeadLetters))
 					s.repaired.Store(true)
 					s.send(1, "", time.Second)
 					s.finds()
@@ -199,7 +199,7 @@ func TestDeadLettersAgeOut(t *testing.T) {
 		time.Sleep(9 * time.Minute)
 		s.send(4, "", 0)
 		time.Sleep(2 * time.Minute)
-		require.Equal(s.t, "4", s.finds("failing-group").Groups[0].Failures.DeadLetters.String())
+		require.Equal(s.t, "4", s.finds("failing-group").Groups[0].Failures.RecentDeadLetters.String())
 		time.Sleep(9 * time.Minute)
 		s.finds()
 	})

@@ -13,14 +13,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/roster"
 )
 
-// onlyMissing reports whether missing brokers are the only cause of an error.
-func onlyMissing(err error) bool {
-	if some, ok := errors.AsType[*admin.PartialError](err); ok {
-		return !slices.ContainsFunc(some.Unwrap(), func(err error) bool { return !errors.Is(err, admin.ErrBrokerMissing) })
-	}
-	return false
-}
-
 func isMissing(s admin.Server) bool { return errors.Is(s.Err, admin.ErrBrokerMissing) }
 
 // checkMissing finds servers that have left the name servers. It runs last, because members may have

@@ -27,9 +27,10 @@ func (k *checkup) checkQueues(d admin.Diagnosis) {
 		case q.Reason == admin.StuckBeyondEnd:
 			k.add(beyondEndFinding(d, q))
 		case q.Reason == admin.StuckNoMember, k.disabled[d.Lag.Group], k.unreadable[q.Queue]:
+		case q.Reason == rocketmq.StuckBroker && k.Group == "" && slices.Contains(d.Lag.Stale, q.Queue.Broker): // the master has its finding
 		case q.Stuck:
 			k.add(stuckFinding(d, q))
-		case q.Reason == admin.StuckBehind:
+		case q.Reason == admin.StuckHot:
 			k.add(hotFinding(d, q))
 		case q.Reason == admin.StuckUnknown && q.Owner != "":
 			k.unchecked(placeOf(d, q), errors.New(q.Error))
@@ -83,7 +84,8 @@ func stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
 		rocketmq.StuckNoFreeHandler:  "Repair the owner's other queues, or raise its concurrency.",
 		rocketmq.StuckBroker:         "Check that the owner can reach the broker, and that the group is enabled and may read the topic.",
 		admin.StuckPaused:            "Resume the topic in the application.",
-		admin.StuckNoOwner:           "Give all members the same subscriptions and allocation strategy, and distinct client ids.",
+		admin.StuckNoOwner: "Members take up to a minute to find a queue that was just added or made readable. " +
+			"If this lasts, give all of them the same subscriptions and allocation strategy, and distinct client ids.",
 	}[q.Reason], "Look at the owner's log and threads, or restart it.")
 	if q.Reason == rocketmq.StuckLock {
 		f.Kind = "stale-lock"

@@ -71,7 +71,7 @@ func (k *checkup) checkUnreadable(ctx context.Context, groups []admin.Diagnosis)
 			*routes[topic], err = k.admin.Route(ctx, topic)
 			return err
 		}) {
-			if !errors.Is(err, rocketmq.ErrTopicNotFound) {
+			if !errors.Is(err, rocketmq.ErrTopicNotFound) || errors.Is(err, admin.ErrBrokerMissing) {
 				k.unchecked("topic "+topics[i], err)
 			}
 			k.lacking = k.lacking || len(routes[topics[i]].Missing) > 0
@@ -84,38 +84,47 @@ func (k *checkup) checkUnreadable(ctx context.Context, groups []admin.Diagnosis)
 				k.unreadable[q.Queue] = true
 			}
 		}
-	}
-}
-
-// unreadableBroker reports a broker that lets no consumer read, once.
-func (k *checkup) unreadableBroker(name string) {
-	if !k.closed[name] {
-		k.closed[name] = true
-		k.brokerPermission(name, "lets no consumer read any of its topics, because of its brokerPermission")
-	}
-}
-
-func (k *checkup) brokerPermission(name, problem string) {
-	k.add(Finding{
-		Kind: "broker-permission", Broker: name, Problem: name + " " + problem,
-		Advice:  "Unless that is intended, allow reading and writing, and put that into the broker's configuration file:",
-		Command: command("cluster config set", []string{name, "brokerPermission=6"}),
-	})
-}
-
-// checkPermissions finds masters that serve no consumers, or that all refuse messages. That some do is
-// how brokers are drained. permissions has the brokerPermission of those that tell it.
-func (k *checkup) checkPermissions(permissions map[string]int32) {
-	writable := slices.ContainsFunc(k.Servers, func(s admin.Server) bool {
-		p, known := permissions[s.Broker]
-		return s.ID == 0 && s.Err == nil && (!known || p&wire.PermWrite != 0)
-	})
-	for _, name := range slices.Sorted(maps.Keys(permissions)) {
-		if permissions[name]&wire.PermRead == 0 {
-			k.unreadableBroker(name)
-		} else if !writable {
-			k.brokerPermission(name, "accepts no messages because of its brokerPermission, and no other broker does")
+		if len(d.Members) > 0 {
+			for _, s := range d.Members[0].Subscriptions {
+				k.checkUnread(ctx, d, *routes[s.Topic])
+			}
 		}
+	}
+}
+
+// checkPermissions finds the brokers whose own permission narrows that of a topic in its route: those that
+// let nobody read, and all if none lets anybody write. That some do not is how brokers are drained. It
+// returns false if that cannot be told.
+func (k *checkup) checkPermissions(ctx context.Context, r rocketmq.Route, readable map[string]int) bool {
+	static := len(r.Readable) > 0 && strings.HasPrefix(r.Readable[0].Broker, wire.StaticBrokerName(""))
+	if static || !slices.ContainsFunc(r.Brokers, func(b rocketmq.RouteBroker) bool { return readable[b.Name] == 0 || len(r.Publish) == 0 }) {
+		return true
+	}
+	t, err := k.admin.Topic(ctx, r.Topic)
+	k.unchecked("topic "+r.Topic, err)
+	for _, b := range t.Brokers {
+		hasMaster := slices.ContainsFunc(r.Brokers, func(listed rocketmq.RouteBroker) bool { return listed.Name == b.Broker && listed.Addrs[0] != "" })
+		switch {
+		case readable[b.Broker] == 0 && b.ReadQueues > 0 && (b.Access == admin.ReadWrite || b.Access == admin.ReadOnly):
+			k.closed[b.Broker] = true
+			k.brokerPermission(b.Broker, "lets no consumer read any of its topics, because of its brokerPermission")
+		case len(r.Publish) == 0 && hasMaster && b.WriteQueues > 0 && (b.Access == admin.ReadWrite || b.Access == admin.WriteOnly):
+			k.brokerPermission(b.Broker, "is listed as read-only, as after wipeWritePerm or by its brokerPermission, and no other broker takes messages of "+r.Topic)
+		}
+	}
+	return len(t.Brokers) > 0
+}
+
+// brokerPermission adds one finding for a broker. Its command also makes the broker register anew, which undoes wipeWritePerm.
+func (k *checkup) brokerPermission(name, problem string) {
+	const kind = "broker-permission"
+	if !k.noted[kind+name] {
+		k.noted[kind+name] = true
+		k.add(Finding{
+			Kind: kind, Broker: name, Problem: name + " " + problem,
+			Advice:  "Unless that is intended, allow reading and writing, also in the broker's configuration file:",
+			Command: command("cluster config set", []string{name, "brokerPermission=6"}),
+		})
 	}
 }
 
@@ -125,23 +134,12 @@ func (k *checkup) checkRoute(ctx context.Context, r rocketmq.Route) {
 		readable[q.Broker] = max(readable[q.Broker], q.ID+1)
 		most = max(most, q.ID+1)
 	}
-	// A broker's own permission narrows that of its topics in the route.
-	closed := map[string]bool{}
-	static := len(r.Readable) > 0 && strings.HasPrefix(r.Readable[0].Broker, wire.StaticBrokerName(""))
-	if !static && slices.ContainsFunc(r.Brokers, func(b rocketmq.RouteBroker) bool { return readable[b.Name] == 0 }) {
-		t, err := k.admin.Topic(ctx, r.Topic)
-		if k.unchecked("topic "+r.Topic, err); len(t.Brokers) == 0 {
-			return
-		}
-		for _, b := range t.Brokers {
-			if closed[b.Broker] = readable[b.Broker] == 0 && b.ReadQueues > 0 && (b.Access == admin.ReadWrite || b.Access == admin.ReadOnly); closed[b.Broker] {
-				k.unreadableBroker(b.Broker)
-			}
-		}
+	if !k.checkPermissions(ctx, r, readable) {
+		return
 	}
 	var hidden []rocketmq.Queue
 	for _, q := range r.Publish {
-		if most = max(most, q.ID+1); q.ID >= readable[q.Broker] && !closed[q.Broker] {
+		if most = max(most, q.ID+1); q.ID >= readable[q.Broker] && !k.closed[q.Broker] {
 			hidden, k.unreadable[q] = append(hidden, q), true
 		}
 	}

@@ -34,9 +34,9 @@ func (k *checkup) checkTransactions(ctx context.Context) {
 	if !slices.ContainsFunc(stats.Queues, func(q admin.QueueStats) bool { return q.LastStored.After(recent.From) }) {
 		return
 	}
-	all, err := k.admin.GivenUpTransactions(ctx, recent, givenUpRead)
+	all, err := k.admin.GivenUpTransactions(ctx, "", recent, givenUpRead)
 	if len(all) == 0 && errors.Is(err, admin.ErrTooMany) {
-		all, err = k.admin.GivenUpTransactions(ctx, recent, givenUpReadAgain)
+		all, err = k.admin.GivenUpTransactions(ctx, "", recent, givenUpReadAgain)
 	}
 	if len(all) == 0 || !errors.Is(err, admin.ErrTooMany) {
 		k.unchecked("transactions that brokers have given up", err)

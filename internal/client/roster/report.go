@@ -12,7 +12,7 @@ const InfoKey = "brokersSeen"
 func (r *Roster) Report() string {
 	ages := map[string]int64{}
 	for _, e := range r.Brokers() {
-		if !e.Seen.IsZero() {
+		if e.Seen.After(Once()) {
 			ages[e.Name] = time.Since(e.Seen).Milliseconds()
 		}
 	}

@@ -19,7 +19,10 @@ type Entry struct {
 	// Servers has the addresses of its master and replicas when it last had the most, at ServersSeen.
 	Servers     []string  `json:"servers,omitempty"`
 	ServersSeen time.Time `json:"serversSeen,omitzero"`
-	Forgotten   time.Time `json:"forgotten,omitzero"` // what was seen before does not count
+	// What was seen before Forgotten does not count. ReplicasForgotten is the same for Servers alone.
+	Forgotten         time.Time `json:"forgotten,omitzero"`
+	ReplicasForgotten time.Time `json:"replicasForgotten,omitzero"`
+	Withdrawn         time.Time `json:"withdrawn,omitzero"` // the Forgotten whose note at the name servers was deleted
 }
 
 // Once is the [Entry.Seen] of a broker that was there at an unknown time.
@@ -27,17 +30,24 @@ func Once() time.Time { return time.Unix(1, 0) }
 
 func (e Entry) present() bool { return e.Seen.After(e.Forgotten) }
 
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
 func (e *Entry) merge(o Entry) {
 	if o.Seen.After(e.Seen) {
 		e.Seen, e.Cluster = o.Seen, cmp.Or(o.Cluster, e.Cluster)
 	}
-	if o.Forgotten.After(e.Forgotten) {
-		e.Forgotten = o.Forgotten
-	}
-	if !e.ServersSeen.After(e.Forgotten) {
+	e.Forgotten, e.Withdrawn = later(e.Forgotten, o.Forgotten), later(e.Withdrawn, o.Withdrawn)
+	e.ReplicasForgotten = later(e.ReplicasForgotten, o.ReplicasForgotten)
+	since := later(e.Forgotten, e.ReplicasForgotten)
+	if !e.ServersSeen.After(since) {
 		e.Servers, e.ServersSeen = nil, time.Time{}
 	}
-	if o.ServersSeen.After(e.Forgotten) && cmp.Or(len(o.Servers)-len(e.Servers), o.ServersSeen.Compare(e.ServersSeen)) > 0 {
+	if o.ServersSeen.After(since) && cmp.Or(len(o.Servers)-len(e.Servers), o.ServersSeen.Compare(e.ServersSeen)) > 0 {
 		e.Servers, e.ServersSeen = o.Servers, o.ServersSeen
 	}
 }
@@ -76,17 +86,18 @@ func (r *Roster) Expect(names ...string) {
 	}
 }
 
-// Forget drops what is known of a broker until it is seen again, and returns the time that tells
-// other rosters to do the same.
-func (r *Roster) Forget(name string) time.Time {
+// Forget drops what is known of a broker, or only how many replicas it had, until it is seen again. It
+// returns the time that tells other rosters to do the same.
+func (r *Roster) Forget(name string, onlyReplicas bool) time.Time {
 	r.mu.Lock()
-	delete(r.expected, name)
-	at := r.entries[name].Seen // the clock may have been set back since
-	r.mu.Unlock()
-	if now := time.Now(); now.After(at) {
-		at = now
+	at := later(r.entries[name].Seen, time.Now()) // the clock may have been set back
+	e := Entry{Name: name, ReplicasForgotten: at}
+	if !onlyReplicas {
+		e = Entry{Name: name, Forgotten: at}
+		delete(r.expected, name)
 	}
-	r.Merge(Entry{Name: name, Forgotten: at})
+	r.mu.Unlock()
+	r.Merge(e)
 	return at
 }
 
@@ -98,12 +109,18 @@ func (r *Roster) Entries() []Entry {
 }
 
 // Brokers returns those that should be there, sorted by name. For one that is only expected, Seen is zero.
-func (r *Roster) Brokers() []Entry {
+// It adds those of named that were never forgotten, without remembering them.
+func (r *Roster) Brokers(named ...string) []Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := map[string]Entry{}
 	for name := range r.expected {
 		all[name] = Entry{Name: name}
+	}
+	for _, name := range named {
+		if r.entries[name].Forgotten.IsZero() {
+			all[name] = Entry{Name: name}
+		}
 	}
 	for name, e := range r.entries {
 		if e.present() {

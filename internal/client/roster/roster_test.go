@@ -33,7 +33,7 @@ func TestMergeInAnyOrder(t *testing.T) {
 func TestForgetWhatWasSeenInTheFuture(t *testing.T) {
 	var r Roster
 	r.Merge(Entry{Name: "a", Seen: time.Now().Add(time.Hour)})
-	r.Forget("a")
+	r.Forget("a", false)
 	require.Empty(t, r.Brokers())
 }
 

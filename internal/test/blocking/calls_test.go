@@ -121,7 +121,7 @@ var calls = map[string]func(e *env) call{
 		return errOf(a.GroupSummaries(ctx))
 	}),
 	"admin.Client.GivenUpTransactions": ofAdmin(func(ctx context.Context, a *admin.Client) error {
-		return errOf(a.GivenUpTransactions(ctx, admin.Period{}, 0))
+		return errOf(a.GivenUpTransactions(ctx, "", admin.Period{}, 0))
 	}),
 	"admin.Client.RecheckTransaction": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return a.RecheckTransaction(ctx, admin.GivenUpTransaction{Topic: "orders", Broker: "broker-a", OffsetID: "7F00000100002A9F0000000000000000"})

@@ -1,0 +1,88 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/roster"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// A note at the name servers has the time at which a broker was forgotten. Its key is the name of the
+// broker, with this prefix if only replicas were.
+const replicasPrefix = "replicas of "
+
+// ForgetBroker says that a broker was stopped for good, so that it no longer counts as missing. If the
+// broker is registered, only its missing replicas are forgotten. Whatever registers again is remembered again.
+//
+// The name servers keep a note of this, so it reaches all other clients, except those that expect the
+// broker or use Apache's proxy. If they do not store it, only this client has forgotten the broker, and
+// the error says so.
+func (a *Client) ForgetBroker(ctx context.Context, name string) error {
+	rt, err := a.runtime()
+	if err != nil {
+		return err
+	}
+	if name == "" {
+		return invalid("the name of the broker is empty")
+	}
+	all, err := registered(ctx, rt)
+	if errors.Is(err, rocketmq.ErrUnsupported) { // Apache's proxy
+		rt.Roster().Forget(name, false)
+		return fmt.Errorf("other clients may still miss broker %s: %w", name, err)
+	} else if err != nil {
+		return err
+	}
+	key, running := name, len(all[name].Addrs) > 0
+	if running {
+		key = replicasPrefix + name
+	}
+	at := rt.Roster().Forget(name, running)
+	answers, err := rt.AskAllNameServers(ctx, &wire.Command{
+		Code: wire.ReqPutKVConfig, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten, Key: key, Value: at.UTC().Format(time.RFC3339Nano)},
+	})
+	for _, addr := range slices.Sorted(maps.Keys(answers)) {
+		if f := answers[addr]; f.Code != wire.RespSuccess {
+			err = errors.Join(err, rt.Refused(wire.ReqPutKVConfig, addr, f))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("other clients may still miss broker %s: %w", name, err)
+	}
+	return nil
+}
+
+// readNotes puts the notes of all name servers into the roster. Without an answer, brokers stay missing.
+func readNotes(ctx context.Context, rt *client.Runtime) {
+	rt.AskNameServers(ctx, &wire.Command{Code: wire.ReqGetKvlistByNamespace, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten}}, func(f *wire.Frame) bool {
+		notes, _ := wire.DecodeKVTable(f.Body)
+		for key, text := range notes.Table {
+			at, err := time.Parse(time.RFC3339Nano, text)
+			if name, replicas := strings.CutPrefix(key, replicasPrefix); err == nil && replicas {
+				rt.Roster().Merge(roster.Entry{Name: name, ReplicasForgotten: at})
+			} else if err == nil {
+				rt.Roster().Merge(roster.Entry{Name: name, Forgotten: at})
+			}
+		}
+		return false
+	})
+}
+
+// withdrawNotes deletes the notes about brokers that are back, once, if the user may. Otherwise a client that
+// has slept through the retirement and the return would not miss them at their next outage.
+func withdrawNotes(ctx context.Context, rt *client.Runtime, reg registry) {
+	for _, e := range rt.Roster().Brokers() {
+		if e.Forgotten.After(e.Withdrawn) && !reg.lacks(e) {
+			req := &wire.Command{Code: wire.ReqDeleteKVConfig, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten, Key: e.Name}}
+			rt.AskNameServers(ctx, req, func(*wire.Frame) bool { return false })
+			rt.Roster().Merge(roster.Entry{Name: e.Name, Withdrawn: e.Forgotten})
+		}
+	}
+}
