@@ -22,7 +22,7 @@ import (
 
 // TestDoctorTimes measures rmq doctor with 1,000 groups. See make doctor-times.
 func TestDoctorTimes(t *testing.T) {
-	const groups, perClient, rounds, limit = 1000, 20, 5, 5 * time.Second
+	const groups, perClient, rounds, limit = 1000, 20, 5, time.Second
 	if *timedProgram == "" {
 		t.Skip("needs an idle machine; run make doctor-times")
 	}
