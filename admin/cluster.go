@@ -45,7 +45,7 @@ func (a *Client) Cluster(ctx context.Context) ([]Server, error) {
 	}
 	gone := map[string][]Server{}
 	for _, e := range missing(ctx, rt, all.lacksServers) {
-		gone[e.Name] = missingServers(e, all.servers(e.Name))
+		gone[e.Name] = missingServers(e, all.servers(e.Name), all[e.Name].Addrs[client.MasterID] != "")
 	}
 	var servers []Server
 	brokers, err := inCluster(ctx, rt, all, "")
@@ -77,7 +77,7 @@ func statusOf(ctx context.Context, rt *client.Runtime, name string, b wire.Broke
 }
 
 // missingServers returns those that a broker lacks, given the addresses that are registered.
-func missingServers(e roster.Entry, registered []string) []Server {
+func missingServers(e roster.Entry, registered []string, hasMaster bool) []Server {
 	addrs := slices.DeleteFunc(slices.Clone(e.Servers), func(addr string) bool { return slices.Contains(registered, addr) })
 	servers := make([]Server, max(len(e.Servers)-len(registered), 1))
 	for i := range servers {
@@ -86,7 +86,9 @@ func missingServers(e roster.Entry, registered []string) []Server {
 		if len(addrs) == len(servers) { // otherwise some have moved, and it is not known which
 			s.Addr = addrs[i]
 		}
-		if len(registered) > 0 {
+		if len(registered) > 0 && !hasMaster {
+			s.Err = missingError{"one of its servers is missing from the name servers, and none is the master"}
+		} else if len(registered) > 0 {
 			s.Err = missingError{"one of its servers is missing from the name servers; if that is retired, run rmq cluster forget " + e.Name}
 		}
 	}
@@ -139,7 +141,7 @@ func registered(ctx context.Context, rt *client.Runtime) (registry, error) {
 		}
 	}
 	all.remember(rt, asked)
-	withdrawNotes(ctx, rt, all)
+	noteReturns(ctx, rt, all)
 	return all, nil
 }
 

@@ -16,8 +16,12 @@ import (
 )
 
 // A note at the name servers has the time at which a broker was forgotten. Its key is the name of the
-// broker, with this prefix if only replicas were.
-const replicasPrefix = "replicas of "
+// broker, with replicasPrefix if only replicas were. One with returnPrefix says when it was seen again.
+const replicasPrefix, returnPrefix = "replicas of ", "return of "
+
+func noteRequest(key string, at time.Time) *wire.Command {
+	return &wire.Command{Code: wire.ReqPutKVConfig, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten, Key: key, Value: at.UTC().Format(time.RFC3339Nano)}}
+}
 
 // ForgetBroker says that a broker was stopped for good, so that it no longer counts as missing. If the
 // broker is registered, only its missing replicas are forgotten. Whatever registers again is remembered again.
@@ -45,9 +49,7 @@ func (a *Client) ForgetBroker(ctx context.Context, name string) error {
 		key = replicasPrefix + name
 	}
 	at := rt.Roster().Forget(name, running)
-	answers, err := rt.AskAllNameServers(ctx, &wire.Command{
-		Code: wire.ReqPutKVConfig, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten, Key: key, Value: at.UTC().Format(time.RFC3339Nano)},
-	})
+	answers, err := rt.AskAllNameServers(ctx, noteRequest(key, at))
 	for _, addr := range slices.Sorted(maps.Keys(answers)) {
 		if f := answers[addr]; f.Code != wire.RespSuccess {
 			err = errors.Join(err, rt.Refused(wire.ReqPutKVConfig, addr, f))
@@ -65,24 +67,28 @@ func readNotes(ctx context.Context, rt *client.Runtime) {
 		notes, _ := wire.DecodeKVTable(f.Body)
 		for key, text := range notes.Table {
 			at, err := time.Parse(time.RFC3339Nano, text)
-			if name, replicas := strings.CutPrefix(key, replicasPrefix); err == nil && replicas {
-				rt.Roster().Merge(roster.Entry{Name: name, ReplicasForgotten: at})
-			} else if err == nil {
-				rt.Roster().Merge(roster.Entry{Name: name, Forgotten: at})
+			if err != nil {
+				continue
 			}
+			e := roster.Entry{Name: key, Forgotten: at}
+			if name, ok := strings.CutPrefix(key, replicasPrefix); ok {
+				e = roster.Entry{Name: name, ReplicasForgotten: at}
+			} else if name, ok := strings.CutPrefix(key, returnPrefix); ok {
+				e = roster.Entry{Name: name, Seen: at}
+			}
+			rt.Roster().Merge(e)
 		}
 		return false
 	})
 }
 
-// withdrawNotes deletes the notes about brokers that are back, once, if the user may. Otherwise a client that
-// has slept through the retirement and the return would not miss them at their next outage.
-func withdrawNotes(ctx context.Context, rt *client.Runtime, reg registry) {
+// noteReturns notes that forgotten brokers are back, once, if the user may. Otherwise a client that has slept
+// through the return would not miss them at their next outage.
+func noteReturns(ctx context.Context, rt *client.Runtime, reg registry) {
 	for _, e := range rt.Roster().Brokers() {
-		if e.Forgotten.After(e.Withdrawn) && !reg.lacks(e) {
-			req := &wire.Command{Code: wire.ReqDeleteKVConfig, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten, Key: e.Name}}
-			rt.AskNameServers(ctx, req, func(*wire.Frame) bool { return false })
-			rt.Roster().Merge(roster.Entry{Name: e.Name, Withdrawn: e.Forgotten})
+		if e.Forgotten.After(e.ReturnNoted) && !reg.lacks(e) {
+			rt.AskNameServers(ctx, noteRequest(returnPrefix+e.Name, e.Seen), func(*wire.Frame) bool { return false })
+			rt.Roster().Merge(roster.Entry{Name: e.Name, ReturnNoted: e.Seen})
 		}
 	}
 }

@@ -75,7 +75,7 @@ func (reg registry) remember(rt *client.Runtime, asked time.Time) {
 
 // missing returns the brokers of the roster and of named that are gone, unless somebody has had them forgotten.
 func missing(ctx context.Context, rt *client.Runtime, gone func(roster.Entry) bool, named ...string) []roster.Entry {
-	if !slices.ContainsFunc(rt.Roster().Brokers(named...), gone) {
+	if !slices.ContainsFunc(rt.Roster().Brokers(named...), gone) && !rt.Roster().ReturnsDue() {
 		return nil
 	}
 	readNotes(ctx, rt)
@@ -87,7 +87,7 @@ func missing(ctx context.Context, rt *client.Runtime, gone func(roster.Entry) bo
 // known brokers, if there is one. The result is nil if they do not tell, as Apache's proxy does not.
 func listed(ctx context.Context, rt *client.Runtime) (everywhere registry) {
 	asked, known := time.Now(), rt.Roster().Brokers()
-	defer func() { withdrawNotes(ctx, rt, everywhere) }()
+	defer func() { noteReturns(ctx, rt, everywhere) }()
 	rt.AskNameServers(ctx, &wire.Command{Code: wire.ReqGetBrokerClusterInfo}, func(f *wire.Frame) bool {
 		info, err := wire.DecodeClusterInfo(f.Body)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -57,6 +58,7 @@ func TestMissingBroker(t *testing.T) {
 	c.Kill("broker-b")
 	s.finds("doctor", "missing-broker")
 	sleeper.finds("doctor", "missing-broker")
+	colleague.finds("doctor", "missing-broker")
 }
 
 func TestExportWithoutForgottenBroker(t *testing.T) {
@@ -182,6 +184,21 @@ func TestOnlySlaveAnswers(t *testing.T) {
 	s.fails(exitFailure, "dlq list billing", "whose master is missing")
 }
 
+func TestDoctorGroupWithoutMaster(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t, testbroker.Replicas(1))
+	s.ok("send orders a")
+	c.Run(t, newBilling(t, c, "orders", selector.All()))
+	require.NoError(t, c.WaitIdle(t.Context()))
+	require.NoError(t, c.WaitReplicated(t.Context()))
+	refusal := c.On(testbroker.PullMessage).Server(c.Replicas("broker-a")[1].Server).Reply(rocketmq.CodeSystemBusy, "as Apache's slaves do")
+	c.Kill("broker-a")
+	s.finds(impatient+" billing", "no-master")
+	refusal.Remove()
+	c.Restart("broker-a")
+	s.finds(impatient + " billing")
+}
+
 func TestDoctorUnreadBroker(t *testing.T) {
 	slow.Test(t)
 	s, c := withCluster(t, testbroker.Brokers(2))
@@ -191,6 +208,9 @@ func TestDoctorUnreadBroker(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- member.Run(t.Context()) }() // it does not get ready
 	s.finds("doctor", "unread-broker")
+	out, note := s.run(exitOK, "lag billing")
+	require.Regexp(t, `Lag: +(\?|1\+)\n`, out)
+	require.Contains(t, note, "has no offsets of orders on broker-b")
 	s.fix(s.finds("doctor billing", "unread-broker")[0])
 	require.NoError(t, c.WaitConsumed(t.Context(), "billing", "orders", 2))
 	s.finds("doctor")

@@ -119,7 +119,7 @@ func advice(err error) string {
 		return "\nPass valid credentials in RMQ_ACCESS_KEY and RMQ_SECRET_KEY, or save them with rmq context set."
 	case errors.As(err, new(missingBehindProxy)):
 		return "\nTopics cannot be listed or created through Apache's proxy. It may take a minute to see a new one."
-	case errors.Is(err, rocketmq.ErrTopicNotFound) && !errors.Is(err, admin.ErrBrokerMissing):
+	case errors.Is(err, rocketmq.ErrTopicNotFound) && exitCode(err) == exitNotFound:
 		return "\nSee rmq topic list and rmq topic create."
 	case errors.Is(err, rocketmq.ErrNameServer) && !strings.Contains(err.Error(), tlsOption):
 		return "\nChoose a cluster with -n or --context, or start one with rmq dev."

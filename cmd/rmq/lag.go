@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/doctor"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -52,7 +54,34 @@ func (z *summarizer) lag(ctx context.Context, c *call) (any, error) {
 	}
 	d, err := c.admin.Diagnose(ctx, c.arg(0), admin.DiagnoseOptions{StuckAfter: doctor.Noticeable, Failures: true})
 	c.noteStale(d.Lag.Stale)
-	return details{c.arg(0), c.newProgress(d, err)}, err
+	p := c.newProgress(d, err)
+	if err == nil && c.noteUnread(ctx, d.Lag) {
+		p.Incomplete, p.Text = true, atLeast(fmt.Sprint(p.Lag), false)
+	}
+	return details{c.arg(0), p}, err
+}
+
+// noteUnread names the brokers that have messages of a group's topics but no offsets of it, and reports whether there are any.
+func (c *call) noteUnread(ctx context.Context, l admin.GroupLag) (found bool) {
+	for _, topic := range slices.Compact(rows(usedQueues(l), func(q admin.QueueLag) string { return q.Queue.Topic })) {
+		counted := func(broker string) bool {
+			return slices.ContainsFunc(l.Queues, func(q admin.QueueLag) bool { return q.Queue.Topic == topic && q.Queue.Broker == broker })
+		}
+		route, _ := c.admin.Route(ctx, topic) // the lag stands without it
+		for _, q := range slices.CompactFunc(route.Readable, func(a, b rocketmq.Queue) bool { return a.Broker == b.Broker }) {
+			if wire.IsRetryTopic(topic) || counted(q.Broker) {
+				continue
+			}
+			for _, err := range c.admin.Read(ctx, topic, admin.Range{Broker: q.Broker}) {
+				if !errors.Is(err, rocketmq.ErrNotFound) {
+					c.notef("The group has no offsets of %s on %s, so the lag leaves out the messages there.", topic, q.Broker)
+					found = true
+				}
+				break
+			}
+		}
+	}
+	return found
 }
 
 func (z *summarizer) lagRows(ctx context.Context, c *call) ([]lagRow, error) {

@@ -27,7 +27,8 @@ func (k *checkup) checkQueues(d admin.Diagnosis) {
 		case q.Reason == admin.StuckBeyondEnd:
 			k.add(beyondEndFinding(d, q))
 		case q.Reason == admin.StuckNoMember, k.disabled[d.Lag.Group], k.unreadable[q.Queue]:
-		case q.Reason == rocketmq.StuckBroker && k.Group == "" && slices.Contains(d.Lag.Stale, q.Queue.Broker): // the master has its finding
+		case q.Reason == rocketmq.StuckBroker && slices.Contains(d.Lag.Stale, q.Queue.Broker):
+			k.masterOut(q)
 		case q.Stuck:
 			k.add(stuckFinding(d, q))
 		case q.Reason == admin.StuckHot:
@@ -39,6 +40,22 @@ func (k *checkup) checkQueues(d admin.Diagnosis) {
 		case q.For >= Noticeable || Failing(q):
 			k.Young++
 		}
+	}
+}
+
+// masterOut explains the queues that stand still because only a slave answers, once for each broker. The
+// checks of the cluster say more.
+func (k *checkup) masterOut(q admin.QueueDiagnosis) {
+	const kind = "no-master"
+	switch broker := q.Queue.Broker; {
+	case !q.Stuck:
+		k.Young++
+	case k.Group != "" && !k.noted[kind+broker]:
+		k.noted[kind+broker] = true
+		k.add(Finding{
+			Kind: kind, Broker: broker, Problem: "only a slave of " + broker + " answers, and the group cannot read from it",
+			Cause: errors.New(q.Error), Advice: "Start the master. rmq doctor without a group says more.",
+		})
 	}
 }
 

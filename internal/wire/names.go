@@ -43,8 +43,8 @@ const MaxQueues = 1 << 16
 // that holds, by topic, the queues of each broker for topics with a global order.
 const NamespaceOrderTopic = "ORDER_TOPIC_CONFIG"
 
-// NamespaceForgotten is the namespace in a name server's key-value configuration that has, by broker,
-// the time at which admin.Client.ForgetBroker was called. Only this SDK uses it.
+// NamespaceForgotten is the namespace in a name server's key-value configuration that has the notes
+// of admin.Client.ForgetBroker. Only this SDK uses it.
 const NamespaceForgotten = "RMQ_FORGOTTEN_BROKERS"
 
 // Limits of names, in bytes (they are ASCII).

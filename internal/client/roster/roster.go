@@ -22,7 +22,7 @@ type Entry struct {
 	// What was seen before Forgotten does not count. ReplicasForgotten is the same for Servers alone.
 	Forgotten         time.Time `json:"forgotten,omitzero"`
 	ReplicasForgotten time.Time `json:"replicasForgotten,omitzero"`
-	Withdrawn         time.Time `json:"withdrawn,omitzero"` // the Forgotten whose note at the name servers was deleted
+	ReturnNoted       time.Time `json:"returnNoted,omitzero"` // when the name servers were told that it is back
 }
 
 // Once is the [Entry.Seen] of a broker that was there at an unknown time.
@@ -41,7 +41,7 @@ func (e *Entry) merge(o Entry) {
 	if o.Seen.After(e.Seen) {
 		e.Seen, e.Cluster = o.Seen, cmp.Or(o.Cluster, e.Cluster)
 	}
-	e.Forgotten, e.Withdrawn = later(e.Forgotten, o.Forgotten), later(e.Withdrawn, o.Withdrawn)
+	e.Forgotten, e.ReturnNoted = later(e.Forgotten, o.Forgotten), later(e.ReturnNoted, o.ReturnNoted)
 	e.ReplicasForgotten = later(e.ReplicasForgotten, o.ReplicasForgotten)
 	since := later(e.Forgotten, e.ReplicasForgotten)
 	if !e.ServersSeen.After(since) {
@@ -57,6 +57,7 @@ type Roster struct {
 	mu       sync.Mutex
 	entries  map[string]Entry
 	expected map[string]bool
+	lookedAt time.Time // see ReturnsDue
 }
 
 // Merge adds what a source knows.
@@ -99,6 +100,22 @@ func (r *Roster) Forget(name string, onlyReplicas bool) time.Time {
 	r.mu.Unlock()
 	r.Merge(e)
 	return at
+}
+
+// ReturnsDue reports, at most every 10 s, that the caller should look whether a forgotten broker has been back.
+func (r *Roster) ReturnsDue() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.lookedAt) < 10*time.Second {
+		return false
+	}
+	for _, e := range r.entries {
+		if !e.present() && !e.Forgotten.IsZero() {
+			r.lookedAt = time.Now()
+			return true
+		}
+	}
+	return false
 }
 
 // Entries returns all that was merged, sorted by name.
