@@ -193,6 +193,7 @@ func TestDoctorGroupWithoutMaster(t *testing.T) {
 	require.NoError(t, c.WaitReplicated(t.Context()))
 	refusal := c.On(testbroker.PullMessage).Server(c.Replicas("broker-a")[1].Server).Reply(rocketmq.CodeSystemBusy, "as Apache's slaves do")
 	c.Kill("broker-a")
+	require.NoError(t, refusal.Wait(t.Context(), 1))
 	s.finds(impatient+" billing", "no-master")
 	refusal.Remove()
 	c.Restart("broker-a")
