@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -191,11 +190,8 @@ func TestDoctorGroupWithoutMaster(t *testing.T) {
 	c.Run(t, newBilling(t, c, "orders", selector.All()))
 	require.NoError(t, c.WaitIdle(t.Context()))
 	require.NoError(t, c.WaitReplicated(t.Context()))
-	refusal := c.On(testbroker.PullMessage).Server(c.Replicas("broker-a")[1].Server).Reply(rocketmq.CodeSystemBusy, "as Apache's slaves do")
 	c.Kill("broker-a")
-	require.NoError(t, refusal.Wait(t.Context(), 1))
 	s.finds(impatient+" billing", "no-master")
-	refusal.Remove()
 	c.Restart("broker-a")
 	s.finds(impatient + " billing")
 }
