@@ -83,7 +83,7 @@ func commandLine(t *testing.T, version string, c *cluster) {
 	r.see("lag", "\nrmq +2 ")
 	r.see("dlq list rmq", id)
 	r.see("dlq reasons", `\n1 +rmq .*declined`)
-	r.see("group list", `\nrmq .* \d\S*s +1\n`)
+	r.see("group list", `\nrmq .* \d\S*s +1 .*1 dead in 10m; error .*declined`)
 	r.do("dlq resend rmq --all", "Resent 1 ")
 	r.do("consume Rmq -g rmq -c 3", id)
 	r.see("msg history --topic Rmq "+id, "(?s)failed.*declined.*dead-lettered.*resent.*succeeded")
