@@ -276,6 +276,7 @@ func TestPopInOrderLosesQueue(t *testing.T) {
 			calls.add(&rocketmq.MessageView{Body: fmt.Append(nil, "ended-", number(m))})
 			return ctx.Err()
 		})))
+		synctest.Wait() // until it has the queue
 		b.Run(t, newPop(t, b.Client(t), consumer.InOrder(), subscribeT(calls.handle)))
 		time.Sleep(time.Minute)
 		network.interrupt()
