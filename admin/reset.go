@@ -60,7 +60,7 @@ func (a *Client) ResetOffset(ctx context.Context, group, topic string, to rocket
 			return s.moveEach(ctx, broker, addr, ids)
 		}
 		if to.Kind() == rocketmq.PositionOffset { // Apache's brokers accept one beyond the end
-			err := s.plan(ctx, broker, addr, ids)
+			err := unlessDenied(s.plan(ctx, broker, addr, ids))
 			if s.done = nil; err != nil {
 				return err
 			}
