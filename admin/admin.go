@@ -21,6 +21,7 @@ type Client struct {
 	h        *bridge.Handle
 	inflater compress.Inflater
 	indexes  sync.Map // *index by the address of a server
+	turns    sync.Map // see takeTurn
 }
 
 // New returns an administration client for the cluster of c. If c is nil, all

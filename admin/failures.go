@@ -107,7 +107,7 @@ func (a *Client) GroupSummaries(ctx context.Context) ([]GroupSummary, error) {
 	var silent sync.Map // client ids, and under "" the error of brokers; other groups do not wait for them again
 	groups, _ := collect(ctx, lags, func(ctx context.Context, l GroupLag) ([]*failingGroup, error) {
 		g := &failingGroup{lag: l}
-		g.members, g.allMembers = askBriefly(ctx, rt, brokers, l.Group, &silent)
+		g.members, g.allMembers = a.askBriefly(ctx, rt, brokers, l.Group, &silent)
 		return []*failingGroup{g}, nil
 	})
 	a.judgeFailures(ctx, brokers, groups, summaryFailingAfter)
@@ -122,7 +122,7 @@ func (a *Client) GroupSummaries(ctx context.Context) ([]GroupSummary, error) {
 }
 
 // askBriefly returns the members of a group, and whether those are all.
-func askBriefly(ctx context.Context, rt *client.Runtime, brokers brokerSet, group string, silent *sync.Map) ([]memberState, bool) {
+func (a *Client) askBriefly(ctx context.Context, rt *client.Runtime, brokers brokerSet, group string, silent *sync.Map) ([]memberState, bool) {
 	if _, ok := silent.Load(""); ok {
 		return nil, false
 	}
@@ -131,6 +131,7 @@ func askBriefly(ctx context.Context, rt *client.Runtime, brokers brokerSet, grou
 		silent.Store("", err)
 	}
 	members, _ := collect(ctx, conns, func(ctx context.Context, c Connection) ([]memberState, error) {
+		defer a.takeTurn(ctx, c)()
 		if _, ok := silent.Load(c.ClientID); ok {
 			return []memberState{{GroupMember: GroupMember{Connection: c, Err: rocketmq.ErrTimeout}}}, nil
 		}

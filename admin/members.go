@@ -102,6 +102,25 @@ func (a *Client) Members(ctx context.Context, group string) ([]GroupMember, erro
 	return members, a.orNewlyMissing(ctx, "listing members of group "+group, known, cmp.Or(err, stopped))
 }
 
+// takeTurn waits until no other question is on its way to a client, or ctx ends. Apache's broker and client
+// block each other until the timeout if they get those for many groups of one process at once.
+func (a *Client) takeTurn(ctx context.Context, c Connection) (done func()) {
+	for turn := make(chan struct{}); ; {
+		other, taken := a.turns.LoadOrStore(c.ClientID, turn)
+		if !taken {
+			return func() {
+				a.turns.Delete(c.ClientID)
+				close(turn)
+			}
+		}
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return func() {}
+		}
+	}
+}
+
 // memberState is a member with the details of its running info.
 type memberState struct {
 	GroupMember

@@ -109,7 +109,7 @@ func TestHealthyGroups(t *testing.T) {
 		r.see("group members "+group, "JAVA")
 	}
 
-	runs, unsure := 0, map[string]bool{}
+	runs, unanswered, unsure := 0, 0, map[string]bool{}
 	for end := time.Now().Add(*loadTime); time.Now().Before(end); runs++ {
 		time.Sleep(200 * time.Millisecond)
 		cmd := exec.Command(r.bin, "doctor", "-o", "json")
@@ -128,11 +128,15 @@ func TestHealthyGroups(t *testing.T) {
 		for _, line := range report.Unchecked {
 			unsure[line] = true
 		}
+		if slices.ContainsFunc(report.Unchecked, func(line string) bool { return strings.Contains(line, ", member ") }) {
+			unanswered++
+		}
 	}
+	require.Less(t, unanswered, runs/2, "a member that does not answer gets no finding either")
 	for line := range unsure {
 		t.Log("not checked:", line)
 	}
-	pairing("rmq doctor", c.name, "healthy groups %d for %v runs %d findings 0", len(javas)+len(ours), *loadTime, runs)
+	pairing("rmq doctor", c.name, "healthy groups %d for %v runs %d unanswered %d findings 0", len(javas)+len(ours), *loadTime, runs, unanswered)
 }
 
 // consume runs a member of ours that behaves like java/Work.java until the test ends.
