@@ -279,7 +279,8 @@ func (s *diagnosing) examine(ctx context.Context, e *examination) {
 }
 
 func (s *diagnosing) ask(ctx context.Context, group string, c Connection) memberState {
-	defer s.a.takeTurn(ctx, c)()
+	done := s.a.takeTurn(ctx, c)
+	defer done()
 	if err, ok := s.silent.Load(c.ClientID); ok {
 		return memberState{GroupMember: GroupMember{Connection: c, Err: err.(error)}}
 	}

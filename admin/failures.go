@@ -131,7 +131,8 @@ func (a *Client) askBriefly(ctx context.Context, rt *client.Runtime, brokers bro
 		silent.Store("", err)
 	}
 	members, _ := collect(ctx, conns, func(ctx context.Context, c Connection) ([]memberState, error) {
-		defer a.takeTurn(ctx, c)()
+		done := a.takeTurn(ctx, c)
+		defer done()
 		if _, ok := silent.Load(c.ClientID); ok {
 			return []memberState{{GroupMember: GroupMember{Connection: c, Err: rocketmq.ErrTimeout}}}, nil
 		}
