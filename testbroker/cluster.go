@@ -43,7 +43,7 @@ type Cluster struct {
 	closed bool            // guarded by turn
 	joined bool            // guarded by turn; WaitIdle has seen a consumer group
 	topics []topic         // guarded by turn; created by options and CreateTopic
-	grpc   *gateway.Server // guarded by turn; nil until Endpoints is called
+	grpc   *gateway.Server // guarded by turn; nil until Endpoints is called, and with a proxy
 	stuck  []backlog       // guarded by turn; what consumers had not finished when Advance stopped waiting
 
 	mu    sync.Mutex // guards nodes
@@ -152,10 +152,15 @@ func (c *Cluster) start(ctx context.Context) error {
 		c.nameServers = append(c.nameServers, ns)
 	}
 	if c.cfg.proxy {
-		c.proxy = newProxy(c.cfg, c.nameServerAddrs(), c.net, c.faults)
-		if err := c.proxy.start(ctx); err != nil {
+		p, err := c.newProxy()
+		if err != nil {
 			return err
 		}
+		c.proxy = p
+		if err := p.start(ctx); err != nil {
+			return err
+		}
+		c.limitPolls()
 	}
 	for range c.cfg.brokers {
 		c.newBroker()

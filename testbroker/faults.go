@@ -23,6 +23,10 @@ type faults struct {
 	watch  atomic.Bool
 	rules  atomic.Pointer[[]*Handle] // in force; the slice is replaced, never modified
 
+	// translated has the local addresses of the connections on which the proxy passes on gRPC calls.
+	// Rules cannot see those calls at the proxy.
+	translated sync.Map
+
 	mu        sync.Mutex // guards the fields below, and replacing rules
 	rulesMade []*Rule    // all that On has returned
 	all       []*Handle

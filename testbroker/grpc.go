@@ -2,6 +2,7 @@ package testbroker
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -26,11 +27,17 @@ func GRPCPoll(d time.Duration) Option { return func(c *config) { c.grpcPoll = d 
 // the port, which stays open while servers are killed and restarted. It accepts plain connections and
 // TLS with a self-signed certificate, or only TLS with the options [TLS] and [MutualTLS].
 //
+// With [Proxy] it is the proxy's gRPC port instead, which has the faults of Apache's and goes down with the
+// server "proxy".
+//
 // Calls reach the brokers as the requests that rules know, such as [SendMessage], [PopMessage] and
 // [AckMessage]. With [Users], clients are verified with the users of the server broker-a. With
 // [Virtual], they have to connect with [Cluster.Dial].
 func (c *Cluster) Endpoints() (addr string) {
 	c.helper()
+	if c.proxy != nil {
+		return c.proxy.grpcAddr
+	}
 	c.must(c.inTurn(func(ctx context.Context) (err error) {
 		if c.grpc == nil {
 			if c.grpc, err = c.startGRPC(ctx); err != nil {
@@ -43,28 +50,38 @@ func (c *Cluster) Endpoints() (addr string) {
 	return addr
 }
 
-func (c *Cluster) startGRPC(ctx context.Context) (_ *gateway.Server, err error) {
-	cfg := gateway.Config{
+func (c *Cluster) grpcConfig(log *slog.Logger) (cfg gateway.Config, err error) {
+	cfg = gateway.Config{
 		Proxy: proxy.Config{
-			NameServers: c.nameServerAddrs(), Dial: c.Dial, TLS: c.TLSConfig(), Logger: c.cfg.logger.With("server", "grpc"),
+			NameServers: c.nameServerAddrs(), Dial: c.Dial, TLS: c.TLSConfig(), Logger: log,
 			RetryDelays: c.cfg.grpcRetry, LongPoll: c.cfg.grpcPoll, Refresh: time.Second, Now: c.Now,
 		},
 		TLS:   servertls.Config{Accept: c.cfg.servers.Accept, Required: true},
 		Users: func() (*acl.Engine, error) { return c.cfg.firstAccess, nil },
 	}
 	if !c.cfg.tls {
-		if cfg.TLS, err = servertls.SelfSigned(); err != nil {
-			return nil, err
-		}
+		cfg.TLS, err = servertls.SelfSigned()
+	}
+	return cfg, err
+}
+
+func (c *Cluster) startGRPC(ctx context.Context) (*gateway.Server, error) {
+	cfg, err := c.grpcConfig(c.cfg.logger.With("server", "grpc"))
+	if err != nil {
+		return nil, err
 	}
 	ln, err := c.net.listen(ctx, "")
 	if err != nil {
 		return nil, err
 	}
+	c.limitPolls()
+	return gateway.Serve(ln, cfg)
+}
+
+func (c *Cluster) limitPolls() {
 	if c.cfg.clock != nil {
 		c.faults.g.Go(c.endPolls)
 	}
-	return gateway.Serve(ln, cfg)
 }
 
 // endPolls ends long polls while a manual clock stands still. gRPC clients would report timeouts.

@@ -1,12 +1,18 @@
 package testbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"net"
+	"strconv"
 	"sync/atomic"
 
+	"github.com/gorocketmq/rocketmq/internal/grpc/gateway"
+	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
 	"github.com/gorocketmq/rocketmq/internal/server/apacheproxy"
+	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 )
 
 // Proxy puts a stand-in for the remoting port of Apache's proxy (5.3.3, cluster mode) in front of the
@@ -36,41 +42,77 @@ const proxyName = "proxy"
 // proxyServer is the server of [Proxy], up or down.
 type proxyServer struct {
 	serverBase
-	cfg apacheproxy.Config
-	srv atomic.Pointer[apacheproxy.Server] // nil: down
+	cfg      apacheproxy.Config
+	srv      atomic.Pointer[apacheproxy.Server] // nil: down
+	grpcCfg  gateway.Config
+	grpcAddr string // "": any free port; set by the first start
+	grpc     *gateway.Server
+	ports    *ports
 }
 
-func newProxy(cfg config, nameServers []string, net network, f *faults) *proxyServer {
+func (c *Cluster) newProxy() (*proxyServer, error) {
+	cfg := &c.cfg
 	log := cfg.logger.With(slog.String("server", proxyName))
-	t := newTap(f, proxyName, cfg.servers.Accept, log)
-	var inner string
-	if cfg.proxyInner != nil {
-		inner = *cfg.proxyInner
+	t := newTap(c.faults, proxyName, cfg.servers.Accept.Clone(), log)
+	if t.tls != nil {
+		t.tls.NextProtos = []string{"h2"}
 	}
-	return &proxyServer{serverBase: serverBase{name: proxyName, net: net, tap: t}, cfg: apacheproxy.Config{
-		NameServers: nameServers, Dial: t.dialer(net.dial), TLS: cfg.servers.Dial,
-		Advertise: inner, Access: cfg.firstAccess, Signer: cfg.access.Signer(cfg.firstAccess), Logger: log,
+	p := &proxyServer{serverBase: serverBase{name: proxyName, net: c.net, tap: t}, cfg: apacheproxy.Config{
+		NameServers: c.nameServerAddrs(), Dial: t.dialer(c.net.dial), TLS: cfg.servers.Dial,
+		Access: cfg.firstAccess, Signer: cfg.access.Signer(cfg.firstAccess), Logger: log,
 	}}
+	if cfg.proxyInner != nil {
+		p.cfg.Advertise = *cfg.proxyInner
+	}
+	var err error
+	if p.grpcCfg, err = c.grpcConfig(log); cfg.tls {
+		p.grpcCfg.TLS = servertls.Config{} // the tap decrypts
+	}
+	return p, err
 }
 
 func (p *proxyServer) start(ctx context.Context) error {
 	if p.srv.Load() != nil {
 		return errors.New("the proxy is up already")
 	}
-	l, err := p.net.listen(ctx, p.addr)
+	both, err := p.net.listen(ctx, p.addr)
 	if err != nil {
 		return err
 	}
-	srv, err := apacheproxy.Serve(p.tap.listener(l), p.cfg)
+	only, err := p.net.listen(ctx, cmp.Or(p.grpcAddr, p.net.otherPort(both.Addr().String(), "8081")))
 	if err != nil {
+		return errors.Join(err, both.Close())
+	}
+	if p.addr == "" { // Cluster.NameServers and Cluster.Endpoints read them without the turn
+		p.addr, p.grpcAddr = both.Addr().String(), only.Addr().String()
+	}
+	p.ports = openPorts(p.tap, both, only)
+	srv, err := apacheproxy.Serve(p.ports.remoting, p.cfg)
+	if err != nil {
+		p.ports.close()
 		return err
 	}
-	if p.addr == "" { // Cluster.NameServers reads it without the turn
-		p.addr = l.Addr().String()
+	cfg := p.grpcCfg
+	cfg.Proxy.Dial = p.ports.dialer(p.cfg.Dial)
+	cfg.Proxy.Apache = &proxy.Apache{Port: p.ownGRPCPort(), TypeOf: srv.TypeOf}
+	if p.grpc, err = gateway.Serve(p.ports.grpc, cfg); err != nil {
+		srv.Close()
+		p.ports.close()
+		return err
 	}
 	p.noteStart()
 	p.srv.Store(srv)
 	return nil
+}
+
+// ownGRPCPort returns the port at which the proxy believes to serve gRPC.
+func (p *proxyServer) ownGRPCPort() int32 {
+	_, text, _ := net.SplitHostPort(cmp.Or(p.cfg.Advertise, p.grpcAddr))
+	port, _ := strconv.ParseUint(text, 10, 16)
+	if p.cfg.Advertise != "" {
+		port++
+	}
+	return int32(port)
 }
 
 func (p *proxyServer) stop(ctx context.Context) error {
@@ -80,15 +122,16 @@ func (p *proxyServer) stop(ctx context.Context) error {
 	return p.kill(ctx) // it has no data
 }
 
-func (p *proxyServer) kill(context.Context) error {
+func (p *proxyServer) kill(ctx context.Context) error {
 	srv := p.srv.Swap(nil)
 	if srv == nil {
 		return errDown
 	}
 	p.returning = p.subscriptionsAt(srv, false)
+	p.ports.close() // first, so that the gateway can neither answer nor give messages back
 	srv.Close()
 	p.tap.unfreeze()
-	return nil
+	return p.grpc.Close(ctx)
 }
 
 // running returns the proxy, or nil if it is down or the cluster has none.
@@ -114,6 +157,9 @@ func (c *tapConn) fromProxy() bool {
 // inTransit reports whether rules without a server ignore a request here. They see it on the other
 // side of the proxy, or it is one that the proxy makes for itself.
 func (c *tapConn) inTransit(code int32) bool {
+	if _, ok := c.t.faults.translated.Load(c.RemoteAddr().String()); ok {
+		return false
+	}
 	if apacheproxy.Forwards(code) {
 		return c.t.server == proxyName
 	}

@@ -140,15 +140,18 @@ func (t *tap) unfreeze() bool {
 
 // wake makes all connections look again whether traffic may continue.
 func (t *tap) wake() {
-	t.mu.Lock()
-	conns := slices.Collect(maps.Keys(t.conns))
-	t.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range t.connections() {
 		c.mu.Lock()
 		c.wakeReader()
 		c.mu.Unlock()
 		c.wakeWriter()
 	}
+}
+
+func (t *tap) connections() []*tapConn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.conns))
 }
 
 // frozen returns a channel that is closed when the server is thawed, or nil if it is
@@ -537,6 +540,7 @@ func (t *tap) remove(c *tapConn) {
 	t.mu.Unlock()
 	if c.peer != "" {
 		t.faults.cuts.removeServer(c.LocalAddr().String())
+		t.faults.translated.Delete(c.LocalAddr().String())
 	}
 	t.faults.connClosed(c)
 }

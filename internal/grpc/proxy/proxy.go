@@ -40,6 +40,9 @@ type Config struct {
 	// MayPublish reports whether a user may get the transaction checks of a topic, which contain its messages.
 	// Apache's brokers leave this decision to the proxy. Nil allows it.
 	MayPublish func(user, topic string) bool
+
+	// Apache turns on the faults of Apache's proxy, for tests of clients. Nil turns them off.
+	Apache *Apache
 }
 
 // Proxy is the gRPC service. Its server must speak HTTP/2.
@@ -111,7 +114,11 @@ func unary[Q, R any](p *Proxy, name string, method func(*session, context.Contex
 			err = method(s, ctx, req.Msg, resp)
 		}
 		setStatus(resp, statusOf(err))
-		return connect.NewResponse(resp), nil
+		out := connect.NewResponse(resp)
+		if name == "QueryRoute" && p.cfg.Apache == nil {
+			out.Header().Set("X-Mq-Checks", "any-topic") // Apache's proxy only passes on those of TRANSACTION topics
+		}
+		return out, nil
 	}
 	p.methods[servicePath+name] = buffered(connect.NewUnaryHandler(servicePath+name, serve, handlerOptions()))
 }

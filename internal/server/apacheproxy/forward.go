@@ -38,12 +38,18 @@ func typeOf(p wire.Properties) string {
 	return typeNormal
 }
 
+// TypeOf returns the type of a topic as the proxy knows it, UNSPECIFIED if it does not.
+func (s *Server) TypeOf(ctx context.Context, topic string) string {
+	t, err := s.types.get(ctx, topic)
+	if err != nil {
+		return typeUnspecified
+	}
+	return t
+}
+
 // wrongType refuses a request unless the topic takes messages of a type, and reports whether it has.
 func (s *Server) wrongType(ctx context.Context, r request, topic, actual string) bool {
-	expected, err := s.types.get(ctx, topic)
-	if err != nil {
-		expected = typeUnspecified
-	}
+	expected := s.TypeOf(ctx, topic)
 	if actual == wire.TypePriority && expected != actual { // 5.3.3 does not know priorities
 		actual = typeNormal
 	}
