@@ -47,7 +47,7 @@ type Room struct {
 	MaxPage               int64 // messages that one pull may ask for
 }
 
-// Conn is the part of [remoting.Conn] that a window uses.
+// Conn takes the pulls of a window: a [remoting.Conn], or the [client.SpareConns] of a proxy.
 type Conn interface {
 	Start(x remoting.Exchange, deadline time.Time, m remoting.Mode) (remoting.Token, error)
 }
@@ -116,8 +116,8 @@ func (w *Window) Ask() int32 {
 	return w.size.ask
 }
 
-// Answered tells the window the page that the reader's own request has brought over conn. Pulls that
-// are sent ahead are copies of req that neither wait nor commit.
+// Answered tells the window the page that the reader's own request has brought. Pulls that are sent
+// ahead go to conn, and are copies of req that neither wait nor commit.
 func (w *Window) Answered(conn Conn, req *wire.PullRequest, h *wire.PullResponse, body []byte, took time.Duration) {
 	room := w.cfg.Reader.Room()
 	page := Page{From: req.Offset, Header: *h, Body: body, Messages: int64(w.cfg.Count(body)), Took: took}
@@ -174,33 +174,39 @@ func (w *Window) Take(conn Conn, offset int64) (page *Page, wait bool) {
 	return nil, false
 }
 
-// Fill sends the pulls for which there is room.
+// Fill sends the pulls for which there is room. It plans a few at a time, because the connection may take none.
 func (w *Window) Fill() {
 	room := w.cfg.Reader.Room()
 	var few [4]*pull
+	for more := true; more; {
+		w.mu.Lock()
+		fresh, conn := w.plan(room, few[:0]), w.conn
+		w.mu.Unlock()
+		for i, p := range fresh {
+			p.sent = time.Now()
+			if _, err := conn.Start(p, p.sent.Add(w.cfg.Runtime.RequestTimeout()), remoting.Try); err != nil {
+				w.unsent(fresh[i:])
+				return
+			}
+		}
+		more = len(fresh) == len(few)
+	}
+}
+
+// unsent forgets pulls that the connection has not taken. Their ranges are planned again, or pulled by the
+// reader. If the connection is broken, the reader's own pull finds that out.
+func (w *Window) unsent(pulls []*pull) {
+	w.cfg.Runtime.PullsAhead().Add(-int32(len(pulls)))
 	w.mu.Lock()
-	fresh, conn := w.plan(room, few[:0]), w.conn
-	w.mu.Unlock()
-	for _, p := range fresh {
-		p.sent = time.Now()
-		if _, err := conn.Start(p, p.sent.Add(w.cfg.Runtime.RequestTimeout()), remoting.Try); err != nil {
-			w.unsent(p)
+	defer w.unlock()
+	for _, p := range pulls {
+		if i := slices.Index(w.pulls, p); i >= 0 {
+			w.drop(i, i+1)
 		}
 	}
 }
 
-// unsent forgets a pull that the connection has not taken, and those after it. If the connection is
-// broken, the reader's own pull finds that out.
-func (w *Window) unsent(p *pull) {
-	w.cfg.Runtime.PullsAhead().Add(-1)
-	w.mu.Lock()
-	defer w.unlock()
-	if !p.dropped {
-		w.dropFrom(slices.Index(w.pulls, p))
-	}
-}
-
-// plan adds pulls for the ranges between the pages and after the last one, and appends them to fresh.
+// plan adds pulls for the ranges between the pages and after the last one, and appends them to fresh until that is full.
 func (w *Window) plan(room Room, fresh []*pull) []*pull {
 	usual := w.size.usual
 	if w.conn == nil || usual.offsets == 0 || w.size.depth() == 0 || !w.paused.IsZero() && time.Now().Before(w.paused) {
@@ -210,7 +216,7 @@ func (w *Window) plan(room Room, fresh []*pull) []*pull {
 	if len(w.pulls) == 0 || w.pulls[0].from > at {
 		at += usual.offsets // the reader pulls this range
 	}
-	for i := 0; ; i++ {
+	for i := 0; len(fresh) < cap(fresh); i++ {
 		if i < len(w.pulls) && w.pulls[i].from <= at {
 			at = max(at, w.pulls[i].until())
 			continue
@@ -229,6 +235,7 @@ func (w *Window) plan(room Room, fresh []*pull) []*pull {
 		}
 		w.pulls, fresh, at = slices.Insert(w.pulls, i, p), append(fresh, p), to
 	}
+	return fresh
 }
 
 // newPull returns nil if the limits of the client allow no further pull.
@@ -259,7 +266,7 @@ func (w *Window) hold(p *pull, page Page, room Room) {
 	page.Charge = max(p.Charge, w.charge(page.Messages, size))
 	if room.Messages+w.heldMessages+page.Messages > room.MaxMessages || room.Bytes+w.heldBytes+size > room.MaxBytes ||
 		!w.cfg.Budget.TakeSpare(page.Charge-p.Charge) {
-		w.dropFrom(slices.Index(w.pulls, p))
+		w.drop(slices.Index(w.pulls, p), len(w.pulls))
 		w.size.halve()
 		return
 	}
@@ -279,19 +286,19 @@ func (w *Window) endWait(p *pull) {
 	}
 }
 
-// dropFrom forgets the pulls from index i on. They are not cancelled, because one may bring a reset.
-func (w *Window) dropFrom(i int) {
-	for _, p := range w.pulls[i:] {
+// drop forgets w.pulls[i:j]. They are not cancelled, because one may bring a reset.
+func (w *Window) drop(i, j int) {
+	for _, p := range w.pulls[i:j] {
 		w.unhold(p)
 		w.freed += p.Charge
 		p.dropped, p.Page = true, Page{}
 		w.endWait(p)
 	}
-	w.pulls = slices.Delete(w.pulls, i, len(w.pulls))
+	w.pulls = slices.Delete(w.pulls, i, j)
 }
 
 func (w *Window) reset() {
-	w.dropFrom(0)
+	w.drop(0, len(w.pulls))
 	w.conn, w.size = nil, sizing{ask: UsualPage}
 }
 

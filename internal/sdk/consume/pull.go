@@ -213,6 +213,7 @@ func (p *puller) connect() error {
 	}
 	q.mu.Unlock()
 	if again {
+		p.resetWindow() // behind the proxy, its pages have come over other connections
 		q.c.commitSoon()
 		q.renewLockSoon()
 	}

@@ -29,6 +29,9 @@ func (r aheadReader) Room() readahead.Room {
 	if room.MaxPage = room.MaxMessages / 4; l.Span.Load() > 0 {
 		room.MaxPage = min(room.MaxPage, l.Span.Load()/8)
 	}
+	if cur.q.topic.proxied() { // queues may share a connection, on which a larger page would displace more answers
+		room.MaxPage = readahead.UsualPage
+	}
 	if cur.q.topic.paused.Load() {
 		room.MaxMessages, room.MaxBytes = 0, 0
 	}
@@ -42,10 +45,10 @@ func (r aheadReader) Ready() { run.Kick(r.cur.q.wake) }
 func (r aheadReader) OffsetReset(next int64) { r.cur.resetAnnounced(next) }
 
 // tellWindow passes on a page that the cursor's own pull has brought, and makes the window if the
-// queue is behind. There is none behind Apache's proxy, which drops answers when several come at once.
+// queue is behind.
 func (p *puller) tellWindow(a *readahead.Page) {
 	w := p.window.Load()
-	if w == nil && (a.Header.MaxOffset-a.Header.NextOffset <= readahead.UsualPage || p.q.topic.proxied()) {
+	if w == nil && a.Header.MaxOffset-a.Header.NextOffset <= readahead.UsualPage {
 		return
 	}
 	if w == nil {
@@ -54,7 +57,16 @@ func (p *puller) tellWindow(a *readahead.Page) {
 		})
 		p.window.Store(w)
 	}
-	w.Answered(p.status.conn, &p.request.h, &a.Header, a.Body, a.Took)
+	w.Answered(p.aheadConn(), &p.request.h, &a.Header, a.Body, a.Took)
+}
+
+// aheadConn returns where pulls are sent ahead. Apache's proxy drops answers when several come at once, so
+// there each needs a connection of its own.
+func (p *puller) aheadConn() readahead.Conn {
+	if p.q.topic.proxied() {
+		return p.rt.SpareConns(p.status.connAddr)
+	}
+	return p.status.conn
 }
 
 // pageLimits returns the most messages and bytes that the cursor's own pull asks for.
@@ -72,7 +84,7 @@ func (p *puller) takeAhead(w *readahead.Window, offset int64) error {
 	p.q.mu.Lock()
 	p.status.sentAt = time.Now()
 	p.q.mu.Unlock()
-	page, wait := w.Take(p.status.conn, offset)
+	page, wait := w.Take(p.aheadConn(), offset)
 	if wait {
 		w.Fill()
 		await(p.ctx, p.q.wake)
@@ -89,6 +101,10 @@ func (p *puller) takeAhead(w *readahead.Window, offset int64) error {
 }
 
 func (p *puller) commitAhead() {
+	if p.q.topic.proxied() { // offsets do not travel with pulls there
+		p.q.c.commitSoon()
+		return
+	}
 	p.q.mu.Lock()
 	offset, ok := p.offsetForPullLocked()
 	p.q.mu.Unlock()
