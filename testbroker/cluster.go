@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/grpc/gateway"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Cluster is a set of name servers and brokers in this process. All methods
@@ -188,14 +189,14 @@ func (c *Cluster) startBrokers(ctx context.Context, nodes []*node, topics []topi
 	if err := start(true); err != nil {
 		return err
 	}
-	if err := c.createTopics(ctx, nodes, topics); err != nil {
+	if err := c.provision(ctx, nodes, topics, c.cfg.groups); err != nil {
 		return err
 	}
 	return c.awaitReplicas(ctx, nodes)
 }
 
-// createTopics creates topics on the masters among nodes.
-func (c *Cluster) createTopics(ctx context.Context, nodes []*node, topics []topic) error {
+// provision creates topics and groups on the masters among nodes.
+func (c *Cluster) provision(ctx context.Context, nodes []*node, topics []topic, groups []wire.SubscriptionGroup) error {
 	defer c.proxy.refresh()
 	return c.betweenElections(ctx, func(ctx context.Context) error {
 		return cmp.Or(run.Each(ctx, nodes, func(ctx context.Context, n *node) error {
@@ -204,7 +205,7 @@ func (c *Cluster) createTopics(ctx context.Context, nodes []*node, topics []topi
 					return err
 				}
 			}
-			return n.createTopics(ctx, topics)
+			return cmp.Or(n.createGroups(groups), n.createTopics(ctx, topics))
 		})...)
 	})
 }
@@ -258,7 +259,7 @@ func (c *Cluster) createTopic(t topic) error {
 			}
 		}
 		c.topics = append(c.topics, t)
-		return c.createTopics(ctx, c.brokerServers(), []topic{t})
+		return c.provision(ctx, c.brokerServers(), []topic{t}, nil)
 	})
 }
 

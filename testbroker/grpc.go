@@ -20,15 +20,16 @@ func GRPCRetry(delays ...time.Duration) Option {
 }
 
 // GRPCPoll sets how long a gRPC consumer waits for messages in one call, from 1 ms to a minute.
-// Closing a push consumer takes that long. The default is one second.
+// Closing a push consumer takes that long. The default is one second. With [Proxy], a consumer cannot
+// ask for less.
 func GRPCPoll(d time.Duration) Option { return func(c *config) { c.grpcPoll = d } }
 
 // Endpoints returns the address for the gRPC clients of RocketMQ 5, as host:port. The first call opens
 // the port, which stays open while servers are killed and restarted. It accepts plain connections and
 // TLS with a self-signed certificate, or only TLS with the options [TLS] and [MutualTLS].
 //
-// With [Proxy] it is the proxy's gRPC port instead, which has the faults of Apache's and goes down with the
-// server "proxy".
+// With [Proxy] it is the proxy's gRPC port instead, which has the faults of Apache's and goes down with
+// the server "proxy".
 //
 // Calls reach the brokers as the requests that rules know, such as [SendMessage], [PopMessage] and
 // [AckMessage]. With [Users], clients are verified with the users of the server broker-a. With

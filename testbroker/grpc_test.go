@@ -62,11 +62,13 @@ func TestGRPCWithManualClock(t *testing.T) {
 	})
 }
 
-func TestGRPCClientsBypassProxyAndApacheACL(t *testing.T) {
+func TestGRPCClientsBypassApacheACL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ann := testbroker.User{Name: "ann", Password: "secret", Allow: map[string]string{"Topic:orders": "Pub,Sub", "Group:billing": "Sub"}}
-		_, c := withGRPC(t, testbroker.Proxy(), testbroker.ApacheACL(), testbroker.Users(ann))
+		cluster, c := withGRPC(t, testbroker.Proxy(), testbroker.ApacheACL(), testbroker.Users(ann), testbroker.Topic("payments", 1))
 		c.User, c.Password = ann.Name, ann.Password
+		c.Want(pb.Code_UNAUTHORIZED, c.Send("payments"))
+		plainCalls{c, t, cluster}.join("billing", "orders")
 		_, status := c.Receive("billing", "orders")
 		c.Want(pb.Code_MESSAGE_NOT_FOUND, status)
 		c.Want(pb.Code_OK, c.Send("orders"))

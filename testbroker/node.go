@@ -360,6 +360,15 @@ func (n *node) createTopics(ctx context.Context, topics []topic) error {
 	return b.PutTopics(ctx, cfgs...)
 }
 
+// createGroups is like createTopics for consumer groups.
+func (n *node) createGroups(groups []wire.SubscriptionGroup) error {
+	b := n.broker()
+	if b == nil || b.Role() == brokerconfig.Slave || len(groups) == 0 {
+		return nil
+	}
+	return b.PutGroup(groups...)
+}
+
 // each calls f for all items at the same time and joins the errors.
 func each[T any](items []T, f func(T) error) error {
 	return errors.Join(run.Each(context.Background(), items, func(_ context.Context, x T) error { return f(x) })...)

@@ -26,6 +26,7 @@ type config struct {
 	members              int // servers of each broker without its slaves; 1 unless elected
 	syncReplication      bool
 	topics               []topic
+	groups               []wire.SubscriptionGroup
 	autoCreate           bool
 	dir                  string
 	segment              int
@@ -267,6 +268,7 @@ func (c *config) validate() error {
 		bad("Proxy() and AutoCreate(true): Apache's proxy refuses messages for topics that do not exist; create them with Topic")
 	}
 	c.validateChaos(bad)
+	c.validateGroups(bad)
 	if len(c.grpcRetry) > 0 && slices.Min(c.grpcRetry) < time.Millisecond {
 		bad("GRPCRetry(%v): at least 1ms", c.grpcRetry)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"io"
-	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,9 +97,11 @@ func TestFrozenProxyAnswersNoGRPC(t *testing.T) {
 func TestRulesApplyToGRPCCallsBehindProxy(t *testing.T) {
 	behindProxy(t, func(t *testing.T, cluster *testbroker.Cluster, _ *rawConn) {
 		c := dialGRPC(t, cluster, cluster.Endpoints())
-		cluster.On(testbroker.PopMessage).Reply(rocketmq.CodeSystemBusy, "too busy")
+		plainCalls{c, t, cluster}.join("billing", "orders")
+		busy := cluster.On(testbroker.PopMessage).Reply(rocketmq.CodeSystemBusy, "too busy")
 		_, status := c.Receive("billing", "orders")
 		c.Want(pb.Code_TOO_MANY_REQUESTS, status)
+		require.EqualValues(t, 1, busy.Hits())
 	})
 }
 
@@ -115,7 +116,7 @@ func TestGRPCPortIdentifiesItself(t *testing.T) {
 			raw, err := cluster.Dial(t.Context(), "tcp", cluster.Endpoints())
 			require.NoError(t, err)
 			defer raw.Close()
-			var conn net.Conn = raw
+			conn := raw
 			if cfg := cluster.TLSConfig(); cfg != nil {
 				conn = tls.Client(raw, cfg)
 			}

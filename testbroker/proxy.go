@@ -15,24 +15,35 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 )
 
-// Proxy puts a stand-in for the remoting port of Apache's proxy (5.3.3, cluster mode) in front of the
-// cluster. Managed services hand out addresses of this kind. [Cluster.NameServers],
-// [Cluster.ClientOptions] and all routes then have only its address. As with the original:
+// Proxy puts a stand-in for Apache's proxy (cluster mode) in front of the cluster. Managed services
+// hand out addresses of this kind. [Cluster.NameServers] and [Cluster.ClientOptions] then have only the
+// port that speaks remoting and gRPC, and [Cluster.Endpoints] is the one for gRPC alone. A message must
+// have the type of its topic; see [TypedTopic]. Over remoting, as with the original 5.3.3:
 //
-//   - a message must have the type of its topic; see [TypedTopic]
 //   - a transaction ends only with the answer to a check; see [TransactionCheckAfter]
 //   - members of a group are not told when others join or leave
 //   - slaves are not used, and requests for a broker that is down run into their timeout
 //   - POP, replies and most requests of package admin fail
 //   - with [Users], routes need permissions, too, and the others are those of [ApacheACL]
 //
-// It is the server "proxy" for [Cluster.Kill], [Cluster.Freeze] and the like. Rules apply once to each
-// request: at the broker if the proxy forwards it, otherwise at the proxy. Use [Rule.Server] to choose
-// the other place. It cannot be combined with [AutoCreate].
+// Over gRPC, as with 5.5.0:
+//
+//   - sends that overlap are reordered, and the messages of one call are a batch that ignores their group
+//   - a receive needs settings, and the last ones of its client id decide about order; see [OrderedGroup]
+//   - a receive needs a deadline of more than 5 s, and an invisible time of at least 10 s
+//   - an empty poll lasts [GRPCPoll] whatever the client asks for; Apache's lasts at least 5 s
+//   - a decision is passed on one-way, and only within 30 s of the send or a check
+//   - only topics of [TypeTransaction] get checks, which go to any producer that names the topic
+//
+// It is the server "proxy" for [Cluster.Kill], [Cluster.Freeze] and the like, with both ports. A restart
+// loses settings and transactions. Rules apply once to each request: at the broker if the proxy forwards it,
+// otherwise at the proxy. Use [Rule.Server] to choose the other place. They see a gRPC call only as the
+// requests that the proxy makes for it. Proxy cannot be combined with [AutoCreate].
 func Proxy() Option { return func(c *config) { c.proxy = true } }
 
 // MappedProxy is like [Proxy], behind a port mapping such as that of a container. Its routes name
-// inner, a host:port that clients cannot reach, instead of the address in [Cluster.NameServers].
+// inner, a host:port that clients cannot reach, instead of the address in [Cluster.NameServers]. Over
+// gRPC they name the client's host, with the port of inner plus one.
 func MappedProxy(inner string) Option {
 	return func(c *config) { c.proxy, c.proxyInner = true, &inner }
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // AddBroker adds a broker, with its [Replicas], to the running cluster and returns its name. It has
-// all topics that the options and [Cluster.CreateTopic] have created, and is
+// all topics and groups that the options and [Cluster.CreateTopic] have created, and is
 // registered with all name servers that are up.
 func (c *Cluster) AddBroker() string {
 	c.helper()

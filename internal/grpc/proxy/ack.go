@@ -35,7 +35,7 @@ func (s *session) changeInvisible(ctx context.Context, req *pb.ChangeInvisibleDu
 		if err := s.hide(ctx, r, d, req.GetSuspend()); err != nil {
 			return err
 		}
-		if !old.leased && old.pop.PopTime != r.pop.PopTime { // the handle of a FIFO message stays valid
+		if !old.leased && !old.apache && old.pop.PopTime != r.pop.PopTime { // the handle of a FIFO message stays valid
 			s.leases.replace(old.encode(), old.expires)
 		}
 		r.leased = false
@@ -51,7 +51,11 @@ func (s *session) forward(ctx context.Context, req *pb.ForwardMessageToDeadLette
 // settle calls f with the latest receipt for a client's handle, and ends its renewal. Push consumers repeat
 // their call until it succeeds or the handle is invalid, so permanent failures must return INVALID_RECEIPT_HANDLE.
 func (s *session) settle(ctx context.Context, group, topic, handle string, f func(context.Context, *receipt) error) error {
-	r, err := parseReceipt(group, topic, handle)
+	parse := parseReceipt
+	if s.p.likeApache() {
+		parse = parseApacheReceipt
+	}
+	r, err := parse(group, topic, handle)
 	if err := cmp.Or(checkTopic(topic), checkGroup(group), err); err != nil {
 		return err
 	}

@@ -1,6 +1,21 @@
 package proxy
 
-import "context"
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
 
 // Apache makes a [Proxy] imitate Apache's in cluster mode, including its faults. It is for testbroker.
 type Apache struct {
@@ -8,4 +23,157 @@ type Apache struct {
 	Port int32
 	// TypeOf returns the message.type of a topic: NORMAL if it has none, UNSPECIFIED if it does not exist.
 	TypeOf func(ctx context.Context, topic string) string
+}
+
+// Limits of Apache's proxy.
+const (
+	apacheMinPoll      = 5 * time.Second
+	apacheMinInvisible = 10 * time.Second
+	apacheMaxDelay     = 24 * time.Hour
+	apacheAttempts     = 3 // of a producer
+	settingsLifetime   = 2 * time.Minute
+	halfLifetime       = 30 * time.Second
+)
+
+var errNoSettings = failf(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "cannot find client settings for this client")
+
+func (p *Proxy) likeApache() bool { return p.cfg.Apache != nil }
+
+// status is like statusOf, but Apache has one code for wrong passwords and missing permissions.
+func (p *Proxy) status(err error) *pb.Status {
+	if p.likeApache() && refused(err, wire.RespNoPermission) && strings.Contains(err.Error(), wire.SubjectPrefix) {
+		err = failf(pb.Code_UNAUTHORIZED, "%v", err)
+	}
+	return statusOf(err)
+}
+
+// ownEndpoints returns the client's hosts with the proxy's port.
+func (p *Proxy) ownEndpoints(e *pb.Endpoints) *pb.Endpoints {
+	if p.likeApache() {
+		e = proto.CloneOf(e)
+		for _, a := range e.Addresses {
+			a.Port = p.cfg.Apache.Port
+		}
+	}
+	return e
+}
+
+// listedServers returns the ids of a broker's servers that routes name.
+func (p *Proxy) listedServers(b client.Broker) []int64 {
+	if p.likeApache() {
+		return slices.Sorted(maps.Keys(b.Addrs))
+	}
+	return []int64{client.MasterID}
+}
+
+func (a *Apache) acceptedTypes(ctx context.Context, topic string) []pb.MessageType {
+	if t := a.TypeOf(ctx, topic); t != wire.TypeMixed {
+		return []pb.MessageType{pb.MessageType(pb.MessageType_value[t])}
+	}
+	return []pb.MessageType{pb.MessageType_NORMAL, pb.MessageType_FIFO, pb.MessageType_DELAY, pb.MessageType_TRANSACTION}
+}
+
+// lastSettings are the only settings of a client id. They outlive their stream.
+type lastSettings struct {
+	group   string   // of a consumer
+	topics  []string // of a producer
+	expires time.Time
+}
+
+func (s *session) keepSettings(settings *pb.Settings) {
+	last := &lastSettings{group: settings.GetSubscription().GetGroup().GetName(), expires: time.Now().Add(settingsLifetime)}
+	if pub := settings.GetPublishing(); pub != nil {
+		pub.ValidateMessageType, settings.BackoffPolicy.MaxAttempts = true, apacheAttempts
+		for _, t := range pub.Topics {
+			last.topics = append(last.topics, t.Name)
+		}
+	}
+	s.last.Store(last)
+}
+
+// settings returns nil if the client has sent none, or no heartbeats since.
+func (s *session) settings() *lastSettings {
+	if last := s.last.Load(); last != nil && time.Now().Before(last.expires) {
+		return last
+	}
+	return nil
+}
+
+// badSettings ends the stream. Only the text tells why.
+func badSettings(err error) error {
+	if codeOf(err) < pb.Code_UNAUTHORIZED {
+		return connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	return connect.NewError(connect.CodeInternal, err)
+}
+
+// heartbeatLikeApache also notices topics that have got the type TRANSACTION since the settings.
+func (s *session) heartbeatLikeApache(ctx context.Context) error {
+	last := s.settings()
+	if last == nil {
+		return errNoSettings
+	}
+	s.last.CompareAndSwap(last, &lastSettings{last.group, last.topics, time.Now().Add(settingsLifetime)})
+	if st := s.stream.Load(); st != nil {
+		for _, topic := range last.topics {
+			if _, err := s.route(ctx, topic); err == nil {
+				_ = st.publish(ctx, topic) // the next heartbeat tries again
+			}
+		}
+	}
+	return nil
+}
+
+// checkLikeApache refuses the receives that only Apache's proxy refuses.
+func (r *reception) checkLikeApache(ctx context.Context) error {
+	const null = "java.lang.NullPointerException: Cannot invoke %q because %q is null"
+	switch deadline, limited := ctx.Deadline(); {
+	case r.s.settings() == nil:
+		return failf(pb.Code_INTERNAL_SERVER_ERROR, null, "apache.rocketmq.v2.Settings.getSubscription()", "settings")
+	case !limited:
+		return failf(pb.Code_INTERNAL_SERVER_ERROR, null, "java.lang.Long.longValue()", "timeRemaining")
+	case time.Until(deadline) <= apacheMinPoll: // some of it has always passed, except in virtual time
+		return failf(pb.Code_ILLEGAL_POLLING_TIME, "the deadline must leave %v for polling", apacheMinPoll)
+	case r.invisible < apacheMinInvisible:
+		return failf(pb.Code_ILLEGAL_INVISIBLE_TIME, "the invisible time must be at least %v", apacheMinInvisible)
+	}
+	return nil
+}
+
+// groupOfSettings returns what decides about order and attempts: the group in the client's last
+// settings, whichever group the call names.
+func (r *reception) groupOfSettings(ctx context.Context) (*wire.SubscriptionGroup, error) {
+	last := r.s.settings()
+	if last == nil || last.group == "" {
+		return &wire.SubscriptionGroup{RetryMaxTimes: apacheAttempts - 1}, nil
+	}
+	m, err := r.s.join(last.group)
+	if err != nil {
+		return nil, err
+	}
+	return m.config(ctx, r.sub.Topic)
+}
+
+// encodeLikeApache returns the broker's handle, followed by the offset in the commit log.
+func (r *receipt) encodeLikeApache() string {
+	return r.pop.String() + " " + strconv.FormatInt(r.logOffset, 10)
+}
+
+// parseApacheReceipt undoes encodeLikeApache. Such a handle does not show whether it is leased.
+func parseApacheReceipt(group, topic, handle string) (receipt, error) {
+	cut := strings.LastIndexByte(handle, ' ')
+	pop, errPop := wire.ParsePopHandle(handle[:max(cut, 0)])
+	offset, errOffset := strconv.ParseInt(handle[cut+1:], 10, 64)
+	if errors.Join(errPop, errOffset) != nil {
+		return receipt{}, failf(pb.Code_INTERNAL_SERVER_ERROR, "java.lang.IllegalArgumentException: cannot parse the handle %.64q", handle)
+	}
+	return receipt{group: group, topic: topic, logOffset: offset, expires: pop.PopTime + pop.InvisibleMillis - 1, pop: pop, apache: true}, nil
+}
+
+// labelBody calls a body GZIP that was passed through, whatever has compressed it.
+func (p *Proxy) labelBody(m *pb.Message, r *wire.Record) *pb.Message {
+	if p.likeApache() && r.SysFlag&wire.SysCompressed != 0 {
+		m.SystemProperties.BodyEncoding = pb.Encoding_GZIP
+	}
+	return m
 }

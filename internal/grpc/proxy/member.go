@@ -138,7 +138,7 @@ func (m *member) keepOnly(entries []*pb.SubscriptionEntry) {
 // after their start, and would miss what was sent until then.
 func (m *member) pinOffsets(ctx context.Context, topic string) {
 	route, ok := m.s.rt.CachedRoute(topic)
-	if _, done := m.pinned.Load(topic); done || !ok {
+	if _, done := m.pinned.Load(topic); done || !ok || m.s.p.likeApache() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, client.DefaultAttemptTimeout)

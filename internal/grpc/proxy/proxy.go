@@ -57,6 +57,7 @@ type Proxy struct {
 		inflater compress.Inflater
 		slot     chan struct{} // held from decompression until the message is written
 	}
+	halves halves // only with Config.Apache
 
 	mu       sync.RWMutex
 	sessions map[sessionKey]*session
@@ -113,9 +114,9 @@ func unary[Q, R any](p *Proxy, name string, method func(*session, context.Contex
 			defer s.leave()
 			err = method(s, ctx, req.Msg, resp)
 		}
-		setStatus(resp, statusOf(err))
+		setStatus(resp, p.status(err))
 		out := connect.NewResponse(resp)
-		if name == "QueryRoute" && p.cfg.Apache == nil {
+		if name == "QueryRoute" && !p.likeApache() {
 			out.Header().Set("X-Mq-Checks", "any-topic") // Apache's proxy only passes on those of TRANSACTION topics
 		}
 		return out, nil

@@ -17,6 +17,7 @@ type receipt struct {
 	logOffset    int64
 	expires      int64 // ms since 1970 on the proxy's clock, which need not agree with the broker's
 	leased       bool  // the proxy replaces the handle when it renews the lease or gives the message back
+	apache       bool  // the handle has Apache's format
 	pop          wire.PopHandle
 }
 
@@ -24,6 +25,9 @@ type receipt struct {
 const leasedMark = "+"
 
 func (r *receipt) encode() string {
+	if r.apache {
+		return r.encodeLikeApache()
+	}
 	var room [128]byte
 	b := room[:0]
 	if r.leased {

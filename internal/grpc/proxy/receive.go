@@ -26,6 +26,7 @@ const (
 
 // reception is one ReceiveMessage call.
 type reception struct {
+	p          *Proxy
 	s          *session
 	req        *pb.ReceiveMessageRequest
 	out        *connect.ServerStream[pb.ReceiveMessageResponse]
@@ -38,7 +39,7 @@ type reception struct {
 
 func (p *Proxy) receiveMessage(ctx context.Context, req *connect.Request[pb.ReceiveMessageRequest], out *connect.ServerStream[pb.ReceiveMessageResponse]) error {
 	s, err := p.enter(ctx, req.Header(), req.Peer().Addr)
-	r := reception{s: s, req: req.Msg, out: out, conn: req.Peer().Addr}
+	r := reception{p: p, s: s, req: req.Msg, out: out, conn: req.Peer().Addr}
 	if err == nil {
 		defer s.leave()
 		err = r.serve(ctx)
@@ -56,7 +57,7 @@ func (r *reception) sendTimestamp() error {
 
 func (r *reception) sendStatus(err error) error {
 	r.statusSent = true
-	return r.out.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Status{Status: statusOf(err)}})
+	return r.out.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Status{Status: r.p.status(err)}})
 }
 
 func (r *reception) serve(ctx context.Context) error {
@@ -132,6 +133,11 @@ func (r *reception) prepare(ctx context.Context) error {
 	if r.invisible = r.req.InvisibleDuration.AsDuration(); r.req.AutoRenew {
 		r.invisible = leaseTime
 	}
+	if r.p.likeApache() {
+		if err := r.checkLikeApache(ctx); err != nil {
+			return err
+		}
+	}
 	switch {
 	case r.invisible < time.Millisecond || r.invisible > maxInvisible:
 		return failf(pb.Code_ILLEGAL_INVISIBLE_TIME, "the invisible time must be from 1ms to %v", maxInvisible)
@@ -151,13 +157,17 @@ func (r *reception) prepare(ctx context.Context) error {
 	if r.sub, err = m.subscribe(ctx, r.req.GetMessageQueue().GetTopic().GetName(), r.req.FilterExpression); err != nil {
 		return err
 	}
-	r.group, err = m.config(ctx, r.sub.Topic)
+	if r.p.likeApache() {
+		r.group, err = r.groupOfSettings(ctx)
+	} else {
+		r.group, err = m.config(ctx, r.sub.Topic)
+	}
 	return err
 }
 
 func (r *reception) pollTime(ctx context.Context) time.Duration {
 	poll := r.s.p.cfg.LongPoll
-	if wanted := r.req.LongPollingTimeout; wanted != nil {
+	if wanted := r.req.LongPollingTimeout; wanted != nil && !r.p.likeApache() {
 		poll = min(poll, wanted.AsDuration())
 	}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -176,7 +186,9 @@ func (r *reception) pop(ctx context.Context) ([]popped, error) {
 		ExprType: []byte(r.sub.ExprType), Expr: []byte(r.sub.Expr), Order: r.group.ConsumeMessageOrderly,
 		BornTime: time.Now().UnixMilli(), // with access control, Apache's brokers take 0 for a request that has expired
 	}
-	if h.Order && r.req.AutoRenew { // simple consumers poll one queue at a time, so they read from any
+	if h.Order && r.p.likeApache() {
+		h.AttemptID = []byte(r.req.GetAttemptId())
+	} else if h.Order && r.req.AutoRenew { // simple consumers poll one queue at a time, so they read from any
 		h.QueueID, h.AttemptID = r.req.MessageQueue.Id, []byte(r.req.GetAttemptId())
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), poll+s.rt.RequestTimeout())
@@ -188,7 +200,9 @@ func (r *reception) pop(ctx context.Context) ([]popped, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := decodePopped(f, receipt{group: r.req.Group.Name, topic: r.sub.Topic, expires: s.now() + h.InvisibleMillis, leased: r.req.AutoRenew, pop: wire.PopHandle{Broker: broker}})
+	all, err := decodePopped(f, receipt{
+		group: r.req.Group.Name, topic: r.sub.Topic, expires: s.now() + h.InvisibleMillis, leased: r.req.AutoRenew, apache: r.p.likeApache(), pop: wire.PopHandle{Broker: broker},
+	})
 	if err != nil && len(all) > 0 {
 		s.log.Error("cannot decode popped messages, they will be popped again", "topic", r.sub.Topic, "broker", broker, "err", err)
 		err = nil
@@ -251,7 +265,7 @@ func (r *reception) deliver(ctx context.Context, m *popped) error {
 		r.s.log.Error("cannot read a message, sending it to the dead-letter topic", "topic", r.sub.Topic, "id", m.record.Properties.Text(wire.PropUniqKey), "err", err)
 		r.discard(ctx, m, r.s.deadLetter)
 	default:
-		msg := toMessage(&m.record, body, r.req.MessageQueue.Topic)
+		msg := r.p.labelBody(toMessage(&m.record, body, r.req.MessageQueue.Topic), &m.record)
 		r.warnIfUnordered(msg)
 		msg.SystemProperties.ReceiptHandle, msg.SystemProperties.InvisibleDuration = &m.handle, durationpb.New(r.invisible)
 		return r.send(msg)

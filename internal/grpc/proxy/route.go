@@ -37,13 +37,16 @@ func (s *session) queryRoute(ctx context.Context, req *pb.QueryRouteRequest, res
 	for _, m := range s.allMembers() {
 		m.pinOffsets(ctx, topic) // this call is the only sign of a new subscription
 	}
+	endpoints := s.p.ownEndpoints(req.Endpoints)
 	for _, name := range route.BrokerNames() {
-		broker := &pb.Broker{Name: name, Endpoints: req.Endpoints}
 		read, write := countQueues(route.Readable, name), countQueues(keyedQueues(route), name)
-		for id := range max(read, write) {
-			resp.MessageQueues = append(resp.MessageQueues, &pb.MessageQueue{
-				Topic: req.Topic, Id: id, Permission: permission(id < read, id < write), Broker: broker, AcceptMessageTypes: types,
-			})
+		for _, server := range s.p.listedServers(route.Brokers[name]) {
+			broker := &pb.Broker{Name: name, Id: int32(server), Endpoints: endpoints}
+			for id := range max(read, write) {
+				resp.MessageQueues = append(resp.MessageQueues, &pb.MessageQueue{
+					Topic: req.Topic, Id: id, Permission: permission(id < read, id < write), Broker: broker, AcceptMessageTypes: types,
+				})
+			}
 		}
 	}
 	return nil
@@ -101,6 +104,7 @@ func (s *session) queryAssignment(ctx context.Context, req *pb.QueryAssignmentRe
 	if err != nil {
 		return err
 	}
+	endpoints := s.p.ownEndpoints(req.Endpoints)
 	for _, q := range route.Readable {
 		if !group.ConsumeMessageOrderly {
 			if q.ID > 0 {
@@ -109,7 +113,7 @@ func (s *session) queryAssignment(ctx context.Context, req *pb.QueryAssignmentRe
 			q.ID = wire.AnyQueue
 		}
 		resp.Assignments = append(resp.Assignments, &pb.Assignment{MessageQueue: &pb.MessageQueue{
-			Topic: req.Topic, Id: q.ID, Permission: pb.Permission_READ_WRITE, Broker: &pb.Broker{Name: q.Broker, Endpoints: req.Endpoints},
+			Topic: req.Topic, Id: q.ID, Permission: pb.Permission_READ_WRITE, Broker: &pb.Broker{Name: q.Broker, Endpoints: endpoints},
 		}})
 	}
 	if len(resp.Assignments) == 0 {
@@ -122,7 +126,7 @@ func (s *session) queryAssignment(ctx context.Context, req *pb.QueryAssignmentRe
 // to the first message, because clients do not start without a route.
 func (s *session) routeOrCreate(ctx context.Context, topic string) (*client.Route, error) {
 	route, missing := s.route(ctx, topic)
-	if !errors.Is(missing, client.ErrTopicNotFound) || wire.IsRetryTopic(topic) || wire.IsDLQTopic(topic) {
+	if !errors.Is(missing, client.ErrTopicNotFound) || wire.IsRetryTopic(topic) || wire.IsDLQTopic(topic) || s.p.likeApache() {
 		return route, missing
 	}
 	template, err := s.rt.FetchRoute(ctx, wire.TopicDefault)
@@ -178,6 +182,9 @@ func (s *session) requiredType(ctx context.Context, topic string) (pb.MessageTyp
 }
 
 func (s *session) acceptedTypes(ctx context.Context, topic string) ([]pb.MessageType, error) {
+	if s.p.likeApache() {
+		return s.p.cfg.Apache.acceptedTypes(ctx, topic), nil
+	}
 	t, err := s.requiredType(ctx, topic)
 	if t != anyType {
 		return []pb.MessageType{t}, err

@@ -16,6 +16,9 @@ func (s *session) sendMessage(ctx context.Context, req *pb.SendMessageRequest, r
 	if n := len(req.Messages); n == 0 || n > maxEntries {
 		return failf(pb.Code_MESSAGE_CORRUPTED, "a call must have 1 to %d messages", maxEntries)
 	}
+	if s.p.likeApache() {
+		return s.sendLikeApache(ctx, req.Messages, resp)
+	}
 	decompressed, err := s.decompress(req.Messages)
 	defer s.share.add(-decompressed)
 	if err != nil {
@@ -91,7 +94,7 @@ func (s *session) store(ctx context.Context, topic string, batch []outgoing) (at
 	if err != nil {
 		return at, err
 	}
-	if st := s.stream.Load(); st != nil && first.kind == pb.MessageType_TRANSACTION {
+	if st := s.stream.Load(); st != nil && first.kind == pb.MessageType_TRANSACTION && !s.p.likeApache() {
 		if err := st.publish(ctx, topic); err != nil {
 			return at, err
 		}
@@ -178,6 +181,11 @@ func (s *session) recallMessage(ctx context.Context, req *pb.RecallMessageReques
 	topic := req.GetTopic().GetName()
 	if err := checkTopic(topic); err != nil {
 		return err
+	}
+	if s.p.likeApache() {
+		if err := s.p.cfg.Apache.checkType(ctx, topic, pb.MessageType_DELAY); err != nil {
+			return err
+		}
 	}
 	handle, err := wire.ParseRecallHandle(req.RecallHandle)
 	if err != nil {

@@ -52,6 +52,10 @@ type session struct {
 	types      cache[pb.MessageType] // by topic
 	servers    sync.Map              // the addresses that it has dialed
 
+	// Only with Config.Apache.
+	last       atomic.Pointer[lastSettings]
+	overtaking overtaking
+
 	mu      sync.Mutex
 	members map[string]*member // by group
 }
@@ -158,6 +162,9 @@ func (s *session) keep(ctx context.Context) {
 }
 
 func (s *session) expire() {
+	if s.settings() != nil {
+		return
+	}
 	now := s.now()
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
@@ -183,8 +190,10 @@ func (s *session) removeLocked() {
 func (s *session) close(ctx context.Context) {
 	defer close(s.closed)
 	defer s.leave()
-	s.awaitReceptions(ctx)
-	s.release(ctx, s.leases.drain())
+	if killed := s.p.likeApache() && s.p.tasks.Context().Err() != nil; !killed {
+		s.awaitReceptions(ctx)
+		s.release(ctx, s.leases.drain())
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
 	defer cancel()
 	if err := s.rt.Close(ctx); err != nil {
@@ -206,11 +215,17 @@ func (s *session) terminate(context.Context, *pb.NotifyClientTerminationRequest,
 	s.removeLocked()
 	s.p.mu.Unlock()
 	<-s.closed
+	if s.p.likeApache() && s.settings() == nil {
+		return errNoSettings
+	}
 	return nil
 }
 
 // heartbeat only keeps the session alive. The runtime sends its own heartbeats to the brokers.
-func (s *session) heartbeat(context.Context, *pb.HeartbeatRequest, *pb.HeartbeatResponse) error {
+func (s *session) heartbeat(ctx context.Context, _ *pb.HeartbeatRequest, _ *pb.HeartbeatResponse) error {
+	if s.p.likeApache() {
+		return s.heartbeatLikeApache(ctx)
+	}
 	if !s.configured.Load() {
 		return failf(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "the client is unknown; send its settings with Telemetry")
 	}

@@ -28,8 +28,13 @@ func (st *stream) configure(ctx context.Context, settings *pb.Settings) (err err
 	if codeOf(err) >= pb.Code_INTERNAL_ERROR || refused(err, wire.RespSystemBusy) {
 		return connect.NewError(connect.CodeUnavailable, err) // the client connects again
 	}
-	if err != nil {
+	switch {
+	case err != nil && st.s.p.likeApache():
+		return badSettings(err)
+	case err != nil:
 		return st.send(ctx, &pb.TelemetryCommand{Status: statusOf(err)})
+	case st.s.p.likeApache():
+		st.s.keepSettings(settings)
 	}
 	st.s.stream.Store(st)
 	st.s.configured.Store(true)

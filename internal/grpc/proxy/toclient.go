@@ -23,7 +23,7 @@ func (p *Proxy) decodeMessage(record []byte) (*pb.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	return toMessage(&r, body, &pb.Resource{Name: validText(r.Topic)}), nil
+	return p.labelBody(toMessage(&r, body, &pb.Resource{Name: validText(r.Topic)}), &r), nil
 }
 
 // toMessage converts a stored message, whose body is already decompressed.
@@ -58,7 +58,7 @@ func toMessage(r *wire.Record, body []byte, topic *pb.Resource) *pb.Message {
 
 // content decompresses a body up to maxBody.
 func (p *Proxy) content(r *wire.Record) ([]byte, error) {
-	if r.SysFlag&wire.SysCompressed == 0 {
+	if r.SysFlag&wire.SysCompressed == 0 || p.likeApache() {
 		return r.Body, nil
 	}
 	p.inflating <- struct{}{}

@@ -31,6 +31,9 @@ func parseTransactionID(text string) (t transactionID, err error) {
 func (s *session) endTransaction(ctx context.Context, req *pb.EndTransactionRequest, _ *pb.EndTransactionResponse) error {
 	topic := req.GetTopic().GetName()
 	id, err := parseTransactionID(req.TransactionId)
+	if s.p.likeApache() {
+		id, err = s.p.locate(topic, req.TransactionId)
+	}
 	if err := cmp.Or(checkTopic(topic), err); err != nil {
 		return err
 	}
@@ -46,7 +49,11 @@ func (s *session) endTransaction(ctx context.Context, req *pb.EndTransactionRequ
 	default:
 		return nil // the broker will ask again
 	}
-	_, err = s.call(ctx, topic, id.broker, &wire.Command{Code: wire.ReqEndTransaction, Ext: h})
+	cmd := &wire.Command{Code: wire.ReqEndTransaction, Ext: h}
+	if s.p.likeApache() {
+		return s.tell(ctx, topic, id.broker, cmd)
+	}
+	_, err = s.call(ctx, topic, id.broker, cmd)
 	return err
 }
 
@@ -54,6 +61,9 @@ func (s *session) endTransaction(ctx context.Context, req *pb.EndTransactionRequ
 func (st *stream) publish(ctx context.Context, topic string) error {
 	if !st.s.mayPublish(topic) {
 		return nil // the broker refuses its sends
+	}
+	if p := st.s.p; p.likeApache() && p.cfg.Apache.TypeOf(ctx, topic) != pb.MessageType_TRANSACTION.String() {
+		return nil
 	}
 	if err := st.register(topic); err != nil {
 		return err
@@ -136,8 +146,12 @@ func (s *session) checkCommand(ctx context.Context, c check) (*pb.TelemetryComma
 		return nil, err
 	}
 	m.Topic.Name = c.topic
+	text := id.encode()
+	if s.p.likeApache() {
+		text = s.p.remember(c.topic, m.SystemProperties.MessageId, text)
+	}
 	return &pb.TelemetryCommand{Command: &pb.TelemetryCommand_RecoverOrphanedTransactionCommand{
-		RecoverOrphanedTransactionCommand: &pb.RecoverOrphanedTransactionCommand{Message: m, TransactionId: id.encode()},
+		RecoverOrphanedTransactionCommand: &pb.RecoverOrphanedTransactionCommand{Message: m, TransactionId: text},
 	}}, nil
 }
 

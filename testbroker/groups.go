@@ -1,0 +1,41 @@
+package testbroker
+
+import (
+	"math"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// OrderedGroup creates a consumer group with consumeMessageOrderly=true on each broker. gRPC consumers
+// keep the order of messages only in such a FIFO group.
+func OrderedGroup(name string) Option {
+	return func(c *config) { c.group(name).ConsumeMessageOrderly = true }
+}
+
+// GroupMaxRetries creates a consumer group on each broker, and sets its retryMaxTimes, 16 by default.
+// gRPC consumers get a message n+1 times before it becomes a dead letter. It can be combined
+// with [OrderedGroup].
+func GroupMaxRetries(name string, n int) Option {
+	return func(c *config) { c.group(name).RetryMaxTimes = int32(max(min(n, math.MaxInt32), -1)) }
+}
+
+// group returns the settings of a group, and adds them if they are missing.
+func (c *config) group(name string) *wire.SubscriptionGroup {
+	i := slices.IndexFunc(c.groups, func(g wire.SubscriptionGroup) bool { return g.Name == name })
+	if i < 0 {
+		i, c.groups = len(c.groups), append(c.groups, wire.NewSubscriptionGroup(name))
+	}
+	return &c.groups[i]
+}
+
+func (c *config) validateGroups(bad func(format string, args ...any)) {
+	for _, g := range c.groups {
+		if err := wire.ValidateGroup(g.Name); err != nil {
+			bad("OrderedGroup or GroupMaxRetries of %q: %v", g.Name, err)
+		}
+		if g.RetryMaxTimes < 0 {
+			bad("GroupMaxRetries of %q: must not be negative", g.Name)
+		}
+	}
+}
