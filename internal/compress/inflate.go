@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zlib"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
@@ -50,6 +51,12 @@ func (f *Inflater) Inflate(body []byte, sysFlag int32) (content []byte, err erro
 	var r io.Reader
 	switch kind := sysFlag & wire.SysCompressionMask; kind {
 	case 0, wire.SysCompressionZLIB:
+		if bytes.HasPrefix(body, gzipMagic) { // Apache's proxy stores what gRPC clients have compressed as it is
+			if r, err = gzip.NewReader(src); err != nil {
+				return nil, fmt.Errorf("gzip body of %d bytes: %w", len(body), err)
+			}
+			break
+		}
 		z, _ := f.zlib.Get().(io.ReadCloser)
 		if z == nil {
 			z, err = zlib.NewReader(src)
@@ -88,6 +95,19 @@ func (f *Inflater) Inflate(body []byte, sysFlag int32) (content []byte, err erro
 		return nil, fmt.Errorf("body has the unknown compression type %#x", kind)
 	}
 	return readBounded(r, len(body), limit)
+}
+
+var gzipMagic = []byte{0x1f, 0x8b}
+
+// Flags returns the compression bits for a body that is only known to be compressed.
+func Flags(body []byte) int32 {
+	switch {
+	case bytes.HasPrefix(body, []byte{0x28, 0xb5, 0x2f, 0xfd}):
+		return wire.SysCompressed | wire.SysCompressionZSTD
+	case bytes.HasPrefix(body, []byte{0x04, 0x22, 0x4d, 0x18}):
+		return wire.SysCompressed | wire.SysCompressionLZ4
+	}
+	return wire.SysCompressed
 }
 
 // readBounded reads all of r, or fails beyond limit.
