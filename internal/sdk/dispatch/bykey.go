@@ -51,9 +51,12 @@ func (h *Handler) pushByKey(l *lane, all *work, keys []string) {
 	views, index, lanes := make([]*rocketmq.MessageView, len(keys)), make([]int32, len(keys)), make([]*lane, len(keys))
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if all.pos.Swap(int32(len(keys))) != 0 { // it has been recalled
+		return
+	}
 	distinct := 0
 	for i, key := range keys {
-		lanes[i] = l.ofKey(key)
+		lanes[i] = l.ofKey(laneID{all.page.Lane, key})
 		if lanes[i].incoming++; lanes[i].incoming == 1 {
 			distinct++
 		}

@@ -111,29 +111,33 @@ func (f *Feed) Recall(p *cache.Page) (indexes []int) {
 	h := f.Handler
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, w := range h.laneOfLocked(f, p).waiting() {
-		if w.page != p {
-			continue
-		}
-		for i, to := w.nextBatch(len(w.views)); i < to; i++ {
-			indexes = append(indexes, w.at(i))
+	for _, l := range h.lanesOfLocked(f, p) {
+		for _, w := range l.items.All() {
+			if w.page != p {
+				continue
+			}
+			for i, to := w.nextBatch(len(w.views)); i < to; i++ {
+				indexes = append(indexes, w.at(i))
+			}
 		}
 	}
 	return indexes
 }
 
-// Resume ends the pause before the next attempt in the lane of a page, unless it waits for a dead letter.
+// Resume ends the pause before the next attempt in the lanes of a page, unless they wait for a dead letter.
 func (f *Feed) Resume(p *cache.Page) {
 	h := f.Handler
 	h.mu.Lock()
-	l := h.laneOfLocked(f, p)
-	if l == nil || l.failure.storing {
-		h.mu.Unlock()
-		return
+	suspensions := make(map[*lane]int)
+	for _, l := range h.lanesOfLocked(f, p) {
+		if !l.failure.storing {
+			suspensions[l] = l.suspensions
+		}
 	}
-	suspension := l.suspensions
 	h.mu.Unlock()
-	h.resume(l, suspension)
+	for l, suspension := range suspensions {
+		h.resume(l, suspension)
+	}
 }
 
 // CancelCall ends the context of the call that has a message of a feed for a whole topic.

@@ -117,10 +117,25 @@ func (h *Handler) laneLocked(f *Feed) *lane {
 // laneOfLocked returns the lane that a page is pushed to, nil if there is none.
 func (h *Handler) laneOfLocked(f *Feed, p *cache.Page) *lane {
 	l := cmp.Or(f.lane, h.lanes[f])
-	if l != nil && p.Lane != "" {
-		return l.keys[p.Lane]
+	if l != nil && p.Lane != "" && !f.byKey {
+		return l.keys[laneID{page: p.Lane}]
 	}
 	return l
+}
+
+// lanesOfLocked returns the lanes that may have work of a page.
+func (h *Handler) lanesOfLocked(f *Feed, p *cache.Page) []*lane {
+	l := h.laneOfLocked(f, p)
+	if l == nil {
+		return nil
+	}
+	all := []*lane{l}
+	for id, k := range l.keys {
+		if id.page == p.Lane {
+			all = append(all, k)
+		}
+	}
+	return all
 }
 
 // push adds work and wakes a worker. It refuses that of a feed without a Handler if the subscription was removed.
@@ -131,8 +146,8 @@ func (h *Handler) push(w *work) bool {
 		return !closed
 	}
 	l := h.laneLocked(w.feed)
-	if w.page.Lane != "" {
-		l = l.ofKey(w.page.Lane)
+	if w.page.Lane != "" && !w.feed.byKey {
+		l = l.ofKey(laneID{page: w.page.Lane})
 	}
 	l.items.Push(w)
 	h.offerLocked(l)

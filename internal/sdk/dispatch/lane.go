@@ -81,15 +81,18 @@ type lane struct {
 	dead map[int64]Outcome // messages that have had all their attempts, by offset; only its worker uses it
 
 	// The lane of a feed.
-	keys  map[string]*lane
+	keys  map[laneID]*lane
 	spare []*lane // of keys that have no work any more
 
 	// The lane of a key.
-	parent   *lane
-	key      string
+	parent *lane
+	laneID
 	incoming int   // messages that Handler.pushByKey is about to add
 	filling  *work // where they go
 }
+
+// laneID names the lane of a key, of a [cache.Page.Lane], or of a key within that.
+type laneID struct{ page, key string }
 
 // failure is why a lane was suspended. The zero value means that no message has failed.
 type failure struct {
@@ -113,17 +116,9 @@ func (l *lane) next() *work {
 	return w
 }
 
-// waiting returns the work of a lane, which may be nil. Some of it may be used up.
-func (l *lane) waiting() []*work {
-	if l == nil {
-		return nil
-	}
-	return l.items.All()
-}
-
 // ofKey returns the lane of a key, and makes it if there is none.
-func (l *lane) ofKey(key string) *lane {
-	k := l.keys[key]
+func (l *lane) ofKey(id laneID) *lane {
+	k := l.keys[id]
 	if k != nil {
 		return k
 	}
@@ -133,17 +128,17 @@ func (l *lane) ofKey(key string) *lane {
 		k = &lane{feed: l.feed, parent: l}
 	}
 	if l.keys == nil {
-		l.keys = make(map[string]*lane)
+		l.keys = make(map[laneID]*lane)
 	}
-	k.key, k.removed = strings.Clone(key), l.removed // the key may be a part of a page
-	l.keys[k.key] = k
+	k.laneID, k.removed = laneID{id.page, strings.Clone(id.key)}, l.removed // the key may be a part of a page
+	l.keys[k.laneID] = k
 	return k
 }
 
 // retire removes the lane of a key if it has nothing left to do.
 func (l *lane) retire() {
 	if p := l.parent; p != nil && len(l.workers) == 0 && !l.ready && !l.suspended && l.next() == nil {
-		delete(p.keys, l.key)
+		delete(p.keys, l.laneID)
 		l.dead, l.failure = nil, failure{}
 		p.spare = append(p.spare, l)
 	}

@@ -93,7 +93,7 @@ func (h *Handler) close() {
 		if f.Handler != nil {
 			continue
 		}
-		for _, w := range l.waiting() {
+		for _, w := range l.items.All() {
 			if from, to := w.nextBatch(len(w.views)); from < to {
 				left = append(left, w.part(from, to))
 			}

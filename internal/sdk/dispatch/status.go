@@ -25,9 +25,10 @@ type Status struct {
 
 // Status returns that of the feed.
 func (f *Feed) Status() (s Status) {
-	key, keyed := "", false
+	key, keyed := laneID{}, false
 	if m := f.Cache.First(); m.Page != nil {
-		key, keyed = m.Page.Key(m.Index)
+		key.page = m.Page.Lane
+		key.key, keyed = m.Page.Key(m.Index)
 	}
 	for _, h := range f.handlers() {
 		h.addStatus(&s, f, key, keyed)
@@ -35,7 +36,7 @@ func (f *Feed) Status() (s Status) {
 	return s
 }
 
-func (h *Handler) addStatus(s *Status, f *Feed, key string, keyed bool) {
+func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.waiting {
@@ -95,7 +96,7 @@ func (h *Handler) Load() Load {
 func (f *Feed) Waiting() (n int) {
 	f.Handler.mu.Lock()
 	defer f.Handler.mu.Unlock()
-	for _, w := range f.lane.waiting() {
+	for _, w := range f.lane.items.All() {
 		n += max(w.left(), 0)
 	}
 	return n
@@ -194,7 +195,7 @@ func (h *Handler) describe(f *Feed, b *Blockage) {
 	defer h.mu.Unlock()
 	l := h.laneOfLocked(f, b.Page)
 	if l != nil && f.byKey {
-		l = l.keys[b.Key]
+		l = l.keys[laneID{b.Page.Lane, b.Key}]
 	}
 	if l == nil {
 		return
