@@ -79,6 +79,7 @@ func (c *config) runtime() client.Config {
 		NameServers:    c.servers,
 		Dial:           c.dial,
 		TLS:            c.tls,
+		GRPC:           c.grpc,
 		InstanceName:   c.instance,
 		Encoding:       c.encoding(),
 		Namespace:      c.namespace,
@@ -318,5 +319,7 @@ var _ = bridge.RegisterDefaultInstance(func(next func() string) any {
 		}
 	})
 })
+
+var _ = bridge.RegisterGRPC(func(g *client.GRPC) any { return Option(func(c *config) { c.grpc = g }) })
 
 var _ wire.Signer = (*signer)(nil)

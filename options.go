@@ -18,6 +18,7 @@ import (
 	"unicode"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -30,6 +31,7 @@ type config struct {
 	resolver    Resolver
 	credentials CredentialsProvider
 	tls         *tls.Config
+	grpc        *client.GRPC // set by package grpcmq
 	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	namespace   string
 	namespaceV2 string

@@ -72,6 +72,9 @@ func NewLitePull(c *rocketmq.Client, group string, opts ...LitePullOption) (*Lit
 		return nil, err
 	}
 	h := bridge.Of(c)
+	if h.Runtime.OnlyGRPC() {
+		return nil, consume.ErrPulls
+	}
 	p := &LitePull{group: group, size: cfg.pollSize, free: func() {}, asks: consume.NewPuller(h.Runtime, group)}
 	pc := consume.PollConfig{
 		Config: cfg.common(h, group), Manual: cfg.manual,

@@ -31,6 +31,9 @@ func NewPull(c *rocketmq.Client, group string) (*Pull, error) {
 	if err := newConfig[Option](group, nil, nil).err(); err != nil {
 		return nil, err
 	}
+	if bridge.Of(c).Runtime.OnlyGRPC() {
+		return nil, consume.ErrPulls
+	}
 	return &Pull{consume.NewPuller(bridge.Of(c).Runtime, group)}, nil
 }
 

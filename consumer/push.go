@@ -9,9 +9,11 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgtrace"
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
 
 // Push is a member of a consumer group that passes messages to handlers, many at a time
@@ -74,6 +76,9 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	if err := cfg.err(); err != nil {
 		return err
 	}
+	if err := cfg.needsRemoting(); err != nil && bridge.Of(c).Runtime.OnlyGRPC() {
+		return err
+	}
 	m.group, m.handle, m.store, m.drain = group, bridge.Of(c), cfg.store, cfg.drain
 	m.ended = make(chan struct{})
 	if cfg.inheritTrace(m.handle); cfg.trace != "" {
@@ -95,12 +100,26 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	return err
 }
 
+// needsRemoting returns why the options rule out a gRPC port, or nil.
+func (c *config) needsRemoting() error {
+	switch {
+	case c.store != nil:
+		return client.NotOverGRPC("consumer.Broadcast", "give each member a group of its own")
+	case c.start.Kind() != rocketmq.PositionLatest:
+		return pop.ErrStart
+	case c.strategy != nil || c.onRebalance != nil:
+		return client.NotOverGRPC("dividing queues", "leave WithStrategy and OnRebalance out")
+	}
+	return nil
+}
+
 // newInner creates the consumer of package consume for the options.
 func (m *member) newInner(cfg *config) error {
 	hc := consume.HandlerConfig{
 		Config:        cfg.common(m.handle, m.group),
 		Subscriptions: cfg.subscriptions(), Defaults: defaultSettings(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
 		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff, Reasons: !cfg.noReasons,
+		Invisible: cfg.invisible, NeedsRemoting: cfg.needsRemoting(),
 	}
 	if cfg.onStuck != nil {
 		hc.Hooks.Stuck = append(hc.Hooks.Stuck, cfg.onStuck)
@@ -108,7 +127,7 @@ func (m *member) newInner(cfg *config) error {
 	var err error
 	switch {
 	case m.kind == kindPop:
-		m.c, err = consume.NewPop(hc, cfg.invisible, cfg.inOrder)
+		m.c, err = consume.NewPop(hc, cfg.inOrder)
 	case m.kind != kindOrdered && cfg.store != nil:
 		m.c, err = consume.NewBroadcast(hc, cfg.store)
 	default:

@@ -64,6 +64,9 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 		return nil, err
 	}
 	h := bridge.Of(c)
+	if err := cfg.needsRemoting(); err != nil && h.Runtime.OnlyGRPC() {
+		return nil, err
+	}
 	var subs []pop.Subscription
 	for _, t := range cfg.topics {
 		subs = append(subs, pop.Subscription{Topic: h.Runtime.Unwrap(t.topic), Expr: t.expr})

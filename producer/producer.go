@@ -45,6 +45,9 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 	}
 	p := &Producer{middleware: chain(cfg.middleware)}
 	pipe := cfg.pipeline(h)
+	if err := pipe.CheckGRPC(); err != nil && h.Runtime.OnlyGRPC() {
+		return nil, err
+	}
 	if cfg.traceSet {
 		p.trace = msgtrace.New(msgtrace.Config{Handle: h, Group: cfg.group, Role: msgtrace.Produce, Topic: cfg.trace})
 		pipe.Observe, pipe.ObserveDecision = p.trace.Observe, p.trace.ObserveDecision

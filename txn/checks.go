@@ -90,7 +90,7 @@ func (c *checks) receive(addr string, f *wire.Frame) {
 		id = h.OffsetMsgID
 	}
 	answer := send.Decision{
-		ID: id, Topic: c.p.rt.Unwrap(string(r.Topic)), Broker: h.BrokerName, Addr: addr,
+		ID: id, ProxyID: h.TransactionID, Topic: c.p.rt.Unwrap(string(r.Topic)), Broker: h.BrokerName, Addr: addr,
 		HalfOffset: h.TranStateOffset, LogOffset: h.CommitLogOffset, FromCheck: true,
 	}
 	if waiting, full := c.add(&check{id: id, record: f.Body, broker: h.BrokerName, answer: answer}); full {

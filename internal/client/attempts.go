@@ -30,6 +30,20 @@ func (l *AttemptLimits) Known(broker string) int {
 	return l.byBroker[broker].attempts
 }
 
+// Set notes a limit that a proxy has told.
+func (l *AttemptLimits) Set(broker string, attempts int) {
+	l.set(broker, attemptLimit{attempts, time.Now()})
+}
+
+func (l *AttemptLimits) set(broker string, limit attemptLimit) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byBroker == nil {
+		l.byBroker = make(map[string]attemptLimit)
+	}
+	l.byBroker[broker] = limit
+}
+
 // Get is like Known, but asks the broker at addr unless that was done within a minute. Brokers before
 // 5.0 and Apache's proxy do not tell, and access control may not allow it.
 func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr string) int {
@@ -53,11 +67,6 @@ func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr
 	default:
 		r.cfg.Logger.Debug("cannot get the limit of attempts", "group", group, "broker", broker, "err", err)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.byBroker == nil {
-		l.byBroker = make(map[string]attemptLimit)
-	}
-	l.byBroker[broker] = limit
+	l.set(broker, limit)
 	return limit.attempts
 }

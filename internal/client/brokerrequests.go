@@ -50,7 +50,11 @@ func (r *Runtime) serve(q *remoting.Request) {
 func (r *Runtime) serveCheck(q *remoting.Request) {
 	f := q.Frame()
 	if p := r.members.producer(producerGroupOf(f)); p != nil && p.CheckTransaction != nil {
-		p.CheckTransaction(q.Conn().Remote(), f.Clone())
+		addr := q.Conn().Dialed() // only that proxy can pass the answer on
+		if !r.IsLink(addr) {
+			addr = q.Conn().Remote()
+		}
+		p.CheckTransaction(addr, f.Clone())
 	}
 	q.Drop() // the answer is END_TRANSACTION, not a response
 }

@@ -31,6 +31,7 @@ type Config struct {
 	Lookup      func(ctx context.Context, host string) ([]string, error)          // set with the default of Dial; another dialer resolves names itself
 	TLS         *tls.Config                                                       // nil: plain TCP
 	Signer      wire.Signer                                                       // nil: requests are not signed
+	GRPC        *GRPC                                                             // nil: only remoting
 	// BeforeRequest is called before each request, on the caller's goroutine. It may be
 	// nil.
 	BeforeRequest func(ctx context.Context) error

@@ -21,7 +21,7 @@ const (
 	staticThroughProxy = "the topic is static, and Apache's proxy does not tell where its queues are; connect to the name servers instead"
 )
 
-var errLocalProxy = errors.New("this is Apache's proxy in local mode, whose remoting port forwards nothing; connect to the name servers instead")
+var errLocalProxy = errors.New("this is Apache's proxy in local mode, whose remoting port forwards nothing; connect to its gRPC port with grpcmq.Enable, or to the name servers")
 
 // closeIfLocalProxy ends a connection to a proxy in local mode. That refuses each request under a
 // number of its own, so callers would only see timeouts.
@@ -89,7 +89,7 @@ func (r *Route) NotThroughProxy(what string) error {
 
 // NotThroughProxy returns the [ErrUnsupported] for a feature that Apache's proxy lacks.
 func NotThroughProxy(what string) error {
-	return fmt.Errorf("%w: %s does not work through the remoting port of Apache's proxy; connect to the name servers instead", ErrUnsupported, what)
+	return fmt.Errorf("%w: %s does not work through Apache's proxy; connect to the name servers instead", ErrUnsupported, what)
 }
 
 // DetectProxy reports whether the server at addr is Apache's proxy. Unless that is known, it asks for a route.

@@ -75,7 +75,7 @@ func (r *Runtime) RefusedAbout(topic string, request int32, addr string, f *wire
 // BrokerError returns the error for an answer. It explains what the proxy lacks.
 func (r *Runtime) BrokerError(request int32, addr string, code int32, remark string) error {
 	switch {
-	case !r.IsProxy(addr):
+	case !r.IsProxy(addr), r.IsLink(addr):
 	case code == wire.RespRequestCodeNotSupported:
 		remark = notThroughProxy
 		if forwarded(request) { // to a name server, which is what the proxy does without a master

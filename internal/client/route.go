@@ -61,6 +61,8 @@ type Route struct {
 	// Proxied is true if the route came from Apache's proxy. All brokers then have the proxy's
 	// address, and it forwards requests by the name of the broker.
 	Proxied bool
+	// GRPC is true if it came over gRPC. It is Proxied, too, but in local mode each broker has a proxy of its own.
+	GRPC bool
 	// Masterless has the names of brokers whose queues are not in Publish only because they
 	// have no master.
 	Masterless []string

@@ -246,7 +246,9 @@ func (r *Runtime) readRoute(ctx context.Context, topic, addr string, f *wire.Fra
 		return nil, fmt.Errorf("the route cannot be read: %w", err)
 	}
 	rt := makeRoute(topic, &data)
-	if rt.Proxied = wire.FromProxy(f); rt.Proxied {
+	if rt.GRPC = r.IsLink(addr); rt.GRPC {
+		rt.Proxied = true
+	} else if rt.Proxied = wire.FromProxy(f); rt.Proxied {
 		r.addressProxy(ctx, rt, addr)
 	}
 	return rt, nil

@@ -25,13 +25,14 @@ import (
 // Runtime is shared by the producers and consumers of one rocketmq.Client. All methods are
 // safe for concurrent use.
 type Runtime struct {
-	cfg   Config
-	id    string
-	ids   *wire.IDSource
-	group *run.Group
-	begin sync.Once
-	pool  *remoting.Pool // set by start; nil if the runtime was closed before
-	began atomic.Bool    // pool is set
+	cfg    Config
+	id     string
+	ids    *wire.IDSource
+	group  *run.Group
+	begin  sync.Once
+	pool   *remoting.Pool // set by start; nil if the runtime was closed before
+	began  atomic.Bool    // pool is set
+	spoken atomic.Uint32  // see protocol.go
 
 	servers            nameServers
 	routes             routeCache
@@ -64,6 +65,9 @@ func New(cfg Config) (*Runtime, error) {
 		ids:   wire.NewIDSource(ip, pid, int32(rand.Uint32())),
 		group: run.NewGroup(context.Background()),
 	}
+	if cfg.GRPC != nil && cfg.GRPC.Only {
+		r.spoken.Store(spokeGRPC)
+	}
 	r.budget = budget.New(int64(cfg.CacheLimit))
 	r.pullConns.at = make(map[string]*[maxPullConns]connUse)
 	r.servers.init(cfg.NameServers)
@@ -94,7 +98,7 @@ func (r *Runtime) start() {
 }
 
 func (r *Runtime) poolConfig() remoting.PoolConfig {
-	return remoting.PoolConfig{
+	cfg := remoting.PoolConfig{
 		Config: remoting.Config{
 			MaxFrame:    r.cfg.MaxFrame,
 			CallTimeout: r.cfg.RequestTimeout,
@@ -120,6 +124,10 @@ func (r *Runtime) poolConfig() remoting.PoolConfig {
 		Backoff:        retry.Policy{Max: maxDialBackoff},
 		Reconnect:      retry.Policy{Max: maxReconnectBackoff},
 	}
+	if r.MayUseGRPC() {
+		cfg.Open = r.open
+	}
+	return cfg
 }
 
 // silence is how long a server may send nothing before its connection counts as dead.

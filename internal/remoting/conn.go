@@ -395,6 +395,9 @@ func (c *Conn) LocalAddr() netip.AddrPort { return c.local }
 // Remote returns the peer's address as text.
 func (c *Conn) Remote() string { return c.peer }
 
+// NetConn returns what the frames are written to.
+func (c *Conn) NetConn() net.Conn { return c.nc }
+
 // Dialed returns the address that was passed to [Pool.Get], "" for connections of a server.
 func (c *Conn) Dialed() string { return c.dialed }
 

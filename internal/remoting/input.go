@@ -78,8 +78,8 @@ func (in *input) ended(err error) error {
 	if in.w == in.r || errors.Is(err, net.ErrClosed) {
 		return err
 	}
-	if in.atHTTP2Server() {
-		return errors.New("this port is for gRPC clients; use that of a name server (usually 9876), or the remoting port of a proxy in cluster mode (usually 8080)")
+	if IsHTTP(in.buf[in.r:in.w]) {
+		return errors.New("this port is for gRPC clients; give the client the option grpcmq.Enable, or use the port of a name server (usually 9876), or the remoting port of a proxy in cluster mode (usually 8080)")
 	}
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF

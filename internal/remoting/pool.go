@@ -31,6 +31,10 @@ type PoolConfig struct {
 	// net.Dialer. It runs on a goroutine of the pool and must return within ConnectTimeout.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
+	// Open, if not nil, makes the connection to an address from the sockets that it dials. The address
+	// need not be host:port then.
+	Open func(ctx context.Context, addr string, dial DialSocket) (net.Conn, error)
+
 	// Admit, if not nil, is called with each new connection before callers get it, and may make calls
 	// over it. An error closes the connection and fails the dial.
 	Admit func(ctx context.Context, c *Conn) error
@@ -55,12 +59,16 @@ type PoolConfig struct {
 	Backoff, Reconnect retry.Policy
 }
 
+// DialSocket opens a socket for [PoolConfig.Open], with TLS if the pool has it. protocols are offered by ALPN.
+type DialSocket func(hostPort string, protocols ...string) (net.Conn, error)
+
 // Pool keeps one connection per address, and further ones on request. All methods are safe for
 // concurrent use.
 type Pool struct {
 	cfg                *Config
 	dialer             func(ctx context.Context, network, addr string) (net.Conn, error)
-	admit              func(ctx context.Context, c *Conn) error // may be nil
+	open               func(ctx context.Context, addr string, dial DialSocket) (net.Conn, error) // may be nil
+	admit              func(ctx context.Context, c *Conn) error                                  // may be nil
 	tls                *tls.Config
 	guard              *Guard // may be nil
 	tlsOption          string
@@ -114,7 +122,7 @@ type dial struct {
 // NewPool returns an empty pool. Close it to end its goroutines.
 func NewPool(cfg PoolConfig) *Pool {
 	p := &Pool{
-		dialer: cfg.Dial, admit: cfg.Admit, tls: cfg.TLS, guard: cfg.Guard, tlsOption: cfg.TLSOption, backoff: cfg.Backoff, reconnect: cfg.Reconnect,
+		dialer: cfg.Dial, open: cfg.Open, admit: cfg.Admit, tls: cfg.TLS, guard: cfg.Guard, tlsOption: cfg.TLSOption, backoff: cfg.Backoff, reconnect: cfg.Reconnect,
 		timeout: orDefault(cfg.ConnectTimeout, 3*time.Second),
 		g:       run.NewGroup(context.Background()),
 		conns:   make(map[*Conn]struct{}),
@@ -496,18 +504,22 @@ func (e *entry) dialed(began, now time.Time, lasting time.Duration, err *ConnErr
 func (p *Pool) connect(ctx context.Context, e *entry) (*Conn, error) {
 	dctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	raw, err := p.dialer(dctx, "tcp", e.via)
-	if err != nil {
-		return nil, p.dialError(ctx, dctx, err)
+	dial := func(hostPort string, protocols ...string) (net.Conn, error) {
+		return p.socket(ctx, dctx, e, hostPort, protocols)
 	}
-	nc := raw
-	if p.tls != nil {
-		t := tls.Client(raw, clientTLS(p.tls, e.addr))
-		if err := t.HandshakeContext(dctx); err != nil {
-			_ = raw.Close()
-			return nil, fmt.Errorf("tls handshake: %w", p.explainHandshake(e, p.dialError(ctx, dctx, err)))
-		}
-		nc = t
+	var nc net.Conn
+	var err error
+	if p.open == nil {
+		nc, err = dial(e.addr)
+	} else if nc, err = p.open(dctx, e.addr, dial); err == context.DeadlineExceeded {
+		err = p.dialError(ctx, dctx, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	raw := nc
+	if t, ok := nc.(*tls.Conn); ok && p.tls != nil {
+		raw = t.NetConn()
 	}
 	c := newConn(nc, raw, p.cfg, p.sweeper)
 	if _, ok := nc.(*net.TCPConn); ok { // others may not survive an interrupted read
@@ -535,6 +547,32 @@ func (p *Pool) connect(ctx context.Context, e *entry) (*Conn, error) {
 		return nil, ErrClosed
 	}
 	return c, nil
+}
+
+// socket dials hostPort for e within dctx, and makes the TLS handshake.
+func (p *Pool) socket(ctx, dctx context.Context, e *entry, hostPort string, protocols []string) (net.Conn, error) {
+	via := hostPort
+	if e.via != e.addr {
+		via = e.via
+	}
+	raw, err := p.dialer(dctx, "tcp", via)
+	if err != nil {
+		return nil, p.dialError(ctx, dctx, err)
+	}
+	if p.tls == nil {
+		return raw, nil
+	}
+	cfg := clientTLS(p.tls, hostPort)
+	if protocols != nil {
+		cfg = cfg.Clone()
+		cfg.NextProtos = protocols
+	}
+	t := tls.Client(raw, cfg)
+	if err := t.HandshakeContext(dctx); err != nil {
+		_ = raw.Close()
+		return nil, fmt.Errorf("tls handshake: %w", p.explainHandshake(e, p.dialError(ctx, dctx, err)))
+	}
+	return t, nil
 }
 
 // dialError returns the error of a dial. If a context ended it, the error says which one.

@@ -111,11 +111,13 @@ func (p *Pool) hintAtEnd(e *entry, c *Conn, op string, err error) string {
 // atHTTP2 is like atHandshake for the preface of HTTP/2.
 func (in *input) atHTTP2() bool { return bytes.HasPrefix(in.buf[in.r:in.w], []byte("PRI ")) }
 
-// atHTTP2Server is like atHandshake for the first frame of an HTTP/2 server: its settings, or its
-// refusal of the client. As one of our frames, it would have no header.
-func (in *input) atHTTP2Server() bool {
+// HTTPHead is the number of bytes that [IsHTTP] needs.
+const HTTPHead = 9
+
+// IsHTTP reports whether the first bytes from a server are HTTP. An HTTP/2 server begins with its settings,
+// or its refusal of the client. As one of our frames, these would have no header.
+func IsHTTP(head []byte) bool {
 	const lengthSize, settings, goAway = 3, 4, 7
-	head := in.buf[in.r:in.w]
-	return len(head) > lengthSize && (head[lengthSize] == settings || head[lengthSize] == goAway) &&
+	return bytes.HasPrefix(head, []byte("HTTP/")) || len(head) > lengthSize && (head[lengthSize] == settings || head[lengthSize] == goAway) &&
 		bytes.HasPrefix(head[lengthSize+1:], []byte{0, 0, 0, 0, 0})
 }

@@ -72,6 +72,8 @@ const (
 	PropDeadLetterReason     = "DEAD_LETTER_REASON"    // ours: the error of the last attempt
 	PropDeadLetterUnordered  = "DEAD_LETTER_UNORDERED" // ours: its consumer kept no order, so resending need not
 	PropDecodeFailure        = "DECODE_FAILURE"        // ours: why a consumer could not decode a dead letter
+	PropTransactionGroup     = "__TXN_PRODUCER_GROUP"  // ours: the group of a half message, whose PGROUP a gRPC proxy sets to the topic
+	PropTraceContext         = "TRACE_CONTEXT"
 )
 
 // MsgTypeReply is the message type of the answer to a request.
@@ -117,7 +119,8 @@ func IsSystemProperty(name string, get func(name string) string) bool {
 		return get(name) == get(PropShardingKey) // our producers store the key under both names
 	case PropShardingKey, PropTransactionID, PropTranCheckTimes, PropCheckImmunitySeconds,
 		PropTranPreparedOffset, PropInnerNum, PropInnerBase, PropForwardQueueID, PropRedirect,
-		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropDeadLetterUnordered, PropOriginGroup:
+		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropDeadLetterUnordered, PropOriginGroup,
+		PropTransactionGroup:
 		return true
 	}
 	return IsReservedProperty(name) || strings.HasPrefix(name, PropTransientPrefix)

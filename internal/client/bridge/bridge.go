@@ -32,6 +32,7 @@ type Handle struct {
 var (
 	of              func(c any) *Handle
 	defaultInstance func(next func() string) any
+	withGRPC        func(g *client.GRPC) any
 )
 
 // Register is called by package rocketmq as a part of its initialization.
@@ -49,6 +50,15 @@ func RegisterDefaultInstance(option func(next func() string) any) struct{} {
 	defaultInstance = option
 	return struct{}{}
 }
+
+// RegisterGRPC is like [Register], for [WithGRPC].
+func RegisterGRPC(option func(g *client.GRPC) any) struct{} {
+	withGRPC = option
+	return struct{}{}
+}
+
+// WithGRPC returns the rocketmq.Option that lets a client speak gRPC.
+func WithGRPC(g *client.GRPC) any { return withGRPC(g) }
 
 // DefaultInstance returns a rocketmq.Option that calls next for the instance name of each client
 // that has none.

@@ -49,6 +49,7 @@ type core struct {
 	locks        *locked       // nil unless queues are ordered
 	retries      *retrier      // nil without handlers
 	drainTimeout time.Duration // 0 without handlers
+	grpc         bool          // see grpc.go
 
 	topics     topicList
 	membership membership

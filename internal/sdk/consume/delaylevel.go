@@ -4,15 +4,8 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
-
-// delayLevels are the default delays of a broker (messageDelayLevel). The first one is level 1.
-var delayLevels = [...]time.Duration{
-	time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second,
-	time.Minute, 2 * time.Minute, 3 * time.Minute, 4 * time.Minute, 5 * time.Minute, 6 * time.Minute,
-	7 * time.Minute, 8 * time.Minute, 9 * time.Minute, 10 * time.Minute, 20 * time.Minute, 30 * time.Minute,
-	time.Hour, 2 * time.Hour,
-}
 
 // defaultAttempts is the default number of attempts for a message: 16 retries (retryMaxTimes of
 // the group at the broker) after the first one.
@@ -21,12 +14,12 @@ const defaultAttempts = 17
 // DelayLevel returns the broker's lowest delay level that is not shorter than d, or the
 // highest one.
 func DelayLevel(d time.Duration) int32 {
-	for i, l := range delayLevels {
+	for i, l := range wire.DelayLevels {
 		if d <= l {
 			return int32(i + 1)
 		}
 	}
-	return int32(len(delayLevels))
+	return int32(len(wire.DelayLevels))
 }
 
 // retryLevel returns the delay level of the attempt after v.
@@ -39,5 +32,5 @@ func retryLevel(v *rocketmq.MessageView, out Outcome) int32 {
 
 // retryDelay returns the delay of that level.
 func retryDelay(v *rocketmq.MessageView, out Outcome) time.Duration {
-	return delayLevels[min(retryLevel(v, out), int32(len(delayLevels)))-1]
+	return wire.DelayLevels[min(retryLevel(v, out), int32(len(wire.DelayLevels)))-1]
 }

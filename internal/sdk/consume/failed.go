@@ -73,7 +73,7 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 		o.DelayLevel = -1
 	case isDeadLetter(v):
 		retries := v.Attempt - m.Page.Message(m.Index).View.Attempt
-		wait := cmp.Or(max(o.Delay, 0), delayLevels[min(max(retries, 0), maxDeadLetterLevel-1)])
+		wait := cmp.Or(max(o.Delay, 0), wire.DelayLevels[min(max(retries, 0), maxDeadLetterLevel-1)])
 		e.watched.noteDeadLetter(o.Err)
 		dispatch.LogFailed(log, v, o.Err, "retrying it here because it is a dead letter", "retry_in", wait)
 		m.RetryAfter(wait)

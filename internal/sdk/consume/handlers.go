@@ -56,6 +56,8 @@ type HandlerConfig struct {
 	HandlerTimeout time.Duration // 0: none
 	DrainTimeout   time.Duration
 	StuckAfter     time.Duration
+	Invisible      time.Duration // of popped messages
+	NeedsRemoting  error         // why it cannot run at a gRPC port; nil: it can
 }
 
 // HandlerConsumer is what consumers that call handlers have in common: subscriptions with
@@ -195,6 +197,9 @@ func (c *HandlerConsumer) Run(ctx context.Context) error {
 
 // connect looks up the topics, joins the group and starts the goroutines.
 func (c *HandlerConsumer) connect(ctx context.Context) error {
+	if err := c.chooseProtocol(ctx); err != nil {
+		return err
+	}
 	if err := c.findTopics(ctx); err != nil {
 		return err
 	}
@@ -202,7 +207,7 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 	c.tuning.Lock()
 	err := c.dispatcher.Open(g)
 	c.tuning.Unlock()
-	if err == nil {
+	if err == nil && !c.grpc {
 		if err = c.join(c); err != nil {
 			err = errors.Join(err, c.dispatcher.Close(ctx))
 		}

@@ -3,7 +3,6 @@ package consume
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
@@ -17,10 +16,10 @@ import (
 // group changed to POP.
 
 // NewPop makes a consumer. It does no I/O and starts nothing.
-func NewPop(cfg HandlerConfig, invisible time.Duration, ordered bool) (*HandlerConsumer, error) {
+func NewPop(cfg HandlerConfig, ordered bool) (*HandlerConsumer, error) {
 	c := newSharingConsumer(cfg, rebalance.Averagely(), ordered)
 	pulled := c.ownership
-	c.role.consumeType, c.ownership = wire.ConsumePop, &popped{c, invisible}
+	c.role.consumeType, c.ownership = wire.ConsumePop, &popped{c}
 	return c, c.subscribeWithRetries(pulled)
 }
 
@@ -39,15 +38,12 @@ func (c *HandlerConsumer) PopSettings() (ordered bool, attempts int) {
 }
 
 // popped is the [ownership] of topics that all members receive from.
-type popped struct {
-	c         *HandlerConsumer
-	invisible time.Duration
-}
+type popped struct{ c *HandlerConsumer }
 
 func (o *popped) assign(ctx context.Context, t *topic) (*assignment, error) {
 	route, err := t.updateRoute(ctx)
 	if err == nil {
-		err = pop.CheckRoute(t.name, route)
+		err = pop.CheckRoute(t.name, route, o.c.grpc)
 	}
 	if err != nil {
 		return nil, o.noteRefusal(err)
@@ -68,7 +64,7 @@ func (o *popped) noteRefusal(err error) error {
 }
 
 func (o *popped) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, _ bool) error {
-	s, err := newPoppedTopic(o.c, t, gained[0], o.invisible)
+	s, err := newPoppedTopic(o.c, t, gained[0])
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ type receipt struct {
 	page *cache.Page
 	ctx  context.Context // of handlers
 
-	// An ordered page keeps others from its queue while its last message is invisible. ctx ends
+	// An ordered page keeps others from its queue while an unfinished message is invisible. ctx ends
 	// when no further message of it may begin.
 	cancel    context.CancelCauseFunc
 	last      *pop.Delivery
@@ -86,7 +86,7 @@ func (r *receipt) End() {
 	r.mu.Lock()
 	r.users--
 	r.mu.Unlock()
-	if r.ctx.Err() != nil || r.s.cache.Stopped() || r.s.topic.paused.Load() {
+	if r.ctx.Err() != nil || r.s.takesNoMore() {
 		r.giveBackWaiting()
 	}
 }
@@ -181,10 +181,36 @@ func (r *receipt) renew() {
 }
 
 func (r *receipt) loseIfLate() {
-	if r.cancel != nil && r.ctx.Err() == nil && r.s.within(r.last, lostLeft) {
+	if r.cancel == nil || r.ctx.Err() != nil {
+		return
+	}
+	if d := r.lastOpen(); d != nil && r.s.within(d, lostLeft) {
 		r.s.c.log.Warn("invisible time not extended, another member may get the queue", "queue", r.last.Queue)
 		r.cancel(errVisible)
 	}
+}
+
+// lastOpen returns the last message that has had no last request, nil if there is none.
+func (r *receipt) lastOpen() *pop.Delivery {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, d := range slices.Backward(r.open) {
+		if d != nil {
+			return d
+		}
+	}
+	return nil
+}
+
+// underWay reports whether giving back an ordered page would repeat a call.
+func (r *receipt) underWay() bool {
+	p := r.page
+	for i := p.Lowest(); i < len(p.Views); i++ { // with order by key, it need not be the first
+		if p.Begun(i) {
+			return true
+		}
+	}
+	return false
 }
 
 // giveBackWaiting gives back the messages that no worker has taken. An ordered page stays
@@ -196,8 +222,7 @@ func (r *receipt) giveBackWaiting() {
 	}
 	if r.cancel != nil {
 		r.mu.Lock()
-		next := p.Lowest()
-		stays := r.users > 0 || next < len(p.Views) && p.Begun(next) && r.ctx.Err() == nil && !s.cache.Stopped()
+		stays := r.users > 0 || r.underWay() && r.ctx.Err() == nil && !s.cache.Stopped()
 		if !stays {
 			r.cancel(rocketmq.ErrRevoked)
 		}

@@ -20,9 +20,6 @@ import (
 const (
 	// popAhead is how long handlers take for the messages that are fetched before a call is free.
 	popAhead = 50 * time.Millisecond
-	// popsAtOnce limits the requests of a topic during a backlog. Apache's brokers let one at a
-	// time read a queue.
-	popsAtOnce = 4
 	// popRefused is the pause after all brokers have refused.
 	popRefused = time.Second
 )
@@ -55,18 +52,22 @@ type poppedTopic struct {
 	perCall   time.Duration // what a worker needs for a message; 0: not known
 }
 
-func newPoppedTopic(c *HandlerConsumer, t *topic, key rocketmq.Queue, invisible time.Duration) (*poppedTopic, error) {
+func newPoppedTopic(c *HandlerConsumer, t *topic, key rocketmq.Queue) (*poppedTopic, error) {
 	src, err := pop.NewSource(pop.Config{
 		Runtime: c.cfg.Runtime, Group: c.cfg.Group, Subscriptions: []pop.Subscription{{Topic: t.name, Expr: t.selector}},
 		FromEarliest: c.cfg.Start.Kind() == rocketmq.PositionEarliest, MaxAttempts: c.hc.MaxAttempts,
 		Since: t.start.since, Late: t.start.late, DrainTimeout: c.drainTimeout, Logger: c.cfg.Logger,
+		GRPC: c.grpc, OnFirstAnswer: c.rebalanceSoon,
 	}, c.role.orderly, t.limits.Budget)
 	if err != nil {
 		return nil, err
 	}
 	s := &poppedTopic{
 		entry: entry{c: c.core, topic: t, key: key}, consumer: c, src: src, cache: cache.New(c.handlers, &t.limits, 0),
-		invisible: invisible, halt: func() {},
+		invisible: c.hc.Invisible, halt: func() {},
+	}
+	if c.grpc {
+		s.deadLetter = s.forward
 	}
 	s.calls = c.newFeed(&s.entry, s.cache, true)
 	s.requests = popRequests{s: s, gate: run.NewGate(), byBroker: make(map[string][]popRequest), pending: make(map[string]popPending)}
@@ -82,7 +83,7 @@ func (s *poppedTopic) start(ctx context.Context) error {
 		return nil
 	}
 	defer s.requests.gate.Leave()
-	return s.src.Start(ctx)
+	return s.src.Start(ctx, s.invisible)
 }
 
 // run is the goroutine. It ends with the context of the handlers.
@@ -90,7 +91,7 @@ func (s *poppedTopic) run(context.Context) {
 	tick := time.NewTicker(s.invisible / renewTicks)
 	defer tick.Stop()
 	for {
-		if s.cache.Stopped() || s.topic.paused.Load() {
+		if s.takesNoMore() {
 			s.halt()
 			s.eachPage((*receipt).giveBackWaiting)
 		} else {
@@ -106,6 +107,9 @@ func (s *poppedTopic) run(context.Context) {
 	}
 }
 
+// takesNoMore reports whether messages that have not begun are given back.
+func (s *poppedTopic) takesNoMore() bool { return s.ended.Load() || s.topic.paused.Load() }
+
 // receiveMore starts as many calls of Receive as there is room for.
 func (s *poppedTopic) receiveMore() {
 	if s.receiving == nil || s.receiving.Err() != nil {
@@ -114,7 +118,7 @@ func (s *poppedTopic) receiveMore() {
 	ctx := s.receiving
 	for {
 		running := s.receives.Load()
-		if running >= popsAtOnce || running > 0 && !s.backlog.Load() || !s.src.HasRoom(int(running)) {
+		if running > 0 && !s.backlog.Load() || !s.src.HasRoom(int(running)) {
 			return
 		}
 		limit := min(s.room(), pop.MaxMessages)
@@ -133,7 +137,7 @@ func (s *poppedTopic) receiveMore() {
 func (s *poppedTopic) receive(ctx context.Context, limit int) {
 	defer s.requests.gate.Leave()
 	got, err := s.src.Receive(ctx, limit, s.invisible)
-	s.backlog.Store(len(got) == limit)
+	s.backlog.Store(len(got) >= limit)
 	s.accept(got)
 	if err != nil { // the source has logged it
 		clock.Sleep(ctx, clock.Real(), popRefused)
@@ -217,7 +221,7 @@ func (s *poppedTopic) acceptPage(got []*pop.Delivery) {
 	s.pages = append(s.pages, r)
 	s.mu.Unlock()
 	s.topic.stats.gotPage(len(got), 0)
-	if s.calls.Push(r.page, r); s.cache.Stopped() || r.ctx.Err() != nil {
+	if s.calls.Push(r.page, r); s.ended.Load() || r.ctx.Err() != nil {
 		r.giveBackWaiting()
 	}
 }
@@ -236,17 +240,31 @@ func (s *poppedTopic) eachPage(f func(*receipt)) {
 }
 
 // stop implements [source].
-func (s *poppedTopic) stop(why ending, _ time.Duration) bool {
+func (s *poppedTopic) stop(why ending, drain time.Duration) bool {
 	if s.ended.Swap(true) {
 		return false
 	}
+	defer s.wake()
 	if why == revoked {
 		s.cache.Revoke()
 		defer s.c.group.Go(s.release)
 	}
-	s.calls.Stop()
-	s.wake()
+	if why == revoked || !s.topic.byKey || s.topic.paused.Load() || !s.c.group.Go(func(ctx context.Context) { s.finishPages(ctx, drain) }) {
+		s.calls.Stop()
+	}
 	return true
+}
+
+// finishPages stops the feed when the pages that have begun are finished. With order by key their messages are done
+// out of order, and the broker would repeat all after the first unfinished one. The limits are those of consumer.ByKey.
+func (s *poppedTopic) finishPages(ctx context.Context, drain time.Duration) {
+	defer s.wake()
+	defer s.calls.Stop()
+	for began := time.Now(); s.cache.Count() > 0 && time.Since(began) < drain-drain/4; {
+		if time.Since(began) > drain/10 && s.calls.Status().FailingKeys > 0 || !clock.Sleep(ctx, clock.Real(), skipLook) {
+			return
+		}
+	}
 }
 
 // release runs beside the goroutine, which keeps the messages of running calls invisible.

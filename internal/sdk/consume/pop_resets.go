@@ -9,7 +9,9 @@ import (
 // A member retries the messages of an ordered page by itself, and brokers do not tell it of a reset.
 // It learns of one when the group's offset has moved, or when another page of that queue arrives.
 
-func (s *poppedTopic) needsProbe() bool { return s.c.role.orderly && s.cache.Count() > 0 }
+func (s *poppedTopic) needsProbe() bool {
+	return s.c.role.orderly && s.cache.Count() > 0 && !s.c.cfg.Runtime.OnlyGRPC()
+}
 
 // probe drops the ordered pages whose offset somebody else has moved.
 func (s *poppedTopic) probe(ctx context.Context) {

@@ -18,8 +18,8 @@ func (s *poppedTopic) snapshot() snapshot {
 	rest, answered, err := s.src.State()
 	x.next, x.max = int64(x.cached), int64(x.cached)+rest
 	x.answeredAt, x.err, x.failing = answered, cmp.Or(err, s.requests.recentlyDenied()), err != nil
-	// Brokers do not count the ordered queues that members have.
-	x.maxUnknown = time.Since(answered) >= pullDeadline || x.err != nil || s.c.role.orderly
+	// Brokers do not count the ordered queues that members have, and gRPC has no count.
+	x.maxUnknown = time.Since(answered) >= pullDeadline || x.err != nil || s.c.role.orderly || s.c.grpc
 	switch {
 	case s.cache.Stopped():
 		x.wait = waitNothing

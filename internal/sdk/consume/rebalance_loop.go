@@ -54,7 +54,9 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 		if c.member != nil {
 			c.noticeProxy(ctx)
 		}
-		r.noteResult(err)
+		if err != nil || c.placed() {
+			r.noteResult(err)
+		}
 		next := rebalanceEvery
 		if again > 0 {
 			next = min(next, again)

@@ -125,6 +125,10 @@ func (r *retrier) wait(ctx context.Context) {
 
 // store returns nil when a broker has stored the message.
 func (r *retrier) store(ctx context.Context, f *failed) error {
+	if store := f.from.deadLetter; store != nil {
+		f.endTurn()
+		return store(ctx, f.Message)
+	}
 	rt := r.c.cfg.Runtime
 	why := reason{decodeFailure: propertyValue(f.out.DecodeFailure)}
 	if why.decodeFailure == "" && f.errText != "" && r.lastAttempt(ctx, f) {

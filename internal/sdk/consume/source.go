@@ -63,6 +63,8 @@ type entry struct {
 	stage   stage          // table.mu guards it
 	probing atomic.Bool    // a probe is due or on its way, see resets.go
 	watched watched
+	// deadLetter, unless it is nil, stores a dead letter in place of the retrier.
+	deadLetter func(ctx context.Context, m cache.Message) error
 }
 
 func (e *entry) entryOf() *entry { return e }

@@ -168,9 +168,11 @@ func (t *topic) open(ctx context.Context, find func(ctx context.Context, topic s
 		return nil // a broker creates it when it is needed
 	case err != nil:
 		return err
+	case route.GRPC && !t.c.grpc:
+		return ErrPulls
 	}
 	t.route.Store(route)
-	if string(t.exprType) == filter.TypeSQL {
+	if string(t.exprType) == filter.TypeSQL && !route.GRPC { // there the first poll tells
 		if err := t.checkFilter(ctx); err != nil {
 			return fmt.Errorf("subscription of topic %q: %w", t.name, err)
 		}

@@ -36,6 +36,17 @@ func (c *receiver) AckAll(ctx context.Context, all []*Delivery) []error {
 	}
 	for t, brokers := range taken {
 		for broker, some := range brokers {
+			if c.grpc.Load() {
+				these := make([]*Delivery, len(some))
+				for n, i := range some {
+					these[n] = all[i]
+				}
+				for n, err := range c.ackByLink(ctx, these) {
+					these[n].release(err == nil)
+					fail(some[n], err)
+				}
+				continue
+			}
 			err := c.ackBatch(ctx, t, broker, all, some)
 			for _, i := range some {
 				if errors.Is(err, errNoBatches) {

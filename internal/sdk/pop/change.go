@@ -119,9 +119,12 @@ func (d *Delivery) changeOnce(ctx context.Context, req wire.AckRequest) (collide
 		return false, context.Cause(ctx)
 	}
 	sent := time.Now()
-	f, err := d.request(ctx, wire.ReqChangeMessageInvisibletime, req)
+	err = d.request(ctx, func() (err error) {
+		collided, err = d.sendChange(ctx, req)
+		return err
+	})
 	if err == nil {
-		return d.applyChange(f, sent, invisible)
+		return collided, nil
 	}
 	_, refused := errors.AsType[*rocketmq.BrokerError](err)
 	unanswered := !refused && !errors.Is(err, rocketmq.ErrHandle)
@@ -136,19 +139,28 @@ func (d *Delivery) waitPast(ctx context.Context, t time.Time) {
 	}
 }
 
-// applyChange takes the new handle from the answer to a change.
-func (d *Delivery) applyChange(f *wire.Frame, sent time.Time, invisible time.Duration) (collided bool, err error) {
-	var h wire.ChangeInvisibleResponse
-	if err := h.DecodeExt(f); err != nil {
+// sendChange makes one request, and takes the new handle from its answer.
+func (d *Delivery) sendChange(ctx context.Context, req wire.AckRequest) (collided bool, err error) {
+	sent, old := time.Now(), d.handle
+	now, text := old, ""
+	if d.c.grpc.Load() {
+		now, text, err = d.changeByLink(ctx, req)
+	} else if f, failed := d.send(ctx, wire.ReqChangeMessageInvisibletime, req); failed != nil {
+		err = failed
+	} else {
+		var h wire.ChangeInvisibleResponse
+		err = h.DecodeExt(f)
+		now.Start = now.Offset // the new checkpoint has only this message
+		now.PopTime, now.InvisibleMillis, now.ReviveQueue = h.PopTime, h.InvisibleMillis, h.ReviveQueue
+	}
+	if err != nil {
 		return false, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	old := d.handle
-	d.handle.Start = d.handle.Offset // the new checkpoint has only this message
-	d.handle.PopTime, d.handle.InvisibleMillis, d.handle.ReviveQueue = h.PopTime, h.InvisibleMillis, h.ReviveQueue
-	d.deadline, d.confirmed = sent.Add(invisible), time.Now() // for ordered messages, the time in the answer counts from the POP
-	return old.ReviveQueue != wire.PopOrderQueue && (sameStart(&old, &d.handle) || sameReturn(&old, &d.handle)), nil
+	d.handle, d.proxyHandle = now, text
+	d.deadline, d.confirmed = sent.Add(millis(req.InvisibleMillis)), time.Now() // for ordered messages, the time in the answer counts from the POP
+	return old.ReviveQueue != wire.PopOrderQueue && (sameStart(&old, &now) || sameReturn(&old, &now)), nil
 }
 
 // restore repeats a change until it does not collide. old is the handle before the first one. The deadline
@@ -160,13 +172,8 @@ func (d *Delivery) restore(ctx context.Context, old *wire.PopHandle, req wire.Ac
 		d.restoreOthers(ctx, old)
 	}
 	for n := 0; clock.Sleep(ctx, clock.Real(), restoreDelays.Delay(n)); n++ {
-		sent := time.Now()
-		var f *wire.Frame
-		collided := false
-		if f, err = d.send(ctx, wire.ReqChangeMessageInvisibletime, req); err == nil {
-			collided, err = d.applyChange(f, sent, millis(req.InvisibleMillis))
-		}
-		if err == nil && !collided {
+		var collided bool
+		if collided, err = d.sendChange(ctx, req); err == nil && !collided {
 			return nil
 		}
 		if client.MasterGone(err) {

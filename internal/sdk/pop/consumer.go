@@ -1,12 +1,14 @@
 package pop
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 )
 
@@ -41,7 +43,9 @@ func (c *Consumer) Receive(ctx context.Context, limit int, invisible time.Durati
 	if err := c.open(ctx); err != nil {
 		return nil, err
 	}
-	c.groupCheck.Look(c.watches)
+	if !c.grpc.Load() {
+		c.groupCheck.Look(c.watches)
+	}
 	return c.receive(ctx, limit, invisible)
 }
 
@@ -67,12 +71,16 @@ func (c *Consumer) open(ctx context.Context) error {
 		c.cfg.Since = time.Now()
 	}
 	c.mu.Unlock()
+	grpc, err := c.cfg.Runtime.HasGRPC(ctx)
+	if err = cmp.Or(err, CheckStart(c.cfg.Runtime, c.cfg.FromEarliest)); err != nil {
+		return err
+	}
 	for _, t := range c.topics {
 		route, err := c.cfg.Runtime.AwaitRoute(ctx, t.wireName)
 		if err != nil {
 			return err
 		}
-		if err := CheckRoute(t.name, route); err != nil {
+		if err := CheckRoute(t.name, route, grpc); err != nil {
 			return err
 		}
 	}
@@ -80,7 +88,9 @@ func (c *Consumer) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := c.cfg.Runtime.RegisterConsumer(c); err != nil {
+	if grpc {
+		c.useGRPC(client.SimpleSession)
+	} else if err := c.cfg.Runtime.RegisterConsumer(c); err != nil {
 		release()
 		return err
 	}
@@ -93,6 +103,10 @@ func (c *Consumer) open(ctx context.Context) error {
 		release()
 	}
 	c.mu.Unlock()
+	defer c.opened.Store(true)
+	if grpc {
+		return nil
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(c.watches.Context(), cancel)
@@ -100,7 +114,6 @@ func (c *Consumer) open(ctx context.Context) error {
 	c.cfg.Runtime.Announce(ctx, c.tasks, c.Topics()...)
 	c.groupCheck.GroupChanged()
 	c.watches.Go(c.watchUnread)
-	c.opened.Store(true)
 	return nil
 }
 

@@ -62,6 +62,9 @@ func (c *receiver) attempts(ctx context.Context, x *target) int {
 	if c.cfg.MaxAttempts > 0 {
 		return c.cfg.MaxAttempts
 	}
+	if c.grpc.Load() {
+		return cmp.Or(c.limits.Known(x.broker), math.MaxInt)
+	}
 	c.mu.Lock()
 	addr := x.addr
 	c.mu.Unlock()
@@ -71,12 +74,15 @@ func (c *receiver) attempts(ctx context.Context, x *target) int {
 func (c *receiver) lostAttempts(x *target) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return x.sizes.lost()
+	return x.sizes.lostAttempts()
 }
 
 // sendDeadLetter sends a message to the dead-letter topic of the group and then
 // acknowledges it.
 func (c *receiver) sendDeadLetter(ctx context.Context, d *Delivery) error {
+	if c.grpc.Load() {
+		return d.DeadLetter(ctx)
+	}
 	addr, err := c.master(d.topic, d.Queue.Broker)
 	if err != nil {
 		return err

@@ -22,13 +22,14 @@ type Delivery struct {
 	item      *item     // nil unless it is from a packed batch, which has the handle
 	response  *response // nil for a message of a packed batch that is delivered again
 
-	mu        sync.Mutex // guards all below
-	handle    wire.PopHandle
-	deadline  time.Time
-	confirmed time.Time // when the handle arrived
-	acked     bool
-	busy      bool          // a request with the handle is running
-	idle      chan struct{} // closed when the request has ended; nil if nobody waits
+	mu          sync.Mutex // guards all below
+	handle      wire.PopHandle
+	proxyHandle string // replaces it in requests over gRPC
+	deadline    time.Time
+	confirmed   time.Time // when the handle arrived
+	acked       bool
+	busy        bool          // a request with the handle is running
+	idle        chan struct{} // closed when the request has ended; nil if nobody waits
 }
 
 // Deadline returns when the message becomes visible to others, by the local clock.
@@ -103,8 +104,16 @@ func (d *Delivery) ack(ctx context.Context) error {
 	if d.item != nil {
 		return d.ackItem(ctx)
 	}
-	_, err := d.request(ctx, wire.ReqAckMessage, wire.AckRequest{})
-	return err
+	if !d.c.grpc.Load() {
+		return d.request(ctx, func() error {
+			_, err := d.send(ctx, wire.ReqAckMessage, wire.AckRequest{})
+			return err
+		})
+	}
+	if err := d.checkDeadline(); err != nil {
+		return err
+	}
+	return d.c.ackByLink(ctx, []*Delivery{d})[0]
 }
 
 // Stored returns where the broker has the message, and its flags.
@@ -112,15 +121,14 @@ func (d *Delivery) Stored() (logOffset int64, sysFlag, flag int32) {
 	return d.logOffset, d.sysFlag, d.flag
 }
 
-// request sends an acknowledgement, or another request with the same fields. It adds the handle to req.
-func (d *Delivery) request(ctx context.Context, code int32, req wire.AckRequest) (f *wire.Frame, err error) {
-	err = d.atMaster(ctx, func() (err error) {
-		if err = d.checkDeadline(); err == nil {
-			f, err = d.send(ctx, code, req)
+// request is [Delivery.atMaster] for a request that needs a handle which has not expired.
+func (d *Delivery) request(ctx context.Context, attempt func() error) error {
+	return d.atMaster(ctx, func() error {
+		if err := d.checkDeadline(); err != nil {
+			return err
 		}
-		return err
+		return attempt()
 	})
-	return f, err
 }
 
 // atMaster calls attempt. If there is no master, or it cannot be reached, it does so again
@@ -134,6 +142,7 @@ func (d *Delivery) atMaster(ctx context.Context, attempt func() error) error {
 	return rt.AtMaster(ctx, w, attempt)
 }
 
+// send sends an acknowledgement, or another request with the same fields. It adds the handle to req.
 func (d *Delivery) send(ctx context.Context, code int32, req wire.AckRequest) (*wire.Frame, error) {
 	addr, err := d.c.master(d.topic, d.Queue.Broker)
 	if err != nil {
@@ -142,11 +151,15 @@ func (d *Delivery) send(ctx context.Context, code int32, req wire.AckRequest) (*
 	req.Group, req.Topic = d.c.group, wire.PopTopic(d.handle.Retry, d.c.group, d.topic.wireName)
 	req.QueueID, req.Handle, req.Offset = d.handle.QueueID, d.handle.String(), d.handle.Offset
 	f, err := d.c.cfg.Runtime.Call(ctx, addr, &wire.Command{Code: code, Ext: &req})
-	var be *rocketmq.BrokerError
-	if errors.As(err, &be) && (be.Code == rocketmq.Code(wire.RespNoMessage) || be.Code == rocketmq.CodeMessageIllegal) {
-		return nil, d.expired(be)
+	return f, d.explain(err)
+}
+
+// explain turns the refusal of a handle into a [rocketmq.HandleError].
+func (d *Delivery) explain(err error) error {
+	if be, ok := errors.AsType[*rocketmq.BrokerError](err); ok && (be.Code == rocketmq.Code(wire.RespNoMessage) || be.Code == rocketmq.CodeMessageIllegal) {
+		return d.expired(be)
 	}
-	return f, err
+	return err
 }
 
 // checkDeadline returns an error if the handle has expired. Brokers accept such a

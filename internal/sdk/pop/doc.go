@@ -21,6 +21,8 @@
 // before its retryAt. A waiting Receive sleeps until a watch ends or the next retryAt
 // has come.
 //
+// Over gRPC, polls replace both requests (poll.go), and a session at the proxy replaces heartbeats (session.go).
+//
 // # After receiving
 //
 // A [Delivery] has the handle of one message. Messages that are not acknowledged are
@@ -30,7 +32,7 @@
 //
 // # Goroutines and locks
 //
-// There is one goroutine for each running watch, start and restoration of a checkpoint, one for
+// There is one goroutine for each running watch, poll, start and restoration of a checkpoint, one for
 // each answer with messages that are not returned, and one that looks for unread retries. All belong
 // to a run.Group. receiver.mu, Delivery.mu and account.mu are the innermost locks, and none is held
 // during a request.

@@ -33,9 +33,7 @@ func (c *Consumer) HeartbeatData() wire.ConsumerData {
 		d.From = wire.FromFirstOffset
 	}
 	for _, t := range c.topics {
-		d.Subscriptions = append(d.Subscriptions, wire.Subscription{
-			Topic: t.wireName, Expr: string(t.expr), ExprType: string(t.exprType), Tags: t.tags.Names(), Codes: t.tags.Codes(), Version: t.version,
-		})
+		d.Subscriptions = append(d.Subscriptions, t.subscription())
 	}
 	return d
 }

@@ -14,11 +14,8 @@ import (
 // cannot be decoded are left out, and the error joins their errors. Deadlines count from when the
 // request was sent, so that they are never later than the broker's.
 func (c *receiver) decode(x *target, h *wire.PopResponse, body []byte, sent time.Time) ([]*Delivery, error) {
-	n := view.Count(body)
-	d := decoder{
-		c: c, x: x, h: h, sent: sent, arrived: time.Now(), response: &response{account: c.memory},
-		views: make([]rocketmq.MessageView, 0, n), all: make([]Delivery, 0, n), ids: make([]byte, 0, n*view.OffsetIDLen),
-	}
+	d := c.newDecoder(x, view.Count(body))
+	d.h, d.sent = h, sent
 	var r wire.Record
 	var errs []error
 	records := view.Read(body, 0)
@@ -32,13 +29,26 @@ func (c *receiver) decode(x *target, h *wire.PopResponse, body []byte, sent time
 			d.addRecord(&r)
 		}
 	}
-	d.response.all, d.response.charge = d.all, int64(len(body))+int64(len(d.all))*chargePerMessage
+	return d.finish(len(body)), errors.Join(errs...)
+}
+
+// newDecoder returns one with room for n messages.
+func (c *receiver) newDecoder(x *target, n int) decoder {
+	return decoder{
+		c: c, x: x, arrived: time.Now(), response: &response{account: c.memory},
+		views: make([]rocketmq.MessageView, 0, n), all: make([]Delivery, 0, n), ids: make([]byte, 0, n*view.OffsetIDLen),
+	}
+}
+
+// finish returns the messages of an answer of some size.
+func (d *decoder) finish(size int) []*Delivery {
+	d.response.all, d.response.charge = d.all, int64(size)+int64(len(d.all))*chargePerMessage
 	d.response.users.Store(int32(len(d.all)))
 	got := make([]*Delivery, len(d.all))
 	for i := range d.all {
 		got[i] = &d.all[i]
 	}
-	return got, errors.Join(errs...)
+	return got
 }
 
 type decoder struct {
@@ -60,26 +70,39 @@ type decoder struct {
 	same  bool
 }
 
+// add appends a message that has only an empty view.
+func (d *decoder) add() *Delivery {
+	d.views = append(d.views, rocketmq.MessageView{})
+	d.all = append(d.all, Delivery{MessageView: &d.views[len(d.views)-1]})
+	return &d.all[len(d.all)-1]
+}
+
 func (d *decoder) addRecord(r *wire.Record) {
-	d.views, d.all = append(d.views, rocketmq.MessageView{}), append(d.all, Delivery{})
-	d.fill(&d.all[len(d.all)-1], &d.views[len(d.views)-1], r)
+	m := d.add()
+	d.fill(m, m.MessageView, r, nil)
 }
 
 // addUnpacked adds a message of the packed batch stored.
 func (d *decoder) addUnpacked(r, stored *wire.Record) {
 	if r.QueueOffset == stored.QueueOffset {
 		d.batch = &batch{x: d.x, done: make(chan struct{})}
-		d.fill(&d.batch.whole, new(rocketmq.MessageView), stored)
+		d.fill(&d.batch.whole, new(rocketmq.MessageView), stored, nil)
 	}
 	d.addRecord(r)
 	m := &d.all[len(d.all)-1]
 	m.Queue, m.Offset, m.item = d.batch.whole.Queue, r.QueueOffset, &item{batch: d.batch, record: *r}
 }
 
-func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record) {
+// fill sets m and v. given is the handle, or nil if that has to be derived.
+func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record, given *wire.PopHandle) {
 	t := d.x.topic
 	history := view.Message(v, r, &d.ids, &d.keys)
-	handle := d.handle(r, history.PopHandle)
+	var handle wire.PopHandle
+	if given != nil {
+		handle = *given
+	} else {
+		handle = d.handle(r, history.PopHandle)
+	}
 	v.Topic = t.name
 	v.Queue = rocketmq.Queue{Topic: t.name, Broker: d.x.broker, ID: int(handle.QueueID)}
 	if handle.Retry != wire.PopNormal {

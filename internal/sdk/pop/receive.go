@@ -22,6 +22,9 @@ const (
 
 // receive waits for messages of any topic, see [Consumer.Receive].
 func (c *receiver) receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
+	if c.grpc.Load() {
+		return c.receivePolled(ctx, limit, invisible)
+	}
 	var buf [8]*target
 	for {
 		c.mu.Lock()
@@ -114,16 +117,10 @@ func (c *receiver) ended(ctx context.Context, failures error) error {
 func (c *receiver) wait(ctx context.Context, all []*target, changed <-chan struct{}) error {
 	now := time.Now()
 	var until time.Time // the first retryAt
-	var failures error
-	refused, ready := 0, false
+	ready := false
 	c.mu.Lock()
+	refused, failures := c.failuresLocked(all)
 	for _, x := range all {
-		if x.err != nil {
-			failures = errors.Join(failures, x.err)
-		}
-		if fatal(x.err) && !x.starting {
-			refused++
-		}
 		if x.starting || c.throttled[x.broker] {
 			continue // the end of that is signalled
 		}
@@ -138,7 +135,6 @@ func (c *receiver) wait(ctx context.Context, all []*target, changed <-chan struc
 	due, hasItems := c.nextItemLocked()
 	c.mu.Unlock()
 	if len(all) == 0 {
-		failures = fmt.Errorf("%w: no broker with a master has a readable queue of the topics", rocketmq.ErrNoQueue)
 		until = now.Add(noTargets)
 		for _, t := range c.topics {
 			c.cfg.Runtime.RefreshRoute(t.wireName)
@@ -148,7 +144,7 @@ func (c *receiver) wait(ctx context.Context, all []*target, changed <-chan struc
 		return err
 	}
 	switch {
-	case refused > 0 && refused == len(all):
+	case refused:
 		return failures
 	case ready:
 		return nil
@@ -156,9 +152,30 @@ func (c *receiver) wait(ctx context.Context, all []*target, changed <-chan struc
 	if hasItems && (until.IsZero() || due.Before(until)) {
 		until = due
 	}
+	c.sleep(ctx, changed, until)
+	return c.ended(ctx, failures)
+}
+
+// failuresLocked returns why targets fail, and whether all of them refuse permanently.
+func (c *receiver) failuresLocked(all []*target) (refused bool, failures error) {
+	if len(all) == 0 {
+		return false, fmt.Errorf("%w: no broker with a master has a readable queue of the topics", rocketmq.ErrNoQueue)
+	}
+	refused = true
+	for _, x := range all {
+		if x.err != nil {
+			failures = errors.Join(failures, x.err)
+		}
+		refused = refused && fatal(x.err) && !x.starting
+	}
+	return refused, failures
+}
+
+// sleep waits for a change, and until a time unless that is zero.
+func (c *receiver) sleep(ctx context.Context, changed <-chan struct{}, until time.Time) {
 	var rested <-chan time.Time
 	if !until.IsZero() {
-		timer := time.NewTimer(until.Sub(now))
+		timer := time.NewTimer(time.Until(until))
 		defer timer.Stop()
 		rested = timer.C
 	}
@@ -168,7 +185,6 @@ func (c *receiver) wait(ctx context.Context, all []*target, changed <-chan struc
 	case <-c.closing:
 	case <-ctx.Done():
 	}
-	return c.ended(ctx, failures)
 }
 
 // withGrace returns a context for a request that may continue for a moment after ctx

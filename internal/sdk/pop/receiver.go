@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/filter"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -39,6 +40,10 @@ type Config struct {
 	// Adopt registers the consumer, so that the client closes it. It is called by the
 	// first Receive.
 	Adopt func(close func(ctx context.Context) error) (release func(), err error)
+
+	// GRPC makes a [Source] use that protocol. OnFirstAnswer is then called when [Source.Placed] may have changed.
+	GRPC          bool
+	OnFirstAnswer func()
 }
 
 // A receiver makes the requests of POP for some topics. It is the base of a [Consumer] and of a [Source].
@@ -55,6 +60,8 @@ type receiver struct {
 	memory    *account // nil unless it belongs to a [Source]
 	source    bool     // it belongs to a [Source]
 	ordered   bool
+	grpc      atomic.Bool
+	session   client.Session // set before grpc
 
 	calls   *run.Gate     // of the application
 	tasks   *run.Group    // work that close waits for
@@ -65,6 +72,8 @@ type receiver struct {
 	changed   chan struct{}   // closed, and replaced, when a target has changed
 	throttled map[string]bool // brokers that are not asked for messages
 	items     []*item         // of packed batches, not yet acknowledged
+	arrivals  []*arrival      // see poll.go
+	waiting   int             // calls that wait for one
 }
 
 // topic is one subscription.
@@ -82,8 +91,15 @@ type topic struct {
 	looked    bool          // whether the group has offsets
 	newGroup  bool          // it had none
 
-	route   *client.Route // the targets are those of; guarded by receiver.mu
-	targets []*target
+	route             *client.Route // the targets are those of; guarded by receiver.mu
+	targets           []*target
+	shrunk, refreshed time.Time // when a broker left the route, and when it was last looked for
+}
+
+func (t *topic) subscription() wire.Subscription {
+	return wire.Subscription{
+		Topic: t.wireName, Expr: string(t.expr), ExprType: string(t.exprType), Tags: t.tags.Names(), Codes: t.tags.Codes(), Version: t.version,
+	}
 }
 
 func newReceiver(cfg Config) (*receiver, error) {
@@ -111,11 +127,15 @@ func newReceiver(cfg Config) (*receiver, error) {
 }
 
 // CheckRoute returns a [rocketmq.ErrUnsupported] if a topic cannot be received by POP.
-func CheckRoute(topic string, route *client.Route) error {
+func CheckRoute(topic string, route *client.Route, grpc bool) error {
 	if route.Static() {
 		return fmt.Errorf("%w: topic %q is static, and brokers do not serve such topics by POP", rocketmq.ErrUnsupported, topic)
 	}
-	return route.NotThroughProxy("receiving by POP")
+	if route.Proxied && !grpc {
+		return fmt.Errorf("%w: receiving by POP does not work through the remoting port of Apache's proxy; give the client the option grpcmq.Enable, or connect to the name servers",
+			rocketmq.ErrUnsupported)
+	}
+	return nil
 }
 
 // followServers calls serverChanged until stop is called.
@@ -150,6 +170,9 @@ func (c *receiver) close(ctx context.Context, leave func() error) error {
 		errs = append(errs, fmt.Errorf("background work still runs: %w", err))
 	}
 	c.tasks.Cancel(rocketmq.ErrClosed)
+	if c.grpc.Load() { // last, because polls give back what they have
+		errs = append(errs, c.leaveSession(ctx))
+	}
 	return errors.Join(errs...)
 }
 

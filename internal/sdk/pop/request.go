@@ -38,7 +38,7 @@ func (c *receiver) pop(ctx context.Context, x *target, addr string, limit int, i
 	room := c.memory.answerRoom(c.maxFrame / 4 * 3)
 	c.mu.Lock()
 	req := c.popRequest(x.topic, x.sizes.fit(limit, room), invisible)
-	reserved := min(int64(req.MaxMsgs)*(x.sizes.expected()+chargePerMessage), max(room, x.sizes.largest+chargePerMessage))
+	reserved := x.sizes.reservation(int(req.MaxMsgs), room)
 	c.mu.Unlock()
 	if c.memory.reserve(ctx, reserved) != nil {
 		return nil

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
 // Source receives one topic for a consumer that is a member of the group by itself. Bodies come
@@ -30,6 +32,9 @@ func NewSource(cfg Config, ordered bool, share *budget.Budget) (*Source, error) 
 		return nil, err
 	}
 	c.source, c.ordered, c.memory = true, ordered, &account{budget: share}
+	if cfg.GRPC {
+		c.useGRPC(client.PushSession)
+	}
 	return &Source{c: c, noServers: c.followServers()}, nil
 }
 
@@ -38,8 +43,9 @@ func (s *Source) Receive(ctx context.Context, limit int, invisible time.Duration
 	return s.c.receive(ctx, limit, invisible)
 }
 
-// Start makes sure that all brokers know where the group starts, and refreshes the limits of attempts.
-func (s *Source) Start(ctx context.Context) error {
+// Start makes sure that all brokers know where the group starts, and refreshes the limits of attempts. Over
+// gRPC that may take a first poll, with this invisible time, which it does not wait for; see [Source.Placed].
+func (s *Source) Start(ctx context.Context, invisible time.Duration) error {
 	c := s.c
 	c.mu.Lock()
 	all := c.refreshLocked(nil)
@@ -47,7 +53,7 @@ func (s *Source) Start(ctx context.Context) error {
 		c.startLocked(x)
 	}
 	c.mu.Unlock()
-	if c.ordered {
+	if c.ordered && !c.cfg.GRPC {
 		s.watching.Do(func() { c.watches.Go(c.watchUnread) })
 	}
 	return errors.Join(run.Each(ctx, all, func(ctx context.Context, x *target) error {
@@ -56,7 +62,14 @@ func (s *Source) Start(ctx context.Context) error {
 		}
 		c.mu.Lock()
 		started, err := x.started, x.err
+		unplaced := started && c.cfg.GRPC && !x.placed
+		if unplaced && x.polls == 0 && !time.Now().Before(x.retryAt) { // a paused consumer does not receive
+			c.pollLocked(x, 1, invisible)
+		}
 		c.mu.Unlock()
+		if unplaced {
+			return err
+		}
 		if !started {
 			return cmp.Or(err, error(&noMaster{x.broker})) // without an error, the master has just changed
 		}
@@ -67,8 +80,27 @@ func (s *Source) Start(ctx context.Context) error {
 	})...)
 }
 
-// HasRoom reports whether the client's budget allows a call of Receive besides those that are running.
-func (s *Source) HasRoom(running int) bool { return s.c.memory.hasRoom(running, s.c.maxFrame) }
+// Placed reports whether all brokers know where the group starts.
+func (s *Source) Placed() bool {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	return !s.c.cfg.GRPC || !slices.ContainsFunc(s.c.topics[0].targets, func(x *target) bool { return !x.placed })
+}
+
+// How many calls of Receive are worth running during a backlog. Apache's brokers let one at a time read a queue,
+// but behind a proxy most of the time is spent on the way.
+const (
+	popsAtOnce  = 4
+	pollsAtOnce = 8
+)
+
+// HasRoom reports whether a call of Receive may run besides those that do.
+func (s *Source) HasRoom(running int) bool {
+	if s.c.cfg.GRPC { // an answer is decoded as it arrives, and needs no second copy
+		return running < pollsAtOnce && s.c.memory.hasRoom(running, s.c.maxFrame/2)
+	}
+	return running < popsAtOnce && s.c.memory.hasRoom(running, s.c.maxFrame)
+}
 
 // Throttle sets whether Receive leaves out a broker.
 func (s *Source) Throttle(broker string, on bool) {
@@ -108,7 +140,7 @@ func (s *Source) LostAttempts(broker string) int {
 	defer s.c.mu.Unlock()
 	for _, x := range s.c.topics[0].targets {
 		if x.broker == broker {
-			return x.sizes.lost()
+			return x.sizes.lostAttempts()
 		}
 	}
 	return 0

@@ -90,6 +90,9 @@ func (c *receiver) awaitFirstStarts(ctx context.Context, all []*target) {
 }
 
 func (c *receiver) start(ctx context.Context, at broker) error {
+	if c.grpc.Load() {
+		return c.startSession(ctx, at)
+	}
 	if !c.cfg.FromEarliest {
 		if err := c.startAtLatest(ctx, at); err != nil {
 			return err

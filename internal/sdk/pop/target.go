@@ -57,6 +57,7 @@ type target struct {
 	errSince   time.Time // the first of the failures in a row
 	answered   time.Time // the last POP that succeeded
 	rest       int64     // messages that the broker had left then
+	polling
 }
 
 // broker is a target with the address and the queues that it had at some time.
@@ -119,6 +120,11 @@ func (t *topic) setRoute(route *client.Route, late bool) {
 		}
 		x.queues, t.targets = []int32{q.ID}, append(t.targets, x)
 	}
+	if len(t.targets) < len(previous) {
+		t.shrunk = time.Now()
+	} else if len(t.targets) > len(previous) {
+		t.shrunk = time.Time{}
+	}
 }
 
 // serverChanged is called when a route has changed, and when the server at addr does not answer
@@ -173,6 +179,9 @@ func (c *receiver) backOff(x *target, addr string, err error) {
 		return
 	}
 	wait := failureDelays.Delay(x.failures)
+	if c.grpc.Load() {
+		wait = pollDelays.Delay(x.failures)
+	}
 	if fatal(err) {
 		wait = refusedDelay
 	} else if errors.Is(err, remoting.ErrGoAway) && x.failures == 0 {
@@ -198,7 +207,7 @@ func (c *receiver) backOff(x *target, addr string, err error) {
 // fatal reports whether a broker refused a request permanently.
 func fatal(err error) bool {
 	var be *rocketmq.BrokerError
-	return errors.As(err, &be) && !rocketmq.IsRetryable(be)
+	return errors.As(err, &be) && !rocketmq.IsRetryable(be) || errors.Is(err, rocketmq.ErrUnsupported)
 }
 
 // refusal returns the error for an unexpected response code.

@@ -19,6 +19,9 @@ func (p *Pipeline) anyQueue(r *record) bool {
 
 // choose sets the queue of the next attempt of a record, or nil after an error.
 func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (err error) {
+	if tb.route.GRPC || r.opts.byLink && tb.links != nil {
+		return p.chooseLink(tb, r, failed, now)
+	}
 	sel := r.opts.Selector
 	if sel == nil {
 		sel = p.cfg.Selector
@@ -40,7 +43,7 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 	case r.m.ShardingKey != "":
 		i = selector.HashIndex(r.m.ShardingKey, len(tb.queues))
 	default:
-		i = p.roundRobin(tb, failed, now)
+		i = p.roundRobin(tb, tb.refs, failed, now)
 	}
 	if r.to = nil; err == nil {
 		r.to = tb.refs[i]
@@ -52,7 +55,7 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 // message can go to any broker of its topic, or if that is not known without waiting.
 func (p *Pipeline) BrokerOf(m *rocketmq.Message) string {
 	tb := p.knownTable(m.Topic)
-	if tb == nil || m.ShardingKey == "" || tb.topic.selectorVaries.Load() {
+	if tb == nil || tb.route.GRPC || m.ShardingKey == "" || tb.topic.selectorVaries.Load() {
 		return ""
 	}
 	tb = p.forKeys(tb)
@@ -84,11 +87,11 @@ func (p *Pipeline) KnownBrokers(topic string) int {
 // roundRobin returns the index of the next queue in turn. It prefers brokers that are
 // not avoided, and among these the ones with the fewest failures in this send. Brokers
 // whose rejection was final come last.
-func (p *Pipeline) roundRobin(tb *table, failed history, now time.Time) int {
-	start := int(tb.topic.turn.Add(1)-1) % len(tb.refs)
-	i, ok := leastFailed(tb.refs, start, failed, func(b *broker) bool { return b.usable(now, p.cfg.Attempt) })
+func (p *Pipeline) roundRobin(tb *table, from []*queue, failed history, now time.Time) int {
+	start := int(tb.topic.turn.Add(1)-1) % len(from)
+	i, ok := leastFailed(from, start, failed, func(b *broker) bool { return b.usable(now, p.cfg.Attempt) })
 	if !ok {
-		i, _ = leastFailed(tb.refs, start, failed, func(*broker) bool { return true })
+		i, _ = leastFailed(from, start, failed, func(*broker) bool { return true })
 	}
 	return i
 }

@@ -8,6 +8,7 @@
 //	share.go        all rules for sharing a request
 //	operation.go    the queue, the connection and the retries of some records
 //	attempt.go      their request and its answer in the remoting protocol
+//	grpc.go         what differs when a link turns that into a gRPC call
 //
 // A send needs no goroutine, timer or context of its own. It writes the request
 // directly to the output buffer of the connection, and the goroutine that reads the

@@ -131,7 +131,7 @@ func (s *operation) connected() *remoting.Conn {
 	s.to = first.to
 	p.announce()
 	c := p.rt.Connected(first.ctx, s.to.addr)
-	if c != nil && isTimer(first.m) && !p.versions.of(s.to.addr, c).timers.Load() {
+	if c != nil && isTimer(first.m) && !s.to.isLink() && !p.versions.of(s.to.addr, c).timers.Load() {
 		return nil
 	}
 	return c
@@ -162,7 +162,7 @@ var errNoRouteInTime = fmt.Errorf("%w: no name server has given a route in time"
 
 // connect returns a connection to a broker that can take the records. It may choose another queue.
 func (s *operation) connect(ctx context.Context) (*remoting.Conn, error) {
-	if isTimer(s.records[0].m) {
+	if isTimer(s.records[0].m) && !s.to.isLink() {
 		return s.connectForTimer(ctx)
 	}
 	return s.connection(ctx)
@@ -332,6 +332,9 @@ func (s *operation) nextStep(ctx context.Context, err error) error {
 // does not if it has no replicas and the name servers still list it: then its disk is full, for
 // example.
 func (s *operation) mayGetMaster(now time.Time) bool {
+	if s.to.isLink() { // the proxy may choose another one
+		return s.p.cfg.Retries > 0
+	}
 	rt, ok := s.p.rt.CachedRoute(s.tb.topic.wire)
 	return !ok || rt.MasterOf(string(s.to.name)) != s.to.addr || s.p.cfg.Retries > 0 &&
 		(now.Sub(s.since) < client.ElectionTime || rt.Brokers[string(s.to.name)].Replicated())
@@ -468,6 +471,9 @@ func (h history) at(q *queue) (n int, final bool, last error) {
 func (s *operation) stored(now time.Time) error {
 	a := s.a
 	s.to.broker.noteSuccess(s.p.cfg.AvoidFor, now, now.Sub(s.began))
+	if at := s.records[0].opts.storedAt; at != nil {
+		*at = s.to.addr
+	}
 	if s.tb.borrowed {
 		s.p.rt.RefreshRoute(s.tb.topic.wire) // the broker has created the topic
 	}

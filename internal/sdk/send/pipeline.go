@@ -86,6 +86,10 @@ type Options struct {
 	SysFlag  int32                  // additional flags; ignored in batches
 	By       time.Time              // deadline, if not zero
 	IDs      []string               // if not nil, the ids of the messages, each of [IDLen] bytes
+
+	// Of half messages.
+	byLink   bool    // it goes over gRPC, although the route is from remoting
+	storedAt *string // gets the address that has answered
 }
 
 // Outcome describes the end of a send of one message.
@@ -111,6 +115,7 @@ type Pipeline struct {
 	encoder  encoder
 	inflater compress.Inflater
 	member   member
+	checks   checkSession
 	topics   topics
 	faults   faults
 	versions versions
@@ -265,7 +270,7 @@ func (p *Pipeline) Close(ctx context.Context) error {
 		p.cfg.Handle.AfterClose(p.awaitCallbacks)
 	}
 	if t := p.member.transactions.Load(); t != nil {
-		err = errors.Join(err, t.Close(ctx))
+		err = errors.Join(err, t.Close(ctx), p.endChecks(ctx))
 	}
 	if err == nil {
 		err = p.rt.FlushOutput(ctx)

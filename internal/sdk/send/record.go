@@ -162,7 +162,7 @@ func (p *Pipeline) encode(r *record, i int) error {
 	if v := m.Verbatim; v != nil {
 		r.givenID, r.flag = v.ID, v.Flag
 	}
-	r.body, r.sysFlag, r.compressible = m.Body, r.opts.SysFlag, p.encoder.compressor.Wants(m.Body)
+	r.body, r.sysFlag, r.compressible = m.Body, r.opts.SysFlag, p.encoder.compressor.Wants(m.Body) && !p.rt.OnlyGRPC()
 	p.classify(r)
 	if r.way != given || isTimer(m) {
 		r.props = appendProperties(r.props, m, r.id[:], r.opts.Extra)

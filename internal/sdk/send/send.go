@@ -77,7 +77,11 @@ func (s *operation) run(c *remoting.Conn) {
 	for ; c != nil; c = s.prepare() {
 		s.form()
 		if s.records[0].oneway {
-			s.a.oneway(s.records[0].ctx, c, s.until())
+			if s.to.isLink() {
+				s.startUnawaited(s.records[0].ctx, c)
+			} else {
+				s.a.oneway(s.records[0].ctx, c, s.until())
+			}
 			s.conclude()
 			continue
 		}

@@ -140,9 +140,10 @@ func (tb *table) batchKey(m *rocketmq.Message) string {
 }
 
 // sameHeader reports whether one header is right for two records. Its flags say whether all bodies are
-// compressed, and brokers up to 5.3 write its sharding key over that of each message.
+// compressed, and brokers up to 5.3 write its sharding key over that of each message. Over gRPC, the proxy
+// ignores the key of a batch when it chooses the queue.
 func (tb *table) sameHeader(a, b *record) bool {
-	return a.sysFlag == b.sysFlag && tb.batchKey(a.m) == tb.batchKey(b.m)
+	return a.sysFlag == b.sysFlag && tb.batchKey(a.m) == tb.batchKey(b.m) && (!tb.route.GRPC || a.m.ShardingKey == "")
 }
 
 // closeEnough is the part of its time that a record may lose without noticing a difference.

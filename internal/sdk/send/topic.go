@@ -43,6 +43,7 @@ type table struct {
 	route  *client.Route
 	queues []rocketmq.Queue // for selectors, with the topic name without the namespace
 	refs   []*queue         // one for each of queues
+	links  []*queue         // likewise, if the proxy can be reached over gRPC; see grpc.go
 	// listed and reversed have the same queues for selector.InRouteOrder and InReverseRouteOrder.
 	listed, reversed lineup
 	// borrowed is set if the route is the default topic's, because the topic
@@ -200,6 +201,7 @@ func (p *Pipeline) makeTable(ctx context.Context, name string) (*table, error) {
 		tb.lingering.tb = tb
 		tb.queues, tb.refs = p.build(tb, name, rt.Publish)
 		tb.lineUp(rt.Listed)
+		p.addLinks(tb, name)
 		if !borrowed {
 			p.addKeyed(tb, name, tb.made)
 		}
@@ -227,14 +229,18 @@ func (p *Pipeline) build(tb *table, name string, from []client.Queue) (public []
 			continue // the broker will create only the requested number of queues
 		}
 		host := tb.route.Host(in.Broker, in.ID)
-		q := &queue{Queue: rocketmq.Queue{Topic: name, Broker: in.Broker, ID: int(in.ID)}, tb: tb, name: []byte(host), addr: tb.route.MasterOf(host)}
-		q.broker = p.faults.broker(master{host, q.addr})
-		shared, _ := tb.topic.sharing.LoadOrStore(q.broker, new(sharing))
-		q.sharing = shared.(*sharing)
-		q.waiting.tb, q.waiting.to, q.lingering.tb, q.lingering.to = tb, q, tb, q
+		q := p.newQueue(tb, rocketmq.Queue{Topic: name, Broker: in.Broker, ID: int(in.ID)}, host, tb.route.MasterOf(host))
 		public, queues = append(public, q.Queue), append(queues, q)
 	}
 	return public, queues
+}
+
+func (p *Pipeline) newQueue(tb *table, public rocketmq.Queue, host, addr string) *queue {
+	q := &queue{Queue: public, tb: tb, name: []byte(host), addr: addr, broker: p.faults.broker(master{host, addr})}
+	shared, _ := tb.topic.sharing.LoadOrStore(q.broker, new(sharing))
+	q.sharing = shared.(*sharing)
+	q.waiting.tb, q.waiting.to, q.lingering.tb, q.lingering.to = tb, q, tb, q
+	return q
 }
 
 // noMasterError is returned by a send that has waited in vain for a master of these brokers.

@@ -45,6 +45,7 @@ func (p *Pipeline) HandleTransactions(t *Transactions) error {
 		return rocketmq.ErrClosed
 	}
 	defer p.gate.Leave()
+	p.checks.init(p.encoder.group)
 	p.member.transactions.Store(t)
 	p.announce()
 	return nil
@@ -53,18 +54,24 @@ func (p *Pipeline) HandleTransactions(t *Transactions) error {
 // UnprefixGroup takes the namespace out of the name of the producer group. It must be called first.
 func (p *Pipeline) UnprefixGroup() { p.encoder.group = []byte(p.cfg.Group) }
 
-// RequestChecks makes Apache's proxy join the group at the brokers of a topic. It does that for every
+// RequestChecks makes Apache's proxy ask the brokers of a topic for checks. Its remoting port does that for every
 // half message before it looks for the broker, so this one has neither a broker nor a valid queue.
 func (p *Pipeline) RequestChecks(ctx context.Context, topic string) error {
 	route, err := p.rt.Route(ctx, topic)
 	if err != nil || len(route.Publish) == 0 {
 		return err
 	}
+	var byLink error
+	if p.rt.MayUseGRPC() {
+		if byLink = p.requestChecksByLink(ctx, route); route.GRPC {
+			return byLink
+		}
+	}
 	_, err = p.rt.Exchange(ctx, route.MasterOf(route.Publish[0].Broker), &wire.Command{Code: wire.ReqSendMessageV2, Ext: &wire.SendRequest{
 		Group: p.encoder.group, Topic: []byte(topic), DefaultTopic: []byte(wire.TopicDefault), QueueID: math.MaxInt32,
 		Properties: wire.AppendProperty(nil, wire.PropTranMsg, "true"),
 	}})
-	return err
+	return errors.Join(err, byLink)
 }
 
 // isHalf reports whether o is that of a half message.
@@ -112,7 +119,16 @@ func (p *Pipeline) sendHalf(ctx context.Context, m *rocketmq.Message, immunity t
 	if _, prioritized := m.Priority.Level(); prioritized || !m.Delay.IsZero() || m.ReplyTo != nil {
 		return Half{}, p.Reject(ctx, fmt.Errorf("%w: topic %q: the message of a transaction cannot be delayed, have a priority or be a reply", rocketmq.ErrInvalidMessage, m.Topic), m)
 	}
-	if err := p.ensureKnown(ctx, m, Options{Accepted: true}, p.rt.EnsureKnownToMasters); err != nil {
+	o := Options{Accepted: true, SysFlag: wire.SysTranPrepared, storedAt: new(string)}
+	err := p.ensureKnown(ctx, m, Options{Accepted: true}, func(ctx context.Context, topic string) {
+		if route, ok := p.rt.CachedRoute(topic); ok {
+			o.byLink = p.halfByLink(ctx, route, m)
+		}
+		if !o.byLink {
+			p.rt.EnsureKnownToMasters(ctx, topic)
+		}
+	})
+	if err != nil {
 		return Half{}, err
 	}
 	var room [256]byte
@@ -121,9 +137,13 @@ func (p *Pipeline) sendHalf(ctx context.Context, m *rocketmq.Message, immunity t
 	if immunity > 0 {
 		props = wire.AppendProperty(props, wire.PropCheckImmunitySeconds, strconv.FormatInt(int64((immunity+time.Second-1)/time.Second), 10))
 	}
-	res, err := p.Send(ctx, m, Options{Accepted: true, Extra: props, SysFlag: wire.SysTranPrepared})
+	o.Extra = props
+	res, err := p.Send(ctx, m, o)
 	if res.Status == rocketmq.SendUnknown {
 		return Half{}, err
+	}
+	if p.rt.IsLink(*o.storedAt) { // only that proxy knows where the message is
+		return Half{SendResult: res, Message: m, ShardingKey: m.ShardingKey, Addr: *o.storedAt}, err
 	}
 	addr, offset, perr := wire.ParseOffsetMsgID(res.OffsetID)
 	if perr != nil {
@@ -161,6 +181,7 @@ func (p *Pipeline) ensureKnown(ctx context.Context, m *rocketmq.Message, o Optio
 type Decision struct {
 	Outcome    int32  // wire.SysTranCommit, wire.SysTranRollback, or 0 if it is not known
 	ID         string // of the message, and of the transaction
+	ProxyID    string // the name of the transaction at a gRPC proxy
 	Topic      string
 	Broker     string // name; "" if not known
 	Addr       string // where the half message was stored, or the check came from
@@ -177,14 +198,14 @@ type Decision struct {
 // Decision returns the decision about h. It stays valid if the message is changed.
 func (h *Half) Decision(outcome int32) *Decision {
 	return &Decision{
-		Outcome: outcome, ID: h.MessageID, Topic: h.Queue.Topic, Broker: h.Broker, Addr: h.Addr, HalfOffset: h.Offset, LogOffset: h.LogOffset,
+		Outcome: outcome, ID: h.MessageID, ProxyID: h.TransactionID, Topic: h.Queue.Topic, Broker: h.Broker, Addr: h.Addr, HalfOffset: h.Offset, LogOffset: h.LogOffset,
 		Tag: h.Message.Tag, Keys: slices.Clone(h.Message.Keys),
 	}
 }
 
 // ErrProxied is the error of a decision that Apache's proxy has taken. It answers with success in any
 // case, but only forwards the answers to checks.
-var ErrProxied = fmt.Errorf("%w: Apache's proxy confirms no outcome of a transaction, it takes effect with the broker's next check", rocketmq.ErrUnsupported)
+var ErrProxied = fmt.Errorf("%w: the remoting port of Apache's proxy confirms no outcome of a transaction, it takes effect with the broker's next check; grpcmq.Enable avoids that", rocketmq.ErrUnsupported)
 
 // Decide sends a decision and waits until the broker has carried it out. It does not
 // wait if the outcome is not known: the broker does not answer that. It works as long
@@ -226,9 +247,13 @@ func (r *masterRequest) decide(ctx context.Context, d *Decision, by time.Time) (
 	if err != nil {
 		return true, err
 	}
+	id, byLink := d.ID, p.rt.IsLink(addr)
+	if byLink {
+		id = d.ProxyID
+	}
 	cmd := &wire.Command{Code: wire.ReqEndTransaction, Ext: &wire.EndTransactionRequest{
 		Group: string(p.encoder.group), TranStateOffset: d.HalfOffset, CommitLogOffset: d.LogOffset, CommitOrRollback: d.Outcome, FromCheck: d.FromCheck,
-		MsgID: d.ID, TransactionID: d.ID, Topic: r.topic, BrokerName: d.Broker,
+		MsgID: d.ID, TransactionID: id, Topic: r.topic, BrokerName: d.Broker,
 	}}
 	if d.Outcome == 0 {
 		return true, c.CallOneway(cmd)
@@ -238,7 +263,7 @@ func (r *masterRequest) decide(ctx context.Context, d *Decision, by time.Time) (
 		return errors.Is(err, remoting.ErrGoAway), err
 	}
 	switch {
-	case f.Code == wire.RespSuccess && !d.FromCheck && p.rt.IsProxy(addr):
+	case f.Code == wire.RespSuccess && !d.FromCheck && !byLink && p.rt.IsProxy(addr):
 		return false, ErrProxied
 	case f.Code == wire.RespSuccess:
 		return false, nil
@@ -262,6 +287,9 @@ func (r *masterRequest) decide(ctx context.Context, d *Decision, by time.Time) (
 // route does not say, because the topic is new or this producer does not send to it:
 // another broker may have taken over the address of one that is gone.
 func (p *Pipeline) holder(topic string, d *Decision) (string, error) {
+	if p.rt.IsLink(d.Addr) {
+		return d.Addr, nil
+	}
 	rt, known := p.rt.CachedRoute(topic)
 	if known {
 		if addr := rt.MasterOf(d.Broker); addr != "" {

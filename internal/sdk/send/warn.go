@@ -12,6 +12,7 @@ import (
 type warnings struct {
 	keyedBy  atomic.Pointer[table] // the queues over which keys were last distributed
 	oneway   atomic.Bool
+	levels   atomic.Bool  // of delays, over gRPC
 	repeatAt atomic.Int64 // as UnixNano
 }
 

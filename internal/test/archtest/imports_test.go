@@ -24,9 +24,9 @@ const (
 // sides places each directory, with everything below it. The longest match counts. "" is the root
 // package alone.
 var sides = map[string]side{
-	"": sdk, "producer": sdk, "consumer": sdk, "txn": sdk, "admin": sdk, "selector": sdk, "rebalance": sdk, "sqlmq": sdk,
+	"": sdk, "producer": sdk, "consumer": sdk, "txn": sdk, "admin": sdk, "selector": sdk, "rebalance": sdk, "sqlmq": sdk, "grpcmq": sdk,
 	"internal/sdk": sdk, "internal/console": sdk, "internal/doctor": sdk, "internal/grpc/proxy": sdk,
-	"internal/client": belowRoot,
+	"internal/client": belowRoot, "internal/grpc/link": belowRoot,
 	"internal/broker": server, "internal/namesrv": server, "internal/server": server,
 	"internal/wire": protocol, "internal/remoting": protocol, "internal/filter": protocol, "internal/alloc": protocol,
 	"internal/compress": protocol, "internal/grpc/h2": protocol, "internal/grpc/pb": protocol,
@@ -64,7 +64,7 @@ var onlyIn = map[string][]string{
 	"github.com/urfave/cli":                {"cmd/rmq"},
 	"go.yaml.in/yaml":                      {"internal/server/acl"},
 	"golang.org/x/net":                     {"internal/grpc/h2"},
-	"connectrpc.com/connect":               {"internal/grpc/proxy", "internal/test/grpctest"},
+	"connectrpc.com/connect":               {"internal/grpc/proxy", "internal/grpc/link", "internal/test/grpctest"},
 	"testing":                              {"internal/test", "interop"},
 	"log":                                  {"examples", "cmd"},
 	"flag":                                 {"examples", "cmd"},

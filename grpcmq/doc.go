@@ -1,0 +1,58 @@
+// Package grpcmq lets a client speak the gRPC protocol of RocketMQ 5, which Apache's proxy and cloud services
+// offer. It takes one option. Producers, consumers and all other options stay as they are:
+//
+//	client, err := rocketmq.NewClient(rocketmq.WithNameServers("proxy.example.com:8081"), grpcmq.Enable())
+//
+// Programs that do not import this package contain neither protobuf nor HTTP/2. TLS is off unless the client has
+// [rocketmq.WithTLS].
+//
+// # At a port with both protocols
+//
+// Behind the proxy's port 8080, consumer.Pop and consumer.Simple use gRPC. So do transactions, which makes their
+// commits take effect at once, unless they have a sharding key, the producer has a selector, or the topic is not of the
+// type TRANSACTION. Everything else uses remoting. The protocols put a key into different queues, so keyed
+// messages never change theirs. Pop and Simple can start from Earliest there.
+//
+// # Sending over gRPC
+//
+// All ways to send work. The proxy chooses the queue and does not name it, so the Queue of a result has no broker
+// and the ID -1, and there is no OffsetID. Messages with a sharding key go one at a time for each key, and
+// share no request. Bodies are not compressed.
+//
+// A delay is sent as a time, by the clock of the sender, and Apache's proxy takes at most a day. A level of
+// [rocketmq.DelayLevel] has its default delay. The proxy also limits sharding keys to 63 bytes, and properties to 16 KiB
+// without control characters.
+//
+// A commit counts as confirmed when the proxy has passed it on. If it is lost after that, or comes more than 30 s after
+// its message, a check decides. So the commits of a key may take effect in another order. Checks go to any producer
+// of the topic. A producer answers only those about messages that its group has sent with this module, but the
+// official clients answer all. So give each producer group a topic of its own.
+//
+// # Consuming over gRPC
+//
+// consumer.Push and consumer.Ordered work as a consumer.Pop does, without and with InOrder, and can share a group with
+// the official clients. Over gRPC all of these, and consumer.Simple, differ as follows:
+//
+//   - The group decides about order. An ordered consumer needs one with consumeMessageOrderly=true.
+//   - With ByKey, a key holds back the other keys of its queue after at most 32 messages.
+//   - The proxy makes a dead letter of a message that has had the attempts of its group, whatever WithMaxAttempts
+//     allows. Attempts that an ordered member makes by itself do not count.
+//   - Dead letters have no reason; the log has it.
+//   - Retries that a pulling member has left in the group's retry topic are not read.
+//   - Queues that are added are read from their beginning only while that is in the broker's memory.
+//   - Ready waits for the first answer of each broker, which takes 5 s at Apache's proxy if there is no message.
+//   - An invisible time below 10 s costs a further request for each message.
+//   - Health does not know the lag, and members answer no questions of admin tools, so they cannot skip a message.
+//     An ordered member learns of a reset with its next messages.
+//
+// # What gRPC lacks
+//
+// These fail with [rocketmq.ErrUnsupported], and the error names the remedy:
+//
+//   - choosing a queue: selectors, producer.To and producer.WithKeepQueues
+//   - requests and replies, and the flag of [rocketmq.Verbatim]
+//   - transactions in a topic that is not of the type TRANSACTION, because it would get no checks
+//   - any start position but [rocketmq.Latest], which reads a young queue from its beginning
+//   - consumer.Broadcast, WithStrategy, OnRebalance, LitePull and Pull
+//   - package admin
+package grpcmq

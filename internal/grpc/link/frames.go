@@ -1,0 +1,121 @@
+package link
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// maxRequests is how many requests are on their way. Further ones wait in the output of the connection.
+const maxRequests = 512
+
+// serve reads the requests of the client, and makes a call for each.
+func (l *link) serve(context.Context) {
+	in, room := bufio.NewReader(l.far), make(chan struct{}, maxRequests)
+	for {
+		f, err := readFrame(in, l.cfg.MaxFrame)
+		if err != nil {
+			l.end(err)
+			return
+		}
+		if f.IsResponse() {
+			continue
+		}
+		select {
+		case room <- struct{}{}:
+		case <-l.life.Done():
+			return
+		}
+		l.cfg.Tasks.Go(func(context.Context) {
+			defer func() { <-room }()
+			l.answer(f)
+		})
+	}
+}
+
+func readFrame(in *bufio.Reader, limit int) (*wire.Frame, error) {
+	head, err := in.Peek(wire.FrameHead)
+	if err != nil {
+		return nil, err
+	}
+	size, err := wire.FrameSize(head, limit)
+	if err != nil {
+		return nil, err
+	}
+	b, f := make([]byte, size), new(wire.Frame)
+	if _, err := io.ReadFull(in, b); err != nil {
+		return nil, err
+	}
+	return f, f.Decode(b)
+}
+
+// answer carries out a request. The call has no deadline: the client keeps that, and ends a silent link.
+func (l *link) answer(f *wire.Frame) {
+	var resp wire.Command
+	var err error
+	switch ctx := l.life; f.Code {
+	case wire.ReqGetRouteInfoByTopic:
+		resp, err = l.answerRoute(ctx, f)
+	case wire.ReqSendMessageV2, wire.ReqSendBatchMessage:
+		resp, err = l.send(ctx, f)
+	case wire.ReqEndTransaction:
+		err = l.endTransaction(ctx, f)
+	case wire.ReqRecallMessage:
+		resp, err = l.recall(ctx, f)
+	case wire.ReqUnregisterClient: // only sessions are registered
+	case wire.ReqHeartBeat:
+		err = l.ping(ctx)
+	default:
+		if err = l.ping(ctx); err == nil { // probes take any answer for a sign of life
+			err = l.unsupported("gRPC has no such request")
+		}
+	}
+	r, isRefusal := errors.AsType[*refused](err)
+	switch {
+	case isRefusal && resp.Ext == nil:
+		resp = wire.Command{Code: r.code, Remark: r.remark}
+	case isRefusal: // stored, but not durable
+		resp.Code, resp.Remark = r.code, r.remark
+	case errors.Is(err, remoting.ErrGoAway):
+		resp = wire.Command{Code: wire.RespGoAway}
+	case err != nil:
+		resp = wire.Command{Code: wire.RespSystemError, Remark: err.Error()}
+	}
+	if !f.IsOneway() && l.life.Err() == nil {
+		l.reply(f.Opaque, resp)
+	}
+}
+
+func (l *link) unsupported(why string) error {
+	return l.refuse("gRPC", wire.RespRequestCodeNotSupported, why+"; "+client.UseRemoting)
+}
+
+// ping returns nil if the proxy answers at all.
+func (l *link) ping(ctx context.Context) error {
+	resp, err := call(ctx, l, l.methods.heartbeat, l.cfg.ClientID, &pb.HeartbeatRequest{ClientType: pb.ClientType_PRODUCER})
+	if resp != nil {
+		return nil
+	}
+	return err
+}
+
+func (l *link) reply(opaque int32, resp wire.Command) {
+	l.write(resp.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: opaque, Encoding: wire.Binary}))
+}
+
+// tell sends the client a one-way request, as a broker would.
+func (l *link) tell(req wire.Command) {
+	l.write(req.Append(nil, wire.Head{Flag: wire.FlagOneway, Encoding: wire.Binary}))
+}
+
+func (l *link) write(frame []byte) {
+	l.writing.Take()
+	defer l.writing.Release()
+	_, _ = l.far.Write(frame) // only the end of the link fails it
+}

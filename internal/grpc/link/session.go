@@ -1,0 +1,334 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// heartbeatEvery is that of the official clients.
+const heartbeatEvery = 10 * time.Second
+
+// A session is a producer or consumer that the proxy knows by its settings. The invariant is that they name all
+// topics while stream is not nil. Whoever finds it nil sends them again, on a new stream.
+type session struct {
+	client.Session
+	id   string
+	turn run.Turn // for changes of the settings
+
+	// link.mu guards these. They are changed with the turn, except that anybody may end the stream.
+	topics map[string]*pb.FilterExpression
+	stream *stream
+	group  client.GroupSettings
+	stale  bool // the settings also name topics that were removed
+	left   bool // it is not in link.sessions any more
+}
+
+// stream is a Telemetry call whose settings the proxy has answered.
+type stream struct {
+	*connect.BidiStreamForClient[pb.TelemetryCommand, pb.TelemetryCommand]
+	cancel context.CancelFunc
+}
+
+func (l *link) idOf(s client.Session) string { return l.cfg.ClientID + "@" + s.Name }
+
+// Join implements [client.Link].
+func (l *link) Join(ctx context.Context, of client.Session, sub wire.Subscription) (client.GroupSettings, error) {
+	filter := filterOf(sub)
+	for {
+		l.mu.Lock()
+		s := l.sessions[of.Name]
+		if s == nil {
+			s = &session{Session: of, id: l.idOf(of), turn: run.NewTurn(), topics: make(map[string]*pb.FilterExpression)}
+			l.sessions[of.Name] = s
+		}
+		group, ok := s.group, s.has(sub.Topic, filter)
+		l.mu.Unlock()
+		if ok {
+			return group, nil
+		}
+		if group, err := l.change(ctx, s, sub.Topic, filter); err != errLeft {
+			return group, err
+		}
+	}
+}
+
+// has reports whether the proxy knows of a topic with a filter. link.mu is held.
+func (s *session) has(topic string, filter *pb.FilterExpression) bool {
+	f := s.topics[topic]
+	return s.stream != nil && f != nil && f.Type == filter.Type && f.Expression == filter.Expression
+}
+
+func filterOf(sub wire.Subscription) *pb.FilterExpression {
+	if sub.ExprType == wire.ExprSQL {
+		return &pb.FilterExpression{Type: pb.FilterType_SQL, Expression: sub.Expr}
+	}
+	return &pb.FilterExpression{Type: pb.FilterType_TAG, Expression: sub.Expr}
+}
+
+// RequestChecks implements [client.Link].
+func (l *link) RequestChecks(ctx context.Context, s client.Session, topic string) error {
+	ctx, cancel := l.limited(ctx)
+	defer cancel()
+	err := l.requireChecks(ctx, topic)
+	if err == nil {
+		_, err = l.Join(ctx, s, wire.Subscription{Topic: topic})
+	}
+	return err
+}
+
+// Leave implements [client.Link].
+func (l *link) Leave(ctx context.Context, of client.Session, topic string) error {
+	l.mu.Lock()
+	s := l.sessions[of.Name]
+	l.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	if _, err := l.change(ctx, s, topic, nil); err != errLeft {
+		return err
+	}
+	return nil
+}
+
+func (l *link) hasProducer(group string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.sessions {
+		if s.Kind == client.ProducerSession && s.Group == group {
+			return true
+		}
+	}
+	return false
+}
+
+var errLeft = errors.New("the session has ended")
+
+// change sets the filter of a topic, and tells the proxy unless that knows already. A topic that the proxy refuses
+// is not added, or it would spoil the settings of the others. Without a filter it removes the topic, which the
+// proxy learns later. Without a topic it brings the proxy up to date.
+func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.FilterExpression) (group client.GroupSettings, err error) {
+	ctx, cancel := l.limited(ctx)
+	defer cancel()
+	if began := time.Now(); s.turn.TakeContext(ctx) != nil {
+		return group, l.failure(ctx, "Telemetry", began, ctx.Err())
+	}
+	defer s.turn.Release()
+
+	l.mu.Lock()
+	var told bool
+	switch {
+	case topic == "":
+		told = s.stream != nil && !s.stale
+	case filter == nil:
+		delete(s.topics, topic)
+		told, s.stale = true, true
+	default:
+		told = s.has(topic, filter)
+	}
+	old, left, group := s.stream, s.left, s.group
+	l.mu.Unlock()
+	switch {
+	case left:
+		return group, errLeft
+	case filter == nil && len(s.topics) == 0:
+		return group, l.terminate(ctx, s, old)
+	case told:
+		return group, nil
+	}
+
+	topics := maps.Clone(s.topics)
+	if filter != nil {
+		topics[topic] = filter
+	}
+	st, group, err := l.announce(ctx, s, topics)
+	if err != nil {
+		return group, err
+	}
+	l.mu.Lock()
+	s.topics, s.stream, s.group, s.stale = topics, st, group, false
+	l.mu.Unlock()
+	old.close()
+	if !l.cfg.Tasks.Go(func(context.Context) { l.obey(s, st) }) {
+		st.cancel()
+	}
+	return group, nil
+}
+
+// terminate ends a session. The caller has its turn.
+func (l *link) terminate(ctx context.Context, s *session, st *stream) error {
+	defer func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		s.left, s.stream = true, nil
+		delete(l.sessions, s.Name)
+	}()
+	st.close()
+	req := new(pb.NotifyClientTerminationRequest)
+	if s.Kind != client.ProducerSession {
+		req.Group = l.resource(s.Group)
+	}
+	_, err := call(ctx, l, l.methods.terminate, s.id, req)
+	if _, answered := errors.AsType[*refused](err); answered { // it does not know the session
+		return nil
+	}
+	return err
+}
+
+// announce opens a stream, sends settings and waits for the answer.
+func (l *link) announce(ctx context.Context, s *session, topics map[string]*pb.FilterExpression) (_ *stream, group client.GroupSettings, err error) {
+	life, cancel := context.WithCancel(l.life)
+	st, began := &stream{l.methods.telemetry.CallBidiStream(life), cancel}, time.Now()
+	l.describe(st.RequestHeader(), s.id)
+	stop := context.AfterFunc(ctx, cancel)
+	defer func() {
+		if !stop() && err == nil {
+			err = l.failure(ctx, "Telemetry", began, ctx.Err())
+		}
+		if err != nil {
+			st.end()
+		}
+	}()
+	_ = st.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: l.settings(s, topics)}}) // Receive has the reason
+	for {
+		cmd, err := st.Receive()
+		if err != nil {
+			return nil, group, l.failure(ctx, "Telemetry", began, err)
+		}
+		if status := cmd.GetStatus(); status != nil && status.Code != pb.Code_OK {
+			return nil, group, l.refusal("Telemetry", status)
+		}
+		if answer := cmd.GetSettings(); answer != nil {
+			return st, client.GroupSettings{FIFO: answer.GetSubscription().GetFifo(), Attempts: int(answer.GetBackoffPolicy().GetMaxAttempts())}, nil
+		}
+	}
+}
+
+var clientTypes = [...]pb.ClientType{
+	client.ProducerSession: pb.ClientType_PRODUCER, client.PushSession: pb.ClientType_PUSH_CONSUMER, client.SimpleSession: pb.ClientType_SIMPLE_CONSUMER,
+}
+
+func (l *link) settings(s *session, topics map[string]*pb.FilterExpression) *pb.Settings {
+	host, _ := os.Hostname()
+	settings := &pb.Settings{
+		ClientType: new(clientTypes[s.Kind]), AccessPoint: l.endpoints(), RequestTimeout: durationpb.New(l.cfg.Timeout),
+		UserAgent: &pb.UA{Language: pb.Language_GOLANG, Version: clientVersion, Platform: runtime.GOOS, Hostname: host},
+	}
+	pub := new(pb.Publishing)
+	// The group decides about order. This only counts while the proxy cannot look it up.
+	sub := &pb.Subscription{Group: l.resource(s.Group), Fifo: new(s.Ordered), LongPollingTimeout: durationpb.New(pollTime)}
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		pub.Topics = append(pub.Topics, l.resource(name))
+		sub.Subscriptions = append(sub.Subscriptions, &pb.SubscriptionEntry{Topic: l.resource(name), Expression: topics[name]})
+	}
+	if settings.PubSub = (&pb.Settings_Subscription{Subscription: sub}); s.Kind == client.ProducerSession {
+		settings.PubSub = &pb.Settings_Publishing{Publishing: pub}
+	}
+	return settings
+}
+
+// obey carries out the commands of the proxy until the stream ends.
+func (l *link) obey(s *session, st *stream) {
+	defer st.end()
+	defer l.forget(s, st)
+	for {
+		cmd, err := st.Receive()
+		if err != nil {
+			return
+		}
+		answer := &pb.TelemetryCommand{Status: &pb.Status{Code: pb.Code_NOT_IMPLEMENTED, Message: "this client answers no questions over gRPC"}}
+		switch c := cmd.Command.(type) {
+		case *pb.TelemetryCommand_RecoverOrphanedTransactionCommand:
+			l.passCheck(c.RecoverOrphanedTransactionCommand)
+		case *pb.TelemetryCommand_PrintThreadStackTraceCommand:
+			answer.Command = &pb.TelemetryCommand_ThreadStackTrace{ThreadStackTrace: &pb.ThreadStackTrace{Nonce: c.PrintThreadStackTraceCommand.GetNonce()}}
+		case *pb.TelemetryCommand_VerifyMessageCommand:
+			answer.Command = &pb.TelemetryCommand_VerifyMessageResult{VerifyMessageResult: &pb.VerifyMessageResult{Nonce: c.VerifyMessageCommand.GetNonce()}}
+		}
+		if answer.Command != nil {
+			_ = st.Send(answer) // Receive fails, too
+		}
+	}
+}
+
+// forget notes that the proxy may not have the settings that were sent on st.
+func (l *link) forget(s *session, st *stream) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s.stream == st {
+		s.stream = nil
+	}
+}
+
+// lost is called when the proxy has shown that it does not know a session.
+func (l *link) lost(name string) {
+	l.mu.Lock()
+	var st *stream
+	if s := l.sessions[name]; s != nil {
+		st, s.stream = s.stream, nil
+	}
+	l.mu.Unlock()
+	st.close()
+}
+
+// close asks the proxy to end a stream, which may be nil. Apache's logs an error for one that is cancelled.
+func (st *stream) close() {
+	if st != nil {
+		_ = st.CloseRequest()
+	}
+}
+
+func (st *stream) end() {
+	st.cancel()
+	_ = errors.Join(st.CloseRequest(), st.CloseResponse())
+}
+
+// keepSessions sends heartbeats, and the settings of sessions that the proxy has lost.
+func (l *link) keepSessions(context.Context) {
+	for clock.Sleep(l.life, clock.Real(), heartbeatEvery) {
+		l.mu.Lock()
+		all := slices.Collect(maps.Values(l.sessions))
+		l.mu.Unlock()
+		if len(all) == 0 || l.cfg.BeforeCall(l.life) != nil {
+			continue
+		}
+		// The pool sees nothing of sessions, and would close the link as idle.
+		l.tell(wire.Command{Code: wire.ReqNotifyConsumerIdsChanged, Ext: &wire.GroupRequest{Group: wire.GroupPing}})
+		run.Each(l.life, all, func(ctx context.Context, s *session) error {
+			if err := l.beat(ctx, s); err != nil && err != errLeft && ctx.Err() == nil {
+				l.cfg.Logger.Warn("heartbeats failed, will retry", "addr", l.cfg.Addr, "group", s.Group, "err", err)
+			}
+			return nil
+		})
+	}
+}
+
+func (l *link) beat(ctx context.Context, s *session) error {
+	ctx, cancel := l.limited(ctx)
+	defer cancel()
+	req := &pb.HeartbeatRequest{ClientType: clientTypes[s.Kind]}
+	if s.Kind != client.ProducerSession {
+		req.Group = l.resource(s.Group)
+	}
+	_, err := call(ctx, l, l.methods.heartbeat, s.id, req)
+	if hasStatus(err, pb.Code_UNRECOGNIZED_CLIENT_TYPE) {
+		l.lost(s.Name)
+	} else if err != nil {
+		return err
+	}
+	_, err = l.change(ctx, s, "", nil)
+	return err
+}

@@ -1,0 +1,63 @@
+package consume
+
+import (
+	"context"
+	"errors"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// gRPC can only pop. A consumer that uses it has a [poppedTopic] for each subscription and nothing else: no
+// retry topic, no locks, and no membership besides the session of these sources.
+
+// ErrPulls is the error of a consumer that has to pull, at a gRPC port.
+var ErrPulls = client.NotOverGRPC("pulling", "use consumer.Simple")
+
+// chooseProtocol makes the consumer use gRPC if there is nothing else, or if it pops behind a proxy.
+func (c *HandlerConsumer) chooseProtocol(ctx context.Context) error {
+	rt := c.cfg.Runtime
+	switch has, err := rt.HasGRPC(ctx); {
+	case !has:
+		return err
+	case rt.OnlyGRPC() && c.hc.NeedsRemoting != nil:
+		return c.hc.NeedsRemoting
+	case !rt.OnlyGRPC() && c.role.consumeType != wire.ConsumePop:
+		return nil
+	}
+	c.tuning.Lock()
+	defer c.tuning.Unlock()
+	c.grpc, c.locks, c.ownership = true, nil, &popped{c}
+	c.topics.remove(c.retries.topic)
+	for _, t := range c.topics.all() {
+		t.owner = c.ownership
+	}
+	return nil
+}
+
+// placed reports whether all brokers know where the group starts. Over gRPC only their first answers show that.
+func (c *core) placed() bool {
+	for _, s := range sourcesIn[*poppedTopic](&c.table, assigned) {
+		if !s.src.Placed() {
+			return false
+		}
+	}
+	return true
+}
+
+// forward makes a message a dead letter over gRPC.
+func (s *poppedTopic) forward(ctx context.Context, m cache.Message) error {
+	for _, r := range s.receipts() {
+		if r.page != m.Page || r.handle(m.Index) == nil {
+			continue
+		}
+		err := r.handle(m.Index).DeadLetter(ctx)
+		if !errors.Is(err, rocketmq.ErrHandle) {
+			return err
+		}
+	}
+	s.c.log.Warn("a message is visible again before it has become a dead letter, so it is handled once more", "message", m.View)
+	return nil
+}

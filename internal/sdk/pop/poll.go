@@ -1,0 +1,303 @@
+package pop
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/retry"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// gRPC has no request that only watches, and an empty poll lasts for seconds. So polls run in the background, one
+// for each target at least, and their answers wait in receiver.arrivals for a call of Receive. The invariant is that
+// each arrival is taken, or given back by the goroutine of its poll.
+//
+// A target whose last answer was full probably answers at once. Such targets get only as many polls as there are
+// waiting calls, so that a backlog brings no more than was asked for.
+const (
+	// atOnce is how long a poll of such a target counts as the answer to a waiting call.
+	atOnce = 50 * time.Millisecond
+	// keptFor is how long an arrival waits for a call.
+	keptFor = 3 * time.Second
+	// underWay is how long before its arrival the broker is taken to have hidden a message.
+	underWay = 100 * time.Millisecond
+	// missedFor is how long routes are refreshed for a broker that has left them.
+	missedFor = 10 * time.Minute
+)
+
+// pollDelays are short because nothing tells when a broker behind a proxy is back.
+var pollDelays = retry.Policy{Min: 100 * time.Millisecond, Max: time.Second}
+
+// polling is the state of a target over gRPC. receiver.mu guards it.
+type polling struct {
+	polls    int       // that are on their way
+	polledAt time.Time // when the last one began
+	fifo     bool      // the group has that order
+	full     bool      // the last answer had all that was asked for
+	placed   bool      // the group has its offsets at the broker
+	attempts []string  // of ordered polls without an answer; a broker repeats its answer for the same id
+}
+
+// An arrival is messages of one answer that no call has taken yet.
+type arrival struct {
+	x     *target
+	got   []*Delivery   // guarded by receiver.mu
+	taken chan struct{} // closed when got is empty
+}
+
+// receivePolled is [receiver.receive] over gRPC.
+func (c *receiver) receivePolled(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
+	limit = min(limit, MaxMessages)
+	for {
+		x, got, err := c.awaitArrival(ctx, limit, invisible)
+		if err != nil {
+			return nil, err
+		}
+		if got = c.deliverable(ctx, x, c.adjust(ctx, got, invisible)); len(got) > 0 {
+			return got, nil
+		}
+	}
+}
+
+func (c *receiver) awaitArrival(ctx context.Context, limit int, invisible time.Duration) (*target, []*Delivery, error) {
+	var buf [8]*target
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waiting++
+	defer func() { c.waiting-- }()
+	for {
+		all := c.refreshLocked(buf[:0])
+		refused, failures := c.failuresLocked(all)
+		if err := c.ended(ctx, failures); err != nil {
+			return nil, nil, err
+		}
+		if len(c.arrivals) > 0 {
+			x, got := c.takeLocked(limit)
+			return x, got, nil
+		}
+		until := c.pollAllLocked(all, limit, invisible)
+		if refused && !slices.ContainsFunc(all, func(x *target) bool { return x.starting || x.polls > 0 }) {
+			return nil, nil, failures
+		}
+		changed := c.changed
+		c.mu.Unlock()
+		c.sleep(ctx, changed, until)
+		c.mu.Lock()
+	}
+}
+
+// takeLocked takes messages of the first arrival. A source takes all, because an ordered page must stay whole.
+func (c *receiver) takeLocked(limit int) (*target, []*Delivery) {
+	a := c.arrivals[0]
+	if c.source || limit > len(a.got) {
+		limit = len(a.got)
+	}
+	got := a.got[:limit:limit]
+	if a.got = a.got[limit:]; len(a.got) == 0 {
+		c.arrivals = slices.Delete(c.arrivals, 0, 1)
+		close(a.taken)
+	}
+	return a.x, got
+}
+
+// pollAllLocked begins the polls that the waiting calls need. It returns when to look again, zero for after a change.
+func (c *receiver) pollAllLocked(all []*target, limit int, invisible time.Duration) (until time.Time) {
+	now, wanted := time.Now(), c.waiting
+	lookAt := func(t time.Time) {
+		if until.IsZero() || t.Before(until) {
+			until = t
+		}
+	}
+	var backlogged []*target
+	for _, x := range all {
+		x.full = x.full && (x.polls == 0 || now.Sub(x.polledAt) < atOnce)
+		switch {
+		case x.starting || c.throttled[x.broker]: // the end of that is signalled
+		case now.Before(x.retryAt):
+			lookAt(x.retryAt)
+		case !x.started:
+			c.startLocked(x)
+		case x.full:
+			backlogged, wanted = append(backlogged, x), wanted-x.polls
+		case x.polls == 0 || len(x.attempts) > 0:
+			c.pollLocked(x, limit, invisible)
+		}
+	}
+	for ; wanted > 0 && len(backlogged) > 0; wanted-- {
+		c.pollLocked(backlogged[c.turn.Add(1)%uint32(len(backlogged))], limit, invisible)
+	}
+	for _, x := range backlogged {
+		if x.polls > 0 && len(backlogged) > 1 {
+			lookAt(x.polledAt.Add(atOnce))
+		}
+	}
+	if len(all) == 0 {
+		lookAt(now.Add(noTargets))
+	}
+	c.lookForBrokersLocked(now)
+	return until
+}
+
+// lookForBrokersLocked refreshes the routes that a broker has left. The proxy stays reachable meanwhile, so
+// nothing else would notice its return before the periodic refresh.
+func (c *receiver) lookForBrokersLocked(now time.Time) {
+	for _, t := range c.topics {
+		if (len(t.targets) == 0 || now.Sub(t.shrunk) < missedFor) && now.Sub(t.refreshed) >= noTargets {
+			t.refreshed = now
+			c.cfg.Runtime.RefreshRoute(t.wireName)
+		}
+	}
+}
+
+// pollLocked begins a poll.
+func (c *receiver) pollLocked(x *target, limit int, invisible time.Duration) {
+	room := c.memory.answerRoom(c.maxFrame / 4 * 3)
+	p := client.Poll{
+		Subscription: x.topic.subscription(), Broker: x.broker, Limit: x.sizes.fit(limit, room),
+		Invisible: max(invisible, client.MinPollInvisible), Brief: !x.placed,
+	}
+	var reserve int64 // not for a poll that may well wait for seconds
+	if x.full {
+		reserve = x.sizes.reservation(p.Limit, room)
+	}
+	if n := len(x.attempts); n > 0 {
+		p.Attempt, x.attempts = x.attempts[n-1], x.attempts[:n-1]
+	} else if x.fifo {
+		p.Attempt = string(c.cfg.Runtime.AppendID(nil, time.Now()))
+	}
+	if addr := x.addr; !run.IsClosed(c.closing) && c.tasks.Go(func(ctx context.Context) { c.poll(ctx, x, addr, p, reserve) }) {
+		x.polls, x.polledAt = x.polls+1, time.Now()
+	}
+}
+
+// poll asks for messages, and waits until a call has taken them.
+func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Poll, reserve int64) {
+	began := time.Now()
+	got, err := c.exchangePoll(c.watches.Context(), x, addr, p, reserve)
+	if err != nil && !run.IsClosed(c.closing) {
+		c.backOff(x, addr, err)
+	}
+	a := &arrival{x: x, got: got, taken: make(chan struct{})}
+	c.mu.Lock()
+	first := !x.placed
+	x.polls, x.full = x.polls-1, err == nil && len(got) >= p.Limit
+	switch {
+	case err != nil && p.Attempt != "" && !fatal(err):
+		x.attempts = append(x.attempts, p.Attempt)
+	case err == nil:
+		x.notePoll(got, time.Since(began))
+	}
+	if len(got) > 0 {
+		c.arrivals = append(c.arrivals, a)
+	}
+	c.signalLocked()
+	c.mu.Unlock()
+	if first && c.cfg.OnFirstAnswer != nil {
+		c.cfg.OnFirstAnswer()
+	}
+	if len(got) > 0 {
+		c.keep(ctx, a)
+	}
+}
+
+// notePoll updates a target after an answer. receiver.mu is held.
+func (x *target) notePoll(got []*Delivery, took time.Duration) {
+	x.err, x.failures, x.answered, x.placed = nil, 0, time.Now(), true
+	if len(got) > 0 {
+		x.sizes.note(got[0].response.largest)
+	}
+	if x.emptyPops++; len(got) > 0 || took >= atOnce {
+		x.emptyPops = 0
+	} else if over := x.emptyPops - emptyPopsAllowed; over > 0 { // the proxy may have filtered a backlog
+		x.retryAt = time.Now().Add(emptyMoreDelays.Delay(over - 1))
+	}
+}
+
+func (c *receiver) exchangePoll(ctx context.Context, x *target, addr string, p client.Poll, reserve int64) (got []*Delivery, _ error) {
+	if reserve > 0 {
+		if err := c.memory.reserve(ctx, reserve); err != nil {
+			return nil, err
+		}
+	}
+	var charge int64
+	defer func() { c.memory.admit(reserve, charge) }()
+	link, err := c.cfg.Runtime.Link(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	sent := time.Now()
+	all, err := link.Receive(ctx, c.session, p)
+	if len(all) == 0 || err != nil && p.Attempt != "" && ctx.Err() == nil { // the repetition brings the whole page
+		return nil, err
+	}
+	got = c.decodeReceived(x, all, sent, p.Invisible)
+	if c.ordered && got[0].handle.ReviveQueue != wire.PopOrderQueue { // the group has changed, or the proxy did not know it before
+		c.giveBackAll(ctx, got)
+		return nil, c.notFIFO()
+	}
+	charge = got[0].response.charge
+	return got, err
+}
+
+// keep waits until an arrival is taken, and else gives back what is left of it.
+func (c *receiver) keep(ctx context.Context, a *arrival) {
+	late := time.NewTimer(keptFor)
+	defer late.Stop()
+	select {
+	case <-a.taken:
+		return
+	case <-late.C:
+	case <-c.closing:
+	}
+	c.mu.Lock()
+	left := a.got
+	if a.got, c.arrivals = nil, slices.DeleteFunc(c.arrivals, func(other *arrival) bool { return other == a }); len(left) > 0 {
+		a.x.sizes.noteGivenBack()
+	}
+	c.mu.Unlock()
+	c.giveBackAll(ctx, left)
+	for _, d := range left {
+		d.Free()
+	}
+}
+
+func (c *receiver) giveBackAll(ctx context.Context, all []*Delivery) {
+	errs := run.Each(ctx, all, func(ctx context.Context, d *Delivery) error { return d.GiveBack(ctx) })
+	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+		c.log.Warn("cannot give back messages that nobody has asked for, they come again after their invisible time", "message", all[i].MessageView, "err", errs[i])
+	}
+}
+
+// adjust makes messages invisible for as long as the caller has asked. Their poll may have had another time, or
+// they may have waited. A source extends the time by itself. Messages that are visible already are left out.
+func (c *receiver) adjust(ctx context.Context, got []*Delivery, invisible time.Duration) []*Delivery {
+	tolerance := invisible/8 + underWay
+	if off := time.Until(got[0].Deadline()) - invisible; off <= tolerance && (off >= -tolerance || c.source) {
+		return got
+	}
+	ctx, cancel := c.withGrace(ctx)
+	defer cancel()
+	errs := run.Each(ctx, got, func(ctx context.Context, d *Delivery) error { return d.Extend(ctx, invisible) })
+	kept := got[:0]
+	for i, d := range got {
+		if errors.Is(errs[i], rocketmq.ErrHandle) && !c.ordered {
+			d.Free()
+			continue
+		}
+		if kept = append(kept, d); errs[i] != nil {
+			c.log.Warn("invisible time not changed, messages may come again earlier or later", "broker", d.Queue.Broker, "err", errs[i])
+		}
+	}
+	return kept
+}
+
+func (c *receiver) notFIFO() error {
+	return fmt.Errorf("%w: over gRPC the group decides about order, and %q is not a FIFO group; set its consumeMessageOrderly, or %s",
+		rocketmq.ErrUnsupported, c.cfg.Group, client.UseRemoting)
+}

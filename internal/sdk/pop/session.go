@@ -1,0 +1,195 @@
+package pop
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Over gRPC a receiver is a member of its group by a session at each proxy. The sources of a consumer share it.
+
+// useGRPC must be called before anything is received.
+func (c *receiver) useGRPC(kind client.SessionKind) {
+	c.session = client.Session{Name: c.group, Kind: kind, Group: c.group, Ordered: c.ordered}
+	c.grpc.Store(true)
+}
+
+// CheckStart returns an error if a group cannot start from the beginning.
+func CheckStart(rt *client.Runtime, fromEarliest bool) error {
+	if fromEarliest && rt.OnlyGRPC() {
+		return ErrStart
+	}
+	return nil
+}
+
+// ErrStart is the error for a start position over gRPC.
+var ErrStart = client.NotOverGRPC("a start position", "leave StartFrom out and set the group's offsets with rmq group reset")
+
+// startSession is [receiver.start] over gRPC.
+func (c *receiver) startSession(ctx context.Context, at broker) error {
+	link, err := c.cfg.Runtime.Link(ctx, at.addr)
+	if err != nil {
+		return err
+	}
+	group, err := link.Join(ctx, c.session, at.topic.subscription())
+	switch {
+	case err != nil:
+		return err
+	case c.ordered && !group.FIFO:
+		return c.notFIFO()
+	case !c.ordered && group.FIFO && c.source:
+		c.log.Warn("the group is a FIFO group, but this member keeps no order; use consumer.Ordered or InOrder")
+	case !c.ordered && group.Attempts > 0 && c.cfg.MaxAttempts > group.Attempts:
+		c.log.Warn("the proxy makes dead letters before WithMaxAttempts is reached; raise the group's retryMaxTimes", "attempts", group.Attempts)
+	}
+	if wire.IsDLQTopic(at.topic.wireName) && group.Attempts <= defaultAttempts {
+		c.log.Warn("dead letters keep their attempts, and the proxy moves those that have had this group's to its own dead letters; raise its retryMaxTimes",
+			"topic", at.topic.name, "attempts", group.Attempts)
+	}
+	c.limits.Set(at.broker, group.Attempts)
+	placed := false
+	if !c.cfg.Runtime.OnlyGRPC() {
+		if placed, err = c.placeByRemoting(ctx, at); err != nil {
+			return err
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at.fifo, at.placed = group.FIFO, placed
+	return nil
+}
+
+// placeByRemoting gives the group its offsets at a proxy that has both protocols, by the rules of start.go. A poll
+// would begin at the end of all but young queues.
+func (c *receiver) placeByRemoting(ctx context.Context, at broker) (placed bool, err error) {
+	missing, err := c.withoutOffset(ctx, at, at.queues, true)
+	if len(missing) == 0 || err != nil {
+		return err == nil, err
+	}
+	isNew, err := c.isNewGroup(ctx, at.topic)
+	switch {
+	case err != nil:
+		return false, err
+	case isNew && !c.cfg.FromEarliest:
+		return true, c.startSince(ctx, at, missing)
+	case !c.cfg.FromEarliest:
+		if err := c.awaitOffsets(ctx, at, missing); err != nil {
+			return false, err
+		}
+	}
+	for _, id := range missing {
+		first, _, err := c.cfg.Runtime.PeekBounds(ctx, c.place(at, id))
+		if err == nil {
+			err = c.commitFirst(ctx, at, id, first)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// leaveSession removes the topics from the session.
+func (c *receiver) leaveSession(ctx context.Context) (err error) {
+	for _, t := range c.topics {
+		err = errors.Join(err, c.cfg.Runtime.Leave(ctx, c.session, t.wireName))
+	}
+	return err
+}
+
+// link returns the one to the proxy of a message.
+func (d *Delivery) link(ctx context.Context) (client.Link, error) {
+	addr, err := d.c.master(d.topic, d.Queue.Broker)
+	if err != nil {
+		return nil, err
+	}
+	return d.c.cfg.Runtime.Link(ctx, addr)
+}
+
+// ackByLink acknowledges messages of one broker, whose handles the caller has acquired. It returns an error for each.
+func (c *receiver) ackByLink(ctx context.Context, all []*Delivery) []error {
+	receipts, first := make([]client.Receipt, len(all)), all[0] // to expire
+	for i, d := range all {
+		if receipts[i] = d.receipt(); d.Deadline().Before(first.Deadline()) {
+			first = d
+		}
+	}
+	var errs []error
+	err := first.atMaster(ctx, func() error {
+		link, err := first.link(ctx)
+		if errs = nil; err != nil {
+			return err
+		}
+		errs = link.Ack(ctx, c.session, first.topic.wireName, receipts)
+		return errs[0] // a second acknowledgement does no harm
+	})
+	if errs == nil {
+		errs = make([]error, len(all))
+		for i := range errs {
+			errs[i] = err
+		}
+	}
+	for i, d := range all {
+		errs[i] = d.explain(errs[i])
+	}
+	return errs
+}
+
+// changeByLink is [Delivery.sendChange] over gRPC.
+func (d *Delivery) changeByLink(ctx context.Context, req wire.AckRequest) (handle wire.PopHandle, text string, err error) {
+	link, err := d.link(ctx)
+	if err != nil {
+		return handle, "", err
+	}
+	r, err := link.Hide(ctx, d.c.session, d.topic.wireName, d.receipt(), millis(req.InvisibleMillis), req.Suspend)
+	if handle = d.handle; r.Transparent {
+		handle = r.Pop
+	}
+	return handle, r.Handle, d.explain(err)
+}
+
+// DeadLetter moves a message that has come over gRPC to the dead letters, and so acknowledges it.
+func (d *Delivery) DeadLetter(ctx context.Context) error {
+	done, err := d.acquire(ctx)
+	if done || err != nil {
+		return err
+	}
+	defer func() { d.release(err == nil) }()
+	if err = d.checkDeadline(); err != nil {
+		return err
+	}
+	link, err := d.link(ctx)
+	if err == nil {
+		err = d.explain(link.DeadLetter(ctx, d.c.session, d.topic.wireName, d.receipt(), d.Attempt))
+	}
+	return err
+}
+
+func (d *Delivery) receipt() client.Receipt {
+	return client.Receipt{MessageID: d.ID, Handle: d.proxyHandle}
+}
+
+// decodeReceived is [receiver.decode] for the answer to a poll, which has messages.
+func (c *receiver) decodeReceived(x *target, all []client.Received, sent time.Time, invisible time.Duration) []*Delivery {
+	d, size := c.newDecoder(x, len(all)), 0
+	if d.arrived = all[0].Arrived; d.arrived.Sub(sent) > underWay { // the poll has waited
+		sent = d.arrived.Add(-underWay)
+	}
+	for i := range all {
+		r, handle := &all[i].Record, all[i].Receipt.Pop
+		transparent := all[i].Receipt.Transparent
+		if !transparent { // nothing is known of checkpoints, as with ordered messages
+			handle = wire.PopHandle{ReviveQueue: wire.PopOrderQueue, Retry: wire.PopNormal, QueueID: r.QueueID, Offset: r.QueueOffset}
+		}
+		m := d.add()
+		d.fill(m, m.MessageView, r, &handle)
+		if m.proxyHandle, m.deadline = all[i].Receipt.Handle, sent.Add(invisible); !transparent {
+			m.OffsetID = ""
+		}
+		size += int(r.Size)
+	}
+	return d.finish(size)
+}
