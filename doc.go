@@ -1,5 +1,5 @@
 // Package rocketmq is a client for Apache RocketMQ 4.9 and 5.x. It speaks the remoting
-// protocol.
+// protocol, and with package grpcmq also gRPC.
 //
 // This package has what the others share: [Client], which represents a cluster,
 // messages, errors and hooks. Producers and consumers are in packages of their own and

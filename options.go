@@ -69,6 +69,8 @@ func defaultConfig() config {
 // it does not turn on TLS, which [WithTLS] does. The URL of an address server, from which
 // Java clients download the list of name servers, is an error. Use [WithResolver] for it.
 //
+// The address of Apache's proxy can take the place of the name servers. Its gRPC port needs package grpcmq.
+//
 // Without this option and [WithResolver], the addresses are taken from the environment
 // variable NAMESRV_ADDR, as in Apache's clients.
 func WithNameServers(addrs ...string) Option {

@@ -3,7 +3,7 @@ package rocketmq
 import "log/slog"
 
 // SendResult says where the broker stored a message. It is also complete if the send
-// returned [ErrNotDurable].
+// returned [ErrNotDurable]. Over gRPC the queue is unknown: it has no broker and the ID -1.
 type SendResult struct {
 	MessageID     string // assigned by the producer; consumers see it as MessageView.ID
 	OffsetID      string // assigned by the broker

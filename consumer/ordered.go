@@ -27,6 +27,8 @@ import "github.com/gorocketmq/rocketmq"
 // too. If the lock is lost, because another member has it or it could not be renewed
 // for 40 s, the handler's context ends with [rocketmq.ErrRevoked]. The broker frees the
 // locks of a crashed member after 60 s.
+//
+// At a gRPC port it works as a [Pop] with [InOrder] does; see package grpcmq.
 type Ordered struct{ member }
 
 // NewOrdered returns an ordered consumer for the client's cluster. It does no I/O;

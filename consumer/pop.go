@@ -12,7 +12,7 @@ import (
 // no particular order. It corresponds to Java's DefaultMQPushConsumer in POP mode, and both can be
 // members of one group, as can [Simple] consumers. All methods are safe for concurrent use.
 //
-// It needs Apache RocketMQ 5.0 or later, without the proxy; otherwise Run fails with
+// It needs Apache RocketMQ 5.0 or later, and behind the proxy package grpcmq; otherwise Run fails with
 // [rocketmq.ErrUnsupported]. Options, handlers and methods are those of Push, with these differences:
 //
 //   - Brokers hide the messages that a member has from the others ([WithInvisible]). The member

@@ -20,6 +20,8 @@ import (
 // and in no particular order. The members of the group share the queues of its topics,
 // unless they [Broadcast]. It corresponds to Java's DefaultMQPushConsumer with a
 // MessageListenerConcurrently. All methods are safe for concurrent use.
+//
+// At a gRPC port it works as a [Pop] does; see package grpcmq.
 type Push struct{ member }
 
 // NewPush returns a consumer for the client's cluster. It does no I/O; [Push.Run] does.

@@ -21,8 +21,8 @@ const (
 // Simple receives messages on request, and the application acknowledges each of them.
 // The brokers keep track of every message (POP), so any number of members can share a
 // topic, however few queues it has, and there is no rebalance. Messages are not
-// ordered. It corresponds to the SimpleConsumer of Apache's newer clients, over the
-// remoting protocol. It needs Apache RocketMQ 5.0 or later; with older brokers the
+// ordered. It corresponds to the SimpleConsumer of Apache's newer clients. It needs
+// Apache RocketMQ 5.0 or later, and behind the proxy package grpcmq; otherwise the
 // error is [rocketmq.ErrUnsupported].
 //
 // A received message is invisible to other members for the duration given to

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -18,6 +19,11 @@ import (
 func closeClient(t *testing.T, client *rocketmq.Client, err error) {
 	require.NoError(t, err)
 	require.NoError(t, client.Close(t.Context()))
+}
+
+func TestGRPCPort(t *testing.T) {
+	client, err := rocketmq.NewClient(rocketmq.WithNameServers("proxy.example.com:8081"), grpcmq.Enable())
+	closeClient(t, client, err)
 }
 
 func TestAlibaba5(t *testing.T) {

@@ -21,7 +21,7 @@ const modulePath = "github.com/gorocketmq/rocketmq"
 // The modules that a program gets with this one.
 var (
 	runtimeModules = []string{
-		"connectrpc.com/connect", // only for testbroker
+		"connectrpc.com/connect", // only for grpcmq and testbroker
 		"github.com/cenkalti/backoff/v4",
 		"github.com/edsrzf/mmap-go",
 		"github.com/klauspost/compress",

@@ -7,17 +7,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var publicPackages = []string{"", "admin", "consumer", "producer", "rebalance", "selector", "sqlmq", "sqlmq/outboxhttp", "testbroker", "txn"}
+var publicPackages = []string{"", "admin", "consumer", "grpcmq", "producer", "rebalance", "selector", "sqlmq", "sqlmq/outboxhttp", "testbroker", "txn"}
 
-// TestClientsDoNotLinkTheBroker checks that only testbroker needs the libraries of the broker.
+// TestClientsDoNotLinkTheBroker checks that only testbroker needs the libraries of the broker, and only grpcmq those of gRPC.
 func TestClientsDoNotLinkTheBroker(t *testing.T) {
 	args := []string{"list", "-deps"}
 	for _, dir := range publicPackages {
-		if dir != "testbroker" {
+		if dir != "testbroker" && dir != "grpcmq" && dir != "sqlmq/outboxhttp" {
 			args = append(args, "../"+dir)
 		}
 	}
 	out, err := exec.Command("go", args...).Output()
 	require.NoError(t, err)
-	require.NotRegexp(t, "raft|(?m:^golang.org/x/net)|connectrpc|internal/grpc/proxy|internal/grpc/gateway|protobuf|mmap-go|yaml|urfave|opentelemetry|prometheus|watermill|cloudevents", string(out))
+	const others = "raft|(?m:^golang.org/x/net)|internal/grpc/proxy|internal/grpc/gateway|mmap-go|yaml|urfave|opentelemetry|prometheus|watermill|cloudevents"
+	require.NotRegexp(t, others+"|connectrpc|protobuf|(?m:^net/http$)", string(out))
+	for dir, more := range map[string]string{"grpcmq": "", "sqlmq/outboxhttp": "|connectrpc|protobuf"} {
+		out, err = exec.Command("go", "list", "-deps", "../"+dir).Output()
+		require.NoError(t, err)
+		require.NotRegexp(t, others+more, string(out))
+	}
 }

@@ -42,7 +42,7 @@ func (p *Producer) Begin(ctx context.Context, m *rocketmq.Message) (*Tx, error) 
 // confirmed that, at most for the timeout of a send, also with [WithBackgroundCommit]. The errors are:
 //
 //   - [ErrUnknown]: the broker has not confirmed it, and will ask the [Checker]. Behind Apache's proxy that
-//     is always so.
+//     is always so, except over gRPC.
 //   - [ErrLost]: the message will not be delivered.
 //   - [ErrDecided]: Rollback was called before.
 //

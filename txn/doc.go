@@ -62,4 +62,6 @@
 // after the next check. Result.Unconfirmed then matches [rocketmq.ErrUnsupported]. Keep a
 // producer of the group running, and lower the broker's transactionCheckInterval. Use
 // [WithTopics], or a new producer gets no checks before its first transaction.
+//
+// With package grpcmq, outcomes take effect at once.
 package txn
