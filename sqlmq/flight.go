@@ -62,7 +62,7 @@ func (f *flight) run(ctx, stopping context.Context, retrying, once *send.Pipelin
 	for len(lanes) > 0 && !f.broken && f.took < renewAfter && (f.took == 0 || stopping.Err() == nil) {
 		began, n, bytes := time.Now(), 0, int64(0)
 		for ; n < len(lanes) && bytes < f.window.bytes && (n == 0 || f.window.answers); n++ {
-			bytes += lanes[n].plan(f.window.bytes - bytes)
+			bytes += lanes[n].plan(retrying, f.window.bytes-bytes)
 		}
 		// Asynchronous sends are cheaper, but share a few goroutines when they wait for a route or a
 		// connection. So they are only for large waves, which a destination gets while it works.
@@ -127,9 +127,9 @@ func (l *lane) decode() {
 }
 
 // plan chooses the messages of the next request, which exceeds room by less than one, and returns their size.
-func (l *lane) plan(room int64) (bytes int64) {
+func (l *lane) plan(pipe *send.Pipeline, room int64) (bytes int64) {
 	n := 0
-	for !l.alone && n < len(l.msgs) && len(l.msgs[n].Body) < runBytes && send.Combinable(l.msgs[n]) {
+	for !l.alone && n < len(l.msgs) && len(l.msgs[n].Body) < runBytes && pipe.Combinable(l.msgs[n]) {
 		n++
 	}
 	if n < minRun {

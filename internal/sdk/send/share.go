@@ -41,7 +41,9 @@ func combinable(m *rocketmq.Message, size int) bool {
 }
 
 // Combinable reports whether m means the same in a batch as on its own.
-func Combinable(m *rocketmq.Message) bool { return combinable(m, batchedSize(m)) }
+func (p *Pipeline) Combinable(m *rocketmq.Message) bool {
+	return combinable(m, batchedSize(m)) && (m.ShardingKey == "" || !p.rt.OnlyGRPC())
+}
 
 // classify sets whether and in which way a record shares requests. Half messages and requests do not,
 // because their flags and properties count in the header only.
