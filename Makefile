@@ -86,7 +86,7 @@ race: ## run the tests of PKG, slow ones too, under the race detector, in random
 	GO=$(GO) .ci/race -tags slow -count=1 -shuffle=on -timeout 30m $(PKG)
 
 # The packages of this module that applications link, and the test of their blocking calls.
-SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}' . ./admin ./consumer ./producer ./rebalance ./selector ./sqlmq ./txn) ./internal/test/blocking
+SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}' . ./admin ./consumer ./grpcmq ./producer ./rebalance ./selector ./sqlmq ./txn) ./internal/test/blocking
 
 .PHONY: race-sdk
 race-sdk: ## like race, but only for the SDK, and without the slow tests
@@ -288,7 +288,7 @@ bench-java: mqbench ## rmqbroker and Apache's broker in turns under our client; 
 	$(MQBENCH) $(SAVED) -apache "$(APACHE)" -javawarm 45s $(BENCHFLAGS)
 
 .PHONY: bench-network
-bench-network: mqbench ## our client, the official Go client and Java's at Apache's broker, 2 and 20 ms away; needs Linux, a JDK, Maven and 25 GB of disk; about 12 minutes (BENCHFLAGS, APACHE)
+bench-network: mqbench ## our client, the official Go client and Java's at Apache's broker, 2 and 20 ms away, and at its proxy; needs Linux, a JDK, Maven and 25 GB of disk; about 18 minutes, or 6 with BENCHFLAGS='-only proxy' (APACHE)
 	$(MQBENCH) $(SAVED) -network -apache "$(APACHE)" -javawarm 60s -warmup 500ms -preload 400000 -warmmem 512 $(BENCHFLAGS)
 
 CLIENTGO := github.com/apache/rocketmq-client-go/v2

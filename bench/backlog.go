@@ -128,7 +128,10 @@ func loadBacklog(d driver, j job) (p point, err error) {
 	case <-t.complete:
 	case <-time.After(j.Window):
 	}
-	p = between(from, take(t.count.Load(), j.BrokerPID))
+	to := take(t.count.Load(), j.BrokerPID)
+	if p = between(from, to); j.Work.Via == viaGRPC {
+		p.From, p.To = from.at.UnixMilli(), to.at.UnixMilli()
+	}
 	err = d.stop()
 	p.Total = t.count.Load()
 	return p, errors.Join(err, t.err(), order.err())

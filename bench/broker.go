@@ -29,6 +29,7 @@ type broker struct {
 	topic   string   // empty means the default
 	queues  int      // queues of the topic
 	names   *process // process of the name server, if separate
+	proxy   *proxy   // in front of it; nil: none
 	nats    bool     // speaks the protocol of NATS
 }
 
@@ -116,6 +117,9 @@ func newBroker(s settings) (*broker, error) {
 
 // stop stops the processes and removes their data.
 func (b *broker) stop() {
+	if b.proxy != nil {
+		b.proxy.end()
+	}
 	b.end()
 	if b.names != nil {
 		b.names.end()
@@ -183,10 +187,14 @@ func (p *process) end() {
 func (b *broker) createTopic() error {
 	const updateAndCreateTopic, getRouteInfoByTopic = 17, 105
 	topic, n := cmp.Or(b.topic, topic), strconv.Itoa(b.queues)
-	_, _, err := call(b.addr, updateAndCreateTopic, map[string]string{
+	fields := map[string]string{
 		"topic": topic, "defaultTopic": "TBW102", "readQueueNums": n, "writeQueueNums": n, "perm": "6",
 		"topicFilterType": "SINGLE_TAG", "topicSysFlag": "0", "order": "false",
-	})
+	}
+	if b.proxy != nil {
+		fields["attributes"] = "+message.type=NORMAL"
+	}
+	_, _, err := call(b.addr, updateAndCreateTopic, fields)
 	for end := time.Now().Add(40 * time.Second); err == nil; time.Sleep(5 * time.Millisecond) {
 		var route string
 		if _, route, err = call(b.namesrv, getRouteInfoByTopic, map[string]string{"topic": topic}); err == nil &&

@@ -32,6 +32,15 @@ func startJavaLoad(ctx context.Context, s settings, home string) (*javaLoad, err
 	return startJVM(ctx, home, jars, filepath.Join(s.java.interop, "grpc/java/Load.java"), topic, fmt.Sprint(s.window.Milliseconds()))
 }
 
+// startGRPCLoad starts the client for gRPC, whose method is run.
+func startGRPCLoad(ctx context.Context, s settings, home string) (*javaLoad, error) {
+	jars, err := s.java.fetchPOM("grpc/java/pom.xml", "grpc-java-", grpcClientVersion)
+	if err != nil {
+		return nil, err
+	}
+	return startJVM(ctx, home, jars, filepath.Join(s.java.interop, "grpc/java/ProxyLoad.java"))
+}
+
 // startRemotingLoad starts Apache's classic client, whose method is run.
 func startRemotingLoad(ctx context.Context, s settings, home string) (*javaLoad, error) {
 	jars, err := s.java.fetchJars(s.java.versions[0])
@@ -101,7 +110,9 @@ func (l *javaLoad) run(j job) (p point, err error) {
 			if len(marks) != 2 {
 				return p, fmt.Errorf("the Java client has marked %d ends of its window", len(marks))
 			}
-			p = between(marks[0], marks[1])
+			if p = between(marks[0], marks[1]); w.Via == viaGRPC && w.readsBacklog() {
+				p.From, p.To = marks[0].at.UnixMilli(), marks[1].at.UnixMilli()
+			}
 			_, err = fmt.Sscan(rest, &p.Total)
 			return p, err
 		case "failed":

@@ -103,7 +103,21 @@ func (b *broker) read(queue int, from, to int64) (bodies [][]byte, err error) {
 
 // pull returns the bodies that one request for n messages gets, at least one.
 func (b *broker) pull(conn net.Conn, queue int, from, n int64) (bodies [][]byte, err error) {
-	const withSubscription, bodyAt = "4", 88 // in a record with IPv4 addresses
+	records, err := b.pullRecords(conn, queue, from, n)
+	for _, r := range records {
+		bodies = append(bodies, r.body)
+	}
+	return bodies, err
+}
+
+// A record is a stored message.
+type record struct {
+	stored int64 // Unix milliseconds
+	body   []byte
+}
+
+func (b *broker) pullRecords(conn net.Conn, queue int, from, n int64) (records []record, err error) {
+	const withSubscription, storedAt, bodyAt = "4", 56, 88 // in a record with IPv4 addresses
 	_, answer, err := exchange(conn, reqPull, map[string]string{
 		"consumerGroup": "bench_check", "topic": cmp.Or(b.topic, topic), "queueId": strconv.Itoa(queue),
 		"queueOffset": fmt.Sprint(from), "maxMsgNums": fmt.Sprint(n), "sysFlag": withSubscription, "commitOffset": "0",
@@ -112,7 +126,7 @@ func (b *broker) pull(conn net.Conn, queue int, from, n int64) (bodies [][]byte,
 	if err != nil {
 		return nil, err
 	}
-	for rest := []byte(answer); len(rest) > 0 || bodies == nil; {
+	for rest := []byte(answer); len(rest) > 0 || records == nil; {
 		var size, length int
 		if len(rest) >= bodyAt {
 			size, length = int(binary.BigEndian.Uint32(rest)), int(binary.BigEndian.Uint32(rest[bodyAt-4:]))
@@ -120,7 +134,8 @@ func (b *broker) pull(conn net.Conn, queue int, from, n int64) (bodies [][]byte,
 		if size > len(rest) || bodyAt+length > size {
 			return nil, fmt.Errorf("invalid record in queue %d after offset %d", queue, from)
 		}
-		bodies, rest = append(bodies, rest[bodyAt:bodyAt+length]), rest[size:]
+		records = append(records, record{int64(binary.BigEndian.Uint64(rest[storedAt:])), rest[bodyAt : bodyAt+length]})
+		rest = rest[size:]
 	}
-	return bodies, nil
+	return records, nil
 }

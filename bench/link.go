@@ -11,6 +11,7 @@ import (
 // A link is a relay with a known round trip. It measures that with an echo behind a second relay,
 // which shares the delay and the process with the first.
 type link struct {
+	first *relay
 	delay atomic.Int64
 	probe net.Conn
 	open  []io.Closer
@@ -26,21 +27,28 @@ func startLink(addr, to string) (*link, error) {
 	return l, nil
 }
 
-func (l *link) start(addr, to string) error {
+// add starts a further relay with the same round trip.
+func (l *link) add(addr, to string) (*relay, error) {
 	r, err := startRelay(addr, to, &l.delay)
-	if err != nil {
+	if err == nil {
+		l.open = append(l.open, r)
+	}
+	return r, err
+}
+
+func (l *link) start(addr, to string) (err error) {
+	if l.first, err = l.add(addr, to); err != nil {
 		return err
 	}
-	l.open = append(l.open, r)
 	echo, err := listenEcho()
 	if err != nil {
 		return err
 	}
 	l.open = append(l.open, echo)
-	if r, err = startRelay("127.0.0.1:0", echo.Addr().String(), &l.delay); err != nil {
+	r, err := l.add("127.0.0.1:0", echo.Addr().String())
+	if err != nil {
 		return err
 	}
-	l.open = append(l.open, r)
 	if l.probe, err = net.Dial("tcp", r.Addr().String()); err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func loadMain(args []string) (err error) {
 		p, err = loadConsume(fresh(), j)
 	case "store":
 		p, err = loadStore(ctx, j)
-	case "backlog":
+	case "backlog", "simple":
 		p, err = loadBacklog(fresh(), j)
 	case "sustain":
 		p, err = loadSustain(ctx, fresh(), fresh(), j)

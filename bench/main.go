@@ -9,7 +9,8 @@
 // With -network (make bench-network) it compares our client with the official Go client and Apache's Java
 // client, at Apache's broker behind a relay that delays both directions. This result is saved, too. To
 // tune a client, keep a warm broker running with -serve FILE, and measure with -attach FILE -clients ours.
-// The rows of ordered consumers are saved separately, so that -only ordered can replace them.
+// The rows of ordered consumers are saved separately, so that -only ordered can replace them. So are those
+// at Apache's proxy, which has servers of its own: -only proxy measures them alone, also with -serve and -attach.
 //
 // With -switch DIR (make bench-switch) it compares two builds of itself that use only the official API for
 // their loads: DIR/official has that client, and DIR/ours has contrib/clientgo in its place. This result is saved.

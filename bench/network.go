@@ -65,7 +65,7 @@ func (w workload) behind(s settings, roundTrip time.Duration) workload {
 	w.Topic, w.Body, w.Queues, w.Defaults, w.roundTrip = w.Name, 1024, 4, true, roundTrip
 	w.Name = fmt.Sprint(roundTrip, "/", w.Name)
 	switch w.Op {
-	case "backlog":
+	case "backlog", "simple":
 		w.Topic, w.Count = fmt.Sprint("backlog-", s.preload, w.Tag), s.preload
 		if w.Keys > 0 {
 			w.Topic += fmt.Sprint("-keys-", w.Keys)
@@ -91,7 +91,7 @@ func networkWorkloads(s settings) (ws []workload) {
 	return slices.DeleteFunc(ws, func(w workload) bool { return !selected(w.Name, s.only) })
 }
 
-// behindNetwork compares clients with their default options at Apache's broker behind a relay.
+// behindNetwork compares clients with their default options behind a relay: at Apache's broker, and then at its proxy.
 func behindNetwork(ctx context.Context, s settings) (err error) {
 	if s.java.interop == "" || len(s.java.versions) != 1 {
 		return errors.New("-interop DIR and one version in -apache are required; use make bench-network")
@@ -99,10 +99,22 @@ func behindNetwork(ctx context.Context, s settings) (err error) {
 	if s.network.clients, err = s.network.check(); err != nil {
 		return err
 	}
-	ws := networkWorkloads(s)
-	if len(ws) == 0 {
+	ws, proxied := networkWorkloads(s), proxyWorkloads(s)
+	if len(ws) == 0 && len(proxied) == 0 {
 		return fmt.Errorf("no workload matches -only %q", s.only)
 	}
+	if len(ws) > 0 {
+		if err := atBroker(ctx, s, ws); err != nil || s.network.serve != "" || s.network.attach != "" { // those are about one server
+			return err
+		}
+	}
+	if len(proxied) > 0 {
+		return atProxy(ctx, s, proxied)
+	}
+	return nil
+}
+
+func atBroker(ctx context.Context, s settings, ws []workload) error {
 	where := fmt.Sprintf("at Apache RocketMQ %s, heap %s; both JVMs warmed up for at least %v", s.java.versions[0], s.java.heap, s.java.warm)
 	res, err := newResult(s, "network", fmt.Sprintf("the faster of rocketmq-client-go %s and Apache's Java client, %s",
 		moduleVersion(officialModule), where))
@@ -161,6 +173,10 @@ func (r *remote) warm(ctx context.Context, s settings, ws []workload) error {
 	}
 	ws = slices.DeleteFunc(ws, func(w workload) bool { return len(w.candidates(candidates)) == 0 })
 	s.warmup, s.profiles = 0, ""
+	javaWindow := 3 * time.Second
+	if r.front != nil { // its gRPC clients take seconds to start and stop
+		javaWindow = 5 * time.Second
+	}
 	for len(ws) > 0 && time.Since(begin) < s.java.warm {
 		for _, w := range ws {
 			b, err := r.prepare(ctx, s, w)
@@ -169,12 +185,14 @@ func (r *remote) warm(ctx context.Context, s settings, ws []workload) error {
 			}
 			for _, client := range w.candidates(candidates) {
 				if s.window = 500 * time.Millisecond; client == "java" {
-					s.window = 3 * time.Second
+					s.window = javaWindow
 				}
-				if _, err := r.load(ctx, s, b, w, client, 0); ctx.Err() != nil {
+				if p, err := r.load(ctx, s, b, w, client, 0); ctx.Err() != nil {
 					return ctx.Err()
 				} else if err != nil { // a cold JVM may miss default timeouts
 					fmt.Printf("warming up with %s, %s: %v\n", w.Topic, client, err)
+				} else if client == "java" && r.front != nil { // shows whether the JVMs are still getting faster
+					fmt.Printf("warming up with %s, java: %.0f us CPU (proxy %.0f)\n", w.Name, p.CPU, p.BrokerCPU)
 				}
 			}
 		}

@@ -16,6 +16,8 @@ import (
 var (
 	txnOptions []txn.Option
 	byKey      consumer.SubscribeOption
+	onlyGRPC   rocketmq.Option
+	runSimple  func(ctx context.Context, d *ours, group string, workers int, got func([]byte)) error
 )
 
 // ours runs the work with this module's client and its defaults.
@@ -29,8 +31,17 @@ type ours struct {
 	done chan error
 }
 
+func (d *ours) connect(nameServer string) (err error) {
+	opts := []rocketmq.Option{rocketmq.WithNameServers(nameServer)}
+	if d.w.Via == viaGRPC {
+		opts = append(opts, onlyGRPC)
+	}
+	d.cl, err = rocketmq.NewClient(opts...)
+	return err
+}
+
 func (d *ours) startSender(nameServer, group string, inflight int) (err error) {
-	if d.cl, err = rocketmq.NewClient(rocketmq.WithNameServers(nameServer)); err != nil {
+	if err := d.connect(nameServer); err != nil {
 		return err
 	}
 	if d.w.Op == "txn" {
@@ -47,6 +58,8 @@ func (d *ours) startSender(nameServer, group string, inflight int) (err error) {
 		if inflight > 0 {
 			opts = append(opts, producer.WithMaxInFlight(inflight), producer.WithMaxInFlightBytes(64<<20))
 		}
+	} else if d.w.Via != "" && inflight > 0 {
+		opts = append(opts, producer.WithMaxInFlight(inflight))
 	}
 	d.p, err = producer.New(d.cl, opts...)
 	return err
@@ -92,8 +105,12 @@ func (d *ours) transact(ctx context.Context, body []byte) error {
 }
 
 func (d *ours) startConsumer(nameServer, group string, workers int, got func([]byte)) (err error) {
-	if d.cl, err = rocketmq.NewClient(rocketmq.WithNameServers(nameServer)); err != nil {
+	if err := d.connect(nameServer); err != nil {
 		return err
+	}
+	if d.w.Op == "simple" {
+		d.start(func(ctx context.Context) error { return runSimple(ctx, d, group, workers, got) })
+		return nil
 	}
 	wanted := selector.All()
 	if d.w.Tag != "" {
@@ -105,19 +122,27 @@ func (d *ours) startConsumer(nameServer, group string, workers int, got func([]b
 	})
 	var c interface{ Run(context.Context) error }
 	concurrency, earliest := consumer.Concurrency(workers), consumer.StartFrom(rocketmq.Earliest())
-	if d.w.Keys > 0 {
+	switch {
+	case d.w.Keys > 0:
 		c, err = consumer.NewOrdered(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, concurrency, byKey), earliest)
-	} else {
+	case d.w.Via != "": // the group has offsets
+		c, err = consumer.NewPush(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, concurrency))
+	default:
 		c, err = consumer.NewPush(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, concurrency), earliest)
 	}
 	if err != nil {
 		return err
 	}
+	d.start(c.Run)
+	return nil
+}
+
+// start runs a consumer until stop.
+func (d *ours) start(run func(context.Context) error) {
 	var ctx context.Context
 	ctx, d.end = context.WithCancel(context.Background())
 	d.done = make(chan error, 1)
-	go func() { d.done <- c.Run(ctx) }()
-	return nil
+	go func() { d.done <- run(ctx) }()
 }
 
 func (d *ours) stop() error {

@@ -13,6 +13,7 @@ import (
 type relay struct {
 	net.Listener
 	delay *atomic.Int64 // nanoseconds in each direction
+	bytes atomic.Int64  // read in both directions
 }
 
 func startRelay(addr, to string, delay *atomic.Int64) (*relay, error) {
@@ -20,7 +21,7 @@ func startRelay(addr, to string, delay *atomic.Int64) (*relay, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &relay{l, delay}
+	r := &relay{Listener: l, delay: delay}
 	go func() {
 		for {
 			client, err := l.Accept()
@@ -77,6 +78,7 @@ func (r *relay) read(src io.Reader, chunks chan<- chunk) {
 		if err != nil {
 			return
 		}
+		r.bytes.Add(int64(n))
 		c := chunk{data: s[used : used+n], due: time.Now().Add(time.Duration(r.delay.Load()))}
 		if used += n; len(s)-used < 32<<10 {
 			c.last, s, used = s, slabs.Get().(*slab), 0

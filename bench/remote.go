@@ -24,6 +24,7 @@ type remote struct {
 	attached bool // the broker belongs to another process
 	link     *link
 	java     *javaLoad         // nil unless that client is selected
+	front    *proxyFront       // nil unless the broker has a proxy
 	direct   bool              // clients are told to bypass the relay
 	builds   map[string]string // by client, the programs that run the loads of official.go in its place
 }
@@ -31,7 +32,7 @@ type remote struct {
 func startRemote(ctx context.Context, s settings) (r *remote, err error) {
 	r = &remote{attached: s.network.attach != ""}
 	if r.attached {
-		r.broker, err = attach(s.network.attach)
+		r.broker, err = attach(s.network.attach, false)
 	} else {
 		// Without the longer wait, a cold JVM rejects messages.
 		s.java.conf = "brokerIP1=" + relayHost + "\nwaitTimeMillsInSendQueue=10000\n" + s.java.conf
@@ -66,23 +67,27 @@ func (r *remote) stopClientSide() {
 	if r.java != nil {
 		r.java.stop()
 	}
+	if r.front != nil {
+		r.front.stop()
+	}
 	if r.link != nil {
 		r.link.stop()
 	}
-	r.java, r.link = nil, nil
+	r.java, r.front, r.link = nil, nil, nil
 }
 
 // served describes a broker for -attach.
 type served struct {
 	Dir, NameServer, Addr string
 	PID                   int
+	Proxy                 *proxy
 }
 
 // serve leaves the broker to other processes, which bring their own relay, until ctx ends.
 func (r *remote) serve(ctx context.Context, file string) error {
 	r.stopClientSide()
 	b := r.broker
-	text, err := json.Marshal(served{b.dir, b.namesrv, b.addr, b.pid()})
+	text, err := json.Marshal(served{b.dir, b.namesrv, b.addr, b.pid(), b.proxy})
 	if err == nil {
 		err = os.WriteFile(file, text, 0o600)
 	}
@@ -94,7 +99,7 @@ func (r *remote) serve(ctx context.Context, file string) error {
 	return os.Remove(file)
 }
 
-func attach(file string) (*broker, error) {
+func attach(file string, withProxy bool) (*broker, error) {
 	var s served
 	text, err := os.ReadFile(file)
 	if err == nil {
@@ -106,7 +111,10 @@ func attach(file string) (*broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("-attach needs a running -serve: %w", err)
 	}
-	b := &broker{dir: s.Dir, namesrv: s.NameServer, addr: s.Addr}
+	if (s.Proxy != nil) != withProxy {
+		return nil, errors.New("give -only proxy to both -serve and -attach, or to neither")
+	}
+	b := &broker{dir: s.Dir, namesrv: s.NameServer, addr: s.Addr, proxy: s.Proxy}
 	b.cmd = &exec.Cmd{Path: "java"}
 	b.cmd.Process, err = os.FindProcess(s.PID)
 	return b, err
@@ -132,7 +140,7 @@ func (r *remote) prepare(ctx context.Context, s settings, w workload) (*broker, 
 	if err := errors.Join(r.bypass(w.direct), b.createTopic(), b.setCold(w.cold), r.link.set(0)); err != nil {
 		return nil, err
 	}
-	if w.Op == "backlog" {
+	if w.readsBacklog() {
 		if err := b.fillBacklog(ctx, s, w); err != nil {
 			return nil, fmt.Errorf("storing the backlog: %w", err)
 		}
@@ -147,6 +155,9 @@ func (r *remote) prepare(ctx context.Context, s settings, w workload) (*broker, 
 func (r *remote) load(ctx context.Context, s settings, b *broker, w workload, client string, n int) (point, error) {
 	j := newJob(s, b, w, client, n)
 	j.Group = "bench_" + unique()
+	if r.front != nil {
+		return r.loadAtProxy(ctx, s, b, j)
+	}
 	if program := r.builds[client]; program != "" {
 		s.mqbench, j.Client = program, "official"
 	}

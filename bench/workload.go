@@ -25,6 +25,7 @@ const (
 //	latency  send Rate messages per second, and measure until the handler is called
 //	store    write the Count messages that backlog reads
 //	backlog  like consume, but only until the window is over
+//	simple   like backlog, but each worker receives messages and acknowledges them
 //	sustain  send Rate messages per second and consume them; compare the end with the beginning
 type workload struct {
 	Name       string
@@ -42,7 +43,8 @@ type workload struct {
 	Topic    string // empty means the default
 	Tag      string // store, backlog: the consumer subscribes to this tag, which every tenth message has
 	Keys     int    // async, store: our client uses this many sharding keys in turn; backlog: consumers keep their order
-	Defaults bool   // clients keep their default timeouts, and ours ignores Inflight
+	Defaults bool   // clients keep their default timeouts, and ours ignores Inflight except at the proxy
+	Via      string // the protocol at Apache's proxy; empty means that there is no proxy
 
 	Handling time.Duration // backlog with Keys: what a handler takes
 
@@ -56,7 +58,9 @@ type workload struct {
 func (w workload) topic() string { return cmp.Or(w.Topic, topic) }
 
 // sends reports whether the Total of a measurement counts new messages.
-func (w workload) sends() bool { return w.Op != "consume" && w.Op != "backlog" }
+func (w workload) sends() bool { return w.Op != "consume" && !w.readsBacklog() }
+
+func (w workload) readsBacklog() bool { return w.Op == "backlog" || w.Op == "simple" }
 
 var workloads = []workload{
 	{Name: "sync-1-1k", Op: "send", Workers: 1, Body: 1024, Text: "synchronous send, 1 goroutine, 1 KiB"},
@@ -141,4 +145,6 @@ type point struct {
 	RoundTrip float64 `json:",omitempty"` // median milliseconds through the relay during the load
 	RelayCPU  float64 `json:",omitempty"` // microseconds per message, also outside the window
 	First     *point  `json:",omitempty"` // sustain: the first part; the other fields describe the last
+
+	From, To int64 `json:",omitempty"` // the window in Unix milliseconds; only for consumers over gRPC
 }

@@ -1,0 +1,210 @@
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.io.PrintStream;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Scanner;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicIntegerArray;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
+import org.apache.rocketmq.client.apis.ClientConfiguration;
+import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
+import org.apache.rocketmq.client.apis.consumer.FilterExpression;
+import org.apache.rocketmq.client.apis.consumer.PushConsumer;
+import org.apache.rocketmq.client.apis.consumer.SimpleConsumer;
+import org.apache.rocketmq.client.apis.message.Message;
+import org.apache.rocketmq.client.apis.message.MessageView;
+import org.apache.rocketmq.client.apis.producer.Producer;
+
+/**
+ * The gRPC client's load for {@code make bench-network}, with default options but without TLS. It
+ * exchanges the same lines as java/bench/Load.java. Its marks count from the epoch, because they are
+ * compared with the times of the broker.
+ */
+public class ProxyLoad {
+    private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+    private static final PrintStream OUT = System.out;
+
+    private final String op, topic, group;
+    private final ClientConfiguration config;
+    private final Map<String, FilterExpression> subscription;
+    private final int workers, inflight, size, backlog, warmup, window;
+
+    private final AtomicLong count = new AtomicLong(); // acknowledged or handled
+    private final AtomicIntegerArray seen;
+    private final CountDownLatch begun = new CountDownLatch(1), over = new CountDownLatch(1);
+    private final AtomicReference<Throwable> failure = new AtomicReference<>();
+
+    private interface Work {
+        void run() throws Exception;
+    }
+
+    public static void main(String[] args) throws Exception {
+        System.setOut(System.err);
+        BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
+        for (String line; (line = in.readLine()) != null; ) {
+            try {
+                OUT.println("done " + new ProxyLoad(new Scanner(line)).run());
+            } catch (Throwable e) {
+                OUT.println("failed " + e.toString().replace('\n', ' '));
+            }
+        }
+        System.exit(0);
+    }
+
+    private ProxyLoad(Scanner job) {
+        op = job.next();
+        config = ClientConfiguration.newBuilder().setEndpoints(job.next()).enableSsl(false).build();
+        topic = job.next();
+        group = job.next();
+        subscription = Map.of(topic, new FilterExpression(job.next()));
+        workers = job.nextInt();
+        inflight = job.nextInt();
+        size = job.nextInt();
+        backlog = job.nextInt();
+        warmup = job.nextInt();
+        window = job.nextInt();
+        seen = new AtomicIntegerArray(backlog);
+    }
+
+    private long run() throws Throwable {
+        switch (op) {
+            case "send", "async" -> produce();
+            case "backlog" -> push();
+            case "simple" -> simple();
+            default -> throw new IllegalArgumentException("unknown op " + op);
+        }
+        if (failure.get() != null) {
+            throw failure.get();
+        }
+        return count.get();
+    }
+
+    private void fail(Throwable e) {
+        failure.compareAndSet(null, e);
+        begun.countDown();
+        over.countDown();
+    }
+
+    private boolean running() {
+        return over.getCount() > 0;
+    }
+
+    private void mark() {
+        OUT.println("mark " + count.get() + " " + ChronoUnit.NANOS.between(Instant.EPOCH, Instant.now()));
+    }
+
+    /** Runs a number of threads until the window is over. The warm-up begins with the first message. */
+    private void measure(int n, Work work) throws InterruptedException {
+        List<Thread> threads = new ArrayList<>();
+        for (int i = 0; i < n; i++) {
+            threads.add(new Thread(() -> {
+                try {
+                    work.run();
+                } catch (Exception e) {
+                    fail(e);
+                }
+            }));
+        }
+        threads.forEach(Thread::start);
+        if (!begun.await(30, TimeUnit.SECONDS)) {
+            fail(new IllegalStateException("no message in 30 s"));
+        }
+        if (over.await(warmup, TimeUnit.MILLISECONDS)) {
+            fail(new IllegalStateException("the backlog ended during the warm-up; raise -preload"));
+        }
+        mark();
+        over.await(window, TimeUnit.MILLISECONDS);
+        mark();
+        over.countDown();
+        for (Thread t : threads) {
+            t.join();
+        }
+    }
+
+    private void produce() throws Exception {
+        byte[] body = new byte[size];
+        for (int i = 0; i < size; i++) {
+            body[i] = (byte) ('a' + i % 26);
+        }
+        Message m = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body).build(); // each send gives it an id
+        try (Producer p = PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics(topic).build()) {
+            p.send(m);
+            count.incrementAndGet();
+            begun.countDown();
+            Semaphore room = new Semaphore(inflight);
+            measure(workers, op.equals("async") ? () -> sendAsync(p, m, room) : () -> {
+                while (running()) {
+                    p.send(m);
+                    count.incrementAndGet();
+                }
+            });
+            if (!room.tryAcquire(inflight, 20, TimeUnit.SECONDS)) {
+                throw new IllegalStateException("results are missing after 20 s");
+            }
+        }
+    }
+
+    private void sendAsync(Producer p, Message m, Semaphore room) throws InterruptedException {
+        while (running()) {
+            room.acquire();
+            p.sendAsync(m).whenComplete((receipt, e) -> {
+                if (e == null) {
+                    count.incrementAndGet();
+                } else {
+                    fail(e);
+                }
+                room.release();
+            });
+        }
+    }
+
+    /** Counts a numbered message. */
+    private void tally(MessageView m) {
+        ByteBuffer body = m.getBody();
+        long serial = body.remaining() == size ? body.getLong() : -1;
+        if (serial < 0 || serial >= backlog || seen.getAndSet((int) serial, 1) != 0) {
+            fail(new IllegalStateException("a message came twice, or should not have come"));
+        } else if (count.incrementAndGet() == backlog) {
+            over.countDown();
+        }
+        begun.countDown();
+    }
+
+    private void push() throws Exception {
+        try (PushConsumer c = PROVIDER.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup(group)
+                .setSubscriptionExpressions(subscription).setConsumptionThreadCount(workers).setMessageListener(m -> {
+                    tally(m);
+                    return ConsumeResult.SUCCESS;
+                }).build()) {
+            measure(0, null);
+        }
+    }
+
+    /** Each thread receives the next messages while all of those before are being acknowledged. */
+    private void simple() throws Exception {
+        try (SimpleConsumer c = PROVIDER.newSimpleConsumerBuilder().setClientConfiguration(config).setConsumerGroup(group)
+                .setSubscriptionExpressions(subscription).setAwaitDuration(Duration.ofSeconds(5)).build()) {
+            measure(workers, () -> {
+                CompletableFuture<Void> acked = CompletableFuture.completedFuture(null);
+                while (running()) {
+                    List<MessageView> views = c.receive(32, Duration.ofMinutes(1));
+                    acked.get();
+                    acked = CompletableFuture.allOf(
+                            views.stream().map(m -> c.ackAsync(m).thenRun(() -> tally(m))).toArray(CompletableFuture[]::new));
+                }
+                acked.get();
+            });
+        }
+    }
+}
