@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -34,7 +35,7 @@ type member struct {
 
 // start starts the members one after the other, and waits until the first message was
 // consumed and the queues are divided. Queues that move later could cause duplicates.
-func (g *group) start(ctx context.Context) error {
+func (g *group) start(ctx context.Context, p *producer.Producer) error {
 	for range groupSize {
 		cl, err := rocketmq.NewClient(g.opts...)
 		if err != nil {
@@ -43,6 +44,10 @@ func (g *group) start(ctx context.Context) error {
 		m := &member{client: cl}
 		g.members = append(g.members, m)
 		if err := g.join(ctx, m); err != nil {
+			return err
+		}
+		// A new group may skip what was sent before it was ready.
+		if _, err := p.Send(ctx, g.message(g.probe, 0)); err != nil {
 			return err
 		}
 		if err := g.wait(ctx, g.first.done, "the first message"); err != nil {
@@ -81,10 +86,7 @@ func (g *group) join(ctx context.Context, m *member) error {
 
 // run starts the member's consumer.
 func (g *group) run(ctx context.Context, m *member) error {
-	c, err := consumer.NewPush(m.client, g.name,
-		consumer.Subscribe(g.topic, selector.All(), g.handler(), consumer.Batch(32)),
-		consumer.StartFrom(rocketmq.Earliest()),
-	)
+	c, err := consumer.NewPush(m.client, g.name, consumer.Subscribe(g.topic, selector.All(), g.handler(), consumer.Batch(32)))
 	if err != nil {
 		return err
 	}
@@ -178,8 +180,8 @@ func (g *group) balanced() bool {
 	for _, m := range g.members {
 		has := 0
 		for _, q := range m.push.Health().Queues {
-			if q.Queue.Topic != g.topic {
-				continue // the group's retry topic
+			if q.Queue.Topic != g.topic || q.Queue.ID < 0 {
+				continue // the group's retry topic, or all queues of a broker, which members share over gRPC
 			}
 			if owned[q.Queue] || q.State == consumer.StateTakingOver {
 				return false

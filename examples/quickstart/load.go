@@ -21,7 +21,7 @@ type load struct {
 	opts  []rocketmq.Option
 	bar   *bar
 
-	probe uint64 // run number of the first message, which is not counted
+	probe uint64 // run number of the first messages, which are not counted
 	id    uint64 // run number of all others
 	first *once  // first message consumed
 	tally *tally
@@ -50,7 +50,7 @@ func (l *load) run(ctx context.Context) (err error) {
 	}
 	g := &group{load: l, name: l.topic + "-group"}
 	defer func() { err = errors.Join(err, g.stop(context.WithoutCancel(ctx))) }()
-	if err := g.start(ctx); err != nil {
+	if err := g.start(ctx, p); err != nil {
 		return err
 	}
 	l.sendBegan = time.Now()

@@ -6,6 +6,7 @@
 //
 //	go run ./examples/quickstart
 //	go run ./examples/quickstart -namesrv 127.0.0.1:9876
+//	go run ./examples/quickstart -namesrv 127.0.0.1:8081 -grpc
 //
 // If the cluster does not create topics, as behind Apache's proxy, create the topic
 // quickstart with the type NORMAL first, or name another one with -topic.
@@ -28,6 +29,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -47,6 +49,7 @@ const standingTopic = "quickstart"
 // settings has the values of the flags.
 type settings struct {
 	namesrv, topic   string
+	grpc             bool
 	freshTopic       bool // -topic was not given
 	n, size, senders int
 	patience         time.Duration
@@ -57,6 +60,7 @@ func parse(args []string, stderr io.Writer) (*settings, error) {
 	fs := flag.NewFlagSet("quickstart", flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	fs.StringVar(&s.namesrv, "namesrv", "", "name servers, host:port separated by ';' (default: a cluster inside this process)")
+	fs.BoolVar(&s.grpc, "grpc", false, "speak gRPC if -namesrv is a port that has it, such as 8081 of Apache's proxy")
 	fs.IntVar(&s.n, "n", 100_000, "number of messages")
 	fs.IntVar(&s.size, "size", 1024, "bytes of each message's body")
 	fs.StringVar(&s.topic, "topic", "", "topic, created if the cluster allows (default: a fresh name, or else "+standingTopic+")")
@@ -111,6 +115,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			}
 		}()
 		opts = cluster.ClientOptions()
+	}
+	if s.grpc {
+		opts = append(opts, grpcmq.Enable())
 	}
 	l := &load{settings: s, began: began, opts: opts, bar: newBar(stdout, s.n)}
 	err = l.run(ctx)

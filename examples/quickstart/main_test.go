@@ -68,6 +68,14 @@ func TestThroughProxy(t *testing.T) {
 	require.Contains(t, stderr.String(), "needs the topic other with the type NORMAL")
 }
 
+func TestThroughGRPC(t *testing.T) {
+	slow.Test(t)
+	c := testbroker.New(t, testbroker.Proxy(), testbroker.Brokers(2), testbroker.Topic("quickstart", 4))
+	var stdout, stderr bytes.Buffer
+	require.Equal(t, 0, run(t.Context(), []string{"-namesrv", c.Endpoints(), "-grpc", "-n", "500"}, &stdout, &stderr), stderr.String())
+	require.Equal(t, "sent 500, received 500, missing 0, duplicates 0", lastLine(stdout.String()))
+}
+
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -26,13 +26,12 @@ func (s *shop) services(cl *rocketmq.Client) (*consumer.Combined, error) {
 		errs = append(errs, err)
 		return r
 	}
-	start := consumer.StartFrom(rocketmq.Earliest())
 	all := consumer.Combine(
 		must(sqlmq.NewRelay(s.store, sqlmq.WithProducer(producer.WithGroup(s.producers)))),
-		must(consumer.NewPush(cl, s.till, start, consumer.Subscribe(s.orders, selector.Tags(tagPlaced), once(s.till, s.remind)))),
-		must(consumer.NewPush(cl, s.canceller, start, consumer.Subscribe(s.timeouts, selector.Tags(tagLook), once(s.canceller, s.cancel)))),
-		must(consumer.NewPush(cl, s.logistics, start, consumer.Subscribe(s.payments, selector.Tags(tagPaid), once(s.logistics, s.ship)))),
-		must(consumer.NewOrdered(cl, s.ledger, start,
+		must(consumer.NewPush(cl, s.till, consumer.Subscribe(s.orders, selector.Tags(tagPlaced), once(s.till, s.remind)))),
+		must(consumer.NewPush(cl, s.canceller, consumer.Subscribe(s.timeouts, selector.Tags(tagLook), once(s.canceller, s.cancel)))),
+		must(consumer.NewPush(cl, s.logistics, consumer.Subscribe(s.payments, selector.Tags(tagPaid), once(s.logistics, s.ship)))),
+		must(consumer.NewOrdered(cl, s.ledger,
 			consumer.Subscribe(s.payments, selector.Tags(tagPaid, tagRefunded), once(s.ledger, s.book), consumer.ByKey()))),
 	)
 	return all, errors.Join(errs...)

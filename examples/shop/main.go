@@ -6,6 +6,7 @@
 //	go -C examples/shop run .                     # starts its own broker
 //	go -C examples/shop run . -orders 2000 -chaos # and kills it twice
 //	go -C examples/shop run . -namesrv 127.0.0.1:9876
+//	go -C examples/shop run . -namesrv 127.0.0.1:8081 -grpc -operator 127.0.0.1:9876 -run NAME
 //	go -C examples/shop run . -db postgres://USER@127.0.0.1/DATABASE
 //	go -C examples/shop run . -db 'mysql://USER@tcp(127.0.0.1)/DATABASE'
 //	go -C examples/shop run . dead-letters -namesrv 127.0.0.1:9876 -group GROUP [-resend]
@@ -14,7 +15,8 @@
 //
 // If the cluster does not create topics, as behind Apache's proxy, choose a new NAME, create
 // ShopOrders-NAME with the type TRANSACTION, ShopPayments-NAME with FIFO and ShopTimeouts-NAME
-// with DELAY, and pass -run NAME.
+// with DELAY, and pass -run NAME. Over gRPC, also create the group shop-ledger-NAME as a FIFO group.
+// That protocol has no administration, so the operator needs the name servers.
 //
 // What it shows, mostly with package sqlmq:
 //
@@ -29,6 +31,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -43,6 +46,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/grpcmq"
 )
 
 func main() {
@@ -56,6 +60,8 @@ func main() {
 type settings struct {
 	database
 	namesrv        string
+	operator       string // the address for administration
+	grpc           bool
 	run            string
 	dir            string
 	n, rate        int
@@ -69,6 +75,8 @@ func parse(args []string, stderr io.Writer) (*settings, error) {
 	fs := flag.NewFlagSet("shop", flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	fs.StringVar(&s.namesrv, "namesrv", "", "name servers, host:port separated by ';' (default: a cluster inside this process)")
+	fs.BoolVar(&s.grpc, "grpc", false, "the services speak gRPC if -namesrv is a port that has it, such as 8081 of Apache's proxy")
+	fs.StringVar(&s.operator, "operator", "", "name servers for the operator, who looks after topics and dead letters (default: -namesrv)")
 	fs.StringVar(&s.run, "run", "", "ends the names of topics and groups (default: a fresh name on a cluster of your own, nothing otherwise)")
 	fs.StringVar(&s.dir, "dir", "", "where the database of SQLite and the embedded broker's files are kept, an empty directory (default: a temporary one)")
 	fs.Func("db", "`URL` of an empty database: postgres://USER@HOST/NAME or mysql://USER@tcp(HOST)/NAME (default: SQLite)", s.choose)
@@ -89,6 +97,8 @@ func parse(args []string, stderr io.Writer) (*settings, error) {
 		err = fmt.Errorf("-orders %d, -rate %d, -counters %d: each must be at least 1", s.n, s.rate, s.counters)
 	case s.timeout <= 0 || s.limit <= 0:
 		err = fmt.Errorf("-timeout %s, -limit %s: both must be positive", s.timeout, s.limit)
+	case (s.grpc || s.operator != "") && s.namesrv == "":
+		err = errors.New("-grpc and -operator need -namesrv")
 	case s.chaos && s.namesrv != "":
 		err = errors.New("-chaos kills the embedded broker; with -namesrv there is none")
 	}
@@ -131,7 +141,12 @@ func (s *settings) work(ctx context.Context, stdout io.Writer) (err error) {
 	}
 	sh := &shop{settings: s, names: newNames(s.run), out: stdout, tl: newTimeline(stdout)}
 	if s.namesrv != "" {
+		s.operator = cmp.Or(s.operator, s.namesrv)
 		sh.opts = []rocketmq.Option{rocketmq.WithNameServers(s.namesrv), rocketmq.WithRouteRefresh(2 * time.Second)}
+		sh.operatorOpts = []rocketmq.Option{rocketmq.WithNameServers(s.operator)}
+		if s.grpc {
+			sh.opts = append(sh.opts, grpcmq.Enable())
+		}
 		return sh.run(ctx, noChaos)
 	}
 	c, err := startCluster(ctx, filepath.Join(s.dir, "broker"), sh.topics())
@@ -144,7 +159,7 @@ func (s *settings) work(ctx context.Context, stdout io.Writer) (err error) {
 	wg.Go(func() { asking(asked, c) })
 	defer wg.Wait()
 	defer stop()
-	sh.opts, sh.settings.namesrv = c.ClientOptions(), c.NameServers()[0]
+	sh.opts, sh.operatorOpts, s.operator = c.ClientOptions(), c.ClientOptions(), c.NameServers()[0]
 	if !s.chaos {
 		return sh.run(ctx, noChaos)
 	}

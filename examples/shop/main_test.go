@@ -78,13 +78,27 @@ func TestShop(t *testing.T) {
 	}
 }
 
-func TestThroughProxy(t *testing.T) {
-	t.Parallel()
-	c := testbroker.New(t, testbroker.Proxy(), testbroker.Brokers(2),
+// startProxy starts a proxy with what an operator has created for the run "a".
+func startProxy(t *testing.T) *testbroker.Cluster {
+	return testbroker.New(t, testbroker.Proxy(), testbroker.Brokers(2),
 		testbroker.TransactionCheckAfter(time.Second), testbroker.TransactionCheckEvery(200*time.Millisecond),
 		testbroker.TypedTopic("ShopOrders-a", 2, testbroker.TypeTransaction),
 		testbroker.TypedTopic("ShopPayments-a", 2, testbroker.TypeFIFO),
-		testbroker.TypedTopic("ShopTimeouts-a", 2, testbroker.TypeDelay))
+		testbroker.TypedTopic("ShopTimeouts-a", 2, testbroker.TypeDelay), testbroker.OrderedGroup("shop-ledger-a"))
+}
+
+func TestThroughGRPC(t *testing.T) {
+	t.Parallel()
+	c := startProxy(t)
+	args := []string{"-namesrv", c.Endpoints(), "-grpc", "-operator", c.Addr("namesrv-0"), "-orders", "150", "-rate", "150", "-timeout", "1s", "-run", "a"}
+	var out, diag bytes.Buffer
+	require.Zero(t, run(t.Context(), args, &out, &diag), "%s\n%s", &diag, &out)
+	require.Regexp(t, verdict, lastLine(out.String()))
+}
+
+func TestThroughProxy(t *testing.T) {
+	t.Parallel()
+	c := startProxy(t)
 	args := []string{"-namesrv", c.NameServers()[0], "-orders", "150", "-rate", "150", "-timeout", "1s", "-run"}
 	var out, diag bytes.Buffer
 	require.Zero(t, run(t.Context(), append(args, "a"), &out, &diag), "%s\n%s", &diag, &out)
@@ -106,7 +120,7 @@ func TestUnbalanced(t *testing.T) {
 
 func TestFlags(t *testing.T) {
 	for _, args := range [][]string{
-		{"-orders", "0"}, {"-rate", "0"}, {"-x"}, {"more"}, {"-db", "shop.db"}, {"-timeout", "0s"}, {"-chaos", "-namesrv", "127.0.0.1:1"},
+		{"-orders", "0"}, {"-rate", "0"}, {"-x"}, {"more"}, {"-db", "shop.db"}, {"-timeout", "0s"}, {"-grpc"}, {"-chaos", "-namesrv", "127.0.0.1:1"},
 		{"dead-letters"}, {"dead-letters", "-x"}, {"dead-letters", "-namesrv", "127.0.0.1:1", "more"},
 	} {
 		var out, diag bytes.Buffer

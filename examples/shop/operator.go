@@ -125,7 +125,7 @@ func eachDeadLetter(ctx context.Context, cl *rocketmq.Client, group string, f fu
 
 // listDead waits for the dead letters of n orders and lists them.
 func (s *shop) listDead(ctx context.Context, want int) error {
-	cl, err := rocketmq.NewClient(s.opts...)
+	cl, err := rocketmq.NewClient(s.operatorOpts...)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (s *shop) listDead(ctx context.Context, want int) error {
 		return nil
 	}
 	s.tl.say("operator", "$ %s", s.command())
-	_, err = deadLetters(ctx, s.opts, s.logistics, false, s.out)
+	_, err = deadLetters(ctx, s.operatorOpts, s.logistics, false, s.out)
 	return err
 }
 
@@ -160,7 +160,7 @@ func (s *shop) resendDead(ctx context.Context, want int) error {
 		return nil
 	}
 	s.tl.say("operator", "$ %s -resend", s.command())
-	n, err := deadLetters(ctx, s.opts, s.logistics, true, s.out)
+	n, err := deadLetters(ctx, s.operatorOpts, s.logistics, true, s.out)
 	if err == nil && n < want {
 		err = fmt.Errorf("%d dead letters were sent again, want %d", n, want)
 	}
@@ -168,5 +168,5 @@ func (s *shop) resendDead(ctx context.Context, want int) error {
 }
 
 func (s *shop) command() string {
-	return fmt.Sprintf("shop dead-letters -namesrv %s -group %s", s.namesrv, s.logistics)
+	return fmt.Sprintf("shop dead-letters -namesrv %s -group %s", s.operator, s.logistics)
 }

@@ -23,9 +23,10 @@ import (
 type shop struct {
 	*settings
 	names
-	out  io.Writer
-	tl   *timeline
-	opts []rocketmq.Option
+	out io.Writer
+	tl  *timeline
+
+	opts, operatorOpts []rocketmq.Option // of the clients of the services and of the operator
 
 	placing  *sqlmq.Producer
 	upgraded atomic.Bool // the logistics understands addresses in the new format
@@ -45,7 +46,7 @@ func (s *shop) run(ctx context.Context, chaos func(ctx context.Context, placed *
 		return err
 	}
 	defer keep(cl.Close)
-	if err := s.createTopics(ctx, cl); err != nil {
+	if err := s.createTopics(ctx, quiet); err != nil {
 		return err
 	}
 	if err := s.open(ctx, cl, s.dir); err != nil {
@@ -86,7 +87,12 @@ func (s *shop) run(ctx context.Context, chaos func(ctx context.Context, placed *
 
 // createTopics sends a first message to each topic that does not exist. If that does not
 // create it, the error says what an operator has to do.
-func (s *shop) createTopics(ctx context.Context, cl *rocketmq.Client) (failure error) {
+func (s *shop) createTopics(ctx context.Context, logger rocketmq.Option) (failure error) {
+	cl, err := rocketmq.NewClient(slices.Concat(s.operatorOpts, []rocketmq.Option{logger})...)
+	if err != nil {
+		return err
+	}
+	defer func() { failure = errors.Join(failure, cl.Close(ctx)) }()
 	send, err := producer.New(cl, producer.WithGroup(s.producers), producer.WithAutoCreate(8))
 	if err != nil {
 		return err
