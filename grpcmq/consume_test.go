@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -177,13 +178,15 @@ func TestSimpleKeepsItsLimit(t *testing.T) {
 }
 
 func TestCloseGivesBackWhatNobodyAskedFor(t *testing.T) {
-	cluster := newProxy(t)
-	c := connect(t, cluster.Endpoints())
-	send(t, newProducer(t, c), "plain", "", numbers(4)...)
-	s := newSimple(t, c, "g", "plain")
-	require.NoError(t, receive(t, s, 1)[0].Ack(t.Context()))
-	require.NoError(t, s.Close(t.Context()))
-	receive(t, newSimple(t, c, "g", "plain"), 3) // long before the minute is over
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newProxy(t, testbroker.Virtual())
+		c := connect(t, cluster.Endpoints(), rocketmq.WithDialer(cluster.Dial))
+		send(t, newProducer(t, c), "plain", "", numbers(4)...)
+		s := newSimple(t, c, "g", "plain")
+		require.NoError(t, receive(t, s, 1)[0].Ack(t.Context()))
+		require.NoError(t, s.Close(t.Context()))     // the answer of the other broker may be on its way
+		receive(t, newSimple(t, c, "g", "plain"), 3) // long before the minute is over
+	})
 }
 
 func TestInvisibleTimeIsTheCallers(t *testing.T) {

@@ -17,7 +17,8 @@
 //
 // All ways to send work. The proxy chooses the queue and does not name it, so the Queue of a result has no broker
 // and the ID -1, and there is no OffsetID. Messages with a sharding key go one at a time for each key, and
-// share no request. Bodies are not compressed.
+// share no request. Bodies are not compressed. Traces need a topic of your own, because the default is a system topic.
+// Messages that share a request lack the region that Java's remoting consumers need for a trace.
 //
 // A delay is sent as a time, by the clock of the sender, and Apache's proxy takes at most a day. A level of
 // [rocketmq.DelayLevel] has its default delay. The proxy also limits sharding keys to 63 bytes, and properties to 16 KiB
@@ -37,8 +38,11 @@
 //   - With ByKey, a key holds back the other keys of its queue after at most 32 messages.
 //   - The proxy makes a dead letter of a message that has had the attempts of its group, whatever WithMaxAttempts
 //     allows. Attempts that an ordered member makes by itself do not count.
-//   - Dead letters have no reason; the log has it.
-//   - Retries that a pulling member has left in the group's retry topic are not read.
+//   - Dead letters have no reason, and lack the attempts that an ordered member has made by itself; the log has both.
+//   - A poll stays open for 5 s, also after Pause. A reset does not take back the messages that it brings.
+//   - Retries that a pulling member has left in the group's retry topic are not read. Apache's KV store also skips
+//     what such a member had fetched and not finished, except at a port with both protocols. So let a group finish its
+//     backlog before it changes to gRPC.
 //   - Queues that are added are read from their beginning only while that is in the broker's memory.
 //   - Ready waits for the first answer of each broker, which takes 5 s at Apache's proxy if there is no message.
 //   - An invisible time below 10 s costs a further request for each message.

@@ -99,8 +99,28 @@ func TestCredentialsAndNamespace(t *testing.T) {
 	require.ErrorIs(t, err, rocketmq.ErrUnauthorized)
 }
 
+func TestPopsContinueAtTheCommitsOfPulls(t *testing.T) {
+	c := connect(t, newProxy(t, testbroker.ApachePOP()).NameServers()[0])
+	send(t, newProducer(t, c), "plain", "", numbers(40)...)
+	began := make(chan struct{}, 40)
+	push, err := consumer.NewPush(c, "g", new(seen).subscribe("plain", func(ctx context.Context, _ *rocketmq.MessageView) error {
+		began <- struct{}{}
+		<-ctx.Done()
+		return ctx.Err()
+	}), consumer.StartFrom(rocketmq.Earliest()))
+	require.NoError(t, err)
+	ended := make(chan error)
+	go func() { ended <- push.Run(t.Context()) }()
+	<-began
+	over, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	require.Error(t, push.Close(over))
+	<-ended
+	receive(t, newSimple(t, c, "g", "plain", consumer.StartFrom(rocketmq.Earliest())), 40)
+}
+
 func TestBothProtocolsSideBySide(t *testing.T) {
-	cluster := newProxy(t)
+	cluster := newProxy(t, testbroker.ApachePOP())
 	c := connect(t, cluster.NameServers()[0])
 	send(t, newProducer(t, c), "plain", "", numbers(10)...)
 	cluster.EvictFromMemory() // a poll would begin at the end

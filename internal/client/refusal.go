@@ -21,6 +21,9 @@ const (
 	Unreachable
 )
 
+// RemarkUnanswered begins the remark of a [Link] for a call that may have been carried out.
+const RemarkUnanswered = "no answer: "
+
 // RefusalOf classifies an answer. Apache has no codes for most of these, so the remark counts.
 func RefusalOf(code int32, remark string) Refusal {
 	has := func(part string) bool { return strings.Contains(remark, part) }
@@ -37,9 +40,10 @@ func RefusalOf(code int32, remark string) Refusal {
 		}
 	case wire.RespSystemError, wire.RespInvalidParameter: // the latter since 5.3.2
 		switch {
-		case has("queueId[") && has("is illegal"), strings.HasPrefix(remark, "queue ") && has("is out of range"):
+		case has("queueId[") && has("is illegal"), has("queue ") && has("is out of range: topic"):
 			return QueueGone
-		case has("connect to ") && strings.HasSuffix(remark, " failed"), has("send request to <"), has("wait response on the channel <"):
+		case has("connect to ") && strings.HasSuffix(remark, " failed"), has("send request to <"), has("wait response on the channel <"),
+			strings.HasPrefix(remark, RemarkUnanswered):
 			return Unreachable
 		}
 	}

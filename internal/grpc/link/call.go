@@ -134,6 +134,8 @@ func (l *link) failure(ctx context.Context, op string, began time.Time, err erro
 		return client.ErrTimeout
 	case cause != nil:
 		return cause
+	case connect.IsWireError(err) && answer.Code() == connect.CodeUnavailable: // of a balancer, or of a proxy that shuts down
+		return l.broken(err)
 	case connect.IsWireError(err):
 		return l.refuse(op, codeOfCall(answer.Code()), answer.Message())
 	case refusedByGoAway(err):

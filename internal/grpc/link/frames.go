@@ -84,6 +84,8 @@ func (l *link) answer(f *wire.Frame) {
 		resp.Code, resp.Remark = r.code, r.remark
 	case errors.Is(err, remoting.ErrGoAway):
 		resp = wire.Command{Code: wire.RespGoAway}
+	case errors.Is(err, client.ErrConnection), errors.Is(err, client.ErrTimeout):
+		resp = wire.Command{Code: wire.RespSystemError, Remark: client.RemarkUnanswered + err.Error()}
 	case err != nil:
 		resp = wire.Command{Code: wire.RespSystemError, Remark: err.Error()}
 	}

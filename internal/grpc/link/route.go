@@ -40,6 +40,9 @@ func (l *link) answerRoute(ctx context.Context, f *wire.Frame) (wire.Command, er
 		if err := l.ping(ctx); err != nil {
 			return wire.Command{}, err
 		}
+		if h.Topic == wire.TopicDefault { // from which topics are created
+			return wire.Command{Code: wire.RespTopicNotExist}, nil
+		}
 		return wire.Command{Code: wire.RespNoPermission, Remark: "system topics cannot be used over gRPC"}, nil
 	}
 	resp, err := l.queryRoute(ctx, h.Topic)

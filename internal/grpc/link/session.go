@@ -211,7 +211,9 @@ func (l *link) announce(ctx context.Context, s *session, topics map[string]*pb.F
 		if status := cmd.GetStatus(); status != nil && status.Code != pb.Code_OK {
 			return nil, group, l.refusal("Telemetry", status)
 		}
-		if answer := cmd.GetSettings(); answer != nil {
+		if check := cmd.GetRecoverOrphanedTransactionCommand(); check != nil {
+			l.passCheck(check)
+		} else if answer := cmd.GetSettings(); answer != nil {
 			return st, client.GroupSettings{FIFO: answer.GetSubscription().GetFifo(), Attempts: int(answer.GetBackoffPolicy().GetMaxAttempts())}, nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -34,8 +35,11 @@ func (l *link) refusal(op string, s *pb.Status) error {
 		return nil
 	}
 	remark := fmt.Sprintf("gRPC status %d: %s", s.GetCode(), s.GetMessage())
-	if s.GetCode() == pb.Code_UNAUTHORIZED {
-		remark = "not authorized: " + remark // remoting has no code for that, and goes by such words
+	switch s.GetCode() { // remoting has no codes for these, and goes by such words
+	case pb.Code_UNAUTHORIZED:
+		remark = "not authorized: " + remark
+	case pb.Code_PROXY_TIMEOUT:
+		remark = client.RemarkUnanswered + remark
 	}
 	r := l.refuse(op, codeOf(op, s), remark)
 	r.status = s.GetCode()
@@ -73,7 +77,7 @@ func codeOf(op string, s *pb.Status) int32 {
 		return wire.RespFlushSlaveTimeout
 	case pb.Code_HA_NOT_AVAILABLE:
 		return wire.RespSlaveNotAvailable
-	case pb.Code_REQUEST_TIMEOUT, pb.Code_UNRECOGNIZED_CLIENT_TYPE:
+	case pb.Code_PROXY_TIMEOUT, pb.Code_REQUEST_TIMEOUT, pb.Code_UNRECOGNIZED_CLIENT_TYPE:
 		return wire.RespSystemError
 	default:
 		switch {

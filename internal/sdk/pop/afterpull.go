@@ -35,11 +35,14 @@ func (c *receiver) hasKVStore(ctx context.Context, at broker) (bool, error) {
 
 // takeOverFromPulls makes POP continue at the committed offsets, and marks the group.
 func (c *receiver) takeOverFromPulls(ctx context.Context, at broker) error {
-	if kv, err := c.hasKVStore(ctx, at); !kv {
-		return err
+	proxied := c.grpc.Load() // then neither the store nor the last pulls are known
+	if !proxied {
+		if kv, err := c.hasKVStore(ctx, at); !kv {
+			return err
+		}
 	}
 	mark, err := c.committed(ctx, at, at.topic.wireName, markQueue, true)
-	if err == nil {
+	if err == nil && (mark == noOffset || !proxied) {
 		err = c.rewindPulls(ctx, at, mark != noOffset)
 	}
 	if err != nil || mark != noOffset {

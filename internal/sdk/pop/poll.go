@@ -41,6 +41,7 @@ type polling struct {
 	fifo     bool      // the group has that order
 	full     bool      // the last answer had all that was asked for
 	placed   bool      // the group has its offsets at the broker
+	received int       // messages
 	attempts []string  // of ordered polls without an answer; a broker repeats its answer for the same id
 }
 
@@ -75,6 +76,9 @@ func (c *receiver) awaitArrival(ctx context.Context, limit int, invisible time.D
 		all := c.refreshLocked(buf[:0])
 		refused, failures := c.failuresLocked(all)
 		if err := c.ended(ctx, failures); err != nil {
+			for _, x := range all {
+				c.placeLocked(x, invisible)
+			}
 			return nil, nil, err
 		}
 		if len(c.arrivals) > 0 {
@@ -155,6 +159,13 @@ func (c *receiver) lookForBrokersLocked(now time.Time) {
 	}
 }
 
+// placeLocked begins a poll that nobody waits for, if the group needs that to get its offsets.
+func (c *receiver) placeLocked(x *target, invisible time.Duration) {
+	if x.started && !x.placed && x.polls == 0 && !time.Now().Before(x.retryAt) {
+		c.pollLocked(x, len(x.queues)+1, invisible)
+	}
+}
+
 // pollLocked begins a poll.
 func (c *receiver) pollLocked(x *target, limit int, invisible time.Duration) {
 	room := c.memory.answerRoom(c.maxFrame / 4 * 3)
@@ -179,7 +190,9 @@ func (c *receiver) pollLocked(x *target, limit int, invisible time.Duration) {
 // poll asks for messages, and waits until a call has taken them.
 func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Poll, reserve int64) {
 	began := time.Now()
-	got, err := c.exchangePoll(c.watches.Context(), x, addr, p, reserve)
+	asking, done := c.untilAnswered(ctx, began, reserve > 0)
+	got, err := c.exchangePoll(asking, x, addr, p, reserve)
+	done()
 	if err != nil && !run.IsClosed(c.closing) {
 		c.backOff(x, addr, err)
 	}
@@ -206,9 +219,27 @@ func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Po
 	}
 }
 
+// untilAnswered returns the context of a poll. After close it lasts while an answer may be on its way, because the
+// messages of that would be hidden for nothing.
+func (c *receiver) untilAnswered(ctx context.Context, began time.Time, backlog bool) (context.Context, func()) {
+	due := began.Add(underWay)
+	if backlog {
+		due = began.Add(grace)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(c.watches.Context(), func() { time.AfterFunc(time.Until(due), cancel) })
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
 // notePoll updates a target after an answer. receiver.mu is held.
 func (x *target) notePoll(got []*Delivery, took time.Duration) {
-	x.err, x.failures, x.answered, x.placed = nil, 0, time.Now(), true
+	// Some brokers set the offsets only of queues that they read, and a full answer may have left out others. A new
+	// group gets at most one old message of each.
+	x.received += len(got)
+	x.err, x.failures, x.answered, x.placed = nil, 0, time.Now(), x.placed || !x.full || x.received > len(x.queues)
 	if len(got) > 0 {
 		x.sizes.note(got[0].response.largest)
 	}

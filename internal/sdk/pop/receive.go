@@ -22,9 +22,6 @@ const (
 
 // receive waits for messages of any topic, see [Consumer.Receive].
 func (c *receiver) receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
-	if c.grpc.Load() {
-		return c.receivePolled(ctx, limit, invisible)
-	}
 	var buf [8]*target
 	for {
 		c.mu.Lock()
@@ -46,6 +43,9 @@ func (c *receiver) receive(ctx context.Context, limit int, invisible time.Durati
 		}
 		if starting && !c.source { // a source has Start
 			c.awaitFirstStarts(ctx, slices.Clone(all))
+		}
+		if c.grpc.Load() {
+			return c.receivePolled(ctx, limit, invisible)
 		}
 		got, err := c.sweep(ctx, all, limit, invisible)
 		if len(got) > 0 || err != nil {

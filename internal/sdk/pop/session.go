@@ -50,11 +50,15 @@ func (c *receiver) startSession(ctx context.Context, at broker) error {
 			"topic", at.topic.name, "attempts", group.Attempts)
 	}
 	c.limits.Set(at.broker, group.Attempts)
-	placed := false
-	if !c.cfg.Runtime.OnlyGRPC() {
-		if placed, err = c.placeByRemoting(ctx, at); err != nil {
-			return err
-		}
+	placed := !c.cfg.Runtime.OnlyGRPC()
+	if placed {
+		err = c.placeByRemoting(ctx, at)
+	}
+	if placed && err == nil && !group.FIFO { // ordered POPs ignore pulls
+		err = c.takeOverFromPulls(ctx, at)
+	}
+	if err != nil {
+		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,32 +68,28 @@ func (c *receiver) startSession(ctx context.Context, at broker) error {
 
 // placeByRemoting gives the group its offsets at a proxy that has both protocols, by the rules of start.go. A poll
 // would begin at the end of all but young queues.
-func (c *receiver) placeByRemoting(ctx context.Context, at broker) (placed bool, err error) {
+func (c *receiver) placeByRemoting(ctx context.Context, at broker) error {
 	missing, err := c.withoutOffset(ctx, at, at.queues, true)
 	if len(missing) == 0 || err != nil {
-		return err == nil, err
+		return err
 	}
 	isNew, err := c.isNewGroup(ctx, at.topic)
 	switch {
 	case err != nil:
-		return false, err
+		return err
 	case isNew && !c.cfg.FromEarliest:
-		return true, c.startSince(ctx, at, missing)
+		return c.startSince(ctx, at, missing)
 	case !c.cfg.FromEarliest:
 		if err := c.awaitOffsets(ctx, at, missing); err != nil {
-			return false, err
+			return err
 		}
 	}
 	for _, id := range missing {
-		first, _, err := c.cfg.Runtime.PeekBounds(ctx, c.place(at, id))
-		if err == nil {
-			err = c.commitFirst(ctx, at, id, first)
-		}
-		if err != nil {
-			return false, err
+		if err := c.commitFirst(ctx, at, id, 0); err != nil { // a POP corrects an offset that is too low
+			return err
 		}
 	}
-	return true, nil
+	return nil
 }
 
 // leaveSession removes the topics from the session.

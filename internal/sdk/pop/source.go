@@ -63,8 +63,8 @@ func (s *Source) Start(ctx context.Context, invisible time.Duration) error {
 		c.mu.Lock()
 		started, err := x.started, x.err
 		unplaced := started && c.cfg.GRPC && !x.placed
-		if unplaced && x.polls == 0 && !time.Now().Before(x.retryAt) { // a paused consumer does not receive
-			c.pollLocked(x, 1, invisible)
+		if unplaced { // a paused consumer does not receive
+			c.placeLocked(x, invisible)
 		}
 		c.mu.Unlock()
 		if unplaced {
@@ -163,7 +163,9 @@ func (s *Source) State() (rest int64, answered time.Time, err error) {
 		err = fmt.Errorf("%w: no broker with a master has a readable queue of the topic", rocketmq.ErrNoQueue)
 	}
 	for i, x := range all {
-		rest, err = rest+x.rest, errors.Join(err, x.err)
+		if rest, err = rest+x.rest, errors.Join(err, x.err); x.full && x.polls == 0 { // gRPC has no count
+			rest++
+		}
 		if i == 0 || x.answered.Before(answered) {
 			answered = x.answered
 		}

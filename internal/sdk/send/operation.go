@@ -322,7 +322,7 @@ func (s *operation) nextStep(ctx context.Context, err error) error {
 	default:
 		s.tries++
 	}
-	if !answered && !s.unsent && !errors.Is(err, remoting.ErrGoAway) {
+	if unknown := !answered || errors.Is(err, rocketmq.ErrConnection); unknown && !s.unsent && !errors.Is(err, remoting.ErrGoAway) { // a proxy answers for a silent broker
 		s.warnOfRepeat(now)
 	}
 	return nil
