@@ -64,7 +64,7 @@ func TestSimpleWarnsOfPackedBatches(t *testing.T) {
 		var log logRecords
 		s := newSimple(t, b.Client(t, log.option()), fromT)
 		require.NoError(t, s.AckAll(t.Context(), receive(t, s, 3, time.Minute)...))
-		require.Len(t, log.find("the topic has packed batches, whose unacknowledged messages Apache's brokers lose if this process dies; prefer consumer.Push"), 1)
+		require.Len(t, log.find("the topic has packed batches, whose unacknowledged messages Apache's brokers lose if this process dies; prefer consumer.Push over remoting"), 1)
 	})
 }
 

@@ -42,6 +42,7 @@ type link struct {
 	methods  methods
 	inflater compress.Inflater
 	checked  sync.Map // the topics that are known to get checks
+	packed   sync.Map // those that are known to pack batches
 
 	life context.Context // its cause is why the link has ended
 	end  context.CancelCauseFunc

@@ -122,6 +122,9 @@ func toRecord(m *pb.Message, topic string) wire.Record {
 	if sys.GetBodyEncoding() == pb.Encoding_GZIP { // Apache's proxy calls every compression that
 		r.SysFlag = compress.Flags(r.Body)
 	}
+	if m.GetUserProperties()[wire.PropInnerNum] != "" { // Apache's proxy passes a packed batch on as it is
+		r.SysFlag |= wire.SysNeedUnwrap | wire.SysInnerBatch
+	}
 	r.Size = int32(len(r.Body) + len(r.Properties))
 	return r
 }

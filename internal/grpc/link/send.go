@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -36,6 +37,12 @@ func (l *link) send(ctx context.Context, f *wire.Frame) (wire.Command, error) {
 		}
 	}
 	first := resp.Msg.Entries[0]
+	if len(messages) > len(resp.Msg.Entries) && !strings.Contains(first.GetMessageId(), ",") { // a packed batch has one id
+		if _, known := l.packed.Swap(string(h.Topic), nil); !known {
+			l.cfg.Logger.Warn("the topic has queue.type=BatchCQ and packs the messages of a request, which the official gRPC clients cannot read; "+
+				"use producer.WithAutoBatch(false) and no SendBatch", "topic", string(h.Topic))
+		}
+	}
 	return wire.Command{Ext: &wire.SendResponse{
 		QueueID: wire.AnyQueue, QueueOffset: first.GetOffset(), TraceOn: true,
 		TransactionID: []byte(first.GetTransactionId()), RecallHandle: []byte(first.GetRecallHandle()),

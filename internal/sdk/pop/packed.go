@@ -48,7 +48,7 @@ func (c *receiver) keepItems(got []*Delivery, limit int) []*Delivery {
 		return got
 	}
 	if t := got[0].topic; !t.packed.Swap(true) {
-		c.log.Warn("the topic has packed batches, whose unacknowledged messages Apache's brokers lose if this process dies; prefer consumer.Push",
+		c.log.Warn("the topic has packed batches, whose unacknowledged messages Apache's brokers lose if this process dies; prefer consumer.Push over remoting",
 			"topic", t.name)
 	}
 	c.mu.Lock()

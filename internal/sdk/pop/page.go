@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -16,6 +17,12 @@ import (
 func (c *receiver) decode(x *target, h *wire.PopResponse, body []byte, sent time.Time) ([]*Delivery, error) {
 	d := c.newDecoder(x, view.Count(body))
 	d.h, d.sent = h, sent
+	err := d.addAll(body)
+	return d.finish(len(body)), err
+}
+
+// addAll adds the messages of some records.
+func (d *decoder) addAll(body []byte) error {
 	var r wire.Record
 	var errs []error
 	records := view.Read(body, 0)
@@ -29,7 +36,7 @@ func (c *receiver) decode(x *target, h *wire.PopResponse, body []byte, sent time
 			d.addRecord(&r)
 		}
 	}
-	return d.finish(len(body)), errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 // newDecoder returns one with room for n messages.
@@ -55,6 +62,8 @@ type decoder struct {
 	c             *receiver
 	x             *target
 	h             *wire.PopResponse
+	receipt       *client.Receipt // of the next record; over gRPC it takes the place of h
+	invisible     time.Duration   // with receipt
 	sent, arrived time.Time
 	response      *response
 	views         []rocketmq.MessageView
@@ -79,29 +88,33 @@ func (d *decoder) add() *Delivery {
 
 func (d *decoder) addRecord(r *wire.Record) {
 	m := d.add()
-	d.fill(m, m.MessageView, r, nil)
+	d.fill(m, m.MessageView, r)
 }
 
 // addUnpacked adds a message of the packed batch stored.
 func (d *decoder) addUnpacked(r, stored *wire.Record) {
 	if r.QueueOffset == stored.QueueOffset {
 		d.batch = &batch{x: d.x, done: make(chan struct{})}
-		d.fill(&d.batch.whole, new(rocketmq.MessageView), stored, nil)
+		d.fill(&d.batch.whole, new(rocketmq.MessageView), stored)
 	}
 	d.addRecord(r)
 	m := &d.all[len(d.all)-1]
 	m.Queue, m.Offset, m.item = d.batch.whole.Queue, r.QueueOffset, &item{batch: d.batch, record: *r}
 }
 
-// fill sets m and v. given is the handle, or nil if that has to be derived.
-func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record, given *wire.PopHandle) {
+// fill sets m and v.
+func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record) {
 	t := d.x.topic
 	history := view.Message(v, r, &d.ids, &d.keys)
 	var handle wire.PopHandle
-	if given != nil {
-		handle = *given
-	} else {
+	switch {
+	case d.receipt == nil:
 		handle = d.handle(r, history.PopHandle)
+	case d.receipt.Transparent:
+		handle = d.receipt.Pop
+	default: // nothing is known of checkpoints, as with ordered messages
+		handle = wire.PopHandle{ReviveQueue: wire.PopOrderQueue, Retry: wire.PopNormal, QueueID: r.QueueID, Offset: r.QueueOffset}
+		v.OffsetID = ""
 	}
 	v.Topic = t.name
 	v.Queue = rocketmq.Queue{Topic: t.name, Broker: d.x.broker, ID: int(handle.QueueID)}
@@ -113,6 +126,9 @@ func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record, giv
 	*m = Delivery{
 		MessageView: v, c: d.c, topic: t, handle: handle, logOffset: r.PhyOffset, sysFlag: r.SysFlag, flag: r.Flag,
 		response: d.response, deadline: d.sent.Add(millis(handle.InvisibleMillis)), confirmed: d.arrived,
+	}
+	if d.receipt != nil {
+		m.proxyHandle, m.deadline = d.receipt.Handle, d.sent.Add(d.invisible)
 	}
 }
 

@@ -134,3 +134,23 @@ func BenchmarkDecode(b *testing.B) {
 		}
 	}
 }
+
+func TestPackedBatchOverGRPC(t *testing.T) {
+	c, x := newConsumer(t, "")
+	var body []byte
+	for _, text := range []string{"a", "b"} {
+		body = wire.AppendBatchItem(body, 0, []byte(text), nil)
+	}
+	packed := wire.Record{Topic: []byte("T"), QueueOffset: 7, SysFlag: wire.SysNeedUnwrap | wire.SysInnerBatch, Body: body}
+	damaged := packed
+	damaged.Body = body[:9]
+	got := c.decodeReceived(x, []client.Received{
+		{Record: packed, Receipt: client.Receipt{Handle: "first"}}, {Record: damaged, Receipt: client.Receipt{Handle: "second"}},
+	}, time.Now(), time.Minute)
+	require.Len(t, got, 3)
+	require.Equal(t, "b", string(got[1].Body))
+	require.EqualValues(t, 8, got[1].Offset)
+	require.Equal(t, "first", got[1].item.whole.proxyHandle)
+	require.Equal(t, damaged.Body, got[2].Body)
+	require.Equal(t, "second", got[2].proxyHandle)
+}

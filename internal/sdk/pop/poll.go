@@ -81,6 +81,9 @@ func (c *receiver) awaitArrival(ctx context.Context, limit int, invisible time.D
 			}
 			return nil, nil, err
 		}
+		if x, due := c.takeItemsLocked(limit, invisible); len(due) > 0 {
+			return x, due, nil
+		}
 		if len(c.arrivals) > 0 {
 			x, got := c.takeLocked(limit)
 			return x, got, nil
@@ -144,6 +147,9 @@ func (c *receiver) pollAllLocked(all []*target, limit int, invisible time.Durati
 	if len(all) == 0 {
 		lookAt(now.Add(noTargets))
 	}
+	if due, ok := c.nextItemLocked(); ok {
+		lookAt(due)
+	}
 	c.lookForBrokersLocked(now)
 	return until
 }
@@ -196,7 +202,8 @@ func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Po
 	if err != nil && !run.IsClosed(c.closing) {
 		c.backOff(x, addr, err)
 	}
-	a := &arrival{x: x, got: got, taken: make(chan struct{})}
+	a := &arrival{x: x, got: c.keepItems(slices.Clone(got), 0), taken: make(chan struct{})}
+	arrived := len(a.got) > 0
 	c.mu.Lock()
 	first := !x.placed
 	x.polls, x.full = x.polls-1, err == nil && len(got) >= p.Limit
@@ -206,7 +213,7 @@ func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Po
 	case err == nil:
 		x.notePoll(got, time.Since(began))
 	}
-	if len(got) > 0 {
+	if arrived {
 		c.arrivals = append(c.arrivals, a)
 	}
 	c.signalLocked()
@@ -214,7 +221,7 @@ func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Po
 	if first && c.cfg.OnFirstAnswer != nil {
 		c.cfg.OnFirstAnswer()
 	}
-	if len(got) > 0 {
+	if arrived {
 		c.keep(ctx, a)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -151,8 +152,13 @@ func (d *Delivery) changeByLink(ctx context.Context, req wire.AckRequest) (handl
 	return handle, r.Handle, d.explain(err)
 }
 
+var errPackedDead = client.NotOverGRPC("a dead letter of a message in a packed batch", "let its handler succeed")
+
 // DeadLetter moves a message that has come over gRPC to the dead letters, and so acknowledges it.
 func (d *Delivery) DeadLetter(ctx context.Context) error {
+	if d.item != nil {
+		return errPackedDead
+	}
 	done, err := d.acquire(ctx)
 	if done || err != nil {
 		return err
@@ -178,18 +184,13 @@ func (c *receiver) decodeReceived(x *target, all []client.Received, sent time.Ti
 	if d.arrived = all[0].Arrived; d.arrived.Sub(sent) > underWay { // the poll has waited
 		sent = d.arrived.Add(-underWay)
 	}
+	d.sent, d.invisible = sent, invisible
 	for i := range all {
-		r, handle := &all[i].Record, all[i].Receipt.Pop
-		transparent := all[i].Receipt.Transparent
-		if !transparent { // nothing is known of checkpoints, as with ordered messages
-			handle = wire.PopHandle{ReviveQueue: wire.PopOrderQueue, Retry: wire.PopNormal, QueueID: r.QueueID, Offset: r.QueueOffset}
+		r := &all[i].Record
+		d.receipt, size = &all[i].Receipt, size+int(r.Size)
+		if !view.Unpacked(r.SysFlag) || d.addAll(wire.AppendRecord(nil, r)) != nil { // a damaged batch stays as it is
+			d.addRecord(r)
 		}
-		m := d.add()
-		d.fill(m, m.MessageView, r, &handle)
-		if m.proxyHandle, m.deadline = all[i].Receipt.Handle, sent.Add(invisible); !transparent {
-			m.OffsetID = ""
-		}
-		size += int(r.Size)
 	}
 	return d.finish(size)
 }
