@@ -59,4 +59,6 @@
 //   - any start position but [rocketmq.Latest], which reads a young queue from its beginning
 //   - consumer.Broadcast, WithStrategy, OnRebalance, LitePull and Pull
 //   - package admin
+//
+// Do not use static topics: routes do not show them over gRPC, so the client cannot refuse them.
 package grpcmq
