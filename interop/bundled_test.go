@@ -37,16 +37,20 @@ type variant struct {
 	column  string
 	secured bool
 	options []testbroker.Option
+	port    portKind
 }
 
 var (
-	plainVariant = variant{"plain", "Bundled", false, nil}
+	plainVariant = variant{"plain", "Bundled", false, nil, remotingPort}
 	// The options of these make it as unkind as Apache's servers.
 	unkindVariants = []variant{
-		{"least rights", "Bundled", true, append(likeApache(), allUsers, testbroker.ApacheACL())},
-		{"proxy", "`Proxy()`", true, append(likeApache(), allUsers, testbroker.MappedProxy("proxy.invalid:8080"))},
+		{"least rights", "Bundled", true, append(likeApache(), allUsers, testbroker.ApacheACL()), remotingPort},
+		{"proxy", "`Proxy()`", true, append(likeApache(), allUsers, testbroker.MappedProxy("proxy.invalid:8080")), remotingPort},
+		grpcVariant,
+		{"both", "Both `Proxy()`", true, append(likeApache(), allUsers, testbroker.Proxy()), sharedPort},
 	}
-	allUsers = testbroker.Users(operatorUser, publisherUser, subscriberUser)
+	grpcVariant = variant{"grpc", "gRPC `Proxy()`", true, append(likeApache(), allUsers, testbroker.Proxy()), grpcPort}
+	allUsers    = testbroker.Users(operatorUser, publisherUser, subscriberUser)
 )
 
 func likeApache() []testbroker.Option {
@@ -69,6 +73,9 @@ func (v variant) clusterOptions(more ...testbroker.Option) []testbroker.Option {
 func TestFeatures(t *testing.T) {
 	for _, v := range append(unkindVariants, plainVariant) {
 		for _, f := range features {
+			if !f.needs.of(v.describe(nil), nil) {
+				continue
+			}
 			var more []testbroker.Option
 			if f.alone {
 				more = append(more, testbroker.Replicas(1))
@@ -78,15 +85,23 @@ func TestFeatures(t *testing.T) {
 	}
 }
 
-// TestPromises checks each promise on each path, without conditions and with all of them.
-func TestPromises(t *testing.T) { plainVariant.tryCells(t, noneAndAll) }
+// TestPromises checks each promise on each path, without conditions and with all of them. Over gRPC, it
+// leaves the conditions to the next test.
+func TestPromises(t *testing.T) {
+	plainVariant.tryCells(t, noneAndAll)
+	grpcVariant.tryCells(t, []condition{0})
+}
 
 // TestPromisesEverywhere checks the remaining cells of the bundled broker.
 func TestPromisesEverywhere(t *testing.T) {
 	slow.Test(t)
 	plainVariant.tryCells(t, eachCondition)
 	for _, v := range unkindVariants {
-		v.tryCells(t, noneAndAll)
+		conditions := noneAndAll
+		if v.port == grpcPort {
+			conditions = []condition{allConditions}
+		}
+		v.tryCells(t, conditions)
 	}
 }
 
@@ -102,7 +117,7 @@ func (v variant) tryCells(t *testing.T, conditions []condition) {
 
 // describe returns what is known of a deployment before its cluster runs.
 func (v variant) describe(c *testbroker.Cluster) *deployment {
-	return &deployment{column: v.column, cluster: c, typed: true, proxied: v.column != "Bundled", likeApache: v.secured}
+	return &deployment{column: v.column, cluster: c, typed: true, proxied: v.column != "Bundled", likeApache: v.secured, port: v.port}
 }
 
 func (v variant) start(t tester, c *testbroker.Cluster) *deployment {
@@ -124,6 +139,12 @@ func (v variant) start(t tester, c *testbroker.Cluster) *deployment {
 			c.Kill("broker-a")
 			return func() { c.Restart("broker-a") }
 		}
+	}
+	switch v.port {
+	case grpcPort:
+		return d.through(v.column, v.port, c.Endpoints())
+	case sharedPort:
+		return d.through(v.column, v.port, c.NameServers()[0])
 	}
 	return d
 }

@@ -85,6 +85,15 @@ const keepFiles = "cleanFileForciblyEnable=false"
 // with additional settings, and waits until the name server lists it.
 func startApacheBroker(t *testing.T, version, dir string, c *cluster, store string, more ...string) *server {
 	t.Helper()
+	s, _ := startServer(t, "broker-"+version, "boot success", javaCommand(dir, fetchJars(t, version), serverFlags("512m"),
+		"org.apache.rocketmq.broker.BrokerStartup", "-c", configureApacheBroker(t, version, dir, c, store, more...)))
+	c.waitApacheBroker(t)
+	return s
+}
+
+// configureApacheBroker writes the configuration for startApacheBroker, and returns its file.
+func configureApacheBroker(t *testing.T, version, dir string, c *cluster, store string, more ...string) string {
+	t.Helper()
 	_, text, _ := net.SplitHostPort(c.broker)
 	port, err := strconv.Atoi(text)
 	if err != nil {
@@ -121,8 +130,12 @@ func startApacheBroker(t *testing.T, version, dir string, c *cluster, store stri
 			}
 		}
 	})
-	s, _ := startServer(t, "broker-"+version, "boot success", javaCommand(dir, fetchJars(t, version), serverFlags("512m"),
-		"org.apache.rocketmq.broker.BrokerStartup", "-c", conf))
+	return conf
+}
+
+// waitApacheBroker is like waitBroker, and hurries the broker.
+func (c *cluster) waitApacheBroker(t *testing.T) {
+	t.Helper()
 	c.waitNamesrv(t, getBrokerClusterInfo, nil, func(code int, body string) bool {
 		if c.isListed(code, body) {
 			return true
@@ -132,7 +145,6 @@ func startApacheBroker(t *testing.T, version, dir string, c *cluster, store stri
 		_, _, _ = call(c.broker, updateBrokerConfig, nil, "brokerPermission=6")
 		return false
 	})
-	return s
 }
 
 // startOurs builds cmd/rmqbroker and starts it.

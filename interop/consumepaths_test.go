@@ -25,6 +25,9 @@ var (
 	consumePaths = []*path{asPush, asBroadcast, asOrdered, asByKey, asPop, asInOrder, asLitePull, asSimple}
 )
 
+// keepsOrder reports whether the path is one of the ordered consumers.
+func (p *path) keepsOrder() bool { return p == asOrdered || p == asByKey || p == asInOrder }
+
 // memberOptions describe a member of any kind. Zero values stand for the defaults.
 type memberOptions struct {
 	topic       string
@@ -36,6 +39,7 @@ type memberOptions struct {
 	invisible   time.Duration
 	stuckAfter  time.Duration
 	client      []rocketmq.Option
+	persistent  bool // the loop of a Simple outlasts errors
 }
 
 // A pathMember is a consumer of one kind. Where the kind has no handlers, it includes the loop that an
@@ -56,14 +60,40 @@ type pathMember struct {
 // member returns a member on the trial's path, with a client of its own. It is not running yet.
 func (x *trial) member(handle func(context.Context, *rocketmq.MessageView) error, o memberOptions) *pathMember {
 	x.Helper()
+	m, err := x.tryMember(handle, o)
+	x.ok(err)
+	return m
+}
+
+// tryMember is like member, and returns the error of the constructor.
+func (x *trial) tryMember(handle func(context.Context, *rocketmq.MessageView) error, o memberOptions) (*pathMember, error) {
+	x.Helper()
 	o.group = cmp.Or(o.group, x.name)
+	x.prepareGroup(&o)
 	options := x.d.subscriber
 	if x.condition&fullCache != 0 {
 		options = append(slices.Clone(options), rocketmq.WithCacheLimit(64<<10))
 	}
 	m := &pathMember{x: x, client: x.client(slices.Concat(options, o.client)), handle: handle}
-	x.ok(x.path.newMember(m, o))
-	return m
+	return m, x.path.newMember(m, o)
+}
+
+// prepareGroup does for a new group what gRPC leaves to an operator: it orders the group, and moves it to
+// the beginning of a topic that has left the brokers' memory.
+func (x *trial) prepareGroup(o *memberOptions) {
+	x.Helper()
+	rewind := x.d.port == grpcPort && o.from == rocketmq.Earliest()
+	if rewind {
+		o.from = rocketmq.Position{}
+	}
+	if _, known := x.preparedGroups.LoadOrStore(o.group, nil); known {
+		return
+	}
+	x.keepOrder(o.group, x.path)
+	if rewind && x.condition&evicted != 0 {
+		_, err := x.d.admin.ResetOffset(x.ctx, o.group, o.topic, rocketmq.Earliest())
+		x.ok(err)
+	}
 }
 
 // join runs a member that passes its messages to an inbox, and waits until it is ready.
@@ -257,7 +287,10 @@ func newSimple(m *pathMember, o memberOptions) error {
 		if short.Err() != nil {
 			err = nil
 		}
-		for first <- err; err == nil; got, err = c.Receive(ctx, 32, invisible) {
+		for first <- err; err == nil || o.persistent && ctx.Err() == nil; got, err = c.Receive(ctx, 32, invisible) {
+			if err != nil {
+				time.Sleep(100 * time.Millisecond)
+			}
 			settle(ctx, got)
 		}
 		return err

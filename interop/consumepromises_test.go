@@ -29,6 +29,9 @@ var (
 	litePullHasNoCalls = exempt("consumer.LitePull.Health", "there are no handlers", asLitePull)
 	simpleIsOnRequest  = exempt("consumer.Simple", "A Simple has no cache and runs no handlers, so there is nothing to pause, limit or drain, and no Health", asSimple)
 	popStartsAtEnds    = exempt("consumer.StartFrom", "NewPop and NewSimple accept only Latest and rocketmq.Earliest", asPop, asInOrder, asSimple)
+
+	withHandlersOverGRPC = []*path{asPush, asOrdered, asByKey, asPop, asInOrder}
+	grpcStartsAtLatest   = grpcLacks("any start position but rocketmq.Latest", asPush, asOrdered, asByKey)
 )
 
 // consumePromises are those of the guides and of the comments of consumer and admin.
@@ -49,9 +52,12 @@ var consumePromises = []*pathPromise{
 	{text: "A group that began on an empty topic misses nothing", check: (*trial).beginsOnEmptyTopic},
 	{text: "So does one whose broker is killed just after that", check: (*trial).beginsBeforeKill, needs: testCluster},
 	{text: "`Latest` skips a backlog that has left the memory", check: (*trial).skipsEvicted, needs: testCluster},
-	{text: "A new group starts at the end, a time or an offset", check: (*trial).startsAtPosition, except: []exemption{popStartsAtEnds}},
+	{text: "A new group starts at the end, a time or an offset", check: (*trial).startsAtPosition, except: []exemption{
+		popStartsAtEnds, grpcStartsAtLatest,
+	}},
 	{text: "`Earliest` includes what only the compaction log has", check: (*trial).startsBeforeCommitLog, needs: testCluster, unconditional: true, except: []exemption{
 		exempt("consumer.StartFrom", "Earliest to exclude messages that only a compaction log still has", asPop, asInOrder, asSimple),
+		grpcStartsAtLatest,
 	}},
 	{text: "Queues added while it runs are read from their beginning", check: func(x *trial) { x.readsAddedQueues(false) }},
 	{text: "So are queues added while it is stopped", check: func(x *trial) { x.readsAddedQueues(true) }},
@@ -62,21 +68,30 @@ var consumePromises = []*pathPromise{
 	{text: "`SkipBacklog` frees it from messages that keep failing", check: (*trial).skipsFailingBacklog, except: []exemption{broadcastDrops, litePullHasNoRetry}},
 	{text: "`SkipBacklog` ends calls that hang", check: (*trial).skipsHangingBacklog, except: []exemption{
 		broadcastBefore5, exempt("consumer.Pop", "a reset does not end its running calls", asPop), litePullHasNoCalls, simpleIsOnRequest,
+		grpcLacks("consumer.Push and consumer.Ordered work as a consumer.Pop does", asPush),
 	}},
-	{text: "`SkipBacklog` reaches it while it is paused", check: (*trial).skipsWhilePaused, except: []exemption{broadcastBefore5, simpleIsOnRequest}},
+	{text: "`SkipBacklog` reaches it while it is paused", check: (*trial).skipsWhilePaused, except: []exemption{
+		broadcastBefore5, simpleIsOnRequest,
+		grpcLacks("A poll stays open for 5 s, also after Pause. A reset does not take back the messages that it brings", withHandlersOverGRPC...).inPart(),
+	}},
 	{text: "`SkipMessage` frees it from a call that hangs", check: (*trial).skipsHangingMessage, needs: noProxy, except: []exemption{
 		exempt("admin.Client.SkipMessage", "The error is rocketmq.ErrUnsupported if such members are online at a broker before 5.2 or use POP, for broadcasting groups", asBroadcast), litePullHasNoCalls, simpleIsOnRequest,
 	}},
 
 	{text: "A message that fails comes again", check: (*trial).retries, except: []exemption{broadcastDrops, litePullHasNoRetry}},
-	{text: "After its last attempt it is a dead letter", check: (*trial).givesUp, except: []exemption{broadcastDrops, litePullHasNoRetry}},
+	{text: "After its last attempt it is a dead letter", check: (*trial).givesUp, except: []exemption{
+		broadcastDrops, litePullHasNoRetry,
+		grpcLacks("Dead letters have no reason, and lack the attempts that an ordered member has made by itself", withHandlersOverGRPC...).inPart(),
+	}},
 	{text: "What a crashed member had comes again", check: (*trial).survivesCrash, slow: true},
 	{text: "It goes on after a broker was killed", check: (*trial).survivesKill, needs: testCluster},
 
 	{text: "It keeps within the client's limit of memory", check: (*trial).limitsMemory, except: []exemption{simpleIsOnRequest}},
 	{text: "Nothing arrives while it is paused", check: (*trial).pauses, except: []exemption{simpleIsOnRequest}},
 	{text: "It does not start without its topic", check: (*trial).needsItsTopic, unconditional: true},
-	{text: "`Health` shows the lag, and the brokers the progress", check: (*trial).showsLag, except: []exemption{simpleIsOnRequest}},
+	{text: "`Health` shows the lag, and the brokers the progress", check: (*trial).showsLag, except: []exemption{
+		simpleIsOnRequest, grpcLacks("Health does not know the lag", withHandlersOverGRPC...).inPart(),
+	}},
 	{text: "`Health` shows calls that hang", check: (*trial).showsStuck, except: []exemption{litePullHasNoCalls, simpleIsOnRequest}},
 	{text: "`Close` waits for handlers, and `Ready` fails meanwhile", check: (*trial).drains, except: []exemption{litePullHasNoCalls, simpleIsOnRequest}},
 	{text: "What `Close` has no time for is an error, and comes again", check: (*trial).runsOutOfTime, slow: true, except: []exemption{litePullHasNoCalls, simpleIsOnRequest}},
@@ -162,8 +177,11 @@ func (x *trial) starts(on *path) error {
 	o, ms := x.backlog(4)
 	in := &inbox{x: x}
 	x.prepared = time.Now()
-	_, err := x.run(x.member(in.handle, o))
-	if err == nil {
+	m, err := x.tryMember(in.handle, o)
+	if err != nil {
+		return err
+	}
+	if _, err = x.run(m); err == nil {
 		in.expect(ms...)
 	}
 	return err
@@ -442,6 +460,11 @@ func (x *trial) skipsWhilePaused() {
 	in.expect(ms...)
 	x.awaitCommits(o.topic)
 	x.ok(m.pause())
+	var polled []*rocketmq.Message // the polls that are open may bring these
+	if x.d.usesGRPC(x.path) {
+		polled = x.publishMore(o.topic, &ms, 160)
+		x.lull()
+	}
 	x.publishMore(o.topic, &ms, 160)
 	x.lull()
 	x.skipBacklog(o.topic)
@@ -452,11 +475,12 @@ func (x *trial) skipsWhilePaused() {
 		for _, q := range m.queues(o.topic) {
 			cached, done = cached+q.Cached, done+int(q.Committed)
 		}
-		return cached == 0 && (done == end || x.path == asPop || x.path == asInOrder)
+		return cached == 0 && (done == end || x.path == asPop || x.path == asInOrder || x.d.port == grpcPort)
 	})
 	x.ok(m.resume())
 	later := x.publishMore(o.topic, &ms, 16)
-	in.expect(slices.Concat(ms[:16], later)...)
+	want := in.await(slices.Concat(ms[:16], later)...)
+	require.Empty(x, without(in.labels(), append(want, labelsOf(polled)...)), "other messages have arrived")
 }
 
 func (x *trial) skipsHangingMessage() {
@@ -652,7 +676,13 @@ func (x *trial) showsLag() {
 	m := x.member(handle, o)
 	x.start(m, nil)
 	called.wait()
-	x.until("there is a lag", func() bool { return m.lag(o.topic) > 0 })
+	if x.d.usesGRPC(x.path) {
+		for _, q := range m.queues(o.topic) {
+			require.True(x, q.LagUnknown, "%v", q.Queue)
+		}
+	} else {
+		x.until("there is a lag", func() bool { return m.lag(o.topic) > 0 })
+	}
 	release.open()
 	in.expect(ms...)
 	x.until("there is no lag", func() bool { return m.lag(o.topic) == 0 })

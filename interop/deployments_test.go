@@ -25,7 +25,7 @@ import (
 
 var allCells = flag.Bool("all", false, "TestDeployments checks all sites, the slow promises, and each condition by itself")
 
-// A site is the servers of Apache RocketMQ behind one or two columns of the table.
+// A site is the servers of Apache RocketMQ behind some columns of the table.
 type site struct {
 	name    string
 	version string
@@ -36,14 +36,15 @@ type site struct {
 var sites = []site{
 	{"plain", "5.5.0", twoBrokers, true}, {"plain", "5.3.3", twoBrokers, false}, {"plain", "4.9.7", twoBrokers, true},
 	{"acl", "4.9.7", secured, false}, {"acl", "5.3.3", secured, false},
+	{"acl", "5.5.0", securedGRPC, false}, {"local", "5.5.0", localMode, false}, {"faults", "5.5.0", faulty, false},
 	{"controller", "5.3.3", controlled, false}, {"acting", "5.3.3", acting, false},
 }
 
 // TestDeployments checks the features and the promises at Apache's servers, and prints the table of
 // features for the manual.
 func TestDeployments(t *testing.T) {
-	var results sync.Map // by row and column
-	var columns []string
+	var results sync.Map           // by row and column
+	columns := map[bool][]string{} // by whether they have gRPC
 	for _, s := range sites {
 		if !slices.Contains(versions, s.version) || !s.always && !*allCells {
 			continue
@@ -54,18 +55,27 @@ func TestDeployments(t *testing.T) {
 			tryFeatures(t, all, false, &results)
 			tryPromises(t, all)
 			tryFeatures(t, all, true, &results)
-			if servers.proxy != "" && *allCells {
-				t.Run("examples", func(t *testing.T) {
-					examplesBehindProxy(t, &cluster{name: "proxy " + s.version, namesrv: servers.proxy}, all[0].admin)
-				})
-			}
 			for _, d := range all {
-				columns = append(columns, d.column)
+				columns[d.port != remotingPort] = append(columns[d.port != remotingPort], d.column)
+			}
+			for _, e := range servers.extras {
+				if *allCells {
+					t.Run(e.name, e.run)
+				}
 			}
 		})
 	}
+	printFeatures(columns[false], remotingPort, &results)
+	printFeatures(columns[true], grpcPort, &results)
+}
+
+// printFeatures prints the table of the deployments with a kind of port.
+func printFeatures(columns []string, port portKind, results *sync.Map) {
 	fmt.Printf("| Feature | %s |\n|%s\n", strings.Join(columns, " | "), strings.Repeat("---|", 1+len(columns)))
 	for _, f := range features {
+		if !f.needs.of(&deployment{port: port}, nil) {
+			continue
+		}
 		fmt.Print("| ", f.row)
 		for _, column := range columns {
 			result, _ := results.LoadOrStore([2]string{f.row, column}, "?") // failed, or not run
@@ -81,7 +91,7 @@ func tryFeatures(t *testing.T, all []*deployment, alone bool, results *sync.Map)
 	subtests.SetLimit(map[bool]int{false: 12, true: 1}[alone])
 	for _, d := range all {
 		for _, f := range features {
-			if f.alone == alone && (*allCells || !f.slow) {
+			if f.alone == alone && f.needs.of(d, nil) && (*allCells || !f.slow) {
 				subtests.Go(subtest(t, d.column+"/"+testName(f.row), func(t *testing.T) { results.Store([2]string{f.row, d.column}, f.try(t, d)) }))
 			}
 		}
@@ -136,7 +146,13 @@ func tryPromises(t *testing.T, all []*deployment) {
 type apacheSite struct {
 	version string
 	namesrv string
-	proxy   string // its remoting port; "": none
+	extras  []extra
+}
+
+// An extra is a test that follows those of the table at a site, with the flag -all.
+type extra struct {
+	name string
+	run  func(*testing.T)
 }
 
 func (s *apacheSite) startNamesrv(t *testing.T, settings ...string) {
@@ -155,6 +171,9 @@ var manyTrials = []string{
 	"timerFlushIntervalMs=60000", "transactionOpBatchInterval=3600000", "transactionOpMsgMaxSize=1",
 }
 
+// siteBroker has the settings of all brokers of sites.
+var siteBroker = slices.Concat([]string{"mappedFileSizeCommitLog=67108864", "mappedFileSizeConsumeQueue=60000"}, soonChecked, manyTrials)
+
 // broker returns a broker that is not running yet, and the function that starts it.
 func (s *apacheSite) broker(t *testing.T, name string, settings ...string) (c *cluster, start func()) {
 	dir := javaHome(t, name)
@@ -163,7 +182,7 @@ func (s *apacheSite) broker(t *testing.T, name string, settings ...string) (c *c
 	}
 	writeFile(t, filepath.Join(dir, "conf", "plain_acl.yml"), leastAccounts)
 	c = &cluster{name: "apache " + s.version, apache: true, alias: name, namesrv: s.namesrv, broker: fmt.Sprint("127.0.0.1:", freePort(t))}
-	settings = slices.Concat([]string{"mappedFileSizeCommitLog=67108864", "mappedFileSizeConsumeQueue=60000"}, soonChecked, manyTrials, settings)
+	settings = slices.Concat(siteBroker, settings)
 	return c, func() {
 		c.broking = startApacheBroker(t, s.version, dir, c, filepath.Join(dir, "store"), settings...)
 		c.broking.killAtEnd(t)
@@ -205,27 +224,17 @@ func twoBrokers(t *testing.T, s *apacheSite) []*deployment {
 	if s.version == "4.9.7" {
 		return []*deployment{direct}
 	}
-	// The proxy would create this topic, but gives up unless it appears at once.
-	require.NoError(t, direct.admin.CreateTopic(t.Context(), admin.TopicConfig{Name: "DefaultHeartBeatSyncerTopic", Queues: 1}))
-	s.proxy = s.startProxy(t)
-	proxy := s.deployment(t, "Proxy "+s.version, s.proxy)
+	p := s.proxy(t, direct.admin)
+	p.start(t)
+	proxy := s.deployment(t, "Proxy "+s.version, p.remoting)
 	direct.staticTopic, proxy.staticTopic = s.staticTopic, s.staticTopic
-	return []*deployment{direct, proxy}
-}
-
-// startProxy starts Apache's proxy in cluster mode and returns the address of its remoting port.
-func (s *apacheSite) startProxy(t *testing.T) string {
-	dir, port := javaHome(t, "proxy"), freePort(t)
-	conf := filepath.Join(dir, "proxy.json")
-	writeFile(t, conf, fmt.Sprintf(`{"rocketMQClusterName": %q, "namesrvAddr": %q, "proxyMode": "cluster",
-		"remotingListenPort": %d, "grpcServerPort": %d, "remotingAccessAddr": "127.0.0.1", "localServeAddr": "127.0.0.1",
-		"remotingWaitTimeMillsInSendQueue": 20000, "remotingWaitTimeMillsInPullQueue": 20000, "remotingWaitTimeMillsInDefaultQueue": 20000,
-		"transactionHeartbeatPeriodSecond": 2, "grpcShutdownTimeSeconds": 0, "transactionDataMaxWaitClearMillis": 0}`,
-		clusterName, s.namesrv, port, port+1))
-	cmd := javaCommand(dir, fetchPOM(t, "grpc/java/proxy.xml", "proxy-", s.version), serverFlags("512m"), "org.apache.rocketmq.proxy.ProxyStartup", "-pc", conf)
-	cmd.Env = append(cmd.Env, "RMQ_PROXY_HOME="+dir)
-	startServer(t, "proxy-"+s.version, "startup successfully", cmd)
-	return fmt.Sprint("127.0.0.1:", port)
+	all := []*deployment{direct, proxy, direct.through("gRPC "+s.version, grpcPort, p.grpc)}
+	s.extras = append(s.extras, extra{"examples", func(t *testing.T) { examplesBehindProxy(t, s, p, direct.admin) }})
+	if s.version == "5.5.0" && *allCells {
+		all = append(all, direct.through("Both "+s.version, sharedPort, p.remoting))
+		s.extras = append(s.extras, extra{"java", func(t *testing.T) { withJavaOverGRPC(t, s, all[2], p.grpc) }})
+	}
+	return all
 }
 
 func (s *apacheSite) staticTopic(t *testing.T, name string) (remap func()) {
@@ -253,7 +262,7 @@ const leastAccounts = `accounts:
 // secured starts a broker with the access control of its version.
 func secured(t *testing.T, s *apacheSite) []*deployment {
 	s.startNamesrv(t)
-	_, start := s.broker(t, "broker-a", accessSettings[s.version]...)
+	_, start := s.broker(t, "broker-a", accessSettings[min(s.version, "5.3.3")]...)
 	start()
 	if s.version == "4.9.7" {
 		return []*deployment{s.deployment(t, "ACL 1.0", s.namesrv).withUsers()}
@@ -267,6 +276,15 @@ func secured(t *testing.T, s *apacheSite) []*deployment {
 		}
 	}
 	return []*deployment{d}
+}
+
+// securedGRPC starts a proxy and a broker that both have access control. At 5.3.3, the proxy
+// receives nothing from such a broker, also for Java's client.
+func securedGRPC(t *testing.T, s *apacheSite) []*deployment {
+	d := secured(t, s)[0]
+	p := s.proxy(t, d.admin, securedProxy)
+	p.start(t)
+	return []*deployment{d.through("gRPC ACL", grpcPort, p.grpc)}
 }
 
 // controlled starts two servers of one broker, whose master a controller in the name server chooses.

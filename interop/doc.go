@@ -16,8 +16,16 @@
 // # Deployments
 //
 // TestDeployments checks the features of docs/DEPLOYMENTS.md and the promises of docs/PROMISES.md at
-// Apache 5.5.0, its proxy and 4.9.7. With the flag -all, as from "make deployments", it adds the other
-// kinds of cluster, the slow promises, each condition by itself, and the examples behind the proxy.
+// Apache 5.5.0, the remoting and gRPC ports of its proxy, and 4.9.7. With the flag -all, as from
+// "make deployments", it adds the other kinds of cluster, the slow promises, each condition by itself, and
+// these parts:
+//
+//   - plain-5.5.0/examples: the quickstart and the shop at both ports of the proxy
+//   - plain-5.5.0/java: over gRPC, our client and Java's read each other's messages and share groups
+//   - faults-5.5.0: over gRPC and under load, the proxy, the broker, and each of two proxies behind a balancer
+//     are killed. Nothing acknowledged may be lost, keys must keep their order, and work must go on within
+//     3 s. That bound needs a machine that is not busy.
+//
 // TestFeatures, TestPromises and TestModel run at testbroker, and need no build tag. Begin with
 // table_test.go to add a promise or a path.
 //

@@ -56,8 +56,8 @@ func shop(t *testing.T, c *cluster, args ...string) {
 	pairing("shop", c.name, "%s", strings.ReplaceAll(last, ",", ""))
 }
 
-func quickstart(t *testing.T, c *cluster) {
-	out, err := example(t, goBuild(t, "..", "./examples/quickstart"), c, "-n", "20000")
+func quickstart(t *testing.T, c *cluster, args ...string) {
+	out, err := example(t, goBuild(t, "..", "./examples/quickstart"), c, append(args, "-n", "20000")...)
 	const want = "sent 20000, received 20000, missing 0, duplicates 0"
 	if got := lastLine(out); err != nil || got != want {
 		t.Fatalf("%v, last line %q, want %q; output:\n%s", err, got, want, out)
@@ -65,13 +65,26 @@ func quickstart(t *testing.T, c *cluster) {
 	pairing("quickstart", c.name, "%s", strings.ReplaceAll(want, ",", ""))
 }
 
-// examplesBehindProxy creates the topics that the quickstart and the shop name, and runs them.
-func examplesBehindProxy(t *testing.T, proxy *cluster, a *admin.Client) {
-	for name, kind := range map[string]string{"quickstart": "NORMAL", "ShopOrders-a": "TRANSACTION", "ShopPayments-a": "FIFO", "ShopTimeouts-a": "DELAY"} {
+// examplesBehindProxy creates the topics that the quickstart and the shop name, and runs them at both ports.
+func examplesBehindProxy(t *testing.T, s *apacheSite, p *apacheProxy, a *admin.Client) {
+	topics := map[string]string{"quickstart": "NORMAL", "quickstart-b": "NORMAL"}
+	for _, run := range []string{"a", "b"} {
+		topics["ShopOrders-"+run], topics["ShopPayments-"+run], topics["ShopTimeouts-"+run] = "TRANSACTION", "FIFO", "DELAY"
+	}
+	for name, kind := range topics {
 		require.NoError(t, a.CreateTopic(t.Context(), admin.TopicConfig{Name: name, Queues: 4, Attributes: map[string]string{"message.type": kind}}))
 	}
-	quickstart(t, proxy)
-	shop(t, proxy, "-run", "a")
+	t.Run("remoting", func(t *testing.T) {
+		proxy := &cluster{name: "proxy " + s.version, namesrv: p.remoting}
+		quickstart(t, proxy)
+		shop(t, proxy, "-run", "a")
+	})
+	t.Run("gRPC", func(t *testing.T) {
+		name := "gRPC port of proxy " + s.version
+		quickstart(t, &cluster{name: name, namesrv: p.grpc}, "-grpc", "-topic", "quickstart-b")
+		require.NoError(t, a.SetGroup(t.Context(), admin.GroupConfig{Name: "shop-ledger-b", Ordered: new(true)}))
+		shop(t, &cluster{name: name, namesrv: p.grpc}, "-grpc", "-operator", s.namesrv, "-run", "b")
+	})
 }
 
 func example(t *testing.T, bin string, c *cluster, args ...string) (string, error) {

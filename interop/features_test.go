@@ -25,6 +25,7 @@ import (
 var features = slices.Concat([]feature{
 	{row: "`Ping`", check: (*trial).pings},
 	{row: "Every way to send", check: (*trial).sends},
+	{row: "Selectors and `To`", check: (*trial).choosesQueues, needs: withGRPC},
 	{row: "`DelayFor`, `DeliverAt`", check: (*trial).timers},
 	{row: "`Recall`", check: (*trial).recall},
 	{row: "`Request` and reply", check: (*trial).requestReply},
@@ -32,11 +33,13 @@ var features = slices.Concat([]feature{
 	{row: "Transactions and their checks", check: (*trial).transactions},
 	{row: "A commit is confirmed without a check", check: (*trial).confirmedCommit},
 }, consumerRows(), []feature{
+	{row: "`StartFrom(Earliest())`", check: (*trial).startsAtEarliest, needs: withGRPC},
+	{row: "`Ordered` in a group that is not FIFO", check: (*trial).ordersAnyGroup, needs: withGRPC},
 	{row: "Members learn of each other at once", check: (*trial).sharing},
 	{row: "Retries come at once; undecodable messages", check: (*trial).retried},
 	{row: "Tags after a member whose clock was ahead", check: (*trial).tags},
 	{row: "Each broadcasting member gets all messages", check: (*trial).broadcast},
-	{row: "`ByKey`: a key holds back no other", check: (*trial).byKey},
+	{row: "`ByKey`: a key holds back no other", check: (*trial).byKey, limit: grpcLacks("With ByKey, a key holds back the other keys of its queue after at most 32 messages")},
 	{row: "`Pop` extends the time of long calls", check: (*trial).popHandlers},
 	{row: "`Pop` gives the rest back on `Close`", check: (*trial).popGivesBack},
 	{row: "`LitePull`: manual commits, `Seek`, given queues", check: (*trial).litePull},
@@ -76,6 +79,26 @@ func (x *trial) sends() error {
 	return nil
 }
 
+func (x *trial) choosesQueues() error {
+	topic := x.topic("NORMAL")
+	first, ms := x.queues(topic)[0], numbered(topic, 0, 2)
+	_, errTo := x.producer().Send(x.ctx, ms[0], producer.To(first))
+	p, err := producer.New(x.client(x.d.publisher), append(slices.Clone(unhurried), producer.WithSelector(
+		selector.QueueFunc(func(*rocketmq.Message, []rocketmq.Queue, string) (int, error) { return 0, nil })))...)
+	if err == nil {
+		_, err = p.Send(x.ctx, ms[1])
+	}
+	if err != nil {
+		require.ErrorIs(x, errTo, rocketmq.ErrUnsupported)
+		return err
+	}
+	x.ok(errTo)
+	for _, m := range x.stored(topic, ms...).all() {
+		require.Equal(x, first, m.Queue)
+	}
+	return nil
+}
+
 // delayed checks that messages arrive, and not before a time. Brokers round timers to a second.
 func (x *trial) delayed(atLeast time.Duration, delays ...func() rocketmq.Delay) error {
 	topic, p := x.topic("DELAY"), x.producer()
@@ -107,18 +130,20 @@ func (x *trial) timers() error {
 
 func (x *trial) recall() error {
 	topic, p := x.topic("DELAY"), x.producer()
-	queues, err := p.Queues(x.ctx, topic)
-	x.ok(err)
-	ms := numbered(topic, 0, 2)
+	var toOneQueue []producer.SendOption
+	if x.d.port != grpcPort {
+		toOneQueue = append(toOneQueue, producer.To(x.queues(topic)[0]))
+	}
+	ms := keyed(numbered(topic, 0, 2), 1)
 	ms[0].Delay, ms[1].Delay = rocketmq.DelayFor(8*time.Second), rocketmq.DelayFor(9*time.Second)
-	sent, err := p.Send(x.ctx, ms[0], producer.To(queues[0]))
+	sent, err := p.Send(x.ctx, ms[0], toOneQueue...)
 	if err != nil {
 		return err
 	}
 	if _, err := p.Recall(x.ctx, topic, sent.RecallHandle); err != nil {
 		return err
 	}
-	_, err = p.Send(x.ctx, ms[1], producer.To(queues[0]))
+	_, err = p.Send(x.ctx, ms[1], toOneQueue...)
 	x.ok(err)
 	x.receiveInOrder(topic).expect(ms[1])
 	return nil
@@ -128,7 +153,7 @@ func (x *trial) requestReply() error {
 	topic, cl := x.topic("NORMAL"), x.subscriber()
 	replies, err := producer.New(cl, unhurried...)
 	x.ok(err)
-	x.start(consumer.NewPush(cl, x.name, fromEarliest, consumer.Subscribe(topic, selector.All(),
+	x.start(consumer.NewPush(cl, x.name, x.fromFirst(), consumer.Subscribe(topic, selector.All(),
 		consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 			reply, err := rocketmq.NewReply(m, append([]byte("re: "), m.Body...))
 			if err == nil {
@@ -151,7 +176,12 @@ func (x *trial) shrink() error {
 	ms := keyed(numbered(topic, 0, 28), 7)
 	x.send(p, ms[:14]...)
 	x.resize(topic, 1)
-	for _, sent := range x.send(p, ms[14:]...) {
+	later := x.send(p, ms[14:]...)
+	if x.d.port == grpcPort { // results name no queue
+		x.storedAmongOthers(topic, ms[14:]...)
+		return nil
+	}
+	for _, sent := range later {
 		require.Zero(x, sent.Queue.ID)
 	}
 	return nil
@@ -208,6 +238,31 @@ func (x *trial) confirmedCommit() error {
 	return res.Unconfirmed
 }
 
+// handles runs a consumer until it has these messages. The error is that of its constructor or of Run.
+func (x *trial) handles(in *inbox, ms []*rocketmq.Message, c runner, err error) error {
+	if err != nil {
+		return err
+	}
+	if _, err = x.run(c); err == nil {
+		in.expect(ms...)
+	}
+	return err
+}
+
+func (x *trial) startsAtEarliest() error {
+	o, ms := x.backlog(4)
+	in := &inbox{x: x}
+	c, err := consumer.NewPush(x.subscriber(), x.name, fromEarliest, in.subscribe(o.topic, selector.All()))
+	return x.handles(in, ms, c, err)
+}
+
+func (x *trial) ordersAnyGroup() error {
+	o, ms := x.backlog(4)
+	in := &inbox{x: x}
+	c, err := consumer.NewOrdered(x.subscriber(), x.name, x.fromFirst(), in.subscribe(o.topic, selector.All()))
+	return x.handles(in, ms, c, err)
+}
+
 // committed returns the sum of the group's offsets in the queues of a topic.
 func (x *trial) committed(topic string) (sum int) {
 	lag, err := x.d.admin.Lag(x.ctx, x.name)
@@ -222,10 +277,13 @@ func (x *trial) committed(topic string) (sum int) {
 
 func (x *trial) sharing() error {
 	topic, p, in := x.topic("NORMAL"), x.producer(), &inbox{x: x}
-	queues, err := p.Queues(x.ctx, topic)
-	x.ok(err)
+	queues := x.queues(topic)
+	if x.d.port == grpcPort { // members own no queues
+		c, err := consumer.NewPush(x.subscriber(), x.name, in.subscribe(topic, selector.All()), consumer.OnRebalance(func(context.Context, consumer.Rebalance) {}))
+		return x.handles(in, nil, c, err)
+	}
 	join := func() (*consumer.Push, func()) {
-		c, err := consumer.NewPush(x.subscriber(), x.name, fromEarliest, in.subscribe(topic, selector.All()))
+		c, err := consumer.NewPush(x.subscriber(), x.name, x.fromFirst(), in.subscribe(topic, selector.All()))
 		return c, x.start(c, err)
 	}
 	// A member that is not told would look again after 20 s.
@@ -274,13 +332,16 @@ func (x *trial) retried() error {
 		}
 		return nil
 	}}
-	x.start(consumer.NewPush(x.subscriber(), x.name, fromEarliest, consumer.WithMaxAttempts(2), in.subscribe(topic, selector.All())))
+	x.start(consumer.NewPush(x.subscriber(), x.name, x.fromFirst(), consumer.WithMaxAttempts(2), in.subscribe(topic, selector.All())))
 	began := time.Now()
 	x.send(x.producer(), ms...)
 	in.expect(ms[:4]...)
 	require.Less(x, time.Since(began), atOnce, "the retry topic is known from the start")
 	for _, m := range in.all() {
-		require.Equal(x, []any{topic, 2, "%RETRY%" + x.name}, []any{m.Topic, m.Attempt, m.Queue.Topic})
+		require.Equal(x, []any{topic, 2}, []any{m.Topic, m.Attempt})
+		if x.d.port != grpcPort { // that does not name the retry topic
+			require.Equal(x, "%RETRY%"+x.name, m.Queue.Topic)
+		}
 	}
 	require.ElementsMatch(x, []string{"4", "5"}, x.deadLetters(2))
 	x.requireReasons(map[string]int{"4": 1, "5": 2})
@@ -296,6 +357,9 @@ func (x *trial) moment() time.Time {
 
 func (x *trial) tags() error {
 	topic, former := x.topic("NORMAL"), x.operator()
+	if x.d.port == grpcPort {
+		former = admin.New(x.client(x.d.direct))
+	}
 	route, err := former.Route(x.ctx, topic)
 	x.ok(err)
 	tell := func(r admin.Request) {
@@ -311,7 +375,7 @@ func (x *trial) tags() error {
 	}}}
 	tell(admin.Request{Code: wire.ReqHeartBeat, Body: beat.AppendJSON(nil)})
 	in := &inbox{x: x}
-	x.start(consumer.NewPush(x.subscriber(), x.name, fromEarliest, in.subscribe(topic, selector.Tags("a", "b"))))
+	x.start(consumer.NewPush(x.subscriber(), x.name, x.fromFirst(), in.subscribe(topic, selector.Tags("a", "b"))))
 	tell(admin.Request{Code: wire.ReqUnregisterClient, Fields: map[string]string{"clientID": "former", "consumerGroup": x.name}})
 	ms := numbered(topic, 0, 12)
 	for i, m := range ms {
@@ -325,7 +389,10 @@ func (x *trial) tags() error {
 func (x *trial) broadcast() error {
 	topic, inboxes := x.topic("NORMAL"), []*inbox{{x: x}, {x: x}}
 	for _, in := range inboxes {
-		x.start(consumer.NewPush(x.subscriber(), x.name, consumer.Broadcast(consumer.MemoryOffsets()), in.subscribe(topic, selector.All())))
+		c, err := consumer.NewPush(x.subscriber(), x.name, consumer.Broadcast(consumer.MemoryOffsets()), in.subscribe(topic, selector.All()))
+		if err := x.handles(in, nil, c, err); err != nil {
+			return err
+		}
 	}
 	ms := numbered(topic, 0, 12)
 	x.send(x.producer(), ms...)
@@ -339,12 +406,16 @@ func (x *trial) litePull() error {
 	topic := x.topic("NORMAL")
 	ms := numbered(topic, 0, 20)
 	sent := x.send(x.producer(), ms...)
-	c, err := consumer.NewLitePull(x.subscriber(), x.name, fromEarliest, consumer.WithManualCommit(), consumer.FromTopic(topic, selector.All()))
-	x.ok(err)
+	c, err := consumer.NewLitePull(x.subscriber(), x.name, x.fromFirst(), consumer.WithManualCommit(), consumer.FromTopic(topic, selector.All()))
+	if err != nil {
+		return err
+	}
 	in := &inbox{x: x}
 	for len(in.all()) < len(ms) {
 		got, err := c.Poll(x.ctx)
-		x.ok(err)
+		if err != nil {
+			return err
+		}
 		in.add(got...)
 	}
 	in.expect(ms...)
@@ -355,7 +426,7 @@ func (x *trial) litePull() error {
 	x.ok(err)
 	require.Equal(x, sent[9].MessageID, got[0].ID)
 
-	named, err := consumer.NewLitePull(x.subscriber(), x.name+"-b", fromEarliest, consumer.FromQueues(sent[0].Queue))
+	named, err := consumer.NewLitePull(x.subscriber(), x.name+"-b", x.fromFirst(), consumer.FromQueues(sent[0].Queue))
 	x.ok(err)
 	got, err = named.Poll(x.ctx)
 	x.ok(err)
@@ -365,15 +436,19 @@ func (x *trial) litePull() error {
 
 func (x *trial) pull() error {
 	topic, p := x.topic("NORMAL"), x.producer()
-	queues, err := p.Queues(x.ctx, topic)
-	x.ok(err)
+	queues := x.queues(topic)
 	q, ms := queues[len(queues)-1], numbered(topic, 0, 6)
+	c, err := consumer.NewPull(x.subscriber(), x.name)
+	if err != nil {
+		return err
+	}
+	if _, _, err := c.Range(x.ctx, q); err != nil {
+		return err
+	}
 	_, err = p.SendBatch(x.ctx, ms[:3], producer.To(q))
 	x.ok(err)
 	at := x.moment()
 	_, err = p.SendBatch(x.ctx, ms[3:5], producer.To(q))
-	x.ok(err)
-	c, err := consumer.NewPull(x.subscriber(), x.name)
 	x.ok(err)
 	x.ok(c.Commit(x.ctx, q, 2))
 	offset, found, err := c.Committed(x.ctx, q)
@@ -399,7 +474,7 @@ func (x *trial) pull() error {
 
 // pop receives and acknowledges messages until n have arrived.
 func (x *trial) pop(group, topic string, n int) (*inbox, error) {
-	c, err := consumer.NewSimple(x.subscriber(), group, fromEarliest, consumer.FromTopic(topic, selector.All()))
+	c, err := consumer.NewSimple(x.subscriber(), group, x.fromFirst(), consumer.FromTopic(topic, selector.All()))
 	x.ok(err)
 	in := &inbox{x: x}
 	for len(in.labels()) < n {
@@ -424,7 +499,7 @@ func (x *trial) packedBatches() error {
 	_, err := x.producer().SendBatch(x.ctx, ms)
 	x.ok(err)
 	in := &inbox{x: x, fail: failsOnce("3")}
-	x.start(consumer.NewPush(x.subscriber(), x.name, fromEarliest, in.subscribe(topic, selector.All())))
+	x.start(consumer.NewPush(x.subscriber(), x.name, x.fromFirst(), in.subscribe(topic, selector.All())))
 	in.expect(ms...)
 	require.Len(x, in.all(), len(ms), "only the failed message is retried")
 	in, err = x.pop(x.name+"-b", topic, len(ms))
@@ -443,7 +518,7 @@ func (x *trial) static() error {
 	remap := x.d.staticTopic(x.tester.(*testing.T), topic)
 	x.prepared = time.Now()
 	in := &inbox{x: x, fail: failsOnce("3")}
-	c, err := consumer.NewPush(x.subscriber(), x.name, fromEarliest, in.subscribe(topic, selector.All()))
+	c, err := consumer.NewPush(x.subscriber(), x.name, x.fromFirst(), in.subscribe(topic, selector.All()))
 	x.ok(err)
 	if _, err := x.run(c); err != nil {
 		return err
@@ -478,7 +553,9 @@ func (x *trial) adminReads() error {
 	}
 	tailed := &inbox{x: x}
 	for m, err := range a.Tail(x.ctx, topic, admin.Range{From: rocketmq.Earliest()}) {
-		x.ok(err)
+		if err != nil {
+			return err
+		}
 		if tailed.add(m); len(tailed.all()) == 8 {
 			x.send(x.producer(), ms[8])
 		} else if len(tailed.all()) == 9 {
@@ -533,7 +610,7 @@ func (x *trial) adminResends() error {
 		first.Do(func() { err = consumer.DeadLetter(errFailed) })
 		return err
 	}}
-	x.start(consumer.NewPush(x.subscriber(), x.name, fromEarliest, in.subscribe(topic, selector.All())))
+	x.start(consumer.NewPush(x.subscriber(), x.name, x.fromFirst(), in.subscribe(topic, selector.All())))
 	m := numbered(topic, 0, 1)[0]
 	x.send(x.producer(), m)
 	x.deadLetters(1)

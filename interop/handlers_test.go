@@ -43,6 +43,9 @@ func (x *trial) stopAndOpen(health func() consumer.Health, stop func(), l latch)
 
 // sendToOneQueue sends messages to the first queue of their topic.
 func (x *trial) sendToOneQueue(p *producer.Producer, ms []*rocketmq.Message) {
+	if x.d.port == grpcPort {
+		p = x.directProducer()
+	}
 	queues, err := p.Queues(x.ctx, ms[0].Topic)
 	x.ok(err)
 	for _, m := range ms {
@@ -58,6 +61,9 @@ func butFirstKey(ms []*rocketmq.Message) []*rocketmq.Message {
 
 // byKey has seven keys in one queue. Message 0 fails, and 42 hangs until the first member closes.
 func (x *trial) byKey() error {
+	if x.d.port == grpcPort {
+		return x.byKeyWithinPage()
+	}
 	topic, p := x.topic("FIFO"), x.producer()
 	ms := keyed(numbered(topic, 0, 105), 7)
 	var calls atomic.Int32
@@ -79,7 +85,7 @@ func (x *trial) byKey() error {
 		return nil
 	}}
 	join := func() (*consumer.Ordered, func()) {
-		c, err := consumer.NewOrdered(x.subscriber(), x.name, fromEarliest, consumer.WithMaxAttempts(2), in.subscribe(topic, selector.All(), consumer.ByKey()))
+		c, err := consumer.NewOrdered(x.subscriber(), x.name, x.fromFirst(), consumer.WithMaxAttempts(2), in.subscribe(topic, selector.All(), consumer.ByKey()))
 		return c, x.start(c, err)
 	}
 	x.sendToOneQueue(p, ms[:42])
@@ -103,12 +109,36 @@ func (x *trial) byKey() error {
 	return nil
 }
 
+// byKeyWithinPage has seven keys in one queue. Message 0 hangs, and the next one, which the same receive
+// brings, must not wait for it.
+func (x *trial) byKeyWithinPage() error {
+	topic, othersDone := x.topic("FIFO"), x.latch()
+	ms := keyed(numbered(topic, 0, 28), 7)
+	in := &inbox{x: x, fail: func(m *rocketmq.MessageView) error {
+		if string(m.Body) == "0" {
+			othersDone.wait()
+		}
+		return nil
+	}}
+	x.sendToOneQueue(x.producer(), ms)
+	x.stored(topic, ms...)
+	x.keepOrder(x.name, asByKey)
+	x.start(consumer.NewOrdered(x.subscriber(), x.name, in.subscribe(topic, selector.All(), consumer.ByKey())))
+	x.Cleanup(othersDone.open)
+	in.await(ms[1])
+	othersDone.open()
+	in.expect(ms...)
+	in.requireOrder()
+	in.requireOnce()
+	return nil
+}
+
 // popInvisible is short, but leaves a busy machine some seconds to extend it.
 const popInvisible = 5 * time.Second
 
 // runPop runs a member of the trial's group. The error is that of Run.
 func (x *trial) runPop(cl *rocketmq.Client, opts ...consumer.PopOption) (c *consumer.Pop, stop func(), err error) {
-	c, err = consumer.NewPop(cl, x.name, append(opts, fromEarliest)...)
+	c, err = consumer.NewPop(cl, x.name, append(opts, x.fromFirst())...)
 	x.ok(err)
 	stop, err = x.run(c)
 	return c, stop, err
@@ -162,6 +192,7 @@ func (x *trial) popGivesBack() error {
 		return err
 	}
 	x.name += "-b"
+	x.keepOrder(x.name, asInOrder)
 	in, err := x.givesBack(consumer.InOrder())
 	x.ok(err)
 	in.requireOrder()
@@ -184,7 +215,7 @@ func (x *trial) givesBack(opts ...consumer.PopOption) (*inbox, error) {
 		}
 		return nil
 	}}
-	opts = append(opts, fromEarliest, consumer.WithInvisible(time.Hour))
+	opts = append(opts, x.fromFirst(), consumer.WithInvisible(time.Hour))
 	first, err := consumer.NewPop(x.subscriber(), x.name, append(opts, in.subscribe(topic, selector.All(), consumer.Concurrency(1)))...)
 	x.ok(err)
 	stop, err := x.run(first)

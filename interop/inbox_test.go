@@ -90,15 +90,20 @@ func (in *inbox) labels() (all []string) {
 // await waits for these messages, and returns their labels.
 func (in *inbox) await(want ...*rocketmq.Message) (labels []string) {
 	in.x.Helper()
-	for _, m := range want {
-		labels = append(labels, label(m.Body))
-	}
+	labels = labelsOf(want)
 	var missing []string
 	if !in.x.eventually(func() bool {
 		missing = without(labels, in.labels())
 		return len(missing) == 0
 	}) {
 		in.x.Fatalf("%d of %d messages have not arrived: %v", len(missing), len(want), missing)
+	}
+	return labels
+}
+
+func labelsOf(ms []*rocketmq.Message) (labels []string) {
+	for _, m := range ms {
+		labels = append(labels, label(m.Body))
 	}
 	return labels
 }

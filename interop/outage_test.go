@@ -34,7 +34,9 @@ func outage(t *testing.T, s *apacheSite) {
 	colleague.see("doctor", "No problems in 2 servers")
 	proxied := ""
 	if s.version != "4.9.7" {
-		proxied = " -n " + s.startProxy(t)
+		p := s.configureProxy(t, javaHome(t, "proxy"), clusterMode)
+		p.start(t)
+		proxied = " -n " + p.remoting
 		r.see("topic export orders"+proxied+" | wc -l", `^ *4\n`)
 	}
 

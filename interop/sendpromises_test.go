@@ -2,6 +2,7 @@ package interop
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -26,14 +27,19 @@ var (
 
 // sendPromises are those of the guides and of the comments of producer and txn.
 var sendPromises = []*pathPromise{
-	{text: "A confirmed message is readable, whole, where its result says", check: (*trial).sentIsReadable},
+	{text: "A confirmed message is readable, whole, where its result says", check: (*trial).sentIsReadable, except: []exemption{
+		grpcLacks("The proxy chooses the queue and does not name it", bySend, byConcurrentSends, bySendAsync, byAutoBatch, byLinger, bySendBatch, byTransaction).inPart(),
+	}},
 	{text: "A key has one queue, and keeps its order", check: (*trial).sentInOrder, except: []exemption{
 		onewayHasNoOrder, exempt("txn", "its message arrives after the next check", byTransaction).onlyAt(proxy),
+		grpcLacks("the commits of a key may take effect in another order", byTransaction).onlyAt(atGRPCPort),
 	}},
 	{text: "A send does not overtake asynchronous ones of its key", check: (*trial).sentAfterAsync, except: []exemption{
 		onewayHasNoOrder, exempt("txn.Producer", "its messages are in no order with those of other producers", byTransaction),
 	}},
-	{text: "A selector or `To` chooses the queue", check: (*trial).sentToChosenQueue},
+	{text: "A selector or `To` chooses the queue", check: (*trial).sentToChosenQueue, except: []exemption{
+		grpcLacks("choosing a queue: selectors, producer.To and producer.WithKeepQueues", sendPaths...).onlyAt(atGRPCPort),
+	}},
 	{text: "Added queues get messages", check: (*trial).sentToAddedQueues},
 	{text: "A delay is kept, or the message is refused", check: (*trial).sentWithDelay},
 	{text: "The largest body passes, and a larger one is refused", check: (*trial).sentLargest},
@@ -42,7 +48,10 @@ var sendPromises = []*pathPromise{
 	{text: "A compacted topic refuses messages without keys", check: (*trial).sentToCompacted, needs: attributes, except: []exemption{onewayIsUnchecked}},
 	{text: "An invalid message and a missing topic are errors", check: (*trial).sentInvalid},
 	{text: "Hooks and middleware see each message once", check: (*trial).sentIsObserved},
-	{text: "Each message has what Java's consumers need for a trace", check: (*trial).sentIsTraceable, needs: since5},
+	{text: "Each message has what Java's consumers need for a trace", check: (*trial).sentIsTraceable, needs: since5, except: []exemption{
+		grpcLacks("Messages that share a request lack the region that Java's remoting consumers need for a trace",
+			byConcurrentSends, byAutoBatch, byLinger, bySendBatch),
+	}},
 	{text: "`Close` waits for sends, and refuses later ones", check: (*trial).sentBeforeClose},
 	{text: "A send outlasts an outage within its timeout", check: (*trial).sentDuringOutage, except: []exemption{onewayMayBeLost}},
 	{text: "A dead broker fails no send without a key", check: (*trial).sentPastDeadBroker, needs: testCluster, except: []exemption{onewayMayBeLost}},
@@ -62,7 +71,14 @@ func (x *trial) typeFor(kind string) string {
 // stored waits until a topic has these messages. It must have no others.
 func (x *trial) stored(topic string, want ...*rocketmq.Message) *inbox {
 	x.Helper()
-	var in *inbox
+	in := x.storedAmongOthers(topic, want...)
+	in.expect(want...)
+	return in
+}
+
+// storedAmongOthers waits until a topic has these messages.
+func (x *trial) storedAmongOthers(topic string, want ...*rocketmq.Message) (in *inbox) {
+	x.Helper()
 	x.until("the messages are stored", func() bool {
 		in = &inbox{x: x}
 		for m, err := range x.d.admin.Read(x.ctx, topic, admin.Range{}) {
@@ -71,9 +87,8 @@ func (x *trial) stored(topic string, want ...*rocketmq.Message) *inbox {
 				in.add(m)
 			}
 		}
-		return len(in.labels()) >= len(want)
+		return len(without(labelsOf(want), in.labels())) == 0
 	})
-	in.expect(want...)
 	return in
 }
 
@@ -95,7 +110,11 @@ func (x *trial) sentIsReadable() {
 	}
 	for _, m := range in.all() {
 		r := receipts[numberOf(m.Body)]
-		require.Equal(x, []any{r.MessageID, r.Queue}, []any{m.ID, m.Queue})
+		queue := m.Queue
+		if x.d.usesGRPC(x.path) {
+			queue = rocketmq.Queue{Topic: topic, ID: -1}
+		}
+		require.Equal(x, []any{r.MessageID, r.Queue}, []any{m.ID, queue})
 		if x.path != byTransaction { // its offset is chosen by the commit
 			require.Equal(x, r.Offset, m.Offset)
 		}
@@ -109,7 +128,13 @@ func (x *trial) sentInOrder() {
 	in, queues := x.stored(topic, ms...), x.queues(topic)
 	in.requireWhole(ms)
 	in.requireOrder()
+	homes := map[string]rocketmq.Queue{}
 	for _, m := range in.all() {
+		if x.d.port == grpcPort { // the proxy has a hash of its own
+			homes[m.ShardingKey] = cmp.Or(homes[m.ShardingKey], m.Queue)
+			require.Equal(x, homes[m.ShardingKey], m.Queue)
+			continue
+		}
 		i, err := selector.Hash().Select(m.Message(), queues, "")
 		x.ok(err)
 		require.Equal(x, queues[i], m.Queue)

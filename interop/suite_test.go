@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -23,6 +24,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -34,7 +36,8 @@ const deploymentsPage = "../docs/DEPLOYMENTS.md"
 // The cells of that table.
 const (
 	kept          = "yes"
-	refused       = "no" // at once, with ErrUnsupported
+	refused       = "no"      // at once, with ErrUnsupported
+	limited       = "limited" // a comment says how
 	notApplicable = "-"
 )
 
@@ -46,7 +49,7 @@ type deployment struct {
 	column string // in the table
 
 	// The options of clients. The first two have the least rights that the manual names, for
-	// topics and groups whose names begin with "app-".
+	// topics and groups whose names begin with "app-". Each list begins with the address.
 	publisher, subscriber, operator []rocketmq.Option
 
 	// admin reaches the name servers, even if applications do not.
@@ -57,6 +60,7 @@ type deployment struct {
 	packs   bool // topics can store a batch as one record
 	proxied bool
 	before5 bool
+	port    portKind
 	// The requests of a connection may take effect in any order, and the answer to a POP can exceed any frame.
 	likeApache bool
 
@@ -67,6 +71,29 @@ type deployment struct {
 	stopMaster   func(t *testing.T) (restart func())
 }
 
+// A portKind says which protocols applications speak at a deployment.
+type portKind int
+
+const (
+	remotingPort portKind = iota
+	grpcPort
+	sharedPort // it has both, and each producer and consumer takes one
+)
+
+// through returns the view of applications that enable gRPC at the address of a proxy.
+func (d deployment) through(column string, port portKind, addr string) *deployment {
+	d.column, d.port, d.proxied = column, port, true
+	for _, role := range []*[]rocketmq.Option{&d.publisher, &d.subscriber, &d.operator} {
+		*role = append([]rocketmq.Option{rocketmq.WithNameServers(addr), grpcmq.Enable()}, (*role)[1:]...)
+	}
+	return &d
+}
+
+// usesGRPC reports whether a path does. At a shared port, transactions do unless they choose their queue.
+func (d *deployment) usesGRPC(on *path) bool {
+	return d.port == grpcPort || d.port == sharedPort && slices.Contains([]*path{asPop, asInOrder, asSimple, byTransaction}, on)
+}
+
 // A feature is a row of that table. check returns the error with which the feature was refused, or
 // errNotApplicable; all other faults fail the test.
 type feature struct {
@@ -74,17 +101,24 @@ type feature struct {
 	check func(*trial) error
 	slow  bool // only make deployments checks it at Apache's servers
 	alone bool // it disturbs the cluster
+
+	needs capability // the tables of other deployments lack the row
+	limit exemption  // where it applies, check tests what remains
 }
 
 var errNotApplicable = errors.New("not applicable")
 
 var trials atomic.Int32
 
+var trialLimit = flag.Duration("trial", 3*time.Minute, "how long the check of one feature or cell may take")
+
 // try checks the feature at a deployment, and compares the outcome with the table.
 func (p feature) try(t *testing.T, d *deployment) (cell string) {
 	x := newTrial(t, d)
 	err := p.check(x)
 	switch {
+	case err == nil && p.limit.says != "" && p.limit.at.of(d, nil):
+		cell = limited
 	case err == nil:
 		cell = kept
 	case err == errNotApplicable:
@@ -144,10 +178,12 @@ type trial struct {
 	// What an application would keep outside its process.
 	offsetStores          sync.Map // of broadcasting members, by group
 	committedTransactions sync.Map // by id
+
+	preparedGroups sync.Map // see prepareGroup
 }
 
 func newTrial(t tester, d *deployment) *trial {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), *trialLimit)
 	t.Cleanup(cancel)
 	return &trial{tester: t, d: d, ctx: ctx, name: "app-" + strconv.Itoa(int(trials.Add(1)))}
 }
@@ -404,17 +440,34 @@ func (x *trial) start(c runner, err error) (stop func()) {
 
 var fromEarliest = consumer.StartFrom(rocketmq.Earliest())
 
+// fromFirst makes a new group start at the beginning of a topic that is still in the brokers' memory.
+// At a gRPC port only the default does that.
+func (x *trial) fromFirst() consumer.Option {
+	if x.d.port == grpcPort {
+		return consumer.StartFrom(rocketmq.Latest())
+	}
+	return fromEarliest
+}
+
+// keepOrder makes a group FIFO if its members on a path need that.
+func (x *trial) keepOrder(group string, on *path) {
+	if x.d.usesGRPC(on) && on.keepsOrder() {
+		x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: group, Ordered: new(true)}))
+	}
+}
+
 // receive consumes a topic from its beginning with a Push consumer.
 func (x *trial) receive(topic string) *inbox {
 	in := &inbox{x: x}
-	x.start(consumer.NewPush(x.subscriber(), x.name, fromEarliest, in.subscribe(topic, selector.All())))
+	x.start(consumer.NewPush(x.subscriber(), x.name, x.fromFirst(), in.subscribe(topic, selector.All())))
 	return in
 }
 
 // receiveInOrder is like receive, with an Ordered consumer.
 func (x *trial) receiveInOrder(topic string) *inbox {
 	in := &inbox{x: x}
-	x.start(consumer.NewOrdered(x.subscriber(), x.name, fromEarliest, in.subscribe(topic, selector.All())))
+	x.keepOrder(x.name, asOrdered)
+	x.start(consumer.NewOrdered(x.subscriber(), x.name, x.fromFirst(), in.subscribe(topic, selector.All())))
 	return in
 }
 
@@ -433,12 +486,17 @@ func (x *trial) deadLetters(n int) (bodies []string) {
 }
 
 // requireReasons checks that the dead letters have the error errFailed, and their attempts by body.
+// gRPC can pass on neither the error nor the attempts that an ordered member has made by itself.
 func (x *trial) requireReasons(attempts map[string]int) {
 	x.Helper()
 	for letter, err := range x.d.admin.DeadLetters(x.ctx, x.name, admin.Range{}) {
 		x.ok(err)
-		require.Contains(x, letter.DeadLetterReason(), errFailed.Error())
-		require.Equal(x, attempts[label(letter.Body)], letter.Attempt-1, "attempts of %s", label(letter.Body))
+		if !x.d.usesGRPC(x.path) {
+			require.Contains(x, letter.DeadLetterReason(), errFailed.Error())
+		}
+		if !x.d.usesGRPC(x.path) || !x.path.keepsOrder() {
+			require.Equal(x, attempts[label(letter.Body)], letter.Attempt-1, "attempts of %s", label(letter.Body))
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,6 +39,7 @@ type exemption struct {
 	comment string // the declaration, such as "consumer.Broadcast"
 	says    string
 	at      capability // limits it to such deployments
+	partial bool       // the rest of the promise is checked
 }
 
 func exempt(comment, says string, paths ...*path) exemption {
@@ -49,21 +51,34 @@ func (e exemption) onlyAt(c capability) exemption {
 	return e
 }
 
+func (e exemption) inPart() exemption {
+	e.partial = true
+	return e
+}
+
+// grpcLacks returns an exemption for paths that use gRPC.
+func grpcLacks(says string, paths ...*path) exemption {
+	return exempt("grpcmq", says, paths...).onlyAt(overGRPC)
+}
+
 // A capability is something that not all deployments have. They all have the zero value.
 type capability struct {
 	text string
-	test func(*deployment) bool
+	test func(*deployment, *path) bool
 }
 
-func (c capability) of(d *deployment) bool { return c.test == nil || c.test(d) }
+func (c capability) of(d *deployment, on *path) bool { return c.test == nil || c.test(d, on) }
 
 var (
-	testCluster = capability{"`testbroker`", func(d *deployment) bool { return d.cluster != nil }}
-	attributes  = capability{"5.x", func(d *deployment) bool { return d.typed }}
-	before5     = capability{"at 4.9", func(d *deployment) bool { return d.before5 }}
-	since5      = capability{"5.x", func(d *deployment) bool { return !d.before5 }}
-	proxy       = capability{"behind the proxy", func(d *deployment) bool { return d.proxied }}
-	noProxy     = capability{"not behind the proxy", func(d *deployment) bool { return !d.proxied }}
+	testCluster = capability{"`testbroker`", func(d *deployment, _ *path) bool { return d.cluster != nil }}
+	attributes  = capability{"5.x", func(d *deployment, _ *path) bool { return d.typed }}
+	before5     = capability{"at 4.9", func(d *deployment, _ *path) bool { return d.before5 }}
+	since5      = capability{"5.x", func(d *deployment, _ *path) bool { return !d.before5 }}
+	proxy       = capability{"behind the proxy", func(d *deployment, _ *path) bool { return d.proxied }}
+	noProxy     = capability{"not behind the proxy", func(d *deployment, _ *path) bool { return !d.proxied }}
+	overGRPC    = capability{"over gRPC", (*deployment).usesGRPC}
+	atGRPCPort  = capability{"at a gRPC port", func(d *deployment, _ *path) bool { return d.port == grpcPort }}
+	withGRPC    = capability{"with gRPC", func(d *deployment, _ *path) bool { return d.port != remotingPort }}
 )
 
 // A condition is a set of circumstances under which consumers must keep their promises.
@@ -118,13 +133,9 @@ func (c cell) try(t tester, d *deployment) {
 	c.check(x)
 }
 
-// exemption returns the reason for which the promise does not apply to a path, if there is one.
-func (p *pathPromise) exemption(on *path) (exemption, bool) {
-	i := slices.IndexFunc(p.except, func(e exemption) bool { return slices.Contains(e.paths, on) })
-	if i < 0 {
-		return exemption{}, false
-	}
-	return p.except[i], true
+// exemptions returns the reasons for which the promise does not apply to a path.
+func (p *pathPromise) exemptions(on *path) []exemption {
+	return slices.DeleteFunc(slices.Clone(p.except), func(e exemption) bool { return !slices.Contains(e.paths, on) })
 }
 
 // halves are the two parts of the table.
@@ -141,7 +152,7 @@ func cells(t tester, d *deployment, conditions []condition) (all []cell) {
 				continue // the row of the path checks the refusal
 			}
 			for _, p := range half.promises {
-				if e, is := p.exemption(on); is && e.at.of(d) || !p.needs.of(d) {
+				if slices.ContainsFunc(p.exemptions(on), func(e exemption) bool { return !e.partial && e.at.of(d, on) }) || !p.needs.of(d, on) {
 					continue
 				}
 				for _, c := range conditions {
@@ -170,17 +181,17 @@ func markdown(promises []*pathPromise, paths []*path) string {
 			fmt.Fprintf(&table, " (%s)", p.needs.text)
 		}
 		for _, on := range paths {
-			e, is := p.exemption(on)
-			if !is {
-				table.WriteString(" | yes")
-				continue
+			var limits []string
+			for _, e := range p.exemptions(on) {
+				reason := fmt.Sprintf("`%s`: %q", e.comment, e.says)
+				if !slices.Contains(reasons, reason) {
+					reasons = append(reasons, reason)
+					fmt.Fprintf(&notes, "%d. %s\n", len(reasons), reason)
+				}
+				verdict := map[bool]string{false: refused, true: limited}[e.partial]
+				limits = append(limits, fmt.Sprintf("%s (%d)", strings.TrimSpace(verdict+" "+e.at.text), 1+slices.Index(reasons, reason)))
 			}
-			reason := fmt.Sprintf("`%s`: %q", e.comment, e.says)
-			if !slices.Contains(reasons, reason) {
-				reasons = append(reasons, reason)
-				fmt.Fprintf(&notes, "%d. %s\n", len(reasons), reason)
-			}
-			fmt.Fprintf(&table, " | %s (%d)", strings.TrimSpace("no "+e.at.text), 1+slices.Index(reasons, reason))
+			fmt.Fprintf(&table, " | %s", cmp.Or(strings.Join(limits, ", "), kept))
 		}
 		table.WriteString(" |\n")
 	}

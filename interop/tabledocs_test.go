@@ -60,7 +60,7 @@ func declarations(t *testing.T, packages ...string) map[string]declaration {
 
 // A user must learn from the API's comments that a promise does not hold on a path.
 func TestExemptionsAreDocumented(t *testing.T) {
-	api := declarations(t, "producer", "txn", "consumer", "admin")
+	api := declarations(t, "producer", "txn", "consumer", "admin", "grpcmq")
 	for _, half := range halves {
 		for _, p := range half.promises {
 			for _, e := range p.except {
@@ -69,6 +69,9 @@ func TestExemptionsAreDocumented(t *testing.T) {
 				assert.Subset(t, half.paths, e.paths, p.text)
 			}
 		}
+	}
+	for _, f := range features {
+		assert.True(t, strings.Contains(api[f.limit.comment].comment, f.limit.says), "%s: the comment of %s does not say %q", f.row, f.limit.comment, f.limit.says)
 	}
 }
 
