@@ -32,6 +32,10 @@ var (
 
 	withHandlersOverGRPC = []*path{asPush, asOrdered, asByKey, asPop, asInOrder}
 	grpcStartsAtLatest   = grpcLacks("any start position but rocketmq.Latest", asPush, asOrdered, asByKey)
+	grpcAddsWarmQueues   = []exemption{
+		grpcLacks("Queues that are added are read from their beginning only while that is in the broker's memory",
+			asPush, asOrdered, asByKey, asPop, asInOrder, asSimple).onlyUnder(evicted),
+	}
 )
 
 // consumePromises are those of the guides and of the comments of consumer and admin.
@@ -59,9 +63,9 @@ var consumePromises = []*pathPromise{
 		exempt("consumer.StartFrom", "Earliest to exclude messages that only a compaction log still has", asPop, asInOrder, asSimple),
 		grpcStartsAtLatest,
 	}},
-	{text: "Queues added while it runs are read from their beginning", check: func(x *trial) { x.readsAddedQueues(false) }},
-	{text: "So are queues added while it is stopped", check: func(x *trial) { x.readsAddedQueues(true) }},
-	{text: "So is a broker that was added then, and is down when it starts", check: (*trial).readsAddedBroker, needs: testCluster},
+	{text: "Queues added while it runs are read from their beginning", check: func(x *trial) { x.readsAddedQueues(false) }, except: grpcAddsWarmQueues},
+	{text: "So are queues added while it is stopped", check: func(x *trial) { x.readsAddedQueues(true) }, except: grpcAddsWarmQueues},
+	{text: "So is a broker that was added then, and is down when it starts", check: (*trial).readsAddedBroker, needs: testCluster, except: grpcAddsWarmQueues},
 
 	{text: "A reset moves a running group", check: func(x *trial) { x.followsReset(false) }, except: []exemption{broadcastBefore5}},
 	{text: "A reset moves a stopped group", check: func(x *trial) { x.followsReset(true) }, except: []exemption{broadcastOffsets}},

@@ -88,7 +88,7 @@ func printFeatures(columns []string, port portKind, results *sync.Map) {
 // tryFeatures checks either the features that disturb a cluster or the others.
 func tryFeatures(t *testing.T, all []*deployment, alone bool, results *sync.Map) {
 	var subtests errgroup.Group
-	subtests.SetLimit(map[bool]int{false: 12, true: 1}[alone])
+	subtests.SetLimit(map[bool]int{false: 18, true: 1}[alone])
 	for _, d := range all {
 		for _, f := range features {
 			if f.alone == alone && f.needs.of(d, nil) && (*allCells || !f.slow) {
@@ -122,7 +122,7 @@ func tryPromises(t *testing.T, all []*deployment) {
 			if c.condition&evicted != 0 {
 				settings = coldStore
 			}
-			if *allCells || !c.slow {
+			if *allCells || !c.slow && (d.port == remotingPort || c.condition == 0) {
 				rounds[settings] = append(rounds[settings], subtest(t, d.column+"/"+c.name(), func(t *testing.T) { c.try(t, d) }))
 			}
 		}

@@ -39,13 +39,14 @@ var features = slices.Concat([]feature{
 	{row: "Retries come at once; undecodable messages", check: (*trial).retried},
 	{row: "Tags after a member whose clock was ahead", check: (*trial).tags},
 	{row: "Each broadcasting member gets all messages", check: (*trial).broadcast},
-	{row: "`ByKey`: a key holds back no other", check: (*trial).byKey, limit: grpcLacks("With ByKey, a key holds back the other keys of its queue after at most 32 messages")},
+	{row: "`ByKey`: a key holds back no other", check: (*trial).byKey, limit: grpcLacks("With ByKey, a key holds back the other keys of its queue after at most 32 messages").inPart()},
 	{row: "`Pop` extends the time of long calls", check: (*trial).popHandlers},
 	{row: "`Pop` gives the rest back on `Close`", check: (*trial).popGivesBack},
 	{row: "`LitePull`: manual commits, `Seek`, given queues", check: (*trial).litePull},
 	{row: "`Pull`", check: (*trial).pull},
 	{row: "Topics with `queue.type=BatchCQ`", check: (*trial).packedBatches},
-	{row: "Static topics, also while queues move", check: (*trial).static, slow: true},
+	{row: "Static topics, also while queues move", check: (*trial).static, slow: true,
+		limit: grpcLacks("Do not use static topics: routes do not show them over gRPC, so the client cannot refuse them")},
 	{row: "`admin`: `Read` and `Tail`", check: (*trial).adminReads},
 	{row: "`admin`: topics, groups, lag, searches, resets", check: (*trial).adminManages},
 	{row: "`admin`: `Resend`", check: (*trial).adminResends},
@@ -513,6 +514,9 @@ func (x *trial) packedBatches() error {
 func (x *trial) static() error {
 	if x.d.staticTopic == nil {
 		return errNotApplicable
+	}
+	if x.d.port == grpcPort {
+		return errAvoid
 	}
 	topic := x.name + "-static"
 	remap := x.d.staticTopic(x.tester.(*testing.T), topic)

@@ -38,6 +38,7 @@ const (
 	kept          = "yes"
 	refused       = "no"      // at once, with ErrUnsupported
 	limited       = "limited" // a comment says how
+	avoid         = "avoid"   // it does not work and cannot be refused; a comment says so
 	notApplicable = "-"
 )
 
@@ -103,10 +104,13 @@ type feature struct {
 	alone bool // it disturbs the cluster
 
 	needs capability // the tables of other deployments lack the row
-	limit exemption  // where it applies, check tests what remains
+	limit exemption  // the reason for the cells limited and avoid
 }
 
-var errNotApplicable = errors.New("not applicable")
+var (
+	errNotApplicable = errors.New("not applicable")
+	errAvoid         = errors.New("it must not be used")
+)
 
 var trials atomic.Int32
 
@@ -117,7 +121,9 @@ func (p feature) try(t *testing.T, d *deployment) (cell string) {
 	x := newTrial(t, d)
 	err := p.check(x)
 	switch {
-	case err == nil && p.limit.says != "" && p.limit.at.of(d, nil):
+	case err == errAvoid:
+		cell = avoid
+	case err == nil && p.limit.partial && p.limit.at.of(d, nil):
 		cell = limited
 	case err == nil:
 		cell = kept

@@ -40,6 +40,7 @@ type exemption struct {
 	says    string
 	at      capability // limits it to such deployments
 	partial bool       // the rest of the promise is checked
+	under   condition  // the part that is not
 }
 
 func exempt(comment, says string, paths ...*path) exemption {
@@ -54,6 +55,16 @@ func (e exemption) onlyAt(c capability) exemption {
 func (e exemption) inPart() exemption {
 	e.partial = true
 	return e
+}
+
+func (e exemption) onlyUnder(c condition) exemption {
+	e.partial, e.under = true, c
+	return e
+}
+
+// excuses reports whether a cell is not checked at a deployment.
+func (e exemption) excuses(c cell, d *deployment) bool {
+	return e.at.of(d, c.path) && (!e.partial || e.under&c.condition != 0)
 }
 
 // grpcLacks returns an exemption for paths that use gRPC.
@@ -152,11 +163,12 @@ func cells(t tester, d *deployment, conditions []condition) (all []cell) {
 				continue // the row of the path checks the refusal
 			}
 			for _, p := range half.promises {
-				if slices.ContainsFunc(p.exemptions(on), func(e exemption) bool { return !e.partial && e.at.of(d, on) }) || !p.needs.of(d, on) {
+				if !p.needs.of(d, on) {
 					continue
 				}
 				for _, c := range conditions {
-					if c == 0 || on.newMember != nil && !p.unconditional {
+					excused := slices.ContainsFunc(p.exemptions(on), func(e exemption) bool { return e.excuses(cell{p, on, c}, d) })
+					if !excused && (c == 0 || on.newMember != nil && !p.unconditional) {
 						all = append(all, cell{p, on, c})
 					}
 				}
