@@ -66,5 +66,7 @@ func localMode(t *testing.T, s *apacheSite) []*deployment {
 	p := s.configureProxy(t, dir, fmt.Sprintf(`"proxyMode": "local", "brokerConfigPath": %q`, conf))
 	p.start(t)
 	c.waitApacheBroker(t)
-	return []*deployment{s.deployment(t, "", s.namesrv).through("gRPC local", grpcPort, p.grpc)}
+	d := s.deployment(t, "", s.namesrv).through("gRPC local", grpcPort, p.grpc)
+	d.needsGroups = true
+	return []*deployment{d}
 }

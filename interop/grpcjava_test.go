@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -73,7 +74,9 @@ func (m *meeting) sendBoth(g grpcMessage) {
 func asGRPCMessages(views []*rocketmq.MessageView) (all []grpcMessage) {
 	for _, v := range views {
 		m := v.Message()
-		all = append(all, grpcMessage{Topic: m.Topic, Body: m.Body, Tag: m.Tag, Keys: m.Keys, Properties: m.Properties, Group: m.ShardingKey, ID: v.ID})
+		delete(m.Properties, wire.PropPriority) // Message copies it as a property
+		priority, _ := v.Priority().Level()
+		all = append(all, grpcMessage{Topic: m.Topic, Body: m.Body, Tag: m.Tag, Keys: m.Keys, Properties: m.Properties, Group: m.ShardingKey, Priority: priority, ID: v.ID})
 	}
 	return all
 }
@@ -148,7 +151,10 @@ func (m *meeting) priorities() {
 			want[sent.ID] = priority
 		}
 	}
-	m.bothRead()
+	ours, _ := m.bothRead()
+	for _, g := range ours {
+		require.Equal(m.t, want[g.ID], g.Priority)
+	}
 	for _, v := range m.stored() {
 		require.Equal(m.t, want[v.ID], v.Queue.ID, "the priority chooses the queue")
 	}

@@ -62,6 +62,8 @@ type deployment struct {
 	proxied bool
 	before5 bool
 	port    portKind
+	// The proxy refuses groups that an operator has not created.
+	needsGroups bool
 	// The requests of a connection may take effect in any order, and the answer to a POP can exceed any frame.
 	likeApache bool
 
@@ -191,7 +193,14 @@ type trial struct {
 func newTrial(t tester, d *deployment) *trial {
 	ctx, cancel := context.WithTimeout(t.Context(), *trialLimit)
 	t.Cleanup(cancel)
-	return &trial{tester: t, d: d, ctx: ctx, name: "app-" + strconv.Itoa(int(trials.Add(1)))}
+	x := &trial{tester: t, d: d, ctx: ctx, name: "app-" + strconv.Itoa(int(trials.Add(1)))}
+	if d.needsGroups {
+		for _, group := range []string{x.name, x.name + "-b"} {
+			x.ok(d.admin.SetGroup(ctx, admin.GroupConfig{Name: group}))
+		}
+	}
+	x.prepared = time.Now()
+	return x
 }
 
 // ok ends the test after an error.
