@@ -294,7 +294,10 @@ func (e *SendError) Error() string {
 			times++
 		}
 		b.WriteString([...]string{": ", "; "}[min(i, 1)])
-		fmt.Fprintf(&b, "%s/%d at %s after %s: %s", a.Queue.Broker, a.Queue.ID, a.Addr, a.Took.Round(time.Millisecond/10), a.reason())
+		if a.Queue.ID >= 0 { // over gRPC the proxy chooses it
+			fmt.Fprintf(&b, "%s/%d ", a.Queue.Broker, a.Queue.ID)
+		}
+		fmt.Fprintf(&b, "at %s after %s: %s", a.Addr, a.Took.Round(time.Millisecond/10), a.reason())
 		if times > 1 {
 			fmt.Fprintf(&b, " (%d times)", times)
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgtrace"
-	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
 
 // Push is a member of a consumer group that passes messages to handlers, many at a time
@@ -108,7 +107,7 @@ func (c *config) needsRemoting() error {
 	case c.store != nil:
 		return client.NotOverGRPC("consumer.Broadcast", "give each member a group of its own")
 	case c.start.Kind() != rocketmq.PositionLatest:
-		return pop.ErrStart
+		return client.NotOverGRPC("a start position", "leave StartFrom out and set the group's offsets with rmq group reset")
 	case c.strategy != nil || c.onRebalance != nil:
 		return client.NotOverGRPC("dividing queues", "leave WithStrategy and OnRebalance out")
 	}

@@ -73,7 +73,7 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 	}
 	inner, err := pop.New(pop.Config{
 		Runtime: h.Runtime, Group: group, Subscriptions: subs, FromEarliest: cfg.start.Kind() == rocketmq.PositionEarliest,
-		MaxAttempts: cfg.attempts, DrainTimeout: cfg.drain, Logger: h.Logger,
+		MaxAttempts: cfg.attempts, DrainTimeout: cfg.drain, Logger: h.Logger, NeedsRemoting: cfg.needsRemoting(),
 		Adopt: func(end func(context.Context) error) (func(), error) { return h.Adopt(end, cfg.drain) },
 	})
 	if err != nil {

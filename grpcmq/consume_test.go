@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -178,9 +180,7 @@ func TestSimpleKeepsItsLimit(t *testing.T) {
 }
 
 func TestCloseGivesBackWhatNobodyAskedFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		cluster := newProxy(t, testbroker.Virtual())
-		c := connect(t, cluster.Endpoints(), rocketmq.WithDialer(cluster.Dial))
+	virtually(t, func(t *testing.T, c *rocketmq.Client) {
 		send(t, newProducer(t, c), "plain", "", numbers(4)...)
 		s := newSimple(t, c, "g", "plain")
 		require.NoError(t, receive(t, s, 1)[0].Ack(t.Context()))
@@ -248,4 +248,86 @@ func TestTagsSelect(t *testing.T) {
 			require.Equal(t, "Aa", m.Tag)
 		}
 	}
+}
+
+// virtually runs f in virtual time, with a client at the gRPC port.
+func virtually(t *testing.T, f func(*testing.T, *rocketmq.Client), opts ...testbroker.Option) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newProxy(t, append(opts, testbroker.Virtual(), testbroker.GRPCPoll(5*time.Second))...)
+		f(t, connect(t, cluster.Endpoints(), rocketmq.WithDialer(cluster.Dial)))
+	})
+}
+
+func TestGivingBackMakesNoDeadLetters(t *testing.T) {
+	for _, how := range []string{"Pause", "Close"} {
+		t.Run(how, func(t *testing.T) {
+			virtually(t, func(t *testing.T, c *rocketmq.Client) {
+				send(t, newProducer(t, c), "keyed", "k", numbers(60)...)
+				var got seen
+				slowly := got.subscribe("keyed", func(context.Context, *rocketmq.MessageView) error {
+					time.Sleep(60 * time.Millisecond)
+					return nil
+				})
+				join := func() *consumer.Pop {
+					member, err := consumer.NewPop(c, "fifo", consumer.InOrder(), slowly)
+					require.NoError(t, err)
+					require.NoError(t, start(t, member))
+					return member
+				}
+				member := join()
+				for range 8 {
+					if time.Sleep(250 * time.Millisecond); how == "Close" {
+						require.NoError(t, member.Close(t.Context()))
+						member = join()
+						continue
+					}
+					require.NoError(t, member.Pause("keyed"))
+					time.Sleep(time.Second)
+					require.NoError(t, member.Resume("keyed"))
+				}
+				require.Equal(t, numbers(60), got.await(t, 60)["k"])
+			}, testbroker.Brokers(1), testbroker.GroupMaxRetries("fifo", 2), testbroker.ApachePOP())
+		})
+	}
+}
+
+func TestSlowReceiverGivesNothingBack(t *testing.T) {
+	virtually(t, func(t *testing.T, c *rocketmq.Client) {
+		p, s := newProducer(t, c), newSimple(t, c, "fifo", "plain")
+		for range 6 {
+			send(t, p, "plain", "", numbers(4)...)
+			got, err := s.Receive(limited(t), 32, time.Minute)
+			require.NoError(t, err)
+			time.Sleep(4 * time.Second)
+			for _, m := range got {
+				require.Equal(t, 1, m.Attempt)
+				require.NoError(t, m.Ack(t.Context()))
+			}
+		}
+	}, testbroker.ApachePOP())
+}
+
+// trickle reads 10 kB in each tenth of a second.
+type trickle struct{ net.Conn }
+
+func (c trickle) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b[:min(len(b), 10_000)])
+	time.Sleep(time.Duration(n) * 10 * time.Microsecond)
+	return n, err
+}
+
+func TestSlowLineIsNoFailure(t *testing.T) {
+	slow.Test(t)
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newProxy(t, testbroker.Virtual(), testbroker.GRPCPoll(5*time.Second))
+		c := connect(t, cluster.Endpoints(), rocketmq.WithRouteRefresh(time.Second), rocketmq.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := cluster.Dial(ctx, network, addr)
+			return trickle{conn}, err
+		}))
+		send(t, newProducer(t, c), "plain", "", strings.Repeat("x", 1500<<10))
+		got, err := newSimple(t, c, "g", "plain").Receive(t.Context(), 1, time.Minute)
+		require.NoError(t, err)
+		require.Equal(t, 1, got[0].Attempt)
+		require.NoError(t, got[0].Ack(t.Context()))
+	})
 }

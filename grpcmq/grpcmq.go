@@ -12,7 +12,7 @@ import (
 //
 //   - At a gRPC port, usually 8081, everything goes over gRPC.
 //   - At a port with both protocols, usually 8080, each producer and consumer takes the one that keeps its promises.
-//   - At name servers, the option has no effect.
+//   - At name servers, everything uses remoting.
 //
 // With the option, Run of a consumer needs a server that answers even if it has no subscription yet.
 func Enable() rocketmq.Option { return option(false) }

@@ -246,7 +246,7 @@ func TestKeyedTransactionsKeepTheirProtocol(t *testing.T) {
 		require.ErrorIs(t, a.Unconfirmed, rocketmq.ErrUnsupported)
 		b, err := without.Send(t.Context(), m, answer(txn.Commit))
 		require.NoError(t, err)
-		require.ErrorContains(t, b.Unconfirmed, "grpcmq.Enable")
+		require.ErrorContains(t, b.Unconfirmed, "package grpcmq")
 		require.True(t, m.ShardingKey == "" || a.Queue == b.Queue)
 	}
 }

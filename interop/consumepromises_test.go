@@ -54,7 +54,9 @@ var consumePromises = []*pathPromise{
 
 	{text: "A group continues where it has stopped", check: (*trial).continues},
 	{text: "A group that began on an empty topic misses nothing", check: (*trial).beginsOnEmptyTopic},
-	{text: "So does one whose broker is killed just after that", check: (*trial).beginsBeforeKill, needs: testCluster},
+	{text: "So does one whose broker is killed just after that", check: (*trial).beginsBeforeKill, needs: testCluster, except: []exemption{
+		grpcLacks("So are all queues if the broker is killed just after a group has started", asPush, asOrdered, asByKey, asPop, asInOrder, asSimple).onlyUnder(evicted),
+	}},
 	{text: "`Latest` skips a backlog that has left the memory", check: (*trial).skipsEvicted, needs: testCluster},
 	{text: "A new group starts at the end, a time or an offset", check: (*trial).startsAtPosition, except: []exemption{
 		popStartsAtEnds, grpcStartsAtLatest,

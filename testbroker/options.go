@@ -170,6 +170,7 @@ func ApacheBatches() Option { return func(c *config) { c.omitBatchProperties = t
 //
 //   - A change of the invisible time acknowledges the message if it arrives in the millisecond of the
 //     POP, or if the time of return stays the same.
+//   - Giving back an ordered message counts as an attempt.
 //   - Only the number of messages limits an answer, so it can exceed [rocketmq.WithMaxFrame].
 //   - A group that has pulled continues after the last message that it pulled, committed or not.
 //     The committed offset of a queue is one POP behind.

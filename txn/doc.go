@@ -63,5 +63,5 @@
 // producer of the group running, and lower the broker's transactionCheckInterval. Use
 // [WithTopics], or a new producer gets no checks before its first transaction.
 //
-// With package grpcmq, outcomes take effect at once.
+// Over gRPC outcomes take effect at once; package grpcmq says which transactions use it.
 package txn

@@ -58,7 +58,7 @@ func (p *Producer) sendOutcome(ctx context.Context, d *send.Decision, s State) (
 	switch {
 	case errors.Is(err, send.ErrProxied):
 		p.proxied.Do(func() {
-			p.log.Warn("behind Apache's proxy, the outcome of a transaction only takes effect when the broker checks it; keep a producer of the group running until then, or see grpcmq.Enable", "topic", d.Topic)
+			p.log.Warn("behind Apache's proxy, the outcome of a transaction only takes effect when the broker checks it; keep a producer of the group running until then, or see package grpcmq", "topic", d.Topic)
 		})
 	case rejected == nil:
 		p.log.Warn("the broker has not confirmed the outcome of a transaction and will send a check", "id", d.ID, "topic", d.Topic, "state", s, "err", err)

@@ -108,7 +108,7 @@ func (p *Producer) findBrokers(ctx context.Context) {
 		}
 	}
 	pause := retry.Policy{Min: 500 * time.Millisecond, Max: client.DefaultRouteRefresh}.New()
-	for {
+	for first := true; ; first = false {
 		var missing []string
 		for _, t := range topics {
 			route, err := p.rt.Route(ctx, t)
@@ -118,6 +118,9 @@ func (p *Producer) findBrokers(ctx context.Context) {
 			case err == nil:
 				p.keepChecksComing(t)
 				p.warnOfUnprefixed(ctx, route)
+			case first && t != wire.TopicHalf && errors.Is(err, rocketmq.ErrTopicNotFound):
+				p.log.Warn("a topic of txn.WithTopics does not exist, so its checks do not come here until it does", "topic", t)
+				missing = append(missing, t)
 			default:
 				p.log.Debug("no route of a topic that may have transactions, trying again", "topic", t, "err", err)
 				missing = append(missing, t)

@@ -92,6 +92,10 @@ type Poll struct {
 	Brief     bool          // an empty answer is wanted as soon as possible
 }
 
+// PollTime is the shortest that Apache's proxy allows by default. Its brokers do not end a poll for a retry,
+// so a longer one would delay those.
+const PollTime = 5 * time.Second
+
 // MinPollInvisible is the shortest invisible time that Apache's proxy takes in a poll.
 const MinPollInvisible = 10 * time.Second
 

@@ -131,9 +131,8 @@ func (r *Runtime) PeekTime(ctx context.Context, at Place, millis int64) (int64, 
 func (r *Runtime) CallForGroup(ctx context.Context, at Place, req *wire.Command) (*wire.Frame, error) {
 	f, err := r.Exchange(ctx, at.Addr, req)
 	if err == nil && f.Code == wire.RespSubscriptionGroupNotExist {
-		if r.CreateGroup(ctx, at) == nil {
-			f, err = r.Exchange(ctx, at.Addr, req)
-		}
+		_ = r.CreateGroup(ctx, at) // brokers create it even if they refuse the queue
+		f, err = r.Exchange(ctx, at.Addr, req)
 	}
 	if err == nil && f.Code != wire.RespSuccess {
 		return nil, r.RefusedAbout(at.Topic, req.Code, at.Addr, f)

@@ -53,7 +53,7 @@ func (r *Runtime) LinkAddr(addr string) string {
 	return linkScheme + addr
 }
 
-// HasGRPC reports whether the client may speak gRPC and is at a proxy. Unless that is known, it asks a server.
+// HasGRPC reports whether the client may speak gRPC and is at a proxy. Unless it speaks only that, it asks a server.
 func (r *Runtime) HasGRPC(ctx context.Context) (bool, error) {
 	if !r.MayUseGRPC() || r.OnlyGRPC() {
 		return r.MayUseGRPC(), nil
@@ -159,7 +159,7 @@ func (r *Runtime) askProtocol(ctx context.Context, socket net.Conn) (spoken uint
 }
 
 // UseRemoting is the remedy for what gRPC lacks.
-const UseRemoting = "connect to the name servers, or to the remoting port of a proxy (usually 8080) without grpcmq.Only"
+const UseRemoting = "connect with grpcmq.Enable to the name servers or to the proxy's port 8080, where sharding keys go to other queues"
 
 // NotOverGRPC returns the [ErrUnsupported] for a feature that gRPC lacks. remedy is another than [UseRemoting], or "".
 func NotOverGRPC(what, remedy string) error {

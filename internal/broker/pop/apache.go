@@ -11,6 +11,7 @@ import (
 //   - A change of the invisible time acknowledges its own checkpoint if that has the key of the old one.
 //     The default store tells checkpoints apart by first offset and pop time, and the KV store by the
 //     time of return.
+//   - Giving back an ordered message counts as an attempt.
 //   - Only the number of messages limits an answer.
 //   - As in the KV store, a POP that is not ordered continues after the group's last pull or POP. It
 //     commits where it began, and names the revive queue 0. A POP gives the group offsets only in the

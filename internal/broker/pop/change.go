@@ -81,7 +81,7 @@ func (s *Service) changeInOrder(a *batch, req *wire.AckRequest, resp *wire.Chang
 		return // it is acknowledged
 	}
 	until := s.now() + req.InvisibleMillis
-	s.orders.hide(queueKey{a.topic, a.group, a.queue}, req.Offset, a.h.PopTime, until, req.Suspend)
+	s.orders.hide(queueKey{a.topic, a.group, a.queue}, req.Offset, a.h.PopTime, until, req.Suspend && !s.cfg.LikeApache)
 	resp.InvisibleMillis = until - a.h.PopTime
 	if req.InvisibleMillis == 0 {
 		s.polls.WakeReaders(queueKey{a.topic, a.group, a.queue}.place())

@@ -38,6 +38,7 @@ type methods struct {
 	ack       method[pb.AckMessageRequest, pb.AckMessageResponse]
 	hide      method[pb.ChangeInvisibleDurationRequest, pb.ChangeInvisibleDurationResponse]
 	forward   method[pb.ForwardMessageToDeadLetterQueueRequest, pb.ForwardMessageToDeadLetterQueueResponse]
+	lite      method[pb.SyncLiteSubscriptionRequest, pb.SyncLiteSubscriptionResponse]
 }
 
 func newMethods(l *link) (m methods) {
@@ -52,6 +53,7 @@ func newMethods(l *link) (m methods) {
 	m.ack.bind(l, "AckMessage")
 	m.hide.bind(l, "ChangeInvisibleDuration")
 	m.forward.bind(l, "ForwardMessageToDeadLetterQueue")
+	m.lite.bind(l, "SyncLiteSubscription")
 	return m
 }
 

@@ -22,6 +22,12 @@ func TestParseReceipt(t *testing.T) {
 	}
 }
 
+func TestHandleOfLocalMode(t *testing.T) {
+	const want = "7 1700000000000 30000 2 0 broker-a 3 7 4096"
+	require.Equal(t, want, repaired("5 1700000000000 30000 2 0 broker-a 3 7 0 4096"))
+	require.Equal(t, want, repaired(want))
+}
+
 func TestRouteData(t *testing.T) {
 	queue := func(broker string, id int32, host string, p pb.Permission) *pb.MessageQueue {
 		return &pb.MessageQueue{Permission: p, Broker: &pb.Broker{Name: broker, Id: id, Endpoints: &pb.Endpoints{Addresses: []*pb.Address{{Host: host, Port: 8081}}}}}

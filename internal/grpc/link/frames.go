@@ -5,37 +5,42 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// maxRequests is how many requests are on their way. Further ones wait in the output of the connection.
-const maxRequests = 512
+// pulseEvery is how often the client is told that bytes arrive.
+const pulseEvery = 200 * time.Millisecond
 
 // serve reads the requests of the client, and makes a call for each.
 func (l *link) serve(context.Context) {
-	in, room := bufio.NewReader(l.far), make(chan struct{}, maxRequests)
+	in := bufio.NewReader(l.far)
 	for {
 		f, err := readFrame(in, l.cfg.MaxFrame)
 		if err != nil {
 			l.end(err)
 			return
 		}
-		if f.IsResponse() {
-			continue
+		if !f.IsResponse() {
+			l.cfg.Tasks.Go(func(context.Context) { l.answer(f) })
 		}
+	}
+}
+
+// pulse shows the client that bytes arrive. It sees nothing of polls and sessions, and would close the link as idle,
+// or on a slow line as silent.
+func (l *link) pulse(context.Context) {
+	for clock.Sleep(l.life, clock.Real(), pulseEvery) {
 		select {
-		case room <- struct{}{}:
+		case <-l.socket.active:
+			l.tell(wire.Command{Code: wire.ReqNotifyConsumerIdsChanged, Ext: &wire.GroupRequest{Group: wire.GroupPing}})
 		case <-l.life.Done():
-			return
 		}
-		l.cfg.Tasks.Go(func(context.Context) {
-			defer func() { <-room }()
-			l.answer(f)
-		})
 	}
 }
 
@@ -73,7 +78,7 @@ func (l *link) answer(f *wire.Frame) {
 		err = l.ping(ctx)
 	default:
 		if err = l.ping(ctx); err == nil { // probes take any answer for a sign of life
-			err = l.unsupported("gRPC has no such request")
+			err = l.unsupported("gRPC has no such request; connect to the name servers")
 		}
 	}
 	r, isRefusal := errors.AsType[*refused](err)
@@ -95,7 +100,7 @@ func (l *link) answer(f *wire.Frame) {
 }
 
 func (l *link) unsupported(why string) error {
-	return l.refuse("gRPC", wire.RespRequestCodeNotSupported, why+"; "+client.UseRemoting)
+	return l.refuse("gRPC", wire.RespRequestCodeNotSupported, why)
 }
 
 // ping returns nil if the proxy answers at all.

@@ -17,6 +17,7 @@ package link
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -41,8 +42,9 @@ type link struct {
 	http     *http.ClientConn
 	methods  methods
 	inflater compress.Inflater
-	checked  sync.Map // the topics that are known to get checks
-	packed   sync.Map // those that are known to pack batches
+	checked  sync.Map             // the topics that are known to get checks
+	packed   sync.Map             // those that are known to pack batches
+	batches  atomic.Pointer[bool] // whether messages may share a call; nil: not asked
 
 	life context.Context // its cause is why the link has ended
 	end  context.CancelCauseFunc
@@ -56,7 +58,7 @@ func Open(ctx context.Context, nc net.Conn, cfg client.LinkConfig) (client.Link,
 	l := &link{cfg: cfg, writing: run.NewTurn(), sessions: make(map[string]*session)}
 	l.life, l.end = context.WithCancelCause(cfg.Tasks.Context())
 	l.Conn, l.far = net.Pipe()
-	l.socket = &socket{Conn: nc, failed: l.end, spoke: make(chan struct{})}
+	l.socket = &socket{Conn: nc, failed: l.end, spoke: make(chan struct{}), active: make(chan struct{}, 1)}
 	context.AfterFunc(l.life, func() { _ = errors.Join(l.far.Close(), nc.Close()) })
 
 	// The socket has TLS already, if any. Without Protocols, net/http would look at what ALPN has chosen.
@@ -68,7 +70,7 @@ func Open(ctx context.Context, nc net.Conn, cfg client.LinkConfig) (client.Link,
 		err = l.awaitServer(ctx)
 	}
 	l.methods = newMethods(l)
-	if err == nil && !(cfg.Tasks.Go(l.serve) && cfg.Tasks.Go(l.keepSessions)) {
+	if err == nil && !(cfg.Tasks.Go(l.serve) && cfg.Tasks.Go(l.pulse) && cfg.Tasks.Go(l.keepSessions)) {
 		err = client.ErrClosed
 	}
 	if err != nil {
@@ -78,7 +80,7 @@ func Open(ctx context.Context, nc net.Conn, cfg client.LinkConfig) (client.Link,
 	return l, nil
 }
 
-var errNoHTTP2 = errors.New("the server does not speak gRPC; check its port and rocketmq.WithTLS")
+var errNoHTTP2 = errors.New("no gRPC server answers; if it runs, check rocketmq.WithTLS and the port, which is 8081 at Apache's proxy; grpcmq.Enable also works at name servers")
 
 // awaitServer waits for the first bytes. A balancer accepts connections although no proxy is behind it, and
 // a message that is sent into such a connection would count as possibly stored.
@@ -87,7 +89,7 @@ func (l *link) awaitServer(ctx context.Context) error {
 	case <-l.socket.spoke:
 		return nil
 	case <-l.life.Done():
-		return errors.Join(errNoHTTP2, context.Cause(l.life))
+		return fmt.Errorf("%w: %w", errNoHTTP2, context.Cause(l.life))
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -136,14 +138,19 @@ type socket struct {
 	net.Conn
 	failed   context.CancelCauseFunc
 	spoke    chan struct{} // closed with the first bytes
+	active   chan struct{} // kicked by all
 	lastRead atomic.Int64  // as UnixNano
+	bytes    atomic.Int64
 }
 
 // Read implements net.Conn.
 func (s *socket) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
-	if n > 0 && s.lastRead.Swap(time.Now().UnixNano()) == 0 {
-		close(s.spoke)
+	if n > 0 {
+		s.bytes.Add(int64(n))
+		if run.Kick(s.active); s.lastRead.Swap(time.Now().UnixNano()) == 0 {
+			close(s.spoke)
+		}
 	}
 	if err != nil {
 		s.failed(err)

@@ -2,6 +2,7 @@ package link
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,7 +20,7 @@ import (
 // clients of both protocols.
 func (l *link) toMessage(h *wire.SendRequest, topic *pb.Resource, item wire.BatchItem) (*pb.Message, error) {
 	if item.Flag != 0 {
-		return nil, l.unsupported("a message has no flag over gRPC")
+		return nil, l.unsupported("a message has no flag over gRPC; " + client.UseRemoting)
 	}
 	body, err := l.inflater.Inflate(item.Body, h.SysFlag)
 	if err != nil {
@@ -153,4 +154,16 @@ func parseReceipt(id, handle string) (r client.Receipt, logOffset int64) {
 		r.Pop, r.Transparent = pop, true
 	}
 	return r, logOffset
+}
+
+// repaired corrects the handle that Apache's proxy in local mode returns for a change. It names the old checkpoint, so
+// that an acknowledgement would miss the new one, and has a 0 before the offset in the commit log.
+func repaired(handle string) string {
+	const start, offset, extra = 0, 7, 8
+	f := strings.Split(handle, " ")
+	if len(f) != 10 {
+		return handle
+	}
+	f[start] = f[offset]
+	return strings.Join(slices.Delete(f, extra, extra+1), " ")
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -17,11 +18,10 @@ import (
 )
 
 const (
-	// pollTime is the shortest that Apache's proxy allows by default. Its brokers do not end a poll for a retry,
-	// so a longer one would delay those.
-	pollTime = 5 * time.Second
 	// briefPoll is asked for if the answer is wanted soon. Apache's proxy raises it to its minimum.
 	briefPoll = time.Millisecond
+	// busyLine is more than the bytes that heartbeats and empty polls bring during a timeout.
+	busyLine = 8 << 10
 	// maxAcks limits the entries of a call.
 	maxAcks = 1024
 )
@@ -57,7 +57,7 @@ func (l *link) poll(ctx context.Context, s client.Session, p *client.Poll) (got 
 		Group:            l.resource(s.Group),
 		MessageQueue:     &pb.MessageQueue{Topic: l.resource(p.Topic), Id: wire.AnyQueue, Permission: pb.Permission_READ, Broker: &pb.Broker{Name: p.Broker, Endpoints: l.endpoints()}},
 		FilterExpression: filterOf(p.Subscription), BatchSize: int32(p.Limit),
-		InvisibleDuration: durationpb.New(p.Invisible), LongPollingTimeout: durationpb.New(pollTime),
+		InvisibleDuration: durationpb.New(p.Invisible), LongPollingTimeout: durationpb.New(client.PollTime),
 	})
 	if p.Brief {
 		req.Msg.LongPollingTimeout = durationpb.New(briefPoll)
@@ -68,24 +68,22 @@ func (l *link) poll(ctx context.Context, s client.Session, p *client.Poll) (got 
 	l.describe(req.Header(), l.idOf(s))
 
 	// The answer must begin in time. On a slow line it may then take as long as its messages are invisible.
-	ctx, end := context.WithTimeout(ctx, pollTime+l.cfg.Timeout+p.Invisible)
+	ctx, end := context.WithTimeout(ctx, client.PollTime+l.cfg.Timeout+p.Invisible)
 	defer end()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	began, overdue := time.Now(), time.AfterFunc(pollTime+l.cfg.Timeout, func() { cancel(client.ErrTimeout) })
-	defer overdue.Stop()
+	began, answered := time.Now(), l.unlessBusy(client.PollTime+l.cfg.Timeout, func() { cancel(client.ErrTimeout) })
+	defer answered()
 	stream, err := l.methods.receive.CallServerStream(ctx, req)
 	if err != nil {
 		return nil, l.failure(ctx, "ReceiveMessage", began, err)
 	}
 	defer stream.Close()
 	var status *pb.Status
-	var arrived time.Time
+	stream.ResponseHeader() // waits for it
+	arrived := time.Now()
 	for stream.Receive() {
-		if arrived.IsZero() {
-			arrived = time.Now()
-			overdue.Stop()
-		}
+		answered()
 		status = cmp.Or(stream.Msg().GetStatus(), status)
 		if m := stream.Msg().GetMessage(); m != nil && len(got) < p.Limit {
 			r, sys := client.Received{Record: toRecord(m, p.Topic), Arrived: arrived}, m.GetSystemProperties()
@@ -100,6 +98,29 @@ func (l *link) poll(ctx context.Context, s client.Session, p *client.Poll) (got 
 		return got, nil
 	}
 	return got, l.refusal("ReceiveMessage", status)
+}
+
+// unlessBusy calls f after d, unless stop is called. It waits longer while so much arrives that the awaited answer may
+// be behind it.
+func (l *link) unlessBusy(d time.Duration, f func()) (stop func()) {
+	var stopped atomic.Bool
+	var look func(before int64)
+	look = func(before int64) {
+		switch now := l.socket.bytes.Load(); {
+		case stopped.Load():
+		case now-before < busyLine:
+			f()
+		default:
+			time.AfterFunc(l.cfg.Timeout, func() { look(now) })
+		}
+	}
+	before := l.socket.bytes.Load()
+	first := time.AfterFunc(d, func() { look(before) })
+	return func() {
+		if !stopped.Swap(true) {
+			first.Stop()
+		}
+	}
 }
 
 // Ack implements [client.Link].
@@ -146,7 +167,7 @@ func (l *link) Hide(ctx context.Context, s client.Session, topic string, r clien
 		InvisibleDuration: durationpb.New(d), Suspend: &suspend,
 	})
 	if err == nil {
-		r, _ = parseReceipt(r.MessageID, cmp.Or(resp.Msg.ReceiptHandle, r.Handle))
+		r, _ = parseReceipt(r.MessageID, repaired(cmp.Or(resp.Msg.ReceiptHandle, r.Handle)))
 	}
 	return r, err
 }

@@ -20,6 +20,9 @@ func (l *link) send(ctx context.Context, f *wire.Frame) (wire.Command, error) {
 	if err == nil && h.SysFlag&wire.SysTranPrepared != 0 {
 		err = l.requireChecks(ctx, string(h.Topic))
 	}
+	if err == nil && len(messages) > 1 {
+		err = l.requireBatches(ctx)
+	}
 	if err != nil {
 		return wire.Command{}, err
 	}
@@ -47,6 +50,21 @@ func (l *link) send(ctx context.Context, f *wire.Frame) (wire.Command, error) {
 		QueueID: wire.AnyQueue, QueueOffset: first.GetOffset(), TraceOn: true,
 		TransactionID: []byte(first.GetTransactionId()), RecallHandle: []byte(first.GetRecallHandle()),
 	}}, err
+}
+
+// requireBatches refuses a batch, which the client then divides, unless the proxy has a method of 5.5. Older brokers
+// write the id, tag, keys and properties of the first message of a call over those of the others.
+func (l *link) requireBatches(ctx context.Context) error {
+	if l.batches.Load() == nil {
+		resp, err := call(ctx, l, l.methods.lite, l.cfg.ClientID, new(pb.SyncLiteSubscriptionRequest))
+		if _, answered := errors.AsType[*refused](err); resp != nil || answered {
+			l.batches.Store(new(resp != nil))
+		}
+	}
+	if may := l.batches.Load(); may == nil || !*may {
+		return l.unsupported("messages cannot share a call before RocketMQ 5.5")
+	}
+	return nil
 }
 
 func (l *link) messagesOf(h *wire.SendRequest, body []byte) (all []*pb.Message, _ error) {
@@ -101,7 +119,11 @@ func (l *link) passCheck(cmd *pb.RecoverOrphanedTransactionCommand) {
 	}
 	r := toRecord(m, topic)
 	r.Properties = wire.AppendProperty(r.Properties, wire.PropProducerGroup, group)
-	if !l.hasProducer(group) || len(r.Properties) > wire.MaxProperties || len(topic) > wire.MaxTopicV2 {
+	if len(r.Properties) > wire.MaxProperties || len(topic) > wire.MaxTopicV2 {
+		l.cfg.Logger.Warn("ignoring a check about a message that no broker can have stored", "id", id)
+		return
+	}
+	if !l.hasProducer(group) {
 		l.cfg.Logger.Warn("ignoring a check about a transaction of another producer group; over gRPC, each group needs a topic of its own",
 			"topic", topic, "id", id, "producerGroup", group)
 		return

@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -19,15 +20,24 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// heartbeatEvery is that of the official clients.
-const heartbeatEvery = 10 * time.Second
+const (
+	// heartbeatEvery is that of the official clients.
+	heartbeatEvery = 10 * time.Second
+	// settingsKept is how long it takes at most until a consumer learns of a change of its group.
+	settingsKept = time.Minute
+	// groupMissingFor is how long a group counts as one that may still be found. Apache's proxy also calls a
+	// group missing whose broker has not answered, and remembers that for 20 s.
+	groupMissingFor = 45 * time.Second
+)
 
 // A session is a producer or consumer that the proxy knows by its settings. The invariant is that they name all
 // topics while stream is not nil. Whoever finds it nil sends them again, on a new stream.
 type session struct {
 	client.Session
 	id   string
-	turn run.Turn // for changes of the settings
+	turn run.Turn // for changes of the settings; guards the times
+
+	announced, missingSince time.Time
 
 	// link.mu guards these. They are changed with the turn, except that anybody may end the stream.
 	topics map[string]*pb.FilterExpression
@@ -132,7 +142,7 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 	var told bool
 	switch {
 	case topic == "":
-		told = s.stream != nil && !s.stale
+		told = s.stream != nil && !s.stale && (s.Kind == client.ProducerSession || time.Since(s.announced) < settingsKept)
 	case filter == nil:
 		delete(s.topics, topic)
 		told, s.stale = true, true
@@ -156,8 +166,9 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 	}
 	st, group, err := l.announce(ctx, s, topics)
 	if err != nil {
-		return group, err
+		return group, l.explainMissing(s, err)
 	}
+	s.announced, s.missingSince = time.Now(), time.Time{}
 	l.mu.Lock()
 	s.topics, s.stream, s.group, s.stale = topics, st, group, false
 	l.mu.Unlock()
@@ -166,6 +177,21 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 		st.cancel()
 	}
 	return group, nil
+}
+
+// explainMissing corrects the refusal of settings whose group the proxy has not found.
+func (l *link) explainMissing(s *session, err error) error {
+	r, ok := errors.AsType[*refused](err)
+	if !ok || !strings.Contains(r.remark, "group not found") {
+		return err
+	}
+	if s.missingSince.IsZero() {
+		s.missingSince = time.Now()
+	}
+	if time.Since(s.missingSince) < groupMissingFor {
+		return l.refuse("Telemetry", wire.RespSystemBusy, "the proxy could not look up the group, or it does not exist; in local mode, create it first: "+r.remark)
+	}
+	return l.refuse("Telemetry", wire.RespSubscriptionGroupNotExist, r.remark)
 }
 
 // terminate ends a session. The caller has its turn.
@@ -231,7 +257,7 @@ func (l *link) settings(s *session, topics map[string]*pb.FilterExpression) *pb.
 	}
 	pub := new(pb.Publishing)
 	// The group decides about order. This only counts while the proxy cannot look it up.
-	sub := &pb.Subscription{Group: l.resource(s.Group), Fifo: new(s.Ordered), LongPollingTimeout: durationpb.New(pollTime)}
+	sub := &pb.Subscription{Group: l.resource(s.Group), Fifo: new(s.Ordered), LongPollingTimeout: durationpb.New(client.PollTime)}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		pub.Topics = append(pub.Topics, l.resource(name))
 		sub.Subscriptions = append(sub.Subscriptions, &pb.SubscriptionEntry{Topic: l.resource(name), Expression: topics[name]})
@@ -307,8 +333,6 @@ func (l *link) keepSessions(context.Context) {
 		if len(all) == 0 || l.cfg.BeforeCall(l.life) != nil {
 			continue
 		}
-		// The pool sees nothing of sessions, and would close the link as idle.
-		l.tell(wire.Command{Code: wire.ReqNotifyConsumerIdsChanged, Ext: &wire.GroupRequest{Group: wire.GroupPing}})
 		run.Each(l.life, all, func(ctx context.Context, s *session) error {
 			if err := l.beat(ctx, s); err != nil && err != errLeft && ctx.Err() == nil {
 				l.cfg.Logger.Warn("heartbeats failed, will retry", "addr", l.cfg.Addr, "group", s.Group, "err", err)

@@ -40,6 +40,10 @@ func (l *link) refusal(op string, s *pb.Status) error {
 		remark = "not authorized: " + remark
 	case pb.Code_PROXY_TIMEOUT:
 		remark = client.RemarkUnanswered + remark
+	case pb.Code_ILLEGAL_DELIVERY_TIME:
+		remark += "; Apache's proxy takes delays of up to a day (maxDelayTimeMills)"
+	case pb.Code_ILLEGAL_MESSAGE_GROUP:
+		remark += "; that is the ShardingKey, which may have 63 bytes at Apache's proxy"
 	}
 	r := l.refuse(op, codeOf(op, s), remark)
 	r.status = s.GetCode()
@@ -66,6 +70,9 @@ func codeOf(op string, s *pb.Status) int32 {
 	case pb.Code_ILLEGAL_FILTER_EXPRESSION:
 		return wire.RespSubscriptionParseFailed
 	case pb.Code_INVALID_RECEIPT_HANDLE:
+		if strings.Contains(s.Message, "cannot find broker") { // it has returned, and the proxy's route is old
+			return wire.RespServiceNotAvailable
+		}
 		return wire.RespNoMessage
 	case pb.Code_TOO_MANY_REQUESTS:
 		return wire.RespSystemBusy

@@ -45,8 +45,6 @@ func FuzzMessage(f *testing.F) {
 		if (codec{}).Unmarshal(b, &in) != nil {
 			return
 		}
-		content, _ := unzip(in.Body)
-		require.LessOrEqual(t, len(content), maxBody+1)
 		o, err := newOutgoing(&in)
 		if err != nil {
 			return

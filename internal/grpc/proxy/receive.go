@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
@@ -339,6 +340,9 @@ func (r *reception) giveBack(ctx context.Context, all []popped) {
 		if m := &all[i]; m.handle != "" {
 			receipts = append(receipts, r.withdraw(m))
 		}
+	}
+	if len(receipts) > 0 { // Apache's brokers take a change in the millisecond of the POP for an acknowledgement
+		clock.Sleep(ctx, clock.Real(), 2*time.Millisecond)
 	}
 	r.s.release(ctx, receipts)
 }

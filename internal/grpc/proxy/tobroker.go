@@ -1,17 +1,15 @@
 package proxy
 
 import (
-	"bytes"
 	"cmp"
-	"io"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zlib"
 
+	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -23,8 +21,6 @@ const (
 	maxPropertyBytes  = 16 << 10
 	maxMessageGroup   = 63
 )
-
-const propTraceContext = "TRACE_CONTEXT"
 
 // outgoing is a message in the form that brokers store.
 type outgoing struct {
@@ -79,26 +75,14 @@ func (s *session) unzipCharged(body []byte) ([]byte, error) {
 	if s.share.exhausted() {
 		return nil, errQuota
 	}
-	content, err := unzip(body)
-	if err != nil {
+	content, err := s.p.inflater.Inflate(body, compress.Flags(body)) // some clients call zlib GZIP
+	if errors.Is(err, compress.ErrTooLarge) {
+		return nil, failf(pb.Code_MESSAGE_BODY_TOO_LARGE, "the decompressed body has more than %d bytes", maxBody)
+	} else if err != nil {
 		return nil, failf(pb.Code_MESSAGE_CORRUPTED, "cannot decompress the body: %v", err)
 	}
 	s.share.add(len(content))
 	return content, nil
-}
-
-// unzip returns at most maxBody+1 bytes. It also reads zlib, which some clients call GZIP.
-func unzip(b []byte) (_ []byte, err error) {
-	var r io.Reader
-	if bytes.HasPrefix(b, []byte("\x1f\x8b")) {
-		r, err = gzip.NewReader(bytes.NewReader(b))
-	} else {
-		r, err = zlib.NewReader(bytes.NewReader(b))
-	}
-	if err != nil {
-		return nil, err
-	}
-	return io.ReadAll(io.LimitReader(r, maxBody+1))
 }
 
 // kindOf returns how brokers treat a message, whatever type it claims.
@@ -186,7 +170,7 @@ func encodeProperties(m *pb.Message) wire.Properties {
 	add(wire.PropKeys, strings.Join(sys.Keys, wire.KeySeparator))
 	add(wire.PropShardingKey, sys.GetMessageGroup())
 	add(wire.PropBornHost, sys.BornHost)
-	add(propTraceContext, sys.GetTraceContext())
+	add(wire.PropTraceContext, sys.GetTraceContext())
 	if t := sys.DeliveryTimestamp; t != nil {
 		add(wire.PropTimerDeliverMs, strconv.FormatInt(t.AsTime().UnixMilli(), 10))
 	}

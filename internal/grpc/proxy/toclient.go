@@ -78,7 +78,7 @@ func setProperty(m *pb.Message, key, value []byte) {
 		sys.MessageGroup = new(validText(value))
 	case wire.PropBornHost:
 		sys.BornHost = validText(value)
-	case propTraceContext:
+	case wire.PropTraceContext:
 		sys.TraceContext = new(validText(value))
 	case wire.PropTranMsg:
 		if wire.ParseBool(value) {

@@ -3,10 +3,12 @@ package consume
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -47,15 +49,23 @@ func (c *core) placed() bool {
 	return true
 }
 
+// onLastAttempt reports whether the proxy would make dead letters of messages that are given back.
+func (r *receipt) onLastAttempt() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.s.c.grpc && slices.ContainsFunc(r.open, func(d *pop.Delivery) bool { return d != nil && d.LastAttempt() })
+}
+
 // forward makes a message a dead letter over gRPC.
 func (s *poppedTopic) forward(ctx context.Context, m cache.Message) error {
 	for _, r := range s.receipts() {
-		if r.page != m.Page || r.handle(m.Index) == nil {
+		if r.page != m.Page {
 			continue
 		}
-		err := r.handle(m.Index).DeadLetter(ctx)
-		if !errors.Is(err, rocketmq.ErrHandle) {
-			return err
+		if d := r.handle(m.Index); d != nil {
+			if err := d.DeadLetter(ctx); !errors.Is(err, rocketmq.ErrHandle) {
+				return err
+			}
 		}
 	}
 	s.c.log.Warn("a message is visible again before it has become a dead letter, so it is handled once more", "message", m.View)

@@ -214,9 +214,12 @@ func (r *receipt) underWay() bool {
 }
 
 // giveBackWaiting gives back the messages that no worker has taken. An ordered page stays
-// while a message of it is being handled, or waits for its next attempt and can have it here.
+// while a message of it is being handled, or waits for its next attempt and can have it here. So does any page on its last attempt.
 func (r *receipt) giveBackWaiting() {
 	s, p := r.s, r.page
+	if r.ctx.Err() == nil && !s.cache.Stopped() && r.onLastAttempt() {
+		return
+	}
 	if gate := s.requests.gate; gate.Reenter() { // or close could miss a handle that is taken but not yet sent
 		defer gate.Leave()
 	}

@@ -91,7 +91,8 @@ func (s *poppedTopic) run(context.Context) {
 	tick := time.NewTicker(s.invisible / renewTicks)
 	defer tick.Stop()
 	for {
-		if s.takesNoMore() {
+		over := s.takesNoMore()
+		if s.src.Pause(over); over {
 			s.halt()
 			s.eachPage((*receipt).giveBackWaiting)
 		} else {
@@ -249,14 +250,16 @@ func (s *poppedTopic) stop(why ending, drain time.Duration) bool {
 		s.cache.Revoke()
 		defer s.c.group.Go(s.release)
 	}
-	if why == revoked || !s.topic.byKey || s.topic.paused.Load() || !s.c.group.Go(func(ctx context.Context) { s.finishPages(ctx, drain) }) {
+	finishes := s.topic.byKey || slices.ContainsFunc(s.receipts(), (*receipt).onLastAttempt)
+	if why == revoked || !finishes || s.topic.paused.Load() || !s.c.group.Go(func(ctx context.Context) { s.finishPages(ctx, drain) }) {
 		s.calls.Stop()
 	}
 	return true
 }
 
 // finishPages stops the feed when the pages that have begun are finished. With order by key their messages are done
-// out of order, and the broker would repeat all after the first unfinished one. The limits are those of consumer.ByKey.
+// out of order, and the broker would repeat all after the first unfinished one. A page on its last attempt would not come
+// again. The limits are those of consumer.ByKey.
 func (s *poppedTopic) finishPages(ctx context.Context, drain time.Duration) {
 	defer s.wake()
 	defer s.calls.Stop()

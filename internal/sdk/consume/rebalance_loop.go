@@ -69,7 +69,8 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 			}
 			next = min(next, rebalanceRetry.Delay(failures/rebalanceRetries))
 			failures++
-			if worthWarning(err, time.Since(failingSince)) {
+			last, _ := c.LastRebalance()
+			if endsRun := last.IsZero() && errors.Is(err, rocketmq.ErrUnsupported); !endsRun && worthWarning(err, time.Since(failingSince)) {
 				warned = true
 				c.log.Warn("rebalance incomplete, trying again", "in", next, "err", err)
 			}

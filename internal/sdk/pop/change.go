@@ -47,9 +47,16 @@ func (d *Delivery) Extend(ctx context.Context, invisible time.Duration) error {
 	return d.change(ctx, wire.AckRequest{InvisibleMillis: max(invisible.Milliseconds(), 1)})
 }
 
-// GiveBack makes the message visible now. Only since 5.5 does this not count as an attempt.
+// GiveBack makes the message visible now. That counts as an attempt, except since 5.5 for messages that are not ordered.
 func (d *Delivery) GiveBack(ctx context.Context) error {
-	return d.change(ctx, wire.AckRequest{InvisibleMillis: 1, Suspend: true})
+	if d.LastAttempt() {
+		d.c.log.Warn("giving back a message that has no attempt left, so the proxy may make it a dead letter; raise the group's retryMaxTimes", "message", d.MessageView)
+	}
+	var pause time.Duration
+	if d.c.ordered && d.c.grpc.Load() { // or the member's own polls would get it, each at the cost of another attempt
+		pause = d.c.pollsLeft(d.topic, d.Queue.Broker)
+	}
+	return d.change(ctx, wire.AckRequest{InvisibleMillis: max(pause.Milliseconds(), 1), Suspend: true})
 }
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -160,7 +167,7 @@ func (d *Delivery) sendChange(ctx context.Context, req wire.AckRequest) (collide
 	defer d.mu.Unlock()
 	d.handle, d.proxyHandle = now, text
 	d.deadline, d.confirmed = sent.Add(millis(req.InvisibleMillis)), time.Now() // for ordered messages, the time in the answer counts from the POP
-	return old.ReviveQueue != wire.PopOrderQueue && (sameStart(&old, &now) || sameReturn(&old, &now)), nil
+	return now.ReviveQueue != wire.PopOrderQueue && (sameStart(&old, &now) || sameReturn(&old, &now)), nil
 }
 
 // restore repeats a change until it does not collide. old is the handle before the first one. The deadline

@@ -72,7 +72,10 @@ func (c *Consumer) open(ctx context.Context) error {
 	}
 	c.mu.Unlock()
 	grpc, err := c.cfg.Runtime.HasGRPC(ctx)
-	if err = cmp.Or(err, CheckStart(c.cfg.Runtime, c.cfg.FromEarliest)); err != nil {
+	if c.cfg.Runtime.OnlyGRPC() {
+		err = cmp.Or(err, c.cfg.NeedsRemoting)
+	}
+	if err != nil {
 		return err
 	}
 	for _, t := range c.topics {

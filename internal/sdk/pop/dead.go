@@ -74,7 +74,7 @@ func (c *receiver) attempts(ctx context.Context, x *target) int {
 func (c *receiver) lostAttempts(x *target) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return x.sizes.lostAttempts()
+	return x.sizes.lost()
 }
 
 // sendDeadLetter sends a message to the dead-letter topic of the group and then

@@ -117,7 +117,8 @@ func (a *account) change(f func()) {
 // response is the messages of one POP. They share their memory, so it is free after the last one.
 type response struct {
 	all     []Delivery
-	largest int64 // record
+	proxy   string // that has sent it over gRPC
+	largest int64  // record
 	charge  int64
 	account *account
 	users   atomic.Int32

@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -118,6 +119,9 @@ func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record) {
 	}
 	v.Topic = t.name
 	v.Queue = rocketmq.Queue{Topic: t.name, Broker: d.x.broker, ID: int(handle.QueueID)}
+	if d.receipt != nil { // Apache's proxy asks any broker instead of one that it does not know
+		v.Queue.Broker = cmp.Or(handle.Broker, v.Queue.Broker)
+	}
 	if handle.Retry != wire.PopNormal {
 		v.Queue.Topic = wire.PopTopic(handle.Retry, d.c.cfg.Group, t.name)
 	}

@@ -154,3 +154,10 @@ func TestPackedBatchOverGRPC(t *testing.T) {
 	require.Equal(t, damaged.Body, got[2].Body)
 	require.Equal(t, "second", got[2].proxyHandle)
 }
+
+func TestHandleNamesTheBroker(t *testing.T) {
+	c, x := newConsumer(t, "")
+	receipt := client.Receipt{Transparent: true, Pop: wire.PopHandle{Broker: "other", Retry: wire.PopNormal, QueueID: 1}}
+	got := c.decodeReceived(x, []client.Received{{Record: wire.Record{Topic: []byte("T")}, Receipt: receipt}}, time.Now(), time.Minute)
+	require.Equal(t, rocketmq.Queue{Topic: "T", Broker: "other", ID: 1}, got[0].Queue)
+}

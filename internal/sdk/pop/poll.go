@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,8 +24,6 @@ import (
 const (
 	// atOnce is how long a poll of such a target counts as the answer to a waiting call.
 	atOnce = 50 * time.Millisecond
-	// keptFor is how long an arrival waits for a call.
-	keptFor = 3 * time.Second
 	// underWay is how long before its arrival the broker is taken to have hidden a message.
 	underWay = 100 * time.Millisecond
 	// missedFor is how long routes are refreshed for a broker that has left them.
@@ -36,13 +35,14 @@ var pollDelays = retry.Policy{Min: 100 * time.Millisecond, Max: time.Second}
 
 // polling is the state of a target over gRPC. receiver.mu guards it.
 type polling struct {
-	polls    int       // that are on their way
-	polledAt time.Time // when the last one began
-	fifo     bool      // the group has that order
-	full     bool      // the last answer had all that was asked for
-	placed   bool      // the group has its offsets at the broker
-	received int       // messages
-	attempts []string  // of ordered polls without an answer; a broker repeats its answer for the same id
+	polls    int           // that are on their way
+	polledAt time.Time     // when the last one began
+	fifo     bool          // the group has that order
+	full     bool          // the last answer had all that was asked for
+	placed   bool          // the group has its offsets at the broker
+	received int           // messages
+	emptyFor time.Duration // how long the last poll without messages has waited; 0: not known
+	attempts []string      // of ordered polls without an answer; a broker repeats its answer for the same id
 }
 
 // An arrival is messages of one answer that no call has taken yet.
@@ -222,7 +222,7 @@ func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Po
 		c.cfg.OnFirstAnswer()
 	}
 	if arrived {
-		c.keep(ctx, a)
+		c.keep(ctx, a, p.Invisible)
 	}
 }
 
@@ -249,6 +249,8 @@ func (x *target) notePoll(got []*Delivery, took time.Duration) {
 	x.err, x.failures, x.answered, x.placed = nil, 0, time.Now(), x.placed || !x.full || x.received > len(x.queues)
 	if len(got) > 0 {
 		x.sizes.note(got[0].response.largest)
+	} else if took >= atOnce {
+		x.emptyFor = took
 	}
 	if x.emptyPops++; len(got) > 0 || took >= atOnce {
 		x.emptyPops = 0
@@ -269,12 +271,18 @@ func (c *receiver) exchangePoll(ctx context.Context, x *target, addr string, p c
 	if err != nil {
 		return nil, err
 	}
+	group, err := link.Join(ctx, c.session, p.Subscription)
+	if err != nil {
+		return nil, err
+	}
+	c.limits.Set(x.broker, group.Attempts)
 	sent := time.Now()
 	all, err := link.Receive(ctx, c.session, p)
 	if len(all) == 0 || err != nil && p.Attempt != "" && ctx.Err() == nil { // the repetition brings the whole page
 		return nil, err
 	}
 	got = c.decodeReceived(x, all, sent, p.Invisible)
+	got[0].response.proxy = addr
 	if c.ordered && got[0].handle.ReviveQueue != wire.PopOrderQueue { // the group has changed, or the proxy did not know it before
 		c.giveBackAll(ctx, got)
 		return nil, c.notFIFO()
@@ -283,26 +291,52 @@ func (c *receiver) exchangePoll(ctx context.Context, x *target, addr string, p c
 	return got, err
 }
 
-// keep waits until an arrival is taken, and else gives back what is left of it.
-func (c *receiver) keep(ctx context.Context, a *arrival) {
-	late := time.NewTimer(keptFor)
+// keep waits until an arrival is taken, and else gives back what is left of it. That may cost an attempt, so it waits for
+// half of the invisible time, and on the last attempt until the end.
+func (c *receiver) keep(ctx context.Context, a *arrival, invisible time.Duration) {
+	late := time.NewTicker(invisible / 2)
 	defer late.Stop()
-	select {
-	case <-a.taken:
-		return
-	case <-late.C:
-	case <-c.closing:
-	}
 	c.mu.Lock()
-	left := a.got
-	if a.got, c.arrivals = nil, slices.DeleteFunc(c.arrivals, func(other *arrival) bool { return other == a }); len(left) > 0 {
-		a.x.sizes.noteGivenBack()
-	}
+	paused := c.paused
 	c.mu.Unlock()
-	c.giveBackAll(ctx, left)
-	for _, d := range left {
-		d.Free()
+	for {
+		select {
+		case <-a.taken:
+			return
+		case <-late.C:
+		case <-paused:
+			paused = nil
+		case <-c.closing:
+		}
+		c.mu.Lock()
+		left := slices.Clone(a.got)
+		stays := !run.IsClosed(c.closing) && slices.ContainsFunc(left, (*Delivery).LastAttempt)
+		if !stays {
+			a.got, c.arrivals = nil, slices.DeleteFunc(c.arrivals, func(other *arrival) bool { return other == a })
+		}
+		c.mu.Unlock()
+		if stays {
+			run.Each(ctx, left, func(ctx context.Context, d *Delivery) error { return d.Extend(ctx, invisible) }) // adjust finds those that have failed
+			continue
+		}
+		c.giveBackAll(ctx, left)
+		for _, d := range left {
+			d.Free()
+		}
+		return
 	}
+}
+
+// pollsLeft returns how long a broker may still answer polls of this member. It does so even for cancelled ones.
+func (c *receiver) pollsLeft(t *topic, broker string) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, x := range t.targets {
+		if x.broker == broker && (x.polls > 0 || run.IsClosed(c.closing)) {
+			return time.Until(x.polledAt.Add(cmp.Or(x.emptyFor, client.PollTime) + underWay))
+		}
+	}
+	return 0
 }
 
 func (c *receiver) giveBackAll(ctx context.Context, all []*Delivery) {
@@ -336,6 +370,7 @@ func (c *receiver) adjust(ctx context.Context, got []*Delivery, invisible time.D
 }
 
 func (c *receiver) notFIFO() error {
-	return fmt.Errorf("%w: over gRPC the group decides about order, and %q is not a FIFO group; set its consumeMessageOrderly, or %s",
+	return fmt.Errorf("%w: over gRPC the group decides about order, and %[2]q is new or not a FIFO group; set its consumeMessageOrderly "+
+		"(rmq group create %[2]s --ordered), which the proxy may take a minute and a second start to notice, or %s",
 		rocketmq.ErrUnsupported, c.cfg.Group, client.UseRemoting)
 }

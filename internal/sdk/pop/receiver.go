@@ -41,6 +41,8 @@ type Config struct {
 	// first Receive.
 	Adopt func(close func(ctx context.Context) error) (release func(), err error)
 
+	// NeedsRemoting is the error of a [Consumer] at a gRPC port, nil if it can work there.
+	NeedsRemoting error
 	// GRPC makes a [Source] use that protocol. OnFirstAnswer is then called when [Source.Placed] may have changed.
 	GRPC          bool
 	OnFirstAnswer func()
@@ -74,6 +76,7 @@ type receiver struct {
 	items     []*item         // of packed batches, not yet acknowledged
 	arrivals  []*arrival      // see poll.go
 	waiting   int             // calls that wait for one
+	paused    chan struct{}   // closed while no arrivals are wanted
 }
 
 // topic is one subscription.
@@ -106,7 +109,7 @@ func newReceiver(cfg Config) (*receiver, error) {
 	rt := cfg.Runtime
 	c := &receiver{
 		cfg: cfg, log: cfg.Logger.With("group", cfg.Group), group: rt.Wrap(cfg.Group),
-		calls: run.NewGate(), closing: make(chan struct{}), changed: make(chan struct{}),
+		calls: run.NewGate(), closing: make(chan struct{}), changed: make(chan struct{}), paused: make(chan struct{}),
 		tasks: run.NewGroup(context.Background()), watches: run.NewGroup(context.Background()),
 		maxFrame: int64(rt.MaxFrame()), throttled: make(map[string]bool),
 	}

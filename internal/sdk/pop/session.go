@@ -18,17 +18,6 @@ func (c *receiver) useGRPC(kind client.SessionKind) {
 	c.grpc.Store(true)
 }
 
-// CheckStart returns an error if a group cannot start from the beginning.
-func CheckStart(rt *client.Runtime, fromEarliest bool) error {
-	if fromEarliest && rt.OnlyGRPC() {
-		return ErrStart
-	}
-	return nil
-}
-
-// ErrStart is the error for a start position over gRPC.
-var ErrStart = client.NotOverGRPC("a start position", "leave StartFrom out and set the group's offsets with rmq group reset")
-
 // startSession is [receiver.start] over gRPC.
 func (c *receiver) startSession(ctx context.Context, at broker) error {
 	link, err := c.cfg.Runtime.Link(ctx, at.addr)
@@ -47,7 +36,8 @@ func (c *receiver) startSession(ctx context.Context, at broker) error {
 		c.log.Warn("the proxy makes dead letters before WithMaxAttempts is reached; raise the group's retryMaxTimes", "attempts", group.Attempts)
 	}
 	if wire.IsDLQTopic(at.topic.wireName) && group.Attempts <= defaultAttempts {
-		c.log.Warn("dead letters keep their attempts, and the proxy moves those that have had this group's to its own dead letters; raise its retryMaxTimes",
+		c.log.Warn("a dead letter has used up the attempts of the group that gave it up, and the proxy does not deliver it to a group with no more than that; "+
+			"give this group more: rmq group update "+c.cfg.Group+" --max-retries 1000",
 			"topic", at.topic.name, "attempts", group.Attempts)
 	}
 	c.limits.Set(at.broker, group.Attempts)
@@ -77,13 +67,13 @@ func (c *receiver) placeByRemoting(ctx context.Context, at broker) error {
 	isNew, err := c.isNewGroup(ctx, at.topic)
 	switch {
 	case err != nil:
-		return err
 	case isNew && !c.cfg.FromEarliest:
-		return c.startSince(ctx, at, missing)
+		err = c.startSince(ctx, at, missing)
 	case !c.cfg.FromEarliest:
-		if err := c.awaitOffsets(ctx, at, missing); err != nil {
-			return err
-		}
+		err = c.awaitOffsets(ctx, at, missing)
+	}
+	if err != nil {
+		return err
 	}
 	for _, id := range missing {
 		if err := c.commitFirst(ctx, at, id, 0); err != nil { // a POP corrects an offset that is too low
@@ -104,8 +94,8 @@ func (c *receiver) leaveSession(ctx context.Context) (err error) {
 // link returns the one to the proxy of a message.
 func (d *Delivery) link(ctx context.Context) (client.Link, error) {
 	addr, err := d.c.master(d.topic, d.Queue.Broker)
-	if err != nil {
-		return nil, err
+	if err != nil { // the proxy may know more
+		addr = d.response.proxy
 	}
 	return d.c.cfg.Runtime.Link(ctx, addr)
 }
@@ -146,13 +136,23 @@ func (d *Delivery) changeByLink(ctx context.Context, req wire.AckRequest) (handl
 		return handle, "", err
 	}
 	r, err := link.Hide(ctx, d.c.session, d.topic.wireName, d.receipt(), millis(req.InvisibleMillis), req.Suspend)
-	if handle = d.handle; r.Transparent {
-		handle = r.Pop
+	if handle = r.Pop; !r.Transparent { // no collision can be seen
+		handle = d.handle
+		handle.ReviveQueue = wire.PopOrderQueue
 	}
 	return handle, r.Handle, d.explain(err)
 }
 
-var errPackedDead = client.NotOverGRPC("a dead letter of a message in a packed batch", "let its handler succeed")
+// LastAttempt reports whether the proxy would not deliver the message again. It counts deliveries, not failures.
+func (d *Delivery) LastAttempt() bool {
+	if !d.c.grpc.Load() || d.item != nil {
+		return false
+	}
+	limit := d.c.limits.Known(d.Queue.Broker)
+	return limit > 0 && d.Attempt >= limit
+}
+
+var errPackedDead = client.NotOverGRPC("a dead letter of a message in a packed batch", "")
 
 // DeadLetter moves a message that has come over gRPC to the dead letters, and so acknowledges it.
 func (d *Delivery) DeadLetter(ctx context.Context) error {

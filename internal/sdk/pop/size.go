@@ -16,7 +16,6 @@ type sizes struct {
 
 	oversized int // answers that were lost since the estimate last fell
 	until     time.Time
-	givenBack time.Time
 }
 
 // expected returns the size to assume for each message of the next answer.
@@ -37,9 +36,6 @@ func (s *sizes) reservation(n int, room int64) int64 {
 	return min(int64(n)*(s.expected()+chargePerMessage), max(room, s.largest+chargePerMessage))
 }
 
-// noteGivenBack is called when messages are given back that the application has not seen. Before 5.5 that costs an attempt.
-func (s *sizes) noteGivenBack() { s.givenBack = time.Now() }
-
 // note takes the size of the largest message of an answer.
 func (s *sizes) note(largest int64) {
 	if s.lost() == 0 {
@@ -54,14 +50,6 @@ func (s *sizes) noteOversized(n int, frame int64, invisible time.Duration) {
 	if n > 1 { // a single message would never pass
 		s.oversized, s.until = s.lost()+1, time.Now().Add(invisible+cautiousFor)
 	}
-}
-
-// lostAttempts is like lost, but includes messages that were given back.
-func (s *sizes) lostAttempts() int {
-	if time.Since(s.givenBack) < cautiousFor {
-		return s.lost() + 1
-	}
-	return s.lost()
 }
 
 // lost returns how many attempts a message may have lost in answers that were too large.

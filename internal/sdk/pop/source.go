@@ -53,7 +53,7 @@ func (s *Source) Start(ctx context.Context, invisible time.Duration) error {
 		c.startLocked(x)
 	}
 	c.mu.Unlock()
-	if c.ordered && !c.cfg.GRPC {
+	if c.ordered && !c.grpc.Load() {
 		s.watching.Do(func() { c.watches.Go(c.watchUnread) })
 	}
 	return errors.Join(run.Each(ctx, all, func(ctx context.Context, x *target) error {
@@ -62,7 +62,7 @@ func (s *Source) Start(ctx context.Context, invisible time.Duration) error {
 		}
 		c.mu.Lock()
 		started, err := x.started, x.err
-		unplaced := started && c.cfg.GRPC && !x.placed
+		unplaced := started && c.grpc.Load() && !x.placed
 		if unplaced { // a paused consumer does not receive
 			c.placeLocked(x, invisible)
 		}
@@ -84,7 +84,7 @@ func (s *Source) Start(ctx context.Context, invisible time.Duration) error {
 func (s *Source) Placed() bool {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
-	return !s.c.cfg.GRPC || !slices.ContainsFunc(s.c.topics[0].targets, func(x *target) bool { return !x.placed })
+	return !s.c.grpc.Load() || !slices.ContainsFunc(s.c.topics[0].targets, func(x *target) bool { return !x.placed })
 }
 
 // How many calls of Receive are worth running during a backlog. Apache's brokers let one at a time read a queue,
@@ -96,10 +96,24 @@ const (
 
 // HasRoom reports whether a call of Receive may run besides those that do.
 func (s *Source) HasRoom(running int) bool {
-	if s.c.cfg.GRPC { // an answer is decoded as it arrives, and needs no second copy
-		return running < pollsAtOnce && s.c.memory.hasRoom(running, s.c.maxFrame/2)
+	if s.c.grpc.Load() { // an answer is decoded as it arrives, and needs no second copy
+		s.c.mu.Lock()
+		arrived := len(s.c.arrivals) > running // these have their memory, and only a call can free it
+		s.c.mu.Unlock()
+		return arrived || running < pollsAtOnce && s.c.memory.hasRoom(running, s.c.maxFrame/2)
 	}
 	return running < popsAtOnce && s.c.memory.hasRoom(running, s.c.maxFrame)
+}
+
+// Pause sets whether messages that arrive without a call of Receive are given back at once.
+func (s *Source) Pause(on bool) {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	if on && !run.IsClosed(s.c.paused) {
+		close(s.c.paused)
+	} else if !on && run.IsClosed(s.c.paused) {
+		s.c.paused = make(chan struct{})
+	}
 }
 
 // Throttle sets whether Receive leaves out a broker.
@@ -140,7 +154,7 @@ func (s *Source) LostAttempts(broker string) int {
 	defer s.c.mu.Unlock()
 	for _, x := range s.c.topics[0].targets {
 		if x.broker == broker {
-			return x.sizes.lostAttempts()
+			return x.sizes.lost()
 		}
 	}
 	return 0

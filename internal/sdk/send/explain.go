@@ -29,8 +29,8 @@ func explain(cause error) error {
 		return cause
 	}
 	if _, types, ok := strings.Cut(refused.Remark, "the expected type is "); ok && refused.Code == rocketmq.CodeMessageIllegal {
-		topicType, _, _ := strings.Cut(types, ",")
-		return fmt.Errorf("%w: %s", rocketmq.ErrInvalidMessage, typeAdvice(topicType))
+		topicType, messageType, _ := strings.Cut(types, ", but actual type is ")
+		return fmt.Errorf("%w: the message is %s, but %s", rocketmq.ErrInvalidMessage, messageType, typeAdvice(topicType))
 	}
 	if refused.Code == rocketmq.CodeSystemError && strings.Contains(refused.Remark, "timerWheelEnable") {
 		return fmt.Errorf("%w: the broker takes no messages with DelayFor or DeliverAt; set its timerWheelEnable, or use DelayLevel", rocketmq.ErrUnsupported)

@@ -68,6 +68,9 @@ func (p *Pipeline) chooseLink(tb *table, r *record, failed history, now time.Tim
 	default:
 		r.to = tb.links[p.roundRobin(tb, tb.links, failed, now)]
 	}
+	if w := &tb.topic.warnings; wire.IsDLQTopic(r.m.Topic) && !w.deadLetters.Swap(true) {
+		p.cfg.Handle.Logger.Warn("sending to a topic of dead letters; over gRPC a dead letter does not name its original topic, so set Topic to forward it", "topic", r.m.Topic)
+	}
 	if w := &tb.topic.warnings; r.m.Delay.Kind() == rocketmq.DelayByLevel && !w.levels.Swap(true) {
 		p.cfg.Handle.Logger.Warn("gRPC has no delay levels, so each has its default delay, whatever the broker's messageDelayLevel; use DelayFor", "topic", r.to.Topic)
 	}
@@ -162,7 +165,7 @@ func (p *Pipeline) requestChecksByLink(ctx context.Context, route *client.Route)
 		addrs[route.MasterOf(q.Broker)] = true
 	}
 	delete(addrs, "")
-	p.checks.topics.LoadOrStore(route.Topic, time.Time{})
+	p.checks.topics.LoadOrStore(route.Topic, time.Time{}) // for endChecks
 	err := cmp.Or(run.Each(ctx, slices.Collect(maps.Keys(addrs)), func(ctx context.Context, addr string) error {
 		link, err := p.rt.Link(ctx, addr)
 		if err != nil {
@@ -170,26 +173,29 @@ func (p *Pipeline) requestChecksByLink(ctx context.Context, route *client.Route)
 		}
 		return link.RequestChecks(ctx, p.checks.Session, route.Topic)
 	})...)
-	if err != nil {
+	switch {
+	case err == nil:
+		p.checks.topics.Store(route.Topic, time.Time{})
+	case ctx.Err() == nil:
 		p.checks.topics.Store(route.Topic, time.Now().Add(noChecksFor))
 	}
 	return err
 }
 
-// halfByLink prepares for a half message, and reports whether it is to go over gRPC. At a port with both protocols
-// it does so where it can, because only gRPC passes commits on.
+// halfByLink reports whether a half message is to go over gRPC at a port with both protocols, and prepares for that.
+// It does so where it can, because only gRPC passes commits on.
 func (p *Pipeline) halfByLink(ctx context.Context, route *client.Route, m *rocketmq.Message) bool {
-	if route.GRPC {
-		_ = p.requestChecksByLink(ctx, route) // the send fails, too, or it is repeated in the background
-		return true
-	}
 	if !route.Proxied || !p.rt.MayUseGRPC() || m.ShardingKey != "" || p.cfg.Selector != nil {
 		return false
 	}
 	if until, ok := p.checks.topics.Load(route.Topic); ok && time.Now().Before(until.(time.Time)) {
 		return false
 	}
-	return p.requestChecksByLink(ctx, route) == nil
+	err := p.requestChecksByLink(ctx, route)
+	if err != nil && !errors.Is(err, rocketmq.ErrUnsupported) {
+		p.cfg.Handle.Logger.Warn("gRPC does not answer, so a transaction uses remoting and waits for a check", "topic", route.Topic, "err", err)
+	}
+	return err == nil
 }
 
 // endChecks ends the session.

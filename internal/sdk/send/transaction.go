@@ -120,12 +120,15 @@ func (p *Pipeline) sendHalf(ctx context.Context, m *rocketmq.Message, immunity t
 		return Half{}, p.Reject(ctx, fmt.Errorf("%w: topic %q: the message of a transaction cannot be delayed, have a priority or be a reply", rocketmq.ErrInvalidMessage, m.Topic), m)
 	}
 	o := Options{Accepted: true, SysFlag: wire.SysTranPrepared, storedAt: new(string)}
-	err := p.ensureKnown(ctx, m, Options{Accepted: true}, func(ctx context.Context, topic string) {
-		if route, ok := p.rt.CachedRoute(topic); ok {
-			o.byLink = p.halfByLink(ctx, route, m)
+	err := p.ensureKnown(ctx, m, Options{Accepted: true}, func(attempt context.Context, topic string) {
+		if route, ok := p.rt.CachedRoute(topic); ok && route.GRPC {
+			o.byLink = true
+			_ = p.requestChecksByLink(attempt, route) // the send fails, too, or it is repeated in the background
+		} else if ok {
+			o.byLink = p.halfByLink(ctx, route, m) // waiting is better than a commit that takes a minute
 		}
 		if !o.byLink {
-			p.rt.EnsureKnownToMasters(ctx, topic)
+			p.rt.EnsureKnownToMasters(attempt, topic)
 		}
 	})
 	if err != nil {
@@ -205,7 +208,7 @@ func (h *Half) Decision(outcome int32) *Decision {
 
 // ErrProxied is the error of a decision that Apache's proxy has taken. It answers with success in any
 // case, but only forwards the answers to checks.
-var ErrProxied = fmt.Errorf("%w: the remoting port of Apache's proxy confirms no outcome of a transaction, it takes effect with the broker's next check; grpcmq.Enable avoids that", rocketmq.ErrUnsupported)
+var ErrProxied = fmt.Errorf("%w: the remoting port of Apache's proxy confirms no outcome of a transaction, it takes effect with the broker's next check; package grpcmq says which transactions can avoid that", rocketmq.ErrUnsupported)
 
 // Decide sends a decision and waits until the broker has carried it out. It does not
 // wait if the outcome is not known: the broker does not answer that. It works as long

@@ -10,10 +10,11 @@ import (
 
 // warnings is what a topic needs to log the cases in which a producer cannot keep the order of a key.
 type warnings struct {
-	keyedBy  atomic.Pointer[table] // the queues over which keys were last distributed
-	oneway   atomic.Bool
-	levels   atomic.Bool  // of delays, over gRPC
-	repeatAt atomic.Int64 // as UnixNano
+	keyedBy     atomic.Pointer[table] // the queues over which keys were last distributed
+	oneway      atomic.Bool
+	levels      atomic.Bool  // of delays, over gRPC
+	deadLetters atomic.Bool  // sent over gRPC
+	repeatAt    atomic.Int64 // as UnixNano
 }
 
 // warnEvery limits the warnings about repeated messages of a topic.
