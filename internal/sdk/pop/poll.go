@@ -179,8 +179,8 @@ func (c *receiver) pollLocked(x *target, limit int, invisible time.Duration) {
 		Subscription: x.topic.subscription(), Broker: x.broker, Limit: x.sizes.fit(limit, room),
 		Invisible: max(invisible, client.MinPollInvisible), Brief: !x.placed,
 	}
-	var reserve int64 // not for a poll that may well wait for seconds
-	if x.full {
+	var reserve int64 // not for a poll that may well wait for seconds, or that Ready waits for
+	if x.full && x.placed {
 		reserve = x.sizes.reservation(p.Limit, room)
 	}
 	if n := len(x.attempts); n > 0 {
