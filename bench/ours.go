@@ -58,8 +58,6 @@ func (d *ours) startSender(nameServer, group string, inflight int) (err error) {
 		if inflight > 0 {
 			opts = append(opts, producer.WithMaxInFlight(inflight), producer.WithMaxInFlightBytes(64<<20))
 		}
-	} else if d.w.Via != "" && inflight > 0 {
-		opts = append(opts, producer.WithMaxInFlight(inflight))
 	}
 	d.p, err = producer.New(d.cl, opts...)
 	return err

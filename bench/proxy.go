@@ -27,7 +27,7 @@ const (
 // acknowledgements again when its invisible time is over.
 var proxyRows = []workload{
 	{Name: "proxy-remoting-backlog", Via: viaRemoting, Op: "backlog", Workers: 20, goals: faster(2.5), Text: "push consumer reads a backlog over remoting"},
-	{Name: "proxy-grpc-async", Via: viaGRPC, Op: "async", Workers: 1, Inflight: 1024, goals: faster(4), Text: "asynchronous sends over gRPC, 1,024 in flight"},
+	{Name: "proxy-grpc-async", Via: viaGRPC, Op: "async", Workers: 1, Inflight: 1024, goals: faster(4), Text: "asynchronous sends over gRPC"},
 	{Name: "proxy-grpc-sync-64", Via: viaGRPC, Op: "send", Workers: 64, goals: faster(1), Text: "64 synchronous senders over gRPC"},
 	{Name: "proxy-grpc-backlog", Via: viaGRPC, Op: "backlog", Workers: 20, goals: faster(4), Text: "push consumer reads a backlog over gRPC"},
 	{Name: "proxy-grpc-simple", Via: viaGRPC, Op: "simple", Workers: 8, goals: faster(1), Text: "simple consumer with 8 threads, 32 messages per receive"},
