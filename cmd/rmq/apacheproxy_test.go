@@ -28,7 +28,7 @@ func TestThroughApachesProxy(t *testing.T) {
 	s.fails(exitNotFound, "dlq list audit", "no dead letters of group audit")
 	s.fails(exitNotFound, "send typo tea", "cannot be listed or created through Apache's proxy")
 	s.fails(exitFailure, "bench", "pass an existing topic with --topic")
-	s.fails(exitFailure, "proxy --listen 127.0.0.1:0", "POP, which does not work through the remoting port of Apache's proxy")
+	s.fails(exitFailure, "proxy --listen 127.0.0.1:0", "POP, which does not work through Apache's proxy")
 	for _, line := range []string{
 		"topic create new", "topic list", "topic describe orders", "topic update orders -q 2", "topic delete orders", "topic delete orders --yes",
 		"msg find orders k", "msg get C0", "msg history C0", "dlq list billing --pending", "dlq resend billing --all", "dlq resend audit --all",

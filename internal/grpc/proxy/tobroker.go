@@ -8,7 +8,6 @@ import (
 	"strings"
 	"unicode"
 
-
 	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/wire"
