@@ -10,8 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 // The lock is lost while the answer with the offset is on its way.
@@ -118,5 +121,22 @@ func TestOrderedUnlocksAfterTheTimeOfCloseIsUp(t *testing.T) {
 		require.Error(t, c.stop())
 		synctest.Wait()
 		require.Empty(t, b.lockOwner("T", 0))
+	})
+}
+
+func TestCloseWaitsForTheLocksOfAnUnfinishedStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("orders", 1))
+		reading := cluster.On(testbroker.QueryOffset).Topic("orders").Hold()
+		unlocking := cluster.On(testbroker.UnlockQueues).Delay(2 * time.Second)
+		c, err := consumer.NewOrdered(cluster.Client(t), "billing",
+			consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })))
+		require.NoError(t, err)
+		ended := make(chan error, 1)
+		go func() { ended <- c.Run(t.Context()) }()
+		require.NoError(t, reading.Wait(t.Context(), 1))
+		require.NoError(t, c.Close(context.Background()))
+		require.NoError(t, <-ended)
+		require.NotZero(t, unlocking.Hits())
 	})
 }

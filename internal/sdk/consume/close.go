@@ -115,6 +115,9 @@ func (c *HandlerConsumer) shutDown(ctx context.Context) error {
 	last, cancel := c.lastRequests(ctx, began)
 	defer cancel()
 	errs := []error{c.leave(last, only[*queue](mine), only[closer](all))}
+	if c.locks != nil && abandoned == nil { // a rebalance that was cut short returns its locks
+		_ = c.group.WaitContext(last)
+	}
 	join, stop := context.WithTimeout(context.WithoutCancel(ctx), joinTimeout)
 	defer stop()
 	workers := join
