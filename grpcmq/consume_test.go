@@ -331,3 +331,24 @@ func TestSlowLineIsNoFailure(t *testing.T) {
 		require.NoError(t, got[0].Ack(t.Context()))
 	})
 }
+
+// The broker keeps the later messages of the queue to itself, so the member cannot see them.
+func TestOrderedCallThatHangsIsStuck(t *testing.T) {
+	cluster := newProxy(t)
+	c := connect(t, cluster.Endpoints())
+	stuck, release := make(chan rocketmq.StuckInfo, 1), make(chan struct{})
+	defer close(release)
+	var got seen
+	ordered, err := consumer.NewOrdered(c, "fifo", consumer.WithStuckAfter(20*time.Millisecond),
+		consumer.OnStuck(func(s rocketmq.StuckInfo) {
+			select {
+			case stuck <- s:
+			default:
+			}
+		}),
+		got.subscribe("keyed", func(context.Context, *rocketmq.MessageView) error { <-release; return nil }))
+	require.NoError(t, err)
+	require.NoError(t, start(t, ordered))
+	send(t, newProducer(t, c), "keyed", "key", "first")
+	require.Equal(t, rocketmq.StuckHandler, (<-stuck).Reason)
+}

@@ -59,6 +59,7 @@ type snapshot struct {
 
 	committed, next, max int64 // offsets: the first that is not done, the next to ask for, the end of the queue
 	maxUnknown           bool
+	mayWait              bool // its calls hold back whatever the broker has, and that cannot be counted
 	cached, begun        int
 	bytes                int64
 	calls                dispatch.Status
@@ -173,7 +174,7 @@ func (s *snapshot) explain() (why rocketmq.StuckReason, sure bool, err error) {
 		why = w.stuck
 	case s.calls.Suspended && s.cached > 0:
 		return rocketmq.StuckSuspended, true, cmp.Or(s.calls.Failure, s.err)
-	case busy && (waiting || behind || overtaken):
+	case busy && (waiting || behind || overtaken || s.mayWait):
 		why = rocketmq.StuckHandler
 	case busy:
 	case waiting && s.calls.Blocked != "":
