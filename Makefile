@@ -248,7 +248,7 @@ precompile:
 
 .PHONY: interop
 interop: ## against Apache RocketMQ 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
-	$(GO) test -tags interop,slow -count=1 -timeout 2h -v ./interop $(INTEROPFLAGS)
+	$(GO) test -tags interop,slow -count=1 -timeout 4h -v ./interop $(INTEROPFLAGS)
 
 .PHONY: promises
 promises: ## check the table of promises at Apache 5.5.0 with its proxy and at 4.9.7; needs a JDK and Maven
@@ -256,7 +256,7 @@ promises: ## check the table of promises at Apache 5.5.0 with its proxy and at 4
 
 .PHONY: deployments
 deployments: ## check every cell of docs/DEPLOYMENTS.md at Apache's servers; needs a JDK and Maven
-	$(GO) test -tags interop -count=1 -timeout 90m -v -run TestDeployments ./interop -all
+	$(GO) test -tags interop -count=1 -timeout 3h -v -run TestDeployments ./interop -all
 
 BENCH ?= .
 .PHONY: bench
