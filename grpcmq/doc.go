@@ -58,8 +58,8 @@
 //   - Ready waits for the first answer of each broker, which takes 5 s at Apache's proxy if there is no message.
 //   - An invisible time below 10 s costs a further request for each message.
 //   - Health does not know the lag, and members answer no questions of admin tools, so they cannot skip a message.
-//   - A long call counts as stuck if it is ordered or no handler is free, because nothing tells whether messages wait.
 //     An ordered member learns of a reset with its next messages.
+//   - A long call counts as stuck if it is ordered or no handler is free, because nothing tells whether messages wait.
 //
 // # What gRPC lacks
 //
