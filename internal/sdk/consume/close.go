@@ -116,7 +116,7 @@ func (c *HandlerConsumer) shutDown(ctx context.Context) error {
 	defer cancel()
 	errs := []error{c.leave(last, only[*queue](mine), only[closer](all))}
 	if c.locks != nil && abandoned == nil { // a rebalance that was cut short returns its locks
-		_ = c.group.WaitContext(last)
+		_ = c.group.WaitContext(last) // the wait below reports what still runs
 	}
 	join, stop := context.WithTimeout(context.WithoutCancel(ctx), joinTimeout)
 	defer stop()
