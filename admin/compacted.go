@@ -67,9 +67,9 @@ func (s *resetting) checkOffline(ctx context.Context, addr string) error {
 func (s *resetting) endResets(ctx context.Context, addr string, ids []int32) error {
 	_, err := collect(ctx, ids, func(ctx context.Context, id int32) ([]struct{}, error) {
 		at := client.Place{Addr: addr, Group: s.group, Topic: s.topic, ID: id}
-		next, pending, err := s.rt.PeekReset(ctx, at, 0)
+		next, _, pending, err := s.rt.PeekReset(ctx, at, 0)
 		if pending {
-			_, _, err = s.rt.PeekReset(ctx, at, next)
+			_, _, _, err = s.rt.PeekReset(ctx, at, next)
 		}
 		return nil, err
 	})

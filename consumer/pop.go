@@ -28,6 +28,8 @@ import (
 //     It takes no messages from a broker that is behind with its acknowledgements.
 //   - Health has one entry for each subscribed topic, with the queue ID -1 and no broker. Its Committed is 0,
 //     and its Lag includes the messages that any member of the group may still get.
+//   - While all calls are taken, it does not learn of new messages. If those calls hang, Health shows that in BusySince,
+//     but may not count them as stuck. rmq doctor does, because it asks the brokers.
 //
 // Topics with queue.type=BatchCQ are better read by Push; see [Simple.Receive].
 type Pop struct{ member }

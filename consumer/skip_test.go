@@ -3,6 +3,7 @@ package consumer_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -169,6 +170,27 @@ func TestReportOfPopWhoseCallsOutliveTheirMessages(t *testing.T) {
 		require.Equal(t, []any{string(rocketmq.StuckHandler), ""}, []any{reports[0].Reason, reports[0].OffsetID})
 		require.InDelta(t, 80_000, reports[0].For, 100)
 	})
+}
+
+// The broker keeps the second message to itself while the member has the first.
+func TestPopInOrderIsStuckOnceAMessageWaitsAtTheBroker(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 1, modulo(1))
+		released := make(chan struct{})
+		defer close(released)
+		c := newPop(t, b.Client(t), consumer.InOrder(), subscribeT(func(context.Context, *rocketmq.MessageView) error {
+			<-released
+			return nil
+		}))
+		b.Run(t, c)
+		stuckAfterTwoMinutes := func() bool {
+			time.Sleep(2 * time.Minute)
+			return slices.ContainsFunc(c.Health().Queues, func(q consumer.QueueHealth) bool { return q.Stuck == rocketmq.StuckHandler })
+		}
+		require.False(t, stuckAfterTwoMinutes(), "it may be a long job")
+		sendKeyed(t, b, 1, modulo(1))
+		require.True(t, stuckAfterTwoMinutes())
+	}, testbroker.ApachePOP())
 }
 
 func TestReportOfPausedTopic(t *testing.T) {

@@ -696,20 +696,36 @@ func (x *trial) showsLag() {
 }
 
 func (x *trial) showsStuck() {
-	o, ms := x.backlog(160)
+	const backlog = 10 * publishedKeys
+	o, ms := x.backlog(backlog)
 	o.stuckAfter = time.Second
-	in, release := &inbox{x: x}, x.latch()
+	in, release, releaseLate := &inbox{x: x}, x.latch(), x.latch()
 	handle, _ := x.held(in, release)
-	m := x.member(handle, o)
+	handleLate, calledLate := x.held(in, releaseLate)
+	m := x.member(func(ctx context.Context, m *rocketmq.MessageView) error {
+		if numberOf(m.Body) == backlog+publishedKeys {
+			return handleLate(ctx, m)
+		}
+		return handle(ctx, m)
+	}, o)
 	x.start(m, nil)
 	stuck := func(q consumer.QueueHealth) bool { return q.Stuck != "" }
 	busy := func(q consumer.QueueHealth) bool { return !q.BusySince.IsZero() }
-	x.until("a queue is stuck in a call", func() bool {
-		return slices.ContainsFunc(m.queues(o.topic), func(q consumer.QueueHealth) bool { return stuck(q) && busy(q) })
-	})
-	release.open()
-	in.expect(ms...)
-	x.until("no queue is stuck", func() bool { return !slices.ContainsFunc(m.queues(o.topic), stuck) })
+	stuckUntil := func(release latch) {
+		x.until("a queue is stuck in a call", func() bool {
+			return slices.ContainsFunc(m.queues(o.topic), func(q consumer.QueueHealth) bool { return stuck(q) && busy(q) })
+		})
+		release.open()
+		in.expect(ms...)
+		x.until("no queue is stuck", func() bool { return !slices.ContainsFunc(m.queues(o.topic), stuck) })
+	}
+	stuckUntil(release)
+	if x.path.keepsOrder() { // the last message of a queue hangs, and the next ones come only then
+		x.publishMore(o.topic, &ms, publishedKeys+1)
+		calledLate.wait()
+		x.publishMore(o.topic, &ms, publishedKeys)
+		stuckUntil(releaseLate)
+	}
 }
 
 func (x *trial) drains() {

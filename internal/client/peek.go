@@ -53,10 +53,10 @@ func (r *Runtime) PeekBounds(ctx context.Context, at Place) (first, end int64, e
 	return h.MinOffset, h.MaxOffset, err
 }
 
-// PeekReset returns the new offset if the group has a pending reset, see [Runtime.Peek].
-func (r *Runtime) PeekReset(ctx context.Context, at Place, offset int64) (next int64, reset bool, err error) {
+// PeekReset returns the new offset if the group has a pending reset, and else the end of the queue; see [Runtime.Peek].
+func (r *Runtime) PeekReset(ctx context.Context, at Place, offset int64) (next, end int64, reset bool, err error) {
 	h, f, err := r.peek(ctx, at, offset, wire.ExprTag, noTag)
-	return h.NextOffset, err == nil && f.Code == wire.RespPullOffsetMoved && string(f.Remark) == wire.RemarkOffsetReset, err
+	return h.NextOffset, h.MaxOffset, err == nil && f.Code == wire.RespPullOffsetMoved && string(f.Remark) == wire.RemarkOffsetReset, err
 }
 
 // AsTools calls peek for the group of admin tools, so that the group's members miss no reset. If a

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -39,7 +40,8 @@ type receipt struct {
 	cancel    context.CancelCauseFunc
 	last      *pop.Delivery
 	arrived   time.Time
-	committed int64 // the group's offset at the last probe, which alone uses it
+	committed int64       // the group's offset at the last probe, which alone uses it
+	holdsBack atomic.Bool // a probe has found later messages in its queue, or may not look
 
 	mu    sync.Mutex      // guards all below
 	open  []*pop.Delivery // nil where the last request is on its way

@@ -2,8 +2,11 @@ package consume
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
+
+	"github.com/gorocketmq/rocketmq"
 )
 
 // A member retries the messages of an ordered page by itself, and brokers do not tell it of a reset.
@@ -13,7 +16,7 @@ func (s *poppedTopic) needsProbe() bool {
 	return s.c.role.orderly && s.cache.Count() > 0 && !s.c.cfg.Runtime.OnlyGRPC()
 }
 
-// probe drops the ordered pages whose offset somebody else has moved.
+// probe drops the ordered pages whose offset somebody else has moved, and finds those that hold back other messages.
 func (s *poppedTopic) probe(ctx context.Context) {
 	due := slices.DeleteFunc(s.receipts(), func(r *receipt) bool {
 		return s.cache.Stopped() || r.ctx.Err() != nil || time.Since(r.arrived) < probeAfter
@@ -32,6 +35,15 @@ func (s *poppedTopic) probe(ctx context.Context) {
 			s.src.AskAgain(r.last.Queue.Broker) // Apache's brokers announce no messages of a queue that looks taken
 		}
 		r.committed = offset
+		if !r.holdsBack.Load() {
+			end, err := s.src.End(ctx, r.last)
+			if err != nil {
+				s.c.log.Debug("broker not asked for the end of a queue", "queue", r.last.Queue, "err", err)
+			}
+			// A pull would tell without the permission Get, but it would also take away a pending reset.
+			_, denied := errors.AsType[*rocketmq.AccessError](err)
+			r.holdsBack.Store(denied || end > r.last.Offset+1)
+		}
 		return nil
 	})
 }

@@ -20,7 +20,8 @@ func (s *poppedTopic) snapshot() snapshot {
 	x.answeredAt, x.err, x.failing = answered, cmp.Or(err, s.requests.recentlyDenied()), err != nil
 	// Brokers do not count the ordered queues that members have, and gRPC has no count.
 	x.maxUnknown = time.Since(answered) >= pullDeadline || x.err != nil || s.c.role.orderly || s.c.grpc
-	x.mayWait = s.c.grpc && (s.c.role.orderly || x.calls.Blocked == rocketmq.StuckNoFreeHandler)
+	x.mayWait = s.c.grpc && (s.c.role.orderly || x.calls.Blocked == rocketmq.StuckNoFreeHandler) ||
+		s.c.role.orderly && slices.ContainsFunc(s.receipts(), func(r *receipt) bool { return r.holdsBack.Load() })
 	switch {
 	case s.cache.Stopped():
 		x.wait = waitNothing

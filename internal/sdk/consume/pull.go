@@ -54,6 +54,8 @@ type pullStatus struct {
 	deleted    bool      // since then, the master has said that the topic does not exist
 	failures   int       // in a row
 	err        error
+
+	probedMax int64 // the end of the queue at the last probe, which goes on while there is no room to pull
 }
 
 // A puller is the state of the goroutine while it pulls one cursor.

@@ -62,11 +62,15 @@ func (q *queue) probe(ctx context.Context) {
 	}
 	at := q.topic.place(q.key)
 	at.Addr = q.topic.masterOnly(at.Broker)
-	next, reset, err := q.c.cfg.Runtime.PeekReset(ctx, at, cur.Next())
+	next, end, reset, err := q.c.cfg.Runtime.PeekReset(ctx, at, cur.Next())
 	if err != nil {
 		q.c.log.Debug("broker not asked for a reset", "queue", q.key, "err", err)
 	} else if reset {
 		cur.resetAnnounced(next)
+	} else {
+		q.mu.Lock()
+		cur.status.probedMax = end
+		q.mu.Unlock()
 	}
 }
 

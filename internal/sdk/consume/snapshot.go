@@ -59,7 +59,7 @@ type snapshot struct {
 
 	committed, next, max int64 // offsets: the first that is not done, the next to ask for, the end of the queue
 	maxUnknown           bool
-	mayWait              bool // its calls hold back whatever the broker has, and that cannot be counted
+	mayWait              bool // its calls hold back messages that max leaves out, or nothing tells whether they do
 	cached, begun        int
 	bytes                int64
 	calls                dispatch.Status
@@ -97,6 +97,7 @@ func (q *queue) snapshot() snapshot {
 	p := &cur.status
 	s.wait, s.moves = q.waitLocked(), q.moves
 	s.committed, s.next, s.max = cur.resumeOffsetLocked(), cur.Next(), p.max
+	s.mayWait = s.next < p.probedMax
 	s.answeredAt, s.err, s.failing, s.overdue = p.answeredAt, p.err, p.failures > 0, time.Since(p.sentAt) >= formerPulls
 	if q.lock != nil && !cur.started {
 		s.err = q.lock.failure

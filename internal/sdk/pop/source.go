@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Source receives one topic for a consumer that is a member of the group by itself. Bodies come
@@ -128,12 +129,31 @@ func (s *Source) Throttle(broker string, on bool) {
 
 // Committed returns the group's offset in the queue of a message, -1 if it has none.
 func (s *Source) Committed(ctx context.Context, d *Delivery) (int64, error) {
+	at, err := s.brokerOf(d)
+	if err != nil {
+		return 0, err
+	}
+	return s.c.committed(ctx, at, d.topic.wireName, int32(d.Queue.ID), true)
+}
+
+// End returns the offset after the last message in the queue of a message.
+func (s *Source) End(ctx context.Context, d *Delivery) (int64, error) {
+	at, err := s.brokerOf(d)
+	if err != nil {
+		return 0, err
+	}
+	return s.c.askOffset(ctx, at, &wire.Command{Code: wire.ReqGetMaxOffset, Ext: &wire.QueueRequest{
+		Topic: d.topic.wireName, QueueID: int32(d.Queue.ID), BrokerName: at.broker,
+	}})
+}
+
+func (s *Source) brokerOf(d *Delivery) (broker, error) {
 	for _, at := range s.c.brokersOf(d.topic) {
 		if at.broker == d.Queue.Broker {
-			return s.c.committed(ctx, at, d.topic.wireName, int32(d.Queue.ID), true)
+			return at, nil
 		}
 	}
-	return 0, &noMaster{d.Queue.Broker}
+	return broker{}, &noMaster{d.Queue.Broker}
 }
 
 // AskAgain makes Receive ask a broker that has had no messages.
