@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"runtime"
 	"strconv"
 	"testing"
 	"time"
@@ -118,6 +119,34 @@ func TestAckInOrderWakesWhoWaits(t *testing.T) {
 	parked(t, b, 1)
 	p.ack(got...)
 	require.Equal(t, []string{"1"}, popBodies(p.messages(awaited(t, later))))
+}
+
+// A POP that overlaps the last ack of a queue must not read from the offset before that ack.
+func TestPopInOrderDuringAnAck(t *testing.T) {
+	b := startBroker(t, func(cfg *Config) { cfg.Clock = yieldingClock{clock.Real()} })
+	require.NoError(t, b.CreateTopic(t.Context(), "T", 1))
+	p, other := dialPop(t, b, "CG", "T"), dialPop(t, b, "CG", "T")
+	const n = 300
+	for i := range n {
+		p.send(b, "T", 0, strconv.Itoa(i))
+	}
+	got, _ := p.popOrdered("first", atMost(1))
+	for i := 1; i < n; i++ {
+		later := other.popLater(polling(time.Minute), inOrder(strconv.Itoa(i)), atMost(1))
+		p.ack(got...)
+		got = other.messages(awaited(t, later))
+		require.Equal(t, []string{strconv.Itoa(i)}, popBodies(got))
+	}
+}
+
+// yieldingClock lets other goroutines run whenever the time is read, which makes requests interleave.
+type yieldingClock struct{ clock.Clock }
+
+func (c yieldingClock) Now() time.Time {
+	for range 10 {
+		runtime.Gosched()
+	}
+	return c.Clock.Now()
 }
 
 func TestOrderSurvivesARestart(t *testing.T) {

@@ -44,9 +44,12 @@ func (op *popOp) readLocked(k queueKey, name []byte, retry byte) {
 		op.resp.Rest += max(s.store.MaxOffset(k.topic, k.queue)-s.peekOffset(name, req.Group, k.topic, k.queue), 0)
 		return
 	}
-	offset := op.startOffset(k, name)
-	if req.Order && s.orders.blocked(k, req.AttemptID, req.InvisibleMillis) {
-		return // the rest does not count: an ack wakes the requests that wait
+	offset := op.startOffset(k, name) // a reset ends the block
+	if req.Order {
+		if s.orders.blocked(k, req.AttemptID, req.InvisibleMillis) {
+			return // the rest does not count: an ack wakes the requests that wait
+		}
+		offset = op.startOffset(k, name) // acks do not lock the queue, so the one that ended the block may have just come
 	}
 	if op.count >= req.MaxMsgs || op.full {
 		op.resp.Rest += max(s.store.MaxOffset(k.topic, k.queue)-offset, 0)
