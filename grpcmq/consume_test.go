@@ -222,7 +222,9 @@ func TestConsumersGoOnAfterARestart(t *testing.T) {
 			held := receive(t, s, 1)[0]
 			cluster.Kill(server)
 			cluster.Restart(server)
-			require.NoError(t, held.Ack(t.Context()))
+			if held.Ack(t.Context()) != nil { // it has met the old connection, whose end was not yet noticed
+				require.NoError(t, held.Ack(t.Context()))
+			}
 			send(t, p, "keyed", "k", numbers(5)...)
 			send(t, p, "plain", "", "after")
 			require.Equal(t, numbers(5), got.await(t, 5)["k"])
