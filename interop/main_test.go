@@ -94,16 +94,20 @@ func prerequisites() error {
 		strings.Join(missing, ", "))
 }
 
-// diskSpace reports a disk on which Apache's brokers refuse messages. Those of 5.x accept no higher limit.
+// diskSpace reports a disk on which Apache's brokers would refuse messages, at once or when their stores
+// have grown. Those of 5.x accept no higher limit.
 func diskSpace(dir string) error {
-	const limit = 90
+	const (
+		limit  = 90
+		stores = 5 << 30 // those of one site reach 3 GiB, and the build cache grows meanwhile
+	)
 	total, available, err := mfile.OS().Usage(dir)
 	if err != nil {
 		return err
 	}
-	if used := 100 - 100*available/max(total, 1); used > limit {
-		return fmt.Errorf("the disk of %s is %d%% full, and Apache's brokers refuse messages above %d%%; "+
-			"free some space (go clean -cache) or set TMPDIR", dir, used, limit)
+	if needed := total/100*(100-limit) + stores; available < needed {
+		return fmt.Errorf("the disk of %s has %d GiB free and needs %d: the stores take up to %d GiB, and Apache's brokers "+
+			"refuse messages when it is %d%% full; free some space (go clean -cache) or set TMPDIR", dir, available>>30, needed>>30+1, stores>>30, limit)
 	}
 	return nil
 }
