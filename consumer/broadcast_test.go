@@ -291,6 +291,7 @@ func TestBroadcastSaveRate(t *testing.T) {
 		store := &scriptedStore{}
 		var got received
 		c := start(t, newBroadcast(t, b.client(), consumer.Broadcast(store), subscribeT(got.handle)))
+		synctest.Wait() // the round of commits that follows the start would otherwise save the first message
 		for i := range 1000 {
 			b.put("T", 0, fmt.Sprint(i))
 			time.Sleep(20 * time.Millisecond)
