@@ -52,8 +52,11 @@ func TestDeployments(t *testing.T) {
 		t.Run(s.name+"-"+s.version, func(t *testing.T) {
 			servers := &apacheSite{version: s.version}
 			all := s.start(t, servers)
+			// This comes first. A broker stores an undecided half message again before each check, and checks
+			// no later one while that fails. So a large one that another cell has left would stop all checks.
+			tryPromises(t, all, func(s brokerSettings) bool { return s == smallMessages })
 			tryFeatures(t, all, false, &results)
-			tryPromises(t, all)
+			tryPromises(t, all, func(s brokerSettings) bool { return s != smallMessages })
 			tryFeatures(t, all, true, &results)
 			for _, d := range all {
 				columns[d.port != remotingPort] = append(columns[d.port != remotingPort], d.column)
@@ -109,8 +112,8 @@ func subtest(t *testing.T, name string, f func(*testing.T)) func() error {
 // cellsAtOnce is far above the number of cores, because cells mostly wait.
 const cellsAtOnce = 48
 
-// tryPromises checks the cells of a site's deployments, in one round for each setting of its brokers.
-func tryPromises(t *testing.T, all []*deployment) {
+// tryPromises checks the cells of a site's deployments, in one round for each selected setting of its brokers.
+func tryPromises(t *testing.T, all []*deployment, selected func(brokerSettings) bool) {
 	conditions := noneAndAll
 	if *allCells {
 		conditions = slices.Concat(conditions, eachCondition)
@@ -122,7 +125,7 @@ func tryPromises(t *testing.T, all []*deployment) {
 			if c.condition&evicted != 0 {
 				settings = coldStore
 			}
-			if *allCells || !c.slow && (d.port == remotingPort || c.condition == 0) {
+			if selected(settings) && (*allCells || !c.slow && (d.port == remotingPort || c.condition == 0)) {
 				rounds[settings] = append(rounds[settings], subtest(t, d.column+"/"+c.name(), func(t *testing.T) { c.try(t, d) }))
 			}
 		}
