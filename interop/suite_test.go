@@ -312,8 +312,12 @@ func (x *trial) resize(topic string, n int) {
 
 // configure changes settings of all brokers. Those that a version lacks are left out.
 func (d *deployment) configure(t tester, settings brokerSettings) (restore func()) {
-	servers, err := d.admin.Cluster(t.Context())
-	require.NoError(t, err)
+	var servers []admin.Server
+	require.EventuallyWithT(t, func(c *assert.CollectT) { // a broker of 4.9 has no status in its first second
+		var err error
+		servers, err = d.admin.Cluster(t.Context())
+		require.NoError(c, err)
+	}, time.Minute, 100*time.Millisecond)
 	before := map[string]map[string]string{}
 	for _, s := range servers {
 		config, err := d.admin.BrokerConfig(t.Context(), s.Addr)
