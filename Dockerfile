@@ -1,4 +1,4 @@
-# A broker for tests; see docs/CONTAINER.md. "make image" prepares the context and builds this.
+# A broker for tests; see docs/broker/CONTAINER.md. "make image" prepares the context and builds this.
 FROM scratch
 COPY rmqbroker /rmqbroker
 COPY licenses /licenses

@@ -60,7 +60,7 @@ dist-test: ## check the archives in dist/, and send a message with the programs 
 
 .PHONY: dist-files
 dist-files:
-	@command -v $(firstword $(GORELEASER)) >/dev/null || { echo "GoReleaser 2.11 or later is missing; see docs/INSTALL.md" >&2; exit 1; }
+	@command -v $(firstword $(GORELEASER)) >/dev/null || { echo "GoReleaser 2.11 or later is missing; see docs/reference/INSTALL.md" >&2; exit 1; }
 	@rm -rf bin/dist && mkdir -p bin/dist/completions
 	GO=$(GO) tools/licenses bin/dist/licenses ./cmd/rmq ./cmd/rmqbroker
 	$(GO) build -o $(BIN)/rmq ./cmd/rmq
@@ -256,7 +256,7 @@ promises: ## check the table of promises at Apache 5.5.0 with its proxy and at 4
 	$(GO) test -tags interop -count=1 -timeout 20m -v -run TestDeployments ./interop
 
 .PHONY: deployments
-deployments: ## check every cell of docs/DEPLOYMENTS.md at Apache's servers; needs a JDK and Maven
+deployments: ## check every cell of docs/reference/DEPLOYMENTS.md at Apache's servers; needs a JDK and Maven
 	$(GO) test -tags interop -count=1 -timeout 3h -v -run TestDeployments ./interop -all
 
 BENCH ?= .
@@ -312,7 +312,7 @@ bench-nats: mqbench ## our client and broker and those of NATS JetStream in turn
 	$(MQBENCH) $(SAVED) -nats -window 2s -warmup 500ms -warmmem 1536 $(BENCHFLAGS)
 
 .PHONY: bench-docs
-bench-docs: ## write the tables and charts of docs/PERFORMANCE.md from the saved results
+bench-docs: ## write the tables and charts of docs/reference/PERFORMANCE.md from the saved results
 	$(GO) -C bench run . docs results ../docs
 
 .PHONY: bench-grpc

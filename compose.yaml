@@ -1,4 +1,4 @@
-# A broker for development; see docs/INSTALL.md. It asks for no password, so only this machine
+# A broker for development; see docs/reference/INSTALL.md. It asks for no password, so only this machine
 # reaches its ports.
 name: rmq
 

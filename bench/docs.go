@@ -14,7 +14,7 @@ func docsMain(args []string) error {
 	if len(args) != 2 {
 		return errors.New("want the directories of the results and of the documentation")
 	}
-	file := filepath.Join(args[1], "PERFORMANCE.md")
+	file := filepath.Join(args[1], "reference", "PERFORMANCE.md")
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return err

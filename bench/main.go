@@ -1,5 +1,5 @@
 // Command mqbench measures this module's client and broker against others. The bench-* targets of
-// the Makefile run it, and docs/PERFORMANCE.md describes the method and the tables.
+// the Makefile run it, and docs/reference/PERFORMANCE.md describes the method and the tables.
 //
 // By default (make bench-peer) it compares the official Go client with ours, on a null broker and
 // on rmqbroker. With -apache VERSIONS (make bench-java) it compares Apache's broker with rmqbroker,

@@ -95,9 +95,9 @@ func TestNATSAndDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]string{
-		"PERFORMANCE.md":        figuresOnly(res.Table),
-		"images/throughput.svg": ">" + figure(res.Reports[2].median(byRate.other)) + "<",
-		"images/cpu.svg":        ">" + figure(res.Reports[0].median(byTotalCPU.ours)) + "<",
+		"reference/PERFORMANCE.md": figuresOnly(res.Table),
+		"images/throughput.svg":    ">" + figure(res.Reports[2].median(byRate.other)) + "<",
+		"images/cpu.svg":           ">" + figure(res.Reports[0].median(byTotalCPU.ours)) + "<",
 	} {
 		b, err := os.ReadFile(filepath.Join(docs, file))
 		if err == nil && filepath.Ext(file) == ".svg" {
@@ -118,7 +118,7 @@ func TestDocsAreCurrent(t *testing.T) {
 	if err := docsMain([]string{"results", docs}); err != nil {
 		t.Fatal(err)
 	}
-	files := []string{"PERFORMANCE.md", "images/throughput.svg", "images/cpu.svg"}
+	files := []string{"reference/PERFORMANCE.md", "images/throughput.svg", "images/cpu.svg"}
 	if _, err := readResult("results", "network"); err == nil {
 		files = append(files, "images/network.svg")
 	}

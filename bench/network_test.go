@@ -123,7 +123,7 @@ func TestNetworkDocs(t *testing.T) {
 	if err := res.finish(s); err != nil {
 		t.Fatal(err)
 	}
-	page := filepath.Join(docs, "PERFORMANCE.md")
+	page := filepath.Join(docs, "reference/PERFORMANCE.md")
 	if err := os.Mkdir(filepath.Join(docs, "images"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -136,8 +136,8 @@ func TestNetworkDocs(t *testing.T) {
 		}
 	}
 	for file, wants := range map[string][]string{
-		"PERFORMANCE.md":     {figuresOnly(res.Table), "20ms measured under load as 20.5 ms"},
-		"images/network.svg": {">1.11k<", ">2k<", ">9k<", "4.5\u00d7", "not measured"},
+		"reference/PERFORMANCE.md": {figuresOnly(res.Table), "20ms measured under load as 20.5 ms"},
+		"images/network.svg":       {">1.11k<", ">2k<", ">9k<", "4.5\u00d7", "not measured"},
 	} {
 		b, err := os.ReadFile(filepath.Join(docs, file))
 		if err == nil && filepath.Ext(file) == ".svg" {

@@ -66,7 +66,7 @@ func TestProxyDocs(t *testing.T) {
 	if n := strings.Count(res.Table, "NOT met"); n != 2 {
 		t.Errorf("three times Java's rate misses %d targets:\n%s", n, res.Table)
 	}
-	page := filepath.Join(docs, "PERFORMANCE.md")
+	page := filepath.Join(docs, "reference/PERFORMANCE.md")
 	if err := os.Mkdir(filepath.Join(docs, "images"), 0o755); err != nil {
 		t.Fatal(err)
 	}

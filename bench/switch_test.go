@@ -39,7 +39,7 @@ func TestSwitchDocs(t *testing.T) {
 	if !strings.Contains(res.Table, ">= 15x | **NOT met**") || !strings.Contains(res.Table, ">= 4x | met") {
 		t.Errorf("with a ratio of 9:\n%s", res.Table)
 	}
-	page := filepath.Join(docs, "PERFORMANCE.md")
+	page := filepath.Join(docs, "reference/PERFORMANCE.md")
 	if err := os.Mkdir(filepath.Join(docs, "images"), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@
 //     An ordered member learns of a reset with its next messages.
 //   - A long call counts as stuck if it is ordered or no handler is free, because nothing tells whether messages wait.
 //
-// consumer.Streams works, too; docs/STREAMS.md has its limits. Other consumers should not read its parent topic over gRPC.
+// consumer.Streams works, too; docs/reference/STREAMS.md has its limits. Other consumers should not read its parent topic over gRPC.
 //
 // # What gRPC lacks
 //

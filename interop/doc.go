@@ -15,7 +15,7 @@
 //
 // # Deployments
 //
-// TestDeployments checks the features of docs/DEPLOYMENTS.md and the promises of docs/PROMISES.md at
+// TestDeployments checks the features of docs/reference/DEPLOYMENTS.md and the promises of docs/reference/PROMISES.md at
 // Apache 5.5.0, the remoting and gRPC ports of its proxy, and 4.9.7. With the flag -all, as from
 // "make deployments", it adds the other kinds of cluster, the slow promises, each condition by itself, and
 // these parts:

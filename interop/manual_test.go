@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSetupsOfTheManual runs the section "Test in any language" of docs/GRPC.md as it is printed.
+// TestSetupsOfTheManual runs the section "Test in any language" of docs/broker/GRPC.md as it is printed.
 func TestSetupsOfTheManual(t *testing.T) {
 	t.Run("Java", func(t *testing.T) {
 		file := manualBlock(t, "java", "Orders.java")
@@ -32,7 +32,7 @@ func TestSetupsOfTheManual(t *testing.T) {
 // manualBlock writes the page's code in a language to a file in a new directory.
 func manualBlock(t *testing.T, language, name string) (file string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "docs", "GRPC.md"))
+	page, err := os.ReadFile(filepath.Join("..", "docs", "broker", "GRPC.md"))
 	require.NoError(t, err)
 	blocks := regexp.MustCompile("(?s)\n```"+language+"\n(.*?\n)```").FindAllSubmatch(page, -1)
 	require.Len(t, blocks, 1)

@@ -22,7 +22,7 @@ import (
 
 const metricsVersion = "5.3.3"
 
-// apacheOnly matches the metrics that docs/METRICS.md lists as missing.
+// apacheOnly matches the metrics that docs/broker/METRICS.md lists as missing.
 var apacheOnly = regexp.MustCompile(`^rocketmq_(pop_|timer_dequeue_lag$|timer_message_snapshot$)`)
 
 // exportMetrics chooses a port for metrics, and returns the lines for broker.conf.

@@ -31,7 +31,7 @@ import (
 )
 
 // deploymentsPage has the table that says which promises hold where.
-const deploymentsPage = "../docs/DEPLOYMENTS.md"
+const deploymentsPage = "../docs/reference/DEPLOYMENTS.md"
 
 // The cells of that table.
 const (

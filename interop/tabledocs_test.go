@@ -129,7 +129,7 @@ func TestEveryPathHasAColumn(t *testing.T) {
 }
 
 func TestManualHasTheTable(t *testing.T) {
-	const file = "../docs/PROMISES.md"
+	const file = "../docs/reference/PROMISES.md"
 	page, err := os.ReadFile(file)
 	require.NoError(t, err)
 	for _, half := range halves {

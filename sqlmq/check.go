@@ -14,7 +14,7 @@ import (
 // a failover may end that. Settings with which a crash of the database can lose commits are logged as warnings.
 //
 // A service whose tables come from a migration tool should call it when it starts.
-// docs/DATABASE-PRODUCTION.md lists the privileges and settings.
+// docs/reference/DATABASE.md lists the privileges and settings.
 func (s *Store) CheckTables(ctx context.Context) error {
 	if err := s.checkAndClaim(ctx); err != nil {
 		return err

@@ -97,7 +97,7 @@ func (s *Store) failed(what string, err error) error {
 	case d.is(err, "42P01", "1146", "no such table,no such index"):
 		return fmt.Errorf("%w: %w: %w", ErrSchema, err, errNoTables)
 	case d.denied(err):
-		return fmt.Errorf("%w: %s: %w; docs/DATABASE-PRODUCTION.md has the grants", ErrSchema, what, err)
+		return fmt.Errorf("%w: %s: %w; docs/reference/DATABASE.md has the grants", ErrSchema, what, err)
 	case d.is(err, "42703,42P10", "1054,1176", "no such column,has no column,does not match any PRIMARY KEY"):
 		return fmt.Errorf("%w: they differ from those of DDL: %s: %w", ErrSchema, what, err)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -19,5 +19,5 @@
 // Functions that get a transaction must return every error of its statements, and must neither
 // commit it nor roll it back. After a deadlock, MySQL runs further statements outside of it.
 //
-// docs/DATABASE.md is the guide, and docs/DATABASE-PRODUCTION.md has privileges, poolers and repairs.
+// docs/DATABASE.md is the guide, and docs/reference/DATABASE.md has privileges, poolers and repairs.
 package sqlmq

@@ -68,7 +68,7 @@ func TestCommandsInTheDocumentation(t *testing.T) {
 		}
 	}
 	for _, name := range commandNames("", rootCommand()) {
-		require.Contains(t, documented, name+" ", "docs/CLI.md shows every command")
+		require.Contains(t, documented, name+" ", "docs/reference/CLI.md shows every command")
 	}
 }
 

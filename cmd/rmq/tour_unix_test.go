@@ -35,9 +35,9 @@ func normalize(output string) string {
 	return spaces.ReplaceAllString(varying.ReplaceAllString(strings.TrimSpace(output), "*"), " ")
 }
 
-// TestTour runs the tour of docs/CLI.md in a shell, and compares the output.
+// TestTour runs the tour of docs/reference/CLI.md in a shell, and compares the output.
 func TestTour(t *testing.T) {
-	page, err := os.ReadFile("../../docs/CLI.md")
+	page, err := os.ReadFile("../../docs/reference/CLI.md")
 	require.NoError(t, err)
 	var steps []string
 	for _, block := range regexp.MustCompile("(?s)```console(\n.*?)```").FindAllSubmatch(page, -1) {

@@ -19,9 +19,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// documentedFile returns the file of docs/ACCESS.md that begins with a comment.
+// documentedFile returns the file of docs/broker/ACCESS.md that begins with a comment.
 func documentedFile(t *testing.T, comment string) string {
-	page, err := os.ReadFile("../../docs/ACCESS.md")
+	page, err := os.ReadFile("../../docs/broker/ACCESS.md")
 	require.NoError(t, err)
 	_, rest, found := strings.Cut(string(page), "\n# "+comment)
 	require.True(t, found, comment)

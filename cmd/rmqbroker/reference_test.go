@@ -18,13 +18,13 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
 )
 
-// docs/BROKER.md is generated. The meanings of flags come from the help, and those of the broker's
+// docs/broker/KEYS.md is generated. The meanings of flags come from the help, and those of the broker's
 // keys from package config. The rest is in this file.
 
 var update = flag.Bool("update", false, "rewrite "+referencePage)
 
 const (
-	referencePage = "../../docs/BROKER.md"
+	referencePage = "../../docs/broker/KEYS.md"
 	updateCommand = "go test ./cmd/rmqbroker -run TestReference -update"
 )
 
@@ -160,7 +160,7 @@ func flagRows(help string) (rows [][]string) {
 	for _, item := range strings.Split("\n"+list, "\n  -")[1:] {
 		name, meaning, _ := strings.Cut(item, "  ")
 		meaning = strings.Join(strings.Fields(meaning), " ")
-		meaning = regexp.MustCompile(`docs/(\w+\.md)`).ReplaceAllString(meaning, "[$1]($1)")
+		meaning = regexp.MustCompile(`docs/(\w+/(\w+\.md))`).ReplaceAllString(meaning, "[$2](../$1)")
 		meaning = regexp.MustCompile(`(^| )(-[a-z][a-z-]*|\$\w+|http://\S*\w)`).ReplaceAllString(meaning, "$1`$2`")
 		rows = append(rows, []string{quoted("-" + name), meaning})
 	}

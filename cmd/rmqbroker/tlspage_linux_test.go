@@ -15,13 +15,13 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 )
 
-// The commands and the configuration in the TLS section of docs/ACCESS.md work.
+// The commands and the configuration in the TLS section of docs/broker/ACCESS.md work.
 func TestTLSAsDocumented(t *testing.T) {
 	slow.Test(t)
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip(err)
 	}
-	page, err := os.ReadFile("../../docs/ACCESS.md")
+	page, err := os.ReadFile("../../docs/broker/ACCESS.md")
 	require.NoError(t, err)
 	blocks := regexp.MustCompile("(?s)\n## TLS\n.*?```sh\n(.*?)```.*?```properties\n(.*?)```").FindStringSubmatch(string(page))
 	require.NotNil(t, blocks)

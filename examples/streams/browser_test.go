@@ -35,7 +35,7 @@ func TestBrowser(t *testing.T) {
 	if *chromium == "" {
 		t.Skip("make browser runs this")
 	}
-	guide, err := os.ReadFile("../../docs/STREAMS.md")
+	guide, err := os.ReadFile("../../docs/reference/STREAMS.md")
 	require.NoError(t, err)
 	script := regexp.MustCompile("(?s)```js\n(.*?)```").FindSubmatch(guide)[1]
 

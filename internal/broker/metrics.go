@@ -15,7 +15,7 @@ import (
 )
 
 // Metrics for Prometheus. Those that begin with rocketmq_ have the names, labels and buckets of
-// Apache 5.3.3; those that begin with rmqbroker_ are our own. docs/METRICS.md lists them.
+// Apache 5.3.3; those that begin with rmqbroker_ are our own. docs/broker/METRICS.md lists them.
 
 // storageLabels are those of the metrics of Apache's store.
 const storageLabels prom.Labels = `,storage_medium="disk",storage_type="local"`

@@ -166,7 +166,7 @@ func TestMetricsOfAnElectedGroup(t *testing.T) {
 
 func TestMetricsOfDashboardAndAlertsExist(t *testing.T) {
 	read := func(name string) []byte {
-		text, err := os.ReadFile("../../docs/" + name)
+		text, err := os.ReadFile("../../docs/broker/" + name)
 		require.NoError(t, err)
 		return text
 	}

@@ -30,7 +30,7 @@ import (
 var (
 	root   = testbroker.User{Name: "root", Password: "root-secret", Super: true}
 	nobody = testbroker.User{Name: "nobody", Password: "nobody-secret"}
-	// viewer has the permissions that docs/CONSOLE.md recommends.
+	// viewer has the permissions that docs/reference/CONSOLE.md recommends.
 	viewer = testbroker.User{Name: "viewer", Password: "viewer-secret", Allow: map[string]string{
 		"Cluster:*": "Get,List", "Topic:*": "Get,List", "Group:*": "Get,List",
 	}}

@@ -25,7 +25,7 @@ type described struct {
 	meaning string
 }
 
-// sections returns the keys that the broker understands. docs/BROKER.md is generated from them.
+// sections returns the keys that the broker understands. docs/broker/KEYS.md is generated from them.
 func sections() []section {
 	return []section{
 		{"Names and addresses", []described{

@@ -1,6 +1,6 @@
 package config
 
-// Metrics configures the endpoint for Prometheus. docs/METRICS.md describes it.
+// Metrics configures the endpoint for Prometheus. docs/broker/METRICS.md describes it.
 type Metrics struct {
 	Enabled bool   // metricsExporterType=PROM
 	Host    string // metricsPromExporterHost; empty: that of Config.Listen

@@ -169,7 +169,7 @@ func (n *Node) checkOrigin(h *hello) error {
 }
 
 // seeRepair is the advice while there is no leader. Only the operator can then tell which store is the best.
-const seeRepair = `delete nothing, and see "Repair a group" in docs/operations/elected.md`
+const seeRepair = `delete nothing, and see "Repair a group" in docs/broker/ELECTED.md`
 
 func differentStores(a, b string) error {
 	return fmt.Errorf("the stores of %s and %s both have data, but are not in the same group; %s", a, b, seeRepair)

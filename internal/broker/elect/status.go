@@ -106,7 +106,7 @@ func (n *Node) whyMoved(known []Peer) string {
 	if i < 0 || j < 0 || n.cfg.Peers[i] == known[j] {
 		return ""
 	}
-	return fmt.Sprintf(`%s has %s in its dLegerPeers, but the group knows it at %s; see "Change addresses" in docs/operations/elected.md`,
+	return fmt.Sprintf(`%s has %s in its dLegerPeers, but the group knows it at %s; see "Change addresses" in docs/broker/ELECTED.md`,
 		n.cfg.Self, n.cfg.Peers[i].Addr, known[j].Addr)
 }
 

@@ -1,5 +1,5 @@
 // Package msgfile writes and reads messages as JSON Lines, and sends what it has read to a topic.
-// The keys are those that rmq prints with -o json; docs/EXPORT.md describes them.
+// The keys are those that rmq prints with -o json; docs/reference/EXPORT.md describes them.
 //
 // It does not use encoding/json, which takes longer for a message than a broker does, and which
 // silently replaces invalid UTF-8.

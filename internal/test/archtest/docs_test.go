@@ -75,7 +75,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestDesignPages compares docs/DESIGN.md with the module: it names each directory that
+// TestDesignPages compares docs/design/README.md with the module: it names each directory that
 // has a side, and each Go file that the design pages name exists.
 func TestDesignPages(t *testing.T) {
 	files, err := load("../../..")
@@ -94,7 +94,7 @@ func TestDesignPages(t *testing.T) {
 
 	all := pages(t)
 	for name, text := range all {
-		if name == "docs/DESIGN.md" || strings.HasPrefix(name, "docs/design/") {
+		if name == "docs/design/README.md" || strings.HasPrefix(name, "docs/design/") {
 			for _, file := range goFile.FindAllString(text, -1) {
 				require.True(t, suffixes[strings.TrimPrefix(file, "/")], "%s names %s, which does not exist", name, file)
 			}
@@ -102,6 +102,6 @@ func TestDesignPages(t *testing.T) {
 	}
 
 	for dir := range sides {
-		require.Contains(t, all["docs/DESIGN.md"], dir, "docs/DESIGN.md does not name the directory")
+		require.Contains(t, all["docs/design/README.md"], dir, "docs/design/README.md does not name the directory")
 	}
 }

@@ -80,7 +80,7 @@ func TestGoGet(t *testing.T) {
 
 const officialClient = "github.com/apache/rocketmq-client-go/v2"
 
-// replaceOfficialClient adds the line of docs/MIGRATION.md to a program on the official client.
+// replaceOfficialClient adds the line of docs/reference/MIGRATION.md to a program on the official client.
 func replaceOfficialClient(t *testing.T, user shell, o *origin) {
 	shell{filepath.Join(o.root, "contrib", "clientgo"), []string{"GOWORK=off"}}.run(t, "go", "mod", "download")
 	app := newApp(t, user, officialClient)

@@ -47,7 +47,7 @@ const (
 
 var payload = strings.Repeat("x", 256)
 
-// TestSpeed measures the variants of each figure in turns, and prints medians. See docs/PERFORMANCE.md.
+// TestSpeed measures the variants of each figure in turns, and prints medians. See docs/reference/PERFORMANCE.md.
 func TestSpeed(t *testing.T) {
 	if *rounds == 0 {
 		t.Skip("needs -rounds; see make bench-sql")

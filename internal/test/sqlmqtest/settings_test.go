@@ -233,7 +233,7 @@ func TestLostStatementIsRepeated(t *testing.T) {
 	})
 }
 
-// grants are those of docs/DATABASE-PRODUCTION.md, apart from SELECT and the optional ones.
+// grants are those of docs/reference/DATABASE.md, apart from SELECT and the optional ones.
 var grants = []string{
 	"INSERT ON rocketmq_outbox", "UPDATE ON rocketmq_outbox", "DELETE ON rocketmq_outbox", "UPDATE ON rocketmq_meta",
 	"INSERT ON rocketmq_inbox", "DELETE ON rocketmq_inbox", "INSERT ON rocketmq_outcomes", "DELETE ON rocketmq_outcomes",
