@@ -1,7 +1,7 @@
 package sqlmq
 
-// The rows of the outbox, and the statements that relays and repairs share. docs/design/outbox.md
-// explains the states.
+// The rows of the outbox, and the statements that relays and repairs share. A lane is a hash
+// of topic and sharding key; rows without a key have none. seq orders the rows.
 
 import (
 	"cmp"
@@ -15,6 +15,13 @@ import (
 )
 
 // The states of a row. They are stored data, and relays of all releases must agree on them.
+//
+// A new row is ready. It is deferred if it fails, or cannot be sent when it is read. It is parked if it
+// is refused for good, until a repair. A waiting row is deferred again when its lane has no parked row.
+//
+// The snapshot that reads a page also shows in which other states its lanes have rows. If one of those
+// may be earlier, the lane is not sent. A row that has failed is exempt, because it was the first of its
+// lane. So rows can change their state in any order and in small statements, with any number of relays.
 const (
 	stateReady    = 0
 	stateDeferred = 1 // due_ms has its place; it is 0 in all other states

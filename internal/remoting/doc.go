@@ -14,8 +14,12 @@
 // One goroutine reads. It decodes frames in place, passes responses to their [Exchange] and
 // requests to the [Handler], and writes the replies when it has no more complete frames.
 //
+// Both ends number their requests independently, so check the response flag of a frame
+// before you match its number.
+//
 // Two things make a single synchronous caller fast: it reads its own response (readown.go), and
-// both ends poll for a moment before they park (spin.go).
+// both ends poll for a moment before they park (spin.go). Neither uses syscall.RawSyscall:
+// it bypasses the scheduler, and the race detector would not see that a socket orders events.
 //
 // Calls have no timers. Each [Server] or [Pool] has a sweeper that checks every 50 ms for
 // overdue calls, writes without progress and silent peers. It also closes idle connections.
@@ -35,7 +39,7 @@
 //
 // # Locks
 //
-// No lock is taken while another is held, or held across I/O, channel operations, or
+// Only Socket.verifying is held while another lock is taken. None is held across I/O, channel operations, or
 // calls of [Exchange.Done], [Handler] and the callbacks. Only [Exchange.AppendFrame]
 // and [Responder.AppendResponse] run under the lock of the output buffer: they encode
 // and must not block.

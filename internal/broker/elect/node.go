@@ -3,7 +3,37 @@
 // and its transport.
 //
 // A raft entry only says where a run of records begins and ends. The records are written once,
-// into the commit log, and are sent along with the entry. docs/design/elections.md has the rules.
+// into the commit log, and are sent along with the entry. docs/design/BROKER.md says how
+// the broker uses this package, and FORMAT.md of package store describes the files.
+//
+// Raft has no goroutine here: the one that has an event takes Node.turn and handles it. Records are
+// copied into the output buffer of each follower. Sending them from the file would be unsafe,
+// because the next leader may replace them.
+//
+// # Members
+//
+// Raft is unsafe if a member forgets a vote or an entry. So a member's ID is random, and it takes a
+// new one if
+//
+//   - its directory is empty,
+//   - it acknowledged entries without a flush, was not closed, and the machine has restarted,
+//   - its log and its table of entries disagree, or
+//   - the leader says that it has acknowledged entries that it lacks.
+//
+// The new ID is a learner until it has caught up, and then replaces the old one (members.go). When a
+// group is founded (bootstrap.go), a member with messages is the only voter until the others have
+// caught up. That is how a single broker becomes a group, and how a group is repaired.
+//
+// Each member removes old files by itself. One that needs removed entries gets a snapshot, which has
+// only the members and the beginning of the leader's log. It removes its own log, and receives the
+// rest as entries.
+//
+// # Tests
+//
+// TestSimulation runs real nodes, stores and journals in virtual time, under overlapping faults of
+// processes, disks, clocks and the network. It checks that each term has one leader, that everything
+// readable is part of one log with all acknowledged data, and that the group recovers. TestRules
+// breaks each rule of rules.go to show that these checks notice.
 package elect
 
 import (

@@ -8,4 +8,10 @@
 // everything derived from it: consume queues, the key index, and the notification
 // that wakes waiting pulls. The same code runs after a restart for records that
 // have not been dispatched yet.
+//
+// The first record of a queue creates a directory and a file. Short benchmarks with
+// many queues mostly measure that.
+//
+// In tests, [mfile.Crash] simulates a disk that fails or loses power. With the build
+// tag invariants, the store checks itself after each step.
 package store

@@ -7,6 +7,8 @@
 //
 // Offsets that consumers have committed to the slave while they could not reach the master are
 // sent to the master (offsets.go).
+//
+// Apache's slaves copy the tables once a minute at 5.3.3, and every 10 s at 4.9.7.
 package tablesync
 
 import (

@@ -52,7 +52,7 @@ func (r *retrier) copyOf(f *failed, broker string, why reason) *wire.Command {
 			limit = had - 1
 		}
 		limit = max(limit, 1)
-		if had <= limit && explained { // package admin shows the true count
+		if had <= limit && explained { // a dead letter needs a count of at least 2; admin and consumers show the true one
 			set = append(set, wire.PropReconsumeTime, strconv.Itoa(int(had)))
 		}
 		had = max(had, limit+1)

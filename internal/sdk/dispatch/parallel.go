@@ -116,7 +116,8 @@ func (w *work) failUnclaimed() {
 }
 
 // failOverdueCalls fails the messages of handlers that do not return although their context has
-// ended a while ago. Such a call keeps its worker, and its result is ignored.
+// ended a while ago. Such a call keeps its worker, and its result is ignored. Ordered calls are
+// never abandoned, because their lane would then have two calls.
 func (d *Dispatcher) failOverdueCalls(ctx context.Context) {
 	for clock.Sleep(ctx, clock.Real(), overdueEvery) {
 		before := time.Now().Add(-d.cfg.Timeout - overdueGrace)

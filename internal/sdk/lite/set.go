@@ -1,8 +1,16 @@
 // Package lite keeps the brokers' idea of the lite topics that a member follows equal to the member's own. Package
-// pop receives their messages. docs/design/lite.md has the faults of Apache's brokers that shape both.
+// pop receives their messages.
 //
 // A [Set] has the names. Each broker, or over gRPC each proxy, is a server with a goroutine that sends what has
 // changed (server.go), and that has the broker look again for news that it may have lost (reminders.go).
+//
+// Most of this works around faults of Apache 5.5.0. Its brokers
+//
+//   - accept everything without enableLmq, and deliver nothing (setup.go),
+//   - forget names after silence and at a restart, and let a stale owner share an exclusive name (server.go),
+//   - report the loss of a name only once, and may lose a group's first offset when they are killed (entry.go),
+//   - drop news (reminders.go), and
+//   - count attempts by run and do not hold a renewal, so the consumer counts and extends by itself.
 //
 // Set.mu guards the names and all servers. It is never held during a request or a call of the application.
 package lite

@@ -34,6 +34,5 @@
 //
 // There is one goroutine for each running watch, poll, start and restoration of a checkpoint, one for
 // each answer with messages that are not returned, and one that looks for unread retries. All belong
-// to a run.Group. receiver.mu, Delivery.mu and account.mu are the innermost locks, and none is held
-// during a request.
+// to a run.Group. receiver.mu is taken before Delivery.mu. No lock is held during a request.
 package pop

@@ -11,7 +11,8 @@ import (
 const (
 	// requestGap is the part of a round trip for which a queue may have one more request on its way.
 	// So a broker that keeps up gets 2,000 requests a second for each queue, at any distance, before a
-	// send waits. If it falls behind, it gets fewer and larger ones.
+	// send waits. If it falls behind, it gets fewer and larger ones. A limit of one request would cost
+	// each send half a round trip.
 	requestGap = 500 * time.Microsecond
 	// crowd is the number of sends for each queue from which batches are worth their cost.
 	crowd = 4

@@ -4,6 +4,25 @@
 // file of ACL 1.0 ([PlainFile]), and from the table of ACL 2.0 ([Table]). [Caller.Check] makes
 // all decisions, and does not depend on a protocol. A [Gate] applies them to the requests of
 // the remoting protocol.
+//
+// Accounts of ACL 1.0 are translated into policies of ACL 2.0 when their file is loaded. Users from
+// the settings stay out of the table, so copying a master's table cannot lock a server out. The
+// state is immutable and nothing is cached for a connection, so a change applies at once. Checking
+// a send, a pull, a POP or a single acknowledgement takes no lock and allocates nothing.
+//
+// # Adding a request
+//
+// Add its rule to rules.go. Without one it needs a super user, and a test of its server fails.
+//
+//   - The rule must read the same fields as the handler.
+//   - If the request names a message by its position, the broker's handler must call deniedMessage.
+//     That also checks that a queue points to the record, because a body can look like a record.
+//   - Take the client's address from [Gate.Source], because the peer may be a proxy.
+//   - rocketmq.AccessError is recognized by the words of a remark. Other remarks with code 1 or 16
+//     must avoid them.
+//
+// apache.go has a second table, with what Apache 5.3.3 demands. In testbroker a request must pass
+// both, so that a permission that works in a test works with either broker.
 package acl
 
 import (

@@ -1,5 +1,12 @@
 // Package apacheproxy imitates the remoting port of Apache's proxy 5.3.3 in cluster mode, including its
 // faults. It is for testbroker. Codes and remarks are those that the original was seen to send.
+//
+// These faults are intended:
+//
+//   - If it cannot forward a request, its response has a wrong opaque, so the client times out.
+//   - If a broker has slaves but no master, its requests go to a name server, which answers with code 3.
+//   - It never answers ACK_MESSAGE and CHANGE_MESSAGE_INVISIBLETIME, and never sends NOTIFY_CONSUMER_IDS_CHANGED.
+//   - It drops the decision about a transaction, unless that answers a check.
 package apacheproxy
 
 import (
