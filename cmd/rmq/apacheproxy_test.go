@@ -18,6 +18,9 @@ func TestThroughApachesProxy(t *testing.T) {
 	for range 2 { // the second run finds messages with the same numbers
 		s.ok("bench --topic load --count 20", `receive +20 `)
 	}
+	s.ok("topic export orders", "tea")
+	s.ok("topic copy orders load", "Copied 1 message")
+	s.pipe(`{"body":"tea"}`).ok("topic import load", "Imported 1 message")
 
 	next, stop := s.start("consume orders -g audit")
 	next()

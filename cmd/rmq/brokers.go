@@ -137,9 +137,12 @@ func forgetCommand() command {
 		use: "forget BROKER...", summary: "Stop missing a broker or a replica that is retired",
 		details: `Name servers drop a broker that has stopped, so rmq remembers those that it has
 seen, and reports results as partial while one is missing. Forget a broker only
-if its messages are no longer needed. The name servers keep a note, so that rmq
-on other machines, consoles and programs forget it, too. If it returns, it is
-remembered again.`,
+if its messages are no longer needed. If the broker is still registered, only
+its missing replicas are forgotten. A server that returns is remembered again.
+
+The name servers keep a note, so that other machines, consoles and programs
+forget the broker, too. Through Apache's proxy, that note can be neither written
+nor read.`,
 		examples: []string{"rmq cluster forget broker-b"}, flags: []cli.Flag{yesFlag()}, run: forgetBrokers,
 	}
 }

@@ -16,7 +16,9 @@ import (
 func consoleCommand() command {
 	return command{
 		use: "console", summary: "Serve the web console for a cluster",
-		details: "Your credentials are not used: if the cluster has access control, visitors log in.",
+		details: `The console is read-only without --writable. Your credentials are not used: if
+the cluster has access control, visitors log in. If it has none, everyone who
+can reach the console can read all messages.`,
 		examples: []string{
 			"rmq console -n mq.example.com:9876",
 			"rmq console --listen :8443 --https-cert web.pem --https-key web.key --writable",

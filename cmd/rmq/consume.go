@@ -27,13 +27,16 @@ func consumeCommand() command {
 	return command{
 		use: "consume TOPIC", summary: "Consume messages as a member of a group",
 		details: `This moves the offsets of the group and takes queues from its other members.
-If they have other subscriptions, the group would miss messages, so it asks first.
-To only look at messages, use rmq tail.
+If they have other subscriptions, the group would miss messages, so it asks
+first. To only look at messages, use rmq tail.
 
---exec runs a shell command for each message, with the body on standard input
-and RMQ_ID, RMQ_TOPIC, RMQ_TAG, RMQ_KEYS and RMQ_ATTEMPT in the environment. If it
-fails, the message is retried later, and the last line of its standard error is
-recorded as the reason.
+--exec runs a command for each message, in sh or, on Windows, in PowerShell. It
+gets the body on standard input, and RMQ_ID, RMQ_TOPIC, RMQ_TAG, RMQ_KEYS and
+RMQ_ATTEMPT in the environment. Its output is passed on unchanged.
+
+If the command fails, the message is retried and finally becomes a dead letter.
+The last line of its standard error is recorded as the reason. Such failures do
+not change the exit code of rmq.
 
 ` + positionHelp,
 		examples: []string{

@@ -15,7 +15,11 @@ Without any of them, rmq uses ` + defaultNameServer + `. Contexts are saved in t
 $RMQ_CONFIG, or rmq/contexts.json in your configuration directory.`,
 		sub: []command{{
 			use: "set CONTEXT", aliases: []string{"add"}, summary: "Create or change a context",
-			details: "It saves the global flags for name servers, namespace, expected brokers,\ncredentials and TLS.",
+			details: `It saves the global flags for name servers, namespace, expected brokers,
+credentials and TLS.
+
+The file has mode 0600, but is not encrypted. To keep the secret key out of it,
+set RMQ_SECRET_KEY instead.`,
 			examples: []string{
 				"rmq context set staging -n ns1:9876,ns2:9876",
 				"rmq context set prod -n mq:9876 --tls --access-key ops --secret-stdin < secret.txt",

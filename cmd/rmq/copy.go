@@ -21,6 +21,9 @@ func copyCommand() command {
 the messages, by default one with the same name in --to-context. Only the saved
 settings of that context are used, so it must have its own credentials.
 
+It refuses to copy a topic to itself. Through a proxy, it can only recognize
+that case if you may read the target.
+
 ` + importHelp + "\n\n" + positionHelp,
 		examples: []string{
 			"rmq topic copy orders --context prod --to-context staging --from 1h",

@@ -32,14 +32,15 @@ const stopLimit = 30 * time.Second
 func devCommand() command {
 	return command{
 		use: "dev", summary: "Run a cluster with a web console on this machine",
-		details: `It runs a name server, a broker and the console until Ctrl-C. They listen on
-127.0.0.1 and have no access control. Traces, SQL92 filters and the recall of
-delayed messages are enabled. For other settings, use rmqbroker.
+		details: `It runs a name server, a broker, a port for gRPC clients and the console until
+Ctrl-C. They listen on 127.0.0.1 and have no access control.
 
-The gRPC clients of RocketMQ 5 get fast retries and short polls.
+Traces, SQL92 filters and the recall of delayed messages are enabled, and gRPC
+clients get fast retries and short polls. For other addresses and settings, use
+rmqbroker.
 
 Port 0 selects a free port. All but the name server also select one if their
-default port is taken.`,
+default port is taken. With -o json, it prints one line when it is ready.`,
 		examples: []string{"rmq dev", "rmq dev --dir ./data", "rmq dev --topic orders --topic payments:4:fifo", "rmq dev --port 0 -o json"},
 		flags: append([]cli.Flag{
 			stringFlag("dir DIR", "", "keep the data in this directory; otherwise it is deleted"),

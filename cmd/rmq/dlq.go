@@ -26,17 +26,26 @@ func dlqCommand() command {
 		details: "A dead letter is a message that has failed all its attempts in a group.\nIt is pending until it is resent or discarded. rmq dlq reasons shows why they failed.",
 		sub: []command{{
 			use: "reasons [GROUP]", summary: "Count the pending dead letters by group and reason",
-			details:  "Errors that differ only in numbers or ids count as one reason. rmq dlq list\n--reason shows them. Only consumers of this SDK store their errors; the reason of\nother dead letters is " + errtext.Unknown + ".",
+			details: `The reason is the handler's last error, with <n> for numbers and for words with
+digits. rmq dlq list --reason shows the errors behind it. Only consumers of this
+SDK store their errors; other dead letters have the reason ` + errtext.Unknown + `.
+
+A group shows up to 100 reasons, and the rest as ` + errtext.Other + `. Counting reads the
+dead letters, and takes a request for each pending one.`,
 			examples: []string{"rmq dlq reasons", "rmq dlq reasons billing -o json"}, run: listReasons,
 		}, {
 			use: "list GROUP", aliases: []string{"ls"}, summary: "List the dead letters of a group",
-			details:  "Dead letters stay until they expire. Those that were resent or discarded are marked.\n\n" + positionHelp,
+			details: `Dead letters stay until they expire. Those that were resent or discarded are
+marked. With -o json, "error" is the last error, and "reason" is only set if the
+message could not be decoded.
+
+` + reasonHelp + "\n\n" + positionHelp,
 			examples: []string{"rmq dlq list billing", "rmq dlq list billing --pending --from 1d -o json"},
 			flags:    append(selectionFlags("earliest"), untilFlag(), reasonFlag(), boolFlag("pending", "omit those that were resent or discarded")),
 			run:      listDeadLetters,
 		}, {
 			use: "resend GROUP [ID...]", summary: "Deliver dead letters to their group again",
-			details: "They start with attempt 1. Other groups do not receive them.\nGroups with --ordered cannot receive them through gRPC.\n" + settleHelp,
+			details: resendHelp + "\n\n" + settleHelp,
 			examples: []string{
 				"rmq dlq resend billing --all", "rmq dlq resend billing C00002027A7BE552F17054DE24190000",
 				"rmq dlq resend billing --reason 'order <n>: timeout' --from 2h --dry-run",
@@ -44,14 +53,44 @@ func dlqCommand() command {
 			flags: settleFlags(), run: resend,
 		}, {
 			use: "discard GROUP [ID...]", summary: "Mark dead letters as no longer pending",
-			details:  "They stay until they expire, and can still be resent by id. The marks are kept in\nthe topic GROUP%DISCARDED, which is created if necessary.\n" + settleHelp,
+			details:  discardHelp + "\n\n" + settleHelp,
 			examples: []string{"rmq dlq discard billing --reason 'card declined' --dry-run", "rmq dlq discard billing --tag test --until 1d"},
 			flags:    append(settleFlags(), yesFlag()), run: discard,
 		}},
 	}
 }
 
-const settleHelp = "Filters select among the pending dead letters; the others stay pending.\n\n" + timeHelp
+const resendHelp = `They start again with attempt 1, and other groups do not receive them. Those of
+an ordered consumer keep the order of their sharding key. After an error, repeat
+the command to send the rest.
+
+Stop ordered consumers first, including a Pop with InOrder. While they run,
+Apache's brokers of 5.x return the copies to the dead letters, and the command
+fails. Groups with --ordered cannot receive resent messages through gRPC.
+
+To resend to a Simple consumer, start it first: while no member is online,
+letters with an error from a Pop go to a topic that Simple does not read. Other
+letters of POP and gRPC consumers may go to %RETRY%GROUP_TOPIC, for which
+Apache's brokers create or require a group GROUP_TOPIC.
+
+A message that was sent straight to %DLQ%GROUP names no topic, and cannot be
+resent. --all reports it once and moves on; discard it by its id.
+
+At a broker without an index, letters resent by id or by filter stay pending.`
+
+const discardHelp = `It shows how many letters are selected, and asks. They stay until they expire,
+and can still be resent by id.
+
+Brokers cannot delete single messages, so it stores marks in the topic
+GROUP%DISCARDED. The first discard at a broker creates that topic, which needs
+the permission to do so, and a group name of at most 117 characters. Deleting
+the topic or the group removes the marks. Apache's tools and consumers of
+%DLQ%GROUP ignore them.`
+
+const reasonHelp = `--reason takes a whole reason or a whole error, not a part. Only <n> matches any
+number, so 'order <n>: HTTP 404' leaves out the 503s.`
+
+const settleHelp = "Filters select among the pending dead letters; the others stay pending.\n" + reasonHelp + "\n\n" + timeHelp
 
 func reasonFlag() cli.Flag {
 	f := stringFlag("reason TEXT", "", "only those with this error; <n> is any number or id")

@@ -18,14 +18,19 @@ func doctorCommand() command {
 	return command{
 		use: "doctor [GROUP]", summary: "Find out why consumers are stuck or a cluster is unwell, and how to fix it",
 		details: `It changes nothing. For each group, or only GROUP, it looks for stuck queues,
-failing handlers, hot keys, offsets beyond the end, missing and idle members, wrong
-subscriptions and settings, missing brokers, and messages that will soon expire
-unread. Without GROUP it also checks name servers, brokers, replicas, disks and
-transactions. A member with a hanging handler is asked for its stack, which pauses
-its process for a moment.
+failing handlers, hot keys, offsets beyond the end, missing and idle members,
+wrong subscriptions and settings, missing brokers, and messages that will soon
+expire unread. Without GROUP it also checks name servers, brokers, replicas,
+disks and transactions.
 
-Exit codes: 0 no problems in what the user may check, 1 problems, 3 none found but
-some checks failed.`,
+A member with a hanging handler is asked for its stack, which pauses its process
+for a moment.
+
+The commands that it suggests have your connection flags, except --secret-key,
+and are quoted for POSIX shells. Those that destroy something ask first.
+
+Exit codes: 0 no problems in what you may check, 1 problems or no connection,
+3 none found but some checks failed, 4 no such group, 5 access denied.`,
 		examples: []string{"rmq doctor", "rmq doctor billing --stuck-after 5s", "rmq doctor -o json"},
 		flags:    []cli.Flag{durationFlag("stuck-after", doctor.DefaultStuckAfter, "report queues that stand still for this long")},
 		run:      runDoctor,

@@ -18,8 +18,12 @@ const partialSuffix = ".partial"
 func exportCommand() command {
 	return command{
 		use: "export TOPIC [FILE]", summary: "Write the messages of a topic as JSON Lines",
-		details: `It joins no group and moves no offsets. The file is called FILE.partial until it
-is complete. Without FILE, or with -, the lines go to standard output.
+		details: `It joins no group and moves no offsets. It ends with the messages that the topic
+had at the start; at a busy broker, those of the last seconds may be missing.
+
+The file is called FILE.partial until it is complete and on the disk. Only its
+owner can read it. Without FILE, or with -, the lines go to standard output, and
+the export cannot be resumed. If no message matches, the exit code is 4.
 
 ` + positionHelp,
 		examples: []string{

@@ -32,13 +32,23 @@ For FAILED/MIN and RETRIES, see rmq lag --help.`,
 			examples: []string{"rmq group members billing"}, run: listMembers,
 		}, {
 			use: "create NAME", summary: "Create a group on every broker",
-			details:  "By default, brokers create a group when its first member joins.",
+			details: `By default, brokers create a group when its first member joins.
+
+A group with --lite-topics-of is for consumer.Streams. Brokers know little about
+such a group, so its lag is only a lower bound: Apache's brokers count the lite
+topics that it has read from, and rmqbroker counts none. You cannot list its
+members, join it with rmq consume, move its offsets or resend its dead letters.
+Use Streams.FollowFrom to move within a lite topic, and send a message again
+instead of resending it.`,
 			examples: []string{"rmq group create billing --max-retries 5", "rmq group create gateways --lite-topics-of chats --exclusive"}, flags: groupFlags(), run: setGroup,
 		}, {
 			use: "update GROUP", summary: "Change a group",
-			examples: []string{"rmq group update billing --enabled=false"}, flags: groupFlags(), run: updateGroup,
+			examples: []string{"rmq group update billing --enabled=false", "rmq group update gateways --attribute lite.sub.client.quota=5000"},
+			flags:    groupFlags(), run: updateGroup,
 		}, {
 			use: "delete GROUP...", aliases: []string{"rm"}, summary: "Delete groups with their offsets, retries and dead letters",
+			details: `Stop the members first. If the group follows lite topics, also undo that with
+rmq group update GROUP --lite-topics-of ''.`,
 			examples: []string{"rmq group delete billing"}, flags: []cli.Flag{yesFlag()}, run: deleteGroups,
 		}}, offsetCommands()...),
 	}

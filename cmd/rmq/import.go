@@ -30,8 +30,16 @@ func importCommand() command {
 		use: "import TOPIC [FILE]", summary: "Send the messages of an export to a topic",
 		details: importHelp + `
 
-Without FILE, or with -, it reads standard input. It also takes what rmq msg list
-prints with -o json. It stops at the first bad line, after sending those before.
+It stops at the first bad line, after sending all lines before it. Correct or
+delete that line, and continue with --resume. Leave the earlier lines unchanged.
+After a failed send, some later lines may be stored already; if you change one
+of those, it is sent again.
+
+Without FILE, or with -, it reads standard input, and cannot be resumed. It
+collects up to 4,096 lines before it sends them, so it does not suit a live
+stream. If the input has no messages, the exit code is 4.
+
+It also takes what rmq msg list, rmq tail and rmq dlq list print with -o json.
 To send each line of a file as a body, use rmq send.`,
 		examples: []string{"rmq topic import orders orders.jsonl", "rmq topic import orders orders.jsonl --resume"},
 		flags:    []cli.Flag{resumeFlag(), restartFlag()},

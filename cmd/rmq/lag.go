@@ -16,19 +16,28 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
+const lagHelp = `With GROUP it shows each queue, its owner, and the age of its oldest waiting
+message. If a queue has stood still for 3 s, it also shows the cause.
+rmq doctor says how to fix that.
+
+  Lag         messages that the group has yet to consume
+  Out/s       messages fetched per second over the last minute, handled or not
+  Failed/min  failed attempts; Java overstates them in the first minute
+  Retries     failed messages that wait at the brokers; these are not in the lag
+
+Consumers commit their offsets every few seconds, so they may be a little ahead.
+A message that a POP or gRPC consumer has received counts as lag until it is
+acknowledged, though it may be missing for the first second. Apache's brokers do
+not report such messages.
+
+"12+" means at least 12, and "?" means unknown. Figures are incomplete if a
+server or member does not answer. Retries cannot be counted exactly if the group
+uses POP, or if more than 512 messages or 2 MiB wait with one delay.`
+
 func lagCommand() command {
 	return command{
 		use: "lag [GROUP]", summary: "Show how far consumer groups are behind",
-		details: `With GROUP it shows each queue, the age of the oldest message that waits, the
-member that has it, and what it is waiting for. rmq doctor says how to fix that.
-Out/s counts what members have fetched in the last minute, not what is handled.
-Consumers commit their offsets every few seconds, so they may be a little further.
-Messages that a POP or gRPC consumer has received count until it acknowledges
-them, although the offset has moved on. Apache's brokers do not report those.
-
-A message that fails leaves the lag. Failed/min counts the attempts that members
-report, and Retries the messages that wait at the brokers for another attempt.
-"12+" means at least 12, and "?" that a figure is unknown.`,
+		details:  lagHelp,
 		examples: []string{"rmq lag", "rmq lag billing --watch", "rmq lag billing -o json"},
 		flags:    []cli.Flag{boolFlag("watch,w", "repeat until Ctrl-C"), intervalFlag()},
 		run: func(ctx context.Context, c *call) error {

@@ -14,6 +14,25 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/timeline"
 )
 
+const historyHelp = `Deliveries are only known for consumers that record traces. rmq send and
+rmq consume record them if brokers have traceTopicEnable=true. Java's traces say
+that an attempt failed, but not why. Of four or more attempts that went the same
+way, only the first and the last are shown; -o json has all.
+
+Once a group's offset is beyond the message, its state is one of these:
+
+  consumed  a trace says that a handler has succeeded
+  skipped   the traces end with repeated failures or a call that never ended,
+            or the members subscribe to other tags
+  passed    nothing says which; with POP or gRPC it may still be unacknowledged
+
+Traces take up to 5 s, so a message may look skipped for that long after a late
+success. The state is unknown with broadcasting or lite topics, and if you may
+not search the group's retries and dead letters.
+
+The history also says if a transaction was rolled back or given up. No group
+gets such a message.`
+
 func msgCommand() command {
 	const ids = "ID is the id of the message, or its offset id."
 	topic := func() cli.Flag { return stringFlag("topic TOPIC", "", "search only this topic, which is faster") }
@@ -25,7 +44,8 @@ func msgCommand() command {
 			examples: []string{"rmq msg find orders order-1001", "rmq msg find orders order-1001 --from 2d -o json"},
 			flags:    []cli.Flag{timeFlag("from", "omit older messages"), untilFlag(), rawFlag()}, run: findMessages,
 		}, {
-			use: "list TOPIC", aliases: []string{"ls"}, summary: "List messages by time or offset", details: positionHelp,
+			use: "list TOPIC", aliases: []string{"ls"}, summary: "List messages by time or offset",
+			details: "It joins no group and moves no offsets.\n\n" + filterHelp + "\n\n" + positionHelp,
 			examples: []string{
 				"rmq msg list orders --from 14:00 --until 14:05",
 				"rmq msg list orders --last 10",
@@ -41,16 +61,7 @@ func msgCommand() command {
 			flags: []cli.Flag{topic(), rawFlag()}, run: getMessage,
 		}, {
 			use: "history ID", aliases: []string{"trace"}, summary: "Show when a message was sent, delivered, failed and retried",
-			details: ids + `
-Deliveries are only known for consumers that record traces. Attempts that went
-the same way are folded; -o json has all.
-
-A group's state is "consumed" if a handler has succeeded. It is "skipped" if the
-group has moved on although its last attempt did not succeed, or subscribes to
-other tags. Otherwise it is "passed" once the offset is beyond the message: the
-group has consumed or skipped it, or received it with POP or gRPC. It is "unknown"
-with broadcasting, and if you may not search the group's retries and dead letters.
-A transaction that was rolled back or given up has no groups: none will get it.`,
+			details:  ids + "\n\n" + historyHelp,
 			examples: []string{"rmq msg history C00002027A7BE552F17054DE24190000"},
 			flags:    []cli.Flag{topic(), listFlag("trace-topic TOPIC", "where traces go instead of RMQ_SYS_TRACE_TOPIC")}, run: showHistory,
 		}, {

@@ -14,11 +14,20 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
+const moveHelp = `It prints the old offsets, so that you can undo the change. --dry-run prints the
+new ones, too, but a broker may still refuse the real command.`
+
 // offsetCommands returns the commands of "rmq group" that move offsets.
 func offsetCommands() []command {
 	return []command{{
 		use: "reset GROUP TOPIC", aliases: []string{"seek"}, summary: "Move the offsets of a group backwards or forwards",
-		details: "The group must exist. It may be online, but stop Java members at brokers before 5.2.\n\n" + positionHelp,
+		details: `The group must exist, and may be online. A time must not be in the future.
+
+At brokers before 5.2, stop Java members first: they may commit offsets past
+messages that they have not handled. These brokers also need the group to be
+offline for --queue, and for an offset in --to.
+
+` + moveHelp + "\n\n" + positionHelp,
 		examples: []string{
 			"rmq group reset billing orders --to 2h",
 			"rmq group reset billing orders --to earliest --yes",
@@ -31,10 +40,11 @@ func offsetCommands() []command {
 		required: []string{"to"}, run: resetOffsets,
 	}, {
 		use: "skip GROUP TOPIC", summary: "Skip all messages that a group has yet to consume",
-		details:  "To skip only the message that holds up a queue, use rmq msg skip.",
+		details:  "To skip only the message that holds up a queue, use rmq msg skip.\n\n" + moveHelp,
 		examples: []string{"rmq group skip billing orders"}, flags: []cli.Flag{dryRunFlag(), yesFlag()}, run: skipBacklog,
 	}, {
 		use: "clone GROUP TOPIC", summary: "Copy the offsets of a group to another one",
+		details:  moveHelp,
 		examples: []string{"rmq group clone billing orders --to billing-v2"},
 		flags:    []cli.Flag{stringFlag("to GROUP", "", "the group that gets the offsets (required)"), dryRunFlag(), yesFlag()},
 		required: []string{"to"}, run: cloneOffsets,

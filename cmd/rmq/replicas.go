@@ -29,7 +29,7 @@ messages that the slave has not received are lost. This needs rmqbroker.`,
 		flags:    []cli.Flag{yesFlag()}, run: promote,
 	}, {
 		use: "handover BROKER [MEMBER]", summary: "Make another member the master of an elected group",
-		details:  "It returns when the new master accepts messages. Nothing is lost.",
+		details:  "It returns when the new master accepts messages. Nothing is lost. This needs\nrmqbroker.",
 		examples: []string{"rmq cluster handover broker-a", "rmq cluster handover broker-a n2"}, run: handover,
 	}, {
 		use: "members", summary: "Manage the members of an elected group",

@@ -22,17 +22,38 @@ const (
 	enoughKeys, byChance = 10, 1e-6
 )
 
+const selectorHelp = `Messages with a sharding key stay in order only if all producers choose the same
+queue for it. Run this before you add or replace a producer. It reads stored
+messages, and counts the keys that are where each selector would put them now:
+
+  Hash()                          Java
+  HashFNV()                       rocketmq-client-go, master branch
+  InRouteOrder(HashFNV())         rocketmq-client-go 2.1.2
+  InReverseRouteOrder(HashFNV())  2.0.0 to 2.1.1, and 2.1.2 in a process that
+                                  also consumes the topic
+
+The exit code is 0 for every verdict:
+
+  match         all keys agree with one selector, and too many to be chance
+  any           the topic has only one writable queue
+  too-few-keys  some selectors fit, but the keys are too few to tell
+  no-keys       no message has a sharding key
+  mixed         producers disagree, or have changed their selector
+  none          no selector fits, or the queues have changed since
+
+A match also shows the ROCKETMQ_GO_QUEUE_ORDER for the compatible module, if one
+applies. For mixed and none, each sending host gets its own verdict, provided
+that there are several and one of them has a match.
+
+` + positionHelp
+
 func selectorCommand() command {
 	flags := slices.DeleteFunc(selectionFlags("the newest 1000"), func(f cli.Flag) bool {
 		return !slices.Contains([]string{"from", "last", "count"}, f.Names()[0])
 	})
 	return command{
 		use: "selector TOPIC", summary: "Tell which selector has chosen the queues of sharding keys",
-		details: `It compares the queues of stored messages with those that the hash selectors of
-Java and of rocketmq-client-go choose among the topic's present queues. The verdict
-is match, any, too-few-keys, no-keys, mixed or none; the exit code is 0 for each.
-
-` + positionHelp,
+		details:  selectorHelp,
 		examples: []string{"rmq topic selector orders", "rmq topic selector orders --from 2h --count 50000 -o json"},
 		flags:    append(flags, untilFlag()), run: findSelector,
 	}

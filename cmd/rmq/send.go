@@ -23,7 +23,8 @@ func sendCommand() command {
 	return command{
 		use: "send TOPIC [BODY...]", aliases: []string{"produce"}, summary: "Send messages",
 		details: `Each BODY is one message. Without BODY and --file, each line of standard input
-that is not empty is one. The command stops at the first message that fails.`,
+that is not empty is one. A line loses its line ending and byte order mark;
+--file changes no byte. The command stops at the first message that fails.`,
 		examples: []string{
 			"rmq send orders hello",
 			`rmq send orders '{"total": 42}' --key order-1001 --tag paid -p region=eu`,

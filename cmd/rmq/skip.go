@@ -10,14 +10,28 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
+const skipHelp = `Take the queue and the offset from rmq doctor or rmq lag GROUP. If the group is
+no longer at that message, nothing is changed, and the exit code is 4. Nothing
+is lost: rmq dlq resend brings the message back, after later ones.
+
+A member of this SDK that has handlers skips a failing message at once, and
+repeats no other. If the handler hangs, all calls for the queue are cancelled
+(with Pop, only that call), and later messages may be repeated. An ordered queue
+continues when the handler has returned.
+
+For an offline group, and for Java and LitePull members, rmq stores the dead
+letter and moves the offset. Members follow at their next pull. At brokers
+before 5.2, stop them first. Restart a Java member if an ordered call hangs or
+its cache is full, because it then ignores the new offset.
+
+It refuses groups that broadcast, follow lite topics or have retryQueueNums=0.
+It also refuses gRPC members, and POP members without handlers of this SDK;
+with those, wait until the message has used up its retries.`
+
 func skipMessageCommand() command {
 	return command{
 		use: "skip GROUP TOPIC", summary: "Make the message that holds up a queue a dead letter, and go on",
-		details: `Take the queue and the offset from rmq doctor or rmq lag GROUP. If the group is
-not at that message any more, nothing is changed. The consumers may keep running,
-except those of other SDKs at brokers before 5.2.
-
-Nothing is lost: rmq dlq resend brings the message back, after later ones.`,
+		details:  skipHelp,
 		examples: []string{"rmq msg skip billing orders --queue 1 --offset 6"},
 		flags: []cli.Flag{
 			intFlag("queue N", 0, 0, "the queue of the message (required)"),

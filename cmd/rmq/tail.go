@@ -15,7 +15,10 @@ import (
 func tailCommand() command {
 	return command{
 		use: "tail TOPIC", summary: "Print the messages of a topic as they arrive",
-		details: "It joins no group and moves no offsets. To stop at the end of the topic, use\nrmq msg list.\n\n" + positionHelp,
+		details: `It joins no group and moves no offsets. To stop at the end of the topic, use
+rmq msg list.
+
+` + filterHelp + "\n\n" + positionHelp,
 		examples: []string{
 			"rmq tail orders",
 			"rmq tail orders --from 10m --tag paid",
@@ -51,6 +54,9 @@ func tail(ctx context.Context, c *call) error {
 	}
 	return codedError{code, errReported}
 }
+
+const filterHelp = `Filters run in rmq, so it reads the whole range. To look up a key in the
+brokers' index instead, use rmq msg find.`
 
 func selectionFlags(from string) []cli.Flag {
 	return []cli.Flag{

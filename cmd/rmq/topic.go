@@ -25,10 +25,13 @@ func topicCommand() command {
 	}
 	return command{
 		use: "topic", aliases: []string{"topics"}, summary: "Create, inspect, export and delete topics",
+		details: `Use mqadmin to create and change Apache's static topics; rmq neither changes
+them nor moves offsets in them. For such a topic, list and describe show the
+brokers' physical queues, and rmq lag shows the queues that consumers see.`,
 		sub: []command{{
 			use: "create NAME...", summary: "Create topics on every broker",
 			details:  "An existing topic keeps its settings, and gets missing queues and attributes.",
-			examples: []string{"rmq topic create orders", "rmq topic create payments --queues 16 --type fifo"},
+			examples: []string{"rmq topic create orders", "rmq topic create payments --queues 16 --type fifo", "rmq topic create chats --type lite"},
 			flags: []cli.Flag{
 				intFlag("queues,q N", 0, 1, "queues on each broker (default 8)"), kind(), pairsFlag("attribute", "attribute"),
 				stringFlag("cluster NAME", "", "only on the brokers of this cluster"),
