@@ -20,6 +20,15 @@ const (
 )
 
 // pace is what a member tells about its calls for a topic. It is the measure for whether one of them is slow or hangs.
+// A call that has run for StuckAfter counts as follows:
+//
+//	It has run for                     Java     This SDK
+//	less than 3 times the mean         busy     busy; unknown if no call has succeeded for a minute
+//	3 to 10 times the mean             unknown  stuck
+//	longer, or for consumeTimeout      stuck    stuck
+//	less, and there is no mean yet     unknown  stuck
+//
+// A queue that waits for a thread while others move is busy.
 type pace struct {
 	usual          time.Duration // the mean of a call; 0: none has ended lately
 	atMost         bool          // usual is only a limit, from the times of other messages

@@ -1,48 +1,65 @@
-// Package admin administers a cluster of the bundled broker or of Apache RocketMQ 4.9 and 5.x:
-// topics, consumer groups, offsets, messages, dead letters, servers and users. The command rmq
+// Package admin inspects and manages a RocketMQ cluster: its topics, consumer groups, messages,
+// servers and users. It works with rmqbroker and with Apache RocketMQ 4.9 and 5.x. The command rmq
 // and the web console are built on it.
 //
-//	a := admin.New(cl)
+// [New] makes a [Client] from the [rocketmq.Client] that your producers and consumers use:
 //
-//	// Create a topic, for example whenever the service starts.
+//	a := admin.New(client)
+//
+//	// This is safe to call each time a service starts.
 //	err := a.CreateTopic(ctx, admin.TopicConfig{Name: "orders", Queues: 8})
-//
-//	// See how far a group is behind.
-//	lag, err := a.Lag(ctx, "billing")
-//	fmt.Println(lag.Total(), lag.Behind())
-//
-//	// Find out what has happened to an order.
-//	found, err := a.MessagesByKey(ctx, "orders", "order-17", admin.Period{})
-//	for _, m := range found {
-//		history, err := a.History(ctx, "orders", m.ID)
+//	if err != nil {
+//		return err
 //	}
 //
-//	// Resend the messages that failed all their attempts, once the cause is fixed.
-//	resent, err := a.Resend(ctx, "billing")
+//	lag, err := a.Lag(ctx, "billing")
+//	if err != nil {
+//		return err
+//	}
+//	fmt.Println(lag.Total(), "messages wait, the oldest for", lag.Behind())
 //
-//	// Process everything since this morning again.
-//	offsets, err := a.ResetOffset(ctx, "billing", "orders", rocketmq.AtTime(morning))
+// A Client is safe for concurrent use, and need not be closed.
+//
+// # Where to start
+//
+//   - To manage topics, use [Client.CreateTopic], [Client.UpdateTopic] and [Client.Topics].
+//   - To see how far a group is behind, use [Client.Lag]. [Client.Diagnose] says why, and
+//     [Client.SkipMessage] frees a queue that one message holds up.
+//   - To process messages again or skip them, use [Client.ResetOffset].
+//   - To read messages without joining a group, use [Client.Read] and [Client.Tail].
+//   - To find a message, use [Client.MessagesByKey] or [Client.MessageByID]. [Client.History] says
+//     what has happened to it.
+//   - To handle messages that have failed all their attempts, use [Client.DeadLetters],
+//     [Client.Resend] and [Client.Discard].
+//   - To check and configure brokers, use [Client.Cluster] and [Client.SetBrokerConfig].
+//   - To manage access, use [Client.CreateUser] and [Client.Grant].
 //
 // # Errors
 //
 // If a topic, group, message or user does not exist, the error matches [rocketmq.ErrNotFound].
 // A search never returns an empty result without an error.
 //
-// Changes go to the master of each broker. Queries go to a slave if the master is gone. It may be
-// behind, so results then have the broker in Stale, or those with messages come with a [PartialError]. If only
-// some brokers fail, a call returns the results of the others together with a [PartialError].
+// Most calls ask several brokers. If only some fail, the call returns the results of the others
+// together with a [PartialError].
+//
+// Changes go to the master of each broker. Queries go to a slave if the master is gone. A slave may
+// be behind, so the result then lists the broker in its field Stale. Results that are messages come
+// with a [PartialError] instead.
 //
 // # Missing brokers
 //
-// Name servers drop a broker that has stopped. So a rocketmq.Client remembers the brokers that it has
-// seen, or that members of a group have named. One that is no longer registered fails in each call, with
-// [ErrBrokerMissing]. That includes calls about topics, since nobody can tell which ones it has.
+// Name servers drop a broker that has stopped, which would make results look complete without it.
+// So a [rocketmq.Client] remembers the brokers that it has seen, or that members of a group have
+// named. One that is no longer registered fails in each call with [ErrBrokerMissing]. That includes
+// calls about any topic, because its topics are unknown.
+//
 // [Client.ExpectBrokers] adds brokers that the client cannot have seen, and [Client.ForgetBroker]
 // removes one that is retired.
 //
 // # Behind Apache's proxy
 //
-// Route, Send, Read, Tail and Connections work through the remoting port of Apache's proxy. Members
-// returns only the connections. Methods that need the brokers' admin requests change nothing, and
-// return [rocketmq.ErrUnsupported].
+// The remoting port of Apache's proxy forwards no admin requests. [Client.Route], [Client.Send],
+// [Client.Read], [Client.Tail] and [Client.Connections] work there, and [Client.Members] returns only
+// the connections. Methods that need admin requests change nothing, and return
+// [rocketmq.ErrUnsupported].
 package admin

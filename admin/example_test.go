@@ -45,3 +45,29 @@ func Example() {
 	fmt.Printf("found %q; billing is %d behind\n", found[0].Body, lag.Total())
 	// Output: found "2 books"; billing is 1 behind
 }
+
+// A service can create its topics each time it starts: CreateTopic only adds what is missing.
+func ExampleNew() {
+	ctx := context.Background()
+	cluster, err := testbroker.Start(ctx) // stands in for your cluster
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer cluster.Close(ctx)
+	client, err := rocketmq.NewClient(rocketmq.WithNameServers(cluster.NameServers()...))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close(ctx)
+
+	a := admin.New(client)
+	if err := a.CreateTopic(ctx, admin.TopicConfig{Name: "orders", Queues: 4}); err != nil {
+		log.Fatal(err)
+	}
+	topic, err := a.Topic(ctx, "orders")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(topic.Name, "has", topic.Queues(), "queues")
+	// Output: orders has 4 queues
+}

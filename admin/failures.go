@@ -31,8 +31,9 @@ type Failures struct {
 	LastError   string
 	LastErrorAt time.Time
 	// Failing lists the topics of which all or nearly all messages fail, sorted. That takes at least
-	// three messages, and ends when some succeed. The time is that of [DiagnoseOptions.StuckAfter], except that
-	// Java's members are judged by their last minute.
+	// three messages that have failed for [DiagnoseOptions.StuckAfter]; Java's members are judged by their
+	// last minute. It ends when messages succeed, when all members have been restarted, or 10 minutes after
+	// the last dead letter.
 	Failing []FailingTopic
 	// Err says why brokers have not told all, so that Failing may be incomplete. It can be a missing permission.
 	Err error

@@ -200,8 +200,8 @@ func unservedIn(r *client.Route, reg registry) (names []string) {
 	return names
 }
 
-// hearOfBrokers puts the brokers that a member knows into the roster. Java's name them only until they
-// have given up their queues.
+// hearOfBrokers puts the brokers that a member knows into the roster. Members of this SDK name them for as
+// long as they run. Java's do so only until they have given up their queues, which takes less than a minute.
 func hearOfBrokers(rt *client.Runtime, info wire.RunningInfo, asked time.Time) {
 	if text, ok := info.Properties[roster.InfoKey]; ok {
 		rt.Roster().Merge(roster.ParseReport(text, asked)...)

@@ -41,8 +41,10 @@ type ResendResult struct {
 // topic. After an error call Resend again; a message may then be delivered twice.
 //
 // Up to 64 letters are sent at a time. Those with the same sharding key keep their order, and so do
-// those without one, unless they show that their consumer was not ordered. So the results may include
-// some after one that has failed; the next call leaves those out.
+// those without one, at the cost of a round trip for each. Letters that show that their consumer was not
+// ordered are sent in any order: those that have been through retries or POP, or whose error a
+// consumer.Push has stored. So the results may include some after one that has failed; the next call
+// leaves those out.
 //
 // With ids, it searches all dead letters of the group and sends those with one of the
 // ids: the message id, the offset id of the original message (ORIGIN_MESSAGE_ID), or
@@ -63,7 +65,9 @@ type ResendResult struct {
 //
 // Messages that were received with POP, as by consumer.Simple, usually go to the topic
 // %RETRY%group_topic. Access control and Apache's brokers treat group_topic as a group. Apache's
-// create it, or else it must exist.
+// create it, or else it must exist. The topic stays until both groups are deleted. [Client.Lag] counts
+// its first messages only once a member has asked for messages.
+//
 // With enableRetryTopicV2, rmqbroker takes them in %RETRY%group+topic, but Apache's brokers do not.
 // The error is [rocketmq.ErrUnsupported] if they do not read the first topic
 // (retrieveMessageFromPopRetryTopicV1=false), or another group does.

@@ -31,7 +31,8 @@ const skipTimeout = 12 * time.Second
 //
 // A running member of this SDK that has handlers does this itself. Skipping a failing message repeats no
 // other. Skipping one whose handler hangs cancels all calls for the queue, and may repeat later messages
-// that were done. An ordered queue then continues only when that handler has returned.
+// that were done; a consumer.Pop cancels only that call. An ordered queue then continues only when that
+// handler has returned.
 //
 // For other members and for offline groups, SkipMessage stores the dead letter and moves the offset as
 // [Client.ResetOffset] does. The error is [rocketmq.ErrUnsupported] if such members are online at a

@@ -45,7 +45,7 @@ type Config struct {
 
 // Limits of HTTP connections.
 const (
-	maxConnections = 512 // a broker in the same process needs files, too
+	maxConnections = 512 // then the host with the most loses its newest; a broker in the same process needs files, too
 	readTimeout    = 15 * time.Second
 	writeTimeout   = 30 * time.Second
 	idleTimeout    = time.Minute
