@@ -19,6 +19,8 @@ import (
 //
 // Answers: 0; 1 malformed, 200 and 225: attributes, 204: no members; 26 352: no such group; 29 invalid
 // group name or too many retry queues; 206 203: no members.
+//
+// 207 accepts both cleanOffset (5.x) and removeOffset (4.9).
 
 func (b *Broker) handlePutGroup(r *remoting.Request) {
 	g, err := wire.DecodeSubscriptionGroup(r.Frame().Body)

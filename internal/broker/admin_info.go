@@ -19,6 +19,8 @@ import (
 //
 // Unlike Apache: sends, pulls and acks are never queued, so their queues have no capacity. Queries
 // and transactions share the queue of the workers.
+//
+// 26 reports a maxTransfer key that is not set as 0. If one is set, it limits all pulls, as in Apache.
 
 func (b *Broker) handleBrokerConfig(r *remoting.Request) {
 	v := wire.DataVersion{Timestamp: b.started.UnixMilli()}

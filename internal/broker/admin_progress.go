@@ -18,6 +18,11 @@ import (
 //
 // Unlike Apache: all three describe the queues that can be read; 317 has pull offsets. Expired
 // messages do not count as lag, and retries count before the group has an offset for them.
+//
+// Also unlike Apache: rates are those of the last 10 s, not of a minute; messages are in flight from the next pull
+// on; the extra field unacknowledged counts popped messages that are invisible. If the next message is gone, the
+// delay in 303 is that of the oldest, where Apache returns the time since 1970. 317 fails with 1 if its answer
+// exceeds 16 MiB, at about 100,000 queues.
 
 func (b *Broker) handleConsumeStats(r *remoting.Request) {
 	var req wire.ConsumeStatsRequest

@@ -25,6 +25,9 @@ import (
 // For 12, Apache returns all messages with the key's hash and leaves the comparison to clients. Here the
 // records have the topic and the key, and a store time within the range to the millisecond. No
 // record is returned twice, and the body fits into the largest frame.
+//
+// 12 waits up to a second for the index, so it finds a message that was just sent. If the frame is too small, the
+// oldest records are left out.
 
 const (
 	uniqueQueryMax = 32       // defaultQueryMaxNum

@@ -97,6 +97,8 @@ func (b *Broker) resetQueue(group, topic string, queueID int32, offset int64) {
 
 // resetTarget returns the new offset of a queue: the given one, the end of the queue for time -1,
 // or the first message that is not older than the given time.
+//
+// A given offset must be in the queue or at its end. Apache also accepts the one after that.
 func (b *Broker) resetTarget(req *wire.ResetOffsetRequest, queueID int32) (int64, error) {
 	lo, hi := b.commitLogStart(req.Topic, queueID), b.store.MaxOffset(req.Topic, queueID)
 	switch {

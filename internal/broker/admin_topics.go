@@ -155,6 +155,8 @@ func (b *Broker) handleDeleteTopic(r *remoting.Request) {
 
 // DeleteTopic deletes a topic with its queues and offsets, and the retry topics of groups that
 // popped from it. The name servers list it until they receive DELETE_TOPIC_IN_NAMESRV.
+//
+// Pulls that wait for the topic end at once.
 func (b *Broker) DeleteTopic(ctx context.Context, name string) error {
 	names := []string{name}
 	for _, group := range b.offsets.Groups(name) {

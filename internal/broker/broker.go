@@ -28,7 +28,7 @@ import (
 // errExpired is the cause when a connection is closed because its client is silent.
 var errExpired = errors.New("no heartbeat for too long")
 
-// Sizes of the pools.
+// Sizes of the pools. Hosts take turns in the queue. If it is full, the host with the most requests is refused.
 const (
 	workers     = 4
 	workerQueue = 10000

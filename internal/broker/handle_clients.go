@@ -22,6 +22,9 @@ import (
 // These are handled on the connection's reader, so that a heartbeat takes effect before the
 // client's next request and before the end of its connection. Unlike Apache's, the list of
 // 38 is sorted and has each client id once.
+//
+// 46 also checks tag expressions. The first heartbeat of a new group is answered when the name servers list its retry
+// topic.
 
 func (b *Broker) handleHeartbeat(r *remoting.Request) {
 	f := r.Frame()

@@ -18,6 +18,8 @@ import (
 // and what tests with a manual clock need to know. No fields are read.
 //
 // Answers: 0 with the 56 bytes; 1 without timers.
+//
+// A delayed or transactional message whose queue has been removed is delivered to a remaining queue.
 
 func (b *core) delayConfig(put func(*store.Message) store.PutResult) delay.Config {
 	return delay.Config{Clock: b.clock, Log: b.log, Store: b.store, Put: put}

@@ -8,6 +8,8 @@ import (
 
 // checkLite notes the lite topic of a message for a parent. It refuses what Apache's broker would store, and then
 // deliver early, to other followers, or not at all.
+//
+// Names are checked as by Apache's proxy.
 func (op *sendOp) checkLite(name []byte, held bool) bool {
 	if op.lite = ""; len(name) == 0 || !op.topic.Lite {
 		return true
@@ -23,6 +25,8 @@ func (op *sendOp) checkLite(name []byte, held bool) bool {
 }
 
 // pullLite answers a pull with the field liteTopic. It neither waits nor filters, and moves no group.
+//
+// The request names the parent; a light queue cannot be pulled by its own name.
 func (b *Broker) pullLite(r *remoting.Request, req *wire.PullRequest) {
 	parent, name := string(req.Topic), string(req.LiteTopic)
 	if t := b.topics.Get(req.Topic); t == nil || !t.Lite {

@@ -43,6 +43,10 @@ func noSQL(exprType string) string {
 func isTag(exprType string) bool { return exprType == "" || exprType == filter.TypeTag }
 
 // compile compiles an expression that is not of tags. If that fails, the remark says why.
+//
+// Package sql92 keeps Apache's surprises: 1 = a is false and not unknown if a is missing, two missing properties are
+// equal, and 0.0 is not a number. consumerFilter.json and Bloom filters (enableCalcFilterBitMap) are not used; they
+// change no result.
 func (b *core) compile(expr, exprType []byte) (e *sql92.Expr, remark string) {
 	if string(exprType) != filter.TypeSQL {
 		return nil, "unknown expression type " + string(exprType) + ", it must be " + filter.TypeTag + " or " + filter.TypeSQL

@@ -11,6 +11,9 @@ import (
 
 // How a pull that found nothing waits for messages (long polling,
 // PullRequestHoldService of Apache's broker). Package longpoll has the table.
+//
+// A pull returns when a matching message arrives or exactly at its deadline, while Apache checks deadlines every 5 s.
+// A pull that has waited gets at most 256 KiB.
 
 // wait parks a pull that found nothing. If it returns false the caller answers.
 func (op *pullOp) wait(replier remoting.Replier) bool {

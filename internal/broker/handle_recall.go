@@ -21,6 +21,9 @@ import (
 // (startAcceptSendRequestTimeStamp), or not the master; 16 recallMessageEnable=false, which is
 // Apache's default; 17 no such topic; 604 the handle is malformed or for another topic or broker, or
 // the time has passed or is too far ahead. All carry MSG_REGION.
+//
+// A recall survives a restart and a change of the master, with one exception: the delay exceeds timerRollWindowSlot,
+// and the broker is down from the time to store the message again until it is due.
 
 const recallTag = "_RECALL_TAG_"
 

@@ -28,6 +28,11 @@ import (
 //
 // A message of a transaction is stored as a half message (package trans), a delayed message in a
 // system topic until it is due, and a message to a retry topic may become a dead letter (handle_send_retry.go).
+//
+// Code 29 is that of Apache since 5.3.2; 4.9 answers 1. A send that creates its topic is answered when the name
+// servers list the topic, or after a second; Apache answers earlier. Flow control is code 2: [PC_SYNCHRONIZED] if the
+// log cannot keep up, and for other requests [OVERLOAD]. Sends are never queued, so Apache's [TIMEOUT_CLEAN_QUEUE]
+// and [PCBUSY_CLEAN_QUEUE] do not occur. As in 5.x, the transactionId of the answer is the UNIQ_KEY.
 
 // sendOp is one send under way. Ops are reused. An op whose message waits for the disk belongs to
 // the store.

@@ -63,6 +63,9 @@ func scan(p wire.Properties) (s propScan) {
 
 // prepare completes the message with times, hosts, and the properties that a broker of 5.3
 // stores.
+//
+// It sets CLUSTER, MSG_REGION and TRACE_ON, and UNIQ_KEY if that is missing. It removes POP_CK and keeps WAIT. DELAY
+// takes precedence over the timer properties.
 func (op *sendOp) prepare(r *remoting.Request) bool {
 	b, req := op.b, &op.req
 	s := scan(req.Properties)

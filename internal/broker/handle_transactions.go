@@ -28,6 +28,9 @@ import (
 // Unlike Apache: a request for a transaction that is already decided changes nothing. The
 // answer is 0 if the decision is the same, otherwise 200 or 201. Apache answers 0 and
 // delivers the message, if need be a second time.
+//
+// A half message without PGROUP is refused with 13, because no producer could be asked about it. So is one with an
+// invalid delay; delays count from the commit. config/transactionMetrics is not written.
 
 func (b *Broker) handleEndTransaction(r *remoting.Request) {
 	var req wire.EndTransactionRequest

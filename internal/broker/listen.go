@@ -65,6 +65,8 @@ const listenTries = 20
 
 // listen listens on the broker's port and on the fast port. The second listener is nil if the
 // fast port is disabled, or not available, which is logged.
+//
+// Apache's broker does not start without its fast port. The brokers of testbroker have none.
 func listen(ctx context.Context, cfg *config.Config, log *slog.Logger) (ln, fast net.Listener, err error) {
 	if cfg.Listener != nil {
 		return cfg.Listener, nil, nil

@@ -12,6 +12,10 @@ import (
 
 // Changing the role of a running broker, from this process or by UPDATE_BROKER_CONFIG (25), see
 // admin_settings.go.
+//
+// Consumers that are ahead of a promoted slave get PULL_OFFSET_MOVED, broadcasting ones only if they were connected
+// to it. A second master of a name does not start, nor does a slave whose id is in use. A member of an elected group
+// does not accept a role by request.
 
 // drainTimeout limits how long a broker that is no longer the master waits for its slaves, and
 // lastCopyTimeout how long a slave that becomes the master waits for the tables of the old one.

@@ -132,6 +132,9 @@ func (b *Broker) handleHAStatus(r *remoting.Request) {
 }
 
 // replicationInfo adds the state of replication to the broker's runtime figures.
+//
+// Apache has none of these keys. The key slave_ADDRESS has the position of a slave, and its lag in bytes and
+// milliseconds.
 func (b *Broker) replicationInfo(info map[string]string) {
 	s := b.Replication()
 	info["brokerRole"], info["brokerId"], info["brokerAddr"] = s.Role.String(), strconv.FormatInt(s.ID, 10), b.addr

@@ -15,6 +15,10 @@ var roleKeys = [...]string{"brokerRole", "brokerId", "haMasterAddress"}
 
 // liveKeys are the other keys that can change. The broker must read their fields from its current
 // configuration, not from that at the start.
+//
+// Some changes are not complete at once. Producers leave a drained broker when they next fetch their routes. Name
+// servers may list TBW102 after autoCreateTopicEnable=false, although the broker refuses to create topics.
+// traceTopicEnable=false does not delete the topic. Undecided transactions keep the old fileReservedTime.
 var liveKeys = [...]string{
 	"brokerPermission", "autoCreateTopicEnable", "autoCreateSubscriptionGroup", "defaultTopicQueueNums", "traceTopicEnable",
 	"enablePropertyFilter", "enableMixedMessageType", "recallMessageEnable", "rejectTransactionMessage", "slaveReadEnable",

@@ -33,6 +33,8 @@ const dueTolerance = time.Minute
 //
 // All methods are safe for concurrent use, but Start and Stop must not run at the same
 // time.
+//
+// Messages are delivered in the millisecond in which they are due. Apache looks for them every 100 ms.
 type Levels struct {
 	cfg     Config
 	delays  []time.Duration // of level i+1

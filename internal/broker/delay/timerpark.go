@@ -57,6 +57,8 @@ func (t *Time) due(now int64) (int64, bool) {
 
 // addedProperties is how many bytes the service may add to a message's properties before
 // it is delivered.
+//
+// A message without room for them is refused. Apache accepts it, and loses it when it is due.
 const addedProperties = 120
 
 // Check returns when a message is due, and the current time, both in ms. A code other than

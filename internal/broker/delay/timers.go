@@ -37,6 +37,10 @@ const CheckpointFile = "timercheck"
 //
 // All methods are safe for concurrent use, but Start, Stop and Close must not run at the
 // same time.
+//
+// Unlike in Apache, a crash loses no message, setting the clock back makes none early, and a slot has no limit of
+// messages (timerCongestNumEachSlot). After a downtime, overdue messages are delivered in order. A message whose
+// delay exceeds timerRollWindowSlot may be a second late.
 type Timers struct {
 	cfg    Config
 	timer  TimerConfig

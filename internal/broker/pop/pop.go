@@ -22,6 +22,9 @@ import (
 // Messages of the group's retry topics are popped, too: one request in five pops them
 // first, the others after those of the topic if there is room. For topics with
 // priorities, see priority.go.
+//
+// Unlike Apache: a bornTime in the future counts as now, so clocks need not agree. Apache accepts an invisible time
+// out of range, and returns nothing.
 
 // popFromRetry is the percentage of requests that read the retry topics first
 // (popFromRetryProbability).

@@ -16,6 +16,8 @@ type Priorities struct {
 	RetriesFirst int
 	// RetryQueues gives each new retry topic as many queues as its topic, so that retries keep
 	// their priorities among each other (useSeparateRetryQueue).
+	//
+	// Unlike in Apache, existing retry topics are not resized.
 	RetryQueues bool
 }
 

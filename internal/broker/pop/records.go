@@ -12,6 +12,10 @@ import (
 // topic when they are due; here they go to the revive topic at once. So
 // TIMER_DELIVER_MS, from which Apache's revive service derives the time that the topic
 // has reached, is the time at which they are stored.
+//
+// Brokers of both kinds can continue with each other's records, but messages that are invisible at that moment may be
+// delivered early or again. Checkpoints end with their topic or their group's offsets, and do not apply to a new one
+// of the same name.
 
 // scratch is memory for building records.
 type scratch struct {

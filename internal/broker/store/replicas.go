@@ -30,6 +30,9 @@ type ReplicaPolicy struct {
 
 // joinTime is how long producers wait for missing replicas. It is shorter than the time that
 // clients give a broker for an answer. Otherwise they would send such messages again.
+//
+// Apache answers SLAVE_NOT_AVAILABLE (11) at once. With that code and with FLUSH_SLAVE_TIMEOUT (12), the message is
+// stored.
 const joinTime = 700 * time.Millisecond
 
 // tooFewReplicas is the position that enough replicas have if there are not enough.

@@ -12,6 +12,8 @@ import (
 // consumer may have committed a higher offset to the master meanwhile. A master of ours keeps
 // that, because the request has onlyForward. Apache's does not know that field, so the slave asks
 // for the present offset immediately before, with QUERY_CONSUMER_OFFSET (14).
+//
+// Apache's slaves discard such offsets.
 
 // returnOffsets sends the offsets to the master that it may not know.
 func (s *Syncer) returnOffsets(ctx context.Context) error {

@@ -39,6 +39,10 @@ func (s *Service) checkDue(ctx context.Context) {
 }
 
 // process asks about a transaction that is due, or gives it up. The caller has acquired e.
+//
+// Unlike in Apache, the first question comes exactly after transactionTimeOut or CHECK_IMMUNITY_TIME_IN_SECONDS, a
+// question does not move the half message, and only the answer "unknown" counts towards transactionCheckMax. So
+// without a producer, a transaction waits for up to fileReservedTime.
 func (s *Service) process(e *entry, now int64) {
 	log := s.cfg.Log.With("group", e.group.name, "halfOffset", e.offset)
 	inherited := e.inherited
@@ -146,6 +150,8 @@ func (s *Service) decide(e *entry, offset int64) {
 // queue. So a start has little of the queue to read, and log files with undecided
 // messages are not removed. It copies nothing while most of that part is undecided,
 // because that would not make it shorter.
+//
+// A message is far behind after maxLag later ones, or two files of the log.
 func (s *Service) copyForward(ctx context.Context) {
 	for ctx.Err() == nil {
 		s.mu.Lock()

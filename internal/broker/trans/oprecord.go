@@ -13,6 +13,9 @@ const opTag = "d"
 
 // opBody appends the body of an op record: a single half offset in the form of 4.9,
 // which all versions read, several in that of 5.x.
+//
+// A broker of 4.9 cannot read several, and checks their transactions once more. transactionOpBatchInterval is 0 by
+// default, not 3 s as in 5.x, so each is written singly.
 func opBody(dst []byte, halves []int64) []byte {
 	for _, n := range halves {
 		dst = strconv.AppendInt(dst, n, 10)

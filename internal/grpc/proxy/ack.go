@@ -50,6 +50,10 @@ func (s *session) forward(ctx context.Context, req *pb.ForwardMessageToDeadLette
 
 // settle calls f with the latest receipt for a client's handle, and ends its renewal. Push consumers repeat
 // their call until it succeeds or the handle is invalid, so permanent failures must return INVALID_RECEIPT_HANDLE.
+//
+// That is also the status if a push consumer's handle is from before a restart or was used already, and if
+// ChangeInvisibleDuration has replaced that of a simple consumer. For the latter, a proxy that did not make the
+// change, or has restarted since, returns OK without an effect.
 func (s *session) settle(ctx context.Context, group, topic, lite, handle string, f func(context.Context, *receipt) error) error {
 	parse := parseReceipt
 	if s.p.likeApache() {

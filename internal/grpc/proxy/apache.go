@@ -18,6 +18,34 @@ import (
 )
 
 // Apache makes a [Proxy] imitate Apache's in cluster mode, including its faults. It is for testbroker.
+//
+// Calls then behave as follows:
+//
+//   - Routes list replicas, and repeat the client's host with the proxy's own port. A missing topic is 40402.
+//   - A message must have the type of its topic (40014). A delay is at most a day (40012).
+//   - Sends of one client id that begin within a millisecond are stored in reverse. Apache reorders only some.
+//   - The messages of a call are one batch that ignores message_group, and get one entry with all ids. The first sets
+//     type and encoding. A delay, a transaction or more than 4 MiB is 50001.
+//   - Compressed bodies are passed through, and called GZIP whatever their format.
+//   - A client id has one set of settings, whose group decides about order and attempts. It ends 120 s after the last
+//     heartbeat. Without it, a receive is 50001, and a heartbeat or termination 40015. Bad settings end the stream.
+//   - A receive needs a deadline (50001) of more than 5 s (40018), and an invisible time of at least 10 s (40011). It
+//     reads all queues of the broker. A new group gets its offsets with the first one.
+//   - Handles have Apache's format. An expired one is 40013, a malformed one 50001, and a used or replaced one
+//     succeeds.
+//   - A decision is passed on one-way, once for each send or check, and within 30 s of it. Otherwise, and after a
+//     restart, it is 50001.
+//   - Only topics of the type TRANSACTION get checks, which go to any client whose settings name the topic.
+//   - A missing permission is 40100.
+//
+// These things are not imitated:
+//
+//   - An empty poll lasts [Config.LongPoll] whatever the client asks for, while Apache's lasts 5 to 20 s. Retries
+//     follow [Config.RetryDelays].
+//   - Routes and settings need no permissions, and an acknowledgement without permission has 40300 in its entries.
+//   - Apache needs a known x-mq-language, and answers 40000 for 40018 unless x-mq-client-version sorts as 5.0.3 or
+//     later.
+//   - Settings without a subscription get the defaults of a group.
 type Apache struct {
 	// Port replaces the client's port in routes.
 	Port int32

@@ -84,6 +84,25 @@ func New(cfg Config) (*Proxy, error) {
 	return p, nil
 }
 
+// addMethods adds the calls that are served. PullMessage, UpdateOffset, GetOffset, QueryOffset and the service Admin
+// get gRPC status 12. As in Apache, namespaces are ignored. With the remoting requests that they make, the calls
+// differ from those of Apache's proxy 5.5.0 as follows:
+//
+//   - QueryRoute (105) returns the client's endpoints unchanged, lists no replicas, and creates a missing topic.
+//     QueryAssignment uses 105 and 352.
+//   - Telemetry (34; 39, 307, 309) gives a new group its offsets, passes on checks for topics of any type, and keeps
+//     a producer's number of attempts.
+//   - SendMessage (310, 320) validates types only on request, and only for topics that have one. It leaves the limit
+//     of delays to the broker, and stores gzip and zlib decompressed.
+//   - RecallMessage (370) works for topics of any type.
+//   - EndTransaction (37) works at any proxy and after a restart, and waits for the broker's response.
+//   - ReceiveMessage (200050) needs no settings, decompresses bodies, and allows invisible times from 1 ms. A short
+//     deadline shortens the poll.
+//   - AckMessage (200051), ChangeInvisibleDuration (200053) and ForwardMessageToDeadLetterQueue (36, 200051) have
+//     handles of another format.
+//   - NotifyClientTermination (35) succeeds for unknown clients. Unfinished messages keep their attempt, except at
+//     Apache's brokers before 5.5.
+//   - SyncLiteSubscription uses 200071.
 func (p *Proxy) addMethods() {
 	const receive, telemetry = servicePath + "ReceiveMessage", servicePath + "Telemetry"
 	p.methods[receive] = flushable(buffered(connect.NewServerStreamHandler(receive, p.receiveMessage, handlerOptions())))

@@ -14,6 +14,8 @@ import (
 )
 
 // decodeMessage converts a record for a Telemetry command. Its content must not exceed maxBody.
+//
+// So larger messages are not passed on in transaction checks, or when a tool asks a client to consume one directly.
 func (p *Proxy) decodeMessage(record []byte) (*pb.Message, error) {
 	var r wire.Record
 	if _, err := wire.DecodeRecord(record, &r); err != nil {
@@ -27,6 +29,8 @@ func (p *Proxy) decodeMessage(record []byte) (*pb.Message, error) {
 }
 
 // toMessage converts a stored message, whose body is already decompressed.
+//
+// The clients for Go, Python and Node.js each expect CRC32 in another format, and take other messages for corrupted.
 func toMessage(r *wire.Record, body []byte, topic *pb.Resource) *pb.Message {
 	sum := md5.Sum(body) // the only digest that all clients print alike
 	sys := &pb.SystemProperties{
