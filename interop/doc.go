@@ -118,7 +118,7 @@
 // TestGRPC runs the official gRPC clients against rmqbroker. Each language has a driver: a process
 // that calls its client as lines of JSON tell it (see driverRequest). Scenarios and assertions exist
 // once, in Go. The test prints the matrix of clients and features, which must be that of
-// docs/compat/grpc.md. Select a part with -run TestGRPC/Java/Recall. TestApache runs Java's scenarios through
+// docs/broker/GRPC.md. Select a part with -run TestGRPC/Java/Recall. TestApache runs Java's scenarios through
 // "rmq proxy" in front of Apache 5.5.0, and TestAccessControl the one with credentials in front of 5.3.3.
 //
 // # Tools and controls
@@ -128,7 +128,7 @@
 // rmqbroker, and makes the push consumer handle single messages again.
 //
 // TestTools runs the commands of mqadmin 5.3.3 and 4.9.7 against rmqbroker, in one JVM per version
-// (testdata/mqadmin.txt), and checks their table in docs/compat/tools.md. It also makes the calls that the
+// (testdata/mqadmin.txt), and checks their table in docs/broker/COMPAT.md. It also makes the calls that the
 // pages of the RocketMQ dashboard make.
 //
 // Some pairings have Apache on both ends. They are controls: they show that the

@@ -18,7 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 )
 
-// A grpcLanguage is an official gRPC client, and a column of the matrix in docs/compat/grpc.md.
+// A grpcLanguage is an official gRPC client, and a column of the matrix in docs/broker/GRPC.md.
 type grpcLanguage struct {
 	name, version string
 	// command builds the driver and returns its command. TLS must trust the certificate in caFile.
@@ -81,10 +81,10 @@ func TestGRPC(t *testing.T) {
 	if t.Failed() || strings.Contains(flag.Lookup("test.run").Value.String(), "/") {
 		return
 	}
-	page, err := os.ReadFile(filepath.Join("..", "docs", "compat", "grpc.md"))
+	page, err := os.ReadFile(filepath.Join("..", "docs", "broker", "GRPC.md"))
 	require.NoError(t, err)
 	if !strings.Contains(string(page), "\n\n"+matrix+"\n") {
-		t.Error("docs/compat/grpc.md has another matrix of gRPC clients; replace it with the printed one")
+		t.Error("docs/broker/GRPC.md has another matrix of gRPC clients; replace it with the printed one")
 	}
 }
 

@@ -104,10 +104,10 @@ func (s toolStep) check(t *testing.T, out string) {
 	}
 }
 
-// checkCommandTable compares the table in docs/compat/tools.md with the commands in mqadmin's help and
+// checkCommandTable compares the table in docs/broker/COMPAT.md with the commands in mqadmin's help and
 // with those that were run. It returns the number of commands.
 func checkCommandTable(t *testing.T, version, help string, works map[string]bool) int {
-	doc, err := os.ReadFile(filepath.Join("..", "docs", "compat", "tools.md"))
+	doc, err := os.ReadFile(filepath.Join("..", "docs", "broker", "COMPAT.md"))
 	require.NoError(t, err)
 	var offered, listed []string
 	for _, m := range regexp.MustCompile(`(?m)^   (\w+)`).FindAllStringSubmatch(help, -1) {
@@ -121,10 +121,10 @@ func checkCommandTable(t *testing.T, version, help string, works map[string]bool
 				continue
 			}
 			if ok, run := works[name]; !run || ok != (m[2] == "works") {
-				t.Errorf("docs/compat/tools.md says %q of %s; run: %t, works: %t", m[2], name, run, ok)
+				t.Errorf("docs/broker/COMPAT.md says %q of %s; run: %t, works: %t", m[2], name, run, ok)
 			}
 		}
 	}
-	assert.ElementsMatch(t, offered, listed, "the commands of mqadmin (A) and of docs/compat/tools.md (B)")
+	assert.ElementsMatch(t, offered, listed, "the commands of mqadmin (A) and of docs/broker/COMPAT.md (B)")
 	return len(offered)
 }

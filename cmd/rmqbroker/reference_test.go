@@ -18,8 +18,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
 )
 
-// docs/broker/KEYS.md is generated. The meanings of flags come from the help, and those of the broker's
-// keys from package config. The rest is in this file.
+// docs/broker/KEYS.md is generated. The meanings of the broker's keys come from package config. The rest is in
+// this file. Flags are only in the help.
 
 var update = flag.Bool("update", false, "rewrite "+referencePage)
 
@@ -48,14 +48,16 @@ func TestReferenceExplainsEveryKey(t *testing.T) {
 	require.Subset(t, keys, slices.Collect(maps.Keys(defaults)))
 }
 
-func TestReferenceExplainsEveryFlag(t *testing.T) {
+func TestHelpExplainsEveryFlag(t *testing.T) {
 	o, err := parse(nil, io.Discard)
 	require.NoError(t, err)
 	defined := []string{"h"}
 	o.flags.VisitAll(func(f *flag.Flag) { defined = append(defined, f.Name) })
+	_, list, _ := strings.Cut(mainHelp(), "\nFlags:\n")
+	list, _, _ = strings.Cut(list, "\n\n")
 	var explained []string
-	for _, row := range flagRows(mainHelp()) {
-		explained = append(explained, regexp.MustCompile(`\w[\w-]*`).FindString(row[0]))
+	for _, m := range regexp.MustCompile(`(?m)^  -(\w[\w-]*)`).FindAllStringSubmatch(list, -1) {
+		explained = append(explained, m[1])
 	}
 	require.ElementsMatch(t, defined, explained)
 }
@@ -75,7 +77,7 @@ func TestReferenceExplainsEveryVariable(t *testing.T) {
 }
 
 var variables = map[string]string{
-	namesrvVariable:  "name servers, separated by `;`; see `-n` in both tables of flags",
+	namesrvVariable:  "name servers, separated by `;`; see `-n` in the help",
 	"RMQ_ACCESS_KEY": "user of the commands `replicas`, `promote`, `group` and `health`",
 	"RMQ_SECRET_KEY": "password of that user",
 	"XDG_STATE_HOME": "if it is an absolute path, the default data directory is `rmqbroker` in it",
@@ -118,14 +120,14 @@ var defaults = map[string]string{
 	"brokerIP1":               "`bindAddress`; for `0.0.0.0` an address of the machine",
 	"brokerIP2":               "`brokerIP1`",
 	"namesrvAddr":             "its own name server; with this key, that needs `-namesrv-listen`",
-	storeKey:                  "see [Flags](#flags)",
+	storeKey:                  "see [above](#configuration-keys)",
 	"flushDiskType":           "`ASYNC_FLUSH`; for a member `SYNC_FLUSH`",
 	"haListenPort":            "`listenPort` + 1; none with access control",
 	"haMasterAddress":         "what the name servers say",
 	"dLegerGroup":             "`brokerName`",
 	"maxConnections":          "`50000`, or 3/4 of the limit of open files if that is less",
 	"maxNetworkMemory":        "1 GiB; half of that on 32-bit systems",
-	"maxFrameSize":            "16 MiB, or more if `maxMessageSize` needs it",
+	"maxFrameSize":            "16 MiB, or what `maxMessageSize` needs, up to 1/4 of `maxNetworkMemory`",
 	"metricsPromExporterHost": "`bindAddress`",
 
 	"authenticationEnabled": "`false`", "authorizationEnabled": "`false`", "aclEnable": "`false`",
@@ -153,20 +155,6 @@ func mainHelp() string {
 	return help.String()
 }
 
-// flagRows returns each flag in a help text, and its meaning.
-func flagRows(help string) (rows [][]string) {
-	_, list, _ := strings.Cut(help, "\nFlags:\n")
-	list, _, _ = strings.Cut(list, "\n\n")
-	for _, item := range strings.Split("\n"+list, "\n  -")[1:] {
-		name, meaning, _ := strings.Cut(item, "  ")
-		meaning = strings.Join(strings.Fields(meaning), " ")
-		meaning = regexp.MustCompile(`docs/(\w+/(\w+\.md))`).ReplaceAllString(meaning, "[$2](../$1)")
-		meaning = regexp.MustCompile(`(^| )(-[a-z][a-z-]*|\$\w+|http://\S*\w)`).ReplaceAllString(meaning, "$1`$2`")
-		rows = append(rows, []string{quoted("-" + name), meaning})
-	}
-	return rows
-}
-
 func quoted(s string) string {
 	if s == "" {
 		return ""
@@ -190,11 +178,14 @@ func keyTables() (text string) {
 		if rows[d.Section] == nil {
 			sections = append(sections, d.Section)
 		}
-		live := map[bool]string{true: "yes"}[d.Live]
-		rows[d.Section] = append(rows[d.Section], []string{quoted(d.Key), cmp.Or(defaults[d.Key], quoted(cfg.Get(d.Key))), live, d.Meaning})
+		key := quoted(d.Key)
+		if d.Live {
+			key += " (live)"
+		}
+		rows[d.Section] = append(rows[d.Section], []string{key, cmp.Or(defaults[d.Key], quoted(cfg.Get(d.Key))), d.Meaning})
 	}
 	for _, s := range sections {
-		text += "\n### " + s + "\n\n" + table(rows[s], "Key", "Default", "Live", "Meaning")
+		text += "\n## " + s + "\n\n" + table(rows[s], "Key", "Default", "Meaning")
 	}
 	return text
 }
@@ -213,52 +204,31 @@ func reference() string {
 	}
 	refused = append(refused, []string{quoted(commitLogKey), "`commitlog` in `storePathRootDir`", "the commit log is always there"})
 	return fmt.Sprintf(strings.ReplaceAll(referenceText, "''", "`"), updateCommand,
-		table(flagRows(mainHelp()), "Flag", "Meaning"),
-		table(flagRows(remoteFlags), "Flag", "Meaning"),
-		table(flagRows(storeUsage), "Flag", "Meaning"),
-		table(environment, "Variable", "Meaning"),
 		keyTables(),
-		table(refused, "Key", "Accepted", "Why"))
+		table(refused, "Key", "Accepted", "Why"),
+		table(environment, "Variable", "Meaning"))
 }
 
 // In referenceText, a pair of apostrophes stands for a backquote.
 const referenceText = `<!-- Generated; do not edit. To update: %s -->
 
-# Flags and keys of rmqbroker
+# Configuration keys
 
-''rmqbroker'' runs a broker and, by default, a name server. The name server, the gRPC service and the console have no keys
-of their own: flags configure them. The name server and the gRPC service share the broker's TLS settings, users,
+''rmqbroker -c FILE'' reads lines of ''key=value'', as in Apache's ''broker.conf''. Flags take precedence; ''rmqbroker -h'' lists
+them. The name server and the gRPC service have no keys of their own, and share the broker's TLS settings, users,
 ''maxConnections'' and ''maxNetworkMemory''.
 
-## Flags
-
+* Numbers have no unit after them. For most sizes and times, 0 selects the default.
+* Keys marked "live" can [change while the broker runs](OPERATIONS.md#settings).
+* A member is a broker of an [elected group](ELECTED.md). It ignores the keys that set a role.
+* The default data directory is ''~/.local/state/rmqbroker''. On macOS it is ''~/Library/Application Support/rmqbroker'', and
+  on Windows ''%%AppData%%\rmqbroker''.
 %s
-The default data directory is ''~/.local/state/rmqbroker''. On macOS it is ''~/Library/Application Support/rmqbroker'', and
-on Windows ''%%AppData%%\rmqbroker''.
+## Keys of unsupported features
 
-### replicas, promote, group and health
-
-%s
-### store
-
-All but ''-c'' are for ''store dump''.
+With any other value, ''rmqbroker'' does not start.
 
 %s
 ## Environment variables
-
-%s
-## Configuration keys
-
-''-c FILE'' reads lines of ''key=value'', as in Apache's ''broker.conf''. Numbers have no unit after them. For most sizes and
-times, 0 selects the default. Unknown keys cause a warning; a misspelt key on which security or durability depends
-prevents the start.
-
-**Live** keys can change while the broker runs, with ''rmq cluster config set BROKER KEY=VALUE'' or ''mqadmin updateBrokerConfig''. The change
-lasts until the next restart, because ''rmqbroker'' never writes the file. A **member** is a broker of an elected group;
-elections decide its role, so it ignores the keys for that.
-%s
-### Keys of unsupported features
-
-With any other value, ''rmqbroker'' does not start.
 
 %s`

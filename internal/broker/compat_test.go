@@ -11,14 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCompatListsWhatIsServed compares the table in docs/compat/requests.md with the requests
+// TestCompatListsWhatIsServed compares the table in docs/broker/COMPAT.md with the requests
 // that the broker serves.
 func TestCompatListsWhatIsServed(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/compat/requests.md")
+	doc, err := os.ReadFile("../../docs/broker/COMPAT.md")
 	require.NoError(t, err)
-	_, table, ok := strings.Cut(string(doc), "\n## Broker\n")
+	_, table, ok := strings.Cut(string(doc), "\n### Requests to the broker\n")
 	require.True(t, ok)
-	table, _, ok = strings.Cut(table, "\n### ")
+	table, _, ok = strings.Cut(table, "\n## ")
 	require.True(t, ok)
 	var listed []int32
 	for line := range strings.Lines(table) {

@@ -14,12 +14,20 @@ type served struct {
 	serve remoting.Handler
 }
 
-// routes lists the requests that the broker serves; see docs/compat/requests.md. The fast
+// routes lists the requests that the broker serves; see docs/broker/COMPAT.md. The fast
 // port does not serve all of them (listen.go). Handlers on the connection's reader must not
 // wait for anything. Workers run those that read cold data, write files or build large
 // answers. Requests that only a master serves are wrapped in asMaster; a slave refuses them, and
 // serves all others. Other request codes are answered with code 3, as by Apache. Each request also
 // needs a rule in package acl.
+//
+// Not served are controller mode (906, 908, 1001 to 1013), RocksDB stores (354, 355, 200056), other queries about
+// lite topics (200074, 200075, 200077 to 200079), static topics, containers and cold-data control (513, 902, 903,
+// 2001 to 2004), and QUERY_CORRECTION_OFFSET (308), which no tool sends.
+//
+// A response has the header encoding of its request, and version 479 (V5_3_3). The broker itself sends 39, 40, 220,
+// 221, 307, 309, 326 and 200073 to clients, 103 to 106 to name servers, and 905 to its slaves when it becomes the
+// master.
 func (b *Broker) routes() []served {
 	reader, worker, asMaster := remoting.OnReader(), remoting.OnWorkers(b.workers), b.asMaster
 	updateOffset := b.handleUpdateOffset

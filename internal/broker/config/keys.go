@@ -40,7 +40,7 @@ func sections() []section {
 			{setting{"brokerIP1", func(c *Config) string { h, _, _ := net.SplitHostPort(c.AdvertiseAddr); return h }, setHost((*Config).advertise)},
 				"host under which clients reach the broker"},
 			{text("regionId", func(c *Config) *string { return &c.Region }),
-				"region that answers and stored messages name"},
+				"region named in responses and stored messages"},
 		}},
 		{"Name servers", []described{
 			{setting{"namesrvAddr", func(c *Config) string { return strings.Join(c.NameServers, ";") }, func(c *Config, v string) error {
@@ -271,10 +271,12 @@ func sections() []section {
 				"an empty slave begins with the master's last file; `false` copies the whole log"},
 			{number("inSyncReplicas", func(c *Config) *int { return &c.InSyncReplicas }),
 				"brokers, including itself, that a `SYNC_MASTER` waits for; 0: one slave, as in Apache 4.9"},
+			// Unlike in Apache, this needs no enableSlaveActingMaster. Below minInSyncReplicas, a message is
+			// stored and gets code 12.
 			{boolean("enableAutoInSyncReplicas", func(c *Config) *bool { return &c.AutoInSync }),
 				"lower that number to the brokers within `haMaxGapNotInSync`"},
 			{atLeast(1, "minInSyncReplicas", func(c *Config) *int { return &c.MinInSyncReplicas }),
-				"but not below this"},
+				"lowest number that `enableAutoInSyncReplicas` may choose"},
 			{millis("slaveTimeout", func(c *Config) *time.Duration { return &c.SlaveTimeout }),
 				"ms that a `SYNC_MASTER` waits for slaves"},
 			{number("haMaxGapNotInSync", func(c *Config) *int64 { return &c.MaxReplicaLag }),
@@ -311,13 +313,13 @@ func sections() []section {
 			{atLeast(64<<20, "maxNetworkMemory", func(c *Config) *int64 { return &c.Limits.Memory }),
 				"most bytes of their buffers and unanswered requests; at least 64 MiB"},
 			{atLeast(1<<20, "maxFrameSize", func(c *Config) *int { return &c.MaxFrame }),
-				"most bytes of a request or response; at least 1 MiB"},
+				"most bytes of a request or response; at least 1 MiB; clients have their own limit"},
 			{setting{"serverChannelMaxIdleTimeSeconds", func(c *Config) string { return strconv.Itoa(int(c.IdleTimeout / time.Second)) }, func(c *Config, v string) error {
 				n, err := strconv.Atoi(v)
 				c.IdleTimeout = time.Duration(n) * time.Second
 				return err
 			}},
-				"seconds without traffic after which the broker closes a connection"},
+				"seconds after which a silent connection, or one with an incomplete frame, is closed"},
 			{millis("channelExpiredTimeout", func(c *Config) *time.Duration { return &c.ClientExpiry }),
 				"ms without a heartbeat after which a client is disconnected"},
 			{text("configBlackList", func(c *Config) *string { return &c.FixedKeys }),
