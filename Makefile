@@ -60,7 +60,7 @@ dist-test: ## check the archives in dist/, and send a message with the programs 
 
 .PHONY: dist-files
 dist-files:
-	@command -v $(firstword $(GORELEASER)) >/dev/null || { echo "GoReleaser 2.11 or later is missing; see docs/reference/INSTALL.md" >&2; exit 1; }
+	@command -v $(firstword $(GORELEASER)) >/dev/null || { echo "GoReleaser 2.11 or later is missing; see CONTRIBUTING.md" >&2; exit 1; }
 	@rm -rf bin/dist && mkdir -p bin/dist/completions
 	GO=$(GO) tools/licenses bin/dist/licenses ./cmd/rmq ./cmd/rmqbroker
 	$(GO) build -o $(BIN)/rmq ./cmd/rmq
@@ -118,10 +118,14 @@ SCRIPTS ?= 2000
 model: ## SCRIPTS random scripts from SEED that mix all ways to send and kinds of consumer with faults, judged by a ledger
 	$(GO) test -count=1 -timeout 0 -run TestModel ./interop -rapid.seed $(SEED) -rapid.checks $(SCRIPTS)
 
+# Runs a measurement, and keeps its output in bench/results if it succeeds.
+save = mkdir -p $(BIN) && echo "make $@, on $$(date -u +%F) at commit $$(git rev-parse --short HEAD)" > $(BIN)/$(1) && \
+	{ $(2) >> $(BIN)/$(1); status=$$?; cat $(BIN)/$(1); [ $$status = 0 ] && mv $(BIN)/$(1) bench/results/; }
+
 RUNS ?= 100
 .PHONY: failover-times
 failover-times: ## time from kill -9, SIGSTOP and handover of a leader to the next acknowledged send, RUNS times each; needs idle Linux
-	$(GO) -C internal/test/chaos test -timeout 0 -run TestFailoverTimes -runs $(RUNS)
+	@$(call save,failover.txt,$(GO) -C internal/test/chaos test -timeout 0 -run TestFailoverTimes -runs $(RUNS))
 
 .PHONY: hostile
 hostile: ## latency of a client and memory of rmqbroker under attacks (ATTACK=name or all); needs idle Linux and ulimit -n 20000; 2 minutes
@@ -158,7 +162,7 @@ sql-kill: ## ORDERS orders on each database at rmqbroker and at APACHE, with kil
 
 .PHONY: bench-sql
 bench-sql: ## inbox, relay and latency of sqlmq on PostgreSQL, also with a million rows; needs an idle machine; about 10 minutes
-	REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -timeout 0 -run TestSpeed -rounds 5
+	@$(call save,sql.txt,REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -timeout 0 -run TestSpeed -rounds 5)
 
 .PHONY: browser
 browser: ## test the web console and the guide to lite topics in CHROMIUM; saves screenshots if SHOTS names a directory

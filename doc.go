@@ -1,21 +1,34 @@
-// Package rocketmq is a client for Apache RocketMQ 4.9 and 5.x. It speaks the remoting
-// protocol, and with package grpcmq also gRPC.
+// Package rocketmq is a client for Apache RocketMQ 4.9 and 5.x.
 //
-// This package has what the others share: [Client], which represents a cluster,
-// messages, errors and hooks. Producers and consumers are in packages of their own and
-// are built on a Client:
+// Start with a [Client], which stands for a cluster and owns the connections. Producers and
+// consumers are built on it:
 //
-//	cl, err := rocketmq.NewClient(rocketmq.WithNameServers("127.0.0.1:9876"))
+//	client, err := rocketmq.NewClient(rocketmq.WithNameServers("127.0.0.1:9876"))
 //	if err != nil {
 //		return err
 //	}
-//	defer cl.Close(context.Background())
+//	defer client.Close(ctx)
 //
-//	p, err := producer.New(cl)
+//	p, err := producer.New(client)
 //	if err != nil {
 //		return err
 //	}
-//	res, err := p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte("hello")})
+//	_, err = p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte("order 1001")})
+//
+// This package also has what the others share: the [Message] that you send, the [MessageView] that
+// you receive, errors and hooks.
+//
+// # Where to go next
+//
+//   - [github.com/gorocketmq/rocketmq/producer] sends messages.
+//   - [github.com/gorocketmq/rocketmq/consumer] receives them.
+//   - [github.com/gorocketmq/rocketmq/sqlmq] and [github.com/gorocketmq/rocketmq/txn] tie them to the
+//     transactions of your database.
+//   - [github.com/gorocketmq/rocketmq/testbroker] runs a cluster inside a test.
+//   - [github.com/gorocketmq/rocketmq/admin] manages topics, groups and offsets.
+//   - [github.com/gorocketmq/rocketmq/grpcmq] adds gRPC, for Apache's proxy and cloud services.
+//
+// If RocketMQ is new to you, read docs/CONCEPTS.md, the first of six guides.
 //
 // # Conventions
 //

@@ -34,6 +34,51 @@ func sendOrder(ctx context.Context, client *rocketmq.Client) error {
 	return err
 }
 
+// One client sends a message and receives it.
+func ExampleNewClient() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	cluster := must(testbroker.Start(ctx, testbroker.Topic("orders", 4))) // or an Apache RocketMQ cluster
+	defer func() { _ = cluster.Close(ctx) }()
+
+	client := must(rocketmq.NewClient(rocketmq.WithNameServers(cluster.NameServers()...)))
+	defer func() { _ = client.Close(ctx) }()
+
+	p := must(producer.New(client))
+	must(p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte("order 1001")}))
+
+	handler := consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+		fmt.Printf("received %s\n", m.Body)
+		stop() // a service would go on
+		return nil
+	})
+	c := must(consumer.NewPush(client, "billing",
+		consumer.Subscribe("orders", selector.All(), handler), consumer.StartFrom(rocketmq.Earliest())))
+	if err := c.Run(ctx); err != nil {
+		fmt.Println(err)
+	}
+	// Output: received order 1001
+}
+
+// Only the topic and the body are required.
+func ExampleMessage() {
+	m := &rocketmq.Message{
+		Topic:       "orders",
+		Body:        []byte("2 books"),
+		Tag:         "paid",                            // consumers can filter by it
+		ShardingKey: "customer-7",                      // messages with the same one stay in order
+		Keys:        []string{"order-1001"},            // operators can search for them
+		Properties:  map[string]string{"region": "eu"}, // your own headers
+	}
+	fmt.Println(m.Validate())
+
+	m.Body = nil
+	fmt.Println(errors.Is(m.Validate(), rocketmq.ErrInvalidMessage))
+	// Output:
+	// <nil>
+	// true
+}
+
 // NewClient does no I/O. Ping checks that a name server answers.
 func ExampleWithNameServers() {
 	ctx := context.Background()

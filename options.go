@@ -193,9 +193,11 @@ func WithMaxFrame(bytes int) Option { return func(c *config) { c.maxFrame = byte
 //
 // Queues take turns when the limit is reached. It can be exceeded by one pull response and one decompressed
 // body, so that a message of any size passes. What Poll has returned does not count.
+// With Go's default GOGC, garbage can take as much memory again.
 //
-// Messages of a paused queue and of a handler that hangs keep their memory. If such subscriptions fill the
-// limit, each of the others goes on within seconds with one response and one body at a time, beyond the limit.
+// A subscription that is paused, stuck or not polled keeps its messages, but leaves a quarter of the room to the
+// others. If several fill the limit, each of the others goes on within seconds with one response and one body at a
+// time, beyond the limit. The queues of one subscription share its room, so stuck ones that fill it hold up the rest.
 func WithCacheLimit(bytes int) Option { return func(c *config) { c.cacheLimit = bytes } }
 
 // minCacheLimit is the least value of [WithCacheLimit], besides 0.

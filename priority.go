@@ -21,7 +21,8 @@ type Priority struct {
 // chosen. So a topic has as many levels as each broker has queues. Only consumer.Pop and
 // consumer.Simple read them in order of priority, and only in topics with message.type=PRIORITY.
 // To keep that order, a Pop then makes one request at a time, for up to 32 messages.
-// Brokers before 5.4 store the priority and ignore it.
+// The order holds within each broker, and retries come last. A message without a priority goes to
+// any queue, and so gets any level. Brokers before 5.4 store the priority and ignore it.
 //
 // A message with a priority cannot have a sharding key or a delay, be a reply, or belong to a
 // transaction; the error is [ErrInvalidMessage]. It never shares a request with other messages.

@@ -31,10 +31,14 @@ type QueueOffset struct {
 // empty Broker stands for all brokers. An empty slice that is not nil, and the zero time, are
 // [rocketmq.ErrInvalidOption]: they are more likely mistakes than requests to move everything.
 //
-// ResetOffset returns when the brokers have stored the offsets; online members
-// continue there within seconds. A group that does not exist yet will start there,
+// ResetOffset returns when the brokers have stored the offsets. A group that does not exist yet will start there,
 // unless the brokers do not create groups (autoCreateSubscriptionGroup=false): then
 // the error has the code [rocketmq.CodeGroupNotExist].
+//
+// Members follow within 5 s, also if a queue is stuck, paused or not polled. At Apache 5.x, a queue without unfinished
+// messages can take 20 s. These brokers announce a reset once, possibly to a member that has just left, so after a
+// rebalance wait 20 s before you reset a running group. There, a consumer.Pop with InOrder repeats messages after a
+// reset into the compaction log.
 //
 // A group that follows lite topics is [rocketmq.ErrUnsupported]; use FollowFrom of consumer.Streams.
 //

@@ -25,8 +25,7 @@ func docsMain(args []string) error {
 		if errors.Is(err, fs.ErrNotExist) && !strings.Contains(page, beginMark(name)) {
 			continue
 		}
-		r.Table = figuresOnly(r.Table)
-		text := r.markdown()
+		text := r.published()
 		if errors.Is(err, fs.ErrNotExist) {
 			fmt.Printf("%s has no result in %s\n", name, args[0])
 			text = "Not measured.\n"
@@ -51,16 +50,24 @@ func docsMain(args []string) error {
 		os.WriteFile(filepath.Join(args[1], "images", "cpu.svg"), costs, 0o644))
 }
 
+// published returns a result as the page shows it.
+func (r *result) published() string {
+	machine, _, _ := strings.Cut(r.Machine, ";")
+	return fmt.Sprintf("`%s` at commit %s, on %s. Medians of %s. Other: %s.\n\n%s",
+		r.Command, r.Commit, machine, r.Method, r.Other, figuresOnly(r.Table))
+}
+
 // figuresOnly removes from a closing table what only developers need: the last two columns, with the
-// targets, and the rows for the broker's CPU time, which every row has.
+// targets, and the CPU times, which a chart shows.
 func figuresOnly(table string) string {
 	var b strings.Builder
 	for row := range strings.Lines(table) {
 		if strings.Contains(row, "| "+byBrokerCPU.unit+" |") {
 			continue
 		}
-		cells := strings.SplitAfter(row, "|") // the last one is the end of the line
-		b.WriteString(strings.Join(cells[:max(len(cells)-3, 0)], "") + "\n")
+		if cells := strings.SplitAfter(row, "|"); len(cells) > 7 { // the last one is the end of the line
+			b.WriteString(cells[0] + cells[1] + strings.Join(cells[4:len(cells)-3], "") + "\n")
+		}
 	}
 	return b.String()
 }

@@ -28,6 +28,13 @@
 // With -replicas (make bench-replicas) it measures masters with one slave: how much
 // waiting for the slave costs, what the slave needs, and how fast it catches up.
 //
+// -only selects workloads, and -cpuprofiles saves a profile of each load process. Such runs do not replace the
+// saved results, apart from the two cases above. compare.sh OLD NEW builds client and broker of two commits and
+// runs them in turns. It fails if a workload is slower in every round, and by more than 5 % in the median.
+//
+// Memory is used and freed before each measurement, because its first use is slow on a virtual machine. The CPU
+// time of servers is read in steps of 10 ms.
+//
 // "msg/s" is the rate in the measured window. "us CPU" is the user and system time
 // per message of the load process, and of the broker. "allocs" and "bytes" are the
 // heap allocations per message of the load process, and "writes" its write calls,

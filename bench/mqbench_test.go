@@ -148,10 +148,10 @@ func TestTable(t *testing.T) {
 	if got := table([]report{r}); !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%swant%s", got, want)
 	}
-	const published = `| workload | our us CPU/msg, client + broker | other's | unit | ours | other | ratio (min-max) |
-|---|--:|--:|---|--:|--:|--:|
-| w | 1 + 2 | 7 + 20 | msg/s | 900 | 200 | 5 (2-6) |
-| w | 1 + 2 | 7 + 20 | ms p99 | 3 | 6 | 0.5 (0.5-0.5) |
+	const published = `| workload | unit | ours | other | ratio (min-max) |
+|---|---|--:|--:|--:|
+| w | msg/s | 900 | 200 | 5 (2-6) |
+| w | ms p99 | 3 | 6 | 0.5 (0.5-0.5) |
 `
 	r.goals = r.goals[1:4]
 	if got := figuresOnly(table([]report{r})); got != published {

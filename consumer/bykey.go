@@ -13,13 +13,15 @@ import (
 // A message that fails or hangs holds back only its key. The other keys of its queue go on until
 // they are [Span] offsets ahead of it, or the cache is full ([CacheMessages], [CacheBytes]). Health
 // then shows [StateWaitingForKey]. The committed offset stays at the first unfinished message, so
-// after a crash the messages that were ahead are handled again, in the order of their keys.
+// after a crash the messages that were ahead are handled again, in the order of their keys. To keep a queue
+// going while a key is retried, set Span above the number of messages that the queue gets in that time, and
+// CacheMessages above the number that the key gets.
 //
-// When the consumer closes or gives up a queue, it first handles the messages before the last one
-// that has begun, so that the next owner repeats nothing. It starts such calls for three quarters of
+// Keys finish out of order, but a queue has one offset. So before the consumer closes or gives a queue away, it
+// finishes the messages that others have overtaken, and the next owner repeats nothing. It starts such calls for three quarters of
 // the drain timeout ([WithDrainTimeout]), or of the time that Close was given. It does not wait for
 // a paused topic, for a message that fails again at its fifth attempt or later, or through a pause
-// of more than a tenth of that time. The next owner then repeats the later messages.
+// of more than a tenth of that time. It then logs a warning, and the next owner repeats the later messages.
 //
 // Members with and without ByKey can share a group. It cannot be changed with Tune.
 func ByKey() SubscribeOption {

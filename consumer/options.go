@@ -217,6 +217,8 @@ func (c *config) duration(option string, d time.Duration) {
 // Brokers before 5.0 answer 0 for a young queue without an offset. With [rocketmq.StrictLatest]
 // and [rocketmq.AtTime] the consumer then looks into the broker's table of all offsets. If that is
 // refused, it starts at the beginning and logs a warning.
+//
+// To move a group that has offsets, use admin.Client.ResetOffset.
 func StartFrom(p rocketmq.Position) Option {
 	return option(func(c *config) {
 		switch p.Kind() {
@@ -265,10 +267,12 @@ func WithMaxAttempts(n int) RetryOption {
 // [rocketmq.MessageView.DeadLetterReason] returns. The default is true. Whoever may read the dead letters sees
 // the errors, so turn it off if they contain secrets. The reason of [Undecodable] is always stored.
 //
-// A reason needs a copy of the message that the consumer sends. If the broker refuses that, for example because of
-// its size, the dead letter has none. Nor has it if the group has another limit of attempts than 17 at a broker
-// that does not tell it: before 5.0, behind Apache's proxy, or without the right to read the group.
-// [WithMaxAttempts] avoids that.
+// To attach the error, the consumer must know which attempt is the last. Some clusters do not tell it: those before
+// 5.0, those behind Apache's proxy, and those where it may not read its group. It then assumes 17. If your
+// group has another limit, set [WithMaxAttempts].
+//
+// The consumer attaches the error to a copy of the message. If the broker refuses that copy, for example because of
+// its size, the dead letter has no reason.
 func WithDeadLetterReason(on bool) HandlerOption {
 	return option(func(c *config) { c.noReasons = !on })
 }

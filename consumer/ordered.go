@@ -26,7 +26,8 @@ import "github.com/gorocketmq/rocketmq"
 // So a handler that ignores the end of its context blocks the queue for other members,
 // too. If the lock is lost, because another member has it or it could not be renewed
 // for 40 s, the handler's context ends with [rocketmq.ErrRevoked]. The broker frees the
-// locks of a crashed member after 60 s.
+// locks of a crashed member after 60 s. A broker that restarts forgets its locks. If queues move at
+// that moment, two members can have one queue until the old owner has reconnected.
 //
 // At a gRPC port it works as a [Pop] with [InOrder] does; see package grpcmq.
 type Ordered struct{ member }

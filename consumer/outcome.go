@@ -138,7 +138,7 @@ func (e BatchError) Unwrap() []error {
 // batchResult is an error with a result for each message: a [BatchError], or what
 // [Acked] returns.
 type batchResult interface {
-	error
+	Error() string // if error were embedded, go doc would not list the constructors under their types
 	result(i int) consume.Outcome
 }
 

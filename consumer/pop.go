@@ -31,7 +31,23 @@ import (
 //   - While all calls are taken, it does not learn of new messages. If those calls hang, Health shows that in BusySince,
 //     but may not count them as stuck. rmq doctor does, because it asks the brokers.
 //
-// Topics with queue.type=BatchCQ are better read by Push; see [Simple.Receive].
+// One member can take [Concurrency] messages or more at once, so a small burst reaches only some members.
+// Apache's brokers limit an answer only by its number of messages, so a member asks for fewer after it has seen
+// large ones. If an answer exceeds rocketmq.WithMaxFrame all the same, its messages come again after the invisible
+// time, and get one more attempt. Topics with queue.type=BatchCQ are better read by Push; see [Simple.Receive].
+//
+// With Apache's access control, a member also needs Sub for the group GROUP_TOPIC, which is how those brokers name
+// its retries.
+//
+// # Sharing a group
+//
+// Java's members drop a message, without a dead letter, if it comes to them after more than their maxReconsumeTimes
+// retries. Set that above the attempts of your Go members, which warn if it is not.
+//
+// A Push cannot be in the group. To change from Push to Pop, stop all members first; offsets and pending retries
+// carry over. Apache's brokers with popConsumerKVServiceEnable would continue after the last message that was
+// pulled, handled or not, so a member that starts moves them back to the committed offsets. Where it cannot tell
+// that gap from one that POP has left, it logs a warning with the offsets to reset to.
 type Pop struct{ member }
 
 // NewPop returns a consumer for the client's cluster. It does no I/O; [Pop.Run] does. All invalid
@@ -78,7 +94,7 @@ func WithInvisible(d time.Duration) PopOption {
 // InOrder makes a [Pop] handle the messages of each queue one after the other, with the retries of
 // an [Ordered] consumer. A member gets up to 32 messages of a queue, and the broker gives nobody
 // further ones until these are done. Then any member can get the next. All members of the group
-// must use InOrder.
+// must use InOrder. Each counts the attempts of a message from 1.
 //
 // If the invisible time cannot be extended, the handler's context ends with [rocketmq.ErrRevoked]
 // shortly before another member can get the queue, and within seconds after a reset. A broker that restarts may forget who has it.

@@ -21,6 +21,38 @@ import (
 // MessageListenerConcurrently. All methods are safe for concurrent use.
 //
 // At a gRPC port it works as a [Pop] does; see package grpcmq.
+//
+// # Offsets
+//
+// A message is done when its handler has returned nil, or when the broker has stored it for a retry or as a
+// dead letter. A member commits the offset of the first message of a queue that is not done. When
+// the queue moves to another running member, the new owner waits until the previous
+// owner has committed: usually 100 ms, and up to 1 s while the offset still moves.
+//
+// Except behind a proxy, pulls carry offsets, too. A busy Apache broker can handle the last
+// pull after the last commit, so a few messages may be repeated even after a clean stop. A broker
+// that is killed may forget its last commits.
+//
+// # Master down
+//
+// While the master of a broker does not answer, members read from its replicas and commit
+// their offsets there, if the replicas allow it (slaveReadEnable=true). They return when the
+// master is back or another one appears. A replica may lack the newest messages; they are
+// delivered when the master is back. [Ordered], [Pop], [Streams] and [Simple] consumers wait for the master,
+// because it has the locks and the receipts. In a group that elects its master, replicas always
+// serve consumers, but offsets can only be committed to a master.
+//
+// # Rolling deployments
+//
+// Filters are not applied to retries: a message that has failed comes again even if the
+// group's filter has changed meanwhile, as in Java.
+//
+// A group has one retry topic for all its topics. While you replace members by a
+// version that subscribes to an additional topic, old members therefore receive retries
+// of that topic, too. They log a warning and return such a message to the group
+// with the usual delays. This does not count as an attempt and does not block other
+// messages. After 16 times, which takes almost five hours, the message goes to the
+// dead-letter topic.
 type Push struct{ member }
 
 // NewPush returns a consumer for the client's cluster. It does no I/O; [Push.Run] does.

@@ -52,12 +52,17 @@ type topicFilter struct {
 
 // Subscribe passes the messages of a topic that e selects to h. A consumer can have one
 // subscription for each topic. While it has none it is no member of its group; see
-// [Push.Subscribe]. All members of a group must have the same subscriptions, or messages
-// are lost; see the package documentation.
+// [Push.Subscribe].
+//
+// All members of a group must have the same subscriptions and the same [WithStrategy]. Otherwise messages
+// are lost: one goes to the member that owns its queue, and counts as consumed if that member does not
+// subscribe to it. Members compare themselves when the group or a route changes, at most once a minute. They log
+// a warning for these mistakes, for queues that nobody owns, and for clients with the same id.
 //
 // The topic can be %DLQ%group, the dead letters of a group. It does not exist before the
 // first one, unless it is created with package admin. Its messages have their original
-// Topic, and their Attempt continues the count of that group. If h fails, they are retried
+// Topic, except that those of a [Simple] may name a retry topic. Their Attempt is the broker's count, not the number
+// of calls. If h fails, they are retried
 // in this process, regardless of [WithMaxAttempts], and hold the offset of their queue
 // until h returns nil or skips them with [DeadLetter]. A [Push] waits 1 s, 5 s, 10 s, 30 s
 // and then a minute each time, or exactly as long as [RetryAfter] says.
@@ -78,8 +83,7 @@ func Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption
 
 // FromTopic makes a [LitePull] or [Simple] consumer receive the messages of a topic
 // that e selects. It can be given once for each topic. All members of a group must
-// have the same topics with the same expressions, or messages are lost; see the package
-// documentation.
+// have the same topics with the same expressions, or messages are lost; see [Subscribe].
 func FromTopic(topic string, e selector.Expr) TopicOption {
 	return option(func(c *config) {
 		c.checkTopic("FromTopic", topic, e, slices.ContainsFunc(c.topics, func(o topicFilter) bool { return o.topic == topic }))
@@ -123,7 +127,8 @@ func Batch(n int) SubscribeOption { return setting(func(s *consume.Settings) { s
 // CacheMessages is how many messages of each queue are kept in memory: those that were
 // pulled and are not done, or, with a [LitePull], not returned yet. The queue is not
 // pulled while it has more. The default is 1000; one pull may exceed it. Pulls that are sent ahead
-// count, too, so this is also the most that a queue delivers in one round trip to its broker.
+// count, too, so this is also the most that a queue delivers in one round trip to its broker. Raise it
+// if your brokers are far away.
 func CacheMessages(n int) CacheOption {
 	return setting(func(s *consume.Settings) { s.CacheMessages = n })
 }

@@ -1,7 +1,6 @@
 package docs_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -16,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -41,30 +39,12 @@ func TestByKey(t *testing.T) {
 	cluster, client := withMessages(t, "orders", "1001")
 	handler := succeed
 	c, err := consumer.NewOrdered(client, "billing",
-		consumer.Subscribe("orders", selector.All(), handler, consumer.ByKey(), consumer.Concurrency(256)),
+		consumer.Subscribe("orders", selector.All(), handler, consumer.ByKey()),
+		consumer.StartFrom(rocketmq.Earliest()),
 		consumer.WithBackoff(time.Second, time.Minute), consumer.WithMaxAttempts(10))
 	require.NoError(t, err)
 	cluster.Run(t, c)
 	require.NoError(t, cluster.WaitConsumed(t.Context(), "billing", "orders", 1))
-}
-
-func TestByKeyFunc(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		cluster := testbroker.New(t, testbroker.Topic("orders", 1), testbroker.Virtual())
-		client := cluster.Client(t)
-		_, err := newProducer(t, client).Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("x"), Properties: map[string]string{"order": "1001"}})
-		require.NoError(t, err)
-		byOrder := consumer.ByKeyFunc(func(m *rocketmq.MessageView) string {
-			return cmp.Or(m.ShardingKey, m.Properties.Get("order"))
-		})
-		fail := consumer.Each(func(context.Context, *rocketmq.MessageView) error { return errClosed })
-		stuck := make(chan rocketmq.StuckInfo, 1)
-		c, err := consumer.NewOrdered(client, "billing", consumer.Subscribe("orders", selector.All(), fail, byOrder),
-			consumer.WithBackoff(time.Second, time.Minute), consumer.OnStuck(func(s rocketmq.StuckInfo) { stuck <- s }))
-		require.NoError(t, err)
-		cluster.Run(t, c)
-		require.Equal(t, "1001", (<-stuck).Key)
-	})
 }
 
 func TestHealth(t *testing.T) {
@@ -126,7 +106,7 @@ func TestPush(t *testing.T) {
 			return charge(ctx, o.ID, o.Cents)
 		})
 		c, err := consumer.NewPush(client, "billing",
-			consumer.Subscribe("orders", selector.Tags("paid"), handler, consumer.Concurrency(8)),
+			consumer.Subscribe("orders", selector.Tags("paid"), handler),
 			consumer.StartFrom(rocketmq.Earliest()))
 		if err != nil {
 			return err
@@ -178,30 +158,6 @@ func TestRetries(t *testing.T) {
 	require.Equal(t, 1, cluster.Delayed())
 }
 
-func TestReadingDeadLetters(t *testing.T) {
-	cluster, client := withMessages(t, "orders", "order 1001")
-	ctx, handler := t.Context(), succeed
-	require.NoError(t, func() error {
-		err := admin.New(client).CreateTopic(ctx, admin.TopicConfig{Name: "%DLQ%billing", Queues: 1})
-		if err != nil {
-			return err
-		}
-		c, err := consumer.NewPush(client, "billing-audit",
-			consumer.Subscribe("%DLQ%billing", selector.All(), handler),
-			consumer.StartFrom(rocketmq.Earliest()))
-		if err == nil {
-			cluster.Run(t, c)
-		}
-		return err
-	}())
-
-	billing, err := consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(),
-		consumer.Each(func(context.Context, *rocketmq.MessageView) error { return consumer.DeadLetter(nil) })))
-	require.NoError(t, err)
-	cluster.Run(t, billing)
-	require.NoError(t, cluster.WaitConsumed(ctx, "billing-audit", "%DLQ%billing", 1))
-}
-
 func resize([]byte) error { return nil }
 
 func TestPOP(t *testing.T) {
@@ -246,4 +202,59 @@ func TestLitePull(t *testing.T) {
 		return nil
 	}(), errFull)
 	require.EqualValues(t, 1, cluster.Lag("archive", "orders"), "the failed message is not committed")
+}
+
+func TestCombine(t *testing.T) {
+	cluster, client := withMessages(t, "orders", "order 1001")
+	billing, err := consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), succeed))
+	require.NoError(t, err)
+	shipping, err := consumer.NewPush(client, "shipping", consumer.Subscribe("orders", selector.All(), succeed))
+	require.NoError(t, err)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	run := func() error {
+		return consumer.Combine(billing, shipping).Run(ctx)
+	}
+	done := make(chan error, 1)
+	go func() { done <- run() }()
+	require.NoError(t, cluster.WaitConsumed(ctx, "billing", "orders", 1))
+	require.NoError(t, cluster.WaitConsumed(ctx, "shipping", "orders", 1))
+	stop()
+	require.NoError(t, <-done)
+}
+
+func TestHandlerForBatches(t *testing.T) {
+	cluster, client := withMessages(t, "orders", "1001", "1002", "1003")
+	sizes := make(chan int, 3)
+	insertAll := func(_ context.Context, msgs []*rocketmq.MessageView) error {
+		sizes <- len(msgs)
+		return nil
+	}
+	handler := consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+		return insertAll(ctx, msgs)
+	})
+	c, err := consumer.NewPush(client, "archive",
+		consumer.Subscribe("orders", selector.All(), handler, consumer.Batch(32), consumer.Rate(5000)))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+	require.Equal(t, 3, <-sizes)
+}
+
+func TestBroadcast(t *testing.T) {
+	cluster, client := withMessages(t, "prices", "old")
+	got := make(chan string, 4)
+	handler := consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+		got <- string(m.Body)
+		return nil
+	})
+	for _, client := range []*rocketmq.Client{client, cluster.Client(t)} {
+		c, err := consumer.NewPush(client, "price-cache",
+			consumer.Subscribe("prices", selector.All(), handler),
+			consumer.Broadcast(consumer.MemoryOffsets()), consumer.StartFrom(rocketmq.StrictLatest()))
+		require.NoError(t, err)
+		cluster.Run(t, c)
+	}
+	_, err := newProducer(t, client).Send(t.Context(), &rocketmq.Message{Topic: "prices", Body: []byte("new")})
+	require.NoError(t, err)
+	require.Equal(t, []string{"new", "new"}, []string{<-got, <-got})
 }

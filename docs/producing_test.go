@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -26,7 +29,7 @@ func TestFirstSend(t *testing.T) {
 	namesrv := cluster.NameServers()[0]
 	require.NoError(t, admin.New(cluster.Client(t)).CreateTopic(ctx, admin.TopicConfig{Name: "orders", Queues: 4}))
 	require.NoError(t, func() error {
-		client, err := rocketmq.NewClient(rocketmq.WithNameServers(namesrv)) // such as "10.0.0.1:9876"
+		client, err := rocketmq.NewClient(rocketmq.WithNameServers(namesrv)) // such as "127.0.0.1:9876"
 		if err != nil {
 			return err
 		}
@@ -129,6 +132,19 @@ func TestShardingKey(t *testing.T) {
 	require.Equal(t, stored[0].Queue, stored[1].Queue)
 }
 
+func TestSelector(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Topic("orders", 2))
+	client := cluster.Client(t)
+	p, err := producer.New(client, producer.WithSelector(selector.MachineRoom("east")))
+	require.NoError(t, err)
+	for range 2 {
+		_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "orders", ShardingKey: "order-1001", Body: []byte("paid")})
+		require.NoError(t, err)
+	}
+	stored := cluster.Messages("orders")
+	require.NotEqual(t, stored[0].Queue, stored[1].Queue, "it ignores the key")
+}
+
 func TestDelay(t *testing.T) {
 	cluster := testbroker.New(t, testbroker.Topic("reminders", 4), testbroker.ManualClock(time.Time{}))
 	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
@@ -151,4 +167,35 @@ func TestPriority(t *testing.T) {
 	_, err := p.Send(ctx, &rocketmq.Message{Topic: "jobs", Priority: rocketmq.PriorityLevel(3), Body: []byte("refund order 1001")})
 	require.NoError(t, err)
 	require.Equal(t, 3, cluster.Messages("jobs")[0].Queue.ID)
+}
+
+func TestRequest(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Topic("prices", 1))
+	ctx, p, other := t.Context(), newProducer(t, cluster.Client(t)), cluster.Client(t)
+	prices := newProducer(t, other)
+	c, err := consumer.NewPush(other, "prices", consumer.Subscribe("prices", selector.All(),
+		consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+			answer, err := rocketmq.NewReply(m, []byte("4200"))
+			if err != nil {
+				return err
+			}
+			_, err = prices.Send(ctx, answer)
+			return err
+		})))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+
+	reply, err := p.Request(ctx, &rocketmq.Message{Topic: "prices", Body: []byte("book-17")})
+	require.NoError(t, err)
+	require.Equal(t, "4200", string(reply.Body))
+}
+
+func TestProductionClient(t *testing.T) {
+	const password = "secret"
+	client, err := rocketmq.NewClient(
+		rocketmq.WithNameServers("ns1.example.com:9876", "ns2.example.com:9876"),
+		rocketmq.WithCredentials(rocketmq.StaticCredentials("shop", password)),
+		rocketmq.WithTLS(nil), // trusts the system's certificate authorities
+	)
+	closeClient(t, client, err)
 }

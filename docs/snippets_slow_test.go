@@ -16,23 +16,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCompleteFiles compiles the blocks that are complete files, and runs those that are tests.
+// TestCompleteFiles runs the blocks that are complete files of tests.
 func TestCompleteFiles(t *testing.T) {
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
-	var programs, official []string
 	for _, code := range completeFiles(t) {
-		switch {
-		case strings.Contains(code, "\nfunc Test"):
-			runTests(t, root, code)
-		case strings.Contains(code, `"github.com/apache/rocketmq-client-go`):
-			official = append(official, code)
-		default:
-			programs = append(programs, code)
-		}
+		runTests(t, root, code)
 	}
-	compilePrograms(t, root, programs)
-	compilePrograms(t, filepath.Join(root, "bench"), official) // the module that has the official client
 }
 
 // overlay makes the go command see files below root that are not written there.
@@ -49,22 +39,6 @@ func overlay(t *testing.T, root string, files map[string]string) (flag string) {
 	file := filepath.Join(dir, "overlay.json")
 	require.NoError(t, os.WriteFile(file, plan, 0o600))
 	return "-overlay=" + file
-}
-
-// compilePrograms compiles programs, each as a package of its own, without linking them.
-func compilePrograms(t *testing.T, root string, programs []string) {
-	t.Helper()
-	require.NotEmpty(t, programs)
-	files, packages := map[string]string{}, []string{}
-	for i, code := range programs {
-		dir := fmt.Sprintf("snippet%d", i)
-		files[dir+"/main.go"] = code
-		packages = append(packages, "./"+dir)
-	}
-	cmd := exec.Command("go", append([]string{"list", "-export", overlay(t, root, files)}, packages...)...)
-	cmd.Dir = root
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s\n%s", strings.Join(programs, "\n\n"), out)
 }
 
 // runTests runs the tests of files that form a package.

@@ -49,17 +49,17 @@ func read(t *testing.T, pattern string) (out string) {
 }
 
 // completeFiles returns the Go blocks of the pages that are in no tested file, apart from
-// their indentation. Each of them must be a complete file.
+// their indentation. Each of them must be a complete file of tests.
 func completeFiles(t *testing.T) (files []string) {
 	t.Helper()
 	tested := read(t, "testbroker/recipes_test.go") + read(t, "docs/*_test.go") + read(t, "examples/hello/main.go") + read(t, "examples/streams/*.go") +
-		read(t, "internal/test/sqlmqtest/guide_test.go") + read(t, "internal/test/sqlmqtest/chaos_test.go")
+		read(t, "internal/test/sqlmqtest/guide_test.go")
 	tested = indented.ReplaceAllString(tested, "")
 	for name, text := range pages(t) {
 		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
 			switch code := m[1]; {
 			case strings.Contains(tested, indented.ReplaceAllString(code, "")+"\n"):
-			case strings.HasPrefix(code, "package "):
+			case strings.HasPrefix(code, "package ") && strings.Contains(code, "\nfunc Test"):
 				files = append(files, code)
 			default:
 				t.Errorf("%s: this is in no file of tests:\n%s", name, code)
@@ -70,16 +70,17 @@ func completeFiles(t *testing.T) (files []string) {
 }
 
 // TestSnippets checks that each Go block on the pages for users is a part of a file that is
-// tested, or a complete file. TestCompleteFiles, with the build tag slow, compiles those.
+// tested, or a complete file. TestCompleteFiles, with the build tag slow, runs those.
 func TestSnippets(t *testing.T) {
 	require.NotEmpty(t, completeFiles(t))
 	all := pages(t)
-	for _, name := range []string{"README.md", "docs/PRODUCING.md", "docs/CONSUMING.md", "docs/TRANSACTIONS.md", "docs/DATABASE.md", "docs/TESTING.md"} {
+	for _, name := range []string{"README.md", "docs/PRODUCING.md", "docs/CONSUMING.md", "docs/TRANSACTIONS.md", "docs/TESTING.md"} {
 		require.Regexp(t, goBlock, all[name], name)
 	}
 	for line := range strings.Lines(read(t, "testbroker/recipes_test.go")) {
-		if strings.HasPrefix(line, "func Test") {
-			require.Equal(t, 1, strings.Count(all["docs/TESTING.md"], line), "docs/TESTING.md shows each recipe once")
+		if name, _, _ := strings.Cut(strings.TrimPrefix(line, "func "), "("); strings.HasPrefix(line, "func Test") {
+			n := strings.Count(all["docs/TESTING.md"], line) + strings.Count(all["docs/reference/TESTBROKER.md"], "`"+name+"`")
+			require.Equal(t, 1, n, "the guide shows %s, or the reference lists it", name)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 // Shop stands in for a database with a table of outcomes, which admits one row for each id.
 type Shop struct{ outcomes sync.Map }
 
+// insertOrder stands for your transaction. It writes the outcome together with the order.
 func (s *Shop) insertOrder(_ context.Context, txID, order string) error {
 	if _, exists := s.outcomes.LoadOrStore(txID, txn.Commit); exists {
 		return errors.New("a check has aborted order " + order)
@@ -24,6 +25,7 @@ func (s *Shop) insertOrder(_ context.Context, txID, order string) error {
 	return nil
 }
 
+// check writes Rollback unless there is an outcome, and returns the one that is there then.
 func (s *Shop) check(_ context.Context, half *rocketmq.MessageView) (txn.State, error) {
 	outcome, _ := s.outcomes.LoadOrStore(half.TransactionID, txn.Rollback)
 	return outcome.(txn.State), nil
@@ -52,22 +54,6 @@ func TestTransactionSend(t *testing.T) {
 		return txn.Commit, nil
 	})
 	require.NoError(t, err)
-	require.Len(t, cluster.Messages("orders"), 1)
-}
-
-func TestTransactionBegin(t *testing.T) {
-	cluster, shop, p := newShop(t)
-	ctx, message := t.Context(), placed("1001")
-	require.NoError(t, func() error {
-		tx, err := p.Begin(ctx, message)
-		if err != nil {
-			return err
-		}
-		if err := shop.insertOrder(ctx, tx.ID, "1001"); err != nil {
-			return err // a check will decide
-		}
-		return tx.Commit(ctx)
-	}())
 	require.Len(t, cluster.Messages("orders"), 1)
 }
 

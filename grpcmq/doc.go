@@ -6,6 +6,9 @@
 // Programs that do not import this package contain neither protobuf nor HTTP/2. TLS is off unless the client has
 // [rocketmq.WithTLS].
 //
+// If you can reach the name servers, you do not need this package. docs/reference/DEPLOYMENTS.md helps you choose
+// an address. The rest of this comment lists what differs over gRPC.
+//
 // # At a port with both protocols
 //
 // Behind the proxy's port 8080, consumer.Pop, consumer.Streams and consumer.Simple use gRPC. So do transactions, which makes their

@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"cmp"
 	"bytes"
 	"context"
 	"crypto/rand"
@@ -141,21 +142,28 @@ func (p feature) try(t *testing.T, d *deployment) (cell string) {
 	return cell
 }
 
-// documented returns a cell of the table, "" if it has none.
+// documented returns what the page says of a feature at a deployment, "" if it has no such column. A feature
+// without a row, such as "`Pop` extends ...", has the cell of the name that it begins with, and otherwise must work.
 func documented(t tester, row, column string) string {
 	page, err := os.ReadFile(deploymentsPage)
 	require.NoError(t, err)
-	at := -1
+	at, rows := -1, map[string]string{}
 	for line := range strings.Lines(string(page)) {
 		cells := strings.Split(strings.Trim(line, "| \r\n"), " | ")
 		switch {
 		case cells[0] == "Feature":
 			at = slices.Index(cells, column)
-		case cells[0] == row && at >= 0 && at < len(cells):
-			return cells[at]
+		case !strings.HasPrefix(line, "|"):
+			at = -1
+		case at >= 0 && at < len(cells):
+			rows[cells[0]] = cells[at]
 		}
 	}
-	return ""
+	if len(rows) == 0 {
+		return ""
+	}
+	name, _, _ := strings.Cut(row, " ")
+	return cmp.Or(rows[row], rows[strings.TrimSuffix(name, ":")], kept)
 }
 
 // tester is what *testing.T and *rapid.T have in common.

@@ -183,18 +183,15 @@ func cells(t tester, d *deployment, conditions []condition) (all []cell) {
 func markdown(promises []*pathPromise, paths []*path) string {
 	var table, notes strings.Builder
 	var reasons []string
-	table.WriteString("| Promise |")
-	for _, on := range paths {
-		fmt.Fprintf(&table, " %s |", on.name)
-	}
-	fmt.Fprintf(&table, "\n|%s\n", strings.Repeat("---|", 1+len(paths)))
+	table.WriteString("| Promise | Exceptions |\n|---|---|\n")
 	for _, p := range promises {
 		fmt.Fprintf(&table, "| %s", p.text)
 		if p.needs.text != "" {
 			fmt.Fprintf(&table, " (%s)", p.needs.text)
 		}
+		var verdicts []string
+		names := map[string][]string{} // of the paths that have a verdict
 		for _, on := range paths {
-			var limits []string
 			for _, e := range p.exemptions(on) {
 				reason := fmt.Sprintf("`%s`: %q", e.comment, e.says)
 				if !slices.Contains(reasons, reason) {
@@ -202,11 +199,29 @@ func markdown(promises []*pathPromise, paths []*path) string {
 					fmt.Fprintf(&notes, "%d. %s\n", len(reasons), reason)
 				}
 				verdict := map[bool]string{false: refused, true: limited}[e.partial]
-				limits = append(limits, fmt.Sprintf("%s (%d)", strings.TrimSpace(verdict+" "+e.at.text), 1+slices.Index(reasons, reason)))
+				verdict = fmt.Sprintf("%s (%d)", strings.TrimSpace(verdict+" "+e.at.text), 1+slices.Index(reasons, reason))
+				if names[verdict] == nil {
+					verdicts = append(verdicts, verdict)
+				}
+				names[verdict] = append(names[verdict], on.name)
 			}
-			fmt.Fprintf(&table, " | %s", cmp.Or(strings.Join(limits, ", "), kept))
 		}
-		table.WriteString(" |\n")
+		for i, verdict := range verdicts {
+			verdicts[i] = pathsInWords(names[verdict], paths) + ": " + verdict
+		}
+		fmt.Fprintf(&table, " | %s |\n", cmp.Or(strings.Join(verdicts, "; "), "none"))
 	}
 	return table.String() + "\n" + notes.String()
+}
+
+// pathsInWords lists some of the paths by their names, or by the one that is left out.
+func pathsInWords(names []string, paths []*path) string {
+	others := slices.DeleteFunc(slices.Clone(paths), func(on *path) bool { return slices.Contains(names, on.name) })
+	switch len(others) {
+	case 0:
+		return "all"
+	case 1:
+		return "all but " + others[0].name
+	}
+	return strings.Join(names, ", ")
 }

@@ -11,11 +11,11 @@ import (
 
 // SendBatch sends messages of one topic in as few requests as possible, one after
 // another. A request can have up to 4 MiB of messages ([WithMaxBody]). Consumers
-// receive the messages as if they had been sent individually, but bodies are not
-// compressed. The timeouts apply to each request.
+// receive the messages as if they had been sent individually. Bodies that share a request
+// are not compressed. The timeouts apply to each request.
 //
 // A request that the broker refuses as too large or invalid is divided, and the first message
-// may take a request of its own; see Batches in the package comment. So a batch is not atomic.
+// may take a request of its own; see [WithAutoBatch]. So a batch is not atomic.
 // Delayed messages and replies, which brokers do not take in a batch, each have a request, too.
 //
 // The messages of a request are stored in one queue, one after another. Messages with a

@@ -224,8 +224,8 @@ func (c Codec) flag() int32 {
 
 // WithCompression sets the format in which large bodies are compressed: [ZLIB] by
 // default, [NoCompression] to turn compression off. A body that compression would not
-// make smaller is sent as it is, and so are the batches of [Producer.SendBatch] and
-// [WithLinger]. The message itself is not changed.
+// make smaller is sent as it is, and so are bodies that share a request through
+// [Producer.SendBatch] or [WithLinger]. The message itself is not changed.
 func WithCompression(codec Codec) Option { return func(c *config) { c.codec = codec } }
 
 // WithCompressionLevel sets the compression level: from 1 to 9 for ZLIB (5 by default),
@@ -241,7 +241,8 @@ func WithCompressionThreshold(bytes int) Option { return func(c *config) { c.thr
 
 // WithMaxInFlight sets how many asynchronous sends may be in progress. When the limit is
 // reached, [Producer.SendAsync] blocks. By default the limit is 1024, and rises up to 16,384
-// while only the round trip to the brokers holds the sends up.
+// if the brokers are fast but far away. That many sends can fail or be stored twice in an outage.
+// A limit that you set does not rise.
 func WithMaxInFlight(messages int) Option {
 	return func(c *config) { c.messages, c.mostMessages = messages, 0 }
 }
@@ -255,8 +256,23 @@ func WithMaxInFlight(messages int) Option {
 func WithMaxInFlightBytes(bytes int) Option { return func(c *config) { c.bytes = bytes } }
 
 // WithAutoBatch sets whether sends that pile up for one queue share a request. It is on by
-// default; see Batches in the package comment. If it is off, only [Producer.SendBatch] and
+// default. If it is off, only [Producer.SendBatch] and
 // [WithLinger] make batches, and asynchronous sends with one key take a round trip each.
+//
+// A lone send leaves at once. When sends for one queue come faster than the broker answers, those
+// of Send and SendAsync wait for the next answer, at most for 5 ms, and then share one request. Each
+// keeps its own id, queue, result, retries, compression and hooks. Messages of up to 16 KiB share requests of
+// up to 128 KiB, or 512 KiB if they wait for the order of their key. Delayed messages, priorities, lite topics,
+// transactions, requests and replies always go alone. Behind Apache's proxy, different sharding keys share no request.
+//
+// These rules hold for every batch, also of SendBatch and WithLinger:
+//
+//   - If the broker refuses a batch, it is divided, so one invalid message fails no other. If it
+//     was too large, batches stay smaller for a minute.
+//   - If the answer is lost, all its messages may be stored twice.
+//   - Brokers check less in a batch: compacted topics do not look for keys, and 4.9 ignores the right to the topic.
+//     So a message goes alone unless the broker has stored one like it alone within the last minute. SendBatch and
+//     WithLinger skip that for messages with Keys if the client has no credentials.
 func WithAutoBatch(on bool) Option { return func(c *config) { c.autoBatch = on } }
 
 // WithLinger delays asynchronous sends by up to d to combine messages of the same topic
@@ -268,7 +284,7 @@ func WithAutoBatch(on bool) Option { return func(c *config) { c.autoBatch = on }
 // are sent at once, and so is everything that is being delayed when SendAsync blocks because of
 // [WithMaxInFlight].
 //
-// Batches are not compressed. A key is in one batch at a time: while that is on its way,
+// Bodies in a batch are not compressed. A key is in one batch at a time: while that is on its way,
 // later messages with the key wait, and their delay begins afterwards. If the broker rejects
 // a batch as invalid, it is divided, so that only the invalid messages fail. A synchronous send
 // ends the delay of earlier messages with its key.

@@ -13,6 +13,49 @@ import (
 )
 
 // Producer sends messages to any number of topics. It is safe for concurrent use.
+//
+// # Retries and duplicates
+//
+// A failed send is retried, if possible at another broker; see [WithRetries]. An attempt that got no
+// answer may have been stored all the same, so consumers can receive a message more than once. All
+// copies have the same MessageView.ID. Another call of Send makes another ID.
+//
+// # Master down
+//
+// While a broker has no master, replicas take no messages. If the topic has no other
+// broker, sends wait: they succeed if the master returns, or another one appears, before
+// the deadline of their context and within [WithTimeout]. A longer timeout survives a
+// longer outage. Otherwise the error is [rocketmq.ErrUnavailable] or
+// [rocketmq.ErrConnection]. One-way messages may be lost when a master dies.
+//
+// # Order
+//
+// Messages with the same ShardingKey go to the same queue. They are stored in the order
+// of the calls if each call begins after the previous one has returned.
+//
+// That includes asynchronous sends with the same key, or [To] the same queue, also across retries
+// and while they wait for a route, a connection or a new master. One
+// request for the key or queue is on its way at a time, and the messages that wait behind
+// it go out as one batch. Each still has its own result, retries and context. Messages that
+// cannot share a batch take one round trip each: delayed messages, replies, very large
+// ones, and neighbors for different queues or of which only one is compressed.
+//
+// Send, SendBatch, SendOneway and Request first wait for the earlier asynchronous sends with their
+// key or queue, but not for their callbacks. That counts towards their timeout. Concurrent calls
+// do not wait for each other, and neither do different producers. So call [Producer.Flush] before a
+// transaction of package txn that must follow asynchronous sends.
+//
+// The order can break in these cases:
+//
+//   - An asynchronous send fails for good. Later messages of its key are still sent.
+//   - An answer is lost. The message may be stored after later ones, possibly for the second time.
+//   - A later message overtakes a one-way send, because Apache's broker handles the requests of a
+//     connection in parallel.
+//   - The queues change, because some are added or a broker dies or returns. Keys then move to other
+//     queues, and consumers may handle newer messages before older ones. See [WithKeepQueues].
+//
+// The first is an error, and the producer logs a warning for the others. All producers of a topic must
+// also map keys to queues in the same way; see [WithSelector].
 type Producer struct {
 	pipe       *send.Pipeline
 	middleware Middleware       // nil: none

@@ -6,7 +6,8 @@ import "context"
 // is the RecallHandle in the result of the send. A message can be recalled more than
 // once.
 //
-// It requires a broker of version 5.3.2 or later with recallMessageEnable. Only the
+// It works for rocketmq.DelayFor and DeliverAt, until about a second before the message is due. It
+// requires a broker of version 5.3.2 or later with recallMessageEnable, which is off by default. Only the
 // broker that stores the message is asked, with the timeouts and retries of
 // [Producer.Send].
 //

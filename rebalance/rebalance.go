@@ -10,6 +10,9 @@
 //
 // The strategies return the same assignments as Apache's Java classes, so Java, C++ and
 // Go members can share a group.
+//
+// [Averagely] is the default, and suits most groups. [ConsistentHash] moves fewer queues when members
+// come and go. docs/CONSUMING.md compares them.
 package rebalance
 
 import (

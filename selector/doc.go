@@ -7,6 +7,8 @@
 //
 //	producer.New(client, producer.WithSelector(selector.RoundRobin()))
 //
+// docs/CONSUMING.md and docs/PRODUCING.md show both in use.
+//
 // # Sharding keys and other clients
 //
 // Messages with the same sharding key are consumed in order only if all producers of

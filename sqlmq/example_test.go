@@ -1,6 +1,6 @@
 package sqlmq_test
 
-// Examples that need a driver are only compiled here.
+// This module has no driver, so these examples are only compiled. Package sqlmqtest runs that of the package.
 
 import (
 	"context"

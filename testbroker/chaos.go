@@ -25,7 +25,8 @@ import (
 //   - Acknowledgements of POP consumers are lost, and the messages come again.
 //   - Transactions are checked before their local transaction has ended, and commits are lost.
 //
-// Faults are frequent at first and become rarer. A group's first delivery is always followed by a rebalance. No
+// A group's first delivery is always followed by a rebalance, and one of the first two sends to a topic is hit.
+// Later faults become rarer: the nth occasion has a chance of 4/n, at most a half. No
 // message is lost unless the service loses it. Methods such as [Cluster.WaitIdle] also wait for the faults
 // under way. Chaos cannot be combined with [Proxy].
 //
@@ -33,6 +34,19 @@ import (
 // of goroutines, so a failure may need several runs to repeat. Pass rand.Uint64() for new faults in each run.
 // A test that fails logs the seed and the [Cluster.Faults]. The environment variable TESTBROKER_SEED
 // replaces the seed.
+//
+// A test should expect these effects:
+//
+//   - A checker that keeps an unfinished transaction from committing makes its Send fail. So check that a message is
+//     delivered if and only if its transaction has committed. Start two producers of the group, in different clients;
+//     a lone one is asked after 100 ms. With txn.WithImmunity there are no early checks.
+//   - A rebalance cancels handlers that run for more than a second, and a lost commit lets later transactions overtake.
+//   - Sends succeed with the default retries. With producer.WithRetries(0) a lost answer is an error.
+//   - The rules of [Cluster.On] come first. With [ManualClock], the message of a lost acknowledgement comes with the next Advance.
+//
+// These get no faults: offsets of LitePull, Pull and broadcasting consumers, ordered POPs, acknowledgements with [Users],
+// one-way sends, and sends with DelayFor or DeliverAt. Connections that have carried transactions, POP, requests for a
+// reply or administration are not closed, and no server is stopped.
 func Chaos(seed uint64) Option { return func(c *config) { c.chaos, c.seed = true, seed } }
 
 // seedVariable is the environment variable that replaces the seed of Chaos.

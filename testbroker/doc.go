@@ -17,34 +17,19 @@
 //		}
 //	}
 //
-// [New] returns when the cluster is ready, and closes it when the test ends. If the test
-// has failed, the logs of servers and clients are added to its log. With TESTBROKER_LOG=1
-// in the environment they always are, line by line. Outside of tests use [Start].
+// [New] returns when the cluster is ready, and closes it when the test ends. Outside of tests use [Start].
+// Topics have to be created with [Topic] or [Cluster.CreateTopic]. Consumer groups need no preparation.
 //
-// [Cluster.Messages], [Cluster.Offset] and [Cluster.Lag] inspect the brokers.
-// [Cluster.Run] runs a consumer until the test ends. [Cluster.WaitConsumed] and
-// [Cluster.WaitIdle] wait for consumers, so that tests need no sleep.
+// If the test has failed, the logs of servers and clients are added to its log. With TESTBROKER_LOG=1
+// in the environment they always are, line by line.
 //
-// [Cluster.On] makes requests fail: refused, lost, late, cut off, or carried out
-// without an answer. [Cluster.Kill], [Cluster.Freeze], [Cluster.Crash] and
-// [Cluster.FillDisk] do the same to servers. [Strict] fails the test on common mistakes
-// that would otherwise go unnoticed. [Chaos] injects duplicates, rebalances and early checks
-// by itself.
+// # Where to go next
 //
-// With [Elected] each broker is a group that replaces its [Cluster.Leader] by itself, and with
-// [Replicas] it has slaves. [Cluster.Partition] cuts the network between them.
+//   - To test a consumer, use [Cluster.Run] and [Cluster.WaitIdle], which spare you all sleeps.
+//   - To skip delays and retries, use [ManualClock] or [Virtual].
+//   - To make requests fail, use [Cluster.On], or let [Chaos] choose the faults.
+//   - To make servers fail, use [Cluster.Kill], [Cluster.Freeze] or [Cluster.Crash], also with [Replicas] or [Elected].
+//   - To be as strict as Apache's servers, use [Proxy], [Reorder] and [ApacheACL].
 //
-// With [ManualClock] the test moves the brokers' clock: [Cluster.Advance] takes a
-// failing message through all its retries, nearly five hours, in less than a second,
-// and [Cluster.DeadLetters] returns it afterwards. With [Virtual] a test can run under
-// testing/synctest, where the time of clients is virtual, too.
-//
-// Brokers of this module are more forgiving than those of Apache RocketMQ. [Reorder]
-// and [ApacheACL] remove two of the differences, and [Proxy] imitates the kind of address
-// that managed services hand out.
-//
-// Topics have to be created with [Topic] or [Cluster.CreateTopic], unless
-// [AutoCreate] is on. Consumer groups need no preparation.
-//
-// docs/TESTING.md shows how to test a service.
+// docs/TESTING.md is the guide.
 package testbroker

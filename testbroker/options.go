@@ -100,6 +100,11 @@ func Replicas(n int) Option { return func(c *config) { c.replicas = n } }
 // Methods that inspect brokers, wait for consumers or move the clock first wait for an election
 // that is under way. Elections take their usual time even with [ManualClock]. A group only survives
 // a [Cluster.Crash] of its majority with [SyncFlush].
+//
+// Without a majority, sends fail at their deadline, and [Cluster.Leader] and [Cluster.CreateTopic] fail the test.
+// [Cluster.Messages] and consumers that pull still read what the remaining members know to be committed; call
+// [Cluster.WaitReplicated] before the faults if that must include the last message. In real time, a busy machine can
+// cause additional elections, so check time limits with [Virtual]. Rules and [Strict] do not see elections and replication.
 func Elected(members int) Option { return func(c *config) { c.elected, c.members = true, members } }
 
 // SyncReplication makes masters acknowledge messages when a slave has them, too, like
@@ -176,6 +181,7 @@ func ApacheBatches() Option { return func(c *config) { c.omitBatchProperties = t
 //   - A group that has pulled continues after the last message that it pulled, committed or not.
 //     The committed offset of a queue is one POP behind.
 //   - A new group gets its start position in a queue only when a POP reads that queue.
+//   - A member is told of news on at most 100 lite topics at a time.
 //
 // With [ManualClock] the millisecond of a POP lasts until the clock is advanced.
 func ApachePOP() Option { return func(c *config) { c.apachePOP = true } }
@@ -188,7 +194,8 @@ func ApachePOP() Option { return func(c *config) { c.apachePOP = true } }
 //
 // In a bubble, producers choose the same queues in every run, and clients without an
 // instance name are numbered, so that groups assign the same queues. The order of
-// goroutines that run at the same time still varies, and so do elections.
+// goroutines that run at the same time still varies, and so do elections, message ids, the pauses
+// before a client reconnects, and the queue that a broker reads first for a POP.
 //
 // Only clients with the dialer of [Cluster.ClientOptions] reach the cluster.
 // An hour of virtual time takes seconds, because heartbeats go on; for longer

@@ -39,6 +39,15 @@ import (
 // loses settings and transactions. Rules apply once to each request: at the broker if the proxy forwards it,
 // otherwise at the proxy. Use [Rule.Server] to choose the other place. They see a gRPC call only as the
 // requests that the proxy makes for it. Proxy cannot be combined with [AutoCreate].
+//
+// It differs from the original in these ways:
+//
+//   - A topic of [TypePriority] takes only messages with a priority, as since 5.4. Other topics ignore one, as in
+//     5.3.3; later proxies refuse it there.
+//   - It caches routes and types for a second instead of 20, and joins a producer group at the brokers with the
+//     first transaction, not up to 20 s later.
+//   - When the original cannot reach a broker, its error may end an unrelated request of the client.
+//   - The original checks no permissions for offsets by time, the ends of queues and lists of connections. Here they need Get.
 func Proxy() Option { return func(c *config) { c.proxy = true } }
 
 // MappedProxy is like [Proxy], behind a port mapping such as that of a container. Its routes name

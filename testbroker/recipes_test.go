@@ -1,7 +1,6 @@
 package testbroker_test
 
-// The code of docs/TESTING.md. TestSnippets in docs checks that every snippet of
-// the page is in this file.
+// Tests to copy. docs/TESTING.md shows some, and docs/reference/TESTBROKER.md lists the others.
 
 import (
 	"context"

@@ -100,6 +100,8 @@ func (c *Cluster) Crash(server string, seed uint64) {
 // Freeze makes a server hang, like a stopped process: it accepts connections,
 // but reads and answers nothing until [Cluster.Thaw] or a restart. Then it
 // serves what has arrived. Other servers hear nothing from it either.
+//
+// A freeze stops traffic, not timers: unlike a stopped process, a frozen leader steps down before it is thawed.
 func (c *Cluster) Freeze(server string) {
 	c.helper()
 	c.must(c.onServer("Freeze", server, func(_ context.Context, s anyServer) error { return s.base().tap.freeze() }))

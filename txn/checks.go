@@ -24,11 +24,31 @@ import (
 // Checkers are called concurrently, see [WithCheckConcurrency]. ctx ends after
 // [WithCheckTimeout], or when [Producer.Close] runs out of time.
 //
-// A Checker that finds no trace of a transaction must not return [Rollback] while the
-// transaction may still be running in another process: the message would be lost if it
-// commits later. Keep it from committing first, as the package comment describes, or use
-// [WithImmunity] to delay checks until it cannot commit any more. Transactions that are
-// running in [Producer.Send] of this producer are not checked.
+// # Writing a Checker
+//
+// The transaction may still be running in another process, so a missing row does not mean that it was
+// rolled back. Return [Rollback] only when it can no longer commit, or its message is lost.
+//
+// Keep a table of outcomes with the transaction id as its primary key. The local transaction inserts
+// "committed" along with its data. The Checker inserts "aborted" unless there is a row, and answers with the row
+// that is there then. Only one of the two inserts can succeed. Use the primary database, keep the rows of aborted
+// transactions, and delete the others only when no check can come any more. Package sqlmq does all that.
+//
+// If you cannot add a table, answer [Unknown] for a missing row until half.BornAt is older than any
+// transaction can be. That is only safe if the database enforces this limit and the clocks agree.
+//
+// # When checks come
+//
+// By default, a broker sends the first check 6 s after the half message ([WithImmunity]), repeats it every 30 s
+// (transactionCheckInterval; 60 s before 5.0), and gives up after 15 rounds (transactionCheckMax). Apache's brokers
+// also count rounds in which no producer of the group is connected. So an outage of all producers that lasts longer
+// loses the undecided messages; raise transactionCheckMax if that can happen.
+//
+// A producer logs a warning if it answers Unknown to the tenth check or a later one. A message that the broker gives up goes to
+// the topic TRANS_CHECK_MAX_TIME_TOPIC. "rmq doctor" reports that, and "rmq msg recheck" has it checked again.
+//
+// A transaction that is running in [Producer.Send] of this producer, or whose outcome it is still sending,
+// is answered with Unknown without a call of the Checker.
 type Checker func(ctx context.Context, half *rocketmq.MessageView) (State, error)
 
 // maxWaitingBytes limits the checks that wait for their turn. Brokers ask about all undecided

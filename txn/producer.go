@@ -22,6 +22,11 @@ import (
 
 // Producer sends messages in transactions. It has no asynchronous sends, and its messages are in no order
 // with those of other producers. It is safe for concurrent use.
+//
+// A message enters its queue when the broker learns of the commit. If that takes a check, later messages of its
+// sharding key overtake it; Result.Unconfirmed and a warning in the log tell of that. If consumers depend on the
+// order, put a version into each message, or use the outbox of package sqlmq. A commit that got no answer is left to a check instead
+// of being repeated, because Apache's broker could deliver the message twice.
 type Producer struct {
 	cfg     config
 	group   string
@@ -174,7 +179,8 @@ type Tx struct {
 //     are the errors of producer.Producer.Send, including [rocketmq.ErrNotDurable]. The
 //     Result is empty.
 //
-// With [WithBackgroundCommit], Send returns before it can know of ErrLost. A message with a lite topic is
+// Apache's brokers do not report that a check has decided otherwise, so rely on a correct Checker, not on ErrLost.
+// With [WithBackgroundCommit], Send returns before it can know of ErrLost. A message with a delay is invalid. A message with a lite topic is
 // [rocketmq.ErrInvalidMessage], because Apache's brokers would deliver it before its commit.
 func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, local func(ctx context.Context, tx Tx) (State, error)) (Result, error) {
 	if local == nil {

@@ -1,7 +1,7 @@
 // Package rocketmq has the API of rocketmq-client-go 2.1.2 on the engine of github.com/gorocketmq/rocketmq.
 // It is not the Apache Software Foundation's client, and has none of its code.
 //
-// A replace directive in go.mod makes a program use it. That project's docs/reference/MIGRATION.md has the line, and
+// A replace directive in go.mod makes a program use it. README.md has the line, and
 // lists what behaves differently. Package native leads to the engine's own API.
 package rocketmq
 

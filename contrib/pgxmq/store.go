@@ -2,7 +2,7 @@
 // transactional messages with a [pgx.Tx]. Tables, options and guarantees are those of sqlmq, so services
 // can share tables with those that use database/sql.
 //
-// docs/DATABASE.md of the SDK is the guide.
+// docs/reference/DATABASE.md of the SDK shows it with sqlc.
 package pgxmq
 
 import (

@@ -40,7 +40,8 @@ var (
 	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	goFile  = regexp.MustCompile(`[\w/]+\.go\b`)
-	dropped = regexp.MustCompile(`[^\w\- ]`)
+	dropped = regexp.MustCompile(`[^\pL\pN_\- ]`)
+	docPage = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
 )
 
 // anchors returns the names under which GitHub links to the headings of a page.
@@ -71,6 +72,24 @@ func TestLinks(t *testing.T) {
 			if anchor != "" {
 				require.True(t, anchors(all[target])[anchor], "%s links to %s: no such heading", name, m[1])
 			}
+		}
+	}
+}
+
+// TestCodeNamesExistingPages checks the pages of the manual that comments, errors and help texts name.
+func TestCodeNamesExistingPages(t *testing.T) {
+	all := pages(t)
+	files, err := load("../../..")
+	require.NoError(t, err)
+	names := []string{"Makefile", "Dockerfile", "compose.yaml"}
+	for _, s := range files {
+		names = append(names, s.path)
+	}
+	for _, name := range names {
+		text, err := os.ReadFile(filepath.Join("../../..", filepath.FromSlash(name)))
+		require.NoError(t, err)
+		for _, page := range docPage.FindAllString(string(text), -1) {
+			require.NotEmpty(t, all[page], "%s names %s, which does not exist", name, page)
 		}
 	}
 }

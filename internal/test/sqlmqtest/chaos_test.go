@@ -1,7 +1,5 @@
 package sqlmqtest
 
-// docs/TESTING.md quotes this file.
-
 import (
 	"context"
 	"database/sql"

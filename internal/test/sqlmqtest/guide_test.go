@@ -1,6 +1,6 @@
 package sqlmqtest
 
-// docs/DATABASE.md and the READMEs quote this file.
+// The manual and the READMEs quote this file.
 
 import (
 	"context"
@@ -59,7 +59,8 @@ func TestGuideOutboxAndInbox(t *testing.T) {
 		client, db := e.client, e.db
 		store, err := sqlmq.New(client, db, sqlmq.PostgreSQL) // or MySQL, SQLite
 		require.NoError(t, err)
-		require.NoError(t, store.CreateTables(ctx))
+		err = store.CreateTables(ctx)
+		require.NoError(t, err)
 		running, stop := context.WithCancel(ctx)
 		done := background(func() error {
 			ctx := running
