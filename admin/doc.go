@@ -50,7 +50,7 @@
 //
 // Name servers drop a broker that has stopped, which would make results look complete without it.
 // So a [rocketmq.Client] remembers the brokers that it has seen, or that members of a group have
-// named. One that is no longer registered fails in each call with [ErrBrokerMissing]. That includes
+// named. If one is no longer registered, each call reports [ErrBrokerMissing]. That includes
 // calls about any topic, because its topics are unknown.
 //
 // [Client.ExpectBrokers] adds brokers that the client cannot have seen, and [Client.ForgetBroker]

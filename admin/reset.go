@@ -35,7 +35,8 @@ type QueueOffset struct {
 // unless the brokers do not create groups (autoCreateSubscriptionGroup=false): then
 // the error has the code [rocketmq.CodeGroupNotExist].
 //
-// Members follow within 5 s, also if a queue is stuck, paused or not polled. At Apache 5.x, a queue without unfinished
+// Members that pull follow within 5 s, also if a queue is stuck, paused or not polled; those that pop or use gRPC
+// follow with their next messages. At Apache 5.x, a queue without unfinished
 // messages can take 20 s. These brokers announce a reset once, possibly to a member that has just left, so after a
 // rebalance wait 20 s before you reset a running group. There, a consumer.Pop with InOrder repeats messages after a
 // reset into the compaction log.

@@ -33,7 +33,7 @@
 // runs them in turns. It fails if a workload is slower in every round, and by more than 5 % in the median.
 //
 // Memory is used and freed before each measurement, because its first use is slow on a virtual machine. The CPU
-// time of servers is read in steps of 10 ms.
+// time of servers is read in steps of 10 ms. A full run needs 20 GB of disk.
 //
 // "msg/s" is the rate in the measured window. "us CPU" is the user and system time
 // per message of the load process, and of the broker. "allocs" and "bytes" are the

@@ -23,6 +23,9 @@ import (
 // a paused topic, for a message that fails again at its fifth attempt or later, or through a pause
 // of more than a tenth of that time. It then logs a warning, and the next owner repeats the later messages.
 //
+// After a dead letter, its key goes on with the next message. If that must not happen, as in a ledger, set no limit
+// of attempts, or let the handler mark the key as frozen in your database and store its later messages there.
+//
 // Members with and without ByKey can share a group. It cannot be changed with Tune.
 func ByKey() SubscribeOption {
 	return setting(func(s *consume.Settings) { s.ByKey, s.Key = true, nil })

@@ -16,7 +16,7 @@
 //
 // Each group gets all messages of its topics, and its members share them. Two rules follow:
 //
-//   - Handlers must tolerate duplicates. A message can come again after a crash, or when its queue
+//   - Handlers must tolerate duplicates. A message can be redelivered after a crash, or when its queue
 //     moves to another member.
 //   - All members of a group need the same subscriptions. Use one group for each job.
 //
@@ -38,8 +38,8 @@
 // # Options
 //
 // Options of one subscription, such as [Concurrency], [Batch] and [ByKey], go into [Subscribe]. All
-// others go to the constructor. Their types only let the compiler check which constructor
-// takes which. You need to name one only to collect options in a slice, such as []consumer.PushOption.
+// others go to the constructor. Their types only let the compiler check that an option fits its
+// constructor. You need to name one only to collect options in a slice, such as []consumer.PushOption.
 //
 // # Where to go next
 //

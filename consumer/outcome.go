@@ -14,7 +14,7 @@ import (
 // [Ordered] consumer suspends the queue or the key for d, and a [Pop] hides the message for d. For a
 // [Push] the broker rounds d
 // up to one of its delay levels (1 s, 5 s, 10 s, 30 s, 1 to 10 min in steps of 1 min,
-// 20 min, 30 min, 1 h, 2 h). A nil err is still a failure.
+// 20 min, 30 min, 1 h, 2 h), and never waits longer than the last. A nil err is still a failure.
 func RetryAfter(d time.Duration, err error) error {
 	return &retryAfter{d, err}
 }

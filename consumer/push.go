@@ -259,7 +259,8 @@ func (m *member) end(err error) {
 // After Subscribe, Ready waits for the added topic as well, even if it does not exist yet.
 //
 // Ready returns the error of Run if Run has failed, [rocketmq.ErrClosed] from the
-// moment when the shutdown begins, and the error of ctx when ctx ends.
+// moment when the shutdown begins, and the error of ctx when ctx ends. It does not fail during a later
+// outage; Health shows those.
 func (m *member) Ready(ctx context.Context) error {
 	select {
 	case <-m.c.Ready():

@@ -12,7 +12,7 @@ import (
 )
 
 // Limits of the invisible duration, see [Simple.Receive]. Apache's brokers redeliver a
-// message up to 3 s late.
+// message some seconds late.
 const (
 	MinInvisible = time.Second
 	MaxInvisible = 12 * time.Hour

@@ -57,7 +57,8 @@ type topicFilter struct {
 // All members of a group must have the same subscriptions and the same [WithStrategy]. Otherwise messages
 // are lost: one goes to the member that owns its queue, and counts as consumed if that member does not
 // subscribe to it. Members compare themselves when the group or a route changes, at most once a minute. They log
-// a warning for these mistakes, for queues that nobody owns, and for clients with the same id.
+// a warning for these mistakes, for queues that nobody owns, and for clients with the same id. Behind a proxy they cannot
+// see all of these, and over gRPC none.
 //
 // The topic can be %DLQ%group, the dead letters of a group. It does not exist before the
 // first one, unless it is created with package admin. Its messages have their original
@@ -128,7 +129,7 @@ func Batch(n int) SubscribeOption { return setting(func(s *consume.Settings) { s
 // pulled and are not done, or, with a [LitePull], not returned yet. The queue is not
 // pulled while it has more. The default is 1000; one pull may exceed it. Pulls that are sent ahead
 // count, too, so this is also the most that a queue delivers in one round trip to its broker. Raise it
-// if your brokers are far away.
+// if your brokers are far away. With a filter, such pulls transfer some messages twice, but none is handled twice.
 func CacheMessages(n int) CacheOption {
 	return setting(func(s *consume.Settings) { s.CacheMessages = n })
 }

@@ -160,7 +160,7 @@ func TestRetries(t *testing.T) {
 
 func resize([]byte) error { return nil }
 
-func TestPOP(t *testing.T) {
+func TestSimple(t *testing.T) {
 	_, client := withMessages(t, "images", "image")
 	ctx := t.Context()
 	require.NoError(t, func() error {

@@ -6,7 +6,6 @@ package docs_test
 
 import (
 	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,13 +40,10 @@ func overlay(t *testing.T, root string, files map[string]string) (flag string) {
 	return "-overlay=" + file
 }
 
-// runTests runs the tests of files that form a package.
-func runTests(t *testing.T, root string, sources ...string) {
+// runTests runs the tests of a file.
+func runTests(t *testing.T, root, code string) {
 	t.Helper()
-	files, code := map[string]string{}, strings.Join(sources, "\n\n")
-	for i, source := range sources {
-		files[fmt.Sprintf("snippet/file%d_test.go", i)] = source
-	}
+	files := map[string]string{"snippet/file_test.go": code}
 	bin := filepath.Join(t.TempDir(), "snippet.test.exe")
 	// Built and run apart, because the directory does not exist.
 	cmd := exec.Command("go", "test", "-vet=off", "-c", "-o", bin, overlay(t, root, files), "./snippet")

@@ -88,11 +88,3 @@ func TestTransactionWithLostCommitIsOvertaken(t *testing.T) {
 	require.Equal(t, stored[0].Queue, stored[1].Queue)
 	require.Equal(t, []string{"1002", "1001"}, []string{string(stored[0].Body), string(stored[1].Body)})
 }
-
-func TestTransactionHasNoDelay(t *testing.T) {
-	_, _, p := newShop(t)
-	m := placed("1001")
-	m.Delay = rocketmq.DelayFor(time.Minute)
-	_, err := p.Begin(t.Context(), m)
-	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
-}

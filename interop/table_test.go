@@ -223,5 +223,5 @@ func pathsInWords(names []string, paths []*path) string {
 	case 1:
 		return "all but " + others[0].name
 	}
-	return strings.Join(names, ", ")
+	return strings.ReplaceAll(strings.Join(names, ", "), ", batched", " in batches")
 }

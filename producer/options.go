@@ -126,7 +126,8 @@ func WithRetries(n int) Option { return func(c *config) { c.retries = n } }
 // distributed round-robin over the brokers that have not failed recently. If producers with
 // the hash selector of the official Go client send to the same topic, use
 // selector.InRouteOrder(selector.HashFNV()) for its release 2.1.2, and selector.HashFNV()
-// for its master branch; package selector has the details.
+// for its master branch; package selector has the details. To change the selector of a topic with keys, stop
+// all its producers and let the consumers catch up first.
 func WithSelector(s selector.QueueSelector) Option { return func(c *config) { c.selector = s } }
 
 // WithAutoCreate lets sends create a topic that does not exist, with the given number
@@ -262,12 +263,12 @@ func WithMaxInFlightBytes(bytes int) Option { return func(c *config) { c.bytes =
 // A lone send leaves at once. When sends for one queue come faster than the broker answers, those
 // of Send and SendAsync wait for the next answer, at most for 5 ms, and then share one request. Each
 // keeps its own id, queue, result, retries, compression and hooks. Messages of up to 16 KiB share requests of
-// up to 128 KiB, or 512 KiB if they wait for the order of their key. Delayed messages, priorities, lite topics,
+// up to 128 KiB. Those of any size that wait for the order of their key share up to 512 KiB. Delayed messages, priorities, lite topics,
 // transactions, requests and replies always go alone. Behind Apache's proxy, different sharding keys share no request.
 //
 // These rules hold for every batch, also of SendBatch and WithLinger:
 //
-//   - If the broker refuses a batch, it is divided, so one invalid message fails no other. If it
+//   - If the broker refuses a batch as invalid or too large, it is divided, so one message fails no other. If it
 //     was too large, batches stay smaller for a minute.
 //   - If the answer is lost, all its messages may be stored twice.
 //   - Brokers check less in a batch: compacted topics do not look for keys, and 4.9 ignores the right to the topic.

@@ -37,8 +37,8 @@ import (
 // and while they wait for a route, a connection or a new master. One
 // request for the key or queue is on its way at a time, and the messages that wait behind
 // it go out as one batch. Each still has its own result, retries and context. Messages that
-// cannot share a batch take one round trip each: delayed messages, replies, very large
-// ones, and neighbors for different queues or of which only one is compressed.
+// cannot share a batch take one round trip each: those that [WithAutoBatch] names, very large
+// ones, neighbors for different queues or of which only one is compressed, and all over gRPC.
 //
 // Send, SendBatch, SendOneway and Request first wait for the earlier asynchronous sends with their
 // key or queue, but not for their callbacks. That counts towards their timeout. Concurrent calls

@@ -39,12 +39,13 @@ import (
 //
 // # When checks come
 //
-// By default, a broker sends the first check 6 s after the half message ([WithImmunity]), repeats it every 30 s
+// By default, a broker sends the first check once the half message is 6 s old ([WithImmunity]),
+// repeats it every 30 s
 // (transactionCheckInterval; 60 s before 5.0), and gives up after 15 rounds (transactionCheckMax). Apache's brokers
 // also count rounds in which no producer of the group is connected. So an outage of all producers that lasts longer
 // loses the undecided messages; raise transactionCheckMax if that can happen.
 //
-// A producer logs a warning if it answers Unknown to the tenth check or a later one. A message that the broker gives up goes to
+// A producer logs a warning if it answers Unknown to the tenth check or a later one. A message that the broker gives up on goes to
 // the topic TRANS_CHECK_MAX_TIME_TOPIC. "rmq doctor" reports that, and "rmq msg recheck" has it checked again.
 //
 // A transaction that is running in [Producer.Send] of this producer, or whose outcome it is still sending,
