@@ -118,9 +118,9 @@ SCRIPTS ?= 2000
 model: ## SCRIPTS random scripts from SEED that mix all ways to send and kinds of consumer with faults, judged by a ledger
 	$(GO) test -count=1 -timeout 0 -run TestModel ./interop -rapid.seed $(SEED) -rapid.checks $(SCRIPTS)
 
-# Runs a measurement, and keeps its output in bench/results if it succeeds.
-save = mkdir -p $(BIN) && echo "make $@, on $$(date -u +%F) at commit $$(git rev-parse --short HEAD)" > $(BIN)/$(1) && \
-	{ $(2) >> $(BIN)/$(1); status=$$?; cat $(BIN)/$(1); [ $$status = 0 ] && mv $(BIN)/$(1) bench/results/; }
+# Runs a measurement, and keeps its output in bench/results.
+save = echo "make $@, on $$(date -u +%F) at commit $$(git rev-parse --short HEAD)" > bench/results/$(1); \
+	$(2) >> bench/results/$(1); status=$$?; cat bench/results/$(1); exit $$status
 
 RUNS ?= 100
 .PHONY: failover-times

@@ -263,7 +263,8 @@ func WithMaxInFlightBytes(bytes int) Option { return func(c *config) { c.bytes =
 // A lone send leaves at once. When sends for one queue come faster than the broker answers, those
 // of Send and SendAsync wait for the next answer, at most for 5 ms, and then share one request. Each
 // keeps its own id, queue, result, retries, compression and hooks. Messages of up to 16 KiB share requests of
-// up to 128 KiB. Those of any size that wait for the order of their key share up to 512 KiB. Delayed messages, priorities, lite topics,
+// up to 128 KiB. Those of any size that wait for the order of their key share up to 512 KiB.
+// Delayed messages, priorities, lite topics,
 // transactions, requests and replies always go alone. Behind Apache's proxy, different sharding keys share no request.
 //
 // These rules hold for every batch, also of SendBatch and WithLinger:

@@ -180,7 +180,8 @@ type Tx struct {
 //     Result is empty.
 //
 // Apache's brokers do not report that a check has decided otherwise, so rely on a correct Checker, not on ErrLost.
-// With [WithBackgroundCommit], Send returns before it can know of ErrLost. A message with a delay is invalid. A message with a lite topic is
+// With [WithBackgroundCommit], Send returns before it can know of ErrLost. A message with a delay is invalid.
+// A message with a lite topic is
 // [rocketmq.ErrInvalidMessage], because Apache's brokers would deliver it before its commit.
 func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, local func(ctx context.Context, tx Tx) (State, error)) (Result, error) {
 	if local == nil {
