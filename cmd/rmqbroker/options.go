@@ -102,12 +102,14 @@ Flags:
                         set. The broker is a client of the name server, so FILE must
                         accept its certificate, too (or that of tls.client.certPath)
   -grpc ADDR            serve the gRPC clients of RocketMQ 5, for example at
-                        127.0.0.1:8081, or :8081 for all interfaces; see docs/broker/GRPC.md
+                        127.0.0.1:8081, or :8081 for all interfaces;
+                        see docs/broker/GRPC.md
   -grpc-retry DELAYS    their retry delays, such as 10ms,1s (default: of the group)
   -grpc-poll DURATION   their longest wait for messages (default 20s)
   -grpc-validate-types  enforce the message.type of topics for them
   -console ADDR         serve the web console, for example at 127.0.0.1:8080, and
-                        print its URL after the ready line; see docs/reference/CONSOLE.md
+                        print its URL after the ready line;
+                        see docs/reference/CONSOLE.md
   -console-write        allow changes in the console, such as sending messages
   -console-host NAME    a further host name of the console; may be repeated
   -v                    log normal events, too, not only warnings and errors
