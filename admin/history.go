@@ -86,7 +86,7 @@ const (
 	// it may not be acknowledged yet.
 	StatePassed State = "passed"
 	// StateSkipped is StatePassed with a sign that no handler has succeeded: the traces end with
-	// repeated failures or a call that never ended, or there are none and the members subscribe to other tags.
+	// repeated failures or a call that never ended, or there are none and all members subscribe to the same other tags.
 	// It becomes StateConsumed if the trace of a later success arrives, which takes up to 5 s.
 	StateSkipped  State = "skipped"
 	StateRetrying State = "retrying"
@@ -290,5 +290,21 @@ func skipped(ctx context.Context, rt *client.Runtime, group string, r *record, e
 		return unfinished && members.ConsumeType != wire.ConsumePop
 	}
 	sub := members.Subscriptions[string(r.Topic)]
-	return sub.ExprType != wire.ExprSQL && len(sub.Tags) > 0 && !slices.Contains(sub.Tags, r.Properties.Text(wire.PropTags))
+	excluded := sub.ExprType != wire.ExprSQL && len(sub.Tags) > 0 && !slices.Contains(sub.Tags, r.Properties.Text(wire.PropTags))
+	return excluded && (len(members.Connections) == 1 || sameFilter(ctx, rt, r.addr, group, rt.Unwrap(string(r.Topic))))
+}
+
+// sameFilter reports whether all members of a group are known to have the same filter for a topic. A broker
+// keeps only that of one member.
+func sameFilter(ctx context.Context, rt *client.Runtime, addr, group, topic string) bool {
+	conns, err := connectionsOf(ctx, rt, addr, group)
+	if err != nil {
+		return false
+	}
+	members, err := collect(ctx, conns, func(ctx context.Context, c Connection) ([]GroupMember, error) {
+		m := askMember(ctx, rt, group, c, false).GroupMember
+		return []GroupMember{m}, m.Err
+	})
+	markConflicts(members)
+	return err == nil && !slices.ContainsFunc(members, func(m GroupMember) bool { return slices.Contains(m.Conflicts, topic) })
 }

@@ -116,6 +116,21 @@ func TestHistoryTellsSkippedFromConsumed(t *testing.T) {
 	})
 }
 
+// The broker knows only one filter of a group. If its members have several, that proves nothing.
+func TestHistoryOfGroupWithDifferentFilters(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.consume("mixed", selector.Tags("a"), accept)
+		e.consume("mixed", selector.Tags("b"), accept)
+		e.consume("same", selector.Tags("c"), accept)
+		e.consume("same", selector.Tags("c"), accept)
+		for _, tag := range []string{"a", "b"} {
+			id := must(e.a.Send(e.ctx, &rocketmq.Message{Topic: "orders", Tag: tag, Body: []byte("x")})).MessageID
+			time.Sleep(time.Minute)
+			require.Equal(t, "[{mixed passed} {same skipped}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups), tag)
+		}
+	})
+}
+
 // A user who may not search the dead letters cannot tell a dead message from one that was consumed.
 func TestHistoryWithoutRightsForDeadLetters(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {

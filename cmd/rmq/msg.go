@@ -23,7 +23,7 @@ Once a group's offset is beyond the message, its state is one of these:
 
   consumed  a trace says that a handler has succeeded
   skipped   the traces end with repeated failures or a call that never ended,
-            or the members subscribe to other tags
+            or all members subscribe to the same other tags
   passed    nothing says which; with POP or gRPC it may still be unacknowledged
 
 Traces take up to 5 s, so a message may look skipped for that long after a late
