@@ -19,7 +19,8 @@ import (
 // Brokers cannot delete single messages, so a discarded letter gets a mark: a line in a message of
 // the group's discard topic, at the letter's broker. It is later in the log than the letter, and so
 // expires no sooner. Marks name positions in the log, because the offsets of a queue begin again
-// when its topic is deleted.
+// when its topic is deleted. They are not in the dead-letter topic, whose consumers and alerts would
+// take them for letters.
 
 // Discard marks the selected dead letters of a group as discarded, and returns them. They are no longer
 // pending, so only their ids can resend them. They stay in the results of [Client.DeadLetters] until they

@@ -86,6 +86,9 @@ func (a *Client) settingsIfAllowed(ctx context.Context, addr string) (map[string
 }
 
 // search is a search for a key or id in one topic of one server.
+//
+// Index files return the newest entries, so it pages backwards in time. The RocksDB index of Apache 5.5 returns
+// nothing for long spans, and sorts by id within an hour. There it goes span by span, and splits those whose page is full.
 type search struct {
 	broker, addr, topic, key string
 	byID                     bool

@@ -83,6 +83,9 @@ func (c *Cluster) Faults() []string {
 }
 
 // chaos is the last rule of a cluster with the option Chaos: it gets the requests that no other has taken.
+//
+// Its faults leave the states that real ones do, but skip the timeouts. Its additional checks of
+// transactions do not count towards the broker's limit, and do not move the broker's next one.
 type chaos struct {
 	c *Cluster
 

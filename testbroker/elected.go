@@ -33,6 +33,8 @@ func (c *Cluster) Leader(brokerName string) (server string) {
 
 // election is the state of an elected group. The cluster knows the faults, so it knows that a leader
 // is lost before the members do.
+//
+// Members know each other by name, so a later cluster with other ports can use the same directory.
 type election struct {
 	leader    *node  // serves, and reaches a majority that follows it; nil if there is none
 	term      uint64 // of the leader

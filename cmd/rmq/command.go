@@ -13,6 +13,8 @@ import (
 
 // command describes a command. Its help, its completion and the check of its arguments
 // are derived from this. It has one of run, local and sub.
+//
+// Each converts its result to a struct of its own, so that JSON keys do not change with package admin.
 type command struct {
 	use      string // the name and the arguments: "resend GROUP [ID...]"
 	aliases  []string
