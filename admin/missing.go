@@ -127,8 +127,6 @@ func listedAtProxy(ctx context.Context, rt *client.Runtime, named []string) (reg
 // fetchRoute returns the route of a topic, whose name is that on the wire. Its Missing has the brokers
 // that may have further queues: nobody can tell which topics a missing broker has. named are brokers
 // that the caller has seen in the route before.
-//
-// It fetches the route between two lists of brokers that agree, so that none comes or goes unnoticed.
 func fetchRoute(ctx context.Context, rt *client.Runtime, topic string, named ...string) (r *client.Route, err error) {
 	var before, after registry
 	routed := func(name string) bool { return r != nil && len(r.Brokers[name].Addrs) > 0 }
