@@ -77,6 +77,16 @@ func TestSuite(t *testing.T) {
 	}
 }
 
+// prepareDocs makes the directories that docsMain writes to, and returns the path of the page.
+func prepareDocs(t *testing.T, docs string) (page string) {
+	for _, dir := range []string{"images", "reference"} {
+		if err := os.Mkdir(filepath.Join(docs, dir), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return filepath.Join(docs, "reference", "PERFORMANCE.md")
+}
+
 // A result gets from a run into the page and the charts.
 func TestNATSAndDocs(t *testing.T) {
 	s := brief(t)

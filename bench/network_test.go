@@ -123,10 +123,7 @@ func TestNetworkDocs(t *testing.T) {
 	if err := res.finish(s); err != nil {
 		t.Fatal(err)
 	}
-	page := filepath.Join(docs, "reference/PERFORMANCE.md")
-	if err := os.Mkdir(filepath.Join(docs, "images"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	page := prepareDocs(t, docs)
 	for _, marks := range []string{"", "<!-- generated: network --><!-- end: network -->"} {
 		if err := os.WriteFile(page, []byte(marks), 0o644); err != nil {
 			t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -66,10 +65,7 @@ func TestProxyDocs(t *testing.T) {
 	if n := strings.Count(res.Table, "NOT met"); n != 2 {
 		t.Errorf("three times Java's rate misses %d targets:\n%s", n, res.Table)
 	}
-	page := filepath.Join(docs, "reference/PERFORMANCE.md")
-	if err := os.Mkdir(filepath.Join(docs, "images"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	page := prepareDocs(t, docs)
 	if err := os.WriteFile(page, []byte("<!-- generated: proxy --><!-- end: proxy -->"), 0o644); err != nil {
 		t.Fatal(err)
 	}

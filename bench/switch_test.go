@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -39,10 +38,7 @@ func TestSwitchDocs(t *testing.T) {
 	if !strings.Contains(res.Table, ">= 15x | **NOT met**") || !strings.Contains(res.Table, ">= 4x | met") {
 		t.Errorf("with a ratio of 9:\n%s", res.Table)
 	}
-	page := filepath.Join(docs, "reference/PERFORMANCE.md")
-	if err := os.Mkdir(filepath.Join(docs, "images"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	page := prepareDocs(t, docs)
 	if err := os.WriteFile(page, []byte("<!-- generated: switch --><!-- end: switch -->"), 0o644); err != nil {
 		t.Fatal(err)
 	}
