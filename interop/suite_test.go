@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"slices"
@@ -192,6 +193,8 @@ type trial struct {
 	direct *producer.Producer // see directProducer
 	large  int                // messages that publish has padded
 
+	storedAgain atomic.Bool // a member has warned that it repeats the request to store a dead letter
+
 	// What an application would keep outside its process.
 	offsetStores          sync.Map // of broadcasting members, by group
 	committedTransactions sync.Map // by id
@@ -218,15 +221,15 @@ func (x *trial) ok(err error) {
 	require.NoError(x, err)
 }
 
-// warningsOf returns a logger whose output is shown if the test fails.
-func warningsOf(t tester) *slog.Logger {
+// warningsOf returns a logger whose output is shown if the test fails, and goes to the watchers.
+func warningsOf(t tester, watchers ...io.Writer) *slog.Logger {
 	var log logStart
 	t.Cleanup(func() {
 		if t.Failed() && len(log.text) > 0 {
 			t.Logf("a client has logged:\n%s", log.text)
 		}
 	})
-	return slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	return slog.New(slog.NewTextHandler(io.MultiWriter(append(watchers, &log)...), &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
 // logStart keeps the beginning of a log. The handler of slog makes one call at a time.
@@ -239,8 +242,16 @@ func (b *logStart) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+// Write receives the lines that the trial's clients log.
+func (x *trial) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("no broker stores the copy of a message")) {
+		x.storedAgain.Store(true)
+	}
+	return len(line), nil
+}
+
 func (x *trial) client(role []rocketmq.Option) *rocketmq.Client {
-	cl, err := rocketmq.NewClient(append(slices.Clone(role), rocketmq.WithLogger(warningsOf(x)))...)
+	cl, err := rocketmq.NewClient(append(slices.Clone(role), rocketmq.WithLogger(warningsOf(x, x)))...)
 	x.ok(err)
 	x.Cleanup(func() { x.ok(cl.Close(context.Background())) })
 	return cl
@@ -504,12 +515,13 @@ func (x *trial) receiveInOrder(topic string) *inbox {
 	return in
 }
 
-// deadLetters waits until the group has n dead letters, and returns their bodies.
+// deadLetters waits until the group has n dead letters, and returns their bodies. A request that timed
+// out may have stored its letter, so copies count once if a member has warned that it repeats one.
 func (x *trial) deadLetters(n int) (bodies []string) {
 	x.until("the dead letters are stored", func() bool {
 		bodies = nil
 		for letter, err := range x.d.admin.DeadLetters(x.ctx, x.name, admin.Range{}) {
-			if err == nil {
+			if err == nil && (!x.storedAgain.Load() || !slices.Contains(bodies, label(letter.Body))) {
 				bodies = append(bodies, label(letter.Body))
 			}
 		}
