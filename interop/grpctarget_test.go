@@ -51,7 +51,7 @@ func startOursWithGRPC(t *testing.T, settings ...string) *grpcTarget {
 // startProxy starts "rmq proxy" in front of a cluster.
 func startProxy(t *testing.T, c *cluster, flags ...string) *grpcTarget {
 	addr, home := fmt.Sprint("127.0.0.1:", freePort(t)), newDir(t, "home")
-	cmd := exec.Command(goBuild(t, "..", "./cmd/rmq"), slices.Concat([]string{"proxy", "-n", c.namesrv, "--listen", addr}, grpcTimes, flags)...)
+	cmd := exec.Command(goBuild(t, "..", "./cmd/rmq"), slices.Concat([]string{"proxy", "-n", c.namesrv, "--listen", addr, "--timeout", "30s"}, grpcTimes, flags)...)
 	cmd.Env = append(os.Environ(), "HOME="+home, "XDG_CONFIG_HOME="+home)
 	startServer(t, "rmq-proxy", "gRPC endpoint", cmd)
 	return newGRPCTarget(t, c, addr)
