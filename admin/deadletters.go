@@ -28,8 +28,8 @@ type DeadLetter struct {
 // DeadLetters yields the dead letters of a group like [Client.Read]. They stay until they
 // expire, even if they are resent or discarded. If there is none, the error is [rocketmq.ErrNotFound].
 //
-// A message can have two letters, with the same ID: a consumer that gets no answer to the request
-// that stores one repeats it.
+// A message can have several letters with the same ID, because a consumer stores a letter again if
+// the broker does not answer in time.
 func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		discarded := map[string]marks{} // by broker
