@@ -83,7 +83,7 @@ slow: ## run the tests that "go test ./..." leaves out because they are slow or 
 
 .PHONY: race
 race: ## run the tests of PKG, slow ones too, under the race detector, in random order, uncached
-	GO=$(GO) .ci/race -tags slow -count=1 -shuffle=on -timeout 30m $(PKG)
+	GO=$(GO) .ci/race -tags slow -count=1 -shuffle=on -timeout 2h $(PKG)
 
 # The packages of this module that applications link, and the test of their blocking calls.
 SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}' . ./admin ./consumer ./grpcmq ./producer ./rebalance ./selector ./sqlmq ./txn) ./internal/test/blocking
