@@ -152,6 +152,10 @@ func (s *Simple) AckAll(ctx context.Context, msgs ...*Received) error {
 // Calls that a broker is already answering still return their messages. If ctx has no
 // deadline, or has already ended, the drain timeout applies. Messages can still be
 // acknowledged as long as the client is open. Further calls return the same error.
+//
+// Over gRPC, only a broker's first answer shows that a new group has its start position
+// there. Close spends up to half of its time waiting for that, and warns if it does not come.
+// Apache's proxy answers 5 s after the first Receive if there is no message.
 func (s *Simple) Close(ctx context.Context) error {
 	ctx, cancel := run.Closing(ctx, s.drain)
 	defer cancel()

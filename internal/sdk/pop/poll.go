@@ -26,6 +26,8 @@ const (
 	atOnce = 50 * time.Millisecond
 	// underWay is how long before its arrival the broker is taken to have hidden a message.
 	underWay = 100 * time.Millisecond
+	// tooLate is how long after the end of its time a poll must reach a broker for that to ignore it.
+	tooLate = 500 * time.Millisecond
 	// missedFor is how long routes are refreshed for a broker that has left them.
 	missedFor = 10 * time.Minute
 )
@@ -251,7 +253,11 @@ func (x *target) notePoll(got []*Delivery, took time.Duration) {
 	// Some brokers set the offsets only of queues that they read, and a full answer may have left out others. A new
 	// group gets at most one old message of each.
 	x.received += len(got)
-	x.err, x.failures, x.answered, x.placed = nil, 0, time.Now(), x.placed || !x.full || x.received > len(x.queues)
+	complete := !x.full || x.received > len(x.queues)
+	// The proxy reports a poll that its broker has ignored as an empty one. Only the first slow answer is doubted,
+	// because the proxy may be set to longer polls.
+	ignored := len(got) == 0 && took > client.PollTime+tooLate && x.emptyFor == 0
+	x.err, x.failures, x.answered, x.placed = nil, 0, time.Now(), x.placed || complete && !ignored
 	if len(got) > 0 {
 		x.sizes.note(got[0].response.largest)
 	} else if took >= atOnce {

@@ -168,6 +168,9 @@ func (c *receiver) close(ctx context.Context, leave func() error) error {
 		ctx, cancel = context.WithTimeout(ctx, c.cfg.DrainTimeout)
 		defer cancel()
 	}
+	if !c.source && !c.cfg.FromEarliest { // the consumer of a source has Ready
+		c.awaitFirstPolls(ctx)
+	}
 	c.watches.Cancel(rocketmq.ErrClosed)
 	var errs []error
 	if err := c.calls.Wait(ctx); err != nil {

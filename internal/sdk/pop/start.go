@@ -89,6 +89,39 @@ func (c *receiver) awaitFirstStarts(ctx context.Context, all []*target) {
 	}
 }
 
+// awaitFirstPolls is called at close. A proxy may drop a poll that is cancelled, and a new group would then
+// have no offsets at that broker. Half of the time until the deadline of ctx is left for the rest of close.
+func (c *receiver) awaitFirstPolls(ctx context.Context) {
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
+	for {
+		var unplaced []*target
+		polling := false
+		c.mu.Lock()
+		changed := c.changed
+		for _, t := range c.topics {
+			for _, x := range t.targets {
+				if x.received == 0 && (!x.started || c.grpc.Load() && !x.placed) && !fatal(x.err) {
+					unplaced, polling = append(unplaced, x), polling || x.polls > 0
+				}
+			}
+		}
+		c.mu.Unlock()
+		if !polling || ctx.Err() != nil {
+			for _, x := range unplaced {
+				c.log.Warn("closed before a broker has answered; if the group is new, it may skip messages that arrive there until its next start",
+					"topic", x.topic.name, "broker", x.broker)
+			}
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
 func (c *receiver) start(ctx context.Context, at broker) error {
 	if c.cfg.Lite {
 		c.startLite(at)
