@@ -32,7 +32,8 @@ type TopicChange struct {
 // error is [rocketmq.ErrUnsupported].
 //
 // It returns when the name servers list the new numbers of queues. If one does not within the
-// request timeout, the error is [rocketmq.ErrTimeout], and the brokers keep the change.
+// request timeout, the error is [rocketmq.ErrTimeout], and the brokers keep the change. Apache's name server
+// can miss a change if the broker changes another topic at the same time. It then takes a different change of this one.
 //
 // Unless the change is forced, it also refuses to remove queues with messages that a group of the
 // topic has not consumed, or that no group reads. The error is then [ErrUnread]. Brokers do not know

@@ -45,9 +45,7 @@ func (r *rmqRunner) repeat(limit time.Duration, line, pattern string) string {
 	r.t.Helper()
 	r.commands++
 	for begin := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		cmd := exec.Command("sh", "-c", `exec "$0" --timeout 30s `+line, r.bin)
-		cmd.Env = r.env
-		out, err := output(r.t, patience, cmd)
+		out, err := r.run(line)
 		if err != nil {
 			out += err.Error()
 		}
@@ -58,6 +56,27 @@ func (r *rmqRunner) repeat(limit time.Duration, line, pattern string) string {
 			r.t.Fatalf("rmq %s: want %s, got:\n%s", line, pattern, out)
 		}
 	}
+}
+
+func (r *rmqRunner) run(line string) (string, error) {
+	cmd := exec.Command("sh", "-c", `exec "$0" --timeout 30s `+line, r.bin)
+	cmd.Env = r.env
+	return output(r.t, patience, cmd)
+}
+
+// grow adds a queue to a topic that has one, and returns how many it has then. Other tests change topics at the same
+// time, so Apache's name server may ignore the change. Only a different one helps then, as in [trial.resize].
+func (r *rmqRunner) grow(topic string) (queues string) {
+	r.t.Helper()
+	out, err := r.run("topic update " + topic + " -q 2")
+	if strings.Contains(out, "does not list it yet") {
+		r.do("topic update "+topic+" -q 3", "Changed")
+		return "3"
+	}
+	r.commands++
+	require.NoError(r.t, err, out)
+	require.Contains(r.t, out, "Changed")
+	return "2"
 }
 
 // commandLine follows messages through a topic and a group with rmq.
@@ -105,8 +124,8 @@ func commandLine(t *testing.T, version string, c *cluster) {
 	r.do("group update rmq --max-retries 3", "Saved")
 	r.see("group describe rmq", "(?s)Max retries: +3\n.*Lag: +3\n")
 	r.see("top Rmq --once", `\nRmq +\S+ +3\n`)
-	r.do("topic update Rmq -q 2", "Changed")
-	r.do("topic list", "\nRmq +2 ")
+	queues := r.grow("Rmq")
+	r.do("topic list", "\nRmq +"+queues+" ")
 	r.do("topic describe Rmq", "Messages: +3")
 	r.do("bench -c 200 --senders 4 --queues 2", "receive +200 ")
 	r.do("group delete rmq rmq_copy rmq_sql -y", "Deleted")
