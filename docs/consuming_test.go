@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -93,11 +94,18 @@ func TestPop(t *testing.T) {
 
 func TestPush(t *testing.T) {
 	cluster, client := withMessages(t, "orders", `{"ID": "1001", "Cents": 4200}`)
-	ctx, cancel := context.WithCancel(t.Context())
+	require.Equal(t, Order{"1001", 4200}, firstCharge(t, client))
+	require.Zero(t, cluster.Lag("billing", "orders"))
+}
+
+// firstCharge runs the first consumer of the guides until it has charged an order.
+// A reader runs it on what the previous guide has sent, so it must handle that.
+func firstCharge(t *testing.T, client *rocketmq.Client) (charged Order) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	var charged Order
+	var first sync.Once
 	charge := func(_ context.Context, id string, cents int) error {
-		charged = Order{id, cents}
+		first.Do(func() { charged = Order{id, cents} })
 		cancel()
 		return nil
 	}
@@ -115,8 +123,7 @@ func TestPush(t *testing.T) {
 		defer stop()
 		return c.Run(ctx) // until a signal arrives
 	}())
-	require.Equal(t, Order{"1001", 4200}, charged)
-	require.Zero(t, cluster.Lag("billing", "orders"))
+	return charged
 }
 
 func TestOrderedWithStrategy(t *testing.T) {

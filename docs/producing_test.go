@@ -43,11 +43,11 @@ func TestFirstSend(t *testing.T) {
 			Topic: "orders",
 			Tag:   "paid",                 // consumers can filter by it
 			Keys:  []string{"order-1001"}, // operators can search for them
-			Body:  []byte("2 books"),
+			Body:  []byte(`{"ID": "1001", "Cents": 4200}`),
 		})
 		return err
 	}())
-	require.Len(t, cluster.Messages("orders"), 1)
+	require.Equal(t, Order{"1001", 4200}, firstCharge(t, cluster.Client(t)))
 }
 
 type Order struct {
@@ -58,9 +58,9 @@ type Order struct {
 func TestSendValue(t *testing.T) {
 	cluster := testbroker.New(t, testbroker.Topic("orders", 1))
 	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
-	_, err := p.SendValue(ctx, &rocketmq.Message{Topic: "orders"}, Order{ID: "1001", Cents: 4200})
+	_, err := p.SendValue(ctx, &rocketmq.Message{Topic: "orders", Tag: "paid"}, Order{ID: "1002", Cents: 1500})
 	require.NoError(t, err)
-	require.JSONEq(t, `{"ID": "1001", "Cents": 4200}`, string(cluster.Messages("orders")[0].Body))
+	require.Equal(t, Order{"1002", 1500}, firstCharge(t, cluster.Client(t)))
 }
 
 func someOrders() (messages []*rocketmq.Message) {
@@ -125,11 +125,12 @@ func TestShardingKey(t *testing.T) {
 	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
 	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
 	for range 2 {
-		_, err := p.Send(ctx, &rocketmq.Message{Topic: "orders", ShardingKey: "order-1001", Body: []byte("paid")})
+		_, err := p.SendValue(ctx, &rocketmq.Message{Topic: "orders", Tag: "paid", ShardingKey: "order-1003"}, Order{ID: "1003", Cents: 900})
 		require.NoError(t, err)
 	}
 	stored := cluster.Messages("orders")
 	require.Equal(t, stored[0].Queue, stored[1].Queue)
+	require.Equal(t, Order{"1003", 900}, firstCharge(t, cluster.Client(t)))
 }
 
 func TestSelector(t *testing.T) {
