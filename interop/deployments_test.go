@@ -88,7 +88,7 @@ func printFeatures(columns []string, port portKind, results *sync.Map) {
 	}
 }
 
-// tryFeatures checks either the features that disturb a cluster or the others.
+// tryFeatures checks either the features that need a cluster to themselves or the others.
 func tryFeatures(t *testing.T, all []*deployment, alone bool, results *sync.Map) {
 	var subtests errgroup.Group
 	subtests.SetLimit(map[bool]int{false: 18, true: 1}[alone])

@@ -49,7 +49,8 @@ var features = slices.Concat([]feature{
 	{row: "`LitePull`: manual commits, `Seek`, given queues", check: (*trial).litePull},
 	{row: "`Pull`", check: (*trial).pull},
 	{row: "Topics with `queue.type=BatchCQ`", check: (*trial).packedBatches},
-	{row: "Static topics, also while queues move", check: (*trial).static, slow: true,
+	// Apache's name server can miss where the queues are if a broker changes another topic at the same time.
+	{row: "Static topics, also while queues move", check: (*trial).static, slow: true, alone: true,
 		limit: grpcLacks("Do not use static topics: routes do not show them over gRPC, so the client cannot refuse them")},
 	{row: "`admin`: `Read` and `Tail`", check: (*trial).adminReads},
 	{row: "`admin`: topics, groups, lag, searches, resets", check: (*trial).adminManages},

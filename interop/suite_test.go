@@ -106,7 +106,7 @@ type feature struct {
 	row   string
 	check func(*trial) error
 	slow  bool // only make deployments checks it at Apache's servers
-	alone bool // it disturbs the cluster
+	alone bool // it disturbs the cluster, or other trials disturb it
 
 	needs capability // the tables of other deployments lack the row
 	limit exemption  // the reason for the cells limited and avoid
