@@ -26,6 +26,11 @@ type entry struct {
 	// retaken is when it was last added again, because another member had had messages.
 	retaken time.Time
 
+	// Behind a proxy, notices of a loss are in doubt around a retake, see retake.go.
+	retaking time.Time     // since when one awaits its answer
+	settled  time.Time     // when notices are believed again
+	lag      time.Duration // how long that is after the answer
+
 	// A broker that is killed may lose the first offset of the group, and then begin at the last message.
 	origin    int64     // the offset at which the group has begun, or anyOffset
 	begun     time.Time // when it has
@@ -99,7 +104,8 @@ func (s *Set) admit(got []*pop.Delivery) (ok bool, warning string) {
 		e.origin, e.begun = 0, time.Now()
 	case e.broker == broker && offset > e.next && !moving && time.Since(e.retaken) >= sweepEvery:
 		// Brokers tell of a loss once, and may fail to. If the group is exclusive, this leaves one owner, and tells the other.
-		e.retaken, v.pending[e.name] = time.Now(), true
+		e.retaken = time.Now()
+		v.retakeLocked(e)
 		run.Kick(v.wake)
 	}
 	if e.restoring == nil {

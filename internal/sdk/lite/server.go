@@ -48,6 +48,7 @@ type server struct {
 	passes  int
 	err     error // of the last one
 	doubts
+	contested map[*entry]time.Time // when they are to be retaken
 
 	// Only its goroutine uses these.
 	held      map[string]bool // names that it may have
@@ -66,6 +67,7 @@ func (s *Set) startServer(addr string) *server {
 	v := &server{
 		Set: s, addr: addr, wake: make(chan struct{}, 1), stop: stop, proxied: s.grpc,
 		pending: make(map[string]bool), held: make(map[string]bool), stale: true, doubts: newDoubts(),
+		contested: make(map[*entry]time.Time),
 	}
 	s.tasks.Go(func(context.Context) { v.run(ctx) })
 	return v
@@ -103,7 +105,7 @@ func (v *server) run(ctx context.Context) {
 			v.log.Info("a broker knows again which lite topics are followed", "addr", v.addr)
 		}
 		failures = 0
-		timer.Reset(min(next, time.Until(v.refreshed.Add(refreshEvery))))
+		timer.Reset(min(next, v.retakeContested(), time.Until(v.refreshed.Add(refreshEvery))))
 		select {
 		case <-ctx.Done():
 		case <-v.wake:
@@ -189,8 +191,8 @@ func (v *server) reclaim(ctx context.Context) error {
 	}
 	v.mu.Lock()
 	v.stale = false
-	for name := range v.names {
-		v.pending[name] = true
+	for _, e := range v.names {
+		v.retakeLocked(e)
 	}
 	v.mu.Unlock()
 	if err := v.send(ctx, wire.LiteChange{Action: wire.LiteReplace}); err != nil {
@@ -227,7 +229,10 @@ func (v *server) sendChanges(ctx context.Context) error {
 	}
 	for _, e := range added {
 		v.active[e.name] = time.Now() // for a reminder: a poll that begins to wait at this moment is not woken
-		if err == nil && e.restoring == v && !v.pending[e.name] {
+		if err != nil || v.pending[e.name] {
+			continue
+		}
+		if e.noteAdded(); e.restoring == v {
 			e.from, e.restoring = rocketmq.Position{}, nil
 		}
 	}

@@ -9,6 +9,7 @@
 //   - accept everything without enableLmq, and deliver nothing (setup.go),
 //   - forget names after silence and at a restart, and let a stale owner share an exclusive name (server.go),
 //   - report the loss of a name only once, and may lose a group's first offset when they are killed (entry.go),
+//   - can tell both of two members that they have lost a name (retake.go),
 //   - drop news (reminders.go), and
 //   - count attempts by run and do not hold a renewal, so the consumer counts and extends by itself.
 //
@@ -324,10 +325,12 @@ func (s *Set) noteLoss(l client.LiteLoss) {
 		s.mu.Unlock()
 		return
 	}
-	s.removeLocked(l.Name) // at this broker too, because a refresh may be on its way
-	s.signalLocked()
-	if s.lost.Push(l.Name); s.lost.Len() == 1 {
-		s.tasks.Go(s.reportLosses)
+	if !s.contestLocked(e) {
+		s.removeLocked(l.Name) // at this broker too, because a refresh may be on its way
+		s.signalLocked()
+		if s.lost.Push(l.Name); s.lost.Len() == 1 {
+			s.tasks.Go(s.reportLosses)
+		}
 	}
 	s.mu.Unlock()
 	s.cfg.Drop(l.Name)

@@ -1,0 +1,83 @@
+package lite
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+)
+
+// A member retakes a name, by adding it again, if it may have lost it unnoticed. Another member may add the name at
+// the same time, and behind a proxy both can then be told that they have lost it. The notice travels apart from the
+// answers, so it may be older than the retake. Nor does it say which broker has sent it, and after an outage two take
+// themselves for the home.
+//
+// So a member does not believe a notice that comes around its retake. It retakes the name once more, after a random
+// pause, because the other may do the same.
+const (
+	// A notice is expected to lag behind an answer by at most lagFactor times what the requests took, within these limits.
+	// That is kept short, because a member that follows the name meanwhile loses it again.
+	lagFactor    = 4
+	minNoticeLag = 50 * time.Millisecond
+	maxNoticeLag = time.Second
+	// A pause lasts up to pauseFactor times the lag, so that two mostly differ by more than that.
+	pauseFactor = 4
+)
+
+// retakeLocked has a name added again in the next pass.
+func (v *server) retakeLocked(e *entry) {
+	v.pending[e.name] = true
+	delete(v.contested, e)
+	if v.proxied {
+		e.retaking = time.Now()
+	}
+}
+
+// noteAdded is called when a server has confirmed the name.
+func (e *entry) noteAdded() {
+	if !e.retaking.IsZero() {
+		e.lag = e.noticeLag()
+		e.retaking, e.settled = time.Time{}, time.Now().Add(e.lag)
+	}
+}
+
+// noticeLag never shrinks, because the retake of a few names is quick even at a busy proxy.
+func (e *entry) noticeLag() time.Duration {
+	if e.retaking.IsZero() {
+		return e.lag
+	}
+	return min(max(lagFactor*time.Since(e.retaking), e.lag, minNoticeLag), maxNoticeLag)
+}
+
+// contestLocked reports whether the notice of a loss is in doubt, and if so plans a retake.
+func (s *Set) contestLocked(e *entry) (doubted bool) {
+	now := time.Now()
+	for _, v := range s.servers {
+		if _, planned := v.contested[e]; planned {
+			doubted = true
+		} else if !e.retaking.IsZero() || now.Before(e.settled) {
+			doubted, v.contested[e] = true, now.Add(rand.N(pauseFactor*e.noticeLag()))
+			run.Kick(v.wake)
+		}
+	}
+	return doubted
+}
+
+// retakeContested retakes the names whose pause is over. It returns when the next pass is needed.
+func (v *server) retakeContested() (next time.Duration) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	next, now := refreshEvery, time.Now()
+	for e, due := range v.contested {
+		switch {
+		case v.names[e.name] != e:
+			delete(v.contested, e)
+		case now.Before(due):
+			next = min(next, max(due.Sub(now), minNoticeLag/2)) // so that many names share a request
+		default:
+			v.retakeLocked(e)
+			next = 0
+		}
+	}
+	return next
+}
