@@ -169,6 +169,12 @@ func freePort(t *testing.T) int {
 		if ports.next += 10; ports.next > 32_000 {
 			ports.next = 20_000
 		}
+		// A JVM needs seconds to bind its ports. This one keeps other test processes off the range.
+		claim, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", p+7))
+		if err != nil {
+			continue
+		}
+		t.Cleanup(func() { _ = claim.Close() })
 		if free(p-2) && free(p-1) && free(p) && free(p+1) {
 			return p
 		}
