@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"testing"
@@ -29,14 +30,21 @@ func TestLiteTopicsAtApache(t *testing.T) {
 	direct := s.deployment(t, s.version, s.namesrv)
 	p := s.proxy(t, direct.admin)
 	p.start(t)
+	restart := func(meanwhile func()) {
+		_ = a.broking.stop() // a JVM has a status after a signal
+		meanwhile()
+		startA()
+	}
 	for _, d := range []*deployment{direct, direct.through("gRPC", grpcPort, p.grpc)} {
 		t.Run("stray dead letter "+d.column, func(t *testing.T) { newTrial(t, d).passesStray() })
 		t.Run("many names "+d.column, func(t *testing.T) {
-			newTrial(t, d).movesManyNames(10000, func() {
-				_ = a.broking.stop() // a JVM has a status after a signal
-				startA()
-			})
+			x := newTrial(t, d)
+			var cancel context.CancelFunc
+			x.ctx, cancel = context.WithTimeout(t.Context(), 3**trialLimit) // 60,000 messages, each with a receipt of its own
+			defer cancel()
+			x.movesManyNames(10000, func() { restart(func() {}) })
 		})
+		t.Run("moved during an outage "+d.column, func(t *testing.T) { newTrial(t, d).movesDuringOutage(restart) })
 	}
 	t.Run("example", func(t *testing.T) {
 		out, err := example(t, goBuild(t, "..", "./examples/streams"), a)
@@ -85,4 +93,27 @@ func (x *trial) passesStray() {
 	in.clear()
 	time.Sleep(8 * time.Second)
 	require.Empty(x, in.all(), "the run does not come again")
+}
+
+// movesDuringOutage moves names while their broker is out of the route, so that it cannot tell their owners.
+func (x *trial) movesDuringOutage(restart func(meanwhile func())) {
+	topic, names, in := x.parent(true), liteNames(80), &inbox{x: x}
+	var all []*consumer.Streams
+	member := func() *consumer.Streams {
+		// The regular refreshes of the route miss the outage.
+		c := x.client(slices.Concat(x.d.subscriber, []rocketmq.Option{rocketmq.WithRouteRefresh(70 * time.Second)}))
+		s, err := x.streams(c, topic, in, consumer.OnNameLost(func(context.Context, string) {}))
+		x.ok(err)
+		all = append(all, s)
+		return s
+	}
+	for share := range slices.Chunk(names, 10) {
+		x.ok(member().Follow(x.ctx, share...))
+	}
+	taker := member()
+	restart(func() { x.ok(taker.Follow(x.ctx, names...)) })
+	x.awaitOneMemberEach(names, all)
+	ms := named(numbered(topic, 0, len(names)), len(names))
+	x.send(x.producer(), ms...)
+	in.await(ms...)
 }

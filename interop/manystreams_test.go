@@ -116,16 +116,27 @@ func (x *trial) movesManyNames(n int, restart func()) {
 		defer l.mu.Unlock()
 		return l.done == rounds*len(names) || len(l.gaps) > 0
 	})
+	x.awaitOneMemberEach(names, all)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var followed []string
-	for _, c := range all {
-		followed = append(followed, c.Following()...)
-	}
-	x.Logf("%d messages; %d names followed; repeats %v, overlaps %v", l.done, len(followed), l.repeats, l.overlaps)
+	x.Logf("%d messages; repeats %v, overlaps %v", l.done, l.repeats, l.overlaps)
 	require.Zero(x, len(l.gaps), "out of order: %.200s", l.gaps)
 	require.True(x, complete, "all messages have arrived")
-	require.True(x, slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(followed))), "each name has one member")
 	// A broker forgets at a restart which messages are out.
 	require.Zero(x, l.overlaps["broker-b"]+l.repeats["broker-b"])
+}
+
+// awaitOneMemberEach waits for the notices that are on their way.
+func (x *trial) awaitOneMemberEach(names []string, members []*consumer.Streams) {
+	x.Helper()
+	var followed []string
+	x.eventually(func() bool {
+		followed = nil
+		for _, c := range members {
+			followed = append(followed, c.Following()...)
+		}
+		return len(followed) <= len(names)
+	})
+	slices.Sort(followed)
+	assert.True(x, slices.Equal(slices.Sorted(slices.Values(names)), followed), "each of %d names has one member; %d are followed", len(names), len(followed))
 }

@@ -309,6 +309,11 @@ func (v *server) sendAll(ctx context.Context, changes []wire.LiteChange) error {
 
 // refresh sends all names that the server should have by now.
 func (v *server) refresh(ctx context.Context) error {
+	if v.proxied {
+		// A proxy skips a broker that has left its route, and gives its polls to another. Only the route shows
+		// that, and the return, at which the names must be reclaimed. Apache's proxy keeps a route for 20 s.
+		v.rt.RefreshRoute(v.topic)
+	}
 	names := make([]string, 0, len(v.held))
 	v.mu.Lock()
 	for name := range v.held {
