@@ -223,6 +223,7 @@ func TestChecksOfOtherGroupsAreNotAnswered(t *testing.T) {
 	successor, _ := newTxn(t, connect(t, cluster.Endpoints()), "shop", txn.Commit)
 	_, err = successor.Send(t.Context(), &rocketmq.Message{Topic: "txn", Body: []byte("z")}, answer(txn.Rollback))
 	require.ErrorIs(t, err, txn.ErrRolledBack)
+	eventually(t, func() bool { return cluster.Undecided() == 1 }) // a check before the rollback would commit z
 	check(func() bool { return len(cluster.Messages("txn")) > 0 })
 	require.Equal(t, "x", string(cluster.Messages("txn")[0].Body))
 }
