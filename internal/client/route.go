@@ -114,6 +114,11 @@ func (r *Route) activeMaster(broker string) string {
 	return r.MasterOf(broker)
 }
 
+// ListsMaster reports whether the name servers list a master at addr.
+func (r *Route) ListsMaster(addr string) bool {
+	return slices.ContainsFunc(r.BrokerNames(), func(broker string) bool { return r.activeMaster(broker) == addr })
+}
+
 // keepAway keeps a broker of the previous route that the name servers no longer list, if it does
 // not answer either and has not been away for longer than limit. It is probably being
 // restarted, and consumers need not give up its queues.

@@ -23,6 +23,8 @@ const (
 	refreshEvery = 5 * time.Second
 	// forgottenAfter is the silence after which a broker may have dropped the names, and so tells of no loss.
 	forgottenAfter = time.Minute
+	// registerTime is how long a broker that answers may take to register with the name servers.
+	registerTime = 5 * time.Second
 	// parallelRequests limits the requests about positions that run at a time.
 	parallelRequests = 32
 	// maxAdded limits the names of a request that adds some.
@@ -189,6 +191,9 @@ func (v *server) reclaim(ctx context.Context) error {
 	if err := v.send(ctx, wire.LiteChange{Action: wire.LiteAdd}); err != nil { // changes nothing unless all brokers answer
 		return err
 	}
+	if !v.proxied {
+		v.awaitListed(ctx)
+	}
 	v.mu.Lock()
 	v.stale = false
 	for _, e := range v.names {
@@ -201,6 +206,20 @@ func (v *server) reclaim(ctx context.Context) error {
 	clear(v.held)
 	v.refreshed = time.Now()
 	return nil
+}
+
+// awaitListed lets a restarted broker register. It looks up the route when it gets its first name, and keeps that for
+// 30 s. If it is not in there, it is no name's home, and ignores who takes one that has no message yet.
+func (v *server) awaitListed(ctx context.Context) {
+	for until := time.Now().Add(registerTime); ; {
+		route, ok := v.rt.CachedRoute(v.topic)
+		if !ok || route.ListsMaster(v.addr) {
+			return
+		}
+		if v.rt.RefreshRoute(v.topic); !v.rt.AwaitRouteChange(ctx, v.topic, route, until) {
+			return
+		}
+	}
 }
 
 // sendChanges tells the server of the pending names.
