@@ -248,7 +248,7 @@ var consuming = map[string]func(*run){
 
 	"strategies": func(r *run) {
 		r.create(r.topic, 2, 2)
-		send(r.producer(), r.topic, "a", "b", "c", "d")
+		r.sendToEachQueue()
 		var all []*queue
 		for i := range 5 {
 			all = append(all, &queue{Topic: r.topic, BrokerName: "room@b", QueueId: i})

@@ -230,6 +230,16 @@ func send(p rocketmq.Producer, topic string, bodies ...string) {
 	}
 }
 
+// sendToEachQueue names the queues, because round robin skips one when an attempt at a busy broker fails.
+func (r *run) sendToEachQueue() {
+	p := r.producer(producer.WithQueueSelector(producer.NewManualQueueSelector()))
+	for _, q := range r.queues(r.topic) {
+		m := r.message(place(q))
+		m.Queue = q
+		must(p.SendSync(ctx, m))
+	}
+}
+
 func (r *run) message(body string) *message { return primitive.NewMessage(r.topic, []byte(body)) }
 
 // producer returns a started producer with a group and an instance of its own.
