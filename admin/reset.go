@@ -112,7 +112,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 		if err := a.refuseLite(ctx, rt, addr, group, liteOffsets); err != nil {
 			return nil, err
 		}
-		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic)}
+		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic), route: r}
 		s.toldAll = new(atomic.Bool)
 		s.checkOffsets = sync.OnceValue(func() error { return s.checkSetsOffsets(ctx, addr) })
 		err := move(ctx, s, broker, addr, ids[broker])
@@ -127,6 +127,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 // resetting is the state of a reset at one broker.
 type resetting struct {
 	rt                   *client.Runtime
+	route                *client.Route
 	group, topic, public string
 	to                   rocketmq.Position
 	done                 []QueueOffset
@@ -219,7 +220,11 @@ func (s *resetting) moveByTime(ctx context.Context, broker, addr string, ids []i
 	req := &wire.ResetOffsetRequest{Topic: s.topic, Group: s.group, Timestamp: s.timestamp(), Force: true}
 	table, err := s.ask(ctx, addr, req)
 	if s.offline(ctx, addr, err) {
-		return s.commitAll(ctx, broker, addr, ids)
+		if err := s.commitAll(ctx, broker, addr, ids); err != nil || !s.awaitStarting(ctx, addr) {
+			return err
+		}
+		s.done = nil
+		table, err = s.ask(ctx, addr, req)
 	}
 	if refused(err, rocketmq.CodeSystemError) && s.sharesQueues(ctx, addr) {
 		// A broker that leaves resets to the members refuses one unless the group has an offset in each queue.
@@ -237,6 +242,28 @@ func (s *resetting) moveByTime(ctx context.Context, broker, addr string, ids []i
 		}
 	}
 	return err
+}
+
+// awaitStarting reports whether a broker that took the group for offline has members after all. They pull before it has
+// handled their first heartbeat, so it gets the request timeout for that while another broker knows them.
+func (s *resetting) awaitStarting(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
+	defer cancel()
+	knows := func(addr string) bool {
+		group, _ := connectionsAt(ctx, s.rt, addr, s.group)
+		_, subscribed := group.Subscriptions[s.topic]
+		return subscribed && len(group.Connections) > 0
+	}
+	for !knows(addr) {
+		elsewhere := slices.ContainsFunc(s.route.BrokerNames(), func(broker string) bool {
+			other := s.route.MasterOf(broker)
+			return other != "" && other != addr && knows(other)
+		})
+		if !elsewhere || !clock.Sleep(ctx, clock.Real(), memberStart/10) {
+			return false
+		}
+	}
+	return true
 }
 
 // sharesQueues reports whether the group is online and keeps its offsets at the broker.
