@@ -41,6 +41,9 @@ type QueueOffset struct {
 // rebalance wait 20 s before you reset a running group. There, a consumer.Pop with InOrder repeats messages after a
 // reset into the compaction log.
 //
+// If a broker calls the group offline while another lists members, ResetOffset waits for their heartbeat, for up to
+// [rocketmq.WithRequestTimeout]. It logs a warning if it cannot tell them of the reset, or cannot find out whether there are any.
+//
 // A group that follows lite topics is [rocketmq.ErrUnsupported]; use FollowFrom of consumer.Streams.
 //
 // [rocketmq.Latest] is the same as [rocketmq.StrictLatest]. The offset of
@@ -113,9 +116,18 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 			return nil, err
 		}
 		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic), route: r}
-		s.toldAll = new(atomic.Bool)
-		s.checkOffsets = sync.OnceValue(func() error { return s.checkSetsOffsets(ctx, addr) })
-		err := move(ctx, s, broker, addr, ids[broker])
+		s.toldAll, s.toldNone = new(atomic.Bool), new(atomic.Bool)
+		attempt := func() error {
+			s.done, s.checkOffsets = nil, sync.OnceValue(func() error { return s.checkSetsOffsets(ctx, addr) })
+			return move(ctx, s, broker, addr, ids[broker])
+		}
+		err := attempt()
+		if err == nil && s.toldNone.Load() {
+			if err := s.tellStarting(ctx, addr, attempt); err != nil {
+				a.h.Logger.Warn("the offsets are stored, but a running member may overwrite them; check them, and reset again if needed",
+					"group", group, "broker", broker, "err", err)
+			}
+		}
 		if err == nil && !bridge.IsDryRun(ctx) && s.reachesOneMember(ctx, addr) {
 			a.h.Logger.Warn("the group broadcasts, and the broker announces the reset of a queue to only one member; "+
 				"set useServerSideResetOffset=false there", "group", group, "broker", broker)
@@ -133,6 +145,7 @@ type resetting struct {
 	done                 []QueueOffset
 	checkOffsets         func() error // checkSetsOffsets, once
 	toldAll              *atomic.Bool // the broker has said that all members get the reset
+	toldNone             *atomic.Bool // see commitOffline
 }
 
 func (s *resetting) queue(broker string, id int32) rocketmq.Queue {
@@ -187,7 +200,7 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 		if err := s.endResets(ctx, addr, ids); err != nil {
 			return err
 		}
-		return s.commitAll(ctx, broker, addr, ids)
+		return s.commitOffline(ctx, broker, addr, ids)
 	}
 	if s.to.Kind() != rocketmq.PositionOffset {
 		return s.moveByTime(ctx, broker, addr, ids)
@@ -199,7 +212,7 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 			Topic: s.topic, Group: s.group, Timestamp: -1, OneQueue: true, QueueID: id, Offset: s.to.Offset(),
 		})
 		if s.offline(ctx, addr, err) {
-			return s.commitAll(ctx, broker, addr, ids)
+			return s.commitOffline(ctx, broker, addr, ids)
 		}
 		if err == nil && table[q] != s.to.Offset() {
 			err = errOnlyByTime
@@ -220,11 +233,7 @@ func (s *resetting) moveByTime(ctx context.Context, broker, addr string, ids []i
 	req := &wire.ResetOffsetRequest{Topic: s.topic, Group: s.group, Timestamp: s.timestamp(), Force: true}
 	table, err := s.ask(ctx, addr, req)
 	if s.offline(ctx, addr, err) {
-		if err := s.commitAll(ctx, broker, addr, ids); err != nil || !s.awaitStarting(ctx, addr) {
-			return err
-		}
-		s.done = nil
-		table, err = s.ask(ctx, addr, req)
+		return s.commitOffline(ctx, broker, addr, ids)
 	}
 	if refused(err, rocketmq.CodeSystemError) && s.sharesQueues(ctx, addr) {
 		// A broker that leaves resets to the members refuses one unless the group has an offset in each queue.
@@ -242,28 +251,6 @@ func (s *resetting) moveByTime(ctx context.Context, broker, addr string, ids []i
 		}
 	}
 	return err
-}
-
-// awaitStarting reports whether a broker that took the group for offline has members after all. They pull before it has
-// handled their first heartbeat, so it gets the request timeout for that while another broker knows them.
-func (s *resetting) awaitStarting(ctx context.Context, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
-	defer cancel()
-	knows := func(addr string) bool {
-		group, _ := connectionsAt(ctx, s.rt, addr, s.group)
-		_, subscribed := group.Subscriptions[s.topic]
-		return subscribed && len(group.Connections) > 0
-	}
-	for !knows(addr) {
-		elsewhere := slices.ContainsFunc(s.route.BrokerNames(), func(broker string) bool {
-			other := s.route.MasterOf(broker)
-			return other != "" && other != addr && knows(other)
-		})
-		if !elsewhere || !clock.Sleep(ctx, clock.Real(), memberStart/10) {
-			return false
-		}
-	}
-	return true
 }
 
 // sharesQueues reports whether the group is online and keeps its offsets at the broker.
@@ -359,7 +346,7 @@ func (s *resetting) ask(ctx context.Context, addr string, h *wire.ResetOffsetReq
 	return table.Offsets, err
 }
 
-// commitAll commits the offsets for a group that is offline.
+// commitAll commits the offsets without telling the members.
 func (s *resetting) commitAll(ctx context.Context, broker, addr string, ids []int32) error {
 	// Brokers of 4.x accept offsets of an unknown group, but would not list it. A pull creates it.
 	_ = call(ctx, s.rt, addr, wire.ReqPullMessage, &wire.PullRequest{Group: []byte(s.group), Topic: []byte(s.topic), MaxMsgs: 1}, nil)

@@ -1,12 +1,15 @@
 package interop
 
 import (
+	"bytes"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -32,4 +35,42 @@ func TestResetIsAnnouncedToAStartingMember(t *testing.T) {
 		require.EqualValues(t, 2, asked.Load())
 		in.expect(ms...)
 	})
+}
+
+func TestResetWarnsOfMembersThatMayMissIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		to   rocketmq.Position
+		code rocketmq.Code // the answer to a request for the members
+		late bool          // the broker lists them in the end
+		why  string
+	}{
+		"by time":   {rocketmq.Earliest(), rocketmq.CodeConsumerNotOnline, false, "only other brokers list"},
+		"by offset": {rocketmq.AtOffset(0), rocketmq.CodeConsumerNotOnline, false, "only other brokers list"},
+		"no list":   {rocketmq.Earliest(), rocketmq.CodeSystemError, false, "listing the members at"},
+		"not told":  {rocketmq.AtOffset(0), rocketmq.CodeConsumerNotOnline, true, "refused again"},
+	} {
+		plainVariant.inBubble(t, name, nil, func(t *testing.T, d *deployment) {
+			x := newTrial(t, d)
+			x.path = asOrdered
+			o, ms := x.backlog(16)
+			in := &inbox{x: x}
+			x.join(in, o)
+			in.expect(ms...)
+			at := func(op testbroker.Op) *testbroker.Rule { return d.cluster.On(op).Server("broker-b") }
+			at(testbroker.Op(wire.ReqInvokeBrokerToResetOffset)).Times(1).Reply(rocketmq.CodeConsumerNotOnline, "not online")
+			members := at(testbroker.Op(wire.ReqGetConsumerConnectionList))
+			if c.late {
+				members = members.Times(3)
+				at(testbroker.Op(wire.ReqInvokeBrokerToResetOffset)).Reply(rocketmq.CodeSystemError, "refused again")
+			}
+			members.Reply(c.code, "no members")
+			var log bytes.Buffer
+			cl := d.cluster.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+			moved, err := admin.New(cl).ResetOffset(x.ctx, x.name, o.topic, c.to)
+			x.ok(err)
+			x.ok(cl.Close(x.ctx))
+			require.Len(t, moved, 4)
+			require.Regexp(t, "WARN.*may overwrite.*broker=broker-b.*"+c.why, log.String())
+		})
+	}
 }
