@@ -208,8 +208,8 @@ func (v *server) reclaim(ctx context.Context) error {
 	return nil
 }
 
-// awaitListed lets a restarted broker register. It looks up the route when it gets its first name, and keeps that for
-// 30 s. If it is not in there, it is no name's home, and ignores who takes one that has no message yet.
+// awaitListed waits until the route has a restarted broker. A broker reads the route on the first claim of a name, and
+// caches the result for 30 s. While missing from that route, the broker ignores claims of names without messages.
 func (v *server) awaitListed(ctx context.Context) {
 	for until := time.Now().Add(registerTime); ; {
 		route, ok := v.rt.CachedRoute(v.topic)
