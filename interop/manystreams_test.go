@@ -126,17 +126,20 @@ func (x *trial) movesManyNames(n int, restart func()) {
 	require.Zero(x, l.overlaps["broker-b"]+l.repeats["broker-b"])
 }
 
-// awaitOneMemberEach waits for the notices that are on their way.
+// awaitOneMemberEach waits for the notices that are on their way. The limit allows for a proxy, which
+// caches routes for 20 s, and for retaking thousands of names.
 func (x *trial) awaitOneMemberEach(names []string, members []*consumer.Streams) {
 	x.Helper()
 	var followed []string
+	began := time.Now()
 	x.eventually(func() bool {
 		followed = nil
 		for _, c := range members {
 			followed = append(followed, c.Following()...)
 		}
-		return len(followed) <= len(names)
+		return len(followed) <= len(names) || time.Since(began) > time.Minute
 	})
+	x.Logf("waited %v for notices", time.Since(began).Round(time.Millisecond))
 	slices.Sort(followed)
 	assert.True(x, slices.Equal(slices.Sorted(slices.Values(names)), followed), "each of %d names has one member; %d are followed", len(names), len(followed))
 }
