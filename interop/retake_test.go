@@ -1,13 +1,17 @@
 package interop
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
 )
 
 // Behind Apache's proxy, a member that takes its names back and one that follows them meanwhile can both be told of a loss.
@@ -47,6 +51,43 @@ func TestRetakenNamesKeepOneMember(t *testing.T) {
 		x.ok(b.Follow(x.ctx, names...))
 		x.lull()
 		require.Empty(x, a.Following())
+	})
+}
+
+// A member also takes a name when it goes back to messages that a broker seems to have skipped.
+func TestGoingBackKeepsOneMember(t *testing.T) {
+	grpcVariant.inBubble(t, "the other gives up", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		topic, in, offsets := x.parent(false), &inbox{x: x}, make(chan int64, 16)
+		p, ms := x.producer(), named(numbered(topic, 0, 3), 1)
+		a, err := consumer.NewStreams(x.subscriber(), x.name, consumer.Subscribe(topic, selector.All(),
+			consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error { offsets <- m.Offset; return nil })))
+		x.start(a, err)
+		x.ok(a.Follow(x.ctx, "key-0"))
+		x.send(p, ms[0])
+		<-offsets
+		x.lull()
+		x.restartBrokers(func() { x.ok(a.Pause(topic)) })
+		time.Sleep(40 * time.Second) // virtual time, in which the retake after the outage ends
+
+		// While the group is shared, b can take a message without a notice to a.
+		b, err := x.streams(x.subscriber(), topic, in)
+		x.ok(err)
+		x.ok(b.Follow(x.ctx, "key-0"))
+		x.send(p, ms[1])
+		in.await(ms[1])
+		x.lull()
+		b.Unfollow("key-0")
+		x.ok(d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, Exclusive: new(true)}))
+		x.ok(a.Resume(topic))
+		x.lull()
+		x.send(p, ms[2])
+		require.Zero(t, <-offsets, "a goes back")
+
+		x.ok(b.Follow(x.ctx, "key-0"))
+		b.Unfollow("key-0") // as after a notice
+		x.lull()
+		require.Equal(t, []string{"key-0"}, a.Following())
 	})
 }
 

@@ -115,9 +115,10 @@ func (s *Set) admit(got []*pop.Delivery) (ok bool, warning string) {
 	return true, warning
 }
 
-// moveLocked moves the group at this server.
+// moveLocked moves the group at this server. The request for that also takes the name.
 func (v *server) moveLocked(e *entry, offset int64) {
-	e.from, e.first, e.restoring, v.pending[e.name] = rocketmq.AtOffset(offset), offset, v, true
+	e.from, e.first, e.restoring = rocketmq.AtOffset(offset), offset, v
+	v.retakeLocked(e)
 	run.Kick(v.wake)
 }
 
