@@ -43,6 +43,7 @@ type QueueOffset struct {
 //
 // If a broker calls the group offline while another lists members, ResetOffset waits for their heartbeat, for up to
 // [rocketmq.WithRequestTimeout]. It logs a warning if it cannot tell them of the reset, or cannot find out whether there are any.
+// If ctx ends first, it returns the stored offsets and an error.
 //
 // A group that follows lite topics is [rocketmq.ErrUnsupported]; use FollowFrom of consumer.Streams.
 //
@@ -111,11 +112,12 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 	if len(brokers) == 0 {
 		return nil, fmt.Errorf("topic %s is not readable: %w", topic, rocketmq.ErrNoQueue)
 	}
+	rounds := &memberRounds{turn: make(chan struct{}, 1)}
 	return onMasters(ctx, rt, "reset of group "+group+", topic "+topic, brokers, func(ctx context.Context, broker, addr string) ([]QueueOffset, error) {
 		if err := a.refuseLite(ctx, rt, addr, group, liteOffsets); err != nil {
 			return nil, err
 		}
-		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic), route: r}
+		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic), route: r, rounds: rounds}
 		s.toldAll, s.toldNone = new(atomic.Bool), new(atomic.Bool)
 		attempt := func() error {
 			s.done, s.checkOffsets = nil, sync.OnceValue(func() error { return s.checkSetsOffsets(ctx, addr) })
@@ -123,9 +125,11 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 		}
 		err := attempt()
 		if err == nil && s.toldNone.Load() {
-			if err := s.tellStarting(ctx, addr, attempt); err != nil {
-				a.h.Logger.Warn("the offsets are stored, but a running member may overwrite them; check them, and reset again if needed",
-					"group", group, "broker", broker, "err", err)
+			const untold = "the offsets are stored, but a running member may overwrite them"
+			if err := s.tellStarting(ctx, addr, attempt); err != nil && ctx.Err() != nil {
+				return s.done, fmt.Errorf("%s: %w", untold, context.Cause(ctx))
+			} else if err != nil {
+				a.h.Logger.Warn(untold+"; check them, and reset again if needed", "group", group, "broker", broker, "err", err)
 			}
 		}
 		if err == nil && !bridge.IsDryRun(ctx) && s.reachesOneMember(ctx, addr) {
@@ -140,6 +144,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 type resetting struct {
 	rt                   *client.Runtime
 	route                *client.Route
+	rounds               *memberRounds
 	group, topic, public string
 	to                   rocketmq.Position
 	done                 []QueueOffset

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 )
@@ -39,7 +40,7 @@ func (s *resetting) awaitStarting(ctx context.Context, addr string) (bool, error
 		if online, err := s.listedAt(ctx, addr); online || err != nil {
 			return online, err
 		}
-		if online, err := s.listedElsewhere(ctx, addr); !online {
+		if online, err := s.listedAnywhere(ctx); !online {
 			return false, err
 		}
 		if !clock.Sleep(ctx, clock.Real(), pause) {
@@ -48,12 +49,37 @@ func (s *resetting) awaitStarting(ctx context.Context, addr string) (bool, error
 	}
 }
 
-// listedElsewhere is listedAt for the topic's masters other than addr.
-func (s *resetting) listedElsewhere(ctx context.Context, addr string) (bool, error) {
+// memberRounds lets the brokers of a reset share the rounds of listedAnywhere.
+type memberRounds struct {
+	begun  atomic.Int64
+	turn   chan struct{} // its holder owns the result
+	online bool
+	err    error
+}
+
+// listedAnywhere returns the result of a round of askMasters that began during the call.
+// An earlier round could miss a member that has read the old offsets.
+func (s *resetting) listedAnywhere(ctx context.Context) (bool, error) {
+	r := s.rounds
+	begun := r.begun.Load()
+	select {
+	case r.turn <- struct{}{}:
+		defer func() { <-r.turn }()
+	case <-ctx.Done():
+		return false, fmt.Errorf("listing the members: %w", context.Cause(ctx))
+	}
+	if r.begun.CompareAndSwap(begun, begun+1) {
+		r.online, r.err = s.askMasters(ctx)
+	}
+	return r.online, r.err
+}
+
+// askMasters is listedAt for all masters of the topic.
+func (s *resetting) askMasters(ctx context.Context) (bool, error) {
 	var unknown error
 	for _, broker := range s.route.BrokerNames() {
-		if other := s.route.MasterOf(broker); other != "" && other != addr {
-			online, err := s.listedAt(ctx, other)
+		if addr := s.route.MasterOf(broker); addr != "" {
+			online, err := s.listedAt(ctx, addr)
 			if online {
 				return true, nil
 			}

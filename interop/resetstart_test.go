@@ -2,9 +2,12 @@ package interop
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -73,4 +76,40 @@ func TestResetWarnsOfMembersThatMayMissIt(t *testing.T) {
 			require.Regexp(t, "WARN.*may overwrite.*broker=broker-b.*"+c.why, log.String())
 		})
 	}
+}
+
+func TestResetFailsIfItsContextEndsBeforeMembersAreTold(t *testing.T) {
+	plainVariant.inBubble(t, "deadline", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		x.path = asOrdered
+		o, ms := x.backlog(16)
+		in := &inbox{x: x}
+		x.join(in, o)
+		in.expect(ms...)
+		for _, code := range []int32{wire.ReqInvokeBrokerToResetOffset, wire.ReqGetConsumerConnectionList} {
+			d.cluster.On(testbroker.Op(code)).Server("broker-b").Reply(rocketmq.CodeConsumerNotOnline, "not online")
+		}
+		ctx, cancel := context.WithTimeout(x.ctx, time.Second)
+		defer cancel()
+		moved, err := d.admin.ResetOffset(ctx, x.name, o.topic, rocketmq.Earliest())
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, "the offsets are stored")
+		require.Len(t, moved, 4)
+	})
+}
+
+func TestResetOfAnOfflineGroupAsksEachBrokerAFewTimes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const brokers = 10
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Brokers(brokers), testbroker.Topic("orders", 1))
+		cluster.On(testbroker.Op(wire.ReqInvokeBrokerToResetOffset)).Reply(rocketmq.CodeConsumerNotOnline, "not online")
+		var asked atomic.Int32
+		members := testbroker.Op(wire.ReqGetConsumerConnectionList)
+		cluster.On(members).Observe(func(*testbroker.Call) { asked.Add(1) })
+		cluster.On(members).Delay(time.Millisecond)
+		moved, err := admin.New(cluster.Client(t)).ResetOffset(t.Context(), "billing", "orders", rocketmq.Earliest())
+		require.NoError(t, err)
+		require.Len(t, moved, brokers)
+		require.LessOrEqual(t, int(asked.Load()), 5*brokers)
+	})
 }
