@@ -65,8 +65,9 @@ func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Strea
 // time, and none is made for a name that is followed again by then. Its context ends when the consumer begins to close.
 //
 // A member that was cut off from a broker cannot tell which names it has lost. It takes all of them back, and
-// their later owners are told. Over gRPC that can include those who follow a name up to a second after its return, and
-// both members may follow such a name for some seconds until one is told.
+// their later owners are told. A member also takes a name again when it corrects the group's offset, as after
+// skipped messages. Over gRPC, a member that follows a name up to a second after either event can lose it too,
+// and both may follow the name for some seconds until one is told.
 func OnNameLost(f func(ctx context.Context, name string)) StreamsOption {
 	return option(func(c *config) { c.onLost = f })
 }

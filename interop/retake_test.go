@@ -64,8 +64,16 @@ func TestGoingBackKeepsOneMember(t *testing.T) {
 			consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error { offsets <- m.Offset; return nil })))
 		x.start(a, err)
 		x.ok(a.Follow(x.ctx, "key-0"))
+		next := func() (offset int64) {
+			select {
+			case offset = <-offsets:
+			case <-x.ctx.Done():
+				t.Fatal("a got no message")
+			}
+			return offset
+		}
 		x.send(p, ms[0])
-		<-offsets
+		next()
 		x.lull()
 		x.restartBrokers(func() { x.ok(a.Pause(topic)) })
 		time.Sleep(40 * time.Second) // virtual time, in which the retake after the outage ends
@@ -82,7 +90,7 @@ func TestGoingBackKeepsOneMember(t *testing.T) {
 		x.ok(a.Resume(topic))
 		x.lull()
 		x.send(p, ms[2])
-		require.Zero(t, <-offsets, "a goes back")
+		require.Zero(t, next(), "a goes back")
 
 		x.ok(b.Follow(x.ctx, "key-0"))
 		b.Unfollow("key-0") // as after a notice
