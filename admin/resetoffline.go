@@ -51,10 +51,11 @@ func (s *resetting) awaitStarting(ctx context.Context, addr string) (bool, error
 
 // memberRounds lets the brokers of a reset share the rounds of listedAnywhere.
 type memberRounds struct {
-	begun  atomic.Int64
-	turn   chan struct{} // its holder owns the result
-	online bool
-	err    error
+	begun   atomic.Int64
+	turn    chan struct{} // its holder owns the result
+	online  bool
+	err     error
+	expired bool // the last round ran out of its caller's time; the next caller may have more
 }
 
 // listedAnywhere returns the result of a round of askMasters that began during the call.
@@ -68,8 +69,10 @@ func (s *resetting) listedAnywhere(ctx context.Context) (bool, error) {
 	case <-ctx.Done():
 		return false, fmt.Errorf("listing the members: %w", context.Cause(ctx))
 	}
-	if r.begun.CompareAndSwap(begun, begun+1) {
+	if r.begun.Load() == begun || r.expired {
+		r.begun.Add(1)
 		r.online, r.err = s.askMasters(ctx)
+		r.expired = ctx.Err() != nil
 	}
 	return r.online, r.err
 }

@@ -192,10 +192,14 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 	if _, err := request(ctx, s.rt, s.addr, req); err != nil {
 		return result, fmt.Errorf("storing the dead letter: %w", err)
 	}
-	if _, err := s.a.ResetOffset(ctx, s.group, s.queue.Topic, rocketmq.AtOffset(s.offset+1), s.queue); err != nil {
-		return result, fmt.Errorf("the dead letter is stored, but the offset has not moved: %w", err)
+	moved, err := s.a.ResetOffset(ctx, s.group, s.queue.Topic, rocketmq.AtOffset(s.offset+1), s.queue)
+	switch {
+	case err != nil && len(moved) == 0:
+		err = fmt.Errorf("the dead letter is stored, but the offset has not moved: %w", err)
+	case err != nil:
+		err = fmt.Errorf("after storing the dead letter: %w", err)
 	}
-	return result, nil
+	return result, err
 }
 
 // checkMovable finds out whether the offset can be moved, before a dead letter exists. It asks for an
