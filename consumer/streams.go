@@ -66,8 +66,8 @@ func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Strea
 //
 // A member that was cut off from a broker cannot tell which names it has lost. It takes all of them back, and
 // their later owners are told. A member also takes a name again when it corrects the group's offset, as after
-// skipped messages. Over gRPC, a member that follows a name up to a second after either event can lose it too,
-// and both may follow the name for some seconds until one is told.
+// skipped messages. Over gRPC, another member that follows the name meanwhile, or within a second of the broker's
+// confirmation, can lose it too. Both may then follow it for some seconds until one is told.
 func OnNameLost(f func(ctx context.Context, name string)) StreamsOption {
 	return option(func(c *config) { c.onLost = f })
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
-// A member retakes a name, by adding it again, if it may have lost it unnoticed. Another member may add the name at
-// the same time, and behind a proxy both can then be told that they have lost it. The notice travels apart from the
-// answers, so it may be older than the retake. Nor does it say which broker has sent it, and after an outage two take
-// themselves for the home.
+// A member retakes a name, by adding it again, if it may have lost it unnoticed or has to move the group.
+// Another member may add the name at the same time, and behind a proxy both can then be told that they have lost it.
+// The notice travels apart from the answers, so it may be older than the retake. Nor does it say which broker has
+// sent it, and after an outage two take themselves for the home.
 //
 // So a member does not believe a notice that comes around its retake. It retakes the name once more, after a random
 // pause, because the other may do the same.
