@@ -154,8 +154,9 @@ func (s *Simple) AckAll(ctx context.Context, msgs ...*Received) error {
 // acknowledged as long as the client is open. Further calls return the same error.
 //
 // Over gRPC, only a broker's first answer shows that a new group has its start position
-// there. Close spends up to half of its time waiting for that, and warns if it does not come.
-// Apache's proxy answers 5 s after the first Receive if there is no message.
+// there. Close spends up to half of its time waiting for that, for any group that does not start
+// at the earliest message. Apache's proxy answers 5 s after the first Receive if there is no message.
+// With either protocol, Close warns if a broker has not confirmed the start position.
 func (s *Simple) Close(ctx context.Context) error {
 	ctx, cancel := run.Closing(ctx, s.drain)
 	defer cancel()

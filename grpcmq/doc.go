@@ -59,7 +59,8 @@
 //   - Queues that are added are read from their beginning only while that is in the broker's memory.
 //     So are all queues if the broker is killed just after a group has started.
 //   - Ready waits for the first answer of each broker, which takes 5 s at Apache's proxy if there is no message.
-//     So does the Close of a Simple.
+//     So does the Close of a Simple, unless it starts at the earliest message. A slower empty answer is checked with a second
+//     poll, because brokers ignore polls that reach them late. With shorter polls at the proxy, that can go unnoticed.
 //   - An invisible time below 10 s costs a further request for each message.
 //   - Health does not know the lag, and members answer no questions of admin tools, so they cannot skip a message.
 //     An ordered member learns of a reset with its next messages.

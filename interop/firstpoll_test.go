@@ -28,7 +28,7 @@ func TestLateFirstPoll(t *testing.T) {
 		})
 	}
 	try(asSimple, 4*time.Second) // after its Receive has ended
-	for _, p := range withHandlersOverGRPC {
+	for _, p := range append([]*path{asSimple}, withHandlersOverGRPC...) {
 		try(p, 6*time.Second, time.Second) // the broker ignores the first
 	}
 }

@@ -174,8 +174,14 @@ func (c *receiver) placeLocked(x *target, invisible time.Duration) {
 	}
 }
 
-// pollLocked begins a poll.
+// pollLocked begins a poll, unless the receiver is closing.
 func (c *receiver) pollLocked(x *target, limit int, invisible time.Duration) {
+	if !run.IsClosed(c.closing) {
+		c.beginPollLocked(x, limit, invisible)
+	}
+}
+
+func (c *receiver) beginPollLocked(x *target, limit int, invisible time.Duration) {
 	room := c.memory.answerRoom(c.maxFrame / 4 * 3)
 	p := client.Poll{
 		Subscription: x.topic.subscription(), Broker: x.broker, Limit: x.sizes.fit(limit, room),
@@ -193,7 +199,7 @@ func (c *receiver) pollLocked(x *target, limit int, invisible time.Duration) {
 	} else if x.fifo {
 		p.Attempt = string(c.cfg.Runtime.AppendID(nil, time.Now()))
 	}
-	if addr := x.addr; !run.IsClosed(c.closing) && c.tasks.Go(func(ctx context.Context) { c.poll(ctx, x, addr, p, reserve) }) {
+	if addr := x.addr; c.watches.Context().Err() == nil && c.tasks.Go(func(ctx context.Context) { c.poll(ctx, x, addr, p, reserve) }) {
 		x.polls, x.polledAt = x.polls+1, time.Now()
 	}
 }
@@ -218,7 +224,10 @@ func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Po
 	case err != nil && p.Attempt != "" && !fatal(err):
 		x.attempts = append(x.attempts, p.Attempt)
 	case err == nil:
-		x.notePoll(got, time.Since(began))
+		// An ignored poll is repeated here, also during awaitFirstPolls, because no further Receive may come.
+		if x.notePoll(got, time.Since(began)); len(got) == 0 && !x.placed && !c.source {
+			c.beginPollLocked(x, p.Limit, p.Invisible)
+		}
 	}
 	if arrived {
 		c.arrivals = append(c.arrivals, a)
