@@ -205,6 +205,8 @@ func (p *LitePull) Committed(ctx context.Context, q rocketmq.Queue) (off int64, 
 // To restore offsets that are stored elsewhere, call Seek in [OnRebalance] for the queues
 // of an [Assigned] event: no message of them is returned before. With the listener's
 // context, Seek does not wait for other queues.
+//
+// If the queue has just been revoked, unconfirmed messages from the position on are left to its next owner.
 func (p *LitePull) Seek(ctx context.Context, q rocketmq.Queue, to rocketmq.Position) error {
 	if to.Kind() == rocketmq.PositionUnset {
 		return fmt.Errorf("%w: seek queue %s: the position is not set", rocketmq.ErrInvalidOption, q)

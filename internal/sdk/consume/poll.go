@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"math"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
@@ -137,7 +138,9 @@ func (l *PollConsumer) leaveLineLocked(cur *cursor) {
 	l.line.DeleteFunc(func(x *cursor) bool { return x == cur })
 }
 
-func (l *PollConsumer) open(cur *cursor) { cur.polled = &polledState{l: l, mark: cur.madeAt} }
+func (l *PollConsumer) open(cur *cursor) {
+	cur.polled = &polledState{l: l, mark: cur.madeAt, limit: math.MaxInt64}
+}
 
 func (l *PollConsumer) assigned(*queue) { l.announce() }
 

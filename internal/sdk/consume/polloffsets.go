@@ -28,6 +28,7 @@ type polledState struct {
 	mark     int64  // manual: everything before it is committed; -1: nothing is to be committed
 	lastPoll uint64 // number of the last poll that returned messages of the queue, 0 for none
 	first    int64  // offset of the first message that it returned
+	limit    int64  // messages from here on never become done, see limitCommits
 }
 
 func (s *polledState) commitOffset(cur *cursor) int64 {
@@ -37,7 +38,7 @@ func (s *polledState) commitOffset(cur *cursor) int64 {
 	case s.lastPoll == s.l.polls.Load():
 		return s.first
 	}
-	return cur.Lowest()
+	return min(cur.Lowest(), s.limit)
 }
 
 // skipped advances the mark: where everything before was committed, messages that are not
@@ -77,7 +78,7 @@ func (q *queue) markReturned() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s := q.cursor.polled
-	s.mark, s.lastPoll = q.cursor.Lowest(), 0
+	s.mark, s.lastPoll = min(q.cursor.Lowest(), s.limit), 0
 	return s.mark != q.cursor.commit.confirmed || q.cursor.commit.mayBeLost()
 }
 
@@ -166,6 +167,9 @@ func (l *PollConsumer) Seek(ctx context.Context, key rocketmq.Queue, to rocketmq
 		return err
 	}
 	q, err := l.awaitAssigned(ctx, key)
+	if leaving, ok := l.table.find(key, releasing).(*queue); ok {
+		leaving.limitCommits(to)
+	}
 	if err != nil {
 		return err
 	}
@@ -186,6 +190,17 @@ func (l *PollConsumer) Seek(ctx context.Context, key rocketmq.Queue, to rocketmq
 		}
 	}
 	return nil
+}
+
+// limitCommits stands in for Seek in a revoked queue. The next poll or commit would otherwise confirm the
+// messages that the application wants again, and the next owner would skip them.
+func (q *queue) limitCommits(to rocketmq.Position) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s := q.cursor.polled
+	if s.limit = s.commitOffset(q.cursor); to.Kind() == rocketmq.PositionOffset {
+		s.limit = max(s.limit, to.Offset())
+	}
 }
 
 // seekOffset returns the offset of a position, and an error if the queue does not have it.
