@@ -20,12 +20,7 @@ import (
 // Until it has handled a member's first heartbeat, Apache's broker serves its pulls but calls the group offline.
 func TestResetIsAnnouncedToAStartingMember(t *testing.T) {
 	plainVariant.inBubble(t, "late heartbeat", nil, func(t *testing.T, d *deployment) {
-		x := newTrial(t, d)
-		x.path = asOrdered
-		o, ms := x.backlog(16)
-		in := &inbox{x: x}
-		x.join(in, o)
-		in.expect(ms...)
+		x, o, in, ms := caughtUpMember(t, d)
 		in.clear()
 		var asked atomic.Int32
 		at := func(op testbroker.Op) *testbroker.Rule { return d.cluster.On(op).Server("broker-b") }
@@ -53,12 +48,7 @@ func TestResetWarnsOfMembersThatMayMissIt(t *testing.T) {
 		"not told":  {rocketmq.AtOffset(0), rocketmq.CodeConsumerNotOnline, true, "refused again"},
 	} {
 		plainVariant.inBubble(t, name, nil, func(t *testing.T, d *deployment) {
-			x := newTrial(t, d)
-			x.path = asOrdered
-			o, ms := x.backlog(16)
-			in := &inbox{x: x}
-			x.join(in, o)
-			in.expect(ms...)
+			x, o, _, _ := caughtUpMember(t, d)
 			at := func(op testbroker.Op) *testbroker.Rule { return d.cluster.On(op).Server("broker-b") }
 			at(testbroker.Op(wire.ReqInvokeBrokerToResetOffset)).Times(1).Reply(rocketmq.CodeConsumerNotOnline, "not online")
 			members := at(testbroker.Op(wire.ReqGetConsumerConnectionList))
@@ -80,12 +70,7 @@ func TestResetWarnsOfMembersThatMayMissIt(t *testing.T) {
 
 func TestResetFailsIfItsContextEndsBeforeMembersAreTold(t *testing.T) {
 	plainVariant.inBubble(t, "deadline", nil, func(t *testing.T, d *deployment) {
-		x := newTrial(t, d)
-		x.path = asOrdered
-		o, ms := x.backlog(16)
-		in := &inbox{x: x}
-		x.join(in, o)
-		in.expect(ms...)
+		x, o, _, _ := caughtUpMember(t, d)
 		for _, code := range []int32{wire.ReqInvokeBrokerToResetOffset, wire.ReqGetConsumerConnectionList} {
 			d.cluster.On(testbroker.Op(code)).Server("broker-b").Reply(rocketmq.CodeConsumerNotOnline, "not online")
 		}
@@ -112,4 +97,15 @@ func TestResetOfAnOfflineGroupAsksEachBrokerAFewTimes(t *testing.T) {
 		require.Len(t, moved, brokers)
 		require.LessOrEqual(t, int(asked.Load()), 5*brokers)
 	})
+}
+
+// caughtUpMember starts an ordered consumer and waits until it has received a backlog.
+func caughtUpMember(t *testing.T, d *deployment) (*trial, memberOptions, *inbox, []*rocketmq.Message) {
+	x := newTrial(t, d)
+	x.path = asOrdered
+	o, ms := x.backlog(16)
+	in := &inbox{x: x}
+	x.join(in, o)
+	in.expect(ms...)
+	return x, o, in, ms
 }
