@@ -41,3 +41,42 @@ func TestSeekInARevokedQueueLeavesTheMessageUncommitted(t *testing.T) {
 		})
 	}
 }
+
+// Close still commits what the application confirms meanwhile, but Seek fails by then.
+func TestSeekDuringCloseLeavesTheMessageUncommitted(t *testing.T) {
+	for name, opts := range map[string][]consumer.LitePullOption{"automatic": nil, "manual": {consumer.WithManualCommit()}} {
+		plainVariant.inBubble(t, name, nil, func(t *testing.T, d *deployment) {
+			x := newTrial(t, d)
+			x.path = asLitePull
+			o, ms := x.backlog(16)
+			var c *consumer.LitePull
+			var got []*rocketmq.MessageView
+			var seekErr, confirmErr error
+			listener := consumer.OnRebalance(func(ctx context.Context, e consumer.Rebalance) {
+				if e.Kind != consumer.Revoked {
+					return
+				}
+				seekErr = c.Seek(ctx, got[0].Queue, rocketmq.AtOffset(got[0].Offset))
+				if name == "manual" {
+					confirmErr = c.Commit(ctx)
+				} else {
+					_, confirmErr = c.Poll(ctx)
+				}
+			})
+			c, err := consumer.NewLitePull(x.subscriber(), x.name,
+				append(optionsOf[consumer.LitePullOption](o, consumer.FromQueues(x.queues(o.topic)...), listener), opts...)...)
+			x.ok(err)
+			got, err = c.Poll(x.ctx)
+			x.ok(err)
+			x.ok(c.Close(x.ctx))
+			require.ErrorIs(t, seekErr, rocketmq.ErrClosed)
+			if name == "manual" {
+				x.ok(confirmErr)
+			}
+
+			in := &inbox{x: x}
+			x.join(in, o)
+			in.expect(ms...)
+		})
+	}
+}

@@ -163,13 +163,24 @@ func (l *PollConsumer) drain(ctx context.Context, q *queue) {
 // just being assigned, Seek waits for it.
 func (l *PollConsumer) Seek(ctx context.Context, key rocketmq.Queue, to rocketmq.Position) error {
 	key.Topic = l.publicName(key.Topic)
+	err := l.seek(ctx, key, to)
+	if err != nil && l.opened.Load() {
+		leaving := releasing
+		if l.life.Err() != nil {
+			leaving = anyStage
+		}
+		if q, ok := l.table.find(key, leaving).(*queue); ok {
+			q.limitCommits(to)
+		}
+	}
+	return err
+}
+
+func (l *PollConsumer) seek(ctx context.Context, key rocketmq.Queue, to rocketmq.Position) error {
 	if err := l.Open(ctx); err != nil {
 		return err
 	}
 	q, err := l.awaitAssigned(ctx, key)
-	if leaving, ok := l.table.find(key, releasing).(*queue); ok {
-		leaving.limitCommits(to)
-	}
 	if err != nil {
 		return err
 	}
@@ -192,8 +203,8 @@ func (l *PollConsumer) Seek(ctx context.Context, key rocketmq.Queue, to rocketmq
 	return nil
 }
 
-// limitCommits stands in for Seek in a revoked queue. The next poll or commit would otherwise confirm the
-// messages that the application wants again, and the next owner would skip them.
+// limitCommits stands in for Seek in a revoked queue or during Close. The next poll or commit would otherwise
+// confirm the messages that the application wants again, and the next owner would skip them.
 func (q *queue) limitCommits(to rocketmq.Position) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
