@@ -35,6 +35,7 @@ type site struct {
 
 var sites = []site{
 	{"plain", "5.5.0", twoBrokers, true}, {"plain", "5.3.3", twoBrokers, false}, {"plain", "4.9.7", twoBrokers, true},
+	{"grpc", "5.5.0", twoBrokersOverGRPC, false}, {"grpc", "5.3.3", twoBrokersOverGRPC, false},
 	{"acl", "4.9.7", secured, false}, {"acl", "5.3.3", secured, false},
 	{"acl", "5.5.0", securedGRPC, false}, {"local", "5.5.0", localMode, false}, {"faults", "5.5.0", faulty, false},
 	{"controller", "5.3.3", controlled, false}, {"acting", "5.3.3", acting, false},
@@ -217,13 +218,18 @@ func (s *apacheSite) deployment(t *testing.T, column, addr string) *deployment {
 	}
 }
 
-// twoBrokers starts two masters and, since 5.0, a proxy in front of them.
-func twoBrokers(t *testing.T, s *apacheSite) []*deployment {
+// twoMasters starts a name server and two masters.
+func (s *apacheSite) twoMasters(t *testing.T) *deployment {
 	s.startNamesrv(t)
 	_, startA := s.broker(t, "broker-a")
 	_, startB := s.broker(t, "broker-b")
 	together(t, startA, startB)
-	direct := s.deployment(t, s.version, s.namesrv)
+	return s.deployment(t, s.version, s.namesrv)
+}
+
+// twoBrokers starts two masters and, since 5.0, a proxy in front of them.
+func twoBrokers(t *testing.T, s *apacheSite) []*deployment {
+	direct := s.twoMasters(t)
 	if s.version == "4.9.7" {
 		return []*deployment{direct}
 	}
@@ -231,11 +237,24 @@ func twoBrokers(t *testing.T, s *apacheSite) []*deployment {
 	p.start(t)
 	proxy := s.deployment(t, "Proxy "+s.version, p.remoting)
 	direct.staticTopic, proxy.staticTopic = s.staticTopic, s.staticTopic
-	all := []*deployment{direct, proxy, direct.through("gRPC "+s.version, grpcPort, p.grpc)}
 	s.extras = append(s.extras, extra{"examples", func(t *testing.T) { examplesBehindProxy(t, s, p, direct.admin) }})
-	if s.version == "5.5.0" && *allCells {
+	if *allCells {
+		return []*deployment{direct, proxy} // see twoBrokersOverGRPC
+	}
+	return []*deployment{direct, proxy, direct.through("gRPC "+s.version, grpcPort, p.grpc)}
+}
+
+// twoBrokersOverGRPC gives the columns with gRPC servers of their own. Each cell leaves topics behind, and
+// after about 4,000 cells a broker on a small machine can take over 30 seconds to create another.
+func twoBrokersOverGRPC(t *testing.T, s *apacheSite) []*deployment {
+	direct := s.twoMasters(t)
+	direct.staticTopic = s.staticTopic
+	p := s.proxy(t, direct.admin)
+	p.start(t)
+	all := []*deployment{direct.through("gRPC "+s.version, grpcPort, p.grpc)}
+	if s.version == "5.5.0" {
 		all = append(all, direct.through("Both "+s.version, sharedPort, p.remoting))
-		s.extras = append(s.extras, extra{"java", func(t *testing.T) { withJavaOverGRPC(t, s, all[2], p.grpc) }})
+		s.extras = append(s.extras, extra{"java", func(t *testing.T) { withJavaOverGRPC(t, s, all[0], p.grpc) }})
 	}
 	return all
 }

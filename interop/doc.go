@@ -21,7 +21,7 @@
 // these parts:
 //
 //   - plain-5.5.0/examples: the quickstart and the shop at both ports of the proxy
-//   - plain-5.5.0/java: over gRPC, our client and Java's read each other's messages and share groups
+//   - grpc-5.5.0/java: over gRPC, our client and Java's read each other's messages and share groups
 //   - faults-5.5.0: over gRPC and under load, the proxy, the broker, and each of two proxies behind a balancer
 //     are killed. Nothing acknowledged may be lost, keys must keep their order, and work must go on within
 //     3 s. That bound needs a machine that is not busy.
