@@ -135,6 +135,12 @@ func (q *QueueDiagnosis) excuseSlow(m *memberState, p pace) {
 			longest = max(longest, millis(r.BusyFor))
 		}
 	}
+	if q.Reason == rocketmq.StuckNoFreeHandler { // a topic and its retries wait for each other's calls
+		p = p.ofAllTopics(m)
+		for _, s := range m.info.Status {
+			p.ok = max(p.ok, s.OKTPS)
+		}
+	}
 	switch {
 	case !p.ordinary(longest):
 	case p.ok > 0:

@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -66,6 +67,54 @@ func TestDiagnoseSlowMembers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Retries share the handlers of their topic. Neither is stuck while it waits for calls of the other that succeed.
+func TestDiagnoseSharedHandlers(t *testing.T) {
+	for name, failing := range map[string]int{"a retry waits": 1, "the topic waits": 100} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T, e *env) {
+				e.sendEvery(0, 100)
+				calls := 0
+				c, err := consumer.NewPush(e.client(), "G", consumer.StartFrom(rocketmq.Earliest()),
+					consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+						if calls++; calls <= failing {
+							return errors.New("no such account")
+						}
+						time.Sleep(5 * time.Second)
+						return nil
+					}), consumer.Concurrency(1)))
+				run(t, c, err)
+				for range 10 {
+					time.Sleep(23 * time.Second)
+					require.Empty(t, notable(e))
+					e.sendEvery(0, 1)
+				}
+			})
+		})
+	}
+}
+
+// Queues that wait for a handler that hangs are stuck, although calls have succeeded before.
+func TestDiagnoseNoFreeHandler(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		e.sendEvery(0, 100)
+		c, err := consumer.NewPush(e.client(), "G", consumer.StartFrom(rocketmq.Earliest()),
+			consumer.Subscribe("orders", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+				if m.Offset > 0 {
+					return awaitPayment(e.ctx)
+				}
+				time.Sleep(time.Second)
+				return nil
+			}), consumer.Concurrency(1)))
+		run(t, c, err)
+		time.Sleep(55 * time.Second)
+		reasons := map[rocketmq.StuckReason]int{}
+		for _, q := range notable(e) {
+			reasons[q.Reason]++
+		}
+		require.Equal(t, map[rocketmq.StuckReason]int{rocketmq.StuckHandler: 1, rocketmq.StuckNoFreeHandler: 3}, reasons)
+	})
 }
 
 // Calls that become slow after quick ones are not taken for one long call.
