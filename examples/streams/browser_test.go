@@ -66,6 +66,9 @@ func TestBrowser(t *testing.T) {
 		browser.Args = append(browser.Args, "--no-sandbox")
 	}
 	browser.Cancel = func() error { return browser.Process.Signal(syscall.SIGTERM) } // it then ends its children
+	// The children inherit this pipe, so Wait returns once they too have stopped writing to the profile.
+	browser.Stderr = io.Discard
+	browser.WaitDelay = 30 * time.Second
 	require.NoError(t, browser.Start())
 	defer func() { cancel(); _ = browser.Wait() }()
 	await := func(want string) {
