@@ -68,6 +68,9 @@ func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Strea
 // their later owners are told. A member also takes a name again when it corrects the group's offset, as after
 // skipped messages. Over gRPC, another member that follows the name meanwhile, or within a second of the broker's
 // confirmation, can lose it too. Both may then follow it for some seconds until one is told.
+//
+// Apache's broker may tell neither of two members that take a name at the same moment. They then take turns, until one
+// sees a gap in the offsets and takes the name again.
 func OnNameLost(f func(ctx context.Context, name string)) StreamsOption {
 	return option(func(c *config) { c.onLost = f })
 }

@@ -15,7 +15,7 @@ func (r *Runtime) SessionID(name string) string { return r.id + "@" + name }
 // A LiteLoss says that a broker has given a lite topic to another client.
 type LiteLoss struct {
 	wire.LiteLoss
-	addr string
+	Addr string // of the broker
 }
 
 // OnLiteLoss registers f, which must not block.
@@ -25,7 +25,7 @@ func (r *Runtime) OnLiteLoss(f func(LiteLoss)) (remove func()) { return r.onLite
 // If all counted, two clients that take a name at once could both lose it.
 func (l LiteLoss) Counts(route *Route) bool {
 	home := route.LiteHome(l.Name)
-	return !slices.ContainsFunc(route.Publish, func(q Queue) bool { return q.Broker != home && route.MasterOf(q.Broker) == l.addr })
+	return !slices.ContainsFunc(route.Publish, func(q Queue) bool { return q.Broker != home && route.MasterOf(q.Broker) == l.Addr })
 }
 
 // LiteHome returns the broker to which producers send a lite topic, "" if there is none.

@@ -44,9 +44,10 @@ type server struct {
 	stop context.CancelFunc
 
 	// Set.mu guards these.
-	pending map[string]bool // names whose state it has to be told
-	sending map[string]bool // those of the current pass
-	stale   bool            // it may have forgotten names, or have given some away unnoticed
+	pending map[string]bool   // names whose state it has to be told
+	sending map[string]bool   // those of the current pass
+	unsent  map[string]*entry // those that the pass has yet to add
+	stale   bool              // it may have forgotten names, or have given some away unnoticed
 	passes  int
 	err     error // of the last one
 	doubts
@@ -236,6 +237,7 @@ func (v *server) sendChanges(ctx context.Context) error {
 			added[name] = e
 		}
 	}
+	v.unsent = added
 	v.mu.Unlock()
 	err := v.remove(ctx, removed)
 	if err == nil && len(added) > 0 {
@@ -255,7 +257,7 @@ func (v *server) sendChanges(ctx context.Context) error {
 			e.from, e.restoring = rocketmq.Position{}, nil
 		}
 	}
-	v.sending = nil
+	v.sending, v.unsent = nil, nil
 	v.noteNewsLocked(len(added), false)
 	v.signalLocked()
 	return err
@@ -309,6 +311,7 @@ func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 	for name, e := range added {
 		e.sent, v.held[name] = true, true
 	}
+	v.unsent = nil
 	v.mu.Unlock()
 	return cmp.Or(v.sendAll(ctx, changes), err, v.clearAux(ctx))
 }

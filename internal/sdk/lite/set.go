@@ -17,6 +17,7 @@
 package lite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -321,7 +322,7 @@ func (s *Set) Names() []string {
 func (s *Set) noteLoss(l client.LiteLoss) {
 	s.mu.Lock()
 	e := s.names[l.Name]
-	if l.ClientID != s.id || e == nil || !e.sent || !s.grpc && !l.Counts(s.route) {
+	if l.ClientID != s.id || e == nil || !e.sent || !s.grpc && !s.countsLocked(l) {
 		s.mu.Unlock()
 		return
 	}
@@ -334,6 +335,17 @@ func (s *Set) noteLoss(l client.LiteLoss) {
 	}
 	s.mu.Unlock()
 	s.cfg.Drop(l.Name)
+}
+
+// countsLocked reports whether a notice that has come over remoting is final. It is not if a request of the member
+// is about to take the name from its new owner, because both would then give it up.
+func (s *Set) countsLocked(l client.LiteLoss) bool {
+	if v := s.servers[l.Addr]; v != nil && v.unsent[l.Name] != nil {
+		return false
+	}
+	// A broker that returns gets the names as soon as the client's route has it, which can be before SetRoute.
+	route, _ := s.rt.CachedRoute(s.topic)
+	return l.Counts(cmp.Or(route, s.route))
 }
 
 func (s *Set) reportLosses(ctx context.Context) {
