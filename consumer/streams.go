@@ -66,7 +66,7 @@ func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Strea
 //
 // A member that was cut off from a broker cannot tell which names it has lost. It takes all of them back, and
 // their later owners are told. A member also takes a name again when it corrects the group's offset, as after
-// skipped messages. Over gRPC, another member that follows the name meanwhile, or within a second of the broker's
+// skipped messages. Another member that follows the name meanwhile, or over gRPC within a second of the broker's
 // confirmation, can lose it too. Both may then follow it for some seconds until one is told.
 //
 // Apache's broker may tell neither of two members that take a name at the same moment. They then take turns, until one

@@ -51,17 +51,21 @@ func TestOvertakenClaimsKeepOneMember(t *testing.T) {
 			defer claiming.Wait()
 			claiming.Go(func() { claim(x, a, setRoute) })
 			x.ok(held.Wait(x.ctx, 1))
-			synctest.Wait()
+			time.Sleep(10 * time.Millisecond) // virtual time, in which a does all else
 			b, err := x.streams(x.subscriber(), topic, &inbox{x: x})
 			x.ok(err)
 			x.ok(b.Follow(x.ctx, names...))
 			synctest.Wait()
 			held.Release()
-			time.Sleep(time.Minute) // virtual time
+			time.Sleep(time.Minute)
 			require.ElementsMatch(t, names, slices.Concat(a.Names(), b.Following()))
 		})
 	}
 	try("FollowFrom", wire.LiteRemove, func(x *trial, a *lite.Set, _ func() error) {
+		assert.NoError(x, a.Follow(x.ctx, rocketmq.Earliest(), names))
+	})
+	try("Unfollow during FollowFrom", wire.LiteRemove, func(x *trial, a *lite.Set, _ func() error) {
+		time.AfterFunc(time.Millisecond, func() { a.Unfollow(names) })
 		assert.NoError(x, a.Follow(x.ctx, rocketmq.Earliest(), names))
 	})
 	try("late route after an outage", wire.LiteAdd, func(x *trial, _ *lite.Set, setRoute func() error) {

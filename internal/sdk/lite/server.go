@@ -284,6 +284,10 @@ func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 	byStart := make(map[rocketmq.Position][]string)
 	v.mu.Lock()
 	for name, e := range added {
+		if v.names[name] == nil { // given up during the removal; adding it would take it from its owner
+			delete(added, name)
+			continue
+		}
 		byStart[e.from] = append(byStart[e.from], name)
 	}
 	v.mu.Unlock()

@@ -321,12 +321,14 @@ func (s *Set) Names() []string {
 // noteLoss is called when a broker has given a name to another member.
 func (s *Set) noteLoss(l client.LiteLoss) {
 	s.mu.Lock()
+	// A broker that returns gets the names as soon as the client's route has it, which can be before SetRoute.
+	route, _ := s.rt.CachedRoute(s.topic)
 	e := s.names[l.Name]
-	if l.ClientID != s.id || e == nil || !e.sent || !s.grpc && !s.countsLocked(l) {
+	if l.ClientID != s.id || e == nil || !e.sent || !s.grpc && !l.Counts(cmp.Or(route, s.route)) {
 		s.mu.Unlock()
 		return
 	}
-	if !s.contestLocked(e) {
+	if !s.willAddLocked(l) && !s.contestLocked(e) {
 		s.removeLocked(l.Name) // at this broker too, because a refresh may be on its way
 		s.signalLocked()
 		if s.lost.Push(l.Name); s.lost.Len() == 1 {
@@ -337,15 +339,11 @@ func (s *Set) noteLoss(l client.LiteLoss) {
 	s.cfg.Drop(l.Name)
 }
 
-// countsLocked reports whether a notice that has come over remoting is final. It is not if a request of the member
-// is about to take the name from its new owner, because both would then give it up.
-func (s *Set) countsLocked(l client.LiteLoss) bool {
-	if v := s.servers[l.Addr]; v != nil && v.unsent[l.Name] != nil {
-		return false
-	}
-	// A broker that returns gets the names as soon as the client's route has it, which can be before SetRoute.
-	route, _ := s.rt.CachedRoute(s.topic)
-	return l.Counts(cmp.Or(route, s.route))
+// willAddLocked reports whether the broker that tells of a loss is about to get the name again. That takes it from
+// the new owner, so nobody would have it if the member gave it up.
+func (s *Set) willAddLocked(l client.LiteLoss) bool {
+	v := s.servers[l.Addr]
+	return v != nil && !v.proxied && v.unsent[l.Name] != nil
 }
 
 func (s *Set) reportLosses(ctx context.Context) {
