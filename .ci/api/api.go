@@ -214,8 +214,9 @@ type HookUnconfirmed interface {
 	OnUnconfirmed(ctx context.Context, u UnconfirmedInfo)
 }
 
-func IsRetryable(err error) bool { panic(0) }
-func Latest() Position           { panic(0) }
+func IsReservedProperty(name string) bool { panic(0) }
+func IsRetryable(err error) bool          { panic(0) }
+func Latest() Position                    { panic(0) }
 
 const MaxBody = 4194304
 const MaxProperties = 32767
@@ -226,10 +227,12 @@ type Message struct {
 	Tag         string
 	Keys        []string
 	ShardingKey string
+	LiteTopic   string
 	Properties  map[string]string
 	Delay       Delay
 	Priority    Priority
 	ReplyTo     *ReplyTo
+	Verbatim    *Verbatim
 	_           func()
 }
 
@@ -244,6 +247,7 @@ type MessageView struct {
 	Tag           string
 	Keys          []string
 	ShardingKey   string
+	LiteTopic     string
 	Body          []byte
 	Properties    Properties
 	Queue         Queue
@@ -253,6 +257,7 @@ type MessageView struct {
 	BornHost      netip.AddrPort
 	StoreHost     netip.AddrPort
 	Attempt       int
+	Record        RecordInfo
 	_             func()
 }
 
@@ -347,6 +352,15 @@ type RebalanceInfo struct {
 	Err      error
 	_        func()
 }
+type RecordInfo struct {
+	Flag           int32
+	SysFlag        int32
+	Size           int32
+	BodyCRC        int32
+	PreparedOffset int64
+	MinOffset      int64
+	MaxOffset      int64
+}
 type ReplyTo struct {
 	Client        string
 	CorrelationID string
@@ -360,11 +374,13 @@ type ResolverFunc func(ctx context.Context) ([]string, error)
 func (ResolverFunc) Resolve(ctx context.Context) ([]string, error) { panic(0) }
 
 type Route struct {
-	Topic    string
-	Publish  []Queue
-	Readable []Queue
-	Brokers  []RouteBroker
-	_        func()
+	Topic       string
+	Publish     []Queue
+	Readable    []Queue
+	Brokers     []RouteBroker
+	BrokerOrder []string
+	Missing     []string
+	_           func()
 }
 type RouteBroker struct {
 	Name    string
@@ -423,6 +439,8 @@ type SendResult struct {
 	Offset        int64
 	Status        SendStatus
 	RecallHandle  string
+	Region        string
+	NoTrace       bool
 }
 
 func (SendResult) LogValue() slog.Value { panic(0) }
@@ -485,6 +503,11 @@ type UnconfirmedInfo struct {
 	MessageID string
 	Commit    bool
 	Err       error
+}
+type Verbatim struct {
+	ID         string
+	Flag       int32
+	Properties Properties
 }
 
 func WithCacheLimit(bytes int) Option              { panic(0) }

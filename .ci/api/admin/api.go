@@ -62,9 +62,15 @@ func (*Client) Do(ctx context.Context, server string, r Request) (Response, erro
 func (*Client) ElectionStatus(ctx context.Context, broker string) (s ElectionStatus, err error) {
 	panic(0)
 }
-func (*Client) Grant(ctx context.Context, p Permission) error         { panic(0) }
-func (*Client) Group(ctx context.Context, name string) (Group, error) { panic(0) }
-func (*Client) Groups(ctx context.Context) ([]Group, error)           { panic(0) }
+func (*Client) ExpectBrokers(names ...string)                       { panic(0) }
+func (*Client) ForgetBroker(ctx context.Context, name string) error { panic(0) }
+func (*Client) GivenUpTransactions(ctx context.Context, topic string, p Period, limit int) ([]GivenUpTransaction, error) {
+	panic(0)
+}
+func (*Client) Grant(ctx context.Context, p Permission) error              { panic(0) }
+func (*Client) Group(ctx context.Context, name string) (Group, error)      { panic(0) }
+func (*Client) GroupSummaries(ctx context.Context) ([]GroupSummary, error) { panic(0) }
+func (*Client) Groups(ctx context.Context) ([]Group, error)                { panic(0) }
 func (*Client) Handover(ctx context.Context, broker string, member string) (addr string, err error) {
 	panic(0)
 }
@@ -87,6 +93,7 @@ func (*Client) Promote(ctx context.Context, broker string, id int64) (addr strin
 func (*Client) Read(ctx context.Context, topic string, s Range) iter.Seq2[*rocketmq.MessageView, error] {
 	panic(0)
 }
+func (*Client) RecheckTransaction(ctx context.Context, t GivenUpTransaction) error   { panic(0) }
 func (*Client) RemoveMember(ctx context.Context, broker string, member string) error { panic(0) }
 func (*Client) Replicas(ctx context.Context, broker string) ([]Replica, error)       { panic(0) }
 func (*Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
@@ -104,7 +111,10 @@ func (*Client) Send(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResu
 func (*Client) SetBrokerConfig(ctx context.Context, server string, settings map[string]string) error {
 	panic(0)
 }
-func (*Client) SetGroup(ctx context.Context, g GroupConfig) error                   { panic(0) }
+func (*Client) SetGroup(ctx context.Context, g GroupConfig) error { panic(0) }
+func (*Client) SetGroupAttributes(ctx context.Context, name string, attributes map[string]string) error {
+	panic(0)
+}
 func (*Client) SetPassword(ctx context.Context, name string, password string) error { panic(0) }
 func (*Client) SkipBacklog(ctx context.Context, group string, topic string) ([]QueueOffset, error) {
 	panic(0)
@@ -132,6 +142,13 @@ type Connection struct {
 	Broadcasting bool
 	Duplicates   int
 }
+type Count struct {
+	N     int64
+	Exact bool
+}
+
+func (Count) String() string { panic(0) }
+
 type DeadLetter struct {
 	*rocketmq.MessageView
 	Resent        bool
@@ -156,13 +173,15 @@ type DeadLetterSelection struct {
 type DiagnoseOptions struct {
 	StuckAfter time.Duration
 	Stacks     bool
+	Failures   bool
 }
 type Diagnosis struct {
-	Lag     GroupLag
-	Members []GroupMember
-	Queues  []QueueDiagnosis
-	Err     error
-	_       func()
+	Lag      GroupLag
+	Members  []GroupMember
+	Queues   []QueueDiagnosis
+	Failures Failures
+	Err      error
+	_        func()
 }
 type ElectionStatus struct {
 	Leader  string
@@ -172,6 +191,7 @@ type ElectionStatus struct {
 	_       func()
 }
 
+var ErrBrokerMissing error
 var ErrTooMany error
 var ErrUnread error
 var ErrUserExists error
@@ -190,6 +210,7 @@ const EventDeadLettered EventKind = "dead-lettered"
 const EventDelayed EventKind = "delayed"
 const EventDelivered EventKind = "delivered"
 const EventFailed EventKind = "failed"
+const EventGivenUp EventKind = "given up"
 
 type EventKind string
 
@@ -203,6 +224,36 @@ const EventSent EventKind = "sent"
 const EventStored EventKind = "stored"
 const EventSucceeded EventKind = "succeeded"
 
+type FailingTopic struct {
+	Topic   string
+	For     time.Duration
+	Members []string
+	Error   string
+	_       func()
+}
+
+func (FailingTopic) Summary() string { panic(0) }
+
+type Failures struct {
+	Failed            Count
+	Succeeded         Count
+	Retries           Count
+	RecentDeadLetters Count
+	LastError         string
+	LastErrorAt       time.Time
+	Failing           []FailingTopic
+	Err               error
+	_                 func()
+}
+type GivenUpTransaction struct {
+	ID            string
+	Topic         string
+	ProducerGroup string
+	Broker        string
+	OffsetID      string
+	SentAt        time.Time
+	GivenUpAt     time.Time
+}
 type Group struct {
 	Name         string
 	System       bool
@@ -211,6 +262,9 @@ type Group struct {
 	Broadcasting bool
 	Ordered      bool
 	MaxRetries   int
+	LiteParent   string
+	Exclusive    bool
+	Attributes   map[string]string
 	_            func()
 }
 type GroupConfig struct {
@@ -219,13 +273,16 @@ type GroupConfig struct {
 	Broadcasting *bool
 	Ordered      *bool
 	MaxRetries   *int
+	LiteParent   *string
+	Exclusive    *bool
 }
 type GroupLag struct {
-	Group  string
-	Rate   float64
-	Queues []QueueLag
-	Stale  []string
-	_      func()
+	Group      string
+	Rate       float64
+	Queues     []QueueLag
+	Stale      []string
+	LiteParent string
+	_          func()
 }
 
 func (GroupLag) Behind() (d time.Duration) { panic(0) }
@@ -243,6 +300,11 @@ type GroupMember struct {
 type GroupState struct {
 	Group string
 	State State
+}
+type GroupSummary struct {
+	Lag      GroupLag
+	Failures Failures
+	_        func()
 }
 type History struct {
 	Message *rocketmq.MessageView
@@ -296,6 +358,7 @@ type QueueDiagnosis struct {
 	For     time.Duration
 	Error   string
 	Message *BlockingMessage
+	HotKey  string
 }
 
 func (QueueDiagnosis) Summary() string { panic(0) }
@@ -319,14 +382,16 @@ type QueueStats struct {
 	LastStored time.Time
 }
 type Range struct {
-	From    rocketmq.Position
-	Until   time.Time
-	Last    int
-	Queues  []rocketmq.Queue
-	Offsets []QueueOffset
-	OnGap   func(rocketmq.Queue, error)
-	OnStart func(QueueOffset)
-	_       func()
+	From      rocketmq.Position
+	Until     time.Time
+	Last      int
+	Queues    []rocketmq.Queue
+	Broker    string
+	LiteTopic string
+	Offsets   []QueueOffset
+	OnGap     func(rocketmq.Queue, error)
+	OnStart   func(QueueOffset)
+	_         func()
 }
 
 const ReadOnly Access = "read-only"
@@ -390,6 +455,8 @@ const StateRetrying State = "retrying"
 const StateSkipped State = "skipped"
 const StateUnknown State = "unknown"
 const StateWaiting State = "waiting"
+const StuckBeyondEnd rocketmq.StuckReason = "beyond end"
+const StuckHot rocketmq.StuckReason = "hot"
 const StuckNoMember rocketmq.StuckReason = "no member"
 const StuckNoOwner rocketmq.StuckReason = "no owner"
 const StuckNoProgress rocketmq.StuckReason = "no progress"

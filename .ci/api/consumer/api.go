@@ -82,12 +82,14 @@ func (*DrainError) Error() string                                             { 
 func (*DrainError) Unwrap() error                                             { panic(0) }
 func Each(f func(ctx context.Context, m *rocketmq.MessageView) error) Handler { panic(0) }
 
+var ErrGroupTaken error
 var ErrHandlerTimeout error
 var ErrOffsetsDamaged error
 
-func FileOffsets(dir string) OffsetStore                  { panic(0) }
-func FromQueues(queues ...rocketmq.Queue) LitePullOption  { panic(0) }
-func FromTopic(topic string, e selector.Expr) TopicOption { panic(0) }
+func FileOffsets(dir string) OffsetStore                      { panic(0) }
+func FromQueues(queues ...rocketmq.Queue) LitePullOption      { panic(0) }
+func FromTopic(topic string, e selector.Expr) TopicOption     { panic(0) }
+func GoClientOffsets(dir string, instance string) OffsetStore { panic(0) }
 
 type Handler interface {
 	Handle(ctx context.Context, msgs []*rocketmq.MessageView) error
@@ -154,12 +156,14 @@ func NewPop(c *rocketmq.Client, group string, opts ...PopOption) (*Pop, error)  
 func NewPull(c *rocketmq.Client, group string) (*Pull, error)                              { panic(0) }
 func NewPush(c *rocketmq.Client, group string, opts ...PushOption) (*Push, error)          { panic(0) }
 func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple, error)    { panic(0) }
+func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Streams, error) { panic(0) }
 
 type OffsetStore interface {
 	Load(ctx context.Context, group string, queues []rocketmq.Queue) (map[rocketmq.Queue]int64, error)
 	Save(ctx context.Context, group string, offsets map[rocketmq.Queue]int64) error
 }
 
+func OnNameLost(f func(ctx context.Context, name string)) StreamsOption    { panic(0) }
 func OnRebalance(f func(ctx context.Context, r Rebalance)) RebalanceOption { panic(0) }
 func OnStuck(f func(s rocketmq.StuckInfo)) HandlerOption                   { panic(0) }
 
@@ -190,6 +194,7 @@ type Pop struct {
 	_ func()
 }
 type PopOption interface {
+	StreamsOption
 	applyPop()
 }
 type Pull struct {
@@ -325,6 +330,27 @@ const StateWaitingForHandler QueueState = "waiting for handler"
 const StateWaitingForKey QueueState = "waiting for key"
 const StateWaitingForLock QueueState = "waiting for lock"
 
+type Streams struct {
+	_ func()
+}
+
+func (*Streams) Close(ctx context.Context) error                   { panic(0) }
+func (*Streams) Follow(ctx context.Context, names ...string) error { panic(0) }
+func (*Streams) FollowFrom(ctx context.Context, from rocketmq.Position, names ...string) error {
+	panic(0)
+}
+func (*Streams) Following() []string                              { panic(0) }
+func (*Streams) Health() Health                                   { panic(0) }
+func (*Streams) Pause(topic string) error                         { panic(0) }
+func (*Streams) Ready(ctx context.Context) error                  { panic(0) }
+func (*Streams) Resume(topic string) error                        { panic(0) }
+func (*Streams) Run(ctx context.Context) error                    { panic(0) }
+func (*Streams) Tune(topic string, opts ...SubscribeOption) error { panic(0) }
+func (*Streams) Unfollow(names ...string)                         { panic(0) }
+
+type StreamsOption interface {
+	applyStreams()
+}
 type Stuck = rocketmq.StuckInfo
 type SubOption = SubscribeOption
 

@@ -87,6 +87,7 @@ func WithFaultAvoidance(a Avoidance) Option                  { panic(0) }
 func WithGroup(name string) Option                           { panic(0) }
 func WithInflight(messages int, bytes int) Option            { panic(0) }
 func WithInterceptors(i ...Middleware) Option                { panic(0) }
+func WithKeepQueues(d time.Duration) Option                  { panic(0) }
 func WithLinger(d time.Duration, bytes int) Option           { panic(0) }
 func WithMarshal(marshal func(v any) ([]byte, error)) Option { panic(0) }
 func WithMaxBody(bytes int) Option                           { panic(0) }

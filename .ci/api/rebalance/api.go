@@ -4,18 +4,20 @@ package rebalance
 
 import rocketmq "github.com/gorocketmq/rocketmq"
 
-func Averagely() Strategy                      { panic(0) }
-func AveragelyByCircle() Strategy              { panic(0) }
-func Config(queues ...rocketmq.Queue) Strategy { panic(0) }
-func ConsistentHash(virtual int) Strategy      { panic(0) }
+func Averagely() Strategy                         { panic(0) }
+func AveragelyByCircle() Strategy                 { panic(0) }
+func Config(queues ...rocketmq.Queue) Strategy    { panic(0) }
+func ConsistentHash(virtual int) Strategy         { panic(0) }
+func GoClientConsistentHash(virtual int) Strategy { panic(0) }
 
 type Input struct {
-	Group   string
-	Topic   string
-	Self    string
-	Members []string
-	Queues  []rocketmq.Queue
-	_       func()
+	Group       string
+	Topic       string
+	Self        string
+	Members     []string
+	Queues      []rocketmq.Queue
+	BrokerTopic string
+	_           func()
 }
 
 func MachineRoom(rooms ...string) Strategy                          { panic(0) }

@@ -11,13 +11,15 @@ var ErrNoQueue error
 type Expr struct {
 }
 
-func (Expr) String() string                     { panic(0) }
-func (Expr) Type() string                       { panic(0) }
-func (Expr) Validate() error                    { panic(0) }
-func Hash() QueueSelector                       { panic(0) }
-func HashFNV() QueueSelector                    { panic(0) }
-func HashIndex(key string, n int) int           { panic(0) }
-func MachineRoom(rooms ...string) QueueSelector { panic(0) }
+func (Expr) String() string                             { panic(0) }
+func (Expr) Type() string                               { panic(0) }
+func (Expr) Validate() error                            { panic(0) }
+func Hash() QueueSelector                               { panic(0) }
+func HashFNV() QueueSelector                            { panic(0) }
+func HashIndex(key string, n int) int                   { panic(0) }
+func InReverseRouteOrder(s QueueSelector) QueueSelector { panic(0) }
+func InRouteOrder(s QueueSelector) QueueSelector        { panic(0) }
+func MachineRoom(rooms ...string) QueueSelector         { panic(0) }
 
 type QueueFunc func(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error)
 

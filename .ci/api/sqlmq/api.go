@@ -11,11 +11,47 @@ import sql "database/sql"
 import time "time"
 import txn "github.com/gorocketmq/rocketmq/txn"
 
-func DDL(d Dialect, opts ...Option) (string, error) { panic(0) }
+type Adapter[T comparable] struct {
+}
+
+func (*Adapter[T]) Add(ctx context.Context, tx T, msgs ...*rocketmq.Message) error { panic(0) }
+func (*Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*rocketmq.MessageView) error) consumer.Handler {
+	panic(0)
+}
+func (*Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocketmq.MessageView) error) consumer.Handler {
+	panic(0)
+}
+func (*Adapter[T]) Send(ctx context.Context, p *Producer, m *rocketmq.Message, f func(ctx context.Context, tx T) error) (txn.Result, error) {
+	panic(0)
+}
+func (*Adapter[T]) Transact(ctx context.Context, f func(ctx context.Context, tx T) error) error {
+	panic(0)
+}
+func AllParked() Selection                                     { panic(0) }
+func ByID(id string) Selection                                 { panic(0) }
+func ByShardingKey(topic string, shardingKey string) Selection { panic(0) }
+func ByTopic(topic string) Selection                           { panic(0) }
+func DDL(d Dialect, opts ...Option) (string, error)            { panic(0) }
 
 type Dialect uint8
 
 func (Dialect) String() string { panic(0) }
+
+type Driver[T comparable] interface {
+	Begin(ctx context.Context, level sql.IsolationLevel, statement string, args ...any) (tx T, end EndFunc, rows int64, err error)
+	Exec(ctx context.Context, tx T, statement string, args ...any) (rows int64, err error)
+	QueryInt(ctx context.Context, tx T, query string) (int64, error)
+}
+type EndFunc func(ctx context.Context, commit bool) error
+type Entry struct {
+	ID       string
+	Topic    string
+	Message  *rocketmq.Message
+	AddedAt  time.Time
+	Failures int
+	Reason   string
+	Parked   bool
+}
 
 var ErrCommitUnknown error
 var ErrSchema error
@@ -40,6 +76,7 @@ type InboxOption func(*inboxConfig)
 const MySQL Dialect = 2
 
 func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, error) { panic(0) }
+func NewAdapter[T comparable](s *Store, d Driver[T]) (*Adapter[T], error)           { panic(0) }
 func NewInbox(s *Store, group string, opts ...InboxOption) (*Inbox, error)          { panic(0) }
 func NewProducer(s *Store, group string, opts ...txn.Option) (*Producer, error)     { panic(0) }
 func NewRelay(s *Store, opts ...RelayOption) (*Relay, error)                        { panic(0) }
@@ -84,20 +121,38 @@ type RelayOption func(*relayConfig)
 
 const SQLite Dialect = 3
 
+type Selection struct {
+}
 type Store struct {
 	config
 	_ func()
 }
 
-func (*Store) Add(ctx context.Context, tx Execer, msgs ...*rocketmq.Message) error { panic(0) }
-func (*Store) CheckTables(ctx context.Context) error                               { panic(0) }
-func (*Store) CreateTables(ctx context.Context) error                              { panic(0) }
-func (*Store) Discard(ctx context.Context, id string) error                        { panic(0) }
-func (*Store) Parked(ctx context.Context) iter.Seq2[Parked, error]                 { panic(0) }
-func (*Store) Retry(ctx context.Context, id string) error                          { panic(0) }
+func (*Store) Add(ctx context.Context, tx Execer, msgs ...*rocketmq.Message) error      { panic(0) }
+func (*Store) CheckTables(ctx context.Context) error                                    { panic(0) }
+func (*Store) CreateTables(ctx context.Context) error                                   { panic(0) }
+func (*Store) Discard(ctx context.Context, id string) error                             { panic(0) }
+func (*Store) DiscardAll(ctx context.Context, sel Selection) (int64, error)             { panic(0) }
+func (*Store) Entries(ctx context.Context, sel Selection) iter.Seq2[Entry, error]       { panic(0) }
+func (*Store) Parked(ctx context.Context) iter.Seq2[Parked, error]                      { panic(0) }
+func (*Store) Redirect(ctx context.Context, sel Selection, topic string) (int64, error) { panic(0) }
+func (*Store) Retry(ctx context.Context, id string) error                               { panic(0) }
+func (*Store) RetryAll(ctx context.Context, sel Selection) (int64, error)               { panic(0) }
+func (*Store) Topics(ctx context.Context) ([]TopicHealth, error)                        { panic(0) }
 func (*Store) Transact(ctx context.Context, f func(ctx context.Context, tx *sql.Tx) error) error {
 	panic(0)
 }
+func (*Store) WaitSent(ctx context.Context) error { panic(0) }
+
+type TopicHealth struct {
+	Topic   string
+	Backlog int64
+	Age     time.Duration
+	Failing int64
+	Parked  int64
+	Reason  string
+}
+
 func Typed[T any](in *Inbox, f func(ctx context.Context, tx *sql.Tx, v *T, m *rocketmq.MessageView) error) consumer.Handler {
 	panic(0)
 }
@@ -111,6 +166,7 @@ func WithPollInterval(d time.Duration) RelayOption                 { panic(0) }
 func WithProducer(opts ...producer.Option) RelayOption             { panic(0) }
 func WithRetention(d time.Duration) Option                         { panic(0) }
 func WithTablePrefix(prefix string) Option                         { panic(0) }
+func WithoutTransaction(ctx context.Context) context.Context       { panic(0) }
 
 type config struct {
 	_ func()

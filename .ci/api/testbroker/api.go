@@ -12,6 +12,8 @@ import tls "crypto/tls"
 const AckMessage Op = 200051
 
 func ApacheACL() Option         { panic(0) }
+func ApacheBatches() Option     { panic(0) }
+func ApachePOP() Option         { panic(0) }
 func AutoCreate(on bool) Option { panic(0) }
 func Brokers(n int) Option      { panic(0) }
 
@@ -58,6 +60,8 @@ func (*Cluster) DeadLetters(group string) []*rocketmq.MessageView               
 func (*Cluster) Delayed() int                                                              { panic(0) }
 func (*Cluster) Dial(ctx context.Context, network string, addr string) (net.Conn, error)   { panic(0) }
 func (*Cluster) Endpoints() (addr string)                                                  { panic(0) }
+func (*Cluster) EvictFromMemory()                                                          { panic(0) }
+func (*Cluster) ExpireCommitLog(topic string)                                              { panic(0) }
 func (*Cluster) Failover(brokerName string) (server string)                                { panic(0) }
 func (*Cluster) Faults() []string                                                          { panic(0) }
 func (*Cluster) FillDisk(server string, ratio float64)                                     { panic(0) }
@@ -111,8 +115,10 @@ const EndTransaction Op = 37
 
 var ErrInvalidOption error
 
-func GRPCPoll(d time.Duration) Option          { panic(0) }
-func GRPCRetry(delays ...time.Duration) Option { panic(0) }
+func ExclusiveLiteGroup(name string, parent string) Option { panic(0) }
+func GRPCPoll(d time.Duration) Option                      { panic(0) }
+func GRPCRetry(delays ...time.Duration) Option             { panic(0) }
+func GroupMaxRetries(name string, n int) Option            { panic(0) }
 
 type Handle struct {
 	_ func()
@@ -128,10 +134,15 @@ const Heartbeat Op = 34
 func LeakOptions[O any](ignore func(function string) O) []O { panic(0) }
 
 const ListConsumers Op = 38
+
+func LiteGroup(name string, parent string) Option { panic(0) }
+
 const LockQueues Op = 41
 
 func Logger(l *slog.Logger) Option       { panic(0) }
 func ManualClock(start time.Time) Option { panic(0) }
+func MappedProxy(inner string) Option    { panic(0) }
+func MaxMessageSize(bytes int) Option    { panic(0) }
 
 const MaxOffset Op = 30
 
@@ -151,6 +162,8 @@ type Op int32
 func (Op) String() string { panic(0) }
 
 type Option func(*config)
+
+func OrderedGroup(name string) Option { panic(0) }
 
 const PopMessage Op = 200050
 
@@ -235,6 +248,7 @@ func TransactionCheckEvery(d time.Duration) Option { panic(0) }
 
 const TypeDelay TopicType = "DELAY"
 const TypeFIFO TopicType = "FIFO"
+const TypeLite TopicType = "LITE"
 const TypeMixed TopicType = "MIXED"
 const TypeNormal TopicType = "NORMAL"
 const TypePriority TopicType = "PRIORITY"

@@ -86,6 +86,7 @@ func WithRetries(n int) Option                                      { panic(0) }
 func WithSelector(s selector.QueueSelector) Option                  { panic(0) }
 func WithTimeout(total time.Duration, attempt time.Duration) Option { panic(0) }
 func WithTopics(topics ...string) Option                            { panic(0) }
+func WithUnprefixedGroup() Option                                   { panic(0) }
 
 type config struct {
 	_ func()
