@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -20,6 +21,9 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -80,11 +84,20 @@ func releasedNames(t *testing.T, msgs []*rocketmq.MessageView) (names []string) 
 
 // The stores that released commits have written open with all their content.
 func TestStoresOfReleases(t *testing.T) {
-	for _, name := range []string{
+	checkReleasedStores(t,
 		"d754f46-stopped", "d754f46-killed", "d754f46-broadcast", "d754f46-dir",
 		"ff79a79-stopped", "ff79a79-killed", "ff79a79-broadcast", "ff79a79-dir", "ff79a79-group",
-		"9a398a79-stopped", "9a398a79-killed", "9a398a79-broadcast", "9a398a79-dir", "9a398a79-group",
-	} {
+		"9a398a79-stopped", "9a398a79-killed", "9a398a79-broadcast", "9a398a79-dir", "9a398a79-group")
+}
+
+// So do the stores of later releases.
+func TestStoresOfLaterReleases(t *testing.T) {
+	slow.Test(t)
+	checkReleasedStores(t, "49aa1346-stopped", "49aa1346-killed", "49aa1346-broadcast", "49aa1346-dir", "49aa1346-group")
+}
+
+func checkReleasedStores(t *testing.T, archives ...string) {
+	for _, name := range archives {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, kind, _ := strings.Cut(name, "-")
@@ -144,7 +157,13 @@ func TestStoresOfReleases(t *testing.T) {
 // Dead letters keep their reasons and marks, and a broadcast consumer its offsets.
 func TestConsumersOfReleases(t *testing.T) {
 	t.Parallel()
-	dir, ctx := unpackSparse(t, filepath.Join("testdata", "released", "9a398a79-consumers.tar.gz")), t.Context()
+	for _, release := range []string{"9a398a79", "49aa1346"} {
+		t.Run(release, func(t *testing.T) { checkReleasedConsumers(t, release) })
+	}
+}
+
+func checkReleasedConsumers(t *testing.T, release string) {
+	dir, ctx := unpackSparse(t, filepath.Join("testdata", "released", release+"-consumers.tar.gz")), t.Context()
 	b := testbroker.New(t, testbroker.Dir(dir), clockOf(t, dir))
 	type marks struct {
 		reason            string
@@ -170,4 +189,64 @@ func TestConsumersOfReleases(t *testing.T) {
 	offsets, err := consumer.FileOffsets(filepath.Join(dir, "offsets")).Load(ctx, "cache|eu", slices.Collect(maps.Keys(ends)))
 	require.NoError(t, err)
 	require.Equal(t, ends, offsets)
+}
+
+// Lite topics keep their messages and offsets, and their group continues where it has stopped.
+func TestLiteTopicsOfReleases(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	dir, ctx := unpackSparse(t, filepath.Join("testdata", "released", "49aa1346-lite.tar.gz")), t.Context()
+	b := testbroker.New(t, testbroker.Dir(dir), clockOf(t, dir))
+	cl := b.Client(t)
+	a := admin.New(cl)
+	group, err := a.Group(ctx, "gateways")
+	require.NoError(t, err)
+	require.Equal(t, "chats", group.LiteParent)
+	require.True(t, group.Exclusive)
+
+	describe := func(m *rocketmq.MessageView) string { return fmt.Sprintf("%d %s", m.Offset, m.Body) }
+	stored := map[string][]string{}
+	names := []string{"begun", "done", "unread"}
+	p, err := producer.New(cl)
+	require.NoError(t, err)
+	for _, name := range names {
+		_, err := p.Send(ctx, &rocketmq.Message{Topic: "chats", LiteTopic: name, Body: []byte("new")})
+		require.NoError(t, err)
+		for m, err := range a.Read(ctx, "chats", admin.Range{LiteTopic: name}) {
+			require.NoError(t, err)
+			stored[name] = append(stored[name], describe(m))
+		}
+	}
+	require.Equal(t, map[string][]string{
+		"begun":  {"0 first", "1 second", "2 third", "3 new"},
+		"done":   {"0 first", "1 new"},
+		"unread": {"0 first", "1 new"},
+	}, stored)
+
+	received := make(chan *rocketmq.MessageView, 8) // all that is stored
+	member, err := consumer.NewStreams(cl, "gateways",
+		consumer.Subscribe("chats", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+			received <- m
+			return nil
+		})))
+	require.NoError(t, err)
+	b.Run(t, member)
+	require.NoError(t, member.Follow(ctx, names...))
+	handled := map[string][]string{}
+	for unfinished := len(names); unfinished > 0; {
+		select {
+		case m := <-received:
+			handled[m.LiteTopic] = append(handled[m.LiteTopic], describe(m))
+			if string(m.Body) == "new" {
+				unfinished--
+			}
+		case <-time.After(20 * time.Second):
+			t.Fatalf("the group has only handled %v", handled)
+		}
+	}
+	require.Equal(t, map[string][]string{
+		"begun":  {"2 third", "3 new"},
+		"done":   {"1 new"},
+		"unread": {"0 first", "1 new"},
+	}, handled)
 }

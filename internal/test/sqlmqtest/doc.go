@@ -3,7 +3,7 @@
 // # The kill test
 //
 // TestKill ("make sql-kill") runs on each database, with a broker that flushes synchronously. It also
-// runs behind PgBouncer, and with half of the services built from the last release. Two processes
+// runs behind PgBouncer, and with half of the services built from an earlier release. Two processes
 // place orders, and two receive them through an inbox. Even orders send three events in two
 // transactions through the outbox, to an Ordered consumer with ByKey. Odd ones send a transactional
 // message to a Push consumer. Every seventh order rolls back after it has sent.

@@ -18,6 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
+// release is the first with sqlmq. Its relay differs most from the current one.
 const release = "9a398a79"
 
 type tempDir string
@@ -37,7 +38,7 @@ var buildReleased = sync.OnceValues(func() (string, error) {
 	return filepath.Join(dir, "service"), nil
 })
 
-// releasedService returns this test program as of the last release, for running its services.
+// releasedService returns this test program as of that release, for running its services.
 func releasedService(t *testing.T) string {
 	if out, err := exec.Command("git", "cat-file", "-e", release+"^{commit}").CombinedOutput(); err != nil {
 		t.Skipf("the checkout lacks commit %s: %s", release, out)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,24 +17,32 @@ import (
 	"github.com/gorocketmq/rocketmq/txn"
 )
 
+// restore returns the name of a new database with a dump of testdata/released.
+func restore(t *testing.T, tg target, release, suffix string) (dsn string) {
+	dump, err := os.ReadFile(filepath.Join("testdata", "released", release, strings.ToLower(tg.dialect.String())+suffix+".sql"))
+	require.NoError(t, err)
+	dsn = tg.newDSN(t)
+	db := open(t, tg.driver, dsn)
+	defer db.Close()
+	for statement := range strings.SplitSeq(strings.TrimSuffix(string(dump), ";\n"), ";\n\n") {
+		_, err := db.ExecContext(t.Context(), statement)
+		require.NoError(t, err, statement)
+	}
+	return dsn
+}
+
 // onReleased is like on, with the tables that testdata/released/write_test.go has filled.
 func onReleased(t *testing.T, f func(t *testing.T, e *env), opts ...testbroker.Option) {
 	t.Parallel()
-	for _, tg := range []target{postgres, mariadb, sqlite} {
-		t.Run(tg.driver, func(t *testing.T) {
-			t.Parallel()
-			dump, err := os.ReadFile(filepath.Join("testdata", "released", "9a398a79", strings.ToLower(tg.dialect.String())+".sql"))
-			require.NoError(t, err)
-			dsn := tg.newDSN(t)
-			db := open(t, tg.driver, dsn)
-			for statement := range strings.SplitSeq(strings.TrimSuffix(string(dump), ";\n"), ";\n\n") {
-				_, err := db.ExecContext(t.Context(), statement)
-				require.NoError(t, err, statement)
-			}
-			e := newEnv(t, tg, dsn, opts...)
-			require.NoError(t, e.store.CheckTables(e.ctx))
-			f(t, e)
-		})
+	for _, release := range []string{"9a398a79", "49aa1346"} {
+		for _, tg := range dialects {
+			t.Run(release+"-"+tg.driver, func(t *testing.T) {
+				t.Parallel()
+				e := newEnv(t, tg, restore(t, tg, release, ""), opts...)
+				require.NoError(t, e.store.CheckTables(e.ctx))
+				f(t, e)
+			})
+		}
 	}
 }
 
@@ -45,8 +54,8 @@ func TestOutboxOfReleases(t *testing.T) {
 		require.Equal(t, message("lane", large), parked[0].Message)
 		require.Contains(t, parked[0].Reason, "the limit is 100")
 
-		// The rows must be old, whatever the clock of this machine says.
-		e.exec("UPDATE rocketmq_outbox SET added_ms = 1000, due_ms = CASE WHEN due_ms = 0 THEN 0 ELSE 2000 END")
+		// The rows must be old, whatever the clock of this machine says. A negative due_ms is a place, not a time.
+		e.exec("UPDATE rocketmq_outbox SET added_ms = 1000, due_ms = CASE WHEN due_ms <= 0 THEN due_ms ELSE 2000 END")
 		e.add(message("lane", "new"))
 		e.relay(e.store)
 		e.until("the reply is sent to its client, which is gone", func() bool { return e.count("rocketmq_outbox WHERE last_error LIKE '%<asker>%'") == 1 })
@@ -106,4 +115,47 @@ func TestOutcomesOfReleases(t *testing.T) {
 		require.Equal(t, []string{"committed"}, e.bodies(""))
 		require.Equal(t, 2, e.count("rocketmq_outcomes"))
 	}, manual)
+}
+
+// The tables still belong to their namespace, and rows with a lite topic keep their order, also before
+// new ones.
+func TestNamespaceAndLiteRowsOfReleases(t *testing.T) {
+	t.Parallel()
+	for _, tg := range dialects {
+		t.Run(tg.driver, func(t *testing.T) {
+			t.Parallel()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			t.Cleanup(cancel)
+			e := &env{target: tg, t: t, ctx: ctx, db: open(t, tg.driver, restore(t, tg, "49aa1346", "-lite"))}
+			e.cluster = testbroker.New(t, testbroker.TypedTopic("shop%chats", 4, testbroker.TypeLite))
+			for _, other := range [][]rocketmq.Option{nil, {rocketmq.WithNamespace("other")}, {rocketmq.WithNamespaceV2("shop")}} {
+				e.client = e.cluster.Client(t, other...)
+				require.ErrorContains(t, e.newStore().CheckTables(ctx), "another namespace")
+			}
+			e.client = e.cluster.Client(t, rocketmq.WithNamespace("shop"))
+			e.store = e.newStore()
+			require.NoError(t, e.store.CheckTables(ctx))
+
+			large := strings.Repeat("large", 30)
+			parked := e.parked()
+			require.Len(t, parked, 1)
+			require.Equal(t, &rocketmq.Message{Topic: "chats", LiteTopic: "parked", Body: []byte(large)}, parked[0].Message)
+			for _, name := range []string{"parked", "deferred", "ready"} {
+				e.add(&rocketmq.Message{Topic: "chats", LiteTopic: name, Body: []byte("new")})
+			}
+			e.relay(e.store)
+			e.until("only the parked lite topic is left", func() bool { return e.count("rocketmq_outbox") <= 3 })
+			require.NoError(t, e.store.Retry(ctx, parked[0].ID))
+			e.untilSent()
+			sent := map[string][]string{}
+			for _, m := range e.cluster.Messages("shop%chats") {
+				sent[m.LiteTopic] = append(sent[m.LiteTopic], string(m.Body))
+			}
+			require.Equal(t, map[string][]string{
+				"parked":   {large, "waiting", "new"},
+				"deferred": {"first", "second", "new"},
+				"ready":    {"first", "new"},
+			}, sent)
+		})
+	}
 }

@@ -39,12 +39,19 @@ serve killed KILL 'flushConsumerOffsetInterval=3600000\nflushDelayOffsetInterval
 if grep -q '^func Elected' testbroker/*.go; then
 	go run writer/write.go writer/group.go -dir group && pack group
 fi
+if [ -d grpcmq ]; then # it came with format 4
+	go build -o write.bin writer/write.go writer/lite.go
+	serve lite TERM ''
+fi
 if [ -d sqlmq ]; then
 	go run writer/write.go writer/consumers.go -dir consumers && pack consumers
 	for package in cmd/rmq internal/test/sqlmqtest; do
 		data=$here/../../../$package/testdata/released
 		mkdir "$data/$commit"
 		cp "$data/write_test.go" "$package"
+		if [ -d grpcmq ]; then
+			cp "$data/write4_test.go" "$package"
+		fi
 		OUT=$data/$commit REQUIRE_DATABASES=1 go -C "$package" test -run TestWriteReleased
 	done
 fi
