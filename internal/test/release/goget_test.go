@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,11 @@ const (
 )
 
 func (s shell) with(env ...string) shell { return shell{s.dir, slices.Concat(s.env, env)} }
+
+// selected returns the version of a module in the build.
+func (s shell) selected(t *testing.T, module string) string {
+	return s.run(t, "go", "list", "-m", "-f", "{{.Version}}", module)
+}
 
 // origin is a bare repository that stands in for the one on GitHub.
 type origin struct {
@@ -39,32 +45,35 @@ func TestGoGet(t *testing.T) {
 	for _, dir := range o.contrib {
 		t.Run(dir, func(t *testing.T) {
 			module := sdk + "/" + dir
-			if dir == "contrib/clientgo" {
-				replaceOfficialClient(t, user, o)
-				return
-			}
 			t.Cleanup(func() {
 				if t.Failed() {
-					t.Logf("If it needs a newer SDK, run: make contrib-pin CONTRIB=%s REV=<a commit on main>", dir)
+					t.Log("If it needs a newer SDK, commit that, and run: make contrib-pin")
 				}
 			})
 			own := shell{filepath.Join(o.root, dir), []string{"GOWORK=off"}}
 			own.run(t, "go", "mod", "download")
-			app := newApp(t, user, module)
-			app.run(t, "go", "get", module+"@"+o.head)
-			build(t, app, module)
+			pinned := o.pinned(t, dir)
 
 			t.Run("required commit", func(t *testing.T) {
 				if !o.history {
 					t.Skip("the checkout lacks history: the working tree stood in for the required SDK, which was not checked")
 				}
 				// A commit that a rebase has left behind may still be in this clone, but not in others.
-				revision := own.run(t, "go", "list", "-m", "-f", "{{.Version}}", sdk)
+				revision := pinned
 				if commit := revision[strings.LastIndexByte(revision, '-')+1:]; len(commit) == 12 {
 					revision = commit
 				}
 				o.git.run(t, "git", "merge-base", "--is-ancestor", revision, o.head)
 			})
+
+			if dir == "contrib/clientgo" {
+				replaceOfficialClient(t, user, o, pinned)
+				return
+			}
+			app := newApp(t, user, module)
+			app.run(t, "go", "get", module+"@"+o.head)
+			require.Equal(t, pinned, app.selected(t, sdk))
+			build(t, app, module)
 
 			app = newApp(t, user, module)
 			app.run(t, "go", "get", sdk+"@"+o.head, module+"@"+o.head)
@@ -81,12 +90,21 @@ func TestGoGet(t *testing.T) {
 const officialClient = "github.com/apache/rocketmq-client-go/v2"
 
 // replaceOfficialClient adds the line of docs/reference/MIGRATION.md to a program on the official client.
-func replaceOfficialClient(t *testing.T, user shell, o *origin) {
-	shell{filepath.Join(o.root, "contrib", "clientgo"), []string{"GOWORK=off"}}.run(t, "go", "mod", "download")
+// That must install the pinned SDK.
+func replaceOfficialClient(t *testing.T, user shell, o *origin, pinned string) {
+	guide, err := os.ReadFile(filepath.Join(o.root, "docs", "reference", "MIGRATION.md"))
+	require.NoError(t, err)
+	line := regexp.MustCompile(`(?m)^(replace .*) REV\r?$`).FindSubmatch(guide)
+	require.NotNil(t, line, "the guide has no replace line")
 	app := newApp(t, user, officialClient)
-	app.run(t, "go", "mod", "edit", "-require", officialClient+"@v2.1.2", "-replace", officialClient+"="+sdk+"/contrib/clientgo/v2@"+o.head)
+	app.run(t, "go", "mod", "edit", "-require", officialClient+"@v2.1.2")
+	path := filepath.Join(app.dir, "go.mod")
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, fmt.Appendf(text, "\n%s %s\n", line[1], o.head), 0o600))
 	app.run(t, "go", "mod", "tidy")
-	require.Equal(t, "v2.1.2", app.run(t, "go", "list", "-m", "-f", "{{.Version}}", officialClient), "the module reads which version it replaces")
+	require.Equal(t, "v2.1.2", app.selected(t, officialClient), "the module reads which version it replaces")
+	require.Equal(t, pinned, app.selected(t, sdk))
 	require.Contains(t, app.run(t, "go", "list", "-deps", "."), sdk+"/producer")
 	build(t, app, officialClient)
 }
@@ -125,6 +143,14 @@ func newOrigin(t *testing.T) *origin {
 	tree.run(t, "bash", append([]string{"tools/pin", o.head}, o.contrib...)...)
 	o.commit(t, tree.dir, "-p", "HEAD")
 	return o
+}
+
+// pinned returns the version of the SDK that an integration requires at the head.
+func (o *origin) pinned(t *testing.T, dir string) string {
+	text := o.git.run(t, "git", "show", o.head+":"+dir+"/go.mod")
+	match := regexp.MustCompile(regexp.QuoteMeta(sdk) + ` (v\S+)`).FindStringSubmatch(text)
+	require.NotNil(t, match, text)
+	return match[1]
 }
 
 // commit adds a commit with the files of a directory, except those that Git ignores.
