@@ -70,8 +70,8 @@ dist-files:
 
 CONTRIB ?= $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod))
 .PHONY: contrib-pin
-contrib-pin: ## make the modules CONTRIB (default: all) require the SDK at REV, a commit or tag that will stay on main
-	GO=$(GO) tools/pin $(or $(REV),$(error name a commit or tag with REV)) $(CONTRIB)
+contrib-pin: ## make the modules CONTRIB (default: all) require the SDK at REV (default: HEAD), a commit or tag that will stay on main
+	GO=$(GO) tools/pin $(or $(REV),HEAD) $(CONTRIB)
 
 .PHONY: test
 test: ## run the tests of PKG
