@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -28,7 +29,7 @@ func TestMastersAreLost(t *testing.T) {
 	t.Parallel()
 	const each = 2
 	seeds, acked, emptied := crashtest.Seeds(t, 6), 0, 0
-	for seed := range seeds {
+	for seed := range seed.Range(t, seeds) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLostMasters(t, seed)

@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -47,10 +48,11 @@ func TestKillUnderLoad(t *testing.T) {
 				"-namesrv-listen", "127.0.0.1:0", "-listen", "127.0.0.1:0", "-store", t.TempDir(), "-c", confFile(t, killConf+"flushDiskType="+flush),
 			}
 			stored := 0
+			random := rand.New(rand.NewPCG(seed.Get(t), 0))
 			for range kills() {
 				p := startProcess(t, args...)
 				load := startLoad(t, &ledger, p.namesrv)
-				load.await(200 + rand.IntN(1500))
+				load.await(200 + random.IntN(1500))
 				p.kill()
 				load.abort()
 				has := readStore(t, args)

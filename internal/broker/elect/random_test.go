@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 )
 
@@ -20,7 +21,7 @@ func TestSimulation(t *testing.T) {
 	t.Parallel()
 	acked, terms := 0, 0
 	n := crashtest.Seeds(t, 12)
-	for seed := range n {
+	for seed := range seed.Range(t, n) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			s := mustHold(t, setup{seed: seed, async: seed%3 == 2}, randomFaults)
 			acked, terms = acked+s.history.acked, terms+len(s.net.leaders)
@@ -34,7 +35,7 @@ func TestSimulation(t *testing.T) {
 func TestPowerLossOfOneMember(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	for seed := range crashtest.Seeds(t, 4) {
+	for seed := range seed.Range(t, crashtest.Seeds(t, 4)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			mustHold(t, setup{seed: seed, async: seed%4 > 0}, repeatedPowerLoss)
 		})

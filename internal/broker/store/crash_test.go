@@ -9,6 +9,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 )
 
@@ -30,7 +31,7 @@ func TestPowerLoss(t *testing.T) {
 		t.Run(fmt.Sprintf("sync=%v", syncFlush), func(t *testing.T) {
 			lives, lost, kept := 0, 0, 0
 			n := crashtest.Seeds(t, 50)
-			for seed := range n {
+			for seed := range seed.Range(t, n) {
 				t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 					cfg := crashConfig()
 					cfg.SyncFlush = syncFlush

@@ -18,6 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -152,7 +153,7 @@ func TestFlippedBitAffectsOneMessage(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	rounds := crashtest.Seeds(t, 400)
-	for seed := range rounds {
+	for seed := range seed.Range(t, rounds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			r := newFlipRig(t)

@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -34,7 +35,7 @@ const (
 func TestPowerLossOfMember(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	for seed := range crashtest.Seeds(t, 25) {
+	for seed := range seed.Range(t, crashtest.Seeds(t, 25)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			withMember(t, seed, func(m *member) {
 				for range 8 {

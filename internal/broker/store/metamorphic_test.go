@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 )
 
@@ -42,7 +43,7 @@ func TestMetamorphic(t *testing.T) {
 			if c.fs == nil {
 				n = max(1, n/25) // a disk is slow
 			}
-			for seed := range n {
+			for seed := range seed.Range(t, n) {
 				t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 					cfg := store.Config{
 						Dir: "store", CommitLogFileSize: c.log, ConsumeQueueFileSize: c.queue, SyncFlush: c.sync,

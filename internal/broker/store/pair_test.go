@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -30,7 +31,7 @@ func TestPairLosesPower(t *testing.T) {
 		t.Run(fmt.Sprintf("sync=%v", syncFlush), func(t *testing.T) {
 			failovers, answered := 0, 0
 			n := crashtest.Seeds(t, 15)
-			for seed := range n {
+			for seed := range seed.Range(t, n) {
 				t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						p := newPair(t, seed, syncFlush)

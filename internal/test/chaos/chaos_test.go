@@ -11,21 +11,22 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 )
 
 const defaultRounds = 10
 
 var (
-	rounds    = flag.Uint64("rounds", defaultRounds, "number of rounds")
-	firstSeed = flag.Uint64("seed", 1, "seed of the first round; the others count up from it")
-	repeat    = flag.Uint64("repeat", 1, "how often each round runs")
+	rounds = flag.Uint64("rounds", defaultRounds, "number of rounds; their seeds count up from TEST_SEED")
+	repeat = flag.Uint64("repeat", 1, "how often each round runs")
 )
 
 func TestChaos(t *testing.T) {
 	program, sum := buildBroker(t, "-tags="+buildTags()), newSummary()
 	t.Cleanup(func() { sum.print(os.Stdout) })
 	for i := range *rounds * *repeat {
-		seed := *firstSeed + i / *repeat
+		seed := seed.Get(t) + i / *repeat
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			p := newPlan(seed)

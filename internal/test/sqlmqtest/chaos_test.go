@@ -3,7 +3,6 @@ package sqlmqtest
 import (
 	"context"
 	"database/sql"
-	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/sqlmq"
@@ -52,7 +52,7 @@ func TestChaosPassesWithInbox(t *testing.T) {
 		return inbox.Each(bill)
 	}
 	require.Equal(t, 3, invoicesOf(t, withInbox, testbroker.Chaos(1)))
-	require.Equal(t, 3, invoicesOf(t, withInbox, testbroker.Chaos(rand.Uint64()))) // other faults in each run
+	require.Equal(t, 3, invoicesOf(t, withInbox, testbroker.Chaos(seed.Get(t)+1)))
 
 	without := func(store *sqlmq.Store) consumer.Handler {
 		return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
