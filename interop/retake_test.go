@@ -110,3 +110,23 @@ func (x *trial) restartBrokers(meanwhile func()) {
 		x.d.cluster.Restart(name)
 	}
 }
+
+// FollowFrom moves a group in two steps. Both must reach a broker that has just returned.
+func TestFollowFromAfterARestartSkipsNothing(t *testing.T) {
+	grpcVariant.inBubble(t, "earliest", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		topic, in := x.parent(true), &inbox{x: x}
+		c, err := x.streams(x.subscriber(), topic, in)
+		x.ok(err)
+		ms := named(numbered(topic, 0, 32), 16)
+		d.cluster.Kill("broker-b")
+		time.Sleep(10 * time.Second)
+		x.send(x.producer(), ms[:16]...)
+		d.cluster.Restart("broker-b")
+		x.ok(c.FollowFrom(x.ctx, rocketmq.Earliest(), liteNames(16)...))
+		in.await(ms[:16]...)
+		time.Sleep(30 * time.Second)
+		x.send(x.producer(), ms[16:]...)
+		in.await(ms...)
+	})
+}

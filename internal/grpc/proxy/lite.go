@@ -41,6 +41,13 @@ func (s *session) tellBrokers(ctx context.Context, c *wire.LiteChange) error {
 	if err != nil {
 		return err
 	}
+	// A client may move its group in two steps, from two sessions. A broker that only the first one's route has
+	// would stay at the first step, and skip a message.
+	if c.StartType != "" {
+		if latest, err := s.rt.FetchRoute(ctx, c.Topic); err == nil {
+			route = latest
+		}
+	}
 	cmd := c.Command()
 	return cmp.Or(each(ctx, route.BrokerNames(), func(ctx context.Context, broker string) error {
 		_, err := s.call(ctx, c.Topic, broker, cmd)
