@@ -43,14 +43,12 @@ type variant struct {
 var (
 	plainVariant = variant{"plain", "Bundled", false, nil, remotingPort}
 	// The options of these make it as unkind as Apache's servers.
-	unkindVariants = []variant{
-		{"least rights", "Bundled", true, append(likeApache(), allUsers, testbroker.ApacheACL()), remotingPort},
-		{"proxy", "`Proxy()`", true, append(likeApache(), allUsers, testbroker.MappedProxy("proxy.invalid:8080")), remotingPort},
-		grpcVariant,
-		{"both", "Both `Proxy()`", true, append(likeApache(), allUsers, testbroker.Proxy()), sharedPort},
-	}
-	grpcVariant = variant{"grpc", "gRPC `Proxy()`", true, append(likeApache(), allUsers, testbroker.Proxy()), grpcPort}
-	allUsers    = testbroker.Users(operatorUser, publisherUser, subscriberUser)
+	unkindVariants     = []variant{leastRightsVariant, proxyVariant, grpcVariant, bothVariant}
+	leastRightsVariant = variant{"least rights", "Bundled", true, append(likeApache(), allUsers, testbroker.ApacheACL()), remotingPort}
+	proxyVariant       = variant{"proxy", "`Proxy()`", true, append(likeApache(), allUsers, testbroker.MappedProxy("proxy.invalid:8080")), remotingPort}
+	grpcVariant        = variant{"grpc", "gRPC `Proxy()`", true, append(likeApache(), allUsers, testbroker.Proxy()), grpcPort}
+	bothVariant        = variant{"both", "Both `Proxy()`", true, append(likeApache(), allUsers, testbroker.Proxy()), sharedPort}
+	allUsers           = testbroker.Users(operatorUser, publisherUser, subscriberUser)
 )
 
 func likeApache() []testbroker.Option {
@@ -71,7 +69,7 @@ func (v variant) clusterOptions(more ...testbroker.Option) []testbroker.Option {
 
 // TestFeatures checks the columns of the table of deployments that need no Java.
 func TestFeatures(t *testing.T) {
-	for _, v := range append(unkindVariants, plainVariant) {
+	for _, v := range bundledVariants() {
 		for _, f := range features {
 			if !f.needs.of(v.describe(nil), nil) {
 				continue
@@ -85,28 +83,39 @@ func TestFeatures(t *testing.T) {
 	}
 }
 
-// TestPromises checks each promise on each path, without conditions and with all of them. Over gRPC, it
-// leaves the conditions to the next test.
+// TestPromises checks a sample of the cells of the bundled broker: each promise on two paths, directly and over gRPC.
 func TestPromises(t *testing.T) {
-	plainVariant.tryCells(t, noneAndAll)
-	grpcVariant.tryCells(t, []condition{0})
+	for _, v := range bundledVariants() {
+		quick, _ := v.cells(t)
+		v.tryCells(t, quick)
+	}
 }
 
 // TestPromisesEverywhere checks the remaining cells of the bundled broker.
 func TestPromisesEverywhere(t *testing.T) {
 	slow.Test(t)
-	plainVariant.tryCells(t, eachCondition)
-	for _, v := range unkindVariants {
-		conditions := noneAndAll
-		if v.port == grpcPort {
-			conditions = []condition{allConditions}
-		}
-		v.tryCells(t, conditions)
+	for _, v := range bundledVariants() {
+		_, rest := v.cells(t)
+		v.tryCells(t, rest)
 	}
 }
 
-func (v variant) tryCells(t *testing.T, conditions []condition) {
-	for _, c := range cells(t, v.describe(new(testbroker.Cluster)), conditions) {
+func bundledVariants() []variant { return append([]variant{plainVariant}, unkindVariants...) }
+
+// cells divides the cells of the variant between TestPromises and TestPromisesEverywhere.
+func (v variant) cells(t *testing.T) (quick, rest []cell) {
+	d := v.describe(new(testbroker.Cluster))
+	switch v.name {
+	case plainVariant.name:
+		return sample(t, d, cells(t, d, everyCondition), 2)
+	case grpcVariant.name:
+		return sample(t, d, cells(t, d, noneAndAll), 2)
+	}
+	return nil, cells(t, d, noneAndAll)
+}
+
+func (v variant) tryCells(t *testing.T, cells []cell) {
+	for _, c := range cells {
 		var more []testbroker.Option
 		if c.settings == smallMessages {
 			more = append(more, testbroker.MaxMessageSize(65536))

@@ -42,6 +42,7 @@ type memberOptions struct {
 	invisible   time.Duration
 	stuckAfter  time.Duration
 	client      []rocketmq.Option
+	onNameLost  func(ctx context.Context, name string)
 	persistent  bool // the loop of a Simple outlasts errors
 }
 

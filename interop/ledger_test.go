@@ -2,144 +2,231 @@ package interop
 
 import (
 	"fmt"
+	"log/slog"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 )
 
-// A ledger notes what the model's producers were told and what its consumers did. It judges both by
-// what the brokers have in the end.
+// A ledger records what the model's producers were told, what its consumers did, and which faults they met.
+// Only the test's goroutine uses sends and lostResponses.
 type ledger struct {
-	mu     sync.Mutex
-	sends  []ledgerSend       // by the number of the message
-	groups map[string][]event // in the order in which they happened
+	began         time.Time
+	sends         []ledgerSend // by the number of the message
+	lostResponses bool         // at any time
+
+	mu           sync.Mutex
+	groups       map[string]*history
+	disturbances []disturbance
+	outage       int // the index of the disturbance for a server that is down
+	trace        []string
 }
+
+func newLedger() *ledger { return &ledger{began: time.Now(), groups: map[string]*history{}} }
 
 type ledgerSend struct {
 	receipt *receipt
+	at      time.Time
+	way     *path
 	certain bool // success means that it is stored
 	ordered bool // the way to send keeps the order of a key
 }
 
-// An event is a successful call of a handler, or the beginning of a reset or skip.
+// A history is what one group has done.
+type history struct {
+	events  []event        // in the order in which they happened
+	calls   []*handlerCall // in the order in which they began
+	crashed map[int]bool   // by the number of the member
+}
+
+// An event is a call of a handler that has succeeded, or the beginning of a reset or skip.
 type event struct {
-	place
-	number  int
+	*handlerCall
 	reset   bool
 	skipped *[]admin.QueueOffset // complete when the skip has ended
 }
 
+type handlerCall struct {
+	place
+	number       int // of the message
+	key          string
+	member       int
+	began, ended time.Time
+	running      bool           // and its member has not crashed
+	overlaps     []*handlerCall // the calls in its queue that were running when it began
+}
+
+// A place is the position of a message in a queue. A lite topic counts as a queue at each broker.
 type place struct {
 	queue  rocketmq.Queue
 	offset int64
 }
 
+func queueOf(m *rocketmq.MessageView) rocketmq.Queue {
+	if m.LiteTopic != "" {
+		return rocketmq.Queue{Topic: m.LiteTopic, Broker: m.Queue.Broker}
+	}
+	return m.Queue
+}
+
+// log adds a line to the trace, which a script that fails prints.
+func (l *ledger) log(format string, args ...any) {
+	line := fmt.Sprintf("%9s ", l.clock(time.Now())) + fmt.Sprintf(format, args...)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.trace = append(l.trace, line)
+}
+
+// logger returns a logger that adds the warnings of a client to the trace, apart from those about
+// handlers, which fail on purpose.
+func (l *ledger) logger(client string) rocketmq.Option {
+	return rocketmq.WithLogger(slog.New(slog.NewTextHandler(traceWriter{l, client}, &slog.HandlerOptions{Level: slog.LevelWarn})))
+}
+
+type traceWriter struct {
+	ledger *ledger
+	client string
+}
+
+var plannedWarning = regexp.MustCompile(`^"(message failed|handler panicked|repeated log lines)`)
+
+func (w traceWriter) Write(line []byte) (int, error) {
+	_, text, _ := strings.Cut(strings.TrimSpace(string(line)), " msg=")
+	if !plannedWarning.MatchString(text) {
+		w.ledger.log("    %s: %s", w.client, text)
+	}
+	return len(line), nil
+}
+
+// clock returns a time as the trace shows it.
+func (l *ledger) clock(t time.Time) string { return fmt.Sprintf("%.3fs", t.Sub(l.began).Seconds()) }
+
+func (l *ledger) historyLocked(group string) *history {
+	if l.groups[group] == nil {
+		l.groups[group] = &history{crashed: map[int]bool{}}
+	}
+	return l.groups[group]
+}
+
 func (l *ledger) note(group string, e event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.groups[group] = append(l.groups[group], e)
+	h := l.historyLocked(group)
+	h.events = append(h.events, e)
 }
 
-func (l *ledger) events(group string) []event {
+func (l *ledger) beginCall(group string, member int, m *rocketmq.MessageView) *handlerCall {
+	call := &handlerCall{place: place{queueOf(m), m.Offset}, number: numberOf(m.Body), key: m.ShardingKey, member: member, began: time.Now()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.groups[group])
-}
-
-// unstored returns the messages that were confirmed and are not stored.
-func (l *ledger) unstored(stored []*rocketmq.MessageView) (numbers []int) {
-	has := map[int]bool{}
-	for _, m := range stored {
-		has[numberOf(m.Body)] = true
+	h := l.historyLocked(group)
+	if h.crashed[member] {
+		return call
 	}
-	for n, s := range l.sends {
-		if s.certain && s.receipt.err == nil && !has[n] {
-			numbers = append(numbers, n)
+	for _, other := range h.calls {
+		if other.running && other.queue == call.queue {
+			call.overlaps = append(call.overlaps, other)
 		}
 	}
-	return numbers
+	call.running = true
+	h.calls = append(h.calls, call)
+	return call
 }
 
-// A lane is what has an order: a queue, or a key within a queue.
-type lane struct {
-	queue rocketmq.Queue
-	key   string
-}
-
-// judgeStoredOrder checks that the first copies of each key's confirmed messages are in the order of
-// their sends. stored is sorted by queue and offset.
-func (l *ledger) judgeStoredOrder(stored []*rocketmq.MessageView) error {
-	last, seen := map[lane]int{}, map[int]bool{}
-	for _, m := range stored {
-		n, key := numberOf(m.Body), lane{m.Queue, m.ShardingKey}
-		// A copy in another queue is from an attempt before the key moved.
-		if s := l.sends[n]; !s.ordered || s.receipt.err != nil || s.receipt.Queue != m.Queue || seen[n] {
-			continue
-		}
-		if n < last[key] {
-			return fmt.Errorf("message %d of %s is stored after message %d in %v", n, m.ShardingKey, last[key], m.Queue)
-		}
-		last[key], seen[n] = n, true
-	}
-	return nil
-}
-
-// raise notes the offsets before which a skip has excused messages.
-func raise(floors map[rocketmq.Queue]int64, skipped []admin.QueueOffset) {
-	for _, s := range skipped {
-		floors[s.Queue] = max(floors[s.Queue], s.Offset)
+func (l *ledger) endCall(group string, call *handlerCall, succeeded bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	call.running = false
+	call.ended = time.Now()
+	if succeeded {
+		h := l.historyLocked(group)
+		h.events = append(h.events, event{handlerCall: call})
 	}
 }
 
-// unhandled returns the stored messages that a group still owes: all since its last reset, but for those skipped.
-func (l *ledger) unhandled(group string, stored []*rocketmq.MessageView) (numbers []int) {
-	done, floors := map[int]bool{}, map[rocketmq.Queue]int64{}
-	for _, e := range l.events(group) {
-		switch {
-		case e.reset:
-			clear(done)
-			clear(floors)
-		case e.skipped != nil:
-			raise(floors, *e.skipped)
-		default:
-			done[e.number] = true
+// crash ends the calls of a member, whose goroutines outlive its imitated death.
+func (l *ledger) crash(group string, member int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := l.historyLocked(group)
+	h.crashed[member] = true
+	for _, call := range h.calls {
+		if call.member == member {
+			call.running = false
 		}
 	}
-	for _, m := range stored {
-		if n := numberOf(m.Body); !done[n] && m.Offset >= floors[m.Queue] {
-			numbers = append(numbers, n)
-		}
-	}
-	return numbers
 }
 
-// judgeHandledOrder checks that a group never handled a message before an earlier one of its lane,
-// unless that was skipped.
-func (l *ledger) judgeHandledOrder(group string, byKey bool, stored []*rocketmq.MessageView) error {
-	previous, last := map[place]place{}, map[lane]place{}
-	for _, m := range stored {
-		key, here := lane{queue: m.Queue}, place{m.Queue, m.Offset}
-		if byKey {
-			key.key = m.ShardingKey
-		}
-		if before, ok := last[key]; ok {
-			previous[here] = before
-		}
-		last[key] = here
-	}
-	done, floors := map[place]bool{}, map[rocketmq.Queue]int64{}
-	for _, e := range l.events(group) {
-		switch before, ok := previous[e.place]; {
-		case e.reset:
-		case e.skipped != nil:
-			raise(floors, *e.skipped)
-		case ok && !done[before] && before.offset >= floors[e.queue]:
-			return fmt.Errorf("offset %d of %v was handled before offset %d", e.offset, e.queue, before.offset)
-		default:
-			done[e.place] = true
-		}
-	}
-	return nil
+// A disturbance is a time in which a fault or an operator affects a group.
+type disturbance struct {
+	group    string
+	effects  effect
+	from, to time.Time
+}
+
+const allGroups = ""
+
+// An effect is something that a disturbance is, or may cause.
+type effect uint8
+
+const (
+	repeats      effect = 1 << iota // messages may be handled again
+	overlaps                        // two members may work in one lane
+	cut                             // a member has no network
+	lostResponse                    // of a request that was carried out
+	delay                           // of requests or responses
+	recovery                        // a server is down, or may still seem so through the proxy
+)
+
+// excuse records a disturbance that begins now.
+func (l *ledger) excuse(group string, effects effect, lasts time.Duration) {
+	l.add(disturbance{group, effects, time.Now(), time.Now().Add(lasts)})
+}
+
+// excuseSince records a disturbance that ends now.
+func (l *ledger) excuseSince(group string, effects effect, from time.Time) {
+	l.add(disturbance{group, effects, from, time.Now()})
+}
+
+func (l *ledger) add(d disturbance) (index int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.disturbances = append(l.disturbances, d)
+	return len(l.disturbances) - 1
+}
+
+func (l *ledger) beginOutage() {
+	l.outage = l.add(disturbance{allGroups, repeats | recovery, time.Now(), time.Now().Add(24 * time.Hour)})
+}
+
+func (l *ledger) endOutage() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.disturbances[l.outage].to = time.Now()
+}
+
+// active reports whether a disturbance with one of the effects has not ended, in any group.
+func (l *ledger) active(effects effect) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.disturbances, func(d disturbance) bool { return d.effects&effects != 0 && d.to.After(time.Now()) })
+}
+
+// disturbedSince reports whether requests of a group may have failed since a time.
+func (l *ledger) disturbedSince(group string, from time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.disturbedLocked(group, cut|lostResponse|recovery, from, time.Now())
+}
+
+func (l *ledger) disturbedLocked(group string, effects effect, from, to time.Time) bool {
+	return slices.ContainsFunc(l.disturbances, func(d disturbance) bool {
+		applies := d.group == allGroups || d.group == group
+		return applies && d.effects&effects != 0 && !d.from.After(to) && !d.to.Before(from)
+	})
 }

@@ -73,6 +73,9 @@ func newStreams(m *pathMember, o memberOptions) error {
 	if o.invisible > 0 {
 		opts = append(opts, consumer.WithInvisible(o.invisible))
 	}
+	if o.onNameLost != nil {
+		opts = append(opts, consumer.OnNameLost(o.onNameLost))
+	}
 	c, err := consumer.NewStreams(m.client, o.group, opts...)
 	if err == nil {
 		m.adopt(&following{Streams: c, from: from}, o.topic)

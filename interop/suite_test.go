@@ -251,7 +251,7 @@ func (x *trial) Write(line []byte) (int, error) {
 }
 
 func (x *trial) client(role []rocketmq.Option) *rocketmq.Client {
-	cl, err := rocketmq.NewClient(append(slices.Clone(role), rocketmq.WithLogger(warningsOf(x, x)))...)
+	cl, err := rocketmq.NewClient(append([]rocketmq.Option{rocketmq.WithLogger(warningsOf(x, x))}, role...)...)
 	x.ok(err)
 	x.Cleanup(func() { x.ok(cl.Close(context.Background())) })
 	return cl

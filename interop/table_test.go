@@ -106,8 +106,9 @@ const (
 )
 
 var (
-	eachCondition = []condition{fullCache, failingMessage, largeMessages, evicted}
-	noneAndAll    = []condition{0, allConditions}
+	eachCondition  = []condition{fullCache, failingMessage, largeMessages, evicted}
+	noneAndAll     = []condition{0, allConditions}
+	everyCondition = slices.Concat(noneAndAll, eachCondition)
 )
 
 func (c condition) String() string {

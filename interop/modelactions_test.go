@@ -1,0 +1,203 @@
+package interop
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// An action does nothing if the state does not allow it.
+type action struct {
+	do       func(*model, step)
+	weight   int
+	optional bool
+	needs    func(script) bool // nil: any script can have it
+}
+
+var actions = []*action{
+	{do: (*model).send, weight: 8},
+	{do: (*model).join, weight: 3},
+	{do: (*model).closeMember, weight: 2},
+	{do: (*model).togglePause, weight: 1, optional: true},
+
+	{do: (*model).reset, weight: 1, optional: true, needs: hasQueueGroups},
+	{do: (*model).skip, weight: 1, optional: true, needs: hasQueueGroups},
+	{do: (*model).addQueues, weight: 2, optional: true, needs: canGrow},
+	{do: (*model).addBroker, weight: 1, optional: true, needs: canGrow},
+	{do: (*model).evict, weight: 2, needs: func(s script) bool { return s.evicts }},
+
+	{do: (*model).crashMember, weight: 1, optional: true},
+	{do: (*model).cutMember, weight: 2, optional: true},
+	{do: (*model).killOrRestartBroker, weight: 3, optional: true},
+	{do: (*model).killOrRestartProxy, weight: 2, optional: true, needs: func(s script) bool { return s.via != viaBrokers }},
+	{do: (*model).loseResponses, weight: 2, optional: true},
+	{do: (*model).delayResponses, weight: 3, optional: true},
+
+	{do: (*model).follow, weight: 8, needs: hasLiteGroups},
+	{do: (*model).unfollow, weight: 1, optional: true, needs: hasLiteGroups},
+	{do: (*model).delayClaims, weight: 3, optional: true, needs: hasLiteGroups},
+	{do: (*model).settle, weight: 2, needs: hasLiteGroups},
+}
+
+func hasLiteGroups(s script) bool  { return s.topicType == testbroker.TypeLite }
+func hasQueueGroups(s script) bool { return !hasLiteGroups(s) }
+
+// canGrow reports whether groups must read added queues from their beginning. Over gRPC they do that
+// only while the beginning is in memory.
+func canGrow(s script) bool { return !s.evicts || s.variant.port == remotingPort }
+
+// send does not wait for asynchronous sends, so that later steps meet them.
+func (m *model) send(s step) {
+	sender, r := m.senderFor(s.way), s.random()
+	first := len(m.ledger.sends)
+	ms := numbered(modelTopic, first, first+s.count)
+	withKeys := r.IntN(2) == 0 && m.script.topicType != testbroker.TypeTransaction
+	switch {
+	case hasLiteGroups(m.script):
+		withKeys = true
+		named(ms, modelNames)
+	case withKeys:
+		for i, msg := range ms { // each producer has its own
+			msg.ShardingKey = testName(s.way.name) + "-" + strconv.Itoa(i%9)
+		}
+	}
+	if r.IntN(16) == 0 {
+		pad(ms[1], 3<<20)
+	}
+	early := 0
+	if r.IntN(2) == 0 && sender.producer != nil {
+		early = len(ms) / 2
+	}
+	m.ledger.log("send %d to %d by %s, the first %d asynchronously, keys %t", first, first+s.count-1, s.way.name, early, withKeys)
+	mustSucceed := m.serversWork() && s.wait > 0
+	began := time.Now()
+	receipts := make([]receipt, early)
+	sendAsync(m.ctx, sender.producer, ms[:early], receipts, nil)
+	for _, part := range [][]receipt{receipts, sender.begin(ms[early:])} {
+		for i := range part {
+			m.ledger.sends = append(m.ledger.sends, ledgerSend{
+				receipt: &part[i],
+				at:      began,
+				way:     s.way,
+				certain: s.way != byOneway,
+				ordered: withKeys && s.way != byOneway,
+			})
+		}
+	}
+	if mustSucceed {
+		m.ok(sender.flush(m.ctx))
+		for n, sent := range m.ledger.sends[first:] {
+			require.NoError(m, sent.receipt.err, "message %d, while all servers work", first+n)
+		}
+	}
+}
+
+func (m *model) senderFor(way *path) *pathSender {
+	if m.senders[way] == nil {
+		m.path = way
+		options := []producer.Option{producer.WithTimeout(3 * time.Second), producer.WithAttemptTimeout(time.Second)}
+		m.senders[way] = m.sender(senderOptions{topic: modelTopic, producer: options, client: []rocketmq.Option{m.ledger.logger(way.name)}})
+	}
+	return m.senders[way]
+}
+
+func (m *model) join(s step) {
+	if g := m.groups[s.group]; len(g.members) == 0 || len(g.members) < 4 && g.path != asBroadcast {
+		g.join()
+	}
+}
+
+func (m *model) closeMember(s step) {
+	if member := m.groups[s.group].anyMember(s.random()); member != nil {
+		member.leave(false)
+	}
+}
+
+func (m *model) togglePause(s step) {
+	if member := m.groups[s.group].anyMember(s.random()); member != nil {
+		member.setPaused(!member.paused)
+	}
+}
+
+// movable reports whether an operator can move the offsets of a group. Brokers have none of a broadcasting
+// one, and a member that is cut off misses the reset.
+func (m *model) movable(g *modelGroup) bool {
+	return m.serversWork() && !g.hasCutMember() && g.path != asBroadcast
+}
+
+func (m *model) reset(s step) {
+	g := m.groups[s.group]
+	if !m.movable(g) {
+		return
+	}
+	m.ledger.log("reset %s", g.name)
+	m.ledger.excuse(g.name, repeats|overlaps, settling)
+	m.ledger.note(g.name, event{reset: true})
+	_, err := m.d.admin.ResetOffset(m.ctx, g.name, modelTopic, rocketmq.Earliest())
+	m.ok(err)
+	time.Sleep(settling)
+}
+
+func (m *model) skip(s step) {
+	g := m.groups[s.group]
+	if !m.movable(g) {
+		return
+	}
+	m.ledger.log("skip the backlog of %s", g.name)
+	m.ledger.excuse(g.name, repeats|overlaps, settling)
+	skipped := new([]admin.QueueOffset)
+	m.ledger.note(g.name, event{skipped: skipped})
+	var err error
+	*skipped, err = m.d.admin.ResetOffset(m.ctx, g.name, modelTopic, rocketmq.Latest())
+	m.ok(err)
+}
+
+// addQueues adds queues one by one. The client that does that must know them long before its periodic refresh.
+func (m *model) addQueues(s step) {
+	const maxQueues = 8
+	if m.down != nil || m.ledger.active(lostResponse) || m.queues == maxQueues {
+		return
+	}
+	rt := bridge.Of(m.operator).Runtime
+	_, err := rt.Route(m.ctx, modelTopic)
+	m.ok(err)
+	for range min(1+s.random().IntN(3), maxQueues-m.queues) {
+		m.queues++
+		m.ledger.log("resize to %d queues", m.queues)
+		m.ok(admin.New(m.operator).UpdateTopic(m.ctx, modelTopic, admin.TopicChange{ReadQueues: m.queues, WriteQueues: m.queues}))
+	}
+	for _, g := range m.groups {
+		g.excuseHandover()
+	}
+	want := m.queues * len(m.d.cluster.Brokers())
+	m.compared[checkOwnChange]++
+	for end := time.Now().Add(3 * longestDelay); ; time.Sleep(10 * time.Millisecond) {
+		route, _ := rt.CachedRoute(modelTopic)
+		if len(route.Publish) == want {
+			return
+		}
+		require.True(m, time.Now().Before(end), "%s: it knows %d of %d queues", checkOwnChange, len(route.Publish), want)
+	}
+}
+
+// addBroker comes before addQueues, because a new broker has as many queues as the topic had at first.
+func (m *model) addBroker(step) {
+	if m.serversWork() && len(m.d.cluster.Brokers()) < 3 && m.queues == 2 {
+		m.ledger.log("add %s", m.d.cluster.AddBroker())
+		for _, g := range m.groups {
+			g.excuseHandover()
+		}
+	}
+}
+
+func (m *model) evict(step) {
+	m.ledger.log("evict")
+	m.d.cluster.EvictFromMemory()
+}

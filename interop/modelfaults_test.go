@@ -1,0 +1,169 @@
+package interop
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// A killedServer is down until the script restarts it.
+type killedServer struct {
+	server string
+	since  time.Time
+}
+
+const (
+	// longestDelay is how long a request or response is held back at most. It is below all timeouts of consumers.
+	longestDelay = 1500 * time.Millisecond
+	// proxyRecovery is how long the proxy keeps a route, and a client waits before it dials again.
+	proxyRecovery = 5 * time.Second
+	// lockTrust is longer than members rely on a lock, or on the invisible time of the model's messages.
+	lockTrust = 40 * time.Second
+)
+
+// serversWork reports whether all requests get a timely response.
+func (m *model) serversWork() bool {
+	return m.down == nil && !m.ledger.active(lostResponse|delay|recovery)
+}
+
+func (m *model) crashMember(s step) {
+	if member := m.groups[s.group].anyMember(s.random()); member != nil {
+		member.leave(true)
+	}
+}
+
+// cutMember cuts a member off. It goes on running, and returns later.
+func (m *model) cutMember(s step) {
+	r := s.random()
+	member := m.groups[s.group].anyMember(r)
+	if member == nil {
+		return
+	}
+	d := oneOf(r, 10*time.Millisecond, time.Second, 10*time.Second, 45*time.Second, 150*time.Second)
+	m.ledger.log("cut %s off for %v", member, d)
+	m.ledger.excuse(member.group.name, repeats|cut, d)
+	member.link.cutFor(d)
+}
+
+func (m *model) killOrRestartBroker(s step) {
+	m.killOrRestart(oneOf(s.random(), m.d.cluster.Brokers()...))
+}
+
+func (m *model) killOrRestartProxy(step) { m.killOrRestart("proxy") }
+
+// killOrRestart leaves at most one server down.
+func (m *model) killOrRestart(server string) {
+	if m.down != nil {
+		m.restart()
+		return
+	}
+	m.ledger.log("kill %s", server)
+	m.down = &killedServer{server, time.Now()}
+	m.killed = true
+	m.ledger.beginOutage()
+	m.d.cluster.Kill(server)
+}
+
+func (m *model) restart() {
+	m.ledger.log("restart %s", m.down.server)
+	m.ledger.endOutage()
+	if m.down.server != "proxy" && time.Since(m.down.since) < lockTrust {
+		m.ledger.excuse(allGroups, overlaps, 0) // the broker has forgotten locks that members still rely on
+	}
+	if m.d.proxied {
+		m.ledger.excuse(allGroups, recovery, proxyRecovery)
+	}
+	m.d.cluster.Restart(m.down.server)
+	m.down = nil
+}
+
+// The requests whose responses are lost or delayed, in groups that belong to one job.
+var faultyOps = [][]testbroker.Op{
+	{testbroker.SendMessage, testbroker.SendBatch},
+	{testbroker.PullMessage, testbroker.PopMessage, popLite},
+	{testbroker.AckMessage, testbroker.ChangeInvisible, testbroker.SendBack},
+	{testbroker.QueryOffset, testbroker.CommitOffset, testbroker.MaxOffset},
+	{testbroker.LockQueues, testbroker.UnlockQueues, claimNames},
+	{testbroker.Heartbeat, testbroker.ListConsumers},
+	{testbroker.QueryRoute},
+}
+
+const (
+	popLite    = testbroker.Op(wire.ReqPopLiteMessage)
+	claimNames = testbroker.Op(wire.ReqLiteSubscriptionCtl)
+	nameLost   = testbroker.Op(wire.ReqNotifyUnsubscribeLite)
+)
+
+// someOf returns a rule for about half of the requests of some kinds, and ends it after d.
+func (m *model) someOf(r *rand.Rand, ops []testbroker.Op, d time.Duration, apply func(*testbroker.Rule) *testbroker.Handle) {
+	var mu sync.Mutex
+	coin := rand.New(rand.NewPCG(r.Uint64(), 0))
+	handle := apply(m.d.cluster.On(ops...).Optional().Where(func(*testbroker.Call) bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return coin.IntN(2) == 0
+	}))
+	timer := time.AfterFunc(d, handle.Remove)
+	m.Cleanup(func() { timer.Stop() })
+}
+
+// loseResponses lets servers carry out a few requests without a response.
+func (m *model) loseResponses(s step) {
+	r := s.random()
+	ops, n, disconnect := oneOf(r, faultyOps...), 1+r.IntN(4), r.IntN(2) == 0
+	const lasts = 5 * time.Second
+	m.ledger.log("lose up to %d responses to %v, disconnect %t", n, ops, disconnect)
+	m.ledger.excuse(allGroups, repeats|lostResponse, lasts+proxyRecovery)
+	m.ledger.lostResponses = true
+	m.someOf(r, ops, lasts, func(rule *testbroker.Rule) *testbroker.Handle {
+		if disconnect {
+			return rule.AfterApply().Times(n).Disconnect()
+		}
+		return rule.AfterApply().Times(n).Drop()
+	})
+}
+
+// delayResponses lets responses overtake each other for a while.
+func (m *model) delayResponses(s step) {
+	r := s.random()
+	ops := slices.Concat(oneOf(r, faultyOps...), oneOf(r, faultyOps...))
+	by, lasts := drawDelay(r)
+	m.ledger.log("delay responses to %v by %v for %v", ops, by, lasts)
+	m.ledger.excuse(allGroups, repeats|delay, lasts+by)
+	m.someOf(r, ops, lasts, func(rule *testbroker.Rule) *testbroker.Handle { return rule.AfterApply().Delay(by) })
+}
+
+// delayClaims lets the requests for names, and the notifications of their loss, overtake each other.
+func (m *model) delayClaims(s step) {
+	r := s.random()
+	ops := oneOf(r, []testbroker.Op{claimNames}, []testbroker.Op{nameLost}, []testbroker.Op{claimNames, nameLost})
+	by, lasts := drawDelay(r)
+	m.ledger.log("delay %v by %v for %v", ops, by, lasts)
+	m.ledger.excuse(allGroups, repeats|delay, lasts+by)
+	m.someOf(r, ops, lasts, func(rule *testbroker.Rule) *testbroker.Handle { return rule.Delay(by) })
+}
+
+func drawDelay(r *rand.Rand) (by, lasts time.Duration) {
+	return oneOf(r, 5*time.Millisecond, 300*time.Millisecond, longestDelay), oneOf(r, 5*time.Second, time.Minute)
+}
+
+// settle ends all faults, and checks the names of exclusive groups when the members have recovered.
+func (m *model) settle(step) {
+	m.ledger.log("settle")
+	if m.down != nil {
+		m.restart()
+	}
+	for m.ledger.active(cut | lostResponse | delay | recovery) {
+		time.Sleep(time.Second)
+	}
+	for _, g := range m.groups {
+		g.awaitStarts()
+		if g.names != nil {
+			m.count(checkNames)(g.judgeNames())
+		}
+	}
+}

@@ -1,0 +1,280 @@
+package interop
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"runtime/pprof"
+	"slices"
+	"strings"
+	"sync"
+	"testing/synctest"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+)
+
+// A modelGroup is a consumer group whose members are all of the kind of its trial.
+type modelGroup struct {
+	*trial
+	plan    groupPlan
+	ledger  *ledger
+	names   *nameLedger // nil unless the group is exclusive
+	members []*modelMember
+	joined  int
+
+	mu       sync.Mutex
+	attempts map[int]int // by the number of the message
+}
+
+type modelMember struct {
+	*pathMember
+	group  *modelGroup
+	number int
+	link   *link
+	paused bool
+	joined time.Time
+	tasks  sync.WaitGroup
+
+	ready  chan struct{} // closed when Ready has returned nil
+	ended  chan struct{} // closed when Run has returned
+	runErr error
+}
+
+func (m *modelMember) String() string { return fmt.Sprint(m.group.name, "/", m.number) }
+
+// startGroup returns a group whose first member is ready, so that it owes every later message.
+func (m *model) startGroup(plan groupPlan) *modelGroup {
+	g := &modelGroup{trial: longTrial(m.tester, m.d), plan: plan, ledger: m.ledger, attempts: map[int]int{}}
+	g.name = plan.name
+	g.path = plan.path
+	g.condition = plan.condition
+	g.preparedGroups.Store(g.name, nil) // by the options of the cluster, which added brokers get, too
+	if plan.exclusive {
+		g.names = newNameLedger()
+	}
+	g.join()
+	g.awaitStarts()
+	return g
+}
+
+// join does not wait until the member is ready, because a server may be down.
+func (g *modelGroup) join() {
+	g.joined++
+	pprof.Do(g.ctx, pprof.Labels("member", g.label(g.joined)), func(context.Context) { g.startMember() })
+}
+
+// label marks the goroutines of a member and its client. It is unique in the process.
+func (g *modelGroup) label(member int) string { return fmt.Sprintf("<%p %d>", g, member) }
+
+// goroutines returns the number and the stacks of the goroutines of a member and its client. It leaves out
+// idle workers, which a pool keeps up to the concurrency of its handler.
+func (m *modelMember) goroutines() (count int, stacks string) {
+	synctest.Wait()
+	var profile strings.Builder
+	m.x.ok(pprof.Lookup("goroutine").WriteTo(&profile, 1))
+	_, records, _ := strings.Cut(profile.String(), "\n")
+	for record := range strings.SplitSeq(records, "\n\n") {
+		idleWorker := strings.Count(record, "\n#\t") == 1 && strings.Contains(record, "ants/v2.(*goWorker).run")
+		if idleWorker || !strings.Contains(record, m.group.label(m.number)) {
+			continue
+		}
+		var n int
+		_, err := fmt.Sscan(record, &n)
+		m.x.ok(err)
+		count += n
+		stacks += record + "\n"
+	}
+	return count, stacks
+}
+
+func (g *modelGroup) startMember() {
+	m := &modelMember{group: g, number: g.joined, link: g.link(), joined: time.Now(), ready: make(chan struct{}), ended: make(chan struct{})}
+	g.ledger.log("%s joins", m)
+	g.excuseHandover()
+	options := memberOptions{topic: modelTopic, from: g.plan.from, client: append(m.link.options(), g.ledger.logger(m.String())), persistent: true}
+	switch g.path {
+	case asPop, asInOrder:
+		options.invisible = 20 * time.Second
+	case asStreams:
+		options.invisible = 20 * time.Second
+		options.onNameLost = func(_ context.Context, name string) { g.ledger.log("%s has lost %s", m, name) }
+	}
+	m.pathMember = g.member(m.handle, options)
+	g.members = append(g.members, m)
+	g.Cleanup(func() {
+		_ = m.kill()
+		m.tasks.Wait()
+	})
+	m.tasks.Go(func() {
+		defer close(m.ended)
+		m.runErr = m.Run(context.Background())
+	})
+	var starting runner = m.runner
+	if g.names != nil { // it begins without names
+		starting = m.streams()
+	}
+	m.tasks.Go(func() {
+		if starting.Ready(g.ctx) == nil {
+			close(m.ready)
+		}
+	})
+}
+
+// replaceFailedStarts does what a supervisor would: Run fails if it cannot reach the cluster at its start.
+func (g *modelGroup) replaceFailedStarts() {
+	for _, m := range slices.Clone(g.members) {
+		if run.IsClosed(m.ended) {
+			m.leave(false)
+			g.join()
+		}
+	}
+}
+
+// awaitStarts waits until all members are ready. No fault may be active.
+func (g *modelGroup) awaitStarts() {
+	deadline := time.Now().Add(5 * time.Minute)
+	for slices.ContainsFunc(g.members, func(m *modelMember) bool { return !run.IsClosed(m.ready) || run.IsClosed(m.ended) }) {
+		if time.Now().After(deadline) {
+			g.Fatalf("a member of %s does not become ready", g.name)
+		}
+		g.replaceFailedStarts()
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// prepareToCatchUp gives each message a member that can handle it.
+func (g *modelGroup) prepareToCatchUp() {
+	if len(g.members) == 0 {
+		g.join()
+	}
+	g.awaitStarts()
+	for _, m := range g.members {
+		m.setPaused(false)
+	}
+	if g.names != nil {
+		g.followOrphans()
+	}
+}
+
+// excuseHandover allows repeats when queues change their owner during a slow call. The owner waits only
+// a second for the call, and cannot commit the messages behind it.
+func (g *modelGroup) excuseHandover() {
+	if g.plan.slowCalls && (g.path == asPush || g.path == asLitePull) && !g.pops() {
+		g.ledger.excuse(g.name, repeats, 0)
+	}
+}
+
+// pops reports whether the members get their messages with POP, and so own no queues.
+func (g *modelGroup) pops() bool {
+	return g.d.usesGRPC(g.path) || slices.Contains([]*path{asPop, asInOrder, asStreams, asSimple}, g.path)
+}
+
+func (g *modelGroup) anyMember(r *rand.Rand) *modelMember {
+	if len(g.members) == 0 {
+		return nil
+	}
+	return oneOf(r, g.members...)
+}
+
+func (g *modelGroup) hasCutMember() bool {
+	return slices.ContainsFunc(g.members, func(m *modelMember) bool { return m.link.isDown() })
+}
+
+// shrinkTo closes the youngest members.
+func (g *modelGroup) shrinkTo(n int) {
+	for len(g.members) > n {
+		g.members[len(g.members)-1].leave(false)
+	}
+}
+
+// leave ignores what Close returns: whatever it could not do must not lose a message.
+func (m *modelMember) leave(crash bool) {
+	g := m.group
+	g.members = slices.DeleteFunc(g.members, func(other *modelMember) bool { return other == m })
+	if run.IsClosed(m.ended) {
+		g.ledger.log("Run of %s has failed: %v", m, m.runErr)
+		if run.IsClosed(m.ready) || !g.ledger.disturbedSince(g.name, m.joined) {
+			g.Fatalf("Run of %s has ended by itself: %v", m, m.runErr)
+		}
+	}
+	if g.names != nil {
+		defer g.names.giveUp(m.streams().Following())()
+	}
+	if crash {
+		g.ledger.log("%s crashes", m)
+		g.ledger.excuse(g.name, repeats, 0)
+		m.link.cutFor(24 * time.Hour)
+		g.ledger.crash(g.name, m.number)
+		_ = m.kill()
+	} else {
+		g.ledger.log("%s closes", m)
+		g.excuseHandover()
+		ctx, cancel := context.WithTimeout(g.ctx, 30*time.Second)
+		defer cancel()
+		_ = m.Close(ctx)
+	}
+	m.tasks.Wait()
+	ctx, cancel := context.WithTimeout(g.ctx, 30*time.Second)
+	defer cancel()
+	_ = m.client.Close(ctx)
+}
+
+func (m *modelMember) setPaused(paused bool) {
+	if m.pause == nil || m.paused == paused {
+		return
+	}
+	m.group.ledger.log("%s is paused: %t", m, paused)
+	m.paused = paused
+	if paused {
+		m.x.ok(m.pause())
+	} else {
+		m.x.ok(m.resume())
+	}
+}
+
+// handle takes its time, and fails in each way for some messages.
+func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) error {
+	g, n := m.group, numberOf(msg.Body)
+	call := g.ledger.beginCall(g.name, m.number, msg)
+	succeeded := false
+	defer func() { g.ledger.endCall(g.name, call, succeeded) }()
+
+	takes := time.Duration(n%4) * 10 * time.Millisecond
+	if g.plan.slowCalls && n%41 == 20 {
+		takes = 5 * time.Second
+	}
+	select {
+	case <-time.After(takes):
+	case <-ctx.Done():
+		if g.path != asBroadcast { // it would drop the message
+			return context.Cause(ctx)
+		}
+	}
+	if err := g.failure(n); err != nil {
+		return err
+	}
+	succeeded = true
+	return nil
+}
+
+// failure returns the error of this attempt at a message, or panics.
+func (g *modelGroup) failure(n int) error {
+	g.mu.Lock()
+	g.attempts[n]++
+	attempt := g.attempts[n]
+	g.mu.Unlock()
+	recoversPanics := g.path != asSimple && g.path != asLitePull
+	switch {
+	case g.path == asBroadcast: // it has no retries
+	case n%g.plan.failEvery == 2 && attempt == 1:
+		return consumer.RetryAfter(time.Duration(n%5)*200*time.Millisecond, errFailed)
+	case n%59 == 7 && attempt <= 2:
+		return errFailed
+	case n%53 == 20 && attempt == 1 && recoversPanics:
+		panic(errFailed)
+	}
+	return nil
+}
