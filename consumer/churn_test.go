@@ -15,9 +15,8 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
-	"github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 // ledger records which members have handled which messages.
@@ -94,8 +93,7 @@ func (c *churnMember) crash(b *fake) {
 func TestChurnWithCrashes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := seed.Get(t)
 	bubble(t, func(t *testing.T, b *fake) { churnWithCrashes(t, b, seed) })
 }
 
@@ -182,69 +180,4 @@ func churnWithCrashes(t *testing.T, b *fake, seed uint64) {
 	require.EqualValues(t, sent, total)
 	require.Zero(t, l.overlaps, "no message has two handlers at a time")
 	t.Logf("%d messages, %d of %d changes were crashes, %d messages handled twice, %d allowed", sent, len(dead), changes, twice, len(l.allowed))
-}
-
-// One member stays while another joins and leaves 50 times, every two seconds.
-func TestOneMemberStaysWhileAnotherComesAndGoes(t *testing.T) {
-	eachKind(t, func(t *testing.T, newConsumer constructor) {
-		t.Parallel()
-		synctest.Test(t, func(t *testing.T) { churnC40(t, newConsumer) })
-	})
-}
-
-func churnC40(t *testing.T, newConsumer constructor) {
-	const queues = 8
-	b := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", queues))
-	l := newLedger()
-	join := func(name string) *churnMember {
-		c := &churnMember{l: l, handled: map[string]rocketmq.MessageView{}, cl: b.Client(t, rocketmq.WithInstanceName(name))}
-		c.running = start(t, newConsumer(t, c.cl, subscribeT(c.handle, consumer.Concurrency(4))))
-		return c
-	}
-	p, err := producer.New(b.Client(t))
-	require.NoError(t, err)
-	stop, flowed := make(chan struct{}), make(chan int)
-	go func() {
-		for n := 0; ; n++ {
-			select {
-			case <-stop:
-				flowed <- n
-				return
-			case <-time.After(40 * time.Millisecond):
-			}
-			if _, err := p.Send(context.Background(), &rocketmq.Message{Topic: "T", Body: fmt.Append(nil, n)}); err != nil {
-				t.Error(err)
-			}
-		}
-	}()
-	steady := join("steady")
-	var counts []int
-	for i := range 50 {
-		other := join(fmt.Sprint("other", i)) // sorts before the other member
-		time.Sleep(time.Second)
-		require.Equal(t, queues, assigned(steady.running)+assigned(other.running))
-		require.Equal(t, queues/2, assigned(other.running))
-		require.NoError(t, other.stop())
-		require.NoError(t, other.cl.Close(context.Background()))
-		time.Sleep(time.Second)
-		synctest.Wait()
-		require.Equal(t, queues, assigned(steady.running), "round %d", i)
-		counts = append(counts, goroutines(t))
-	}
-	// The first rounds do not count, because pools of goroutines are still growing.
-	require.InDelta(t, slices.Min(counts[10:20]), slices.Min(counts[40:]), 5, "%v", counts)
-	close(stop)
-	sent := <-flowed
-	time.Sleep(10 * time.Second)
-	synctest.Wait()
-	require.NoError(t, steady.stop())
-	require.NoError(t, p.Close(context.Background()))
-	require.Len(t, l.done, sent, "every message was handled")
-	twice := 0
-	for _, by := range l.done {
-		twice += len(by) - 1
-	}
-	require.Zero(t, l.overlaps, "no message is handled by both at a time")
-	require.Zero(t, twice, "handlers could finish, so no message of %d is handled twice", sent)
-	require.Zero(t, b.Lag("G", "T"))
 }

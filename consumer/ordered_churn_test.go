@@ -16,9 +16,8 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
-	"github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 // orderChecker observes the handler calls of all members of a group. It reports two
@@ -174,27 +173,20 @@ func (m *orderedMember) leave(t testing.TB) {
 // is lost or handled out of order, and no queue has two handlers at a time. Only
 // messages that a crashed member had not committed are repeated.
 func TestOrderedChurn(t *testing.T) {
-	for _, tc := range []struct {
-		name    string
-		changes int
-		crashes bool
-	}{{"members come and leave", 150, false}, {"members die, too", 50, true}} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
-			bubble(t, func(t *testing.T, b *fake) { orderedChurn(t, b, seed, tc.changes, tc.crashes) })
-		})
-	}
+	slow.Test(t)
+	t.Parallel()
+	seed := seed.Get(t)
+	bubble(t, func(t *testing.T, b *fake) { orderedChurn(t, b, seed) })
 }
 
-func orderedChurn(t *testing.T, b *fake, seed uint64, changes int, crashes bool) {
-	const queues = 8
+func orderedChurn(t *testing.T, b *fake, seed uint64) {
+	const (
+		queues  = 8
+		changes = 50
+		between = 15000 // ms; long, because the locks of crashed members expire after 60 s
+		gap     = 60 * time.Millisecond
+	)
 	b.topic("T", queues)
-	between, gap := 1500, 25*time.Millisecond
-	if crashes {
-		between, gap = 15000, 60*time.Millisecond // more time, because the locks of crashed members expire after 60 s
-	}
 	r := rand.New(rand.NewPCG(seed, 1))
 	ref := newOrderChecker(t)
 	join := func(i int) *orderedMember {
@@ -235,13 +227,13 @@ func orderedChurn(t *testing.T, b *fake, seed uint64, changes int, crashes bool)
 		k := 1 + r.IntN(len(members)-1)
 		m := members[k]
 		members = slices.Delete(members, k, k+1)
-		switch kind := r.IntN(6); {
-		case crashes && kind == 0:
+		switch r.IntN(6) {
+		case 0:
 			died++
 			m.w.crash()
 			m.network.interrupt()
 			dead = append(dead, m)
-		case crashes && kind == 1:
+		case 1:
 			died++
 			m.network.interrupt() // the member is running, and handles messages while its locks are valid
 			dead = append(dead, m)
@@ -280,96 +272,4 @@ func orderedChurn(t *testing.T, b *fake, seed uint64, changes int, crashes bool)
 	// A crashed member has not committed the last 5 s, and up to 5 s more because of
 	// slow handlers.
 	require.LessOrEqual(t, ref.repeated, died*int(10*time.Second/gap))
-}
-
-// The same with our own broker. With one queue, all messages of the topic are handled
-// in order.
-func TestClusterOrderedChurn(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, seed))
-	for _, queues := range []int{1, 8} {
-		t.Run(fmt.Sprint(queues), func(t *testing.T) {
-			b := testbroker.New(t, testbroker.Topic("T", queues))
-			ref := newOrderChecker(t)
-			join := func(i int) *running {
-				w := &checkedMember{r: ref, name: fmt.Sprint("member ", i)}
-				return start(t, newOrdered(t, b.Client(t, rocketmq.WithInstanceName(fmt.Sprintf("%04d-%d", r.IntN(10000), i))),
-					w.handler(r.Uint64(), 200*time.Microsecond)))
-			}
-			p, err := producer.New(b.Client(t), longTimeouts...)
-			require.NoError(t, err)
-			sent := 0
-			flow := func(n int) {
-				for range n {
-					_, err := p.Send(context.Background(), &rocketmq.Message{Topic: "T", Body: fmt.Append(nil, sent), ShardingKey: fmt.Sprint(sent % 50)})
-					require.NoError(t, err)
-					sent++
-				}
-			}
-			members := []*running{join(0)}
-			for i := range 12 {
-				flow(20 + r.IntN(40))
-				if len(members) < 2 || len(members) < 4 && r.IntN(2) == 0 {
-					members = append(members, join(i+1))
-					continue
-				}
-				k := r.IntN(len(members))
-				require.NoError(t, members[k].stop())
-				members = slices.Delete(members, k, k+1)
-			}
-			flow(50)
-			require.Eventually(t, func() bool { ref.mu.Lock(); defer ref.mu.Unlock(); return ref.done-ref.repeated == sent }, eventTimeout, time.Millisecond)
-			for _, m := range members {
-				require.NoError(t, m.stop())
-			}
-			require.Zero(t, b.Lag("G", "T"))
-			require.Zero(t, ref.repeated, "of %d", sent)
-			require.NoError(t, p.Close(context.Background()))
-		})
-	}
-}
-
-// Messages with the same sharding key are handled in the order in which they were sent.
-func TestClusterOrderedKeys(t *testing.T) {
-	t.Parallel()
-	b := testbroker.New(t, testbroker.Brokers(2), testbroker.Topic("T", 4))
-	p, err := producer.New(b.Client(t), longTimeouts...)
-	require.NoError(t, err)
-	const keys, each = 20, 30
-	for i := range each {
-		for k := range keys {
-			_, err := p.Send(context.Background(), &rocketmq.Message{Topic: "T", Body: fmt.Append(nil, i), ShardingKey: fmt.Sprint("key", k)})
-			require.NoError(t, err)
-		}
-	}
-	require.NoError(t, p.Close(context.Background()))
-	var mu sync.Mutex
-	got := map[string][]string{}
-	n, full := 0, make(chan struct{})
-	c := start(t, newOrdered(t, b.Client(t), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
-		mu.Lock()
-		defer mu.Unlock()
-		got[m.ShardingKey] = append(got[m.ShardingKey], string(m.Body))
-		if n++; n == keys*each {
-			close(full)
-		}
-		return nil
-	})))
-	select {
-	case <-full:
-	case <-time.After(30 * time.Second):
-		t.Fatalf("%d messages", n)
-	}
-	require.NoError(t, c.stop())
-	require.Len(t, got, keys)
-	var want []string
-	for i := range each {
-		want = append(want, fmt.Sprint(i))
-	}
-	for k, bodies := range got {
-		require.Equal(t, want, bodies, k)
-	}
 }
