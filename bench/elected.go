@@ -8,8 +8,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
+	"strings"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // groupOfDLedger is the required rate of our group / Apache's, with 128 senders.
@@ -158,35 +160,43 @@ func launchGroup(ctx context.Context, s settings, flush, version string) (*group
 }
 
 func (g *group) launchMember(ctx context.Context, s settings, version, conf string) error {
-	port, err := freeRange()
+	addr, err := brokerAddr()
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(g.broker.dir, strconv.Itoa(port))
-	file := dir + ".conf"
-	conf += fmt.Sprintf("brokerName=bench\nenableDLegerCommitLog=true\ndLegerGroup=bench\nbrokerIP1=127.0.0.1\nbindAddress=127.0.0.1\n"+
-		"listenPort=%d\nhaListenPort=%d\nnamesrvAddr=%s\nstorePathRootDir=%s\nstorePathCommitLog=%[4]s/commitlog\n", port, port+1, g.broker.namesrv, dir)
-	cmd, ready := exec.CommandContext(ctx, s.rmqbroker, "-namesrv-listen", "none", "-c", file), "rmqbroker ready"
-	if version != "" {
-		jars, err := s.java.fetchJars(version)
-		if err == nil {
-			err = os.CopyFS(filepath.Join(dir, "conf"), os.DirFS(filepath.Join(s.java.interop, "conf")))
-		}
-		if err != nil {
-			return err
-		}
-		conf += "waitTimeMillsInSendQueue=3000\n" + s.java.conf // three JVMs that warm up would refuse sends
-		g.name, cmd, ready = version, s.java.java(ctx, dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", "-c", file), "boot success"
-	}
-	if err := os.WriteFile(file, []byte(conf), 0o600); err != nil {
+	dir, err := os.MkdirTemp(g.broker.dir, "member-")
+	if err != nil {
 		return err
 	}
+	config := apache.Broker{Name: "bench", Addr: addr, NameServer: g.broker.namesrv, Store: filepath.Join(dir, "store"), Settings: []string{
+		conf, "enableDLegerCommitLog=true", "dLegerGroup=bench",
+	}}
 	p := &process{}
-	if err := p.run(cmd, ready); err != nil {
+	if version == "" {
+		err = p.runOurMember(ctx, s, dir, config)
+	} else {
+		g.name = version
+		// Three JVMs that warm up would refuse sends.
+		config.Settings = append(config.Settings, "waitTimeMillsInSendQueue=3000", s.java.conf)
+		err = p.runJavaBroker(ctx, s.java.launcher(version, dir), config)
+	}
+	if err != nil {
 		return err
 	}
-	g.members["127.0.0.1:"+strconv.Itoa(port)] = p
+	g.members[addr] = p
 	return nil
+}
+
+func (p *process) runOurMember(ctx context.Context, s settings, dir string, config apache.Broker) error {
+	lines, err := config.Config()
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(dir, "broker.conf")
+	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		return err
+	}
+	return p.run(exec.CommandContext(ctx, s.rmqbroker, "-namesrv-listen", "none", "-c", file), "rmqbroker ready")
 }
 
 // findMaster waits until the name server lists a master and two slaves.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // grpcGoal is the required ratio of our rates to Apache's.
@@ -21,7 +23,7 @@ func versusGRPC(ctx context.Context, s settings) error {
 	if err := printMachine(s.dir); err != nil {
 		return err
 	}
-	fmt.Printf("Java client %s without TLS; Apache's broker and proxy in one JVM, heap %s\n", grpcClientVersion, s.java.heap)
+	fmt.Printf("Java client %s without TLS; Apache's broker and proxy in one JVM, heap %s\n", apache.GRPCClientVersion, s.java.heap)
 	s.java.conf = "waitTimeMillsInSendQueue=10000\n" + s.java.conf // or a cold JVM rejects messages
 	peers, err := launch(ctx, s, "ASYNC_FLUSH")
 	if err != nil {

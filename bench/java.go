@@ -4,109 +4,50 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // javaSettings configures Apache's broker.
 type javaSettings struct {
 	versions []string
-	interop  string // the repository's interop directory, with pom.xml and log settings
+	interop  string // the repository's interop directory, with the Java programs
 	heap     string
 	conf     string // additional lines of broker.conf
 	warm     time.Duration
 	warmMin  int
 }
 
-// fetchJars returns the class path of a version.
-func (j javaSettings) fetchJars(version string) (string, error) {
-	return j.fetchPOM("pom.xml", "", version)
-}
-
-// fetchPOM returns the class path of a POM's dependencies. Maven fetches them once, into the
-// same directory as for the interoperability suite.
-func (j javaSettings) fetchPOM(pom, prefix, version string) (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	dir := filepath.Join(cache, "gorocketmq-interop", prefix+version)
-	lib, complete := filepath.Join(dir, "lib"), filepath.Join(dir, "complete")
-	if _, err := os.Stat(complete); err == nil {
-		return filepath.Join(lib, "*"), nil
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
-	out, err := exec.Command("mvn", "-q", "-B", "-f", filepath.Join(j.interop, pom), "dependency:copy-dependencies",
-		"-DincludeScope=runtime", "-Drocketmq.version="+version, "-DoutputDirectory="+lib).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("maven could not fetch Apache RocketMQ %s (requires JDK 17 and Maven): %w\n%s", version, err, out)
-	}
-	return filepath.Join(lib, "*"), os.WriteFile(complete, nil, 0o600)
-}
-
-// java returns the command for a JVM whose home is dir.
-func (j javaSettings) java(ctx context.Context, dir, jars, heap, main string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "java", "-Duser.home="+dir, "-cp", jars, "-Xms"+heap, "-Xmx"+heap, "-XX:+UseG1GC",
-		"-XX:MaxDirectMemorySize=1g", "--add-opens=java.base/java.nio=ALL-UNNAMED",
-		"--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED", main)
-	cmd.Args = append(cmd.Args, args...)
-	cmd.Dir = dir
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "NAMESRV_ADDR=") && !strings.HasPrefix(kv, "JAVA_TOOL_OPTIONS=") {
-			cmd.Env = append(cmd.Env, kv)
-		}
-	}
-	cmd.Env = append(cmd.Env, "ROCKETMQ_HOME="+dir)
-	return cmd
+// launcher returns the launcher for a version, with its files in dir.
+func (j javaSettings) launcher(version, dir string) apache.Launcher {
+	return apache.Launcher{Release: version, Home: dir, Heap: j.heap, Benchmark: true}
 }
 
 // launchJava starts Apache's name server and broker. started is when the broker's
 // process was started, after the name server.
 func launchJava(ctx context.Context, s settings, version, flush string) (b *broker, started time.Time, err error) {
-	jars, err := s.java.fetchJars(version)
-	if err != nil {
-		return nil, started, err
-	}
 	if b, err = newBroker(s); err != nil {
 		return nil, started, err
 	}
-	port, err := freeRange()
-	if err != nil {
-		return nil, started, errors.Join(err, os.RemoveAll(b.dir))
-	}
-	b.addr = "127.0.0.1:" + strconv.Itoa(port)
-	_, nsPort, _ := net.SplitHostPort(b.namesrv)
-	nsConf, conf := filepath.Join(b.dir, "namesrv.conf"), filepath.Join(b.dir, "broker.conf")
-	store := filepath.Join(b.dir, "store")
-	err = errors.Join(
-		os.CopyFS(filepath.Join(b.dir, "conf"), os.DirFS(filepath.Join(s.java.interop, "conf"))),
-		os.WriteFile(nsConf, []byte("listenPort="+nsPort+"\nbindAddress=127.0.0.1\n"), 0o600),
-		os.WriteFile(conf, []byte(strings.Join([]string{
-			"brokerName=bench", "brokerId=0", "brokerRole=ASYNC_MASTER", "brokerIP1=127.0.0.1", "brokerIP2=127.0.0.1",
-			"bindAddress=127.0.0.1", "listenPort=" + strconv.Itoa(port), "haListenPort=" + strconv.Itoa(port+1),
-			"namesrvAddr=" + b.namesrv, "storePathRootDir=" + store, "storePathCommitLog=" + filepath.Join(store, "commitlog"),
-			"diskMaxUsedSpaceRatio=99", "autoCreateTopicEnable=false", "traceOn=false", "slaveReadEnable=false",
-			"flushDiskType=" + flush, s.java.conf,
-		}, "\n")+"\n"), 0o600))
+	launcher := s.java.launcher(version, b.dir)
+	names, err := launcher.NameServer(ctx, b.namesrv)
 	if err == nil {
 		b.names = &process{}
-		err = b.names.run(s.java.java(ctx, b.dir, jars, "256m", "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", nsConf), "boot success")
+		err = b.names.runJava(ctx, names)
 	}
 	if err != nil {
 		return nil, started, errors.Join(err, os.RemoveAll(b.dir))
 	}
-	started = time.Now()
-	if s.grpc {
-		err = b.runWithProxy(ctx, s.java, version, conf)
-	} else {
-		err = b.run(s.java.java(ctx, b.dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), "boot success")
+	server, err := b.javaBroker(ctx, s, launcher, flush)
+	if err == nil {
+		started = time.Now()
+		err = b.runJava(ctx, server)
 	}
 	if err != nil {
 		b.names.end()
@@ -115,46 +56,48 @@ func launchJava(ctx context.Context, s settings, version, flush string) (b *brok
 	return b, started, nil
 }
 
-// runWithProxy starts Apache's broker inside its proxy. This "local mode" saves the hop between them.
-func (b *broker) runWithProxy(ctx context.Context, j javaSettings, version, brokerConf string) error {
-	jars, err := j.fetchPOM("grpc/java/proxy.xml", "proxy-", version)
+// javaBroker prepares Apache's broker. For gRPC it runs inside its proxy; this "local mode" saves the hop between them.
+func (b *broker) javaBroker(ctx context.Context, s settings, launcher apache.Launcher, flush string) (server apache.Server, err error) {
+	if b.addr, err = brokerAddr(); err != nil {
+		return server, err
+	}
+	config := apache.Broker{Name: "bench", Addr: b.addr, NameServer: b.namesrv, Store: filepath.Join(b.dir, "store"), Settings: []string{
+		"autoCreateTopicEnable=false", "traceOn=false", "slaveReadEnable=false", "flushDiskType=" + flush, s.java.conf,
+	}}
+	if !s.grpc {
+		return launcher.Broker(ctx, config)
+	}
+	return launcher.Proxy(ctx, apache.Proxy{
+		NameServer: b.namesrv, Remoting: "127.0.0.1:0", GRPC: b.grpc, Local: &config,
+		Settings: map[string]any{"enableTopicMessageTypeCheck": false},
+	})
+}
+
+// runJava starts one of Apache's servers, which is killed when ctx ends.
+func (p *process) runJava(ctx context.Context, server apache.Server) error {
+	cmd := exec.CommandContext(ctx, server.Cmd.Path, server.Cmd.Args[1:]...)
+	cmd.Dir = server.Cmd.Dir
+	cmd.Env = server.Cmd.Env
+	return p.run(cmd, server.Ready)
+}
+
+func (p *process) runJavaBroker(ctx context.Context, launcher apache.Launcher, config apache.Broker) error {
+	server, err := launcher.Broker(ctx, config)
 	if err != nil {
 		return err
 	}
-	_, port, _ := net.SplitHostPort(b.grpc)
-	conf := filepath.Join(b.dir, "proxy.json")
-	if err := os.WriteFile(conf, []byte(`{"rocketMQClusterName": "DefaultCluster", "enableTopicMessageTypeCheck": false,
-		"remotingListenPort": 0, "grpcServerPort": `+port+`}`), 0o600); err != nil {
-		return err
-	}
-	return b.run(j.java(ctx, b.dir, jars, j.heap, "org.apache.rocketmq.proxy.ProxyStartup",
-		"-pm", "local", "-n", b.namesrv, "-bc", brokerConf, "-pc", conf), "startup successfully")
+	return p.runJava(ctx, server)
 }
 
-// freeRange returns a port with free neighbours: a Java broker also listens on the
-// port minus 2 and plus 1.
-func freeRange() (int, error) {
-	for range 100 {
-		addrs, err := freePorts(1)
-		if err != nil {
-			return 0, err
-		}
-		_, text, _ := net.SplitHostPort(addrs[0])
-		port, _ := strconv.Atoi(text)
-		ok := true
-		for p := port - 2; p <= port+1; p++ {
-			l, err := net.Listen("tcp", ":"+strconv.Itoa(p))
-			if err != nil {
-				ok = false
-				break
-			}
-			_ = l.Close()
-		}
-		if ok {
-			return port, nil
-		}
+// brokerAddr returns an address whose neighbouring ports are free, too. A benchmark runs alone, so
+// it does not keep the reservation.
+func brokerAddr() (string, error) {
+	port, release, err := apache.ReservePort()
+	if err != nil {
+		return "", err
 	}
-	return 0, errors.New("no free port range")
+	release()
+	return "127.0.0.1:" + strconv.Itoa(port), nil
 }
 
 // firstSend sends messages to a broker, without a client, until the first one is

@@ -12,9 +12,9 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-)
 
-const grpcClientVersion = "5.2.0"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
+)
 
 // A javaLoad is the JVM of a Java client. It serves all brokers and rounds, so it is equally warm for each.
 type javaLoad struct {
@@ -25,7 +25,7 @@ type javaLoad struct {
 
 // startJavaLoad starts the client for gRPC, whose method is measure.
 func startJavaLoad(ctx context.Context, s settings, home string) (*javaLoad, error) {
-	jars, err := s.java.fetchPOM("grpc/java/pom.xml", "grpc-java-", grpcClientVersion)
+	jars, err := apache.ClassPath(ctx, apache.GRPCClient()...)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func startJavaLoad(ctx context.Context, s settings, home string) (*javaLoad, err
 
 // startGRPCLoad starts the client for gRPC, whose method is run.
 func startGRPCLoad(ctx context.Context, s settings, home string) (*javaLoad, error) {
-	jars, err := s.java.fetchPOM("grpc/java/pom.xml", "grpc-java-", grpcClientVersion)
+	jars, err := apache.ClassPath(ctx, apache.GRPCClient()...)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func startGRPCLoad(ctx context.Context, s settings, home string) (*javaLoad, err
 
 // startRemotingLoad starts Apache's classic client, whose method is run.
 func startRemotingLoad(ctx context.Context, s settings, home string) (*javaLoad, error) {
-	jars, err := s.java.fetchJars(s.java.versions[0])
+	jars, err := apache.ClassPath(ctx, apache.RocketMQ("tools", s.java.versions[0]))
 	if err != nil {
 		return nil, err
 	}

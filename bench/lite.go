@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 const (
@@ -41,7 +43,7 @@ func liteTopics(ctx context.Context, s settings) error {
 		return errors.New("-interop DIR is required; use make bench-lite")
 	}
 	res, err := newResult(s, "lite", fmt.Sprintf("`LitePushConsumer` of rocketmq-client-java %s, at Apache RocketMQ %s with its proxy "+
-		"in cluster mode, heaps %s; the JVMs warmed up for at least %v", grpcClientVersion, proxyVersion, s.java.heap, s.java.warm))
+		"in cluster mode, heaps %s; the JVMs warmed up for at least %v", apache.GRPCClientVersion, proxyVersion, s.java.heap, s.java.warm))
 	if err != nil {
 		return err
 	}

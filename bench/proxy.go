@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // proxyVersion is that of the proxy, its broker and Java's remoting client.
@@ -50,7 +50,7 @@ func atProxy(ctx context.Context, s settings, ws []workload) error {
 	s.java.warm *= 2 // four JVMs compile
 	s.warmup *= 2    // HTTP/2 has to open its windows
 	res, err := newResult(s, "proxy", fmt.Sprintf("rocketmq-client-java %s over gRPC and rocketmq-client %s over remoting, at the proxy of Apache RocketMQ %[2]s "+
-		"in cluster mode, heaps %s; the JVMs warmed up for at least %v", grpcClientVersion, proxyVersion, s.java.heap, s.java.warm))
+		"in cluster mode, heaps %s; the JVMs warmed up for at least %v", apache.GRPCClientVersion, proxyVersion, s.java.heap, s.java.warm))
 	if err != nil {
 		return err
 	}
@@ -84,23 +84,17 @@ type proxy struct {
 
 // launchProxy starts a proxy in front of Apache's broker.
 func (b *broker) launchProxy(ctx context.Context, j javaSettings) error {
-	jars, err := j.fetchPOM("grpc/java/proxy.xml", "proxy-", proxyVersion)
-	if err != nil {
-		return err
-	}
 	addrs, err := freePorts(2)
 	if err != nil {
 		return err
 	}
 	p := &proxy{Remoting: addrs[0], GRPC: addrs[1]}
-	_, remotingPort, _ := net.SplitHostPort(p.Remoting)
-	_, grpcPort, _ := net.SplitHostPort(p.GRPC)
-	// With useEndpointPortFromRequest, routes over gRPC name the port that the client has dialed: that of the relay.
-	// By default, Java's lite consumer is refused messages while it has 100.
-	conf := filepath.Join(b.dir, "proxy.json")
-	if err := os.WriteFile(conf, fmt.Appendf(nil, `{"rocketMQClusterName": "DefaultCluster", "proxyMode": "cluster", "namesrvAddr": %q,
-		"remotingListenPort": %s, "grpcServerPort": %s, "remotingAccessAddr": "127.0.0.1", "localServeAddr": "127.0.0.1",
-		"useEndpointPortFromRequest": true, "maxLiteRenewNumPerChannel": 20000}`, b.namesrv, remotingPort, grpcPort), 0o600); err != nil {
+	config := apache.Proxy{NameServer: b.namesrv, Remoting: p.Remoting, GRPC: p.GRPC, Settings: map[string]any{
+		"useEndpointPortFromRequest": true,  // routes over gRPC name the port that the client has dialed: the relay's
+		"maxLiteRenewNumPerChannel":  20000, // by default, Java's lite consumer is refused messages while it has 100
+	}}
+	server, err := j.launcher(proxyVersion, b.dir).Proxy(ctx, config)
+	if err != nil {
 		return err
 	}
 	first := *b
@@ -108,7 +102,7 @@ func (b *broker) launchProxy(ctx context.Context, j javaSettings) error {
 	if err := first.createTopic(); err != nil { // the proxy does not start before the name server knows a broker
 		return err
 	}
-	if err := p.run(j.java(ctx, b.dir, jars, j.heap, "org.apache.rocketmq.proxy.ProxyStartup", "-pc", conf), "startup successfully"); err != nil {
+	if err := p.runJava(ctx, server); err != nil {
 		return err
 	}
 	p.PID, b.proxy = p.pid(), p

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // A pair is a master with one slave.
@@ -270,26 +272,14 @@ func launchJavaPair(ctx context.Context, s settings, version string) (*pair, err
 	return p, nil
 }
 
-func (p *pair) launchJavaSlave(ctx context.Context, s settings, version string) error {
-	port, err := freeRange()
-	if err != nil {
+func (p *pair) launchJavaSlave(ctx context.Context, s settings, version string) (err error) {
+	if p.slaveAddr, err = brokerAddr(); err != nil {
 		return err
 	}
-	jars, err := s.java.fetchJars(version)
-	if err != nil {
-		return err
-	}
-	p.slaveAddr = "127.0.0.1:" + strconv.Itoa(port)
-	conf, store := filepath.Join(p.broker.dir, "slave.conf"), filepath.Join(p.broker.dir, "slave")
-	err = os.WriteFile(conf, []byte(strings.Join([]string{
-		"brokerName=bench", "brokerId=1", "brokerRole=SLAVE", "brokerIP1=127.0.0.1", "brokerIP2=127.0.0.1", "bindAddress=127.0.0.1",
-		"listenPort=" + strconv.Itoa(port), "haListenPort=" + strconv.Itoa(port+1), "namesrvAddr=" + p.broker.namesrv,
-		"storePathRootDir=" + store, "storePathCommitLog=" + filepath.Join(store, "commitlog"), "diskMaxUsedSpaceRatio=99",
-	}, "\n")+"\n"), 0o600)
-	if err != nil {
-		return err
-	}
-	return p.slave.run(s.java.java(ctx, p.broker.dir, jars, s.java.heap, "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), "boot success")
+	return p.slave.runJavaBroker(ctx, s.java.launcher(version, p.broker.dir), apache.Broker{
+		Name: "bench", Addr: p.slaveAddr, NameServer: p.broker.namesrv, Store: filepath.Join(p.broker.dir, "slave"),
+		Settings: []string{"brokerId=1", "brokerRole=SLAVE"},
+	})
 }
 
 // join creates the topic, and waits until the slave copies messages.

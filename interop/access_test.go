@@ -51,8 +51,8 @@ var accessSettings = map[string][]string{
 // TestAccessControl tests ACL 1.0 with 4.9.7, and ACL 2.0 with 5.3.3.
 func TestAccessControl(t *testing.T) {
 	for v := range accessSettings {
-		beside(t, "java "+v, slices.Contains(versions, v), func(t *testing.T) { accessOfJava(t, v) })
-		beside(t, "apache "+v, slices.Contains(versions, v), func(t *testing.T) { accessAtApache(t, v) })
+		beside(t, "java "+v, runsAt(t, v, "java", before55...), func(t *testing.T) { accessOfJava(t, v) })
+		beside(t, "apache "+v, runsAt(t, v, "apache", before55...), func(t *testing.T) { accessAtApache(t, v) })
 	}
 }
 
@@ -124,7 +124,7 @@ func accessOfJava(t *testing.T, version string) {
 func accessAtApache(t *testing.T, version string) {
 	ours, dir := startSecured(t, version, "127.0.0.1")
 	c := &cluster{name: "apache " + version, apache: true, namesrv: ours.namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
-	startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"), append([]string{"mappedFileSizeCommitLog=67108864"}, slices.Concat(accessSettings[version], soonChecked)...)...)
+	startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"), append([]string{"mappedFileSizeCommitLog=67108864"}, slices.Concat(accessSettings[version], soonChecked, soonDecided)...)...)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	operator := admin.New(c.clientAs(t, "operator", "operator-secret"))

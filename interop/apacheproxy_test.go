@@ -6,51 +6,61 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // An apacheProxy can be started again after it was killed.
 type apacheProxy struct {
 	remoting, grpc string // addresses; the first has both protocols
-	version, dir   string
+	launcher       apache.Launcher
+	config         apache.Proxy
 	running        *server
 }
 
-const clusterMode = `"proxyMode": "cluster"`
-
 // securedProxy makes a proxy check the users and permissions that the brokers have.
-const securedProxy = `"authenticationEnabled": true, "authorizationEnabled": true, "enableAclRpcHookForClusterMode": true,
-	"authenticationMetadataProvider": "org.apache.rocketmq.proxy.auth.ProxyAuthenticationMetadataProvider",
-	"authorizationMetadataProvider": "org.apache.rocketmq.proxy.auth.ProxyAuthorizationMetadataProvider",
-	"innerClientAuthenticationCredentials": "{\"accessKey\":\"brokers\",\"secretKey\":\"brokers-secret\"}"`
-
-// proxy returns one in cluster mode that is not running yet. Settings are members of a JSON object.
-func (s *apacheSite) proxy(t *testing.T, a *admin.Client, settings ...string) *apacheProxy {
-	// The proxy would create this topic, but gives up unless it appears at once.
-	require.NoError(t, a.CreateTopic(t.Context(), admin.TopicConfig{Name: "DefaultHeartBeatSyncerTopic", Queues: 1}))
-	return s.configureProxy(t, javaHome(t, "proxy"), append(settings, clusterMode)...)
+var securedProxy = map[string]any{
+	"authenticationEnabled":                true,
+	"authorizationEnabled":                 true,
+	"enableAclRpcHookForClusterMode":       true,
+	"authenticationMetadataProvider":       "org.apache.rocketmq.proxy.auth.ProxyAuthenticationMetadataProvider",
+	"authorizationMetadataProvider":        "org.apache.rocketmq.proxy.auth.ProxyAuthorizationMetadataProvider",
+	"innerClientAuthenticationCredentials": `{"accessKey":"brokers","secretKey":"brokers-secret"}`,
 }
 
-func (s *apacheSite) configureProxy(t *testing.T, dir string, settings ...string) *apacheProxy {
+// proxy returns one in cluster mode that is not running yet.
+func (s *apacheSite) proxy(t *testing.T, a *admin.Client) *apacheProxy {
+	// The proxy would create this topic, but gives up unless it appears at once.
+	require.NoError(t, a.CreateTopic(t.Context(), admin.TopicConfig{Name: "DefaultHeartBeatSyncerTopic", Queues: 1}))
+	return s.configureProxy(t)
+}
+
+func (s *apacheSite) configureProxy(t *testing.T) *apacheProxy {
 	port := freePort(t)
-	writeFile(t, filepath.Join(dir, "proxy.json"), fmt.Sprintf(`{"rocketMQClusterName": %q, "namesrvAddr": %q,
-		"remotingListenPort": %d, "grpcServerPort": %d, "remotingAccessAddr": "127.0.0.1", "localServeAddr": "127.0.0.1",
-		"remotingWaitTimeMillsInSendQueue": 20000, "remotingWaitTimeMillsInPullQueue": 20000, "remotingWaitTimeMillsInDefaultQueue": 20000,
-		"transactionHeartbeatPeriodSecond": 2, "grpcShutdownTimeSeconds": 0, "transactionDataMaxWaitClearMillis": 0, %s}`,
-		clusterName, s.namesrv, port, port+1, strings.Join(settings, ", ")))
-	return &apacheProxy{remoting: fmt.Sprint("127.0.0.1:", port), grpc: fmt.Sprint("127.0.0.1:", port+1), version: s.version, dir: dir}
+	p := &apacheProxy{
+		remoting: fmt.Sprint("127.0.0.1:", port),
+		grpc:     fmt.Sprint("127.0.0.1:", port+1),
+		launcher: apache.Launcher{Release: s.version, Home: newDir(t, "proxy")},
+	}
+	p.config = apache.Proxy{Cluster: clusterName, NameServer: s.namesrv, Remoting: p.remoting, GRPC: p.grpc, Settings: map[string]any{
+		"remotingWaitTimeMillsInSendQueue":    20000,
+		"remotingWaitTimeMillsInPullQueue":    20000,
+		"remotingWaitTimeMillsInDefaultQueue": 20000,
+		"transactionHeartbeatPeriodSecond":    2,
+		"grpcShutdownTimeSeconds":             0,
+		"transactionDataMaxWaitClearMillis":   0,
+	}}
+	return p
 }
 
 func (p *apacheProxy) start(t *testing.T) {
-	cmd := javaCommand(p.dir, fetchPOM(t, "grpc/java/proxy.xml", "proxy-", p.version), serverFlags("1g"),
-		"org.apache.rocketmq.proxy.ProxyStartup", "-pc", filepath.Join(p.dir, "proxy.json"))
-	cmd.Env = append(cmd.Env, "RMQ_PROXY_HOME="+p.dir)
-	p.running, _ = startServer(t, "proxy-"+p.version, "startup successfully", cmd)
+	proxy, err := p.launcher.Proxy(t.Context(), p.config)
+	require.NoError(t, err)
+	p.running, _ = startServer(t, "proxy-"+p.launcher.Release, proxy.Ready, proxy.Cmd)
 	p.running.killAtEnd(t)
 }
 
@@ -58,12 +68,12 @@ func (p *apacheProxy) start(t *testing.T) {
 // name the same port for the proxies of all brokers.
 func localMode(t *testing.T, s *apacheSite) []*deployment {
 	s.startNamesrv(t)
-	dir := javaHome(t, "local")
-	store := filepath.Join(dir, "store")
+	p := s.configureProxy(t)
+	store := filepath.Join(p.launcher.Home, "store")
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(store)) })
-	c := &cluster{name: "apache " + s.version, apache: true, alias: "broker-a", namesrv: s.namesrv, broker: fmt.Sprint("127.0.0.1:", freePort(t))}
-	conf := configureApacheBroker(t, s.version, dir, c, store, siteBroker...)
-	p := s.configureProxy(t, dir, fmt.Sprintf(`"proxyMode": "local", "brokerConfigPath": %q`, conf))
+	showLogsOnFailure(t, p.launcher.Home)
+	c := &cluster{name: "apache " + s.version, apache: true, alias: "broker-a", namesrv: s.namesrv, broker: freeAddr(t)}
+	p.config.Local = new(c.apacheBroker(store, siteBroker...))
 	p.start(t)
 	c.waitApacheBroker(t)
 	d := s.deployment(t, "", s.namesrv).through("gRPC local", grpcPort, p.grpc)

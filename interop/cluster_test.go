@@ -4,11 +4,8 @@ package interop
 
 import (
 	"cmp"
-	"encoding/binary"
-	"encoding/json"
+	"context"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +16,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 const (
@@ -44,16 +43,8 @@ func (c *cluster) called() string { return cmp.Or(c.alias, brokerName) }
 func startApache(t *testing.T, version string) *cluster {
 	t.Helper()
 	dir := javaHome(t, "apache-"+version)
-	ns, br := freePort(t), freePort(t)
-	c := &cluster{
-		name:    "apache " + version,
-		apache:  true,
-		namesrv: fmt.Sprintf("127.0.0.1:%d", ns),
-		broker:  fmt.Sprintf("127.0.0.1:%d", br),
-	}
-
-	startNamesrv(t, version, dir, ns)
-	settings := append([]string{"mappedFileSizeCommitLog=67108864"}, soonChecked...)
+	c := &cluster{name: "apache " + version, apache: true, namesrv: startNamesrv(t, version), broker: freeAddr(t)}
+	settings := slices.Concat([]string{"mappedFileSizeCommitLog=67108864"}, soonChecked, soonDecided)
 	if version == metricsVersion {
 		settings = append(settings, c.exportMetrics(t)...)
 	}
@@ -68,83 +59,60 @@ func startApache(t *testing.T, version string) *cluster {
 	return c
 }
 
-// startNamesrv starts Apache's name server of one version.
-func startNamesrv(t *testing.T, version, dir string, port int, settings ...string) *server {
+// startNamesrv starts a name server for Apache's brokers of one version, and returns its address.
+func startNamesrv(t *testing.T, version string, settings ...string) (addr string) {
 	t.Helper()
-	conf := filepath.Join(dir, "namesrv.conf")
-	writeFile(t, conf, fmt.Sprintf("listenPort=%d\nbindAddress=127.0.0.1\n%s\n", port, strings.Join(settings, "\n")))
-	s, _ := startServer(t, "namesrv-"+version, "boot success", javaCommand(dir, fetchJars(t, version), serverFlags("256m"),
-		"org.apache.rocketmq.namesrv.NamesrvStartup", "-c", conf))
-	return s
+	addr = freeAddr(t)
+	namesrv, err := apache.Launcher{Release: version, Home: newDir(t, "namesrv")}.NameServer(t.Context(), addr, settings...)
+	require.NoError(t, err)
+	s, _ := startServer(t, "namesrv-"+version, namesrv.Ready, namesrv.Cmd)
+	s.killAtEnd(t)
+	return addr
 }
 
-// keepFiles stops brokers from deleting unread messages when this machine's disk is 85% full.
+// keepFiles stops rmqbroker from deleting unread messages when this machine's disk is 85% full.
 const keepFiles = "cleanFileForciblyEnable=false"
 
 // startApacheBroker starts Apache's broker of one version at c.broker on a store,
 // with additional settings, and waits until the name server lists it.
 func startApacheBroker(t *testing.T, version, dir string, c *cluster, store string, more ...string) *server {
 	t.Helper()
-	s, _ := startServer(t, "broker-"+version, "boot success", javaCommand(dir, fetchJars(t, version), serverFlags("512m"),
-		"org.apache.rocketmq.broker.BrokerStartup", "-c", configureApacheBroker(t, version, dir, c, store, more...)))
+	broker, err := apache.Launcher{Release: version, Home: dir}.Broker(t.Context(), c.apacheBroker(store, more...))
+	require.NoError(t, err)
+	showLogsOnFailure(t, dir)
+	s, _ := startServer(t, "broker-"+version, broker.Ready, broker.Cmd)
 	c.waitApacheBroker(t)
 	return s
 }
 
-// configureApacheBroker writes the configuration for startApacheBroker, and returns its file.
-func configureApacheBroker(t *testing.T, version, dir string, c *cluster, store string, more ...string) string {
-	t.Helper()
-	_, text, _ := net.SplitHostPort(c.broker)
-	port, err := strconv.Atoi(text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conf := filepath.Join(dir, "broker.conf")
-	writeFile(t, conf, strings.Join(append([]string{
+// apacheBroker returns the configuration of Apache's broker at c.broker.
+func (c *cluster) apacheBroker(store string, more ...string) apache.Broker {
+	return apache.Broker{Name: c.called(), Addr: c.broker, NameServer: c.namesrv, Store: store, Settings: append([]string{
 		"brokerClusterName=" + clusterName,
-		"brokerName=" + c.called(),
-		"brokerId=0",
-		"brokerRole=ASYNC_MASTER",
-		"brokerIP1=127.0.0.1",
-		"brokerIP2=127.0.0.1",
-		"bindAddress=127.0.0.1",
-		fmt.Sprintf("listenPort=%d", port),
-		fmt.Sprintf("haListenPort=%d", port+1),
-		"namesrvAddr=" + c.namesrv,
-		"storePathRootDir=" + store,
-		"storePathCommitLog=" + filepath.Join(store, "commitlog"),
-		"diskMaxUsedSpaceRatio=99",
-		keepFiles,
-		"flushDiskType=ASYNC_FLUSH",
-		"autoCreateTopicEnable=true",
-		"autoCreateSubscriptionGroup=true",
 		"traceTopicEnable=true",
 		"enablePropertyFilter=true",
 		"recallMessageEnable=true",       // ignored before 5.3.2
 		"waitTimeMillsInSendQueue=10000", // default is 200, but a busy machine must not reject messages
-	}, more...), "\n")+"\n")
-	t.Cleanup(func() { // a broker that cannot load its store prints nothing; only its log says why
+	}, more...)}
+}
+
+// showLogsOnFailure is for a broker that cannot load its store. It prints nothing; only its log says why.
+func showLogsOnFailure(t *testing.T, home string) {
+	t.Cleanup(func() {
 		for _, name := range []string{"rocketmq.log", "rocketmqlogs/storeerror.log"} { // of 4.9 and of 5.x
-			if log, _ := os.ReadFile(filepath.Join(dir, "logs", name)); t.Failed() && len(log) > 0 {
-				t.Logf("the end of %s of broker-%s:\n%s", name, version, end(string(log), 20))
+			if log, _ := os.ReadFile(filepath.Join(home, "logs", name)); t.Failed() && len(log) > 0 {
+				t.Logf("the end of %s in %s:\n%s", name, filepath.Base(home), end(string(log), 20))
 			}
 		}
 	})
-	return conf
 }
 
 // waitApacheBroker is like waitBroker, and hurries the broker.
 func (c *cluster) waitApacheBroker(t *testing.T) {
 	t.Helper()
-	c.waitNamesrv(t, getBrokerClusterInfo, nil, func(code int, body string) bool {
-		if c.isListed(code, body) {
-			return true
-		}
-		// 5.3 may not register until 10 s after its start, unless its permission is set.
-		const updateBrokerConfig = 25
-		_, _, _ = call(c.broker, updateBrokerConfig, nil, "brokerPermission=6")
-		return false
-	})
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	require.NoError(t, apache.AwaitBroker(ctx, c.namesrv, c.broker))
 }
 
 // startOurs builds cmd/rmqbroker and starts it.
@@ -168,7 +136,7 @@ func startOursWith(t *testing.T, flags, settings []string) *cluster {
 		"traceTopicEnable=true",
 		"recallMessageEnable=true",
 		keepFiles,
-	}, slices.Concat(soonChecked[:2], settings)...), "\n")+"\n")
+	}, slices.Concat(soonChecked, settings)...), "\n")+"\n")
 	c := &cluster{
 		name:    "rmqbroker",
 		namesrv: fmt.Sprintf("127.0.0.1:%d", freePort(t)),
@@ -249,44 +217,9 @@ func (c *cluster) waitNamesrv(t *testing.T, code int, fields map[string]string, 
 	t.Fatalf("%s: name server request %d %v: last answer code %d, %v, %s", c.name, code, fields, got, err, body)
 }
 
-// call sends one request with a JSON header. It does not use the module's own
-// codec, which is what the tests check.
+// call is apache.Call without a context.
 func call(addr string, code int, fields map[string]string, body string) (int, string, error) {
-	conn, err := net.DialTimeout("tcp", addr, 30*time.Second)
-	if err != nil {
-		return 0, "", err
-	}
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
-	header, err := json.Marshal(map[string]any{
-		"code": code, "language": "JAVA", "version": 401, "opaque": 1, "flag": 0,
-		"serializeTypeCurrentRPC": "JSON", "extFields": fields,
-	})
-	if err != nil {
-		return 0, "", err
-	}
-	frame := binary.BigEndian.AppendUint32(nil, uint32(4+len(header)+len(body)))
-	frame = binary.BigEndian.AppendUint32(frame, uint32(len(header)))
-	if _, err := conn.Write(append(append(frame, header...), body...)); err != nil {
-		return 0, "", err
-	}
-	var size [8]byte
-	if _, err := io.ReadFull(conn, size[:]); err != nil {
-		return 0, "", err
-	}
-	total, head := int(binary.BigEndian.Uint32(size[:])), int(binary.BigEndian.Uint32(size[4:])&0xFFFFFF)
-	if total > 16<<20 || head > total-4 {
-		return 0, "", fmt.Errorf("answer with impossible lengths %d, %d", total, head)
-	}
-	rest := make([]byte, total-4)
-	if _, err := io.ReadFull(conn, rest); err != nil {
-		return 0, "", err
-	}
-	var answer struct{ Code int }
-	if err := json.Unmarshal(rest[:head], &answer); err != nil {
-		return 0, "", err
-	}
-	return answer.Code, string(rest[head:]), nil
+	return apache.Call(context.Background(), addr, code, fields, body)
 }
 
 func writeFile(t *testing.T, path, text string) {

@@ -21,24 +21,44 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/testbroker"
+
+	"github.com/stretchr/testify/assert"
 )
 
-var allCells = flag.Bool("all", false, "TestDeployments checks all sites, the slow promises, and each condition by itself")
+var (
+	samplePaths = flag.Int("paths", 2, "TestDeployments checks each promise on so many paths at each deployment")
+	allSites    = flag.Bool("sites", false, "TestDeployments checks all deployments, and also the slow promises and features")
+	allCells    = flag.Bool("all", false, "like -sites, with all cells instead of a sample; other tests run at all versions instead of one")
+)
+
+// thorough reports whether TestDeployments checks more than each change needs.
+func thorough() bool { return *allSites || *allCells }
 
 // A site is the servers of Apache RocketMQ behind some columns of the table.
 type site struct {
 	name    string
 	version string
 	start   func(t *testing.T, s *apacheSite) []*deployment
-	always  bool // also without -all
+	runs    func() bool
 }
 
+func always() bool       { return true }
+func withAllCells() bool { return *allCells }
+
+// The weekly workflow has a job for each of these.
 var sites = []site{
-	{"plain", "5.5.0", twoBrokers, true}, {"plain", "5.3.3", twoBrokers, false}, {"plain", "4.9.7", twoBrokers, true},
-	{"grpc", "5.5.0", twoBrokersOverGRPC, false}, {"grpc", "5.3.3", twoBrokersOverGRPC, false},
-	{"acl", "4.9.7", secured, false}, {"acl", "5.3.3", secured, false},
-	{"acl", "5.5.0", securedGRPC, false}, {"local", "5.5.0", localMode, false}, {"faults", "5.5.0", faulty, false},
-	{"controller", "5.3.3", controlled, false}, {"acting", "5.3.3", acting, false},
+	{"plain", "5.5.0", twoBrokers, always},
+	{"plain", "5.3.3", twoBrokers, thorough},
+	{"plain", "4.9.7", twoBrokers, always},
+	{"grpc", "5.5.0", twoBrokersOverGRPC, withAllCells},
+	{"grpc", "5.3.3", twoBrokersOverGRPC, withAllCells},
+	{"acl", "4.9.7", secured, thorough},
+	{"acl", "5.3.3", secured, thorough},
+	{"acl", "5.5.0", securedGRPC, thorough},
+	{"local", "5.5.0", localMode, thorough},
+	{"faults", "5.5.0", faulty, thorough},
+	{"controller", "5.3.3", controlled, thorough},
+	{"acting", "5.3.3", acting, thorough},
 }
 
 // TestDeployments checks the features and the promises at Apache's servers, and prints the table of
@@ -47,7 +67,7 @@ func TestDeployments(t *testing.T) {
 	var results sync.Map           // by row and column
 	columns := map[bool][]string{} // by whether they have gRPC
 	for _, s := range sites {
-		if !slices.Contains(versions, s.version) || !s.always && !*allCells {
+		if !slices.Contains(versions, s.version) || !s.runs() {
 			continue
 		}
 		t.Run(s.name+"-"+s.version, func(t *testing.T) {
@@ -63,7 +83,7 @@ func TestDeployments(t *testing.T) {
 				columns[d.port != remotingPort] = append(columns[d.port != remotingPort], d.column)
 			}
 			for _, e := range servers.extras {
-				if *allCells {
+				if thorough() {
 					t.Run(e.name, e.run)
 				}
 			}
@@ -71,6 +91,14 @@ func TestDeployments(t *testing.T) {
 	}
 	printFeatures(columns[false], remotingPort, &results)
 	printFeatures(columns[true], grpcPort, &results)
+}
+
+func TestWeeklyWorkflowHasAllSites(t *testing.T) {
+	workflow, err := os.ReadFile("../.github/workflows/weekly.yml")
+	require.NoError(t, err)
+	for _, s := range sites {
+		assert.Contains(t, string(workflow), "- "+s.name+"-"+s.version+"\n")
+	}
 }
 
 // printFeatures prints the table of the deployments with a kind of port.
@@ -95,7 +123,7 @@ func tryFeatures(t *testing.T, all []*deployment, alone bool, results *sync.Map)
 	subtests.SetLimit(map[bool]int{false: 18, true: 1}[alone])
 	for _, d := range all {
 		for _, f := range features {
-			if f.alone == alone && f.needs.of(d, nil) && (*allCells || !f.slow) {
+			if f.alone == alone && f.needs.of(d, nil) && (thorough() || !f.slow) {
 				subtests.Go(subtest(t, d.column+"/"+testName(f.row), func(t *testing.T) { results.Store([2]string{f.row, d.column}, f.try(t, d)) }))
 			}
 		}
@@ -115,19 +143,15 @@ const cellsAtOnce = 48
 
 // tryPromises checks the cells of a site's deployments, in one round for each selected setting of its brokers.
 func tryPromises(t *testing.T, all []*deployment, selected func(brokerSettings) bool) {
-	conditions := noneAndAll
-	if *allCells {
-		conditions = slices.Concat(conditions, eachCondition)
-	}
 	rounds := map[brokerSettings][]func() error{}
 	for _, d := range all {
-		for _, c := range cells(t, d, conditions) {
+		for _, c := range chooseCells(t, d) {
 			settings := c.settings
 			if c.condition&evicted != 0 {
 				settings = coldStore
 			}
-			if selected(settings) && (*allCells || !c.slow && (d.port == remotingPort || c.condition == 0)) {
-				rounds[settings] = append(rounds[settings], subtest(t, d.column+"/"+c.name(), func(t *testing.T) { c.try(t, d) }))
+			if selected(settings) {
+				rounds[settings] = append(rounds[settings], subtest(t, c.nameAt(d), func(t *testing.T) { c.try(t, d) }))
 			}
 		}
 	}
@@ -146,6 +170,24 @@ func tryPromises(t *testing.T, all []*deployment, selected func(brokerSettings) 
 	}
 }
 
+// chooseCells returns the cells that this run checks at a deployment, the slow ones first.
+func chooseCells(t *testing.T, d *deployment) []cell {
+	chosen := cells(t, d, everyCondition)
+	for _, name := range knownFaults() {
+		column, _, _ := strings.Cut(name, "/")
+		isCell := slices.ContainsFunc(chosen, func(c cell) bool { return c.nameAt(d) == name })
+		assert.True(t, isCell || strings.ReplaceAll(column, "_", " ") != d.column, "testdata/faults.txt names no cell: %s", name)
+	}
+	if !*allCells {
+		chosen, _ = sample(t, d, chosen, *samplePaths)
+	}
+	quick := slices.DeleteFunc(slices.Clone(chosen), func(c cell) bool { return c.slow })
+	if !thorough() {
+		return quick
+	}
+	return append(slices.DeleteFunc(chosen, func(c cell) bool { return !c.slow }), quick...)
+}
+
 // apacheSite is a name server with its brokers.
 type apacheSite struct {
 	version string
@@ -153,16 +195,14 @@ type apacheSite struct {
 	extras  []extra
 }
 
-// An extra is a test that follows those of the table at a site, with the flag -all.
+// An extra is a test that follows those of the table at a site, with the flag -sites or -all.
 type extra struct {
 	name string
 	run  func(*testing.T)
 }
 
 func (s *apacheSite) startNamesrv(t *testing.T, settings ...string) {
-	port := freePort(t)
-	s.namesrv = fmt.Sprint("127.0.0.1:", port)
-	startNamesrv(t, s.version, javaHome(t, "namesrv"), port, settings...)
+	s.namesrv = startNamesrv(t, s.version, settings...)
 }
 
 // manyTrials are the settings with which a broker serves many trials at once on a small machine.
@@ -170,13 +210,10 @@ var manyTrials = []string{
 	"waitTimeMillsInAdminBrokerQueue=60000", "waitTimeMillsInPullQueue=60000", "waitTimeMillsInLitePullQueue=60000",
 	"waitTimeMillsInAckQueue=60000", "waitTimeMillsInTransactionQueue=60000", "osPageCacheBusyTimeOutMills=10000",
 	"transactionCheckMax=600", // a check comes every second, also before the proxy has registered the producer
-	// Each of these takes a fifth of a core otherwise. The thread that writes the outcomes of transactions
-	// spins once the interval has passed, so let the size trigger it.
-	"timerFlushIntervalMs=60000", "transactionOpBatchInterval=3600000", "transactionOpMsgMaxSize=1",
 }
 
 // siteBroker has the settings of all brokers of sites.
-var siteBroker = slices.Concat([]string{"mappedFileSizeCommitLog=67108864", "mappedFileSizeConsumeQueue=60000", "enableLmq=true", "enableMultiDispatch=true"}, soonChecked, manyTrials)
+var siteBroker = slices.Concat([]string{"mappedFileSizeCommitLog=67108864", "mappedFileSizeConsumeQueue=60000", "enableLmq=true", "enableMultiDispatch=true"}, soonChecked, soonDecided, manyTrials)
 
 // broker returns a broker that is not running yet, and the function that starts it.
 func (s *apacheSite) broker(t *testing.T, name string, settings ...string) (c *cluster, start func()) {
@@ -211,10 +248,10 @@ func (s *apacheSite) deployment(t *testing.T, column, addr string) *deployment {
 	cl, err := rocketmq.NewClient(direct...)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, cl.Close(context.Background())) })
-	options, five := []rocketmq.Option{rocketmq.WithNameServers(addr), patient}, s.version != "4.9.7"
+	options, five := []rocketmq.Option{rocketmq.WithNameServers(addr), patient}, s.version >= "5"
 	return &deployment{
 		column: column, publisher: options, subscriber: options, operator: options, admin: admin.New(cl), direct: direct,
-		before5: !five, lacksLite: s.version != "5.5.0", typed: five, packs: five, proxied: addr != s.namesrv, likeApache: true,
+		before5: !five, lacksLite: s.version < "5.5", typed: five, packs: five, proxied: addr != s.namesrv, likeApache: true,
 	}
 }
 
@@ -241,7 +278,7 @@ func twoBrokers(t *testing.T, s *apacheSite) []*deployment {
 	if *allCells {
 		return []*deployment{direct, proxy} // see twoBrokersOverGRPC
 	}
-	return []*deployment{direct, proxy, direct.through("gRPC "+s.version, grpcPort, p.grpc)}
+	return append([]*deployment{direct, proxy}, s.overGRPC(direct, p)...)
 }
 
 // twoBrokersOverGRPC gives the columns with gRPC servers of their own. Each cell leaves topics behind, and
@@ -251,12 +288,17 @@ func twoBrokersOverGRPC(t *testing.T, s *apacheSite) []*deployment {
 	direct.staticTopic = s.staticTopic
 	p := s.proxy(t, direct.admin)
 	p.start(t)
-	all := []*deployment{direct.through("gRPC "+s.version, grpcPort, p.grpc)}
-	if s.version == "5.5.0" {
-		all = append(all, direct.through("Both "+s.version, sharedPort, p.remoting))
-		s.extras = append(s.extras, extra{"java", func(t *testing.T) { withJavaOverGRPC(t, s, all[0], p.grpc) }})
+	return s.overGRPC(direct, p)
+}
+
+// overGRPC returns the deployments at a proxy whose clients enable gRPC.
+func (s *apacheSite) overGRPC(direct *deployment, p *apacheProxy) []*deployment {
+	grpc := direct.through("gRPC "+s.version, grpcPort, p.grpc)
+	if s.version != "5.5.0" || !thorough() {
+		return []*deployment{grpc}
 	}
-	return all
+	s.extras = append(s.extras, extra{"java", func(t *testing.T) { withJavaOverGRPC(t, s, grpc, p.grpc) }})
+	return []*deployment{grpc, direct.through("Both "+s.version, sharedPort, p.remoting)}
 }
 
 func (s *apacheSite) staticTopic(t *testing.T, name string) (remap func()) {
@@ -306,7 +348,8 @@ func securedGRPC(t *testing.T, s *apacheSite) []*deployment {
 	d := secured(t, s)[0]
 	// A Streams sends the dead letter of a first message itself.
 	require.NoError(t, d.admin.Grant(t.Context(), admin.Permission{User: subscriberUser.Name, Resource: "Topic:%DLQ%app-*", Actions: []admin.Action{"Pub"}}))
-	p := s.proxy(t, d.admin, securedProxy)
+	p := s.proxy(t, d.admin)
+	maps.Copy(p.config.Settings, securedProxy)
 	p.start(t)
 	return []*deployment{d.through("gRPC ACL", grpcPort, p.grpc)}
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // smallFiles are settings with small files for both sides, so that several files
@@ -35,9 +37,7 @@ const (
 )
 
 // diskVersions are the Apache versions whose directories are exchanged.
-func diskVersions() []string {
-	return slices.DeleteFunc(slices.Clone(versions), func(v string) bool { return v == "5.5.0" })
-}
+func diskVersions(t *testing.T) []string { return versionsFor(t, "", before55...) }
 
 // A disk is a store directory and the list of messages sent to it. All brokers that
 // open a directory of one test have the same address, which is part of message ids,
@@ -131,7 +131,7 @@ func (d *disk) check(t *testing.T, what string) {
 func (d *disk) java(t *testing.T, version string, args ...string) (string, error) {
 	t.Helper()
 	dir := javaHome(t, "disk-client")
-	return output(t, patience, javaCommand(dir, javaClasses(t, version), toolFlags,
+	return output(t, patience, apache.Java(dir, javaClasses(t, version), toolFlags,
 		"Disk", append([]string{args[0], d.c.namesrv, d.list}, args[1:]...)...))
 }
 
@@ -169,14 +169,13 @@ func (d *disk) verify(t *testing.T, version, from, to string, rounds int, commit
 // TestDisk exchanges store directories: Apache's broker opens what ours leaves
 // after a clean shutdown and after kill -9, and the other way round.
 func TestDisk(t *testing.T) {
-	vs := diskVersions()
+	vs := diskVersions(t)
 	if len(vs) == 0 {
 		t.Skip("neither 5.3.3 nor 4.9.7 is among the versions")
 	}
 	home := func(t *testing.T) *cluster {
-		ns := freePort(t)
-		startNamesrv(t, vs[0], javaHome(t, "disk-namesrv"), ns)
-		return &cluster{name: "disk", namesrv: fmt.Sprintf("127.0.0.1:%d", ns), broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
+		namesrv := startNamesrv(t, vs[0])
+		return &cluster{name: "disk", namesrv: namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
 	}
 	beside(t, "ours to apache", true, func(t *testing.T) {
 		clean := newDisk(t, home(t), "ours")

@@ -22,12 +22,11 @@ import (
 // messages. After one broker was stopped or killed, the other one must continue: it
 // delivers what is due, and checks the undecided transactions and no others.
 func TestDiskTransactions(t *testing.T) {
-	vs := diskVersions()
+	vs := diskVersions(t)
 	if len(vs) == 0 {
 		t.Skip("neither 5.3.3 nor 4.9.7 is among the versions")
 	}
-	ns := freePort(t)
-	startNamesrv(t, vs[0], javaHome(t, "disk-txn-namesrv"), ns)
+	namesrv := startNamesrv(t, vs[0])
 	for _, v := range vs {
 		for _, oursFirst := range []bool{true, false} {
 			for _, end := range []string{"stopped", "killed"} {
@@ -40,7 +39,7 @@ func TestDiskTransactions(t *testing.T) {
 					topic := fmt.Sprintf("DiskTxn_%s_%t_%s", strings.ReplaceAll(v, ".", "_"), oursFirst, end)
 					c := &cluster{
 						name: from, alias: "broker-" + topic, apache: !oursFirst,
-						namesrv: fmt.Sprintf("127.0.0.1:%d", ns), broker: fmt.Sprintf("127.0.0.1:%d", freePort(t)),
+						namesrv: namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t)),
 					}
 					d := newDisk(t, c, topic)
 					start := func(ours bool) *server {
@@ -51,7 +50,7 @@ func TestDiskTransactions(t *testing.T) {
 					}
 					d.more = []string{"transactionTimeOut=600000"} // the first is not to ask
 					if !oursFirst || v != "4.9.7" && end == "stopped" {
-						d.more = append(d.more, soonChecked[2]) // 4.9 cannot read op records that were collected
+						d.more = append(d.more, "transactionOpBatchInterval=200") // 4.9 cannot read op records that were collected
 					}
 					b := start(oursFirst)
 					c.makeTopic(t, topic)

@@ -12,13 +12,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // TestElection runs an elected group of rmqbroker with Apache's name server, a Java producer, a
 // Java consumer, and two ordinary slaves, Apache's and ours. The leader is killed, and the next one
 // hands over.
 func TestElection(t *testing.T) {
-	for _, v := range diskVersions() {
+	for _, v := range diskVersions(t) {
 		beside(t, v, true, func(t *testing.T) { failOver(t, v) })
 	}
 }
@@ -49,7 +51,7 @@ func failOver(t *testing.T, version string) {
 	// Java 4.9 may skip the heartbeat after a rebalance, and cannot pull until the next one.
 	flags := append(slices.Clone(toolFlags), "-DpollNameServerInterval=1000", "-DheartbeatBrokerInterval=1000")
 	g.members = []*member{{name: java + version}}
-	g.process(g.members[0], javaCommand(javaHome(t, "consume"), javaClasses(t, version), flags,
+	g.process(g.members[0], apache.Java(javaHome(t, "consume"), javaClasses(t, version), flags,
 		"Consume", e.namesrv, g.name, g.sender.topic, "concurrently", "-1"))
 	sameLogs(first, theirs, ours) // empty slaves only copy the newest file
 
@@ -102,9 +104,8 @@ func failOver(t *testing.T, version string) {
 // startElected returns when the group is healthy.
 func startElected(t *testing.T, version string) *elected {
 	t.Helper()
-	ns := freePort(t)
-	startNamesrv(t, version, javaHome(t, "election-namesrv"), ns)
-	e := &elected{t: t, namesrv: fmt.Sprintf("127.0.0.1:%d", ns)}
+	namesrv := startNamesrv(t, version)
+	e := &elected{t: t, namesrv: namesrv}
 	peers := fmt.Sprintf("dLegerPeers=n0-127.0.0.1:%d;n1-127.0.0.1:%d;n2-127.0.0.1:%d", freePort(t), freePort(t), freePort(t))
 	for _, name := range []string{"n0", "n1", "n2"} {
 		// A busy machine must not cause elections, and only elections may cause registrations.
@@ -162,7 +163,7 @@ func startJavaLoad(t *testing.T, version, namesrv, topic string) *javaLoad {
 	t.Helper()
 	dir := javaHome(t, "failover")
 	l := &javaLoad{t: t, stopFile: filepath.Join(dir, "stop")}
-	l.running, _ = startServer(t, "failover", "sent topic=", javaCommand(dir, javaClasses(t, version), toolFlags, "Failover", namesrv, topic, l.stopFile))
+	l.running, _ = startServer(t, "failover", "sent topic=", apache.Java(dir, javaClasses(t, version), toolFlags, "Failover", namesrv, topic, l.stopFile))
 	return l
 }
 

@@ -21,10 +21,7 @@ import (
 
 // TestWithoutLag has rmq doctor find what leaves no lag. It has its own brokers, which soon give up a transaction.
 func TestWithoutLag(t *testing.T) {
-	for _, v := range versions {
-		if v == "5.5.0" {
-			continue
-		}
+	for _, v := range versionsFor(t, "", before55...) {
 		t.Run(v, func(t *testing.T) {
 			c := startApache(t, v)
 			rmq := func(t *testing.T) *rmqRunner {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -191,7 +192,7 @@ func (g *group) join(who string) *member {
 		g.process(m, cmd)
 	case g.poll:
 		version := strings.TrimPrefix(who, java)
-		g.process(m, javaCommand(javaHome(g.t, "poll-"+version), javaClasses(g.t, version), toolFlags, "Poll", g.c.namesrv, g.name, topic))
+		g.process(m, apache.Java(javaHome(g.t, "poll-"+version), javaClasses(g.t, version), toolFlags, "Poll", g.c.namesrv, g.name, topic))
 	default:
 		how, version := "concurrently", strings.TrimPrefix(who, java)
 		if g.ordered {
@@ -200,7 +201,7 @@ func (g *group) join(who string) *member {
 		if g.pop {
 			how = "pop"
 		}
-		g.process(m, javaCommand(javaHome(g.t, "consume-"+version), javaClasses(g.t, version), toolFlags,
+		g.process(m, apache.Java(javaHome(g.t, "consume-"+version), javaClasses(g.t, version), toolFlags,
 			"Consume", g.c.namesrv, g.name, topic, how, retries))
 	}
 	g.members = append(g.members, m)

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // A grpcLanguage is an official gRPC client, and a column of the matrix in docs/broker/GRPC.md.
@@ -29,14 +30,14 @@ type grpcLanguage struct {
 
 var grpcLanguages = []grpcLanguage{grpcJava, grpcPython, grpcNode, grpcRust}
 
-var grpcJava = grpcLanguage{name: "Java", version: "5.2.0", command: func(t *testing.T, _ string) *exec.Cmd {
+var grpcJava = grpcLanguage{name: "Java", version: apache.GRPCClientVersion, command: func(t *testing.T, _ string) *exec.Cmd {
 	dir, jars := newDir(t, "grpc-java"), grpcJars(t)
 	out, err := output(t, patience, exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", dir, "grpc/java/Driver.java"))
 	require.NoError(t, err, out)
-	return javaCommand(dir, dir+string(os.PathListSeparator)+jars, toolFlags, "Driver")
+	return apache.Java(dir, dir+string(os.PathListSeparator)+jars, toolFlags, "Driver")
 }}
 
-func grpcJars(t *testing.T) string { return fetchPOM(t, "grpc/java/pom.xml", "grpc-java-", "5.2.0") }
+func grpcJars(t *testing.T) string { return jars(t, apache.GRPCClient()...) }
 
 // A grpcFeature is a scenario, and a row of the matrix.
 type grpcFeature struct {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 var grpcPython = grpcLanguage{name: "Python", version: "5.1.2", command: func(t *testing.T, caFile string) *exec.Cmd {
@@ -92,9 +94,9 @@ func install(t *testing.T, dir string, command ...string) {
 // cacheDir returns the path of a directory that later runs use again.
 func cacheDir(t *testing.T, name string) string {
 	t.Helper()
-	cache, err := os.UserCacheDir()
+	dir, err := apache.CacheDir(name)
 	require.NoError(t, err)
-	return filepath.Join(cache, "gorocketmq-interop", name)
+	return dir
 }
 
 func withEnv(cmd *exec.Cmd, variables ...string) *exec.Cmd {

@@ -14,47 +14,55 @@ const (
 	clientStored   = clientMessages + clientMessages/10 // with those the consumers filter out
 )
 
-// TestApache tests our clients against Apache's name server and broker of each
-// version, with Apache's own tools and clients as a control. Tests run in parallel.
+// The versions for parts that cannot run at all of them.
+var (
+	before55 = []string{"5.3.3", "4.9.7"}
+	since50  = []string{"5.5.0", "5.3.3"}
+)
+
+// TestApache tests our clients against Apache's name server and broker. With the flag -all, Apache's own
+// tools and clients are a control. Tests run in parallel.
 func TestApache(t *testing.T) {
 	for _, v := range versions {
 		t.Run(v, func(t *testing.T) {
 			c := startApache(t, v)
 			name := strings.ReplaceAll(v, ".", "_")
 			is := func(versions ...string) bool { return slices.Contains(versions, v) }
+			part := func(name string, candidates []string, f func(*testing.T)) {
+				beside(t, name, runsAt(t, v, name, candidates...), f)
+			}
 
-			beside(t, "quickstart", true, func(t *testing.T) { quickstart(t, c) })
-			with := grouped(v)
-			beside(t, "groups", len(with) > 0 && !is("5.5.0"), func(t *testing.T) { groups(t, c, with) })
+			part("quickstart", versions, func(t *testing.T) { quickstart(t, c) })
+			part("groups", before55, func(t *testing.T) { groups(t, c, grouped(v)) })
 			beside(t, "pop", is(popVersion), func(t *testing.T) { pops(t, v, c) })
-			beside(t, "pop groups", !is("4.9.7"), func(t *testing.T) { popGroups(t, v, c) })
-			beside(t, "by key", !is("4.9.7"), func(t *testing.T) { orderedGroup(t, c, usByKey, java+v) })
+			part("pop groups", since50, func(t *testing.T) { popGroups(t, v, c) })
+			part("by key", since50, func(t *testing.T) { orderedGroup(t, c, usByKey, java+v) })
 			beside(t, "poll", is(pollVersion), func(t *testing.T) { pollShared(t, v, c) })
 			beside(t, "operator", is(operatorVersion), func(t *testing.T) { operator(t, c) })
 			beside(t, "metrics", is(metricsVersion), func(t *testing.T) { sameMetrics(t, c) })
 			beside(t, "grpc", is("5.5.0"), func(t *testing.T) { grpcAtApache(t, c) })
 			beside(t, "priorities", is("5.5.0"), func(t *testing.T) { priorities(t, c) })
-			beside(t, "rmq", true, func(t *testing.T) { commandLine(t, v, c) })
-			beside(t, "stuck queues", !is("5.5.0"), func(t *testing.T) { stuckQueues(t, v, c) })
+			part("rmq", versions, func(t *testing.T) { commandLine(t, v, c) })
+			part("stuck queues", before55, func(t *testing.T) { stuckQueues(t, v, c) })
 			beside(t, "examples", is(exampleVersion), func(t *testing.T) { examples(t, c) })
-			beside(t, "transactions", !is("5.5.0"), func(t *testing.T) { transactions(t, v, c) })
+			part("transactions", before55, func(t *testing.T) { transactions(t, v, c) })
 			beside(t, "timers", is(timerVersion), func(t *testing.T) { timersJava(t, v, c) })
-			beside(t, "java client", true, func(t *testing.T) {
+			beside(t, "java client", *allCells, func(t *testing.T) {
 				topic, group := "Java_"+name, "java_"+name
 				createTopic(t, v, c, topic)
 				pairing("java "+v, c.name+" (control)", "%s", roundTripJava(t, v, c, topic, group, clientMessages))
 				commands := inspect(t, v, c, topic, group, clientStored)
 				pairing("mqadmin "+v, c.name+" (control)", "commands %d as expected %d", commands+1, commands+1)
 			})
-			beside(t, "go client", true, func(t *testing.T) {
+			beside(t, "go client", *allCells, func(t *testing.T) {
 				topic, group := "Go_"+name, "go_"+name
 				createTopic(t, v, c, topic)
 				pairing("official go client", c.name+" (control)", "%s", roundTripGo(t, c, topic, group, clientMessages))
 			})
-			beside(t, "our producer", true, func(t *testing.T) { oursToJava(t, v, c) })
-			beside(t, "requests", true, func(t *testing.T) { requests(t, v, c) })
-			beside(t, "reasons", !is("5.5.0"), func(t *testing.T) { reasons(t, c, !is("4.9.7")) })
-			beside(t, "admin", true, func(t *testing.T) { adminAPI(t, c, !is("4.9.7")) })
+			part("our producer", versions, func(t *testing.T) { oursToJava(t, v, c) })
+			part("requests", versions, func(t *testing.T) { requests(t, v, c) })
+			part("reasons", before55, func(t *testing.T) { reasons(t, c, !is("4.9.7")) })
+			part("admin", versions, func(t *testing.T) { adminAPI(t, c, !is("4.9.7")) })
 		})
 	}
 }
@@ -81,7 +89,7 @@ func TestRmqbroker(t *testing.T) {
 		beside(t, "operator", slices.Contains(versions, operatorVersion), func(t *testing.T) { operator(t, c) })
 		for _, v := range versions {
 			name := strings.ReplaceAll(v, ".", "_")
-			beside(t, "java client "+v, true, func(t *testing.T) {
+			beside(t, "java client "+v, runsAt(t, v, "java client", versions...), func(t *testing.T) {
 				topic, group := "Java_"+name, "java_"+name
 				createTopic(t, v, c, topic)
 				// Other tests have Java clients without these.
@@ -93,10 +101,10 @@ func TestRmqbroker(t *testing.T) {
 					pairing("mqadmin "+v, c.name, "commands %d as expected %d", commands, commands)
 				}
 			})
-			beside(t, "timers "+v, v != "4.9.7", func(t *testing.T) { timersJava(t, v, c) })
-			beside(t, "transactions "+v, v != "5.5.0", func(t *testing.T) { transactions(t, v, c) })
-			beside(t, "java producer "+v, true, func(t *testing.T) { javaToOurs(t, v, c) })
-			beside(t, "requests "+v, true, func(t *testing.T) { requests(t, v, c) })
+			beside(t, "timers "+v, runsAt(t, v, "timers", since50...), func(t *testing.T) { timersJava(t, v, c) })
+			beside(t, "transactions "+v, runsAt(t, v, "transactions", before55...), func(t *testing.T) { transactions(t, v, c) })
+			beside(t, "java producer "+v, runsAt(t, v, "java producer", versions...), func(t *testing.T) { javaToOurs(t, v, c) })
+			beside(t, "requests "+v, runsAt(t, v, "requests", versions...), func(t *testing.T) { requests(t, v, c) })
 		}
 		beside(t, "go client", true, func(t *testing.T) {
 			createTopic(t, versions[0], c, "Go")

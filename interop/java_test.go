@@ -11,79 +11,33 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // Ensures that parallel tests do not create the same thing twice.
 var fetching, compiling, building sync.Mutex
 
-// fetchJars returns the class path of an Apache version.
-func fetchJars(t *testing.T, version string) string {
+// jars returns the class path of artifacts.
+func jars(t *testing.T, artifacts ...apache.Artifact) string {
 	t.Helper()
-	return fetchPOM(t, "pom.xml", "", version)
+	classPath, err := apache.ClassPath(t.Context(), artifacts...)
+	require.NoError(t, err)
+	return classPath
 }
 
-// fetchPOM returns the class path of a POM's dependencies. Maven downloads the jars into
-// prefix+version in the user's cache directory unless there is a complete copy.
-func fetchPOM(t *testing.T, pom, prefix, version string) string {
-	t.Helper()
-	fetching.Lock()
-	defer fetching.Unlock()
-	dir := cacheDir(t, prefix+version)
-	lib, complete := filepath.Join(dir, "lib"), filepath.Join(dir, "complete")
-	if _, err := os.Stat(complete); err == nil {
-		return filepath.Join(lib, "*") // java expands it
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	start := time.Now()
-	out, err := output(t, 10*time.Minute, exec.Command("mvn", "-q", "-B", "-f", pom,
-		"dependency:copy-dependencies", "-DincludeScope=runtime",
-		"-Drocketmq.version="+version, "-DoutputDirectory="+lib))
-	if err != nil {
-		t.Fatalf("maven could not fetch Apache RocketMQ %s: %v\n%s", version, err, out)
-	}
-	writeFile(t, complete, "")
-	t.Logf("fetched Apache RocketMQ %s in %v", version, time.Since(start).Round(time.Second))
-	return filepath.Join(lib, "*")
-}
-
-// javaHome creates a directory for ROCKETMQ_HOME and the home directory of JVMs,
-// which read their configuration and write logs there.
+// javaHome creates a home directory for JVMs.
 func javaHome(t *testing.T, name string) string {
 	t.Helper()
 	dir := newDir(t, name)
-	if err := os.CopyFS(filepath.Join(dir, "conf"), os.DirFS("conf")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, apache.MakeHome(dir))
 	return dir
 }
 
 // toolFlags are flags for JVMs that run for a few seconds.
-var toolFlags = []string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
-
-func serverFlags(heap string) []string {
-	return []string{"-Xms" + heap, "-Xmx" + heap, "-XX:MaxDirectMemorySize=512m", "-XX:TieredStopAtLevel=1", // they run for a minute
-		"-Dtls.server.mode=disabled", // not used; generating keys takes half of the startup time
-		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED"}
-}
-
-// javaCommand returns the command for a JVM whose home is dir.
-func javaCommand(dir, classPath string, flags []string, main string, args ...string) *exec.Cmd {
-	all := append([]string{"-Duser.home=" + dir, "-cp", classPath,
-		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote", // shortens every start
-	}, flags...)
-	cmd := exec.Command("java", append(append(all, main), args...)...)
-	cmd.Dir = dir
-	for _, kv := range os.Environ() { // settings that would affect the tests
-		if !strings.HasPrefix(kv, "NAMESRV_ADDR=") && !strings.HasPrefix(kv, "JAVA_TOOL_OPTIONS=") {
-			cmd.Env = append(cmd.Env, kv)
-		}
-	}
-	cmd.Env = append(cmd.Env, "ROCKETMQ_HOME="+dir)
-	return cmd
-}
+var toolFlags = slices.Concat(apache.QuickStart(), []string{"-Xmx256m"})
 
 // javaClasses returns the class path with the Java programs of these tests and the
 // jars of an Apache version. The programs are compiled once per version.
@@ -91,18 +45,19 @@ func javaClasses(t *testing.T, version string) string {
 	t.Helper()
 	compiling.Lock()
 	defer compiling.Unlock()
-	jars, dir := fetchJars(t, version), filepath.Join(work, "classes-"+version)
+	tools := jars(t, apache.RocketMQ("tools", version))
+	dir := filepath.Join(work, "classes-"+version)
 	if _, err := os.Stat(dir); err != nil {
 		sources, err := filepath.Glob(filepath.Join("java", "*.java"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if out, err := output(t, patience, exec.Command("javac", append([]string{"-nowarn", "-cp", jars, "-d", dir}, sources...)...)); err != nil {
+		if out, err := output(t, patience, exec.Command("javac", append([]string{"-nowarn", "-cp", tools, "-d", dir}, sources...)...)); err != nil {
 			_ = os.RemoveAll(dir)
 			t.Fatalf("javac: %v\n%s", err, out)
 		}
 	}
-	return dir + string(os.PathListSeparator) + jars
+	return dir + string(os.PathListSeparator) + tools
 }
 
 // System properties of Java clients.
@@ -116,7 +71,7 @@ const (
 func roundTripJava(t *testing.T, version string, c *cluster, topic, group string, n int, properties ...string) string {
 	t.Helper()
 	dir := javaHome(t, "java-client-"+version)
-	out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), slices.Concat(toolFlags, properties),
+	out, err := output(t, patience, apache.Java(dir, javaClasses(t, version), slices.Concat(toolFlags, properties),
 		"RoundTrip", c.namesrv, topic, group, fmt.Sprint(n)))
 	return checkCounts(t, out, err, n)
 }

@@ -4,7 +4,6 @@ package interop
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -19,9 +18,8 @@ import (
 // TestLiteAdmin sets up lite topics with rmq at Apache's broker, first without its index.
 func TestLiteAdmin(t *testing.T) {
 	const version = "5.5.0"
-	dir, ns := javaHome(t, "lite-admin"), freePort(t)
-	c := &cluster{name: "apache " + version, apache: true, namesrv: fmt.Sprintf("127.0.0.1:%d", ns), broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
-	startNamesrv(t, version, dir, ns)
+	dir := javaHome(t, "lite-admin")
+	c := &cluster{name: "apache " + version, apache: true, namesrv: startNamesrv(t, version), broker: freeAddr(t)}
 	r := &rmqRunner{t: t, bin: goBuild(t, "..", "./cmd/rmq")}
 	r.env = []string{"PATH=" + os.Getenv("PATH"), "NAMESRV_ADDR=" + c.namesrv, "RMQ_CONFIG=" + filepath.Join(t.TempDir(), "none")}
 	start := func(store string, settings ...string) *server {

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,15 +21,31 @@ import (
 // versions of Apache RocketMQ, the newest first.
 var versions = []string{"5.5.0", "5.3.3", "4.9.7"}
 
+// versionsFor returns the versions at which a part of a test runs: one of the candidates, which the seed
+// chooses, or all of them with the flag -all.
+func versionsFor(t *testing.T, part string, candidates ...string) []string {
+	candidates = slices.DeleteFunc(slices.Clone(candidates), func(v string) bool { return !slices.Contains(versions, v) })
+	if *allCells || len(candidates) == 0 {
+		return candidates
+	}
+	test, _, _ := strings.Cut(t.Name(), "/")
+	return []string{oneOf(randomFor(t, test+"/"+part), candidates...)}
+}
+
+// runsAt reports whether version is among the results of versionsFor.
+func runsAt(t *testing.T, version, part string, candidates ...string) bool {
+	return slices.Contains(versionsFor(t, part, candidates...), version)
+}
+
 // work is the directory of this run, with binaries, configurations, logs and
 // stores.
 var work string
 
 func TestMain(m *testing.M) {
-	os.Exit(run(m))
+	os.Exit(runTests(m))
 }
 
-func run(m *testing.M) int {
+func runTests(m *testing.M) int {
 	if err := errors.Join(prerequisites(), diskSpace(os.TempDir())); err != nil {
 		fmt.Fprintln(os.Stderr, "interop:", err)
 		return 1

@@ -10,13 +10,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // TestSetupsOfTheManual runs the section "Test in any language" of docs/broker/GRPC.md as it is printed.
 func TestSetupsOfTheManual(t *testing.T) {
 	t.Run("Java", func(t *testing.T) {
 		file := manualBlock(t, "java", "Orders.java")
-		runSetup(t, javaCommand(filepath.Dir(file), grpcJars(t), toolFlags, file))
+		runSetup(t, apache.Java(filepath.Dir(file), grpcJars(t), toolFlags, file))
 	})
 	t.Run("Python", func(t *testing.T) {
 		runSetup(t, pythonCommand(t, manualBlock(t, "python", "orders.py")))

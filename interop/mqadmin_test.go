@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // mqadmin runs a command of Apache's administration tool. The tool always exits
@@ -22,7 +24,7 @@ func mqadmin(t *testing.T, version string, args ...string) string {
 // mqadminIn is like mqadmin with dir as the working directory.
 func mqadminIn(t *testing.T, dir, version string, args ...string) string {
 	t.Helper()
-	out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), append(slices.Clone(toolFlags), useFastPort), "Admin", args...))
+	out, err := output(t, patience, apache.Java(dir, javaClasses(t, version), append(slices.Clone(toolFlags), useFastPort), "Admin", args...))
 	out = quiet(out)
 	if err != nil || strings.Contains(out, "Exception") {
 		t.Log(out)

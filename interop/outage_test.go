@@ -15,7 +15,7 @@ import (
 // TestOutage has one of two brokers refuse consumers, hang and die under a Java consumer. rmq names that
 // each time, also on a machine that has never seen the cluster, and behind the proxy.
 func TestOutage(t *testing.T) {
-	for _, v := range versions {
+	for _, v := range versionsFor(t, "", versions...) {
 		t.Run(v, func(t *testing.T) { outage(t, &apacheSite{version: v}) })
 	}
 }
@@ -34,7 +34,7 @@ func outage(t *testing.T, s *apacheSite) {
 	colleague.see("doctor", "No problems in 2 servers")
 	proxied := ""
 	if s.version != "4.9.7" {
-		p := s.configureProxy(t, javaHome(t, "proxy"), clusterMode)
+		p := s.configureProxy(t)
 		p.start(t)
 		proxied = " -n " + p.remoting
 		r.see("topic export orders"+proxied+" | wc -l", `^ *4\n`)

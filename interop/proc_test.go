@@ -6,16 +6,18 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // patience is the limit for every wait. The machine may be slow, and only failing tests
@@ -148,46 +150,14 @@ func lastLine(text string) string {
 	return strings.TrimSpace(lines[len(lines)-1])
 }
 
-var ports struct {
-	sync.Mutex
-	next int
-}
-
-// freePort returns a port p such that p-2 to p+1 are free as well: a Java
-// broker also listens on p-2 and p+1. Ranges that were handed out do not
-// overlap. They lie below the ports that systems give to outgoing
-// connections, so that nobody takes one between this check and its use.
+// freePort returns a port that is reserved, with its neighbours, until the test ends.
 func freePort(t *testing.T) int {
 	t.Helper()
-	ports.Lock()
-	defer ports.Unlock()
-	if ports.next == 0 {
-		ports.next = 20_000 + os.Getpid()%1000*10
-	}
-	for range 1000 {
-		p := ports.next
-		if ports.next += 10; ports.next > 32_000 {
-			ports.next = 20_000
-		}
-		// A JVM needs seconds to bind its ports. This one keeps other test processes off the range.
-		claim, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", p+7))
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { _ = claim.Close() })
-		if free(p-2) && free(p-1) && free(p) && free(p+1) {
-			return p
-		}
-	}
-	t.Fatal("no free range of ports")
-	return 0
+	port, release, err := apache.ReservePort()
+	require.NoError(t, err)
+	t.Cleanup(release)
+	return port
 }
 
-func free(port int) bool {
-	l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
-	if err != nil {
-		return false
-	}
-	_ = l.Close()
-	return true
-}
+// freeAddr is like freePort, and returns an address.
+func freeAddr(t *testing.T) string { return fmt.Sprint("127.0.0.1:", freePort(t)) }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -48,7 +49,7 @@ func sendJava(t *testing.T, version string, c *cluster, topic string) []record {
 	t.Helper()
 	dir := javaHome(t, "send-"+version)
 	file := filepath.Join(dir, "sent")
-	out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), toolFlags, "Send", c.namesrv, topic, file))
+	out, err := output(t, patience, apache.Java(dir, javaClasses(t, version), toolFlags, "Send", c.namesrv, topic, file))
 	if err != nil {
 		t.Fatalf("Send: %v\n%s", err, quiet(out))
 	}

@@ -54,10 +54,9 @@ func (b *replicated) killedWhileCreating(t *testing.T) {
 // a pair are killed and started again while messages are sent, and then their logs must be equal.
 // At last Apache's master is killed for good, and our slave takes its place.
 func TestReplication(t *testing.T) {
-	for _, v := range diskVersions() {
+	for _, v := range diskVersions(t) {
 		t.Run(v, func(t *testing.T) {
-			ns := freePort(t)
-			startNamesrv(t, v, javaHome(t, "replication-namesrv"), ns)
+			namesrv := startNamesrv(t, v)
 			t.Run("pairs", func(t *testing.T) {
 				for _, oursLeads := range []bool{true, false} {
 					from, to := "ours", "apache "+v
@@ -65,7 +64,7 @@ func TestReplication(t *testing.T) {
 						from, to = to, from
 					}
 					beside(t, from+" to "+to, true, func(t *testing.T) {
-						line := replicate(t, v, fmt.Sprintf("127.0.0.1:%d", ns), oursLeads)
+						line := replicate(t, v, namesrv, oursLeads)
 						if !t.Failed() {
 							pairing("replication "+from, to, "%s", line)
 						}

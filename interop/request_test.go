@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -80,7 +81,7 @@ func requestsGo(t *testing.T, c *cluster) {
 func respondJava(t *testing.T, version string, c *cluster, topic string) *server {
 	t.Helper()
 	dir := javaHome(t, "respond-"+version)
-	s, _ := startServer(t, "respond-"+version, "ready", javaCommand(dir, javaClasses(t, version), toolFlags,
+	s, _ := startServer(t, "respond-"+version, "ready", apache.Java(dir, javaClasses(t, version), toolFlags,
 		"Respond", c.namesrv, topic, "respond_"+topic))
 	return s
 }
@@ -106,7 +107,7 @@ func askJava(t *testing.T, version string, c *cluster, topic string, empty int) 
 		how = "callback" // its waiting form takes the end of the sending for the answer
 	}
 	dir := javaHome(t, "ask-"+version)
-	out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), toolFlags,
+	out, err := output(t, patience, apache.Java(dir, javaClasses(t, version), toolFlags,
 		"Ask", c.namesrv, topic, strconv.Itoa(asked), strconv.Itoa(empty), how))
 	want := fmt.Sprintf("asked %[1]d answered %[1]d altered 0", 2*asked+empty)
 	if err != nil || !strings.Contains(out, want+"\n") { // 4.9.7 logs after it

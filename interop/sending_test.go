@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -393,7 +394,7 @@ func receiveJava(t *testing.T, version string, c *cluster, group string, n int, 
 	t.Helper()
 	dir := javaHome(t, "receive-"+version)
 	file := filepath.Join(dir, "received")
-	out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), toolFlags,
+	out, err := output(t, patience, apache.Java(dir, javaClasses(t, version), toolFlags,
 		"Receive", append([]string{c.namesrv, group, file, strconv.Itoa(n)}, topics...)...))
 	if err != nil {
 		t.Fatalf("Receive: %v\n%s", err, quiet(out))

@@ -18,6 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -56,7 +57,7 @@ func newRmq(t *testing.T, c *cluster) *rmqRunner {
 
 // startWork runs members as java/Work.java describes them.
 func startWork(t *testing.T, version string, c *cluster, members ...string) *server {
-	s, _ := startServer(t, "work", "ready", javaCommand(javaHome(t, "work-"+version), javaClasses(t, version), toolFlags,
+	s, _ := startServer(t, "work", "ready", apache.Java(javaHome(t, "work-"+version), javaClasses(t, version), toolFlags,
 		"Work", append([]string{c.namesrv}, members...)...))
 	s.killAtEnd(t)
 	return s

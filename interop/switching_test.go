@@ -3,7 +3,6 @@
 package interop
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -19,9 +18,8 @@ func TestSwitching(t *testing.T) {
 		t.Skip("INTEROP_VERSIONS lacks " + switchingVersion)
 	}
 	binaries := buildSwitching(t, onRelease, onModule)
-	port := freePort(t)
-	startNamesrv(t, switchingVersion, javaHome(t, "switching"), port)
-	site := &apacheSite{version: switchingVersion, namesrv: fmt.Sprint("127.0.0.1:", port)}
+	site := &apacheSite{version: switchingVersion}
+	site.startNamesrv(t)
 	levels := "messageDelayLevel=" + strings.Repeat("1s ", 17) + "2h"
 	a, startA := site.broker(t, "broker-a", levels)
 	b, startB := site.broker(t, "broker-b", levels)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -28,7 +29,7 @@ func timersJava(t *testing.T, version string, c *cluster) {
 	c.makeTopic(t, topic)
 	dir := javaHome(t, "timers-"+version)
 	file := filepath.Join(dir, "sent")
-	out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), toolFlags, "Timers", c.namesrv, topic, file, "20"))
+	out, err := output(t, patience, apache.Java(dir, javaClasses(t, version), toolFlags, "Timers", c.namesrv, topic, file, "20"))
 	if err != nil {
 		t.Fatalf("Timers: %v\n%s", err, quiet(out))
 	}
@@ -99,8 +100,7 @@ func TestDiskTimers(t *testing.T) {
 	if !slices.Contains(versions, timerVersion) {
 		t.Skip(timerVersion + " is not among the versions")
 	}
-	ns := freePort(t)
-	startNamesrv(t, timerVersion, javaHome(t, "disk-timers-namesrv"), ns)
+	namesrv := startNamesrv(t, timerVersion)
 	ours := func(d *disk) *server { return d.ours(t) }
 	apache := func(d *disk) *server { return d.apache(t, timerVersion) }
 	for _, x := range []struct {
@@ -111,8 +111,9 @@ func TestDiskTimers(t *testing.T) {
 			t.Run(x.from+" "+end+" to "+x.to, func(t *testing.T) {
 				t.Parallel()
 				topic := fmt.Sprintf("DiskTimers_%.4s_%s", x.from, end)
-				c := &cluster{name: topic, alias: "broker-" + topic, namesrv: fmt.Sprintf("127.0.0.1:%d", ns), broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
+				c := &cluster{name: topic, alias: "broker-" + topic, namesrv: namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
 				d := newDisk(t, c, topic)
+				d.more = []string{"timerFlushIntervalMs=1000"} // Apache's default
 				b := x.take(d)
 				c.makeTopic(t, topic)
 				sent := timersTo(t, c, topic, 9*time.Second)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // dashboardVersion is the version of Apache's client in the RocketMQ dashboard.
@@ -20,8 +22,8 @@ const dashboardVersion = "5.3.3"
 // TestTools runs every command of mqadmin, and the calls of the dashboard. They change the whole
 // broker, so each gets its own.
 func TestTools(t *testing.T) {
-	for _, v := range []string{"5.3.3", "4.9.7"} {
-		beside(t, "mqadmin "+v, slices.Contains(versions, v), func(t *testing.T) { everyCommand(t, v, startOurs(t)) })
+	for _, v := range versionsFor(t, "", before55...) {
+		beside(t, "mqadmin "+v, true, func(t *testing.T) { everyCommand(t, v, startOurs(t)) })
 	}
 	beside(t, "dashboard", slices.Contains(versions, dashboardVersion), func(t *testing.T) { dashboard(t, startOurs(t)) })
 }
@@ -39,7 +41,7 @@ func dashboard(t *testing.T, c *cluster) {
 func runTool(t *testing.T, dir, version string, c *cluster, main string, args ...string) string {
 	t.Helper()
 	flags := append(slices.Clone(toolFlags), useFastPort, "-Drocketmq.namesrv.addr="+c.namesrv, "-Djava.io.tmpdir="+dir, "-Duser.language=en")
-	out, err := output(t, 2*patience, javaCommand(dir, javaClasses(t, version), flags, main, append([]string{c.broker}, args...)...))
+	out, err := output(t, 2*patience, apache.Java(dir, javaClasses(t, version), flags, main, append([]string{c.broker}, args...)...))
 	out = quiet(out)
 	require.NoError(t, err, out)
 	return out

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -22,7 +23,11 @@ const transacted = 10
 
 // soonChecked are settings that make brokers check transactions soon, but not
 // before a slow client knows that it has sent the message.
-var soonChecked = []string{"transactionTimeOut=3000", "transactionCheckInterval=1000", "transactionOpBatchInterval=200"}
+var soonChecked = []string{"transactionTimeOut=3000", "transactionCheckInterval=1000"}
+
+// soonDecided makes Apache's brokers write the outcome of each transaction at once. The size triggers that,
+// because the thread spins once its interval has passed.
+var soonDecided = []string{"transactionOpBatchInterval=3600000", "transactionOpMsgMaxSize=1"}
 
 // kinds lists the kinds of transactions, and whether their messages are delivered.
 var kinds = []struct {
@@ -38,7 +43,7 @@ func transactions(t *testing.T, version string, c *cluster) {
 		topic := "TxnJava_" + name
 		c.makeTopic(t, topic)
 		dir := javaHome(t, "transact-"+version)
-		out, err := output(t, patience, javaCommand(dir, javaClasses(t, version), toolFlags,
+		out, err := output(t, patience, apache.Java(dir, javaClasses(t, version), toolFlags,
 			"Transact", c.namesrv, topic, "transact_"+topic, fmt.Sprint(transacted)))
 		want := fmt.Sprintf("sent %d checked %d altered 0", 4*transacted, 2*transacted)
 		if err != nil || !strings.Contains(out, want+"\n") { // 4.9.7 logs after it

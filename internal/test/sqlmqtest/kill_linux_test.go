@@ -19,6 +19,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/sqlserver"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 	"github.com/gorocketmq/rocketmq/txn"
@@ -27,7 +28,6 @@ import (
 var (
 	killOrders = flag.Int("orders", 600, "TestKill: the least number of orders in each run")
 	killRounds = flag.Int("kills", 1, "TestKill: how often each kind of process is killed in a run")
-	killSeed   = flag.Uint64("seed", 1, "TestKill: the seed of the victims and the moments")
 	killApache = flag.String("apache", "", "TestKill: also run at this version of Apache's broker")
 )
 
@@ -58,7 +58,7 @@ func TestKill(t *testing.T) {
 	}
 	at("rmqbroker", buildBroker, startOurs)
 	if *killApache != "" {
-		at("apache", func(t *testing.T) string { return fetchApache(t, *killApache) }, startApache)
+		at("apache", func(*testing.T) string { return *killApache }, startApache)
 	}
 }
 
@@ -89,8 +89,8 @@ func newKillRun(t *testing.T, tg target) *killRun {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute+time.Duration(*killOrders)*200*time.Millisecond)
 	t.Cleanup(cancel)
 	r := &killRun{
-		env: &env{target: tg, t: t, ctx: ctx}, dir: t.ArtifactDir(), namesrv: fmt.Sprint("127.0.0.1:", freePort()),
-		random: rand.New(rand.NewPCG(*killSeed, uint64(tg.dialect))), services: map[string][]*process{},
+		env: &env{target: tg, t: t, ctx: ctx}, dir: t.ArtifactDir(), namesrv: freeAddr(t),
+		random: rand.New(rand.NewPCG(seed.Get(t), uint64(tg.dialect))), services: map[string][]*process{},
 		kills: map[string]int{}, underLoad: map[string]int{},
 	}
 	r.dsn = "file:" + filepath.Join(r.dir, "db") + "?_pragma=busy_timeout(60000)&_pragma=journal_mode(WAL)&_pragma=synchronous(NORMAL)&_txlock=immediate"
@@ -145,7 +145,7 @@ func (r *killRun) run() {
 	}
 	r.drain()
 
-	summary := fmt.Sprintf("seed %d, %.0f s: %d orders, %d rolled back, %d effects, %d markers; kills (under load):", *killSeed, time.Since(began).Seconds(),
+	summary := fmt.Sprintf("seed %d, %.0f s: %d orders, %d rolled back, %d effects, %d markers; kills (under load):", seed.Get(t), time.Since(began).Seconds(),
 		r.count("orders"), r.count("orders WHERE events = 0"), r.count("applied"), r.count("rocketmq_outcomes WHERE committed = 0"))
 	for _, kind := range kinds {
 		summary += fmt.Sprintf(" %s %d (%d)", kind, r.kills[kind], r.underLoad[kind])

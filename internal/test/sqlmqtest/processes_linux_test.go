@@ -3,20 +3,16 @@ package sqlmqtest
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/gorocketmq/rocketmq/admin"
-	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 const repository = "../../.."
@@ -91,26 +87,12 @@ func (p *process) kill() {
 	<-p.ended
 }
 
-var usedPorts sync.Map
-
-// freePort returns a port with free neighbours, which brokers use, too. It is below those of
-// outgoing connections, so that none takes it while its server is down.
-func freePort() int {
-next:
-	for {
-		port := 12000 + 4*rand.N(4000)
-		if _, used := usedPorts.LoadOrStore(port, true); used {
-			continue
-		}
-		for p := port - 2; p <= port+1; p++ {
-			l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", p))
-			if err != nil {
-				continue next
-			}
-			l.Close()
-		}
-		return port
-	}
+// freeAddr returns an address that is reserved for a broker or name server until the test ends.
+func freeAddr(t *testing.T) string {
+	port, release, err := apache.ReservePort()
+	require.NoError(t, err)
+	t.Cleanup(release)
+	return fmt.Sprint("127.0.0.1:", port)
 }
 
 // broker is a broker process. rmqbroker has its name server inside, so that is killed with it.
@@ -119,17 +101,13 @@ type broker struct {
 	namesrv, addr, ready string
 }
 
-// brokerConf writes the configuration that both kinds of brokers read.
-func brokerConf(t *testing.T, dir string, port int, more ...string) string {
-	name := filepath.Join(dir, "broker.conf")
-	require.NoError(t, os.WriteFile(name, []byte(strings.Join(append(more,
-		"brokerName=killed", "brokerIP1=127.0.0.1", "bindAddress=127.0.0.1", fmt.Sprint("listenPort=", port), fmt.Sprint("haListenPort=", port+1),
-		"storePathRootDir="+filepath.Join(dir, "store"), "mappedFileSizeCommitLog=67108864", "diskMaxUsedSpaceRatio=95", "cleanFileForciblyEnable=false",
-		"flushDiskType=SYNC_FLUSH", "messageDelayLevel="+strings.TrimSpace(strings.Repeat("1s ", 18)),
+// brokerConfig returns the configuration of both kinds of brokers.
+func brokerConfig(t *testing.T, dir string) apache.Broker {
+	return apache.Broker{Name: "killed", Addr: freeAddr(t), Store: filepath.Join(dir, "store"), Settings: []string{
+		"mappedFileSizeCommitLog=67108864", "flushDiskType=SYNC_FLUSH", "messageDelayLevel=" + strings.TrimSpace(strings.Repeat("1s ", 18)),
 		// A broker that gives a transaction up loses its message, so it may ask for as long as a run takes.
 		"transactionTimeOut=500", "transactionCheckInterval=300", "transactionCheckMax=100000",
-	), "\n")+"\n"), 0o600))
-	return name
+	}}
 }
 
 // buildBroker returns the program rmqbroker.
@@ -141,53 +119,32 @@ func buildBroker(t *testing.T) string {
 }
 
 func startOurs(e *env, program, dir, namesrv string) *broker {
-	port := freePort()
-	p := startProcess(e, dir, "broker", nil, program, "-namesrv-listen", namesrv, "-c", brokerConf(e.t, dir, port))
-	return &broker{p, namesrv, fmt.Sprint("127.0.0.1:", port), "rmqbroker ready"}
+	config := brokerConfig(e.t, dir)
+	lines, err := config.Config()
+	require.NoError(e.t, err)
+	file := filepath.Join(dir, "broker.conf")
+	require.NoError(e.t, os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600))
+	p := startProcess(e, dir, "broker", nil, program, "-namesrv-listen", namesrv, "-c", file)
+	return &broker{p, namesrv, config.Addr, "rmqbroker ready"}
 }
 
-// fetchApache returns the class path of a version. It shares its cache with the interoperability suite.
-func fetchApache(t *testing.T, version string) string {
-	cache, err := os.UserCacheDir()
-	require.NoError(t, err)
-	dir := filepath.Join(cache, "gorocketmq-interop", version)
-	lib, complete := filepath.Join(dir, "lib"), filepath.Join(dir, "complete")
-	if _, err := os.Stat(complete); err != nil {
-		out, err := exec.Command("mvn", "-q", "-B", "-f", repository+"/interop/pom.xml", "dependency:copy-dependencies",
-			"-DincludeScope=runtime", "-Drocketmq.version="+version, "-DoutputDirectory="+lib).CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		require.NoError(t, os.WriteFile(complete, nil, 0o600))
-	}
-	return filepath.Join(lib, "*")
-}
+func startApache(e *env, release, dir, namesrv string) *broker {
+	launcher := apache.Launcher{Release: release, Home: dir}
+	server, err := launcher.NameServer(e.ctx, namesrv)
+	require.NoError(e.t, err)
+	startProcess(e, dir, "namesrv", server.Cmd.Env, server.Cmd.Args...).await(server.Ready)
 
-func startApache(e *env, jars, dir, namesrv string) *broker {
-	java := func(name, main, conf string) *process {
-		return startProcess(e, dir, name, []string{"ROCKETMQ_HOME=" + dir}, "java", "-Duser.home="+dir, "-cp", jars, "-Xmx512m",
-			"-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Dtls.server.mode=disabled", "--add-opens=java.base/java.nio=ALL-UNNAMED",
-			"--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED", "org.apache.rocketmq."+main, "-c", conf)
-	}
-	require.NoError(e.t, os.CopyFS(filepath.Join(dir, "conf"), os.DirFS(repository+"/interop/conf")))
-	conf, port := filepath.Join(dir, "namesrv.conf"), freePort()
-	require.NoError(e.t, os.WriteFile(conf, []byte(strings.Replace(namesrv, "127.0.0.1:", "bindAddress=127.0.0.1\nlistenPort=", 1)), 0o600))
-	java("namesrv", "namesrv.NamesrvStartup", conf).await("boot success")
-	p := java("broker", "broker.BrokerStartup", brokerConf(e.t, dir, port, "namesrvAddr="+namesrv, "brokerIP2=127.0.0.1",
-		"waitTimeMillsInSendQueue=10000", "timerWheelEnable=false"))
-	return &broker{p, namesrv, fmt.Sprint("127.0.0.1:", port), "boot success"}
+	config := brokerConfig(e.t, dir)
+	config.NameServer = namesrv
+	config.Settings = append(config.Settings, "waitTimeMillsInSendQueue=10000", "timerWheelEnable=false")
+	server, err = launcher.Broker(e.ctx, config)
+	require.NoError(e.t, err)
+	p := startProcess(e, dir, "broker", server.Cmd.Env, server.Cmd.Args...)
+	return &broker{p, namesrv, config.Addr, server.Ready}
 }
 
 // awaitRegistered waits until the broker has started and the name server lists it.
 func (b *broker) awaitRegistered() {
 	b.await(b.ready)
-	a := admin.New(b.e.client)
-	b.e.poll("the broker is registered", func() bool {
-		// Not Cluster: Apache's broker on a busy machine takes too long to report its status.
-		res, err := a.Do(b.e.ctx, b.namesrv, admin.Request{Code: wire.ReqGetBrokerClusterInfo})
-		if err == nil && bytes.Contains(res.Body, []byte(b.addr)) {
-			return true
-		}
-		// Apache 5.3 may not register until 10 s after its start, unless its permission is set.
-		_, _ = a.Do(b.e.ctx, b.addr, admin.Request{Code: wire.ReqUpdateBrokerConfig, Body: []byte("brokerPermission=6")})
-		return false
-	})
+	require.NoError(b.e.t, apache.AwaitBroker(b.e.ctx, b.namesrv, b.addr))
 }
