@@ -34,7 +34,7 @@ var grpcJava = grpcLanguage{name: "Java", version: apache.GRPCClientVersion, com
 	dir, jars := newDir(t, "grpc-java"), grpcJars(t)
 	out, err := output(t, patience, exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", dir, "grpc/java/Driver.java"))
 	require.NoError(t, err, out)
-	return apache.Java(dir, dir+string(os.PathListSeparator)+jars, toolFlags, "Driver")
+	return apache.Java(dir, jars+string(os.PathListSeparator)+dir, toolFlags, "Driver")
 }}
 
 func grpcJars(t *testing.T) string { return jars(t, apache.GRPCClient()...) }

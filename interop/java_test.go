@@ -37,7 +37,7 @@ func javaHome(t *testing.T, name string) string {
 }
 
 // toolFlags are flags for JVMs that run for a few seconds.
-var toolFlags = slices.Concat(apache.QuickStart(), []string{"-Xmx256m"})
+var toolFlags = []string{"-Xmx256m"}
 
 // javaClasses returns the class path with the Java programs of these tests and the
 // jars of an Apache version. The programs are compiled once per version.
@@ -52,12 +52,12 @@ func javaClasses(t *testing.T, version string) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if out, err := output(t, patience, exec.Command("javac", append([]string{"-nowarn", "-cp", tools, "-d", dir}, sources...)...)); err != nil {
+		if out, err := output(t, patience, exec.Command("javac", append([]string{"-J-XX:TieredStopAtLevel=1", "-proc:none", "-nowarn", "-cp", tools, "-d", dir}, sources...)...)); err != nil {
 			_ = os.RemoveAll(dir)
 			t.Fatalf("javac: %v\n%s", err, out)
 		}
 	}
-	return dir + string(os.PathListSeparator) + tools
+	return tools + string(os.PathListSeparator) + dir
 }
 
 // System properties of Java clients.

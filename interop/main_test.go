@@ -21,15 +21,19 @@ import (
 // versions of Apache RocketMQ, the newest first.
 var versions = []string{"5.5.0", "5.3.3", "4.9.7"}
 
-// versionsFor returns the versions at which a part of a test runs: one of the candidates, which the seed
-// chooses, or all of them with the flag -all.
+// versionsFor returns the versions at which a part of a test runs; see oneOrAll.
 func versionsFor(t *testing.T, part string, candidates ...string) []string {
 	candidates = slices.DeleteFunc(slices.Clone(candidates), func(v string) bool { return !slices.Contains(versions, v) })
-	if *allCells || len(candidates) == 0 {
-		return candidates
+	return oneOrAll(t, part, candidates...)
+}
+
+// oneOrAll returns one of some values, which the seed chooses, or all of them with the flag -all.
+func oneOrAll[T any](t *testing.T, part string, values ...T) []T {
+	if *allCells || len(values) == 0 {
+		return values
 	}
 	test, _, _ := strings.Cut(t.Name(), "/")
-	return []string{oneOf(randomFor(t, test+"/"+part), candidates...)}
+	return []T{oneOf(randomFor(t, test+"/"+part), values...)}
 }
 
 // runsAt reports whether version is among the results of versionsFor.
@@ -149,7 +153,7 @@ func goBuild(t *testing.T, dir, pkg string) string {
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}
-	cmd := exec.Command("go", "build", "-o", bin, pkg)
+	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", bin, pkg) // without symbols, linking takes half as long
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go build %s: %v\n%s", pkg, err, out)

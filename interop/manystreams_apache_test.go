@@ -35,7 +35,7 @@ func TestLiteTopicsAtApache(t *testing.T) {
 		meanwhile()
 		startA()
 	}
-	for _, d := range []*deployment{direct, direct.through("gRPC", grpcPort, p.grpc)} {
+	for _, d := range oneOrAll(t, "", direct, direct.through("gRPC", grpcPort, p.grpc)) {
 		t.Run("stray dead letter "+d.column, func(t *testing.T) { newTrial(t, d).passesStray() })
 		t.Run("many names "+d.column, func(t *testing.T) {
 			x := newTrial(t, d)

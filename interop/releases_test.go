@@ -50,8 +50,8 @@ func tour(t *testing.T, d *deployment, broker *cluster) {
 			keyed(ms, 4)
 			receive = x.receiveInOrder
 		}
+		in := receive(topic) // up to 5.1.3, a new group that pops starts at the last message
 		x.send(x.producer(), ms...)
-		in := receive(topic)
 		in.expect(ms...)
 		in.requireWhole(ms)
 		in.requireOnce()

@@ -184,26 +184,29 @@ func (l Launcher) java(ctx context.Context, program Artifact, heap, main string,
 		"-Xms" + heap, "-Xmx" + heap, "-XX:MaxDirectMemorySize=1g",
 		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED",
 	}
+	main = "org.apache.rocketmq." + main
 	if l.Benchmark {
-		flags = append(flags, "-XX:+UseG1GC")
-	} else {
-		flags = append(flags, QuickStart()...)
-		flags = append(flags, "-Dtls.server.mode=disabled") // generating keys takes half of the start
+		return command(l.Home, classPath, append(flags, "-XX:+UseG1GC"), main, args), nil
 	}
-	return Java(l.Home, classPath, flags, "org.apache.rocketmq."+main, args...), nil
+	flags = append(flags, "-Dtls.server.mode=disabled") // generating keys takes half of the start
+	return Java(l.Home, classPath, flags, main, args...), nil
 }
 
-// QuickStart returns the flags for a JVM that runs for minutes at most.
-func QuickStart() []string {
+// quickStart returns the flags for a JVM that runs for minutes at most.
+func quickStart() []string {
 	return []string{
 		"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
 		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
 	}
 }
 
-// Java returns the command for a JVM that reads its configuration from home and writes its logs there;
-// see [MakeHome].
+// Java returns the command for a JVM that starts quickly. It reads its configuration from home and writes its
+// logs there; see [MakeHome].
 func Java(home, classPath string, flags []string, main string, args ...string) *exec.Cmd {
+	return command(home, classPath, slices.Concat(quickStart(), classDataFlags(classPath), flags), main, args)
+}
+
+func command(home, classPath string, flags []string, main string, args []string) *exec.Cmd {
 	all := slices.Concat([]string{"-Duser.home=" + home, "-cp", classPath}, flags, []string{main}, args)
 	cmd := exec.Command("java", all...)
 	cmd.Dir = home

@@ -145,7 +145,7 @@ func (r *killRun) run() {
 	}
 	r.drain()
 
-	summary := fmt.Sprintf("seed %d, %.0f s: %d orders, %d rolled back, %d effects, %d markers; kills (under load):", seed.Get(t), time.Since(began).Seconds(),
+	summary := fmt.Sprintf("seed %d, %.0f s: %d orders, %d rolled back, %d effects, %d markers; kills (under load):", seed.Get(r.t), time.Since(began).Seconds(),
 		r.count("orders"), r.count("orders WHERE events = 0"), r.count("applied"), r.count("rocketmq_outcomes WHERE committed = 0"))
 	for _, kind := range kinds {
 		summary += fmt.Sprintf(" %s %d (%d)", kind, r.kills[kind], r.underLoad[kind])
