@@ -89,9 +89,10 @@ func (s *Streams) Follow(ctx context.Context, names ...string) error {
 
 // FollowFrom is like [Streams.Follow], but first moves the whole group in each name, also in one that is followed already:
 // to [rocketmq.Earliest], to the end with [rocketmq.Latest], or to [rocketmq.AtOffset]. To resume after a message, pass its
-// Offset plus one. Brokers then do not wait for the previous owner, whose last call may still be running. A broker
-// that is down keeps its position. After an error of its arguments or a quota nothing has changed. After others the group may have moved, and the names are
-// not followed, as with Follow.
+// Offset plus one. Brokers then do not wait for the previous owner, whose last call may still be running. Another member
+// that follows the name during the move can get the message after the position first. A broker that is down keeps its
+// position. After an error of its arguments or a quota nothing has changed. After others the names are not followed,
+// as with Follow, and the group may have moved, even to one message after the position. So repeat FollowFrom, not Follow.
 //
 // The error is [rocketmq.ErrOffset] for an offset beyond the end, for example after the name has expired, and for a name
 // that has moved between brokers. Over gRPC that cannot be checked, and a shorter name goes on at its end, with a warning.

@@ -82,21 +82,25 @@ func (l *ledger) log(format string, args ...any) {
 	l.trace = append(l.trace, line)
 }
 
-// logger returns a logger that adds the warnings of a client to the trace, apart from those about
-// handlers, which fail on purpose.
-func (l *ledger) logger(client string) rocketmq.Option {
-	return rocketmq.WithLogger(slog.New(slog.NewTextHandler(traceWriter{l, client}, &slog.HandlerOptions{Level: slog.LevelWarn})))
+// logger returns a logger that adds the warnings of a client to the trace, apart from those that
+// planned failures cause again and again.
+func (l *ledger) logger(group, client string) rocketmq.Option {
+	return rocketmq.WithLogger(slog.New(slog.NewTextHandler(traceWriter{l, group, client}, &slog.HandlerOptions{Level: slog.LevelWarn})))
 }
 
 type traceWriter struct {
 	ledger *ledger
+	group  string
 	client string
 }
 
-var plannedWarning = regexp.MustCompile(`^"(message failed|handler panicked|repeated log lines)`)
+var plannedWarning = regexp.MustCompile(`^"(message failed|handler panicked|repeated log lines|heartbeats failed|no name server responded|rebalance incomplete)`)
 
 func (w traceWriter) Write(line []byte) (int, error) {
 	_, text, _ := strings.Cut(strings.TrimSpace(string(line)), " msg=")
+	if strings.Contains(text, "after an outage, going back") { // which can be long after the outage
+		w.ledger.excuse(w.group, repeats|overlaps|moving, 5*time.Second)
+	}
 	if !plannedWarning.MatchString(text) {
 		w.ledger.log("    %s: %s", w.client, text)
 	}
@@ -177,6 +181,7 @@ type effect uint8
 const (
 	repeats      effect = 1 << iota // messages may be handled again
 	overlaps                        // two members may work in one lane
+	moving                          // FollowFrom is at work, so another member may get the second message of a name first
 	cut                             // a member has no network
 	lostResponse                    // of a request that was carried out
 	delay                           // of requests or responses
@@ -221,7 +226,7 @@ func (l *ledger) active(effects effect) bool {
 func (l *ledger) disturbedSince(group string, from time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.disturbedLocked(group, cut|lostResponse|recovery, from, time.Now())
+	return l.disturbedLocked(group, cut|lostResponse|delay|recovery, from, time.Now())
 }
 
 func (l *ledger) disturbedLocked(group string, effects effect, from, to time.Time) bool {

@@ -157,7 +157,7 @@ func (l *ledger) judgeHandledOrder(group string, byKey bool, stored []storedMess
 		}
 		done[e.place] = true
 		before, ok := previous[e.place]
-		if !ok {
+		if !ok || l.disturbedLocked(group, moving, e.began.Add(-longestDelay), e.began) {
 			continue
 		}
 		compared++

@@ -144,6 +144,11 @@ func (s script) play(t *testing.T) map[check]int {
 		}
 		step.action.do(m, step)
 		time.Sleep(step.wait)
+		for _, g := range m.groups {
+			if g.names != nil && step.wait > 0 {
+				g.requireWantedNames()
+			}
+		}
 	}
 	m.judge()
 	return m.compared
@@ -218,13 +223,12 @@ func (m *model) awaitCatchUp() (stored []storedMessage) {
 
 // judgeGoroutines compares the oldest member of each group with a new one in its place.
 func (m *model) judgeGoroutines() {
-	const idle = 10 * time.Second // in which a member takes over from the others
 	var old []string
 	var counts []int
 	for _, g := range m.groups {
 		g.shrinkTo(1)
 	}
-	time.Sleep(idle)
+	time.Sleep(35 * time.Second) // in which a member takes over from the others, and closes its spare connections
 	for _, g := range m.groups {
 		count, stacks := g.members[0].goroutines()
 		counts = append(counts, count)
@@ -232,13 +236,13 @@ func (m *model) judgeGoroutines() {
 		g.shrinkTo(0)
 		g.prepareToCatchUp()
 	}
-	time.Sleep(idle)
+	time.Sleep(10 * time.Second)
 	for i, g := range m.groups {
 		count, _ := g.members[0].goroutines()
 		m.compared[checkGoroutines] += count
 		slack := 5 // such as for a further connection
-		if g.pops() || m.d.proxied {
-			slack += m.queues * len(m.d.cluster.Brokers()) // a member that has been busy keeps polls and connections
+		if g.pops() {
+			slack += m.queues * len(m.d.cluster.Brokers()) // a member that has been busy keeps a poll for each queue
 		}
 		assert.LessOrEqual(m, counts[i], count+slack, "%s; those of the old member of %s:\n%s", checkGoroutines, g.name, old[i])
 	}

@@ -103,7 +103,7 @@ func (m *model) senderFor(way *path) *pathSender {
 	if m.senders[way] == nil {
 		m.path = way
 		options := []producer.Option{producer.WithTimeout(3 * time.Second), producer.WithAttemptTimeout(time.Second)}
-		m.senders[way] = m.sender(senderOptions{topic: modelTopic, producer: options, client: []rocketmq.Option{m.ledger.logger(way.name)}})
+		m.senders[way] = m.sender(senderOptions{topic: modelTopic, producer: options, client: []rocketmq.Option{m.ledger.logger(allGroups, way.name)}})
 	}
 	return m.senders[way]
 }

@@ -142,6 +142,9 @@ func (m *model) delayClaims(s step) {
 	r := s.random()
 	ops := oneOf(r, []testbroker.Op{claimNames}, []testbroker.Op{nameLost}, []testbroker.Op{claimNames, nameLost})
 	by, lasts := drawDelay(r)
+	if m.d.proxied && slices.Contains(ops, nameLost) {
+		by = min(by, 40*time.Millisecond) // over gRPC, members believe any notification that comes later; see package lite
+	}
 	m.ledger.log("delay %v by %v for %v", ops, by, lasts)
 	m.ledger.excuse(allGroups, repeats|delay, lasts+by)
 	m.someOf(r, ops, lasts, func(rule *testbroker.Rule) *testbroker.Handle { return rule.Delay(by) })

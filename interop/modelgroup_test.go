@@ -94,7 +94,7 @@ func (g *modelGroup) startMember() {
 	m := &modelMember{group: g, number: g.joined, link: g.link(), joined: time.Now(), ready: make(chan struct{}), ended: make(chan struct{})}
 	g.ledger.log("%s joins", m)
 	g.excuseHandover()
-	options := memberOptions{topic: modelTopic, from: g.plan.from, client: append(m.link.options(), g.ledger.logger(m.String())), persistent: true}
+	options := memberOptions{topic: modelTopic, from: g.plan.from, client: append(m.link.options(), g.ledger.logger(g.name, m.String())), persistent: true}
 	switch g.path {
 	case asPop, asInOrder:
 		options.invisible = 20 * time.Second

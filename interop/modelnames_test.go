@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -24,7 +25,8 @@ type nameLedger struct {
 	mu          sync.Mutex
 	wanted      map[string]bool
 	doubtsUntil map[string]time.Time
-	follows     int // calls that have not returned
+	follows     int      // calls that have not returned
+	unmoved     []string // the names of calls of FollowFrom that have failed
 }
 
 func newNameLedger() *nameLedger {
@@ -66,6 +68,13 @@ func (l *nameLedger) claim(names []string) (done func(error)) {
 	}
 }
 
+// noteFailedMove records names whose group may be past the first message until FollowFrom is repeated.
+func (l *nameLedger) noteFailedMove(names []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unmoved = append(l.unmoved, names...)
+}
+
 func (m *modelMember) streams() *consumer.Streams { return m.runner.(*following).Streams }
 
 func someNames(r *rand.Rand) []string {
@@ -95,11 +104,15 @@ func (m *modelMember) follow(names []string, from rocketmq.Position) {
 		began := time.Now()
 		err := m.streams().FollowFrom(g.ctx, from, names...)
 		if from == rocketmq.Earliest() { // brokers then do not wait for the previous owner
-			g.ledger.excuseSince(g.name, repeats|overlaps, began)
+			g.ledger.excuseSince(g.name, repeats|overlaps|moving, began)
 		}
 		if err != nil {
 			g.ledger.log("%s could not follow %v: %v", m, names, err)
 			assert.True(g, errors.Is(err, rocketmq.ErrClosed) || g.ledger.disturbedSince(g.name, m.joined), "Follow: %v", err)
+		}
+		if err != nil && from == rocketmq.Earliest() {
+			g.ledger.excuse(g.name, moving, 24*time.Hour)
+			g.names.noteFailedMove(names)
 		}
 		done(err)
 	})
@@ -128,6 +141,20 @@ func (g *modelGroup) owners() map[string][]*modelMember {
 	return owners
 }
 
+// requireWantedNames checks that each wanted name has a member. That holds at any time, because a member
+// follows a name from the beginning of its call, and is told of a loss only after another one has taken it.
+func (g *modelGroup) requireWantedNames() {
+	synctest.Wait()
+	g.names.mu.Lock()
+	defer g.names.mu.Unlock()
+	owners := g.owners()
+	for _, name := range liteNames(modelNames) {
+		if g.names.wanted[name] && len(owners[name]) == 0 {
+			g.Fatalf("%s: %s of %s has none", checkNames, name, g.name)
+		}
+	}
+}
+
 // judgeNames checks that each wanted name has one member, and no name has two. No fault may be active.
 func (g *modelGroup) judgeNames() (compared int, err error) {
 	time.Sleep(30 * time.Second) // members dial again, and take their names back
@@ -146,8 +173,16 @@ func (g *modelGroup) judgeNames() (compared int, err error) {
 	return len(g.names.wanted), err
 }
 
-// followOrphans gives the names without a member to the first one.
+// followOrphans gives the names without a member to the first one. It also repeats the moves that have failed.
 func (g *modelGroup) followOrphans() {
+	g.names.mu.Lock()
+	unmoved := g.names.unmoved
+	g.names.unmoved = nil
+	g.names.mu.Unlock()
+	if unmoved != nil {
+		g.ledger.excuse(g.name, repeats|overlaps, 0)
+		g.ok(g.members[0].streams().FollowFrom(g.ctx, rocketmq.Earliest(), unmoved...))
+	}
 	owners := g.owners()
 	orphans := slices.DeleteFunc(liteNames(modelNames), func(name string) bool { return len(owners[name]) > 0 })
 	g.ok(g.members[0].streams().Follow(g.ctx, orphans...))

@@ -75,3 +75,26 @@ func TestOvertakenClaimsKeepOneMember(t *testing.T) {
 		x.d.cluster.Restart("broker-a")
 	})
 }
+
+// A broker that returns changes the homes of names, here between the notices of the new home and the old one.
+func TestChangeOfHomeBetweenNoticesKeepsOneMember(t *testing.T) {
+	plainVariant.inBubble(t, "restart", nil, func(t *testing.T, d *deployment) {
+		third, names := d.cluster.AddBroker(), liteNames(40)
+		x := newTrial(t, d)
+		topic := x.parent(true)
+		a, err := x.streams(x.subscriber(), topic, &inbox{x: x})
+		x.ok(err)
+		b, err := x.streams(x.subscriber(), topic, &inbox{x: x})
+		x.ok(err)
+		d.cluster.Kill("broker-a")
+		time.Sleep(10 * time.Second)
+		x.ok(a.Follow(x.ctx, names...))
+		held := d.cluster.On(nameLost).Server(third).Hold()
+		x.ok(b.Follow(x.ctx, names...))
+		d.cluster.Restart("broker-a")
+		time.Sleep(10 * time.Second)
+		held.Release()
+		time.Sleep(time.Minute)
+		require.ElementsMatch(t, names, slices.Concat(a.Following(), b.Following()))
+	})
+}

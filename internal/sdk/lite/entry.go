@@ -25,6 +25,8 @@ type entry struct {
 	first int64
 	// retaken is when it was last added again, because another member had had messages.
 	retaken time.Time
+	// lostAt has the addresses of brokers whose notice of a loss was ignored, because they were not its home.
+	lostAt []string
 
 	// Behind a proxy, notices of a loss are in doubt around a retake, see retake.go.
 	retaking time.Time     // since when one awaits its answer

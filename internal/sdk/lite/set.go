@@ -125,7 +125,24 @@ func (s *Set) setRouteLocked(route *client.Route, grpc bool) {
 			delete(s.servers, addr)
 		}
 	}
+	s.retakeAtNewHomesLocked()
 	s.signalLocked()
+}
+
+// retakeAtNewHomesLocked retakes each name whose home is now a broker whose notice was ignored. The notice of the
+// previous home may still be in flight. It no longer counts either, so two members would keep the name.
+func (s *Set) retakeAtNewHomesLocked() {
+	for _, e := range s.names {
+		if e.lostAt == nil {
+			continue
+		}
+		home := s.servers[s.addrLocked(s.route.LiteHome(e.name))]
+		if home != nil && slices.Contains(e.lostAt, home.addr) {
+			e.lostAt = nil
+			home.retakeLocked(e)
+			run.Kick(home.wake)
+		}
+	}
 }
 
 func (s *Set) brokersLocked() []string {
@@ -324,7 +341,14 @@ func (s *Set) noteLoss(l client.LiteLoss) {
 	// A broker that returns gets the names as soon as the client's route has it, which can be before SetRoute.
 	route, _ := s.rt.CachedRoute(s.topic)
 	e := s.names[l.Name]
-	if l.ClientID != s.id || e == nil || !e.sent || !s.grpc && !l.Counts(cmp.Or(route, s.route)) {
+	if l.ClientID != s.id || e == nil || !e.sent {
+		s.mu.Unlock()
+		return
+	}
+	if !s.grpc && !l.Counts(cmp.Or(route, s.route)) {
+		if !slices.Contains(e.lostAt, l.Addr) {
+			e.lostAt = append(e.lostAt, l.Addr)
+		}
 		s.mu.Unlock()
 		return
 	}
