@@ -10,13 +10,14 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
-// A link is the network of one client, which a test can cut at any deployment.
+// A link is the network of one client, which a test can cut or stall at any deployment.
 type link struct {
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	mu        sync.Mutex
-	downUntil time.Time
-	conns     []net.Conn
+	mu           sync.Mutex
+	downUntil    time.Time
+	stalledUntil time.Time
+	conns        []net.Conn
 }
 
 func (x *trial) link() *link {
@@ -44,7 +45,7 @@ func (l *link) options() []rocketmq.Option {
 		if l.isDown() { // since the dial began
 			return nil, errors.Join(errCut, conn.Close())
 		}
-		return conn, nil
+		return linkConn{conn, l}, nil
 	})}
 }
 
@@ -63,4 +64,27 @@ func (l *link) cutFor(d time.Duration) {
 	for _, conn := range conns {
 		_ = conn.Close() // the client may have done so
 	}
+}
+
+// stallFor holds back all that the client receives for a time. That keeps the order of each connection.
+func (l *link) stallFor(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stalledUntil = time.Now().Add(d)
+}
+
+type linkConn struct {
+	net.Conn
+	link *link
+}
+
+func (c linkConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.link.mu.Lock()
+	stall := time.Until(c.link.stalledUntil)
+	c.link.mu.Unlock()
+	if err == nil {
+		time.Sleep(stall)
+	}
+	return n, err
 }

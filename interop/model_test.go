@@ -241,8 +241,8 @@ func (m *model) judgeGoroutines() {
 		count, _ := g.members[0].goroutines()
 		m.compared[checkGoroutines] += count
 		slack := 5 // such as for a further connection
-		if g.pops() {
-			slack += m.queues * len(m.d.cluster.Brokers()) // a member that has been busy keeps a poll for each queue
+		if g.pops() || m.d.proxied {
+			slack += m.queues * len(m.d.cluster.Brokers()) // a member that has been busy keeps polls and connections
 		}
 		assert.LessOrEqual(m, counts[i], count+slack, "%s; those of the old member of %s:\n%s", checkGoroutines, g.name, old[i])
 	}

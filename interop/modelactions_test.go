@@ -35,6 +35,7 @@ var actions = []*action{
 
 	{do: (*model).crashMember, weight: 1, optional: true},
 	{do: (*model).cutMember, weight: 2, optional: true},
+	{do: (*model).stallMember, weight: 3, optional: true},
 	{do: (*model).killOrRestartBroker, weight: 3, optional: true},
 	{do: (*model).killOrRestartProxy, weight: 2, optional: true, needs: func(s script) bool { return s.via != viaBrokers }},
 	{do: (*model).loseResponses, weight: 2, optional: true},

@@ -95,7 +95,6 @@ var faultyOps = [][]testbroker.Op{
 const (
 	popLite    = testbroker.Op(wire.ReqPopLiteMessage)
 	claimNames = testbroker.Op(wire.ReqLiteSubscriptionCtl)
-	nameLost   = testbroker.Op(wire.ReqNotifyUnsubscribeLite)
 )
 
 // someOf returns a rule for about half of the requests of some kinds, and ends it after d.
@@ -137,17 +136,27 @@ func (m *model) delayResponses(s step) {
 	m.someOf(r, ops, lasts, func(rule *testbroker.Rule) *testbroker.Handle { return rule.AfterApply().Delay(by) })
 }
 
-// delayClaims lets the requests for names, and the notifications of their loss, overtake each other.
+// delayClaims lets the requests for names overtake each other.
 func (m *model) delayClaims(s step) {
 	r := s.random()
-	ops := oneOf(r, []testbroker.Op{claimNames}, []testbroker.Op{nameLost}, []testbroker.Op{claimNames, nameLost})
 	by, lasts := drawDelay(r)
-	if m.d.proxied && slices.Contains(ops, nameLost) {
-		by = min(by, 40*time.Millisecond) // over gRPC, members believe any notification that comes later; see package lite
-	}
-	m.ledger.log("delay %v by %v for %v", ops, by, lasts)
+	m.ledger.log("delay requests for names by %v for %v", by, lasts)
 	m.ledger.excuse(allGroups, repeats|delay, lasts+by)
-	m.someOf(r, ops, lasts, func(rule *testbroker.Rule) *testbroker.Handle { return rule.Delay(by) })
+	m.someOf(r, []testbroker.Op{claimNames}, lasts, func(rule *testbroker.Rule) *testbroker.Handle { return rule.Delay(by) })
+}
+
+// stallMember delays a member's responses and notifications. In an exclusive group, members take names meanwhile.
+func (m *model) stallMember(s step) {
+	r := s.random()
+	member := m.groups[s.group].anyMember(r)
+	if member == nil {
+		return
+	}
+	by, _ := drawDelay(r)
+	m.ledger.log("%s receives nothing for %v", member, by)
+	m.ledger.excuse(member.group.name, repeats|delay, by)
+	member.link.stallFor(by)
+	m.follow(s)
 }
 
 func drawDelay(r *rand.Rand) (by, lasts time.Duration) {

@@ -83,14 +83,14 @@ func someNames(r *rand.Rand) []string {
 	return names[:1+r.IntN(len(names))]
 }
 
-// follow lets one or two members take the same names. It does not wait, so that later steps meet the calls.
+// follow lets up to three members take the same names. It does not wait, so that later steps meet the calls.
 func (m *model) follow(s step) {
 	g, r := m.groups[s.group], s.random()
 	if g.names == nil || len(g.members) == 0 {
 		return
 	}
 	names := someNames(r)
-	for range 1 + r.IntN(2) {
+	for range 1 + r.IntN(3) {
 		g.anyMember(r).follow(names, oneOf(r, rocketmq.Position{}, rocketmq.Position{}, rocketmq.Earliest()))
 		time.Sleep(oneOf(r, 0, time.Millisecond, 100*time.Millisecond))
 	}

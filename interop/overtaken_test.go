@@ -89,7 +89,7 @@ func TestChangeOfHomeBetweenNoticesKeepsOneMember(t *testing.T) {
 		d.cluster.Kill("broker-a")
 		time.Sleep(10 * time.Second)
 		x.ok(a.Follow(x.ctx, names...))
-		held := d.cluster.On(nameLost).Server(third).Hold()
+		held := d.cluster.On(testbroker.Op(wire.ReqNotifyUnsubscribeLite)).Server(third).Hold()
 		x.ok(b.Follow(x.ctx, names...))
 		d.cluster.Restart("broker-a")
 		time.Sleep(10 * time.Second)

@@ -11,7 +11,9 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 // Behind Apache's proxy, a member that takes its names back and one that follows them meanwhile can both be told of a loss.
@@ -45,6 +47,13 @@ func TestRetakenNamesKeepOneMember(t *testing.T) {
 		followed := make(chan error)
 		x.restartBrokers(func() { go func() { followed <- b.Follow(x.ctx, names...) }() })
 		x.ok(<-followed)
+	})
+	try("FollowFrom before the notice", func(x *trial, a, b *consumer.Streams) {
+		time.Sleep(40 * time.Second)
+		late := x.d.cluster.On(testbroker.Op(wire.ReqNotifyUnsubscribeLite)).Delay(30 * time.Millisecond)
+		x.ok(b.Follow(x.ctx, names...))
+		late.Remove()
+		x.ok(a.FollowFrom(x.ctx, rocketmq.Earliest(), names...))
 	})
 	try("a later loss counts", func(x *trial, a, b *consumer.Streams) {
 		time.Sleep(40 * time.Second)

@@ -233,8 +233,13 @@ func (v *server) sendChanges(ctx context.Context) error {
 		if v.held[name] {
 			removed = append(removed, name)
 		}
-		if e := v.names[name]; e != nil {
-			added[name] = e
+		e := v.names[name]
+		if e == nil {
+			continue
+		}
+		added[name] = e
+		if v.proxied && v.held[name] && e.retaking.IsZero() { // FollowFrom of a followed name is a retake, too
+			e.retaking = time.Now()
 		}
 	}
 	v.unsent = added
