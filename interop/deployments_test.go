@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	samplePaths = flag.Int("paths", 2, "TestDeployments checks each promise on so many paths at each deployment")
+	samplePaths = flag.Int("paths", 1, "TestDeployments checks each promise on so many paths at each deployment")
 	allSites    = flag.Bool("sites", false, "TestDeployments checks all deployments, and also the slow promises and features")
 	allCells    = flag.Bool("all", false, "like -sites, with all cells instead of a sample; other tests run at all versions instead of one")
 )
@@ -75,15 +75,18 @@ func TestDeployments(t *testing.T) {
 			all := s.start(t, servers)
 			// This comes first. A broker stores an undecided half message again before each check, and checks
 			// no later one while that fails. So a large one that another cell has left would stop all checks.
-			tryPromises(t, all, func(s brokerSettings) bool { return s == smallMessages })
-			tryFeatures(t, all, false, &results)
-			tryPromises(t, all, func(s brokerSettings) bool { return s != smallMessages })
-			tryFeatures(t, all, true, &results)
+			rounds := cellRounds(t, all)
+			tryRound(t, all, smallMessages, rounds[smallMessages])
+			tryRound(t, all, "", slices.Concat(featureTests(t, all, false, &results), rounds[""]))
+			tryRound(t, all, coldStore, rounds[coldStore])
+			for _, try := range featureTests(t, all, true, &results) {
+				try()
+			}
 			for _, d := range all {
 				columns[d.port != remotingPort] = append(columns[d.port != remotingPort], d.column)
 			}
-			for _, e := range servers.extras {
-				if thorough() {
+			if thorough() {
+				for _, e := range oneOrAll(t, s.name+s.version, servers.extras...) {
 					t.Run(e.name, e.run)
 				}
 			}
@@ -117,60 +120,65 @@ func printFeatures(columns []string, port portKind, results *sync.Map) {
 	}
 }
 
-// tryFeatures checks either the features that need a cluster to themselves or the others.
-func tryFeatures(t *testing.T, all []*deployment, alone bool, results *sync.Map) {
-	var subtests errgroup.Group
-	subtests.SetLimit(map[bool]int{false: 18, true: 1}[alone])
+// featureTests returns the subtests of either the features that need a cluster to themselves or the others.
+func featureTests(t *testing.T, all []*deployment, alone bool, results *sync.Map) (subtests []func()) {
 	for _, d := range all {
 		for _, f := range features {
-			if f.alone == alone && f.needs.of(d, nil) && (thorough() || !f.slow) {
-				subtests.Go(subtest(t, d.column+"/"+testName(f.row), func(t *testing.T) { results.Store([2]string{f.row, d.column}, f.try(t, d)) }))
+			if f.alone != alone || !f.needs.of(d, nil) || f.slow && !thorough() {
+				continue
 			}
+			subtests = append(subtests, func() {
+				t.Run(d.column+"/"+testName(f.row), func(t *testing.T) { results.Store([2]string{f.row, d.column}, f.try(t, d)) })
+			})
 		}
 	}
-	require.NoError(t, subtests.Wait())
+	return subtests
 }
 
-func subtest(t *testing.T, name string, f func(*testing.T)) func() error {
-	return func() error {
-		t.Run(name, f)
-		return nil
-	}
-}
-
-// cellsAtOnce is far above the number of cores, because cells mostly wait.
-const cellsAtOnce = 48
-
-// tryPromises checks the cells of a site's deployments, in one round for each selected setting of its brokers.
-func tryPromises(t *testing.T, all []*deployment, selected func(brokerSettings) bool) {
-	rounds := map[brokerSettings][]func() error{}
+// cellRounds returns the subtests of the cells of a site's deployments, by the settings that the brokers need.
+// The slow ones come first, so that they wait while the others run.
+func cellRounds(t *testing.T, all []*deployment) map[brokerSettings][]func() {
+	rounds := map[brokerSettings][]func(){}
 	for _, d := range all {
 		for _, c := range chooseCells(t, d) {
 			settings := c.settings
 			if c.condition&evicted != 0 {
 				settings = coldStore
 			}
-			if selected(settings) {
-				rounds[settings] = append(rounds[settings], subtest(t, c.nameAt(d), func(t *testing.T) { c.try(t, d) }))
+			require.Contains(t, []brokerSettings{"", smallMessages, coldStore}, settings, "TestDeployments has no such round")
+			position := len(rounds[settings])
+			if c.slow {
+				position = 0
 			}
+			rounds[settings] = slices.Insert(rounds[settings], position, func() {
+				t.Run(c.nameAt(d), func(t *testing.T) { c.try(t, d) })
+			})
 		}
 	}
-	for _, settings := range slices.Sorted(maps.Keys(rounds)) {
-		restore := func() {}
-		if settings != "" {
-			restore = all[0].configure(t, settings)
-		}
-		var subtests errgroup.Group
-		subtests.SetLimit(cellsAtOnce)
-		for _, f := range rounds[settings] {
-			subtests.Go(f)
-		}
-		require.NoError(t, subtests.Wait())
-		restore()
-	}
+	return rounds
 }
 
-// chooseCells returns the cells that this run checks at a deployment, the slow ones first.
+// trialsAtOnce is far above the number of cores, because trials mostly wait.
+const trialsAtOnce = 48
+
+// tryRound runs subtests while the brokers of a site have some settings.
+func tryRound(t *testing.T, all []*deployment, settings brokerSettings, subtests []func()) {
+	if settings != "" && len(subtests) > 0 {
+		restore := all[0].configure(t, settings)
+		defer restore()
+	}
+	var running errgroup.Group
+	running.SetLimit(trialsAtOnce)
+	for _, try := range subtests {
+		running.Go(func() error {
+			try()
+			return nil
+		})
+	}
+	require.NoError(t, running.Wait())
+}
+
+// chooseCells returns the cells that this run checks at a deployment.
 func chooseCells(t *testing.T, d *deployment) []cell {
 	chosen := cells(t, d, everyCondition)
 	for _, name := range knownFaults() {
@@ -181,11 +189,7 @@ func chooseCells(t *testing.T, d *deployment) []cell {
 	if !*allCells {
 		chosen, _ = sample(t, d, chosen, *samplePaths)
 	}
-	quick := slices.DeleteFunc(slices.Clone(chosen), func(c cell) bool { return c.slow })
-	if !thorough() {
-		return quick
-	}
-	return append(slices.DeleteFunc(chosen, func(c cell) bool { return !c.slow }), quick...)
+	return slices.DeleteFunc(chosen, func(c cell) bool { return c.slow && !thorough() })
 }
 
 // apacheSite is a name server with its brokers.
@@ -195,7 +199,7 @@ type apacheSite struct {
 	extras  []extra
 }
 
-// An extra is a test that follows those of the table at a site, with the flag -sites or -all.
+// An extra is a test that follows those of the table at a site, with the flag -all. With -sites, one of them does.
 type extra struct {
 	name string
 	run  func(*testing.T)
@@ -274,7 +278,9 @@ func twoBrokers(t *testing.T, s *apacheSite) []*deployment {
 	p.start(t)
 	proxy := s.deployment(t, "Proxy "+s.version, p.remoting)
 	direct.staticTopic, proxy.staticTopic = s.staticTopic, s.staticTopic
-	s.extras = append(s.extras, extra{"examples", func(t *testing.T) { examplesBehindProxy(t, s, p, direct.admin) }})
+	if *allCells || s.version == "5.5.0" {
+		s.extras = append(s.extras, extra{"examples", func(t *testing.T) { examplesBehindProxy(t, s, p, direct.admin) }})
+	}
 	if *allCells {
 		return []*deployment{direct, proxy} // see twoBrokersOverGRPC
 	}

@@ -1,13 +1,13 @@
 // Package interop contains the interoperability tests: this module's client against
 // the real Apache RocketMQ name server and broker, and Apache's Java client, the
 // official Go client and mqadmin against cmd/rmqbroker. It exports nothing. The
-// tests need the build tag "interop":
-//
-//	go test -tags interop -count=1 -timeout 2h -v ./interop
-//
-// or run "make interop". They require a JDK (17 or newer) and Maven, and those of gRPC also Python, Node.js and Rust.
-// Maven downloads Apache's jars once into the user's cache directory. Each pairing
+// tests need the build tag "interop"; "make interop", "make deployments" and "make releases" run them.
+// They require a JDK (17 or newer) and Maven, and those of gRPC also Python, Node.js and Rust.
+// Package internal/test/apache downloads Apache's jars once, and launches its servers. Each pairing
 // prints one line that starts with "pairing:".
+//
+// A test that can run at several versions of Apache runs at one, which the seed chooses. With the
+// flag -all it runs at each of them.
 //
 // The tests of one cluster run in parallel, because they mostly wait. On a busy machine
 // they take longer but do not fail: timeouts are generous, and there are no tight upper
@@ -16,18 +16,19 @@
 // # Deployments
 //
 // TestDeployments checks the features of docs/reference/DEPLOYMENTS.md and the promises of docs/reference/PROMISES.md at
-// Apache 5.5.0, the remoting and gRPC ports of its proxy, and 4.9.7. With the flag -all, as from
-// "make deployments", it adds the other kinds of cluster, the slow promises, each condition by itself, and
-// these parts:
+// Apache 5.5.0, the remoting and gRPC ports of its proxy, and 4.9.7. It takes a sample of the cells, unless it has
+// the flag -all. With -all or -sites, it adds the other kinds of cluster, the slow promises, and these parts:
 //
 //   - plain-5.5.0/examples: the quickstart and the shop at both ports of the proxy
-//   - grpc-5.5.0/java: over gRPC, our client and Java's read each other's messages and share groups
+//   - plain-5.5.0/java, or with -all grpc-5.5.0/java: over gRPC, our client and Java's read each other's messages and share groups
 //   - faults-5.5.0: over gRPC and under load, the proxy, the broker, and each of two proxies behind a balancer
 //     are killed. Nothing acknowledged may be lost, keys must keep their order, and work must go on within
 //     3 s. That bound needs a machine that is not busy.
 //
-// TestFeatures, TestPromises and TestModel run at testbroker, and need no build tag. Begin with
-// table_test.go to add a promise or a path.
+// TestFeatures, TestPromises and TestModel run at testbroker, and need no Java. Begin with
+// table_test.go to add a promise or a path, and with modelactions_test.go to add a fault.
+//
+// TestReleases sends and consumes at other releases; see the flag -releases.
 //
 // # Lite topics
 //
@@ -131,12 +132,13 @@
 // (testdata/mqadmin.txt), and checks their table in docs/broker/COMPAT.md. It also makes the calls that the
 // pages of the RocketMQ dashboard make.
 //
-// Some pairings have Apache on both ends. They are controls: they show that the
+// With -all, some pairings have Apache on both ends. They are controls: they show that the
 // Java and Go programs, and the parsing of mqadmin's output, work with the
 // original, so that a failure with this module's broker is meaningful.
 //
 // # Environment
 //
+//	TEST_SEED         chooses the sample, and the scripts of the model
 //	INTEROP_VERSIONS  comma-separated subset of Apache versions to run
 //	INTEROP_KEEP      if set, keep the directory with configurations, logs and
 //	                  stores, and print its path
