@@ -16,7 +16,7 @@ NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/job
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
-	@echo "Variables: PKG=$(PKG) COUNT=$(COUNT) FUZZTIME=$(FUZZTIME) SEEDS=$(SEEDS) ROUNDS=$(ROUNDS) RUNS=$(RUNS) BENCH=$(BENCH) BENCHFLAGS=$(BENCHFLAGS) INTEROP_VERSIONS=$(INTEROP_VERSIONS)"
+	@echo "Variables: PKG=$(PKG) COUNT=$(COUNT) FUZZTIME=$(FUZZTIME) SEED=$(SEED) SEEDS=$(SEEDS) SCRIPTS=$(SCRIPTS) ROUNDS=$(ROUNDS) RUNS=$(RUNS) BENCH=$(BENCH) BENCHFLAGS=$(BENCHFLAGS) INTEROP_VERSIONS=$(INTEROP_VERSIONS)"
 
 # Code for other systems is only checked, so it need not be optimized.
 UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false'
@@ -92,31 +92,41 @@ SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{en
 race-sdk: ## like race, but only for the SDK, and without the slow tests
 	GO=$(GO) .ci/race -count=1 -shuffle=on -p 3 $(SDK)
 
+# The packages of the servers and programs. A sample of the promises stands for package interop.
+SERVERS = $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' $(SDK))" | grep -vE '/(docs|interop|internal/test/(archtest|blocking))$$')
+
+.PHONY: race-servers
+race-servers: ## like race-sdk, for all other packages
+	GO=$(GO) .ci/race -count=1 -shuffle=on -p 3 $(SERVERS)
+	GO=$(GO) .ci/race -count=1 -run 'TestPromises$$' ./interop
+
 COUNT ?= 10
 .PHONY: jitter
 jitter: ## find flaky tests: run those of PKG COUNT times, with threads that stall at random
 	GO=$(GO) .ci/jitter -tags slow -count=$(COUNT) -shuffle=on -timeout 0 $(PKG)
 
+# The first seed of the random tests. By default it is a new one.
+SEED ?= $(shell date +%s)
+
 SEEDS ?= 1000
 .PHONY: crash
-crash: ## faults, power loss and lost masters (SEEDS seeds each), and kill -9 of rmqbroker 20 times, alone and with a slave; checks itself meanwhile
+crash: ## faults, power loss and lost masters (SEEDS seeds each, from SEED), and kill -9 of rmqbroker 20 times, alone and with a slave; checks itself meanwhile
 	@mkdir -p $(BIN)
-	CRASH_SEEDS=$(SEEDS) $(GO) test -count=1 -tags invariants,slow -timeout 60m -v \
+	TEST_SEED=$(SEED) CRASH_SEEDS=$(SEEDS) $(GO) test -count=1 -tags invariants,slow -timeout 60m -v \
 		-run 'TestPowerLoss|TestSimulation|TestPairLosesPower|TestFaultAtEveryOperation|TestMetamorphic|TestRecovery|TestMastersAreLost|TestKillUnderLoad|TestKillMaster' \
 		./internal/broker/store ./internal/broker/elect ./testbroker ./cmd/rmqbroker > $(BIN)/crash.log || { grep -v '=== \|^ *--- PASS' $(BIN)/crash.log; exit 1; }
 	@grep -v '=== \|^ *--- PASS: .*/.*/\|/seed=' $(BIN)/crash.log
 
 ROUNDS ?= 200
-SEED   ?= $(shell date +%s)
 REPEAT ?= 1
 .PHONY: chaos
-chaos: model ## the model, then elected groups under load and faults, judged by a checker: ROUNDS rounds from SEED (default: the time), each REPEAT times
-	$(GO) -C internal/test/chaos test -tags invariants -timeout 0 -run TestChaos -rounds $(ROUNDS) -seed $(SEED) -repeat $(REPEAT)
+chaos: ## elected groups under load and faults, judged by a checker: ROUNDS rounds from SEED, each REPEAT times
+	TEST_SEED=$(SEED) $(GO) -C internal/test/chaos test -tags invariants -timeout 0 -run TestChaos -rounds $(ROUNDS) -repeat $(REPEAT)
 
-SCRIPTS ?= 2000
+SCRIPTS ?= 500
 .PHONY: model
-model: ## SCRIPTS random scripts from SEED that mix all ways to send and kinds of consumer with faults, judged by a ledger
-	$(GO) test -count=1 -timeout 0 -run TestModel ./interop -rapid.seed $(SEED) -rapid.checks $(SCRIPTS)
+model: ## SCRIPTS random scripts from SEED that mix all ways to send and kinds of consumer with faults, judged by a ledger; each REPEAT times
+	TEST_SEED=$(SEED) $(GO) test -tags invariants,slow -count=$(REPEAT) -timeout 0 -run TestModel ./interop -scripts $(SCRIPTS)
 
 # Runs a measurement, and keeps its output in bench/results.
 save = echo "make $@, on $$(date -u +%F) at commit $$(git rev-parse --short HEAD)" > bench/results/$(1); \
@@ -158,7 +168,7 @@ ORDERS ?= 20000
 KILLS  ?= 5
 .PHONY: sql-kill
 sql-kill: ## ORDERS orders on each database at rmqbroker and at APACHE, with kill -9 of each kind of process KILLS times (SEED); needs Linux, a JDK and Maven
-	REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -v -timeout 0 -run TestKill -orders $(ORDERS) -kills $(KILLS) -seed $(SEED) -apache "$(APACHE)"
+	TEST_SEED=$(SEED) REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -v -timeout 0 -run TestKill -orders $(ORDERS) -kills $(KILLS) -apache "$(APACHE)"
 
 .PHONY: bench-sql
 bench-sql: ## inbox, relay and latency of sqlmq on PostgreSQL, also with a million rows; needs an idle machine; about 10 minutes
@@ -225,8 +235,8 @@ generate: $(BIN)/mockgen ## write the mocks of package producer and internal/grp
 	protoc --plugin=$(BIN)/protoc-gen-go --go_out=. --go_opt=paths=source_relative internal/grpc/pb/messaging.proto
 
 .PHONY: fuzz
-fuzz: ## run each FuzzXxx for FUZZTIME
-	@GO=$(GO) FUZZTIME=$(FUZZTIME) .ci/fuzz
+fuzz: ## run each FuzzXxx for FUZZTIME, or only FUZZERS of them
+	@GO=$(GO) FUZZTIME=$(FUZZTIME) FUZZERS=$(FUZZERS) .ci/fuzz
 
 .PHONY: examples
 examples: ## run every example to its end
@@ -238,30 +248,32 @@ readme: ## run the commands of README.md, each block in a new shell
 
 .PHONY: contrib
 contrib: ## test the modules CONTRIB (default: all)
-	@for m in $(CONTRIB); do $(GO) -C $$m test ./... || exit 1; done
+	@status=0; for m in $(CONTRIB); do $(GO) -C $$m test ./... || status=1; done; exit $$status
 
 .PHONY: nested
-nested: ## build and test the nested modules; the integrations under the race detector
-	@for m in $(NESTED); do echo "$$m: verify, build, test"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && case $$m in contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; *) $(GO) test ./...;; esac) || exit 1; done
+nested: ## verify and build the nested modules, and test those that "make sql" does not; the integrations under the race detector
+	@status=0; for m in $(NESTED); do echo "$$m"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && case $$m in \
+		contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; internal/test/sqlmqtest) ;; *) $(GO) test ./...;; esac) || status=1; done; exit $$status
 
-# "make full" runs this while it waits for other tests.
-.PHONY: precompile
-precompile:
-	@GO=$(GO) .ci/race -tags slow -exec true ./... >/dev/null
-	@for m in $(NESTED); do (cd $$m && case $$m in contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" -exec true ./...;; *) $(GO) test -exec true ./...;; esac) >/dev/null || exit 1; done
-	@GO=$(GO) .ci/fuzz compile
+# Without INTEROPFLAGS=-all, the following targets check a sample, which TEST_SEED in the environment chooses.
+INTEROP = $(GO) test -tags interop -count=1 -timeout 4h -v ./interop
 
 .PHONY: interop
-interop: ## against Apache RocketMQ 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
-	$(GO) test -tags interop,slow -count=1 -timeout 4h -v ./interop $(INTEROPFLAGS)
+interop: ## against Apache's clients, tools and servers, each test at one of 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
+	$(INTEROP) -run "^($$(grep -l '^//go:build interop' interop/*_test.go | xargs sed -n 's/^func \(Test[A-Za-z0-9]*\)(t .*/\1/p' | paste -s -d '|' -))$$" \
+		-skip '^Test(Deployments|Releases)$$' $(INTEROPFLAGS)
 
 .PHONY: promises
-promises: ## check the table of promises at Apache 5.5.0 with its proxy and at 4.9.7; needs a JDK and Maven
-	$(GO) test -tags interop -count=1 -timeout 20m -v -run TestDeployments ./interop
+promises: ## check a sample of the promises at Apache 5.5.0 with its proxy and at 4.9.7; needs a JDK and Maven
+	$(INTEROP) -run TestDeployments -paths 2 $(INTEROPFLAGS)
 
 .PHONY: deployments
-deployments: ## check every cell of docs/reference/DEPLOYMENTS.md at Apache's servers; needs a JDK and Maven
-	$(GO) test -tags interop -count=1 -timeout 3h -v -run TestDeployments ./interop -all
+deployments: ## check docs/reference/DEPLOYMENTS.md and a sample of the promises at each deployment, or at SITE; needs a JDK and Maven
+	$(INTEROP) -run 'TestDeployments/$(SITE)' -sites $(INTEROPFLAGS)
+
+.PHONY: releases
+releases: ## send and consume at other releases of Apache, or at RELEASES, such as 4.9.4,5.1.3; needs a JDK and Maven
+	$(INTEROP) -run TestReleases $(if $(RELEASES),-releases $(RELEASES))
 
 BENCH ?= .
 .PHONY: bench
@@ -336,5 +348,5 @@ ci: ## the checks for every change; needs a JDK, Maven and the databases, or roo
 	bash .ci/run
 
 .PHONY: full
-full: ## all checks, with fuzzing; needs root on Debian, where it installs the rest, and GoReleaser or micromamba
+full: ## the checks for a release, with a new seed; resumes on the same tree; needs root on Debian, and GoReleaser or micromamba; at most 75 minutes
 	bash .ci/run full

@@ -11,7 +11,7 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-latest
-    timeout-minutes: 330
+    timeout-minutes: 180 # with cold caches
     steps:
       - uses: actions/checkout@v4
         with:
@@ -30,5 +30,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: fuzz-inputs
-          path: "**/testdata/fuzz"
+          name: logs-and-fuzz-inputs
+          path: |
+            bin/check
+            **/testdata/fuzz

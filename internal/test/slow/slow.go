@@ -1,5 +1,5 @@
 // Package slow keeps long tests out of "go test ./...". They run with the build tag slow, which
-// "make slow", "make race" and "make crash" set.
+// "make slow", "make race", "make model" and "make crash" set.
 package slow
 
 import "testing"
