@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing/synctest"
 	"time"
 
@@ -38,9 +39,8 @@ type modelMember struct {
 	joined time.Time
 	tasks  sync.WaitGroup
 
-	ready  chan struct{} // closed when Ready has returned nil
-	ended  chan struct{} // closed when Run has returned
-	runErr error
+	ready   chan struct{}         // closed when Ready has returned nil
+	failure atomic.Pointer[error] // why Ready has failed or Run has ended
 }
 
 func (m *modelMember) String() string { return fmt.Sprint(m.group.name, "/", m.number) }
@@ -91,7 +91,7 @@ func (m *modelMember) goroutines() (count int, stacks string) {
 }
 
 func (g *modelGroup) startMember() {
-	m := &modelMember{group: g, number: g.joined, link: g.link(), joined: time.Now(), ready: make(chan struct{}), ended: make(chan struct{})}
+	m := &modelMember{group: g, number: g.joined, link: g.link(), joined: time.Now(), ready: make(chan struct{})}
 	g.ledger.log("%s joins", m)
 	g.excuseHandover()
 	options := memberOptions{topic: modelTopic, from: g.plan.from, client: append(m.link.options(), g.ledger.logger(g.name, m.String())), persistent: true}
@@ -109,24 +109,25 @@ func (g *modelGroup) startMember() {
 		m.tasks.Wait()
 	})
 	m.tasks.Go(func() {
-		defer close(m.ended)
-		m.runErr = m.Run(context.Background())
+		m.failure.Store(new(m.Run(context.Background())))
 	})
 	var starting runner = m.runner
 	if g.names != nil { // it begins without names
 		starting = m.streams()
 	}
 	m.tasks.Go(func() {
-		if starting.Ready(g.ctx) == nil {
-			close(m.ready)
+		if err := starting.Ready(g.ctx); err != nil {
+			m.failure.Store(&err)
+			return
 		}
+		close(m.ready)
 	})
 }
 
-// replaceFailedStarts does what a supervisor would: Run fails if it cannot reach the cluster at its start.
+// replaceFailedStarts does what a supervisor would: a member fails if it cannot reach the cluster at its start.
 func (g *modelGroup) replaceFailedStarts() {
 	for _, m := range slices.Clone(g.members) {
-		if run.IsClosed(m.ended) {
+		if m.failure.Load() != nil {
 			m.leave(false)
 			g.join()
 		}
@@ -136,7 +137,7 @@ func (g *modelGroup) replaceFailedStarts() {
 // awaitStarts waits until all members are ready. No fault may be active.
 func (g *modelGroup) awaitStarts() {
 	deadline := time.Now().Add(5 * time.Minute)
-	for slices.ContainsFunc(g.members, func(m *modelMember) bool { return !run.IsClosed(m.ready) || run.IsClosed(m.ended) }) {
+	for slices.ContainsFunc(g.members, func(m *modelMember) bool { return !run.IsClosed(m.ready) || m.failure.Load() != nil }) {
 		if time.Now().After(deadline) {
 			g.Fatalf("a member of %s does not become ready", g.name)
 		}
@@ -194,10 +195,10 @@ func (g *modelGroup) shrinkTo(n int) {
 func (m *modelMember) leave(crash bool) {
 	g := m.group
 	g.members = slices.DeleteFunc(g.members, func(other *modelMember) bool { return other == m })
-	if run.IsClosed(m.ended) {
-		g.ledger.log("Run of %s has failed: %v", m, m.runErr)
+	if err := m.failure.Load(); err != nil {
+		g.ledger.log("%s has failed: %v", m, *err)
 		if run.IsClosed(m.ready) || !g.ledger.disturbedSince(g.name, m.joined) {
-			g.Fatalf("Run of %s has ended by itself: %v", m, m.runErr)
+			g.Fatalf("Run of %s has ended by itself: %v", m, *err)
 		}
 	}
 	if g.names != nil {

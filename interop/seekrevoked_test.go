@@ -80,3 +80,24 @@ func TestSeekDuringCloseLeavesTheMessageUncommitted(t *testing.T) {
 		})
 	}
 }
+
+// An application that gave up this Seek would confirm the message with its next poll.
+func TestSeekAtABrokerThatHasLeftTheRouteIsRetryable(t *testing.T) {
+	proxyVariant.inBubble(t, "killed", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		x.path = asLitePull
+		o, _ := x.backlog(16)
+		c, err := consumer.NewLitePull(x.subscriber(), x.name, optionsOf[consumer.LitePullOption](o, consumer.FromQueues(x.queues(o.topic)...))...)
+		x.ok(err)
+		got, err := c.Poll(x.ctx)
+		x.ok(err)
+		d.cluster.Kill(got[0].Queue.Broker)
+		time.Sleep(2 * time.Minute) // virtual time, in which the broker leaves the route
+		ctx, cancel := context.WithTimeout(x.ctx, 10*time.Second)
+		defer cancel()
+		err = c.Seek(ctx, got[0].Queue, rocketmq.AtOffset(got[0].Offset))
+		d.cluster.Restart(got[0].Queue.Broker)
+		require.ErrorIs(t, err, rocketmq.ErrUnavailable)
+		require.True(t, rocketmq.IsRetryable(err))
+	})
+}

@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -248,7 +249,7 @@ func (c *core) reportWaiting(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(c.waiting, func() { run.Waiting(ctx) })
 }
 
-var errNoAddress = errors.New("no address of the broker is known")
+var errNoAddress = fmt.Errorf("%w: no address of the broker is known", rocketmq.ErrUnavailable)
 
 // dial returns a connection, and makes it if there is none.
 func (c *core) dial(ctx context.Context, id client.ConnID) (*remoting.Conn, error) {

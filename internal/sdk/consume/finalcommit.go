@@ -15,7 +15,7 @@ import (
 // brokerAway reports whether a commit may succeed when its broker is back.
 func brokerAway(err error) bool {
 	var be *rocketmq.BrokerError
-	return client.MasterGone(err) || errors.Is(err, errNoAddress) || errors.Is(err, client.ErrTimeout) ||
+	return client.MasterGone(err) || errors.Is(err, client.ErrTimeout) ||
 		errors.As(err, &be) && client.RefusalOf(int32(be.Code), be.Remark) == client.Unreachable
 }
 
