@@ -111,7 +111,7 @@ func (g *modelGroup) startMember() {
 	m.tasks.Go(func() {
 		m.failure.Store(new(m.Run(context.Background())))
 	})
-	var starting runner = m.runner
+	starting := m.runner
 	if g.names != nil { // it begins without names
 		starting = m.streams()
 	}
@@ -202,7 +202,8 @@ func (m *modelMember) leave(crash bool) {
 		}
 	}
 	if g.names != nil {
-		defer g.names.giveUp(m.streams().Following())()
+		left := g.names.giveUp(m.streams().Following())
+		defer left()
 	}
 	if crash {
 		g.ledger.log("%s crashes", m)
