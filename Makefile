@@ -348,5 +348,5 @@ ci: ## the checks for every change; needs a JDK, Maven and the databases, or roo
 	bash .ci/run
 
 .PHONY: full
-full: ## the checks for a release, with a new seed; resumes on the same tree; needs root on Debian, and GoReleaser or micromamba; at most 75 minutes
+full: ## the checks for a release, with a new seed; resumes on the same tree; needs root on Debian, and GoReleaser or micromamba
 	bash .ci/run full

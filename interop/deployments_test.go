@@ -199,7 +199,7 @@ type apacheSite struct {
 	extras  []extra
 }
 
-// An extra is a test that follows those of the table at a site, with the flag -all. With -sites, one of them does.
+// An extra is a test that runs at a site after the table. The flag -all runs each extra of a site, and -sites one.
 type extra struct {
 	name string
 	run  func(*testing.T)

@@ -2,7 +2,7 @@
 // the real Apache RocketMQ name server and broker, and Apache's Java client, the
 // official Go client and mqadmin against cmd/rmqbroker. It exports nothing. The
 // tests need the build tag "interop"; "make interop", "make deployments" and "make releases" run them.
-// They require a JDK (17 or newer) and Maven, and those of gRPC also Python, Node.js and Rust.
+// They require a JDK (17 or newer) and Maven. The gRPC tests also require Python, Node.js and Rust.
 // Package internal/test/apache downloads Apache's jars once, and launches its servers. Each pairing
 // prints one line that starts with "pairing:".
 //
@@ -17,7 +17,8 @@
 //
 // TestDeployments checks the features of docs/reference/DEPLOYMENTS.md and the promises of docs/reference/PROMISES.md at
 // Apache 5.5.0, the remoting and gRPC ports of its proxy, and 4.9.7. It takes a sample of the cells, unless it has
-// the flag -all. With -all or -sites, it adds the other kinds of cluster, the slow promises, and these parts:
+// the flag -all. With -all or -sites, it adds the other kinds of cluster, the slow promises, and the following
+// parts. With -sites, each set of servers runs only one of its parts.
 //
 //   - plain-5.5.0/examples: the quickstart and the shop at both ports of the proxy
 //   - plain-5.5.0/java, or with -all grpc-5.5.0/java: over gRPC, our client and Java's read each other's messages and share groups

@@ -44,7 +44,7 @@ func copiesOf(stored []storedMessage) map[int][]storedMessage {
 	return copies
 }
 
-// unstored returns how many messages were confirmed, and those of them that are not stored.
+// unstored returns how many messages were confirmed, and the numbers of confirmed messages that are not stored.
 func (l *ledger) unstored(stored []storedMessage) (confirmed int, numbers []int) {
 	copies := copiesOf(stored)
 	for n, s := range l.sends {

@@ -244,7 +244,7 @@ func (m *model) judgeGoroutines() {
 		if g.pops() || m.d.proxied {
 			slack += m.queues * len(m.d.cluster.Brokers()) // a member that has been busy keeps polls and connections
 		}
-		assert.LessOrEqual(m, counts[i], count+slack, "%s; those of the old member of %s:\n%s", checkGoroutines, g.name, old[i])
+		assert.LessOrEqual(m, counts[i], count+slack, "%s; the goroutines of the old member of %s:\n%s", checkGoroutines, g.name, old[i])
 	}
 }
 

@@ -129,8 +129,8 @@ func (s *Set) setRouteLocked(route *client.Route, grpc bool) {
 	s.signalLocked()
 }
 
-// retakeAtNewHomesLocked retakes each name whose home is now a broker whose notice was ignored. The notice of the
-// previous home may still be in flight. It no longer counts either, so two members would keep the name.
+// retakeAtNewHomesLocked retakes each name whose home is a broker whose notice was ignored. Only the home's notice
+// counts when it arrives. If the home changes between two notices, neither counts, and two members would keep the name.
 func (s *Set) retakeAtNewHomesLocked() {
 	for _, e := range s.names {
 		if e.lostAt == nil {
