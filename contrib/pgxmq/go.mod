@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270101150258-19e7fd3e10ea
+	github.com/gorocketmq/rocketmq v0.0.0-20270101152328-fb8fe9dce504
 	github.com/jackc/pgx/v5 v5.13.0
 )
 
