@@ -2,6 +2,7 @@ package client
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -39,4 +40,34 @@ func TestSeekAfterManyOutages(t *testing.T) {
 	m.note("b", "T", true, now)
 	m.note("b", "T", true, now.Add(steadyAfter))
 	require.Empty(t, m)
+}
+
+// The next search for the master is due when the last one finds it. That must not delay the routes of other topics.
+func TestNewMasterReachesAllTopicsAtOnce(t *testing.T) {
+	for range 50 { // a select decides at random
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			c.broker("next:1")
+			ns := c.nameServer("ns:1")
+			list := func(broker string) {
+				ns.know("T", routeOf(1, broker))
+				ns.know("U", routeOf(1, broker))
+			}
+			list("b=,next:1")
+			r := c.runtime(Config{NameServers: []string{"ns:1"}})
+			for _, topic := range []string{"T", "U"} {
+				_, err := r.Route(t.Context(), topic)
+				require.NoError(t, err)
+				synctest.Wait()
+			}
+			time.Sleep(5*seekGap + seekGap/2)
+			list("b=next:1")
+			r.RefreshRoute("T")
+			time.Sleep(2 * seekGap)
+			for _, topic := range []string{"T", "U"} {
+				rt, _ := r.CachedRoute(topic)
+				require.Equal(t, "next:1", rt.MasterOf("b"), topic)
+			}
+		})
+	}
 }

@@ -474,6 +474,10 @@ func (c *routeCache) wakeNow() {
 
 // takeStale returns the stale topics, and then some of the backlog.
 func (c *routeCache) takeStale() []string {
+	select {
+	case <-c.wake: // it is for the topics that are taken now
+	default:
+	}
 	c.mu.Lock()
 	topics := slices.Sorted(maps.Keys(c.stale))
 	for _, topic := range topics {
@@ -511,25 +515,29 @@ func (r *Runtime) keepRoutes(ctx context.Context) {
 	missing := make(masterless)
 	var last time.Time // when the last refresh ended
 	for {
-		var topics []string
+		var due []string
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			topics = r.routesInUse()
-			slices.Sort(topics)
-			r.compareSoon(topics...)
+			due = r.routesInUse()
+			slices.Sort(due)
+			r.compareSoon(due...)
 		case <-again.C:
-			topics = slices.Sorted(maps.Keys(failing))
+			due = slices.Collect(maps.Keys(failing))
 		case <-seek.C:
-			topics = missing.topics()
+			due = missing.topics()
 		case <-r.routes.wake:
-			topics = r.routes.takeStale()
 			if next, ok := missing.delay(time.Now()); ok && time.Since(last) >= next { // seek is due, too
-				topics = append(topics, missing.topics()...)
-				slices.Sort(topics)
-				topics = slices.Compact(topics)
+				due = missing.topics()
 			}
+		}
+		// Whatever has begun this refresh, stale routes must not wait for the pause after it.
+		topics := r.routes.takeStale()
+		if len(due) > 0 {
+			topics = append(topics, due...)
+			slices.Sort(topics)
+			topics = slices.Compact(topics)
 		}
 		pause := refreshGap
 		if time.Since(last) > 2*refreshGap {
