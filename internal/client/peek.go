@@ -15,6 +15,8 @@ type Place struct {
 	Group  string
 	Topic  string
 	ID     int32
+	// OnReset, if set, gets the new offset when a [Runtime.Peek] uses up the announcement of a reset.
+	OnReset func(next int64)
 }
 
 // noTag is a tag that no message has, so that a pull with it returns none.
@@ -22,9 +24,13 @@ const noTag = "__no_message__"
 
 // Peek sends one pull that neither waits nor commits. It needs no more rights than consuming does,
 // and the broker creates the group if it is configured to. The body has at most one record.
-// Like any pull, it uses up the announcement of a pending reset of the group; see [AsTools].
+// Like any pull, it uses up the announcement of a pending reset of the group; see [Place.OnReset] and [AsTools].
 func (r *Runtime) Peek(ctx context.Context, at Place, offset int64, exprType, expr string) (h wire.PullResponse, body []byte, err error) {
 	h, f, err := r.peek(ctx, at, offset, exprType, expr)
+	if err == nil && announcesReset(f) && at.OnReset != nil {
+		at.OnReset(h.NextOffset)
+		h, f, err = r.peek(ctx, at, offset, exprType, expr)
+	}
 	if err != nil {
 		return h, nil, err
 	}
@@ -56,7 +62,11 @@ func (r *Runtime) PeekBounds(ctx context.Context, at Place) (first, end int64, e
 // PeekReset returns the new offset if the group has a pending reset, and else the end of the queue; see [Runtime.Peek].
 func (r *Runtime) PeekReset(ctx context.Context, at Place, offset int64) (next, end int64, reset bool, err error) {
 	h, f, err := r.peek(ctx, at, offset, wire.ExprTag, noTag)
-	return h.NextOffset, h.MaxOffset, err == nil && f.Code == wire.RespPullOffsetMoved && string(f.Remark) == wire.RemarkOffsetReset, err
+	return h.NextOffset, h.MaxOffset, err == nil && announcesReset(f), err
+}
+
+func announcesReset(f *wire.Frame) bool {
+	return f.Code == wire.RespPullOffsetMoved && string(f.Remark) == wire.RemarkOffsetReset
 }
 
 // AsTools calls peek for the group of admin tools, so that the group's members miss no reset. If a

@@ -47,7 +47,7 @@ func (c *core) IDsChanged() {
 // forwards or back. What is cached of the queues is dropped.
 func (c *core) ResetOffsets(_ context.Context, topic string, offsets map[wire.MessageQueue]int64) {
 	for _, q := range sourcesIn[*queue](&c.table, anyStage) {
-		if off, ok := offsets[q.topic.wireQueue(q.key)]; ok && q.topic.wireName == topic && q.move(nil, max(off, 0), nil) {
+		if off, ok := offsets[q.topic.wireQueue(q.key)]; ok && q.topic.wireName == topic && q.reset(max(off, 0)) {
 			c.log.Warn("an operator resets the offset", "queue", q.key, "to", max(off, 0))
 		}
 	}

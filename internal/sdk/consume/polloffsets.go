@@ -29,6 +29,33 @@ type polledState struct {
 	lastPoll uint64 // number of the last poll that returned messages of the queue, 0 for none
 	first    int64  // offset of the first message that it returned
 	limit    int64  // messages from here on never become done, see limitCommits
+	voided   voided
+}
+
+// voided are the messages that the application was working on when an operator reset the offset.
+type voided struct {
+	from, to int64
+	poll     uint64 // the latest at that time
+}
+
+// noteReset notes that this cursor replaces old because of a reset. s may be nil. The caller holds queue.mu.
+func (s *polledState) noteReset(old *cursor) {
+	if s == nil {
+		return
+	}
+	s.voided = old.polled.voided // unless it has returned messages, it may stem from a reset, too
+	if from, to := old.resumeOffsetLocked(), old.Lowest(); from < to {
+		s.voided = voided{from: from, to: to, poll: s.l.polls.Load()}
+	}
+}
+
+// undoesReset reports whether a Seek to an offset would repeat a message that a reset has voided, before
+// any poll could have shown that reset to the application.
+func (cur *cursor) undoesReset(offset int64) bool {
+	cur.q.mu.Lock()
+	defer cur.q.mu.Unlock()
+	v := cur.polled.voided
+	return v.poll == cur.polled.l.polls.Load() && v.from <= offset && offset < v.to
 }
 
 func (s *polledState) commitOffset(cur *cursor) int64 {
@@ -51,6 +78,7 @@ func (s *polledState) skipped(from, to int64) {
 
 // returned notes that the latest poll returns messages from an offset on.
 func (s *polledState) returned(offset int64) {
+	s.voided = voided{}
 	if now := s.l.polls.Load(); s.lastPoll != now {
 		s.lastPoll, s.first = now, offset
 	}
@@ -195,12 +223,19 @@ func (l *PollConsumer) seek(ctx context.Context, key rocketmq.Queue, to rocketmq
 			cur.polled.mark = -1 // the application decides when to commit
 		}
 	}
-	for !q.move(nil, off, sought) {
+	for {
+		cur := q.current()
+		if to.Kind() == rocketmq.PositionOffset && cur.undoesReset(off) {
+			l.log.Warn("Seek has no effect, because an operator has reset the offset since the last poll", "queue", key, "offset", off)
+			return nil
+		}
+		if q.move(cur, off, sought) {
+			return nil
+		}
 		if q, err = l.awaitAssigned(ctx, key); err != nil {
 			return err
 		}
 	}
-	return nil
 }
 
 // limitCommits stands in for Seek in a revoked queue or during Close. The next poll or commit would otherwise

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/gorocketmq/rocketmq"
 )
 
 // Brokers since 5.2 announce a reset of offsets only in the answer to the next pull at the master. So a
@@ -74,6 +76,13 @@ func (q *queue) probe(ctx context.Context) {
 	}
 }
 
+// resetAnnounced obeys a reset that has come with a request about a queue, if the consumer has that queue.
+func (c *core) resetAnnounced(key rocketmq.Queue, next int64) {
+	if q, ok := c.table.find(key, anyStage).(*queue); ok {
+		q.current().resetAnnounced(next)
+	}
+}
+
 // resetAnnounced obeys a reset that has come with a request of this cursor, which may have been replaced since.
 func (cur *cursor) resetAnnounced(next int64) {
 	q := cur.q
@@ -90,7 +99,12 @@ func (cur *cursor) resetAnnounced(next int64) {
 	}
 	if again, ok := q.c.table.find(q.key, anyStage).(*queue); ok && again != q { // it was released, and has come back
 		again.current().resetAnnounced(next)
-	} else if q.move(nil, next, nil) {
+	} else if q.reset(next) {
 		q.c.log.Warn("the broker moved the offset", "queue", q.key, "next", next)
 	}
+}
+
+// reset is [queue.move] for an operator's reset.
+func (q *queue) reset(next int64) bool {
+	return q.move(nil, next, func(cur *cursor) { cur.polled.noteReset(q.cursor) })
 }

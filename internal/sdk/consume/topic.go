@@ -204,7 +204,8 @@ func (e *entry) host() string { return e.topic.host(e.key) }
 // place returns where the offset of a queue is kept.
 func (t *topic) place(q rocketmq.Queue) client.Place {
 	host := t.host(q)
-	return client.Place{Addr: t.commitAddr(host), Broker: host, Group: t.c.Group(), Topic: t.wireName, ID: int32(q.ID)}
+	onReset := func(next int64) { t.c.resetAnnounced(q, next) }
+	return client.Place{Addr: t.commitAddr(host), Broker: host, Group: t.c.Group(), Topic: t.wireName, ID: int32(q.ID), OnReset: onReset}
 }
 
 // commitAddr returns where the offsets of a broker's queues are kept: at the master, or at a
