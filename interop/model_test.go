@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -229,6 +230,9 @@ func (m *model) judgeGoroutines() {
 		g.shrinkTo(1)
 	}
 	time.Sleep(35 * time.Second) // in which a member takes over from the others, and closes its spare connections
+	if m.script.via == viaProxy {
+		time.Sleep(remoting.DefaultIdleTimeout) // and the connections on which it has given up pulls
+	}
 	for _, g := range m.groups {
 		count, stacks := g.members[0].goroutines()
 		counts = append(counts, count)
