@@ -139,3 +139,21 @@ func TestFollowFromAfterARestartSkipsNothing(t *testing.T) {
 		in.await(ms...)
 	})
 }
+
+func TestFollowFromNeedsNoNameServer(t *testing.T) {
+	grpcVariant.inBubble(t, "frozen", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		topic, in := x.parent(true), &inbox{x: x}
+		c, err := x.streams(x.subscriber(), topic, in)
+		x.ok(err)
+		ms := named(numbered(topic, 0, 6), 3)
+		x.send(x.producer(), ms...)
+		x.ok(c.FollowFrom(x.ctx, rocketmq.Earliest(), liteNames(3)[0]))
+		d.cluster.Freeze("namesrv-0")
+		defer d.cluster.Thaw("namesrv-0")
+		ctx, cancel := context.WithTimeout(x.ctx, 5*time.Second)
+		defer cancel()
+		x.ok(c.FollowFrom(ctx, rocketmq.Earliest(), liteNames(3)[1:]...))
+		in.await(ms...)
+	})
+}

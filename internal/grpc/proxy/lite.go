@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
@@ -36,6 +37,9 @@ func (s *session) syncLite(ctx context.Context, req *pb.SyncLiteSubscriptionRequ
 	return s.tellBrokers(ctx, &c)
 }
 
+// freshRouteTimeout is short, because brokers must stay usable while the name servers hang.
+const freshRouteTimeout = 500 * time.Millisecond
+
 func (s *session) tellBrokers(ctx context.Context, c *wire.LiteChange) error {
 	route, err := s.route(ctx, c.Topic)
 	if err != nil {
@@ -44,9 +48,11 @@ func (s *session) tellBrokers(ctx context.Context, c *wire.LiteChange) error {
 	// A client may move its group in two steps, from two sessions. A broker that only the first one's route has
 	// would stay at the first step, and skip a message.
 	if c.StartType != "" {
-		if latest, err := s.rt.FetchRoute(ctx, c.Topic); err == nil {
+		asking, cancel := context.WithTimeout(ctx, freshRouteTimeout)
+		if latest, err := s.rt.FetchRoute(asking, c.Topic); err == nil {
 			route = latest
 		}
+		cancel()
 	}
 	cmd := c.Command()
 	return cmp.Or(each(ctx, route.BrokerNames(), func(ctx context.Context, broker string) error {
