@@ -209,7 +209,8 @@ func (p *LitePull) Committed(ctx context.Context, q rocketmq.Queue) (off int64, 
 // If the queue has just been revoked or the consumer is closing, unconfirmed messages from
 // the position on are left to the next owner. After any other error the position is unchanged.
 // To repeat a message, retry Seek before the next poll or commit, which would confirm it.
-// If an operator has reset the group since the poll that returned the message, the reset stands.
+// If an operator has reset the group since the last poll, the reset stands: a Seek back to
+// an unconfirmed message then only logs a warning, and returns nil.
 func (p *LitePull) Seek(ctx context.Context, q rocketmq.Queue, to rocketmq.Position) error {
 	if to.Kind() == rocketmq.PositionUnset {
 		return fmt.Errorf("%w: seek queue %s: the position is not set", rocketmq.ErrInvalidOption, q)

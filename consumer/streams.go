@@ -65,9 +65,10 @@ func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Strea
 // time, and none is made for a name that is followed again by then. Its context ends when the consumer begins to close.
 //
 // A member that was cut off from a broker cannot tell which names it has lost. It takes all of them back, and
-// their later owners are told. A member also takes a name again in FollowFrom, and when it corrects the group's offset,
-// as after skipped messages. Another member that follows the name meanwhile, or over gRPC within a second of the broker's
-// confirmation, can lose it too. Both may then follow it for some seconds until one is told.
+// their later owners are told. A member also takes a name again in FollowFrom, when it corrects the group's offset,
+// as after skipped messages, and when the name's home changes while members take it from each other. Another member
+// that follows the name meanwhile, or over gRPC within a second of the broker's confirmation, can lose it too. Both
+// may then follow it for some seconds until one is told.
 //
 // Apache's broker may tell neither of two members that take a name at the same moment. They then take turns, until one
 // sees a gap in the offsets and takes the name again.

@@ -74,6 +74,7 @@ func announcesReset(f *wire.Frame) bool {
 func AsTools(at Place, peek func(at Place) error) error {
 	tools := at
 	tools.Group = wire.GroupTools
+	tools.OnReset = nil
 	if err := peek(tools); err == nil || errors.Is(err, ErrTimeout) || errors.Is(err, ErrConnection) {
 		return err
 	}
