@@ -12,7 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fakeStages note each step with its seed. Files in bin, which Git ignores, make a stage fail or interrupt the run.
+// fakeStages note each step with its seed. Files in bin, which Git ignores, make a stage fail,
+// interrupt the run or change the tree.
 const fakeStages = `
 ci_stages=(first second)
 full_stages=(first second third)
@@ -20,7 +21,7 @@ note() { echo "$1:$TEST_SEED" >>bin/steps; }
 may_fail() { [ ! -e bin/fail ]; note first; }
 stage_first() { step "may fail" may_fail; step "goes on" note later; }
 stage_second() { if [ -e bin/interrupt ]; then kill -TERM $$; fi; step "second" note second; }
-stage_third() { step "third" note third; }
+stage_third() { if [ -e bin/edit ]; then echo >edited.txt; fi; step "third" note third; }
 `
 
 // newChecks returns a project with .ci/run and the fake stages.
@@ -101,6 +102,14 @@ func TestInterruptedRunResumesWithItsSeed(t *testing.T) {
 	steps, output, code := r.checks("full")
 	require.Equal(t, "second:"+seed+" third:"+seed, steps)
 	require.Zero(t, code, output)
+}
+
+func TestRunFailsIfTheTreeChanges(t *testing.T) {
+	r := newChecks(t)
+	r.write("bin/edit", "")
+	_, output, code := r.checks("full")
+	require.Equal(t, 1, code)
+	require.Contains(t, output, "files have changed during the run")
 }
 
 func TestUnknownStageIsRefused(t *testing.T) {
