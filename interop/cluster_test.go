@@ -107,7 +107,7 @@ func showLogsOnFailure(t *testing.T, home string) {
 	})
 }
 
-// waitApacheBroker is like waitBroker, and hurries the broker.
+// waitApacheBroker is like waitBroker, and hurries the broker, which changes its permission.
 func (c *cluster) waitApacheBroker(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -66,11 +66,13 @@ var sites = []site{
 func TestDeployments(t *testing.T) {
 	var results sync.Map           // by row and column
 	columns := map[bool][]string{} // by whether they have gRPC
+	ran := 0
 	for _, s := range sites {
 		if !slices.Contains(versions, s.version) || !s.runs() {
 			continue
 		}
 		t.Run(s.name+"-"+s.version, func(t *testing.T) {
+			ran++
 			servers := &apacheSite{version: s.version}
 			all := s.start(t, servers)
 			// This comes first. A broker stores an undecided half message again before each check, and checks
@@ -92,6 +94,7 @@ func TestDeployments(t *testing.T) {
 			}
 		})
 	}
+	require.Positive(t, ran, "no site has run; check its name and INTEROP_VERSIONS, and whether it needs -sites or -all")
 	printFeatures(columns[false], remotingPort, &results)
 	printFeatures(columns[true], grpcPort, &results)
 }

@@ -98,7 +98,8 @@ var plannedWarning = regexp.MustCompile(`^"(message failed|handler panicked|repe
 
 func (w traceWriter) Write(line []byte) (int, error) {
 	_, text, _ := strings.Cut(strings.TrimSpace(string(line)), " msg=")
-	if strings.Contains(text, "after an outage, going back") { // which can be long after the outage
+	// A member can go back long after the outage. Without one, that is no excuse.
+	if strings.Contains(text, "after an outage, going back") && w.ledger.disturbedSince(w.group, w.ledger.began) {
 		w.ledger.excuse(w.group, repeats|overlaps|moving, 5*time.Second)
 	}
 	if !plannedWarning.MatchString(text) {

@@ -20,8 +20,11 @@ import (
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
-// fixedScripts is the least number of scripts that gives each check something to compare.
-const fixedScripts = 36
+// The numbers of scripts that give each check something to compare.
+const (
+	fixedScripts  = 36  // from seed 1
+	enoughScripts = 120 // from any seed
+)
 
 var scripts = flag.Uint64("scripts", fixedScripts, "number of scripts of TestModel; their seeds count up from TEST_SEED")
 
@@ -31,7 +34,8 @@ func TestModel(t *testing.T) {
 	slow.Test(t)
 	total := &coverage{compared: map[coverageKey]int{}}
 	t.Cleanup(func() {
-		if *scripts >= fixedScripts && total.scripts == *scripts { // not if some were selected, or have failed
+		covering := *scripts >= enoughScripts || *scripts >= fixedScripts && seed.Get(t) == 1
+		if covering && total.scripts == *scripts { // not if some were selected, or have failed
 			total.require(t)
 		}
 	})
