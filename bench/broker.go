@@ -4,11 +4,8 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -17,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // A broker is a running broker with a name server and an empty store.
@@ -262,42 +261,14 @@ func exchange(conn net.Conn, code int, fields map[string]string, body []byte) (m
 	if err := conn.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
 		return nil, "", err
 	}
-	header, err := json.Marshal(map[string]any{
-		"code": code, "language": "JAVA", "version": 401, "opaque": 1, "flag": 0,
-		"serializeTypeCurrentRPC": "JSON", "extFields": fields,
-	})
+	response, err := apache.Exchange(conn, code, fields, body)
 	if err != nil {
 		return nil, "", err
 	}
-	frame := binary.BigEndian.AppendUint32(nil, uint32(4+len(header)+len(body)))
-	frame = binary.BigEndian.AppendUint32(frame, uint32(len(header)))
-	if _, err := conn.Write(append(append(frame, header...), body...)); err != nil {
-		return nil, "", err
+	if response.Code != 0 {
+		return nil, "", fmt.Errorf("request %d: code %d: %s", code, response.Code, response.Remark)
 	}
-	var size [8]byte
-	if _, err := io.ReadFull(conn, size[:]); err != nil {
-		return nil, "", err
-	}
-	total, head := int(binary.BigEndian.Uint32(size[:])), int(binary.BigEndian.Uint32(size[4:])&0xFFFFFF)
-	if total > 16<<20 || head > total-4 {
-		return nil, "", fmt.Errorf("response with invalid lengths %d, %d", total, head)
-	}
-	rest := make([]byte, total-4)
-	if _, err := io.ReadFull(conn, rest); err != nil {
-		return nil, "", err
-	}
-	var answer struct {
-		Code      int
-		Remark    string
-		ExtFields map[string]string
-	}
-	if err := json.Unmarshal(rest[:head], &answer); err != nil {
-		return nil, "", err
-	}
-	if answer.Code != 0 {
-		return nil, "", fmt.Errorf("request %d: code %d: %s", code, answer.Code, answer.Remark)
-	}
-	return answer.ExtFields, string(rest[head:]), nil
+	return response.Fields, response.Body, nil
 }
 
 // freePorts returns unused loopback addresses.

@@ -44,41 +44,54 @@ func Call(ctx context.Context, addr string, code int, fields map[string]string, 
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
+	r, err := Exchange(conn, code, fields, []byte(body))
+	return r.Code, r.Body, err
+}
 
+// A Response is what a server has sent for a request.
+type Response struct {
+	Code   int
+	Remark string
+	Fields map[string]string `json:"extFields"`
+	Body   string            `json:"-"`
+}
+
+// Exchange is like [Call] on a connection, whose deadline the caller sets.
+func Exchange(conn net.Conn, code int, fields map[string]string, body []byte) (Response, error) {
 	header, err := json.Marshal(map[string]any{
 		"code": code, "language": "JAVA", "version": 401, "opaque": 1, "flag": 0,
 		"serializeTypeCurrentRPC": "JSON", "extFields": fields,
 	})
 	if err != nil {
-		return 0, "", err
+		return Response{}, err
 	}
 	frame := binary.BigEndian.AppendUint32(nil, uint32(4+len(header)+len(body)))
 	frame = binary.BigEndian.AppendUint32(frame, uint32(len(header)))
 	frame = append(frame, header...)
 	frame = append(frame, body...)
 	if _, err := conn.Write(frame); err != nil {
-		return 0, "", err
+		return Response{}, err
 	}
 	return readResponse(conn)
 }
 
-func readResponse(r io.Reader) (code int, body string, err error) {
+func readResponse(r io.Reader) (Response, error) {
 	var sizes [8]byte
 	if _, err := io.ReadFull(r, sizes[:]); err != nil {
-		return 0, "", err
+		return Response{}, err
 	}
 	total := int64(binary.BigEndian.Uint32(sizes[:]))
 	head := int64(binary.BigEndian.Uint32(sizes[4:]) & 0xFFFFFF)
 	if total > 16<<20 || head > total-4 {
-		return 0, "", fmt.Errorf("response with impossible lengths %d, %d", total, head)
+		return Response{}, fmt.Errorf("response with impossible lengths %d, %d", total, head)
 	}
 	rest := make([]byte, total-4)
 	if _, err := io.ReadFull(r, rest); err != nil {
-		return 0, "", err
+		return Response{}, err
 	}
-	var response struct{ Code int }
+	response := Response{Body: string(rest[head:])}
 	if err := json.Unmarshal(rest[:head], &response); err != nil {
-		return 0, "", err
+		return Response{}, err
 	}
-	return response.Code, string(rest[head:]), nil
+	return response, nil
 }
