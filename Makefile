@@ -255,7 +255,7 @@ nested: ## verify and build the nested modules, and test those that "make sql" d
 	@status=0; for m in $(NESTED); do echo "$$m"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && case $$m in \
 		contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; internal/test/sqlmqtest) ;; *) $(GO) test ./...;; esac) || status=1; done; exit $$status
 
-# Without INTEROPFLAGS=-all, the following targets check a sample, which TEST_SEED in the environment chooses.
+# Without INTEROPFLAGS=-all, interop, promises and deployments check a sample, which TEST_SEED in the environment chooses.
 INTEROP = $(GO) test -tags interop -count=1 -timeout 4h -v ./interop
 
 .PHONY: interop
