@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270101161735-dcbd446f7787
+	github.com/gorocketmq/rocketmq v0.0.0-20270101163024-3f117383ed26
 	github.com/jackc/pgx/v5 v5.13.0
 )
 
