@@ -136,7 +136,12 @@ func TestPin(t *testing.T) {
 	r.commit()
 	require.Contains(t, r.pinFails(r.git("commit-tree", "-p", "HEAD", "-m", "aside", "HEAD^{tree}")), "not an ancestor of HEAD")
 	require.Contains(t, r.pinFails("v1.9.9"), "does not know the revision v1.9.9")
-	require.Empty(t, r.git("status", "--porcelain"))
+	r.git("tag", "v2.0.0")
+	require.Contains(t, r.pinFails("v2.0.0"), "v2.0.0 is no version")
+	require.Contains(t, r.pinFails("HEAD", "contrib"), "contrib is not the directory of a module")
+	r.write("added.go", "package rocketmq\n")
+	require.Contains(t, r.pinFails(), "commit these changes to the SDK first, or the pin lacks them:\nadded.go")
+	require.Equal(t, "?? added.go", r.git("status", "--porcelain"))
 }
 
 // The check names exactly the changed files that a user's build would get.
@@ -176,7 +181,7 @@ func TestPinCheckComparesSources(t *testing.T) {
 		"internal/windows/windows.go", "selector/selector.go", "testbroker/untracked_freebsd.go",
 	}, "\n    ") + "\n"
 	const repair = "To update the pins, commit your changes to the SDK, and run: make contrib-pin\n"
-	require.Equal(t, "contrib/one"+stale+"contrib/two"+stale+repair, r.pinFails("-check"))
+	require.Equal(t, "contrib/one"+stale+"contrib/two requires the SDK at v1.0.0, too.\n"+repair, r.pinFails("-check"))
 
 	r.commit()
 	r.pin("HEAD", "contrib/one")
