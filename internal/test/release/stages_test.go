@@ -81,9 +81,10 @@ func TestRunGoesOnAfterAFailureAndDoesNotRepeatIt(t *testing.T) {
 	steps, _, code = r.checks("first")
 	require.Equal(t, "first:1 later:1", steps)
 	require.Zero(t, code)
-	steps, _, code = r.checks()
+	steps, output, code = r.checks()
 	require.Empty(t, steps)
 	require.Equal(t, 1, code, "the failure stands")
+	require.Contains(t, output, "from before the run was resumed: first second;")
 
 	r.write("untracked.txt", "another tree")
 	steps, _, code = r.checks()
@@ -113,8 +114,11 @@ func TestRunFailsIfTheTreeChanges(t *testing.T) {
 }
 
 func TestUnknownStageIsRefused(t *testing.T) {
-	steps, output, code := newChecks(t).checks("first", "fourth")
-	require.Empty(t, steps)
-	require.Equal(t, 2, code)
-	require.Contains(t, output, "no stage fourth")
+	r := newChecks(t)
+	for _, args := range [][]string{{"first", "fourth"}, {"first", "SEED=3"}, {""}} {
+		steps, output, code := r.checks(args...)
+		require.Empty(t, steps)
+		require.Equal(t, 2, code)
+		require.Regexp(t, "^.ci/run: there is no stage "+args[len(args)-1]+";", output)
+	}
 }
