@@ -40,7 +40,8 @@ func TestSeekDoesNotUndoAReset(t *testing.T) {
 				x.ok(err)
 				time.Sleep(pause)
 				x.ok(c.Seek(x.ctx, queue, rocketmq.AtOffset(failed)))
-				require.EqualValues(t, 0, next())
+				require.Zero(t, c.Health().Queues[0].Committed, "what a Close would commit")
+				require.Zero(t, next())
 
 				x.ok(c.Seek(x.ctx, queue, rocketmq.AtOffset(failed)))
 				require.Equal(t, failed, next(), "after a poll, the application decides again")

@@ -214,6 +214,10 @@ func (l *PollConsumer) seek(ctx context.Context, key rocketmq.Queue, to rocketmq
 	}
 	asking, cancel := l.bound(ctx)
 	off, err := l.seekOffset(asking, q.topic, key, to)
+	if err == nil && to.Kind() == rocketmq.PositionOffset && q.outstanding() {
+		// Otherwise the offset would be committed over a pending reset, and a Close could miss its announcement.
+		q.probe(asking)
+	}
 	cancel()
 	if err != nil {
 		return fmt.Errorf("seek queue %s to %s: %w", key, to, err)
