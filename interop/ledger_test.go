@@ -57,6 +57,7 @@ type handlerCall struct {
 	key          string
 	member       int
 	began, ended time.Time
+	failed       bool
 	running      bool           // and its member has not crashed
 	overlaps     []*handlerCall // the calls in its queue that were running when it began
 }
@@ -148,6 +149,7 @@ func (l *ledger) endCall(group string, call *handlerCall, succeeded bool) {
 	defer l.mu.Unlock()
 	call.running = false
 	call.ended = time.Now()
+	call.failed = !succeeded
 	if succeeded {
 		h := l.historyLocked(group)
 		h.events = append(h.events, event{handlerCall: call})
