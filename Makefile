@@ -280,9 +280,12 @@ BENCH ?= .
 bench: ## the benchmarks beside the code, with allocations
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKG)
 
+# Linking the tests of all other packages would take longer than the benchmarks.
+WITH_ALLOCATIONS = $$(for d in $$($(GO) list -f '{{.Dir}}' $(PKG)); do grep -qs '^func Benchmark.*Allocations(' $$d/*_test.go && echo $$d; done)
+
 .PHONY: allocations
 allocations: ## the benchmarks of PKG that limit the allocations of a whole pipeline
-	$(GO) test -run '^$$' -bench 'Allocations$$' -benchtime 1x $(PKG)
+	$(GO) test -run '^$$' -bench 'Allocations$$' -benchtime 1x $(WITH_ALLOCATIONS)
 
 .PHONY: mqbench
 mqbench:
