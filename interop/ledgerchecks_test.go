@@ -213,21 +213,21 @@ func (l *ledger) judgeRepeats(group string, sendsBack bool, stored []storedMessa
 			continue
 		}
 		compared++
-		if len(handled) > len(copies[n]) && !(sendsBack && l.historyLocked(group).behindFailureInHandover(first, last)) {
+		if len(handled) > len(copies[n]) && !(sendsBack && slices.ContainsFunc(handled, l.historyLocked(group).behindFailureInHandover)) {
 			return compared, fmt.Errorf("%s repeats %s", l.describe(group, last), l.describe(group, first))
 		}
 	}
 	return compared, nil
 }
 
-// behindFailureInHandover reports whether a queue has gone from the member of one call to the member of another,
-// with an earlier message that had just failed. Its owner leaves such a message in the queue, and so cannot commit past it.
-func (h *history) behindFailureInHandover(first, last *handlerCall) bool {
-	return first.member != last.member && slices.ContainsFunc(h.calls, func(c *handlerCall) bool {
-		if !c.failed || c.member != first.member || c.queue != first.queue || c.offset >= first.offset {
+// behindFailureInHandover reports whether the member of a call has taken over its queue with an earlier message
+// that had just failed. The member before leaves such a message in the queue, and so cannot commit past it.
+func (h *history) behindFailureInHandover(call *handlerCall) bool {
+	return slices.ContainsFunc(h.calls, func(c *handlerCall) bool {
+		if !c.failed || c.member == call.member || c.queue != call.queue || c.offset >= call.offset {
 			return false
 		}
-		return slices.ContainsFunc(h.calls, func(again *handlerCall) bool { return again.member == last.member && again.place == c.place })
+		return slices.ContainsFunc(h.calls, func(again *handlerCall) bool { return again.member == call.member && again.place == c.place })
 	})
 }
 
