@@ -67,7 +67,7 @@ func TestDeployments(t *testing.T) {
 	var results sync.Map           // by row and column
 	columns := map[bool][]string{} // by whether they have gRPC
 	ran := 0
-	for _, s := range sites {
+	for i, s := range sites {
 		if !slices.Contains(versions, s.version) || !s.runs() {
 			continue
 		}
@@ -77,7 +77,7 @@ func TestDeployments(t *testing.T) {
 			all := s.start(t, servers)
 			// This comes first. A broker stores an undecided half message again before each check, and checks
 			// no later one while that fails. So a large one that another cell has left would stop all checks.
-			rounds := cellRounds(t, all)
+			rounds := cellRounds(t, all, i == 0 || randomFor(t, t.Name()).IntN(3) == 0)
 			tryRound(t, all, smallMessages, rounds[smallMessages])
 			tryRound(t, all, "", slices.Concat(featureTests(t, all, false, &results), rounds[""]))
 			tryRound(t, all, coldStore, rounds[coldStore])
@@ -139,11 +139,12 @@ func featureTests(t *testing.T, all []*deployment, alone bool, results *sync.Map
 }
 
 // cellRounds returns the subtests of the cells of a site's deployments, by the settings that the brokers need.
-// The slow ones come first, so that they wait while the others run.
-func cellRounds(t *testing.T, all []*deployment) map[brokerSettings][]func() {
+// The slow ones come first, so that they wait while the others run. They keep a small site up for another minute,
+// so the flag -sites samples them only if sampleSlow is set.
+func cellRounds(t *testing.T, all []*deployment, sampleSlow bool) map[brokerSettings][]func() {
 	rounds := map[brokerSettings][]func(){}
 	for _, d := range all {
-		for _, c := range chooseCells(t, d) {
+		for _, c := range chooseCells(t, d, sampleSlow) {
 			settings := c.settings
 			if c.condition&evicted != 0 {
 				settings = coldStore
@@ -182,17 +183,21 @@ func tryRound(t *testing.T, all []*deployment, settings brokerSettings, subtests
 }
 
 // chooseCells returns the cells that this run checks at a deployment.
-func chooseCells(t *testing.T, d *deployment) []cell {
+func chooseCells(t *testing.T, d *deployment, sampleSlow bool) []cell {
 	chosen := cells(t, d, everyCondition)
 	for _, name := range knownFaults() {
 		column, _, _ := strings.Cut(name, "/")
 		isCell := slices.ContainsFunc(chosen, func(c cell) bool { return c.nameAt(d) == name })
 		assert.True(t, isCell || strings.ReplaceAll(column, "_", " ") != d.column, "testdata/faults.txt names no cell: %s", name)
 	}
-	if !*allCells {
-		chosen, _ = sample(t, d, chosen, *samplePaths)
+	if *allCells {
+		return chosen
 	}
-	return slices.DeleteFunc(chosen, func(c cell) bool { return c.slow && !thorough() })
+	chosen, _ = sample(t, d, chosen, *samplePaths)
+	return slices.DeleteFunc(chosen, func(c cell) bool {
+		wanted := sampleSlow || slices.Contains(knownFaults(), c.nameAt(d))
+		return c.slow && !(*allSites && wanted)
+	})
 }
 
 // apacheSite is a name server with its brokers.

@@ -34,7 +34,8 @@
 // # Lite topics
 //
 // The tables have most of them. TestManyLiteTopics moves 10,000 names between 8 members while a broker restarts, and
-// TestLiteTopicsAtApache does that at 5.5.0. TestLiteJava pairs them with Java's client, and TestLiteAdmin with rmq.
+// TestLiteTopicsAtApache does that at 5.5.0, with 2,000 names unless the flag -all is set. TestLiteJava pairs them with
+// Java's client, and TestLiteAdmin with rmq.
 //
 // # Incidents
 //

@@ -40,9 +40,13 @@ func TestLiteTopicsAtApache(t *testing.T) {
 		t.Run("many names "+d.column, func(t *testing.T) {
 			x := newTrial(t, d)
 			var cancel context.CancelFunc
-			x.ctx, cancel = context.WithTimeout(t.Context(), 3**trialLimit) // 60,000 messages, each with a receipt of its own
+			x.ctx, cancel = context.WithTimeout(t.Context(), 3**trialLimit) // six messages for each name, each with a receipt of its own
 			defer cancel()
-			x.movesManyNames(10000, func() { restart(func() {}) })
+			names := 2000
+			if *allCells {
+				names = 10000
+			}
+			x.movesManyNames(names, func() { restart(func() {}) })
 		})
 		t.Run("moved during an outage "+d.column, func(t *testing.T) { newTrial(t, d).movesDuringOutage(restart) })
 	}
