@@ -28,24 +28,13 @@ import (
 // It sends a message with the property "lite" to that lite topic, and reports the lite topic of a message as its group.
 
 // TestLiteJava pairs our client with Java's lite consumer and producer, at two brokers.
+// TestLiteTopicsAtApache does the same at Apache's servers.
 func TestLiteJava(t *testing.T) {
 	java := startDriver(t, grpcJava.command(t, ""))
 	for _, v := range []variant{{name: "testbroker"}, {name: "testbroker proxy", options: []testbroker.Option{testbroker.Proxy()}, port: grpcPort}} {
 		t.Run(v.name, func(t *testing.T) {
 			c := testbroker.New(t, append(v.options, testbroker.Brokers(2))...)
 			liteWithJava(t, v.name, v.start(t, c), java, c.Endpoints())
-		})
-	}
-	if s := (&apacheSite{version: "5.5.0"}); slices.Contains(versions, s.version) {
-		t.Run("apache", func(t *testing.T) {
-			s.startNamesrv(t)
-			_, startA := s.broker(t, "broker-a")
-			_, startB := s.broker(t, "broker-b")
-			together(t, startA, startB)
-			d := s.deployment(t, s.version, s.namesrv)
-			p := s.proxy(t, d.admin)
-			p.start(t)
-			liteWithJava(t, "proxy "+s.version, d, java, p.grpc)
 		})
 	}
 }

@@ -30,6 +30,10 @@ func TestLiteTopicsAtApache(t *testing.T) {
 	direct := s.deployment(t, s.version, s.namesrv)
 	p := s.proxy(t, direct.admin)
 	p.start(t)
+	t.Run("java", func(t *testing.T) {
+		java := startDriver(t, grpcJava.command(t, ""))
+		liteWithJava(t, "proxy "+s.version, direct, java, p.grpc)
+	})
 	restart := func(meanwhile func()) {
 		_ = a.broking.stop() // a JVM has a status after a signal
 		meanwhile()
