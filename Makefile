@@ -215,7 +215,8 @@ vuln: ## govulncheck for the SDK, the programs and contrib; needs vuln.go.dev
 	GOBIN=$(BIN) $(GO) install golang.org/x/vuln/cmd/govulncheck@v1.10.0
 	@for m in . $(CONTRIB); do echo "$$m"; $(BIN)/govulncheck -C $$m ./... || exit 1; done
 
-RELEASED = $(GO) test ./cmd/rmq ./cmd/rmqbroker -run TestNothingReleasedIsRemoved
+# The timeout is for .ci/run, which gives this the lowest priority.
+RELEASED = $(GO) test -timeout 2h ./cmd/rmq ./cmd/rmqbroker -run TestNothingReleasedIsRemoved
 
 .PHONY: compat
 compat: $(BIN)/apidiff ## fail if the API, a command, a flag or a configuration key of the last release is broken

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,6 +18,7 @@ import (
 const fakeStages = `
 ci_stages=(first second)
 full_stages=(first second third)
+background_stages=""
 note() { echo "$1:$TEST_SEED" >>bin/steps; }
 may_fail() { [ ! -e bin/fail ]; note first; }
 stage_first() { step "may fail" may_fail; step "goes on" note later; }
@@ -43,6 +45,7 @@ func newChecks(t *testing.T) repository {
 func (r repository) checks(args ...string) (steps, output string, code int) {
 	r.write("bin/steps", "")
 	cmd := r.command(r.t, ".ci/run", args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // signals for a process group must not reach the test
 	out, _ := cmd.CombinedOutput()
 	noted, err := os.ReadFile(filepath.Join(r.dir, "bin/steps"))
 	require.NoError(r.t, err)
@@ -111,6 +114,56 @@ func TestRunFailsIfTheTreeChanges(t *testing.T) {
 	_, output, code := r.checks("full")
 	require.Equal(t, 1, code)
 	require.Contains(t, output, "files have changed during the run")
+}
+
+// withBackgroundStage adds the stage idle, which runs a command beside the stage busy. The two can
+// meet at the named pipe bin/pipe.
+func (r repository) withBackgroundStage(idle, busy string) repository {
+	r.write(".ci/stages", fakeStages+`
+ci_stages=(idle busy second)
+background_stages=idle
+[ -p bin/pipe ] || mkfifo bin/pipe
+idle() { `+idle+`; }
+busy() { `+busy+`; }
+stage_idle() { step "idle" idle; }
+stage_busy() { step "busy" busy; }
+`)
+	return r
+}
+
+func TestFailureInTheBackgroundFailsTheRun(t *testing.T) {
+	r := newChecks(t).withBackgroundStage("cat bin/pipe; false; note unreached", "echo the reason >bin/pipe")
+	steps, output, code := r.checks()
+	require.Equal(t, "second:1", steps)
+	require.Equal(t, 1, code, output)
+	require.Regexp(t, `(?s)what failed in idle.*the reason.*\nidle +FAILED +\S+ +in the background\n`, output)
+}
+
+func TestRunWaitsForTheBackground(t *testing.T) {
+	r := newChecks(t).withBackgroundStage("until [ -e bin/check/ci/second.result ]; do sleep 0.1; done; echo >edited.txt", "true")
+	_, output, code := r.checks()
+	require.Equal(t, 1, code, output)
+	require.Contains(t, output, "FAILED: files have changed during the run")
+}
+
+func TestInterruptStopsTheBackground(t *testing.T) {
+	r := newChecks(t).withBackgroundStage("if [ -e bin/interrupt ]; then cat bin/pipe; sleep 60; fi; note idle", "echo >bin/pipe")
+	r.write("bin/interrupt", "")
+	steps, output, code := r.checks()
+	require.Equal(t, 130, code, output)
+	require.NotContains(t, steps, "idle")
+
+	require.NoError(t, os.Remove(filepath.Join(r.dir, "bin/interrupt")))
+	steps, output, code = r.checks()
+	require.ElementsMatch(t, []string{"idle:1", "second:1"}, strings.Fields(steps))
+	require.Zero(t, code, output)
+}
+
+func TestKilledBackgroundStageIsNoPass(t *testing.T) {
+	r := newChecks(t).withBackgroundStage("kill -KILL 0", "true")
+	_, output, code := r.checks()
+	require.Equal(t, 130, code, output)
+	require.Contains(t, output, "the stage idle has ended without a result")
 }
 
 func TestUnknownStageIsRefused(t *testing.T) {
