@@ -152,3 +152,20 @@ func TestFailedHeartbeatsKeepTheirPause(t *testing.T) {
 		require.Equal(t, 1, b.count(wire.ReqHeartBeat))
 	})
 }
+
+// The probe of a broker must not hide why the broker cannot be reached.
+func TestHealthKeepsTheCauseOfAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nameServer("ns:1").know("a", routeOf(1, "b1=b1:0"))
+		r := c.runtime(Config{NameServers: []string{"ns:1"}})
+		_, err := r.Route(t.Context(), "a")
+		require.NoError(t, err)
+		r.Suspect("b1:0")
+		time.Sleep(time.Second)
+		require.True(t, r.Down("b1:0"))
+		broker := r.Health()[1]
+		require.ErrorIs(t, broker.LastError, ErrUnavailable)
+		require.ErrorIs(t, broker.LastError, ErrConnection)
+	})
+}

@@ -207,11 +207,11 @@ func (r *Runtime) probe(ctx context.Context, addr, topic string) {
 	s := r.server(addr)
 	pause := retry.Policy{Max: maxProbePause}.New()
 	for limit := r.probeTimeout(); !s.is(serverUp); limit = max(limit, min(2*limit, r.cfg.RequestTimeout)) { // it may just be far away
-		alive := r.answers(ctx, limit, addr, topic)
+		err := r.probeOnce(ctx, limit, addr, topic)
 		switch {
 		case ctx.Err() != nil:
 			return
-		case alive:
+		case err == nil:
 			r.recovered(addr)
 			return
 		case r.topicAt(addr) == "":
@@ -219,7 +219,7 @@ func (r *Runtime) probe(ctx context.Context, addr, topic string) {
 			return
 		case s.change(serverSuspected, serverDown):
 			r.cfg.Logger.Warn("broker does not answer", "addr", addr)
-			s.note(errNoAnswer)
+			s.note(fmt.Errorf("%w: %w", errNoAnswer, err))
 			r.RefreshRoute(topic)
 			r.announceOutage(addr)
 		}
@@ -238,10 +238,13 @@ func (r *Runtime) recovered(addr string) {
 	}
 }
 
-// answers reports whether a broker answers a request, whatever the answer.
-func (r *Runtime) answers(ctx context.Context, limit time.Duration, addr, topic string) bool {
+// probeOnce returns why a broker has not responded to a request. Any response gives nil, even a refusal.
+func (r *Runtime) probeOnce(ctx context.Context, limit time.Duration, addr, topic string) error {
 	_, err := r.ExchangeWithin(ctx, limit, addr, &wire.Command{Code: wire.ReqGetMaxOffset, Ext: &wire.QueueRequest{Topic: topic}})
-	return !errors.Is(err, ErrConnection) && !errors.Is(err, ErrTimeout) && !errors.Is(err, ErrUnavailable)
+	if errors.Is(err, ErrConnection) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return nil
 }
 
 // mastersChanged is called when a route has changed. It refreshes the other topics of a broker
@@ -271,7 +274,7 @@ func (r *Runtime) mastersChanged(before, after *Route) {
 // greet probes a new master if it was down, and sends it a heartbeat: the regular ones may be
 // waiting for the former master.
 func (r *Runtime) greet(ctx context.Context, addr, topic string) {
-	if r.Down(addr) && r.answers(ctx, r.probeTimeout(), addr, topic) {
+	if r.Down(addr) && r.probeOnce(ctx, r.probeTimeout(), addr, topic) == nil {
 		r.recovered(addr)
 	}
 	if !r.members.snapshot().empty() {
@@ -287,7 +290,7 @@ func (r *Runtime) abandon(ctx context.Context, addr, topic string) {
 	if c == nil {
 		return
 	}
-	if s := r.server(addr); !s.is(serverUp) || s.shows() == stalls || !r.answers(ctx, r.probeTimeout(), addr, topic) {
+	if s := r.server(addr); !s.is(serverUp) || s.shows() == stalls || r.probeOnce(ctx, r.probeTimeout(), addr, topic) != nil {
 		c.Close(ErrReplaced)
 	}
 }
