@@ -56,9 +56,12 @@ func (r *Runtime) ensureKnown(ctx context.Context, topic string, replies bool) {
 		return
 	}
 	err := forEach(ctx, unaware, func(ctx context.Context, addr string, _ struct{}) error {
+		ctx, stop := r.whileMaster(ctx, rt, addr)
+		defer stop()
 		err := r.sendHeartbeat(ctx, addr, version)
 		switch {
-		case err == nil:
+		case err == nil, context.Cause(ctx) == ErrReplaced:
+			return nil
 		case ctx.Err() == nil:
 			r.server(addr).note(err)
 			r.server(addr).unresponsive.Store(true)
@@ -74,6 +77,30 @@ func (r *Runtime) ensureKnown(ctx context.Context, topic string, replies bool) {
 		}
 		r.cfg.Logger.Warn("some brokers do not know this client yet, "+effect, "topic", topic, "err", err)
 	}
+}
+
+// whileMaster returns a context that ends with [ErrReplaced] when addr stops being a master of rt's topic, even if
+// that has happened since rt was read. It watches for one request timeout, and only an address that is a master in rt.
+func (r *Runtime) whileMaster(ctx context.Context, rt *Route, addr string) (_ context.Context, stop func()) {
+	if !rt.ListsMaster(addr) {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	until := time.Now().Add(r.cfg.RequestTimeout)
+	r.group.Go(func(context.Context) {
+		for r.AwaitRouteChange(ctx, rt.Topic, rt, until) {
+			current, ok := r.routes.get(rt.Topic)
+			if !ok {
+				return
+			}
+			if !current.ListsMaster(addr) {
+				cancel(ErrReplaced)
+				return
+			}
+			rt = current
+		}
+	})
+	return ctx, func() { cancel(nil) }
 }
 
 // replyRoute returns the route of a cluster's reply topic, nil if there is none. After a

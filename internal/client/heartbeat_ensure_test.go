@@ -1,0 +1,38 @@
+package client
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A transaction or a request waits for its heartbeat only while the server is a master of its topic.
+func TestEnsureKnownDoesNotWaitForAFormerMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		ns := c.nameServer("ns:1")
+		ns.know("a", routeOf(1, "b1=b1:0", "b2=b2:0"))
+		c.blackHole("b1:0")
+		c.broker("b2:0")
+		var log logText
+		r := c.runtime(Config{NameServers: []string{"ns:1"}, Logger: log.logger()})
+		_, err := r.Route(t.Context(), "a")
+		require.NoError(t, err)
+		r.RegisterProducer("p", ProducerHooks{})
+		changeRoute := func(after time.Duration, brokers ...string) {
+			time.AfterFunc(after, func() {
+				ns.know("a", routeOf(2, brokers...))
+				r.RefreshRoute("a")
+			})
+		}
+		changeRoute(500*time.Millisecond, "b1=b1:0", "b2=b2:0")
+		changeRoute(time.Second, "b2=b2:0")
+
+		began := time.Now()
+		r.EnsureKnownToMasters(t.Context(), "a")
+		require.Equal(t, time.Second, time.Since(began))
+		require.NotContains(t, log.take(), "do not know this client")
+	})
+}
