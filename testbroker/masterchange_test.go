@@ -37,6 +37,8 @@ func onLeaderRequests(c *trio) *testbroker.Rule {
 type trio struct {
 	*testbroker.Cluster
 	frozen atomic.Bool
+	// changed is when the change of the master has ended. A promotion takes time if another slave is still receiving.
+	changed atomic.Pointer[time.Time]
 }
 
 func (c *trio) Client(t *testing.T) *rocketmq.Client {
@@ -74,7 +76,7 @@ func threeServers(t *testing.T, opts ...testbroker.Option) *trio {
 }
 
 // eachMasterChange runs f for each way to lose a master. depose ends the master's role, and
-// returns when there will be a master again.
+// returns when the change to the next master will begin.
 func eachMasterChange(t *testing.T, f func(t *testing.T, c *trio, depose func() time.Time)) {
 	type step func(c *trio)
 	nothing := func(*trio) {}
@@ -107,6 +109,7 @@ func eachMasterChange(t *testing.T, f func(t *testing.T, c *trio, depose func() 
 					refusal := onLeaderRequests(c).Reply(rocketmq.CodeServiceNotAvailable, noMajority)
 					time.AfterFunc(tc.takes, func() {
 						tc.end(c)
+						c.changed.Store(new(time.Now()))
 						refusal.Remove()
 					})
 					return time.Now().Add(tc.takes)
@@ -158,11 +161,12 @@ func TestMasterChangeSends(t *testing.T) {
 		for _, send := range ways {
 			require.NoError(t, send())
 		}
-		elected := depose()
+		depose()
 		for way, send := range ways {
 			go func() {
-				assert.NoError(t, send(), way)
-				assert.LessOrEqual(t, time.Since(elected), 30*time.Millisecond, way)
+				if assert.NoError(t, send(), way) {
+					assert.LessOrEqual(t, time.Since(*c.changed.Load()), 30*time.Millisecond, way)
+				}
 			}()
 		}
 		time.Sleep(4 * time.Second)
@@ -384,7 +388,9 @@ func TestMasterChangeChecksTransactions(t *testing.T) {
 	eachMasterChange(t, func(t *testing.T, c *trio, depose func() time.Time) {
 		_, err := committingProducer(t, c).Send(t.Context(), withKey(""), func(context.Context, txn.Tx) (txn.State, error) { return txn.Unknown, nil })
 		require.ErrorIs(t, err, txn.ErrUnknown)
-		time.Sleep(time.Until(depose()) + 10*time.Millisecond)
+		time.Sleep(time.Until(depose()))
+		require.Eventually(t, func() bool { return c.changed.Load() != nil }, time.Second, time.Millisecond)
+		time.Sleep(time.Until(*c.changed.Load()) + 10*time.Millisecond)
 		c.CheckTransactions()
 		time.Sleep(100 * time.Millisecond)
 		require.Len(t, c.Messages("T"), 1)
