@@ -5,7 +5,7 @@ module github.com/apache/rocketmq-client-go/v2
 go 1.26.0
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270101163839-1be4e4cb5c0b
+	github.com/gorocketmq/rocketmq v0.0.0-20270101214743-54285549b05c
 	github.com/stretchr/testify v1.12.1
 	gopkg.in/natefinch/lumberjack.v2 v2.2.1
 )

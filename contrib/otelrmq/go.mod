@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270101163839-1be4e4cb5c0b
+	github.com/gorocketmq/rocketmq v0.0.0-20270101214743-54285549b05c
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
