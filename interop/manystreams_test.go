@@ -141,5 +141,12 @@ func (x *trial) awaitOneMemberEach(names []string, members []*consumer.Streams) 
 	})
 	x.Logf("waited %v for notices", time.Since(began).Round(time.Millisecond))
 	slices.Sort(followed)
-	assert.True(x, slices.Equal(slices.Sorted(slices.Values(names)), followed), "each of %d names has one member; %d are followed", len(names), len(followed))
+	var shared []string
+	for i := 1; i < len(followed); i++ {
+		if followed[i] == followed[i-1] {
+			shared = append(shared, followed[i])
+		}
+	}
+	assert.True(x, slices.Equal(slices.Sorted(slices.Values(names)), followed),
+		"each of %d names has one member; %d are followed; shared: %v", len(names), len(followed), shared[:min(len(shared), 20)])
 }
