@@ -24,7 +24,7 @@ func TestEnsureKnownDoesNotWaitForAFormerMaster(t *testing.T) {
 		changeRoute := func(after time.Duration, brokers ...string) {
 			time.AfterFunc(after, func() {
 				ns.know("a", routeOf(2, brokers...))
-				r.RefreshRoute("a")
+				r.refreshNow("a") // the client may just have refreshed by itself, and would then pause
 			})
 		}
 		changeRoute(500*time.Millisecond, "b1=b1:0", "b2=b2:0")
