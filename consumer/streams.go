@@ -70,8 +70,9 @@ func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Strea
 // that follows the name meanwhile, or over gRPC within a second of the broker's confirmation, can lose it too. Both
 // may then follow it for some seconds until one is told.
 //
-// Apache's broker may tell neither of two members that take a name at the same moment. They then take turns, until one
-// sees a gap in the offsets and takes the name again.
+// Apache's broker may tell neither of two members that take a name at the same moment. So a member that has taken a name
+// back by itself takes it once more within two seconds. After two simultaneous calls of Follow the members take turns,
+// until one sees a gap in the offsets and takes the name again.
 func OnNameLost(f func(ctx context.Context, name string)) StreamsOption {
 	return option(func(c *config) { c.onLost = f })
 }

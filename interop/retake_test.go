@@ -63,6 +63,28 @@ func TestRetakenNamesKeepOneMember(t *testing.T) {
 	})
 }
 
+// Apache's broker may tell neither of two members that take a name at the same time after an outage. Here the broker
+// tells neither because the group is shared until both have taken the names.
+func TestUnreportedRetakesKeepOneMember(t *testing.T) {
+	for _, v := range []*variant{&plainVariant, &grpcVariant} {
+		v.inBubble(t, "restart", nil, func(t *testing.T, d *deployment) {
+			x := newTrial(t, d)
+			topic, names := x.parent(false), []string{"key-1", "key-2"} // with the same home
+			a, err := x.streams(x.subscriber(), topic, &inbox{x: x})
+			x.ok(err)
+			x.ok(a.Follow(x.ctx, names[1:]...))
+			x.restartBrokers(func() {})
+			x.ok(a.Follow(x.ctx, names[0])) // returns when a has retaken the other name
+			b, err := x.streams(x.subscriber(), topic, &inbox{x: x})
+			x.ok(err)
+			x.ok(b.Follow(x.ctx, names[1:]...))
+			x.ok(d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, Exclusive: new(true)}))
+			time.Sleep(time.Minute) // virtual time
+			require.ElementsMatch(t, names, slices.Concat(a.Following(), b.Following()))
+		})
+	}
+}
+
 // A member also takes a name when it goes back to messages that a broker seems to have skipped.
 func TestGoingBackKeepsOneMember(t *testing.T) {
 	grpcVariant.inBubble(t, "the other gives up", nil, func(t *testing.T, d *deployment) {

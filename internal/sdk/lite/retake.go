@@ -1,6 +1,7 @@
 package lite
 
 import (
+	"context"
 	"math/rand/v2"
 	"time"
 
@@ -14,6 +15,10 @@ import (
 //
 // So a member does not believe a notice that comes around its retake. It retakes the name once more, after a random
 // pause, because the other may do the same.
+//
+// The opposite happens, too. If two members take a name from a third at the same time, Apache's broker tells the third
+// twice, and leaves the name with both. After an outage all members retake their names at the same time. So a member
+// repeats each retake once, when the third has had time to give up.
 const (
 	// A notice is expected to lag behind an answer by at most lagFactor times what the requests took, within these limits.
 	// That is kept short, because a member that follows the name meanwhile loses it again.
@@ -28,9 +33,60 @@ const (
 func (v *server) retakeLocked(e *entry) {
 	v.pending[e.name] = true
 	delete(v.contested, e)
+	v.repeats[e] = time.Time{}
 	if v.proxied {
 		e.retaking = time.Now()
 	}
+}
+
+// planRepeatsLocked is called when the server has confirmed names. took is the duration of the requests.
+func (v *server) planRepeatsLocked(added map[string]*entry, took time.Duration) {
+	lag := min(max(lagFactor*took, minNoticeLag), maxNoticeLag)
+	due := time.Now().Add(lag + rand.N(lag))
+	for _, e := range added {
+		if _, retaken := v.repeats[e]; retaken && !v.pending[e.name] {
+			v.repeats[e] = due
+		}
+	}
+}
+
+// repeatRetakes repeats the retakes that are due. It returns when the next pass is needed.
+func (v *server) repeatRetakes() (next time.Duration) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	next, now := refreshEvery, time.Now()
+	for e, due := range v.repeats {
+		_, contested := v.contested[e]
+		switch {
+		case v.names[e.name] != e || contested:
+			delete(v.repeats, e)
+		case due.IsZero():
+		case now.Before(due):
+			next = min(next, max(due.Sub(now), minNoticeLag/2)) // so that many names share a request
+		default:
+			v.retakeLocked(e)
+			delete(v.repeats, e) // a repeat is not repeated
+			v.repeating = append(v.repeating, e.name)
+			next = 0
+		}
+	}
+	return next
+}
+
+// omitRepeating takes the names whose retake is being repeated from the server, by a refresh without them. A request
+// for their removal would move a group with the attribute lite.sub.reset.offset.unsubscribe back to offset 0.
+func (v *server) omitRepeating(ctx context.Context) error {
+	if len(v.repeating) == 0 {
+		return nil
+	}
+	for _, name := range v.repeating {
+		delete(v.held, name)
+	}
+	if err := v.refresh(ctx); err != nil {
+		return err
+	}
+	v.repeating = nil
+	return nil
 }
 
 // noteAdded is called when a server has confirmed the name.

@@ -52,9 +52,11 @@ type server struct {
 	err     error // of the last one
 	doubts
 	contested map[*entry]time.Time // when they are to be retaken
+	repeats   map[*entry]time.Time // when their retake is to be repeated; zero until the server has confirmed it
 
 	// Only its goroutine uses these.
 	held      map[string]bool // names that it may have
+	repeating []string        // see omitRepeating
 	checked   bool            // the set-up is right
 	line      any             // stands for the connection on which it tells of losses
 	refreshed time.Time
@@ -70,7 +72,7 @@ func (s *Set) startServer(addr string) *server {
 	v := &server{
 		Set: s, addr: addr, wake: make(chan struct{}, 1), stop: stop, proxied: s.grpc,
 		pending: make(map[string]bool), held: make(map[string]bool), stale: true, doubts: newDoubts(),
-		contested: make(map[*entry]time.Time),
+		contested: make(map[*entry]time.Time), repeats: make(map[*entry]time.Time),
 	}
 	s.tasks.Go(func(context.Context) { v.run(ctx) })
 	return v
@@ -108,7 +110,7 @@ func (v *server) run(ctx context.Context) {
 			v.log.Info("a broker knows again which lite topics are followed", "addr", v.addr)
 		}
 		failures = 0
-		timer.Reset(min(next, v.retakeContested(), time.Until(v.refreshed.Add(refreshEvery))))
+		timer.Reset(min(next, v.retakeContested(), v.repeatRetakes(), time.Until(v.refreshed.Add(refreshEvery))))
 		select {
 		case <-ctx.Done():
 		case <-v.wake:
@@ -132,6 +134,9 @@ func (v *server) pass(ctx context.Context) error {
 	err := v.connect(ctx)
 	if err == nil {
 		err = v.reclaim(ctx)
+	}
+	if err == nil {
+		err = v.omitRepeating(ctx)
 	}
 	if err == nil {
 		err = v.sendChanges(ctx)
@@ -244,6 +249,7 @@ func (v *server) sendChanges(ctx context.Context) error {
 	}
 	v.unsent = added
 	v.mu.Unlock()
+	began := time.Now()
 	err := v.remove(ctx, removed)
 	if err == nil && len(added) > 0 {
 		err = v.addAll(ctx, added)
@@ -253,6 +259,7 @@ func (v *server) sendChanges(ctx context.Context) error {
 	if err != nil {
 		maps.Copy(v.pending, v.sending)
 	}
+	v.planRepeatsLocked(added, time.Since(began))
 	for _, e := range added {
 		v.active[e.name] = time.Now() // for a reminder: a poll that begins to wait at this moment is not woken
 		if err != nil || v.pending[e.name] {

@@ -9,7 +9,7 @@
 //   - accept everything without enableLmq, and deliver nothing (setup.go),
 //   - forget names after silence and at a restart, and let a stale owner share an exclusive name (server.go),
 //   - report the loss of a name only once, and may lose a group's first offset when they are killed (entry.go),
-//   - can tell both of two members that they have lost a name (retake.go),
+//   - can tell both of two members that they have lost a name, or neither (retake.go),
 //   - drop news (reminders.go), and
 //   - count attempts by run and do not hold a renewal, so the consumer counts and extends by itself.
 //
