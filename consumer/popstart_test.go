@@ -100,6 +100,28 @@ func TestPopStartsLaterAtAbsentBroker(t *testing.T) {
 	}, testbroker.Brokers(2))
 }
 
+// Without the permission to search by time, a member searches with pulls. Apache's KV store continues after the last of them.
+func TestPopSkipsNothingAfterASearchWithPulls(t *testing.T) {
+	slow.Test(t)
+	for _, old := range []int{0, 20} {
+		eachPopKind(t, 1, func(t *testing.T, b *testbroker.Cluster, join popKind) {
+			b.On(testbroker.Op(wire.ReqSearchOffsetByTimestamp)).Reply(rocketmq.CodeNoPermission, "no Get")
+			b.On(testbroker.Op(wire.ReqGetConsumeStats)).Optional().Reply(rocketmq.CodeNoPermission, "no Get")
+			sendCold(t, b, "old", old)
+			b.Kill("broker-b")
+			time.Sleep(time.Second)
+			var got received
+			join(t, b.Client(t), rocketmq.Latest(), &got)
+			early := b.On(testbroker.QueryOffset).Optional().Hold() // a queue that is still in memory needs no search
+			b.Restart("broker-b")
+			sendCold(t, b, "new", 20)
+			early.Release()
+			time.Sleep(40 * time.Second)
+			require.Equal(t, []int{min(old, 1), 20}, []int{got.named("old"), got.named("new")})
+		}, testbroker.Brokers(2))
+	}
+}
+
 // After a Push, the group continues at its committed offsets, not after what was pulled.
 func TestPopContinuesWherePushCommitted(t *testing.T) {
 	for _, handled := range []int{0, 5} {

@@ -68,7 +68,7 @@ func (c *receiver) rewindPulls(ctx context.Context, at broker, marked bool) erro
 		switch {
 		case before[id] != o: // other members are receiving
 		case !marked, o.pulled-o.committed > MaxMessages && string(at.topic.expr) == "*": // no POP leaves that much
-			h, _, err := c.cfg.Runtime.Peek(ctx, c.place(at, id), o.committed-1, wire.ExprTag, "*")
+			h, err := c.rewindPull(ctx, at, id, o.committed)
 			if err != nil {
 				return err
 			}
@@ -84,6 +84,12 @@ func (c *receiver) rewindPulls(ctx context.Context, at broker, marked bool) erro
 			"topic", at.topic.name, "broker", at.broker, "committed", skipped)
 	}
 	return nil
+}
+
+// rewindPull makes the group's last pull of a queue end at an offset.
+func (c *receiver) rewindPull(ctx context.Context, at broker, id int32, offset int64) (wire.PullResponse, error) {
+	h, _, err := c.cfg.Runtime.Peek(ctx, c.place(at, id), offset-1, wire.ExprTag, "*")
+	return h, err
 }
 
 // pullPosition is the progress of a group in a queue. pulled is 0 if it is unknown.

@@ -231,16 +231,15 @@ func (c *receiver) startSince(ctx context.Context, at broker, missing []int32) e
 	if err != nil {
 		return err
 	}
-	rt, since := c.cfg.Runtime, c.cfg.Since.UnixMilli()
+	since := c.cfg.Since.UnixMilli()
 	for _, id := range missing {
 		p := c.place(at, id)
 		offset, err := c.askOffset(ctx, at, &wire.Command{Code: wire.ReqSearchOffsetByTimestamp, Ext: &wire.SearchOffsetRequest{
 			Topic: p.Topic, QueueID: id, BrokerName: p.Broker, Timestamp: since,
 		}})
 		if errors.Is(err, rocketmq.ErrNoPermission) { // Apache's ACL 2.0 demands Get
-			offset, err = rt.PeekTime(ctx, p, since)
-		}
-		if err == nil && offset > 0 {
+			err = c.startSinceByPulls(ctx, at, id)
+		} else if err == nil && offset > 0 {
 			err = c.commitFirst(ctx, at, id, offset)
 		}
 		if err != nil {
@@ -248,6 +247,24 @@ func (c *receiver) startSince(ctx context.Context, at broker, missing []int32) e
 		}
 	}
 	return nil
+}
+
+// startSinceByPulls finds the offset of one queue with pulls. A POP would continue after the last of them (afterpull.go).
+func (c *receiver) startSinceByPulls(ctx context.Context, at broker, id int32) error {
+	offset, err := c.cfg.Runtime.PeekTime(ctx, c.place(at, id), c.cfg.Since.UnixMilli())
+	if err != nil {
+		return err
+	}
+	if err := c.commitFirst(ctx, at, id, offset); err != nil {
+		return err
+	}
+	committed, err := c.committed(ctx, at, at.topic.wireName, id, true)
+	if err != nil {
+		return err
+	}
+	// Another member may have chosen an earlier start. Or it has popped during the search, and so skipped messages.
+	_, err = c.rewindPull(ctx, at, id, min(committed, offset))
+	return err
 }
 
 // commitFirst commits an offset unless another member has been faster.
