@@ -39,7 +39,8 @@ func (v *server) retakeLocked(e *entry) {
 	}
 }
 
-// planRepeatsLocked is called when the server has confirmed names. took is the duration of the requests.
+// planRepeatsLocked is called after the requests that add names, with their duration.
+// Names whose request has failed are pending again, and get no repeat yet.
 func (v *server) planRepeatsLocked(added map[string]*entry, took time.Duration) {
 	lag := min(max(lagFactor*took, minNoticeLag), maxNoticeLag)
 	due := time.Now().Add(lag + rand.N(lag))
