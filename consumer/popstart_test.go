@@ -12,6 +12,8 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -100,25 +102,61 @@ func TestPopStartsLaterAtAbsentBroker(t *testing.T) {
 	}, testbroker.Brokers(2))
 }
 
-// Without the permission to search by time, a member searches with pulls. Apache's KV store continues after the last of them.
-func TestPopSkipsNothingAfterASearchWithPulls(t *testing.T) {
+// markAsPopping leaves the mark of a member that has started at a broker. Later members do not rewind the group's pulls there.
+func markAsPopping(t *testing.T, b *testbroker.Cluster, broker string) {
+	t.Helper()
+	at := client.Place{Addr: b.Addr(broker), Broker: broker, Group: "G", Topic: "T", ID: wire.MaxQueues - 1}
+	_, err := bridge.Of(b.Client(t)).Runtime.CallForGroup(t.Context(), at, &wire.Command{
+		Code: wire.ReqUpdateConsumerOffset,
+		Ext:  &wire.UpdateOffsetRequest{Group: at.Group, Topic: at.Topic, QueueID: at.ID, BrokerName: broker},
+	})
+	require.NoError(t, err)
+	time.Sleep(10 * time.Second) // until the broker has stored it
+}
+
+// Apache's KV store continues after a group's last pull. A member pulls to create the group,
+// and to search by time without the permission for that.
+func TestPopSkipsNothingAfterItsOwnPulls(t *testing.T) {
 	slow.Test(t)
-	for _, old := range []int{0, 20} {
-		eachPopKind(t, 1, func(t *testing.T, b *testbroker.Cluster, join popKind) {
-			b.On(testbroker.Op(wire.ReqSearchOffsetByTimestamp)).Reply(rocketmq.CodeNoPermission, "no Get")
-			b.On(testbroker.Op(wire.ReqGetConsumeStats)).Optional().Reply(rocketmq.CodeNoPermission, "no Get")
-			sendCold(t, b, "old", old)
-			b.Kill("broker-b")
-			time.Sleep(time.Second)
-			var got received
-			join(t, b.Client(t), rocketmq.Latest(), &got)
-			early := b.On(testbroker.QueryOffset).Optional().Hold() // a queue that is still in memory needs no search
-			b.Restart("broker-b")
-			sendCold(t, b, "new", 20)
-			early.Release()
-			time.Sleep(40 * time.Second)
-			require.Equal(t, []int{min(old, 1), 20}, []int{got.named("old"), got.named("new")})
-		}, testbroker.Brokers(2))
+	denyGet := func(b *testbroker.Cluster, op testbroker.Op) {
+		b.On(op).Optional().Reply(rocketmq.CodeNoPermission, "no Get")
+	}
+	search := testbroker.Op(wire.ReqSearchOffsetByTimestamp)
+	firstCommit := func(b *testbroker.Cluster) *testbroker.Rule {
+		return b.On(testbroker.Op(wire.ReqUpdateConsumerOffset)).Server("broker-b").Times(1).Optional()
+	}
+	for name, prepare := range map[string]func(*testbroker.Cluster){
+		"search": func(b *testbroker.Cluster) {
+			b.On(search).Reply(rocketmq.CodeNoPermission, "no Get")
+		},
+		"interrupted search": func(b *testbroker.Cluster) {
+			denyGet(b, search)
+			firstCommit(b).AfterApply().Reply(rocketmq.CodeSystemError, "failed")
+		},
+		"unknown group": func(b *testbroker.Cluster) {
+			firstCommit(b).Reply(rocketmq.Code(wire.RespSubscriptionGroupNotExist), "no such group")
+		},
+	} {
+		for _, old := range []int{0, 20} {
+			t.Run(fmt.Sprintf("%s, %d old", name, old), func(t *testing.T) {
+				eachPopKind(t, 1, func(t *testing.T, b *testbroker.Cluster, join popKind) {
+					denyGet(b, testbroker.Op(wire.ReqGetConsumeStats))
+					sendCold(t, b, "old", old)
+					markAsPopping(t, b, "broker-b")
+					prepare(b)
+					b.Kill("broker-b")
+					time.Sleep(time.Second)
+					var got received
+					join(t, b.Client(t), rocketmq.Latest(), &got)
+					early := b.On(testbroker.QueryOffset).Optional().Hold() // a queue that is still in memory needs no search
+					b.Restart("broker-b")
+					sendCold(t, b, "new", 20)
+					early.Release()
+					time.Sleep(40 * time.Second)
+					require.Equal(t, []int{min(old, 1), 20}, []int{got.named("old"), got.named("new")})
+				}, testbroker.Brokers(2))
+			})
+		}
 	}
 }
 

@@ -146,6 +146,12 @@ func (c *receiver) start(ctx context.Context, at broker) error {
 
 // startAtLatest gives a new group its offsets at a broker.
 func (c *receiver) startAtLatest(ctx context.Context, at broker) error {
+	// The pulls of a search that failed have to be rewound, even if the queue has an offset by now.
+	if id := at.searching; id != nil && slices.Contains(at.queues, *id) {
+		if err := c.startSinceByPulls(ctx, at, *id); err != nil {
+			return err
+		}
+	}
 	missing, err := c.withoutOffset(ctx, at, at.queues, true)
 	if len(missing) == 0 || err != nil {
 		return err
@@ -251,6 +257,7 @@ func (c *receiver) startSince(ctx context.Context, at broker, missing []int32) e
 
 // startSinceByPulls finds the offset of one queue with pulls. A POP would continue after the last of them (afterpull.go).
 func (c *receiver) startSinceByPulls(ctx context.Context, at broker, id int32) error {
+	at.searching = &id
 	offset, err := c.cfg.Runtime.PeekTime(ctx, c.place(at, id), c.cfg.Since.UnixMilli())
 	if err != nil {
 		return err
@@ -263,8 +270,11 @@ func (c *receiver) startSinceByPulls(ctx context.Context, at broker, id int32) e
 		return err
 	}
 	// Another member may have chosen an earlier start. Or it has popped during the search, and so skipped messages.
-	_, err = c.rewindPull(ctx, at, id, min(committed, offset))
-	return err
+	if _, err := c.rewindPull(ctx, at, id, min(committed, offset)); err != nil {
+		return err
+	}
+	at.searching = nil
+	return nil
 }
 
 // commitFirst commits an offset unless another member has been faster.
@@ -272,7 +282,8 @@ func (c *receiver) commitFirst(ctx context.Context, at broker, id int32, offset 
 	if stored, err := c.committed(ctx, at, at.topic.wireName, id, true); stored != noOffset || err != nil {
 		return err
 	}
-	p := c.place(at, id)
+	// A missing group is created with a pull. In a queue that exists, the KV store would continue after that pull.
+	p := c.place(at, markQueue)
 	_, err := c.cfg.Runtime.CallForGroup(ctx, p, &wire.Command{Code: wire.ReqUpdateConsumerOffset, Ext: &wire.UpdateOffsetRequest{
 		Group: p.Group, Topic: p.Topic, QueueID: id, BrokerName: p.Broker, Offset: offset,
 	}})

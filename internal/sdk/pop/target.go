@@ -39,6 +39,9 @@ type target struct {
 	clockAhead atomic.Int64 // the broker's clock minus ours at the last POP, in ms
 	clockKnown atomic.Bool  // only for lite topics
 
+	// searching is the queue in which a search with pulls has begun and not finished. Only the running start uses it.
+	searching *int32
+
 	// Guarded by receiver.mu.
 	addr       string
 	queues     []int32 // never changed in place
