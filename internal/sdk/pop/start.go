@@ -127,6 +127,12 @@ func (c *receiver) start(ctx context.Context, at broker) error {
 		c.startLite(at)
 		return nil
 	}
+	// The pulls of a search that failed have to be rewound, even if the queue has an offset by now.
+	if id := at.searching; id != nil && slices.Contains(at.queues, *id) {
+		if err := c.startSinceByPulls(ctx, at, *id); err != nil {
+			return err
+		}
+	}
 	if c.grpc.Load() {
 		return c.startSession(ctx, at)
 	}
@@ -146,12 +152,6 @@ func (c *receiver) start(ctx context.Context, at broker) error {
 
 // startAtLatest gives a new group its offsets at a broker.
 func (c *receiver) startAtLatest(ctx context.Context, at broker) error {
-	// The pulls of a search that failed have to be rewound, even if the queue has an offset by now.
-	if id := at.searching; id != nil && slices.Contains(at.queues, *id) {
-		if err := c.startSinceByPulls(ctx, at, *id); err != nil {
-			return err
-		}
-	}
 	missing, err := c.withoutOffset(ctx, at, at.queues, true)
 	if len(missing) == 0 || err != nil {
 		return err
@@ -257,6 +257,12 @@ func (c *receiver) startSince(ctx context.Context, at broker, missing []int32) e
 
 // startSinceByPulls finds the offset of one queue with pulls. A POP would continue after the last of them (afterpull.go).
 func (c *receiver) startSinceByPulls(ctx context.Context, at broker, id int32) error {
+	if at.searching == nil {
+		// Another member may have started the queue meanwhile. The pulls would disturb its POPs.
+		if stored, err := c.committed(ctx, at, at.topic.wireName, id, true); stored != noOffset || err != nil {
+			return err
+		}
+	}
 	at.searching = &id
 	offset, err := c.cfg.Runtime.PeekTime(ctx, c.place(at, id), c.cfg.Since.UnixMilli())
 	if err != nil {
@@ -270,7 +276,10 @@ func (c *receiver) startSinceByPulls(ctx context.Context, at broker, id int32) e
 		return err
 	}
 	// Another member may have chosen an earlier start. Or it has popped during the search, and so skipped messages.
-	if _, err := c.rewindPull(ctx, at, id, min(committed, offset)); err != nil {
+	if committed != noOffset {
+		offset = min(offset, committed)
+	}
+	if _, err := c.rewindPull(ctx, at, id, offset); err != nil {
 		return err
 	}
 	at.searching = nil
