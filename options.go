@@ -17,6 +17,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/gorocketmq/rocketmq/internal/base/cgroup"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -189,7 +190,8 @@ func WithMaxFrame(bytes int) Option { return func(c *config) { c.maxFrame = byte
 // WithCacheLimit limits the memory for the messages that all Push, Ordered, Pop, Streams and LitePull consumers of
 // the client hold together, including the decompressed bodies that handlers are working on. It applies
 // in addition to the limits of each queue (consumer.CacheBytes). 0 means no limit. The default is 256 MiB,
-// or a quarter of the runtime's memory limit (GOMEMLIMIT) if that is less when the client is created.
+// or a quarter of the process's memory limit if that is less when the client is created. That limit is the lower of
+// GOMEMLIMIT and the limit of the container or other cgroup.
 //
 // Queues take turns when the limit is reached. It can be exceeded by one pull response and one decompressed
 // body, so that a message of any size passes. What Poll has returned does not count.
@@ -205,7 +207,8 @@ const minCacheLimit = 64 << 10
 
 // defaultCacheLimit leaves most of the memory to the application, and to garbage.
 func defaultCacheLimit() int {
-	return int(min(max(debug.SetMemoryLimit(-1)/4, minCacheLimit), 256<<20))
+	process := min(debug.SetMemoryLimit(-1), cgroup.MemoryLimit(os.DirFS("/")))
+	return int(min(max(process/4, minCacheLimit), 256<<20))
 }
 
 // validate checks all options, completes addresses and returns all faults.
