@@ -47,7 +47,11 @@ func (h *Handler) run() {
 	}
 }
 
-// process handles a worker's piece of work until it is used up, or its lane must not continue now.
+// timeSlice is how long a worker begins calls with one piece of work, before other lanes have their turn. With slow
+// calls a page takes minutes, and retries would wait behind it.
+const timeSlice = 100 * time.Millisecond
+
+// process handles a worker's piece of work until it is used up, its time slice is over, or its lane must not continue now.
 func (h *Handler) process(me *worker) {
 	w := me.work
 	defer w.feed.Cache.EndUse()
@@ -58,7 +62,15 @@ func (h *Handler) process(me *worker) {
 		h.sortByKey(me.lane, w)
 		return
 	}
+	var first int64 // when the first call began
 	for !w.feed.Cache.Stopped() && !h.surplus.Load() && h.turn(me) {
+		latest := me.callBegan()
+		if first == 0 {
+			first = latest
+		}
+		if latest-first >= int64(timeSlice) && !w.feed.WholeTopic { // popped pages are as small as their calls are slow
+			return
+		}
 	}
 }
 

@@ -30,7 +30,7 @@ type Settings struct {
 	Rate               float64 // messages a second; 0: no limit
 }
 
-// A Handler gives the lanes of one subscription to its workers. Lanes take turns, a page at a time.
+// A Handler gives the lanes of one subscription to its workers. Lanes take turns after each page or time slice.
 //
 // The invariant is that a lane which a worker could take is in ready, and that a worker is running or on its
 // way while ready is not empty, unless the handler is paused or waits for its rate.

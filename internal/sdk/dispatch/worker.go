@@ -135,6 +135,12 @@ func (w *worker) tick(s *Stats) {
 	w.calls = 0
 }
 
+// callBegan returns when tick has last read the clock, in ns since 1970, or 0 before the first call.
+func (w *worker) callBegan() int64 {
+	ns := w.since.Load()
+	return max(ns, -ns)
+}
+
 // idle notes that the worker has left its work.
 func (w *worker) idle(s *Stats) {
 	if last := w.since.Swap(0); last != 0 {
