@@ -24,14 +24,11 @@ var (
 	// Ids of messages and clients, addresses, times, durations and rates.
 	varying = regexp.MustCompile(messageID.String() + `|\S+@\d+#\w+|` + address.String() + `|[\d-]{10} [\d:.]{12}|\b\d[\d.m]*s\b|\b\d+\.\d\b`)
 	spaces  = regexp.MustCompile(` +`)
-	// A consumer rightly logs this if the machine stalls for 300 ms.
-	slowStart = regexp.MustCompile(`.*not all brokers have answered the first heartbeat yet.*\n`)
 	// Brokers index a message just after they have acknowledged it, so these may have to be repeated.
 	query = regexp.MustCompile(`^rmq (lag|msg|dlq list) `)
 )
 
 func normalize(output string) string {
-	output = slowStart.ReplaceAllString(output, "")
 	return spaces.ReplaceAllString(varying.ReplaceAllString(strings.TrimSpace(output), "*"), " ")
 }
 

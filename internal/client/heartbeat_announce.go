@@ -27,7 +27,7 @@ func (r *Runtime) Announce(ctx context.Context, g *run.Group, topics ...string) 
 	select {
 	case <-sent:
 	case <-limit.C:
-		r.cfg.Logger.Warn("not all brokers have answered the first heartbeat yet")
+		r.cfg.Logger.Debug("not all brokers have answered the first heartbeat yet") // one that fails gets a warning
 	case <-ctx.Done():
 	}
 }

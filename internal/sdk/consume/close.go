@@ -191,7 +191,7 @@ func (c *HandlerConsumer) awaitHandlers(limit context.Context, all []source) *Ab
 				}
 				args = append(args, "at_most", left)
 			}
-			c.log.Warn("closing: waiting for handlers to return", args...)
+			c.log.Info("closing: waiting for handlers to return", args...)
 			continue
 		case <-limit.Done():
 		}
