@@ -29,8 +29,8 @@ import (
 //
 // The context ends
 //
-//   - one second after the queue was assigned to another member, or with [ByKey] after the
-//     drain timeout, or at once if an [Ordered] consumer loses its lock ([rocketmq.ErrRevoked]),
+//   - when the queue was assigned to another member and the drain timeout ([WithDrainTimeout]) has passed,
+//     or at once if an [Ordered] consumer loses its lock ([rocketmq.ErrRevoked]),
 //   - when the consumer is closed and the drain timeout has passed
 //     ([rocketmq.ErrClosed]),
 //   - when the call takes longer than [WithHandlerTimeout] allows

@@ -216,7 +216,7 @@ func TestTakeOver(t *testing.T) {
 				r.Drop()
 				return true
 			})
-		}, time.Second, 5},
+		}, 3100 * time.Millisecond, 5}, // the request timeout
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, b *fake) {

@@ -247,7 +247,7 @@ func TestOrderedHandover(t *testing.T) {
 		handled string
 	}{
 		"a quick handler":       {300 * time.Millisecond, true, 300 * time.Millisecond, "0 1 2 3 4"},
-		"one that is cut short": {time.Hour, true, time.Second, "0 1 2 2 3 4"},
+		"one that is cut short": {time.Hour, true, 30 * time.Second, "0 1 2 2 3 4"},
 		"one that is not":       {200 * time.Second, false, 200 * time.Second, "0 1 2 3 4"},
 	} {
 		t.Run(name, func(t *testing.T) {

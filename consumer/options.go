@@ -293,7 +293,10 @@ func WithBackoff(first, limit time.Duration) BackoffOption {
 // WithDrainTimeout limits how long the consumer waits for running work when it
 // ends: when the context of [Push.Run] ends, or in a Close whose context has no
 // deadline or has already ended. That includes the wait for a broker that is down, to commit the
-// offsets. It also applies to the handlers of a topic after [Push.Unsubscribe]. The default is 30 s.
+// offsets. The default is 30 s.
+//
+// Running handlers have the same time when their queue moves to another member, and after [Push.Unsubscribe]. A [Push]
+// also waits at most this long for the previous owner of a queue, so give all members the same value.
 func WithDrainTimeout(d time.Duration) RetryOption {
 	return option(func(c *config) {
 		c.duration("WithDrainTimeout", d)

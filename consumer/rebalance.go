@@ -20,7 +20,8 @@ const (
 	// Revoked queues go to another member, or the consumer closes, and no handler is
 	// working on them. An [Ordered] consumer commits the offsets and releases the locks
 	// when the listener has returned; for other consumers the next owner may already
-	// have started. A [LitePull] can still commit messages that it has returned.
+	// have been told, and waits only for a limited time. A [LitePull] can still commit
+	// messages that it has returned.
 	Revoked
 	// Lost queues no longer belong to this member, or the consumer closes, but a
 	// handler may still be working on them: the lock of an [Ordered] consumer was lost,

@@ -193,8 +193,8 @@ func (l *ledger) judgeOverlaps(group string, byKey bool) (compared int, err erro
 }
 
 // judgeRepeats checks that a group has handled no message more often than it is stored, unless a
-// disturbance explains that. sendsBack is for members that own queues, and store failed messages for a retry.
-func (l *ledger) judgeRepeats(group string, sendsBack bool, stored []storedMessage) (compared int, err error) {
+// disturbance explains that.
+func (l *ledger) judgeRepeats(group string, stored []storedMessage) (compared int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	copies, calls := copiesOf(stored), map[int][]*handlerCall{}
@@ -213,22 +213,11 @@ func (l *ledger) judgeRepeats(group string, sendsBack bool, stored []storedMessa
 			continue
 		}
 		compared++
-		if len(handled) > len(copies[n]) && !(sendsBack && slices.ContainsFunc(handled, l.historyLocked(group).behindFailureInHandover)) {
+		if len(handled) > len(copies[n]) {
 			return compared, fmt.Errorf("%s repeats %s", l.describe(group, last), l.describe(group, first))
 		}
 	}
 	return compared, nil
-}
-
-// behindFailureInHandover reports whether the member of a call has taken over its queue with an earlier message
-// that had just failed. The member before leaves such a message in the queue, and so cannot commit past it.
-func (h *history) behindFailureInHandover(call *handlerCall) bool {
-	return slices.ContainsFunc(h.calls, func(c *handlerCall) bool {
-		if !c.failed || c.member == call.member || c.queue != call.queue || c.offset >= call.offset {
-			return false
-		}
-		return slices.ContainsFunc(h.calls, func(again *handlerCall) bool { return again.member == call.member && again.place == c.place })
-	})
 }
 
 func (l *ledger) describe(group string, c *handlerCall) string {

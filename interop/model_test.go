@@ -182,7 +182,7 @@ func (m *model) judge() {
 		if g.path.keepsOrder() {
 			m.count(checkOverlaps)(m.ledger.judgeOverlaps(g.name, g.path == asByKey))
 		}
-		m.count(checkRepeats)(m.ledger.judgeRepeats(g.name, g.path == asPush && !g.pops(), stored))
+		m.count(checkRepeats)(m.ledger.judgeRepeats(g.name, stored))
 	}
 	m.judgeGoroutines()
 }

@@ -160,10 +160,10 @@ func (g *modelGroup) prepareToCatchUp() {
 	}
 }
 
-// excuseHandover allows repeats when queues change their owner during a slow call. The owner waits only
+// excuseHandover allows repeats when queues change their owner during a slow call. A LitePull waits only
 // a second for the call, and cannot commit the messages behind it.
 func (g *modelGroup) excuseHandover() {
-	if g.plan.slowCalls && (g.path == asPush || g.path == asLitePull) && !g.pops() {
+	if g.plan.slowCalls && g.path == asLitePull && !g.pops() {
 		g.ledger.excuse(g.name, repeats, 0)
 	}
 }

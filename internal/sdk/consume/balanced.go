@@ -63,7 +63,11 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 	} else {
 		t.division.unlisted = 0
 	}
-	a := &assignment{again: again, shared: slices.ContainsFunc(members, func(id string) bool { return id != self })}
+	others := slices.DeleteFunc(slices.Clone(members), func(id string) bool { return id == self })
+	if first := t.otherMembers.Swap(&others) == nil; first && b.c.claims != nil {
+		b.c.claims.dropLeftovers(t, queues)
+	}
+	a := &assignment{again: again, shared: len(others) > 0}
 	if len(queues) > 0 && len(members) > 0 {
 		alloc.SortMembers(members)
 		// A broker lists a member once for each of its connections: twice while it has

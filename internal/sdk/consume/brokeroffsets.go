@@ -334,14 +334,18 @@ func (o brokerOffsets) commitOnce(ctx context.Context, qs []*queue, all bool) er
 
 // commitLast commits what was done since the last commit, unless the next owner is further.
 func (o brokerOffsets) commitLast(ctx context.Context, q *queue) error {
-	x := o.uncommitted(q, time.Now(), false)
+	q.mu.Lock()
+	s := &q.cursor.commit
+	inFlight := s.sent != s.confirmed && time.Since(s.at) < o.c.requestTimeout() // the end of the claim must not overtake it
+	q.mu.Unlock()
+	x := o.uncommitted(q, time.Now(), inFlight)
 	if x == nil {
 		return nil
 	}
 	if off, stored, err := o.c.storedOffset(ctx, q.topic, q.key); err == nil && stored && off >= x.offset {
 		return nil
 	}
-	return o.commitNow(ctx, []*queue{q}, false)
+	return o.commitNow(ctx, []*queue{q}, inFlight)
 }
 
 func (o brokerOffsets) withPulls() bool { return true }

@@ -49,6 +49,7 @@ type core struct {
 	offsets      offsets
 	delivery     delivery
 	locks        *locked       // nil unless queues are ordered
+	claims       *claims       // nil unless the group divides unordered queues
 	retries      *retrier      // nil without handlers
 	drainTimeout time.Duration // 0 without handlers
 	grpc         bool          // see grpc.go
@@ -231,10 +232,16 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	giving.Go(func(ctx context.Context) {
 		otherErrs = run.Each(ctx, others, func(ctx context.Context, s closer) error { return s.close(ctx) })
 	})
+	if c.claims != nil {
+		giving.Go(c.awaitReleases)
+	}
 	given, cancel := context.WithTimeout(ctx, c.requestTimeout())
 	defer cancel()
 	if giving.WaitContext(given) != nil {
 		c.markWaiting()
+	}
+	if c.claims != nil {
+		c.claims.leave(ctx)
 	}
 	var left error
 	if c.member != nil {
@@ -242,6 +249,17 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	}
 	giving.Wait()
 	return errors.Join(slices.Concat(errs, otherErrs, []error{left})...)
+}
+
+// awaitReleases waits for the last commits of revoked queues. Their next owners begin when this member leaves the group.
+func (c *core) awaitReleases(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, c.requestTimeout())
+	defer cancel()
+	for _, q := range sourcesIn[*queue](&c.table, releasing) {
+		if q.handlersDone() {
+			await(ctx, q.released)
+		}
+	}
 }
 
 // reportWaiting calls [run.Waiting] for the context of a Close when the consumer only waits for brokers.

@@ -8,6 +8,7 @@
 //
 //	source.go      what a source is, and the table of sources
 //	queue.go       the life of a pulled queue; its pulls are in pull.go
+//	takeover.go    how an unordered queue waits for its previous owner
 //	snapshot.go    why a source waits
 //	failed.go      what becomes of a message that has failed
 //	streak.go      whether all messages fail, for admin tools
@@ -33,7 +34,7 @@
 //
 // # Goroutines and locks
 //
-// Each source has a goroutine, and so has each loop: rebalances, commits, heartbeats, locks and periodic
+// Each source has a goroutine, and so has each loop: rebalances, commits, heartbeats, locks, claims and periodic
 // checks. Short-lived ones make requests and call the listener. All belong to one run.Group.
 //
 // HandlerConsumer.tuning and AssignedPull.assignMu are taken first, then queue.mu, then any other.

@@ -237,24 +237,21 @@ func (c *HandlerConsumer) deliver(cur *cursor, p *cache.Page) { cur.feed.Push(p,
 func (c *HandlerConsumer) stop(cur *cursor) { cur.feed.Stop() }
 
 func (c *HandlerConsumer) drain(ctx context.Context, q *queue) {
-	c.drainCalls(ctx, &q.entry, q.serving().Cache, q.topic.byKey || q.draining.Load(), q.lock != nil)
+	limit, cancel := context.WithTimeout(ctx, c.drainTimeout)
+	defer cancel()
+	c.drainCalls(ctx, &q.entry, q.serving().Cache, q.lock != nil)
+	q.storing.Shut()
+	_ = q.storing.Wait(limit) // the others are redelivered
 }
 
-// drainCalls gives the handlers of a revoked source a moment to finish undisturbed, and then ends their context.
-// They have the drain timeout if long is set, or the application has unsubscribed.
-func (c *HandlerConsumer) drainCalls(ctx context.Context, e *entry, calls *cache.Cache, long, ordered bool) {
-	grace := releaseGrace
-	c.table.mu.Lock()
-	if long || e.topic.removed {
-		grace = c.drainTimeout
-	}
-	c.table.mu.Unlock()
+// drainCalls gives the handlers of a revoked source the drain timeout to finish, and then ends their context.
+func (c *HandlerConsumer) drainCalls(ctx context.Context, e *entry, calls *cache.Cache, ordered bool) {
 	within := func(d time.Duration) bool {
 		limit, cancel := context.WithTimeout(ctx, d)
 		defer cancel()
 		return await(limit, calls.Idle()) || ctx.Err() != nil
 	}
-	if within(grace) {
+	if within(c.drainTimeout) {
 		return
 	}
 	calls.Cancel(rocketmq.ErrRevoked)

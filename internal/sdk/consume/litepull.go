@@ -20,6 +20,7 @@ type PollTopic struct {
 func NewLitePull(cfg PollConfig, topics []PollTopic, strategy rebalance.Strategy) (*PollConsumer, error) {
 	l := newPollConsumer(cfg, role{strategy: strategy.Name()})
 	l.ownership = &balanced{c: l.core, strategy: strategy}
+	l.claims = newClaims(l.core)
 	l.openCore = func(ctx context.Context) error {
 		if err := l.findTopics(ctx); err != nil {
 			return err

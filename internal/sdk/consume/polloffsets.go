@@ -166,11 +166,13 @@ func notAssigned(key rocketmq.Queue) error {
 	return fmt.Errorf("queue %s: %w (%w)", key, errNotAssigned, rocketmq.ErrRevoked)
 }
 
-// drain implements [delivery]. The application has a moment to be done with what it got. The
-// next owner waits a little for that, too.
+// pollGrace is how long the application can still commit the messages of a revoked queue.
+const pollGrace = time.Second
+
+// drain implements [delivery].
 func (l *PollConsumer) drain(ctx context.Context, q *queue) {
 	l.notifyAndWait(ctx, Revoked, q) // the listener may commit
-	timer := time.NewTimer(releaseGrace)
+	timer := time.NewTimer(pollGrace)
 	defer timer.Stop()
 	for {
 		changed := l.announcement()
@@ -180,6 +182,8 @@ func (l *PollConsumer) drain(ctx context.Context, q *queue) {
 		select {
 		case <-changed:
 		case <-timer.C:
+			return
+		case <-l.life.Done():
 			return
 		case <-ctx.Done():
 			return

@@ -301,7 +301,7 @@ func (s *poppedTopic) finishPages(ctx context.Context, drain time.Duration) {
 
 // release runs beside the goroutine, which keeps the messages of running calls invisible.
 func (s *poppedTopic) release(ctx context.Context) {
-	s.consumer.drainCalls(ctx, &s.entry, s.cache, false, false)
+	s.consumer.drainCalls(ctx, &s.entry, s.cache, false)
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.c.requestTimeout())
 	defer cancel()
 	_ = s.close(last) // what has failed is in the log

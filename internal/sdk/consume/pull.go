@@ -218,6 +218,9 @@ func (p *puller) connect() error {
 		p.resetWindow() // behind the proxy, its pages have come over other connections
 		q.c.commitSoon()
 		q.renewLockSoon()
+		if q.c.claims != nil {
+			q.c.claims.renewSoon(q)
+		}
 	}
 	return nil
 }

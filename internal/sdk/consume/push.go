@@ -23,6 +23,8 @@ func newSharingConsumer(cfg HandlerConfig, strategy rebalance.Strategy, ordered 
 	if ordered {
 		c.locks = &locked{balanced{c: c.core, strategy: strategy}, newLockSchedule()}
 		c.ownership = c.locks
+	} else {
+		c.claims = newClaims(c.core)
 	}
 	return c
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
@@ -23,19 +24,9 @@ import (
 // The invariant is that only the current cursor delivers and commits. An ordered queue also needs its lock for
 // both, and delivers only when the calls of the cursor before have returned.
 
-const (
-	// releaseGrace is how long the handlers of a revoked queue may finish undisturbed.
-	// After releaseLimit more the queue is given up with what is done, unless it is ordered.
-	releaseGrace = time.Second
-	releaseLimit = 3 * time.Second
-
-	// handoverFirst is enough for a notice, a list of members and a commit.
-	handoverFirst = 100 * time.Millisecond
-	// handoverAgain: as long as the offset moves, the owner is still at work.
-	handoverAgain = 50 * time.Millisecond
-	// handoverLimit bounds the whole wait.
-	handoverLimit = time.Second
-)
+// releaseLimit is how long the handlers of a revoked queue may take to return after their context has ended.
+// Then the queue is given up with what is done, unless it is ordered.
+const releaseLimit = 3 * time.Second
 
 var errOffsetMoved = fmt.Errorf("%w: its offset was moved", rocketmq.ErrRevoked)
 
@@ -45,7 +36,7 @@ type queue struct {
 	lock      *lock         // nil unless it is ordered
 	wake      chan struct{} // one slot: what the goroutine waits for may have come
 	announced atomic.Bool   // the listener knows that it is assigned
-	draining  atomic.Bool   // a retry queue that is revoked because a topic was unsubscribed
+	released  chan struct{} // closed when a revoked queue has made its last commit
 
 	mu        sync.Mutex // guards all below, and parts of its cursors and of its lock
 	cursor    *cursor
@@ -59,7 +50,7 @@ type queue struct {
 
 // newQueue makes a queue that is to be pulled from an offset. It must be assigned or discarded.
 func (c *core) newQueue(t *topic, key rocketmq.Queue, offset int64) *queue {
-	q := &queue{entry: entry{c: c, topic: t, key: key}, wake: make(chan struct{}, 1)}
+	q := &queue{entry: entry{c: c, topic: t, key: key, storing: run.NewGate()}, wake: make(chan struct{}, 1), released: make(chan struct{})}
 	if c.locks != nil {
 		q.lock = &lock{epoch: c.epoch}
 	}
@@ -76,6 +67,10 @@ func (q *queue) current() *cursor {
 
 // run implements [source].
 func (q *queue) run(ctx context.Context) {
+	dropClaim := func() {}
+	if q.c.claims != nil {
+		dropClaim = q.c.claims.add(q)
+	}
 	for cur := q.current(); ; {
 		if q.acquire(cur) {
 			cur.pull()
@@ -89,6 +84,8 @@ func (q *queue) run(ctx context.Context) {
 		}
 		if ended == revoked {
 			q.release(ctx)
+			dropClaim()
+			close(q.released)
 			q.c.released(q)
 		}
 		return
@@ -117,7 +114,7 @@ func (q *queue) acquire(cur *cursor) bool {
 			await(ctx, served.Idle())
 			confirmLock()
 		case pending && q.lock == nil:
-			q.awaitHandover(ctx, cur)
+			q.takeOver(ctx, cur)
 		case pending:
 			if err := q.readOffset(ctx, cur); err != nil && ctx.Err() == nil {
 				q.c.log.Warn("queue not started, trying again", "queue", q.key, "err", err)
@@ -147,41 +144,6 @@ func (q *queue) begin(cur *cursor) bool {
 		q.lock.lost = false
 	}
 	return true
-}
-
-// awaitHandover reads the offset of a queue without a lock until it does not move any more.
-//
-// The previous owner commits what is done as soon as it hears that the group has changed. But it hears of it
-// when this member does, which may have asked for the offset before. With this wait, only what the owner's
-// handlers are working on is redelivered. The consumer is ready before: the offset will not be lost.
-func (q *queue) awaitHandover(ctx context.Context, cur *cursor) {
-	var notice time.Duration // until the owner hears of the change
-	if q.topic.proxied() {
-		notice = memberPoll
-	}
-	ctx, cancel := context.WithTimeout(ctx, notice+handoverLimit)
-	defer cancel()
-	for pause := notice + handoverFirst; clock.Sleep(ctx, clock.Real(), pause); pause = handoverAgain {
-		if q.topic.requests.Acquire(ctx, 1) != nil {
-			break
-		}
-		off, stored, err := q.c.storedOffset(ctx, q.topic, q.key)
-		q.topic.requests.Release(1)
-		if err != nil {
-			q.c.log.Debug("offset of a queue from another member not read, asking again", "queue", q.key, "err", err)
-			continue
-		}
-		if !stored || off == cur.Next() {
-			break
-		}
-		q.mu.Lock()
-		cur.skipLocked(off)
-		cur.noteStoredLocked(off)
-		q.mu.Unlock()
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	cur.pending = cur.pulling.Err() != nil // a queue that has not begun commits nothing
 }
 
 // readOffset sets a cursor to where the group is. The queue has its lock, so the previous owner has committed.
@@ -220,9 +182,10 @@ func (q *queue) readOffset(ctx context.Context, cur *cursor) error {
 func (q *queue) release(ctx context.Context) {
 	c, self := q.c, []*queue{q}
 	if q.lock == nil {
-		c.offsets.commit(ctx, self) // the next owner is about to ask for the offset
+		c.offsets.commit(ctx, self) // a next owner that knows no claims is about to ask for the offset
 	}
 	c.delivery.drain(ctx, q)
+	q.current().Revoke()
 	q.cancelCalls(rocketmq.ErrRevoked)
 	c.notifyAndWait(ctx, q.leaveEvent(), q)
 
@@ -256,13 +219,21 @@ func (q *queue) stop(why ending, drain time.Duration) bool {
 		return false
 	}
 	if cur.feed == nil || !cur.feed.StopWithoutGaps(drain) {
-		if why == revoked {
+		if why == revoked && !q.retriesWhileDraining() {
 			cur.Revoke()
 		}
 		q.c.delivery.stop(cur)
 	}
 	cur.stopPulling()
 	return running
+}
+
+// retriesWhileDraining reports whether messages that fail after the queue was revoked go to the retry topic. Otherwise
+// the next owner would begin with them, and repeat all later ones.
+func (q *queue) retriesWhileDraining() bool {
+	q.c.table.mu.Lock()
+	defer q.c.table.mu.Unlock()
+	return q.c.claims != nil && q.c.retries != nil && !q.topic.removed
 }
 
 // discard ends a queue that has not been assigned.

@@ -55,6 +55,7 @@ type failed struct {
 	out     Outcome
 	errText string // of out.Err, if dead letters get reasons
 	awaited bool   // an ordered lane or an operator waits for it
+	counted bool   // in from.storing
 	done    func(err error)
 	endTurn func()
 }
@@ -79,6 +80,7 @@ func (r *retrier) add(f *failed) {
 	if !r.pending.Reenter() {
 		return // the consumer has closed, and the message is redelivered
 	}
+	f.counted = f.from.storing != nil && f.from.storing.Reenter()
 	host := f.host()
 	r.mu.Lock()
 	b := r.backlogs[host]
@@ -98,7 +100,11 @@ func (r *retrier) add(f *failed) {
 				f.endTurn = sync.OnceFunc(b.turn.Release)
 				err := r.store(ctx, f)
 				f.endTurn()
+				counted := f.counted // done may add the message again
 				f.done(err)
+				if counted {
+					f.from.storing.Leave()
+				}
 				r.pending.Leave()
 			}
 		})

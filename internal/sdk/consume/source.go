@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
@@ -63,6 +64,7 @@ type entry struct {
 	stage   stage          // table.mu guards it
 	probing atomic.Bool    // a probe is due or on its way, see resets.go
 	watched watched
+	storing *run.Gate // its failed messages that are on their way to a broker; nil unless it is a queue
 	// deadLetter, unless it is nil, stores a dead letter in place of the retrier.
 	deadLetter func(ctx context.Context, m cache.Message) error
 }

@@ -84,7 +84,6 @@ func (c *HandlerConsumer) removeSubscription(name string) (*topic, error) {
 	for _, q := range c.queues() {
 		// Ordered retries may wait in a lane of that handler. When their queue comes back, they go to those that are left.
 		if q.topic.retry && q.lock != nil {
-			q.draining.Store(true)
 			c.revoke(q)
 		}
 	}

@@ -47,6 +47,8 @@ type topic struct {
 	start    topicStart
 	division division
 
+	otherMembers atomic.Pointer[[]string] // of the group at the last rebalance; nil before the first
+
 	// table.mu guards these.
 	removed   bool                    // no queue may be added
 	announced map[rocketmq.Queue]bool // gained, reported, and not started yet

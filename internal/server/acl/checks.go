@@ -3,6 +3,7 @@ package acl
 import (
 	"bytes"
 	"cmp"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -147,7 +148,8 @@ func heartbeat(r request, hb wire.Heartbeat) *Denial {
 
 // lock allows every user a request without queues, with which clients look for the master.
 func lock(r request, b wire.LockBody) *Denial {
-	return firstDenial(b.Queues, func(q wire.MessageQueue) *Denial { return r.subscribes(Sub, b.Group, q.Topic) })
+	group := strings.TrimPrefix(b.Group, wire.RetryPrefix) // as at Apache's brokers; unordered consumers lock under that name
+	return firstDenial(b.Queues, func(q wire.MessageQueue) *Denial { return r.subscribes(Sub, group, q.Topic) })
 }
 
 func liteChanges(r request, all wire.LiteChanges) *Denial {

@@ -1,0 +1,159 @@
+package consumer_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// handoverEnv has the topic T with one queue, which goes to the member with the lowest id.
+type handoverEnv struct {
+	*testing.T
+	cluster *testbroker.Cluster
+	next    chan string // what the next owner has handled
+}
+
+// withHandover runs f when member b has finished "quick", and is in its call for "slow", which came before.
+func withHandover(t *testing.T, slowCall func(context.Context) error, f func(e handoverEnv)) {
+	synctest.Test(t, func(t *testing.T) {
+		e := handoverEnv{t, testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1)), make(chan string, 16)}
+		e.join("b", func(ctx context.Context, m *rocketmq.MessageView) error {
+			if string(m.Body) == "slow" {
+				return slowCall(ctx)
+			}
+			return nil
+		})
+		time.Sleep(2 * time.Minute) // the claim must have been renewed
+		e.send("slow")
+		e.send("quick")
+		time.Sleep(time.Second)
+		f(e)
+	})
+}
+
+func (e handoverEnv) join(id string, handle func(context.Context, *rocketmq.MessageView) error) {
+	e.cluster.Run(e, must(consumer.NewPush(e.cluster.Client(e, rocketmq.WithInstanceName(id)), "G", subscribeT(handle))))
+}
+
+func (e handoverEnv) send(body string) {
+	must(must(producer.New(e.cluster.Client(e))).Send(e.Context(), &rocketmq.Message{Topic: "T", Body: []byte(body)}))
+}
+
+// takeOver starts the next owner, and returns its first message and how long that took.
+func (e handoverEnv) takeOver(meanwhile func()) (first string, waited float64) {
+	began := time.Now()
+	e.join("a", func(_ context.Context, m *rocketmq.MessageView) error {
+		e.next <- fmt.Sprint(string(m.Body), m.Attempt)
+		return nil
+	})
+	time.Sleep(200 * time.Millisecond)
+	e.send("later")
+	meanwhile()
+	return <-e.next, time.Since(began).Seconds()
+}
+
+func endingAfter(d time.Duration, result error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		select {
+		case <-time.After(d):
+			return result
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func TestNextOwnerWaitsForARunningCall(t *testing.T) {
+	withHandover(t, endingAfter(21*time.Second, nil), func(e handoverEnv) {
+		first, waited := e.takeOver(func() {})
+		require.Equal(e, "later1", first)
+		require.InDelta(e, 20, waited, 0.3)
+	})
+}
+
+func TestFailureInAHandoverRepeatsNoOtherMessage(t *testing.T) {
+	withHandover(t, endingAfter(4*time.Second, errors.New("failed")), func(e handoverEnv) {
+		e.cluster.On(testbroker.SendBack).Delay(time.Second)
+		first, _ := e.takeOver(func() {})
+		require.Equal(e, []string{"later1", "slow2"}, []string{first, <-e.next})
+	})
+}
+
+func TestHandoverOutlastsAPauseOfTheBroker(t *testing.T) {
+	withHandover(t, endingAfter(2*time.Second, nil), func(e handoverEnv) {
+		first, _ := e.takeOver(func() {
+			e.cluster.Freeze("broker-a")
+			time.Sleep(2500 * time.Millisecond)
+			e.cluster.Thaw("broker-a")
+		})
+		require.Equal(e, "later1", first)
+	})
+}
+
+func TestClaimOutlastsARestartOfTheBroker(t *testing.T) {
+	withHandover(t, endingAfter(21*time.Second, nil), func(e handoverEnv) {
+		e.cluster.Restart("broker-a")
+		time.Sleep(6 * time.Second)
+		first, _ := e.takeOver(func() {})
+		require.Equal(e, "later1", first)
+	})
+}
+
+func TestHangingCallDelaysItsQueueByTheDrainTimeout(t *testing.T) {
+	withHandover(t, endingAfter(time.Hour, nil), func(e handoverEnv) {
+		first, waited := e.takeOver(func() {})
+		require.InDelta(e, 30, waited, 0.1)
+		require.ElementsMatch(e, []string{"slow1", "quick1", "later1"}, []string{first, <-e.next, <-e.next})
+	})
+}
+
+func TestRefusedClaimsDelayNothing(t *testing.T) {
+	withHandover(t, endingAfter(0, nil), func(e handoverEnv) {
+		e.cluster.On(testbroker.LockQueues).Reply(rocketmq.CodeNoPermission, "no locks")
+		first, waited := e.takeOver(func() {})
+		require.Equal(e, "later1", first)
+		require.Less(e, waited, 0.5)
+	})
+}
+
+// The member that has left could not drop its claim, as if it had been killed.
+func TestClaimOfAFormerMemberDelaysNothing(t *testing.T) {
+	for _, returns := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			e := handoverEnv{t, testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1)), make(chan string, 16)}
+			var handled atomic.Int32
+			count := func(context.Context, *rocketmq.MessageView) error {
+				handled.Add(1)
+				return nil
+			}
+			e.join("d", count)
+			former := start(t, must(consumer.NewPush(e.cluster.Client(e, rocketmq.WithInstanceName("c")), "G", subscribeT(count))))
+			time.Sleep(time.Second)
+			lost := e.cluster.On(testbroker.UnlockQueues).Times(1).Drop()
+			require.NoError(t, former.stop())
+			e.send("first")
+			time.Sleep(500 * time.Millisecond)
+			require.EqualValues(t, 1, handled.Load())
+			lost.Remove()
+
+			e.join("b", count)
+			time.Sleep(time.Second)
+			if returns {
+				e.join("c", count)
+			}
+			_, waited := e.takeOver(func() {})
+			require.Less(t, waited, 0.5)
+		})
+	}
+}

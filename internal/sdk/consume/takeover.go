@@ -1,0 +1,109 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
+)
+
+const (
+	// claimPoll is how often the next owner of a queue tests the claim of the previous one.
+	claimPoll = 100 * time.Millisecond
+	// claimWait limits that in a consumer without a drain timeout.
+	claimWait = 30 * time.Second
+
+	// An owner that makes no claims, such as Java's client, commits when it hears that the group has changed.
+	// handoverFirst is enough for a notice, a list of members and that commit.
+	handoverFirst = 100 * time.Millisecond
+	// handoverAgain: as long as the offset moves, that owner is still at work.
+	handoverAgain = 50 * time.Millisecond
+	// handoverLimit is when the offset is read last. That request has its whole timeout, because the broker may pause.
+	handoverLimit = time.Second
+)
+
+// takeOver waits for the previous owner of an unordered queue, and sets the cursor to its last commit.
+// The consumer is ready before that, because the offset will not be lost.
+func (q *queue) takeOver(ctx context.Context, cur *cursor) {
+	heard := time.Now() // when the previous owner knows of the change
+	if q.topic.proxied() {
+		heard = heard.Add(memberPoll)
+	}
+	released := q.awaitClaims(ctx, heard.Add(cmp.Or(q.c.drainTimeout, claimWait)))
+	until := time.Now().Add(max(time.Until(heard), 0) + handoverLimit)
+	if !released {
+		clock.Sleep(ctx, clock.Real(), time.Until(heard.Add(handoverFirst)))
+	}
+	for ctx.Err() == nil {
+		moved, err := q.followOffset(ctx, cur)
+		if err != nil {
+			q.c.log.Debug("offset of a queue from another member not read, asking again", "queue", q.key, "err", err)
+		} else if released || !moved {
+			break
+		}
+		if time.Until(until) < handoverAgain {
+			break
+		}
+		clock.Sleep(ctx, clock.Real(), handoverAgain)
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	cur.pending = cur.pulling.Err() != nil // a queue that has not begun commits nothing
+}
+
+// awaitClaims waits until no other member of the group claims the queue. It reports whether it has seen a claim end.
+func (q *queue) awaitClaims(ctx context.Context, until time.Time) (released bool) {
+	limit, cancel := context.WithDeadline(ctx, until)
+	defer cancel()
+	if q.readsReplica() {
+		return false
+	}
+	claimants, err := q.c.claims.claimants(limit, q, *q.topic.otherMembers.Load())
+	if err != nil || len(claimants) == 0 {
+		return false
+	}
+	for clock.Sleep(limit, clock.Real(), claimPoll) {
+		if q.readsReplica() {
+			return false
+		}
+		if still, err := q.c.claims.claimants(limit, q, claimants); err == nil {
+			claimants = still
+		}
+		listed := *q.topic.otherMembers.Load()
+		claimants = slices.DeleteFunc(claimants, func(id string) bool { return !slices.Contains(listed, id) })
+		if len(claimants) == 0 {
+			return true
+		}
+	}
+	if ctx.Err() == nil {
+		q.c.log.Warn("another member has not released a queue in time, so messages may be handled twice", "queue", q.key, "members", claimants)
+	}
+	return false
+}
+
+// readsReplica reports whether the queue must go on without its master, which has the claims.
+func (q *queue) readsReplica() bool {
+	master := q.topic.masterOnly(q.host())
+	return q.replicated() && (master == "" || q.c.cfg.Runtime.Down(master))
+}
+
+// followOffset sets a cursor that has not begun to the group's offset.
+func (q *queue) followOffset(ctx context.Context, cur *cursor) (moved bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, q.c.requestTimeout())
+	defer cancel()
+	if err := q.topic.requests.Acquire(ctx, 1); err != nil {
+		return false, err
+	}
+	off, stored, err := q.c.storedOffset(ctx, q.topic, q.key)
+	q.topic.requests.Release(1)
+	if err != nil || !stored || off == cur.Next() {
+		return false, err
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	cur.skipLocked(off)
+	cur.noteStoredLocked(off)
+	return true, nil
+}

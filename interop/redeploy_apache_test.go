@@ -1,0 +1,32 @@
+//go:build interop
+
+package interop
+
+import (
+	"slices"
+	"sync"
+	"testing"
+)
+
+func TestRedeploymentAtApache(t *testing.T) {
+	candidates := slices.DeleteFunc(slices.Clone(sites), func(s site) bool {
+		hasRemoting := s.name == "plain" || s.name == "acl" && s.version != "5.5.0"
+		return !hasRemoting || !slices.Contains(versions, s.version)
+	})
+	for _, s := range oneOrAll(t, "", candidates...) {
+		t.Run(s.name+"-"+s.version, func(t *testing.T) {
+			var running sync.WaitGroup
+			for _, d := range s.start(t, &apacheSite{version: s.version}) {
+				if d.port != remotingPort {
+					continue
+				}
+				for _, load := range redeployLoads {
+					running.Go(func() {
+						t.Run(d.column+" "+load.name, func(t *testing.T) { newTrial(t, d).redeploys(load) })
+					})
+				}
+			}
+			running.Wait()
+		})
+	}
+}
