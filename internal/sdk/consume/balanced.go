@@ -49,7 +49,7 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 	members, again := t.division.members.update(listed, connected)
 	if !slices.Contains(listed, self) {
 		// The broker was restarted, or has had no heartbeat yet. This member keeps its
-		// queues for one more round. If it is not listed then, others have them.
+		// queues for one more round. If it is not listed then, others have them, if there are any.
 		b.c.heartbeatSoon()
 		if t.division.unlisted++; t.division.unlisted == 1 {
 			return nil, errUnlisted
@@ -59,6 +59,9 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 			if err := rt.CreateGroup(ctx, t.place(queues[0])); unknownGroup(err) {
 				return nil, err
 			}
+		}
+		if len(listed) == 0 {
+			return nil, errUnlisted
 		}
 	} else {
 		t.division.unlisted = 0
