@@ -22,13 +22,19 @@ type handoverEnv struct {
 	*testing.T
 	cluster *testbroker.Cluster
 	next    chan string // what the next owner has handled
+	owner   *consumer.Push
+}
+
+func newHandoverEnv(t *testing.T, opts ...testbroker.Option) handoverEnv {
+	cluster := testbroker.New(t, append(opts, testbroker.Virtual(), testbroker.Topic("T", 1))...)
+	return handoverEnv{T: t, cluster: cluster, next: make(chan string, 16)}
 }
 
 // withHandover runs f when member b has finished "quick", and is in its call for "slow", which came before.
 func withHandover(t *testing.T, slowCall func(context.Context) error, f func(e handoverEnv)) {
 	synctest.Test(t, func(t *testing.T) {
-		e := handoverEnv{t, testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1)), make(chan string, 16)}
-		e.join("b", func(ctx context.Context, m *rocketmq.MessageView) error {
+		e := newHandoverEnv(t)
+		e.owner = e.join("b", func(ctx context.Context, m *rocketmq.MessageView) error {
 			if string(m.Body) == "slow" {
 				return slowCall(ctx)
 			}
@@ -42,8 +48,10 @@ func withHandover(t *testing.T, slowCall func(context.Context) error, f func(e h
 	})
 }
 
-func (e handoverEnv) join(id string, handle func(context.Context, *rocketmq.MessageView) error) {
-	e.cluster.Run(e, must(consumer.NewPush(e.cluster.Client(e, rocketmq.WithInstanceName(id)), "G", subscribeT(handle))))
+func (e handoverEnv) join(id string, handle func(context.Context, *rocketmq.MessageView) error) *consumer.Push {
+	c := must(consumer.NewPush(e.cluster.Client(e, rocketmq.WithInstanceName(id)), "G", subscribeT(handle)))
+	e.cluster.Run(e, c)
+	return c
 }
 
 func (e handoverEnv) send(body string) {
@@ -118,6 +126,57 @@ func TestHangingCallDelaysItsQueueByTheDrainTimeout(t *testing.T) {
 	})
 }
 
+func TestCallsBeforeAHangingOneAreNotRepeated(t *testing.T) {
+	var calls atomic.Int32
+	withHandover(t, func(context.Context) error {
+		if calls.Add(1) == 1 {
+			time.Sleep(4 * time.Second)
+		} else {
+			time.Sleep(time.Minute)
+		}
+		return nil
+	}, func(e handoverEnv) {
+		e.send("slow")
+		time.Sleep(time.Second)
+		first, _ := e.takeOver(func() {})
+		time.Sleep(time.Minute)
+		require.ElementsMatch(e, []string{"slow1", "later1"}, []string{first, <-e.next})
+		require.Empty(e, e.next)
+	})
+}
+
+func TestHandoverOutlastsALostRequest(t *testing.T) {
+	withHandover(t, endingAfter(10*time.Second, nil), func(e handoverEnv) {
+		e.cluster.On(testbroker.LockQueues).Times(2).Drop()
+		first, _ := e.takeOver(func() {})
+		require.Equal(e, "later1", first)
+	})
+}
+
+func TestLastUnsubscribeRepeatsNothing(t *testing.T) {
+	withHandover(t, endingAfter(10*time.Second, nil), func(e handoverEnv) {
+		first, _ := e.takeOver(func() { require.NoError(e, e.owner.Unsubscribe("T")) })
+		require.Equal(e, "later1", first)
+	})
+}
+
+func TestChaosRepeatsASlowCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newHandoverEnv(t, testbroker.Chaos(1))
+		var calls atomic.Int32
+		e.join("a", func(_ context.Context, m *rocketmq.MessageView) error {
+			if m.Offset == 0 {
+				calls.Add(1)
+			}
+			time.Sleep(10 * time.Second)
+			return nil
+		})
+		e.send("slow")
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 2, calls.Load())
+	})
+}
+
 func TestRefusedClaimsDelayNothing(t *testing.T) {
 	withHandover(t, endingAfter(0, nil), func(e handoverEnv) {
 		e.cluster.On(testbroker.LockQueues).Reply(rocketmq.CodeNoPermission, "no locks")
@@ -131,7 +190,7 @@ func TestRefusedClaimsDelayNothing(t *testing.T) {
 func TestClaimOfAFormerMemberDelaysNothing(t *testing.T) {
 	for _, returns := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			e := handoverEnv{t, testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1)), make(chan string, 16)}
+			e := newHandoverEnv(t)
 			var handled atomic.Int32
 			count := func(context.Context, *rocketmq.MessageView) error {
 				handled.Add(1)

@@ -15,7 +15,8 @@ type RebalanceKind uint8
 // The kinds of events. Each assigned queue is later either revoked or lost, once.
 const (
 	// Assigned queues belong to this member now. Their first messages are pulled when
-	// the listener has returned. It can call [LitePull.Seek] for them.
+	// the listener has returned. Without order, the previous owner may still be finishing its calls.
+	// The listener can call [LitePull.Seek], and the queue then does not wait for that owner.
 	Assigned RebalanceKind = iota
 	// Revoked queues go to another member, or the consumer closes, and no handler is
 	// working on them. An [Ordered] consumer commits the offsets and releases the locks

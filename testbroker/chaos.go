@@ -40,7 +40,7 @@ import (
 //   - A checker that keeps an unfinished transaction from committing makes its Send fail. So check that a message is
 //     delivered if and only if its transaction has committed. Start two producers of the group, in different clients;
 //     a lone one is asked after 100 ms. With txn.WithImmunity there are no early checks.
-//   - A rebalance cancels handlers that run for more than a second, except with ByKey.
+//   - A rebalance waits for running handlers within their drain timeout, and then repeats their messages.
 //   - A lost commit lets later transactions overtake.
 //   - Sends succeed with the default retries. With producer.WithRetries(0) a lost answer is an error.
 //   - The rules of [Cluster.On] come first. With [ManualClock], the message of a lost acknowledgement comes with the next Advance.

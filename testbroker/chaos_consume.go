@@ -23,6 +23,8 @@ const (
 	// moveLimit is how long it waits for members to give up queues, and to take them back. Some strategies
 	// do not move every queue.
 	moveLimit = 1500 * time.Millisecond
+	// drainLimit is how long it waits before that for running handlers: the default drain timeout of consumers.
+	drainLimit = 30 * time.Second
 )
 
 // groupQueue is a queue as consumed by a group.
@@ -122,11 +124,23 @@ func (x *chaos) rebalance(ctx context.Context, group string, r *rebalance) {
 	enter(joined)
 	pollFor(ctx, moveLimit, func() bool { _, told := state(); return told >= members() })
 	enter(left)
+	pollFor(ctx, drainLimit, func() bool { return x.committedPast(x.lastDelivered(r)) || members() == 0 })
 	pollFor(ctx, moveLimit, func() bool { from, _ := state(); return len(from) == 0 || members() == 0 })
 
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	delete(x.rebalances, group)
+}
+
+// lastDelivered returns the offset of the last delivered message of each queue that has not been taken back.
+func (x *chaos) lastDelivered(r *rebalance) map[groupQueue]int64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	last := make(map[groupQueue]int64, len(r.from))
+	for q := range r.from {
+		last[q] = x.delivered[q] - 1
+	}
+	return last
 }
 
 func (x *chaos) eachBroker(f func(b *broker.Broker)) {

@@ -5,7 +5,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Locks of queues for ordered consumption: LOCK_BATCH_MQ (41), UNLOCK_BATCH_MQ (42). Body read:
+// Locks of queues for order and handovers: LOCK_BATCH_MQ (41), UNLOCK_BATCH_MQ (42). Body read:
 // wire.LockBody. onlyThisBroker is ignored, as in Apache unless lockInStrictMode is true.
 //
 // Answers: 0, to 41 with the queues whose locks the client holds now; 1 malformed body.

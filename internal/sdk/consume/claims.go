@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -42,6 +43,11 @@ const (
 
 var claimRetry = retry.Policy{Min: 200 * time.Millisecond, Max: lockEvery}
 
+// mayPass reports whether a request about claims has failed for a reason that usually ends soon.
+func mayPass(err error) bool {
+	return brokerAway(err) || errors.Is(err, rocketmq.ErrBusy)
+}
+
 func claimKey(t *topic, q rocketmq.Queue, member string) wire.MessageQueue {
 	key := t.wireQueue(q)
 	key.QueueID = int32(crc32.ChecksumIEEE([]byte(member+"/"+strconv.Itoa(q.ID))) & math.MaxInt32)
@@ -52,8 +58,9 @@ func claimKey(t *topic, q rocketmq.Queue, member string) wire.MessageQueue {
 type claims struct {
 	c *core
 
-	mu      sync.Mutex // guards brokers and their contents
+	mu      sync.Mutex // guards the maps, and the contents of the brokers
 	brokers map[string]*claimBroker
+	queues  map[*queue]*claimBroker // where each is claimed
 }
 
 type claimSet map[wire.MessageQueue]bool
@@ -78,7 +85,7 @@ type claimTest struct {
 }
 
 func newClaims(c *core) *claims {
-	return &claims{c: c, brokers: make(map[string]*claimBroker)}
+	return &claims{c: c, brokers: make(map[string]*claimBroker), queues: make(map[*queue]*claimBroker)}
 }
 
 func (l *claims) brokerLocked(t *topic, q rocketmq.Queue) *claimBroker {
@@ -93,19 +100,58 @@ func (l *claims) brokerLocked(t *topic, q rocketmq.Queue) *claimBroker {
 	return b
 }
 
-// add claims a queue in the background, until drop is called.
-func (l *claims) add(q *queue) (drop func()) {
-	key := claimKey(q.topic, q.key, l.c.cfg.Runtime.ClientID())
+func (l *claims) ownKey(t *topic, q rocketmq.Queue) wire.MessageQueue {
+	return claimKey(t, q, l.c.cfg.Runtime.ClientID())
+}
+
+// add claims a queue in the background.
+func (l *claims) add(q *queue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	b := l.brokerLocked(q.topic, q.key)
+	l.addLocked(q)
+}
+
+func (l *claims) addLocked(q *queue) {
+	key, b := l.ownKey(q.topic, q.key), l.brokerLocked(q.topic, q.key)
+	l.queues[q] = b
 	b.wanted[key] = true
 	b.noteChangeLocked(key)
-	return func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		delete(b.wanted, key)
-		b.noteChangeLocked(key)
+}
+
+// drop ends the claim of a queue in the background.
+func (l *claims) drop(q *queue) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dropLocked(q)
+}
+
+func (l *claims) dropLocked(q *queue) (found bool) {
+	b := l.queues[q]
+	if b == nil {
+		return false
+	}
+	key := l.ownKey(q.topic, q.key)
+	delete(l.queues, q)
+	delete(b.wanted, key)
+	b.noteChangeLocked(key)
+	return true
+}
+
+// renew sends the claim of a queue again, because its broker may have forgotten it, or a static queue has moved.
+func (l *claims) renew(q *queue) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dropLocked(q) {
+		l.addLocked(q)
+	}
+}
+
+// renewAt renews the claims of all queues of a broker, also of those that do not pull.
+func (l *claims) renewAt(broker string) {
+	for _, q := range sourcesIn[*queue](&l.c.table, anyStage) {
+		if q.host() == broker {
+			l.renew(q)
+		}
 	}
 }
 
@@ -114,21 +160,13 @@ func (l *claims) dropLeftovers(t *topic, queues []rocketmq.Queue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, q := range queues {
-		l.brokerLocked(t, q).noteChangeLocked(claimKey(t, q, l.c.cfg.Runtime.ClientID()))
+		l.brokerLocked(t, q).noteChangeLocked(l.ownKey(t, q))
 	}
 }
 
 func (b *claimBroker) noteChangeLocked(key wire.MessageQueue) {
 	b.changed[key] = true
 	run.Kick(b.wake)
-}
-
-// renewSoon is called when a broker may have forgotten the claim of a queue.
-func (l *claims) renewSoon(q *queue) {
-	key := claimKey(q.topic, q.key, l.c.cfg.Runtime.ClientID())
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.brokerLocked(q.topic, q.key).noteChangeLocked(key)
 }
 
 // claimants returns those of some members that have claimed a queue. The broker gets this member's own claims first, so
@@ -166,6 +204,7 @@ func (l *claims) leave(ctx context.Context) {
 		clear(b.wanted)
 		clear(b.changed)
 	}
+	clear(l.queues)
 	l.mu.Unlock()
 	rt := l.c.cfg.Runtime
 	for b, all := range keys {
@@ -215,7 +254,7 @@ func (b *claimBroker) pass(ctx context.Context) error {
 	b.mu.Unlock()
 
 	err := b.unlock(ctx, b.c.cfg.Runtime.ClientID(), dropped)
-	if err == nil {
+	if !mayPass(err) { // a topic without permission must not hold up the claims of others
 		err = b.claim(ctx, added)
 	}
 	var held claimSet

@@ -182,6 +182,9 @@ func (c *core) masterChanged(broker string) {
 	if c.locks != nil {
 		c.locks.schedule.askNow(broker) // the new master may not have them
 	}
+	if c.claims != nil {
+		c.claims.renewAt(broker)
+	}
 	c.commitSoon()
 	if replicated {
 		run.Kick(c.committer.hurry)

@@ -53,7 +53,7 @@ func (c *core) register() error {
 func (c *core) updateMembership(ctx context.Context, added bool) error {
 	m := &c.membership
 	switch idle := c.topics.idle(); {
-	case idle && m.listed:
+	case idle && m.listed && !c.drainsClaimedQueues():
 		m.listed = false
 		ctx, cancel := c.cfg.Runtime.Limited(ctx)
 		defer cancel()
@@ -69,6 +69,12 @@ func (c *core) updateMembership(ctx context.Context, added bool) error {
 	}
 	c.cfg.Runtime.Announce(ctx, c.group)
 	return nil
+}
+
+// drainsClaimedQueues reports whether other members wait for a claim, which counts only while this one is listed.
+// A rebalance follows each release.
+func (c *core) drainsClaimedQueues() bool {
+	return c.claims != nil && len(sourcesIn[*queue](&c.table, assigned|releasing)) > 0
 }
 
 // unregister leaves the group for good.

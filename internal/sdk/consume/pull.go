@@ -219,7 +219,7 @@ func (p *puller) connect() error {
 		q.c.commitSoon()
 		q.renewLockSoon()
 		if q.c.claims != nil {
-			q.c.claims.renewSoon(q)
+			q.c.claims.renew(q)
 		}
 	}
 	return nil

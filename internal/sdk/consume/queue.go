@@ -67,9 +67,8 @@ func (q *queue) current() *cursor {
 
 // run implements [source].
 func (q *queue) run(ctx context.Context) {
-	dropClaim := func() {}
 	if q.c.claims != nil {
-		dropClaim = q.c.claims.add(q)
+		q.c.claims.add(q)
 	}
 	for cur := q.current(); ; {
 		if q.acquire(cur) {
@@ -84,7 +83,9 @@ func (q *queue) run(ctx context.Context) {
 		}
 		if ended == revoked {
 			q.release(ctx)
-			dropClaim()
+			if q.c.claims != nil {
+				q.c.claims.drop(q)
+			}
 			close(q.released)
 			q.c.released(q)
 		}
@@ -184,7 +185,12 @@ func (q *queue) release(ctx context.Context) {
 	if q.lock == nil {
 		c.offsets.commit(ctx, self) // a next owner that knows no claims is about to ask for the offset
 	}
+	committing := run.NewGroup(ctx)
+	if c.claims != nil {
+		committing.Go(q.commitWhileDraining)
+	}
 	c.delivery.drain(ctx, q)
+	committing.Stop()
 	q.current().Revoke()
 	q.cancelCalls(rocketmq.ErrRevoked)
 	c.notifyAndWait(ctx, q.leaveEvent(), q)
@@ -204,6 +210,16 @@ func (q *queue) release(ctx context.Context) {
 	}
 	if err != nil {
 		c.log.Warn("offset of a revoked queue not committed, its messages are redelivered", "queue", q.key, "err", err)
+	}
+}
+
+// commitWhileDraining is for a next owner that stops waiting because one call hangs. It need not repeat earlier ones.
+func (q *queue) commitWhileDraining(ctx context.Context) {
+	for clock.Sleep(ctx, clock.Real(), commitEvery) {
+		// The request is not cancelled with ctx, or the last commit could overtake it.
+		request, cancel := context.WithTimeout(context.WithoutCancel(ctx), q.c.requestTimeout())
+		_ = q.c.offsets.commitLast(request, q) // release tries again, and warns
+		cancel()
 	}
 }
 
@@ -229,7 +245,7 @@ func (q *queue) stop(why ending, drain time.Duration) bool {
 }
 
 // retriesWhileDraining reports whether messages that fail after the queue was revoked go to the retry topic. Otherwise
-// the next owner would begin with them, and repeat all later ones.
+// the next owner would begin with them, and repeat all later ones. After an Unsubscribe, a retry may find no handler.
 func (q *queue) retriesWhileDraining() bool {
 	q.c.table.mu.Lock()
 	defer q.c.table.mu.Unlock()

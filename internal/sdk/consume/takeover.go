@@ -31,19 +31,16 @@ func (q *queue) takeOver(ctx context.Context, cur *cursor) {
 	if q.topic.proxied() {
 		heard = heard.Add(memberPoll)
 	}
-	released := q.awaitClaims(ctx, heard.Add(cmp.Or(q.c.drainTimeout, claimWait)))
+	q.awaitClaims(ctx, heard.Add(cmp.Or(q.c.drainTimeout, claimWait)))
 	until := time.Now().Add(max(time.Until(heard), 0) + handoverLimit)
-	if !released {
-		clock.Sleep(ctx, clock.Real(), time.Until(heard.Add(handoverFirst)))
-	}
+	clock.Sleep(ctx, clock.Real(), time.Until(heard.Add(handoverFirst)))
 	for ctx.Err() == nil {
 		moved, err := q.followOffset(ctx, cur)
-		if err != nil {
-			q.c.log.Debug("offset of a queue from another member not read, asking again", "queue", q.key, "err", err)
-		} else if released || !moved {
-			break
+		last := time.Until(until) < handoverAgain
+		if last && err != nil && ctx.Err() == nil {
+			q.c.log.Warn("last commit of a queue's previous owner not read, so messages may be handled twice", "queue", q.key, "err", err)
 		}
-		if time.Until(until) < handoverAgain {
+		if last || err == nil && !moved {
 			break
 		}
 		clock.Sleep(ctx, clock.Real(), handoverAgain)
@@ -53,34 +50,31 @@ func (q *queue) takeOver(ctx context.Context, cur *cursor) {
 	cur.pending = cur.pulling.Err() != nil // a queue that has not begun commits nothing
 }
 
-// awaitClaims waits until no other member of the group claims the queue. It reports whether it has seen a claim end.
-func (q *queue) awaitClaims(ctx context.Context, until time.Time) (released bool) {
+// awaitClaims waits until no other member of the group claims the queue, or the broker refuses to tell.
+func (q *queue) awaitClaims(ctx context.Context, until time.Time) {
 	limit, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
-	if q.readsReplica() {
-		return false
-	}
-	claimants, err := q.c.claims.claimants(limit, q, *q.topic.otherMembers.Load())
-	if err != nil || len(claimants) == 0 {
-		return false
-	}
-	for clock.Sleep(limit, clock.Real(), claimPoll) {
-		if q.readsReplica() {
-			return false
-		}
-		if still, err := q.c.claims.claimants(limit, q, claimants); err == nil {
-			claimants = still
+	candidates := slices.Clone(*q.topic.otherMembers.Load())
+	for !q.readsReplica() {
+		claimants, err := q.c.claims.claimants(limit, q, candidates)
+		switch {
+		case err == nil:
+			candidates = claimants
+		case limit.Err() == nil && !mayPass(err):
+			return
 		}
 		listed := *q.topic.otherMembers.Load()
-		claimants = slices.DeleteFunc(claimants, func(id string) bool { return !slices.Contains(listed, id) })
-		if len(claimants) == 0 {
-			return true
+		candidates = slices.DeleteFunc(candidates, func(id string) bool { return !slices.Contains(listed, id) })
+		if len(candidates) == 0 {
+			return
+		}
+		if !clock.Sleep(limit, clock.Real(), claimPoll) {
+			if ctx.Err() == nil {
+				q.c.log.Warn("no release of a queue seen in time, so messages may be handled twice", "queue", q.key, "members", candidates)
+			}
+			return
 		}
 	}
-	if ctx.Err() == nil {
-		q.c.log.Warn("another member has not released a queue in time, so messages may be handled twice", "queue", q.key, "members", claimants)
-	}
-	return false
 }
 
 // readsReplica reports whether the queue must go on without its master, which has the claims.
