@@ -106,7 +106,7 @@ func TestSendBatch(t *testing.T) {
 func TestDuplicatesHaveOneID(t *testing.T) {
 	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
 	client := cluster.Client(t)
-	p, err := producer.New(client, producer.WithTimeout(15*time.Second), producer.WithAttemptTimeout(5*time.Second))
+	p, err := producer.New(client, producer.WithTimeout(15*time.Second))
 	require.NoError(t, err)
 	m := someOrders()[0]
 	cluster.On(testbroker.SendMessage).AfterApply().Times(1).Disconnect()

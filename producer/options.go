@@ -97,17 +97,23 @@ func WithGroup(name string) Option { return func(c *config) { c.group = name } }
 
 // WithTimeout sets how long a send may take, including retries: 3 s by default. A
 // deadline of the context shortens it. Timeouts are checked every 50 ms, so a send may
-// return that much late. If brokers need more than a second to answer, also raise
-// [WithAttemptTimeout], or messages are stored several times.
+// return that much late. Raise it to outlast longer pauses of brokers.
 func WithTimeout(d time.Duration) Option { return func(c *config) { c.total = d } }
 
 // WithAttemptTimeout sets how long the producer waits for the answer to one request
 // before it tries again: 1 s by default, and never longer than what is left of the total
 // timeout ([WithTimeout]), which it must not exceed.
 //
-// Without this option the last attempt has all the time that is left. The others take longer while
-// only a slow line delays them, as far as the total timeout leaves a second for each retry. So
-// for large messages on lines down to 16 KiB/s it is enough to raise WithTimeout.
+// Without this option, a request is repeated after that second only if its broker has responded to a later
+// request, or if the message can move to another broker that responds. A late response to any attempt completes
+// the send. So for brokers that pause, and for large messages on lines down to 16 KiB/s, it is enough to raise WithTimeout.
+//
+// Set this option if brokers respond, but need more than a second to store a message, for example because they
+// wait for a disk or a replica. That looks like a lost request, and the message would be stored several times.
+//
+// Apache's proxy gives up on a broker after 3 s, so a longer pause can cause a duplicate there. Over gRPC, or without the
+// permission Get, only other sends show that a broker behind the proxy responds. Without any, a message
+// moves shortly before the total timeout.
 func WithAttemptTimeout(d time.Duration) Option {
 	return func(c *config) { c.attempt, c.attemptSet = d, true }
 }

@@ -60,6 +60,10 @@ func (f *flight) run(ctx, stopping context.Context, retrying, once *send.Pipelin
 		return !f.note(l)
 	})
 	for len(lanes) > 0 && !f.broken && f.took < renewAfter && (f.took == 0 || stopping.Err() == nil) {
+		var silence error // a paused broker would store the message again
+		if f.window.late && !f.window.answers {
+			silence = retrying.ProbeFor(ctx, lanes[0].msgs[0])
+		}
 		began, n, bytes := time.Now(), 0, int64(0)
 		for ; n < len(lanes) && bytes < f.window.bytes && (n == 0 || f.window.answers); n++ {
 			bytes += lanes[n].plan(retrying, f.window.bytes-bytes)
@@ -74,7 +78,10 @@ func (f *flight) run(ctx, stopping context.Context, retrying, once *send.Pipelin
 		var wave sync.WaitGroup
 		wave.Add(n)
 		for _, l := range lanes[:n] {
-			if async && l.tried == 1 {
+			if silence != nil {
+				l.noteResult(nil, silence)
+				wave.Done()
+			} else if async && l.tried == 1 {
 				pipe.SendAsync(ctx, l.msgs[0], l.options(), func(_ rocketmq.SendResult, err error) {
 					l.noteResult(nil, err)
 					wave.Done()

@@ -3,6 +3,7 @@ package testbroker
 import (
 	"context"
 	"log/slog"
+	"net"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // GRPCRetry sets how long messages that fail in gRPC push consumers wait for their retries. The last
@@ -75,8 +77,30 @@ func (c *Cluster) startGRPC(ctx context.Context) (*gateway.Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.Proxy.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := c.Dial(ctx, network, addr)
+		if err == nil {
+			c.faults.translated.Store(conn.LocalAddr().String(), true)
+		}
+		return conn, err
+	}
 	c.limitPolls()
 	return gateway.Serve(ln, cfg)
+}
+
+// reportLostSend makes the proxy give up a gRPC send whose request or response f was dropped. A client cannot probe
+// brokers over gRPC, so it would take the loss for a pause, and have no time left for a retry.
+func (c *tapConn) reportLostSend(f *wire.Frame) {
+	isSend := f.Code == wire.ReqSendMessageV2 || f.Code == wire.ReqSendBatchMessage
+	if f.IsResponse() {
+		_, isSend = f.Lookup("msgId")
+	}
+	if _, translated := c.t.faults.translated.Load(c.RemoteAddr().String()); !isSend || !translated {
+		return
+	}
+	timeout := wire.Command{Code: wire.RespSystemError, Remark: "wait response on the channel <" + c.t.server + "> timeout"}
+	frame := timeout.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: f.Opaque, Encoding: f.Encoding})
+	c.afterFunc(time.Second, func() { c.inject(out, frame) })
 }
 
 func (c *Cluster) limitPolls() {

@@ -138,9 +138,13 @@ func (r *Rule) Delay(d time.Duration) *Handle {
 	})
 }
 
-// Drop loses requests. The client runs into its timeout.
+// Drop loses requests. The client runs into its timeout. For a send over gRPC, the proxy
+// reports after a second that the broker has not responded.
 func (r *Rule) Drop() *Handle {
-	return r.install("Drop", func(*Handle, *tapConn, int, []byte, *wire.Frame) []byte { return nil })
+	return r.install("Drop", func(_ *Handle, c *tapConn, _ int, _ []byte, f *wire.Frame) []byte {
+		c.reportLostSend(f)
+		return nil
+	})
 }
 
 // Disconnect loses requests and closes their connections, which fails other

@@ -541,6 +541,8 @@ func (t *tap) remove(c *tapConn) {
 	if c.peer != "" {
 		t.faults.cuts.removeServer(c.LocalAddr().String())
 		t.faults.translated.Delete(c.LocalAddr().String())
+	} else {
+		t.faults.translated.Delete(c.RemoteAddr().String())
 	}
 	t.faults.connClosed(c)
 }

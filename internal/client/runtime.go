@@ -42,6 +42,7 @@ type Runtime struct {
 	replies            replies
 	missingReplyTopics missingReplyTopics
 	records            sync.Map // *serverRecord by address
+	liveness           sync.Map // *Liveness by brokerAt
 	onOutage           listeners[func(addr string)]
 	onLiteLoss         listeners[func(LiteLoss)]
 	differences        routeDifferences
@@ -110,11 +111,12 @@ func (r *Runtime) poolConfig() remoting.PoolConfig {
 			Handler:     r.serve,
 			// A broker forgets a client when its connection ends, so a new one needs a
 			// heartbeat.
-			OnOpen:      func(*remoting.Conn) { r.beats.sendSoon() },
-			OnClose:     r.disconnected,
-			OnSilence:   r.silent,
-			OnUnmatched: closeIfLocalProxy,
-			Logger:      r.cfg.Logger,
+			OnOpen:        func(*remoting.Conn) { r.beats.sendSoon() },
+			OnClose:       r.disconnected,
+			OnSilence:     r.silent,
+			OnLongSilence: r.checkConnection,
+			OnUnmatched:   closeIfLocalProxy,
+			Logger:        r.cfg.Logger,
 		},
 		Dial:           r.dial,
 		ConnectTimeout: max(DefaultRequestTimeout, r.cfg.RequestTimeout),

@@ -48,6 +48,7 @@ const (
 type serverRecord struct {
 	state        atomic.Uint32
 	proxy        atomic.Bool // it is Apache's proxy
+	checking     atomic.Bool // checkConnection is running
 	unresponsive atomic.Bool // to its last heartbeat, so requests do not wait for another
 
 	mu                       sync.Mutex // guards all below
@@ -240,7 +241,7 @@ func (r *Runtime) recovered(addr string) {
 
 // probeOnce returns why a broker has not responded to a request. Any response gives nil, even a refusal.
 func (r *Runtime) probeOnce(ctx context.Context, limit time.Duration, addr, topic string) error {
-	_, err := r.ExchangeWithin(ctx, limit, addr, &wire.Command{Code: wire.ReqGetMaxOffset, Ext: &wire.QueueRequest{Topic: topic}})
+	_, err := r.ExchangeWithin(ctx, limit, addr, probeRequest(topic, ""))
 	if errors.Is(err, ErrConnection) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrUnavailable) {
 		return err
 	}

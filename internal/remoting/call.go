@@ -32,7 +32,7 @@ func (c *Conn) CallBy(ctx context.Context, by time.Time, req *wire.Command) (*wi
 
 func (c *Conn) call(ctx context.Context, req *wire.Command, deadline, latest time.Time) (*wire.Frame, error) {
 	x := &call{command: command{req, c.cfg, 0}, latest: latest}
-	if err := x.start(ctx, c, deadline, Inline); err != nil {
+	if err := x.start(ctx, c, x, deadline, Inline); err != nil {
 		return nil, err
 	}
 	return x.wait(ctx)
@@ -43,15 +43,23 @@ func (c *Conn) call(ctx context.Context, req *wire.Command, deadline, latest tim
 func (c *Conn) BeginCall(ctx context.Context, by time.Time, broker string, req *wire.Command) (wait func(context.Context) (*wire.Frame, error), err error) {
 	x := &call{command: command{req, c.cfg, 0}, broker: broker}
 	x.latest, _ = ctx.Deadline()
-	return x.wait, x.start(ctx, c, by, Later)
+	return x.wait, x.start(ctx, c, x, by, Later)
 }
 
-func (x *call) start(ctx context.Context, c *Conn, deadline time.Time, m Mode) (err error) {
+// BeginSupervised is [Conn.BeginCall] for a call that is [Supervised].
+func (c *Conn) BeginSupervised(ctx context.Context, by time.Time, broker string, req *wire.Command, s Supervised) (wait func(context.Context) (*wire.Frame, error), err error) {
+	x := &supervisedCall{call{command: command{req, c.cfg, 0}, broker: broker}, s}
+	x.latest, _ = ctx.Deadline()
+	return x.wait, x.start(ctx, c, x, by, Later)
+}
+
+// start sends the request. self is x, or the exchange that embeds it.
+func (x *call) start(ctx context.Context, c *Conn, self Exchange, deadline time.Time, m Mode) (err error) {
 	if ctx.Err() != nil {
 		return ctxError(ctx)
 	}
 	x.conn, x.done = c, make(chan struct{})
-	x.token, err = c.StartContext(ctx, x, deadline, m)
+	x.token, err = c.StartContext(ctx, self, deadline, m)
 	return err
 }
 
@@ -129,3 +137,9 @@ func (x *call) Done(f *wire.Frame, err error) {
 }
 
 var _ Exchange = (*call)(nil)
+
+// supervisedCall is the Exchange of Conn.BeginSupervised.
+type supervisedCall struct {
+	call
+	Supervised
+}

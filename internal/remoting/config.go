@@ -54,6 +54,10 @@ type Config struct {
 	// for each silence, on the goroutine that checks all time limits, and must not block.
 	OnSilence func(c *Conn, waited time.Duration)
 
+	// OnLongSilence, if not nil, decides whether to close a silent connection while a [Supervised] call
+	// waits on it. It is called at each tick from half of Silence on, and must not block.
+	OnLongSilence func(c *Conn)
+
 	// OnUnmatched, if not nil, is called with each response that belongs to no pending call. It runs
 	// on the goroutine that reads, and must not block or keep the frame.
 	OnUnmatched func(*Conn, *wire.Frame)

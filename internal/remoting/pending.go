@@ -39,6 +39,10 @@ type slot struct {
 	opaque   int32
 	tick     uint32 // when the call began, as counted by pending.ticks
 	turn     turn
+
+	// See supervised.go.
+	decision  Decision
+	inherited bool // x is the successor of the call that has the token
 }
 
 const noDeadline = math.MaxInt64
@@ -54,7 +58,7 @@ func (p *pending) add(x Exchange, deadline int64, t turn) (int32, bool) {
 		p.grow()
 	}
 	s := p.free()
-	s.x, s.deadline, s.opaque, s.tick, s.turn = x, deadline, p.last, p.ticks, t
+	*s = slot{x: x, deadline: deadline, opaque: p.last, tick: p.ticks, turn: t}
 	if t.to != nil && t.to.hangs { // found while it was waiting
 		p.endTurn(s)
 	}
@@ -97,8 +101,16 @@ func (p *pending) grow() {
 func (p *pending) take(opaque int32) Exchange {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	x, _ := p.remove(opaque)
+	x, _ := p.withdraw(opaque)
 	return x
+}
+
+// withdraw is remove for the one who has started the call. If that has timed out, its successor stays. mu is held.
+func (p *pending) withdraw(opaque int32) (Exchange, *slot) {
+	if s := p.find(opaque); s != nil && s.inherited {
+		return nil, nil
+	}
+	return p.remove(opaque)
 }
 
 // cancel removes the call and reports whether it was there. One whose deadline has
@@ -106,7 +118,7 @@ func (p *pending) take(opaque int32) Exchange {
 func (p *pending) cancel(opaque int32, now int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	x, s := p.remove(opaque)
+	x, s := p.withdraw(opaque)
 	if x != nil && s.deadline <= now {
 		p.missed = max(p.missed, p.waited(s))
 	}
@@ -155,7 +167,7 @@ func (p *pending) waited(s *slot) uint32 { return p.ticks - s.tick + 1 }
 
 // overdue removes and returns the calls whose deadline has passed and is not postponed. It is called
 // at each tick, and also returns the longest time that one of them has waited, in ticks.
-func (p *pending) overdue(now int64, postpone func(s *slot, now int64) int64) (dst []Exchange, waited uint32) {
+func (p *pending) overdue(base time.Time, now int64, postpone func(s *slot, now int64) int64) (dst []Exchange, waited uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	waited, p.missed = p.missed, 0
@@ -163,7 +175,7 @@ func (p *pending) overdue(now int64, postpone func(s *slot, now int64) int64) (d
 		p.first = noDeadline
 		for i := range p.slots {
 			s := &p.slots[i]
-			if s.x != nil && s.deadline <= now {
+			if s.x != nil && s.deadline <= now && s.decision != StopWaiting {
 				s.deadline = postpone(s, now)
 			}
 			switch {
@@ -171,9 +183,7 @@ func (p *pending) overdue(now int64, postpone func(s *slot, now int64) int64) (d
 			case s.deadline <= now:
 				waited = max(waited, p.waited(s))
 				dst = append(dst, s.x)
-				s.x = nil
-				p.endTurn(s)
-				p.n.Add(-1)
+				p.expire(s, base)
 			case s.deadline < p.first:
 				p.first = s.deadline
 			}

@@ -3,6 +3,7 @@ package remoting
 import (
 	"math"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -99,7 +100,7 @@ func TestPendingAgainstMap(t *testing.T) {
 						delete(want, opaque)
 					}
 				}
-				got, waited := p.overdue(now, onTime)
+				got, waited := p.overdue(time.Time{}, now, onTime)
 				require.Equal(t, len(got) > 0, waited > 0)
 				require.Len(t, got, len(due))
 				for _, x := range got {

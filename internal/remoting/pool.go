@@ -172,9 +172,14 @@ const keySeparator = "\x00"
 // [Conn.Congested]. It is for requests that the server does not tie to a connection.
 func (p *Pool) GetUncongested(ctx context.Context, addr string) (*Conn, error) {
 	if c := p.Lookup(addr); c != nil && c.Congested() {
-		addr += keySeparator + addr
+		return p.GetSecond(ctx, addr)
 	}
 	return p.get(ctx, addr, true)
+}
+
+// GetSecond is like [Pool.Get] for the second connection to addr.
+func (p *Pool) GetSecond(ctx context.Context, addr string) (*Conn, error) {
+	return p.get(ctx, addr+keySeparator+addr, true)
 }
 
 // GetNumbered is like [Pool.Get] for one of several connections to addr. That of Get has the number 0.

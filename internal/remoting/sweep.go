@@ -217,7 +217,12 @@ func (c *Conn) tick(now int64) {
 			c.cfg.OnSilence(c, time.Duration(waited))
 		}
 	}
-	late, waited := c.pend.overdue(now, c.postpone)
+	held := int64(c.pend.supervise(now)) * int64(tick)
+	keepOpen := held > 0 && c.cfg.OnLongSilence != nil
+	if keepOpen && (min(held, now-st.heard) >= int64(c.cfg.Silence/2) || st.silent && now-st.missing >= int64(c.cfg.Silence)) && !c.lineMoves(now) {
+		c.cfg.OnLongSilence(c)
+	}
+	late, waited := c.pend.overdue(c.base, now, c.postpone)
 	for _, x := range late {
 		x.Done(nil, ErrTimeout)
 	}
@@ -227,7 +232,7 @@ func (c *Conn) tick(now int64) {
 			waited = 0
 		}
 	}
-	if waited > 0 && c.silentFor(now, now-int64(waited)*int64(tick)) {
+	if waited > 0 && c.silentFor(now, now-int64(waited)*int64(tick)) && !keepOpen {
 		c.fail("read", ErrSilent)
 		return
 	}

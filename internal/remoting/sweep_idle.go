@@ -49,7 +49,7 @@ func (p *pending) calm(now, quiet int64, report bool) bool {
 	defer p.mu.Unlock()
 	for i := range p.slots {
 		s := &p.slots[i]
-		if s.turn.taken {
+		if _, supervised := s.x.(Supervised); supervised || s.turn.taken {
 			return false
 		}
 		if s.x == nil || s.deadline == noDeadline {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -23,6 +24,8 @@ import (
 // At a round trip of 20 ms that allows about 50,000 a second, see BenchmarkFailingBacklog.
 const storesAtOnce = 1024
 
+var errStillSilent = fmt.Errorf("%w: the broker does not respond", rocketmq.ErrTimeout)
+
 var errNoRetryBroker = fmt.Errorf("%w: no broker to send it to is known", rocketmq.ErrUnavailable)
 
 // A retrier stores failed messages in the retry topic or the dead letters. Each broker's messages have
@@ -33,7 +36,8 @@ type retrier struct {
 	maxAttempts int
 	reasons     bool // dead letters get their last error
 	limits      client.AttemptLimits
-	pending     *run.Gate // messages that wait or are on their way
+	pending     *run.Gate   // messages that wait or are on their way
+	closing     atomic.Bool // requests no longer wait for a silent broker
 
 	mu       sync.Mutex // guards backlogs and their contents
 	backlogs map[string]*backlog
@@ -50,14 +54,16 @@ type backlog struct {
 // failed is a message on its way to the retry topic or the dead letters.
 type failed struct {
 	cache.Message
-	from    *entry
-	cache   *cache.Cache
-	out     Outcome
-	errText string // of out.Err, if dead letters get reasons
-	awaited bool   // an ordered lane or an operator waits for it
-	counted bool   // in from.storing
-	done    func(err error)
-	endTurn func()
+	from       *entry
+	cache      *cache.Cache
+	out        Outcome
+	errText    string // of out.Err, if dead letters get reasons
+	awaited    bool   // an ordered lane or an operator waits for it
+	counted    bool   // in from.storing
+	done       func(err error)
+	endTurn    func()
+	overdue    *client.LossCheck // of the last request of this store that has timed out
+	storedLate atomic.Bool       // such a request has succeeded after all
 }
 
 func newRetrier(c *core, cfg HandlerConfig) *retrier {
@@ -125,6 +131,7 @@ func (r *retrier) take(b *backlog) *failed {
 
 // wait blocks until no message is on its way, or ctx ends.
 func (r *retrier) wait(ctx context.Context) {
+	r.closing.Store(true)
 	r.pending.Shut()
 	_ = r.pending.Wait(ctx) // the others are redelivered
 }
@@ -135,6 +142,7 @@ func (r *retrier) store(ctx context.Context, f *failed) error {
 		f.endTurn()
 		return store(ctx, f.Message)
 	}
+	f.overdue = nil
 	rt := r.c.cfg.Runtime
 	why := reason{decodeFailure: propertyValue(f.out.DecodeFailure)}
 	if why.decodeFailure == "" && f.errText != "" && r.lastAttempt(ctx, f) {
@@ -158,9 +166,10 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 	defer f.endTurn()
 	sendBack = sendBack && !f.from.topic.static() && !view.Unpacked(f.Meta().SysFlag) && !view.OpensLiteTopic(f.View)
 	err := errNoRetryBroker
-	for _, b := range r.targets(f) {
+	targets := r.targets(f)
+	for _, b := range targets {
 		if sendBack && b.Name == f.host() {
-			if err = r.call(ctx, f, b, r.sendBack(f)); err == nil {
+			if err = r.call(ctx, f, b, targets, r.sendBack(f)); err == nil {
 				return nil
 			}
 			r.c.log.Debug("message not sent back, sending a copy", "message", f.View, "err", err)
@@ -168,7 +177,7 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 				continue
 			}
 		}
-		if err = r.call(ctx, f, b, r.copyOf(f, b.Name, why)); err == nil {
+		if err = r.call(ctx, f, b, targets, r.copyOf(f, b.Name, why)); err == nil {
 			return nil
 		}
 		r.c.log.Debug("copy for the retry topic not stored", "message", f.View, "addr", b.Master(), "err", err)
@@ -183,13 +192,19 @@ func (f *failed) prefersCopy() bool {
 	return f.out.Kind == dispatch.Unclaimed || f.Meta().Undecoded || f.awaited || f.from.key.ID == int(wire.AnyQueue)
 }
 
-// call makes one request. A message that is stored and not yet flushed or replicated counts as stored, as
-// in Java's client: otherwise it would be stored again and again.
-func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, req *wire.Command) error {
+// call makes one request.
+func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, targets []client.Broker, req *wire.Command) error {
 	if f.cache.Revoked() {
 		return rocketmq.ErrRevoked // its next owner gets the message anyway
 	}
 	rt, addr := r.c.cfg.Runtime, b.Master()
+	request := r.newRequest(f, b, targets)
+	switch {
+	case f.storedLate.Load():
+		return nil
+	case f.overdue != nil && f.overdue.Silent(request.loss.Target):
+		return errStillSilent
+	}
 	if rt.Connected(ctx, addr) == nil {
 		f.endTurn()
 	}
@@ -197,16 +212,21 @@ func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, req *wir
 	if err != nil {
 		return err
 	}
-	wait, err := conn.BeginCall(ctx, time.Now().Add(r.c.requestTimeout()), b.Name, req)
+	wait, err := conn.BeginSupervised(ctx, time.Now().Add(r.c.requestTimeout()), b.Name, req, request)
 	if f.endTurn(); err != nil {
 		return err
 	}
 	answer, err := wait(ctx)
+	if f.storedLate.Load() {
+		return nil
+	}
+	if errors.Is(err, rocketmq.ErrTimeout) {
+		f.overdue = &request.loss
+	}
 	if err != nil {
 		return err
 	}
-	switch answer.Code {
-	case wire.RespSuccess, wire.RespFlushDiskTimeout, wire.RespFlushSlaveTimeout, wire.RespSlaveNotAvailable:
+	if isStored(answer.Code) {
 		return nil
 	}
 	return rt.Refused(req.Code, addr, answer)

@@ -41,6 +41,7 @@ type attempt struct {
 	batch       *[]byte // nil for a single message
 	scratch     []byte
 	maxDeadline maxDeadline
+	supervision
 
 	answered chan struct{} // for do; has one slot, and is reused
 	then     func()        // for start
@@ -136,6 +137,7 @@ func (a *attempt) release() {
 		a.enc.bodies.Put(a.batch)
 	}
 	a.to, a.body, a.batch, a.head.Properties = nil, nil, nil, nil
+	a.supervision = supervision{}
 	a.err, a.code, a.remark, a.recall = nil, 0, "", ""
 	a.scratch, a.offsetIDs = kept(a.scratch), kept(a.offsetIDs)
 }

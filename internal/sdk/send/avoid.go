@@ -112,15 +112,19 @@ func (b *broker) noteAnswer() {
 	}
 }
 
-// noteSuccess records a successful attempt and its latency. The broker is no longer
-// avoided because of earlier failures.
-func (b *broker) noteSuccess(avoidFor func(latency time.Duration) time.Duration, now time.Time, took time.Duration) {
+// noteRecovery records that the broker has stored a message. It is no longer avoided because of earlier failures.
+func (b *broker) noteRecovery() {
 	b.noteAnswer()
-	if fastest := b.roundTrip(); fastest == 0 || took < fastest {
-		b.fastest.Store(int64(took))
-	}
 	if b.until.Load() != 0 {
 		b.until.Store(0)
+	}
+}
+
+// noteSuccess records a successful attempt and its latency.
+func (b *broker) noteSuccess(avoidFor func(latency time.Duration) time.Duration, now time.Time, took time.Duration) {
+	b.noteRecovery()
+	if fastest := b.roundTrip(); fastest == 0 || took < fastest {
+		b.fastest.Store(int64(took))
 	}
 	if avoidFor == nil {
 		return

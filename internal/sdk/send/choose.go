@@ -52,7 +52,7 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 	case hasKey(r.m):
 		i = IndexOf(r.m, len(tb.queues))
 	default:
-		i = p.roundRobin(tb, tb.refs, failed, now)
+		i = p.roundRobin(tb, r, tb.refs, failed, now)
 	}
 	if r.to = nil; err == nil {
 		if r.to = tb.refs[i]; !lite || r.opts.Fixed {
@@ -114,26 +114,32 @@ func (p *Pipeline) KnownBrokers(topic string) int {
 	return 0
 }
 
-// roundRobin returns the index of the next queue in turn. It prefers brokers that are
-// not avoided, and among these the ones with the fewest failures in this send. Brokers
+// roundRobin returns the index of the next queue in turn. It prefers brokers that respond, then those
+// that are not avoided, and among these the ones with the fewest failures in this send. Brokers
 // whose rejection was final come last.
-func (p *Pipeline) roundRobin(tb *table, from []*queue, failed history, now time.Time) int {
+func (p *Pipeline) roundRobin(tb *table, r *record, from []*queue, failed history, now time.Time) int {
 	start := int(tb.topic.turn.Add(1)-1) % len(from)
-	i, ok := leastFailed(from, start, failed, func(b *broker) bool { return b.usable(now, p.cfg.Attempt) })
+	i, ok := leastFailed(from, start, failed, func(q *queue) bool { return r.mayMoveTo(q) && q.broker.usable(now, p.cfg.Attempt) })
 	if !ok {
-		i, _ = leastFailed(from, start, failed, func(*broker) bool { return true })
+		i, ok = leastFailed(from, start, failed, r.mayMoveTo)
+	}
+	if !ok {
+		i, ok = leastFailed(from, start, failed, r.waitsAt)
+	}
+	if !ok {
+		i, _ = leastFailed(from, start, failed, func(*queue) bool { return true })
 	}
 	return i
 }
 
-func leastFailed(queues []*queue, start int, failed history, usable func(b *broker) bool) (best int, ok bool) {
+func leastFailed(queues []*queue, start int, failed history, usable func(q *queue) bool) (best int, ok bool) {
 	fewest := math.MaxInt
 	for i, left := start, len(queues); left > 0 && fewest > 0; left-- {
 		n, final, _ := failed.at(queues[i])
 		if final {
 			n += len(failed) // more failures than any other broker can have
 		}
-		if n < fewest && usable(queues[i].broker) {
+		if n < fewest && usable(queues[i]) {
 			best, fewest, ok = i, n, true
 		}
 		if i++; i == len(queues) {

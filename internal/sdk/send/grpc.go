@@ -69,7 +69,7 @@ func (p *Pipeline) chooseLink(tb *table, r *record, failed history, now time.Tim
 		n := int64(len(tb.links))
 		r.to = tb.links[(int64(sipHash(r.m.ShardingKey))%n+n)%n]
 	default:
-		r.to = tb.links[p.roundRobin(tb, tb.links, failed, now)]
+		r.to = tb.links[p.roundRobin(tb, r, tb.links, failed, now)]
 	}
 	if w := &tb.topic.warnings; wire.IsDLQTopic(r.m.Topic) && !w.deadLetters.Swap(true) {
 		p.cfg.Handle.Logger.Warn("sending to a topic of dead letters; over gRPC a dead letter does not name its original topic, so set Topic to forward it", "topic", r.m.Topic)

@@ -44,6 +44,7 @@ type operation struct {
 	failed   history
 	tries    int // failed requests, except the first GO_AWAY
 	goneAway bool
+	repeats  bool // the next request repeats one that may have been stored
 }
 
 // history is the failed attempts of an operation.
@@ -80,6 +81,7 @@ func (s *operation) recycle() {
 // restart gives the remaining records their retries and their time again, after one before them has ended.
 func (s *operation) restart(now time.Time) {
 	s.since, s.began, s.failed, s.tries, s.goneAway = now, now, nil, 0, false
+	s.repeats = false
 	for _, r := range s.records {
 		if r.async || r.way == given {
 			r.renew(now, s.p.cfg.Total)
@@ -323,7 +325,7 @@ func (s *operation) nextStep(ctx context.Context, err error) error {
 		s.tries++
 	}
 	if unknown := !answered || errors.Is(err, rocketmq.ErrConnection); unknown && !s.unsent && !errors.Is(err, remoting.ErrGoAway) { // a proxy answers for a silent broker
-		s.warnOfRepeat(now)
+		s.repeats = true
 	}
 	return nil
 }
@@ -375,6 +377,7 @@ func (s *operation) next(ctx context.Context, failure error) error {
 			}
 		}
 	}
+	s.awaitChosenBroker(ctx)
 	if s.began = time.Now(); !s.began.Before(s.deadline) {
 		return errNoTimeLeft
 	}
@@ -471,6 +474,7 @@ func (h history) at(q *queue) (n int, final bool, last error) {
 func (s *operation) stored(now time.Time) error {
 	a := s.a
 	s.to.broker.noteSuccess(s.p.cfg.AvoidFor, now, now.Sub(s.began))
+	s.to.liveness.NoteResponse(s.began)
 	if at := s.records[0].opts.storedAt; at != nil {
 		*at = s.to.addr
 	}

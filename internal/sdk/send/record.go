@@ -78,6 +78,9 @@ type record struct {
 	// it, so it is not reused. Pipeline.mu guards it.
 	abandoned bool
 
+	overdue    []overdueCopy // its requests that have timed out, see overdue.go
+	storedLate bool          // one of them has completed it
+
 	res      *rocketmq.SendResult // empty unless the message is stored
 	err      error
 	attempts int     // that have failed

@@ -277,16 +277,19 @@ func (s *operation) prepare() *remoting.Conn {
 		if s.failure != nil {
 			s.retry()
 		}
+		s.completeLate()
 		if !s.dropLate() {
 			return nil
 		}
 		ctx := s.context()
 		if err := s.setUp(ctx); err != nil {
-			s.giveUp(err)
+			if !s.completeLate() {
+				s.giveUp(err)
+			}
 			continue
 		}
 		c, err := s.connect(ctx)
-		if s.failure, s.unsent, s.refused = err, err != nil, false; err == nil {
+		if s.failure, s.unsent, s.refused = err, err != nil, false; err == nil && !s.completeLate() {
 			return c
 		}
 	}
@@ -300,12 +303,22 @@ func (s *operation) retry() {
 		r.to, r.owed = nil, false
 	}
 	s.setDeadline()
+	if s.completeLate() {
+		return
+	}
 	if err := s.nextStep(s.context(), failure); err != nil {
+		s.awaitOverdue(s.context())
+		if s.completeLate() {
+			return
+		}
 		s.fail(err, func(*record) bool { return true })
 	}
 	for len(s.records) > 0 {
 		err := s.next(s.context(), failure)
-		if err == nil {
+		if err != nil {
+			s.awaitOverdue(s.context())
+		}
+		if s.completeLate() || err == nil {
 			return
 		}
 		s.giveUp(err)
@@ -324,6 +337,11 @@ func (s *operation) form() {
 		s.p.compress(r)
 	}
 	s.a.encode(s.records[:s.sent], s.to, s.maxDeadline())
+	s.supervise()
+	if s.repeats {
+		s.repeats = false
+		s.warnOfRepeat(s.began)
+	}
 }
 
 // answered continues an asynchronous operation whose request has ended. It does not block.
@@ -373,6 +391,7 @@ func (s *operation) conclude() (refused bool) {
 		s.failFirst(err)
 		s.limit, refused = 0, true
 	default:
+		a.noteOverdue()
 		s.failure, s.failedAt = err, now
 		return false
 	}
@@ -403,10 +422,13 @@ func (s *operation) handOff(refused bool) {
 		}
 		return path{anyQueue: p.anyQueue(r), fixed: r.opts.Fixed}
 	}), s) {
-		if r := f.records[0]; r.async {
-			p.helpers.add(f)
-		} else {
+		switch r := f.records[0]; {
+		case !r.async:
 			r.ended <- f // does not block
+		case len(r.overdue) > 0 && p.goroutines.Go(func(context.Context) { f.help() }):
+			// It may wait for a paused broker, and must not keep the helpers from other brokers.
+		default:
+			p.helpers.add(f)
 		}
 	}
 }
@@ -539,7 +561,7 @@ func (s *operation) remove(h progress, ended func(i int, r *record) bool) {
 			kept = append(kept, r)
 			continue
 		}
-		if r.attempts = len(s.failed); s.to != nil {
+		if r.attempts = len(s.failed); s.to != nil && !r.storedLate {
 			r.to = s.to
 		}
 		if r.order != nil {

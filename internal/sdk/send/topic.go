@@ -44,6 +44,8 @@ type table struct {
 	queues []rocketmq.Queue // for selectors, with the topic name without the namespace
 	refs   []*queue         // one for each of queues
 	links  []*queue         // likewise, if the proxy can be reached over gRPC; see grpc.go
+	// brokerLiveness and linkLiveness have one element for each broker and each link.
+	brokerLiveness, linkLiveness []*client.Liveness
 	// listed and reversed have the same queues for selector.InRouteOrder and InReverseRouteOrder.
 	listed, reversed lineup
 	// borrowed is set if the route is the default topic's, because the topic
@@ -108,11 +110,12 @@ func (tb *table) lineupFor(sel selector.QueueSelector) (selector.QueueSelector, 
 // queue is a queue of a table, with what waits for it.
 type queue struct {
 	rocketmq.Queue
-	tb      *table // that the topic has or had, also if the queue is in its keyed table
-	broker  *broker
-	sharing *sharing
-	name    []byte // of the broker that hosts it, which a static topic does not show
-	addr    string // of its master
+	tb       *table // that the topic has or had, also if the queue is in its keyed table
+	broker   *broker
+	liveness *client.Liveness
+	sharing  *sharing
+	name     []byte // of the broker that hosts it, which a static topic does not show
+	addr     string // of its master
 
 	requests  atomic.Int32 // that are on their way
 	due       atomic.Bool  // the dispatcher has it
@@ -237,6 +240,12 @@ func (p *Pipeline) build(tb *table, name string, from []client.Queue) (public []
 
 func (p *Pipeline) newQueue(tb *table, public rocketmq.Queue, host, addr string) *queue {
 	q := &queue{Queue: public, tb: tb, name: []byte(host), addr: addr, broker: p.faults.broker(master{host, addr})}
+	q.liveness = p.rt.Liveness(addr, host)
+	if q.isLink() {
+		tb.linkLiveness = append(tb.linkLiveness, q.liveness)
+	} else if !slices.Contains(tb.brokerLiveness, q.liveness) {
+		tb.brokerLiveness = append(tb.brokerLiveness, q.liveness)
+	}
 	shared, _ := tb.topic.sharing.LoadOrStore(q.broker, new(sharing))
 	q.sharing = shared.(*sharing)
 	q.waiting.tb, q.waiting.to, q.lingering.tb, q.lingering.to = tb, q, tb, q
