@@ -66,16 +66,16 @@ func TestOutageLogsFewLines(t *testing.T) {
 				logs := &logRecords{}
 				stop := join(t, b.Client(t, logs.option()), consumer.Each(ignore))
 				time.Sleep(time.Minute)
-				require.Empty(t, logs.find("rebalance is complete again"))
+				require.Empty(t, logs.find("broker answers again"))
 				b.Kill(b.Brokers()[0])
 				time.Sleep(10 * time.Minute)
 				b.Restart(b.Brokers()[0])
 				time.Sleep(time.Minute)
 				synctest.Wait()
-				incomplete := len(logs.find("rebalance incomplete, trying again"))
-				require.Positive(t, incomplete)
-				require.Less(t, incomplete, 25)
-				over := logs.find("rebalance is complete again")
+				require.Len(t, logs.find("broker does not answer"), 1)
+				require.Len(t, logs.find("broker still does not answer"), 1)
+				require.Empty(t, logs.find("rebalance incomplete, trying again"))
+				over := logs.find("broker answers again")
 				require.Len(t, over, 1)
 				over[0].Attrs(func(a slog.Attr) bool {
 					if a.Key == "after" {

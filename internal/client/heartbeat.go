@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -155,6 +156,7 @@ func (r *Runtime) keepBeating(ctx context.Context) {
 	defer tick.Stop()
 	again := time.NewTimer(r.cfg.HeartbeatEvery)
 	defer again.Stop()
+	warned := false
 	backoff := retry.Policy{Max: maxBeatBackoff}.New()
 	failing := false
 	for {
@@ -175,10 +177,15 @@ func (r *Runtime) keepBeating(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			r.cfg.Logger.Warn("heartbeats failed, will retry", "err", err)
+			level := r.LevelOf(err)
+			r.cfg.Logger.Log(ctx, level, "heartbeats failed, will retry", "err", err)
+			warned = warned || level == slog.LevelWarn
 			again.Reset(backoff.Next())
 		case failing:
-			r.cfg.Logger.Info("heartbeats succeed again")
+			if warned {
+				r.cfg.Logger.Info("heartbeats succeed again")
+			}
+			warned = false
 			backoff.Reset()
 		}
 		failing = err != nil
@@ -207,6 +214,9 @@ func (r *Runtime) sendHeartbeats(ctx context.Context) error {
 	// producer about its transactions.
 	return forEach(ctx, r.brokerAddrs(len(now.consumers) == 0 && !now.checks), func(ctx context.Context, addr, _ string) error {
 		err := r.sendHeartbeat(ctx, addr, now.version)
+		if err == nil && r.server(addr).is(serverUp) {
+			r.logEndOfOutage(addr)
+		}
 		if err != nil && ctx.Err() == nil {
 			r.server(addr).note(err)
 			if errors.Is(err, ErrTimeout) {

@@ -75,7 +75,7 @@ func (r *Runtime) ensureKnown(ctx context.Context, topic string, replies bool) {
 		if replies {
 			effect = "replies through them are lost"
 		}
-		r.cfg.Logger.Warn("some brokers do not know this client yet, "+effect, "topic", topic, "err", err)
+		r.cfg.Logger.Log(ctx, r.LevelOf(err), "some brokers do not know this client yet, "+effect, "topic", topic, "err", err)
 	}
 }
 

@@ -111,11 +111,11 @@ func TestRecoveryIsLogged(t *testing.T) {
 
 		b.stop()
 		time.Sleep(5 * time.Second)
-		require.Contains(t, log.take(), "heartbeats failed")
+		require.Contains(t, log.take(), "broker does not answer")
 		b = c.broker("b1:0")
 		time.Sleep(10 * time.Second)
 		require.Equal(t, 1, b.count(wire.ReqHeartBeat), "long before the next period")
-		require.Contains(t, log.take(), "heartbeats succeed again")
+		require.Contains(t, log.take(), "broker answers again")
 
 		ns.stop()
 		resolve(errors.New("no DNS"))

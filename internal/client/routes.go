@@ -585,7 +585,7 @@ func (r *Runtime) refresh(ctx context.Context, topics []string, failing map[stri
 			failed(topics[i:]...)
 			return false
 		case err != nil:
-			if _, again := failing[t]; !again {
+			if _, again := failing[t]; !again && !r.forgottenInOutage(t, err) {
 				r.cfg.Logger.Warn("route refresh failed, keeping the known route", "topic", t, "err", err)
 			}
 			failed(t)

@@ -43,6 +43,7 @@ type Runtime struct {
 	missingReplyTopics missingReplyTopics
 	records            sync.Map // *serverRecord by address
 	liveness           sync.Map // *Liveness by brokerAt
+	outages            outages
 	onOutage           listeners[func(addr string)]
 	onLiteLoss         listeners[func(LiteLoss)]
 	differences        routeDifferences

@@ -58,6 +58,7 @@ type serverRecord struct {
 	lastError                error
 	servesClients            *bool // a proxy does more than hand out routes; nil: unknown
 	owner                    owner
+	outage                   outageLog
 }
 
 // server returns the record of an address. If there is one, it neither locks nor allocates.
@@ -182,6 +183,7 @@ func (r *Runtime) Suspect(addr string) {
 	if topic == "" || !s.change(serverUp, serverSuspected) {
 		return
 	}
+	r.outages.open.Add(1)
 	if led := r.topicLedBy(addr); led != "" {
 		r.refreshNow(led)
 	}
@@ -205,6 +207,7 @@ var errNoAnswer = fmt.Errorf("%w: it does not answer", ErrUnavailable)
 
 // probe asks a broker until it answers or no route has it any more.
 func (r *Runtime) probe(ctx context.Context, addr, topic string) {
+	defer r.outages.open.Add(-1)
 	s := r.server(addr)
 	pause := retry.Policy{Max: maxProbePause}.New()
 	for limit := r.probeTimeout(); !s.is(serverUp); limit = max(limit, min(2*limit, r.cfg.RequestTimeout)) { // it may just be far away
@@ -216,13 +219,16 @@ func (r *Runtime) probe(ctx context.Context, addr, topic string) {
 			r.recovered(addr)
 			return
 		case r.topicAt(addr) == "":
+			r.outages.endedAt.Store(new(time.Now())) // if it returns, a heartbeat ends its outage in the log
 			_ = s.change(serverSuspected, serverUp) || s.change(serverDown, serverUp)
 			return
 		case s.change(serverSuspected, serverDown):
-			r.cfg.Logger.Warn("broker does not answer", "addr", addr)
 			s.note(fmt.Errorf("%w: %w", errNoAnswer, err))
 			r.RefreshRoute(topic)
 			r.announceOutage(addr)
+		}
+		if s.is(serverDown) {
+			r.logOutage(ctx, addr, err)
 		}
 		if !clock.Sleep(ctx, clock.Real(), pause.Next()) {
 			return
@@ -233,7 +239,7 @@ func (r *Runtime) probe(ctx context.Context, addr, topic string) {
 // recovered is called when a broker that was not up has answered.
 func (r *Runtime) recovered(addr string) {
 	if s := r.server(addr); !s.change(serverSuspected, serverUp) && s.change(serverDown, serverUp) {
-		r.cfg.Logger.Info("broker answers again", "addr", addr)
+		r.logEndOfOutage(addr)
 		s.note(nil)
 		r.announceOutage(addr)
 	}

@@ -77,7 +77,15 @@ func New(next slog.Handler, min, from slog.Level) *Handler {
 
 // Enabled implements [slog.Handler].
 func (h *Handler) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= h.min && h.next.Enabled(ctx, level)
+	passes := level >= h.min || level == slog.LevelInfo && h.min <= slog.LevelWarn && ctx.Value(endsWarningKey{}) != nil
+	return passes && h.next.Enabled(ctx, level)
+}
+
+type endsWarningKey struct{}
+
+// EndsWarning returns a context for an Info line that says that the cause of a warning is gone. The line passes if the warning does.
+func EndsWarning(ctx context.Context) context.Context {
+	return context.WithValue(ctx, endsWarningKey{}, true)
 }
 
 type exemptKey struct{}

@@ -206,12 +206,13 @@ func (l *locked) renew(ctx context.Context, broker string) {
 	granted, err := l.lock(ctx, broker, qs)
 	refused := len(qs) - len(granted)
 	complete := refused == 0 && !slices.ContainsFunc(granted, (*queue).waitsToStart)
-	if err == nil && l.schedule.noteRefused(broker, began, refused > 0) {
+	notice := min(max(l.c.drainTimeout, lockNotice), brokerLease-lockNotice) // a member that drains is no reason to warn
+	if err == nil && l.schedule.noteRefused(broker, began, refused > 0, notice) {
 		l.c.log.Warn("waiting for the locks of queues that another member has; if that member has died, the broker frees them soon",
-			"broker", broker, "queues", refused, "at_most", (brokerLease - lockNotice).String())
+			"broker", broker, "queues", refused, "at_most", (brokerLease - notice).String())
 	}
 	failing := l.schedule.noteResult(broker, began, complete, err)
-	if err != nil && ctx.Err() == nil && worthWarning(err, failing) {
+	if err != nil && ctx.Err() == nil && l.c.worthWarning(err, failing) {
 		l.c.log.Warn("queue locks not renewed, trying again", "broker", broker, "queues", len(qs), "err", err)
 	}
 }

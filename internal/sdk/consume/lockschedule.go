@@ -17,7 +17,7 @@ const (
 	brokerLease = time.Minute
 	// unlocksAtOnce is how many requests at most unlock queues of a broker at a time.
 	unlocksAtOnce = 64
-	// lockNotice is how long other members can have locks before the log says so.
+	// lockNotice is the least time for which other members can have locks before the log says so.
 	lockNotice = 5 * time.Second
 )
 
@@ -156,8 +156,8 @@ func (l *lockSchedule) noteResult(name string, at time.Time, complete bool, err 
 }
 
 // noteRefused notes whether other members have locks of a broker's queues. It returns true
-// once, when that has lasted for long.
-func (l *lockSchedule) noteRefused(name string, now time.Time, refused bool) (warn bool) {
+// once, when that has lasted for the time of notice.
+func (l *lockSchedule) noteRefused(name string, now time.Time, refused bool, notice time.Duration) (warn bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b := l.brokerLocked(name)
@@ -166,7 +166,7 @@ func (l *lockSchedule) noteRefused(name string, now time.Time, refused bool) (wa
 		b.refusedSince, b.warned = time.Time{}, false
 	case b.refusedSince.IsZero():
 		b.refusedSince = now
-	case !b.warned && now.Sub(b.refusedSince) >= lockNotice:
+	case !b.warned && now.Sub(b.refusedSince) >= notice:
 		b.warned = true
 		return true
 	}

@@ -118,7 +118,7 @@ func (q *queue) acquire(cur *cursor) bool {
 			q.takeOver(ctx, cur)
 		case pending:
 			if err := q.readOffset(ctx, cur); err != nil && ctx.Err() == nil {
-				q.c.log.Warn("queue not started, trying again", "queue", q.key, "err", err)
+				q.c.log.Log(ctx, q.c.cfg.Runtime.LevelOf(err), "queue not started, trying again", "queue", q.key, "err", err)
 				clock.Sleep(ctx, clock.Real(), lockRetry.Delay(failures))
 				failures++
 				confirmLock()

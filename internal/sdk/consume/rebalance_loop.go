@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -40,10 +41,11 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 	pacer := retry.Pacer{Min: rebalancePause, Max: rebalancePauseMax}
 	failures, warned := 0, false
 	var failingSince time.Time
+	inOutage := false          // at the last failure
 	for !c.table.isClosing() { // it would revoke queues whose last commit waits for their broker
 		if added := r.takeAdded(); c.member != nil {
 			if err := c.updateMembership(ctx, added); err != nil && !errors.Is(err, rocketmq.ErrClosed) && ctx.Err() == nil {
-				c.log.Warn("not all brokers know that the subscriptions have changed", "err", err)
+				c.log.Log(ctx, c.cfg.Runtime.LevelOf(err), "not all brokers know that the subscriptions have changed", "err", err)
 			}
 		}
 		began := time.Now()
@@ -64,13 +66,14 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 		pause := pacer.Pause(began, err != nil)
 		if err != nil {
 			c.noteRejection(err)
-			if failures == 0 {
+			if failures == 0 || inOutage { // a broker that has just returned does not list its members yet
 				failingSince = began
 			}
+			inOutage = c.cfg.Runtime.LevelOf(err) < slog.LevelWarn
 			next = min(next, rebalanceRetry.Delay(failures/rebalanceRetries))
 			failures++
 			last, _ := c.LastRebalance()
-			if endsRun := last.IsZero() && errors.Is(err, rocketmq.ErrUnsupported); !endsRun && worthWarning(err, time.Since(failingSince)) {
+			if endsRun := last.IsZero() && errors.Is(err, rocketmq.ErrUnsupported); !endsRun && c.worthWarning(err, time.Since(failingSince)) {
 				warned = true
 				c.log.Warn("rebalance incomplete, trying again", "in", next, "err", err)
 			}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -87,6 +88,7 @@ func (v *server) run(ctx context.Context) {
 	defer v.leave(ctx)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	warned := false
 	for failures := 0; ctx.Err() == nil; {
 		err := v.pass(ctx)
 		var next time.Duration
@@ -98,7 +100,8 @@ func (v *server) run(ctx context.Context) {
 		}
 		v.notePass(err)
 		if err != nil {
-			if failures == 0 && v.checked {
+			if !warned && v.checked && v.rt.LevelOf(err) == slog.LevelWarn {
+				warned = true
 				v.log.Warn("a broker may not know which lite topics are followed, trying again", "addr", v.addr, "err", err)
 			}
 			v.rt.RefreshRoute(v.topic)
@@ -106,10 +109,11 @@ func (v *server) run(ctx context.Context) {
 			failures++
 			continue
 		}
-		if failures > 0 {
+		if warned {
 			v.log.Info("a broker knows again which lite topics are followed", "addr", v.addr)
 		}
 		failures = 0
+		warned = false
 		timer.Reset(min(next, v.retakeContested(), v.repeatRetakes(), time.Until(v.refreshed.Add(refreshEvery))))
 		select {
 		case <-ctx.Done():

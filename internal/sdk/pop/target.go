@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -57,6 +58,7 @@ type target struct {
 	retryAt    time.Time // no request before
 	emptyPops  int       // in a row, although a watch or the broker's count announced messages
 	failures   int       // in a row
+	warned     bool      // of one of them
 	err        error     // the last one, nil after a success
 	errSince   time.Time // the first of the failures in a row
 	answered   time.Time // the last POP that succeeded
@@ -192,13 +194,16 @@ func (c *receiver) backOff(x *target, addr string, err error) {
 		wait = 0 // the broker restarts; try a new connection or another broker at once
 	}
 	x.failures++
-	first := x.failures == 1
+	x.warned = x.warned && x.failures > 1
+	_, broken := errors.AsType[*remoting.ConnError](err) // the client may not have begun to probe the broker yet
+	warn := !x.warned && (!broken || x.failures > 1) && c.cfg.Runtime.LevelOf(err) == slog.LevelWarn
+	x.warned = x.warned || warn
 	if x.err == nil {
 		x.errSince = time.Now()
 	}
 	x.err, x.empty, x.retryAt = err, false, time.Now().Add(wait)
 	c.mu.Unlock()
-	if first {
+	if warn {
 		c.log.Warn("receiving from a broker fails", "topic", x.topic.name, "broker", x.broker, "err", err)
 	}
 	if be, ok := errors.AsType[*rocketmq.BrokerError](err); ok {

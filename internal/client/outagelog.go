@@ -1,0 +1,111 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/base/lograte"
+)
+
+// While a broker is down, heartbeats, rebalances, locks and pulls all fail. Only its probe logs that: one warning
+// with the cause, rare reminders, and one line at the end.
+
+// remindEvery is the time between two warnings about the same outage.
+const remindEvery = 5 * time.Minute
+
+// outageLog is what the log has been told about one server. serverRecord.mu guards it.
+type outageLog struct {
+	since    time.Time // zero unless an outage has been reported, and its end has not
+	warnedAt time.Time
+}
+
+// outages counts the brokers that are being probed.
+type outages struct {
+	open    atomic.Int32
+	endedAt atomic.Pointer[time.Time] // of the last outage
+}
+
+// logOutage is called after each failed probe.
+func (r *Runtime) logOutage(ctx context.Context, addr string, cause error) {
+	s, now := r.server(addr), time.Now()
+	s.mu.Lock()
+	before := s.outage
+	due := before.since.IsZero() || now.Sub(before.warnedAt) >= remindEvery
+	if before.since.IsZero() {
+		s.outage.since = now
+	}
+	if due {
+		s.outage.warnedAt = now
+	}
+	s.mu.Unlock()
+	log := r.cfg.Logger.With("addr", addr) // so that the line about one broker does not suppress that about another
+	switch {
+	case before.since.IsZero():
+		log.WarnContext(ctx, "broker does not answer", "err", cause)
+	case due:
+		log.WarnContext(ctx, "broker still does not answer", "for", now.Sub(before.since).Round(time.Second), "err", cause)
+	}
+}
+
+// logEndOfOutage writes a line if an outage of the server has been reported.
+func (r *Runtime) logEndOfOutage(addr string) {
+	s, now := r.server(addr), time.Now()
+	s.mu.Lock()
+	since := s.outage.since
+	s.outage = outageLog{}
+	s.mu.Unlock()
+	if !since.IsZero() {
+		r.outages.endedAt.Store(&now)
+		r.cfg.Logger.InfoContext(lograte.EndsWarning(r.group.Context()), "broker answers again", "addr", addr, "after", now.Sub(since).Round(time.Millisecond))
+	}
+}
+
+// inOutage reports whether a broker is being probed, or requests from the time of its outage may still be failing.
+func (r *Runtime) inOutage() bool {
+	ended := r.outages.endedAt.Load()
+	return r.outages.open.Load() > 0 || ended != nil && time.Since(*ended) < r.cfg.RequestTimeout
+}
+
+// forgottenInOutage reports whether the name servers do not know a topic because all its brokers are down.
+func (r *Runtime) forgottenInOutage(topic string, err error) bool {
+	route, known := r.routes.get(topic)
+	if !known || len(route.Brokers) == 0 || !errors.Is(err, ErrTopicNotFound) {
+		return false
+	}
+	for _, b := range route.Brokers {
+		if r.server(b.Any(MasterID)).is(serverUp) {
+			return false
+		}
+	}
+	return true
+}
+
+// LevelOf returns the level at which to log a failed request that will be repeated. That is Debug
+// if the outage of a broker explains err, and otherwise Warn.
+func (r *Runtime) LevelOf(err error) slog.Level {
+	if r.inOutage() && onlyUnreachable(err) {
+		return slog.LevelDebug
+	}
+	return slog.LevelWarn
+}
+
+// onlyUnreachable reports whether err, and each error that is joined in it, says that a broker was not reached.
+func onlyUnreachable(err error) bool {
+	unreachable := func(err error) bool {
+		return MasterGone(err) || errors.Is(err, ErrTimeout) || errors.Is(err, context.DeadlineExceeded)
+	}
+	if !unreachable(err) || errors.Is(err, ErrNameServer) {
+		return false
+	}
+	// errors.Join puts each error on a line. Other errors with several causes describe a single failure.
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok || !strings.Contains(err.Error(), "\n") {
+		return true
+	}
+	return !slices.ContainsFunc(joined.Unwrap(), func(err error) bool { return !onlyUnreachable(err) })
+}
