@@ -42,6 +42,7 @@ func queueOf(call *Call) groupQueue {
 type rebalance struct {
 	phase phase
 	from  map[groupQueue]int64 // where the queues will continue
+	asked map[groupQueue]bool  // a member has asked for the offset since the phantoms left
 	told  map[string]struct{}  // addresses of the members that have seen the phantoms
 }
 
@@ -59,6 +60,7 @@ func (x *chaos) pull(call *Call) onAnswer {
 	if err != nil || !ofApplication(call.Topic) {
 		return nil
 	}
+	x.noteTakenBack(queueOf(call))
 	return func(frame []byte, answer *wire.Frame) []byte {
 		next, err := answer.Int64("nextBeginOffset")
 		b := x.brokerAt(call.Server)
@@ -72,6 +74,15 @@ func (x *chaos) pull(call *Call) onAnswer {
 			}
 		}
 		return frame
+	}
+}
+
+// noteTakenBack is called for each pull, and ends a queue's part in a rebalance if its offset has been read.
+func (x *chaos) noteTakenBack(q groupQueue) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if r := x.rebalances[q.group]; r != nil && r.asked[q] {
+		delete(r.from, q)
 	}
 }
 
@@ -89,7 +100,7 @@ func (x *chaos) noteDelivery(q groupQueue, offset, next int64) (begun *rebalance
 		if _, hit := x.strikeLocked("rebalance "+q.group, 1); !hit {
 			return nil
 		}
-		r = &rebalance{from: map[groupQueue]int64{}, told: map[string]struct{}{}}
+		r = &rebalance{from: map[groupQueue]int64{}, asked: map[groupQueue]bool{}, told: map[string]struct{}{}}
 		x.rebalances[q.group], begun = r, r
 	}
 	if _, ok := r.from[q]; !ok && r.phase == handling {
@@ -203,14 +214,20 @@ func (x *chaos) queryOffset(call *Call) {
 	if !lose {
 		return
 	}
+	var committed int64
 	if b := x.brokerAt(q.server); b != nil {
+		committed, _ = b.Offset(q.group, q.topic, q.id)
 		if before, ok := b.ForgetCommits(q.group, q.topic, q.id, from); ok {
 			x.note("lost offset: group %s is back from %d to %d in queue %d of %s at %s", q.group, before, from, q.id, q.topic, q.server)
 		}
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	delete(r.from, q) // last, so that waits see the low offset
+	// A member also asks before its last commit. While one may follow, only a pull shows that the queue is back.
+	r.asked[q] = true
+	if committed >= x.delivered[q] {
+		delete(r.from, q) // last, so that waits see the low offset
+	}
 }
 
 // ack may lose the acknowledgement of a message's first delivery. To spare the test the invisible time, it
