@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -88,6 +89,38 @@ func TestNextOwnerWaitsForARunningCall(t *testing.T) {
 		require.Equal(e, "later1", first)
 		require.InDelta(e, 20, waited, 0.3)
 	})
+}
+
+func TestNextOwnerWaitsForALitePull(t *testing.T) {
+	for name, c := range map[string]struct {
+		option   consumer.LitePullOption
+		working  time.Duration // before the next poll
+		first    string
+		handover float64
+	}{
+		"confirms":      {consumer.WithPollSize(1), 10 * time.Second, "later1", 10},
+		"is too slow":   {consumer.WithDrainTimeout(5 * time.Second), time.Minute, "slow1", 5},
+		"never commits": {consumer.WithManualCommit(), 0, "slow1", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := newHandoverEnv(t)
+				client := e.cluster.Client(e, rocketmq.WithInstanceName("b"))
+				owner := must(consumer.NewLitePull(client, "G", consumer.FromTopic("T", selector.All()), c.option))
+				e.send("slow")
+				require.Len(t, must(owner.Poll(t.Context())), 1)
+				time.Sleep(time.Second) // the claim is sent in the background
+				defer time.AfterFunc(c.working, func() { _, _ = owner.Poll(t.Context()) }).Stop()
+				first, waited := e.takeOver(func() {})
+				require.InDelta(t, c.handover, waited, 0.3)
+				synctest.Wait()
+				if len(e.next) > 0 { // both calls begin at once
+					first = max(first, <-e.next)
+				}
+				require.Equal(t, c.first, first)
+			})
+		})
+	}
 }
 
 func TestFailureInAHandoverRepeatsNoOtherMessage(t *testing.T) {

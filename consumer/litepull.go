@@ -36,7 +36,9 @@ import (
 // # Rebalances
 //
 // After a queue has been assigned to another member, none of its messages is returned.
-// Messages that were returned before can still be committed for one second.
+// Its next owner waits until the messages that were returned before are confirmed or committed,
+// for at most 30 s ([WithDrainTimeout]). With [WithManualCommit] it does not wait for an
+// application that goes on polling and has never committed.
 //
 // # Failures
 //
@@ -67,6 +69,9 @@ func NewLitePull(c *rocketmq.Client, group string, opts ...LitePullOption) (*Lit
 	case cfg.fromQueues && cfg.strategy != nil:
 		cfg.fault("WithStrategy", "FromQueues reads given queues, there is nothing to divide: leave WithStrategy out")
 	}
+	if cfg.attempts != 0 {
+		cfg.fault("WithMaxAttempts", "a LitePull has no retries")
+	}
 	cfg.checkCache("", cfg.cache)
 	if err := cfg.err(); err != nil {
 		return nil, err
@@ -77,7 +82,7 @@ func NewLitePull(c *rocketmq.Client, group string, opts ...LitePullOption) (*Lit
 	}
 	p := &LitePull{group: group, size: cfg.pollSize, free: func() {}, asks: consume.NewPuller(h.Runtime, group)}
 	pc := consume.PollConfig{
-		Config: cfg.common(h, group), Manual: cfg.manual,
+		Config: cfg.common(h, group), Manual: cfg.manual, DrainTimeout: cfg.drain,
 		Adopt: func() (func(), error) { return h.Adopt(p.Close, run.Grace) },
 	}
 	if cfg.fromQueues {
@@ -180,7 +185,7 @@ func (p *LitePull) Messages(ctx context.Context) iter.Seq2[*rocketmq.MessageView
 // given, and waits for the brokers to confirm it. If ctx has no deadline, the limit is
 // 3 s.
 //
-// A queue that was assigned to another member more than a second ago is
+// A queue that has been handed over to another member is
 // [rocketmq.ErrRevoked]. The error joins those of all queues; other queues are still
 // committed. After other errors the consumer commits again in the background.
 // It also does so if a broker was killed and has lost the offset.

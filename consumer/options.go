@@ -75,11 +75,12 @@ type BackoffOption interface {
 }
 
 // RetryOption is an option of the consumers whose failed messages are redelivered:
-// [NewPush], [NewOrdered], [NewPop] and [NewSimple].
+// [NewPush], [NewOrdered], [NewPop] and [NewSimple]. Of these, [NewLitePull] takes only [WithDrainTimeout].
 type RetryOption interface {
 	PushOption
 	OrderedOption
 	PopOption
+	LitePullOption
 	SimpleOption
 }
 
@@ -297,6 +298,7 @@ func WithBackoff(first, limit time.Duration) BackoffOption {
 //
 // Running handlers have the same time when their queue moves to another member, and after [Push.Unsubscribe]. A [Push]
 // also waits at most this long for the previous owner of a queue, so give all members the same value.
+// For a [LitePull] it only limits these two waits, see there.
 func WithDrainTimeout(d time.Duration) RetryOption {
 	return option(func(c *config) {
 		c.duration("WithDrainTimeout", d)

@@ -23,6 +23,7 @@ import (
 // runner is a Push or an Ordered of the engine.
 type runner interface {
 	sdk.Runner
+	Close(ctx context.Context) error
 	Subscribe(topic string, e selector.Expr, h sdk.Handler, opts ...sdk.SubscribeOption) error
 	Unsubscribe(topic string) error
 	Tune(topic string, opts ...sdk.SubscribeOption) error
@@ -40,6 +41,7 @@ type member struct {
 	opts      consumerOptions
 	group     string                // with the namespace
 	intercept primitive.Interceptor // nil: none
+	polled    bool                  // it is that of a pull consumer
 	pacers    sync.Map              // *pacer by rocketmq.Queue
 
 	started  func() error    // start, once
@@ -119,7 +121,10 @@ func (m *member) newRunner() (runner, error) {
 	common := []interface {
 		sdk.PushOption
 		sdk.OrderedOption
-	}{sdk.StartFrom(from), sdk.WithDrainTimeout(engine.ShutdownWait)}
+	}{sdk.StartFrom(from)}
+	if m.polled { // a call that waits for the next Poll must not hold up its queue for long
+		common = append(common, sdk.WithDrainTimeout(engine.ShutdownWait))
+	}
 	if m.user.TraceTopic != "" {
 		common = append(common, sdk.WithTrace(m.user.TraceTopic))
 	}
@@ -343,11 +348,16 @@ func (m *member) launch() (runner, error) {
 func (m *member) leave() {
 	m.stop()
 	m.mu.Lock()
-	done := m.done
+	r, done := m.runner, m.done
 	m.mu.Unlock()
-	if done != nil {
-		<-done
+	if done == nil {
+		return
 	}
+	// Handlers get less time than when their queue moves.
+	ctx, cancel := context.WithTimeout(context.Background(), engine.ShutdownWait)
+	defer cancel()
+	_ = r.Close(ctx) // Run returns the same
+	<-done
 }
 
 // shutdown also calls last, if that is not nil.

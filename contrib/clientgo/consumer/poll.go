@@ -61,6 +61,7 @@ func NewPullConsumer(options ...Option) (*defaultPullConsumer, error) {
 	}
 	// With one handler, Poll returns the messages of a queue in their order.
 	c.paused, c.opts.ordered, c.opts.goroutines, c.opts.batch, c.opts.callLimit = true, false, 1, positive(c.opts.pullBatch, 32), 0
+	c.member.polled = true
 	c.raw, c.rawErr = sdk.NewPull(c.user.Client, c.group)
 	return c, nil
 }

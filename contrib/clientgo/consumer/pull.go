@@ -55,7 +55,8 @@ func (c *defaultPullConsumer) takeOver() (*manualOffsets, error) {
 		}
 		expr, _ := sel.expr() // Subscribe and Start have checked them
 		from, _ := c.opts.position()
-		return sdk.NewLitePull(c.user.Client, c.group, sdk.FromTopic(topic, expr), sdk.StartFrom(from), c.strategy(), sdk.WithManualCommit(), sdk.CacheMessages(1))
+		handOver := sdk.OnRebalance(func(ctx context.Context, r sdk.Rebalance) { c.handOver(ctx, m, r) })
+		return sdk.NewLitePull(c.user.Client, c.group, sdk.FromTopic(topic, expr), sdk.StartFrom(from), c.strategy(), sdk.WithManualCommit(), sdk.CacheMessages(1), handOver)
 	})
 	m.tasks.Go(func() {
 		if lite, _ := m.joined(); lite != nil {
@@ -69,6 +70,16 @@ func (c *defaultPullConsumer) takeOver() (*manualOffsets, error) {
 	})
 	c.manual = m
 	return m, nil
+}
+
+// handOver commits before queues go to their next owner.
+func (c *defaultPullConsumer) handOver(ctx context.Context, m *manualOffsets, r sdk.Rebalance) {
+	if r.Kind != sdk.Revoked {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, engine.ShutdownWait)
+	defer cancel()
+	_ = c.commit(ctx, m) // the commits in the background try again, and warn
 }
 
 // state returns what takeOver has made, and the subscription.

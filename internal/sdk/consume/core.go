@@ -48,12 +48,12 @@ type core struct {
 	ownership    ownership           // of the subscribed topics
 	offsets      offsets
 	delivery     delivery
-	locks        *locked       // nil unless queues are ordered
-	claims       *claims       // nil unless the group divides unordered queues
-	retries      *retrier      // nil without handlers
-	drainTimeout time.Duration // 0 without handlers
-	grpc         bool          // see grpc.go
-	names        *lite.Set     // nil unless it follows lite topics, see streams.go
+	locks        *locked  // nil unless queues are ordered
+	claims       *claims  // nil unless the group divides unordered queues
+	retries      *retrier // nil without handlers
+	drainTimeout time.Duration
+	grpc         bool      // see grpc.go
+	names        *lite.Set // nil unless it follows lite topics, see streams.go
 
 	topics     topicList
 	membership membership

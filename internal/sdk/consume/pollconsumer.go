@@ -21,6 +21,8 @@ import (
 type PollConfig struct {
 	Config
 	Manual bool // only the application commits
+	// DrainTimeout is how long the application can still commit the messages of a revoked queue.
+	DrainTimeout time.Duration
 	// Adopt is called when the consumer opens, and release when it has closed.
 	Adopt func() (release func(), err error)
 }
@@ -42,7 +44,8 @@ type PollConsumer struct {
 	end     context.CancelCauseFunc
 	opening chan struct{} // one slot, for the call that opens, and at last for Close
 	opened  atomic.Bool
-	release func() // set while opening
+	commits atomic.Bool // Commit has been called
+	release func()      // set while opening
 	closing run.Once
 	leaving atomic.Bool // Close calls the listener, which may commit
 
@@ -66,6 +69,7 @@ func newPollConsumer(cfg PollConfig, r role) *PollConsumer {
 	l.polls.Store(1)
 	l.life, l.end = context.WithCancelCause(context.Background())
 	l.delivery = l
+	l.drainTimeout = cfg.DrainTimeout
 	l.offsets = brokerOffsets{l.core, commitAgain}
 	if l.manual {
 		l.offsets = newManualOffsets(l.core)

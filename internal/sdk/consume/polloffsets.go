@@ -97,7 +97,7 @@ func (q *queue) outstanding() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	off := q.cursor.commitOffsetLocked()
-	return off >= 0 && off < q.cursor.Lowest()
+	return off >= 0 && off < min(q.cursor.Lowest(), q.cursor.polled.limit)
 }
 
 // markReturned marks all messages that were returned as done. It reports whether the broker has
@@ -120,12 +120,13 @@ func (q *queue) commitConfirmed() bool {
 
 // Commit commits what polls have returned of these queues, or of all if none are named, and
 // waits until the brokers have confirmed it. A queue that is being given to another member can
-// still be committed for a moment.
+// still be committed.
 func (l *PollConsumer) Commit(ctx context.Context, keys []rocketmq.Queue) error {
 	keys = l.publicKeys(keys)
 	if l.life.Err() != nil && !l.leaving.Load() {
 		return rocketmq.ErrClosed
 	}
+	l.commits.Store(true)
 	var mine, leaving []*queue
 	var errs []error
 	if len(keys) == 0 {
@@ -166,14 +167,20 @@ func notAssigned(key rocketmq.Queue) error {
 	return fmt.Errorf("queue %s: %w (%w)", key, errNotAssigned, rocketmq.ErrRevoked)
 }
 
-// pollGrace is how long the application can still commit the messages of a revoked queue.
-const pollGrace = time.Second
+// keepsOwnOffsets reports whether the application has gone on from the messages of q, and seems not to commit at all.
+func (l *PollConsumer) keepsOwnOffsets(q *queue) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return l.manual && !l.commits.Load() && q.cursor.polled.lastPoll != l.polls.Load()
+}
 
 // drain implements [delivery].
 func (l *PollConsumer) drain(ctx context.Context, q *queue) {
 	l.notifyAndWait(ctx, Revoked, q) // the listener may commit
-	timer := time.NewTimer(pollGrace)
+	timer := time.NewTimer(l.drainTimeout)
 	defer timer.Stop()
+	check := time.NewTicker(time.Second)
+	defer check.Stop()
 	for {
 		changed := l.announcement()
 		if !q.outstanding() {
@@ -181,6 +188,10 @@ func (l *PollConsumer) drain(ctx context.Context, q *queue) {
 		}
 		select {
 		case <-changed:
+		case <-check.C:
+			if l.claims == nil || l.keepsOwnOffsets(q) { // with given queues, no next owner waits
+				return
+			}
 		case <-timer.C:
 			return
 		case <-l.life.Done():

@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -12,8 +11,6 @@ import (
 const (
 	// claimPoll is how often the next owner of a queue tests the claim of the previous one.
 	claimPoll = 100 * time.Millisecond
-	// claimWait limits that in a consumer without a drain timeout.
-	claimWait = 30 * time.Second
 
 	// An owner that makes no claims, such as Java's client, commits when it hears that the group has changed.
 	// handoverFirst is enough for a notice, a list of members and that commit.
@@ -31,7 +28,7 @@ func (q *queue) takeOver(ctx context.Context, cur *cursor) {
 	if q.topic.proxied() {
 		heard = heard.Add(memberPoll)
 	}
-	q.awaitClaims(ctx, heard.Add(cmp.Or(q.c.drainTimeout, claimWait)))
+	q.awaitClaims(ctx, heard.Add(q.c.drainTimeout))
 	until := time.Now().Add(max(time.Until(heard), 0) + handoverLimit)
 	clock.Sleep(ctx, clock.Real(), time.Until(heard.Add(handoverFirst)))
 	for ctx.Err() == nil {
