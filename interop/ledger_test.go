@@ -58,6 +58,7 @@ type handlerCall struct {
 	member       int
 	began, ended time.Time
 	failed       bool
+	cancelled    bool
 	running      bool           // and its member has not crashed
 	overlaps     []*handlerCall // the calls in its queue that were running when it began
 }
@@ -142,6 +143,12 @@ func (l *ledger) beginCall(group string, member int, m *rocketmq.MessageView) *h
 	call.running = true
 	h.calls = append(h.calls, call)
 	return call
+}
+
+func (l *ledger) cancelCall(call *handlerCall) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	call.cancelled = true
 }
 
 func (l *ledger) endCall(group string, call *handlerCall, succeeded bool) {

@@ -220,6 +220,39 @@ func (l *ledger) judgeRepeats(group string, stored []storedMessage) (compared in
 	return compared, nil
 }
 
+// judgeCancelled checks that no call of a group was cancelled, unless a disturbance explains that.
+func (l *ledger) judgeCancelled(group string) (compared int, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, call := range l.historyLocked(group).calls {
+		if call.ended.IsZero() || l.disturbedLocked(group, repeats, call.began.Add(-aftermath), call.ended) {
+			continue
+		}
+		compared++
+		if call.cancelled {
+			return compared, fmt.Errorf("%s was cancelled", l.describe(group, call))
+		}
+	}
+	return compared, nil
+}
+
+// judgeCopies checks that each message is stored once, unless a disturbance of the servers explains more copies.
+func (l *ledger) judgeCopies(stored []storedMessage) (compared int, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	copies := copiesOf(stored)
+	for n, sent := range l.sends {
+		if l.disturbedLocked(allGroups, repeats, sent.at.Add(-aftermath), sent.at.Add(aftermath)) {
+			continue
+		}
+		compared++
+		if len(copies[n]) > 1 {
+			return compared, fmt.Errorf("message %d, sent at %s by %s, is stored %d times", n, l.clock(sent.at), sent.way.name, len(copies[n]))
+		}
+	}
+	return compared, nil
+}
+
 func (l *ledger) describe(group string, c *handlerCall) string {
 	return fmt.Sprintf("message %d (offset %d of %v) at %s/%d from %s to %s", c.number, c.offset, c.queue, group, c.member, l.clock(c.began), l.clock(c.ended))
 }

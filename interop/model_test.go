@@ -58,6 +58,8 @@ const (
 	checkHandledOrder check = "a lane is handled in order"
 	checkOverlaps     check = "ordered calls do not overlap"
 	checkRepeats      check = "nothing repeats without a fault"
+	checkCancelled    check = "no call is cancelled without a fault"
+	checkCopies       check = "nothing is stored twice without a fault"
 	checkGoroutines   check = "goroutines do not pile up"
 	checkNames        check = "an exclusive name has one member"
 	checkOwnChange    check = "a client sees its change of a topic"
@@ -85,7 +87,7 @@ func (c *coverage) add(s script, compared map[check]int) {
 }
 
 func (c *coverage) require(t *testing.T) {
-	all := []check{checkStored, checkStoredOrder, checkHandled, checkHandledOrder, checkOverlaps, checkRepeats, checkGoroutines, checkNames, checkOwnChange}
+	all := []check{checkStored, checkStoredOrder, checkHandled, checkHandledOrder, checkOverlaps, checkRepeats, checkCancelled, checkCopies, checkGoroutines, checkNames, checkOwnChange}
 	for _, check := range all {
 		for _, via := range []string{viaBrokers, viaProxy, viaGRPC} {
 			n := c.compared[coverageKey{check, via}]
@@ -174,6 +176,7 @@ func (m *model) judge() {
 			m.ledger.sends[i].ordered = s.ordered && s.way != byTransaction
 		}
 	}
+	m.count(checkCopies)(m.ledger.judgeCopies(stored))
 	m.count(checkStoredOrder)(m.ledger.judgeStoredOrder(stored))
 	for _, g := range m.groups {
 		if g.path.keepsOrder() || g.path == asLitePull {
@@ -183,6 +186,10 @@ func (m *model) judge() {
 			m.count(checkOverlaps)(m.ledger.judgeOverlaps(g.name, g.path == asByKey))
 		}
 		m.count(checkRepeats)(m.ledger.judgeRepeats(g.name, stored))
+		// The model's own loops cancel their calls when they end, and so does the loss of an exclusive name.
+		if g.path != asLitePull && g.path != asSimple && g.names == nil {
+			m.count(checkCancelled)(m.ledger.judgeCancelled(g.name))
+		}
 	}
 	m.judgeGoroutines()
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
-	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -26,6 +25,7 @@ var actions = []*action{
 	{do: (*model).join, weight: 3},
 	{do: (*model).closeMember, weight: 2},
 	{do: (*model).togglePause, weight: 1, optional: true},
+	{do: (*model).pauseBrokers, weight: 2, optional: true},
 
 	{do: (*model).reset, weight: 1, optional: true, needs: hasQueueGroups},
 	{do: (*model).skip, weight: 1, optional: true, needs: hasQueueGroups},
@@ -103,8 +103,7 @@ func (m *model) send(s step) {
 func (m *model) senderFor(way *path) *pathSender {
 	if m.senders[way] == nil {
 		m.path = way
-		options := []producer.Option{producer.WithTimeout(3 * time.Second), producer.WithAttemptTimeout(time.Second)}
-		m.senders[way] = m.sender(senderOptions{topic: modelTopic, producer: options, client: []rocketmq.Option{m.ledger.logger(allGroups, way.name)}})
+		m.senders[way] = m.sender(senderOptions{topic: modelTopic, defaultTimeouts: true, client: []rocketmq.Option{m.ledger.logger(allGroups, way.name)}})
 	}
 	return m.senders[way]
 }
@@ -174,9 +173,6 @@ func (m *model) addQueues(s step) {
 		m.ledger.log("resize to %d queues", m.queues)
 		m.ok(admin.New(m.operator).UpdateTopic(m.ctx, modelTopic, admin.TopicChange{ReadQueues: m.queues, WriteQueues: m.queues}))
 	}
-	for _, g := range m.groups {
-		g.excuseHandover()
-	}
 	want := m.queues * len(m.d.cluster.Brokers())
 	m.compared[checkOwnChange]++
 	for end := time.Now().Add(3 * longestDelay); ; time.Sleep(10 * time.Millisecond) {
@@ -192,9 +188,6 @@ func (m *model) addQueues(s step) {
 func (m *model) addBroker(step) {
 	if m.serversWork() && len(m.d.cluster.Brokers()) < 3 && m.queues == 2 {
 		m.ledger.log("add %s", m.d.cluster.AddBroker())
-		for _, g := range m.groups {
-			g.excuseHandover()
-		}
 	}
 }
 

@@ -81,6 +81,25 @@ func (m *model) restart() {
 	m.down = nil
 }
 
+// pauseBrokers stops all brokers for less than the timeouts, while messages are sent, or a member joins or closes.
+// That excuses no repeat, except in a group that uses gRPC.
+func (m *model) pauseBrokers(s step) {
+	if !m.serversWork() {
+		return
+	}
+	r := s.random()
+	d := oneOf(r, 400*time.Millisecond, 1200*time.Millisecond, 2500*time.Millisecond)
+	m.ledger.log("pause all brokers for %v", d)
+	for _, g := range m.groups {
+		if m.d.usesGRPC(g.path) {
+			m.ledger.excuse(g.name, repeats, d)
+		}
+	}
+	resumed := m.pause(d, m.d.cluster.Brokers()...)
+	defer resumed()
+	oneOf(r, m.send, m.send, m.join, m.closeMember)(s)
+}
+
 // The requests whose responses are lost or delayed, in groups that belong to one job.
 var faultyOps = [][]testbroker.Op{
 	{testbroker.SendMessage, testbroker.SendBatch},

@@ -93,7 +93,6 @@ func (m *modelMember) goroutines() (count int, stacks string) {
 func (g *modelGroup) startMember() {
 	m := &modelMember{group: g, number: g.joined, link: g.link(), joined: time.Now(), ready: make(chan struct{})}
 	g.ledger.log("%s joins", m)
-	g.excuseHandover()
 	options := memberOptions{topic: modelTopic, from: g.plan.from, client: append(m.link.options(), g.ledger.logger(g.name, m.String())), persistent: true}
 	switch g.path {
 	case asPop, asInOrder:
@@ -160,14 +159,6 @@ func (g *modelGroup) prepareToCatchUp() {
 	}
 }
 
-// excuseHandover allows repeats when queues change their owner during a slow call. A LitePull waits only
-// a second for the call, and cannot commit the messages behind it.
-func (g *modelGroup) excuseHandover() {
-	if g.plan.slowCalls && g.path == asLitePull && !g.pops() {
-		g.ledger.excuse(g.name, repeats, 0)
-	}
-}
-
 // pops reports whether the members get their messages with POP, and so own no queues.
 func (g *modelGroup) pops() bool {
 	return g.d.usesGRPC(g.path) || slices.Contains([]*path{asPop, asInOrder, asStreams, asSimple}, g.path)
@@ -213,7 +204,6 @@ func (m *modelMember) leave(crash bool) {
 		_ = m.kill()
 	} else {
 		g.ledger.log("%s closes", m)
-		g.excuseHandover()
 		ctx, cancel := context.WithTimeout(g.ctx, 30*time.Second)
 		defer cancel()
 		_ = m.Close(ctx)
@@ -251,6 +241,7 @@ func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) err
 	select {
 	case <-time.After(takes):
 	case <-ctx.Done():
+		g.ledger.cancelCall(call)
 		if g.path != asBroadcast { // it would drop the message
 			return context.Cause(ctx)
 		}

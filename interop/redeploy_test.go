@@ -2,6 +2,7 @@ package interop
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -70,9 +71,11 @@ func (x *trial) redeploys(load redeployLoad) (longestWait time.Duration) {
 			return ctx.Err()
 		}
 	}
+	var log logMessages
+	options := append(slices.Clone(x.d.subscriber), rocketmq.WithLogger(warningsOf(x, &log)))
 	var stops []func()
 	join := func() {
-		stop := x.start(consumer.NewPush(x.subscriber(), x.name, consumer.Subscribe(topic, selector.All(), consumer.Each(handle))))
+		stop := x.start(consumer.NewPush(x.client(options), x.name, consumer.Subscribe(topic, selector.All(), consumer.Each(handle))))
 		stops = append(stops, stop)
 	}
 	for range members {
@@ -107,5 +110,8 @@ func (x *trial) redeploys(load redeployLoad) (longestWait time.Duration) {
 	x.Logf("%d messages, %d repeated, %d cancelled, longest wait %v", len(ms), repeated.Load(), cancelled.Load(), longestWait)
 	assert.Zero(x, repeated.Load(), "repeated calls")
 	assert.Zero(x, cancelled.Load(), "cancelled calls")
+	if x.d.cluster != nil { // a busy JVM may pause
+		assert.Empty(x, log.read(), "warnings")
+	}
 	return longestWait
 }

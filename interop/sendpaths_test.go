@@ -39,6 +39,15 @@ type senderOptions struct {
 	topic    string
 	client   []rocketmq.Option
 	producer []producer.Option
+
+	defaultTimeouts bool
+}
+
+func (o senderOptions) timeouts() []producer.Option {
+	if o.defaultTimeouts {
+		return nil
+	}
+	return unhurried
 }
 
 // A pathSender is a producer that sends in one way.
@@ -83,7 +92,7 @@ type sendMethod func(ctx context.Context, p *producer.Producer, ms []*rocketmq.M
 
 func through(method sendMethod, options ...producer.Option) func(*trial, senderOptions) *pathSender {
 	return func(x *trial, o senderOptions) *pathSender {
-		p, err := producer.New(x.client(slices.Concat(x.d.publisher, o.client)), slices.Concat(unhurried, options, o.producer)...)
+		p, err := producer.New(x.client(slices.Concat(x.d.publisher, o.client)), slices.Concat(o.timeouts(), options, o.producer)...)
 		x.ok(err)
 		return &pathSender{x: x, producer: p, flush: p.Flush, close: p.Close, begin: func(ms []*rocketmq.Message, opts ...producer.SendOption) []receipt {
 			receipts := make([]receipt, len(ms))
@@ -154,7 +163,7 @@ func newTransactionSender(x *trial, o senderOptions) *pathSender {
 		return txn.Unknown, nil
 	}
 	p, err := txn.NewProducer(x.client(slices.Concat(x.d.publisher, o.client)), x.name, check,
-		txn.WithTopics(o.topic), txn.WithProducer(slices.Concat(unhurried, o.producer)...))
+		txn.WithTopics(o.topic), txn.WithProducer(slices.Concat(o.timeouts(), o.producer)...))
 	x.ok(err)
 	begin := func(ms []*rocketmq.Message, _ ...producer.SendOption) (receipts []receipt) {
 		for _, m := range ms {

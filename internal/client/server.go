@@ -12,7 +12,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // This file is the life of a server, as the client sees it:

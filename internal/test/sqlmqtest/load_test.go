@@ -185,6 +185,26 @@ func TestSlowBroker(t *testing.T) {
 	})
 }
 
+// The pause outlasts the timeout of a send. So one copy waits at the broker, and the relay adds no other until that responds.
+func TestPausedBroker(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		msgs, _ := numbered("k", 2)
+		e.relay(e.store)
+		e.add(msgs[0])
+		require.NoError(t, e.store.WaitSent(e.ctx))
+		for _, broker := range e.cluster.Brokers() {
+			e.cluster.Freeze(broker)
+		}
+		e.add(msgs[1])
+		time.Sleep(8 * time.Second)
+		for _, broker := range e.cluster.Brokers() {
+			e.cluster.Thaw(broker)
+		}
+		require.NoError(t, e.store.WaitSent(e.ctx))
+		require.LessOrEqual(t, len(e.cluster.Messages(msgs[0].Topic)), 3)
+	})
+}
+
 // pagesRead returns how often PostgreSQL has read a page of the outbox or its indexes. The relay must
 // share the only connection of e.
 func (e *env) pagesRead() (n int) {
