@@ -312,6 +312,10 @@ bench-java: mqbench ## rmqbroker and Apache's broker in turns under our client; 
 bench-network: mqbench ## our client, the official Go client and Java's at Apache's broker, 2 and 20 ms away, and at its proxy; needs Linux, a JDK, Maven and 25 GB of disk; about 18 minutes, or 6 with BENCHFLAGS='-only proxy' (APACHE)
 	$(MQBENCH) $(SAVED) -network -apache "$(APACHE)" -javawarm 60s -warmup 500ms -preload 400000 -warmmem 512 $(BENCHFLAGS)
 
+.PHONY: bench-events
+bench-events: ## deployments, pauses, a crash and a restart with our client, the official Go client and Java's; needs a JDK and Maven; about 20 minutes (BENCHFLAGS, APACHE)
+	$(GO) -C bench run ./events -apache "$(APACHE)" $(BENCHFLAGS)
+
 .PHONY: bench-lite
 bench-lite: mqbench ## our consumer of lite topics and Java's at Apache 5.5.0, and ours with up to 10,000 names; needs Linux, a JDK and Maven; about 7 minutes (BENCHFLAGS)
 	$(MQBENCH) $(SAVED) -lite -javawarm 180s -window 3s -warmup 1s -preload 10000 $(BENCHFLAGS)

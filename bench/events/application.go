@@ -1,0 +1,71 @@
+//go:build unix
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"time"
+)
+
+// An application, like Events.java, prints "ready" when it has started. A body is "SENDER NUMBER MILLISECONDS".
+// A producer sends each line of its input, and prints "sent BODY" or "failed BODY".
+// A member prints "begin BODY", works for that many milliseconds, and prints "end BODY".
+
+// settings are those of an application. Its group has the name of the topic.
+type settings struct {
+	addr, topic string
+	ordered     bool
+}
+
+func application(ctx context.Context, args []string) error {
+	roles := map[string]func(context.Context, settings) error{
+		"ours producer":     ourProducer,
+		"ours member":       ourMember,
+		"official producer": officialProducer,
+		"official member":   officialMember,
+	}
+	if len(args) != 5 || roles[args[0]+" "+args[1]] == nil {
+		return fmt.Errorf("no such application: %v", args)
+	}
+	return roles[args[0]+" "+args[1]](ctx, settings{addr: args[2], topic: args[3], ordered: args[4] == "true"})
+}
+
+// sendInput calls send for each line of the input. The key is empty unless the order matters.
+func sendInput(s settings, send func(key, body string) error) error {
+	fmt.Println("ready")
+	var sends sync.WaitGroup
+	defer sends.Wait()
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		key, body := "", lines.Text()
+		if s.ordered {
+			key, _, _ = strings.Cut(body, " ")
+		}
+		sends.Go(func() {
+			if err := send(key, body); err != nil {
+				fmt.Println("failed", body)
+				return
+			}
+			fmt.Println("sent", body)
+		})
+	}
+	return lines.Err()
+}
+
+func handle(ctx context.Context, body []byte) error {
+	var sender, number, millis int
+	if _, err := fmt.Sscan(string(body), &sender, &number, &millis); err != nil {
+		return err
+	}
+	fmt.Println("begin", string(body))
+	if !sleep(ctx, time.Duration(millis)*time.Millisecond) {
+		return ctx.Err()
+	}
+	fmt.Println("end", string(body))
+	return nil
+}

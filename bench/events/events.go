@@ -1,0 +1,99 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"syscall"
+	"time"
+)
+
+const (
+	members   = 3
+	senders   = 20
+	quickCall = 20 * time.Millisecond
+	slowCall  = 3 * time.Second
+	step      = 5 * time.Second // between two things that happen
+	pauseTime = 2500 * time.Millisecond
+)
+
+// An event happens while messages flow.
+type event struct {
+	name      string
+	happen    func(*run, context.Context) error
+	perSecond int
+	slowEvery int  // every such call is slow; 0: none
+	ordered   bool // each sender has a key, and the members keep its order
+	proxied   bool
+
+	// What this module's client must achieve.
+	uneventful  bool
+	longestWait time.Duration // 0: any
+}
+
+var events = []event{
+	{name: "Deployment, some slow calls", happen: (*run).deploy, perSecond: 100, slowEvery: 50, uneventful: true, longestWait: slowCall + time.Second},
+	{name: "Deployment, only slow calls", happen: (*run).deploy, perSecond: 8, slowEvery: 1, uneventful: true, longestWait: slowCall + time.Second},
+	{name: "Deployment, ordered", happen: (*run).deploy, perSecond: 100, ordered: true, uneventful: true, longestWait: quickCall + time.Second},
+	{name: "Both brokers pause", happen: (*run).pause, perSecond: 100, uneventful: true},
+	{name: "Both brokers pause, ordered", happen: (*run).pause, perSecond: 100, ordered: true, uneventful: true},
+	{name: "A member is killed", happen: (*run).killMember, perSecond: 100, longestWait: time.Second},
+	{name: "A broker restarts", happen: (*run).restartBroker, perSecond: 100},
+	{name: "Deployment behind the proxy", happen: (*run).deploy, perSecond: 100, slowEvery: 50, proxied: true, uneventful: true, longestWait: slowCall + 3*time.Second},
+	{name: "Pause behind the proxy", happen: (*run).pause, perSecond: 100, proxied: true, uneventful: true},
+}
+
+func (e event) check(r result) error {
+	switch {
+	case r.lost > 0:
+		return fmt.Errorf("%s: %d messages were not handled", e.name, r.lost)
+	case e.uneventful && r.repeated+r.interrupted+r.failed > 0, e.ordered && r.overtaken > 0:
+		return fmt.Errorf("%s: the application has noticed it", e.name)
+	case e.longestWait > 0 && r.longestWait > e.longestWait:
+		return fmt.Errorf("%s: a message has waited for more than %v", e.name, e.longestWait)
+	}
+	return nil
+}
+
+// deploy replaces each member. The old one gets SIGTERM a while after the new one is ready.
+func (r *run) deploy(ctx context.Context) error {
+	for i := range members {
+		if err := r.addMember(ctx); err != nil {
+			return err
+		}
+		sleep(ctx, step)
+		r.members[i].stop(syscall.SIGTERM)
+	}
+	return nil
+}
+
+func (r *run) pause(ctx context.Context) error {
+	for range 3 {
+		r.cluster.signalBrokers(syscall.SIGSTOP)
+		sleep(ctx, pauseTime)
+		r.cluster.signalBrokers(syscall.SIGCONT)
+		sleep(ctx, step-pauseTime)
+	}
+	return nil
+}
+
+func (r *run) killMember(context.Context) error {
+	r.members[0].stop(syscall.SIGKILL)
+	return nil
+}
+
+func (r *run) restartBroker(ctx context.Context) error {
+	b := r.cluster.brokers[0]
+	b.stop(syscall.SIGTERM)
+	return r.cluster.startBroker(ctx, b)
+}
+
+func sleep(ctx context.Context, d time.Duration) (slept bool) {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

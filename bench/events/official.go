@@ -1,0 +1,62 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+
+	rocketmq "github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
+)
+
+func officialProducer(ctx context.Context, s settings) error {
+	rlog.SetLogLevel("fatal")
+	options := []producer.Option{producer.WithNameServer([]string{s.addr})}
+	if s.ordered {
+		options = append(options, producer.WithQueueSelector(producer.NewHashQueueSelector()))
+	}
+	p, err := rocketmq.NewProducer(options...)
+	if err != nil {
+		return err
+	}
+	if err := p.Start(); err != nil {
+		return err
+	}
+	return sendInput(s, func(key, body string) error {
+		m := primitive.NewMessage(s.topic, []byte(body))
+		if s.ordered {
+			m.WithShardingKey(key)
+		}
+		_, err := p.SendSync(ctx, m)
+		return err
+	})
+}
+
+func officialMember(ctx context.Context, s settings) error {
+	rlog.SetLogLevel("fatal")
+	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer([]string{s.addr}), consumer.WithGroupName(s.topic), consumer.WithConsumerOrder(s.ordered))
+	if err != nil {
+		return err
+	}
+	err = c.Subscribe(s.topic, consumer.MessageSelector{}, func(ctx context.Context, ms ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		for _, m := range ms {
+			if err := handle(ctx, m.Body); err != nil {
+				return consumer.ConsumeRetryLater, err
+			}
+		}
+		return consumer.ConsumeSuccess, nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := c.Start(); err != nil {
+		return err
+	}
+	fmt.Println("ready")
+	<-ctx.Done()
+	return c.Shutdown()
+}

@@ -1,0 +1,58 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+)
+
+func ourProducer(ctx context.Context, s settings) error {
+	client, err := rocketmq.NewClient(rocketmq.WithNameServers(s.addr))
+	if err != nil {
+		return err
+	}
+	defer client.Close(ctx)
+	p, err := producer.New(client)
+	if err != nil {
+		return err
+	}
+	return sendInput(s, func(key, body string) error {
+		_, err := p.Send(ctx, &rocketmq.Message{Topic: s.topic, ShardingKey: key, Body: []byte(body)})
+		return err
+	})
+}
+
+func ourMember(ctx context.Context, s settings) error {
+	client, err := rocketmq.NewClient(rocketmq.WithNameServers(s.addr))
+	if err != nil {
+		return err
+	}
+	defer client.Close(ctx)
+	subscription := consumer.Subscribe(s.topic, selector.All(), consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+		return handle(ctx, m.Body)
+	}))
+	var c consumer.Runner
+	if s.ordered {
+		c, err = consumer.NewOrdered(client, s.topic, subscription)
+	} else {
+		c, err = consumer.NewPush(client, s.topic, subscription)
+	}
+	if err != nil {
+		return err
+	}
+	var starting sync.WaitGroup
+	defer starting.Wait()
+	starting.Go(func() {
+		if c.Ready(ctx) == nil {
+			fmt.Println("ready")
+		}
+	})
+	return c.Run(ctx)
+}
