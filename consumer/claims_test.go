@@ -109,7 +109,6 @@ func TestNextOwnerWaitsForALitePull(t *testing.T) {
 				owner := must(consumer.NewLitePull(client, "G", consumer.FromTopic("T", selector.All()), c.option))
 				e.send("slow")
 				require.Len(t, must(owner.Poll(t.Context())), 1)
-				time.Sleep(time.Second) // the claim is sent in the background
 				defer time.AfterFunc(c.working, func() { _, _ = owner.Poll(t.Context()) }).Stop()
 				first, waited := e.takeOver(func() {})
 				require.InDelta(t, c.handover, waited, 0.3)

@@ -45,7 +45,7 @@ func TestLitePullRevokedQueue(t *testing.T) {
 				for i := range 200 {
 					b.put("T", 1, fmt.Sprint(i))
 				}
-				l := newLite(t, b.client(), append(test.opts, fromT, earliest)...)
+				l := newLite(t, b.client(), append(test.opts, fromT, earliest, consumer.WithDrainTimeout(time.Second))...)
 				msgs, err := l.Poll(ctx)
 				require.NoError(t, err)
 				require.Len(t, msgs, 32)

@@ -28,9 +28,10 @@ func (q *queue) takeOver(ctx context.Context, cur *cursor) {
 	if q.topic.proxied() {
 		heard = heard.Add(memberPoll)
 	}
-	q.awaitClaims(ctx, heard.Add(q.c.drainTimeout))
-	until := time.Now().Add(max(time.Until(heard), 0) + handoverLimit)
-	clock.Sleep(ctx, clock.Real(), time.Until(heard.Add(handoverFirst)))
+	// This comes first, because an owner that has only just started may not have sent its claim yet.
+	clock.Sleep(ctx, clock.Real(), time.Until(heard.Add(handoverFirst-claimPause)))
+	q.awaitClaims(ctx, heard.Add(max(q.c.drainTimeout, 2*handoverFirst)))
+	until := time.Now().Add(handoverLimit - handoverFirst)
 	for ctx.Err() == nil {
 		moved, err := q.followOffset(ctx, cur)
 		last := time.Until(until) < handoverAgain
