@@ -130,7 +130,7 @@ func (c *config) encoding() wire.Encoding {
 }
 
 // WithLogger sets the logger. The library then logs at all levels that l is enabled
-// for. By default, only warnings and errors are logged, to [slog.Default]. To disable
+// for. By default, only warnings, errors and the end of a broker's outage are logged, to [slog.Default]. To disable
 // logging, use
 //
 //	rocketmq.WithLogger(slog.New(slog.DiscardHandler))

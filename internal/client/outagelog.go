@@ -15,8 +15,12 @@ import (
 // While a broker is down, heartbeats, rebalances, locks and pulls all fail. Only its probe logs that: one warning
 // with the cause, rare reminders, and one line at the end.
 
-// remindEvery is the time between two warnings about the same outage.
-const remindEvery = 5 * time.Minute
+const (
+	// remindEvery is the time between two warnings about the same outage.
+	remindEvery = 5 * time.Minute
+	// outageGap is the least time between the warnings about two outages of a broker.
+	outageGap = 2 * time.Second
+)
 
 // outageLog is what the log has been told about one server. serverRecord.mu guards it.
 type outageLog struct {
@@ -30,22 +34,24 @@ type outages struct {
 	endedAt atomic.Pointer[time.Time] // of the last outage
 }
 
-// logOutage is called after each failed probe.
-func (r *Runtime) logOutage(ctx context.Context, addr string, cause error) {
+// logOutage is called after each failed probe. began is the time of the first.
+func (r *Runtime) logOutage(ctx context.Context, addr string, began time.Time, cause error) {
 	s, now := r.server(addr), time.Now()
 	s.mu.Lock()
 	before := s.outage
-	due := before.since.IsZero() || now.Sub(before.warnedAt) >= remindEvery
-	if before.since.IsZero() {
-		s.outage.since = now
+	first := before.since.IsZero() && now.Sub(before.warnedAt) >= outageGap
+	due := first || now.Sub(before.warnedAt) >= remindEvery
+	if first {
+		s.outage.since = began
 	}
 	if due {
 		s.outage.warnedAt = now
 	}
 	s.mu.Unlock()
-	log := r.cfg.Logger.With("addr", addr) // so that the line about one broker does not suppress that about another
+	ctx = lograte.Exempt(ctx) // each line about an end needs its warning
+	log := r.cfg.Logger.With("addr", addr)
 	switch {
-	case before.since.IsZero():
+	case first:
 		log.WarnContext(ctx, "broker does not answer", "err", cause)
 	case due:
 		log.WarnContext(ctx, "broker still does not answer", "for", now.Sub(before.since).Round(time.Second), "err", cause)
@@ -57,7 +63,7 @@ func (r *Runtime) logEndOfOutage(addr string) {
 	s, now := r.server(addr), time.Now()
 	s.mu.Lock()
 	since := s.outage.since
-	s.outage = outageLog{}
+	s.outage.since = time.Time{}
 	s.mu.Unlock()
 	if !since.IsZero() {
 		r.outages.endedAt.Store(&now)

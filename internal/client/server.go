@@ -208,6 +208,7 @@ var errNoAnswer = fmt.Errorf("%w: it does not answer", ErrUnavailable)
 func (r *Runtime) probe(ctx context.Context, addr, topic string) {
 	defer r.outages.open.Add(-1)
 	s := r.server(addr)
+	began := time.Now()
 	pause := retry.Policy{Max: maxProbePause}.New()
 	for limit := r.probeTimeout(); !s.is(serverUp); limit = max(limit, min(2*limit, r.cfg.RequestTimeout)) { // it may just be far away
 		err := r.probeOnce(ctx, limit, addr, topic)
@@ -227,7 +228,7 @@ func (r *Runtime) probe(ctx context.Context, addr, topic string) {
 			r.announceOutage(addr)
 		}
 		if s.is(serverDown) {
-			r.logOutage(ctx, addr, err)
+			r.logOutage(ctx, addr, began, err)
 		}
 		if !clock.Sleep(ctx, clock.Real(), pause.Next()) {
 			return
