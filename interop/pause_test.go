@@ -153,3 +153,16 @@ func TestOutageLogsOneWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestCommitOutlastsAPause(t *testing.T) {
+	plainVariant.inBubble(t, "Transaction", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		x.path = byTransaction
+		topic := x.topicFor("NORMAL")
+		var log logMessages
+		s := x.sender(senderOptions{topic: topic, defaultTimeouts: true, client: []rocketmq.Option{rocketmq.WithLogger(warningsOf(x, &log))}})
+		d.cluster.On(testbroker.EndTransaction).AfterApply().Delay(2500 * time.Millisecond)
+		s.mustSend(numbered(topic, 0, 1))
+		require.Empty(t, log.read())
+	})
+}

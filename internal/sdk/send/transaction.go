@@ -235,8 +235,13 @@ func (p *Pipeline) Decide(ctx context.Context, d *Decision) error {
 		_, _ = p.rt.FetchRoute(fetch, topic)
 		cancel()
 	}
-	return r.run(ctx, func(ctx context.Context, by time.Time) result {
-		ignored, err := r.decide(ctx, d, by)
+	return r.run(ctx, func(attempt context.Context, by time.Time) result {
+		if d.Outcome == wire.SysTranCommit && p.cfg.Extendable { // no retry would follow, so it can outlast a pause
+			var cancel context.CancelFunc
+			attempt, cancel = context.WithDeadline(ctx, r.deadline)
+			defer cancel()
+		}
+		ignored, err := r.decide(attempt, d, by)
 		return result{err: err, ignored: ignored, final: !ignored && d.Outcome == wire.SysTranCommit}
 	})
 }
