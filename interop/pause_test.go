@@ -3,8 +3,10 @@ package interop
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -164,5 +167,22 @@ func TestCommitOutlastsAPause(t *testing.T) {
 		d.cluster.On(testbroker.EndTransaction).AfterApply().Delay(2500 * time.Millisecond)
 		s.mustSend(numbered(topic, 0, 1))
 		require.Empty(t, log.read())
+	})
+}
+
+func TestOutageBehindTheProxyIsLogged(t *testing.T) {
+	proxyVariant.inBubble(t, "Send", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		topic := x.topic("NORMAL")
+		var log logMessages
+		p, err := producer.New(x.client(append(slices.Clone(d.operator), rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))))
+		x.ok(err)
+		x.send(p, numbered(topic, 0, 10)...)
+		resumed := x.pause(10*time.Second, "broker-a")
+		x.send(p, numbered(topic, 10, 20)...)
+		resumed()
+		time.Sleep(10 * time.Second)
+		aboutBrokers := slices.DeleteFunc(log.read(), func(line string) bool { return !strings.HasPrefix(line, "broker") })
+		require.Equal(t, []string{"broker does not answer", "broker answers again"}, aboutBrokers)
 	})
 }

@@ -22,7 +22,8 @@ const (
 type Liveness struct {
 	r *Runtime
 	brokerAt
-	base time.Time // of the marks
+	base      time.Time   // of the marks
+	suspected atomic.Bool // reportOutage is running
 
 	// Each mark is the time at which a request was sent.
 	responded      atomic.Int64 // the latest to which the broker has responded
@@ -70,6 +71,7 @@ func (l *Liveness) reached(mark *atomic.Int64, t time.Time) bool {
 func (l *Liveness) probeSoon(topic string, now time.Time) {
 	if l.addr != "" && l.advance(&l.probed, now, probeGap) {
 		l.r.group.Go(func(ctx context.Context) { _ = l.Probe(ctx, topic) }) // the marks have the result
+		l.SuspectBehindProxy(topic)
 	}
 }
 

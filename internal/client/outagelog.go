@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
+	"github.com/gorocketmq/rocketmq/internal/base/retry"
 )
 
 // While a broker is down, heartbeats, rebalances, locks and pulls all fail. Only its probe logs that: one warning
@@ -68,6 +70,49 @@ func (r *Runtime) logEndOfOutage(addr string) {
 	if !since.IsZero() {
 		r.outages.endedAt.Store(&now)
 		r.cfg.Logger.InfoContext(lograte.EndsWarning(r.group.Context()), "broker answers again", "addr", addr, "after", now.Sub(since).Round(time.Millisecond))
+	}
+}
+
+// SuspectBehindProxy is [Runtime.Suspect] for a broker behind the remoting port of a proxy. It only affects the log.
+func (l *Liveness) SuspectBehindProxy(topic string) {
+	if l.broker == "" || !l.r.IsProxy(l.addr) || l.r.IsLink(l.addr) || l.suspected.Swap(true) {
+		return
+	}
+	l.r.group.Go(func(ctx context.Context) {
+		defer l.suspected.Store(false)
+		l.reportOutage(ctx, topic)
+	})
+}
+
+// reportOutage probes the broker until it responds, or has been missing from the route for long.
+func (l *Liveness) reportOutage(ctx context.Context, topic string) {
+	r, name := l.r, l.broker+" behind "+l.addr
+	r.outages.open.Add(1)
+	defer r.outages.open.Add(-1)
+	began, failed := time.Now(), false
+	pause := retry.Policy{Max: maxProbePause}.New()
+	for listedAt := began; time.Since(listedAt) < remindEvery; {
+		sent := time.Now()
+		probing, cancel := context.WithTimeout(ctx, 2*r.probeTimeout())
+		err := l.Probe(probing, topic)
+		cancel()
+		route, known := r.routes.get(topic)
+		switch {
+		case ctx.Err() != nil, !known:
+			return
+		case l.reached(&l.responded, sent):
+			r.logEndOfOutage(name)
+			return
+		case !failed && (err == nil || r.probeOnce(ctx, r.probeTimeout(), l.addr, topic) != nil):
+			return // the proxy refuses probes, or is down itself
+		case err != nil:
+			failed = true
+			r.logOutage(ctx, name, began, err)
+		}
+		if route.MasterOf(l.broker) != "" {
+			listedAt = sent
+		}
+		clock.Sleep(ctx, clock.Real(), pause.Next())
 	}
 }
 

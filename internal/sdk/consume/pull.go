@@ -363,6 +363,9 @@ func (p *puller) backOff(err error) {
 		p.rt.Suspect(s.asked)
 		q.renewLockSoon()
 	}
+	if q.topic.proxied() && brokerAway(err) {
+		p.rt.Liveness(s.asked, q.host()).SuspectBehindProxy(q.topic.wireName)
+	}
 	if pulled && timeout && p.lease.Shared() {
 		q.c.log.Warn("the proxy has not answered a pull, so a reset of the queue may be lost; "+
 			"it can drop answers to a client with this many queues", "queue", q.key)
