@@ -48,6 +48,9 @@ const (
 	// do better by sharing requests with other lanes.
 	minRun   = 8
 	runBytes = 4096 // larger bodies would lose their compression
+
+	// lateResponse is when a producer with default options repeats a request, even if its send then succeeds.
+	lateResponse = time.Second
 )
 
 // run sends in waves, with at most one request of each lane. The producer's own order is not enough: it
@@ -94,7 +97,8 @@ func (f *flight) run(ctx, stopping context.Context, retrying, once *send.Pipelin
 			}
 		}
 		wave.Wait()
-		f.window.late = f.window.late && time.Since(began) > waveTime ||
+		took := time.Since(began)
+		f.window.late = took > lateResponse || f.window.late && took > waveTime ||
 			slices.ContainsFunc(lanes[:n], func(l *lane) bool { return errors.Is(l.cause(), rocketmq.ErrTimeout) })
 		before := len(f.stored)
 		for _, l := range lanes[:n] {

@@ -23,7 +23,7 @@ type window struct {
 	// Until the destination answers, a wave has one request. Apache's proxy asks the broker about a topic that
 	// is new to it, and each request blocks one of its few threads meanwhile.
 	answers bool
-	// late is set from a timeout until an answer is quick. Requests then make a single, long attempt, because
+	// late is set from a timeout or a late response until an answer is quick. Requests then make a single, long attempt, because
 	// each short one would store another copy at a broker that is only slow.
 	late bool
 }
