@@ -28,6 +28,7 @@ const overduePoll = 50 * time.Millisecond
 type overdueRequest struct {
 	loss    client.LossCheck // as it was at the timeout; it is only read and copied
 	weakAck bool
+	alone   bool // it has one record
 	ended   chan struct{}
 
 	// These may be read once ended is closed, except response.to, which never changes.
@@ -102,7 +103,7 @@ func (a *attempt) Successor() (remoting.Exchange, time.Time) {
 	if !time.Now().Before(last) {
 		return nil, last
 	}
-	a.overdue = &overdueRequest{loss: a.loss, weakAck: a.weakAck, ended: make(chan struct{})}
+	a.overdue = &overdueRequest{loss: a.loss, weakAck: a.weakAck, alone: len(a.records) == 1, ended: make(chan struct{})}
 	a.overdue.response.to = a.to
 	return a.overdue, last
 }
@@ -174,6 +175,9 @@ func (r *record) takeLateResult() bool {
 	}
 	own.results([]*record{r})
 	all.to.broker.noteRecovery()
+	if c.alone {
+		all.to.sharing.noteAlone(r, nil, time.Now())
+	}
 	r.to = all.to
 	r.storedLate = true
 	if r.opts.storedAt != nil {
