@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
@@ -81,6 +82,30 @@ func TestPausesAndLostRequests(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Over gRPC no probe reaches a broker. Shortly before their timeout a few sends try again blindly, not all.
+func TestFewSendsAreRepeatedBlindly(t *testing.T) {
+	grpcVariant.inBubble(t, "Send", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		topic := x.topic("NORMAL")
+		p, err := producer.New(x.client(d.operator), producer.WithAutoBatch(false))
+		x.ok(err)
+		ms := numbered(topic, 0, 41)
+		x.send(p, ms[0])
+		resumed := x.pause(2900*time.Millisecond, d.cluster.Brokers()...)
+		var senders sync.WaitGroup
+		for _, m := range ms[1:] {
+			senders.Go(func() {
+				_, err := p.Send(t.Context(), m)
+				assert.NoError(t, err)
+			})
+		}
+		senders.Wait()
+		resumed()
+		time.Sleep(time.Second)
+		require.LessOrEqual(t, len(x.stored(topic, ms...).all()), len(ms)+3)
+	})
 }
 
 // A failed message is stored for its retry once, even if the brokers pause for longer than a request may take.

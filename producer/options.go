@@ -112,8 +112,9 @@ func WithTimeout(d time.Duration) Option { return func(c *config) { c.total = d 
 // wait for a disk or a replica. That looks like a lost request, and the message would be stored several times.
 //
 // Apache's proxy gives up on a broker after 3 s, so a longer pause can cause a duplicate there. Over gRPC, or without the
-// permission Get, only other sends show that a broker behind the proxy responds. Without any, a message
-// moves shortly before the total timeout.
+// permission Get, only other sends show that a broker behind the proxy responds. Without any, a few messages
+// are repeated shortly before the total timeout to find out. Over gRPC the proxy chooses the broker of each attempt,
+// and may choose a silent one again.
 func WithAttemptTimeout(d time.Duration) Option {
 	return func(c *config) { c.attempt, c.attemptSet = d, true }
 }

@@ -29,7 +29,8 @@ type Liveness struct {
 	responded      atomic.Int64 // the latest to which the broker has responded
 	proxyResponded atomic.Int64 // the latest probe that a proxy has answered itself
 	probed         atomic.Int64 // the latest probe
-	guessed        atomic.Int64 // an attempt that was made blindly, see LossCheck.mustGuess
+	guessed        atomic.Int64 // the first of some attempts that were made blindly, see LossCheck.mustGuess
+	lastGuess      atomic.Int64 // the latest of them
 }
 
 type brokerAt struct{ addr, broker string }

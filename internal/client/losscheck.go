@@ -17,6 +17,8 @@ const (
 	proxyTimeout = 3 * time.Second
 	// lastAttemptTime is kept for another attempt if it cannot be found out whether a broker responds.
 	lastAttemptTime = 300 * time.Millisecond
+	// guessGap is the least time between two such attempts at a broker. During a pause, each stores a duplicate.
+	guessGap = 100 * time.Millisecond
 	// guessHolds is how long later requests go by the outcome of that attempt.
 	guessHolds = 30 * time.Second
 )
@@ -41,6 +43,7 @@ type LossCheck struct {
 	since         time.Time // responses count if their request was sent from here on
 	heardAt       time.Time // when the first of them was noticed
 	targetHeardAt time.Time // the same for Target alone
+	guesses       bool      // the request is one of the few that are repeated blindly
 }
 
 // Check decides whether the request keeps waiting, and probes the brokers as needed. It does not block.
@@ -54,6 +57,8 @@ func (c *LossCheck) Check(now time.Time) remoting.Decision {
 	}
 	switch {
 	case now.Before(c.since):
+	case c.guesses:
+		return remoting.ByDeadline
 	case c.anyResponds():
 		if c.heardAt.IsZero() {
 			c.heardAt = now
@@ -63,10 +68,11 @@ func (c *LossCheck) Check(now time.Time) remoting.Decision {
 		} else if c.targetHeardAt.IsZero() {
 			c.targetHeardAt = now
 		}
-		if now.Sub(c.heardAt) >= catchUpTime {
+		if now.Sub(c.heardAt) >= catchUpTime || c.followsGuess(now) {
 			return remoting.ByDeadline
 		}
-	case c.mustGuess(now):
+	case c.mustGuess(now) && c.Target.advance(&c.Target.lastGuess, now, guessGap):
+		c.guesses = true
 		c.Target.advance(&c.Target.guessed, now, guessHolds)
 		return remoting.ByDeadline
 	default:
@@ -99,6 +105,7 @@ func (c *LossCheck) Silent(l *Liveness) bool {
 // Pin is called if the message turns out to stay with its broker.
 func (c *LossCheck) Pin() {
 	c.Alternatives = nil
+	c.guesses = c.guesses && !c.Target.r.IsLink(c.Target.addr)
 	c.heardAt = c.targetHeardAt
 }
 
@@ -118,6 +125,12 @@ func (c *LossCheck) probe(l *Liveness, now time.Time) {
 	if !c.hidden(l) {
 		l.probeSoon(c.Topic, now)
 	}
+}
+
+// followsGuess reports whether the request has little time left, and the blind attempt of another one has got through.
+func (c *LossCheck) followsGuess(now time.Time) bool {
+	l := c.Target
+	return c.mustGuess(now) && l.reached(&l.lastGuess, c.since) && l.responded.Load() >= l.lastGuess.Load()
 }
 
 // mustGuess reports whether to try again although no broker can be probed. That is put off for as long as possible.
