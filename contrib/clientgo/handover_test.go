@@ -22,9 +22,10 @@ func owningWith(members int) consumer.Option {
 
 // successor starts a member on another client that takes over all queues. It returns the bodies that it gets.
 func (w world) successor() *list {
-	w.client = w.Client(w.T)
+	other := w
+	other.client = w.Client(w.T)
 	got := new(list)
-	w.push(func(m *primitive.MessageExt) consumer.ConsumeResult {
+	other.push(func(m *primitive.MessageExt) consumer.ConsumeResult {
 		got.add(string(m.Body))
 		return consumer.ConsumeSuccess
 	}, owningWith(2))
