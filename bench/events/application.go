@@ -16,7 +16,7 @@ import (
 // A producer sends each line of its input, and prints "sent BODY" or "failed BODY".
 // A member prints "begin BODY", works for that many milliseconds, and prints "end BODY".
 
-// settings are those of an application. Its group has the name of the topic.
+// settings configure one application. Its consumer group is named after the topic.
 type settings struct {
 	addr, topic string
 	ordered     bool
