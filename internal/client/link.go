@@ -46,6 +46,8 @@ type LinkConfig struct {
 	Namespace string // sent with each call
 	Secure    bool   // the socket has TLS
 	Signer    wire.Signer
+	// Dial opens a further socket to the same address.
+	Dial func(ctx context.Context) (net.Conn, error)
 	// BeforeCall is called before the calls that the link makes by itself.
 	BeforeCall func(ctx context.Context) error
 	// Refusal makes the error for an answer, with the code that remoting has for it.

@@ -105,7 +105,7 @@ func (r *Runtime) Leave(ctx context.Context, s Session, topic string) error {
 func (r *Runtime) open(ctx context.Context, addr string, dial remoting.DialSocket) (net.Conn, error) {
 	hostPort := strings.TrimPrefix(addr, linkScheme)
 	if r.spoken.Load() == undecided {
-		socket, err := dial(hostPort, "h2") // with TLS, a gRPC port says nothing to others
+		socket, err := dial(ctx, hostPort, "h2") // with TLS, a gRPC port says nothing to others
 		if err != nil {
 			return nil, err
 		}
@@ -118,9 +118,10 @@ func (r *Runtime) open(ctx context.Context, addr string, dial remoting.DialSocke
 		}
 	}
 	if !r.IsLink(addr) {
-		return dial(hostPort)
+		return dial(ctx, hostPort)
 	}
-	socket, err := dial(hostPort, "h2")
+	dialHTTP2 := func(ctx context.Context) (net.Conn, error) { return dial(ctx, hostPort, "h2") }
+	socket, err := dialHTTP2(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +129,7 @@ func (r *Runtime) open(ctx context.Context, addr string, dial remoting.DialSocke
 	return r.cfg.GRPC.Open(ctx, socket, LinkConfig{
 		Addr: hostPort, ClientID: r.id, Namespace: r.cfg.NamespaceV2, Secure: r.cfg.TLS != nil, Signer: r.cfg.Signer, BeforeCall: r.ready,
 		Refusal: func(op string, code int32, remark string) error { return r.cfg.BrokerError(op, hostPort, code, remark) },
-		Timeout: r.cfg.RequestTimeout, MaxFrame: r.MaxFrame(), Tasks: r.group, Logger: r.cfg.Logger,
+		Timeout: r.cfg.RequestTimeout, MaxFrame: r.MaxFrame(), Tasks: r.group, Logger: r.cfg.Logger, Dial: dialHTTP2,
 	})
 }
 

@@ -138,6 +138,12 @@ func (p *pending) takeAnswered(opaque int32) Exchange {
 	return x
 }
 
+func (p *pending) has(opaque int32) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.find(opaque) != nil
+}
+
 // find returns the slot of a call, nil if it is not there. mu is held.
 func (p *pending) find(opaque int32) *slot {
 	if len(p.slots) == 0 || opaque <= 0 {

@@ -60,7 +60,14 @@ type PoolConfig struct {
 }
 
 // DialSocket opens a socket for [PoolConfig.Open], with TLS if the pool has it. protocols are offered by ALPN.
-type DialSocket func(hostPort string, protocols ...string) (net.Conn, error)
+// A connection may keep the function, to open further sockets.
+type DialSocket func(ctx context.Context, hostPort string, protocols ...string) (net.Conn, error)
+
+// A Translator is a result of [PoolConfig.Open] that carries out requests in another protocol.
+type Translator interface {
+	// SetAwaited is called before the first request. awaited reports whether anybody still waits for a response.
+	SetAwaited(awaited func(opaque int32) bool)
+}
 
 // Pool keeps one connection per address, and further ones on request. All methods are safe for
 // concurrent use.
@@ -509,13 +516,16 @@ func (e *entry) dialed(began, now time.Time, lasting time.Duration, err *ConnErr
 func (p *Pool) connect(ctx context.Context, e *entry) (*Conn, error) {
 	dctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	dial := func(hostPort string, protocols ...string) (net.Conn, error) {
+	dial := func(within context.Context, hostPort string, protocols ...string) (net.Conn, error) {
+		if within != dctx { // a further socket, after this dial has ended
+			return p.socket(within, within, e, hostPort, protocols)
+		}
 		return p.socket(ctx, dctx, e, hostPort, protocols)
 	}
 	var nc net.Conn
 	var err error
 	if p.open == nil {
-		nc, err = dial(e.addr)
+		nc, err = dial(dctx, e.addr)
 	} else if nc, err = p.open(dctx, e.addr, dial); err == context.DeadlineExceeded {
 		err = p.dialError(ctx, dctx, err)
 	}
@@ -529,6 +539,9 @@ func (p *Pool) connect(ctx context.Context, e *entry) (*Conn, error) {
 	c := newConn(nc, raw, p.cfg, p.sweeper)
 	if _, ok := nc.(*net.TCPConn); ok { // others may not survive an interrupted read
 		c.turn.resume = make(chan struct{}, 1)
+	}
+	if t, ok := nc.(Translator); ok {
+		t.SetAwaited(c.pend.has)
 	}
 	first := p.entry(e.addr)
 	c.late, c.dialed, c.numbered = &first.late, e.addr, e.numbered

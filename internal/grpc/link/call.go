@@ -68,9 +68,6 @@ func (m *method[Q, R]) bind(l *link, name string) {
 		connect.WithGRPC(), connect.WithReadMaxBytes(l.cfg.MaxFrame), connect.WithAcceptCompression("gzip", nil, nil))
 }
 
-// Do implements connect.HTTPClient.
-func (l *link) Do(req *http.Request) (*http.Response, error) { return l.http.RoundTrip(req) }
-
 // response is the answer to a unary call.
 type response[R any] interface {
 	*R
@@ -128,6 +125,7 @@ func (l *link) resource(name string) *pb.Resource {
 // failure returns the error for a call that has ended without a status of the service.
 func (l *link) failure(ctx context.Context, op string, began time.Time, err error) error {
 	answer, _ := errors.AsType[*connect.Error](err)
+	status, _ := errors.AsType[httpStatus](err)
 	switch cause := context.Cause(ctx); {
 	case l.life.Err() != nil:
 		return l.broken(context.Cause(l.life))
@@ -140,19 +138,14 @@ func (l *link) failure(ctx context.Context, op string, began time.Time, err erro
 		return l.broken(err)
 	case connect.IsWireError(err):
 		return l.refuse(op, codeOfCall(answer.Code()), answer.Message())
-	case refusedByGoAway(err):
-		l.reply(0, wire.Command{Code: wire.RespGoAway}) // the pool replaces the link, and lets its sends finish
+	case errors.Is(err, remoting.ErrGoAway):
 		return remoting.ErrGoAway
+	case status != 0:
+		return l.httpFailure(op, status)
 	case connect.CodeOf(err) == connect.CodeResourceExhausted:
 		return l.refuse(op, wire.RespSystemError, "a message may be larger than rocketmq.WithMaxFrame allows: "+answer.Message())
 	}
 	return l.broken(err)
-}
-
-// refusedByGoAway reports whether a call has not reached the server because that is shutting down. net/http
-// does not export these errors.
-func refusedByGoAway(err error) bool {
-	return strings.Contains(err.Error(), "client conn not usable") || strings.Contains(err.Error(), "graceful shutdown GOAWAY")
 }
 
 func (l *link) broken(cause error) error {

@@ -14,8 +14,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// pulseEvery is how often the client is told that bytes arrive.
-const pulseEvery = 200 * time.Millisecond
+// keepAliveEvery is how often the client is told that bytes arrive.
+const keepAliveEvery = 200 * time.Millisecond
 
 // serve reads the requests of the client, and makes a call for each.
 func (l *link) serve(context.Context) {
@@ -23,7 +23,9 @@ func (l *link) serve(context.Context) {
 	for {
 		f, err := readFrame(in, l.cfg.MaxFrame)
 		if err != nil {
-			l.end(err)
+			if !l.retired.Load() { // see Close
+				l.end(err)
+			}
 			return
 		}
 		if !f.IsResponse() {
@@ -32,13 +34,13 @@ func (l *link) serve(context.Context) {
 	}
 }
 
-// pulse shows the client that bytes arrive. It sees nothing of polls and sessions, and would close the link as idle,
+// keepAlive shows the client that bytes arrive. It sees nothing of polls and sessions, and would close the link as idle,
 // or on a slow line as silent.
-func (l *link) pulse(context.Context) {
-	for clock.Sleep(l.life, clock.Real(), pulseEvery) {
+func (l *link) keepAlive(context.Context) {
+	for clock.Sleep(l.life, clock.Real(), keepAliveEvery) {
 		select {
-		case <-l.socket.active:
-			l.tell(wire.Command{Code: wire.ReqNotifyConsumerIdsChanged, Ext: &wire.GroupRequest{Group: wire.GroupPing}})
+		case <-l.traffic.active:
+			l.notify(wire.Command{Code: wire.ReqNotifyConsumerIdsChanged, Ext: &wire.GroupRequest{Group: wire.GroupPing}})
 		case <-l.life.Done():
 		}
 	}
@@ -60,11 +62,37 @@ func readFrame(in *bufio.Reader, limit int) (*wire.Frame, error) {
 	return f, f.Decode(b)
 }
 
-// answer carries out a request. The call has no deadline: the client keeps that, and ends a silent link.
+// abandonedEvery is how often a call checks whether the client still waits for it.
+const abandonedEvery = 250 * time.Millisecond
+
+// whileAwaited returns the context for the call of a request. It has no deadline, because the client may extend its own.
+func (l *link) whileAwaited(f *wire.Frame) (context.Context, func()) {
+	if f.IsOneway() {
+		return l.limited(l.life)
+	}
+	ctx, cancel := context.WithCancel(l.life)
+	var check func()
+	check = func() {
+		if ctx.Err() == nil && l.awaited(f.Opaque) {
+			time.AfterFunc(abandonedEvery, check)
+		} else {
+			cancel()
+		}
+	}
+	first := time.AfterFunc(abandonedEvery, check)
+	return ctx, func() {
+		first.Stop()
+		cancel()
+	}
+}
+
+// answer carries out a request.
 func (l *link) answer(f *wire.Frame) {
+	ctx, done := l.whileAwaited(f)
+	defer done()
 	var resp wire.Command
 	var err error
-	switch ctx := l.life; f.Code {
+	switch f.Code {
 	case wire.ReqGetRouteInfoByTopic:
 		resp, err = l.answerRoute(ctx, f)
 	case wire.ReqSendMessageV2, wire.ReqSendBatchMessage:
@@ -96,7 +124,7 @@ func (l *link) answer(f *wire.Frame) {
 	case err != nil:
 		resp = wire.Command{Code: wire.RespSystemError, Remark: err.Error()}
 	}
-	if !f.IsOneway() && l.life.Err() == nil {
+	if !f.IsOneway() && ctx.Err() == nil {
 		l.reply(f.Opaque, resp)
 	}
 }
@@ -118,8 +146,8 @@ func (l *link) reply(opaque int32, resp wire.Command) {
 	l.write(resp.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: opaque, Encoding: wire.Binary}))
 }
 
-// tell sends the client a one-way request, as a broker would.
-func (l *link) tell(req wire.Command) {
+// notify sends the client a one-way request, as a broker would.
+func (l *link) notify(req wire.Command) {
 	l.write(req.Append(nil, wire.Head{Flag: wire.FlagOneway, Encoding: wire.JSON})) // the binary form has no room for some codes
 }
 

@@ -1,34 +1,36 @@
 // Package link is the client side of the gRPC protocol of RocketMQ 5. It implements [client.Link].
 //
-//	link.go       the life of a connection; begin here
+//	link.go       the life of a link; begin here
+//	conns.go      which HTTP/2 connection a call takes
+//	socket.go     what is observed below HTTP/2
 //	call.go       calls, their metadata and their failures
 //	status.go     the codes that remoting has for the statuses of gRPC
 //	frames.go     the remoting requests that a link answers
 //	route.go      routes
 //	send.go       sends, and the ends of transactions
-//	session.go    settings, heartbeats and the commands of the proxy
+//	session.go    settings and the commands of the proxy
+//	heartbeat.go  what keeps sessions alive
 //	receive.go    polls and acknowledgements
 //	message.go    messages in both directions
 //
-// A link is one HTTP/2 connection, and ends with it. So the calls of a session reach the proxy that has its
-// settings, even if several stand behind one address, and a new connection begins without sessions.
+// A link usually has one HTTP/2 connection, so a balancer of connections gives its calls to the proxy that has their
+// settings. It ends when its last connection breaks, and the next link begins without sessions.
 package link
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // link is a connection to a proxy. Its net.Conn is the near end of a pipe, and frames.go serves the far end.
@@ -37,18 +39,24 @@ type link struct {
 	far     net.Conn
 	writing run.Turn // to far
 
-	cfg      client.LinkConfig
-	socket   *socket
-	http     *http.ClientConn
-	methods  methods
-	inflater compress.Inflater
-	checked  sync.Map             // the topics that are known to get checks
-	parents  sync.Map             // the topics that are known to have lite topics
-	packed   sync.Map             // those that are known to pack batches
-	batches  atomic.Pointer[bool] // whether messages may share a call; nil: not asked
+	cfg           client.LinkConfig
+	local, remote net.Addr                // of the first socket
+	awaited       func(opaque int32) bool // see [remoting.Translator]
+	conns         conns
+	traffic       traffic
+	retired       atomic.Bool // the client has been told to replace the link
+	methods       methods
+	inflater      compress.Inflater
+	checked       sync.Map             // the topics that are known to get checks
+	parents       sync.Map             // the topics that are known to have lite topics
+	packed        sync.Map             // those that are known to pack batches
+	batches       atomic.Pointer[bool] // whether messages may share a call; nil: not asked
 
 	life context.Context // its cause is why the link has ended
 	end  context.CancelCauseFunc
+
+	renew           chan struct{} // wakes keepSessions
+	checkedAffinity atomic.Bool
 
 	mu       sync.Mutex // guards sessions, and the fields of each as noted
 	sessions map[string]*session
@@ -56,22 +64,22 @@ type link struct {
 
 // Open implements [client.GRPC.Open].
 func Open(ctx context.Context, nc net.Conn, cfg client.LinkConfig) (client.Link, error) {
-	l := &link{cfg: cfg, writing: run.NewTurn(), sessions: make(map[string]*session)}
+	l := &link{
+		cfg:      cfg,
+		local:    nc.LocalAddr(),
+		remote:   nc.RemoteAddr(),
+		writing:  run.NewTurn(),
+		conns:    conns{dialing: run.NewTurn()},
+		traffic:  traffic{active: make(chan struct{}, 1)},
+		renew:    make(chan struct{}, 1),
+		sessions: make(map[string]*session),
+	}
 	l.life, l.end = context.WithCancelCause(cfg.Tasks.Context())
 	l.Conn, l.far = net.Pipe()
-	l.socket = &socket{Conn: nc, failed: l.end, spoke: make(chan struct{}), active: make(chan struct{}, 1)}
-	context.AfterFunc(l.life, func() { _ = errors.Join(l.far.Close(), nc.Close()) })
-
-	// The socket has TLS already, if any. Without Protocols, net/http would look at what ALPN has chosen.
-	t := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true}
-	t.Protocols.SetUnencryptedHTTP2(true)
-	t.DialContext = func(context.Context, string, string) (net.Conn, error) { return l.socket, nil }
-	var err error
-	if l.http, err = t.NewClientConn(ctx, "http", cfg.Addr); err == nil {
-		err = l.awaitServer(ctx)
-	}
+	context.AfterFunc(l.life, func() { _ = l.far.Close() })
 	l.methods = newMethods(l)
-	if err == nil && !(cfg.Tasks.Go(l.serve) && cfg.Tasks.Go(l.pulse) && cfg.Tasks.Go(l.keepSessions)) {
+	err := l.addConn(ctx, nc)
+	if err == nil && !(cfg.Tasks.Go(l.serve) && cfg.Tasks.Go(l.keepAlive) && cfg.Tasks.Go(l.keepSessions)) {
 		err = client.ErrClosed
 	}
 	if err != nil {
@@ -81,18 +89,17 @@ func Open(ctx context.Context, nc net.Conn, cfg client.LinkConfig) (client.Link,
 	return l, nil
 }
 
-var errNoHTTP2 = errors.New("no gRPC server answers; if it runs, check rocketmq.WithTLS and the port, which is 8081 at Apache's proxy; grpcmq.Enable also works at name servers")
+// SetAwaited implements [remoting.Translator].
+func (l *link) SetAwaited(awaited func(opaque int32) bool) { l.awaited = awaited }
 
-// awaitServer waits for the first bytes. A balancer accepts connections although no proxy is behind it, and
-// a message that is sent into such a connection would count as possibly stored.
-func (l *link) awaitServer(ctx context.Context) error {
-	select {
-	case <-l.socket.spoke:
-		return nil
-	case <-l.life.Done():
-		return fmt.Errorf("%w: %w", errNoHTTP2, context.Cause(l.life))
-	case <-ctx.Done():
-		return context.Cause(ctx)
+// retire makes the client replace a link that can begin no further call. The calls in flight may finish.
+func (l *link) retire() {
+	if l.retired.Swap(true) {
+		return
+	}
+	l.reply(0, wire.Command{Code: wire.RespGoAway})
+	for _, s := range l.allSessions() {
+		l.lost(s.Name) // a proxy that shuts down waits for its streams
 	}
 }
 
@@ -114,55 +121,33 @@ func (l *link) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Close implements net.Conn. It ends all calls.
+// Close implements net.Conn. It ends all calls, except that the polls of a retired link get their time.
 func (l *link) Close() error {
-	l.end(net.ErrClosed)
+	draining := l.retired.Load() && l.cfg.Tasks.Go(func(context.Context) {
+		clock.Sleep(l.life, clock.Real(), client.PollTime+l.cfg.Timeout)
+		l.end(net.ErrClosed)
+	})
+	if !draining {
+		l.end(net.ErrClosed)
+	}
 	return l.Conn.Close()
 }
 
 // LocalAddr implements net.Conn.
-func (l *link) LocalAddr() net.Addr { return l.socket.LocalAddr() }
+func (l *link) LocalAddr() net.Addr { return l.local }
 
 // RemoteAddr implements net.Conn.
-func (l *link) RemoteAddr() net.Addr { return l.socket.RemoteAddr() }
+func (l *link) RemoteAddr() net.Addr { return l.remote }
 
 // endIfSilent ends the link if the proxy has sent nothing since a call began that has timed out. Pings cannot
 // tell: Apache's proxy allows one in five minutes.
 func (l *link) endIfSilent(began time.Time) {
-	if time.Since(began) >= max(remoting.DefaultSilence, l.cfg.Timeout) && l.socket.lastRead.Load() < began.UnixNano() {
+	if l.isSilent(began, l.traffic.lastRead.Load()) {
 		l.end(remoting.ErrSilent)
 	}
 }
 
-// socket is the connection below HTTP/2.
-type socket struct {
-	net.Conn
-	failed   context.CancelCauseFunc
-	spoke    chan struct{} // closed with the first bytes
-	active   chan struct{} // kicked by all
-	lastRead atomic.Int64  // as UnixNano
-	bytes    atomic.Int64
-}
-
-// Read implements net.Conn.
-func (s *socket) Read(b []byte) (int, error) {
-	n, err := s.Conn.Read(b)
-	if n > 0 {
-		s.bytes.Add(int64(n))
-		if run.Kick(s.active); s.lastRead.Swap(time.Now().UnixNano()) == 0 {
-			close(s.spoke)
-		}
-	}
-	if err != nil {
-		s.failed(err)
-	}
-	return n, err
-}
-
-var errHTTP2Ended = errors.New("the HTTP/2 connection has ended")
-
-// Close implements net.Conn. net/http calls it when it has given up the connection.
-func (s *socket) Close() error {
-	s.failed(errHTTP2Ended)
-	return nil
+// isSilent reports whether nothing has been read since a call began, for long enough to give up.
+func (l *link) isSilent(began time.Time, lastRead int64) bool {
+	return time.Since(began) >= max(remoting.DefaultSilence, l.cfg.Timeout) && lastRead < began.UnixNano()
 }

@@ -106,7 +106,7 @@ func (l *link) unlessBusy(d time.Duration, f func()) (stop func()) {
 	var stopped atomic.Bool
 	var look func(before int64)
 	look = func(before int64) {
-		switch now := l.socket.bytes.Load(); {
+		switch now := l.traffic.bytes.Load(); {
 		case stopped.Load():
 		case now-before < busyLine:
 			f()
@@ -114,7 +114,7 @@ func (l *link) unlessBusy(d time.Duration, f func()) (stop func()) {
 			time.AfterFunc(l.cfg.Timeout, func() { look(now) })
 		}
 	}
-	before := l.socket.bytes.Load()
+	before := l.traffic.bytes.Load()
 	first := time.AfterFunc(d, func() { look(before) })
 	return func() {
 		if !stopped.Swap(true) {

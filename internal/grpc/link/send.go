@@ -92,7 +92,9 @@ func (l *link) endTransaction(ctx context.Context, f *wire.Frame) error {
 		return err
 	}
 	req := &pb.EndTransactionRequest{Topic: l.resource(h.Topic), MessageId: h.MsgID, TransactionId: h.TransactionID, Source: pb.TransactionSource_SOURCE_CLIENT}
+	id := l.cfg.ClientID
 	if h.FromCheck {
+		id = cmp.Or(l.producerID(h.Group), id) // a balancer may choose the proxy by it, and only one knows of the check
 		req.Source = pb.TransactionSource_SOURCE_SERVER_CHECK
 	}
 	switch h.CommitOrRollback {
@@ -103,7 +105,7 @@ func (l *link) endTransaction(ctx context.Context, f *wire.Frame) error {
 	default:
 		return nil // the broker asks again in any case
 	}
-	_, err := call(ctx, l, l.methods.end, l.cfg.ClientID, req)
+	_, err := call(ctx, l, l.methods.end, id, req)
 	return err
 }
 
@@ -123,12 +125,12 @@ func (l *link) passCheck(cmd *pb.RecoverOrphanedTransactionCommand) {
 		l.cfg.Logger.Warn("ignoring a check about a message that no broker can have stored", "id", id)
 		return
 	}
-	if !l.hasProducer(group) {
+	if l.producerID(group) == "" {
 		l.cfg.Logger.Warn("ignoring a check about a transaction of another producer group; over gRPC, each group needs a topic of its own",
 			"topic", topic, "id", id, "producerGroup", group)
 		return
 	}
-	l.tell(wire.Command{
+	l.notify(wire.Command{
 		Code: wire.ReqCheckTransactionState, Ext: &wire.CheckTransactionRequest{MsgID: id, TransactionID: cmd.TransactionId},
 		Body: wire.AppendRecord(nil, &r),
 	})

@@ -13,18 +13,21 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 const (
 	// heartbeatEvery is that of the official clients.
 	heartbeatEvery = 10 * time.Second
-	// settingsKept is how long it takes at most until a consumer learns of a change of its group.
-	settingsKept = time.Minute
+	// settingsKept is the age at which the next heartbeat replaces a stream. A consumer then learns of a change of
+	// its group. Balancers end a stream that is idle for a minute.
+	settingsKept = 40 * time.Second
+	// renewPause is the least time between two rounds of heartbeats. A busy link gets GOAWAY more often.
+	renewPause = time.Second
 	// groupMissingFor is how long a group counts as one that may still be found. Apache's proxy also calls a
 	// group missing whose broker has not answered, and remembers that for 20 s.
 	groupMissingFor = 45 * time.Second
@@ -39,11 +42,11 @@ type session struct {
 
 	announced, missingSince time.Time
 
-	// link.mu guards these. They are changed with the turn, except that anybody may end the stream.
+	// link.mu guards these. They are changed with the turn, except that anybody may end the stream or make it stale.
 	topics map[string]*pb.FilterExpression
 	stream *stream
 	group  client.GroupSettings
-	stale  bool // the settings also name topics that were removed
+	stale  bool // the stream has to be replaced: a topic was removed, or its connection may be draining
 	left   bool // it is not in link.sessions any more
 }
 
@@ -114,15 +117,20 @@ func (l *link) Leave(ctx context.Context, of client.Session, topic string) error
 	return nil
 }
 
-func (l *link) hasProducer(group string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, s := range l.sessions {
+// producerID returns the client id of the session that gets the checks of a producer group, or "".
+func (l *link) producerID(group string) string {
+	for _, s := range l.allSessions() {
 		if s.Kind == client.ProducerSession && s.Group == group {
-			return true
+			return s.id
 		}
 	}
-	return false
+	return ""
+}
+
+func (l *link) allSessions() []*session {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Values(l.sessions))
 }
 
 var errLeft = errors.New("the session has ended")
@@ -142,7 +150,7 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 	var told bool
 	switch {
 	case topic == "":
-		told = s.stream != nil && !s.stale && (s.Kind == client.ProducerSession || time.Since(s.announced) < settingsKept)
+		told = s.stream != nil && !s.stale && time.Since(s.announced) < settingsKept
 	case filter == nil:
 		delete(s.topics, topic)
 		told, s.stale = true, true
@@ -150,6 +158,8 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 		told = s.has(topic, filter)
 	}
 	old, left, group := s.stream, s.left, s.group
+	wasStale := s.stale
+	s.stale = wasStale && told // cleared now, so that a GOAWAY during announce counts
 	l.mu.Unlock()
 	switch {
 	case left:
@@ -165,7 +175,13 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 		topics[topic] = filter
 	}
 	st, group, err := l.announce(ctx, s, topics)
+	for n := 1; n < maxRefusals && errors.Is(err, remoting.ErrGoAway) && !l.retired.Load(); n++ { // Do cannot repeat a stream
+		st, group, err = l.announce(ctx, s, topics)
+	}
 	if err != nil {
+		l.mu.Lock()
+		s.stale = s.stale || wasStale
+		l.mu.Unlock()
 		return group, l.explainMissing(s, err)
 	}
 	s.announced, s.missingSince = time.Now(), time.Time{}
@@ -173,11 +189,14 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 	if group.Since = s.group.Since; s.stream == nil {
 		group.Since = s.announced
 	}
-	s.topics, s.stream, s.group, s.stale = topics, st, group, false
+	s.topics, s.stream, s.group = topics, st, group
 	l.mu.Unlock()
 	old.close()
-	if !l.cfg.Tasks.Go(func(context.Context) { l.obey(s, st) }) {
+	if !l.cfg.Tasks.Go(func(context.Context) { l.handleCommands(s, st) }) {
 		st.cancel()
+	}
+	if !l.checkedAffinity.Swap(true) {
+		l.checkAffinity(ctx, s)
 	}
 	return group, nil
 }
@@ -272,8 +291,8 @@ func (l *link) settings(s *session, topics map[string]*pb.FilterExpression) *pb.
 	return settings
 }
 
-// obey carries out the commands of the proxy until the stream ends.
-func (l *link) obey(s *session, st *stream) {
+// handleCommands carries out the commands of the proxy until the stream ends.
+func (l *link) handleCommands(s *session, st *stream) {
 	defer st.end()
 	defer l.forget(s, st)
 	for {
@@ -301,7 +320,7 @@ func (l *link) passOn(s *session, cmd *pb.TelemetryCommand) {
 	case *pb.TelemetryCommand_RecoverOrphanedTransactionCommand:
 		l.passCheck(c.RecoverOrphanedTransactionCommand)
 	case *pb.TelemetryCommand_NotifyUnsubscribeLiteCommand:
-		l.tell(wire.Command{Code: wire.ReqNotifyUnsubscribeLite, Ext: &wire.LiteLoss{ClientID: s.id, Group: s.Group, Name: c.NotifyUnsubscribeLiteCommand.GetLiteTopic()}})
+		l.notify(wire.Command{Code: wire.ReqNotifyUnsubscribeLite, Ext: &wire.LiteLoss{ClientID: s.id, Group: s.Group, Name: c.NotifyUnsubscribeLiteCommand.GetLiteTopic()}})
 	}
 }
 
@@ -335,39 +354,4 @@ func (st *stream) close() {
 func (st *stream) end() {
 	st.cancel()
 	_ = errors.Join(st.CloseRequest(), st.CloseResponse())
-}
-
-// keepSessions sends heartbeats, and the settings of sessions that the proxy has lost.
-func (l *link) keepSessions(context.Context) {
-	for clock.Sleep(l.life, clock.Real(), heartbeatEvery) {
-		l.mu.Lock()
-		all := slices.Collect(maps.Values(l.sessions))
-		l.mu.Unlock()
-		if len(all) == 0 || l.cfg.BeforeCall(l.life) != nil {
-			continue
-		}
-		run.Each(l.life, all, func(ctx context.Context, s *session) error {
-			if err := l.beat(ctx, s); err != nil && err != errLeft && ctx.Err() == nil {
-				l.cfg.Logger.Warn("heartbeats failed, will retry", "addr", l.cfg.Addr, "group", s.Group, "err", err)
-			}
-			return nil
-		})
-	}
-}
-
-func (l *link) beat(ctx context.Context, s *session) error {
-	ctx, cancel := l.limited(ctx)
-	defer cancel()
-	req := &pb.HeartbeatRequest{ClientType: clientTypes[s.Kind]}
-	if s.Kind != client.ProducerSession {
-		req.Group = l.resource(s.Group)
-	}
-	_, err := call(ctx, l, l.methods.heartbeat, s.id, req)
-	if hasStatus(err, pb.Code_UNRECOGNIZED_CLIENT_TYPE) {
-		l.lost(s.Name)
-	} else if err != nil {
-		return err
-	}
-	_, err = l.change(ctx, s, "", nil)
-	return err
 }

@@ -3,6 +3,7 @@ package link
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"strconv"
 	"strings"
@@ -159,4 +160,29 @@ func codeOfCall(code connect.Code) int32 {
 		return wire.RespSystemBusy
 	}
 	return wire.RespSystemError
+}
+
+// httpStatus is the error for a response that is not gRPC. It comes from a balancer.
+type httpStatus int
+
+// Error implements error.
+func (s httpStatus) Error() string {
+	return fmt.Sprintf("a server in front of the proxy responds with HTTP status %d %s", int(s), http.StatusText(int(s)))
+}
+
+// httpFailure returns a refusal if a status shows that the call has not reached the proxy.
+func (l *link) httpFailure(op string, s httpStatus) error {
+	switch s {
+	case http.StatusRequestEntityTooLarge:
+		code := wire.RespInvalidParameter
+		if op == "SendMessage" {
+			code = wire.RespMessageIllegal // which makes the producer divide a batch
+		}
+		return l.refuse(op, code, s.Error()+"; in nginx, raise client_max_body_size")
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return l.refuse(op, wire.RespNoPermission, s.Error())
+	case http.StatusTooManyRequests:
+		return l.refuse(op, wire.RespSystemBusy, s.Error())
+	}
+	return l.broken(s)
 }

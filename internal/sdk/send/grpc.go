@@ -115,14 +115,32 @@ type unawaited struct {
 	p                 *Pipeline
 	topic             string
 	epoch             *epoch
+	size              int64 // in p.unawaited
 }
+
+// One-way sends over gRPC block while this many bytes are in flight, as they do at the full buffer of a
+// remoting connection. Each counts with at least the memory that its call takes.
+const (
+	maxUnawaitedBytes = 8 << 20
+	minUnawaitedBytes = 32 << 10
+)
 
 // startUnawaited is [attempt.oneway] for a link.
 func (s *operation) startUnawaited(ctx context.Context, c *remoting.Conn) {
 	p := s.p
+	size := int64(min(max(s.records[0].size, minUnawaitedBytes), maxUnawaitedBytes))
+	if !p.unawaited.TryAcquire(size) {
+		waiting, cancel := context.WithDeadline(ctx, s.until())
+		defer cancel()
+		if p.unawaited.Acquire(waiting, size) != nil {
+			s.a.err = contextError(waiting)
+			return
+		}
+	}
 	p.gate.Reenter() // its caller is inside
-	x := &unawaited{s.a, p, s.to.Topic, p.inProgress.enter()}
-	if _, s.a.err = c.StartContext(ctx, x, time.Now().Add(p.cfg.Total), remoting.Later); s.a.err != nil {
+	x := &unawaited{Appender: s.a, p: p, topic: s.to.Topic, epoch: p.inProgress.enter(), size: size}
+	_, s.a.err = c.StartContext(ctx, x, time.Now().Add(p.cfg.Total), remoting.Later)
+	if s.a.err != nil {
 		x.end()
 		if ctx.Err() != nil {
 			s.a.err = contextError(ctx)
@@ -142,6 +160,7 @@ func (x *unawaited) Done(f *wire.Frame, err error) {
 }
 
 func (x *unawaited) end() {
+	x.p.unawaited.Release(x.size)
 	x.p.inProgress.leave(x.epoch)
 	x.p.gate.Leave()
 }

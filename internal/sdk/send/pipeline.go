@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -134,7 +136,8 @@ type Pipeline struct {
 	goroutines *run.Group
 	window     window
 	inProgress epochs
-	wrapper    *wrapper // nil: no middleware
+	unawaited  *semaphore.Weighted // see maxUnawaitedBytes
+	wrapper    *wrapper            // nil: no middleware
 	helpers    *workers[operation]
 	deliverer  *workers[record]
 }
@@ -165,6 +168,7 @@ func New(cfg Config) *Pipeline {
 	p.goroutines = run.NewGroup(context.Background())
 	p.window.init(cfg.Messages, cfg.MostMessages, cfg.Bytes)
 	p.inProgress.init()
+	p.unawaited = semaphore.NewWeighted(maxUnawaitedBytes)
 	if cfg.Middleware != nil {
 		p.wrapper = newWrapper(p)
 	}
