@@ -32,6 +32,7 @@ import (
 //   - a receive needs settings, and the last ones of its client id decide about order; see [OrderedGroup]
 //   - a receive needs a deadline of more than 5 s, and an invisible time of at least 10 s
 //   - an empty poll lasts [GRPCPoll] whatever the client asks for; Apache's lasts at least 5 s
+//   - a poll goes on after its client has closed, and skips the messages that its filter rejects
 //   - a decision is passed on one-way, and only within 30 s of the send or a check
 //   - only topics of [TypeTransaction] get checks, which go to any producer that names the topic
 //

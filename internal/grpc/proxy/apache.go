@@ -31,6 +31,7 @@ import (
 //     heartbeat. Without it, a receive is 50001, and a heartbeat or termination 40015. Bad settings end the stream.
 //   - A receive needs a deadline (50001) of more than 5 s (40018), and an invisible time of at least 10 s (40011). It
 //     reads all queues of the broker. A new group gets its offsets with the first one.
+//   - A poll waits at its broker after its client has left. It skips what its filter rejects, and gives back the rest.
 //   - Handles have Apache's format. An expired one is 40013, a malformed one 50001, and a used or replaced one
 //     succeeds.
 //   - A decision is passed on one-way, once for each send or check, and within 30 s of it. Otherwise, and after a
@@ -166,6 +167,17 @@ func (r *reception) checkLikeApache(ctx context.Context) error {
 		return failf(pb.Code_ILLEGAL_INVISIBLE_TIME, "the invisible time must be at least %v", apacheMinInvisible)
 	}
 	return nil
+}
+
+// serveAbandonedPolls leaves the session's groups, calls left, and keeps its connections until its polls have ended.
+func (s *session) serveAbandonedPolls(ctx context.Context, left func()) {
+	ctx, cancel := s.rt.Limited(ctx)
+	defer cancel()
+	for _, m := range s.allMembers() {
+		_ = s.rt.UnregisterConsumer(ctx, m.group) // brokers also notice the end of the connection
+	}
+	left()
+	_ = s.receptions.Wait(s.p.tasks.Context()) // or the proxy goes down
 }
 
 // groupOfSettings returns what decides about order and attempts: the group in the client's last

@@ -192,7 +192,8 @@ func (s *session) removeLocked() {
 }
 
 func (s *session) close(ctx context.Context) {
-	defer close(s.closed)
+	left := sync.OnceFunc(func() { close(s.closed) })
+	defer left()
 	defer s.leave()
 	if killed := s.p.likeApache() && s.p.tasks.Context().Err() != nil; !killed {
 		if c := s.liteFarewell.Load(); c != nil {
@@ -200,6 +201,9 @@ func (s *session) close(ctx context.Context) {
 		}
 		s.awaitReceptions(ctx)
 		s.release(ctx, s.leases.drain())
+		if s.p.likeApache() {
+			s.serveAbandonedPolls(ctx, left)
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.rt.RequestTimeout())
 	defer cancel()
