@@ -153,7 +153,7 @@ func (m *member) newInner(cfg *config) error {
 		Config:        cfg.common(m.handle, m.group),
 		Subscriptions: cfg.subscriptions(), Defaults: defaultSettings(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
 		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff, Reasons: !cfg.noReasons,
-		Invisible: cfg.invisible, NeedsRemoting: cfg.needsRemoting(),
+		Invisible: cfg.invisible, Unsupported: cfg.needsRemoting(),
 	}
 	if cfg.onStuck != nil {
 		hc.Hooks.Stuck = append(hc.Hooks.Stuck, cfg.onStuck)
@@ -200,7 +200,7 @@ func (c *config) subscriptions() []consume.Subscription {
 // When it ends, it stops pulling, waits for running handlers within the drain timeout
 // ([WithDrainTimeout]), commits the offsets and leaves the group. It waits for a broker that is
 // down for the rest of that time. It returns nil, a [*DrainError] if handlers were still running,
-// or an error for the offsets that could not be committed.
+// or an error for the offsets that could not be committed. Over gRPC it also waits for its polls, up to 5 s.
 //
 // Run fails if a topic that was subscribed before the call does not exist
 // ([rocketmq.ErrTopicNotFound]), if no name server answers

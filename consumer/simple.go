@@ -73,7 +73,7 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 	}
 	inner, err := pop.New(pop.Config{
 		Runtime: h.Runtime, Group: group, Subscriptions: subs, FromEarliest: cfg.start.Kind() == rocketmq.PositionEarliest,
-		MaxAttempts: cfg.attempts, DrainTimeout: cfg.drain, Logger: h.Logger, NeedsRemoting: cfg.needsRemoting(),
+		MaxAttempts: cfg.attempts, DrainTimeout: cfg.drain, Logger: h.Logger, Unsupported: cfg.needsRemoting(),
 		Adopt: func(end func(context.Context) error) (func(), error) { return h.Adopt(end, cfg.drain) },
 	})
 	if err != nil {
@@ -153,9 +153,8 @@ func (s *Simple) AckAll(ctx context.Context, msgs ...*Received) error {
 // deadline, or has already ended, the drain timeout applies. Messages can still be
 // acknowledged as long as the client is open. Further calls return the same error.
 //
-// Over gRPC, only a broker's first answer shows that a new group has its start position
-// there. Close spends up to half of its time waiting for that, for any group that does not start
-// at the earliest message. Apache's proxy answers 5 s after the first Receive if there is no message.
+// Over gRPC, Close spends up to three quarters of its time waiting for the polls in flight, and gives back
+// their messages. At Apache's proxy a poll lasts 5 s if there is no message.
 // With either protocol, Close warns if a broker has not confirmed the start position.
 func (s *Simple) Close(ctx context.Context) error {
 	ctx, cancel := run.Closing(ctx, s.drain)

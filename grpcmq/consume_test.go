@@ -139,7 +139,7 @@ func TestEmptyPollIsNoError(t *testing.T) {
 	require.NoError(t, <-done)
 }
 
-// Both brokers are polled at once, and Close does not wait for the polls.
+// Both brokers are polled at once, and polls that outlast Close do not make it fail.
 func TestLongPollsHoldUpNothing(t *testing.T) {
 	cluster := newProxy(t, testbroker.GRPCPoll(time.Minute))
 	c := connect(t, cluster.Endpoints())

@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lite"
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -38,7 +39,7 @@ func TestOvertakenClaimsKeepOneMember(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				return a.SetRoute(x.ctx, route, false)
+				return a.SetRoute(x.ctx, route, pop.Remoting)
 			}
 			x.ok(setRoute())
 			x.ok(a.Follow(x.ctx, rocketmq.Position{}, names))

@@ -18,6 +18,9 @@ type AttemptLimits struct {
 	byBroker map[string]attemptLimit
 }
 
+// DefaultAttempts is the limit of a group that has not set retryMaxTimes: a delivery and 16 retries.
+const DefaultAttempts = 17
+
 type attemptLimit struct {
 	attempts int // 0: unknown
 	asked    time.Time

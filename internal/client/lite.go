@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -11,6 +12,9 @@ import (
 // SessionID returns the client id of the [Session] with a name. A member that follows lite topics has it on both
 // protocols, because brokers allow an id one group.
 func (r *Runtime) SessionID(name string) string { return r.id + "@" + name }
+
+// SessionOwner returns the id of the client that has a session, if id belongs to a session with that name.
+func SessionOwner(id, name string) (clientID string, ok bool) { return strings.CutSuffix(id, "@"+name) }
 
 // A LiteLoss says that a broker has given a lite topic to another client.
 type LiteLoss struct {

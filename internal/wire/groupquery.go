@@ -34,6 +34,23 @@ func (d *GroupSubscription) AppendJSON(dst []byte) []byte {
 	return w.b
 }
 
+// DecodeGroupSubscription decodes the body.
+func DecodeGroupSubscription(b []byte) (GroupSubscription, error) {
+	r := jsonReader{b: b}
+	var d GroupSubscription
+	r.object(func(k jsonKey) {
+		switch string(k.text) {
+		case "group":
+			d.Group = r.text()
+		case "topic":
+			d.Topic = r.text()
+		case "subscriptionData":
+			d.Subscription = new(r.subscription())
+		}
+	})
+	return d, r.finish("subscription of a group")
+}
+
 func (w *jsonWriter) optSubscription(s *Subscription) {
 	if s != nil {
 		w.key("subscriptionData")

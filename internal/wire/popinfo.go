@@ -23,6 +23,14 @@ func PopRetryTopic(group, topic string) string { return RetryPrefix + group + "_
 // can be separated again.
 func PopRetryTopicV2(group, topic string) string { return RetryPrefix + group + "+" + topic }
 
+// PopRetryTopics returns both forms of the name.
+func PopRetryTopics(group, topic string) []string {
+	return []string{PopRetryTopic(group, topic), PopRetryTopicV2(group, topic)}
+}
+
+// PopMarkQueue is a queue that topics do not have. An offset in it marks a topic that the group receives by POP.
+const PopMarkQueue = MaxQueues - 1
+
 // PopTopic returns the real topic of a message that was popped from topic.
 func PopTopic(retry byte, group, topic string) string {
 	switch retry {

@@ -247,6 +247,8 @@ type SendBackRequest struct {
 	MaxReconsumeTimes int32
 	HasMax            bool // whether MaxReconsumeTimes is there; set by DecodeExt, on encoding implied by a value other than 0
 	BrokerName        string
+	// PopTime is set if the message was received by POP. Our brokers note it in the copy, and Apache's ignore it.
+	PopTime int64
 }
 
 // EncodeExt writes the fields.
@@ -261,6 +263,9 @@ func (h *SendBackRequest) EncodeExt(e *Encoder) {
 		e.Int("maxReconsumeTimes", int64(h.MaxReconsumeTimes))
 	}
 	optText(e, "bname", h.BrokerName)
+	if h.PopTime != 0 {
+		e.Int("popTime", h.PopTime)
+	}
 }
 
 // DecodeExt reads the fields.
@@ -270,6 +275,7 @@ func (h *SendBackRequest) DecodeExt(f *Frame) error {
 		Offset: r.int64("offset"), Group: r.text("group"), DelayLevel: r.int32("delayLevel"),
 		OriginMsgID: f.Text("originMsgId"), OriginTopic: f.Text("originTopic"), UnitMode: f.Bool("unitMode"),
 		MaxReconsumeTimes: r.optInt32("maxReconsumeTimes"), HasMax: r.has("maxReconsumeTimes"), BrokerName: f.Text("bname"),
+		PopTime: r.optInt64("popTime"),
 	}
 	return r.err
 }

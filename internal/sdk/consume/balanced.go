@@ -43,6 +43,9 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !t.retry {
+		b.c.findListedPoppers(listed)
+	}
 	if t.division.members.empty() {
 		t.division.members.expect(b.membersElsewhere(ctx, t))
 	}

@@ -7,15 +7,21 @@ import (
 	"sync"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // NewBroadcast makes a consumer that handles all messages of its topics, as every other member does. A message
 // that fails is dropped. It does no I/O and starts nothing.
 func NewBroadcast(cfg HandlerConfig, offsets OffsetStore) (*HandlerConsumer, error) {
-	c := newHandlerConsumer(cfg, role{model: wire.Broadcasting})
+	c := newHandlerConsumer(cfg, role{consumeType: wire.ConsumePassively, model: wire.Broadcasting})
 	store := newStoredOffsets(c.core, offsets)
-	c.ownership, c.offsets = &everyQueue{c.core, store}, store
+	c.offsets = store
+	c.assemble = func(pop.Protocol) error {
+		c.ownership = &everyQueue{c.core, store}
+		c.joins = true
+		return nil
+	}
 	return c, c.subscribeAll()
 }
 

@@ -110,6 +110,9 @@ func (c *HandlerConsumer) shutDown(ctx context.Context) error {
 	all := slices.Concat(mine, releasing) // the latter commit by themselves, but their handlers count
 	abandoned := c.awaitHandlers(limit, all)
 	if abandoned == nil {
+		for _, s := range only[*poppedTopic](all) {
+			await(limit, s.drained)
+		}
 		c.retries.wait(limit)
 	}
 	c.cancelHandlers(rocketmq.ErrClosed)
@@ -183,6 +186,9 @@ func (c *HandlerConsumer) awaitHandlers(limit context.Context, all []source) *Ab
 			i++
 			continue
 		case <-notice.C:
+			if _, pops := all[i].(*poppedTopic); pops && c.dispatcher.Running() == 0 {
+				continue // it only waits for its polls
+			}
 			args := []any{"handlers", c.dispatcher.Running()}
 			if end, ok := limit.Deadline(); ok {
 				left := time.Until(end).Round(100 * time.Millisecond)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -52,7 +53,6 @@ type core struct {
 	claims       *claims  // nil unless the group divides unordered queues
 	retries      *retrier // nil without handlers
 	drainTimeout time.Duration
-	grpc         bool      // see grpc.go
 	names        *lite.Set // nil unless it follows lite topics, see streams.go
 
 	topics     topicList
@@ -61,6 +61,8 @@ type core struct {
 	rebalancer rebalancer
 	committer  committer
 	listener   listener
+
+	warnedOfPoppers atomic.Bool // see afterpop.go
 
 	heartbeatKick chan struct{}   // one slot
 	waiting       context.Context // ends when a consumer that closes only waits for brokers

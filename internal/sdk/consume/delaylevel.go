@@ -7,10 +7,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// defaultAttempts is the default number of attempts for a message: 16 retries (retryMaxTimes of
-// the group at the broker) after the first one.
-const defaultAttempts = 17
-
 // DelayLevel returns the broker's lowest delay level that is not shorter than d, or the
 // highest one.
 func DelayLevel(d time.Duration) int32 {

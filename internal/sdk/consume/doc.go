@@ -8,6 +8,8 @@
 //
 //	source.go      what a source is, and the table of sources
 //	queue.go       the life of a pulled queue; its pulls are in pull.go
+//	pop_receipt.go the life of a popped message
+//	protocol.go    what a consumer is made of with each protocol
 //	takeover.go    how an unordered queue waits for its previous owner
 //	snapshot.go    why a source waits
 //	failed.go      what becomes of a message that has failed

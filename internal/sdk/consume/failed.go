@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -78,7 +79,7 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 		dispatch.LogFailed(log, v, o.Err, "retrying it here because it is a dead letter", "retry_in", wait)
 		m.RetryAfter(wait)
 		return
-	case r.maxAttempts == 0 && v.Attempt >= defaultAttempts:
+	case r.maxAttempts == 0 && v.Attempt >= client.DefaultAttempts:
 		dispatch.LogFailed(log, v, o.Err, "retrying it unless it has had all attempts that the group has at the broker", "retry_in", retryDelay(v, o))
 	default:
 		dispatch.LogFailed(log, v, o.Err, "retrying it", "retry_in", retryDelay(v, o))

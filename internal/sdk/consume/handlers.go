@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -57,7 +58,7 @@ type HandlerConfig struct {
 	DrainTimeout   time.Duration
 	StuckAfter     time.Duration
 	Invisible      time.Duration // of popped messages
-	NeedsRemoting  error         // why it cannot run at a gRPC port; nil: it can
+	Unsupported    error         // why it cannot run at a port that only has gRPC; nil: it can
 }
 
 // HandlerConsumer is what consumers that call handlers have in common: subscriptions with
@@ -66,6 +67,9 @@ type HandlerConsumer struct {
 	*core
 	hc         HandlerConfig
 	dispatcher *dispatch.Dispatcher
+	assemble   func(pop.Protocol) error // see protocol.go
+	joins      bool                     // it sends heartbeats to the brokers
+	afterPop   func(context.Context)    // a loop of afterpop.go, or nil
 
 	skipping atomic.Bool // Skip runs
 
@@ -97,7 +101,6 @@ const (
 
 // newHandlerConsumer makes a consumer whose ownership and offsets are not set yet.
 func newHandlerConsumer(cfg HandlerConfig, r role) *HandlerConsumer {
-	r.consumeType = wire.ConsumePassively
 	c := &HandlerConsumer{core: newCore(cfg.Config, r), hc: cfg, done: make(chan struct{}), settings: make(map[*topic]Settings)}
 	c.delivery, c.drainTimeout, c.retries = c, cfg.DrainTimeout, newRetrier(c.core, cfg)
 	c.dispatcher = dispatch.New(dispatch.Config{
@@ -117,20 +120,6 @@ func (c *HandlerConsumer) subscribeAll() error {
 		}
 	}
 	return nil
-}
-
-// subscribeWithRetries also adds the group's retry topic, with its ownership.
-func (c *HandlerConsumer) subscribeWithRetries(owner ownership) error {
-	if err := c.subscribeAll(); err != nil {
-		return err
-	}
-	t, err := c.newTopic(wire.RetryTopic(c.cfg.Group), selector.Expr{}, c.hc.Defaults)
-	if err != nil {
-		return err
-	}
-	t.retry, t.owner, c.retries.topic = true, owner, t
-	c.limitRetries()
-	return c.topics.add(t)
 }
 
 // Ready is closed once every queue that is assigned of the topics subscribed so far has
@@ -207,7 +196,7 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 	c.tuning.Lock()
 	err := c.dispatcher.Open(g)
 	c.tuning.Unlock()
-	if err == nil && !c.grpc && c.names == nil {
+	if err == nil && c.joins {
 		if err = c.join(c); err != nil {
 			err = errors.Join(err, c.dispatcher.Close(ctx))
 		}
@@ -217,6 +206,9 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 		return err
 	}
 	c.start(g)
+	if c.afterPop != nil {
+		g.Go(c.afterPop)
+	}
 	c.every(max(c.hc.StuckAfter/watchShare, time.Millisecond), c.watchAll)
 	return nil
 }

@@ -17,10 +17,12 @@ import (
 
 // NewPop makes a consumer. It does no I/O and starts nothing.
 func NewPop(cfg HandlerConfig, ordered bool) (*HandlerConsumer, error) {
-	c := newSharingConsumer(cfg, rebalance.Averagely(), ordered)
-	pulled := c.ownership
-	c.role.consumeType, c.ownership = wire.ConsumePop, &popped{c}
-	return c, c.subscribeWithRetries(pulled)
+	c, err := newSharingConsumer(cfg, role{consumeType: wire.ConsumePop, strategy: rebalance.Averagely().Name(), orderly: ordered})
+	if err != nil {
+		return nil, err
+	}
+	c.assemble = c.assemblePop
+	return c, nil
 }
 
 var _ groupcheck.Popper = (*HandlerConsumer)(nil)
@@ -30,7 +32,7 @@ func (c *HandlerConsumer) PopSettings() (ordered bool, attempts int) {
 	for _, s := range sourcesIn[*poppedTopic](&c.table, assigned) {
 		if route := s.topic.route.Load(); route != nil {
 			for _, broker := range route.BrokerNames() {
-				attempts = max(attempts, s.attempts(broker))
+				attempts = max(attempts, s.src.Attempts(broker))
 			}
 		}
 	}
@@ -38,18 +40,21 @@ func (c *HandlerConsumer) PopSettings() (ordered bool, attempts int) {
 }
 
 // popped is the [ownership] of topics that all members receive from.
-type popped struct{ c *HandlerConsumer }
+type popped struct {
+	c        *HandlerConsumer
+	protocol pop.Protocol
+}
 
 func (o *popped) assign(ctx context.Context, t *topic) (*assignment, error) {
 	route, err := t.updateRoute(ctx)
 	if err == nil {
-		err = pop.CheckRoute(t.name, route, o.c.grpc)
+		err = o.protocol.CheckRoute(t.name, route)
 	}
 	if err != nil {
 		return nil, o.noteRefusal(err)
 	}
 	if o.c.names != nil {
-		err = o.noteRefusal(o.c.names.SetRoute(ctx, route, o.c.grpc))
+		err = o.noteRefusal(o.c.names.SetRoute(ctx, route, o.protocol))
 	}
 	key := rocketmq.Queue{Topic: t.name, ID: int(wire.AnyQueue)}
 	if s, ok := o.c.table.find(key, assigned).(*poppedTopic); ok {
@@ -69,7 +74,7 @@ func (o *popped) noteRefusal(err error) error {
 }
 
 func (o *popped) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, _ bool) error {
-	s, err := newPoppedTopic(o.c, t, gained[0])
+	s, err := newPoppedTopic(o.c, o.protocol, t, gained[0])
 	if err != nil {
 		return err
 	}
@@ -78,4 +83,14 @@ func (o *popped) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue,
 		return s.close(ctx)
 	}
 	return o.noteRefusal(s.start(ctx))
+}
+
+// offsetsInitialized reports whether the brokers of all popped topics know where the group starts.
+func (c *core) offsetsInitialized() bool {
+	for _, s := range sourcesIn[*poppedTopic](&c.table, assigned) {
+		if !s.src.OffsetsInitialized() {
+			return false
+		}
+	}
+	return true
 }

@@ -1,8 +1,8 @@
 package consume
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -14,6 +14,15 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
+
+// The life of a popped message, in the order of this file:
+//
+//  1. It is accepted into the cache, in a page with the other messages of its queue in that response.
+//  2. A worker begins it. It is finished with an acknowledgement, or fails and becomes a retry or a dead letter.
+//  3. Meanwhile its invisible time is renewed.
+//  4. It is given back if it has waited too long for a worker, if its topic is paused or stopped, or if its page is dropped.
+//
+// The invariant is that it stays invisible until its last request, of which it gets exactly one. pop_requests.go sends them.
 
 // The invisible time is divided into ticks. With renewLeft of them left, messages that have begun
 // are extended, and others are given back. With lostLeft, an ordered page counts as lost, which
@@ -48,6 +57,66 @@ type receipt struct {
 	users int             // of an ordered page, between Begin and End
 }
 
+// accept puts received messages into the cache, as a page for each queue that they come from.
+func (s *poppedTopic) accept(got []*pop.Delivery) {
+	for len(got) > 0 {
+		n := 1
+		for n < len(got) && got[n].Queue == got[0].Queue {
+			n++
+		}
+		s.acceptPage(got[:n:n])
+		got = got[n:]
+	}
+}
+
+func (s *poppedTopic) acceptPage(got []*pop.Delivery) {
+	r := s.newReceipt(got)
+	lane := r.page.Lane
+	s.cache.Add(r.page, 0, 0)
+	s.mu.Lock()
+	earlier := slices.Clone(s.lanes[lane])
+	s.pages = append(s.pages, r)
+	if r.ordered() {
+		s.lanes[lane] = append(s.lanes[lane], r)
+	}
+	s.mu.Unlock()
+	if !s.order.admit(got) { // after it is listed, where Unfollow finds it
+		r.cancel(rocketmq.ErrRevoked)
+		earlier = nil
+	}
+	for _, e := range earlier {
+		if e.last.Queue == r.last.Queue { // see pop_resets.go
+			e.drop(errOffsetMoved)
+		}
+	}
+	s.topic.stats.gotPage(len(got), 0)
+	s.calls.Push(r.page, r)
+	if s.ended.Load() || r.ctx.Err() != nil {
+		r.giveBackWaiting()
+	}
+}
+
+func (s *poppedTopic) newReceipt(got []*pop.Delivery) *receipt {
+	views := make([]rocketmq.MessageView, len(got))
+	meta := make([]cache.Meta, len(got))
+	for i, d := range got {
+		views[i] = *d.MessageView
+		views[i].Attempt = s.order.attempt(d)
+		m := &meta[i]
+		m.LogOffset, m.SysFlag, m.Flag = d.Stored()
+		m.Size = int32(len(d.Body) + len(d.Properties))
+	}
+	r := &receipt{s: s, page: cache.NewPage(views, meta), open: got, last: got[len(got)-1], ctx: s.cache.Context()}
+	r.page.Lane = s.order.lane(got[0])
+	if r.ordered() {
+		r.arrived = time.Now()
+		r.ctx, r.cancel = context.WithCancelCause(r.ctx)
+	}
+	return r
+}
+
+func (r *receipt) ordered() bool { return r.s.c.role.orderly }
+
 func (r *receipt) handle(i int) *pop.Delivery {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -66,7 +135,7 @@ func (r *receipt) request(i int, x popRequest) {
 
 // Begin implements [dispatch.Origin]. It keeps an ordered page from being given back.
 func (r *receipt) Begin() (context.Context, bool) {
-	if r.cancel == nil {
+	if !r.ordered() {
 		return r.ctx, true
 	}
 	r.loseIfLate() // the process may have been suspended
@@ -82,7 +151,7 @@ func (r *receipt) Begin() (context.Context, bool) {
 
 // End implements [dispatch.Origin].
 func (r *receipt) End() {
-	if r.cancel == nil {
+	if !r.ordered() {
 		return
 	}
 	r.mu.Lock()
@@ -99,7 +168,7 @@ func (r *receipt) Finish(p *cache.Page, i int) {
 	last := s.cache.Finish(p, i)
 	r.request(i, popRequest{kind: popAck})
 	if last {
-		if r.cancel != nil {
+		if r.ordered() {
 			r.cancel(nil)
 		}
 		same := func(other *receipt) bool { return other == r }
@@ -111,9 +180,7 @@ func (r *receipt) Finish(p *cache.Page, i int) {
 			delete(s.lanes, p.Lane)
 		}
 		s.mu.Unlock()
-		if s.c.names != nil {
-			s.c.names.Finished(r.last.Queue.Broker, p.Lane)
-		}
+		s.order.finished(r)
 	}
 	s.wake()
 }
@@ -122,17 +189,12 @@ func (r *receipt) Finish(p *cache.Page, i int) {
 func (r *receipt) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome {
 	s := r.s
 	switch {
-	case r.cancel != nil || isDeadLetter(v):
+	case r.ordered() || isDeadLetter(v):
 		return s.topic.decided(v, o, s.c.retries.decide(v, o))
-	case o.DelayLevel < 0 || v.Attempt-s.src.LostAttempts(v.Queue.Broker) >= s.attempts(v.Queue.Broker):
+	case o.DelayLevel < 0 || s.src.OnLastAttempt(v):
 		return rocketmq.ConsumeDeadLetter
 	}
 	return rocketmq.ConsumeRetry
-}
-
-// attempts returns how many attempts the messages of a broker have.
-func (s *poppedTopic) attempts(broker string) int {
-	return cmp.Or(s.c.retries.maxAttempts, s.src.Attempts(broker), defaultAttempts)
 }
 
 // Fail implements [dispatch.Origin]. A retry hides the message until its next attempt.
@@ -159,6 +221,36 @@ func (r *receipt) GiveUp(m cache.Message, o Outcome, done func(error)) {
 	r.s.c.retries.giveUp(&r.s.entry, r.s.cache, m, o, done)
 }
 
+// forward asks the server to make a message a dead letter.
+func (s *poppedTopic) forward(ctx context.Context, m cache.Message) error {
+	for _, r := range s.receipts() {
+		if r.page != m.Page {
+			continue
+		}
+		if d := r.handle(m.Index); d != nil {
+			if err := d.DeadLetter(ctx); !errors.Is(err, rocketmq.ErrHandle) {
+				return err
+			}
+		}
+	}
+	s.c.log.Warn("a message is visible again before it has become a dead letter, so it is handled once more", "message", m.View)
+	return nil
+}
+
+// skipped implements [source]. It acknowledges the message, and ends the context of its call or of its ordered page.
+func (s *poppedTopic) skipped(_ *dispatch.Feed, m cache.Message) {
+	for _, r := range s.receipts() {
+		if r.page != m.Page {
+			continue
+		}
+		r.request(m.Index, popRequest{kind: popAck})
+		if r.ordered() {
+			r.cancel(errOffsetMoved)
+		}
+		s.calls.CancelCall(m, errOffsetMoved)
+	}
+}
+
 // QueueEnd implements [dispatch.Origin]. Brokers only tell how many messages all queues have left.
 func (r *receipt) QueueEnd(v *rocketmq.MessageView) int64 {
 	rest, _, _ := r.s.src.State()
@@ -180,7 +272,7 @@ func (r *receipt) renew() {
 				due = true
 				s.forgetRate()
 				// Brokers before 5.5 count giving back as an attempt, and postponed messages must lose none.
-				if r.cancel != nil || !s.calls.Handler.Postponing() {
+				if r.ordered() || !s.calls.Handler.Postponing() {
 					r.giveBackWaiting()
 				}
 			}
@@ -192,7 +284,7 @@ func (r *receipt) renew() {
 }
 
 func (r *receipt) loseIfLate() {
-	if r.cancel == nil || r.ctx.Err() != nil {
+	if !r.ordered() || r.ctx.Err() != nil {
 		return
 	}
 	if d := r.lastOpen(); d != nil && r.s.within(d, lostLeft) {
@@ -224,17 +316,28 @@ func (r *receipt) underWay() bool {
 	return false
 }
 
+// hasLastDelivery reports whether the server would make dead letters of messages that are given back.
+func (r *receipt) hasLastDelivery() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.open, func(d *pop.Delivery) bool { return d != nil && d.IsLast() })
+}
+
+// mustFinish reports whether further calls for the page may begin while its member closes. With order by key,
+// messages are done out of order, and the broker would repeat all after the first unfinished one.
+func (r *receipt) mustFinish() bool { return r.s.topic.byKey || r.hasLastDelivery() }
+
 // giveBackWaiting gives back the messages that no worker has taken. An ordered page stays
-// while a message of it is being handled, or waits for its next attempt and can have it here. So does any page on its last attempt.
+// while a message of it is being handled, or waits for its next attempt and can have it here. So does any page with a last delivery.
 func (r *receipt) giveBackWaiting() {
 	s, p := r.s, r.page
-	if r.ctx.Err() == nil && !s.cache.Stopped() && r.onLastAttempt() {
+	if r.ctx.Err() == nil && !s.cache.Stopped() && r.hasLastDelivery() {
 		return
 	}
 	if gate := s.requests.gate; gate.Reenter() { // or close could miss a handle that is taken but not yet sent
 		defer gate.Leave()
 	}
-	if r.cancel != nil {
+	if r.ordered() {
 		r.mu.Lock()
 		stays := r.users > 0 || r.underWay() && r.ctx.Err() == nil && !s.cache.Stopped()
 		if !stays {
@@ -257,4 +360,11 @@ func (r *receipt) giveBackAll() {
 	for i := range r.open {
 		r.request(i, popRequest{kind: popGiveBack})
 	}
+}
+
+// drop ends the call that has an ordered page, and the pause before its next attempt.
+func (r *receipt) drop(cause error) {
+	r.cancel(cause)
+	r.giveBackWaiting()
+	r.s.calls.Resume(r.page)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,17 +24,18 @@ const (
 )
 
 // A poppedTopic is the [source] for all queues of a topic. Its goroutine receives messages while handlers can
-// start them soon, and owns the decision to give them back. The invariant is that every received message is
-// kept invisible until its last request: an acknowledgement, a retry, or its return.
+// start them soon, and owns the decision to give them back. pop_receipt.go has what follows.
 type poppedTopic struct {
 	entry
 	consumer  *HandlerConsumer
 	src       *pop.Source
+	order     ordering
 	cache     *cache.Cache
 	calls     *dispatch.Feed
 	invisible time.Duration
 	requests  popRequests
 	ended     atomic.Bool
+	drained   chan struct{} // closed when a stopped topic no longer waits for its polls
 	closing   run.Once
 
 	asked    atomic.Int64 // messages that running calls of Receive may bring
@@ -56,25 +56,31 @@ type poppedTopic struct {
 	perCall   time.Duration // what a worker needs for a message; 0: not known
 }
 
-func newPoppedTopic(c *HandlerConsumer, t *topic, key rocketmq.Queue) (*poppedTopic, error) {
+func newPoppedTopic(c *HandlerConsumer, protocol pop.Protocol, t *topic, key rocketmq.Queue) (*poppedTopic, error) {
 	cfg := pop.Config{
 		Runtime: c.cfg.Runtime, Group: c.cfg.Group, Subscriptions: []pop.Subscription{{Topic: t.name, Expr: t.selector}},
 		FromEarliest: c.cfg.Start.Kind() == rocketmq.PositionEarliest, MaxAttempts: c.hc.MaxAttempts,
-		Since: t.start.since, Late: t.start.late, DrainTimeout: c.drainTimeout, Logger: c.cfg.Logger,
-		GRPC: c.grpc, OnFirstAnswer: c.rebalanceSoon,
+		Since: t.start.since, Late: t.start.late, Logger: c.cfg.Logger,
+		Protocol: protocol, OnFirstResponse: c.rebalanceSoon,
 	}
-	if c.names != nil {
-		cfg.Lite, cfg.OnPollFailed = true, c.names.Interrupted
+	var order ordering = unordered{}
+	switch {
+	case c.names != nil:
+		order = byLiteTopic{c.names}
+		cfg.Lite = true
+		cfg.OnPollFailed = c.names.Interrupted
+	case c.role.orderly:
+		order = byQueue{}
 	}
 	src, err := pop.NewSource(cfg, c.role.orderly, t.limits.Budget)
 	if err != nil {
 		return nil, err
 	}
 	s := &poppedTopic{
-		entry: entry{c: c.core, topic: t, key: key}, consumer: c, src: src, cache: cache.New(c.handlers, &t.limits, 0),
-		invisible: c.hc.Invisible, halt: func() {}, lanes: make(map[string][]*receipt),
+		entry: entry{c: c.core, topic: t, key: key}, consumer: c, src: src, order: order, cache: cache.New(c.handlers, &t.limits, 0),
+		invisible: c.hc.Invisible, halt: func() {}, lanes: make(map[string][]*receipt), drained: make(chan struct{}),
 	}
-	if c.grpc {
+	if src.Traits().ServerMakesDeadLetters {
 		s.deadLetter = s.forward
 	}
 	s.calls = c.newFeed(&s.entry, s.cache, true)
@@ -150,8 +156,8 @@ func (s *poppedTopic) receive(ctx context.Context, limit int) {
 		s.prioritized.Store(true)
 	}
 	s.backlog.Store(len(got) >= limit && !s.prioritized.Load())
-	if s.c.names != nil && len(got) > 0 {
-		s.noteAnswer(got, len(got) >= limit)
+	if len(got) > 0 {
+		s.order.received(got, len(got) >= limit)
 	}
 	s.accept(got)
 	if err != nil { // the source has logged it
@@ -168,20 +174,8 @@ func (s *poppedTopic) room() int {
 	if s.cache.Full() {
 		return 0
 	}
-	room := int(s.topic.limits.Messages.Load()-s.cache.Count()) - asked
-	if s.c.names != nil {
-		return min(room, s.liteRoom(s.topic.handler.Load(), asked))
-	}
-	if s.c.role.orderly { // a page is the turn of one worker at one queue
-		load := s.topic.handler.Load()
-		return min(room, (load.Free-load.Lanes)*pop.MaxMessages-asked)
-	}
-	waiting, load := s.calls.Waiting(), s.topic.handler.Load()
-	soon := load.Free*load.Batch + s.ahead(load.Workers)
-	if load.Share > 0 {
-		soon = min(soon, 1+int(time.Second/load.Share))
-	}
-	return min(room, soon-waiting-asked)
+	free := int(s.topic.limits.Messages.Load() - s.cache.Count())
+	return min(free, s.order.demand(s)) - asked
 }
 
 // ahead returns how many messages the workers have lately handled within popAhead.
@@ -203,57 +197,6 @@ func (s *poppedTopic) forgetRate() {
 		s.halt() // running calls of Receive ask for too much
 	}
 	s.perCall, s.seen = 0, s.topic.stats.counts(time.Time{})
-}
-
-// accept puts received messages into the cache, as a page for each queue that they come from.
-func (s *poppedTopic) accept(got []*pop.Delivery) {
-	for len(got) > 0 {
-		n := 1
-		for n < len(got) && got[n].Queue == got[0].Queue {
-			n++
-		}
-		s.acceptPage(got[:n:n])
-		got = got[n:]
-	}
-}
-
-func (s *poppedTopic) acceptPage(got []*pop.Delivery) {
-	views, meta := make([]rocketmq.MessageView, len(got)), make([]cache.Meta, len(got))
-	for i, d := range got {
-		m := &meta[i]
-		m.LogOffset, m.SysFlag, m.Flag = d.Stored()
-		views[i], m.Size = *d.MessageView, int32(len(d.Body)+len(d.Properties))
-		if s.c.names != nil { // brokers count attempts for a whole run, also for messages that no handler has had
-			views[i].Attempt = 1
-		}
-	}
-	r := &receipt{s: s, page: cache.NewPage(views, meta), open: got, last: got[len(got)-1], ctx: s.cache.Context()}
-	if from := got[0].Queue; s.c.role.orderly {
-		if r.page.Lane, r.arrived = got[0].LiteTopic, time.Now(); s.c.names == nil {
-			r.page.Lane = from.Broker + "/" + strconv.Itoa(from.ID)
-		}
-		r.ctx, r.cancel = context.WithCancelCause(r.ctx)
-	}
-	s.cache.Add(r.page, 0, 0)
-	s.mu.Lock()
-	earlier := slices.Clone(s.lanes[r.page.Lane])
-	if s.pages = append(s.pages, r); r.cancel != nil {
-		s.lanes[r.page.Lane] = append(s.lanes[r.page.Lane], r)
-	}
-	s.mu.Unlock()
-	if s.c.names != nil && !s.c.names.Admit(got) { // after it is listed, where Unfollow finds it
-		r.cancel(rocketmq.ErrRevoked)
-		earlier = nil
-	}
-	for _, e := range earlier {
-		if e.last.Queue == r.last.Queue { // see pop_resets.go
-			e.drop(errOffsetMoved)
-		}
-	}
-	s.topic.stats.gotPage(len(got), 0)
-	if s.calls.Push(r.page, r); s.ended.Load() || r.ctx.Err() != nil {
-		r.giveBackWaiting()
-	}
 }
 
 // receipts returns those of the pages that are not finished.
@@ -279,21 +222,39 @@ func (s *poppedTopic) stop(why ending, drain time.Duration) bool {
 		s.cache.Revoke()
 		defer s.c.group.Go(s.release)
 	}
-	finishes := s.topic.byKey || slices.ContainsFunc(s.receipts(), (*receipt).onLastAttempt)
-	if why == revoked || !finishes || s.topic.paused.Load() || !s.c.group.Go(func(ctx context.Context) { s.finishPages(ctx, drain) }) {
+	polling := s.src.StopPolls()
+	mayNeedHandlers := polling || s.mustFinish()
+	if mayNeedHandlers && why == closed && !s.topic.paused.Load() {
+		s.eachPage((*receipt).giveBackWaiting)
+	} else {
 		s.calls.Stop()
+	}
+	if !s.c.group.Go(func(ctx context.Context) { s.drain(ctx, drain) }) {
+		s.calls.Stop()
+		close(s.drained)
 	}
 	return true
 }
 
-// finishPages stops the feed when the pages that have begun are finished. With order by key their messages are done
-// out of order, and the broker would repeat all after the first unfinished one. A page on its last attempt would not come
-// again. The limits are those of consumer.ByKey.
-func (s *poppedTopic) finishPages(ctx context.Context, drain time.Duration) {
+// mustFinish reports whether a page has to be finished before the member closes, or a running call of Receive may bring one.
+func (s *poppedTopic) mustFinish() bool {
+	receiving := s.src.Traits().ServerMakesDeadLetters && s.receives.Load() > 0 // first, because that call ends after it has added its pages
+	return receiving || slices.ContainsFunc(s.receipts(), (*receipt).mustFinish)
+}
+
+// drain waits for the polls in flight, and for the pages that [receipt.mustFinish]. Then it stops the feed.
+func (s *poppedTopic) drain(ctx context.Context, timeout time.Duration) {
 	defer s.wake()
+	defer close(s.drained)
 	defer s.calls.Stop()
-	for began := time.Now(); s.cache.Count() > 0 && time.Since(began) < drain-drain/4; {
-		if time.Since(began) > drain/10 && s.calls.Status().FailingKeys > 0 || !clock.Sleep(ctx, clock.Real(), skipLook) {
+	began := time.Now()
+	newCalls, retries := dispatch.HandoverLimits(timeout)
+	ctx, cancel := context.WithTimeout(ctx, newCalls)
+	defer cancel()
+	s.src.Drain(ctx, s.accept)
+	for !s.cache.Stopped() && s.mustFinish() {
+		keepsFailing := time.Since(began) > retries && s.calls.Status().FailingKeys > 0
+		if keepsFailing || !clock.Sleep(ctx, clock.Real(), skipLook) {
 			return
 		}
 	}
@@ -302,6 +263,7 @@ func (s *poppedTopic) finishPages(ctx context.Context, drain time.Duration) {
 // release runs beside the goroutine, which keeps the messages of running calls invisible.
 func (s *poppedTopic) release(ctx context.Context) {
 	s.consumer.drainCalls(ctx, &s.entry, s.cache, false)
+	await(ctx, s.drained)
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.c.requestTimeout())
 	defer cancel()
 	_ = s.close(last) // what has failed is in the log

@@ -13,7 +13,7 @@ import (
 // It learns of one when the group's offset has moved, or when another page of that queue arrives.
 
 func (s *poppedTopic) needsProbe() bool {
-	return s.c.role.orderly && s.cache.Count() > 0 && !s.c.cfg.Runtime.OnlyGRPC() && s.c.names == nil
+	return s.c.role.orderly && s.cache.Count() > 0 && s.src.Traits().ReportsOffsets
 }
 
 // probe drops the ordered pages whose offset somebody else has moved, and finds those that hold back other messages.
@@ -46,11 +46,4 @@ func (s *poppedTopic) probe(ctx context.Context) {
 		}
 		return nil
 	})
-}
-
-// drop ends the call that has an ordered page, and the pause before its next attempt.
-func (r *receipt) drop(cause error) {
-	r.cancel(cause)
-	r.giveBackWaiting()
-	r.s.calls.Resume(r.page)
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -21,10 +20,14 @@ func (s *poppedTopic) snapshot() snapshot {
 	}
 	x.next, x.max = int64(x.cached), int64(x.cached)+rest
 	x.answeredAt, x.err, x.failing = answered, cmp.Or(err, s.requests.recentlyDenied()), err != nil
-	// Brokers do not count the ordered queues that members have, and gRPC has no count.
-	x.maxUnknown = time.Since(answered) >= pullDeadline || x.err != nil || s.c.role.orderly || s.c.grpc
-	x.mayWait = s.c.names != nil || s.c.grpc && (s.c.role.orderly || x.calls.Blocked == rocketmq.StuckNoFreeHandler) ||
-		s.c.role.orderly && slices.ContainsFunc(s.receipts(), func(r *receipt) bool { return r.holdsBack.Load() })
+	// Brokers do not count the ordered queues that members have.
+	hasCount := s.src.Traits().ReportsLag
+	x.maxUnknown = time.Since(answered) >= pullDeadline || x.err != nil || s.c.role.orderly || !hasCount
+	if s.c.role.orderly {
+		x.mayWait = !hasCount || slices.ContainsFunc(s.receipts(), func(r *receipt) bool { return r.holdsBack.Load() })
+	} else {
+		x.mayWait = !hasCount && x.calls.Blocked == rocketmq.StuckNoFreeHandler
+	}
 	switch {
 	case s.cache.Stopped():
 		x.wait = waitNothing
@@ -66,17 +69,4 @@ func (s *poppedTopic) blockages() (_ *dispatch.Feed, all []dispatch.Blockage) {
 		}
 	}
 	return s.calls, all
-}
-
-// skipped implements [source]. It acknowledges the message, and ends the context of its call or of its ordered page.
-func (s *poppedTopic) skipped(_ *dispatch.Feed, m cache.Message) {
-	for _, r := range s.receipts() {
-		if r.page != m.Page {
-			continue
-		}
-		if r.request(m.Index, popRequest{kind: popAck}); r.cancel != nil {
-			r.cancel(errOffsetMoved)
-		}
-		s.calls.CancelCall(m, errOffsetMoved)
-	}
 }

@@ -181,6 +181,7 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 	q, h := p.q, &a.Header
 	at := cache.Range{From: asked, Next: h.NextOffset, Min: h.MinOffset, Max: h.MaxOffset, Delta: h.OffsetDelta, Final: p.damaged >= pullsOfDamaged-1, Overlap: asked - a.From}
 	page, resume, err := cache.Decode(q.key, a.Body, at, q.c.publicName, q.topic.keep)
+	q.topic.restoreOrigin(page)
 	if p.damaged++; err == nil || resume >= 0 {
 		p.damaged = 0
 	}

@@ -1,8 +1,10 @@
 package consume
 
 import (
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/rebalance"
+	"github.com/gorocketmq/rocketmq/selector"
 )
 
 // NewPush makes a consumer whose group divides the queues. It does no I/O and starts nothing.
@@ -11,20 +13,42 @@ import (
 // group's limit at the broker. With order, queues are locked, a message that fails is handled again before
 // the next one, and MaxAttempts 0 means no limit.
 func NewPush(cfg HandlerConfig, strategy rebalance.Strategy, ordered bool) (*HandlerConsumer, error) {
-	c := newSharingConsumer(cfg, strategy, ordered)
-	return c, c.subscribeWithRetries(c.ownership)
+	c, err := newSharingConsumer(cfg, role{consumeType: wire.ConsumePassively, strategy: strategy.Name(), orderly: ordered})
+	if err != nil {
+		return nil, err
+	}
+	c.assemble = func(p pop.Protocol) error { return c.assemblePush(p, strategy) }
+	return c, nil
 }
 
 // newSharingConsumer makes a consumer whose group shares the messages, and keeps its offsets at the brokers.
-func newSharingConsumer(cfg HandlerConfig, strategy rebalance.Strategy, ordered bool) *HandlerConsumer {
-	c := newHandlerConsumer(cfg, role{model: wire.Clustering, strategy: strategy.Name(), orderly: ordered})
+func newSharingConsumer(cfg HandlerConfig, r role) (*HandlerConsumer, error) {
+	r.model = wire.Clustering
+	c := newHandlerConsumer(cfg, r)
 	c.offsets = brokerOffsets{c.core, commitAgain}
-	c.ownership = &balanced{c: c.core, strategy: strategy}
-	if ordered {
-		c.locks = &locked{balanced{c: c.core, strategy: strategy}, newLockSchedule()}
-		c.ownership = c.locks
-	} else {
-		c.claims = newClaims(c.core)
+	t, err := c.newTopic(wire.RetryTopic(cfg.Group), selector.Expr{}, cfg.Defaults)
+	if err != nil {
+		return nil, err
 	}
-	return c
+	t.retry = true
+	c.retries.topic = t
+	return c, c.subscribeAll()
+}
+
+// divideQueues makes the consumer a member that divides pulled queues with the others. It returns their ownership.
+func (c *HandlerConsumer) divideQueues(strategy rebalance.Strategy) ownership {
+	c.joins = true
+	if c.role.orderly {
+		c.locks = &locked{balanced{c: c.core, strategy: strategy}, newLockSchedule()}
+		return c.locks
+	}
+	c.claims = newClaims(c.core)
+	return &balanced{c: c.core, strategy: strategy}
+}
+
+// pullRetries makes the consumer read the group's retry topic. The caller holds tuning.
+func (c *HandlerConsumer) pullRetries(owner ownership) error {
+	c.retries.topic.owner = owner
+	c.limitRetries()
+	return c.topics.add(c.retries.topic)
 }

@@ -64,7 +64,7 @@ func (c *core) rebalance(ctx context.Context) (again time.Duration, err error) {
 		if len(g.queues) == 0 {
 			continue
 		}
-		if err := g.t.owner.acquire(ctx, g.t, g.queues, g.shared); err != nil {
+		if err := g.t.ownership().acquire(ctx, g.t, g.queues, g.shared); err != nil {
 			fail(g.t, err)
 		}
 	}
@@ -85,7 +85,7 @@ func (c *core) assignTopic(ctx context.Context, t *topic) (*assignment, error) {
 			return nil, err
 		}
 	}
-	return t.owner.assign(ctx, t)
+	return t.ownership().assign(ctx, t)
 }
 
 // apply revokes the queues of a topic that are not wanted and returns those that are new.

@@ -56,7 +56,7 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 		if c.member != nil {
 			c.noticeProxy(ctx)
 		}
-		if err != nil || c.placed() {
+		if err != nil || c.offsetsInitialized() {
 			r.noteResult(err)
 		}
 		next := rebalanceEvery

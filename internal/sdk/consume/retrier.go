@@ -189,7 +189,8 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 // the record either, or has a limit of attempts that does not apply. For a popped retry, it would name the retry topic as the
 // original one.
 func (f *failed) prefersCopy() bool {
-	return f.out.Kind == dispatch.Unclaimed || f.Meta().Undecoded || f.awaited || f.from.key.ID == int(wire.AnyQueue)
+	popped := f.from.key.ID == int(wire.AnyQueue) || f.from.topic.origin != nil
+	return f.out.Kind == dispatch.Unclaimed || f.Meta().Undecoded || f.awaited || popped
 }
 
 // call makes one request.
@@ -286,7 +287,7 @@ func (r *retrier) lastAttempt(ctx context.Context, f *failed) bool {
 		limit = r.limits.Get(ctx, r.c.cfg.Runtime, string(r.c.groupWire), host, addr)
 	}
 	if limit == 0 {
-		return f.View.Attempt == defaultAttempts
+		return f.View.Attempt == client.DefaultAttempts
 	}
 	return f.View.Attempt >= limit
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lite"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -18,11 +17,14 @@ import (
 
 // NewStreams makes a consumer for the only subscription of cfg. It does no I/O and starts nothing. onLost may be nil.
 func NewStreams(cfg HandlerConfig, onLost func(ctx context.Context, name string)) (*HandlerConsumer, error) {
-	c, err := NewPop(cfg, true)
+	c, err := newSharingConsumer(cfg, role{consumeType: wire.ConsumePop, orderly: true})
 	if err != nil {
 		return nil, err
 	}
-	c.topics.remove(c.retries.topic)
+	c.assemble = func(p pop.Protocol) error {
+		c.ownership = &popped{c: c, protocol: p}
+		return nil
+	}
 	parent := c.topics.all()[0].name
 	with := func(f func(s *poppedTopic)) {
 		if s, ok := c.table.find(rocketmq.Queue{Topic: parent, ID: int(wire.AnyQueue)}, anyStage).(*poppedTopic); ok {
@@ -54,27 +56,6 @@ func NewStreams(cfg HandlerConfig, onLost func(ctx context.Context, name string)
 
 // Names returns the lite topics of a consumer from [NewStreams].
 func (c *HandlerConsumer) Names() *lite.Set { return c.names }
-
-// liteRoom is [poppedTopic.room] without the limit of the cache. An answer can have a page for each message, so a
-// further one is only asked for if the handlers are quick.
-func (s *poppedTopic) liteRoom(load dispatch.Load, asked int) int {
-	soon := s.ahead(load.Workers) - load.Lanes
-	if load.Free > load.Lanes {
-		soon = max(soon, pop.MaxMessages)
-	}
-	return soon - asked
-}
-
-// noteAnswer tells the names of an answer with messages.
-func (s *poppedTopic) noteAnswer(got []*pop.Delivery, full bool) {
-	runs := 0
-	for i, d := range got {
-		if i == 0 || d.Queue != got[i-1].Queue {
-			runs++
-		}
-	}
-	s.c.names.Answered(got[0].Queue.Broker, runs, full)
-}
 
 // dropLane drops the pages of a name that is no longer followed.
 func (s *poppedTopic) dropLane(lane string) {

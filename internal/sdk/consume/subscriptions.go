@@ -63,15 +63,15 @@ func (c *HandlerConsumer) Subscribe(s Subscription) error {
 // handlers finish, and the offsets are committed. Retried messages of the topic are left to
 // other members.
 func (c *HandlerConsumer) Unsubscribe(topic string) error {
-	t, err := c.removeSubscription(topic)
-	if err == nil {
+	removed, err := c.removeSubscription(topic)
+	for _, t := range removed {
 		c.apply(t, nil) // without the lock, because it calls hooks
 	}
 	return err
 }
 
-// removeSubscription removes a subscription and returns its topic, which still has queues.
-func (c *HandlerConsumer) removeSubscription(name string) (*topic, error) {
+// removeSubscription removes a subscription and returns its topics, which still have queues.
+func (c *HandlerConsumer) removeSubscription(name string) ([]*topic, error) {
 	c.tuning.Lock()
 	defer c.tuning.Unlock()
 	t, err := c.subscribed(name)
@@ -79,7 +79,10 @@ func (c *HandlerConsumer) removeSubscription(name string) (*topic, error) {
 		return nil, err
 	}
 	delete(c.settings, t)
-	c.removeTopic(t)
+	removed := append(c.popRetriesOf(t), t)
+	for _, t := range removed {
+		c.removeTopic(t)
+	}
 	c.dispatcher.Remove(t.handler)
 	for _, q := range c.queues() {
 		// Ordered retries may wait in a lane of that handler. When their queue comes back, they go to those that are left.
@@ -94,7 +97,7 @@ func (c *HandlerConsumer) removeSubscription(name string) (*topic, error) {
 	} else {
 		c.heartbeatSoon()
 	}
-	return t, nil
+	return removed, nil
 }
 
 // limitRetries gives the retry topic the cache limits of the first subscription. The caller holds tuning.
@@ -140,6 +143,9 @@ func (c *HandlerConsumer) setPaused(topic string, paused bool) error {
 	}
 	c.log.Info("pause of a topic changed", "topic", topic, "paused", paused)
 	t.handler.SetPaused(paused)
+	for _, retries := range c.popRetriesOf(t) {
+		retries.paused.Store(paused)
+	}
 	c.updatePause()
 	return nil
 }

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,10 +33,11 @@ type topic struct {
 	tags      filter.Tags
 	exprBytes []byte
 	exprType  []byte
-	version   int64 // of the subscription; brokers keep the newest
-	retry     bool  // the group's retry topic
+	version   int64  // of the subscription; brokers keep the newest
+	retry     bool   // a retry topic of the group
+	origin    *topic // nil unless it has the retries that POP has left for this subscription
 	byKey     bool
-	owner     ownership
+	owner     ownership         // nil: the consumer's
 	handler   *dispatch.Handler // nil for the retry topic, and for one that is polled
 
 	route    atomic.Pointer[client.Route] // as last seen
@@ -63,6 +65,8 @@ type division struct {
 	hidden   []rocketmq.Queue // what it has found there
 }
 
+func (t *topic) ownership() ownership { return cmp.Or(t.owner, t.c.ownership) }
+
 // setLimits sets those of the caches.
 func (t *topic) setLimits(s Settings) {
 	t.limits.Messages.Store(int64(s.CacheMessages))
@@ -81,7 +85,7 @@ func (c *core) newTopic(name string, expr selector.Expr, s Settings) (*topic, er
 	wireName := c.cfg.Runtime.Wrap(name)
 	t := &topic{
 		c: c, name: c.cfg.Runtime.Unwrap(name), written: name, wireName: wireName, wireBytes: []byte(wireName), tags: tags,
-		selector: expr, exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()), owner: c.ownership,
+		selector: expr, exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()),
 		requests: semaphore.NewWeighted(parallelRequests), start: topicStart{since: time.Now(), turn: run.NewTurn()},
 	}
 	t.limits.Budget = c.cfg.Runtime.Budget().Share()
@@ -129,8 +133,8 @@ func (l *topicList) add(t *topic) error {
 	all := l.all()
 	t.version = max(time.Now().UnixMilli(), l.version+1)
 	at := len(all)
-	if at > 0 && all[at-1].retry {
-		at-- // it stays the last one
+	for at > 0 && all[at-1].retry {
+		at-- // retry topics stay at the end
 	}
 	all = slices.Insert(slices.Clone(all), at, t)
 	l.list.Store(&all)
@@ -170,14 +174,10 @@ func (t *topic) open(ctx context.Context, find func(ctx context.Context, topic s
 		return nil // a broker creates it when it is needed
 	case err != nil:
 		return err
-	case route.GRPC && !t.c.grpc:
-		return ErrPulls
 	}
 	t.route.Store(route)
-	if string(t.exprType) == filter.TypeSQL && !route.GRPC { // there the first poll tells
-		if err := t.checkFilter(ctx); err != nil {
-			return fmt.Errorf("subscription of topic %q: %w", t.name, err)
-		}
+	if err := t.checkSubscription(ctx, route); err != nil {
+		return err
 	}
 	t.start.route = route
 	return nil

@@ -55,15 +55,20 @@ func (l *handoverLimit) admit(views []*rocketmq.MessageView) int {
 	return 0
 }
 
-// StopWithoutGaps stops the feed once no message is unfinished before one that has begun. Of the time that
-// it has, the last quarter is for calls that are running. It returns false, and does nothing, if the order
+// HandoverLimits divides a drain timeout. Calls may begin during newCalls, which leaves the last quarter to
+// those that are running. A message that fails is waited for during retries.
+func HandoverLimits(drain time.Duration) (newCalls, retries time.Duration) {
+	return drain - drain/4, drain / handoverPauseShare
+}
+
+// StopWithoutGaps stops the feed once no message is unfinished before one that has begun, within
+// [HandoverLimits]. It returns false, and does nothing, if the order
 // is not by key, or the feed is paused or stopped.
 func (f *Feed) StopWithoutGaps(within time.Duration) bool {
 	if !f.byKey || f.Handler.paused.Load() || f.Cache.Stopped() {
 		return false
 	}
-	pause := within / handoverPauseShare
-	within -= within / 4
+	within, pause := HandoverLimits(within)
 	times := &handoverTimes{until: time.Now().Add(within), pause: pause}
 	f.handover.times.Store(times)
 	f.handover.end.Or(endFixed)

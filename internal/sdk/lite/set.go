@@ -30,6 +30,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/fifo"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -78,10 +79,10 @@ func New(cfg Config) *Set {
 }
 
 // SetRoute adds and removes servers. It waits until each has made a pass, and returns why some have failed.
-func (s *Set) SetRoute(ctx context.Context, route *client.Route, grpc bool) error {
+func (s *Set) SetRoute(ctx context.Context, route *client.Route, protocol pop.Protocol) error {
 	s.mu.Lock()
 	if s.tasks.Context().Err() == nil {
-		s.setRouteLocked(route, grpc)
+		s.setRouteLocked(route, protocol != pop.Remoting)
 	}
 	s.mu.Unlock()
 	return s.await(ctx, func() (bool, error) {

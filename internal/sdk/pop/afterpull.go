@@ -16,11 +16,16 @@ import (
 // The store's own POPs leave the same gap, because they commit where they began. Moving back then would repeat
 // messages. So members mark a group that pops, with an offset in a queue that the topic does not have.
 const (
-	markQueue = wire.MaxQueues - 1
+	markQueue = wire.PopMarkQueue
 	// kvAnswers is how many answers with the revive queue 0 identify the KV store. Other stores use their
 	// revive queues in turn.
 	kvAnswers = 3
 )
+
+// mayBeKVStore reports whether a response with a revive queue may come from the KV store.
+func mayBeKVStore(reviveQueue int32) bool {
+	return reviveQueue == 0 || reviveQueue == wire.PopOrderQueue
+}
 
 // hasKVStore finds out which store a broker has. Like any POP, it fails if the broker does not serve the group.
 func (c *receiver) hasKVStore(ctx context.Context, at broker) (bool, error) {
@@ -33,16 +38,11 @@ func (c *receiver) hasKVStore(ctx context.Context, at broker) (bool, error) {
 	return true, nil
 }
 
-// takeOverFromPulls makes POP continue at the committed offsets, and marks the group.
-func (c *receiver) takeOverFromPulls(ctx context.Context, at broker) error {
-	proxied := c.grpc.Load() // then neither the store nor the last pulls are known
-	if !proxied {
-		if kv, err := c.hasKVStore(ctx, at); !kv {
-			return err
-		}
-	}
+// takeOverFromPulls makes POP continue at the committed offsets, and marks the group. A group that has
+// the mark is only examined if the server tells where its last pulls have ended.
+func (c *receiver) takeOverFromPulls(ctx context.Context, at broker, tellsPulls bool) error {
 	mark, err := c.committed(ctx, at, at.topic.wireName, markQueue, true)
-	if err == nil && (mark == noOffset || !proxied) {
+	if err == nil && (mark == noOffset || tellsPulls) {
 		err = c.rewindPulls(ctx, at, mark != noOffset)
 	}
 	if err != nil || mark != noOffset {

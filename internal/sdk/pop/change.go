@@ -49,11 +49,12 @@ func (d *Delivery) Extend(ctx context.Context, invisible time.Duration) error {
 
 // GiveBack makes the message visible now. That counts as an attempt, except since 5.5 for messages that are not ordered.
 func (d *Delivery) GiveBack(ctx context.Context) error {
-	if d.LastAttempt() {
+	if d.IsLast() {
 		d.c.log.Warn("giving back a message that has no attempt left, so the proxy may make it a dead letter; raise the group's retryMaxTimes", "message", d.MessageView)
 	}
 	var pause time.Duration
-	if d.c.ordered && d.c.grpc.Load() && !d.c.cfg.Lite { // or the member's own polls would get it, each at the cost of another attempt
+	// The member's own polls could get it again, each at the cost of another attempt.
+	if d.c.traits.pollsOutliveMember && (d.c.ordered || d.deliveriesLeft() == 1) {
 		pause = d.c.pollsLeft(d.topic, d.Queue.Broker)
 	}
 	return d.change(ctx, wire.AckRequest{InvisibleMillis: max(pause.Milliseconds(), 1), Suspend: true})
@@ -149,23 +150,14 @@ func (d *Delivery) waitPast(ctx context.Context, t time.Time) {
 // sendChange makes one request, and takes the new handle from its answer.
 func (d *Delivery) sendChange(ctx context.Context, req wire.AckRequest) (collided bool, err error) {
 	sent, old := time.Now(), d.handle
-	now, text := old, ""
-	if d.c.grpc.Load() {
-		now, text, err = d.changeByLink(ctx, req)
-	} else if f, failed := d.send(ctx, wire.ReqChangeMessageInvisibletime, req); failed != nil {
-		err = failed
-	} else {
-		var h wire.ChangeInvisibleResponse
-		err = h.DecodeExt(f)
-		now.Start = now.Offset // the new checkpoint has only this message
-		now.PopTime, now.InvisibleMillis, now.ReviveQueue = h.PopTime, h.InvisibleMillis, h.ReviveQueue
-	}
+	receipt, err := d.c.transport.changeInvisible(ctx, d, req)
 	if err != nil {
 		return false, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.handle, d.proxyHandle = now, text
+	now := receipt.Pop
+	d.handle, d.proxyHandle = now, receipt.Handle
 	d.deadline, d.confirmed = sent.Add(millis(req.InvisibleMillis)), time.Now() // for ordered messages, the time in the answer counts from the POP
 	return now.ReviveQueue != wire.PopOrderQueue && (sameStart(&old, &now) || sameReturn(&old, &now)), nil
 }

@@ -1,7 +1,6 @@
 package pop
 
 import (
-	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -10,12 +9,14 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
+	"github.com/gorocketmq/rocketmq/internal/compress"
 )
 
 // Consumer receives messages as one member of a group.
 type Consumer struct {
 	*receiver
 	groupCheck *groupcheck.Watcher
+	inflate    compress.Inflater
 	opening    chan struct{} // one slot: held by the call that joins the group
 	opened     atomic.Bool   // the group was joined
 	released   func()        // ends what open has registered; mu guards it
@@ -43,10 +44,19 @@ func (c *Consumer) Receive(ctx context.Context, limit int, invisible time.Durati
 	if err := c.open(ctx); err != nil {
 		return nil, err
 	}
-	if !c.grpc.Load() {
+	if !c.traits.hasSessions {
 		c.groupCheck.Look(c.watches)
 	}
-	return c.receive(ctx, limit, invisible)
+	c.awaitFirstStarts(ctx)
+	for {
+		x, got, err := c.receive(ctx, limit, invisible)
+		if err != nil {
+			return nil, err
+		}
+		if got = c.deliverable(ctx, x, got); len(got) > 0 {
+			return got, nil
+		}
+	}
 }
 
 // open looks up the topics and joins the group. After a failure the next call tries
@@ -71,10 +81,7 @@ func (c *Consumer) open(ctx context.Context) error {
 		c.cfg.Since = time.Now()
 	}
 	c.mu.Unlock()
-	grpc, err := c.cfg.Runtime.HasGRPC(ctx)
-	if c.cfg.Runtime.OnlyGRPC() {
-		err = cmp.Or(err, c.cfg.NeedsRemoting)
-	}
+	protocol, err := ChooseProtocol(ctx, c.cfg.Runtime, c.cfg.Unsupported)
 	if err != nil {
 		return err
 	}
@@ -83,7 +90,7 @@ func (c *Consumer) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := CheckRoute(t.name, route, grpc); err != nil {
+		if err := protocol.CheckRoute(t.name, route); err != nil {
 			return err
 		}
 	}
@@ -91,11 +98,12 @@ func (c *Consumer) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if grpc {
-		c.useGRPC(client.SimpleSession)
-	} else if err := c.cfg.Runtime.RegisterConsumer(c); err != nil {
-		release()
-		return err
+	c.setTransport(protocol, client.SimpleSession)
+	if !c.traits.hasSessions {
+		if err := c.cfg.Runtime.RegisterConsumer(c); err != nil {
+			release()
+			return err
+		}
 	}
 	noServers := c.followServers()
 	noWatch := c.cfg.Runtime.WatchMasters(c.group)
@@ -107,7 +115,7 @@ func (c *Consumer) open(ctx context.Context) error {
 	}
 	c.mu.Unlock()
 	defer c.opened.Store(true)
-	if grpc {
+	if c.traits.hasSessions {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -134,5 +142,18 @@ func (c *Consumer) Close(ctx context.Context) error {
 		defer release()
 		return c.cfg.Runtime.UnregisterConsumer(context.WithoutCancel(ctx), c.group)
 	}
-	return c.ending.Do(ctx, func() error { return c.close(ctx, leave) })
+	return c.ending.Do(ctx, func() error {
+		deadline, ok := ctx.Deadline()
+		if !ok {
+			deadline = time.Now().Add(c.cfg.DrainTimeout)
+		}
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		c.stop()
+		polling, stop := context.WithTimeout(ctx, time.Until(deadline)/4*3) // the rest is for giving back and leaving
+		defer stop()
+		c.awaitPolls(polling, func(*arrival) bool { return false })
+		c.warnOfMissingOffsets()
+		return c.close(ctx, leave)
+	})
 }

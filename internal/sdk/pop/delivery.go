@@ -104,16 +104,10 @@ func (d *Delivery) ack(ctx context.Context) error {
 	if d.item != nil {
 		return d.ackItem(ctx)
 	}
-	if !d.c.grpc.Load() {
-		return d.request(ctx, func() error {
-			_, err := d.send(ctx, wire.ReqAckMessage, wire.AckRequest{})
-			return err
-		})
-	}
 	if err := d.checkDeadline(); err != nil {
 		return err
 	}
-	return d.c.ackByLink(ctx, []*Delivery{d})[0]
+	return d.c.transport.ack(ctx, []*Delivery{d})[0]
 }
 
 // Stored returns where the broker has the message, and its flags.
@@ -140,23 +134,6 @@ func (d *Delivery) atMaster(ctx context.Context, attempt func() error) error {
 		w.Until = by
 	}
 	return rt.AtMaster(ctx, w, attempt)
-}
-
-// send sends an acknowledgement, or another request with the same fields.
-func (d *Delivery) send(ctx context.Context, code int32, req wire.AckRequest) (*wire.Frame, error) {
-	addr, err := d.c.master(d.topic, d.Queue.Broker)
-	if err != nil {
-		return nil, err
-	}
-	f, err := d.c.cfg.Runtime.Call(ctx, addr, d.command(code, req))
-	return f, d.explain(err)
-}
-
-// command adds the handle to req.
-func (d *Delivery) command(code int32, req wire.AckRequest) *wire.Command {
-	req.Group, req.Topic, req.LiteTopic = d.c.group, wire.PopTopic(d.handle.Retry, d.c.group, d.topic.wireName), d.liteTopic()
-	req.QueueID, req.Handle, req.Offset = d.handle.QueueID, d.handle.String(), d.handle.Offset
-	return &wire.Command{Code: code, Ext: &req}
 }
 
 // explain turns the refusal of a handle into a [rocketmq.HandleError].

@@ -21,7 +21,8 @@
 // before its retryAt. A waiting Receive sleeps until a watch ends or the next retryAt
 // has come.
 //
-// Over gRPC, polls replace both requests (poll.go), and a session at the proxy replaces heartbeats (session.go).
+// For gRPC and for lite topics, polls replace both requests (poll.go, drain.go). All that differs between the
+// protocols is behind the interface in transport.go.
 //
 // # After receiving
 //

@@ -17,9 +17,6 @@ var (
 	_ groupcheck.Popper = (*Consumer)(nil)
 )
 
-// defaultAttempts is the limit of a group that has not set one.
-const defaultAttempts = 17
-
 // stackLimit bounds the goroutine dump that a broker can ask for.
 const stackLimit = 1 << 20
 
@@ -53,7 +50,7 @@ func (c *Consumer) PopSettings() (ordered bool, attempts int) {
 	for _, at := range c.brokersOf(c.topics[0]) {
 		attempts = cmp.Or(attempts, c.limits.Known(at.broker))
 	}
-	return false, cmp.Or(attempts, defaultAttempts)
+	return false, cmp.Or(attempts, client.DefaultAttempts)
 }
 
 // IDsChanged implements [client.Consumer]. Nothing is shared out here.

@@ -137,7 +137,6 @@ func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record) {
 	}
 	if d.receipt != nil {
 		m.proxyHandle, m.deadline = d.receipt.Handle, d.sent.Add(d.invisible)
-		m.warnOfParent()
 	}
 }
 

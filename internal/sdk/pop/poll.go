@@ -1,10 +1,8 @@
 package pop
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,7 +10,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // gRPC and lite topics have no request that only watches, and an empty poll lasts for seconds. So polls run in the background, one
@@ -37,14 +34,14 @@ var pollDelays = retry.Policy{Min: 100 * time.Millisecond, Max: time.Second}
 
 // polling is the state of a target that is polled. receiver.mu guards it.
 type polling struct {
-	polls    int           // that are on their way
-	polledAt time.Time     // when the last one began
-	fifo     bool          // the group has that order
-	full     bool          // the last answer had all that was asked for
-	placed   bool          // the group has its offsets at the broker
-	received int           // messages
-	emptyFor time.Duration // how long the last poll without messages has waited; 0: not known
-	attempts []string      // of ordered polls without an answer; a broker repeats its answer for the same id
+	polls     int           // that are on their way
+	polledAt  time.Time     // when the last one began
+	fifo      bool          // the group has that order
+	full      bool          // the last answer had all that was asked for
+	abandoned bool          // polls were cancelled
+	received  int           // messages
+	emptyFor  time.Duration // how long the last poll without messages has waited; 0: not known
+	attempts  []string      // of ordered polls without an answer; a broker repeats its answer for the same id
 }
 
 // An arrival is messages of one answer that no call has taken yet.
@@ -54,18 +51,13 @@ type arrival struct {
 	taken chan struct{} // closed when got is empty
 }
 
-// receivePolled is [receiver.receive] with polls.
-func (c *receiver) receivePolled(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
-	limit = min(limit, MaxMessages)
-	for {
-		x, got, err := c.awaitArrival(ctx, limit, invisible)
-		if err != nil {
-			return nil, err
-		}
-		if got = c.deliverable(ctx, x, c.adjust(ctx, got, invisible)); len(got) > 0 {
-			return got, nil
-		}
+// receivePolled receives with polls. It returns no messages if those that it has found are visible again.
+func (c *receiver) receivePolled(ctx context.Context, limit int, invisible time.Duration) (*target, []*Delivery, error) {
+	x, got, err := c.awaitArrival(ctx, limit, invisible)
+	if err != nil {
+		return nil, nil, err
 	}
+	return x, c.adjust(ctx, got, invisible), nil
 }
 
 func (c *receiver) awaitArrival(ctx context.Context, limit int, invisible time.Duration) (*target, []*Delivery, error) {
@@ -79,7 +71,7 @@ func (c *receiver) awaitArrival(ctx context.Context, limit int, invisible time.D
 		refused, failures := c.failuresLocked(all)
 		if err := c.ended(ctx, failures); err != nil {
 			for _, x := range all {
-				c.placeLocked(x, invisible)
+				c.pollForOffsetsLocked(x, invisible)
 			}
 			return nil, nil, err
 		}
@@ -87,7 +79,7 @@ func (c *receiver) awaitArrival(ctx context.Context, limit int, invisible time.D
 			return x, due, nil
 		}
 		if len(c.arrivals) > 0 {
-			x, got := c.takeLocked(limit)
+			x, got := c.takeLocked(0, limit)
 			return x, got, nil
 		}
 		until := c.pollAllLocked(all, limit, invisible)
@@ -101,15 +93,15 @@ func (c *receiver) awaitArrival(ctx context.Context, limit int, invisible time.D
 	}
 }
 
-// takeLocked takes messages of the first arrival. A source takes all, because an ordered page must stay whole.
-func (c *receiver) takeLocked(limit int) (*target, []*Delivery) {
-	a := c.arrivals[0]
-	if c.source || limit > len(a.got) {
+// takeLocked takes messages of arrival i. A source takes all, because an ordered page must stay whole.
+func (c *receiver) takeLocked(i, limit int) (*target, []*Delivery) {
+	a := c.arrivals[i]
+	if c.prefetches || limit > len(a.got) {
 		limit = len(a.got)
 	}
 	got := a.got[:limit:limit]
 	if a.got = a.got[limit:]; len(a.got) == 0 {
-		c.arrivals = slices.Delete(c.arrivals, 0, 1)
+		c.arrivals = slices.Delete(c.arrivals, i, i+1)
 		close(a.taken)
 	}
 	return a.x, got
@@ -167,16 +159,16 @@ func (c *receiver) lookForBrokersLocked(now time.Time) {
 	}
 }
 
-// placeLocked begins a poll that nobody waits for, if the group needs that to get its offsets.
-func (c *receiver) placeLocked(x *target, invisible time.Duration) {
-	if x.started && !x.placed && x.polls == 0 && !time.Now().Before(x.retryAt) {
+// pollForOffsetsLocked begins a poll that nobody waits for, if the group needs that to get its offsets.
+func (c *receiver) pollForOffsetsLocked(x *target, invisible time.Duration) {
+	if x.started && x.needsPolls && x.polls == 0 && !time.Now().Before(x.retryAt) {
 		c.pollLocked(x, len(x.queues)+1, invisible)
 	}
 }
 
 // pollLocked begins a poll, unless the receiver is closing.
 func (c *receiver) pollLocked(x *target, limit int, invisible time.Duration) {
-	if !run.IsClosed(c.closing) {
+	if c.pollsAllowed.Err() == nil {
 		c.beginPollLocked(x, limit, invisible)
 	}
 }
@@ -185,22 +177,21 @@ func (c *receiver) beginPollLocked(x *target, limit int, invisible time.Duration
 	room := c.memory.answerRoom(c.maxFrame / 4 * 3)
 	p := client.Poll{
 		Subscription: x.topic.subscription(), Broker: x.broker, Limit: x.sizes.fit(limit, room),
-		Invisible: invisible, Brief: !x.placed,
-	}
-	if c.grpc.Load() {
-		p.Invisible = max(invisible, client.MinPollInvisible)
+		Invisible: max(invisible, c.traits.minInvisible), Brief: x.needsPolls,
 	}
 	var reserve int64 // not for a poll that may well wait for seconds, or that Ready waits for
-	if x.full && x.placed {
+	if x.full && !x.needsPolls {
 		reserve = x.sizes.reservation(p.Limit, room)
 	}
 	if n := len(x.attempts); n > 0 {
 		p.Attempt, x.attempts = x.attempts[n-1], x.attempts[:n-1]
-	} else if x.fifo {
+	} else if c.ordered || x.fifo {
 		p.Attempt = string(c.cfg.Runtime.AppendID(nil, time.Now()))
 	}
 	if addr := x.addr; c.watches.Context().Err() == nil && c.tasks.Go(func(ctx context.Context) { c.poll(ctx, x, addr, p, reserve) }) {
-		x.polls, x.polledAt = x.polls+1, time.Now()
+		c.polls++
+		x.polls++
+		x.polledAt = time.Now()
 	}
 }
 
@@ -210,23 +201,26 @@ func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Po
 	asking, done := c.untilAnswered(ctx, began, reserve > 0)
 	got, err := c.exchangePoll(asking, x, addr, p, reserve)
 	done()
-	if err != nil && !run.IsClosed(c.closing) {
-		if c.backOff(x, addr, err); c.cfg.Lite {
+	if err != nil && c.pollsAllowed.Err() == nil {
+		c.backOff(x, addr, err)
+		if c.cfg.OnPollFailed != nil {
 			c.cfg.OnPollFailed(x.broker, err)
 		}
 	}
 	a := &arrival{x: x, got: c.keepItems(slices.Clone(got), 0), taken: make(chan struct{})}
 	arrived := len(a.got) > 0
 	c.mu.Lock()
-	first := !x.placed
-	x.polls, x.full = x.polls-1, err == nil && len(got) >= p.Limit
+	first := x.needsPolls
+	c.polls--
+	x.polls--
+	x.full = err == nil && len(got) >= p.Limit
 	switch {
 	case err != nil && p.Attempt != "" && !fatal(err):
 		x.attempts = append(x.attempts, p.Attempt)
 	case err == nil:
-		// An ignored poll is repeated here, also during awaitFirstPolls, because no further Receive may come.
-		if x.notePoll(got, time.Since(began)); len(got) == 0 && !x.placed && !c.source {
-			c.beginPollLocked(x, p.Limit, p.Invisible)
+		x.notePoll(got, time.Since(began))
+		if x.needsPolls && x.polls == 0 { // also during awaitPolls, because no further Receive may come
+			c.beginPollLocked(x, len(x.queues)+1-x.received, p.Invisible)
 		}
 	}
 	if arrived {
@@ -234,39 +228,28 @@ func (c *receiver) poll(ctx context.Context, x *target, addr string, p client.Po
 	}
 	c.signalLocked()
 	c.mu.Unlock()
-	if first && c.cfg.OnFirstAnswer != nil {
-		c.cfg.OnFirstAnswer()
+	if first && c.cfg.OnFirstResponse != nil {
+		c.cfg.OnFirstResponse()
 	}
 	if arrived {
 		c.keep(ctx, a, p.Invisible)
 	}
 }
 
-// untilAnswered returns the context of a poll. After close it lasts while an answer may be on its way, because the
-// messages of that would be hidden for nothing.
-func (c *receiver) untilAnswered(ctx context.Context, began time.Time, backlog bool) (context.Context, func()) {
-	due := began.Add(underWay)
-	if backlog {
-		due = began.Add(grace)
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(c.watches.Context(), func() { time.AfterFunc(time.Until(due), cancel) })
-	return ctx, func() {
-		stop()
-		cancel()
-	}
-}
-
 // notePoll updates a target after an answer. receiver.mu is held.
 func (x *target) notePoll(got []*Delivery, took time.Duration) {
-	// Some brokers set the offsets only of queues that they read, and a full answer may have left out others. A new
-	// group gets at most one old message of each.
+	// Apache's KV store sets the offsets only of queues that it reads, and a full response may have left out others.
+	// A new group gets at most one old message of each queue.
 	x.received += len(got)
-	complete := !x.full || x.received > len(x.queues)
+	complete := !x.full || x.received > len(x.queues) || !mayBeKVStore(got[0].handle.ReviveQueue)
 	// The proxy reports a poll that its broker has ignored as an empty one. Only the first slow answer is doubted,
-	// because the proxy may be set to longer polls.
+	// because the proxy may be set to longer polls. With shorter ones, an ignored poll can go unnoticed.
 	ignored := len(got) == 0 && took > client.PollTime+tooLate && x.emptyFor == 0
-	x.err, x.failures, x.answered, x.placed = nil, 0, time.Now(), x.placed || complete && !ignored
+	if complete && !ignored {
+		x.needsPolls = false
+	}
+	x.err, x.failures = nil, 0
+	x.answered = time.Now()
 	if len(got) > 0 {
 		x.sizes.note(got[0].response.largest)
 	} else if took >= atOnce {
@@ -279,41 +262,19 @@ func (x *target) notePoll(got []*Delivery, took time.Duration) {
 	}
 }
 
-func (c *receiver) exchangePoll(ctx context.Context, x *target, addr string, p client.Poll, reserve int64) (got []*Delivery, err error) {
+// exchangePoll makes a poll within the budget of memory.
+func (c *receiver) exchangePoll(ctx context.Context, x *target, addr string, p client.Poll, reserve int64) ([]*Delivery, error) {
 	if reserve > 0 {
-		if err := c.memory.reserve(ctx, reserve); err != nil {
+		if err := c.memory.reserve(c.pollsAllowed, reserve); err != nil {
 			return nil, err
 		}
 	}
+	got, err := c.poller.poll(ctx, x, addr, p)
 	var charge int64
-	defer func() { c.memory.admit(reserve, charge) }()
-	if !c.grpc.Load() {
-		if got, err = c.pollLite(ctx, x, addr, p); len(got) > 0 {
-			charge = got[0].response.charge
-		}
-		return got, err
+	if len(got) > 0 {
+		charge = got[0].response.charge
 	}
-	link, err := c.cfg.Runtime.Link(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	group, err := link.Join(ctx, c.session, p.Subscription)
-	if err != nil {
-		return nil, err
-	}
-	c.limits.Set(x.broker, group.Attempts)
-	sent := time.Now()
-	all, err := link.Receive(ctx, c.session, p)
-	if len(all) == 0 || err != nil && p.Attempt != "" && ctx.Err() == nil { // the repetition brings the whole page
-		return nil, err
-	}
-	got = c.decodeReceived(x, all, sent, p.Invisible)
-	got[0].response.proxy = addr
-	if c.ordered && got[0].handle.ReviveQueue != wire.PopOrderQueue { // the group has changed, or the proxy did not know it before
-		c.giveBackAll(ctx, got)
-		return nil, c.notFIFO()
-	}
-	charge = got[0].response.charge
+	c.memory.admit(reserve, charge)
 	return got, err
 }
 
@@ -336,7 +297,7 @@ func (c *receiver) keep(ctx context.Context, a *arrival, invisible time.Duration
 		}
 		c.mu.Lock()
 		left := slices.Clone(a.got)
-		stays := !run.IsClosed(c.closing) && slices.ContainsFunc(left, (*Delivery).LastAttempt)
+		stays := !run.IsClosed(c.closing) && slices.ContainsFunc(left, (*Delivery).IsLast)
 		if !stays {
 			a.got, c.arrivals = nil, slices.DeleteFunc(c.arrivals, func(other *arrival) bool { return other == a })
 		}
@@ -353,18 +314,6 @@ func (c *receiver) keep(ctx context.Context, a *arrival, invisible time.Duration
 	}
 }
 
-// pollsLeft returns how long a broker may still answer polls of this member. It does so even for cancelled ones.
-func (c *receiver) pollsLeft(t *topic, broker string) time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, x := range t.targets {
-		if x.broker == broker && (x.polls > 0 || run.IsClosed(c.closing)) {
-			return time.Until(x.polledAt.Add(cmp.Or(x.emptyFor, client.PollTime) + underWay))
-		}
-	}
-	return 0
-}
-
 func (c *receiver) giveBackAll(ctx context.Context, all []*Delivery) {
 	errs := run.Each(ctx, all, func(ctx context.Context, d *Delivery) error { return d.GiveBack(ctx) })
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
@@ -376,7 +325,7 @@ func (c *receiver) giveBackAll(ctx context.Context, all []*Delivery) {
 // they may have waited. A source extends the time by itself. Messages that are visible already are left out.
 func (c *receiver) adjust(ctx context.Context, got []*Delivery, invisible time.Duration) []*Delivery {
 	tolerance := invisible/8 + underWay
-	if off := time.Until(got[0].Deadline()) - invisible; off <= tolerance && (off >= -tolerance || c.source) {
+	if off := time.Until(got[0].Deadline()) - invisible; off <= tolerance && (off >= -tolerance || c.prefetches) {
 		return got
 	}
 	ctx, cancel := c.withGrace(ctx)
@@ -393,10 +342,4 @@ func (c *receiver) adjust(ctx context.Context, got []*Delivery, invisible time.D
 		}
 	}
 	return kept
-}
-
-func (c *receiver) notFIFO() error {
-	return fmt.Errorf("%w: over gRPC the group decides about order, and %[2]q is new or not a FIFO group; set its consumeMessageOrderly "+
-		"(rmq group create %[2]s --ordered), which the proxy may take a minute and a second start to notice, or %s",
-		rocketmq.ErrUnsupported, c.cfg.Group, client.UseRemoting)
 }

@@ -20,45 +20,76 @@ const (
 	noTargets = time.Second
 )
 
-// receive waits for messages of any topic, see [Consumer.Receive].
-func (c *receiver) receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
+// receive waits for messages of any topic that match their subscription. All come from one target.
+func (c *receiver) receive(ctx context.Context, limit int, invisible time.Duration) (x *target, got []*Delivery, err error) {
+	limit = min(limit, MaxMessages)
+	for len(got) == 0 {
+		if c.poller != nil {
+			x, got, err = c.receivePolled(ctx, limit, invisible)
+		} else {
+			x, got, err = c.receiveWatched(ctx, limit, invisible)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		got = c.matching(got)
+	}
+	return x, got, nil
+}
+
+// matching acknowledges in the background the messages that have passed the broker's filter with another
+// tag of the same hash. It returns the others.
+func (c *receiver) matching(got []*Delivery) []*Delivery {
+	var unwanted []*Delivery
+	got = slices.DeleteFunc(got, func(d *Delivery) bool {
+		if d.topic.tags.Match(d.Tag) {
+			return false
+		}
+		unwanted = append(unwanted, d)
+		return true
+	})
+	c.discard(unwanted)
+	return got
+}
+
+// discard acknowledges messages in the background. After a failure they come again.
+func (c *receiver) discard(all []*Delivery) {
+	if len(all) == 0 {
+		return
+	}
+	c.tasks.Go(func(ctx context.Context) {
+		c.AckAll(ctx, all)
+		for _, d := range all {
+			d.Free()
+		}
+	})
+}
+
+// receiveWatched receives with POPs that return at once, and with watches for the targets that are empty.
+func (c *receiver) receiveWatched(ctx context.Context, limit int, invisible time.Duration) (*target, []*Delivery, error) {
 	var buf [8]*target
 	for {
 		c.mu.Lock()
-		changed, all := c.changed, c.refreshLocked(buf[:0])
+		changed := c.changed
+		all := c.refreshLocked(buf[:0])
 		x, due := c.takeItemsLocked(limit, invisible)
-		starting := false
-		for _, x := range all {
-			if !x.started && !time.Now().Before(x.retryAt) {
-				c.startLocked(x)
-			}
-			starting = starting || x.starting && !x.late
-		}
+		c.startDueLocked(all)
 		c.mu.Unlock()
 		if len(due) > 0 {
-			if got := c.deliverable(ctx, x, due); len(got) > 0 {
-				return got, nil
-			}
-			continue
+			return x, due, nil
 		}
-		if starting && !c.source { // a source has Start
-			c.awaitFirstStarts(ctx, slices.Clone(all))
-		}
-		if c.polls() {
-			return c.receivePolled(ctx, limit, invisible)
-		}
-		got, err := c.sweep(ctx, all, limit, invisible)
+		x, got, err := c.sweep(ctx, all, limit, invisible)
 		if len(got) > 0 || err != nil {
-			return got, err
+			return x, got, err
 		}
 		if err := c.wait(ctx, all, changed); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 }
 
 // sweep sends a POP to one target after the other until one returns messages.
-func (c *receiver) sweep(ctx context.Context, all []*target, limit int, invisible time.Duration) ([]*Delivery, error) {
+func (c *receiver) sweep(ctx context.Context, all []*target, limit int, invisible time.Duration) (*target, []*Delivery, error) {
 	first := int(c.turn.Add(1))
 	for i := range all {
 		x := all[(first+i)%len(all)]
@@ -69,23 +100,22 @@ func (c *receiver) sweep(ctx context.Context, all []*target, limit int, invisibl
 			continue
 		}
 		if err := c.ended(ctx, nil); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if got := c.ask(ctx, x, addr, limit, invisible); len(got) > 0 { // the target keeps errors
-			return got, nil
+			return x, got, nil
 		}
 	}
-	return nil, nil
+	return nil, nil, nil
 }
 
-// ask returns the messages of a target that the application gets.
+// ask returns up to limit messages of a target.
 func (c *receiver) ask(ctx context.Context, x *target, addr string, limit int, invisible time.Duration) []*Delivery {
-	limit = min(limit, MaxMessages)
 	c.mu.Lock()
 	first := x.sizes.largest == 0
 	c.mu.Unlock()
 	got := c.pop(ctx, x, addr, limit, invisible)
-	if first && !c.source && len(got) > 0 && len(got) < limit { // that was for a few, whose sizes are known now
+	if first && !c.prefetches && len(got) > 0 && len(got) < limit { // that was for a few, whose sizes are known now
 		c.mu.Lock()
 		more := x.rest > 0
 		c.mu.Unlock()
@@ -93,7 +123,7 @@ func (c *receiver) ask(ctx context.Context, x *target, addr string, limit int, i
 			got = append(got, c.pop(ctx, x, addr, limit-len(got), invisible)...)
 		}
 	}
-	return c.deliverable(ctx, x, c.keepItems(got, limit))
+	return c.keepItems(got, limit)
 }
 
 // ended returns why a Receive must end without messages, nil if it can continue.
@@ -191,7 +221,7 @@ func (c *receiver) sleep(ctx context.Context, changed <-chan struct{}, until tim
 // has ended. That of a source continues until the source is closed, because its consumer
 // gives back what arrives late.
 func (c *receiver) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
-	if c.source {
+	if c.prefetches {
 		return context.WithCancel(c.watches.Context())
 	}
 	out, cancel := context.WithCancel(context.WithoutCancel(ctx))

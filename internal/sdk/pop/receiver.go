@@ -12,7 +12,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/filter"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -41,13 +40,16 @@ type Config struct {
 	// first Receive.
 	Adopt func(close func(ctx context.Context) error) (release func(), err error)
 
-	// NeedsRemoting is the error of a [Consumer] at a gRPC port, nil if it can work there.
-	NeedsRemoting error
-	// GRPC makes a [Source] use that protocol. OnFirstAnswer is then called when [Source.Placed] may have changed.
-	GRPC          bool
-	OnFirstAnswer func()
-	// Lite makes an ordered [Source] receive lite topics, see lite.go. OnPollFailed is then called for each poll that fails.
-	Lite         bool
+	// Unsupported is the error of a [Consumer] at a port that only has gRPC, nil if it can work there.
+	Unsupported error
+
+	// The rest is for a [Source].
+	Protocol Protocol
+	// Lite makes an ordered source receive lite topics, see lite.go.
+	Lite bool
+	// OnFirstResponse is called when [Source.OffsetsInitialized] may have changed. It may be nil.
+	OnFirstResponse func()
+	// OnPollFailed is called for each poll that fails. It may be nil.
 	OnPollFailed func(broker string, err error)
 }
 
@@ -58,26 +60,32 @@ type receiver struct {
 	group     string // on the wire
 	groupWire []byte
 	topics    []*topic
-	inflate   compress.Inflater
 	turn      atomic.Uint32 // where the next Receive begins
 	limits    client.AttemptLimits
 	maxFrame  int64
 	memory    *account // nil unless it belongs to a [Source]
-	source    bool     // it belongs to a [Source]
 	ordered   bool
-	grpc      atomic.Bool
-	session   client.Session // set before grpc
-	onParent  atomic.Bool    // see warnOfParent
+	// prefetches says that the caller caches messages, and extends or gives back each one by itself.
+	// So it can take a response of any size, at any time.
+	prefetches bool
 
-	calls   *run.Gate     // of the application
-	tasks   *run.Group    // work that close waits for
-	watches *run.Group    // what it cuts short
-	closing chan struct{} // closed with close
+	// See setTransport.
+	transport transport
+	poller    poller // nil unless the transport polls
+	traits    Traits
+
+	calls        *run.Gate       // of the application
+	tasks        *run.Group      // work that close waits for
+	watches      *run.Group      // what it cuts short
+	closing      chan struct{}   // closed with close
+	pollsAllowed context.Context // ends when only the polls in flight are awaited
+	stopPolls    context.CancelFunc
 
 	mu        sync.Mutex      // guards all below, and the state of targets
 	changed   chan struct{}   // closed, and replaced, when a target has changed
 	throttled map[string]bool // brokers that are not asked for messages
 	items     []*item         // of packed batches, not yet acknowledged
+	polls     int             // in flight, at all targets
 	arrivals  []*arrival      // see poll.go
 	waiting   int             // calls that wait for one
 	paused    chan struct{}   // closed while no arrivals are wanted
@@ -118,6 +126,7 @@ func newReceiver(cfg Config) (*receiver, error) {
 		maxFrame: int64(rt.MaxFrame()), throttled: make(map[string]bool),
 	}
 	c.groupWire = []byte(c.group)
+	c.pollsAllowed, c.stopPolls = context.WithCancel(context.Background())
 	version := time.Now().UnixMilli()
 	for _, s := range cfg.Subscriptions {
 		tags, err := filter.ParseFor(s.Expr.Type(), s.Expr.String())
@@ -133,21 +142,6 @@ func newReceiver(cfg Config) (*receiver, error) {
 	return c, nil
 }
 
-// CheckRoute returns a [rocketmq.ErrUnsupported] if a topic cannot be received by POP.
-func CheckRoute(topic string, route *client.Route, grpc bool) error {
-	if route.Static() {
-		return fmt.Errorf("%w: topic %q is static, and brokers do not serve such topics by POP", rocketmq.ErrUnsupported, topic)
-	}
-	if route.Proxied && !grpc {
-		return fmt.Errorf("%w: receiving by POP does not work through the remoting port of Apache's proxy; give the client the option grpcmq.Enable, or connect to the name servers",
-			rocketmq.ErrUnsupported)
-	}
-	return nil
-}
-
-// polls reports whether messages come by polls, see poll.go.
-func (c *receiver) polls() bool { return c.cfg.Lite || c.grpc.Load() }
-
 // followServers calls serverChanged until stop is called.
 func (c *receiver) followServers() (stop func()) {
 	noRoutes := c.cfg.Runtime.OnRouteChange(func(string, *client.Route, *client.Route) { c.serverChanged("") })
@@ -158,19 +152,16 @@ func (c *receiver) followServers() (stop func()) {
 	}
 }
 
-// close ends waiting calls of Receive, lets those that a broker is answering finish, calls leave
-// unless that is nil, and ends all goroutines.
-func (c *receiver) close(ctx context.Context, leave func() error) error {
+// stop ends waiting calls of Receive. It is called once, before close.
+func (c *receiver) stop() {
 	c.calls.Shut()
+	c.stopPolls()
 	close(c.closing)
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.cfg.DrainTimeout)
-		defer cancel()
-	}
-	if !c.source && !c.cfg.FromEarliest { // the consumer of a source has Ready
-		c.awaitFirstPolls(ctx)
-	}
+}
+
+// close lets the calls finish to which a broker is responding, calls leave unless that is nil, and ends all goroutines.
+func (c *receiver) close(ctx context.Context, leave func() error) error {
+	c.abandonPolls()
 	c.watches.Cancel(rocketmq.ErrClosed)
 	var errs []error
 	if err := c.calls.Wait(ctx); err != nil {
@@ -183,8 +174,11 @@ func (c *receiver) close(ctx context.Context, leave func() error) error {
 		errs = append(errs, fmt.Errorf("background work still runs: %w", err))
 	}
 	c.tasks.Cancel(rocketmq.ErrClosed)
-	if c.grpc.Load() { // last, because polls give back what they have
-		errs = append(errs, c.leaveSession(ctx))
+	c.mu.Lock()
+	t := c.transport
+	c.mu.Unlock()
+	if t != nil { // last, because polls give back what they have
+		errs = append(errs, t.close(ctx))
 	}
 	return errors.Join(errs...)
 }

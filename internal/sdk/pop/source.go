@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -32,22 +31,28 @@ func NewSource(cfg Config, ordered bool, share *budget.Budget) (*Source, error) 
 	if err != nil {
 		return nil, err
 	}
-	c.source, c.ordered, c.memory = true, ordered, &account{budget: share}
-	if cfg.GRPC && cfg.Lite {
-		c.useGRPC(client.LiteSession)
-	} else if cfg.GRPC {
-		c.useGRPC(client.PushSession)
+	c.prefetches = true
+	c.ordered = ordered
+	c.memory = &account{budget: share}
+	kind := client.PushSession
+	if cfg.Lite {
+		kind = client.LiteSession
 	}
+	c.setTransport(cfg.Protocol, kind)
 	return &Source{c: c, noServers: c.followServers()}, nil
 }
 
 // Receive is [Consumer.Receive].
 func (s *Source) Receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
-	return s.c.receive(ctx, limit, invisible)
+	_, got, err := s.c.receive(ctx, limit, invisible)
+	return got, err
 }
 
+// Traits describes the source's transport.
+func (s *Source) Traits() Traits { return s.c.traits }
+
 // Start makes sure that all brokers know where the group starts, and refreshes the limits of attempts. Over
-// gRPC that may take a first poll, with this invisible time, which it does not wait for; see [Source.Placed].
+// gRPC that may take a first poll, with this invisible time, which it does not wait for; see [Source.OffsetsInitialized].
 func (s *Source) Start(ctx context.Context, invisible time.Duration) error {
 	c := s.c
 	c.mu.Lock()
@@ -56,7 +61,7 @@ func (s *Source) Start(ctx context.Context, invisible time.Duration) error {
 		c.startLocked(x)
 	}
 	c.mu.Unlock()
-	if c.ordered && !c.polls() {
+	if c.ordered && c.poller == nil {
 		s.watching.Do(func() { c.watches.Go(c.watchUnread) })
 	}
 	return errors.Join(run.Each(ctx, all, func(ctx context.Context, x *target) error {
@@ -65,29 +70,27 @@ func (s *Source) Start(ctx context.Context, invisible time.Duration) error {
 		}
 		c.mu.Lock()
 		started, err := x.started, x.err
-		unplaced := started && c.grpc.Load() && !x.placed
-		if unplaced { // a paused consumer does not receive
-			c.placeLocked(x, invisible)
+		needsPolls := started && x.needsPolls
+		if needsPolls { // a paused consumer does not receive
+			c.pollForOffsetsLocked(x, invisible)
 		}
 		c.mu.Unlock()
-		if unplaced {
+		if needsPolls {
 			return err
 		}
 		if !started {
 			return cmp.Or(err, error(&noMaster{x.broker})) // without an error, the master has just changed
 		}
-		if !c.ordered && err == nil {
-			c.attempts(ctx, x)
+		if !c.ordered && err == nil && c.cfg.MaxAttempts == 0 {
+			c.transport.groupAttempts(ctx, x)
 		}
 		return nil
 	})...)
 }
 
-// Placed reports whether all brokers know where the group starts.
-func (s *Source) Placed() bool {
-	s.c.mu.Lock()
-	defer s.c.mu.Unlock()
-	return !s.c.grpc.Load() || !slices.ContainsFunc(s.c.topics[0].targets, func(x *target) bool { return !x.placed })
+// OffsetsInitialized reports whether all brokers know where the group starts, after [Source.Start] has succeeded.
+func (s *Source) OffsetsInitialized() bool {
+	return len(s.c.targetsWhere(func(x *target) bool { return x.needsPolls })) == 0
 }
 
 // How many calls of Receive are worth running during a backlog. Apache's brokers let one at a time read a queue,
@@ -99,7 +102,7 @@ const (
 
 // HasRoom reports whether a call of Receive may run besides those that do.
 func (s *Source) HasRoom(running int) bool {
-	if s.c.polls() { // over gRPC an answer is decoded as it arrives, and needs no second copy
+	if s.c.poller != nil { // over gRPC an answer is decoded as it arrives, and needs no second copy
 		s.c.mu.Lock()
 		arrived := len(s.c.arrivals) > running // these have their memory, and only a call can free it
 		s.c.mu.Unlock()
@@ -170,23 +173,8 @@ func (s *Source) AskAgain(broker string) {
 	s.c.signalLocked()
 }
 
-// LostAttempts returns how many attempts a message of a broker may have lost in answers that were too large.
-func (s *Source) LostAttempts(broker string) int {
-	s.c.mu.Lock()
-	defer s.c.mu.Unlock()
-	for _, x := range s.c.topics[0].targets {
-		if x.broker == broker {
-			return x.sizes.lost()
-		}
-	}
-	return 0
-}
-
 // Refused reports whether a broker has refused a request permanently.
 func Refused(err error) bool { return fatal(err) }
-
-// Attempts returns the group's limit of attempts at a broker, 0 if it is unknown.
-func (s *Source) Attempts(broker string) int { return s.c.limits.Known(broker) }
 
 // State returns how many messages the brokers had left for the group, when the one answered that
 // has been silent for longest, and why requests fail.
@@ -235,5 +223,6 @@ func (s *Source) AckAll(ctx context.Context, all []*Delivery) []error { return s
 func (s *Source) Close(ctx context.Context) error {
 	s.noServers()
 	defer s.c.memory.close()
+	s.c.stop()
 	return s.c.close(ctx, nil)
 }

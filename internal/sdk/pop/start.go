@@ -76,11 +76,30 @@ func (c *receiver) awaitStarts(ctx context.Context, all []*target, wanted func(*
 	}
 }
 
+// startDueLocked starts the targets that are not resting after a failure.
+func (c *receiver) startDueLocked(all []*target) {
+	for _, x := range all {
+		if !x.started && !time.Now().Before(x.retryAt) {
+			c.startLocked(x)
+		}
+	}
+}
+
 // awaitFirstStarts makes sure that a new group misses nothing that is sent after a Receive has returned.
-func (c *receiver) awaitFirstStarts(ctx context.Context, all []*target) {
+func (c *Consumer) awaitFirstStarts(ctx context.Context) {
+	var buf [8]*target
+	isFirst := func(x *target) bool { return x.starting && !x.late }
+	c.mu.Lock()
+	all := c.refreshLocked(buf[:0])
+	c.startDueLocked(all)
+	starting := slices.ContainsFunc(all, isFirst)
+	c.mu.Unlock()
+	if !starting {
+		return
+	}
 	ctx, cancel := c.withGrace(ctx)
 	defer cancel()
-	if c.awaitStarts(ctx, all, func(x *target) bool { return !x.late }) != nil {
+	if c.awaitStarts(ctx, all, isFirst) != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for _, x := range all {
@@ -89,65 +108,25 @@ func (c *receiver) awaitFirstStarts(ctx context.Context, all []*target) {
 	}
 }
 
-// awaitFirstPolls is called at close. A proxy may drop a poll that is cancelled, and a new group would then
-// have no offsets at that broker. Half of the time until the deadline of ctx is left for the rest of close.
-func (c *receiver) awaitFirstPolls(ctx context.Context) {
-	deadline, _ := ctx.Deadline()
-	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
-	defer cancel()
-	for {
-		var unplaced []*target
-		polling := false
-		c.mu.Lock()
-		changed := c.changed
-		for _, t := range c.topics {
-			for _, x := range t.targets {
-				if x.received == 0 && (!x.started || c.grpc.Load() && !x.placed) && !fatal(x.err) {
-					unplaced, polling = append(unplaced, x), polling || x.polls > 0
-				}
-			}
-		}
-		c.mu.Unlock()
-		if !polling || ctx.Err() != nil {
-			for _, x := range unplaced {
-				c.log.Warn("closed before a broker has answered; if the group is new, it may skip messages that arrive there until its next start",
-					"topic", x.topic.name, "broker", x.broker)
-			}
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+// warnOfMissingOffsets is called at Close. A consumer with handlers has Ready instead.
+func (c *Consumer) warnOfMissingOffsets() {
+	if c.cfg.FromEarliest {
+		return
+	}
+	for _, x := range c.targetsWhere(func(x *target) bool { return (!x.started || x.needsPolls) && !fatal(x.err) }) {
+		c.log.Warn("closed before a broker has answered; if the group is new, it may skip messages that arrive there until its next start",
+			"topic", x.topic.name, "broker", x.broker)
 	}
 }
 
 func (c *receiver) start(ctx context.Context, at broker) error {
-	if c.cfg.Lite {
-		c.startLite(at)
-		return nil
-	}
 	// The pulls of a search that failed have to be rewound, even if the queue has an offset by now.
 	if id := at.searching; id != nil && slices.Contains(at.queues, *id) {
 		if err := c.startSinceByPulls(ctx, at, *id); err != nil {
 			return err
 		}
 	}
-	if c.grpc.Load() {
-		return c.startSession(ctx, at)
-	}
-	if !c.cfg.FromEarliest {
-		if err := c.startAtLatest(ctx, at); err != nil {
-			return err
-		}
-	}
-	err := c.takeOverFromPulls(ctx, at)
-	if err == nil && c.cfg.FromEarliest {
-		if err := c.warnCompacted(ctx, at); err != nil {
-			c.log.Debug("cannot look for messages that only a compaction log has", "topic", at.topic.name, "broker", at.broker, "err", err)
-		}
-	}
-	return err
+	return c.transport.start(ctx, at)
 }
 
 // startAtLatest gives a new group its offsets at a broker.

@@ -44,10 +44,12 @@ type target struct {
 	searching *int32
 
 	// Guarded by receiver.mu.
-	addr       string
-	queues     []int32 // never changed in place
-	started    bool    // see start.go
-	starting   bool
+	addr     string
+	queues   []int32 // never changed in place
+	started  bool    // see start.go
+	starting bool
+	// needsPolls says that the start could not give a new group its offsets, and that no poll has done so yet.
+	needsPolls bool
 	late       bool // the end of its queues is no longer where a new group starts
 	sizes      sizes
 	repeat     []repetition
@@ -75,6 +77,16 @@ type broker struct {
 
 func (c *receiver) brokerOfLocked(x *target) broker { return broker{x, x.addr, x.queues} }
 
+// target returns the topic's target at a broker, or nil. The caller holds receiver.mu.
+func (t *topic) target(broker string) *target {
+	for _, x := range t.targets {
+		if x.broker == broker {
+			return x
+		}
+	}
+	return nil
+}
+
 // brokersOf returns the targets of a topic's current route.
 func (c *receiver) brokersOf(t *topic) (all []broker) {
 	c.mu.Lock()
@@ -82,6 +94,20 @@ func (c *receiver) brokersOf(t *topic) (all []broker) {
 	c.refreshLocked(nil)
 	for _, x := range t.targets {
 		all = append(all, c.brokerOfLocked(x))
+	}
+	return all
+}
+
+// targetsWhere returns the known targets for which f is true. f is called with c.mu.
+func (c *receiver) targetsWhere(f func(*target) bool) (all []*target) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range c.topics {
+		for _, x := range t.targets {
+			if f(x) {
+				all = append(all, x)
+			}
+		}
 	}
 	return all
 }
@@ -185,7 +211,7 @@ func (c *receiver) backOff(x *target, addr string, err error) {
 		return
 	}
 	wait := failureDelays.Delay(x.failures)
-	if c.polls() {
+	if c.poller != nil {
 		wait = pollDelays.Delay(x.failures)
 	}
 	if fatal(err) {

@@ -24,8 +24,10 @@ func (c *receiver) watchUnread(ctx context.Context) {
 		asked := make(map[[2]string]bool)
 		for _, t := range c.topics {
 			unread := []string{wire.RetryTopic(c.group)}
+			remedy := "rmq group move-retries " + c.cfg.Group
 			if c.ordered {
-				unread = []string{wire.PopRetryTopic(c.group, t.wireName), wire.PopRetryTopicV2(c.group, t.wireName)}
+				remedy = "run a consumer.Pop without InOrder in the group until they are handled"
+				unread = wire.PopRetryTopics(c.group, t.wireName)
 			}
 			for _, at := range c.brokersOf(t) {
 				for _, topic := range unread {
@@ -41,7 +43,7 @@ func (c *receiver) watchUnread(ctx context.Context) {
 					}
 					if err == nil && n > warned[key] {
 						c.log.Warn("retries of the group wait in a topic that this consumer does not read", "topic", topic, "broker", at.broker,
-							"messages", n, "remedy", "run a consumer.Pop without InOrder in the group until they are handled")
+							"messages", n, "remedy", remedy)
 					}
 					if err == nil {
 						warned[key] = n

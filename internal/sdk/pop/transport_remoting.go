@@ -1,0 +1,147 @@
+package pop
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/view"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// remotingTransport is the [transport] at a broker. Its messages come by [receiver.receiveWatched].
+type remotingTransport struct{ c *receiver }
+
+func (t remotingTransport) start(ctx context.Context, at broker) error {
+	c := t.c
+	if !c.cfg.FromEarliest {
+		if err := c.startAtLatest(ctx, at); err != nil {
+			return err
+		}
+	}
+	kv, err := c.hasKVStore(ctx, at)
+	if kv {
+		err = c.takeOverFromPulls(ctx, at, true)
+	}
+	if err == nil && c.cfg.FromEarliest {
+		if err := c.warnCompacted(ctx, at); err != nil {
+			c.log.Debug("cannot look for messages that only a compaction log has", "topic", at.topic.name, "broker", at.broker, "err", err)
+		}
+	}
+	return err
+}
+
+func (t remotingTransport) groupAttempts(ctx context.Context, x *target) int {
+	c := t.c
+	c.mu.Lock()
+	addr := x.addr
+	c.mu.Unlock()
+	return c.limits.Get(ctx, c.cfg.Runtime, c.group, x.broker, addr)
+}
+
+func (t remotingTransport) ack(ctx context.Context, all []*Delivery) []error {
+	if len(all) > 1 {
+		if err := t.ackBatch(ctx, all); !errors.Is(err, errNoBatches) {
+			return slices.Repeat([]error{err}, len(all))
+		}
+	}
+	errs := make([]error, len(all))
+	for i, d := range all {
+		errs[i] = d.request(ctx, func() error {
+			_, err := d.send(ctx, wire.ReqAckMessage, wire.AckRequest{})
+			return err
+		})
+	}
+	return errs
+}
+
+// errNoBatches means that messages must be acknowledged one by one.
+var errNoBatches = errors.New("the broker does not know batches of acknowledgements")
+
+func (t remotingTransport) ackBatch(ctx context.Context, all []*Delivery) error {
+	first := firstToExpire(all)
+	body := wire.BatchAck{Broker: first.Queue.Broker}
+	for _, d := range all {
+		h := &d.handle
+		if n := len(body.Acks); n > 0 && sameCheckpoint(&body.Acks[n-1], h) && body.Acks[n-1].Add(h.Offset) {
+			continue
+		}
+		acks := wire.PopAcks{
+			Group: t.c.group, Topic: d.topic.wireName, Retry: h.Retry, QueueID: h.QueueID, ReviveQueue: h.ReviveQueue,
+			Start: h.Start, PopTime: h.PopTime, InvisibleMillis: h.InvisibleMillis,
+		}
+		if !acks.Add(h.Offset) {
+			return errNoBatches // too far from the start of its checkpoint
+		}
+		body.Acks = append(body.Acks, acks)
+	}
+	err := first.atMaster(ctx, func() error {
+		_, err := first.call(ctx, &wire.Command{Code: wire.ReqBatchAckMessage, Body: body.AppendJSON(nil)})
+		return err
+	})
+	if refused, ok := errors.AsType[*rocketmq.BrokerError](err); ok && refused.Code == rocketmq.CodeNotSupported {
+		return errNoBatches
+	}
+	return err
+}
+
+// sameCheckpoint reports whether a handle belongs to the same checkpoint as an entry.
+func sameCheckpoint(a *wire.PopAcks, h *wire.PopHandle) bool {
+	return a.Retry == h.Retry && a.QueueID == h.QueueID && a.ReviveQueue == h.ReviveQueue &&
+		a.Start == h.Start && a.PopTime == h.PopTime && a.InvisibleMillis == h.InvisibleMillis
+}
+
+func (remotingTransport) changeInvisible(ctx context.Context, d *Delivery, req wire.AckRequest) (client.Receipt, error) {
+	f, err := d.send(ctx, wire.ReqChangeMessageInvisibletime, req)
+	if err != nil {
+		return client.Receipt{}, err
+	}
+	var h wire.ChangeInvisibleResponse
+	err = h.DecodeExt(f)
+	handle := d.handle
+	handle.Start = handle.Offset // the new checkpoint has only this message
+	handle.PopTime = h.PopTime
+	handle.InvisibleMillis = h.InvisibleMillis
+	handle.ReviveQueue = h.ReviveQueue
+	return client.Receipt{Pop: handle}, err
+}
+
+func (t remotingTransport) deadLetter(ctx context.Context, d *Delivery) error {
+	req := &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
+		Offset: d.logOffset, Group: t.c.group, DelayLevel: -1, OriginMsgID: d.ID,
+		OriginTopic: wire.PopTopic(d.handle.Retry, t.c.group, d.topic.wireName),
+	}}
+	if d.item != nil || view.OpensLiteTopic(d.MessageView) {
+		req = d.copy(d.Attempt).DeadLetter()
+	}
+	if _, err := d.call(ctx, req); err != nil {
+		return err
+	}
+	return d.Ack(ctx)
+}
+
+func (remotingTransport) close(context.Context) error { return nil }
+
+// call sends a request to the master of the message's broker.
+func (d *Delivery) call(ctx context.Context, req *wire.Command) (*wire.Frame, error) {
+	addr, err := d.c.master(d.topic, d.Queue.Broker)
+	if err != nil {
+		return nil, err
+	}
+	return d.c.cfg.Runtime.Call(ctx, addr, req)
+}
+
+// send sends an acknowledgement, or another request with the same fields.
+func (d *Delivery) send(ctx context.Context, code int32, req wire.AckRequest) (*wire.Frame, error) {
+	f, err := d.call(ctx, d.command(code, req))
+	return f, d.explain(err)
+}
+
+// command adds the handle to req.
+func (d *Delivery) command(code int32, req wire.AckRequest) *wire.Command {
+	req.Group, req.Topic, req.LiteTopic = d.c.group, wire.PopTopic(d.handle.Retry, d.c.group, d.topic.wireName), d.liteTopic()
+	req.QueueID, req.Handle, req.Offset = d.handle.QueueID, d.handle.String(), d.handle.Offset
+	return &wire.Command{Code: code, Ext: &req}
+}
