@@ -100,7 +100,7 @@ func (a *Client) eachDeadQueue(ctx context.Context, group, verb string, f func(c
 			cursors, err = openCursors(ctx, rt, r, broker, addr)
 			return err
 		})
-		s := &resending{a: a, rt: rt, group: rt.Wrap(group), topic: r.Topic, popTopics: map[string]string{}, pending: map[[2]string]bool{}}
+		s := a.newResending(rt, group)
 		for _, c := range cursors {
 			err = errors.Join(err, f(ctx, s, c))
 		}
@@ -173,5 +173,5 @@ func (s *resending) all(ctx context.Context, c *cursor) error {
 
 func (s *resending) commit(ctx context.Context, c *cursor, at int64) error {
 	return call(ctx, s.rt, c.addr, wire.ReqUpdateConsumerOffset,
-		&wire.UpdateOffsetRequest{Group: s.group, Topic: s.topic, QueueID: c.queue.QueueID, Offset: at}, nil)
+		&wire.UpdateOffsetRequest{Group: s.group, Topic: c.queue.Topic, QueueID: c.queue.QueueID, Offset: at}, nil)
 }

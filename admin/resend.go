@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +62,7 @@ type ResendResult struct {
 // group with [Group.Ordered], the error is [rocketmq.ErrUnsupported], unless members that read
 // retries are online. It always is for a group that follows lite topics.
 //
-// Messages that were received with POP, as by consumer.Simple, usually go to the topic
+// For a group that only receives by POP, as consumer.Simple and gRPC do, messages go to the topic
 // %RETRY%group_topic. Access control and Apache's brokers treat group_topic as a group. Apache's
 // create it, or else it must exist. The topic stays until both groups are deleted. [Client.Lag] counts
 // its first messages only once a member has asked for messages.
@@ -72,8 +71,8 @@ type ResendResult struct {
 // The error is [rocketmq.ErrUnsupported] if they do not read the first topic
 // (retrieveMessageFromPopRetryTopicV1=false), or another group does.
 //
-// While no member is online, letters with an error from a consumer.Pop go to %RETRY%group instead.
-// Only consumers with handlers read that topic.
+// While no member is online, Resend expects the kind of member that the group has had. If another kind
+// starts and does not get the messages, [Client.MoveRetries] delivers them.
 func (a *Client) Resend(ctx context.Context, group string, ids ...string) ([]ResendResult, error) {
 	return a.ResendSelected(ctx, group, DeadLetterSelection{IDs: ids})
 }
@@ -97,6 +96,9 @@ type resending struct {
 	popTopics    map[string]string        // results of popRetryTopic, by original topic
 	ordered      bool                     // the group's setting
 	members      *wire.ConsumerConnection // nil until the current batch has asked
+	histories    map[string]retryHistory  // by original topic
+	moveTo       retryKind                // set by MoveRetries
+	marked       []string                 // by markPopTopic
 	batchSize    int
 	pending      map[[2]string]bool // the id and origin of each pending letter so far
 
@@ -104,6 +106,14 @@ type resending struct {
 	discards        bool // instead of resending
 	hasDiscardTopic bool
 	marksEnd        int64 // the offset after the last mark that was stored; 0: none was
+}
+
+func (a *Client) newResending(rt *client.Runtime, group string) *resending {
+	group = rt.Wrap(group)
+	return &resending{
+		a: a, rt: rt, group: group, topic: wire.DLQTopic(group),
+		popTopics: map[string]string{}, histories: map[string]retryHistory{}, pending: map[[2]string]bool{},
+	}
 }
 
 // wantedIDs has the ids to resend. All brokers share it.
@@ -221,94 +231,6 @@ func (s *resending) send(ctx context.Context, l *letter) error {
 		}
 	}
 	return err
-}
-
-// retryTopic returns the topic in which the group looks for a retry of a dead letter. Consumers
-// that use POP have one for each topic, whose name depends on the broker's configuration.
-func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error) {
-	if err := s.checkReadsRetries(ctx, rec.addr); err != nil {
-		return "", err
-	}
-	plain := wire.RetryTopic(s.group)
-	if !rec.popped() {
-		return plain, nil
-	}
-	if s.members == nil {
-		members, err := connectionsAt(ctx, s.rt, rec.addr, s.group)
-		if err != nil {
-			return "", err
-		}
-		s.members = &members
-	}
-	// Consumers with handlers read both topics. Only those leave this mark.
-	hadHandlers := rec.Properties.Text(wire.PropDeadLetterUnordered) != ""
-	if _, subscribed := s.members.Subscriptions[plain]; subscribed || hadHandlers && len(s.members.Connections) == 0 {
-		return plain, nil
-	}
-	var err error
-	origin := rec.originTopic()
-	if s.popTopics[origin] == "" {
-		s.popTopics[origin], err = s.popRetryTopic(ctx, rec.addr, origin)
-	}
-	return s.popTopics[origin], err
-}
-
-// popRetryTopic returns a retry topic of POP that the broker reads and that may accept a copy.
-func (s *resending) popRetryTopic(ctx context.Context, addr, origin string) (string, error) {
-	v1, v2 := wire.PopRetryTopic(s.group, origin), wire.PopRetryTopicV2(s.group, origin)
-	settings, err := s.a.settingsIfAllowed(ctx, addr)
-	if err != nil {
-		return "", err
-	}
-	if settings != nil && settings["enableRetryTopicV2"] != "true" {
-		return v1, nil
-	}
-	_, exists, err := topicAt(ctx, s.rt, addr, v2)
-	switch {
-	case err != nil:
-		return "", err
-	case exists && !s.refusesV2:
-		return v2, nil
-	case !exists && settings == nil:
-		return v1, nil
-	case settings["retrieveMessageFromPopRetryTopicV1"] == "false":
-		return "", fmt.Errorf("the broker accepts no copy in %s and does not read %s; set retrieveMessageFromPopRetryTopicV1=true: %w",
-			v2, v1, rocketmq.ErrUnsupported)
-	}
-	// The new names are there to keep groups apart.
-	readers, err := query(ctx, s.rt, addr, wire.ReqQueryTopicConsumeByWho, &wire.TopicRequest{Topic: v1}, wire.DecodeGroupList)
-	if unlessDenied(err) != nil {
-		return "", err
-	}
-	for _, g := range readers.Groups {
-		if g != s.group && g != v1 && !wire.IsSystemGroup(g) { // Apache 5.3.3 lists the topic, too
-			return "", fmt.Errorf("the broker accepts no copy in %s, and group %s would receive one in %s: %w", v2, g, v1, rocketmq.ErrUnsupported)
-		}
-	}
-	return v1, nil
-}
-
-// checkReadsRetries returns an error if the group may never see a copy.
-func (s *resending) checkReadsRetries(ctx context.Context, addr string) error {
-	if s.readsRetries {
-		return nil
-	}
-	g, _, err := groupAt(ctx, s.rt, addr, s.group)
-	// A user may be allowed to resend, but not to read the settings.
-	if err != nil && !errors.Is(err, rocketmq.ErrNoPermission) && !errors.Is(err, rocketmq.ErrUnsupported) {
-		return err
-	}
-	if parent := g.Attributes[wire.AttrLiteParent]; parent != "" {
-		return liteError{s.rt.Unwrap(s.group), s.rt.Unwrap(parent), liteRetries}
-	}
-	if s.ordered = g.ConsumeMessageOrderly; s.ordered {
-		members, err := connectionsAt(ctx, s.rt, addr, s.group)
-		if _, subscribed := members.Subscriptions[wire.RetryTopic(s.group)]; !subscribed {
-			return cmp.Or(err, errFIFO)
-		}
-	}
-	s.readsRetries = true
-	return nil
 }
 
 // check returns an error if the broker moved the copy to the dead letters.

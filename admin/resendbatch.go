@@ -80,13 +80,17 @@ func (s *resending) handleBatch(ctx context.Context, batch []*letter) {
 		if l.err != nil {
 			l.err = fmt.Errorf("dead letter at offset %d: %w", l.QueueOffset, l.err)
 		} else if l.done {
-			s.done = append(s.done, ResendResult{
-				ID: l.id(), OriginID: l.originID(), Topic: s.rt.Unwrap(l.originTopic()),
-				Queue: rocketmq.Queue{Topic: s.rt.Unwrap(s.topic), Broker: l.broker, ID: int(l.QueueID)}, Offset: l.QueueOffset,
-			})
+			s.noteDone(l)
 		}
 	}
 	tally.Add(ctx, len(s.done)-before)
+}
+
+func (s *resending) noteDone(l *letter) {
+	s.done = append(s.done, ResendResult{
+		ID: l.id(), OriginID: l.originID(), Topic: s.rt.Unwrap(l.originTopic()),
+		Queue: rocketmq.Queue{Topic: s.rt.Unwrap(string(l.Topic)), Broker: l.broker, ID: int(l.QueueID)}, Offset: l.QueueOffset,
+	})
 }
 
 // sendBatch sends letters in rounds. Apache's brokers handle the requests of a connection in parallel, so
@@ -161,6 +165,9 @@ func (s *resending) sendTogether(ctx context.Context, letters []*letter) {
 			if l.to, l.err = s.retryTopic(ctx, l.record); l.err == nil {
 				l.err = s.send(ctx, l)
 			}
+		}
+		if l.err == nil {
+			s.markPopTopic(ctx, l)
 		}
 	}
 }

@@ -68,10 +68,9 @@ Stop ordered consumers first, including a Pop with InOrder. While they run,
 Apache's brokers of 5.x return the copies to the dead letters, and the command
 fails. Groups with --ordered cannot receive resent messages through gRPC.
 
-To resend to a Simple consumer, start it first: while no member is online,
-letters with an error from a Pop go to a topic that Simple does not read. Other
-letters of POP and gRPC consumers may go to %RETRY%GROUP_TOPIC, for which
-Apache's brokers create or require a group GROUP_TOPIC.
+Letters for Simple and gRPC consumers go to %RETRY%GROUP_TOPIC, for which
+Apache's brokers create or require a group GROUP_TOPIC. If a stopped group
+starts with another kind of member, see rmq group move-retries.
 
 A message that was sent straight to %DLQ%GROUP names no topic, and cannot be
 resent. --all reports it once and moves on; discard it by its id.

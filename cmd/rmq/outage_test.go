@@ -258,6 +258,7 @@ func outageQuestions() (all []question) {
 		commandQuestion("group reset", "billing orders --to earliest --queue 0 --broker broker-b --dry-run"),
 		commandQuestion("group skip", "billing orders --dry-run"),
 		commandQuestion("group clone", "billing orders --to other --dry-run"),
+		commandQuestion("group move-retries", "billing"),
 		commandQuestion("msg get", "ID"),
 		commandQuestion("msg get", "ID --topic orders"),
 		commandQuestion("msg history", "ID"),
@@ -292,6 +293,12 @@ func outageQuestions() (all []question) {
 			return failureOf(a.BrokerConfig(ctx, "broker-b"))
 		}),
 		methodQuestion("Cluster", func(ctx context.Context, a *admin.Client, _ string) error { return failureOf(a.Cluster(ctx)) }),
+		methodQuestion("StrandedRetries", func(ctx context.Context, a *admin.Client, _ string) error {
+			return failureOf(a.StrandedRetries(ctx, "billing"))
+		}),
+		methodQuestion("MoveRetries", func(ctx context.Context, a *admin.Client, _ string) error {
+			return failureOf(a.MoveRetries(ctx, "billing"))
+		}),
 		methodQuestion("Connections", func(ctx context.Context, a *admin.Client, _ string) error {
 			return failureOf(a.Connections(ctx, "billing"))
 		}),

@@ -107,7 +107,7 @@ func (b *Broker) handleSendBack(r *remoting.Request) {
 	if m.Body == nil {
 		m.Body = []byte{}
 	}
-	m.Properties = sentBack(&rec)
+	m.Properties = sentBack(&rec, req.PopTime)
 	dead := req.DelayLevel < 0 || rec.ReconsumeTimes >= limit
 	if dead {
 		t = b.deadLetters(g.Name)
@@ -159,14 +159,17 @@ func consumable(rec *wire.Record) bool {
 }
 
 // sentBack returns the properties of the copy: those of the message, with its original topic and
-// id.
-func sentBack(rec *wire.Record) []byte {
+// id. A time of POP tells a resend which retry topic the group reads.
+func sentBack(rec *wire.Record, popTime int64) []byte {
 	p := rec.Properties.Without(make([]byte, 0, len(rec.Properties)+128), wire.PropWait)
 	if _, ok := rec.Properties.Lookup(wire.PropRetryTopic); !ok {
 		p = wire.AppendProperty(p, wire.PropRetryTopic, rec.Topic)
 	}
 	if origin, _ := rec.Properties.Lookup(wire.PropOriginMessageID); len(origin) == 0 {
 		p = wire.AppendProperty(p, wire.PropOriginMessageID, wire.AppendOffsetMsgID(nil, rec.StoreHost, rec.PhyOffset))
+	}
+	if popTime != 0 && rec.Properties.Text(wire.PropFirstPopTime) == "" {
+		p = wire.AppendProperty(p, wire.PropFirstPopTime, strconv.FormatInt(popTime, 10))
 	}
 	return wire.AppendProperty(p, wire.PropWait, "false")
 }

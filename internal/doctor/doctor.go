@@ -67,6 +67,7 @@ type checkup struct {
 	retention  map[string]time.Duration     // by broker; 0: unknown
 	disabled   map[string]bool              // groups; their finding explains their queues
 	unreadable map[rocketmq.Queue]bool      // likewise
+	unlisted   map[string][]*poppedTopic    // by group
 }
 
 // Check examines the cluster of c. It fails only if nothing at all can be checked.
@@ -92,6 +93,8 @@ func Check(ctx context.Context, c *rocketmq.Client, o Options) (*Report, error) 
 	k.lagPartial = err != nil
 	k.checkDisabled(ctx, k.Groups)
 	k.checkUnreadable(ctx, k.Groups)
+	k.findUnlisted(ctx)
+	k.checkStranded(ctx)
 	for _, d := range k.Groups {
 		before := len(k.Unchecked)
 		k.checkGroup(ctx, d)

@@ -32,7 +32,10 @@ func (k *checkup) checkGroup(ctx context.Context, d admin.Diagnosis) {
 		return
 	}
 	k.checkQueues(d)
-	k.checkAbsent(d)
+	k.checkUnlisted(ctx, d)
+	if k.unlisted[d.Lag.Group] == nil {
+		k.checkAbsent(d)
+	}
 	k.checkFailures(d)
 	k.checkClientIDs(d)
 	k.checkSubscriptions(d)

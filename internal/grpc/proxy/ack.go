@@ -112,7 +112,7 @@ func (s *session) hide(ctx context.Context, r *receipt, d time.Duration, suspend
 
 func (s *session) deadLetter(ctx context.Context, r *receipt) error {
 	_, err := s.call(ctx, r.topic, r.pop.Broker, &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
-		Offset: r.logOffset, Group: r.group, DelayLevel: -1, OriginTopic: wire.PopTopic(r.pop.Retry, r.group, r.topic),
+		Offset: r.logOffset, Group: r.group, DelayLevel: -1, PopTime: r.pop.PopTime, OriginTopic: wire.PopTopic(r.pop.Retry, r.group, r.topic),
 	}})
 	if err != nil {
 		return err

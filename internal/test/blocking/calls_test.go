@@ -117,6 +117,12 @@ var calls = map[string]func(e *env) call{
 	"admin.Client.Lag": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.Lag(ctx, "G"))
 	}),
+	"admin.Client.StrandedRetries": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.StrandedRetries(ctx, "G"))
+	}),
+	"admin.Client.MoveRetries": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.MoveRetries(ctx, "G"))
+	}),
 	"admin.Client.Lags": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.Lags(ctx))
 	}),

@@ -1,0 +1,141 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/filter"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Apache's brokers do not list the gRPC members of a proxy in cluster mode. Only their requests show.
+
+var errUnlisted = errors.New("it has just received by POP, but brokers list no member; unless it has stopped since, it is behind Apache's proxy, and its members, queues and tags are unknown")
+
+const (
+	// sampleFor is how long the filters of unlisted members are sampled. Each member of this SDK polls meanwhile.
+	sampleFor   = client.PollTime + time.Second
+	sampleEvery = 20 * time.Millisecond
+	// groupsAtOnce limits the groups that are examined at the same time.
+	groupsAtOnce = 32
+)
+
+// poppedTopic is a topic that unlisted members receive.
+type poppedTopic struct {
+	group, name string
+	addr        string    // of one of its brokers
+	first       time.Time // the last POP before the sampling
+	filters     map[string]bool
+}
+
+// findUnlisted sets k.unlisted.
+func (k *checkup) findUnlisted(ctx context.Context) {
+	var mu sync.Mutex
+	k.unlisted = map[string][]*poppedTopic{}
+	errs := run.EachLimited(ctx, groupsAtOnce, k.Groups, func(ctx context.Context, d admin.Diagnosis) error {
+		topics, err := k.poppedTopicsOf(ctx, d)
+		mu.Lock()
+		defer mu.Unlock()
+		k.unlisted[d.Lag.Group] = topics
+		return err
+	})
+	for i, err := range errs {
+		if !errors.Is(err, rocketmq.ErrUnsupported) {
+			k.optional("gRPC members of group "+k.Groups[i].Lag.Group, err)
+		}
+	}
+	k.sampleFilters(ctx, slices.Concat(slices.Collect(maps.Values(k.unlisted))...))
+	// The polls of other clients can outlast the sampling. Only for these does the broker's clock have to be right.
+	active := func(t *poppedTopic) bool { return len(t.filters) > 0 || time.Since(t.first).Abs() < client.ReadsEvery }
+	for group, topics := range k.unlisted {
+		if !slices.ContainsFunc(topics, active) {
+			delete(k.unlisted, group)
+		}
+	}
+}
+
+func (k *checkup) poppedTopicsOf(ctx context.Context, d admin.Diagnosis) (all []*poppedTopic, _ error) {
+	// An unordered member may pull the retry topic of POP, whose last request shows the POPs.
+	mayReadRetries := func(m admin.GroupMember) bool { return m.Mode == "pop" || !m.Ordered }
+	if d.Err != nil || slices.ContainsFunc(d.Members, mayReadRetries) {
+		return nil, nil
+	}
+	rt := bridge.Of(k.client).Runtime
+	group := rt.Wrap(d.Lag.Group)
+	asked := ""
+	for _, q := range d.Lag.Queues {
+		name := q.Queue.Topic
+		if name == asked || wire.IsRetryTopic(name) || slices.Contains(d.Lag.Stale, q.Queue.Broker) {
+			continue
+		}
+		asked = name
+		route, err := rt.Route(ctx, rt.Wrap(name))
+		if err != nil || route.MasterOf(q.Queue.Broker) == "" {
+			continue // other checks report that
+		}
+		addr := route.MasterOf(q.Queue.Broker)
+		popped, err := rt.LastRead(ctx, addr, group, wire.PopRetryTopics(group, route.Topic)...)
+		if err != nil {
+			return all, err
+		}
+		if !popped.IsZero() {
+			all = append(all, &poppedTopic{group: d.Lag.Group, name: name, addr: addr, first: popped, filters: map[string]bool{}})
+		}
+	}
+	return all, nil
+}
+
+// sampleFilters collects the filters of POPs. It can miss a member, so finding one filter proves nothing.
+func (k *checkup) sampleFilters(ctx context.Context, topics []*poppedTopic) {
+	rt := bridge.Of(k.client).Runtime
+	ctx, cancel := context.WithTimeout(ctx, sampleFor)
+	defer cancel()
+	for len(topics) > 0 && clock.Sleep(ctx, clock.Real(), sampleEvery) {
+		for _, t := range topics {
+			s, err := rt.LastSubscription(ctx, t.addr, rt.Wrap(t.group), rt.Wrap(t.name))
+			if err == nil && time.UnixMilli(s.Version).After(t.first) {
+				t.filters[strconv.Quote(filter.Normalize(s.ExprType, s.Expr))] = true
+			}
+		}
+	}
+}
+
+func (k *checkup) checkUnlisted(ctx context.Context, d admin.Diagnosis) {
+	rt := bridge.Of(k.client).Runtime
+	group := d.Lag.Group
+	for _, t := range k.unlisted[group] {
+		if len(t.filters) > 1 {
+			k.add(Finding{
+				Kind: "different-subscriptions", Group: group, Topic: t.name,
+				Problem: fmt.Sprintf("group %s misses messages of %s: its members ask for %s", group, t.name, strings.Join(slices.Sorted(maps.Keys(t.filters)), " and ")),
+				Advice:  "Give all members the same subscriptions, or use several groups.",
+			})
+		}
+		if len(d.Members) == 0 {
+			k.unchecked("group "+group, errUnlisted)
+			continue
+		}
+		popped, err := rt.LastRead(ctx, t.addr, rt.Wrap(group), wire.PopRetryTopics(rt.Wrap(group), rt.Wrap(t.name))...)
+		k.unchecked("group "+group, err)
+		if popped.After(t.first) {
+			k.add(Finding{
+				Kind: "mixed-protocols", Group: group, Topic: t.name,
+				Problem: fmt.Sprintf("some members of group %s pull %s and others receive it over gRPC, so messages are repeated and lose their order", group, t.name),
+				Advice:  "Stop the members of one kind.",
+			})
+		}
+	}
+}
