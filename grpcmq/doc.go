@@ -40,31 +40,26 @@
 // consumer.Push and consumer.Ordered work as a consumer.Pop does, without and with InOrder, and can share a group with
 // the official clients. Over gRPC all of these, and consumer.Simple, differ as follows:
 //
-//   - A proxy in local mode creates no groups. A missing one ends Run after 45 s, because a slow broker looks the same.
 //   - The group decides about order. An ordered consumer needs one with consumeMessageOrderly=true:
-//     rmq group create NAME --ordered, or in tests testbroker.OrderedGroup.
-//   - With ByKey, a key holds back the other keys of its queue after at most 32 messages.
-//   - The proxy makes a dead letter of a message that has had the attempts of its group, whatever WithMaxAttempts
-//     allows. Attempts that an ordered member makes by itself do not count.
-//   - Giving a message back at Pause or Close costs an attempt, except since 5.5 in a group that is not FIFO. So a member
-//     keeps messages on their last attempt, and finishes them before it closes. If it cannot, a warning says so.
-//     Ordered messages that are given back wait up to 5 s for their next member.
-//   - A group that reads dead letters needs more attempts than the group that gave them up, or the proxy moves them on
-//     unseen: rmq group update NAME --max-retries 1000. Their Topic is that of the dead letters, not the original one.
+//     rmq group create NAME --ordered, or in tests testbroker.OrderedGroup. With ByKey, a key holds back the other keys
+//     of its queue after at most 32 messages.
+//   - The proxy makes a dead letter of a message that has been delivered as often as its group allows, whatever
+//     WithMaxAttempts says. Giving a message back at Pause or Close counts, except since 5.5 in a group that is not FIFO.
+//     So a member finishes last deliveries before it closes, and warns if it cannot.
 //   - Dead letters have no reason, and lack the attempts that an ordered member has made by itself; the log has both.
+//     Their Topic is not the original one. A group that reads them needs more attempts than the group that gave them up,
+//     or the proxy moves them on unseen: rmq group update NAME --max-retries 1000.
 //   - A poll stays open for 5 s, also after Pause. A reset does not take back the messages that it brings.
-//   - Retries that a pulling member has left in the group's retry topic are not read. Apache's KV store also skips
-//     what such a member had fetched and not finished, except at a port with both protocols. So let a group finish its
-//     backlog before it changes to gRPC.
+//     Ready waits for the first polls, and Close for the last ones. Messages that are given back can wait that long, too.
+//   - At a port that only has gRPC, retries from a group's time with remoting do not come by themselves:
+//     rmq doctor names them, and rmq group move-retries delivers them. There Apache's KV store also skips what a pulling
+//     member had fetched and not finished. docs/reference/DEPLOYMENTS.md has the steps for a change of protocol.
 //   - Queues that are added are read from their beginning only while that is in the broker's memory.
 //     So are all queues if the broker is killed just after a group has started.
-//   - Ready waits for the first answer of each broker, which takes 5 s at Apache's proxy if there is no message.
-//     So does the Close of a Simple, unless it starts at the earliest message. A slower empty answer is checked with a second
-//     poll, because brokers ignore polls that reach them late. With shorter polls at the proxy, that can go unnoticed.
+//   - Health does not know the lag, so a long call counts as stuck if it is ordered or no handler is free. Admin tools cannot
+//     ask a member or make it skip a message, and an ordered one learns of a reset with its next messages.
 //   - An invisible time below 10 s costs a further request for each message.
-//   - Health does not know the lag, and members answer no questions of admin tools, so they cannot skip a message.
-//     An ordered member learns of a reset with its next messages.
-//   - A long call counts as stuck if it is ordered or no handler is free, because nothing tells whether messages wait.
+//   - A proxy in local mode creates no groups. A missing one ends Run after 45 s, because a slow broker looks the same.
 //
 // consumer.Streams works, too; docs/reference/STREAMS.md has its limits. Other consumers should not read its parent topic over gRPC.
 //
