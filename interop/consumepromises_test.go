@@ -30,6 +30,7 @@ var (
 	popStartsAtEnds    = exempt("consumer.StartFrom", "NewPop and NewSimple accept only Latest and rocketmq.Earliest", asPop, asInOrder, asSimple)
 
 	streamsHaveNoResets = exempt("consumer.Streams", "Resets and skips of package admin do not apply", asStreams)
+	streamsHaveNoResend = exempt("admin.Client.Resend", "It always is for a group that follows lite topics", asStreams)
 	streamsStartWarm    = exempt("consumer.Streams.Follow", "starts at its beginning while that is in the broker's memory", asStreams).onlyUnder(evicted)
 
 	withHandlersOverGRPC = []*path{asPush, asOrdered, asByKey, asPop, asInOrder}
@@ -56,6 +57,7 @@ var consumePromises = []*pathPromise{
 	{text: "A backlog of large messages arrives", check: (*trial).largeBacklog, unconditional: true},
 
 	{text: "A group continues where it has stopped", check: (*trial).continues},
+	{text: "So it does with a wider filter", check: (*trial).widensFilter, unconditional: true, except: []exemption{exempt("consumer.Streams", "brokers apply no filter", asStreams)}},
 	{text: "A group that began on an empty topic misses nothing", check: (*trial).beginsOnEmptyTopic, except: []exemption{streamsStartWarm}},
 	{text: "So does one whose broker is killed just after that", check: (*trial).beginsBeforeKill, needs: testCluster, except: []exemption{
 		grpcLacks("So are all queues if the broker is killed just after a group has started", asPush, asOrdered, asByKey, asPop, asInOrder, asSimple).onlyUnder(evicted),
@@ -93,6 +95,18 @@ var consumePromises = []*pathPromise{
 	{text: "After its last attempt it is a dead letter", check: (*trial).givesUp, except: []exemption{
 		broadcastDrops, litePullHasNoRetry,
 		grpcLacks("Dead letters have no reason, and lack the attempts that an ordered member has made by itself", append(withHandlersOverGRPC, asStreams)...).inPart(),
+	}},
+	{text: "A dead letter that is resent reaches a stopped group", check: func(x *trial) { x.resends(false) }, unconditional: true, slow: true, except: []exemption{
+		broadcastDrops, litePullHasNoRetry, streamsHaveNoResend,
+		exempt("admin.Client.Resend", "FIFO consumers of gRPC never receive resent messages", asOrdered, asByKey, asInOrder).onlyAt(overGRPC),
+	}},
+	{text: "It reaches a running group", check: func(x *trial) { x.resends(true) }, unconditional: true, slow: true, except: []exemption{
+		broadcastDrops, litePullHasNoRetry, streamsHaveNoResend,
+		exempt("admin.Client.Resend", "Stop a group of ordered consumers first", asOrdered, asByKey, asInOrder),
+	}},
+	{text: "Waiting retries survive a change from a `Push` over remoting, and back", check: (*trial).changesProtocol, unconditional: true, slow: true, needs: poppingUnordered, except: []exemption{
+		exempt("grpcmq", "rmq doctor names them, and rmq group move-retries delivers them", asPush, asPop).onlyAt(atGRPCPort).inPart(),
+		exempt("admin.Client.StrandedRetries", "Client.MoveRetries delivers such messages", asSimple).inPart(),
 	}},
 	{text: "What a crashed member had comes again", check: (*trial).survivesCrash, slow: true},
 	{text: "It goes on after a broker was killed", check: (*trial).survivesKill, needs: testCluster},

@@ -56,6 +56,7 @@ var sites = []site{
 	{"acl", "5.3.3", secured, thorough},
 	{"acl", "5.5.0", securedGRPC, thorough},
 	{"local", "5.5.0", localMode, thorough},
+	{"nginx", "5.5.0", behindNginx, thorough},
 	{"faults", "5.5.0", faulty, thorough},
 	{"controller", "5.3.3", controlled, thorough},
 	{"acting", "5.3.3", acting, thorough},
@@ -85,7 +86,9 @@ func TestDeployments(t *testing.T) {
 				try()
 			}
 			for _, d := range all {
-				columns[d.port != remotingPort] = append(columns[d.port != remotingPort], d.column)
+				if hasGRPC := d.port != remotingPort; !slices.Contains(columns[hasGRPC], d.column) {
+					columns[hasGRPC] = append(columns[hasGRPC], d.column)
+				}
 			}
 			if thorough() {
 				for _, e := range oneOrAll(t, s.name+s.version, servers.extras...) {

@@ -22,7 +22,7 @@ import (
 
 // The numbers of scripts that give each check something to compare.
 const (
-	fixedScripts  = 36  // from seed 1
+	fixedScripts  = 48  // from seed 1
 	enoughScripts = 120 // from any seed
 )
 
@@ -62,6 +62,7 @@ const (
 	checkCopies       check = "nothing is stored twice without a fault"
 	checkGoroutines   check = "goroutines do not pile up"
 	checkNames        check = "an exclusive name has one member"
+	checkResent       check = "resent dead letters are handled"
 	checkOwnChange    check = "a client sees its change of a topic"
 )
 
@@ -87,7 +88,7 @@ func (c *coverage) add(s script, compared map[check]int) {
 }
 
 func (c *coverage) require(t *testing.T) {
-	all := []check{checkStored, checkStoredOrder, checkHandled, checkHandledOrder, checkOverlaps, checkRepeats, checkCancelled, checkCopies, checkGoroutines, checkNames, checkOwnChange}
+	all := []check{checkStored, checkStoredOrder, checkHandled, checkHandledOrder, checkOverlaps, checkRepeats, checkCancelled, checkCopies, checkGoroutines, checkNames, checkResent, checkOwnChange}
 	for _, check := range all {
 		for _, via := range []string{viaBrokers, viaProxy, viaGRPC} {
 			n := c.compared[coverageKey{check, via}]
@@ -215,6 +216,7 @@ func (m *model) awaitCatchUp() (stored []storedMessage) {
 		}
 		for _, g := range m.groups {
 			if owed := m.ledger.unhandled(g.name, stored); owed != nil {
+				m.redeliver(g)
 				missing = append(missing, fmt.Sprintf("%s has not handled %v", g.name, owed))
 			}
 		}

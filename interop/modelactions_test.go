@@ -29,6 +29,8 @@ var actions = []*action{
 
 	{do: (*model).reset, weight: 1, optional: true, needs: hasQueueGroups},
 	{do: (*model).skip, weight: 1, optional: true, needs: hasQueueGroups},
+	{do: (*model).resend, weight: 2, optional: true, needs: hasQueueGroups},
+	{do: (*model).changeProtocol, weight: 2, needs: hasGRPCQueueGroups},
 	{do: (*model).addQueues, weight: 2, optional: true, needs: canGrow},
 	{do: (*model).addBroker, weight: 1, optional: true, needs: canGrow},
 	{do: (*model).evict, weight: 2, needs: func(s script) bool { return s.evicts }},

@@ -26,6 +26,8 @@ type modelGroup struct {
 	members []*modelMember
 	joined  int
 
+	changedProtocol bool
+
 	mu       sync.Mutex
 	attempts map[int]int // by the number of the message
 }
@@ -41,6 +43,8 @@ type modelMember struct {
 
 	ready   chan struct{}         // closed when Ready has returned nil
 	failure atomic.Pointer[error] // why Ready has failed or Run has ended
+	// ranReady says that Run has ended after Ready. A LitePull can become ready after its first poll has failed.
+	ranReady atomic.Bool
 }
 
 func (m *modelMember) String() string { return fmt.Sprint(m.group.name, "/", m.number) }
@@ -108,7 +112,9 @@ func (g *modelGroup) startMember() {
 		m.tasks.Wait()
 	})
 	m.tasks.Go(func() {
-		m.failure.Store(new(m.Run(context.Background())))
+		err := m.Run(context.Background())
+		m.ranReady.Store(run.IsClosed(m.ready))
+		m.failure.Store(&err)
 	})
 	starting := m.runner
 	if g.names != nil { // it begins without names
@@ -188,7 +194,7 @@ func (m *modelMember) leave(crash bool) {
 	g.members = slices.DeleteFunc(g.members, func(other *modelMember) bool { return other == m })
 	if err := m.failure.Load(); err != nil {
 		g.ledger.log("%s has failed: %v", m, *err)
-		if run.IsClosed(m.ready) || !g.ledger.disturbedSince(g.name, m.joined) {
+		if m.ranReady.Load() || !g.ledger.disturbedSince(g.name, m.joined) {
 			g.Fatalf("Run of %s has ended by itself: %v", m, *err)
 		}
 	}
@@ -264,6 +270,8 @@ func (g *modelGroup) failure(n int) error {
 	case g.path == asBroadcast: // it has no retries
 	case n%g.plan.failEvery == 2 && attempt == 1:
 		return consumer.RetryAfter(time.Duration(n%5)*200*time.Millisecond, errFailed)
+	case n%37 == 5 && attempt <= 2 && g.givesUp():
+		return consumer.DeadLetter(errFailed)
 	case n%59 == 7 && attempt <= 2:
 		return errFailed
 	case n%53 == 20 && attempt == 1 && recoversPanics:

@@ -10,14 +10,14 @@ import (
 
 func TestRedeploymentAtApache(t *testing.T) {
 	candidates := slices.DeleteFunc(slices.Clone(sites), func(s site) bool {
-		hasRemoting := s.name == "plain" || s.name == "acl" && s.version != "5.5.0"
-		return !hasRemoting || !slices.Contains(versions, s.version)
+		wanted := s.name == "plain" || s.name == "grpc" && *allCells || s.name == "acl" && s.version != "5.5.0"
+		return !wanted || !slices.Contains(versions, s.version)
 	})
 	for _, s := range oneOrAll(t, "", candidates...) {
 		t.Run(s.name+"-"+s.version, func(t *testing.T) {
 			var running sync.WaitGroup
 			for _, d := range s.start(t, &apacheSite{version: s.version}) {
-				if d.port != remotingPort {
+				if d.port == sharedPort {
 					continue
 				}
 				for _, load := range redeployLoads {

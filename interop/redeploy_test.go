@@ -27,7 +27,7 @@ var redeployLoads = []redeployLoad{{"some slow calls", 100, 50}, {"only slow cal
 
 func TestRedeploymentRepeatsNothing(t *testing.T) {
 	slow.Test(t)
-	for _, v := range []*variant{&plainVariant, &leastRightsVariant, &proxyVariant} {
+	for _, v := range []*variant{&plainVariant, &leastRightsVariant, &proxyVariant, &grpcVariant} {
 		for _, load := range redeployLoads {
 			v.inBubble(t, load.name, nil, func(t *testing.T, d *deployment) {
 				limit := 4 * time.Second

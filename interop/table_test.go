@@ -91,6 +91,10 @@ var (
 	overGRPC    = capability{"over gRPC", (*deployment).usesGRPC}
 	atGRPCPort  = capability{"at a gRPC port", func(d *deployment, _ *path) bool { return d.port == grpcPort }}
 	withGRPC    = capability{"with gRPC", func(d *deployment, _ *path) bool { return d.port != remotingPort }}
+
+	poppingUnordered = capability{"unordered POP or gRPC", func(d *deployment, on *path) bool {
+		return on == asPop || on == asSimple || on == asPush && d.port == grpcPort
+	}}
 )
 
 // A condition is a set of circumstances under which consumers must keep their promises.

@@ -25,10 +25,11 @@ jobs:
           - acl-5.3.3
           - acl-5.5.0
           - local-5.5.0
+          - nginx-5.5.0
           - faults-5.5.0
           - controller-5.3.3
           - acting-5.3.3
-    runs-on: ubuntu-latest # has a JDK and Maven
+    runs-on: ubuntu-latest # has a JDK, Maven and nginx
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4

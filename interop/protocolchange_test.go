@@ -1,0 +1,232 @@
+package interop
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/doctor"
+	"github.com/gorocketmq/rocketmq/selector"
+)
+
+// resends gives up one message at its first attempt, and another one at a later attempt.
+func (x *trial) resends(running bool) {
+	o, ms := x.backlog(8)
+	o.attempts = 2
+	var mended atomic.Bool
+	in := &inbox{x: x, fail: func(m *rocketmq.MessageView) error {
+		switch n := numberOf(m.Body); {
+		case mended.Load() || n > 1:
+			return nil
+		case n == 0:
+			return consumer.DeadLetter(errFailed)
+		}
+		return consumer.RetryAfter(10*time.Millisecond, errFailed)
+	}}
+	m := x.join(in, o)
+	x.deadLetters(2)
+	mended.Store(true)
+	if !running {
+		m.stop()
+	}
+	resent := 0
+	x.until("both are resent", func() bool {
+		letters, err := x.d.admin.Resend(x.ctx, x.name)
+		x.ok(err)
+		resent += len(letters)
+		return resent >= 2
+	})
+	if !running {
+		x.join(in, o)
+	}
+	in.expect(ms...)
+}
+
+// withoutProxy returns the deployment of consumers that connect to the name servers.
+func (d deployment) withoutProxy() *deployment {
+	d.port = remotingPort
+	d.proxied = false
+	d.subscriber = d.direct
+	return &d
+}
+
+// pullingTwin returns a trial for the same group, whose members are of a kind that pulls, at the name servers.
+func (x *trial) pullingTwin(on *path) *trial {
+	twin := newTrial(x.tester, x.d.withoutProxy())
+	twin.name = x.name
+	twin.path = on
+	return twin
+}
+
+// leaveRetries runs a member that fails each of some new messages, and stops it before their retries have succeeded.
+func (x *trial) leaveRetries(o memberOptions, ms *[]*rocketmq.Message) []*rocketmq.Message {
+	failed := &inbox{x: x}
+	o.invisible = 10 * time.Second
+	stop := x.start(x.member(func(_ context.Context, m *rocketmq.MessageView) error {
+		failed.add(m)
+		if x.path == asSimple { // its loop has no pause before a retry
+			time.Sleep(50 * time.Millisecond)
+		}
+		return consumer.RetryAfter(5*time.Second, errFailed)
+	}, o), nil)
+	defer stop()
+	added := x.publishMore(o.topic, ms, 10)
+	failed.await(added...)
+	return added
+}
+
+// pullsHeldFor is how long a broker may hold the pulls of a member that has stopped.
+const pullsHeldFor = 20 * time.Second
+
+// changesProtocol gives a group from a Push over remoting to a member of the trial's kind, and back.
+func (x *trial) changesProtocol() {
+	o := memberOptions{topic: x.topic("FIFO")}
+	var ms []*rocketmq.Message
+	pulling := x.pullingTwin(asPush)
+
+	retries := pulling.leaveRetries(o, &ms)
+	if x.d.cluster != nil && x.d.likeApache {
+		time.Sleep(pullsHeldFor) // as the manual says for the KV store
+	}
+	in := &inbox{x: x}
+	m := x.join(in, o)
+	if x.d.port == grpcPort || x.path == asSimple {
+		x.awaitFinding("stranded-retries")
+		moved := 0
+		x.until("the retries are moved", func() bool {
+			some, err := x.d.admin.MoveRetries(x.ctx, x.name)
+			x.ok(err)
+			moved += len(some)
+			return moved >= len(retries)
+		})
+	}
+	in.await(retries...)
+	m.stop()
+
+	retries = x.leaveRetries(o, &ms)
+	pulling.join(in, o)
+	in.await(retries...)
+	for _, m := range in.all() {
+		require.Equal(x, o.topic, m.Topic)
+	}
+}
+
+// awaitFinding waits until the doctor has a kind of finding about the trial's group.
+func (x *trial) awaitFinding(kind string) (report *doctor.Report) {
+	cl := x.client(x.d.direct)
+	x.until("the doctor finds "+kind, func() bool {
+		var err error
+		report, err = doctor.Check(x.ctx, cl, doctor.Options{Group: x.name, StuckAfter: doctor.DefaultStuckAfter})
+		x.ok(err)
+		return slices.ContainsFunc(report.Findings, func(f doctor.Finding) bool { return f.Kind == kind })
+	})
+	return report
+}
+
+// widensFilter sends messages with a new tag between two releases of a consumer.
+func (x *trial) widensFilter() {
+	o := memberOptions{topic: x.topic("FIFO"), filter: selector.Tags("old")}
+	in := &inbox{x: x}
+	ms := published(o.topic, 0, 20)
+	for _, m := range ms {
+		m.Tag = "new"
+	}
+	m := x.join(in, o)
+	time.Sleep(lull / 4) // into the next poll
+	m.stop()
+	x.publish(ms)
+	x.lull()
+	o.filter = selector.Tags("old", "new")
+	x.join(in, o)
+	in.expect(ms...)
+}
+
+// closesWithoutAttempts replaces members under a light load, in a group whose messages have few deliveries.
+func (x *trial) closesWithoutAttempts(retries int) (longestWait time.Duration) {
+	x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, MaxRetries: &retries}))
+	o := memberOptions{topic: x.topic("FIFO")}
+	var mu sync.Mutex
+	in := &inbox{x: x, fail: func(m *rocketmq.MessageView) error {
+		mu.Lock()
+		defer mu.Unlock()
+		longestWait = max(longestWait, time.Since(m.BornAt))
+		return nil
+	}}
+	leaving := []*pathMember{x.join(in, o), x.join(in, o)}
+	last := x.join(in, o)
+	var closing sync.WaitGroup
+	defer closing.Wait()
+	for _, m := range leaving {
+		closing.Go(m.stop)
+	}
+	ms := published(o.topic, 0, 80)
+	p := x.producer()
+	for _, m := range ms {
+		time.Sleep(50 * time.Millisecond)
+		x.send(p, m)
+	}
+	in.expect(ms...)
+	closing.Wait()
+	last.stop()
+	in.requireOnce()
+	x.Logf("longest wait %v", longestWait)
+	return longestWait
+}
+
+// warnsOfMixedProtocols lets a member over gRPC join an ordered group that pulls.
+func (x *trial) warnsOfMixedProtocols() {
+	x.path = asOrdered
+	o := memberOptions{topic: x.topic("FIFO")}
+	in := &inbox{x: x}
+	var log logMessages
+	logging := o
+	logging.client = []rocketmq.Option{rocketmq.WithLogger(warningsOf(x, &log))}
+	x.keepOrder(x.name, x.path)
+	x.pullingTwin(asOrdered).join(in, logging)
+	x.join(in, o)
+	x.until("the member that pulls warns", func() bool { return log.has("stop all members before the group changes its protocol") })
+}
+
+func (l *logMessages) has(part string) bool {
+	return slices.ContainsFunc(l.read(), func(line string) bool { return strings.Contains(line, part) })
+}
+
+func TestMixedProtocolsAreReported(t *testing.T) {
+	grpcVariant.inBubble(t, "Ordered", nil, func(t *testing.T, d *deployment) { newTrial(t, d).warnsOfMixedProtocols() })
+}
+
+func TestClosingMemberHandlesLastDeliveries(t *testing.T) {
+	for _, kind := range withHandlersOverGRPC {
+		grpcVariant.inBubble(t, testName(kind.name), nil, func(t *testing.T, d *deployment) {
+			x := newTrial(t, d)
+			x.path = kind
+			require.Less(t, x.closesWithoutAttempts(0), time.Second, "the longest wait in virtual time")
+		})
+	}
+}
+
+// A group called group_topic has a retry topic with the name that POP would use for the other group.
+func TestPushLeavesTheRetriesOfAnotherGroup(t *testing.T) {
+	plainVariant.inBubble(t, "Push", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		x.path = asPush
+		topic := x.topic("FIFO")
+		x.leaveRetries(memberOptions{topic: x.topic("FIFO"), group: x.name + "_" + topic}, new([]*rocketmq.Message))
+		in := &inbox{x: x}
+		x.join(in, memberOptions{topic: topic})
+		time.Sleep(time.Minute)
+		require.Empty(t, in.all())
+		stranded, err := d.admin.StrandedRetries(x.ctx, x.name)
+		require.NoError(t, err)
+		require.Empty(t, stranded)
+	})
+}
