@@ -68,6 +68,7 @@ func bodyKinds() []bodyKind {
 		kindOf("consume time spans", DecodeConsumeTimeSpans, nil, codes(ReqQueryConsumeTimeSpan)),
 		kindOf("subscription group list", DecodeSubscriptionGroupList, codes(ReqUpdateAndCreateGroupList), nil),
 		kindOf("consumer connection", DecodeConsumerConnection, nil, codes(ReqGetConsumerConnectionList)),
+		kindOf("group subscription", DecodeGroupSubscription, nil, codes(ReqQuerySubscriptionByConsumer)),
 		kindOf("pop checkpoint", DecodePopCheckpoint, nil, nil),
 		kindOf("pop ack", DecodePopAck, nil, nil),
 		kindOf("consumer order info", DecodePopOrders, nil, nil),

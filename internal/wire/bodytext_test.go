@@ -87,6 +87,7 @@ func sampleBodies() map[string]struct {
 		"assignment request":  {&AssignmentRequest{ClientID: "cid", Group: "CG", Model: Clustering, Strategy: "AVG", Topic: "TopicA"}, `{"clientId":"cid","consumerGroup":"CG","messageModel":"CLUSTERING","strategyName":"AVG","topic":"TopicA"}`},
 		"assignments":         {&Assignments{Known: true, List: []Assignment{{Queue: sampleQueue, Mode: ModePop}}}, `{"messageQueueAssignments":[{"messageQueue":` + mq + `,"mode":"POP"}]}`},
 		"request mode":        {&RequestMode{Group: "CG", Topic: "TopicA", Mode: ModePop, ShareQueues: 2}, `{"consumerGroup":"CG","mode":"POP","popShareQueueNum":2,"topic":"TopicA"}`},
+		"group subscription":  {&GroupSubscription{Group: "CG", Topic: "TopicA"}, `{"group":"CG","topic":"TopicA"}`},
 		"request modes":       {&RequestModes{Modes: map[string]map[string]RequestMode{"TopicA": {"CG": {Group: "CG", Topic: "TopicA", Mode: ModePop, ShareQueues: 2}}}}, `{"messageRequestModeMap":{"TopicA":{"CG":{"consumerGroup":"CG","mode":"POP","popShareQueueNum":2,"topic":"TopicA"}}}}`},
 		"producer connection": {&ProducerConnection{Connections: []Connection{{ClientID: "cid", ClientAddr: "1.2.3.4:5", Language: "GO", Version: 479}}}, `{"connectionSet":[{"clientAddr":"1.2.3.4:5","clientId":"cid","language":"GO","version":479}]}`},
 

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+func TestMoveRetries(t *testing.T) {
+	slow.Test(t)
+	s, cluster := withCluster(t, testbroker.ManualClock(time.Now().Add(-time.Hour)))
+	s.fails(exitNotFound, "group move-retries billing", "billing")
+	s.ok("send orders tea")
+	failed := make(chan struct{})
+	push, err := consumer.NewPush(cluster.Client(t), "billing", consumer.StartFrom(rocketmq.Earliest()),
+		consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			close(failed)
+			return errors.New("declined")
+		})))
+	require.NoError(t, err)
+	cluster.Run(t, push)
+	<-failed
+	require.NoError(t, push.Close(t.Context()))
+	cluster.Advance(time.Minute)
+	_, hint := s.run(exitOK, "group move-retries billing")
+	require.Contains(t, hint, "while a member of the group runs")
+
+	simple, err := consumer.NewSimple(cluster.Client(t), "billing", consumer.FromTopic("orders", selector.All()))
+	require.NoError(t, err)
+	requireNext := func(body string) {
+		got, err := simple.Receive(t.Context(), 1, time.Minute)
+		require.NoError(t, err)
+		require.Equal(t, []string{"orders", body}, []string{got[0].Topic, string(got[0].Body)})
+		require.NoError(t, got[0].Ack(t.Context()))
+	}
+	s.ok("send orders milk")
+	requireNext("milk")
+	s.ok("group move-retries billing", "Moved 1 message of billing")
+	requireNext("tea")
+	s.ok("group move-retries billing", "Moved 0 messages")
+}
