@@ -46,7 +46,8 @@ import (
 //
 // A Push cannot be in the group. To change from Push to Pop, stop all members first; offsets and pending retries
 // carry over. Apache's brokers with popConsumerKVServiceEnable would continue after the last message that was
-// pulled, handled or not, so a member that starts moves them back to the committed offsets. Where it cannot tell
+// pulled, handled or not, so the first member waits 20 s for the last pulls to end, and moves the
+// brokers back to the committed offsets. Where it cannot tell
 // that gap from one that POP has left, it logs a warning with the offsets to reset to.
 type Pop struct{ member }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -180,7 +181,7 @@ func TestPopContinuesWherePushCommitted(t *testing.T) {
 						b.On(testbroker.Op(wire.ReqGetConsumeStats)).Optional().Reply(rocketmq.CodeNoPermission, "no Get")
 					}
 					join(t, b.Client(t), rocketmq.Latest(), &got)
-					time.Sleep(time.Second)
+					time.Sleep(client.PullsHeldFor)
 					require.Equal(t, []int{20, 20}, []int{got.count(), len(got.bodies())})
 				})
 			})
@@ -264,4 +265,21 @@ func TestPopWarnsOfUnreadRetries(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The broker still holds the pulls of the Push when the next messages arrive.
+func TestPopRightAfterPush(t *testing.T) {
+	virtual(t, 4, func(t *testing.T, b *testbroker.Cluster) {
+		var got received
+		push := start(t, newPush(t, b.Client(t), earliest, consumer.Subscribe("T", selector.All(), got.handler())))
+		sendKeyed(t, b, 20, modulo(20))
+		require.NoError(t, b.WaitConsumed(t.Context(), "G", "T", 20))
+		require.NoError(t, push.stop())
+
+		start(t, newPop(t, b.Client(t), consumer.Subscribe("T", selector.All(), got.handler())))
+		time.Sleep(time.Second)
+		sendKeyed(t, b, 20, modulo(20))
+		time.Sleep(time.Minute)
+		require.Equal(t, 40, got.count())
+	}, testbroker.ApachePOP())
 }

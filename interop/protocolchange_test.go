@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/doctor"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -84,9 +85,6 @@ func (x *trial) leaveRetries(o memberOptions, ms *[]*rocketmq.Message) []*rocket
 	return added
 }
 
-// pullsHeldFor is how long a broker may hold the pulls of a member that has stopped.
-const pullsHeldFor = 20 * time.Second
-
 // changesProtocol gives a group from a Push over remoting to a member of the trial's kind, and back.
 func (x *trial) changesProtocol() {
 	o := memberOptions{topic: x.topic("FIFO")}
@@ -95,7 +93,7 @@ func (x *trial) changesProtocol() {
 
 	retries := pulling.leaveRetries(o, &ms)
 	if x.d.cluster != nil && x.d.likeApache {
-		time.Sleep(pullsHeldFor) // as the manual says for the KV store
+		time.Sleep(client.PullsHeldFor) // as the manual says for the KV store
 	}
 	in := &inbox{x: x}
 	m := x.join(in, o)

@@ -13,6 +13,12 @@ import (
 // ReadsKeptFor is how long brokers keep it by default.
 const ReadsKeptFor = 10 * time.Minute
 
+// PullTime is how long a broker is asked to hold a pull that finds no message.
+const PullTime = 15 * time.Second
+
+// PullsHeldFor is how long a broker may hold it, also after its member has stopped. Apache's checks every 5 s.
+const PullsHeldFor = PullTime + 5*time.Second
+
 // ReadsEvery is longer than any client's poll, so a group with a member reads each of its topics more often.
 const ReadsEvery = 25 * time.Second
 

@@ -16,7 +16,7 @@ import (
 
 // Pulling as Java's push consumer does it: waiting up to 15 s at the broker, and at most 30 s in all.
 const (
-	pullSuspend  = 15 * time.Second
+	pullSuspend  = client.PullTime
 	pullDeadline = 30 * time.Second
 
 	flowControlDelay = 20 * time.Millisecond // after code 215, as in Java

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
 // Brokers since 5.2 announce a reset of offsets only in the answer to the next pull at the master. So a
@@ -17,7 +18,7 @@ const probeAfter = time.Second
 
 // formerPulls is how long a broker may still hold the pull of a queue's previous owner, unless a message
 // comes. Nobody would hear a reset in its answer, so a probe should get there first.
-const formerPulls = pullSuspend + 5*time.Second
+const formerPulls = client.PullsHeldFor
 
 // probeResets sends the probes that are due. It does not block.
 func (c *core) probeResets() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -39,16 +40,44 @@ func (c *receiver) hasKVStore(ctx context.Context, at broker) (bool, error) {
 }
 
 // takeOverFromPulls makes POP continue at the committed offsets, and marks the group. A group that has
-// the mark is only examined if the server tells where its last pulls have ended.
-func (c *receiver) takeOverFromPulls(ctx context.Context, at broker, tellsPulls bool) error {
+// the mark is only examined at a known KV store. A proxy tells neither the store nor where the last pulls have ended.
+func (c *receiver) takeOverFromPulls(ctx context.Context, at broker, isKVStore bool) error {
 	mark, err := c.committed(ctx, at, at.topic.wireName, markQueue, true)
-	if err == nil && (mark == noOffset || tellsPulls) {
+	if err == nil && mark == noOffset && isKVStore {
+		mark, err = c.awaitFormerPulls(ctx, at)
+	}
+	if err == nil && (mark == noOffset || isKVStore) {
 		err = c.rewindPulls(ctx, at, mark != noOffset)
 	}
 	if err != nil || mark != noOffset {
 		return err
 	}
 	return c.commitFirst(ctx, at, markQueue, 0)
+}
+
+// awaitFormerPulls waits until the broker holds no more pulls of members that have stopped, because each would move
+// the position past the next message. It ends early if another member marks the group, and returns the mark.
+func (c *receiver) awaitFormerPulls(ctx context.Context, at broker) (mark int64, err error) {
+	isNew, err := c.isNewGroup(ctx, at.topic)
+	if isNew || err != nil {
+		return noOffset, err
+	}
+	missing, err := c.withoutOffset(ctx, at, at.queues, true)
+	if len(missing) == len(at.queues) || err != nil {
+		return noOffset, err
+	}
+	end := c.cfg.Since.Add(client.PullsHeldFor)
+	c.log.Info("the group may have pulled before; waiting until the broker has ended those pulls", "topic", at.topic.name, "broker", at.broker, "until", end)
+	for time.Now().Before(end) {
+		if !clock.Sleep(ctx, clock.Real(), lookAgain) {
+			return noOffset, context.Cause(ctx)
+		}
+		mark, err = c.committed(ctx, at, at.topic.wireName, markQueue, true)
+		if mark != noOffset || err != nil {
+			return mark, err
+		}
+	}
+	return noOffset, nil
 }
 
 func (c *receiver) rewindPulls(ctx context.Context, at broker, marked bool) error {
