@@ -215,7 +215,7 @@ func setBehind(ctx context.Context, rt *client.Runtime, addr string, l GroupLag)
 			if s.Delay >= s.First {
 				s.Delay -= s.First
 			}
-			q.Behind = time.Duration(max(s.Delay, 0)) * time.Millisecond
+			q.Behind = time.Duration(max(s.Delay, 1)) * time.Millisecond // 0 would mean that it is unknown
 		}
 	}
 	return err

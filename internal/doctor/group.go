@@ -33,6 +33,7 @@ func (k *checkup) checkGroup(ctx context.Context, d admin.Diagnosis) {
 	}
 	k.checkQueues(d)
 	k.checkUnlisted(ctx, d)
+	k.checkListedSessions(d)
 	if k.unlisted[d.Lag.Group] == nil {
 		k.checkAbsent(d)
 	}

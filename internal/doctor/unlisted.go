@@ -68,8 +68,10 @@ func (k *checkup) findUnlisted(ctx context.Context) {
 }
 
 func (k *checkup) poppedTopicsOf(ctx context.Context, d admin.Diagnosis) (all []*poppedTopic, _ error) {
-	// An unordered member may pull the retry topic of POP, whose last request shows the POPs.
-	mayReadRetries := func(m admin.GroupMember) bool { return m.Mode == "pop" || !m.Ordered }
+	// The last request for the retry topic of POP shows the POPs, unless a listed member makes such requests.
+	mayReadRetries := func(m admin.GroupMember) bool {
+		return m.Mode != "push" || m.Err != nil || slices.ContainsFunc(m.Queues, isPopped)
+	}
 	if d.Err != nil || slices.ContainsFunc(d.Members, mayReadRetries) {
 		return nil, nil
 	}
@@ -86,6 +88,9 @@ func (k *checkup) poppedTopicsOf(ctx context.Context, d admin.Diagnosis) (all []
 		if err != nil || route.MasterOf(q.Queue.Broker) == "" {
 			continue // other checks report that
 		}
+		if pullsAny(rt, d.Members, wire.PopRetryTopics(group, route.Topic)) {
+			continue
+		}
 		addr := route.MasterOf(q.Queue.Broker)
 		popped, err := rt.LastRead(ctx, addr, group, wire.PopRetryTopics(group, route.Topic)...)
 		if err != nil {
@@ -96,6 +101,13 @@ func (k *checkup) poppedTopicsOf(ctx context.Context, d admin.Diagnosis) (all []
 		}
 	}
 	return all, nil
+}
+
+// pullsAny reports whether a member has a queue of one of some topics.
+func pullsAny(rt *client.Runtime, members []admin.GroupMember, topics []string) bool {
+	return slices.ContainsFunc(members, func(m admin.GroupMember) bool {
+		return slices.ContainsFunc(m.Queues, func(q rocketmq.Queue) bool { return slices.Contains(topics, rt.Wrap(q.Topic)) })
+	})
 }
 
 // sampleFilters collects the filters of POPs. It can miss a member, so finding one filter proves nothing.
@@ -131,11 +143,36 @@ func (k *checkup) checkUnlisted(ctx context.Context, d admin.Diagnosis) {
 		popped, err := rt.LastRead(ctx, t.addr, rt.Wrap(group), wire.PopRetryTopics(rt.Wrap(group), rt.Wrap(t.name))...)
 		k.unchecked("group "+group, err)
 		if popped.After(t.first) {
-			k.add(Finding{
-				Kind: "mixed-protocols", Group: group, Topic: t.name,
-				Problem: fmt.Sprintf("some members of group %s pull %s and others receive it over gRPC, so messages are repeated and lose their order", group, t.name),
-				Advice:  "Stop the members of one kind.",
-			})
+			k.addMixed(group, t.name)
 		}
 	}
+}
+
+// checkListedSessions finds mixed protocols behind a proxy whose sessions the brokers list.
+func (k *checkup) checkListedSessions(d admin.Diagnosis) {
+	group := bridge.Of(k.client).Runtime.Wrap(d.Lag.Group)
+	hasSession := false
+	pulled := ""
+	for _, m := range d.Members {
+		_, isSession := client.SessionOwner(m.ClientID, group)
+		hasSession = hasSession || isSession
+		for _, q := range m.Queues {
+			if !isSession && !isPopped(q) && !wire.IsRetryTopic(q.Topic) {
+				pulled = q.Topic
+			}
+		}
+	}
+	if hasSession && pulled != "" {
+		k.addMixed(d.Lag.Group, pulled)
+	}
+}
+
+func isPopped(q rocketmq.Queue) bool { return q.ID == int(wire.AnyQueue) }
+
+func (k *checkup) addMixed(group, topic string) {
+	k.add(Finding{
+		Kind: "mixed-protocols", Group: group, Topic: topic,
+		Problem: fmt.Sprintf("some members of group %s pull %s and others receive it over gRPC, so messages are repeated and lose their order", group, topic),
+		Advice:  "Stop the members of one kind.",
+	})
 }
