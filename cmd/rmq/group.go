@@ -50,7 +50,7 @@ instead of resending it.`,
 			details: `Members that pull and members that use gRPC or POP have different retry topics.
 This moves the retries that are due to the topics that the running members
 read, where they start again with attempt 1. Repeat it for retries that become
-due later; rmq doctor reports them.`,
+due later; rmq doctor reports them. Two runs at once may deliver a retry twice.`,
 			examples: []string{"rmq group move-retries billing"}, run: moveRetries,
 		}, {
 			use: "delete GROUP...", aliases: []string{"rm"}, summary: "Delete groups with their offsets, retries and dead letters",
