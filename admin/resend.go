@@ -166,7 +166,8 @@ var errReturned = errors.New("the broker moved the message back to the dead lett
 
 // errFIFO ends a resend, too.
 var errFIFO = fmt.Errorf("the group is ordered, and FIFO consumers of gRPC read no retries; "+
-	"send the message to its topic again, or turn that setting off if the group has no gRPC clients: %w", rocketmq.ErrUnsupported)
+	"let members over remoting handle them after rmq group update GROUP --ordered=false, "+
+	"or send them to their topic again, for all its groups, with rmq topic copy: %w", rocketmq.ErrUnsupported)
 
 // errNoOrigin is the error for a dead letter that has never been a retry.
 var errNoOrigin = errors.New("the dead letter does not say which topic it was sent to")

@@ -164,6 +164,18 @@ func (s *resending) isStranded(ctx context.Context, q strandedQueue, topics []st
 		own, other = other, own
 		ownListed, otherListed = otherListed, ownListed
 	}
+	if q.origin != "" && !subscribes(&members, own...) {
+		g, _, err := groupAt(ctx, s.rt, q.addr, s.group)
+		if unlessDenied(err) != nil {
+			return false, err
+		}
+		if g.ConsumeMessageOrderly && !otherListed { // its POPs read no retries
+			if ownListed {
+				return true, nil
+			}
+			return s.readsNow(ctx, q.addr, own)
+		}
+	}
 	if ownListed {
 		return false, nil
 	}

@@ -48,10 +48,9 @@ func TestOperatingOverGRPC(t *testing.T) {
 					try(fmt.Sprintf("%s closes with %d retries", testName(on.name), retries), on, func(x *trial) { x.closesWithoutAttempts(retries) })
 				}
 			}
-			try("mixed protocols", asOrdered, func(x *trial) {
-				x.warnsOfMixedProtocols()
-				x.awaitFinding("mixed-protocols")
-			})
+			try("mixed protocols", asOrdered, (*trial).warnsOfMixedProtocols)
+			try("mixed protocols without order", asPush, (*trial).mixesPushes)
+			try("Pop right after Push", asPop, (*trial).popsRightAfterPush)
 			try("different tags", asPush, (*trial).namesDifferentTags)
 			try("one message", asSimple, (*trial).takesOneMessage)
 			try("dead letters", asPush, (*trial).readsDeadLetters)
@@ -66,6 +65,20 @@ func (x *trial) namesDifferentTags() {
 		x.lull()
 	}
 	require.NotEmpty(x, x.awaitFinding("different-subscriptions").Unchecked)
+}
+
+// popsRightAfterPush sends while the brokers still hold the pulls of a member that has stopped.
+func (x *trial) popsRightAfterPush() {
+	o := memberOptions{topic: x.topic("NORMAL")}
+	ms := numbered(o.topic, 0, 40)
+	in := &inbox{x: x}
+	m := x.pullingTwin(asPush).join(in, o)
+	x.send(x.directProducer(), ms[:20]...)
+	in.expect(ms[:20]...)
+	m.stop()
+	x.pullingTwin(asPop).join(in, o)
+	x.send(x.directProducer(), ms[20:]...)
+	in.expect(ms...)
 }
 
 // takesOneMessage starts a group with a single call of Receive.

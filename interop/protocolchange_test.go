@@ -192,14 +192,46 @@ func (x *trial) warnsOfMixedProtocols() {
 	x.pullingTwin(asOrdered).join(in, logging)
 	x.join(in, o)
 	x.until("the member that pulls warns", func() bool { return log.has("stop all members before the group changes its protocol") })
+	x.awaitFinding("mixed-protocols")
 }
 
 func (l *logMessages) has(part string) bool {
 	return slices.ContainsFunc(l.read(), func(line string) bool { return strings.Contains(line, part) })
 }
 
+// mixesPushes lets a member over gRPC join an unordered group that pulls.
+func (x *trial) mixesPushes() {
+	x.path = asPush
+	o := memberOptions{topic: x.topic("FIFO")}
+	x.pullingTwin(asPush).join(&inbox{x: x}, o)
+	x.join(&inbox{x: x}, o)
+	x.awaitFinding("mixed-protocols")
+}
+
 func TestMixedProtocolsAreReported(t *testing.T) {
 	grpcVariant.inBubble(t, "Ordered", nil, func(t *testing.T, d *deployment) { newTrial(t, d).warnsOfMixedProtocols() })
+	grpcVariant.inBubble(t, "Push", nil, func(t *testing.T, d *deployment) { newTrial(t, d).mixesPushes() })
+}
+
+func TestOrderedGroupWithRetriesOfPOP(t *testing.T) {
+	grpcVariant.inBubble(t, "Ordered", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		x.path = asPush
+		o := memberOptions{topic: x.topic("FIFO")}
+		var ms []*rocketmq.Message
+		retries := x.leaveRetries(o, &ms)
+
+		in := &inbox{x: x}
+		x.path = asOrdered
+		x.keepOrder(x.name, x.path)
+		time.Sleep(time.Minute)
+		m := x.join(in, o)
+		x.awaitFinding("stranded-retries")
+		m.stop()
+
+		x.pullingTwin(asOrdered).join(in, o)
+		in.await(retries...)
+	})
 }
 
 func TestClosingMemberHandlesLastDeliveries(t *testing.T) {

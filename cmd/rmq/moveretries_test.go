@@ -48,3 +48,14 @@ func TestMoveRetries(t *testing.T) {
 	requireNext("tea")
 	s.ok("group move-retries billing", "Moved 0 messages")
 }
+
+// The refusal of a resend names this way back.
+func TestDeadLettersOfAnOrderedGroupCanBeCopied(t *testing.T) {
+	slow.Test(t)
+	s, _ := withCluster(t, testbroker.OrderedGroup("billing"))
+	s.ok("send orders tea --sharding-key k")
+	s.ok("consume orders -g billing --count 1 --exec 'exit 1' --max-attempts 1")
+	s.fails(exitFailure, "dlq resend billing --all", "rmq topic copy")
+	s.ok("topic copy %DLQ%billing orders", "Copied 1 message")
+	s.ok("msg list orders -o json", `(?s)"shardingKey": ?"k".*"shardingKey": ?"k"`)
+}

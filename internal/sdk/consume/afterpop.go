@@ -106,7 +106,8 @@ func (c *core) watchPoppers(ctx context.Context) {
 			continue
 		}
 		addr := route.MasterOf(route.Publish[0].Broker)
-		popped, err := c.cfg.Runtime.LastRead(ctx, addr, c.Group(), wire.PopRetryTopics(c.Group(), t.wireName)...)
+		retries := wire.PopRetryTopics(c.Group(), t.wireName)
+		popped, err := c.cfg.Runtime.LastRead(ctx, addr, c.Group(), retries...)
 		if pop.Refused(err) { // an older broker, or the user lacks the permission Get
 			return
 		}
@@ -114,7 +115,10 @@ func (c *core) watchPoppers(ctx context.Context) {
 			continue
 		}
 		if before.topic == t && before.addr == addr && popped.After(before.popped) {
-			c.warnOfPoppers()
+			mayBePulled := func(name string) bool { return c.hasOffsetIn(ctx, name) }
+			if !slices.ContainsFunc(retries, mayBePulled) {
+				c.warnOfPoppers()
+			}
 			return
 		}
 		before.topic, before.addr, before.popped = t, addr, popped

@@ -69,7 +69,7 @@ type HandlerConsumer struct {
 	dispatcher *dispatch.Dispatcher
 	assemble   func(pop.Protocol) error // see protocol.go
 	joins      bool                     // it sends heartbeats to the brokers
-	afterPop   func(context.Context)    // a loop of afterpop.go, or nil
+	afterPop   []func(context.Context)  // the loops of afterpop.go
 
 	skipping atomic.Bool // Skip runs
 
@@ -206,8 +206,8 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 		return err
 	}
 	c.start(g)
-	if c.afterPop != nil {
-		g.Go(c.afterPop)
+	for _, loop := range c.afterPop {
+		g.Go(loop)
 	}
 	c.every(max(c.hc.StuckAfter/watchShare, time.Millisecond), c.watchAll)
 	return nil

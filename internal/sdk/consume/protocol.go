@@ -41,9 +41,9 @@ func (c *HandlerConsumer) assemblePush(p pop.Protocol, strategy rebalance.Strate
 		return c.assemblePop(p)
 	}
 	c.ownership = c.divideQueues(strategy)
-	c.afterPop = c.findPopRetries
-	if c.role.orderly { // ordered POPs have no retry topic
-		c.afterPop = c.watchPoppers
+	c.afterPop = append(c.afterPop, c.findPopRetries)
+	if c.role.orderly {
+		c.afterPop = append(c.afterPop, c.watchPoppers)
 	}
 	return c.pullRetries(c.ownership)
 }
