@@ -110,6 +110,18 @@ func (g *failingGroup) unfinishedCopies(ctx context.Context, a *Client, m *recor
 			return nil, nil
 		}
 	}
+	if string(newest.Topic) == dead {
+		if resent, err := g.resentForPOP(ctx, a, m, newest); resent || err != nil {
+			return nil, err
+		}
+	}
 	// When a retry becomes due, nothing fails.
 	return slices.DeleteFunc(copies, func(r *record) bool { return string(r.Topic) == retry }), nil
+}
+
+// resentForPOP reports whether a retry topic of POP has a copy of a message that is newer than its dead letter.
+func (g *failingGroup) resentForPOP(ctx context.Context, a *Client, m, letter *record) (bool, error) {
+	topics := wire.PopRetryTopics(a.h.Runtime.Wrap(g.lag.Group), string(m.Topic))
+	copies, _, err := a.copiesAt(ctx, m.broker, m.addr, topics, m.id())
+	return slices.ContainsFunc(copies, func(r *record) bool { return r.compare(letter) > 0 }), err
 }

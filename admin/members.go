@@ -68,7 +68,7 @@ func (a *Client) Connections(ctx context.Context, group string) ([]Connection, e
 	if lite, ok := errors.AsType[liteError](err); ok {
 		return nil, lite
 	}
-	return nil, cmp.Or(err, notFound("no member of group %s is online", group))
+	return nil, cmp.Or(err, notFound("no member of group %s is online; brokers do not list the gRPC members of Apache's proxy", group))
 }
 
 func connections(ctx context.Context, rt *client.Runtime, brokers brokerSet, group string) ([]Connection, error) {

@@ -260,3 +260,25 @@ func TestPushLeavesTheRetriesOfAnotherGroup(t *testing.T) {
 		require.Empty(t, stranded)
 	})
 }
+
+func TestResendEndsTheFindingOfFailures(t *testing.T) {
+	grpcVariant.inBubble(t, "Push", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		x.path = asPush
+		o, ms := x.backlog(16)
+		m := x.join(&inbox{x: x, fail: func(*rocketmq.MessageView) error { return consumer.DeadLetter(errFailed) }}, o)
+		x.awaitFinding("failing-group")
+		m.stop()
+
+		in := &inbox{x: x}
+		m = x.join(in, o)
+		_, err := d.admin.Resend(x.ctx, x.name)
+		x.ok(err)
+		in.expect(ms...)
+		m.stop() // Apache's brokers would not list it
+		groups, err := d.admin.GroupSummaries(x.ctx)
+		x.ok(err)
+		require.Len(x, groups, 1)
+		require.Empty(x, groups[0].Failures.Failing)
+	})
+}
