@@ -20,14 +20,25 @@ import (
 const (
 	// remindEvery is the time between two warnings about the same outage.
 	remindEvery = 5 * time.Minute
-	// outageGap is the least time between the warnings about two outages of a broker.
-	outageGap = 2 * time.Second
+	// minOutageGap is the least time between the warnings about two outages of a broker. It doubles up to
+	// maxOutageGap while the broker comes and goes.
+	minOutageGap = 2 * time.Second
+	maxOutageGap = time.Minute
 )
 
 // outageLog is what the log has been told about one server. serverRecord.mu guards it.
 type outageLog struct {
 	since    time.Time // zero unless an outage has been reported, and its end has not
 	warnedAt time.Time
+	gap      time.Duration
+}
+
+// nextGap returns the gap after a warning about a new outage.
+func (l outageLog) nextGap(now time.Time) time.Duration {
+	if now.Sub(l.warnedAt) > l.gap+2*maxProbePause {
+		return minOutageGap
+	}
+	return min(2*l.gap, maxOutageGap)
 }
 
 // outages counts the brokers that are being probed.
@@ -41,10 +52,11 @@ func (r *Runtime) logOutage(ctx context.Context, addr string, began time.Time, c
 	s, now := r.server(addr), time.Now()
 	s.mu.Lock()
 	before := s.outage
-	first := before.since.IsZero() && now.Sub(before.warnedAt) >= outageGap
+	first := before.since.IsZero() && now.Sub(before.warnedAt) >= before.gap
 	due := first || now.Sub(before.warnedAt) >= remindEvery
 	if first {
 		s.outage.since = began
+		s.outage.gap = before.nextGap(now)
 	}
 	if due {
 		s.outage.warnedAt = now
