@@ -70,7 +70,8 @@ func (k *checkup) findUnlisted(ctx context.Context) {
 func (k *checkup) poppedTopicsOf(ctx context.Context, d admin.Diagnosis) (all []*poppedTopic, _ error) {
 	// The last request for the retry topic of POP shows the POPs, unless a listed member makes such requests.
 	mayReadRetries := func(m admin.GroupMember) bool {
-		return m.Mode != "push" || m.Err != nil || slices.ContainsFunc(m.Queues, isPopped)
+		mayPop := m.Language != "GO" && !m.Ordered // Java's push consumer pops if the broker tells it to
+		return mayPop || m.Mode != "push" || m.Err != nil || slices.ContainsFunc(m.Queues, isPopped)
 	}
 	if d.Err != nil || slices.ContainsFunc(d.Members, mayReadRetries) {
 		return nil, nil
