@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -247,4 +248,17 @@ func TestClaimOfAFormerMemberDelaysNothing(t *testing.T) {
 			require.Less(t, waited, 0.5)
 		})
 	}
+}
+
+// A restart can be so quick that GO_AWAY is its only sign.
+func TestClaimIsRenewedAfterGoAway(t *testing.T) {
+	withHandover(t, endingAfter(10*time.Second, nil), func(e handoverEnv) {
+		var renewed atomic.Bool
+		e.cluster.On(testbroker.LockQueues).Observe(func(*testbroker.Call) { renewed.Store(true) })
+		e.cluster.On(testbroker.PullMessage).Topic("T").Times(1).Reply(rocketmq.Code(wire.RespGoAway), "shutting down")
+		e.send("quick")
+		time.Sleep(time.Second)
+		require.True(e, renewed.Load())
+		time.Sleep(10 * time.Second) // the slow call ends
+	})
 }

@@ -74,6 +74,8 @@ type puller struct {
 	damaged   int       // answers in a row whose first record could not be decoded
 	unmoved   bool      // the last answer moved the offset to where it was
 	untilSync int       // messages until commitAhead is due
+
+	sentAway bool // the last connection ended with GO_AWAY
 }
 
 func (cur *cursor) newPuller() *puller {
@@ -208,7 +210,8 @@ func (p *puller) connect() error {
 		return err
 	}
 	q.mu.Lock()
-	again := s.conn != nil && s.conn != conn // the one before broke
+	again := p.sentAway || s.conn != nil && s.conn != conn // the one before broke
+	p.sentAway = false
 	s.conn, s.connAddr = conn, addr
 	if c := &p.commit; c.conn == nil && addr == c.addr {
 		c.conn = conn
@@ -341,6 +344,7 @@ func (p *puller) backOff(err error) {
 	switch {
 	case errors.Is(err, remoting.ErrGoAway):
 		pause, s.conn = 0, nil // the broker restarts: connect again
+		p.sentAway = true
 	case errors.Is(err, remoting.ErrBusy), refused && refusal.Code == rocketmq.CodeFlowControl:
 		pause = flowControlDelay
 	case timeout && q.topic.proxied():
