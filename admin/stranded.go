@@ -109,7 +109,7 @@ func eachStranded[T any](ctx context.Context, a *Client, group, verb string, f f
 	return all, cmp.Or(err, lagErr)
 }
 
-// findStranded returns the stranded queues of one retry topic. topics are all those of the group.
+// findStranded returns the stranded queues of one retry topic. topics lists every topic that the group reads.
 func (s *resending) findStranded(ctx context.Context, cursors []*cursor, origin string, topics []string) (all []strandedQueue, _ error) {
 	for _, c := range cursors {
 		if c.end == 0 {

@@ -22,7 +22,7 @@ const PullsHeldFor = PullTime + 5*time.Second
 // ReadsEvery is longer than any client's poll, so a group with a member reads each of its topics more often.
 const ReadsEvery = 25 * time.Second
 
-// LastSubscription returns the subscription of a group's listed members, or else that of its last request
+// LastSubscription returns the subscription of a group's listed members, or else the subscription of its last request
 // for messages. It returns the zero value if the broker has neither.
 func (r *Runtime) LastSubscription(ctx context.Context, addr, group, topic string) (wire.Subscription, error) {
 	f, err := r.Call(ctx, addr, &wire.Command{Code: wire.ReqQuerySubscriptionByConsumer, Ext: &wire.GroupTopicRequest{Group: group, Topic: topic}})

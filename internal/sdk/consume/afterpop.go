@@ -39,7 +39,7 @@ func (c *HandlerConsumer) findPopRetries(ctx context.Context) {
 }
 
 // hasOffsetIn reports whether the group has an offset in a retry topic of POP. The name alone proves nothing: it is
-// also that of the ordinary retry topic of a group called group_topic.
+// also the name of the ordinary retry topic of a group called group_topic.
 func (c *core) hasOffsetIn(ctx context.Context, topic string) bool {
 	rt := c.cfg.Runtime
 	route, err := rt.Route(ctx, topic)

@@ -60,7 +60,7 @@ type byLiteTopic struct{ names *lite.Set }
 
 func (byLiteTopic) lane(first *pop.Delivery) string { return first.LiteTopic }
 
-// attempt ignores the count of the broker, which is that of a whole run, also for messages that no handler has had.
+// attempt ignores the broker's count, which covers a whole run and so includes messages that no handler has had.
 func (byLiteTopic) attempt(*pop.Delivery) int { return 1 }
 
 // demand allows for a page for each message, so a further response is only wanted if the handlers are quick.

@@ -35,7 +35,7 @@ type poppedTopic struct {
 	invisible time.Duration
 	requests  popRequests
 	ended     atomic.Bool
-	drained   chan struct{} // closed when a stopped topic no longer waits for its polls
+	drained   chan struct{} // closed when a stopped topic has finished waiting for its polls
 	closing   run.Once
 
 	asked    atomic.Int64 // messages that running calls of Receive may bring

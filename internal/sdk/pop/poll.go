@@ -34,7 +34,7 @@ var pollDelays = retry.Policy{Min: 100 * time.Millisecond, Max: time.Second}
 
 // polling is the state of a target that is polled. receiver.mu guards it.
 type polling struct {
-	polls     int           // that are on their way
+	polls     int           // polls in flight
 	polledAt  time.Time     // when the last one began
 	fifo      bool          // the group has that order
 	full      bool          // the last answer had all that was asked for
