@@ -44,6 +44,9 @@ func DelayLevel(n int) Delay {
 // [ErrInvalidMessage]. So is a message whose compressed body, topic and properties come within
 // about 500 bytes of the limit for bodies ([ErrTooLarge]): Apache's broker would accept it and
 // never deliver it.
+//
+// Messages that are due in the same second arrive in any order, even with one sharding key. Those with
+// the same [DelayLevel] keep their order.
 func DelayFor(d time.Duration) Delay {
 	if d == 0 {
 		return Delay{}

@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -118,6 +119,10 @@ func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error
 	limit := 2*wait + c.rt.RequestTimeout() // Apache's brokers answer up to 5 s late
 	sent := time.Now()
 	f, err := c.rt.ExchangeWithin(ctx, limit, c.addr, &wire.Command{Code: wire.ReqPullMessage, Ext: &req})
+	if err == nil && f.Code == wire.RespNoPermission && wire.IsRetryTopic(c.queue.Topic) && !release.Of(f).Has(release.ToolsPullRetries) {
+		req.Group = []byte(wire.GroupOfRetryTopic(c.queue.Topic))
+		f, err = c.rt.ExchangeWithin(ctx, limit, c.addr, &wire.Command{Code: wire.ReqPullMessage, Ext: &req})
+	}
 	if err != nil {
 		return nil, err
 	}

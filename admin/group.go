@@ -171,6 +171,7 @@ func (a *Client) setGroup(ctx context.Context, g GroupConfig, attributes map[str
 		g.apply(&cfg)
 		cfg.Attributes = signedChanges(cfg.Attributes, attributes)
 		_, err = request(ctx, rt, addr, &wire.Command{Code: wire.ReqUpdateAndCreateSubscriptiongroup, Body: cfg.AppendJSON(nil)})
+		err = explainAttributes(err, attributes)
 		if err == nil && len(cfg.Attributes) > 0 {
 			if cfg, _, err = groupAt(ctx, rt, addr, name); err == nil && len(signedChanges(cfg.Attributes, attributes)) > 0 {
 				err = fmt.Errorf("%w: the broker has ignored the attributes of the group; lite topics need Apache RocketMQ 5.5", rocketmq.ErrUnsupported)

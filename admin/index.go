@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -120,11 +121,11 @@ func (a *Client) lookUp(ctx context.Context, s search, p Period) ([]*record, err
 }
 
 func (a *Client) readIndex(ctx context.Context, s *search, from, until int64) error {
-	page, version, err := s.ask(ctx, from, until, "")
+	page, server, err := s.ask(ctx, from, until, "")
 	if err != nil {
 		return err
 	}
-	if version <= wire.Version479 {
+	if server.Has(release.PlainIndex) {
 		return s.goBack(ctx, page, from, until)
 	}
 	x, err := a.indexAt(ctx, s.addr)
@@ -153,8 +154,8 @@ func (a *Client) readIndex(ctx context.Context, s *search, from, until int64) er
 	return err
 }
 
-// ask returns one page, and the version of the server.
-func (s *search) ask(ctx context.Context, from, until int64, after string) ([]*record, int32, error) {
+// ask returns one page, and the release of the server.
+func (s *search) ask(ctx context.Context, from, until int64, after string) ([]*record, release.Release, error) {
 	req := &wire.QueryMessageRequest{Topic: s.topic, Key: s.key, MaxNum: indexPage, Begin: from, End: until, LastKey: after}
 	if s.byID {
 		req.IndexType = wire.IndexByID
@@ -168,7 +169,7 @@ func (s *search) ask(ctx context.Context, from, until int64, after string) ([]*r
 	}
 	s.damaged = s.damaged || string(f.Remark) == wire.RemarkDamaged
 	page, err := decodeRecords(f.Body, 0, s.broker, s.addr)
-	return page, f.Version, err
+	return page, release.Of(f), err
 }
 
 // full reports whether the server may have left out records.

@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -264,9 +265,6 @@ func (s *resetting) sharesQueues(ctx context.Context, addr string) bool {
 	return err == nil && len(group.Connections) > 0 && group.Model != wire.Broadcasting
 }
 
-// firstWithQueueReset is V5_2_0.
-const firstWithQueueReset = 453
-
 var errOnlyByTime = fmt.Errorf("this broker can only reset whole topics by time while the group is online, stop its consumers first: %w", rocketmq.ErrUnsupported)
 
 // checkSetsOffsets fails if the group is online at a broker that leaves resets to the members. Such a
@@ -279,8 +277,9 @@ func (s *resetting) checkSetsOffsets(ctx context.Context, addr string) error {
 	} else if err != nil {
 		return unlessDenied(err)
 	}
-	can := f.Version >= firstWithQueueReset
-	if f.Version >= wire.Version5 {
+	server := release.Of(f)
+	can := server.Has(release.ServerSideResetByDefault)
+	if server.Has(release.ServerSideReset) {
 		if f, err = request(ctx, s.rt, addr, &wire.Command{Code: wire.ReqGetBrokerConfig}); unlessDenied(err) != nil {
 			return err
 		} else if err == nil {

@@ -183,6 +183,7 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 	group, topic := s.rt.Wrap(s.group), s.rt.Wrap(m.Topic)
 	req := &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
 		Offset: position, Group: group, DelayLevel: -1, OriginMsgID: m.ID, OriginTopic: topic, BrokerName: s.queue.Broker,
+		HasMax: true, // old brokers fail without it
 	}}
 	if view.OpensLiteTopic(m) { // a retry whose count is above its limit
 		req = view.Copy(view.RecordOf(m, 0, m.Record.Flag), wire.SendRequest{

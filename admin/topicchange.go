@@ -155,10 +155,27 @@ func putTopic(ctx context.Context, rt *client.Runtime, addr string, cfg wire.Top
 	if changes != "" && refused(call(ctx, rt, addr, wire.ReqGetTopicConfig, &wire.TopicRequest{Topic: cfg.Name}, nil), rocketmq.CodeNotSupported) {
 		return fmt.Errorf("attributes need RocketMQ 5: %w", rocketmq.ErrUnsupported)
 	}
-	return call(ctx, rt, addr, wire.ReqUpdateAndCreateTopic, &wire.CreateTopicRequest{
+	err := call(ctx, rt, addr, wire.ReqUpdateAndCreateTopic, &wire.CreateTopicRequest{
 		Topic: cfg.Name, DefaultTopic: wire.TopicDefault, ReadQueues: cfg.ReadQueues, WriteQueues: cfg.WriteQueues,
 		Perm: cfg.Perm, FilterType: cfg.FilterType, SysFlag: cfg.SysFlag, Order: cfg.Order, Attributes: changes,
 	}, nil)
+	return explainAttributes(err, changes)
+}
+
+// explainAttributes replaces the error of a broker that lacks an attribute or its value. Apache reports that like a
+// passing failure.
+func explainAttributes(err error, changes any) error {
+	refusal, ok := errors.AsType[*rocketmq.BrokerError](err)
+	if !ok {
+		return err
+	}
+	switch remark := refusal.Remark; {
+	case strings.Contains(remark, "value is not in set"), strings.Contains(remark, "unsupported key"):
+		return fmt.Errorf("%w: this release of RocketMQ does not have the attributes %v: %v", rocketmq.ErrUnsupported, changes, err)
+	case strings.Contains(remark, "MIXED message type is not supported."):
+		return fmt.Errorf("%w: the type MIXED needs brokers with enableMixedMessageType=true", rocketmq.ErrUnsupported)
+	}
+	return err
 }
 
 // DeleteTopic deletes a topic with its messages and offsets. If a broker fails, the name

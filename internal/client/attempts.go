@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -47,8 +48,8 @@ func (l *AttemptLimits) set(broker string, limit attemptLimit) {
 	l.byBroker[broker] = limit
 }
 
-// Get is like Known, but asks the broker at addr unless that was done within a minute. Brokers before
-// 5.0 and Apache's proxy do not tell, and access control may not allow it.
+// Get is like Known, but asks the broker at addr unless that was done within a minute.
+// Apache's proxy does not tell, and access control may not allow it.
 func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr string) int {
 	l.mu.Lock()
 	limit := l.byBroker[broker]
@@ -57,11 +58,7 @@ func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr
 		return limit.attempts
 	}
 	limit.asked = time.Now()
-	f, err := r.Call(ctx, addr, &wire.Command{Code: wire.ReqGetSubscriptiongroupConfig, Ext: &wire.SubscriptionGroupRequest{Group: group}})
-	var g wire.SubscriptionGroup
-	if err == nil {
-		g, err = wire.DecodeSubscriptionGroup(f.Body)
-	}
+	g, err := r.groupConfig(ctx, addr, group)
 	switch {
 	case err == nil:
 		limit.attempts = max(int(g.RetryMaxTimes)+1, 1)
@@ -72,4 +69,24 @@ func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr
 	}
 	l.set(broker, limit)
 	return limit.attempts
+}
+
+// groupConfig returns the settings of a group at a broker.
+func (r *Runtime) groupConfig(ctx context.Context, addr, group string) (wire.SubscriptionGroup, error) {
+	f, err := r.Call(ctx, addr, &wire.Command{Code: wire.ReqGetSubscriptiongroupConfig, Ext: &wire.SubscriptionGroupRequest{Group: group}})
+	if err == nil {
+		return wire.DecodeSubscriptionGroup(f.Body)
+	}
+	if !r.Lacks(addr, release.SingleConfigs) {
+		return wire.SubscriptionGroup{}, err
+	}
+	f, err = r.Call(ctx, addr, &wire.Command{Code: wire.ReqGetAllSubscriptiongroupConfig})
+	if err != nil {
+		return wire.SubscriptionGroup{}, err
+	}
+	all, err := wire.DecodeSubscriptionGroups(f.Body)
+	if g, found := all.Groups[group]; found {
+		return g, err
+	}
+	return wire.NewSubscriptionGroup(group), err
 }

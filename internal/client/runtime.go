@@ -373,7 +373,7 @@ func (r *Runtime) exchange(ctx context.Context, limit time.Duration, addr string
 		if err != nil {
 			return nil, nil, err
 		}
-		f, err := c.CallBy(ctx, by, req)
+		f, err := r.CallOn(ctx, c, by, req)
 		if again && errors.Is(err, remoting.ErrGoAway) {
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -22,6 +23,8 @@ const (
 // Config configures the connections of a server or a pool. The zero value is usable:
 // every field has a default.
 type Config struct {
+	// Imitates is the release of Apache that responses claim to be from, for tests.
+	Imitates release.Release
 	// MaxFrame is the largest frame that is accepted or sent, in bytes including the
 	// length field. Zero means wire.DefaultMaxFrame (16 MiB). If a peer announces a
 	// larger frame, its connection is closed before anything is allocated.

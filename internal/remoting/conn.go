@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -73,6 +74,9 @@ type Conn struct {
 
 	hint func(op string, err error) string // for the error that ends the connection; nil on a server
 
+	peerRelease   atomic.Pointer[release.Release] // nil until the first response
+	askingRelease run.Turn
+
 	pend pending
 	out  output
 	kick chan struct{} // hands the right to write to the flusher
@@ -121,9 +125,10 @@ type Conn struct {
 func newConn(nc, raw net.Conn, cfg *Config, sw *sweeper) *Conn {
 	c := &Conn{
 		cfg: cfg, nc: nc, raw: raw, sweeper: sw,
-		base: cfg.Clock.Now(),
-		kick: make(chan struct{}, 1),
-		done: make(chan struct{}), ended: make(chan struct{}),
+		base:          cfg.Clock.Now(),
+		kick:          make(chan struct{}, 1),
+		askingRelease: run.NewTurn(),
+		done:          make(chan struct{}), ended: make(chan struct{}),
 		peer: nc.RemoteAddr().String(),
 	}
 	c.local, c.remote = addrPort(nc.LocalAddr()), addrPort(nc.RemoteAddr())

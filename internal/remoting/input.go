@@ -221,6 +221,7 @@ func (c *Conn) inputResized(change int) {
 // answer passes a response to its call. If the call has timed out or was cancelled, the
 // response is counted and dropped.
 func (c *Conn) answer() {
+	c.noteRelease()
 	x := c.pend.takeAnswered(c.frame.Opaque)
 	if c.frame.Code == wire.RespGoAway {
 		c.retired.Store(true)

@@ -115,7 +115,7 @@ func (p Replier) reply(a Responder, late bool) {
 		return
 	}
 	c := p.c
-	h := wire.Head{Flag: wire.FlagResponse, Opaque: p.opaque, Encoding: p.encoding}
+	h := wire.Head{Flag: wire.FlagResponse, Opaque: p.opaque, Encoding: p.encoding, JavaVersion: int32(c.cfg.Imitates)}
 	queued, err := c.out.reply(c.cfg.MaxFrame, a, h)
 	if err == ErrFrameTooLarge {
 		remark := "answer is larger than the frame limit of " + strconv.Itoa(c.cfg.MaxFrame) + " bytes"

@@ -22,6 +22,15 @@ type Head struct {
 	Remark             string
 	Signer             Signer // nil: not signed
 	Namespace          string // for the fields ns and nsd; "": none
+	JavaVersion        int32  // if not 0, the frame claims to be from Apache's server of that version
+}
+
+// sender returns the language and the version that the frame names.
+func (h *Head) sender() (Language, int32) {
+	if h.JavaVersion != 0 {
+		return LanguageJava, h.JavaVersion
+	}
+	return LanguageGo, Version479
 }
 
 // ExtEncoder encodes a header as extension fields.
@@ -64,8 +73,9 @@ func Begin(dst []byte, h Head) Encoder {
 	b := append(dst, 0, 0, 0, 0, 0, 0, 0, 0)
 	if h.Encoding == Binary {
 		b = binary.BigEndian.AppendUint16(b, uint16(h.Code))
-		b = append(b, byte(LanguageGo))
-		b = binary.BigEndian.AppendUint16(b, uint16(Version479))
+		language, version := h.sender()
+		b = append(b, byte(language))
+		b = binary.BigEndian.AppendUint16(b, uint16(version))
 		b = binary.BigEndian.AppendUint32(b, uint32(h.Opaque))
 		b = binary.BigEndian.AppendUint32(b, uint32(h.Flag))
 		b = binary.BigEndian.AppendUint32(b, uint32(len(h.Remark)))
@@ -214,14 +224,19 @@ func (e *Encoder) endHeader() {
 	}
 	b = append(b, `,"flag":`...)
 	b = strconv.AppendInt(b, int64(e.h.Flag), 10)
-	b = append(b, `,"language":"GO","opaque":`...)
+	language, version := e.h.sender()
+	if language == LanguageJava {
+		b = append(b, `,"language":"JAVA","opaque":`...)
+	} else {
+		b = append(b, `,"language":"GO","opaque":`...)
+	}
 	b = strconv.AppendInt(b, int64(e.h.Opaque), 10)
 	if e.h.Remark != "" {
 		b = append(b, `,"remark":"`...)
 		b = append(appendEscaped(b, e.h.Remark), '"')
 	}
 	b = append(b, `,"serializeTypeCurrentRPC":"JSON","version":`...)
-	b = strconv.AppendInt(b, int64(Version479), 10)
+	b = strconv.AppendInt(b, int64(version), 10)
 	e.b = append(b, '}')
 	e.mark(0)
 }

@@ -50,9 +50,6 @@ const (
 // Version479 is the version that this module sends: MQVersion V5_3_3.
 const Version479 int32 = 479
 
-// Version5 is the first version of 5.x: V5_0_0_SNAPSHOT.
-const Version5 int32 = 412
-
 // ErrFrame is wrapped by every error about a malformed frame.
 var ErrFrame = errors.New("malformed frame")
 

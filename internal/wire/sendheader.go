@@ -19,6 +19,7 @@ type SendRequest struct {
 	Batch              bool  // the body is a batch
 	BrokerName         []byte
 	AutoBatch          bool // see FieldAutoBatch
+	LongBrokerName     bool // BrokerName is encoded as bname, too
 }
 
 // FieldAutoBatch marks a batch that the SDK has made by itself, and divides if it is refused. Only package
@@ -43,6 +44,9 @@ func (h *SendRequest) EncodeExt(e *Encoder) {
 	}
 	e.Bool("m", h.Batch)
 	optBytes(e, "n", h.BrokerName)
+	if h.LongBrokerName {
+		optBytes(e, "bname", h.BrokerName)
+	}
 	if h.AutoBatch {
 		e.Bool(FieldAutoBatch, true)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -49,13 +50,20 @@ func (c *core) hasOffsetIn(ctx context.Context, topic string) bool {
 	for _, q := range route.Readable {
 		for _, id := range []int32{q.ID, wire.PopMarkQueue} {
 			at := client.Place{Addr: route.MasterOf(q.Broker), Broker: q.Broker, Group: c.Group(), Topic: topic, ID: id}
-			offset, version, err := askCommitted(ctx, rt, at, true)
-			if err == nil && offset >= 0 && version >= wire.Version5 {
-				return true
+			offset, server, err := askCommitted(ctx, rt, at, true)
+			if err == nil && offset >= 0 && server.Has(release.POP) {
+				at.ID = q.ID
+				return server.Has(release.ToolsPullRetries) || c.mayPull(ctx, at)
 			}
 		}
 	}
 	return false
+}
+
+// mayPull reports whether access control lets the group pull a retry topic of POP. Otherwise the doctor names its messages.
+func (c *core) mayPull(ctx context.Context, at client.Place) bool {
+	_, _, err := c.cfg.Runtime.PeekBounds(ctx, at)
+	return err == nil
 }
 
 func (c *HandlerConsumer) addPopRetries(origin *topic, name string) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -23,14 +24,14 @@ func askPosition(ctx context.Context, rt *client.Runtime, p client.Place, at roc
 		cmd.Code = wire.ReqSearchOffsetByTimestamp
 		cmd.Ext = &wire.SearchOffsetRequest{Topic: p.Topic, QueueID: p.ID, BrokerName: p.Broker, Timestamp: at.Time().UnixMilli()}
 	}
-	off, version, err := askOffset(ctx, rt, p, cmd)
-	if err == nil && at.Kind() == rocketmq.PositionTime && version < wire.Version5 { // it is the nearest message, maybe an earlier one
+	off, server, err := askOffset(ctx, rt, p, cmd)
+	if err == nil && at.Kind() == rocketmq.PositionTime && !server.Has(release.ExactOffsets) { // it is the nearest message, maybe an earlier one
 		return peekPosition(ctx, rt, p, at)
 	}
 	if denied, ok := errors.AsType[*rocketmq.AccessError](err); ok && denied.Authenticated {
 		return peekPosition(ctx, rt, p, at)
 	}
-	if err != nil || off <= 0 || version < wire.Version5 { // which has no compacted topics
+	if err != nil || off <= 0 || !server.Has(release.Compaction) {
 		return max(off, 0), err
 	}
 	switch at.Kind() {
@@ -60,14 +61,14 @@ func peekPosition(ctx context.Context, rt *client.Runtime, p client.Place, at ro
 }
 
 // askCommitted asks a broker for the group's offset, see [core.queryOffset].
-func askCommitted(ctx context.Context, rt *client.Runtime, p client.Place, exact bool) (off int64, version int32, err error) {
+func askCommitted(ctx context.Context, rt *client.Runtime, p client.Place, exact bool) (off int64, server release.Release, err error) {
 	return askOffset(ctx, rt, p, &wire.Command{Code: wire.ReqQueryConsumerOffset, Ext: &wire.QueryOffsetRequest{
 		Group: p.Group, Topic: p.Topic, QueueID: p.ID, BrokerName: p.Broker, HasSetZero: exact,
 	}})
 }
 
-// askOffset makes a request that is answered with an offset. version is the broker's.
-func askOffset(ctx context.Context, rt *client.Runtime, p client.Place, cmd *wire.Command) (off int64, version int32, err error) {
+// askOffset makes a request that is answered with an offset.
+func askOffset(ctx context.Context, rt *client.Runtime, p client.Place, cmd *wire.Command) (off int64, server release.Release, err error) {
 	if p.Addr == "" {
 		return 0, 0, errNoAddress
 	}
@@ -80,7 +81,7 @@ func askOffset(ctx context.Context, rt *client.Runtime, p client.Place, cmd *wir
 	}
 	var h wire.OffsetResponse
 	err = h.DecodeExt(f)
-	return h.Offset, f.Version, err
+	return h.Offset, release.Of(f), err
 }
 
 // commitOffset sets a group's offset and waits for the broker. With onlyForward, our
@@ -119,8 +120,8 @@ func (t *topic) askStored(ctx context.Context, rt *client.Runtime, q rocketmq.Qu
 func (c *core) storedOffset(ctx context.Context, t *topic, q rocketmq.Queue) (offset int64, stored bool, err error) {
 	kind := c.cfg.Start.Kind()
 	exact := !t.retry && (kind == rocketmq.PositionStrictLatest || kind == rocketmq.PositionTime || kind == rocketmq.PositionOffset)
-	offset, version, err := c.queryOffset(ctx, t, q, exact)
-	if err == nil && offset == 0 && exact && version < wire.Version5 {
+	offset, server, err := c.queryOffset(ctx, t, q, exact)
+	if err == nil && offset == 0 && exact && !server.Has(release.ExactOffsets) {
 		stored, unknown := t.askStored(ctx, c.cfg.Runtime, q)
 		if unknown == nil {
 			return 0, stored, nil
@@ -135,16 +136,15 @@ func (c *core) storedOffset(ctx context.Context, t *topic, q rocketmq.Queue) (of
 
 // queryOffset asks the broker for the group's offset, -1 if there is none. Unless exact is
 // set, a broker answers 0 for a young queue as if that were stored; 4.9 always does.
-// version is the broker's.
-func (c *core) queryOffset(ctx context.Context, t *topic, q rocketmq.Queue, exact bool) (offset int64, version int32, err error) {
-	offset, version, err = askCommitted(ctx, c.cfg.Runtime, t.place(q), exact)
+func (c *core) queryOffset(ctx context.Context, t *topic, q rocketmq.Queue, exact bool) (offset int64, server release.Release, err error) {
+	offset, server, err = askCommitted(ctx, c.cfg.Runtime, t.place(q), exact)
 	switch {
 	case notFound(err):
 		return -1, 0, nil
 	case err != nil:
 		return 0, 0, fmt.Errorf("stored offset of queue %s: %w", q, err)
 	}
-	return max(offset, -1), version, nil
+	return max(offset, -1), server, nil
 }
 
 func notFound(err error) bool {

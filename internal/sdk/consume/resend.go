@@ -2,11 +2,14 @@ package consume
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
 
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -26,9 +29,12 @@ const firstRetryLevel = 3
 type reason struct{ decodeFailure, text string }
 
 // copyOf returns the request that stores a copy at a broker.
-func (r *retrier) copyOf(f *failed, broker string, why reason) *wire.Command {
+func (r *retrier) copyOf(ctx context.Context, f *failed, b client.Broker, why reason) *wire.Command {
 	v, meta, props := f.View, f.Meta(), wire.Properties(f.View.Properties)
 	had, limit, level := int32(v.Attempt), int32(max(r.maxAttempts-1, 0)), retryLevel(v, f.out)
+	if level > 0 && r.c.cfg.Runtime.Lacks(b.Master(), release.RetryAtLimit) {
+		limit = r.attemptsAt(ctx, b)
+	}
 	set := []string{
 		wire.PropRetryTopic, cmp.Or(props.Text(wire.PropRetryTopic), r.c.cfg.Runtime.Wrap(v.Topic)),
 		wire.PropOriginMessageID, cmp.Or(props.Text(wire.PropOriginMessageID), v.OffsetID),
@@ -60,7 +66,7 @@ func (r *retrier) copyOf(f *failed, broker string, why reason) *wire.Command {
 	// For a send to a retry topic, Apache's access control demands the right to consume as the
 	// sender's group.
 	h := wire.SendRequest{
-		Group: r.c.groupWire, BrokerName: []byte(broker), Topic: r.topic.wireBytes, DefaultTopicQueues: 4,
+		Group: r.c.groupWire, BrokerName: []byte(b.Name), Topic: r.topic.wireBytes, DefaultTopicQueues: 4,
 		ReconsumeTimes: had, MaxReconsumeTimes: limit,
 	}
 	return view.Copy(view.RecordOf(v, meta.SysFlag, meta.Flag), h, set...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/fifo"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
@@ -169,7 +171,7 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 	targets := r.targets(f)
 	for _, b := range targets {
 		if sendBack && b.Name == f.host() {
-			if err = r.call(ctx, f, b, targets, r.sendBack(f)); err == nil {
+			if err = r.call(ctx, f, b, targets, r.sendBack(ctx, f, b)); err == nil {
 				return nil
 			}
 			r.c.log.Debug("message not sent back, sending a copy", "message", f.View, "err", err)
@@ -177,7 +179,7 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 				continue
 			}
 		}
-		if err = r.call(ctx, f, b, targets, r.copyOf(f, b.Name, why)); err == nil {
+		if err = r.call(ctx, f, b, targets, r.copyOf(ctx, f, b, why)); err == nil {
 			return nil
 		}
 		r.c.log.Debug("copy for the retry topic not stored", "message", f.View, "addr", b.Master(), "err", err)
@@ -233,11 +235,30 @@ func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, targets 
 	return rt.Refused(req.Code, addr, answer)
 }
 
-func (r *retrier) sendBack(f *failed) *wire.Command {
-	return &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
+func (r *retrier) sendBack(ctx context.Context, f *failed, b client.Broker) *wire.Command {
+	h := &wire.SendBackRequest{
 		Offset: f.Meta().LogOffset, Group: r.c.Group(), DelayLevel: f.out.DelayLevel, BrokerName: f.host(),
 		OriginMsgID: f.View.OffsetID, OriginTopic: f.from.topic.wireName, MaxReconsumeTimes: int32(max(r.maxAttempts-1, 0)),
-	}}
+	}
+	if r.c.cfg.Runtime.Lacks(b.Master(), release.OptionalRetryLimit) {
+		h.HasMax = true
+		h.MaxReconsumeTimes = r.attemptsAt(ctx, b) - 1
+	}
+	return &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: h}
+}
+
+// attemptsAt returns how many attempts a message has, for a broker that has to be told. It is 0 if the group's limit
+// is unknown and the broker can apply that by itself.
+func (r *retrier) attemptsAt(ctx context.Context, b client.Broker) int32 {
+	rt := r.c.cfg.Runtime
+	attempts := r.maxAttempts
+	if attempts == 0 {
+		attempts = r.limits.Get(ctx, rt, r.c.Group(), b.Name, b.Master())
+	}
+	if attempts == 0 && rt.Lacks(b.Master(), release.OptionalRetryLimit) {
+		attempts = client.DefaultAttempts
+	}
+	return int32(min(attempts, math.MaxInt32))
 }
 
 // targets returns the brokers to try: the message's own, whatever the route says, since it

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -84,12 +85,12 @@ func (c *core) startOffset(ctx context.Context, t *topic, q rocketmq.Queue, shar
 // group without an offset, but only while the queue's first message is in memory. Before 5.0 they
 // cannot tell, and the offset counts as not stored.
 func (c *core) checkZero(ctx context.Context, t *topic, q rocketmq.Queue, shared bool) (offset int64, stored bool, err error) {
-	offset, version, err := c.queryOffset(ctx, t, q, true)
+	offset, server, err := c.queryOffset(ctx, t, q, true)
 	if be, ok := errors.AsType[*rocketmq.BrokerError](err); ok && int32(be.Code) == wire.RespServiceNotAvailable && t.replicated(t.host(q)) {
 		// A follower without a majority serves pulls, but takes no commit. The next master gets one.
 		return 0, true, nil
 	}
-	if offset != 0 || version >= wire.Version5 || err != nil {
+	if offset != 0 || server.Has(release.ExactOffsets) || err != nil {
 		return max(offset, 0), offset >= 0, err
 	}
 	if _, stored = t.start.haveOffsets.Load(q); stored || !shared {
@@ -239,9 +240,9 @@ func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue) boo
 	var found atomic.Bool
 	var tables sync.Map // by broker: the table of one has all of its queues
 	_ = t.eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
-		offset, version, err := c.queryOffset(ctx, t, q, true)
+		offset, server, err := c.queryOffset(ctx, t, q, true)
 		stored := err == nil && offset >= 0
-		if stored && offset == 0 && version < wire.Version5 {
+		if stored && offset == 0 && !server.Has(release.ExactOffsets) {
 			once, _ := tables.LoadOrStore(q.Broker, new(sync.Once))
 			once.(*sync.Once).Do(func() { _, _ = t.askStored(ctx, c.cfg.Runtime, q) })
 			_, stored = t.start.haveOffsets.Load(q)

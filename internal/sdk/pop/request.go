@@ -114,7 +114,7 @@ func (c *receiver) exchange(ctx context.Context, x *target, addr string, req *wi
 	if err != nil {
 		return h, nil, err
 	}
-	f, err := conn.CallBy(ctx, by, &wire.Command{Code: wire.ReqPopMessage, Ext: req})
+	f, err := c.cfg.Runtime.CallOn(ctx, conn, by, &wire.Command{Code: wire.ReqPopMessage, Ext: req})
 	switch {
 	case err != nil:
 		return h, nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -145,7 +146,7 @@ func (c *receiver) startAtLatest(ctx context.Context, at broker) error {
 	switch {
 	case !isNew:
 		return c.awaitOffsets(ctx, at, missing)
-	case late:
+	case late, c.cfg.Runtime.Lacks(at.addr, release.POPReadsYoungQueues):
 		return c.startSince(ctx, at, missing)
 	}
 	return c.startNow(ctx, at, missing)

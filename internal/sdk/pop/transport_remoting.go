@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -22,6 +23,10 @@ func (t remotingTransport) start(ctx context.Context, at broker) error {
 		}
 	}
 	kv, err := c.hasKVStore(ctx, at)
+	if err == nil && c.ordered && c.cfg.Runtime.Lacks(at.addr, release.OrderedExtension) {
+		c.log.Warn("this broker gives a queue to another member when the first invisible time ends, so slow calls lose their order; use consumer.Ordered",
+			"broker", at.broker, "fixed_in", release.OrderedExtension.Since())
+	}
 	if kv {
 		err = c.takeOverFromPulls(ctx, at, true)
 	}
@@ -42,7 +47,7 @@ func (t remotingTransport) groupAttempts(ctx context.Context, x *target) int {
 }
 
 func (t remotingTransport) ack(ctx context.Context, all []*Delivery) []error {
-	if len(all) > 1 {
+	if len(all) > 1 && t.takesBatches(all[0]) {
 		if err := t.ackBatch(ctx, all); !errors.Is(err, errNoBatches) {
 			return slices.Repeat([]error{err}, len(all))
 		}
@@ -55,6 +60,16 @@ func (t remotingTransport) ack(ctx context.Context, all []*Delivery) []error {
 		})
 	}
 	return errs
+}
+
+// takesBatches reports false if the broker of a message is known to be too old for batches of acknowledgements.
+func (t remotingTransport) takesBatches(d *Delivery) bool {
+	needed := release.BatchAcks
+	if t.c.ordered {
+		needed = release.OrderedBatchAcks
+	}
+	addr, err := t.c.master(d.topic, d.Queue.Broker)
+	return err != nil || !t.c.cfg.Runtime.Lacks(addr, needed)
 }
 
 // errNoBatches means that messages must be acknowledged one by one.
@@ -82,6 +97,9 @@ func (t remotingTransport) ackBatch(ctx context.Context, all []*Delivery) error 
 		return err
 	})
 	if refused, ok := errors.AsType[*rocketmq.BrokerError](err); ok && refused.Code == rocketmq.CodeNotSupported {
+		return errNoBatches
+	}
+	if err == nil && !t.takesBatches(first) { // this was the first response of a new connection
 		return errNoBatches
 	}
 	return err

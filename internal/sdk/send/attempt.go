@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -87,12 +88,19 @@ func (a *attempt) encode(rs []*record, to *queue, p maxDeadline) {
 		if a.op, a.body, a.head.Properties = wire.ReqSendMessageV2, first.body, first.props; len(first.props) == 0 {
 			a.head.Properties = a.properties(first)
 		}
+		if d := first.m.Delay.Duration(); d > 0 && to.tb.route.Proxied && !to.isLink() {
+			// This tells the type to a proxy without release.ProxyRelativeTimers. Brokers prefer the duration.
+			due := strconv.FormatInt(first.start.Add(d).UnixMilli(), 10)
+			a.scratch = wire.AppendProperty(a.properties(first), wire.PropTimerDeliverMs, due)
+			a.head.Properties = a.scratch
+		}
 		if a.head.Flag = first.flag; first.m.ReplyTo != nil {
 			a.op = wire.ReqSendReplyMessageV2
 		}
 		return
 	}
 	a.beginBatch(rs)
+	a.head.LongBrokerName = to.tb.route.Proxied // for a proxy without release.ProxyShortBatchHeader
 	origin := to.broker.origin.Load()
 	for _, r := range rs {
 		a.scratch = append(a.properties(r), origin.props...)

@@ -133,7 +133,7 @@ func (s *operation) connected() *remoting.Conn {
 	s.to = first.to
 	p.announce()
 	c := p.rt.Connected(first.ctx, s.to.addr)
-	if c != nil && isTimer(first.m) && !s.to.isLink() && !p.versions.of(s.to.addr, c).timers.Load() {
+	if c != nil && !s.suits(c) {
 		return nil
 	}
 	return c
@@ -161,14 +161,6 @@ func (s *operation) route(ctx context.Context) error {
 }
 
 var errNoRouteInTime = fmt.Errorf("%w: no name server has given a route in time", rocketmq.ErrTimeout)
-
-// connect returns a connection to a broker that can take the records. It may choose another queue.
-func (s *operation) connect(ctx context.Context) (*remoting.Conn, error) {
-	if isTimer(s.records[0].m) && !s.to.isLink() {
-		return s.connectForTimer(ctx)
-	}
-	return s.connection(ctx)
-}
 
 // connection returns the connection to the broker of the chosen queue.
 func (s *operation) connection(ctx context.Context) (*remoting.Conn, error) {

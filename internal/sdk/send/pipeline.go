@@ -92,6 +92,8 @@ type Options struct {
 	// Of half messages.
 	byLink   bool    // it goes over gRPC, although the route is from remoting
 	storedAt *string // gets the address that has answered
+
+	expectsReply bool
 }
 
 // Outcome describes the end of a send of one message.
@@ -120,7 +122,6 @@ type Pipeline struct {
 	checks   checkSession
 	topics   topics
 	faults   faults
-	versions versions
 	pools    struct{ records, batches, operations sync.Pool }
 
 	gate       *run.Gate       // sends in progress

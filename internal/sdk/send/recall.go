@@ -49,7 +49,7 @@ func (r *recall) attempt(ctx context.Context, by time.Time) result {
 	if err != nil {
 		return result{err: err, ignored: true}
 	}
-	f, err := c.Call(ctx, &wire.Command{Code: wire.ReqRecallMessage, Ext: &wire.RecallRequest{
+	f, err := r.p.rt.CallOn(ctx, c, by, &wire.Command{Code: wire.ReqRecallMessage, Ext: &wire.RecallRequest{
 		Group: string(r.p.encoder.group), Topic: r.topic, Handle: r.text, BrokerName: r.handle.Broker,
 	}})
 	if err != nil {

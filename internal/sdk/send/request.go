@@ -78,6 +78,7 @@ func (q *Request) Send(ctx context.Context, m *rocketmq.Message, o Options) (roc
 	props = wire.AppendProperty(props, wire.PropReplyToClient, p.rt.ClientID())
 	o.Extra = wire.AppendProperty(props, wire.PropTTL, strconv.AppendInt(number[:0], ttl, 10))
 	o.By = q.deadline
+	o.expectsReply = true
 	return p.Send(ctx, m, o)
 }
 

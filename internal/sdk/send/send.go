@@ -338,6 +338,7 @@ func (s *operation) form() {
 	}
 	s.a.encode(s.records[:s.sent], s.to, s.maxDeadline())
 	s.supervise()
+	s.warnOfTimer()
 	if s.repeats {
 		s.repeats = false
 		s.warnOfRepeat(s.began)

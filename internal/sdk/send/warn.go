@@ -12,6 +12,7 @@ import (
 type warnings struct {
 	keyedBy     atomic.Pointer[table] // the queues over which keys were last distributed
 	oneway      atomic.Bool
+	timers      atomic.Bool
 	notHome     atomic.Bool
 	levels      atomic.Bool  // of delays, over gRPC
 	deadLetters atomic.Bool  // sent over gRPC
@@ -51,6 +52,18 @@ func (p *Pipeline) warnIfNotHome(tb *table, r *record) {
 func (s *operation) warnOfOneway() {
 	if w := &s.tb.topic.warnings; hasKey(s.records[0].m) && !w.oneway.Load() && !w.oneway.Swap(true) {
 		s.p.cfg.Handle.Logger.Warn("one-way messages do not keep the order of their sharding key; use SendAsync if that matters", "topic", s.to.Topic)
+	}
+}
+
+// warnOfTimer is called before each request.
+func (s *operation) warnOfTimer() {
+	m := s.records[0].m
+	if m.Delay.IsZero() || !hasKey(m) || !isTimer(m) && !s.to.isLink() { // gRPC sends a level as a time
+		return
+	}
+	if !s.tb.topic.warnings.timers.Swap(true) {
+		s.p.cfg.Handle.Logger.Warn("messages that are due in the same second do not keep the order of their sharding key; "+
+			"if that matters, use one DelayLevel for all of them, over remoting", "topic", s.to.Topic)
 	}
 }
 

@@ -28,7 +28,7 @@ var sides = map[string]side{
 	"internal/sdk": sdk, "internal/console": sdk, "internal/doctor": sdk, "internal/grpc/proxy": sdk,
 	"internal/client": belowRoot, "internal/grpc/link": belowRoot,
 	"internal/broker": server, "internal/namesrv": server, "internal/server": server,
-	"internal/wire": protocol, "internal/remoting": protocol, "internal/filter": protocol, "internal/alloc": protocol,
+	"internal/wire": protocol, "internal/release": protocol, "internal/remoting": protocol, "internal/filter": protocol, "internal/alloc": protocol,
 	"internal/compress": protocol, "internal/grpc/h2": protocol, "internal/grpc/pb": protocol,
 	"internal/base":         base,
 	"internal/grpc/gateway": bothSides, "testbroker": bothSides, "cmd": bothSides, "examples": bothSides,

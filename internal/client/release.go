@@ -1,0 +1,49 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/release"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// ReleaseOf returns the release of the server behind c. If it has to ask, it sends a heartbeat without groups: that
+// changes nothing, and proxies respond to it, too. Even a refusal has the version.
+func (r *Runtime) ReleaseOf(ctx context.Context, c *remoting.Conn, by time.Time) (release.Release, error) {
+	if known, ok := c.Release(); ok {
+		return known, nil
+	}
+	ctx, cancel := context.WithDeadline(ctx, by)
+	defer cancel()
+	empty := wire.Heartbeat{ClientID: r.ClientID()}
+	return c.AskRelease(ctx, &wire.Command{Code: wire.ReqHeartBeat, Body: empty.AppendJSON(nil)})
+}
+
+// Lacks reports whether the server at addr is known to lack a capability. It does not ask, so call it after a response.
+func (r *Runtime) Lacks(addr string, capability release.Capability) bool {
+	c := r.pool.Lookup(addr)
+	if c == nil {
+		return false
+	}
+	known, _ := c.Release()
+	return !known.Has(capability)
+}
+
+// CallOn is [remoting.Conn.CallBy]. If the server would never respond to such a request, CallOn returns the
+// refusal of later releases instead.
+func (r *Runtime) CallOn(ctx context.Context, c *remoting.Conn, by time.Time, req *wire.Command) (*wire.Frame, error) {
+	if release.Oldest.Ignores(req.Code) && !r.IsProxy(c.Dialed()) {
+		server, err := r.ReleaseOf(ctx, c, by)
+		if err != nil {
+			return nil, err
+		}
+		if server.Ignores(req.Code) {
+			remark := fmt.Appendf(nil, "RocketMQ %s does not know this request", server)
+			return &wire.Frame{Code: wire.RespRequestCodeNotSupported, Version: int32(server), Flag: wire.FlagResponse, Remark: remark}, nil
+		}
+	}
+	return c.CallBy(ctx, by, req)
+}

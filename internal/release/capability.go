@@ -1,0 +1,127 @@
+package release
+
+import (
+	"math"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// A Capability is something that only some releases do. A setting may have to turn it on, too.
+type Capability uint8
+
+// The capabilities.
+const (
+	// Brokers.
+
+	Replies                  Capability = iota // they pass replies on to the senders of requests
+	EmptyReplies                               // a reply needs no body
+	BatchProperties                            // they add their properties to the messages of a batch
+	RefusesUnknownRequests                     // they respond to a request that they do not know
+	ReadableDeadLetters                        // they create the topic of dead letters with the permission to read
+	OptionalRetryLimit                         // the group's limit applies to a retry without maxReconsumeTimes
+	RetryAtLimit                               // a send to a retry topic whose count equals its limit is not yet a dead letter
+	Timers                                     // they delay a message until any time
+	POP                                        // they serve POP
+	SingleConfigs                              // they return the settings of one topic or group
+	TopicAttributes                            // topics have attributes, such as a type
+	ExactOffsets                               // they tell a missing offset from 0, and search the first message after a time, not the nearest
+	Compaction                                 // topics can be compacted
+	OrderedExtension                           // a longer invisible time keeps the queue of an ordered POP
+	ServerSideReset                            // they have the key useServerSideResetOffset
+	GroupAttributes                            // groups have attributes
+	BatchAcks                                  // they take batches of acknowledgements
+	OrderedBatchAcks                           // such batches have an effect on ordered messages
+	POPReadsYoungQueues                        // a new group's POP starts at the beginning of a queue that is in memory
+	MixedTopics                                // topics can have the type MIXED
+	ServerSideResetByDefault                   // useServerSideResetOffset is on
+	TopicRetention                             // topics have the attribute reserve.time
+	Users                                      // they have ACL 2.0
+	Recall                                     // they can recall a timer message
+	PlainIndex                                 // a query by key returns the newest matches of a period, whatever the settings
+	Priorities                                 // messages can have a priority
+	LiteTopics                                 // they have lite topics
+	ToolsPullRetries                           // access control lets other groups pull a retry topic
+
+	// Proxies. The SDK sends what suits all of them, because their responses may have the version of a broker.
+
+	Proxy                 // there is a proxy
+	ProxyRemoting         // it has a port for remoting
+	ProxyRelativeTimers   // TIMER_DELAY_MS gives a message the type DELAY
+	ProxyShortBatchHeader // it reads the broker of a batch from the field n, not from bname
+)
+
+const never Release = math.MaxInt32
+
+// table has the first release with each capability and, unless until is 0, the first that has lost it.
+var table = [...]struct{ since, until Release }{
+	Replies:                  {since: v4_6},
+	EmptyReplies:             {since: never},
+	BatchProperties:          {since: v4_8, until: v5_4},
+	RefusesUnknownRequests:   {since: v4_9 + patch},
+	ReadableDeadLetters:      {since: v4_9 + 2*patch},
+	OptionalRetryLimit:       {since: v4_9 + 3*patch},
+	RetryAtLimit:             {since: v5_0},
+	Timers:                   {since: v5_0},
+	POP:                      {since: v5_0},
+	SingleConfigs:            {since: v5_0},
+	TopicAttributes:          {since: v5_0},
+	ExactOffsets:             {since: v5_0},
+	Compaction:               {since: v5_1},
+	OrderedExtension:         {since: v5_1},
+	ServerSideReset:          {since: v5_1},
+	GroupAttributes:          {since: v5_1 + 3*patch},
+	BatchAcks:                {since: v5_1 + 3*patch},
+	OrderedBatchAcks:         {since: v5_1 + 4*patch},
+	POPReadsYoungQueues:      {since: v5_1 + 4*patch},
+	MixedTopics:              {since: v5_1 + 4*patch},
+	ServerSideResetByDefault: {since: v5_2},
+	TopicRetention:           {since: v5_3},
+	Users:                    {since: v5_3},
+	Recall:                   {since: v5_3 + 2*patch},
+	PlainIndex:               {until: v5_4},
+	Priorities:               {since: v5_4},
+	LiteTopics:               {since: v5_5},
+	ToolsPullRetries:         {until: v5_5 + patch},
+	Proxy:                    {since: v5_0},
+	ProxyRemoting:            {since: v5_1},
+	ProxyRelativeTimers:      {since: v5_3},
+	ProxyShortBatchHeader:    {since: v5_3 + 3*patch},
+}
+
+// Has reports whether the release has a capability.
+func (r Release) Has(c Capability) bool {
+	row := table[c]
+	return r == Bundled || r >= row.since && (row.until == 0 || r < row.until)
+}
+
+// Since returns the first release with the capability.
+func (c Capability) Since() Release { return table[c].since }
+
+// Knows reports whether brokers of the release know a request. It only covers the requests that the SDK makes.
+func (r Release) Knows(request int32) bool {
+	switch request {
+	case wire.ReqSendReplyMessage, wire.ReqSendReplyMessageV2:
+		return r.Has(Replies)
+	case wire.ReqGetTopicConfig, wire.ReqGetSubscriptiongroupConfig, wire.ReqQuerySubscriptionByConsumer:
+		return r.Has(SingleConfigs)
+	case wire.ReqPopMessage, wire.ReqAckMessage, wire.ReqChangeMessageInvisibletime, wire.ReqNotification:
+		return r.Has(POP)
+	case wire.ReqBatchAckMessage:
+		return r.Has(BatchAcks)
+	case wire.ReqRecallMessage:
+		return r.Has(Recall)
+	case wire.ReqPopLiteMessage, wire.ReqLiteSubscriptionCtl, wire.ReqGetLiteTopicInfo:
+		return r.Has(LiteTopics)
+	case wire.ReqGetElectionStatus, wire.ReqHandover, wire.ReqAddMember, wire.ReqRemoveMember, wire.ReqGetUserTable:
+		return r == Bundled
+	}
+	if request >= wire.ReqAuthCreateUser && request <= wire.ReqAuthListACL {
+		return r.Has(Users)
+	}
+	return true
+}
+
+// Ignores reports whether brokers of the release never respond to a request.
+func (r Release) Ignores(request int32) bool {
+	return !r.Has(RefusesUnknownRequests) && !r.Knows(request)
+}
