@@ -172,8 +172,8 @@ func explainAttributes(err error, changes any) error {
 	switch remark := refusal.Remark; {
 	case strings.Contains(remark, "value is not in set"), strings.Contains(remark, "unsupported key"):
 		return fmt.Errorf("%w: this release of RocketMQ does not have the attributes %v: %v", rocketmq.ErrUnsupported, changes, err)
-	case strings.Contains(remark, "MIXED message type is not supported."):
-		return fmt.Errorf("%w: the type MIXED needs brokers with enableMixedMessageType=true", rocketmq.ErrUnsupported)
+	case strings.Contains(remark, "MIXED message type is not supported"):
+		return fmt.Errorf("%w: the type MIXED needs brokers with enableMixedMessageType=true: %v", rocketmq.ErrUnsupported, err)
 	}
 	return err
 }

@@ -108,7 +108,10 @@ func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	var err error
+	err := cfg.resolveApache()
+	if err != nil {
+		return nil, err
+	}
 	if cfg.firstAccess, err = cfg.accessFor(firstServer); err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package testbroker
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"slices"
@@ -42,6 +43,9 @@ func (c *Cluster) Endpoints() (addr string) {
 		return c.proxy.grpcAddr
 	}
 	c.must(c.inTurn(func(ctx context.Context) (err error) {
+		if c.cfg.apache != nil {
+			return errors.New("Endpoints: Apache's brokers have no port for gRPC; add the option Proxy")
+		}
 		if c.grpc == nil {
 			if c.grpc, err = c.startGRPC(ctx); err != nil {
 				return err

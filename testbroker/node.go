@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/broker"
@@ -140,14 +141,13 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	n.tap = newTap(f, n.name, cfg.servers.Accept, n.cfg.Logger)
 	n.tap.buffered = cfg.virtual && cfg.elected
 	n.tap.reorder = cfg.reorder
+	n.tap.imitates = cfg.release
 	n.cfg.Dial = n.tap.dialer(net.dial)
 	n.accessFor, n.cfg.Signer = cfg.accessFor, cfg.access.Signer(cfg.firstAccess)
 	n.cfg.Name = brokerName
 	n.cfg.NameServers = nameServers
 	n.cfg.AutoCreateTopic, n.cfg.ApachePOP = cfg.autoCreate, cfg.apachePOP
-	if cfg.apachePOP {
-		n.cfg.MaxFrame = 256 << 20 // Apache's limit does not apply to answers
-	}
+	n.cfg.Imitation.KVStore = cfg.apachePOP
 	n.cfg.PropertyFilter = true       // unlike Apache's default
 	n.cfg.TraceTopic = true           // likewise
 	n.cfg.Recall = true               // likewise
@@ -160,6 +160,10 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	}
 	n.cfg.ImitateCompaction = true
 	n.cfg.OmitBatchProperties, n.cfg.Store.MaxMessageSize = cfg.omitBatchProperties, cfg.maxMessage
+	_, _ = cfg.applyApache(&n.cfg) // the start has checked the settings
+	if n.cfg.ApachePOP {
+		n.cfg.MaxFrame = 256 << 20 // Apache's limit does not apply to answers
+	}
 	n.cfg.Store.SyncFlush = cfg.syncFlush
 	n.cfg.Store.CommitLogFileSize = int64(cfg.segment)
 	n.cfg.Store.Dir = filepath.Join(cfg.dir, n.name)
@@ -353,6 +357,9 @@ func (n *node) createTopics(ctx context.Context, topics []topic) error {
 		c := wire.NewTopicConfig(t.name)
 		c.ReadQueues, c.WriteQueues = int32(t.queues), int32(t.queues)
 		if t.typ != nil {
+			if err := n.cfg.CheckAttribute(wire.AttrMessageType, string(*t.typ)); err != nil {
+				return fmt.Errorf("%w: %s: %w", rocketmq.ErrUnsupported, t, err)
+			}
 			c.Attributes = map[string]string{wire.AttrMessageType: string(*t.typ)}
 		}
 		cfgs = append(cfgs, c)

@@ -11,7 +11,9 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/grpc/gateway"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
+	"github.com/gorocketmq/rocketmq/internal/server/conffile"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -28,6 +30,11 @@ type config struct {
 	topics               []topic
 	groups               []wire.SubscriptionGroup
 	autoCreate           bool
+	autoCreateGiven      bool
+	apache               *string
+	release              release.Release // set by the start
+	brokerConf           []string
+	brokerSettings       []conffile.Entry // set by the start
 	dir                  string
 	segment              int
 	syncFlush            bool
@@ -143,9 +150,11 @@ func TypedTopic(name string, queues int, typ TopicType) Option {
 }
 
 // AutoCreate lets brokers create topics when a message is sent to them.
-// Unlike in Apache RocketMQ it is off by default, so that a misspelled topic
+// It is off by default, except with [Apache], so that a misspelled topic
 // fails the test.
-func AutoCreate(on bool) Option { return func(c *config) { c.autoCreate = on } }
+func AutoCreate(on bool) Option {
+	return func(c *config) { c.autoCreate, c.autoCreateGiven = on, true }
+}
 
 // Dir stores the data in a directory, in the format of Apache RocketMQ, with
 // a subdirectory for each server. A later cluster can use it again. By

@@ -75,12 +75,13 @@ func (c *Cluster) newProxy() (*proxyServer, error) {
 	cfg := &c.cfg
 	log := cfg.logger.With(slog.String("server", proxyName))
 	t := newTap(c.faults, proxyName, cfg.servers.Accept.Clone(), log)
+	t.imitates = cfg.release
 	if t.tls != nil {
 		t.tls.NextProtos = []string{"h2"}
 	}
 	p := &proxyServer{serverBase: serverBase{name: proxyName, net: c.net, tap: t}, cfg: apacheproxy.Config{
 		NameServers: c.nameServerAddrs(), Dial: t.dialer(c.net.dial), TLS: cfg.servers.Dial,
-		Access: cfg.firstAccess, Signer: cfg.access.Signer(cfg.firstAccess), Logger: log,
+		Access: cfg.firstAccess, Signer: cfg.access.Signer(cfg.firstAccess), Logger: log, Release: cfg.release,
 	}}
 	if cfg.proxyInner != nil {
 		p.cfg.Advertise = *cfg.proxyInner
@@ -115,7 +116,7 @@ func (p *proxyServer) start(ctx context.Context) error {
 	}
 	cfg := p.grpcCfg
 	cfg.Proxy.Dial = p.ports.dialer(p.cfg.Dial)
-	cfg.Proxy.Apache = &proxy.Apache{Port: p.ownGRPCPort(), TypeOf: srv.TypeOf}
+	cfg.Proxy.Apache = &proxy.Apache{Release: p.cfg.Release, Port: p.ownGRPCPort(), TypeOf: srv.TypeOf}
 	if p.grpc, err = gateway.Serve(p.ports.grpc, cfg); err != nil {
 		srv.Close()
 		p.ports.close()

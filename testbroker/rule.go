@@ -120,7 +120,7 @@ func (c *tapConn) reply(dir int, f *wire.Frame, code rocketmq.Code, remark strin
 	if c.t.server == proxyName {
 		answer.Ext = wire.ProxyFields(nil)
 	}
-	b := answer.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: f.Opaque, Encoding: f.Encoding})
+	b := answer.Append(nil, wire.Head{Flag: wire.FlagResponse, Opaque: f.Opaque, Encoding: f.Encoding, JavaVersion: int32(c.t.imitates)})
 	switch {
 	case f.IsResponse():
 		return b

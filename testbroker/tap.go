@@ -14,6 +14,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/release"
 )
 
 // tap sits between a server and its connections. It applies the cluster's rules to
@@ -30,7 +32,8 @@ type tap struct {
 	// buffered makes writes to other servers return at once. Members of an elected group rely on the
 	// buffers of sockets, which the pipes of Virtual lack.
 	buffered bool
-	reorder  bool // see Reorder
+	reorder  bool            // see Reorder
+	imitates release.Release // see Apache
 
 	mu    sync.Mutex    // guards the fields below
 	thaw  chan struct{} // see frozen

@@ -22,6 +22,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/console"
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
+	"github.com/gorocketmq/rocketmq/internal/release"
+	"github.com/gorocketmq/rocketmq/internal/server/conffile"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 )
@@ -36,15 +38,19 @@ func devCommand() command {
 Ctrl-C. They listen on 127.0.0.1 and have no access control.
 
 Traces, SQL92 filters and the recall of delayed messages are enabled, and gRPC
-clients get fast retries and short polls. For other addresses and settings, use
+clients get fast retries and short polls. With --apache, the cluster lacks and
+refuses what that release does as it is shipped. --conf applies the keys of a
+broker.conf that applications can notice. For other addresses and settings, use
 rmqbroker.
 
 Port 0 selects a free port. All but the name server also select one if their
 default port is taken. With -o json, it prints one line when it is ready.`,
-		examples: []string{"rmq dev", "rmq dev --dir ./data", "rmq dev --topic orders --topic payments:4:fifo", "rmq dev --port 0 -o json"},
+		examples: []string{"rmq dev", "rmq dev --dir ./data", "rmq dev --topic orders --topic payments:4:fifo", "rmq dev --port 0 -o json", "rmq dev --apache 5.3.2"},
 		flags: append([]cli.Flag{
 			stringFlag("dir DIR", "", "keep the data in this directory; otherwise it is deleted"),
 			listFlag("topic NAME[:QUEUES[:TYPE]]", "create this topic, by default with 8 queues"),
+			stringFlag("apache VERSION", "", "behave like this release of Apache RocketMQ"),
+			stringFlag("conf FILE", "", "take the settings of this broker.conf"),
 			intFlag("port PORT", 9876, 0, "port of the name server"),
 			intFlag("broker-port PORT", 10911, 0, "port of the broker"),
 			intFlag("console-port PORT", 8080, 0, "port of the console"),
@@ -83,7 +89,11 @@ func dev(ctx context.Context, c *call) (err error) {
 	if err := d.chooseDir(c.cmd.String("dir")); err != nil {
 		return err
 	}
-	if err := d.start(ctx, c.cmd, grpc, log); err != nil {
+	n := &node.Node{Config: devConfig(d.Dir), Log: log}
+	if err := imitateApache(c, n, &grpc); err != nil {
+		return err
+	}
+	if err := d.start(ctx, c.cmd, n, grpc); err != nil {
 		return err
 	}
 	d.replaceRoster(c)
@@ -174,12 +184,39 @@ func devConfig(dir string) config.Config {
 	return cfg
 }
 
-func (d *devCluster) start(ctx context.Context, flags *cli.Command, grpc proxy.Config, log *slog.Logger) error {
+// imitateApache applies --apache and --conf.
+func imitateApache(c *call, n *node.Node, grpc *proxy.Config) error {
+	if c.cmd.IsSet("apache") {
+		imitated, err := release.Parse(c.cmd.String("apache"))
+		if err != nil {
+			return c.usagef("--apache: %v", err)
+		}
+		n.Config.Imitate(imitated)
+		grpc.Apache = &proxy.Apache{Release: imitated, TypeOf: func(_ context.Context, topic string) string { return n.Broker.TypeOf(topic) }}
+	}
+	if !c.cmd.IsSet("conf") {
+		return nil
+	}
+	path := c.cmd.String("conf")
+	entries, err := conffile.ReadFile(path)
+	if err != nil {
+		return c.usagef("--conf: %v", err)
+	}
+	ignored, err := n.Config.Adopt(entries, false)
+	if err != nil {
+		return c.usagef("--conf: %s: %v", path, err)
+	}
+	if len(ignored) > 0 {
+		c.notef("These keys have no effect here: %q", ignored)
+	}
+	return nil
+}
+
+func (d *devCluster) start(ctx context.Context, flags *cli.Command, n *node.Node, grpc proxy.Config) error {
 	certificate, err := servertls.SelfSigned()
 	if err != nil {
 		return err
 	}
-	n := &node.Node{Config: devConfig(d.Dir), Log: log}
 	d.closers = append(d.closers, n.Close)
 	for _, server := range []struct {
 		flag    string
@@ -191,7 +228,12 @@ func (d *devCluster) start(ctx context.Context, flags *cli.Command, grpc proxy.C
 			n.Config.Listen = addr
 			return n.StartBroker(ctx)
 		}},
-		{"grpc-port", true, func(addr string) error { return n.StartGRPC(ctx, addr, grpc, certificate) }},
+		{"grpc-port", true, func(addr string) error {
+			if !n.Config.Has(release.Proxy) {
+				return nil
+			}
+			return n.StartGRPC(ctx, addr, grpc, certificate)
+		}},
 		{"console-port", true, func(addr string) error { return n.StartConsole(ctx, console.Config{Addr: addr, Writable: true}) }},
 	} {
 		err := server.start("127.0.0.1:" + strconv.Itoa(flags.Int(server.flag)))
@@ -207,7 +249,10 @@ func (d *devCluster) start(ctx context.Context, flags *cli.Command, grpc proxy.C
 			return err
 		}
 	}
-	d.NameServer, d.Broker, d.GRPC, d.Console = n.NameServer.Addr(), n.Broker.Addr(), n.GRPC.Addr(), n.Console.URL()
+	d.NameServer, d.Broker, d.Console = n.NameServer.Addr(), n.Broker.Addr(), n.Console.URL()
+	if n.GRPC != nil {
+		d.GRPC = n.GRPC.Addr()
+	}
 	return nil
 }
 

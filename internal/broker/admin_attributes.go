@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -9,13 +9,12 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/config"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Attributes of topics and groups, as in Apache 5.x. Changes are written +key=value and -key.
-
-// errMixed is returned for a topic for all message types unless they are enabled.
-var errMixed = errors.New("MIXED message type is not supported: set enableMixedMessageType=true")
 
 // checkAttribute checks a value unless it is empty, and reports whether the attribute can be
 // changed after it was set.
@@ -73,7 +72,7 @@ func (b *Broker) changeAttributes(topic string, changes map[string]string) (map[
 		}
 		key := signed[1:]
 		mutable, err := checkAttribute(key, value)
-		if err != nil {
+		if err = cmp.Or(err, b.current().CheckAttribute(key, value)); err != nil {
 			return nil, fmt.Errorf("topic %s: %w", topic, err)
 		}
 		if was, there := attrs[key]; there && !mutable && was != value {
@@ -92,8 +91,8 @@ func (b *Broker) changeAttributes(topic string, changes map[string]string) (map[
 func (b *Broker) applyAttributes(cfgs []wire.TopicConfig) (err error) {
 	for i := range cfgs {
 		c := &cfgs[i]
-		if c.Attributes["+"+wire.AttrMessageType] == wire.TypeMixed && !b.current().MixedTypes {
-			return errMixed
+		if c.Attributes["+"+wire.AttrMessageType] == wire.TypeMixed && !b.current().MixedTypes && b.cfg.Has(release.MixedTopics) {
+			return config.ErrMixed
 		}
 		if c.Attributes, err = b.changeAttributes(c.Name, c.Attributes); err != nil {
 			return err
@@ -104,6 +103,10 @@ func (b *Broker) applyAttributes(cfgs []wire.TopicConfig) (err error) {
 
 // applyGroupAttributes replaces the changes in a group's configuration by the resulting attributes.
 func (b *Broker) applyGroupAttributes(g *wire.SubscriptionGroup) error {
+	if !b.cfg.Has(release.GroupAttributes) {
+		g.Attributes = nil
+		return nil
+	}
 	attrs := map[string]string{}
 	if old := b.groups.Lookup(g.Name); old != nil {
 		maps.Copy(attrs, old.Attributes)
@@ -116,7 +119,7 @@ func (b *Broker) applyGroupAttributes(g *wire.SubscriptionGroup) error {
 		if !add {
 			value = ""
 		}
-		if err := checkGroupAttribute(signed[1:], value); err != nil {
+		if err := cmp.Or(checkGroupAttribute(signed[1:], value), b.cfg.CheckAttribute(signed[1:], value)); err != nil {
 			return fmt.Errorf("group %s: %w", g.Name, err)
 		}
 		if attrs[signed[1:]] = value; !add {

@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
@@ -49,8 +50,8 @@ func (b *Broker) runtimeInfo() map[string]string {
 	now := b.clock.Now()
 	info := map[string]string{
 		"brokerActive":                    strconv.FormatBool(b.requests.IsOpen()),
-		"brokerVersion":                   decimal(int64(wire.Version479)),
-		"brokerVersionDesc":               "V5_3_3",
+		"brokerVersion":                   decimal(int64(b.reportedRelease())),
+		"brokerVersionDesc":               "V" + strings.ReplaceAll(b.reportedRelease().String(), ".", "_"),
 		"bootTimestamp":                   decimal(b.started.UnixMilli()),
 		"runtime":                         uptime(now.Sub(b.started)),
 		"startAcceptSendRequestTimeStamp": decimal(max(b.cfg.AcceptSendFrom.UnixMilli(), 0)),

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/internal/broker/registrar"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -56,7 +57,7 @@ func (b *Broker) handleCreateTopics(r *remoting.Request) {
 // [Broker.applyAttributes].
 func (b *Broker) replyCreated(r *remoting.Request, cfgs ...wire.TopicConfig) {
 	err := b.applyAttributes(cfgs)
-	if !errors.Is(err, errMixed) && malformed(r, err) {
+	if !errors.Is(err, config.ErrMixed) && malformed(r, err) {
 		return
 	}
 	if err == nil {

@@ -28,6 +28,7 @@ func (b *core) delayConfig(put func(*store.Message) store.PutResult) delay.Confi
 func (b *core) timerConfig() delay.TimerConfig {
 	c := &b.cfg
 	return delay.TimerConfig{
+		Reversal: b.timerReversal(),
 		Disabled: c.NoTimers, FS: c.Store.FS, Dir: c.Store.Dir, LogFileSize: c.TimerLogFileSize, Precision: c.TimerPrecision,
 		Slots: c.TimerSlots, RollSlots: c.TimerRollSlots, MaxDelay: c.TimerMaxDelay, Elected: c.Election.Enabled,
 	}

@@ -11,7 +11,7 @@ import (
 //
 // Names are checked as by Apache's proxy.
 func (op *sendOp) checkLite(name []byte, held bool) bool {
-	if op.lite = ""; len(name) == 0 || !op.topic.Lite {
+	if op.lite = ""; len(name) == 0 || !op.topic.Lite || !op.b.cfg.IndexesLiteTopics() {
 		return true
 	}
 	if held || op.batch {

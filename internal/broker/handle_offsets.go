@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -29,6 +30,7 @@ func (b *Broker) handleQueryOffset(r *remoting.Request) {
 	if malformed(r, req.DecodeExt(r.Frame())) {
 		return
 	}
+	req.HasSetZero = req.HasSetZero && b.cfg.Has(release.ExactOffsets)
 	if b.follows() { // its offsets may be old, which is only better than none if no leader is in sight
 		if v, _ := b.node.View(); !v.NoMajority {
 			r.Reply(wire.RespServiceNotAvailable, b.notMaster(), nil, nil)

@@ -20,6 +20,7 @@ func newPop(b *core) *pop.Service {
 		Broker: b.cfg.Name, Cluster: b.cfg.Cluster, Clock: b.clock, Liveness: b.cfg.Liveness, Log: b.log,
 		Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Orders: b.orders, Host: popHost{b}, RetryV2: b.cfg.RetryTopicV2,
 		Priorities: b.cfg.Priorities, LikeApache: b.cfg.ApachePOP, FirstOffset: b.commitLogStart,
+		LikeKVStore: b.cfg.Imitation.KVStore, Release: b.cfg.Imitation.Release,
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/delay"
 	"github.com/gorocketmq/rocketmq/internal/broker/stats"
 	"github.com/gorocketmq/rocketmq/internal/broker/trans"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -70,7 +71,7 @@ func (op *sendOp) prepare(r *remoting.Request) bool {
 	b, req := op.b, &op.req
 	s := scan(req.Properties)
 	level := max(s.level, 0)
-	timer := s.timer.IsSet() && !s.timed && level == 0 && !op.dead
+	timer := s.timer.IsSet() && !s.timed && level == 0 && !op.dead && b.cfg.Has(release.Timers)
 	if op.dead {
 		level = 0
 	}
@@ -93,7 +94,7 @@ func (op *sendOp) prepare(r *remoting.Request) bool {
 		return false
 	}
 	op.kind = kindOf(half, level > 0 || timer, s.fifo)
-	if s.prioritized && !op.batch && !op.retried {
+	if s.prioritized && !op.batch && !op.retried && b.cfg.Has(release.Priorities) {
 		op.prioritize(s.priority)
 	}
 	if !op.batch { // each message of a batch has properties of its own
@@ -127,7 +128,7 @@ func (op *sendOp) prepare(r *remoting.Request) bool {
 		if op.parked = parked; code != 0 {
 			return op.fail(code, remark)
 		}
-		if slot > 0 && !op.retried {
+		if slot > 0 && !op.retried && b.cfg.Has(release.Recall) {
 			h := wire.RecallHandle{Topic: string(req.Topic), Broker: b.cfg.Name, DeliverTime: slot + 1, MessageID: string(op.tx)}
 			op.handle = h.Append(op.handle)
 		}

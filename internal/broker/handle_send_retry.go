@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -41,6 +42,9 @@ func (op *sendOp) retry(t *topics.Topic) bool {
 	if op.req.MaxReconsumeTimes > 0 {
 		limit = op.req.MaxReconsumeTimes
 	}
+	if !b.cfg.Has(release.RetryAtLimit) {
+		limit--
+	}
 	if op.req.ReconsumeTimes > limit || b.locks.Locked(group) && !again {
 		letters := b.deadLetters(group)
 		op.msg.Topic, op.msg.QueueID = []byte(letters.Name), 0
@@ -58,6 +62,9 @@ func (op *sendOp) retry(t *topics.Topic) bool {
 //
 // The topic can be read and written, as since 4.9.2.
 func (b *core) deadLetters(group string) *topics.Topic {
+	if !b.cfg.Has(release.ReadableDeadLetters) {
+		return b.createTopic(wire.DLQTopic(group), 1, wire.PermWrite, 0)
+	}
 	return b.createTopic(wire.DLQTopic(group), 1, wire.PermRead|wire.PermWrite, 0)
 }
 

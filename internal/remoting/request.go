@@ -206,3 +206,12 @@ func (r *Request) run(h Handler) {
 func notSupported(r *Request) {
 	r.Reply(wire.RespRequestCodeNotSupported, " request type "+strconv.Itoa(int(r.f.Code))+" not supported", nil, nil)
 }
+
+// NoResponse is the [Responder] for a request that is left without a response, as Apache's servers do with some.
+type NoResponse struct{}
+
+// AppendResponse implements Responder.
+func (NoResponse) AppendResponse(dst []byte, _ wire.Head) []byte { return dst }
+
+// ResponseCode implements Responder.
+func (NoResponse) ResponseCode() int32 { return wire.RespSuccess }

@@ -119,6 +119,8 @@ type Config struct {
 	Priorities pop.Priorities
 	// ApachePOP gives POP the faults of Apache's broker, for tests. It has no key.
 	ApachePOP bool
+	// Imitation is set by [Config.Imitate].
+	Imitation Imitation
 
 	InSyncReplicas int           // inSyncReplicas
 	SlaveTimeout   time.Duration // slaveTimeout

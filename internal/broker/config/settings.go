@@ -38,16 +38,21 @@ func (c *Config) Set(key, value string) (known bool, err error) {
 	if !ok {
 		return false, nil
 	}
-	if err := all[i].set(c, strings.TrimSpace(value)); err != nil {
+	return true, all[i].apply(c, value)
+}
+
+// apply sets the value. Its error names the key.
+func (s setting) apply(c *Config, value string) error {
+	if err := s.set(c, strings.TrimSpace(value)); err != nil {
 		switch {
 		case errors.Is(err, strconv.ErrSyntax):
 			err = errors.New("it must be a whole number without a unit")
 		case errors.Is(err, strconv.ErrRange):
 			err = strconv.ErrRange // without the name of the function
 		}
-		return true, fmt.Errorf("%s=%s: %w", key, value, err)
+		return fmt.Errorf("%s=%s: %w", s.key, value, err)
 	}
-	return true, nil
+	return nil
 }
 
 // Get returns the value that a key of broker.conf would have in a running broker, or "" for other keys.
@@ -63,8 +68,12 @@ func (c *Config) Get(key string) string {
 
 // Properties returns the configuration in the format of GET_BROKER_CONFIG.
 func (c *Config) Properties() []byte {
+	all := settings()
+	if c.Imitates() {
+		all = slices.Concat(all, imitationSettings())
+	}
 	var b []byte
-	for _, s := range settings() {
+	for _, s := range all {
 		b = append(append(append(append(b, s.key...), '='), s.get(c)...), '\n')
 	}
 	return b

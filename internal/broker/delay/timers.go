@@ -73,21 +73,24 @@ type TimerConfig struct {
 	Slots       int64         // of the wheel
 	RollSlots   int32         // messages further ahead are parked again on the way
 	MaxDelay    time.Duration
+	// Reversal is for tests. The messages of each such period are delivered at its end, the newest first.
+	Reversal time.Duration
 }
 
 // readyTimer is a message whose slot was taken from the files.
 type readyTimer struct {
-	due     int64 // ms
-	offset  int64 // in the timer topic's queue
-	phy     int64
-	size    int32
-	magic   int32
-	enqueue int64 // ms
+	due      int64 // ms
+	offset   int64 // in the timer topic's queue
+	phy      int64
+	size     int32
+	magic    int32
+	enqueue  int64 // ms
+	reversed bool  // see TimerConfig.Reversal
 }
 
 // before orders messages by when they are due, then by when they arrived.
 func (m readyTimer) before(o readyTimer) bool {
-	return m.due < o.due || m.due == o.due && m.offset < o.offset
+	return m.due < o.due || m.due == o.due && (m.offset < o.offset) != m.reversed
 }
 
 // OpenTimers opens the files and returns a service that is stopped. It has to be closed.

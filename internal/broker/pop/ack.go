@@ -3,6 +3,7 @@ package pop
 import (
 	"strconv"
 
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -152,6 +153,9 @@ func (s *Service) HandleBatchAck(r *remoting.Request) {
 	code, remark := wire.RespSuccess, ""
 	for i := range body.Acks {
 		x := &body.Acks[i]
+		if x.ReviveQueue == wire.PopOrderQueue && !s.cfg.Release.Has(release.OrderedBatchAcks) {
+			continue
+		}
 		topic := wire.PopTopic(x.Retry, x.Group, x.Topic)
 		t := s.cfg.Topics.Lookup(topic)
 		if t == nil || x.QueueID < 0 || x.QueueID >= t.ReadQueues {

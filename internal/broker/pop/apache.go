@@ -13,7 +13,7 @@ import (
 //     time of return.
 //   - Giving back an ordered message counts as an attempt.
 //   - Only the number of messages limits an answer.
-//   - As in the KV store, a POP that is not ordered continues after the group's last pull or POP. It
+//   - With [Config.LikeKVStore], a POP that is not ordered continues after the group's last pull or POP. It
 //     commits where it began, and names the revive queue 0. A POP gives the group offsets only in the
 //     queues that it reads.
 
@@ -38,7 +38,7 @@ func (p *pullEnds) take(k queueKey) (next int64, ok bool) {
 
 // Pulled notes where a pull of a group has ended.
 func (s *Service) Pulled(topic, group string, queue int32, next int64) {
-	if !s.cfg.LikeApache {
+	if !s.cfg.LikeKVStore {
 		return
 	}
 	s.pulls.mu.Lock()

@@ -197,7 +197,7 @@ func (op *popOp) pop() {
 	}
 	switch {
 	case req.Order:
-	case s.cfg.LikeApache:
+	case s.cfg.LikeKVStore:
 		op.resp.ReviveQueue = 0
 	default:
 		op.resp.ReviveQueue = int32(s.next.Add(1)-1) % reviveQueues

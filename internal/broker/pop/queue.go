@@ -3,6 +3,7 @@ package pop
 import (
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -40,7 +41,7 @@ func (op *popOp) readQueue(t *topics.Topic, name []byte, retry byte, queue int32
 // readLocked pops from a queue that the request has locked.
 func (op *popOp) readLocked(k queueKey, name []byte, retry byte) {
 	s, req := op.s, &op.req
-	if s.cfg.LikeApache && op.count >= req.MaxMsgs {
+	if s.cfg.LikeKVStore && op.count >= req.MaxMsgs {
 		op.resp.Rest += max(s.store.MaxOffset(k.topic, k.queue)-s.peekOffset(name, req.Group, k.topic, k.queue), 0)
 		return
 	}
@@ -115,7 +116,7 @@ func (op *popOp) giveOut(k queueKey, name []byte, retry byte, offset int64, from
 			op.resp.Rest += int64(res.Count)
 			return false
 		}
-		if s.cfg.LikeApache {
+		if s.cfg.LikeKVStore {
 			s.Pulled(k.topic, k.group, k.queue, res.NextOffset)
 		} else {
 			s.cfg.Offsets.Commit(req.Group, name, k.queue, res.NextOffset)
@@ -163,7 +164,7 @@ func (op *popOp) restoreTopic(from int, start int64, retry byte) {
 func (op *popOp) startOffset(k queueKey, name []byte) int64 {
 	s, req := op.s, &op.req
 	off, ok, reset := s.cfg.Offsets.BeginPop(req.Group, name, k.queue)
-	if s.cfg.LikeApache && !req.Order {
+	if s.cfg.LikeKVStore && !req.Order {
 		if next, pulled := s.pulls.take(k); pulled {
 			off, ok = next, true
 			s.cfg.Offsets.Commit(req.Group, name, k.queue, off)
@@ -187,7 +188,7 @@ func (op *popOp) startOffset(k queueKey, name []byte) int64 {
 func (s *Service) initialOffset(k queueKey, mode int32) int64 {
 	if lo := s.cfg.FirstOffset(k.topic, k.queue); mode == wire.PopFromMin || wire.IsRetryTopic(k.topic) {
 		return lo
-	} else if lo <= 0 && s.store.MessageInMemory(k.topic, k.queue, 0) {
+	} else if lo <= 0 && s.store.MessageInMemory(k.topic, k.queue, 0) && s.cfg.Release.Has(release.POPReadsYoungQueues) {
 		return 0
 	}
 	return max(s.store.MaxOffset(k.topic, k.queue)-1, 0)

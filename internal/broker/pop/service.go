@@ -31,6 +31,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/offsets"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -99,7 +100,9 @@ type Config struct {
 	// (enableRetryTopicV2). Topics with names of the other form are read as well.
 	RetryV2    bool
 	Priorities Priorities
-	LikeApache bool // see apache.go
+	// See apache.go.
+	LikeApache, LikeKVStore bool
+	Release                 release.Release
 }
 
 // Service is the POP side of one broker. All methods are safe for concurrent

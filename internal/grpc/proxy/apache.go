@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -48,7 +51,9 @@ import (
 //     later.
 //   - Settings without a subscription get the defaults of a group.
 type Apache struct {
-	// Port replaces the client's port in routes.
+	// Release is the one to imitate. With release.Bundled it is 5.5.0, but other topics ignore a priority.
+	Release release.Release
+	// Port replaces the client's port in routes, unless it is 0.
 	Port int32
 	// TypeOf returns the message.type of a topic: NORMAL if it has none, UNSPECIFIED if it does not exist.
 	TypeOf func(ctx context.Context, topic string) string
@@ -68,6 +73,14 @@ var errNoSettings = failf(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "cannot find client 
 
 func (p *Proxy) likeApache() bool { return p.cfg.Apache != nil }
 
+// checkMethod returns an error if the imitated release lacks the method for a capability.
+func (p *Proxy) checkMethod(capability release.Capability) error {
+	if p.likeApache() && !p.cfg.Apache.Release.Has(capability) {
+		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("the method needs RocketMQ %s", capability.Since()))
+	}
+	return nil
+}
+
 // status is like statusOf, but Apache has one code for wrong passwords and missing permissions.
 func (p *Proxy) status(err error) *pb.Status {
 	if p.likeApache() && refused(err, wire.RespNoPermission) && strings.Contains(err.Error(), wire.SubjectPrefix) {
@@ -81,7 +94,7 @@ func (p *Proxy) ownEndpoints(e *pb.Endpoints) *pb.Endpoints {
 	if p.likeApache() {
 		e = proto.CloneOf(e)
 		for _, a := range e.Addresses {
-			a.Port = p.cfg.Apache.Port
+			a.Port = cmp.Or(p.cfg.Apache.Port, a.Port)
 		}
 	}
 	return e

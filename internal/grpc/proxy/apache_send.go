@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -70,7 +71,8 @@ func (a *Apache) checkType(ctx context.Context, topic string, kind pb.MessageTyp
 		return nil
 	}
 	expected, actual := a.TypeOf(ctx, topic), kind.String()
-	if actual == wire.TypePriority && expected != actual {
+	ignoresPriority := !a.Release.Has(release.Priorities) || a.Release == release.Bundled && expected != actual
+	if actual == wire.TypePriority && ignoresPriority || actual == wire.TypeLite && !a.Release.Has(release.LiteTopics) {
 		actual = pb.MessageType_NORMAL.String()
 	}
 	if expected == actual || expected == wire.TypeMixed {

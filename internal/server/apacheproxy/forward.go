@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -23,18 +24,18 @@ const (
 )
 
 // typeOf returns the type of a message. Those in a batch have the type of the batch's own properties.
-func typeOf(p wire.Properties) string {
+func typeOf(p wire.Properties, proxy release.Release) string {
 	has := func(name string) bool { _, ok := p.Lookup(name); return ok }
 	switch half, _ := p.Lookup(wire.PropTranMsg); {
 	case string(half) == "true":
 		return typeTransaction
-	case has(wire.PropDelay) || has(wire.PropTimerDeliverMs) || has(wire.PropTimerDelaySec) || has(wire.PropTimerDelayMs):
+	case has(wire.PropDelay) || has(wire.PropTimerDeliverMs) || has(wire.PropTimerDelaySec), has(wire.PropTimerDelayMs) && proxy.Has(release.ProxyRelativeTimers):
 		return typeDelay
 	case has(wire.PropShardingKey):
 		return typeFIFO
-	case has(wire.PropPriority):
+	case has(wire.PropPriority) && proxy.Has(release.Priorities):
 		return wire.TypePriority
-	case has(wire.PropLiteTopic):
+	case has(wire.PropLiteTopic) && proxy.Has(release.LiteTopics):
 		return wire.TypeLite
 	}
 	return typeNormal
@@ -52,7 +53,7 @@ func (s *Server) TypeOf(ctx context.Context, topic string) string {
 // wrongType refuses a request unless the topic takes messages of a type, and reports whether it has.
 func (s *Server) wrongType(ctx context.Context, r request, topic, actual string) bool {
 	expected := s.TypeOf(ctx, topic)
-	if actual == wire.TypePriority && expected != actual { // 5.3.3 does not know priorities
+	if actual == wire.TypePriority && expected != actual && s.cfg.Release == release.Bundled { // 5.3.3 does not know priorities
 		actual = typeNormal
 	}
 	if expected == actual || expected == wire.TypeMixed {
@@ -68,7 +69,7 @@ func (s *Server) send(ctx context.Context, r request) {
 		return
 	}
 	if topic := string(h.Topic); !wire.IsRetryTopic(topic) && !wire.IsDLQTopic(topic) {
-		kind := typeOf(h.Properties)
+		kind := typeOf(h.Properties, s.cfg.Release)
 		if _, exempt := h.Properties.Lookup(wire.PropTransferFlag); !exempt && s.wrongType(ctx, r, topic, kind) {
 			return
 		}
@@ -126,7 +127,7 @@ func (s *Server) forward(ctx context.Context, r request) {
 
 func (s *Server) forwardByName(ctx context.Context, r request, fields wire.ExtFields, limit time.Duration) {
 	key := "bname"
-	if r.Code == wire.ReqSendMessageV2 || r.Code == wire.ReqSendBatchMessage {
+	if r.Code == wire.ReqSendMessageV2 || r.Code == wire.ReqSendBatchMessage && s.cfg.Release.Has(release.ProxyShortBatchHeader) {
 		key = "n"
 	}
 	if broker, ok := fields[key]; ok {

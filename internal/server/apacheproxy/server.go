@@ -24,6 +24,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -38,6 +39,7 @@ type Config struct {
 	Access      *acl.Engine // checks clients; nil: access control is off
 	Signer      wire.Signer // signs all requests to brokers and name servers
 	Logger      *slog.Logger
+	Release     release.Release // to imitate; release.Bundled: 5.3.3 with the types of later ones
 }
 
 const (
@@ -85,9 +87,12 @@ func Serve(ln net.Listener, cfg Config) (*Server, error) {
 	s.pool, s.txnPool = remoting.NewPool(out), remoting.NewPool(out)
 	mux, gate := &remoting.Mux{}, acl.Gate{Engine: cfg.Access, Log: cfg.Logger, ApacheProxy: true}
 	for code, h := range handlers {
+		if !cfg.Release.Knows(code) {
+			continue
+		}
 		mux.Handle(code, remoting.OnReader(), gate.Guard(func(r *remoting.Request) { s.serve(r, h) }))
 	}
-	s.srv = remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: mux.Serve, OnClose: s.disconnected, Logger: cfg.Logger}})
+	s.srv = remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: mux.Serve, OnClose: s.disconnected, Logger: cfg.Logger, Imitates: cfg.Release}})
 	if err := s.srv.Serve(ln); err != nil {
 		s.Close()
 		return nil, err
@@ -199,15 +204,7 @@ func (r request) failed(err error) bool {
 func (*Server) accept(_ context.Context, r request) { r.reply(wire.RespSuccess, "", nil) }
 
 // ignore sends no response.
-func (*Server) ignore(_ context.Context, r request) { r.replier.ReplyAppend(silence{}) }
-
-type silence struct{}
-
-// AppendResponse implements remoting.Responder.
-func (silence) AppendResponse(dst []byte, _ wire.Head) []byte { return dst }
-
-// ResponseCode implements remoting.Responder.
-func (silence) ResponseCode() int32 { return wire.RespSuccess }
+func (*Server) ignore(_ context.Context, r request) { r.replier.ReplyAppend(remoting.NoResponse{}) }
 
 // refusePop fails like the original, which decodes a POP as a pull.
 func (*Server) refusePop(_ context.Context, r request) {

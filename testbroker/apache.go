@@ -1,0 +1,92 @@
+package testbroker
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	brokerconfig "github.com/gorocketmq/rocketmq/internal/broker/config"
+	"github.com/gorocketmq/rocketmq/internal/release"
+	"github.com/gorocketmq/rocketmq/internal/server/conffile"
+)
+
+// Apache makes the cluster behave like a release of Apache RocketMQ as it is shipped, so that a test fails where
+// production would. version is a full number from 4.5.0 to 5.5.1, such as "5.3.2".
+//
+// The servers report that version, and lack or refuse what it does. They have its default settings: recalls, SQL
+// filters, the topic for traces and lite topics are off until [BrokerConf] turns them on. Sends create missing
+// topics, unless [AutoCreate] says otherwise. Timer messages of one moment arrive in another order. The option
+// includes [Reorder], and as much of [ApachePOP], [ApacheBatches] and [ApacheACL] as applies to the release.
+//
+// Add [Proxy] for its proxy, which [Cluster.Endpoints] then requires. The servers do not wait as long as Apache's;
+// docs/reference/TESTBROKER.md lists what else differs.
+func Apache(version string) Option { return func(c *config) { c.apache = &version } }
+
+// BrokerConf gives the brokers the settings in the text of a broker.conf, or in some of its lines:
+//
+//	testbroker.BrokerConf("enablePropertyFilter=true", "recallMessageEnable=true")
+//
+// It applies the keys whose effect applications can see, and they take precedence over other options. Keys about
+// names, addresses, files and replication are ignored, so you can embed the file of your production brokers. So are
+// unknown keys, as by Apache; the log names them. A text that turns access control on needs [Users].
+func BrokerConf(text ...string) Option {
+	return func(c *config) { c.brokerConf = append(c.brokerConf, text...) }
+}
+
+// resolveApache checks the options Apache and BrokerConf, and sets what follows from them.
+func (c *config) resolveApache() error {
+	if c.apache != nil {
+		if err := c.chooseRelease(); err != nil {
+			return fmt.Errorf("%w: testbroker: Apache(%q): %w", rocketmq.ErrInvalidOption, *c.apache, err)
+		}
+	}
+	if err := c.readBrokerConf(); err != nil {
+		return fmt.Errorf("%w: testbroker: BrokerConf: %w", rocketmq.ErrInvalidOption, err)
+	}
+	return nil
+}
+
+func (c *config) chooseRelease() (err error) {
+	c.release, err = release.Parse(*c.apache)
+	if err != nil {
+		return err
+	}
+	if c.proxy && !c.release.Has(release.ProxyRemoting) {
+		return fmt.Errorf("the option Proxy needs %s or later", release.ProxyRemoting.Since())
+	}
+	c.reorder = true
+	c.autoCreate = c.autoCreate || !c.autoCreateGiven
+	c.apacheACL = c.apacheACL || c.access.Enabled() && c.release.Has(release.Users)
+	return nil
+}
+
+func (c *config) readBrokerConf() error {
+	for _, text := range c.brokerConf {
+		entries, err := conffile.Parse(text)
+		if err != nil {
+			return err
+		}
+		if len(entries) == 1 && !strings.Contains(text, "=") {
+			return fmt.Errorf("%q is not KEY=VALUE; pass the content of a file, not its name", text)
+		}
+		c.brokerSettings = append(c.brokerSettings, entries...)
+	}
+	broker := brokerconfig.Default()
+	ignored, err := c.applyApache(&broker)
+	if errors.Is(err, brokerconfig.ErrNoUsers) {
+		return fmt.Errorf("%w; add the option Users", err)
+	}
+	if len(ignored) > 0 {
+		c.logger.Info("these keys of BrokerConf have no effect", "keys", ignored)
+	}
+	return err
+}
+
+// applyApache changes the configuration of a broker as the options Apache and BrokerConf say.
+func (c *config) applyApache(broker *brokerconfig.Config) (ignored []string, err error) {
+	if c.release != release.Bundled {
+		broker.Imitate(c.release)
+	}
+	return broker.Adopt(c.brokerSettings, c.access.Enabled())
+}
