@@ -273,8 +273,8 @@ deployments: ## check docs/reference/DEPLOYMENTS.md and a sample of the promises
 	$(INTEROP) -run 'TestDeployments/$(SITE)' -sites $(INTEROPFLAGS)
 
 .PHONY: releases
-releases: ## send and consume at other releases of Apache, or at RELEASES, such as 4.9.4,5.1.3; needs a JDK and Maven
-	$(INTEROP) -run TestReleases $(if $(RELEASES),-releases $(RELEASES))
+releases: ## run the scenarios at other releases of Apache, or at RELEASES, such as 4.9.4,5.1.3; needs a JDK and Maven
+	$(INTEROP) -run TestReleases $(if $(RELEASES),-releases $(RELEASES)) $(INTEROPFLAGS)
 
 BENCH ?= .
 .PHONY: bench

@@ -4,59 +4,74 @@ package interop
 
 import (
 	"flag"
+	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
-var releases = flag.String("releases", "4.5.2,4.9.0,5.1.3,5.5.1", "the releases of Apache RocketMQ for TestReleases, with commas between them")
+var (
+	releases       = flag.String("releases", "4.5.2,4.9.0,5.1.3,5.5.1", "the releases of Apache RocketMQ for TestReleases, with commas between them")
+	recordOutcomes = flag.Bool("record-outcomes", false, "TestReleases writes the outcomes instead of checking them")
+)
 
-// TestReleases sends and consumes at releases that the table does not have, and through their proxies.
+// asShipped undoes the settings of sites that applications can notice. What remains makes files small and waits short.
+var asShipped = []string{
+	"traceTopicEnable=false", "enablePropertyFilter=false", "recallMessageEnable=false", "enableLmq=false", "enableMultiDispatch=false",
+}
+
+// TestReleases runs the scenarios at Apache's servers.
 func TestReleases(t *testing.T) {
-	for release := range strings.SplitSeq(*releases, ",") {
-		t.Run(release, func(t *testing.T) {
-			s := &apacheSite{version: release}
-			s.startNamesrv(t)
-			broker, start := s.broker(t, "broker-a")
-			start()
-			direct := s.deployment(t, release, s.namesrv)
-			all := []*deployment{direct}
-			if release >= "5.1" {
-				p := s.proxy(t, direct.admin)
-				p.start(t)
-				all = append(all, s.deployment(t, "Proxy "+release, p.remoting), direct.through("gRPC "+release, grpcPort, p.grpc))
+	for version := range strings.SplitSeq(*releases, ",") {
+		t.Run(version, func(t *testing.T) {
+			var mu sync.Mutex
+			var lines []string
+			var subtests []func()
+			all := startRelease(t, version)
+			for _, s := range releaseScenarios {
+				for _, d := range all {
+					if !s.runsAt(d) {
+						continue
+					}
+					check := func(t *testing.T) {
+						outcome := s.try(t, d)
+						if !*recordOutcomes {
+							require.Equal(t, readOutcomes(t, version)[s.keyAt(d.column)], outcome)
+						}
+						mu.Lock()
+						defer mu.Unlock()
+						lines = append(lines, s.keyAt(d.column)+" => "+outcome+"\n")
+					}
+					subtests = append(subtests, func() { t.Run(d.column+"/"+testName(s.name), check) })
+				}
 			}
-			var tours []func()
-			for _, d := range all {
-				tours = append(tours, func() { t.Run(d.column, func(t *testing.T) { tour(t, d, broker) }) })
+			tryRound(t, all, "", subtests)
+			if *recordOutcomes {
+				slices.Sort(lines)
+				writeFile(t, filepath.Join(outcomesDir, version+".txt"), strings.Join(lines, ""))
 			}
-			together(t, tours...)
 		})
 	}
 }
 
-// tour checks that messages arrive whole and once at a Push consumer, and in order at an Ordered one.
-func tour(t *testing.T, d *deployment, broker *cluster) {
-	for _, kind := range []string{"NORMAL", "FIFO"} {
-		x := newTrial(t, d)
-		topic := x.name + "-1"
-		if d.before5 {
-			broker.makeTopic(t, topic) // admin.CreateTopic needs a request that brokers up to 4.9.0 do not answer
-		} else {
-			topic = x.topic(kind)
-		}
-		ms := described(numbered(topic, 0, 40))
-		receive := x.receive
-		if kind == "FIFO" {
-			keyed(ms, 4)
-			receive = x.receiveInOrder
-		}
-		in := receive(topic) // up to 5.1.3, a new group that pops starts at the last message
-		x.send(x.producer(), ms...)
-		in.expect(ms...)
-		in.requireWhole(ms)
-		in.requireOnce()
-		if kind == "FIFO" {
-			in.requireOrder()
-		}
+// startRelease starts a broker and, if the release has one with both ports, a proxy.
+func startRelease(t *testing.T, version string) []*deployment {
+	s := &apacheSite{version: version}
+	s.startNamesrv(t)
+	_, start := s.broker(t, "broker-a", asShipped...)
+	start()
+	direct := s.deployment(t, directly, s.namesrv).ofRelease(t, version)
+	if version < "5.1" {
+		return []*deployment{direct}
+	}
+	p := s.proxy(t, direct.admin)
+	p.start(t)
+	return []*deployment{
+		direct,
+		s.deployment(t, port8080, p.remoting).ofRelease(t, version),
+		direct.through(port8081, grpcPort, p.grpc).ofRelease(t, version),
 	}
 }

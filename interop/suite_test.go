@@ -67,6 +67,8 @@ type deployment struct {
 	port      portKind
 	// The proxy refuses groups that an operator has not created.
 	needsGroups bool
+	// A new group starts at the last message even in a young queue, unless an operator has given it offsets.
+	needsOffsets bool
 	// The requests of a connection may take effect in any order, and the answer to a POP can exceed any frame.
 	likeApache bool
 
@@ -299,6 +301,10 @@ func (x *trial) topicWith(attributes map[string]string) string {
 	x.topics++
 	name := fmt.Sprint(x.name, "-", x.topics)
 	x.ok(x.d.admin.CreateTopic(x.ctx, admin.TopicConfig{Name: name, Queues: 2, Attributes: attributes}))
+	if x.d.needsOffsets {
+		_, err := x.d.admin.ResetOffset(x.ctx, x.name, name, rocketmq.Earliest())
+		x.ok(err)
+	}
 	x.prepared = time.Now()
 	return name
 }
@@ -521,6 +527,9 @@ func (x *trial) deadLetters(n int) (bodies []string) {
 	x.until("the dead letters are stored", func() bool {
 		bodies = nil
 		for letter, err := range x.d.admin.DeadLetters(x.ctx, x.name, admin.Range{}) {
+			if errors.Is(err, rocketmq.ErrNoQueue) { // up to 4.9.1 the topic is write-only
+				x.ok(x.d.admin.UpdateTopic(x.ctx, "%DLQ%"+x.name, admin.TopicChange{Access: admin.ReadWrite}))
+			}
 			if err == nil && (!x.storedAgain.Load() || !slices.Contains(bodies, label(letter.Body))) {
 				bodies = append(bodies, label(letter.Body))
 			}

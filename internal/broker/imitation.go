@@ -51,7 +51,7 @@ func (b *Broker) reportedRelease() release.Release {
 }
 
 // timerReversal returns the period within which timer messages are delivered in reverse, or 0.
-func (b *Broker) timerReversal() time.Duration {
+func (b *core) timerReversal() time.Duration {
 	if !b.cfg.Imitates() {
 		return 0
 	}

@@ -154,6 +154,10 @@ func (t *Timers) loadUnit(u *timer.Unit) {
 			recall = true
 			return
 		}
+		if period := min(t.timer.Reversal.Milliseconds(), t.precision()); period > 0 {
+			m.due = (m.due + period - 1) / period * period
+			m.reversed = true
+		}
 		done = t.files.Done(m.offset, m.due)
 	})
 	switch {

@@ -73,10 +73,12 @@ var errNoSettings = failf(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "cannot find client 
 
 func (p *Proxy) likeApache() bool { return p.cfg.Apache != nil }
 
-// checkMethod returns an error if the imitated release lacks the method for a capability.
-func (p *Proxy) checkMethod(capability release.Capability) error {
-	if p.likeApache() && !p.cfg.Apache.Release.Has(capability) {
-		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("the method needs RocketMQ %s", capability.Since()))
+// checkMethod returns an error if the imitated release lacks a method.
+func (p *Proxy) checkMethod(name string) error {
+	switch a := p.cfg.Apache; {
+	case a == nil:
+	case name == "RecallMessage" && !a.Release.Has(release.Recall), name == "SyncLiteSubscription" && !a.Release.Has(release.LiteTopics):
+		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("RocketMQ %s has no method %s", a.Release, name))
 	}
 	return nil
 }

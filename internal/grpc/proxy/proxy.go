@@ -127,6 +127,9 @@ func handlerOptions() connect.HandlerOption {
 // unary adds a method that fills in a response. Its error becomes the status of that response.
 func unary[Q, R any](p *Proxy, name string, method func(*session, context.Context, *Q, *R) error, setStatus func(*R, *pb.Status)) {
 	serve := func(ctx context.Context, req *connect.Request[Q]) (*connect.Response[R], error) {
+		if err := p.checkMethod(name); err != nil {
+			return nil, err
+		}
 		resp := new(R)
 		s, err := p.enter(ctx, req.Header(), req.Peer().Addr)
 		if err == nil {
