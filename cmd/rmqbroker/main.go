@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/cmd/internal/node"
+	"github.com/gorocketmq/rocketmq/internal/base/errno"
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 	task "github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/broker"
@@ -117,7 +118,7 @@ func run(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int 
 
 // advice returns what to do about an error at the start, if the error does not say so.
 func advice(err error) string {
-	if errors.Is(err, syscall.ENOSPC) {
+	if errno.DiskFull(err) {
 		return "\nFree some space on this disk, or choose another directory with -store."
 	}
 	if errors.Is(err, mfile.ErrLocked) {
@@ -126,7 +127,7 @@ func advice(err error) string {
 	if errors.Is(err, broker.ErrPeerPort) {
 		return "\nEach process needs its own -member, whose port in dLegerPeers nothing else uses, not even the broker."
 	}
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if errno.AddrInUse(err) {
 		return "\nServers on one machine need different ports; see -listen, -namesrv-listen and -n."
 	}
 	return ""

@@ -62,6 +62,9 @@ func (b *Broker) PutGroup(list ...wire.SubscriptionGroup) error {
 		if err := wire.ValidateGroup(g.Name); err != nil {
 			return err
 		}
+		if err := b.claimGroup(g.Name); err != nil {
+			return err
+		}
 		if g.RetryQueues > wire.MaxQueues {
 			return fmt.Errorf("group %s with %d retry queues: at most %d are allowed", g.Name, g.RetryQueues, wire.MaxQueues)
 		}

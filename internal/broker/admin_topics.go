@@ -128,7 +128,7 @@ func (b *Broker) checkTopic(c *wire.TopicConfig) error {
 	if c.ReadQueues < 0 || c.WriteQueues < 0 || max(c.ReadQueues, c.WriteQueues) > wire.MaxQueues {
 		return fmt.Errorf("topic %s with %d read and %d write queues: both must be from 0 to %d", c.Name, c.ReadQueues, c.WriteQueues, wire.MaxQueues)
 	}
-	return nil
+	return b.store.ClaimTopic(c.Name)
 }
 
 // topicChanged saves and registers changed topics in the background.

@@ -127,6 +127,7 @@ func assemble(ctx context.Context, cfg *config.Config, log *slog.Logger, ls *lis
 	if err != nil {
 		return nil, errors.Join(err, closeUnused(st))
 	}
+	c.claimNames()
 	m, err := newMaster(c)
 	if err != nil {
 		c.stop()

@@ -222,7 +222,7 @@ func (op *sendOp) createMissing() *topics.Topic {
 		return nil
 	}
 	if wire.IsRetryTopic(name) {
-		return b.createTopic(name, 1, wire.PermRead|wire.PermWrite, 0)
+		return op.create(name, 1, wire.PermRead|wire.PermWrite)
 	}
 	like := b.topics.Get(op.req.DefaultTopic)
 	if like == nil || like.Perm&wire.PermInherit == 0 {
@@ -230,7 +230,16 @@ func (op *sendOp) createMissing() *topics.Topic {
 		return nil
 	}
 	queues := max(min(op.req.DefaultTopicQueues, like.WriteQueues), 0)
-	return b.createTopic(name, queues, like.Perm&^wire.PermInherit, 0)
+	return op.create(name, queues, like.Perm&^wire.PermInherit)
+}
+
+// create creates a topic if the store can take its name. A delayed message would otherwise be refused only when it is due.
+func (op *sendOp) create(name string, queues, perm int32) *topics.Topic {
+	if err := op.b.store.ClaimTopic(name); err != nil {
+		op.fail(wire.RespMessageIllegal, err.Error())
+		return nil
+	}
+	return op.b.createTopic(name, queues, perm, 0)
 }
 
 // createTopic creates a topic unless it exists. The topic is saved and registered in the

@@ -8,8 +8,8 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"syscall"
 
+	"github.com/gorocketmq/rocketmq/internal/base/errno"
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/internal/broker/prom"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -74,7 +74,7 @@ func listen(ctx context.Context, cfg *config.Config, log *slog.Logger) (ln, fast
 	_, port, _ := net.SplitHostPort(cfg.Listen)
 	for try := 1; ; try++ {
 		ln, err = (&net.ListenConfig{}).Listen(ctx, "tcp", cfg.Listen)
-		if errors.Is(err, syscall.EADDRINUSE) {
+		if errno.AddrInUse(err) {
 			err = fmt.Errorf("%w (by default, a broker also uses the port %d below its own, and the next one for slaves)", err, fastPortBelow)
 		}
 		if err != nil || !cfg.FastPort {

@@ -6,9 +6,9 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/errno"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -327,7 +327,7 @@ func (c *Conn) write(caller, yield bool) {
 
 // peerLeft reports whether a write has failed because the peer has closed its socket.
 func peerLeft(err error) bool {
-	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+	return errno.PeerClosed(err)
 }
 
 // flush is the flusher goroutine.

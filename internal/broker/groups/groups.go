@@ -18,6 +18,9 @@ const File = "subscriptionGroup.json"
 // Table holds all consumer groups of a broker. All methods are safe for concurrent use
 // and do no I/O. The groups that they return are immutable.
 type Table struct {
+	// Admit may refuse a group that would be created on first use. It is set before that, or nil.
+	Admit func(name string) error
+
 	revision   atomic.Int64
 	clock      clock.Clock
 	autoCreate atomic.Bool
@@ -73,6 +76,9 @@ func (t *Table) Lookup(name string) *wire.SubscriptionGroup {
 
 func (t *Table) create(name string) (*wire.SubscriptionGroup, bool) {
 	if !t.autoCreate.Load() && !wire.IsSystemGroup(name) || wire.ValidateGroup(name) != nil {
+		return nil, false
+	}
+	if t.Admit != nil && t.Admit(name) != nil {
 		return nil, false
 	}
 	t.mu.Lock()

@@ -143,6 +143,9 @@ func (s *Store) append(m *Message, b []byte, n int64, one []record, phy []int64,
 	for {
 		q := s.queues.findBytes(m.Topic, m.QueueID)
 		if q == nil {
+			if err := s.ClaimTopic(string(m.Topic)); err != nil {
+				return reject(MessageIllegal, err), false
+			}
 			if err := s.admitQueue(m.Topic); err != nil {
 				return reject(ServiceNotAvailable, err), false
 			}

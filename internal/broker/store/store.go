@@ -24,6 +24,7 @@ type Store struct {
 	lock       io.Closer
 	log        *commitLog
 	queues     *queueTable
+	dirNames   *dirNames
 	tombstones *tombstones
 	checkpoint *checkpoint // owned by the queue flusher while it runs
 	dispatch   *dispatcher
@@ -122,6 +123,10 @@ func (s *Store) open() error {
 		if err := cfg.FS.MkdirAll(dir); err != nil {
 			return err
 		}
+	}
+	s.dirNames = newDirNames(cfg.FS, s.queues.dir)
+	for _, topic := range s.queues.topics() {
+		_ = s.ClaimTopic(topic) // it has its directory
 	}
 	if err := cfg.FS.SyncDir(cfg.Dir); err != nil {
 		return err
@@ -383,6 +388,9 @@ func (s *Store) DeleteTopic(ctx context.Context, topic string) error {
 	}
 	mark := func(end int64) error { return s.tombstones.add(topic, end, s.log.begin()) }
 	_, err := s.dropQueues(ctx, topic, func(*queue) bool { return true }, mark)
+	if err == nil && len(s.queues.ids(topic)) == 0 {
+		s.releaseTopic(topic)
+	}
 	return err
 }
 

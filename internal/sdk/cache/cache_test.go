@@ -70,7 +70,7 @@ func TestLowestIsTheFirstUnfinished(t *testing.T) {
 func TestLowestInTheMomentAPageFinishes(t *testing.T) {
 	q := newTestCache()
 	ps := fill(t, q, 2, 1)
-	ps[0].bits[0] = 1
+	ps[0].bits[0].Store(1)
 	require.EqualValues(t, 1, q.Lowest())
 	require.Len(t, q.pages, 2)
 }

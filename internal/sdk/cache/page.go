@@ -29,8 +29,8 @@ type Page struct {
 	views []rocketmq.MessageView
 	meta  []Meta
 	keys  atomic.Pointer[[]string]
-	bits  []uint64 // atomic; one bit for each message that is done, then one for each that is begun
-	small [2]uint64
+	bits  []atomic.Uint64 // one bit for each message that is done, then one for each that is begun
+	small [2]atomic.Uint64
 	left  atomic.Int32
 	fault error // why a record could not be decoded
 
@@ -75,7 +75,7 @@ func (p *Page) complete() *Page {
 		p.Views[i], p.anyEncoded = &p.views[i], p.anyEncoded || p.NeedsDecoding(i)
 	}
 	if p.bits = p.small[:]; n > 64 {
-		p.bits = make([]uint64, 2*((n+63)/64))
+		p.bits = make([]atomic.Uint64, 2*((n+63)/64))
 	}
 	p.left.Store(int32(n))
 	return p
@@ -141,19 +141,19 @@ func (p *Page) OpenAll(f *compress.Inflater, msgs []*rocketmq.MessageView, index
 
 // finish marks message i as done and reports whether that was the last one.
 func (p *Page) finish(i int) bool {
-	atomic.OrUint64(&p.bits[i/64], 1<<(i%64))
+	p.bits[i/64].Or(1 << (i % 64))
 	return p.left.Add(-1) == 0
 }
 
 // Finished reports whether message i is done.
-func (p *Page) Finished(i int) bool { return atomic.LoadUint64(&p.bits[i/64])&(1<<(i%64)) != 0 }
+func (p *Page) Finished(i int) bool { return p.bits[i/64].Load()&(1<<(i%64)) != 0 }
 
 // Begin marks message i as delivered.
-func (p *Page) Begin(i int) { atomic.OrUint64(&p.bits[len(p.bits)/2+i/64], 1<<(i%64)) }
+func (p *Page) Begin(i int) { p.bits[len(p.bits)/2+i/64].Or(1 << (i % 64)) }
 
 // Begun reports whether message i was delivered.
 func (p *Page) Begun(i int) bool {
-	return atomic.LoadUint64(&p.bits[len(p.bits)/2+i/64])&(1<<(i%64)) != 0
+	return p.bits[len(p.bits)/2+i/64].Load()&(1<<(i%64)) != 0
 }
 
 // Lowest returns the index of the first message that is not done. If all are, that is an index
@@ -161,7 +161,7 @@ func (p *Page) Begun(i int) bool {
 func (p *Page) Lowest() int {
 	done := p.bits[:len(p.bits)/2]
 	for w := range done {
-		if open := ^atomic.LoadUint64(&done[w]); open != 0 {
+		if open := ^done[w].Load(); open != 0 {
 			return w*64 + bits.TrailingZeros64(open)
 		}
 	}
