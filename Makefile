@@ -272,6 +272,12 @@ promises: ## check a sample of the promises at Apache 5.5.0 with its proxy and a
 deployments: ## check docs/reference/DEPLOYMENTS.md and a sample of the promises at each deployment, or at SITE; needs a JDK and Maven
 	$(INTEROP) -run 'TestDeployments/$(SITE)' -sites $(INTEROPFLAGS)
 
+.PHONY: platforms
+platforms: ## run hello and the quick tests of the SDK for 386, and hello for arm64; needs Linux on amd64 and qemu-user
+	GOARCH=386 $(GO) run ./examples/hello
+	GOARCH=386 $(GO) test $(SDK)
+	GOARCH=arm64 $(GO) run -exec qemu-aarch64 ./examples/hello
+
 .PHONY: releases
 releases: ## run the scenarios at other releases of Apache, or at RELEASES, such as 4.9.4,5.1.3; needs a JDK and Maven
 	$(INTEROP) -run TestReleases $(if $(RELEASES),-releases $(RELEASES)) $(INTEROPFLAGS)

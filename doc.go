@@ -1,4 +1,4 @@
-// Package rocketmq is a client for Apache RocketMQ 4.9 and 5.x.
+// Package rocketmq is a client for Apache RocketMQ 4.5 to 5.5.
 //
 // Start with a [Client], which stands for a cluster and owns the connections. Producers and
 // consumers are built on it:

@@ -1,5 +1,5 @@
 // Package admin inspects and manages a RocketMQ cluster: its topics, consumer groups, messages,
-// servers and users. It works with rmqbroker and with Apache RocketMQ 4.9 and 5.x. The command rmq
+// servers and users. It works with rmqbroker and with Apache RocketMQ 4.5 to 5.5. The command rmq
 // and the web console are built on it.
 //
 // [New] makes a [Client] from the [rocketmq.Client] that your producers and consumers use:

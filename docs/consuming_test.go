@@ -24,7 +24,7 @@ import (
 
 // withMessages starts a cluster that has messages with the tag paid in the only queue of a topic.
 func withMessages(t *testing.T, topic string, bodies ...string) (*testbroker.Cluster, *rocketmq.Client) {
-	cluster := testbroker.New(t, testbroker.Topic(topic, 1))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic(topic, 1))
 	client := cluster.Client(t)
 	p := newProducer(t, client)
 	for _, body := range bodies {
@@ -51,7 +51,7 @@ func TestByKey(t *testing.T) {
 func TestHealth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for want, bodies := range map[string][]string{"slow handler": {"1001"}, "stuck": {"1001", "1002"}} {
-			cluster := testbroker.New(t, testbroker.Topic("orders", 1), testbroker.Virtual())
+			cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 1), testbroker.Virtual())
 			client := cluster.Client(t)
 			p := newProducer(t, client)
 			for _, body := range bodies {

@@ -56,7 +56,7 @@ type Order struct {
 }
 
 func TestSendValue(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 1))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 1))
 	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
 	_, err := p.SendValue(ctx, &rocketmq.Message{Topic: "orders", Tag: "paid"}, Order{ID: "1002", Cents: 1500})
 	require.NoError(t, err)
@@ -71,7 +71,7 @@ func someOrders() (messages []*rocketmq.Message) {
 }
 
 func TestSendAsync(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 4))
 	ctx, p, messages := t.Context(), newProducer(t, cluster.Client(t)), someOrders()
 	for _, m := range messages {
 		p.SendAsync(ctx, m, func(_ rocketmq.SendResult, err error) {
@@ -86,7 +86,7 @@ func TestSendAsync(t *testing.T) {
 }
 
 func TestSendBatch(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 4))
 	ctx, p, messages := t.Context(), newProducer(t, cluster.Client(t)), someOrders()
 	cluster.On(testbroker.SendMessage).Reply(rocketmq.CodeNoPermission, "closed")
 	var failed []*rocketmq.Message
@@ -104,7 +104,7 @@ func TestSendBatch(t *testing.T) {
 }
 
 func TestDuplicatesHaveOneID(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 4))
 	client := cluster.Client(t)
 	p, err := producer.New(client, producer.WithTimeout(15*time.Second))
 	require.NoError(t, err)
@@ -122,7 +122,7 @@ func TestDuplicatesHaveOneID(t *testing.T) {
 }
 
 func TestShardingKey(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 4))
 	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
 	for range 2 {
 		_, err := p.SendValue(ctx, &rocketmq.Message{Topic: "orders", Tag: "paid", ShardingKey: "order-1003"}, Order{ID: "1003", Cents: 900})
@@ -134,7 +134,7 @@ func TestShardingKey(t *testing.T) {
 }
 
 func TestSelector(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 2))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 2))
 	client := cluster.Client(t)
 	p, err := producer.New(client, producer.WithSelector(selector.MachineRoom("east")))
 	require.NoError(t, err)
@@ -147,7 +147,8 @@ func TestSelector(t *testing.T) {
 }
 
 func TestDelay(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("reminders", 4), testbroker.ManualClock(time.Time{}))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.BrokerConf("recallMessageEnable=true"),
+		testbroker.Topic("reminders", 4), testbroker.ManualClock(time.Time{}))
 	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
 	require.NoError(t, func() error {
 		reminder := &rocketmq.Message{Topic: "reminders", Delay: rocketmq.DelayFor(30 * time.Minute), Body: []byte("pay order 1001")}
@@ -163,7 +164,7 @@ func TestDelay(t *testing.T) {
 }
 
 func TestPriority(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.TypedTopic("jobs", 4, testbroker.TypePriority))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.TypedTopic("jobs", 4, testbroker.TypePriority))
 	ctx, p := t.Context(), newProducer(t, cluster.Client(t))
 	_, err := p.Send(ctx, &rocketmq.Message{Topic: "jobs", Priority: rocketmq.PriorityLevel(3), Body: []byte("refund order 1001")})
 	require.NoError(t, err)
@@ -171,7 +172,7 @@ func TestPriority(t *testing.T) {
 }
 
 func TestRequest(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("prices", 1))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("prices", 1))
 	ctx, p, other := t.Context(), newProducer(t, cluster.Client(t)), cluster.Client(t)
 	prices := newProducer(t, other)
 	c, err := consumer.NewPush(other, "prices", consumer.Subscribe("prices", selector.All(),

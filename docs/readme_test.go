@@ -12,7 +12,7 @@ import (
 )
 
 func TestOrders(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Topic("orders", 4))
 	p, err := producer.New(cluster.Client(t))
 	if err != nil {
 		t.Fatal(err)

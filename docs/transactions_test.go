@@ -32,7 +32,7 @@ func (s *Shop) check(_ context.Context, half *rocketmq.MessageView) (txn.State, 
 }
 
 func newShop(t *testing.T) (*testbroker.Cluster, *Shop, *txn.Producer) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4), testbroker.ManualClock(time.Time{}))
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 4), testbroker.ManualClock(time.Time{}))
 	client, shop := cluster.Client(t), new(Shop)
 	p, err := txn.NewProducer(client, "shop", shop.check, txn.WithTopics("orders"))
 	require.NoError(t, err)

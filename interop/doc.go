@@ -29,7 +29,8 @@
 // TestFeatures, TestPromises and TestModel run at testbroker, and need no Java. Begin with
 // table_test.go to add a promise or a path, and with modelactions_test.go to add a fault.
 //
-// TestReleases sends and consumes at other releases; see the flag -releases.
+// TestReleases runs the scenarios of scenarios_test.go at other releases; see the flag -releases. TestApacheOption
+// requires the same outcomes of testbroker.Apache.
 //
 // # Lite topics
 //

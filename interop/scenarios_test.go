@@ -35,6 +35,7 @@ func atNameServers(d *deployment) bool { return !d.proxied }
 var releaseScenarios = slices.Concat(featureScenarios(), []releaseScenario{
 	{name: "32 goroutines send", run: (*trial).sendsConcurrently},
 	{name: "send to a missing topic", run: sendOne("", nil)},
+	{name: "create a topic by sending", run: (*trial).createsBySending},
 	{name: "send a sharding key to a NORMAL topic", run: sendOne("NORMAL", func(m *rocketmq.Message) { m.ShardingKey = "k" })},
 	{name: "send no sharding key to a FIFO topic", run: sendOne("FIFO", nil)},
 	{name: "send a delay to a NORMAL topic", run: sendOne("NORMAL", delayBy(time.Minute))},
@@ -64,8 +65,8 @@ var releaseScenarios = slices.Concat(featureScenarios(), []releaseScenario{
 	{name: "create a topic with a retention", run: createWith("reserve.time", "24"), only: atNameServers},
 	{name: "describe a topic", run: (*trial).describesTopic, only: atNameServers},
 	{name: "make a group FIFO", run: (*trial).makesGroupFIFO, only: atNameServers},
-	{name: "subscribe to a missing topic", run: func(x *trial) any { return x.subscribes(x.name+"-missing", selector.All()) }},
-	{name: "subscribe with SQL", run: func(x *trial) any { return x.subscribes(x.topic("NORMAL"), selector.SQL("n = 1")) }},
+	{name: "subscribe to a missing topic", run: func(x *trial) any { return x.runWithDefaults(asPush, x.name+"-missing", &inbox{x: x}) }},
+	{name: "subscribe with SQL", run: (*trial).filtersWithSQL},
 	{name: "a handler always fails in Push", run: func(x *trial) any { return x.alwaysFails(asPush) }},
 	{name: "a handler always fails in Pop", run: func(x *trial) any { return x.alwaysFails(asPop) }},
 	{name: "a handler of a group with a long name fails", run: (*trial).retriesInLongGroup},
@@ -87,7 +88,10 @@ func featureScenarios() (all []releaseScenario) {
 		all = append(all, releaseScenario{
 			name: f.row,
 			run:  func(x *trial) any { return f.check(x) },
-			only: func(d *deployment) bool { return f.needs.of(d, nil) },
+			only: func(d *deployment) bool {
+				// A proxy does not tell that its brokers lack enableLmq, so a Streams can only warn.
+				return f.needs.of(d, nil) && (f.row != asStreams.name || d.port != grpcPort)
+			},
 		})
 	}
 	return all
@@ -192,10 +196,22 @@ func (x *trial) makesGroupFIFO() any {
 	return g.Ordered
 }
 
-func (x *trial) subscribes(topic string, filter selector.Expr) error {
-	c, err := consumer.NewPush(x.subscriber(), x.name, (&inbox{x: x}).subscribe(topic, filter))
+func (x *trial) filtersWithSQL() any {
+	topic := x.topic("NORMAL")
+	in := &inbox{x: x}
+	c, err := consumer.NewPush(x.subscriber(), x.name, in.subscribe(topic, selector.SQL("n = 7")))
 	x.ok(err)
-	return errorOf(x.run(c))
+	if _, err := x.run(c); err != nil {
+		return err
+	}
+	ms := described(numbered(topic, 0, 8))
+	x.send(x.producer(), ms...)
+	in.expect(ms[7])
+	return nil
+}
+
+func (x *trial) createsBySending() any {
+	return errorOf(x.producer(producer.WithAutoCreate(1)).Send(x.ctx, numbered(x.name+"-new", 0, 1)[0]))
 }
 
 // runWithDefaults runs a consumer without options.
@@ -257,7 +273,7 @@ func (x *trial) readsFirstDeadLetter() (outcome any) {
 	x.until("the dead letter is stored", func() (found bool) {
 		for _, err := range x.d.admin.DeadLetters(x.ctx, x.name, admin.Range{}) {
 			outcome = err
-			found = !errors.Is(err, rocketmq.ErrTopicNotFound)
+			found = !errors.Is(err, rocketmq.ErrNotFound)
 		}
 		return found
 	})

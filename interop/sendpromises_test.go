@@ -30,7 +30,7 @@ var sendPromises = []*pathPromise{
 	{text: "A confirmed message is readable, whole, where its result says", check: (*trial).sentIsReadable, except: []exemption{
 		grpcLacks("The proxy chooses the queue and does not name it", bySend, byConcurrentSends, bySendAsync, byAutoBatch, byLinger, bySendBatch, byTransaction).inPart(),
 	}},
-	{text: "A key has one queue, and keeps its order", check: (*trial).sentInOrder, except: []exemption{
+	{text: "A key has one queue, and keeps its order unless it has timers", check: (*trial).sentInOrder, except: []exemption{
 		onewayHasNoOrder, exempt("txn", "its message arrives after the next check", byTransaction).onlyAt(proxy),
 		grpcLacks("the commits of a key may take effect in another order", byTransaction).onlyAt(atGRPCPort),
 	}},

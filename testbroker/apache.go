@@ -15,7 +15,7 @@ import (
 // production would. version is a full number from 4.5.0 to 5.5.1, such as "5.3.2".
 //
 // The servers report that version, and lack or refuse what it does. They have its default settings: recalls, SQL
-// filters, the topic for traces and lite topics are off until [BrokerConf] turns them on. Sends create missing
+// filters, the topic for traces and lite topics are off until [BrokerConf] turns them on. Producers may create
 // topics, unless [AutoCreate] says otherwise. Timer messages of one moment arrive in another order. The option
 // includes [Reorder], and as much of [ApachePOP], [ApacheBatches] and [ApacheACL] as applies to the release.
 //

@@ -32,7 +32,7 @@ func TestNamesThatDifferOnlyInCase(t *testing.T) {
 		a := admin.New(cluster.Client(t))
 		require.ErrorContains(t, a.CreateTopic(ctx, admin.TopicConfig{Name: "Letters"}), "ignores case")
 		require.ErrorContains(t, a.SetGroup(ctx, admin.GroupConfig{Name: "Billing"}), "ignores case")
-		p, err := producer.New(cluster.Client(t))
+		p, err := producer.New(cluster.Client(t), producer.WithAutoCreate(1))
 		require.NoError(t, err)
 		_, err = p.Send(ctx, &rocketmq.Message{Topic: "Letters", Body: []byte("a"), Delay: rocketmq.DelayLevel(1)})
 		require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)

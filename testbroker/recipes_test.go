@@ -262,7 +262,7 @@ func TestRecipeLeaderHangs(t *testing.T) {
 }
 
 func TestRecipeProxy(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Proxy(), testbroker.Reorder(),
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Proxy(),
 		testbroker.Topic("orders", 4), testbroker.TypedTopic("reminders", 4, testbroker.TypeDelay))
 	p, err := producer.New(cluster.Client(t))
 	require.NoError(t, err)
@@ -306,4 +306,16 @@ func TestRecipeLoad(t *testing.T) {
 	n := cluster.Load("orders", "testdata/orders.jsonl")
 	require.NoError(t, cluster.WaitConsumed(t.Context(), "warehouse", "orders", n))
 	require.Equal(t, 1, warehouse.Shipped()["1001"])
+}
+
+func TestRecipeRelease(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Topic("reminders", 4),
+		testbroker.BrokerConf("recallMessageEnable=true")) // without it, Recall is refused
+	p, err := producer.New(cluster.Client(t))
+	require.NoError(t, err)
+
+	sent, err := p.Send(t.Context(), &rocketmq.Message{Topic: "reminders", Body: []byte("1001"), Delay: rocketmq.DelayFor(time.Hour)})
+	require.NoError(t, err)
+	_, err = p.Recall(t.Context(), "reminders", sent.RecallHandle)
+	require.NoError(t, err)
 }

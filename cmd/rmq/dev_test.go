@@ -99,3 +99,20 @@ func TestDevFiltersBySQL(t *testing.T) {
 	s.ok("send orders large -p total=9")
 	s.ok("consume orders -g billing -c 1 --raw --sql 'total > 5'", "^large\n$")
 }
+
+func TestDevLikeApache(t *testing.T) {
+	slow.Test(t)
+	s := newShell(t)
+	s.fails(exitUsage, "dev --apache 5"+freePorts, "such as 5.3.2")
+	s.fails(exitUsage, "dev --conf missing.conf"+freePorts, "missing.conf")
+	d, stop := s.startDev("--apache 4.9.0 --topic orders" + freePorts)
+	require.Empty(t, d.GRPC)
+	s.fails(exitFailure, "send orders tea --delay 7s", "older than 5.0")
+	stop()
+
+	conf := filepath.Join(t.TempDir(), "broker.conf")
+	require.NoError(t, os.WriteFile(conf, []byte("enableMixedMessageType=true\n"), 0o644))
+	s.startDev("--apache 5.3.2 --conf '" + conf + "'" + freePorts)
+	s.ok("topic create all --type mixed")
+	s.fails(exitFailure, "topic create jobs --type priority", "5.4.0")
+}

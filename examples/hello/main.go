@@ -29,7 +29,7 @@ func main() {
 
 func run(ctx context.Context, namesrv string) error {
 	if namesrv == "" {
-		cluster, err := testbroker.Start(ctx, testbroker.AutoCreate(true))
+		cluster, err := testbroker.Start(ctx, testbroker.Apache("5.3.2"))
 		if err != nil {
 			return err
 		}

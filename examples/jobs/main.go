@@ -38,7 +38,7 @@ func example(ctx context.Context, namesrv string, printf func(string, ...any)) (
 	options := []rocketmq.Option{rocketmq.WithNameServers(namesrv)}
 	if namesrv == "" {
 		var cluster *testbroker.Cluster
-		if cluster, err = testbroker.Start(ctx); err != nil {
+		if cluster, err = testbroker.Start(ctx, testbroker.Apache("5.5.0")); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, cluster.Close(context.WithoutCancel(ctx))) }()

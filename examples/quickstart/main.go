@@ -104,7 +104,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	began := time.Now()
 	opts := []rocketmq.Option{rocketmq.WithNameServers(s.namesrv), rocketmq.WithRouteRefresh(2 * time.Second)}
 	if s.namesrv == "" {
-		cluster, err := testbroker.Start(ctx, testbroker.Topic(s.topic, queues))
+		cluster, err := testbroker.Start(ctx, testbroker.Apache("5.3.2"), testbroker.Topic(s.topic, queues))
 		if err != nil {
 			fmt.Fprintln(stderr, "quickstart: start of the embedded cluster:", err)
 			return 1

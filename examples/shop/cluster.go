@@ -11,7 +11,7 @@ import (
 // startCluster starts a name server and a broker in this process. The broker
 // acknowledges a message when it is on disk.
 func startCluster(ctx context.Context, dir string, topics []topic) (*testbroker.Cluster, error) {
-	opts := []testbroker.Option{testbroker.Dir(dir), testbroker.SyncFlush()}
+	opts := []testbroker.Option{testbroker.Apache("5.3.2"), testbroker.Dir(dir), testbroker.SyncFlush()}
 	for _, t := range topics {
 		opts = append(opts, testbroker.Topic(t.name, 8))
 	}

@@ -29,7 +29,8 @@ func TestExample(t *testing.T) {
 // start runs a biller on a cluster whose clock stands still.
 func start(t *testing.T, write func(ctx context.Context, order string) error) (*testbroker.Cluster, *producer.Producer) {
 	t.Helper()
-	c := testbroker.New(t, testbroker.Topic("Orders", 2), testbroker.Topic("Invoices", 2), testbroker.ManualClock(time.Time{}), testbroker.Strict())
+	c := testbroker.New(t, testbroker.Apache("5.3.2"),
+		testbroker.Topic("Orders", 2), testbroker.Topic("Invoices", 2), testbroker.ManualClock(time.Time{}), testbroker.Strict())
 	cl := c.Client(t)
 	p, err := producer.New(cl)
 	require.NoError(t, err)

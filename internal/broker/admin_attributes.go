@@ -35,10 +35,10 @@ func checkAttribute(key, value string) (mutable bool, err error) {
 	case wire.AttrLiteExpiration:
 		return true, checkRange(key, value, -1, 30*24*60)
 	default:
-		return false, fmt.Errorf("unknown attribute %q", key)
+		return false, fmt.Errorf("unsupported key: unknown attribute %q", key)
 	}
 	if value != "" && !slices.Contains(values, value) {
-		return mutable, fmt.Errorf("attribute %s=%s: it must be one of %s", key, value, strings.Join(values, ", "))
+		return mutable, fmt.Errorf("value is not in set: attribute %s=%s: it must be one of %s", key, value, strings.Join(values, ", "))
 	}
 	return mutable, nil
 }
@@ -103,6 +103,7 @@ func (b *Broker) applyAttributes(cfgs []wire.TopicConfig) (err error) {
 
 // applyGroupAttributes replaces the changes in a group's configuration by the resulting attributes.
 func (b *Broker) applyGroupAttributes(g *wire.SubscriptionGroup) error {
+	g.ConsumeMessageOrderly = g.ConsumeMessageOrderly && b.cfg.Has(release.POP)
 	if !b.cfg.Has(release.GroupAttributes) {
 		g.Attributes = nil
 		return nil

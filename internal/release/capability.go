@@ -19,6 +19,7 @@ const (
 	RefusesUnknownRequests                     // they respond to a request that they do not know
 	ReadableDeadLetters                        // they create the topic of dead letters with the permission to read
 	OptionalRetryLimit                         // the group's limit applies to a retry without maxReconsumeTimes
+	BodyLimit                                  // maxMessageSize limits the body, not the whole record
 	RetryAtLimit                               // a send to a retry topic whose count equals its limit is not yet a dead letter
 	Timers                                     // they delay a message until any time
 	POP                                        // they serve POP
@@ -60,6 +61,7 @@ var table = [...]struct{ since, until Release }{
 	RefusesUnknownRequests:   {since: v4_9 + patch},
 	ReadableDeadLetters:      {since: v4_9 + 2*patch},
 	OptionalRetryLimit:       {since: v4_9 + 3*patch},
+	BodyLimit:                {since: v4_9 + 4*patch},
 	RetryAtLimit:             {since: v5_0},
 	Timers:                   {since: v5_0},
 	POP:                      {since: v5_0},

@@ -69,12 +69,25 @@ func run(ctx context.Context, namesrv, name string, stdout io.Writer, example fu
 		e.options = []rocketmq.Option{rocketmq.WithNameServers(namesrv), rocketmq.WithRouteRefresh(2 * time.Second)}
 		return example(ctx, e)
 	}
-	if e.cluster, err = testbroker.Start(ctx, opts...); err != nil {
+	if e.cluster, err = testbroker.Start(ctx, append(likeProduction(), opts...)...); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.cluster.Close(context.WithoutCancel(ctx))) }()
 	e.options = e.cluster.ClientOptions()
 	return example(ctx, e)
+}
+
+// likeProduction returns the release and the settings with which Apache's brokers run all examples.
+func likeProduction() []testbroker.Option {
+	return []testbroker.Option{
+		testbroker.Apache("5.5.0"),
+		testbroker.BrokerConf(
+			"recallMessageEnable=true",  // delay
+			"enablePropertyFilter=true", // sqlfilter
+			"enableLmq=true",            // streams
+			"enableMultiDispatch=true",  // streams
+		),
+	}
 }
 
 // Client connects to the cluster.

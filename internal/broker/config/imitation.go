@@ -26,6 +26,7 @@ func (c *Config) Imitate(r release.Release) {
 	c.ApachePOP = true
 	c.ImitateCompaction = true
 	c.OmitBatchProperties = c.OmitBatchProperties || !r.Has(release.BatchProperties)
+	c.Store.LimitRecords = !r.Has(release.BodyLimit)
 	c.PropertyFilter = false
 	c.Recall = false
 	c.TraceTopic = false

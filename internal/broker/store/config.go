@@ -45,6 +45,8 @@ type Config struct {
 	// MaxMessageSize is the maximum size of a body, and of all records of a batch, in
 	// bytes (maxMessageSize). Default: 4 MiB.
 	MaxMessageSize int
+	// LimitRecords applies it to whole records instead, for tests.
+	LimitRecords bool
 	// StoreHost is the store host in every record. Default: 127.0.0.1:10911.
 	StoreHost netip.AddrPort
 	// Clock determines store times and intervals. Default: the system's clock.

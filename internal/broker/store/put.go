@@ -79,10 +79,18 @@ func (s *Store) Put(m *Message, w Waiter) (PutResult, bool) {
 		return reject(PropertiesSizeExceeded, tooManyProperties(len(rec.Properties))), false
 	}
 	buf.b = wire.AppendRecord(buf.b[:0], rec)
-	if limit := s.cfg.MaxMessageSize + recordSlack; len(buf.b) > limit {
+	if limit := s.recordLimit(); len(buf.b) > limit {
 		return reject(MessageIllegal, fmt.Errorf("store: record of %d bytes, the limit is %d", len(buf.b), limit)), false
 	}
 	return s.append(m, buf.b, 1, buf.one[:], nil, w)
+}
+
+// recordLimit returns the most bytes that the records of one request may have.
+func (s *Store) recordLimit() int {
+	if s.cfg.LimitRecords {
+		return s.cfg.MaxMessageSize
+	}
+	return s.cfg.MaxMessageSize + recordSlack
 }
 
 // checkMessage rejects messages that must not be stored at all.
@@ -293,7 +301,7 @@ func (s *Store) PutBatch(m *Message, phy []int64, w Waiter) (PutResult, bool) {
 		}
 		rec.Flag, rec.Body, rec.Properties = item.Flag, item.Body, buf.props
 		buf.b = wire.AppendRecord(buf.b, rec)
-		if limit := s.cfg.MaxMessageSize + recordSlack; len(buf.b) > limit {
+		if limit := s.recordLimit(); len(buf.b) > limit {
 			return reject(MessageIllegal, fmt.Errorf("store: the records of the batch exceed the limit of %d bytes", limit)), false
 		}
 	}

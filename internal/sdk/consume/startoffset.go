@@ -243,9 +243,14 @@ func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue) boo
 		offset, server, err := c.queryOffset(ctx, t, q, true)
 		stored := err == nil && offset >= 0
 		if stored && offset == 0 && !server.Has(release.ExactOffsets) {
-			once, _ := tables.LoadOrStore(q.Broker, new(sync.Once))
-			once.(*sync.Once).Do(func() { _, _ = t.askStored(ctx, c.cfg.Runtime, q) })
-			_, stored = t.start.haveOffsets.Load(q)
+			if _, asked := tables.LoadOrStore(q.Broker, nil); asked {
+				return nil
+			}
+			_, _ = t.askStored(ctx, c.cfg.Runtime, q)
+			stored = slices.ContainsFunc(qs, func(q rocketmq.Queue) bool {
+				_, has := t.start.haveOffsets.Load(q)
+				return has
+			})
 		}
 		if stored {
 			found.Store(true)

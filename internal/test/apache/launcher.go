@@ -183,6 +183,7 @@ func (l Launcher) java(ctx context.Context, program Artifact, heap, main string,
 	flags := []string{
 		"-Xms" + heap, "-Xmx" + heap, "-XX:MaxDirectMemorySize=1g",
 		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED",
+		"--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
 	}
 	main = "org.apache.rocketmq." + main
 	if l.Benchmark {
