@@ -45,7 +45,7 @@ func DelayLevel(n int) Delay {
 // about 500 bytes of the limit for bodies ([ErrTooLarge]): Apache's broker would accept it and
 // never deliver it.
 //
-// Messages that are due in the same second arrive in any order, even with one sharding key. Those with
+// Messages that are due in the same second arrive in any order, even with one sharding key. Over remoting, messages with
 // the same [DelayLevel] keep their order.
 func DelayFor(d time.Duration) Delay {
 	if d == 0 {

@@ -37,7 +37,8 @@ type Message struct {
 	// found at the broker. They must not contain white space.
 	Keys []string
 	// ShardingKey selects the queue: by default, messages with the same key go to the
-	// same queue, and so can be consumed in order. It is stored under both names that
+	// same queue, and so can be consumed in order, unless they have a timer; see [DelayFor].
+	// It is stored under both names that
 	// other clients read: __SHARDINGKEY for Java, and SHARDING_KEY for the official Go client.
 	ShardingKey string
 	// LiteTopic puts the message into a named, ordered stream below Topic, such as that of one chat, which

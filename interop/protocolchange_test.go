@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/doctor"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 // resends gives up one message at its first attempt, and another one at a later attempt.
@@ -231,6 +232,22 @@ func TestOrderedGroupWithRetriesOfPOP(t *testing.T) {
 
 		x.pullingTwin(asOrdered).join(in, o)
 		in.await(retries...)
+	})
+}
+
+func TestRetriesOfPOPThatAccessControlKeepsFromPulls(t *testing.T) {
+	grpcVariant.inBubble(t, "Push", []testbroker.Option{testbroker.Apache("5.5.1")}, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		x.path = asPush
+		o := memberOptions{topic: x.topic("FIFO")}
+		x.leaveRetries(o, new([]*rocketmq.Message))
+		time.Sleep(time.Minute)
+
+		var log logMessages
+		o.client = []rocketmq.Option{rocketmq.WithLogger(warningsOf(x, &log))}
+		x.pullingTwin(asPush).join(&inbox{x: x}, o)
+		x.until("the member warns", func() bool { return log.has("access control does not let this member pull the retries") })
+		x.awaitFinding("stranded-retries")
 	})
 }
 

@@ -113,7 +113,7 @@ func TestTimerMessageIsNotSentToOldBroker(t *testing.T) {
 			require.False(t, rocketmq.IsRetryable(err))
 		}
 		require.Empty(t, b.got())
-		require.Len(t, asked, 1)
+		require.LessOrEqual(t, len(asked), 1, "any earlier response has the version, too")
 		require.NoError(t, send(&rocketmq.Message{Topic: "orders", Body: m.Body, Delay: rocketmq.DelayLevel(1)}))
 
 		b.stop()

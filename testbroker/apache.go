@@ -15,8 +15,8 @@ import (
 // production would. version is a full number from 4.5.0 to 5.5.1, such as "5.3.2".
 //
 // The servers report that version, and lack or refuse what it does. They have its default settings: recalls, SQL
-// filters, the topic for traces and lite topics are off until [BrokerConf] turns them on. Producers may create
-// topics, unless [AutoCreate] says otherwise. Timer messages of one moment arrive in another order. The option
+// filters, the topic for traces and lite topics are off until [BrokerConf] turns them on. Producers that ask for it
+// may create topics, unless [AutoCreate] says otherwise. Timer messages of one moment arrive in another order. The option
 // includes [Reorder], and as much of [ApachePOP], [ApacheBatches] and [ApacheACL] as applies to the release.
 //
 // Add [Proxy] for its proxy, which [Cluster.Endpoints] then requires. The servers do not wait as long as Apache's;
@@ -52,8 +52,8 @@ func (c *config) chooseRelease() (err error) {
 	if err != nil {
 		return err
 	}
-	if c.proxy && !c.release.Has(release.ProxyRemoting) {
-		return fmt.Errorf("the option Proxy needs %s or later", release.ProxyRemoting.Since())
+	if c.proxy && !c.release.Has(release.Proxy) {
+		return fmt.Errorf("the option Proxy needs %s or later", release.Proxy.Since())
 	}
 	c.reorder = true
 	c.autoCreate = c.autoCreate || !c.autoCreateGiven

@@ -1,9 +1,12 @@
 package testbroker_test
 
 import (
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
@@ -57,4 +60,32 @@ func TestApacheReordersTimersOfOneMoment(t *testing.T) {
 		}
 		require.Equal(t, want, got)
 	}
+}
+
+func TestConcurrentSendsAtAGroupThatRefusesBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Apache("4.7.1"), testbroker.Elected(3), testbroker.Topic("T", 1), testbroker.Virtual())
+		p, err := producer.New(cluster.Client(t))
+		require.NoError(t, err)
+		var senders sync.WaitGroup
+		for range 32 {
+			senders.Go(func() {
+				for range 10 {
+					_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x")})
+					assert.NoError(t, err)
+				}
+			})
+		}
+		senders.Wait()
+		require.Len(t, cluster.Messages("T"), 320)
+		_, err = p.SendBatch(t.Context(), []*rocketmq.Message{{Topic: "T", Body: []byte("a")}, {Topic: "T", Body: []byte("b")}})
+		require.NoError(t, err)
+		require.Len(t, cluster.Messages("T"), 322)
+	})
+}
+
+func TestStrictAllowsProbesOfAnOldRelease(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Apache("4.9.7"), testbroker.Strict(), testbroker.Topic("T", 1))
+	_, err := admin.New(cluster.Client(t)).Topic(t.Context(), "T")
+	require.NoError(t, err)
 }

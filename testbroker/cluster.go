@@ -18,6 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/grpc/gateway"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -132,7 +133,8 @@ func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 	}
 	var s *strict
 	if cfg.strict {
-		s = newStrict(cfg.autoCreate)
+		s = newStrict(cfg.autoCreate && cfg.autoCreateGiven)
+		s.imitates = cfg.release != release.Bundled
 	}
 	c.faults = newFaults(s, c.noteLoss)
 	if cfg.chaos {

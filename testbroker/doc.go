@@ -29,7 +29,7 @@
 //   - To skip delays and retries, use [ManualClock] or [Virtual].
 //   - To make requests fail, use [Cluster.On], or let [Chaos] choose the faults.
 //   - To make servers fail, use [Cluster.Kill], [Cluster.Freeze] or [Cluster.Crash], also with [Replicas] or [Elected].
-//   - To be as strict as Apache's servers, use [Proxy], [Reorder] and [ApacheACL].
+//   - To be as strict as Apache's servers, use [Apache], [BrokerConf] and [Proxy].
 //
 // docs/TESTING.md is the guide.
 package testbroker

@@ -41,9 +41,9 @@ import (
 // otherwise at the proxy. Use [Rule.Server] to choose the other place. They see a gRPC call only as the
 // requests that the proxy makes for it. Proxy cannot be combined with [AutoCreate].
 //
-// It differs from the original in these ways:
+// With [Apache], it checks messages and requests as the proxy of that release does. It differs from the original in these ways:
 //
-//   - A topic of [TypePriority] takes only messages with a priority, as since 5.4. Other topics ignore one, as in
+//   - A topic of [TypePriority] takes only messages with a priority, as since 5.4. Without [Apache], other topics ignore one, as in
 //     5.3.3; later proxies refuse it there.
 //   - It caches routes and types for a second instead of 20, and joins a producer group at the brokers with the
 //     first transaction, not up to 20 s later.

@@ -78,7 +78,7 @@ func newWarehouse(t *testing.T, c *testbroker.Cluster) *Warehouse {
 }
 
 func TestRecipeWhatWasSent(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Topic("orders", 4))
 	shop := newShop(t, cluster)
 	require.NoError(t, shop.Order(t.Context(), "1001"))
 	sent := cluster.Messages("orders")
@@ -111,7 +111,7 @@ func TestRecipeBusyBroker(t *testing.T) {
 }
 
 func TestRecipeDuplicate(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4))
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Topic("orders", 4))
 	shop, warehouse := newShop(t, cluster), newWarehouse(t, cluster)
 	cluster.On(testbroker.SendMessage).AfterApply().Times(1).Disconnect()
 	require.NoError(t, shop.Order(t.Context(), "1001"))
@@ -121,7 +121,7 @@ func TestRecipeDuplicate(t *testing.T) {
 }
 
 func TestRecipeRetries(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 1), testbroker.ManualClock(time.Time{}))
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Topic("orders", 1), testbroker.ManualClock(time.Time{}))
 	shop, warehouse := newShop(t, cluster), newWarehouse(t, cluster)
 	warehouse.Close(true)
 	require.NoError(t, shop.Order(t.Context(), "1001"))
@@ -156,7 +156,7 @@ func TestRecipeInFlight(t *testing.T) {
 }
 
 func TestRecipeRestart(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4), testbroker.Brokers(2), testbroker.NameServers(2))
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Topic("orders", 4), testbroker.Brokers(2), testbroker.NameServers(2))
 	shop, warehouse := newShop(t, cluster), newWarehouse(t, cluster)
 	cluster.Kill("broker-a")
 	cluster.Kill("namesrv-0")
@@ -197,7 +197,7 @@ func TestRecipeMasterDies(t *testing.T) {
 }
 
 func TestRecipeTransaction(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("orders", 4), testbroker.ManualClock(time.Time{}))
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Topic("orders", 4), testbroker.ManualClock(time.Time{}))
 	paid := func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil }
 	crashed := cluster.Client(t)
 	p, err := txn.NewProducer(crashed, "shop", paid)
@@ -218,7 +218,7 @@ func TestRecipeTransaction(t *testing.T) {
 
 func TestRecipeVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := testbroker.New(t, testbroker.Topic("orders", 4), testbroker.Virtual())
+		cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Topic("orders", 4), testbroker.Virtual())
 		shop, warehouse := newShop(t, cluster), newWarehouse(t, cluster)
 		warehouse.Close(true)
 		require.NoError(t, shop.Order(t.Context(), "1001"))

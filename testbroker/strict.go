@@ -32,6 +32,8 @@ func Strict() Option { return func(c *config) { c.strict = true } }
 
 // strict checks the requests of clients for [Strict].
 type strict struct {
+	imitates bool // see Apache
+
 	mu              sync.Mutex // guards the fields below
 	autoCreate      bool       // is on, or was
 	found           []string
@@ -159,7 +161,7 @@ func (s *strict) checkResponse(call *Call, f *wire.Frame) {
 	defer s.mu.Unlock()
 	switch f.Code {
 	case wire.RespRequestCodeNotSupported:
-		if call.Server != proxyName { // clients find out by trying what it can do
+		if call.Server != proxyName && !s.imitates { // clients find out by trying what it can do
 			s.report("%s does not know the request code %d", call.Server, call.Code)
 		}
 	case wire.RespTopicNotExist:

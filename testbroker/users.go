@@ -73,6 +73,7 @@ func (c *config) accessFor(server string) (e *acl.Engine, err error) {
 	if e = c.firstAccess; e == nil || server != firstServer {
 		settings := c.access
 		settings.LikeApache = c.apacheACL
+		settings.Release = c.release
 		e, err = acl.New(settings, brokerconfig.Default().Cluster)
 	}
 	if e != nil {

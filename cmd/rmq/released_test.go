@@ -13,7 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/test/released"
 )
 
-var release = flag.Bool("release", false, "add the current commands, flags and keys to "+released.File)
+var releasing = flag.Bool("release", false, "add the current commands, flags and keys to "+released.File)
 
 func TestNothingReleasedIsRemoved(t *testing.T) {
 	p := &process{stdout: io.Discard, stderr: io.Discard, getenv: func(string) string { return "" }}
@@ -50,5 +50,5 @@ func TestNothingReleasedIsRemoved(t *testing.T) {
 			}
 		}
 	}
-	released.Check(t, items, *release)
+	released.Check(t, items, *releasing)
 }

@@ -62,11 +62,11 @@ func (b *Broker) PutGroup(list ...wire.SubscriptionGroup) error {
 		if err := wire.ValidateGroup(g.Name); err != nil {
 			return err
 		}
-		if err := b.claimGroup(g.Name); err != nil {
-			return err
-		}
 		if g.RetryQueues > wire.MaxQueues {
 			return fmt.Errorf("group %s with %d retry queues: at most %d are allowed", g.Name, g.RetryQueues, wire.MaxQueues)
+		}
+		if err := b.claimGroup(g.Name); err != nil {
+			return err
 		}
 	}
 	for _, g := range list {
@@ -97,6 +97,7 @@ func (b *Broker) handleDeleteGroup(r *remoting.Request) {
 	if b.groups.Delete(req.Group) {
 		b.log.With("group", req.Group).Info("consumer group deleted")
 	}
+	b.releaseGroup(req.Group)
 	b.pop.GroupDeleted(req.Group)
 	if req.CleanOffset {
 		b.offsets.RemoveGroup(req.Group)

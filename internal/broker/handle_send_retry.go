@@ -59,8 +59,6 @@ func (op *sendOp) retry(t *topics.Topic) bool {
 
 // deadLetters returns the topic of a group's dead letters. It creates the topic if it does not
 // exist, with one queue, as Apache does.
-//
-// The topic can be read and written, as since 4.9.2.
 func (b *core) deadLetters(group string) *topics.Topic {
 	if !b.cfg.Has(release.ReadableDeadLetters) {
 		return b.createTopic(wire.DLQTopic(group), 1, wire.PermWrite, 0)

@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/store/timer"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -296,4 +297,25 @@ func TestTimerCheckpointAndMetrics(t *testing.T) {
 	d, err = wire.DecodeTimerMetrics(dial(t, b).must(wire.ReqGetTimerMetrics, nil, nil).Body)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, d.Topics["T"].Count)
+}
+
+func TestReversedTimersSurviveARestart(t *testing.T) {
+	c := clock.NewManual(testStart)
+	cfg := testConfig(withClock(c), small(mfile.NewMemory(), t.TempDir()))
+	cfg.Imitate(release.Timers.Since())
+	b := startWith(t, cfg)
+	faultyTimers(t, b).set("First", store.ServiceNotAvailable)
+	p := dial(t, b)
+	for _, topic := range []string{"First", "Second"} {
+		require.NoError(t, b.CreateTopic(t.Context(), topic, 1))
+		p.send(b, topic, 0, "x", wire.PropTimerDelayMs, "1000")
+	}
+	p.close()
+	pass(t, b, c, 2*time.Second)
+	require.Len(t, records(t, b, "Second", 0), 1)
+	require.NoError(t, b.Close(t.Context()))
+
+	b = startWith(t, cfg)
+	pass(t, b, c, time.Second)
+	require.Len(t, records(t, b, "First", 0), 1)
 }

@@ -23,3 +23,10 @@ func (b *core) claimGroup(name string) error {
 	}
 	return err
 }
+
+// releaseGroup undoes claimGroup, unless the group's retry topic remains.
+func (b *core) releaseGroup(name string) {
+	if topic := wire.RetryTopic(name); b.topics.Lookup(topic) == nil {
+		b.store.ReleaseTopic(topic)
+	}
+}

@@ -15,6 +15,7 @@ const (
 
 	Replies                  Capability = iota // they pass replies on to the senders of requests
 	EmptyReplies                               // a reply needs no body
+	ElectedBatches                             // a DLedger group takes batches
 	BatchProperties                            // they add their properties to the messages of a batch
 	RefusesUnknownRequests                     // they respond to a request that they do not know
 	ReadableDeadLetters                        // they create the topic of dead letters with the permission to read
@@ -29,24 +30,28 @@ const (
 	Compaction                                 // topics can be compacted
 	OrderedExtension                           // a longer invisible time keeps the queue of an ordered POP
 	ServerSideReset                            // they have the key useServerSideResetOffset
+	AttemptIDs                                 // a repeated ordered POP gets the messages of a lost response at once
 	GroupAttributes                            // groups have attributes
 	BatchAcks                                  // they take batches of acknowledgements
 	OrderedBatchAcks                           // such batches have an effect on ordered messages
 	POPReadsYoungQueues                        // a new group's POP starts at the beginning of a queue that is in memory
 	MixedTopics                                // topics can have the type MIXED
 	ServerSideResetByDefault                   // useServerSideResetOffset is on
+	RetryTopicV2                               // they have the key enableRetryTopicV2
 	TopicRetention                             // topics have the attribute reserve.time
 	Users                                      // they have ACL 2.0
 	Recall                                     // they can recall a timer message
+	KVStore                                    // they have the key popConsumerKVServiceEnable
 	PlainIndex                                 // a query by key returns the newest matches of a period, whatever the settings
 	Priorities                                 // messages can have a priority
 	LiteTopics                                 // they have lite topics
 	ToolsPullRetries                           // access control lets other groups pull a retry topic
+	EmptyHeartbeats                            // access control allows a heartbeat without groups
 
 	// Proxies. The SDK sends what suits all of them, because their responses may have the version of a broker.
 
-	Proxy                 // there is a proxy
-	ProxyRemoting         // it has a port for remoting
+	Proxy                 // there is a proxy that has both ports, and ends a poll when asked to
+	ProxyAttemptIDs       // it passes the attempt id of a poll on
 	ProxyRelativeTimers   // TIMER_DELAY_MS gives a message the type DELAY
 	ProxyShortBatchHeader // it reads the broker of a batch from the field n, not from bname
 )
@@ -57,6 +62,7 @@ const never Release = math.MaxInt32
 var table = [...]struct{ since, until Release }{
 	Replies:                  {since: v4_6},
 	EmptyReplies:             {since: never},
+	ElectedBatches:           {since: v4_8},
 	BatchProperties:          {since: v4_8, until: v5_4},
 	RefusesUnknownRequests:   {since: v4_9 + patch},
 	ReadableDeadLetters:      {since: v4_9 + 2*patch},
@@ -71,21 +77,25 @@ var table = [...]struct{ since, until Release }{
 	Compaction:               {since: v5_1},
 	OrderedExtension:         {since: v5_1},
 	ServerSideReset:          {since: v5_1},
+	AttemptIDs:               {since: v5_1 + patch},
 	GroupAttributes:          {since: v5_1 + 3*patch},
 	BatchAcks:                {since: v5_1 + 3*patch},
 	OrderedBatchAcks:         {since: v5_1 + 4*patch},
 	POPReadsYoungQueues:      {since: v5_1 + 4*patch},
 	MixedTopics:              {since: v5_1 + 4*patch},
 	ServerSideResetByDefault: {since: v5_2},
+	RetryTopicV2:             {since: v5_2},
 	TopicRetention:           {since: v5_3},
 	Users:                    {since: v5_3},
 	Recall:                   {since: v5_3 + 2*patch},
+	KVStore:                  {since: v5_3 + 2*patch},
 	PlainIndex:               {until: v5_4},
 	Priorities:               {since: v5_4},
 	LiteTopics:               {since: v5_5},
 	ToolsPullRetries:         {until: v5_5 + patch},
-	Proxy:                    {since: v5_0},
-	ProxyRemoting:            {since: v5_1},
+	EmptyHeartbeats:          {until: v5_5 + patch},
+	Proxy:                    {since: v5_1},
+	ProxyAttemptIDs:          {since: v5_1 + 4*patch},
 	ProxyRelativeTimers:      {since: v5_3},
 	ProxyShortBatchHeader:    {since: v5_3 + 3*patch},
 }

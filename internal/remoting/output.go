@@ -306,7 +306,7 @@ func (c *Conn) write(caller, yield bool) {
 		if n > 0 {
 			c.sent.Add(uint64(n))
 		}
-		if err != nil && c.guard != nil && peerLeft(err) {
+		if err != nil && c.guard != nil && errno.PeerClosed(err) {
 			// Requests may wait in the socket. The reader serves them, and then closes the connection.
 			n, err = len(out), nil
 		}
@@ -323,11 +323,6 @@ func (c *Conn) write(caller, yield bool) {
 		}
 		yield = more // else the next turn only finds that all is done
 	}
-}
-
-// peerLeft reports whether a write has failed because the peer has closed its socket.
-func peerLeft(err error) bool {
-	return errno.PeerClosed(err)
 }
 
 // flush is the flusher goroutine.

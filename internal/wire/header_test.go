@@ -20,6 +20,7 @@ type v1Send struct{ SendRequest }
 
 func (h *v1Send) EncodeExt(e *Encoder) {
 	h.AutoBatch = false // the SDK does not use this form
+	h.LongBrokerName = false
 	h.EncodeV1Ext(e)
 }
 
@@ -248,6 +249,8 @@ func fill(t *testing.T, h header) {
 		x.CommitOrRollback = SysTranCommit
 	case *CreateTopicRequest:
 		x.FilterType = FilterMultiTag
+	case *SendRequest:
+		x.LongBrokerName = false // it only chooses an encoding
 	}
 }
 

@@ -85,6 +85,8 @@ func (c *Config) Adopt(entries []conffile.Entry, hasUsers bool) (ignored []strin
 		}
 	}
 	c.ServerSideReset = c.ServerSideReset && c.Has(release.ServerSideReset)
+	c.RetryTopicV2 = c.RetryTopicV2 && c.Has(release.RetryTopicV2)
+	c.Imitation.KVStore = c.Imitation.KVStore && c.Has(release.KVStore)
 	return ignored, nil
 }
 

@@ -2,6 +2,7 @@ package delay
 
 import (
 	"context"
+	"math"
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
@@ -71,7 +72,7 @@ func (t *Timers) deliver(ctx context.Context, until int64) bool {
 		t.load()
 		t.first.Store(t.firstReady())
 		if t.ready.Len() == 0 || t.ready.First().due > until {
-			t.files.MarkDeliveredUntil(until)
+			t.files.MarkDeliveredUntil(t.periodStart(until))
 			t.recalled.expire(until, func(hash int32) { t.counts.add(nil, hash, 1) })
 			return true
 		}
@@ -84,6 +85,10 @@ func (t *Timers) deliver(ctx context.Context, until int64) bool {
 			return false
 		}
 		t.ready.Pop()
+		if m.reversed { // the checkpoint can only cover the periods before this one
+			m.offset = math.MaxInt64
+			m.due -= t.period()
+		}
 		t.files.MarkDelivered(m.offset, m.due, logEnd)
 	}
 	return false

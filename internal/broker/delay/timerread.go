@@ -154,11 +154,11 @@ func (t *Timers) loadUnit(u *timer.Unit) {
 			recall = true
 			return
 		}
-		if period := min(t.timer.Reversal.Milliseconds(), t.precision()); period > 0 {
-			m.due = (m.due + period - 1) / period * period
+		done = t.files.Done(m.offset, m.due)
+		if t.timer.Reversal > 0 {
+			m.due = t.periodStart(m.due-1) + t.period()
 			m.reversed = true
 		}
-		done = t.files.Done(m.offset, m.due)
 	})
 	switch {
 	case problem != "":

@@ -227,7 +227,7 @@ func (t *Timers) Checkpoint() ([]byte, bool) {
 func (t *Timers) deliveredUntil() int64 {
 	now := t.cfg.Clock.Now()
 	if at, waits, changed := t.NextDue(); changed != nil && t.idle.Load() && (!waits || at.After(now)) {
-		return now.UnixMilli()
+		return t.periodStart(now.UnixMilli())
 	}
 	return t.stoppedAt.Load()
 }
@@ -262,6 +262,11 @@ func HadTimers(st *store.Store) (had bool) {
 }
 
 func (t *Timers) precision() int64 { return t.timer.Precision.Milliseconds() }
+
+// period returns for how many ms of due times messages are delivered together.
+func (t *Timers) period() int64 { return max(min(t.timer.Reversal.Milliseconds(), t.precision()), 1) }
+
+func (t *Timers) periodStart(ms int64) int64 { return ms / t.period() * t.period() }
 
 // window returns how far ahead of now a unit may be, in ms.
 func (t *Timers) window() int64 {

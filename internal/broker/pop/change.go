@@ -3,6 +3,7 @@ package pop
 import (
 	"strconv"
 
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -83,6 +84,9 @@ func (s *Service) change(a *batch, req *wire.AckRequest, resp *wire.ChangeInvisi
 func (s *Service) changeInOrder(a *batch, req *wire.AckRequest, resp *wire.ChangeInvisibleResponse) {
 	if old, _ := s.cfg.Offsets.Offset([]byte(a.group), []byte(a.topic), a.queue); req.Offset < old {
 		return // it is acknowledged
+	}
+	if !s.cfg.Release.Has(release.OrderedExtension) {
+		return
 	}
 	until := s.now() + req.InvisibleMillis
 	s.orders.hide(queueKey{a.topic, a.group, a.queue}, req.Offset, a.h.PopTime, until, req.Suspend && !s.cfg.LikeApache)

@@ -47,6 +47,9 @@ func (op *popOp) readLocked(k queueKey, name []byte, retry byte) {
 	}
 	offset := op.startOffset(k, name) // a reset ends the block
 	if req.Order {
+		if !s.cfg.Release.Has(release.AttemptIDs) {
+			req.AttemptID = nil
+		}
 		if s.orders.blocked(k, req.AttemptID, req.InvisibleMillis) {
 			return // the rest does not count: an ack wakes the requests that wait
 		}

@@ -30,7 +30,7 @@ func newDirNames(fsys mfile.FS, dir string) *dirNames {
 }
 
 // ClaimTopic reserves the directory of a topic until the topic is deleted. It fails if the file system
-// does not allow the name, or cannot tell it from that of another topic.
+// does not allow the name, or cannot tell it from the name of another topic.
 func (s *Store) ClaimTopic(topic string) error {
 	n := s.dirNames
 	if n.windows && (strings.Contains(topic, "|") || !filepath.IsLocal(topic)) { // the latter for names such as NUL
@@ -49,8 +49,11 @@ func (s *Store) ClaimTopic(topic string) error {
 	return nil
 }
 
-// releaseTopic undoes ClaimTopic.
-func (s *Store) releaseTopic(topic string) {
+// ReleaseTopic undoes ClaimTopic, unless the topic has queues.
+func (s *Store) ReleaseTopic(topic string) {
+	if len(s.queues.ids(topic)) > 0 {
+		return
+	}
 	n := s.dirNames
 	folded := strings.ToLower(topic)
 	n.mu.Lock()

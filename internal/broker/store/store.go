@@ -388,8 +388,8 @@ func (s *Store) DeleteTopic(ctx context.Context, topic string) error {
 	}
 	mark := func(end int64) error { return s.tombstones.add(topic, end, s.log.begin()) }
 	_, err := s.dropQueues(ctx, topic, func(*queue) bool { return true }, mark)
-	if err == nil && len(s.queues.ids(topic)) == 0 {
-		s.releaseTopic(topic)
+	if err == nil {
+		s.ReleaseTopic(topic)
 	}
 	return err
 }

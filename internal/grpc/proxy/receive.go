@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -188,7 +189,9 @@ func (r *reception) pop(ctx context.Context) ([]popped, error) {
 		BornTime: time.Now().UnixMilli(), // with access control, Apache's brokers take 0 for a request that has expired
 	}
 	if h.Order && r.p.likeApache() {
-		h.AttemptID = []byte(r.req.GetAttemptId())
+		if r.p.cfg.Apache.Release.Has(release.ProxyAttemptIDs) {
+			h.AttemptID = []byte(r.req.GetAttemptId())
+		}
 	} else if h.Order && r.req.AutoRenew { // simple consumers poll one queue at a time, so they read from any
 		h.QueueID, h.AttemptID = r.req.MessageQueue.Id, []byte(r.req.GetAttemptId())
 	}

@@ -2,9 +2,11 @@ package consume
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -53,17 +55,29 @@ func (c *core) hasOffsetIn(ctx context.Context, topic string) bool {
 			offset, server, err := askCommitted(ctx, rt, at, true)
 			if err == nil && offset >= 0 && server.Has(release.POP) {
 				at.ID = q.ID
-				return server.Has(release.ToolsPullRetries) || c.mayPull(ctx, at)
+				return server.Has(release.ToolsPullRetries) || c.mayPull(ctx, at, offset)
 			}
 		}
 	}
 	return false
 }
 
-// mayPull reports whether access control lets the group pull a retry topic of POP. Otherwise the doctor names its messages.
-func (c *core) mayPull(ctx context.Context, at client.Place) bool {
-	_, _, err := c.cfg.Runtime.PeekBounds(ctx, at)
-	return err == nil
+// mayPull reports whether access control lets the group pull a retry topic of POP. If not, it warns unless
+// the queue is known to end at the committed offset.
+func (c *core) mayPull(ctx context.Context, at client.Place, committed int64) bool {
+	rt := c.cfg.Runtime
+	err := client.AsTools(at, func(at client.Place) error {
+		_, _, err := rt.Peek(ctx, at, committed, wire.ExprTag, "*")
+		return err
+	})
+	if !errors.Is(err, rocketmq.ErrNoPermission) {
+		return err == nil
+	}
+	end, err := askPosition(ctx, rt, at, rocketmq.StrictLatest())
+	if (err != nil || end > committed) && !c.warnedOfPopRetries.Swap(true) {
+		c.log.Warn("access control does not let this member pull the retries that gRPC or POP have left; rmq doctor shows whether some wait", "topic", at.Topic)
+	}
+	return false
 }
 
 func (c *HandlerConsumer) addPopRetries(origin *topic, name string) {

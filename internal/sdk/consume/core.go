@@ -62,7 +62,8 @@ type core struct {
 	committer  committer
 	listener   listener
 
-	warnedOfPoppers atomic.Bool // see afterpop.go
+	warnedOfPoppers    atomic.Bool // see afterpop.go
+	warnedOfPopRetries atomic.Bool
 
 	heartbeatKick chan struct{}   // one slot
 	waiting       context.Context // ends when a consumer that closes only waits for brokers

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -90,11 +91,31 @@ var (
 
 // authorizeAsApache returns nil for requests of the gRPC proxy, which are not those of its clients.
 func (e *Engine) authorizeAsApache(c Caller, f *wire.Frame) *Denial {
+	if d := refusedToAll(e.settings.Release, f); d != nil {
+		return d
+	}
 	check := apacheRules[f.Code]
 	if check == nil || c.Super() || bytes.HasPrefix(field(f, tokenField), []byte(proxiedPrefix)) {
 		return nil
 	}
 	return check(request{c, f, e.cluster})
+}
+
+// refusedToAll returns the denial of a request that a release does not even allow its super users.
+func refusedToAll(imitated release.Release, f *wire.Frame) *Denial {
+	switch {
+	case f.Code == wire.ReqPullMessage && !imitated.Has(release.ToolsPullRetries):
+		topic := f.Text("topic")
+		if wire.IsRetryTopic(topic) && topic != wire.RetryTopic(f.Text("consumerGroup")) {
+			return &Denial{Action: Sub, Resource: Resource{Topic, []byte(topic)}.String(), reason: "it is the retry topic of another group"}
+		}
+	case f.Code == wire.ReqHeartBeat && !imitated.Has(release.EmptyHeartbeats):
+		hb, err := wire.DecodeHeartbeat(f.Body)
+		if err == nil && len(hb.Producers)+len(hb.Consumers) == 0 {
+			return &Denial{Action: Sub, reason: "the request names no resource"}
+		}
+	}
+	return nil
 }
 
 // literally is like [Caller.Check] without special names.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/gorocketmq/rocketmq/internal/release"
 )
 
 // Keys of broker.conf.
@@ -34,6 +36,8 @@ type Settings struct {
 	// LikeApache makes requests need the permissions that Apache 5.3.3 demands, too, and rejects them in
 	// its words. It is for testbroker and has no key.
 	LikeApache bool
+	// Release adds what that release refuses.
+	Release release.Release
 }
 
 // Set sets a key of broker.conf, if it is known. Errors do not contain the value.
