@@ -155,8 +155,14 @@ func (x *trial) sendsConcurrently() any {
 
 func (x *trial) sendsToReadOnly() any {
 	topic := x.topic("NORMAL")
-	x.ok(x.d.admin.UpdateTopic(x.ctx, topic, admin.TopicChange{Access: admin.ReadOnly}))
-	x.until("the route has no writable queue", func() bool { return len(x.queues(topic)) == 0 })
+	x.until("the route has no writable queue", func() bool {
+		// A name server can miss a change, and then needs another; see [trial.resize].
+		for _, access := range []admin.Access{admin.ReadWrite, admin.ReadOnly} {
+			x.ok(x.d.admin.UpdateTopic(x.ctx, topic, admin.TopicChange{Access: access}))
+			x.lull()
+		}
+		return len(x.queues(topic)) == 0
+	})
 	return errorOf(x.producer(producer.WithTimeout(10*time.Second)).Send(x.ctx, numbered(topic, 0, 1)[0]))
 }
 

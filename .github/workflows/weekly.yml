@@ -44,6 +44,7 @@ jobs:
       matrix:
         target:
           - interop INTEROPFLAGS=-all
+          - releases RELEASES=4.9.7,5.3.3
           - race
           - fuzz FUZZTIME=1m
           - model

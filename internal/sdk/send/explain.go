@@ -2,6 +2,7 @@ package send
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/gorocketmq/rocketmq"
@@ -12,7 +13,7 @@ import (
 func (s *operation) refusal() error {
 	a := s.a
 	code, remark := a.code, a.remark
-	if code == rocketmq.CodeMessageIllegal && strings.Contains(remark, "the expected type is UNSPECIFIED") {
+	if topicType, _ := conflictingTypes(code, remark); topicType == "UNSPECIFIED" {
 		code, remark = rocketmq.CodeServiceNotAvailable, "the proxy knows no type of the topic: it is new, its brokers are down, or its message.type is UNSPECIFIED"
 		if s.tb.borrowed {
 			code, remark = rocketmq.CodeTopicNotExist, "the proxy creates no topics"
@@ -28,14 +29,25 @@ func explain(cause error) error {
 	if !ok {
 		return cause
 	}
-	if _, types, ok := strings.Cut(refused.Remark, "the expected type is "); ok && refused.Code == rocketmq.CodeMessageIllegal {
-		topicType, messageType, _ := strings.Cut(types, ", but actual type is ")
+	if topicType, messageType := conflictingTypes(refused.Code, refused.Remark); topicType != "" {
 		return fmt.Errorf("%w: the message is %s, but %s", rocketmq.ErrInvalidMessage, messageType, typeAdvice(topicType))
 	}
 	if refused.Code == rocketmq.CodeSystemError && strings.Contains(refused.Remark, "timerWheelEnable") {
 		return fmt.Errorf("%w: the broker takes no messages with DelayFor or DeliverAt; set its timerWheelEnable, or use DelayLevel", rocketmq.ErrUnsupported)
 	}
 	return cause
+}
+
+// typeConflict matches the remark of Apache's proxy, which has other words up to 5.1.3.
+var typeConflict = regexp.MustCompile(`(?:the expected|topic) type is (\w+), (?:but actual|message) type is (\w+)`)
+
+// conflictingTypes returns empty strings unless a proxy has refused a message for its type.
+func conflictingTypes(code rocketmq.Code, remark string) (topicType, messageType string) {
+	m := typeConflict.FindStringSubmatch(remark)
+	if m == nil || code != rocketmq.CodeMessageIllegal {
+		return "", ""
+	}
+	return m[1], m[2]
 }
 
 // typeAdvice says why Apache's proxy refuses a message for a topic of a type, and what to do.
