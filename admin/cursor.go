@@ -122,6 +122,10 @@ func (c *cursor) pull(ctx context.Context, wait time.Duration) ([]*record, error
 	if err == nil && f.Code == wire.RespNoPermission && wire.IsRetryTopic(c.queue.Topic) && !release.Of(f).Has(release.ToolsPullRetries) {
 		req.Group = []byte(wire.GroupOfRetryTopic(c.queue.Topic))
 		f, err = c.rt.ExchangeWithin(ctx, limit, c.addr, &wire.Command{Code: wire.ReqPullMessage, Ext: &req})
+		if err == nil && f.Code == wire.RespSubscriptionGroupNotExist {
+			return nil, fmt.Errorf("access control lets only the group %s read topic %s; create it with rmq group create: %w",
+				req.Group, c.queue.Topic, c.rt.Refused(wire.ReqPullMessage, c.addr, f))
+		}
 	}
 	if err != nil {
 		return nil, err

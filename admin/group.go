@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -170,6 +171,12 @@ func (a *Client) setGroup(ctx context.Context, g GroupConfig, attributes map[str
 		}
 		g.apply(&cfg)
 		cfg.Attributes = signedChanges(cfg.Attributes, attributes)
+		if len(cfg.Attributes) > 0 && rt.Lacks(addr, release.GroupAttributes) {
+			return nil, fmt.Errorf("%w: the broker has no attributes of groups; lite topics need Apache RocketMQ 5.5", rocketmq.ErrUnsupported)
+		}
+		if cfg.ConsumeMessageOrderly && rt.Lacks(addr, release.POP) {
+			a.h.Logger.Warn("brokers of 4.x do not store that a group is ordered; consumer.Ordered does not need it", "group", g.Name)
+		}
 		_, err = request(ctx, rt, addr, &wire.Command{Code: wire.ReqUpdateAndCreateSubscriptiongroup, Body: cfg.AppendJSON(nil)})
 		err = explainAttributes(err, attributes)
 		if err == nil && len(cfg.Attributes) > 0 {
@@ -235,7 +242,7 @@ func signedChanges(has, want map[string]string) (changes map[string]string) {
 // Retries that are not due yet remain. A new group with the same name receives them. The same
 // holds for a retry topic of POP that another group may use too. DeleteGroup also keeps one that the
 // user may not see or that the name servers do not list yet, and logs that. If the group's own retry
-// topic is also the one for POP of another group, it stays.
+// topic is also the one for POP of another group, it stays. Brokers before 4.9 keep the offsets, which is logged, too.
 //
 // After an error, some of its topics may be gone. The error names them, and the call can be repeated.
 func (a *Client) DeleteGroup(ctx context.Context, name string) error {
@@ -268,8 +275,13 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 			return withDeleted(flatten(err), deleted)
 		}
 	}
-	_, err = onMasters(ctx, rt, "deleting group "+name, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
-		return nil, call(ctx, rt, addr, wire.ReqDeleteSubscriptiongroup, &wire.DeleteGroupRequest{Group: rt.Wrap(name), CleanOffset: true}, nil)
+	_, err = onMasters(ctx, rt, "deleting group "+name, brokers, func(ctx context.Context, broker, addr string) ([]struct{}, error) {
+		err := call(ctx, rt, addr, wire.ReqDeleteSubscriptiongroup, &wire.DeleteGroupRequest{Group: rt.Wrap(name), CleanOffset: true}, nil)
+		if err == nil && rt.Lacks(addr, release.DeletesOffsets) {
+			a.h.Logger.Error("the broker keeps the offsets, and a new group of this name continues at them; reset it before its start",
+				"group", name, "broker", broker, "fixed_in", release.DeletesOffsets.Since())
+		}
+		return nil, err
 	})
 	return withDeleted(err, deleted)
 }
@@ -314,6 +326,8 @@ func (a *Client) popRetryTopics(ctx context.Context, group string) (own []string
 			kept(topic, err)
 		case err != nil:
 			return nil, err
+		default: // brokers also create such a group when the topic is read or written
+			kept(topic, fmt.Errorf("it is also the retry topic of group %s; delete that if no service uses it", wire.GroupOfRetryTopic(topic)))
 		}
 	}
 	return own, nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -54,6 +55,8 @@ type QueueOffset struct {
 // [rocketmq.ErrUnsupported]. Stop Java members before any reset at such a broker, because they
 // may commit offsets past messages that they have not handled. The error is the same for a group that is
 // online if the position is in a compacted topic, and older than the broker's commit log.
+//
+// Brokers before 5.1.1 move a group that is online to the message nearest to a time, which may be the last one before it.
 //
 // Apache's brokers since 5.2 announce the reset of a queue to only one member of a broadcasting
 // group, unless they have useServerSideResetOffset=false. ResetOffset logs a warning then. Apache's
@@ -379,6 +382,12 @@ func (s *resetting) target(ctx context.Context, broker, addr string, id int32) (
 		var h wire.OffsetResponse
 		err := call(ctx, s.rt, addr, wire.ReqSearchOffsetByTimestamp,
 			&wire.SearchOffsetRequest{Topic: s.topic, QueueID: id, Timestamp: s.timestamp()}, &h)
+		if err == nil && s.rt.Lacks(addr, release.ExactTimeSearch) {
+			exact, err := s.rt.PeekTime(ctx, toolsAt(addr, s.topic, id), s.timestamp())
+			if !errors.Is(err, rocketmq.ErrNoPermission) {
+				return exact, err
+			}
+		}
 		if err != nil || h.Offset <= 0 {
 			return h.Offset, err
 		}

@@ -153,7 +153,7 @@ func putTopic(ctx context.Context, rt *client.Runtime, addr string, cfg wire.Top
 	changes := attributeChanges(cfg.Attributes, attrs)
 	// Brokers of 4.x would ignore the attributes. They also lack this request.
 	if changes != "" && refused(call(ctx, rt, addr, wire.ReqGetTopicConfig, &wire.TopicRequest{Topic: cfg.Name}, nil), rocketmq.CodeNotSupported) {
-		return fmt.Errorf("attributes need RocketMQ 5: %w", rocketmq.ErrUnsupported)
+		return fmt.Errorf("types and other attributes need RocketMQ 5: %w", rocketmq.ErrUnsupported)
 	}
 	err := call(ctx, rt, addr, wire.ReqUpdateAndCreateTopic, &wire.CreateTopicRequest{
 		Topic: cfg.Name, DefaultTopic: wire.TopicDefault, ReadQueues: cfg.ReadQueues, WriteQueues: cfg.WriteQueues,

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func TestRetryTopicAppearsAtAnotherBroker(t *testing.T) {
@@ -22,5 +23,18 @@ func TestRetryTopicAppearsAtAnotherBroker(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		require.Len(t, p.Health().Queues, 3)
 		require.NoError(t, p.stop())
+	})
+}
+
+func TestRetryTopicIsListedAfterTheFirstRebalance(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		unlisted := b.On(testbroker.QueryRoute).Topic("%RETRY%G").Reply(rocketmq.CodeTopicNotExist, "no route")
+		var got received
+		p := newPush(t, b.Client(t), subscribeT(got.handle))
+		b.Run(t, p)
+		time.Sleep(500 * time.Millisecond)
+		unlisted.Remove()
+		time.Sleep(5 * time.Second)
+		require.Len(t, p.Health().Queues, 2)
 	})
 }

@@ -88,6 +88,12 @@ func (d *deployment) ofRelease(t *testing.T, version string) *deployment {
 	return d
 }
 
+func hasProxy(t *testing.T, version string) bool {
+	r, err := release.Parse(version)
+	require.NoError(t, err)
+	return r.Has(release.Proxy)
+}
+
 func TestApacheOption(t *testing.T) {
 	slow.Test(t)
 	files, err := os.ReadDir(outcomesDir)
@@ -97,7 +103,7 @@ func TestApacheOption(t *testing.T) {
 		version := strings.TrimSuffix(file.Name(), ".txt")
 		want := readOutcomes(t, version)
 		ways := []variant{{name: directly, column: "Bundled"}}
-		if version >= "5.1" {
+		if hasProxy(t, version) {
 			proxy := []testbroker.Option{testbroker.Proxy()}
 			ways = append(ways, variant{name: port8080, options: proxy}, variant{name: port8081, options: proxy, port: grpcPort})
 		}

@@ -64,7 +64,7 @@ func startRelease(t *testing.T, version string) []*deployment {
 	_, start := s.broker(t, "broker-a", asShipped...)
 	start()
 	direct := s.deployment(t, directly, s.namesrv).ofRelease(t, version)
-	if version < "5.1" {
+	if !hasProxy(t, version) {
 		return []*deployment{direct}
 	}
 	p := s.proxy(t, direct.admin)

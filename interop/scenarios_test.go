@@ -76,6 +76,8 @@ var releaseScenarios = slices.Concat(featureScenarios(), []releaseScenario{
 	{name: "a new Push gets earlier messages", run: func(x *trial) any { return x.startsLate(asPush) }},
 	{name: "a new Pop gets earlier messages", run: func(x *trial) any { return x.startsLate(asPop) }},
 	{name: "reset a running group", run: (*trial).resetsRunningGroup, only: atNameServers},
+	{name: "reset a stopped group to now", run: (*trial).resetsToNow, only: atNameServers},
+	{name: "a deleted group keeps its offsets", run: (*trial).keepsOffsetsOfDeleted, only: atNameServers},
 	{name: "the doctor checks a healthy group", run: (*trial).passesDoctor, only: atNameServers},
 })
 
@@ -335,6 +337,31 @@ func (x *trial) resetsRunningGroup() any {
 	}
 	in.expect(ms...)
 	return nil
+}
+
+// resetStopped moves a group without members in a topic of four messages, and returns that topic.
+func (x *trial) resetStopped(to func() rocketmq.Position) string {
+	topic := x.topic("NORMAL")
+	ms := numbered(topic, 0, 4)
+	x.send(x.producer(), ms...)
+	x.stored(topic, ms...)
+	x.name += "-stopped"
+	x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name}))
+	x.ok(errorOf(x.d.admin.ResetOffset(x.ctx, x.name, topic, to())))
+	return topic
+}
+
+func (x *trial) resetsToNow() any {
+	topic := x.resetStopped(func() rocketmq.Position { return rocketmq.AtTime(time.Now().Add(time.Second)) })
+	require.Equal(x, 4, x.committed(topic))
+	return nil
+}
+
+func (x *trial) keepsOffsetsOfDeleted() any {
+	topic := x.resetStopped(rocketmq.Latest)
+	x.ok(x.d.admin.DeleteGroup(x.ctx, x.name))
+	x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name}))
+	return x.committed(topic) > 0
 }
 
 func (x *trial) passesDoctor() any {

@@ -50,7 +50,7 @@ func (c *Cluster) Now() time.Time {
 // seconds of real time, and logs a warning if consumers take longer. A group that was busy with
 // new messages during that time is not waited for at later stops. Advance does not speed
 // up retries of ordered messages and of dead letters, which wait in the client; use
-// [Virtual] for those.
+// [Virtual] for those. Use it for consumers that receive by POP or over gRPC, too: Advance does not wait for them.
 //
 // Messages that are due at the end can be consumed when Advance returns, but
 // may not have been handled yet; see [Cluster.WaitIdle]. Without ManualClock,
@@ -253,7 +253,7 @@ func (c *Cluster) waitPushConsumers(ctx context.Context, p *patience) error {
 	c.stuck = all
 	if err != nil && limit.Err() != nil && ctx.Err() == nil {
 		p.busy = append(p.busy, busy...)
-		c.cfg.logger.Warn("the clock stops waiting for consumers; retries of ordered messages and of dead letters wait in the client, whose time it does not move",
+		c.cfg.logger.Warn("the clock stops waiting for consumers; retries of ordered messages, of dead letters and of lost requests wait in the client, whose time it does not move",
 			"waited", consumeLimit, "unfinished", describe(awaited))
 		return nil
 	}

@@ -116,7 +116,7 @@ func Elected(members int) Option { return func(c *config) { c.elected, c.members
 
 // SyncReplication makes masters acknowledge messages when a slave has them, too, like
 // brokerRole=SYNC_MASTER of Apache RocketMQ. It needs [Replicas], and cannot be combined
-// with [Elected].
+// with [Elected]. While a master has no slave, as after a failover, sends fail although it stores them.
 func SyncReplication() Option { return func(c *config) { c.syncReplication = true } }
 
 // NameServers sets the number of name servers, from 1 (the default) to 16.

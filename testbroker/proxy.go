@@ -39,7 +39,7 @@ import (
 // It is the server "proxy" for [Cluster.Kill], [Cluster.Freeze] and the like, with both ports. A restart
 // loses settings and transactions. Rules apply once to each request: at the broker if the proxy forwards it,
 // otherwise at the proxy. Use [Rule.Server] to choose the other place. They see a gRPC call only as the
-// requests that the proxy makes for it. Proxy cannot be combined with [AutoCreate].
+// requests that the proxy makes for it. Proxy cannot be combined with [AutoCreate] or [Chaos].
 //
 // With [Apache], it checks messages and requests as the proxy of that release does. It differs from the original in these ways:
 //

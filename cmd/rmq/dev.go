@@ -203,6 +203,9 @@ func imitateApache(c *call, n *node.Node, grpc *proxy.Config) error {
 		return c.usagef("--conf: %v", err)
 	}
 	ignored, err := n.Config.Adopt(entries, false)
+	if errors.Is(err, config.ErrNoUsers) {
+		return c.usagef("--conf: %s: %v; remove that line, or use rmqbroker", path, err)
+	}
 	if err != nil {
 		return c.usagef("--conf: %s: %v", path, err)
 	}

@@ -263,7 +263,7 @@ func moveRetries(ctx context.Context, c *call) error {
 	group := c.arg(0)
 	moved, err := c.admin.MoveRetries(ctx, group)
 	if len(moved) == 0 && err == nil && !c.json() {
-		defer c.notef("Retries are only moved once they are due, and while a member of the group runs.")
+		defer c.notef("Retries are only moved once they are due, and while a member of the group runs. Apache's brokers list a new retry topic up to 30 s late.")
 	}
 	result := object{"group": group, "ids": rows(moved, func(r admin.ResendResult) string { return r.ID })}
 	return c.doneUnless(partialIf(len(moved) > 0, err), result, "Moved %s of %s.", count(len(moved), "message"), group)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -99,7 +100,7 @@ func (b *Broker) handleDeleteGroup(r *remoting.Request) {
 	}
 	b.releaseGroup(req.Group)
 	b.pop.GroupDeleted(req.Group)
-	if req.CleanOffset {
+	if req.CleanOffset && b.cfg.Has(release.DeletesOffsets) {
 		b.offsets.RemoveGroup(req.Group)
 		b.pop.OffsetsRemoved(req.Group)
 	}

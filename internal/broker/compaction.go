@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -44,7 +45,11 @@ func (b *core) commitLogStart(topic string, queueID int32) int64 {
 
 // offsetByTime is [store.Store.OffsetByTime] within the commit log.
 func (b *Broker) offsetByTime(topic string, queueID int32, ms int64, upper bool) int64 {
-	return max(b.store.OffsetByTime(topic, queueID, ms, upper), b.imitatedStart(topic, queueID))
+	offset := b.store.OffsetByTime(topic, queueID, ms, upper)
+	if !b.cfg.Has(release.ExactTimeSearch) { // the earlier of the two that may be nearest
+		offset = max(b.store.OffsetByTime(topic, queueID, ms, false)-1, b.store.MinOffset(topic, queueID))
+	}
+	return max(offset, b.imitatedStart(topic, queueID))
 }
 
 func (b *core) imitatedStart(topic string, queueID int32) int64 {

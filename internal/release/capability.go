@@ -17,6 +17,7 @@ const (
 	EmptyReplies                               // a reply needs no body
 	ElectedBatches                             // a DLedger group takes batches
 	BatchProperties                            // they add their properties to the messages of a batch
+	DeletesOffsets                             // they delete the offsets with their group
 	RefusesUnknownRequests                     // they respond to a request that they do not know
 	ReadableDeadLetters                        // they create the topic of dead letters with the permission to read
 	OptionalRetryLimit                         // the group's limit applies to a retry without maxReconsumeTimes
@@ -26,10 +27,11 @@ const (
 	POP                                        // they serve POP
 	SingleConfigs                              // they return the settings of one topic or group
 	TopicAttributes                            // topics have attributes, such as a type
-	ExactOffsets                               // they tell a missing offset from 0, and search the first message after a time, not the nearest
+	ExactOffsets                               // they tell a missing offset from 0
 	Compaction                                 // topics can be compacted
 	OrderedExtension                           // a longer invisible time keeps the queue of an ordered POP
 	ServerSideReset                            // they have the key useServerSideResetOffset
+	ExactTimeSearch                            // a search by time finds the first message since then, not the nearest
 	AttemptIDs                                 // a repeated ordered POP gets the messages of a lost response at once
 	GroupAttributes                            // groups have attributes
 	BatchAcks                                  // they take batches of acknowledgements
@@ -64,6 +66,7 @@ var table = [...]struct{ since, until Release }{
 	EmptyReplies:             {since: never},
 	ElectedBatches:           {since: v4_8},
 	BatchProperties:          {since: v4_8, until: v5_4},
+	DeletesOffsets:           {since: v4_9},
 	RefusesUnknownRequests:   {since: v4_9 + patch},
 	ReadableDeadLetters:      {since: v4_9 + 2*patch},
 	OptionalRetryLimit:       {since: v4_9 + 3*patch},
@@ -77,6 +80,7 @@ var table = [...]struct{ since, until Release }{
 	Compaction:               {since: v5_1},
 	OrderedExtension:         {since: v5_1},
 	ServerSideReset:          {since: v5_1},
+	ExactTimeSearch:          {since: v5_1 + patch},
 	AttemptIDs:               {since: v5_1 + patch},
 	GroupAttributes:          {since: v5_1 + 3*patch},
 	BatchAcks:                {since: v5_1 + 3*patch},

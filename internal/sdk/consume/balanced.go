@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/alloc"
@@ -33,7 +34,7 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 	route, err := t.updateRoute(ctx)
 	if err != nil {
 		if t.retry && errors.Is(err, client.ErrTopicNotFound) {
-			return nil, nil // a broker creates it after the first heartbeat
+			return awaitRetryTopic(t), nil
 		}
 		return nil, err
 	}
@@ -89,6 +90,16 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 		return a, errUnlisted
 	}
 	return a, nil
+}
+
+// awaitRetryTopic returns the assignment of a retry topic without a route, or nil to leave it as it is. A broker creates
+// the topic at the first heartbeat, but may respond before the name servers have it.
+func awaitRetryTopic(t *topic) *assignment {
+	const quickRounds = 4
+	if t.route.Load() != nil || t.division.rounds >= quickRounds {
+		return nil
+	}
+	return &assignment{again: time.Second << t.division.rounds}
 }
 
 // membersElsewhere asks other brokers for the members. The answer is used for all topics of

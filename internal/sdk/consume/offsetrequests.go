@@ -25,7 +25,7 @@ func askPosition(ctx context.Context, rt *client.Runtime, p client.Place, at roc
 		cmd.Ext = &wire.SearchOffsetRequest{Topic: p.Topic, QueueID: p.ID, BrokerName: p.Broker, Timestamp: at.Time().UnixMilli()}
 	}
 	off, server, err := askOffset(ctx, rt, p, cmd)
-	if err == nil && at.Kind() == rocketmq.PositionTime && !server.Has(release.ExactOffsets) { // it is the nearest message, maybe an earlier one
+	if err == nil && at.Kind() == rocketmq.PositionTime && !server.Has(release.ExactTimeSearch) {
 		return peekPosition(ctx, rt, p, at)
 	}
 	if denied, ok := errors.AsType[*rocketmq.AccessError](err); ok && denied.Authenticated {

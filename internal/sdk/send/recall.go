@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -18,6 +19,9 @@ func (p *Pipeline) Recall(ctx context.Context, topic, handle string) (id string,
 		return "", rocketmq.ErrClosed
 	}
 	defer p.gate.Leave()
+	if handle == "" {
+		return "", fmt.Errorf("%w: the handle is empty; a send has one only with DelayFor or DeliverAt, at brokers since %s", rocketmq.ErrNotRecallable, release.Recall.Since())
+	}
 	r := recall{masterRequest: masterRequest{p, p.rt.Wrap(topic), p.deadline(ctx)}, text: handle}
 	if r.handle, err = wire.ParseRecallHandle(handle); err != nil {
 		return "", fmt.Errorf("%w: %w", rocketmq.ErrNotRecallable, err)
