@@ -189,7 +189,7 @@ func (c *Cluster) reason(group, topic string) string {
 // When ctx ends, WaitIdle returns the cause. If ctx has no deadline, it gives
 // up after 30 seconds, or after ten minutes with [Virtual].
 //
-// The retries of a consumer.Pop are waited for, like those of an ordered consumer. Over gRPC, an unordered
+// The retries of a consumer.Pop and of an ordered consumer are waited for. Over gRPC, an unordered
 // message counts as finished when it is received, so wait for a signal of the handler.
 func (c *Cluster) WaitIdle(ctx context.Context) error {
 	var left []backlog
