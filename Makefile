@@ -278,12 +278,6 @@ platforms: ## run hello and the quick tests of the SDK for 386, and hello for ar
 	GOARCH=386 $(GO) test -count=1 $(SDK)
 	GOARCH=arm64 $(GO) run -exec qemu-aarch64 ./examples/hello
 
-.PHONY: compile
-compile: ## fill the build cache for the targets platforms and race-servers
-	GOARCH=386 $(GO) test -count=1 -exec true $(SDK) >/dev/null
-	GOARCH=arm64 $(GO) build -o /dev/null ./examples/hello
-	GO=$(GO) .ci/race -count=1 -exec true $(SERVERS) ./interop >/dev/null
-
 .PHONY: releases
 releases: ## run the scenarios at other releases of Apache, or at RELEASES, such as 4.9.4,5.1.3; needs a JDK and Maven
 	$(INTEROP) -run TestReleases $(if $(RELEASES),-releases $(RELEASES)) $(INTEROPFLAGS)
