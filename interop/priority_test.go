@@ -79,12 +79,5 @@ func priorities(t *testing.T, c *cluster) {
 	require.NoError(t, err)
 	require.NoError(t, pop.Run(running))
 	require.Len(t, order, len(levels)+backlog)
-	// A POP skips a queue while Apache's broker commits its offset in the background.
-	skips := 0
-	for i := 1; i < len(order); i++ {
-		if order[i] < order[i-1] {
-			skips++
-		}
-	}
-	require.LessOrEqual(t, skips, 3, "a fast handler gets a backlog in order of priority")
+	require.IsNonDecreasing(t, order, "a fast handler gets a backlog in order of priority")
 }
