@@ -59,7 +59,10 @@ func NewClient(opts ...Option) (*Client, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidOption, err)
 	}
 	c.rt = rt
-	c.handle = &bridge.Handle{Runtime: rt, Logger: cfg.logger, Trace: cfg.trace, Adopt: c.adopt, AfterClose: c.afterClose, ReserveGroup: c.reserveGroup}
+	if cfg.instance == "DEFAULT" {
+		cfg.logger.Warn("the instance name DEFAULT is not replaced by the id of the process, so two processes on one host would handle the same messages; leave WithInstanceName out")
+	}
+	c.handle = &bridge.Handle{Runtime: rt, Logger: cfg.logger, Trace: cfg.trace, Relaxed: cfg.relaxed, Adopt: c.adopt, AfterClose: c.afterClose, ReserveGroup: c.reserveGroup}
 	for _, h := range cfg.hooks {
 		c.handle.Hooks = append(c.handle.Hooks, h)
 	}

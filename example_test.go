@@ -348,3 +348,17 @@ func ExampleWithTrace() {
 	// <nil>
 	// 1 trace message
 }
+
+// A service that was written for the official Go client keeps the name of its producer group.
+func ExampleWithRelaxedValidation() {
+	ctx := context.Background()
+	cluster := must(testbroker.Start(ctx, testbroker.Topic("orders", 1)))
+	defer cluster.Close(ctx)
+
+	client := must(rocketmq.NewClient(rocketmq.WithNameServers(cluster.NameServers()...), rocketmq.WithRelaxedValidation()))
+	defer client.Close(ctx)
+	p := must(producer.New(client, producer.WithGroup("order.rpc")))
+	_, err := p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte("order 1001")})
+	fmt.Println(err)
+	// Output: <nil>
+}

@@ -37,6 +37,7 @@ type config struct {
 	namespace   string
 	namespaceV2 string
 	instance    string
+	relaxed     bool
 	jsonHeaders bool
 	logger      *slog.Logger
 	logLevel    slog.Level // of the least that is logged
@@ -115,7 +116,18 @@ func WithNamespaceV2(ns string) Option { return func(c *config) { c.namespaceV2 
 // WithInstanceName sets the second part of the client id, which is random by default.
 // Two clients on the same host must not use the same name: consumers would receive each
 // other's queues.
+//
+// Do not carry over the name DEFAULT from Apache's clients. They replace it by the id of the process. Here it is a name
+// like any other, so two processes on one host handle the same messages.
 func WithInstanceName(name string) Option { return func(c *config) { c.instance = name } }
+
+// WithRelaxedValidation leaves to the brokers some checks that the official Go client (rocketmq-client-go) lacks. Use it
+// to keep the names and messages of a program that was written for that client:
+//
+//   - A producer group may have any printable name of up to 255 bytes, such as "order.rpc".
+//   - A consumer group may be called DEFAULT_CONSUMER or DEFAULT_PRODUCER.
+//   - A message may have an empty body, which brokers of 4.x store.
+func WithRelaxedValidation() Option { return func(c *config) { c.relaxed = true } }
 
 // WithJSONHeaders encodes the headers of sends and pulls as JSON, like those of all other requests. By
 // default they have the faster binary form, which Apache's brokers accept. Use it for gateways

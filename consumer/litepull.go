@@ -60,7 +60,7 @@ func NewLitePull(c *rocketmq.Client, group string, opts ...LitePullOption) (*Lit
 	if c == nil {
 		return nil, errNoClient
 	}
-	cfg := newConfig(group, opts, LitePullOption.applyLitePull)
+	cfg := newConfig(c, group, opts, LitePullOption.applyLitePull)
 	switch {
 	case len(cfg.topics) > 0 && cfg.fromQueues:
 		cfg.fault("FromTopic", "cannot be combined with FromQueues: use FromTopic to share the queues within the group, FromQueues to read given queues")

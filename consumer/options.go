@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/rebalance"
@@ -162,14 +163,17 @@ type config struct {
 
 // newConfig applies the options. Each reports its own invalid values in
 // config.faults; the constructor checks how they go together.
-func newConfig[O any](group string, opts []O, apply func(o O, c *config)) *config {
+func newConfig[O any](owner *rocketmq.Client, group string, opts []O, apply func(o O, c *config)) *config {
 	c := &config{
 		start: rocketmq.Latest(), drain: defaultDrainTimeout, stuckAfter: defaultStuckAfter,
 		pollSize: defaultPollSize, cache: defaultSettings(), invisible: defaultInvisible,
 	}
+	h := bridge.Of(owner)
+	relaxed := h != nil && h.Relaxed
+	isDefault := group == wire.GroupDefaultCons || group == wire.GroupDefaultProd
 	if err := wire.ValidateGroup(group); err != nil {
 		c.fault("group", "%w", err)
-	} else if wire.IsSystemGroup(group) || group == wire.GroupDefaultCons || group == wire.GroupDefaultProd {
+	} else if wire.IsSystemGroup(group) || isDefault && !relaxed {
 		c.fault("group", "%q is reserved for the system, choose another name", group)
 	}
 	for _, o := range opts {

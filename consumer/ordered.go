@@ -38,7 +38,7 @@ type Ordered struct{ member }
 // not closed: further members need clients of their own.
 func NewOrdered(c *rocketmq.Client, group string, opts ...OrderedOption) (*Ordered, error) {
 	o := &Ordered{}
-	if err := o.init(c, group, newConfig(group, opts, OrderedOption.applyOrdered), kindOrdered); err != nil {
+	if err := o.init(c, group, newConfig(c, group, opts, OrderedOption.applyOrdered), kindOrdered); err != nil {
 		return nil, err
 	}
 	return o, nil

@@ -55,7 +55,7 @@ type Pop struct{ member }
 // options are reported together, as [rocketmq.ErrInvalidOption]. A client can have one consumer of
 // a group that is not closed: further members need clients of their own.
 func NewPop(c *rocketmq.Client, group string, opts ...PopOption) (*Pop, error) {
-	cfg := newConfig(group, opts, PopOption.applyPop)
+	cfg := newConfig(c, group, opts, PopOption.applyPop)
 	cfg.checkPopStart("Pop")
 	cfg.checkUndivided("Pop")
 	p := &Pop{}

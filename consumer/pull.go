@@ -28,7 +28,7 @@ func NewPull(c *rocketmq.Client, group string) (*Pull, error) {
 	if c == nil {
 		return nil, errNoClient
 	}
-	if err := newConfig[Option](group, nil, nil).err(); err != nil {
+	if err := newConfig[Option](c, group, nil, nil).err(); err != nil {
 		return nil, err
 	}
 	if bridge.Of(c).Runtime.OnlyGRPC() {

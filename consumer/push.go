@@ -61,7 +61,7 @@ type Push struct{ member }
 // own.
 func NewPush(c *rocketmq.Client, group string, opts ...PushOption) (*Push, error) {
 	p := &Push{}
-	if err := p.init(c, group, newConfig(group, opts, PushOption.applyPush), kindPush); err != nil {
+	if err := p.init(c, group, newConfig(c, group, opts, PushOption.applyPush), kindPush); err != nil {
 		return nil, err
 	}
 	return p, nil

@@ -55,7 +55,7 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 	if c == nil {
 		return nil, errNoClient
 	}
-	cfg := newConfig(group, opts, SimpleOption.applySimple)
+	cfg := newConfig(c, group, opts, SimpleOption.applySimple)
 	if len(cfg.topics) == 0 {
 		cfg.fault("FromTopic", "no topic; at least one is needed")
 	}

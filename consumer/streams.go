@@ -41,7 +41,7 @@ type StreamsOption interface{ applyStreams(c *config) }
 // All invalid options are reported together, as [rocketmq.ErrInvalidOption]. A client can have one consumer of
 // a group that is not closed: further members need clients of their own.
 func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Streams, error) {
-	cfg := newConfig(group, opts, StreamsOption.applyStreams)
+	cfg := newConfig(c, group, opts, StreamsOption.applyStreams)
 	cfg.inOrder = true
 	cfg.checkUndivided("Streams")
 	if cfg.start != rocketmq.Latest() {

@@ -115,3 +115,31 @@ func ExampleProducer_SendBatch() {
 	// orders/broker-a/0 1 SEND_OK
 	// <nil> true
 }
+
+// A logger that may end at any moment waits for the write, but not for the broker.
+func ExampleOnWritten() {
+	ctx := context.Background()
+	cluster, err := testbroker.Start(ctx, testbroker.Topic("orders", 1))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer func() { _ = cluster.Close(ctx) }()
+	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(cluster.NameServers()...))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer func() { _ = cl.Close(ctx) }()
+	p, err := producer.New(cl)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+
+	outcome := make(chan error, 2) // whichever comes first
+	m := &rocketmq.Message{Topic: "orders", Body: []byte("order 1001")}
+	p.SendAsync(ctx, m, func(_ rocketmq.SendResult, err error) { outcome <- err }, producer.OnWritten(func() { outcome <- nil }))
+	fmt.Println(<-outcome)
+	// Output: <nil>
+}

@@ -334,12 +334,12 @@ func (c *config) complete() {
 	}
 }
 
-func (c *config) validate() error {
+func (c *config) validate(h *bridge.Handle) error {
 	var errs []error
 	bad := func(option, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%w: %s: %s", rocketmq.ErrInvalidOption, option, fmt.Sprintf(format, args...)))
 	}
-	if err := send.ValidateGroup(c.group); err != nil {
+	if err := send.ValidateGroup(h, c.group); err != nil {
 		bad("WithGroup", "%v", err)
 	}
 	if err := clock.CheckUnit(c.total); err != nil {
@@ -420,9 +420,10 @@ func (c *config) validateCompression(bad func(option, format string, args ...any
 
 // SendOption changes how one message is sent.
 type SendOption struct {
-	queue    rocketmq.Queue
-	fixed    bool
-	selector selector.QueueSelector
+	queue     rocketmq.Queue
+	fixed     bool
+	selector  selector.QueueSelector
+	onWritten *func() // a pointer keeps SendOption comparable
 }
 
 // To sends the message to the given queue and no other, including retries. The queue
@@ -433,6 +434,15 @@ func To(q rocketmq.Queue) SendOption { return SendOption{queue: q, fixed: true} 
 // are given, the last one counts, and [To] takes precedence over Via.
 func Via(s selector.QueueSelector) SendOption { return SendOption{selector: s} }
 
+// OnWritten calls f when the operating system has taken the request, so that the message is on its way even if the
+// process ends. That is no promise that the broker stores it. To get there sooner, the message does not wait for an
+// automatic batch, but it still waits for earlier messages of its key.
+//
+// f is called at most once for each message, possibly after the send has ended. It is not called if no request
+// is written. Over gRPC it is called when the proxy has responded. It may run on a goroutine of the connection,
+// and must not block or panic.
+func OnWritten(f func()) SendOption { return SendOption{onWritten: &f} }
+
 func options(opts []SendOption) (t send.Options) {
 	for i := range opts {
 		if opts[i].fixed {
@@ -440,6 +450,9 @@ func options(opts []SendOption) (t send.Options) {
 		}
 		if opts[i].selector != nil {
 			t.Selector = opts[i].selector
+		}
+		if opts[i].onWritten != nil {
+			t.OnWritten = *opts[i].onWritten
 		}
 	}
 	return t

@@ -83,7 +83,7 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 		}
 	}
 	cfg.complete()
-	if err := cfg.validate(); err != nil {
+	if err := cfg.validate(h); err != nil {
 		return nil, err
 	}
 	p := &Producer{middleware: chain(cfg.middleware)}

@@ -65,7 +65,7 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 		}
 	}
 	invalid := cfg.validate(check)
-	if err := send.ValidateGroup(group); err != nil {
+	if err := send.ValidateGroup(h, group); err != nil {
 		invalid = errors.Join(fmt.Errorf("%w: group: %v", rocketmq.ErrInvalidOption, err), invalid)
 		group = producer.DefaultGroup // producer.New only has to check the other options
 	}

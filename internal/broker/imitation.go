@@ -27,6 +27,8 @@ func (b *Broker) imitate(serve remoting.Handler) remoting.Handler {
 			r.Reply(wire.RespSystemError, "java.lang.NullPointerException", nil, nil)
 		case f.Code == wire.ReqSendBatchMessage && b.cfg.Election.Enabled && !imitated.Has(release.ElectedBatches):
 			r.Reply(wire.RespMessageIllegal, fmt.Sprintf("a DLedger group of RocketMQ %s takes no batches", imitated), nil, nil)
+		case (f.Code == wire.ReqSendMessage || f.Code == wire.ReqSendMessageV2) && len(f.Body) == 0 && !imitated.Has(release.EmptyBodies):
+			r.Reply(wire.RespMessageIllegal, fmt.Sprintf("RocketMQ %s takes no message without a body", imitated), nil, nil)
 		default:
 			serve(r)
 		}

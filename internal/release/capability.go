@@ -22,6 +22,7 @@ const (
 	ReadableDeadLetters                        // they create the topic of dead letters with the permission to read
 	OptionalRetryLimit                         // the group's limit applies to a retry without maxReconsumeTimes
 	BodyLimit                                  // maxMessageSize limits the body, not the whole record
+	EmptyBodies                                // a single message needs no body
 	RetryAtLimit                               // a send to a retry topic whose count equals its limit is not yet a dead letter
 	Timers                                     // they delay a message until any time
 	POP                                        // they serve POP
@@ -71,6 +72,7 @@ var table = [...]struct{ since, until Release }{
 	ReadableDeadLetters:      {since: v4_9 + 2*patch},
 	OptionalRetryLimit:       {since: v4_9 + 3*patch},
 	BodyLimit:                {since: v4_9 + 4*patch},
+	EmptyBodies:              {until: v5_0},
 	RetryAtLimit:             {since: v5_0},
 	Timers:                   {since: v5_0},
 	POP:                      {since: v5_0},

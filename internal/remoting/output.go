@@ -35,6 +35,7 @@ type output struct {
 	room    chan struct{} // closed when there is room again; nil: nobody waits
 	urgent  int           // requests in the mode Urgent since the buffer has been full
 	drained chan struct{} // closed when all is written; nil: nobody waits
+	notices notices
 }
 
 const (
@@ -168,8 +169,12 @@ func (o *output) noteWritten(n, highWater int, reset func()) (expired, more bool
 		wake, o.room = o.room, nil
 	}
 	more = o.queued() > 0
+	due := o.notices.advance(n)
 	o.mu.Unlock()
 	signal(wake)
+	for _, notice := range due {
+		notice.call()
+	}
 	return expired, more
 }
 

@@ -17,6 +17,7 @@ type Handle struct {
 	Logger  *slog.Logger
 	Hooks   []any  // rocketmq.Hook
 	Trace   string // the topic of rocketmq.WithTrace; "": none
+	Relaxed bool   // see rocketmq.WithRelaxedValidation
 	// Adopt registers a producer or consumer to be closed with the client, in reverse order
 	// of adoption; release unregisters it. grace is its time limit if the client is closed
 	// with a context that has already ended. Adopt fails if the client is closed.

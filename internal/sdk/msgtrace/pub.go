@@ -74,20 +74,21 @@ func (t *Tracer) Observe(o *send.Outcome) {
 	if o.NoTrace || t.holdsTraces(m.Topic) {
 		return
 	}
-	keys := 0
-	for _, k := range m.Keys {
-		keys += len(k) + 1
+	keys := send.KeysOf(m)
+	keyBytes := 0
+	for _, k := range keys {
+		keyBytes += len(k) + 1
 	}
 	p := Pub{
-		Time: o.Born, Region: o.Region, Group: t.group, Topic: m.Topic, MessageID: o.ID, Tags: m.Tag, Keys: m.Keys,
+		Time: o.Born, Region: o.Region, Group: t.group, Topic: m.Topic, MessageID: o.ID, Tags: m.Tag, Keys: keys,
 		StoreHost: o.Addr, BodyLength: len(m.Body), Cost: o.Took, Type: typeOf(o), OffsetID: o.Result.OffsetID,
 		Success: o.Err == nil && (o.Oneway || o.Result.Status == rocketmq.SendOK), ClientHost: t.host,
 	}
 	if p.Region == "" {
 		p.Region = defaultRegion
 	}
-	b := p.Append(make([]byte, 0, recordRoom+len(t.group)+len(m.Topic)+len(m.Tag)+2*keys))
-	t.put(newEntry(b, o.ID, m.Keys))
+	b := p.Append(make([]byte, 0, recordRoom+len(t.group)+len(m.Topic)+len(m.Tag)+2*keyBytes))
+	t.put(newEntry(b, o.ID, keys))
 }
 
 // typeOf returns the type of the message, but never Order: the tools of 4.x fail on types

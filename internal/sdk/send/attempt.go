@@ -42,6 +42,7 @@ type attempt struct {
 	batch       *[]byte // nil for a single message
 	scratch     []byte
 	maxDeadline maxDeadline
+	onWritten   []func() // of the records that have one
 	supervision
 
 	answered chan struct{} // for do; has one slot, and is reused
@@ -74,6 +75,12 @@ var defaultTopic = []byte(wire.TopicDefault)
 func (a *attempt) encode(rs []*record, to *queue, p maxDeadline) {
 	first := rs[0]
 	a.to, a.maxDeadline, a.flag, a.started = to, p, 0, false
+	a.onWritten = nil
+	for _, r := range rs {
+		if r.opts.OnWritten != nil {
+			a.onWritten = append(a.onWritten, r.writeNotice())
+		}
+	}
 	a.head = wire.SendRequest{
 		Group:              a.enc.group,
 		Topic:              to.tb.topic.bytes,
@@ -146,6 +153,7 @@ func (a *attempt) release() {
 	}
 	a.to, a.body, a.batch, a.head.Properties = nil, nil, nil, nil
 	a.supervision = supervision{}
+	a.onWritten = nil
 	a.err, a.code, a.remark, a.recall = nil, 0, "", ""
 	a.scratch, a.offsetIDs = kept(a.scratch), kept(a.offsetIDs)
 }
@@ -159,6 +167,7 @@ func (a *attempt) do(ctx context.Context, c *remoting.Conn, deadline time.Time) 
 		}
 		return
 	}
+	a.announceWrite(c)
 	ended := ctx.Done()
 	if ended == nil {
 		<-a.answered
@@ -184,6 +193,8 @@ func (a *attempt) start(c *remoting.Conn, deadline time.Time, mode remoting.Mode
 		return false
 	} else if err != nil {
 		a.Done(nil, err)
+	} else {
+		a.announceWrite(c)
 	}
 	a.partDone()
 	return true
@@ -200,6 +211,26 @@ func (a *attempt) oneway(ctx context.Context, c *remoting.Conn, deadline time.Ti
 	a.flag = wire.FlagOneway
 	if a.err = c.OnewayContext(ctx, a, deadline, remoting.Later); a.err != nil && ctx.Err() != nil {
 		a.err = contextError(ctx)
+	}
+	if a.err == nil {
+		a.announceWrite(c)
+	}
+}
+
+// announceWrite is called when c has taken the request. A write to a link does not leave the process,
+// so there only the response counts.
+func (a *attempt) announceWrite(c *remoting.Conn) {
+	if a.to.isLink() {
+		return
+	}
+	for _, f := range a.onWritten {
+		c.AfterWritten(f)
+	}
+}
+
+func callEach(functions []func()) {
+	for _, f := range functions {
+		f()
 	}
 }
 
@@ -227,6 +258,7 @@ func (a *attempt) AppendFrame(dst []byte, opaque int32) []byte {
 func (a *attempt) Done(f *wire.Frame, err error) {
 	if a.err = err; err == nil {
 		a.err = a.read(f)
+		callEach(a.onWritten)
 	}
 	if a.started {
 		a.partDone()

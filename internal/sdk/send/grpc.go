@@ -116,6 +116,7 @@ type unawaited struct {
 	topic             string
 	epoch             *epoch
 	size              int64 // in p.unawaited
+	onWritten         []func()
 }
 
 // One-way sends over gRPC block while this many bytes are in flight, as they do at the full buffer of a
@@ -138,7 +139,7 @@ func (s *operation) startUnawaited(ctx context.Context, c *remoting.Conn) {
 		}
 	}
 	p.gate.Reenter() // its caller is inside
-	x := &unawaited{Appender: s.a, p: p, topic: s.to.Topic, epoch: p.inProgress.enter(), size: size}
+	x := &unawaited{Appender: s.a, p: p, topic: s.to.Topic, epoch: p.inProgress.enter(), size: size, onWritten: s.a.onWritten}
 	_, s.a.err = c.StartContext(ctx, x, time.Now().Add(p.cfg.Total), remoting.Later)
 	if s.a.err != nil {
 		x.end()
@@ -151,6 +152,9 @@ func (s *operation) startUnawaited(ctx context.Context, c *remoting.Conn) {
 // Done implements [remoting.Exchange].
 func (x *unawaited) Done(f *wire.Frame, err error) {
 	defer x.end()
+	if err == nil {
+		callEach(x.onWritten)
+	}
 	if err == nil && statusOf(rocketmq.Code(f.Code)) == rocketmq.SendUnknown {
 		err = x.p.rt.BrokerError(wire.ReqSendMessageV2, "", f.Code, string(f.Remark))
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/sync/semaphore"
 
@@ -65,7 +67,10 @@ type Config struct {
 }
 
 // ValidateGroup reports why name cannot be the name of a producer group.
-func ValidateGroup(name string) error {
+func ValidateGroup(h *bridge.Handle, name string) error {
+	if h.Relaxed && name != "" && len(name) <= 255 && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl) {
+		return nil
+	}
 	if err := wire.ValidateGroup(name); err != nil {
 		return err
 	}
@@ -80,14 +85,15 @@ type Func = func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult,
 
 // Options are the options of one send. The zero value uses those of the pipeline.
 type Options struct {
-	Queue    rocketmq.Queue // used if Fixed
-	Fixed    bool
-	Accepted bool                   // part of a call that Close waits for, see [Pipeline.Enter]
-	Selector selector.QueueSelector // used if not nil and not Fixed
-	Extra    wire.Properties        // additional encoded properties; ignored in batches
-	SysFlag  int32                  // additional flags; ignored in batches
-	By       time.Time              // deadline, if not zero
-	IDs      []string               // if not nil, the ids of the messages, each of [IDLen] bytes
+	Queue     rocketmq.Queue // used if Fixed
+	Fixed     bool
+	Accepted  bool                   // part of a call that Close waits for, see [Pipeline.Enter]
+	Selector  selector.QueueSelector // used if not nil and not Fixed
+	Extra     wire.Properties        // additional encoded properties; ignored in batches
+	SysFlag   int32                  // additional flags; ignored in batches
+	By        time.Time              // deadline, if not zero
+	IDs       []string               // if not nil, the ids of the messages, each of [IDLen] bytes
+	OnWritten func()                 // see producer.OnWritten
 
 	// Of half messages.
 	byLink   bool    // it goes over gRPC, although the route is from remoting
@@ -221,6 +227,10 @@ func (p *Pipeline) Join() (leave func(), err error) {
 func (p *Pipeline) validate(m *rocketmq.Message) error {
 	limit := p.cfg.MaxBody
 	switch {
+	case m != nil && len(m.Body) == 0 && p.cfg.Handle.Relaxed:
+		filled := *m
+		filled.Body = []byte{0}
+		return filled.Validate()
 	case limit == rocketmq.MaxBody || m == nil:
 	case len(m.Body) > limit:
 		return fmt.Errorf("%w: topic %q: %w: the body has %d bytes, the limit is %d", rocketmq.ErrInvalidMessage, m.Topic, rocketmq.ErrTooLarge, len(m.Body), limit)

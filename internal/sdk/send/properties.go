@@ -2,6 +2,7 @@ package send
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -92,4 +93,12 @@ func appendReplyTo(dst []byte, to *rocketmq.ReplyTo) []byte {
 	dst = wire.AppendProperty(dst, wire.PropCorrelationID, to.CorrelationID)
 	dst = wire.AppendProperty(dst, wire.PropReplyToClient, to.Client)
 	return wire.AppendProperty(dst, wire.PropTTL, strconv.AppendInt(room[:0], to.TTL.Milliseconds(), 10))
+}
+
+// KeysOf returns the keys of a message, also if they are verbatim.
+func KeysOf(m *rocketmq.Message) []string {
+	if len(m.Keys) > 0 || m.Verbatim == nil || m.Verbatim.Properties == "" {
+		return m.Keys
+	}
+	return strings.Fields(m.Verbatim.Properties.Get(wire.PropKeys))
 }

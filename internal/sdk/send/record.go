@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -63,6 +64,8 @@ type record struct {
 	sysFlag int32
 	givenID string // replaces id, see rocketmq.Verbatim
 	flag    int32
+
+	onWritten func() // see writeNotice
 
 	compressible bool // the body is large, and compress has not been called
 	shareable    bool
@@ -281,4 +284,12 @@ func (p *Pipeline) report(r *record) {
 
 func (p *Pipeline) callHooks(ctx context.Context, info rocketmq.SendInfo) {
 	bridge.CallHooks(p.cfg.Handle.Logger, p.hooks, func(h rocketmq.HookSend) { h.OnSend(ctx, info) })
+}
+
+// writeNotice returns a function that calls [Options.OnWritten] once, however many attempts the record has.
+func (r *record) writeNotice() func() {
+	if r.onWritten == nil {
+		r.onWritten = sync.OnceFunc(r.opts.OnWritten)
+	}
+	return r.onWritten
 }

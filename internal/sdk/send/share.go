@@ -26,6 +26,9 @@ func batchable(m *rocketmq.Message) bool {
 // combinable reports whether brokers treat m in a batch as they would on its own. size is its
 // batchedSize.
 func combinable(m *rocketmq.Message, size int) bool {
+	if len(m.Body) == 0 { // brokers that refuse that do not look into batches
+		return false
+	}
 	if !batchable(m) || size-len(m.Body)+len(m.ShardingKey) > wire.MaxProperties { // the key may be stored twice
 		return false
 	}
@@ -62,7 +65,7 @@ func (p *Pipeline) classify(r *record) {
 
 // mayWait reports whether an automatic record may wait for others that go to q.
 func mayWait(r *record, q *queue) bool {
-	return r.size-len(r.body)+len(r.m.Body) <= maxWaitingSize && q.tb.batchKey(r.m) == ""
+	return r.size-len(r.body)+len(r.m.Body) <= maxWaitingSize && q.tb.batchKey(r.m) == "" && r.opts.OnWritten == nil
 }
 
 // How large a batch can be.
@@ -213,7 +216,7 @@ const (
 )
 
 func kindOf(m *rocketmq.Message) uint8 {
-	if len(m.Keys) > 0 && strings.TrimSpace(m.Keys[0]) != "" { // Apache's broker takes blank keys for none
+	if keys := KeysOf(m); len(keys) > 0 && strings.TrimSpace(keys[0]) != "" { // Apache's broker takes blank keys for none
 		return withKeys
 	}
 	return withoutKeys

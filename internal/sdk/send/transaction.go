@@ -205,7 +205,7 @@ type Decision struct {
 func (h *Half) Decision(outcome int32) *Decision {
 	return &Decision{
 		Outcome: outcome, ID: h.MessageID, ProxyID: h.TransactionID, Topic: h.Queue.Topic, Broker: h.Broker, Addr: h.Addr, HalfOffset: h.Offset, LogOffset: h.LogOffset,
-		Tag: h.Message.Tag, Keys: slices.Clone(h.Message.Keys),
+		Tag: h.Message.Tag, Keys: slices.Clone(KeysOf(h.Message)),
 	}
 }
 
