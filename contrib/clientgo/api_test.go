@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var updateAPI = flag.Bool("update-api", false, "write testdata/absent.txt and testdata/added.txt anew")
+var updateAPI = flag.Bool("update-api", false, "write the lists of absent and added names in testdata anew")
 
 const officialPath = "github.com/apache/rocketmq-client-go/v2"
 
@@ -33,7 +33,7 @@ var publicPackages = []string{"", "/admin", "/consumer", "/errors", "/hooks", "/
 // and that it has every name that the surveyed programs use.
 func TestAPI(t *testing.T) {
 	require.Equal(t, "v2.1.2", goList(t, releaseUser, "-m", "-f", "{{.Version}}{{with .Replace}} replaced{{end}}", officialPath))
-	release, ours := loadAPI(t, releaseUser), loadAPI(t, ".")
+	release, ours := loadAPI(t, releaseUser, publicPackages), loadAPI(t, ".", publicPackages)
 	checkList(t, "absent.txt", "What release 2.1.2 exports and this module does not, or not in this form.", release.without(ours))
 	checkList(t, "added.txt", "What this module exports and release 2.1.2 does not, or not in this form.", ours.without(release))
 
@@ -44,6 +44,34 @@ func TestAPI(t *testing.T) {
 		name = byConstructor.Replace(name)
 		assert.NotEmpty(t, ours[name]+ours["primitive."+name]+ours["rocketmq."+name], "%s of the survey is absent", name)
 	}
+}
+
+// TestAPIOfEarlierReleases checks the module, built with the tag of a release, against that release.
+func TestAPIOfEarlierReleases(t *testing.T) {
+	absent := readList(t, "absent.txt")
+	releasesByLine := map[string][]string{}
+	for version, lacks := range map[string][]string{"v2.0.0": {"/admin", "/errors", "/hooks"}, "v2.1.0": {"/errors", "/hooks"}, "v2.1.1": {"/hooks"}} {
+		user := t.TempDir()
+		for _, name := range []string{"go.mod", "go.sum"} {
+			text, err := os.ReadFile(filepath.Join(releaseUser, name))
+			require.NoError(t, err)
+			text = bytes.Replace(text, []byte("require "+officialPath+" v2.1.2"), []byte("require "+officialPath+" "+version), 1)
+			require.NoError(t, os.WriteFile(filepath.Join(user, name), text, 0o644))
+		}
+		packages := slices.DeleteFunc(slices.Clone(publicPackages), func(p string) bool { return slices.Contains(lacks, p) })
+		release := loadAPI(t, user, packages, "-mod=mod")
+		require.Equal(t, version, goList(t, user, "-m", "-f", "{{.Version}}", officialPath))
+		for _, line := range release.without(loadAPI(t, ".", packages, "-tags", "rocketmq_"+version)) {
+			if !slices.Contains(absent, line) {
+				releasesByLine[line] = append(releasesByLine[line], version)
+			}
+		}
+	}
+	var lines []string
+	for _, line := range slices.Sorted(maps.Keys(releasesByLine)) {
+		lines = append(lines, fmt.Sprint(line, " ", slices.Sorted(slices.Values(releasesByLine[line]))))
+	}
+	checkList(t, "absent-earlier.txt", "What else earlier releases export and this module, with their tag, does not, or not in this form.", lines)
 }
 
 func readList(t *testing.T, name string) (lines []string) {
@@ -87,9 +115,9 @@ func (a exportedAPI) without(b exportedAPI) (lines []string) {
 }
 
 // loadAPI reads the compiler's export data of the public packages, as the module in dir resolves them.
-func loadAPI(t *testing.T, dir string) exportedAPI {
-	args := []string{"-export", "-f", "{{.ImportPath}} {{.Export}}"}
-	for _, p := range publicPackages {
+func loadAPI(t *testing.T, dir string, packages []string, flags ...string) exportedAPI {
+	args := append(flags, "-export", "-f", "{{.ImportPath}} {{.Export}}")
+	for _, p := range packages {
 		args = append(args, officialPath+p)
 	}
 	files := map[string]string{}
@@ -100,7 +128,7 @@ func loadAPI(t *testing.T, dir string) exportedAPI {
 	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 	d := describer{api: exportedAPI{}, public: map[*types.Named]string{}}
 	var objects []types.Object
-	for _, p := range publicPackages {
+	for _, p := range packages {
 		pkg, err := imports.Import(officialPath + p)
 		require.NoError(t, err)
 		for _, name := range pkg.Scope().Names() {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
-	"github.com/apache/rocketmq-client-go/v2/internal"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 )
@@ -23,14 +22,13 @@ type Producer interface {
 	Shutdown() error
 	// SendSync waits until the broker has stored the messages. Check the Status of the result, too.
 	SendSync(ctx context.Context, msgs ...*primitive.Message) (*primitive.SendResult, error)
-	// SendAsync either returns an error, or calls the function once, on a goroutine of its own.
+	// SendAsync either returns an error, or calls the function once, on a goroutine of its own. It returns when the
+	// request is written. If that takes 3 s, or a broker is down at the deadline of ctx, the send goes on in the
+	// background. That is logged, and until a send succeeds again, further calls do not wait.
 	SendAsync(ctx context.Context, done func(context.Context, *primitive.SendResult, error), msgs ...*primitive.Message) error
-	// SendOneWay asks for no answer, so messages may be lost.
+	// SendOneWay returns when the request is written. It asks for no response, so messages may be lost.
 	SendOneWay(ctx context.Context, msgs ...*primitive.Message) error
-	// Request waits up to ttl for a reply; see [consumer.CreateReplyMessage].
-	Request(ctx context.Context, ttl time.Duration, msg *primitive.Message) (*primitive.Message, error)
-	// RequestAsync passes the outcome of a Request to the callback.
-	RequestAsync(ctx context.Context, ttl time.Duration, callback internal.RequestCallback, msg *primitive.Message) error
+	producerSince211
 }
 
 // TransactionProducer sends messages that are delivered only if a local transaction commits.
@@ -52,11 +50,8 @@ type PushConsumer interface {
 	// Subscribe adds or replaces the subscription of a topic, before or after Start.
 	Subscribe(topic string, selector consumer.MessageSelector, f func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error)) error
 	Unsubscribe(topic string) error
-	// Suspend stops the calls until Resume.
-	Suspend()
-	Resume()
-	// GetOffsetDiffMap returns the lag in this member's queues, by topic.
-	GetOffsetDiffMap() map[string]int64
+	pushConsumerSince211
+	pushConsumerSince212
 }
 
 // PullConsumer returns messages on request. Use either Poll and ACK, or Pull, UpdateOffset and PersistOffset.

@@ -24,10 +24,7 @@ type Admin interface {
 	CreateTopic(ctx context.Context, opts ...OptionCreate) error
 	// DeleteTopic deletes a topic at one broker, or without an address at all, and at the name servers.
 	DeleteTopic(ctx context.Context, opts ...OptionDelete) error
-	GetAllSubscriptionGroup(ctx context.Context, brokerAddr string, timeout time.Duration) (*SubscriptionGroupWrapper, error)
-	FetchAllTopicList(ctx context.Context) (*TopicList, error)
-	// FetchPublishMessageQueues returns the queues that take messages, sorted.
-	FetchPublishMessageQueues(ctx context.Context, topic string) ([]*primitive.MessageQueue, error)
+	adminSince212
 	Close() error
 }
 
@@ -52,10 +49,14 @@ type admin struct {
 // NewAdmin returns an [Admin].
 //
 //revive:disable-next-line:unexported-return the official signature
-func NewAdmin(opts ...AdminOption) (*admin, error) {
+func NewAdmin(opts ...AdminOption) (createdAdmin, error) {
 	a := new(admin)
 	a.user = engine.UserOf(&a.holder)
-	if err := a.user.Open(&apply(adminOptions{}, opts).Settings); err != nil {
+	settings := &apply(adminOptions{}, opts).Settings
+	if _, given := settings.Resolver.(engine.Given); !given {
+		settings.Timeout = 5 * time.Second // as the official client waits for a change of a topic
+	}
+	if err := a.user.Open(settings); err != nil {
 		return nil, err
 	}
 	a.own = sdk.New(a.user.Client)
@@ -154,7 +155,7 @@ func (a *admin) FetchAllTopicList(ctx context.Context) (*TopicList, error) {
 }
 
 func (a *admin) FetchPublishMessageQueues(ctx context.Context, topic string) ([]*primitive.MessageQueue, error) {
-	route, err := a.own.Route(ctx, a.user.NS.Wrap(topic))
+	route, err := a.own.Route(engine.Detached(ctx), a.user.NS.Wrap(topic))
 	if err != nil {
 		return nil, engine.Err(err)
 	}

@@ -17,6 +17,7 @@ import (
 
 	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/internal/replaced"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
@@ -112,7 +113,7 @@ func (m *member) strategy() sdk.RebalanceOption {
 	return sdk.WithStrategy(custom{m.opts.strategy, m.user.NS})
 }
 
-func (m *member) newRunner() (runner, error) {
+func (m *member) newRunner(offsets sdk.OffsetStore) (runner, error) {
 	o := &m.opts
 	from, err := o.position()
 	if err != nil {
@@ -146,11 +147,27 @@ func (m *member) newRunner() (runner, error) {
 		push, ordered = append(push, opt), append(ordered, opt)
 	}
 	if o.model != Clustering {
-		push = append(push, sdk.Broadcast(sdk.GoClientOffsets("", m.user.Instance)))
+		push = append(push, sdk.Broadcast(offsets))
 	} else if o.ordered {
 		return sdk.NewOrdered(m.user.Client, m.group, ordered...)
 	}
 	return sdk.NewPush(m.user.Client, m.group, push...)
+}
+
+// broadcastOffsets returns nil unless the member broadcasts. As in the official client, it runs without its files, too.
+func (m *member) broadcastOffsets() sdk.OffsetStore {
+	if m.opts.model == Clustering {
+		return nil
+	}
+	files := sdk.GoClientOffsets("", m.user.Instance)
+	switch _, err := files.Load(m.running, m.group, nil); {
+	case errors.Is(err, sdk.ErrOffsetsDamaged):
+		engine.Log.Error("the offsets of broadcasting are damaged", "group", m.group, "err", err)
+	case err != nil:
+		engine.Log.Error("the offsets of broadcasting cannot be read, and are only kept in memory; set rocketmq.client.localOffsetStoreDir in the environment", "group", m.group, "err", err)
+		return sdk.MemoryOffsets()
+	}
+	return files
 }
 
 // limits returns the cache limits of a topic of which the member has some queues.
@@ -184,10 +201,13 @@ func (m *member) current() runner {
 	return m.runner
 }
 
+// maxCalls is the engine's limit of concurrent calls.
+const maxCalls = 1 << 16
+
 // add passes a subscription to the runner. The caller holds mu.
 func (m *member) add(topic string, s *subscription) error {
 	o := &m.opts
-	calls := min(positive(o.goroutines, 20), 1<<16)
+	calls := min(positive(o.goroutines, 20), maxCalls)
 	if o.ordered && o.model == Clustering {
 		calls = 1024 // the official client has one for each queue
 	} else if o.ordered {
@@ -208,6 +228,10 @@ func (m *member) subscribe(topic string, sel MessageSelector, handle sdk.Handler
 		return fmt.Errorf("topic %s: %w", topic, err)
 	}
 	topic = m.user.NS.Wrap(topic)
+	if topic == "%RETRY%"+m.group && m.opts.model == Clustering {
+		engine.NoEffect("a subscription to the group's own retry topic", "retries go to the function of their original topic")
+		return nil
+	}
 	m.changing <- struct{}{}
 	defer func() { <-m.changing }()
 	m.mu.Lock()
@@ -311,12 +335,16 @@ func (m *member) awaitQueues(r runner) error {
 
 // launch runs the engine's consumer and returns it.
 func (m *member) launch() (runner, error) {
+	if m.group == "DEFAULT_CONSUMER" && !replaced.Before(replaced.RequiredGroup) {
+		return nil, fmt.Errorf("%w: the group DEFAULT_CONSUMER is reserved; set another with WithGroupName", rocketmq.ErrInvalidOption)
+	}
+	offsets := m.broadcastOffsets()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.ended {
 		return nil, mqerrors.ErrStartTopic
 	}
-	r, err := m.newRunner()
+	r, err := m.newRunner(offsets)
 	if errors.Is(err, sdk.ErrGroupTaken) {
 		return nil, mqerrors.ErrCreated
 	} else if err != nil {

@@ -30,7 +30,7 @@ type consumerOptions struct {
 	queueMessages, topicMessages, queueMiB, topicMiB int
 }
 
-// WithGroupName sets the consumer group. Start fails without one.
+// WithGroupName sets the consumer group. Start fails without one, unless the program requires a release up to 2.1.1.
 func WithGroupName(group string) Option {
 	return func(o *consumerOptions) { o.Group = cmp.Or(group, o.Group) }
 }
@@ -105,6 +105,7 @@ func WithSuspendCurrentQueueTimeMillis(suspendT time.Duration) Option {
 
 // WithConsumeTimeout retries the messages of a concurrent call that has taken longer: 15 min by default, and at
 // least 1 s. The call goes on, and its context never ends. It does not apply to broadcasting.
+// If the program requires a release up to 2.1.1, there is no limit by default.
 func WithConsumeTimeout(timeout time.Duration) Option {
 	return func(o *consumerOptions) { o.callLimit = timeout }
 }
@@ -139,7 +140,8 @@ func WithTrace(traceCfg *primitive.TraceConfig) Option {
 // WithConsumeTPS limits the messages of each topic in a second.
 func WithConsumeTPS(tps int32) Option { return func(o *consumerOptions) { o.tps = int(tps) } }
 
-// WithConsumeGoroutineNums sets the calls of a concurrent consumer at a time for each topic, 20 by default.
+// WithConsumeGoroutineNums sets the calls of a concurrent consumer at a time for each topic. The default is 20.
+// If the program requires a release up to 2.1.1, each message in memory gets a call.
 func WithConsumeGoroutineNums(nums int) Option {
 	return func(o *consumerOptions) { o.goroutines = nums }
 }

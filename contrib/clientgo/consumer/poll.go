@@ -4,13 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	sdk "github.com/gorocketmq/rocketmq/consumer"
 
 	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
+	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/internal/replaced"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
@@ -26,6 +31,7 @@ type ConsumeRequest struct {
 	queue  *primitive.MessageQueue
 	result chan error // has one slot
 	acked  sync.Once
+	state  processQueue
 }
 
 // GetMsgList returns the messages.
@@ -33,6 +39,20 @@ func (cr *ConsumeRequest) GetMsgList() []*primitive.MessageExt { return cr.msgs 
 
 // GetMQ returns their queue.
 func (cr *ConsumeRequest) GetMQ() *primitive.MessageQueue { return cr.queue }
+
+// GetPQ returns the state of their queue.
+//
+//revive:disable-next-line:unexported-return the official signature
+func (cr *ConsumeRequest) GetPQ() *processQueue { return &cr.state }
+
+// processQueue has the part of the official type that a program can use without disturbing the consumer.
+type processQueue struct{ dropped atomic.Bool }
+
+// IsDroppd reports whether the messages were given up before their ACK, because the queue has moved or the consumer has stopped.
+func (q *processQueue) IsDroppd() bool { return q.dropped.Load() }
+
+// String implements [fmt.Stringer].
+func (q *processQueue) String() string { return fmt.Sprintf("processQueue [dropped=%t]", q.IsDroppd()) }
 
 // defaultPullConsumer starts as a paused Push of the engine. The first Poll resumes it: its handlers then
 // pass their messages to Poll and wait for ACK. The first Pull or UpdateOffset replaces it; see pull.go.
@@ -62,6 +82,9 @@ func NewPullConsumer(options ...Option) (*defaultPullConsumer, error) {
 	// With one handler, Poll returns the messages of a queue in their order.
 	c.paused, c.opts.ordered, c.opts.goroutines, c.opts.batch, c.opts.callLimit = true, false, 1, positive(c.opts.pullBatch, 32), 0
 	c.member.polled = true
+	if c.opts.model == Clustering && replaced.Before(replaced.ClusteringPulls) {
+		engine.Once(slog.LevelError, "a pull consumer keeps its offsets at the brokers; by default, the required release has kept them in files")
+	}
 	c.raw, c.rawErr = sdk.NewPull(c.user.Client, c.group)
 	return c, nil
 }
@@ -110,6 +133,7 @@ func (c *defaultPullConsumer) offer(ctx context.Context, views []*rocketmq.Messa
 	case err := <-cr.result:
 		return err
 	default:
+		cr.state.dropped.Store(true)
 		return sdk.Acked(0, nil)
 	}
 }
@@ -145,7 +169,7 @@ func (c *defaultPullConsumer) beginPoll() error {
 	c.calls = 2 * c.open
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.opts.goroutines = min(2*c.calls, 1<<16) // a single queue gets only three quarters of them
+	c.opts.goroutines = min(2*c.calls, maxCalls) // a single queue gets only three quarters of them
 	for topic := range c.subs {
 		if c.runner != nil {
 			_ = c.runner.Tune(topic, sdk.Concurrency(c.opts.goroutines)) // the topic is subscribed

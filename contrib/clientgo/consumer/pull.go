@@ -107,6 +107,8 @@ func (c *defaultPullConsumer) Shutdown() error {
 }
 
 func (c *defaultPullConsumer) Pull(ctx context.Context, numbers int) (*primitive.PullResult, error) {
+	ctx, cancel := context.WithTimeout(engine.Detached(ctx), 30*time.Second)
+	defer cancel()
 	m, err := c.takeOver()
 	if err != nil {
 		return nil, err
@@ -150,7 +152,7 @@ func (c *defaultPullConsumer) Pull(ctx context.Context, numbers int) (*primitive
 }
 
 func (c *defaultPullConsumer) PullFrom(ctx context.Context, queue *primitive.MessageQueue, offset int64, numbers int) (*primitive.PullResult, error) {
-	return c.pull(ctx, queue, offset, numbers, 20*time.Second)
+	return c.pull(engine.Detached(ctx), queue, offset, numbers, 20*time.Second)
 }
 
 var pullStatuses = [...]primitive.PullStatus{
@@ -236,7 +238,7 @@ func (c *defaultPullConsumer) PersistOffset(ctx context.Context, _ string) error
 	if err := c.usable(); err != nil || m == nil {
 		return err
 	}
-	return engine.Err(c.commit(ctx, m))
+	return engine.Err(c.commit(engine.Detached(ctx), m))
 }
 
 func (c *defaultPullConsumer) commit(ctx context.Context, m *manualOffsets) error {

@@ -6,21 +6,28 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	sdk "github.com/gorocketmq/rocketmq/consumer"
 
 	"github.com/apache/rocketmq-client-go/v2/hooks"
 	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/internal/replaced"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 )
 
-type pushConsumer struct{ member }
+type pushConsumer struct {
+	member
+	found sync.Map // topics that a repeated Start has checked
+}
 
 type callback = func(context.Context, ...*primitive.MessageExt) (ConsumeResult, error)
 
@@ -35,10 +42,52 @@ func NewPushConsumer(opts ...Option) (*pushConsumer, error) {
 	if c.opts.ordered && c.opts.manualCommit {
 		engine.Once(slog.LevelError, "WithAutoCommit(false) has no effect: ConsumeSuccess commits a message like Commit, so it does not come again after a crash or a Rollback")
 	}
-	if c.opts.callLimit <= 0 {
-		c.opts.callLimit = 15 * time.Minute
+	if c.opts.Namespace != "" && c.group == c.opts.Group {
+		engine.Once(slog.LevelError, "the name of a group begins with its namespace; the official client may have added that again, and then has its offsets under the longer name", "group", c.group)
 	}
+	c.opts.followRelease()
 	return c, nil
+}
+
+// followRelease sets the defaults of a push consumer that depend on the required version.
+func (o *consumerOptions) followRelease() {
+	if o.callLimit <= 0 && !replaced.Before(replaced.ConsumeTimeout) {
+		o.callLimit = 15 * time.Minute
+	}
+	if o.goroutines <= 0 && replaced.Before(replaced.LimitedCalls) {
+		o.goroutines = maxCalls // only the caches of the queues limit them
+	}
+	if o.batch <= 0 && replaced.Before(replaced.SingleMessageCalls) {
+		// Many functions only read the first message, and would lose the others.
+		engine.Once(slog.LevelWarn, "each call gets one message, not up to 32 as with the required release; WithConsumeMessageBatchMaxSize changes that")
+	}
+}
+
+// Start checks the topics each time, because programs call it again after a further Subscribe.
+func (c *pushConsumer) Start() error {
+	again := c.reported.Load()
+	if err := c.member.Start(); err != nil || !again {
+		return err
+	}
+	c.mu.Lock()
+	topics := slices.Sorted(maps.Keys(c.subs))
+	c.mu.Unlock()
+	for _, topic := range topics {
+		if _, found := c.found.Load(topic); found {
+			continue
+		}
+		_, err := admin.New(c.user.Client).Route(c.running, topic)
+		if errors.Is(err, rocketmq.ErrTopicNotFound) {
+			c.shutdown(nil)
+			return engine.Err(err)
+		}
+		if err != nil {
+			engine.Log.Warn("the topics of a running consumer cannot be checked now", "group", c.group, "err", err)
+			break
+		}
+		c.found.Store(topic, true)
+	}
+	return nil
 }
 
 func (c *pushConsumer) Shutdown() error {
@@ -86,6 +135,9 @@ func (c *pushConsumer) Subscribe(topic string, selector MessageSelector, f func(
 // receive translates messages, and returns those that the filters keep.
 func (m *member) receive(views []*rocketmq.MessageView) []*primitive.MessageExt {
 	msgs := m.user.NS.Incoming(views...)
+	for _, msg := range msgs {
+		m.restoreTopic(msg)
+	}
 	for _, filter := range m.opts.filters {
 		if len(msgs) == 0 {
 			break
@@ -97,6 +149,20 @@ func (m *member) receive(views []*rocketmq.MessageView) []*primitive.MessageExt 
 		}
 	}
 	return msgs
+}
+
+// restoreTopic gives a message the topic from which it was read, unless it is a retry of the member's group. The engine
+// also shows the original topic of dead letters, and of retries that somebody has forwarded.
+func (m *member) restoreTopic(msg *primitive.MessageExt) {
+	source := msg.Queue.Topic
+	rest, isRetry := strings.CutPrefix(source, "%RETRY%"+m.group)
+	isOwn := isRetry && (rest == "" || strings.HasSuffix(rest, msg.Topic)) // POP has one for each topic
+	switch {
+	case !isOwn:
+		msg.Topic = source
+	case replaced.Before(replaced.OriginalRetryTopic):
+		engine.Once(slog.LevelWarn, "a retry has its original Topic, not the retry topic as with the required release; ReconsumeTimes shows that it is one")
+	}
 }
 
 // pacer spreads the messages of a queue over the intervals of WithPullInterval.

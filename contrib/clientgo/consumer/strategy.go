@@ -79,9 +79,13 @@ func (c custom) Allocate(in rebalance.Input) (mine []rocketmq.Queue, _ error) {
 		}
 		place[*q] = i
 	}
+	taken := make([]bool, len(all))
 	for _, q := range c.allocate(c.ns.Wrap(in.Group), in.Self, all, slices.Clone(in.Members)) {
 		if i, ok := place[primitive.MessageQueue{Topic: c.ns.Wrap(q.Topic), BrokerName: q.BrokerName, QueueId: q.QueueId}]; ok {
-			mine = append(mine, in.Queues[i])
+			if !taken[i] {
+				mine = append(mine, in.Queues[i])
+			}
+			taken[i] = true
 		} else {
 			foreign = true
 		}

@@ -66,7 +66,11 @@ func (s MessageSelector) expr() (e selector.Expr, err error) {
 	case !IsTagType(string(s.Type)):
 		return e, fmt.Errorf("the type of the selector is %q; it must be TAG or SQL92", s.Type)
 	default:
-		if tags := slices.DeleteFunc(strings.Split(s.Expression, "||"), func(t string) bool { return strings.TrimSpace(t) == "" }); len(tags) > 0 {
+		tags := slices.DeleteFunc(strings.Split(s.Expression, "||"), func(tag string) bool {
+			tag = strings.TrimSpace(tag)
+			return tag == "" || tag == "*" // beside other tags, * selects nothing
+		})
+		if len(tags) > 0 {
 			e = selector.Tags(tags...)
 		}
 	}

@@ -131,9 +131,6 @@ func GetMethod(ctx context.Context) CommunicationMode {
 // WithProducerCtx returns a context that has c.
 func WithProducerCtx(ctx context.Context, c *ProducerCtx) context.Context { return with(ctx, c) }
 
-// GetProducerCtx returns what [WithProducerCtx] has added.
-func GetProducerCtx(ctx context.Context) (*ProducerCtx, bool) { return from[*ProducerCtx](ctx) }
-
 // WithConsumerCtx returns a context that has c.
 func WithConsumerCtx(ctx context.Context, c *ConsumeMessageContext) context.Context {
 	return with(ctx, c)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+
+	"github.com/apache/rocketmq-client-go/v2/internal/replaced"
 )
 
 // Names of properties, and what separates the keys in PropertyKeys.
@@ -181,7 +183,11 @@ func (m *Message) WithTag(tags string) *Message { return m.with(PropertyTags, ta
 
 // WithKeys sets the keys by which brokers find the message, and returns m.
 func (m *Message) WithKeys(keys []string) *Message {
-	return m.with(PropertyKeys, strings.Join(keys, PropertyKeySeparator))
+	joined := strings.Join(keys, PropertyKeySeparator)
+	if len(keys) > 0 && replaced.Before(replaced.JoinedKeys) {
+		joined += PropertyKeySeparator
+	}
+	return m.with(PropertyKeys, joined)
 }
 
 // WithShardingKey sets the key for the hash selector, and returns m.

@@ -9,6 +9,7 @@ import (
 	sdk "github.com/gorocketmq/rocketmq/producer"
 
 	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/internal/replaced"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
@@ -17,14 +18,21 @@ type Option func(*producerOptions)
 
 type producerOptions struct {
 	engine.Settings
-	selector                          QueueSelector
+	sendSettings
+	selector QueueSelector
+}
+
+type sendSettings struct {
 	timeout                           time.Duration
 	retries, queues, threshold, level int
 }
 
 func newOptions(opts []Option) *producerOptions {
-	o := &producerOptions{selector: NewRoundRobinQueueSelector(), retries: 3, queues: 4, threshold: 4096, level: 5}
+	o := &producerOptions{selector: NewRoundRobinQueueSelector(), sendSettings: sendSettings{retries: 3, queues: 4, threshold: 4096, level: 5}}
 	o.Group = "DEFAULT_PRODUCER"
+	if replaced.Before(replaced.DefaultProducerGroup) {
+		o.Group = "DEFAULT_CONSUMER"
+	}
 	for _, set := range opts {
 		if set != nil {
 			set(o)
@@ -36,7 +44,7 @@ func newOptions(opts []Option) *producerOptions {
 // forEngine returns the options of the engine's producers.
 func (o *producerOptions) forEngine(traceTopic string) []sdk.Option {
 	attempt, retries := max(o.timeout, 3*time.Second), min(max(o.retries, 0), 16)
-	if o.timeout >= time.Millisecond && engine.Replaced().HonorsSendTimeout() {
+	if o.timeout >= time.Millisecond && !replaced.Before(replaced.SendTimeout) {
 		attempt = o.timeout
 	} else if o.timeout != 0 && o.timeout < attempt {
 		engine.NoEffect("WithSendMsgTimeout below 3s", "each attempt has 3 s, as in release 2.1.2; give the context a deadline")
@@ -57,7 +65,8 @@ func (o *producerOptions) forEngine(traceTopic string) []sdk.Option {
 	return slices.Clip(opts)
 }
 
-// WithGroupName sets the producer group, DEFAULT_PRODUCER by default. It never gets the namespace.
+// WithGroupName sets the producer group, DEFAULT_PRODUCER by default, and DEFAULT_CONSUMER up to release 2.1.0.
+// It never gets the namespace.
 func WithGroupName(group string) Option {
 	return func(o *producerOptions) { o.Group = cmp.Or(group, o.Group) }
 }

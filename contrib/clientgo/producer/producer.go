@@ -3,17 +3,20 @@ package producer
 
 import (
 	"context"
+	"errors"
 	"net"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/gorocketmq/rocketmq"
 	sdk "github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 
 	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/internal/replaced"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
@@ -41,6 +44,33 @@ type defaultProducer struct {
 type variant struct {
 	order engine.Order // "" for messages that may go to any queue
 	large bool         // for bodies that only compression brings below the brokers' limit
+}
+
+// engines are shared if the required release lets producers share a group. Some such programs make a producer
+// for each message, and never shut it down.
+var engines engine.Registry[engineKey, *sdk.Producer]
+
+type engineKey struct {
+	clientGroup
+	sendSettings
+	variant
+	traceTopic string
+	owner      *defaultProducer // nil if it is shared
+}
+
+type clientGroup struct {
+	client *rocketmq.Client
+	group  string
+}
+
+func (p *defaultProducer) group() clientGroup { return clientGroup{p.user.Client, p.opts.Group} }
+
+func (p *defaultProducer) keyOf(v variant) engineKey {
+	key := engineKey{p.group(), p.opts.sendSettings, v, p.user.TraceTopic, p}
+	if replaced.Before(replaced.ExclusiveProducers) {
+		key.owner = nil
+	}
+	return key
 }
 
 // NewDefaultProducer returns a producer that is not started yet.
@@ -89,7 +119,7 @@ func (p *defaultProducer) engine(v variant) (*sdk.Producer, error) {
 	if v.large {
 		opts = append(opts, sdk.WithMaxBody(engine.MaxBody))
 	}
-	e, err := sdk.New(p.user.Client, opts...)
+	e, err := engines.Acquire(p.keyOf(v), func() (*sdk.Producer, error) { return sdk.New(p.user.Client, opts...) })
 	if err == nil {
 		p.engines[v] = e
 	}
@@ -116,9 +146,6 @@ func (p *defaultProducer) shutdown(first func(context.Context) error) {
 	if first != nil {
 		engine.Unfinished(first(ctx))
 	}
-	for _, e := range p.engines {
-		engine.Unfinished(e.Flush(ctx))
-	}
 	idle := make(chan struct{})
 	go func() { // it ends with the last callback
 		p.tasks.Wait()
@@ -127,9 +154,12 @@ func (p *defaultProducer) shutdown(first func(context.Context) error) {
 	select {
 	case <-idle:
 	case <-ctx.Done():
+		engine.Unfinished(errors.New("asynchronous sends or their callbacks are still running"))
 	}
-	for _, e := range p.engines {
-		engine.Unfinished(e.Close(ctx))
+	for v, e := range p.engines {
+		if engines.Release(p.keyOf(v)) {
+			engine.Unfinished(e.Close(ctx))
+		}
 	}
 	p.user.Release(ctx)
 }

@@ -1,4 +1,4 @@
-//go:build rocketmq211
+//go:build rocketmq211 || rocketmq_v2.0.0 || rocketmq_v2.1.0 || rocketmq_v2.1.1
 
 package producer
 

@@ -1,12 +1,12 @@
-//go:build !rocketmq211
+//go:build !rocketmq211 && !rocketmq_v2.0.0 && !rocketmq_v2.1.0 && !rocketmq_v2.1.1
 
 package producer
 
 import "github.com/apache/rocketmq-client-go/v2/primitive"
 
 // QueueSelector chooses one of mqs for a message; with nil the send fails. lastBrokerName is the broker of
-// an attempt that has failed, or "". Before release 2.1.2 there was no such parameter: the build tag
-// rocketmq211 removes it.
+// an attempt that has failed, or "". Before release 2.1.2 there was no such parameter: the build tags
+// in README.md remove it.
 //
 // The brokers in mqs have the order that they have in the version of the official client that the program
 // requires, so keys keep their queues. The environment variable ROCKETMQ_GO_QUEUE_ORDER overrides that;

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
 	sdk "github.com/gorocketmq/rocketmq/producer"
@@ -16,6 +17,7 @@ import (
 
 	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/internal/engine"
+	"github.com/apache/rocketmq-client-go/v2/internal/replaced"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
@@ -23,9 +25,7 @@ type transactionProducer struct {
 	*holder
 	p        *defaultProducer
 	listener primitive.TransactionListener
-	started  func() (*txn.Producer, error)
-	chosen   sync.Map // rocketmq.Queue by the *rocketmq.Verbatim of a message that is being sent
-	inTurn   selector.QueueSelector
+	started  func() (*transactionGroup, error) // join, once
 }
 
 // NewTransactionProducer returns a producer that is not started yet. After Start it answers the checks of its group.
@@ -36,33 +36,63 @@ func NewTransactionProducer(listener primitive.TransactionListener, opts ...Opti
 	if err != nil {
 		return nil, err
 	}
-	t := &transactionProducer{holder: &p.holder, p: p, listener: listener, inTurn: selector.RoundRobin()}
-	t.started = sync.OnceValues(func() (*txn.Producer, error) {
-		if err := p.Start(); err != nil {
-			return nil, err
-		}
-		if _, taken := checkers.LoadOrStore(t.group(), t); taken {
-			p.shutdown(nil)
-			return nil, mqerrors.ErrProducerCreated
-		}
-		return txn.NewProducer(p.user.Client, p.opts.Group, t.check, txn.WithUnprefixedGroup(), txn.WithCheckConcurrency(1),
-			txn.WithProducer(append(p.common, sdk.WithMaxBody(engine.MaxBody),
-				sdk.WithMiddleware(t.sendHalf), sdk.WithSelector(selector.QueueFunc(t.queue)))...))
-	})
+	t := &transactionProducer{holder: &p.holder, p: p, listener: listener}
+	t.started = sync.OnceValues(t.join)
 	return t, nil
 }
 
-// checkers has the running *transactionProducer of each group of a client. A second one would get the
-// checks of the first, and its listener would know nothing of them.
-var checkers sync.Map
-
-type clientGroup struct {
-	client *rocketmq.Client
-	group  string
+// A transactionGroup is what the transaction producers of one group and client share.
+type transactionGroup struct {
+	*txn.Producer
+	first  *transactionProducer
+	newest atomic.Pointer[transactionProducer]
+	chosen sync.Map // rocketmq.Queue by the *rocketmq.Verbatim of a message that is being sent
+	inTurn selector.QueueSelector
 }
 
-func (t *transactionProducer) group() clientGroup {
-	return clientGroup{t.p.user.Client, t.p.opts.Group}
+var transactionGroups engine.Registry[clientGroup, *transactionGroup]
+
+func (t *transactionProducer) join() (*transactionGroup, error) {
+	if err := t.p.Start(); err != nil {
+		return nil, err
+	}
+	g, err := transactionGroups.Acquire(t.p.group(), t.newGroup)
+	if err != nil {
+		return nil, err
+	}
+	mayShare := replaced.Before(replaced.ExclusiveProducers) && g.first.p.user.NS == t.p.user.NS
+	if g.first != t && !mayShare {
+		ctx, cancel := context.WithTimeout(context.Background(), engine.ShutdownWait)
+		defer cancel()
+		engine.Unfinished(g.leave(ctx))
+		t.p.shutdown(nil)
+		return nil, mqerrors.ErrProducerCreated
+	}
+	g.newest.Store(t)
+	return g, nil
+}
+
+func (t *transactionProducer) newGroup() (g *transactionGroup, err error) {
+	p := t.p
+	g = &transactionGroup{first: t, inTurn: selector.RoundRobin()}
+	opts := append(p.common, sdk.WithMaxBody(engine.MaxBody), sdk.WithMiddleware(g.sendHalf), sdk.WithSelector(selector.QueueFunc(g.queue)))
+	g.Producer, err = txn.NewProducer(p.user.Client, p.opts.Group, g.check, txn.WithUnprefixedGroup(), txn.WithCheckConcurrency(1), txn.WithProducer(opts...))
+	return g, err
+}
+
+// check asks the listener of the first producer, as the official client does, and after its Shutdown the newest.
+func (g *transactionGroup) check(ctx context.Context, half *rocketmq.MessageView) (txn.State, error) {
+	if g.first.p.running.Load() {
+		return g.first.check(ctx, half)
+	}
+	return cmp.Or(g.newest.Load(), g.first).check(ctx, half)
+}
+
+func (g *transactionGroup) leave(ctx context.Context) error {
+	if transactionGroups.Release(g.first.p.group()) {
+		return g.Close(ctx)
+	}
+	return nil
 }
 
 func (t *transactionProducer) Start() error {
@@ -74,12 +104,11 @@ func (t *transactionProducer) Start() error {
 
 func (t *transactionProducer) Shutdown() error {
 	t.p.shutdown(func(ctx context.Context) error {
-		if inner, err := t.started(); err == nil {
-			return inner.Close(ctx)
+		if g, err := t.started(); err == nil {
+			return g.leave(ctx)
 		}
 		return nil
 	})
-	checkers.CompareAndDelete(t.group(), t)
 	return nil
 }
 
@@ -104,6 +133,7 @@ func (t *transactionProducer) check(_ context.Context, half *rocketmq.MessageVie
 
 // transaction is what SendMessageInTransaction passes to sendHalf in the context.
 type transaction struct {
+	by  *defaultProducer
 	msg *primitive.Message
 	res *primitive.SendResult
 }
@@ -111,10 +141,10 @@ type transaction struct {
 type transactionKey struct{}
 
 // sendHalf is the engine's middleware, so that interceptors wrap the half message and not the local transaction.
-func (t *transactionProducer) sendHalf(next sdk.SendFunc) sdk.SendFunc {
+func (g *transactionGroup) sendHalf(next sdk.SendFunc) sdk.SendFunc {
 	return func(ctx context.Context, _ *rocketmq.Message) (stored rocketmq.SendResult, err error) {
 		tx := ctx.Value(transactionKey{}).(*transaction)
-		err = t.p.through(ctx, primitive.SendSync, []*primitive.Message{tx.msg}, tx.res, func(ctx context.Context, msgs []*primitive.Message, res *primitive.SendResult) error {
+		err = tx.by.through(ctx, primitive.SendSync, []*primitive.Message{tx.msg}, tx.res, func(ctx context.Context, msgs []*primitive.Message, res *primitive.SendResult) error {
 			out, err := translate(msgs, msgs[0])
 			if err != nil {
 				return err
@@ -123,29 +153,29 @@ func (t *transactionProducer) sendHalf(next sdk.SendFunc) sdk.SendFunc {
 				engine.NoEffect("the delay of a message in a transaction", "brokers deliver it at the commit")
 				out.Delay = rocketmq.Delay{}
 			}
-			if !t.p.anyQueue(msgs[0]) {
-				q, err := t.p.queueOf(ctx, msgs[0])
+			if !tx.by.anyQueue(msgs[0]) {
+				q, err := tx.by.queueOf(ctx, msgs[0])
 				if err != nil {
 					return err
 				}
-				t.chosen.Store(out.Verbatim, q)
-				defer t.chosen.Delete(out.Verbatim)
+				g.chosen.Store(out.Verbatim, q)
+				defer g.chosen.Delete(out.Verbatim)
 			}
 			if stored, err = next(ctx, out); errors.Is(err, rocketmq.ErrNotDurable) {
-				_ = t.p.report(res, nil, stored)
+				_ = tx.by.report(res, nil, stored)
 				return err
 			}
-			return t.p.report(res, err, stored)
+			return tx.by.report(res, err, stored)
 		})
 		return stored, err
 	}
 }
 
 // queue is the engine's selector. It follows what sendHalf has chosen.
-func (t *transactionProducer) queue(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
-	q, ok := t.chosen.Load(m.Verbatim)
+func (g *transactionGroup) queue(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
+	q, ok := g.chosen.Load(m.Verbatim)
 	if !ok {
-		return t.inTurn.Select(m, queues, avoid)
+		return g.inTurn.Select(m, queues, avoid)
 	}
 	if i := slices.Index(queues, q.(rocketmq.Queue)); i >= 0 {
 		return i, nil
@@ -167,7 +197,7 @@ func (t *transactionProducer) SendMessageInTransaction(ctx context.Context, msg 
 	msg.WithProperty(primitive.PropertyTransactionPrepared, "true")
 	msg.WithProperty(primitive.PropertyProducerGroup, t.p.opts.Group)
 	result := &primitive.TransactionSendResult{SendResult: primitive.NewSendResult(), State: primitive.RollbackMessageState}
-	ctx = context.WithValue(cmp.Or(ctx, context.Background()), transactionKey{}, &transaction{msg, result.SendResult})
+	ctx = context.WithValue(cmp.Or(ctx, context.Background()), transactionKey{}, &transaction{t.p, msg, result.SendResult})
 	_, err = inner.Send(ctx, &rocketmq.Message{Topic: msg.Topic, Body: msg.Body}, func(_ context.Context, tx txn.Tx) (txn.State, error) {
 		msg.TransactionId = tx.ID
 		msg.WithProperty(primitive.PropertyTransactionID, tx.ID)
@@ -179,6 +209,8 @@ func (t *transactionProducer) SendMessageInTransaction(ctx context.Context, msg 
 		return result, err
 	case err == nil, errors.Is(err, txn.ErrRolledBack), errors.Is(err, txn.ErrUnknown), errors.Is(err, rocketmq.ErrNotDurable):
 		return result, nil
+	case errors.Is(err, mqerrors.ErrRequestTimeout):
+		return nil, mqerrors.ErrRequestTimeout
 	case errors.Is(err, rocketmq.ErrClosed):
 		return nil, mqerrors.ErrNotRunning
 	}

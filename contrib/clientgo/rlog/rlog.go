@@ -4,6 +4,7 @@ package rlog
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"maps"
@@ -44,6 +45,10 @@ type Logger interface {
 	Warning(msg string, fields map[string]any)
 	Error(msg string, fields map[string]any)
 	Fatal(msg string, fields map[string]any)
+	loggerSince210
+}
+
+type adjustable interface {
 	Level(level string)
 	OutputPath(path string) (err error)
 }
@@ -67,7 +72,9 @@ func SetLogger(logger Logger) { chosen.Store(&logger) }
 func SetLogLevel(level string) {
 	if level != "" {
 		logging.Level.Set(logging.Parse(level))
-		current().Level(level)
+		if l, ok := any(current()).(adjustable); ok {
+			l.Level(level)
+		}
 	}
 }
 
@@ -76,7 +83,10 @@ func SetOutputPath(path string) (err error) {
 	if path == "" {
 		return nil
 	}
-	return current().OutputPath(path)
+	if l, ok := any(current()).(adjustable); ok {
+		return l.OutputPath(path)
+	}
+	return errors.New("the logger has no method OutputPath")
 }
 
 // Debug logs a line.

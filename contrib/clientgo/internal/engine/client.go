@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -86,14 +85,10 @@ type clientKey struct {
 type shared struct {
 	key    clientKey
 	client *rocketmq.Client
-	users  int
 	topics sync.Map // that its consumers have started with; see QueueOrder
 }
 
-var clients = struct {
-	sync.Mutex // guards byKey and the users of each
-	byKey      map[clientKey]*shared
-}{byKey: map[clientKey]*shared{}}
+var clients Registry[clientKey, *shared]
 
 // Open makes u a user of the client for the settings. It asks the resolver.
 func (u *User) Open(s *Settings) error {
@@ -119,24 +114,21 @@ func (u *User) Open(s *Settings) error {
 		return fmt.Errorf("no name server addr found with resolver: %s: %w", resolver.Description(), mqerrors.ErrNoNameserver)
 	}
 	key := clientKey{u.Instance, strings.Join(addrs, ";"), s.Credentials, s.TLS, s.Timeout}
-	clients.Lock()
-	defer clients.Unlock()
-	if u.shared = clients.byKey[key]; u.shared == nil {
+	acquired, err := clients.Acquire(key, func() (*shared, error) {
 		c, err := rocketmq.NewClient(key.options(resolver)...)
-		if err != nil {
-			return err
-		}
-		u.shared = &shared{key: key, client: c}
-		clients.byKey[key] = u.shared
+		return &shared{key: key, client: c}, err
+	})
+	if err != nil {
+		return err
 	}
-	u.shared.users++
+	u.shared = acquired
 	u.Client = u.shared.client
 	return nil
 }
 
 func (k clientKey) options(r primitive.NsResolver) []rocketmq.Option {
 	opts := []rocketmq.Option{
-		rocketmq.WithLogger(Log), rocketmq.WithNameServers(k.servers),
+		rocketmq.WithLogger(Log), rocketmq.WithNameServers(k.servers), rocketmq.WithRelaxedValidation(),
 		rocketmq.WithResolver(rocketmq.ResolverFunc(func(context.Context) ([]string, error) { return r.Resolve(), nil })),
 		rocketmq.WithInstanceName(strings.NewReplacer("@", "_", " ", "_", ";", "_").Replace(k.instance)),
 		rocketmq.WithRequestTimeout(max(k.timeout, 3*time.Second)),
@@ -169,25 +161,23 @@ func traceTopic(s *Settings, addrs []string) string {
 		NoEffect("a TraceConfig with its own name servers or credentials", "traces go to the cluster of the messages")
 	}
 	if t.Access == primitive.Cloud {
+		if t.TraceTopic != "" {
+			NoEffect("a TraceTopic with the access Cloud", "traces go to the topic of the region")
+		}
 		return "rmq_sys_TRACE_DATA_" // the engine adds the region
 	}
-	return cmp.Or(t.TraceTopic, "RMQ_SYS_TRACE_TOPIC")
+	probe := rocketmq.Message{Topic: cmp.Or(t.TraceTopic, "RMQ_SYS_TRACE_TOPIC"), Body: []byte{0}}
+	if err := probe.Validate(); err != nil {
+		NoEffect("WithTrace", err.Error())
+		return ""
+	}
+	return probe.Topic
 }
 
 // Release closes the client if u was its last user and it is not the application's.
 func (u *User) Release(ctx context.Context) {
 	u.release.Do(func() {
-		if u.shared == nil {
-			return
-		}
-		clients.Lock()
-		u.shared.users--
-		last := u.shared.users == 0
-		if last {
-			delete(clients.byKey, u.shared.key)
-		}
-		clients.Unlock()
-		if last {
+		if u.shared != nil && clients.Release(u.shared.key) {
 			Unfinished(u.Client.Close(ctx))
 		}
 	})
@@ -213,22 +203,11 @@ func UserOf(v any) *User {
 	return nil
 }
 
-// Err adds what programs look for in the errors of the official client.
-func Err(err error) error {
-	if route, ok := errors.AsType[*rocketmq.RouteError](err); ok && errors.Is(route, rocketmq.ErrTopicNotFound) {
-		return &translated{fmt.Sprintf("the topic=%s route info not found, it may not exist", route.Topic), [...]error{err, mqerrors.ErrTopicNotExist}}
+// Detached returns a context with only the values of ctx, which may be nil. It is for calls in which the
+// official client ignores the end of the context.
+func Detached(ctx context.Context) context.Context {
+	if ctx == nil {
+		return context.Background()
 	}
-	if b, ok := errors.AsType[*rocketmq.BrokerError](err); ok {
-		return &translated{err.Error(), [...]error{err, primitive.MQBrokerErr{ResponseCode: int16(b.Code), ErrorMessage: b.Remark}}}
-	}
-	return err
+	return context.WithoutCancel(ctx)
 }
-
-// translated is an error of the engine and its counterpart.
-type translated struct {
-	text string
-	both [2]error
-}
-
-func (e *translated) Error() string   { return e.text }
-func (e *translated) Unwrap() []error { return e.both[:] }

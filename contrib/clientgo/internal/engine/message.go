@@ -6,6 +6,7 @@ import (
 	"compress/zlib"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,11 +78,29 @@ func Outgoing(m *primitive.Message) (_ *rocketmq.Message, err error) {
 			}
 			out.Properties[name] = value
 		case out.ReplyTo != nil && (name == primitive.PropertyMsgType || slices.Contains(RequestProperties[:], name)):
-		case mayBeVerbatim(name): // other reserved names describe an earlier delivery
+		case mayBeVerbatim(name):
 			verbatim.Properties += rocketmq.NewProperties(map[string]string{name: value})
+		default:
+			if err := checkDropped(m.Topic, name, props); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return out, nil
+}
+
+// checkDropped is called for a reserved property that the engine does not send. It fails if the message would mean
+// something else without it.
+func checkDropped(topic, name string, props rocketmq.Properties) error {
+	switch {
+	case name == "TIMER_DEL_UNIQKEY", name == primitive.PropertyRetryTopic && strings.HasPrefix(topic, "%RETRY%"):
+		return fmt.Errorf("%w: the property %s is reserved, and the message needs it", rocketmq.ErrInvalidMessage, name)
+	case name == primitive.PropertyTransactionPrepared, name == primitive.PropertyProducerGroup, name == primitive.PropertyWaitStoreMsgOk: // the engine sets them
+	case props.Get(primitive.PropertyConsumeStartTime) != "" && name != primitive.PropertyReconsumeTime: // it describes an earlier delivery
+	default:
+		Once(slog.LevelError, "the property "+name+" is reserved, and is not sent; use another name", "topic", topic)
+	}
+	return nil
 }
 
 // delays are the properties that delay a message. As at brokers, the first one counts.
@@ -95,7 +114,7 @@ func delay(props rocketmq.Properties) (rocketmq.Delay, error) {
 			return rocketmq.Delay{}, fmt.Errorf("%w: property %s: %w", rocketmq.ErrInvalidMessage, name, err)
 		case n <= 0:
 		case name == primitive.PropertyDelayTimeLevel:
-			return rocketmq.DelayLevel(int(min(n, 1<<30))), nil
+			return rocketmq.DelayLevel(int(min(n, 1<<20))), nil
 		case name == "TIMER_DELAY_SEC":
 			return rocketmq.DelayFor(time.Duration(min(n, 1<<32)) * time.Second), nil
 		case name == "TIMER_DELAY_MS":

@@ -1,0 +1,8 @@
+//go:build !rocketmq_v2.0.0 && !rocketmq_v2.1.0 && !rocketmq_v2.1.1
+
+package primitive
+
+import "context"
+
+// GetProducerCtx returns what [WithProducerCtx] has added.
+func GetProducerCtx(ctx context.Context) (*ProducerCtx, bool) { return from[*ProducerCtx](ctx) }

@@ -1,0 +1,10 @@
+package producer
+
+import "github.com/apache/rocketmq-client-go/v2/errors"
+
+// Up to release 2.1.0, these errors were in this package.
+var (
+	ErrTopicEmpty   = errors.ErrTopicEmpty
+	ErrMessageEmpty = errors.ErrMessageEmpty
+	ErrNotRunning   = errors.ErrNotRunning
+)

@@ -1,0 +1,8 @@
+//go:build !rocketmq_v2.0.0 && !rocketmq_v2.1.0 && !rocketmq_v2.1.1
+
+package rocketmq
+
+type pushConsumerSince212 interface {
+	// GetOffsetDiffMap returns the lag in this member's queues, by topic.
+	GetOffsetDiffMap() map[string]int64
+}
