@@ -80,9 +80,9 @@
 // # Programs for the official Go client
 //
 // The directory switching has scenarios for the API of rocketmq-client-go. TestSwitching builds them with
-// release 2.1.2 and with contrib/clientgo, and runs both at Apache 5.3.3 with two brokers.
+// releases 2.0.0 to 2.1.2 and with contrib/clientgo in their place, and runs all at Apache 5.3.3 with two brokers.
 // testdata/switching.txt says what they must observe, and lists the differences. TestSwitchingBundled runs
-// the second build at testbroker, and needs only the tag slow. Select a part with -run TestSwitching/retry/module.
+// the builds with the module at testbroker, and needs only the tag slow. Select a part with -run TestSwitching/retry/module.
 // TestRollOver changes between that client and this module, in both directions, at three brokers.
 //
 // # Store directories

@@ -17,7 +17,7 @@ func TestSwitching(t *testing.T) {
 	if !slices.Contains(versions, switchingVersion) {
 		t.Skip("INTEROP_VERSIONS lacks " + switchingVersion)
 	}
-	binaries := buildSwitching(t, onRelease, onModule)
+	binaries := buildSwitching(t, append(switchingBuilds(false), switchingBuilds(true)...)...)
 	site := &apacheSite{version: switchingVersion}
 	site.startNamesrv(t)
 	levels := "messageDelayLevel=" + strings.Repeat("1s ", 17) + "2h"
@@ -26,6 +26,6 @@ func TestSwitching(t *testing.T) {
 	together(t, startA, startB)
 	runSwitching(t, binaries, site.namesrv, a.broker, b.broker)
 	if !t.Failed() {
-		pairing("official go client 2.1.2 and contrib/clientgo", a.name, "scenarios %d as expected", len(readSwitching(t, onModule)))
+		pairing("official go client 2.1.2 and contrib/clientgo", a.name, "scenarios %d as expected", len(readSwitching(t, switchingBuild{latestOfficial, true})))
 	}
 }

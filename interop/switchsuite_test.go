@@ -19,30 +19,55 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
-// The two builds of the programs in the directory switching, as testdata/switching.txt calls them.
-const (
-	onRelease = "2.1.2"
-	onModule  = "module"
-)
+// A switchingBuild is a build of the programs in the directory switching.
+type switchingBuild struct {
+	release  string // that go.mod requires
+	replaced bool   // by contrib/clientgo
+}
+
+const latestOfficial = "2.1.2"
+
+var officialReleases = []string{"2.0.0", "2.1.0", "2.1.1", latestOfficial}
+
+// releaseTags has the build tags for each release. 2.1.0 stands for the programs that need none of the module's.
+var releaseTags = map[string]string{"2.0.0": "earlier,rocketmq_v2.0.0", "2.1.0": "earlier", "2.1.1": "earlier,rocketmq_v2.1.1"}
+
+func (b switchingBuild) String() string {
+	if b.replaced {
+		return "module-" + b.release
+	}
+	return b.release
+}
+
+func switchingBuilds(replaced bool) (all []switchingBuild) {
+	for _, release := range officialReleases {
+		all = append(all, switchingBuild{release, replaced})
+	}
+	return all
+}
+
+func runsWithEachRelease(scenario string) bool { return strings.HasPrefix(scenario, "release-") }
 
 // TestSwitchingBundled checks that programs for the official Go client, built with contrib/clientgo,
 // observe at testbroker what they observe at Apache's servers.
 func TestSwitchingBundled(t *testing.T) {
 	slow.Test(t)
-	c := testbroker.New(t, testbroker.Brokers(2), testbroker.AutoCreate(true),
+	c := testbroker.New(t, testbroker.Brokers(2), testbroker.Apache("5.3.3"), testbroker.BrokerConf("enablePropertyFilter=true", "traceTopicEnable=true"),
 		testbroker.TransactionCheckAfter(3*time.Second), testbroker.TransactionCheckEvery(time.Second))
-	runSwitching(t, buildSwitching(t, onModule), c.NameServers()[0], c.Addr("broker-a"), c.Addr("broker-b"))
+	runSwitching(t, buildSwitching(t, switchingBuilds(true)...), c.NameServers()[0], c.Addr("broker-a"), c.Addr("broker-b"))
 }
 
 // observations are values by name.
 type observations map[string]string
 
 // readSwitching returns what each scenario must observe with one build.
-func readSwitching(t *testing.T, build string) map[string]observations {
+func readSwitching(t *testing.T, build switchingBuild) map[string]observations {
 	text, err := os.ReadFile(filepath.Join("testdata", "switching.txt"))
 	require.NoError(t, err)
 	all := map[string]observations{}
@@ -56,8 +81,9 @@ func readSwitching(t *testing.T, build string) map[string]observations {
 			scenario = strings.Trim(line, "[]")
 			all[scenario] = observations{}
 		case line[0] == '\t':
-			require.Contains(t, []string{onRelease, onModule}, key[1:])
-			if key[1:] == build {
+			clients := strings.Fields(key)
+			require.Subset(t, append([]string{"module"}, officialReleases...), clients)
+			if slices.Contains(clients, build.release) || build.replaced && slices.Contains(clients, "module") {
 				all[scenario][name] = value
 			}
 		case key == line:
@@ -65,6 +91,9 @@ func readSwitching(t *testing.T, build string) map[string]observations {
 		default:
 			all[scenario][key] = value
 		}
+	}
+	if build.release != latestOfficial {
+		maps.DeleteFunc(all, func(scenario string, _ observations) bool { return !runsWithEachRelease(scenario) })
 	}
 	return all
 }
@@ -78,8 +107,8 @@ import "os"
 func init() { cache.Do(func() { cache.u = &User{HomeDir: os.Getenv("HOME")} }) }
 `
 
-// buildSwitching returns the binaries of these builds. They differ only in lines of go.mod.
-func buildSwitching(t *testing.T, builds ...string) map[string]string {
+// buildSwitching returns the binaries of these builds. They differ only in lines of go.mod, and in their tags.
+func buildSwitching(t *testing.T, builds ...switchingBuild) map[switchingBuild]string {
 	dir := t.TempDir()
 	goTool := func(args ...string) string {
 		var stderr bytes.Buffer
@@ -104,25 +133,28 @@ func buildSwitching(t *testing.T, builds ...string) map[string]string {
 	}
 	overlay, err := json.Marshal(map[string]any{"Replace": added})
 	require.NoError(t, err)
-	binaries := map[string]string{}
+	binaries := map[switchingBuild]string{}
 	for _, build := range builds {
-		binaries[build] = filepath.Join(dir, build+".exe")
+		binaries[build] = filepath.Join(dir, build.String()+".exe")
 		args := []string{"build", "-o", binaries[build], "-overlay", write("overlay.json", string(overlay))}
-		if build == onModule {
-			write("go.sum", read("../contrib/clientgo/go.sum")+read("../go.sum"))
-			args = append(args, "-mod=mod", "-modfile", write("go.mod", read("switching/go.mod")+
-				"replace github.com/apache/rocketmq-client-go/v2 => ../../contrib/clientgo\n"+
-				"replace github.com/gorocketmq/rocketmq => ../..\n"))
+		mod := strings.Replace(read("switching/go.mod"), "/v2 v"+latestOfficial, "/v2 v"+build.release, 1)
+		if build.replaced {
+			mod += "replace github.com/apache/rocketmq-client-go/v2 => ../../contrib/clientgo\n"
+			mod += "replace github.com/gorocketmq/rocketmq => ../..\n"
 		}
-		goTool(args...)
+		write("go.sum", read("switching/go.sum")+read("../contrib/clientgo/go.sum")+read("../go.sum"))
+		goTool(append(args, "-tags", releaseTags[build.release], "-mod=mod", "-modfile", write("go.mod", mod))...)
 	}
 	return binaries
 }
 
 // runSwitching runs all scenarios with all builds at a name server and two brokers. Each is a process,
 // and they run at the same time, because they mostly wait.
-func runSwitching(t *testing.T, binaries map[string]string, addresses ...string) {
-	expectations := map[string]map[string]observations{}
+func runSwitching(t *testing.T, binaries map[switchingBuild]string, addresses ...string) {
+	client, err := rocketmq.NewClient(rocketmq.WithNameServers(addresses[0]), rocketmq.WithRequestTimeout(30*time.Second))
+	require.NoError(t, err)
+	defer client.Close(t.Context())
+	expectations := map[switchingBuild]map[string]observations{}
 	for build, binary := range binaries {
 		expectations[build] = readSwitching(t, build)
 		listed, err := exec.CommandContext(t.Context(), binary).Output()
@@ -134,20 +166,27 @@ func runSwitching(t *testing.T, binaries map[string]string, addresses ...string)
 	defer all.Wait()
 	var defaultGroup sync.Mutex        // a broker may ask any member of a group about a transaction
 	starting := make(chan struct{}, 3) // Apache's broker creates one topic at a time, and the official client soon gives up
-	for _, scenario := range slices.Backward(slices.Sorted(maps.Keys(expectations[onModule]))) {
+	for _, scenario := range slices.Backward(slices.Sorted(maps.Keys(expectations[switchingBuild{latestOfficial, true}]))) {
 		for build, binary := range binaries {
-			expected := expectations[build][scenario]
+			expected, runs := expectations[build][scenario]
+			if !runs {
+				continue
+			}
 			starting <- struct{}{}
 			started := sync.OnceFunc(func() { <-starting })
 			all.Go(func() {
 				defer started()
-				t.Run(scenario+"/"+build, func(t *testing.T) {
-					if scenario == "transactions-default" {
+				t.Run(scenario+"/"+build.String(), func(t *testing.T) {
+					if scenario == "transactions-default" || scenario == "release-defaults" {
 						started()
 						defaultGroup.Lock()
 						defer defaultGroup.Unlock()
 					}
-					prefix := strings.ReplaceAll(build, ".", "")
+					prefix := strings.ReplaceAll(build.String(), ".", "")
+					if runsWithEachRelease(scenario) {
+						require.NoError(t, admin.New(client).CreateTopic(t.Context(), admin.TopicConfig{Name: prefix + "_" + scenario, Queues: 2}))
+						started()
+					}
 					got := observe(t, started, binary, append([]string{scenario, prefix}, addresses...))
 					names := maps.Clone(got)
 					maps.Copy(names, expected)

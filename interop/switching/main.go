@@ -1,4 +1,4 @@
-// Switching runs one scenario with the API of rocketmq-client-go 2.1.2, and prints each
+// Switching runs one scenario with the API of rocketmq-client-go, and prints each
 // observation as a line of JSON. Observations hold no ids, times or ports, so those of
 // two clients can be compared. What they must be is in ../testdata/switching.txt.
 //
@@ -19,12 +19,9 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
-	"github.com/apache/rocketmq-client-go/v2/admin"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
-	mqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
-	"github.com/apache/rocketmq-client-go/v2/rlog"
 )
 
 const (
@@ -57,11 +54,13 @@ type run struct {
 	serial       int // makes names unique
 }
 
+// With the API of 2.1.2, api212.go adds to these.
+var (
+	scenarios = maps.Clone(ofEachRelease)
+	sentinels map[string]error
+)
+
 func main() {
-	scenarios := map[string]func(*run){}
-	for _, more := range []map[string]func(*run){sending, consuming, others} {
-		maps.Copy(scenarios, more)
-	}
 	if len(os.Args) == 1 {
 		fmt.Println(strings.Join(slices.Sorted(maps.Keys(scenarios)), "\n"))
 		return
@@ -70,7 +69,6 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: switching [SCENARIO PREFIX NAMESRV BROKER BROKER]")
 		os.Exit(2)
 	}
-	rlog.SetLogLevel("warn")
 	name := os.Args[2] + "_" + os.Args[1]
 	scenarios[os.Args[1]](&run{topic: name, group: name + "_g", servers: os.Args[3:4], brokers: os.Args[4:]})
 }
@@ -95,13 +93,7 @@ func (r *run) see(name string, values ...any) {
 
 // kind names the sentinel. Programs compare with ==, so a wrapped one is marked.
 func kind(err error) string {
-	for name, sentinel := range map[string]error{
-		"ErrNotRunning": mqerrors.ErrNotRunning, "ErrMessageEmpty": mqerrors.ErrMessageEmpty, "ErrTopicEmpty": mqerrors.ErrTopicEmpty,
-		"ErrMultipleTopics": mqerrors.ErrMultipleTopics, "ErrProducerCreated": mqerrors.ErrProducerCreated, "ErrCreated": mqerrors.ErrCreated,
-		"ErrStartTopic": mqerrors.ErrStartTopic, "ErrNoNameserver": mqerrors.ErrNoNameserver, "ErrIllegalIP": mqerrors.ErrIllegalIP,
-		"ErrMQEmpty": mqerrors.ErrMQEmpty, "ErrOffset": mqerrors.ErrOffset, "ErrNumbers": mqerrors.ErrNumbers,
-		"ErrNoNewMsg": consumer.ErrNoNewMsg, "errOwn": errOwn,
-	} {
+	for name, sentinel := range sentinels {
 		if err == sentinel {
 			return name
 		} else if errors.Is(err, sentinel) {
@@ -185,58 +177,9 @@ func (r *run) unique(name string) string {
 	return fmt.Sprint(r.topic, "_", name, r.serial)
 }
 
-func (r *run) resolver() primitive.NsResolver { return primitive.NewPassthroughResolver(r.servers) }
-
-func (r *run) admin() admin.Admin { return must(admin.NewAdmin(admin.WithResolver(r.resolver()))) }
-
-// queues asks with a new client, because 2.1.2 keeps the first route that it gets.
-func (r *run) queues(topic string) []*queue {
-	a := r.admin()
-	defer a.Close()
-	all, _ := a.FetchPublishMessageQueues(ctx, topic)
-	return all
-}
-
-// create makes a topic with so many queues on each of the first brokers.
-func (r *run) create(topic string, brokers, queues int) {
-	a := r.admin()
-	defer a.Close()
-	for _, addr := range r.brokers[:brokers] {
-		var err error
-		within(patience, func() bool { // 2.1.2 gives a busy broker only 5 s
-			err = a.CreateTopic(ctx, admin.WithTopicCreate(topic), admin.WithBrokerAddrCreate(addr),
-				admin.WithReadQueueNums(queues), admin.WithWriteQueueNums(queues))
-			return err == nil
-		})
-		check(err)
-	}
-	if !within(patience, func() bool { return len(r.queues(topic)) >= brokers*queues }) {
-		panic("no route of " + topic)
-	}
-	fmt.Println() // the test starts another scenario at the first line
-}
-
-// fill makes the scenario's topic with one queue, and sends these bodies.
-func (r *run) fill(bodies ...string) rocketmq.Producer {
-	r.create(r.topic, 1, 1)
-	p := r.producer()
-	send(p, r.topic, bodies...)
-	return p
-}
-
 func send(p rocketmq.Producer, topic string, bodies ...string) {
 	for _, body := range bodies {
 		must(p.SendSync(ctx, primitive.NewMessage(topic, []byte(body))))
-	}
-}
-
-// sendToEachQueue names the queues, because round robin skips one when an attempt at a busy broker fails.
-func (r *run) sendToEachQueue() {
-	p := r.producer(producer.WithQueueSelector(producer.NewManualQueueSelector()))
-	for _, q := range r.queues(r.topic) {
-		m := r.message(place(q))
-		m.Queue = q
-		must(p.SendSync(ctx, m))
 	}
 }
 
@@ -246,7 +189,7 @@ func (r *run) message(body string) *message { return primitive.NewMessage(r.topi
 func (r *run) producer(opts ...producer.Option) rocketmq.Producer {
 	name := r.unique("p")
 	p := must(rocketmq.NewProducer(append([]producer.Option{
-		producer.WithNsResolver(r.resolver()), producer.WithGroupName(name), producer.WithInstanceName(name),
+		producer.WithNameServer(r.servers), producer.WithGroupName(name), producer.WithInstanceName(name),
 	}, opts...)...))
 	check(p.Start())
 	return p
@@ -255,7 +198,7 @@ func (r *run) producer(opts ...producer.Option) rocketmq.Producer {
 // options are those of a member of the scenario's group that begins with the first message.
 func (r *run) options(more ...consumer.Option) []consumer.Option {
 	return append([]consumer.Option{
-		consumer.WithNsResolver(r.resolver()), consumer.WithGroupName(r.group), consumer.WithInstance(r.unique("c")),
+		consumer.WithNameServer(r.servers), consumer.WithGroupName(r.group), consumer.WithInstance(r.unique("c")),
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 	}, more...)
 }

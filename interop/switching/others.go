@@ -1,3 +1,5 @@
+//go:build !earlier
+
 package main
 
 import (
@@ -21,6 +23,7 @@ var others = map[string]func(*run){
 		p, c := r.fill("a", "b"), r.puller()
 		cr := poll(c, patience)
 		r.see("polled", bodies(cr.GetMsgList()), cr.GetMQ())
+		r.see("dropped", cr.GetPQ().IsDroppd())
 		c.ACK(ctx, cr, consumer.ConsumeSuccess)
 		_, err := c.Poll(ctx, 100*time.Millisecond)
 		r.see("nothing new", err, consumer.IsNoNewMsgError(err))
