@@ -1,10 +1,12 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
@@ -19,25 +21,74 @@ type Runner interface {
 	Ready(ctx context.Context) error
 }
 
-// Combined runs several consumers as one. All methods are safe for concurrent use.
+// Combined runs the parts of a service as one: consumers, relays and servers. Package servicehttp has probes for it.
+// All methods are safe for concurrent use.
 type Combined struct {
-	runners []Runner
-	runCtx  atomic.Pointer[context.Context] // that of Run; nil before
+	runCtx  atomic.Pointer[context.Context] // of Run; nil before
 	stopped context.Context                 // its cause is the first failure, or ErrClosed
 	stop    context.CancelCauseFunc
+
+	mu     sync.Mutex // guards all below, and the setting of runCtx
+	parts  []*part
+	faults []error
+}
+
+type part struct {
+	Runner
+	input  bool
+	result atomic.Pointer[error] // nil until Run has returned
 }
 
 // Combine returns a [Runner] that runs all runners until one of them fails. It starts nothing.
 func Combine(runners ...Runner) *Combined {
-	c := &Combined{runners: slices.Clone(runners)}
+	c := new(Combined)
 	c.stopped, c.stop = context.WithCancelCause(context.Background())
-	switch i := slices.Index(runners, nil); {
-	case len(runners) == 0:
-		c.stop(fmt.Errorf("%w: Combine: no runner; at least one is needed", rocketmq.ErrInvalidOption))
-	case i >= 0:
-		c.stop(fmt.Errorf("%w: Combine: runner %d is nil", rocketmq.ErrInvalidOption, i))
+	for _, r := range runners {
+		c.Add(r, nil)
 	}
 	return c
+}
+
+// Add adds a part before Run. It takes the results of a constructor, so that one check of [Combined.Err] covers all parts:
+//
+//	service.Add(consumer.NewPush(client, "billing", subscription))
+func (c *Combined) Add(r Runner, err error) { c.add(&part{Runner: r}, err) }
+
+// AddInput is like [Combined.Add] for a part that gives work to the others, such as an HTTP server. The others
+// are only stopped when it has returned.
+func (c *Combined) AddInput(r Runner, err error) { c.add(&part{Runner: r, input: true}, err) }
+
+func (c *Combined) add(p *part, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case err != nil:
+	case p.Runner == nil:
+		err = fmt.Errorf("%w: Combine: runner %d is nil", rocketmq.ErrInvalidOption, len(c.parts)+len(c.faults))
+	case c.runCtx.Load() != nil:
+		err = fmt.Errorf("%w: Combine: a part was added after the start of Run", rocketmq.ErrInvalidOption)
+	default:
+		c.parts = append(c.parts, p)
+		return
+	}
+	c.faults = append(c.faults, err)
+	c.stop(err)
+}
+
+// Err returns the errors of all parts that could not be added. Run fails with them, too.
+func (c *Combined) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.parts)+len(c.faults) == 0 {
+		return fmt.Errorf("%w: Combine: no runner; at least one is needed", rocketmq.ErrInvalidOption)
+	}
+	return errors.Join(c.faults...)
+}
+
+func (c *Combined) currentParts() []*part {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.parts
 }
 
 // Run runs all runners at the same time, and returns when all have returned. It can be called once.
@@ -50,34 +101,59 @@ func Combine(runners ...Runner) *Combined {
 // [*DrainError] after another failure, too. It leaves out the bare error of a runner's context. Without
 // runners, or with a nil one, it is [rocketmq.ErrInvalidOption].
 func (c *Combined) Run(ctx context.Context) error {
-	if !c.runCtx.CompareAndSwap(nil, &ctx) {
+	c.mu.Lock()
+	first := c.runCtx.CompareAndSwap(nil, &ctx)
+	c.mu.Unlock()
+	if !first {
 		return fmt.Errorf("combined consumers: Run was called before: %w", rocketmq.ErrClosed)
 	}
-	if invalid := context.Cause(c.stopped); invalid != nil {
-		return invalid
+	if err := c.Err(); err != nil {
+		return err
 	}
 	defer c.stop(rocketmq.ErrClosed)
-	g := run.NewGroup(ctx)
-	defer g.Stop()
-	ended := make(chan error, len(c.runners))
-	for _, r := range c.runners {
+	parts := c.currentParts()
+	forOthers := ctx
+	if slices.ContainsFunc(parts, func(p *part) bool { return p.input }) {
+		forOthers = context.WithoutCancel(ctx)
+	}
+	inputs := run.NewGroup(ctx)
+	others := run.NewGroup(forOthers)
+	ended := make(chan error, len(parts))
+	var running atomic.Int64
+	running.Store(int64(len(parts)))
+	for _, p := range parts {
+		g := others
+		if p.input {
+			g = inputs
+		}
 		g.Go(func(ctx context.Context) {
-			err := r.Run(ctx)
-			if err == ctx.Err() || err == context.Cause(ctx) { // not errors.Is: a DrainError may wrap them
-				err = nil
-			}
+			err := p.run(ctx)
 			ended <- err
+			if running.Add(-1) == 0 || err != nil {
+				c.stop(cmp.Or(err, rocketmq.ErrClosed))
+			}
 		})
 	}
-	var errs []error
-	for range c.runners {
-		if err := <-ended; err != nil {
-			errs = append(errs, err)
-			c.stop(err) // first, so that Ready does not report the runners that are stopped next
-			g.Cancel(nil)
-		}
+	select {
+	case <-ctx.Done():
+	case <-c.stopped.Done():
+	}
+	inputs.Stop()
+	others.Stop()
+	errs := []error{c.Err()}
+	for range parts {
+		errs = append(errs, <-ended)
 	}
 	return errors.Join(errs...)
+}
+
+func (p *part) run(ctx context.Context) error {
+	err := p.Run(ctx)
+	if err == ctx.Err() || err == context.Cause(ctx) { // not errors.Is: a DrainError may wrap them
+		err = nil
+	}
+	p.result.Store(&err)
+	return err
 }
 
 // Ready waits until all runners are ready. Run has to be called on another goroutine.
@@ -85,7 +161,7 @@ func (c *Combined) Run(ctx context.Context) error {
 // Ready returns the first failure as soon as there is one, [rocketmq.ErrClosed] if a consumer shuts down,
 // the context of Run has ended or Run has returned, and the error of ctx when ctx ends.
 func (c *Combined) Ready(ctx context.Context) error {
-	if cause := context.Cause(c.stopped); cause != nil {
+	if cause := cmp.Or(c.Err(), context.Cause(c.stopped)); cause != nil {
 		return cause
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -93,7 +169,7 @@ func (c *Combined) Ready(ctx context.Context) error {
 	detach := context.AfterFunc(c.stopped, cancel)
 	defer detach()
 	var err error
-	for _, r := range c.runners {
+	for _, r := range c.currentParts() {
 		if err = r.Ready(ctx); err != nil {
 			break
 		}

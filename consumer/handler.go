@@ -16,6 +16,7 @@ import (
 //	nil                all messages are done
 //	any other error    all are retried; this counts as an attempt
 //	RetryAfter(d, err) all are retried, not before d has passed
+//	Postpone(d, err)   all come again after d; this is no attempt
 //	DeadLetter(err)    all go to the dead-letter topic now
 //	BatchError{...}    one result for each message
 //	Acked(n, err)      the first n are done, message n has the result err, and the
@@ -50,6 +51,19 @@ type HandlerFunc func(ctx context.Context, msgs []*rocketmq.MessageView) error
 func (f HandlerFunc) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
 	return f(ctx, msgs)
 }
+
+// Invalid returns a [Handler] with which [Subscribe] fails, and gives err as the reason. A function that builds
+// handlers can use it to report a mistake together with the consumer's other options.
+func Invalid(err error) Handler {
+	if err == nil {
+		return nil // reported by Subscribe
+	}
+	return invalid{err}
+}
+
+type invalid struct{ err error }
+
+func (h invalid) Handle(context.Context, []*rocketmq.MessageView) error { return h.err }
 
 // Each returns a [Handler] that calls f for each message. With a [Batch] above 1 it
 // stops at the first message that fails; the messages before it are done.

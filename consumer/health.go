@@ -72,6 +72,8 @@ type QueueHealth struct {
 	Key string
 	// FailingKeys is, with [ByKey], the number of keys that wait after a failure.
 	FailingKeys int
+	// Postponed is the number of messages that wait after [Postpone], or for the database of an inbox.
+	Postponed int
 }
 
 // Health returns the state of the assigned queues. It does no I/O.
@@ -89,7 +91,7 @@ func publicHealth(q consume.QueueHealth) QueueHealth {
 	return QueueHealth{
 		Queue: q.Queue, Committed: q.Committed, Lag: max(q.Max-q.Committed, 0), Cached: q.Cached, CachedBytes: q.CachedBytes,
 		InFlight: q.Begun, BusySince: q.Busy, SuspendedUntil: q.Until, State: QueueState(q.State), LastPull: q.LastPull, LastError: q.LastError,
-		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown, Key: q.Key, FailingKeys: q.FailingKeys,
+		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown, Key: q.Key, FailingKeys: q.FailingKeys, Postponed: q.Postponed,
 	}
 }
 
@@ -118,6 +120,9 @@ func (q QueueHealth) String() string {
 		fmt.Fprintf(&b, ", lag %d", q.Lag)
 	}
 	fmt.Fprintf(&b, ", cached %d, in flight %d", q.Cached, q.InFlight)
+	if q.Postponed > 0 {
+		fmt.Fprintf(&b, ", postponed %d", q.Postponed)
+	}
 	if q.LastError != nil {
 		fmt.Fprintf(&b, ", last error: %v", q.LastError)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
@@ -33,6 +34,42 @@ func withCause(text, sep string, cause error) string {
 		return text
 	}
 	return fmt.Sprintf("%s%s%v", text, sep, cause)
+}
+
+// Postpone returns an error with which a [Handler] gets the message again after d, without using up an attempt. Use it
+// while something that all such messages need is down, such as a payment provider. err says why, and may be nil.
+//
+// The message waits in this process, and [QueueHealth.Postponed] counts it. Without order it occupies one of the calls
+// of [Concurrency], so the subscription slows down and then stands still. With order it holds its queue or key. For a
+// problem of a single message, use [RetryAfter].
+//
+// The message comes sooner if its queue moves or its topic is paused and resumed, and once if others of its batch were done.
+func Postpone(d time.Duration, err error) error {
+	if err == nil {
+		err = errors.New("postponed")
+	}
+	return &dispatch.Postponed{Err: err, For: max(d, time.Millisecond)}
+}
+
+// OutcomeOf returns what a handler asks for with err, for the first message of its call. It is for tests and middleware:
+//
+//	nil                              rocketmq.ConsumeDone
+//	DeadLetter, Undecodable          rocketmq.ConsumeDeadLetter
+//	Postpone                         rocketmq.ConsumeUntried
+//	RetryAfter and all other errors  rocketmq.ConsumeRetry, even if no attempt is left
+//
+// delay is 0 unless the handler has chosen one.
+func OutcomeOf(err error) (outcome rocketmq.ConsumeOutcome, delay time.Duration) {
+	switch o := classify(err, 0); {
+	case o.Kind == dispatch.Done:
+		return rocketmq.ConsumeDone, 0
+	case o.Kind == dispatch.Untried:
+		return rocketmq.ConsumeUntried, o.Delay
+	case o.DelayLevel < 0:
+		return rocketmq.ConsumeDeadLetter, 0
+	default:
+		return rocketmq.ConsumeRetry, o.Delay
+	}
 }
 
 // DeadLetter returns an error with which a [Handler] sends the message to the group's
@@ -157,8 +194,8 @@ func classifyOne(err error) consume.Outcome {
 	if err == nil {
 		return consume.Outcome{Kind: dispatch.Done}
 	}
-	if _, ok := errors.AsType[*dispatch.Postponed](err); ok {
-		return consume.Outcome{Kind: dispatch.Untried, Err: err}
+	if postponed, ok := errors.AsType[*dispatch.Postponed](err); ok {
+		return consume.Outcome{Kind: dispatch.Untried, Err: err, Delay: postponed.For}
 	}
 	var dead *deadLetter
 	if errors.As(err, &dead) {

@@ -69,6 +69,10 @@ type topicFilter struct {
 // and then a minute each time, or exactly as long as [RetryAfter] says.
 func Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption) HandlerOption {
 	return option(func(c *config) {
+		if mistake, ok := h.(invalid); ok {
+			c.fault("Subscribe", "%w", mistake.err)
+			return
+		}
 		s := subscription{topic, e, h, defaultSettings()}
 		applySettings(&s.set, opts)
 		c.checkTopic("Subscribe", topic, e, slices.ContainsFunc(c.subs, func(o subscription) bool { return o.topic == topic }))

@@ -3,6 +3,7 @@ package sqlmq
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -40,6 +41,19 @@ func (r *Relay) Health() (h RelayHealth) {
 		h.Err = errors.New("sqlmq: " + noAnswer)
 	}
 	return h
+}
+
+// Problem sums up [Relay.Health] for a consumer.Combined. It is nil if the relay can read the outbox, and no message is failing or parked.
+func (r *Relay) Problem() error {
+	switch h := r.Health(); {
+	case h.Err != nil:
+		return h.Err
+	case h.Measured.IsZero():
+		return fmt.Errorf("sqlmq: the table %s has not been read yet", h.Table)
+	case h.Failing+h.Parked > 0:
+		return fmt.Errorf("sqlmq: in the table %s, %d messages are failing and %d are parked", h.Table, h.Failing, h.Parked)
+	}
+	return nil
 }
 
 func (r *Relay) measureLoop() {

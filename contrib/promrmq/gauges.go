@@ -19,6 +19,24 @@ func (m *Metrics) Watch(c Consumer) (stop func()) {
 	return func() { m.watched.Delete(&c) }
 }
 
+// WatchAll calls [Metrics.Watch] or [Metrics.WatchRelay] for the parts that a service has now.
+func (m *Metrics) WatchAll(service *consumer.Combined) (stop func()) {
+	var stops []func()
+	for _, part := range service.Health() {
+		switch r := part.Runner.(type) {
+		case Consumer:
+			stops = append(stops, m.Watch(r))
+		case Relay:
+			stops = append(stops, m.WatchRelay(r))
+		}
+	}
+	return func() {
+		for _, stop := range stops {
+			stop()
+		}
+	}
+}
+
 func (m *Metrics) queues() map[key][]consumer.QueueHealth {
 	queues := map[key][]consumer.QueueHealth{}
 	for c := range m.watched.Range {

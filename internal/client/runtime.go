@@ -38,6 +38,7 @@ type Runtime struct {
 	routes             routeCache
 	roster             atomic.Pointer[roster.Roster]
 	members            members
+	reporters          sync.Map // its keys are Reporters
 	beats              heartbeats
 	replies            replies
 	missingReplyTopics missingReplyTopics

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // QueueState is consumer.QueueState. The values must be the same.
@@ -40,6 +42,7 @@ type QueueHealth struct {
 	Until       time.Time            // when an ordered queue tries again after a failure
 	Key         string               // with order by key: that of the message at Committed, which Until describes
 	FailingKeys int                  // keys that wait after a failure
+	Postponed   int                  // messages
 	LastPull    time.Time            // last successful answer of the broker
 	LastError   error                // since then
 	Stuck       rocketmq.StuckReason // "": it is not stuck
@@ -53,7 +56,7 @@ func (c *core) Health() (all []QueueHealth) {
 		h := QueueHealth{
 			Queue: e.key, State: s.state(), Committed: s.committed, Max: s.max, MaxUnknown: s.maxUnknown,
 			Cached: s.cached, CachedBytes: s.bytes, Begun: s.begun, LastPull: s.answeredAt, LastError: s.err,
-			Busy: s.calls.Busy, Until: s.calls.Until, Key: s.calls.Key, FailingKeys: s.calls.FailingKeys,
+			Busy: s.calls.Busy, Until: s.calls.Until, Key: s.calls.Key, FailingKeys: s.calls.FailingKeys, Postponed: s.calls.Postponed,
 		}
 		if l := e.watched.lastLook(); l.reason != "" && l.moves == s.moves {
 			h.Stuck, h.StuckSince = l.reason, l.since
@@ -61,5 +64,23 @@ func (c *core) Health() (all []QueueHealth) {
 		all = append(all, h)
 	}
 	slices.SortFunc(all, func(a, b QueueHealth) int { return a.Queue.Compare(b.Queue) })
+	return all
+}
+
+// keepsFailingAfter is a little longer than the default pause of an ordered queue.
+const keepsFailingAfter = 1500 * time.Millisecond
+
+// Sources implements [client.Reporter].
+func (c *core) Sources() (all []client.Source) {
+	for _, src := range c.sources() {
+		e := src.entryOf()
+		calls := src.snapshot().calls
+		keepsFailing := calls.Busy.IsZero() && !calls.Since.IsZero() && calls.Until.Sub(calls.Since) > keepsFailingAfter
+		all = append(all, client.Source{
+			Group:   c.Group(),
+			Queue:   wire.MessageQueue{Topic: e.topic.wireName, Broker: e.key.Broker, QueueID: int32(e.key.ID)},
+			Stalled: keepsFailing || calls.Postponed > 0,
+		})
+	}
 	return all
 }

@@ -35,6 +35,8 @@ func (c *core) rebalanceSoon() { run.Kick(c.rebalancer.kick) }
 // rebalanceLoop divides the queues anew every 20 s, when members or routes change, and
 // soon after a failure.
 func (c *core) rebalanceLoop(ctx context.Context) {
+	stopReporting := c.cfg.Runtime.AddReporter(c)
+	defer stopReporting()
 	r := &c.rebalancer
 	timer := time.NewTimer(0)
 	defer timer.Stop()

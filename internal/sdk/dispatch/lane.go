@@ -96,10 +96,11 @@ type laneID struct{ page, key string }
 
 // failure is why a lane was suspended. The zero value means that no message has failed.
 type failure struct {
-	view    *rocketmq.MessageView // as of the attempt
-	err     error
-	storing bool      // it is on its way to the dead letters
-	since   time.Time // when the message failed first
+	view      *rocketmq.MessageView // as of the attempt
+	err       error
+	storing   bool      // it is on its way to the dead letters
+	since     time.Time // when the message failed first
+	postponed bool
 }
 
 func (f *failure) of(v *rocketmq.MessageView) bool {

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -81,11 +82,12 @@ func (h *Handler) settleInOrder(ctx context.Context, me *worker, r report, err e
 		for i := first; i < to; i++ {
 			r.count(i, Outcome{Kind: Untried, Err: err}, 0)
 		}
-		if !interrupted && first == r.from { // without a pause it would spin
-			h.suspendFor(l, suspension, failure{view: w.views[first], err: err})
+		pauses := first == r.from || out.Delay > 0 // without progress and a pause it would spin
+		if !interrupted && pauses {
+			h.suspendFor(l, cmp.Or(out.Delay, suspension), failure{view: w.views[first], err: err, postponed: out.Err != nil})
 			w.feed.failedInHandover(w.views[first].Offset, handoverAttempts, time.Time{}) // a handler that is shutting down declines for ever
 		}
-		return !interrupted && first > r.from
+		return !interrupted && !pauses
 	}
 	w.views = slices.Clone(w.views) // views that a handler has had are not changed
 	pause := time.Duration(0)       // before the next attempt, if there is one

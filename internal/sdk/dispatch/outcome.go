@@ -36,7 +36,10 @@ const (
 
 // Postponed is the error of a handler that cannot look at a message now, for a reason that is not the
 // message's. The message is [Untried], and is offered again after a pause.
-type Postponed struct{ Err error }
+type Postponed struct {
+	Err error
+	For time.Duration // 0: briefly
+}
 
 // Error implements error.
 func (e *Postponed) Error() string { return e.Err.Error() }

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -15,7 +16,7 @@ const (
 	overdueEvery = 250 * time.Millisecond
 	// overdueGrace is how long a handler may take to return after its context has ended.
 	overdueGrace = time.Second
-	// postponeFor is the pause before postponed messages are offered again.
+	// postponeFor is the default pause of postponed messages, and how often a longer one looks for a reason to end.
 	postponeFor = 500 * time.Millisecond
 )
 
@@ -29,14 +30,25 @@ func (h *Handler) postponed(err error, n int) bool {
 	return true
 }
 
+// A postponement is the pause of a worker with the messages of such a call.
+type postponement struct {
+	why      error
+	until    time.Time
+	messages int
+}
+
 // keep pauses with the messages of such a call, and reports whether to offer them again. Back in their
 // lane, popped ones would be given back to the broker, which counts an attempt before 5.5.
 func (w *worker) keep(ctx context.Context, to *Handler, r report, why error) bool {
-	w.postponed.Store(&why)
+	until := time.Now().Add(cmp.Or(to.d.cfg.Classify(why, 0).Delay, postponeFor))
+	w.postponed.Store(&postponement{why, until, len(r.msgs)})
 	defer w.postponed.Store(nil)
-	to.lastPostponed.Store(time.Now().UnixNano())
-	if !clock.Sleep(ctx, clock.Real(), postponeFor) || r.w.feed.Cache.Stopped() || to.paused.Load() || r.w.page.Finished(r.w.at(r.from)) {
-		return false
+	for waits := true; waits; waits = time.Now().Before(until) {
+		to.lastPostponed.Store(time.Now().UnixNano())
+		slept := clock.Sleep(ctx, clock.Real(), min(time.Until(until), postponeFor))
+		if !slept || r.w.feed.Cache.Stopped() || to.paused.Load() || r.w.page.Finished(r.w.at(r.from)) {
+			return false
+		}
 	}
 	for i := range r.msgs {
 		r.tell(r.from+i, rocketmq.ConsumeUntried, Outcome{})

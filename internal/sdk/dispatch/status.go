@@ -15,6 +15,8 @@ type Status struct {
 	Suspended bool      // after a failure
 	Until     time.Time // the end of that; zero: when a dead letter is stored
 	Failure   error
+	Since     time.Time            // of the first failure in an ordered lane
+	Postponed int                  // messages
 	Blocked   rocketmq.StuckReason // why no worker takes messages, "" if one could
 
 	// With order by key, the suspension is that of Key.
@@ -52,9 +54,13 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 	for k := range all.all() {
 		for _, w := range k.workers {
 			w.noteIfOlder(&s.Busy)
-			if why := w.postponed.Load(); why != nil {
-				s.Suspended, s.Until, s.Failure = true, time.Now().Add(postponeFor), *why
+			if p := w.postponed.Load(); p != nil {
+				s.Suspended, s.Until, s.Failure = true, p.until, p.why
+				s.Postponed += p.messages
 			}
+		}
+		if k.suspended && k.failure.postponed {
+			s.Postponed++
 		}
 		waiting = waiting || k.ready
 		switch {
@@ -70,6 +76,7 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 	}
 	if l.suspended {
 		s.Suspended, s.Until, s.Failure = true, l.until, l.failure.err
+		s.Since = l.failure.since
 	}
 }
 

@@ -28,7 +28,7 @@ type worker struct {
 	held      int64        // bytes of the client's budget, for inflated bodies
 	inflating bool         // it has a turn of that budget
 
-	postponed atomic.Pointer[error] // why it waits with its messages; usually nil
+	postponed atomic.Pointer[postponement] // usually nil
 
 	mu   sync.Mutex // guards call
 	call call       // kept only if it has a time limit or can be cancelled

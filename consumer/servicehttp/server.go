@@ -1,0 +1,104 @@
+package servicehttp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+)
+
+// Server is an HTTP server as a [consumer.Runner]. Add it with [consumer.Combined.AddInput].
+type Server struct {
+	http  *http.Server
+	drain time.Duration
+	ran   atomic.Bool
+
+	started chan struct{} // closed when addr or err is set
+	addr    string
+	err     error
+}
+
+// NewServer returns a part that serves at s.Addr, with TLS if s has a TLSConfig. When it is stopped, running requests get
+// the time drain. It does no I/O.
+func NewServer(s *http.Server, drain time.Duration) (*Server, error) {
+	if s == nil {
+		return nil, fmt.Errorf("%w: servicehttp: the server is nil", rocketmq.ErrInvalidOption)
+	}
+	if _, _, err := net.SplitHostPort(s.Addr); err != nil {
+		return nil, fmt.Errorf("%w: servicehttp: Addr: %w", rocketmq.ErrInvalidOption, err)
+	}
+	if drain < time.Millisecond {
+		return nil, fmt.Errorf("%w: servicehttp: %s are too short for requests to end", rocketmq.ErrInvalidOption, drain)
+	}
+	return &Server{http: s, drain: drain, started: make(chan struct{})}, nil
+}
+
+// Run serves until ctx ends, and then waits for running requests. It fails if it has to cut some off. It can be called once.
+func (s *Server) Run(ctx context.Context) error {
+	if s.ran.Swap(true) {
+		return fmt.Errorf("%s: Run was called before: %w", s, rocketmq.ErrClosed)
+	}
+	l, err := s.listen(ctx)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	drained := make(chan error, 1)
+	detach := context.AfterFunc(ctx, func() { drained <- s.shutdown(context.WithoutCancel(ctx)) })
+	if s.http.TLSConfig != nil {
+		err = s.http.ServeTLS(l, "", "")
+	} else {
+		err = s.http.Serve(l)
+	}
+	if detach() {
+		return errors.Join(fmt.Errorf("%s: %w", s, err), s.shutdown(ctx))
+	}
+	return <-drained
+}
+
+func (s *Server) listen(ctx context.Context) (l net.Listener, err error) {
+	defer close(s.started)
+	l, s.err = new(net.ListenConfig).Listen(ctx, "tcp", s.http.Addr)
+	if s.err == nil {
+		s.addr = l.Addr().String()
+	}
+	return l, s.err
+}
+
+func (s *Server) shutdown(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.drain)
+	defer cancel()
+	if err := s.http.Shutdown(ctx); err != nil {
+		return errors.Join(fmt.Errorf("%s: requests were still running after %s: %w", s, s.drain, err), s.http.Close())
+	}
+	return nil
+}
+
+// Ready waits until the server listens, and returns the error if it cannot.
+func (s *Server) Ready(ctx context.Context) error {
+	select {
+	case <-s.started:
+		return s.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Addr returns the address at which the server listens, or "" before it is ready. Tests need it with port 0.
+func (s *Server) Addr() string {
+	select {
+	case <-s.started:
+		return s.addr
+	default:
+		return ""
+	}
+}
+
+// String names the server in the health of a service.
+func (s *Server) String() string { return "HTTP server " + cmp.Or(s.Addr(), s.http.Addr) }
