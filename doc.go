@@ -26,6 +26,8 @@
 //     transactions of your database.
 //   - [github.com/gorocketmq/rocketmq/testbroker] runs a cluster inside a test.
 //   - [github.com/gorocketmq/rocketmq/admin] manages topics, groups and offsets.
+//   - [github.com/gorocketmq/rocketmq/event] has typed events, and routes them to handlers.
+//   - [github.com/gorocketmq/rocketmq/topology] declares, creates and checks topics and groups.
 //   - [github.com/gorocketmq/rocketmq/grpcmq] adds gRPC, for Apache's proxy and cloud services.
 //
 // If RocketMQ is new to you, read docs/CONCEPTS.md, the first of six guides.

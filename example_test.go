@@ -362,3 +362,19 @@ func ExampleWithRelaxedValidation() {
 	fmt.Println(err)
 	// Output: <nil>
 }
+
+// The deployment decides which cluster the program uses, and how it connects.
+func ExampleFromEnvironment() {
+	ctx := context.Background()
+	cluster := must(testbroker.Start(ctx, testbroker.Topic("staging%orders", 1)))
+	defer cluster.Close(ctx)
+	for name, value := range map[string]string{"NAMESRV_ADDR": cluster.NameServers()[0], "RMQ_NAMESPACE": "staging"} {
+		defer os.Setenv(name, os.Getenv(name))
+		os.Setenv(name, value)
+	}
+
+	client := must(rocketmq.NewClient(rocketmq.FromEnvironment()))
+	defer client.Close(ctx)
+	fmt.Println(sendOrder(ctx, client))
+	// Output: <nil>
+}

@@ -48,6 +48,8 @@ type config struct {
 	maxFrame    int
 	cacheLimit  int
 	trace       string // the topic; "": no traces
+
+	environmentErr error
 }
 
 func defaultConfig() config {
@@ -228,6 +230,9 @@ func (c *config) validate() error {
 	var errs []error
 	bad := func(option, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%w: %s: %s", ErrInvalidOption, option, fmt.Sprintf(format, args...)))
+	}
+	if c.environmentErr != nil {
+		bad("FromEnvironment", "%v", c.environmentErr)
 	}
 	source, lists := "WithNameServers", c.servers
 	if len(lists) == 0 && c.resolver == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client/environment"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 )
 
@@ -39,7 +40,10 @@ func (c *call) chooseTarget() (target, error) {
 	if err != nil {
 		return target{}, err
 	}
-	env := target{NameServers: c.getenv("NAMESRV_ADDR"), AccessKey: c.getenv("RMQ_ACCESS_KEY"), SecretKey: c.getenv("RMQ_SECRET_KEY")}
+	env, err := environment.Read(c.getenv)
+	if err != nil {
+		return target{}, codedError{exitUsage, err}
+	}
 	t := saved.Contexts[saved.Current]
 	t.context = saved.Current
 	if c.cmd.IsSet("context") {
@@ -58,6 +62,11 @@ func (c *call) chooseTarget() (target, error) {
 			t = target{NameServers: servers} // the context's credentials are for another cluster
 		}
 		t.AccessKey, t.SecretKey = cmp.Or(env.AccessKey, t.AccessKey), cmp.Or(env.SecretKey, t.SecretKey)
+		t.Namespace = cmp.Or(env.Namespace, t.Namespace)
+		if env.TLS {
+			t.TLS, t.TLSInsecure = true, env.TLSInsecure
+			t.TLSCA, t.TLSCert, t.TLSKey = env.TLSCA, env.TLSCert, env.TLSKey
+		}
 	}
 	t.applyFlags(c.cmd)
 	if owner := saved.Contexts[t.context].AccessKey; owner != "" && owner != t.AccessKey {
