@@ -83,3 +83,14 @@ func (a *absences) expected() (groups []clients.Group, running map[string]bool) 
 	}
 	return groups, running
 }
+
+// sources returns what the consumers of [Cluster.Client] read.
+func (a *absences) sources() (all []client.Source) {
+	a.mu.Lock()
+	runtimes := slices.Clone(a.clients)
+	a.mu.Unlock()
+	for _, rt := range runtimes {
+		all = append(all, rt.Sources()...)
+	}
+	return all
+}

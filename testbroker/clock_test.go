@@ -182,14 +182,17 @@ func TestAdvanceLogsThatItStopsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := testbroker.New(t, testbroker.Topic("T", 1), testbroker.Virtual(), testbroker.ManualClock(start),
 			testbroker.Logger(slog.New(slog.NewTextHandler(&log, nil))))
+		advanced := make(chan struct{})
 		ordered, err := consumer.NewOrdered(c.Client(t), "G", consumer.StartFrom(rocketmq.Earliest()),
 			consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
-				return consumer.RetryAfter(time.Minute, nil)
+				<-advanced
+				return nil
 			})))
 		require.NoError(t, err)
 		c.Run(t, ordered)
 		send(t, newProducer(t, c), "T", "m", 2)
 		c.Advance(time.Hour)
+		close(advanced)
 	})
 	require.Contains(t, log.String(), "group G has not finished 2 messages of T")
 }

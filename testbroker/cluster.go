@@ -250,7 +250,7 @@ func (c *Cluster) CreateTopic(name string, queues int) {
 // CreateTypedTopic is like [Cluster.CreateTopic], and also sets the type; see [TypedTopic].
 func (c *Cluster) CreateTypedTopic(name string, queues int, typ TopicType) {
 	c.helper()
-	c.must(c.createTopic(topic{name, queues, &typ}))
+	c.must(c.createTopic(topic{name: name, queues: queues, typ: &typ}))
 }
 
 func (c *Cluster) createTopic(t topic) error {

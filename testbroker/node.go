@@ -18,6 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	brokerconfig "github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -356,7 +357,7 @@ func (n *node) createTopics(ctx context.Context, topics []topic) error {
 	for _, t := range topics {
 		c := wire.NewTopicConfig(t.name)
 		c.ReadQueues, c.WriteQueues = int32(t.queues), int32(t.queues)
-		if t.typ != nil {
+		if t.typ != nil && (!t.typeOptional || n.cfg.Has(release.TopicAttributes)) {
 			if err := n.cfg.CheckAttribute(wire.AttrMessageType, string(*t.typ)); err != nil {
 				return fmt.Errorf("%w: %s: %w", rocketmq.ErrUnsupported, t, err)
 			}

@@ -31,6 +31,7 @@ type config struct {
 	groups               []wire.SubscriptionGroup
 	autoCreate           bool
 	autoCreateGiven      bool
+	planMistakes         error // see Declare
 	apache               *string
 	release              release.Release // set by the start
 	brokerConf           []string
@@ -68,6 +69,8 @@ type topic struct {
 	name   string
 	queues int
 	typ    *TopicType // nil: not set
+	// typeOptional leaves the type out at releases that have none.
+	typeOptional bool
 }
 
 // String returns the option that creates the topic.
@@ -146,7 +149,7 @@ const (
 // TypedTopic is like [Topic], and also sets the type. Only a [Proxy] refuses messages of other types.
 // It treats a topic without a type as [TypeNormal].
 func TypedTopic(name string, queues int, typ TopicType) Option {
-	return func(c *config) { c.topics = append(c.topics, topic{name, queues, &typ}) }
+	return func(c *config) { c.topics = append(c.topics, topic{name: name, queues: queues, typ: &typ}) }
 }
 
 // AutoCreate lets brokers create topics when a message is sent to them.
@@ -253,6 +256,9 @@ const maxReplicas = 9
 const minSegment = 64 << 10
 
 func (c *config) validate() error {
+	if c.planMistakes != nil {
+		return c.planMistakes
+	}
 	var errs []error
 	bad := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%w: testbroker: %s", rocketmq.ErrInvalidOption, fmt.Sprintf(format, args...)))

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -190,7 +191,7 @@ func (c *Cluster) reason(group, topic string) string {
 // up after 30 seconds, or after ten minutes with [Virtual].
 //
 // The retries of a consumer.Pop and of an ordered consumer are waited for. Over gRPC, an unordered
-// message counts as finished when it is received, so wait for a signal of the handler.
+// message counts as finished when it is received, so use [Cluster.WaitSettled].
 func (c *Cluster) WaitIdle(ctx context.Context) error {
 	var left []backlog
 	joined := false
@@ -241,13 +242,17 @@ func describe(all []backlog) string {
 func (c *Cluster) unfinished(ctx context.Context, pushOnly, nudge bool) ([]backlog, error) {
 	var all []backlog
 	groups := c.subscriptions(pushOnly)
+	var stalled []client.Source // their messages wait in the client, whose time Advance does not move
+	if pushOnly {
+		stalled = slices.DeleteFunc(c.absent.sources(), func(s client.Source) bool { return !s.Stalled })
+	}
 	for _, b := range c.up() {
 		if err := b.SettleDelays(ctx); err != nil {
 			return nil, err
 		}
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
 			for _, topic := range slices.Sorted(maps.Keys(groups[group])) {
-				l := backlogOf(b, group, topic)
+				l := backlogOf(b, group, topic, stalled)
 				open, err := withPopHandlers(ctx, b, group, topic)
 				if err != nil {
 					return nil, err
@@ -347,9 +352,13 @@ func topicsOf(g clients.Group, pushOnly bool) topicSet {
 }
 
 // backlogOf returns how far a group has consumed a topic on a broker.
-func backlogOf(b *broker.Broker, group, topic string) backlog {
+func backlogOf(b *broker.Broker, group, topic string, except []client.Source) backlog {
 	l := backlog{source: source{b.Name(), group, topic}}
 	for _, id := range b.Store().Queues(topic) {
+		q := wire.MessageQueue{Topic: topic, Broker: b.Name(), QueueID: id}
+		if slices.ContainsFunc(except, func(s client.Source) bool { return s.Group == group && s.Queue == q }) {
+			continue
+		}
 		from, ok := b.Offset(group, topic, id)
 		if first := b.Store().MinOffset(topic, id); !ok || from < first {
 			from = first

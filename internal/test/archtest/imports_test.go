@@ -24,7 +24,7 @@ const (
 // sides places each directory, with everything below it. The longest match counts. "" is the root
 // package alone.
 var sides = map[string]side{
-	"": sdk, "producer": sdk, "consumer": sdk, "txn": sdk, "admin": sdk, "selector": sdk, "rebalance": sdk, "sqlmq": sdk, "grpcmq": sdk,
+	"": sdk, "producer": sdk, "consumer": sdk, "txn": sdk, "admin": sdk, "selector": sdk, "rebalance": sdk, "sqlmq": sdk, "grpcmq": sdk, "event": sdk, "topology": sdk,
 	"internal/sdk": sdk, "internal/console": sdk, "internal/doctor": sdk, "internal/grpc/proxy": sdk,
 	"internal/client": belowRoot, "internal/grpc/link": belowRoot,
 	"internal/broker": server, "internal/namesrv": server, "internal/server": server,

@@ -1,0 +1,136 @@
+// Package event binds a Go type to its topic, tag, format and keys, once. The same value makes messages and handlers:
+//
+//	var Paid = event.Type[Payment]{Topic: "payments", Tag: "paid"}
+//
+// A message has a plain body and a tag, so services in other languages can take part. docs/SERVICES.md builds a service with it.
+package event
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/sqlmq"
+)
+
+// Type describes the events whose body is a T. Topic and Tag are required.
+type Type[T any] struct {
+	Topic string
+	Tag   string
+	// ShardingKey returns the key whose events stay in order, also across the types of a topic. It must not return "".
+	ShardingKey func(*T) string
+	// Keys returns the keys by which operators find the message.
+	Keys func(*T) []string
+	// Delay applies to each event. For a delay that varies, set it in the result of [Type.Message].
+	Delay rocketmq.Delay
+	// Marshal and Unmarshal replace JSON, for example by xml.Marshal and xml.Unmarshal. They get a *T. Set both or neither.
+	Marshal   func(v any) ([]byte, error)
+	Unmarshal func(body []byte, v any) error
+}
+
+func nameOf(topic, tag string) string { return fmt.Sprintf("event %q of topic %q", tag, topic) }
+
+// checkNames fails unless messages with a topic and tag can be sent and selected.
+func checkNames(topic, tag string) error {
+	if tag == "" {
+		return errors.New("it needs a Tag")
+	}
+	if tag == "*" || strings.Contains(tag, "||") || tag != strings.TrimSpace(tag) {
+		return errors.New("its Tag must be one name, without spaces around it")
+	}
+	probe := rocketmq.Message{Topic: topic, Tag: tag, Body: []byte{0}}
+	return cmp.Or(probe.Validate(), selector.Tags(tag).Validate())
+}
+
+func (e Type[T]) checkFormat() error {
+	if (e.Marshal == nil) != (e.Unmarshal == nil) {
+		return errors.New("it needs both Marshal and Unmarshal, or neither")
+	}
+	return nil
+}
+
+// Message returns the message for an event, for any way to send, such as a transaction. Its errors are [rocketmq.ErrInvalidMessage].
+func (e Type[T]) Message(v *T) (*rocketmq.Message, error) {
+	m, err := e.encode(v)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", rocketmq.ErrInvalidMessage, nameOf(e.Topic, e.Tag), err)
+	}
+	return m, nil
+}
+
+func (e Type[T]) encode(v *T) (m *rocketmq.Message, err error) {
+	if err := cmp.Or(checkNames(e.Topic, e.Tag), e.checkFormat()); err != nil {
+		return nil, err
+	}
+	if v == nil {
+		return nil, errors.New("the value is nil")
+	}
+	m = &rocketmq.Message{Topic: e.Topic, Tag: e.Tag, Delay: e.Delay}
+	if e.ShardingKey != nil {
+		m.ShardingKey = e.ShardingKey(v)
+		if m.ShardingKey == "" {
+			return nil, errors.New("the sharding key is empty, so the event would have no order")
+		}
+	}
+	if e.Keys != nil {
+		m.Keys = e.Keys(v)
+	}
+	if e.Marshal != nil {
+		m.Body, err = e.Marshal(v)
+	} else {
+		m.Body, err = json.Marshal(v)
+	}
+	return m, err
+}
+
+// Send sends an event with [producer.Producer.Send].
+func (e Type[T]) Send(ctx context.Context, p *producer.Producer, v *T) (rocketmq.SendResult, error) {
+	m, err := e.Message(v)
+	if err != nil {
+		return rocketmq.SendResult{}, err
+	}
+	return p.Send(ctx, m)
+}
+
+// Add adds an event to the outbox with [sqlmq.Store.Add].
+func (e Type[T]) Add(ctx context.Context, store *sqlmq.Store, tx sqlmq.Execer, v *T) error {
+	m, err := e.Message(v)
+	if err != nil {
+		return err
+	}
+	return store.Add(ctx, tx, m)
+}
+
+// Handle returns a route that passes these events to f. A body that cannot be decoded becomes a dead letter, as with [consumer.Typed].
+func (e Type[T]) Handle(f func(ctx context.Context, v *T, m *rocketmq.MessageView) error) Route {
+	if e.Unmarshal != nil {
+		return e.Route(consumer.TypedWith(e.Unmarshal, f))
+	}
+	return e.Route(consumer.Typed(f))
+}
+
+// HandleOnce is like [Type.Handle], but calls f in a transaction of the inbox, so that duplicates have no effect.
+func (e Type[T]) HandleOnce(in *sqlmq.Inbox, f func(ctx context.Context, tx *sql.Tx, v *T, m *rocketmq.MessageView) error) Route {
+	if e.Unmarshal != nil {
+		return e.Route(sqlmq.TypedWith(in, e.Unmarshal, f))
+	}
+	return e.Route(sqlmq.Typed(in, f))
+}
+
+// Ignore returns a route that skips these events.
+func (e Type[T]) Ignore() Route { return e.Route(consumer.HandlerFunc(skip)) }
+
+// Route returns a route to any handler, such as one for another database driver. It gets one message at a time, and decodes that itself.
+func (e Type[T]) Route(h consumer.Handler) Route {
+	r := Route{topic: e.Topic, tag: e.Tag, handler: h}
+	r.err = cmp.Or(checkNames(e.Topic, e.Tag), e.checkFormat())
+	return r
+}

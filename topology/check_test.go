@@ -1,0 +1,94 @@
+package topology_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
+)
+
+var plan = topology.Plan{
+	Topics: []topology.Topic{{Name: "orders", Type: topology.FIFO, Queues: 4}, {Name: "a|b"}},
+	Groups: []topology.Group{{Name: "ledger", Ordered: true, MaxRetries: new(3)}, {Name: "billing"}},
+}
+
+func TestCreateAndDeclareSatisfyCheck(t *testing.T) {
+	for _, version := range []string{"4.5.2", "4.9.7", "5.3.2"} {
+		created := testbroker.New(t, testbroker.Apache(version), testbroker.Brokers(2)).Client(t)
+		_, err := plan.Create(t.Context(), created)
+		require.NoError(t, err, version)
+		declared := testbroker.New(t, testbroker.Apache(version), testbroker.Declare(plan)).Client(t)
+		for _, client := range []*rocketmq.Client{created, declared} {
+			report, err := plan.Check(t.Context(), client)
+			require.NoError(t, err, version)
+			require.Zero(t, report)
+		}
+	}
+}
+
+func TestAllDifferencesComeTogether(t *testing.T) {
+	client := testbroker.New(t, testbroker.Topic("orders", 2), testbroker.GroupMaxRetries("ledger", 5)).Client(t)
+	_, err := plan.Check(t.Context(), client)
+	require.EqualError(t, err, `topology: the cluster differs from the plan:
+topic orders has the type NORMAL at broker-a, not FIFO
+    rmq topic update orders --type fifo
+topic orders has 2 queues at broker-a, not 4
+    rmq topic create orders --queues 4
+topic a|b does not exist
+    rmq topic create 'a|b' --type normal
+group ledger has Ordered false and MaxRetries 5
+    rmq group update ledger --ordered=true --max-retries 3
+group billing does not exist
+    rmq group create billing`)
+
+	report, err := plan.Create(t.Context(), client)
+	require.Error(t, err)
+	require.Len(t, report.Differences, 3, "what exists is not changed")
+}
+
+func TestBehindAProxy(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Proxy(), testbroker.Topic("orders", 1))
+	for _, addr := range []string{cluster.NameServers()[0], cluster.Endpoints()} {
+		client, err := rocketmq.NewClient(rocketmq.WithNameServers(addr), grpcmq.Enable())
+		require.NoError(t, err)
+		defer client.Close(t.Context())
+		report, err := plan.Check(t.Context(), client)
+		require.ErrorContains(t, err, "topic a|b does not exist")
+		require.Len(t, report.Differences, 1)
+		require.Len(t, report.NotChecked, 3)
+		require.Contains(t, report.NotChecked, "the settings of group ledger: a proxy does not show them")
+	}
+}
+
+func TestSilenceIsNoDifference(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Declare(plan))
+		cluster.On(testbroker.QueryRoute).Drop()
+		for _, compare := range []func(context.Context, *rocketmq.Client) (topology.Report, error){plan.Check, plan.Create} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			began := time.Now()
+			report, err := compare(ctx, cluster.Client(t))
+			require.Error(t, err)
+			require.Equal(t, time.Second, time.Since(began))
+			require.Empty(t, report.Differences)
+			require.Len(t, report.NotChecked, 4)
+		}
+	})
+}
+
+func TestMistakesInAPlan(t *testing.T) {
+	wrong := topology.Plan{Topics: []topology.Topic{{Name: "T", Type: "fifo"}, {Name: "T"}}, Groups: []topology.Group{{Name: "a.b"}}}
+	_, err := testbroker.Start(t.Context(), testbroker.Declare(wrong))
+	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
+	for _, want := range []string{`no type "fifo"`, "declared twice", `group "a.b"`} {
+		require.ErrorContains(t, err, want)
+	}
+}

@@ -1,0 +1,96 @@
+// Package topology declares the topics and groups of a service, once. The same [Plan] sets up a test cluster
+// (testbroker.Declare), creates what is missing in a real one, and checks that at the start of the service.
+package topology
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// TopicType is the kind of messages that a topic is for. Apache's proxy refuses all others. Brokers of 4.x have no types.
+type TopicType string
+
+// The types. A message has the first one that describes it.
+const (
+	Transaction TopicType = "TRANSACTION" // half messages; the outbox sends ordinary ones
+	Delay       TopicType = "DELAY"       // messages with a delay
+	FIFO        TopicType = "FIFO"        // messages with a sharding key
+	Priority    TopicType = "PRIORITY"    // messages with a priority
+	Lite        TopicType = "LITE"        // messages of lite topics
+	Normal      TopicType = "NORMAL"      // all other messages
+	Mixed       TopicType = "MIXED"       // a topic for all types
+)
+
+// A Plan lists what a service needs. A cluster may have more.
+type Plan struct {
+	Topics []Topic
+	Groups []Group
+}
+
+// Topic describes a topic.
+type Topic struct {
+	Name string
+	Type TopicType // default: Normal
+	// Queues is the least number of queues on each broker. With 0 any number will do, and a new topic gets 8.
+	Queues int
+}
+
+// Group describes a consumer group.
+type Group struct {
+	Name string
+	// Ordered makes it a FIFO group, which ordered consumers need over gRPC.
+	Ordered bool
+	// MaxRetries applies to consumers without a limit of their own. With nil any number will do, and a new group gets 16.
+	MaxRetries *int
+	// LiteParent is the topic whose lite topics the group follows, or "".
+	LiteParent string
+}
+
+// Validate reports all mistakes in the plan as [rocketmq.ErrInvalidOption]. It does no I/O.
+func (p Plan) Validate() error {
+	var mistakes []error
+	seen := map[string]bool{}
+	note := func(kind, name string, err error) {
+		subject := fmt.Sprintf("%s %q", kind, name)
+		if seen[subject] {
+			err = errors.New("it is declared twice")
+		}
+		seen[subject] = true
+		if err != nil {
+			mistakes = append(mistakes, fmt.Errorf("%w: topology: %s: %w", rocketmq.ErrInvalidOption, subject, err))
+		}
+	}
+	for _, t := range p.Topics {
+		note("topic", t.Name, t.validate())
+	}
+	for _, g := range p.Groups {
+		note("group", g.Name, g.validate())
+	}
+	return errors.Join(mistakes...)
+}
+
+func (t Topic) validate() error {
+	if !slices.Contains([]TopicType{"", Transaction, Delay, FIFO, Priority, Lite, Normal, Mixed}, t.Type) {
+		return fmt.Errorf("there is no type %q", t.Type)
+	}
+	if t.Queues < 0 || t.Queues > wire.MaxQueues {
+		return fmt.Errorf("it cannot have %d queues", t.Queues)
+	}
+	return wire.ValidateTopic(t.Name)
+}
+
+func (g Group) validate() error {
+	if g.MaxRetries != nil && *g.MaxRetries < 0 {
+		return fmt.Errorf("it cannot have %d retries", *g.MaxRetries)
+	}
+	if g.LiteParent != "" {
+		if err := wire.ValidateTopic(g.LiteParent); err != nil {
+			return err
+		}
+	}
+	return wire.ValidateGroup(g.Name)
+}
