@@ -162,7 +162,7 @@ export-times: ## time and memory of rmq topic export and import for MESSAGES of 
 CHROMIUM ?= chromium
 .PHONY: sql
 sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql, pgbouncer and mariadb-server are installed
-	$(GO) -C internal/test/sqlmqtest test
+	$(GO) -C internal/test/sqlmqtest test ./...
 
 ORDERS ?= 20000
 KILLS  ?= 5

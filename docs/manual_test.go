@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var guides = []string{"CONCEPTS", "PRODUCING", "CONSUMING", "TRANSACTIONS", "TESTING", "TROUBLESHOOTING"}
+var guides = []string{"CONCEPTS", "PRODUCING", "CONSUMING", "TRANSACTIONS", "TESTING", "SERVICES", "TROUBLESHOOTING"}
 
 // Details belong in the comments of their options, or the manual becomes a list of caveats.
 func TestManualIsShort(t *testing.T) {

@@ -6,16 +6,13 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // startCluster starts a name server and a broker in this process. The broker
 // acknowledges a message when it is on disk.
-func startCluster(ctx context.Context, dir string, topics []topic) (*testbroker.Cluster, error) {
-	opts := []testbroker.Option{testbroker.Apache("5.3.2"), testbroker.Dir(dir), testbroker.SyncFlush()}
-	for _, t := range topics {
-		opts = append(opts, testbroker.Topic(t.name, 8))
-	}
-	return testbroker.Start(ctx, opts...)
+func startCluster(ctx context.Context, dir string, plan topology.Plan) (*testbroker.Cluster, error) {
+	return testbroker.Start(ctx, testbroker.Apache("5.3.2"), testbroker.Dir(dir), testbroker.SyncFlush(), testbroker.Declare(plan))
 }
 
 func noChaos(context.Context, *atomic.Int64) error { return nil }

@@ -5,46 +5,39 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/consumer/servicehttp"
+	"github.com/gorocketmq/rocketmq/event"
 	"github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
-// services returns the consumers, each with an inbox, and the relay of the outbox.
+// services returns the consumers, each with an inbox, the relay of the outbox, and the probes.
 func (s *shop) services(cl *rocketmq.Client) (*consumer.Combined, error) {
-	var errs []error
-	once := func(group string, f func(context.Context, *sql.Tx, *event, *rocketmq.MessageView) error) consumer.Handler {
-		inbox, err := sqlmq.NewInbox(s.store, group, sqlmq.WithKey(eventKey))
-		errs = append(errs, err)
-		return sqlmq.Typed(inbox, f)
+	var errs error
+	inbox := func(group string) *sqlmq.Inbox {
+		in, err := sqlmq.NewInbox(s.store, group, sqlmq.WithKey(eventKey))
+		errs = errors.Join(errs, err)
+		return in
 	}
-	must := func(r consumer.Runner, err error) consumer.Runner {
-		errs = append(errs, err)
-		return r
-	}
-	all := consumer.Combine(
-		must(sqlmq.NewRelay(s.store, sqlmq.WithProducer(producer.WithGroup(s.producers)))),
-		must(consumer.NewPush(cl, s.till, consumer.Subscribe(s.orders, selector.Tags(tagPlaced), once(s.till, s.remind)))),
-		must(consumer.NewPush(cl, s.canceller, consumer.Subscribe(s.timeouts, selector.Tags(tagLook), once(s.canceller, s.cancel)))),
-		must(consumer.NewPush(cl, s.logistics, consumer.Subscribe(s.payments, selector.Tags(tagPaid), once(s.logistics, s.ship)))),
-		must(consumer.NewOrdered(cl, s.ledger,
-			consumer.Subscribe(s.payments, selector.Tags(tagPaid, tagRefunded), once(s.ledger, s.book), consumer.ByKey()))),
-	)
-	return all, errors.Join(errs...)
+	ledger := inbox(s.ledger)
+	all := consumer.Combine()
+	all.Add(sqlmq.NewRelay(s.store, sqlmq.WithProducer(producer.WithGroup(s.producers))))
+	all.Add(consumer.NewPush(cl, s.till, event.Router{s.placed.HandleOnce(inbox(s.till), s.remind)}.Subscribe()))
+	all.Add(consumer.NewPush(cl, s.canceller, event.Router{s.due.HandleOnce(inbox(s.canceller), s.cancel)}.Subscribe()))
+	all.Add(consumer.NewPush(cl, s.logistics, event.Router{s.paid.HandleOnce(inbox(s.logistics), s.ship), event.IgnoreOthers()}.Subscribe()))
+	all.Add(consumer.NewOrdered(cl, s.ledger, event.Router{s.paid.HandleOnce(ledger, s.book), s.refunded.HandleOnce(ledger, s.book)}.Subscribe(consumer.ByKey())))
+	all.AddInput(servicehttp.NewServer(&http.Server{Addr: s.probes, Handler: servicehttp.Probes(all, nil)}, time.Second))
+	return all, errors.Join(errs, all.Err())
 }
 
 // remind sends a delayed message for a new order, in the transaction of the inbox. It arrives
 // when the time for the payment has passed.
-func (s *shop) remind(ctx context.Context, tx *sql.Tx, e *event, m *rocketmq.MessageView) error {
-	look, err := e.message(s.timeouts, tagLook)
-	if err != nil {
-		return err
-	}
-	look.Delay = rocketmq.DelayFor(s.timeout)
+func (s *shop) remind(ctx context.Context, tx *sql.Tx, e *details, m *rocketmq.MessageView) error {
 	if _, err := s.exec(ctx, tx, `insert into reminders values (?)`, e.Order); err != nil {
 		return err
 	}
@@ -52,11 +45,11 @@ func (s *shop) remind(ctx context.Context, tx *sql.Tx, e *event, m *rocketmq.Mes
 		s.tl.some("asked", "till", "order %d arrives after %.1f s, when the broker has asked about it", e.Order, time.Since(m.BornAt).Seconds())
 	}
 	s.tl.some("till", "till", "order %d has %v to be paid", e.Order, s.timeout)
-	return s.store.Add(ctx, tx, look)
+	return s.due.Add(ctx, s.store, tx, e)
 }
 
 // cancel cancels an order that was not paid in time.
-func (s *shop) cancel(ctx context.Context, tx *sql.Tx, e *event, _ *rocketmq.MessageView) error {
+func (s *shop) cancel(ctx context.Context, tx *sql.Tx, e *details, _ *rocketmq.MessageView) error {
 	changed, err := s.exec(ctx, tx, `update orders set status = 'cancelled' where id = ? and status = 'placed'`, e.Order)
 	if changed {
 		s.tl.some("cancel", "till", "order %d was not paid in time and is cancelled", e.Order)
@@ -66,7 +59,7 @@ func (s *shop) cancel(ctx context.Context, tx *sql.Tx, e *event, _ *rocketmq.Mes
 
 // book adds a line to the ledger of an order. Its consumer keeps the order of each key, so a
 // refund never comes before its payment.
-func (s *shop) book(ctx context.Context, tx *sql.Tx, e *event, _ *rocketmq.MessageView) error {
+func (s *shop) book(ctx context.Context, tx *sql.Tx, e *details, _ *rocketmq.MessageView) error {
 	var lines int
 	if err := tx.QueryRowContext(ctx, s.bind(`select count(*) from ledger where order_id = ?`), e.Order).Scan(&lines); err != nil {
 		return err
@@ -79,7 +72,7 @@ func (s *shop) book(ctx context.Context, tx *sql.Tx, e *event, _ *rocketmq.Messa
 const poisonAttempts = 2
 
 // ship ships a paid order.
-func (s *shop) ship(ctx context.Context, tx *sql.Tx, e *event, m *rocketmq.MessageView) error {
+func (s *shop) ship(ctx context.Context, tx *sql.Tx, e *details, m *rocketmq.MessageView) error {
 	address, err := s.address(e.Address)
 	switch {
 	case err != nil && m.Attempt >= poisonAttempts:
@@ -90,13 +83,9 @@ func (s *shop) ship(ctx context.Context, tx *sql.Tx, e *event, m *rocketmq.Messa
 	}
 	if _, err := s.exec(ctx, tx, `insert into parcels values (?, ?)`, e.Order, address); err != nil {
 		s.tl.some("down", "logistics", "order %d cannot be shipped, again in a second: %v", e.Order, err)
-		return consumer.RetryAfter(time.Second, err)
+		return consumer.Postpone(time.Second, err)
 	}
-	if m.Attempt > 1 {
-		s.tl.some("recovered", "logistics", "order %d is shipped at attempt %d", e.Order, m.Attempt)
-	} else {
-		s.tl.some("shipped", "logistics", "order %d is shipped", e.Order)
-	}
+	s.tl.some("shipped", "logistics", "order %d is shipped at attempt %d", e.Order, m.Attempt)
 	return nil
 }
 

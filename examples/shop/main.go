@@ -6,24 +6,23 @@
 //	go -C examples/shop run .                     # starts its own broker
 //	go -C examples/shop run . -orders 2000 -chaos # and kills it twice
 //	go -C examples/shop run . -namesrv 127.0.0.1:9876
-//	go -C examples/shop run . -namesrv 127.0.0.1:8081 -grpc -operator 127.0.0.1:9876 -run NAME
+//	go -C examples/shop run . -namesrv 127.0.0.1:8081 -grpc -operator 127.0.0.1:9876
 //	go -C examples/shop run . -db postgres://USER@127.0.0.1/DATABASE
 //	go -C examples/shop run . -db 'mysql://USER@tcp(127.0.0.1)/DATABASE'
 //	go -C examples/shop run . dead-letters -namesrv 127.0.0.1:9876 -group GROUP [-resend]
 //
 // Without -db it uses SQLite. It creates its tables, and leaves them in a database of yours.
 //
-// If the cluster does not create topics, as behind Apache's proxy, choose a new NAME, create
-// ShopOrders-NAME with the type TRANSACTION, ShopPayments-NAME with FIFO and ShopTimeouts-NAME
-// with DELAY, and pass -run NAME. Over gRPC, also create the group shop-ledger-NAME as a FIFO group.
-// That protocol has no administration, so the operator needs the name servers.
+// It creates its topics and groups. Behind Apache's proxy that needs the name servers in -operator; otherwise it
+// prints the commands. With -namesrv, credentials and TLS come from the variables of rmq.
 //
 // What it shows, mostly with package sqlmq:
 //
+//   - events.go: typed events, and the plan of topics and groups
 //   - orders.go: an order and a transactional message in one transaction
 //   - payments.go: the outbox, and events of one order that stay in order
 //   - consumers.go: inboxes, so that duplicates have no effect; a timeout with a delayed
-//     message, order by key, retries while a table is missing, and dead letters
+//     message, order by key, waiting while a table is missing, and dead letters
 //   - operator.go: listing dead letters and sending them again
 //
 // The last line is the result. The exit status is 0 if the books are balanced, 1 if
@@ -61,6 +60,7 @@ type settings struct {
 	database
 	namesrv        string
 	operator       string // the address for administration
+	probes         string
 	grpc           bool
 	run            string
 	dir            string
@@ -77,6 +77,7 @@ func parse(args []string, stderr io.Writer) (*settings, error) {
 	fs.StringVar(&s.namesrv, "namesrv", "", "name servers, host:port separated by ';' (default: a cluster inside this process)")
 	fs.BoolVar(&s.grpc, "grpc", false, "the services speak gRPC if -namesrv is a port that has it, such as 8081 of Apache's proxy")
 	fs.StringVar(&s.operator, "operator", "", "name servers for the operator, who looks after topics and dead letters (default: -namesrv)")
+	fs.StringVar(&s.probes, "probes", "127.0.0.1:0", "address for /livez, /readyz and /healthz")
 	fs.StringVar(&s.run, "run", "", "ends the names of topics and groups (default: a fresh name on a cluster of your own, nothing otherwise)")
 	fs.StringVar(&s.dir, "dir", "", "where the database of SQLite and the embedded broker's files are kept, an empty directory (default: a temporary one)")
 	fs.Func("db", "`URL` of an empty database: postgres://USER@HOST/NAME or mysql://USER@tcp(HOST)/NAME (default: SQLite)", s.choose)
@@ -139,17 +140,17 @@ func (s *settings) work(ctx context.Context, stdout io.Writer) (err error) {
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(s.dir)) }()
 	}
-	sh := &shop{settings: s, names: newNames(s.run), out: stdout, tl: newTimeline(stdout)}
+	sh := &shop{settings: s, names: newNames(s.run, s.timeout), out: stdout, tl: newTimeline(stdout)}
 	if s.namesrv != "" {
 		s.operator = cmp.Or(s.operator, s.namesrv)
-		sh.opts = []rocketmq.Option{rocketmq.WithNameServers(s.namesrv), rocketmq.WithRouteRefresh(2 * time.Second)}
-		sh.operatorOpts = []rocketmq.Option{rocketmq.WithNameServers(s.operator)}
+		sh.opts = []rocketmq.Option{rocketmq.FromEnvironment(), rocketmq.WithNameServers(s.namesrv), rocketmq.WithRouteRefresh(2 * time.Second)}
+		sh.operatorOpts = []rocketmq.Option{rocketmq.FromEnvironment(), rocketmq.WithNameServers(s.operator)}
 		if s.grpc {
 			sh.opts = append(sh.opts, grpcmq.Enable())
 		}
 		return sh.run(ctx, noChaos)
 	}
-	c, err := startCluster(ctx, filepath.Join(s.dir, "broker"), sh.topics())
+	c, err := startCluster(ctx, filepath.Join(s.dir, "broker"), sh.plan())
 	if err != nil {
 		return fmt.Errorf("start of the embedded cluster: %w", err)
 	}

@@ -82,9 +82,7 @@ func TestShop(t *testing.T) {
 func startProxy(t *testing.T) *testbroker.Cluster {
 	return testbroker.New(t, testbroker.Proxy(), testbroker.Brokers(2),
 		testbroker.TransactionCheckAfter(time.Second), testbroker.TransactionCheckEvery(200*time.Millisecond),
-		testbroker.TypedTopic("ShopOrders-a", 2, testbroker.TypeTransaction),
-		testbroker.TypedTopic("ShopPayments-a", 2, testbroker.TypeFIFO),
-		testbroker.TypedTopic("ShopTimeouts-a", 2, testbroker.TypeDelay), testbroker.OrderedGroup("shop-ledger-a"))
+		testbroker.Declare(newNames("a", time.Second).plan()))
 }
 
 func TestThroughGRPC(t *testing.T) {
@@ -105,10 +103,9 @@ func TestThroughProxy(t *testing.T) {
 	require.Regexp(t, verdict, lastLine(out.String()))
 
 	require.Equal(t, 1, run(t.Context(), append(args, "b"), &out, &diag))
-	require.Contains(t, diag.String(), `Create these topics, then run again with -run b:
-  ShopOrders-b with the type TRANSACTION
-  ShopPayments-b with the type FIFO
-  ShopTimeouts-b with the type DELAY`)
+	for _, want := range []string{"ShopOrders-b --type transaction", "ShopPayments-b --type fifo", "ShopTimeouts-b --type delay", "-run b"} {
+		require.Contains(t, diag.String(), want)
+	}
 }
 
 func TestUnbalanced(t *testing.T) {

@@ -17,7 +17,7 @@ var (
 // If the broker does not learn the outcome, it asks, and sqlmq answers from the database.
 // The fate of the order decides what goes wrong in this demonstration.
 func (s *shop) place(ctx context.Context, o order) error {
-	m, err := event{Order: o.id, Cents: o.cents}.message(s.orders, tagPlaced)
+	m, err := s.placed.Message(&details{Order: o.id, Cents: o.cents})
 	if err != nil {
 		return err
 	}

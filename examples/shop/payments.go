@@ -5,13 +5,15 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+
+	"github.com/gorocketmq/rocketmq/event"
 )
 
 var errStatus = errors.New("the order has another status")
 
 // pay pays a placed order.
 func (s *shop) pay(ctx context.Context, o order) error {
-	err := s.transfer(ctx, o, "placed", tagPaid, "payments", event{Order: o.id, Cents: o.cents, Address: o.address()})
+	err := s.transfer(ctx, o, "placed", s.paid, "payments", &details{Order: o.id, Cents: o.cents, Address: o.address()})
 	switch {
 	case err == nil:
 		s.tl.some("paid", "payments", "order %d is paid: %s", o.id, euros(o.cents))
@@ -23,7 +25,7 @@ func (s *shop) pay(ctx context.Context, o order) error {
 
 // refund returns the money of a paid order.
 func (s *shop) refund(ctx context.Context, o order) error {
-	err := s.transfer(ctx, o, tagPaid, tagRefunded, "refunds", event{Order: o.id, Cents: -o.cents})
+	err := s.transfer(ctx, o, "paid", s.refunded, "refunds", &details{Order: o.id, Cents: -o.cents})
 	if err == nil {
 		s.tl.some("refund", "payments", "order %d is refunded: %s", o.id, euros(o.cents))
 	}
@@ -33,21 +35,17 @@ func (s *shop) refund(ctx context.Context, o order) error {
 // transfer changes the status of an order, records the money in a table, and sends an event
 // whose tag is the new status. It uses the outbox, which keeps the events of an order in order
 // and works while the broker is down.
-func (s *shop) transfer(ctx context.Context, o order, from, to, table string, e event) error {
-	m, err := e.message(s.payments, to)
-	if err != nil {
-		return err
-	}
+func (s *shop) transfer(ctx context.Context, o order, from string, to event.Type[details], table string, d *details) error {
 	return s.store.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		// This comes first, because the lock of the row puts the events of the order in order.
-		if changed, err := s.exec(ctx, tx, `update orders set status = ? where id = ? and status = ?`, to, o.id, from); err != nil {
+		if changed, err := s.exec(ctx, tx, `update orders set status = ? where id = ? and status = ?`, to.Tag, o.id, from); err != nil {
 			return err
 		} else if !changed {
-			return fmt.Errorf("order %d cannot be %s: %w", o.id, to, errStatus)
+			return fmt.Errorf("order %d cannot be %s: %w", o.id, to.Tag, errStatus)
 		}
 		if _, err := s.exec(ctx, tx, `insert into `+table+` values (?, ?)`, o.id, o.cents); err != nil {
 			return err
 		}
-		return s.store.Add(ctx, tx, m)
+		return to.Add(ctx, s.store, tx, d)
 	})
 }

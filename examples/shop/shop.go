@@ -13,8 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/admin"
-	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
@@ -85,35 +83,16 @@ func (s *shop) run(ctx context.Context, chaos func(ctx context.Context, placed *
 	return g.Wait()
 }
 
-// createTopics sends a first message to each topic that does not exist. If that does not
-// create it, the error says what an operator has to do.
-func (s *shop) createTopics(ctx context.Context, logger rocketmq.Option) (failure error) {
+// createTopics creates the topics and groups as the operator. If it cannot, the error has the commands for that.
+func (s *shop) createTopics(ctx context.Context, logger rocketmq.Option) error {
 	cl, err := rocketmq.NewClient(slices.Concat(s.operatorOpts, []rocketmq.Option{logger})...)
 	if err != nil {
 		return err
 	}
-	defer func() { failure = errors.Join(failure, cl.Close(ctx)) }()
-	send, err := producer.New(cl, producer.WithGroup(s.producers), producer.WithAutoCreate(8))
-	if err != nil {
-		return err
+	if _, err = s.plan().Create(ctx, cl); err != nil {
+		err = fmt.Errorf("%w\nCorrect that, then run again with -run %s", err, s.settings.run)
 	}
-	defer func() { failure = errors.Join(failure, send.Close(ctx)) }()
-	var missing string
-	for _, t := range s.topics() {
-		switch _, err := admin.New(cl).Route(ctx, t.name); {
-		case err == nil:
-			continue
-		case !errors.Is(err, rocketmq.ErrTopicNotFound):
-			return err
-		}
-		if _, err := send.Send(ctx, &rocketmq.Message{Topic: t.name, Tag: tagOpening, Body: []byte("soon")}); err != nil {
-			failure, missing = err, fmt.Sprintf("%s\n  %s with the type %s", missing, t.name, t.kind)
-		}
-	}
-	if failure != nil {
-		return fmt.Errorf("%w\nCreate these topics, then run again with -run %s:%s", failure, s.settings.run, missing)
-	}
-	return nil
+	return errors.Join(err, cl.Close(ctx))
 }
 
 // day runs everything between opening and closing.

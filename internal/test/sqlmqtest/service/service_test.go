@@ -1,0 +1,164 @@
+// Package service has the code of docs/SERVICES.md.
+package service
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"net/http"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	_ "modernc.org/sqlite"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/consumer/servicehttp"
+	"github.com/gorocketmq/rocketmq/event"
+	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/sqlmq"
+	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
+)
+
+type order struct {
+	ID    string `json:"id"`
+	Cents int    `json:"cents"`
+}
+
+func orderID(o *order) string { return o.ID }
+
+var (
+	placed   = event.Type[order]{Topic: "orders", Tag: "placed"}
+	paid     = event.Type[order]{Topic: "payments", Tag: "paid", ShardingKey: orderID}
+	refunded = event.Type[order]{Topic: "payments", Tag: "refunded", ShardingKey: orderID}
+)
+
+var plan = topology.Plan{
+	Topics: []topology.Topic{{Name: "orders"}, {Name: "payments", Type: topology.FIFO}},
+	Groups: []topology.Group{{Name: "billing"}, {Name: "ledger", Ordered: true}},
+}
+
+type shop struct {
+	store  *sqlmq.Store
+	charge func(ctx context.Context, o *order) error // calls the payment provider
+}
+
+func (s *shop) bill(ctx context.Context, tx *sql.Tx, o *order, _ *rocketmq.MessageView) error {
+	if o.Cents <= 0 {
+		return consumer.DeadLetter(errors.New("the order has no amount"))
+	}
+	if err := s.charge(ctx, o); err != nil {
+		return consumer.Postpone(10*time.Second, err)
+	}
+	return paid.Add(ctx, s.store, tx, o)
+}
+
+func book(ctx context.Context, tx *sql.Tx, o *order, m *rocketmq.MessageView) error {
+	_, err := tx.ExecContext(ctx, "INSERT INTO ledger VALUES (?, ?, ?)", o.ID, m.Tag, o.Cents)
+	return err
+}
+
+func (s *shop) publish(ctx context.Context, e event.Type[order], o *order) error {
+	return s.store.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		return e.Add(ctx, s.store, tx, o) // beside the statements that change the order
+	})
+}
+
+func (s *shop) open(ctx context.Context, client *rocketmq.Client, db *sql.DB) (_ *consumer.Combined, err error) {
+	if s.store, err = sqlmq.New(client, db, sqlmq.SQLite); err != nil {
+		return nil, err
+	}
+	billing, errBilling := sqlmq.NewInbox(s.store, "billing")
+	ledger, errLedger := sqlmq.NewInbox(s.store, "ledger")
+
+	service := consumer.Combine()
+	service.Add(sqlmq.NewRelay(s.store))
+	service.Add(consumer.NewPush(client, "billing", event.Router{placed.HandleOnce(billing, s.bill)}.Subscribe()))
+	service.Add(consumer.NewOrdered(client, "ledger", event.Router{
+		paid.HandleOnce(ledger, book),
+		refunded.HandleOnce(ledger, book),
+	}.Subscribe()))
+	return service, errors.Join(errBilling, errLedger, service.Err(), s.store.CreateTables(ctx))
+}
+
+func (s *shop) run(ctx context.Context, db *sql.DB, addr string, api http.Handler) error {
+	client, err := rocketmq.NewClient(rocketmq.FromEnvironment(), grpcmq.Enable())
+	if err != nil {
+		return err
+	}
+	defer client.Close(ctx)
+	report, err := plan.Check(ctx, client)
+	if err != nil {
+		return err
+	}
+	slog.Info("topics and groups", "report", report.String())
+	service, err := s.open(ctx, client, db)
+	if err != nil {
+		return err
+	}
+	web := &http.Server{Addr: addr, Handler: servicehttp.Probes(service, api)}
+	service.AddInput(servicehttp.NewServer(web, 10*time.Second))
+	return service.Run(ctx)
+}
+
+func TestOrderIsPaidAndRefunded(t *testing.T) {
+	ctx, db := t.Context(), openDatabase(t)
+	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Declare(plan))
+	s := &shop{charge: func(context.Context, *order) error { return nil }}
+	service, err := s.open(ctx, cluster.Client(t), db)
+	require.NoError(t, err)
+	cluster.Run(t, service)
+
+	for _, e := range []event.Type[order]{placed, refunded} {
+		require.NoError(t, s.publish(ctx, e, &order{ID: "1001", Cents: 4200}))
+		require.NoError(t, cluster.WaitSettled(ctx, s.store))
+	}
+	var booked string
+	require.NoError(t, db.QueryRow("SELECT group_concat(kind) FROM ledger").Scan(&booked))
+	require.Equal(t, "paid,refunded", booked)
+}
+
+func TestOrderWithoutAnAmount(t *testing.T) {
+	outcome, _ := consumer.OutcomeOf(new(shop).bill(t.Context(), nil, &order{ID: "1001"}, nil))
+	require.Equal(t, rocketmq.ConsumeDeadLetter, outcome)
+}
+
+func openDatabase(t *testing.T) *sql.DB {
+	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "shop.db")) // modernc.org/sqlite
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	db.SetMaxOpenConns(1)
+	_, err = db.Exec("CREATE TABLE ledger (id TEXT, kind TEXT, cents INTEGER)")
+	require.NoError(t, err)
+	return db
+}
+
+func TestRunsAtEachPort(t *testing.T) {
+	for _, port := range []string{"name server", "8080", "8081"} {
+		t.Run(port, func(t *testing.T) {
+			cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Proxy(), testbroker.Declare(plan))
+			t.Setenv("NAMESRV_ADDR", map[string]string{"name server": cluster.Addr("namesrv-0"), "8080": cluster.NameServers()[0], "8081": cluster.Endpoints()}[port])
+			p, err := producer.New(cluster.Client(t))
+			require.NoError(t, err)
+			_, err = placed.Send(t.Context(), p, &order{ID: "1001", Cents: 4200})
+			require.NoError(t, err)
+
+			s := &shop{charge: func(context.Context, *order) error { return nil }}
+			ctx, stop := context.WithCancel(t.Context())
+			var watcher sync.WaitGroup
+			defer watcher.Wait()
+			watcher.Go(func() {
+				defer stop()
+				assert.NoError(t, cluster.WaitConsumed(ctx, "ledger", "payments", 1))
+			})
+			require.NoError(t, s.run(ctx, openDatabase(t), "127.0.0.1:0", nil))
+		})
+	}
+}
