@@ -57,6 +57,12 @@ func (d Dialect) conflict(err error) bool {
 	return d.is(err, "40001,40P01", "1213,1020,3101", "database is locked,database table is locked,SQLITE_BUSY")
 }
 
+// refusedCommit reports whether an error of COMMIT proves a rollback: a conflict, a deferred constraint, or
+// an exception in a deferred trigger.
+func (d Dialect) refusedCommit(err error) bool {
+	return d.is(err, "22,23,40001,40002,40P01,42,P0", "1213,3101", "")
+}
+
 func (d Dialect) duplicate(err error) bool { return d.is(err, "", "1062", "") }
 func (d Dialect) denied(err error) bool    { return d.is(err, "42501", "1142,1143", "") }
 

@@ -1,15 +1,14 @@
 package sqlmq
 
-// A function joins the transaction of its context, in a savepoint.
+// A function joins the transaction of its context, in a savepoint. If the function fails, it is undone alone
+// only on the goroutine that began the transaction; anywhere else, the whole transaction fails.
 
 import (
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
-	"runtime"
 	"strconv"
-	"strings"
 	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
@@ -32,7 +31,10 @@ type scope struct {
 	ended atomic.Bool
 
 	inner     atomic.Pointer[scope] // of the last call that has joined
-	goroutine uint64                // of a call that has joined
+	goroutine uint64                // on which the function runs
+	// concurrent says that an outer function runs on another goroutine. The savepoint of this call may
+	// then contain the outer function's statements, too.
+	concurrent bool
 }
 
 type scopeKey struct{}
@@ -79,34 +81,6 @@ func (a *Adapter[T]) call(ctx context.Context, in *scope, f func(context.Context
 	return f(context.WithValue(ctx, scopeKey{}, in), in.tx.(T))
 }
 
-// calls returns what callsOnStack would be if the whole transaction ran on the goroutine that has ctx. Scopes
-// of other transactions that have begun inside of it count, too.
-func (in *scope) calls(ctx context.Context) int {
-	others := 0
-	for s, _ := ctx.Value(scopeKey{}).(*scope); s != nil && (s.transaction != in.transaction || s.depth > 0); s = s.outer {
-		if s.transaction != in.transaction && !s.ended.Load() {
-			others++
-		}
-	}
-	return in.depth + 1 + others
-}
-
-// callsOnStack returns the number of scopes that the calling goroutine has entered. Noting the goroutine of
-// each transaction instead would cost a tenth of an inbox's rate.
-func callsOnStack() (n int) {
-	pcs := make([]uintptr, 128)
-	for runtime.Callers(0, pcs) == len(pcs) {
-		pcs = make([]uintptr, 2*len(pcs))
-	}
-	frames := runtime.CallersFrames(pcs)
-	for f, more := frames.Next(); more; f, more = frames.Next() {
-		if strings.HasSuffix(f.Function, "/sqlmq.(*Adapter[...]).call") {
-			n++
-		}
-	}
-	return n
-}
-
 var errPanicked = errors.New("sqlmq: a function in the transaction has panicked")
 
 // join calls f in a savepoint of a running transaction, and releases the turn of its scope.
@@ -129,8 +103,7 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 	if err := savepoint(ctx, ""); err != nil {
 		return err
 	}
-	// If an outer function runs on another goroutine, the savepoint may get its statements, too.
-	concurrent := callsOnStack() < in.calls(ctx)
+	concurrent := in.concurrent || goroutine != in.goroutine
 	err = errPanicked
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), statementTimeout)
@@ -155,7 +128,7 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 			return err
 		}
 	}
-	inner := &scope{transaction: in.transaction, depth: in.depth + 1, goroutine: goroutine}
+	inner := &scope{transaction: in.transaction, depth: in.depth + 1, goroutine: goroutine, concurrent: concurrent}
 	in.inner.Store(inner)
 	return a.call(ctx, inner, f)
 }

@@ -98,7 +98,7 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 		return unavailable, err
 	}
 	t := &transaction{store: s, driver: a.driver, tx: tx}
-	err = a.call(ctx, &scope{transaction: t}, f)
+	err = a.call(ctx, &scope{transaction: t, goroutine: run.GoroutineID(new([32]byte))}, f)
 	if err == nil && s.silentRollback.Load() {
 		if _, probe := a.driver.Exec(ctx, tx, "SELECT 1"); hasState(probe, "25P02") {
 			err = errIgnored
@@ -120,6 +120,8 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 	case err != nil:
 	case hasText(ending, "unexpectedly resulted in rollback", "in a failed transaction"): // pgx and lib/pq
 		err = fmt.Errorf("%w: %w", errIgnored, ending)
+	case s.dialect.refusedCommit(ending):
+		err = fmt.Errorf("sqlmq: the database has refused the commit, and rolled back: %w", ending)
 	default:
 		err = fmt.Errorf("%w: %w", ErrCommitUnknown, ending)
 	}

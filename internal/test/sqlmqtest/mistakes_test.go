@@ -230,3 +230,41 @@ func TestIgnoredErrorIsARollback(t *testing.T) {
 		require.NotErrorIs(t, err, sqlmq.ErrCommitUnknown)
 	})
 }
+
+// The goroutine's own transaction, which the outer context does not know, does not make it the owner.
+func TestGoroutineJoinsWithTheOuterContext(t *testing.T) {
+	on(t, dialects, func(t *testing.T, e *env) {
+		elsewhere := newEnv(t, sqlite, sqlite.newDSN(t)).store
+		began, written := make(chan struct{}), make(chan struct{})
+		err := e.store.Transact(e.ctx, func(outer context.Context, tx *sql.Tx) error {
+			beside := background(func() error {
+				return elsewhere.Transact(outer, func(context.Context, *sql.Tx) error {
+					return e.store.Transact(outer, func(context.Context, *sql.Tx) error {
+						close(began)
+						<-written
+						return errHandler
+					})
+				})
+			})
+			<-began
+			err := e.effect(outer, tx, "of the owner")
+			close(written)
+			<-beside
+			return err
+		})
+		require.ErrorIs(t, err, errHandler)
+		require.Empty(t, e.effects())
+	})
+}
+
+func TestDeferredConstraintIsARollback(t *testing.T) {
+	on(t, []target{postgres, pq, bun}, func(t *testing.T, e *env) {
+		e.exec("CREATE TABLE seats (n INT UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+		err := e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+			return errorOf(tx.ExecContext(ctx, "INSERT INTO seats VALUES (1), (1)"))
+		})
+		require.ErrorContains(t, err, "seats_n_key")
+		require.NotErrorIs(t, err, sqlmq.ErrCommitUnknown)
+		require.Zero(t, e.count("seats"))
+	})
+}
