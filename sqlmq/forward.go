@@ -33,8 +33,9 @@ type forwarder struct {
 	deferred deferredRows
 	ahead    lookAhead
 
-	limit  int       // of the rows of a page; it shrinks while statements fail, in case they time out
-	worked time.Time // when there were rows
+	limit   int       // of the rows of a page; it shrinks while statements fail, in case they time out
+	worked  time.Time // when there were rows
+	polling bool      // the last wait has ended without an event, so no new row is expected
 }
 
 func newForwarder(ctx context.Context, r *Relay) *forwarder {
@@ -103,6 +104,7 @@ func (f *forwarder) loop(ctx context.Context, events *listener) {
 
 // await waits for the timer or an event, and returns the length of the next wait.
 func (f *forwarder) await(timer *time.Timer, events *listener, next time.Duration) time.Duration {
+	f.polling = false
 	for expected := events[added]; ; {
 		select {
 		case <-expected:
@@ -115,6 +117,7 @@ func (f *forwarder) await(timer *time.Timer, events *listener, next time.Duratio
 			f.sender.conclude(done)
 		case <-events[committed]:
 		case <-timer.C:
+			f.polling = expected != nil
 		case <-f.stopping.Done():
 		}
 		return next
@@ -124,6 +127,9 @@ func (f *forwarder) await(timer *time.Timer, events *listener, next time.Duratio
 func (f *forwarder) step(ctx context.Context) (progress, error) {
 	// Nothing is sent while an outcome cannot be recorded, or it would be sent again and again.
 	if err := f.record(ctx); err != nil {
+		return idle, err
+	}
+	if skip, err := f.stillIdle(); skip || err != nil {
 		return idle, err
 	}
 	if err := f.survey(ctx); err != nil {

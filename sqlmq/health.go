@@ -69,10 +69,18 @@ func (r *Relay) measureLoop() {
 		}
 		return err
 	}
+	empty := func(list []span) (bool, error) {
+		if r.store.dialect != PostgreSQL || !r.wasEmpty() { // elsewhere a probe may read a replica
+			return false, nil
+		}
+		r.counting.Store(new(time.Now()))
+		defer r.counting.Store(nil)
+		return r.store.probeEmpty(r.stopping, list)
+	}
 	for {
 		began := time.Now()
 		busy = 0
-		topics, err := r.spans.census(r.stopping, r.store.dialect, read)
+		topics, err := r.spans.census(r.stopping, r.store.dialect, read, empty)
 		if r.stopping.Err() != nil {
 			return
 		}

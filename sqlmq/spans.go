@@ -50,8 +50,8 @@ func (p *spans) get() []span {
 // forget is for failures of the database, after which another server may have taken over.
 func (p *spans) forget() { p.current.Store(nil) }
 
-// census counts the rows of the outbox, and narrows the spans to them.
-func (p *spans) census(ctx context.Context, d Dialect, read readFunc) (topicCounts, error) {
+// census counts the rows of the outbox, and narrows the spans to them. It skips the count if empty returns true.
+func (p *spans) census(ctx context.Context, d Dialect, read readFunc, empty func([]span) (bool, error)) (topicCounts, error) {
 	if d == PostgreSQL {
 		if err := read(ctx, p.settle); err != nil {
 			p.forget()
@@ -67,6 +67,12 @@ func (p *spans) census(ctx context.Context, d Dialect, read readFunc) (topicCoun
 		list = append(list, span{p.settled, everything.upTo})
 	}
 	counts := topicCounts{}
+	if skip, err := empty(list); err != nil {
+		return nil, err
+	} else if skip {
+		p.current.CompareAndSwap(before, new(list[len(list)-1:]))
+		return counts, nil
+	}
 	var narrowed []span
 	for _, in := range list {
 		used, err := counts.add(ctx, read, in)
