@@ -214,3 +214,22 @@ func TestDoctorUnreadBroker(t *testing.T) {
 	require.NoError(t, member.Close(t.Context()))
 	require.NoError(t, <-ended)
 }
+
+func TestDoctorBrokerAddedWhileTheGroupIsStopped(t *testing.T) {
+	slow.Test(t)
+	s, c := withCluster(t)
+	s.ok("topic create refunds --queues 1")
+	s.ok("send refunds a")
+	member := newBilling(t, c, "refunds", selector.All())
+	c.Run(t, member)
+	require.NoError(t, c.WaitConsumed(t.Context(), "billing", "refunds", 1))
+	require.NoError(t, member.Close(t.Context()))
+	c.AddBroker()
+	s.ok("topic create refunds --queues 1")
+	s.finds(impatient + " billing")
+
+	s.ok("send refunds b c d e")
+	s.ok("group reset billing refunds --broker broker-a --queue 0 --to latest --yes")
+	s.fix(s.finds(impatient+" billing", "unread-broker")[0])
+	s.finds(impatient+" billing", "no-members")
+}

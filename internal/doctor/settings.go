@@ -85,9 +85,9 @@ func (k *checkup) checkUnreadable(ctx context.Context, groups []admin.Diagnosis)
 				k.unreadable[q.Queue] = true
 			}
 		}
-		if len(d.Members) > 0 {
-			for _, s := range d.Members[0].Subscriptions {
-				k.checkUnread(ctx, d, *routes[s.Topic])
+		for _, topic := range topicsOf(d) {
+			if r := routes[topic]; r != nil {
+				k.checkUnread(ctx, d, *r)
 			}
 		}
 	}

@@ -15,7 +15,23 @@ import (
 // findingQueues is how long members may take to find a new queue, and to commit an offset there.
 const findingQueues = time.Minute
 
-// checkUnread finds brokers at which a group that is online reads nothing of a topic, although it does at
+// topicsOf returns the topics to which a group subscribes. Without a member, only its offsets tell them.
+func topicsOf(d admin.Diagnosis) []string {
+	var topics []string
+	if len(d.Members) > 0 {
+		for _, s := range d.Members[0].Subscriptions {
+			topics = append(topics, s.Topic)
+		}
+		return topics
+	}
+	for _, q := range d.Lag.Queues {
+		topics = append(topics, q.Queue.Topic)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
+}
+
+// checkUnread finds brokers at which a group reads nothing of a topic, although it does at
 // others. They have no offsets of the group, so their messages are in no lag.
 func (k *checkup) checkUnread(ctx context.Context, d admin.Diagnosis, r rocketmq.Route) {
 	read := map[string]bool{}
@@ -24,7 +40,8 @@ func (k *checkup) checkUnread(ctx context.Context, d admin.Diagnosis, r rocketmq
 			read[q.Queue.Broker] = true
 		}
 	}
-	if len(read) == 0 || d.Members[0].Broadcasting || k.disabled[d.Lag.Group] || k.lagPartial {
+	broadcasting := len(d.Members) > 0 && d.Members[0].Broadcasting
+	if len(read) == 0 || broadcasting || k.disabled[d.Lag.Group] || k.lagPartial {
 		return
 	}
 	for _, q := range d.Queues {
@@ -59,6 +76,10 @@ func (k *checkup) checkUnreadAt(ctx context.Context, d admin.Diagnosis, topic, b
 	switch {
 	case err == nil && !slices.Contains(g.Brokers, broker) && settings["autoCreateSubscriptionGroup"] == "false":
 		f.Advice, f.Command = "That broker lacks the group, and creates none by itself:", command("group create", []string{group})
+	case len(d.Members) == 0 && time.Since(oldest) >= k.StuckAfter:
+		f.Advice = "The group has no offset there, and no member is listed. Start its consumers. " +
+			"Apache's clients and members over gRPC may skip what is waiting, unless you first reset each queue of that broker, as here:"
+		f.Command = command("group reset", []string{group, topic}, "broker", broker, "queue", 0, "to", "earliest")
 	case slices.ContainsFunc(d.Members, owns): // the queues are judged with their owner
 		return
 	case time.Since(oldest) < findingQueues+k.StuckAfter:
