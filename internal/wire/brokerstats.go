@@ -30,61 +30,22 @@ func (h *StatsRequest) DecodeExt(f *Frame) error {
 
 // StatsItem is the growth of a counter in a period.
 type StatsItem struct {
-	Sum   int64
-	TPS   float64 // per second
-	AvgPT float64 // per request
+	Sum   int64   `body:"sum"`
+	TPS   float64 `body:"tps"`   // per second
+	AvgPT float64 `body:"avgpt"` // per request
 }
 
 // BrokerStats is the body of VIEW_BROKER_STATS_DATA (315): the last minute, hour and day.
-type BrokerStats struct{ Minute, Hour, Day StatsItem }
+type BrokerStats struct {
+	Minute StatsItem `body:"statsMinute"`
+	Hour   StatsItem `body:"statsHour"`
+	Day    StatsItem `body:"statsDay"`
+}
 
 // AppendJSON appends the body.
-func (d *BrokerStats) AppendJSON(dst []byte) []byte {
-	w := jsonWriter{b: dst}
-	w.open('{')
-	w.statsItem("statsDay", d.Day)
-	w.statsItem("statsHour", d.Hour)
-	w.statsItem("statsMinute", d.Minute)
-	w.close('}')
-	return w.b
-}
-
-func (w *jsonWriter) statsItem(key string, s StatsItem) {
-	w.key(key)
-	w.open('{')
-	w.float("avgpt", s.AvgPT)
-	w.int("sum", s.Sum)
-	w.float("tps", s.TPS)
-	w.close('}')
-}
+func (d *BrokerStats) AppendJSON(dst []byte) []byte { return appendBody(dst, d) }
 
 // DecodeBrokerStats reads the body.
 func DecodeBrokerStats(b []byte) (BrokerStats, error) {
-	r := jsonReader{b: b}
-	var d BrokerStats
-	r.object(func(k jsonKey) {
-		switch string(k.text) {
-		case "statsMinute":
-			d.Minute = r.statsItem()
-		case "statsHour":
-			d.Hour = r.statsItem()
-		case "statsDay":
-			d.Day = r.statsItem()
-		}
-	})
-	return d, r.finish("broker stats")
-}
-
-func (r *jsonReader) statsItem() (s StatsItem) {
-	r.object(func(k jsonKey) {
-		switch string(k.text) {
-		case "sum":
-			s.Sum = r.int64()
-		case "tps":
-			s.TPS = r.float()
-		case "avgpt":
-			s.AvgPT = r.float()
-		}
-	})
-	return s
+	return decodeBody[BrokerStats](b, "broker stats")
 }

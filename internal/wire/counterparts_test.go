@@ -85,14 +85,7 @@ func resultName(s string) string {
 
 // DecodeProducerConnection reads the body.
 func DecodeProducerConnection(b []byte) (ProducerConnection, error) {
-	r := jsonReader{b: b}
-	var d ProducerConnection
-	r.object(func(k jsonKey) {
-		if string(k.text) == "connectionSet" {
-			d.Connections = r.connections()
-		}
-	})
-	return d, r.finish("producer connections")
+	return decodeBody[ProducerConnection](b, "producer connections")
 }
 
 // EncodeV1Ext writes the long names of codes 10 and 324.

@@ -98,11 +98,6 @@ func (w *jsonWriter) bool(name string, v bool) {
 	w.b = strconv.AppendBool(w.b, v)
 }
 
-func (w *jsonWriter) float(name string, v float64) {
-	w.key(name)
-	w.b = appendDouble(w.b, v)
-}
-
 func (w *jsonWriter) texts(name string, list []string) {
 	w.key(name)
 	w.open('[')

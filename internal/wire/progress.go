@@ -1,5 +1,7 @@
 package wire
 
+import "maps"
+
 // BrokerConsumeStatsRequest is the header of GET_BROKER_CONSUME_STATS (317).
 type BrokerConsumeStatsRequest struct {
 	Ordered bool // only topics with TopicConfig.Order
@@ -24,88 +26,50 @@ type BrokerConsumeStats struct {
 	TotalInflight int64 // those of them that were pulled; 5.x
 }
 
+// consumeStatsList is [BrokerConsumeStats] on the wire, where each group has an object of its own.
+type consumeStatsList struct {
+	Groups   []map[string][]ConsumeStats `body:"consumeStatsList,append"`
+	Addr     string                      `body:"brokerAddr,omitzero"`
+	Lag      int64                       `body:"totalDiff"`
+	Inflight int64                       `body:"totalInflightDiff"`
+}
+
 // AppendJSON appends the body.
 func (d *BrokerConsumeStats) AppendJSON(dst []byte) []byte {
-	w := jsonWriter{b: dst}
-	w.open('{')
-	w.optText("brokerAddr", d.BrokerAddr)
-	w.key("consumeStatsList")
-	w.open('[')
-	for _, group := range sortedKeys(d.Groups) {
-		w.item('{')
-		w.textKey(group)
-		w.open('[')
-		for _, stats := range d.Groups[group] {
-			w.sep()
-			w.b = stats.AppendJSON(w.b)
-		}
-		w.close(']')
-		w.close('}')
+	list := consumeStatsList{Addr: d.BrokerAddr, Lag: d.TotalLag, Inflight: d.TotalInflight}
+	for _, name := range sortedKeys(d.Groups) {
+		list.Groups = append(list.Groups, map[string][]ConsumeStats{name: d.Groups[name]})
 	}
-	w.close(']')
-	w.int("totalDiff", d.TotalLag)
-	w.int("totalInflightDiff", d.TotalInflight)
-	w.close('}')
-	return w.b
+	return appendBody(dst, &list)
 }
 
 // DecodeBrokerConsumeStats reads the body.
 func DecodeBrokerConsumeStats(b []byte) (BrokerConsumeStats, error) {
-	r := jsonReader{b: b}
-	d := BrokerConsumeStats{Groups: map[string][]ConsumeStats{}}
-	group := func(k jsonKey) {
-		name := string(k.text)
-		var list []ConsumeStats
-		r.array(func() { list = append(list, r.consumeStats()) })
-		d.Groups[name] = list
+	list, err := decodeBody[consumeStatsList](b, "consume stats of a broker")
+	groups := map[string][]ConsumeStats{}
+	for _, group := range list.Groups {
+		maps.Copy(groups, group)
 	}
-	r.object(func(k jsonKey) {
-		switch string(k.text) {
-		case "brokerAddr":
-			d.BrokerAddr = r.text()
-		case "consumeStatsList":
-			r.array(func() { r.object(group) })
-		case "totalDiff":
-			d.TotalLag = r.int64()
-		case "totalInflightDiff":
-			d.TotalInflight = r.int64()
-		}
-	})
-	return d, r.finish("consume stats of a broker")
+	return BrokerConsumeStats{Groups: groups, BrokerAddr: list.Addr, TotalLag: list.Lag, TotalInflight: list.Inflight}, err
 }
 
 // QueueTimeSpan is the progress of a group in a queue, in time. Store times are in ms since 1970,
 // and -1 if there is no such message.
 type QueueTimeSpan struct {
-	Queue       MessageQueue
-	First, Last int64 // store times of the oldest and the newest message
-	Consumed    int64 // store time of the last consumed message, or First if there is none
-	Delay       int64 // ms since the next message to consume was stored; 0: there is none
+	Queue    MessageQueue `body:"messageQueue"`
+	First    int64        `body:"minTimeStamp"`     // store time of the oldest message
+	Last     int64        `body:"maxTimeStamp"`     // store time of the newest message
+	Consumed int64        `body:"consumeTimeStamp"` // store time of the last consumed message, or First if there is none
+	Delay    int64        `body:"delayTime"`        // ms since the next message to consume was stored; 0: there is none
 }
 
 // ConsumeTimeSpans is the body of QUERY_CONSUME_TIME_SPAN (303).
-type ConsumeTimeSpans struct{ Spans []QueueTimeSpan }
+type ConsumeTimeSpans struct {
+	Spans []QueueTimeSpan `body:"consumeTimeSpanSet,append"`
+}
 
 // AppendJSON appends the body.
-func (d *ConsumeTimeSpans) AppendJSON(dst []byte) []byte {
-	w := jsonWriter{b: dst}
-	w.open('{')
-	w.key("consumeTimeSpanSet")
-	w.open('[')
-	for _, s := range d.Spans {
-		w.item('{')
-		w.int("consumeTimeStamp", s.Consumed)
-		w.int("delayTime", s.Delay)
-		w.int("maxTimeStamp", s.Last)
-		w.key("messageQueue")
-		w.queue(s.Queue)
-		w.int("minTimeStamp", s.First)
-		w.close('}')
-	}
-	w.close(']')
-	w.close('}')
-	return w.b
-}
+func (d *ConsumeTimeSpans) AppendJSON(dst []byte) []byte { return appendBody(dst, d) }
 
 // CloneOffsetsRequest is the header of CLONE_GROUP_OFFSET (314).
 type CloneOffsetsRequest struct {
@@ -123,30 +87,5 @@ func (h *CloneOffsetsRequest) DecodeExt(f *Frame) error {
 
 // DecodeConsumeTimeSpans reads the body.
 func DecodeConsumeTimeSpans(b []byte) (ConsumeTimeSpans, error) {
-	r := jsonReader{b: b}
-	var d ConsumeTimeSpans
-	r.object(func(k jsonKey) {
-		if string(k.text) == "consumeTimeSpanSet" {
-			r.array(func() { d.Spans = append(d.Spans, r.timeSpan()) })
-		}
-	})
-	return d, r.finish("consume time spans")
-}
-
-func (r *jsonReader) timeSpan() (s QueueTimeSpan) {
-	r.object(func(k jsonKey) {
-		switch string(k.text) {
-		case "messageQueue":
-			s.Queue = r.queue()
-		case "minTimeStamp":
-			s.First = r.int64()
-		case "maxTimeStamp":
-			s.Last = r.int64()
-		case "consumeTimeStamp":
-			s.Consumed = r.int64()
-		case "delayTime":
-			s.Delay = r.int64()
-		}
-	})
-	return s
+	return decodeBody[ConsumeTimeSpans](b, "consume time spans")
 }
