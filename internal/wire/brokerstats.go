@@ -13,20 +13,16 @@ const (
 
 // StatsRequest is the header of VIEW_BROKER_STATS_DATA (315). A broker answers with code 1 if
 // it has counted nothing for the key.
-type StatsRequest struct{ Name, Key string }
+type StatsRequest struct {
+	Name string `ext:"statsName"`
+	Key  string `ext:"statsKey"`
+}
 
 // EncodeExt writes the fields.
-func (h *StatsRequest) EncodeExt(e *Encoder) {
-	e.Text("statsName", h.Name)
-	e.Text("statsKey", h.Key)
-}
+func (h *StatsRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *StatsRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = StatsRequest{Name: r.text("statsName"), Key: r.text("statsKey")}
-	return r.err
-}
+func (h *StatsRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // StatsItem is the growth of a counter in a period.
 type StatsItem struct {

@@ -4,17 +4,14 @@ import "maps"
 
 // BrokerConsumeStatsRequest is the header of GET_BROKER_CONSUME_STATS (317).
 type BrokerConsumeStatsRequest struct {
-	Ordered bool // only topics with TopicConfig.Order
+	Ordered bool `ext:"isOrder"` // only topics with TopicConfig.Order
 }
 
 // EncodeExt writes the field.
-func (h *BrokerConsumeStatsRequest) EncodeExt(e *Encoder) { e.Bool("isOrder", h.Ordered) }
+func (h *BrokerConsumeStatsRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *BrokerConsumeStatsRequest) DecodeExt(f *Frame) error {
-	h.Ordered = f.Bool("isOrder")
-	return nil
-}
+func (h *BrokerConsumeStatsRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // BrokerConsumeStats is the body of GET_BROKER_CONSUME_STATS (317). Apache leaves PullOffset 0
 // in it, so its TotalInflight means nothing.
@@ -73,17 +70,14 @@ func (d *ConsumeTimeSpans) AppendJSON(dst []byte) []byte { return appendBody(dst
 
 // CloneOffsetsRequest is the header of CLONE_GROUP_OFFSET (314).
 type CloneOffsetsRequest struct {
-	From, To string // groups
-	Topic    string // "": all in which From has offsets
-	Offline  bool   // also topics that the members of From no longer subscribe to
+	From    string `ext:"srcGroup"`       // groups
+	To      string `ext:"destGroup"`      // groups
+	Topic   string `ext:"topic,optional"` // "": all in which From has offsets
+	Offline bool   `ext:"offline"`        // also topics that the members of From no longer subscribe to
 }
 
 // DecodeExt reads the fields.
-func (h *CloneOffsetsRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = CloneOffsetsRequest{From: r.text("srcGroup"), To: r.text("destGroup"), Topic: f.Text("topic"), Offline: f.Bool("offline")}
-	return r.err
-}
+func (h *CloneOffsetsRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // DecodeConsumeTimeSpans reads the body.
 func DecodeConsumeTimeSpans(b []byte) (ConsumeTimeSpans, error) {
