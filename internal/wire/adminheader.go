@@ -2,17 +2,15 @@ package wire
 
 // TopicRequest is the header of the codes that ask about one topic: 202, 215,
 // 217, 300, 351.
-type TopicRequest struct{ Topic string }
+type TopicRequest struct {
+	Topic string `ext:"topic"`
+}
 
 // EncodeExt writes the field.
-func (h *TopicRequest) EncodeExt(e *Encoder) { e.Text("topic", h.Topic) }
+func (h *TopicRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *TopicRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.Topic = r.text("topic")
-	return r.err
-}
+func (h *TopicRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // Values of TopicConfig.FilterType.
 const (
@@ -22,77 +20,52 @@ const (
 
 // CreateTopicRequest is the header of UPDATE_AND_CREATE_TOPIC (17).
 type CreateTopicRequest struct {
-	Topic        string
-	DefaultTopic string
-	ReadQueues   int32
-	WriteQueues  int32
-	Perm         int32  // Perm... bits
-	FilterType   string // FilterSingleTag or FilterMultiTag
-	SysFlag      int32  // of the topic
-	Order        bool
-	Attributes   string // 5.x: +key=value,-key
+	Topic        string `ext:"topic"`
+	DefaultTopic string `ext:"defaultTopic"`
+	ReadQueues   int32  `ext:"readQueueNums"`
+	WriteQueues  int32  `ext:"writeQueueNums"`
+	Perm         int32  `ext:"perm"`                  // Perm... bits
+	FilterType   string `ext:"topicFilterType"`       // FilterSingleTag or FilterMultiTag
+	SysFlag      int32  `ext:"topicSysFlag,optional"` // of the topic
+	Order        bool   `ext:"order"`
+	Attributes   string `ext:"attributes,omitzero"` // 5.x: +key=value,-key
 }
 
 // EncodeExt writes the fields.
-func (h *CreateTopicRequest) EncodeExt(e *Encoder) {
-	e.Text("topic", h.Topic)
-	e.Text("defaultTopic", h.DefaultTopic)
-	e.Int("readQueueNums", int64(h.ReadQueues))
-	e.Int("writeQueueNums", int64(h.WriteQueues))
-	e.Int("perm", int64(h.Perm))
-	e.Text("topicFilterType", h.FilterType)
-	e.Int("topicSysFlag", int64(h.SysFlag))
-	e.Bool("order", h.Order)
-	optText(e, "attributes", h.Attributes)
-}
+func (h *CreateTopicRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields. The filter type must be one of the two.
 func (h *CreateTopicRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = CreateTopicRequest{
-		Topic: r.text("topic"), DefaultTopic: r.text("defaultTopic"), ReadQueues: r.int32("readQueueNums"),
-		WriteQueues: r.int32("writeQueueNums"), Perm: r.int32("perm"), FilterType: r.text("topicFilterType"),
-		SysFlag: r.optInt32("topicSysFlag"), Order: f.Bool("order"), Attributes: f.Text("attributes"),
-	}
-	if r.err == nil && h.FilterType != FilterSingleTag && h.FilterType != FilterMultiTag {
+	err := decodeExt(f, h)
+	if err == nil && h.FilterType != FilterSingleTag && h.FilterType != FilterMultiTag {
 		return &FieldError{"topicFilterType", "must be SINGLE_TAG or MULTI_TAG"}
 	}
-	return r.err
+	return err
 }
 
 // ConsumeStatsRequest is the header of GET_CONSUME_STATS (208).
 type ConsumeStatsRequest struct {
-	Group     string
-	Topic     string // "": all of the group
-	TopicList string // 5.x: several, ; between
+	Group     string `ext:"consumerGroup"`
+	Topic     string `ext:"topic,omitzero"`     // "": all of the group
+	TopicList string `ext:"topicList,omitzero"` // 5.x: several, ; between
 }
 
 // EncodeExt writes the fields.
-func (h *ConsumeStatsRequest) EncodeExt(e *Encoder) {
-	e.Text("consumerGroup", h.Group)
-	optText(e, "topic", h.Topic)
-	optText(e, "topicList", h.TopicList)
-}
+func (h *ConsumeStatsRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *ConsumeStatsRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = ConsumeStatsRequest{Group: r.text("consumerGroup"), Topic: f.Text("topic"), TopicList: f.Text("topicList")}
-	return r.err
-}
+func (h *ConsumeStatsRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // ProducerGroupRequest is the header of GET_PRODUCER_CONNECTION_LIST (204).
-type ProducerGroupRequest struct{ Group string }
+type ProducerGroupRequest struct {
+	Group string `ext:"producerGroup"`
+}
 
 // EncodeExt writes the field.
-func (h *ProducerGroupRequest) EncodeExt(e *Encoder) { e.Text("producerGroup", h.Group) }
+func (h *ProducerGroupRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *ProducerGroupRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.Group = r.text("producerGroup")
-	return r.err
-}
+func (h *ProducerGroupRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // DeleteGroupRequest is the header of DELETE_SUBSCRIPTIONGROUP (207).
 type DeleteGroupRequest struct {
@@ -116,27 +89,23 @@ func (h *DeleteGroupRequest) DecodeExt(f *Frame) error {
 
 // SubscriptionGroupRequest is the header of GET_SUBSCRIPTIONGROUP_CONFIG (352)
 // and QUERY_TOPICS_BY_CONSUMER (343).
-type SubscriptionGroupRequest struct{ Group string }
+type SubscriptionGroupRequest struct {
+	Group string `ext:"group"`
+}
 
 // EncodeExt writes the field.
-func (h *SubscriptionGroupRequest) EncodeExt(e *Encoder) { e.Text("group", h.Group) }
+func (h *SubscriptionGroupRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *SubscriptionGroupRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.Group = r.text("group")
-	return r.err
-}
+func (h *SubscriptionGroupRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // BrokerConfigResponse answers GET_BROKER_CONFIG (26); the settings are the body.
-type BrokerConfigResponse struct{ Version string } // JSON of a DataVersion
+type BrokerConfigResponse struct {
+	Version string `ext:"version"` // JSON of a DataVersion
+}
 
 // EncodeExt writes the field.
-func (h *BrokerConfigResponse) EncodeExt(e *Encoder) { e.Text("version", h.Version) }
+func (h *BrokerConfigResponse) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *BrokerConfigResponse) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.Version = r.text("version")
-	return r.err
-}
+func (h *BrokerConfigResponse) DecodeExt(f *Frame) error { return decodeExt(f, h) }

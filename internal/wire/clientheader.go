@@ -3,24 +3,16 @@ package wire
 // UnregisterClientRequest is the header of UNREGISTER_CLIENT (35): one group a
 // request.
 type UnregisterClientRequest struct {
-	ClientID      string
-	ProducerGroup string // one of the two
-	ConsumerGroup string
+	ClientID      string `ext:"clientID"`
+	ProducerGroup string `ext:"producerGroup,omitzero"` // one of the two
+	ConsumerGroup string `ext:"consumerGroup,omitzero"`
 }
 
 // EncodeExt writes the fields.
-func (h *UnregisterClientRequest) EncodeExt(e *Encoder) {
-	e.Text("clientID", h.ClientID)
-	optText(e, "producerGroup", h.ProducerGroup)
-	optText(e, "consumerGroup", h.ConsumerGroup)
-}
+func (h *UnregisterClientRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *UnregisterClientRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = UnregisterClientRequest{ClientID: r.text("clientID"), ProducerGroup: f.Text("producerGroup"), ConsumerGroup: f.Text("consumerGroup")}
-	return r.err
-}
+func (h *UnregisterClientRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // GroupRequest is the header of codes 38, 40 and 203: one consumer group.
 type GroupRequest struct{ Group string }
@@ -128,24 +120,16 @@ func (h *CheckTransactionRequest) DecodeExt(f *Frame) error {
 
 // RunningInfoRequest is the header of GET_CONSUMER_RUNNING_INFO (307).
 type RunningInfoRequest struct {
-	Group    string
-	ClientID string
-	JStack   bool // with the stacks of the threads
+	Group    string `ext:"consumerGroup"`
+	ClientID string `ext:"clientId"`
+	JStack   bool   `ext:"jstackEnable"` // with the stacks of the threads
 }
 
 // EncodeExt writes the fields.
-func (h *RunningInfoRequest) EncodeExt(e *Encoder) {
-	e.Text("consumerGroup", h.Group)
-	e.Text("clientId", h.ClientID)
-	e.Bool("jstackEnable", h.JStack)
-}
+func (h *RunningInfoRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *RunningInfoRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = RunningInfoRequest{Group: r.text("consumerGroup"), ClientID: r.text("clientId"), JStack: f.Bool("jstackEnable")}
-	return r.err
-}
+func (h *RunningInfoRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // ConsumeDirectlyRequest is the header of CONSUME_MESSAGE_DIRECTLY (309). The
 // body, broker to client, is one record.
@@ -229,24 +213,16 @@ func (h *ResetOffsetRequest) DecodeExt(f *Frame) error {
 // ConsumerStatusRequest is the header of GET_CONSUMER_STATUS_FROM_CLIENT (221)
 // and INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223).
 type ConsumerStatusRequest struct {
-	Topic      string
-	Group      string
-	ClientAddr string // a client id; "" for all
+	Topic      string `ext:"topic"`
+	Group      string `ext:"group"`
+	ClientAddr string `ext:"clientAddr,omitzero"` // a client id; "" for all
 }
 
 // EncodeExt writes the fields.
-func (h *ConsumerStatusRequest) EncodeExt(e *Encoder) {
-	e.Text("topic", h.Topic)
-	e.Text("group", h.Group)
-	optText(e, "clientAddr", h.ClientAddr)
-}
+func (h *ConsumerStatusRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *ConsumerStatusRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = ConsumerStatusRequest{Topic: r.text("topic"), Group: r.text("group"), ClientAddr: f.Text("clientAddr")}
-	return r.err
-}
+func (h *ConsumerStatusRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // PushReplyRequest is the header of PUSH_REPLY_MESSAGE_TO_CLIENT (326), broker
 // to client: a reply message with where it was born and stored.

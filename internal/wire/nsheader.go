@@ -73,47 +73,30 @@ func (h *RegisterBrokerRequest) DecodeExt(f *Frame) error {
 // RegisterBrokerResponse answers code 103; both are empty unless a slave asked
 // and its master is known. The body may be a [KVTable] of order topics.
 type RegisterBrokerResponse struct {
-	HAServerAddr string
-	MasterAddr   string
+	HAServerAddr string `ext:"haServerAddr,omitzero"`
+	MasterAddr   string `ext:"masterAddr,omitzero"`
 }
 
 // EncodeExt writes the fields that are not empty.
-func (h *RegisterBrokerResponse) EncodeExt(e *Encoder) {
-	optText(e, "haServerAddr", h.HAServerAddr)
-	optText(e, "masterAddr", h.MasterAddr)
-}
+func (h *RegisterBrokerResponse) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields. It never fails.
-func (h *RegisterBrokerResponse) DecodeExt(f *Frame) error {
-	*h = RegisterBrokerResponse{HAServerAddr: f.Text("haServerAddr"), MasterAddr: f.Text("masterAddr")}
-	return nil
-}
+func (h *RegisterBrokerResponse) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // UnregisterBrokerRequest is the header of UNREGISTER_BROKER (104) and
 // QUERY_DATA_VERSION (322).
 type UnregisterBrokerRequest struct {
-	BrokerName  string
-	BrokerAddr  string
-	ClusterName string
-	BrokerID    int64
+	BrokerName  string `ext:"brokerName"`
+	BrokerAddr  string `ext:"brokerAddr"`
+	ClusterName string `ext:"clusterName"`
+	BrokerID    int64  `ext:"brokerId"`
 }
 
 // EncodeExt writes the fields.
-func (h *UnregisterBrokerRequest) EncodeExt(e *Encoder) {
-	e.Text("brokerName", h.BrokerName)
-	e.Text("brokerAddr", h.BrokerAddr)
-	e.Text("clusterName", h.ClusterName)
-	e.Int("brokerId", h.BrokerID)
-}
+func (h *UnregisterBrokerRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *UnregisterBrokerRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = UnregisterBrokerRequest{
-		BrokerName: r.text("brokerName"), BrokerAddr: r.text("brokerAddr"), ClusterName: r.text("clusterName"), BrokerID: r.int64("brokerId"),
-	}
-	return r.err
-}
+func (h *UnregisterBrokerRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // DataVersionResponse answers code 322.
 type DataVersionResponse struct{ Changed bool }
@@ -160,96 +143,72 @@ func (h *BrokerHeartbeatRequest) DecodeExt(f *Frame) error {
 
 // MemberGroupRequest is the header of GET_BROKER_MEMBER_GROUP (901).
 type MemberGroupRequest struct {
-	ClusterName string
-	BrokerName  string
+	ClusterName string `ext:"clusterName"`
+	BrokerName  string `ext:"brokerName"`
 }
 
 // EncodeExt writes the fields.
-func (h *MemberGroupRequest) EncodeExt(e *Encoder) {
-	e.Text("clusterName", h.ClusterName)
-	e.Text("brokerName", h.BrokerName)
-}
+func (h *MemberGroupRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *MemberGroupRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = MemberGroupRequest{ClusterName: r.text("clusterName"), BrokerName: r.text("brokerName")}
-	return r.err
-}
+func (h *MemberGroupRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // WipeWritePermRequest is the header of WIPE_WRITE_PERM_OF_BROKER (205) and
 // ADD_WRITE_PERM_OF_BROKER (327).
-type WipeWritePermRequest struct{ BrokerName string }
+type WipeWritePermRequest struct {
+	BrokerName string `ext:"brokerName"`
+}
 
 // EncodeExt writes the field.
-func (h *WipeWritePermRequest) EncodeExt(e *Encoder) { e.Text("brokerName", h.BrokerName) }
+func (h *WipeWritePermRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *WipeWritePermRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.BrokerName = r.text("brokerName")
-	return r.err
-}
+func (h *WipeWritePermRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // WipeWritePermResponse answers code 205.
-type WipeWritePermResponse struct{ WipeTopicCount int32 }
+type WipeWritePermResponse struct {
+	WipeTopicCount int32 `ext:"wipeTopicCount"`
+}
 
 // EncodeExt writes the field.
-func (h *WipeWritePermResponse) EncodeExt(e *Encoder) {
-	e.Int("wipeTopicCount", int64(h.WipeTopicCount))
-}
+func (h *WipeWritePermResponse) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *WipeWritePermResponse) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.WipeTopicCount = r.int32("wipeTopicCount")
-	return r.err
-}
+func (h *WipeWritePermResponse) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // AddWritePermResponse answers code 327.
-type AddWritePermResponse struct{ AddTopicCount int32 }
+type AddWritePermResponse struct {
+	AddTopicCount int32 `ext:"addTopicCount"`
+}
 
 // EncodeExt writes the field.
-func (h *AddWritePermResponse) EncodeExt(e *Encoder) { e.Int("addTopicCount", int64(h.AddTopicCount)) }
+func (h *AddWritePermResponse) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *AddWritePermResponse) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.AddTopicCount = r.int32("addTopicCount")
-	return r.err
-}
+func (h *AddWritePermResponse) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // DeleteTopicInNamesrvRequest is the header of DELETE_TOPIC_IN_NAMESRV (216).
 type DeleteTopicInNamesrvRequest struct {
-	Topic       string
-	ClusterName string // "": everywhere
+	Topic       string `ext:"topic"`
+	ClusterName string `ext:"clusterName,omitzero"` // "": everywhere
 }
 
 // EncodeExt writes the fields.
-func (h *DeleteTopicInNamesrvRequest) EncodeExt(e *Encoder) {
-	e.Text("topic", h.Topic)
-	optText(e, "clusterName", h.ClusterName)
-}
+func (h *DeleteTopicInNamesrvRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *DeleteTopicInNamesrvRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = DeleteTopicInNamesrvRequest{Topic: r.text("topic"), ClusterName: f.Text("clusterName")}
-	return r.err
-}
+func (h *DeleteTopicInNamesrvRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // ClusterRequest is the header of GET_TOPICS_BY_CLUSTER (224).
-type ClusterRequest struct{ Cluster string }
+type ClusterRequest struct {
+	Cluster string `ext:"cluster"`
+}
 
 // EncodeExt writes the field.
-func (h *ClusterRequest) EncodeExt(e *Encoder) { e.Text("cluster", h.Cluster) }
+func (h *ClusterRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *ClusterRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.Cluster = r.text("cluster")
-	return r.err
-}
+func (h *ClusterRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // KVRequest is the header of codes 100 (all three), 101 and 102 (without Value)
 // and 219 (Namespace alone).

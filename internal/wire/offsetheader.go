@@ -77,31 +77,18 @@ const BoundaryUpper = "upper"
 
 // SearchOffsetRequest is the header of SEARCH_OFFSET_BY_TIMESTAMP (29).
 type SearchOffsetRequest struct {
-	Topic      string
-	QueueID    int32
-	Timestamp  int64  // ms since 1970
-	Boundary   string // Boundary..., "" for lower; 5.x
-	BrokerName string
+	Topic      string `ext:"topic"`
+	QueueID    int32  `ext:"queueId"`
+	Timestamp  int64  `ext:"timestamp"`             // ms since 1970
+	Boundary   string `ext:"boundaryType,omitzero"` // Boundary..., "" for lower; 5.x
+	BrokerName string `ext:"bname,omitzero"`
 }
 
 // EncodeExt writes the fields.
-func (h *SearchOffsetRequest) EncodeExt(e *Encoder) {
-	e.Text("topic", h.Topic)
-	e.Int("queueId", int64(h.QueueID))
-	e.Int("timestamp", h.Timestamp)
-	optText(e, "boundaryType", h.Boundary)
-	optText(e, "bname", h.BrokerName)
-}
+func (h *SearchOffsetRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *SearchOffsetRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = SearchOffsetRequest{
-		Topic: r.text("topic"), QueueID: r.int32("queueId"), Timestamp: r.int64("timestamp"),
-		Boundary: f.Text("boundaryType"), BrokerName: f.Text("bname"),
-	}
-	return r.err
-}
+func (h *SearchOffsetRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // QueueRequest is the header of GET_MAX_OFFSET (30), GET_MIN_OFFSET (31) and
 // GET_EARLIEST_MSG_STORETIME (32).
@@ -139,36 +126,27 @@ func (h *OffsetResponse) DecodeExt(f *Frame) error {
 }
 
 // TimestampResponse answers code 32.
-type TimestampResponse struct{ Timestamp int64 } // ms since 1970, -1 for an empty queue
+type TimestampResponse struct {
+	Timestamp int64 `ext:"timestamp"` // ms since 1970, -1 for an empty queue
+}
 
 // EncodeExt writes the field.
-func (h *TimestampResponse) EncodeExt(e *Encoder) { e.Int("timestamp", h.Timestamp) }
+func (h *TimestampResponse) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the field.
-func (h *TimestampResponse) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	h.Timestamp = r.int64("timestamp")
-	return r.err
-}
+func (h *TimestampResponse) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // ViewMessageRequest is the header of VIEW_MESSAGE_BY_ID (33).
 type ViewMessageRequest struct {
-	Offset int64  // in the commit log
-	Topic  string // 5.x
+	Offset int64  `ext:"offset"`         // in the commit log
+	Topic  string `ext:"topic,omitzero"` // 5.x
 }
 
 // EncodeExt writes the fields.
-func (h *ViewMessageRequest) EncodeExt(e *Encoder) {
-	e.Int("offset", h.Offset)
-	optText(e, "topic", h.Topic)
-}
+func (h *ViewMessageRequest) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *ViewMessageRequest) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = ViewMessageRequest{Offset: r.int64("offset"), Topic: f.Text("topic")}
-	return r.err
-}
+func (h *ViewMessageRequest) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // QueryMessageRequest is the header of QUERY_MESSAGE (12).
 type QueryMessageRequest struct {
@@ -229,22 +207,15 @@ func (h *QueryMessageRequest) DecodeExt(f *Frame) error {
 
 // QueryMessageResponse answers code 12.
 type QueryMessageResponse struct {
-	IndexTime   int64 // ms since 1970, of the newest indexed message
-	IndexOffset int64 // in the commit log
+	IndexTime   int64 `ext:"indexLastUpdateTimestamp"` // ms since 1970, of the newest indexed message
+	IndexOffset int64 `ext:"indexLastUpdatePhyoffset"` // in the commit log
 }
 
 // EncodeExt writes the fields.
-func (h *QueryMessageResponse) EncodeExt(e *Encoder) {
-	e.Int("indexLastUpdateTimestamp", h.IndexTime)
-	e.Int("indexLastUpdatePhyoffset", h.IndexOffset)
-}
+func (h *QueryMessageResponse) EncodeExt(e *Encoder) { encodeExt(e, h) }
 
 // DecodeExt reads the fields.
-func (h *QueryMessageResponse) DecodeExt(f *Frame) error {
-	r := fieldReader{f: f}
-	*h = QueryMessageResponse{IndexTime: r.int64("indexLastUpdateTimestamp"), IndexOffset: r.int64("indexLastUpdatePhyoffset")}
-	return r.err
-}
+func (h *QueryMessageResponse) DecodeExt(f *Frame) error { return decodeExt(f, h) }
 
 // RemarkAllNotified is the remark with which our broker answers a reset that it has sent to all members
 // of a broadcasting group.
