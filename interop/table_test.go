@@ -184,7 +184,7 @@ func cells(t tester, d *deployment, conditions []condition) (all []cell) {
 	return all
 }
 
-// markdown returns a half of the table as the manual has it, followed by the reasons for its exemptions.
+// markdown returns a half of the table as MATRIX.md has it, followed by the reasons for its exemptions.
 func markdown(promises []*pathPromise, paths []*path) string {
 	var table, notes strings.Builder
 	var reasons []string

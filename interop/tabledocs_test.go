@@ -128,8 +128,8 @@ func TestEveryPathHasAColumn(t *testing.T) {
 	}
 }
 
-func TestManualHasTheTable(t *testing.T) {
-	const file = "../docs/reference/PROMISES.md"
+func TestMatrixIsCurrent(t *testing.T) {
+	const file = "MATRIX.md"
 	page, err := os.ReadFile(file)
 	require.NoError(t, err)
 	for _, half := range halves {
