@@ -17,6 +17,8 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -41,7 +43,6 @@ func TestByKey(t *testing.T) {
 	handler := succeed
 	c, err := consumer.NewOrdered(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler, consumer.ByKey()),
-		consumer.StartFrom(rocketmq.Earliest()),
 		consumer.WithBackoff(time.Second, time.Minute), consumer.WithMaxAttempts(10))
 	require.NoError(t, err)
 	cluster.Run(t, c)
@@ -98,6 +99,16 @@ func TestPush(t *testing.T) {
 	require.Zero(t, cluster.Lag("billing", "orders"))
 }
 
+// The first consumer must also work for a reader who has only a gRPC port.
+func TestPushAtAGRPCPort(t *testing.T) {
+	slow.Test(t) // the consumer waits for its polls
+	cluster, _ := withMessages(t, "orders", `{"ID": "1001", "Cents": 4200}`)
+	client, err := rocketmq.NewClient(rocketmq.WithNameServers(cluster.Endpoints()), grpcmq.Enable())
+	require.NoError(t, err)
+	defer func() { require.NoError(t, client.Close(t.Context())) }()
+	require.Equal(t, Order{"1001", 4200}, firstCharge(t, client))
+}
+
 // firstCharge runs the first consumer of the guides until it has charged an order.
 // A reader runs it on what the previous guide has sent, so it must handle that.
 func firstCharge(t *testing.T, client *rocketmq.Client) (charged Order) {
@@ -114,8 +125,7 @@ func firstCharge(t *testing.T, client *rocketmq.Client) (charged Order) {
 			return charge(ctx, o.ID, o.Cents)
 		})
 		c, err := consumer.NewPush(client, "billing",
-			consumer.Subscribe("orders", selector.Tags("paid"), handler),
-			consumer.StartFrom(rocketmq.Earliest()))
+			consumer.Subscribe("orders", selector.Tags("paid"), handler))
 		if err != nil {
 			return err
 		}
