@@ -275,3 +275,94 @@ func TestBroadcast(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"new", "new"}, []string{<-got, <-got})
 }
+
+func TestSQLFilter(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.BrokerConf("enablePropertyFilter=true"), testbroker.Topic("orders", 1))
+	client := cluster.Client(t)
+	regions := make(chan string, 4)
+	handler := consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+		regions <- m.Properties.Get("region")
+		return nil
+	})
+	c, err := consumer.NewPush(client, "customs",
+		consumer.Subscribe("orders", selector.SQL("region <> 'eu' AND cents > 10000"), handler))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+	p := newProducer(t, client)
+	for _, properties := range []map[string]string{
+		{"region": "eu", "cents": "20000"},
+		{"region": "uk", "cents": "900"},
+		{"cents": "20000"},
+		{"region": "us", "cents": "20000"},
+	} {
+		_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "orders", Properties: properties, Body: []byte("order")})
+		require.NoError(t, err)
+	}
+	require.NoError(t, cluster.WaitConsumed(t.Context(), "customs", "orders", 4))
+	require.Len(t, regions, 1)
+	require.Equal(t, "us", <-regions)
+}
+
+func TestPostpone(t *testing.T) {
+	errProviderDown := errors.New("the provider is down")
+	decide := func(err error) error {
+		if errors.Is(err, errProviderDown) {
+			return consumer.Postpone(10*time.Second, err)
+		}
+		return err
+	}
+	outcome, delay := consumer.OutcomeOf(decide(errProviderDown))
+	require.Equal(t, rocketmq.ConsumeUntried, outcome)
+	require.Equal(t, 10*time.Second, delay)
+}
+
+func TestPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Topic("orders", 1), testbroker.Virtual())
+		client := cluster.Client(t)
+		c, err := consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), succeed))
+		require.NoError(t, err)
+		cluster.Run(t, c)
+		maintenanceOver := time.After(time.Minute)
+		maintain := func() error {
+			if err := c.Pause("orders"); err != nil {
+				return err
+			}
+			<-maintenanceOver
+			return c.Resume("orders")
+		}
+		done := make(chan error, 1)
+		go func() { done <- maintain() }()
+		synctest.Wait()
+
+		_, err = newProducer(t, client).Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("1001")})
+		require.NoError(t, err)
+		time.Sleep(30 * time.Second) // virtual time
+		require.EqualValues(t, 1, cluster.Lag("billing", "orders"))
+		require.NoError(t, <-done)
+		require.NoError(t, cluster.WaitConsumed(t.Context(), "billing", "orders", 1))
+	})
+}
+
+func TestMiddleware(t *testing.T) {
+	cluster, client := withMessages(t, "orders", "1001")
+	var out strings.Builder
+	log := slog.New(slog.NewTextHandler(&out, nil))
+	handler := succeed
+	logged := func(next consumer.Handler) consumer.Handler {
+		return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+			start := time.Now()
+			err := next.Handle(ctx, msgs)
+			outcome, _ := consumer.OutcomeOf(err)
+			log.Info("handled", "id", msgs[0].ID, "outcome", outcome, "took", time.Since(start))
+			return err
+		})
+	}
+	c, err := consumer.NewPush(client, "billing",
+		consumer.Subscribe("orders", selector.All(), handler), consumer.WithMiddleware(logged))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+	require.NoError(t, cluster.WaitConsumed(t.Context(), "billing", "orders", 1))
+	require.NoError(t, c.Close(t.Context()))
+	require.Contains(t, out.String(), "outcome=done")
+}
