@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jmoiron/sqlx"
@@ -189,10 +188,7 @@ func TestGuideTesting(t *testing.T) {
 
 		cluster.Run(t, consumer.Combine(relay, shipping))
 		placeOrders()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // a misspelt topic is retried for ever
-		defer cancel()
-		require.NoError(t, store.WaitSent(ctx))
-		require.NoError(t, cluster.WaitIdle(ctx))
+		require.NoError(t, cluster.WaitSettled(t.Context(), store))
 
 		require.Len(t, e.effects(), 10)
 	})
