@@ -15,6 +15,8 @@ var translations = map[string]string{
 	"docs/zh-CN/CONCEPTS.md":  "docs/CONCEPTS.md",
 	"docs/zh-CN/PRODUCING.md": "docs/PRODUCING.md",
 	"docs/zh-CN/CONSUMING.md": "docs/CONSUMING.md",
+	"docs/zh-CN/TESTING.md":   "docs/TESTING.md",
+	"docs/zh-CN/SERVICES.md":  "docs/SERVICES.md",
 }
 
 var (
