@@ -22,7 +22,9 @@ type Priority struct {
 // consumer.Simple read them in order of priority, and only in topics with message.type=PRIORITY.
 // To keep that order, a Pop then makes one request at a time, for up to 32 messages.
 // The order holds within each broker, and retries come last. A message without a priority goes to
-// any queue, and so gets any level. Brokers before 5.4 store the priority and ignore it.
+// any queue, and so gets any level. Brokers before 5.4 refuse to create such a topic; in other topics
+// they store the priority and ignore it. Apache's broker skips a queue that is locked at the moment of a
+// request, so a lower level occasionally comes first.
 //
 // A message with a priority cannot have a sharding key or a delay, be a reply, or belong to a
 // transaction; the error is [ErrInvalidMessage]. It never shares a request with other messages.

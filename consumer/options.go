@@ -215,9 +215,10 @@ func (c *config) duration(option string, d time.Duration) {
 // [rocketmq.Earliest]. For them, brokers take Latest to include the last message of each queue.
 // They take Earliest to exclude messages that only a compaction log still has; the consumer warns then.
 //
-// A queue that is added to the topic later is always read from its beginning, so
+// A queue that is added to the topic later is read from its beginning, so
 // that no message is missed when the topic grows or moves to other brokers, even
-// if no member is running at that time.
+// if no member is running at that time. Over gRPC that holds only while the queue's
+// first messages are in the broker's memory.
 //
 // Brokers before 5.0 answer 0 for a young queue without an offset. With [rocketmq.StrictLatest]
 // and [rocketmq.AtTime] the consumer then looks into the broker's table of all offsets. If that is

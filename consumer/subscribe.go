@@ -158,7 +158,7 @@ func Span(offsets int) SubscribeOption {
 // Rate limits how many messages the subscription's handler gets each second, over all
 // queues and including retries. It may be a fraction. The default, 0, means no limit.
 // Calls are spread evenly: after a pause the handler catches up a tenth of a second at
-// most.
+// most. The limit is for each member, so three members handle three times as many.
 func Rate(perSecond float64) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.Rate = perSecond })
 }

@@ -15,7 +15,7 @@
 //
 // # Deployments
 //
-// TestDeployments checks the features of docs/reference/DEPLOYMENTS.md and the promises of docs/reference/PROMISES.md at
+// TestDeployments checks the features of docs/reference/DEPLOYMENTS.md and the promises of interop/MATRIX.md at
 // Apache 5.5.0, the remoting and gRPC ports of its proxy, and 4.9.7. It takes a sample of the cells, unless it has
 // the flag -all. With -all or -sites, it adds the other kinds of cluster, the slow promises, and the following
 // parts. With -sites, each set of servers runs only one of its parts.

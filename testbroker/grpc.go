@@ -16,8 +16,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// GRPCRetry sets how long messages that fail in gRPC push consumers wait for their retries. The last
+// GRPCRetry sets how long messages that fail in Apache's gRPC push consumers wait for their retries. The last
 // delay is repeated. The default is 10 ms. Without arguments, the policy of the group applies.
+// It has no effect on this SDK's consumers, which choose their delays themselves.
 func GRPCRetry(delays ...time.Duration) Option {
 	return func(c *config) { c.grpcRetry = slices.Clone(delays) }
 }
