@@ -29,6 +29,13 @@ func TestPrecedence(t *testing.T) {
 	uses("-n flag:1 --access-key eve", "flag:1", "eve")
 	uses("--context prod", "prod:1", "ann")
 	s.fails(exitNotFound, "lag --context prd", "did you mean prod?")
+
+	s.env["RMQ_NAMESPACE"] = "staging"
+	s.env["RMQ_TLS"] = "true"
+	got := s.object("context show")
+	require.Equal(t, []any{"staging", true}, []any{got["namespace"], got["tls"]})
+	s.env["RMQ_TLS"] = "perhaps"
+	s.fails(exitUsage, "lag", "RMQ_TLS")
 }
 
 func TestContextFile(t *testing.T) {

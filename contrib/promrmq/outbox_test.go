@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/contrib/promrmq"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
@@ -35,4 +36,20 @@ func TestWatchRelay(t *testing.T) {
 		"up a": 1, "backlog_messages a": 7, "age_seconds a": 1.5, "failing_messages a": 2, "parked_messages a": 3,
 		"up new": 0, "up closed": 0,
 	}, got)
+}
+
+func TestWatchAll(t *testing.T) {
+	m := promrmq.New()
+	member := struct {
+		consumer.Runner
+		stuckConsumer
+	}{}
+	outbox := struct {
+		consumer.Runner
+		relay
+	}{relay: relay{Table: "a", Measured: time.Now(), Backlog: 9}}
+	stop := m.WatchAll(consumer.Combine(member, consumer.Combine(outbox)))
+	require.Subset(t, values(t, m), map[string]int{"lag_messages G T": 10, "outbox_backlog_messages a": 9})
+	stop()
+	require.Empty(t, values(t, m))
 }
