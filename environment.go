@@ -34,7 +34,9 @@ func (c *config) readEnvironment() error {
 	}
 	var errTLS error
 	if env.TLS {
-		c.tls, errTLS = env.TLSConfig()
+		c.tls, errTLS = env.TLSConfig(c.tls)
+	} else if env.NoTLS {
+		c.tls = nil
 	}
 	return errors.Join(err, errTLS)
 }

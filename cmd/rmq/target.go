@@ -64,8 +64,13 @@ func (c *call) chooseTarget() (target, error) {
 		t.AccessKey, t.SecretKey = cmp.Or(env.AccessKey, t.AccessKey), cmp.Or(env.SecretKey, t.SecretKey)
 		t.Namespace = cmp.Or(env.Namespace, t.Namespace)
 		if env.TLS {
-			t.TLS, t.TLSInsecure = true, env.TLSInsecure
-			t.TLSCA, t.TLSCert, t.TLSKey = env.TLSCA, env.TLSCert, env.TLSKey
+			t.TLS = true
+			t.TLSInsecure = env.SkipsVerification(t.TLSInsecure)
+			t.TLSCA = cmp.Or(env.TLSCA, t.TLSCA)
+			t.TLSCert = cmp.Or(env.TLSCert, t.TLSCert)
+			t.TLSKey = cmp.Or(env.TLSKey, t.TLSKey)
+		} else if env.NoTLS {
+			t.TLS = false
 		}
 	}
 	t.applyFlags(c.cmd)

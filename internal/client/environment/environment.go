@@ -17,6 +17,8 @@ type Settings struct {
 	NameServers, Namespace string
 	AccessKey, SecretKey   string
 	TLS, TLSInsecure       bool
+	verifies               bool   // RMQ_TLS_INSECURE is false, or there is a CA to verify with
+	NoTLS                  bool   // RMQ_TLS is false, not just unset
 	TLSCA, TLSCert, TLSKey string // paths
 }
 
@@ -33,8 +35,18 @@ func Read(getenv func(string) string) (Settings, error) {
 	}
 	var errInsecure, errTLS error
 	s.TLSInsecure, errInsecure = readBool(getenv, "RMQ_TLS_INSECURE", false)
+	s.verifies = !s.TLSInsecure && (getenv("RMQ_TLS_INSECURE") != "" || s.TLSCA != "")
 	s.TLS, errTLS = readBool(getenv, "RMQ_TLS", s.TLSInsecure || cmp.Or(s.TLSCA, s.TLSCert, s.TLSKey) != "")
+	s.NoTLS = !s.TLS && getenv("RMQ_TLS") != ""
 	return s, errors.Join(errTLS, errInsecure)
+}
+
+// SkipsVerification reports whether to accept any certificate. byDefault applies if no variable decides that.
+func (s Settings) SkipsVerification(byDefault bool) bool {
+	if s.verifies {
+		return false
+	}
+	return s.TLSInsecure || byDefault
 }
 
 func readBool(getenv func(string) string, name string, unset bool) (bool, error) {
@@ -49,9 +61,11 @@ func readBool(getenv func(string) string, name string, unset bool) (bool, error)
 	return value, nil
 }
 
-// TLSConfig reads the files for TLS. The client's certificate is read again for each connection, so it can be renewed.
-func (s Settings) TLSConfig() (*tls.Config, error) {
-	cfg := &tls.Config{InsecureSkipVerify: s.TLSInsecure}
+// TLSConfig returns a copy of base, which may be nil, with the variables that are set.
+// The client's certificate is read again for each connection, so it can be renewed.
+func (s Settings) TLSConfig(base *tls.Config) (*tls.Config, error) {
+	cfg := cmp.Or(base.Clone(), new(tls.Config))
+	cfg.InsecureSkipVerify = s.SkipsVerification(cfg.InsecureSkipVerify)
 	if s.TLSCA != "" {
 		text, err := readPEM(s.TLSCA)
 		if err != nil {
