@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -29,6 +30,9 @@ type Group struct {
 	LiteParent string            // the topic whose lite topics its members follow; "" for other groups
 	Exclusive  bool              // a lite topic has one member at a time
 	Attributes map[string]string // all of them, including those behind the last two fields
+
+	// Variants has the settings at each broker that disagrees with the first one.
+	Variants []Group
 }
 
 // GroupConfig has the settings for [Client.SetGroup]; see [Group] for their meaning. Those that
@@ -81,7 +85,17 @@ func groupOf(rt *client.Runtime, broker string, g wire.SubscriptionGroup) Group 
 }
 
 func mergeGroups(parts []Group) []Group {
-	return merge(parts, func(g *Group) string { return g.Name }, func(g, part *Group) { g.Brokers = append(g.Brokers, part.Brokers...) })
+	return merge(parts, func(g *Group) string { return g.Name }, func(g, part *Group) {
+		g.Brokers = append(g.Brokers, part.Brokers...)
+		if !sameGroupSettings(g, part) {
+			g.Variants = append(g.Variants, *part)
+		}
+	})
+}
+
+func sameGroupSettings(a, b *Group) bool {
+	return a.Enabled == b.Enabled && a.Broadcasting == b.Broadcasting && a.Ordered == b.Ordered &&
+		a.MaxRetries == b.MaxRetries && maps.Equal(a.Attributes, b.Attributes)
 }
 
 // Groups returns all consumer groups, sorted by name. A client with a namespace does not see

@@ -16,7 +16,7 @@ import (
 )
 
 // Check compares the cluster with the plan, and changes nothing. The error lists all differences with their commands. It also
-// fails if a server does not respond; the report then has no difference for that.
+// fails if the cluster does not respond. If only some brokers fail, they are not checked, so that a service can start meanwhile.
 //
 // A missing group is a difference even if brokers would create it. What a proxy or access control hides is no error, so
 // log the report.
@@ -33,7 +33,9 @@ func (p Plan) Create(ctx context.Context, c *rocketmq.Client) (Report, error) {
 type comparison struct {
 	admin     *admin.Client
 	creates   bool
-	isUntyped func() bool // asks the brokers once
+	isUntyped func() bool                   // asks the brokers once
+	groups    func() ([]admin.Group, error) // likewise; asking for a single group can create it
+	brokers   map[string]bool               // that have a topic of the plan
 	report    Report
 	failures  []error
 }
@@ -42,13 +44,14 @@ func (p Plan) compare(ctx context.Context, client *rocketmq.Client, creates bool
 	if err := p.Validate(); err != nil {
 		return Report{}, err
 	}
-	c := &comparison{admin: admin.New(client), creates: creates}
+	c := &comparison{admin: admin.New(client), creates: creates, brokers: map[string]bool{}}
+	c.groups = sync.OnceValues(func() ([]admin.Group, error) { return c.admin.Groups(ctx) })
 	c.isUntyped = sync.OnceValue(func() bool { return c.hasUntypedBroker(ctx) })
 	for _, t := range p.Topics {
-		c.step("topic "+t.Name, func() error { return c.topic(ctx, t) })
+		c.step(ctx, "topic "+t.Name, func() error { return c.topic(ctx, t) })
 	}
 	for _, g := range p.Groups {
-		c.step("group "+g.Name, func() error { return c.group(ctx, g) })
+		c.step(ctx, "group "+g.Name, func() error { return c.group(ctx, g) })
 	}
 	if len(c.report.Differences) > 0 {
 		c.failures = append(c.failures, fmt.Errorf("topology: the cluster differs from the plan:\n%s", c.report))
@@ -57,7 +60,7 @@ func (p Plan) compare(ctx context.Context, client *rocketmq.Client, creates bool
 }
 
 // step compares one subject, unless an earlier one has failed. Each further step might wait for the same server.
-func (c *comparison) step(subject string, compare func() error) {
+func (c *comparison) step(ctx context.Context, subject string, compare func() error) {
 	if len(c.failures) > 0 {
 		c.skip(subject, "an earlier request has failed")
 		return
@@ -67,7 +70,10 @@ func (c *comparison) step(subject string, compare func() error) {
 		return
 	}
 	denied, ok := errors.AsType[*rocketmq.AccessError](err)
+	partial, isPartial := errors.AsType[*admin.PartialError](err)
 	switch {
+	case isPartial && len(partial.Succeeded) > 0 && ctx.Err() == nil:
+		c.skip(subject, partial.Error())
 	case errors.Is(err, rocketmq.ErrUnsupported):
 		c.skip("the settings of "+subject, "a proxy does not show them")
 	case ok && denied.Authenticated:
@@ -121,6 +127,9 @@ func (c *comparison) topic(ctx context.Context, want Topic) error {
 	}
 	got, err := c.admin.Topic(ctx, want.Name)
 	for _, b := range got.Brokers {
+		c.brokers[b.Broker] = true
+	}
+	for _, b := range got.Brokers {
 		has := cmp.Or(TopicType(b.Attributes[wire.AttrMessageType]), Normal)
 		if has != want.Type && has != Mixed && c.needsType(want.Type) {
 			c.differs(command("topic update", want.Name, typeFlag(want.Type)), "topic %s has the type %s at %s, not %s", want.Name, has, b.Broker, want.Type)
@@ -148,35 +157,4 @@ func (c *comparison) missingTopic(ctx context.Context, want Topic) {
 		flags = append(flags, fmt.Sprint("--queues ", want.Queues))
 	}
 	c.missing("topic "+want.Name, command("topic create", want.Name, flags...), func() error { return c.admin.CreateTopic(ctx, config) })
-}
-
-func (c *comparison) group(ctx context.Context, want Group) error {
-	got, err := c.admin.Group(ctx, want.Name)
-	exists := !errors.Is(err, rocketmq.ErrNotFound)
-	if exists && err != nil {
-		return err
-	}
-	config := admin.GroupConfig{Name: want.Name, MaxRetries: want.MaxRetries}
-	var flags, has []string
-	if got.Ordered != want.Ordered && !c.isUntyped() {
-		config.Ordered = &want.Ordered
-		flags = append(flags, fmt.Sprint("--ordered=", want.Ordered))
-		has = append(has, fmt.Sprint("Ordered ", got.Ordered))
-	}
-	if want.MaxRetries != nil && (!exists || got.MaxRetries != *want.MaxRetries) {
-		flags = append(flags, fmt.Sprint("--max-retries ", *want.MaxRetries))
-		has = append(has, fmt.Sprint("MaxRetries ", got.MaxRetries))
-	}
-	if got.LiteParent != want.LiteParent {
-		config.LiteParent = &want.LiteParent
-		flags = append(flags, "--lite-topics-of "+quote(want.LiteParent))
-		has = append(has, fmt.Sprintf("LiteParent %q", got.LiteParent))
-	}
-	switch {
-	case !exists:
-		c.missing("group "+want.Name, command("group create", want.Name, flags...), func() error { return c.admin.SetGroup(ctx, config) })
-	case len(flags) > 0:
-		c.differs(command("group update", want.Name, flags...), "group %s has %s", want.Name, strings.Join(has, " and "))
-	}
-	return nil
 }

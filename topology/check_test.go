@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/topology"
@@ -43,7 +44,7 @@ topic orders has 2 queues at broker-a, not 4
     rmq topic create orders --queues 4
 topic a|b does not exist
     rmq topic create 'a|b' --type normal
-group ledger has Ordered false and MaxRetries 5
+group ledger has Ordered false and MaxRetries 5 at broker-a
     rmq group update ledger --ordered=true --max-retries 3
 group billing does not exist
     rmq group create billing`)
@@ -91,4 +92,38 @@ func TestMistakesInAPlan(t *testing.T) {
 	for _, want := range []string{`no type "fifo"`, "declared twice", `group "a.b"`} {
 		require.ErrorContains(t, err, want)
 	}
+}
+
+func TestEachBrokerIsChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Brokers(2), testbroker.Declare(topology.Plan{Topics: plan.Topics}))
+		without := func(f func(*rocketmq.Client)) {
+			cluster.Kill("broker-b")
+			time.Sleep(time.Second)
+			f(cluster.Client(t))
+			cluster.Restart("broker-b")
+		}
+		without(func(client *rocketmq.Client) {
+			_, err := plan.Create(ctx, client)
+			require.NoError(t, err)
+		})
+		_, err := plan.Check(ctx, cluster.Client(t))
+		require.ErrorContains(t, err, "group ledger at broker-b does not exist")
+		_, err = plan.Create(ctx, cluster.Client(t))
+		require.NoError(t, err)
+
+		require.NoError(t, admin.New(cluster.Client(t)).SetGroup(ctx, admin.GroupConfig{Name: "ledger", Ordered: new(false)}))
+		without(func(client *rocketmq.Client) {
+			require.NoError(t, admin.New(client).SetGroup(ctx, admin.GroupConfig{Name: "ledger", Ordered: new(true)}))
+		})
+		_, err = plan.Check(ctx, cluster.Client(t))
+		require.ErrorContains(t, err, "group ledger has Ordered false at broker-b")
+
+		cluster.Freeze("broker-b")
+		report, err := plan.Check(ctx, cluster.Client(t))
+		require.NoError(t, err, "a service starts while one broker hangs")
+		require.Len(t, report.NotChecked, 4)
+		require.Contains(t, report.NotChecked[0], "broker-b")
+	})
 }

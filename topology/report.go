@@ -32,7 +32,7 @@ func (r Report) String() string {
 	return cmp.Or(strings.Join(lines, "\n"), "the cluster has all topics and groups")
 }
 
-// command returns a command line of rmq. The name is valid, so it has no quotes.
+// command returns a command line of rmq. The name is valid, so it needs no escaping inside quotes.
 func command(verb, name string, flags ...string) string {
 	if strings.HasPrefix(name, "-") {
 		return strings.Join(slices.Concat([]string{"rmq", verb}, flags, []string{"--", quote(name)}), " ")
