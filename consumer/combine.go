@@ -49,7 +49,8 @@ func Combine(runners ...Runner) *Combined {
 	return c
 }
 
-// Add adds a part before Run. It takes the results of a constructor, so that one check of [Combined.Err] covers all parts:
+// Add adds a part before Run; a later call makes Run fail.
+// It takes the results of a constructor, so that one check of [Combined.Err] covers all parts:
 //
 //	service.Add(consumer.NewPush(client, "billing", subscription))
 func (c *Combined) Add(r Runner, err error) { c.add(&part{Runner: r}, err) }
@@ -93,7 +94,7 @@ func (c *Combined) currentParts() []*part {
 
 // Run runs all runners at the same time, and returns when all have returned. It can be called once.
 //
-// When ctx ends or a runner fails, the contexts of all are cancelled, so consumers wait for their
+// When ctx ends or a runner fails, the contexts of all are cancelled, inputs first, so consumers wait for their
 // handlers and commit as usual. A runner that returns nil, for example because it was closed, does not
 // stop the others.
 //
@@ -138,8 +139,10 @@ func (c *Combined) Run(ctx context.Context) error {
 	case <-ctx.Done():
 	case <-c.stopped.Done():
 	}
-	inputs.Stop()
-	others.Stop()
+	for _, g := range []*run.Group{inputs, others} {
+		g.Cancel(context.Cause(ctx))
+		g.Stop()
+	}
 	errs := []error{c.Err()}
 	for range parts {
 		errs = append(errs, <-ended)

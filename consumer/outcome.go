@@ -43,7 +43,8 @@ func withCause(text, sep string, cause error) string {
 // of [Concurrency], so the subscription slows down and then stands still. With order it holds its queue or key. For a
 // problem of a single message, use [RetryAfter].
 //
-// The message comes sooner if its queue moves or its topic is paused and resumed, and once if others of its batch were done.
+// The message can come sooner if its queue moves or its topic is paused and resumed, and once if others of its batch were done.
+// A member that stops gives a message that came by POP or gRPC back to the broker, which can count that as an attempt.
 func Postpone(d time.Duration, err error) error {
 	if err == nil {
 		err = errors.New("postponed")
@@ -194,11 +195,15 @@ func classifyOne(err error) consume.Outcome {
 	if err == nil {
 		return consume.Outcome{Kind: dispatch.Done}
 	}
+	dead, isDead := errors.AsType[*deadLetter](err)
 	if postponed, ok := errors.AsType[*dispatch.Postponed](err); ok {
-		return consume.Outcome{Kind: dispatch.Untried, Err: err, Delay: postponed.For}
+		// Middleware may give up on a handler's Postpone, but not on an inbox that waits for its database.
+		givenUp := isDead && postponed.For > 0 && errors.Is(dead, postponed)
+		if !givenUp {
+			return consume.Outcome{Kind: dispatch.Untried, Err: err, Delay: postponed.For}
+		}
 	}
-	var dead *deadLetter
-	if errors.As(err, &dead) {
+	if isDead {
 		return consume.Outcome{Err: err, DelayLevel: -1, DecodeFailure: dead.decodeFailure}
 	}
 	var after *retryAfter

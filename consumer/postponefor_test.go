@@ -3,6 +3,7 @@ package consumer_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -67,4 +69,21 @@ func TestOutcomeOf(t *testing.T) {
 	} {
 		require.Equal(t, want, fmt.Sprint(consumer.OutcomeOf(err)))
 	}
+	givenUp, _ := consumer.OutcomeOf(consumer.DeadLetter(consumer.Postpone(time.Hour, nil)))
+	require.Equal(t, rocketmq.ConsumeDeadLetter, givenUp)
+}
+
+func TestPostponeKeepsTheRate(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		var calls atomic.Int32
+		c, err := consumer.NewPush(b.Client(t), "G", consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			calls.Add(1)
+			return consumer.Postpone(100*time.Millisecond, nil)
+		}), consumer.Rate(1)))
+		require.NoError(t, err)
+		b.Run(t, c)
+		sendKeyed(t, b, 5, modulo(1))
+		time.Sleep(20 * time.Second)
+		require.InDelta(t, 20, calls.Load(), 2)
+	})
 }

@@ -18,7 +18,7 @@ const readyWait = 200 * time.Millisecond
 // Probes returns a handler for three paths, which respond with 200 or 503, and with plain text:
 //
 //   - /livez fails if a part has ended with an error. An outage of the cluster or the database does not fail it, because
-//     a restart would not help.
+//     a restart would not help. Consumers need the cluster only to start.
 //   - /readyz fails until all parts have started, and from the beginning of a shutdown.
 //   - /healthz fails while a part has a problem, and has a line for each part. Use it for alerts. It shows errors, which may
 //     have addresses and keys of messages, so do not expose it to the public.

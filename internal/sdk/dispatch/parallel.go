@@ -40,20 +40,39 @@ type postponement struct {
 // keep pauses with the messages of such a call, and reports whether to offer them again. Back in their
 // lane, popped ones would be given back to the broker, which counts an attempt before 5.5.
 func (w *worker) keep(ctx context.Context, to *Handler, r report, why error) bool {
-	until := time.Now().Add(cmp.Or(to.d.cfg.Classify(why, 0).Delay, postponeFor))
+	var longest time.Duration
+	for i := range r.msgs {
+		longest = max(longest, to.d.cfg.Classify(why, i).Delay)
+	}
+	until := time.Now().Add(cmp.Or(longest, postponeFor))
 	w.postponed.Store(&postponement{why, until, len(r.msgs)})
 	defer w.postponed.Store(nil)
-	for waits := true; waits; waits = time.Now().Before(until) {
+	for {
 		to.lastPostponed.Store(time.Now().UnixNano())
 		slept := clock.Sleep(ctx, clock.Real(), min(time.Until(until), postponeFor))
 		if !slept || r.w.feed.Cache.Stopped() || to.paused.Load() || r.w.page.Finished(r.w.at(r.from)) {
 			return false
+		}
+		if now := time.Now(); !now.Before(until) {
+			wait := to.reserveRate(len(r.msgs), now)
+			if wait <= 0 {
+				break
+			}
+			until = now.Add(wait)
 		}
 	}
 	for i := range r.msgs {
 		r.tell(r.from+i, rocketmq.ConsumeUntried, Outcome{})
 	}
 	return true
+}
+
+// reserveRate takes n messages from the handler's rate, or returns how long to wait for that.
+func (h *Handler) reserveRate(n int, now time.Time) time.Duration {
+	if rate := h.rate.Load(); rate != nil {
+		return rate.reserve(n, now)
+	}
+	return 0
 }
 
 // Postponing reports whether the handler has just postponed messages, or waits so long that it is likely to.
