@@ -52,7 +52,8 @@ func (c *Cluster) Now() time.Time {
 // up retries of ordered messages and of dead letters, which wait in the client; use
 // [Virtual] for those. Use it for consumers that receive by POP or over gRPC, too: Advance does not wait for them.
 //
-// With a [Cluster.Client], Advance does not wait for a queue whose message is postponed, or has been failing in its order for a second.
+// With a [Cluster.Client], Advance does not wait for a queue whose message is postponed, or is retried in order
+// more than 1.5 s after its first failure.
 //
 // Messages that are due at the end can be consumed when Advance returns, but
 // may not have been handled yet; see [Cluster.WaitIdle]. Without ManualClock,

@@ -12,7 +12,7 @@ import (
 // are due, including the messages that handlers have added meanwhile. An outbox is a *sqlmq.Store whose relay runs.
 //
 // Apart from the outboxes it is like [Cluster.WaitIdle]. For consumers of a [Cluster.Client] it also waits for handlers over gRPC,
-// and for their retries.
+// and for their retries. A postponed message counts as due.
 func (c *Cluster) WaitSettled(ctx context.Context, outboxes ...interface{ WaitSent(context.Context) error }) error {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
@@ -40,7 +40,12 @@ func (c *Cluster) WaitSettled(ctx context.Context, outboxes ...interface{ WaitSe
 
 // countStored returns a number that grows with each message in a topic that somebody consumes.
 func (c *Cluster) countStored(ctx context.Context) (n int64, err error) {
-	err = c.inTurnUntil(ctx, func(context.Context) error {
+	err = c.inTurnUntil(ctx, func(ctx context.Context) error {
+		for _, b := range c.up() {
+			if err := b.Store().WaitDispatched(ctx); err != nil {
+				return err
+			}
+		}
 		for group, topics := range c.subscriptions(false) {
 			for topic := range topics {
 				for _, b := range c.up() {
@@ -64,8 +69,9 @@ func (c *Cluster) waitAcknowledged(ctx context.Context) error {
 			}
 			last = s
 			for _, b := range c.up() {
+				unread := backlogOf(b, s.Group, s.Queue.Topic, nil).left // first, or a message that is popped meanwhile is in neither count
 				open, err := b.Unacknowledged(ctx, s.Group, s.Queue.Topic)
-				if err != nil || open+backlogOf(b, s.Group, s.Queue.Topic, nil).left > 0 {
+				if err != nil || unread+open > 0 {
 					return false, err
 				}
 			}
