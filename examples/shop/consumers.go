@@ -8,15 +8,19 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/consumer/servicehttp"
+	"github.com/gorocketmq/rocketmq/contrib/promrmq"
 	"github.com/gorocketmq/rocketmq/event"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
-// services returns the consumers, each with an inbox, the relay of the outbox, and the probes.
+// services returns the consumers, each with an inbox, the relay of the outbox, and a server for probes and metrics.
 func (s *shop) services(cl *rocketmq.Client) (*consumer.Combined, error) {
 	var errs error
 	inbox := func(group string) *sqlmq.Inbox {
@@ -31,7 +35,12 @@ func (s *shop) services(cl *rocketmq.Client) (*consumer.Combined, error) {
 	all.Add(consumer.NewPush(cl, s.canceller, event.Router{s.due.HandleOnce(inbox(s.canceller), s.cancel)}.Subscribe()))
 	all.Add(consumer.NewPush(cl, s.logistics, event.Router{s.paid.HandleOnce(inbox(s.logistics), s.ship), event.IgnoreOthers()}.Subscribe()))
 	all.Add(consumer.NewOrdered(cl, s.ledger, event.Router{s.paid.HandleOnce(ledger, s.book), s.refunded.HandleOnce(ledger, s.book)}.Subscribe(consumer.ByKey())))
-	all.AddInput(servicehttp.NewServer(&http.Server{Addr: s.probes, Handler: servicehttp.Probes(all, nil)}, time.Second))
+	metrics := promrmq.New()
+	metrics.WatchAll(all)
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(metrics)
+	web := servicehttp.Probes(all, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	all.AddInput(servicehttp.NewServer(&http.Server{Addr: s.probes, Handler: web}, time.Second))
 	return all, errors.Join(errs, all.Err())
 }
 

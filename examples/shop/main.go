@@ -77,7 +77,7 @@ func parse(args []string, stderr io.Writer) (*settings, error) {
 	fs.StringVar(&s.namesrv, "namesrv", "", "name servers, host:port separated by ';' (default: a cluster inside this process)")
 	fs.BoolVar(&s.grpc, "grpc", false, "the services speak gRPC if -namesrv is a port that has it, such as 8081 of Apache's proxy")
 	fs.StringVar(&s.operator, "operator", "", "name servers for the operator, who looks after topics and dead letters (default: -namesrv)")
-	fs.StringVar(&s.probes, "probes", "127.0.0.1:0", "address for /livez, /readyz and /healthz")
+	fs.StringVar(&s.probes, "probes", "127.0.0.1:0", "address for /livez, /readyz, /healthz and /metrics")
 	fs.StringVar(&s.run, "run", "", "ends the names of topics and groups (default: a fresh name on a cluster of your own, nothing otherwise)")
 	fs.StringVar(&s.dir, "dir", "", "where the database of SQLite and the embedded broker's files are kept, an empty directory (default: a temporary one)")
 	fs.Func("db", "`URL` of an empty database: postgres://USER@HOST/NAME or mysql://USER@tcp(HOST)/NAME (default: SQLite)", s.choose)
