@@ -24,13 +24,13 @@ type Route struct {
 // IgnoreOthers returns a route that skips all events without a route. Brokers then only deliver the tags that have one.
 //
 // With it, adding an event takes two deployments: first its handler, to all members of the group, and then its sender. A member
-// without the handler would skip the event for the whole group.
+// without the handler would skip the event for the whole group. Members that are connected to brokers warn while their filters differ.
 func IgnoreOthers() Route { return Route{others: true} }
 
 // A Router passes the events of one topic to their handlers, in the order in which the consumer gets them.
 //
 // An event without a route fails, so that a deployment can add a sender and a handler together: the event is retried until a new member gets it.
-// If none does, it ends as a dead letter, or holds up an ordered consumer. To skip events, use [Type.Ignore] or [IgnoreOthers].
+// If none does before its attempts are used up, it ends as a dead letter, or holds up an ordered consumer. To skip events, use [Type.Ignore] or [IgnoreOthers].
 type Router []Route
 
 // Subscribe returns the option for a consumer's constructor. That reports the mistakes in the routes.
@@ -57,7 +57,7 @@ func (r Router) Subscription() (topic string, filter selector.Expr, h consumer.H
 	case len(t.byTag) == 0:
 		return t.topic, selector.All(), consumer.Invalid(errors.New("a router needs the route of at least one event"))
 	case filters:
-		// Retries pass any filter. One without a route is from a member that handles it, so it still fails.
+		// Pulled retries pass any filter. One without a route is from a member that handles it, so it still fails.
 		return t.topic, selector.Tags(slices.Sorted(maps.Keys(t.byTag))...), t
 	}
 	return t.topic, selector.All(), t
