@@ -45,11 +45,12 @@ type member struct {
 	polled    bool                  // it is that of a pull consumer
 	pacers    sync.Map              // *pacer by rocketmq.Queue
 
-	started  func() error    // start, once
-	changing chan struct{}   // has one slot, for Subscribe and Unsubscribe
-	running  context.Context // of the runner
-	stop     context.CancelFunc
-	reported atomic.Bool // Start has returned nil
+	started     func() error    // start, once
+	changing    chan struct{}   // has one slot, for Subscribe and Unsubscribe
+	running     context.Context // of the runner
+	stop        context.CancelFunc
+	reported    atomic.Bool // Start has returned nil
+	startFailed atomic.Bool
 
 	mu     sync.Mutex // guards all below
 	subs   map[string]*subscription
@@ -299,7 +300,7 @@ func (m *member) Start() error {
 	m.mu.Lock()
 	ended := m.ended
 	m.mu.Unlock()
-	if ended {
+	if ended && !m.startFailed.Load() { // after a failure, each call returns its reason
 		return mqerrors.ErrStartTopic
 	}
 	return m.started()
@@ -311,6 +312,7 @@ func (m *member) start() error {
 		err = m.awaitQueues(r)
 	}
 	if err != nil {
+		m.startFailed.Store(true)
 		m.shutdown(nil)
 	}
 	m.reported.Store(err == nil)
