@@ -303,7 +303,6 @@ MQBENCH = $(BIN)/mqbench -rmqbroker $(BIN)/rmqbroker -interop "$(CURDIR)/interop
 # Saves a result for bench-docs, and what it was measured with.
 SAVED = -results bench/results -command "make $@$(if $(BENCHFLAGS), BENCHFLAGS='$(BENCHFLAGS)')" \
 	-commit "$$(git rev-parse --short HEAD)$$(git diff --quiet HEAD -- '*.go' || echo ' with changes')"
-REPLICATED = -window 2500ms -warmup 1s -warmmem 3072
 
 .PHONY: bench-peer
 bench-peer: mqbench ## ours and the official Go client in turns, on a null broker and on rmqbroker; about 8 minutes (BENCHFLAGS)
@@ -348,14 +347,6 @@ bench-docs: ## write the tables and charts of docs/reference/PERFORMANCE.md from
 .PHONY: bench-grpc
 bench-grpc: mqbench ## rmqbroker and Apache's broker with proxy under the Java gRPC client; needs a JDK and Maven; 3 minutes (BENCHFLAGS)
 	$(MQBENCH) -grpc -apache 5.5.0 -javawarm 65s -window 2s $(BENCHFLAGS)
-
-.PHONY: bench-replicas
-bench-replicas: mqbench ## masters with a slave, also Apache 5.3.3: rates, CPU, catching up; needs a JDK and Maven (BENCHFLAGS)
-	$(MQBENCH) $(REPLICATED) -replicas -apache 5.3.3 $(BENCHFLAGS)
-
-.PHONY: bench-elected
-bench-elected: mqbench ## a group of three against a single broker and Apache's DLedger 4.9.7; needs a JDK and Maven (BENCHFLAGS)
-	$(MQBENCH) $(REPLICATED) -elected -apache 4.9.7 $(BENCHFLAGS)
 
 .PHONY: ci
 ci: ## the checks for every change; needs a JDK, Maven and the databases, or root on Debian; at most 25 minutes

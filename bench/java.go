@@ -81,14 +81,6 @@ func (p *process) runJava(ctx context.Context, server apache.Server) error {
 	return p.run(cmd, server.Ready)
 }
 
-func (p *process) runJavaBroker(ctx context.Context, launcher apache.Launcher, config apache.Broker) error {
-	server, err := launcher.Broker(ctx, config)
-	if err != nil {
-		return err
-	}
-	return p.runJava(ctx, server)
-}
-
 // brokerAddr returns an address whose neighbouring ports are free, too. A benchmark runs alone, so
 // it does not keep the reservation.
 func brokerAddr() (string, error) {

@@ -22,12 +22,6 @@
 // with its proxy. In each turn the client sends messages of 1 KiB, with 128 calls in flight. Then a simple
 // consumer must receive and acknowledge each of them once. Rounds are not repeated.
 //
-// With -elected (make bench-elected) it compares a group of three that elects its master
-// with a single broker, and with a DLedger group of Apache.
-//
-// With -replicas (make bench-replicas) it measures masters with one slave: how much
-// waiting for the slave costs, what the slave needs, and how fast it catches up.
-//
 // -only selects workloads, and -cpuprofiles saves a profile of each load process. Such runs do not replace the
 // saved results, apart from the two cases above. compare.sh OLD NEW builds client and broker of two commits and
 // runs them in turns. It fails if a workload is slower in every round, and by more than 5 % in the median.
@@ -123,8 +117,6 @@ func benchMain() (err error) {
 	conf := flag.String("javaconf", "", "with -apache: file with additional settings for its broker.conf")
 	flag.DurationVar(&s.java.warm, "javawarm", 30*time.Second, "with -apache: minimum duration of the warm-up")
 	flag.IntVar(&s.java.warmMin, "javawarmcount", 300_000, "with -apache: minimum number of messages in the warm-up")
-	replicas := flag.Bool("replicas", false, "measure masters with a slave, also those of -apache (see make bench-replicas)")
-	elected := flag.Bool("elected", false, "measure groups that elect their master, also those of -apache (see make bench-elected)")
 	flag.BoolVar(&s.grpc, "grpc", false, "with -apache: compare under the official Java client for gRPC (see make bench-grpc)")
 	network := flag.Bool("network", false, "with -apache: compare clients at its broker behind a delaying relay (see make bench-network)")
 	lite := flag.Bool("lite", false, "compare consumers of lite topics at Apache's broker and proxy (see make bench-lite)")
@@ -161,12 +153,6 @@ func benchMain() (err error) {
 	}
 	if s.builds != "" {
 		run = switched
-	}
-	if *elected {
-		run = elections
-	}
-	if *replicas {
-		run = replication
 	}
 	if *conf != "" {
 		b, err := os.ReadFile(*conf)

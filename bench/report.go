@@ -57,13 +57,6 @@ func (r report) median(of func(round) float64) float64 {
 	return mid
 }
 
-func verdict(ok bool) string {
-	if ok {
-		return "(met)"
-	}
-	return "(NOT met)"
-}
-
 // spread returns the minimum, median and maximum over the rounds.
 func (r report) spread(of func(round) float64) (least, middle, most float64) {
 	v := make([]float64, len(r.Rounds))

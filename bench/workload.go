@@ -137,8 +137,6 @@ type point struct {
 	Writes    float64 // write calls per message, load process; 0 if unknown
 	Reads     float64 // read calls per message, load process; 0 if unknown
 	Stolen    float64 // percent of the machine's time taken by the host
-	SlaveCPU  float64 // microseconds per message, slave process
-	CopyRate  float64 // MB/s at which a slave catches up
 	P50, P99  float64 // milliseconds from release to acknowledgement (paced) or handler (latency)
 	Busy      float64 // percent of a core used by the load process; idle only
 	Start     float64 // seconds to the first acknowledged message; start only
