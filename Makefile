@@ -73,6 +73,14 @@ CONTRIB ?= $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod))
 contrib-pin: ## make the modules CONTRIB (default: all) require the SDK at REV (default: HEAD), a commit or tag that will stay on main
 	GO=$(GO) tools/pin $(or $(REV),HEAD) $(CONTRIB)
 
+.PHONY: contrib-tag
+contrib-tag: ## tag the integrations for the release TAG, once their pins are committed; pushes nothing
+	tools/pin -tag $(TAG)
+
+.PHONY: rehearse
+rehearse: ## release HEAD as TAG (default: v1.0.0-rc.1) in a temporary clone, and install it as a user; DIST=dist-local is quicker; needs GoReleaser or micromamba
+	GO=$(GO) DIST=$(DIST) tools/rehearse $(TAG)
+
 .PHONY: test
 test: ## run the tests of PKG
 	$(GO) test $(PKG)

@@ -21,7 +21,7 @@ import (
 
 var (
 	dist    = flag.String("dist", "", "the directory that make dist has filled")
-	version = flag.String("version", "", "the version of its archives")
+	version = flag.String("version", "", "the version of the release")
 )
 
 func TestArchives(t *testing.T) {

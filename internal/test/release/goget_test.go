@@ -92,16 +92,8 @@ const officialClient = "github.com/apache/rocketmq-client-go/v2"
 // replaceOfficialClient adds the line of docs/reference/MIGRATION.md to a program on the official client.
 // That must install the pinned SDK.
 func replaceOfficialClient(t *testing.T, user shell, o *origin, pinned string) {
-	guide, err := os.ReadFile(filepath.Join(o.root, "docs", "reference", "MIGRATION.md"))
-	require.NoError(t, err)
-	line := regexp.MustCompile(`(?m)^(replace .*) REV\r?$`).FindSubmatch(guide)
-	require.NotNil(t, line, "the guide has no replace line")
 	app := newApp(t, user, officialClient)
-	app.run(t, "go", "mod", "edit", "-require", officialClient+"@v2.1.2")
-	path := filepath.Join(app.dir, "go.mod")
-	text, err := os.ReadFile(path)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(path, fmt.Appendf(text, "\n%s %s\n", line[1], o.head), 0o600))
+	addReplaceLine(t, app, readFile(t, o.root, "docs/reference/MIGRATION.md"), o.head)
 	app.run(t, "go", "mod", "tidy")
 	require.Equal(t, "v2.1.2", app.selected(t, officialClient), "the module reads which version it replaces")
 	require.Equal(t, pinned, app.selected(t, sdk))
@@ -109,14 +101,30 @@ func replaceOfficialClient(t *testing.T, user shell, o *origin, pinned string) {
 	build(t, app, officialClient)
 }
 
-func newOrigin(t *testing.T) *origin {
+// addReplaceLine makes an app require the official client, and adds the replace line of a guide with a revision.
+func addReplaceLine(t *testing.T, app shell, guide, revision string) {
+	line := regexp.MustCompile(`(?m)^(replace .*) REV\r?$`).FindStringSubmatch(guide)
+	require.NotNil(t, line, "the guide has no replace line")
+	app.run(t, "go", "mod", "edit", "-require", officialClient+"@v2.1.2")
+	file := filepath.Join(app.dir, "go.mod")
+	text := fmt.Appendf(nil, "%s\n%s %s\n", readFile(t, file), line[1], revision)
+	require.NoError(t, os.WriteFile(file, text, 0o600))
+}
+
+func readFile(t *testing.T, elements ...string) string {
+	text, err := os.ReadFile(filepath.Join(elements...))
+	require.NoError(t, err)
+	return string(text)
+}
+
+// originAt returns an origin whose shells take the directory bare for the repository on GitHub.
+func originAt(t *testing.T, bare string) *origin {
 	root, err := filepath.Abs("../../..")
 	require.NoError(t, err)
-	tmp := t.TempDir()
-	bare, config := filepath.Join(tmp, "origin.git"), filepath.Join(tmp, "gitconfig")
+	config := filepath.Join(t.TempDir(), "gitconfig")
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, "[url %q]\ninsteadOf = https://%s\n[user]\nname = test\nemail = test@example.com\n", bare, sdk), 0o600))
-	git := shell{tmp, []string{"GIT_CONFIG_GLOBAL=" + config, "GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_COUNT=0", "GIT_ALLOW_PROTOCOL=file"}}
-	o := &origin{git: shell{bare, git.env}, root: root}
+	git := shell{bare, []string{"GIT_CONFIG_GLOBAL=" + config, "GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_COUNT=0", "GIT_ALLOW_PROTOCOL=file"}}
+	o := &origin{git: git, root: root}
 
 	files, err := filepath.Glob(filepath.Join(root, "contrib", "*", "go.mod"))
 	require.NoError(t, err)
@@ -124,6 +132,16 @@ func newOrigin(t *testing.T) *origin {
 	for _, file := range files {
 		o.contrib = append(o.contrib, path.Join("contrib", filepath.Base(filepath.Dir(file))))
 	}
+	return o
+}
+
+// newOrigin returns an origin whose head has the files of the working tree.
+func newOrigin(t *testing.T) *origin {
+	tmp := t.TempDir()
+	bare := filepath.Join(tmp, "origin.git")
+	o := originAt(t, bare)
+	root := o.root
+	git := shell{tmp, o.git.env}
 
 	// The user's own configuration decides whether Git trusts the checkout.
 	state, err := shell{dir: root}.command(t, "git", "rev-parse", "--is-shallow-repository", "--show-prefix", released+"^{commit}").CombinedOutput()
@@ -175,8 +193,13 @@ func (o *origin) user(t *testing.T) shell {
 
 // newApp returns the shell of a user in a new module that imports a package.
 func newApp(t *testing.T, user shell, imported string) shell {
+	return newProgram(t, user, fmt.Sprintf("package app\n\nimport _ %q\n", imported))
+}
+
+// newProgram returns the shell of a user in a new module with one source file.
+func newProgram(t *testing.T, user shell, source string) shell {
 	app := shell{t.TempDir(), user.env}
-	require.NoError(t, os.WriteFile(filepath.Join(app.dir, "app.go"), fmt.Appendf(nil, "package app\n\nimport _ %q\n", imported), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(app.dir, "app.go"), []byte(source), 0o600))
 	app.run(t, "go", "mod", "init", "example.com/app")
 	return app
 }

@@ -205,3 +205,23 @@ func TestPinCheckNeedsHistory(t *testing.T) {
 	r.git("commit", "--quiet", "--amend", "--message", "rewritten")
 	require.Regexp(t, `contrib/one requires .* not an ancestor of HEAD`, r.pinFails("-check"))
 }
+
+// The integrations get their tags together, and only at a commit that has the pins of the release.
+func TestTagIntegrations(t *testing.T) {
+	t.Parallel()
+	r := newRepository(t)
+	r.git("config", "user.name", "test")
+	r.git("config", "user.email", "test@example.com")
+	r.git("tag", "v1.2.3-rc.1")
+	require.Contains(t, r.pinFails("-tag"), "needs a version")
+	r.pin("v1.2.3-rc.1", "contrib/one")
+	r.commit()
+	require.Contains(t, r.pinFails("-tag", "v1.2.3-rc.1"), "contrib/two does not require")
+	r.pin("v1.2.3-rc.1")
+	require.Contains(t, r.pinFails("-tag", "v1.2.3-rc.1"), "commit")
+	require.Empty(t, r.git("tag", "--list", "contrib/*"))
+
+	r.commit()
+	r.pin("-tag", "v1.2.3-rc.1")
+	require.Equal(t, "contrib/one/v1.2.3-rc.1\ncontrib/two/v2.2.3-rc.1", r.git("tag", "--points-at", "HEAD"))
+}
