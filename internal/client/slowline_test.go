@@ -1,4 +1,4 @@
-package rocketmq_test
+package client_test
 
 import (
 	"context"
@@ -102,6 +102,8 @@ func (c *lineConn) carry(l line, dst, src net.Conn) {
 }
 
 var fromEarliest = consumer.StartFrom(rocketmq.Earliest())
+
+var handleT = consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil }))
 
 func incompressible(size int) []byte {
 	body := make([]byte, size)

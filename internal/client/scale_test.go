@@ -1,6 +1,6 @@
 //go:build unix
 
-package rocketmq_test
+package client_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package rocketmq_test
+package client_test
 
 import (
 	"context"

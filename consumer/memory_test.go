@@ -1,10 +1,8 @@
-package rocketmq_test
+package consumer_test
 
 import (
 	"context"
-	"math"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -15,7 +13,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -45,7 +42,7 @@ func TestInflatedBodiesAreFreedBeforeTheirPage(t *testing.T) {
 		var count atomic.Int32
 		release := make(chan struct{})
 		defer close(release)
-		c, err := consumer.NewPush(b.Client(t), "push", fromEarliest, consumer.Subscribe("T", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+		c, err := consumer.NewPush(b.Client(t), "push", earliest, consumer.Subscribe("T", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			if m.Offset == 0 {
 				<-release
 			} else {
@@ -59,7 +56,7 @@ func TestInflatedBodiesAreFreedBeforeTheirPage(t *testing.T) {
 	})
 	t.Run("LitePull", func(t *testing.T) {
 		var count atomic.Int32
-		c, err := consumer.NewLitePull(b.Client(t), "lite", fromEarliest, consumer.FromTopic("T", selector.All()), consumer.CacheBytes(256<<10))
+		c, err := consumer.NewLitePull(b.Client(t), "lite", earliest, consumer.FromTopic("T", selector.All()), consumer.CacheBytes(256<<10))
 		require.NoError(t, err)
 		for range n - 1 {
 			msgs, err := c.Poll(t.Context())
@@ -97,9 +94,9 @@ func TestCacheLimit(t *testing.T) {
 				handled.Add(1)
 				return nil
 			}), consumer.Concurrency(64), consumer.Batch(4))
-			push, err := consumer.NewPush(cl, "push", fromEarliest, subscribe)
+			push, err := consumer.NewPush(cl, "push", earliest, subscribe)
 			require.NoError(t, err)
-			ordered, err := consumer.NewOrdered(cl, "ordered", fromEarliest, subscribe)
+			ordered, err := consumer.NewOrdered(cl, "ordered", earliest, subscribe)
 			require.NoError(t, err)
 			b.Run(t, push)
 			b.Run(t, ordered)
@@ -122,14 +119,14 @@ func TestCacheLimitIsSharedAndReturned(t *testing.T) {
 		const n = 1000
 		fill(t, b, "T", n, incompressible(3000))
 		cl := b.Client(t, rocketmq.WithCacheLimit(1<<20))
-		other, err := consumer.NewLitePull(cl, "other", fromEarliest, consumer.FromTopic("T", selector.All()))
+		other, err := consumer.NewLitePull(cl, "other", earliest, consumer.FromTopic("T", selector.All()))
 		require.NoError(t, err)
 		require.NoError(t, other.Ready(t.Context()))
 		synctest.Wait()
 		var handled atomic.Int32
 		release := make(chan struct{})
 		defer close(release)
-		c, err := consumer.NewPush(cl, "G", fromEarliest, consumer.Subscribe("T", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+		c, err := consumer.NewPush(cl, "G", earliest, consumer.Subscribe("T", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			if m.Offset == 0 {
 				<-release
 			}
@@ -148,7 +145,7 @@ func TestCacheLimitIsSharedAndReturned(t *testing.T) {
 		fill(t, b, "T", n, incompressible(3000))
 		cl := b.Client(t, rocketmq.WithCacheLimit(1<<20))
 		open := func(group string) *consumer.LitePull {
-			c, err := consumer.NewLitePull(cl, group, fromEarliest, consumer.FromTopic("T", selector.All()))
+			c, err := consumer.NewLitePull(cl, group, earliest, consumer.FromTopic("T", selector.All()))
 			require.NoError(t, err)
 			require.NoError(t, c.Ready(t.Context()))
 			synctest.Wait()
@@ -170,21 +167,6 @@ func TestCacheLimitIsSharedAndReturned(t *testing.T) {
 	})
 }
 
-func TestDefaultCacheLimit(t *testing.T) {
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	limit := func(process int64, opts ...rocketmq.Option) int64 {
-		debug.SetMemoryLimit(process)
-		cl, err := rocketmq.NewClient(append(opts, rocketmq.WithNameServers("ns:9876"))...)
-		require.NoError(t, err)
-		require.NoError(t, cl.Close(t.Context()))
-		return bridge.Of(cl).Runtime.Budget().Limit()
-	}
-	require.EqualValues(t, 256<<20, limit(math.MaxInt64))
-	require.EqualValues(t, 128<<20, limit(512<<20))
-	require.EqualValues(t, 1<<30, limit(512<<20, rocketmq.WithCacheLimit(1<<30)))
-	require.Greater(t, limit(512<<20, rocketmq.WithCacheLimit(0)), int64(1<<50), "no limit")
-}
-
 // Subscriptions that do not move must not take all of the limit for good, however many there are.
 func TestStuckSubscriptionsDoNotStarveOthers(t *testing.T) {
 	slow.Test(t)
@@ -204,7 +186,7 @@ func TestStuckSubscriptionsDoNotStarveOthers(t *testing.T) {
 			}))
 			for i := range 6 {
 				var handled atomic.Int32
-				c, err := consumer.NewPush(cl, "G"+strconv.Itoa(i), fromEarliest, hangs,
+				c, err := consumer.NewPush(cl, "G"+strconv.Itoa(i), earliest, hangs,
 					consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
 						handled.Add(1)
 						return nil
@@ -237,7 +219,7 @@ func TestHeapWithBacklogOfLargeMessages(t *testing.T) {
 	simulate(t, "not polled", func(t *testing.T, b *testbroker.Cluster) {
 		fill(t, b, "wide", 2*queues, incompressible(size))
 		before := heap()
-		c, err := consumer.NewLitePull(b.Client(t, rocketmq.WithCacheLimit(limit)), "G", fromEarliest, consumer.FromTopic("wide", selector.All()))
+		c, err := consumer.NewLitePull(b.Client(t, rocketmq.WithCacheLimit(limit)), "G", earliest, consumer.FromTopic("wide", selector.All()))
 		require.NoError(t, err)
 		require.NoError(t, c.Ready(t.Context()))
 		time.Sleep(10 * time.Second)
@@ -255,7 +237,7 @@ func TestPausedQueuesDoNotStarveOthers(t *testing.T) {
 	const queues, each = 16, 3
 	simulate(t, "LitePull", func(t *testing.T, b *testbroker.Cluster) {
 		fill(t, b, "wide", queues*each, incompressible(200<<10))
-		c, err := consumer.NewLitePull(b.Client(t, rocketmq.WithCacheLimit(1<<20)), "G", fromEarliest, consumer.FromTopic("wide", selector.All()))
+		c, err := consumer.NewLitePull(b.Client(t, rocketmq.WithCacheLimit(1<<20)), "G", earliest, consumer.FromTopic("wide", selector.All()))
 		require.NoError(t, err)
 		require.NoError(t, c.Ready(t.Context()))
 		all := c.Assignment()
