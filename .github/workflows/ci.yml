@@ -14,17 +14,21 @@ concurrency:
 
 jobs:
   check:
-    runs-on: ubuntu-latest # has a JDK and Maven, which .ci/run needs
-    timeout-minutes: 45
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm # the tests start the databases of Debian's packages
+      options: --init # reaps the children of killed servers
+    timeout-minutes: 90 # with cold caches
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the contrib modules require earlier commits
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
           cache-dependency-path: "**/go.sum"
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends postgresql pgbouncer mariadb-server # .ci/run could only as root
+      - run: git config --system safe.directory '*' # the checkout belongs to the runner's user
       - run: bash .ci/run
 
   test:
@@ -39,7 +43,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
       - run: go test ./...
       - run: go test -tags slow ./internal/broker/... ./cmd/... # files and signals differ between systems
 
@@ -50,7 +55,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: stable # as for releases; go.mod names the oldest, which lacks later fixes
+          go-version: 1.26.x # as for releases; go.mod names the oldest, which lacks later fixes
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - run: make vuln

@@ -8,7 +8,11 @@ permissions:
   contents: read
 
 jobs:
+  full:
+    uses: ./.github/workflows/full.yml
+
   release:
+    needs: full
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:
@@ -23,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: stable # the programs get the latest fixes of the standard library
+          go-version: 1.26.x # the programs get the latest fixes of the standard library
           check-latest: true
           cache: false
       - uses: goreleaser/goreleaser-action@v6
@@ -31,7 +35,6 @@ jobs:
           version: v2.11.2
           install-only: true
 
-      - run: make test slow compat
       - run: make dist dist-test
 
       - uses: docker/login-action@v3

@@ -35,7 +35,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
       - run: make deployments SITE=${{ matrix.site }} INTEROPFLAGS=-all
 
   long:
@@ -50,7 +51,6 @@ jobs:
           - model
           - chaos
           - crash
-          - sql-kill
     runs-on: ubuntu-latest # also has Python, Node.js and Rust
     timeout-minutes: 240
     steps:
@@ -59,13 +59,35 @@ jobs:
           fetch-depth: 0 # tests build earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
           cache-dependency-path: "**/go.sum"
-      - if: matrix.target == 'sql-kill'
-        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends postgresql pgbouncer mariadb-server
       - run: make ${{ matrix.target }}
       - uses: actions/upload-artifact@v4
         if: failure() && startsWith(matrix.target, 'fuzz')
         with:
           name: fuzz-inputs
           path: "**/testdata/fuzz"
+
+  sql-kill:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm # the tests start the databases of Debian's packages
+      options: --init # reaps the children of killed servers
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # tests build earlier releases
+      - uses: actions/setup-go@v5
+        with:
+          go-version: 1.26.x
+          check-latest: true
+          cache-dependency-path: "**/go.sum"
+      - run: git config --system safe.directory '*' # the checkout belongs to the runner's user
+      - shell: bash
+        run: |
+          source .ci/install
+          install_databases
+          install_java
+          make sql-kill
