@@ -9,14 +9,28 @@ BIN      := $(CURDIR)/bin
 
 # Modules of their own, which keep their dependencies out of the SDK's go.mod.
 NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/jobs examples/shop internal/test/chaos internal/test/sqlmqtest internal/console/browser interop/goclient interop/switching tools
+# The integrations.
+CONTRIB ?= $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod))
 
 .DEFAULT_GOAL := help
 
 .PHONY: help
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
 	@echo "Variables: PKG=$(PKG) COUNT=$(COUNT) FUZZTIME=$(FUZZTIME) SEED=$(SEED) SEEDS=$(SEEDS) SCRIPTS=$(SCRIPTS) ROUNDS=$(ROUNDS) RUNS=$(RUNS) BENCH=$(BENCH) BENCHFLAGS=$(BENCHFLAGS) INTEROP_VERSIONS=$(INTEROP_VERSIONS)"
+
+##@ All checks
+
+.PHONY: ci
+ci: ## the checks for every change; needs a JDK, Maven and the databases, or root on Debian; at most 25 minutes
+	bash .ci/run
+
+.PHONY: full
+full: ## the checks for a release, with a new seed; resumes on the same tree; needs root on Debian, and GoReleaser or micromamba
+	bash .ci/run full
+
+##@ Build and static checks
 
 # Code for other systems is only checked, so it need not be optimized.
 UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false'
@@ -26,60 +40,49 @@ build: ## compile everything, also for a 32-bit machine
 	$(GO) build ./...
 	GOOS=linux GOARCH=386 $(GO) build $(UNOPTIMIZED) ./...
 
-# What the programs in archives and images print as their version.
-VERSION    ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
-GO_LDFLAGS  = -s -w -X github.com/gorocketmq/rocketmq/cmd/internal/shared.release=$(VERSION)
+.PHONY: fmt
+fmt: ## check that every file is formatted; "gofmt -w ." repairs
+	@out=$$(gofmt -l .); if [ -n "$$out" ]; then echo "not formatted:"; echo "$$out"; exit 1; fi
 
-DOCKER ?= docker
-IMAGE  ?= rmqbroker
-.PHONY: image
-image: ## build the container image IMAGE with DOCKER (or podman, buildah)
-	@rm -rf $(BIN)/image && mkdir -p $(BIN)/image/data
-	GO=$(GO) tools/licenses $(BIN)/image/licenses ./cmd/rmqbroker
-	@cp LICENSE $(BIN)/image/licenses/
-	CGO_ENABLED=0 GOOS=linux $(GO) build -ldflags '$(GO_LDFLAGS)' -o $(BIN)/image/rmqbroker ./cmd/rmqbroker
-	@chmod 755 $(BIN)/image/rmqbroker
-	BUILDAH_FORMAT=docker $(DOCKER) build -f Dockerfile -t $(IMAGE) $(BIN)/image
+.PHONY: vet
+vet: ## go vet for Linux, macOS and Windows, and for the nested modules
+	@for os in $(SYSTEMS); do echo "GOOS=$$os $(GO) vet"; \
+		if [ $$os = "$$($(GO) env GOHOSTOS)" ]; then set --; else set -- $(UNOPTIMIZED); fi; \
+		GOOS=$$os $(GO) vet "$$@" -tags interop,slow ./... || exit 1; done
+	@for m in $(NESTED); do echo "$$m"; $(GO) -C $$m vet ./... || exit 1; done
 
-GORELEASER ?= goreleaser
-# Reads the configuration from standard input.
-ARCHIVE = VERSION='$(VERSION)' LDFLAGS='$(GO_LDFLAGS)' $(GORELEASER) release --snapshot --clean --config -
+.PHONY: lint
+lint: $(BIN)/staticcheck $(BIN)/revive ## staticcheck, and revive for comments on everything exported
+	$(BIN)/staticcheck -tags interop,slow ./...
+	$(BIN)/revive -config revive.toml -formatter friendly ./...
+	@for m in $(NESTED); do echo "$$m"; (cd $$m && $(BIN)/staticcheck ./... && $(BIN)/revive -config $(CURDIR)/revive.toml -formatter friendly ./...) || exit 1; done
 
-.PHONY: dist
-dist: dist-files ## build the archives of rmq and rmqbroker for six platforms into dist/; needs GoReleaser
-	$(ARCHIVE) < .goreleaser.yaml
+TOOLS := $(addprefix $(BIN)/,staticcheck revive mockgen apidiff apistub)
+$(TOOLS) &: tools/go.mod tools/go.sum tools/apistub/main.go
+	cd tools && $(GO) build -o $(BIN)/ tool ./apistub
+	@touch $(TOOLS)
 
-# Without -trimpath, Go reuses the packages that other targets have compiled.
-.PHONY: dist-local
-dist-local: dist-files ## like dist, but quickly and only for this machine
-	sed -e "s/targets: .*/targets: [$$($(GO) env GOOS)_$$($(GO) env GOARCH)]/" -e '/-trimpath/d' .goreleaser.yaml | $(ARCHIVE)
+.PHONY: vuln
+vuln: ## govulncheck for the SDK, the programs and contrib; needs vuln.go.dev
+	GOBIN=$(BIN) $(GO) install golang.org/x/vuln/cmd/govulncheck@v1.10.0
+	@for m in . $(CONTRIB); do echo "$$m"; $(BIN)/govulncheck -C $$m ./... || exit 1; done
 
-.PHONY: dist-test
-dist-test: ## check the archives in dist/, and send a message with the programs for this machine
-	$(GO) -C internal/test/release test -run TestArchives -dist $(CURDIR)/dist -version '$(VERSION)'
+# The timeout is for .ci/run, which gives this the lowest priority.
+RELEASED = $(GO) test -timeout 2h ./cmd/rmq ./cmd/rmqbroker -run TestNothingReleasedIsRemoved
 
-.PHONY: dist-files
-dist-files:
-	@command -v $(firstword $(GORELEASER)) >/dev/null || { echo "GoReleaser 2.11 or later is missing; see CONTRIBUTING.md" >&2; exit 1; }
-	@rm -rf bin/dist && mkdir -p bin/dist/completions
-	GO=$(GO) tools/licenses bin/dist/licenses ./cmd/rmq ./cmd/rmqbroker
-	$(GO) build -o $(BIN)/rmq ./cmd/rmq
-	$(BIN)/rmq completion bash > bin/dist/completions/rmq.bash
-	$(BIN)/rmq completion zsh > bin/dist/completions/_rmq
-	$(BIN)/rmq completion fish > bin/dist/completions/rmq.fish
+.PHONY: compat
+compat: $(BIN)/apidiff ## fail if the API, a command, a flag or a configuration key of the last release is broken
+	GO=$(GO) BIN=$(BIN) .ci/compat
+	$(RELEASED)
 
-CONTRIB ?= $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod))
-.PHONY: contrib-pin
-contrib-pin: ## make the modules CONTRIB (default: all) require the SDK at REV (default: HEAD), a commit or tag that will stay on main
-	GO=$(GO) tools/pin $(or $(REV),HEAD) $(CONTRIB)
+.PHONY: generate
+generate: $(BIN)/mockgen ## write the mocks of package producer and internal/grpc/pb anew; needs protoc
+	$(BIN)/mockgen -destination producer/mock_credentials_test.go -package producer_test -write_package_comment=false github.com/gorocketmq/rocketmq CredentialsProvider
+	$(BIN)/mockgen -destination producer/mock_selector_test.go -package producer_test -write_package_comment=false github.com/gorocketmq/rocketmq/selector QueueSelector
+	$(GO) build -o $(BIN)/ google.golang.org/protobuf/cmd/protoc-gen-go
+	protoc --plugin=$(BIN)/protoc-gen-go --go_out=. --go_opt=paths=source_relative internal/grpc/pb/messaging.proto
 
-.PHONY: contrib-tag
-contrib-tag: ## tag the integrations for the release TAG, once their pins are committed; pushes nothing
-	tools/pin -tag $(TAG)
-
-.PHONY: rehearse
-rehearse: ## release HEAD as TAG (default: v1.0.0-rc.1) in a temporary clone, and install it as a user; DIST=dist-local is quicker; needs GoReleaser or micromamba
-	GO=$(GO) DIST=$(DIST) tools/rehearse $(TAG)
+##@ Tests
 
 .PHONY: test
 test: ## run the tests of PKG
@@ -107,6 +110,68 @@ SERVERS = $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' $(SDK))" | grep -vE 
 race-servers: ## like race-sdk, for all other packages
 	GO=$(GO) .ci/race -count=1 -shuffle=on -p 3 $(SERVERS)
 	GO=$(GO) .ci/race -count=1 -run 'TestPromises$$' ./interop
+
+CHROMIUM ?= chromium
+.PHONY: sql
+sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql, pgbouncer and mariadb-server are installed
+	$(GO) -C internal/test/sqlmqtest test ./...
+
+.PHONY: contrib
+contrib: ## test the modules CONTRIB (default: all)
+	@status=0; for m in $(CONTRIB); do $(GO) -C $$m test ./... || status=1; done; exit $$status
+
+.PHONY: nested
+nested: ## verify and build the nested modules, and test those that "make sql" does not; the integrations under the race detector
+	@status=0; for m in $(NESTED); do echo "$$m"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && case $$m in \
+		contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; internal/test/sqlmqtest) ;; *) $(GO) test ./...;; esac) || status=1; done; exit $$status
+
+.PHONY: browser
+browser: ## test the web console and the guide to lite topics in CHROMIUM; saves screenshots if SHOTS names a directory
+	$(GO) test -tags slow -count=1 ./examples/streams -run TestBrowser -chromium "$(CHROMIUM)"
+	$(GO) -C internal/console/browser test -chromium "$(CHROMIUM)" -shots "$(abspath $(SHOTS))"
+
+.PHONY: h2spec
+h2spec: ## check the HTTP/2 server of the gRPC port with h2spec
+	$(GO) -C tools/h2spec build -o $(BIN)/ tool
+	$(GO) -C internal/grpc/h2 test -run TestConformance -h2spec $(BIN)/h2spec
+
+.PHONY: platforms
+platforms: ## run hello and the quick tests of the SDK for 386, and hello for arm64; needs Linux on amd64 and qemu-user
+	GOARCH=386 $(GO) run ./examples/hello
+	GOARCH=386 $(GO) test -count=1 $(SDK)
+	GOARCH=arm64 $(GO) run -exec qemu-aarch64 ./examples/hello
+
+.PHONY: examples
+examples: ## run every example to its end
+	@for d in $$(ls -d examples/*/ | grep -v /internal/); do echo "$(GO) -C $${d%/} run ."; $(GO) -C $${d%/} run . || exit 1; done
+
+.PHONY: readme
+readme: ## run the commands of README.md, each block in a new shell
+	.ci/commands
+
+##@ Tests against Apache RocketMQ
+
+# Without INTEROPFLAGS=-all, interop, promises and deployments check a sample, which TEST_SEED in the environment chooses.
+INTEROP = $(GO) test -tags interop -count=1 -timeout 4h -v ./interop
+
+.PHONY: interop
+interop: ## against Apache's clients, tools and servers, each test at one of 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
+	$(INTEROP) -run "^($$(grep -l '^//go:build interop' interop/*_test.go | xargs sed -n 's/^func \(Test[A-Za-z0-9]*\)(t .*/\1/p' | paste -s -d '|' -))$$" \
+		-skip '^Test(Deployments|Releases)$$' $(INTEROPFLAGS)
+
+.PHONY: promises
+promises: ## check a sample of the promises at Apache 5.5.0 with its proxy and at 4.9.7; needs a JDK and Maven
+	$(INTEROP) -run TestDeployments -paths 2 $(INTEROPFLAGS)
+
+.PHONY: deployments
+deployments: ## check docs/reference/DEPLOYMENTS.md and a sample of the promises at each deployment, or at SITE; needs a JDK and Maven
+	$(INTEROP) -run 'TestDeployments/$(SITE)' -sites $(INTEROPFLAGS)
+
+.PHONY: releases
+releases: ## run the scenarios at other releases of Apache, or at RELEASES, such as 4.9.4,5.1.3; needs a JDK and Maven
+	$(INTEROP) -run TestReleases $(if $(RELEASES),-releases $(RELEASES)) $(INTEROPFLAGS)
+
+##@ Search for rare failures
 
 COUNT ?= 10
 .PHONY: jitter
@@ -136,159 +201,17 @@ SCRIPTS ?= 500
 model: ## SCRIPTS random scripts from SEED that mix all ways to send and kinds of consumer with faults, judged by a ledger; each REPEAT times
 	TEST_SEED=$(SEED) $(GO) test -tags invariants,slow -count=$(REPEAT) -timeout 0 -run TestModel ./interop -scripts $(SCRIPTS)
 
-# Runs a measurement, and keeps its output in bench/results.
-save = echo "make $@, on $$(date -u +%F) at commit $$(git rev-parse --short HEAD)" > bench/results/$(1); \
-	$(2) >> bench/results/$(1); status=$$?; cat bench/results/$(1); exit $$status
-
-RUNS ?= 100
-.PHONY: failover-times
-failover-times: ## time from kill -9, SIGSTOP and handover of a leader to the next acknowledged send, RUNS times each; needs idle Linux
-	@$(call save,failover.txt,$(GO) -C internal/test/chaos test -timeout 0 -run TestFailoverTimes -runs $(RUNS))
-
-.PHONY: hostile
-hostile: ## latency of a client and memory of rmqbroker under attacks (ATTACK=name or all); needs idle Linux and ulimit -n 20000; 2 minutes
-	$(GO) -C internal/test/hostile test -run 'TestAttacks/$(ATTACK)' -attacks
-
-.PHONY: cli-times
-cli-times: ## how long the commands of rmq take, the start of rmq dev, and the first gRPC message; needs an idle machine
-	$(GO) build -o $(BIN)/rmq ./cmd/rmq
-	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
-	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq -rmqbroker $(BIN)/rmqbroker
-
-.PHONY: doctor-times
-doctor-times: ## how long rmq doctor takes with 1,000 groups; needs an idle machine
-	$(GO) build -o $(BIN)/rmq ./cmd/rmq
-	$(GO) -C cmd/rmq test -run TestDoctorTimes -rmq $(BIN)/rmq
-
-MESSAGES ?= 1000000
-SIZE     ?= 256
-.PHONY: export-times
-export-times: ## time and memory of rmq topic export and import for MESSAGES of SIZE bytes, against the SDK; needs idle Linux and 2 GB of disk
-	$(GO) build -o $(BIN)/rmq ./cmd/rmq
-	$(GO) -C cmd/rmq test -run TestTransferTimes -rmq $(BIN)/rmq -messages $(MESSAGES) -size $(SIZE)
-
-CHROMIUM ?= chromium
-.PHONY: sql
-sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql, pgbouncer and mariadb-server are installed
-	$(GO) -C internal/test/sqlmqtest test ./...
-
 ORDERS ?= 20000
 KILLS  ?= 5
 .PHONY: sql-kill
 sql-kill: ## ORDERS orders on each database at rmqbroker and at APACHE, with kill -9 of each kind of process KILLS times (SEED); needs Linux, a JDK and Maven
 	TEST_SEED=$(SEED) REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -v -timeout 0 -run TestKill -orders $(ORDERS) -kills $(KILLS) -apache "$(APACHE)"
 
-.PHONY: bench-sql
-bench-sql: ## inbox, relay and latency of sqlmq on PostgreSQL, also with a million rows; needs an idle machine; about 10 minutes
-	@$(call save,sql.txt,REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -timeout 0 -run TestSpeed -rounds 5)
-
-.PHONY: browser
-browser: ## test the web console and the guide to lite topics in CHROMIUM; saves screenshots if SHOTS names a directory
-	$(GO) test -tags slow -count=1 ./examples/streams -run TestBrowser -chromium "$(CHROMIUM)"
-	$(GO) -C internal/console/browser test -chromium "$(CHROMIUM)" -shots "$(abspath $(SHOTS))"
-
-.PHONY: console-times
-console-times: ## response times of the web console with 10,000 topics and 1,000 groups; needs an idle machine
-	$(GO) -C internal/console test -run TestTimes -times
-
-.PHONY: h2spec
-h2spec: ## check the HTTP/2 server of the gRPC port with h2spec
-	$(GO) -C tools/h2spec build -o $(BIN)/ tool
-	$(GO) -C internal/grpc/h2 test -run TestConformance -h2spec $(BIN)/h2spec
-
-.PHONY: vet
-vet: ## go vet for Linux, macOS and Windows, and for the nested modules
-	@for os in $(SYSTEMS); do echo "GOOS=$$os $(GO) vet"; \
-		if [ $$os = "$$($(GO) env GOHOSTOS)" ]; then set --; else set -- $(UNOPTIMIZED); fi; \
-		GOOS=$$os $(GO) vet "$$@" -tags interop,slow ./... || exit 1; done
-	@for m in $(NESTED); do echo "$$m"; $(GO) -C $$m vet ./... || exit 1; done
-
-.PHONY: fmt
-fmt: ## check that every file is formatted; "gofmt -w ." repairs
-	@out=$$(gofmt -l .); if [ -n "$$out" ]; then echo "not formatted:"; echo "$$out"; exit 1; fi
-
-.PHONY: lint
-lint: $(BIN)/staticcheck $(BIN)/revive ## staticcheck, and revive for comments on everything exported
-	$(BIN)/staticcheck -tags interop,slow ./...
-	$(BIN)/revive -config revive.toml -formatter friendly ./...
-	@for m in $(NESTED); do echo "$$m"; (cd $$m && $(BIN)/staticcheck ./... && $(BIN)/revive -config $(CURDIR)/revive.toml -formatter friendly ./...) || exit 1; done
-
-TOOLS := $(addprefix $(BIN)/,staticcheck revive mockgen apidiff apistub)
-$(TOOLS) &: tools/go.mod tools/go.sum tools/apistub/main.go
-	cd tools && $(GO) build -o $(BIN)/ tool ./apistub
-	@touch $(TOOLS)
-
-.PHONY: vuln
-vuln: ## govulncheck for the SDK, the programs and contrib; needs vuln.go.dev
-	GOBIN=$(BIN) $(GO) install golang.org/x/vuln/cmd/govulncheck@v1.10.0
-	@for m in . $(CONTRIB); do echo "$$m"; $(BIN)/govulncheck -C $$m ./... || exit 1; done
-
-# The timeout is for .ci/run, which gives this the lowest priority.
-RELEASED = $(GO) test -timeout 2h ./cmd/rmq ./cmd/rmqbroker -run TestNothingReleasedIsRemoved
-
-.PHONY: compat
-compat: $(BIN)/apidiff ## fail if the API, a command, a flag or a configuration key of the last release is broken
-	GO=$(GO) BIN=$(BIN) .ci/compat
-	$(RELEASED)
-
-.PHONY: compat-baseline
-compat-baseline: compat $(BIN)/apistub ## at a release: make the working tree what "compat" compares with
-	GO=$(GO) BIN=$(BIN) .ci/compat write
-	$(RELEASED) -release
-
-.PHONY: generate
-generate: $(BIN)/mockgen ## write the mocks of package producer and internal/grpc/pb anew; needs protoc
-	$(BIN)/mockgen -destination producer/mock_credentials_test.go -package producer_test -write_package_comment=false github.com/gorocketmq/rocketmq CredentialsProvider
-	$(BIN)/mockgen -destination producer/mock_selector_test.go -package producer_test -write_package_comment=false github.com/gorocketmq/rocketmq/selector QueueSelector
-	$(GO) build -o $(BIN)/ google.golang.org/protobuf/cmd/protoc-gen-go
-	protoc --plugin=$(BIN)/protoc-gen-go --go_out=. --go_opt=paths=source_relative internal/grpc/pb/messaging.proto
-
 .PHONY: fuzz
 fuzz: ## run each FuzzXxx for FUZZTIME, or only FUZZERS of them
 	@GO=$(GO) FUZZTIME=$(FUZZTIME) FUZZERS=$(FUZZERS) .ci/fuzz
 
-.PHONY: examples
-examples: ## run every example to its end
-	@for d in $$(ls -d examples/*/ | grep -v /internal/); do echo "$(GO) -C $${d%/} run ."; $(GO) -C $${d%/} run . || exit 1; done
-
-.PHONY: readme
-readme: ## run the commands of README.md, each block in a new shell
-	.ci/commands
-
-.PHONY: contrib
-contrib: ## test the modules CONTRIB (default: all)
-	@status=0; for m in $(CONTRIB); do $(GO) -C $$m test ./... || status=1; done; exit $$status
-
-.PHONY: nested
-nested: ## verify and build the nested modules, and test those that "make sql" does not; the integrations under the race detector
-	@status=0; for m in $(NESTED); do echo "$$m"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && case $$m in \
-		contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; internal/test/sqlmqtest) ;; *) $(GO) test ./...;; esac) || status=1; done; exit $$status
-
-# Without INTEROPFLAGS=-all, interop, promises and deployments check a sample, which TEST_SEED in the environment chooses.
-INTEROP = $(GO) test -tags interop -count=1 -timeout 4h -v ./interop
-
-.PHONY: interop
-interop: ## against Apache's clients, tools and servers, each test at one of 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
-	$(INTEROP) -run "^($$(grep -l '^//go:build interop' interop/*_test.go | xargs sed -n 's/^func \(Test[A-Za-z0-9]*\)(t .*/\1/p' | paste -s -d '|' -))$$" \
-		-skip '^Test(Deployments|Releases)$$' $(INTEROPFLAGS)
-
-.PHONY: promises
-promises: ## check a sample of the promises at Apache 5.5.0 with its proxy and at 4.9.7; needs a JDK and Maven
-	$(INTEROP) -run TestDeployments -paths 2 $(INTEROPFLAGS)
-
-.PHONY: deployments
-deployments: ## check docs/reference/DEPLOYMENTS.md and a sample of the promises at each deployment, or at SITE; needs a JDK and Maven
-	$(INTEROP) -run 'TestDeployments/$(SITE)' -sites $(INTEROPFLAGS)
-
-.PHONY: platforms
-platforms: ## run hello and the quick tests of the SDK for 386, and hello for arm64; needs Linux on amd64 and qemu-user
-	GOARCH=386 $(GO) run ./examples/hello
-	GOARCH=386 $(GO) test -count=1 $(SDK)
-	GOARCH=arm64 $(GO) run -exec qemu-aarch64 ./examples/hello
-
-.PHONY: releases
-releases: ## run the scenarios at other releases of Apache, or at RELEASES, such as 4.9.4,5.1.3; needs a JDK and Maven
-	$(INTEROP) -run TestReleases $(if $(RELEASES),-releases $(RELEASES)) $(INTEROPFLAGS)
+##@ Benchmarks
 
 BENCH ?= .
 .PHONY: bench
@@ -348,18 +271,112 @@ bench-switch: mqbench ## one program with release 2.1.2 of the official Go clien
 bench-nats: mqbench ## our client and broker and those of NATS JetStream in turns; about 2 minutes (BENCHFLAGS)
 	$(MQBENCH) $(SAVED) -nats -window 2s -warmup 500ms -warmmem 1536 $(BENCHFLAGS)
 
-.PHONY: bench-docs
-bench-docs: ## write the tables and charts of docs/reference/PERFORMANCE.md from the saved results
-	$(GO) -C bench run . docs results ../docs
-
 .PHONY: bench-grpc
 bench-grpc: mqbench ## rmqbroker and Apache's broker with proxy under the Java gRPC client; needs a JDK and Maven; 3 minutes (BENCHFLAGS)
 	$(MQBENCH) -grpc -apache 5.5.0 -javawarm 65s -window 2s $(BENCHFLAGS)
 
-.PHONY: ci
-ci: ## the checks for every change; needs a JDK, Maven and the databases, or root on Debian; at most 25 minutes
-	bash .ci/run
+.PHONY: bench-docs
+bench-docs: ## write the tables and charts of docs/reference/PERFORMANCE.md from the saved results
+	$(GO) -C bench run . docs results ../docs
 
-.PHONY: full
-full: ## the checks for a release, with a new seed; resumes on the same tree; needs root on Debian, and GoReleaser or micromamba
-	bash .ci/run full
+##@ Other measurements
+
+# Runs a measurement, and keeps its output in bench/results.
+save = echo "make $@, on $$(date -u +%F) at commit $$(git rev-parse --short HEAD)" > bench/results/$(1); \
+	$(2) >> bench/results/$(1); status=$$?; cat bench/results/$(1); exit $$status
+
+RUNS ?= 100
+.PHONY: failover-times
+failover-times: ## time from kill -9, SIGSTOP and handover of a leader to the next acknowledged send, RUNS times each; needs idle Linux
+	@$(call save,failover.txt,$(GO) -C internal/test/chaos test -timeout 0 -run TestFailoverTimes -runs $(RUNS))
+
+.PHONY: bench-sql
+bench-sql: ## inbox, relay and latency of sqlmq on PostgreSQL, also with a million rows; needs an idle machine; about 10 minutes
+	@$(call save,sql.txt,REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -timeout 0 -run TestSpeed -rounds 5)
+
+.PHONY: hostile
+hostile: ## latency of a client and memory of rmqbroker under attacks (ATTACK=name or all); needs idle Linux and ulimit -n 20000; 2 minutes
+	$(GO) -C internal/test/hostile test -run 'TestAttacks/$(ATTACK)' -attacks
+
+.PHONY: cli-times
+cli-times: ## how long the commands of rmq take, the start of rmq dev, and the first gRPC message; needs an idle machine
+	$(GO) build -o $(BIN)/rmq ./cmd/rmq
+	$(GO) build -o $(BIN)/rmqbroker ./cmd/rmqbroker
+	$(GO) -C cmd/rmq test -run TestTimes -rmq $(BIN)/rmq -rmqbroker $(BIN)/rmqbroker
+
+.PHONY: doctor-times
+doctor-times: ## how long rmq doctor takes with 1,000 groups; needs an idle machine
+	$(GO) build -o $(BIN)/rmq ./cmd/rmq
+	$(GO) -C cmd/rmq test -run TestDoctorTimes -rmq $(BIN)/rmq
+
+MESSAGES ?= 1000000
+SIZE     ?= 256
+.PHONY: export-times
+export-times: ## time and memory of rmq topic export and import for MESSAGES of SIZE bytes, against the SDK; needs idle Linux and 2 GB of disk
+	$(GO) build -o $(BIN)/rmq ./cmd/rmq
+	$(GO) -C cmd/rmq test -run TestTransferTimes -rmq $(BIN)/rmq -messages $(MESSAGES) -size $(SIZE)
+
+.PHONY: console-times
+console-times: ## response times of the web console with 10,000 topics and 1,000 groups; needs an idle machine
+	$(GO) -C internal/console test -run TestTimes -times
+
+##@ Release
+
+.PHONY: rehearse
+rehearse: ## release HEAD as TAG (default: v1.0.0-rc.1) in a temporary clone, and install it as a user; DIST=dist-local is quicker; needs GoReleaser or micromamba
+	GO=$(GO) DIST=$(DIST) tools/rehearse $(TAG)
+
+.PHONY: compat-baseline
+compat-baseline: compat $(BIN)/apistub ## at a release: make the working tree what "compat" compares with
+	GO=$(GO) BIN=$(BIN) .ci/compat write
+	$(RELEASED) -release
+
+# What the programs in archives and images print as their version.
+VERSION    ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
+GO_LDFLAGS  = -s -w -X github.com/gorocketmq/rocketmq/cmd/internal/shared.release=$(VERSION)
+
+DOCKER ?= docker
+IMAGE  ?= rmqbroker
+.PHONY: image
+image: ## build the container image IMAGE with DOCKER (or podman, buildah)
+	@rm -rf $(BIN)/image && mkdir -p $(BIN)/image/data
+	GO=$(GO) tools/licenses $(BIN)/image/licenses ./cmd/rmqbroker
+	@cp LICENSE $(BIN)/image/licenses/
+	CGO_ENABLED=0 GOOS=linux $(GO) build -ldflags '$(GO_LDFLAGS)' -o $(BIN)/image/rmqbroker ./cmd/rmqbroker
+	@chmod 755 $(BIN)/image/rmqbroker
+	BUILDAH_FORMAT=docker $(DOCKER) build -f Dockerfile -t $(IMAGE) $(BIN)/image
+
+GORELEASER ?= goreleaser
+# Reads the configuration from standard input.
+ARCHIVE = VERSION='$(VERSION)' LDFLAGS='$(GO_LDFLAGS)' $(GORELEASER) release --snapshot --clean --config -
+
+.PHONY: dist
+dist: dist-files ## build the archives of rmq and rmqbroker for six platforms into dist/; needs GoReleaser
+	$(ARCHIVE) < .goreleaser.yaml
+
+# Without -trimpath, Go reuses the packages that other targets have compiled.
+.PHONY: dist-local
+dist-local: dist-files ## like dist, but quickly and only for this machine
+	sed -e "s/targets: .*/targets: [$$($(GO) env GOOS)_$$($(GO) env GOARCH)]/" -e '/-trimpath/d' .goreleaser.yaml | $(ARCHIVE)
+
+.PHONY: dist-test
+dist-test: ## check the archives in dist/, and send a message with the programs for this machine
+	$(GO) -C internal/test/release test -run TestArchives -dist $(CURDIR)/dist -version '$(VERSION)'
+
+.PHONY: dist-files
+dist-files:
+	@command -v $(firstword $(GORELEASER)) >/dev/null || { echo "GoReleaser 2.11 or later is missing; see CONTRIBUTING.md" >&2; exit 1; }
+	@rm -rf bin/dist && mkdir -p bin/dist/completions
+	GO=$(GO) tools/licenses bin/dist/licenses ./cmd/rmq ./cmd/rmqbroker
+	$(GO) build -o $(BIN)/rmq ./cmd/rmq
+	$(BIN)/rmq completion bash > bin/dist/completions/rmq.bash
+	$(BIN)/rmq completion zsh > bin/dist/completions/_rmq
+	$(BIN)/rmq completion fish > bin/dist/completions/rmq.fish
+
+.PHONY: contrib-pin
+contrib-pin: ## make the modules CONTRIB (default: all) require the SDK at REV (default: HEAD), a commit or tag that will stay on main
+	GO=$(GO) tools/pin $(or $(REV),HEAD) $(CONTRIB)
+
+.PHONY: contrib-tag
+contrib-tag: ## tag the integrations for the release TAG, once their pins are committed; pushes nothing
+	tools/pin -tag $(TAG)
