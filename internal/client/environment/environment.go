@@ -99,8 +99,8 @@ func (s Settings) certificate(*tls.CertificateRequestInfo) (*tls.Certificate, er
 	return &pair, err
 }
 
-// readPEM drops a byte order mark, which would hide the first block.
+// readPEM drops byte order marks, which would hide the next block. A bundle can have one for each of its files.
 func readPEM(path string) ([]byte, error) {
 	text, err := os.ReadFile(path)
-	return bytes.TrimPrefix(text, []byte("\ufeff")), err
+	return bytes.ReplaceAll(text, []byte("\ufeff"), nil), err
 }
