@@ -74,6 +74,8 @@ type QueueHealth struct {
 	FailingKeys int
 	// Postponed is the number of messages that wait after [Postpone], or for the database of an inbox.
 	Postponed int
+	// PostponeCause is the error with which one of these messages was postponed.
+	PostponeCause error
 }
 
 // Health returns the state of the assigned queues. It does no I/O.
@@ -91,7 +93,7 @@ func publicHealth(q consume.QueueHealth) QueueHealth {
 	return QueueHealth{
 		Queue: q.Queue, Committed: q.Committed, Lag: max(q.Max-q.Committed, 0), Cached: q.Cached, CachedBytes: q.CachedBytes,
 		InFlight: q.Begun, BusySince: q.Busy, SuspendedUntil: q.Until, State: QueueState(q.State), LastPull: q.LastPull, LastError: q.LastError,
-		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown, Key: q.Key, FailingKeys: q.FailingKeys, Postponed: q.Postponed,
+		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown, Key: q.Key, FailingKeys: q.FailingKeys, Postponed: q.Postponed, PostponeCause: q.PostponeCause,
 	}
 }
 
@@ -121,7 +123,7 @@ func (q QueueHealth) String() string {
 	}
 	fmt.Fprintf(&b, ", cached %d, in flight %d", q.Cached, q.InFlight)
 	if q.Postponed > 0 {
-		fmt.Fprintf(&b, ", postponed %d", q.Postponed)
+		fmt.Fprintf(&b, ", postponed %d: %v", q.Postponed, q.PostponeCause)
 	}
 	if q.LastError != nil {
 		fmt.Fprintf(&b, ", last error: %v", q.LastError)

@@ -84,6 +84,7 @@ func (h *Handler) settleInOrder(ctx context.Context, me *worker, r report, err e
 		}
 		pauses := first == r.from || out.Delay > 0 // without progress and a pause it would spin
 		if !interrupted && pauses {
+			logPostponed(h.d.log, w.views[first], err, out.Delay)
 			h.suspendFor(l, cmp.Or(out.Delay, suspension), failure{view: w.views[first], err: err, postponed: out.Err != nil})
 			w.feed.failedInHandover(w.views[first].Offset, handoverAttempts, time.Time{}) // a handler that is shutting down declines for ever
 		}

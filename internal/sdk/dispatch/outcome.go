@@ -83,6 +83,13 @@ func LogFailed(log *slog.Logger, v *rocketmq.MessageView, err error, next string
 	log.Warn("message failed, "+next, args...)
 }
 
+// logPostponed reports a pause that a handler has chosen. An inbox, which chooses none, logs its outages itself.
+func logPostponed(log *slog.Logger, v *rocketmq.MessageView, err error, pause time.Duration) {
+	if pause > 0 {
+		log.Warn("message is postponed", "message", v, "for", pause, "err", err)
+	}
+}
+
 // LogNotStored reports a message whose copy no broker takes.
 func LogNotStored(log *slog.Logger, v *rocketmq.MessageView, err error) {
 	log.Warn("no broker stores the copy of a message, trying again", "message", v, "retry_in", StoreAgain, "err", err)

@@ -44,6 +44,7 @@ func (w *worker) keep(ctx context.Context, to *Handler, r report, why error) boo
 	for i := range r.msgs {
 		longest = max(longest, to.d.cfg.Classify(why, i).Delay)
 	}
+	logPostponed(to.d.log, r.msgs[0], why, longest)
 	until := time.Now().Add(cmp.Or(longest, postponeFor))
 	w.postponed.Store(&postponement{why, until, len(r.msgs)})
 	defer w.postponed.Store(nil)

@@ -11,13 +11,14 @@ import (
 
 // Status is what happens to the messages of a feed.
 type Status struct {
-	Busy      time.Time // when the oldest running call began; zero: none runs
-	Suspended bool      // after a failure
-	Until     time.Time // the end of that; zero: when a dead letter is stored
-	Failure   error
-	Since     time.Time            // of the first failure in an ordered lane
-	Postponed int                  // messages
-	Blocked   rocketmq.StuckReason // why no worker takes messages, "" if one could
+	Busy          time.Time // when the oldest running call began; zero: none runs
+	Suspended     bool      // after a failure
+	Until         time.Time // the end of that; zero: when a dead letter is stored
+	Failure       error
+	Since         time.Time            // of the first failure in an ordered lane
+	Postponed     int                  // messages
+	PostponeCause error                // of one of them
+	Blocked       rocketmq.StuckReason // why no worker takes messages, "" if one could
 
 	// With order by key, the suspension is that of Key.
 	Key         string // of the first message that is not done
@@ -57,10 +58,12 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 			if p := w.postponed.Load(); p != nil {
 				s.Suspended, s.Until, s.Failure = true, p.until, p.why
 				s.Postponed += p.messages
+				s.PostponeCause = p.why
 			}
 		}
 		if k.suspended && k.failure.postponed {
 			s.Postponed++
+			s.PostponeCause = k.failure.err
 		}
 		waiting = waiting || k.ready
 		switch {
