@@ -93,7 +93,7 @@ func (s *shop) run(ctx context.Context, db *sql.DB, addr string, api http.Handle
 	if err != nil {
 		return err
 	}
-	defer client.Close(ctx)
+	defer client.Close(ctx) // ignores a context that has ended
 	report, err := plan.Check(ctx, client)
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func TestOrderWithoutAnAmount(t *testing.T) {
 }
 
 func openDatabase(t *testing.T) *sql.DB {
-	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "shop.db")) // modernc.org/sqlite
+	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "shop.db?_pragma=journal_mode(WAL)&_pragma=busy_timeout(10000)&_txlock=immediate")) // modernc.org/sqlite
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	db.SetMaxOpenConns(1)
