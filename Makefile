@@ -97,7 +97,7 @@ race: ## run the tests of PKG, slow ones too, under the race detector, in random
 	GO=$(GO) .ci/race -tags slow -count=1 -shuffle=on -timeout 2h $(PKG)
 
 # The packages of this module that applications link, and the test of their blocking calls.
-SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}' . ./admin ./consumer ./grpcmq ./producer ./rebalance ./selector ./sqlmq ./txn) ./internal/test/blocking
+SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}' . ./admin ./consumer ./consumer/servicehttp ./event ./grpcmq ./producer ./rebalance ./selector ./sqlmq ./topology ./txn) ./internal/test/blocking
 
 .PHONY: race-sdk
 race-sdk: ## like race, but only for the SDK, and without the slow tests
