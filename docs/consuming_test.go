@@ -102,7 +102,10 @@ func TestPush(t *testing.T) {
 // The first consumer must also work for a reader who has only a gRPC port.
 func TestPushAtAGRPCPort(t *testing.T) {
 	slow.Test(t) // the consumer waits for its polls
-	cluster, _ := withMessages(t, "orders", `{"ID": "1001", "Cents": 4200}`)
+	cluster := testbroker.New(t, testbroker.Apache("5.5.0"), testbroker.Proxy(), testbroker.Topic("orders", 1))
+	paid := &rocketmq.Message{Topic: "orders", Tag: "paid", Body: []byte(`{"ID": "1001", "Cents": 4200}`)}
+	_, err := newProducer(t, cluster.Client(t)).Send(t.Context(), paid)
+	require.NoError(t, err)
 	client, err := rocketmq.NewClient(rocketmq.WithNameServers(cluster.Endpoints()), grpcmq.Enable())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, client.Close(t.Context())) }()
