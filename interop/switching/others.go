@@ -27,6 +27,8 @@ var others = map[string]func(*run){
 		c.ACK(ctx, cr, consumer.ConsumeSuccess)
 		_, err := c.Poll(ctx, 100*time.Millisecond)
 		r.see("nothing new", err, consumer.IsNoNewMsgError(err))
+		// 2.1.2 sends a heartbeat a second after its start. During Shutdown that would list the member again.
+		time.Sleep(3 * time.Second)
 		send(p, r.topic, "not acknowledged")
 		r.see("next", bodies(poll(c, patience).GetMsgList()), c.Shutdown())
 		time.Sleep(quiet) // 2.1.2 does not wait for the broker to store its offsets
