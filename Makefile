@@ -103,13 +103,16 @@ SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{en
 race-sdk: ## like race, but only for the SDK, and without the slow tests
 	GO=$(GO) .ci/race -count=1 -shuffle=on -p 3 $(SDK)
 
-# The packages of the servers and programs. A sample of the promises stands for package interop.
+# The packages of the servers and programs. race-promises stands for package interop.
 SERVERS = $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' $(SDK))" | grep -vE '/(docs|interop|internal/test/(archtest|blocking))$$')
 
 .PHONY: race-servers
 race-servers: ## like race-sdk, for all other packages
 	GO=$(GO) .ci/race -count=1 -shuffle=on -p 3 $(SERVERS)
-	GO=$(GO) .ci/race -count=1 -run 'TestPromises$$' ./interop
+
+.PHONY: race-promises
+race-promises: ## a sample of the promises under the race detector, in virtual time
+	GO=$(GO) .ci/race -count=1 -timeout 2h -run 'TestPromises$$' ./interop
 
 CHROMIUM ?= chromium
 .PHONY: sql
