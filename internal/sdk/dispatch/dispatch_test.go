@@ -102,7 +102,7 @@ func TestOrderedLaneHasOneWorker(t *testing.T) {
 	la := d.lanes[a]
 	until := time.Now().Add(time.Hour)
 	suspension := d.suspend(la, until, failure{})
-	require.Equal(t, Status{Suspended: true, Until: until}, a.Status())
+	require.Equal(t, Status{Suspended: true, Until: until, Since: la.failure.since}, a.Status())
 	for _, w := range ws {
 		d.mu.Lock()
 		d.leaveLaneLocked(w)
