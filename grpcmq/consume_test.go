@@ -309,12 +309,18 @@ func TestSlowReceiverGivesNothingBack(t *testing.T) {
 	}, testbroker.ApachePOP())
 }
 
-// trickle reads 10 kB in each tenth of a second.
-type trickle struct{ net.Conn }
+// trickle reads 10 kB in each tenth of a second, until the test ends.
+type trickle struct {
+	net.Conn
+	ended <-chan struct{}
+}
 
 func (c trickle) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b[:min(len(b), 10_000)])
-	time.Sleep(time.Duration(n) * 10 * time.Microsecond)
+	select {
+	case <-time.After(time.Duration(n) * 10 * time.Microsecond):
+	case <-c.ended:
+	}
 	return n, err
 }
 
@@ -324,7 +330,7 @@ func TestSlowLineIsNoFailure(t *testing.T) {
 		cluster := newProxy(t, testbroker.Virtual(), testbroker.GRPCPoll(5*time.Second))
 		c := connect(t, cluster.Endpoints(), rocketmq.WithRouteRefresh(time.Second), rocketmq.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := cluster.Dial(ctx, network, addr)
-			return trickle{conn}, err
+			return trickle{conn, t.Context().Done()}, err
 		}))
 		send(t, newProducer(t, c), "plain", "", strings.Repeat("x", 1500<<10))
 		got, err := newSimple(t, c, "g", "plain").Receive(t.Context(), 1, time.Minute)
