@@ -125,10 +125,9 @@ func (c *pushConsumer) Subscribe(topic string, selector MessageSelector, f func(
 		case c.opts.limiter != nil:
 			c.opts.limiter(strings.TrimPrefix(msgs[0].Topic, c.opts.Namespace+"%"))
 		}
-		own := primitive.NewConsumeConcurrentlyContext()
-		own.MQ = *msgs[0].Queue
-		result, err := c.call(primitive.WithConcurrentlyCtx(context.Background(), own), f, msgs)
-		return concurrentOutcome(result, err, own.DelayLevelWhenNextConsume)
+		callCtx := c.newCallContext(msgs)
+		result, err := c.call(callCtx, f, msgs)
+		return concurrentOutcome(result, err, callCtx.concurrently.DelayLevelWhenNextConsume)
 	})
 }
 
@@ -155,6 +154,9 @@ func (m *member) receive(views []*rocketmq.MessageView) []*primitive.MessageExt 
 // also shows the original topic of dead letters, and of retries that somebody has forwarded.
 func (m *member) restoreTopic(msg *primitive.MessageExt) {
 	source := msg.Queue.Topic
+	if source == msg.Topic {
+		return
+	}
 	rest, isRetry := strings.CutPrefix(source, "%RETRY%"+m.group)
 	isOwn := isRetry && (rest == "" || strings.HasSuffix(rest, msg.Topic)) // POP has one for each topic
 	switch {
@@ -229,10 +231,10 @@ func (c *pushConsumer) call(ctx context.Context, f callback, msgs []*primitive.M
 			}
 		}
 	}()
-	ctx, about := c.describe(ctx, primitive.ConsumerPush, msgs, msgs[0].Queue)
 	if c.intercept == nil {
 		result, err = f(ctx, msgs...)
 	} else {
+		about, _ := primitive.GetConsumerCtx(ctx)
 		reply, called := new(ConsumeResultHolder), false
 		err = c.intercept(ctx, msgs, reply, func(ctx context.Context, req, reply any) (err error) {
 			holder := reply.(*ConsumeResultHolder)
@@ -276,10 +278,10 @@ func failure(err error) error { return errors.New(fmt.Sprint(cmp.Or(err, errNoSu
 // inOrder makes the call of an ordered consumer. With broadcasting it also repeats it, which the engine does not.
 func (c *pushConsumer) inOrder(ctx context.Context, f callback, msgs []*primitive.MessageExt) error {
 	for {
-		own := primitive.NewConsumeOrderlyContext()
-		own.MQ = *msgs[0].Queue
+		callCtx := c.newCallContext(msgs)
+		own := callCtx.orderly
 		attempt := int(msgs[0].ReconsumeTimes) + 1
-		result, err := c.call(primitive.WithOrderlyCtx(context.Background(), own), f, msgs)
+		result, err := c.call(callCtx, f, msgs)
 		if result == ConsumeSuccess || result == Commit {
 			return nil
 		}

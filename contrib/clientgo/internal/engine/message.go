@@ -140,11 +140,12 @@ func (ns Namespace) Incoming(views ...*rocketmq.MessageView) []*primitive.Messag
 	for i, v := range views {
 		h := &v.Record
 		m := &primitive.MessageExt{
-			Message: primitive.Message{Topic: ns.Wrap(v.Topic), Body: bytes.Clone(v.Body), Flag: h.Flag, TransactionId: strings.Clone(v.TransactionID), Queue: ns.Queue(v.Queue)},
-			MsgId:   strings.Clone(v.ID), OffsetMsgId: strings.Clone(v.OffsetID), QueueOffset: v.Offset, ReconsumeTimes: int32(v.Attempt - 1),
-			BornTimestamp: v.BornAt.UnixMilli(), BornHost: v.BornHost.String(), StoreTimestamp: v.StoredAt.UnixMilli(), StoreHost: v.StoreHost.String(),
+			Message:     primitive.Message{Topic: ns.Wrap(v.Topic), Body: bytes.Clone(v.Body), Flag: h.Flag, TransactionId: strings.Clone(v.TransactionID), Queue: ns.Queue(v.Queue)},
+			QueueOffset: v.Offset, ReconsumeTimes: int32(v.Attempt - 1),
+			BornTimestamp: v.BornAt.UnixMilli(), StoreTimestamp: v.StoredAt.UnixMilli(),
 			StoreSize: h.Size, SysFlag: h.SysFlag, BodyCRC: h.BodyCRC, PreparedTransactionOffset: h.PreparedOffset,
 		}
+		copyIDsAndHosts(m, v)
 		m.CommitLogOffset, _ = strconv.ParseInt(v.OffsetID[max(len(v.OffsetID)-16, 0):], 16, 64)
 		var room [1024]byte
 		props := appendNumber(append(room[:0], strings.TrimSuffix(string(v.Properties), "\x02")...), primitive.PropertyConsumeStartTime, now)
@@ -155,6 +156,22 @@ func (ns Namespace) Incoming(views ...*rocketmq.MessageView) []*primitive.Messag
 		msgs[i] = m
 	}
 	return msgs
+}
+
+// copyIDsAndHosts sets four strings with one allocation.
+func copyIDsAndHosts(m *primitive.MessageExt, v *rocketmq.MessageView) {
+	b := make([]byte, 0, 192)
+	b = append(b, v.ID...)
+	b = append(b, v.OffsetID...)
+	born := len(b)
+	b = v.BornHost.AppendTo(b)
+	stored := len(b)
+	b = v.StoreHost.AppendTo(b)
+	all := string(b)
+	m.MsgId = all[:len(v.ID)]
+	m.OffsetMsgId = all[len(v.ID):born]
+	m.BornHost = all[born:stored]
+	m.StoreHost = all[stored:]
 }
 
 func appendNumber(props []byte, name string, n int64) []byte {
