@@ -232,9 +232,9 @@ func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int
 // Call runs the application's function, and turns a panic into an error.
 func (h *Handler) Call(ctx context.Context, msgs []*rocketmq.MessageView) (err error) {
 	if t := h.d.cfg.Timeout; t > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, t, ErrHandlerTimeout)
-		defer cancel()
+		limited := &timeoutContext{parent: ctx, deadline: time.Now().Add(t)}
+		defer limited.end()
+		ctx = limited
 	}
 	defer func() {
 		if v := recover(); v != nil {
