@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270102174600-92a80cf98e58
+	github.com/gorocketmq/rocketmq v0.0.0-20270102182103-3263622b333b
 	github.com/jackc/pgx/v5 v5.13.0
 )
 
