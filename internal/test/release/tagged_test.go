@@ -26,7 +26,7 @@ func TestTaggedRelease(t *testing.T) {
 	}
 	o := originAt(t, *taggedOrigin)
 	// The user's module cache is new each time, so only -trimpath lets Go reuse compiled packages.
-	// Without cgo, it also reuses those of "make dist".
+	// Without cgo, it also reuses the packages of "make dist".
 	user := o.user(t).with("GOFLAGS=-modcacherw -buildvcs=false -trimpath", "CGO_ENABLED=0")
 
 	t.Run("SDK", func(t *testing.T) {
