@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,10 +46,14 @@ func (p *replicatedBroker) restart(t *testing.T, role string) {
 // register sets the addresses in the route: of the master, and of the replica after a comma.
 func (p *replicatedBroker) register(addrs string) { p.setRoute("T", routeTo(1, "b="+addrs)) }
 
-func (p *replicatedBroker) freeze(role string) {
+// freeze stops a server like SIGSTOP does: after thaw, it responds to the requests that have waited.
+func (p *replicatedBroker) freeze(role string) (thaw func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	thawed := make(chan struct{})
 	p.frozen = role
+	p.thawed = thawed
+	return sync.OnceFunc(func() { close(thawed) })
 }
 
 // forget drops the recorded requests.
@@ -183,16 +188,20 @@ func TestMasterFreezes(t *testing.T) {
 				b.mu.Lock()
 				b.polls = nil // the one that is held is not answered either
 				b.mu.Unlock()
-				p.freeze(master)
+				thaw := p.freeze(master)
+				defer thaw()
 				await("one", 25*time.Second)
 				for i := range 40 {
 					await(fmt.Sprint("more ", i), 200*time.Millisecond)
 					time.Sleep(time.Second)
 				}
-				p.freeze("")
+				thaw()
 				time.Sleep(10 * time.Second) // the next probe
 				require.Equal(t, master, p.lastPull())
+				p.forget()
 				await("last", 200*time.Millisecond)
+				synctest.Wait()
+				require.Equal(t, []string{master}, p.roles(wire.ReqPullMessage))
 				require.NoError(t, stop())
 				require.EqualValues(t, 42, b.stored("T", 0))
 			})

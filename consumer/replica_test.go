@@ -28,7 +28,8 @@ type replicatedBroker struct {
 	requests []recordedRequest
 	script   func(role string, h *wire.PullRequest) *pullAnswer // nil result: answer like fake
 	suggest  int64                                              // broker id that successful pulls suggest
-	frozen   string                                             // role that answers nothing
+	frozen   string                                             // role whose requests wait
+	thawed   chan struct{}                                      // closed when that role runs again
 }
 
 // recordedRequest is a request to one of the two.
@@ -78,10 +79,10 @@ func (p *replicatedBroker) start(t *testing.T, role string, ln net.Listener) {
 func (p *replicatedBroker) serve(role string, r *remoting.Request) {
 	p.mu.Lock()
 	frozen := p.frozen == role
+	thawed := p.thawed
 	p.mu.Unlock()
 	if frozen {
-		r.Drop()
-		return
+		<-thawed
 	}
 	q := recordedRequest{role: role, code: r.Frame().Code, at: time.Now()}
 	if q.code != wire.ReqPullMessage {
