@@ -183,7 +183,7 @@ func (s *Store) scanLog(from, durable int64) logEnd {
 		}
 		for b := f.Data(); len(b) > 0; {
 			what, n, why := scan(b, found.phy, !s.cfg.SkipRecoverCRC, &r)
-			if what == foundRecord && hasHole(b[:n], found.phy-f.Start(), &r) {
+			if what == foundRecord && s.lacksProperties(b[:n], found.phy-f.Start(), &r) {
 				what, why, last = foundEnd, lost, wire.Record{}
 			}
 			if what == foundRecord {
@@ -207,6 +207,15 @@ func (s *Store) scanLog(from, durable int64) logEnd {
 		}
 	}
 	return found
+}
+
+// lacksProperties reports whether some properties of the record b, at byte at of its file, have not reached the disk.
+func (s *Store) lacksProperties(b []byte, at int64, r *wire.Record) bool {
+	if hasHole(b, at, r) {
+		return true
+	}
+	// A few zeros may be the sender's own, so they count only in a record that may not have been flushed.
+	return s.crashed && hasUnfinishedPage(b, at, r) && r.StoreTime >= s.checkpoint.get(cpLog)
 }
 
 // damageBeforeRecords returns the length of the damage at position phy of f if the log continues after it.

@@ -224,7 +224,7 @@ func (g *saga) check() {
 			require.Equal(g.t, p.offset, recs[i].QueueOffset, k)
 			require.Equal(g.t, p.phy, recs[i].PhyOffset, k)
 			require.Equal(g.t, p.body, string(recs[i].Body), k)
-			require.Equal(g.t, p.tags, recs[i].Properties.Text(wire.PropTags), k)
+			require.Equal(g.t, p.tags, recs[i].Properties.Text(wire.PropTags), "%s: properties %q end at %d", k, recs[i].Properties, p.end)
 			if p.key != "" && i%4 == 0 {
 				b, res := g.Query(nil, store.QueryRequest{Topic: []byte(topic), Key: []byte(p.key), End: math.MaxInt64, Max: 8})
 				require.Equal(g.t, 1, res.Count, "%s of %s %d", p.key, k, p.offset)

@@ -78,11 +78,29 @@ func hasHole(b []byte, at int64, r *wire.Record) bool {
 	n := int64(len(b))
 	for from := n - int64(len(r.Properties)); from < n; {
 		to := min((at+from)&^(sectorSize-1)+sectorSize-at, n)
-		// The first sector also contains other parts of the record.
-		if from > n-int64(len(r.Properties)) && mfile.AllZero(b[from:to]) {
+		// A sector that begins before the properties has been checked with those parts of the record.
+		if (at+from)%sectorSize == 0 && mfile.AllZero(b[from:to]) {
 			return true
 		}
 		from = to
+	}
+	return false
+}
+
+// hasUnfinishedPage reports whether a page went to disk while the properties were being copied into it, and the
+// next page later. The properties then have zeros up to the very end of the page, and go on after it.
+// A value that is padded with zeros does not go on. b is the record, at byte at of its file.
+func hasUnfinishedPage(b []byte, at int64, r *wire.Record) bool {
+	const (
+		atomicWrite = 8
+		endOfValue  = 2
+	)
+	properties := int64(len(b) - len(r.Properties))
+	firstEnd := properties + mfile.PageSize - (at+properties)%mfile.PageSize
+	for end := firstEnd; end < int64(len(b)); end += mfile.PageSize {
+		if mfile.AllZero(b[end-atomicWrite:end]) && b[end] != 0 && b[end] != endOfValue {
+			return true
+		}
 	}
 	return false
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -122,6 +123,67 @@ func TestRecoveryHoleInProperties(t *testing.T) {
 		require.Equal(t, res.PhyOffset, r.put("T", 0, "next").PhyOffset)
 		r.kill()
 		require.Equal(t, []string{"first", "next"}, r.bodies("T", 0, 0))
+	}
+}
+
+// The lost sector begins exactly where the properties begin.
+func TestRecoveryHoleAtTheStartOfProperties(t *testing.T) {
+	const sector = 512
+	r := newRig(t, false)
+	first := r.put("T", 0, "first")
+	overhead := int(first.End) - len("first")
+	r.put("T", 0, strings.Repeat("b", sector-int(first.End)-overhead), "long", strings.Repeat("v", 2*sector))
+	r.Abandon()
+	path := filepath.Join(r.cfg.Dir, "commitlog", mfile.FileName(0))
+	b, err := r.cfg.FS.ReadFile(path)
+	require.NoError(t, err)
+	require.True(t, strings.HasPrefix(string(b[sector:]), "long"))
+	clear(b[sector : 2*sector])
+	require.NoError(t, r.cfg.FS.WriteFile(path, b))
+	r.open()
+	require.Equal(t, []string{"first"}, r.bodies("T", 0, 0))
+}
+
+// A page went to disk when only the start of the properties had been copied into it.
+func TestRecoveryUnfinishedPageInProperties(t *testing.T) {
+	for _, missing := range []int{8, 64, 504} {
+		r := newRig(t, false)
+		r.put("T", 0, "first")
+		r.put("T", 0, "second", "long", strings.Repeat("v", 6000))
+		r.put("T", 0, "third")
+		r.Abandon()
+		path := filepath.Join(r.cfg.Dir, "commitlog", mfile.FileName(0))
+		b, err := r.cfg.FS.ReadFile(path)
+		require.NoError(t, err)
+		clear(b[mfile.PageSize-missing : mfile.PageSize])
+		require.NoError(t, r.cfg.FS.WriteFile(path, b))
+		r.open()
+		require.Equal(t, []string{"first"}, r.bodies("T", 0, 0), "%d bytes missing", missing)
+	}
+}
+
+func TestRecoveryKeepsTheSendersZeros(t *testing.T) {
+	zeros := strings.Repeat("\x00", 16)
+	valueStart := int(newRig(t, false).put("T", 0, "first", "name", "v").End) - len("v\x02")
+	toEndOfPage := strings.Repeat("v", mfile.PageSize-valueStart-len(zeros)) + zeros
+	for name, c := range map[string]struct {
+		value   string
+		restart func(*rig)
+	}{
+		"padding to the end of a page":     {toEndOfPage, (*rig).kill},
+		"padding across the end of a page": {toEndOfPage + zeros, (*rig).kill},
+		"inside a value in a closed store": {toEndOfPage + "v", (*rig).reopen},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, false)
+			r.put("T", 0, "first", "name", c.value)
+			r.put("T", 0, "second")
+			b, err := r.cfg.FS.ReadFile(filepath.Join(r.cfg.Dir, "commitlog", mfile.FileName(0)))
+			require.NoError(t, err)
+			require.True(t, strings.HasSuffix(string(b[:mfile.PageSize]), "v"+zeros))
+			c.restart(r)
+			require.Equal(t, []string{"first", "second"}, r.bodies("T", 0, 0))
+		})
 	}
 }
 
