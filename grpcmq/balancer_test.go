@@ -1,7 +1,9 @@
 package grpcmq_test
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -24,25 +26,35 @@ import (
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
-// balance starts a balancer of HTTP/2 in front of a proxy, and returns its address. A call is passed on if admit
-// returns true.
-func balance(t *testing.T, proxy string, streams int, admit func(http.ResponseWriter, *http.Request) bool) string {
+func plainHTTP2() *http.Protocols {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	transport := &http.Transport{Protocols: protocols}
+	return protocols
+}
+
+// forwardTo returns a handler that passes calls on to a proxy.
+func forwardTo(t *testing.T, proxy string) http.Handler {
+	transport := &http.Transport{Protocols: plainHTTP2()}
+	t.Cleanup(transport.CloseIdleConnections)
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: proxy})
 	forward.Transport = transport
 	forward.FlushInterval = -1
 	forward.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	return forward
+}
+
+// balance starts a balancer of HTTP/2 in front of a proxy, and returns its address. A call is passed on if admit
+// returns true.
+func balance(t *testing.T, proxy string, streams int, admit func(http.ResponseWriter, *http.Request) bool) string {
+	forward := forwardTo(t, proxy)
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if admit(w, r) {
 			forward.ServeHTTP(w, r)
 		}
 	}))
-	s.Config.Protocols = protocols
+	s.Config.Protocols = plainHTTP2()
 	s.Config.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: streams}
 	s.Start()
-	t.Cleanup(transport.CloseIdleConnections)
 	t.Cleanup(s.Close)
 	return s.Listener.Addr().String()
 }
@@ -76,6 +88,29 @@ func TestConnectionsDrainAfterGoAway(t *testing.T) {
 	require.Len(t, got.await(t, 400)[""], 400)
 	require.Len(t, b.Messages("plain"), 400)
 	require.Empty(t, log.String())
+}
+
+func TestRoundRobinBalancerCausesAWarning(t *testing.T) {
+	other := forwardTo(t, newProxy(t).Endpoints())
+	var heartbeats atomic.Int32
+	addr := balance(t, newProxy(t).Endpoints(), 128, func(w http.ResponseWriter, r *http.Request) bool {
+		if !strings.HasSuffix(r.URL.Path, "/Heartbeat") {
+			return true
+		}
+		body, _ := io.ReadAll(r.Body) // the client may be closing
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		// All of Apache's proxies know a consumer, so it makes no difference which one gets its heartbeats.
+		if bytes.Contains(body, []byte("billing")) || heartbeats.Add(1)%2 == 0 {
+			return true
+		}
+		other.ServeHTTP(w, r)
+		return false
+	})
+	var log logs
+	push, err := consumer.NewPush(connect(t, addr, grpcmq.Only(), log.option()), "billing", new(seen).subscribe("plain", nil))
+	require.NoError(t, err)
+	require.NoError(t, start(t, push))
+	log.await(t, "hash $http_x_mq_client_id")
 }
 
 // The stream of the consumer's session takes the only one that a connection has.

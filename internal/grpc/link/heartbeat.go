@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"crypto/rand"
 	"slices"
 	"time"
 
@@ -72,12 +73,25 @@ func (l *link) heartbeat(ctx context.Context, s *session) error {
 // affinityProbes is how many heartbeats checkAffinity sends. Of two proxies, one gets all by chance once in 256 times.
 const affinityProbes = 8
 
-// checkAffinity warns if a heartbeat reaches a proxy that does not know a session which has just begun. The caller
-// has the session's turn, so no further proxy gets the settings meanwhile.
-func (l *link) checkAffinity(ctx context.Context, s *session) {
+// checkAffinity begins a session, and warns if one of its heartbeats reaches a proxy that does not know it.
+// The session is a producer without topics, which needs no permission. A consumer would not do, because Apache's
+// proxies copy its settings to each other.
+func (l *link) checkAffinity(context.Context) {
+	ctx, cancel := l.limited(l.life)
+	defer cancel()
+	producer := client.Session{Name: "affinity-" + rand.Text(), Kind: client.ProducerSession}
+	s := &session{Session: producer, id: l.idOf(producer)}
+	st, _, err := l.announce(ctx, s, nil)
+	if err != nil {
+		l.checkedAffinity.Store(false) // check again when a session next sends its settings
+		return
+	}
 	errs := run.Each(ctx, slices.Repeat([]*session{s}, affinityProbes), l.heartbeat)
 	if slices.ContainsFunc(errs, func(err error) bool { return hasStatus(err, pb.Code_UNRECOGNIZED_CLIENT_TYPE) }) {
 		l.cfg.Logger.Warn("a balancer gives the calls of one client to several proxies, so commits can wait for a check, and exclusive lite topics can have two members; "+
 			"balance by the header x-mq-client-id, in nginx with: hash $http_x_mq_client_id consistent;", "addr", l.cfg.Addr)
 	}
+	_ = l.terminate(ctx, s, st) // a session without topics holds nothing up
+	context.AfterFunc(ctx, st.cancel)
+	l.handleCommands(s, st)
 }

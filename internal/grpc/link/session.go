@@ -196,7 +196,7 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 		st.cancel()
 	}
 	if !l.checkedAffinity.Swap(true) {
-		l.checkAffinity(ctx, s)
+		l.cfg.Tasks.Go(l.checkAffinity)
 	}
 	return group, nil
 }
