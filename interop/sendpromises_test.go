@@ -38,7 +38,7 @@ var sendPromises = []*pathPromise{
 		onewayHasNoOrder.inPart(), exempt("txn.Producer.Send", "A message with a lite topic is rocketmq.ErrInvalidMessage", byTransaction).inPart(),
 	}},
 	{text: "A send does not overtake asynchronous ones of its key", check: (*trial).sentAfterAsync, except: []exemption{
-		onewayHasNoOrder, exempt("txn.Producer", "its messages are in no order with those of other producers", byTransaction),
+		onewayHasNoOrder, exempt("txn.Producer", "its messages are not ordered relative to the messages of other producers", byTransaction),
 	}},
 	{text: "A selector or `To` chooses the queue", check: (*trial).sentToChosenQueue, except: []exemption{
 		grpcLacks("choosing a queue: selectors, producer.To and producer.WithKeepQueues", sendPaths...).onlyAt(atGRPCPort),

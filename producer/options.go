@@ -293,7 +293,7 @@ func WithAutoBatch(on bool) Option { return func(c *config) { c.autoBatch = on }
 // are sent at once, and so is everything that is being delayed when SendAsync blocks because of
 // [WithMaxInFlight].
 //
-// Bodies in a batch are not compressed. A key is in one batch at a time: while that is on its way,
+// Bodies in a batch are not compressed. A key is in one batch at a time: while that batch is in flight,
 // later messages with the key wait, and their delay begins afterwards. If the broker rejects
 // a batch as invalid, it is divided, so that only the invalid messages fail. A synchronous send
 // ends the delay of earlier messages with its key.
@@ -434,7 +434,7 @@ func To(q rocketmq.Queue) SendOption { return SendOption{queue: q, fixed: true} 
 // are given, the last one counts, and [To] takes precedence over Via.
 func Via(s selector.QueueSelector) SendOption { return SendOption{selector: s} }
 
-// OnWritten calls f when the operating system has taken the request, so that the message is on its way even if the
+// OnWritten calls f when the operating system has taken the request, so that the message is sent even if the
 // process ends. That is no promise that the broker stores it. To get there sooner, the message does not wait for an
 // automatic batch, but it still waits for earlier messages of its key.
 //

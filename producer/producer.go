@@ -35,7 +35,7 @@ import (
 //
 // That includes asynchronous sends with the same key, or [To] the same queue, also across retries
 // and while they wait for a route, a connection or a new master. One
-// request for the key or queue is on its way at a time, and the messages that wait behind
+// request for the key or queue is in flight at a time, and the messages that wait behind
 // it go out as one batch. Each still has its own result, retries and context. Messages that
 // cannot share a batch take one round trip each: those that [WithAutoBatch] names, very large
 // ones, neighbors for different queues or of which only one is compressed, and all over gRPC.

@@ -20,8 +20,8 @@ import (
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
-// Producer sends messages in transactions. It has no asynchronous sends, and its messages are in no order
-// with those of other producers. It is safe for concurrent use.
+// Producer sends messages in transactions. It has no asynchronous sends, and its messages are not ordered
+// relative to the messages of other producers. It is safe for concurrent use.
 //
 // A message enters its queue when the broker learns of the commit. If that takes a check, later messages of its
 // sharding key overtake it; Result.Unconfirmed and a warning in the log tell of that. If consumers depend on the

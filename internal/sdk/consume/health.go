@@ -40,7 +40,7 @@ type QueueHealth struct {
 	State         QueueState
 	Busy          time.Time // when the oldest running call of a handler began; zero: none runs
 	Until         time.Time // when an ordered queue tries again after a failure
-	Key           string    // with order by key: that of the message at Committed, which Until describes
+	Key           string    // with order by key: the key of the message at Committed, which Until describes
 	FailingKeys   int       // keys that wait after a failure
 	Postponed     int       // messages
 	PostponeCause error

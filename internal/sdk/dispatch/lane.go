@@ -98,7 +98,7 @@ type laneID struct{ page, key string }
 type failure struct {
 	view      *rocketmq.MessageView // as of the attempt
 	err       error
-	storing   bool      // it is on its way to the dead letters
+	storing   bool      // it is being stored as a dead letter
 	since     time.Time // when the message failed first
 	postponed bool
 }
