@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
@@ -64,6 +67,13 @@ func (p *apacheProxy) start(t *testing.T) {
 	p.running.killAtEnd(t)
 }
 
+// warmUp makes the first gRPC call. A new JVM can take longer for it than a send with default options waits.
+func (p *apacheProxy) warmUp(t *testing.T) {
+	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(p.grpc), grpcmq.Only(), operatorUser.Credentials(), rocketmq.WithRequestTimeout(patience))
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(cl.Ping(t.Context()), cl.Close(t.Context())))
+}
+
 // localMode starts a proxy that has its broker in the same process. There is only one, because routes
 // name the same port for the proxies of all brokers.
 func localMode(t *testing.T, s *apacheSite) []*deployment {
@@ -76,6 +86,7 @@ func localMode(t *testing.T, s *apacheSite) []*deployment {
 	p.config.Local = new(c.apacheBroker(store, siteBroker...))
 	p.start(t)
 	c.waitApacheBroker(t)
+	p.warmUp(t)
 	d := s.deployment(t, "", s.namesrv).through("gRPC local", grpcPort, p.grpc)
 	d.needsGroups = true
 	return []*deployment{d}

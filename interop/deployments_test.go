@@ -287,6 +287,7 @@ func twoBrokers(t *testing.T, s *apacheSite) []*deployment {
 	}
 	p := s.proxy(t, direct.admin)
 	p.start(t)
+	p.warmUp(t)
 	proxy := s.deployment(t, "Proxy "+s.version, p.remoting)
 	direct.staticTopic, proxy.staticTopic = s.staticTopic, s.staticTopic
 	if *allCells || s.version == "5.5.0" {
@@ -305,6 +306,7 @@ func twoBrokersOverGRPC(t *testing.T, s *apacheSite) []*deployment {
 	direct.staticTopic = s.staticTopic
 	p := s.proxy(t, direct.admin)
 	p.start(t)
+	p.warmUp(t)
 	return s.overGRPC(direct, p)
 }
 
@@ -368,6 +370,7 @@ func securedGRPC(t *testing.T, s *apacheSite) []*deployment {
 	p := s.proxy(t, d.admin)
 	maps.Copy(p.config.Settings, securedProxy)
 	p.start(t)
+	p.warmUp(t)
 	return []*deployment{d.through("gRPC ACL", grpcPort, p.grpc)}
 }
 

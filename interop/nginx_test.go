@@ -27,6 +27,7 @@ func behindNginx(t *testing.T, s *apacheSite) []*deployment {
 	for _, p := range proxies {
 		p.config.Settings["grpcShutdownTimeSeconds"] = 30 // the default
 		p.start(t)
+		p.warmUp(t)
 	}
 	through := func(t *testing.T, edits ...string) *deployment {
 		return direct.through("gRPC "+s.version, grpcPort, startNginx(t, proxies, edits...))
@@ -52,7 +53,7 @@ func behindNginx(t *testing.T, s *apacheSite) []*deployment {
 			x.path = asStreams
 			var log logMessages
 			x.join(&inbox{x: x}, memberOptions{topic: x.topic("FIFO"), client: []rocketmq.Option{rocketmq.WithLogger(warningsOf(x, &log))}})
-			require.True(t, log.has("hash $http_x_mq_client_id"))
+			require.Eventually(t, func() bool { return log.has("hash $http_x_mq_client_id") }, patience, 10*time.Millisecond)
 		})
 		t.Run("SIGTERM", func(t *testing.T) {
 			var stopping sync.WaitGroup
