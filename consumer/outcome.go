@@ -184,10 +184,38 @@ type batchResult interface {
 // of this file with errors.As.
 func classify(err error, i int) consume.Outcome {
 	var batch batchResult
-	if errors.As(err, &batch) {
-		return batch.result(i)
+	if !errors.As(err, &batch) {
+		return classifyOne(err)
 	}
-	return classifyOne(err)
+	outcome := batch.result(i)
+	if _, hasNoEntry := outcome.Err.(BatchError); hasNoEntry || outcome.Err == nil {
+		return outcome
+	}
+	return classifyOne(replaceBatch(err, outcome.Err))
+}
+
+// replaceBatch returns err with the error of one message in place of its batchResult. That keeps what
+// middleware has wrapped around the result: text, or a decision such as [DeadLetter].
+func replaceBatch(err, one error) error {
+	switch e := err.(type) {
+	case batchResult:
+		return one
+	case *deadLetter:
+		return &deadLetter{err: replaceBatch(e.err, one), decodeFailure: e.decodeFailure}
+	case *retryAfter:
+		return RetryAfter(e.d, replaceBatch(e.err, one))
+	case *dispatch.Postponed:
+		return &dispatch.Postponed{Err: replaceBatch(e.Err, one), For: e.For}
+	}
+	inner := errors.Unwrap(err)
+	if inner == nil {
+		return one
+	}
+	before, after, found := strings.Cut(err.Error(), inner.Error())
+	if !found {
+		return replaceBatch(inner, one) // its text may be about other messages
+	}
+	return fmt.Errorf("%s%w%s", before, replaceBatch(inner, one), after)
 }
 
 // classifyOne returns the outcome of a single message.
