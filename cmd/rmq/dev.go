@@ -142,7 +142,9 @@ func (d *devCluster) createTopics(ctx context.Context, c *call, log *slog.Logger
 	if len(d.topics) == 0 {
 		return nil
 	}
-	cl, err := c.newClient(target{NameServers: d.NameServer, Namespace: c.cmd.String("namespace")}, log)
+	own := target{NameServers: d.NameServer, Namespace: c.getenv("RMQ_NAMESPACE")}
+	override(c.cmd, "namespace", &own.Namespace)
+	cl, err := c.newClient(own, log)
 	if err != nil {
 		return err
 	}

@@ -71,3 +71,11 @@ func TestDevCreatesTopics(t *testing.T) {
 	s.ok("topic list", `orders +8 `, `payments +2 `)
 	s.ok("topic describe payments", "(?i)fifo")
 }
+
+func TestDevCreatesTopicsInTheNamespaceOfTheEnvironment(t *testing.T) {
+	slow.Test(t)
+	s := newShell(t)
+	s.env["RMQ_NAMESPACE"] = "staging"
+	s.startDev("--topic orders" + freePorts)
+	s.ok("topic list --namespace staging", `orders +8 `)
+}
