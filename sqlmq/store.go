@@ -11,8 +11,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
-// ErrCommitUnknown means that the commit of a transaction has failed. The database may have
-// committed it all the same, for example if the connection broke.
+// ErrCommitUnknown means that the outcome of a commit is unknown, for example because the connection broke.
+// A commit that the database refuses, as for a deferred constraint, is rolled back and returns another error.
 var ErrCommitUnknown = errors.New("sqlmq: the transaction may have committed")
 
 // Store is a set of tables in a database. It is safe for concurrent use. It has no goroutines, and
@@ -79,7 +79,7 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 //
 //   - An error of f rolls back to a savepoint. That undoes all statements since f began, so other
 //     goroutines must not use the transaction directly while f runs.
-//   - Other goroutines may call Transact, and take turns. If such a call fails, the whole transaction fails.
+//   - Other goroutines may call Transact, and take turns. If one of their calls fails, the whole transaction fails.
 //   - The whole transaction also fails if ctx ends during a statement.
 //   - A stricter [WithIsolation] than that of the transaction is refused as [rocketmq.ErrInvalidOption].
 //
