@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270102182103-3263622b333b
+	github.com/gorocketmq/rocketmq v0.0.0-20270102213016-50d4a04349ff
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
