@@ -2,7 +2,9 @@ package consumer_test
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -97,4 +99,32 @@ func TestStartAtZeroAtOldBroker(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Apache 5.x has no offset for an empty queue, and answers 0 once the queue has its first message.
+func TestFirstMessageArrivesDuringTheStart(t *testing.T) {
+	eachOf(t, groupKinds(), func(t *testing.T, b *testbroker.Cluster, open opener) {
+		p, err := producer.New(b.Client(t))
+		require.NoError(t, err)
+		var hasMessage atomic.Bool
+		b.On(testbroker.QueryOffset).Topic("T").Where(func(*testbroker.Call) bool {
+			return !hasMessage.Load()
+		}).Reply(rocketmq.CodeQueryNotFound, "Not found")
+		held := b.On(testbroker.MaxOffset).Topic("T").Times(1).Hold()
+		sent := make(chan error, 1)
+		go func() {
+			defer held.Release()
+			err := held.Wait(t.Context(), 1)
+			if err == nil {
+				_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("first")})
+			}
+			hasMessage.Store(true)
+			sent <- err
+		}()
+		var got received
+		open(t, b.Client(t), rocketmq.Latest(), got.handle)
+		require.NoError(t, <-sent)
+		synctest.Wait()
+		require.Equal(t, map[string]int{"first": 1}, got.bodies())
+	})
 }

@@ -222,7 +222,7 @@ func (o *assignedQueues) acquire(ctx context.Context, t *topic, gained []rocketm
 // prepare makes a queue that starts at the group's offset, else at the start position, or at
 // its beginning if it was created later.
 func (o *assignedQueues) prepare(ctx context.Context, t *topic, key rocketmq.Queue) (*queue, error) {
-	off, stored, err := o.c.storedOffset(ctx, t, key)
+	off, stored, err := o.c.storedOffsetOr(ctx, t, key, o.a.startOf(key))
 	if err == nil && stored && off == 0 {
 		if off, stored, err = o.c.checkZero(ctx, t, key, false); err == nil && !stored {
 			off, err = o.c.commitZero(ctx, t, key)
@@ -231,12 +231,6 @@ func (o *assignedQueues) prepare(ctx context.Context, t *topic, key rocketmq.Que
 	}
 	if err != nil {
 		return nil, err
-	}
-	if !stored {
-		from := o.a.startOf(key)
-		if off, err = o.c.position(ctx, t, key, from); err != nil {
-			return nil, fmt.Errorf("start of queue %s at %s: %w", key, from, err)
-		}
 	}
 	return o.c.prepareQueue(ctx, t, key, off, stored)
 }

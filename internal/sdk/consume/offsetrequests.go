@@ -134,6 +134,28 @@ func (c *core) storedOffset(ctx context.Context, t *topic, q rocketmq.Queue) (of
 	return max(offset, 0), offset >= 0, err
 }
 
+// storedOffsetOr is storedOffset, but returns the offset of a position if the group has none.
+func (c *core) storedOffsetOr(ctx context.Context, t *topic, q rocketmq.Queue, from rocketmq.Position) (offset int64, stored bool, err error) {
+	offset, stored, err = c.storedOffset(ctx, t, q)
+	if stored || err != nil {
+		return offset, stored, err
+	}
+	start, err := c.position(ctx, t, q, from)
+	if err != nil {
+		return 0, false, fmt.Errorf("start of queue %s at %s: %w", q, from, err)
+	}
+	if start == 0 {
+		return 0, false, nil
+	}
+	// Apache 5.x answers 0 for a young queue only once it has a message. If the first
+	// message has arrived since the query, a start at the end would skip it.
+	offset, stored, err = c.storedOffset(ctx, t, q)
+	if stored || err != nil {
+		return offset, stored, err
+	}
+	return start, false, nil
+}
+
 // queryOffset asks the broker for the group's offset, -1 if there is none. Unless exact is
 // set, a broker answers 0 for a young queue as if that were stored; 4.9 always does.
 func (c *core) queryOffset(ctx context.Context, t *topic, q rocketmq.Queue, exact bool) (offset int64, server release.Release, err error) {

@@ -279,14 +279,9 @@ func (c *core) commitStart(ctx context.Context, t *topic, qs []rocketmq.Queue) {
 	ctx, cancel := context.WithTimeout(ctx, c.requestTimeout())
 	defer cancel()
 	err := t.eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
-		offset, stored, err := c.storedOffset(ctx, t, q)
-		if err != nil || stored && offset > 0 {
+		offset, stored, err := c.storedOffsetOr(ctx, t, q, c.startOfTopic(t))
+		if err != nil || stored && offset > 0 { // 0 may also be the broker's answer for a young queue
 			return err
-		}
-		if !stored { // 0 may also be the broker's answer for a young queue
-			if offset, err = c.position(ctx, t, q, c.startOfTopic(t)); err != nil {
-				return err
-			}
 		}
 		return commitOffset(ctx, c.cfg.Runtime, t.place(q), offset, offset == 0)
 	})
