@@ -206,6 +206,13 @@ func replaceBatch(err, one error) error {
 		return RetryAfter(e.d, replaceBatch(e.err, one))
 	case *dispatch.Postponed:
 		return &dispatch.Postponed{Err: replaceBatch(e.Err, one), For: e.For}
+	case interface{ Unwrap() []error }:
+		// The other joined errors may be about other messages.
+		for _, joined := range e.Unwrap() {
+			if errors.As(joined, new(batchResult)) {
+				return replaceBatch(joined, one)
+			}
+		}
 	}
 	inner := errors.Unwrap(err)
 	if inner == nil {

@@ -35,3 +35,15 @@ func TestWrappedBatchResultAppliesToTheFailedMessage(t *testing.T) {
 		})
 	}
 }
+
+func TestJoinedBatchResultKeepsItsOwnWrappers(t *testing.T) {
+	batch := BatchError{nil, errors.New("declined")}
+	other := errors.New("the audit log is full")
+
+	wrapped := errors.Join(other, DeadLetter(batch))
+	require.Equal(t, dispatch.Done, classify(wrapped, 0).Kind)
+	require.Equal(t, classify(DeadLetter(batch), 1), classify(wrapped, 1))
+
+	beside := errors.Join(DeadLetter(other), batch)
+	require.Equal(t, classify(batch, 1), classify(beside, 1))
+}
