@@ -123,10 +123,22 @@ sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgres
 contrib: ## test the modules CONTRIB (default: all)
 	@status=0; for m in $(CONTRIB); do $(GO) -C $$m test ./... || status=1; done; exit $$status
 
-.PHONY: nested
+# Makes two targets at a time, since each spends much of its time linking or waiting.
+CONCURRENTLY = --jobs=2 --keep-going --output-sync=target --no-print-directory
+
+.PHONY: nested $(NESTED:%=nested/%)
 nested: ## verify and build the nested modules, and test those that "make sql" does not; the integrations under the race detector
-	@status=0; for m in $(NESTED); do echo "$$m"; (cd $$m && $(GO) mod verify >/dev/null && $(GO) build -o /dev/null ./... && case $$m in \
-		contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; internal/test/sqlmqtest) ;; *) $(GO) test ./...;; esac) || status=1; done; exit $$status
+	@$(MAKE) $(CONCURRENTLY) $(NESTED:%=nested/%)
+
+$(NESTED:%=nested/%): nested/%:
+	@echo $*
+	@$(GO) -C $* mod verify >/dev/null
+	@$(GO) -C $* build -o /dev/null ./...
+	@cd $* && case $* in \
+		contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; \
+		internal/test/sqlmqtest) ;; \
+		*) $(GO) test ./...;; \
+	esac
 
 .PHONY: browser
 browser: ## test the web console and the guide to lite topics in CHROMIUM; saves screenshots if SHOTS names a directory
@@ -144,9 +156,15 @@ platforms: ## run hello and the quick tests of the SDK for 386, and hello for ar
 	GOARCH=386 $(GO) test -count=1 $(SDK)
 	GOARCH=arm64 $(GO) run -exec qemu-aarch64 ./examples/hello
 
-.PHONY: examples
+EXAMPLES := $(filter-out examples/internal,$(patsubst %/.,%,$(wildcard examples/*/.)))
+
+.PHONY: examples $(EXAMPLES:%=run/%)
 examples: ## run every example to its end
-	@for d in $$(ls -d examples/*/ | grep -v /internal/); do echo "$(GO) -C $${d%/} run ."; $(GO) -C $${d%/} run . || exit 1; done
+	@$(MAKE) $(CONCURRENTLY) $(EXAMPLES:%=run/%)
+
+$(EXAMPLES:%=run/%): run/%:
+	@echo "$(GO) -C $* run ."
+	@$(GO) -C $* run .
 
 .PHONY: readme
 readme: ## run the commands of README.md, each block in a new shell
