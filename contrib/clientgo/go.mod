@@ -5,7 +5,7 @@ module github.com/apache/rocketmq-client-go/v2
 go 1.26.0
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270102213016-50d4a04349ff
+	github.com/gorocketmq/rocketmq v0.0.0-20270103023206-c37cbeb50d5b
 	github.com/stretchr/testify v1.12.1
 	gopkg.in/natefinch/lumberjack.v2 v2.2.1
 )

@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270102213016-50d4a04349ff
+	github.com/gorocketmq/rocketmq v0.0.0-20270103023206-c37cbeb50d5b
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270102213016-50d4a04349ff
+	github.com/gorocketmq/rocketmq v0.0.0-20270103023206-c37cbeb50d5b
 	github.com/jackc/pgx/v5 v5.13.0
 )
 

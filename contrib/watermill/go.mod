@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/gorocketmq/rocketmq v0.0.0-20270102213016-50d4a04349ff
+	github.com/gorocketmq/rocketmq v0.0.0-20270103023206-c37cbeb50d5b
 	github.com/stretchr/testify v1.12.1
 	go.uber.org/goleak v1.3.0
 )
