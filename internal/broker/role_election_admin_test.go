@@ -31,15 +31,18 @@ func TestElectedStatusDoesNotGuess(t *testing.T) {
 func TestElectedMemberWithoutProblemCanTakeOver(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *electedGroup) {
 		leader, follower := g.leader(), g.followers()[0]
-		for round := range time.Duration(10) { // the follower returns at different times between heartbeats
+		for round := range time.Duration(20) { // the follower returns at different times between heartbeats
 			follower.kill()
-			leader.produce("T", "missed")
+			if round < 10 { // in the other rounds, only heartbeats fail
+				leader.produce("T", "missed")
+			}
 			time.Sleep(time.Second + round*7*time.Millisecond)
 			follower.boot()
 			for slices.ContainsFunc(leader.status().Members, func(m wire.ElectionMember) bool { return m.Problem != "" }) {
 				time.Sleep(5 * time.Millisecond)
 			}
 			require.NoError(t, leader.node.CheckHandover(t.Context(), follower.name()))
+			require.Equal(t, leader.name(), follower.status().Leader, "a healthy follower has heard from its leader")
 		}
 	})
 }

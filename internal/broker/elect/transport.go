@@ -88,7 +88,8 @@ func (n *Node) send(messages []*pb.Message, quiet bool) {
 		if quiet && m.GetType() == pb.MsgApp && len(m.Entries) == 0 {
 			continue
 		}
-		if n.sendOne(m) != nil && m.GetType() == pb.MsgApp {
+		// A failed heartbeat counts, too, because entries in flight may be lost with the connection.
+		if n.sendOne(m) != nil && (m.GetType() == pb.MsgApp || m.GetType() == pb.MsgHeartbeat) {
 			n.raft.ReportUnreachable(m.GetTo())
 		}
 		if m.GetType() == pb.MsgSnap { // if it is lost, the next entry is rejected, and raft sends it again
