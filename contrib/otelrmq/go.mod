@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270103023206-c37cbeb50d5b
+	github.com/gorocketmq/rocketmq v0.0.0-20270103025230-f0c31ee32186
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
