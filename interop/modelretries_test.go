@@ -2,9 +2,11 @@ package interop
 
 import (
 	"errors"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
 func hasGRPCQueueGroups(s script) bool { return hasQueueGroups(s) && s.via == viaGRPC }
@@ -21,11 +23,32 @@ func (m *model) changeProtocol(s step) {
 		g.d = m.d.withoutProxy()
 		m.ledger.excuse(g.name, repeats, 0) // during a backlog, the KV store's committed offsets are one POP behind
 	} else {
+		m.resetToCommitted(g)
 		g.d = m.d
 	}
 	g.changedProtocol = true
 	m.ledger.log("%s changes its protocol, to gRPC: %t", g.name, g.d == m.d)
 	g.join()
+}
+
+// resetToCommitted waits and resets a stopped group, as the manual requires for the KV store. That store would
+// continue after the last pulls, which a member over gRPC can neither see nor rewind.
+// No committed offset moves, so the ledger still finds any message that was committed but not handled.
+func (m *model) resetToCommitted(g *modelGroup) {
+	time.Sleep(client.PullsHeldFor)
+	lag, err := m.d.admin.Lag(m.ctx, g.name)
+	m.ok(err)
+	for _, q := range lag.Queues {
+		if q.Queue.Topic != modelTopic {
+			continue
+		}
+		offset, committed := m.d.cluster.Offset(g.name, q.Queue)
+		if committed && offset < q.End {
+			m.ledger.log("reset %s to its offset %d in %s", g.name, offset, q.Queue)
+			_, err := m.d.admin.ResetOffset(m.ctx, g.name, modelTopic, rocketmq.AtOffset(offset), q.Queue)
+			m.ok(err)
+		}
+	}
 }
 
 // givesUp reports whether the group's handlers make some messages dead letters. Those would leave gaps in an order.
