@@ -211,11 +211,9 @@ func (s *Store) scanLog(from, durable int64) logEnd {
 
 // lacksProperties reports whether some properties of the record b, at byte at of its file, have not reached the disk.
 func (s *Store) lacksProperties(b []byte, at int64, r *wire.Record) bool {
-	if hasHole(b, at, r) {
-		return true
-	}
-	// A few zeros may be the sender's own, so they count only in a record that may not have been flushed.
-	return s.crashed && hasUnfinishedPage(b, at, r) && r.StoreTime >= s.checkpoint.get(cpLog)
+	// Zeros may be the sender's own, so they count only in a record that may not have been flushed.
+	flushed := !s.crashed || r.StoreTime < s.checkpoint.get(cpLog)
+	return !flushed && (hasHole(b, at, r) || hasUnfinishedPage(b, at, r))
 }
 
 // damageBeforeRecords returns the length of the damage at position phy of f if the log continues after it.

@@ -187,6 +187,22 @@ func TestRecoveryKeepsTheSendersZeros(t *testing.T) {
 	}
 }
 
+// Whole sectors of zeros in a record that has been flushed are the sender's.
+func TestRecoveryKeepsFlushedSectorsOfZeros(t *testing.T) {
+	zeros := strings.Repeat("\x00", 2000)
+	r := newRig(t, false)
+	r.put("T", 0, "first", "name", zeros)
+	r.reopen()
+	require.Equal(t, []string{"first"}, r.bodies("T", 0, 0))
+
+	r.put("T", 0, "second")
+	r.reopen()
+	r.put("T", 0, "third")
+	r.kill()
+	require.Equal(t, []string{"first", "second", "third"}, r.bodies("T", 0, 0))
+	require.Equal(t, zeros, r.records("T", 0, 0)[0].Properties.Text("name"))
+}
+
 // The power failed when only a few bytes of a sector were not written yet, or were cleared already.
 // The log ends there; it does not keep the record as a damaged one.
 func TestRecoveryCutsAtTheBorderOfASector(t *testing.T) {
