@@ -30,6 +30,10 @@ type GroupLag struct {
 	// LiteParent is set if the group follows the lite topics of that topic. Its lag is then only a lower bound:
 	// Apache's brokers report a queue for each name that the group has read from, and rmqbroker reports none.
 	LiteParent string
+	// Uncounted lists the queues that have messages, but are missing from Queues, sorted. The group has offsets
+	// in their topic only at other brokers, as when a broker is added while the group is stopped. Its lag is then
+	// only a lower bound. Finding these queues needs the permission Get for the topic.
+	Uncounted []rocketmq.Queue
 }
 
 // QueueLag says how far a group is behind in a queue.
@@ -85,6 +89,9 @@ func (a *Client) Lag(ctx context.Context, group string) (GroupLag, error) {
 	}
 	lags := mergeLags(parts)
 	err = cmp.Or(err, a.fixStaticLags(ctx, brokers, lags, true))
+	if err == nil {
+		err = findUncounted(ctx, rt, brokers, lags)
+	}
 	l := lags[0]
 	if len(l.Queues) == 0 && err == nil {
 		var g Group
@@ -95,7 +102,7 @@ func (a *Client) Lag(ctx context.Context, group string) (GroupLag, error) {
 }
 
 // Lags returns the progress of all groups but the system's own, sorted by name. It usually takes two
-// requests per broker and a few more to find static topics, and leaves [QueueLag.Behind] zero.
+// requests per broker, and a few more to find static topics and uncounted queues. It leaves [QueueLag.Behind] zero.
 func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
 	rt, brokers, err := a.allBrokers(ctx)
 	if err != nil {
@@ -122,7 +129,10 @@ func (a *Client) Lags(ctx context.Context) ([]GroupLag, error) {
 		return lags, cmp.Or(err, bound.failure(ctx), confirmEnds(ctx, rt, addr, lags...))
 	})
 	lags := mergeLags(parts)
-	return lags, cmp.Or(err, a.fixStaticLags(ctx, brokers, lags, false))
+	if err := cmp.Or(err, a.fixStaticLags(ctx, brokers, lags, false)); err != nil {
+		return lags, err
+	}
+	return lags, findUncounted(ctx, rt, brokers, lags)
 }
 
 func lagsOneByOne(ctx context.Context, rt *client.Runtime, addr string) ([]GroupLag, error) {

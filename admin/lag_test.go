@@ -2,13 +2,17 @@ package admin_test
 
 import (
 	"errors"
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -98,4 +102,48 @@ func TestFiguresOfSlavesAreMarked(t *testing.T) {
 		require.Equal(t, want, must(e.a.Lags(e.ctx))[0].Stale)
 		require.Equal(t, want, must(e.a.TopicStats(e.ctx, "orders")).Stale)
 	}, testbroker.Replicas(1))
+}
+
+func TestLagNamesTheQueuesOfAnAddedBroker(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		must(e.a.ResetOffset(e.ctx, "billing", "orders", rocketmq.Earliest()))
+		added := e.AddBroker()
+		require.Empty(t, must(e.a.Lag(e.ctx, "billing")).Uncounted, "the broker has no messages yet")
+
+		e.sendEvery(0, 6)
+		want := []rocketmq.Queue{{Topic: "orders", Broker: added, ID: 0}, {Topic: "orders", Broker: added, ID: 1}}
+		for _, lag := range []admin.GroupLag{must(e.a.Lag(e.ctx, "billing")), must(e.a.Lags(e.ctx))[0]} {
+			require.EqualValues(t, 4, lag.Total())
+			require.Equal(t, want, lag.Uncounted)
+		}
+
+		must(e.a.ResetOffset(e.ctx, "billing", "orders", rocketmq.Earliest()))
+		lag := must(e.a.Lag(e.ctx, "billing"))
+		require.EqualValues(t, 6, lag.Total())
+		require.Empty(t, lag.Uncounted)
+	})
+}
+
+// With many topics that only some brokers have, a broker is asked only about its own.
+func TestLagsAskOnlyAboutTheTopicsOfABroker(t *testing.T) {
+	virtual(t, func(t *testing.T, e *env) {
+		for i := range 40 {
+			topic := fmt.Sprint("topic-", i)
+			require.NoError(t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: topic, Queues: 1}))
+			must(e.a.ResetOffset(e.ctx, "billing", topic, rocketmq.Earliest()))
+		}
+		must(e.a.ResetOffset(e.ctx, "billing", "orders", rocketmq.Earliest()))
+		e.AddBroker()
+		e.sendEvery(0, 6)
+
+		var asked atomic.Int32
+		a := e.intercepted(func(req *wire.Frame) *answer {
+			if req.Code == wire.ReqGetTopicStatsInfo {
+				asked.Add(1)
+			}
+			return nil
+		})
+		require.Len(t, must(a.Lags(e.ctx))[0].Uncounted, 2)
+		require.EqualValues(t, 1, asked.Load())
+	})
 }

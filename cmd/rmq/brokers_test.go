@@ -230,6 +230,9 @@ func TestDoctorBrokerAddedWhileTheGroupIsStopped(t *testing.T) {
 
 	s.ok("send refunds b c d e")
 	s.ok("group reset billing refunds --broker broker-a --queue 0 --to latest --yes")
+	require.Regexp(t, `billing +\? .* no offsets of refunds on broker-b\n`, s.ok("lag"))
+	require.Equal(t, true, s.object("lag billing")["lagIncomplete"])
 	s.fix(s.finds(impatient+" billing", "unread-broker")[0])
 	s.finds(impatient+" billing", "no-members")
+	require.NotContains(t, s.ok("lag"), "no offsets")
 }

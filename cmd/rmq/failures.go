@@ -80,6 +80,9 @@ func newGroupTrouble(s admin.GroupSummary) groupTrouble {
 	if offsetsBeyondEnd(s.Lag) > 0 {
 		parts = append(parts, "offset beyond the end of a queue")
 	}
+	for _, q := range uncountedBrokers(s.Lag) {
+		parts = append(parts, fmt.Sprintf("no offsets of %s on %s", q.Topic, q.Broker))
+	}
 	if r.DeadLetters.N > 0 {
 		parts = append(parts, fmt.Sprintf("%v dead in 10m", r.DeadLetters))
 	}

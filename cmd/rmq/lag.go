@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,33 +65,18 @@ func (z *summarizer) lag(ctx context.Context, c *call) (any, error) {
 	p := c.newProgress(d, err)
 	if d.Lag.LiteParent != "" {
 		c.notef("The group follows lite topics of %s. Only Apache's brokers report their lag, and only for names that it has read from.", d.Lag.LiteParent)
-	} else if err == nil && c.noteUnread(ctx, d.Lag) {
-		p.Incomplete, p.Text = true, atLeast(fmt.Sprint(p.Lag), false)
+	}
+	for _, q := range uncountedBrokers(d.Lag) {
+		c.notef("The group has no offsets of %s on %s, so the lag leaves out the messages there.", q.Topic, q.Broker)
 	}
 	return details{c.arg(0), p}, err
 }
 
-// noteUnread names the brokers that have messages of a group's topics but no offsets of it, and reports whether there are any.
-func (c *call) noteUnread(ctx context.Context, l admin.GroupLag) (found bool) {
-	for _, topic := range slices.Compact(rows(usedQueues(l), func(q admin.QueueLag) string { return q.Queue.Topic })) {
-		counted := func(broker string) bool {
-			return slices.ContainsFunc(l.Queues, func(q admin.QueueLag) bool { return q.Queue.Topic == topic && q.Queue.Broker == broker })
-		}
-		route, _ := c.admin.Route(ctx, topic) // the lag stands without it
-		for _, q := range slices.CompactFunc(route.Readable, func(a, b rocketmq.Queue) bool { return a.Broker == b.Broker }) {
-			if wire.IsRetryTopic(topic) || counted(q.Broker) {
-				continue
-			}
-			for _, err := range c.admin.Read(ctx, topic, admin.Range{Broker: q.Broker}) {
-				if !errors.Is(err, rocketmq.ErrNotFound) {
-					c.notef("The group has no offsets of %s on %s, so the lag leaves out the messages there.", topic, q.Broker)
-					found = true
-				}
-				break
-			}
-		}
-	}
-	return found
+// uncountedBrokers returns one queue for each topic and broker whose messages a lag leaves out.
+func uncountedBrokers(l admin.GroupLag) []rocketmq.Queue {
+	return slices.CompactFunc(slices.Clone(l.Uncounted), func(a, b rocketmq.Queue) bool {
+		return a.Topic == b.Topic && a.Broker == b.Broker
+	})
 }
 
 func (z *summarizer) lagRows(ctx context.Context, c *call) ([]lagRow, error) {
@@ -113,7 +97,7 @@ type totalLag struct {
 // newTotalLag takes the error that came with l.
 func newTotalLag(l admin.GroupLag, err error) totalLag {
 	t := totalLag{Lag: l.Total(), NoOffsets: len(l.Queues) == 0, BeyondEnd: offsetsBeyondEnd(l), Stale: l.Stale}
-	t.Incomplete = !fromAllMasters(l, err) || t.BeyondEnd > 0 || l.LiteParent != ""
+	t.Incomplete = !fromAllMasters(l, err) || t.BeyondEnd > 0 || l.LiteParent != "" || len(l.Uncounted) > 0
 	if !t.NoOffsets || t.Incomplete {
 		t.Text = atLeast(fmt.Sprint(t.Lag), !t.Incomplete)
 	}

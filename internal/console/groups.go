@@ -29,7 +29,8 @@ func groupRows(v *visit, lags []admin.GroupLag) (rows []*groupRow) {
 	for _, l := range lags {
 		v.noteStale(l.Stale)
 		beyondEnd := slices.ContainsFunc(l.Queues, func(q admin.QueueLag) bool { return q.Offset > q.End })
-		rows = append(rows, &groupRow{Name: l.Group, Topics: topicsOf(l), Rate: l.Rate, Lag: l.Total(), LagKnown: len(l.Queues) > 0, Partial: v.Partial || beyondEnd || l.LiteParent != ""})
+		partial := v.Partial || beyondEnd || l.LiteParent != "" || len(l.Uncounted) > 0
+		rows = append(rows, &groupRow{Name: l.Group, Topics: topicsOf(l), Rate: l.Rate, Lag: l.Total(), LagKnown: len(l.Queues) > 0, Partial: partial})
 	}
 	return rows
 }

@@ -2,8 +2,10 @@ package console
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
@@ -113,7 +115,9 @@ func loadTopicGroups(ctx context.Context, v *visit) (any, error) {
 		lag, err := v.admin.Lag(ctx, g.Name)
 		g.Topics, g.Rate = topicsOf(lag), lag.Rate
 		lag.Queues = keep(lag.Queues, func(q admin.QueueLag) bool { return q.Queue.Topic == v.Name() })
-		g.Lag, g.LagKnown, g.Partial = lag.Total(), len(lag.Queues) > 0, err != nil || len(lag.Stale) > 0
+		uncounted := slices.ContainsFunc(lag.Uncounted, func(q rocketmq.Queue) bool { return q.Topic == v.Name() })
+		g.Lag, g.LagKnown = lag.Total(), len(lag.Queues) > 0
+		g.Partial = err != nil || len(lag.Stale) > 0 || uncounted
 		return err
 	})...)
 	addMembers(ctx, v, l.Rows)
