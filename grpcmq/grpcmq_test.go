@@ -2,6 +2,7 @@ package grpcmq_test
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -206,4 +207,12 @@ func TestWhatGRPCLacks(t *testing.T) {
 	_, err = admin.New(c).Topics(t.Context())
 	require.ErrorIs(t, err, rocketmq.ErrUnsupported)
 	require.Empty(t, cluster.Messages("keyed"))
+}
+
+func TestAskingForTheProtocolCausesNoWarning(t *testing.T) {
+	var log logs
+	cluster := testbroker.New(t, testbroker.Topic("plain", 1), testbroker.Logger(slog.New(slog.NewTextHandler(&log, nil))))
+	require.True(t, overGRPC(t, connect(t, cluster.Endpoints()), "plain"))
+	log.await(t, `level=INFO msg="refused another protocol at the gRPC port"`)
+	require.NotContains(t, log.String(), "level=WARN")
 }

@@ -38,11 +38,17 @@ func (c *conn) read(context.Context) {
 		c.close()
 		return
 	}
-	c.server.log.Warn("gRPC connection failed", "addr", c.template.RemoteAddr, "err", err)
+	if v == errNotHTTP2 { // no failure: a client with grpcmq.Enable finds out in this way which protocol a port speaks
+		c.server.log.Info("refused another protocol at the gRPC port", "addr", c.template.RemoteAddr)
+	} else {
+		c.server.log.Warn("gRPC connection failed", "addr", c.template.RemoteAddr, "err", err)
+	}
 	c.mu.Lock()
 	defer c.unlock()
 	c.goAway(v.code, v.text)
 }
+
+var errNotHTTP2 = violation{codeProtocol, "the client does not speak HTTP/2; this port only serves the gRPC clients of RocketMQ 5"}
 
 func (r *reader) greet() error {
 	_ = r.socket.SetReadDeadline(time.Now().Add(prefaceTimeout))
@@ -51,7 +57,7 @@ func (r *reader) greet() error {
 		return err
 	}
 	if string(b) != preface {
-		return violation{codeProtocol, "the client does not speak HTTP/2; this port only serves the gRPC clients of RocketMQ 5"}
+		return errNotHTTP2
 	}
 	settings := appendSetting(nil, settingMaxStreams, maxStreams)
 	settings = appendSetting(settings, settingInitialWindow, Window)
