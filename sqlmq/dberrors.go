@@ -14,22 +14,27 @@ import (
 // Errors are recognized without their types, which belong to the drivers. Those of PostgreSQL
 // have a method for the code; the others have it in their text.
 
-// hasState reports whether the SQLSTATE of an error begins with one of the prefixes.
-func hasState(err error, prefixes ...string) bool {
+// sqlState returns the SQLSTATE of an error of PostgreSQL, or "" for any other error.
+func sqlState(err error) string {
 	var (
-		state  string
 		common interface{ SQLState() string }
 		bun    interface{ Field(byte) string }
 		oldPQ  interface{ Get(byte) string }
 	)
 	switch {
 	case errors.As(err, &common):
-		state = common.SQLState()
+		return common.SQLState()
 	case errors.As(err, &bun):
-		state = bun.Field('C')
+		return bun.Field('C')
 	case errors.As(err, &oldPQ):
-		state = oldPQ.Get('C')
+		return oldPQ.Get('C')
 	}
+	return ""
+}
+
+// hasState reports whether the SQLSTATE of an error begins with one of the prefixes.
+func hasState(err error, prefixes ...string) bool {
+	state := sqlState(err)
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(state, p) })
 }
 
@@ -60,7 +65,13 @@ func (d Dialect) conflict(err error) bool {
 // refusedCommit reports whether an error of COMMIT proves a rollback: a conflict, a deferred constraint, or
 // an exception in a deferred trigger.
 func (d Dialect) refusedCommit(err error) bool {
-	return d.is(err, "22,23,40001,40002,40P01,42,P0", "1213,3101", "")
+	if d != PostgreSQL {
+		return d.is(err, "", "1213,3101", "")
+	}
+	// A trigger can raise any code. These codes leave the outcome open, because they say so, or report
+	// a failure of the connection, the server, a pooler or a foreign server.
+	unknown := hasState(err, "08", "40003", "53", "57", "58", "F0", "HV", "XX")
+	return sqlState(err) != "" && !unknown
 }
 
 func (d Dialect) duplicate(err error) bool { return d.is(err, "", "1062", "") }

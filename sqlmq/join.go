@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
@@ -64,6 +65,23 @@ func (a *Adapter[T]) enclosing(ctx context.Context) *scope {
 		in = in.outer
 	}
 	return in
+}
+
+// slowJoin is the time after which a call that waits to join a transaction logs a warning.
+const slowJoin = 5 * time.Second
+
+// waitToJoin takes the turn of a scope. The function that holds the turn may itself be waiting for the caller.
+// That deadlock looks like a slow function, so it only causes a warning.
+func (s *Store) waitToJoin(ctx context.Context, in *scope) error {
+	soon, cancel := context.WithTimeout(ctx, slowJoin)
+	defer cancel()
+	err := in.turn.TakeContext(soon)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	s.log.Warn("a call is still waiting to join a transaction", "waited", slowJoin,
+		"hint", "if a nested function waits for this goroutine, pass the goroutine that function's context, not an outer one")
+	return in.turn.TakeContext(ctx)
 }
 
 // call calls f in a new scope, and waits for the goroutines that have joined it.

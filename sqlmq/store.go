@@ -11,7 +11,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
-// ErrCommitUnknown means that the outcome of a commit is unknown, for example because the connection broke.
+// ErrCommitUnknown means that the outcome of a commit is unknown, because the connection broke or the context
+// ended during the commit.
 // A commit that the database refuses, as for a deferred constraint, is rolled back and returns another error.
 var ErrCommitUnknown = errors.New("sqlmq: the transaction may have committed")
 
@@ -77,9 +78,12 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 // the same [sql.DB], f joins that transaction and commits with it. To commit f on its own, use
 // [WithoutTransaction]; [context.WithoutCancel] does not do that. When f joins:
 //
-//   - An error of f rolls back to a savepoint. That undoes all statements since f began, so other
+//   - If f fails, it is undone alone only on the goroutine that began the transaction; on any other goroutine,
+//     the whole transaction fails.
+//   - Undoing f rolls back to a savepoint. That undoes all statements since f began, so other
 //     goroutines must not use the transaction directly while f runs.
-//   - Other goroutines may call Transact, and take turns. If one of their calls fails, the whole transaction fails.
+//   - Calls from several goroutines run one at a time. If f waits for a goroutine that calls Transact, pass
+//     that goroutine the context of f. With an outer context, it waits for f to return, and logs a warning.
 //   - The whole transaction also fails if ctx ends during a statement.
 //   - A stricter [WithIsolation] than that of the transaction is refused as [rocketmq.ErrInvalidOption].
 //

@@ -58,7 +58,7 @@ func (a *Adapter[T]) transact(ctx context.Context, first claim, f func(context.C
 	for in := a.enclosing(ctx); in != nil; in = a.enclosing(ctx) {
 		goroutine := run.GoroutineID(new([32]byte))
 		in = in.innermost(goroutine)
-		if err := in.turn.TakeContext(ctx); err != nil {
+		if err := a.store.waitToJoin(ctx, in); err != nil {
 			return rejected, err
 		}
 		if !in.ended.Load() {

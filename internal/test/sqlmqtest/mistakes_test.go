@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -266,5 +267,56 @@ func TestDeferredConstraintIsARollback(t *testing.T) {
 		require.ErrorContains(t, err, "seats_n_key")
 		require.NotErrorIs(t, err, sqlmq.ErrCommitUnknown)
 		require.Zero(t, e.count("seats"))
+	})
+}
+
+func TestDeferredTriggerIsARollback(t *testing.T) {
+	on(t, []target{postgres, pq, bun}, func(t *testing.T, e *env) {
+		e.exec(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'refused' USING ERRCODE = NEW.name; END $$`)
+		e.exec("CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON effects INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION refuse()")
+		for code, unknown := range map[string]bool{"P0001": false, "45000": false, "U0001": false, "40003": true, "08006": true, "XX000": true} {
+			err := e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error { return e.effect(ctx, tx, code) })
+			require.ErrorContains(t, err, "refused", code)
+			require.Equal(t, unknown, errors.Is(err, sqlmq.ErrCommitUnknown), code)
+		}
+		require.Empty(t, e.effects())
+	})
+}
+
+// onWarning is a log that calls a function with each line.
+type onWarning func(line string)
+
+func (f onWarning) Write(line []byte) (int, error) {
+	f(string(line))
+	return len(line), nil
+}
+
+// A nested function waits for a goroutine, which has the outer context and so waits for that function.
+func TestDeadlockOfJoinsCausesAWarning(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		warnings := make(chan string, 10)
+		log := slog.NewTextHandler(onWarning(func(line string) { warnings <- line }), &slog.HandlerOptions{Level: slog.LevelWarn})
+		store, err := sqlmq.New(e.cluster.Client(t, rocketmq.WithLogger(slog.New(log))), e.db, e.dialect)
+		require.NoError(t, err)
+		require.NoError(t, store.Transact(e.ctx, func(outer context.Context, _ *sql.Tx) error {
+			var joined <-chan error
+			require.NoError(t, store.Transact(outer, func(context.Context, *sql.Tx) error {
+				joined = background(func() error {
+					return store.Transact(outer, func(ctx context.Context, tx *sql.Tx) error { return e.effect(ctx, tx, "late") })
+				})
+				for {
+					select {
+					case line := <-warnings:
+						if strings.Contains(line, "still waiting to join a transaction") {
+							return nil
+						}
+					case <-e.ctx.Done():
+						return e.ctx.Err()
+					}
+				}
+			}))
+			return <-joined
+		}))
+		require.Equal(t, []string{"late"}, e.effects())
 	})
 }
