@@ -1,7 +1,7 @@
 // Package groupcheck lets members of a consumer group detect mistakes that lose or
 // repeat messages without an error: members with different subscriptions or strategies,
 // queues without an owner, clients with the same id, and members that do not fit those
-// that receive by POP.
+// that receive by POP. It also warns if a member cannot tell whether its group is new.
 //
 // For each topic of a group, a broker keeps only the newest subscription, without the
 // member's name. So members ask each other: a broker forwards the request

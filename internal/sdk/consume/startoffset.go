@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -34,7 +35,7 @@ import (
 //     subscribe to the topic yet: releases replace them one by one.
 const (
 	// groupStartLimit bounds how long brokers are asked whether the group has started with
-	// a topic. One that does not answer by then is assumed not to know the group.
+	// a topic. One that does not answer by then is assumed not to know the group, with a warning.
 	groupStartLimit = time.Second
 	// groupStartAgain: members that start a group together see each other's offsets a
 	// moment later.
@@ -215,9 +216,11 @@ func (c *core) findGroupStart(ctx context.Context, t *topic) (int32, error) {
 	}
 	all := t.readable(t.start.route)
 	start := groupStartNow
-	if c.anyOffset(ctx, t, all) {
+	var silent groupcheck.SilentBrokers
+	if c.anyOffset(ctx, t, all, &silent) {
 		start = groupStartEarlier
 	} else if ctx.Err() == nil {
+		silent.WarnOfNewGroup(c.log, t.name)
 		c.commitStart(ctx, t, all)
 	}
 	if ctx.Err() != nil {
@@ -233,14 +236,15 @@ func (t *topic) eachQueue(ctx context.Context, qs []rocketmq.Queue, f func(ctx c
 	return forEach(ctx, names, func(ctx context.Context, broker string) error { return forEach(ctx, by[broker], f) })
 }
 
-// anyOffset reports whether the group has an offset for one of the queues.
-func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue) bool {
+// anyOffset reports whether the group has an offset for one of the queues. It adds the brokers that do not respond to silent.
+func (c *core) anyOffset(ctx context.Context, t *topic, qs []rocketmq.Queue, silent *groupcheck.SilentBrokers) bool {
 	ctx, cancel := context.WithTimeout(ctx, max(groupStartLimit, c.requestTimeout()/3))
 	defer cancel()
 	var found atomic.Bool
 	var tables sync.Map // by broker: the table of one has all of its queues
 	_ = t.eachQueue(ctx, qs, func(ctx context.Context, q rocketmq.Queue) error {
 		offset, server, err := c.queryOffset(ctx, t, q, true)
+		silent.Record(t.host(q), err)
 		stored := err == nil && offset >= 0
 		if stored && offset == 0 && !server.Has(release.ExactOffsets) {
 			if _, asked := tables.LoadOrStore(q.Broker, nil); asked {

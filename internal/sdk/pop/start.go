@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -166,15 +167,21 @@ func (c *receiver) isNewGroup(ctx context.Context, t *topic) (bool, error) {
 	asking, cancel := context.WithTimeout(ctx, max(groupStartLimit, c.cfg.Runtime.RequestTimeout()/3))
 	defer cancel()
 	var found atomic.Bool
+	var silent groupcheck.SilentBrokers
 	run.Each(asking, c.brokersOf(t), func(ctx context.Context, at broker) error {
 		// A broker that cannot be asked says nothing about the group.
-		if missing, err := c.withoutOffset(ctx, at, at.queues, true); err == nil && len(missing) < len(at.queues) {
+		missing, err := c.withoutOffset(ctx, at, at.queues, true)
+		silent.Record(at.broker, err)
+		if err == nil && len(missing) < len(at.queues) {
 			found.Store(true)
 			cancel()
 		}
 		return nil
 	})
 	t.looked, t.newGroup = ctx.Err() == nil, !found.Load()
+	if t.looked && t.newGroup {
+		silent.WarnOfNewGroup(c.log, t.name)
+	}
 	return t.newGroup, context.Cause(ctx)
 }
 
