@@ -42,11 +42,3 @@ func sendOne(t *testing.T, p *producer.Producer, body []byte) rocketmq.SendResul
 	require.NoError(t, err)
 	return res
 }
-
-func fill(t *testing.T, b *testbroker.Cluster, topic string, n int, body []byte) {
-	p := newProducer(t, b.Client(t))
-	for range n {
-		_, err := p.Send(t.Context(), &rocketmq.Message{Topic: topic, Body: body})
-		require.NoError(t, err)
-	}
-}

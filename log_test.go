@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -62,7 +61,7 @@ func send(t *testing.T, cl *rocketmq.Client, n int) {
 	require.NoError(t, p.Close(t.Context()))
 }
 
-// A handler that failed or panicked left no trace in a program without a logger.
+// A client without a logger of its own reports handlers that fail or panic.
 func TestFailuresAreLoggedByDefault(t *testing.T) {
 	log := captureDefault(t)
 	b := testbroker.New(t, testbroker.Topic("T", 1))
@@ -95,54 +94,6 @@ func TestFailuresAreLoggedByDefault(t *testing.T) {
 			require.NotContains(t, log.String(), "out of words")
 			require.NotContains(t, log.String(), "level=INFO")
 			require.NotContains(t, log.String(), "level=DEBUG")
-		})
-	}
-}
-
-// Consumers that come, share their queues, and go are no reason for a warning.
-func TestNormalLifeIsNotLogged(t *testing.T) {
-	log := captureDefault(t)
-	b := testbroker.New(t, testbroker.Topic("T", 4))
-	handled := make(chan struct{}, 10_000)
-	subscribe := consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
-		handled <- struct{}{}
-		return nil
-	}))
-	type role interface {
-		Run(ctx context.Context) error
-		Ready(ctx context.Context) error
-		Close(ctx context.Context) error
-	}
-	for name, join := range map[string]func(cl *rocketmq.Client) (role, error){
-		"push": func(cl *rocketmq.Client) (role, error) {
-			return consumer.NewPush(cl, "push", subscribe, consumer.StartFrom(rocketmq.Earliest()))
-		},
-		"ordered": func(cl *rocketmq.Client) (role, error) {
-			return consumer.NewOrdered(cl, "ordered", subscribe, consumer.StartFrom(rocketmq.Earliest()))
-		},
-		"broadcast": func(cl *rocketmq.Client) (role, error) {
-			return consumer.NewPush(cl, "broadcast", subscribe, consumer.StartFrom(rocketmq.Earliest()), consumer.Broadcast(consumer.FileOffsets(t.TempDir())))
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var members []role
-			ended := make(chan error, 3)
-			for range 3 {
-				send(t, openClient(t, b), 10)
-				c, err := join(openClient(t, b))
-				require.NoError(t, err)
-				members = append(members, c)
-				go func() { ended <- c.Run(t.Context()) }()
-				require.NoError(t, c.Ready(t.Context()))
-				<-handled
-			}
-			for _, c := range members {
-				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-				defer cancel()
-				require.NoError(t, c.Close(ctx))
-				require.NoError(t, <-ended)
-			}
-			require.Empty(t, log.String())
 		})
 	}
 }

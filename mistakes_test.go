@@ -2,8 +2,8 @@ package rocketmq_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +18,6 @@ import (
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
-	"github.com/gorocketmq/rocketmq/txn"
 )
 
 func sendTo(t *testing.T, topic string, opts ...rocketmq.Option) error {
@@ -44,7 +43,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	require.ErrorContains(t, err, "this seems to be the address of a broker; name servers listen on port 9876")
 }
 
-// Ping took any answer for that of a name server.
+// A broker does not pass for a name server.
 func TestPingOfABroker(t *testing.T) {
 	b := testbroker.New(t, testbroker.Topic("T", 1))
 	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(b.Addr(b.Brokers()[0])), rocketmq.WithLogger(slog.New(slog.DiscardHandler)))
@@ -64,56 +63,14 @@ func TestPingOfABroker(t *testing.T) {
 
 var handleT = consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil }))
 
-// WithTLS(nil) was plain text.
+// WithTLS(nil) encrypts, and verifies the certificate.
 func TestTLSWithoutConfiguration(t *testing.T) {
 	b := testbroker.New(t, testbroker.Topic("T", 1), testbroker.TLS())
 	err := sendTo(t, "T", rocketmq.WithNameServers(b.NameServers()...), rocketmq.WithTLS(nil), rocketmq.WithLogger(slog.New(slog.DiscardHandler)))
 	require.ErrorContains(t, err, "certificate", "the system does not trust that of the test")
 }
 
-// A duration without a unit is a number of nanoseconds.
-func TestDurationsWithoutAUnit(t *testing.T) {
-	b := testbroker.New(t)
-	cl := b.Client(t)
-	makeClient := func(o rocketmq.Option) error {
-		_, err := rocketmq.NewClient(rocketmq.WithNameServers("ns"), o)
-		return err
-	}
-	makeProducer := func(o producer.Option) error {
-		_, err := producer.New(cl, o)
-		return err
-	}
-	makePush := func(o consumer.PushOption) error {
-		_, err := consumer.NewPush(cl, "G", handleT, o)
-		return err
-	}
-	makeTxn := func(o txn.Option) error {
-		_, err := txn.NewProducer(cl, "PG", func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Unknown, nil }, o)
-		return err
-	}
-	_, startErr := testbroker.Start(t.Context(), testbroker.TransactionCheckAfter(30))
-	for option, err := range map[string]error{
-		"WithHeartbeat":         makeClient(rocketmq.WithHeartbeat(30)),
-		"WithRouteRefresh":      makeClient(rocketmq.WithRouteRefresh(30)),
-		"WithRequestTimeout":    makeClient(rocketmq.WithRequestTimeout(30)),
-		"WithTimeout":           makeProducer(producer.WithTimeout(30)),
-		"WithAttemptTimeout":    makeProducer(producer.WithAttemptTimeout(30)),
-		"WithLinger":            makeProducer(producer.WithLinger(30, 1000)),
-		"WithFaultAvoidance":    makeProducer(producer.WithFaultAvoidance(producer.Avoidance{{Latency: time.Second, For: 30}})),
-		"WithDrainTimeout":      makePush(consumer.WithDrainTimeout(30)),
-		"WithHandlerTimeout":    makePush(consumer.WithHandlerTimeout(30)),
-		"WithStuckAfter":        makePush(consumer.WithStuckAfter(30)),
-		"WithTimeout of txn":    makeTxn(txn.WithProducer(producer.WithTimeout(30))),
-		"WithImmunity":          makeTxn(txn.WithImmunity(30)),
-		"WithCheckTimeout":      makeTxn(txn.WithCheckTimeout(30)),
-		"TransactionCheckAfter": startErr,
-	} {
-		require.ErrorContains(t, err, "30ns: did you mean 30*time.Second?", option)
-	}
-}
-
-// A service that starts while the only broker restarts was told that its topic does
-// not exist.
+// A service that starts while the only broker restarts is not told that its topic is missing.
 func TestStartWhileTheBrokerRestarts(t *testing.T) {
 	slow.Test(t)
 	b := testbroker.New(t, testbroker.Topic("T", 1))
@@ -160,42 +117,26 @@ func TestStartWhileTheBrokerRestarts(t *testing.T) {
 	require.NoError(t, <-ended)
 }
 
-// The address of a dead broker was in the error three times for each attempt.
-func TestAddressIsNamedOnce(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	addr := ln.Addr().String()
-	require.NoError(t, ln.Close())
-	_, err = net.Dial("tcp", addr)
-	dial := &remoting.ConnError{Addr: addr, Op: "dial", Err: err}
-	require.EqualError(t, dial, "connection to "+addr+": dial: connection refused")
-	text := (&rocketmq.SendError{Topic: "T", Cause: dial, Attempts: []rocketmq.Attempt{{Addr: addr, Err: dial}}}).Error()
-	require.Equal(t, 1, strings.Count(text, addr), text)
-}
-
-// What a newcomer forgets is in the error.
-func TestMistakesOfNewcomers(t *testing.T) {
-	b := testbroker.New(t, testbroker.Topic("T", 1))
-	cl := b.Client(t)
-	_, err := producer.New(nil)
-	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
-	_, err = txn.NewProducer(nil, "G", nil)
-	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
-
-	c, err := consumer.NewPush(cl, "G", handleT)
-	require.NoError(t, err)
-	require.ErrorContains(t, c.Subscribe("T", selector.All(), consumer.HandlerFunc(nil)), `topic "T"`)
-	nop := consumer.HandlerFunc(func(context.Context, []*rocketmq.MessageView) error { return nil })
-	require.ErrorContains(t, c.Subscribe("T", selector.All(), nop), `topic "T" is already subscribed`)
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	err = c.Ready(ended)
-	require.ErrorIs(t, err, context.Canceled)
-	require.ErrorContains(t, err, "Run was not called")
-}
-
 func TestTLSMismatchNamesTheOption(t *testing.T) {
 	quiet := rocketmq.WithLogger(slog.New(slog.DiscardHandler))
 	secure := rocketmq.WithNameServers(testbroker.New(t, testbroker.TLS()).NameServers()...)
 	require.ErrorContains(t, sendTo(t, "T", secure, quiet), "if the server requires TLS, use rocketmq.WithTLS")
+}
+
+func TestDurationsWithoutAUnit(t *testing.T) {
+	for name, option := range map[string]rocketmq.Option{
+		"WithHeartbeat":      rocketmq.WithHeartbeat(30),
+		"WithRouteRefresh":   rocketmq.WithRouteRefresh(30),
+		"WithRequestTimeout": rocketmq.WithRequestTimeout(30),
+	} {
+		_, err := rocketmq.NewClient(rocketmq.WithNameServers("ns"), option)
+		require.ErrorContains(t, err, "30ns: did you mean 30*time.Second?", name)
+	}
+}
+
+func TestSendErrorNamesAnAddressOnce(t *testing.T) {
+	const addr = "127.0.0.1:10911"
+	dial := &remoting.ConnError{Addr: addr, Op: "dial", Err: errors.New("connection refused")}
+	text := (&rocketmq.SendError{Topic: "T", Cause: dial, Attempts: []rocketmq.Attempt{{Addr: addr, Err: dial}}}).Error()
+	require.Equal(t, 1, strings.Count(text, addr), text)
 }

@@ -70,23 +70,4 @@ func TestTopicWrittenWithItsNamespace(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "lite", lag.Group)
 	}, testbroker.Topic("ns%T", 1))
-
-	simulate(t, "stored offsets keep their keys", func(t *testing.T, b *testbroker.Cluster) {
-		fill(t, b, "ns%T", 3, []byte("m"))
-		store := consumer.FileOffsets(t.TempDir())
-		require.NoError(t, store.Save(t.Context(), "ns%G", map[rocketmq.Queue]int64{written: 2}))
-		got := make(chan int64, 3)
-		c, err := consumer.NewPush(b.Client(t, rocketmq.WithNamespace("ns")), "G", fromEarliest, consumer.Broadcast(store),
-			consumer.Subscribe("ns%T", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
-				got <- m.Offset
-				return nil
-			}), consumer.Concurrency(1)))
-		require.NoError(t, err)
-		b.Run(t, c)
-		require.EqualValues(t, 2, <-got)
-		require.NoError(t, c.Close(t.Context()))
-		saved, err := store.Load(t.Context(), "ns%G", []rocketmq.Queue{written})
-		require.NoError(t, err)
-		require.EqualValues(t, 3, saved[written])
-	}, testbroker.Topic("ns%T", 1))
 }

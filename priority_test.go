@@ -1,7 +1,6 @@
 package rocketmq_test
 
 import (
-	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,7 +9,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
-	"github.com/gorocketmq/rocketmq/txn"
 )
 
 func TestInvalidPriorities(t *testing.T) {
@@ -25,13 +23,6 @@ func TestInvalidPriorities(t *testing.T) {
 		require.ErrorIs(t, m.Validate(), rocketmq.ErrInvalidMessage, want)
 		require.ErrorContains(t, m.Validate(), want)
 	}
-
-	c := testbroker.New(t, testbroker.Topic("T", 1))
-	p, err := txn.NewProducer(c.Client(t), "G", func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil })
-	require.NoError(t, err)
-	_, err = p.Begin(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x"), Priority: zero})
-	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
-	require.ErrorContains(t, err, "priority")
 }
 
 // A view has no priority if brokers would ignore the property.

@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -333,4 +334,30 @@ func TestClusterBroadcast(t *testing.T) {
 		_, ok := b.Offset("G", rocketmq.Queue{Topic: "T", Broker: broker, ID: 0})
 		require.False(t, ok, "no broker has an offset")
 	}
+}
+
+// The offsets of a topic that is written with its namespace are stored under that name.
+func TestStoredOffsetsKeepTheirKeys(t *testing.T) {
+	written := rocketmq.Queue{Topic: "ns%T", Broker: "broker-a"}
+	simulate(t, "broadcast", func(t *testing.T, b *testbroker.Cluster) {
+		p := newProducer(t, b.Client(t, rocketmq.WithNamespace("ns")))
+		for range 3 {
+			sendOne(t, p, []byte("m"))
+		}
+		store := consumer.FileOffsets(t.TempDir())
+		require.NoError(t, store.Save(t.Context(), "ns%G", map[rocketmq.Queue]int64{written: 2}))
+		got := make(chan int64, 3)
+		c, err := consumer.NewPush(b.Client(t, rocketmq.WithNamespace("ns")), "G", earliest, consumer.Broadcast(store),
+			consumer.Subscribe("ns%T", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+				got <- m.Offset
+				return nil
+			}), consumer.Concurrency(1)))
+		require.NoError(t, err)
+		b.Run(t, c)
+		require.EqualValues(t, 2, <-got)
+		require.NoError(t, c.Close(t.Context()))
+		saved, err := store.Load(t.Context(), "ns%G", []rocketmq.Queue{written})
+		require.NoError(t, err)
+		require.EqualValues(t, 3, saved[written])
+	}, testbroker.Topic("ns%T", 1))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func TestAllInvalidOptionsAreReported(t *testing.T) {
@@ -116,4 +117,28 @@ func ExampleEach() {
 	// Output:
 	// orders hello
 	// <nil>
+}
+
+func TestDurationsWithoutAUnit(t *testing.T) {
+	cl := testbroker.New(t).Client(t)
+	for name, option := range map[string]consumer.PushOption{
+		"WithDrainTimeout":   consumer.WithDrainTimeout(30),
+		"WithHandlerTimeout": consumer.WithHandlerTimeout(30),
+		"WithStuckAfter":     consumer.WithStuckAfter(30),
+	} {
+		_, err := consumer.NewPush(cl, "G", subscribeT(ignore), option)
+		require.ErrorContains(t, err, "30ns: did you mean 30*time.Second?", name)
+	}
+}
+
+// What a newcomer forgets is in the error.
+func TestMistakesOfNewcomers(t *testing.T) {
+	c := newPush(t, testbroker.New(t, testbroker.Topic("T", 1)).Client(t), subscribeT(ignore))
+	require.ErrorContains(t, c.Subscribe("T", selector.All(), consumer.HandlerFunc(nil)), `topic "T"`)
+	require.ErrorContains(t, c.Subscribe("T", selector.All(), consumer.Each(ignore)), `topic "T" is already subscribed`)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	err := c.Ready(ended)
+	require.ErrorIs(t, err, context.Canceled)
+	require.ErrorContains(t, err, "Run was not called")
 }

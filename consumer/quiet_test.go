@@ -1,6 +1,7 @@
 package consumer_test
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -9,8 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 // What every change of the master causes is worth a warning only if it lasts.
@@ -51,6 +56,59 @@ func TestWarnsOnlyOfLastingFailures(t *testing.T) {
 				failures.Store(0)
 				require.NoError(t, c.stop())
 			})
+		})
+	}
+}
+
+// Consumers that come, share their queues, and go are no reason for a warning.
+func TestNormalLifeIsNotLogged(t *testing.T) {
+	var log logRecords
+	b := testbroker.New(t, testbroker.Topic("T", 4))
+	handled := make(chan struct{}, 10_000)
+	subscribe := consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+		handled <- struct{}{}
+		return nil
+	}))
+	type role interface {
+		Run(ctx context.Context) error
+		Ready(ctx context.Context) error
+		Close(ctx context.Context) error
+	}
+	for name, join := range map[string]func(cl *rocketmq.Client) (role, error){
+		"push": func(cl *rocketmq.Client) (role, error) {
+			return consumer.NewPush(cl, "push", subscribe, earliest)
+		},
+		"ordered": func(cl *rocketmq.Client) (role, error) {
+			return consumer.NewOrdered(cl, "ordered", subscribe, earliest)
+		},
+		"broadcast": func(cl *rocketmq.Client) (role, error) {
+			return consumer.NewPush(cl, "broadcast", subscribe, earliest, consumer.Broadcast(consumer.FileOffsets(t.TempDir())))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var members []role
+			ended := make(chan error, 3)
+			for range 3 {
+				p := newProducer(t, b.Client(t, log.option()))
+				for range 10 {
+					sendOne(t, p, []byte("m"))
+				}
+				require.NoError(t, p.Close(t.Context()))
+				c, err := join(b.Client(t, log.option()))
+				require.NoError(t, err)
+				members = append(members, c)
+				go func() { ended <- c.Run(t.Context()) }()
+				require.NoError(t, c.Ready(t.Context()))
+				<-handled
+			}
+			for _, c := range members {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				require.NoError(t, c.Close(ctx))
+				require.NoError(t, <-ended)
+			}
+			require.Zero(t, log.count(slog.LevelWarn))
+			require.Zero(t, log.count(slog.LevelError))
 		})
 	}
 }

@@ -366,7 +366,7 @@ func TestClientCloseClosesProducers(t *testing.T) {
 		_, err = producer.New(cl)
 		require.ErrorIs(t, err, rocketmq.ErrClosed)
 		_, err = producer.New(nil)
-		require.Error(t, err)
+		require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	})
 }
 

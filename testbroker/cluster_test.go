@@ -245,6 +245,11 @@ func TestNewUsesTheTest(t *testing.T) {
 	f.end()
 }
 
+func TestDurationWithoutAUnit(t *testing.T) {
+	_, err := testbroker.Start(t.Context(), testbroker.TransactionCheckAfter(30))
+	require.ErrorContains(t, err, "30ns: did you mean 30*time.Second?")
+}
+
 func TestLoggerOption(t *testing.T) {
 	var b syncBuilder
 	f := &fakeTB{T: t}

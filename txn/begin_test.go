@@ -71,3 +71,11 @@ func TestListener(t *testing.T) {
 	require.NoError(t, cluster.WaitDecided(t.Context()))
 	require.Len(t, cluster.Messages(res.Queue.Topic), 1)
 }
+
+func TestHalfMessageHasNoPriority(t *testing.T) {
+	c := testbroker.New(t, testbroker.Topic("T", 1))
+	p := newProducer(t, c.Client(t), always(txn.Commit))
+	_, err := p.Begin(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x"), Priority: rocketmq.PriorityLevel(0)})
+	require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
+	require.ErrorContains(t, err, "priority")
+}

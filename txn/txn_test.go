@@ -140,7 +140,7 @@ func TestOptions(t *testing.T) {
 	require.NotContains(t, err.Error(), "WithGroup", "the group is an argument")
 	require.ErrorContains(t, err, "no checker")
 	_, err = txn.NewProducer(nil, "shop", always(txn.Commit))
-	require.Error(t, err)
+	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	require.NoError(t, cl.Close(t.Context()))
 	_, err = txn.NewProducer(cl, "shop", always(txn.Commit))
 	require.ErrorIs(t, err, rocketmq.ErrClosed)

@@ -156,6 +156,8 @@ func TestStoreStats(t *testing.T) {
 func TestStoreBadUsage(t *testing.T) {
 	dir := apacheStore(t, "4.9-clean")
 	file := filepath.Join(dir, "lock")
+	_, missing := os.Open(filepath.Join(dir, "nothing")) // each system has its own words for this
+	require.ErrorIs(t, missing, os.ErrNotExist)
 	for name, tc := range map[string]struct {
 		want string
 		args []string
@@ -171,7 +173,7 @@ func TestStoreBadUsage(t *testing.T) {
 		"no topic":          {"dump needs -topic", []string{"dump", dir}},
 		"flag of another":   {"not defined: -topic", []string{"check", dir, "-topic", "x"}},
 		"negative number":   {"must not be negative", []string{"dump", dir, "-topic", "x", "-max", "-1"}},
-		"no file":           {"no such file", []string{"check", dir, "-c", filepath.Join(dir, "nothing")}},
+		"no file":           {errors.Unwrap(missing).Error(), []string{"check", dir, "-c", filepath.Join(dir, "nothing")}},
 		"bad size":          {"line 1: mappedFileSizeCommitLog=1k", []string{"check", dir, "-c", confFile(t, "mappedFileSizeCommitLog=1k\n")}},
 		"bad delay":         {`invalid delay "5x"`, []string{"check", dir, "-c", confFile(t, "messageDelayLevel=1s 5x\n")}},
 	} {

@@ -1,5 +1,5 @@
 // Package released checks that a program still has the commands, flags and configuration keys of its
-// earlier releases.
+// earlier releases. Its test runs a program with the SDK's deprecated names.
 package released
 
 import (

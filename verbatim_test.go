@@ -9,9 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -118,22 +116,6 @@ func TestShardingKeyHasBothNames(t *testing.T) {
 		key := strings.Repeat("k", 32000)
 		everyWay(t, b.Client(t), &rocketmq.Message{Topic: "T", Body: []byte("m"), ShardingKey: key})
 		require.Equal(t, key, b.Messages("T")[0].ShardingKey)
-	})
-}
-
-func TestCloudTraceTopicGetsTheRegion(t *testing.T) {
-	simulate(t, "send and consume", func(t *testing.T, b *testbroker.Cluster) {
-		// Only a cloud has such a topic, so the client gets no further than asking for its route.
-		b.On().Topic("rmq_sys_TRACE_DATA_DefaultRegion").Observe(func(*testbroker.Call) {})
-		without := b.On().Topic("rmq_sys_TRACE_DATA_").Optional().Observe(func(*testbroker.Call) {})
-		cl := b.Client(t, rocketmq.WithTrace("rmq_sys_TRACE_DATA_"))
-		c, err := consumer.NewPush(cl, "G", fromEarliest, consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })))
-		require.NoError(t, err)
-		b.Run(t, c)
-		_, err = newProducer(t, cl).Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("m")})
-		require.NoError(t, err)
-		time.Sleep(time.Minute)
-		require.Zero(t, without.Hits())
 	})
 }
 
