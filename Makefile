@@ -292,10 +292,6 @@ bench-switch: mqbench ## one program with release 2.1.2 of the official Go clien
 bench-nats: mqbench ## our client and broker and those of NATS JetStream in turns; about 2 minutes (BENCHFLAGS)
 	$(MQBENCH) $(SAVED) -nats -window 2s -warmup 500ms -warmmem 1536 $(BENCHFLAGS)
 
-.PHONY: bench-grpc
-bench-grpc: mqbench ## rmqbroker and Apache's broker with proxy under the Java gRPC client; needs a JDK and Maven; 3 minutes (BENCHFLAGS)
-	$(MQBENCH) -grpc -apache 5.5.0 -javawarm 65s -window 2s $(BENCHFLAGS)
-
 .PHONY: bench-docs
 bench-docs: ## write the tables and charts of docs/reference/PERFORMANCE.md from the saved results
 	$(GO) -C bench run . docs results ../docs

@@ -24,7 +24,6 @@ type broker struct {
 	dir       string
 	namesrv   string
 	addr      string
-	grpc      string   // address for gRPC clients; only served with -grpc
 	topic     string   // empty means the default
 	topicType string   // empty means none, or NORMAL behind a proxy
 	queues    int      // queues of the topic
@@ -77,9 +76,6 @@ func launchOurs(ctx context.Context, s settings, conf string) (*broker, error) {
 	err = os.WriteFile(file, []byte(conf), 0o600)
 	if err == nil {
 		args := []string{"-namesrv-listen", b.namesrv, "-listen", b.addr, "-store", filepath.Join(b.dir, "store"), "-c", file}
-		if s.grpc {
-			args = append(args, "-grpc", b.grpc)
-		}
 		err = b.run(exec.CommandContext(ctx, s.rmqbroker, args...), "rmqbroker ready")
 	}
 	if err != nil {
@@ -107,12 +103,12 @@ func launchNull(ctx context.Context, s settings, w workload) (*broker, error) {
 
 // newBroker creates a directory and selects addresses.
 func newBroker(s settings) (*broker, error) {
-	ports, err := freePorts(3)
+	ports, err := freePorts(2)
 	if err != nil {
 		return nil, err
 	}
 	dir, err := os.MkdirTemp(s.dir, "mqbench-")
-	return &broker{dir: dir, namesrv: ports[0], addr: ports[1], grpc: ports[2], queues: queues}, err
+	return &broker{dir: dir, namesrv: ports[0], addr: ports[1], queues: queues}, err
 }
 
 // stop stops the processes and removes their data.

@@ -56,7 +56,7 @@ func launchJava(ctx context.Context, s settings, version, flush string) (b *brok
 	return b, started, nil
 }
 
-// javaBroker prepares Apache's broker. For gRPC it runs inside its proxy; this "local mode" saves the hop between them.
+// javaBroker prepares Apache's broker.
 func (b *broker) javaBroker(ctx context.Context, s settings, launcher apache.Launcher, flush string) (server apache.Server, err error) {
 	if b.addr, err = brokerAddr(); err != nil {
 		return server, err
@@ -64,13 +64,7 @@ func (b *broker) javaBroker(ctx context.Context, s settings, launcher apache.Lau
 	config := apache.Broker{Name: "bench", Addr: b.addr, NameServer: b.namesrv, Store: filepath.Join(b.dir, "store"), Settings: []string{
 		"autoCreateTopicEnable=false", "traceOn=false", "slaveReadEnable=false", "flushDiskType=" + flush, s.java.conf,
 	}}
-	if !s.grpc {
-		return launcher.Broker(ctx, config)
-	}
-	return launcher.Proxy(ctx, apache.Proxy{
-		NameServer: b.namesrv, Remoting: "127.0.0.1:0", GRPC: b.grpc, Local: &config,
-		Settings: map[string]any{"enableTopicMessageTypeCheck": false},
-	})
+	return launcher.Broker(ctx, config)
 }
 
 // runJava starts one of Apache's servers, which is killed when ctx ends.

@@ -23,16 +23,7 @@ type javaLoad struct {
 	counts *bufio.Reader
 }
 
-// startJavaLoad starts the client for gRPC, whose method is measure.
-func startJavaLoad(ctx context.Context, s settings, home string) (*javaLoad, error) {
-	jars, err := apache.ClassPath(ctx, apache.GRPCClient()...)
-	if err != nil {
-		return nil, err
-	}
-	return startJVM(ctx, home, jars, filepath.Join(s.java.interop, "grpc/java/Load.java"), topic, fmt.Sprint(s.window.Milliseconds()))
-}
-
-// startGRPCLoad starts the client for gRPC, whose method is run.
+// startGRPCLoad starts the client for gRPC.
 func startGRPCLoad(ctx context.Context, s settings, home string) (*javaLoad, error) {
 	jars, err := apache.ClassPath(ctx, apache.GRPCClient()...)
 	if err != nil {
@@ -41,7 +32,7 @@ func startGRPCLoad(ctx context.Context, s settings, home string) (*javaLoad, err
 	return startJVM(ctx, home, jars, filepath.Join(s.java.interop, "grpc/java/ProxyLoad.java"))
 }
 
-// startRemotingLoad starts Apache's classic client, whose method is run.
+// startRemotingLoad starts Apache's classic client.
 func startRemotingLoad(ctx context.Context, s settings, home string) (*javaLoad, error) {
 	jars, err := apache.ClassPath(ctx, apache.RocketMQ("tools", s.java.versions[0]))
 	if err != nil {
@@ -69,24 +60,6 @@ func startJVM(ctx context.Context, home, jars string, args ...string) (l *javaLo
 func (l *javaLoad) stop() {
 	_ = l.cmd.Process.Kill()
 	_ = l.cmd.Wait()
-}
-
-func (l *javaLoad) measure(op string, b *broker) (p point, err error) {
-	stolenBefore, totalBefore := stolenTime()
-	server, client, start := processCPU(b.pid()), processCPU(l.cmd.Process.Pid), time.Now()
-	if _, err = fmt.Fprintln(l.orders, op, b.grpc); err == nil {
-		_, err = fmt.Fscanln(l.counts, &p.Total)
-	}
-	if err != nil {
-		return p, fmt.Errorf("the Java client failed: %w", err)
-	}
-	n := float64(p.Total)
-	p.Rate = n / time.Since(start).Seconds()
-	p.BrokerCPU = float64((processCPU(b.pid()) - server).Microseconds()) / n
-	p.CPU = float64((processCPU(l.cmd.Process.Pid) - client).Microseconds()) / n
-	stolen, total := stolenTime()
-	p.Stolen = 100 * (stolen - stolenBefore) / max(total-totalBefore, 1)
-	return p, nil
 }
 
 // run does what a load process does with a job. Load.java describes the lines that are exchanged.

@@ -18,10 +18,6 @@
 // With -switch DIR (make bench-switch) it compares two builds of itself that use only the official API for
 // their loads: DIR/official has that client, and DIR/ours has contrib/clientgo in its place. This result is saved.
 //
-// With -grpc (make bench-grpc) the load is the official Java client for gRPC, and Apache's broker runs
-// with its proxy. In each turn the client sends messages of 1 KiB, with 128 calls in flight. Then a simple
-// consumer must receive and acknowledge each of them once. Rounds are not repeated.
-//
 // -only selects workloads, and -cpuprofiles saves a profile of each load process. Such runs do not replace the
 // saved results, apart from the two cases above. compare.sh OLD NEW builds client and broker of two commits and
 // runs them in turns. It fails if a workload is slower in every round, and by more than 5 % in the median.
@@ -69,7 +65,6 @@ type settings struct {
 	profiles   string
 	idleWindow time.Duration
 	idle       time.Duration
-	grpc       bool
 	java       javaSettings
 	network    networkSettings
 }
@@ -117,7 +112,6 @@ func benchMain() (err error) {
 	conf := flag.String("javaconf", "", "with -apache: file with additional settings for its broker.conf")
 	flag.DurationVar(&s.java.warm, "javawarm", 30*time.Second, "with -apache: minimum duration of the warm-up")
 	flag.IntVar(&s.java.warmMin, "javawarmcount", 300_000, "with -apache: minimum number of messages in the warm-up")
-	flag.BoolVar(&s.grpc, "grpc", false, "with -apache: compare under the official Java client for gRPC (see make bench-grpc)")
 	network := flag.Bool("network", false, "with -apache: compare clients at its broker behind a delaying relay (see make bench-network)")
 	lite := flag.Bool("lite", false, "compare consumers of lite topics at Apache's broker and proxy (see make bench-lite)")
 	flag.StringVar(&s.builds, "switch", "", "with -apache: compare the programs official and ours in this directory (see make bench-switch)")
@@ -141,9 +135,6 @@ func benchMain() (err error) {
 	}
 	if *versions != "" {
 		s.java.versions, run = strings.Split(*versions, ","), versus
-	}
-	if s.grpc {
-		run = versusGRPC
 	}
 	if *network {
 		s.network.clients, run = strings.Split(*candidates, ","), behindNetwork
