@@ -14,7 +14,7 @@ concurrency:
 
 jobs:
   check:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     container:
       image: golang:1.26-bookworm # the tests start the databases of Debian's packages
       options: --init # reaps the children of killed servers
@@ -35,7 +35,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [macos-latest, windows-latest]
+        include:
+          - { os: macos-latest, go: 1.26.x }
+          - { os: windows-latest, go: 1.26.x }
+          - { os: ubuntu-24.04, go: stable }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
@@ -43,13 +46,29 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: ${{ matrix.go }}
           check-latest: true
       - run: go test ./...
       - run: go test -tags slow ./internal/broker/... ./cmd/... # files and signals differ between systems
 
+  # The stages test the image with Podman, but a release builds it with Docker, for two architectures.
+  image:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: 1.26.x
+          check-latest: true
+      - run: |
+          for arch in amd64 arm64; do
+            GOARCH=$arch DOCKER_DEFAULT_PLATFORM=linux/$arch make image IMAGE="rmqbroker:$arch"
+          done
+          docker run --rm rmqbroker:amd64 -h
+
   govulncheck:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v4

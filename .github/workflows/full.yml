@@ -17,7 +17,7 @@ defaults:
 
 jobs:
   plan:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 5
     outputs:
       stages: ${{ steps.plan.outputs.stages }}
@@ -31,6 +31,10 @@ jobs:
         run: |
           source .ci/stages
           stages=$(for stage in "${full_stages[@]}"; do
+            # The pins are only updated for a release, so they would fail the run of most nights.
+            if [[ $stage == pins && $GITHUB_EVENT_NAME == schedule ]]; then
+              continue
+            fi
             # The tests start the databases of Debian's packages. Other stages run on the runner itself.
             image=
             if [[ $(declare -f "stage_$stage") == *install_databases* ]]; then
@@ -49,7 +53,7 @@ jobs:
       fail-fast: false
       matrix:
         include: ${{ fromJSON(needs.plan.outputs.stages) }}
-    runs-on: ubuntu-latest # has a JDK, Maven, Python, Node.js, Rust and Chromium
+    runs-on: ubuntu-24.04 # has a JDK, Maven, Python, Node.js, Rust and Chromium
     container:
       image: ${{ matrix.image }} # empty: no container
       options: --init # reaps the children of killed servers
@@ -67,6 +71,14 @@ jobs:
           go-version: 1.26.x
           check-latest: true
           cache: false # root would own its files
+      # The stages take these programs from micromamba, which the runner lacks.
+      - if: matrix.stage == 'static'
+        run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+      - if: matrix.stage == 'package'
+        run: |
+          plugin=$(docker info --format '{{range .ClientInfo.Plugins}}{{if eq .Name "compose"}}{{.Path}}{{end}}{{end}}')
+          sudo ln --symbolic --force "$plugin" /usr/local/bin/docker-compose
+          docker-compose version
       - if: matrix.stage == 'package'
         uses: goreleaser/goreleaser-action@v6
         with:

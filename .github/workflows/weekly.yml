@@ -29,7 +29,7 @@ jobs:
           - faults-5.5.0
           - controller-5.3.3
           - acting-5.3.3
-    runs-on: ubuntu-latest # has a JDK, Maven and nginx
+    runs-on: ubuntu-24.04 # has a JDK, Maven and nginx
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -51,7 +51,7 @@ jobs:
           - model
           - chaos
           - crash
-    runs-on: ubuntu-latest # also has Python, Node.js and Rust
+    runs-on: ubuntu-24.04 # also has Python, Node.js and Rust
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
@@ -70,7 +70,7 @@ jobs:
           path: "**/testdata/fuzz"
 
   sql-kill:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     container:
       image: golang:1.26-bookworm # the tests start the databases of Debian's packages
       options: --init # reaps the children of killed servers

@@ -176,7 +176,9 @@ func (o *origin) commit(t *testing.T, dir string, parents ...string) {
 	shell{dir, o.git.env}.run(t, "git", "--git-dir", o.git.dir, "--work-tree", ".", "add", "--all")
 	tree := o.git.run(t, "git", "write-tree")
 	o.head = o.git.run(t, "git", append([]string{"commit-tree", "-m", "working tree", tree}, parents...)...)
-	o.git.run(t, "git", "update-ref", "HEAD", o.head)
+	// Go finds earlier commits only through a branch, and the checkout of a tag or pull request has none.
+	o.git.run(t, "git", "update-ref", "refs/heads/main", o.head)
+	o.git.run(t, "git", "symbolic-ref", "HEAD", "refs/heads/main")
 }
 
 // user returns the shell of someone with an empty module cache. Our modules come from the origin, and

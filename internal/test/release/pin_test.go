@@ -221,7 +221,13 @@ func TestTagIntegrations(t *testing.T) {
 	require.Contains(t, r.pinFails("-tag", "v1.2.3-rc.1"), "commit")
 	require.Empty(t, r.git("tag", "--list", "contrib/*"))
 
+	pinned := r.commit()
+	r.write("client.go", "package rocketmq // after the release\n")
 	r.commit()
+	require.Contains(t, r.pinFails("-tag", "v1.2.3-rc.1"), "the SDK has changed since v1.2.3-rc.1")
+	require.Empty(t, r.git("tag", "--list", "contrib/*"))
+
+	r.git("checkout", "--quiet", pinned)
 	r.pin("-tag", "v1.2.3-rc.1")
 	require.Equal(t, "contrib/one/v1.2.3-rc.1\ncontrib/two/v2.2.3-rc.1", r.git("tag", "--points-at", "HEAD"))
 }
