@@ -135,8 +135,8 @@ var defaults = map[string]string{
 
 	"tls.server.authClient": "`false`", "tls.enable": "`false`", "tls.client.authServer": "`false`", "tls.test.mode.enable": "`false`",
 	"tls.server.mode": "`permissive`", "tls.server.certPath": "self-signed", "tls.server.need.client.auth": "`none`",
-	"tls.server.trustCertPath": "those of the system", "tls.client.trustCertPath": "those of the system",
-	"tls.client.certPath": "that of the servers if they `require` one",
+	"tls.server.trustCertPath": "the system's CAs", "tls.client.trustCertPath": "the system's CAs",
+	"tls.client.certPath": "the servers' certificate if they `require` one",
 }
 
 func descriptions() []config.Description {

@@ -107,7 +107,7 @@ func sections() []section {
 			{boolean("notifyConsumerIdsChangedEnable", func(c *Config) *bool { return &c.NotifyChanges }),
 				"tell the members of a group when they have to rebalance"},
 			{boolean("useServerSideResetOffset", func(c *Config) *bool { return &c.ServerSideReset }),
-				"announce a reset of offsets in answers to pulls; `false` notifies the members instead"},
+				"announce a reset of offsets in responses to pulls; `false` notifies the members instead"},
 			{millis("flushConsumerOffsetInterval", func(c *Config) *time.Duration { return &c.OffsetFlushEvery }),
 				"ms between saves of consumer offsets"},
 			{boolean("enableRetryTopicV2", func(c *Config) *bool { return &c.RetryTopicV2 }),
@@ -199,9 +199,9 @@ func sections() []section {
 				}
 				return nil
 			}},
-				"`SYNC_FLUSH` answers a send when its message is on disk; `ASYNC_FLUSH` does not wait"},
+				"`SYNC_FLUSH` responds to a send when its message is on disk; `ASYNC_FLUSH` does not wait"},
 			{millis("syncFlushTimeout", func(c *Config) *time.Duration { return &c.Store.SyncFlushTimeout }),
-				"ms that a send waits for the disk before the answer is `FLUSH_DISK_TIMEOUT`"},
+				"ms that a send waits for the disk before the response is `FLUSH_DISK_TIMEOUT`"},
 			{millis("flushIntervalCommitLog", func(c *Config) *time.Duration { return &c.Store.FlushInterval }),
 				"with `ASYNC_FLUSH`, ms between checks whether to flush the commit log"},
 			{number("flushCommitLogLeastPages", func(c *Config) *int { return &c.Store.FlushLeastPages }),
@@ -251,7 +251,7 @@ func sections() []section {
 				c.Role, err = ParseRole(v)
 				return err
 			}},
-				"`ASYNC_MASTER`, `SLAVE`, or `SYNC_MASTER`, which answers a send when slaves have its message"},
+				"`ASYNC_MASTER`, `SLAVE`, or `SYNC_MASTER`, which responds to a send when slaves have its message"},
 			{number("brokerId", func(c *Config) *int64 { return &c.ID }),
 				"0 for a master, greater than 0 for a slave"},
 			{setting{"haListenPort", func(c *Config) string { _, p, _ := net.SplitHostPort(c.HAListen); return p }, func(c *Config, v string) error {
