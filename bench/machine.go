@@ -71,14 +71,8 @@ func stolenTime() (stolen, total float64) {
 	return stolen, total
 }
 
-// printMachine prints basic properties of the machine, which show whether two
+// describeMachine returns basic properties of the machine, which show whether two
 // reports can be compared.
-func printMachine(dir string) error {
-	text, err := describeMachine(dir)
-	fmt.Println(text)
-	return err
-}
-
 func describeMachine(dir string) (string, error) {
 	rtt, err1 := loopback()
 	sync, err2 := syncTime(dir)
