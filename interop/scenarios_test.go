@@ -174,9 +174,30 @@ func (x *trial) transactsInNormalTopic() any {
 	return errorOf(p.Send(x.ctx, numbered(topic, 0, 1)[0], func(context.Context, txn.Tx) (txn.State, error) { return txn.Commit, nil }))
 }
 
+// repliesWithoutBody returns the error of the reply, or else the error of its request.
 func (x *trial) repliesWithoutBody() any {
-	reply := &rocketmq.Message{Topic: x.topic("NORMAL"), ReplyTo: &rocketmq.ReplyTo{Client: "requester", CorrelationID: "1", TTL: time.Minute}}
-	return errorOf(x.producer().Send(x.ctx, reply))
+	topic := x.topic("NORMAL")
+	cl := x.subscriber()
+	replies, err := producer.New(cl, unhurried...)
+	x.ok(err)
+	waiting, fail := context.WithCancelCause(x.ctx)
+	defer fail(nil)
+	x.start(consumer.NewPush(cl, x.name, x.fromFirst(), consumer.Subscribe(topic, selector.All(),
+		consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+			reply, err := rocketmq.NewReply(m, nil)
+			if err == nil {
+				_, err = replies.Send(ctx, reply)
+			}
+			if err != nil {
+				fail(err)
+			}
+			return nil
+		}))))
+	_, err = x.producer().Request(waiting, numbered(topic, 0, 1)[0])
+	if err != nil && waiting.Err() != nil {
+		return context.Cause(waiting)
+	}
+	return err
 }
 
 func (x *trial) warnsOfKeyedTimers() any {

@@ -23,7 +23,7 @@ func (b *Broker) imitate(serve remoting.Handler) remoting.Handler {
 			r.ReplyAppend(remoting.NoResponse{})
 		case !imitated.Knows(f.Code):
 			r.Reply(wire.RespRequestCodeNotSupported, fmt.Sprintf("request type %d not supported by RocketMQ %s", f.Code, imitated), nil, nil)
-		case isEmptyReply(f), !imitated.Has(release.OptionalRetryLimit) && lacksRetryLimit(f):
+		case !imitated.Has(release.EmptyReplies) && isEmptyReply(f), !imitated.Has(release.OptionalRetryLimit) && lacksRetryLimit(f):
 			r.Reply(wire.RespSystemError, "java.lang.NullPointerException", nil, nil)
 		case f.Code == wire.ReqSendBatchMessage && b.cfg.Election.Enabled && !imitated.Has(release.ElectedBatches):
 			r.Reply(wire.RespMessageIllegal, fmt.Sprintf("a DLedger group of RocketMQ %s takes no batches", imitated), nil, nil)

@@ -1,10 +1,6 @@
 package release
 
-import (
-	"math"
-
-	"github.com/gorocketmq/rocketmq/internal/wire"
-)
+import "github.com/gorocketmq/rocketmq/internal/wire"
 
 // A Capability is something that only some releases do. A setting may have to turn it on, too.
 type Capability uint8
@@ -59,12 +55,10 @@ const (
 	ProxyShortBatchHeader // it reads the broker of a batch from the field n, not from bname
 )
 
-const never Release = math.MaxInt32
-
 // table has the first release with each capability and, unless until is 0, the first that has lost it.
 var table = [...]struct{ since, until Release }{
 	Replies:                  {since: v4_6},
-	EmptyReplies:             {since: never},
+	EmptyReplies:             {since: v4_6, until: v5_0},
 	ElectedBatches:           {since: v4_8},
 	BatchProperties:          {since: v4_8, until: v5_4},
 	DeletesOffsets:           {since: v4_9},

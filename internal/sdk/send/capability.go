@@ -18,7 +18,7 @@ type requirement struct {
 var (
 	needsTimers       = requirement{release.Timers, "is older than 5.0 and would deliver a message with DelayFor or DeliverAt at once; use DelayLevel"}
 	needsReplies      = requirement{release.Replies, "is older than 4.6 and has no requests and replies"}
-	needsEmptyReplies = requirement{release.EmptyReplies, "is Apache's, which drops a reply without a body; give it at least one byte"}
+	needsEmptyReplies = requirement{release.EmptyReplies, "takes no reply without a body; give it at least one byte"}
 )
 
 // requirement returns what the first record needs of its broker, or nil. Such records share no request.
