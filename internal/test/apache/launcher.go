@@ -111,10 +111,17 @@ func (l Launcher) Broker(ctx context.Context, b Broker) (Server, error) {
 	return Server{cmd, "boot success"}, err
 }
 
+// lessCPU has the settings that keep a broker of 5.x from wasting CPU time, which the tests need.
+var lessCPU = []string{
+	// By default, an idle broker spends a third of a core on saving its timers every second.
+	"timerFlushIntervalMs=60000",
+	// A thread spins for the first of these intervals, which lasts 10 s by default at 5.5.0.
+	"transactionMetricFlushInterval=1000",
+}
+
 func (l Launcher) writeBrokerConfig(b Broker) (file string, err error) {
 	if !l.Benchmark {
-		// By default, an idle broker of 5.x spends a third of a core on saving its timers every second.
-		b.Settings = append([]string{"timerFlushIntervalMs=60000"}, b.Settings...)
+		b.Settings = slices.Concat(lessCPU, b.Settings)
 	}
 	lines, err := b.Config()
 	if err != nil {
