@@ -40,6 +40,10 @@ build: ## compile everything, also for a 32-bit machine
 	$(GO) build ./...
 	GOOS=linux GOARCH=386 $(GO) build $(UNOPTIMIZED) ./...
 
+.PHONY: modules
+modules: ## verify the dependencies of the nested modules, and build them
+	@for m in $(NESTED); do echo "$$m"; $(GO) -C $$m mod verify >/dev/null && $(GO) -C $$m build -o /dev/null ./... || exit 1; done
+
 .PHONY: fmt
 fmt: ## check that every file is formatted; "gofmt -w ." repairs
 	@out=$$(gofmt -l .); if [ -n "$$out" ]; then echo "not formatted:"; echo "$$out"; exit 1; fi
@@ -127,13 +131,11 @@ contrib: ## test the modules CONTRIB (default: all)
 CONCURRENTLY = --jobs=2 --keep-going --output-sync=target --no-print-directory
 
 .PHONY: nested $(NESTED:%=nested/%)
-nested: ## verify and build the nested modules, and test those that "make sql" does not; the integrations under the race detector
+nested: ## test the nested modules that "make sql" does not; the integrations under the race detector
 	@$(MAKE) $(CONCURRENTLY) $(NESTED:%=nested/%)
 
 $(NESTED:%=nested/%): nested/%:
 	@echo $*
-	@$(GO) -C $* mod verify >/dev/null
-	@$(GO) -C $* build -o /dev/null ./...
 	@cd $* && case $* in \
 		contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; \
 		internal/test/sqlmqtest) ;; \
