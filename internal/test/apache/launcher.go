@@ -111,7 +111,7 @@ func (l Launcher) Broker(ctx context.Context, b Broker) (Server, error) {
 	return Server{cmd, "boot success"}, err
 }
 
-// lessCPU has the settings that keep a broker of 5.x from wasting CPU time, which the tests need.
+// lessCPU has the settings that keep an idle broker of 5.x from taking CPU time from the tests.
 var lessCPU = []string{
 	// By default, an idle broker spends a third of a core on saving its timers every second.
 	"timerFlushIntervalMs=60000",
