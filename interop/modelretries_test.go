@@ -45,6 +45,9 @@ func (m *model) resetToCommitted(g *modelGroup) {
 		offset, committed := m.d.cluster.Offset(g.name, q.Queue)
 		if committed && offset < q.End {
 			m.ledger.log("reset %s to its offset %d in %s", g.name, offset, q.Queue)
+			if g.pops() && !g.path.keepsOrder() {
+				m.ledger.excuse(g.name, repeats, 0) // the committed offset is where the last POP began
+			}
 			_, err := m.d.admin.ResetOffset(m.ctx, g.name, modelTopic, rocketmq.AtOffset(offset), q.Queue)
 			m.ok(err)
 		}
