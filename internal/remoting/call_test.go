@@ -180,6 +180,31 @@ func TestSilentPeerLosesItsConnection(t *testing.T) {
 	})
 }
 
+// observedCall reports its error and then that of its connection, as they are during Done.
+type observedCall struct {
+	once
+	conn *Conn
+	errs chan error
+}
+
+func (x *observedCall) Done(_ *wire.Frame, err error) {
+	x.errs <- err
+	x.errs <- x.conn.Err()
+}
+
+// Otherwise the caller could send its next request on that connection, where it would fail at once.
+func TestSilentConnectionIsClosedBeforeItsCallTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: (*Request).Drop}}, PoolConfig{})
+		defer end()
+		x := &observedCall{conn: c, errs: make(chan error, 2)}
+		_, err := c.Start(x, time.Now().Add(10*time.Second), Later)
+		require.NoError(t, err)
+		require.ErrorIs(t, <-x.errs, ErrTimeout)
+		require.ErrorIs(t, <-x.errs, ErrSilent)
+	})
+}
+
 // Short timeouts of several calls to a silent peer add up until the connection is closed.
 // Otherwise a connection to a silent name server would be kept forever.
 func TestShortCallsToASilentPeerAddUp(t *testing.T) {

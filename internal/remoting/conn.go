@@ -349,9 +349,11 @@ func (c *Conn) Close(cause error) {
 	c.fail("close", cause)
 }
 
-// fail closes the connection because operation op failed.
-func (c *Conn) fail(op string, err error) {
+// fail closes the connection because operation op failed. The late calls are no longer pending.
+// They time out after the connection is closed, so that their callers do not use it again.
+func (c *Conn) fail(op string, err error, late ...Exchange) {
 	if !c.closing.CompareAndSwap(false, true) {
+		timeOut(late)
 		return
 	}
 	ce := &ConnError{Addr: c.peer, Op: op, Err: err}
@@ -362,6 +364,7 @@ func (c *Conn) fail(op string, err error) {
 	close(c.done)
 	_ = c.raw.Close()
 	c.out.close()
+	timeOut(late)
 	for _, x := range c.pend.close() {
 		x.Done(nil, c.err)
 	}

@@ -223,9 +223,6 @@ func (c *Conn) tick(now int64) {
 		c.cfg.OnLongSilence(c)
 	}
 	late, waited := c.pend.overdue(c.base, now, c.postpone)
-	for _, x := range late {
-		x.Done(nil, ErrTimeout)
-	}
 	stall := c.cfg.WriteStall
 	if c.lineMoves(now) {
 		if stall = 0; c.transit.sending {
@@ -233,15 +230,23 @@ func (c *Conn) tick(now int64) {
 		}
 	}
 	if waited > 0 && c.silentFor(now, now-int64(waited)*int64(tick)) && !keepOpen {
-		c.fail("read", ErrSilent)
+		c.fail("read", ErrSilent, late...)
 		return
 	}
+	timeOut(late)
 	if c.out.stuck(&st.write, now, stall, c.endWrite) {
 		c.fail("write", ErrStalled)
 		return
 	}
 	if c.retired.Load() && c.pend.n.Load() == 0 && !c.out.unwritten() {
 		c.fail("close", ErrGoAway)
+	}
+}
+
+// timeOut ends calls whose deadline has passed.
+func timeOut(late []Exchange) {
+	for _, x := range late {
+		x.Done(nil, ErrTimeout)
 	}
 }
 
