@@ -5,7 +5,7 @@ module github.com/apache/rocketmq-client-go/v2
 go 1.26.0
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270103101309-ed682626ae2d
+	github.com/gorocketmq/rocketmq v0.0.0-20270103160246-abb9c2bfb126
 	github.com/stretchr/testify v1.12.1
 	gopkg.in/natefinch/lumberjack.v2 v2.2.1
 )
