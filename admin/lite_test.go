@@ -1,15 +1,19 @@
 package admin_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -28,5 +32,24 @@ func TestSkipCopiesTheFirstMessageOfALiteTopic(t *testing.T) {
 		require.Equal(t, first.MessageID, dead[0].ID)
 		require.Empty(t, dead[0].Properties.Get(wire.PropInnerMultiDispatch))
 		require.Zero(t, must(a.Lag(ctx, "audit")).Total())
+	})
+}
+
+func TestWaitingLitePollDoesNotRecreateItsGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.TypedTopic("chats", 1, testbroker.TypeLite), testbroker.LiteGroup("g", "chats"))
+		a, ctx := admin.New(c.Client(t)), t.Context()
+		each := consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })
+		member := must(consumer.NewStreams(c.Client(t), "g", consumer.Subscribe("chats", selector.All(), each)))
+		ended := make(chan error, 1)
+		go func() { ended <- member.Run(ctx) }()
+		require.NoError(t, member.Follow(ctx, "a"))
+		synctest.Wait()
+		require.NoError(t, member.Close(ctx))
+		require.NoError(t, <-ended)
+		require.NoError(t, a.SetGroup(ctx, admin.GroupConfig{Name: "g", LiteParent: new("")}))
+		require.NoError(t, a.DeleteGroup(ctx, "g"))
+		time.Sleep(time.Minute) // the poll that the member has left behind expires
+		require.ErrorIs(t, errOf(a.Group(ctx, "g")), rocketmq.ErrNotFound)
 	})
 }

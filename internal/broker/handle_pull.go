@@ -137,10 +137,7 @@ func (op *pullOp) check() bool {
 	if b.follows() && (b.roleState.ID() == 0 || b.topics.Get(req.Topic) == nil) {
 		return op.fail(wire.RespSystemBusy, "the broker["+b.addr+"] is not the master, and may not have the newest topics")
 	}
-	g, created := b.groups.Get(req.Group)
-	if created {
-		b.groupCreated(string(req.Group))
-	}
+	g := op.findGroup()
 	if g == nil {
 		return op.fail(wire.RespSubscriptionGroupNotExist, "group "+string(req.Group)+" does not exist; create it first")
 	}
@@ -168,6 +165,19 @@ func (op *pullOp) check() bool {
 		return op.subscription()
 	}
 	return op.subscribed()
+}
+
+// findGroup returns the group of the pull, or nil. Only the first check may create the group.
+// Otherwise a pull that has waited would bring back a group that was deleted meanwhile.
+func (op *pullOp) findGroup() *wire.SubscriptionGroup {
+	if op.group != nil {
+		return op.b.groups.Lookup(op.group.Name)
+	}
+	g, created := op.b.groups.Get(op.req.Group)
+	if created {
+		op.b.groupCreated(string(op.req.Group))
+	}
+	return g
 }
 
 // read reads the records from the store and sets the answer.

@@ -56,9 +56,7 @@ func (op *pullOp) Wants(a store.Arrival) bool {
 // Retry implements longpoll.Request. A pull that finds nothing but messages that do
 // not match goes on waiting behind them.
 func (op *pullOp) Retry() {
-	if name := op.group.Name; op.b.groups.Lookup(name) == nil { // check would create it again
-		op.fail(wire.RespSubscriptionGroupNotExist, "group "+name+" was deleted")
-	} else if op.check() {
+	if op.check() {
 		op.read(op.replier.Conn(), true)
 		nothing := op.code == wire.RespPullNotFound || op.remark == store.NoMatchedMessage.String()
 		onward := op.resp.NextOffset > op.req.Offset || op.resp.NextOffset >= op.resp.MaxOffset // else it would spin

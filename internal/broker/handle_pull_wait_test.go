@@ -109,6 +109,17 @@ func TestResetBetweenReadAndParking(t *testing.T) {
 	require.Zero(t, pullResponse(t, f).NextOffset)
 }
 
+func TestSecondCheckOfAPullDoesNotRecreateItsGroup(t *testing.T) {
+	b, _, _ := pollFixture(t)
+	op := b.pulls.Get().(*pullOp)
+	op.req = *holding(pullHeaderOf("CG", "T", 0, 0))
+	require.True(t, op.check())
+	require.True(t, b.groups.Delete("CG"))
+	require.False(t, op.check())
+	require.EqualValues(t, wire.RespSubscriptionGroupNotExist, op.code)
+	require.Nil(t, b.groups.Lookup("CG"))
+}
+
 func TestOnlyTheMatchingTagAnswers(t *testing.T) {
 	b, p, c := pollFixture(t)
 	h := holding(pullHeaderOf("CG", "T", 0, 0))

@@ -74,11 +74,11 @@ func (s *Service) liteArrived(as []store.Arrival) {
 }
 
 // checkLite is [Service.checkReadable] for a parent. Clients know the remarks from Apache's broker.
-func (s *Service) checkLite(topic, group string) (t *topics.Topic, g *wire.SubscriptionGroup, code int32, remark string) {
+func (s *Service) checkLite(topic, group string, known *wire.SubscriptionGroup) (t *topics.Topic, g *wire.SubscriptionGroup, code int32, remark string) {
 	if why := s.cfg.Host.MayRead(); why != "" {
 		return nil, nil, wire.RespNoPermission, why
 	}
-	switch t, g, code, remark = s.checkReadable([]byte(topic), []byte(group), wire.AnyQueue); {
+	switch t, g, code, remark = s.checkReadable([]byte(topic), []byte(group), wire.AnyQueue, known); {
 	case code != 0:
 	case !t.Lite:
 		code, remark = wire.RespInvalidParameter, "message type not match: topic "+topic+" needs "+wire.AttrMessageType+"="+wire.TypeLite
@@ -116,7 +116,7 @@ func (s *Service) changeLites(conn *remoting.Conn, req *wire.LiteChange) (code i
 	case wire.LiteRemoveAll:
 		c.Replace = true
 	case wire.LiteAdd, wire.LiteReplace:
-		_, g, code, remark := s.checkLite(req.Topic, req.Group)
+		_, g, code, remark := s.checkLite(req.Topic, req.Group, nil)
 		if code != 0 {
 			return code, remark
 		}
@@ -175,6 +175,7 @@ func (s *Service) moveLite(k queueKey, end int64, req *wire.LiteChange) {
 type litePoll struct {
 	s       *Service
 	req     wire.PopLiteRequest
+	group   *wire.SubscriptionGroup // nil before the first check
 	replier remoting.Replier
 	wait    longpoll.Wait
 }
@@ -202,11 +203,12 @@ func (*litePoll) Discard() {}
 // Retry implements longpoll.Request.
 func (p *litePoll) Retry() {
 	s, req := p.s, &p.req
-	t, _, code, remark := s.checkLite(req.Topic, req.Group)
+	t, g, code, remark := s.checkLite(req.Topic, req.Group, p.group)
 	if code != 0 || p.wait.Conn.Err() != nil {
 		p.replier.Reply(code, remark, nil, nil)
 		return
 	}
+	p.group = g
 	c := lite.Client{ID: req.ClientID, Group: req.Group}
 	resp := &wire.PopResponse{PopTime: s.now(), InvisibleMillis: req.InvisibleMillis, ReviveQueue: wire.PopOrderQueue}
 	var body []byte

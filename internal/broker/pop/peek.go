@@ -63,7 +63,7 @@ func (s *Service) checkRead(topic, group string, queue int32) (t *topics.Topic, 
 	if why := s.cfg.Host.MayRead(); why != "" {
 		return nil, wire.RespNoPermission, why
 	}
-	t, _, code, remark = s.checkReadable([]byte(topic), []byte(group), queue)
+	t, _, code, remark = s.checkReadable([]byte(topic), []byte(group), queue, nil)
 	return t, code, remark
 }
 

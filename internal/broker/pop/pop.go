@@ -149,7 +149,7 @@ func (op *popOp) check() bool {
 	if req.InvisibleMillis < 0 || req.InvisibleMillis > maxInvisible {
 		return op.fail(wire.RespInvalidParameter, "invisible time "+strconv.FormatInt(req.InvisibleMillis, 10)+" ms: it must be from 0 to 3 days")
 	}
-	t, g, code, remark := s.checkReadable(req.Topic, req.Group, req.QueueID)
+	t, g, code, remark := s.checkReadable(req.Topic, req.Group, req.QueueID, op.group)
 	if code != 0 {
 		return op.fail(code, remark)
 	}
@@ -161,7 +161,8 @@ func (op *popOp) check() bool {
 }
 
 // checkReadable returns the topic and the group of a request, or why they may not be read.
-func (s *Service) checkReadable(topic, group []byte, queue int32) (t *topics.Topic, g *wire.SubscriptionGroup, code int32, remark string) {
+// A request that has waited passes the group of its last check as known, and other requests pass nil.
+func (s *Service) checkReadable(topic, group []byte, queue int32, known *wire.SubscriptionGroup) (t *topics.Topic, g *wire.SubscriptionGroup, code int32, remark string) {
 	if t = s.cfg.Topics.Get(topic); t == nil {
 		return nil, nil, wire.RespTopicNotExist, "topic " + string(topic) + " does not exist; create it first"
 	}
@@ -171,7 +172,12 @@ func (s *Service) checkReadable(topic, group []byte, queue int32) (t *topics.Top
 	if queue >= t.ReadQueues {
 		return nil, nil, wire.RespInvalidParameter, queueRange(t, queue)
 	}
-	if g = s.cfg.Host.Group(group); g == nil {
+	if known != nil {
+		g = s.cfg.Groups.Lookup(known.Name) // Host.Group would bring back a group that was deleted meanwhile
+	} else {
+		g = s.cfg.Host.Group(group)
+	}
+	if g == nil {
 		return nil, nil, wire.RespSubscriptionGroupNotExist, "group " + string(group) + " does not exist; create it first"
 	}
 	if !g.ConsumeEnable {

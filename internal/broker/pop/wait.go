@@ -99,9 +99,7 @@ func (op *popOp) Retry() {
 		op.release()
 		return
 	}
-	if name := op.group.Name; op.s.cfg.Groups.Lookup(name) == nil { // check would create it again
-		op.fail(wire.RespSubscriptionGroupNotExist, "group "+name+" was deleted")
-	} else if op.check() {
+	if op.check() {
 		op.pop()
 		if op.code == wire.RespPollingTimeout && op.park() {
 			return
