@@ -349,8 +349,8 @@ func (c *Conn) Close(cause error) {
 	c.fail("close", cause)
 }
 
-// fail closes the connection because operation op failed. The late calls are no longer pending.
-// They time out after the connection is closed, so that their callers do not use it again.
+// fail closes the connection because operation op failed. late holds overdue calls that the sweeper
+// has removed from c.pend. They time out after the close, so that a retry gets a new connection.
 func (c *Conn) fail(op string, err error, late ...Exchange) {
 	if !c.closing.CompareAndSwap(false, true) {
 		timeOut(late)
