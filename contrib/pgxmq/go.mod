@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270103163825-0b59ebf6188d
+	github.com/gorocketmq/rocketmq v0.0.0-20270104004642-b0cbdd05817e
 	github.com/jackc/pgx/v5 v5.13.0
 )
 
