@@ -225,14 +225,16 @@ var lossesOfMessages = []struct {
 }{{"starts", true, 30}, {"starts beyond the end", true, 6}, {"reconnects", false, 30}, {"reconnects beyond the end", false, 6}}
 
 func TestOffsetsThatAreUsedAgain(t *testing.T) {
-	for _, kind := range []*path{asPush, asOrdered, asLitePull} {
-		for _, loss := range lossesOfMessages {
-			dir := t.TempDir()
-			plainVariant.inBubble(t, testName(kind.name)+"/"+loss.name, []testbroker.Option{testbroker.Dir(dir)}, func(t *testing.T, d *deployment) {
-				x := newTrial(t, d)
-				x.path = kind
-				x.losesLastMessages(bundledProcess(d.cluster, dir), loss.stopped, loss.replacing)
-			})
+	for _, v := range []variant{plainVariant, proxyVariant} {
+		for _, kind := range []*path{asPush, asOrdered, asLitePull} {
+			for _, loss := range lossesOfMessages {
+				dir := t.TempDir()
+				v.inBubble(t, testName(kind.name)+"/"+loss.name, []testbroker.Option{testbroker.Dir(dir)}, func(t *testing.T, d *deployment) {
+					x := newTrial(t, d)
+					x.path = kind
+					x.losesLastMessages(bundledProcess(d.cluster, dir), loss.stopped, loss.replacing)
+				})
+			}
 		}
 	}
 }
