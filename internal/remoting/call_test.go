@@ -3,6 +3,7 @@ package remoting
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -255,5 +257,29 @@ func TestSlowPeerKeepsItsConnection(t *testing.T) {
 		require.ErrorIs(t, err, context.Canceled)
 		require.NoError(t, <-poll)
 		require.NoError(t, c.Err())
+	})
+}
+
+// jumpingClock is the clock of a process that is suspended for a time: its timers fire late.
+type jumpingClock struct {
+	clock.Clock
+	skipped atomic.Int64
+}
+
+func (c *jumpingClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.skipped.Load())) }
+
+// The responses of its peers may be waiting in its sockets, and a member that reconnects loses its queues.
+func TestSuspendedProcessKeepsItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own := &jumpingClock{Clock: clock.Real()}
+		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: (*Request).Drop}}, PoolConfig{Config: Config{Clock: own}})
+		defer end()
+		x := &observedCall{conn: c, errs: make(chan error, 2)}
+		_, err := c.Start(x, time.Now().Add(30*time.Second), Later)
+		require.NoError(t, err)
+		time.Sleep(5 * time.Second)
+		own.skipped.Store(int64(time.Minute))
+		require.ErrorIs(t, <-x.errs, ErrTimeout)
+		require.NoError(t, <-x.errs)
 	})
 }

@@ -19,6 +19,9 @@ const minSilence = int64(6 * tick)
 // shortCall is the longest time limit of a call that is expected to be answered at once.
 const shortCall = int64(5 * time.Second)
 
+// suspendedAfter is how late the sweeper must wake to conclude that the process has been suspended.
+const suspendedAfter = time.Second
+
 // sweeper is the goroutine of a server or pool that checks all time limits. It ticks only
 // while a connection is watched. Otherwise it wakes a few times per idle timeout, and
 // without connections not at all.
@@ -130,18 +133,24 @@ func (s *sweeper) run(ctx context.Context) {
 				timer.Reset(d)
 			}
 		}
+		due := false
 		select {
 		case <-ctx.Done():
-			if timer != nil {
-				timer.Stop()
-			}
-			return
 		case <-s.wake:
-			if timer != nil {
-				timer.Stop()
-			}
-			continue
 		case <-fired:
+			due = true
+		}
+		if timer != nil {
+			timer.Stop()
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if d >= 0 && s.clock.Now().Sub(now)-d > suspendedAfter {
+			s.forgetSilence()
+		}
+		if !due {
+			continue
 		}
 		s.idlers.rewatch(s.clock.Now())
 		s.look(s.takeWatched())
@@ -149,6 +158,16 @@ func (s *sweeper) run(ctx context.Context) {
 			idleAt = time.Time{}
 			s.lookIdle()
 		}
+	}
+}
+
+// forgetSilence is for a process that has been suspended. What its peers have sent meanwhile has not been read yet. If it
+// closed their connections, brokers would remove its consumers from their groups before these have committed.
+func (s *sweeper) forgetSilence() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.all {
+		c.sweep.heard, c.sweep.silent = int64(s.clock.Now().Sub(c.base)), false
 	}
 }
 
