@@ -238,3 +238,23 @@ func TestOffsetsThatAreUsedAgain(t *testing.T) {
 		}
 	}
 }
+
+// The new topic is longer than the old one before the member pulls again, so the broker accepts its offsets.
+func TestTopicThatIsCreatedAgainAndFilledAtOnce(t *testing.T) {
+	for _, kind := range []*path{asPush, asOrdered, asLitePull} {
+		plainVariant.inBubble(t, testName(kind.name), nil, func(t *testing.T, d *deployment) {
+			x := newTrial(t, d)
+			x.path = kind
+			o, in := memberOptions{topic: x.name + "-topic"}, &inbox{x: x}
+			x.createTopicAt("broker-a", o.topic)
+			x.join(in, o)
+			in.expect(x.publishMore(o.topic, new([]*rocketmq.Message), 20)...)
+			in.clear()
+			x.lull()
+			x.ok(d.admin.DeleteTopic(x.ctx, o.topic))
+			x.createTopicAt("broker-a", o.topic)
+			in.expect(x.publishMore(o.topic, new([]*rocketmq.Message), 60)...)
+			in.requireOnce()
+		})
+	}
+}

@@ -295,6 +295,7 @@ func (p *puller) refused(a *answer) error {
 		q.mu.Lock()
 		p.status.deleted = p.status.deleted || !p.status.replica
 		q.mu.Unlock()
+		q.markCheckedOn = nil // The topic may be created again, and be longer than before by the next pull.
 		q.c.rebalanceSoon()
 	}
 	p.rt.NoteRefusal(q.topic.wireName, p.status.connAddr, client.RefusalOf(a.code, a.remark))

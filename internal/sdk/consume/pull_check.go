@@ -1,6 +1,8 @@
 package consume
 
 import (
+	"errors"
+
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
@@ -49,7 +51,7 @@ func (p *puller) compareWithGroup() error {
 func (p *puller) checkMark() error {
 	q, s := p.q, &p.status
 	readsMark := p.inherited && !p.markRead && p.commitsMarks()
-	if q.markCheckedOn == s.conn && !readsMark || s.replica || s.deleted {
+	if q.markCheckedOn == s.conn && !readsMark || s.replica {
 		return nil
 	}
 	at := q.topic.start.Place(q.key)
@@ -65,7 +67,7 @@ func (p *puller) checkMark() error {
 	switch {
 	case p.ctx.Err() != nil:
 		return errInterrupted
-	case client.BrokerAway(err):
+	case client.BrokerAway(err), s.deleted && errors.Is(err, rocketmq.ErrTopicNotFound):
 		return err
 	case err != nil:
 		q.c.log.Debug("cannot check whether the broker has lost messages", "queue", q.key, "err", err)
