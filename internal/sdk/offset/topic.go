@@ -307,9 +307,16 @@ func (t *Topic) RecordStart(ctx context.Context, broker string, starts map[int32
 // RecordBrokers notes at the name servers that the group has offsets at the brokers of the topic. Only the first
 // call does anything.
 func (t *Topic) RecordBrokers(ctx context.Context) {
-	if route := t.cfg.Route(); route != nil && !t.cfg.Retry && !t.recorded.Swap(true) {
-		t.group.recordBrokers(ctx, t.cfg.WireName, route.BrokerNames())
+	route := t.cfg.Route()
+	if route == nil || t.cfg.Retry || t.recorded.Swap(true) {
+		return
 	}
+	// The offset that the caller has found may be from this member's start of the group, which leaves notes of its own.
+	if t.deciding.TakeContext(ctx) != nil {
+		return
+	}
+	t.deciding.Release()
+	t.group.recordBrokers(ctx, t.cfg.WireName, route.BrokerNames())
 }
 
 // Committed returns the group's offset in a queue, as the start position wants a young queue to be treated.
