@@ -27,7 +27,8 @@ const (
 type ProtocolChange struct {
 	// To is the protocol of the new members.
 	To Protocol
-	// Ordered says that the new members keep the order. Over gRPC, the brokers have to know that.
+	// Ordered says that the new members keep the order. Over gRPC, the brokers have to know that. A group
+	// that has [Group.Ordered] keeps it on the way to gRPC.
 	Ordered bool
 }
 
@@ -63,7 +64,7 @@ func (a *Client) ChangeProtocol(ctx context.Context, group string, change Protoc
 			return nil, flatten(err)
 		}
 	}
-	ordered := change.To == GRPC && change.Ordered
+	ordered := change.To == GRPC && (change.Ordered || settings.Ordered)
 	if settings.Ordered && !ordered {
 		if err := a.checkNotPopping(ctx, rt, group); err != nil {
 			return nil, flatten(err)
