@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/release"
@@ -127,6 +128,9 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 			return move(ctx, s, broker, addr, ids[broker])
 		}
 		err := attempt()
+		if err == nil && !bridge.IsDryRun(ctx) {
+			s.moveMarks(ctx, addr)
+		}
 		if err == nil && s.toldNone.Load() {
 			const untold = "the offsets are stored, but a running member may overwrite them"
 			if err := s.tellStarting(ctx, addr, attempt); err != nil && ctx.Err() != nil {
@@ -158,6 +162,16 @@ type resetting struct {
 
 func (s *resetting) queue(broker string, id int32) rocketmq.Queue {
 	return rocketmq.Queue{Topic: s.public, Broker: broker, ID: int(id)}
+}
+
+// moveMarks lets the group's marks follow its offsets. The next member then notices if the broker loses messages
+// before them, and does not go back to where the group was. The reset holds without that, so errors are ignored.
+func (s *resetting) moveMarks(ctx context.Context, addr string) {
+	run.EachLimited(ctx, maxParallel, s.done, func(ctx context.Context, moved QueueOffset) error {
+		id := int32(moved.Queue.ID)
+		mark, _ := queueAt(s.rt, toolsAt(addr, s.topic, id)).MarkBefore(ctx, moved.Offset)
+		return queueAt(s.rt, client.Place{Addr: addr, Group: s.group, Topic: s.topic, ID: id}).CommitMark(ctx, mark)
+	})
 }
 
 // timestamp returns the position as INVOKE_BROKER_TO_RESET_OFFSET expects it.

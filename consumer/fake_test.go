@@ -346,7 +346,9 @@ func (f *fake) pull(r *remoting.Request) {
 	kept := h
 	kept.Group, kept.Topic = bytes.Clone(h.Group), bytes.Clone(h.Topic)
 	kept.Subscription, kept.ExpressionType, kept.BrokerName = nil, nil, nil
-	f.pulls = append(f.pulls, kept)
+	if h.SubVersion != 0 || h.MaxMsgs > 1 { // Otherwise it only looks at a message, as for a mark.
+		f.pulls = append(f.pulls, kept)
+	}
 	code, res, body := f.lookLocked(q, h.Offset)
 	if code == wire.RespPullNotFound {
 		p := &poll{queue: q, from: h.Offset, reply: r.Replier()}

@@ -52,8 +52,12 @@ func tryOwners(t *testing.T, d *deployment) {
 	var running sync.WaitGroup
 	for _, on := range []*path{asPush, asOrdered} {
 		name := testName(on.name)
-		running.Go(func() { tryPath(t, d, name+" stops with a slow call", on, func(x *trial) { x.stopsWithSlowCall(false) }) })
-		running.Go(func() { tryPath(t, d, name+" is killed with a slow call", on, func(x *trial) { x.stopsWithSlowCall(true) }) })
+		running.Go(func() {
+			tryPath(t, d, name+" stops with a slow call", on, func(x *trial) { x.stopsWithSlowCall(false) })
+		})
+		running.Go(func() {
+			tryPath(t, d, name+" is killed with a slow call", on, func(x *trial) { x.stopsWithSlowCall(true) })
+		})
 		running.Go(func() { tryPath(t, d, name+" returns", on, (*trial).returnsAfterCut) })
 	}
 	running.Wait()
@@ -61,6 +65,6 @@ func tryOwners(t *testing.T, d *deployment) {
 
 func tryLosses(t *testing.T, d *deployment, b brokerProcess) {
 	for _, loss := range lossesOfMessages {
-		tryPath(t, d, "lost messages, a member "+loss.name, asPush, func(x *trial) { x.losesLastMessages(b, loss.stopped, loss.replacing) })
+		tryPath(t, d, "lost messages, a member "+loss.name, asPush, func(x *trial) { x.losesLastMessages(b, loss) })
 	}
 }

@@ -96,15 +96,45 @@ func (x *trial) startsWhileOldBrokerIsDown(old brokerProcess, added string) {
 // offsetsSaved is long enough for any broker to save offsets.
 const offsetsSaved = 16 * time.Second
 
-// losesLastMessages removes messages that the group has read from the log, and stores others at their offsets. The member
-// has stopped meanwhile, or is cut off. replacing is the number of new messages.
-func (x *trial) losesLastMessages(b brokerProcess, stopped bool, replacing int) {
+// A lossOfMessages is a way in which a group meets the loss of a broker's last messages.
+type lossOfMessages struct {
+	name      string
+	stopped   bool // its member has stopped meanwhile, and is not just cut off
+	replacing int  // new messages; with few, the queues stay shorter than the offsets
+	passed    passing
+}
+
+// passing is how a group has got past the messages that are lost.
+type passing int
+
+const (
+	byHandling passing = iota
+	byStarting         // as a new group
+	byReset
+)
+
+var lossesOfMessages = []lossOfMessages{
+	{"starts", true, 30, byHandling},
+	{"starts beyond the end", true, 6, byHandling},
+	{"reconnects", false, 30, byHandling},
+	{"reconnects beyond the end", false, 6, byHandling},
+	{"of a new group starts", true, 30, byStarting},
+	{"of a new group reconnects", false, 30, byStarting},
+	{"starts after a reset", true, 30, byReset},
+}
+
+// losesLastMessages removes messages that the group has passed from the log, and stores others at their offsets.
+func (x *trial) losesLastMessages(b brokerProcess, loss lossOfMessages) {
 	l := x.link()
 	o, in := memberOptions{topic: x.name + "-topic", client: l.options()}, &inbox{x: x}
 	x.createTopicAt(b.name, o.topic)
 	// Apache 4.9 leaves the lost entries in the files of the queues, where a later start may stumble over them.
 	x.Cleanup(func() { x.ok(x.d.admin.DeleteTopic(context.WithoutCancel(x.ctx), o.topic)) })
-	m := x.join(in, o)
+	first := o
+	if loss.passed != byHandling {
+		first.group = x.name + "-first"
+	}
+	m := x.join(in, first)
 	var kept []*rocketmq.Message
 	in.expect(x.publishMore(o.topic, &kept, 10)...)
 	in.clear()
@@ -120,7 +150,18 @@ func (x *trial) losesLastMessages(b brokerProcess, stopped bool, replacing int) 
 			from = phy
 		}
 	}
-	if stopped {
+	switch loss.passed {
+	case byHandling:
+	case byStarting:
+		m.stop()
+		o.from = rocketmq.StrictLatest()
+		m = x.join(in, o)
+		x.lull()
+	case byReset:
+		_, err := x.d.admin.ResetOffset(x.ctx, x.name, o.topic, rocketmq.Latest())
+		x.ok(err)
+	}
+	if loss.stopped {
 		m.stop()
 	}
 	time.Sleep(offsetsSaved)
@@ -136,9 +177,9 @@ func (x *trial) losesLastMessages(b brokerProcess, stopped bool, replacing int) 
 	require.Equal(x, len(kept), x.ends(o.topic))
 
 	in.clear()
-	replacements := x.publishMore(o.topic, &kept, replacing)
+	replacements := x.publishMore(o.topic, &kept, loss.replacing)
 	l.cutFor(0)
-	if stopped {
+	if loss.stopped {
 		x.join(in, o)
 	}
 	in.expect(replacements...)
@@ -217,13 +258,6 @@ func TestAdminGivesGroupsOffsetsInAddedQueues(t *testing.T) {
 	}
 }
 
-// lossesOfMessages are the arguments of losesLastMessages. With few new messages the queues stay shorter than the offsets.
-var lossesOfMessages = []struct {
-	name      string
-	stopped   bool
-	replacing int
-}{{"starts", true, 30}, {"starts beyond the end", true, 6}, {"reconnects", false, 30}, {"reconnects beyond the end", false, 6}}
-
 func TestOffsetsThatAreUsedAgain(t *testing.T) {
 	for _, v := range []variant{plainVariant, proxyVariant} {
 		for _, kind := range []*path{asPush, asOrdered, asLitePull} {
@@ -232,7 +266,7 @@ func TestOffsetsThatAreUsedAgain(t *testing.T) {
 				v.inBubble(t, testName(kind.name)+"/"+loss.name, []testbroker.Option{testbroker.Dir(dir)}, func(t *testing.T, d *deployment) {
 					x := newTrial(t, d)
 					x.path = kind
-					x.losesLastMessages(bundledProcess(d.cluster, dir), loss.stopped, loss.replacing)
+					x.losesLastMessages(bundledProcess(d.cluster, dir), loss)
 				})
 			}
 		}

@@ -64,6 +64,9 @@ func (p *puller) checkMark() error {
 			replaced, err = p.replacedSince(at, committed)
 		}
 	}
+	if err == nil && q.mark == 0 && p.commitsMarks() {
+		err = p.markStart(at)
+	}
 	switch {
 	case p.ctx.Err() != nil:
 		return errInterrupted
@@ -86,6 +89,19 @@ func (p *puller) checkMark() error {
 	})
 	p.stopPulling() // if the queue was stopped meanwhile
 	return errInterrupted
+}
+
+// markStart marks the message before the puller's position, for a group that has pulled none: it is new, or other clients
+// have read the queue. If the broker loses that message, new ones get offsets before the position.
+func (p *puller) markStart(at client.Place) error {
+	queue := offset.At(p.rt, at)
+	mark, err := queue.MarkBefore(p.ctx, p.Next())
+	if mark == 0 {
+		return err
+	}
+	p.q.mark = mark
+	p.commits.SetMark(mark)
+	return queue.CommitMark(p.ctx, mark)
 }
 
 // replacedSince is [offset.Queue.Replaced] for the puller's position.

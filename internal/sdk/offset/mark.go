@@ -48,6 +48,25 @@ func (q Queue) Mark(ctx context.Context) (Mark, error) {
 	return Mark(max(committed.Offset, 0)), err
 }
 
+// MarkBefore returns the mark of the message before an offset, or 0 if the queue has none there.
+func (q Queue) MarkBefore(ctx context.Context, next int64) (Mark, error) {
+	if next <= 0 {
+		return 0, nil
+	}
+	_, body, err := q.rt.Peek(ctx, q.at, next-1, wire.ExprTag, "*")
+	var rec wire.Record
+	if _, unreadable := wire.DecodeRecord(body, &rec); err != nil || unreadable != nil || rec.QueueOffset >= next {
+		return 0, err
+	}
+	return MarkOf(next-1, time.UnixMilli(rec.StoreTime)), nil
+}
+
+// CommitMark sets the group's mark for the queue.
+func (q Queue) CommitMark(ctx context.Context, m Mark) error {
+	q.at.ID = wire.MarkQueue(q.at.ID)
+	return q.Commit(ctx, int64(m))
+}
+
 // Replaced returns the first offset that stands for another message than before, or None if the broker still has the
 // marked message or it has expired. near is where the reader is. Only a master can tell, because a replica may be behind.
 func (q Queue) Replaced(ctx context.Context, m Mark, near int64) (int64, error) {
