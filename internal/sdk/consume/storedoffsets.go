@@ -95,8 +95,8 @@ func (s *storedOffsets) commitNow(ctx context.Context, qs []*queue, _ bool) erro
 	changed := make(map[rocketmq.Queue]int64)
 	for _, q := range qs {
 		cur := q.current()
-		if cur.commits.Voided() {
-			continue // its offset was moved while it was released
+		if cur == nil || cur.commits.Voided() {
+			continue // the consumer closed while the queue was opened, or its offset was moved while it was released
 		}
 		key, off := q.topic.storeKey(q.key), cur.Lowest()
 		if had, ok := s.saved[key]; !ok || had != off {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 )
 
 // tableStore is an offset store that records what it is given.
@@ -109,4 +110,14 @@ func TestLoadOffsets(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, s.commitNow(ctx, []*queue{q}, false))
 	require.Equal(t, []map[rocketmq.Queue]int64{{q.key: 0}}, store.saved)
+}
+
+func TestQueueThatWasOpenedAfterTheCloseSavesNothing(t *testing.T) {
+	store := &tableStore{}
+	s, old := newStoredTest(t, store)
+	s.c.cancelHandlers(rocketmq.ErrClosed)
+	q := s.c.newQueue(old.topic, rocketmq.Queue{Topic: "T", Broker: "b", ID: 4})
+	q.open(q.attempt, offset.Start{Offset: 7})
+	require.NoError(t, s.commitNow(t.Context(), []*queue{q}, false))
+	require.Empty(t, store.saved)
 }
