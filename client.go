@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -80,7 +82,6 @@ func NewClient(opts ...Option) (*Client, error) {
 func (c *config) runtime() client.Config {
 	cc := client.Config{
 		NameServers:    c.servers,
-		Dial:           c.dial,
 		TLS:            c.tls,
 		GRPC:           c.grpc,
 		InstanceName:   c.instance,
@@ -95,6 +96,15 @@ func (c *config) runtime() client.Config {
 		Logger:         c.logger,
 		BrokerError:    newBrokerError,
 		RouteError:     newRouteError,
+	}
+	if c.dial != nil {
+		cc.Dial = func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
+			err = guard.Call[PanicError](func() (err error) {
+				conn, err = c.dial(ctx, network, addr)
+				return err
+			})
+			return conn, err
+		}
 	}
 	if c.resolver != nil {
 		cc.Resolve = resolveWith(c.resolver)
@@ -119,7 +129,11 @@ func (c *config) runtime() client.Config {
 // resolveWith checks what the user's resolver returns.
 func resolveWith(r Resolver) func(ctx context.Context) ([]string, error) {
 	return func(ctx context.Context) ([]string, error) {
-		found, err := r.Resolve(ctx)
+		var found []string
+		err := guard.Call[PanicError](func() (err error) {
+			found, err = r.Resolve(ctx)
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"strings"
 	"sync/atomic"
+
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 )
 
 // Credentials authenticate requests to servers with access control. With the zero value, requests are
@@ -27,7 +29,7 @@ func (c Credentials) LogValue() slog.Value { return slog.StringValue(c.String())
 
 // CredentialsProvider returns the credentials for the next request, so that keys can be
 // rotated. It is called before every request, on the goroutine that makes it, and
-// concurrently. It must not do I/O.
+// concurrently. It must not do I/O, or call runtime.Goexit as t.Fatal does. A panic fails the request.
 type CredentialsProvider interface {
 	Credentials(ctx context.Context) (Credentials, error)
 }
@@ -53,7 +55,11 @@ type signer struct {
 }
 
 func (s *signer) refresh(ctx context.Context) error {
-	c, err := s.provider.Credentials(ctx)
+	var c Credentials
+	err := guard.Inline[PanicError](func() (err error) {
+		c, err = s.provider.Credentials(ctx)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("%w: credentials provider: %w", ErrUnauthorized, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
@@ -151,7 +152,10 @@ func (c *Combined) Run(ctx context.Context) error {
 }
 
 func (p *part) run(ctx context.Context) error {
-	err := p.Run(ctx)
+	err := guard.Call[rocketmq.PanicError](func() error { return p.Run(ctx) })
+	if panicked, ok := err.(*rocketmq.PanicError); ok { // Nothing else would show where.
+		err = fmt.Errorf("%w\n%s", err, panicked.Stack)
+	}
 	if err == ctx.Err() || err == context.Cause(ctx) { // not errors.Is: a DrainError may wrap them
 		err = nil
 	}

@@ -2,11 +2,11 @@ package consumer
 
 import (
 	"context"
-	"runtime/debug"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 )
 
 // Handler handles messages. It is called concurrently, up to [Concurrency] times, with
@@ -24,7 +24,8 @@ import (
 //
 // These errors may be wrapped or joined with others.
 //
-// A panic is logged with its stack and treated as a failure. A message whose body
+// A panic is logged with its stack and treated as a failure. So are runtime.Goexit, as in t.Fatal, and an error
+// whose methods panic, such as a nil pointer of an error type. A message whose body
 // cannot be decompressed is not passed to the handler; it is logged and goes to the
 // dead-letter topic. With [Broadcast], failed messages are logged and dropped.
 //
@@ -89,13 +90,8 @@ func (f each) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
 }
 
 // one recovers a panic, so that the messages before it count as done.
-func (f each) one(ctx context.Context, m *rocketmq.MessageView) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = &rocketmq.PanicError{Value: v, Stack: debug.Stack()}
-		}
-	}()
-	return f(ctx, m)
+func (f each) one(ctx context.Context, m *rocketmq.MessageView) error {
+	return guard.Inline[rocketmq.PanicError](func() error { return f(ctx, m) })
 }
 
 // WithHandlerTimeout ends the context of a handler call after d, with

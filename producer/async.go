@@ -18,7 +18,7 @@ import (
 // closed, and never on the goroutine of the caller. The callbacks of a producer are
 // called one after another. A callback should return quickly, because it delays the
 // others. It may call SendAsync, but that call blocks until its timeout if too many sends
-// are in progress.
+// are in progress. If it panics or calls runtime.Goexit, as t.Fatal does, that is logged, and the other callbacks run.
 //
 // A deadline of ctx applies to the whole send. If ctx is cancelled, the producer makes
 // no further attempts, but still waits for the answer to a request that it has sent, so

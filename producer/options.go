@@ -440,7 +440,7 @@ func Via(s selector.QueueSelector) SendOption { return SendOption{selector: s} }
 //
 // f is called at most once for each message, possibly after the send has ended. It is not called if no request
 // is written. Over gRPC it is called when the proxy has responded. It may run on a goroutine of the connection,
-// and must not block or panic.
+// and must not block. A panic is logged.
 func OnWritten(f func()) SendOption { return SendOption{onWritten: &f} }
 
 func options(opts []SendOption) (t send.Options) {

@@ -17,7 +17,7 @@ type QueueSelector interface {
 	// broker and id, or in the order that the topic's configuration defines, or as
 	// [InRouteOrder] arranges it; it must not be changed or kept. avoid is the broker of
 	// the previous attempt, which failed, or "" on the first attempt. Selectors that keep
-	// messages together ignore it. If Select returns an error, the send fails.
+	// messages together ignore it. If Select returns an error, the send fails. It must not call runtime.Goexit, as t.Fatal does.
 	Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error)
 }
 

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 )
@@ -162,18 +162,15 @@ func (l *lane) options() send.Options {
 
 func (l *lane) send(ctx context.Context, pipe *send.Pipeline) {
 	var errs []error
-	var err error
-	defer func() {
-		if v := recover(); v != nil { // of the user's selector
-			err = &rocketmq.PanicError{Value: v, Stack: debug.Stack()}
+	err := guard.Call[rocketmq.PanicError](func() (err error) { // for the user's selector
+		if l.tried == 1 {
+			_, err = pipe.Send(ctx, l.msgs[0], l.options())
+		} else {
+			_, errs, err = pipe.SendBatch(ctx, l.msgs[:l.tried], l.options())
 		}
-		l.noteResult(errs, err)
-	}()
-	if l.tried == 1 {
-		_, err = pipe.Send(ctx, l.msgs[0], l.options())
-	} else {
-		_, errs, err = pipe.SendBatch(ctx, l.msgs[:l.tried], l.options())
-	}
+		return err
+	})
+	l.noteResult(errs, err)
 }
 
 func (l *lane) noteResult(errs []error, err error) {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strconv"
 	"sync"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
@@ -234,12 +234,13 @@ func (c *checks) ask(ctx context.Context, half *rocketmq.MessageView) State {
 func (c *checks) call(ctx context.Context, half *rocketmq.MessageView) (s State, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.p.cfg.checkTimeout)
 	defer cancel()
-	defer func() {
-		if v := recover(); v != nil {
-			s, err = Unknown, &rocketmq.PanicError{Value: v, Stack: debug.Stack()}
-		}
-	}()
-	return outcome(c.check(ctx, half))
+	s = Unknown
+	err = guard.Call[rocketmq.PanicError](func() error {
+		state, err := outcome(c.check(ctx, half))
+		s = state
+		return err
+	})
+	return s, err
 }
 
 // view decodes the half message for the application.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ import (
 // encoder has what all requests of a pipeline have in common.
 type encoder struct {
 	rt         *client.Runtime
+	log        *slog.Logger
 	group      []byte
 	head       wire.Head
 	autoQueues int32
@@ -78,7 +80,7 @@ func (a *attempt) encode(rs []*record, to *queue, p maxDeadline) {
 	a.onWritten = nil
 	for _, r := range rs {
 		if r.opts.OnWritten != nil {
-			a.onWritten = append(a.onWritten, r.writeNotice())
+			a.onWritten = append(a.onWritten, r.writeNotice(a.enc.log))
 		}
 	}
 	a.head = wire.SendRequest{

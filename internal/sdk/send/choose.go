@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -173,20 +173,23 @@ func (e *selectorError) Unwrap() error { return e.error }
 
 // selectedQueue returns the queue that the selector chooses, or nil and an error. If the send has no
 // caller that a panic could reach, that becomes its error.
-func selectedQueue(sel selector.QueueSelector, tb *table, r *record, failed history) (_ *queue, err error) {
-	if r.async {
-		defer func() {
-			if v := recover(); v != nil {
-				err = &selectorError{&rocketmq.PanicError{Value: v, Stack: debug.Stack()}}
-			}
-		}()
-	}
+func selectedQueue(sel selector.QueueSelector, tb *table, r *record, failed history) (*queue, error) {
 	avoid := ""
 	if len(failed) > 0 {
 		avoid = failed[len(failed)-1].Queue.Broker
 	}
 	sel, from := tb.lineupFor(sel)
-	i, err := sel.Select(r.m, from.queues, avoid)
+	var i int
+	choose := func() (err error) {
+		i, err = sel.Select(r.m, from.queues, avoid)
+		return err
+	}
+	var err error
+	if r.async {
+		err = guard.Inline[rocketmq.PanicError](choose)
+	} else {
+		err = choose()
+	}
 	switch {
 	case err != nil:
 		return nil, &selectorError{fmt.Errorf("queue selector: %w", err)}

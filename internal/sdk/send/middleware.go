@@ -2,13 +2,12 @@ package send
 
 import (
 	"context"
-	"errors"
 	"math"
-	"runtime/debug"
 	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 )
 
 // wrapper runs asynchronous sends through the middleware. The outer record has the room in
@@ -58,7 +57,7 @@ func (p *Pipeline) AwaitMiddleware(ctx context.Context, o Options, ms ...*rocket
 	return nil
 }
 
-var errGoexit = errors.New("producer: the middleware called runtime.Goexit")
+var errGoexit = &rocketmq.PanicError{Value: guard.Exited}
 
 // run calls the middleware and completes r. A panic becomes the error of r.
 func (w *wrapper) run(r *record) {
@@ -66,13 +65,13 @@ func (w *wrapper) run(r *record) {
 	c.opts.Accepted = true
 	r.reported, r.err = true, errGoexit // hooks and traces learn about the inner records instead
 	defer func() {
-		if v := recover(); v != nil {
-			r.err = &rocketmq.PanicError{Value: v, Stack: debug.Stack()}
-		}
 		c.passTurn()
 		w.p.complete(r)
 	}()
-	*r.res, r.err = w.p.cfg.Middleware(c.send)(r.ctx, r.m)
+	r.err = guard.Inline[rocketmq.PanicError](func() (err error) {
+		*r.res, err = w.p.cfg.Middleware(c.send)(r.ctx, r.m)
+		return err
+	})
 }
 
 // wrappedCall has what inner records need of the outer one, which is pooled: middleware may

@@ -167,7 +167,7 @@ func New(cfg Config) *Pipeline {
 		cfg.MaxBody = rocketmq.MaxBody
 	}
 	p := &Pipeline{cfg: cfg, rt: rt, hooks: bridge.HooksOf[rocketmq.HookSend](cfg.Handle.Hooks)}
-	p.encoder = encoder{rt: rt, group: []byte(rt.Wrap(cfg.Group)), head: rt.Head(), autoQueues: int32(cmp.Or(cfg.AutoCreate, defaultTopicQueues))}
+	p.encoder = encoder{rt: rt, log: cfg.Handle.Logger, group: []byte(rt.Wrap(cfg.Group)), head: rt.Head(), autoQueues: int32(cmp.Or(cfg.AutoCreate, defaultTopicQueues))}
 	p.encoder.head.Encoding = rt.Encoding()
 	p.encoder.compressor.Init(cfg.Compression)
 	p.gate = run.NewGate()

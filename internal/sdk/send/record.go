@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
@@ -283,13 +285,19 @@ func (p *Pipeline) report(r *record) {
 }
 
 func (p *Pipeline) callHooks(ctx context.Context, info rocketmq.SendInfo) {
-	bridge.CallHooks(p.cfg.Handle.Logger, p.hooks, func(h rocketmq.HookSend) { h.OnSend(ctx, info) })
+	bridge.CallHooksInline(p.cfg.Handle.Logger, p.hooks, func(h rocketmq.HookSend) { h.OnSend(ctx, info) })
 }
 
 // writeNotice returns a function that calls [Options.OnWritten] once, however many attempts the record has.
-func (r *record) writeNotice() func() {
+func (r *record) writeNotice(log *slog.Logger) func() {
 	if r.onWritten == nil {
-		r.onWritten = sync.OnceFunc(r.opts.OnWritten)
+		f := r.opts.OnWritten
+		r.onWritten = sync.OnceFunc(func() {
+			guard.Log(log, guard.Inline[guard.Panic](func() error {
+				f()
+				return nil
+			}), "the function of OnWritten panicked")
+		})
 	}
 	return r.onWritten
 }

@@ -25,12 +25,11 @@ package send
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
@@ -601,22 +600,28 @@ func (p *Pipeline) deliver(r *record) {
 		p.window.release(r.room)
 		p.unblockSenders()
 	}
+	defer p.callBack(r) // also if a hook ends the goroutine
 	p.report(r)
-	done, res, err, epoch, admitted := r.done, *r.res, r.err, r.epoch, r.admitted
-	p.recycle(r)
-	p.callBack(done, res, err)
-	if admitted {
-		p.gate.Leave()
-	}
-	p.inProgress.leave(epoch)
 }
 
-// callBack runs a callback. It logs panics, so that they do not affect other sends.
-func (p *Pipeline) callBack(done func(rocketmq.SendResult, error), res rocketmq.SendResult, err error) {
+// callBack runs the callback of a record, and ends its send. A mistake of the callback is logged, and affects no other send.
+func (p *Pipeline) callBack(r *record) {
+	done, res, err, epoch, admitted := r.done, *r.res, r.err, r.epoch, r.admitted
+	p.recycle(r)
+	failure := errCallbackExited
 	defer func() {
-		if v := recover(); v != nil {
-			p.cfg.Handle.Logger.Error("panic in the callback of an asynchronous send", "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
+		if failure != nil {
+			guard.Log(p.cfg.Handle.Logger, failure, "panic in the callback of an asynchronous send")
 		}
+		if admitted {
+			p.gate.Leave()
+		}
+		p.inProgress.leave(epoch)
 	}()
-	done(res, err)
+	failure = guard.Inline[guard.Panic](func() error {
+		done(res, err)
+		return nil
+	})
 }
+
+var errCallbackExited error = &guard.Panic{Value: guard.Exited}

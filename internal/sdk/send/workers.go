@@ -43,19 +43,32 @@ func (r *workers[T]) add(x *T) {
 		r.running++
 	}
 	r.mu.Unlock()
-	if start && !r.g.Go(r.run) {
+	if start {
+		r.start()
+	}
+}
+
+// start runs a worker that has been counted.
+func (r *workers[T]) start() {
+	if !r.g.Go(r.run) {
 		r.late.Go(func(context.Context) { r.run(r.g.Context()) })
 	}
 }
 
 func (r *workers[T]) run(ctx context.Context) {
-	for {
+	ended := false
+	defer func() {
+		if !ended { // The application has called runtime.Goexit, so another goroutine takes over.
+			r.start()
+		}
+	}()
+	for !ended {
 		x, sleep := r.next(ctx.Err() == nil)
 		switch {
 		case x != nil:
 			r.do(x)
 		case !sleep:
-			return
+			ended = true
 		default:
 			select {
 			case <-r.wake:
