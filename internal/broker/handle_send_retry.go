@@ -17,7 +17,7 @@ import (
 // maxReconsumeTimes or the group's retryMaxTimes, or if a member of the group has locked a queue:
 // ordered consumers only send messages that they have given up.
 //
-// Unlike Apache, locks do not matter for messages with reconsumeTimes 0 and a maximum: those are
+// Unless the broker imitates Apache 5.x, locks do not matter for messages with reconsumeTimes 0 and a maximum: those are
 // dead letters that an administrator sends again.
 
 // retry continues check for messages to a retry topic.
@@ -45,7 +45,7 @@ func (op *sendOp) retry(t *topics.Topic) bool {
 	if !b.cfg.Has(release.RetryAtLimit) {
 		limit--
 	}
-	if op.req.ReconsumeTimes > limit || b.locks.Locked(group) && !again {
+	if op.req.ReconsumeTimes > limit || b.locks.Locked(group) && !(again && b.cfg.Has(release.ResendsPassLocks)) {
 		letters := b.deadLetters(group)
 		op.msg.Topic, op.msg.QueueID = []byte(letters.Name), 0
 		op.dead, op.early = true, op.early || letters.Unlisted

@@ -20,6 +20,7 @@ const (
 	BodyLimit                                  // maxMessageSize limits the body, not the whole record
 	EmptyBodies                                // a single message needs no body
 	RetryAtLimit                               // a send to a retry topic whose count equals its limit is not yet a dead letter
+	ResendsPassLocks                           // a send to a retry topic is no dead letter just because the group has locked a queue
 	Timers                                     // they delay a message until any time
 	POP                                        // they serve POP
 	SingleConfigs                              // they return the settings of one topic or group
@@ -68,6 +69,7 @@ var table = [...]struct{ since, until Release }{
 	BodyLimit:                {since: v4_9 + 4*patch},
 	EmptyBodies:              {until: v5_0},
 	RetryAtLimit:             {since: v5_0},
+	ResendsPassLocks:         {until: v5_0},
 	Timers:                   {since: v5_0},
 	POP:                      {since: v5_0},
 	SingleConfigs:            {since: v5_0},
@@ -106,6 +108,7 @@ func unsafeToAssume(c Capability) bool {
 	switch c {
 	case Timers, // a delayed message would arrive at once
 		RetryAtLimit,             // a message would become a dead letter one attempt early
+		ResendsPassLocks,         // a dead letter that is resent would be one again
 		SingleConfigs,            // the group's limit of attempts would stay unknown
 		ExactTimeSearch,          // a consumer would begin at a message from before its time
 		OrderedBatchAcks,         // acknowledged messages would come again
