@@ -20,8 +20,8 @@ type ConsumeInfo struct {
 	Group   string
 	Message *MessageView
 	Outcome ConsumeOutcome
-	Err     error         // nil if Outcome is ConsumeDone
-	Delay   time.Duration // before the retry, if the handler has set one
+	Err     error         // nil with ConsumeDone; with ConsumeUntried, nil unless the message was postponed
+	Delay   time.Duration // before the next call, if the handler has set one
 	Took    time.Duration // duration of the handler call, for the whole batch
 	Batch   int           // number of messages in the handler call
 	Lag     int64         // number of later messages in the queue, as of the last pull
@@ -30,15 +30,14 @@ type ConsumeInfo struct {
 // ConsumeOutcome says what happens to a message after its handler has returned.
 type ConsumeOutcome uint8
 
-// The outcomes of a handler call. Without consumer.WithMaxAttempts the broker applies the
-// limit of attempts, so the last failure is reported as ConsumeRetry, not as
-// ConsumeDeadLetter.
+// The outcomes of a handler call. Without consumer.WithMaxAttempts the broker applies the group's limit of attempts.
+// A member that may not read that limit, or pulls through a proxy, reports ConsumeDeadLetter for the 17th attempt, the default.
 const (
 	ConsumeDone       ConsumeOutcome = iota // handled
 	ConsumeRetry                            // failed, will be redelivered
 	ConsumeDeadLetter                       // failed too often, goes to the dead-letter topic
 	ConsumeDropped                          // failed, and is not retried: the consumer is broadcasting or gives up on a dead letter, or the record is damaged
-	ConsumeUntried                          // not processed by the handler, will be redelivered without counting an attempt
+	ConsumeUntried                          // postponed or not processed by the handler, will be redelivered without counting an attempt
 	ConsumeRevoked                          // failed, but another member of the group handles it now
 )
 
@@ -112,6 +111,7 @@ const (
 	StuckLock           StuckReason = "lock held elsewhere" // another member has locked the queue
 	StuckEarlierHandler StuckReason = "earlier handler"     // a handler from before the lock was lost or the offset was moved has not returned
 	StuckSuspended      StuckReason = "suspended"           // the same message fails repeatedly
+	StuckPostponed      StuckReason = "postponed"           // handlers postpone its messages, or those that occupy them; see consumer.Postpone
 	StuckHandler        StuckReason = "handler busy"        // handlers of messages from the queue do not return
 	StuckRetry          StuckReason = "retry not stored"    // no broker accepts the retries of failed messages
 	StuckRate           StuckReason = "waiting for rate"    // the rate limit of the subscription is reached
@@ -132,7 +132,7 @@ type StuckInfo struct {
 	Lag       int64     // number of messages from Committed on, as of the last pull
 	Cached    int       // how many of them are in memory
 	InFlight  int       // how many of them are being handled or wait for a retry
-	Err       error     // with StuckSuspended why the message failed, otherwise why the last pull or lock request did; may be nil
+	Err       error     // with StuckSuspended or StuckPostponed the error of the handler, otherwise why the last pull or lock request did; may be nil
 	Key       string    // with consumer.ByKey, that of the first unfinished message
 }
 

@@ -21,7 +21,8 @@ import (
 // finishes the messages that others have overtaken, and the next owner repeats nothing. It starts such calls for three quarters of
 // the drain timeout ([WithDrainTimeout]), or of the time that Close was given. It does not wait for
 // a paused topic, for a message that fails again at its fifth attempt or later, or through a pause
-// of more than a tenth of that time. It then logs a warning, and the next owner repeats the later messages.
+// of more than a tenth of that time. It then tells the next owner which later messages are finished. Other
+// clients repeat them, and so does POP.
 //
 // After a dead letter, its key goes on with the next message. If that must not happen, as in a ledger, set no limit
 // of attempts, or let the handler mark the key as frozen in your database and store its later messages there.

@@ -156,7 +156,9 @@ func TestHangingCallDelaysItsQueueByTheDrainTimeout(t *testing.T) {
 	withHandover(t, endingAfter(time.Hour, nil), func(e handoverEnv) {
 		first, waited := e.takeOver(func() {})
 		require.InDelta(e, 30, waited, 0.1)
-		require.ElementsMatch(e, []string{"slow1", "quick1", "later1"}, []string{first, <-e.next, <-e.next})
+		require.ElementsMatch(e, []string{"slow1", "later1"}, []string{first, <-e.next})
+		time.Sleep(time.Minute)
+		require.Empty(e, e.next, "the quick call behind it is not repeated")
 	})
 }
 

@@ -19,6 +19,17 @@ type Health struct {
 	// RebalanceError is the error of a rebalance that has failed since then. The
 	// member keeps its queues.
 	RebalanceError error
+	// Failing has the topics of which all messages have failed lately. Unordered messages leave their
+	// queue when they fail, so no lag shows that.
+	Failing []FailingTopic
+}
+
+// A FailingTopic is a topic whose messages fail one after the other. One success ends that.
+type FailingTopic struct {
+	Topic    string
+	Since    time.Time
+	Messages int64 // that have failed since then, at least 3
+	Err      error // of the last one
 }
 
 // QueueState says what the consumer is doing with a queue.
@@ -38,7 +49,7 @@ const (
 	StateWaitingForLock    QueueState = "waiting for lock"    // another member still has the lock
 	StateLockLost          QueueState = "lock lost"           // another member has the lock, or it could not be renewed
 	StateWaitingForHandler QueueState = "waiting for handler" // a call from before the lock was lost, or the offset moved, has not returned
-	StateSuspended         QueueState = "suspended"           // after a failure, see SuspendedUntil
+	StateSuspended         QueueState = "suspended"           // after a failure or [Postpone], see SuspendedUntil
 	// StateWaitingForKey means, with [ByKey], that calls are free but no message can begin: all cached
 	// ones wait for others of their key, and the cache or the [Span] allows no more. See [QueueHealth.Key].
 	StateWaitingForKey QueueState = "waiting for key"
@@ -76,6 +87,20 @@ type QueueHealth struct {
 	Postponed int
 	// PostponeCause is the error with which one of these messages was postponed.
 	PostponeCause error
+	// PostponedSince is when the first of these messages was postponed. They count as postponed
+	// until they get another result, also during the calls that offer them again.
+	PostponedSince time.Time
+	// StoredAt is when the broker stored the first unfinished message in memory, zero if there is none.
+	StoredAt time.Time
+}
+
+// Age returns how long ago the broker stored the first unfinished message in memory, or 0 if there is none.
+// For a retry, that is the time since it became due. It needs synchronized clocks.
+func (q QueueHealth) Age() time.Duration {
+	if q.StoredAt.IsZero() {
+		return 0
+	}
+	return max(time.Since(q.StoredAt), 0)
 }
 
 // Health returns the state of the assigned queues. It does no I/O.
@@ -86,6 +111,9 @@ func (m *member) Health() Health {
 	for _, q := range m.c.Health() {
 		h.Queues = append(h.Queues, publicHealth(q))
 	}
+	for _, t := range m.c.FailingTopics() {
+		h.Failing = append(h.Failing, FailingTopic(t))
+	}
 	return h
 }
 
@@ -93,7 +121,8 @@ func publicHealth(q consume.QueueHealth) QueueHealth {
 	return QueueHealth{
 		Queue: q.Queue, Committed: q.Committed, Lag: max(q.Max-q.Committed, 0), Cached: q.Cached, CachedBytes: q.CachedBytes,
 		InFlight: q.Begun, BusySince: q.Busy, SuspendedUntil: q.Until, State: QueueState(q.State), LastPull: q.LastPull, LastError: q.LastError,
-		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown, Key: q.Key, FailingKeys: q.FailingKeys, Postponed: q.Postponed, PostponeCause: q.PostponeCause,
+		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown, Key: q.Key, FailingKeys: q.FailingKeys,
+		Postponed: q.Postponed, PostponeCause: q.Postponement.Cause, PostponedSince: q.Postponement.Since, StoredAt: q.Oldest,
 	}
 }
 

@@ -260,6 +260,8 @@ func WithStrategy(s rebalance.Strategy) RebalanceOption {
 // If no broker can store the dead letter, a consumer with handlers keeps the message
 // and tries to store it again, without another call of the handler.
 //
+// For a message that ends the process instead of failing, see [Pop] and docs/TROUBLESHOOTING.md.
+//
 // The limit does not apply to messages read from a dead-letter topic; see [Subscribe].
 func WithMaxAttempts(n int) RetryOption {
 	return option(func(c *config) {

@@ -13,9 +13,9 @@ import (
 
 // RetryAfter returns an error with which a [Handler] asks for a retry after d. An
 // [Ordered] consumer suspends the queue or the key for d, and a [Pop] hides the message for d. For a
-// [Push] the broker rounds d
-// up to one of its delay levels (1 s, 5 s, 10 s, 30 s, 1 to 10 min in steps of 1 min,
-// 20 min, 30 min, 1 h, 2 h), and never waits longer than the last. A nil err is still a failure.
+// [Push], d is rounded up to one of the broker's delay levels, or down to the longest. By default they are 1 s, 5 s, 10 s, 30 s,
+// 1 to 10 min in steps of 1 min, 20 min, 30 min, 1 h and 2 h. A member that is behind a proxy, or may not read the
+// broker's configuration, assumes these, and logs a warning if retries come at other times. A nil err is still a failure.
 func RetryAfter(d time.Duration, err error) error {
 	return &retryAfter{d, err}
 }
@@ -66,7 +66,7 @@ func OutcomeOf(err error) (outcome rocketmq.ConsumeOutcome, delay time.Duration)
 		return rocketmq.ConsumeDone, 0
 	case o.Kind == dispatch.Untried:
 		return rocketmq.ConsumeUntried, o.Delay
-	case o.DelayLevel < 0:
+	case o.GiveUp:
 		return rocketmq.ConsumeDeadLetter, 0
 	default:
 		return rocketmq.ConsumeRetry, o.Delay
@@ -239,12 +239,11 @@ func classifyOne(err error) consume.Outcome {
 		}
 	}
 	if isDead {
-		return consume.Outcome{Err: err, DelayLevel: -1, DecodeFailure: dead.decodeFailure}
+		return consume.Outcome{Err: err, GiveUp: true, DecodeFailure: dead.decodeFailure}
 	}
 	var after *retryAfter
 	if errors.As(err, &after) {
-		d := max(after.d, time.Millisecond)
-		return consume.Outcome{Err: err, DelayLevel: consume.DelayLevel(d), Delay: d}
+		return consume.Outcome{Err: err, Delay: max(after.d, time.Millisecond)}
 	}
 	return consume.Outcome{Err: err}
 }

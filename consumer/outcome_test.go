@@ -84,7 +84,7 @@ func TestFailuresInTheLog(t *testing.T) {
 		"with a delay":          {0, consumer.RetryAfter(7*time.Second, errNo), nil, again, 10 * time.Second},
 		"last attempt":          {2, errNo, []consumer.PushOption{consumer.WithMaxAttempts(3)}, last, nil},
 		"dead letter":           {0, consumer.DeadLetter(errNo), nil, last, nil},
-		"the broker's limit":    {16, errNo, nil, again + " unless it has had all attempts that the group has at the broker", 2 * time.Hour},
+		"the broker's limit":    {16, errNo, nil, last, nil},
 		"far beyond the levels": {40, errNo, []consumer.PushOption{consumer.WithMaxAttempts(100)}, again, 2 * time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {

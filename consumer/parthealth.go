@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 )
@@ -16,8 +17,8 @@ type PartHealth struct {
 	Runner Runner
 	// Failed says that its Run has returned an error.
 	Failed bool
-	// Problem is that error, or why the part cannot do all of its work now, for example because a broker is down or a queue is
-	// stuck. It is nil if the part is healthy. Parts of your own can report one with a method "Problem() error", which must not block.
+	// Problem is that error, or why the part cannot do all of its work now, for example because a broker is down, a queue is
+	// stuck, or all messages fail. It is nil if the part is healthy. Parts of your own can report one with a method "Problem() error", which must not block.
 	Problem error
 }
 
@@ -66,10 +67,21 @@ func (h Health) problem() error {
 	if h.Rebalanced.IsZero() {
 		return errors.New("it has not got its queues yet")
 	}
+	var postponed *QueueHealth
 	for _, q := range h.Queues {
-		if q.Stuck != "" || q.LastError != nil || q.Postponed > 0 {
+		if q.Stuck != "" && q.Stuck != rocketmq.StuckPostponed || q.LastError != nil {
 			return errors.New(q.String())
 		}
+		if q.Postponed > 0 && (postponed == nil || q.PostponedSince.Before(postponed.PostponedSince)) {
+			postponed = &q
+		}
+	}
+	if postponed != nil {
+		return fmt.Errorf("messages of %s are postponed since %s: %w", postponed.Queue.Topic, postponed.PostponedSince.Format(time.RFC3339), postponed.PostponeCause)
+	}
+	if len(h.Failing) > 0 {
+		t := h.Failing[0]
+		return fmt.Errorf("all messages of %s have failed since %s: %w", t.Topic, t.Since.Format(time.RFC3339), t.Err)
 	}
 	return nil
 }

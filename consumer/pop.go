@@ -19,8 +19,11 @@ import (
 //     extends that time for as long as a handler runs; [WithHandlerTimeout] sets a limit.
 //   - It fetches what its free calls can take, and what quick handlers get to within 50 ms. It gives
 //     back messages that have not begun when it closes or pauses, and after half of the
-//     invisible time. Before Apache RocketMQ 5.5 that raises their Attempt. A message becomes a
-//     dead letter only after it has failed.
+//     invisible time. Before Apache RocketMQ 5.5 that raises their Attempt. That alone makes
+//     no dead letter.
+//   - A message that is past its attempts without having failed gets a last call, alone. Other calls wait for it, for
+//     at most 30 s before it and 30 s during it. If the process ends in that call, the message becomes a dead letter. With only
+//     gRPC, it comes until the proxy makes one. [InOrder] has no last calls.
 //   - [RetryAfter] is not rounded to a delay level, but limited to [MaxInvisible]. Apache's
 //     brokers may deliver a retry some seconds late.
 //   - Without [InOrder], brokers do not tell it of a reset, so a reset does not end its running calls.

@@ -48,7 +48,7 @@ func TestPostponeUsesNoAttempt(t *testing.T) {
 				require.Len(t, calls, 3)
 				first := <-calls
 				require.WithinDuration(t, first.Add(2*time.Minute), <-calls, time.Second)
-				require.ErrorContains(t, service.Health()[0].Problem, "postponed 1: "+errRandom.Error())
+				require.ErrorContains(t, service.Health()[0].Problem, "messages of T are postponed since 2000-01-01T00:00:00Z: "+errRandom.Error())
 
 				began := time.Now()
 				require.NoError(t, client.Close(t.Context()))

@@ -273,7 +273,7 @@ func (h *Handle) Remove() { h.Release() }
 
 // concerns reports whether a request is of the kind, the topic, the group and the server of the rule.
 func (r *Rule) concerns(c *Call) bool {
-	if (c.Op == QueryOffset || c.Op == CommitOffset) && wire.IsMarkQueue(int32(c.Queue)) {
+	if (c.Op == QueryOffset || c.Op == CommitOffset) && wire.IsSpareQueue(int32(c.Queue)) {
 		return false // That is no offset, and a rule that counts commits would be used up by it.
 	}
 	return (len(r.ops) == 0 || slices.Contains(r.ops, c.Op) || slices.Contains(r.ops, Op(c.Code))) &&

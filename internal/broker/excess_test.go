@@ -53,7 +53,7 @@ func TestExcessiveRetryQueuesAreRefused(t *testing.T) {
 func TestExcessiveQueueHasNoOffset(t *testing.T) {
 	p := dial(t, startBroker(t))
 	p.heartbeat("G", "c", 1)
-	for _, id := range []int32{-1, wire.MarkQueue(wire.MaxQueues)} {
+	for _, id := range []int32{-1, wire.LastCallQueue(255) + 1} {
 		h := &wire.UpdateOffsetRequest{Group: "G", Topic: wire.RetryTopic("G"), QueueID: id}
 		require.Equal(t, wire.RespInvalidParameter, p.call(wire.ReqUpdateConsumerOffset, h, nil).Code)
 	}

@@ -78,11 +78,11 @@ func (b *Broker) handleUpdateOffset(r *remoting.Request) {
 		r.Reply(wire.RespSubscriptionGroupNotExist, "group "+req.Group+" does not exist", nil, nil)
 	case b.topics.Lookup(req.Topic) == nil:
 		r.Reply(wire.RespTopicNotExist, "topic "+req.Topic+" does not exist", nil, nil)
-	case req.QueueID < 0 || req.QueueID >= wire.MaxQueues && !wire.IsMarkQueue(req.QueueID): // the topic may have had more queues than now
+	case req.QueueID < 0 || req.QueueID >= wire.MaxQueues && !wire.IsSpareQueue(req.QueueID): // the topic may have had more queues than now
 		r.Reply(wire.RespInvalidParameter, "no topic can have queue "+strconv.Itoa(int(req.QueueID)), nil, nil)
 	case !b.storeOffset(&req):
 		r.Reply(wire.RespSuccess, "Offset has been previously reset", nil, nil)
-	case known || req.OnlyForward && req.Offset > 0 || r.Frame().IsOneway() || b.journal != nil: // 0 is the start of a member
+	case known || wire.IsSpareQueue(req.QueueID) || req.OnlyForward && req.Offset > 0 || r.Frame().IsOneway() || b.journal != nil: // 0 is the start of a member
 		b.confirm(r, nil, nil)
 	default:
 		p := r.Replier()

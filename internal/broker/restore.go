@@ -265,7 +265,7 @@ func (r *restorer) eachOffset(f func(topic, group string, queueID int32, offset 
 	for key, queues := range r.offsets.Snapshot().Offsets {
 		if topic, group, ok := strings.Cut(key, "@"); ok {
 			for id, offset := range queues {
-				if !wire.IsMarkQueue(id) { // a mark is no offset
+				if !wire.IsSpareQueue(id) {
 					f(topic, group, id, offset)
 				}
 			}

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -89,4 +91,18 @@ func (r *Runtime) groupConfig(ctx context.Context, addr, group string) (wire.Sub
 		return g, err
 	}
 	return wire.NewSubscriptionGroup(group), err
+}
+
+// DelayLevels returns the delays of a broker's levels. That needs the permission to read its configuration.
+func (r *Runtime) DelayLevels(ctx context.Context, addr string) ([]time.Duration, error) {
+	f, err := r.Call(ctx, addr, &wire.Command{Code: wire.ReqGetBrokerConfig})
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(string(f.Body)) {
+		if levels, ok := strings.CutPrefix(line, "messageDelayLevel="); ok {
+			return wire.ParseDelayLevels(levels)
+		}
+	}
+	return nil, errors.New("the configuration has no messageDelayLevel")
 }

@@ -3,6 +3,7 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 )
@@ -47,8 +48,17 @@ const NamespaceOrderTopic = "ORDER_TOPIC_CONFIG"
 // identity of the last message that it has pulled. Only this SDK uses it.
 func MarkQueue(id int32) int32 { return MaxQueues + id }
 
-// IsMarkQueue reports whether an id is a result of [MarkQueue].
-func IsMarkQueue(id int32) bool { return id >= MaxQueues && id < 2*MaxQueues }
+// FinishedWords limits the numbers in which a group lists the finished messages of a queue.
+const FinishedWords = 256
+
+// FinishedQueue returns the queue, which no topic has, in which a group commits one of these numbers. Only this SDK uses it.
+func FinishedQueue(id int32, word int) int32 { return int32(2+word)*MaxQueues + id }
+
+// LastCallQueue returns a queue, which no topic has, in which a group records a call for a popped message. Only this SDK uses it.
+func LastCallQueue(slot uint8) int32 { return FinishedQueue(int32(slot), FinishedWords) }
+
+// IsSpareQueue reports whether an id is a result of [MarkQueue], [FinishedQueue] or [LastCallQueue]. What is committed there is no offset.
+func IsSpareQueue(id int32) bool { return id >= MaxQueues && id <= LastCallQueue(math.MaxUint8) }
 
 // GroupNamespacePrefix begins a [NamespaceOfGroup].
 const GroupNamespacePrefix = "RMQ_GROUP_START/"

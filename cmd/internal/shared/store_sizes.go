@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/store/inspect"
 	"github.com/gorocketmq/rocketmq/internal/server/conffile"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // ReadSizes reads the sizes of files from a broker.conf. The file may contain
@@ -34,7 +34,7 @@ func ReadSizes(path string) (s inspect.Sizes, err error) {
 			}
 		}
 		if p.Key == "messageDelayLevel" {
-			if s.Delays, err = store.ParseDelayLevels(p.Value); err != nil {
+			if s.Delays, err = wire.ParseDelayLevels(p.Value); err != nil {
 				return s, fmt.Errorf("%s: line %d: %s=%s: %w", path, p.Line, p.Key, p.Value, err)
 			}
 		}

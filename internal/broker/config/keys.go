@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker/elect"
-	"github.com/gorocketmq/rocketmq/internal/broker/store"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // section has the keys of one subject.
@@ -134,8 +134,8 @@ func sections() []section {
 				"percentage of POPs by priority that read retries before new messages"},
 		}},
 		{"Delayed messages", []described{
-			{setting{"messageDelayLevel", func(c *Config) string { return store.FormatDelayLevels(c.Store.DelayLevels) }, func(c *Config, v string) (err error) {
-				c.Store.DelayLevels, err = store.ParseDelayLevels(v)
+			{setting{"messageDelayLevel", func(c *Config) string { return wire.FormatDelayLevels(c.Store.DelayLevels) }, func(c *Config, v string) (err error) {
+				c.Store.DelayLevels, err = wire.ParseDelayLevels(v)
 				return err
 			}},
 				"delays of the levels, from level 1"},

@@ -15,13 +15,13 @@ import (
 func TestDelayLevelsRoundTrip(t *testing.T) {
 	t.Parallel()
 	const apache = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
-	require.Equal(t, apache, store.FormatDelayLevels(store.DefaultDelayLevels()))
-	levels, err := store.ParseDelayLevels(" 0s  90s 36h\t2d ")
+	require.Equal(t, apache, wire.FormatDelayLevels(store.DefaultDelayLevels()))
+	levels, err := wire.ParseDelayLevels(" 0s  90s 36h\t2d ")
 	require.NoError(t, err)
 	require.Equal(t, []time.Duration{0, 90 * time.Second, 36 * time.Hour, 48 * time.Hour}, levels)
-	require.Equal(t, "0s 90s 36h 2d", store.FormatDelayLevels(levels))
+	require.Equal(t, "0s 90s 36h 2d", wire.FormatDelayLevels(levels))
 	for _, bad := range []string{"", "  ", "5", "s", "1s,2s", "-1s", "1S", "1ms", "99999999999d", "40000d"} {
-		_, err := store.ParseDelayLevels(bad)
+		_, err := wire.ParseDelayLevels(bad)
 		require.Error(t, err, bad)
 	}
 }
@@ -31,11 +31,11 @@ func FuzzParseDelayLevels(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		levels, err := store.ParseDelayLevels(text)
+		levels, err := wire.ParseDelayLevels(text)
 		if err != nil {
 			return
 		}
-		again, err := store.ParseDelayLevels(store.FormatDelayLevels(levels))
+		again, err := wire.ParseDelayLevels(wire.FormatDelayLevels(levels))
 		require.NoError(t, err)
 		require.Equal(t, levels, again)
 	})

@@ -41,6 +41,7 @@ type Cache struct {
 	pages    []*Page    // in the order of their arrival
 	next     int64
 	received int64
+	doneEnd  int64 // the offset after the latest page that is finished
 	doneAt   time.Time
 	idle     chan struct{}
 }
@@ -93,6 +94,7 @@ func (c *Cache) Finish(p *Page, i int) (last bool) {
 		c.pages = slices.Delete(c.pages, at, at+1)
 	}
 	c.doneAt = time.Now()
+	c.doneEnd = max(c.doneEnd, p.views[len(p.views)-1].Offset+1)
 	c.mu.Unlock()
 	c.release(p)
 	return true
@@ -206,6 +208,25 @@ func (c *Cache) Unfinished(begun bool) (offsets []int64) {
 		}
 	}
 	return offsets
+}
+
+// Gaps returns the offset after the last finished message, and the unfinished offsets before it. That end is
+// raised to atLeast, as far as the cache has got.
+func (c *Cache) Gaps(atLeast int64) (unfinished []int64, end int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	end = max(c.doneEnd, min(atLeast, c.next))
+	for _, p := range c.pages {
+		for i := range p.views {
+			if offset := p.views[i].Offset; p.Finished(i) {
+				end = max(end, offset+1)
+			} else {
+				unfinished = append(unfinished, offset)
+			}
+		}
+	}
+	before, _ := slices.BinarySearch(unfinished, end)
+	return unfinished[:before], end
 }
 
 // BeginUse keeps the cache from becoming idle until EndUse is called. It returns false if the cache

@@ -81,6 +81,18 @@ func (p *Page) complete() *Page {
 	return p
 }
 
+// Without returns a page with the messages whose offsets are not dropped. p must be new, and cannot be used afterwards.
+func (p *Page) Without(dropped func(offset int64) bool) *Page {
+	rest := &Page{views: p.views[:0], meta: p.meta[:0], fault: p.fault}
+	for i := range p.views {
+		if !dropped(p.views[i].Offset) {
+			rest.views = append(rest.views, p.views[i])
+			rest.meta = append(rest.meta, p.meta[i])
+		}
+	}
+	return rest.complete()
+}
+
 // Message returns message i as it has arrived.
 func (p *Page) Message(i int) Message { return Message{p, i, &p.views[i]} }
 

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/alloc"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/rebalance"
 )
@@ -117,15 +117,16 @@ func (b *balanced) membersElsewhere(ctx context.Context, t *topic) []string {
 // allocate calls the strategy. It may be the application's own: it gets copies of the
 // slices, its result is checked, and a panic is an error.
 func (b *balanced) allocate(in rebalance.Input) (mine []rocketmq.Queue, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("the rebalance strategy: %w", &rocketmq.PanicError{Value: v, Stack: debug.Stack()})
-			b.c.log.Error("the rebalance strategy panicked", "topic", in.Topic, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
-		}
-	}()
 	own := in
 	own.Members, own.Queues = slices.Clone(in.Members), slices.Clone(in.Queues)
-	if mine, err = b.strategy.Allocate(own); err != nil {
+	err = guard.Call[rocketmq.PanicError](func() (err error) {
+		mine, err = b.strategy.Allocate(own)
+		return err
+	})
+	if p, ok := errors.AsType[*rocketmq.PanicError](err); ok {
+		b.c.log.Error("the rebalance strategy panicked", "topic", in.Topic, "panic", fmt.Sprint(p.Value), "stack", string(p.Stack))
+	}
+	if err != nil {
 		return nil, fmt.Errorf("the rebalance strategy: %w", err)
 	}
 	if err := checkAllocation(mine, in.Queues); err != nil {

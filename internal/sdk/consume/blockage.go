@@ -60,6 +60,8 @@ func (e *entry) report(s *snapshot, now time.Time) wire.QueueReport {
 	switch why, _, err := s.explain(); {
 	case s.paused && !e.topic.retry:
 		r.Reason = wire.ReasonPaused
+	case why == rocketmq.StuckPostponed:
+		setPostponed(&r, s.postponement(), now)
 	case why != "" && !s.progressed(l.done):
 		r.Reason, r.Error = string(why), errorText(err)
 		if !l.since.IsZero() { // else the watchdog has not looked yet
@@ -75,6 +77,10 @@ func (c *HandlerConsumer) messageReport(r wire.QueueReport, b *dispatch.Blockage
 	r.Topic, r.Broker, r.QueueID = c.cfg.Runtime.Wrap(v.Queue.Topic), v.Queue.Broker, int32(v.Queue.ID)
 	r.OffsetID, r.Offset, r.ID, r.Key = v.OffsetID, v.Offset, shorten(v.ID, reportText), shorten(b.Key, reportText)
 	r.Failures, r.Error = v.Attempt-1, ""
+	if b.Postponement.Cause != nil {
+		setPostponed(&r, b.Postponement, now)
+		return r
+	}
 	if !b.Busy.IsZero() {
 		r.BusyFor = max(now.Sub(b.Busy).Milliseconds(), 1)
 		r.Reason, r.For = string(rocketmq.StuckHandler), r.BusyFor
@@ -90,6 +96,10 @@ func (c *HandlerConsumer) messageReport(r wire.QueueReport, b *dispatch.Blockage
 		}
 	}
 	return r
+}
+
+func setPostponed(r *wire.QueueReport, p dispatch.Postponement, now time.Time) {
+	r.Reason, r.For, r.Error = string(rocketmq.StuckPostponed), max(now.Sub(p.Since).Milliseconds(), 1), errorText(p.Cause)
 }
 
 func errorText(err error) string {

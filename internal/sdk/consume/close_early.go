@@ -31,12 +31,22 @@ func (c *HandlerConsumer) handOverEarly(limit context.Context, qs []*queue) (sto
 			if !left && len(qs) < all {
 				left = c.leaveEarly(ctx)
 			}
+			if left && c.leases.Kind() == lease.Claim {
+				c.commitBusy(ctx, qs)
+			}
 		}
 	})
 	return func() []*queue {
 		g.Stop()
 		return qs
 	}
+}
+
+// commitBusy is [queue.commitWhileDraining] for the queues that a member keeps after it has left its group.
+func (c *core) commitBusy(ctx context.Context, qs []*queue) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.requestTimeout())
+	defer cancel()
+	_ = forEach(ctx, qs, func(ctx context.Context, q *queue) error { return q.commitProgress(ctx) }) // The last commit warns.
 }
 
 // isBusy reports whether a stopped queue has calls, or failed messages that a broker has yet to take.
@@ -55,6 +65,10 @@ func (c *HandlerConsumer) handOverIdle(ctx, limit context.Context, qs []*queue) 
 		if err := c.offsets.commitNow(ctx, c.notOvertaken(ctx, by[name]), true); err != nil {
 			return err
 		}
+		// The last commit of the consumer would not repeat this, so the end of its calls must not cut it short.
+		listing, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.requestTimeout())
+		defer cancel()
+		c.handOverFinished(listing, by[name])
 		for _, q := range by[name] {
 			if cur := q.current(); cur != nil {
 				cur.commits.Void() // The commit loop must not overwrite the next owner's offset.

@@ -243,7 +243,11 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	defer giving.Stop()
 	giving.Go(func(ctx context.Context) {
 		errs = run.Each(ctx, names, func(ctx context.Context, name string) error {
-			return errors.Join(c.commitFinal(ctx, by[name]), c.releaseFinal(ctx, name, by[name]))
+			err := c.commitFinal(ctx, by[name])
+			if err == nil {
+				c.handOverFinished(ctx, by[name])
+			}
+			return errors.Join(err, c.releaseFinal(ctx, name, by[name]))
 		})
 	})
 	giving.Go(func(ctx context.Context) {

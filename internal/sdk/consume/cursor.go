@@ -30,6 +30,7 @@ type cursor struct {
 	commits     *offset.Commits
 	wait        atomic.Uint32 // what the goroutine waits for, once it has started
 	window      atomic.Pointer[readahead.Window]
+	listRead    atomic.Bool // the previous owner's list of finished messages has been asked for
 
 	// queue.mu guards these.
 	moved     bool       // it was made for an offset that somebody has chosen
@@ -37,6 +38,8 @@ type cursor struct {
 	started   bool       // it may deliver
 	resetTo   *int64     // the announced reset that has replaced it
 	status    pullStatus // only the goroutine writes it, and so reads it without the lock
+
+	finished offset.Finished // by the previous owner; pulls leave these messages out
 }
 
 // newCursorLocked returns a cursor that is to follow the current one.
@@ -138,18 +141,16 @@ func (cur *cursor) Finish(p *cache.Page, i int) {
 
 // Decide implements [dispatch.Origin].
 func (cur *cursor) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome {
-	return cur.q.topic.decided(v, o, cur.q.c.retries.decide(v, o))
+	return cur.q.c.retries.decide(cur.q.topic, v, o)
 }
 
 // Fail implements [dispatch.Origin].
 func (cur *cursor) Fail(m dispatch.Message, o Outcome) {
-	cur.q.topic.noteFailure(m.View, o, cur.Decide(m.View, o))
 	cur.q.c.retries.fail(&cur.q.entry, cur.Cache, cur, m, o)
 }
 
 // GiveUp implements [dispatch.Origin].
 func (cur *cursor) GiveUp(m cache.Message, o Outcome, done func(error)) {
-	cur.q.topic.noteFailure(m.View, o, rocketmq.ConsumeDeadLetter)
 	cur.q.c.retries.giveUp(&cur.q.entry, cur.Cache, m, o, done)
 }
 

@@ -13,6 +13,7 @@
 //	protocol.go    what a consumer is made of with each protocol
 //	pull_check.go  what a queue checks after a lost connection
 //	close_early.go how a consumer that closes hands over its idle queues
+//	finished.go    how the next owner of a queue learns what is finished after the committed offset
 //	snapshot.go    why a source waits
 //	failed.go      what becomes of a message that has failed
 //	streak.go      whether all messages fail, for admin tools

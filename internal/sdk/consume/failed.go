@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -35,14 +34,16 @@ func isDeadLetter(v *rocketmq.MessageView) bool {
 	return wire.IsDLQTopic(v.Queue.Topic) || wire.IsDLQTopic(v.Topic) // given back after a POP
 }
 
-// decide returns what happens to a message that has failed.
-func (r *retrier) decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome {
+// decide returns what happens to a message of t that has failed.
+func (r *retrier) decide(t *topic, v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome {
 	switch {
-	case r.topic == nil, isDeadLetter(v) && o.DelayLevel < 0:
+	case r.topic == nil, isDeadLetter(v) && o.GiveUp:
 		return rocketmq.ConsumeDropped
 	case isDeadLetter(v):
 		return rocketmq.ConsumeRetry
-	case o.DelayLevel < 0 || r.maxAttempts > 0 && v.Attempt >= r.maxAttempts:
+	case o.GiveUp || r.maxAttempts > 0 && v.Attempt >= r.maxAttempts:
+		return rocketmq.ConsumeDeadLetter
+	case r.maxAttempts == 0 && !r.c.role.orderly && r.knownRules(t, t.host(v.Queue)).isLast(v):
 		return rocketmq.ConsumeDeadLetter
 	}
 	return rocketmq.ConsumeRetry
@@ -52,13 +53,11 @@ func (r *retrier) decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOut
 // and holds the committed offset.
 func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatch.Message, o Outcome) {
 	v, log := m.View, r.c.log
-	after := from.Decide(v, o)
-	if o.Kind == dispatch.Unclaimed {
-		// Without an original topic no member can have a handler, and brokers take no retries of ordered consumers.
-		if after = rocketmq.ConsumeRetry; v.Topic == e.key.Topic || r.c.role.orderly || unclaimedTimes(v) >= maxReturns {
-			o.Kind, after = dispatch.Failed, rocketmq.ConsumeDeadLetter
-		}
+	// Without an original topic no member can have a handler, and brokers take no retries of ordered consumers.
+	if o.Kind == dispatch.Unclaimed && (v.Topic == e.key.Topic || r.c.role.orderly || unclaimedTimes(v) >= maxReturns) {
+		o.Kind, o.GiveUp, o.Next = dispatch.Failed, true, rocketmq.ConsumeDeadLetter
 	}
+	after := o.Next
 	switch {
 	case o.Kind == dispatch.Unclaimed:
 	case after == rocketmq.ConsumeDropped:
@@ -71,7 +70,8 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 		return
 	case after == rocketmq.ConsumeDeadLetter:
 		dispatch.LogFailed(log, v, o.Err, "sending it to the dead letters")
-		o.DelayLevel = -1
+		// The group's limit is left to the broker, which knows whether it has changed.
+		o.GiveUp = o.GiveUp || r.maxAttempts > 0 || e.isPopped()
 	case isDeadLetter(v):
 		retries := v.Attempt - m.Page.Message(m.Index).View.Attempt
 		wait := cmp.Or(max(o.Delay, 0), wire.DelayLevels[min(max(retries, 0), maxDeadLetterLevel-1)])
@@ -79,10 +79,8 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 		dispatch.LogFailed(log, v, o.Err, "retrying it here because it is a dead letter", "retry_in", wait)
 		m.RetryAfter(wait)
 		return
-	case r.maxAttempts == 0 && v.Attempt >= client.DefaultAttempts:
-		dispatch.LogFailed(log, v, o.Err, "retrying it unless it has had all attempts that the group has at the broker", "retry_in", retryDelay(v, o))
 	default:
-		dispatch.LogFailed(log, v, o.Err, "retrying it", "retry_in", retryDelay(v, o))
+		dispatch.LogFailed(log, v, o.Err, "retrying it", "retry_in", r.knownRules(e.topic, e.topic.host(v.Queue)).delay(v, o))
 	}
 
 	// If no broker takes it, a message that has attempts left is handled once more here. For the others
@@ -93,7 +91,7 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 		case err == nil:
 			from.Finish(m.Page, m.Index)
 		case c.Revoked():
-		case o.DelayLevel < 0 || o.Kind == dispatch.Unclaimed:
+		case after == rocketmq.ConsumeDeadLetter || o.Kind == dispatch.Unclaimed:
 			dispatch.LogNotStored(log, v, err)
 			m.After(dispatch.StoreAgain, func() { r.add(f) })
 		default:
@@ -107,6 +105,7 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 
 // giveUp stores a dead letter that somebody waits for.
 func (r *retrier) giveUp(e *entry, c *cache.Cache, m cache.Message, o Outcome, done func(error)) {
+	o.GiveUp, o.Next = true, rocketmq.ConsumeDeadLetter
 	f := r.newFailed(e, c, m, o)
 	f.awaited, f.done = true, done
 	r.add(f)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -219,7 +220,8 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 // newFeed opens one for a source.
 func (c *HandlerConsumer) newFeed(e *entry, messages *cache.Cache, wholeTopic bool) *dispatch.Feed {
 	return c.dispatcher.Feed(dispatch.FeedConfig{
-		Cache: messages, Queue: e.key, Stats: &e.topic.stats.Stats, Handler: e.topic.handler, WholeTopic: wholeTopic,
+		Cache: messages, Queue: e.key, Stats: &e.topic.stats.Stats, OnFailure: e.topic.noteFailure,
+		Handler: e.topic.handler, WholeTopic: wholeTopic,
 	})
 }
 
@@ -313,7 +315,7 @@ func (c *HandlerConsumer) ConsumeDirectly(ctx context.Context, broker string, re
 	if p.Views[0], err = p.Open(c.dispatcher.Inflater(), 0, p.Views[0]); err != nil {
 		err = dispatch.Unreadable(err).Err
 	} else {
-		err = h.Call(ctx, p.Views)
+		err = guard.Call[rocketmq.PanicError](func() error { return h.Call(ctx, p.Views) })
 	}
 	res := wire.ConsumeDirectlyResult{Order: c.role.orderly, AutoCommit: true, Result: wire.ResultSuccess, SpentMillis: time.Since(began).Milliseconds()}
 	var pe *rocketmq.PanicError

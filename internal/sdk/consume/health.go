@@ -6,6 +6,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -30,24 +31,25 @@ const (
 
 // QueueHealth is the state of one assigned queue.
 type QueueHealth struct {
-	Queue         rocketmq.Queue
-	Committed     int64 // the first offset that is not done
-	Max           int64 // the end of the queue, as of the last answer
-	MaxUnknown    bool  // the queue may end later
-	Cached        int   // messages pulled and not done
-	CachedBytes   int64
-	Begun         int // of these, handed to handlers
-	State         QueueState
-	Busy          time.Time // when the oldest running call of a handler began; zero: none runs
-	Until         time.Time // when an ordered queue tries again after a failure
-	Key           string    // with order by key: the key of the message at Committed, which Until describes
-	FailingKeys   int       // keys that wait after a failure
-	Postponed     int       // messages
-	PostponeCause error
-	LastPull      time.Time            // last successful answer of the broker
-	LastError     error                // since then
-	Stuck         rocketmq.StuckReason // "": it is not stuck
-	StuckSince    time.Time
+	Queue        rocketmq.Queue
+	Committed    int64 // the first offset that is not done
+	Max          int64 // the end of the queue, as of the last answer
+	MaxUnknown   bool  // the queue may end later
+	Cached       int   // messages pulled and not done
+	CachedBytes  int64
+	Begun        int // of these, handed to handlers
+	State        QueueState
+	Busy         time.Time // when the oldest running call of a handler began; zero: none runs
+	Until        time.Time // when an ordered queue tries again after a failure
+	Key          string    // with order by key: the key of the message at Committed, which Until describes
+	FailingKeys  int       // keys that wait after a failure
+	Postponed    int       // messages
+	Postponement dispatch.Postponement
+	Oldest       time.Time            // when the first unfinished message was stored
+	LastPull     time.Time            // last successful answer of the broker
+	LastError    error                // since then
+	Stuck        rocketmq.StuckReason // "": it is not stuck
+	StuckSince   time.Time
 }
 
 // Health describes all assigned queues, sorted.
@@ -58,7 +60,7 @@ func (c *core) Health() (all []QueueHealth) {
 			Queue: e.key, State: s.state(), Committed: s.committed, Max: s.max, MaxUnknown: s.maxUnknown,
 			Cached: s.cached, CachedBytes: s.bytes, Begun: s.begun, LastPull: s.answeredAt, LastError: s.err,
 			Busy: s.calls.Busy, Until: s.calls.Until, Key: s.calls.Key, FailingKeys: s.calls.FailingKeys,
-			Postponed: s.calls.Postponed, PostponeCause: s.calls.PostponeCause,
+			Postponed: s.calls.Postponed, Postponement: s.calls.Postponement, Oldest: s.oldest,
 		}
 		if l := e.watched.lastLook(); l.reason != "" && l.moves == s.moves {
 			h.Stuck, h.StuckSince = l.reason, l.since

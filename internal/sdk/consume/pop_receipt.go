@@ -17,7 +17,8 @@ import (
 
 // The life of a popped message, in the order of this file:
 //
-//  1. It is accepted into the cache, in a page with the other messages of its queue in that response.
+//  1. It is accepted into the cache, in a page with the other messages of its queue in that response. One
+//     that is past its attempts has a page to itself; see pop_lastcall.go.
 //  2. A worker begins it. It is finished with an acknowledgement, or fails and becomes a retry or a dead letter.
 //  3. Meanwhile its invisible time is renewed.
 //  4. It is given back if it has waited too long for a worker, if its topic is paused or stopped, or if its page is dropped.
@@ -59,17 +60,24 @@ type receipt struct {
 
 // accept puts received messages into the cache, as a page for each queue that they come from.
 func (s *poppedTopic) accept(got []*pop.Delivery) {
+	got = slices.DeleteFunc(got, func(d *pop.Delivery) bool {
+		needs := s.needsLastCall(d.MessageView)
+		if needs {
+			s.acceptPage([]*pop.Delivery{d}, true)
+		}
+		return needs
+	})
 	for len(got) > 0 {
 		n := 1
 		for n < len(got) && got[n].Queue == got[0].Queue {
 			n++
 		}
-		s.acceptPage(got[:n:n])
+		s.acceptPage(got[:n:n], false)
 		got = got[n:]
 	}
 }
 
-func (s *poppedTopic) acceptPage(got []*pop.Delivery) {
+func (s *poppedTopic) acceptPage(got []*pop.Delivery, isLastCall bool) {
 	r := s.newReceipt(got)
 	lane := r.page.Lane
 	s.cache.Add(r.page, 0, 0)
@@ -90,7 +98,11 @@ func (s *poppedTopic) acceptPage(got []*pop.Delivery) {
 		}
 	}
 	s.topic.stats.gotPage(len(got), 0)
-	s.calls.Push(r.page, r)
+	if isLastCall {
+		s.calls.Push(r.page, lastCall{r})
+	} else {
+		s.calls.Push(r.page, r)
+	}
 	if s.ended.Load() || r.ctx.Err() != nil {
 		r.giveBackWaiting()
 	}
@@ -190,8 +202,8 @@ func (r *receipt) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOut
 	s := r.s
 	switch {
 	case r.ordered() || isDeadLetter(v):
-		return s.topic.decided(v, o, s.c.retries.decide(v, o))
-	case o.DelayLevel < 0 || s.src.OnLastAttempt(v):
+		return s.c.retries.decide(s.topic, v, o)
+	case o.GiveUp || s.src.OnLastAttempt(v):
 		return rocketmq.ConsumeDeadLetter
 	}
 	return rocketmq.ConsumeRetry
@@ -200,15 +212,13 @@ func (r *receipt) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOut
 // Fail implements [dispatch.Origin]. A retry hides the message until its next attempt.
 func (r *receipt) Fail(m dispatch.Message, o Outcome) {
 	s, v := r.s, m.View
-	after := r.Decide(v, o)
-	s.topic.noteFailure(v, o, after)
 	switch {
 	case r.handle(m.Index) == nil: // an operator has skipped it
-	case isDeadLetter(v) || after != rocketmq.ConsumeRetry:
+	case isDeadLetter(v) || o.Next != rocketmq.ConsumeRetry:
 		s.c.retries.fail(&s.entry, s.cache, r, m, o)
 		return
 	default:
-		pause := min(o.Pause(v, s.consumer.hc.Backoff, retryDelay(v, o)), maxInvisible)
+		pause := min(o.Pause(v, s.consumer.hc.Backoff, retryRules{}.delay(v, o)), maxInvisible)
 		dispatch.LogFailed(s.c.log, v, o.Err, "retrying it", "retry_in", pause)
 		r.request(m.Index, popRequest{kind: popRetry, pause: pause})
 	}
@@ -217,7 +227,6 @@ func (r *receipt) Fail(m dispatch.Message, o Outcome) {
 
 // GiveUp implements [dispatch.Origin].
 func (r *receipt) GiveUp(m cache.Message, o Outcome, done func(error)) {
-	r.s.topic.noteFailure(m.View, o, rocketmq.ConsumeDeadLetter)
 	r.s.c.retries.giveUp(&r.s.entry, r.s.cache, m, o, done)
 }
 

@@ -100,6 +100,9 @@ func (cur *cursor) pull() {
 			err = p.checkOwner()
 		}
 		if err == nil {
+			err = p.checkFinished()
+		}
+		if err == nil {
 			err = p.checkMark()
 		}
 		if err == nil {

@@ -197,6 +197,17 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 		p.noteNewest(page.Views[n-1])
 		p.untilSync -= n
 		q.topic.stats.gotPage(n, a.Took)
+		if q.topic.retry && q.c.retries != nil {
+			q.c.retries.noteArrivals(page)
+		}
+		if q.topic.retry && q.ordered() {
+			for _, v := range page.Views {
+				v.Attempt = 1 // A dead letter that the broker has copied still has its count; see admin.Client.Resend.
+			}
+		}
+	}
+	if list := p.inheritedList(); asked < list.End() {
+		page = page.Without(list.Has)
 	}
 	p.accept(page, a.Charge, h, next)
 	return err

@@ -43,6 +43,7 @@ type queue struct {
 	wake      chan struct{} // one slot: wakes the goroutine to check its condition again
 	announced atomic.Bool   // the listener knows that it is assigned
 	released  chan struct{} // closed when a revoked queue has made its last commit
+	list      committedList
 
 	// Only the goroutine uses these. They outlast a cursor, because the application may seek to an offset that was replaced.
 	mark          offset.Mark    // of the last message that was pulled
@@ -69,6 +70,7 @@ type queue struct {
 // newQueue makes a queue without a cursor. It must be assigned or discarded.
 func (c *core) newQueue(t *topic, key rocketmq.Queue) *queue {
 	q := &queue{entry: entry{c: c, topic: t, key: key, storing: run.NewGate()}, wake: make(chan struct{}, 1), released: make(chan struct{})}
+	q.list.turn = run.NewTurn()
 	q.attempt, q.endAttempt = context.WithCancel(c.handlers)
 	q.lease = c.leases.New(lease.Queue{Topic: &t.leases, Key: key, Pulling: q.isPulling, OnLost: q.leaseLost})
 	return q
@@ -227,6 +229,9 @@ func (q *queue) release(ctx context.Context) {
 	default:
 		return // The consumer has closed, and the lock expires.
 	}
+	if err == nil {
+		c.handOverFinished(last, self)
+	}
 	if err := c.leases.Release(last, q.host(), leasesOf(self)); err != nil {
 		c.log.Warn("revoked queue not unlocked, its next owner waits until the lock expires", "queue", q.key, "err", err)
 	}
@@ -243,14 +248,23 @@ func leasesOf(qs []*queue) []lease.Lease {
 	return leases
 }
 
-// commitWhileDraining is for a next owner that stops waiting because one call hangs. It need not repeat earlier ones.
+// commitWhileDraining is for a next owner that stops waiting because one call hangs. It need not repeat the others.
 func (q *queue) commitWhileDraining(ctx context.Context) {
-	for clock.Sleep(ctx, clock.Real(), commitEvery) {
+	every := max(min(time.Second, q.c.drainTimeout/4), 10*time.Millisecond)
+	for clock.Sleep(ctx, clock.Real(), every) {
 		// The request is not cancelled with ctx, or the last commit could overtake it.
 		request, cancel := context.WithTimeout(context.WithoutCancel(ctx), q.c.requestTimeout())
-		_ = q.c.offsets.commitLast(request, q) // release tries again, and warns
+		_ = q.commitProgress(request) // release tries again, and warns
 		cancel()
 	}
+}
+
+// commitProgress commits the offset and the finished messages of a stopped queue whose calls still run.
+func (q *queue) commitProgress(ctx context.Context) error {
+	if err := q.c.offsets.commitLast(ctx, q); err != nil {
+		return err
+	}
+	return q.commitFinished(ctx)
 }
 
 // The rest of this file is what other goroutines can do to a queue.
@@ -460,7 +474,11 @@ func (q *queue) blockages() (*dispatch.Feed, []dispatch.Blockage) {
 // skipped implements [source]. It ends the context of the other calls at the queue, too.
 func (q *queue) skipped(f *dispatch.Feed, m cache.Message) {
 	if cur := q.current(); cur != nil && cur.feed == f && !m.Page.Finished(m.Index) && !cur.Stopped() {
-		q.move(cur, m.View.Offset+1, nil)
+		finished := cur.finishedList()
+		q.move(cur, m.View.Offset+1, func(next *cursor) {
+			next.finished = finished
+			next.listRead.Store(true)
+		})
 	}
 }
 

@@ -2,11 +2,10 @@ package consume
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
 	"sync"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 )
 
 // EventKind is consumer.RebalanceKind. The values must be the same.
@@ -80,12 +79,11 @@ func (c *core) callListener(ctx context.Context) {
 
 func (c *core) callListenerOnce(ctx context.Context, n notice) {
 	defer close(n.done)
-	defer func() {
-		if v := recover(); v != nil {
-			c.log.Error("the rebalance listener panicked", "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
-		}
-	}()
-	c.listener.f(context.WithValue(ctx, listenerKey{}, c), n.e)
+	err := guard.Call[guard.Panic](func() error {
+		c.listener.f(context.WithValue(ctx, listenerKey{}, c), n.e)
+		return nil
+	})
+	guard.Log(c.log, err, "the rebalance listener panicked")
 }
 
 type listenerKey struct{}

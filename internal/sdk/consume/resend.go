@@ -21,17 +21,13 @@ import (
 // %DLQ%group if the count is above the maximum. 4.9 also does that if it is equal, and 5.x if
 // the group holds any lock.
 
-// firstRetryLevel is the delay level of the first retry (10 s). Each later one has the next
-// level.
-const firstRetryLevel = 3
-
 // reason is what a dead letter says about its failure, if anything.
 type reason struct{ decodeFailure, text string }
 
 // copyOf returns the request that stores a copy at a broker.
 func (r *retrier) copyOf(ctx context.Context, f *failed, b client.Broker, why reason) *wire.Command {
 	v, meta, props := f.View, f.Meta(), wire.Properties(f.View.Properties)
-	had, limit, level := int32(v.Attempt), int32(max(r.maxAttempts-1, 0)), retryLevel(v, f.out)
+	had, limit, level := int32(v.Attempt), int32(max(r.maxAttempts-1, 0)), r.levelAt(ctx, f, b)
 	if level > 0 && r.c.cfg.Runtime.Lacks(b.Master(), release.RetryAtLimit) {
 		limit = r.attemptsAt(ctx, b)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 )
 
 // Brokers since 5.2 announce a reset of offsets only in the answer to the next pull at the master. So a
@@ -96,6 +97,9 @@ func (q *queue) resetAnnounced(by *cursor, next int64) {
 	obeyed := by != nil && by.resetTo != nil && *by.resetTo == next               // several of its requests can bring the same
 	if !there && by != nil {
 		by.resetTo = &next
+	}
+	if there && !obeyed { // A reset asks for all messages from its offset on.
+		now.moved, now.finished = true, offset.Finished{}
 	}
 	q.mu.Unlock()
 	if there || obeyed {

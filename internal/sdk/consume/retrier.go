@@ -37,7 +37,8 @@ type retrier struct {
 	topic       *topic // the group's retry topic; nil if it broadcasts
 	maxAttempts int
 	reasons     bool // dead letters get their last error
-	limits      client.AttemptLimits
+	book        rulebook
+	delays      delayCheck
 	pending     *run.Gate   // messages that wait or are on their way
 	closing     atomic.Bool // requests no longer wait for a silent broker
 
@@ -69,7 +70,10 @@ type failed struct {
 }
 
 func newRetrier(c *core, cfg HandlerConfig) *retrier {
-	return &retrier{c: c, maxAttempts: cfg.MaxAttempts, reasons: cfg.Reasons, pending: run.NewGate(), backlogs: make(map[string]*backlog)}
+	r := &retrier{c: c, maxAttempts: cfg.MaxAttempts, reasons: cfg.Reasons, pending: run.NewGate(), backlogs: make(map[string]*backlog)}
+	r.book.byBroker = make(map[string]*brokerRules)
+	r.delays.samples = make(map[sampleKey]delaySample)
+	return r
 }
 
 func (r *retrier) newFailed(e *entry, c *cache.Cache, m cache.Message, o Outcome) *failed {
@@ -147,7 +151,7 @@ func (r *retrier) store(ctx context.Context, f *failed) error {
 	f.overdue = nil
 	rt := r.c.cfg.Runtime
 	why := reason{decodeFailure: propertyValue(f.out.DecodeFailure)}
-	if why.decodeFailure == "" && f.errText != "" && r.lastAttempt(ctx, f) {
+	if why.decodeFailure == "" && f.errText != "" && f.out.Next == rocketmq.ConsumeDeadLetter {
 		why.text = f.errText
 	}
 	err := rt.AcrossElection(ctx, f.from.topic.replicated(f.host()), func() error { return r.storeOnce(ctx, f, why, why == reason{} && !f.prefersCopy()) })
@@ -172,6 +176,7 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 	for _, b := range targets {
 		if sendBack && b.Name == f.host() {
 			if err = r.call(ctx, f, b, targets, r.sendBack(ctx, f, b)); err == nil {
+				r.stored(f, b)
 				return nil
 			}
 			r.c.log.Debug("message not sent back, sending a copy", "message", f.View, "err", err)
@@ -180,6 +185,7 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 			}
 		}
 		if err = r.call(ctx, f, b, targets, r.copyOf(ctx, f, b, why)); err == nil {
+			r.stored(f, b)
 			return nil
 		}
 		r.c.log.Debug("copy for the retry topic not stored", "message", f.View, "addr", b.Master(), "err", err)
@@ -191,7 +197,7 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 // the record either, or has a limit of attempts that does not apply. For a popped retry, it would name the retry topic as the
 // original one.
 func (f *failed) prefersCopy() bool {
-	popped := f.from.key.ID == int(wire.AnyQueue) || f.from.topic.origin != nil
+	popped := f.from.isPopped() || f.from.topic.origin != nil
 	return f.out.Kind == dispatch.Unclaimed || f.Meta().Undecoded || f.awaited || popped
 }
 
@@ -237,8 +243,11 @@ func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, targets 
 
 func (r *retrier) sendBack(ctx context.Context, f *failed, b client.Broker) *wire.Command {
 	h := &wire.SendBackRequest{
-		Offset: f.Meta().LogOffset, Group: r.c.Group(), DelayLevel: f.out.DelayLevel, BrokerName: f.host(),
+		Offset: f.Meta().LogOffset, Group: r.c.Group(), BrokerName: f.host(),
 		OriginMsgID: f.View.OffsetID, OriginTopic: f.from.topic.wireName, MaxReconsumeTimes: int32(max(r.maxAttempts-1, 0)),
+	}
+	if f.out.GiveUp || f.out.Delay != 0 { // Otherwise the broker goes by the attempt.
+		h.DelayLevel = r.levelAt(ctx, f, b)
 	}
 	if r.c.cfg.Runtime.Lacks(b.Master(), release.OptionalRetryLimit) {
 		h.HasMax = true
@@ -253,7 +262,7 @@ func (r *retrier) attemptsAt(ctx context.Context, b client.Broker) int32 {
 	rt := r.c.cfg.Runtime
 	attempts := r.maxAttempts
 	if attempts == 0 {
-		attempts = r.limits.Get(ctx, rt, r.c.Group(), b.Name, b.Master())
+		attempts = r.book.limits.Get(ctx, rt, r.c.Group(), b.Name, b.Master())
 	}
 	if attempts == 0 && rt.Lacks(b.Master(), release.OptionalRetryLimit) {
 		attempts = client.DefaultAttempts
@@ -296,19 +305,20 @@ func (r *retrier) targets(f *failed) []client.Broker {
 	return append(all, down...)
 }
 
-// lastAttempt reports whether a message will become a dead letter. With the group's limit that is only a
-// guess, and the broker decides.
-func (r *retrier) lastAttempt(ctx context.Context, f *failed) bool {
-	if f.out.DelayLevel < 0 || r.maxAttempts > 0 {
-		return f.out.DelayLevel < 0
+// levelAt returns the delay level of a message's copy at a broker, or -1 for a dead letter.
+func (r *retrier) levelAt(ctx context.Context, f *failed, b client.Broker) int32 {
+	switch {
+	case f.out.GiveUp:
+		return -1
+	case f.out.Delay == 0:
+		return retryRules{}.level(f.View, f.out)
 	}
-	host := f.host()
-	limit := r.limits.Known(host)
-	if addr := f.from.topic.masterOnly(host); addr != "" && !f.from.topic.proxied() && !r.c.cfg.Runtime.Down(addr) {
-		limit = r.limits.Get(ctx, r.c.cfg.Runtime, string(r.c.groupWire), host, addr)
+	return r.currentRules(ctx, f.from.topic, b.Name).level(f.View, f.out)
+}
+
+// stored is called when a broker has taken the copy of a message.
+func (r *retrier) stored(f *failed, b client.Broker) {
+	if f.out.Kind == dispatch.Failed && f.out.Next == rocketmq.ConsumeRetry && r.knownRules(f.from.topic, b.Name).levels == nil {
+		r.expect(b.Name, f.View, f.out)
 	}
-	if limit == 0 {
-		return f.View.Attempt == client.DefaultAttempts
-	}
-	return f.View.Attempt >= limit
 }

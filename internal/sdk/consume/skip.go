@@ -59,7 +59,7 @@ func (c *HandlerConsumer) Skip(ctx context.Context, offsetID string, offset int6
 }
 
 func (c *HandlerConsumer) skip(ctx context.Context, src source, f *dispatch.Feed, b dispatch.Blockage) error {
-	out := Outcome{Err: errSkipped, DelayLevel: -1}
+	out := Outcome{Err: errSkipped, GiveUp: true}
 	if !b.Failed {
 		return c.skipCall(ctx, src, f, b.Message, out)
 	}

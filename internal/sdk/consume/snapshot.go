@@ -62,6 +62,7 @@ type snapshot struct {
 	mayWait              bool // its calls hold back messages that max leaves out, or nothing tells whether they do
 	cached, begun        int
 	bytes                int64
+	oldest               time.Time // when the broker has stored the first unfinished message; zero if none is cached
 	calls                dispatch.Status
 
 	answeredAt time.Time
@@ -78,6 +79,9 @@ func (e *entry) newSnapshot(c *cache.Cache, feed *dispatch.Feed) snapshot {
 		cached: int(c.Count()), bytes: c.Bytes(), begun: len(c.Unfinished(true)),
 	}
 	s.done, _ = c.Progress()
+	if m := c.First(); m.Page != nil {
+		s.oldest = m.View.StoredAt
+	}
 	if feed != nil {
 		s.calls = feed.Status()
 	}
@@ -176,6 +180,20 @@ func (s *snapshot) progressed(done int64) bool {
 	return !s.failing && s.cached == 0 && s.next >= s.max
 }
 
+// postponement returns why the source waits for postponed messages, its own or those that occupy the workers. A message
+// that has failed comes first, because that needs an operator.
+func (s *snapshot) postponement() dispatch.Postponement {
+	switch {
+	case s.calls.Failure != nil:
+		return dispatch.Postponement{}
+	case s.calls.Postponed > 0:
+		return s.calls.Postponement
+	case s.calls.Busy.IsZero() && (s.cached > s.begun || s.next < s.max):
+		return s.calls.Occupied
+	}
+	return dispatch.Postponement{}
+}
+
 // explain finds out why a source makes no progress. There is no reason if handlers have all of its messages,
 // and none waits. It is not sure while a request is under way after one that failed.
 func (s *snapshot) explain() (why rocketmq.StuckReason, sure bool, err error) {
@@ -186,6 +204,8 @@ func (s *snapshot) explain() (why rocketmq.StuckReason, sure bool, err error) {
 		why = rocketmq.StuckBroker
 	case w.acquiring:
 		why = w.stuck
+	case s.postponement().Cause != nil:
+		return rocketmq.StuckPostponed, true, s.postponement().Cause
 	case s.calls.Suspended && s.cached > 0:
 		return rocketmq.StuckSuspended, true, cmp.Or(s.calls.Failure, s.err)
 	case busy && (waiting || behind || overtaken || s.mayWait):

@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // A source brings messages into a cache: a pulled [queue], or a [poppedTopic]. To add a kind, implement this, and
@@ -70,6 +71,9 @@ type entry struct {
 }
 
 func (e *entry) entryOf() *entry { return e }
+
+// isPopped reports whether the source is a [poppedTopic].
+func (e *entry) isPopped() bool { return e.key.ID == int(wire.AnyQueue) }
 
 // stage is where a source stands with the application. Stages can be combined to select sources.
 type stage uint8

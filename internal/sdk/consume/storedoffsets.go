@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
@@ -54,7 +55,11 @@ func (s *storedOffsets) load(ctx context.Context, t *topic, queues []rocketmq.Qu
 	for i, q := range queues {
 		keys[i] = t.storeKey(q)
 	}
-	all, err := s.store.Load(ctx, s.c.Group(), keys)
+	var all map[rocketmq.Queue]int64
+	err := guard.Call[rocketmq.PanicError](func() (err error) {
+		all, err = s.store.Load(ctx, s.c.Group(), keys)
+		return err
+	})
 	switch {
 	case errors.Is(err, ErrOffsetsDamaged):
 		s.damaged = true
@@ -106,7 +111,7 @@ func (s *storedOffsets) commitNow(ctx context.Context, qs []*queue, _ bool) erro
 	if len(changed) == 0 {
 		return nil
 	}
-	if err := s.store.Save(ctx, s.c.Group(), changed); err != nil {
+	if err := guard.Call[rocketmq.PanicError](func() error { return s.store.Save(ctx, s.c.Group(), changed) }); err != nil {
 		err = fmt.Errorf("offsets of %d queues not saved: %w", len(changed), err)
 		if s.failing {
 			s.c.log.Debug("offsets still not saved, trying again", "err", err)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -39,6 +38,11 @@ type streak struct {
 	credit         int64
 	needed         int64
 	messages, lost int64 // lost: given up
+}
+
+// holds reports whether the streak is long enough to count, and no message has succeeded since. ok counts all successes.
+func (s *streak) holds(now time.Time, ok int64) bool {
+	return ok <= s.ok && s.messages >= s.needed && now.Before(s.expires)
 }
 
 // An attempt is one that has failed.
@@ -92,7 +96,7 @@ func (f *failures) report(now time.Time, ok int64) wire.FailureReport {
 	r, s, err := wire.FailureReport{FailedAgo: ago(f.failedAt), SucceededAgo: ago(f.succeededAt)}, f.streak, f.err
 	f.mu.Unlock()
 	r.Error = errorText(err)
-	if ok <= s.ok && s.messages >= s.needed && now.Before(s.expires) {
+	if s.holds(now, ok) {
 		if r.Streak, r.StreakFor = s.messages, ago(s.began); s.lost < shortestStreak {
 			r.StreakFor -= r.FailedAgo // the retries may yet succeed
 		}
@@ -109,11 +113,8 @@ func (t *topic) successes() int64 {
 	return n
 }
 
-// noteFailure records an attempt for a message of t, and what happens to the message.
-func (t *topic) noteFailure(v *rocketmq.MessageView, o Outcome, after rocketmq.ConsumeOutcome) {
-	if o.Kind != dispatch.Failed {
-		return
-	}
+// noteFailure records an attempt for a message of t.
+func (t *topic) noteFailure(v *rocketmq.MessageView, o Outcome) {
 	if t.retry {
 		for _, origin := range t.c.topics.all() {
 			if origin.name == v.Topic {
@@ -121,22 +122,37 @@ func (t *topic) noteFailure(v *rocketmq.MessageView, o Outcome, after rocketmq.C
 			}
 		}
 	}
-	a := attempt{err: o.Err, fresh: v.Attempt == 1, lost: after != rocketmq.ConsumeRetry}
+	a := attempt{err: o.Err, fresh: v.Attempt == 1, lost: o.Next != rocketmq.ConsumeRetry}
 	switch {
 	case t.c.role.orderly: // until it is given up, the message holds up its queue, which is reported as such
 		a.fresh = a.lost
 	case !a.lost:
-		a.retryIn = max(o.Delay, retryDelay(v, o))
+		a.retryIn = max(o.Delay, retryRules{}.delay(v, o))
 	}
 	t.failures.note(time.Now(), a, t.successes(), t.stats.lately())
 }
 
-// decided returns after. It notes a failure that an ordered consumer retries, of which an origin hears nothing else.
-func (t *topic) decided(v *rocketmq.MessageView, o Outcome, after rocketmq.ConsumeOutcome) rocketmq.ConsumeOutcome {
-	if t.c.role.orderly && after == rocketmq.ConsumeRetry {
-		t.noteFailure(v, o, after)
+// A FailingTopic is a topic of which all messages fail.
+type FailingTopic struct {
+	Topic    string
+	Since    time.Time
+	Messages int64
+	Err      error // the last
+}
+
+// FailingTopics returns the topics that are in a streak.
+func (c *core) FailingTopics() (all []FailingTopic) {
+	now := time.Now()
+	for _, t := range c.topics.all() {
+		f := &t.failures
+		ok := t.successes()
+		f.mu.Lock()
+		if f.streak.holds(now, ok) {
+			all = append(all, FailingTopic{Topic: t.name, Since: f.streak.began, Messages: f.streak.messages, Err: f.err})
+		}
+		f.mu.Unlock()
 	}
-	return after
+	return all
 }
 
 func (c *core) failureReports() (all []wire.FailureReport) {

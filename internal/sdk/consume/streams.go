@@ -2,11 +2,10 @@ package consume
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lite"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -39,16 +38,15 @@ func NewStreams(cfg HandlerConfig, onLost func(ctx context.Context, name string)
 			return yes
 		},
 		OnLost: func(ctx context.Context, name string) {
-			defer func() {
-				if v := recover(); v != nil {
-					c.log.Error("the function of OnNameLost panicked", "lite_topic", name, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
-				}
-			}()
 			if onLost == nil {
 				c.log.Info("another member has taken a lite topic", "lite_topic", name)
-			} else {
-				onLost(ctx, name)
+				return
 			}
+			err := guard.Call[guard.Panic](func() error {
+				onLost(ctx, name)
+				return nil
+			})
+			guard.Log(c.log, err, "the function of OnNameLost panicked", "lite_topic", name)
 		},
 	})
 	return c, nil

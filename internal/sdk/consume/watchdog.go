@@ -49,6 +49,7 @@ func (c *HandlerConsumer) watchAll() {
 	for _, src := range c.sources() {
 		c.watch(src.entryOf(), src.snapshot(), time.Now())
 	}
+	c.retries.checkOverdue()
 }
 
 // watch reports a source that has got stuck since the last look, or has recovered.

@@ -1,10 +1,8 @@
 package dispatch
 
 import (
-	"fmt"
-	"runtime/debug"
-
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
@@ -16,25 +14,36 @@ import (
 func (h *Handler) sortByKey(l *lane, w *work) {
 	keys := make([]string, len(w.views))
 	if !w.feed.handover.fixed() { // or else the page comes after all that have begun
-		for i, v := range w.views {
-			keys[i] = h.keyOf(w.page, i, v)
-		}
+		h.findKeys(w, keys)
 		w.page.SetKeys(keys)
 		h.pushByKey(l, w, keys)
 	}
 	w.pos.Store(int32(len(keys)))
 }
 
-// keyOf returns the key of v, which is message i of a page, or "" if it cannot be derived.
-func (h *Handler) keyOf(p *cache.Page, i int, v *rocketmq.MessageView) string {
+// findKeys sets the key of each message of a page. It leaves it empty if it cannot be derived.
+func (h *Handler) findKeys(w *work, keys []string) {
 	if h.sub.Key == nil {
-		return v.ShardingKey
-	}
-	defer func() {
-		if r := recover(); r != nil {
-			h.d.log.Error("the function for keys panicked, the message has no key", "message", v, "panic", fmt.Sprint(r), "stack", string(debug.Stack()))
+		for i, v := range w.views {
+			keys[i] = v.ShardingKey
 		}
-	}()
+		return
+	}
+	for i := 0; i < len(keys); i++ { // A second round only follows a mistake of the application.
+		err := guard.Call[guard.Panic](func() error {
+			for ; i < len(keys); i++ {
+				keys[i] = h.keyOf(w.page, i, w.views[i])
+			}
+			return nil
+		})
+		if err != nil {
+			guard.Log(h.d.log, err, "the function for keys panicked, the message has no key", "message", w.views[i])
+		}
+	}
+}
+
+// keyOf calls the application's function for v, which is message i of a page.
+func (h *Handler) keyOf(p *cache.Page, i int, v *rocketmq.MessageView) string {
 	if !p.NeedsDecoding(i) {
 		return h.sub.Key(v)
 	}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
@@ -170,78 +170,98 @@ func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int
 		ctx, cancel = context.WithCancelCause(ctx)
 		defer cancel(nil)
 	}
-	tracked := cfg.Timeout > 0 || cancel != nil
-	if tracked && !cfg.Ordered {
+	if (cfg.Timeout > 0 || cancel != nil) && !cfg.Ordered {
 		ctx = context.WithValue(ctx, workerKey{}, me)
 	}
-	var began time.Time
-	if cfg.Hooks != nil {
-		began = time.Now()
+	defer me.endDelivery()
+	for {
+		var refusal error
+		if cancel != nil {
+			if ok, refusal = h.admit(ctx, me); !ok {
+				h.keepUntried(w, from, len(msgs))
+				return false
+			}
+		}
+		r, outcomes, ok := h.callOnce(ctx, me, to, call{w: w, from: from, msgs: msgs, cancel: cancel}, refusal)
+		if outcomes == nil {
+			return ok
+		}
+		me.leaveIsolation()
+		if !me.keep(ctx, to, r, outcomes) {
+			h.keepUntried(w, from, len(msgs))
+			return true
+		}
 	}
-	err := errEnded
+}
+
+// keepUntried puts messages of an unordered call back into their lane.
+func (h *Handler) keepUntried(w *work, from, n int) {
+	for i := range n {
+		h.act(w, from+i, Outcome{Kind: Untried})
+	}
+}
+
+// callOnce makes one call, unless err takes the place of its result, and settles the messages. If an unordered
+// call has postponed all of them, it returns their outcomes instead. ok is as for deliver.
+func (h *Handler) callOnce(ctx context.Context, me *worker, to *Handler, c call, err error) (r report, postponed []Outcome, ok bool) {
+	cfg := &h.d.cfg
+	tracked := cfg.Timeout > 0 || c.cancel != nil
+	if tracked || cfg.Hooks != nil {
+		c.began = time.Now()
+	}
+	if tracked {
+		me.beginCall(c)
+	}
 	defer func() {
-		if err == nil || tracked && !me.endCall() {
+		ok = true
+		if tracked && !me.endCall() {
+			return // The call was abandoned, and its messages are settled.
+		}
+		if err == nil {
+			h.finishAll(me, c)
 			return
 		}
 		if pe, panicked := errors.AsType[*rocketmq.PanicError](err); panicked {
-			h.d.log.Error("handler panicked", "queue", w.feed.Queue, "offset", w.views[from].Offset, "messages", len(msgs),
+			h.d.log.Error("handler panicked", "queue", c.w.feed.Queue, "offset", c.w.views[c.from].Offset, "messages", len(c.msgs),
 				"panic", fmt.Sprint(pe.Value), "stack", string(pe.Stack))
 		}
-		if r := w.report(from, msgs, began); cfg.Ordered {
-			ok = h.settleInOrder(ctx, me, r, err)
-		} else {
-			ok = true
-			h.settleBatch(r, err)
+		r = c.w.report(c.from, c.msgs, c.began)
+		switch outcomes := r.classify(err); {
+		case cfg.Ordered:
+			ok = h.settleInOrder(ctx, me, r, outcomes)
+		case allPostponed(outcomes):
+			postponed = outcomes
+		default:
+			h.settleBatch(r, outcomes)
 		}
 	}()
-	for {
-		if tracked {
-			me.beginCall(from, msgs, cancel)
-		}
-		if err = to.Call(ctx, msgs); err == nil {
-			break
-		}
-		if cfg.Ordered || !h.postponed(err, len(msgs)) {
-			return true
-		}
-		if tracked && !me.endCall() {
-			err = nil // the call was abandoned, and its messages are settled
-			return true
-		}
-		if !me.keep(ctx, to, w.report(from, msgs, began), err) {
-			return true
-		}
-		err, began = errEnded, time.Now()
+	if err == nil {
+		err = errEnded // unless the handler returns
+		err = to.Call(ctx, c.msgs)
 	}
-	if tracked && !me.endCall() {
-		return true
-	}
-	me.ok += len(msgs)
-	for i := range msgs {
-		w.finish(from + i)
-	}
-	if cfg.Hooks != nil {
-		r := w.report(from, msgs, began)
-		for i := range msgs {
-			r.tell(from+i, rocketmq.ConsumeDone, Outcome{})
-		}
-	}
-	return true
+	return r, postponed, ok
 }
 
-// Call runs the application's function, and turns a panic into an error.
-func (h *Handler) Call(ctx context.Context, msgs []*rocketmq.MessageView) (err error) {
+// finishAll deals with a call that has returned nil.
+func (h *Handler) finishAll(me *worker, c call) {
+	me.ok += len(c.msgs)
+	for i := range c.msgs {
+		c.w.finish(c.from + i)
+	}
+	if h.d.cfg.Hooks != nil {
+		r := c.w.report(c.from, c.msgs, c.began)
+		r.succeeded()
+	}
+}
+
+// Call runs the application's function. A mistake of that becomes an error; see [guard.Inline].
+func (h *Handler) Call(ctx context.Context, msgs []*rocketmq.MessageView) error {
 	if t := h.d.cfg.Timeout; t > 0 {
 		limited := &timeoutContext{parent: ctx, deadline: time.Now().Add(t)}
 		defer limited.end()
 		ctx = limited
 	}
-	defer func() {
-		if v := recover(); v != nil {
-			err = &rocketmq.PanicError{Value: v, Stack: debug.Stack()}
-		}
-	}()
-	return h.sub.Handle(ctx, msgs)
+	return guard.Inline[rocketmq.PanicError](func() error { return h.sub.Handle(ctx, msgs) })
 }
 
 // settleUnreadable deals with message i, which no handler can get. It returns false if the lane must not
@@ -249,17 +269,16 @@ func (h *Handler) Call(ctx context.Context, msgs []*rocketmq.MessageView) (err e
 func (h *Handler) settleUnreadable(ctx context.Context, me *worker, i int, why error) bool {
 	w, out := me.work, Unreadable(why)
 	r := w.report(i, w.views[i:i+1], time.Now())
+	out = r.settled(i, out)
 	switch {
 	case why == cache.ErrDamaged:
-		r.count(i, out, rocketmq.ConsumeDropped)
 		w.finish(i)
 	case h.d.cfg.Ordered:
-		r.count(i, out, w.origin.Decide(w.views[i], out))
 		w.pos.Store(int32(i))
 		h.giveUp(ctx, me, i, out)
 		return false
 	default:
-		h.settle(r, i, out)
+		h.act(w, i, out)
 	}
 	return true
 }

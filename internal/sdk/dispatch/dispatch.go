@@ -5,6 +5,9 @@
 // has one lane for each handler, with many workers (parallel.go). With order a lane has one worker, and
 // retries in place (ordered.go); it is then that of a feed, of a [cache.Page.Lane], or of a key (bykey.go).
 //
+// The result of a call becomes an [Outcome] for each message. outcome.go has the one place where that is completed by the
+// origin, counted and shown to the hooks. postpone.go has messages that wait, and alone.go those that may end the process.
+//
 // Handler.mu guards the lanes. It is never held during a call of an origin or of the application.
 package dispatch
 
@@ -38,11 +41,12 @@ type Config struct {
 
 // A Dispatcher has the handlers of one consumer.
 type Dispatcher struct {
-	cfg      Config
-	log      *slog.Logger
-	inflate  compress.Inflater
-	timers   *timers
-	handlers atomic.Pointer[[]*Handler] // replaced and never changed
+	cfg       Config
+	log       *slog.Logger
+	inflate   compress.Inflater
+	timers    *timers
+	isolation *isolation
+	handlers  atomic.Pointer[[]*Handler] // replaced and never changed
 
 	// Set by Open.
 	pool  *pool.Pool
@@ -51,7 +55,7 @@ type Dispatcher struct {
 
 // New makes a dispatcher. It starts nothing. Calls of Open, Add, Remove and [Handler.Tune] must not overlap.
 func New(cfg Config) *Dispatcher {
-	return &Dispatcher{cfg: cfg, log: cfg.Logger, timers: newTimers()}
+	return &Dispatcher{cfg: cfg, log: cfg.Logger, timers: newTimers(), isolation: newIsolation()}
 }
 
 // Open makes the pool of workers, and starts goroutines in g.

@@ -11,7 +11,7 @@ import (
 )
 
 // An Origin is where a page has come from, and where its results go. A new source of messages implements
-// it. Its methods must not block.
+// it. Its methods must not block, except Decide for a moment.
 type Origin interface {
 	// Begin is called before each call with messages of the page, and returns the context of the call. If it
 	// returns true, End follows. Otherwise the origin must stop the feed, or recall the page.
@@ -34,6 +34,8 @@ type FeedConfig struct {
 	Cache *cache.Cache
 	Queue rocketmq.Queue // for the log
 	Stats *Stats
+	// OnFailure is called for each attempt that has failed, when its outcome is complete.
+	OnFailure func(v *rocketmq.MessageView, o Outcome)
 	// Handler gets all messages. If it is nil, each goes to the handler of its own topic.
 	Handler *Handler
 	// WholeTopic says that the source stands for all queues of its topic. It may occupy all workers, its

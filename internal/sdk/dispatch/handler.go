@@ -57,6 +57,7 @@ type Handler struct {
 	lanes   map[*Feed]*lane
 	ready   fifo.Queue[*lane]
 	spare   []*worker // of workers that have ended
+	workers []*worker // all, also the spare ones
 }
 
 // Tune changes the settings at once.
@@ -242,7 +243,7 @@ func (h *Handler) detach(f *Feed) {
 func (h *Handler) suspend(l *lane, until time.Time, why failure) (suspension int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if why.since = time.Now(); why.view != nil && l.failure.of(why.view) {
+	if why.since = time.Now(); why.view != nil && l.failure.of(why.view) && l.failure.pause == nil {
 		why.since = l.failure.since
 	}
 	l.suspended, l.until, l.failure = true, until, why
@@ -302,7 +303,8 @@ func (h *Handler) claim(me *worker) (at *worker, more bool) {
 func (h *Handler) newWorkerLocked() *worker {
 	n := len(h.spare)
 	if n == 0 {
-		return &worker{}
+		h.workers = append(h.workers, &worker{})
+		return h.workers[len(h.workers)-1]
 	}
 	me := h.spare[n-1]
 	h.spare = h.spare[:n-1]

@@ -7,9 +7,9 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
-// With order by key, messages are done out of the order of their offsets, and the next owner of a
-// queue repeats all that are done after the first unfinished one. So a feed that is given up goes on
-// with the messages before the last one that has begun.
+// With order by key, messages are done out of the order of their offsets. A next owner that reads no list of finished
+// messages, such as Java's client, repeats all that are done after the first unfinished one. So a feed that is given up
+// goes on with the messages before the last one that has begun.
 
 // A message that fails for ever would stop all keys of its queue for the drain timeout at each
 // rebalance. So it is not waited for from some attempt on, or through a long pause. The documentation
@@ -83,7 +83,6 @@ func (f *Feed) StopWithoutGaps(within time.Duration) bool {
 // StopWithGaps ends [Feed.StopWithoutGaps] early.
 func (f *Feed) StopWithGaps() {
 	if !f.Cache.Stopped() {
-		f.logGap(f.Cache.Lowest(), f.handover.end.Load())
 		f.Stop()
 	}
 }
@@ -111,21 +110,12 @@ func (f *Feed) failedInHandover(offset int64, attempt int, again time.Time) {
 // giveUpFrom leaves the message at an offset to the next owner, and so all later ones.
 func (f *Feed) giveUpFrom(offset int64) {
 	for end := f.handover.end.Load(); offset < end&^endFixed; end = f.handover.end.Load() {
-		if f.handover.end.CompareAndSwap(end, offset|endFixed) {
-			f.logGap(offset, end)
-		}
+		f.handover.end.CompareAndSwap(end, offset|endFixed)
 	}
 }
 
 func (f *Feed) stopIfNoGaps() {
 	if end := f.handover.end.Load(); end&endFixed != 0 && !f.Cache.Stopped() && f.Cache.Lowest() >= end&^endFixed {
 		f.Stop()
-	}
-}
-
-func (f *Feed) logGap(offset, end int64) {
-	if later := end&^endFixed - offset - 1; later > 0 {
-		f.d.log.Warn("leaving a queue with an unfinished message, its next owner may repeat later ones",
-			"queue", f.Queue, "offset", offset, "at_most", later)
 	}
 }

@@ -96,11 +96,11 @@ type laneID struct{ page, key string }
 
 // failure is why a lane was suspended. The zero value means that no message has failed.
 type failure struct {
-	view      *rocketmq.MessageView // as of the attempt
-	err       error
-	storing   bool      // it is being stored as a dead letter
-	since     time.Time // when the message failed first
-	postponed bool
+	view    *rocketmq.MessageView // as of the attempt
+	err     error
+	storing bool      // it is being stored as a dead letter
+	since   time.Time // when the message failed first
+	pause   *pause    // nil unless the message was postponed
 }
 
 func (f *failure) of(v *rocketmq.MessageView) bool {
@@ -165,7 +165,7 @@ func (l *lane) markDead(v *rocketmq.MessageView, out Outcome) {
 	if l.dead == nil {
 		l.dead = make(map[int64]Outcome)
 	}
-	out.DelayLevel = -1
+	out.GiveUp = true
 	l.dead[v.Offset] = out
 }
 

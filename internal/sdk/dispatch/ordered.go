@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
 const (
@@ -64,54 +65,65 @@ func (h *Handler) turnInOrder(ctx context.Context, me *worker) bool {
 // settleInOrder finishes the messages of a call up to the first that was not done. That one and all
 // after it are handled again after a pause, except those that have had all their attempts. It returns
 // false if the lane must not continue now.
-func (h *Handler) settleInOrder(ctx context.Context, me *worker, r report, err error) bool {
-	w, l, classify := me.work, me.lane, h.d.cfg.Classify
-	first, to, out := r.from, r.from+len(r.msgs), Outcome{}
-	for ; first < to; first++ {
-		if out = classify(err, first-r.from); out.Kind != Done {
-			break
-		}
-		r.count(first, out, 0)
+func (h *Handler) settleInOrder(ctx context.Context, me *worker, r report, outcomes []Outcome) bool {
+	w, l, first := me.work, me.lane, r.from
+	for ; len(outcomes) > 0 && outcomes[0].Kind == Done; first, outcomes = first+1, outcomes[1:] {
+		r.settled(first, outcomes[0])
 		w.finish(first)
 	}
-	if first == to {
+	if len(outcomes) == 0 {
 		return true
 	}
 	w.pos.Store(int32(first))
-	if interrupted := w.interrupted(ctx); interrupted || out.Kind == Untried {
-		for i := first; i < to; i++ {
-			r.count(i, Outcome{Kind: Untried, Err: err}, 0)
+	if interrupted, out := w.interrupted(ctx), outcomes[0]; interrupted || out.Kind == Untried {
+		for i, o := range outcomes {
+			if !o.Postponed() && !w.feed.Cache.Interrupted() {
+				o = Outcome{}
+			}
+			r.settled(first+i, Outcome{Kind: Untried, Err: o.Err, Delay: o.Delay})
 		}
 		pauses := first == r.from || out.Delay > 0 // without progress and a pause it would spin
 		if !interrupted && pauses {
-			logPostponed(h.d.log, w.views[first], err, out.Delay)
-			h.suspendFor(l, cmp.Or(out.Delay, suspension), failure{view: w.views[first], err: err, postponed: out.Err != nil})
-			w.feed.failedInHandover(w.views[first].Offset, handoverAttempts, time.Time{}) // a handler that is shutting down declines for ever
+			h.postponeLane(l, w.message(first), out)
 		}
 		return !interrupted && !pauses
 	}
 	w.views = slices.Clone(w.views) // views that a handler has had are not changed
 	pause := time.Duration(0)       // before the next attempt, if there is one
-	for i := first; i < to; i++ {
-		v, out := w.views[i], classify(err, i-r.from)
+	for i, out := range outcomes {
+		v := w.views[first+i]
 		if out.Kind != Failed {
-			r.count(i, Outcome{Kind: Untried}, 0)
+			r.settled(first+i, Outcome{Kind: Untried})
 			continue
 		}
-		after := w.origin.Decide(v, out)
-		r.count(i, out, after)
-		if after != rocketmq.ConsumeRetry {
+		switch out = r.settled(first+i, out); out.Next {
+		case rocketmq.ConsumeRevoked:
+			return false
+		case rocketmq.ConsumeRetry:
+			again := *v
+			again.Attempt++
+			if w.views[first+i] = &again; pause == 0 {
+				pause = out.Pause(v, h.d.cfg.Backoff, suspension)
+				h.holdBack(l, v, pause, out.Err)
+			}
+		default:
 			l.markDead(v, out)
-			continue
-		}
-		again := *v
-		again.Attempt++
-		if w.views[i] = &again; pause == 0 {
-			pause = out.Pause(v, h.d.cfg.Backoff, suspension)
-			h.holdBack(l, v, pause, out.Err)
 		}
 	}
 	return pause == 0
+}
+
+// postponeLane suspends a lane whose next message was postponed, or not tried.
+func (h *Handler) postponeLane(l *lane, m cache.Message, out Outcome) {
+	wait, why := cmp.Or(out.Delay, suspension), failure{view: m.View, err: cmp.Or(out.Err, errNotTried)}
+	if out.Postponed() {
+		logPostponed(h.d.log, m.View, out)
+		h.mu.Lock()
+		why.pause = nextPause(l.failure.pause, m, 1, out.Err, wait)
+		h.mu.Unlock()
+	}
+	h.suspendFor(l, wait, why)
+	l.feed.failedInHandover(m.View.Offset, handoverAttempts, time.Time{}) // a handler that is shutting down declines for ever
 }
 
 // holdBack suspends a lane because v has failed.

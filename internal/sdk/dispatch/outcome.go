@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
 var (
@@ -18,8 +20,9 @@ var (
 	ErrHandlerTimeout = fmt.Errorf("handler timeout: %w", context.DeadlineExceeded)
 
 	// errEnded stands for a handler that has called runtime.Goexit.
-	errEnded      = error(&rocketmq.PanicError{Value: "the handler ended its goroutine"})
+	errEnded      = error(&rocketmq.PanicError{Value: guard.Exited})
 	errUnreadable = errors.New("message cannot be read")
+	errNotTried   = errors.New("the handler has not tried the message")
 	errUnclaimed  = errors.New("the topic of the message is not subscribed")
 )
 
@@ -34,28 +37,20 @@ const (
 	Unclaimed             // for no subscription: to be left to others, without counting an attempt
 )
 
-// Postponed is the error of a handler that cannot look at a message now, for a reason that is not the
-// message's. The message is [Untried], and is offered again after a pause.
-type Postponed struct {
-	Err error
-	For time.Duration // 0: briefly
-}
-
-// Error implements error.
-func (e *Postponed) Error() string { return e.Err.Error() }
-
-// Unwrap returns the reason.
-func (e *Postponed) Unwrap() error { return e.Err }
-
-// Outcome is the result for one message.
+// Outcome is the result for one message. The handler's error decides all but Next.
 type Outcome struct {
-	Kind       Kind
-	Err        error         // why it failed, or was postponed
-	DelayLevel int32         // until the broker delivers it again; 0: by attempt, below 0: the dead-letter topic
-	Delay      time.Duration // the same for a retry in this process; 0: the default
+	Kind   Kind
+	Err    error         // why it failed, or was postponed
+	GiveUp bool          // a failure makes it a dead letter, whatever its attempts
+	Delay  time.Duration // until its next call; 0: the default
 
 	DecodeFailure string // is stored with the dead letter
+
+	Next rocketmq.ConsumeOutcome // what becomes of a message that has failed, as its [Origin] has decided
 }
+
+// Postponed reports whether the handler has returned [Postponed] for the message.
+func (o Outcome) Postponed() bool { return o.Kind == Untried && o.Err != nil }
 
 // Pause returns the time until the attempt after v: that of the handler, else that of the backoff if there is one.
 func (o Outcome) Pause(v *rocketmq.MessageView, backoff retry.Policy, byDefault time.Duration) time.Duration {
@@ -70,7 +65,7 @@ func (o Outcome) Pause(v *rocketmq.MessageView, backoff retry.Policy, byDefault 
 
 // Unreadable returns the outcome of a message that no handler can get.
 func Unreadable(why error) Outcome {
-	return Outcome{Err: fmt.Errorf("%w: %w", errUnreadable, why), DelayLevel: -1}
+	return Outcome{Err: fmt.Errorf("%w: %w", errUnreadable, why), GiveUp: true}
 }
 
 // LogFailed reports a message that is not done, and what happens to it next.
@@ -81,13 +76,6 @@ func LogFailed(log *slog.Logger, v *rocketmq.MessageView, err error, next string
 		return
 	}
 	log.Warn("message failed, "+next, args...)
-}
-
-// logPostponed reports a pause that a handler has chosen. An inbox, which chooses none, logs its outages itself.
-func logPostponed(log *slog.Logger, v *rocketmq.MessageView, err error, pause time.Duration) {
-	if pause > 0 {
-		log.Warn("message is postponed", "message", v, "for", pause, "err", err)
-	}
 }
 
 // LogNotStored reports a message whose copy no broker takes.
@@ -107,8 +95,8 @@ func (s *Stats) handled(calls int, took time.Duration, ok int) {
 	s.OK.Add(int64(ok))
 }
 
-// A report tells the statistics and the hooks what became of the messages of one call. Its methods take
-// indexes of the work.
+// A report is the one way from the result of a call to its record: it lets the origin decide what becomes of each
+// message, and tells the statistics and the hooks. Its methods take indexes of the work.
 type report struct {
 	w    *work
 	from int
@@ -125,36 +113,61 @@ func (w *work) report(from int, msgs []*rocketmq.MessageView, began time.Time) r
 	return r
 }
 
-// count reports a message of a call that did not return nil. after is what happens to it if it has failed.
-func (r *report) count(i int, o Outcome, after rocketmq.ConsumeOutcome) {
-	f := r.w.feed
+// classify returns what an error means for each message of the call.
+func (r *report) classify(err error) []Outcome {
+	outcomes := make([]Outcome, len(r.msgs))
+	for i := range outcomes {
+		outcomes[i] = r.w.feed.d.cfg.Classify(err, i)
+	}
+	return outcomes
+}
+
+// settled records the outcome of a message whose call did not return nil, and returns it with Next.
+func (r *report) settled(i int, o Outcome) Outcome {
+	f, v := r.w.feed, r.w.views[i]
+	interrupted := f.Cache.Interrupted()
 	if o.Kind == Failed {
 		f.Stats.Failed.Add(1)
 	}
+	if o.Kind == Failed && !interrupted {
+		o.Next = rocketmq.ConsumeDropped // There is nothing to store of a damaged message.
+		if !errors.Is(o.Err, cache.ErrDamaged) {
+			o.Next = r.w.origin.Decide(v, o)
+		}
+		f.OnFailure(v, o)
+	}
+	info := rocketmq.ConsumeInfo{Outcome: o.Next, Err: o.Err}
 	switch {
 	case o.Kind == Done:
 		f.Stats.OK.Add(1)
-		r.tell(i, rocketmq.ConsumeDone, Outcome{})
-	case f.Cache.Interrupted():
-		r.tell(i, rocketmq.ConsumeRevoked, Outcome{Err: o.Err})
+		info = rocketmq.ConsumeInfo{Outcome: rocketmq.ConsumeDone}
+	case interrupted:
+		info.Outcome = rocketmq.ConsumeRevoked
+		o.Next = info.Outcome
 	case o.Kind == Untried:
-		r.tell(i, rocketmq.ConsumeUntried, Outcome{})
-	case after == rocketmq.ConsumeRetry:
-		r.tell(i, after, o)
-	default:
-		r.tell(i, after, Outcome{Err: o.Err})
+		info.Outcome, info.Delay = rocketmq.ConsumeUntried, o.Delay
+	case o.Next == rocketmq.ConsumeRetry:
+		info.Delay = o.Delay
+	}
+	if hooks := f.d.cfg.Hooks; len(hooks) > 0 {
+		r.complete(i, &info)
+		bridge.CallHooks(f.d.log, hooks, func(h rocketmq.HookConsume) { h.OnConsume(f.Cache.Context(), info) })
+	}
+	return o
+}
+
+// succeeded tells the hooks of a call that has returned nil. Its messages are finished already.
+func (r *report) succeeded() {
+	f := r.w.feed
+	for i := range r.msgs {
+		info := rocketmq.ConsumeInfo{Outcome: rocketmq.ConsumeDone}
+		r.complete(r.from+i, &info)
+		bridge.CallHooksInline(f.d.log, f.d.cfg.Hooks, func(h rocketmq.HookConsume) { h.OnConsume(f.Cache.Context(), info) })
 	}
 }
 
-func (r *report) tell(i int, out rocketmq.ConsumeOutcome, o Outcome) {
-	f := r.w.feed
-	cfg := &f.d.cfg
-	if len(cfg.Hooks) == 0 {
-		return
-	}
+func (r *report) complete(i int, info *rocketmq.ConsumeInfo) {
 	v := r.msgs[i-r.from]
-	info := rocketmq.ConsumeInfo{
-		Group: cfg.Group, Message: v, Outcome: out, Err: o.Err, Delay: o.Delay, Took: r.took, Batch: len(r.msgs), Lag: max(r.end-v.Offset-1, 0),
-	}
-	bridge.CallHooks(f.d.log, cfg.Hooks, func(h rocketmq.HookConsume) { h.OnConsume(f.Cache.Context(), info) })
+	info.Group, info.Message = r.w.feed.d.cfg.Group, v
+	info.Took, info.Batch, info.Lag = r.took, len(r.msgs), max(r.end-v.Offset-1, 0)
 }

@@ -11,14 +11,15 @@ import (
 
 // Status is what happens to the messages of a feed.
 type Status struct {
-	Busy          time.Time // when the oldest running call began; zero: none runs
-	Suspended     bool      // after a failure
-	Until         time.Time // the end of that; zero: when a dead letter is stored
-	Failure       error
-	Since         time.Time            // of the first failure in an ordered lane
-	Postponed     int                  // messages
-	PostponeCause error                // of one of them
-	Blocked       rocketmq.StuckReason // why no worker takes messages, "" if one could
+	Busy         time.Time            // when the oldest running call began; zero: none runs
+	Suspended    bool                 // after a failure, or while messages are postponed
+	Until        time.Time            // the end of that; zero: when a dead letter is stored
+	Failure      error                // nil unless the suspension follows a failure
+	Since        time.Time            // of the first failure in an ordered lane
+	Postponed    int                  // messages
+	Postponement Postponement         // the oldest of them
+	Occupied     Postponement         // with StuckNoFreeHandler: the oldest, if most workers have postponed messages
+	Blocked      rocketmq.StuckReason // why no worker takes messages, "" if one could
 
 	// With order by key, the suspension is that of Key.
 	Key         string // of the first message that is not done
@@ -45,7 +46,7 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 	if h.waiting {
 		s.Blocked = rocketmq.StuckRate
 	} else if h.active >= h.limit && s.Blocked == "" {
-		s.Blocked = rocketmq.StuckNoFreeHandler
+		s.Blocked, s.Occupied = rocketmq.StuckNoFreeHandler, h.occupiedLocked()
 	}
 	all := h.lanes[f]
 	if all == nil {
@@ -55,32 +56,38 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 	for k := range all.all() {
 		for _, w := range k.workers {
 			w.noteIfOlder(&s.Busy)
-			if p := w.postponed.Load(); p != nil {
-				s.Suspended, s.Until, s.Failure = true, p.until, p.why
-				s.Postponed += p.messages
-				s.PostponeCause = p.why
+			if p := w.pause.Load(); p.lasts() {
+				s.Suspended, s.Until = true, p.until
+				s.addPause(p)
 			}
 		}
-		if k.suspended && k.failure.postponed {
-			s.Postponed++
-			s.PostponeCause = k.failure.err
+		if p := k.failure.pause; p.lasts() {
+			s.addPause(p)
 		}
 		waiting = waiting || k.ready
 		switch {
-		case k.parent == nil || !k.suspended:
+		case k.parent == nil || !k.suspended && !k.failure.pause.lasts():
 		case f.byKey:
 			s.FailingKeys++
-		default: // the lanes are those of queues
+		case l == all || l.failure.pause != nil: // the lanes are those of queues, and a failure says more than a pause
 			l = k
 		}
 	}
 	if k := all.keys[key]; keyed && k != nil {
 		l, s.Key, s.KeyBound = k, k.key, !waiting && h.active < h.limit
 	}
-	if l.suspended {
+	switch p := l.failure.pause; {
+	case p.lasts():
+		s.Suspended, s.Until = true, p.until
+	case l.suspended:
 		s.Suspended, s.Until, s.Failure = true, l.until, l.failure.err
 		s.Since = l.failure.since
 	}
+}
+
+func (s *Status) addPause(p *pause) {
+	s.Postponed += p.messages
+	s.Postponement.keepOldest(p.Postponement)
 }
 
 // Load is how much more a handler could do.
@@ -177,7 +184,9 @@ type Blockage struct {
 	Busy      time.Time // of the oldest call at its page; zero: there is none
 	Goroutine uint64    // of that call
 
-	// These are set if the message has failed in an ordered lane.
+	Postponement Postponement // of the message
+
+	// These are set if the message has failed, or was postponed, in an ordered lane.
 	Failed   bool
 	Attempts int
 	Err      error
@@ -213,8 +222,16 @@ func (h *Handler) describe(f *Feed, b *Blockage) {
 	if x, suspension := l.failure, l.suspensions; x.of(b.View) {
 		b.Failed, b.Attempts, b.Err, b.Since, b.Until, b.Storing = true, x.view.Attempt, x.err, x.since, l.until, x.storing
 		b.resume = func() { h.resume(l, suspension) }
+		if x.pause.lasts() {
+			b.Postponement = x.pause.Postponement
+		} else if x.pause != nil {
+			b.Failed = false // Its call hangs.
+		}
 	}
 	for _, w := range l.workers {
+		if p := w.pause.Load(); p.lasts() && p.isOf(b.Message) {
+			b.Postponement = p.Postponement
+		}
 		if w.work.page == b.Page && b.Page.Begun(b.Index) && w.noteIfOlder(&b.Busy) {
 			b.Goroutine = w.goroutine.Load()
 		}
@@ -244,7 +261,7 @@ func (f *Feed) Skip(b Blockage, out Outcome) (withdraw func() bool) {
 func (b *Blockage) Stack(stacks []byte) string {
 	header := fmt.Appendf(nil, "goroutine %d ", b.Goroutine)
 	for stack := range bytes.SplitSeq(stacks, []byte("\n\n")) {
-		if i := bytes.Index(stack, []byte("/dispatch.(*Handler).Call(")); i >= 0 && bytes.HasPrefix(stack, header) {
+		if i := bytes.Index(stack, []byte("/dispatch.(*Handler).Call")); i >= 0 && bytes.HasPrefix(stack, header) {
 			return string(stack[:bytes.LastIndexByte(stack[:i], '\n')])
 		}
 	}

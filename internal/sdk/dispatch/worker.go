@@ -28,7 +28,8 @@ type worker struct {
 	held      int64        // bytes of the client's budget, for inflated bodies
 	inflating bool         // it has a turn of that budget
 
-	postponed atomic.Pointer[postponement] // usually nil
+	pause atomic.Pointer[pause] // usually nil
+	leave func()                // see [Handler.admit]; nil unless it has been admitted
 
 	mu   sync.Mutex // guards call
 	call call       // kept only if it has a time limit or can be cancelled
@@ -76,10 +77,19 @@ func (w *worker) waitsLong() bool {
 }
 
 // beginCall notes that a handler is called.
-func (w *worker) beginCall(from int, msgs []*rocketmq.MessageView, cancel context.CancelCauseFunc) {
+func (w *worker) beginCall(c call) {
+	c.runs = true
 	w.mu.Lock()
-	w.call = call{w: w.work, from: from, msgs: msgs, began: time.Now(), cancel: cancel, runs: true}
+	w.call = c
 	w.mu.Unlock()
+}
+
+// endDelivery is called when the worker has settled the messages of a call, or put them back.
+func (w *worker) endDelivery() {
+	w.leaveIsolation()
+	if w.pause.Load() != nil {
+		w.pause.Store(nil)
+	}
 }
 
 // endCall notes that it has returned. It returns false if the call was abandoned before.

@@ -125,6 +125,13 @@ func (c *Commits) SetMark(m Mark) {
 	c.mark = m
 }
 
+// Mark returns the mark that was set last.
+func (c *Commits) Mark() Mark {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mark
+}
+
 // ClearMark makes the next commit remove the mark that the broker has.
 func (c *Commits) ClearMark() {
 	c.mu.Lock()

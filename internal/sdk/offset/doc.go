@@ -10,6 +10,8 @@
 //	notebook.go the requests about these notes
 //	commits.go  what a broker has been told of a reader's offset
 //	mark.go     whether an offset still stands for the same message
+//	finished.go which messages after the committed offset are finished
+//	lastcall.go whether a popped message has ended its process
 //
 // It starts no goroutine that outlives a call.
 package offset

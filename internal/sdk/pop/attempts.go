@@ -35,6 +35,11 @@ func (s *Source) OnLastAttempt(v *rocketmq.MessageView) bool {
 	return s.c.attemptsLeft(s.c.topics[0], v, s.Attempts(v.Queue.Broker)) <= 0
 }
 
+// PastLastAttempt reports whether a message has had all its attempts before this delivery.
+func (s *Source) PastLastAttempt(v *rocketmq.MessageView) bool {
+	return s.c.attemptsLeft(s.c.topics[0], v, s.Attempts(v.Queue.Broker)) < 0
+}
+
 // pastLastAttempt reports whether a message has had all its attempts before this delivery. While the
 // group's limit is unknown, there is none.
 func (c *Consumer) pastLastAttempt(ctx context.Context, x *target, d *Delivery) bool {

@@ -1,0 +1,167 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// A broker decides how often and when a failed message comes again. A member asks for these rules when a message
+// fails, so that it can choose the right delay level, and report what will happen.
+
+const (
+	// rulesKept is how long the rules of a broker are used before it is asked again.
+	rulesKept = time.Minute
+	// rulesWait is how long workers wait for the first response of a broker. Then they report by the defaults.
+	rulesWait = time.Second
+	// firstRetryLevel is the delay level of the first retry. Each later one has the next level.
+	firstRetryLevel = 3
+)
+
+// retryRules are the rules of one broker.
+type retryRules struct {
+	attempts int             // of the group; 0: unknown
+	levels   []time.Duration // nil: unknown
+}
+
+// delays returns the delay of each level, as far as that is known.
+func (r retryRules) delays() []time.Duration {
+	if r.levels == nil {
+		return wire.DelayLevels[:]
+	}
+	return r.levels
+}
+
+// level returns the delay level of the attempt after v. For a time that the handler has chosen, that is the shortest
+// delay which is not shorter, or else the longest. Levels need not be sorted.
+func (r retryRules) level(v *rocketmq.MessageView, o Outcome) int32 {
+	if o.Delay == 0 {
+		return firstRetryLevel - 1 + int32(v.Attempt)
+	}
+	delays := r.delays()
+	best := slices.Max(delays)
+	for _, d := range delays {
+		if d >= o.Delay {
+			best = min(best, d)
+		}
+	}
+	return int32(slices.Index(delays, best)) + 1
+}
+
+// delay returns the time until the attempt after v.
+func (r retryRules) delay(v *rocketmq.MessageView, o Outcome) time.Duration {
+	delays := r.delays()
+	return delays[min(max(int(r.level(v, o)), 1), len(delays))-1]
+}
+
+// isLast reports whether the broker makes a dead letter of v if it fails. Without the group's limit, it assumes the default.
+func (r retryRules) isLast(v *rocketmq.MessageView) bool {
+	if r.attempts == 0 {
+		return v.Attempt == client.DefaultAttempts
+	}
+	return v.Attempt >= r.attempts
+}
+
+// rulebook has the rules of the brokers.
+type rulebook struct {
+	limits client.AttemptLimits
+
+	mu       sync.Mutex // guards byBroker and its contents
+	byBroker map[string]*brokerRules
+}
+
+type brokerRules struct {
+	retryRules
+	firstAsked time.Time
+	askAgain   time.Time
+	responded  chan struct{} // closed when the requests that began last have ended
+	refuses    bool          // to tell its levels
+}
+
+// knownRules returns the rules of a broker of t. It only blocks for a moment, while the broker is asked for the first time.
+func (r *retrier) knownRules(t *topic, broker string) retryRules {
+	b, responded := r.askIfDue(t, broker)
+	ctx, cancel := context.WithDeadline(r.c.group.Context(), b.firstAsked.Add(rulesWait))
+	defer cancel()
+	await(ctx, responded)
+	return r.book.read(b)
+}
+
+// currentRules is like knownRules, but waits for the broker while its levels are unknown.
+func (r *retrier) currentRules(ctx context.Context, t *topic, broker string) retryRules {
+	b, responded := r.askIfDue(t, broker)
+	if r.book.read(b).levels == nil {
+		await(ctx, responded)
+	}
+	return r.book.read(b)
+}
+
+func (k *rulebook) read(b *brokerRules) retryRules {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return b.retryRules
+}
+
+// askIfDue asks a broker in the background, unless that was done lately. A proxy does not pass these requests on.
+func (r *retrier) askIfDue(t *topic, broker string) (b *brokerRules, responded <-chan struct{}) {
+	k, now, addr := &r.book, time.Now(), t.masterOnly(broker)
+	reachable := addr != "" && !t.proxied() && !r.c.cfg.Runtime.Down(addr)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if b = k.byBroker[broker]; b == nil {
+		b = &brokerRules{firstAsked: now, responded: make(chan struct{})}
+		close(b.responded)
+		k.byBroker[broker] = b
+	}
+	if !reachable || now.Before(b.askAgain) || !run.IsClosed(b.responded) {
+		return b, b.responded
+	}
+	done := make(chan struct{})
+	if r.c.group.Go(func(ctx context.Context) {
+		defer close(done)
+		r.ask(ctx, b, broker, addr)
+	}) {
+		b.responded = done
+	}
+	return b, b.responded
+}
+
+func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) {
+	k, rt := &r.book, r.c.cfg.Runtime
+	ctx, cancel := context.WithTimeout(ctx, r.c.requestTimeout())
+	defer cancel()
+	attempts := r.maxAttempts
+	if attempts == 0 {
+		attempts = k.limits.Get(ctx, rt, r.c.Group(), broker, addr)
+	}
+	k.mu.Lock()
+	b.attempts = attempts
+	refuses := b.refuses
+	k.mu.Unlock()
+
+	var levels []time.Duration
+	var err error
+	if !refuses {
+		if levels, err = rt.DelayLevels(ctx, addr); err != nil {
+			r.c.log.Debug("cannot get the delay levels", "broker", broker, "err", err)
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	b.askAgain = time.Now().Add(rulesKept)
+	switch {
+	case levels != nil:
+		b.levels = levels
+	case errors.Is(err, rocketmq.ErrNoPermission):
+		b.refuses = true // Each further request would be a line in the broker's audit log.
+	case client.BrokerAway(err) || ctx.Err() != nil:
+		b.askAgain = time.Now().Add(r.c.requestTimeout())
+	}
+}

@@ -1,0 +1,127 @@
+package offset
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"math"
+	"math/bits"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
+
+// Members of different releases read each other's [Finished] lists, so this encoding must not change.
+//
+// A list is a sequence of numbers: its mark, its first unfinished offset, and the distance of each bound from the one
+// before. Each number plus one is written in Elias gamma code, which takes about one bit for each message where
+// ranges are short. The bits fill words of 63 bits from the top, because offsets are not negative. Zeros pad the last word.
+// The header has the CRC-32 of the words above their count, which takes 16 bits. A header of 0 means no list.
+
+const (
+	wordBits  = 63
+	countBits = 16
+	maxWords  = wire.FinishedWords - 1
+)
+
+func wordCount(header int64) int { return min(int(header&(1<<countBits-1)), maxWords) }
+
+func headerOf(words []int64) int64 {
+	var data []byte
+	for _, word := range words {
+		data = binary.BigEndian.AppendUint64(data, uint64(word))
+	}
+	return int64(crc32.ChecksumIEEE(data))<<countBits | int64(len(words))
+}
+
+// encode returns the list as words. whole is false if its last ranges have not fitted.
+func (f Finished) encode() (header int64, words []int64, whole bool) {
+	if f.IsEmpty() {
+		return 0, nil, true
+	}
+	var out bitString
+	out.appendNumber(int64(f.mark))
+	out.appendNumber(f.from)
+	previous := f.from
+	for i := 0; i < len(f.bounds); i += 2 {
+		gap, length := f.bounds[i]-previous, f.bounds[i+1]-f.bounds[i]
+		if out.length+codeLength(gap)+codeLength(length) > maxWords*wordBits {
+			return headerOf(out.words), out.words, false
+		}
+		out.appendNumber(gap)
+		out.appendNumber(length)
+		previous = f.bounds[i+1]
+	}
+	return headerOf(out.words), out.words, true
+}
+
+// decodeFinished returns false unless the words are a list, and belong to the header.
+func decodeFinished(header int64, words []int64) (f Finished, ok bool) {
+	if header != headerOf(words) {
+		return Finished{}, false
+	}
+	in := bitString{words: words, length: len(words) * wordBits}
+	mark, hasMark := in.readNumber()
+	from, hasFrom := in.readNumber()
+	f = Finished{from: from, mark: Mark(mark)}
+	for previous := from; ; {
+		gap, more := in.readNumber()
+		if !more {
+			return f, hasMark && hasFrom && !f.IsEmpty()
+		}
+		length, complete := in.readNumber()
+		if !complete || length == 0 || gap > math.MaxInt64-previous || length > math.MaxInt64-previous-gap {
+			return Finished{}, false
+		}
+		f.add(previous+gap, previous+gap+length)
+		previous += gap + length
+	}
+}
+
+type bitString struct {
+	words  []int64
+	length int // in bits
+	read   int // bits
+}
+
+func codeLength(n int64) int { return 2*bits.Len64(uint64(n)+1) - 1 }
+
+// appendNumber writes n+1 after as many zeros as that has bits, less one.
+func (s *bitString) appendNumber(n int64) {
+	for i := codeLength(n) - 1; i >= 0; i-- {
+		if s.length%wordBits == 0 {
+			s.words = append(s.words, 0)
+		}
+		bit := (uint64(n) + 1) >> i & 1
+		s.words[len(s.words)-1] |= int64(bit) << (wordBits - 1 - s.length%wordBits)
+		s.length++
+	}
+}
+
+func (s *bitString) readBit() (bit int64, ok bool) {
+	if s.read == s.length {
+		return 0, false
+	}
+	bit = s.words[s.read/wordBits] >> (wordBits - 1 - s.read%wordBits) & 1
+	s.read++
+	return bit, true
+}
+
+// readNumber returns false at the end of the bits, and for a number that is too large.
+func (s *bitString) readNumber() (n int64, ok bool) {
+	zeros := -1
+	for ; n == 0; zeros++ {
+		if n, ok = s.readBit(); !ok {
+			return 0, false
+		}
+	}
+	if zeros >= wordBits {
+		return 0, false
+	}
+	for range zeros {
+		bit, ok := s.readBit()
+		if !ok {
+			return 0, false
+		}
+		n = n<<1 | bit
+	}
+	return n - 1, true
+}
