@@ -85,6 +85,7 @@ func (a *Client) hasResent(ctx context.Context, topic string, letter *record) (b
 		err = nil
 	}
 	return slices.ContainsFunc(copies, func(r *record) bool {
-		return r.ReconsumeTimes == 0 && r.PhyOffset > letter.PhyOffset && r.originID() == letter.originID()
+		isCopy := r.ReconsumeTimes == 0 || r.ReconsumeTimes > letter.ReconsumeTimes // the second is from sendBack
+		return isCopy && r.PhyOffset > letter.PhyOffset && r.originID() == letter.originID()
 	}), err
 }

@@ -98,6 +98,7 @@ func (q QueueDiagnosis) Summary() string {
 		rocketmq.StuckLock:           "another client holds the lock of the queue",
 		rocketmq.StuckEarlierHandler: "a handler from before a skip, a reset or a lost lock has not returned",
 		rocketmq.StuckSuspended:      "a message keeps failing",
+		rocketmq.StuckPostponed:      "the handlers have postponed their messages",
 		rocketmq.StuckHandler:        "its handlers have not returned",
 		rocketmq.StuckRetry:          "no broker stores the retry or dead letter of a failed message",
 		rocketmq.StuckRate:           "the owner has reached its rate limit",

@@ -114,6 +114,7 @@ func (q *QueueDiagnosis) fromReport(r *wire.QueueReport) {
 	case q.Reason == rocketmq.StuckLock, q.Reason == rocketmq.StuckEarlierHandler, q.Reason == rocketmq.StuckBroker:
 	case q.Lag == 0:
 		q.Reason, q.For, q.Error = "", 0, ""
+	case q.Reason == rocketmq.StuckPostponed:
 	case q.Reason == StuckPaused && q.Behind == 0:
 		q.ageUnknown("the application has paused the topic")
 	case q.Reason == StuckPaused:

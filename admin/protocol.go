@@ -27,18 +27,18 @@ const (
 type ProtocolChange struct {
 	// To is the protocol of the new members.
 	To Protocol
-	// Ordered says that the new members keep the order. Over gRPC, the brokers have to know that. A group
-	// that has [Group.Ordered] keeps it on the way to gRPC.
+	// Ordered says that the new members keep the order. It sets [Group.Ordered], which gRPC needs. A group
+	// that has that setting keeps it in any case.
 	Ordered bool
 }
 
 // ChangeProtocol prepares a group for members with another protocol. Call it when the old members have stopped, and
 // start the new ones when it has returned. While members are listed, it changes nothing and fails. Brokers do not list
-// those behind Apache's proxy, and it only finds these if they would lose their order.
+// those behind Apache's proxy.
 //
 // On the way to gRPC, a broker with popConsumerKVServiceEnable would skip the messages that were pulled but not
 // handled. ChangeProtocol waits up to 20 s until that broker has ended the last pulls, and makes it continue at the committed
-// offsets. In both directions it sets [Group.Ordered] as the new members need it, and moves the retries that are due, which it
+// offsets. In both directions it moves the retries that are due, which it
 // returns. [Client.MoveRetries] moves those that become due later, by default for up to two hours.
 //
 // After an error, call it again before you start the members.
@@ -64,14 +64,8 @@ func (a *Client) ChangeProtocol(ctx context.Context, group string, change Protoc
 			return nil, flatten(err)
 		}
 	}
-	ordered := change.To == GRPC && (change.Ordered || settings.Ordered)
-	if settings.Ordered && !ordered {
-		if err := a.checkNotPopping(ctx, rt, group); err != nil {
-			return nil, flatten(err)
-		}
-	}
-	if ordered || settings.Ordered {
-		if err := a.SetGroup(ctx, GroupConfig{Name: group, Ordered: &ordered}); err != nil {
+	if change.Ordered && !settings.Ordered {
+		if err := a.SetGroup(ctx, GroupConfig{Name: group, Ordered: &change.Ordered}); err != nil {
 			return nil, flatten(err)
 		}
 	}
@@ -87,39 +81,6 @@ func (a *Client) checkStopped(ctx context.Context, group string) error {
 		return nil
 	}
 	return flatten(err)
-}
-
-// checkNotPopping looks for members behind Apache's proxy, which brokers do not list. They would lose their order.
-func (a *Client) checkNotPopping(ctx context.Context, rt *client.Runtime, group string) error {
-	lag, err := a.Lag(ctx, group)
-	if err != nil {
-		return err
-	}
-	_, brokers, err := a.groupBrokers(ctx, group)
-	if err != nil {
-		return err
-	}
-	var topics []string // Each POP counts as a request for these.
-	for _, q := range lag.Queues {
-		topics = append(topics, wire.PopRetryTopics(rt.Wrap(group), rt.Wrap(q.Queue.Topic))...)
-	}
-	slices.Sort(topics)
-	topics = slices.Compact(topics)
-	_, err = onMasters(ctx, rt, "looking for members of group "+group, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
-		before, err := lastRead(ctx, rt, addr, rt.Wrap(group), topics...)
-		if err != nil || before.IsZero() {
-			return nil, err
-		}
-		if !clock.Sleep(ctx, clock.Real(), client.PollTime+time.Second) {
-			return nil, context.Cause(ctx)
-		}
-		after, err := lastRead(ctx, rt, addr, rt.Wrap(group), topics...)
-		if after.After(before) {
-			return nil, fmt.Errorf("group %s has members online that use gRPC; stop them first", group)
-		}
-		return nil, err
-	})
-	return err
 }
 
 // forgetPulls makes Apache's KV store continue at the committed offsets, not after the group's last pulls.

@@ -56,11 +56,12 @@ type ResendResult struct {
 // If the group has never had a dead letter, the error is both [rocketmq.ErrTopicNotFound] and
 // [rocketmq.ErrNotFound]. At a busy broker, Resend may see a new dead letter only after a few seconds.
 //
-// Stop a group of ordered consumers first, also a consumer.Pop with InOrder: while a member holds a lock,
-// Apache's brokers of 5.x move resent messages straight back to the dead letters. Resend
-// detects this and returns an error. FIFO consumers of gRPC never receive resent messages. So for a
-// group with [Group.Ordered], the error is [rocketmq.ErrUnsupported], unless members that read
-// retries are online. It always is for a group that follows lite topics.
+// While a member holds a lock, Apache's brokers of 5.x move a resent message straight back to the dead letters. So for
+// ordered members that are running, Resend lets the broker make the copy, which arrives after the first delay level, by default
+// a second. Apache's clients, and members of 5a47fc25 or earlier, then go on counting its attempts.
+//
+// FIFO consumers of gRPC never receive resent messages. So for a group with [Group.Ordered], the error is
+// [rocketmq.ErrUnsupported], unless its members, or its last ones, use remoting. It always is for a group that follows lite topics.
 //
 // For a group that only receives by POP, as consumer.Simple and gRPC do, messages go to the topic
 // %RETRY%group_topic. Access control and Apache's brokers treat group_topic as a group. Apache's
@@ -95,6 +96,9 @@ type resending struct {
 	refusesV2    bool                     // the broker has refused a send to %RETRY%group+topic
 	popTopics    map[string]string        // results of popRetryTopic, by original topic
 	ordered      bool                     // the group's setting
+	noRetries    bool                     // the group has no retry queues, so a broker would drop what is sent back
+	locked       bool                     // the broker makes dead letters of copies, because the group has locks
+	lockChecked  bool                     // checkLocks has asked the members
 	members      *wire.ConsumerConnection // nil until the current batch has asked
 	histories    map[string]retryHistory  // by original topic
 	moveTo       retryKind                // set by MoveRetries
@@ -162,11 +166,11 @@ func (w *wantedIDs) missing(group string) (err error) {
 }
 
 // errReturned ends a resend, because the other dead letters would be returned as well.
-var errReturned = errors.New("the broker moved the message back to the dead letters, because ordered consumers of the group are running: stop them first")
+var errReturned = errors.New("the broker moved the message back to the dead letters, because the group has locked a queue: stop its ordered consumers, and wait a minute")
 
 // errFIFO ends a resend, too.
 var errFIFO = fmt.Errorf("the group is ordered, and FIFO consumers of gRPC read no retries; "+
-	"let members over remoting handle them after rmq group update GROUP --ordered=false, "+
+	"resend while a member over remoting runs, "+
 	"or send them to their topic again, for all its groups, with rmq topic copy: %w", rocketmq.ErrUnsupported)
 
 // errNoOrigin is the error for a dead letter that has never been a retry.
@@ -210,6 +214,9 @@ func (s *resending) some(ctx context.Context, c *cursor, wanted *wantedIDs) (err
 
 // send copies a dead letter to the retry topic on the same broker.
 func (s *resending) send(ctx context.Context, l *letter) error {
+	if s.locked && s.canSendBack(l) {
+		return s.sendBack(ctx, l)
+	}
 	rec, topic, origin := l.record, l.originTopic(), l.originID()
 	h := wire.SendRequest{Group: []byte(s.group), Topic: []byte(l.to), DefaultTopicQueues: 4, MaxReconsumeTimes: resendLimit}
 	req := view.Copy(&rec.Record, h, wire.PropRetryTopic, topic, wire.PropOriginMessageID, origin, wire.PropWait, "true") // check reads it

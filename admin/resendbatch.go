@@ -120,6 +120,12 @@ func (s *resending) sendBatch(ctx context.Context, batch []*letter) {
 		l.done = l.err == nil
 		return nil
 	})
+	for _, l := range batch { // one after the other, to keep their order
+		if errors.Is(l.err, errReturned) && s.canSendBack(l) {
+			s.locked = true
+			l.err = s.sendBack(ctx, l)
+		}
+	}
 }
 
 // address finds the retry topic of each letter, and returns those that can be sent.

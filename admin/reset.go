@@ -130,6 +130,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 		err := attempt()
 		if err == nil && !bridge.IsDryRun(ctx) {
 			s.moveMarks(ctx, addr)
+			err = s.removeFinished(ctx, addr, ids[broker])
 		}
 		if err == nil && s.toldNone.Load() {
 			const untold = "the offsets are stored, but a running member may overwrite them"
@@ -172,6 +173,17 @@ func (s *resetting) moveMarks(ctx context.Context, addr string) {
 		mark, _ := queueAt(s.rt, toolsAt(addr, s.topic, id)).MarkBefore(ctx, moved.Offset)
 		return queueAt(s.rt, client.Place{Addr: addr, Group: s.group, Topic: s.topic, ID: id}).CommitMark(ctx, mark)
 	})
+}
+
+// removeFinished makes the next member handle all messages from the new offsets on, also those that the last one has finished.
+func (s *resetting) removeFinished(ctx context.Context, addr string, ids []int32) error {
+	errs := run.EachLimited(ctx, maxParallel, ids, func(ctx context.Context, id int32) error {
+		return queueAt(s.rt, client.Place{Addr: addr, Group: s.group, Topic: s.topic, ID: id}).RemoveFinished(ctx)
+	})
+	if err := unlessDenied(cmp.Or(errs...)); err != nil {
+		return fmt.Errorf("the offsets are stored, but members may leave out messages that they have finished before; reset again: %w", err)
+	}
+	return nil
 }
 
 // timestamp returns the position as INVOKE_BROKER_TO_RESET_OFFSET expects it.

@@ -32,7 +32,11 @@ func (s *resending) retryTopic(ctx context.Context, rec *record) (string, error)
 		return "", err
 	}
 	kind, err := s.retryKindOf(ctx, rec)
+	if err == nil && s.ordered && kind != pulledRetries {
+		err = errFIFO
+	}
 	if err != nil || kind == pulledRetries {
+		s.checkLocks(ctx, rec.addr)
 		return wire.RetryTopic(s.group), err
 	}
 	origin := rec.originTopic()
@@ -78,7 +82,9 @@ func (s *resending) retryKindOf(ctx context.Context, rec *record) (retryKind, er
 	switch {
 	case h.lastRead != eitherRetries:
 		return h.lastRead, nil
-	case !hadHandlers && (rec.popped() || mayBeFirstPop):
+	case s.ordered && (rec.reason() != "" || h.hasPulled && !rec.popped()): // gRPC stores no reasons
+		return pulledRetries, nil
+	case s.ordered, !hadHandlers && (rec.popped() || mayBeFirstPop):
 		return poppedRetries, nil
 	}
 	return pulledRetries, nil
@@ -94,6 +100,7 @@ func subscribes(members *wire.ConsumerConnection, topics ...string) bool {
 // retryHistory is what a broker remembers of how a group has read a topic.
 type retryHistory struct {
 	lastRead    retryKind
+	hasPulled   bool // it has an offset in %RETRY%group
 	neverPulled bool // it has read the topic, but has no offset in %RETRY%group
 }
 
@@ -102,8 +109,8 @@ func (s *resending) historyOf(ctx context.Context, addr, topic string) (h retryH
 	if err != nil {
 		return h, err
 	}
-	_, pulled, err := offsetAt(ctx, s.rt, addr, s.group, wire.RetryTopic(s.group), 0)
-	if err == nil && !pulled {
+	_, h.hasPulled, err = offsetAt(ctx, s.rt, addr, s.group, wire.RetryTopic(s.group), 0)
+	if err == nil && !h.hasPulled {
 		_, h.neverPulled, err = offsetAt(ctx, s.rt, addr, s.group, topic, 0)
 	}
 	return h, unlessDenied(err)
@@ -177,12 +184,12 @@ func (s *resending) popRetryTopic(ctx context.Context, addr, origin string) (str
 	return v1, nil
 }
 
-// checkReadsRetries returns an error if the group may never see a copy.
+// checkReadsRetries reads the group's settings, and returns an error if it follows lite topics.
 func (s *resending) checkReadsRetries(ctx context.Context, addr string) error {
 	if s.readsRetries {
 		return nil
 	}
-	g, _, err := groupAt(ctx, s.rt, addr, s.group)
+	g, found, err := groupAt(ctx, s.rt, addr, s.group)
 	// A user may be allowed to resend, but not to read the settings.
 	if err != nil && !errors.Is(err, rocketmq.ErrNoPermission) && !errors.Is(err, rocketmq.ErrUnsupported) {
 		return err
@@ -190,12 +197,7 @@ func (s *resending) checkReadsRetries(ctx context.Context, addr string) error {
 	if parent := g.Attributes[wire.AttrLiteParent]; parent != "" {
 		return liteError{s.rt.Unwrap(s.group), s.rt.Unwrap(parent), liteRetries}
 	}
-	if s.ordered = g.ConsumeMessageOrderly; s.ordered {
-		members, err := connectionsAt(ctx, s.rt, addr, s.group)
-		if !subscribes(&members, wire.RetryTopic(s.group)) {
-			return cmp.Or(err, errFIFO)
-		}
-	}
+	s.ordered, s.noRetries = g.ConsumeMessageOrderly, found && g.RetryQueues <= 0
 	s.readsRetries = true
 	return nil
 }

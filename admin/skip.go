@@ -30,14 +30,21 @@ const skipTimeout = 12 * time.Second
 // message any more, nothing is changed, and the error is [rocketmq.ErrNotFound].
 //
 // A running member of this SDK that has handlers does this itself. Skipping a failing message repeats no
-// other. Skipping one whose handler hangs cancels all calls for the queue, and may repeat later messages
-// that were done; a consumer.Pop cancels only that call. An ordered queue then continues only when that
+// other. Skipping one whose handler hangs cancels all calls for the queue, and their messages
+// come again; a consumer.Pop cancels only that call. An ordered queue then continues only when that
 // handler has returned.
 //
 // For other members and for offline groups, SkipMessage stores the dead letter and moves the offset as
 // [Client.ResetOffset] does. The error is [rocketmq.ErrUnsupported] if such members are online at a
 // broker before 5.2 or use POP, for broadcasting groups, for those that follow lite topics, and for groups without retry queues.
 func (a *Client) SkipMessage(ctx context.Context, group string, q rocketmq.Queue, offset int64) (SkipResult, error) {
+	return a.skip(ctx, group, q, offset, (*skipping).blocking)
+}
+
+// A skipWay skips the message, given the members that are online.
+type skipWay func(s *skipping, ctx context.Context, conns []Connection) (SkipResult, error)
+
+func (a *Client) skip(ctx context.Context, group string, q rocketmq.Queue, offset int64, way skipWay) (SkipResult, error) {
 	if q.Topic == "" || q.Broker == "" || q.ID < 0 || offset < 0 {
 		return SkipResult{}, invalid("to skip a message, name its topic, broker, queue and offset")
 	}
@@ -51,7 +58,7 @@ func (a *Client) SkipMessage(ctx context.Context, group string, q rocketmq.Queue
 	q.Topic = rt.Unwrap(q.Topic)
 	done, err := onMasters(ctx, rt, "skipping a message of group "+group, brokerSet{q.Broker: brokers[q.Broker]},
 		func(ctx context.Context, _, addr string) ([]SkipResult, error) {
-			r, err := (&skipping{a, rt, addr, group, q, offset}).run(ctx)
+			r, err := (&skipping{a, rt, addr, group, q, offset}).run(ctx, way)
 			return []SkipResult{r}, err
 		})
 	if err != nil {
@@ -69,7 +76,7 @@ type skipping struct {
 	offset      int64
 }
 
-func (s *skipping) run(ctx context.Context) (SkipResult, error) {
+func (s *skipping) run(ctx context.Context, way skipWay) (SkipResult, error) {
 	conns, err := connectionsOf(ctx, s.rt, s.addr, s.group)
 	if err != nil {
 		return SkipResult{}, err
@@ -87,6 +94,11 @@ func (s *skipping) run(ctx context.Context) (SkipResult, error) {
 	if found && g.RetryQueues <= 0 { // brokers then confirm a dead letter without storing it
 		return SkipResult{}, fmt.Errorf("the group has retryQueueNums=%d, so the broker would drop the message; set it to 1 and skip again: %w", g.RetryQueues, rocketmq.ErrUnsupported)
 	}
+	return way(s, ctx, conns)
+}
+
+// blocking skips the message if it holds up its queue.
+func (s *skipping) blocking(ctx context.Context, conns []Connection) (SkipResult, error) {
 	members, _ := collect(ctx, conns, func(ctx context.Context, c Connection) ([]memberState, error) {
 		return []memberState{askMember(ctx, s.rt, s.group, c, false)}, nil
 	})
@@ -123,8 +135,10 @@ func (s *skipping) notBlocking() error {
 // byMember sends the request that only members with reports understand. Others would call their handler.
 func (s *skipping) byMember(ctx context.Context, m memberState, r wire.QueueReport) (SkipResult, error) {
 	result := SkipResult{ID: r.ID, Owner: m.ClientID}
-	if r.Reason == string(rocketmq.StuckHandler) || millis(r.BusyFor) > time.Second {
-		result.Note = "The queue's running calls are cancelled, and later messages that were done may be repeated."
+	if r.Reason == string(rocketmq.StuckPostponed) {
+		result.Note = "The message has not failed. Its handler has postponed it, and will probably postpone the next one, too."
+	} else if r.Reason == string(rocketmq.StuckHandler) || millis(r.BusyFor) > time.Second {
+		result.Note = "The queue's running calls are cancelled, and their messages come again."
 		if m.Ordered {
 			result.Note += " The queue continues only when the handler has returned; if it ignores its context, restart the process."
 		}
@@ -165,6 +179,10 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 			at, known = first, true
 		}
 	}
+	if known && at < s.offset && owner == nil {
+		return result, notFound("the group is only at offset %d of queue %d of %s; nothing was changed. "+
+			"If the message at offset %d ends the process of its consumers, stop them and use rmq msg skip --ahead, or SkipAhead", at, s.queue.ID, s.queue.Topic, s.offset)
+	}
 	if !known || at != s.offset {
 		return result, s.notBlocking()
 	}
@@ -173,12 +191,26 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 		return result, err
 	}
 	result.ID = m.ID
-	_, position, err := wire.ParseOffsetMsgID(m.OffsetID)
-	if err != nil {
-		return result, err
-	}
 	if err := s.checkMovable(ctx); err != nil || bridge.IsDryRun(ctx) {
 		return result, err
+	}
+	if err := s.storeDeadLetter(ctx, m); err != nil {
+		return result, err
+	}
+	moved, err := s.a.ResetOffset(ctx, s.group, s.queue.Topic, rocketmq.AtOffset(s.offset+1), s.queue)
+	switch {
+	case err != nil && len(moved) == 0:
+		err = fmt.Errorf("the dead letter is stored, but the offset has not moved: %w", err)
+	case err != nil:
+		err = fmt.Errorf("after storing the dead letter: %w", err)
+	}
+	return result, err
+}
+
+func (s *skipping) storeDeadLetter(ctx context.Context, m *rocketmq.MessageView) error {
+	_, position, err := wire.ParseOffsetMsgID(m.OffsetID)
+	if err != nil {
+		return err
 	}
 	group, topic := s.rt.Wrap(s.group), s.rt.Wrap(m.Topic)
 	req := &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
@@ -191,16 +223,9 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 		}, wire.PropRetryTopic, topic)
 	}
 	if _, err := request(ctx, s.rt, s.addr, req); err != nil {
-		return result, fmt.Errorf("storing the dead letter: %w", err)
+		return fmt.Errorf("storing the dead letter: %w", err)
 	}
-	moved, err := s.a.ResetOffset(ctx, s.group, s.queue.Topic, rocketmq.AtOffset(s.offset+1), s.queue)
-	switch {
-	case err != nil && len(moved) == 0:
-		err = fmt.Errorf("the dead letter is stored, but the offset has not moved: %w", err)
-	case err != nil:
-		err = fmt.Errorf("after storing the dead letter: %w", err)
-	}
-	return result, err
+	return nil
 }
 
 // checkMovable finds out whether the offset can be moved, before a dead letter exists. It asks for an

@@ -64,9 +64,8 @@ const resendHelp = `They start again with attempt 1, and other groups do not rec
 an ordered consumer keep the order of their sharding key. After an error, repeat
 the command to send the rest.
 
-Stop ordered consumers first, including a Pop with InOrder. While they run,
-Apache's brokers of 5.x return the copies to the dead letters, and the command
-fails. Groups with --ordered cannot receive resent messages through gRPC.
+Consumers can keep running. Groups with --ordered cannot receive resent messages
+through gRPC.
 
 Letters for Simple and gRPC consumers go to %RETRY%GROUP_TOPIC, for which
 Apache's brokers create or require a group GROUP_TOPIC. If a stopped group

@@ -211,7 +211,7 @@ func newQueueState(q admin.QueueDiagnosis) queueState {
 // notable reports whether a queue is more than just busy.
 func notable(q admin.QueueDiagnosis) bool {
 	return q.Stuck || doctor.Failing(q) || q.Reason == admin.StuckUnknown || q.Reason == admin.StuckNoMember || q.Reason == admin.StuckPaused ||
-		q.Reason == admin.StuckHot
+		q.Reason == admin.StuckHot || q.Reason == rocketmq.StuckPostponed
 }
 
 // causeOf returns one short line.

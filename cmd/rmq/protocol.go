@@ -18,9 +18,9 @@ func protocolCommands() []command {
 		use: "change-protocol GROUP", summary: "Prepare a stopped group for members with another protocol",
 		details: `Stop the old members, run this, and start the new ones when it says so. It keeps
 Apache's KV store from skipping messages that were pulled but not handled, which
-takes up to 20 s, sets whether the brokers keep the order, and moves the retries
-that are due. Later retries need --follow, or rmq group move-retries. By default,
-the last is due after two hours.`,
+takes up to 20 s, and moves the retries that are due. Later retries need
+--follow, or rmq group move-retries. By default, the last is due after two
+hours.`,
 		examples: []string{"rmq group change-protocol billing --to grpc --follow 2h", "rmq group change-protocol billing --to remoting"},
 		flags: []cli.Flag{
 			choiceFlag("to grpc|remoting", "", "the protocol of the new members"),

@@ -16,8 +16,12 @@ is lost: rmq dlq resend brings the message back, after later ones.
 
 A member of this SDK that has handlers skips a failing message at once, and
 repeats no other. If the handler hangs, all calls for the queue are cancelled
-(with Pop, only that call), and later messages may be repeated. An ordered queue
+(with Pop, only that call), and their messages come again. An ordered queue
 continues when the handler has returned.
+
+A message that ends the process of each member is usually after the group's
+offset. Stop the members, and skip it with --ahead. The group still handles the
+messages before it. Only members of this SDK that pull and have handlers obey.
 
 For an offline group, and for Java and LitePull members, rmq stores the dead
 letter and moves the offset. Members follow at their next pull. At brokers
@@ -32,11 +36,12 @@ func skipMessageCommand() command {
 	return command{
 		use: "skip GROUP TOPIC", summary: "Make the message that holds up a queue a dead letter, and go on",
 		details:  skipHelp,
-		examples: []string{"rmq msg skip billing orders --queue 1 --offset 6"},
+		examples: []string{"rmq msg skip billing orders --queue 1 --offset 6", "rmq msg skip billing orders --queue 1 --offset 9 --ahead"},
 		flags: []cli.Flag{
 			intFlag("queue N", 0, 0, "the queue of the message (required)"),
 			describe(&cli.Int64Flag{}, "offset N", "its offset (required)"),
-			stringFlag("broker BROKER", "", "its broker, if the topic has several"), dryRunFlag(), yesFlag(),
+			stringFlag("broker BROKER", "", "its broker, if the topic has several"),
+			boolFlag("ahead", "the group is stopped, and has not reached the message"), dryRunFlag(), yesFlag(),
 		},
 		required: []string{"queue", "offset"}, run: skipMessage,
 	}
@@ -61,7 +66,11 @@ func skipMessage(ctx context.Context, c *call) error {
 			q.Broker = b.Name
 		}
 	}
-	r, err := c.admin.SkipMessage(bridge.DryRun(ctx), group, q, offset)
+	skip := c.admin.SkipMessage
+	if c.cmd.Bool("ahead") {
+		skip = c.admin.SkipAhead
+	}
+	r, err := skip(bridge.DryRun(ctx), group, q, offset)
 	if err != nil {
 		return err
 	}
@@ -72,7 +81,7 @@ func skipMessage(ctx context.Context, c *call) error {
 			return err
 		}
 		c.showWarnings() // of members that miss the reset
-		if r, err = c.admin.SkipMessage(ctx, group, q, offset); err != nil {
+		if r, err = skip(ctx, group, q, offset); err != nil {
 			return err
 		}
 		text = "Skipped %s. It is now a dead letter of %s."

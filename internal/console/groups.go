@@ -117,7 +117,8 @@ func loadGroup(ctx context.Context, v *visit) (any, error) {
 	p.CanSkip = v.Writable && len(d.Members) > 0 && !d.Members[0].Broadcasting
 	for _, withMessage := range []bool{true, false} {
 		for _, q := range d.Queues {
-			if q.Stuck && q.Reason != admin.StuckNoMember && (q.Message != nil) == withMessage {
+			ofGroup := q.Reason == admin.StuckNoMember || q.Reason == rocketmq.StuckPostponed // one finding says that
+			if q.Stuck && !ofGroup && (q.Message != nil) == withMessage {
 				p.Stuck = append(p.Stuck, q)
 			}
 		}

@@ -32,6 +32,7 @@ func (k *checkup) checkGroup(ctx context.Context, d admin.Diagnosis) {
 		return
 	}
 	k.checkQueues(d)
+	k.checkPostponed(d)
 	k.checkUnlisted(ctx, d)
 	k.checkListedSessions(d)
 	if k.unlisted[d.Lag.Group] == nil {

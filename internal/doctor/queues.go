@@ -26,7 +26,7 @@ func (k *checkup) checkQueues(d admin.Diagnosis) {
 		switch {
 		case q.Reason == admin.StuckBeyondEnd:
 			k.add(beyondEndFinding(d, q))
-		case q.Reason == admin.StuckNoMember, k.disabled[d.Lag.Group], k.unreadable[q.Queue]:
+		case q.Reason == admin.StuckNoMember, q.Reason == rocketmq.StuckPostponed, k.disabled[d.Lag.Group], k.unreadable[q.Queue]:
 		case q.Reason == rocketmq.StuckBroker && slices.Contains(d.Lag.Stale, q.Queue.Broker):
 			k.masterOut(q)
 		case q.Stuck:
@@ -115,7 +115,7 @@ func stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
 		f.Advice = "Restart the owner to try again, or make the message a dead letter:"
 	}
 	if q.Reason == rocketmq.StuckHandler && q.Lag > 1 && !d.Members[0].Ordered && d.Members[0].Mode != "pop" {
-		f.Advice = fmt.Sprintf("Restart the owner to try again, or make the message a dead letter. Either repeats up to %s:", count(q.Lag-1, "later message"))
+		f.Advice = fmt.Sprintf("Restart the owner to try again, or make the message a dead letter. A kill repeats up to %s:", count(q.Lag-1, "later message"))
 	}
 	f.Command = command("msg skip", []string{f.Group, f.Topic}, "broker", f.Broker, "queue", q.Queue.ID, "offset", q.Message.Offset)
 	return f
@@ -134,7 +134,8 @@ func (k *checkup) checkAbsent(d admin.Diagnosis) {
 		return
 	}
 	f := Finding{
-		Kind: "no-members", Group: d.Lag.Group, Advice: "Start its consumers.",
+		Kind: "no-members", Group: d.Lag.Group,
+		Advice:  "Start its consumers. If they crash soon after each start, see \"A message ends the process\" in the guide to troubleshooting.",
 		Problem: fmt.Sprintf("group %s has a lag of %d, and no member that would consume it is online", d.Lag.Group, waiting),
 	}
 	if len(d.Members) == 0 {

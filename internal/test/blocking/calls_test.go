@@ -147,6 +147,9 @@ var calls = map[string]func(e *env) call{
 	"admin.Client.SkipMessage": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.SkipMessage(ctx, "G", rocketmq.Queue{Topic: "T", Broker: "broker-a"}, 0))
 	}),
+	"admin.Client.SkipAhead": ofAdmin(func(ctx context.Context, a *admin.Client) error {
+		return errOf(a.SkipAhead(ctx, "G", rocketmq.Queue{Topic: "T", Broker: "broker-a"}, 0))
+	}),
 	"admin.Client.SkipBacklog": ofAdmin(func(ctx context.Context, a *admin.Client) error {
 		return errOf(a.SkipBacklog(ctx, "G", "T"))
 	}),
