@@ -43,7 +43,10 @@ type memberOptions struct {
 	stuckAfter  time.Duration
 	client      []rocketmq.Option
 	onNameLost  func(ctx context.Context, name string)
-	persistent  bool // the loop of a Simple outlasts errors
+	persistent  bool  // the loop of a Simple outlasts errors
+	more        []any // further options of a consumer with handlers
+	// handleBatch, unless it is nil, gets up to 4 messages in place of the member's function.
+	handleBatch consumer.HandlerFunc
 }
 
 // A pathMember is a consumer of one kind. Where the kind has no handlers, it includes the loop that an
@@ -140,7 +143,11 @@ func (m *pathMember) handlerOptions(o memberOptions, opts ...consumer.SubscribeO
 	if o.concurrency > 0 {
 		opts = append(opts, consumer.Concurrency(o.concurrency))
 	}
-	all := []any{consumer.Subscribe(o.topic, o.filter, consumer.Each(m.handle), opts...)}
+	handler := consumer.Each(m.handle)
+	if o.handleBatch != nil {
+		handler, opts = o.handleBatch, append(opts, consumer.Batch(4))
+	}
+	all := append([]any{consumer.Subscribe(o.topic, o.filter, handler, opts...)}, o.more...)
 	if o.stuckAfter > 0 {
 		all = append(all, consumer.WithStuckAfter(o.stuckAfter))
 	}

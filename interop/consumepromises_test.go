@@ -102,7 +102,7 @@ var consumePromises = []*pathPromise{
 	}},
 	{text: "It reaches a running group", check: func(x *trial) { x.resends(true) }, unconditional: true, slow: true, except: []exemption{
 		broadcastDrops, litePullHasNoRetry, streamsHaveNoResend,
-		exempt("admin.Client.Resend", "Stop a group of ordered consumers first", asOrdered, asByKey, asInOrder),
+		exempt("admin.Client.Resend", "FIFO consumers of gRPC never receive resent messages", asOrdered, asByKey, asInOrder).onlyAt(overGRPC),
 	}},
 	{text: "Waiting retries survive a change from a `Push` over remoting, and back", check: (*trial).changesProtocol, unconditional: true, slow: true, needs: poppingUnordered, except: []exemption{
 		exempt("grpcmq", "rmq doctor names them, and rmq group move-retries delivers them", asPush, asPop).onlyAt(atGRPCPort).inPart(),

@@ -130,7 +130,7 @@ func (m *model) closeMember(s step) {
 // closeBusyMember closes a member while one of its calls hangs. Its other queues must go on meanwhile.
 func (m *model) closeBusyMember(s step) {
 	g := m.groups[s.group]
-	if g.pops() || g.path == asLitePull || g.path == asBroadcast || !m.serversWork() {
+	if g.pops() || g.path == asLitePull || g.path == asBroadcast || g.plan.waits || !m.serversWork() {
 		return
 	}
 	for len(g.members) < 2 {

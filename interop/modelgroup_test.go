@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
@@ -107,6 +106,9 @@ func (g *modelGroup) startMember() {
 	case asStreams:
 		options.invisible = 20 * time.Second
 		options.onNameLost = func(_ context.Context, name string) { g.ledger.log("%s has lost %s", m, name) }
+	}
+	if g.plan.batches {
+		options.handleBatch = m.handleBatch
 	}
 	m.pathMember = g.member(m.handle, options)
 	g.members = append(g.members, m)
@@ -234,55 +236,4 @@ func (m *modelMember) setPaused(paused bool) {
 	} else {
 		m.x.ok(m.resume())
 	}
-}
-
-// handle takes its time, and fails in each way for some messages.
-func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) error {
-	g, n := m.group, numberOf(msg.Body)
-	call := g.ledger.beginCall(g.name, m.number, msg)
-	succeeded := false
-	defer func() { g.ledger.endCall(g.name, call, succeeded) }()
-
-	if release := m.holdUntil.Swap(nil); release != nil {
-		m.heldQueue.Store(new(msg.Queue))
-		<-*release
-	}
-	takes := time.Duration(n%4) * 10 * time.Millisecond
-	if g.plan.slowCalls && n%41 == 20 {
-		takes = 5 * time.Second
-	}
-	select {
-	case <-time.After(takes):
-	case <-ctx.Done():
-		g.ledger.cancelCall(call)
-		if g.path != asBroadcast { // it would drop the message
-			return context.Cause(ctx)
-		}
-	}
-	if err := g.failure(n); err != nil {
-		return err
-	}
-	succeeded = true
-	return nil
-}
-
-// failure returns the error of this attempt at a message, or panics.
-func (g *modelGroup) failure(n int) error {
-	g.mu.Lock()
-	g.attempts[n]++
-	attempt := g.attempts[n]
-	g.mu.Unlock()
-	recoversPanics := g.path != asSimple && g.path != asLitePull
-	switch {
-	case g.path == asBroadcast: // it has no retries
-	case n%g.plan.failEvery == 2 && attempt == 1:
-		return consumer.RetryAfter(time.Duration(n%5)*200*time.Millisecond, errFailed)
-	case n%37 == 5 && attempt <= 2 && g.givesUp():
-		return consumer.DeadLetter(errFailed)
-	case n%59 == 7 && attempt <= 2:
-		return errFailed
-	case n%53 == 20 && attempt == 1 && recoversPanics:
-		panic(errFailed)
-	}
-	return nil
 }

@@ -24,6 +24,9 @@ func (m *model) changeProtocol(s step) {
 		m.ledger.excuse(g.name, repeats, 0) // during a backlog, the KV store's committed offsets are one POP behind
 	} else {
 		m.resetToCommitted(g)
+		if g.plan.waits || g.plan.batches {
+			m.ledger.excuse(g.name, repeats, 0) // POP does not know which messages after the committed offset are finished
+		}
 		g.d = m.d
 	}
 	g.changedProtocol = true

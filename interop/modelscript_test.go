@@ -59,6 +59,8 @@ type groupPlan struct {
 	from      rocketmq.Position
 	failEvery int  // every nth message fails
 	slowCalls bool // some calls take seconds
+	waits     bool // some messages are postponed, and some calls hang
+	batches   bool
 }
 
 // A step is an action with all arguments that any action needs.
@@ -93,6 +95,11 @@ func drawScript(t tester, seed uint64) script {
 		g.exclusive = g.path == asStreams && (i == 0 || r.IntN(2) == 0)
 		if s.via == viaBrokers && dividesQueues(g.path) && r.IntN(3) == 0 {
 			g.from = rocketmq.StrictLatest() // which shows it if the group counts as new again
+		}
+		if hasHandlers(g.path) && g.path != asBroadcast {
+			// An ordered POP repeats all messages after one that is unfinished, also those of other keys.
+			g.waits = r.IntN(2) == 0 && (g.path != asByKey || s.via != viaGRPC)
+			g.batches = r.IntN(2) == 0
 		}
 		s.groups = append(s.groups, g)
 	}
@@ -150,8 +157,8 @@ func (s script) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, topic %s, %d name servers", s.variant.name, s.topicType, s.nameServers)
 	for _, g := range s.groups {
-		fmt.Fprintf(&b, "\n%s: %s, exclusive %t, %s, from %s, every %d. fails, slow calls %t",
-			g.name, g.path.name, g.exclusive, g.condition, g.from, g.failEvery, g.slowCalls)
+		fmt.Fprintf(&b, "\n%s: %s, exclusive %t, %s, from %s, every %d. fails, slow calls %t, waits %t, batches %t",
+			g.name, g.path.name, g.exclusive, g.condition, g.from, g.failEvery, g.slowCalls, g.waits, g.batches)
 	}
 	return b.String()
 }

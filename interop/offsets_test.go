@@ -166,13 +166,7 @@ func (x *trial) losesLastMessages(b brokerProcess, loss lossOfMessages) {
 	}
 	time.Sleep(offsetsSaved)
 	l.cutFor(time.Hour)
-	b.kill()
-	log, err := os.OpenFile(filepath.Join(b.store, "commitlog", "00000000000000000000"), os.O_WRONLY, 0)
-	x.ok(err)
-	_, err = log.WriteAt(make([]byte, 1<<20), from)
-	x.ok(err)
-	x.ok(log.Close())
-	b.start()
+	x.loseLogFrom(b, from)
 	x.awaitBroker(o.topic, b.name, true)
 	require.Equal(x, len(kept), x.ends(o.topic))
 
@@ -183,6 +177,17 @@ func (x *trial) losesLastMessages(b brokerProcess, loss lossOfMessages) {
 		x.join(in, o)
 	}
 	in.expect(replacements...)
+}
+
+// loseLogFrom kills a broker, and starts it without the end of its commit log.
+func (x *trial) loseLogFrom(b brokerProcess, from int64) {
+	b.kill()
+	log, err := os.OpenFile(filepath.Join(b.store, "commitlog", "00000000000000000000"), os.O_WRONLY, 0)
+	x.ok(err)
+	_, err = log.WriteAt(make([]byte, 1<<20), from)
+	x.ok(err)
+	x.ok(log.Close())
+	b.start()
 }
 
 // readsQueuesOfAdmin adds queues with package admin while the group is stopped. Their messages are not in memory.

@@ -1,0 +1,116 @@
+package interop
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+)
+
+const (
+	// longestHang is when a call that hangs gives up by itself. It is well past the drain timeout.
+	longestHang = 70 * time.Second
+	// postponedCalls is how often some messages are postponed, for 10 s each.
+	postponedCalls = 5
+)
+
+// handle takes its time, and fails in each way for some messages.
+func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) error {
+	g, n := m.group, numberOf(msg.Body)
+	call := g.ledger.beginCall(g.name, m.number, msg)
+	succeeded := false
+	defer func() { g.ledger.endCall(g.name, call, succeeded) }()
+
+	if release := m.holdUntil.Swap(nil); release != nil {
+		m.heldQueue.Store(new(msg.Queue))
+		<-*release
+	}
+	takes := time.Duration(n%4) * 10 * time.Millisecond
+	if g.plan.slowCalls && n%41 == 20 {
+		takes = 5 * time.Second
+	}
+	select {
+	case <-time.After(takes):
+	case <-ctx.Done():
+		g.ledger.cancelCall(call)
+		if g.path != asBroadcast { // it would drop the message
+			return context.Cause(ctx)
+		}
+	}
+	if err := g.failure(ctx, n); err != nil {
+		return err
+	}
+	succeeded = true
+	return nil
+}
+
+func hangs(n int) bool  { return n%197 == 13 }
+func panics(n int) bool { return n%53 == 20 }
+
+// failure returns the error of this call for a message. It may hang first, or panic.
+func (g *modelGroup) failure(ctx context.Context, n int) error {
+	g.mu.Lock()
+	g.attempts[n]++
+	attempt := g.attempts[n]
+	g.mu.Unlock()
+	switch {
+	case g.path == asBroadcast: // it has no retries
+	case g.plan.waits && hangs(n) && attempt == 1:
+		select {
+		case <-time.After(longestHang):
+		case <-ctx.Done():
+		}
+		return errFailed
+	case g.plan.waits && n%101 == 9 && attempt <= postponedCalls:
+		return consumer.Postpone(10*time.Second, errFailed)
+	case n%g.plan.failEvery == 2 && attempt == 1:
+		return consumer.RetryAfter(time.Duration(n%5)*200*time.Millisecond, errFailed)
+	case n%37 == 5 && attempt <= 2 && g.givesUp():
+		return consumer.DeadLetter(errFailed)
+	case n%59 == 7 && attempt <= 2:
+		return errFailed
+	case panics(n) && attempt == 1 && hasHandlers(g.path):
+		if n%2 == 0 {
+			return (*nilError)(nil)
+		}
+		panic(errFailed)
+	}
+	return nil
+}
+
+func hasHandlers(kind *path) bool { return kind != asSimple && kind != asLitePull }
+
+// handleBatch returns the results of a call in each of the ways that a handler has.
+func (m *modelMember) handleBatch(ctx context.Context, msgs []*rocketmq.MessageView) error {
+	way := numberOf(msgs[0].Body) % 4
+	// An ordered consumer repeats the messages after a failure, so they must not succeed.
+	stopsAtFailure := way < 2 || m.group.path.keepsOrder()
+	var results consumer.BatchError
+	for i, msg := range msgs {
+		n := numberOf(msg.Body)
+		if i > 0 && (hangs(n) || panics(n)) { // That would take the earlier results with it.
+			if stopsAtFailure {
+				return consumer.Acked(i, nil)
+			}
+			break // Messages without an entry have failed.
+		}
+		err := m.handle(ctx, msg)
+		results = append(results, err)
+		if err == nil || !stopsAtFailure && !panics(n) && !hangs(n) {
+			continue
+		}
+		if i == 0 && (way == 0 || panics(n)) {
+			return err // for all messages
+		}
+		if way < 2 {
+			return consumer.Acked(i, err)
+		}
+		break
+	}
+	if way == 3 {
+		return fmt.Errorf("middleware: %w", results)
+	}
+	return results
+}
