@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/gorocketmq/rocketmq"
@@ -44,16 +45,23 @@ func (t *Telemetry) Process(ctx context.Context, group string, m *rocketmq.Messa
 }
 
 // OnConsume implements [rocketmq.HookConsume]. For a message that is not done, it marks the
-// decision of the consumer with a span, such as "retry orders" or "dead-letter orders".
+// decision of the consumer with a span, such as "retry orders", "dead-letter orders" or "postponed orders",
+// and counts it.
 func (t *Telemetry) OnConsume(ctx context.Context, c rocketmq.ConsumeInfo) {
 	if c.Outcome == rocketmq.ConsumeDone {
 		return
 	}
-	name := c.Outcome.String()
+	name, postponed := c.Outcome.String(), c.Outcome == rocketmq.ConsumeUntried && c.Err != nil
+	if postponed {
+		name = "postponed"
+	}
 	attrs := append(t.operationAttrs("settle", name, c.Message.Topic), keyGroup.String(c.Group))
+	t.unfinished.Add(ctx, 1, metric.WithAttributes(attrs...))
 	_, span := t.startLinked(ctx, name, []*rocketmq.MessageView{c.Message}, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))
 	if c.Err != nil {
 		span.RecordError(validError(c.Err))
+	}
+	if c.Err != nil && !postponed {
 		markFailed(span, c.Err)
 	}
 	span.End()

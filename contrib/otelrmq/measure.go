@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
 )
 
 var errGoexit = errors.New("the goroutine has exited")
@@ -64,10 +65,19 @@ func markFailed(span trace.Span, err error) attribute.KeyValue {
 	return class
 }
 
+// isPostponed reports whether a handler has returned consumer.Postpone. Acked without an error also leaves a message untried, but has no delay.
+func isPostponed(err error) bool {
+	outcome, delay := consumer.OutcomeOf(err)
+	return outcome == rocketmq.ConsumeUntried && delay > 0
+}
+
 // errorType returns one of a few words, which keeps the number of time series bounded.
 func errorType(err error) string {
 	if _, ok := errors.AsType[*rocketmq.PanicError](err); ok {
 		return "panic"
+	}
+	if isPostponed(err) {
+		return "postponed"
 	}
 	for _, c := range []struct {
 		err  error

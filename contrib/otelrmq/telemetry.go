@@ -23,6 +23,7 @@ type Telemetry struct {
 	config
 	tracer        trace.Tracer
 	send, process instruments
+	unfinished    metric.Int64Counter
 }
 
 type config struct {
@@ -74,9 +75,10 @@ func New(opts ...Option) (*Telemetry, error) {
 	meter := c.meters.Meter(scope)
 	send, sendErr := newInstruments(meter, "messaging.client.sent.messages", "messaging.client.operation.duration")
 	process, processErr := newInstruments(meter, "messaging.client.consumed.messages", "messaging.process.duration")
-	if err := errors.Join(sendErr, processErr); err != nil {
+	unfinished, unfinishedErr := meter.Int64Counter("messaging.rocketmq.unfinished.messages", metric.WithUnit("{message}"))
+	if err := errors.Join(sendErr, processErr, unfinishedErr); err != nil {
 		return nil, fmt.Errorf("otelrmq: create instruments: %w", err)
 	}
 	send.anyTopic = true
-	return &Telemetry{config: c, tracer: c.tracers.Tracer(scope), send: send, process: process}, nil
+	return &Telemetry{config: c, tracer: c.tracers.Tracer(scope), send: send, process: process, unfinished: unfinished}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -184,4 +185,31 @@ func TestOneTraceFromRequestToDeadLetter(t *testing.T) {
 	if *update {
 		equal(t, os.WriteFile("trace.svg", draw(f.spans.GetSpans()), 0o644), nil)
 	}
+}
+
+func TestPostponedMessage(t *testing.T) {
+	f := setup(t)
+	must(f.p.Send(t.Context(), order()))
+	var calls atomic.Int32
+	handler := consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+		if calls.Add(1) == 1 {
+			return consumer.Postpone(time.Millisecond, context.DeadlineExceeded)
+		}
+		return nil
+	})
+	f.cluster.Run(t, must(consumer.NewPush(f.client, "billing", consumer.Subscribe("orders", selector.All(), handler), consumer.WithMiddleware(f.Consumer("billing")))))
+	equal(t, f.cluster.WaitIdle(t.Context()), nil)
+	equal(t, attr(f.named(t, "process orders", 2)[0], "error.type"), "postponed")
+	decision := f.named(t, "postponed orders", 1)[0]
+	equal(t, attr(decision, "error.type"), "")
+	equal(t, len(decision.Events), 1)
+
+	var data metricdata.ResourceMetrics
+	equal(t, f.metrics.Collect(t.Context(), &data), nil)
+	all := data.ScopeMetrics[0].Metrics
+	i := slices.IndexFunc(all, func(m metricdata.Metrics) bool { return m.Name == "messaging.rocketmq.unfinished.messages" })
+	point := all[i].Data.(metricdata.Sum[int64]).DataPoints[0]
+	operation, _ := point.Attributes.Value("messaging.operation.name")
+	equal(t, operation.AsString(), "postponed")
+	equal(t, point.Value, 1)
 }

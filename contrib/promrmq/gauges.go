@@ -1,6 +1,8 @@
 package promrmq
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/gorocketmq/rocketmq"
@@ -12,7 +14,7 @@ type Consumer interface {
 	Health() consumer.Health
 }
 
-// Watch reports the lag, the cache and the stuck queues of c with every scrape, until stop is
+// Watch reports the lag, the cache, the postponed messages and the stuck queues of c with every scrape, until stop is
 // called. Call it once for each consumer. Consumers of the same group and topic are added up.
 func (m *Metrics) Watch(c Consumer) (stop func()) {
 	m.watched.Store(&c, nil)
@@ -53,7 +55,7 @@ func (m *Metrics) queues() map[key][]consumer.QueueHealth {
 }
 
 type gauges struct {
-	assigned, lag, lagUnknown, cached, cachedBytes, inFlight, stuck *prometheus.Desc
+	assigned, lag, lagUnknown, cached, cachedBytes, inFlight, postponed, age, stuck *prometheus.Desc
 }
 
 func newGauges() gauges {
@@ -67,12 +69,14 @@ func newGauges() gauges {
 		cached:      desc("cached_messages", "Unfinished messages in memory."),
 		cachedBytes: desc("cached_bytes", "Size of the unfinished messages in memory."),
 		inFlight:    desc("inflight_messages", "Cached messages that are being handled or wait for a retry."),
+		postponed:   desc("postponed_messages", "Messages that handlers have postponed."),
+		age:         desc("message_age_seconds", "Time since the broker stored the oldest unfinished message in memory."),
 		stuck:       desc("stuck_queues", "Queues that make no progress.", "reason"),
 	}
 }
 
 func (g gauges) describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{g.assigned, g.lag, g.lagUnknown, g.cached, g.cachedBytes, g.inFlight, g.stuck} {
+	for _, d := range []*prometheus.Desc{g.assigned, g.lag, g.lagUnknown, g.cached, g.cachedBytes, g.inFlight, g.postponed, g.age, g.stuck} {
 		ch <- d
 	}
 }
@@ -85,6 +89,10 @@ func (g gauges) collect(ch chan<- prometheus.Metric, k key, queues []consumer.Qu
 		sums[g.cached] += float64(q.Cached)
 		sums[g.cachedBytes] += float64(q.CachedBytes)
 		sums[g.inFlight] += float64(q.InFlight)
+		sums[g.postponed] += float64(q.Postponed)
+		if aged, ok := any(q).(interface{ Age() time.Duration }); ok { // The SDK that go.mod requires may be older.
+			sums[g.age] = max(sums[g.age], aged.Age().Seconds())
+		}
 		if q.LagUnknown {
 			sums[g.lagUnknown]++
 		}

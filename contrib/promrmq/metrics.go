@@ -1,5 +1,5 @@
 // Package promrmq exports metrics of RocketMQ producers and consumers to Prometheus.
-// The README lists them, and dashboard.json shows them in Grafana.
+// The README lists them, dashboard.json shows them in Grafana, and alerts.yml has alert rules.
 package promrmq
 
 import (
@@ -126,6 +126,7 @@ func (m *Metrics) OnSend(_ context.Context, info rocketmq.SendInfo) {
 
 type consumeSeries struct {
 	outcomes    [rocketmq.ConsumeRevoked + 1]prometheus.Counter
+	postponed   prometheus.Counter
 	redelivered prometheus.Counter
 	took        prometheus.Observer
 }
@@ -136,6 +137,7 @@ func (m *Metrics) consumeTable(limit int) *table[consumeSeries] {
 	took := m.durations("handler_duration_seconds", "Duration of the handler call, for each of its messages.", labelGroup, labelTopic)
 	return newTable(limit, func(k key) *consumeSeries {
 		s := &consumeSeries{
+			postponed:   consumed.WithLabelValues(k.group, k.topic, "postponed"),
 			redelivered: redelivered.WithLabelValues(k.group, k.topic),
 			took:        took.WithLabelValues(k.group, k.topic),
 		}
@@ -154,7 +156,10 @@ func (m *Metrics) OnConsume(_ context.Context, info rocketmq.ConsumeInfo) {
 	if info.Message.Attempt > 1 {
 		s.redelivered.Inc()
 	}
-	if int(info.Outcome) < len(s.outcomes) { // a newer SDK may have more
+	switch {
+	case info.Outcome == rocketmq.ConsumeUntried && info.Err != nil:
+		s.postponed.Inc()
+	case int(info.Outcome) < len(s.outcomes): // a newer SDK may have more
 		s.outcomes[info.Outcome].Inc()
 	}
 }

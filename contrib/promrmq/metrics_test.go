@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -97,7 +98,7 @@ func TestWatch(t *testing.T) {
 	stopA, stopB := m.Watch(stuckConsumer{}), m.Watch(stuckConsumer{})
 	require.Equal(t, map[string]int{
 		"assigned_queues G T": 4, "lag_messages G T": 20, "cached_messages G T": 10, "cached_bytes G T": 100,
-		"inflight_messages G T": 6, "lag_unknown_queues G T": 2, "stuck_queues G handler busy T": 2,
+		"inflight_messages G T": 6, "lag_unknown_queues G T": 2, "postponed_messages G T": 0, "message_age_seconds G T": 0, "stuck_queues G handler busy T": 2,
 	}, values(t, m))
 	stopA()
 	require.Equal(t, 10, values(t, m)["lag_messages G T"])
@@ -158,4 +159,51 @@ func TestPromlint(t *testing.T) {
 	problems, err := testutil.CollectAndLint(populated())
 	require.NoError(t, err)
 	require.Empty(t, problems)
+}
+
+func TestOutageIsShownSteadily(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := promrmq.New()
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1))
+		client := cluster.Client(t, rocketmq.WithHooks(m))
+		c, err := consumer.NewOrdered(client, "G", consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			time.Sleep(time.Second)
+			return consumer.Postpone(time.Second, errors.New("the provider is down"))
+		})))
+		require.NoError(t, err)
+		m.Watch(c)
+		cluster.Run(t, c)
+		p, err := producer.New(client)
+		require.NoError(t, err)
+		_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x")})
+		require.NoError(t, err)
+		time.Sleep(time.Minute + time.Second/2)
+		for second := range 4 {
+			require.Subset(t, values(t, m), map[string]int{
+				"postponed_messages G T": 1, "stuck_queues G postponed T": 1, "message_age_seconds G T": 60 + second,
+				"consumed_messages_total G postponed T": 30 + (second+1)/2, "consumed_messages_total G untried T": 0,
+			})
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+func TestLastAttemptOfTheGroupIsADeadLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := promrmq.New()
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1))
+		client := cluster.Client(t, rocketmq.WithHooks(m))
+		c, err := consumer.NewPush(client, "G", consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			return consumer.RetryAfter(time.Second, nil)
+		})))
+		require.NoError(t, err)
+		cluster.Run(t, c)
+		p, err := producer.New(client)
+		require.NoError(t, err)
+		_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x")})
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		require.Len(t, cluster.DeadLetters("G"), 1)
+		require.Subset(t, values(t, m), map[string]int{"consumed_messages_total G retry T": 16, "consumed_messages_total G dead-letter T": 1})
+	})
 }

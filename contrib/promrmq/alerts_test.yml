@@ -1,0 +1,209 @@
+# Run with: promtool test rules alerts_test.yml
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  # A healthy service has a few retries.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="done"}'
+        values: '0+100x30'
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="retry"}'
+        values: '0+2x30'
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="dead-letter"}'
+        values: '0+0x30'
+      - series: 'rocketmq_client_postponed_messages{job="shop",consumer_group="billing",topic="orders"}'
+        values: '0+0x30'
+      - series: 'rocketmq_client_message_age_seconds{job="shop",consumer_group="billing",topic="orders"}'
+        values: '1+0x30'
+      - series: 'rocketmq_client_sent_messages_total{job="shop",topic="orders",outcome="ok"}'
+        values: '0+100x30'
+      - series: 'rocketmq_client_sent_messages_total{job="shop",topic="orders",outcome="error"}'
+        values: '0+1x30'
+      - series: 'rocketmq_client_outbox_up{job="shop",table="outbox"}'
+        values: '1+0x30'
+      - series: 'rocketmq_client_outbox_age_seconds{job="shop",table="outbox"}'
+        values: '1+0x30'
+      - series: 'rocketmq_client_outbox_parked_messages{job="shop",table="outbox"}'
+        values: '0+0x30'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: RocketMQHandlersFail
+        exp_alerts: []
+      - eval_time: 30m
+        alertname: RocketMQMessagesGivenUp
+        exp_alerts: []
+      - eval_time: 30m
+        alertname: RocketMQMessagesPostponed
+        exp_alerts: []
+      - eval_time: 30m
+        alertname: RocketMQMessagesLate
+        exp_alerts: []
+      - eval_time: 30m
+        alertname: RocketMQQueueStuck
+        exp_alerts: []
+      - eval_time: 30m
+        alertname: RocketMQSendsFail
+        exp_alerts: []
+      - eval_time: 30m
+        alertname: RocketMQOutboxLate
+        exp_alerts: []
+      - eval_time: 30m
+        alertname: RocketMQOutboxParked
+        exp_alerts: []
+
+  # Every call fails, and there is no lag.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="done"}'
+        values: '50+0x30'
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="retry"}'
+        values: '0+100x30'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RocketMQHandlersFail
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: RocketMQHandlersFail
+        exp_alerts:
+          - exp_labels: {job: shop, consumer_group: billing, topic: orders}
+            exp_annotations:
+              summary: "Most calls of billing for orders fail. The errors are in its log."
+
+  # A provider is down. That is one alert.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="done"}'
+        values: '50+0x30'
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="postponed"}'
+        values: '0+100x30'
+      - series: 'rocketmq_client_postponed_messages{job="shop",consumer_group="billing",topic="orders"}'
+        values: '20+0x30'
+      - series: 'rocketmq_client_message_age_seconds{job="shop",consumer_group="billing",topic="orders"}'
+        values: '0+60x30'
+      - series: 'rocketmq_client_stuck_queues{job="shop",consumer_group="billing",topic="orders",reason="postponed"}'
+        values: '8+0x30'
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: RocketMQMessagesPostponed
+        exp_alerts:
+          - exp_labels: {job: shop, consumer_group: billing}
+            exp_annotations:
+              summary: "billing postpones its messages. Repair what its handlers wait for; no message needs a skip."
+      - eval_time: 20m
+        alertname: RocketMQHandlersFail
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RocketMQMessagesLate
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RocketMQQueueStuck
+        exp_alerts: []
+
+  # A call hangs.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_postponed_messages{job="shop",consumer_group="billing",topic="orders"}'
+        values: '0+0x30'
+      - series: 'rocketmq_client_message_age_seconds{job="shop",consumer_group="billing",topic="orders"}'
+        values: '0+60x30'
+      - series: 'rocketmq_client_stuck_queues{job="shop",consumer_group="billing",topic="orders",reason="handler busy"}'
+        values: '1+0x30'
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: RocketMQMessagesLate
+        exp_alerts:
+          - exp_labels: {job: shop, consumer_group: billing, topic: orders}
+            exp_annotations:
+              summary: "billing is at messages of orders that are over five minutes old."
+      - eval_time: 5m
+        alertname: RocketMQQueueStuck
+        exp_alerts:
+          - exp_labels: {job: shop, consumer_group: billing, topic: orders, reason: handler busy}
+            exp_annotations:
+              summary: "A queue of billing is stuck: handler busy. See rmq doctor."
+
+  # One message becomes a dead letter.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="dead-letter"}'
+        values: '0+0x15 1+0x30'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RocketMQMessagesGivenUp
+        exp_alerts: []
+      - eval_time: 17m
+        alertname: RocketMQMessagesGivenUp
+        exp_alerts:
+          - exp_labels: {job: shop, consumer_group: billing, topic: orders}
+            exp_annotations:
+              summary: "billing has given up on messages of orders. See rmq dlq list."
+      - eval_time: 30m
+        alertname: RocketMQMessagesGivenUp
+        exp_alerts: []
+
+  # The first message of a process does.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_consumed_messages_total{job="shop",consumer_group="billing",topic="orders",outcome="dead-letter"}'
+        values: '_x15 1+0x30'
+    alert_rule_test:
+      - eval_time: 17m
+        alertname: RocketMQMessagesGivenUp
+        exp_alerts:
+          - exp_labels: {job: shop, consumer_group: billing, topic: orders}
+            exp_annotations:
+              summary: "billing has given up on messages of orders. See rmq dlq list."
+      - eval_time: 30m
+        alertname: RocketMQMessagesGivenUp
+        exp_alerts: []
+
+  # Sends fail.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_sent_messages_total{job="shop",topic="orders",outcome="ok"}'
+        values: '0+80x30'
+      - series: 'rocketmq_client_sent_messages_total{job="shop",topic="orders",outcome="error"}'
+        values: '0+20x30'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RocketMQSendsFail
+        exp_alerts:
+          - exp_labels: {job: shop, topic: orders}
+            exp_annotations:
+              summary: "Sends to orders fail."
+
+  # The outbox grows, and has a parked message.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_outbox_up{job="shop",table="outbox"}'
+        values: '1+0x30'
+      - series: 'rocketmq_client_outbox_age_seconds{job="shop",table="outbox"}'
+        values: '0+60x30'
+      - series: 'rocketmq_client_outbox_parked_messages{job="shop",table="outbox"}'
+        values: '1+0x30'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RocketMQOutboxLate
+        exp_alerts:
+          - exp_labels: {job: shop, table: outbox}
+            exp_annotations:
+              summary: "Messages wait in outbox, or no relay can read it."
+      - eval_time: 1m
+        alertname: RocketMQOutboxParked
+        exp_alerts:
+          - exp_labels: {job: shop, table: outbox}
+            exp_annotations:
+              summary: "outbox has messages that will not be sent until you repair them."
+
+  # No relay can read the outbox.
+  - interval: 1m
+    input_series:
+      - series: 'rocketmq_client_outbox_up{job="shop",table="outbox"}'
+        values: '0+0x30'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RocketMQOutboxLate
+        exp_alerts:
+          - exp_labels: {job: shop, table: outbox}
+            exp_annotations:
+              summary: "Messages wait in outbox, or no relay can read it."
