@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -12,9 +13,12 @@ import (
 	"time"
 )
 
-// An application, like Events.java, prints "ready" when it has started. A body is "SENDER NUMBER MILLISECONDS".
+// An application, like Events.java, prints "ready" when it has started. A body is "SENDER NUMBER MILLISECONDS NOT-BEFORE".
 // A producer sends each line of its input, and prints "sent BODY" or "failed BODY".
-// A member prints "begin BODY QUEUE", works for that many milliseconds, and prints "end BODY".
+// A member prints "begin BODY QUEUE", works for that many milliseconds, and prints "end BODY". Before the time
+// NOT-BEFORE, in ms since 1970, the message's provider is down. The member then prints nothing, and asks for the message again.
+
+var errProviderDown = errors.New("the provider is down")
 
 // settings configure one application. Its consumer group is named after the topic.
 type settings struct {
@@ -59,8 +63,12 @@ func sendInput(s settings, send func(key, body string) error) error {
 
 func handle(ctx context.Context, body []byte, broker string, queue int) error {
 	var sender, number, millis int
-	if _, err := fmt.Sscan(string(body), &sender, &number, &millis); err != nil {
+	var notBefore int64
+	if _, err := fmt.Sscan(string(body), &sender, &number, &millis, &notBefore); err != nil {
 		return err
+	}
+	if time.Now().UnixMilli() < notBefore {
+		return errProviderDown
 	}
 	fmt.Printf("begin %s %s/%d\n", body, broker, queue)
 	if !sleep(ctx, time.Duration(millis)*time.Millisecond) {

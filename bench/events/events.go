@@ -16,6 +16,10 @@ const (
 	slowCall  = 3 * time.Second
 	step      = 5 * time.Second // between two things that happen
 	pauseTime = 2500 * time.Millisecond
+
+	// While the provider is down, every providerEvery-th message needs it. That lasts through a deployment.
+	providerEvery = 50
+	providerDown  = 6 * step
 )
 
 // An event happens while messages flow.
@@ -37,6 +41,7 @@ var events = []event{
 	{name: "Deployment, some slow calls", happen: (*run).deploy, perSecond: 100, slowEvery: 50, uneventful: true, longestWait: slowCall + time.Second, idleWait: 2 * time.Second},
 	{name: "Deployment, only slow calls", happen: (*run).deploy, perSecond: 8, slowEvery: 1, uneventful: true, longestWait: slowCall + time.Second, idleWait: 2 * time.Second},
 	{name: "Deployment, ordered", happen: (*run).deploy, perSecond: 100, ordered: true, uneventful: true, longestWait: quickCall + time.Second},
+	{name: "Deployment during an outage of a provider", happen: (*run).deployDuringOutage, perSecond: 100, uneventful: true},
 	{name: "Both brokers pause", happen: (*run).pause, perSecond: 100, uneventful: true},
 	{name: "Both brokers pause, ordered", happen: (*run).pause, perSecond: 100, ordered: true, uneventful: true},
 	{name: "A member is killed", happen: (*run).killMember, perSecond: 100, longestWait: time.Second},
@@ -69,6 +74,15 @@ func (r *run) deploy(ctx context.Context) error {
 		r.members[i].stop(syscall.SIGTERM)
 	}
 	return nil
+}
+
+// deployDuringOutage begins a while after the provider has gone down, and ends when it is back.
+func (r *run) deployDuringOutage(ctx context.Context) error {
+	back := time.Now().Add(providerDown)
+	r.providerBack.Store(back.UnixMilli())
+	sleep(ctx, step)
+	defer func() { sleep(ctx, time.Until(back)) }()
+	return r.deploy(ctx)
 }
 
 func (r *run) pause(ctx context.Context) error {

@@ -4,8 +4,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
@@ -36,7 +38,11 @@ func ourMember(ctx context.Context, s settings) error {
 	}
 	defer client.Close(ctx)
 	subscription := consumer.Subscribe(s.topic, selector.All(), consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
-		return handle(ctx, m.Body, m.Queue.Broker, m.Queue.ID)
+		err := handle(ctx, m.Body, m.Queue.Broker, m.Queue.ID)
+		if errors.Is(err, errProviderDown) {
+			return consumer.Postpone(time.Second, err)
+		}
+		return err
 	}))
 	var c consumer.Runner
 	if s.ordered {

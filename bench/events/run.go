@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,6 +28,7 @@ type run struct {
 	ledger              *ledger
 	producer            *process
 	members             []*process
+	providerBack        atomic.Int64 // in ms since 1970; 0: there is no outage
 }
 
 func measure(ctx context.Context, c *cluster, e event, client string) (_ result, err error) {
@@ -113,7 +115,11 @@ func (r *run) keepSending(ctx context.Context, sender int) error {
 		if r.slowEvery > 0 && number%r.slowEvery == 0 {
 			takes = slowCall
 		}
-		if _, err := fmt.Fprintln(r.producer.input, sender, number, takes.Milliseconds()); err != nil {
+		var notBefore int64
+		if number%providerEvery == 0 {
+			notBefore = r.providerBack.Load()
+		}
+		if _, err := fmt.Fprintln(r.producer.input, sender, number, takes.Milliseconds(), notBefore); err != nil {
 			return err
 		}
 		select {

@@ -65,6 +65,9 @@ public class Events {
     static boolean handle(List<MessageExt> messages) {
         for (MessageExt message : messages) {
             String body = new String(message.getBody());
+            if (System.currentTimeMillis() < Long.parseLong(body.split(" ")[3])) {
+                return false;
+            }
             System.out.println("begin " + body + " " + message.getBrokerName() + "/" + message.getQueueId());
             try {
                 Thread.sleep(Long.parseLong(body.split(" ")[2]));
