@@ -21,9 +21,10 @@ import (
 //     back messages that have not begun when it closes or pauses, and after half of the
 //     invisible time. Before Apache RocketMQ 5.5 that raises their Attempt. That alone makes
 //     no dead letter.
-//   - A message that is past its attempts without having failed gets a last call, alone. Other calls wait for it, for
-//     at most 30 s before it and 30 s during it. If the process ends in that call, the message becomes a dead letter. With only
-//     gRPC, it comes until the proxy makes one. [InOrder] has no last calls.
+//   - A message that is past its attempts without having failed gets a last call, alone. If the process ends in that call,
+//     the message becomes a dead letter. Other calls of the consumer are held back for at most 30 s before it and 30 s during it; if
+//     that was not enough and the process has ended, the next last call holds them back without a limit. With only
+//     gRPC, the message comes until the proxy makes a dead letter. [InOrder] has no last calls.
 //   - [RetryAfter] is not rounded to a delay level, but limited to [MaxInvisible]. Apache's
 //     brokers may deliver a retry some seconds late.
 //   - Without [InOrder], brokers do not tell it of a reset, so a reset does not end its running calls.

@@ -129,25 +129,39 @@ func (x *trial) givesUpOnCrashingMessage() {
 	}
 }
 
-// handlesWhatRestartsGaveBack has one attempt for messages that members have given back.
+// pastAttempts returns the options of members with one attempt, and n messages that have had it in a member that has died.
+func (x *trial) pastAttempts(n int) (o memberOptions, ms []*rocketmq.Message) {
+	o = memberOptions{topic: x.topic("FIFO"), attempts: 1, invisible: 10 * time.Second}
+	var calls atomic.Int32
+	l, dying := x.link(), o
+	dying.client = l.options()
+	m := x.joinWith(func(context.Context, *rocketmq.MessageView) error {
+		calls.Add(1)
+		return consumer.Postpone(time.Hour, errFailed)
+	}, dying)
+	x.publishMore(o.topic, &ms, n)
+	x.until("the member has the messages", func() bool { return int(calls.Load()) == n })
+	l.cutFor(time.Hour)
+	_ = m.kill()
+	return o, ms
+}
+
+// handlesWhatRestartsGaveBack has messages that are past their attempts, and are postponed through two more restarts.
 func (x *trial) handlesWhatRestartsGaveBack() {
-	in := &inbox{x: x}
-	o := memberOptions{topic: x.topic("FIFO"), attempts: 1, invisible: 10 * time.Second}
-	var ms []*rocketmq.Message
-	for range 3 {
+	o, ms := x.pastAttempts(8)
+	for range 2 {
 		var calls atomic.Int32
 		m := x.joinWith(func(context.Context, *rocketmq.MessageView) error {
 			calls.Add(1)
 			return consumer.Postpone(time.Hour, errFailed)
 		}, o)
-		if ms == nil {
-			x.publishMore(o.topic, &ms, 8)
-		}
 		x.until("the member has the messages", func() bool { return int(calls.Load()) == len(ms) })
 		x.ok(m.Close(x.ctx))
 	}
+	in := &inbox{x: x}
 	x.join(in, o)
 	in.expect(ms...)
+	require.Greater(x, in.all()[0].Attempt, 1)
 	require.Empty(x, x.letters())
 }
 
@@ -184,6 +198,29 @@ func (x *trial) operatorSkipsCrashingMessage() {
 	if !x.d.proxied {
 		_, err = x.d.admin.SkipAhead(x.ctx, x.name, q, offset+1)
 		require.ErrorIs(x, err, rocketmq.ErrUnsupported)
+	}
+}
+
+// operatorSkipsCrashingRetry skips the second message of a retry queue in which the group has committed nothing.
+func (x *trial) operatorSkipsCrashingRetry() {
+	o, in := memberOptions{topic: x.topic("FIFO")}, &inbox{x: x}
+	var failed atomic.Int32
+	m := x.joinWith(func(context.Context, *rocketmq.MessageView) error {
+		failed.Add(1)
+		return consumer.RetryAfter(4*time.Second, errFailed)
+	}, o)
+	ms := x.publishMore(o.topic, new([]*rocketmq.Message), 8)
+	x.until("all have failed", func() bool { return int(failed.Load()) == len(ms) })
+	x.ok(m.Close(x.ctx))
+	retries := "%RETRY%" + x.name
+	x.until("the retries are due", func() bool { return x.ends(retries) == len(ms) })
+	skipped, err := x.d.admin.SkipAhead(x.ctx, x.name, rocketmq.Queue{Topic: retries, Broker: "broker-a"}, 1)
+	x.ok(err)
+	x.join(in, o)
+	x.until("the others have come", func() bool { return len(in.all()) == len(ms)-1 })
+	x.lull()
+	for _, v := range in.all() {
+		require.NotEqual(x, skipped.ID, v.ID)
 	}
 }
 
@@ -311,7 +348,7 @@ func (x *trial) showsPostponement() {
 			require.Len(x, report.Findings, 1)
 			f := report.Findings[0]
 			require.Equal(x, "postponed", f.Kind)
-			require.EqualError(x, f.Cause, errFailed.Error())
+			require.Equal(x, errFailed.Error(), f.Queue.Error)
 			require.Nil(x, f.Command)
 		}
 		time.Sleep(130 * time.Millisecond)
@@ -339,6 +376,9 @@ func failureTrials(d *deployment, readsSettings bool) []namedTrial {
 		{"resend while running", ordered, func(x *trial) { x.resendsToDeclaredGroup(true) }},
 		{"resend while stopped", ordered, func(x *trial) { x.resendsToDeclaredGroup(false) }},
 		{"postponed", withHandlers, (*trial).showsPostponement},
+	}
+	if readsSettings {
+		all = append(all, namedTrial{"skip a retry", push, (*trial).operatorSkipsCrashingRetry})
 	}
 	if readsSettings || d.port == grpcPort {
 		return append(all,

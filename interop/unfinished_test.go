@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -135,6 +137,9 @@ func (x *trial) deploysWithHangingCall(replace replacement) {
 		return in.handle(ctx, m)
 	}, o)
 	ms := published(o.topic, 0, queues+1000)
+	for n, msg := range ms {
+		msg.ShardingKey = "key-" + strconv.Itoa(n)
+	}
 	x.publish(ms)
 	in.await(ms[queues:]...)
 	replace.do(x, m, func() *pathMember { return x.joinWith(in.handle, o) })
@@ -151,15 +156,15 @@ type namedTrial struct {
 }
 
 func deploymentTrials(d *deployment) (all []namedTrial) {
-	postponing := []*path{asPush, asByKey}
+	overtaking := []*path{asPush, asByKey}
 	if d.port == grpcPort {
-		postponing = postponing[:1] // An ordered POP repeats all messages after an unfinished one.
+		overtaking = overtaking[:1] // An ordered POP repeats all messages after an unfinished one.
 	}
 	for _, r := range replacements {
 		all = append(all,
-			namedTrial{"postponed/" + r.name, postponing, func(x *trial) { x.deploysWhilePostponed(r) }},
+			namedTrial{"postponed/" + r.name, overtaking, func(x *trial) { x.deploysWhilePostponed(r) }},
 			namedTrial{"two topics/" + r.name, []*path{asPush}, func(x *trial) { x.deploysWithRetriesOfTwoTopics(r) }},
-			namedTrial{"hanging/" + r.name, []*path{asPush}, func(x *trial) { x.deploysWithHangingCall(r) }})
+			namedTrial{"hanging/" + r.name, overtaking, func(x *trial) { x.deploysWithHangingCall(r) }})
 	}
 	return all
 }
@@ -214,11 +219,27 @@ func TestResetBringsFinishedMessagesBack(t *testing.T) {
 		in.expect(ms[:len(x.queues(o.topic))]...)
 		m.stop()
 		in.clear()
-		pull, err := consumer.NewPull(x.subscriber(), x.name) // as a tool that knows no lists
+		for _, q := range x.queues(o.topic) { // as a tool that knows no lists
+			fields := map[string]string{"consumerGroup": x.name, "topic": o.topic, "queueId": strconv.Itoa(q.ID), "commitOffset": "0"}
+			_, err := x.d.admin.Do(x.ctx, q.Broker, admin.Request{Code: wire.ReqUpdateConsumerOffset, Fields: fields})
+			x.ok(err)
+		}
+		x.join(in, o)
+		in.expect(ms...)
+	}}, {"by a commit", []*path{asPush}, func(x *trial) {
+		o, in := memberOptions{topic: x.topic("FIFO")}, &inbox{x: x}
+		ms := x.stopsWithGaps(in, o)
+		pull, err := consumer.NewPull(x.subscriber(), x.name)
 		x.ok(err)
 		for _, q := range x.queues(o.topic) {
 			x.ok(pull.Commit(x.ctx, q, 0))
 		}
+		x.join(in, o)
+		in.expect(ms...)
+	}}, {"another filter", []*path{asPush}, func(x *trial) {
+		o, in := memberOptions{topic: x.topic("FIFO")}, &inbox{x: x}
+		ms := x.stopsWithGaps(in, o)
+		o.filter = selector.SQL("absent IS NULL")
 		x.join(in, o)
 		in.expect(ms...)
 	}}})

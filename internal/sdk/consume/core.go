@@ -256,6 +256,12 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	if c.leases.Kind() == lease.Claim {
 		giving.Go(c.awaitReleases)
 	}
+	if c.leases.Kind() != lease.None {
+		giving.Go(func(ctx context.Context) {
+			hanging := slices.DeleteFunc(sourcesIn[*queue](&c.table, releasing), (*queue).handlersDone)
+			_ = forEach(ctx, hanging, func(ctx context.Context, q *queue) error { return q.commitProgress(ctx) }) // Close reports their calls.
+		})
+	}
 	given, cancel := context.WithTimeout(ctx, c.requestTimeout())
 	defer cancel()
 	if giving.WaitContext(given) != nil {

@@ -25,7 +25,7 @@ var errNoFinishedList = errors.New("a broadcasting group or a static topic canno
 
 // sharesFinished reports whether the queue's owners pass lists on. Like a mark, a list needs spare queue ids.
 func (cur *cursor) sharesFinished() bool {
-	return cur.feed != nil && cur.q.c.offsets.atBrokers() && !cur.q.topic.static()
+	return cur.q.c.offsets.atBrokers() && !cur.q.topic.static()
 }
 
 // checkFinished reads the list of the previous owner, and removes it from the broker when it has served.
@@ -58,12 +58,17 @@ func (p *puller) checkFinished() error {
 
 func (p *puller) readFinished() error {
 	q := p.q
-	list, stored, err := q.topic.start.Queue(q.key).Finished(p.ctx, p.madeAt)
+	at := q.topic.start.Queue(q.key)
+	list, stored, err := at.Finished(p.ctx, p.madeAt)
 	if stored {
 		q.list.exists.Store(true)
 	}
+	applies := false
+	if err == nil && p.feed != nil && list.Suits(q.topic.filterText()) { // An application that polls may want to see all messages.
+		applies, err = at.StillHas(p.ctx, list)
+	}
 	q.mu.Lock()
-	applies := !list.IsEmpty() && !p.moved
+	applies = applies && !p.moved
 	if applies {
 		p.finished = list
 	}
@@ -114,8 +119,10 @@ func (cur *cursor) inheritedList() offset.Finished {
 func (cur *cursor) finishedList() offset.Finished {
 	inherited := cur.inheritedList()
 	unfinished, end := cur.Gaps(inherited.End())
-	return offset.NewFinished(unfinished, end, cur.commits.Mark(), inherited)
+	return offset.NewFinished(unfinished, end, cur.commits.Mark(), inherited).Filtered(cur.q.topic.filterText())
 }
+
+func (t *topic) filterText() string { return string(t.exprType) + " " + string(t.exprBytes) }
 
 // commitFinished commits the list of a stopped queue, unless the broker has it.
 func (q *queue) commitFinished(ctx context.Context) error {

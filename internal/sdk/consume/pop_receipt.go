@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
@@ -99,7 +100,7 @@ func (s *poppedTopic) acceptPage(got []*pop.Delivery, isLastCall bool) {
 	}
 	s.topic.stats.gotPage(len(got), 0)
 	if isLastCall {
-		s.calls.Push(r.page, lastCall{r})
+		s.calls.Push(r.page, &lastCall{receipt: r, turn: run.NewTurn()})
 	} else {
 		s.calls.Push(r.page, r)
 	}

@@ -27,17 +27,17 @@ const (
 // start them soon, and owns the decision to give them back. pop_receipt.go has what follows.
 type poppedTopic struct {
 	entry
-	consumer    *HandlerConsumer
-	src         *pop.Source
-	order       ordering
-	cache       *cache.Cache
-	calls       *dispatch.Feed
-	invisible   time.Duration
-	hasRemoting bool // It can commit offsets.
-	requests    popRequests
-	ended       atomic.Bool
-	drained     chan struct{} // closed when a stopped topic has finished waiting for its polls
-	closing     run.Once
+	consumer  *HandlerConsumer
+	src       *pop.Source
+	order     ordering
+	cache     *cache.Cache
+	calls     *dispatch.Feed
+	invisible time.Duration
+	requests  popRequests
+	ended     atomic.Bool
+	drained   chan struct{} // closed when a stopped topic has finished waiting for its polls
+	closing   run.Once
+	lastCall  atomic.Pointer[lastCall] // that is running; usually nil
 
 	asked    atomic.Int64 // messages that running calls of Receive may bring
 	receives atomic.Int64 // these calls
@@ -79,7 +79,7 @@ func newPoppedTopic(c *HandlerConsumer, protocol pop.Protocol, t *topic, key roc
 	}
 	s := &poppedTopic{
 		entry: entry{c: c.core, topic: t, key: key}, consumer: c, src: src, order: order, cache: cache.New(c.handlers, &t.limits, 0),
-		invisible: c.hc.Invisible, hasRemoting: protocol != pop.GRPC, halt: func() {}, lanes: make(map[string][]*receipt), drained: make(chan struct{}),
+		invisible: c.hc.Invisible, halt: func() {}, lanes: make(map[string][]*receipt), drained: make(chan struct{}),
 	}
 	if src.Traits().ServerMakesDeadLetters {
 		s.deadLetter = s.forward
@@ -276,6 +276,9 @@ func (s *poppedTopic) release(ctx context.Context) {
 func (s *poppedTopic) close(ctx context.Context) error {
 	return s.closing.Do(ctx, func() error {
 		s.cache.Cancel(rocketmq.ErrRevoked)
+		if l := s.lastCall.Load(); l != nil {
+			l.End()
+		}
 		if s.cache.IsIdle() {
 			s.eachPage((*receipt).giveBackAll)
 		} else {

@@ -206,7 +206,7 @@ func (q *queue) release(ctx context.Context) {
 		c.offsets.commit(ctx, self) // a next owner that knows no claims is about to ask for the offset
 	}
 	committing := run.NewGroup(ctx)
-	if c.leases.Kind() == lease.Claim {
+	if c.leases.Kind() != lease.None {
 		committing.Go(q.commitWhileDraining)
 	}
 	c.delivery.drain(ctx, q)
@@ -248,7 +248,7 @@ func leasesOf(qs []*queue) []lease.Lease {
 	return leases
 }
 
-// commitWhileDraining is for a next owner that stops waiting because one call hangs. It need not repeat the others.
+// commitWhileDraining is for a call that hangs. The next owner need not repeat the others when it stops waiting, or the lock expires.
 func (q *queue) commitWhileDraining(ctx context.Context) {
 	every := max(min(time.Second, q.c.drainTimeout/4), 10*time.Millisecond)
 	for clock.Sleep(ctx, clock.Real(), every) {

@@ -29,6 +29,8 @@ type Puller struct {
 
 	mu     sync.Mutex // guards source
 	source map[rocketmq.Queue]int64
+
+	committed sync.Map // its keys are the queues in which it has committed
 }
 
 // NewPuller does no I/O.
@@ -216,5 +218,13 @@ func (p *Puller) commitOnce(ctx context.Context, q rocketmq.Queue, off int64) er
 	if err := offset.At(p.rt, place).Commit(ctx, off); err != nil {
 		return fmt.Errorf("commit of queue %s: %w", q, err)
 	}
+	if _, again := p.committed.Load(q); again {
+		return nil
+	}
+	// The commit may be a reset of a stopped group, whose next member must then handle all messages from there on.
+	if err := offset.At(p.rt, place).RemoveFinished(ctx); client.BrokerAway(err) { // A broker that refuses has no list.
+		return fmt.Errorf("commit of queue %s: %w", q, err)
+	}
+	p.committed.Store(q, nil)
 	return nil
 }

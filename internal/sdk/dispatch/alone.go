@@ -16,15 +16,17 @@ import (
 // Otherwise one long job would stop the whole consumer. Last calls never overlap each other.
 const aloneLimit = 30 * time.Second
 
-// A LastCall is the [Origin] of a page with one such message.
+// A LastCall is the [Origin] of a page with one such message. Its methods may block, except Pending.
 type LastCall interface {
-	// Delay returns how long to wait before asking for the turn.
-	Delay() time.Duration
-	// BeforeCall records that the call begins. It returns an error if an earlier one has never ended, which
-	// then is the result in place of the call. It may block.
-	BeforeCall(ctx context.Context) error
-	// AfterCall removes the record. It may block.
-	AfterCall()
+	// Pending reports whether End has not been called yet. Afterwards, calls for the message are ordinary ones.
+	Pending() bool
+	// Prepare looks for the record of an earlier last call that has never ended. If that ran alone, Prepare returns an
+	// error, which is the result in place of the call. If it did not, this one must, however long that takes.
+	Prepare(ctx context.Context) (mustBeAlone bool, err error)
+	// Record records that the call runs, and whether it is alone.
+	Record(ctx context.Context, alone bool)
+	// End removes the record.
+	End()
 }
 
 // isolation keeps the calls for popped messages from running beside a last call.
@@ -44,9 +46,9 @@ func newIsolation() *isolation {
 	return s
 }
 
-// enter waits until an ordinary call may begin. If it returns true, leave must follow.
-func (s *isolation) enter(ctx context.Context) bool {
-	for {
+// enter waits until an ordinary call may begin. If ok is true, leave must follow.
+func (s *isolation) enter(ctx context.Context) (ok, waited bool) {
+	for ; ; waited = true {
 		s.mu.Lock()
 		open := s.open
 		if open == nil {
@@ -54,12 +56,12 @@ func (s *isolation) enter(ctx context.Context) bool {
 		}
 		s.mu.Unlock()
 		if open == nil {
-			return true
+			return true, waited
 		}
 		select {
 		case <-open:
 		case <-ctx.Done():
-			return false
+			return false, true
 		}
 	}
 }
@@ -72,48 +74,22 @@ func (s *isolation) leave() {
 	}
 }
 
-// enterAlone waits until a last call may begin. If it returns a function, that must be called. A call
-// that is abandoned after timeout loses its turn; 0 means never.
-func (s *isolation) enterAlone(ctx context.Context, timeout time.Duration) (leave func()) {
-	if s.turn.TakeContext(ctx) != nil {
-		return nil
-	}
+// hold keeps ordinary calls from beginning until reopen is called, and waits for the running ones until ctx ends.
+// The caller has the turn.
+func (s *isolation) hold(ctx context.Context) (reopen func(), quiet bool) {
 	open := make(chan struct{})
-	s.mu.Lock()
-	s.open = open
-	s.mu.Unlock()
-	s.awaitQuiet(ctx)
-	reopen := sync.OnceFunc(func() {
+	reopen = sync.OnceFunc(func() {
 		s.mu.Lock()
 		s.open = nil
 		s.mu.Unlock()
 		close(open)
 	})
-	end := sync.OnceFunc(func() {
-		reopen()
-		s.turn.Release()
-	})
-	timers := []*time.Timer{time.AfterFunc(aloneLimit, reopen)}
-	if timeout > 0 {
-		timers = append(timers, time.AfterFunc(timeout+overdueGrace, end))
-	}
-	return func() {
-		for _, timer := range timers {
-			timer.Stop()
-		}
-		end()
-	}
-}
-
-func (s *isolation) awaitQuiet(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, aloneLimit)
-	defer cancel()
-	for ctx.Err() == nil {
+	for {
 		s.mu.Lock()
-		running := s.running
+		s.open, quiet = open, s.running == 0
 		s.mu.Unlock()
-		if running == 0 {
-			return
+		if quiet || ctx.Err() != nil {
+			return reopen, quiet
 		}
 		select {
 		case <-s.quiet:
@@ -122,38 +98,75 @@ func (s *isolation) awaitQuiet(ctx context.Context) {
 	}
 }
 
-// admit waits until a call for popped messages may begin. If ok is false, they are not tried. Otherwise the worker must
-// call [worker.leaveIsolation]. A failure replaces the result of the call.
-func (h *Handler) admit(ctx context.Context, me *worker) (ok bool, failure error) {
-	s, w := h.d.isolation, me.work
-	last, isLast := w.origin.(LastCall)
-	if !isLast {
-		if !s.enter(ctx) {
-			return false, nil
-		}
-		me.leave = s.leaveFunc
-		return true, nil
+// admit waits until a call for popped messages may begin. If ok is false, they are not tried. A failure replaces the
+// result of the call. In any case the worker must call [worker.leaveIsolation].
+func (h *Handler) admit(ctx context.Context, me *worker, from int) (ok bool, failure error) {
+	w := me.work
+	stillWanted := func() bool {
+		return ctx.Err() == nil && !w.feed.Cache.Stopped() && !h.paused.Load() && !w.page.Finished(w.at(from))
 	}
-	clock.Sleep(ctx, clock.Real(), last.Delay())
-	leave := s.enterAlone(ctx, h.d.cfg.Timeout)
-	if leave == nil {
-		return false, nil
+	if last, ok := w.origin.(LastCall); ok && last.Pending() {
+		return h.admitLastCall(ctx, me, last, stillWanted)
 	}
-	if w.feed.Cache.Stopped() || ctx.Err() != nil {
-		leave()
-		return false, nil
+	entered, waited := h.d.isolation.enter(ctx)
+	if entered {
+		me.leave.Store(&h.d.isolation.leaveFunc)
 	}
-	me.leave = func() {
-		last.AfterCall()
-		leave()
-	}
-	return true, last.BeforeCall(ctx)
+	return entered && (!waited || stillWanted()), nil
 }
 
-// leaveIsolation ends what [Handler.admit] has begun, if anything.
+func (h *Handler) admitLastCall(ctx context.Context, me *worker, last LastCall, stillWanted func() bool) (ok bool, failure error) {
+	s := h.d.isolation
+	mustBeAlone, failure := last.Prepare(ctx)
+	if failure != nil {
+		last.End()
+		return true, failure
+	}
+	if s.turn.TakeContext(ctx) != nil {
+		return false, nil
+	}
+	patience, cancel := context.WithTimeout(ctx, aloneLimit)
+	defer cancel()
+	if mustBeAlone {
+		patience = ctx
+	}
+	if !stillWanted() {
+		s.turn.Release()
+		return false, nil
+	}
+	reopen, quiet := s.hold(patience)
+	if !stillWanted() {
+		reopen()
+		s.turn.Release()
+		return false, nil
+	}
+	last.Record(ctx, quiet)
+	limit := run.NewGroup(ctx)
+	if !quiet {
+		reopen()
+	} else if !mustBeAlone {
+		limit.Go(func(running context.Context) {
+			if clock.Sleep(running, clock.Real(), aloneLimit) {
+				last.Record(ctx, false)
+				reopen()
+			}
+		})
+	}
+	me.leave.Store(new(func() {
+		limit.Stop()
+		last.End()
+		reopen()
+		s.turn.Release()
+	}))
+	return true, nil
+}
+
+// leaveIsolation ends what [Handler.admit] has begun, if anything. It is also called for a call that is abandoned.
 func (w *worker) leaveIsolation() {
-	if leave := w.leave; leave != nil {
-		w.leave = nil
-		leave()
+	if w.leave.Load() == nil {
+		return
+	}
+	if leave := w.leave.Swap(nil); leave != nil {
+		(*leave)()
 	}
 }

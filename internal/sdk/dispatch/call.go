@@ -177,7 +177,7 @@ func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int
 	for {
 		var refusal error
 		if cancel != nil {
-			if ok, refusal = h.admit(ctx, me); !ok {
+			if ok, refusal = h.admit(ctx, me, from); !ok {
 				h.keepUntried(w, from, len(msgs))
 				return false
 			}

@@ -88,6 +88,7 @@ func (d *Dispatcher) failOverdueCalls(ctx context.Context) {
 				if c, ok := me.abandonCall(before); ok {
 					d.log.Warn("handler does not return, its messages have failed",
 						"queue", c.w.feed.Queue, "offset", c.msgs[0].Offset, "messages", len(c.msgs), "since", c.began)
+					me.leaveIsolation()
 					r := c.w.report(c.from, c.msgs, c.began)
 					h.settleBatch(r, r.classify(ErrHandlerTimeout))
 				}

@@ -28,8 +28,8 @@ type worker struct {
 	held      int64        // bytes of the client's budget, for inflated bodies
 	inflating bool         // it has a turn of that budget
 
-	pause atomic.Pointer[pause] // usually nil
-	leave func()                // see [Handler.admit]; nil unless it has been admitted
+	pause atomic.Pointer[pause]  // usually nil
+	leave atomic.Pointer[func()] // see [Handler.admit]; nil unless it has been admitted
 
 	mu   sync.Mutex // guards call
 	call call       // kept only if it has a time limit or can be cancelled

@@ -3,6 +3,7 @@ package offset
 import (
 	"context"
 	"errors"
+	"hash/crc32"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
@@ -19,6 +20,7 @@ type Finished struct {
 	from   int64   // the first unfinished offset
 	bounds []int64 // ascending: for each range, its first offset and the offset after its last
 	mark   Mark    // of a message that is not before any range
+	filter uint32  // see Filtered; 0: all listed messages were handled
 }
 
 // NewFinished lists the offsets from the first unfinished one up to end, except those in unfinished, which must be
@@ -63,7 +65,7 @@ func (f *Finished) add(start, end int64) {
 
 // With returns the list with one more message, for a group that is at committed. mark is that of the message.
 func (f Finished) With(committed, offset int64, mark Mark) Finished {
-	more := Finished{from: committed, mark: f.mark}
+	more := Finished{from: committed, mark: f.mark, filter: f.filter}
 	if offset >= f.End() {
 		more.mark = mark
 	}
@@ -94,12 +96,15 @@ func (f Finished) End() int64 {
 	return f.bounds[len(f.bounds)-1]
 }
 
-// Count returns the number of listed offsets.
-func (f Finished) Count() (n int64) {
-	for r := range slices.Chunk(f.bounds, 2) {
-		n += r[1] - r[0]
-	}
-	return n
+// Filtered returns the list of a member with a filter. The list has the messages that the filter has left out, too.
+func (f Finished) Filtered(expr string) Finished {
+	f.filter = crc32.ChecksumIEEE([]byte(expr)) | 1
+	return f
+}
+
+// Suits reports whether a member with a filter may use the list. With another filter it may want more of the messages.
+func (f Finished) Suits(expr string) bool {
+	return f.filter == 0 || f.filter == f.Filtered(expr).filter
 }
 
 // Equal reports whether two lists have the same offsets, after the same unfinished one.
@@ -111,7 +116,7 @@ func (f Finished) Equal(other Finished) bool {
 const wordsAtOnce = 32
 
 // Finished returns the list for a group that is at committed. stored says that the broker has a list. The result is empty
-// all the same if that list is incomplete, is for another part of the queue, or names messages that the broker has lost.
+// all the same if that list is incomplete, or is for another part of the queue. The caller must check it with [Queue.StillHas].
 func (q Queue) Finished(ctx context.Context, committed int64) (f Finished, stored bool, err error) {
 	header, err := q.word(0).Committed(ctx)
 	if err != nil || header.Offset <= 0 {
@@ -130,26 +135,16 @@ func (q Queue) Finished(ctx context.Context, committed int64) (f Finished, store
 	if !ok || committed < f.from || committed >= f.End() {
 		return Finished{}, true, nil
 	}
-	if ok, err = q.StillHas(ctx, f); !ok {
-		return Finished{}, true, err
-	}
 	return f, true, nil
 }
 
-// PeekingAsTools returns the queue for a caller that is no member, and so must not use up the announcement of a reset.
-func (q Queue) PeekingAsTools() Queue {
-	q.asTools = true
-	return q
-}
-
 // StillHas reports whether the offsets of a list stand for the same messages as when it was made. A broker only
-// loses the end of its log, so the marked message proves that for all.
+// loses the end of its log, so the marked message proves that for all. It is false for an empty list.
 func (q Queue) StillHas(ctx context.Context, f Finished) (bool, error) {
-	at := q.at
-	if q.asTools {
-		at.Group = wire.GroupTools
+	if f.IsEmpty() {
+		return false, nil
 	}
-	_, body, err := q.rt.Peek(ctx, at, max(f.mark.next(f.End())-1, 0), wire.ExprTag, "*")
+	_, body, err := q.rt.Peek(ctx, q.at, max(f.mark.next(f.End())-1, 0), wire.ExprTag, "*")
 	if err != nil {
 		return false, err
 	}

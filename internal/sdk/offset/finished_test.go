@@ -41,7 +41,6 @@ func TestFinishedLists(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			require.Equal(t, c.want, listed(c.list))
-			require.EqualValues(t, len(c.want), c.list.Count())
 			if header, words, _ := c.list.encode(); c.want != nil {
 				decoded, ok := decodeFinished(header, words)
 				require.True(t, ok)
@@ -53,8 +52,8 @@ func TestFinishedLists(t *testing.T) {
 }
 
 func TestFinishedEncodingIsFixed(t *testing.T) {
-	header, words, _ := NewFinished([]int64{100, 102}, 110, markAt(109), Finished{}).encode()
-	require.Equal(t, []int64{34009739100163, 3, 2528872691264390008, 912296683402952704}, append([]int64{header}, words...))
+	header, words, _ := NewFinished([]int64{100, 102}, 110, markAt(109), Finished{}).Filtered("TAG a").encode()
+	require.Equal(t, []int64{134367624232964, 3, 2528872691264390008, 32613497664, 912296683402952704}, append([]int64{header}, words...))
 }
 
 func TestFinishedWithDamagedWordIsRefused(t *testing.T) {

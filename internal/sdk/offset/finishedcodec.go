@@ -11,7 +11,7 @@ import (
 
 // Members of different releases read each other's [Finished] lists, so this encoding must not change.
 //
-// A list is a sequence of numbers: its mark, its first unfinished offset, and the distance of each bound from the one
+// A list is a sequence of numbers: its mark, the hash of its filter, its first unfinished offset, and the distance of each bound from the one
 // before. Each number plus one is written in Elias gamma code, which takes about one bit for each message where
 // ranges are short. The bits fill words of 63 bits from the top, because offsets are not negative. Zeros pad the last word.
 // The header has the CRC-32 of the words above their count, which takes 16 bits. A header of 0 means no list.
@@ -39,6 +39,7 @@ func (f Finished) encode() (header int64, words []int64, whole bool) {
 	}
 	var out bitString
 	out.appendNumber(int64(f.mark))
+	out.appendNumber(int64(f.filter))
 	out.appendNumber(f.from)
 	previous := f.from
 	for i := 0; i < len(f.bounds); i += 2 {
@@ -60,12 +61,13 @@ func decodeFinished(header int64, words []int64) (f Finished, ok bool) {
 	}
 	in := bitString{words: words, length: len(words) * wordBits}
 	mark, hasMark := in.readNumber()
+	filter, hasFilter := in.readNumber()
 	from, hasFrom := in.readNumber()
-	f = Finished{from: from, mark: Mark(mark)}
+	f = Finished{from: from, mark: Mark(mark), filter: uint32(filter)}
 	for previous := from; ; {
 		gap, more := in.readNumber()
 		if !more {
-			return f, hasMark && hasFrom && !f.IsEmpty()
+			return f, hasMark && hasFilter && hasFrom && !f.IsEmpty()
 		}
 		length, complete := in.readNumber()
 		if !complete || length == 0 || gap > math.MaxInt64-previous || length > math.MaxInt64-previous-gap {

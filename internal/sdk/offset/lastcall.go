@@ -11,27 +11,40 @@ import (
 // topic does not have; see [wire.LastCallQueue]. Two messages that share that queue overwrite each other, which only
 // costs another call. Members of different releases read each other's records, so the hash must not change.
 
-// lastCall returns the queue and the value of a message's record.
+// A LastCall is the state of a message's record.
+type LastCall int64
+
+// The states. They are the lowest bit of the record.
+const (
+	NoCall     LastCall = -1
+	CallShared LastCall = 0 // other calls have run beside it
+	CallAlone  LastCall = 1
+)
+
+// lastCall returns the queue of a message's record, and its value without the state.
 func (q Queue) lastCall(id string) (Queue, int64) {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(id))
 	sum := h.Sum64()
 	q.at.ID = wire.LastCallQueue(uint8(sum))
-	return q, int64(sum>>1 | 1)
+	return q, int64(sum>>1|2) &^ 1
 }
 
-// BeginLastCall records a call for a message. unfinished says that an earlier call for it is still recorded.
-func (q Queue) BeginLastCall(ctx context.Context, id string) (unfinished bool, err error) {
+// LastCall returns the record of a message.
+func (q Queue) LastCall(ctx context.Context, id string) (LastCall, error) {
 	at, value := q.lastCall(id)
 	stored, err := at.Committed(ctx)
-	if err != nil || stored.Offset == value {
-		return err == nil, err
+	if err != nil || stored.Offset&^1 != value {
+		return NoCall, err
 	}
-	return false, at.Commit(ctx, value)
+	return LastCall(stored.Offset & 1), nil
 }
 
-// EndLastCall removes the record.
-func (q Queue) EndLastCall(ctx context.Context, id string) error {
-	at, _ := q.lastCall(id)
-	return at.Commit(ctx, 0)
+// CommitLastCall sets or removes the record of a message.
+func (q Queue) CommitLastCall(ctx context.Context, id string, state LastCall) error {
+	at, value := q.lastCall(id)
+	if state == NoCall {
+		return at.Commit(ctx, 0)
+	}
+	return at.Commit(ctx, value|int64(state))
 }

@@ -19,8 +19,6 @@ type Queue struct {
 	rt    *client.Runtime
 	at    client.Place
 	limit time.Duration // of each request; 0: that of its context, else the request timeout
-
-	asTools bool // see PeekingAsTools
 }
 
 // At returns the queue at a place.

@@ -35,7 +35,8 @@ func (s *Source) OnLastAttempt(v *rocketmq.MessageView) bool {
 	return s.c.attemptsLeft(s.c.topics[0], v, s.Attempts(v.Queue.Broker)) <= 0
 }
 
-// PastLastAttempt reports whether a message has had all its attempts before this delivery.
+// PastLastAttempt reports whether a message has had all its attempts before this delivery. Like OnLastAttempt, it assumes the
+// default for a limit that is unknown, because the message then only gets a last call.
 func (s *Source) PastLastAttempt(v *rocketmq.MessageView) bool {
 	return s.c.attemptsLeft(s.c.topics[0], v, s.Attempts(v.Queue.Broker)) < 0
 }
