@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -132,6 +133,10 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 			s.moveMarks(ctx, addr)
 			err = s.removeFinished(ctx, addr, ids[broker])
 		}
+		if errors.Is(err, errListStays) && errors.Is(err, rocketmq.ErrNoPermission) {
+			a.h.Logger.Warn(errListStays.Error(), "group", group, "broker", broker, "err", err)
+			err = nil
+		}
 		if err == nil && s.toldNone.Load() {
 			const untold = "the offsets are stored, but a running member may overwrite them"
 			if err := s.tellStarting(ctx, addr, attempt); err != nil && ctx.Err() != nil {
@@ -175,13 +180,15 @@ func (s *resetting) moveMarks(ctx context.Context, addr string) {
 	})
 }
 
+var errListStays = errors.New("the offsets are stored, but the next member may leave out messages that the last one has finished")
+
 // removeFinished makes the next member handle all messages from the new offsets on, also those that the last one has finished.
 func (s *resetting) removeFinished(ctx context.Context, addr string, ids []int32) error {
 	errs := run.EachLimited(ctx, maxParallel, ids, func(ctx context.Context, id int32) error {
 		return queueAt(s.rt, client.Place{Addr: addr, Group: s.group, Topic: s.topic, ID: id}).RemoveFinished(ctx)
 	})
-	if err := unlessDenied(cmp.Or(errs...)); err != nil {
-		return fmt.Errorf("the offsets are stored, but members may leave out messages that they have finished before; reset again: %w", err)
+	if err := cmp.Or(errs...); err != nil {
+		return fmt.Errorf("%w: %w", errListStays, err)
 	}
 	return nil
 }

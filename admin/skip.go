@@ -128,6 +128,17 @@ func (s *skipping) blocking(ctx context.Context, conns []Connection) (SkipResult
 	return s.byReset(ctx, owner)
 }
 
+// committed returns the group's offset. Without one, a group reads its retries from the first.
+func (s *skipping) committed(ctx context.Context) (at int64, known bool, err error) {
+	group, topic, id := s.rt.Wrap(s.group), s.rt.Wrap(s.queue.Topic), int32(s.queue.ID)
+	at, known, err = offsetAt(ctx, s.rt, s.addr, group, topic, id)
+	if err != nil || known || topic != wire.RetryTopic(group) {
+		return at, known, err
+	}
+	at, _, err = queueStart(ctx, s.rt, s.addr, topic, id)
+	return at, err == nil, err
+}
+
 func (s *skipping) notBlocking() error {
 	return notFound("the message at offset %d does not hold up queue %d of %s; nothing was changed", s.offset, s.queue.ID, s.queue.Topic)
 }
@@ -163,7 +174,7 @@ func (s *skipping) byMember(ctx context.Context, m memberState, r wire.QueueRepo
 
 // byReset stores the dead letter and moves the offset. owner may be nil.
 func (s *skipping) byReset(ctx context.Context, owner *memberState) (result SkipResult, err error) {
-	at, known, err := offsetAt(ctx, s.rt, s.addr, s.rt.Wrap(s.group), s.rt.Wrap(s.queue.Topic), int32(s.queue.ID))
+	at, known, err := s.committed(ctx)
 	if err != nil {
 		return result, err
 	}
@@ -191,6 +202,9 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 		return result, err
 	}
 	result.ID = m.ID
+	if list, _ := s.finished(ctx, at); owner == nil && !list.IsEmpty() { // It only adds a note.
+		result.Note = "Later messages that were finished, or skipped ahead, come again. For a stopped group, --ahead avoids that."
+	}
 	if err := s.checkMovable(ctx); err != nil || bridge.IsDryRun(ctx) {
 		return result, err
 	}

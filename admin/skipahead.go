@@ -26,7 +26,7 @@ func (s *skipping) ahead(ctx context.Context, conns []Connection) (result SkipRe
 		return result, fmt.Errorf("member %s is online, and may have fetched the message; stop all members first: %w", conns[0].ClientID, rocketmq.ErrUnsupported)
 	}
 	group, topic := s.rt.Wrap(s.group), s.rt.Wrap(s.queue.Topic)
-	at, known, err := offsetAt(ctx, s.rt, s.addr, group, topic, int32(s.queue.ID))
+	at, known, err := s.committed(ctx)
 	if err != nil {
 		return result, err
 	}
@@ -41,7 +41,7 @@ func (s *skipping) ahead(ctx context.Context, conns []Connection) (result SkipRe
 		return result, fmt.Errorf("topic %s is static, so a group can only skip the message at its offset: %w", s.queue.Topic, rocketmq.ErrUnsupported)
 	}
 	queue := queueAt(s.rt, client.Place{Addr: s.addr, Group: group, Topic: topic, ID: int32(s.queue.ID)})
-	finished, _, err := queue.PeekingAsTools().Finished(ctx, at)
+	finished, err := s.finished(ctx, at)
 	if err != nil {
 		return result, err
 	}
@@ -64,4 +64,17 @@ func (s *skipping) ahead(ctx context.Context, conns []Connection) (result SkipRe
 		return result, fmt.Errorf("the dead letter is stored, but the group may still get the message: %w", err)
 	}
 	return result, nil
+}
+
+// finished returns the messages after the group's offset that its next member will leave out.
+func (s *skipping) finished(ctx context.Context, committed int64) (offset.Finished, error) {
+	topic, id := s.rt.Wrap(s.queue.Topic), int32(s.queue.ID)
+	list, _, err := queueAt(s.rt, client.Place{Addr: s.addr, Group: s.rt.Wrap(s.group), Topic: topic, ID: id}).Finished(ctx, committed)
+	if err != nil {
+		return list, err
+	}
+	if valid, err := queueAt(s.rt, toolsAt(s.addr, topic, id)).StillHas(ctx, list); !valid {
+		return offset.Finished{}, err
+	}
+	return list, nil
 }

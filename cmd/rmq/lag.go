@@ -266,7 +266,11 @@ func (c *call) newProgress(d admin.Diagnosis, err error) progress {
 		p.FailingText = strings.Join(append(rows(d.Failures.Failing, admin.FailingTopic.Summary), c.doctorHint(l.Group)), "; ")
 	}
 	if p.Stuck > 0 {
-		p.StuckText = count(p.Stuck, "queue") + "; " + c.doctorHint(l.Group)
+		p.StuckText = count(p.Stuck, "queue")
+		if slices.ContainsFunc(d.Queues, func(q admin.QueueDiagnosis) bool { return q.Reason == rocketmq.StuckPostponed }) {
+			p.StuckText += ", with postponed messages"
+		}
+		p.StuckText += "; " + c.doctorHint(l.Group)
 		if l.Rate > 0 {
 			p.RateText += " fetched in the last minute; the stuck queues do not move"
 		}

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/gorocketmq/rocketmq"
@@ -13,13 +12,12 @@ import (
 // messages are good, so it offers no skip.
 func (k *checkup) checkPostponed(d admin.Diagnosis) {
 	var oldest admin.QueueDiagnosis
-	queues, lag := 0, int64(0)
+	queues := 0
 	for _, q := range d.Queues {
 		if q.Reason != rocketmq.StuckPostponed {
 			continue
 		}
 		queues++
-		lag += q.Lag
 		if queues == 1 || q.For > oldest.For {
 			oldest = q
 		}
@@ -28,10 +26,11 @@ func (k *checkup) checkPostponed(d admin.Diagnosis) {
 		k.Young += queues
 		return
 	}
+	oldest.Owner, oldest.Message = "", nil // It stands for all of them.
 	k.add(Finding{
-		Kind: "postponed", Group: d.Lag.Group, Topic: oldest.Queue.Topic, Cause: errors.New(oldest.Error),
-		Problem: fmt.Sprintf("group %s, for %v: its handlers have postponed their messages; the lag is %d in %s",
-			d.Lag.Group, timetext.Short(oldest.For), lag, count(int64(queues), "queue")),
+		Kind: "postponed", Group: d.Lag.Group, Topic: oldest.Queue.Topic, Broker: oldest.Queue.Broker, Queue: &oldest,
+		Problem: fmt.Sprintf("group %s, for %v: its handlers have postponed their messages; the lag is %d",
+			d.Lag.Group, timetext.Short(oldest.For), d.Lag.Total()),
 		Advice: "Repair what the handlers wait for. The messages lose no attempts, and the group then goes on by itself.",
 	})
 }

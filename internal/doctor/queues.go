@@ -15,6 +15,8 @@ import (
 // Noticeable is how long a queue stands still before its cause is shown.
 const Noticeable = 3 * time.Second
 
+const crashAdvice = `If members crash soon after each start, see "A message ends the process" in the guide to troubleshooting.`
+
 // Failing reports whether a message that has failed holds up a queue, for however short a time.
 func Failing(q admin.QueueDiagnosis) bool {
 	return q.Reason == rocketmq.StuckSuspended && q.Message != nil
@@ -94,7 +96,7 @@ func hotFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
 func stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
 	f := queueFinding("stuck-queue", d, q)
 	f.Advice = cmp.Or(map[rocketmq.StuckReason]string{
-		rocketmq.StuckLock:           "A lock expires 60 s after its holder has stopped. If this lasts longer, stop the process that still renews it.",
+		rocketmq.StuckLock:           "A lock expires 60 s after its holder has stopped. If this lasts longer, stop the process that still renews it. " + crashAdvice,
 		rocketmq.StuckEarlierHandler: "Restart the owner, and make its handler return when its context ends.",
 		rocketmq.StuckRetry:          "Check the brokers, and that the group may send to its retry and dead-letter topics.",
 		rocketmq.StuckRate:           "Raise the rate limit of the subscription.",
@@ -135,7 +137,7 @@ func (k *checkup) checkAbsent(d admin.Diagnosis) {
 	}
 	f := Finding{
 		Kind: "no-members", Group: d.Lag.Group,
-		Advice:  "Start its consumers. If they crash soon after each start, see \"A message ends the process\" in the guide to troubleshooting.",
+		Advice:  "Start its consumers. " + crashAdvice,
 		Problem: fmt.Sprintf("group %s has a lag of %d, and no member that would consume it is online", d.Lag.Group, waiting),
 	}
 	if len(d.Members) == 0 {
