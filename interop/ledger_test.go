@@ -42,6 +42,8 @@ type history struct {
 	events  []event        // in the order in which they happened
 	calls   []*handlerCall // in the order in which they began
 	crashed map[int]bool   // by the number of the member
+	// untried has the messages that have failed with their batch before it was their turn.
+	untried []int
 	// mayLackRetry has the messages whose retry or dead letter a broker may have lost.
 	mayLackRetry map[int]bool
 }
@@ -165,6 +167,15 @@ func (l *ledger) endCall(group string, call *handlerCall, succeeded bool) {
 	}
 }
 
+func (l *ledger) failUntried(group string, msgs []*rocketmq.MessageView) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := l.historyLocked(group)
+	for _, m := range msgs {
+		h.untried = append(h.untried, numberOf(m.Body))
+	}
+}
+
 // crash ends the calls of a member, whose goroutines outlive its imitated death.
 func (l *ledger) crash(group string, member int) {
 	l.mu.Lock()
@@ -193,6 +204,9 @@ func (l *ledger) losePower() {
 			if call.failed {
 				h.mayLackRetry[call.number] = true
 			}
+		}
+		for _, number := range h.untried {
+			h.mayLackRetry[number] = true
 		}
 	}
 }

@@ -88,6 +88,8 @@ func (m *modelMember) handleBatch(ctx context.Context, msgs []*rocketmq.MessageV
 	// An ordered consumer repeats the messages after a failure, so they must not succeed.
 	stopsAtFailure := way < 2 || m.group.path.keepsOrder()
 	var results consumer.BatchError
+	tried := 0
+	defer func() { m.group.ledger.failUntried(m.group.name, msgs[tried:]) }()
 	for i, msg := range msgs {
 		n := numberOf(msg.Body)
 		if i > 0 && (hangs(n) || panics(n)) { // That would take the earlier results with it.
@@ -96,6 +98,7 @@ func (m *modelMember) handleBatch(ctx context.Context, msgs []*rocketmq.MessageV
 			}
 			break // Messages without an entry have failed.
 		}
+		tried++
 		err := m.handle(ctx, msg)
 		results = append(results, err)
 		if err == nil || !stopsAtFailure && !panics(n) && !hangs(n) {
