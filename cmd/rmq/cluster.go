@@ -152,7 +152,11 @@ func setConfig(ctx context.Context, c *call) error {
 		settings[key] = value
 	}
 	keys := words(slices.Sorted(maps.Keys(settings))) // values may be secrets
-	return c.doneUnless(c.admin.SetBrokerConfig(ctx, c.arg(0), settings), object{"broker": c.arg(0), "keys": keys}, "Changed %s on %s.", keys, c.arg(0))
+	err := c.admin.SetBrokerConfig(ctx, c.arg(0), settings)
+	if _, levels := settings["messageDelayLevel"]; levels && err == nil {
+		defer c.notef("Restart the broker. Until then it uses the old delay levels, while consumers choose theirs from the new ones.")
+	}
+	return c.doneUnless(err, object{"broker": c.arg(0), "keys": keys}, "Changed %s on %s.", keys, c.arg(0))
 }
 
 func rawRequest(ctx context.Context, c *call) error {

@@ -26,11 +26,14 @@ func (k *checkup) checkPostponed(d admin.Diagnosis) {
 		k.Young += queues
 		return
 	}
+	lag := fmt.Sprintf("; the lag is %d", d.Lag.Total())
+	if oldest.Owner == "" { // The members pop, and Apache's brokers do not count the messages that they hold.
+		lag = fmt.Sprintf("; these wait in its members, and the brokers count a lag of %d", d.Lag.Total())
+	}
 	oldest.Owner, oldest.Message = "", nil // It stands for all of them.
 	k.add(Finding{
 		Kind: "postponed", Group: d.Lag.Group, Topic: oldest.Queue.Topic, Broker: oldest.Queue.Broker, Queue: &oldest,
-		Problem: fmt.Sprintf("group %s, for %v: its handlers have postponed their messages; the lag is %d",
-			d.Lag.Group, timetext.Short(oldest.For), d.Lag.Total()),
-		Advice: "Repair what the handlers wait for. The messages lose no attempts, and the group then goes on by itself.",
+		Problem: fmt.Sprintf("group %s, for %v: its handlers have postponed their messages%s", d.Lag.Group, timetext.Short(oldest.For), lag),
+		Advice:  "Repair what the handlers wait for. The messages lose no attempts, and the group then goes on by itself.",
 	})
 }

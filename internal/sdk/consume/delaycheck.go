@@ -9,8 +9,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
-// A proxy or access control can keep a member from learning a broker's delay levels. It then assumes the default ones, and
-// the member that reads the broker's retries times one retry of each level. It warns once if that is far off.
+// A proxy or access control can keep a member from learning a broker's delay levels. It then assumes the default ones. And
+// Apache's broker reports changed levels at once, but only uses them after a restart. So the member that reads the broker's
+// retries times one retry of each level, and warns once if that is far off.
 
 // lateRetry is how much later than its level a retry may come, beyond a fifth of the delay.
 const lateRetry = 30 * time.Second
@@ -35,14 +36,13 @@ type delaySample struct {
 }
 
 // expect notes a retry that a broker has stored.
-func (r *retrier) expect(broker string, v *rocketmq.MessageView, o Outcome) {
+func (r *retrier) expect(broker string, rules retryRules, v *rocketmq.MessageView, o Outcome) {
 	q, ok := r.c.table.find(rocketmq.Queue{Topic: r.topic.name, Broker: broker}, assigned).(*queue)
 	if !ok || !r.topic.hasOneQueueAt(broker) {
 		return
 	}
-	var defaults retryRules
-	key := sampleKey{broker, defaults.level(v, o)}
-	sample := delaySample{id: v.ID, sent: time.Now(), expected: defaults.delay(v, o), reader: q.current()}
+	key := sampleKey{broker, rules.level(v, o)}
+	sample := delaySample{id: v.ID, sent: time.Now(), expected: rules.delay(v, o), reader: q.current()}
 	k := &r.delays
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -113,7 +113,7 @@ func (r *retrier) checkSamples(judge func(delaySample) (over, off bool)) {
 		k.mu.Unlock()
 		if warn {
 			r.c.log.Warn("a retry has not come at the time of its delay level, so the broker probably has its own messageDelayLevel, "+
-				"which this member may not read; RetryAfter and retry_in go by the default levels",
+				"which this member may not read, or which was changed without a restart; RetryAfter and retry_in are then wrong",
 				"broker", key.broker, "level", key.level, "expected", s.expected, "waited", time.Since(s.sent).Round(time.Second), "message_id", s.id)
 		}
 	}

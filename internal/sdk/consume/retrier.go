@@ -318,7 +318,7 @@ func (r *retrier) levelAt(ctx context.Context, f *failed, b client.Broker) int32
 
 // stored is called when a broker has taken the copy of a message.
 func (r *retrier) stored(f *failed, b client.Broker) {
-	if f.out.Kind == dispatch.Failed && f.out.Next == rocketmq.ConsumeRetry && r.knownRules(f.from.topic, b.Name).levels == nil {
-		r.expect(b.Name, f.View, f.out)
+	if f.out.Kind == dispatch.Failed && f.out.Next == rocketmq.ConsumeRetry {
+		r.expect(b.Name, r.knownRules(f.from.topic, b.Name), f.View, f.out)
 	}
 }

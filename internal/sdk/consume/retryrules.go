@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -81,8 +82,9 @@ type brokerRules struct {
 	retryRules
 	firstAsked time.Time
 	askAgain   time.Time
-	responded  chan struct{} // closed when the requests that began last have ended
-	refuses    bool          // to tell its levels
+	responded  chan struct{}  // closed when the requests that began last have ended
+	refuses    bool           // to tell its levels
+	conn       *remoting.Conn // on which it has told them; when that ends, it may have restarted with others
 }
 
 // knownRules returns the rules of a broker of t. It only blocks for a moment, while the broker is asked for the first time.
@@ -120,6 +122,9 @@ func (r *retrier) askIfDue(t *topic, broker string) (b *brokerRules, responded <
 		close(b.responded)
 		k.byBroker[broker] = b
 	}
+	if b.conn != nil && b.conn.Err() != nil {
+		b.conn, b.levels, b.askAgain = nil, nil, time.Time{}
+	}
 	if !reachable || now.Before(b.askAgain) || !run.IsClosed(b.responded) {
 		return b, b.responded
 	}
@@ -148,7 +153,9 @@ func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) 
 
 	var levels []time.Duration
 	var err error
+	var conn *remoting.Conn
 	if !refuses {
+		conn, _ = rt.Conn(ctx, addr) // The request fails, too.
 		if levels, err = rt.DelayLevels(ctx, addr); err != nil {
 			r.c.log.Debug("cannot get the delay levels", "broker", broker, "err", err)
 		}
@@ -158,7 +165,7 @@ func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) 
 	b.askAgain = time.Now().Add(rulesKept)
 	switch {
 	case levels != nil:
-		b.levels = levels
+		b.levels, b.conn = levels, conn
 	case errors.Is(err, rocketmq.ErrNoPermission):
 		b.refuses = true // Each further request would be a line in the broker's audit log.
 	case client.BrokerAway(err) || ctx.Err() != nil:
