@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
@@ -44,10 +45,12 @@ func (p *puller) checkFinished() error {
 	case q.list.exists.Load() && p.Lowest() >= list.End():
 		err = p.removeFinished()
 	}
+	// A replica, or an elected broker without a majority, still serves pulls.
+	_, responded := errors.AsType[*rocketmq.BrokerError](err)
 	switch {
 	case p.ctx.Err() != nil:
 		return errInterrupted
-	case client.BrokerAway(err):
+	case client.BrokerAway(err) && !responded && !p.status.replica:
 		return err
 	case err != nil:
 		q.c.log.Debug("a request about the finished messages of a queue has failed", "queue", q.key, "err", err)
