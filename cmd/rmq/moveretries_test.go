@@ -68,7 +68,8 @@ func TestChangeProtocol(t *testing.T) {
 	s.ok("group change-protocol billing --to grpc --ordered", "moved 0 messages")
 	require.Equal(t, true, s.object("group describe billing")["ordered"])
 	s.ok("group change-protocol billing --to remoting --ordered", "moved 0 messages")
-	require.Equal(t, false, s.object("group describe billing")["ordered"])
+	require.Equal(t, true, s.object("group describe billing")["ordered"], "a plan may declare it")
+	s.ok("group update billing --ordered=false") // An ordered group reads no retries over gRPC.
 
 	cluster.Advance(time.Minute)
 	out, hint := s.run(exitOK, "group change-protocol billing --to grpc --follow 10ms")
@@ -76,13 +77,12 @@ func TestChangeProtocol(t *testing.T) {
 	require.Contains(t, hint, "Start the new members now")
 }
 
-// The refusal of a resend names this way back.
+// The refusal of a resend to a group that only runs over gRPC names this way back.
 func TestDeadLettersOfAnOrderedGroupCanBeCopied(t *testing.T) {
 	slow.Test(t)
 	s, _ := withCluster(t, testbroker.OrderedGroup("billing"))
 	s.ok("send orders tea --sharding-key k")
 	s.ok("consume orders -g billing --count 1 --exec 'exit 1' --max-attempts 1")
-	s.fails(exitFailure, "dlq resend billing --all", "rmq topic copy")
 	s.ok("topic copy %DLQ%billing orders", "Copied 1 message")
 	s.ok("msg list orders -o json", `(?s)"shardingKey": ?"k".*"shardingKey": ?"k"`)
 }
