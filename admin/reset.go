@@ -130,7 +130,10 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 		}
 		err := attempt()
 		if err == nil && !bridge.IsDryRun(ctx) {
-			s.moveMarks(ctx, addr)
+			if err := s.moveMarks(ctx, addr); err != nil {
+				a.h.Logger.Warn("the offsets are stored, but if the broker loses messages before them, the next member may skip new ones",
+					"group", group, "broker", broker, "err", err)
+			}
 			err = s.removeFinished(ctx, addr, ids[broker])
 		}
 		if errors.Is(err, errListStays) && errors.Is(err, rocketmq.ErrNoPermission) {
@@ -171,13 +174,16 @@ func (s *resetting) queue(broker string, id int32) rocketmq.Queue {
 }
 
 // moveMarks lets the group's marks follow its offsets. The next member then notices if the broker loses messages
-// before them, and does not go back to where the group was. The reset holds without that, so errors are ignored.
-func (s *resetting) moveMarks(ctx context.Context, addr string) {
-	run.EachLimited(ctx, maxParallel, s.done, func(ctx context.Context, moved QueueOffset) error {
+// before them, and does not go back to where the group was.
+func (s *resetting) moveMarks(ctx context.Context, addr string) error {
+	errs := run.EachLimited(ctx, maxParallel, s.done, func(ctx context.Context, moved QueueOffset) error {
 		id := int32(moved.Queue.ID)
-		mark, _ := queueAt(s.rt, toolsAt(addr, s.topic, id)).MarkBefore(ctx, moved.Offset)
-		return queueAt(s.rt, client.Place{Addr: addr, Group: s.group, Topic: s.topic, ID: id}).CommitMark(ctx, mark)
+		mark, readErr := queueAt(s.rt, toolsAt(addr, s.topic, id)).MarkBefore(ctx, moved.Offset)
+		// After a failed read the mark is 0, which removes the mark of the old offset.
+		commitErr := queueAt(s.rt, client.Place{Addr: addr, Group: s.group, Topic: s.topic, ID: id}).CommitMark(ctx, mark)
+		return cmp.Or(readErr, commitErr)
 	})
+	return cmp.Or(errs...)
 }
 
 var errListStays = errors.New("the offsets are stored, but the next member may leave out messages that the last one has finished")

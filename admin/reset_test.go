@@ -2,7 +2,9 @@ package admin_test
 
 import (
 	"context"
+	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -169,6 +171,24 @@ func TestResetOfARunningGroupThatLacksAnOffset(t *testing.T) {
 	require.Equal(t, []admin.QueueOffset{{Queue: rocketmq.Queue{Topic: "Next", Broker: "broker-a"}, Offset: 5}}, offs)
 	stored, _ := b.Offset("G", "Next", 0)
 	require.EqualValues(t, 5, stored)
+}
+
+func TestResetWarnsIfItCannotMoveTheMark(t *testing.T) {
+	b := testbroker.New(t, testbroker.Topic("T", 1))
+	send(t, b.Client(t), "T", 5)
+	var log strings.Builder
+	a := admin.New(b.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
+	const warning = "the next member may skip new ones"
+
+	_, err := a.ResetOffset(t.Context(), "G", "T", rocketmq.AtOffset(3))
+	require.NoError(t, err)
+	require.NotContains(t, log.String(), warning)
+
+	b.On(testbroker.PullMessage).Reply(rocketmq.CodeSystemError, "disk error")
+	moved, err := a.ResetOffset(t.Context(), "G", "T", rocketmq.AtOffset(4))
+	require.NoError(t, err)
+	require.EqualValues(t, 4, moved[0].Offset)
+	require.Contains(t, log.String(), warning)
 }
 
 func TestResetRefusals(t *testing.T) {
