@@ -85,7 +85,8 @@ func (a *Client) hasResent(ctx context.Context, topic string, letter *record) (b
 		err = nil
 	}
 	return slices.ContainsFunc(copies, func(r *record) bool {
-		isCopy := r.ReconsumeTimes == 0 || r.ReconsumeTimes > letter.ReconsumeTimes // the second is from sendBack
+		// A copy that Resend has sent has the count 0. A copy that the broker has made in sendBack counts on.
+		isCopy := r.ReconsumeTimes == 0 || r.ReconsumeTimes > letter.ReconsumeTimes
 		return isCopy && r.PhyOffset > letter.PhyOffset && r.originID() == letter.originID()
 	}), err
 }

@@ -38,8 +38,8 @@ type ProtocolChange struct {
 //
 // On the way to gRPC, a broker with popConsumerKVServiceEnable would skip the messages that were pulled but not
 // handled. ChangeProtocol waits up to 20 s until that broker has ended the last pulls, and makes it continue at the committed
-// offsets. In both directions it moves the retries that are due, which it
-// returns. [Client.MoveRetries] moves those that become due later, by default for up to two hours.
+// offsets. In both directions it moves the retries that are due, and returns them. [Client.MoveRetries] moves
+// the retries that become due later, by default for up to two hours.
 //
 // After an error, call it again before you start the members.
 func (a *Client) ChangeProtocol(ctx context.Context, group string, change ProtocolChange) ([]ResendResult, error) {

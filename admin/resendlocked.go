@@ -18,7 +18,8 @@ func (s *resending) checkLocks(ctx context.Context, addr string) {
 		return
 	}
 	s.lockChecked = true
-	if s.locked = s.ordered; s.locked { // Brokers do not list members behind a proxy.
+	if s.ordered {
+		s.locked = true // Its members may be behind a proxy, where brokers do not list them.
 		return
 	}
 	group := s.rt.Unwrap(s.group)

@@ -197,7 +197,8 @@ func (s *resending) checkReadsRetries(ctx context.Context, addr string) error {
 	if parent := g.Attributes[wire.AttrLiteParent]; parent != "" {
 		return liteError{s.rt.Unwrap(s.group), s.rt.Unwrap(parent), liteRetries}
 	}
-	s.ordered, s.noRetries = g.ConsumeMessageOrderly, found && g.RetryQueues <= 0
+	s.ordered = g.ConsumeMessageOrderly
+	s.noRetries = found && g.RetryQueues <= 0
 	s.readsRetries = true
 	return nil
 }

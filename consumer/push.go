@@ -28,7 +28,7 @@ import (
 // dead letter. A member commits the offset of the first message of a queue that is not done. When
 // the queue moves to another running member, the new owner waits until the previous
 // owner has finished its running calls and committed; see [WithDrainTimeout]. It leaves out the messages that
-// are done after an unfinished one, unless its filter is another.
+// are done after an unfinished one, unless its filter differs from the previous owner's.
 //
 // Except behind a proxy, pulls carry offsets, too. A busy Apache broker can handle the last
 // pull after the last commit, so a few messages may be repeated even after a clean stop. A broker

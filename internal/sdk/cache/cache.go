@@ -210,8 +210,8 @@ func (c *Cache) Unfinished(begun bool) (offsets []int64) {
 	return offsets
 }
 
-// Gaps returns the offset after the last finished message, and the unfinished offsets before it. That end is
-// raised to atLeast, as far as the cache has got.
+// Gaps returns end, the offset after the last finished message, and the unfinished offsets before end. It raises
+// end to atLeast, but not beyond the next offset that the cache will receive.
 func (c *Cache) Gaps(atLeast int64) (unfinished []int64, end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

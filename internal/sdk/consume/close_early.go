@@ -65,7 +65,7 @@ func (c *HandlerConsumer) handOverIdle(ctx, limit context.Context, qs []*queue) 
 		if err := c.offsets.commitNow(ctx, c.notOvertaken(ctx, by[name]), true); err != nil {
 			return err
 		}
-		// The last commit of the consumer would not repeat this, so the end of its calls must not cut it short.
+		// The consumer's last commit leaves these queues out, so their lists must be written even if ctx ends.
 		listing, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.requestTimeout())
 		defer cancel()
 		c.handOverFinished(listing, by[name])

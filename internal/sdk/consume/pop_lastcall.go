@@ -17,7 +17,7 @@ import (
 // A popped message can be past its attempts without having failed: members have given it back, or have died while they
 // had it. The count does not tell whether it was the cause. So it gets a last call, alone, which is recorded at its broker.
 // If it comes again and the record is still there, the process has ended during that call, and it becomes a dead letter.
-// A long call does not stay alone. If the process ends during such a call, the next one does, however long it takes.
+// Other calls resume beside a long last call. If the process then ends, the next last call stays alone, however long it takes.
 //
 // gRPC has no request for the record. There the proxy makes the dead letter when the group's attempts are used up, and the
 // last calls let the other messages succeed before that.

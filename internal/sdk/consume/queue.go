@@ -248,7 +248,8 @@ func leasesOf(qs []*queue) []lease.Lease {
 	return leases
 }
 
-// commitWhileDraining is for a call that hangs. The next owner need not repeat the others when it stops waiting, or the lock expires.
+// commitWhileDraining commits the progress of a stopped queue regularly. If one call hangs, the next owner stops
+// waiting or the lock expires, and that owner then need not repeat the other calls.
 func (q *queue) commitWhileDraining(ctx context.Context) {
 	every := max(min(time.Second, q.c.drainTimeout/4), 10*time.Millisecond)
 	for clock.Sleep(ctx, clock.Real(), every) {

@@ -254,7 +254,7 @@ func (h *Handler) finishAll(me *worker, c call) {
 	}
 }
 
-// Call runs the application's function. A mistake of that becomes an error; see [guard.Inline].
+// Call runs the application's handler, and turns its panic into an error; see [guard.Inline].
 func (h *Handler) Call(ctx context.Context, msgs []*rocketmq.MessageView) error {
 	if t := h.d.cfg.Timeout; t > 0 {
 		limited := &timeoutContext{parent: ctx, deadline: time.Now().Add(t)}

@@ -69,7 +69,8 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 		case k.parent == nil || !k.suspended && !k.failure.pause.lasts():
 		case f.byKey:
 			s.FailingKeys++
-		case l == all || l.failure.pause != nil: // the lanes are those of queues, and a failure says more than a pause
+		case l == all || l.failure.pause != nil:
+			// Each lane stands for a queue. The status shows one of them, and prefers a failed lane to a postponed one.
 			l = k
 		}
 	}

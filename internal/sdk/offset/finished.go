@@ -24,8 +24,10 @@ type Finished struct {
 }
 
 // NewFinished lists the offsets from the first unfinished one up to end, except those in unfinished, which must be
-// ascending. From end on, it has the offsets of earlier. mark is that of the last message that was pulled. Ranges after the marked
-// message are left out, because nothing could show that a broker still has their messages.
+// ascending. From end on, it keeps the ranges of the earlier list.
+//
+// mark identifies the last message that was pulled. Ranges after the marked message are left out, because
+// nothing could show that a broker still has their messages.
 func NewFinished(unfinished []int64, end int64, mark Mark, earlier Finished) Finished {
 	f := Finished{from: end, mark: mark}
 	if len(unfinished) > 0 {
@@ -63,7 +65,7 @@ func (f *Finished) add(start, end int64) {
 	}
 }
 
-// With returns the list with one more message, for a group that is at committed. mark is that of the message.
+// With returns the list with the message at offset added. committed is the group's offset, and mark identifies the added message.
 func (f Finished) With(committed, offset int64, mark Mark) Finished {
 	more := Finished{from: committed, mark: f.mark, filter: f.filter}
 	if offset >= f.End() {
@@ -115,7 +117,7 @@ func (f Finished) Equal(other Finished) bool {
 // wordsAtOnce limits the requests in flight for one list.
 const wordsAtOnce = 32
 
-// Finished returns the list for a group that is at committed. stored says that the broker has a list. The result is empty
+// Finished returns the list that applies from the group's committed offset on. stored says that the broker has a list. The result is empty
 // all the same if that list is incomplete, or is for another part of the queue. The caller must check it with [Queue.StillHas].
 func (q Queue) Finished(ctx context.Context, committed int64) (f Finished, stored bool, err error) {
 	header, err := q.word(0).Committed(ctx)

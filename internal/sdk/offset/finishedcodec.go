@@ -14,7 +14,7 @@ import (
 // A list is a sequence of numbers: its mark, the hash of its filter, its first unfinished offset, and the distance of each bound from the one
 // before. Each number plus one is written in Elias gamma code, which takes about one bit for each message where
 // ranges are short. The bits fill words of 63 bits from the top, because offsets are not negative. Zeros pad the last word.
-// The header has the CRC-32 of the words above their count, which takes 16 bits. A header of 0 means no list.
+// The lowest 16 bits of the header count the words, and the next 32 bits are their CRC-32. A header of 0 means no list.
 
 const (
 	wordBits  = 63
@@ -86,7 +86,7 @@ type bitString struct {
 
 func codeLength(n int64) int { return 2*bits.Len64(uint64(n)+1) - 1 }
 
-// appendNumber writes n+1 after as many zeros as that has bits, less one.
+// appendNumber writes n+1 in Elias gamma code: its k bits follow k-1 zeros.
 func (s *bitString) appendNumber(n int64) {
 	for i := codeLength(n) - 1; i >= 0; i-- {
 		if s.length%wordBits == 0 {
