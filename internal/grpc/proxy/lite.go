@@ -34,7 +34,15 @@ func (s *session) syncLite(ctx context.Context, req *pb.SyncLiteSubscriptionRequ
 		c.StartType, c.StartValue = wire.LiteByTime, o.Timestamp
 	}
 	s.liteFarewell.Store(&wire.LiteChange{Action: wire.LiteRemoveAll, ClientID: c.ClientID, Group: c.Group, Topic: c.Topic})
+	s.p.liteSessions.Store(s.key.id, s)
 	return s.tellBrokers(ctx, &c)
+}
+
+// removeLiteTopics removes the lite topics of a session that ends, unless a later session of the client has them.
+func (s *session) removeLiteTopics(ctx context.Context) {
+	if s.p.liteSessions.CompareAndDelete(s.key.id, s) {
+		_ = s.tellBrokers(ctx, s.liteFarewell.Load()) // otherwise they expire
+	}
 }
 
 // freshRouteTimeout is short, because brokers must stay usable while the name servers hang.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
+	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -35,6 +36,7 @@ type peer struct {
 	ended   *atomic.Int32 // calls that the server knows to be finished or cancelled
 	attempt string        // of its polls
 	simple  bool          // its messages are not renewed
+	user    string        // gives it a signer, and so a session of its own
 }
 
 func newCluster(t *testing.T, opts ...testbroker.Option) *testbroker.Cluster {
@@ -51,6 +53,9 @@ func newPeer(t *testing.T, c *testbroker.Cluster, cfg proxy.Config) peer {
 		if r.Header.Get("X-Mq-Client-Id") == brokenClient {
 			w = brokenFlush{w}
 		}
+		if user := r.Header.Get("User"); user != "" {
+			r = r.WithContext(proxy.WithSigner(r.Context(), acl.Credentials{Name: user, Password: "secret"}))
+		}
 		p.ServeHTTP(w, r)
 	}))
 	s.EnableHTTP2 = true
@@ -60,7 +65,7 @@ func newPeer(t *testing.T, c *testbroker.Cluster, cfg proxy.Config) peer {
 		s.CloseClientConnections()
 		s.Close()
 	})
-	return peer{t, s.Client(), s.URL + "/apache.rocketmq.v2.MessagingService/", "first", ended, "", false}
+	return peer{t, s.Client(), s.URL + "/apache.rocketmq.v2.MessagingService/", "first", ended, "", false, ""}
 }
 
 func (p peer) as(id string) peer {
@@ -76,6 +81,7 @@ func (p peer) reconnected() peer {
 
 func (p peer) Do(r *http.Request) (*http.Response, error) {
 	r.Header.Set("X-Mq-Client-Id", p.id)
+	r.Header.Set("User", p.user)
 	return p.http.Do(r)
 }
 

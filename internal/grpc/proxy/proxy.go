@@ -59,6 +59,10 @@ type Proxy struct {
 	}
 	halves halves // only with Config.Apache
 
+	// liteSessions has, by client id, the *session that has last changed the id's lite topics. Brokers know only the
+	// id, and a client with a user gets a second session if its address changes.
+	liteSessions sync.Map
+
 	mu       sync.RWMutex
 	sessions map[sessionKey]*session
 }

@@ -196,9 +196,7 @@ func (s *session) close(ctx context.Context) {
 	defer left()
 	defer s.leave()
 	if killed := s.p.likeApache() && s.p.tasks.Context().Err() != nil; !killed {
-		if c := s.liteFarewell.Load(); c != nil {
-			_ = s.tellBrokers(ctx, c) // otherwise they expire
-		}
+		s.removeLiteTopics(ctx)
 		s.awaitReceptions(ctx)
 		s.release(ctx, s.leases.drain())
 		if s.p.likeApache() {

@@ -10,6 +10,8 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
+	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 func TestUnknownClientsAndMethods(t *testing.T) {
@@ -51,4 +53,30 @@ func TestBrokersReachTheClient(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, string(resp.Body), want)
 	}
+}
+
+func TestEarlierSessionLeavesLiteTopicsOfLaterOne(t *testing.T) {
+	parent := &pb.Resource{Name: "chats"}
+	c := newCluster(t, testbroker.TypedTopic(parent.Name, 1, "LITE"), testbroker.ExclusiveLiteGroup(group.Name, parent.Name))
+	followers := func() []wire.LiteFollower {
+		req := admin.Request{Code: wire.ReqGetLiteTopicInfo, Fields: map[string]string{"parentTopic": parent.Name, "liteTopic": "room"}}
+		resp, err := admin.New(c.Client(t)).Do(t.Context(), c.Addr("broker-a"), req)
+		require.NoError(t, err)
+		info, err := wire.DecodeLiteInfo(resp.Body)
+		require.NoError(t, err)
+		return info.Followers
+	}
+	earlier := newPeer(t, c, proxy.Config{})
+	later := earlier
+	later.user = "ann"
+	for _, p := range []peer{earlier, later} {
+		expect(p, pb.Code_OK, "SyncLiteSubscription", &pb.SyncLiteSubscriptionRequest{
+			Action: pb.LiteSubscriptionAction_COMPLETE_ADD, Topic: parent, Group: group, LiteTopicSet: []string{"room"},
+		})
+	}
+
+	expect(earlier, pb.Code_OK, "NotifyClientTermination", &pb.NotifyClientTerminationRequest{Group: group})
+	require.Len(t, followers(), 1)
+	expect(later, pb.Code_OK, "NotifyClientTermination", &pb.NotifyClientTerminationRequest{Group: group})
+	require.Empty(t, followers())
 }
