@@ -208,8 +208,13 @@ func (m *model) count(c check) func(compared int, err error) {
 
 // awaitCatchUp waits until all that was confirmed is stored, and all that is stored was handled.
 func (m *model) awaitCatchUp() (stored []storedMessage) {
+	stored = locate(m.d.cluster.Messages(modelTopic))
+	var waits time.Duration
+	for _, g := range m.groups {
+		waits = max(waits, g.serialWaits(m.ledger.unhandled(g.name, stored)))
+	}
 	var missing []string
-	for end := time.Now().Add(15 * time.Minute); time.Now().Before(end); time.Sleep(10 * time.Second) {
+	for end := time.Now().Add(15*time.Minute + waits); time.Now().Before(end); time.Sleep(10 * time.Second) {
 		stored = locate(m.d.cluster.Messages(modelTopic))
 		missing = nil
 		confirmed, lost := m.ledger.unstored(stored)

@@ -12,8 +12,9 @@ import (
 const (
 	// longestHang is when a call that hangs gives up by itself. It is well past the drain timeout.
 	longestHang = 70 * time.Second
-	// postponedCalls is how often some messages are postponed, for 10 s each.
+	// postponedCalls is how often some messages are postponed.
 	postponedCalls = 5
+	postponedFor   = 10 * time.Second
 )
 
 // handle takes its time, and fails in each way for some messages.
@@ -46,8 +47,27 @@ func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) err
 	return nil
 }
 
-func hangs(n int) bool  { return n%197 == 13 }
-func panics(n int) bool { return n%53 == 20 }
+func hangs(n int) bool     { return n%197 == 13 }
+func postpones(n int) bool { return n%101 == 9 }
+func panics(n int) bool    { return n%53 == 20 }
+
+// serialWaits returns how long the hangs and postponements of these messages hold up the others. They add up only
+// if the cache has room for a single message.
+func (g *modelGroup) serialWaits(numbers []int) time.Duration {
+	if !g.plan.waits || g.plan.condition != fullCache {
+		return 0
+	}
+	var sum time.Duration
+	for _, n := range numbers {
+		if hangs(n) {
+			sum += longestHang
+		}
+		if postpones(n) {
+			sum += postponedCalls * postponedFor
+		}
+	}
+	return sum
+}
 
 // failure returns the error of this call for a message. It may hang first, or panic.
 func (g *modelGroup) failure(ctx context.Context, n int) error {
@@ -63,8 +83,8 @@ func (g *modelGroup) failure(ctx context.Context, n int) error {
 		case <-ctx.Done():
 		}
 		return errFailed
-	case g.plan.waits && n%101 == 9 && attempt <= postponedCalls:
-		return consumer.Postpone(10*time.Second, errFailed)
+	case g.plan.waits && postpones(n) && attempt <= postponedCalls:
+		return consumer.Postpone(postponedFor, errFailed)
 	case n%g.plan.failEvery == 2 && attempt == 1:
 		return consumer.RetryAfter(time.Duration(n%5)*200*time.Millisecond, errFailed)
 	case n%37 == 5 && attempt <= 2 && g.givesUp():
