@@ -94,6 +94,26 @@ func TestStreamsKeepTheirOffsets(t *testing.T) {
 	}
 }
 
+func TestFollowFromReportsAMoveThatUnfollowInterrupts(t *testing.T) {
+	withStreams(t, func(e streamsEnv) {
+		e.send("a", "x", "y")
+		isSecondStep := func(c *testbroker.Call) bool {
+			changes, err := wire.DecodeLiteChanges(c.Body())
+			return err == nil && changes[0].StartType == wire.LiteByOffset && changes[0].StartValue == 0
+		}
+		failing := e.cluster.On(testbroker.Op(wire.ReqLiteSubscriptionCtl)).Where(isSecondStep).Disconnect()
+		result := make(chan error, 1)
+		go func() { result <- e.FollowFrom(e.Context(), rocketmq.Earliest(), "a") }()
+		require.NoError(e, failing.Wait(e.Context(), 1))
+		e.Unfollow("a")
+		require.ErrorIs(e, <-result, rocketmq.ErrUnavailable)
+
+		failing.Remove()
+		require.NoError(e, e.FollowFrom(e.Context(), rocketmq.Earliest(), "a"))
+		e.expect("a@0=x", "a@1=y")
+	})
+}
+
 func TestStreamsAfterExpiry(t *testing.T) {
 	withStreams(t, func(e streamsEnv) {
 		require.NoError(e, admin.New(e.cluster.Client(e)).UpdateTopic(e.Context(), "T", admin.TopicChange{Attributes: map[string]string{"lite.topic.expiration": "1"}}))

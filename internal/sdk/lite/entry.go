@@ -28,6 +28,10 @@ type entry struct {
 	// lostAt has the addresses of brokers whose notice of a loss was ignored, because they were not its home.
 	lostAt []string
 
+	// A move has two steps, and the first puts the group one message ahead, see addAll.
+	movesInFlight int
+	aheadAt       []*server // whose last move has failed
+
 	// Behind a proxy, notices of a loss are in doubt around a retake, see retake.go.
 	retaking time.Time     // since when one awaits its answer
 	settled  time.Time     // when notices are believed again
@@ -55,6 +59,15 @@ func newEntry(name string, from rocketmq.Position) *entry {
 		e.first, e.origin, e.next, e.begun = from.Offset(), from.Offset(), from.Offset(), time.Now()
 	}
 	return e
+}
+
+// endMoveLocked records the result of a move in two steps.
+func (e *entry) endMoveLocked(v *server, err error) {
+	e.movesInFlight--
+	e.aheadAt = slices.DeleteFunc(e.aheadAt, func(other *server) bool { return other == v })
+	if err != nil {
+		e.aheadAt = append(e.aheadAt, v)
+	}
 }
 
 // doubtLocked is called when a broker may have been killed.

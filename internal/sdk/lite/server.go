@@ -298,6 +298,7 @@ func (v *server) remove(ctx context.Context, names []string) error {
 // auxiliary id, which gets no messages.
 func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 	byStart := make(map[rocketmq.Position][]string)
+	var moved []*entry
 	v.mu.Lock()
 	for name, e := range added {
 		if v.names[name] == nil { // given up during the removal; adding it would take it from its owner
@@ -305,6 +306,10 @@ func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 			continue
 		}
 		byStart[e.from] = append(byStart[e.from], name)
+		if k := e.from.Kind(); k == rocketmq.PositionEarliest || k == rocketmq.PositionOffset {
+			e.movesInFlight++
+			moved = append(moved, e)
+		}
 	}
 	v.mu.Unlock()
 	var before, changes []wire.LiteChange
@@ -333,7 +338,13 @@ func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 	}
 	v.unsent = nil
 	v.mu.Unlock()
-	return cmp.Or(v.sendAll(ctx, changes), err, v.clearAux(ctx))
+	err = cmp.Or(v.sendAll(ctx, changes), err)
+	v.mu.Lock()
+	for _, e := range moved {
+		e.endMoveLocked(v, err)
+	}
+	v.mu.Unlock()
+	return cmp.Or(err, v.clearAux(ctx))
 }
 
 // sendAll begins no request after one has had no answer, so a server that hangs costs one timeout.

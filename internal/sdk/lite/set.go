@@ -212,6 +212,15 @@ func (s *Set) Follow(ctx context.Context, from rocketmq.Position, names []string
 	rest := names
 	err = s.await(ctx, func() (bool, error) {
 		for ; len(rest) > 0; rest = rest[1:] {
+			if e := c.added[rest[0]]; e != nil && s.names[e.name] != e { // No later pass will complete its move.
+				if e.movesInFlight > 0 {
+					return false, nil
+				}
+				if len(e.aheadAt) > 0 {
+					return true, fmt.Errorf("%w: lite topic %q was given up after a move had failed, so the group may be one message past the position; repeat FollowFrom",
+						rocketmq.ErrUnavailable, e.name)
+				}
+			}
 			if v, ok := s.confirmedLocked(rest[0]); v == nil && !ok {
 				return false, fmt.Errorf("%w: no broker of the topic has a master", rocketmq.ErrUnavailable)
 			} else if !ok {
