@@ -93,7 +93,10 @@ func (s *Streams) Follow(ctx context.Context, names ...string) error {
 // to [rocketmq.Earliest], to the end with [rocketmq.Latest], or to [rocketmq.AtOffset]. To resume after a message, pass its
 // Offset plus one. Brokers then do not wait for the previous owner, whose last call may still be running. Another member
 // that follows the name during the move can get the message after the position first. A broker that is down keeps its
-// position. After an error of its arguments or a quota nothing has changed. After others the names are not followed,
+// position. If a broker other than the name's home fails during the move, the member logs a warning, and completes the move
+// there while it follows the name.
+//
+// After an error of its arguments or a quota nothing has changed. After other errors the names are not followed,
 // as with Follow, and the group may have moved, even to one message after the position. So repeat FollowFrom, not Follow.
 //
 // The error is [rocketmq.ErrOffset] for an offset beyond the end, for example after the name has expired, and for a name

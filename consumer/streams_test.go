@@ -94,14 +94,36 @@ func TestStreamsKeepTheirOffsets(t *testing.T) {
 	}
 }
 
+// onSecondStep matches the request that completes a move to the earliest message.
+func (e streamsEnv) onSecondStep() *testbroker.Rule {
+	return e.cluster.On(testbroker.Op(wire.ReqLiteSubscriptionCtl)).Where(func(c *testbroker.Call) bool {
+		changes, err := wire.DecodeLiteChanges(c.Body())
+		return err == nil && changes[0].StartType == wire.LiteByOffset && changes[0].StartValue == 0
+	})
+}
+
+// FollowFrom does not wait for a broker that fails, unless that is the name's home. But it may become the home.
+func TestFollowFromCompletesAMoveAwayFromHome(t *testing.T) {
+	withStreams(t, func(e streamsEnv) {
+		home := must(e.p.Send(e.Context(), &rocketmq.Message{Topic: "T", LiteTopic: "a", Body: []byte("x")})).Queue.Broker
+		other := map[string]string{"broker-a": "broker-b", "broker-b": "broker-a"}[home]
+		failing := e.onSecondStep().Server(other).Disconnect()
+		require.NoError(e, e.FollowFrom(e.Context(), rocketmq.Earliest(), "a"))
+		e.expect("a@0=x")
+		require.Positive(e, failing.Hits())
+
+		failing.Remove()
+		e.cluster.Kill(home)
+		time.Sleep(time.Minute) // The clients learn the new route.
+		e.send("a", "y", "z")
+		e.expect("a@0=y", "a@1=z")
+	}, testbroker.Brokers(2))
+}
+
 func TestFollowFromReportsAMoveThatUnfollowInterrupts(t *testing.T) {
 	withStreams(t, func(e streamsEnv) {
 		e.send("a", "x", "y")
-		isSecondStep := func(c *testbroker.Call) bool {
-			changes, err := wire.DecodeLiteChanges(c.Body())
-			return err == nil && changes[0].StartType == wire.LiteByOffset && changes[0].StartValue == 0
-		}
-		failing := e.cluster.On(testbroker.Op(wire.ReqLiteSubscriptionCtl)).Where(isSecondStep).Disconnect()
+		failing := e.onSecondStep().Disconnect()
 		result := make(chan error, 1)
 		go func() { result <- e.FollowFrom(e.Context(), rocketmq.Earliest(), "a") }()
 		require.NoError(e, failing.Wait(e.Context(), 1))

@@ -28,9 +28,9 @@ type entry struct {
 	// lostAt has the addresses of brokers whose notice of a loss was ignored, because they were not its home.
 	lostAt []string
 
-	// A move has two steps, and the first puts the group one message ahead, see addAll.
+	// A move has two steps. If it fails after the first, the group is one message ahead; see addAll.
 	movesInFlight int
-	aheadAt       []*server // whose last move has failed
+	failedMoves   map[string]rocketmq.Position // by the address of the server
 
 	// Behind a proxy, notices of a loss are in doubt around a retake, see retake.go.
 	retaking time.Time     // since when one awaits its answer
@@ -61,13 +61,26 @@ func newEntry(name string, from rocketmq.Position) *entry {
 	return e
 }
 
-// endMoveLocked records the result of a move in two steps.
-func (e *entry) endMoveLocked(v *server, err error) {
-	e.movesInFlight--
-	e.aheadAt = slices.DeleteFunc(e.aheadAt, func(other *server) bool { return other == v })
-	if err != nil {
-		e.aheadAt = append(e.aheadAt, v)
+// moveAtLocked returns where a server has to move the group. The position is unset if it has nothing to move.
+// A failed move is repeated even after FollowFrom has returned, because the broker may become the name's home.
+func (e *entry) moveAtLocked(v *server) rocketmq.Position {
+	if e.from.Kind() != rocketmq.PositionUnset {
+		return e.from
 	}
+	return e.failedMoves[v.addr]
+}
+
+// endMoveLocked records the result of a move in two steps.
+func (e *entry) endMoveLocked(v *server, to rocketmq.Position, err error) {
+	e.movesInFlight--
+	if err == nil {
+		delete(e.failedMoves, v.addr)
+		return
+	}
+	if e.failedMoves == nil {
+		e.failedMoves = make(map[string]rocketmq.Position)
+	}
+	e.failedMoves[v.addr] = to
 }
 
 // doubtLocked is called when a broker may have been killed.

@@ -298,17 +298,18 @@ func (v *server) remove(ctx context.Context, names []string) error {
 // auxiliary id, which gets no messages.
 func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 	byStart := make(map[rocketmq.Position][]string)
-	var moved []*entry
+	moves := make(map[*entry]rocketmq.Position)
 	v.mu.Lock()
 	for name, e := range added {
 		if v.names[name] == nil { // given up during the removal; adding it would take it from its owner
 			delete(added, name)
 			continue
 		}
-		byStart[e.from] = append(byStart[e.from], name)
-		if k := e.from.Kind(); k == rocketmq.PositionEarliest || k == rocketmq.PositionOffset {
+		from := e.moveAtLocked(v)
+		byStart[from] = append(byStart[from], name)
+		if k := from.Kind(); k == rocketmq.PositionEarliest || k == rocketmq.PositionOffset {
 			e.movesInFlight++
-			moved = append(moved, e)
+			moves[e] = from
 		}
 	}
 	v.mu.Unlock()
@@ -340,8 +341,8 @@ func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 	v.mu.Unlock()
 	err = cmp.Or(v.sendAll(ctx, changes), err)
 	v.mu.Lock()
-	for _, e := range moved {
-		e.endMoveLocked(v, err)
+	for e, to := range moves {
+		e.endMoveLocked(v, to, err)
 	}
 	v.mu.Unlock()
 	return cmp.Or(err, v.clearAux(ctx))

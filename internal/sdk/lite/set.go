@@ -216,7 +216,7 @@ func (s *Set) Follow(ctx context.Context, from rocketmq.Position, names []string
 				if e.movesInFlight > 0 {
 					return false, nil
 				}
-				if len(e.aheadAt) > 0 {
+				if len(e.failedMoves) > 0 {
 					return true, fmt.Errorf("%w: lite topic %q was given up after a move had failed, so the group may be one message past the position; repeat FollowFrom",
 						rocketmq.ErrUnavailable, e.name)
 				}
@@ -229,10 +229,13 @@ func (s *Set) Follow(ctx context.Context, from rocketmq.Position, names []string
 		}
 		return true, nil
 	})
-	var undone []string
+	var undone, unfinished []string
 	s.mu.Lock()
-	for _, e := range c.added {
+	for name, e := range c.added {
 		e.from = rocketmq.Position{}
+		if len(e.failedMoves) > 0 {
+			unfinished = append(unfinished, name)
+		}
 	}
 	for name, on := range c.claims {
 		on.calls, on.kept = on.calls-1, on.kept || err == nil
@@ -243,6 +246,11 @@ func (s *Set) Follow(ctx context.Context, from rocketmq.Position, names []string
 	}
 	s.mu.Unlock()
 	s.drop(undone)
+	if err == nil && len(unfinished) > 0 {
+		s.log.Warn("FollowFrom has failed at a broker that is not the home of a lite topic, trying again; "+
+			"if the member gives up the name first, that broker may later skip one message",
+			"lite_topic", unfinished[0], "lite_topics", len(unfinished))
+	}
 	return err
 }
 
