@@ -20,7 +20,7 @@ import (
 //   - It fetches what its free calls can take, and what quick handlers get to within 50 ms. It gives
 //     back messages that have not begun when it closes or pauses, and after half of the
 //     invisible time. Before Apache RocketMQ 5.5 that raises their Attempt. That alone makes
-//     no dead letter. While its handler returns [Postpone], it keeps those that it has, so that they lose no attempt.
+//     no dead letter. While its handler returns [Postpone], it keeps the messages past half of the invisible time, so that they lose no attempt.
 //   - A message that is past its attempts without having failed gets a last call, alone. If the process ends in that call,
 //     the message becomes a dead letter. Other calls of the consumer are held back for at most 30 s before it and 30 s during it; if
 //     that was not enough and the process has ended, the next last call holds them back without a limit. With only

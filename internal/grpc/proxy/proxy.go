@@ -60,7 +60,7 @@ type Proxy struct {
 	halves halves // only with Config.Apache
 
 	// liteSessions has, by client id, the *session that has last changed the id's lite topics. Brokers know only the
-	// id, and a client with a user gets a second session if its address changes.
+	// id. With access control, a client gets a second session if its address changes.
 	liteSessions sync.Map
 
 	mu       sync.RWMutex

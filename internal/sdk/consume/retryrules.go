@@ -84,7 +84,7 @@ type brokerRules struct {
 	askAgain   time.Time
 	responded  chan struct{}  // closed when the requests that began last have ended
 	refuses    bool           // to tell its levels
-	conn       *remoting.Conn // on which it has told them; when that ends, it may have restarted with others
+	conn       *remoting.Conn // that brought the levels; if it ends, the broker may have restarted with other levels
 }
 
 // knownRules returns the rules of a broker of t. It only blocks for a moment, while the broker is asked for the first time.
@@ -155,7 +155,7 @@ func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) 
 	var err error
 	var conn *remoting.Conn
 	if !refuses {
-		conn, _ = rt.Conn(ctx, addr) // The request fails, too.
+		conn, _ = rt.Conn(ctx, addr) // Without a connection, DelayLevels reports the error.
 		if levels, err = rt.DelayLevels(ctx, addr); err != nil {
 			r.c.log.Debug("cannot get the delay levels", "broker", broker, "err", err)
 		}
