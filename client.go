@@ -54,6 +54,7 @@ func NewClient(opts ...Option) (*Client, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	cfg.hookMiddleware()
 	c := &Client{groups: make(map[string]bool), logs: lograte.New(cfg.logger.Handler(), cfg.logLevel, slog.LevelWarn)}
 	cfg.logger = slog.New(c.logs)
 	rt, err := client.New(cfg.runtime())
@@ -67,6 +68,9 @@ func NewClient(opts ...Option) (*Client, error) {
 	c.handle = &bridge.Handle{Runtime: rt, Logger: cfg.logger, Trace: cfg.trace, Relaxed: cfg.relaxed, Adopt: c.adopt, AfterClose: c.afterClose, ReserveGroup: c.reserveGroup}
 	for _, h := range cfg.hooks {
 		c.handle.Hooks = append(c.handle.Hooks, h)
+	}
+	for _, m := range cfg.middleware {
+		c.handle.Middleware = append(c.handle.Middleware, m)
 	}
 	if hooks := bridge.HooksOf[HookRoute](cfg.hooks); hooks != nil {
 		rt.OnRouteChange(func(topic string, before, after *client.Route) {

@@ -11,7 +11,7 @@ import (
 //
 // Methods are called concurrently, on the goroutines of the library or of the caller, and
 // must return quickly. A panic is logged. A hook only observes. To change what happens, use
-// the middleware of producers and consumers.
+// [Middleware].
 type Hook any
 
 // HookConnect is called when a connection was established, and when an attempt to connect

@@ -43,6 +43,7 @@ type config struct {
 	logger      *slog.Logger
 	logLevel    slog.Level // of the least that is logged
 	hooks       []Hook
+	middleware  []Middleware
 	heartbeat   time.Duration
 	refresh     time.Duration
 	timeout     time.Duration
@@ -270,6 +271,11 @@ func (c *config) validate() error {
 	for _, h := range c.hooks {
 		if !isHook(h) {
 			bad("WithHooks", "%T implements none of the Hook interfaces", h)
+		}
+	}
+	for _, m := range c.middleware {
+		if err := checkMiddleware(m); err != nil {
+			bad("WithMiddleware", "%v", err)
 		}
 	}
 	if c.trace != "" {

@@ -40,9 +40,10 @@ func ByKeyFunc(key func(m *rocketmq.MessageView) string) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.ByKey, s.Key = true, key })
 }
 
-// checkOrder reports subscriptions with an order that the consumer cannot keep.
-func (c *config) checkOrder(k kind) {
+// checkOrder reports subscriptions that do not fit the order of the consumer.
+func (c *config) checkOrder(k kind, ordered bool) {
 	for _, s := range c.subs {
+		c.checkBatchWait(s.topic, s.set, ordered)
 		if s.set.ByKey && k != kindOrdered {
 			c.fault("ByKey", "topic %q: only a consumer of NewOrdered keeps the order of keys", s.topic)
 		}

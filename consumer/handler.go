@@ -10,8 +10,8 @@ import (
 )
 
 // Handler handles messages. It is called concurrently, up to [Concurrency] times, with
-// 1 to [Batch] messages of one queue. The error it returns decides what happens to
-// them:
+// 1 to [Batch] messages, which are of one queue unless [BatchWait] is set. The error it returns decides
+// what happens to them:
 //
 //	nil                all messages are done
 //	any other error    all are retried; this counts as an attempt
@@ -40,7 +40,12 @@ import (
 //
 // It may also end as soon as the call returns, so do not use it for background work.
 //
+// [InfoOf] returns the group from it, and [ContextOf] the context for one message of a batch.
+//
 // The handler may keep the messages but must not change them.
+//
+// A handler can refuse a consumer with a method "Attach(Info) error". The constructor or [Push.Subscribe] calls that with only
+// the topic of the subscription, and fails with its error. Inboxes and routers have the method.
 type Handler interface {
 	Handle(ctx context.Context, msgs []*rocketmq.MessageView) error
 }
@@ -79,7 +84,7 @@ type each func(ctx context.Context, m *rocketmq.MessageView) error
 
 func (f each) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
 	if len(msgs) == 1 {
-		return f(ctx, msgs[0])
+		return f(ContextOf(ctx, msgs[0]), msgs[0])
 	}
 	for i, m := range msgs {
 		if err := f.one(ctx, m); err != nil {
@@ -91,7 +96,7 @@ func (f each) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
 
 // one recovers a panic, so that the messages before it count as done.
 func (f each) one(ctx context.Context, m *rocketmq.MessageView) error {
-	return guard.Inline[rocketmq.PanicError](func() error { return f(ctx, m) })
+	return guard.Inline[rocketmq.PanicError](func() error { return f(ContextOf(ctx, m), m) })
 }
 
 // WithHandlerTimeout ends the context of a handler call after d, with

@@ -1,5 +1,12 @@
 package consumer
 
+import (
+	"slices"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+)
+
 // Middleware wraps a [Handler]. It can inspect the messages, replace the context,
 // change the returned error, or skip the handler. It is called once for each
 // subscription, by the constructor or by [Push.Subscribe].
@@ -9,7 +16,7 @@ type Middleware func(next Handler) Handler
 // outermost, also if the option is given several times. The consumer treats the wrapped
 // handler like any other: [WithHandlerTimeout] includes the middleware, a panic in it
 // fails the messages, and the error it returns is the outcome. Middleware gets the
-// messages of a call together, even if the handler was made by [Each].
+// messages of a call together, even if the handler was made by [Each]; for single messages, use [PerMessage].
 func WithMiddleware(m ...Middleware) HandlerOption {
 	return option(func(c *config) {
 		for i, f := range m {
@@ -24,7 +31,23 @@ func WithMiddleware(m ...Middleware) HandlerOption {
 // wrapping is what wraps the handlers of all subscriptions.
 type wrapping struct {
 	middleware []Middleware
+	ofClient   Middleware // outside of middleware; nil if the client has none
 	traceCalls Middleware // outside of the others; nil without traces
+}
+
+// middlewareOfClient returns the client's middleware as one, or nil.
+func middlewareOfClient(h *bridge.Handle, group string) Middleware {
+	all := bridge.HooksOf[rocketmq.Middleware](h.Middleware)
+	if len(all) == 0 {
+		return nil
+	}
+	wrap := func(inner messageFunc) messageFunc {
+		for _, m := range slices.Backward(all) {
+			inner = m.WrapHandle(group, inner)
+		}
+		return inner
+	}
+	return func(next Handler) Handler { return newPerMessage(next, wrap) }
 }
 
 // wrapHandlers wraps the handlers of all subscriptions in the middleware.
@@ -36,6 +59,9 @@ func (c *config) wrapHandlers() {
 				c.fault("WithMiddleware", "topic %q: number %d returned no handler", s.topic, k)
 				return
 			}
+		}
+		if c.ofClient != nil {
+			s.handler = c.ofClient(s.handler)
 		}
 		if c.traceCalls != nil {
 			s.handler = c.traceCalls(s.handler)

@@ -143,6 +143,8 @@ type config struct {
 	modelStore OffsetStore
 	trace      string // topic; "": no traces
 
+	retryUndecodable bool
+
 	noReasons bool         // of dead letters
 	backoff   retry.Policy // zero: not set
 

@@ -73,6 +73,29 @@ func OutcomeOf(err error) (outcome rocketmq.ConsumeOutcome, delay time.Duration)
 	}
 }
 
+// ErrorOf returns the result of message i of a call whose handler has returned err. It resolves [Acked] and [BatchError], and
+// returns Acked(0, nil) for a message that was not tried. The result can be an entry of another BatchError, so a handler can
+// divide its batch among other handlers.
+func ErrorOf(err error, i int) error {
+	if !errors.As(err, new(batchResult)) {
+		return err
+	}
+	outcome := classify(err, i)
+	_, hasNoEntry := outcome.Err.(BatchError)
+	switch {
+	case hasNoEntry:
+		return fmt.Errorf("the handler has no result for message %d: %v", i, outcome.Err)
+	case outcome.Kind == dispatch.Untried && outcome.Err == nil:
+		return errUntried
+	case errors.As(outcome.Err, new(batchResult)):
+		return Acked(0, outcome.Err) // The inner result must not decide about the message.
+	}
+	return outcome.Err
+}
+
+// errUntried is the result of a message that its handler has not tried.
+var errUntried = Acked(0, nil)
+
 // DeadLetter returns an error with which a [Handler] sends the message to the group's
 // dead-letter topic, %DLQ%group, without further retries. A nil err is still a failure.
 // A message that was read from a dead-letter topic stays there and is skipped.
@@ -85,6 +108,26 @@ func Undecodable(err error) error {
 		err = errors.New("cannot decode the message")
 	}
 	return &deadLetter{err: err, decodeFailure: err.Error()}
+}
+
+// RetryUndecodable makes a message that cannot be decoded fail like any other, instead of becoming a dead letter at once. That
+// covers [Undecodable], [Typed] and typed events, and with order also a body that cannot be decompressed.
+//
+// Use it where no message may be left out, as in a ledger: an [Ordered] consumer then waits at the message until you deploy
+// a handler that can decode it, or skip it with "rmq group skip". [WithMaxAttempts] still applies. Middleware sees the
+// error of the handler, for which [OutcomeOf] reports a dead letter.
+func RetryUndecodable() HandlerOption {
+	return option(func(c *config) { c.retryUndecodable = true })
+}
+
+// classifyRetryingUndecodable is classify with [RetryUndecodable].
+func classifyRetryingUndecodable(err error, i int) consume.Outcome {
+	outcome := classify(err, i)
+	if dead, ok := errors.AsType[*deadLetter](outcome.Err); ok && outcome.DecodeFailure != "" {
+		outcome.GiveUp = false
+		outcome.Err = dead.err
+	}
+	return outcome
 }
 
 type deadLetter struct {
@@ -127,7 +170,7 @@ func (e *acked) result(i int) consume.Outcome {
 
 // BatchError is an error with a result for each message of a call, in order. A nil
 // entry means that the message is done; other entries are what a [Handler] may return
-// for a single message. Messages without an entry have failed.
+// for a single message, such as Acked(0, nil) for one that was not tried. Messages without an entry have failed.
 //
 // An [Ordered] consumer delivers the first message that is not done again, and all
 // messages after it, except dead letters.
@@ -136,6 +179,9 @@ type BatchError []error
 func (e BatchError) result(i int) consume.Outcome {
 	if i >= len(e) {
 		return consume.Outcome{Err: e}
+	}
+	if entry, ok := e[i].(*acked); ok && entry.n == 0 {
+		return entry.result(0)
 	}
 	return classifyOne(e[i])
 }

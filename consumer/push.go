@@ -89,6 +89,7 @@ type member struct {
 	wrap   wrapping         // for the handlers of later subscriptions
 	trace  *msgtrace.Tracer // nil: no traces
 	drain  time.Duration    // the drain timeout
+	info   atomic.Pointer[Info]
 
 	started atomic.Bool   // Run or Close has been called
 	ended   chan struct{} // closed when Run has returned, or by a Close before it
@@ -98,7 +99,8 @@ type member struct {
 func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) error {
 	m.kind = k
 	cfg.applyModel(k == kindPush)
-	cfg.checkOrder(k)
+	ordered := k == kindOrdered || cfg.inOrder
+	cfg.checkOrder(k, ordered)
 	if c == nil {
 		return errNoClient
 	}
@@ -108,6 +110,9 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	if cfg.store != nil && cfg.attempts != 0 {
 		cfg.fault("WithMaxAttempts", "with Broadcast a message has one attempt")
 	}
+	if cfg.store != nil && cfg.retryUndecodable {
+		cfg.fault("RetryUndecodable", "with Broadcast a message has one attempt")
+	}
 	if err := cfg.err(); err != nil {
 		return err
 	}
@@ -116,9 +121,12 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	}
 	m.group, m.handle, m.store, m.drain = group, bridge.Of(c), cfg.store, cfg.drain
 	m.ended = make(chan struct{})
+	m.info.Store(&Info{Group: m.plainName(group), Ordered: ordered, Broadcast: cfg.store != nil})
+	cfg.attachHandlers(m)
+	cfg.ofClient = middlewareOfClient(m.handle, m.Info().Group)
 	if cfg.inheritTrace(m.handle); cfg.trace != "" {
 		m.trace = msgtrace.New(msgtrace.Config{Handle: m.handle, Group: group, Role: msgtrace.Consume, Topic: cfg.trace})
-		cfg.traceCalls = traceCalls(m.trace, cfg.timeout, k == kindOrdered || cfg.inOrder)
+		cfg.traceCalls = traceCalls(m.trace, cfg.timeout, ordered)
 	}
 	m.wrap = cfg.wrapping
 	cfg.wrapHandlers()
@@ -127,6 +135,7 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 		err = m.newInner(cfg)
 	}
 	if err == nil {
+		m.noteTopics()
 		m.free, err = m.handle.ReserveGroup(group)
 	}
 	if err != nil {
@@ -155,6 +164,11 @@ func (m *member) newInner(cfg *config) error {
 		Subscriptions: cfg.subscriptions(), Defaults: defaultSettings(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
 		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff, Reasons: !cfg.noReasons,
 		Invisible: cfg.invisible, Unsupported: cfg.needsRemoting(),
+	}
+	hc.Values = func(ctx context.Context) context.Context { return memberContext{ctx, m} }
+	if cfg.retryUndecodable {
+		hc.Classify = classifyRetryingUndecodable
+		hc.RetryUnreadable = true
 	}
 	if cfg.onStuck != nil {
 		hc.Hooks.Stuck = append(hc.Hooks.Stuck, cfg.onStuck)

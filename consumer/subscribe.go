@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/filter"
@@ -125,11 +126,33 @@ func Concurrency(n int) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.Concurrency = n })
 }
 
-// Batch is how many messages of one queue are passed to a handler in one call at
-// most. The default is 1. A call gets fewer if fewer are there: it never waits for
-// messages, and never gets more than one pull returned: 32 at Apache's brokers by default, and
-// otherwise up to 256.
+// Batch is how many messages are passed to a handler in one call at most. The default is 1.
+// Without [BatchWait], a call never waits for messages, and only gets messages that one pull of one
+// queue has returned: 32 at Apache's brokers by default, and otherwise up to 256.
 func Batch(n int) SubscribeOption { return setting(func(s *consume.Settings) { s.Batch = n }) }
+
+// BatchWait lets a [Batch] fill with the messages of all queues, and with retries. A call begins when its batch is full, or when
+// its oldest message has waited for d. The default, 0, does not wait. Consumers that keep an order refuse it.
+//
+// A call also begins when a cache is too full to get more, so leave [CacheMessages] at least as large as the batch.
+// A [Pop] has one cache for the topic, so it needs a multiple for several full calls at once.
+//
+// A member that stops or gives a queue away does not wait. Messages that have not begun go to the next member, without a call here.
+// If a queue is taken from a running call, which ends its context, the messages of other queues lose no attempt.
+func BatchWait(d time.Duration) SubscribeOption {
+	return setting(func(s *consume.Settings) { s.BatchWait = d })
+}
+
+// checkBatchWait reports a wait that is invalid, or that the consumer cannot use.
+func (c *config) checkBatchWait(topic string, s consume.Settings, ordered bool) {
+	if s.BatchWait == 0 {
+		return
+	}
+	c.duration("BatchWait", s.BatchWait)
+	if ordered {
+		c.fault("BatchWait", "topic %q: a consumer that keeps an order cannot fill a batch across queues", topic)
+	}
+}
 
 // CacheMessages is how many messages of each queue are kept in memory: those that were
 // pulled and are not done, or, with a [LitePull], not returned yet. The queue is not

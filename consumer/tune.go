@@ -19,12 +19,14 @@ import (
 func (m *member) Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption) error {
 	c := &config{wrapping: m.wrap, relaxed: m.handle.Relaxed}
 	Subscribe(topic, e, h, opts...).applyPush(c)
-	if c.checkOrder(m.kind); c.faults == nil {
+	if c.checkOrder(m.kind, m.Info().Ordered); c.faults == nil {
+		c.attachHandlers(m)
 		c.wrapHandlers()
 	}
 	if err := c.err(); err != nil {
 		return err
 	}
+	defer m.noteTopics()
 	return m.c.Subscribe(c.subs[0].inner())
 }
 
@@ -33,9 +35,12 @@ func (m *member) Subscribe(topic string, e selector.Expr, h Handler, opts ...Sub
 // that the group continues there when it subscribes to the topic again. It does not block. If
 // the topic is not subscribed, the error is [rocketmq.ErrInvalidOption]. After its last subscription the
 // consumer leaves the group, so that the other members get its queues, until it subscribes again.
-func (m *member) Unsubscribe(topic string) error { return m.c.Unsubscribe(topic) }
+func (m *member) Unsubscribe(topic string) error {
+	defer m.noteTopics()
+	return m.c.Unsubscribe(topic)
+}
 
-// Tune changes options of a subscription: [Concurrency], [Rate], [Batch],
+// Tune changes options of a subscription: [Concurrency], [Rate], [Batch], [BatchWait],
 // [CacheMessages], [CacheBytes] and [Span]. Other options stay as they are. It can be
 // called at any time, also before Run, and does not block; running calls are not
 // interrupted. If the topic is not subscribed or a value is invalid, the error is
@@ -49,6 +54,7 @@ func (m *member) Tune(topic string, opts ...SubscribeOption) error {
 		}
 		applySettings(s, opts)
 		c.checkSettings(topic, *s)
+		c.checkBatchWait(topic, *s, m.Info().Ordered)
 		return c.err()
 	})
 }

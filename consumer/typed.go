@@ -14,7 +14,8 @@ import (
 // Typed is like [Each], but decodes the body from JSON into a new value first. Its counterpart is
 // producer.Producer.SendValue.
 //
-// A message that cannot be decoded goes to the dead-letter topic at once, because a retry would not help.
+// A message that cannot be decoded goes to the dead-letter topic at once, because a retry would not help;
+// see [RetryUndecodable].
 // There, [rocketmq.MessageView.DecodeFailure] returns the reason. With [Broadcast] there is no such topic,
 // and the message is dropped.
 //

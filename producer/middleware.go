@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 )
 
@@ -27,6 +28,21 @@ type SendFunc func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResul
 // call for the previous one has called next or returned. A synchronous call waits for these turns,
 // too, so middleware must not send with the same key and producer before it has called next.
 type Middleware func(next SendFunc) SendFunc
+
+// The relay of package sqlmq sends messages that have passed the client's middleware when they were added.
+var _ = send.RegisterForwarding(Option(func(c *config) { c.forwards = true }))
+
+// allMiddleware returns the middleware of the client, and then the producer's own.
+func (c *config) allMiddleware(h *bridge.Handle) []Middleware {
+	if c.forwards {
+		return c.middleware
+	}
+	var all []Middleware
+	for _, m := range bridge.HooksOf[rocketmq.Middleware](h.Middleware) {
+		all = append(all, func(next SendFunc) SendFunc { return m.WrapSend(next) })
+	}
+	return append(all, c.middleware...)
+}
 
 // chain combines middleware into one. The first is the outermost.
 func chain(list []Middleware) Middleware {

@@ -44,6 +44,7 @@ type config struct {
 	lingerBytes  int
 	lingerSet    bool
 	middleware   []Middleware
+	forwards     bool // its messages have passed the client's middleware already
 	trace        string
 	traceSet     bool
 	marshal      func(any) ([]byte, error) // nil: JSON

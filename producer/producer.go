@@ -86,7 +86,7 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 	if err := cfg.validate(h); err != nil {
 		return nil, err
 	}
-	p := &Producer{middleware: chain(cfg.middleware)}
+	p := &Producer{middleware: chain(cfg.allMiddleware(h))}
 	pipe := cfg.pipeline(h)
 	if err := pipe.CheckGRPC(); err != nil && h.Runtime.OnlyGRPC() {
 		return nil, err

@@ -43,6 +43,7 @@ func WithIsolation(level sql.IsolationLevel) Option { return func(c *config) { c
 // The outbox stores the message that the middleware passes on, for example with the trace context
 // of the caller. The result has only a MessageID. The first middleware is the outermost.
 //
+// The middleware of the client ([rocketmq.WithMiddleware]) wraps Add, too, and unlike this option also a [Producer].
 // Middleware gets the outcome of its message, so Add then needs a statement for each.
 func WithMiddleware(m ...producer.Middleware) Option {
 	return func(c *config) { c.middleware = append(c.middleware, m...) }

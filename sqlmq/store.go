@@ -5,10 +5,12 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/producer"
 )
 
 // ErrCommitUnknown means that the outcome of a commit is unknown, because the connection broke or the context
@@ -57,6 +59,9 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 	}
 	if err := bad.err(); err != nil {
 		return nil, err
+	}
+	for _, m := range slices.Backward(bridge.HooksOf[rocketmq.Middleware](h.Middleware)) {
+		cfg.middleware = slices.Insert(cfg.middleware, 0, func(next producer.SendFunc) producer.SendFunc { return m.WrapSend(next) })
 	}
 	s := &Store{config: cfg, db: db, dialect: d, client: c, handle: h, log: h.Logger.With("tables", cfg.prefix), expand: d.expander(cfg.prefix)}
 	s.std = &Adapter[*sql.Tx]{s, stdDriver{db, d}}

@@ -18,6 +18,8 @@ type Handle struct {
 	Hooks   []any  // rocketmq.Hook
 	Trace   string // the topic of rocketmq.WithTrace; "": none
 	Relaxed bool   // see rocketmq.WithRelaxedValidation
+	// Middleware has the rocketmq.Middleware of the client, the outermost first.
+	Middleware []any
 	// Adopt registers a producer or consumer to be closed with the client, in reverse order
 	// of adoption; release unregisters it. grace is its time limit if the client is closed
 	// with a context that has already ended. Adopt fails if the client is closed.

@@ -36,6 +36,8 @@ type Settings struct {
 	Span                      int     // per queue; without effect if a queue has one call at a time
 	Rate                      float64 // messages a second over all queues; 0: no limit
 
+	BatchWait time.Duration // for a batch to fill across queues; 0: no wait
+
 	// These are fixed, and for an ordered consumer.
 	ByKey bool                                 // the order is that of each key, not of each queue
 	Key   func(m *rocketmq.MessageView) string // nil: the sharding key
@@ -60,6 +62,10 @@ type HandlerConfig struct {
 	StuckAfter     time.Duration
 	Invisible      time.Duration // of popped messages
 	Unsupported    error         // why it cannot run at a port that only has gRPC; nil: it can
+
+	RetryUnreadable bool // see [dispatch.Config]
+	// Values adds the consumer's values to the context from which handlers get theirs. It may be nil.
+	Values func(context.Context) context.Context
 }
 
 // HandlerConsumer is what consumers that call handlers have in common: subscriptions with
@@ -106,7 +112,7 @@ func newHandlerConsumer(cfg HandlerConfig, r role) *HandlerConsumer {
 	c.delivery, c.drainTimeout, c.retries = c, cfg.DrainTimeout, newRetrier(c.core, cfg)
 	c.dispatcher = dispatch.New(dispatch.Config{
 		Group: cfg.Group, Logger: c.log, Hooks: cfg.Hooks.Consume, Ordered: r.orderly,
-		Classify: cfg.Classify, Backoff: cfg.Backoff, Timeout: cfg.HandlerTimeout,
+		Classify: cfg.Classify, Backoff: cfg.Backoff, Timeout: cfg.HandlerTimeout, RetryUnreadable: cfg.RetryUnreadable,
 	})
 	c.stopping, c.beginStop = context.WithCancelCause(context.Background())
 	c.drainLimit, c.endDrain = context.WithCancelCause(context.Background())
@@ -196,7 +202,7 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 	if c.role.model == wire.Clustering && c.names == nil {
 		c.loadNotes(ctx)
 	}
-	g := run.NewGroup(context.WithoutCancel(ctx))
+	g := run.NewGroup(c.withValues(context.WithoutCancel(ctx)))
 	c.tuning.Lock()
 	err := c.dispatcher.Open(g)
 	c.tuning.Unlock()
@@ -215,6 +221,13 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 	}
 	c.every(max(c.hc.StuckAfter/watchShare, time.Millisecond), c.watchAll)
 	return nil
+}
+
+func (c *HandlerConsumer) withValues(ctx context.Context) context.Context {
+	if c.hc.Values == nil {
+		return ctx
+	}
+	return c.hc.Values(ctx)
 }
 
 // newFeed opens one for a source.
@@ -309,7 +322,7 @@ func (c *HandlerConsumer) ConsumeDirectly(ctx context.Context, broker string, re
 	if h == nil {
 		return nil, fmt.Errorf("group %s does not subscribe to topic %q here", c.cfg.Group, p.Views[0].Topic)
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(c.withValues(ctx))
 	defer cancel()
 	began := time.Now()
 	if p.Views[0], err = p.Open(c.dispatcher.Inflater(), 0, p.Views[0]); err != nil {

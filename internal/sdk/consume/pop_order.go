@@ -38,7 +38,7 @@ func (unordered) demand(s *poppedTopic) int {
 	load := s.topic.handler.Load()
 	soon := load.Free*load.Batch + s.ahead(load.Workers)
 	if load.Share > 0 {
-		soon = min(soon, 1+int(time.Second/load.Share))
+		soon = min(soon, 1+int(max(time.Second, load.BatchWait)/load.Share))
 	}
 	return soon - waiting
 }

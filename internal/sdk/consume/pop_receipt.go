@@ -278,7 +278,7 @@ func (r *receipt) renew() {
 	s, due := r.s, false
 	for i := range r.open {
 		if d := r.handle(i); d != nil && s.within(d, renewLeft) {
-			if !due {
+			if !due && !s.calls.Handler.Filling() { // Messages that wait for their batch do not lack a worker.
 				due = true
 				s.forgetRate()
 				// Brokers before 5.5 count giving back as an attempt, and postponed messages must lose none.

@@ -148,6 +148,9 @@ func (p *puller) awaitRoom() error {
 		} else if before != w {
 			continue
 		}
+		if p.feed != nil {
+			p.feed.CheckBatches()
+		}
 		var again <-chan time.Time
 		if w == waitSpare {
 			again = time.After(spareEvery)

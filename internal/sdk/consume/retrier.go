@@ -150,7 +150,10 @@ func (r *retrier) store(ctx context.Context, f *failed) error {
 	}
 	f.overdue = nil
 	rt := r.c.cfg.Runtime
-	why := reason{decodeFailure: propertyValue(f.out.DecodeFailure)}
+	var why reason
+	if f.out.Next != rocketmq.ConsumeRetry {
+		why.decodeFailure = propertyValue(f.out.DecodeFailure)
+	}
 	if why.decodeFailure == "" && f.errText != "" && f.out.Next == rocketmq.ConsumeDeadLetter {
 		why.text = f.errText
 	}

@@ -174,7 +174,7 @@ func (s *snapshot) progressed(done int64) bool {
 		return true
 	case w.acquiring:
 		return w.stuck == ""
-	case s.done != done:
+	case s.done != done, s.calls.Filling:
 		return true
 	}
 	return !s.failing && s.cached == 0 && s.next >= s.max

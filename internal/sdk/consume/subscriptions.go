@@ -38,7 +38,15 @@ func (c *HandlerConsumer) addSubscription(s Subscription) error {
 }
 
 func (s Settings) ofHandler() dispatch.Settings {
-	return dispatch.Settings{Concurrency: s.Concurrency, Batch: s.Batch, Rate: s.Rate}
+	return dispatch.Settings{Concurrency: s.Concurrency, Batch: s.Batch, BatchWait: s.BatchWait, Rate: s.Rate}
+}
+
+// Topics returns the subscribed topics, in the order in which they were added.
+func (c *HandlerConsumer) Topics() (names []string) {
+	for _, h := range c.dispatcher.Handlers() {
+		names = append(names, h.Topic())
+	}
+	return names
 }
 
 // Subscribe adds a subscription. It does no I/O: while the consumer runs, a rebalance follows

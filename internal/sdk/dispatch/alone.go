@@ -100,10 +100,9 @@ func (s *isolation) hold(ctx context.Context) (reopen func(), quiet bool) {
 
 // admit waits until a call for popped messages may begin. If ok is false, they are not tried. A failure replaces the
 // result of the call. In any case the worker must call [worker.leaveIsolation].
-func (h *Handler) admit(ctx context.Context, me *worker, from int) (ok bool, failure error) {
-	w := me.work
+func (h *Handler) admit(ctx context.Context, me *worker, w *work, from int) (ok bool, failure error) {
 	stillWanted := func() bool {
-		return ctx.Err() == nil && !w.feed.Cache.Stopped() && !h.paused.Load() && !w.page.Finished(w.at(from))
+		return ctx.Err() == nil && !h.paused.Load() && !w.withdrawn(from)
 	}
 	if last, ok := w.origin.(LastCall); ok && last.Pending() {
 		return h.admitLastCall(ctx, me, last, stillWanted)

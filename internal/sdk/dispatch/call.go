@@ -39,7 +39,9 @@ func (h *Handler) run() {
 			at.noteGoroutine()
 		}
 		me = at
-		if f := me.work.feed; f.Cache.BeginUse() {
+		if me.pieces != nil {
+			h.processPieces(me)
+		} else if f := me.work.feed; f.Cache.BeginUse() {
 			h.process(me)
 		} else {
 			h.detach(f)
@@ -110,18 +112,19 @@ func (h *Handler) next(ctx context.Context, me *worker, to *Handler, size int) (
 			return false, wait
 		}
 	}
-	from, msgs, err := h.take(me, size)
+	from, msgs, err := h.take(me, w, size, 0)
+	me.endInflating(h.sub.Budget)
 	if rate != nil {
 		rate.giveBack(asked - len(msgs))
 	}
 	switch {
 	case err != nil:
-		return h.settleUnreadable(ctx, me, from, err), 0
+		return h.settleUnreadable(ctx, me, w, from, err), 0
 	case len(msgs) == 0:
 		return false, 0
 	}
 	me.tick(w.feed.Stats)
-	if !h.deliver(ctx, me, to, from, msgs) {
+	if !h.deliver(ctx, me, to, w, from, msgs) {
 		return false, 0
 	}
 	me.holdBodies(h.sub.Budget, 0, 0)
@@ -130,8 +133,8 @@ func (h *Handler) next(ctx context.Context, me *worker, to *Handler, size int) (
 
 // take takes a batch, decompresses its bodies and marks it as begun. The batch ends before the first message
 // that cannot be read, and when the bodies reach a limit of the cache. An error is about message from.
-func (h *Handler) take(me *worker, size int) (from int, msgs []*rocketmq.MessageView, err error) {
-	w := me.work
+// held is the size of the bodies that the worker has inflated for the same call already.
+func (h *Handler) take(me *worker, w *work, size int, held int64) (from int, msgs []*rocketmq.MessageView, err error) {
 	from, to := w.nextBatch(size)
 	if from >= to {
 		return from, nil, nil
@@ -142,9 +145,9 @@ func (h *Handler) take(me *worker, size int) (from int, msgs []*rocketmq.Message
 	if msgs = w.views[from:to:to]; w.page.AnyNeedsDecoding() {
 		limit := w.feed.Cache.Limits.MaxBytes()
 		msgs, err = w.page.OpenAll(&h.d.inflate, msgs, func(i int) int { return w.at(from + i) }, func(size, last int64) bool {
-			return me.holdBodies(h.sub.Budget, size, last) && size < limit
+			me.bodiesFull = !me.holdBodies(h.sub.Budget, held+size, last) || held+size >= limit
+			return !me.bodiesFull
 		})
-		me.endInflating(h.sub.Budget)
 		end := from + max(len(msgs), 1)
 		switch {
 		case end == to:
@@ -163,8 +166,8 @@ func (h *Handler) take(me *worker, size int) (from int, msgs []*rocketmq.Message
 
 // deliver calls to with one batch and settles each of its messages, also if the handler ends its
 // goroutine. It returns false if the lane must not continue now.
-func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int, msgs []*rocketmq.MessageView) (ok bool) {
-	w, cfg := me.work, &h.d.cfg
+func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, w *work, from int, msgs []*rocketmq.MessageView) (ok bool) {
+	cfg := &h.d.cfg
 	var cancel context.CancelCauseFunc
 	if w.feed.WholeTopic && !cfg.Ordered {
 		ctx, cancel = context.WithCancelCause(ctx)
@@ -177,7 +180,7 @@ func (h *Handler) deliver(ctx context.Context, me *worker, to *Handler, from int
 	for {
 		var refusal error
 		if cancel != nil {
-			if ok, refusal = h.admit(ctx, me, from); !ok {
+			if ok, refusal = h.admit(ctx, me, w, from); !ok {
 				h.keepUntried(w, from, len(msgs))
 				return false
 			}
@@ -244,7 +247,11 @@ func (h *Handler) callOnce(ctx context.Context, me *worker, to *Handler, c call,
 
 // finishAll deals with a call that has returned nil.
 func (h *Handler) finishAll(me *worker, c call) {
-	me.ok += len(c.msgs)
+	if c.w.mixed != nil {
+		c.w.mixed.countDone()
+	} else {
+		me.ok += len(c.msgs)
+	}
 	for i := range c.msgs {
 		c.w.finish(c.from + i)
 	}
@@ -266,9 +273,13 @@ func (h *Handler) Call(ctx context.Context, msgs []*rocketmq.MessageView) error 
 
 // settleUnreadable deals with message i, which no handler can get. It returns false if the lane must not
 // continue now.
-func (h *Handler) settleUnreadable(ctx context.Context, me *worker, i int, why error) bool {
-	w, out := me.work, Unreadable(why)
+func (h *Handler) settleUnreadable(ctx context.Context, me *worker, w *work, i int, why error) bool {
+	out := Unreadable(why)
 	r := w.report(i, w.views[i:i+1], time.Now())
+	if h.d.cfg.Ordered && h.d.cfg.RetryUnreadable && why != cache.ErrDamaged {
+		out.GiveUp = false
+		return h.settleInOrder(ctx, me, r, []Outcome{out})
+	}
 	out = r.settled(i, out)
 	switch {
 	case why == cache.ErrDamaged:

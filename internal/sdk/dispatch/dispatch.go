@@ -7,6 +7,7 @@
 //
 // The result of a call becomes an [Outcome] for each message. outcome.go has the one place where that is completed by the
 // origin, counted and shown to the hooks. postpone.go has messages that wait, and alone.go those that may end the process.
+// fill.go lets a batch fill across feeds, and mixed.go has the call for it.
 //
 // Handler.mu guards the lanes. It is never held during a call of an origin or of the application.
 package dispatch
@@ -37,6 +38,8 @@ type Config struct {
 	Classify func(err error, i int) Outcome
 	Backoff  retry.Policy  // between attempts in place; zero: one second
 	Timeout  time.Duration // of a call; 0: none
+	// RetryUnreadable makes an ordered lane wait at a body that cannot be decompressed, as at any failure.
+	RetryUnreadable bool
 }
 
 // A Dispatcher has the handlers of one consumer.

@@ -51,6 +51,7 @@ type Feed struct {
 	lane  *lane    // at its Handler; it keeps its work after Stop, for Recall
 	host  *Handler // has the lane of an ordered feed without a Handler; only Push uses it
 
+	closing  atomic.Bool                 // no further pages come, so batches do not wait
 	handover handoverLimit               // only with order by key
 	skip     atomic.Pointer[skipRequest] // for the worker of an ordered lane
 }
@@ -78,7 +79,8 @@ func (f *Feed) handlers() []*Handler {
 // Push passes on a page that is in the cache. It does not block. Calls for a feed without a Handler
 // must not overlap.
 func (f *Feed) Push(p *cache.Page, o Origin) {
-	all := &work{feed: f, origin: o, page: p, views: p.Views}
+	all := &work{feed: f, origin: o, page: p, views: p.Views, arrived: time.Now()}
+	_, all.apart = o.(LastCall)
 	if f.Handler != nil {
 		f.Handler.push(all)
 		return

@@ -27,13 +27,14 @@ type Subscription struct {
 // Settings can be changed while a [Handler] is in use.
 type Settings struct {
 	Concurrency, Batch int
-	Rate               float64 // messages a second; 0: no limit
+	BatchWait          time.Duration // for a batch to fill across feeds, without order; 0: no wait
+	Rate               float64       // messages a second; 0: no limit
 }
 
 // A Handler gives the lanes of one subscription to its workers. Lanes take turns after each page or time slice.
 //
 // The invariant is that a lane which a worker could take is in ready, and that a worker is running or on its
-// way while ready is not empty, unless the handler is paused or waits for its rate.
+// way while ready is not empty, unless the handler is paused, or waits for its rate or for a batch to fill.
 type Handler struct {
 	d       *Dispatcher
 	sub     Subscription
@@ -54,6 +55,7 @@ type Handler struct {
 	waking  bool // a worker was started and has not looked for work yet
 	waiting bool // the rate allows no call now, and a timer is set
 	closed  bool // its subscription was removed
+	fill    filling
 	lanes   map[*Feed]*lane
 	ready   fifo.Queue[*lane]
 	spare   []*worker // of workers that have ended
@@ -68,6 +70,8 @@ func (h *Handler) Tune(s Settings) {
 	}
 	h.mu.Lock()
 	h.limit = s.Concurrency
+	h.fill.longest = s.BatchWait
+	h.fill.waiting = false
 	h.surplus.Store(h.active > h.limit)
 	for _, l := range h.lanes {
 		h.offerLocked(l) // one lane may have more workers now
@@ -76,6 +80,9 @@ func (h *Handler) Tune(s Settings) {
 	h.d.resizePool()
 	h.endWait()
 }
+
+// Topic returns the topic of the subscription.
+func (h *Handler) Topic() string { return h.sub.Topic }
 
 // SetPaused sets whether calls may begin.
 func (h *Handler) SetPaused(paused bool) {
@@ -152,13 +159,14 @@ func (h *Handler) push(w *work) bool {
 	}
 	l.items.Push(w)
 	h.offerLocked(l)
+	h.notePushLocked(l, w)
 	h.wakeAndUnlock(l.ready)
 	return true
 }
 
 // wakeAndUnlock unlocks mu, and starts a worker if one is wanted and may run.
 func (h *Handler) wakeAndUnlock(wanted bool) {
-	wake := wanted && !h.blockedLocked() && h.addWorkerLocked()
+	wake := wanted && !h.blockedLocked() && !h.fill.waiting && h.addWorkerLocked()
 	h.mu.Unlock()
 	if wake {
 		h.startWorker()
@@ -280,6 +288,12 @@ func (h *Handler) claim(me *worker) (at *worker, more bool) {
 	}
 	h.leaveLaneLocked(me)
 	for h.ready.Len() > 0 && h.active <= h.limit && !h.blockedLocked() {
+		if h.fill.longest > 0 {
+			if !h.claimBatchLocked(me) {
+				break
+			}
+			return me, h.ready.Len() > 0 && h.addWorkerLocked()
+		}
 		l := h.ready.Pop()
 		l.ready = false
 		others := h.ready.Len() > 0
@@ -312,11 +326,18 @@ func (h *Handler) newWorkerLocked() *worker {
 }
 
 func (h *Handler) leaveLaneLocked(me *worker) {
-	l := me.lane
-	if l == nil {
+	if me.lane == nil {
 		return
 	}
+	h.removeWorkerLocked(me.lane, me)
+	for _, l := range me.moreLanes {
+		h.removeWorkerLocked(l, me)
+	}
 	me.lane, me.work = nil, nil
+	me.moreLanes, me.pieces = nil, nil
+}
+
+func (h *Handler) removeWorkerLocked(l *lane, me *worker) {
 	if i := slices.Index(l.workers, me); i >= 0 {
 		l.workers = slices.Delete(l.workers, i, i+1)
 	}

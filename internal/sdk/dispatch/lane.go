@@ -22,6 +22,10 @@ type work struct {
 	base   int     // index in the page of the first
 	index  []int32 // of each in the page, if they do not follow one another
 	pos    atomic.Int32
+
+	apart   bool      // with a batch wait, it gets a call at once, and shares that with no other work
+	arrived time.Time // when its page came; the batch wait counts from then
+	mixed   *mixed    // not nil if it stands for the pieces of a call with a batch wait
 }
 
 // at returns the index in the page of message i.
@@ -45,14 +49,16 @@ func (w *work) left() int { return len(w.views) - int(w.pos.Load()) }
 
 // part returns new work with some of the messages, which must follow one another in the page.
 func (w *work) part(from, to int) *work {
-	return &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from)}
+	return &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from), arrived: w.arrived}
 }
 
 func (w *work) message(i int) cache.Message {
+	w, i = w.source(i)
 	return cache.Message{Page: w.page, Index: w.at(i), View: w.views[i]}
 }
 
 func (w *work) finish(i int) {
+	w, i = w.source(i)
 	w.origin.Finish(w.page, w.at(i))
 	if w.feed.byKey {
 		w.feed.stopIfNoGaps()

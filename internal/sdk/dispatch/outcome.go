@@ -124,15 +124,19 @@ func (r *report) classify(err error) []Outcome {
 
 // settled records the outcome of a message whose call did not return nil, and returns it with Next.
 func (r *report) settled(i int, o Outcome) Outcome {
-	f, v := r.w.feed, r.w.views[i]
+	w, at := r.w.source(i)
+	f, v := w.feed, w.views[at]
 	interrupted := f.Cache.Interrupted()
+	if o.Kind == Failed && !interrupted && r.w.mixed.interrupted() {
+		o = Outcome{Kind: Untried} // The context of its call has ended because of another queue.
+	}
 	if o.Kind == Failed {
 		f.Stats.Failed.Add(1)
 	}
 	if o.Kind == Failed && !interrupted {
 		o.Next = rocketmq.ConsumeDropped // There is nothing to store of a damaged message.
 		if !errors.Is(o.Err, cache.ErrDamaged) {
-			o.Next = r.w.origin.Decide(v, o)
+			o.Next = w.origin.Decide(v, o)
 		}
 		f.OnFailure(v, o)
 	}
@@ -168,6 +172,10 @@ func (r *report) succeeded() {
 
 func (r *report) complete(i int, info *rocketmq.ConsumeInfo) {
 	v := r.msgs[i-r.from]
+	if r.w.mixed != nil {
+		piece, _ := r.w.source(i)
+		r.end = piece.origin.QueueEnd(v)
+	}
 	info.Group, info.Message = r.w.feed.d.cfg.Group, v
 	info.Took, info.Batch, info.Lag = r.took, len(r.msgs), max(r.end-v.Offset-1, 0)
 }

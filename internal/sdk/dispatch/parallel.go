@@ -24,6 +24,7 @@ func (h *Handler) settleBatch(r report, outcomes []Outcome) {
 
 // act does what the outcome of message i of the work asks for.
 func (h *Handler) act(w *work, i int, o Outcome) {
+	w, i = w.source(i)
 	switch {
 	case o.Kind == Done:
 		w.finish(i)
@@ -32,7 +33,9 @@ func (h *Handler) act(w *work, i int, o Outcome) {
 	case o.Kind == Untried && w.page.Finished(w.at(i)):
 		// An operator has skipped it.
 	case o.Kind == Untried:
-		h.pushAgain(w.part(i, i+1))
+		again := w.part(i, i+1)
+		again.apart = w.apart || o.Postponed() // Among messages that succeed, a postponed one would never pause.
+		h.pushAgain(again)
 	default:
 		w.origin.Fail(Message{w.message(i), h, w}, o)
 	}

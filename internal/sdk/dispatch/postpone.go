@@ -53,6 +53,7 @@ type pause struct {
 	first    cache.Message
 	messages int
 	until    time.Time // of the next call
+	mixed    *mixed    // has the messages if they are those of a call with a batch wait
 }
 
 // nextPause returns the pause after a call has postponed a message. previous may be nil.
@@ -96,11 +97,12 @@ func (w *worker) keep(ctx context.Context, to *Handler, r report, outcomes []Out
 	}
 	logPostponed(to.d.log, r.msgs[0], longest)
 	p := nextPause(w.pause.Load(), r.w.message(r.from), len(r.msgs), longest.Err, cmp.Or(longest.Delay, postponeFor))
+	p.mixed = r.w.mixed
 	w.pause.Store(p)
 	for until := p.until; ; {
 		to.lastPostponed.Store(time.Now().UnixNano())
 		slept := clock.Sleep(ctx, clock.Real(), min(time.Until(until), postponeFor))
-		if !slept || r.w.feed.Cache.Stopped() || to.paused.Load() || r.w.page.Finished(r.w.at(r.from)) {
+		if !slept || to.paused.Load() || r.w.withdrawn(r.from) {
 			return false
 		}
 		if now := time.Now(); !now.Before(until) {

@@ -20,6 +20,7 @@ type Status struct {
 	Postponement Postponement         // the oldest of them
 	Occupied     Postponement         // with StuckNoFreeHandler: the oldest, if most workers have postponed messages
 	Blocked      rocketmq.StuckReason // why no worker takes messages, "" if one could
+	Filling      bool                 // no call has messages of the feed, because they wait for their batch to fill
 
 	// With order by key, the suspension is that of Key.
 	Key         string // of the first message that is not done
@@ -52,17 +53,18 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 	if all == nil {
 		return
 	}
+	s.Filling = s.Filling || h.fillingLocked() && all.ready && len(all.workers) == 0
 	l, waiting := all, false
 	for k := range all.all() {
 		for _, w := range k.workers {
 			w.noteIfOlder(&s.Busy)
 			if p := w.pause.Load(); p.lasts() {
 				s.Suspended, s.Until = true, p.until
-				s.addPause(p)
+				s.addPause(p, f)
 			}
 		}
 		if p := k.failure.pause; p.lasts() {
-			s.addPause(p)
+			s.addPause(p, f)
 		}
 		waiting = waiting || k.ready
 		switch {
@@ -86,16 +88,21 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 	}
 }
 
-func (s *Status) addPause(p *pause) {
-	s.Postponed += p.messages
+func (s *Status) addPause(p *pause, f *Feed) {
+	if p.mixed != nil {
+		s.Postponed += p.mixed.messagesOf(f)
+	} else {
+		s.Postponed += p.messages
+	}
 	s.Postponement.keepOldest(p.Postponement)
 }
 
 // Load is how much more a handler could do.
 type Load struct {
 	Workers, Free int
-	Lanes         int           // that wait for a worker
-	Batch         int           // messages in a call
+	Lanes         int // that wait for a worker
+	Batch         int // messages in a call
+	BatchWait     time.Duration
 	Share         time.Duration // of the rate, for one message; 0: no limit
 }
 
@@ -103,7 +110,7 @@ type Load struct {
 func (h *Handler) Load() Load {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	l := Load{Workers: h.limit, Free: h.limit - h.active, Lanes: h.ready.Len(), Batch: int(h.batch.Load())}
+	l := Load{Workers: h.limit, Free: h.limit - h.active, Lanes: h.ready.Len(), Batch: int(h.batch.Load()), BatchWait: h.fill.longest}
 	if r := h.rate.Load(); r != nil {
 		l.Share = r.share
 	}
@@ -230,10 +237,10 @@ func (h *Handler) describe(f *Feed, b *Blockage) {
 		}
 	}
 	for _, w := range l.workers {
-		if p := w.pause.Load(); p.lasts() && p.isOf(b.Message) {
+		if p := w.pause.Load(); p.lasts() && (p.isOf(b.Message) || p.mixed.has(b.Message)) {
 			b.Postponement = p.Postponement
 		}
-		if w.work.page == b.Page && b.Page.Begun(b.Index) && w.noteIfOlder(&b.Busy) {
+		if w.hasPage(b.Page) && b.Page.Begun(b.Index) && w.noteIfOlder(&b.Busy) {
 			b.Goroutine = w.goroutine.Load()
 		}
 	}

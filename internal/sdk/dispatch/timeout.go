@@ -57,8 +57,16 @@ func (c *timeoutContext) Done() <-chan struct{} { return c.start().Done() }
 // Err implements [context.Context].
 func (c *timeoutContext) Err() error { return c.start().Err() }
 
+// ContextKey is the type of the keys that the SDK looks up in each call. Such a lookup does not start the timer.
+type ContextKey int
+
 // Value implements [context.Context]. It starts the timer, too, because context.Cause works through it.
-func (c *timeoutContext) Value(key any) any { return c.start().Value(key) }
+func (c *timeoutContext) Value(key any) any {
+	if _, own := key.(ContextKey); own {
+		return c.parent.Value(key)
+	}
+	return c.start().Value(key)
+}
 
 // String keeps a handler that prints its context from reading the fields without the lock.
 func (c *timeoutContext) String() string { return "context of a call until " + c.deadline.String() }

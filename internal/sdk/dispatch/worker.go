@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,15 +19,20 @@ type worker struct {
 	lane *lane // Handler.mu guards it, and the worker reads it
 	work *work
 
+	// With a batch wait, a call has pieces of work from several lanes. work is then the first piece, and lane is its lane.
+	pieces    []*work
+	moreLanes []*lane
+
 	goroutine atomic.Uint64 // its number in stack traces
 	header    [32]byte      // for noteGoroutine
 
-	since     atomic.Int64 // when the current call began, ns since 1970; 0: none runs; negative: it has been read. See tick.
-	calls     int          // since then
-	quick     bool         // calls are too short to measure each of them
-	ok        int          // messages done since the statistics were updated
-	held      int64        // bytes of the client's budget, for inflated bodies
-	inflating bool         // it has a turn of that budget
+	since      atomic.Int64 // when the current call began, ns since 1970; 0: none runs; negative: it has been read. See tick.
+	calls      int          // since then
+	quick      bool         // calls are too short to measure each of them
+	ok         int          // messages done since the statistics were updated
+	held       int64        // bytes of the client's budget, for inflated bodies
+	bodiesFull bool         // there is no room for another body in this call
+	inflating  bool         // it has a turn of that budget
 
 	pause atomic.Pointer[pause]  // usually nil
 	leave atomic.Pointer[func()] // see [Handler.admit]; nil unless it has been admitted
@@ -106,9 +112,14 @@ func (w *worker) cancelCall(m cache.Message, cause error) {
 	w.mu.Lock()
 	c := w.call
 	w.mu.Unlock()
-	if c.cancel != nil && c.w.page == m.Page && c.w.at(c.from) <= m.Index && m.Index <= c.w.at(c.from+len(c.msgs)-1) {
+	if c.cancel != nil && c.w.has(m, c.from, len(c.msgs)) {
 		c.cancel(cause)
 	}
+}
+
+// hasPage reports whether the worker is at work on a page. The caller holds Handler.mu.
+func (w *worker) hasPage(p *cache.Page) bool {
+	return w.work.page == p || slices.ContainsFunc(w.pieces, func(piece *work) bool { return piece.page == p })
 }
 
 // abandonCall abandons the current call if it began before a time.

@@ -1,0 +1,179 @@
+package dispatch
+
+import (
+	"time"
+)
+
+// With a batch wait, messages stay in their lanes until a call is due. They have not begun, so a stop, a pause and
+// [Feed.Recall] treat them like any that wait for a worker. A call is due when its batch is full, when its oldest message
+// has waited long enough, or when no further message can come.
+
+// filling is the state of the batch wait of a handler. Handler.mu guards it.
+type filling struct {
+	longest time.Duration // 0: the handler has no batch wait
+
+	// waiting says that a worker has found no call due. No worker is started until a push or the timer clears it.
+	waiting bool
+	// missing is what the batch lacked then, less the messages that were pushed since. At 0 a worker counts again.
+	missing int
+
+	timerAt time.Time // of the earliest timer that is set; zero: none is
+}
+
+// Filling reports whether messages wait for their batch to fill, although a worker is free.
+func (h *Handler) Filling() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.fillingLocked()
+}
+
+func (h *Handler) fillingLocked() bool { return h.fill.waiting && h.active < h.limit }
+
+// StopFilling keeps the messages of a feed that closes from waiting for their batch.
+func (f *Feed) StopFilling() {
+	f.closing.Store(true)
+	f.CheckBatches()
+}
+
+// CheckBatches makes a worker look whether a call is due. A source calls it when it has no room for further messages.
+func (f *Feed) CheckBatches() {
+	for _, h := range f.handlers() {
+		h.mu.Lock()
+		waiting := h.fill.waiting
+		h.fill.waiting = false
+		h.wakeAndUnlock(waiting)
+	}
+}
+
+// notePushLocked ends the wait if new work may have made a call due.
+func (h *Handler) notePushLocked(l *lane, w *work) {
+	f := &h.fill
+	if !f.waiting {
+		return
+	}
+	f.missing -= len(w.views)
+	deadline := w.arrived.Add(f.longest)
+	f.waiting = f.missing > 0 && !w.apart && !l.cannotFill() && !deadline.Before(f.timerAt)
+}
+
+// cannotFill reports whether the feed of a lane gets no further messages until those that wait are handled.
+func (l *lane) cannotFill() bool {
+	if l.feed.closing.Load() {
+		return true
+	}
+	if len(l.workers) > 0 {
+		return false // The end of their calls makes room.
+	}
+	c := l.feed.Cache
+	return c.Full() || c.TooWide() || !c.Limits.Budget.Spare()
+}
+
+// dueLocked returns the number of messages for a call that is due. If that is 0, it begins the wait.
+func (h *Handler) dueLocked(now time.Time) int {
+	batch := int(h.batch.Load())
+	messages, urgent, oldest := 0, false, now
+	for _, l := range h.ready.All() {
+		if l.next() == nil {
+			continue
+		}
+		urgent = urgent || l.cannotFill()
+		for _, w := range l.items.All() {
+			if w.left() <= 0 {
+				continue
+			}
+			messages += w.left()
+			if messages >= batch {
+				return batch
+			}
+			urgent = urgent || w.apart
+			if w.arrived.Before(oldest) {
+				oldest = w.arrived
+			}
+		}
+	}
+	deadline := oldest.Add(h.fill.longest)
+	if messages == 0 || urgent || !now.Before(deadline) {
+		return messages
+	}
+	h.fill.waiting = true
+	h.fill.missing = batch - messages
+	h.setTimerLocked(deadline)
+	return 0
+}
+
+// setTimerLocked makes sure that a worker looks at the batch no later than at deadline.
+func (h *Handler) setTimerLocked(deadline time.Time) {
+	if at := h.fill.timerAt; !at.IsZero() && !at.After(deadline) {
+		return
+	}
+	h.fill.timerAt = deadline
+	h.d.timers.after(time.Until(deadline), func() {
+		h.mu.Lock()
+		if h.fill.timerAt.Equal(deadline) {
+			h.fill.timerAt = time.Time{}
+		}
+		h.fill.waiting = false
+		h.wakeAndUnlock(h.ready.Len() > 0)
+	})
+}
+
+// claimBatchLocked gives a worker the pieces of a call, and reports whether one was due.
+func (h *Handler) claimBatchLocked(me *worker) bool {
+	now := time.Now()
+	h.fill.waiting = false
+	size := h.dueLocked(now)
+	if size == 0 {
+		return false
+	}
+	if wait := h.reserveRate(size, now); wait > 0 {
+		h.waiting = true
+		h.d.timers.after(wait, h.unblock)
+		return false
+	}
+	taken := h.takePiecesLocked(me, size)
+	if rate := h.rate.Load(); rate != nil {
+		rate.giveBack(size - taken)
+	}
+	return taken > 0
+}
+
+// takePiecesLocked takes up to size messages off the lanes that are ready, and returns their number.
+// Lanes that have more go to the end of the line, so they take turns.
+func (h *Handler) takePiecesLocked(me *worker, size int) (taken int) {
+	for range h.ready.Len() {
+		if taken == size {
+			break
+		}
+		l := h.ready.Pop()
+		l.ready = false
+		before := taken
+		for w := l.next(); w != nil && taken < size && (!w.apart || taken == 0); w = l.next() {
+			from, to := w.nextBatch(size - taken)
+			if from >= to {
+				continue // A worker from before the wait was tuned has taken the rest.
+			}
+			piece := w.part(from, to)
+			piece.apart = w.apart
+			me.pieces = append(me.pieces, piece)
+			taken += to - from
+			if w.apart {
+				size = taken
+			}
+		}
+		if taken > before {
+			me.enter(l)
+		}
+		h.offerLocked(l)
+	}
+	return taken
+}
+
+// enter notes that the worker has taken pieces off a lane.
+func (w *worker) enter(l *lane) {
+	l.workers = append(l.workers, w)
+	if w.lane == nil {
+		w.lane, w.work = l, w.pieces[0]
+	} else {
+		w.moreLanes = append(w.moreLanes, l)
+	}
+}
