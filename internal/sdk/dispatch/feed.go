@@ -80,7 +80,9 @@ func (f *Feed) handlers() []*Handler {
 // must not overlap.
 func (f *Feed) Push(p *cache.Page, o Origin) {
 	all := &work{feed: f, origin: o, page: p, views: p.Views, arrived: time.Now()}
-	_, all.apart = o.(LastCall)
+	if _, alone := o.(LastCall); alone {
+		all.limit = 1
+	}
 	if f.Handler != nil {
 		f.Handler.push(all)
 		return

@@ -53,7 +53,7 @@ func (h *Handler) notePushLocked(l *lane, w *work) {
 	}
 	f.missing -= len(w.views)
 	deadline := w.arrived.Add(f.longest)
-	f.waiting = f.missing > 0 && !w.apart && !l.cannotFill() && !deadline.Before(f.timerAt)
+	f.waiting = f.missing > 0 && w.limit == 0 && !l.cannotFill() && !deadline.Before(f.timerAt)
 }
 
 // cannotFill reports whether the feed of a lane gets no further messages until those that wait are handled.
@@ -85,7 +85,7 @@ func (h *Handler) dueLocked(now time.Time) int {
 			if messages >= batch {
 				return batch
 			}
-			urgent = urgent || w.apart
+			urgent = urgent || w.limit > 0
 			if w.arrived.Before(oldest) {
 				oldest = w.arrived
 			}
@@ -147,18 +147,19 @@ func (h *Handler) takePiecesLocked(me *worker, size int) (taken int) {
 		l := h.ready.Pop()
 		l.ready = false
 		before := taken
-		for w := l.next(); w != nil && taken < size && (!w.apart || taken == 0); w = l.next() {
+		for w := l.next(); w != nil && taken < size; w = l.next() {
+			if w.limit > 0 && taken >= w.limit {
+				break
+			}
+			if w.limit > 0 {
+				size = min(size, w.limit)
+			}
 			from, to := w.nextBatch(size - taken)
 			if from >= to {
 				continue // A worker from before the wait was tuned has taken the rest.
 			}
-			piece := w.part(from, to)
-			piece.apart = w.apart
-			me.pieces = append(me.pieces, piece)
+			me.pieces = append(me.pieces, w.part(from, to))
 			taken += to - from
-			if w.apart {
-				size = taken
-			}
 		}
 		if taken > before {
 			me.enter(l)

@@ -23,7 +23,8 @@ type work struct {
 	index  []int32 // of each in the page, if they do not follow one another
 	pos    atomic.Int32
 
-	apart   bool      // with a batch wait, it gets a call at once, and shares that with no other work
+	// limit is 0, or the most messages of a call with a batch wait that has this work. That call is due at once.
+	limit   int
 	arrived time.Time // when its page came; the batch wait counts from then
 	mixed   *mixed    // not nil if it stands for the pieces of a call with a batch wait
 }
@@ -49,7 +50,7 @@ func (w *work) left() int { return len(w.views) - int(w.pos.Load()) }
 
 // part returns new work with some of the messages, which must follow one another in the page.
 func (w *work) part(from, to int) *work {
-	return &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from), arrived: w.arrived}
+	return &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from), arrived: w.arrived, limit: w.limit}
 }
 
 func (w *work) message(i int) cache.Message {

@@ -65,6 +65,14 @@ func (x *mixed) messagesOf(f *Feed) (n int) {
 	return n
 }
 
+// limitNextCalls halves the size of the calls for the messages that a failed call leaves untried. Many handlers stop at
+// their first failure. If all messages fail, each would otherwise be offered once for each message before it.
+func (x *mixed) limitNextCalls() {
+	for _, s := range x.sources {
+		s.w.limit = (len(x.sources) + 1) / 2
+	}
+}
+
 // countDone adds all messages to the statistics of their feeds.
 func (x *mixed) countDone() {
 	for _, s := range x.sources {

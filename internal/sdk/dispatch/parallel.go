@@ -17,6 +17,9 @@ const (
 
 // settleBatch deals with an unordered call that did not return nil.
 func (h *Handler) settleBatch(r report, outcomes []Outcome) {
+	if r.w.mixed != nil {
+		r.w.mixed.limitNextCalls()
+	}
 	for i, o := range outcomes {
 		h.act(r.w, r.from+i, r.settled(r.from+i, o))
 	}
@@ -34,7 +37,9 @@ func (h *Handler) act(w *work, i int, o Outcome) {
 		// An operator has skipped it.
 	case o.Kind == Untried:
 		again := w.part(i, i+1)
-		again.apart = w.apart || o.Postponed() // Among messages that succeed, a postponed one would never pause.
+		if o.Postponed() {
+			again.limit = 1 // Among messages that succeed, it would never pause.
+		}
 		h.pushAgain(again)
 	default:
 		w.origin.Fail(Message{w.message(i), h, w}, o)
