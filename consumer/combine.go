@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
 // Runner is something that works until it is stopped, such as a [Push], an [Ordered] or a [Combined].
@@ -104,7 +105,7 @@ func (c *Combined) currentParts() []*part {
 // runners, or with a nil one, it is [rocketmq.ErrInvalidOption].
 func (c *Combined) Run(ctx context.Context) error {
 	c.mu.Lock()
-	first := c.runCtx.CompareAndSwap(nil, &ctx)
+	first := c.runCtx.CompareAndSwap(nil, new(ctx))
 	c.mu.Unlock()
 	if !first {
 		return fmt.Errorf("combined consumers: Run was called before: %w", rocketmq.ErrClosed)
@@ -114,6 +115,7 @@ func (c *Combined) Run(ctx context.Context) error {
 	}
 	defer c.stop(rocketmq.ErrClosed)
 	parts := c.currentParts()
+	ctx = bridge.WithStartGate(ctx, c.awaitConsumers)
 	forOthers := ctx
 	if slices.ContainsFunc(parts, func(p *part) bool { return p.input }) {
 		forOthers = context.WithoutCancel(ctx)
@@ -149,6 +151,26 @@ func (c *Combined) Run(ctx context.Context) error {
 		errs = append(errs, <-ended)
 	}
 	return errors.Join(errs...)
+}
+
+// awaitConsumers is the [bridge.StartGate] of the service.
+func (c *Combined) awaitConsumers(ctx context.Context) error {
+	for _, p := range c.currentParts() {
+		var err error
+		switch r := p.Runner.(type) {
+		case *Combined:
+			err = r.awaitConsumers(ctx)
+		case interface{ Info() Info }:
+			if err = p.Ready(ctx); err != nil {
+				err = fmt.Errorf("group %s: %w", r.Info().Group, err)
+			}
+		}
+		if err != nil && !errors.Is(err, rocketmq.ErrClosed) {
+			<-ctx.Done() // After a failure the service stops, and its relay must not send before that.
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *part) run(ctx context.Context) error {

@@ -6,13 +6,13 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -34,8 +34,9 @@ import (
 // Handlers remove expired keys in small batches as they add new ones; see [WithRetention].
 type Inbox struct {
 	store *Store
-	group string
+	name  string // or PerGroup
 	inboxConfig
+	warned  atomic.Bool // of another inbox with its name
 	waiting atomic.Bool // messages were postponed since the last commit
 }
 
@@ -55,17 +56,20 @@ func WithKey(key func(m *rocketmq.MessageView) string) InboxOption {
 	return func(c *inboxConfig) { c.key, c.keySet = key, true }
 }
 
-// NewInbox returns the inbox of a consumer group. It does no I/O. Members of a broadcasting
-// group each need a name of their own if they share the tables. All invalid arguments are reported
-// together as [rocketmq.ErrInvalidOption].
+// NewInbox returns an inbox for all consumer groups if group is [PerGroup], and otherwise for one. It does no I/O.
+// All invalid arguments are reported together as [rocketmq.ErrInvalidOption].
+//
+// The name need not be that of the group. Members of a broadcasting group each need a name of their own if they share the
+// tables, and a group that replaces another can go on with its name. Two groups that read one topic cannot share a named inbox:
+// the constructor of the second fails. If your own handler hides the inbox from the constructor, its messages wait instead.
 func NewInbox(s *Store, group string, opts ...InboxOption) (*Inbox, error) {
-	in := &Inbox{store: s, group: group}
+	in := &Inbox{store: s, name: group}
 	apply(&in.inboxConfig, opts)
 	var bad faults
 	if s == nil {
 		bad = append(bad, errNoStore)
 	}
-	if err := wire.ValidateGroup(group); err != nil {
+	if err := wire.ValidateGroup(group); err != nil && group != PerGroup {
 		bad = append(bad, err)
 	}
 	if in.keySet && in.key == nil {
@@ -89,22 +93,18 @@ func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocket
 	if f == nil || in == nil || in.store != a.store {
 		return nil // reported by Subscribe
 	}
-	return unlessEnded(a.each(in, f))
-}
-
-// unlessEnded fails a call whose time was used up before it came to the inbox. That is no outage.
-func unlessEnded(h consumer.Handler) consumer.Handler {
-	return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
-		if err := ctx.Err(); err != nil {
-			return rolledBack{fmt.Errorf("sqlmq: the context has ended before the call of the inbox: %w", err)}
-		}
-		return h.Handle(ctx, msgs)
-	})
+	return inboxHandler{in, a.each(in, f)}
 }
 
 func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.MessageView) error) consumer.Handler {
 	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
-		key, err := in.keyOf(m)
+		name, err := in.nameFor(consumer.InfoOf(ctx), m.Topic)
+		if err != nil {
+			err = faults{err}.err()
+			a.store.log.Error("the inbox cannot serve this consumer, messages wait", "err", err)
+			return rolledBack{&dispatch.Postponed{Err: err}}
+		}
+		key, err := in.keyOf(name, m)
 		if err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.Messag
 		case err == errClaimed:
 		case why == unavailable:
 			in.waiting.Store(true)
-			a.store.log.Warn("the inbox cannot use the database, messages wait", "group", in.group, "err", err)
+			a.store.log.Warn("the inbox cannot use the database, messages wait", "group", name, "err", err)
 			return rolledBack{&dispatch.Postponed{Err: err}}
 		default:
 			return rolledBack{err}
@@ -153,7 +153,7 @@ func (a *Adapter[T]) handle(ctx context.Context, first claim, more, f func(conte
 // committed follows a transaction that has recorded n keys.
 func (a *Adapter[T]) committed(ctx context.Context, in *Inbox, n int) {
 	if in.waiting.Load() && in.waiting.Swap(false) {
-		a.store.log.Info("the inbox can use the database again", "group", in.group)
+		a.store.log.Info("the inbox can use the database again", "group", in.groupOf(ctx))
 	}
 	if a.enclosing(ctx) == nil { // the cleaner needs a connection of its own
 		a.store.inbox.note(ctx, a.store, n)
@@ -190,7 +190,7 @@ func typed[T any](in *Inbox, decoding func(valueFunc[T]) consumer.Handler, f fun
 // Batch is like [Inbox.Each], but passes all messages of a call that have not taken effect to f,
 // in one transaction. Set their number with [consumer.Batch].
 //
-// A transaction cannot succeed in part. So after any error, also [consumer.Acked] or a
+// A transaction cannot succeed in part. So after a panic or any error, also [consumer.Acked] or a
 // [consumer.BatchError] with a failure, it is rolled back, and f is called for each message alone,
 // up to the first that fails. The error of that call decides what happens to the message.
 func (in *Inbox) Batch(f func(ctx context.Context, tx *sql.Tx, msgs []*rocketmq.MessageView) error) consumer.Handler {
@@ -212,9 +212,13 @@ func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*
 	alone := a.each(in, func(ctx context.Context, tx T, m *rocketmq.MessageView) error {
 		return call(ctx, tx, []*rocketmq.MessageView{m})
 	})
-	return unlessEnded(consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+	return inboxHandler{in, consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
 		if len(msgs) > 1 {
-			why, err := a.together(ctx, in, msgs, call)
+			why := rejected
+			err := guard.Inline[rocketmq.PanicError](func() (err error) {
+				why, err = a.together(ctx, in, msgs, call)
+				return err
+			})
 			switch {
 			case err == nil:
 				a.committed(ctx, in, len(msgs))
@@ -223,18 +227,23 @@ func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*
 			case ctx.Err() != nil:
 				return rolledBack{err} // with no time left, the first message would be postponed for ever
 			default:
-				in.store.log.Warn("batch failed, handling its messages one by one", "group", in.group, "messages", len(msgs), "err", err)
+				in.store.log.Warn("batch failed, handling its messages one by one", "group", in.groupOf(ctx), "messages", len(msgs), "err", err)
 			}
 		}
 		return alone.Handle(ctx, msgs)
-	}))
+	})}
 }
 
 // together handles msgs in one transaction.
 func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.MessageView, f func(context.Context, T, []*rocketmq.MessageView) error) (why cause, err error) {
 	keys := make([][]byte, len(msgs))
+	info := consumer.InfoOf(ctx)
 	for i, m := range msgs {
-		if keys[i], err = in.keyOf(m); err != nil {
+		name, err := in.nameFor(info, m.Topic)
+		if err != nil {
+			return unavailable, err // Each message reports it.
+		}
+		if keys[i], err = in.keyOf(name, m); err != nil {
 			return rejected, err
 		}
 	}
@@ -290,13 +299,13 @@ func (s *Store) insertKeys(n int) string {
 var errNoKey = errors.New("sqlmq: the key of the message is empty")
 
 // keyOf returns the primary key of a message. It is stored data, so its computation must not change.
-func (in *Inbox) keyOf(m *rocketmq.MessageView) ([]byte, error) {
+func (in *Inbox) keyOf(name string, m *rocketmq.MessageView) ([]byte, error) {
 	if in.key != nil {
 		key := in.key(m)
 		if key == "" {
 			return nil, consumer.Undecodable(errNoKey)
 		}
-		return digest(nil, "key", in.group, m.Topic, key), nil
+		return digest(nil, "key", name, m.Topic, key), nil
 	}
 	id := m.ID
 	if id == "" {
@@ -307,7 +316,7 @@ func (in *Inbox) keyOf(m *rocketmq.MessageView) ([]byte, error) {
 			id = origin
 		}
 	}
-	return digest(m.Body, "id", in.group, m.Topic, id, m.Tag, strings.Join(m.Keys, " ")), nil
+	return digest(m.Body, "id", name, m.Topic, id, m.Tag, strings.Join(m.Keys, " ")), nil
 }
 
 // digest hashes fields and a body. Hashes have one length, and no collation or encoding applies to them.

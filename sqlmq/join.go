@@ -26,16 +26,40 @@ type transaction struct {
 // A scope is the call of one function in a transaction. The function's context has it.
 type scope struct {
 	*transaction
-	outer *scope // of any database; nil if there is none
-	depth int
-	turn  run.Turn // of the calls that join; their savepoints must not overlap
-	ended atomic.Bool
+	outer  *scope // of any database; nil if there is none
+	parent *scope // that it has joined; nil if it has begun the transaction
+	depth  int
+	turn   run.Turn // of the calls that join; their savepoints must not overlap
+	ended  atomic.Bool
 
 	inner     atomic.Pointer[scope] // of the last call that has joined
 	goroutine uint64                // on which the function runs
 	// concurrent says that an outer function runs on another goroutine. The savepoint of this call may
 	// then contain the outer function's statements, too.
 	concurrent bool
+
+	addsBegun, addsEnded atomic.Int64 // calls of Add by the function itself, on any goroutine
+}
+
+// beginAdd notes a call of Add, so that a nested call cannot undo it unnoticed. in may be nil.
+func (in *scope) beginAdd() (end func()) {
+	if in == nil {
+		return func() {}
+	}
+	if in.inner.Load() != nil {
+		in = in.innermost(run.GoroutineID(new([32]byte)))
+	}
+	in.addsBegun.Add(1)
+	return func() { in.addsEnded.Add(1) }
+}
+
+// adds counts the calls of Add in a scope and in the outer scopes of its transaction.
+func (in *scope) adds() (begun, ended int64) {
+	for s := in; s != nil; s = s.parent {
+		begun += s.addsBegun.Load()
+		ended += s.addsEnded.Load()
+	}
+	return begun, ended
 }
 
 type scopeKey struct{}
@@ -118,6 +142,7 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 		_, err := a.driver.Exec(ctx, tx, verb+"SAVEPOINT sqlmq_"+strconv.Itoa(in.depth))
 		return a.store.failed("join the transaction", err)
 	}
+	_, addsBefore := in.adds()
 	if err := savepoint(ctx, ""); err != nil {
 		return err
 	}
@@ -140,13 +165,17 @@ func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, firs
 		if a.store.dialect.conflict(err) || savepoint(ctx, "ROLLBACK TO ") != nil || savepoint(ctx, "RELEASE ") != nil {
 			in.doomed.CompareAndSwap(nil, new(fmt.Errorf("sqlmq: a part of the transaction has failed: %w", err)))
 		}
+		if begun, _ := in.adds(); begun != addsBefore {
+			in.doomed.CompareAndSwap(nil, new(fmt.Errorf("sqlmq: undoing a part of the transaction may have undone an Add "+
+				"on another goroutine: %w", err)))
+		}
 	}()
 	if first.statement != "" {
 		if err := a.insert(ctx, tx, first); err != nil {
 			return err
 		}
 	}
-	inner := &scope{transaction: in.transaction, depth: in.depth + 1, goroutine: goroutine, concurrent: concurrent}
+	inner := &scope{transaction: in.transaction, parent: in, depth: in.depth + 1, goroutine: goroutine, concurrent: concurrent}
 	in.inner.Store(inner)
 	return a.call(ctx, inner, f)
 }

@@ -45,6 +45,7 @@ func (s *Store) Add(ctx context.Context, tx Execer, msgs ...*rocketmq.Message) e
 		interface{ GetDBConn() (*sql.DB, error) }:
 		return invalid("Add needs a transaction, not a %T, which would commit the messages at once", tx)
 	}
+	defer s.std.enclosing(ctx).beginAdd()() // tx may wrap the transaction of ctx
 	exec := func(ctx context.Context, statement string, args ...any) (int64, error) {
 		_, err := tx.ExecContext(ctx, statement, args...)
 		return 0, err
@@ -68,6 +69,7 @@ func (a *Adapter[T]) Add(ctx context.Context, tx T, msgs ...*rocketmq.Message) e
 		return errNoTx
 	}
 	s := a.store
+	defer a.scopeOf(ctx, tx).beginAdd()()
 	exec := func(ctx context.Context, statement string, args ...any) (int64, error) {
 		return a.driver.Exec(ctx, tx, statement, args...)
 	}
@@ -80,6 +82,16 @@ func (a *Adapter[T]) Add(ctx context.Context, tx T, msgs ...*rocketmq.Message) e
 	}
 	s.relays.notify(added)
 	return s.checkNamespaceIn(func(query string) (int64, error) { return a.driver.QueryInt(ctx, tx, query) })
+}
+
+// scopeOf returns the scope in which ctx uses a transaction, or nil if the transaction is the user's own.
+func (a *Adapter[T]) scopeOf(ctx context.Context, tx T) *scope {
+	if in := a.enclosing(ctx); in != nil && in.tx == any(tx) {
+		return in
+	}
+	found, _ := a.store.running.Load(tx)
+	outermost, _ := found.(*scope)
+	return outermost
 }
 
 // execFunc runs a statement in a transaction.

@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/producer"
 )
@@ -127,6 +128,9 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 // Run sends messages until ctx ends or the relay is closed. It then finishes its batch, for up to
 // 10 s, and returns like [Relay.Close]. Messages that are left stay in the outbox.
 //
+// As a part of a [consumer.Combined], it first waits until the consumers are ready, so that a new group gets the
+// messages of its own service. After 10 s it logs a warning, and sends all the same.
+//
 // Run fails with [ErrSchema] if the tables are unusable when it starts, as
 // [Store.CheckTables] does, but it needs no right to insert. All other failures of the
 // database and the brokers are logged and retried. It can be called once.
@@ -134,7 +138,8 @@ func (r *Relay) Run(ctx context.Context) error {
 	if r.started.Swap(true) {
 		return errors.New("sqlmq: Run was called before")
 	}
-	if r.stopping.Err() != nil || !r.work.Go(r.serve) {
+	gate := bridge.StartGateOf(ctx)
+	if r.stopping.Err() != nil || !r.work.Go(func(ctx context.Context) { r.serve(ctx, gate) }) {
 		return rocketmq.ErrClosed
 	}
 	select {
@@ -196,7 +201,7 @@ func (r *Relay) end(ctx context.Context) error {
 	})
 }
 
-func (r *Relay) serve(ctx context.Context) {
+func (r *Relay) serve(ctx context.Context, gate bridge.StartGate) {
 	for {
 		limited, cancel := context.WithTimeout(r.stopping, statementTimeout)
 		err := r.store.checkForRelay(limited)
@@ -221,7 +226,22 @@ func (r *Relay) serve(ctx context.Context) {
 		return
 	}
 	r.work.Go(func(context.Context) { r.measureLoop() })
+	r.awaitConsumers(gate)
 	newForwarder(ctx, r).loop(ctx, events)
+}
+
+// consumersWait is how long a relay waits for the consumers of its service. One that takes longer usually waits for
+// a broker that is down or for the previous owner of a queue, and must not hold up the messages for all others.
+const consumersWait = 10 * time.Second
+
+// awaitConsumers keeps the first messages from overtaking a new group, which starts at the end of its topics.
+func (r *Relay) awaitConsumers(gate bridge.StartGate) {
+	ctx, cancel := context.WithTimeout(r.stopping, consumersWait)
+	defer cancel()
+	if err := gate(ctx); err != nil && r.stopping.Err() == nil {
+		r.store.log.Warn("the relay starts before a consumer of its service; if that group is new, it can miss these messages",
+			"waited", consumersWait, "err", err)
+	}
 }
 
 // pause waits, and reports whether the relay is still running.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
@@ -40,6 +41,9 @@ type Store struct {
 	silentRollback   atomic.Bool // the driver may report success when PostgreSQL answers COMMIT with ROLLBACK, as Bun's does
 
 	insertMessage, insertKey, insertCommit string
+
+	readers sync.Map // nameOnTopic to reader
+	running sync.Map // the transactions that the store has begun, to their outermost *scope
 
 	relays          signals
 	inbox, outcomes cleaner
@@ -86,7 +90,7 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 //   - If f fails, it is undone alone only on the goroutine that began the transaction; on any other goroutine,
 //     the whole transaction fails.
 //   - Undoing f rolls back to a savepoint. That undoes all statements since f began, so other
-//     goroutines must not use the transaction directly while f runs.
+//     goroutines must not use the transaction directly while f runs. If one has called [Store.Add] meanwhile, the whole transaction fails.
 //   - Calls from several goroutines run one at a time. If f waits for a goroutine that calls Transact, pass
 //     that goroutine the context of f. With an outer context, it waits for f to return, and logs a warning.
 //   - The whole transaction also fails if ctx ends during a statement.

@@ -98,7 +98,10 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 		return unavailable, err
 	}
 	t := &transaction{store: s, driver: a.driver, tx: tx}
-	err = a.call(ctx, &scope{transaction: t, goroutine: run.GoroutineID(new([32]byte))}, f)
+	outermost := &scope{transaction: t, goroutine: run.GoroutineID(new([32]byte))}
+	s.running.Store(tx, outermost)
+	defer s.running.CompareAndDelete(tx, outermost)
+	err = a.call(ctx, outermost, f)
 	if err == nil && s.silentRollback.Load() {
 		if _, probe := a.driver.Exec(ctx, tx, "SELECT 1"); hasState(probe, "25P02") {
 			err = errIgnored
