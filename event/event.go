@@ -21,7 +21,18 @@ import (
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
-// Type describes the events whose body is a T. Topic and Tag are required.
+// NoTag is the Tag of events whose messages have none, as Spring's RocketMQTemplate sends them by default.
+const NoTag = "|no tag|" // No message can have a tag with a bar.
+
+// messageTag returns the tag that the messages of an event have.
+func messageTag(tag string) string {
+	if tag == NoTag {
+		return ""
+	}
+	return tag
+}
+
+// Type describes the events whose body is a T. Topic and Tag are required; see [NoTag].
 type Type[T any] struct {
 	Topic string
 	Tag   string
@@ -36,12 +47,20 @@ type Type[T any] struct {
 	Unmarshal func(body []byte, v any) error
 }
 
-func nameOf(topic, tag string) string { return fmt.Sprintf("event %q of topic %q", tag, topic) }
+func nameOf(topic, tag string) string {
+	if tag == NoTag {
+		return fmt.Sprintf("the event without a tag of topic %q", topic)
+	}
+	return fmt.Sprintf("event %q of topic %q", tag, topic)
+}
 
 // checkNames fails unless messages with a topic and tag can be sent and selected.
 func checkNames(topic, tag string) error {
 	if tag == "" {
-		return errors.New("it needs a Tag")
+		return errors.New("it needs a Tag, or event.NoTag for messages without one")
+	}
+	if tag == NoTag {
+		return (&rocketmq.Message{Topic: topic, Body: []byte{0}}).Validate()
 	}
 	if tag == "*" || strings.Contains(tag, "||") || tag != strings.TrimSpace(tag) {
 		return errors.New("its Tag must be one name, without spaces around it")
@@ -50,7 +69,11 @@ func checkNames(topic, tag string) error {
 	return cmp.Or(probe.Validate(), selector.Tags(tag).Validate())
 }
 
-func (e Type[T]) checkFormat() error {
+// check returns the first mistake in the description.
+func (e Type[T]) check() error {
+	if err := checkNames(e.Topic, e.Tag); err != nil {
+		return err
+	}
 	if (e.Marshal == nil) != (e.Unmarshal == nil) {
 		return errors.New("it needs both Marshal and Unmarshal, or neither")
 	}
@@ -67,13 +90,13 @@ func (e Type[T]) Message(v *T) (*rocketmq.Message, error) {
 }
 
 func (e Type[T]) encode(v *T) (m *rocketmq.Message, err error) {
-	if err := cmp.Or(checkNames(e.Topic, e.Tag), e.checkFormat()); err != nil {
+	if err := e.check(); err != nil {
 		return nil, err
 	}
 	if v == nil {
 		return nil, errors.New("the value is nil")
 	}
-	m = &rocketmq.Message{Topic: e.Topic, Tag: e.Tag, Delay: e.Delay}
+	m = &rocketmq.Message{Topic: e.Topic, Tag: messageTag(e.Tag), Delay: e.Delay}
 	if e.ShardingKey != nil {
 		m.ShardingKey = e.ShardingKey(v)
 		if m.ShardingKey == "" {
@@ -91,6 +114,40 @@ func (e Type[T]) encode(v *T) (m *rocketmq.Message, err error) {
 	return m, err
 }
 
+// Decode returns the event in a message. It is the counterpart of [Type.Message], for tests, dead letters and consumers
+// without handlers. It fails if the message has another tag. It ignores the topic, because a dead letter may name another.
+// For a body that cannot be decoded, the error is that of [consumer.Undecodable].
+func (e Type[T]) Decode(m *rocketmq.MessageView) (*T, error) {
+	err := e.check()
+	switch {
+	case err != nil:
+	case m == nil:
+		err = errors.New("the message is nil")
+	case m.Tag != messageTag(e.Tag):
+		err = fmt.Errorf("the message has the tag %q", m.Tag)
+	default:
+		return e.decode(m)
+	}
+	return nil, fmt.Errorf("%w: %s: %w", rocketmq.ErrInvalidMessage, nameOf(e.Topic, e.Tag), err)
+}
+
+// decode leaves the rules for bodies to package consumer, so that they are the same for all typed handlers.
+func (e Type[T]) decode(m *rocketmq.MessageView) (v *T, err error) {
+	h := e.typed(func(_ context.Context, decoded *T, _ *rocketmq.MessageView) error {
+		v = decoded
+		return nil
+	})
+	err = h.Handle(context.Background(), []*rocketmq.MessageView{m})
+	return v, err
+}
+
+func (e Type[T]) typed(f func(ctx context.Context, v *T, m *rocketmq.MessageView) error) consumer.Handler {
+	if e.Unmarshal != nil {
+		return consumer.TypedWith(e.Unmarshal, f)
+	}
+	return consumer.Typed(f)
+}
+
 // Send sends an event with [producer.Producer.Send].
 func (e Type[T]) Send(ctx context.Context, p *producer.Producer, v *T) (rocketmq.SendResult, error) {
 	m, err := e.Message(v)
@@ -100,7 +157,7 @@ func (e Type[T]) Send(ctx context.Context, p *producer.Producer, v *T) (rocketmq
 	return p.Send(ctx, m)
 }
 
-// Add adds an event to the outbox with [sqlmq.Store.Add].
+// Add adds an event to the outbox with [sqlmq.Store.Add]. For pgx, use the function [Add].
 func (e Type[T]) Add(ctx context.Context, store *sqlmq.Store, tx sqlmq.Execer, v *T) error {
 	m, err := e.Message(v)
 	if err != nil {
@@ -111,26 +168,23 @@ func (e Type[T]) Add(ctx context.Context, store *sqlmq.Store, tx sqlmq.Execer, v
 
 // Handle returns a route that passes these events to f. A body that cannot be decoded becomes a dead letter, as with [consumer.Typed].
 func (e Type[T]) Handle(f func(ctx context.Context, v *T, m *rocketmq.MessageView) error) Route {
-	if e.Unmarshal != nil {
-		return e.Route(consumer.TypedWith(e.Unmarshal, f))
-	}
-	return e.Route(consumer.Typed(f))
+	return e.Route(e.typed(f))
 }
 
 // HandleOnce is like [Type.Handle], but calls f in a transaction of the inbox, so that duplicates have no effect.
+// For pgx, use [Once].
 func (e Type[T]) HandleOnce(in *sqlmq.Inbox, f func(ctx context.Context, tx *sql.Tx, v *T, m *rocketmq.MessageView) error) Route {
-	if e.Unmarshal != nil {
-		return e.Route(sqlmq.TypedWith(in, e.Unmarshal, f))
-	}
-	return e.Route(sqlmq.Typed(in, f))
+	return Once(in, e, f)
 }
 
 // Ignore returns a route that skips these events.
-func (e Type[T]) Ignore() Route { return e.Route(consumer.HandlerFunc(skip)) }
-
-// Route returns a route to any handler, such as one for another database driver. It gets one message at a time, and decodes that itself.
-func (e Type[T]) Route(h consumer.Handler) Route {
-	r := Route{topic: e.Topic, tag: e.Tag, handler: h}
-	r.err = cmp.Or(checkNames(e.Topic, e.Tag), e.checkFormat())
+func (e Type[T]) Ignore() Route {
+	r := e.Route(consumer.HandlerFunc(func(context.Context, []*rocketmq.MessageView) error { return nil }))
+	r.ignored = true
 	return r
+}
+
+// Route returns a route to any handler. It gets one message at a time, and decodes that itself; see [Type.Decode].
+func (e Type[T]) Route(h consumer.Handler) Route {
+	return Route{topic: e.Topic, tags: []string{e.Tag}, target: target{handler: h}, err: e.check()}
 }

@@ -2,26 +2,28 @@ package event
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
-// A Route says what a [Router] does with some events. The methods of [Type] and [IgnoreOthers] make them.
+// A Route says what a [Router] does with some events. The methods of [Type] make them, as do [Once], [Batch], [BatchOnce],
+// [IgnoreOthers] and [OneTransaction].
 type Route struct {
-	topic, tag string
-	handler    consumer.Handler
-	others     bool
-	err        error
+	topic string
+	tags  []string
+	target
+	err error
+
+	others, oneTransaction bool
 }
 
 // IgnoreOthers returns a route that skips all events without a route. Brokers then only deliver the tags that have one.
+// They cannot select messages without a tag, so beside a route of [NoTag] they deliver all, and the router skips the others.
 //
 // With it, adding an event takes two deployments: first its handler, to all members of the group, and then its sender. A member
 // without the handler would skip the event for the whole group. Members that are connected to brokers warn while their filters differ.
@@ -41,36 +43,57 @@ func (r Router) Subscribe(opts ...consumer.SubscribeOption) consumer.HandlerOpti
 
 // Subscription returns the arguments of [consumer.Push.Subscribe], for a consumer that exists already. Unit tests can call the handler.
 func (r Router) Subscription() (topic string, filter selector.Expr, h consumer.Handler) {
-	t := &table{byTag: map[string]consumer.Handler{}}
+	t, err := r.table()
+	switch {
+	case err != nil:
+		return t.topic, selector.All(), consumer.Invalid(err)
+	case !slices.ContainsFunc(r, func(route Route) bool { return route.others }):
+		return t.topic, selector.All(), t
+	case t.byTag[""] != nil:
+		t.skipsOthers = true
+		return t.topic, selector.All(), t
+	}
+	// Pulled retries pass any filter. One without a route is from a member that handles it, so it still fails.
+	return t.topic, selector.Tags(slices.Sorted(maps.Keys(t.byTag))...), t
+}
+
+// table returns the handler, and the mistakes in the routes.
+func (r Router) table() (*table, error) {
+	t := &table{byTag: map[string]*target{}}
 	var mistakes []error
-	filters := false
 	for _, route := range r {
-		if route.others {
-			filters = true
-		} else if err := t.add(route); err != nil {
-			mistakes = append(mistakes, fmt.Errorf("%s: %w", nameOf(route.topic, route.tag), err))
+		if route.others || route.oneTransaction {
+			continue
+		}
+		if err := t.add(route); err != nil {
+			mistakes = append(mistakes, err)
 		}
 	}
 	switch {
 	case len(mistakes) > 0:
-		return t.topic, selector.All(), consumer.Invalid(errors.Join(mistakes...))
+		return t, errors.Join(mistakes...)
 	case len(t.byTag) == 0:
-		return t.topic, selector.All(), consumer.Invalid(errors.New("a router needs the route of at least one event"))
-	case filters:
-		// Pulled retries pass any filter. One without a route is from a member that handles it, so it still fails.
-		return t.topic, selector.Tags(slices.Sorted(maps.Keys(t.byTag))...), t
+		return t, errors.New("a router needs the route of at least one event")
+	case slices.ContainsFunc(r, func(route Route) bool { return route.oneTransaction }):
+		return t, t.shareTransactions()
 	}
-	return t.topic, selector.All(), t
-}
-
-// table is the handler of a router.
-type table struct {
-	topic string
-	byTag map[string]consumer.Handler
+	return t, nil
 }
 
 func (t *table) add(r Route) error {
+	if len(r.tags) == 0 {
+		return cmp.Or(r.err, errors.New("a route is empty; make it with a method of Type"))
+	}
 	t.topic = cmp.Or(t.topic, r.topic)
+	for _, tag := range r.tags {
+		if err := t.addTag(&r, messageTag(tag)); err != nil {
+			return fmt.Errorf("%s: %w", nameOf(r.topic, tag), err)
+		}
+	}
+	return nil
+}
+
+func (t *table) addTag(r *Route, tag string) error {
 	switch {
 	case r.err != nil:
 		return r.err
@@ -78,27 +101,9 @@ func (t *table) add(r Route) error {
 		return errors.New("its function or inbox is nil")
 	case r.topic != t.topic:
 		return fmt.Errorf("the router is for topic %q; subscribe with one router for each topic", t.topic)
-	case t.byTag[r.tag] != nil:
+	case t.byTag[tag] != nil:
 		return errors.New("it has two routes")
 	}
-	t.byTag[r.tag] = r.handler
+	t.byTag[tag] = &r.target
 	return nil
 }
-
-// Handle implements [consumer.Handler].
-func (t *table) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
-	if len(msgs) != 1 {
-		return consumer.Each(t.handleOne).Handle(ctx, msgs)
-	}
-	h := t.byTag[msgs[0].Tag]
-	if h == nil {
-		return fmt.Errorf("%s has no route in this member; deploy its handler, or ignore it", nameOf(t.topic, msgs[0].Tag))
-	}
-	return h.Handle(ctx, msgs)
-}
-
-func (t *table) handleOne(ctx context.Context, m *rocketmq.MessageView) error {
-	return t.Handle(ctx, []*rocketmq.MessageView{m})
-}
-
-func skip(context.Context, []*rocketmq.MessageView) error { return nil }
