@@ -38,6 +38,15 @@ func (t *Telemetry) Consumer(group string) consumer.Middleware {
 	}
 }
 
+// WrapHandle implements rocketmq.Middleware. It records a span for each message, also in a batch, where each span
+// lasts as long as the whole call. The context of the message has that span and the baggage of its sender.
+func (t *Telemetry) WrapHandle(group string, next func(context.Context, *rocketmq.MessageView) error) func(context.Context, *rocketmq.MessageView) error {
+	h := t.Consumer(group)(consumer.Each(next))
+	return func(ctx context.Context, m *rocketmq.MessageView) error {
+		return h.Handle(ctx, []*rocketmq.MessageView{m})
+	}
+}
+
 // Process calls f, records the call like that of a handler, and returns its error. It is
 // for the messages of pull, lite pull and simple consumers.
 func (t *Telemetry) Process(ctx context.Context, group string, m *rocketmq.MessageView, f func(context.Context, *rocketmq.MessageView) error) error {

@@ -43,7 +43,9 @@ func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n
 			failure = &rocketmq.PanicError{Value: v}
 			span.RecordError(validError(failure), trace.WithStackTrace(true))
 		}
-		if failure != nil {
+		if isUntried(failure) {
+			attrs = append(attrs, attribute.String("error.type", "untried"))
+		} else if failure != nil {
 			attrs = append(attrs, markFailed(span, failure))
 		}
 		if in.anyTopic && (errors.Is(failure, rocketmq.ErrInvalidMessage) || errors.Is(failure, rocketmq.ErrTopicNotFound)) {
@@ -69,6 +71,12 @@ func markFailed(span trace.Span, err error) attribute.KeyValue {
 func isPostponed(err error) bool {
 	outcome, delay := consumer.OutcomeOf(err)
 	return outcome == rocketmq.ConsumeUntried && delay > 0
+}
+
+// isUntried reports whether a message was left for another call, because an earlier one of its batch has failed.
+func isUntried(err error) bool {
+	outcome, _ := consumer.OutcomeOf(err)
+	return outcome == rocketmq.ConsumeUntried && errors.Unwrap(err) == nil
 }
 
 // errorType returns one of a few words, which keeps the number of time series bounded.

@@ -19,6 +19,11 @@ import (
 // message with the context of that span in its properties.
 func (t *Telemetry) Producer() producer.Middleware { return t.sender(false) }
 
+// WrapSend implements rocketmq.Middleware, as [Telemetry.Producer] does for one producer.
+func (t *Telemetry) WrapSend(next func(context.Context, *rocketmq.Message) (rocketmq.SendResult, error)) func(context.Context, *rocketmq.Message) (rocketmq.SendResult, error) {
+	return t.Producer()(next)
+}
+
 // TxnProducer is like [Telemetry.Producer], for use with txn.WithProducer. The span covers
 // the send, not the local transaction.
 func (t *Telemetry) TxnProducer() producer.Middleware { return t.sender(true) }

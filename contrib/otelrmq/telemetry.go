@@ -16,9 +16,10 @@ import (
 
 const scope = "github.com/gorocketmq/rocketmq/contrib/otelrmq"
 
-// Telemetry provides middleware for producers and consumers. Also pass it to
-// [rocketmq.WithHooks], to record brokers, send attempts, retries and dead letters.
-// It is safe for concurrent use.
+// Telemetry traces all sends and handlers of a client: pass it to rocketmq.WithMiddleware. It is safe for concurrent use.
+//
+// To trace only some producers and consumers, use [Telemetry.Producer] and [Telemetry.Consumer] instead, and pass it
+// to [rocketmq.WithHooks], which records brokers, send attempts, retries and dead letters.
 type Telemetry struct {
 	config
 	tracer        trace.Tracer
