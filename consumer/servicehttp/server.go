@@ -13,6 +13,9 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
+// firstRequestWait is how long a stop waits at most for the first request of a connection that is open already.
+const firstRequestWait = time.Second
+
 // Server is an HTTP server as a [consumer.Runner]. Add it with [consumer.Combined.AddInput].
 type Server struct {
 	http  *http.Server
@@ -25,7 +28,8 @@ type Server struct {
 }
 
 // NewServer returns a part that serves at s.Addr, with TLS if s has a TLSConfig. When it is stopped, running requests get
-// the time drain. It does no I/O.
+// the time drain. A connection that has sent no request yet gets a quarter of that time, at most 1 s, to complete the header
+// of one, and is then closed without an error. Run wraps s.ConnState for this, and still calls it. NewServer does no I/O.
 func NewServer(s *http.Server, drain time.Duration) (*Server, error) {
 	if s == nil {
 		return nil, fmt.Errorf("%w: servicehttp: the server is nil", rocketmq.ErrInvalidOption)
@@ -49,17 +53,17 @@ func (s *Server) Run(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
-	drained := make(chan error, 1)
-	detach := context.AfterFunc(ctx, func() { drained <- s.shutdown(context.WithoutCancel(ctx)) })
+	unused := trackNewConns(s.http)
+	detach := context.AfterFunc(ctx, func() { _ = l.Close() }) // ends Serve, and leaves its connections open
 	if s.http.TLSConfig != nil {
 		err = s.http.ServeTLS(l, "", "")
 	} else {
 		err = s.http.Serve(l)
 	}
 	if detach() {
-		return errors.Join(fmt.Errorf("%s: %w", s, err), s.shutdown(ctx))
+		return errors.Join(fmt.Errorf("%s: %w", s, err), s.shutdown(ctx, unused))
 	}
-	return <-drained
+	return s.shutdown(context.WithoutCancel(ctx), unused)
 }
 
 func (s *Server) listen(ctx context.Context) (l net.Listener, err error) {
@@ -71,9 +75,13 @@ func (s *Server) listen(ctx context.Context) (l net.Listener, err error) {
 	return l, s.err
 }
 
-func (s *Server) shutdown(ctx context.Context) error {
+func (s *Server) shutdown(ctx context.Context, unused *newConns) error {
 	ctx, cancel := context.WithTimeout(ctx, s.drain)
 	defer cancel()
+	// Shutdown drops a request whose header is still in flight, and clients do not retry on a new connection.
+	headerCtx, cancelHeader := context.WithTimeout(ctx, min(s.drain/4, firstRequestWait))
+	defer cancelHeader()
+	unused.wait(headerCtx)
 	if err := s.http.Shutdown(ctx); err != nil {
 		return errors.Join(fmt.Errorf("%s: requests were still running after %s: %w", s, s.drain, err), s.http.Close())
 	}
