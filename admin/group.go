@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -49,6 +50,10 @@ type GroupConfig struct {
 	// A parent also creates the group's dead-letter topic, which members need over gRPC.
 	LiteParent *string
 	Exclusive  *bool // default false
+
+	// Cluster restricts the change to the brokers of one cluster. Empty means all brokers that are registered with the
+	// name servers. If no broker of the cluster is registered, the error is [rocketmq.ErrUnavailable].
+	Cluster string
 }
 
 // userGroup reports whether a group that a server has named is one of the client's applications.
@@ -139,8 +144,11 @@ func (a *Client) Group(ctx context.Context, name string) (Group, error) {
 
 func noGroup(name string) error { return notFound("group %s does not exist", name) }
 
-// SetGroup creates or changes a consumer group on every broker. Brokers create groups by
+// SetGroup creates or changes a consumer group on every broker, or on the brokers of g.Cluster. Brokers create groups by
 // themselves unless autoCreateSubscriptionGroup is false.
+//
+// A broker that lacks the group starts with the settings of the first broker, by name, that responds and has it. So a
+// GroupConfig without settings copies the group to added brokers, and writes nothing where the group exists.
 func (a *Client) SetGroup(ctx context.Context, g GroupConfig) error {
 	if n := g.MaxRetries; n != nil && (*n < 0 || *n > math.MaxInt32) {
 		return invalid("group %s cannot have %d retries", g.Name, *n)
@@ -159,7 +167,14 @@ func (a *Client) SetGroupAttributes(ctx context.Context, name string, attributes
 }
 
 func (a *Client) setGroup(ctx context.Context, g GroupConfig, attributes map[string]string) error {
-	rt, brokers, err := a.groupBrokers(ctx, g.Name)
+	if err := wire.ValidateGroup(g.Name); err != nil {
+		return invalid("%w", err)
+	}
+	rt, err := a.runtime()
+	if err != nil {
+		return err
+	}
+	brokers, err := clusterBrokers(ctx, rt, g.Cluster)
 	if err != nil {
 		return err
 	}
@@ -175,14 +190,22 @@ func (a *Client) setGroup(ctx context.Context, g GroupConfig, attributes map[str
 		attributes[wire.AttrLiteModel] = map[bool]string{true: wire.LiteExclusive}[*g.Exclusive]
 	}
 	name := rt.Wrap(g.Name)
+	onlyCreates := len(attributes) == 0 && g == GroupConfig{Name: g.Name, Cluster: g.Cluster}
+	initial := sync.OnceValue(func() wire.SubscriptionGroup { return initialGroup(ctx, rt, brokers, name) })
 	defer a.bindings.Clear()
 	_, err = onMasters(ctx, rt, "setting group "+g.Name, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
 		cfg, found, err := groupAt(ctx, rt, addr, name)
 		if err != nil {
 			return nil, err
 		}
+		if found && onlyCreates {
+			return nil, nil
+		}
+		attributes := attributes
 		if !found {
-			cfg = wire.NewSubscriptionGroup(name)
+			cfg = initial()
+			attributes = overlaid(cfg.Attributes, attributes)
+			cfg.Attributes = nil // This broker has none of them yet.
 		}
 		g.apply(&cfg)
 		cfg.Attributes = signedChanges(cfg.Attributes, attributes)
@@ -205,6 +228,30 @@ func (a *Client) setGroup(ctx context.Context, g GroupConfig, attributes map[str
 		return nil, err
 	})
 	return err
+}
+
+// initialGroup returns the settings for a broker that lacks a group: the group's settings at another broker, or the
+// defaults. It ignores brokers that fail, because the caller writes to the same brokers and reports them then.
+func initialGroup(ctx context.Context, rt *client.Runtime, brokers brokerSet, name string) wire.SubscriptionGroup {
+	existing, _ := gather(ctx, "describing group "+name, brokers, func(ctx context.Context, _, addr string) ([]wire.SubscriptionGroup, error) {
+		g, found, err := groupAt(ctx, rt, addr, name)
+		if !found {
+			return nil, err
+		}
+		return []wire.SubscriptionGroup{g}, nil
+	})
+	if len(existing) == 0 {
+		return wire.NewSubscriptionGroup(name)
+	}
+	return existing[0]
+}
+
+// overlaid returns a copy of base in which changes replace the attributes with the same keys.
+func overlaid(base, changes map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, base)
+	maps.Copy(all, changes)
+	return all
 }
 
 // createDeadLetters creates the dead-letter topic of a group as a broker would. Over gRPC, members that follow lite

@@ -3,12 +3,14 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/doctor"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -33,6 +35,9 @@ For FAILED/MIN and RETRIES, see rmq lag --help.`,
 		}, {
 			use: "create NAME", summary: "Create a group on every broker",
 			details: `By default, brokers create a group when its first member joins.
+
+An existing group keeps the settings that no flag changes. A broker that lacks
+the group gets the settings that it has at the other brokers.
 
 A group with --lite-topics-of is for consumer.Streams. Brokers know little about
 such a group, so its lag is only a lower bound: Apache's brokers count the lite
@@ -63,6 +68,7 @@ func groupFlags() []cli.Flag {
 		stringFlag("lite-topics-of TOPIC", "", "members follow lite topics of this parent; '' undoes that"),
 		boolFlag("exclusive", "a lite topic has one member at a time"),
 		pairsFlag("attribute", "attribute; an empty value removes it"),
+		stringFlag("cluster NAME", "", "only on the brokers of this cluster"),
 	}
 }
 
@@ -208,6 +214,9 @@ func listMembers(ctx context.Context, c *call) error {
 }
 
 func setGroup(ctx context.Context, c *call) error {
+	if c.cmd.String("cluster") != "" && c.cmd.IsSet("attribute") {
+		return c.usagef("--attribute changes all clusters, so it cannot be combined with --cluster")
+	}
 	parent := optional[string](c.cmd, "lite-topics-of")
 	if c.cmd.Bool("exclusive") && (parent == nil || *parent == "") {
 		if g, err := c.admin.Group(ctx, c.arg(0)); parent != nil || g.LiteParent == "" && (err == nil || exitCode(err) == exitNotFound) {
@@ -223,7 +232,7 @@ func setGroup(ctx context.Context, c *call) error {
 	err := c.admin.SetGroup(ctx, admin.GroupConfig{
 		Name: c.arg(0), Enabled: optional[bool](c.cmd, "enabled"), Broadcasting: optional[bool](c.cmd, "broadcasting"),
 		Ordered: optional[bool](c.cmd, "ordered"), MaxRetries: optional[int](c.cmd, "max-retries"),
-		LiteParent: parent, Exclusive: optional[bool](c.cmd, "exclusive"),
+		LiteParent: parent, Exclusive: optional[bool](c.cmd, "exclusive"), Cluster: c.cmd.String("cluster"),
 	})
 	if err = cmp.Or(err, some); parent != nil && *parent != "" && err == nil {
 		if t, err := c.admin.Topic(ctx, *parent); exitCode(err) == exitNotFound || err == nil && t.Brokers[0].Attributes[typeAttribute] != wire.TypeLite {
@@ -234,13 +243,29 @@ func setGroup(ctx context.Context, c *call) error {
 }
 
 func updateGroup(ctx context.Context, c *call) error {
-	if err := c.needChange(); err != nil {
+	isChange := func(f cli.Flag) bool { return f.IsSet() && f.Names()[0] != "cluster" }
+	if !slices.ContainsFunc(c.cmd.Flags, isChange) {
+		return c.usagef("no flag says what to change")
+	}
+	g, err := c.admin.Group(ctx, c.arg(0))
+	if noResult(err) {
 		return err
 	}
-	if _, err := c.admin.Group(ctx, c.arg(0)); noResult(err) {
-		return err
+	if cluster := c.cmd.String("cluster"); cluster != "" && isAbsentFrom(ctx, c, cluster, g, err) {
+		return fmt.Errorf("group %s in cluster %s: %w", g.Name, cluster, rocketmq.ErrNotFound)
 	}
 	return setGroup(ctx, c)
+}
+
+// isAbsentFrom reports whether a cluster exists and all its brokers are known to lack a group. groupErr came with g.
+func isAbsentFrom(ctx context.Context, c *call, cluster string, g admin.Group, groupErr error) bool {
+	servers, _ := c.admin.Cluster(ctx) // It also lists the servers that fail.
+	servers = slices.DeleteFunc(servers, func(s admin.Server) bool { return s.Cluster != cluster })
+	some, isPartial := errors.AsType[*admin.PartialError](groupErr)
+	return len(servers) > 0 && !slices.ContainsFunc(servers, func(s admin.Server) bool {
+		failed := isPartial && some.Failed[s.Broker] != nil
+		return failed || slices.Contains(g.Brokers, s.Broker)
+	})
 }
 
 func deleteGroups(ctx context.Context, c *call) error {
