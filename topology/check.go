@@ -1,43 +1,43 @@
 package topology
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/release"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Check compares the cluster with the plan, and changes nothing. The error lists all differences with their commands. It also
 // fails if the cluster does not respond. If only some brokers fail, they are not checked, so that a service can start meanwhile.
 //
-// A missing group is a difference even if brokers would create it. What a proxy or access control hides is no error, so
-// log the report.
+// A group must be enabled, and exist at each broker that has a topic of the plan, even if brokers would create it. A topic
+// must have no queue that producers can write and consumers cannot read. What a proxy or access control hides is no error,
+// so log the report. If no broker of [Plan.Cluster] is registered, the error is [rocketmq.ErrUnavailable].
 func (p Plan) Check(ctx context.Context, c *rocketmq.Client) (Report, error) {
 	return p.compare(ctx, c, false)
 }
 
 // Create is like [Plan.Check], but first creates the topics and groups that do not exist. It changes none that do, because even
-// adding a queue moves sharding keys. Creating needs the name servers, and the permissions of an operator.
+// adding a queue moves sharding keys. A broker that lacks a group gets the settings that the group has at the other brokers.
+// Creating needs the name servers, and the permissions of an operator.
 func (p Plan) Create(ctx context.Context, c *rocketmq.Client) (Report, error) {
 	return p.compare(ctx, c, true)
 }
 
 type comparison struct {
-	admin     *admin.Client
-	creates   bool
-	isUntyped func() bool                   // asks the brokers once
-	groups    func() ([]admin.Group, error) // likewise; asking for a single group can create it
-	brokers   map[string]bool               // that have a topic of the plan
-	report    Report
-	failures  []error
+	admin    *admin.Client
+	creates  bool
+	scope    scope
+	servers  func() ([]admin.Server, error) // asks the brokers once
+	groups   func() ([]admin.Group, error)  // likewise; asking for a single group can create it
+	brokers  map[string]bool                // that have a topic of the plan
+	report   Report
+	failures []error
 }
 
 func (p Plan) compare(ctx context.Context, client *rocketmq.Client, creates bool) (Report, error) {
@@ -46,7 +46,14 @@ func (p Plan) compare(ctx context.Context, client *rocketmq.Client, creates bool
 	}
 	c := &comparison{admin: admin.New(client), creates: creates, brokers: map[string]bool{}}
 	c.groups = sync.OnceValues(func() ([]admin.Group, error) { return c.admin.Groups(ctx) })
-	c.isUntyped = sync.OnceValue(func() bool { return c.hasUntypedBroker(ctx) })
+	c.servers = sync.OnceValues(func() ([]admin.Server, error) { return c.admin.Cluster(ctx) })
+	if p.Cluster != "" {
+		c.step(ctx, "cluster "+p.Cluster, func() (err error) {
+			servers, err := c.servers()
+			c.scope, err = newScope(p.Cluster, servers, err)
+			return err
+		})
+	}
 	for _, t := range p.Topics {
 		c.step(ctx, "topic "+t.Name, func() error { return c.topic(ctx, t) })
 	}
@@ -92,69 +99,23 @@ func (c *comparison) differs(command, format string, args ...any) {
 	c.report.Differences = append(c.report.Differences, Difference{fmt.Sprintf(format, args...), command})
 }
 
-// missing creates something if it may, and otherwise reports it.
-func (c *comparison) missing(subject, command string, create func() error) {
+// missing creates something if it may, and otherwise reports it. where is empty, or begins with a space.
+func (c *comparison) missing(subject, where, command string, create func() error) {
 	if !c.creates {
-		c.differs(command, "%s does not exist", subject)
+		c.differs(command, "%s does not exist%s", subject, where)
 	} else if err := create(); err != nil {
-		c.differs(command, "%s could not be created: %v", subject, err)
+		c.differs(command, "%s could not be created%s: %v", subject, where, err)
 	}
 }
 
-// hasUntypedBroker reports whether a broker is known to have neither types of topics nor FIFO groups.
-func (c *comparison) hasUntypedBroker(ctx context.Context) bool {
-	servers, _ := c.admin.Cluster(ctx)
+// isUntyped reports whether a broker is known to have neither types of topics nor FIFO groups.
+func (c *comparison) isUntyped() bool {
+	servers, _ := c.servers()
 	return slices.ContainsFunc(servers, func(s admin.Server) bool {
 		r, err := release.Parse(s.Version)
-		return err == nil && !r.Has(release.TopicAttributes)
+		return err == nil && c.scope.has(s.Broker) && !r.Has(release.TopicAttributes)
 	})
 }
 
 // needsType reports whether the cluster has to store a type. Untyped brokers take all messages that they know.
 func (c *comparison) needsType(t TopicType) bool { return t == Priority || t == Lite || !c.isUntyped() }
-
-func typeFlag(t TopicType) string { return "--type " + strings.ToLower(string(t)) }
-
-func (c *comparison) topic(ctx context.Context, want Topic) error {
-	want.Type = cmp.Or(want.Type, Normal)
-	_, err := c.admin.Route(ctx, want.Name)
-	if errors.Is(err, rocketmq.ErrTopicNotFound) && !errors.Is(err, admin.ErrBrokerMissing) {
-		c.missingTopic(ctx, want)
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	got, err := c.admin.Topic(ctx, want.Name)
-	for _, b := range got.Brokers {
-		c.brokers[b.Broker] = true
-	}
-	for _, b := range got.Brokers {
-		has := cmp.Or(TopicType(b.Attributes[wire.AttrMessageType]), Normal)
-		if has != want.Type && has != Mixed && c.needsType(want.Type) {
-			c.differs(command("topic update", want.Name, typeFlag(want.Type)), "topic %s has the type %s at %s, not %s", want.Name, has, b.Broker, want.Type)
-			break
-		}
-	}
-	for _, b := range got.Brokers {
-		if has := min(b.ReadQueues, b.WriteQueues); has < want.Queues {
-			// Unlike "topic update", this removes no queue at another broker.
-			c.differs(command("topic create", want.Name, fmt.Sprint("--queues ", want.Queues)), "topic %s has %d queues at %s, not %d", want.Name, has, b.Broker, want.Queues)
-			break
-		}
-	}
-	return err
-}
-
-func (c *comparison) missingTopic(ctx context.Context, want Topic) {
-	config := admin.TopicConfig{Name: want.Name, Queues: want.Queues}
-	var flags []string
-	if c.needsType(want.Type) {
-		config.Attributes = map[string]string{wire.AttrMessageType: string(want.Type)}
-		flags = append(flags, typeFlag(want.Type))
-	}
-	if want.Queues > 0 {
-		flags = append(flags, fmt.Sprint("--queues ", want.Queues))
-	}
-	c.missing("topic "+want.Name, command("topic create", want.Name, flags...), func() error { return c.admin.CreateTopic(ctx, config) })
-}

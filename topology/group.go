@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,33 +13,76 @@ import (
 
 func (c *comparison) group(ctx context.Context, want Group) error {
 	all, err := c.groups()
-	i, exists := slices.BinarySearchFunc(all, want.Name, func(g admin.Group, name string) int { return strings.Compare(g.Name, name) })
-	if !exists && err != nil {
+	err = c.scope.narrow(err)
+	settings := c.settingsByBroker(all, want.Name)
+	if len(settings) == 0 && err != nil {
 		return err
 	}
-	settings := c.changeFor(want, admin.Group{MaxRetries: -1})
-	create := func() error { return c.admin.SetGroup(ctx, settings.config) }
-	if !exists {
-		c.missing("group "+want.Name, command("group create", want.Name, settings.flags...), create)
+	if len(settings) == 0 {
+		change := c.changeFor(want, admin.Group{Enabled: true, MaxRetries: -1})
+		create := func() error { return c.admin.SetGroup(ctx, change.config) }
+		c.missing("group "+want.Name, c.scope.where(), c.scope.command("group create", want.Name, change.flags...), create)
 		return nil
 	}
-	for _, got := range slices.Concat(all[i:i+1], all[i].Variants) {
-		if change := c.changeFor(want, got); len(change.flags) > 0 {
-			c.differs(command("group update", want.Name, change.flags...), "group %s has %s at %s", want.Name, strings.Join(change.from, " and "), got.Brokers[0])
-			return err
+	reported := map[string]bool{} // by command, because each command changes all brokers
+	for _, broker := range slices.Sorted(maps.Keys(settings)) {
+		change := c.changeFor(want, settings[broker])
+		update := c.scope.command("group update", want.Name, change.flags...)
+		if len(change.flags) > 0 && !reported[update] {
+			reported[update] = true
+			c.differs(update, "group %s has %s at %s", want.Name, strings.Join(change.from, " and "), broker)
 		}
 	}
-	if err != nil || len(settings.flags) == 0 {
-		return err
-	}
-	// A broker that was added later would create the group with the default settings.
+	var lacking []string
 	for _, broker := range slices.Sorted(maps.Keys(c.brokers)) {
-		if !slices.Contains(all[i].Brokers, broker) {
-			c.missing("group "+want.Name+" at "+broker, command("group create", want.Name, settings.flags...), create)
-			break
+		if _, has := settings[broker]; !has && succeededAt(err, broker) {
+			lacking = append(lacking, broker)
 		}
 	}
-	return nil
+	if len(lacking) > 0 {
+		c.missingAt(ctx, want.Name, lacking)
+	}
+	return err
+}
+
+// settingsByBroker returns a group as each broker of the scope has it.
+func (c *comparison) settingsByBroker(all []admin.Group, name string) map[string]admin.Group {
+	i, exists := slices.BinarySearchFunc(all, name, func(g admin.Group, name string) int { return strings.Compare(g.Name, name) })
+	if !exists {
+		return nil
+	}
+	settings := map[string]admin.Group{}
+	for _, broker := range all[i].Brokers {
+		settings[broker] = all[i]
+	}
+	for _, variant := range all[i].Variants {
+		settings[variant.Brokers[0]] = variant
+	}
+	maps.DeleteFunc(settings, func(broker string, _ admin.Group) bool { return !c.scope.has(broker) })
+	return settings
+}
+
+// missingAt handles a group that only some brokers lack. Such a broker refuses the group's members, or creates the group
+// with the default settings. The call and the command name no settings, so they copy the group and change it nowhere.
+func (c *comparison) missingAt(ctx context.Context, group string, brokers []string) {
+	subject := "group " + group + " at " + strings.Join(brokers, ", ")
+	c.missing(subject, "", c.scope.command("group create", group), func() error {
+		err := c.admin.SetGroup(ctx, admin.GroupConfig{Name: group, Cluster: c.scope.cluster})
+		for _, broker := range brokers {
+			if !succeededAt(err, broker) {
+				return err
+			}
+		}
+		return nil // A service can start while another broker is down.
+	})
+}
+
+// succeededAt reports whether a call to all brokers, which has returned err, has succeeded at one broker.
+func succeededAt(err error, broker string) bool {
+	if partial, ok := errors.AsType[*admin.PartialError](err); ok {
+		return slices.Contains(partial.Succeeded, broker)
+	}
+	return err == nil
 }
 
 // A groupChange gives a group the settings of the plan.
@@ -49,7 +93,12 @@ type groupChange struct {
 }
 
 func (c *comparison) changeFor(want Group, got admin.Group) groupChange {
-	change := groupChange{config: admin.GroupConfig{Name: want.Name, MaxRetries: want.MaxRetries}}
+	change := groupChange{config: admin.GroupConfig{Name: want.Name, MaxRetries: want.MaxRetries, Cluster: c.scope.cluster}}
+	if !got.Enabled {
+		change.config.Enabled = new(true)
+		change.flags = append(change.flags, "--enabled=true")
+		change.from = append(change.from, "Enabled false")
+	}
 	if got.Ordered != want.Ordered && !c.isUntyped() {
 		change.config.Ordered = &want.Ordered
 		change.flags = append(change.flags, fmt.Sprint("--ordered=", want.Ordered))

@@ -29,6 +29,9 @@ const (
 type Plan struct {
 	Topics []Topic
 	Groups []Group
+	// Cluster restricts [Plan.Check] and [Plan.Create] to the brokers with this brokerClusterName. A topic or group that
+	// only other clusters have is missing. Empty means all brokers that are registered with the name servers.
+	Cluster string
 }
 
 // Topic describes a topic.

@@ -13,7 +13,7 @@ type Report struct {
 	NotChecked []string
 }
 
-// A Difference is something that the cluster lacks.
+// A Difference is something that the cluster lacks, or a setting with which messages would not be read.
 type Difference struct {
 	Problem string
 	// Command corrects it. Run it with the name servers and the namespace of the client.
@@ -32,7 +32,7 @@ func (r Report) String() string {
 	return cmp.Or(strings.Join(lines, "\n"), "the cluster has all topics and groups")
 }
 
-// command returns a command line of rmq. The name is valid, so it needs no escaping inside quotes.
+// command returns a command line of rmq.
 func command(verb, name string, flags ...string) string {
 	if strings.HasPrefix(name, "-") {
 		return strings.Join(slices.Concat([]string{"rmq", verb}, flags, []string{"--", quote(name)}), " ")
@@ -40,9 +40,11 @@ func command(verb, name string, flags ...string) string {
 	return strings.Join(append([]string{"rmq", verb, quote(name)}, flags...), " ")
 }
 
+// quote makes a name one word for a shell. The name of a cluster can have any characters.
 func quote(name string) string {
-	if name == "" || strings.Contains(name, "|") {
-		return "'" + name + "'"
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-%."
+	if name == "" || strings.Trim(name, plain) != "" {
+		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 	}
 	return name
 }
