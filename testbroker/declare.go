@@ -3,14 +3,18 @@ package testbroker
 import (
 	"cmp"
 	"errors"
+	"fmt"
 
+	"github.com/gorocketmq/rocketmq"
+	brokerconfig "github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/topology"
 )
 
-// Declare creates the topics and groups of a plan, as [topology.Plan.Create] would.
+// Declare creates the topics and groups of a plan, as [topology.Plan.Create] would. If the plan names a cluster, the
+// brokers get that name in place of DefaultCluster. Several plans must not name different clusters.
 func Declare(plan topology.Plan) Option {
 	return func(c *config) {
-		c.planMistakes = errors.Join(c.planMistakes, plan.Validate())
+		c.planMistakes = errors.Join(c.planMistakes, plan.Validate(), c.nameCluster(plan.Cluster))
 		for _, t := range plan.Topics {
 			typ := cmp.Or(TopicType(t.Type), TypeNormal)
 			c.topics = append(c.topics, topic{name: t.Name, queues: cmp.Or(t.Queues, 8), typ: &typ, typeOptional: typ != TypePriority && typ != TypeLite})
@@ -26,3 +30,14 @@ func Declare(plan topology.Plan) Option {
 		}
 	}
 }
+
+func (c *config) nameCluster(name string) error {
+	if name != "" && c.cluster != "" && name != c.cluster {
+		return fmt.Errorf("%w: testbroker: Declare: the plans name the clusters %s and %s, but there is only one", rocketmq.ErrInvalidOption, c.cluster, name)
+	}
+	c.cluster = cmp.Or(c.cluster, name)
+	return nil
+}
+
+// clusterName returns the brokerClusterName of all brokers.
+func (c *config) clusterName() string { return cmp.Or(c.cluster, brokerconfig.Default().Cluster) }

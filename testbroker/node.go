@@ -145,7 +145,7 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	n.tap.imitates = cfg.release
 	n.cfg.Dial = n.tap.dialer(net.dial)
 	n.accessFor, n.cfg.Signer = cfg.accessFor, cfg.access.Signer(cfg.firstAccess)
-	n.cfg.Name = brokerName
+	n.cfg.Name, n.cfg.Cluster = brokerName, cfg.clusterName()
 	n.cfg.NameServers = nameServers
 	n.cfg.AutoCreateTopic, n.cfg.ApachePOP = cfg.autoCreate, cfg.apachePOP
 	n.cfg.Imitation.KVStore = cfg.apachePOP

@@ -31,7 +31,8 @@ type config struct {
 	groups               []wire.SubscriptionGroup
 	autoCreate           bool
 	autoCreateGiven      bool
-	planMistakes         error // see Declare
+	planMistakes         error  // see Declare
+	cluster              string // of a declared plan; see clusterName
 	apache               *string
 	release              release.Release // set by the start
 	brokerConf           []string

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq"
-	brokerconfig "github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -74,7 +73,7 @@ func (c *config) accessFor(server string) (e *acl.Engine, err error) {
 		settings := c.access
 		settings.LikeApache = c.apacheACL
 		settings.Release = c.release
-		e, err = acl.New(settings, brokerconfig.Default().Cluster)
+		e, err = acl.New(settings, c.clusterName())
 	}
 	if e != nil {
 		err = e.Table().Replace(c.accounts)
