@@ -47,6 +47,7 @@ type memberOptions struct {
 	more        []any // further options of a consumer with handlers
 	// handleBatch, unless it is nil, gets up to 4 messages in place of the member's function.
 	handleBatch consumer.HandlerFunc
+	subscribe   []consumer.SubscribeOption // these come last
 }
 
 // A pathMember is a consumer of one kind. Where the kind has no handlers, it includes the loop that an
@@ -147,7 +148,7 @@ func (m *pathMember) handlerOptions(o memberOptions, opts ...consumer.SubscribeO
 	if o.handleBatch != nil {
 		handler, opts = o.handleBatch, append(opts, consumer.Batch(4))
 	}
-	all := append([]any{consumer.Subscribe(o.topic, o.filter, handler, opts...)}, o.more...)
+	all := append([]any{consumer.Subscribe(o.topic, o.filter, handler, append(opts, o.subscribe...)...)}, o.more...)
 	if o.stuckAfter > 0 {
 		all = append(all, consumer.WithStuckAfter(o.stuckAfter))
 	}

@@ -36,7 +36,7 @@ func TestFailuresAtApache(t *testing.T) {
 func tryFailures(t *testing.T, d *deployment) {
 	const atOnce = 10
 	var all []func()
-	for _, try := range slices.Concat(failureTrials(d, !d.proxied), deploymentTrials(d)) {
+	for _, try := range slices.Concat(failureTrials(d, !d.proxied), deploymentTrials(d), batchTrials(d)) {
 		for _, kind := range try.kinds {
 			all = append(all, func() { tryPath(t, d, try.name+"/"+testName(kind.name), kind, try.run) })
 		}

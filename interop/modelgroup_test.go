@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
@@ -109,6 +110,9 @@ func (g *modelGroup) startMember() {
 	}
 	if g.plan.batches {
 		options.handleBatch = m.handleBatch
+	}
+	if g.plan.batches && !g.path.keepsOrder() && m.number%2 == 0 {
+		options.subscribe = []consumer.SubscribeOption{consumer.BatchWait(300 * time.Millisecond)}
 	}
 	m.pathMember = g.member(m.handle, options)
 	g.members = append(g.members, m)
