@@ -37,3 +37,22 @@ func ExampleRouter() {
 	fmt.Println(topic, filter)
 	// Output: invoices issued
 }
+
+func ExampleBatch() {
+	issued := event.Type[invoice]{Topic: "invoices", Tag: "issued"}
+	imported := event.Type[invoice]{Topic: "invoices", Tag: event.NoTag}
+	archive := func(_ context.Context, events []event.Event[invoice]) error {
+		fmt.Println("archiving", events[0].Value.ID, "and", len(events)-1, "more")
+		return nil
+	}
+	// A service passes router.Subscribe(consumer.Batch(100), consumer.BatchWait(time.Second)) to its consumer.
+	_, _, handler := event.Router{event.Batch(archive, issued, imported)}.Subscription()
+	err := handler.Handle(context.Background(), []*rocketmq.MessageView{
+		{Tag: "issued", Body: []byte(`{"id":"1001"}`)},
+		{Body: []byte(`{"id":"1002"}`)},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output: archiving 1001 and 1 more
+}

@@ -44,6 +44,10 @@ func TestMistakesNameTheEvent(t *testing.T) {
 		`event "" of topic "T": it needs a Tag`:                   {event.Type[int]{Topic: "T"}.Ignore()},
 		`event "*" of topic "T"`:                                  {event.Type[int]{Topic: "T", Tag: "*"}.Ignore()},
 		"both Marshal and Unmarshal":                              {event.Type[int]{Topic: "T", Tag: "x", Marshal: xml.Marshal}.Ignore()},
+		"OneTransaction needs a route with an inbox":              {paid.Handle(accept), event.OneTransaction()},
+		"a batch needs the type":                                  {event.Batch(acceptAll)},
+		"a batch is for one topic":                                {event.Batch(acceptAll, paid, event.Type[payment]{Topic: "U", Tag: "x"})},
+		`event "refunded" of topic "T": it has two routes`:        {refunded.Ignore(), event.Batch(acceptAll, paid, refunded)},
 		"at least one event":                                      {event.IgnoreOthers()},
 	} {
 		_, err := consumer.NewPush(client, "G", router.Subscribe())

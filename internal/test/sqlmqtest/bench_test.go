@@ -53,6 +53,7 @@ func TestSpeed(t *testing.T) {
 		t.Skip("needs -rounds; see make bench-sql")
 	}
 	t.Run("inbox", inboxSpeed)
+	t.Run("events", eventSpeed)
 	t.Run("relay", relaySpeed)
 	t.Run("latency", latencySpeed)
 }
@@ -287,16 +288,19 @@ func (e *env) timePast(topic string) float64 {
 }
 
 // handlerRate consumes the preloaded messages.
-func (e *env) handlerRate(group string, h consumer.Handler) float64 {
+func (e *env) handlerRate(group string, h consumer.Handler, opts ...consumer.SubscribeOption) float64 {
 	handled := newCounter(backlog)
 	c, err := consumer.NewPush(e.client, group, consumer.StartFrom(rocketmq.Earliest()),
 		consumer.Subscribe("orders", selector.All(), consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
 			err := h.Handle(ctx, msgs)
-			if err == nil {
+			if err != nil {
+				return err
+			}
+			for range msgs {
 				handled.add()
 			}
-			return err
-		}), consumer.Concurrency(workers)))
+			return nil
+		}), append(opts, consumer.Concurrency(workers))...))
 	require.NoError(e.t, err)
 	stopConsumer := e.run(c)
 	defer stopConsumer()

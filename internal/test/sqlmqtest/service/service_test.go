@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/consumer/servicehttp"
+	"github.com/gorocketmq/rocketmq/contrib/otelrmq"
 	"github.com/gorocketmq/rocketmq/event"
 	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -42,12 +44,13 @@ var (
 
 var plan = topology.Plan{
 	Topics: []topology.Topic{{Name: "orders"}, {Name: "payments", Type: topology.FIFO}},
-	Groups: []topology.Group{{Name: "billing"}, {Name: "ledger", Ordered: true}},
+	Groups: []topology.Group{{Name: "billing"}, {Name: "ledger", Ordered: true}, {Name: "mails"}},
 }
 
 type shop struct {
 	store  *sqlmq.Store
-	charge func(ctx context.Context, o *order) error // calls the payment provider
+	charge func(ctx context.Context, o *order) error       // calls the payment provider
+	mail   func(ctx context.Context, texts []string) error // sends many mails in one request
 }
 
 func (s *shop) bill(ctx context.Context, tx *sql.Tx, o *order, _ *rocketmq.MessageView) error {
@@ -75,21 +78,53 @@ func (s *shop) open(ctx context.Context, client *rocketmq.Client, db *sql.DB) (_
 	if s.store, err = sqlmq.New(client, db, sqlmq.SQLite); err != nil {
 		return nil, err
 	}
-	billing, errBilling := sqlmq.NewInbox(s.store, "billing")
-	ledger, errLedger := sqlmq.NewInbox(s.store, "ledger")
+	inbox, err := sqlmq.NewInbox(s.store, sqlmq.PerGroup)
+	if err != nil {
+		return nil, err
+	}
 
 	service := consumer.Combine()
 	service.Add(sqlmq.NewRelay(s.store))
-	service.Add(consumer.NewPush(client, "billing", event.Router{placed.HandleOnce(billing, s.bill)}.Subscribe()))
-	service.Add(consumer.NewOrdered(client, "ledger", event.Router{
-		paid.HandleOnce(ledger, book),
-		refunded.HandleOnce(ledger, book),
-	}.Subscribe()))
-	return service, errors.Join(errBilling, errLedger, service.Err(), s.store.CreateTables(ctx))
+	service.Add(consumer.NewPush(client, "billing", event.Router{placed.HandleOnce(inbox, s.bill)}.Subscribe()))
+	service.Add(consumer.NewOrdered(client, "ledger", consumer.RetryUndecodable(), event.Router{
+		paid.HandleOnce(inbox, book),
+		refunded.HandleOnce(inbox, book),
+		event.OneTransaction(),
+	}.Subscribe(consumer.Batch(32))))
+	service.Add(consumer.NewPush(client, "mails", s.mails()))
+	return service, errors.Join(service.Err(), plan.Covers(service, placed, paid, refunded), s.store.CreateTables(ctx))
 }
 
-func (s *shop) run(ctx context.Context, db *sql.DB, addr string, api http.Handler) error {
-	client, err := rocketmq.NewClient(rocketmq.FromEnvironment(), grpcmq.Enable())
+type tenantKey struct{}
+
+func middleware() (rocketmq.Option, error) {
+	tracing, err := otelrmq.New() // uses the global provider of OpenTelemetry
+	if err != nil {
+		return nil, err
+	}
+	return rocketmq.WithMiddleware(tracing, rocketmq.ContextProperty("tenant", tenantKey{})), nil
+}
+
+func (s *shop) mails() consumer.HandlerOption {
+	router := event.Router{event.Batch(s.notify, paid, refunded)}
+	return router.Subscribe(consumer.Batch(100), consumer.BatchWait(time.Second))
+}
+
+func (s *shop) notify(ctx context.Context, events []event.Event[order]) error {
+	var texts []string
+	for _, e := range events {
+		tenant, _ := e.Context.Value(tenantKey{}).(string)
+		texts = append(texts, fmt.Sprintf("%s: order %s is %s", tenant, e.Value.ID, e.Message.Tag))
+	}
+	return s.mail(ctx, texts)
+}
+
+func (s *shop) run(ctx context.Context, db *sql.DB, api *http.Server, probesAddr string) error {
+	traced, err := middleware()
+	if err != nil {
+		return err
+	}
+	client, err := rocketmq.NewClient(rocketmq.FromEnvironment(), grpcmq.Enable(), traced)
 	if err != nil {
 		return err
 	}
@@ -103,15 +138,16 @@ func (s *shop) run(ctx context.Context, db *sql.DB, addr string, api http.Handle
 	if err != nil {
 		return err
 	}
-	web := &http.Server{Addr: addr, Handler: servicehttp.Probes(service, api)}
-	service.AddInput(servicehttp.NewServer(web, 10*time.Second))
+	service.AddInput(servicehttp.NewServer(api, 10*time.Second))
+	probes := &http.Server{Addr: probesAddr, Handler: servicehttp.Probes(service, nil)}
+	service.Add(servicehttp.NewServer(probes, time.Second))
 	return service.Run(ctx)
 }
 
 func TestOrderIsPaidAndRefunded(t *testing.T) {
 	ctx, db := t.Context(), openDatabase(t)
 	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Declare(plan))
-	s := &shop{charge: func(context.Context, *order) error { return nil }}
+	s := &shop{charge: succeed[*order], mail: succeed[[]string]}
 	service, err := s.open(ctx, cluster.Client(t), db)
 	require.NoError(t, err)
 	cluster.Run(t, service)
@@ -123,6 +159,32 @@ func TestOrderIsPaidAndRefunded(t *testing.T) {
 	var booked string
 	require.NoError(t, db.QueryRow("SELECT group_concat(kind) FROM ledger").Scan(&booked))
 	require.Equal(t, "paid,refunded", booked)
+}
+
+func succeed[T any](context.Context, T) error { return nil }
+
+func TestMailsKeepTheirTenants(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Declare(plan))
+	var mu sync.Mutex
+	var sent []string
+	s := &shop{charge: succeed[*order], mail: func(_ context.Context, texts []string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		sent = append(sent, texts...)
+		return nil
+	}}
+	traced, err := middleware()
+	require.NoError(t, err)
+	service, err := s.open(t.Context(), cluster.Client(t, traced), openDatabase(t))
+	require.NoError(t, err)
+	cluster.Run(t, service)
+	for id, tenant := range map[string]string{"1": "acme", "2": "bolt"} {
+		require.NoError(t, s.publish(context.WithValue(t.Context(), tenantKey{}, tenant), placed, &order{ID: id, Cents: 100}))
+	}
+	require.NoError(t, cluster.WaitSettled(t.Context(), s.store))
+	mu.Lock()
+	defer mu.Unlock()
+	require.ElementsMatch(t, []string{"acme: order 1 is paid", "bolt: order 2 is paid"}, sent)
 }
 
 func TestOrderWithoutAnAmount(t *testing.T) {
@@ -150,7 +212,7 @@ func TestRunsAtEachPort(t *testing.T) {
 			_, err = placed.Send(t.Context(), p, &order{ID: "1001", Cents: 4200})
 			require.NoError(t, err)
 
-			s := &shop{charge: func(context.Context, *order) error { return nil }}
+			s := &shop{charge: succeed[*order], mail: succeed[[]string]}
 			ctx, stop := context.WithCancel(t.Context())
 			var watcher sync.WaitGroup
 			defer watcher.Wait()
@@ -158,7 +220,7 @@ func TestRunsAtEachPort(t *testing.T) {
 				defer stop()
 				assert.NoError(t, cluster.WaitConsumed(ctx, "ledger", "payments", 1))
 			})
-			require.NoError(t, s.run(ctx, openDatabase(t), "127.0.0.1:0", nil))
+			require.NoError(t, s.run(ctx, openDatabase(t), &http.Server{Addr: "127.0.0.1:0"}, "127.0.0.1:0"))
 		})
 	}
 }
