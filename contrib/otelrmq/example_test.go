@@ -23,10 +23,10 @@ func Example() {
 	spans := tracetest.NewInMemoryExporter() // in production, an OTLP exporter
 	tracers := sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))
 	tel := must(otelrmq.New(otelrmq.WithTracerProvider(tracers), otelrmq.WithChildSpans()))
-	client := must(rocketmq.NewClient(rocketmq.WithNameServers(cluster.NameServers()...), rocketmq.WithHooks(tel)))
+	client := must(rocketmq.NewClient(rocketmq.WithNameServers(cluster.NameServers()...), rocketmq.WithMiddleware(tel)))
 	defer client.Close(ctx)
 
-	p := must(producer.New(client, producer.WithMiddleware(tel.Producer())))
+	p := must(producer.New(client))
 	requestCtx, request := tracers.Tracer("shop").Start(ctx, "POST /orders")
 	must(p.Send(requestCtx, &rocketmq.Message{Topic: "orders", Body: []byte("42")}))
 	request.End()
@@ -37,8 +37,7 @@ func Example() {
 		stop() // one message is enough
 		return nil
 	})
-	c := must(consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), bill),
-		consumer.StartFrom(rocketmq.Earliest()), consumer.WithMiddleware(tel.Consumer("billing"))))
+	c := must(consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), bill), consumer.StartFrom(rocketmq.Earliest())))
 	if err := c.Run(running); err != nil {
 		panic(err)
 	}

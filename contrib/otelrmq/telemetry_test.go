@@ -213,3 +213,31 @@ func TestPostponedMessage(t *testing.T) {
 	equal(t, operation.AsString(), "postponed")
 	equal(t, point.Value, 1)
 }
+
+func TestMiddlewareOfClientGivesEachMessageOfABatchItsSpan(t *testing.T) {
+	f := setup(t, otelrmq.WithChildSpans())
+	client := f.cluster.Client(t, rocketmq.WithMiddleware(f.Telemetry))
+	p := must(producer.New(client))
+	for range 3 {
+		must(p.Send(t.Context(), order()))
+	}
+	traces := make(chan trace.TraceID, 3)
+	var failed atomic.Bool
+	handler := consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+		if m.Offset == 1 && !failed.Swap(true) {
+			return consumer.RetryAfter(time.Millisecond, errors.New("not yet"))
+		}
+		traces <- trace.SpanContextFromContext(ctx).TraceID()
+		return nil
+	})
+	c := must(consumer.NewOrdered(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+		consumer.Subscribe("orders", selector.All(), handler, consumer.Batch(3))))
+	f.cluster.Run(t, c)
+	for _, send := range f.named(t, "send orders", 3) {
+		equal(t, <-traces, send.SpanContext.TraceID())
+		equal(t, attr(send, "rocketmq.send.attempts"), "1")
+	}
+	equal(t, c.Close(t.Context()), nil)
+	failures := slices.DeleteFunc(f.named(t, "process orders", 5), func(s tracetest.SpanStub) bool { return attr(s, "error.type") == "" })
+	equal(t, len(failures), 1)
+}
