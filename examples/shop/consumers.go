@@ -20,28 +20,32 @@ import (
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
-// services returns the consumers, each with an inbox, the relay of the outbox, and a server for probes and metrics.
+// services returns the consumers with their inbox, the relay of the outbox, and a server for probes and metrics.
 func (s *shop) services(cl *rocketmq.Client) (*consumer.Combined, error) {
-	var errs error
-	inbox := func(group string) *sqlmq.Inbox {
-		in, err := sqlmq.NewInbox(s.store, group, sqlmq.WithKey(eventKey))
-		errs = errors.Join(errs, err)
-		return in
+	inbox, err := sqlmq.NewInbox(s.store, sqlmq.PerGroup, sqlmq.WithKey(eventKey))
+	if err != nil {
+		return nil, err
 	}
-	ledger := inbox(s.ledger)
+	// The till and the canceller commit once for many orders.
+	inBatches := []consumer.SubscribeOption{consumer.Batch(32), consumer.BatchWait(100 * time.Millisecond)}
+	till := event.Router{s.placed.HandleOnce(inbox, s.remind), event.OneTransaction()}
+	canceller := event.Router{event.BatchOnce(inbox, s.cancel, s.due)}
+	logistics := event.Router{s.paid.HandleOnce(inbox, s.ship), event.IgnoreOthers()}
+	ledger := event.Router{s.paid.HandleOnce(inbox, s.book), s.refunded.HandleOnce(inbox, s.book)}
+
 	all := consumer.Combine()
 	all.Add(sqlmq.NewRelay(s.store, sqlmq.WithProducer(producer.WithGroup(s.producers))))
-	all.Add(consumer.NewPush(cl, s.till, event.Router{s.placed.HandleOnce(inbox(s.till), s.remind)}.Subscribe()))
-	all.Add(consumer.NewPush(cl, s.canceller, event.Router{s.due.HandleOnce(inbox(s.canceller), s.cancel)}.Subscribe()))
-	all.Add(consumer.NewPush(cl, s.logistics, event.Router{s.paid.HandleOnce(inbox(s.logistics), s.ship), event.IgnoreOthers()}.Subscribe()))
-	all.Add(consumer.NewOrdered(cl, s.ledger, event.Router{s.paid.HandleOnce(ledger, s.book), s.refunded.HandleOnce(ledger, s.book)}.Subscribe(consumer.ByKey())))
+	all.Add(consumer.NewPush(cl, s.till, till.Subscribe(inBatches...)))
+	all.Add(consumer.NewPush(cl, s.canceller, canceller.Subscribe(inBatches...)))
+	all.Add(consumer.NewPush(cl, s.logistics, logistics.Subscribe()))
+	all.Add(consumer.NewOrdered(cl, s.ledger, ledger.Subscribe(consumer.ByKey()), consumer.RetryUndecodable()))
 	metrics := promrmq.New()
 	metrics.WatchAll(all)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics)
 	web := servicehttp.Probes(all, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	all.AddInput(servicehttp.NewServer(&http.Server{Addr: s.probes, Handler: web}, time.Second))
-	return all, errors.Join(errs, all.Err())
+	return all, errors.Join(all.Err(), s.plan().Covers(all, s.placed, s.paid, s.refunded, s.due))
 }
 
 // remind sends a delayed message for a new order, in the transaction of the inbox. It arrives
@@ -57,13 +61,18 @@ func (s *shop) remind(ctx context.Context, tx *sql.Tx, e *details, m *rocketmq.M
 	return s.due.Add(ctx, s.store, tx, e)
 }
 
-// cancel cancels an order that was not paid in time.
-func (s *shop) cancel(ctx context.Context, tx *sql.Tx, e *details, _ *rocketmq.MessageView) error {
-	changed, err := s.exec(ctx, tx, `update orders set status = 'cancelled' where id = ? and status = 'placed'`, e.Order)
-	if changed {
-		s.tl.some("cancel", "till", "order %d was not paid in time and is cancelled", e.Order)
+// cancel cancels the orders that were not paid in time.
+func (s *shop) cancel(ctx context.Context, tx *sql.Tx, due []event.Event[details]) error {
+	for _, e := range due {
+		changed, err := s.exec(ctx, tx, `update orders set status = 'cancelled' where id = ? and status = 'placed'`, e.Value.Order)
+		if err != nil {
+			return err
+		}
+		if changed {
+			s.tl.some("cancel", "till", "order %d of %s was not paid in time and is cancelled", e.Value.Order, e.Context.Value(customerKey{}))
+		}
 	}
-	return err
+	return nil
 }
 
 // book adds a line to the ledger of an order. Its consumer keeps the order of each key, so a

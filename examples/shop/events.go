@@ -22,6 +22,9 @@ func (d *details) key() string { return strconv.FormatInt(d.Order, 10) }
 
 func (d *details) searchKeys() []string { return []string{"order-" + d.key()} }
 
+// customerKey is the key of the customer in a context. The client carries its value from the order to all later events.
+type customerKey struct{}
+
 // names has the events and groups. Each run on a shared cluster has its own.
 type names struct {
 	placed, paid, refunded, due event.Type[details]

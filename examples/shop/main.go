@@ -21,7 +21,7 @@
 //   - events.go: typed events, and the plan of topics and groups
 //   - orders.go: an order and a transactional message in one transaction
 //   - payments.go: the outbox, and events of one order that stay in order
-//   - consumers.go: inboxes, so that duplicates have no effect; a timeout with a delayed
+//   - consumers.go: an inbox, so that duplicates have no effect; batches; a timeout with a delayed
 //     message, order by key, waiting while a table is missing, and dead letters
 //   - operator.go: listing dead letters and sending them again
 //

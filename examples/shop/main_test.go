@@ -70,6 +70,7 @@ func TestShop(t *testing.T) {
 			} {
 				require.Contains(t, out.String(), text)
 			}
+			require.Regexp(t, `of customer \d+ was not paid in time`, out.String())
 			if c.chaos {
 				require.Equal(t, 2, strings.Count(out.String(), "the broker is killed"))
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -21,6 +22,7 @@ func (s *shop) place(ctx context.Context, o order) error {
 	if err != nil {
 		return err
 	}
+	ctx = context.WithValue(ctx, customerKey{}, fmt.Sprint("customer ", o.customer))
 	defer func() { s.survive(o, recover()) }()
 	res, err := s.placing.Send(ctx, m, func(ctx context.Context, tx *sql.Tx) error {
 		if _, err := s.exec(ctx, tx, `insert into orders values (?, ?, ?, 'placed')`, o.id, o.customer, o.cents); err != nil {

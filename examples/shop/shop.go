@@ -39,7 +39,8 @@ func (s *shop) run(ctx context.Context, chaos func(ctx context.Context, placed *
 	// The timeline already prints the failures, most of which are intended. A real
 	// service would not discard its log.
 	quiet := rocketmq.WithLogger(slog.New(slog.DiscardHandler))
-	cl, err := rocketmq.NewClient(slices.Concat(s.opts, []rocketmq.Option{quiet})...)
+	customers := rocketmq.WithMiddleware(rocketmq.ContextProperty("customer", customerKey{}))
+	cl, err := rocketmq.NewClient(slices.Concat(s.opts, []rocketmq.Option{quiet, customers})...)
 	if err != nil {
 		return err
 	}
