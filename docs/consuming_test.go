@@ -352,15 +352,13 @@ func TestMiddleware(t *testing.T) {
 	var out strings.Builder
 	log := slog.New(slog.NewTextHandler(&out, nil))
 	handler := succeed
-	logged := func(next consumer.Handler) consumer.Handler {
-		return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
-			start := time.Now()
-			err := next.Handle(ctx, msgs)
-			outcome, _ := consumer.OutcomeOf(err)
-			log.Info("handled", "id", msgs[0].ID, "outcome", outcome, "took", time.Since(start))
-			return err
-		})
-	}
+	logged := consumer.PerMessage(func(ctx context.Context, m *rocketmq.MessageView, next func(context.Context) error) error {
+		start := time.Now()
+		err := next(ctx)
+		outcome, _ := consumer.OutcomeOf(err)
+		log.Info("handled", "group", consumer.InfoOf(ctx).Group, "id", m.ID, "outcome", outcome, "took", time.Since(start))
+		return err
+	})
 	c, err := consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler), consumer.WithMiddleware(logged))
 	require.NoError(t, err)
