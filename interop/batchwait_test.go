@@ -59,11 +59,12 @@ func (x *trial) sendSteadily(ms []*rocketmq.Message) {
 	queues := x.queues(ms[0].Topic)
 	began := time.Now()
 	var senders sync.WaitGroup
-	for first := range queues {
+	n := 8 * len(queues) // so that a slow response does not lower the rate
+	for first := range n {
 		senders.Go(func() {
-			for i := first; i < len(ms); i += len(queues) {
+			for i := first; i < len(ms); i += n {
 				time.Sleep(time.Until(began.Add(time.Duration(i) * time.Millisecond)))
-				if _, err := p.Send(x.ctx, ms[i], producer.To(queues[first])); err != nil {
+				if _, err := p.Send(x.ctx, ms[i], producer.To(queues[first%len(queues)])); err != nil {
 					x.Errorf("%v", err)
 					return
 				}
