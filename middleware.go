@@ -10,8 +10,8 @@ import (
 )
 
 // Middleware wraps each message that is sent or handled through a client, for example to carry a trace or a tenant from the
-// sender to the handler. Pass it to [WithMiddleware]. The functions that it returns are called concurrently, and must not
-// change their message.
+// sender to the handler. Pass it to [WithMiddleware]. Its methods may be called again for each message, so keep state, such as a
+// limiter, in the value itself. The functions that they return are called concurrently, and must not change their message.
 type Middleware interface {
 	// WrapSend wraps each send, as a producer.Middleware does.
 	WrapSend(next func(context.Context, *Message) (SendResult, error)) func(context.Context, *Message) (SendResult, error)

@@ -227,3 +227,18 @@ func TestBatchWaitNeedsNoOrder(t *testing.T) {
 	require.ErrorIs(t, o.Tune("T", wait), rocketmq.ErrInvalidOption)
 	require.ErrorIs(t, o.Subscribe("U", selector.All(), consumer.Each(ignore), wait), rocketmq.ErrInvalidOption)
 }
+
+func TestBatchesUseAllWorkers(t *testing.T) {
+	eachUnordered(t, func(t *testing.T, b *testbroker.Cluster, run unorderedConstructor) {
+		var calls batchCalls
+		slow := consumer.HandlerFunc(func(context.Context, []*rocketmq.MessageView) error {
+			time.Sleep(20 * time.Second)
+			return nil
+		})
+		run(b.Client(t), calls.subscribe(slow, consumer.Batch(10), consumer.BatchWait(time.Second), consumer.Concurrency(2)))
+		sendKeyed(t, b, 20, modulo(1))
+		time.Sleep(10 * time.Second)
+		require.Equal(t, []int{10, 10}, calls.all())
+		time.Sleep(time.Minute)
+	})
+}

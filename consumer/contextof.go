@@ -11,6 +11,7 @@ import (
 
 // ContextOf returns the context for one message of a batch. It is ctx with the values and the deadline that middleware for single
 // messages has added for m, such as its trace and its tenant; see [PerMessage]. Without such middleware it returns ctx.
+// If ctx and that middleware both have a value for a key, the value for the message wins.
 func ContextOf(ctx context.Context, m *rocketmq.MessageView) context.Context {
 	all, ok := ctx.Value(contextsKey).(*messageContexts)
 	if !ok {
@@ -21,6 +22,12 @@ func ContextOf(ctx context.Context, m *rocketmq.MessageView) context.Context {
 		return ctx
 	}
 	return all.merge(ctx, own)
+}
+
+// hasOwnEnd reports whether own, a result of [ContextOf], has ended although ctx has not.
+func hasOwnEnd(ctx, own context.Context) bool {
+	_, merged := own.(*mergedContext) // Err would start the timer of any other context.
+	return merged && own.Err() != nil && ctx.Err() == nil
 }
 
 // messageContexts has the contexts that middleware has made for the messages of one call.

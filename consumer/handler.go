@@ -87,7 +87,11 @@ func (f each) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
 		return f(ContextOf(ctx, msgs[0]), msgs[0])
 	}
 	for i, m := range msgs {
-		if err := f.one(ctx, m); err != nil {
+		own := ContextOf(ctx, m)
+		if i > 0 && hasOwnEnd(ctx, own) {
+			return Acked(i, nil) // The earlier messages have used up the time that middleware gave to this one.
+		}
+		if err := f.one(own, m); err != nil {
 			return Acked(i, err)
 		}
 	}
@@ -96,7 +100,7 @@ func (f each) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
 
 // one recovers a panic, so that the messages before it count as done.
 func (f each) one(ctx context.Context, m *rocketmq.MessageView) error {
-	return guard.Inline[rocketmq.PanicError](func() error { return f(ContextOf(ctx, m), m) })
+	return guard.Inline[rocketmq.PanicError](func() error { return f(ctx, m) })
 }
 
 // WithHandlerTimeout ends the context of a handler call after d, with

@@ -11,7 +11,7 @@ import (
 type Info struct {
 	Group     string
 	Topics    []string // that are subscribed; must not be changed
-	Ordered   bool     // it is an [Ordered], a [Streams], or a [Pop] with [InOrder]
+	Ordered   bool     // true for an [Ordered], a [Streams], or a [Pop] with [InOrder]
 	Broadcast bool
 }
 

@@ -227,6 +227,8 @@ func (c *config) duration(option string, d time.Duration) {
 // and [rocketmq.AtTime] the consumer then looks into the broker's table of all offsets. If that is
 // refused, it starts at the beginning and logs a warning.
 //
+// [NewStreams] refuses it, because each lite topic has its own start.
+//
 // To move a group that has offsets, use admin.Client.ResetOffset.
 func StartFrom(p rocketmq.Position) Option {
 	return option(func(c *config) {

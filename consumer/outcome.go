@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -107,14 +108,14 @@ func Undecodable(err error) error {
 	if err == nil {
 		err = errors.New("cannot decode the message")
 	}
-	return &deadLetter{err: err, decodeFailure: err.Error()}
+	return &deadLetter{err: err, decodeFailure: cmp.Or(err.Error(), "cannot decode the message")}
 }
 
 // RetryUndecodable makes a message that cannot be decoded fail like any other, instead of becoming a dead letter at once. That
 // covers [Undecodable], [Typed] and typed events, and with order also a body that cannot be decompressed.
 //
 // Use it where no message may be left out, as in a ledger: an [Ordered] consumer then waits at the message until you deploy
-// a handler that can decode it, or skip it with "rmq group skip". [WithMaxAttempts] still applies. Middleware sees the
+// a handler that can decode it, or skip it with "rmq group skip". [WithMaxAttempts] still applies, and [Broadcast] refuses it. Middleware sees the
 // error of the handler, for which [OutcomeOf] reports a dead letter.
 func RetryUndecodable() HandlerOption {
 	return option(func(c *config) { c.retryUndecodable = true })

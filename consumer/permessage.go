@@ -17,7 +17,8 @@ type messageFunc = func(ctx context.Context, m *rocketmq.MessageView) error
 // In a batch the calls are nested, because the handler needs the contexts of all messages at once: next calls f for the following
 // message, and in the end the handler. So in a batch:
 //
-//   - f must not hold a lock or a limited resource while it calls next.
+//   - f must not hold a lock or a limited resource while it calls next, and must not return before next has.
+//   - The deadlines that f sets all begin together. [Each] and routers leave a message untried if earlier ones have used up its time.
 //   - A second call of next only returns the result again.
 //   - If f fails without calling next, the batch ends before its message, and the later messages are delivered again.
 //   - A message that the handler has not tried is delivered again, whatever f returns. [OutcomeOf] reports it as untried, without a delay.
@@ -57,7 +58,7 @@ func (p *perMessage) Handle(ctx context.Context, msgs []*rocketmq.MessageView) e
 	for i := range b.results {
 		b.results[i] = errUntried
 	}
-	b.from(0)
+	b.callFrom(0)
 	switch {
 	case len(b.passed) == len(msgs) && !b.changed:
 		return b.err
@@ -80,8 +81,8 @@ type nestedBatch struct {
 	err      error                   // of the handler
 }
 
-// from calls the middleware for the messages from index i on, and then the handler.
-func (b *nestedBatch) from(i int) {
+// callFrom calls the middleware for the messages from index i on, and then the handler.
+func (b *nestedBatch) callFrom(i int) {
 	for ; i < len(b.msgs); i++ {
 		if b.callMiddleware(i) {
 			return
@@ -104,7 +105,7 @@ func (b *nestedBatch) callMiddleware(i int) (passed bool) {
 		position := len(b.passed)
 		b.passed = append(b.passed, m)
 		b.contexts = append(b.contexts, ctx)
-		b.from(i + 1)
+		b.callFrom(i + 1)
 		handled = ErrorOf(b.err, position)
 		return handled
 	})

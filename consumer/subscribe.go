@@ -121,7 +121,7 @@ func FromQueues(queues ...rocketmq.Queue) LitePullOption {
 //
 // If the member has several queues of the topic, or the group's retry queue, a single
 // queue gets at most three quarters of the calls. So a queue whose handlers hang does not
-// stop the others.
+// stop the others. That does not apply with [BatchWait], whose calls mix the queues.
 func Concurrency(n int) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.Concurrency = n })
 }
@@ -167,13 +167,13 @@ func CacheMessages(n int) CacheOption {
 // 100 MiB for each queue. rocketmq.WithCacheLimit limits all queues together, by default to 256 MiB.
 //
 // The cache has bodies as they were sent, and they are decompressed for each call of a
-// handler or each poll. A batch ends when its decompressed bodies reach this size.
+// handler or each poll. A batch ends when the bodies that were decompressed for it reach this size.
 func CacheBytes(n int) CacheOption {
 	return setting(func(s *consume.Settings) { s.CacheBytes = n })
 }
 
 // Span is how far handlers may get ahead of a queue's first message that is not done, in
-// offsets. After a crash all of it may be handled again. The default is 2000, like
+// offsets; one pull may exceed it. After a crash all of it may be handled again. The default is 2000, like
 // consumeConcurrentlyMaxSpan of Java's client. It has no effect on an [Ordered]
 // consumer without [ByKey], and none on a [Pop].
 func Span(offsets int) SubscribeOption {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
@@ -20,6 +21,8 @@ type Event[T any] struct {
 
 // Batch returns a route that passes the events of some types to f together. Set their number with [consumer.Batch], and
 // let them gather with [consumer.BatchWait]. If the consumer keeps an order, an event of another route ends the batch.
+//
+// The ctx of f belongs to the call. Pass [Event.Context] to the sends and outbox entries of an event, or they lose its trace and its tenant.
 //
 // The error of f applies to all of its events. [consumer.Acked] and [consumer.BatchError] count the events that f has got.
 // A body that cannot be decoded fails alone, as with [Type.Handle].
@@ -89,7 +92,7 @@ func (d decoders[T]) route(h consumer.Handler) Route {
 		if err != nil {
 			r.err = cmp.Or(r.err, fmt.Errorf("in its batch, %s: %w", nameOf(e.Topic, e.Tag), err))
 		}
-		r.tags = append(r.tags, e.Tag)
+		*r.tags = append(*r.tags, e.Tag)
 	}
 	return r
 }
@@ -102,7 +105,7 @@ func (d decoders[T]) decode(ctx context.Context, m *rocketmq.MessageView) (Event
 // handle calls f with the messages that can be decoded. With order, it stops at the first that cannot.
 func (d decoders[T]) handle(ctx context.Context, msgs []*rocketmq.MessageView, f func(context.Context, []Event[T]) error) error {
 	ordered := consumer.InfoOf(ctx).Ordered
-	results := untried(len(msgs))
+	results := slices.Repeat(consumer.BatchError{errUntried}, len(msgs))
 	events := make([]Event[T], 0, len(msgs))
 	var indexes []int
 	for i, m := range msgs {

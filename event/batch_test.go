@@ -48,6 +48,8 @@ func TestRouterDividesABatch(t *testing.T) {
 		{true, "a1 i1 b1 s1 a2", "[a1 b1] s1 [a2]", "done done done done done"},
 		{true, "a1 s-fails a2", "[a1] s-fails", "done retry untried"},
 		{true, "s1 a1 a-fails a2 s2", "s1 [a1 a-fails a2]", "done done retry untried untried"},
+		{true, "a1 i1 a2 a-fails i2", "[a1 a2 a-fails]", "done done done retry untried"},
+		{true, "a1 a-stops s1", "[a1 a-stops]", "done untried untried"},
 		{true, "s1 a1 a-panics s2", "s1 [a1 a-panics]", "done retry retry untried"},
 		{true, "a1 a! a2", "[a1]", "done dead-letter untried"},
 		{false, "a1 a! a2", "[a1 a2]", "done dead-letter done"},
@@ -77,7 +79,7 @@ func TestRouterDividesABatch(t *testing.T) {
 				}
 				calls = append(calls, fmt.Sprint(words))
 				for i, word := range words {
-					if err := result(word); err != nil {
+					if err := result(word); err != nil || word == "a-stops" {
 						return consumer.Acked(i, err)
 					}
 				}
@@ -145,4 +147,8 @@ func TestDecodeIsTheCounterpartOfMessage(t *testing.T) {
 		_, err = e.Decode(&rocketmq.MessageView{Tag: m.Tag, Body: []byte("null")})
 		require.Equal(t, "dead-letter", outcomes(err, 1))
 	}
+}
+
+func TestRoutesAreComparable(t *testing.T) {
+	require.True(t, map[event.Route]bool{event.IgnoreOthers(): true}[event.IgnoreOthers()])
 }

@@ -56,7 +56,7 @@ func isNil(in any) bool {
 //
 // If an event fails, the transaction rolls back, and each event runs again in a transaction of its own, with the outcome that it has alone.
 // So what a handler does outside of the database can happen twice without a failure of its own. The shared transaction gets
-// half of the call's time ([consumer.WithHandlerTimeout]), which leaves the rest to find a handler that hangs.
+// half of the call's time ([consumer.WithHandlerTimeout], or a deadline of middleware), which leaves the rest to find a handler that hangs.
 //
 // A transaction holds its locks until all of its events have run. If events lock common rows, and the consumer does not keep
 // their order by that row, calls wait for each other and can deadlock. The inbox repeats such transactions, but that is slow.

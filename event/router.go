@@ -15,7 +15,7 @@ import (
 // [IgnoreOthers] and [OneTransaction].
 type Route struct {
 	topic string
-	tags  []string
+	tags  *[]string // a pointer keeps routes comparable
 	target
 	err error
 
@@ -24,12 +24,14 @@ type Route struct {
 
 // IgnoreOthers returns a route that skips all events without a route. Brokers then only deliver the tags that have one.
 // They cannot select messages without a tag, so beside a route of [NoTag] they deliver all, and the router skips the others.
+// A [consumer.Streams] takes no filter, so it refuses this route; use [Type.Ignore] there.
 //
 // With it, adding an event takes two deployments: first its handler, to all members of the group, and then its sender. A member
 // without the handler would skip the event for the whole group. Members that are connected to brokers warn while their filters differ.
 func IgnoreOthers() Route { return Route{others: true} }
 
-// A Router passes the events of one topic to their handlers, in the order in which the consumer gets them.
+// A Router passes the events of one topic to their handlers, in the order in which the consumer gets them. Only a consumer
+// without order lets events overtake others of their call, to join a [Batch] or [OneTransaction].
 //
 // An event without a route fails, so that a deployment can add a sender and a handler together: the event is retried until a new member gets it.
 // If none does before its attempts are used up, it ends as a dead letter, or holds up an ordered consumer. To skip events, use [Type.Ignore] or [IgnoreOthers].
@@ -81,11 +83,11 @@ func (r Router) table() (*table, error) {
 }
 
 func (t *table) add(r Route) error {
-	if len(r.tags) == 0 {
+	if r.tags == nil {
 		return cmp.Or(r.err, errors.New("a route is empty; make it with a method of Type"))
 	}
 	t.topic = cmp.Or(t.topic, r.topic)
-	for _, tag := range r.tags {
+	for _, tag := range *r.tags {
 		if err := t.addTag(&r, messageTag(tag)); err != nil {
 			return fmt.Errorf("%s: %w", nameOf(r.topic, tag), err)
 		}

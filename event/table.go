@@ -42,10 +42,19 @@ func (t *table) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error 
 	if len(msgs) == 1 {
 		return t.call(ctx, msgs)
 	}
-	results := untried(len(msgs))
-	for _, part := range t.divide(msgs, consumer.InfoOf(ctx).Ordered) {
+	results := make(consumer.BatchError, len(msgs))
+	parts := t.divide(msgs, consumer.InfoOf(ctx).Ordered)
+	for _, part := range parts {
+		for _, i := range part.indexes {
+			results[i] = errUntried
+		}
+	}
+	for n, part := range parts {
 		if len(part.msgs) == len(msgs) {
 			return t.call(ctx, msgs)
+		}
+		if n > 0 && ctx.Err() == nil && consumer.ContextOf(ctx, part.msgs[0]).Err() != nil {
+			return t.stoppedWith(results, msgs) // The earlier parts have used up the time that middleware gave to this message.
 		}
 		err := recovering(func() error { return t.call(ctx, part.msgs) })
 		failed := false
@@ -54,7 +63,7 @@ func (t *table) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error 
 			failed = failed || results[i] != nil
 		}
 		if failed {
-			return compact(results)
+			return t.stoppedWith(results, msgs)
 		}
 	}
 	return nil
@@ -81,11 +90,14 @@ type part struct {
 	indexes []int // in the call of the router
 }
 
-// divide returns the calls for a batch. With order, only ignored messages may lie between the messages of a part.
+// divide returns the calls for a batch, without the ignored messages. With order, the messages of a part follow one another.
 func (t *table) divide(msgs []*rocketmq.MessageView, ordered bool) (parts []part) {
 	var open []int // the parts that can get further messages
 	for i, m := range msgs {
 		to := t.byTag[m.Tag]
+		if t.ignores(to) {
+			continue
+		}
 		at := slices.IndexFunc(open, func(p int) bool { return parts[p].to == to })
 		if at >= 0 {
 			p := &parts[open[at]]
@@ -93,7 +105,7 @@ func (t *table) divide(msgs []*rocketmq.MessageView, ordered bool) (parts []part
 			p.indexes = append(p.indexes, i)
 			continue
 		}
-		if ordered && !t.ignores(to) {
+		if ordered {
 			open = open[:0]
 		}
 		if to != nil && to.batches {
@@ -119,14 +131,17 @@ func contextFor(ctx context.Context, msgs []*rocketmq.MessageView) context.Conte
 	return ctx
 }
 
-var errUntried = consumer.Acked(0, nil)
+// errUntried is the one value that [consumer.ErrorOf] returns for a message that was not tried.
+var errUntried = consumer.ErrorOf(consumer.Acked(0, nil), 0)
 
-// untried returns the results of n messages before any is tried.
-func untried(n int) consumer.BatchError { return slices.Repeat(consumer.BatchError{errUntried}, n) }
-
-// compact returns results in the form of [consumer.Acked] if they fit it.
-func compact(results consumer.BatchError) error {
+// stoppedWith returns the error of a call that has stopped early, in the form of [consumer.Acked] if the results fit it.
+func (t *table) stoppedWith(results consumer.BatchError, msgs []*rocketmq.MessageView) error {
 	n := slices.IndexFunc(results, func(err error) bool { return err != nil })
+	for i := n + 1; i < len(msgs); i++ {
+		if t.ignores(t.byTag[msgs[i].Tag]) {
+			results[i] = errUntried // With order it comes again, so middleware must not see it done twice.
+		}
+	}
 	first := results[n]
 	laterTried := slices.ContainsFunc(results[n+1:], func(err error) bool { return err != errUntried })
 	switch {

@@ -50,7 +50,7 @@ func newSharedTransaction(first *inboxRoute) *sharedTransaction {
 
 // run calls the routes in the order of the messages. After an error, the inbox calls it again for each message.
 func (s *sharedTransaction) run(ctx context.Context, tx any, msgs []*rocketmq.MessageView) error {
-	if deadline, ok := ctx.Deadline(); ok && len(msgs) > 1 {
+	if deadline := earliestDeadline(ctx, msgs); !deadline.IsZero() && len(msgs) > 1 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, time.Until(deadline)/2, consumer.ErrHandlerTimeout)
 		defer cancel()
@@ -66,4 +66,15 @@ func (s *sharedTransaction) run(ctx context.Context, tx any, msgs []*rocketmq.Me
 		msgs = msgs[n:]
 	}
 	return nil
+}
+
+// earliestDeadline returns when the time of the call or of one of its messages ends, or zero.
+func earliestDeadline(ctx context.Context, msgs []*rocketmq.MessageView) (earliest time.Time) {
+	for _, m := range msgs {
+		deadline, ok := consumer.ContextOf(ctx, m).Deadline()
+		if ok && (earliest.IsZero() || deadline.Before(earliest)) {
+			earliest = deadline
+		}
+	}
+	return earliest
 }

@@ -56,20 +56,20 @@ func WithKey(key func(m *rocketmq.MessageView) string) InboxOption {
 	return func(c *inboxConfig) { c.key, c.keySet = key, true }
 }
 
-// NewInbox returns an inbox for all consumer groups if group is [PerGroup], and otherwise for one. It does no I/O.
+// NewInbox returns an inbox for all consumer groups if name is [PerGroup], and otherwise for one. It does no I/O.
 // All invalid arguments are reported together as [rocketmq.ErrInvalidOption].
 //
-// The name need not be that of the group. Members of a broadcasting group each need a name of their own if they share the
-// tables, and a group that replaces another can go on with its name. Two groups that read one topic cannot share a named inbox:
+// Any other name is usually the name of the group. Members of a broadcasting group each need a name of their own if they share the
+// tables. A group that replaces another can get a new Inbox with the old name. Two groups that read one topic cannot share a named inbox:
 // the constructor of the second fails. If your own handler hides the inbox from the constructor, its messages wait instead.
-func NewInbox(s *Store, group string, opts ...InboxOption) (*Inbox, error) {
-	in := &Inbox{store: s, name: group}
+func NewInbox(s *Store, name string, opts ...InboxOption) (*Inbox, error) {
+	in := &Inbox{store: s, name: name}
 	apply(&in.inboxConfig, opts)
 	var bad faults
 	if s == nil {
 		bad = append(bad, errNoStore)
 	}
-	if err := wire.ValidateGroup(group); err != nil && group != PerGroup {
+	if err := wire.ValidateGroup(name); err != nil && name != PerGroup {
 		bad = append(bad, err)
 	}
 	if in.keySet && in.key == nil {
@@ -98,7 +98,7 @@ func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocket
 
 func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.MessageView) error) consumer.Handler {
 	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
-		name, err := in.nameFor(consumer.InfoOf(ctx), m.Topic)
+		name, err := in.nameFor(consumer.InfoOf(ctx), topicRead(m))
 		if err != nil {
 			err = faults{err}.err()
 			a.store.log.Error("the inbox cannot serve this consumer, messages wait", "err", err)
@@ -224,7 +224,7 @@ func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*
 				a.committed(ctx, in, len(msgs))
 				return nil
 			case why == unavailable:
-			case ctx.Err() != nil:
+			case consumer.ContextOf(ctx, msgs[0]).Err() != nil:
 				return rolledBack{err} // with no time left, the first message would be postponed for ever
 			default:
 				in.store.log.Warn("batch failed, handling its messages one by one", "group", in.groupOf(ctx), "messages", len(msgs), "err", err)
@@ -239,7 +239,7 @@ func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.M
 	keys := make([][]byte, len(msgs))
 	info := consumer.InfoOf(ctx)
 	for i, m := range msgs {
-		name, err := in.nameFor(info, m.Topic)
+		name, err := in.nameFor(info, topicRead(m))
 		if err != nil {
 			return unavailable, err // Each message reports it.
 		}

@@ -9,10 +9,11 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// PerGroup is the name of an [Inbox] that any number of consumer groups can use. It records a message under the name of the group
-// that handles it, so it continues with the rows of inboxes that had these names. It cannot serve [consumer.Broadcast].
+// PerGroup is the name of an [Inbox] that any number of consumer groups can use. For each group it works like an inbox with
+// the name of that group, and uses the same rows. It cannot serve [consumer.Broadcast].
 const PerGroup = "(per group)"
 
 // nameFor returns the name under which a consumer's messages of a topic are recorded. The error says why the inbox cannot serve it.
@@ -31,6 +32,15 @@ func (in *Inbox) nameFor(c consumer.Info, topic string) (string, error) {
 		return name, nil
 	}
 	return name, in.noteReader(nameOnTopic{name, topic}, c.Group)
+}
+
+// topicRead returns the topic that a consumer has subscribed to for a message. A dead letter names its original topic, but
+// its reader may share the inbox of the group that gave up on it.
+func topicRead(m *rocketmq.MessageView) string {
+	if wire.IsDLQTopic(m.Queue.Topic) {
+		return m.Queue.Topic
+	}
+	return m.Topic
 }
 
 // nameOnTopic identifies the keys that one group alone may use.
@@ -80,7 +90,11 @@ func (h inboxHandler) Attach(c consumer.Info) error {
 
 // Handle fails a call whose time was used up before it came to the inbox. That is no outage.
 func (h inboxHandler) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
-	if err := ctx.Err(); err != nil {
+	first := ctx
+	if len(msgs) > 0 {
+		first = consumer.ContextOf(ctx, msgs[0])
+	}
+	if err := first.Err(); err != nil {
 		return rolledBack{fmt.Errorf("sqlmq: the context has ended before the call of the inbox: %w", err)}
 	}
 	return h.next.Handle(ctx, msgs)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -45,7 +46,8 @@ func (s *Store) Add(ctx context.Context, tx Execer, msgs ...*rocketmq.Message) e
 		interface{ GetDBConn() (*sql.DB, error) }:
 		return invalid("Add needs a transaction, not a %T, which would commit the messages at once", tx)
 	}
-	defer s.std.enclosing(ctx).beginAdd()() // tx may wrap the transaction of ctx
+	endAdd := s.std.enclosing(ctx).beginAdd() // tx may wrap the transaction of ctx
+	defer endAdd()
 	exec := func(ctx context.Context, statement string, args ...any) (int64, error) {
 		_, err := tx.ExecContext(ctx, statement, args...)
 		return 0, err
@@ -69,14 +71,16 @@ func (a *Adapter[T]) Add(ctx context.Context, tx T, msgs ...*rocketmq.Message) e
 		return errNoTx
 	}
 	s := a.store
-	defer a.scopeOf(ctx, tx).beginAdd()()
+	in := a.scopeOf(ctx, tx)
+	endAdd := in.beginAdd()
+	defer endAdd()
 	exec := func(ctx context.Context, statement string, args ...any) (int64, error) {
 		return a.driver.Exec(ctx, tx, statement, args...)
 	}
 	if err := s.add(ctx, exec, msgs); err != nil {
 		return err
 	}
-	if in := a.enclosing(ctx); in != nil && in.store == s && in.tx == any(tx) {
+	if in != nil && in.store == s {
 		in.added.Store(true)
 		return nil
 	}
@@ -89,10 +93,16 @@ func (a *Adapter[T]) scopeOf(ctx context.Context, tx T) *scope {
 	if in := a.enclosing(ctx); in != nil && in.tx == any(tx) {
 		return in
 	}
+	if !isHashable(tx) {
+		return nil
+	}
 	found, _ := a.store.running.Load(tx)
 	outermost, _ := found.(*scope)
 	return outermost
 }
+
+// isHashable reports whether a transaction can be the key of a map. A wrapper of the user's may have a func or a slice.
+func isHashable(tx any) bool { return reflect.ValueOf(tx).Comparable() }
 
 // execFunc runs a statement in a transaction.
 type execFunc func(ctx context.Context, statement string, args ...any) (rows int64, err error)

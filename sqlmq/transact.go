@@ -99,8 +99,10 @@ func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Co
 	}
 	t := &transaction{store: s, driver: a.driver, tx: tx}
 	outermost := &scope{transaction: t, goroutine: run.GoroutineID(new([32]byte))}
-	s.running.Store(tx, outermost)
-	defer s.running.CompareAndDelete(tx, outermost)
+	if isHashable(tx) {
+		s.running.Store(tx, outermost)
+		defer s.running.CompareAndDelete(tx, outermost)
+	}
 	err = a.call(ctx, outermost, f)
 	if err == nil && s.silentRollback.Load() {
 		if _, probe := a.driver.Exec(ctx, tx, "SELECT 1"); hasState(probe, "25P02") {

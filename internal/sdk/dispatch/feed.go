@@ -81,7 +81,7 @@ func (f *Feed) handlers() []*Handler {
 func (f *Feed) Push(p *cache.Page, o Origin) {
 	all := &work{feed: f, origin: o, page: p, views: p.Views, arrived: time.Now()}
 	if _, alone := o.(LastCall); alone {
-		all.limit = 1
+		all.maxCall = 1
 	}
 	if f.Handler != nil {
 		f.Handler.push(all)

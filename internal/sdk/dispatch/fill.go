@@ -8,13 +8,13 @@ import (
 // [Feed.Recall] treat them like any that wait for a worker. A call is due when its batch is full, when its oldest message
 // has waited long enough, or when no further message can come.
 
-// filling is the state of the batch wait of a handler. Handler.mu guards it.
-type filling struct {
+// batchWait is the state of the batch wait of a handler. Handler.mu guards it.
+type batchWait struct {
 	longest time.Duration // 0: the handler has no batch wait
 
-	// waiting says that a worker has found no call due. No worker is started until a push or the timer clears it.
-	waiting bool
-	// missing is what the batch lacked then, less the messages that were pushed since. At 0 a worker counts again.
+	// pending says that a worker has found no call due. No worker is started until a push or the timer clears it.
+	pending bool
+	// missing is the number of messages that would fill a pending batch. Each push lowers it, and at 0 a worker counts again.
 	missing int
 
 	timerAt time.Time // of the earliest timer that is set; zero: none is
@@ -27,7 +27,7 @@ func (h *Handler) Filling() bool {
 	return h.fillingLocked()
 }
 
-func (h *Handler) fillingLocked() bool { return h.fill.waiting && h.active < h.limit }
+func (h *Handler) fillingLocked() bool { return h.fill.pending && h.active < h.limit }
 
 // StopFilling keeps the messages of a feed that closes from waiting for their batch.
 func (f *Feed) StopFilling() {
@@ -35,25 +35,29 @@ func (f *Feed) StopFilling() {
 	f.CheckBatches()
 }
 
-// CheckBatches makes a worker look whether a call is due. A source calls it when it has no room for further messages.
+// CheckBatches makes a worker check whether a call is due. A source calls it when its cache is full.
 func (f *Feed) CheckBatches() {
 	for _, h := range f.handlers() {
 		h.mu.Lock()
-		waiting := h.fill.waiting
-		h.fill.waiting = false
-		h.wakeAndUnlock(waiting)
+		pending := h.fill.pending
+		h.fill.pending = false
+		h.wakeAndUnlock(pending)
 	}
 }
 
 // notePushLocked ends the wait if new work may have made a call due.
 func (h *Handler) notePushLocked(l *lane, w *work) {
 	f := &h.fill
-	if !f.waiting {
+	if !f.pending {
 		return
 	}
 	f.missing -= len(w.views)
-	deadline := w.arrived.Add(f.longest)
-	f.waiting = f.missing > 0 && w.limit == 0 && !l.cannotFill() && !deadline.Before(f.timerAt)
+	full := f.missing <= 0
+	urgent := w.maxCall > 0 || l.cannotFill()
+	dueBeforeTimer := w.arrived.Add(f.longest).Before(f.timerAt)
+	if full || urgent || dueBeforeTimer {
+		f.pending = false
+	}
 }
 
 // cannotFill reports whether the feed of a lane gets no further messages until those that wait are handled.
@@ -62,7 +66,7 @@ func (l *lane) cannotFill() bool {
 		return true
 	}
 	if len(l.workers) > 0 {
-		return false // The end of their calls makes room.
+		return false // The end of their calls frees capacity in the cache.
 	}
 	c := l.feed.Cache
 	return c.Full() || c.TooWide() || !c.Limits.Budget.Spare()
@@ -85,7 +89,7 @@ func (h *Handler) dueLocked(now time.Time) int {
 			if messages >= batch {
 				return batch
 			}
-			urgent = urgent || w.limit > 0
+			urgent = urgent || w.maxCall > 0
 			if w.arrived.Before(oldest) {
 				oldest = w.arrived
 			}
@@ -95,13 +99,13 @@ func (h *Handler) dueLocked(now time.Time) int {
 	if messages == 0 || urgent || !now.Before(deadline) {
 		return messages
 	}
-	h.fill.waiting = true
+	h.fill.pending = true
 	h.fill.missing = batch - messages
 	h.setTimerLocked(deadline)
 	return 0
 }
 
-// setTimerLocked makes sure that a worker looks at the batch no later than at deadline.
+// setTimerLocked makes sure that a worker checks the batch no later than at deadline.
 func (h *Handler) setTimerLocked(deadline time.Time) {
 	if at := h.fill.timerAt; !at.IsZero() && !at.After(deadline) {
 		return
@@ -112,7 +116,7 @@ func (h *Handler) setTimerLocked(deadline time.Time) {
 		if h.fill.timerAt.Equal(deadline) {
 			h.fill.timerAt = time.Time{}
 		}
-		h.fill.waiting = false
+		h.fill.pending = false
 		h.wakeAndUnlock(h.ready.Len() > 0)
 	})
 }
@@ -120,7 +124,7 @@ func (h *Handler) setTimerLocked(deadline time.Time) {
 // claimBatchLocked gives a worker the pieces of a call, and reports whether one was due.
 func (h *Handler) claimBatchLocked(me *worker) bool {
 	now := time.Now()
-	h.fill.waiting = false
+	h.fill.pending = false
 	size := h.dueLocked(now)
 	if size == 0 {
 		return false
@@ -148,11 +152,11 @@ func (h *Handler) takePiecesLocked(me *worker, size int) (taken int) {
 		l.ready = false
 		before := taken
 		for w := l.next(); w != nil && taken < size; w = l.next() {
-			if w.limit > 0 && taken >= w.limit {
+			if w.maxCall > 0 && taken >= w.maxCall {
 				break
 			}
-			if w.limit > 0 {
-				size = min(size, w.limit)
+			if w.maxCall > 0 {
+				size = min(size, w.maxCall)
 			}
 			from, to := w.nextBatch(size - taken)
 			if from >= to {

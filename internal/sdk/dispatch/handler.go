@@ -55,7 +55,7 @@ type Handler struct {
 	waking  bool // a worker was started and has not looked for work yet
 	waiting bool // the rate allows no call now, and a timer is set
 	closed  bool // its subscription was removed
-	fill    filling
+	fill    batchWait
 	lanes   map[*Feed]*lane
 	ready   fifo.Queue[*lane]
 	spare   []*worker // of workers that have ended
@@ -71,7 +71,7 @@ func (h *Handler) Tune(s Settings) {
 	h.mu.Lock()
 	h.limit = s.Concurrency
 	h.fill.longest = s.BatchWait
-	h.fill.waiting = false
+	h.fill.pending = false
 	h.surplus.Store(h.active > h.limit)
 	for _, l := range h.lanes {
 		h.offerLocked(l) // one lane may have more workers now
@@ -107,7 +107,7 @@ func (h *Handler) workersPerLaneLocked(l *lane) int {
 	switch {
 	case h.d.cfg.Ordered:
 		return 1
-	case len(h.lanes) < 2 || l.feed.WholeTopic:
+	case len(h.lanes) < 2, l.feed.WholeTopic, h.fill.longest > 0: // With a batch wait, each call has messages of most lanes.
 		return h.limit
 	}
 	return max(1, h.limit-max(1, h.limit/4))
@@ -166,7 +166,7 @@ func (h *Handler) push(w *work) bool {
 
 // wakeAndUnlock unlocks mu, and starts a worker if one is wanted and may run.
 func (h *Handler) wakeAndUnlock(wanted bool) {
-	wake := wanted && !h.blockedLocked() && !h.fill.waiting && h.addWorkerLocked()
+	wake := wanted && !h.blockedLocked() && !h.fill.pending && h.addWorkerLocked()
 	h.mu.Unlock()
 	if wake {
 		h.startWorker()

@@ -23,8 +23,8 @@ type work struct {
 	index  []int32 // of each in the page, if they do not follow one another
 	pos    atomic.Int32
 
-	// limit is 0, or the most messages of a call with a batch wait that has this work. That call is due at once.
-	limit   int
+	// maxCall is 0, or the most messages of a call with a batch wait that has this work. That call is due at once.
+	maxCall int
 	arrived time.Time // when its page came; the batch wait counts from then
 	mixed   *mixed    // not nil if it stands for the pieces of a call with a batch wait
 }
@@ -50,16 +50,16 @@ func (w *work) left() int { return len(w.views) - int(w.pos.Load()) }
 
 // part returns new work with some of the messages, which must follow one another in the page.
 func (w *work) part(from, to int) *work {
-	return &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from), arrived: w.arrived, limit: w.limit}
+	return &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from), arrived: w.arrived, maxCall: w.maxCall}
 }
 
 func (w *work) message(i int) cache.Message {
-	w, i = w.source(i)
+	w, i = w.resolve(i)
 	return cache.Message{Page: w.page, Index: w.at(i), View: w.views[i]}
 }
 
 func (w *work) finish(i int) {
-	w, i = w.source(i)
+	w, i = w.resolve(i)
 	w.origin.Finish(w.page, w.at(i))
 	if w.feed.byKey {
 		w.feed.stopIfNoGaps()

@@ -9,24 +9,24 @@ import (
 )
 
 // mixed is the messages of a call with a batch wait, which can be of many pages and feeds. One work stands for them
-// in the call, and [work.source] leads from an index of that work to the piece that has the message.
+// in the call, and [work.resolve] leads from an index of that work to the piece that has the message.
 type mixed struct {
-	sources []source // of each message
-	feeds   []*Feed  // each once
+	refs  []messageRef // of each message
+	feeds []*Feed      // each once
 }
 
-// A source is a message of a piece of work.
-type source struct {
+// A messageRef is a message of a piece of work.
+type messageRef struct {
 	w *work
 	i int
 }
 
-// source returns the work of one page that has message i, and the index of the message there.
-func (w *work) source(i int) (*work, int) {
+// resolve returns the work of one page that has message i, and the index of the message there.
+func (w *work) resolve(i int) (*work, int) {
 	if w.mixed == nil {
 		return w, i
 	}
-	s := w.mixed.sources[i]
+	s := w.mixed.refs[i]
 	return s.w, s.i
 }
 
@@ -40,13 +40,13 @@ func (w *work) has(m cache.Message, from, n int) bool {
 
 // has reports whether a message is among them. x may be nil.
 func (x *mixed) has(m cache.Message) bool {
-	return x != nil && slices.ContainsFunc(x.sources, func(s source) bool { return s.w.page == m.Page && s.w.at(s.i) == m.Index })
+	return x != nil && slices.ContainsFunc(x.refs, func(s messageRef) bool { return s.w.page == m.Page && s.w.at(s.i) == m.Index })
 }
 
 // withdrawn reports whether the call that begins at index from must not be made: a feed has stopped, or an operator has skipped a message.
 func (w *work) withdrawn(from int) bool {
 	if w.mixed != nil {
-		return slices.ContainsFunc(w.mixed.sources, func(s source) bool { return s.w.withdrawn(s.i) })
+		return slices.ContainsFunc(w.mixed.refs, func(s messageRef) bool { return s.w.withdrawn(s.i) })
 	}
 	return w.feed.Cache.Stopped() || w.page.Finished(w.at(from))
 }
@@ -57,7 +57,7 @@ func (x *mixed) interrupted() bool {
 }
 
 func (x *mixed) messagesOf(f *Feed) (n int) {
-	for _, s := range x.sources {
+	for _, s := range x.refs {
 		if s.w.feed == f {
 			n++
 		}
@@ -68,14 +68,14 @@ func (x *mixed) messagesOf(f *Feed) (n int) {
 // limitNextCalls halves the size of the calls for the messages that a failed call leaves untried. Many handlers stop at
 // their first failure. If all messages fail, each would otherwise be offered once for each message before it.
 func (x *mixed) limitNextCalls() {
-	for _, s := range x.sources {
-		s.w.limit = (len(x.sources) + 1) / 2
+	for _, s := range x.refs {
+		s.w.maxCall = (len(x.refs) + 1) / 2
 	}
 }
 
 // countDone adds all messages to the statistics of their feeds.
 func (x *mixed) countDone() {
-	for _, s := range x.sources {
+	for _, s := range x.refs {
 		s.w.feed.Stats.OK.Add(1)
 	}
 }
@@ -136,7 +136,10 @@ func (h *Handler) combine(me *worker, pieces []*work) *work {
 	for _, w := range pieces {
 		ctx := w.feed.Cache.Context()
 		if w.page.AnyNeedsDecoding() && !me.bodiesFull && !me.inflating {
-			me.inflating = h.sub.Budget.TryInflating() || len(views) == 0 && h.sub.Budget.AwaitInflating(ctx) == nil
+			me.inflating = h.sub.Budget.TryInflating()
+			if !me.inflating && len(views) == 0 { // A worker that holds bodies must not wait for others to free theirs.
+				me.inflating = h.sub.Budget.AwaitInflating(ctx) == nil
+			}
 			me.bodiesFull = !me.inflating
 		}
 		if me.bodiesFull || w.feed.Cache.Stopped() || h.paused.Load() {
@@ -149,7 +152,7 @@ func (h *Handler) combine(me *worker, pieces []*work) *work {
 			continue
 		}
 		for i := range msgs {
-			x.sources = append(x.sources, source{w, from + i})
+			x.refs = append(x.refs, messageRef{w, from + i})
 		}
 		if !slices.Contains(x.feeds, w.feed) {
 			x.feeds = append(x.feeds, w.feed)
@@ -159,6 +162,6 @@ func (h *Handler) combine(me *worker, pieces []*work) *work {
 	if len(views) == 0 {
 		return nil
 	}
-	first := x.sources[0].w
+	first := x.refs[0].w
 	return &work{feed: first.feed, origin: first.origin, page: first.page, views: slices.Clip(views), mixed: x}
 }

@@ -124,7 +124,7 @@ func (r *report) classify(err error) []Outcome {
 
 // settled records the outcome of a message whose call did not return nil, and returns it with Next.
 func (r *report) settled(i int, o Outcome) Outcome {
-	w, at := r.w.source(i)
+	w, at := r.w.resolve(i)
 	f, v := w.feed, w.views[at]
 	interrupted := f.Cache.Interrupted()
 	if o.Kind == Failed && !interrupted && r.w.mixed.interrupted() {
@@ -173,7 +173,7 @@ func (r *report) succeeded() {
 func (r *report) complete(i int, info *rocketmq.ConsumeInfo) {
 	v := r.msgs[i-r.from]
 	if r.w.mixed != nil {
-		piece, _ := r.w.source(i)
+		piece, _ := r.w.resolve(i)
 		r.end = piece.origin.QueueEnd(v)
 	}
 	info.Group, info.Message = r.w.feed.d.cfg.Group, v

@@ -27,7 +27,7 @@ func (h *Handler) settleBatch(r report, outcomes []Outcome) {
 
 // act does what the outcome of message i of the work asks for.
 func (h *Handler) act(w *work, i int, o Outcome) {
-	w, i = w.source(i)
+	w, i = w.resolve(i)
 	switch {
 	case o.Kind == Done:
 		w.finish(i)
@@ -38,7 +38,7 @@ func (h *Handler) act(w *work, i int, o Outcome) {
 	case o.Kind == Untried:
 		again := w.part(i, i+1)
 		if o.Postponed() {
-			again.limit = 1 // Among messages that succeed, it would never pause.
+			again.maxCall = 1 // Among messages that succeed, it would never pause.
 		}
 		h.pushAgain(again)
 	default:

@@ -302,3 +302,55 @@ func TestAddBesideFailingNestedCallIsNotLost(t *testing.T) {
 		require.Equal(t, 1, e.count("rocketmq_outbox"))
 	})
 }
+
+func TestDeadlineOfEachEventFindsTheOneThatHangs(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		limit := consumer.PerMessage(func(ctx context.Context, _ *rocketmq.MessageView, next func(context.Context) error) error {
+			ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
+			defer cancel()
+			return next(ctx)
+		})
+		book := func(ctx context.Context, tx *sql.Tx, v *string, _ *rocketmq.MessageView) error {
+			if *v == "hangs" {
+				<-ctx.Done()
+			}
+			return e.effect(ctx, tx, *v)
+		}
+		in := e.inbox("g")
+		h := limit(handlerOf(opened.HandleOnce(in, book), closed.HandleOnce(in, book), event.OneTransaction()))
+		want := []rocketmq.ConsumeOutcome{rocketmq.ConsumeDone, rocketmq.ConsumeRetry, rocketmq.ConsumeUntried}
+		require.Equal(t, want, outcomesOf(h.Handle(e.ctx, eventViews("a", "hangs", "c")), 3))
+
+		h = limit(in.Batch(func(ctx context.Context, _ *sql.Tx, msgs []*rocketmq.MessageView) error {
+			first := consumer.ContextOf(ctx, msgs[0])
+			<-first.Done()
+			return first.Err()
+		}))
+		require.Equal(t, want[1:], outcomesOf(h.Handle(e.ctx, eventViews("d", "e")), 2), "a timeout is no outage of the database")
+	})
+}
+
+func TestReaderOfDeadLettersMayShareTheInbox(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		in := e.inbox("g")
+		e.consume(in.Each(func(context.Context, *sql.Tx, *rocketmq.MessageView) error { return consumer.DeadLetter(errHandler) }))
+		e.send("a")
+		e.until("there is a dead letter", func() bool { return len(e.cluster.DeadLetters("g")) == 1 })
+		repair, err := consumer.NewPush(e.client, "repair", consumer.StartFrom(rocketmq.Earliest()), consumer.Subscribe("%DLQ%g", selector.All(), in.Each(e.apply)))
+		require.NoError(t, err)
+		e.cluster.Run(t, repair)
+		e.until("it is repaired", func() bool { return e.count("effects") == 1 })
+	})
+}
+
+func TestAddTakesATransactionThatIsNotHashable(t *testing.T) {
+	on(t, []target{postgres}, func(t *testing.T, e *env) {
+		type wrapper struct {
+			pgx.Tx
+			_ func()
+		}
+		s := e.native()
+		require.NoError(t, s.Transact(e.ctx, func(ctx context.Context, tx pgx.Tx) error { return s.Add(ctx, wrapper{Tx: tx}, message("", "a")) }))
+		require.Equal(t, 1, e.count("rocketmq_outbox"))
+	})
+}

@@ -131,7 +131,7 @@ func withSpan(s *service) {
 		s.send(held)
 		s.awaitCall(held)
 		var last *script
-		for range span + 2 {
+		for range 2*span + 2 { // One pull may exceed the span.
 			last = &script{account: "e"}
 			s.sendAndRest(last)
 		}
