@@ -68,3 +68,18 @@ func TestDelayLevelsThatChange(t *testing.T) {
 		require.InDelta(t, 10, timeOfRetry().Seconds(), 1, "the member asks again after a restart")
 	})
 }
+
+func TestGroupWithoutRetryQueueIsReported(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		b.On(testbroker.Op(wire.ReqGetSubscriptiongroupConfig)).AfterApply().Corrupt(func(frame []byte) []byte {
+			return bytes.Replace(frame, []byte(`"retryQueueNums":1`), []byte(`"retryQueueNums":0`), 1)
+		})
+		var log bytes.Buffer
+		client := b.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		start(t, newPush(t, client, subscribeT(func(context.Context, *rocketmq.MessageView) error { return errNo })))
+		sendKeyed(t, b, 1, modulo(1))
+		time.Sleep(time.Second)
+		require.NoError(t, client.Close(t.Context()))
+		require.Contains(t, log.String(), "retryQueueNums=0")
+	})
+}

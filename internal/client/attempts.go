@@ -64,6 +64,10 @@ func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr
 	switch {
 	case err == nil:
 		limit.attempts = max(int(g.RetryMaxTimes)+1, 1)
+		if g.RetryQueues != 1 {
+			r.cfg.Logger.Warn("the group has an unusual retryQueueNums; with 0 the broker drops the failed messages of consumers that pull, "+
+				"and with more than its retry topic has, nobody reads them", "group", group, "broker", broker, "retryQueueNums", g.RetryQueues)
+		}
 	case ctx.Err() != nil:
 		return limit.attempts
 	default:
