@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
@@ -161,16 +162,38 @@ func (c *Combined) awaitConsumers(ctx context.Context) error {
 		case *Combined:
 			err = r.awaitConsumers(ctx)
 		case interface{ Info() Info }:
-			if err = p.Ready(ctx); err != nil {
+			if err = p.awaitStart(ctx); err != nil {
 				err = fmt.Errorf("group %s: %w", r.Info().Group, err)
 			}
 		}
-		if err != nil && !errors.Is(err, rocketmq.ErrClosed) {
-			<-ctx.Done() // After a failure the service stops, and its relay must not send before that.
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// healthyStartWait is how long a relay waits for a consumer that reaches its brokers. One that takes longer waits
+// for the previous owner of a queue, so its group is not new.
+const healthyStartWait = 10 * time.Second
+
+// awaitStart waits until a consumer is ready. After healthyStartWait it only goes on while the consumer has a problem.
+func (p *part) awaitStart(ctx context.Context) error {
+	for {
+		soon, cancel := context.WithTimeout(ctx, healthyStartWait)
+		err := p.Ready(soon)
+		timedOut := soon.Err() != nil
+		cancel()
+		switch {
+		case err == nil, errors.Is(err, rocketmq.ErrClosed):
+			return nil
+		case !timedOut:
+			<-ctx.Done() // After a failure the service stops, and its relay must not send before that.
+			return err
+		case ctx.Err() != nil, p.health().Problem == nil:
+			return err
+		}
+	}
 }
 
 func (p *part) run(ctx context.Context) error {

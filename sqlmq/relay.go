@@ -129,7 +129,8 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 // 10 s, and returns like [Relay.Close]. Messages that are left stay in the outbox.
 //
 // As a part of a [consumer.Combined], it first waits until the consumers are ready, so that a new group gets the
-// messages of its own service. After 10 s it logs a warning, and sends all the same.
+// messages of its own service. It waits 10 s for each, or up to 3 min while a broker does not respond to one.
+// Then it logs a warning, and sends all the same.
 //
 // Run fails with [ErrSchema] if the tables are unusable when it starts, as
 // [Store.CheckTables] does, but it needs no right to insert. All other failures of the
@@ -230,17 +231,16 @@ func (r *Relay) serve(ctx context.Context, gate bridge.StartGate) {
 	newForwarder(ctx, r).loop(ctx, events)
 }
 
-// consumersWait is how long a relay waits for the consumers of its service. One that takes longer usually waits for
-// a broker that is down or for the previous owner of a queue, and must not hold up the messages for all others.
-const consumersWait = 10 * time.Second
+// consumersWait is the longest that a relay waits for the consumers of its service. Name servers drop a silent
+// broker after two minutes, and a consumer that cannot start must not hold up the messages for all others.
+const consumersWait = 3 * time.Minute
 
 // awaitConsumers keeps the first messages from overtaking a new group, which starts at the end of its topics.
 func (r *Relay) awaitConsumers(gate bridge.StartGate) {
 	ctx, cancel := context.WithTimeout(r.stopping, consumersWait)
 	defer cancel()
 	if err := gate(ctx); err != nil && r.stopping.Err() == nil {
-		r.store.log.Warn("the relay starts before a consumer of its service; if that group is new, it can miss these messages",
-			"waited", consumersWait, "err", err)
+		r.store.log.Warn("the relay starts before a consumer of its service; if that group is new, it can miss these messages", "err", err)
 	}
 }
 
