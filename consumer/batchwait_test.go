@@ -218,14 +218,16 @@ func TestMovedQueueCostsOtherQueuesNoAttempt(t *testing.T) {
 	})
 }
 
-func TestBatchWaitNeedsNoOrder(t *testing.T) {
+func TestBatchWaitNeedsBatchAndNoOrder(t *testing.T) {
 	client := testbroker.New(t).Client(t)
-	wait := consumer.BatchWait(time.Second)
-	_, err := consumer.NewPop(client, "G", consumer.InOrder(), subscribeT(ignore, wait))
+	wait, batch := consumer.BatchWait(time.Second), consumer.Batch(2)
+	_, err := consumer.NewPush(client, "G", subscribeT(ignore, wait))
+	require.ErrorContains(t, err, "add Batch")
+	_, err = consumer.NewPop(client, "G", consumer.InOrder(), subscribeT(ignore, wait, batch))
 	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	o := newOrdered(t, client, subscribeT(ignore))
-	require.ErrorIs(t, o.Tune("T", wait), rocketmq.ErrInvalidOption)
-	require.ErrorIs(t, o.Subscribe("U", selector.All(), consumer.Each(ignore), wait), rocketmq.ErrInvalidOption)
+	require.ErrorIs(t, o.Tune("T", wait, batch), rocketmq.ErrInvalidOption)
+	require.ErrorIs(t, o.Subscribe("U", selector.All(), consumer.Each(ignore), wait, batch), rocketmq.ErrInvalidOption)
 }
 
 func TestBatchesUseAllWorkers(t *testing.T) {
@@ -240,5 +242,23 @@ func TestBatchesUseAllWorkers(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		require.Equal(t, []int{10, 10}, calls.all())
 		time.Sleep(time.Minute)
+	})
+}
+
+func TestBadMessageTakesNoOtherToTheDeadLetters(t *testing.T) {
+	eachUnordered(t, func(t *testing.T, b *testbroker.Cluster, run unorderedConstructor) {
+		var got received
+		h := consumer.HandlerFunc(func(_ context.Context, msgs []*rocketmq.MessageView) error {
+			if slices.ContainsFunc(msgs, func(m *rocketmq.MessageView) bool { return number(m) == 7 }) {
+				return errNo
+			}
+			got.add(msgs...)
+			return nil
+		})
+		run(b.Client(t), consumer.WithMaxAttempts(3), consumer.Subscribe("T", selector.All(), h, consumer.Batch(50), consumer.BatchWait(5*time.Second)))
+		sendKeyed(t, b, 50, modulo(8))
+		time.Sleep(10 * time.Minute)
+		require.Equal(t, 49, got.count())
+		require.Len(t, b.DeadLetters("G"), 1)
 	})
 }

@@ -24,12 +24,6 @@ func ContextOf(ctx context.Context, m *rocketmq.MessageView) context.Context {
 	return all.merge(ctx, own)
 }
 
-// hasOwnEnd reports whether own, a result of [ContextOf], has ended although ctx has not.
-func hasOwnEnd(ctx, own context.Context) bool {
-	_, merged := own.(*mergedContext) // Err would start the timer of any other context.
-	return merged && own.Err() != nil && ctx.Err() == nil
-}
-
 // messageContexts has the contexts that middleware has made for the messages of one call.
 type messageContexts struct {
 	call     context.Context // the parent of all contexts

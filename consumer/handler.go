@@ -87,11 +87,7 @@ func (f each) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error {
 		return f(ContextOf(ctx, msgs[0]), msgs[0])
 	}
 	for i, m := range msgs {
-		own := ContextOf(ctx, m)
-		if i > 0 && hasOwnEnd(ctx, own) {
-			return Acked(i, nil) // The earlier messages have used up the time that middleware gave to this one.
-		}
-		if err := f.one(own, m); err != nil {
+		if err := f.one(ContextOf(ctx, m), m); err != nil {
 			return Acked(i, err)
 		}
 	}
@@ -112,6 +108,9 @@ func (f each) one(ctx context.Context, m *rocketmq.MessageView) error {
 // never returns can stop the subscription in the end, which is reported as stuck. An
 // [Ordered] consumer, or a [Pop] with [InOrder], only ends the context and waits for the call,
 // because a queue must not have two calls at a time.
+//
+// The time is for the whole call. If a call with several messages runs out of it, nobody knows which message is slow. So those
+// that have failed lose no attempt, and come again at once in smaller calls. Only a message that is alone fails by a timeout.
 func WithHandlerTimeout(d time.Duration) HandlerOption {
 	return option(func(c *config) {
 		if err := clock.CheckUnit(d); err != nil {

@@ -92,6 +92,8 @@ type QueueHealth struct {
 	PostponedSince time.Time
 	// StoredAt is when the broker stored the first unfinished message in memory, zero if there is none.
 	StoredAt time.Time
+
+	failure string // why it is suspended, for String
 }
 
 // Age returns how long ago the broker stored the first unfinished message in memory, or 0 if there is none.
@@ -118,8 +120,13 @@ func (m *member) Health() Health {
 }
 
 func publicHealth(q consume.QueueHealth) QueueHealth {
+	failure := ""
+	if q.Failure != nil {
+		failure = q.Failure.Error()
+	}
 	return QueueHealth{
-		Queue: q.Queue, Committed: q.Committed, Lag: max(q.Max-q.Committed, 0), Cached: q.Cached, CachedBytes: q.CachedBytes,
+		failure: failure,
+		Queue:   q.Queue, Committed: q.Committed, Lag: max(q.Max-q.Committed, 0), Cached: q.Cached, CachedBytes: q.CachedBytes,
 		InFlight: q.Begun, BusySince: q.Busy, SuspendedUntil: q.Until, State: QueueState(q.State), LastPull: q.LastPull, LastError: q.LastError,
 		Stuck: q.Stuck, StuckSince: q.StuckSince, LagUnknown: q.MaxUnknown, Key: q.Key, FailingKeys: q.FailingKeys,
 		Postponed: q.Postponed, PostponeCause: q.Postponement.Cause, PostponedSince: q.Postponement.Since, StoredAt: q.Oldest,
@@ -153,6 +160,9 @@ func (q QueueHealth) String() string {
 	fmt.Fprintf(&b, ", cached %d, in flight %d", q.Cached, q.InFlight)
 	if q.Postponed > 0 {
 		fmt.Fprintf(&b, ", postponed %d: %v", q.Postponed, q.PostponeCause)
+	}
+	if q.failure != "" {
+		fmt.Fprintf(&b, ", the handler has failed: %q", q.failure)
 	}
 	if q.LastError != nil {
 		fmt.Fprintf(&b, ", last error: %v", q.LastError)

@@ -40,6 +40,8 @@ var options = map[string]struct {
 	"WithInvisible":        {consumer.WithInvisible, "Pop Streams"},
 	"InOrder":              {consumer.InOrder, "Pop Streams"},
 	"OnNameLost":           {consumer.OnNameLost, "Streams"},
+	"RetryUndecodable":     {consumer.RetryUndecodable, "Push Ordered Pop Streams"},
+	"BatchWait":            {consumer.BatchWait, "Subscribe"},
 	"ByKey":                {consumer.ByKey, "Subscribe"},
 	"ByKeyFunc":            {consumer.ByKeyFunc, "Subscribe"},
 	"Broadcast":            {consumer.Broadcast, "Push"},

@@ -115,7 +115,7 @@ func Undecodable(err error) error {
 // covers [Undecodable], [Typed] and typed events, and with order also a body that cannot be decompressed.
 //
 // Use it where no message may be left out, as in a ledger: an [Ordered] consumer then waits at the message until you deploy
-// a handler that can decode it, or skip it with "rmq group skip". [WithMaxAttempts] still applies, and [Broadcast] refuses it. Middleware sees the
+// a handler that can decode it, or skip it with "rmq msg skip". [WithMaxAttempts] still applies, and [Broadcast] refuses it. Middleware sees the
 // error of the handler, for which [OutcomeOf] reports a dead letter.
 func RetryUndecodable() HandlerOption {
 	return option(func(c *config) { c.retryUndecodable = true })
@@ -154,6 +154,12 @@ type acked struct {
 }
 
 func (e *acked) Error() string {
+	switch {
+	case e.n == 0 && e.err == nil:
+		return "the message was not tried"
+	case e.n == 0:
+		return fmt.Sprint(e.err)
+	}
 	return withCause(fmt.Sprintf("first %d messages done", e.n), ", then: ", e.err)
 }
 

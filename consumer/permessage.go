@@ -2,6 +2,8 @@ package consumer
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
@@ -18,7 +20,7 @@ type messageFunc = func(ctx context.Context, m *rocketmq.MessageView) error
 // message, and in the end the handler. So in a batch:
 //
 //   - f must not hold a lock or a limited resource while it calls next, and must not return before next has.
-//   - The deadlines that f sets all begin together. [Each] and routers leave a message untried if earlier ones have used up its time.
+//   - The deadlines that f sets all begin together. A message that fails after its deadline is treated as with [WithHandlerTimeout].
 //   - A second call of next only returns the result again.
 //   - If f fails without calling next, the batch ends before its message, and the later messages are delivered again.
 //   - A message that the handler has not tried is delivered again, whatever f returns. [OutcomeOf] reports it as untried, without a delay.
@@ -97,6 +99,7 @@ func (b *nestedBatch) callFrom(i int) {
 // callMiddleware sets the result of message i, and reports whether the middleware has called next.
 func (b *nestedBatch) callMiddleware(i int) (passed bool) {
 	var handled error
+	late := false // the message has failed after the deadline that the middleware gave it
 	wrapped := b.wrap(func(ctx context.Context, m *rocketmq.MessageView) error {
 		if passed {
 			return handled
@@ -107,12 +110,16 @@ func (b *nestedBatch) callMiddleware(i int) (passed bool) {
 		b.contexts = append(b.contexts, ctx)
 		b.callFrom(i + 1)
 		handled = ErrorOf(b.err, position)
+		late = handled != nil && errors.Is(ctx.Err(), context.DeadlineExceeded)
 		return handled
 	})
 	m := b.msgs[i]
 	err := guard.Inline[rocketmq.PanicError](func() error { return wrapped(ContextOf(b.ctx, m), m) })
 	if handled == errUntried {
 		return true
+	}
+	if late && err != nil {
+		err = fmt.Errorf("%w: %w", ErrHandlerTimeout, err)
 	}
 	b.results[i] = err
 	b.changed = b.changed || !identical(err, handled)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -180,6 +179,7 @@ func TestLedgerWaitsAtUndecodableBody(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		require.Empty(t, booked)
 		assert.Equal(t, consumer.StateSuspended, c.Health().Queues[1].State)
+		assert.Contains(t, c.Health().Queues[1].String(), errNo.Error())
 		deployed.Store(true)
 		require.Equal(t, []int{0, 1}, []int{<-booked, <-booked})
 		time.Sleep(time.Minute)
@@ -199,20 +199,5 @@ func TestUndecodableBodyUsesUpItsAttempts(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		require.EqualValues(t, 3, calls.Load())
 		require.Equal(t, errNo.Error(), b.DeadLetters("G")[0].DecodeFailure())
-	})
-}
-
-func TestMessageWhoseTimeOthersHaveUsedIsUntried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := consumer.PerMessage(func(ctx context.Context, _ *rocketmq.MessageView, next nextFunc) error {
-			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			defer cancel()
-			return next(ctx)
-		})(consumer.Each(func(context.Context, *rocketmq.MessageView) error {
-			time.Sleep(2 * time.Second)
-			return nil
-		}))
-		want := []rocketmq.ConsumeOutcome{rocketmq.ConsumeDone, rocketmq.ConsumeUntried}
-		require.Equal(t, want, outcomesOf(h.Handle(t.Context(), viewsWithIDs("a", "b")), 2))
 	})
 }

@@ -85,6 +85,9 @@ func Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption
 			c.fault("Subscribe", "topic %q: the handler function is nil", topic)
 		}
 		c.checkSettings(topic, s.set)
+		if s.set.BatchWait > 0 && s.set.Batch == 1 {
+			c.fault("BatchWait", "topic %q: a call has one message, so there is nothing to wait for; add Batch", topic)
+		}
 		c.subs = append(c.subs, s)
 	})
 }
@@ -126,18 +129,22 @@ func Concurrency(n int) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.Concurrency = n })
 }
 
-// Batch is how many messages are passed to a handler in one call at most. The default is 1.
+// Batch is how many messages are passed to a handler in one call at most. The default is 1, and the limit 1024.
 // Without [BatchWait], a call never waits for messages, and only gets messages that one pull of one
 // queue has returned: 32 at Apache's brokers by default, and otherwise up to 256.
 func Batch(n int) SubscribeOption { return setting(func(s *consume.Settings) { s.Batch = n }) }
 
 // BatchWait lets a [Batch] fill with the messages of all queues, and with retries. A call begins when its batch is full, or when
-// its oldest message has waited for d. The default, 0, does not wait. Consumers that keep an order refuse it.
+// its oldest message has waited for d. The default, 0, does not wait. It needs Batch, and consumers that keep an order refuse it.
 //
 // A call also begins when a cache is too full to get more, so leave [CacheMessages] at least as large as the batch.
 // A [Pop] has one cache for the topic, so it needs a multiple for several full calls at once.
 //
-// A member that stops or gives a queue away does not wait. Messages that have not begun go to the next member, without a call here.
+// A call that fails as a whole costs all of its messages an attempt; return a [BatchError] if you know which are at fault. At the last
+// attempt of a message, such a call is repeated in halves, so that only a message that also fails alone becomes a dead letter.
+//
+// A member that stops or gives a queue away does not wait. Messages that have not begun go to the next member. With POP and
+// gRPC that can raise their Attempt, as [Pop] describes. Over gRPC, a message does not wait at the last delivery that its group allows.
 // If a queue is taken from a running call, which ends its context, the messages of other queues lose no attempt.
 func BatchWait(d time.Duration) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.BatchWait = d })

@@ -50,13 +50,12 @@ func isNil(in any) bool {
 	return in == nil || v.Kind() == reflect.Pointer && v.IsNil()
 }
 
-// OneTransaction returns a route that changes how a [Router] with [consumer.Batch] runs the routes that share an inbox: the events
-// of a call get one transaction, and run in their order. A database commits far fewer transactions than it runs statements,
+// OneTransaction returns a route that changes how a [Router] runs the routes that share an inbox: the events
+// of a call ([consumer.Batch]) get one transaction, and run in their order. A database commits far fewer transactions than it runs statements,
 // so this is several times faster.
 //
 // If an event fails, the transaction rolls back, and each event runs again in a transaction of its own, with the outcome that it has alone.
-// So what a handler does outside of the database can happen twice without a failure of its own. The shared transaction gets
-// half of the call's time ([consumer.WithHandlerTimeout], or a deadline of middleware), which leaves the rest to find a handler that hangs.
+// So what a handler does outside of the database can happen twice without a failure of its own.
 //
 // A transaction holds its locks until all of its events have run. If events lock common rows, and the consumer does not keep
 // their order by that row, calls wait for each other and can deadlock. The inbox repeats such transactions, but that is slow.

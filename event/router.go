@@ -37,13 +37,21 @@ func IgnoreOthers() Route { return Route{others: true} }
 // If none does before its attempts are used up, it ends as a dead letter, or holds up an ordered consumer. To skip events, use [Type.Ignore] or [IgnoreOthers].
 type Router []Route
 
+// defaultBatch is what one pull returns at Apache's brokers.
+const defaultBatch = 32
+
 // Subscribe returns the option for a consumer's constructor. That reports the mistakes in the routes.
+// If the router has [Batch], [BatchOnce] or [OneTransaction], the default of [consumer.Batch] is 32.
 func (r Router) Subscribe(opts ...consumer.SubscribeOption) consumer.HandlerOption {
+	if slices.ContainsFunc(r, func(route Route) bool { return route.batches || route.oneTransaction }) {
+		opts = append([]consumer.SubscribeOption{consumer.Batch(defaultBatch)}, opts...)
+	}
 	topic, filter, h := r.Subscription()
 	return consumer.Subscribe(topic, filter, h, opts...)
 }
 
-// Subscription returns the arguments of [consumer.Push.Subscribe], for a consumer that exists already. Unit tests can call the handler.
+// Subscription returns the arguments of [consumer.Push.Subscribe], for a consumer that exists already. Add [consumer.Batch] there
+// if you need it. Unit tests can call the handler.
 func (r Router) Subscription() (topic string, filter selector.Expr, h consumer.Handler) {
 	t, err := r.table()
 	switch {

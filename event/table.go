@@ -49,12 +49,9 @@ func (t *table) Handle(ctx context.Context, msgs []*rocketmq.MessageView) error 
 			results[i] = errUntried
 		}
 	}
-	for n, part := range parts {
+	for _, part := range parts {
 		if len(part.msgs) == len(msgs) {
 			return t.call(ctx, msgs)
-		}
-		if n > 0 && ctx.Err() == nil && consumer.ContextOf(ctx, part.msgs[0]).Err() != nil {
-			return t.stoppedWith(results, msgs) // The earlier parts have used up the time that middleware gave to this message.
 		}
 		err := recovering(func() error { return t.call(ctx, part.msgs) })
 		failed := false

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/consumer"
 )
 
 // shareTransactions replaces the targets of each inbox by one target, which takes batches; see [OneTransaction].
@@ -50,11 +48,6 @@ func newSharedTransaction(first *inboxRoute) *sharedTransaction {
 
 // run calls the routes in the order of the messages. After an error, the inbox calls it again for each message.
 func (s *sharedTransaction) run(ctx context.Context, tx any, msgs []*rocketmq.MessageView) error {
-	if deadline := earliestDeadline(ctx, msgs); !deadline.IsZero() && len(msgs) > 1 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, time.Until(deadline)/2, consumer.ErrHandlerTimeout)
-		defer cancel()
-	}
 	for len(msgs) > 0 {
 		own, n := s.byTag[msgs[0].Tag], 1
 		for own.batches && n < len(msgs) && s.byTag[msgs[n].Tag] == own {
@@ -66,15 +59,4 @@ func (s *sharedTransaction) run(ctx context.Context, tx any, msgs []*rocketmq.Me
 		msgs = msgs[n:]
 	}
 	return nil
-}
-
-// earliestDeadline returns when the time of the call or of one of its messages ends, or zero.
-func earliestDeadline(ctx context.Context, msgs []*rocketmq.MessageView) (earliest time.Time) {
-	for _, m := range msgs {
-		deadline, ok := consumer.ContextOf(ctx, m).Deadline()
-		if ok && (earliest.IsZero() || deadline.Before(earliest)) {
-			earliest = deadline
-		}
-	}
-	return earliest
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
 )
@@ -25,6 +26,9 @@ func batchTrials(d *deployment) []namedTrial {
 		{"batches form", kinds, (*trial).formsBatches},
 		{"batch is killed", kinds, (*trial).losesNoBatch},
 		{"stop does not wait for a batch", kinds, (*trial).stopsBeforeBatchIsFull},
+	}
+	if d.port == grpcPort {
+		all = append(all, namedTrial{"last delivery does not wait for a batch", kinds, (*trial).handlesLastDeliveryAtOnce})
 	}
 	for _, r := range replacements {
 		all = append(all, namedTrial{"batches/" + r.name, kinds, func(x *trial) { x.deploysWithBatches(r) }})
@@ -152,4 +156,13 @@ func (x *trial) deploysWithBatches(replace replacement) {
 	in.await(ms...)
 	x.lull()
 	in.requireOnce()
+}
+
+// handlesLastDeliveryAtOnce has a group without retries. If its member died, the proxy would make dead letters of what waits.
+func (x *trial) handlesLastDeliveryAtOnce() {
+	x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, MaxRetries: new(0)}))
+	in := &inbox{x: x}
+	o, _ := x.inBatches(in, time.Hour)
+	x.join(in, o)
+	in.await(x.publishMore(o.topic, new([]*rocketmq.Message), 20)...)
 }

@@ -41,6 +41,7 @@ type QueueHealth struct {
 	State        QueueState
 	Busy         time.Time // when the oldest running call of a handler began; zero: none runs
 	Until        time.Time // when an ordered queue tries again after a failure
+	Failure      error     // why it waits until then
 	Key          string    // with order by key: the key of the message at Committed, which Until describes
 	FailingKeys  int       // keys that wait after a failure
 	Postponed    int       // messages
@@ -59,7 +60,7 @@ func (c *core) Health() (all []QueueHealth) {
 		h := QueueHealth{
 			Queue: e.key, State: s.state(), Committed: s.committed, Max: s.max, MaxUnknown: s.maxUnknown,
 			Cached: s.cached, CachedBytes: s.bytes, Begun: s.begun, LastPull: s.answeredAt, LastError: s.err,
-			Busy: s.calls.Busy, Until: s.calls.Until, Key: s.calls.Key, FailingKeys: s.calls.FailingKeys,
+			Busy: s.calls.Busy, Until: s.calls.Until, Failure: s.calls.Failure, Key: s.calls.Key, FailingKeys: s.calls.FailingKeys,
 			Postponed: s.calls.Postponed, Postponement: s.calls.Postponement, Oldest: s.oldest,
 		}
 		if l := e.watched.lastLook(); l.reason != "" && l.moves == s.moves {

@@ -333,6 +333,9 @@ func (r *receipt) hasLastDelivery() bool {
 	return slices.ContainsFunc(r.open, func(d *pop.Delivery) bool { return d != nil && d.IsLast() })
 }
 
+// Urgent keeps a last delivery from waiting for its batch. If the process ended meanwhile, it would become a dead letter without a call.
+func (r *receipt) Urgent() bool { return r.hasLastDelivery() }
+
 // mustFinish reports whether further calls for the page may begin while its member closes. With order by key,
 // messages are done out of order, and the broker would repeat all after the first unfinished one.
 func (r *receipt) mustFinish() bool { return r.s.topic.byKey || r.hasLastDelivery() }

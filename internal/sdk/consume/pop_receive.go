@@ -227,7 +227,6 @@ func (s *poppedTopic) stop(why ending, drain time.Duration) bool {
 	mayNeedHandlers := polling || s.mustFinish()
 	if mayNeedHandlers && why == closed && !s.topic.paused.Load() {
 		s.eachPage((*receipt).giveBackWaiting)
-		s.calls.StopFilling()
 	} else {
 		s.calls.Stop()
 	}

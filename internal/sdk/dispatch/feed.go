@@ -11,7 +11,7 @@ import (
 )
 
 // An Origin is where a page has come from, and where its results go. A new source of messages implements
-// it. Its methods must not block, except Decide for a moment.
+// it. Its methods must not block, except Decide for a moment. With a method "Urgent() bool" it can exempt its page from the batch wait.
 type Origin interface {
 	// Begin is called before each call with messages of the page, and returns the context of the call. If it
 	// returns true, End follows. Otherwise the origin must stop the feed, or recall the page.
@@ -51,7 +51,6 @@ type Feed struct {
 	lane  *lane    // at its Handler; it keeps its work after Stop, for Recall
 	host  *Handler // has the lane of an ordered feed without a Handler; only Push uses it
 
-	closing  atomic.Bool                 // no further pages come, so batches do not wait
 	handover handoverLimit               // only with order by key
 	skip     atomic.Pointer[skipRequest] // for the worker of an ordered lane
 }
@@ -82,6 +81,9 @@ func (f *Feed) Push(p *cache.Page, o Origin) {
 	all := &work{feed: f, origin: o, page: p, views: p.Views, arrived: time.Now()}
 	if _, alone := o.(LastCall); alone {
 		all.maxCall = 1
+	}
+	if u, ok := o.(interface{ Urgent() bool }); ok && u.Urgent() {
+		all.arrived = time.Time{}
 	}
 	if f.Handler != nil {
 		f.Handler.push(all)

@@ -29,12 +29,6 @@ func (h *Handler) Filling() bool {
 
 func (h *Handler) fillingLocked() bool { return h.fill.pending && h.active < h.limit }
 
-// StopFilling keeps the messages of a feed that closes from waiting for their batch.
-func (f *Feed) StopFilling() {
-	f.closing.Store(true)
-	f.CheckBatches()
-}
-
 // CheckBatches makes a worker check whether a call is due. A source calls it when its cache is full.
 func (f *Feed) CheckBatches() {
 	for _, h := range f.handlers() {
@@ -62,9 +56,6 @@ func (h *Handler) notePushLocked(l *lane, w *work) {
 
 // cannotFill reports whether the feed of a lane gets no further messages until those that wait are handled.
 func (l *lane) cannotFill() bool {
-	if l.feed.closing.Load() {
-		return true
-	}
 	if len(l.workers) > 0 {
 		return false // The end of their calls frees capacity in the cache.
 	}

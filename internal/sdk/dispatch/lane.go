@@ -23,7 +23,7 @@ type work struct {
 	index  []int32 // of each in the page, if they do not follow one another
 	pos    atomic.Int32
 
-	// maxCall is 0, or the most messages of a call with a batch wait that has this work. That call is due at once.
+	// maxCall is 0, or the most messages of a call that has this work. With a batch wait, that call is due at once.
 	maxCall int
 	arrived time.Time // when its page came; the batch wait counts from then
 	mixed   *mixed    // not nil if it stands for the pieces of a call with a batch wait

@@ -46,6 +46,9 @@ func (h *Handler) turnInOrder(ctx context.Context, me *worker) bool {
 		return false
 	}
 	size = min(size, int(to.batch.Load()))
+	if w.maxCall > 0 {
+		size = min(size, w.maxCall)
+	}
 	if f.byKey {
 		if size = f.handover.admit(w.views[i : i+size]); size == 0 {
 			w.pos.Store(int32(len(w.views))) // they are left to the next owner
@@ -83,6 +86,9 @@ func (h *Handler) settleInOrder(ctx context.Context, me *worker, r report, outco
 			r.settled(first+i, Outcome{Kind: Untried, Err: o.Err, Delay: o.Delay})
 		}
 		pauses := first == r.from || out.Delay > 0 // without progress and a pause it would spin
+		if out.split {
+			w.maxCall, pauses = 1, false
+		}
 		if !interrupted && pauses {
 			h.postponeLane(l, w.message(first), out)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -43,6 +44,8 @@ type Outcome struct {
 	Err    error         // why it failed, or was postponed
 	GiveUp bool          // a failure makes it a dead letter, whatever its attempts
 	Delay  time.Duration // until its next call; 0: the default
+
+	split bool // it is untried because its batch has failed as a whole, so its next call must be smaller
 
 	DecodeFailure string // is stored with the dead letter
 
@@ -103,23 +106,60 @@ type report struct {
 	msgs []*rocketmq.MessageView // as the handler has had them
 	took time.Duration
 	end  int64 // of the queue
+
+	timedOut bool // the call has taken longer than Config.Timeout
 }
 
 func (w *work) report(from int, msgs []*rocketmq.MessageView, began time.Time) report {
 	r := report{w: w, from: from, msgs: msgs}
+	if limit := w.feed.d.cfg.Timeout; limit > 0 {
+		r.timedOut = time.Since(began) >= limit
+	}
 	if len(w.feed.d.cfg.Hooks) > 0 {
 		r.took, r.end = time.Since(began), w.origin.QueueEnd(msgs[len(msgs)-1])
 	}
 	return r
 }
 
-// classify returns what an error means for each message of the call.
+// classify returns what an error means for each message of the call. Failures that cannot be blamed on one
+// message do not count, and smaller calls find the message.
 func (r *report) classify(err error) []Outcome {
+	d := r.w.feed.d
 	outcomes := make([]Outcome, len(r.msgs))
 	for i := range outcomes {
-		outcomes[i] = r.w.feed.d.cfg.Classify(err, i)
+		outcomes[i] = d.cfg.Classify(err, i)
+	}
+	if len(outcomes) == 1 {
+		return outcomes
+	}
+	all := r.timedOut || r.givesUpTogether(outcomes)
+	split := false
+	for i, o := range outcomes {
+		if o.mayBeRetried() && (all || errors.Is(o.Err, ErrHandlerTimeout)) {
+			outcomes[i], split = Outcome{Kind: Untried, split: true}, true
+		}
+	}
+	if split {
+		d.log.Warn("a batch has failed, handling its messages in smaller calls", "message", r.msgs[0], "messages", len(r.msgs), "err", err)
 	}
 	return outcomes
+}
+
+func (o Outcome) mayBeRetried() bool { return o.Kind == Failed && !o.GiveUp }
+
+// givesUpTogether reports whether a call with a batch wait has failed as a whole at the last attempt of a message. Such
+// batches gather retries, so one bad message would take the same others with it to the dead letters.
+func (r *report) givesUpTogether(outcomes []Outcome) bool {
+	if r.w.mixed == nil || slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.mayBeRetried() }) {
+		return false
+	}
+	for i, o := range outcomes {
+		w, at := r.w.resolve(i)
+		if w.origin.Decide(w.views[at], o) == rocketmq.ConsumeDeadLetter {
+			return true
+		}
+	}
+	return false
 }
 
 // settled records the outcome of a message whose call did not return nil, and returns it with Next.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -81,10 +82,6 @@ func TestFailureInOneTransactionHasTheOutcomesOfSingleEvents(t *testing.T) {
 				_, err := tx.ExecContext(ctx, "INSERT INTO effects VALUES (NULL)")
 				return err
 			},
-			"hangs": func(ctx context.Context, _ *sql.Tx) error {
-				<-ctx.Done()
-				return ctx.Err()
-			},
 		} {
 			book := func(ctx context.Context, tx *sql.Tx, v *string, _ *rocketmq.MessageView) error {
 				if err := e.effect(ctx, tx, *v); err != nil || *v != "c" {
@@ -95,9 +92,7 @@ func TestFailureInOneTransactionHasTheOutcomesOfSingleEvents(t *testing.T) {
 			try := func(group string, more ...event.Route) ([]rocketmq.ConsumeOutcome, []string) {
 				e.exec("DELETE FROM effects")
 				in := e.inbox(fmt.Sprint(group, databases.Add(1)))
-				ctx, cancel := context.WithTimeout(e.ctx, 4*time.Second)
-				defer cancel()
-				err := handlerOf(append(more, opened.HandleOnce(in, book), closed.HandleOnce(in, book))...).Handle(ctx, eventViews("a", "b", "c", "d"))
+				err := handlerOf(append(more, opened.HandleOnce(in, book), closed.HandleOnce(in, book))...).Handle(e.ctx, eventViews("a", "b", "c", "d"))
 				return outcomesOf(err, 4), e.effects()
 			}
 			wantOutcomes, wantEffects := try("alone")
@@ -243,6 +238,27 @@ func (s startsAfterRelay) Run(ctx context.Context) error {
 	return s.Pop.Run(ctx)
 }
 
+func TestRelayWaitsForANewGroupWhileItsBrokerHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t, sqlite, sqlite.newDSN(t), testbroker.Virtual())
+		e.ctx = t.Context()
+		e.add(message("", "a"), message("", "b"))
+		service := consumer.Combine()
+		service.Add(sqlmq.NewRelay(e.store))
+		service.Add(consumer.NewPush(e.client, "g", consumer.StartFrom(rocketmq.StrictLatest()),
+			consumer.Subscribe("orders", selector.All(), e.inbox("g").Each(e.apply))))
+		e.cluster.Freeze("broker-a")
+		ctx, stop := context.WithCancel(e.ctx)
+		done := background(func() error { return service.Run(ctx) })
+		time.Sleep(25 * time.Second)
+		e.cluster.Thaw("broker-a")
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"a", "b"}, e.effects())
+		stop()
+		require.NoError(t, <-done)
+	})
+}
+
 type tenantKey struct{}
 
 // countingSends counts how often a message passes the middleware.
@@ -303,31 +319,37 @@ func TestAddBesideFailingNestedCallIsNotLost(t *testing.T) {
 	})
 }
 
-func TestDeadlineOfEachEventFindsTheOneThatHangs(t *testing.T) {
-	on(t, []target{postgres}, func(t *testing.T, e *env) {
-		limit := consumer.PerMessage(func(ctx context.Context, _ *rocketmq.MessageView, next func(context.Context) error) error {
-			ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
-			defer cancel()
-			return next(ctx)
-		})
-		book := func(ctx context.Context, tx *sql.Tx, v *string, _ *rocketmq.MessageView) error {
-			if *v == "hangs" {
-				<-ctx.Done()
-			}
-			return e.effect(ctx, tx, *v)
-		}
-		in := e.inbox("g")
-		h := limit(handlerOf(opened.HandleOnce(in, book), closed.HandleOnce(in, book), event.OneTransaction()))
-		want := []rocketmq.ConsumeOutcome{rocketmq.ConsumeDone, rocketmq.ConsumeRetry, rocketmq.ConsumeUntried}
-		require.Equal(t, want, outcomesOf(h.Handle(e.ctx, eventViews("a", "hangs", "c")), 3))
-
-		h = limit(in.Batch(func(ctx context.Context, _ *sql.Tx, msgs []*rocketmq.MessageView) error {
-			first := consumer.ContextOf(ctx, msgs[0])
-			<-first.Done()
-			return first.Err()
-		}))
-		require.Equal(t, want[1:], outcomesOf(h.Handle(e.ctx, eventViews("d", "e")), 2), "a timeout is no outage of the database")
+func TestOnlyTheEventThatHangsFails(t *testing.T) {
+	const limit = 2 * time.Second
+	perMessage := consumer.PerMessage(func(ctx context.Context, _ *rocketmq.MessageView, next func(context.Context) error) error {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return next(ctx)
 	})
+	for name, timeout := range map[string]consumer.HandlerOption{"call": consumer.WithHandlerTimeout(limit), "message": consumer.WithMiddleware(perMessage)} {
+		t.Run(name, func(t *testing.T) {
+			on(t, []target{postgres}, func(t *testing.T, e *env) {
+				book := func(ctx context.Context, tx *sql.Tx, v *string, _ *rocketmq.MessageView) error {
+					if *v == "hangs" {
+						<-ctx.Done()
+					}
+					return e.effect(ctx, tx, *v)
+				}
+				for _, v := range eventViews("a", "hangs", "c") {
+					e.add(&rocketmq.Message{Topic: "orders", Tag: opened.Tag, ShardingKey: "k", Body: v.Body})
+				}
+				e.relay(e.store)
+				e.untilSent()
+				router := event.Router{opened.HandleOnce(e.inbox("g"), book), event.OneTransaction()}
+				c, err := consumer.NewOrdered(e.client, "g", router.Subscribe(), timeout, consumer.WithMaxAttempts(1), consumer.StartFrom(rocketmq.Earliest()))
+				require.NoError(t, err)
+				e.cluster.Run(t, c)
+				require.NoError(t, e.cluster.WaitConsumed(e.ctx, "g", "orders", 3))
+				require.Equal(t, []string{"a", "c"}, e.effects())
+				require.Len(t, e.cluster.DeadLetters("g"), 1)
+			})
+		})
+	}
 }
 
 func TestReaderOfDeadLettersMayShareTheInbox(t *testing.T) {

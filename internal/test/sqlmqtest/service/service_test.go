@@ -82,23 +82,24 @@ func (s *shop) open(ctx context.Context, client *rocketmq.Client, db *sql.DB) (_
 	if err != nil {
 		return nil, err
 	}
+	limit := consumer.WithHandlerTimeout(20 * time.Second) // so that a call that hangs frees its connection
 
 	service := consumer.Combine()
 	service.Add(sqlmq.NewRelay(s.store))
-	service.Add(consumer.NewPush(client, "billing", event.Router{placed.HandleOnce(inbox, s.bill)}.Subscribe()))
-	service.Add(consumer.NewOrdered(client, "ledger", consumer.RetryUndecodable(), event.Router{
+	service.Add(consumer.NewPush(client, "billing", limit, event.Router{placed.HandleOnce(inbox, s.bill)}.Subscribe()))
+	service.Add(consumer.NewOrdered(client, "ledger", limit, consumer.RetryUndecodable(), event.Router{
 		paid.HandleOnce(inbox, book),
 		refunded.HandleOnce(inbox, book),
 		event.OneTransaction(),
-	}.Subscribe(consumer.Batch(32))))
-	service.Add(consumer.NewPush(client, "mails", s.mails()))
+	}.Subscribe()))
+	service.Add(consumer.NewPush(client, "mails", limit, s.mails()))
 	return service, errors.Join(service.Err(), plan.Covers(service, placed, paid, refunded), s.store.CreateTables(ctx))
 }
 
 type tenantKey struct{}
 
 func middleware() (rocketmq.Option, error) {
-	tracing, err := otelrmq.New() // uses the global provider of OpenTelemetry
+	tracing, err := otelrmq.New(otelrmq.WithChildSpans()) // uses the global provider of OpenTelemetry
 	if err != nil {
 		return nil, err
 	}
