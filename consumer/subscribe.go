@@ -145,7 +145,8 @@ func Batch(n int) SubscribeOption { return setting(func(s *consume.Settings) { s
 //
 // A member that stops or gives a queue away does not wait. Messages that have not begun go to the next member. With POP and
 // gRPC that can raise their Attempt, as [Pop] describes. Over gRPC, a message does not wait at the last delivery that its group allows.
-// If a queue is taken from a running call, which ends its context, the messages of other queues lose no attempt.
+// A slow call holds up the handover of all queues that it has messages of. If a queue is taken from it, which ends its
+// context, the messages of other queues lose no attempt.
 func BatchWait(d time.Duration) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.BatchWait = d })
 }

@@ -44,6 +44,8 @@ type history struct {
 	crashed map[int]bool   // by the number of the member
 	// untried has the messages that have failed with their batch before it was their turn.
 	untried []int
+	// passedOver has the first time at which a call has left a message untried. The member had it by then.
+	passedOver map[int]time.Time
 	// mayLackRetry has the messages whose retry or dead letter a broker may have lost.
 	mayLackRetry map[int]bool
 }
@@ -172,7 +174,14 @@ func (l *ledger) failUntried(group string, msgs []*rocketmq.MessageView) {
 	defer l.mu.Unlock()
 	h := l.historyLocked(group)
 	for _, m := range msgs {
-		h.untried = append(h.untried, numberOf(m.Body))
+		n := numberOf(m.Body)
+		h.untried = append(h.untried, n)
+		if h.passedOver == nil {
+			h.passedOver = map[int]time.Time{}
+		}
+		if _, known := h.passedOver[n]; !known {
+			h.passedOver[n] = time.Now()
+		}
 	}
 }
 

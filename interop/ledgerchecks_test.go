@@ -230,6 +230,9 @@ func (l *ledger) judgeFirstCalls(group string, numbers map[rocketmq.Queue]int, b
 	defer l.mu.Unlock()
 	for q, n := range numbers {
 		compared++
+		if at, ok := l.historyLocked(group).passedOver[n]; ok && !at.After(by) {
+			continue // It has failed together with a message of another queue in its batch.
+		}
 		if !slices.ContainsFunc(l.historyLocked(group).calls, func(c *handlerCall) bool { return c.number == n && !c.began.After(by) }) {
 			return compared, fmt.Errorf("%s has not begun with message %d of %v by %s", group, n, q, l.clock(by))
 		}

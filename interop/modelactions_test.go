@@ -143,7 +143,7 @@ func (m *model) closeBusyMember(s step) {
 	leaving.holdUntil.Store(&release)
 	m.sendToEachQueue()
 	time.Sleep(25 * time.Second) // in which the other calls end, even slow ones that fail twice
-	busy := leaving.heldQueue.Load()
+	busy := leaving.heldQueues.Load()
 	if leaving.holdUntil.Store(nil); busy == nil { // It has no queue.
 		close(release)
 		return
@@ -157,7 +157,9 @@ func (m *model) closeBusyMember(s step) {
 	time.Sleep(20 * time.Second)
 	close(release)
 	closing.Wait()
-	delete(sent, *busy)
+	for _, q := range *busy {
+		delete(sent, q)
+	}
 	m.count(checkIdleQueues)(m.ledger.judgeFirstCalls(g.name, sent, began.Add(g.handOverBound())))
 	leaving.tasks.Wait()
 	leaving.failure.Store(nil) // Run has not ended by itself.

@@ -46,8 +46,8 @@ type modelMember struct {
 	// ranReady says that Run has ended after Ready. A LitePull can become ready after its first poll has failed.
 	ranReady atomic.Bool
 
-	holdUntil atomic.Pointer[chan struct{}]  // makes its next call wait for the channel
-	heldQueue atomic.Pointer[rocketmq.Queue] // of that call
+	holdUntil  atomic.Pointer[chan struct{}]    // makes its next call wait for the channel
+	heldQueues atomic.Pointer[[]rocketmq.Queue] // of that call
 }
 
 func (m *modelMember) String() string { return fmt.Sprint(m.group.name, "/", m.number) }

@@ -25,7 +25,12 @@ func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) err
 	defer func() { g.ledger.endCall(g.name, call, succeeded) }()
 
 	if release := m.holdUntil.Swap(nil); release != nil {
-		m.heldQueue.Store(new(msg.Queue))
+		queues := []rocketmq.Queue{msg.Queue}
+		batch, _ := ctx.Value(batchKey{}).([]*rocketmq.MessageView)
+		for _, other := range batch { // With BatchWait, they can be of other queues.
+			queues = append(queues, other.Queue)
+		}
+		m.heldQueues.Store(&queues)
 		<-*release
 	}
 	takes := time.Duration(n%4) * 10 * time.Millisecond
@@ -102,8 +107,12 @@ func (g *modelGroup) failure(ctx context.Context, n int) error {
 
 func hasHandlers(kind *path) bool { return kind != asSimple && kind != asLitePull }
 
+// batchKey is the key of all messages of a call in its context.
+type batchKey struct{}
+
 // handleBatch returns the results of a call in each of the ways that a handler has.
 func (m *modelMember) handleBatch(ctx context.Context, msgs []*rocketmq.MessageView) error {
+	ctx = context.WithValue(ctx, batchKey{}, msgs)
 	way := numberOf(msgs[0].Body) % 4
 	// An ordered consumer repeats the messages after a failure, so they must not succeed.
 	stopsAtFailure := way < 2 || m.group.path.keepsOrder()
