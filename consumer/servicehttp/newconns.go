@@ -5,22 +5,21 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"slices"
 	"sync"
 )
 
-// newConns tracks the connections that have not sent the header of their first request. Browsers and load balancers open
-// such connections in advance, and [http.Server.Shutdown] waits up to 6 s for them.
+// newConns tracks connections until their first request has ended. Browsers and load balancers open connections
+// in advance, and [http.Server.Shutdown] waits up to 6 s for those that stay unused.
 type newConns struct {
 	mu      sync.Mutex
-	conns   map[net.Conn]struct{}
+	conns   map[net.Conn]http.ConnState
 	removed chan struct{} // wakes wait to check its condition again
 }
 
 // trackNewConns makes a server report its connections, and close the new ones when its Shutdown has begun. From then on
 // net/http serves no further request of HTTP/1, so closing them loses none.
 func trackNewConns(s *http.Server) *newConns {
-	n := &newConns{conns: map[net.Conn]struct{}{}, removed: make(chan struct{}, 1)}
+	n := &newConns{conns: map[net.Conn]http.ConnState{}, removed: make(chan struct{}, 1)}
 	if hasCustomProtocol(s) {
 		return n
 	}
@@ -31,7 +30,7 @@ func trackNewConns(s *http.Server) *newConns {
 			userHook(c, state)
 		}
 	}
-	s.RegisterOnShutdown(n.closeAll)
+	s.RegisterOnShutdown(n.closeUnused)
 	return n
 }
 
@@ -46,33 +45,31 @@ func hasCustomProtocol(s *http.Server) bool {
 	return false
 }
 
+// setState keeps a connection that has become active, because net/http still drops its request if Shutdown begins just then.
 func (n *newConns) setState(c net.Conn, state http.ConnState) {
 	n.mu.Lock()
-	if state == http.StateNew {
-		n.conns[c] = struct{}{}
-		n.mu.Unlock()
+	defer n.mu.Unlock()
+	_, tracked := n.conns[c]
+	if state == http.StateNew || tracked && state == http.StateActive {
+		n.conns[c] = state
 		return
 	}
-	_, wasNew := n.conns[c]
 	delete(n.conns, c)
-	n.mu.Unlock()
-	if wasNew {
-		select {
-		case n.removed <- struct{}{}:
-		default:
-		}
+	select {
+	case n.removed <- struct{}{}:
+	default:
 	}
 }
 
-func (n *newConns) list() []net.Conn {
+func (n *newConns) states() map[net.Conn]http.ConnState {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Collect(maps.Keys(n.conns))
+	return maps.Clone(n.conns)
 }
 
-// wait returns when no connection is new, or when ctx ends.
+// wait returns when no connection is tracked, or when ctx ends.
 func (n *newConns) wait(ctx context.Context) {
-	for len(n.list()) > 0 {
+	for len(n.states()) > 0 {
 		select {
 		case <-n.removed:
 		case <-ctx.Done():
@@ -81,8 +78,10 @@ func (n *newConns) wait(ctx context.Context) {
 	}
 }
 
-func (n *newConns) closeAll() {
-	for _, c := range n.list() {
-		_ = c.Close() // The client may have closed it first.
+func (n *newConns) closeUnused() {
+	for c, state := range n.states() {
+		if state == http.StateNew {
+			_ = c.Close() // The client may have closed it first.
+		}
 	}
 }
