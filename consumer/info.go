@@ -46,7 +46,7 @@ func (m *member) noteTopics() {
 	for {
 		old := m.info.Load()
 		info := *old
-		info.Topics = slices.Clip(m.c.Topics())
+		info.Topics = slices.Clip(m.c.SubscribedTopics())
 		if m.info.CompareAndSwap(old, &info) {
 			return
 		}

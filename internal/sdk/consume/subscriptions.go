@@ -41,8 +41,8 @@ func (s Settings) ofHandler() dispatch.Settings {
 	return dispatch.Settings{Concurrency: s.Concurrency, Batch: s.Batch, BatchWait: s.BatchWait, Rate: s.Rate}
 }
 
-// Topics returns the subscribed topics, in the order in which they were added.
-func (c *HandlerConsumer) Topics() (names []string) {
+// SubscribedTopics returns the topics that have a handler, in the order in which they were added.
+func (c *HandlerConsumer) SubscribedTopics() (names []string) {
 	for _, h := range c.dispatcher.Handlers() {
 		names = append(names, h.Topic())
 	}
