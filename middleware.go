@@ -19,7 +19,7 @@ type Middleware interface {
 	WrapHandle(group string, next func(context.Context, *MessageView) error) func(context.Context, *MessageView) error
 }
 
-// WithMiddleware adds middleware to all that is built on the client: producers, also those of packages txn and sqlmq, the
+// WithMiddleware adds middleware to all that is built on the client: producers, also in packages txn and sqlmq, the
 // outbox, and the consumers that call handlers. The first middleware is the outermost, and all are outside of the middleware of
 // a producer, store or consumer. For a message of the outbox, it runs when the message is added, not when the relay sends it.
 //

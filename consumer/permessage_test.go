@@ -176,7 +176,7 @@ func TestLedgerWaitsAtUndecodableBody(t *testing.T) {
 			return nil
 		})))
 		sendKeyed(t, b, 3, modulo(1))
-		time.Sleep(10 * time.Minute)
+		time.Sleep(10*time.Minute + time.Second/2) // between two attempts
 		require.Empty(t, booked)
 		assert.Equal(t, consumer.StateSuspended, c.Health().Queues[1].State)
 		assert.Contains(t, c.Health().Queues[1].String(), errNo.Error())

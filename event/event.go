@@ -116,7 +116,7 @@ func (e Type[T]) encode(v *T) (m *rocketmq.Message, err error) {
 
 // Decode returns the event in a message. It is the counterpart of [Type.Message], for tests, dead letters and consumers
 // without handlers. It fails if the message has another tag. It ignores the topic, because a dead letter may name another.
-// For a body that cannot be decoded, the error is that of [consumer.Undecodable].
+// For a body that cannot be decoded, the error comes from [consumer.Undecodable].
 func (e Type[T]) Decode(m *rocketmq.MessageView) (*T, error) {
 	err := e.check()
 	switch {

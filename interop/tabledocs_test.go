@@ -90,6 +90,7 @@ var notPaths = map[string]string{
 	"consumer.WithInvisible":                        "a setting",
 	"consumer.WithPollSize":                         "a setting",
 	"consumer.Batch":                                "a setting",
+	"consumer.BatchWait":                            "a setting; batchwait_test.go tries it with each kind of consumer that takes it",
 	"consumer.Concurrency":                          "a setting",
 	"consumer.Rate":                                 "a setting",
 	"consumer.Span":                                 "a setting",

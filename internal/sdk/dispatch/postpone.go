@@ -53,7 +53,7 @@ type pause struct {
 	first    cache.Message
 	messages int
 	until    time.Time // of the next call
-	mixed    *mixed    // has the messages if they are those of a call with a batch wait
+	mixed    *mixed    // has the messages if their call has a batch wait
 }
 
 // nextPause returns the pause after a call has postponed a message. previous may be nil.
