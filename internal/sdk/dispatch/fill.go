@@ -27,7 +27,11 @@ func (h *Handler) Filling() bool {
 	return h.fillingLocked()
 }
 
-func (h *Handler) fillingLocked() bool { return h.fill.pending && h.active < h.limit }
+// fillingLocked does not depend on pending, which is false for a moment whenever a worker counts again.
+func (h *Handler) fillingLocked() bool {
+	workerFree := h.active < h.limit || h.waking
+	return h.fill.longest > 0 && workerFree && !h.blockedLocked()
+}
 
 // CheckBatches makes a worker check whether a call is due. A source calls it when its cache is full.
 func (f *Feed) CheckBatches() {
