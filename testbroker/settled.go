@@ -14,6 +14,13 @@ import (
 // Apart from the outboxes it is like [Cluster.WaitIdle]. For consumers of a [Cluster.Client] it also waits for handlers over gRPC,
 // and for their retries. A postponed message counts as due.
 func (c *Cluster) WaitSettled(ctx context.Context, outboxes ...interface{ WaitSent(context.Context) error }) error {
+	return c.waitSettled(ctx, outboxes...)
+}
+
+// outbox is a *sqlmq.Store.
+type outbox = interface{ WaitSent(context.Context) error }
+
+func (c *Cluster) waitSettled(ctx context.Context, outboxes ...outbox) error {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	for {
@@ -21,7 +28,7 @@ func (c *Cluster) WaitSettled(ctx context.Context, outboxes ...interface{ WaitSe
 		if err != nil {
 			return err
 		}
-		if err := c.WaitIdle(ctx); err != nil {
+		if err := c.waitIdle(ctx); err != nil {
 			return err
 		}
 		if err := c.waitAcknowledged(ctx); err != nil {

@@ -111,6 +111,10 @@ func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
 //
 // For a consumer.Pop, a message is finished when its handler has succeeded or it is a dead letter.
 func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) error {
+	return c.waitConsumed(ctx, group, topic, n)
+}
+
+func (c *Cluster) waitConsumed(ctx context.Context, group, topic string, n int) error {
 	got := int64(0)
 	err := c.await(ctx, func(ctx context.Context, nudge bool) (done bool, err error) {
 		got = 0
@@ -193,6 +197,10 @@ func (c *Cluster) reason(group, topic string) string {
 // The retries of a consumer.Pop and of an ordered consumer are waited for. Over gRPC, an unordered
 // message counts as finished when it is received, so use [Cluster.WaitSettled].
 func (c *Cluster) WaitIdle(ctx context.Context) error {
+	return c.waitIdle(ctx)
+}
+
+func (c *Cluster) waitIdle(ctx context.Context) error {
 	var left []backlog
 	joined := false
 	err := c.await(ctx, func(ctx context.Context, nudge bool) (done bool, err error) {
