@@ -28,7 +28,6 @@ var (
 		"github.com/panjf2000/ants/v2",
 		"github.com/pierrec/lz4/v4",
 		"go.etcd.io/raft/v3", // only for testbroker
-		"go.yaml.in/yaml/v3", // likewise
 		"golang.org/x/net",   // likewise
 		"golang.org/x/sync",
 		"golang.org/x/sys",
@@ -45,6 +44,7 @@ var (
 		"github.com/stretchr/testify",
 		"go.uber.org/goleak",
 		"go.uber.org/mock",
+		"go.yaml.in/yaml/v3", // of testify
 		"gopkg.in/yaml.v3",
 		"pgregory.net/rapid",
 	}

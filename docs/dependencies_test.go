@@ -27,3 +27,10 @@ func TestClientsDoNotLinkTheBroker(t *testing.T) {
 		require.NotRegexp(t, others+more, string(out))
 	}
 }
+
+// TestTestbrokerLinksNoYAML keeps the reader of plain_acl.yml in rmqbroker, the only program that has that file.
+func TestTestbrokerLinksNoYAML(t *testing.T) {
+	out, err := exec.Command("go", "list", "-deps", "../testbroker").Output()
+	require.NoError(t, err)
+	require.NotContains(t, string(out), "yaml")
+}

@@ -27,6 +27,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/server/plainyaml"
 )
 
 // Exit codes.
@@ -157,6 +158,7 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*servers, error) 
 	if cfg.TLS, err = o.tls.Load(log); err != nil {
 		return nil, err
 	}
+	o.access.PlainFormat = plainyaml.Format{}
 	if cfg.Access, err = acl.New(o.access, cfg.Cluster); err != nil {
 		return nil, err
 	}

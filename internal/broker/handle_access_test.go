@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
+	"github.com/gorocketmq/rocketmq/internal/server/plainyaml"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -25,7 +26,7 @@ const testAccounts = `accounts:
 func startGuarded(t *testing.T, opts ...func(*Config)) (b *Broker, root, ann *peer) {
 	path := filepath.Join(t.TempDir(), "plain_acl.yml")
 	require.NoError(t, os.WriteFile(path, []byte(testAccounts), 0o600))
-	e, err := acl.New(acl.Settings{Plain: true, PlainPath: path}, "C")
+	e, err := acl.New(acl.Settings{Plain: true, PlainPath: path, PlainFormat: plainyaml.Format{}}, "C")
 	require.NoError(t, err)
 	b = startBroker(t, append(opts, func(c *Config) { c.Access, c.Recall = e, true })...)
 	return b, dialAs(t, b, "root"), dialAs(t, b, "ann")

@@ -1,19 +1,20 @@
 package acl
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
-	"regexp"
 	"strings"
-	"unicode/utf8"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
+
+// PlainFormat reads and writes a [PlainConfig] as YAML. Package plainyaml implements it, so that programs
+// without the file, such as tests with testbroker, do not link the library.
+type PlainFormat interface {
+	Decode(data []byte, config any) error
+	Encode(config any) ([]byte, error)
+}
 
 // PlainConfig is the content of plain_acl.yml. As JSON it has no secrets, and is the response to
 // GET_BROKER_CLUSTER_ACL_CONFIG.
@@ -55,61 +56,10 @@ type plainUsers struct {
 // Errors about the file give positions and no values. A line with the wrong indentation can make
 // a secret a part of any other value.
 
-var yamlLine = regexp.MustCompile(`line \d+: `)
-
 const addressForms = "use forms such as 10.0.0.1, 10.0.0.0/8, 10.0.*.*, 10.0.0.1-9 or 10.0.0.{1,5}"
 
-func decodePlain(data []byte) (c PlainConfig, err error) {
-	if data, err = maskComments(data); err != nil {
-		return c, err
-	}
-	d := yaml.NewDecoder(bytes.NewReader(data))
-	d.KnownFields(true) // a misspelt key could drop a DENY
-	var mismatch *yaml.TypeError
-	switch err = d.Decode(&c); {
-	case errors.Is(err, io.EOF):
-		err = errors.New("the file is empty")
-	case errors.As(err, &mismatch):
-		err = errors.New(yamlLine.FindString(err.Error()) + "unknown or repeated key, or a value of the wrong type")
-	case err != nil:
-		err = errors.New(yamlLine.FindString(err.Error()) + "invalid YAML; check the indentation, use no tabs or no-break spaces, and quote values with special characters")
-	default:
-		var more any
-		if next := d.Decode(&more); more != nil || next != nil && !errors.Is(next, io.EOF) {
-			err = errors.New("the file has a second YAML document; remove the --- between them")
-		}
-	}
-	return c, err
-}
-
-// maskComments replaces what is not UTF-8, which the parser would refuse. That is only allowed in comments.
-func maskComments(data []byte) (masked []byte, err error) {
-	if utf8.Valid(data) {
-		return data, nil
-	}
-	for line := range bytes.Lines(data) {
-		if !utf8.Valid(line) { // by chance, some of its characters may look like UTF-8
-			line = bytes.Map(func(r rune) rune {
-				if r >= utf8.RuneSelf {
-					return utf8.RuneError
-				}
-				return r
-			}, line)
-		}
-		masked = append(masked, line...)
-	}
-	var root yaml.Node
-	_ = yaml.Unmarshal(masked, &root) // the caller reports its errors
-	for nodes := root.Content; len(nodes) > 0; nodes = append(nodes[1:], nodes[0].Content...) {
-		if strings.Contains(nodes[0].Value, string(utf8.RuneError)) {
-			return nil, fmt.Errorf("line %d is not UTF-8; save the file as UTF-8", nodes[0].Line)
-		}
-	}
-	return masked, nil
-}
-
-func parsePlain(data []byte) (p plainUsers, err error) {
-	if p.config, err = decodePlain(data); err != nil {
+func parsePlain(format PlainFormat, data []byte) (p plainUsers, err error) {
+	if err = format.Decode(data, &p.config); err != nil {
 		return p, err
 	}
 	for i, text := range p.config.Trusted {

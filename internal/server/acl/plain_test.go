@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/server/plainyaml"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -30,7 +31,7 @@ func plainEngine(t *testing.T) (e *Engine, write func(string)) {
 	path := filepath.Join(t.TempDir(), "plain_acl.yml")
 	write = func(doc string) { require.NoError(t, os.WriteFile(path, []byte(doc), 0o600)) }
 	write(plainDoc)
-	e, err := New(Settings{Plain: true, PlainPath: path}, "C")
+	e, err := New(Settings{Plain: true, PlainPath: path, PlainFormat: plainyaml.Format{}}, "C")
 	require.NoError(t, err)
 	return e, write
 }
@@ -180,7 +181,7 @@ func TestEdit(t *testing.T) {
 func FuzzPlain(f *testing.F) {
 	f.Add([]byte(plainDoc))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if p, err := parsePlain(data); err == nil {
+		if p, err := parsePlain(plainyaml.Format{}, data); err == nil {
 			require.Len(t, p.users, len(p.config.Accounts))
 		}
 	})

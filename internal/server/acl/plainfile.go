@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
@@ -26,8 +24,9 @@ const patientPolls = 20
 
 // PlainFile is the file of ACL 1.0. All methods are safe for concurrent use.
 type PlainFile struct {
-	e    *Engine
-	path string
+	e      *Engine
+	path   string
+	format PlainFormat
 
 	turn   run.Turn    // guards the file and the fields below
 	seen   []byte      // the content at the last look
@@ -37,7 +36,10 @@ type PlainFile struct {
 }
 
 func openPlainFile(e *Engine, path string) (_ *PlainFile, err error) {
-	p := &PlainFile{e: e, path: path, turn: run.NewTurn()}
+	if e.settings.PlainFormat == nil {
+		return nil, fmt.Errorf("%s=true: this program cannot read %s", plainKey, path)
+	}
+	p := &PlainFile{e: e, path: path, format: e.settings.PlainFormat, turn: run.NewTurn()}
 	if p.seen, err = textfile.Read(path); errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("%s=true needs a file with accounts; create it, or set %s: %w", plainKey, plainPathKey, err)
 	} else if err != nil {
@@ -54,7 +56,7 @@ func (p *PlainFile) Config() *PlainConfig { return &p.e.state.Load().plain.confi
 
 func (p *PlainFile) load(data []byte) error {
 	return p.e.update(func(next *state) (err error) {
-		if next.plain, err = parsePlain(data); err != nil {
+		if next.plain, err = parsePlain(p.format, data); err != nil {
 			return fmt.Errorf("%s: %w", p.path, err)
 		}
 		p.loaded = data
@@ -104,7 +106,7 @@ func (p *PlainFile) poll() (loaded bool, err error) {
 // unfinished compares new content with that in effect. It returns an error if the content is almost
 // certainly cut off. suspect means that it may be, or that someone has removed its end on purpose.
 func (p *PlainFile) unfinished(data []byte) (suspect bool, err error) {
-	next, invalid := parsePlain(data)
+	next, invalid := parsePlain(p.format, data)
 	c, old := next.config, p.Config().Accounts
 	if invalid != nil || len(old) == 0 {
 		return false, nil
@@ -137,18 +139,18 @@ func (p *PlainFile) Edit(now time.Time, change func(*PlainConfig) error) error {
 	} else if suspect {
 		return fmt.Errorf("%s may be half-written; try again in a few seconds", p.path)
 	}
-	c, err := decodePlain(data)
-	if err != nil {
+	var c PlainConfig
+	if err := p.format.Decode(data, &c); err != nil {
 		return fmt.Errorf("%s: %w", p.path, err)
 	}
 	if err := change(&c); err != nil {
 		return err
 	}
 	c.Versions = []plainVersion{{c.Version().Counter + 1, now.UnixMilli()}}
-	if data, err = yaml.Marshal(c); err != nil {
+	if data, err = p.format.Encode(c); err != nil {
 		return err
 	}
-	if _, err := parsePlain(data); err != nil {
+	if _, err := parsePlain(p.format, data); err != nil {
 		return err
 	}
 	if err := mfile.ReplacePrivate(p.path, data); err != nil {

@@ -28,6 +28,7 @@ func Keys() []string {
 type Settings struct {
 	Plain          bool        // aclEnable: ACL 1.0
 	PlainPath      string      // rocketmq.acl.plain.file
+	PlainFormat    PlainFormat // reads that file; it has no key
 	Authentication bool        // authenticationEnabled: ACL 2.0
 	Authorization  bool        // authorizationEnabled; without it, users of ACL 2.0 have every permission that can be granted
 	Initial        Credentials // initAuthenticationUser: a super user

@@ -62,7 +62,7 @@ var onlyIn = map[string][]string{
 	"pgregory.net/rapid":                   {},
 	"golang.org/x/sync/errgroup":           {"examples", "cmd"},
 	"github.com/urfave/cli":                {"cmd/rmq"},
-	"go.yaml.in/yaml":                      {"internal/server/acl"},
+	"go.yaml.in/yaml":                      {"internal/server/plainyaml"},
 	"golang.org/x/net":                     {"internal/grpc/h2"},
 	"connectrpc.com/connect":               {"internal/grpc/proxy", "internal/grpc/link", "internal/test/grpctest"},
 	"testing":                              {"internal/test", "interop"},
