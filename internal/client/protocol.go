@@ -110,7 +110,10 @@ func (r *Runtime) open(ctx context.Context, addr string, dial remoting.DialSocke
 			return nil, err
 		}
 		spoken, err := r.askProtocol(ctx, socket)
-		if r.spoken.CompareAndSwap(undecided, spoken); spoken == spokeRemoting && !r.IsLink(addr) {
+		if err == nil && r.spoken.CompareAndSwap(undecided, spoken) {
+			r.warnOfMixedPorts(hostPort, dial)
+		}
+		if spoken == spokeRemoting && !r.IsLink(addr) {
 			return socket, nil
 		}
 		if _ = socket.Close(); err != nil {
@@ -132,6 +135,32 @@ func (r *Runtime) open(ctx context.Context, addr string, dial remoting.DialSocke
 		Timeout: r.cfg.RequestTimeout, MaxFrame: r.MaxFrame(), Tasks: r.group, Logger: r.cfg.Logger, Dial: dialHTTP2,
 	})
 }
+
+// warnOfMixedPorts asks the other name servers for their protocol, in the background. decided is the address that
+// has chosen the client's. Clients begin at a random address, so with a mixed list each process may choose differently.
+func (r *Runtime) warnOfMixedPorts(decided string, dial remoting.DialSocket) {
+	for _, addr := range r.servers.list() {
+		if addr == decided {
+			continue
+		}
+		r.group.Go(func(ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout)
+			defer cancel()
+			socket, err := dial(ctx, addr, "h2")
+			if err != nil {
+				return // Requests report a server that is down.
+			}
+			spoken, err := r.askProtocol(ctx, socket)
+			_ = socket.Close()
+			if err == nil && spoken != r.spoken.Load() {
+				r.cfg.Logger.Warn(mixedPorts, "grpc", r.OnlyGRPC(), "decidedBy", decided, "other", addr)
+			}
+		})
+	}
+}
+
+const mixedPorts = "the addresses mix ports for remoting and for gRPC, so chance decides the protocol of each client, " +
+	"and with it the queues of sharding keys; list ports of one kind"
 
 // askProtocol sends a remoting request, and returns in which protocol the server answers.
 func (r *Runtime) askProtocol(ctx context.Context, socket net.Conn) (spoken uint32, err error) {
