@@ -343,4 +343,11 @@ var _ = bridge.RegisterDefaultInstance(func(next func() string) any {
 
 var _ = bridge.RegisterGRPC(func(g *client.GRPC) any { return Option(func(c *config) { c.grpc = g }) })
 
+var _ = bridge.RegisterServers(func(addrs []string, forGRPC bridge.ChooseServers) any {
+	return Option(func(c *config) {
+		c.servers = append(c.servers, addrs...)
+		c.grpcServers = forGRPC
+	})
+})
+
 var _ wire.Signer = (*signer)(nil)

@@ -21,6 +21,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -33,7 +34,8 @@ type config struct {
 	resolver    Resolver
 	credentials CredentialsProvider
 	tls         *tls.Config
-	grpc        *client.GRPC // set by package grpcmq
+	grpc        *client.GRPC         // set by package grpcmq
+	grpcServers bridge.ChooseServers // set by package testbroker
 	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	namespace   string
 	namespaceV2 string
@@ -70,6 +72,7 @@ func defaultConfig() config {
 // or "[::1]:9876". The default port is 9876. An argument may contain several addresses,
 // separated by semicolons, commas or white space. They are tried in turn until one
 // responds. Host names are resolved for each new connection, and all their addresses are tried.
+// If the option is given more than once, the client has the addresses of all.
 //
 // A leading http:// or https://, as in the endpoints of some cloud services, is ignored:
 // it does not turn on TLS, which [WithTLS] does. The URL of an address server, from which
@@ -256,6 +259,12 @@ func (c *config) validate() error {
 		bad("WithNameServers", "at least one name server is needed, for example \"127.0.0.1:9876\", here or in the environment variable %s", serversVariable)
 	}
 	c.servers = servers
+	if c.grpc != nil && c.grpcServers != nil && c.resolver == nil {
+		var err error
+		if c.servers, err = c.grpcServers(servers, c.grpc.Only); err != nil {
+			bad("grpcmq", "%v", err)
+		}
+	}
 	if strings.ContainsAny(c.namespace, "% ;") || strings.ContainsFunc(c.namespace, unicode.IsControl) {
 		bad("WithNamespace", "%q must not contain %%, blanks, semicolons or control bytes", c.namespace)
 	}

@@ -106,10 +106,7 @@ func TestPushAtAGRPCPort(t *testing.T) {
 	paid := &rocketmq.Message{Topic: "orders", Tag: "paid", Body: []byte(`{"ID": "1001", "Cents": 4200}`)}
 	_, err := newProducer(t, cluster.Client(t)).Send(t.Context(), paid)
 	require.NoError(t, err)
-	client, err := rocketmq.NewClient(rocketmq.WithNameServers(cluster.Endpoints()), grpcmq.Enable())
-	require.NoError(t, err)
-	defer func() { require.NoError(t, client.Close(t.Context())) }()
-	require.Equal(t, Order{"1001", 4200}, firstCharge(t, client))
+	require.Equal(t, Order{"1001", 4200}, firstCharge(t, cluster.Client(t, rocketmq.WithNameServers(cluster.Endpoints()), grpcmq.Enable())))
 }
 
 // firstCharge runs the first consumer of the guides until it has charged an order.

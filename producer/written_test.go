@@ -21,7 +21,7 @@ func TestOnWrittenIsCalledOnceForEachMessage(t *testing.T) {
 			b := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1))
 			var opts []rocketmq.Option
 			if overGRPC {
-				opts = append(opts, grpcmq.Only(), rocketmq.WithNameServers(b.Endpoints()))
+				opts = append(opts, grpcmq.Only())
 			}
 			p, err := producer.New(b.Client(t, opts...))
 			require.NoError(t, err)

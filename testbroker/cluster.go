@@ -313,9 +313,10 @@ func (c *Cluster) Dial(ctx context.Context, network, addr string) (net.Conn, err
 // addresses, short intervals for heartbeats and route updates, the
 // certificate of [TLS], and the dialer of [Virtual]. If the cluster belongs
 // to a test, the client's warnings are logged if the test fails.
+// Add grpcmq.Only for a client that speaks gRPC; see [Cluster.Client].
 func (c *Cluster) ClientOptions() []rocketmq.Option {
 	opts := []rocketmq.Option{
-		rocketmq.WithNameServers(c.NameServers()...),
+		bridge.WithServers(c.NameServers(), c.grpcServers).(rocketmq.Option),
 		rocketmq.WithHeartbeat(time.Second),
 		rocketmq.WithRouteRefresh(time.Second),
 	}
@@ -338,6 +339,13 @@ func (c *Cluster) nextInstance() string { return fmt.Sprintf("client-%06d", c.in
 // together with its producers and consumers. Its warnings are logged if the
 // test fails. opts are applied after [Cluster.ClientOptions]. If the test has failed,
 // running handlers are waited for only a second.
+//
+// For a client that speaks gRPC, which with [Apache] needs [Proxy]:
+//
+//	cluster.Client(t, grpcmq.Only())
+//
+// grpcmq.Enable leaves the choice to the port, as in production: the client speaks remoting at the name servers,
+// and both protocols with [Proxy]. If the options also name [Cluster.Endpoints], that replaces those addresses.
 func (c *Cluster) Client(tb TB, opts ...rocketmq.Option) *rocketmq.Client {
 	tb.Helper()
 	base := c.ClientOptions()

@@ -31,6 +31,7 @@ func GRPCPoll(d time.Duration) Option { return func(c *config) { c.grpcPoll = d 
 // Endpoints returns the address for the gRPC clients of RocketMQ 5, as host:port. The first call opens
 // the port, which stays open while servers are killed and restarted. It accepts plain connections and
 // TLS with a self-signed certificate, or only TLS with the options [TLS] and [MutualTLS].
+// A client of this SDK needs no address: use [Cluster.Client] with grpcmq.Only.
 //
 // With [Proxy] it is the proxy's gRPC port instead, which has the faults of Apache's and goes down with
 // the server "proxy".
@@ -40,13 +41,20 @@ func GRPCPoll(d time.Duration) Option { return func(c *config) { c.grpcPoll = d 
 // [Virtual], they have to connect with [Cluster.Dial].
 func (c *Cluster) Endpoints() (addr string) {
 	c.helper()
+	addr, err := c.openGRPC()
+	c.must(err)
+	return addr
+}
+
+// openGRPC returns the address of the port that speaks only gRPC, and opens it if necessary.
+func (c *Cluster) openGRPC() (addr string, err error) {
 	if c.proxy != nil {
-		return c.proxy.grpcAddr
+		return c.proxy.grpcAddr, nil
 	}
-	c.must(c.inTurn(func(ctx context.Context) (err error) {
-		if c.cfg.apache != nil {
-			return errors.New("Endpoints: Apache's brokers have no port for gRPC; add the option Proxy")
-		}
+	if c.cfg.apache != nil {
+		return "", errors.New("Apache's brokers have no port for gRPC; add the option testbroker.Proxy")
+	}
+	err = c.inTurn(func(ctx context.Context) (err error) {
 		if c.grpc == nil {
 			if c.grpc, err = c.startGRPC(ctx); err != nil {
 				return err
@@ -54,8 +62,39 @@ func (c *Cluster) Endpoints() (addr string) {
 		}
 		addr = c.grpc.Addr()
 		return nil
-	}))
-	return addr
+	})
+	return addr, err
+}
+
+// namesGRPC reports whether addrs has the result of [Cluster.Endpoints]. It opens no port.
+func (c *Cluster) namesGRPC(addrs []string) (named bool, err error) {
+	if c.proxy != nil {
+		return slices.Contains(addrs, c.proxy.grpcAddr), nil
+	}
+	err = c.inTurn(func(context.Context) error {
+		named = c.grpc != nil && slices.Contains(addrs, c.grpc.Addr())
+		return nil
+	})
+	return named, err
+}
+
+// grpcServers implements bridge.ChooseServers. The first server that responds decides a client's protocol, so
+// the addresses of [Cluster.ClientOptions] must not stay beside a port that speaks only gRPC.
+func (c *Cluster) grpcServers(given []string, onlyGRPC bool) ([]string, error) {
+	own := c.NameServers()
+	added := slices.DeleteFunc(slices.Clone(given), func(addr string) bool { return slices.Contains(own, addr) })
+	if len(added) > 0 {
+		named, err := c.namesGRPC(added)
+		if named {
+			return added, nil
+		}
+		return given, err
+	}
+	if !onlyGRPC || c.proxy != nil { // The proxy's port has both protocols.
+		return given, nil
+	}
+	addr, err := c.openGRPC()
+	return []string{addr}, err
 }
 
 func (c *Cluster) grpcConfig(log *slog.Logger) (cfg gateway.Config, err error) {

@@ -36,6 +36,7 @@ var (
 	of              func(c any) *Handle
 	defaultInstance func(next func() string) any
 	withGRPC        func(g *client.GRPC) any
+	withServers     func(addrs []string, forGRPC ChooseServers) any
 )
 
 // Register is called by package rocketmq as a part of its initialization.
@@ -66,3 +67,16 @@ func WithGRPC(g *client.GRPC) any { return withGRPC(g) }
 // DefaultInstance returns a rocketmq.Option that calls next for the instance name of each client
 // that has none.
 func DefaultInstance(next func() string) any { return defaultInstance(next) }
+
+// ChooseServers returns the addresses for a client that may speak gRPC. given has the addresses of all its options.
+type ChooseServers func(given []string, onlyGRPC bool) ([]string, error)
+
+// RegisterServers is like [Register], for [WithServers].
+func RegisterServers(option func(addrs []string, forGRPC ChooseServers) any) struct{} {
+	withServers = option
+	return struct{}{}
+}
+
+// WithServers returns a rocketmq.Option that is like WithNameServers. If the client has an option of package
+// grpcmq and no resolver, NewClient calls forGRPC after all options, so their order does not matter.
+func WithServers(addrs []string, forGRPC ChooseServers) any { return withServers(addrs, forGRPC) }
