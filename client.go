@@ -88,6 +88,7 @@ func (c *config) runtime() client.Config {
 		NameServers:    c.servers,
 		TLS:            c.tls,
 		GRPC:           c.grpc,
+		ManualClock:    c.manualClock,
 		InstanceName:   c.instance,
 		Encoding:       c.encoding(),
 		Namespace:      c.namespace,
@@ -340,6 +341,8 @@ var _ = bridge.RegisterDefaultInstance(func(next func() string) any {
 		}
 	})
 })
+
+var _ = bridge.RegisterManualClock(func(now func() time.Time) any { return Option(func(c *config) { c.manualClock = now }) })
 
 var _ = bridge.RegisterGRPC(func(g *client.GRPC) any { return Option(func(c *config) { c.grpc = g }) })
 

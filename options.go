@@ -35,6 +35,7 @@ type config struct {
 	credentials CredentialsProvider
 	tls         *tls.Config
 	grpc        *client.GRPC         // set by package grpcmq
+	manualClock func() time.Time     // set by package testbroker
 	grpcServers bridge.ChooseServers // set by package testbroker
 	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	namespace   string

@@ -21,6 +21,7 @@ type flight struct {
 	rows    []*row
 	bytes   int64
 	awaited bool
+	aging   bool // time passes at the brokers while rows are in the outbox
 	began   time.Time
 
 	// These belong to the goroutine until it has ended.
@@ -59,7 +60,7 @@ func (f *flight) run(ctx, stopping context.Context, retrying, once *send.Pipelin
 	requests := run.NewGroup(context.Background())
 	defer requests.Stop()
 	lanes := slices.DeleteFunc(f.lanes, func(l *lane) bool {
-		l.decode()
+		l.decode(f.aging)
 		return !f.note(l)
 	})
 	for len(lanes) > 0 && !f.broken && f.took < renewAfter && (f.took == 0 || stopping.Err() == nil) {
@@ -113,8 +114,8 @@ func (f *flight) run(ctx, stopping context.Context, retrying, once *send.Pipelin
 	}
 }
 
-// decode sets msgs, and err if the first row is at fault.
-func (l *lane) decode() {
+// decode sets msgs, and err if the first row is at fault. With aging, the time in the outbox counts towards a delay.
+func (l *lane) decode(aging bool) {
 	for i, r := range l.rows {
 		if !r.loaded() {
 			return
@@ -129,7 +130,7 @@ func (l *lane) decode() {
 			}
 			return
 		}
-		if m.Delay.Kind() == rocketmq.DelayByDuration {
+		if m.Delay.Kind() == rocketmq.DelayByDuration && aging {
 			// It stays a delayed message, because Apache's proxy takes no others for such a topic.
 			m.Delay = rocketmq.DelayFor(max(m.Delay.Duration()-r.age(), time.Millisecond))
 		}

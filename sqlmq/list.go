@@ -57,8 +57,9 @@ func (sel Selection) excludes(r *row) bool {
 
 // The rows of a span, for [snapshot.rows].
 const (
-	inSpan       = "{by primary key} WHERE seq > ? AND seq <= ? ORDER BY seq"
-	parkedInSpan = "{by outbox_state} WHERE {parked in span}"
+	inSpan         = "{by primary key} WHERE seq > ? AND seq <= ? ORDER BY seq"
+	sendableInSpan = "{by primary key} WHERE seq > ? AND seq <= ? AND state IN ({ready}, {deferred}) ORDER BY seq"
+	parkedInSpan   = "{by outbox_state} WHERE {parked in span}"
 )
 
 // upToNewest ends a span that has no end yet at the newest row.

@@ -139,6 +139,8 @@ func (r *Relay) Run(ctx context.Context) error {
 	if r.started.Swap(true) {
 		return errors.New("sqlmq: Run was called before")
 	}
+	remove := r.store.handle.Runtime.AddRelay(runningRelay{r})
+	defer remove()
 	gate := bridge.StartGateOf(ctx)
 	if r.stopping.Err() != nil || !r.work.Go(func(ctx context.Context) { r.serve(ctx, gate) }) {
 		return rocketmq.ErrClosed

@@ -22,6 +22,7 @@ type sender struct {
 	ctx      context.Context // of the sends
 	stopping context.Context
 	out      *outcome
+	aging    bool // see flight.aging; false if the brokers have a manual clock
 
 	topics  map[string]map[string]*destination // by topic and broker
 	group   *run.Group
@@ -63,7 +64,7 @@ func (d *destination) troubled() bool {
 func newSender(ctx context.Context, r *Relay, out *outcome) *sender {
 	return &sender{
 		pipe: send.Of(r.producer), once: send.Of(r.once), ctx: ctx, stopping: r.stopping, out: out, topics: map[string]map[string]*destination{},
-		group: run.NewGroup(context.Background()), ended: make(chan *flight), late: map[int64]bool{},
+		group: run.NewGroup(context.Background()), ended: make(chan *flight), late: map[int64]bool{}, aging: r.store.handle.Runtime.ManualClock() == nil,
 	}
 }
 
@@ -210,7 +211,7 @@ func (s *sender) assign(lanes []*lane, spread map[string]bool) (flights []*fligh
 		}
 		f := planned[d]
 		if f == nil {
-			f = &flight{to: d, window: d.window, awaited: !d.troubled() && !d.slow}
+			f = &flight{to: d, window: d.window, awaited: !d.troubled() && !d.slow, aging: s.aging}
 			planned[d], flights = f, append(flights, f)
 		}
 		if !f.awaited { // any number of these may be on their way, so they get little memory

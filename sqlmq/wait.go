@@ -15,7 +15,31 @@ import (
 // message that is redirected meanwhile counts as a new one.
 //
 // If one of them is parked, the error is [rocketmq.ErrInvalidMessage]. Otherwise it is that of ctx or of the database.
-func (s *Store) WaitSent(ctx context.Context) error {
+func (s *Store) WaitSent(ctx context.Context) error { return s.waitSent(ctx, false) }
+
+// runningRelay lets a test cluster wait for a relay. Parked messages are no error here, because the
+// test has not asked about them.
+type runningRelay struct{ relay *Relay }
+
+// WaitSent implements client.Relay.
+func (r runningRelay) WaitSent(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := context.AfterFunc(r.relay.stopping, cancel)
+	defer stop()
+	err := r.relay.store.waitSent(ctx, true)
+	if r.relay.stopping.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// waitSent with skipParked leaves out the parked messages, and the messages that wait behind them.
+func (s *Store) waitSent(ctx context.Context, skipParked bool) error {
+	awaited := inSpan
+	if skipParked {
+		awaited = sendableInSpan
+	}
 	if err := s.checkForRepair(ctx); err != nil {
 		return err
 	}
@@ -24,9 +48,9 @@ func (s *Store) WaitSent(ctx context.Context) error {
 		var left, parked []*row
 		if err := s.read(ctx, func(v *snapshot) (err error) {
 			if in, err = v.upToNewest(in); err == nil {
-				left, err = v.rows(withDetails, inSpan+" LIMIT 1", in.after, in.upTo)
+				left, err = v.rows(withDetails, awaited+" LIMIT 1", in.after, in.upTo)
 			}
-			if err == nil && len(left) > 0 {
+			if err == nil && len(left) > 0 && !skipParked {
 				parked, err = v.rows(withDetails, parkedInSpan+" LIMIT 1", in.after, in.upTo)
 			}
 			return err

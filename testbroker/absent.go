@@ -84,13 +84,26 @@ func (a *absences) expected() (groups []clients.Group, running map[string]bool) 
 	return groups, running
 }
 
+func (a *absences) runtimes() []*client.Runtime {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.clients)
+}
+
 // sources returns what the consumers of [Cluster.Client] read.
 func (a *absences) sources() (all []client.Source) {
-	a.mu.Lock()
-	runtimes := slices.Clone(a.clients)
-	a.mu.Unlock()
-	for _, rt := range runtimes {
+	for _, rt := range a.runtimes() {
 		all = append(all, rt.Sources()...)
+	}
+	return all
+}
+
+// relays returns the running relays of the clients of [Cluster.Client].
+func (a *absences) relays() (all []outbox) {
+	for _, rt := range a.runtimes() {
+		for _, relay := range rt.Relays() {
+			all = append(all, relay)
+		}
 	}
 	return all
 }

@@ -14,13 +14,14 @@ import (
 )
 
 // ManualClock gives the brokers a clock that stands still until
-// [Cluster.Advance] or [Cluster.AdvanceToNext] moves it, so that hours of
+// [Cluster.Advance], [Cluster.AdvanceToNext] or [Cluster.WaitFinished] moves it, so that hours of
 // delays and retries take no time. It starts at the given time, or at the
 // current one if start is zero.
 //
 // The clock applies to the times of messages, delays, retries, transaction
 // checks, long polls and locks of queues. Connections, heartbeats, elections and
-// all clients stay on the machine's clock.
+// all clients stay on the machine's clock. Over gRPC and from an outbox, a delay counts from the
+// brokers' time if the client has [Cluster.ClientOptions].
 func ManualClock(start time.Time) Option {
 	return func(c *config) {
 		if start.IsZero() {
@@ -44,16 +45,18 @@ func (c *Cluster) Now() time.Time {
 
 // Advance moves the clock of [ManualClock] forward by d, as if the time had
 // passed. It stops whenever a delayed message, a retry or the check of a
-// transaction is due, and continues when push consumers have handled the
+// transaction is due, and continues when consumers with handlers have handled the
 // message or the producer has answered. Further retries that become due by
-// then are included. At each stop, Advance waits for consumers and producers for at most five
-// seconds of real time, and logs a warning if consumers take longer. A group that was busy with
-// new messages during that time is not waited for at later stops. Advance does not speed
+// then are included. At the start and at each stop, Advance waits for consumers, relays and producers for at most five
+// seconds of real time, and logs a warning if consumers or relays take longer. A group that was busy with
+// new messages during that time is not waited for at later stops, nor is such a relay. Advance does not speed
 // up retries of ordered messages and of dead letters, which wait in the client; use
-// [Virtual] for those. Use it for consumers that receive by POP or over gRPC, too: Advance does not wait for them.
+// [Virtual] for those.
 //
-// With a [Cluster.Client], Advance does not wait for a queue whose message is postponed, or is retried in order
-// more than 1.5 s after its first failure.
+// Relays of package sqlmq, handlers over gRPC and a consumer.Streams are only waited for if they have a [Cluster.Client].
+// With such a client, Advance does not wait for a queue whose message is postponed, or is retried in order
+// more than 1.5 s after its first failure. With POP or gRPC that applies to the whole topic, and the message comes
+// again when the clock passes its invisible time.
 //
 // Messages that are due at the end can be consumed when Advance returns, but
 // may not have been handled yet; see [Cluster.WaitIdle]. Without ManualClock,
@@ -74,7 +77,7 @@ func (c *Cluster) Advance(d time.Duration) {
 // AdvanceToNext waits until a message is delayed or waits for a retry, moves
 // the clock of [ManualClock] to the time when the first one is due, and returns how far
 // it moved. The message can be consumed when AdvanceToNext returns. Before it moves the
-// clock it waits for push consumers, as [Cluster.Advance] does.
+// clock it waits for consumers and relays, as [Cluster.Advance] does.
 //
 // When ctx ends, AdvanceToNext returns the cause. If ctx has no deadline, it
 // gives up after 30 seconds, or after ten minutes with [Virtual].
@@ -97,10 +100,17 @@ func (c *Cluster) AdvanceToNext(ctx context.Context) (time.Duration, error) {
 		err := c.inTurnUntil(ctx, func(ctx context.Context) error {
 			at, found := time.Time{}, false
 			err := c.betweenElections(ctx, func(ctx context.Context) (err error) {
-				if err = c.waitPushConsumers(ctx, &p); err == nil {
+				// Twice, because the first time may be that of a message that was popped just now, and will not fail.
+				for range 2 {
+					if err := c.waitService(ctx, &p); err != nil {
+						return err
+					}
 					at, found, err = c.nextDelayed(ctx)
+					if err != nil || !found {
+						return err
+					}
 				}
-				return err
+				return nil
 			})
 			if err != nil || !found {
 				return err
@@ -128,34 +138,30 @@ func (c *Cluster) AdvanceToNext(ctx context.Context) (time.Duration, error) {
 func (c *Cluster) progress() string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second) // the caller's time is over
 	defer cancel()
-	var left []backlog
-	err := c.inTurnUntil(ctx, func(ctx context.Context) (err error) {
-		left, err = c.unfinished(ctx, false, false)
-		return err
-	})
+	all, err := c.currentBacklogs(ctx, scope{})
+	left := having(all, backlog.unfinished)
 	switch {
 	case err != nil:
 		return err.Error()
 	case len(left) == 0:
 		return "consumers have finished all others"
 	}
-	return describe(left)
+	return c.describe(left)
 }
 
 // Delayed returns how many messages are delayed or wait for a retry, on the
-// brokers that are up.
+// brokers that are up. The retries of a consumer.Pop and of handlers over gRPC count while their group
+// is online. Ordered retries wait in the client, and do not count.
 func (c *Cluster) Delayed() int {
 	c.helper()
 	n := int64(0)
 	c.must(c.inspect(func(ctx context.Context) error {
-		n = 0
+		all, err := c.backlogs(ctx, scope{handlersOnly: true})
+		n = total(all, func(l backlog) int64 { return l.invisible })
 		for _, b := range c.up() {
-			if err := b.SettleDelays(ctx); err != nil {
-				return err
-			}
 			n += b.Delayed()
 		}
-		return nil
+		return err
 	}))
 	return int(n)
 }
@@ -186,6 +192,22 @@ func negative(d time.Duration) error {
 type patience struct {
 	checks checkWaiter
 	busy   []string // groups that kept getting new messages
+	relays []outbox // that could not empty their outbox
+	// stalled has the popped sources that were stalled, with their committed offsets. The clock makes their
+	// messages visible again, and the client then takes as long as before to report that they keep failing.
+	stalled map[source]int64
+}
+
+// stillStalled notes a popped source that is stalled, and reports whether the source has not moved since it was.
+func (p *patience) stillStalled(l backlog) bool {
+	if l.popped && l.stalled > 0 {
+		if p.stalled == nil {
+			p.stalled = map[source]int64{}
+		}
+		p.stalled[l.source] = l.committed
+	}
+	committed, was := p.stalled[l.source]
+	return was && committed == l.committed
 }
 
 // advanceTo moves the clock to the given time, stopping whenever a message or transaction check is
@@ -197,7 +219,7 @@ func (c *Cluster) advanceTo(ctx context.Context, to time.Time, p *patience) erro
 		err := inStep(ctx, func(ctx context.Context) error {
 			return c.betweenElections(ctx, func(ctx context.Context) (err error) {
 				if !arrived {
-					if err := c.waitPushConsumers(ctx, p); err != nil {
+					if err := c.waitService(ctx, p); err != nil {
 						return err
 					}
 				}
@@ -220,47 +242,80 @@ func (c *Cluster) advanceTo(ctx context.Context, to time.Time, p *patience) erro
 	}
 }
 
-// consumeLimit is how long Advance waits, in real time, for consumers to handle the
+// consumeLimit is how long Advance waits, in real time, for relays, and for consumers to handle the
 // messages that are due.
 const consumeLimit = 5 * time.Second
 
-// waitPushConsumers waits until push consumers have finished the messages that are due. It skips
-// those that ran out of time before, if they were busy with new messages or have made no progress
-// since. The caller holds the turn.
-func (c *Cluster) waitPushConsumers(ctx context.Context, p *patience) error {
+// waitService waits until consumers with handlers have finished the messages that are due, and relays have sent
+// theirs. Each can give the other more work. The caller holds the turn.
+func (c *Cluster) waitService(ctx context.Context, p *patience) error {
 	limit, cancel := context.WithTimeout(ctx, consumeLimit)
 	defer cancel()
-	var all, awaited []backlog // of the last look that was not cut short
-	var busy []string
-	firstEnd := map[source]int64{}
-	err := repeat(limit, func(nudge bool) (done bool, err error) {
-		now, err := c.unfinished(limit, true, nudge)
+	first := map[source]int64{}
+	for before := int64(-1); ; {
+		stored, err := c.waitHandlers(limit, p, first)
+		if ctx.Err() == nil && limit.Err() != nil {
+			c.waitRelays(ctx, p)
+			return nil
+		}
+		if err != nil || stored == before {
+			return err
+		}
+		before = stored
+		c.waitRelays(ctx, p)
+	}
+}
+
+// waitRelays waits for each relay that has not failed or run out of time before.
+func (c *Cluster) waitRelays(ctx context.Context, p *patience) {
+	ctx, cancel := context.WithTimeout(ctx, consumeLimit)
+	defer cancel()
+	for _, relay := range c.absent.relays() {
+		if slices.Contains(p.relays, relay) {
+			continue
+		}
+		if err := relay.WaitSent(ctx); err != nil {
+			p.relays = append(p.relays, relay)
+			c.cfg.logger.Warn("the clock stops waiting for a relay", "err", err)
+		}
+	}
+}
+
+// waitHandlers waits until consumers have no active messages, and returns how many messages they have got in all. It skips
+// the consumers that ran out of time before, if they were busy with new messages or have made no progress since. first keeps
+// what each source had stored when the stop began.
+func (c *Cluster) waitHandlers(ctx context.Context, p *patience, first map[source]int64) (stored int64, err error) {
+	active := func(l backlog) int64 { return l.active }
+	stuck := c.stuck
+	var watched []backlog // of the last look that was not cut short
+	err = repeat(ctx, func(nudge bool) (done bool, err error) {
+		all, err := c.backlogs(ctx, scope{handlersOnly: true, nudge: nudge})
 		if err != nil {
 			return false, err
 		}
-		all, awaited, busy = now, nil, nil
-		for _, l := range all {
-			stuck := func(s backlog) bool { return s.source == l.source && s.finished == l.finished }
-			if slices.Contains(p.busy, l.group) || slices.ContainsFunc(c.stuck, stuck) {
-				continue
-			}
-			awaited = append(awaited, l)
-			if end, seen := firstEnd[l.source]; !seen {
-				firstEnd[l.source] = l.finished + l.left
-			} else if l.finished+l.left > end {
-				busy = append(busy, l.group)
+		c.stuck = having(all, active)
+		watched = slices.DeleteFunc(all, func(l backlog) bool {
+			same := func(s backlog) bool { return s.source == l.source && s.stored-s.active == l.stored-l.active }
+			return p.stillStalled(l) || slices.Contains(p.busy, l.group) || slices.ContainsFunc(stuck, same)
+		})
+		for _, l := range watched {
+			if _, seen := first[l.source]; !seen {
+				first[l.source] = l.stored
 			}
 		}
-		return len(awaited) == 0, nil
+		return total(watched, active) == 0, nil
 	})
-	c.stuck = all
-	if err != nil && limit.Err() != nil && ctx.Err() == nil {
-		p.busy = append(p.busy, busy...)
-		c.cfg.logger.Warn("the clock stops waiting for consumers; retries of ordered messages, of dead letters and of lost requests wait in the client, whose time it does not move",
-			"waited", consumeLimit, "unfinished", describe(awaited))
-		return nil
+	if err == nil || ctx.Err() == nil {
+		return countStored(watched), err
 	}
-	return err
+	for _, l := range watched {
+		if l.stored > first[l.source] {
+			p.busy = append(p.busy, l.group)
+		}
+	}
+	c.cfg.logger.Warn("the clock stops waiting for consumers; retries of ordered messages, of dead letters and of lost requests wait in the client, whose time it does not move",
+		"waited", consumeLimit, "unfinished", c.describe(having(watched, active)))
+	return 0, err
 }
 
 // settleDue delivers all messages and sends all checks that are due. It returns when

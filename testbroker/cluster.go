@@ -323,6 +323,9 @@ func (c *Cluster) ClientOptions() []rocketmq.Option {
 	if c.cfg.virtual {
 		opts = append(opts, rocketmq.WithDialer(c.Dial), bridge.DefaultInstance(c.nextInstance).(rocketmq.Option))
 	}
+	if c.cfg.clock != nil {
+		opts = append(opts, bridge.WithManualClock(c.Now).(rocketmq.Option))
+	}
 	if c.cfg.tls {
 		opts = append(opts, rocketmq.WithTLS(c.TLSConfig()))
 	}

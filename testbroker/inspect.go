@@ -62,7 +62,7 @@ func (c *Cluster) Lag(group, topic string) int64 {
 			if err := b.Store().WaitDispatched(ctx); err != nil {
 				return fmt.Errorf("%s: %w", b.Name(), err)
 			}
-			lag += backlogOf(b, group, topic, nil).left
+			lag += uncommitted(b, group, topic)
 		}
 		return nil
 	}))

@@ -196,7 +196,7 @@ func ApacheBatches() Option { return func(c *config) { c.omitBatchProperties = t
 //   - A new group gets its start position in a queue only when a POP reads that queue.
 //   - A member is told of news on at most 100 lite topics at a time.
 //
-// With [ManualClock] the millisecond of a POP lasts until the clock is advanced.
+// With [ManualClock] a change acknowledges no message, because a client could not wait for the next millisecond.
 func ApachePOP() Option { return func(c *config) { c.apachePOP = true } }
 
 // Virtual replaces sockets by a network inside the process, so that the

@@ -3,90 +3,70 @@ package testbroker
 import (
 	"context"
 	"fmt"
-
-	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/wire"
+	"slices"
 )
 
 // WaitSettled waits until a service has nothing left to do: its outboxes are empty, and its consumers have handled all messages that
 // are due, including the messages that handlers have added meanwhile. An outbox is a *sqlmq.Store whose relay runs.
+// If the relay runs with a [Cluster.Client], its store need not be passed; pass it to get an error for a parked message.
 //
-// Apart from the outboxes it is like [Cluster.WaitIdle]. For consumers of a [Cluster.Client] it also waits for handlers over gRPC,
-// and for their retries. A postponed message counts as due.
+// Apart from the outboxes it is like [Cluster.WaitIdle]. A postponed message counts as due.
 func (c *Cluster) WaitSettled(ctx context.Context, outboxes ...interface{ WaitSent(context.Context) error }) error {
 	return c.waitSettled(ctx, outboxes...)
 }
 
-// outbox is a *sqlmq.Store.
+// outbox is a *sqlmq.Store, or a running relay.
 type outbox = interface{ WaitSent(context.Context) error }
 
 func (c *Cluster) waitSettled(ctx context.Context, outboxes ...outbox) error {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
+	return c.settle(ctx, backlog.unfinished, outboxes, func() error { return nil })
+}
+
+// settle waits for consumers and outboxes, and then calls look. It repeats that until consumers have got no
+// further message meanwhile. count says which messages of a backlog it waits for.
+func (c *Cluster) settle(ctx context.Context, count func(backlog) int64, outboxes []outbox, look func() error) error {
 	for {
-		before, err := c.countStored(ctx)
+		before, err := c.currentBacklogs(ctx, scope{})
 		if err != nil {
+			return fmt.Errorf("testbroker: %w", err)
+		}
+		if err := c.waitBacklogs(ctx, count); err != nil {
 			return err
 		}
-		if err := c.waitIdle(ctx); err != nil {
-			return err
+		if err := waitSent(ctx, slices.Concat(outboxes, c.absent.relays())); err != nil {
+			return fmt.Errorf("testbroker: %w", err)
 		}
-		if err := c.waitAcknowledged(ctx); err != nil {
-			return err
+		if err := look(); err != nil {
+			return fmt.Errorf("testbroker: %w", err)
 		}
-		for _, outbox := range outboxes {
-			if err := outbox.WaitSent(ctx); err != nil {
-				return fmt.Errorf("testbroker: %w", err)
-			}
+		after, err := c.currentBacklogs(ctx, scope{})
+		if err != nil {
+			return fmt.Errorf("testbroker: %w", err)
 		}
-		if after, err := c.countStored(ctx); err != nil || after == before {
-			return err
+		if countStored(after) == countStored(before) {
+			return nil
 		}
 	}
 }
 
-// countStored returns a number that grows with each message in a topic that somebody consumes.
-func (c *Cluster) countStored(ctx context.Context) (n int64, err error) {
-	err = c.inTurnUntil(ctx, func(ctx context.Context) error {
-		for _, b := range c.up() {
-			if err := b.Store().WaitDispatched(ctx); err != nil {
-				return err
-			}
+func waitSent(ctx context.Context, outboxes []outbox) error {
+	for _, o := range outboxes {
+		if err := o.WaitSent(ctx); err != nil {
+			return err
 		}
-		for group, topics := range c.subscriptions(false) {
-			for topic := range topics {
-				for _, b := range c.up() {
-					l := backlogOf(b, group, topic, nil)
-					n += l.finished + l.left
-				}
-			}
-		}
-		return nil
-	})
-	return n, err
-}
-
-// waitAcknowledged waits for the messages that consumers with handlers have popped.
-func (c *Cluster) waitAcknowledged(ctx context.Context) error {
-	var last client.Source
-	err := c.await(ctx, func(ctx context.Context, _ bool) (done bool, err error) {
-		for _, s := range c.absent.sources() {
-			if s.Queue.QueueID != wire.AnyQueue {
-				continue
-			}
-			last = s
-			for _, b := range c.up() {
-				unread := backlogOf(b, s.Group, s.Queue.Topic, nil).left // first, or a message that is popped meanwhile is in neither count
-				open, err := b.Unacknowledged(ctx, s.Group, s.Queue.Topic)
-				if err != nil || unread+open > 0 {
-					return false, err
-				}
-			}
-		}
-		return true, nil
-	})
-	if err != nil {
-		return fmt.Errorf("testbroker: group %s has not finished its messages of %s: %w", last.Group, last.Queue.Topic, err)
 	}
 	return nil
+}
+
+// currentBacklogs is [Cluster.backlogs] for a caller that does not hold the turn.
+func (c *Cluster) currentBacklogs(ctx context.Context, s scope) (all []backlog, err error) {
+	err = c.inTurnUntil(ctx, func(ctx context.Context) error {
+		return c.betweenElections(ctx, func(ctx context.Context) (err error) {
+			all, err = c.backlogs(ctx, s)
+			return err
+		})
+	})
+	return all, err
 }

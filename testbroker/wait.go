@@ -5,15 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
-	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -109,7 +106,8 @@ func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
 // When ctx ends, WaitConsumed returns the cause. If ctx has no deadline, it
 // gives up after 30 seconds, or after ten minutes with [Virtual].
 //
-// For a consumer.Pop, a message is finished when its handler has succeeded or it is a dead letter.
+// For a consumer.Pop, and for a consumer of a [Cluster.Client] with handlers over gRPC, a message is finished when its
+// handler has succeeded or it is a dead letter. For a consumer.Streams, the lite topics that it follows count.
 func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) error {
 	return c.waitConsumed(ctx, group, topic, n)
 }
@@ -117,44 +115,28 @@ func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) 
 func (c *Cluster) waitConsumed(ctx context.Context, group, topic string, n int) error {
 	got := int64(0)
 	err := c.await(ctx, func(ctx context.Context, nudge bool) (done bool, err error) {
-		got = 0
+		finished, open := int64(0), int64(0)
 		for _, b := range c.up() {
+			l, err := c.backlogOf(ctx, b, group, topic, false)
+			if err != nil {
+				return false, err
+			}
+			finished += l.committed
+			open += l.unacknowledged
 			if nudge {
 				b.ReleasePulls(group, topic)
 			}
 		}
 		if c.cfg.chaos && ofApplication(topic) {
-			got, err = c.countDistinct(ctx, group, topic)
-		} else {
-			err = c.eachQueue(ctx, topic, func(b *broker.Broker, q rocketmq.Queue) error {
-				off, _ := b.Offset(group, topic, int32(q.ID))
-				got += off
-				return nil
-			})
+			finished, err = c.countDistinct(ctx, group, topic)
 		}
-		for _, b := range c.up() {
-			if err == nil {
-				var open int64
-				open, err = withPopHandlers(ctx, b, group, topic)
-				got = max(got-open, 0)
-			}
-		}
+		got = max(finished-open, 0)
 		return got >= int64(n), err
 	})
 	if err != nil {
 		return fmt.Errorf("testbroker: group %s has finished %d of %d messages of %s%s: %w", group, got, n, topic, c.reason(group, topic), err)
 	}
 	return nil
-}
-
-// withPopHandlers returns how many messages a group of consumer.Pop has received and not finished.
-// Such a group, unlike one of consumer.Simple, subscribes to its retry topic.
-func withPopHandlers(ctx context.Context, b *broker.Broker, group, topic string) (int64, error) {
-	g, _ := b.ConsumerGroup(group)
-	if _, ok := topicsOf(g, false)[wire.RetryTopic(group)]; !ok || g.ConsumeType != wire.ConsumePop {
-		return 0, nil
-	}
-	return b.Unacknowledged(ctx, group, topic)
 }
 
 // reason guesses why a group is not consuming a topic.
@@ -194,22 +176,29 @@ func (c *Cluster) reason(group, topic string) string {
 // When ctx ends, WaitIdle returns the cause. If ctx has no deadline, it gives
 // up after 30 seconds, or after ten minutes with [Virtual].
 //
-// The retries of a consumer.Pop and of an ordered consumer are waited for. Over gRPC, an unordered
-// message counts as finished when it is received, so use [Cluster.WaitSettled].
+// The retries of a consumer.Pop, of an ordered consumer and of handlers over gRPC are waited for. With [ManualClock], an
+// unordered retry only comes when the clock is moved, so call [Cluster.Advance] first, or use [Cluster.WaitFinished].
+// Handlers over gRPC and a consumer.Streams need a [Cluster.Client]. For other clients over gRPC, an unordered message counts
+// as finished when it is received.
 func (c *Cluster) WaitIdle(ctx context.Context) error {
 	return c.waitIdle(ctx)
 }
 
 func (c *Cluster) waitIdle(ctx context.Context) error {
+	return c.waitBacklogs(ctx, backlog.unfinished)
+}
+
+// waitBacklogs waits until a consumer has joined, and count is 0 for all backlogs.
+func (c *Cluster) waitBacklogs(ctx context.Context, count func(backlog) int64) error {
 	var left []backlog
 	joined := false
 	err := c.await(ctx, func(ctx context.Context, nudge bool) (done bool, err error) {
-		now, err := c.unfinished(ctx, false, nudge)
+		now, err := c.backlogs(ctx, scope{nudge: nudge})
 		if err != nil {
 			return false, err // keep left for the error message
 		}
-		left = now
-		c.joined = c.joined || slices.ContainsFunc(c.rosters(), func(r roster) bool { return len(r.ConsumerGroups()) > 0 })
+		left = having(now, count)
+		c.joined = c.joined || len(now) > 0 || slices.ContainsFunc(c.rosters(), func(r roster) bool { return len(r.ConsumerGroups()) > 0 })
 		joined = c.joined
 		return joined && len(left) == 0 && len(c.up()) > 0, nil
 	})
@@ -218,7 +207,7 @@ func (c *Cluster) waitIdle(ctx context.Context) error {
 	case len(c.up()) == 0:
 		err = fmt.Errorf("%w: %w", errNoBroker, err)
 	case len(left) > 0:
-		err = fmt.Errorf("%s: %w", describe(left), err)
+		err = fmt.Errorf("%s: %w", c.describe(left), err)
 	case !joined:
 		err = fmt.Errorf("no consumer has joined the cluster: %w", err)
 	}
@@ -228,68 +217,18 @@ func (c *Cluster) waitIdle(ctx context.Context) error {
 	return nil
 }
 
-// source is a topic on one broker, as consumed by a group.
-type source struct{ broker, group, topic string }
-
-// backlog says how far a source has been consumed.
-type backlog struct {
-	source
-	finished, left int64
-}
-
-func describe(all []backlog) string {
-	var out []string
-	for _, l := range all {
-		out = append(out, fmt.Sprintf("group %s has not finished %d messages of %s", l.group, l.left, l.topic))
-	}
-	return strings.Join(out, ", ")
-}
-
-// unfinished returns the backlogs of the groups that are online, or only those of push
-// consumers. With nudge, it makes consumers commit soon. The caller holds the turn.
-func (c *Cluster) unfinished(ctx context.Context, pushOnly, nudge bool) ([]backlog, error) {
-	var all []backlog
-	groups := c.subscriptions(pushOnly)
-	var stalled []client.Source // their messages wait in the client, whose time Advance does not move
-	if pushOnly {
-		stalled = slices.DeleteFunc(c.absent.sources(), func(s client.Source) bool { return !s.Stalled })
-	}
-	for _, b := range c.up() {
-		if err := b.SettleDelays(ctx); err != nil {
-			return nil, err
-		}
-		for _, group := range slices.Sorted(maps.Keys(groups)) {
-			for _, topic := range slices.Sorted(maps.Keys(groups[group])) {
-				l := backlogOf(b, group, topic, stalled)
-				open, err := withPopHandlers(ctx, b, group, topic)
-				if err != nil {
-					return nil, err
-				}
-				if l.left += open; l.left == 0 {
-					continue
-				}
-				all = append(all, l)
-				if nudge {
-					b.ReleasePulls(group, topic)
-				}
-			}
-		}
-	}
-	return all, nil
-}
-
 // topicSet is a set of topic names.
 type topicSet map[string]struct{}
 
 // subscriptions returns the topics of the groups that are online on any broker. A
 // single broker may have just started and not know all groups yet. It includes the groups that
 // are expected to reconnect.
-func (c *Cluster) subscriptions(pushOnly bool) map[string]topicSet {
+func (c *Cluster) subscriptions(handlersOnly bool) map[string]topicSet {
 	all := map[string]topicSet{}
 	var servers []*serverBase
 	add := func(s *serverBase, r roster) {
 		servers = append(servers, s)
-		for group, topics := range s.subscriptionsAt(r, pushOnly) {
+		for group, topics := range s.subscriptionsAt(r, handlersOnly) {
 			if all[group] == nil {
 				all[group] = topicSet{}
 			}
@@ -309,7 +248,7 @@ func (c *Cluster) subscriptions(pushOnly bool) map[string]topicSet {
 	}
 	absent, running := c.absent.expected() // last, so that it has the groups that were lost meanwhile
 	for _, g := range absent {
-		if topics := topicsOf(g, pushOnly); topics != nil && all[g.Name] == nil {
+		if topics := topicsOf(g, handlersOnly); topics != nil && all[g.Name] == nil {
 			all[g.Name] = topics
 		}
 	}
@@ -318,6 +257,13 @@ func (c *Cluster) subscriptions(pushOnly bool) map[string]topicSet {
 			if running[group] && all[group] == nil {
 				all[group] = topics
 			}
+		}
+	}
+	for _, s := range c.absent.sources() { // Servers know too little of consumers over gRPC and of lite topics.
+		if s.Queue.QueueID == wire.AnyQueue {
+			topics := topicSet{s.Queue.Topic: {}}
+			maps.Copy(topics, all[s.Group])
+			all[s.Group] = topics
 		}
 	}
 	return all
@@ -329,7 +275,7 @@ const reconnectLimit = 5 * time.Second
 
 // subscriptionsAt returns the topics of the groups that are online on the server, whose roster is b,
 // or still have to reconnect. It omits groups that broadcast.
-func (p *serverBase) subscriptionsAt(b roster, pushOnly bool) map[string]topicSet {
+func (p *serverBase) subscriptionsAt(b roster, handlersOnly bool) map[string]topicSet {
 	all := map[string]topicSet{}
 	for _, name := range b.ConsumerGroups() {
 		g, online := b.ConsumerGroup(name)
@@ -337,7 +283,7 @@ func (p *serverBase) subscriptionsAt(b roster, pushOnly bool) map[string]topicSe
 			continue
 		}
 		delete(p.returning, name)
-		if topics := topicsOf(g, pushOnly); topics != nil {
+		if topics := topicsOf(g, handlersOnly); topics != nil {
 			all[name] = topics
 		}
 	}
@@ -348,8 +294,8 @@ func (p *serverBase) subscriptionsAt(b roster, pushOnly bool) map[string]topicSe
 }
 
 // topicsOf returns the topics of a group, or nil if it is not waited for.
-func topicsOf(g clients.Group, pushOnly bool) topicSet {
-	if g.Broadcasting() || pushOnly && g.ConsumeType != wire.ConsumePassively {
+func topicsOf(g clients.Group, handlersOnly bool) topicSet {
+	if g.Broadcasting() || handlersOnly && g.ConsumeType != wire.ConsumePassively && !popsForHandlers(g) {
 		return nil
 	}
 	topics := topicSet{}
@@ -359,22 +305,11 @@ func topicsOf(g clients.Group, pushOnly bool) topicSet {
 	return topics
 }
 
-// backlogOf returns how far a group has consumed a topic on a broker.
-func backlogOf(b *broker.Broker, group, topic string, except []client.Source) backlog {
-	l := backlog{source: source{b.Name(), group, topic}}
-	for _, id := range b.Store().Queues(topic) {
-		q := wire.MessageQueue{Topic: topic, Broker: b.Name(), QueueID: id}
-		if slices.ContainsFunc(except, func(s client.Source) bool { return s.Group == group && s.Queue == q }) {
-			continue
-		}
-		from, ok := b.Offset(group, topic, id)
-		if first := b.Store().MinOffset(topic, id); !ok || from < first {
-			from = first
-		}
-		l.finished += from
-		l.left += max(b.Store().MaxOffset(topic, id)-from, 0)
-	}
-	return l
+// popsForHandlers reports whether a group is one of consumer.Pop. Such a group, unlike one of
+// consumer.Simple, subscribes to its retry topic.
+func popsForHandlers(g clients.Group) bool {
+	isRetryTopic := func(s *clients.Subscription) bool { return s.Topic == wire.RetryTopic(g.Name) }
+	return g.ConsumeType == wire.ConsumePop && slices.ContainsFunc(g.Subscriptions, isRetryTopic)
 }
 
 // waitLimit returns how long to wait if the context has no deadline. The limit makes the

@@ -62,9 +62,17 @@ func (b *Broker) SettleDelays(ctx context.Context) error {
 	return b.pop.Settle(ctx)
 }
 
-// Unacknowledged returns how many messages of a topic a group has popped and not acknowledged, including
-// those that wait in its retry topics. To miss none, read the offsets of the topic before the call.
-func (b *Broker) Unacknowledged(ctx context.Context, group, topic string) (n int64, err error) {
+// Popped counts the messages of a topic that a group has popped and not acknowledged.
+type Popped struct {
+	Received int64 // invisible since their POP
+	Changed  int64 // invisible since a change: they wait for a retry, or their handler has got more time
+	Returned int64 // visible again, in the group's retry topics
+	Retries  int64 // all messages that those topics have ever had
+}
+
+// Unacknowledged returns what a group has popped of a topic. To miss no message, read the offsets of the
+// topic before the call.
+func (b *Broker) Unacknowledged(ctx context.Context, group, topic string) (p Popped, err error) {
 	retries := []string{wire.PopRetryTopic(group, topic), wire.PopRetryTopicV2(group, topic)}
 	eachRetryQueue := func(f func(name string, id int32)) {
 		for _, name := range retries {
@@ -76,20 +84,28 @@ func (b *Broker) Unacknowledged(ctx context.Context, group, topic string) (n int
 	// In the order in which a message is in these places.
 	eachRetryQueue(func(name string, id int32) {
 		offset, _ := b.Offset(group, name, id)
-		n -= max(offset, b.store.MinOffset(name, id))
+		p.Returned -= max(offset, b.store.MinOffset(name, id))
 	})
 	if err := b.SettleDelays(ctx); err != nil {
-		return 0, err
+		return Popped{}, err
 	}
 	for q, pending := range b.pop.Unacknowledged(group) {
 		if q.Topic == topic || slices.Contains(retries, q.Topic) {
-			n += pending.Count
+			p.Received += pending.Count - pending.Changed
+			p.Changed += pending.Changed
 		}
 	}
 	err = b.store.WaitDispatched(ctx)
-	eachRetryQueue(func(name string, id int32) { n += b.store.MaxOffset(name, id) })
-	return n, err
+	eachRetryQueue(func(name string, id int32) { p.Retries += b.store.MaxOffset(name, id) })
+	p.Returned += p.Retries
+	return p, err
 }
+
+// LiteEnd returns the offset after the last message of a lite topic.
+func (b *Broker) LiteEnd(parent, name string) int64 { return b.pop.Lites().Range(parent, name).End }
+
+// DelayedFor returns how many messages for a topic wait for their delay level. It reads all that wait.
+func (b *Broker) DelayedFor(topic string) int64 { return b.delays.WaitingFor(topic) }
 
 // NextDelayed returns the earliest time at which a delayed message is due, one that
 // could not be stored is tried again, or a popped one becomes visible again unless it

@@ -158,3 +158,6 @@ func (b *Broker) CheckTransactions(ctx context.Context) (int, error) {
 // Undecided returns how many transactions are neither committed nor rolled back. It is
 // exact after [Broker.SettleChecks].
 func (b *Broker) Undecided() int { return b.trans.Undecided() }
+
+// Answerable is like [Broker.Undecided], for the transactions whose producer could answer a check.
+func (b *Broker) Answerable() int { return b.trans.Answerable() }

@@ -56,6 +56,8 @@ type LinkConfig struct {
 	MaxFrame int
 	Tasks    *run.Group // owns its goroutines
 	Logger   *slog.Logger
+	// ManualClock is [Config.ManualClock].
+	ManualClock func() time.Time
 }
 
 // A Session is a producer or consumer as a proxy sees it. Each has a client id of its own, because an

@@ -133,6 +133,7 @@ func (r *Runtime) open(ctx context.Context, addr string, dial remoting.DialSocke
 		Addr: hostPort, ClientID: r.id, Namespace: r.cfg.NamespaceV2, Secure: r.cfg.TLS != nil, Signer: r.cfg.Signer, BeforeCall: r.ready,
 		Refusal: func(op string, code int32, remark string) error { return r.cfg.BrokerError(op, hostPort, code, remark) },
 		Timeout: r.cfg.RequestTimeout, MaxFrame: r.MaxFrame(), Tasks: r.group, Logger: r.cfg.Logger, Dial: dialHTTP2,
+		ManualClock: r.cfg.ManualClock,
 	})
 }
 

@@ -39,6 +39,7 @@ type Runtime struct {
 	roster             atomic.Pointer[roster.Roster]
 	members            members
 	reporters          sync.Map // its keys are Reporters
+	relays             sync.Map // its keys are Relays
 	beats              heartbeats
 	replies            replies
 	missingReplyTopics missingReplyTopics

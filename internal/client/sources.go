@@ -1,12 +1,21 @@
 package client
 
-import "github.com/gorocketmq/rocketmq/internal/wire"
+import (
+	"context"
+	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/wire"
+)
 
 // A Source is a queue that a consumer pulls, or a topic that it pops. The latter has the id [wire.AnyQueue].
 type Source struct {
 	Group   string
 	Queue   wire.MessageQueue
 	Stalled bool // a message is postponed, or keeps failing in its order
+	Failing int  // messages that wait in the client for their next attempt
+	// Held counts by broker the messages that were popped without order, until their last request is answered.
+	Held       map[string]int
+	LiteTopics []string // that the consumer follows
 }
 
 // Reporter is a consumer that tells a test cluster what brokers cannot see.
@@ -27,3 +36,26 @@ func (r *Runtime) Sources() (all []Source) {
 	}
 	return all
 }
+
+// A Relay sends the messages of an outbox, which brokers cannot see.
+type Relay interface {
+	// WaitSent waits until the messages that are in the outbox have been sent or parked, or the relay stops.
+	WaitSent(ctx context.Context) error
+}
+
+// AddRelay adds a running relay to [Runtime.Relays].
+func (r *Runtime) AddRelay(relay Relay) (remove func()) {
+	r.relays.Store(relay, nil)
+	return func() { r.relays.Delete(relay) }
+}
+
+// Relays returns the running relays, for a test cluster.
+func (r *Runtime) Relays() (all []Relay) {
+	for relay := range r.relays.Range {
+		all = append(all, relay.(Relay))
+	}
+	return all
+}
+
+// ManualClock returns [Config.ManualClock].
+func (r *Runtime) ManualClock() func() time.Time { return r.cfg.ManualClock }

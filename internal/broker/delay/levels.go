@@ -128,6 +128,27 @@ func (l *Levels) Waiting() int64 {
 	return n
 }
 
+// WaitingFor is like [Levels.Waiting] for one destination. It reads all messages that wait.
+func (l *Levels) WaitingFor(topic string) (n int64) {
+	st := l.cfg.Store
+	count := func(rec *wire.Record) {
+		if to, _ := rec.Properties.Lookup(wire.PropRealTopic); string(to) == topic {
+			n++
+		}
+	}
+	for _, queue := range st.Queues(wire.TopicSchedule) {
+		for offset := l.offsets.Offset(queue); ; {
+			at, unit, ok := st.NextUnit(wire.TopicSchedule, queue, offset)
+			if !ok {
+				break
+			}
+			st.Record(unit, count)
+			offset = at + 1
+		}
+	}
+	return n
+}
+
 // HadDeliveries reports whether a message with a delay level was due when the newest
 // message was stored.
 func HadDeliveries(st *store.Store) bool {

@@ -17,6 +17,14 @@ import (
 //     commits where it began, and names the revive queue 0. A POP gives the group offsets only in the
 //     queues that it reads.
 
+// clockStands reports whether the broker has a manual clock of its own. A client cannot wait for
+// the next millisecond of such a clock.
+func (s *Service) clockStands() bool { return s.clock != s.cfg.Liveness }
+
+// collides reports whether a change can acknowledge its own checkpoint. While the clock stands, each
+// repetition of the change would do so again, and the message would be lost.
+func (s *Service) collides() bool { return s.cfg.LikeApache && !s.clockStands() }
+
 // sameReturn reports whether a changed message would return in the same millisecond as before.
 func sameReturn(old *wire.PopHandle, ck *wire.PopCheckpoint) bool {
 	return old.PopTime+old.InvisibleMillis == ck.ReviveTime()

@@ -29,6 +29,9 @@ func (s *Service) HandleChange(r *remoting.Request) {
 		r.Reply(wire.RespSystemError, err.Error(), nil, nil)
 		return
 	}
+	if req.InvisibleMillis == 1 && s.clockStands() {
+		req.InvisibleMillis = 0 // Clients give a message back with the shortest time that Apache accepts.
+	}
 	if req.LiteTopic != "" {
 		s.settleLite(r, &req)
 		return
@@ -63,19 +66,19 @@ func (s *Service) change(a *batch, req *wire.AckRequest, resp *wire.ChangeInvisi
 		return wire.RespMessageIllegal, "there is no revive queue " + strconv.Itoa(int(a.h.ReviveQueue))
 	}
 	now := s.now()
-	if resp.PopTime = now; !s.cfg.LikeApache {
+	if resp.PopTime = now; !s.collides() {
 		resp.PopTime = max(now, a.h.PopTime+1)
 	}
 	ck := wire.PopCheckpoint{
 		StartOffset: req.Offset, PopTime: resp.PopTime, InvisibleMillis: max(req.InvisibleMillis-(resp.PopTime-now), 0), Count: 1,
 		QueueID: req.QueueID, Topic: req.Topic, Group: req.Group, Diffs: []int32{0}, Broker: a.h.Broker, Suspend: req.Suspend,
 	}
-	if s.cfg.LikeApache && sameReturn(&a.h, &ck) {
+	if s.collides() && sameReturn(&a.h, &ck) {
 		return s.ack(a, []int64{req.Offset}, false)
 	}
 	m := s.mems.Get().(*scratch)
 	defer s.mems.Put(m)
-	if res := s.putCheckpoint(m, a.h.ReviveQueue, &ck); !res.Status.Stored() {
+	if res := s.putCheckpoint(m, a.h.ReviveQueue, &ck, flagChanged); !res.Status.Stored() {
 		return wire.RespSystemError, reason(res)
 	}
 	return s.ack(a, []int64{req.Offset}, false)

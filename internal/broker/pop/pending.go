@@ -10,8 +10,9 @@ type Queue struct {
 
 // Pending describes the messages of a queue that were popped and are still invisible.
 type Pending struct {
-	Count int64
-	First int64 // the lowest offset
+	Count   int64
+	Changed int64 // of these, the messages whose invisible time was changed
+	First   int64 // the lowest offset
 }
 
 // Between returns the part of p that can be in the offsets from first to before end. The rest has expired, or
@@ -41,6 +42,9 @@ func (s *Service) Unacknowledged(group string) map[Queue]Pending {
 			p.First = first
 		}
 		p.Count += int64(bits.OnesCount32(missing))
+		if c.flag == flagChanged {
+			p.Changed++
+		}
 		all[q] = p
 	}
 	return all

@@ -113,7 +113,7 @@ func (op *popOp) giveOut(k queueKey, name []byte, retry byte, offset int64, from
 		for _, o := range op.offsets {
 			op.ck.Diffs = append(op.ck.Diffs, int32(o-offset))
 		}
-		if put := s.putCheckpoint(&op.mem, op.resp.ReviveQueue, &op.ck); !put.Status.Stored() {
+		if put := s.putCheckpoint(&op.mem, op.resp.ReviveQueue, &op.ck, 0); !put.Status.Stored() {
 			put.LogFailure(s.cfg.Log, "checkpoint not stored, so its messages are not returned", "topic", k.topic, "group", k.group, "why", reason(put))
 			op.buf = op.buf[:from]
 			op.resp.Rest += int64(res.Count)

@@ -22,12 +22,15 @@ type scratch struct {
 	body, props, id []byte
 }
 
+// flagChanged is the flag of a record whose checkpoint comes from a change of the invisible time, not from a POP.
+const flagChanged = 1
+
 // putCheckpoint stores a checkpoint, and tells the revive service when it is due.
-func (s *Service) putCheckpoint(m *scratch, queue int32, ck *wire.PopCheckpoint) store.PutResult {
+func (s *Service) putCheckpoint(m *scratch, queue int32, ck *wire.PopCheckpoint, flag int32) store.PutResult {
 	m.body = ck.AppendJSON(m.body[:0])
 	m.id = s.appendID(m.id[:0], ck.Topic, ck.QueueID, ck.Group, ck.PopTime, ck.Broker, ck.StartOffset)
 	m.id = append(append(m.id, '@'), wire.PopTagCheckpoint...)
-	res := s.putRecord(m, queue, wire.PopTagCheckpoint)
+	res := s.putRecord(m, queue, wire.PopTagCheckpoint, flag)
 	if res.Status.Stored() {
 		s.revive.runner.Expect(ck.ReviveTime())
 	}
@@ -43,7 +46,7 @@ func (s *Service) putAck(m *scratch, queue int32, a *wire.PopAck) store.PutResul
 	m.body = a.AppendJSON(m.body[:0])
 	m.id = s.appendID(m.id[:0], a.Topic, a.QueueID, a.Group, a.PopTime, a.Broker, a.Offset)
 	m.id = append(append(m.id, '@'), wire.PopTagAck...)
-	return s.putRecord(m, queue, tag)
+	return s.putRecord(m, queue, tag, 0)
 }
 
 // appendID appends the unique key of a record, without its tag.
@@ -56,14 +59,14 @@ func (s *Service) appendID(b []byte, topic string, queue int32, group string, po
 	return append(b, broker...)
 }
 
-func (s *Service) putRecord(m *scratch, queue int32, tag string) store.PutResult {
+func (s *Service) putRecord(m *scratch, queue int32, tag string, flag int32) store.PutResult {
 	now := s.now()
 	var num [20]byte
 	m.props = wire.AppendProperty(m.props[:0], wire.PropUniqKey, m.id)
 	m.props = wire.AppendProperty(m.props, wire.PropTags, tag)
 	m.props = wire.AppendProperty(m.props, wire.PropTimerDeliverMs, strconv.AppendInt(num[:0], now, 10))
 	msg := store.Message{
-		Topic: s.revives, QueueID: queue, BornTime: now, Body: m.body, Properties: m.props, NoWait: true,
+		Topic: s.revives, QueueID: queue, Flag: flag, BornTime: now, Body: m.body, Properties: m.props, NoWait: true,
 	}
 	return s.put(&msg)
 }

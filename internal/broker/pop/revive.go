@@ -78,6 +78,7 @@ type checkpoint struct {
 	read   int64  // ms: when it was written, or read after a start
 	due    int64  // ms
 	all    uint32 // Acked once all messages are acknowledged
+	flag   int32  // of the record
 	fails  int
 	index  int // in due; -1: closed
 }
@@ -223,6 +224,7 @@ func (r *revive) openCheckpoint(q *reviveQueue, d *wire.PopCheckpoint, rec *wire
 		c.due += viaTimer
 	}
 	c.Acked = acks
+	c.flag = rec.Flag
 	if c.Acked&c.all == c.all {
 		return
 	}
@@ -287,7 +289,7 @@ func (r *revive) advance(q *reviveQueue) {
 		if now-c.read < rewriteAfter && q.next-c.offset < rewriteBehind {
 			break
 		}
-		res := r.s.putCheckpoint(&r.mem, q.id, &c.PopCheckpoint)
+		res := r.s.putCheckpoint(&r.mem, q.id, &c.PopCheckpoint, c.flag)
 		if !res.Status.Stored() {
 			break
 		}

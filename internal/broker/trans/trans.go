@@ -196,6 +196,33 @@ func (s *Service) Undecided() int {
 	return len(s.byOffset)
 }
 
+// Answerable is like [Service.Undecided], for the transactions that have a producer to ask. A producer
+// that has left a question unanswered does not count.
+func (s *Service) Answerable() (n int) {
+	type origin struct {
+		group *group
+		topic string
+	}
+	counts := map[origin]int{}
+	s.mu.Lock()
+	for _, e := range s.byOffset {
+		counts[origin{e.group, e.topic.Value()}]++
+	}
+	s.mu.Unlock()
+	for o, count := range counts {
+		producers := s.cfg.Producers(o.group.name, []byte(o.topic))
+		s.mu.Lock()
+		for _, p := range producers {
+			if _, silent := o.group.silent[p]; !silent {
+				n += count
+				break
+			}
+		}
+		s.mu.Unlock()
+	}
+	return n
+}
+
 // UndecidedByTopic is like [Service.Undecided] for each topic.
 func (s *Service) UndecidedByTopic() map[string]int64 {
 	s.mu.Lock()

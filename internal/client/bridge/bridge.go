@@ -35,6 +35,7 @@ type Handle struct {
 var (
 	of              func(c any) *Handle
 	defaultInstance func(next func() string) any
+	withManualClock func(now func() time.Time) any
 	withGRPC        func(g *client.GRPC) any
 	withServers     func(addrs []string, forGRPC ChooseServers) any
 )
@@ -60,6 +61,15 @@ func RegisterGRPC(option func(g *client.GRPC) any) struct{} {
 	withGRPC = option
 	return struct{}{}
 }
+
+// RegisterManualClock is like [Register], for [WithManualClock].
+func RegisterManualClock(option func(now func() time.Time) any) struct{} {
+	withManualClock = option
+	return struct{}{}
+}
+
+// WithManualClock returns the rocketmq.Option that tells a client the time of brokers with a manual clock.
+func WithManualClock(now func() time.Time) any { return withManualClock(now) }
 
 // WithGRPC returns the rocketmq.Option that lets a client speak gRPC.
 func WithGRPC(g *client.GRPC) any { return withGRPC(g) }

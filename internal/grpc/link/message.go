@@ -29,8 +29,13 @@ func (l *link) toMessage(h *wire.SendRequest, topic *pb.Resource, item wire.Batc
 	born := time.UnixMilli(h.BornTime)
 	sys := &pb.SystemProperties{BodyEncoding: pb.Encoding_IDENTITY, BornTimestamp: timestamppb.New(born)}
 	m := &pb.Message{Topic: topic, SystemProperties: sys, Body: body}
+	// The protocol has only times of delivery, so a delay has to start from the time of the brokers.
+	delayStart := born.Add(time.Millisecond) // born is rounded down
+	if l.cfg.ManualClock != nil {
+		delayStart = l.cfg.ManualClock()
+	}
 	item.Properties.Each(func(key, value []byte) bool {
-		setProperty(m, born, key, value)
+		setProperty(m, delayStart, key, value)
 		return true
 	})
 	switch {
@@ -52,7 +57,7 @@ func (l *link) toMessage(h *wire.SendRequest, topic *pb.Resource, item wire.Batc
 }
 
 // setProperty puts a property into its field. The proxy refuses reserved ones that have none.
-func setProperty(m *pb.Message, born time.Time, key, value []byte) {
+func setProperty(m *pb.Message, delayStart time.Time, key, value []byte) {
 	number := func() int64 { n, _ := wire.ParseInt(value); return n }
 	switch sys := m.SystemProperties; string(key) {
 	case wire.PropWait, wire.PropMsgRegion, wire.PropTraceOn, wire.PropTranMsg, wire.PropProducerGroup: // the proxy's business
@@ -75,9 +80,9 @@ func setProperty(m *pb.Message, born time.Time, key, value []byte) {
 	case wire.PropTimerDeliverMs:
 		sys.DeliveryTimestamp = timestamppb.New(time.UnixMilli(number()))
 	case wire.PropTimerDelayMs:
-		sys.DeliveryTimestamp = timestamppb.New(time.UnixMilli(born.UnixMilli() + 1 + number())) // born is rounded down
+		sys.DeliveryTimestamp = timestamppb.New(time.UnixMilli(delayStart.UnixMilli() + number()))
 	case wire.PropDelay:
-		sys.DeliveryTimestamp = timestamppb.New(born.Add(wire.DelayLevels[min(max(number(), 1), int64(len(wire.DelayLevels)))-1]))
+		sys.DeliveryTimestamp = timestamppb.New(delayStart.Add(wire.DelayLevels[min(max(number(), 1), int64(len(wire.DelayLevels)))-1]))
 	default:
 		setUserProperty(m, string(key), string(value))
 	}

@@ -81,11 +81,22 @@ func (c *core) Sources() (all []client.Source) {
 		e := src.entryOf()
 		calls := src.snapshot().calls
 		keepsFailing := calls.Busy.IsZero() && !calls.Since.IsZero() && calls.Until.Sub(calls.Since) > keepsFailingAfter
-		all = append(all, client.Source{
+		s := client.Source{
 			Group:   c.Group(),
 			Queue:   wire.MessageQueue{Topic: e.topic.wireName, Broker: e.key.Broker, QueueID: int32(e.key.ID)},
 			Stalled: keepsFailing || calls.Postponed > 0,
-		})
+			Failing: calls.FailingKeys,
+		}
+		if calls.Failure != nil {
+			s.Failing = max(s.Failing, 1)
+		}
+		if popped, ok := src.(*poppedTopic); ok && !c.role.orderly {
+			s.Held = popped.held()
+		}
+		if c.names != nil {
+			s.LiteTopics = c.names.Names()
+		}
+		all = append(all, s)
 	}
 	return all
 }

@@ -37,6 +37,26 @@ func (s *poppedTopic) snapshot() snapshot {
 	return x
 }
 
+// held counts by broker the messages whose last request has not been answered.
+func (s *poppedTopic) held() map[string]int {
+	counts := map[string]int{}
+	for _, r := range s.receipts() { // first, because messages move from there to the requests
+		open := 0
+		for i := range r.open {
+			if r.handle(i) != nil {
+				open++
+			}
+		}
+		counts[r.last.Queue.Broker] += max(open, 1) // A listed page may be about to add its last request.
+	}
+	s.requests.mu.Lock()
+	defer s.requests.mu.Unlock()
+	for broker, p := range s.requests.pending {
+		counts[broker] += p.acks + p.changes
+	}
+	return counts
+}
+
 // completeReport corrects the report of the whole topic. While the member asks for messages, it returns one
 // for each broker whose requests fail, in place of one that would blame all brokers.
 func (s *poppedTopic) completeReport(whole *wire.QueueReport, x *snapshot, now time.Time) (failing []wire.QueueReport) {

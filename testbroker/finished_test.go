@@ -1,0 +1,283 @@
+package testbroker_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/txn"
+)
+
+// setup is a kind of consumer, and a way to reach a cluster.
+type setup struct {
+	kind                string
+	grpc, proxy, apache bool
+}
+
+func (s setup) ordered() bool { return s.kind != "Push" && s.kind != "Pop" }
+
+func (s setup) name() string {
+	name := s.kind
+	for i, part := range []string{"-grpc", "-proxy", "-apache"} {
+		if []bool{s.grpc, s.proxy, s.apache}[i] {
+			name += part
+		}
+	}
+	return name
+}
+
+func setups(kinds ...string) (all []setup) {
+	for _, kind := range kinds {
+		for bits := range 8 {
+			s := setup{kind, bits&1 != 0, bits&2 != 0, bits&4 != 0}
+			noPort := s.apache && s.grpc && !s.proxy
+			noPOP := s.proxy && !s.grpc && kind != "Push" && kind != "Ordered"
+			if !noPort && !noPOP {
+				all = append(all, s)
+			}
+		}
+	}
+	return all
+}
+
+var allKinds = []string{"Push", "Ordered", "Pop", "PopInOrder", "Streams"}
+
+// eachSetup runs f in a bubble for each setup.
+func eachSetup(t *testing.T, kinds []string, f func(t *testing.T, s setup)) {
+	for _, s := range setups(kinds...) {
+		t.Run(s.name(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { f(t, s) })
+		})
+	}
+}
+
+// flow is a cluster whose group G consumes the topic T. The topic Later takes delayed messages.
+type flow struct {
+	*testbroker.Cluster
+	setup
+	client   *rocketmq.Client
+	producer *producer.Producer
+	calls    atomic.Int32
+}
+
+// start runs a consumer whose first calls fail.
+func (s setup) start(t *testing.T, failures int32, opts ...testbroker.Option) *flow {
+	release := "5.3.2"
+	opts = append(opts, testbroker.TypedTopic("Later", 1, testbroker.TypeDelay), testbroker.GRPCPoll(100*time.Millisecond))
+	switch {
+	case s.kind == "Streams":
+		release = "5.5.0"
+		opts = append(opts, testbroker.TypedTopic("T", 1, testbroker.TypeLite), testbroker.LiteGroup("G", "T"),
+			testbroker.BrokerConf("enableLmq=true", "enableMultiDispatch=true"))
+	case s.ordered():
+		opts = append(opts, testbroker.TypedTopic("T", 2, testbroker.TypeFIFO), testbroker.OrderedGroup("G"))
+	default:
+		opts = append(opts, testbroker.Topic("T", 2))
+	}
+	if s.apache {
+		opts = append(opts, testbroker.Apache(release))
+	}
+	if s.proxy {
+		opts = append(opts, testbroker.Proxy())
+	}
+	f := &flow{Cluster: testbroker.New(t, opts...), setup: s}
+	var protocol []rocketmq.Option
+	if s.grpc {
+		protocol = append(protocol, grpcmq.Only())
+	}
+	f.client = f.Client(t, protocol...)
+	sub := consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+		if f.calls.Add(1) <= failures {
+			return errors.New("not yet")
+		}
+		return nil
+	}))
+	var c testbroker.Runner
+	var err error
+	switch s.kind {
+	case "Push":
+		c, err = consumer.NewPush(f.client, "G", sub)
+	case "Ordered":
+		c, err = consumer.NewOrdered(f.client, "G", sub)
+	case "Pop":
+		c, err = consumer.NewPop(f.client, "G", sub)
+	case "PopInOrder":
+		c, err = consumer.NewPop(f.client, "G", sub, consumer.InOrder())
+	case "Streams":
+		c, err = consumer.NewStreams(f.client, "G", sub)
+	}
+	require.NoError(t, err)
+	f.Run(t, c)
+	if streams, ok := c.(*consumer.Streams); ok {
+		require.NoError(t, streams.Follow(t.Context(), "chat"))
+	}
+	f.producer, err = producer.New(f.client, patient()...)
+	require.NoError(t, err)
+	return f
+}
+
+func (f *flow) send(t *testing.T) {
+	m := &rocketmq.Message{Topic: "T", Body: []byte("m")}
+	if f.kind == "Streams" {
+		m.LiteTopic = "chat"
+	} else if f.ordered() {
+		m.ShardingKey = "k"
+	}
+	_, err := f.producer.Send(t.Context(), m)
+	require.NoError(t, err)
+}
+
+func (f *flow) sendLater(t *testing.T, delay rocketmq.Delay) {
+	_, err := f.producer.Send(t.Context(), &rocketmq.Message{Topic: "Later", Body: []byte("m"), Delay: delay})
+	require.NoError(t, err)
+}
+
+const always = 1000
+
+func TestWaitFinishedLetsARetryHappen(t *testing.T) {
+	for name, clock := range map[string]testbroker.Option{"manual": testbroker.ManualClock(start), "virtual": nil} {
+		t.Run(name, func(t *testing.T) {
+			eachSetup(t, allKinds, func(t *testing.T, s setup) {
+				f := s.start(t, 1, testbroker.Virtual(), clock)
+				f.sendLater(t, rocketmq.DelayFor(15*time.Minute))
+				f.send(t)
+				require.NoError(t, f.WaitFinished(t.Context()))
+				require.EqualValues(t, 2, f.calls.Load())
+				require.NoError(t, f.WaitConsumed(t.Context(), "G", "T", 1))
+				require.Equal(t, 1, f.Delayed(), "a delay is no retry")
+			})
+		})
+	}
+}
+
+func TestAdvanceRunsThroughAllRetries(t *testing.T) {
+	check := func(t *testing.T, f *flow) {
+		f.send(t)
+		f.Advance(5 * time.Hour)
+		require.NoError(t, f.WaitIdle(t.Context()))
+		require.EqualValues(t, 17, f.calls.Load())
+		require.Len(t, f.DeadLetters("G"), 1)
+		require.Zero(t, f.Delayed())
+	}
+	eachSetup(t, []string{"Push", "Pop"}, func(t *testing.T, s setup) {
+		check(t, s.start(t, always, testbroker.Virtual(), testbroker.ManualClock(start)))
+	})
+	for _, s := range []setup{{kind: "Pop", apache: true}, {kind: "Push", grpc: true, proxy: true, apache: true}} {
+		t.Run("sockets/"+s.name(), func(t *testing.T) {
+			check(t, s.start(t, always, testbroker.ManualClock(time.Time{})))
+		})
+	}
+}
+
+func TestAdvanceToNextStepsThroughRetries(t *testing.T) {
+	eachSetup(t, []string{"Push", "Pop"}, func(t *testing.T, s setup) {
+		f := s.start(t, 3, testbroker.Virtual(), testbroker.ManualClock(start))
+		f.send(t)
+		for _, want := range []time.Duration{10 * time.Second, 30 * time.Second, time.Minute} {
+			f.Advance(time.Nanosecond) // for the handler
+			require.Equal(t, 1, f.Delayed())
+			moved, err := f.AdvanceToNext(t.Context())
+			require.NoError(t, err)
+			require.InDelta(t, want, moved, float64(time.Microsecond))
+		}
+		require.NoError(t, f.WaitSettled(t.Context()))
+		require.EqualValues(t, 4, f.calls.Load())
+	})
+}
+
+func TestWaitSettledWaitsForAnInvisibleRetry(t *testing.T) {
+	eachSetup(t, []string{"Pop"}, func(t *testing.T, s setup) {
+		f := s.start(t, 1, testbroker.Virtual(), testbroker.ManualClock(start))
+		time.Sleep(time.Minute) // Clients give up their polls, which a manual clock does not end.
+		f.send(t)
+		soon, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		require.ErrorContains(t, f.WaitSettled(soon), "1 wait for a retry, which needs Advance")
+		f.Advance(10 * time.Second)
+		require.NoError(t, f.WaitSettled(t.Context()))
+		require.EqualValues(t, 2, f.calls.Load())
+	})
+}
+
+func TestAdvanceWaitsOnceForOrderedRetries(t *testing.T) {
+	eachSetup(t, []string{"Ordered", "PopInOrder", "Streams"}, func(t *testing.T, s setup) {
+		f := s.start(t, always, testbroker.Virtual(), testbroker.ManualClock(start))
+		for level := range 5 {
+			f.sendLater(t, rocketmq.DelayLevel(level+1))
+		}
+		f.send(t)
+		began := time.Now()
+		f.Advance(time.Hour)
+		require.Positive(t, f.calls.Load())
+		require.Less(t, time.Since(began), 2*time.Second)
+	})
+}
+
+func TestDelaysCountFromTheManualClock(t *testing.T) {
+	eachSetup(t, []string{"Push"}, func(t *testing.T, s setup) {
+		f := s.start(t, 0, testbroker.Virtual(), testbroker.ManualClock(time.Time{}))
+		f.Advance(time.Hour)
+		f.sendLater(t, rocketmq.DelayFor(time.Minute))
+		f.sendLater(t, rocketmq.DelayLevel(5))
+		f.sendLater(t, rocketmq.DeliverAt(f.Now().Add(time.Minute)))
+		f.Advance(58 * time.Second) // Apache's timers may be a second early.
+		require.Empty(t, f.Messages("Later"))
+		f.Advance(2 * time.Second)
+		require.Len(t, f.Messages("Later"), 3)
+	})
+}
+
+func TestWaitFinishedOutlastsTheDefaultLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := setup{kind: "Pop"}.start(t, always, testbroker.Virtual(), testbroker.GroupMaxRetries("G", 6))
+		f.send(t)
+		require.NoError(t, f.WaitFinished(t.Context()))
+		require.EqualValues(t, 7, f.calls.Load())
+		require.Len(t, f.DeadLetters("G"), 1)
+	})
+}
+
+func TestWaitFinishedSaysWhatIsUnfinished(t *testing.T) {
+	eachSetup(t, []string{"Push"}, func(t *testing.T, s setup) {
+		f := s.start(t, always, testbroker.Virtual())
+		f.send(t)
+		soon, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		err := f.WaitFinished(soon)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, "1 wait for a retry")
+	})
+}
+
+func TestWaitFinishedLetsChecksHappen(t *testing.T) {
+	for _, clock := range []testbroker.Option{testbroker.ManualClock(start), nil} {
+		eachSetup(t, []string{"Push"}, func(t *testing.T, s setup) {
+			f := s.start(t, 0, testbroker.Virtual(), clock, testbroker.TypedTopic("Paid", 1, testbroker.TypeTransaction))
+			p, err := txn.NewProducer(f.client, "shop", func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil })
+			require.NoError(t, err)
+			for i := range 2 {
+				_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "Paid", Body: []byte("m")}, func(context.Context, txn.Tx) (txn.State, error) {
+					return txn.Unknown, nil
+				})
+				require.ErrorIs(t, err, txn.ErrUnknown)
+				if i == 1 {
+					require.NoError(t, p.Close(t.Context()))
+				}
+				require.NoError(t, f.WaitFinished(t.Context()))
+				require.Len(t, f.Messages("Paid"), 1)
+				require.Equal(t, i, f.Undecided(), "nobody can answer for the second")
+			}
+		})
+	}
+}
