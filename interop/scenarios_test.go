@@ -69,6 +69,13 @@ var releaseScenarios = slices.Concat(featureScenarios(), []releaseScenario{
 	{name: "subscribe with SQL", run: (*trial).filtersWithSQL},
 	{name: "a handler always fails in Push", run: func(x *trial) any { return x.alwaysFails(asPush) }},
 	{name: "a handler always fails in Pop", run: func(x *trial) any { return x.alwaysFails(asPop) }},
+	{name: "the Attempt of a dead letter of Push", run: func(x *trial) any { return x.attemptOfDeadLetter(asPush) }},
+	{name: "the Attempt of a dead letter of Pop", run: func(x *trial) any { return x.attemptOfDeadLetter(asPop) }},
+	{name: "the Attempt of a dead letter of Simple", run: (*trial).attemptOfUnacknowledged},
+	{name: "the Attempt of a dead letter beyond the limit of the group", run: (*trial).allowsMoreThanGroup},
+	{name: "a restart of Pop uses attempts", run: func(x *trial) any { return x.restartUsesAttempts() }},
+	{name: "a restart of InOrder uses attempts", run: (*trial).orderedRestartUsesAttempts},
+	{name: "the largest call of Batch(100)", run: (*trial).largestBatch},
 	{name: "a handler of a group with a long name fails", run: (*trial).retriesInLongGroup},
 	{name: "read the first dead letter", run: (*trial).readsFirstDeadLetter, only: atNameServers},
 	{name: "a backlog in Ordered", run: func(x *trial) any { return x.drainsInOrder(asOrdered) }},
@@ -279,6 +286,95 @@ func (x *trial) alwaysFails(kind *path) any {
 	x.send(x.producer(), numbered(topic, 0, 1)...)
 	x.deadLetters(1)
 	return fmt.Sprint(calls.Load(), " calls")
+}
+
+func (x *trial) attemptOfDeadLetter(kind *path) any {
+	if err, failed := x.alwaysFails(kind).(error); failed {
+		return err
+	}
+	return x.letters()[0].Attempt
+}
+
+// allowsMoreThanGroup fails a message in a Pop that has four attempts, while its group has two.
+func (x *trial) allowsMoreThanGroup() any {
+	x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, MaxRetries: new(1)}))
+	topic := x.topic("NORMAL")
+	var calls atomic.Int32
+	in := &inbox{x: x, fail: func(*rocketmq.MessageView) error {
+		calls.Add(1)
+		return consumer.RetryAfter(time.Second, errFailed)
+	}}
+	c, err := consumer.NewPop(x.subscriber(), x.name, consumer.WithMaxAttempts(4), in.subscribe(topic, selector.All()))
+	x.ok(err)
+	if _, err := x.run(c); err != nil {
+		return err
+	}
+	x.send(x.producer(), numbered(topic, 0, 1)...)
+	x.deadLetters(1)
+	return fmt.Sprint(x.letters()[0].Attempt, " after ", calls.Load(), " calls")
+}
+
+// attemptOfUnacknowledged lets the invisible time of a message run out until it is a dead letter.
+func (x *trial) attemptOfUnacknowledged() any {
+	x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, MaxRetries: new(1)}))
+	topic := x.topic("NORMAL")
+	x.send(x.producer(), numbered(topic, 0, 1)...)
+	c, err := consumer.NewSimple(x.subscriber(), x.name, x.fromFirst(), consumer.FromTopic(topic, selector.All()))
+	if err != nil {
+		return err
+	}
+	receiving, stop := context.WithCancelCause(x.ctx)
+	var receiver sync.WaitGroup
+	defer receiver.Wait()
+	defer stop(nil)
+	receiver.Go(func() {
+		for receiving.Err() == nil {
+			if _, err := c.Receive(receiving, 1, 10*time.Second); err != nil {
+				stop(err)
+			}
+		}
+	})
+	x.until("the dead letter is stored", func() bool { return receiving.Err() != nil || len(x.letters()) > 0 })
+	if err := context.Cause(receiving); err != nil {
+		return err
+	}
+	return x.letters()[0].Attempt
+}
+
+// restartUsesAttempts reports whether messages that a member gives back come with a higher Attempt.
+func (x *trial) restartUsesAttempts(opts ...consumer.PopOption) any {
+	in, err := x.givesBack(opts...)
+	if err != nil {
+		return err
+	}
+	return slices.ContainsFunc(in.all(), func(m *rocketmq.MessageView) bool { return m.Attempt > 1 })
+}
+
+func (x *trial) orderedRestartUsesAttempts() any {
+	x.keepOrder(x.name, asInOrder)
+	return x.restartUsesAttempts(consumer.InOrder())
+}
+
+// largestBatch returns the most messages that one call gets from a backlog in one queue.
+func (x *trial) largestBatch() any {
+	topic := x.topic("NORMAL")
+	ms := numbered(topic, 0, 250)
+	x.sendToOneQueue(x.producer(), ms)
+	x.stored(topic, ms...)
+	in := &inbox{x: x}
+	var mu sync.Mutex // guards largest
+	largest := 0
+	handle := consumer.HandlerFunc(func(_ context.Context, batch []*rocketmq.MessageView) error {
+		mu.Lock()
+		defer mu.Unlock()
+		largest = max(largest, len(batch))
+		in.add(batch...)
+		return nil
+	})
+	stop := x.start(consumer.NewPush(x.subscriber(), x.name, x.fromFirst(), consumer.Subscribe(topic, selector.All(), handle, consumer.Batch(100))))
+	in.await(ms...)
+	stop()
+	return largest
 }
 
 // retriesInLongGroup uses the longest name that the SDK takes.

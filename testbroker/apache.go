@@ -19,6 +19,9 @@ import (
 // may create topics, unless [AutoCreate] says otherwise. Timer messages of one moment arrive in another order. The option
 // includes [Reorder], and as much of [ApachePOP], [ApacheBatches] and [ApacheACL] as applies to the release.
 //
+// A pull returns at most 32 messages, which also limits consumer.Batch. Before 5.5, a popped message that a member gives
+// back uses an attempt. Brokers redeliver popped messages without a limit, so a dead letter needs a consumer that still runs.
+//
 // Add [Proxy] for its proxy, which [Cluster.Endpoints] then requires. The servers do not wait as long as Apache's;
 // docs/reference/TESTBROKER.md lists what else differs.
 func Apache(version string) Option { return func(c *config) { c.apache = &version } }

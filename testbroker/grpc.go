@@ -52,7 +52,7 @@ func (c *Cluster) openGRPC() (addr string, err error) {
 		return c.proxy.grpcAddr, nil
 	}
 	if c.cfg.apache != nil {
-		return "", errors.New("Apache's brokers have no port for gRPC; add the option testbroker.Proxy")
+		return "", errors.New("the brokers of Apache have no port for gRPC; add the option testbroker.Proxy")
 	}
 	err = c.inTurn(func(ctx context.Context) (err error) {
 		if c.grpc == nil {

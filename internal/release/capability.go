@@ -45,6 +45,7 @@ const (
 	PlainIndex                                 // a query by key returns the newest matches of a period, whatever the settings
 	Priorities                                 // messages can have a priority
 	LiteTopics                                 // they have lite topics
+	UncountedGiveBacks                         // a change of the invisible time with suspend uses no attempt
 	ToolsPullRetries                           // access control lets other groups pull a retry topic
 	EmptyHeartbeats                            // access control allows a heartbeat without groups
 
@@ -94,6 +95,7 @@ var table = [...]struct{ since, until Release }{
 	PlainIndex:               {until: v5_4},
 	Priorities:               {since: v5_4},
 	LiteTopics:               {since: v5_5},
+	UncountedGiveBacks:       {since: v5_5},
 	ToolsPullRetries:         {until: v5_5 + patch},
 	EmptyHeartbeats:          {until: v5_5 + patch},
 	Proxy:                    {since: v5_1},

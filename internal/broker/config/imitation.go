@@ -27,6 +27,8 @@ func (c *Config) Imitate(r release.Release) {
 	c.ImitateCompaction = true
 	c.OmitBatchProperties = c.OmitBatchProperties || !r.Has(release.BatchProperties)
 	c.Store.LimitRecords = !r.Has(release.BodyLimit)
+	c.Store.MemoryTransferCount, c.Store.MemoryTransferBytes = 32, 256<<10
+	c.Store.DiskTransferCount, c.Store.DiskTransferBytes = 8, 64<<10
 	c.PropertyFilter = false
 	c.Recall = false
 	c.TraceTopic = false

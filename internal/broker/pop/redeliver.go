@@ -7,6 +7,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
+	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -74,18 +75,20 @@ func (r *revive) redeliver(c *checkpoint, g *wire.SubscriptionGroup, normal stri
 	if !ok || at != offset || c.predates(u) {
 		return res, false
 	}
+	counts := !c.Suspend || !r.s.cfg.Release.Has(release.UncountedGiveBacks)
+	limited := r.s.cfg.Release == release.Bundled // Apache's brokers leave dead letters to consumers and proxies.
 	found = r.s.store.Record(u, func(rec *wire.Record) {
 		m := store.Message{
 			Flag: rec.Flag, SysFlag: rec.SysFlag, ReconsumeTimes: rec.ReconsumeTimes, BornTime: rec.BornTime, Body: rec.Body, NoWait: true,
 		}
-		if !c.Suspend {
+		if counts {
 			m.ReconsumeTimes++
 		}
 		if m.Body == nil {
 			m.Body = []byte{}
 		}
 		r.mem.props = retryProperties(r.mem.props[:0], rec, c)
-		dead := !c.Suspend && rec.ReconsumeTimes >= g.RetryMaxTimes && !wire.IsDLQTopic(normal)
+		dead := limited && counts && rec.ReconsumeTimes >= g.RetryMaxTimes && !wire.IsDLQTopic(normal)
 		if dead {
 			m.Topic = []byte(r.s.cfg.Host.DeadLetters(c.Group).Name)
 			r.mem.props = deadLetterProperties(r.mem.props, rec, normal)
@@ -94,7 +97,7 @@ func (r *revive) redeliver(c *checkpoint, g *wire.SubscriptionGroup, normal stri
 			m.Topic, m.QueueID = []byte(topic), queue
 		}
 		m.Properties = r.mem.props
-		if res = r.s.put(&m); res.Status.Stored() && !c.Suspend {
+		if res = r.s.put(&m); res.Status.Stored() && counts {
 			r.s.cfg.Host.CountFailure(normal, c.Group, dead)
 		}
 	})
