@@ -1,7 +1,9 @@
 package consumer_test
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -81,7 +83,11 @@ func TestSimpleExtendAtCoarseClock(t *testing.T) {
 		s := newSimple(t, b.Client(t), fromT)
 		got := receive(t, s, 3, 10*time.Second)
 		require.NoError(t, got[1].Ack(t.Context()))
-		time.AfterFunc(500*time.Millisecond, func() { b.Advance(500 * time.Millisecond) })
+		// With an earlier pop time in the handle, the new checkpoint gets the real one.
+		popTime := b.Now().UnixMilli()
+		b.On(testbroker.ChangeInvisible).Times(1).Corrupt(func(frame []byte) []byte {
+			return bytes.Replace(frame, fmt.Append(nil, popTime), fmt.Append(nil, popTime-1), 1)
+		})
 		require.NoError(t, got[0].Extend(t.Context(), 20*time.Second))
 		b.Advance(time.Minute)
 		again, err := s.Receive(within(t, time.Minute), 3, time.Minute)

@@ -281,3 +281,70 @@ func TestWaitFinishedLetsChecksHappen(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitFinishedOnTheMachinesClock(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Topic("T", 1))
+	var calls atomic.Int32
+	c, err := consumer.NewPop(cluster.Client(t), "G", consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+		if calls.Add(1) == 1 {
+			return consumer.RetryAfter(100*time.Millisecond, errors.New("soon"))
+		}
+		return consumer.RetryAfter(time.Hour, errors.New("late"))
+	})))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+	send(t, newProducer(t, cluster), "T", "m", 1)
+	require.ErrorContains(t, cluster.WaitFinished(t.Context()), "use ManualClock or Virtual")
+	require.EqualValues(t, 2, calls.Load())
+}
+
+// A message that a closing member gives back does not wait for the manual clock.
+func TestPopHandsOverWhileTheClockStands(t *testing.T) {
+	for _, kind := range []string{"Pop", "PopInOrder"} {
+		for _, release := range []testbroker.Option{nil, testbroker.Apache("5.3.2"), testbroker.Apache("5.5.0")} {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := testbroker.New(t, testbroker.Virtual(), testbroker.ManualClock(start), testbroker.Topic("T", 1), release)
+				send(t, newProducer(t, cluster), "T", "m", 3)
+				got := newBodies()
+				run := func() *consumer.Pop {
+					slow := consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+						time.Sleep(time.Second)
+						return got.handle(ctx, m)
+					})
+					opts := []consumer.PopOption{consumer.StartFrom(rocketmq.Earliest()), consumer.Subscribe("T", selector.All(), slow, consumer.Concurrency(1))}
+					if kind == "PopInOrder" {
+						opts = append(opts, consumer.InOrder())
+					}
+					c, err := consumer.NewPop(cluster.Client(t), "G", opts...)
+					require.NoError(t, err)
+					cluster.Run(t, c)
+					return c
+				}
+				first := run()
+				got.await(t, 1)
+				require.NoError(t, first.Close(t.Context()))
+				run()
+				require.NoError(t, cluster.WaitSettled(t.Context()))
+				require.Equal(t, 3, got.count())
+			})
+		}
+	}
+}
+
+func TestARenewedMessageIsNoRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.ManualClock(start), testbroker.Topic("T", 1), testbroker.Apache("5.3.2"))
+		renewals := cluster.On(testbroker.ChangeInvisible).Observe(func(*testbroker.Call) {})
+		c, err := consumer.NewPop(cluster.Client(t), "G", consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			return renewals.Wait(t.Context(), 2)
+		})))
+		require.NoError(t, err)
+		cluster.Run(t, c)
+		send(t, newProducer(t, cluster), "T", "m", 1)
+		require.NoError(t, renewals.Wait(t.Context(), 1))
+		synctest.Wait()
+		require.Zero(t, cluster.Delayed())
+		require.NoError(t, cluster.WaitFinished(t.Context()))
+		require.Equal(t, start, cluster.Now())
+	})
+}

@@ -69,8 +69,12 @@ func (s *Service) change(a *batch, req *wire.AckRequest, resp *wire.ChangeInvisi
 	if resp.PopTime = now; !s.collides() {
 		resp.PopTime = max(now, a.h.PopTime+1)
 	}
+	invisible := req.InvisibleMillis - (resp.PopTime - now)
+	if !s.clockStands() { // A standing clock does not reach the later pop time by itself.
+		invisible = max(invisible, 0)
+	}
 	ck := wire.PopCheckpoint{
-		StartOffset: req.Offset, PopTime: resp.PopTime, InvisibleMillis: max(req.InvisibleMillis-(resp.PopTime-now), 0), Count: 1,
+		StartOffset: req.Offset, PopTime: resp.PopTime, InvisibleMillis: invisible, Count: 1,
 		QueueID: req.QueueID, Topic: req.Topic, Group: req.Group, Diffs: []int32{0}, Broker: a.h.Broker, Suspend: req.Suspend,
 	}
 	if s.collides() && sameReturn(&a.h, &ck) {
