@@ -22,7 +22,7 @@ type sender struct {
 	ctx      context.Context // of the sends
 	stopping context.Context
 	out      *outcome
-	aging    bool // see flight.aging; false if the brokers have a manual clock
+	ageUnit  time.Duration // to which the age of a row is rounded down; 0: it is exact
 
 	topics  map[string]map[string]*destination // by topic and broker
 	group   *run.Group
@@ -62,9 +62,14 @@ func (d *destination) troubled() bool {
 }
 
 func newSender(ctx context.Context, r *Relay, out *outcome) *sender {
+	var ageUnit time.Duration
+	if r.store.handle.Runtime.ManualClock() != nil {
+		// The clock of a test cluster stands while the relay works, so the relay's own latency must not shorten a delay.
+		ageUnit = 10 * time.Second
+	}
 	return &sender{
 		pipe: send.Of(r.producer), once: send.Of(r.once), ctx: ctx, stopping: r.stopping, out: out, topics: map[string]map[string]*destination{},
-		group: run.NewGroup(context.Background()), ended: make(chan *flight), late: map[int64]bool{}, aging: r.store.handle.Runtime.ManualClock() == nil,
+		group: run.NewGroup(context.Background()), ended: make(chan *flight), late: map[int64]bool{}, ageUnit: ageUnit,
 	}
 }
 
@@ -211,7 +216,7 @@ func (s *sender) assign(lanes []*lane, spread map[string]bool) (flights []*fligh
 		}
 		f := planned[d]
 		if f == nil {
-			f = &flight{to: d, window: d.window, awaited: !d.troubled() && !d.slow, aging: s.aging}
+			f = &flight{to: d, window: d.window, awaited: !d.troubled() && !d.slow, ageUnit: s.ageUnit}
 			planned[d], flights = f, append(flights, f)
 		}
 		if !f.awaited { // any number of these may be on their way, so they get little memory
