@@ -70,7 +70,7 @@ func (p *perMessage) Handle(ctx context.Context, msgs []*rocketmq.MessageView) e
 	return b.results
 }
 
-// A nestedBatch is one call on its way through the middleware.
+// A nestedBatch is the state of one call inside the middleware.
 type nestedBatch struct {
 	*perMessage
 	ctx     context.Context

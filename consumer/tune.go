@@ -19,7 +19,8 @@ import (
 func (m *member) Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption) error {
 	c := &config{wrapping: m.wrap, relaxed: m.handle.Relaxed}
 	Subscribe(topic, e, h, opts...).applyPush(c)
-	if c.checkOrder(m.kind, m.Info().Ordered); c.faults == nil {
+	c.checkOrder(m.kind, m.Info().Ordered)
+	if c.faults == nil {
 		c.attachHandlers(m)
 		c.wrapHandlers()
 	}
