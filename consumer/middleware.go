@@ -5,6 +5,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
 )
 
 // Middleware wraps a [Handler]. It can inspect the messages, replace the context,
@@ -32,6 +33,7 @@ func WithMiddleware(m ...Middleware) HandlerOption {
 type wrapping struct {
 	middleware []Middleware
 	ofClient   Middleware // outside of middleware; nil if the client has none
+	injected   Middleware // outside of ofClient; nil except under testbroker.Explore
 	traceCalls Middleware // outside of the others; nil without traces
 }
 
@@ -50,6 +52,16 @@ func middlewareOfClient(h *bridge.Handle, group string) Middleware {
 	return func(next Handler) Handler { return newPerMessage(next, wrap) }
 }
 
+// injectedMiddleware returns the middleware of testbroker.Explore, or nil.
+func injectedMiddleware(h *bridge.Handle, info Info) Middleware {
+	injector := inject.Of(h)
+	if injector == nil {
+		return nil
+	}
+	c := inject.Consumer{Group: info.Group, Ordered: info.Ordered, Broadcast: info.Broadcast}
+	return func(next Handler) Handler { return HandlerFunc(injector.InjectCalls(c, next.Handle)) }
+}
+
 // wrapHandlers wraps the handlers of all subscriptions in the middleware.
 func (c *config) wrapHandlers() {
 	for i := range c.subs {
@@ -60,11 +72,10 @@ func (c *config) wrapHandlers() {
 				return
 			}
 		}
-		if c.ofClient != nil {
-			s.handler = c.ofClient(s.handler)
-		}
-		if c.traceCalls != nil {
-			s.handler = c.traceCalls(s.handler)
+		for _, wrap := range []Middleware{c.ofClient, c.injected, c.traceCalls} {
+			if wrap != nil {
+				s.handler = wrap(s.handler)
+			}
 		}
 	}
 }

@@ -124,6 +124,7 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	m.info.Store(&Info{Group: m.plainName(group), Ordered: ordered, Broadcast: cfg.store != nil})
 	cfg.attachHandlers(m)
 	cfg.ofClient = middlewareOfClient(m.handle, m.Info().Group)
+	cfg.injected = injectedMiddleware(m.handle, m.Info())
 	if cfg.inheritTrace(m.handle); cfg.trace != "" {
 		m.trace = msgtrace.New(msgtrace.Config{Handle: m.handle, Group: group, Role: msgtrace.Consume, Topic: cfg.trace})
 		cfg.traceCalls = traceCalls(m.trace, cfg.timeout, ordered)

@@ -8,6 +8,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 )
 
@@ -41,7 +42,11 @@ func (c *config) allMiddleware(h *bridge.Handle) []Middleware {
 	for _, m := range bridge.HooksOf[rocketmq.Middleware](h.Middleware) {
 		all = append(all, func(next SendFunc) SendFunc { return m.WrapSend(next) })
 	}
-	return append(all, c.middleware...)
+	all = append(all, c.middleware...)
+	if injector := inject.Of(h); injector != nil {
+		all = append(all, func(next SendFunc) SendFunc { return injector.InjectSends(false, next) })
+	}
+	return all
 }
 
 // chain combines middleware into one. The first is the outermost.

@@ -59,12 +59,16 @@ func (d Dialect) is(err error, postgres, mysql, sqlite string) bool {
 // conflict reports whether the database has refused a transaction because of another one. MySQL's codes
 // are those of a deadlock, of MariaDB's snapshot isolation, and of group replication.
 func (d Dialect) conflict(err error) bool {
-	return d.is(err, "40001,40P01", "1213,1020,3101", "database is locked,database table is locked,SQLITE_BUSY")
+	return d.is(err, "40001,40P01", "1213,1020,3101", "database is locked,database table is locked,SQLITE_BUSY") ||
+		errors.Is(err, errInjectedConflict)
 }
 
 // refusedCommit reports whether an error of COMMIT proves a rollback: a conflict, a deferred constraint, or
 // an exception in a deferred trigger.
 func (d Dialect) refusedCommit(err error) bool {
+	if errors.Is(err, errInjectedConflict) || errors.Is(err, errInjectedRefusal) {
+		return true
+	}
 	if d != PostgreSQL {
 		return d.is(err, "", "1213,3101", "")
 	}

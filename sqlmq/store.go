@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -33,6 +34,8 @@ type Store struct {
 	log     *slog.Logger
 	expand  func(template string) string
 	std     *Adapter[*sql.Tx]
+
+	injector inject.Injector // nil except under testbroker.Explore
 
 	checked          atomic.Bool // see checkOnce
 	databaseChecked  atomic.Bool
@@ -68,6 +71,10 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 		cfg.middleware = slices.Insert(cfg.middleware, 0, func(next producer.SendFunc) producer.SendFunc { return m.WrapSend(next) })
 	}
 	s := &Store{config: cfg, db: db, dialect: d, client: c, handle: h, log: h.Logger.With("tables", cfg.prefix), expand: d.expander(cfg.prefix)}
+	s.injector = inject.Of(h)
+	if s.injector != nil {
+		s.middleware = append(s.middleware, func(next producer.SendFunc) producer.SendFunc { return s.injector.InjectSends(true, next) })
+	}
 	s.std = &Adapter[*sql.Tx]{s, stdDriver{db, d}}
 	s.insertMessage, s.insertKey = s.insertMessages(1), s.insertKeys(1)
 	s.insertCommit = d.withParameters(s.expand("INSERT INTO {outcomes} (id, committed, expires_ms) VALUES (?, 1, {now} + ? {durably}) {unless duplicate}"))

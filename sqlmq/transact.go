@@ -87,7 +87,7 @@ var errIgnored = errors.New("sqlmq: rolled back, because the function has ignore
 
 func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Context, T) error) (cause, error) {
 	s := a.store
-	tx, end, rows, err := a.driver.Begin(ctx, s.isolation, first.statement, first.args...)
+	tx, end, rows, err := a.begin(ctx, first)
 	open := err == nil
 	defer func() {
 		if open {

@@ -44,7 +44,7 @@ func (p *Producer) sendInBackground(ctx context.Context, half *send.Half, s Stat
 // sendOutcome tells the broker the outcome of a transaction. unconfirmed is why the broker has
 // not confirmed it. If the broker will never carry it out, rejected says why.
 func (p *Producer) sendOutcome(ctx context.Context, d *send.Decision, s State) (unconfirmed, rejected error) {
-	err := p.pipe.Decide(ctx, d)
+	err := p.decide(ctx, d)
 	// Not earlier: Apache's broker would deliver the message for the commit and again for a check.
 	p.running.remove(d.ID)
 	if err == nil {
@@ -73,6 +73,16 @@ func (p *Producer) sendOutcome(ctx context.Context, d *send.Decision, s State) (
 		})
 	})
 	return err, rejected
+}
+
+// decide sends a decision to the broker, unless testbroker.Explore loses it.
+func (p *Producer) decide(ctx context.Context, d *send.Decision) error {
+	if p.injector != nil {
+		if err := p.injector.InjectDecision(d.ID); err != nil {
+			return err
+		}
+	}
+	return p.pipe.Decide(ctx, d)
 }
 
 // outcomeError makes one error of the results of sendOutcome.

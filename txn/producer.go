@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -39,6 +40,8 @@ type Producer struct {
 	running running
 	tasks   *run.Group
 	proxied sync.Once // of the warning about the proxy
+
+	injector inject.Injector // nil except under testbroker.Explore
 
 	behindProxy sync.Map // the topics for which keepChecksComing runs
 
@@ -84,6 +87,7 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 		group: group, hooks: bridge.HooksOf[rocketmq.HookUnconfirmed](h.Hooks),
 		tasks: run.NewGroup(context.Background()), background: run.NewGroup(context.Background()),
 	}
+	p.injector = inject.Of(h)
 	p.checks = newChecks(p, check)
 	if cfg.unprefixed {
 		p.pipe.UnprefixGroup()
