@@ -59,14 +59,11 @@ func total(all []backlog, count func(backlog) int64) (n int64) {
 
 func countStored(all []backlog) int64 { return total(all, func(l backlog) int64 { return l.stored }) }
 
-func (c *Cluster) describe(all []backlog) string {
+func describe(all []backlog) string {
 	var out []string
 	for _, l := range all {
 		text := fmt.Sprintf("group %s has not finished %d messages of %s", l.group, l.unfinished()+l.scheduled, l.topic)
-		switch {
-		case l.invisible > 0 && c.cfg.clock != nil:
-			text += fmt.Sprintf(" (%d wait for a retry, which needs Advance or WaitFinished)", l.invisible)
-		case l.retries() > 0:
+		if l.retries() > 0 {
 			text += fmt.Sprintf(" (%d wait for a retry)", l.retries())
 		}
 		out = append(out, text)
@@ -143,6 +140,11 @@ func (c *Cluster) backlogOf(ctx context.Context, b *broker.Broker, group, topic 
 	if readers.stalled[wire.AnyQueue] {
 		l.stalled += l.active
 		l.active = 0
+	}
+	exemptAll, exemptRetries := c.exempt(group, topic)
+	l.invisible = max(l.invisible-exemptRetries, 0)
+	if exemptAll {
+		l.active, l.stalled, l.invisible = 0, 0, 0
 	}
 	l.failing = min(readers.failing, l.due())
 	return l, nil

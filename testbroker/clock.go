@@ -10,11 +10,12 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/explore"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // ManualClock gives the brokers a clock that stands still until
-// [Cluster.Advance], [Cluster.AdvanceToNext] or [Cluster.WaitFinished] moves it, so that hours of
+// [Cluster.Advance], [Cluster.AdvanceToNext] or a wait that needs a retry moves it, so that hours of
 // delays and retries take no time. It starts at the given time, or at the
 // current one if start is zero.
 //
@@ -89,6 +90,9 @@ func (c *Cluster) Advance(d time.Duration) {
 //		waited, err := cluster.AdvanceToNext(t.Context()) // 10s, 30s, 1m ... 2h
 //	}
 func (c *Cluster) AdvanceToNext(ctx context.Context) (time.Duration, error) {
+	if err := c.wait(ctx, explore.NextTimer, nil, func(context.Context) error { return nil }); err != nil {
+		return 0, err
+	}
 	if err := c.clockError(); err != nil {
 		return 0, fmt.Errorf("testbroker: AdvanceToNext: %w", err)
 	}
@@ -146,7 +150,7 @@ func (c *Cluster) progress() string {
 	case len(left) == 0:
 		return "consumers have finished all others"
 	}
-	return c.describe(left)
+	return describe(left)
 }
 
 // Delayed returns how many messages are delayed or wait for a retry, on the
@@ -314,7 +318,7 @@ func (c *Cluster) waitHandlers(ctx context.Context, p *patience, first map[sourc
 		}
 	}
 	c.cfg.logger.Warn("the clock stops waiting for consumers; retries of ordered messages, of dead letters and of lost requests wait in the client, whose time it does not move",
-		"waited", consumeLimit, "unfinished", c.describe(having(watched, active)))
+		"waited", consumeLimit, "unfinished", describe(having(watched, active)))
 	return 0, err
 }
 

@@ -32,7 +32,6 @@ import (
 type Cluster struct {
 	cfg         config
 	tb          TB            // nil: made by Start
-	clientLog   *slog.Logger  // nil: made by Start
 	nameServers []*nameServer // fixed by start
 	proxy       *proxyServer  // nil without the option Proxy
 	net         network
@@ -91,7 +90,6 @@ func Start(ctx context.Context, opts ...Option) (*Cluster, error) {
 func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 	cfg := defaultConfig()
 	var c *Cluster
-	var clientLog *slog.Logger
 	if tb != nil {
 		tb.Cleanup(func() { // the first, so that it follows the logs
 			if c != nil && c.faults.chaos != nil {
@@ -99,13 +97,9 @@ func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 			}
 		})
 		log := newTestLog(tb)
-		cfg.logger, clientLog = log.logger(slog.LevelInfo), log.logger(slog.LevelWarn)
+		cfg.logger, cfg.clientLog = log.logger(slog.LevelInfo), log.logger(slog.LevelWarn)
 	}
-	for _, o := range opts {
-		if o != nil {
-			o(&cfg)
-		}
-	}
+	cfg.apply(opts)
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
@@ -127,7 +121,7 @@ func open(ctx context.Context, tb TB, opts []Option) (*Cluster, error) {
 	}
 	logs := lograte.New(cfg.logger.Handler(), slog.LevelDebug, slog.LevelInfo)
 	cfg.logger = slog.New(logs)
-	c = &Cluster{cfg: cfg, tb: tb, clientLog: clientLog, topics: cfg.topics, turn: make(chan struct{}, 1), net: loopback{}, logs: logs}
+	c = &Cluster{cfg: cfg, tb: tb, topics: cfg.topics, turn: make(chan struct{}, 1), net: loopback{}, logs: logs}
 	if cfg.virtual {
 		c.net = &virtualNet{}
 	}
@@ -329,8 +323,11 @@ func (c *Cluster) ClientOptions() []rocketmq.Option {
 	if c.cfg.tls {
 		opts = append(opts, rocketmq.WithTLS(c.TLSConfig()))
 	}
-	if c.clientLog != nil {
-		opts = append(opts, rocketmq.WithLogger(c.clientLog))
+	if c.cfg.clientLog != nil {
+		opts = append(opts, rocketmq.WithLogger(c.cfg.clientLog))
+	}
+	if c.cfg.run != nil {
+		opts = append(opts, rocketmq.WithHooks(c.cfg.run))
 	}
 	return opts
 }

@@ -26,6 +26,7 @@
 // # Where to go next
 //
 //   - To test a consumer, use [Cluster.Run] and [Cluster.WaitIdle], which spare you all sleeps.
+//   - To find the bugs between the steps of your service, use [Explore].
 //   - To skip delays and retries, use [ManualClock] or [Virtual].
 //   - To make requests fail, use [Cluster.On], or let [Chaos] choose the faults.
 //   - To make servers fail, use [Cluster.Kill], [Cluster.Freeze] or [Cluster.Crash], also with [Replicas] or [Elected].

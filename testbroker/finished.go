@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/explore"
 )
 
 // WaitFinished is like [Cluster.WaitSettled], and also lets retries happen. It returns when each message that has failed
@@ -21,7 +22,7 @@ import (
 // consumers and outboxes do not settle within 30 seconds of a retry or a check, or within ten minutes with [Virtual]. On the
 // machine's clock, it also gives up when nothing is due within 30 seconds.
 func (c *Cluster) WaitFinished(ctx context.Context, outboxes ...interface{ WaitSent(context.Context) error }) error {
-	return c.waitFinished(ctx, outboxes...)
+	return c.waitWithConsumer(ctx, explore.Finishing, outboxes, func(ctx context.Context) error { return c.waitFinished(ctx, outboxes...) })
 }
 
 // realPoll is how often WaitFinished looks on the machine's clock, where a decision may make a check unnecessary.
@@ -37,14 +38,14 @@ func (c *Cluster) waitFinished(ctx context.Context, outboxes ...outbox) error {
 		until := p.next
 		if c.cfg.clock == nil && !c.cfg.virtual {
 			wait := time.Until(until)
-			if wait > c.waitLimit() && !hasDeadline {
+			if wait > c.cfg.waitLimit() && !hasDeadline {
 				return fmt.Errorf("testbroker: %s: nothing is due for %s, and the context has no deadline; use ManualClock or Virtual: %w",
-					c.describePending(p), wait.Round(time.Second), context.DeadlineExceeded)
+					p, wait.Round(time.Second), context.DeadlineExceeded)
 			}
 			until = time.Now().Add(min(wait, realPoll))
 		}
 		if err := c.passTime(ctx, until); err != nil {
-			return fmt.Errorf("testbroker: %s: %w", c.describePending(p), err)
+			return fmt.Errorf("testbroker: %s: %w", p, err)
 		}
 	}
 }
@@ -58,10 +59,10 @@ type pending struct {
 
 func (p pending) none() bool { return len(p.retries) == 0 && p.checks == 0 }
 
-func (c *Cluster) describePending(p pending) string {
+func (p pending) String() string {
 	var parts []string
 	if len(p.retries) > 0 {
-		parts = append(parts, c.describe(p.retries))
+		parts = append(parts, describe(p.retries))
 	}
 	if p.checks > 0 {
 		parts = append(parts, fmt.Sprintf("%d transactions wait for their check", p.checks))
@@ -92,13 +93,6 @@ func (c *Cluster) settleUntilPending(ctx context.Context, outboxes []outbox) (p 
 		return c.inTurnUntil(ctx, func(ctx context.Context) error { return c.betweenElections(ctx, look) })
 	})
 	return p, err
-}
-
-// waitingRetries returns how many messages of the groups that are online wait for a retry, at a broker or
-// in a [Cluster.Client]. The caller does not hold the turn.
-func (c *Cluster) waitingRetries(ctx context.Context) (n int64, err error) {
-	all, err := c.currentBacklogs(ctx, scope{scheduled: true})
-	return total(all, backlog.retries), err
 }
 
 // passTime moves the manual clock to until, like Advance. Without that clock it sleeps. The caller does not hold the turn.

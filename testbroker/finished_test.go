@@ -196,18 +196,24 @@ func TestAdvanceToNextStepsThroughRetries(t *testing.T) {
 	})
 }
 
-func TestWaitSettledWaitsForAnInvisibleRetry(t *testing.T) {
-	eachSetup(t, []string{"Pop"}, func(t *testing.T, s setup) {
-		f := s.start(t, 1, testbroker.Virtual(), testbroker.ManualClock(start))
-		time.Sleep(time.Minute) // Clients give up their polls, which a manual clock does not end.
-		f.send(t)
-		soon, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		defer cancel()
-		require.ErrorContains(t, f.WaitSettled(soon), "1 wait for a retry, which needs Advance")
-		f.Advance(10 * time.Second)
-		require.NoError(t, f.WaitSettled(t.Context()))
-		require.EqualValues(t, 2, f.calls.Load())
-	})
+func TestWaitsMoveTheClockToAnInvisibleRetry(t *testing.T) {
+	for name, wait := range map[string]func(f *flow, ctx context.Context) error{
+		"WaitIdle":     func(f *flow, ctx context.Context) error { return f.WaitIdle(ctx) },
+		"WaitSettled":  func(f *flow, ctx context.Context) error { return f.WaitSettled(ctx) },
+		"WaitConsumed": func(f *flow, ctx context.Context) error { return f.WaitConsumed(ctx, "G", "T", 1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachSetup(t, []string{"Pop"}, func(t *testing.T, s setup) {
+				f := s.start(t, 1, testbroker.Virtual(), testbroker.ManualClock(start))
+				time.Sleep(time.Minute) // Clients give up their polls, which a manual clock does not end.
+				f.sendLater(t, rocketmq.DelayFor(time.Hour))
+				f.send(t)
+				require.NoError(t, wait(f, t.Context()))
+				require.EqualValues(t, 2, f.calls.Load())
+				require.WithinDuration(t, start.Add(10*time.Second), f.Now(), time.Second)
+			})
+		})
+	}
 }
 
 func TestAdvanceWaitsOnceForOrderedRetries(t *testing.T) {

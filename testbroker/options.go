@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/explore"
 	"github.com/gorocketmq/rocketmq/internal/grpc/gateway"
 	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
@@ -64,6 +65,9 @@ type config struct {
 	crashDisk            bool
 	quota                int64 // bytes, 0: none
 	logger               *slog.Logger
+	clientLog            *slog.Logger // nil: made by Start
+	maxRuns              int
+	run                  *explore.Run // nil: not made by Explore
 }
 
 type topic struct {
@@ -88,8 +92,16 @@ const DefaultSegmentSize = 8 << 20
 
 func defaultConfig() config {
 	return config{
-		grpcRetry: []time.Duration{10 * time.Millisecond}, grpcPoll: time.Second,
+		grpcRetry: []time.Duration{10 * time.Millisecond}, grpcPoll: time.Second, maxRuns: defaultMaxRuns,
 		brokers: 1, members: 1, nameServers: 1, segment: DefaultSegmentSize, maxMessage: rocketmq.MaxBody, logger: slog.New(slog.DiscardHandler),
+	}
+}
+
+func (c *config) apply(opts []Option) {
+	for _, o := range opts {
+		if o != nil {
+			o(c)
+		}
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/gorocketmq/rocketmq/internal/explore"
 )
 
 // WaitSettled waits until a service has nothing left to do: its outboxes are empty, and its consumers have handled all messages that
@@ -12,7 +14,7 @@ import (
 //
 // Apart from the outboxes it is like [Cluster.WaitIdle]. A postponed message counts as due.
 func (c *Cluster) WaitSettled(ctx context.Context, outboxes ...interface{ WaitSent(context.Context) error }) error {
-	return c.waitSettled(ctx, outboxes...)
+	return c.waitWithConsumer(ctx, explore.Settling, outboxes, func(ctx context.Context) error { return c.waitSettled(ctx, outboxes...) })
 }
 
 // outbox is a *sqlmq.Store, or a running relay.

@@ -10,8 +10,7 @@ import (
 	"sync"
 )
 
-// TB is the part of *testing.T and *testing.B that the cluster uses. With it,
-// programs that import this package do not import testing.
+// TB is the part of *testing.T and *testing.B that the cluster uses.
 //
 // If it also has the method Failed, as they do, logs are only written when the test has failed.
 type TB interface {

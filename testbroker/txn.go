@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/explore"
 )
 
 // CheckTransactions makes the brokers ask producers about all undecided
@@ -58,6 +59,10 @@ func (c *Cluster) undecided(ctx context.Context) (n int, err error) {
 // When ctx ends, WaitDecided returns the cause. If ctx has no deadline, it
 // gives up after 30 seconds, or after ten minutes with [Virtual].
 func (c *Cluster) WaitDecided(ctx context.Context) error {
+	return c.wait(ctx, explore.Finishing, nil, c.waitDecided)
+}
+
+func (c *Cluster) waitDecided(ctx context.Context) error {
 	n := 0
 	err := c.await(ctx, func(ctx context.Context, _ bool) (done bool, err error) {
 		n, err = c.undecided(ctx)

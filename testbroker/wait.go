@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/broker"
 	"github.com/gorocketmq/rocketmq/internal/broker/clients"
+	"github.com/gorocketmq/rocketmq/internal/explore"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -107,15 +108,17 @@ func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
 // gives up after 30 seconds, or after ten minutes with [Virtual].
 //
 // For a consumer.Pop, and for a consumer of a [Cluster.Client] with handlers over gRPC, a message is finished when its
-// handler has succeeded or it is a dead letter. For a consumer.Streams, the lite topics that it follows count.
+// handler has succeeded or it is a dead letter, and the clock of [ManualClock] is moved to its retries. For a consumer.Streams, the
+// lite topics that it follows count.
 func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) error {
-	return c.waitConsumed(ctx, group, topic, n)
+	return c.wait(ctx, explore.Finishing, nil, func(ctx context.Context) error { return c.waitConsumed(ctx, group, topic, n) })
 }
 
 func (c *Cluster) waitConsumed(ctx context.Context, group, topic string, n int) error {
 	got := int64(0)
 	err := c.await(ctx, func(ctx context.Context, nudge bool) (done bool, err error) {
 		finished, open := int64(0), int64(0)
+		var all []backlog
 		for _, b := range c.up() {
 			l, err := c.backlogOf(ctx, b, group, topic, false)
 			if err != nil {
@@ -123,6 +126,7 @@ func (c *Cluster) waitConsumed(ctx context.Context, group, topic string, n int) 
 			}
 			finished += l.committed
 			open += l.unacknowledged
+			all = append(all, l)
 			if nudge {
 				b.ReleasePulls(group, topic)
 			}
@@ -131,6 +135,9 @@ func (c *Cluster) waitConsumed(ctx context.Context, group, topic string, n int) 
 			finished, err = c.countDistinct(ctx, group, topic)
 		}
 		got = max(finished-open, 0)
+		if err == nil && got < int64(n) && finished >= int64(n) {
+			err = c.advanceToRetry(ctx, all)
+		}
 		return got >= int64(n), err
 	})
 	if err != nil {
@@ -176,45 +183,68 @@ func (c *Cluster) reason(group, topic string) string {
 // When ctx ends, WaitIdle returns the cause. If ctx has no deadline, it gives
 // up after 30 seconds, or after ten minutes with [Virtual].
 //
-// The retries of a consumer.Pop, of an ordered consumer and of handlers over gRPC are waited for. With [ManualClock], an
-// unordered retry only comes when the clock is moved, so call [Cluster.Advance] first, or use [Cluster.WaitFinished].
+// The retries of a consumer.Pop, of an ordered consumer and of handlers over gRPC are waited for. If only the clock of
+// [ManualClock] keeps such a retry from coming, WaitIdle moves it as far as that takes. To let the retries of a
+// consumer.Push happen, use [Cluster.WaitFinished].
 // Handlers over gRPC and a consumer.Streams need a [Cluster.Client]. For other clients over gRPC, an unordered message counts
 // as finished when it is received.
 func (c *Cluster) WaitIdle(ctx context.Context) error {
-	return c.waitIdle(ctx)
+	return c.waitWithConsumer(ctx, explore.Settling, nil, func(ctx context.Context) error { return c.waitBacklogs(ctx, backlog.unfinished) })
 }
 
-func (c *Cluster) waitIdle(ctx context.Context) error {
-	return c.waitBacklogs(ctx, backlog.unfinished)
+// waitWithConsumer is like [Cluster.wait], and first waits until a consumer has joined the cluster.
+func (c *Cluster) waitWithConsumer(ctx context.Context, kind explore.WaitKind, outboxes []outbox, wait func(context.Context) error) error {
+	err := c.await(ctx, func(context.Context, bool) (done bool, err error) {
+		hasGroups := func(r roster) bool { return len(r.ConsumerGroups()) > 0 }
+		c.joined = c.joined || len(c.subscriptions(false)) > 0 || slices.ContainsFunc(c.rosters(), hasGroups)
+		return c.joined, nil
+	})
+	switch {
+	case err == nil:
+		return c.wait(ctx, kind, outboxes, wait)
+	case len(c.up()) == 0:
+		return fmt.Errorf("testbroker: %w: %w", errNoBroker, err)
+	}
+	return fmt.Errorf("testbroker: no consumer has joined the cluster: %w", err)
 }
 
-// waitBacklogs waits until a consumer has joined, and count is 0 for all backlogs.
+// waitBacklogs waits until count is 0 for all backlogs.
 func (c *Cluster) waitBacklogs(ctx context.Context, count func(backlog) int64) error {
 	var left []backlog
-	joined := false
 	err := c.await(ctx, func(ctx context.Context, nudge bool) (done bool, err error) {
 		now, err := c.backlogs(ctx, scope{nudge: nudge})
 		if err != nil {
 			return false, err // keep left for the error message
 		}
 		left = having(now, count)
-		c.joined = c.joined || len(now) > 0 || slices.ContainsFunc(c.rosters(), func(r roster) bool { return len(r.ConsumerGroups()) > 0 })
-		joined = c.joined
-		return joined && len(left) == 0 && len(c.up()) > 0, nil
+		if len(left) > 0 {
+			return false, c.advanceToRetry(ctx, left)
+		}
+		return len(c.up()) > 0, nil
 	})
 	switch {
 	case err == nil:
+		return nil
 	case len(c.up()) == 0:
 		err = fmt.Errorf("%w: %w", errNoBroker, err)
 	case len(left) > 0:
-		err = fmt.Errorf("%s: %w", c.describe(left), err)
-	case !joined:
-		err = fmt.Errorf("no consumer has joined the cluster: %w", err)
+		err = fmt.Errorf("%s: %w", describe(left), err)
 	}
-	if err != nil {
-		return fmt.Errorf("testbroker: %w", err)
+	return fmt.Errorf("testbroker: %w", err)
+}
+
+// advanceToRetry moves a manual clock one stop ahead if the backlogs have nothing but popped messages that wait for a retry.
+// A wait for those could otherwise only fail. The caller holds the turn.
+func (c *Cluster) advanceToRetry(ctx context.Context, awaited []backlog) error {
+	if c.cfg.clock == nil || total(awaited, backlog.due) > 0 || total(awaited, backlog.unfinished) == 0 {
+		return nil
 	}
-	return nil
+	var p patience
+	next, found, err := c.settleDue(ctx, &p.checks)
+	if err != nil || !found {
+		return err
+	}
+	return c.advanceTo(ctx, next, &p)
 }
 
 // topicSet is a set of topic names.
@@ -314,8 +344,8 @@ func popsForHandlers(g clients.Group) bool {
 
 // waitLimit returns how long to wait if the context has no deadline. The limit makes the
 // test fail with a useful message before go test ends the whole process.
-func (c *Cluster) waitLimit() time.Duration {
-	if c.cfg.virtual {
+func (c *config) waitLimit() time.Duration {
+	if c.virtual {
 		return 10 * time.Minute
 	}
 	return 30 * time.Second
@@ -326,7 +356,7 @@ func (c *Cluster) bounded(ctx context.Context) (context.Context, context.CancelF
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}
-	limit := c.waitLimit()
+	limit := c.cfg.waitLimit()
 	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("gave up after %s, as the context has no deadline: %w", limit, context.DeadlineExceeded))
 }
 

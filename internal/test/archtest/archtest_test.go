@@ -83,7 +83,7 @@ func TestRules(t *testing.T) {
 		{"backoff elsewhere", map[string]string{"internal/remoting/a.go": importing("remoting", "github.com/cenkalti/backoff/v4")}, "github.com/cenkalti/backoff"},
 		{"mmap elsewhere", map[string]string{"internal/broker/store/a.go": importing("store", "github.com/edsrzf/mmap-go")}, "github.com/edsrzf/mmap-go"},
 		{"testify in a library", map[string]string{"testbroker/a.go": importing("testbroker", "github.com/stretchr/testify/require")}, "github.com/stretchr/testify"},
-		{"testing in a library", map[string]string{"testbroker/a.go": importing("testbroker", "testing")}, "may import testing"},
+		{"testing in a library", map[string]string{"producer/a.go": importing("producer", "testing")}, "may import testing"},
 		{"leak in a library", map[string]string{"testbroker/a.go": importing("testbroker", own+"internal/test/leak")}, "test support is for tests"},
 		{"errgroup in a library", map[string]string{"producer/a.go": importing("producer", "golang.org/x/sync/errgroup")}, "errgroup"},
 		{"log in a library", map[string]string{"producer/a.go": importing("producer", "log")}, "may import log"},

@@ -25,7 +25,7 @@ const (
 // package alone.
 var sides = map[string]side{
 	"": sdk, "producer": sdk, "consumer": sdk, "txn": sdk, "admin": sdk, "selector": sdk, "rebalance": sdk, "sqlmq": sdk, "grpcmq": sdk, "event": sdk, "topology": sdk,
-	"internal/sdk": sdk, "internal/console": sdk, "internal/doctor": sdk, "internal/grpc/proxy": sdk,
+	"internal/sdk": sdk, "internal/console": sdk, "internal/doctor": sdk, "internal/grpc/proxy": sdk, "internal/explore": sdk,
 	"internal/client": belowRoot, "internal/grpc/link": belowRoot,
 	"internal/broker": server, "internal/namesrv": server, "internal/server": server,
 	"internal/wire": protocol, "internal/release": protocol, "internal/remoting": protocol, "internal/filter": protocol, "internal/alloc": protocol,
@@ -65,9 +65,9 @@ var onlyIn = map[string][]string{
 	"go.yaml.in/yaml":                      {"internal/server/plainyaml"},
 	"golang.org/x/net":                     {"internal/grpc/h2"},
 	"connectrpc.com/connect":               {"internal/grpc/proxy", "internal/grpc/link", "internal/test/grpctest"},
-	"testing":                              {"internal/test", "interop"},
+	"testing":                              {"internal/test", "interop", "internal/explore", "testbroker"},
 	"log":                                  {"examples", "cmd"},
-	"flag":                                 {"examples", "cmd"},
+	"flag":                                 {"examples", "cmd", "internal/explore"},
 	"github.com/apache/rocketmq-client-go": {},
 }
 

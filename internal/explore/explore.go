@@ -1,0 +1,154 @@
+package explore
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Config describes the clusters of a test, and limits its runs.
+type Config struct {
+	Virtual     bool
+	ManualClock bool
+	WaitLimit   time.Duration // after which a wait of the cluster gives up
+	MaxRuns     int           // with a fault
+	// Start starts the cluster of a run, and returns it with the test's function for it.
+	Start func(t *testing.T, r *Run) (c Cluster, test func())
+}
+
+// An explorer runs one test with each of its faults, one run at a time.
+type explorer struct {
+	Config
+	realTime realTime
+
+	// These are set by the first run.
+	first  *record
+	took   time.Duration // in the test's own time, virtual or real
+	groups []string
+	plan   *plan
+}
+
+// Test runs a test without a fault, and then with each fault in a subtest.
+func Test(t *testing.T, cfg Config) {
+	t.Helper()
+	// A database server needs longer to open a connection for a second call than a database in the process.
+	pause := 200 * time.Millisecond
+	if cfg.Virtual {
+		pause = 40 * time.Millisecond
+	}
+	x := &explorer{Config: cfg, realTime: newRealTime(pause), plan: &plan{}}
+	defer x.realTime.ticker.Stop()
+	if !x.runFirst(t) {
+		return
+	}
+	x.plan = newPlan(cfg, x.first, x.groups)
+	if len(x.plan.faults) == 0 {
+		t.Errorf("testbroker: Explore has found nothing to explore: no handler, send or transaction has used a client from cluster.Client or cluster.ClientOptions%s", list(x.plan.gaps))
+		return
+	}
+	x.runFaults(t)
+}
+
+// runFirst runs the test without a fault, and reports whether it has passed.
+func (x *explorer) runFirst(t *testing.T) bool {
+	t.Helper()
+	var first *testing.T
+	for _, name := range firstRunNames() {
+		t.Run(name, func(t *testing.T) {
+			first = t
+			r := newRun(x, nil)
+			x.execute(t, r)
+			x.first = &r.record
+		})
+		if first != nil {
+			return x.first != nil && !first.Failed() && !first.Skipped()
+		}
+	}
+	t.Log("testbroker: the flags of go test leave out the first run, without which no fault is known")
+	return false
+}
+
+// firstRunNames returns the names to try for the first run. It must also run if the flag -run selects a single fault, and package
+// testing runs a subtest whose name matches the beginning of that pattern.
+func firstRunNames() []string {
+	names := []string{"no-fault"}
+	if pattern := flag.Lookup("test.run"); pattern != nil {
+		literal := strings.NewReplacer(`\Q`, "", `\E`, "", `\`, "", ".*", "", "^", "", "$", "", "(", "", ")", "").Replace(pattern.Value.String())
+		names = append(names, strings.FieldsFunc(literal, func(r rune) bool { return r == '/' || r == '|' })...)
+	}
+	return names
+}
+
+func (x *explorer) runFaults(t *testing.T) {
+	t.Helper()
+	gaps := x.plan.gaps
+	skipped := map[string]int{}
+	offered, runs, explored := 0, 0, 0
+	for _, f := range x.plan.faults {
+		if runs == x.MaxRuns {
+			gaps = append(gaps, fmt.Sprintf("%s from %s on, because of MaxRuns(%d)", faults(len(x.plan.faults)-offered), f.subtest, x.MaxRuns))
+			break
+		}
+		offered++
+		t.Run(f.subtest, func(t *testing.T) {
+			runs++
+			x.runFault(t, f, func(skipReason string) {
+				if skipReason == "" {
+					explored++
+				} else {
+					skipped[skipReason]++
+				}
+			})
+		})
+	}
+	if runs < offered {
+		skipped["the flags of go test leave them out"] = offered - runs
+	}
+	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
+		gaps = append(gaps, fmt.Sprintf("%s, because %s", faults(skipped[reason]), reason))
+	}
+	t.Logf("testbroker: explored %d of %s%s", explored, faults(len(x.plan.faults)), list(gaps))
+}
+
+func faults(n int) string {
+	if n == 1 {
+		return "1 fault"
+	}
+	return fmt.Sprintf("%d faults", n)
+}
+
+// list returns the lines that say what is not explored.
+func list(gaps []string) string {
+	var b strings.Builder
+	for _, gap := range gaps {
+		b.WriteString("\nnot explored: " + gap)
+	}
+	return b.String()
+}
+
+// runFault is the subtest of a fault. It passes the reason for which the run is skipped, or "", to report.
+func (x *explorer) runFault(t *testing.T, f *fault, report func(skipReason string)) {
+	r := newRun(x, f)
+	reattach, canWithdraw := detach(t)
+	t.Cleanup(func() { // It is the first, so it follows the test's own.
+		reason := r.skipReason(t.Failed())
+		if t.Skipped() && !t.Failed() {
+			reason = "the test has skipped them"
+		}
+		report(reason)
+		reattach(reason != "")
+		switch {
+		case reason == "" && t.Failed():
+			r.writeStory(t.Output())
+		case t.Failed() && !canWithdraw:
+			t.Log("This is no finding, but with this version of Go the run cannot be skipped: " + reason)
+		case reason != "" && !t.Skipped():
+			t.Skip("not explored: " + reason)
+		}
+	})
+	x.execute(t, r)
+}

@@ -1,0 +1,144 @@
+package explore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
+)
+
+// A hold keeps the messages of one call from their handler until a time, so that later messages or a timer pass them. Without
+// order they fail and wait at the broker. With order they are postponed, which stops their queue and so keeps its order.
+type hold struct {
+	call  *call // nil: nothing was held back
+	ids   []string
+	until time.Time
+	// active is true until the messages are handled again, or until a wait has passed the time. Meanwhile the waits of the
+	// test leave out the messages that fail: those that are held, and those that need them.
+	active  bool
+	failing map[failure]bool // the value says whether the consumer is ordered
+	dead    bool             // the hold has used the last attempt of a message
+	// overlapping is the held call, until the call that it is to overlap takes it.
+	overlapping handlerCall
+}
+
+// A subscription is a topic as a group consumes it.
+type subscription struct{ group, topic string }
+
+func (c *call) subscription() subscription { return subscription{c.consumer.Group, c.topic} }
+
+// A failure is a message whose last call has failed.
+type failure struct {
+	subscription
+	id string
+}
+
+// holdBack begins the run's hold, and returns the result of its call.
+func (r *Run) holdBack(c *call, views []*rocketmq.MessageView, overlapping handlerCall) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hold = hold{
+		call:        c,
+		until:       r.cluster.Now().Add(r.fault.delay),
+		active:      true,
+		failing:     map[failure]bool{},
+		overlapping: overlapping,
+	}
+	for _, v := range views {
+		r.hold.ids = append(r.hold.ids, v.ID)
+		r.hold.failing[failure{c.subscription(), v.ID}] = c.consumer.Ordered
+	}
+	return r.heldResult(c.consumer, r.fault.delay)
+}
+
+// heldResult returns the result for a message that is held for d more.
+func (r *Run) heldResult(from inject.Consumer, d time.Duration) error {
+	switch {
+	case !from.Ordered:
+		return consumer.RetryAfter(d, errHeld)
+	case r.explorer.ManualClock:
+		return consumer.Postpone(2*realTick, errHeld) // It waits in the client, whose time the manual clock does not move.
+	}
+	return consumer.Postpone(d, errHeld)
+}
+
+// stillHeld returns the result for a call whose messages have come again too early, and nil for any other call.
+func (r *Run) stillHeld(from inject.Consumer, views []*rocketmq.MessageView) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := &r.hold
+	isHeld := func(v *rocketmq.MessageView) bool { return slices.Contains(h.ids, v.ID) }
+	if !h.active || r.ended || from.Group != h.call.consumer.Group || !slices.ContainsFunc(views, isHeld) {
+		return nil
+	}
+	// A Push cannot ask for more than the longest delay level, and an ordered consumer polls with a manual clock.
+	if left := h.until.Sub(r.cluster.Now()); left > 0 {
+		return r.heldResult(from, left)
+	}
+	h.active = false
+	h.overlapping = nil
+	return nil
+}
+
+// takeOverlapping returns the held call if c is to overlap it, and otherwise nil.
+func (r *Run) takeOverlapping(c *call) handlerCall {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	isPartner := func(d delivery) bool { return d.key == r.fault.key || d.key == r.fault.partner }
+	if !slices.ContainsFunc(c.deliveries, isPartner) {
+		return nil
+	}
+	held := r.hold.overlapping
+	r.hold.overlapping = nil
+	return held
+}
+
+// OnConsume implements [rocketmq.HookConsume]. Only the consumer knows whether a message that has failed comes again.
+func (r *Run) OnConsume(_ context.Context, info rocketmq.ConsumeInfo) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := r.byID[info.Message.ID]
+	if m == nil {
+		return
+	}
+	dead := info.Outcome == rocketmq.ConsumeDeadLetter
+	if dead {
+		r.tellLocked("%s gives up on %s, which is a dead letter now", info.Group, r.nameOf(m))
+	}
+	h := &r.hold
+	if !h.active {
+		return
+	}
+	if dead && info.Group == h.call.consumer.Group && slices.Contains(h.ids, info.Message.ID) {
+		h.dead = true
+	}
+	failed := failure{subscription{info.Group, info.Message.Topic}, info.Message.ID}
+	if dead || info.Outcome == rocketmq.ConsumeDone {
+		delete(h.failing, failed)
+		return
+	}
+	h.failing[failed] = slices.ContainsFunc(m.calls, func(c *call) bool { return c.consumer.Group == info.Group && c.consumer.Ordered })
+}
+
+// Exempt tells waits what to leave out of a subscription: all of it, or some messages that wait for a retry. matches reports
+// whether a name of the cluster stands for a name of the client, which has no namespace. The run may be nil.
+func (r *Run) Exempt(matches func(group, topic string) bool) (all bool, retries int64) {
+	if r == nil {
+		return false, 0
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.hold.active {
+		return false, 0
+	}
+	for failed, ordered := range r.hold.failing {
+		if matches(failed.group, failed.topic) {
+			all = all || ordered
+			retries++
+		}
+	}
+	return all, retries
+}
