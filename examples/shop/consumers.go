@@ -20,8 +20,23 @@ import (
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
-// services returns the consumers with their inbox, the relay of the outbox, and a server for probes and metrics.
+// services returns the consumers, and a server for probes and metrics.
 func (s *shop) services(cl *rocketmq.Client) (*consumer.Combined, error) {
+	all, err := s.consumers(cl)
+	if err != nil {
+		return nil, err
+	}
+	metrics := promrmq.New()
+	metrics.WatchAll(all)
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(metrics)
+	web := servicehttp.Probes(all, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	all.AddInput(servicehttp.NewServer(&http.Server{Addr: s.probes, Handler: web}, time.Second))
+	return all, all.Err()
+}
+
+// consumers returns the consumers with their inbox, and the relay of the outbox.
+func (s *shop) consumers(cl *rocketmq.Client) (*consumer.Combined, error) {
 	inbox, err := sqlmq.NewInbox(s.store, sqlmq.PerGroup, sqlmq.WithKey(eventKey))
 	if err != nil {
 		return nil, err
@@ -39,12 +54,6 @@ func (s *shop) services(cl *rocketmq.Client) (*consumer.Combined, error) {
 	all.Add(consumer.NewPush(cl, s.canceller, canceller.Subscribe(inBatches...)))
 	all.Add(consumer.NewPush(cl, s.logistics, logistics.Subscribe()))
 	all.Add(consumer.NewOrdered(cl, s.ledger, ledger.Subscribe(consumer.ByKey()), consumer.RetryUndecodable()))
-	metrics := promrmq.New()
-	metrics.WatchAll(all)
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(metrics)
-	web := servicehttp.Probes(all, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	all.AddInput(servicehttp.NewServer(&http.Server{Addr: s.probes, Handler: web}, time.Second))
 	return all, errors.Join(all.Err(), s.plan().Covers(all, s.placed, s.paid, s.refunded, s.due))
 }
 

@@ -2,11 +2,8 @@ package main
 
 import (
 	"bytes"
-	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -131,24 +128,4 @@ func TestFlags(t *testing.T) {
 	var out, diag bytes.Buffer
 	require.Zero(t, run(t.Context(), []string{"-h"}, &out, &diag))
 	require.Zero(t, run(t.Context(), []string{"dead-letters", "-h"}, &out, &diag))
-}
-
-func TestPaidOrderIsShipped(t *testing.T) {
-	ctx := t.Context()
-	s := &shop{settings: &settings{probes: "127.0.0.1:0"}, names: newNames("", time.Hour), tl: newTimeline(io.Discard)}
-	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Declare(s.plan()))
-	client := cluster.Client(t)
-	require.NoError(t, s.open(ctx, client, t.TempDir()))
-	t.Cleanup(func() { s.db.Close() })
-	services, err := s.services(client)
-	require.NoError(t, err)
-	cluster.Run(t, services)
-
-	require.NoError(t, s.store.Transact(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		return s.paid.Add(ctx, s.store, tx, &details{Order: 1, Cents: 100, Address: newOrder(1).address()})
-	}))
-	require.NoError(t, cluster.WaitSettled(ctx, s.store))
-	parcels, err := s.number(ctx, `select count(*) from parcels`)
-	require.NoError(t, err)
-	require.EqualValues(t, 1, parcels)
 }

@@ -1,22 +1,23 @@
-// This file is the harness of the services in reported_test.go, which are
-// model-written from public reports.
-
 package explore_test
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"encoding/json"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/sqlmq"
@@ -43,19 +44,43 @@ type env struct {
 	producer *producer.Producer
 	payments *provider
 	cache    *cache
+
+	kind        string // of the consumers
+	manualClock bool
+	background  sync.WaitGroup
+}
+
+// openDatabase returns an empty database: a schema at PostgreSQL, or a file of SQLite if dsn is empty.
+func openDatabase(t *testing.T, dsn string) (*sql.DB, sqlmq.Dialect) {
+	open := func(driver, dsn string) *sql.DB {
+		db, err := sql.Open(driver, dsn)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, db.Close()) })
+		return db
+	}
+	if dsn == "" {
+		const settings = "?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&_txlock=immediate"
+		db := open("sqlite", "file:"+filepath.Join(t.TempDir(), "service.db")+settings)
+		db.SetMaxOpenConns(1)
+		return db, sqlmq.SQLite
+	}
+	schema := "run_" + strings.ToLower(rand.Text())
+	db := open("pgx", dsn+"&synchronous_commit=off&search_path="+schema)
+	_, err := db.Exec("CREATE SCHEMA " + schema)
+	require.NoError(t, err)
+	return db, sqlmq.PostgreSQL
 }
 
 // newEnv returns an env with an empty database and a running relay.
-func newEnv(t *testing.T, cluster *testbroker.Cluster) *env {
+func newEnv(t *testing.T, cluster *testbroker.Cluster, kind, dsn string) *env {
 	t.Helper()
-	const settings = "?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&_txlock=immediate"
-	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "service.db")+settings)
-	require.NoError(t, err)
-	db.SetMaxOpenConns(1)
-	t.Cleanup(func() { require.NoError(t, db.Close()) })
-
-	client := cluster.Client(t)
-	store, err := sqlmq.New(client, db, sqlmq.SQLite)
+	db, dialect := openDatabase(t, dsn)
+	var opts []rocketmq.Option
+	if kind == "grpc" {
+		opts = append(opts, grpcmq.Only())
+	}
+	client := cluster.Client(t, opts...)
+	store, err := sqlmq.New(client, db, dialect)
 	require.NoError(t, err)
 	require.NoError(t, store.CreateTables(t.Context()))
 	relay, err := sqlmq.NewRelay(store)
@@ -74,13 +99,26 @@ func newEnv(t *testing.T, cluster *testbroker.Cluster) *env {
 		producer: p,
 		payments: &provider{byKey: map[string]int64{}},
 		cache:    &cache{},
+
+		kind:        kind,
+		manualClock: dsn != "",
 	}
 }
 
 // consume runs a member of group until the test ends.
 func (e *env) consume(group, topic string, h consumer.Handler) {
 	e.t.Helper()
-	c, err := consumer.NewPush(e.client, group, consumer.Subscribe(topic, selector.All(), h))
+	subscription := consumer.Subscribe(topic, selector.All(), h)
+	var c testbroker.Runner
+	var err error
+	switch e.kind {
+	case "ordered":
+		c, err = consumer.NewOrdered(e.client, group, subscription)
+	case "pop":
+		c, err = consumer.NewPop(e.client, group, subscription)
+	default:
+		c, err = consumer.NewPush(e.client, group, subscription)
+	}
 	require.NoError(e.t, err)
 	e.cluster.Run(e.t, c)
 }
@@ -113,7 +151,7 @@ func (e *env) retry(request func(ctx context.Context) error) {
 	e.t.Helper()
 	err := request(e.ctx)
 	for attempt := 1; err != nil && attempt < 100; attempt++ {
-		time.Sleep(2 * time.Second)
+		e.sleep(2 * time.Second)
 		err = request(e.ctx)
 	}
 	require.NoError(e.t, err)
@@ -126,6 +164,15 @@ func (e *env) publish(topic string, ev event) {
 		_, err := e.producer.Send(ctx, ev.message(topic))
 		return err
 	})
+}
+
+// sleep lets time pass.
+func (e *env) sleep(d time.Duration) {
+	if e.manualClock {
+		e.cluster.Advance(d)
+	} else {
+		time.Sleep(d)
+	}
 }
 
 // settle waits until the service has nothing left to do.

@@ -1,4 +1,5 @@
-// The services in this file are model-written from public reports. Each has one
+// The services in this file are model-written from public reports, without
+// knowledge of Explore's faults. Each has one
 // bug of the reported kind, which its ordinary test misses, and the repair.
 // Only the kind of bug comes from a report; the business and the code do not.
 
@@ -8,9 +9,6 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"fmt"
-	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,7 +16,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/sqlmq"
-	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 var reported = []service{
@@ -32,22 +29,6 @@ var reported = []service{
 	{"checkThenAct", []string{"returns"}, checkThenAct},
 	{"lostUpdate", []string{"topups"}, lostUpdate},
 	{"paymentAfterExpiry", []string{"payments", "expiries"}, paymentAfterExpiry},
-}
-
-func TestReportedPassWithoutFaults(t *testing.T) {
-	for _, s := range reported {
-		for _, bug := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%s/bug=%t", s.name, bug), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					opts := []testbroker.Option{testbroker.Virtual(), testbroker.Apache("5.3.2")}
-					for _, topic := range s.topics {
-						opts = append(opts, testbroker.Topic(topic, 2))
-					}
-					s.test(newEnv(t, testbroker.New(t, opts...)), bug)
-				})
-			})
-		}
-	}
 }
 
 // creditWithoutDeduplication adds credit for each paid invoice. The bug is that
@@ -241,7 +222,7 @@ func staleEventWins(e *env, bug bool) {
 	e.consume("access", "subscriptions", sqlmq.Typed(e.inbox("access"), apply))
 
 	e.publish("subscriptions", event{ID: "event-1", Customer: "ann", Status: "incomplete", Version: 1})
-	time.Sleep(time.Second) // The first payment clears.
+	e.sleep(time.Second) // The first payment clears.
 	e.publish("subscriptions", event{ID: "event-2", Customer: "ann", Status: "active", Version: 2})
 	e.settle()
 	active := e.number(`SELECT count(*) FROM subscriptions WHERE status = 'active'`)
@@ -354,7 +335,7 @@ func lostUpdate(e *env, bug bool) {
 	} {
 		e.pay(topup)
 		e.publish("topups", topup)
-		time.Sleep(time.Second) // The customer returns to the form.
+		e.sleep(time.Second) // The customer returns to the form.
 	}
 	e.settle()
 	require.Equal(e.t, e.payments.net(), e.number(`SELECT cents FROM wallets`), "the wallet holds what was paid in")
@@ -409,7 +390,7 @@ func paymentAfterExpiry(e *env, bug bool) {
 	e.pay(paid)
 	e.publish("payments", paid)
 	e.settle() // The expiries have left the outbox.
-	time.Sleep(timeToPay + 5*time.Second)
+	e.sleep(timeToPay + 5*time.Second)
 	e.settle()
 	require.Zero(e.t, e.number(`SELECT count(*) FROM orders WHERE status = 'unpaid'`), "each order is paid or cancelled")
 	sold := e.number(`SELECT coalesce(sum(cents), 0) FROM orders WHERE status = 'paid'`)

@@ -48,9 +48,10 @@ var plan = topology.Plan{
 }
 
 type shop struct {
-	store  *sqlmq.Store
-	charge func(ctx context.Context, o *order) error       // calls the payment provider
-	mail   func(ctx context.Context, texts []string) error // sends many mails in one request
+	dialect sqlmq.Dialect
+	store   *sqlmq.Store
+	charge  func(ctx context.Context, o *order) error       // calls the payment provider
+	mail    func(ctx context.Context, texts []string) error // sends many mails in one request
 }
 
 func (s *shop) bill(ctx context.Context, tx *sql.Tx, o *order, _ *rocketmq.MessageView) error {
@@ -64,7 +65,7 @@ func (s *shop) bill(ctx context.Context, tx *sql.Tx, o *order, _ *rocketmq.Messa
 }
 
 func book(ctx context.Context, tx *sql.Tx, o *order, m *rocketmq.MessageView) error {
-	_, err := tx.ExecContext(ctx, "INSERT INTO ledger VALUES (?, ?, ?)", o.ID, m.Tag, o.Cents)
+	_, err := tx.ExecContext(ctx, "INSERT INTO ledger VALUES ($1, $2, $3)", o.ID, m.Tag, o.Cents)
 	return err
 }
 
@@ -75,7 +76,7 @@ func (s *shop) publish(ctx context.Context, e event.Type[order], o *order) error
 }
 
 func (s *shop) open(ctx context.Context, client *rocketmq.Client, db *sql.DB) (_ *consumer.Combined, err error) {
-	if s.store, err = sqlmq.New(client, db, sqlmq.SQLite); err != nil {
+	if s.store, err = sqlmq.New(client, db, s.dialect); err != nil {
 		return nil, err
 	}
 	inbox, err := sqlmq.NewInbox(s.store, sqlmq.PerGroup)
@@ -146,20 +147,21 @@ func (s *shop) run(ctx context.Context, db *sql.DB, api *http.Server, probesAddr
 }
 
 func TestOrderIsPaidAndRefunded(t *testing.T) {
-	ctx, db := t.Context(), openDatabase(t)
-	cluster := testbroker.New(t, testbroker.Apache("5.3.2"), testbroker.Declare(plan))
-	s := &shop{charge: succeed[*order], mail: succeed[[]string]}
-	service, err := s.open(ctx, cluster.Client(t), db)
-	require.NoError(t, err)
-	cluster.Run(t, service)
+	testbroker.Explore(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		ctx, db := t.Context(), openDatabase(t)
+		s := &shop{dialect: sqlmq.SQLite, charge: succeed[*order], mail: succeed[[]string]}
+		service, err := s.open(ctx, cluster.Client(t), db)
+		require.NoError(t, err)
+		cluster.Run(t, service)
 
-	for _, e := range []event.Type[order]{placed, refunded} {
-		require.NoError(t, s.publish(ctx, e, &order{ID: "1001", Cents: 4200}))
-		require.NoError(t, cluster.WaitSettled(ctx, s.store))
-	}
-	var booked string
-	require.NoError(t, db.QueryRow("SELECT group_concat(kind) FROM ledger").Scan(&booked))
-	require.Equal(t, "paid,refunded", booked)
+		for _, e := range []event.Type[order]{placed, refunded} {
+			require.NoError(t, s.publish(ctx, e, &order{ID: "1001", Cents: 4200}))
+			require.NoError(t, cluster.WaitFinished(ctx, s.store))
+		}
+		var booked string
+		require.NoError(t, db.QueryRow("SELECT group_concat(kind) FROM ledger").Scan(&booked))
+		require.Equal(t, "paid,refunded", booked)
+	}, testbroker.Apache("5.3.2"), testbroker.Declare(plan), testbroker.Virtual())
 }
 
 func succeed[T any](context.Context, T) error { return nil }
@@ -168,7 +170,7 @@ func TestMailsKeepTheirTenants(t *testing.T) {
 	cluster := testbroker.New(t, testbroker.Declare(plan))
 	var mu sync.Mutex
 	var sent []string
-	s := &shop{charge: succeed[*order], mail: func(_ context.Context, texts []string) error {
+	s := &shop{dialect: sqlmq.SQLite, charge: succeed[*order], mail: func(_ context.Context, texts []string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		sent = append(sent, texts...)
@@ -213,7 +215,7 @@ func TestRunsAtEachPort(t *testing.T) {
 			_, err = placed.Send(t.Context(), p, &order{ID: "1001", Cents: 4200})
 			require.NoError(t, err)
 
-			s := &shop{charge: succeed[*order], mail: succeed[[]string]}
+			s := &shop{dialect: sqlmq.SQLite, charge: succeed[*order], mail: succeed[[]string]}
 			ctx, stop := context.WithCancel(t.Context())
 			var watcher sync.WaitGroup
 			defer watcher.Wait()
