@@ -53,7 +53,7 @@ func read(t *testing.T, pattern string) (out string) {
 func completeFiles(t *testing.T) (files []string) {
 	t.Helper()
 	tested := read(t, "testbroker/recipes_test.go") + read(t, "docs/*_test.go") + read(t, "examples/hello/main.go") + read(t, "examples/streams/*.go") +
-		read(t, "internal/test/sqlmqtest/guide_test.go") + read(t, "internal/test/sqlmqtest/service/*.go")
+		read(t, "internal/test/sqlmqtest/guide_test.go") + read(t, "internal/test/sqlmqtest/service/*.go") + read(t, "internal/test/sqlmqtest/explore/guide_test.go")
 	tested = indented.ReplaceAllString(tested, "")
 	for name, text := range pages(t) {
 		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
