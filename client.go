@@ -79,6 +79,9 @@ func NewClient(opts ...Option) (*Client, error) {
 			bridge.CallHooks(cfg.logger, hooks, func(h HookRoute) { h.OnRoute(info) })
 		})
 	}
+	if created := cfg.testCluster.Created; created != nil {
+		created(rt)
+	}
 	return c, nil
 }
 
@@ -88,7 +91,7 @@ func (c *config) runtime() client.Config {
 		NameServers:    c.servers,
 		TLS:            c.tls,
 		GRPC:           c.grpc,
-		ManualClock:    c.manualClock,
+		ManualClock:    c.testCluster.ManualClock,
 		InstanceName:   c.instance,
 		Encoding:       c.encoding(),
 		Namespace:      c.namespace,
@@ -334,23 +337,15 @@ func inside(c any) *bridge.Handle {
 	return nil
 }
 
-var _ = bridge.RegisterDefaultInstance(func(next func() string) any {
+var _ = bridge.RegisterTestCluster(func(cluster bridge.TestCluster) any {
 	return Option(func(c *config) {
-		if c.instance == "" {
-			c.instance = next()
+		c.testCluster = cluster
+		if c.instance == "" && cluster.NextInstance != nil {
+			c.instance = cluster.NextInstance()
 		}
 	})
 })
 
-var _ = bridge.RegisterManualClock(func(now func() time.Time) any { return Option(func(c *config) { c.manualClock = now }) })
-
 var _ = bridge.RegisterGRPC(func(g *client.GRPC) any { return Option(func(c *config) { c.grpc = g }) })
-
-var _ = bridge.RegisterServers(func(addrs []string, forGRPC bridge.ChooseServers) any {
-	return Option(func(c *config) {
-		c.servers = append(c.servers, addrs...)
-		c.grpcServers = forGRPC
-	})
-})
 
 var _ wire.Signer = (*signer)(nil)

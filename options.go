@@ -34,9 +34,8 @@ type config struct {
 	resolver    Resolver
 	credentials CredentialsProvider
 	tls         *tls.Config
-	grpc        *client.GRPC         // set by package grpcmq
-	manualClock func() time.Time     // set by package testbroker
-	grpcServers bridge.ChooseServers // set by package testbroker
+	grpc        *client.GRPC       // set by package grpcmq
+	testCluster bridge.TestCluster // set by package testbroker
 	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	namespace   string
 	namespaceV2 string
@@ -260,9 +259,9 @@ func (c *config) validate() error {
 		bad("WithNameServers", "at least one name server is needed, for example \"127.0.0.1:9876\", here or in the environment variable %s", serversVariable)
 	}
 	c.servers = servers
-	if c.grpc != nil && c.grpcServers != nil && c.resolver == nil {
+	if c.grpc != nil && c.testCluster.GRPCServers != nil && c.resolver == nil {
 		var err error
-		if c.servers, err = c.grpcServers(servers, c.grpc.Only); err != nil {
+		if c.servers, err = c.testCluster.GRPCServers(servers, c.grpc.Only); err != nil {
 			bad("grpcmq", "%v", err)
 		}
 	}

@@ -33,8 +33,9 @@ func WithMiddleware(m ...Middleware) HandlerOption {
 type wrapping struct {
 	middleware []Middleware
 	ofClient   Middleware // outside of middleware; nil if the client has none
-	injected   Middleware // outside of ofClient; nil except under testbroker.Explore
 	traceCalls Middleware // outside of the others; nil without traces
+	// injected is between ofClient and traceCalls. It is nil except under testbroker.Explore.
+	injected func(next Handler, batch int) Handler
 }
 
 // middlewareOfClient returns the client's middleware as one, or nil.
@@ -53,13 +54,15 @@ func middlewareOfClient(h *bridge.Handle, group string) Middleware {
 }
 
 // injectedMiddleware returns the middleware of testbroker.Explore, or nil.
-func injectedMiddleware(h *bridge.Handle, info Info) Middleware {
+func injectedMiddleware(h *bridge.Handle, info Info) func(next Handler, batch int) Handler {
 	injector := inject.Of(h)
 	if injector == nil {
 		return nil
 	}
-	c := inject.Consumer{Group: info.Group, Ordered: info.Ordered, Broadcast: info.Broadcast}
-	return func(next Handler) Handler { return HandlerFunc(injector.InjectCalls(c, next.Handle)) }
+	return func(next Handler, batch int) Handler {
+		c := inject.Consumer{Group: info.Group, Ordered: info.Ordered, Broadcast: info.Broadcast, Batch: batch}
+		return HandlerFunc(injector.InjectCalls(c, next.Handle))
+	}
 }
 
 // wrapHandlers wraps the handlers of all subscriptions in the middleware.
@@ -72,10 +75,14 @@ func (c *config) wrapHandlers() {
 				return
 			}
 		}
-		for _, wrap := range []Middleware{c.ofClient, c.injected, c.traceCalls} {
-			if wrap != nil {
-				s.handler = wrap(s.handler)
-			}
+		if c.ofClient != nil {
+			s.handler = c.ofClient(s.handler)
+		}
+		if c.injected != nil {
+			s.handler = c.injected(s.handler, s.set.Batch)
+		}
+		if c.traceCalls != nil {
+			s.handler = c.traceCalls(s.handler)
 		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 
 // The errors of commits under testbroker.Explore.
 var (
-	errInjectedConflict    = errors.New("conflict with another transaction (injected by testbroker)")
-	errInjectedRefusal     = errors.New("commit refused (injected by testbroker)")
-	errInjectedUnconfirmed = errors.New("no response to the commit (injected by testbroker)")
+	errInjectedConflict    = errors.New("conflict with another transaction " + inject.Mark)
+	errInjectedRefusal     = errors.New("commit refused " + inject.Mark)
+	errInjectedUnconfirmed = errors.New("no response to the commit " + inject.Mark)
 )
 
 // begin begins a transaction of the user's. Under testbroker.Explore, its commit may fail.

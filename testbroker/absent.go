@@ -14,7 +14,7 @@ import (
 type absences struct {
 	mu      sync.Mutex // guards the fields below
 	groups  map[string]absence
-	clients []*client.Runtime // of Cluster.Client
+	clients []*client.Runtime // those with Cluster.ClientOptions
 }
 
 // absence is a group as it was when a member lost its connection.
@@ -90,7 +90,7 @@ func (a *absences) runtimes() []*client.Runtime {
 	return slices.Clone(a.clients)
 }
 
-// sources returns what the consumers of [Cluster.Client] read.
+// sources returns what the consumers of clients with [Cluster.ClientOptions] read.
 func (a *absences) sources() (all []client.Source) {
 	for _, rt := range a.runtimes() {
 		all = append(all, rt.Sources()...)
@@ -98,7 +98,7 @@ func (a *absences) sources() (all []client.Source) {
 	return all
 }
 
-// relays returns the running relays of the clients of [Cluster.Client].
+// relays returns the running relays of the clients with [Cluster.ClientOptions].
 func (a *absences) relays() (all []outbox) {
 	for _, rt := range a.runtimes() {
 		for _, relay := range rt.Relays() {

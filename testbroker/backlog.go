@@ -12,7 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// All waits and Advance learn from [Cluster.backlogOf] what a group has left of a topic. They differ
+// All waits and Advance learn from [Cluster.backlogsOf] what a group has left of a topic. They differ
 // only in the parts of a backlog that they wait for.
 
 // source is a topic on one broker, as consumed by a group.
@@ -33,6 +33,7 @@ type backlog struct {
 	invisible int64 // popped, and hidden until its retry
 	scheduled int64 // sent back, and delayed until its retry; only counted for [scope.scheduled]
 
+	held    int64 // of the active and stalled messages, those that a consumer has popped
 	failing int64 // of the active and stalled messages, those that wait in the client for a retry
 }
 
@@ -80,77 +81,91 @@ type scope struct {
 
 // backlogs returns the backlogs of the groups that are online, empty or not. The caller holds the turn.
 func (c *Cluster) backlogs(ctx context.Context, s scope) ([]backlog, error) {
+	return c.backlogsOf(ctx, c.subscriptions(s.handlersOnly), s)
+}
+
+// backlogsOf returns what groups have left of their topics on each broker. The caller holds the turn.
+//
+// It reads the places of a message in the order in which the message passes them, so that it misses none. So it asks the clients
+// before and after the brokers.
+func (c *Cluster) backlogsOf(ctx context.Context, groups map[string]topicSet, s scope) ([]backlog, error) {
 	var all []backlog
-	groups := c.subscriptions(s.handlersOnly)
+	before := c.clientSources()
 	for _, b := range c.up() {
 		if err := b.SettleDelays(ctx); err != nil {
 			return nil, err
 		}
+		var scheduled map[string]int64
+		if s.scheduled {
+			scheduled = b.DelayedByTopic()
+		}
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
 			for _, topic := range slices.Sorted(maps.Keys(groups[group])) {
-				l, err := c.backlogOf(ctx, b, group, topic, s.scheduled)
-				if err != nil {
+				l := backlog{source: source{b.Name(), group, topic}}
+				if topic == wire.RetryTopic(group) {
+					l.scheduled = scheduled[topic]
+				}
+				if err := l.readBroker(ctx, b, before.readersOf(l.source)); err != nil {
 					return nil, err
 				}
-				all = append(all, l)
 				if s.nudge && l.due() > 0 {
 					b.ReleasePulls(group, topic)
 				}
+				all = append(all, l)
 			}
 		}
+	}
+	after := c.clientSources()
+	for i := range all {
+		all[i].addReaders(after.readersOf(all[i].source))
+		c.exempt(&all[i])
 	}
 	return all, nil
 }
 
-// backlogOf returns what a group has left of a topic on a broker. The caller holds the turn.
-//
-// It reads the places of a message in the order in which the message passes them, so that it misses none.
-func (c *Cluster) backlogOf(ctx context.Context, b *broker.Broker, group, topic string, scheduled bool) (backlog, error) {
-	l := backlog{source: source{b.Name(), group, topic}}
-	if scheduled && topic == wire.RetryTopic(group) {
-		l.scheduled = b.DelayedFor(topic)
-	}
+// readBroker counts the messages at a broker.
+func (l *backlog) readBroker(ctx context.Context, b *broker.Broker, r readers) error {
 	if err := b.Store().WaitDispatched(ctx); err != nil {
-		return l, fmt.Errorf("%s: %w", b.Name(), err)
+		return fmt.Errorf("%s: %w", b.Name(), err)
 	}
-	readers := c.readersOf(l.source)
-	for _, q := range spansOf(b, group, topic, readers.liteTopics) {
+	for _, q := range spansOf(b, l.group, l.topic, r.liteTopics) {
 		l.stored += q.end
 		l.committed += q.committed
-		if readers.stalled[q.id] {
+		if r.stalled[q.id] {
 			l.stalled += q.left()
 		} else {
 			l.active += q.left()
 		}
 	}
-	if g, _ := b.ConsumerGroup(group); readers.pop || popsForHandlers(g) {
-		popped, err := b.Unacknowledged(ctx, group, topic)
-		if err != nil {
-			return l, err
-		}
-		l.popped = true
-		readers = c.readersOf(l.source) // again, because it has the messages that were received meanwhile
-		// A broker cannot tell a retry from a message whose handler has got more time.
-		held := max(popped.Received, readers.held)
-		l.stored += popped.Retries
-		l.unacknowledged = popped.Received + popped.Changed + popped.Returned
-		l.active += popped.Returned + held
-		l.invisible = max(popped.Received+popped.Changed-held, 0)
+	g, _ := b.ConsumerGroup(l.group)
+	l.popped = r.pop || popsForHandlers(g)
+	if !l.popped {
+		return nil
 	}
-	if readers.stalled[wire.AnyQueue] {
+	popped, err := b.Unacknowledged(ctx, l.group, l.topic)
+	l.stored += popped.Retries
+	l.unacknowledged = popped.Received + popped.Changed + popped.Returned
+	l.active += popped.Returned
+	l.invisible = popped.Received + popped.Changed
+	l.held = max(popped.Received, r.held)
+	return err
+}
+
+// addReaders corrects the counts of a broker, which cannot tell a retry from a message whose handler has got more time.
+func (l *backlog) addReaders(r readers) {
+	if l.popped {
+		l.held = max(l.held, r.held)
+		l.active += l.held
+		l.invisible = max(l.invisible-l.held, 0)
+	}
+	if r.stalled[wire.AnyQueue] {
 		l.stalled += l.active
 		l.active = 0
 	}
-	exemptAll, exemptRetries := c.exempt(group, topic)
-	l.invisible = max(l.invisible-exemptRetries, 0)
-	if exemptAll {
-		l.active, l.stalled, l.invisible = 0, 0, 0
-	}
-	l.failing = min(readers.failing, l.due())
-	return l, nil
+	l.failing = min(r.failing, l.due())
 }
 
-// readers is what the consumers of [Cluster.Client] know of a source, and its broker does not.
+// readers is what the consumers of clients with [Cluster.ClientOptions] know of a source, and its broker does not.
 type readers struct {
 	pop           bool
 	stalled       map[int32]bool // by queue; a popped topic has only wire.AnyQueue
@@ -158,10 +173,21 @@ type readers struct {
 	liteTopics    []string
 }
 
-func (c *Cluster) readersOf(of source) readers {
+// clientSources has the sources of the cluster's clients. Its keys have no broker.
+type clientSources map[source][]client.Source
+
+func (c *Cluster) clientSources() clientSources {
+	all := clientSources{}
+	for _, s := range c.absent.sources() {
+		key := source{group: s.Group, topic: s.Queue.Topic}
+		all[key] = append(all[key], s)
+	}
+	return all
+}
+
+func (all clientSources) readersOf(of source) readers {
 	r := readers{stalled: map[int32]bool{}}
-	other := func(s client.Source) bool { return s.Group != of.group || s.Queue.Topic != of.topic }
-	for _, s := range slices.DeleteFunc(c.absent.sources(), other) {
+	for _, s := range all[source{group: of.group, topic: of.topic}] {
 		id := s.Queue.QueueID
 		if id != wire.AnyQueue && s.Queue.Broker != of.broker {
 			continue

@@ -21,14 +21,15 @@ import (
 //
 // The clock applies to the times of messages, delays, retries, transaction
 // checks, long polls and locks of queues. Connections, heartbeats, elections and
-// all clients stay on the machine's clock. Over gRPC and from an outbox, a delay counts from the
-// brokers' time if the client has [Cluster.ClientOptions].
+// all clients stay on the machine's clock. If the client has [Cluster.ClientOptions], a delay counts from the
+// brokers' time also over gRPC, and real time in an outbox shortens a delay only in steps of ten seconds.
 func ManualClock(start time.Time) Option {
 	return func(c *config) {
-		if start.IsZero() {
-			start = time.Now()
+		now := start // The option may start several clusters.
+		if now.IsZero() {
+			now = time.Now()
 		}
-		c.clock = clock.NewManual(start.Truncate(time.Millisecond))
+		c.clock = clock.NewManual(now.Truncate(time.Millisecond))
 	}
 }
 
@@ -49,12 +50,12 @@ func (c *Cluster) Now() time.Time {
 // transaction is due, and continues when consumers with handlers have handled the
 // message or the producer has answered. Further retries that become due by
 // then are included. At the start and at each stop, Advance waits for consumers, relays and producers for at most five
-// seconds of real time, and logs a warning if consumers or relays take longer. A group that was busy with
+// seconds of real time each, and logs a warning if consumers or relays take longer. A group that was busy with
 // new messages during that time is not waited for at later stops, nor is such a relay. Advance does not speed
 // up retries of ordered messages and of dead letters, which wait in the client; use
 // [Virtual] for those.
 //
-// Relays of package sqlmq, handlers over gRPC and a consumer.Streams are only waited for if they have a [Cluster.Client].
+// Relays of package sqlmq, handlers over gRPC and a consumer.Streams are only waited for if their client has [Cluster.ClientOptions].
 // With such a client, Advance does not wait for a queue whose message is postponed, or is retried in order
 // more than 1.5 s after its first failure. With POP or gRPC that applies to the whole topic, and the message comes
 // again when the clock passes its invisible time.
@@ -90,7 +91,7 @@ func (c *Cluster) Advance(d time.Duration) {
 //		waited, err := cluster.AdvanceToNext(t.Context()) // 10s, 30s, 1m ... 2h
 //	}
 func (c *Cluster) AdvanceToNext(ctx context.Context) (time.Duration, error) {
-	if err := c.wait(ctx, explore.NextTimer, nil, func(context.Context) error { return nil }); err != nil {
+	if err := c.cfg.run.Wait(ctx, explore.NextTimer, nil, func(context.Context) error { return nil }); err != nil {
 		return 0, err
 	}
 	if err := c.clockError(); err != nil {
@@ -104,7 +105,7 @@ func (c *Cluster) AdvanceToNext(ctx context.Context) (time.Duration, error) {
 		err := c.inTurnUntil(ctx, func(ctx context.Context) error {
 			at, found := time.Time{}, false
 			err := c.betweenElections(ctx, func(ctx context.Context) (err error) {
-				// Twice, because the first time may be that of a message that was popped just now, and will not fail.
+				// Twice, because the first due time may belong to a message that was popped just now, and will not fail.
 				for range 2 {
 					if err := c.waitService(ctx, &p); err != nil {
 						return err
@@ -227,7 +228,8 @@ func (c *Cluster) advanceTo(ctx context.Context, to time.Time, p *patience) erro
 						return err
 					}
 				}
-				if at, ok, err = c.settleDue(ctx, &p.checks); err == nil && arrived {
+				at, ok, err = c.settleDue(ctx, &p.checks)
+				if err == nil && arrived {
 					err = c.commitTables(ctx)
 				}
 				return err
@@ -250,15 +252,19 @@ func (c *Cluster) advanceTo(ctx context.Context, to time.Time, p *patience) erro
 // messages that are due.
 const consumeLimit = 5 * time.Second
 
-// waitService waits until consumers with handlers have finished the messages that are due, and relays have sent
-// theirs. Each can give the other more work. The caller holds the turn.
+// waitService waits until consumers with handlers have finished the messages that are due, and relays have emptied their
+// outboxes. Each can give the other more work. The caller holds the turn.
 func (c *Cluster) waitService(ctx context.Context, p *patience) error {
-	limit, cancel := context.WithTimeout(ctx, consumeLimit)
-	defer cancel()
 	first := map[source]int64{}
+	left := consumeLimit // The time of the relays does not count for the consumers.
 	for before := int64(-1); ; {
+		began := time.Now()
+		limit, cancel := context.WithTimeout(ctx, left)
 		stored, err := c.waitHandlers(limit, p, first)
-		if ctx.Err() == nil && limit.Err() != nil {
+		gaveUp := ctx.Err() == nil && limit.Err() != nil
+		cancel()
+		left -= time.Since(began)
+		if gaveUp {
 			c.waitRelays(ctx, p)
 			return nil
 		}
@@ -291,7 +297,7 @@ func (c *Cluster) waitRelays(ctx context.Context, p *patience) {
 func (c *Cluster) waitHandlers(ctx context.Context, p *patience, first map[source]int64) (stored int64, err error) {
 	active := func(l backlog) int64 { return l.active }
 	stuck := c.stuck
-	var watched []backlog // of the last look that was not cut short
+	var watched []backlog // of the last check that was not cut short
 	err = repeat(ctx, func(nudge bool) (done bool, err error) {
 		all, err := c.backlogs(ctx, scope{handlersOnly: true, nudge: nudge})
 		if err != nil {

@@ -45,7 +45,7 @@ type Cluster struct {
 	joined bool            // guarded by turn; WaitIdle has seen a consumer group
 	topics []topic         // guarded by turn; created by options and CreateTopic
 	grpc   *gateway.Server // guarded by turn; nil until Endpoints is called, and with a proxy
-	stuck  []backlog       // guarded by turn; what consumers had not finished when Advance stopped waiting
+	stuck  []backlog       // guarded by turn; the active messages at the last check of Advance, which are left if it has stopped waiting
 
 	mu    sync.Mutex // guards nodes
 	nodes []*node    // all servers of brokers; replaced, never changed
@@ -307,19 +307,23 @@ func (c *Cluster) Dial(ctx context.Context, network, addr string) (net.Conn, err
 // addresses, short intervals for heartbeats and route updates, the
 // certificate of [TLS], and the dialer of [Virtual]. If the cluster belongs
 // to a test, the client's warnings are logged if the test fails.
+// The waits of the cluster know the consumers and relays of such a client.
 // Add grpcmq.Only for a client that speaks gRPC; see [Cluster.Client].
 func (c *Cluster) ClientOptions() []rocketmq.Option {
 	opts := []rocketmq.Option{
-		bridge.WithServers(c.NameServers(), c.grpcServers).(rocketmq.Option),
+		rocketmq.WithNameServers(c.NameServers()...),
 		rocketmq.WithHeartbeat(time.Second),
 		rocketmq.WithRouteRefresh(time.Second),
 	}
+	cluster := bridge.TestCluster{GRPCServers: c.grpcServers, Created: c.absent.addClient}
 	if c.cfg.virtual {
-		opts = append(opts, rocketmq.WithDialer(c.Dial), bridge.DefaultInstance(c.nextInstance).(rocketmq.Option))
+		opts = append(opts, rocketmq.WithDialer(c.Dial))
+		cluster.NextInstance = c.nextInstance
 	}
 	if c.cfg.clock != nil {
-		opts = append(opts, bridge.WithManualClock(c.Now).(rocketmq.Option))
+		cluster.ManualClock = c.Now
 	}
+	opts = append(opts, bridge.InTestCluster(cluster).(rocketmq.Option))
 	if c.cfg.tls {
 		opts = append(opts, rocketmq.WithTLS(c.TLSConfig()))
 	}
@@ -357,7 +361,6 @@ func (c *Cluster) Client(tb TB, opts ...rocketmq.Option) *rocketmq.Client {
 		tb.Fatalf("testbroker: client: %v", err)
 		return nil
 	}
-	c.absent.addClient(bridge.Of(cl).Runtime)
 	tb.Cleanup(func() { c.closeClient(tb, cl) })
 	return cl
 }

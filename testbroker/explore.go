@@ -27,16 +27,16 @@ import (
 //
 // Each run is a subtest with a new cluster, which has the given options. Its name, such as billing/orders/placed-1/commit-fails,
 // repeats it with the flag -run. With [Virtual], each run has its own bubble of testing/synctest, so do not call Explore in one.
-// With a database server, use [ManualClock]. Runs do not overlap, and test must not call t.Parallel. It must create all its
+// With a database server, use [ManualClock]. Runs do not overlap, and test must not call t.Parallel or t.Run. It must create all its
 // state anew, including the database.
 //
 // The service needs no change: faults enter through the clients of [Cluster.Client] and [Cluster.ClientOptions]. In a run with a
 // fault, the cluster's waits also let the retries happen that the fault has caused. Only if the fault holds a message back so that
 // later steps overtake it, [Cluster.WaitSettled] and [Cluster.WaitIdle] leave that message out, except in the test's last wait.
 //
-// A run is skipped, even after t.Fatal, if the test cannot bear its fault: if an injected error has come back to a call of the test
-// itself, or if the test checks while a message is still held back. The log of t says what was not explored; see it with -v.
-// docs/reference/TESTBROKER.md lists the faults.
+// A run is skipped, even after t.Fatal, if the test does not tolerate its fault: above all if an injected error has come back to a
+// call of the test itself, or if the test checks before the flow has ended. The log of t says what was not explored; see it with -v.
+// docs/reference/TESTBROKER.md lists the faults, and all reasons for a skip.
 func Explore(t *testing.T, test func(t *testing.T, cluster *Cluster), opts ...Option) {
 	t.Helper()
 	cfg := defaultConfig()
@@ -80,7 +80,7 @@ func (c *config) validateExplore(hasTest bool) error {
 	return errors.Join(errs...)
 }
 
-// exploredBy makes a cluster that of a run. The story of a fault takes the place of the logs, which are long.
+// exploredBy attaches a cluster to a run. The story of a fault takes the place of the logs, which are long.
 func exploredBy(run *explore.Run) Option {
 	return func(c *config) {
 		c.run = run
@@ -91,24 +91,28 @@ func exploredBy(run *explore.Run) Option {
 	}
 }
 
-// wait runs a public wait, to which a run of [Explore] may add.
-func (c *Cluster) wait(ctx context.Context, kind explore.WaitKind, outboxes []outbox, wait func(context.Context) error) error {
-	return c.cfg.run.Wait(ctx, kind, wait, func(ctx context.Context) error { return c.waitFinished(ctx, outboxes...) })
-}
-
-// exempt returns what waits leave out of a group's messages of a topic, because a run of [Explore] holds it back.
-func (c *Cluster) exempt(group, topic string) (all bool, retries int64) {
-	return c.cfg.run.Exempt(func(heldGroup, heldTopic string) bool {
-		return explore.IsNameOf(group, heldGroup) && explore.IsNameOf(topic, heldTopic)
-	})
+// exempt leaves out of a backlog what a run of [Explore] holds back.
+func (c *Cluster) exempt(l *backlog) {
+	stalled, retries := c.cfg.run.Exempt(l.group, l.topic)
+	l.invisible = max(l.invisible-retries, 0)
+	if stalled {
+		l.stalled = 0
+		l.failing = 0
+	}
 }
 
 // exploredCluster implements [explore.Cluster].
 type exploredCluster struct{ c *Cluster }
 
-func (x exploredCluster) Now() time.Time                   { return x.c.Now() }
-func (x exploredCluster) Settle(ctx context.Context) error { return x.c.waitSettled(ctx) }
-func (x exploredCluster) Finish(ctx context.Context) error { return x.c.waitFinished(ctx) }
+func (x exploredCluster) Now() time.Time { return x.c.Now() }
+
+func (x exploredCluster) Settle(ctx context.Context, outboxes []outbox) error {
+	return x.c.waitSettled(ctx, outboxes...)
+}
+
+func (x exploredCluster) Finish(ctx context.Context, outboxes []outbox) error {
+	return x.c.waitFinished(ctx, outboxes...)
+}
 
 func (x exploredCluster) PassTime(ctx context.Context, until time.Time) error {
 	return x.c.passTime(ctx, until)
@@ -144,7 +148,7 @@ func (x exploredCluster) Pending(ctx context.Context) (left explore.Pending, err
 		all, err := x.c.backlogs(ctx, scope{scheduled: true, handlersOnly: true})
 		left = explore.Pending{Due: total(all, backlog.due), Waiting: total(all, backlog.retries)}
 		for _, b := range x.c.up() {
-			left.Waiting += int64(b.Answerable())
+			left.Waiting += int64(b.Checkable())
 		}
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,22 +30,14 @@ func exploredTopics(more ...testbroker.Option) []testbroker.Option {
 
 // exploreOutcomes returns how each run of a test has ended, by its name below t: "passed" or "skipped".
 func exploreOutcomes(t *testing.T, test func(t *testing.T, cluster *testbroker.Cluster), opts ...testbroker.Option) map[string]string {
-	var outcomes map[string]string
-	t.Run("explore", func(t *testing.T) {
-		runs := map[string]*testing.T{}
-		prefix := t.Name() + "/"
-		testbroker.Explore(t, func(t *testing.T, cluster *testbroker.Cluster) {
-			runs[strings.TrimPrefix(t.Name(), prefix)] = t
-			test(t, cluster)
-		}, exploredTopics(opts...)...)
-		outcomes = map[string]string{}
-		for name, run := range runs {
-			outcomes[name] = "passed"
-			if run.Failed() || run.Skipped() { // In a bubble, the test has a testing.T of its own, which stays failed.
-				outcomes[name] = "skipped"
-			}
-		}
-	})
+	outcomes := map[string]string{}
+	prefix := t.Name() + "/"
+	testbroker.Explore(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		name := strings.TrimPrefix(t.Name(), prefix)
+		outcomes[name] = "skipped" // A run that does not return would otherwise fail t.
+		test(t, cluster)
+		outcomes[name] = "passed"
+	}, exploredTopics(opts...)...)
 	return outcomes
 }
 
@@ -80,7 +73,7 @@ func sendTagged(t *testing.T, p *producer.Producer, m *rocketmq.Message) {
 	require.NoError(t, err)
 }
 
-func TestExploreSkipsWhatTheTestCannotBear(t *testing.T) {
+func TestExploreSkipsWhatTheTestDoesNotTolerate(t *testing.T) {
 	outcomes := exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {
 		var j journal
 		cluster.Run(t, newPush(t, cluster.Client(t), "billing", "orders", j.handle))
@@ -96,9 +89,9 @@ func TestExploreSkipsWhatTheTestCannotBear(t *testing.T) {
 		}
 	}, testbroker.Virtual())
 
-	want := map[string]string{"no-fault": "passed", "billing/orders/placed-1/overlaps-next": "skipped"}
+	want := map[string]string{"no-fault": "passed", "billing/orders/placed-1/overlaps-billing-orders": "skipped"}
 	for _, message := range []string{"orders/placed-1/", "orders/paid-1/"} {
-		for _, fault := range []string{"repeated", "overtaken", "twice-at-once", "cancelled", "cancelled-at-1", "cancelled-after-1", "taken-over-at-1"} {
+		for _, fault := range []string{"repeated", "repeated-later", "overtaken", "twice-at-once", "cancelled", "fails-at-1", "cancelled-at-1", "cancelled-after-1", "taken-over-at-1"} {
 			want["billing/"+message+fault] = "passed"
 		}
 		want["send/"+message+"returns-late"] = "passed"
@@ -126,7 +119,9 @@ func TestExploreKeepsTheOrderOfOrderedConsumersOnly(t *testing.T) {
 						opts = append(opts, rocketmq.WithNamespace("eu"))
 						cluster.CreateTopic("eu%orders", 2)
 					}
-					client := cluster.Client(t, opts...)
+					client, err := rocketmq.NewClient(append(cluster.ClientOptions(), opts...)...)
+					require.NoError(t, err)
+					t.Cleanup(func() { require.NoError(t, client.Close(t.Context())) })
 					var j journal
 					cluster.Run(t, consumerOfKind(t, client, kind, consumer.Each(j.handle)))
 					p, err := producer.New(client)
@@ -276,8 +271,147 @@ func TestExploreUsesNoLastAttemptAgainstTheService(t *testing.T) {
 		require.NoError(t, cluster.WaitSettled(t.Context()))
 		require.Empty(t, cluster.DeadLetters("billing"))
 	}, testbroker.Virtual())
-	require.Equal(t, "skipped", outcomes["billing/orders/placed-1/repeated"])
+	require.Equal(t, "passed", outcomes["billing/orders/placed-1/repeated"])
+	require.Equal(t, "skipped", outcomes["billing/orders/placed-1/repeated-later"])
 	require.Equal(t, "skipped", outcomes["billing/orders/placed-1/overtaken"])
+}
+
+func TestExploreGivesACancelledCallItsAttemptAgain(t *testing.T) {
+	var attempts []int
+	exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		placeOrder(t, cluster, func(ctx context.Context, m *rocketmq.MessageView) error {
+			if strings.HasSuffix(t.Name(), "/cancelled") {
+				attempts = append(attempts, m.Attempt)
+			}
+			return ctx.Err()
+		})
+	}, testbroker.Virtual())
+	require.Equal(t, []int{1, 1}, attempts)
+}
+
+func TestExploreFailsOneOperationAlone(t *testing.T) {
+	call := func(ctx context.Context) error {
+		select {
+		case <-time.After(time.Millisecond):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	var results []error
+	exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		placeOrder(t, cluster, func(ctx context.Context, _ *rocketmq.MessageView) error {
+			for range 3 {
+				if err := call(ctx); strings.HasSuffix(t.Name(), "/fails-at-2") {
+					results = append(results, err)
+				}
+			}
+			return nil
+		})
+	}, testbroker.Virtual())
+	require.Equal(t, []error{nil, context.DeadlineExceeded, nil}, results)
+}
+
+func TestExploreRepeatsAMessageInItsBatch(t *testing.T) {
+	var ids []string
+	exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		handler := consumer.HandlerFunc(func(_ context.Context, batch []*rocketmq.MessageView) error {
+			if strings.HasSuffix(t.Name(), "/repeated-in-batch") {
+				ids = append(ids, batch[0].ID, batch[1].ID)
+			}
+			return nil
+		})
+		c, err := consumer.NewPush(cluster.Client(t), "billing", consumer.Subscribe("orders", selector.All(), handler, consumer.Batch(10)))
+		require.NoError(t, err)
+		cluster.Run(t, c)
+		_, err = newProducer(t, cluster).Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("1001")})
+		require.NoError(t, err)
+		require.NoError(t, cluster.WaitSettled(t.Context()))
+	}, testbroker.Virtual())
+	require.Len(t, ids, 2)
+	require.Equal(t, ids[0], ids[1])
+}
+
+// Both handlers read a state and then write it, so only calls at the same time can both read it as open.
+func TestExploreOverlapsAPaymentWithItsTimeout(t *testing.T) {
+	slow.Test(t)
+	var raced []string
+	exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		var closed atomic.Bool
+		var closedBy journal
+		closeOrder := func(ctx context.Context, m *rocketmq.MessageView) error {
+			if err := ctx.Err(); err != nil || closed.Load() {
+				return err
+			}
+			if err := closedBy.handle(ctx, &rocketmq.MessageView{Tag: consumer.InfoOf(ctx).Group}); err != nil {
+				return err
+			}
+			if ctx.Err() == nil {
+				closed.Store(true)
+			}
+			return nil
+		}
+		cluster.Run(t, newPush(t, cluster.Client(t), "billing", "orders", closeOrder))
+		cluster.Run(t, newPush(t, cluster.Client(t), "expiry", "timers", closeOrder))
+		p := newProducer(t, cluster)
+		sendTagged(t, p, &rocketmq.Message{Topic: "timers", Tag: "due", Delay: rocketmq.DelayFor(time.Minute)})
+		sendTagged(t, p, &rocketmq.Message{Topic: "orders", Tag: "paid"})
+		cluster.Advance(time.Hour)
+		require.NoError(t, cluster.WaitSettled(t.Context()))
+		if strings.HasSuffix(t.Name(), "billing/orders/paid-1/overlaps-expiry-timers") {
+			raced = closedBy.read()
+		}
+	}, testbroker.ManualClock(time.Time{}))
+	require.ElementsMatch(t, []string{"billing", "expiry"}, raced)
+}
+
+// How many calls fail differs from run to run, as it does during a deployment.
+func TestExploreFindsTheRetryThatDoesTheWork(t *testing.T) {
+	slow.Test(t)
+	runs := 0
+	var sendErr error
+	exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		runs++
+		failures := min(runs, 3)
+		p := newProducer(t, cluster)
+		cluster.Run(t, newPush(t, cluster.Client(t), "billing", "orders", func(ctx context.Context, m *rocketmq.MessageView) error {
+			if m.Attempt <= failures {
+				return consumer.RetryAfter(time.Second, nil)
+			}
+			_, err := p.Send(ctx, &rocketmq.Message{Topic: "timers", Body: m.Body})
+			if err != nil && strings.HasSuffix(t.Name(), "/placed-1/retry/send-timers-fails") {
+				sendErr = err
+			}
+			return err
+		}))
+		sendTagged(t, p, &rocketmq.Message{Topic: "orders", Tag: "placed"})
+		require.NoError(t, cluster.WaitFinished(t.Context()))
+	}, testbroker.Virtual())
+	require.ErrorIs(t, sendErr, rocketmq.ErrUnavailable)
+}
+
+func TestExploreGivesAPollerItsTimeAgain(t *testing.T) {
+	slow.Test(t)
+	outcomes := exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		var j journal
+		var polled atomic.Int32
+		var poller sync.WaitGroup
+		t.Cleanup(poller.Wait)
+		poller.Go(func() {
+			for t.Context().Err() == nil {
+				time.Sleep(3 * time.Second)
+				polled.Store(int32(len(j.read())))
+			}
+		})
+		cluster.Run(t, newPush(t, cluster.Client(t), "billing", "orders", j.handle))
+		p := newProducer(t, cluster)
+		sendTagged(t, p, &rocketmq.Message{Topic: "orders", Tag: "placed"})
+		time.Sleep(4 * time.Second)
+		sendTagged(t, p, &rocketmq.Message{Topic: "timers"})
+		require.NoError(t, cluster.WaitSettled(t.Context()))
+		require.NotZero(t, polled.Load())
+	}, testbroker.Virtual())
+	require.Equal(t, "passed", outcomes["billing/orders/placed-1/overtaken"])
 }
 
 func TestExploreChecksHalfMessages(t *testing.T) {

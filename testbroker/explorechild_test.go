@@ -5,6 +5,7 @@ package testbroker_test
 import (
 	"context"
 	"errors"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"regexp"
@@ -99,7 +100,31 @@ func TestExploreChild(t *testing.T) {
 			return nil
 		})))
 		sendTagged(t, newProducer(t, cluster), &rocketmq.Message{Topic: "orders", Tag: "placed"})
-		require.NoError(t, cluster.WaitSettled(t.Context()))
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		require.NoError(t, cluster.WaitSettled(ctx))
+	}, virtual)
+	explore("tries-again", func(t *testing.T, cluster *testbroker.Cluster) {
+		sendTagged(t, newProducer(t, cluster), &rocketmq.Message{Topic: "orders", Tag: "placed"})
+		require.Len(t, cluster.Messages("orders"), 1)
+	}, virtual)
+	explore("tolerates-nothing", func(t *testing.T, cluster *testbroker.Cluster) {
+		_, err := newProducer(t, cluster).Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("1001")})
+		require.NoError(t, err)
+	}, virtual)
+	explore("skips-all", func(t *testing.T, _ *testbroker.Cluster) { t.Skip("no database") }, virtual)
+	explore("skips-some", func(t *testing.T, cluster *testbroker.Cluster) {
+		if strings.Contains(t.Name(), "/repeated") || strings.HasSuffix(t.Name(), "/twice-at-once") {
+			t.Skip()
+		}
+		billsTwice(t, cluster)
+	}, virtual)
+	explore("deadlocks", func(t *testing.T, cluster *testbroker.Cluster) {
+		var once sync.Mutex
+		placeOrder(t, cluster, func(context.Context, *rocketmq.MessageView) error {
+			once.Lock()
+			return nil
+		})
 	}, virtual)
 	explore("mutex", func(t *testing.T, cluster *testbroker.Cluster) {
 		var mu sync.Mutex
@@ -112,6 +137,22 @@ func TestExploreChild(t *testing.T) {
 			time.Sleep(time.Second)
 			return nil
 		})
+	}, virtual)
+	explore("listens", func(t *testing.T, _ *testbroker.Cluster) {
+		httptest.NewServer(nil)
+		time.Sleep(time.Second)
+	}, virtual)
+	explore("in-subtest", func(t *testing.T, cluster *testbroker.Cluster) {
+		t.Run("order", func(t *testing.T) { countCalls(t, cluster) })
+	}, testbroker.ManualClock(time.Time{}), testbroker.MaxRuns(1))
+	explore("short-wait", func(t *testing.T, cluster *testbroker.Cluster) {
+		var j journal
+		cluster.Run(t, newPush(t, cluster.Client(t), "billing", "orders", j.handle))
+		sendTagged(t, newProducer(t, cluster), &rocketmq.Message{Topic: "orders", Tag: "placed"})
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		require.NoError(t, cluster.WaitSettled(ctx))
+		require.Len(t, j.read(), 1)
 	}, virtual)
 	explore("broadcasts", func(t *testing.T, cluster *testbroker.Cluster) {
 		countCalls(t, cluster, consumer.Broadcast(consumer.MemoryOffsets()))
@@ -126,15 +167,15 @@ func TestExploreChild(t *testing.T) {
 
 func TestExploreTellsTheStoryOfAFailure(t *testing.T) {
 	out := exploreInChild(t, "bills-twice")
-	require.Equal(t, []string{"repeated", "twice-at-once"}, failedRuns(out))
+	require.Equal(t, []string{"repeated-later", "repeated", "twice-at-once"}, failedRuns(out))
 	require.Regexp(t, `Fault: orders/placed-1 for billing is delivered again after its handler has succeeded.
- *In production: the process dies before it commits the offset, or a producer repeats a send.
+ *In production: the process dies before it commits the offset.
  *\S+  the service sends orders/placed-1
  *\S+  billing handles orders/placed-1, attempt 1: done
  *\S+  FAULT: .*
- *\S+  billing handles orders/placed-1, attempt 2: done
+ *\S+  billing handles orders/placed-1, attempt 1: done
 `, out)
-	require.Contains(t, out, "explored 5 of 7 faults\n")
+	require.Contains(t, out, "explored 6 of 8 faults\n")
 	require.Contains(t, out, "not explored: 2 faults, because the test requires its own call to succeed")
 	require.NotContains(t, out, "level=INFO", "the story replaces the logs")
 }
@@ -142,12 +183,12 @@ func TestExploreTellsTheStoryOfAFailure(t *testing.T) {
 func TestExploreRepeatsARunByItsName(t *testing.T) {
 	slow.Test(t)
 	for _, pattern := range []string{
-		"bills-twice/billing/orders/placed-1/repeated",
-		"manual-clock/billing/orders/placed-1/repeated",
+		"bills-twice/billing/orders/placed-1/repeated$",
+		"manual-clock/billing/orders/placed-1/repeated$",
 		"^bills-twice$/^billing$/^orders$/^placed-1$/^repeated$",
 		`^\Qbills-twice\E$/^\Qbilling\E$/^\Qorders\E$/^\Qplaced-1\E$/^\Qrepeated\E$`,
-		"bills-twice////repeated",
-		"bills-twice/(mails|billing)/.*/.*/repeated",
+		"bills-twice////repeated$",
+		"bills-twice/(mails|billing)/.*/.*/repeated$",
 	} {
 		out := exploreInChild(t, pattern, "-test.count", "2")
 		require.Equal(t, []string{"repeated", "repeated"}, failedRuns(out), "%s\n%s", pattern, out)
@@ -158,7 +199,7 @@ func TestExploreSaysWhatItHasLeftOut(t *testing.T) {
 	slow.Test(t)
 	out := exploreInChild(t, "two-runs", "-test.v")
 	require.Equal(t, 3, strings.Count(out, "=== RUN   TestExploreChild/two-runs/"))
-	require.Contains(t, out, "not explored: 5 faults from send/orders/placed-1/returns-late on, because of MaxRuns(2)")
+	require.Contains(t, out, "not explored: 6 faults from send/orders/placed-1/returns-late on, because of MaxRuns(2)")
 
 	out = exploreInChild(t, "broadcasts", "-test.v")
 	require.Contains(t, out, "not explored: the group billing")
@@ -175,8 +216,15 @@ func TestExploreContainsWhatAFaultDoesToARun(t *testing.T) {
 		failed []string
 		want   string
 	}{
-		"panics":               {[]string{"repeated", "twice-at-once"}, "panic: billed twice"},
-		"hangs":                {[]string{"repeated", "twice-at-once"}, "the test has not ended after 10m"},
+		"panics":            {[]string{"repeated-later", "repeated", "twice-at-once"}, "panic: billed twice"},
+		"hangs":             {[]string{"repeated-later", "repeated", "twice-at-once"}, "the test has not ended after 10m"},
+		"tries-again":       {[]string{"stored-but-fails"}, "is stored, but the send fails"},
+		"tolerates-nothing": {nil, "--- FAIL: TestExploreChild/tolerates-nothing "},
+		"deadlocks/billing/orders/placed-1/twice-at-once": {[]string{"twice-at-once"}, "waits for a mutex that is not released"},
+		"listens":    {[]string{"no-fault"}, "waits for a real socket"},
+		"in-subtest": {[]string{"fails", "order"}, "Without t.Run inside the test, this run would be skipped"},
+		"short-wait/billing/orders/placed-1/repeated-later": {[]string{"repeated-later"}, "should have 1 item"},
+		"bills-twice/billing/orders/placed-9/repeated":      {nil, "--- FAIL: TestExploreChild/bills-twice "},
 		"keeps-state":          {[]string{"fails"}, "needs a fresh state for each run"},
 		"never-succeeds-again": {[]string{"stored-but-fails", "repeated"}, `Last error of ledger, for orders/placed-1: "duplicate key\x1b[31m"`},
 		"mutex/billing/orders/placed-1/(twice-at-once|cancelled$)": {[]string{"cancelled"}, "not explored: 1 fault, because virtual time stood still"},
@@ -188,4 +236,18 @@ func TestExploreContainsWhatAFaultDoesToARun(t *testing.T) {
 			require.Contains(t, out, c.want)
 		})
 	}
+}
+
+// The runs that are skipped come first.
+func TestExploreFailsFastOnlyForAFinding(t *testing.T) {
+	slow.Test(t)
+	require.Equal(t, []string{"repeated-later"}, failedRuns(exploreInChild(t, "bills-twice", "-test.failfast")))
+}
+
+func TestExploreLetsTheTestSkip(t *testing.T) {
+	slow.Test(t)
+	out := exploreInChild(t, "skips-", "-test.v")
+	require.NotContains(t, out, "FAIL")
+	require.Contains(t, out, "--- SKIP: TestExploreChild/skips-all/no-fault")
+	require.Contains(t, out, "not explored: 3 faults, because the test has called Skip")
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // WaitFinished is like [Cluster.WaitSettled], and also lets retries happen. It returns when each message that has failed
-// has succeeded or is a dead letter, and no transaction waits for a check that a producer could answer. With [ManualClock] it
+// has succeeded or is a dead letter, and no transaction waits for a check while its group has a producer. With [ManualClock] it
 // moves the clock as far as that takes, like [Cluster.Advance]. Otherwise it waits. Ordered consumers retry in the client,
 // so it always waits for those.
 //
@@ -20,20 +20,32 @@ import (
 //
 // When ctx ends, WaitFinished returns the cause and says what is unfinished. If ctx has no deadline, it gives up when
 // consumers and outboxes do not settle within 30 seconds of a retry or a check, or within ten minutes with [Virtual]. On the
-// machine's clock, it also gives up when nothing is due within 30 seconds.
+// machine's clock, it also gives up when nothing is due within 30 seconds. And it gives up when messages have been retried a hundred
+// times without one of them ending.
 func (c *Cluster) WaitFinished(ctx context.Context, outboxes ...interface{ WaitSent(context.Context) error }) error {
 	return c.waitWithConsumer(ctx, explore.Finishing, outboxes, func(ctx context.Context) error { return c.waitFinished(ctx, outboxes...) })
 }
 
-// realPoll is how often WaitFinished looks on the machine's clock, where a decision may make a check unnecessary.
+// realPoll is how often WaitFinished checks on the machine's clock, where a decision may make a check unnecessary.
 const realPoll = 50 * time.Millisecond
+
+// endlessRetries is after how many retries of each message WaitFinished takes them to have no limit.
+const endlessRetries = 100
 
 func (c *Cluster) waitFinished(ctx context.Context, outboxes ...outbox) error {
 	_, hasDeadline := ctx.Deadline()
+	var mark pending // from when the number of waiting retries has last changed
 	for {
 		p, err := c.settleUntilPending(ctx, outboxes)
 		if err != nil || p.none() {
 			return err
+		}
+		waiting := total(p.retries, backlog.retries)
+		if waiting != total(mark.retries, backlog.retries) {
+			mark = p
+		}
+		if retried := countStored(p.retries) - countStored(mark.retries); retried > endlessRetries*waiting && !hasDeadline {
+			return fmt.Errorf("testbroker: %s: gave up after %d retries, as the context has no deadline: %w", p, retried, context.DeadlineExceeded)
 		}
 		until := p.next
 		if c.cfg.clock == nil && !c.cfg.virtual {
@@ -53,7 +65,7 @@ func (c *Cluster) waitFinished(ctx context.Context, outboxes ...outbox) error {
 // pending is what only the brokers' time can finish.
 type pending struct {
 	retries []backlog
-	checks  int       // transactions whose producer could answer
+	checks  int       // transactions whose group has a producer
 	next    time.Time // when anything is due at a broker
 }
 
@@ -74,7 +86,7 @@ func (p pending) String() string {
 func (c *Cluster) settleUntilPending(ctx context.Context, outboxes []outbox) (p pending, err error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
-	look := func(ctx context.Context) error {
+	check := func(ctx context.Context) error {
 		next, due, err := c.settleDue(ctx, &checkWaiter{})
 		if err != nil {
 			return err
@@ -85,12 +97,12 @@ func (c *Cluster) settleUntilPending(ctx context.Context, outboxes []outbox) (p 
 		all, err := c.backlogs(ctx, scope{scheduled: true})
 		p = pending{retries: having(all, backlog.retries), next: next}
 		for _, b := range c.up() {
-			p.checks += b.Answerable()
+			p.checks += b.Checkable()
 		}
 		return err
 	}
 	err = c.settle(ctx, backlog.due, outboxes, func() error {
-		return c.inTurnUntil(ctx, func(ctx context.Context) error { return c.betweenElections(ctx, look) })
+		return c.inTurnUntil(ctx, func(ctx context.Context) error { return c.betweenElections(ctx, check) })
 	})
 	return p, err
 }

@@ -354,3 +354,20 @@ func TestARenewedMessageIsNoRetry(t *testing.T) {
 		require.Equal(t, start, cluster.Now())
 	})
 }
+
+func TestWaitFinishedGivesUpOnEndlessRetries(t *testing.T) {
+	cluster := testbroker.New(t, testbroker.Topic("T", 1), testbroker.GroupMaxRetries("G", 1_000_000), testbroker.ManualClock(start))
+	cluster.Run(t, newPush(t, cluster.Client(t), "G", "T", func(context.Context, *rocketmq.MessageView) error { return errors.New("never") }))
+	send(t, newProducer(t, cluster), "T", "m", 1)
+	require.ErrorContains(t, cluster.WaitFinished(t.Context()), "gave up after 101 retries")
+}
+
+func TestManualClockStartsEachClusterAtItsOwnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		option := testbroker.ManualClock(time.Time{})
+		first := testbroker.New(t, option, testbroker.Virtual())
+		time.Sleep(time.Minute)
+		second := testbroker.New(t, option, testbroker.Virtual())
+		require.GreaterOrEqual(t, second.Now().Sub(first.Now()), time.Minute)
+	})
+}

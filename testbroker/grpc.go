@@ -78,7 +78,7 @@ func (c *Cluster) namesGRPC(addrs []string) (named bool, err error) {
 	return named, err
 }
 
-// grpcServers implements bridge.ChooseServers. The first server that responds decides a client's protocol, so
+// grpcServers is bridge.TestCluster.GRPCServers. The first server that responds decides a client's protocol, so
 // the addresses of [Cluster.ClientOptions] must not stay beside a port that speaks only gRPC.
 func (c *Cluster) grpcServers(given []string, onlyGRPC bool) ([]string, error) {
 	own := c.NameServers()

@@ -10,7 +10,7 @@ import (
 
 // WaitSettled waits until a service has nothing left to do: its outboxes are empty, and its consumers have handled all messages that
 // are due, including the messages that handlers have added meanwhile. An outbox is a *sqlmq.Store whose relay runs.
-// If the relay runs with a [Cluster.Client], its store need not be passed; pass it to get an error for a parked message.
+// If the relay runs with a client that has [Cluster.ClientOptions], its store need not be passed; pass it to get an error for a parked message.
 //
 // Apart from the outboxes it is like [Cluster.WaitIdle]. A postponed message counts as due.
 func (c *Cluster) WaitSettled(ctx context.Context, outboxes ...interface{ WaitSent(context.Context) error }) error {
@@ -26,9 +26,9 @@ func (c *Cluster) waitSettled(ctx context.Context, outboxes ...outbox) error {
 	return c.settle(ctx, backlog.unfinished, outboxes, func() error { return nil })
 }
 
-// settle waits for consumers and outboxes, and then calls look. It repeats that until consumers have got no
+// settle waits for consumers and outboxes, and then calls check. It repeats that until consumers have got no
 // further message meanwhile. count says which messages of a backlog it waits for.
-func (c *Cluster) settle(ctx context.Context, count func(backlog) int64, outboxes []outbox, look func() error) error {
+func (c *Cluster) settle(ctx context.Context, count func(backlog) int64, outboxes []outbox, check func() error) error {
 	for {
 		before, err := c.currentBacklogs(ctx, scope{})
 		if err != nil {
@@ -40,7 +40,7 @@ func (c *Cluster) settle(ctx context.Context, count func(backlog) int64, outboxe
 		if err := waitSent(ctx, slices.Concat(outboxes, c.absent.relays())); err != nil {
 			return fmt.Errorf("testbroker: %w", err)
 		}
-		if err := look(); err != nil {
+		if err := check(); err != nil {
 			return fmt.Errorf("testbroker: %w", err)
 		}
 		after, err := c.currentBacklogs(ctx, scope{})

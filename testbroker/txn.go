@@ -59,7 +59,7 @@ func (c *Cluster) undecided(ctx context.Context) (n int, err error) {
 // When ctx ends, WaitDecided returns the cause. If ctx has no deadline, it
 // gives up after 30 seconds, or after ten minutes with [Virtual].
 func (c *Cluster) WaitDecided(ctx context.Context) error {
-	return c.wait(ctx, explore.Finishing, nil, c.waitDecided)
+	return c.cfg.run.Wait(ctx, explore.Finishing, nil, c.waitDecided)
 }
 
 func (c *Cluster) waitDecided(ctx context.Context) error {

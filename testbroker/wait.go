@@ -107,30 +107,22 @@ func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
 // When ctx ends, WaitConsumed returns the cause. If ctx has no deadline, it
 // gives up after 30 seconds, or after ten minutes with [Virtual].
 //
-// For a consumer.Pop, and for a consumer of a [Cluster.Client] with handlers over gRPC, a message is finished when its
+// For a consumer.Pop, and for handlers over gRPC whose client has [Cluster.ClientOptions], a message is finished when its
 // handler has succeeded or it is a dead letter, and the clock of [ManualClock] is moved to its retries. For a consumer.Streams, the
 // lite topics that it follows count.
 func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) error {
-	return c.wait(ctx, explore.Finishing, nil, func(ctx context.Context) error { return c.waitConsumed(ctx, group, topic, n) })
+	return c.cfg.run.Wait(ctx, explore.Finishing, nil, func(ctx context.Context) error { return c.waitConsumed(ctx, group, topic, n) })
 }
 
 func (c *Cluster) waitConsumed(ctx context.Context, group, topic string, n int) error {
 	got := int64(0)
 	err := c.await(ctx, func(ctx context.Context, nudge bool) (done bool, err error) {
-		finished, open := int64(0), int64(0)
-		var all []backlog
-		for _, b := range c.up() {
-			l, err := c.backlogOf(ctx, b, group, topic, false)
-			if err != nil {
-				return false, err
-			}
-			finished += l.committed
-			open += l.unacknowledged
-			all = append(all, l)
-			if nudge {
-				b.ReleasePulls(group, topic)
-			}
+		all, err := c.backlogsOf(ctx, map[string]topicSet{group: {topic: {}}}, scope{nudge: nudge})
+		if err != nil {
+			return false, err
 		}
+		finished := total(all, func(l backlog) int64 { return l.committed })
+		open := total(all, func(l backlog) int64 { return l.unacknowledged })
 		if c.cfg.chaos && ofApplication(topic) {
 			finished, err = c.countDistinct(ctx, group, topic)
 		}
@@ -170,7 +162,7 @@ func (c *Cluster) reason(group, topic string) string {
 
 // WaitIdle waits until all groups that are online have finished all messages
 // of their topics, including retries that are due. Consumers that have lost
-// their connection count as online: those of a [Cluster.Client] until they are closed,
+// their connection count as online: those with [Cluster.ClientOptions] until they are closed,
 // others for five seconds. Messages that are not
 // due yet are not waited for, see [Cluster.Delayed], nor are groups that
 // broadcast, nor undecided transactions, see [Cluster.WaitDecided]. Brokers that
@@ -186,13 +178,13 @@ func (c *Cluster) reason(group, topic string) string {
 // The retries of a consumer.Pop, of an ordered consumer and of handlers over gRPC are waited for. If only the clock of
 // [ManualClock] keeps such a retry from coming, WaitIdle moves it as far as that takes. To let the retries of a
 // consumer.Push happen, use [Cluster.WaitFinished].
-// Handlers over gRPC and a consumer.Streams need a [Cluster.Client]. For other clients over gRPC, an unordered message counts
+// Handlers over gRPC and a consumer.Streams need [Cluster.ClientOptions]. For other clients over gRPC, an unordered message counts
 // as finished when it is received.
 func (c *Cluster) WaitIdle(ctx context.Context) error {
 	return c.waitWithConsumer(ctx, explore.Settling, nil, func(ctx context.Context) error { return c.waitBacklogs(ctx, backlog.unfinished) })
 }
 
-// waitWithConsumer is like [Cluster.wait], and first waits until a consumer has joined the cluster.
+// waitWithConsumer runs a public wait after a consumer has joined the cluster.
 func (c *Cluster) waitWithConsumer(ctx context.Context, kind explore.WaitKind, outboxes []outbox, wait func(context.Context) error) error {
 	err := c.await(ctx, func(context.Context, bool) (done bool, err error) {
 		hasGroups := func(r roster) bool { return len(r.ConsumerGroups()) > 0 }
@@ -201,7 +193,7 @@ func (c *Cluster) waitWithConsumer(ctx context.Context, kind explore.WaitKind, o
 	})
 	switch {
 	case err == nil:
-		return c.wait(ctx, kind, outboxes, wait)
+		return c.cfg.run.Wait(ctx, kind, outboxes, wait)
 	case len(c.up()) == 0:
 		return fmt.Errorf("testbroker: %w: %w", errNoBroker, err)
 	}
@@ -325,7 +317,8 @@ func (p *serverBase) subscriptionsAt(b roster, handlersOnly bool) map[string]top
 
 // topicsOf returns the topics of a group, or nil if it is not waited for.
 func topicsOf(g clients.Group, handlersOnly bool) topicSet {
-	if g.Broadcasting() || handlersOnly && g.ConsumeType != wire.ConsumePassively && !popsForHandlers(g) {
+	isPolled := g.ConsumeType != wire.ConsumePassively && !popsForHandlers(g)
+	if g.Broadcasting() || (handlersOnly && isPolled) {
 		return nil
 	}
 	topics := topicSet{}

@@ -104,8 +104,8 @@ func (b *Broker) Unacknowledged(ctx context.Context, group, topic string) (p Pop
 // LiteEnd returns the offset after the last message of a lite topic.
 func (b *Broker) LiteEnd(parent, name string) int64 { return b.pop.Lites().Range(parent, name).End }
 
-// DelayedFor returns how many messages for a topic wait for their delay level. It reads all that wait.
-func (b *Broker) DelayedFor(topic string) int64 { return b.delays.WaitingFor(topic) }
+// DelayedByTopic counts the messages that wait for their delay level, by destination. It reads all of them.
+func (b *Broker) DelayedByTopic() map[string]int64 { return b.delays.WaitingByTopic() }
 
 // NextDelayed returns the earliest time at which a delayed message is due, one that
 // could not be stored is tried again, or a popped one becomes visible again unless it

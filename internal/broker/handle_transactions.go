@@ -159,5 +159,5 @@ func (b *Broker) CheckTransactions(ctx context.Context) (int, error) {
 // exact after [Broker.SettleChecks].
 func (b *Broker) Undecided() int { return b.trans.Undecided() }
 
-// Answerable is like [Broker.Undecided], for the transactions whose producer could answer a check.
-func (b *Broker) Answerable() int { return b.trans.Answerable() }
+// Checkable is like [Broker.Undecided], for the transactions that have a producer to check them.
+func (b *Broker) Checkable() int { return b.trans.Checkable() }

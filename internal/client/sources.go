@@ -13,7 +13,7 @@ type Source struct {
 	Queue   wire.MessageQueue
 	Stalled bool // a message is postponed, or keeps failing in its order
 	Failing int  // messages that wait in the client for their next attempt
-	// Held counts by broker the messages that were popped without order, until their last request is answered.
+	// Held counts by broker the messages that were popped without order, until their last request has got its response.
 	Held       map[string]int
 	LiteTopics []string // that the consumer follows
 }

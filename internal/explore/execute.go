@@ -1,18 +1,17 @@
 package explore
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"regexp"
-	"runtime"
 	"runtime/debug"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
 )
 
 // execute runs the test's function. A fault can make it panic, hang or leave goroutines behind, and each of these must fail
@@ -26,34 +25,57 @@ func (x *explorer) execute(t *testing.T, r *Run) {
 	ended := make(chan struct{})
 	run.NewGroup(context.Background()).Go(func(context.Context) {
 		defer close(ended)
-		defer failOnPanic(t)
+		defer func() {
+			if v := recover(); v != nil { // Package synctest panics if goroutines are left in the bubble.
+				t.Errorf("testbroker: %v", v)
+			}
+		}()
 		synctest.Test(t, func(t *testing.T) {
 			label := bubbleLabel()
 			bubble.Store(&label)
+			t.Cleanup(func() {
+				// The bubble has a testing.T of its own, whose failure would stop go test -failfast.
+				if r.skipReason(t.Failed()) != "" {
+					withdraw(t)
+				}
+			})
 			x.supervise(t, r)
 		})
 	})
 	check := time.NewTicker(time.Second)
 	defer check.Stop()
-	for stalls := 0; stalls < 2; {
+	var label []byte
+	var blocked stall
+	for seconds := 0; blocked == notStalled || seconds < blocked.patience(); {
 		select {
 		case <-ended:
 			return
 		case <-check.C:
 		}
-		stalls++
-		if label := bubble.Load(); label == nil || !isStalled(*label) {
-			stalls = 0
+		if stored := bubble.Load(); stored != nil {
+			label = *stored
 		}
+		now := stallOf(label)
+		if now != blocked {
+			seconds = 0
+		}
+		blocked = now
+		seconds++
 	}
 	// Nothing outside of a bubble can wake its goroutines, so they stay blocked until the process ends.
-	r.noteStall()
-	t.Errorf("testbroker: virtual time stands still, because a goroutine waits for a mutex that is not released:\n%s", mutexWaiter(*bubble.Load()))
+	r.noteStall(blocked == onMutex && handlerSleeps(label))
+	t.Errorf("testbroker: virtual time stands still, because a goroutine waits for %s:\n%s", blocked, waiterOf(label, blocked))
 }
 
-func failOnPanic(t *testing.T) {
-	//revive:disable-next-line:defer It is the deferred function.
-	if v := recover(); v != nil {
+// failOnPanic makes a failure of a panic in the test's function.
+func (r *Run) failOnPanic(t *testing.T, v any) {
+	// Test helpers panic with an error in place of t.Fatal, and a check that comes too soon may find nothing to index.
+	inService := !strings.HasSuffix(userFrame().File, "_test.go") && !strings.Contains(fmt.Sprint(v), inject.Mark)
+	r.mu.Lock()
+	abandoned := r.ended
+	r.verdict.certain = r.verdict.certain || (inService && !abandoned)
+	r.mu.Unlock()
+	if !abandoned {
 		t.Errorf("panic: %v\n%s", v, debug.Stack())
 	}
 }
@@ -74,10 +96,14 @@ func (x *explorer) supervise(t *testing.T, r *Run) {
 	returned := make(chan struct{})
 	test.Go(func(context.Context) {
 		defer close(returned)
-		defer failOnPanic(t)
+		defer func() {
+			if v := recover(); v != nil {
+				r.failOnPanic(t, v)
+			}
+		}()
 		f()
 	})
-	defer r.end()
+	defer func() { r.end(t.Skipped()) }()
 	if r.fault == nil {
 		<-returned
 		x.took = time.Since(began)
@@ -86,7 +112,7 @@ func (x *explorer) supervise(t *testing.T, r *Run) {
 	}
 	if limit := 2*x.took + x.WaitLimit; !r.awaitTest(t.Context(), returned, limit) {
 		r.mu.Lock()
-		r.verdict.reached = r.verdict.reached || !r.verdict.callerHasError
+		r.verdict.certain = !r.verdict.callerHasError // A test that ignores its error may wait for what it has not sent.
 		r.mu.Unlock()
 		t.Errorf("testbroker: the test has not ended after %s outside of the cluster's waits", limit)
 	}
@@ -121,77 +147,14 @@ func (r *Run) awaitTest(ctx context.Context, returned <-chan struct{}, limit tim
 	return false
 }
 
-// noteStall excuses a stall if the fault has made two calls, or a call and the test, wait for the same mutex. Otherwise
-// the service has not released the mutex.
-func (r *Run) noteStall() {
+// noteStall reaches the verdict for a bubble whose time stands still. In real time, a handler that sleeps would wake up and
+// release its mutex. Without such a handler, the service has a deadlock.
+func (r *Run) noteStall(handlerSleeps bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.verdict.reached = true
-	if r.fault == nil || !r.struck {
-		return
-	}
-	switch r.fault.kind {
-	case twiceAtOnce, overlapping, takenOver, beginsLate, sendReturnsLate, checkedEarly:
-		r.verdict.excuse = timeStoodStill
-	default:
-		if r.running > 1 {
-			r.verdict.excuse = timeStoodStill
-		}
-	}
-}
-
-var bubblePattern = regexp.MustCompile(`synctest bubble \d+\b`)
-
-// bubbleLabel returns the text that marks the goroutines of the caller's bubble in a dump.
-func bubbleLabel() []byte {
-	header, _, _ := bytes.Cut(debug.Stack(), []byte("\n"))
-	return bubblePattern.Find(header)
-}
-
-// isStalled reports whether a goroutine of a bubble waits for a mutex, and all others for that goroutine or for virtual time.
-// Package synctest does not move its time then.
-func isStalled(label []byte) bool {
-	stalled := false
-	for header := range goroutinesOf(label) {
-		switch {
-		case waitsForMutex(header):
-			stalled = true
-		case !bytes.Contains(header, []byte("(durable)")):
-			return false
-		}
-	}
-	return stalled
-}
-
-func waitsForMutex(header []byte) bool { return bytes.Contains(header, []byte("Mutex.")) }
-
-// mutexWaiter returns the stack of a goroutine of a bubble that waits for a mutex.
-func mutexWaiter(label []byte) string {
-	for header, stack := range goroutinesOf(label) {
-		if waitsForMutex(header) {
-			return fmt.Sprintf("%s\n%s", header, stack)
-		}
-	}
-	return ""
-}
-
-// goroutinesOf yields the first line and the stack of each goroutine of a bubble.
-func goroutinesOf(label []byte) func(yield func(header, stack []byte) bool) {
-	dump := make([]byte, 1<<20)
-	for {
-		n := runtime.Stack(dump, true)
-		if n < len(dump) {
-			dump = dump[:n]
-			break
-		}
-		dump = make([]byte, 2*len(dump))
-	}
-	return func(yield func(header, stack []byte) bool) {
-		for goroutine := range bytes.SplitSeq(dump, []byte("\n\n")) {
-			header, stack, _ := bytes.Cut(goroutine, []byte("\n"))
-			if label != nil && bytes.Equal(bubblePattern.Find(header), label) && !yield(header, stack) {
-				return
-			}
-		}
+	if handlerSleeps && r.faulted {
+		r.verdict.reach(timeStoodStill)
+	} else {
+		r.verdict.certain = true
 	}
 }

@@ -20,6 +20,17 @@ type Config struct {
 	Start func(t *testing.T, r *Run) (c Cluster, test func())
 }
 
+// horizon returns the longest time that a run lets pass for one message. Virtual time is not free, as heartbeats go on.
+func (c Config) horizon() time.Duration {
+	switch {
+	case c.ManualClock:
+		return 1 << 62
+	case c.Virtual:
+		return time.Hour + time.Minute
+	}
+	return 10 * time.Second
+}
+
 // An explorer runs one test with each of its faults, one run at a time.
 type explorer struct {
 	Config
@@ -62,6 +73,9 @@ func (x *explorer) runFirst(t *testing.T) bool {
 			first = t
 			r := newRun(x, nil)
 			x.execute(t, r)
+			if r.skipReason(t.Failed()) != "" {
+				t.SkipNow() // A bubble does not pass that on.
+			}
 			x.first = &r.record
 		})
 		if first != nil {
@@ -75,12 +89,22 @@ func (x *explorer) runFirst(t *testing.T) bool {
 // firstRunNames returns the names to try for the first run. It must also run if the flag -run selects a single fault, and package
 // testing runs a subtest whose name matches the beginning of that pattern.
 func firstRunNames() []string {
-	names := []string{"no-fault"}
+	literal := strings.NewReplacer(`\Q`, "", `\E`, "", `\`, "", ".*", "", "^", "", "$", "", "(", "", ")", "").Replace(runPattern())
+	return append([]string{"no-fault"}, strings.FieldsFunc(literal, func(r rune) bool { return r == '/' || r == '|' })...)
+}
+
+func runPattern() string {
 	if pattern := flag.Lookup("test.run"); pattern != nil {
-		literal := strings.NewReplacer(`\Q`, "", `\E`, "", `\`, "", ".*", "", "^", "", "$", "", "(", "", ")", "").Replace(pattern.Value.String())
-		names = append(names, strings.FieldsFunc(literal, func(r rune) bool { return r == '/' || r == '|' })...)
+		return pattern.Value.String()
 	}
-	return names
+	return ""
+}
+
+// selectsOneRun reports whether the flag -run has the whole name of t, followed by as many elements as a run's name has.
+func selectsOneRun(t *testing.T) bool {
+	name := strings.NewReplacer(`\Q`, "", `\E`, "", `\`, "", "^", "", "$", "").Replace(runPattern())
+	run, ok := strings.CutPrefix(name, t.Name()+"/")
+	return ok && strings.Count(run, "/") >= 2 && !strings.ContainsAny(run, "|*")
 }
 
 func (x *explorer) runFaults(t *testing.T) {
@@ -111,7 +135,14 @@ func (x *explorer) runFaults(t *testing.T) {
 	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
 		gaps = append(gaps, fmt.Sprintf("%s, because %s", faults(skipped[reason]), reason))
 	}
-	t.Logf("testbroker: explored %d of %s%s", explored, faults(len(x.plan.faults)), list(gaps))
+	report := t.Logf
+	if runs == 0 && selectsOneRun(t) {
+		report = t.Errorf // Otherwise a misspelt name would look like a bug that is fixed.
+	}
+	if explored == 0 && runs == len(x.plan.faults) && skipped[skippedByTest] < runs {
+		report = t.Errorf // Otherwise a test that tolerates no fault would look like one that has passed with all.
+	}
+	report("testbroker: explored %d of %s%s", explored, faults(len(x.plan.faults)), list(gaps))
 }
 
 func faults(n int) string {
@@ -136,11 +167,15 @@ func (x *explorer) runFault(t *testing.T, f *fault, report func(skipReason strin
 	reattach, canWithdraw := detach(t)
 	t.Cleanup(func() { // It is the first, so it follows the test's own.
 		reason := r.skipReason(t.Failed())
-		if t.Skipped() && !t.Failed() {
-			reason = "the test has skipped them"
+		if t.Failed() && reason != "" && hasSubtests(t) {
+			t.Log("Without t.Run inside the test, this run would be skipped: " + reason)
+			reason = ""
 		}
 		report(reason)
-		reattach(reason != "")
+		if reason != "" && canWithdraw {
+			withdraw(t)
+		}
+		reattach()
 		switch {
 		case reason == "" && t.Failed():
 			r.writeStory(t.Output())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
 )
 
 // A kind is something that can go wrong at a step.
@@ -17,15 +18,18 @@ type kind struct {
 
 // The faults of a call of a handler.
 var (
-	repeated     = &kind{"repeated", "is delivered again after its handler has succeeded", "the process dies before it commits the offset, or a producer repeats a send"}
-	twiceAtOnce  = &kind{"twice-at-once", "is handled twice at the same time", "its queue moves to another member, or its invisible time runs out"}
-	overtaken    = &kind{"overtaken", "is handled after the messages that follow it", "its first attempt fails before the handler, or its queue has a backlog"}
-	late         = &kind{"late", "is handled after the next timer", "its group has a backlog, or is down for a while"}
-	overlapping  = &kind{"overlaps-next", "is handled at the same time as the next message", "a consumer without order handles messages concurrently"}
-	cancelled    = &kind{"cancelled", "is handled with a context that has ended", "the consumer shuts down or loses its queue"}
-	cancelledAt  = &kind{"cancelled-at", "has its context end", "the consumer shuts down, or the handler times out"}
-	cancelledEnd = &kind{"cancelled-after", "has its context end during a call that still succeeds", "the consumer shuts down, or the handler times out"}
-	takenOver    = &kind{"taken-over-at", "is taken over by another member, and the first call is cancelled", "a member is cut off from the brokers"}
+	repeated        = &kind{"repeated", "is delivered again after its handler has succeeded", "the process dies before it commits the offset"}
+	repeatedLater   = &kind{"repeated-later", "is delivered again after the messages that follow it", "its acknowledgement is lost, or a producer repeats a send"}
+	repeatedInBatch = &kind{"repeated-in-batch", "comes twice in one batch", "a producer repeats a send"}
+	twiceAtOnce     = &kind{"twice-at-once", "is handled twice at the same time", "its queue moves to another member, or its invisible time runs out"}
+	overtaken       = &kind{"overtaken", "is handled after the messages that follow it", "its first attempt fails before the handler, or its queue has a backlog"}
+	late            = &kind{"late", "is handled after the next timer", "its group has a backlog, or is down for a while"}
+	overlapping     = &kind{"overlaps", "is handled at the same time as the next message of a subscription", "handlers run concurrently, and one of them is a little late"}
+	cancelled       = &kind{"cancelled", "is handled with a context that has ended", "the consumer shuts down or loses its queue"}
+	cancelledAt     = &kind{"cancelled-at", "has its context end", "the consumer shuts down, or the handler times out"}
+	cancelledEnd    = &kind{"cancelled-after", "has its context end during a call that still succeeds", "the consumer shuts down, or the handler times out"}
+	operationFails  = &kind{"fails-at", "has one operation fail", "a query or a remote call times out"}
+	takenOver       = &kind{"taken-over-at", "is taken over by another member, and the first call is cancelled", "a member is cut off from the brokers"}
 )
 
 // The faults of a send.
@@ -68,6 +72,8 @@ type fault struct {
 	calls   int           // how many handlers get the message of a send that returns late
 }
 
+func (f *fault) isAt(key string) bool { return key == f.key || key == f.partner }
+
 func (f *fault) String() string {
 	if f.point == (point{}) {
 		return f.subject + " " + f.effect
@@ -90,9 +96,9 @@ func (p point) String() string {
 
 // The errors that faults cause.
 var (
-	errHeld      = errors.New("held back (injected by testbroker)")
-	errCancelled = fmt.Errorf("%w (injected by testbroker)", rocketmq.ErrRevoked)
-	errNoBroker  = fmt.Errorf("%w (injected by testbroker)", rocketmq.ErrUnavailable)
-	errNoReply   = fmt.Errorf("%w (injected by testbroker)", rocketmq.ErrTimeout)
-	errLost      = fmt.Errorf("%w (injected by testbroker)", rocketmq.ErrConnection)
+	errHeld      = errors.New("held back " + inject.Mark)
+	errCancelled = fmt.Errorf("%w "+inject.Mark, rocketmq.ErrRevoked)
+	errNoBroker  = fmt.Errorf("%w "+inject.Mark, rocketmq.ErrUnavailable)
+	errNoReply   = fmt.Errorf("%w "+inject.Mark, rocketmq.ErrTimeout)
+	errLost      = fmt.Errorf("%w "+inject.Mark, rocketmq.ErrConnection)
 )

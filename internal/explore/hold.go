@@ -3,6 +3,7 @@ package explore
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -22,7 +23,13 @@ type hold struct {
 	failing map[failure]bool // the value says whether the consumer is ordered
 	dead    bool             // the hold has used the last attempt of a message
 	// overlapping is the held call, until the call that it is to overlap takes it.
-	overlapping handlerCall
+	overlapping *heldCall
+}
+
+// A heldCall can be made on any goroutine. Its context has the values of its own consumer, such as the group.
+type heldCall struct {
+	ctx    context.Context
+	handle handlerCall
 }
 
 // A subscription is a topic as a group consumes it.
@@ -37,7 +44,7 @@ type failure struct {
 }
 
 // holdBack begins the run's hold, and returns the result of its call.
-func (r *Run) holdBack(c *call, views []*rocketmq.MessageView, overlapping handlerCall) error {
+func (r *Run) holdBack(c *call, views []*rocketmq.MessageView, overlapping *heldCall) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hold = hold{
@@ -84,11 +91,11 @@ func (r *Run) stillHeld(from inject.Consumer, views []*rocketmq.MessageView) err
 }
 
 // takeOverlapping returns the held call if c is to overlap it, and otherwise nil.
-func (r *Run) takeOverlapping(c *call) handlerCall {
+func (r *Run) takeOverlapping(c *call) *heldCall {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	isPartner := func(d delivery) bool { return d.key == r.fault.key || d.key == r.fault.partner }
-	if !slices.ContainsFunc(c.deliveries, isPartner) {
+	isPartner := func(d delivery) bool { return r.fault.isAt(d.key) }
+	if r.hold.overlapping == nil || !slices.ContainsFunc(c.deliveries, isPartner) {
 		return nil
 	}
 	held := r.hold.overlapping
@@ -106,6 +113,7 @@ func (r *Run) OnConsume(_ context.Context, info rocketmq.ConsumeInfo) {
 	}
 	dead := info.Outcome == rocketmq.ConsumeDeadLetter
 	if dead {
+		r.deadLetters++
 		r.tellLocked("%s gives up on %s, which is a dead letter now", info.Group, r.nameOf(m))
 	}
 	h := &r.hold
@@ -123,9 +131,9 @@ func (r *Run) OnConsume(_ context.Context, info rocketmq.ConsumeInfo) {
 	h.failing[failed] = slices.ContainsFunc(m.calls, func(c *call) bool { return c.consumer.Group == info.Group && c.consumer.Ordered })
 }
 
-// Exempt tells waits what to leave out of a subscription: all of it, or some messages that wait for a retry. matches reports
-// whether a name of the cluster stands for a name of the client, which has no namespace. The run may be nil.
-func (r *Run) Exempt(matches func(group, topic string) bool) (all bool, retries int64) {
+// Exempt tells waits what to leave out of a subscription, whose names may have a namespace: the queues of an ordered consumer that
+// stand still, or a number of messages that wait for a retry. The run may be nil.
+func (r *Run) Exempt(group, topic string) (stalled bool, retries int64) {
 	if r == nil {
 		return false, 0
 	}
@@ -134,11 +142,21 @@ func (r *Run) Exempt(matches func(group, topic string) bool) (all bool, retries 
 	if !r.hold.active {
 		return false, 0
 	}
+	matches := func(s subscription) bool { return isNameOf(group, s.group) && isNameOf(topic, s.topic) }
 	for failed, ordered := range r.hold.failing {
-		if matches(failed.group, failed.topic) {
-			all = all || ordered
+		if matches(failed.subscription) {
+			stalled = stalled || ordered
 			retries++
 		}
 	}
-	return all, retries
+	// A popped topic stands still as a whole, while other keys of it may be in their handler.
+	for c := range r.running {
+		stalled = stalled && !matches(c.subscription())
+	}
+	return stalled, retries
+}
+
+// isNameOf reports whether a name at the brokers is the given name of a client, with or without a namespace.
+func isNameOf(atBroker, atClient string) bool {
+	return atBroker == atClient || strings.HasSuffix(atBroker, "%"+atClient)
 }

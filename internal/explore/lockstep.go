@@ -58,12 +58,12 @@ func newLockstep(t realTime) *lockstep {
 // handle runs call 0 or 1.
 func (l *lockstep) handle(ctx context.Context, i int, handler func(context.Context) error) error {
 	defer l.move(i, func(c *lockstepCall) { c.returned = true })
-	return handler(observeContext(ctx, func(u use) bool {
+	return handler(observeContext(ctx, func(u use) view {
 		if u.pauses {
 			l.move(i, func(c *lockstepCall) { c.reached++ })
 			l.awaitOther(i)
 		}
-		return false
+		return asItIs
 	}))
 }
 
@@ -76,14 +76,16 @@ func (l *lockstep) move(i int, change func(*lockstepCall)) {
 }
 
 func (l *lockstep) awaitOther(i int) {
-	for timedOut := false; ; timedOut = !l.realTime.wait(l.moved[i]) {
+	gaveUp := false
+	for {
 		l.mu.Lock()
 		other := &l.calls[1-i]
-		other.blocked = other.blocked || timedOut
+		other.blocked = other.blocked || gaveUp
 		proceed := other.returned || other.blocked || other.reached >= l.calls[i].reached
 		l.mu.Unlock()
 		if proceed {
 			return
 		}
+		gaveUp = !l.realTime.wait(l.moved[i])
 	}
 }

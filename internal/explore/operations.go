@@ -28,16 +28,25 @@ type operationID struct {
 // A use is one call of Done or Err.
 type use struct {
 	operationID
+	isErr   bool
 	derives bool
 	begins  bool // it is the first use of its operation
 	pauses  bool // it is the first use of its operation that may block the handler
 }
 
+// A view is how the context looks to one use.
+type view int
+
+const (
+	asItIs view = iota
+	neverEnding
+	timedOut
+)
+
 // observedContext reports the uses of a handler's context.
 type observedContext struct {
 	context.Context
-	// observe is called without a lock. If it returns true, this use sees a context that never ends.
-	observe func(use) (hidden bool)
+	observe func(use) view // is called without a lock
 
 	mu    sync.Mutex // guards sites
 	sites map[string]*siteState
@@ -52,28 +61,36 @@ type siteState struct {
 	paused     bool
 }
 
-func observeContext(ctx context.Context, observe func(use) (hidden bool)) context.Context {
+func observeContext(ctx context.Context, observe func(use) view) context.Context {
 	return &observedContext{Context: ctx, observe: observe, sites: map[string]*siteState{}}
 }
 
 // Done implements [context.Context].
 func (c *observedContext) Done() <-chan struct{} {
-	if c.used() {
+	switch c.used(false) {
+	case neverEnding:
 		return nil
+	case timedOut:
+		done := make(chan struct{})
+		close(done)
+		return done
 	}
 	return c.Context.Done()
 }
 
 // Err implements [context.Context].
 func (c *observedContext) Err() error {
-	if c.used() {
+	switch c.used(true) {
+	case neverEnding:
 		return nil
+	case timedOut:
+		return context.DeadlineExceeded
 	}
 	return c.Context.Err()
 }
 
-func (c *observedContext) used() (hidden bool) {
-	var u use
+func (c *observedContext) used(isErr bool) view {
+	u := use{isErr: isErr}
 	var stack, site strings.Builder
 	mayBlock := true
 	for _, frame := range callers() {
@@ -88,7 +105,7 @@ func (c *observedContext) used() (hidden bool) {
 		case u.location != "":
 			// A library between two functions of the user's, such as Transact.
 		case frame.Function == "context.removeChild":
-			return false // The handler releases a context that it has derived.
+			return asItIs // The handler releases a context that it has derived.
 		case frame.Function == "database/sql.(*DB).conn":
 			mayBlock = false // It holds the lock of the pool.
 		default:
@@ -96,7 +113,7 @@ func (c *observedContext) used() (hidden bool) {
 		}
 	}
 	if u.location == "" {
-		return false // The SDK, or a goroutine of a library.
+		return asItIs // The SDK, or a goroutine of a library.
 	}
 	u.site = site.String()
 	c.count(&u, stack.String(), mayBlock)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"time"
@@ -13,17 +14,26 @@ import (
 // A plan has the faults for the steps of the first run.
 type plan struct {
 	Config
-	first  *record
-	faults []*fault
-	names  map[string]string // of messages, by key: topic/tag-number
-	ranks  map[string]int    // the numbers in those names
-	gaps   []string          // what is not explored, and why
+	first    *record
+	faults   []*fault
+	subtests map[string]bool   // of the faults
+	names    map[string]string // of messages, by key: topic/tag-number
+	ranks    map[string]int    // the numbers in those names
+	gaps     []string          // what is not explored, and why
+
+	lastStep      time.Time                   // when the last step has ended that no timer has caused
+	timers        []*message                  // by due time
+	deliveries    map[subscription][]delivery // the first ones of all messages but timers, sorted
+	subscriptions []subscription              // of those deliveries, sorted
 }
 
 func newPlan(cfg Config, first *record, groups []string) *plan {
-	p := &plan{Config: cfg, first: first, names: map[string]string{}, ranks: map[string]int{}}
+	p := &plan{Config: cfg, first: first, subtests: map[string]bool{}, names: map[string]string{}, ranks: map[string]int{}, deliveries: map[subscription][]delivery{}}
 	p.nameMessages()
-	calls := slices.SortedFunc(slices.Values(first.calls), func(a, b *call) int { return compareSteps(&a.step, &b.step) })
+	p.index()
+	// The last retry of a message comes first, because it has the operations that do the work.
+	calls := slices.Clone(first.calls)
+	slices.Reverse(calls)
 	for _, c := range calls {
 		p.addCall(c)
 	}
@@ -33,9 +43,14 @@ func newPlan(cfg Config, first *record, groups []string) *plan {
 	for _, tx := range first.transactions {
 		p.addTransaction(tx)
 	}
+	called := map[string]bool{}
+	for _, c := range calls {
+		called[c.consumer.Group] = true
+	}
 	for _, group := range groups {
-		if !slices.ContainsFunc(calls, func(c *call) bool { return IsNameOf(group, c.consumer.Group) }) {
-			p.addGap("the group %s, as no handler of it was called through a client of the cluster", group)
+		_, withoutNamespace, _ := strings.Cut(group, "%")
+		if !called[group] && !called[withoutNamespace] {
+			p.addGap("the group %s, which has got no message without a fault, or has no handler with a client of the cluster", group)
 		}
 	}
 	// If the runs do not suffice, the first message of each kind matters more than the tenth of one kind.
@@ -43,17 +58,12 @@ func newPlan(cfg Config, first *record, groups []string) *plan {
 	return p
 }
 
-// IsNameOf reports whether a name at the brokers is the given name of a client, with or without a namespace.
-func IsNameOf(atBroker, atClient string) bool {
-	return atBroker == atClient || strings.HasSuffix(atBroker, "%"+atClient)
-}
-
-// compareSteps orders steps as the test has caused them, whatever the timing.
-func compareSteps(a, b *step) int { return cmp.Or(a.phase-b.phase, strings.Compare(a.key, b.key)) }
-
 func (p *plan) nameMessages() {
 	counts := map[string]int{}
 	for _, m := range slices.SortedFunc(slices.Values(p.first.messages), func(a, b *message) int { return strings.Compare(a.key, b.key) }) {
+		if p.ranks[m.key] > 0 {
+			continue // Another retry has sent it again.
+		}
 		counts[m.label()]++
 		p.ranks[m.key] = counts[m.label()]
 		p.names[m.key] = m.label() + "-" + strconv.Itoa(p.ranks[m.key])
@@ -66,11 +76,14 @@ func (p *plan) addGap(format string, args ...any) {
 	}
 }
 
-// add adds a fault with the fields of at, whose subtest is the beginning of the name.
+// add adds a copy of at with the given kind. It appends the name of the kind and the suffix to the name of the subtest.
 func (p *plan) add(at fault, k *kind, suffix string) {
 	at.kind = k
 	at.subtest += k.name + suffix
-	p.faults = append(p.faults, &at)
+	if !p.subtests[at.subtest] { // The retries of a message share their faults.
+		p.subtests[at.subtest] = true
+		p.faults = append(p.faults, &at)
+	}
 }
 
 // faultOf returns the fields that the faults of a delivery share. It reports false if the delivery is not explored.
@@ -86,20 +99,9 @@ func (p *plan) faultOf(c *call, d delivery) (at fault, ok bool) {
 		key:     d.key,
 		rank:    p.ranks[d.message.key],
 	}
-	if d.nth == 1 {
-		return at, true
+	if d.isRetry {
+		at.subtest += "retry/"
 	}
-	// The last call of a message that is retried does its work. The calls between fail like the first.
-	isLater := func(other *call) bool {
-		return slices.ContainsFunc(other.deliveries, func(o delivery) bool {
-			return o.message == d.message && other.consumer.Group == group && o.nth > d.nth
-		})
-	}
-	if slices.ContainsFunc(d.calls, isLater) {
-		p.addGap("the calls of %s between the first and the last for a message", group)
-		return fault{}, false
-	}
-	at.subtest += "call-" + strconv.Itoa(d.nth) + "/"
 	return at, true
 }
 
@@ -111,7 +113,13 @@ func (p *plan) addCall(c *call) {
 		}
 		p.addHolds(at, c, d)
 		if d.key != c.key {
-			continue // The faults below strike the whole batch.
+			continue // The faults below apply to the whole batch.
+		}
+		if c.failure == "" {
+			p.add(at, repeated, "")
+		}
+		if c.consumer.Batch > 1 {
+			p.add(at, repeatedInBatch, "")
 		}
 		// An ordered consumer has one call for a queue at a time, also while the queue moves.
 		if !c.consumer.Ordered {
@@ -124,22 +132,18 @@ func (p *plan) addCall(c *call) {
 
 // addHolds adds the faults that hold a message back.
 func (p *plan) addHolds(at fault, c *call, d delivery) {
-	at.delay = min(max(p.lastStep().Sub(c.began), 0)+time.Second, p.horizon())
-	if c.failure == "" {
-		again := at
-		if c.consumer.Ordered {
-			again.delay = time.Millisecond // Nothing of its queue may pass it.
-		}
-		p.add(again, repeated, "")
+	at.delay = min(max(p.lastStep.Sub(c.began), 0)+time.Second, p.horizon())
+	if c.failure == "" && !c.consumer.Ordered {
+		p.add(at, repeatedLater, "")
 	}
-	if d.nth > 1 {
+	if d.isRetry {
 		return
 	}
 	p.add(at, overtaken, "")
-	if partner, ok := p.partnerOf(c, d); ok && !c.consumer.Ordered {
-		overlap := at
-		overlap.partner = partner
-		p.add(overlap, overlapping, "")
+	for _, s := range p.subscriptions {
+		if partner, ok := p.partnerOf(c, d, s); ok {
+			p.addOverlap(at, c, s, partner.key)
+		}
 	}
 	timer := p.nextTimer(c, d)
 	if timer == nil {
@@ -149,88 +153,106 @@ func (p *plan) addHolds(at fault, c *call, d delivery) {
 	switch {
 	case at.delay > p.horizon():
 		p.addGap("messages that come after the timer %s, because its %s take too long without ManualClock", timer.label(), timer.delay)
+		return
+	case len(p.first.waits) == 0:
+		p.addGap("messages that come after a timer, because the test calls no wait of the cluster")
+		return
 	case slices.ContainsFunc(p.first.waits, func(w waitRecord) bool { return w.kind == NextTimer }):
 		p.addGap("messages that come after a timer, because AdvanceToNext would then find none; use Advance")
-	default:
-		p.add(at, late, "")
+		return
+	}
+	p.add(at, late, "")
+	for _, other := range timer.calls {
+		p.addOverlap(at, c, other.subscription(), firstCallKey(timer, other.consumer.Group))
 	}
 }
 
-// horizon returns the longest time for which a message is held back. Virtual time is not free, as heartbeats go on.
-func (p *plan) horizon() time.Duration {
-	switch {
-	case p.ManualClock:
-		return 1 << 62
-	case p.Virtual:
-		return time.Hour + time.Minute
+// addOverlap adds the fault that makes a call overlap a call of subscription s.
+func (p *plan) addOverlap(at fault, c *call, s subscription, partner string) {
+	suffix := "-" + nameElement(s.group) + "-" + nameElement(s.topic)
+	if s == c.subscription() && c.consumer.Ordered {
+		return
 	}
-	return 10 * time.Second
+	at.partner = partner
+	p.add(at, overlapping, suffix)
 }
 
-// lastStep returns when the last step has ended that no timer has caused.
-func (p *plan) lastStep() (last time.Time) {
+// index prepares what addHolds needs for each delivery.
+func (p *plan) index() {
 	note := func(s *step) {
-		if s.ended.After(last) && !s.follows((*message).isTimer) {
-			last = s.ended
+		if s.ended.After(p.lastStep) && !s.afterTimer {
+			p.lastStep = s.ended
 		}
 	}
 	for _, m := range p.first.messages {
 		note(&m.step)
-		if m.isTimer() || m.follows((*message).isTimer) {
-			continue
-		}
-		for _, c := range m.calls {
-			note(&c.step)
+		if m.isTimer() {
+			p.timers = append(p.timers, m)
 		}
 	}
+	slices.SortStableFunc(p.timers, func(a, b *message) int { return a.due().Compare(b.due()) })
 	for _, tx := range p.first.transactions {
 		note(&tx.step)
 	}
-	return last
-}
-
-// nextTimer returns the first timer that is due after a call and does not depend on its message, or nil.
-func (p *plan) nextTimer(c *call, d delivery) (next *message) {
-	isOwn := func(m *message) bool { return m == d.message }
-	for _, m := range p.first.messages {
-		if !m.isTimer() || isOwn(m) || m.follows(isOwn) || !m.due().After(c.began) {
-			continue
-		}
-		if next == nil || m.due().Before(next.due()) {
-			next = m
-		}
-	}
-	return next
-}
-
-// partnerOf returns the key of the next first delivery of a subscription that does not depend on d.
-func (p *plan) partnerOf(c *call, d delivery) (key string, ok bool) {
-	isOwn := func(m *message) bool { return m == d.message }
-	candidates := map[*message]string{}
-	for _, other := range p.first.calls {
-		if other == c || other.subscription() != c.subscription() {
-			continue
-		}
-		for _, o := range other.deliveries {
-			if o.nth == 1 && compareSteps(&o.step, &d.step) > 0 && !o.follows(isOwn) && !o.isTimer() {
-				candidates[o.message] = o.key
+	for _, c := range p.first.calls {
+		note(&c.step)
+		for _, d := range c.deliveries {
+			if !d.isRetry && !d.message.isTimer() && !c.consumer.Broadcast {
+				p.deliveries[c.subscription()] = append(p.deliveries[c.subscription()], d)
 			}
 		}
 	}
-	if len(candidates) == 0 {
-		return "", false
+	for _, all := range p.deliveries {
+		slices.SortFunc(all, compareDeliveries)
 	}
-	next := slices.MinFunc(slices.Collect(maps.Keys(candidates)), func(a, b *message) int { return compareSteps(&a.step, &b.step) })
-	return candidates[next], true
+	p.subscriptions = slices.SortedFunc(maps.Keys(p.deliveries), func(a, b subscription) int {
+		return cmp.Or(strings.Compare(a.group, b.group), strings.Compare(a.topic, b.topic))
+	})
+}
+
+// compareDeliveries orders deliveries as the test has caused them, whatever the timing.
+func compareDeliveries(a, b delivery) int {
+	return cmp.Or(a.message.phase-b.message.phase, strings.Compare(a.key, b.key))
+}
+
+// nextTimer returns the first timer that is due after a call and does not depend on its message, or nil.
+func (p *plan) nextTimer(c *call, d delivery) *message {
+	later := sort.Search(len(p.timers), func(i int) bool { return p.timers[i].due().After(c.began) })
+	for _, m := range p.timers[later:] {
+		if m != d.message && !m.follows(d.message) {
+			return m
+		}
+	}
+	return nil
+}
+
+// partnerOf returns the next delivery to a subscription that is in another call than d, and neither depends on d nor causes it.
+func (p *plan) partnerOf(c *call, d delivery, s subscription) (partner delivery, ok bool) {
+	all := p.deliveries[s]
+	from, _ := slices.BinarySearchFunc(all, d, compareDeliveries)
+	for _, other := range all[from:] {
+		inSameCall := s == c.subscription() && slices.Contains(other.message.calls, c)
+		if !inSameCall && !other.message.follows(d.message) && !d.message.follows(other.message) {
+			return other, true
+		}
+	}
+	return delivery{}, false
 }
 
 // addPoints adds the faults that interrupt a call.
 func (p *plan) addPoints(at fault, c *call) {
 	unseen := len(c.operations) == 0
+	if unseen {
+		p.addGap("single operations of %s for %s, as its handler has not used its context", c.consumer.Group, c.topic)
+	}
 	for i, o := range c.operations {
 		at.point = point{operation: o.operationID}
 		suffix := "-" + strconv.Itoa(i+1)
 		unseen = unseen || o.derives
+		if o.derives {
+			p.addGap("single operations of %s after %s, which derives another context", c.consumer.Group, o.location)
+		}
+		p.add(at, operationFails, suffix)
 		p.add(at, cancelledAt, suffix)
 		// Inside a transaction of package sqlmq, another call would wait for its outcome, and a commit has faults of its own.
 		if o.inTransaction {
@@ -302,7 +324,7 @@ func (p *plan) addSend(m *message) {
 	if p.Virtual && !p.ManualClock {
 		p.add(at, checkedEarly, "")
 	} else {
-		p.addGap("checks that come during a local transaction, which need Virtual")
+		p.addGap("checks that come during a local transaction, which need Virtual without ManualClock")
 	}
 }
 

@@ -3,6 +3,7 @@ package explore
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -17,8 +18,10 @@ type record struct {
 	transactions []*transaction
 	waits        []waitRecord
 
+	deadLetters int
+
 	byID   map[string]*message
-	counts map[string]int // the steps so far, by their key without its number
+	counts map[string]int // the steps outside of handlers, by label
 }
 
 // A step is what sends, calls and transactions have in common.
@@ -27,6 +30,7 @@ type step struct {
 	parent       *call // the call whose context the step has; nil outside of handlers
 	nth          int   // from 1, among the steps that differ only in their number
 	phase        int   // how many waits of the test had returned at its beginning
+	afterTimer   bool  // it is a consequence of a timer
 	began, ended time.Time
 }
 
@@ -49,17 +53,19 @@ type call struct {
 	consumer   inject.Consumer
 	topic      string
 	deliveries []delivery
-	operations []operation // in the run without a fault
-	failure    string      // the message and the error with which the handler has failed, or ""
-	open       int         // transactions that have begun and not ended
-	struck     bool        // by the run's fault, in itself or in a step of it
+	counts     map[string]int // its steps, by label
+	operations []operation    // in the run without a fault
+	failure    string         // the message and the error with which the handler has failed, or ""
+	postponed  bool           // by the handler
+	open       int            // transactions that have begun and not ended
+	faulted    bool           // the run's fault has taken effect in it, or in a step of it
 }
 
 // A delivery is one message of a call.
 type delivery struct {
-	*message
-	key string
-	nth int // from 1, among the group's calls with the message
+	message *message
+	key     string
+	isRetry bool // the group has had a call with the message
 }
 
 // A transaction is a database transaction of package sqlmq.
@@ -69,22 +75,32 @@ type transaction struct {
 	committed bool
 }
 
-// newStep returns the next step with the given parent and label.
+// newStep returns the next step with the given parent and label. The zeros make keys sort by their number.
 func (r *record) newStep(parent *call, label string, now time.Time) step {
-	prefix := label
+	s := step{parent: parent, phase: len(r.waits), began: now}
+	counts := r.counts
 	if parent != nil {
-		prefix = parent.key + " " + label
+		counts = parent.counts
+		s.key = parent.key + " "
+		s.afterTimer = parent.afterTimer
 	}
-	key, nth := r.nextKey(prefix)
-	return step{key: key, parent: parent, nth: nth, phase: len(r.waits), began: now}
+	counts[label]++
+	s.nth = counts[label]
+	s.key += fmt.Sprintf("%s #%06d", label, s.nth)
+	return s
 }
 
-// nextKey adds a number to a prefix. The zeros make keys sort by that number.
-func (r *record) nextKey(prefix string) (key string, nth int) {
-	r.counts[prefix]++
-	nth = r.counts[prefix]
-	return fmt.Sprintf("%s #%06d", prefix, nth), nth
+// newDelivery returns the next delivery of a message to a group. All retries have one key, because it can depend on timing how
+// many calls fail before one succeeds.
+func newDelivery(m *message, group string) delivery {
+	isRetry := slices.ContainsFunc(m.calls, func(c *call) bool { return c.consumer.Group == group })
+	if isRetry {
+		return delivery{m, m.key + " retry " + group, true}
+	}
+	return delivery{m, firstCallKey(m, group), false}
 }
+
+func firstCallKey(m *message, group string) string { return m.key + " call " + group }
 
 // label names a message by its topic and tag, as two elements of a subtest's name.
 func (m *message) label() string {
@@ -94,7 +110,7 @@ func (m *message) label() string {
 	return nameElement(m.topic) + "/" + nameElement(m.tag)
 }
 
-// nameElement replaces the characters that mean something to the flag -run.
+// nameElement replaces the characters with which a name would not match itself as a pattern of the flag -run.
 func nameElement(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '.' {
@@ -105,16 +121,16 @@ func nameElement(s string) string {
 }
 
 // follows reports whether a step is a consequence of a message, through any number of handlers.
-func (s *step) follows(is func(*message) bool) bool {
-	if s.parent == nil {
+func (s *step) follows(m *message) bool {
+	return s.parent != nil && s.parent.follows(m, map[*call]bool{})
+}
+
+func (c *call) follows(m *message, visited map[*call]bool) bool {
+	if c == nil || visited[c] {
 		return false
 	}
-	for _, d := range s.parent.deliveries {
-		if is(d.message) || d.message.follows(is) {
-			return true
-		}
-	}
-	return false
+	visited[c] = true
+	return slices.ContainsFunc(c.deliveries, func(d delivery) bool { return d.message == m || d.message.parent.follows(m, visited) })
 }
 
 func (m *message) isTimer() bool { return m.delay > 0 }

@@ -20,8 +20,8 @@ type Cluster interface {
 	// PassTime returns when the brokers' time has reached until.
 	PassTime(ctx context.Context, until time.Time) error
 	// Settle is WaitSettled, and Finish is WaitFinished.
-	Settle(ctx context.Context) error
-	Finish(ctx context.Context) error
+	Settle(ctx context.Context, outboxes []Outbox) error
+	Finish(ctx context.Context, outboxes []Outbox) error
 	// CheckTransactions lets the time for the first check of a half message pass, and waits for the producer's response.
 	CheckTransactions(ctx context.Context) error
 	// Pending returns the work that is left.
@@ -29,6 +29,9 @@ type Cluster interface {
 	// Groups returns the names of the consumer groups.
 	Groups() []string
 }
+
+// Outbox is a store of package sqlmq.
+type Outbox = interface{ WaitSent(context.Context) error }
 
 // Pending counts the messages of a cluster that are not finished. Timers are not counted.
 type Pending struct {
@@ -45,16 +48,17 @@ type Run struct {
 
 	mu sync.Mutex // guards the fields below, and all steps of the record
 	record
-	ended   bool // the test's function has returned, so steps are neither recorded nor struck
+	ended   bool // the test's function has returned, so steps are not recorded and get no fault
 	claimed bool // the fault's step has begun
-	struck  bool // the fault has taken effect
-	running int  // calls of handlers
+	faulted bool // the fault has taken effect
+	running map[*call]bool
 	// changed is closed and replaced when a call ends.
-	changed chan struct{}
-	hold    hold
-	verdict verdict
-	story   []string
-	omitted int // lines that did not fit into the story
+	changed  chan struct{}
+	lastWait time.Time // when the last wait has returned, or the test has begun
+	hold     hold
+	verdict  verdict
+	story    []string
+	omitted  int // lines that did not fit into the story
 }
 
 var (
@@ -66,6 +70,8 @@ func newRun(x *explorer, f *fault) *Run {
 	return &Run{
 		explorer: x,
 		fault:    f,
+		verdict:  verdict{deadlines: map[time.Time]bool{}},
+		running:  map[*call]bool{},
 		record:   record{byID: map[string]*message{}, counts: map[string]int{}},
 	}
 }
@@ -74,13 +80,15 @@ func newRun(x *explorer, f *fault) *Run {
 func (r *Run) begin(cluster Cluster) {
 	r.cluster = cluster
 	r.began = cluster.Now()
+	r.lastWait = time.Now()
 	r.changed = make(chan struct{})
 }
 
 // end is called after the test's function. The steps of its clean-up are not explored.
-func (r *Run) end() {
+func (r *Run) end(skipped bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.verdict.skipped = skipped
 	r.ended = true
 	r.hold.active = false
 }
@@ -88,22 +96,31 @@ func (r *Run) end() {
 // HasFault reports whether the run injects a fault.
 func (r *Run) HasFault() bool { return r.fault != nil }
 
-// claimLocked returns the run's fault if it belongs to the step with the given key. It does so once.
+// claimLocked returns the run's fault if it belongs to the step with the given key. It does so once, unless the claim is released.
 func (r *Run) claimLocked(key string) *fault {
-	if r.fault == nil || r.claimed || r.ended || key != r.fault.key && key != r.fault.partner {
+	if r.fault == nil || r.claimed || r.ended || !r.fault.isAt(key) {
 		return nil
 	}
 	r.claimed = true
 	return r.fault
 }
 
-// strike notes that the fault takes effect now, in a call or outside of handlers if c is nil.
-func (r *Run) strike(c *call) {
+// releaseClaim is called when a step has ended. If its fault f has not taken effect, the next retry gets that fault.
+func (r *Run) releaseClaim(f *fault) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.struck = true
+	if f != nil && !r.faulted {
+		r.claimed = false
+	}
+}
+
+// noteFault notes that the fault takes effect now, in a call or outside of handlers if c is nil.
+func (r *Run) noteFault(c *call) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.faulted = true
 	if c != nil {
-		c.struck = true
+		c.faulted = true
 	}
 	r.verdict.callerHasError = c == nil && r.fault.returnsError()
 	// The steps just before the fault are enough to understand it.
@@ -122,7 +139,7 @@ func (r *Run) tellLocked(format string, args ...any) {
 	if r.fault == nil || r.ended {
 		return
 	}
-	if r.struck && len(r.story) >= linesInAll {
+	if r.faulted && len(r.story) >= linesInAll {
 		r.omitted++
 		return
 	}
@@ -145,7 +162,7 @@ func (r *Run) nameOf(m *message) string {
 func (r *Run) writeStory(w io.Writer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.struck {
+	if !r.faulted {
 		fmt.Fprintln(w, "The test has failed before its fault, although the first run has passed. So it fails by chance, or needs a fresh state for each run.")
 		return
 	}

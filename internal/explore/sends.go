@@ -15,24 +15,35 @@ func (r *Run) InjectSends(outbox bool, next inject.SendFunc) inject.SendFunc {
 		if msg == nil {
 			return next(ctx, msg)
 		}
+		r.noteContext(ctx)
 		m, f := r.beginSend(callOf(ctx), msg, outbox)
 		send := func() (res rocketmq.SendResult, err error) {
 			defer func() { r.endSend(m, res.MessageID, err) }()
 			return next(ctx, msg)
 		}
-		if f == nil {
-			return send()
+		request := ""
+		if m.parent == nil {
+			request = m.label() + " " + string(msg.Body)
 		}
+		if f == nil {
+			res, err := send()
+			if err == nil && !outbox {
+				r.noteSuccess(request)
+			}
+			return res, err
+		}
+		defer r.releaseClaim(f)
+		r.noteRequest(request)
 		if f.kind == sendFails {
 			close(m.returned)
-			r.strike(m.parent)
+			r.noteFault(m.parent)
 			return rocketmq.SendResult{}, &rocketmq.SendError{Topic: msg.Topic, Cause: errNoBroker}
 		}
 		res, err := send()
 		if err != nil || f.kind == decisionLost {
 			return res, err
 		}
-		r.strike(m.parent)
+		r.noteFault(m.parent)
 		switch f.kind {
 		case sendUnconfirmed:
 			attempt := rocketmq.Attempt{Queue: res.Queue, Addr: res.Queue.Broker, Err: errNoReply}
@@ -110,7 +121,7 @@ func (r *Run) InjectDecision(messageID string) error {
 	if !lost {
 		return nil
 	}
-	r.strike(m.parent)
+	r.noteFault(m.parent)
 	return errLost
 }
 

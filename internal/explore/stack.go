@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"reflect"
@@ -24,16 +25,21 @@ func callers() (all []runtime.Frame) {
 	return all
 }
 
-// userFunction returns the name of the innermost function of the user's on the stack, without its package, type and closures.
-func userFunction() string {
+// userFrame returns the innermost frame of the user's on the stack, or the zero frame.
+func userFrame() runtime.Frame {
 	for _, frame := range callers() {
-		if !isUsers(frame) {
-			continue
+		if isUsers(frame) {
+			return frame
 		}
-		name, _, _ := strings.Cut(path.Base(strings.ReplaceAll(frame.Function, "[...]", "")), ".func")
-		return name[strings.LastIndex(name, ".")+1:]
 	}
-	return "unknown"
+	return runtime.Frame{}
+}
+
+// userFunction returns the name of the function of [userFrame], without its package, type and closures.
+func userFunction() string {
+	name := strings.ReplaceAll(cmp.Or(userFrame().Function, "unknown"), "[...]", "")
+	name, _, _ = strings.Cut(path.Base(name), ".func")
+	return name[strings.LastIndex(name, ".")+1:]
 }
 
 // isUsers reports whether a frame is neither in the standard library, nor in this SDK, nor in another dependency.

@@ -8,19 +8,26 @@ import (
 
 // InjectTransaction implements [inject.Injector].
 func (r *Run) InjectTransaction(ctx context.Context) (end func(commit bool) inject.CommitFault) {
+	r.noteContext(ctx)
 	tx, f := r.beginTransaction(callOf(ctx))
+	if f != nil {
+		r.noteRequest(tx.function)
+	}
 	if f != nil && f.kind == beginsLate {
-		r.strike(tx.parent)
+		r.noteFault(tx.parent)
 		r.pauseUntil(ctx, func() bool { return false })
 	}
 	return func(commit bool) inject.CommitFault {
+		defer r.releaseClaim(f)
 		injected := inject.NoFault
 		if commit && f != nil {
 			injected = commitFaults[f.kind]
 		}
 		r.endTransaction(tx, commit, injected == inject.NoFault)
 		if injected != inject.NoFault {
-			r.strike(tx.parent)
+			r.noteFault(tx.parent)
+		} else if commit {
+			r.noteSuccess(tx.function)
 		}
 		return injected
 	}

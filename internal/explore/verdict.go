@@ -5,30 +5,44 @@ import (
 	"time"
 )
 
-// A verdict decides whether the failure of a run is a finding. It is none if the test cannot bear the fault although the
-// service can. That is judged when the failure is first seen: before a wait, after it, or at the test's end.
+// A verdict decides whether the failure of a run is a finding. It is none if the test does not tolerate the fault although the
+// service may. That is judged when the failure is first seen: before a wait, after it, or at the test's end.
 type verdict struct {
 	failed func() bool // set before the test begins, and called without the lock
 
 	activeWaits int
-	// callerHasError is true from an injected error outside of handlers until the test's next wait has returned. A test that
-	// fails meanwhile has required its own call to succeed.
+	// callerHasError is true from an injected error outside of handlers until the caller has tried again with success, or the
+	// test's next wait has returned. A test that fails meanwhile has required its own call to succeed.
 	callerHasError bool
-	deadlinePassed bool // the context of a wait has ended while the run let time pass
+	request        string // what the step of that error was to do
+	deadlinePassed bool   // the context of a wait has ended while the run let time pass
 
-	reached bool
-	excuse  string // why the failure is no finding, or ""
+	deadlines map[time.Time]bool // of the contexts of the steps and waits outside of handlers
+
+	reached    bool
+	skipReason string // why the failure is no finding, or ""
+	certain    bool   // a failure is a finding whatever came before it
+	skipped    bool   // the test has called Skip
 }
 
 // The reasons for which a run is skipped.
 const (
 	notReached     = "the run did not come to the step of the fault"
+	skippedByTest  = "the test has called Skip"
 	ownCall        = "the test requires its own call to succeed; to explore this fault, let it try again as a client would"
-	checkedTooSoon = "the test checks before the flow has ended; to explore this fault, call WaitFinished before that check"
+	checkedTooSoon = "the test checks before the flow has ended; a check that follows WaitFinished is explored"
 	noAttemptLeft  = "the message has no attempt left with which to come again"
-	noTimeLeft     = "the context of the test has ended before the delayed message came"
-	timeStoodStill = "virtual time stood still, because a handler waited for a sync.Mutex that another one held while it slept; ManualClock can explore this fault"
+	noTimeLeft     = "the deadline of the test's context has passed while the flow finished; to explore this fault, use t.Context() without a timeout"
+	timeStoodStill = "virtual time stood still, as a goroutine waited for a sync.Mutex while a handler slept; ManualClock can explore this fault"
 )
+
+// reach judges the failure that has just been seen, unless an earlier one has been judged.
+func (v *verdict) reach(skipReason string) {
+	if !v.reached {
+		v.reached = true
+		v.skipReason = skipReason
+	}
+}
 
 // checkFailure reaches the verdict if the test has failed since its last wait.
 func (r *Run) checkFailure() {
@@ -40,29 +54,73 @@ func (r *Run) checkFailure() {
 	left, _ := r.cluster.Pending(ctx) // If that is unknown, the failure counts.
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.verdict.reached {
-		return
-	}
-	r.verdict.reached = true
-	r.verdict.excuse = r.excuseOfHoldLocked()
+	unfinished := r.hold.active || len(r.running) > 0 || left.Due > 0 || left.Waiting > r.leftOnPurposeLocked()
+	// A new dead letter is the service's doing, however long its retries have taken.
+	outOfTime := r.verdict.deadlinePassed && r.deadLetters <= r.explorer.first.deadLetters
 	switch {
-	case !r.struck && r.hold.call == nil, r.verdict.excuse != "":
+	case !r.faulted:
+		r.verdict.reach("")
+	case r.hold.dead:
+		r.verdict.reach(noAttemptLeft)
 	case r.verdict.callerHasError:
-		r.verdict.excuse = ownCall
-	case r.hold.active || r.running > 0 || left.Due > 0 || left.Waiting > r.leftOnPurposeLocked():
-		r.verdict.excuse = checkedTooSoon
+		r.verdict.reach(ownCall)
+	case outOfTime:
+		r.verdict.reach(noTimeLeft)
+	case unfinished:
+		r.verdict.reach(checkedTooSoon)
+	default:
+		r.verdict.reach("")
 	}
 }
 
-// excuseOfHoldLocked returns the excuses that also apply if a wait has failed.
-func (r *Run) excuseOfHoldLocked() string {
-	switch {
-	case r.hold.dead:
-		return noAttemptLeft
-	case r.verdict.deadlinePassed && r.struck:
-		return noTimeLeft
+// failInWaitLocked reaches the verdict for a wait that has failed, or during which a handler has failed the test.
+func (r *Run) failInWaitLocked() {
+	if r.hold.dead {
+		r.verdict.reach(noAttemptLeft)
+	} else {
+		r.verdict.reach("")
 	}
-	return ""
+}
+
+func (r *Run) noteContext(ctx context.Context) {
+	if deadline, ok := ctx.Deadline(); ok && callOf(ctx) == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.verdict.deadlines[deadline] = true
+	}
+}
+
+// hasUsed reports whether the test has used a context with the same deadline for an earlier step or wait.
+func (r *Run) hasUsed(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return ok && r.verdict.deadlines[deadline]
+}
+
+// noteRequest notes what the step of the fault is to do. request is "" in a handler.
+func (r *Run) noteRequest(request string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.verdict.request = request
+}
+
+// noteSuccess is called after each other send and commit. If it repeats the request that the fault has failed, the caller
+// has tolerated the error.
+func (r *Run) noteSuccess(request string) {
+	r.mu.Lock()
+	repeats := r.verdict.callerHasError && !r.ended && request == r.verdict.request
+	r.mu.Unlock()
+	if !repeats {
+		return
+	}
+	failed := r.verdict.failed()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if failed {
+		r.verdict.reach(ownCall)
+	}
+	r.verdict.callerHasError = false
 }
 
 // leftOnPurposeLocked returns how many retries the first run had waiting after the wait that has returned last.
@@ -80,9 +138,15 @@ func (r *Run) skipReason(failed bool) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
+	case failed && r.verdict.certain:
+		return ""
 	case failed:
-		return r.verdict.excuse
-	case !r.struck:
+		return r.verdict.skipReason
+	case r.verdict.skipped:
+		return skippedByTest
+	case r.fault == nil:
+		return ""
+	case !r.faulted:
 		return notReached
 	case r.hold.dead:
 		return noAttemptLeft

@@ -128,13 +128,13 @@ func (l *Levels) Waiting() int64 {
 	return n
 }
 
-// WaitingFor is like [Levels.Waiting] for one destination. It reads all messages that wait.
-func (l *Levels) WaitingFor(topic string) (n int64) {
+// WaitingByTopic is like [Levels.Waiting] for each destination. It reads all messages that wait.
+func (l *Levels) WaitingByTopic() map[string]int64 {
 	st := l.cfg.Store
+	counts := map[string]int64{}
 	count := func(rec *wire.Record) {
-		if to, _ := rec.Properties.Lookup(wire.PropRealTopic); string(to) == topic {
-			n++
-		}
+		to, _ := rec.Properties.Lookup(wire.PropRealTopic)
+		counts[string(to)]++
 	}
 	for _, queue := range st.Queues(wire.TopicSchedule) {
 		for offset := l.offsets.Offset(queue); ; {
@@ -146,7 +146,7 @@ func (l *Levels) WaitingFor(topic string) (n int64) {
 			offset = at + 1
 		}
 	}
-	return n
+	return counts
 }
 
 // HadDeliveries reports whether a message with a delay level was due when the newest

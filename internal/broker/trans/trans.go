@@ -196,9 +196,9 @@ func (s *Service) Undecided() int {
 	return len(s.byOffset)
 }
 
-// Answerable is like [Service.Undecided], for the transactions that have a producer to ask. A producer
-// that has left a question unanswered does not count.
-func (s *Service) Answerable() (n int) {
+// Checkable is like [Service.Undecided], for the transactions that have a producer to ask. A producer
+// that has not responded to a check does not count.
+func (s *Service) Checkable() (n int) {
 	type origin struct {
 		group *group
 		topic string

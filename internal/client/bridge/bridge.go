@@ -33,11 +33,9 @@ type Handle struct {
 
 // These are set once, while package rocketmq is initialized.
 var (
-	of              func(c any) *Handle
-	defaultInstance func(next func() string) any
-	withManualClock func(now func() time.Time) any
-	withGRPC        func(g *client.GRPC) any
-	withServers     func(addrs []string, forGRPC ChooseServers) any
+	of            func(c any) *Handle
+	withGRPC      func(g *client.GRPC) any
+	inTestCluster func(c TestCluster) any
 )
 
 // Register is called by package rocketmq as a part of its initialization.
@@ -50,43 +48,30 @@ func Register(inside func(c any) *Handle) struct{} {
 // a nil client.
 func Of(c any) *Handle { return of(c) }
 
-// RegisterDefaultInstance is like [Register], for [DefaultInstance].
-func RegisterDefaultInstance(option func(next func() string) any) struct{} {
-	defaultInstance = option
-	return struct{}{}
-}
-
 // RegisterGRPC is like [Register], for [WithGRPC].
 func RegisterGRPC(option func(g *client.GRPC) any) struct{} {
 	withGRPC = option
 	return struct{}{}
 }
 
-// RegisterManualClock is like [Register], for [WithManualClock].
-func RegisterManualClock(option func(now func() time.Time) any) struct{} {
-	withManualClock = option
-	return struct{}{}
-}
-
-// WithManualClock returns the rocketmq.Option that tells a client the time of brokers with a manual clock.
-func WithManualClock(now func() time.Time) any { return withManualClock(now) }
-
 // WithGRPC returns the rocketmq.Option that lets a client speak gRPC.
 func WithGRPC(g *client.GRPC) any { return withGRPC(g) }
 
-// DefaultInstance returns a rocketmq.Option that calls next for the instance name of each client
-// that has none.
-func DefaultInstance(next func() string) any { return defaultInstance(next) }
+// TestCluster is what a cluster of package testbroker sets in its clients. Each field may be nil.
+type TestCluster struct {
+	// GRPCServers returns the addresses for a client that has an option of package grpcmq and no resolver. given has the
+	// addresses of all its options, so their order does not matter.
+	GRPCServers  func(given []string, onlyGRPC bool) ([]string, error)
+	NextInstance func() string    // names a client that has no instance name
+	ManualClock  func() time.Time // the time of the brokers
+	Created      func(rt *client.Runtime)
+}
 
-// ChooseServers returns the addresses for a client that may speak gRPC. given has the addresses of all its options.
-type ChooseServers func(given []string, onlyGRPC bool) ([]string, error)
-
-// RegisterServers is like [Register], for [WithServers].
-func RegisterServers(option func(addrs []string, forGRPC ChooseServers) any) struct{} {
-	withServers = option
+// RegisterTestCluster is like [Register], for [InTestCluster].
+func RegisterTestCluster(option func(c TestCluster) any) struct{} {
+	inTestCluster = option
 	return struct{}{}
 }
 
-// WithServers returns a rocketmq.Option that is like WithNameServers. If the client has an option of package
-// grpcmq and no resolver, NewClient calls forGRPC after all options, so their order does not matter.
-func WithServers(addrs []string, forGRPC ChooseServers) any { return withServers(addrs, forGRPC) }
+// InTestCluster returns the rocketmq.Option for a client of a test cluster.
+func InTestCluster(c TestCluster) any { return inTestCluster(c) }

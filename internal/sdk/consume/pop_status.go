@@ -37,7 +37,7 @@ func (s *poppedTopic) snapshot() snapshot {
 	return x
 }
 
-// held counts by broker the messages whose last request has not been answered.
+// held counts by broker the messages whose last request has not got its response.
 func (s *poppedTopic) held() map[string]int {
 	counts := map[string]int{}
 	for _, r := range s.receipts() { // first, because messages move from there to the requests

@@ -22,11 +22,12 @@ type Injector interface {
 	InjectDecision(messageID string) error
 }
 
-// Consumer describes the consumer of a handler.
+// Consumer describes the consumer and the subscription of a handler.
 type Consumer struct {
 	Group     string // without the namespace
 	Ordered   bool
 	Broadcast bool
+	Batch     int // the most messages in a call of the handler
 }
 
 // HandleFunc is a consumer.HandlerFunc.
@@ -45,6 +46,9 @@ const (
 	Refused                 // rolled back with an error
 	Unconfirmed             // committed, but with an error
 )
+
+// Mark ends the text of each injected error.
+const Mark = "(injected by testbroker)"
 
 // Of returns the injector of a client, or nil.
 func Of(h *bridge.Handle) Injector {

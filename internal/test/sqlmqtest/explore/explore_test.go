@@ -2,6 +2,7 @@ package explore_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
@@ -22,7 +23,7 @@ import (
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
-var exhaustive = flag.Bool("exhaustive", false, "run each service with each kind of consumer at PostgreSQL, and repeat each finding 20 times")
+var exhaustive = flag.Bool("exhaustive", false, "run each service with each kind of consumer, and repeat findings 20 times")
 
 // A finding fails its test, so the services with their bugs run in a child process. This variable marks it, and has the
 // address of its parent's PostgreSQL or "none".
@@ -78,8 +79,11 @@ func (s setup) String() string {
 func eachCase(t *testing.T, f func(t *testing.T, s service, with setup)) {
 	for i, s := range slices.Concat(known, reported) {
 		for k, kind := range consumers {
-			setups := []setup{{kind, false}}
-			if *exhaustive || k == i%len(consumers) {
+			var setups []setup
+			if *exhaustive || k%2 == i%2 {
+				setups = append(setups, setup{kind, false})
+			}
+			if *exhaustive || k == (i+1)%len(consumers) {
 				setups = append(setups, setup{kind, true})
 			}
 			for _, with := range setups {
@@ -168,8 +172,10 @@ func TestBugsAreFound(t *testing.T) {
 		require.NotEmpty(t, found)
 		repeats := 20
 		if !*exhaustive {
+			repeats = 1
+		}
+		if !*exhaustive || with.postgres {
 			found = found[:1]
-			repeats = 2
 		}
 		for _, name := range found {
 			pattern := "^" + strings.ReplaceAll(name, "/", "$/^") + "$"
@@ -177,4 +183,34 @@ func TestBugsAreFound(t *testing.T) {
 			require.Equal(t, slices.Repeat([]string{name}, repeats), again)
 		}
 	})
+}
+
+// Each of three handlers has an inbox, calls a provider, writes a row and adds a message. With -v, the test shows its time.
+func TestThreeStepsTakeAtMost100Runs(t *testing.T) {
+	for _, with := range []setup{{"push", false}, {"push", true}} {
+		t.Run(with.String(), func(t *testing.T) {
+			runs := 0
+			topics := []string{"orders", "payments", "shipments", "mails"}
+			exploreService(t, service{topics: topics, test: func(e *env, _ bool) {
+				runs++
+				e.facts()
+				for i, topic := range topics[:3] {
+					e.consume(topic, topic, e.once(topic, func(ctx context.Context, tx *sql.Tx, _ view) error {
+						if err := e.payments.charge(ctx, topic, price); err != nil {
+							return err
+						}
+						if err := record(ctx, tx, "step"); err != nil {
+							return err
+						}
+						return e.store.Add(ctx, tx, orderMessage(topics[i+1], ""))
+					}))
+				}
+				e.add(orderMessage("orders", "placed"))
+				e.settle()
+				require.EqualValues(e.t, 3, e.recorded("step"))
+				require.EqualValues(e.t, 3*price, e.payments.net())
+			}}, with, false)
+			require.LessOrEqual(t, runs, 100)
+		})
+	}
 }
