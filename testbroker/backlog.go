@@ -33,6 +33,8 @@ type backlog struct {
 	invisible int64 // popped, and hidden until its retry
 	scheduled int64 // sent back, and delayed until its retry; only counted for [scope.scheduled]
 
+	released bool // by a run of Explore that has held it back
+
 	held    int64 // of the active and stalled messages, those that a consumer has popped
 	failing int64 // of the active and stalled messages, those that wait in the client for a retry
 }

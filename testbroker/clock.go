@@ -212,7 +212,7 @@ func (p *patience) stillStalled(l backlog) bool {
 		p.stalled[l.source] = l.committed
 	}
 	committed, was := p.stalled[l.source]
-	return was && committed == l.committed
+	return was && committed == l.committed && !l.released
 }
 
 // advanceTo moves the clock to the given time, stopping whenever a message or transaction check is
@@ -243,6 +243,9 @@ func (c *Cluster) advanceTo(ctx context.Context, to time.Time, p *patience) erro
 		}
 		if !ok || at.After(to) {
 			at = to
+		}
+		if until, held := c.cfg.run.HeldUntil(); held && until.After(c.Now()) && until.Before(at) {
+			at = until // An ordered consumer waits for that time in the client.
 		}
 		c.cfg.clock.Advance(at.Sub(c.Now()))
 	}

@@ -93,9 +93,13 @@ func exploredBy(run *explore.Run) Option {
 
 // exempt leaves out of a backlog what a run of [Explore] holds back.
 func (c *Cluster) exempt(l *backlog) {
-	stalled, retries := c.cfg.run.Exempt(l.group, l.topic)
-	l.invisible = max(l.invisible-retries, 0)
-	if stalled {
+	e := c.cfg.run.Exempt(l.group, l.topic)
+	l.invisible = max(l.invisible-e.Retries, 0)
+	l.released = e.Released
+	if e.Released {
+		l.active += l.stalled
+	}
+	if e.Stalled || e.Released {
 		l.stalled = 0
 		l.failing = 0
 	}

@@ -60,6 +60,20 @@ func stallOf(label []byte) stall {
 	return found
 }
 
+// othersAreBlocked reports whether only the calling goroutine of a bubble can run.
+func othersAreBlocked(label []byte) bool {
+	running := 0
+	for header := range goroutinesOf(label) {
+		if stallOfGoroutine(header) != onMutex && !bytes.Contains(header, []byte("(durable)")) {
+			running++
+		}
+	}
+	return running == 1
+}
+
+// timeCanPass reports whether no goroutine of the caller's bubble waits for a mutex, which the caller may hold.
+func timeCanPass() bool { return waiterOf(bubbleLabel(), onMutex) == "" }
+
 var callOrPause = regexp.MustCompile(`\(\*Run\)\.(callHandler|pauseUntil)\(|\.CheckTransactions\(`)
 
 // handlerSleeps reports whether a handler, or a step that a fault has paused, waits for something else than a mutex.
@@ -84,14 +98,14 @@ func waiterOf(label []byte, s stall) string {
 
 // goroutinesOf yields the first line and the stack of each goroutine of a bubble.
 func goroutinesOf(label []byte) func(yield func(header, stack []byte) bool) {
-	dump := make([]byte, 1<<20)
+	dump := make([]byte, 256<<10)
 	for {
 		n := runtime.Stack(dump, true)
 		if n < len(dump) {
 			dump = dump[:n]
 			break
 		}
-		dump = make([]byte, 2*len(dump))
+		dump = make([]byte, 4*len(dump))
 	}
 	return func(yield func(header, stack []byte) bool) {
 		for goroutine := range bytes.SplitSeq(dump, []byte("\n\n")) {

@@ -39,10 +39,10 @@ func (r *Run) injectCall(ctx context.Context, f *fault, c *call, views []*rocket
 		return r.holdBack(c, views, nil)
 	case overlapping:
 		r.noteFault(c)
-		return r.holdBack(c, views, &heldCall{context.WithoutCancel(ctx), handle})
+		return r.holdBack(c, views, &boundCall{context.WithoutCancel(ctx), handle})
 	case twiceAtOnce:
 		r.noteFault(c)
-		first, second := r.inLockstep(ctx, handle, heldCall{ctx, handle})
+		first, second := r.inLockstep(boundCall{ctx, handle}, boundCall{ctx, handle})
 		return r.retrySoon(c, cmp.Or(first, second))
 	case takenOver:
 		return r.retrySoon(c, r.takeOver(ctx, f.point, c, handle))
@@ -129,53 +129,59 @@ func (r *Run) cancel(ctx context.Context, f *fault, c *call, handle handlerCall)
 	}))
 }
 
-// takeOver begins a second call while the first one is at a point, and then cancels the first. Only the second result counts.
+// takeOver cancels a call at a point, and makes a second call before the first one can clean up. Only the second result counts.
 func (r *Run) takeOver(ctx context.Context, at point, c *call, handle handlerCall) error {
 	firstCtx, cancelFirst := context.WithCancelCause(ctx)
 	defer cancelFirst(nil)
 	second := run.NewGroup(ctx)
-	result := make(chan error, 1)
-	interrupt := func() {
+	defer second.Stop()
+	var secondErr error
+	var cancelled, begun atomic.Bool
+	returned := make(chan struct{})
+	cancel := func() {
+		cancelled.Store(true)
 		r.noteFault(c)
-		returned := make(chan struct{})
-		second.Go(func(context.Context) {
-			defer close(returned)
-			result <- guarded(ctx, handle)
-		})
-		r.awaitSecondCall(returned)
 		cancelFirst(errCancelled)
 	}
-	var err error
+	// beginSecond reports whether the second call may need virtual time to return.
+	beginSecond := func() (sleeps bool) {
+		if begun.Swap(true) {
+			return false
+		}
+		second.Go(func(context.Context) {
+			defer close(returned)
+			secondErr = guarded(ctx, handle)
+		})
+		return r.explorer.realTime.wait(returned) == allBlocked
+	}
+	var firstErr error
 	if at.after > 0 {
-		err = atTime(firstCtx, at.after, interrupt, handle)
+		firstErr = atTime(firstCtx, at.after, func() {
+			beginSecond()
+			cancel()
+		}, handle)
 	} else {
-		err = guarded(observeContext(firstCtx, func(u use) view {
-			if u.operationID == at.operation && u.pauses {
-				interrupt()
+		// The first call pauses when it asks for its error. Pausing it before its operation could let a timer of that
+		// operation fire, and a select would then choose at random between that timer and the context.
+		firstErr = guarded(observeContext(firstCtx, func(u use) view {
+			if u.operationID == at.operation && u.begins {
+				cancel()
+			}
+			if u.isErr && cancelled.Load() && beginSecond() && timeCanPass() {
+				select {
+				case <-returned:
+				case <-time.After(time.Second):
+				}
 			}
 			return asItIs
 		}), handle)
 	}
-	second.Stop()
-	select {
-	case err = <-result:
-	default: // The first call has not reached the point.
+	if !cancelled.Load() {
+		return firstErr // It has not reached the point.
 	}
-	return err
-}
-
-// awaitSecondCall gives the second call of a takeover time to return, while the first one stands at its point.
-func (r *Run) awaitSecondCall(returned <-chan struct{}) {
-	if r.explorer.realTime.wait(returned) || !r.explorer.Virtual {
-		return
-	}
-	// The call may sleep. Virtual time can only pass unless it waits for a mutex that the first call holds.
-	if waiterOf(bubbleLabel(), onMutex) == "" {
-		select {
-		case <-returned:
-		case <-time.After(time.Second):
-		}
-	}
+	beginSecond()
+	<-returned
+	return secondErr
 }
 
 // atTime runs a call, and calls interrupt if it still runs after d.
@@ -192,17 +198,25 @@ func atTime(ctx context.Context, d time.Duration, interrupt func(), handle handl
 	return guarded(ctx, handle)
 }
 
+// overlap runs a call together with a copy of the call that is held back. The held message still comes again from the broker.
+func (r *Run) overlap(c *call, own, held boundCall) error {
+	// The later message begins, whichever has arrived first.
+	if slices.ContainsFunc(c.deliveries, func(d delivery) bool { return d.key == r.fault.partner }) {
+		err, _ := r.inLockstep(own, held)
+		return err
+	}
+	_, err := r.inLockstep(held, own)
+	return err
+}
+
 // inLockstep runs two calls at once.
-func (r *Run) inLockstep(ctx context.Context, first handlerCall, second heldCall) (firstErr, secondErr error) {
+func (r *Run) inLockstep(first, second boundCall) (firstErr, secondErr error) {
 	steps := newLockstep(r.explorer.realTime)
-	other := run.NewGroup(ctx)
-	defer other.Stop()
-	other.Go(func(context.Context) {
-		secondErr = guarded(second.ctx, func(ctx context.Context) error { return steps.handle(ctx, 1, second.handle) })
+	calls := []boundCall{first, second}
+	errs := run.Each(context.Background(), []int{0, 1}, func(_ context.Context, i int) error {
+		return guarded(calls[i].ctx, func(ctx context.Context) error { return steps.handle(ctx, i, calls[i].handle) })
 	})
-	firstErr = guarded(ctx, func(ctx context.Context) error { return steps.handle(ctx, 0, first) })
-	other.Wait()
-	return firstErr, secondErr
+	return errs[0], errs[1]
 }
 
 // guarded makes an error of a panic, as a consumer does.

@@ -36,8 +36,7 @@ func (r *Run) InjectCalls(from inject.Consumer, next inject.HandleFunc) inject.H
 			return r.injectCall(ctx, f, c, views, next)
 		}
 		if held := r.takeOverlapping(c); held != nil {
-			err, _ := r.inLockstep(ctx, handle, *held) // The held message still comes again from the broker.
-			return err
+			return r.overlap(c, boundCall{ctx, handle}, *held)
 		}
 		return r.retrySoon(c, handle(ctx))
 	}
@@ -118,12 +117,9 @@ func (r *Run) noteUse(c *call, u use) view {
 	if r.ended || !c.ended.IsZero() || u.nth > maxRounds {
 		return asItIs
 	}
-	i := slices.IndexFunc(c.operations, func(o operation) bool { return o.operationID == u.operationID })
-	if i < 0 {
-		i = len(c.operations)
+	if u.begins {
 		c.operations = append(c.operations, operation{operationID: u.operationID, derives: u.derives, inTransaction: c.open > 0})
 	}
-	c.operations[i].pausable = c.operations[i].pausable || u.pauses
 	return asItIs
 }
 

@@ -46,12 +46,7 @@ type explorer struct {
 // Test runs a test without a fault, and then with each fault in a subtest.
 func Test(t *testing.T, cfg Config) {
 	t.Helper()
-	// A database server needs longer to open a connection for a second call than a database in the process.
-	pause := 200 * time.Millisecond
-	if cfg.Virtual {
-		pause = 40 * time.Millisecond
-	}
-	x := &explorer{Config: cfg, realTime: newRealTime(pause), plan: &plan{}}
+	x := &explorer{Config: cfg, realTime: realTime{time.NewTicker(realTick), cfg.Virtual}, plan: &plan{}}
 	defer x.realTime.ticker.Stop()
 	if !x.runFirst(t) {
 		return

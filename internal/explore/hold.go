@@ -22,12 +22,12 @@ type hold struct {
 	active  bool
 	failing map[failure]bool // the value says whether the consumer is ordered
 	dead    bool             // the hold has used the last attempt of a message
-	// overlapping is the held call, until the call that it is to overlap takes it.
-	overlapping *heldCall
+	// overlapping is the held call, until the call that it is to overlap takes it. After the hold, that would break an order.
+	overlapping *boundCall
 }
 
-// A heldCall can be made on any goroutine. Its context has the values of its own consumer, such as the group.
-type heldCall struct {
+// A boundCall is a call with its context, which has the values of its own consumer, such as the group.
+type boundCall struct {
 	ctx    context.Context
 	handle handlerCall
 }
@@ -44,7 +44,7 @@ type failure struct {
 }
 
 // holdBack begins the run's hold, and returns the result of its call.
-func (r *Run) holdBack(c *call, views []*rocketmq.MessageView, overlapping *heldCall) error {
+func (r *Run) holdBack(c *call, views []*rocketmq.MessageView, overlapping *boundCall) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hold = hold{
@@ -67,7 +67,7 @@ func (r *Run) heldResult(from inject.Consumer, d time.Duration) error {
 	case !from.Ordered:
 		return consumer.RetryAfter(d, errHeld)
 	case r.explorer.ManualClock:
-		return consumer.Postpone(2*realTick, errHeld) // It waits in the client, whose time the manual clock does not move.
+		return consumer.Postpone(10*time.Millisecond, errHeld) // It waits in the client, whose time the manual clock does not move.
 	}
 	return consumer.Postpone(d, errHeld)
 }
@@ -86,16 +86,15 @@ func (r *Run) stillHeld(from inject.Consumer, views []*rocketmq.MessageView) err
 		return r.heldResult(from, left)
 	}
 	h.active = false
-	h.overlapping = nil
 	return nil
 }
 
 // takeOverlapping returns the held call if c is to overlap it, and otherwise nil.
-func (r *Run) takeOverlapping(c *call) *heldCall {
+func (r *Run) takeOverlapping(c *call) *boundCall {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isPartner := func(d delivery) bool { return r.fault.isAt(d.key) }
-	if r.hold.overlapping == nil || !slices.ContainsFunc(c.deliveries, isPartner) {
+	if !r.hold.active || !slices.ContainsFunc(c.deliveries, isPartner) {
 		return nil
 	}
 	held := r.hold.overlapping
@@ -131,29 +130,51 @@ func (r *Run) OnConsume(_ context.Context, info rocketmq.ConsumeInfo) {
 	h.failing[failed] = slices.ContainsFunc(m.calls, func(c *call) bool { return c.consumer.Group == info.Group && c.consumer.Ordered })
 }
 
-// Exempt tells waits what to leave out of a subscription, whose names may have a namespace: the queues of an ordered consumer that
-// stand still, or a number of messages that wait for a retry. The run may be nil.
-func (r *Run) Exempt(group, topic string) (stalled bool, retries int64) {
+// HeldUntil returns until when a message is held back. The run may be nil.
+func (r *Run) HeldUntil() (until time.Time, active bool) {
 	if r == nil {
-		return false, 0
+		return time.Time{}, false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.hold.active {
-		return false, 0
+	return r.hold.until, r.hold.active
+}
+
+// An Exemption tells waits how to treat a subscription.
+type Exemption struct {
+	Retries int64 // that many messages that wait for a retry are left out
+	Stalled bool  // the queues of an ordered consumer that stand still are left out
+	// Released says that the hold of an ordered consumer is over. Its queue seems to stand still until it has noticed that, but
+	// has to be waited for.
+	Released bool
+}
+
+// Exempt returns the exemption of a subscription, whose names may have a namespace. The run may be nil.
+func (r *Run) Exempt(group, topic string) (e Exemption) {
+	if r == nil {
+		return e
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	matches := func(s subscription) bool { return isNameOf(group, s.group) && isNameOf(topic, s.topic) }
-	for failed, ordered := range r.hold.failing {
+	h := &r.hold
+	if h.call != nil && h.call.consumer.Ordered && matches(h.call.subscription()) && !r.cluster.Now().Before(h.until) {
+		return Exemption{Released: true}
+	}
+	if !h.active {
+		return e
+	}
+	for failed, ordered := range h.failing {
 		if matches(failed.subscription) {
-			stalled = stalled || ordered
-			retries++
+			e.Stalled = e.Stalled || ordered
+			e.Retries++
 		}
 	}
 	// A popped topic stands still as a whole, while other keys of it may be in their handler.
 	for c := range r.running {
-		stalled = stalled && !matches(c.subscription())
+		e.Stalled = e.Stalled && !matches(c.subscription())
 	}
-	return stalled, retries
+	return e
 }
 
 // isNameOf reports whether a name at the brokers is the given name of a client, with or without a namespace.

@@ -11,81 +11,112 @@ import (
 // realTime limits waits that must not let virtual time pass, because the waiting goroutine may hold a mutex. Its ticker is made
 // outside of any bubble of testing/synctest.
 type realTime struct {
-	ticker *time.Ticker
-	ticks  int // in the limit
+	ticker  *time.Ticker
+	virtual bool
 }
 
-const realTick = 5 * time.Millisecond
+const realTick = 2 * time.Millisecond
 
-func newRealTime(limit time.Duration) realTime {
-	return realTime{time.NewTicker(realTick), int(limit / realTick)}
-}
+// A wake says why a wait has ended.
+type wake int
 
-// wait reports whether it has received from c within the limit.
-func (t realTime) wait(c <-chan struct{}) bool {
-	for range t.ticks {
+const (
+	received   wake = iota
+	allBlocked      // in a bubble, nothing else can run
+	limitPassed
+)
+
+// wait receives from c, unless that is not going to happen soon.
+func (t realTime) wait(c <-chan struct{}) wake {
+	limit := 200 * time.Millisecond // A database server may have to open a connection.
+	var label []byte
+	if t.virtual {
+		limit = time.Second // It is rarely reached.
+		label = bubbleLabel()
+	}
+	for range limit / realTick {
 		select {
 		case <-c:
-			return true
+			return received
 		case <-t.ticker.C:
 		}
+		if t.virtual && othersAreBlocked(label) {
+			select {
+			case <-c:
+				return received
+			default:
+				return allBlocked
+			}
+		}
 	}
-	return false
+	return limitPassed
 }
 
-// A lockstep makes two calls begin their nth operations together, so that both read before either writes. Without it, the
-// scheduler would decide whether a race shows.
+// A lockstep makes two calls alternate, one operation at a time, so that both read before either writes. Without it, the
+// scheduler would decide whether a race shows, and who wins it.
 type lockstep struct {
 	realTime realTime
 	moved    [2]chan struct{} // for each call, signalled when the other one moves
 
-	mu    sync.Mutex // guards calls
+	mu    sync.Mutex // guards the fields below
+	next  int        // the call that may continue
 	calls [2]lockstepCall
 }
 
 type lockstepCall struct {
-	reached  int // operations
 	returned bool
-	// blocked says that the call has not moved since the other one gave up waiting for it. It may wait for a lock or a
-	// connection that the other one has.
-	blocked bool
+	// slow says that the call has not moved since the limit of a wait for it has passed. It may wait for a lock of a
+	// database that the other call has.
+	slow bool
 }
 
 func newLockstep(t realTime) *lockstep {
 	return &lockstep{realTime: t, moved: [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)}}
 }
 
-// handle runs call 0 or 1.
-func (l *lockstep) handle(ctx context.Context, i int, handler func(context.Context) error) error {
-	defer l.move(i, func(c *lockstepCall) { c.returned = true })
+// handle runs call 0 or 1. Call 0 begins.
+func (l *lockstep) handle(ctx context.Context, i int, handler handlerCall) error {
+	defer l.yield(i, true)
+	l.awaitOther(i)
 	return handler(observeContext(ctx, func(u use) view {
 		if u.pauses {
-			l.move(i, func(c *lockstepCall) { c.reached++ })
+			l.yield(i, false)
 			l.awaitOther(i)
 		}
 		return asItIs
 	}))
 }
 
-func (l *lockstep) move(i int, change func(*lockstepCall)) {
+// yield lets the other call continue.
+func (l *lockstep) yield(i int, returned bool) {
 	l.mu.Lock()
-	change(&l.calls[i])
-	l.calls[i].blocked = false
+	l.next = 1 - i
+	l.calls[i] = lockstepCall{returned: returned}
 	l.mu.Unlock()
 	run.Kick(l.moved[1-i])
 }
 
+// awaitOther returns when the other call has yielded, or is blocked.
 func (l *lockstep) awaitOther(i int) {
-	gaveUp := false
 	for {
 		l.mu.Lock()
-		other := &l.calls[1-i]
-		other.blocked = other.blocked || gaveUp
-		proceed := other.returned || other.blocked || other.reached >= l.calls[i].reached
+		other := l.calls[1-i]
+		proceed := l.next == i || other.returned || other.slow
 		l.mu.Unlock()
 		if proceed {
 			return
 		}
-		gaveUp = !l.realTime.wait(l.moved[i])
+		switch l.realTime.wait(l.moved[i]) {
+		case limitPassed:
+			l.mu.Lock()
+			l.calls[1-i].slow = true
+			l.mu.Unlock()
+		case allBlocked:
+			// If the other call sleeps, an equal sleep of this call must not end in the same instant.
+			if i == 1 && timeCanPass() {
+				<-time.After(time.Nanosecond)
+			}
+			return
+		}
 	}
 }

@@ -14,7 +14,6 @@ import (
 type operation struct {
 	operationID
 	derives       bool // it only makes another context, whose uses cannot be seen
-	pausable      bool // it has used the context without holding a lock of database/sql
 	inTransaction bool // of package sqlmq
 }
 

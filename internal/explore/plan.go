@@ -167,12 +167,10 @@ func (p *plan) addHolds(at fault, c *call, d delivery) {
 	}
 }
 
-// addOverlap adds the fault that makes a call overlap a call of subscription s.
+// addOverlap adds the fault that makes a call overlap a call of subscription s. That keeps every order: a message that has to
+// follow the held message does not arrive.
 func (p *plan) addOverlap(at fault, c *call, s subscription, partner string) {
 	suffix := "-" + nameElement(s.group) + "-" + nameElement(s.topic)
-	if s == c.subscription() && c.consumer.Ordered {
-		return
-	}
 	at.partner = partner
 	p.add(at, overlapping, suffix)
 }
@@ -261,7 +259,7 @@ func (p *plan) addPoints(at fault, c *call) {
 		if i == len(c.operations)-1 && !o.derives {
 			p.add(at, cancelledEnd, suffix)
 		}
-		if o.pausable && !c.consumer.Ordered {
+		if !c.consumer.Ordered {
 			p.add(at, takenOver, suffix)
 		}
 	}

@@ -145,7 +145,7 @@ func (r *Run) awaitSends(views []*rocketmq.MessageView) {
 	}
 	r.mu.Unlock()
 	for _, m := range inFlight {
-		if known() || !r.explorer.realTime.wait(m.returned) {
+		if known() || r.explorer.realTime.wait(m.returned) != received {
 			return
 		}
 	}

@@ -176,7 +176,7 @@ func (r *Run) finish(ctx context.Context, firstWait waitRecord, outboxes []Outbo
 			if err := r.cluster.PassTime(ctx, due); err != nil {
 				return err
 			}
-		} else if _, active := r.heldUntil(); !active {
+		} else if _, active := r.HeldUntil(); !active {
 			return nil
 		}
 	}
@@ -193,7 +193,7 @@ func (r *Run) release(ctx context.Context, outboxes []Outbox) error {
 	if err := r.cluster.Settle(ctx, outboxes); err != nil {
 		return err
 	}
-	until, active := r.heldUntil()
+	until, active := r.HeldUntil()
 	if !active {
 		return nil
 	}
@@ -204,12 +204,6 @@ func (r *Run) release(ctx context.Context, outboxes []Outbox) error {
 	defer r.mu.Unlock()
 	r.hold.active = false
 	return nil
-}
-
-func (r *Run) heldUntil() (until time.Time, active bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.hold.until, r.hold.active
 }
 
 // lateTimer returns when the next timer is due that the first run had handled by this wait. If the fault has delayed the

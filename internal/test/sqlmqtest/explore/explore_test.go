@@ -187,7 +187,11 @@ func TestBugsAreFound(t *testing.T) {
 
 // Each of three handlers has an inbox, calls a provider, writes a row and adds a message. With -v, the test shows its time.
 func TestThreeStepsTakeAtMost100Runs(t *testing.T) {
-	for _, with := range []setup{{"push", false}, {"push", true}} {
+	setups := []setup{{"push", false}}
+	if *exhaustive {
+		setups = append(setups, setup{"push", true})
+	}
+	for _, with := range setups {
 		t.Run(with.String(), func(t *testing.T) {
 			runs := 0
 			topics := []string{"orders", "payments", "shipments", "mails"}
