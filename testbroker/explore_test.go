@@ -414,6 +414,20 @@ func TestExploreGivesAPollerItsTimeAgain(t *testing.T) {
 	require.Equal(t, "passed", outcomes["billing/orders/placed-1/overtaken"])
 }
 
+func TestExploreSkipsAFlowThatOutlastsTheTestsContext(t *testing.T) {
+	outcomes := exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		var j journal
+		cluster.Run(t, newPush(t, cluster.Client(t), "billing", "orders", j.handle))
+		_, err := newProducer(t, cluster).Send(ctx, &rocketmq.Message{Topic: "orders", Tag: "placed", Body: []byte("1001")})
+		require.NoError(t, err)
+		require.NoError(t, cluster.WaitSettled(ctx))
+		require.NoError(t, ctx.Err(), "a query would fail")
+	}, testbroker.Virtual())
+	require.Equal(t, "skipped", outcomes["billing/orders/placed-1/overtaken"])
+}
+
 func TestExploreChecksHalfMessages(t *testing.T) {
 	var checked []string
 	exploreOutcomes(t, func(t *testing.T, cluster *testbroker.Cluster) {

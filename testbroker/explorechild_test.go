@@ -148,9 +148,13 @@ func TestExploreChild(t *testing.T) {
 	explore("short-wait", func(t *testing.T, cluster *testbroker.Cluster) {
 		var j journal
 		cluster.Run(t, newPush(t, cluster.Client(t), "billing", "orders", j.handle))
-		sendTagged(t, newProducer(t, cluster), &rocketmq.Message{Topic: "orders", Tag: "placed"})
+		p := newProducer(t, cluster)
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
+		request, cancelRequest := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancelRequest()
+		_, err := p.Send(request, &rocketmq.Message{Topic: "orders", Tag: "placed", Body: []byte("1001")})
+		require.NoError(t, err)
 		require.NoError(t, cluster.WaitSettled(ctx))
 		require.Len(t, j.read(), 1)
 	}, virtual)

@@ -70,7 +70,7 @@ func newRun(x *explorer, f *fault) *Run {
 	return &Run{
 		explorer: x,
 		fault:    f,
-		verdict:  verdict{deadlines: map[time.Time]bool{}},
+		verdict:  verdict{contexts: map[<-chan struct{}]bool{}},
 		running:  map[*call]bool{},
 		record:   record{byID: map[string]*message{}, counts: map[string]int{}},
 	}

@@ -17,7 +17,9 @@ type verdict struct {
 	request        string // what the step of that error was to do
 	deadlinePassed bool   // the context of a wait has ended while the run let time pass
 
-	deadlines map[time.Time]bool // of the contexts of the steps and waits outside of handlers
+	// contexts has the Done channels of the steps and waits outside of handlers. Their deadlines would not tell them apart,
+	// because two timeouts can begin in the same instant of virtual time.
+	contexts map[<-chan struct{}]bool
 
 	reached    bool
 	skipReason string // why the failure is no finding, or ""
@@ -83,19 +85,21 @@ func (r *Run) failInWaitLocked() {
 }
 
 func (r *Run) noteContext(ctx context.Context) {
-	if deadline, ok := ctx.Deadline(); ok && callOf(ctx) == nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.verdict.deadlines[deadline] = true
+	if callOf(ctx) != nil {
+		return
 	}
-}
-
-// hasUsed reports whether the test has used a context with the same deadline for an earlier step or wait.
-func (r *Run) hasUsed(ctx context.Context) bool {
-	deadline, ok := ctx.Deadline()
+	done := ctx.Done()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return ok && r.verdict.deadlines[deadline]
+	r.verdict.contexts[done] = true
+}
+
+// hasUsed reports whether the test has used a context for an earlier step or wait.
+func (r *Run) hasUsed(ctx context.Context) bool {
+	done := ctx.Done()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.verdict.contexts[done]
 }
 
 // noteRequest notes what the step of the fault is to do. request is "" in a handler.
