@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	brokerconfig "github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/explore"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -137,8 +138,8 @@ func (x exploredCluster) DelayOf(d rocketmq.Delay) time.Duration {
 }
 
 func (x exploredCluster) CheckTransactions(ctx context.Context) error {
-	const defaultCheckAfter = 6 * time.Second
-	if err := x.c.passTime(ctx, x.c.Now().Add(cmp.Or(x.c.cfg.checkAfter, defaultCheckAfter))); err != nil {
+	checkAfter := cmp.Or(x.c.cfg.checkAfter, brokerconfig.DefaultTransactionTimeout)
+	if err := x.c.passTime(ctx, x.c.Now().Add(checkAfter)); err != nil {
 		return err
 	}
 	return x.c.inTurnUntil(ctx, func(ctx context.Context) error {

@@ -25,6 +25,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
+// DefaultTransactionTimeout is the default of [Config.TransactionTimeout].
+const DefaultTransactionTimeout = 6 * time.Second
+
 // Config configures a broker. Start from [Default], which has the defaults of Apache's
 // BrokerConfig; in the zero value auto-creation and long polling are off. Where a comment only names
 // a key of broker.conf, keys.go has the meaning.
@@ -207,7 +210,7 @@ func (c Config) WithDefaults() (Config, error) {
 	def(&c.MaxReplicaLag, 256<<20)
 	def(&c.HAHeartbeat, 5*time.Second)
 	def(&c.HATimeout, 20*time.Second)
-	def(&c.TransactionTimeout, 6*time.Second)
+	def(&c.TransactionTimeout, DefaultTransactionTimeout)
 	def(&c.TransactionCheckEvery, 30*time.Second)
 	def(&c.TransactionCheckMax, 15)
 	def(&c.TransactionOpBytes, 4096)
