@@ -76,7 +76,7 @@ func timeCanPass() bool { return waiterOf(bubbleLabel(), onMutex) == "" }
 
 var callOrPause = regexp.MustCompile(`\(\*Run\)\.(callHandler|pauseUntil)\(|\.CheckTransactions\(`)
 
-// handlerSleeps reports whether a handler, or a step that a fault has paused, waits for something else than a mutex.
+// handlerSleeps reports whether a handler, or a step that a fault has paused, waits for something other than a mutex.
 func handlerSleeps(label []byte) bool {
 	for header, stack := range goroutinesOf(label) {
 		if stallOfGoroutine(header) != onMutex && callOrPause.Match(stack) {

@@ -240,7 +240,7 @@ func (r *record) firedLocked() map[string]int {
 	return fired
 }
 
-// finishForTest finishes the flow for a test that waits for something else than the cluster, such as a channel. Without
+// finishForTest finishes the flow for a test that waits for something other than the cluster, such as a channel. Without
 // that, nothing would move the manual clock to the retry.
 func (r *Run) finishForTest(ctx context.Context) {
 	r.mu.Lock()
