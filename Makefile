@@ -276,7 +276,8 @@ bench-network: mqbench ## our client, the official Go client and Java's at Apach
 
 .PHONY: bench-events
 bench-events: ## deployments, pauses, a crash and a restart with our client, the official Go client and Java's; needs a JDK and Maven; about 20 minutes (BENCHFLAGS, APACHE)
-	$(GO) -C bench run ./events -apache "$(APACHE)" $(BENCHFLAGS)
+	$(GO) -C bench build -o $(BIN)/events ./events
+	@$(call save,events$(if $(BENCHFLAGS),.partial).txt,(cd bench && $(BIN)/events -apache "$(APACHE)" $(BENCHFLAGS)))
 
 .PHONY: bench-lite
 bench-lite: mqbench ## our consumer of lite topics and Java's at Apache 5.5.0, and ours with up to 10,000 names; needs Linux, a JDK and Maven; about 7 minutes (BENCHFLAGS)
@@ -304,7 +305,7 @@ bench-docs: ## write the tables and charts of docs/reference/PERFORMANCE.md from
 ##@ Other measurements
 
 # Runs a measurement, and keeps its output in bench/results.
-save = echo "make $@, on $$(date -u +%F) at commit $$(git rev-parse --short HEAD)" > bench/results/$(1); \
+save = echo "make $@, on $$(date -u +%F) at commit $$(git rev-parse --short HEAD), with $$(getconf _NPROCESSORS_ONLN) cores of$$(sed -n '/^model name/{s/.*://p;q}' /proc/cpuinfo)" > bench/results/$(1); \
 	$(2) >> bench/results/$(1); status=$$?; cat bench/results/$(1); exit $$status
 
 RUNS ?= 100

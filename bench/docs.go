@@ -53,7 +53,7 @@ func docsMain(args []string) error {
 // published returns a result as the page shows it.
 func (r *result) published() string {
 	machine, _, _ := strings.Cut(r.Machine, ";")
-	return fmt.Sprintf("`%s` at commit %s, on %s. Medians of %s. Other: %s.\n\n%s",
+	return fmt.Sprintf("`%s` at commit %s, on %s. Medians of %s. Compared with %s.\n\n%s",
 		r.Command, r.Commit, machine, r.Method, r.Other, figuresOnly(r.Table))
 }
 

@@ -24,9 +24,9 @@ func TestLiteLoads(t *testing.T) {
 
 // TestPair checks that each of our two protocols is compared with Java's client, not with the better of the rest.
 func TestPair(t *testing.T) {
-	r := report{goals: faster(2), Rounds: []round{{Points: []point{{Rate: 100}, {Rate: 900}, {Rate: 300}}}}}
+	r := report{goals: faster(2), Rounds: []round{{Points: []point{{Client: "java", Rate: 100}, {Rate: 900}, {Rate: 300}}}}}
 	got := table([]report{r.pair(viaRemoting, 0, 1), r.pair(viaGRPC, 0, 2)})
-	if !strings.Contains(got, "| 900 | 100 | 9 ") || !strings.Contains(got, "| 300 | 100 | 3 ") {
+	if !strings.Contains(got, "| 900 | Java | 100 | 9 ") || !strings.Contains(got, "| 300 | Java | 100 | 3 ") {
 		t.Error(got)
 	}
 }

@@ -145,23 +145,25 @@ func TestTable(t *testing.T) {
 	r := report{Workload: "w", goals: []goal{{byRate, 5, false}, {byRate, 5.5, false}, {byBrokerCPU, 0.1, false}, {byP99, 1, true}, {byRate, 0, false}}}
 	for _, rates := range [][3]float64{{100, 200, 1000}, {150, 100, 900}, {100, 250, 500}} {
 		r.Rounds = append(r.Rounds, round{Points: []point{
-			{Rate: rates[0], CPU: 7, BrokerCPU: 40, P99: 9}, {Rate: rates[1], CPU: 7, BrokerCPU: 20, P99: 6}, {Rate: rates[2], CPU: 1, BrokerCPU: 2, P99: 3},
+			{Client: "official", Rate: rates[0], CPU: 7, BrokerCPU: 40, P99: 9},
+			{Client: "5.3.3", Rate: rates[1], CPU: 7, BrokerCPU: 20, P99: 6},
+			{Client: "ours", Rate: rates[2], CPU: 1, BrokerCPU: 2, P99: 3},
 		}})
 	}
 	const want = `
-| w | 1 + 2 | 7 + 20 | msg/s | 900 | 200 | 5 (2-6) | >= 5x | met |
-| w | 1 + 2 | 7 + 20 | msg/s | 900 | 200 | 5 (2-6) | >= 5.5x | **NOT met** |
-| w | 1 + 2 | 7 + 20 | us broker CPU | 2 | 20 | 0.1 (0.1-0.1) | <= 0.1x | met |
-| w | 1 + 2 | 7 + 20 | ms p99 | 3 | 6 | 0.5 (0.5-0.5) | <= 1 ms p99 | **NOT met** |
-| w | 1 + 2 | 7 + 20 | msg/s | 900 | 200 | 5 (2-6) | - | - |
+| w | 1 + 2 | 7 + 20 | msg/s | 900 | official Go or Apache 5.3.3 | 200 | 5 (2-6) | >= 5x | met |
+| w | 1 + 2 | 7 + 20 | msg/s | 900 | official Go or Apache 5.3.3 | 200 | 5 (2-6) | >= 5.5x | **NOT met** |
+| w | 1 + 2 | 7 + 20 | us broker CPU | 2 | Apache 5.3.3 | 20 | 0.1 (0.1-0.1) | <= 0.1x | met |
+| w | 1 + 2 | 7 + 20 | ms p99 | 3 | Apache 5.3.3 | 6 | 0.5 (0.5-0.5) | <= 1 ms p99 | **NOT met** |
+| w | 1 + 2 | 7 + 20 | msg/s | 900 | official Go or Apache 5.3.3 | 200 | 5 (2-6) | - | - |
 `
 	if got := table([]report{r}); !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%swant%s", got, want)
 	}
-	const published = `| workload | unit | ours | other | ratio (min-max) |
-|---|---|--:|--:|--:|
-| w | msg/s | 900 | 200 | 5 (2-6) |
-| w | ms p99 | 3 | 6 | 0.5 (0.5-0.5) |
+	const published = `| workload | unit | ours | compared with | its figure | ratio (min-max) |
+|---|---|--:|---|--:|--:|
+| w | msg/s | 900 | official Go or Apache 5.3.3 | 200 | 5 (2-6) |
+| w | ms p99 | 3 | Apache 5.3.3 | 6 | 0.5 (0.5-0.5) |
 `
 	r.goals = r.goals[1:4]
 	if got := figuresOnly(table([]report{r})); got != published {

@@ -26,7 +26,9 @@ var networkRows = []struct {
 	{workload{Name: "async-plain", Op: "async", Workers: 1, Inflight: 1024, Text: "asynchronous sends"}, [...]float64{5, 3}},
 	{workload{Name: "async-keys", Op: "async", Workers: 1, Inflight: 1024, Keys: 1000, Text: "the same, ours in order for 1,000 keys"}, [...]float64{4, 2}},
 	{workload{Name: "sync-128", Op: "send", Workers: 128, Text: "128 synchronous senders"}, [...]float64{2.5, 1}},
-	{workload{Name: "txn-16", Op: "txn", Workers: 16, Text: "16 senders of transactions, background commit"}, [...]float64{1, 1}},
+	// The other clients do not wait for a commit, so our default has no target against them.
+	{workload{Name: "txn-16", Op: "txn", Workers: 16, Text: "16 senders of transactions, ours waiting for commits"}, [...]float64{0, 0}},
+	{workload{Name: "txn-16-background", Op: "txn", Workers: 16, BackgroundCommit: true, Text: "the same with WithBackgroundCommit"}, [...]float64{1, 1}},
 }
 
 // sustained compares the last part of a long run of our client with its first part.

@@ -106,7 +106,7 @@ func TestInOrder(t *testing.T) {
 
 func TestTableOfOneClient(t *testing.T) {
 	r := report{Workload: "w", goals: faster(5), Rounds: []round{{Points: []point{{Rate: 900, CPU: 1, BrokerCPU: 2}}}}}
-	if got, want := table([]report{r}), "| w | 1 + 2 | - | msg/s | 900 | - | - | - | - |\n"; !strings.HasSuffix(got, want) {
+	if got, want := table([]report{r}), "| w | 1 + 2 | - | msg/s | 900 | - | - | - | - | - |\n"; !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

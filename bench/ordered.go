@@ -41,7 +41,7 @@ func (w workload) candidates(clients []string) []string {
 func finishNetwork(s settings, all result, where string) (err error) {
 	network, ordered := all, all
 	network.Reports, ordered.Reports = nil, nil
-	ordered.Name, ordered.Other = "ordered", "Apache's Java client or our `Push`, "+where
+	ordered.Name, ordered.Other = "ordered", "Apache's Java client and our `Push`, "+where
 	for _, r := range all.Reports {
 		if slices.ContainsFunc(orderedRows, func(w workload) bool { return strings.HasSuffix(r.Workload, "/"+w.Name) }) {
 			ordered.Reports = append(ordered.Reports, r)

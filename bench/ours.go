@@ -14,10 +14,10 @@ import (
 
 // These are set in ours_recent.go.
 var (
-	txnOptions []txn.Option
-	byKey      consumer.SubscribeOption
-	onlyGRPC   rocketmq.Option
-	runSimple  func(ctx context.Context, d *ours, group string, workers int, got func([]byte)) error
+	backgroundCommit txn.Option
+	byKey            consumer.SubscribeOption
+	onlyGRPC         rocketmq.Option
+	runSimple        func(ctx context.Context, d *ours, group string, workers int, got func([]byte)) error
 
 	keyToLiteTopic func(*rocketmq.Message)
 	followNames    func(ctx context.Context, d *ours, group string, got func([]byte)) error
@@ -49,7 +49,11 @@ func (d *ours) startSender(nameServer, group string, inflight int) (err error) {
 	}
 	if d.w.Op == "txn" {
 		check := func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil }
-		d.tp, err = txn.NewProducer(d.cl, group, check, txnOptions...)
+		var opts []txn.Option
+		if d.w.BackgroundCommit {
+			opts = append(opts, backgroundCommit)
+		}
+		d.tp, err = txn.NewProducer(d.cl, group, check, opts...)
 		return err
 	}
 	if d.w.Keys > 0 {

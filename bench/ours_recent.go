@@ -15,7 +15,7 @@ import (
 
 // compare.sh leaves out this file, because older commits lack what it uses.
 func init() {
-	txnOptions = []txn.Option{txn.WithBackgroundCommit()}
+	backgroundCommit = txn.WithBackgroundCommit()
 	byKey = consumer.ByKey()
 	onlyGRPC = grpcmq.Only()
 	runSimple = receiveAndAck

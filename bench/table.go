@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,6 +44,45 @@ func (m metric) other(rd round) float64 {
 
 func (m metric) ratio(rd round) float64 { return m.ours(rd) / m.other(rd) }
 
+// rivals names the candidates that were the best of the others in at least one round.
+func (m metric) rivals(r report) string {
+	var names []string
+	others := r.Rounds[0].Points[:len(r.Rounds[0].Points)-1]
+	for i, candidate := range others {
+		wasBest := func(rd round) bool { return m.of(rd.Points[i]) == m.other(rd) }
+		if slices.ContainsFunc(r.Rounds, wasBest) {
+			names = append(names, candidateLabel(candidate.Client))
+		}
+	}
+	return strings.Join(names, " or ")
+}
+
+// candidateLabel returns what a table calls a candidate.
+func candidateLabel(candidate string) string {
+	switch candidate {
+	case "official":
+		return "official Go"
+	case "java":
+		return "Java"
+	case "nats":
+		return "NATS"
+	case ourPush:
+		return "our `Push`"
+	case "first":
+		return "ours at the start"
+	case "few":
+		return "ours, 10 queues"
+	case "100", "1k":
+		return "ours, " + candidate + " names"
+	}
+	if apacheRelease.MatchString(candidate) {
+		return "Apache " + candidate
+	}
+	return candidate
+}
+
+var apacheRelease = regexp.MustCompile(`^\d+\.\d+\.\d+$`)
+
 // A goal is a row of the closing table.
 type goal struct {
 	metric
@@ -77,18 +117,18 @@ func (g goal) judge(r report) (target, outcome string) {
 // table returns the closing table in Markdown.
 func table(reports []report) string {
 	var b strings.Builder
-	b.WriteString("| workload | our us CPU/msg, client + broker | other's | unit | ours | other | ratio (min-max) | target | result |\n")
-	b.WriteString("|---|--:|--:|---|--:|--:|--:|---|---|\n")
+	b.WriteString("| workload | our us CPU/msg, client + broker | other's | unit | ours | compared with | its figure | ratio (min-max) | target | result |\n")
+	b.WriteString("|---|--:|--:|---|--:|---|--:|--:|---|---|\n")
 	for _, r := range reports {
 		for _, g := range r.goals {
 			if len(r.Rounds[0].Points) == 1 {
-				fmt.Fprintf(&b, "| %s | %s | - | %s | %s | - | - | - | - |\n", r.Workload, r.cpuCell(metric.ours), g.unit, figure(r.median(g.ours)))
+				fmt.Fprintf(&b, "| %s | %s | - | %s | %s | - | - | - | - | - |\n", r.Workload, r.cpuCell(metric.ours), g.unit, figure(r.median(g.ours)))
 				continue
 			}
 			least, mid, most := r.spread(g.ratio)
 			target, outcome := g.judge(r)
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s (%s-%s) | %s | %s |\n", r.Workload, r.cpuCell(metric.ours), r.cpuCell(metric.other),
-				g.unit, figure(r.median(g.ours)), figure(r.median(g.other)), figure(mid), figure(least), figure(most), target, outcome)
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s | %s (%s-%s) | %s | %s |\n", r.Workload, r.cpuCell(metric.ours), r.cpuCell(metric.other),
+				g.unit, figure(r.median(g.ours)), g.rivals(r), figure(r.median(g.other)), figure(mid), figure(least), figure(most), target, outcome)
 		}
 	}
 	return b.String()

@@ -47,7 +47,8 @@ type workload struct {
 	Defaults bool   // clients keep their default timeouts, and ours ignores Inflight except at the proxy
 	Via      string // the protocol at Apache's proxy; empty means that there is no proxy
 
-	Handling time.Duration // backlog with Keys: what a handler takes
+	Handling         time.Duration // backlog with Keys: what a handler takes
+	BackgroundCommit bool          // txn: our client does not wait for the response to a commit
 
 	rival     string        // the only other candidate; empty means all clients
 	roundTrip time.Duration // of the relay
