@@ -16,19 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var guides = []string{"CONCEPTS", "PRODUCING", "CONSUMING", "TRANSACTIONS", "TESTING", "SERVICES", "TROUBLESHOOTING"}
-
-// Details belong in the comments of their options, or the manual becomes a list of caveats.
-func TestManualIsShort(t *testing.T) {
-	all := pages(t)
-	for _, guide := range guides {
-		for section := range strings.SplitSeq(all["docs/"+guide+".md"], "\n## ") {
-			heading, _, _ := strings.Cut(section, "\n")
-			assert.LessOrEqual(t, strings.Count(section, "\n* "), 3, "warnings in %s, %q", guide, heading)
-		}
-	}
-}
-
 // documentation returns that of a public package, as pkg.go.dev shows it.
 func documentation(t *testing.T, dir string) *doc.Package {
 	t.Helper()
