@@ -35,12 +35,12 @@ func (p *Producer) SendAsync(ctx context.Context, m *rocketmq.Message, done func
 // message was passed to a connection, not that the broker has stored it. Use it only
 // for messages that may be lost, for example metrics. They may be stored in any order,
 // even if they have the same sharding key. A refusal, for example of too long a delay, goes
-// unnoticed.
+// unnoticed over remoting, and is only logged over gRPC.
 //
 // SendOneway blocks until earlier asynchronous sends with its key have ended, it has found a
 // broker and the connection accepts the message, for at most the total timeout.
-// Over gRPC, up to 256 one-way messages or 8 MiB are in flight; a larger message goes on its own.
-// [Producer.Flush] waits until the message is written.
+// Over gRPC it also blocks while 256 one-way messages or 8 MiB are in flight; a larger message goes on its own.
+// [Producer.Flush] waits until the message is written, or over gRPC until the proxy has responded.
 func (p *Producer) SendOneway(ctx context.Context, m *rocketmq.Message, opts ...SendOption) error {
 	if p.middleware != nil {
 		if !p.pipe.Enter() {

@@ -58,7 +58,7 @@ func batchError(errs []error) error {
 	return nil
 }
 
-// Error implements error. It lists each distinct reason once.
+// Error implements error. It lists the reasons, and leaves out each that repeats the one before it.
 func (e BatchError) Error() string {
 	failed, last := 0, ""
 	var why []string

@@ -21,7 +21,8 @@ type SendFunc func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResul
 //
 // Sends without an answer have an empty result. For a batch, the middleware is called
 // once for each message, and the calls are nested: the call for the first message ends
-// last. After every 10,000 messages, the calls continue on another goroutine.
+// last. After every 10,000 messages, the calls continue on another goroutine. A second call
+// of next for a message of a batch fails with [rocketmq.ErrInvalidMessage].
 //
 // For [Producer.SendAsync], the middleware runs on a goroutine of the producer, and the
 // send counts towards [WithMaxInFlight] meanwhile. To keep their order, messages with the
@@ -91,7 +92,7 @@ func (p *Producer) sendBatchWrapped(ctx context.Context, ms []*rocketmq.Message,
 	return b.res, batchError(b.errs)
 }
 
-// nested is a batch on its way through the middleware.
+// nested is the state of one batch inside the middleware.
 type nested struct {
 	p       *Producer
 	opts    send.Options

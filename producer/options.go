@@ -98,24 +98,26 @@ func WithGroup(name string) Option { return func(c *config) { c.group = name } }
 
 // WithTimeout sets how long a send may take, including retries: 3 s by default. A
 // deadline of the context shortens it. Timeouts are checked every 50 ms, so a send may
-// return that much late. Raise it to outlast longer pauses of brokers.
+// return that much late. Raise it to outlast longer pauses of brokers, and leave [WithAttemptTimeout] unset.
 func WithTimeout(d time.Duration) Option { return func(c *config) { c.total = d } }
 
-// WithAttemptTimeout sets how long the producer waits for the answer to one request
-// before it tries again: 1 s by default, and never longer than what is left of the total
-// timeout ([WithTimeout]), which it must not exceed.
+// WithAttemptTimeout turns off the protection against pauses of brokers, even if d is 1 s: a request without a
+// response is repeated after d, and a broker that has only paused stores every copy. A late response is ignored, and the
+// send fails when its retries ([WithRetries]) are used up, even if time is left. d must not exceed [WithTimeout].
 //
-// Without this option, a request is repeated after that second only if its broker has responded to a later
-// request, or if the message can move to another broker that responds. A late response to any attempt completes
-// the send. So for brokers that pause, and for large messages on lines down to 16 KiB/s, it is enough to raise WithTimeout.
+// Without this option, a request is repeated after 1 s at the earliest, and only if its broker has responded to a later
+// request, or if the message can move to another broker that responds. The producer probes the brokers to find that out.
+// The last attempt has all the time that is left, and a late response to any attempt completes the send. So for brokers
+// that pause, and for large messages on lines down to 16 KiB/s, it is enough to raise WithTimeout.
 //
-// Set this option if brokers respond, but need more than a second to store a message, for example because they
-// wait for a disk or a replica. That looks like a lost request, and the message would be stored several times.
+// Set this option only if brokers respond, but need more than a second to store a message, for example because they
+// wait for a disk or a replica. That looks like a lost request, and the message would be stored several times. Choose
+// a d above both that time and the longest pause.
 //
 // Apache's proxy gives up on a broker after 3 s, so a longer pause can cause a duplicate there. Over gRPC, or without the
-// permission Get, only other sends show that a broker behind the proxy responds. Without any, a few messages
-// are repeated shortly before the total timeout to find out. Over gRPC the proxy chooses the broker of each attempt,
-// and may choose a silent one again.
+// permission Get, the proxy passes on no probe, and only other sends show that a broker responds. Without any, a few messages
+// are repeated shortly before the total timeout to find out, so the default timeout leaves them one retry. Over gRPC
+// the proxy chooses the broker of each attempt, and may choose a silent one again.
 func WithAttemptTimeout(d time.Duration) Option {
 	return func(c *config) { c.attempt, c.attemptSet = d, true }
 }

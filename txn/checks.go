@@ -20,7 +20,10 @@ import (
 // possibly one of another process of the group. half is the message. Its TransactionID
 // is the Tx.ID that the local transaction got.
 //
-// If the Checker returns [Unknown] or an error, or panics, the broker asks again later.
+// If the Checker returns [Unknown] or panics, the broker asks again later. [Commit] with an error
+// counts as Unknown. [Rollback] with an error still discards the message, unless the error is
+// context.Canceled or context.DeadlineExceeded. So return Unknown with the errors of a database.
+//
 // Checkers are called concurrently, see [WithCheckConcurrency]. ctx ends after
 // [WithCheckTimeout], or when [Producer.Close] runs out of time.
 //

@@ -7,9 +7,10 @@ import (
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
-// WithTimeout sets the timeouts of a send and of an attempt.
+// WithTimeout sets the timeouts of a send and of an attempt. That turns off the protection against pauses of
+// brokers; see [producer.WithAttemptTimeout].
 //
-// Deprecated: Use [WithProducer].
+// Deprecated: Use [WithProducer], usually with [producer.WithTimeout] alone.
 //
 //go:fix inline
 func WithTimeout(total, attempt time.Duration) Option {

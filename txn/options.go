@@ -59,7 +59,7 @@ func WithImmunity(d time.Duration) Option { return func(c *config) { c.immunity 
 // Result.Unconfirmed is then set, and a nil error only means that the local transaction has
 // committed. An outcome that the broker does not confirm is logged and passed to
 // [rocketmq.HookUnconfirmed]. A check settles it, unless the error is [ErrLost] or [ErrDecided].
-// A commit first waits for those with the same sharding key that are still on their way.
+// A commit first waits for those with the same sharding key that are still in flight.
 //
 // While 1024 outcomes are unconfirmed, and during Close, Send waits as without this option.
 // [Tx.Commit] and [Tx.Rollback] always wait.
