@@ -48,8 +48,11 @@ func DelayLevel(n int) Delay {
 // about 500 bytes of the limit for bodies ([ErrTooLarge]): Apache's broker would accept it and
 // never deliver it.
 //
-// Messages that are due in the same second arrive in any order, even with one sharding key. Over remoting, messages with
-// the same [DelayLevel] keep their order.
+// Messages that are due in the same second arrive in any order, even with one sharding key. The producer warns of that
+// once for each topic. Over remoting, messages with the same [DelayLevel] keep their order.
+//
+// Behind the remoting port of Apache's proxy, the message also gets the property TIMER_DELIVER_MS, by which
+// proxies before 5.3 recognize a delay.
 func DelayFor(d time.Duration) Delay {
 	if d == 0 {
 		return Delay{}

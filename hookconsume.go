@@ -30,8 +30,8 @@ type ConsumeInfo struct {
 // ConsumeOutcome says what happens to a message after its handler has returned.
 type ConsumeOutcome uint8
 
-// The outcomes of a handler call. Without consumer.WithMaxAttempts the broker applies the group's limit of attempts.
-// A member that may not read that limit, or pulls through a proxy, reports ConsumeDeadLetter for the 17th attempt, the default.
+// The outcomes of a handler call. Without consumer.WithMaxAttempts, a consumer that keeps no order has the group's limit of attempts.
+// If it may not read that limit, or pulls through a proxy, it reports ConsumeDeadLetter for the 17th attempt, the default.
 const (
 	ConsumeDone       ConsumeOutcome = iota // handled
 	ConsumeRetry                            // failed, will be redelivered

@@ -57,8 +57,8 @@ type Message struct {
 	Delay Delay
 	// Priority lets the message overtake others, see [PriorityLevel]. The zero value means none.
 	Priority Priority
-	// ReplyTo is set in replies to requests, see [NewReply]. Only the bundled broker takes a reply
-	// with an empty body; at Apache's the send fails with [ErrUnsupported].
+	// ReplyTo is set in replies to requests, see [NewReply]. Apache's brokers of 5.x would drop a
+	// reply with an empty body, so there the send fails with [ErrUnsupported].
 	ReplyTo *ReplyTo
 	// Verbatim sets the id, the flag or reserved properties. It is usually nil.
 	Verbatim *Verbatim

@@ -105,7 +105,7 @@ func WithTLS(cfg *tls.Config) Option {
 
 // WithDialer sets the function that opens connections, instead of that of a
 // [net.Dialer]. Use it for proxies or for networks inside a test. network is always
-// "tcp". f is called concurrently.
+// "tcp". f is called concurrently. A panic counts as a failure to connect.
 func WithDialer(f func(ctx context.Context, network, addr string) (net.Conn, error)) Option {
 	return func(c *config) { c.dial = f }
 }
@@ -113,6 +113,7 @@ func WithDialer(f func(ctx context.Context, network, addr string) (net.Conn, err
 // WithNamespace separates topics and groups from those of other namespaces in the same
 // cluster. Their names have the prefix "ns%" at the brokers, but not in this library. A name
 // may be written with the prefix; results, messages and Health have it without.
+// ns must not contain %, blanks, semicolons or control characters.
 func WithNamespace(ns string) Option { return func(c *config) { c.namespace = ns } }
 
 // WithNamespaceV2 names a namespace in every request and leaves the names of topics and groups
@@ -197,7 +198,7 @@ func WithHeartbeat(every time.Duration) Option { return func(c *config) { c.hear
 func WithRouteRefresh(every time.Duration) Option { return func(c *config) { c.refresh = every } }
 
 // WithRequestTimeout sets the timeout of requests whose context has no deadline: 3 s by
-// default. It does not expire while the bytes of a large request or response are on their way.
+// default. It does not expire while the bytes of a large request or response are in flight.
 // After a third of it, and at least 1 s, the next name server is asked, too. Above 3 s it is also the
 // time for opening a connection, and for which a server may be silent. Sends have timeouts of their own, see producer.WithTimeout.
 func WithRequestTimeout(d time.Duration) Option { return func(c *config) { c.timeout = d } }
@@ -209,9 +210,10 @@ func WithMaxFrame(bytes int) Option { return func(c *config) { c.maxFrame = byte
 
 // WithCacheLimit limits the memory for the messages that all Push, Ordered, Pop, Streams and LitePull consumers of
 // the client hold together, including the decompressed bodies that handlers are working on. It applies
-// in addition to the limits of each queue (consumer.CacheBytes). 0 means no limit. The default is 256 MiB,
-// or a quarter of the process's memory limit if that is less when the client is created. That limit is the lower of
-// GOMEMLIMIT and the limit of the container or other cgroup, including its memory.high.
+// in addition to the limits of each queue (consumer.CacheBytes). It is at least 64 KiB, or 0 for no limit.
+//
+// The default is 256 MiB, or a quarter of the process's memory limit if that is less when the client is created. That limit
+// is the lowest of GOMEMLIMIT and the limits of the container or other cgroup and its parents, including memory.high.
 //
 // Queues take turns when the limit is reached. It can be exceeded by one pull response and one decompressed
 // body, so that a message of any size passes. What Poll has returned does not count.

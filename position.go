@@ -32,6 +32,10 @@ func Earliest() Position { return Position{kind: PositionEarliest} }
 // broker has the first message of a queue in memory, it reports the beginning instead,
 // so a new topic is consumed from its start
 // (ConsumerManageProcessor.queryConsumerOffset). Use [StrictLatest] to avoid that.
+// For a consumer that broadcasts, the two are the same.
+//
+// In an older queue, a new group of consumer.Pop or consumer.Simple, or one that uses gRPC,
+// usually gets the last old message, too. These consumers do not take StrictLatest.
 func Latest() Position { return Position{kind: PositionLatest} }
 
 // StrictLatest is the end of the queue at the moment it is looked up. Only messages

@@ -78,7 +78,8 @@ func (p Properties) All() iter.Seq2[string, string] {
 }
 
 // User returns the properties that the sender has set in Message.Properties. It returns
-// a new map, or nil if there are none.
+// a new map, or nil if there are none. It leaves out SHARDING_KEY if that equals
+// __SHARDINGKEY, because Message.ShardingKey is stored under both names.
 func (p Properties) User() map[string]string { return p.filter(false) }
 
 // System returns the properties that RocketMQ has added, for example MSG_REGION or

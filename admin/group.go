@@ -27,7 +27,7 @@ type Group struct {
 	Enabled      bool // its members receive messages
 	Broadcasting bool // its members may use broadcasting
 	Ordered      bool // the broker keeps the order for clients of the gRPC protocol; since 5.0
-	MaxRetries   int  // for consumers that have no limit of their own
+	MaxRetries   int  // for unordered consumers without a limit of their own, and for all deliveries over gRPC
 
 	LiteParent string            // the topic whose lite topics its members follow; "" for other groups
 	Exclusive  bool              // a lite topic has one member at a time

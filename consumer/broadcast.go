@@ -37,8 +37,9 @@ func Broadcast(store OffsetStore) PushOption {
 
 // OffsetStore keeps the offsets of consumers that [Broadcast]. An offset is that of the
 // first message of a queue that is not done. A consumer makes one call at a time; its
-// context ends after 3 s. A store can be shared by consumers of different groups, but
-// each member of a group needs its own; [FileOffsets] and [MemoryOffsets] check this.
+// context ends after [rocketmq.WithRequestTimeout], or at the deadline of a shutdown. A store can be
+// shared by consumers of different groups, but each member of a group needs its own;
+// [FileOffsets] and [MemoryOffsets] check this. A panic of a method counts as its error.
 type OffsetStore interface {
 	// Load returns the stored offsets of a group for the given queues. It omits queues
 	// without a stored offset; these start at StartFrom. It is called when queues are

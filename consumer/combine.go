@@ -99,7 +99,7 @@ func (c *Combined) currentParts() []*part {
 //
 // When ctx ends or a runner fails, the contexts of all are cancelled, inputs first, so consumers wait for their
 // handlers and commit as usual. A runner that returns nil, for example because it was closed, does not
-// stop the others.
+// stop the others. A runner that panics fails with a [*rocketmq.PanicError].
 //
 // The error joins those of all runners in the order in which they ended, so errors.As finds a
 // [*DrainError] after another failure, too. It leaves out the bare error of a runner's context. Without

@@ -115,8 +115,8 @@ func NewLitePull(c *rocketmq.Client, group string, opts ...LitePullOption) (*Lit
 // moved, and messages that the subscription skips.
 func WithManualCommit() LitePullOption { return option(func(c *config) { c.manual = true }) }
 
-// WithPollSize limits how many messages [LitePull.Poll] returns. The default is 32. A poll
-// returns messages of one pull, which brings 32 at Apache's brokers by default, and otherwise up to 256.
+// WithPollSize limits how many messages [LitePull.Poll] returns. The default is 32, and the limit 1024.
+// A poll returns messages of one pull, which brings 32 at Apache's brokers by default, and otherwise up to 256.
 func WithPollSize(n int) LitePullOption {
 	return option(func(c *config) {
 		if n < 1 || n > maxBatch {

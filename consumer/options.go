@@ -214,9 +214,13 @@ func (c *config) duration(option string, d time.Duration) {
 
 // StartFrom sets where a new group starts in each queue. Once the group has
 // committed an offset for a queue, StartFrom is ignored. The default is
-// [rocketmq.Latest], as in Java's client. [NewPop] and [NewSimple] accept only Latest and
-// [rocketmq.Earliest]. For them, brokers take Latest to include the last message of each queue.
-// They take Earliest to exclude messages that only a compaction log still has; the consumer warns then.
+// [rocketmq.Latest], as in Java's client. It reads a queue from its beginning while the
+// broker has the first message in memory, and otherwise from its end. With [Broadcast] it is always the end.
+//
+// [NewPop] and [NewSimple] accept only Latest and [rocketmq.Earliest], and a client with only gRPC
+// accepts only Latest. For all of these, Latest includes the last old message of each queue. The exceptions
+// are the proxy's port 8080 and, over remoting, brokers before 5.1.4 and brokers that are away when the group starts.
+// For Pop and Simple, Earliest excludes messages that only a compaction log still has; the consumer warns then.
 //
 // A queue that is added to the topic later is read from its beginning, so
 // that no message is missed when the topic grows or moves to other brokers, even
@@ -229,7 +233,9 @@ func (c *config) duration(option string, d time.Duration) {
 //
 // [NewStreams] refuses it, because each lite topic has its own start.
 //
-// To move a group that has offsets, use admin.Client.ResetOffset.
+// To move a group that has offsets, use admin.Client.ResetOffset. To let it start anew, use
+// admin.Client.DeleteGroup or "rmq group delete". Removing its offsets is not enough, because members
+// note the start at the name servers, in the key-value namespace RMQ_GROUP_START/GROUP.
 func StartFrom(p rocketmq.Position) Option {
 	return option(func(c *config) {
 		switch p.Kind() {
@@ -247,6 +253,9 @@ func StartFrom(p rocketmq.Position) Option {
 // WithStrategy sets how the queues of a topic are divided among the members of the
 // group. All members must use the same strategy. The default is
 // [rebalance.Averagely]. It cannot be combined with [Broadcast] or [FromQueues].
+//
+// If a strategy gives a queue to two members without order, the second waits for the drain
+// timeout ([WithDrainTimeout]) before it reads the queue.
 func WithStrategy(s rebalance.Strategy) RebalanceOption {
 	return option(func(c *config) {
 		if s == nil {
@@ -260,6 +269,7 @@ func WithStrategy(s rebalance.Strategy) RebalanceOption {
 // it goes to the group's dead-letter topic, %DLQ%group. The default is the limit
 // that the brokers have for the group, 17 attempts unless it was changed; an
 // [Ordered] consumer, or a [Pop] with [InOrder], has no limit by default, as in Java's client.
+// Over gRPC, the proxy also limits deliveries to the group's attempts; see package grpcmq.
 //
 // If no broker can store the dead letter, a consumer with handlers keeps the message
 // and tries to store it again, without another call of the handler.
@@ -280,9 +290,9 @@ func WithMaxAttempts(n int) RetryOption {
 // [rocketmq.MessageView.DeadLetterReason] returns. The default is true. Whoever may read the dead letters sees
 // the errors, so turn it off if they contain secrets. The reason of [Undecodable] is always stored.
 //
-// To attach the error, the consumer must know which attempt is the last. Some clusters do not tell it: those before
-// 5.0, those behind Apache's proxy, and those where it may not read its group. It then assumes 17. If your
-// group has another limit, set [WithMaxAttempts].
+// To attach the error, the consumer must know which attempt is the last. It cannot learn the group's limit behind
+// Apache's proxy, or if it may not read its group. It then assumes 17. If your group has another limit, set
+// [WithMaxAttempts].
 //
 // The consumer attaches the error to a copy of the message. If the broker refuses that copy, for example because of
 // its size, the dead letter has no reason.
@@ -291,8 +301,8 @@ func WithDeadLetterReason(on bool) HandlerOption {
 }
 
 // WithBackoff sets the pauses between the attempts of a message: first after the first
-// failure, then twice as long each time, up to limit. [RetryAfter] takes precedence. By default an
-// ordered consumer always waits 1 s, and a [Pop] as long as a [Push].
+// failure, then twice as long each time, up to limit, which is at most [MaxInvisible]. [RetryAfter] takes
+// precedence. By default an ordered consumer always waits 1 s, and a [Pop] as long as a [Push].
 func WithBackoff(first, limit time.Duration) BackoffOption {
 	return option(func(c *config) {
 		c.duration("WithBackoff", first)
@@ -305,7 +315,7 @@ func WithBackoff(first, limit time.Duration) BackoffOption {
 
 // WithDrainTimeout limits how long the consumer waits for running work when it
 // ends: when the context of [Push.Run] ends, or in a Close whose context has no
-// deadline or has already ended. That includes the wait for a broker that is down, to commit the
+// deadline or has already ended. That includes up to 10 s for a broker that is down, to commit the
 // offsets. The default is 30 s.
 //
 // Running handlers have the same time when their queue moves to another member, and after [Push.Unsubscribe]. A [Push]

@@ -19,7 +19,7 @@ import "github.com/gorocketmq/rocketmq"
 //   - If a call with several messages fails, all of them are delivered again. [Acked]
 //     and [BatchError] exclude the messages before the first failure.
 //   - The Attempt of a message starts at 1 again when another member takes over the
-//     queue.
+//     queue. It also starts at 1 for a message from the retry topic, such as a resent dead letter.
 //
 // A member consumes a queue only while it holds the queue's lock at the broker. It
 // releases the lock after the running handler has returned and the offset is committed.

@@ -15,6 +15,7 @@ import (
 // It needs Apache RocketMQ 5.0 or later, and behind the proxy package grpcmq; otherwise Run fails with
 // [rocketmq.ErrUnsupported]. Options, handlers and methods are those of Push, with these differences:
 //
+//   - With [rocketmq.Latest], the default, a new group usually gets the last old message of each queue, too; see [StartFrom].
 //   - Brokers hide the messages that a member has from the others ([WithInvisible]). The member
 //     extends that time for as long as a handler runs; [WithHandlerTimeout] sets a limit.
 //   - It fetches what its free calls can take, and what quick handlers get to within 50 ms. It gives
@@ -53,6 +54,8 @@ import (
 // pulled, handled or not, so the first member waits 20 s for the last pulls to end, and moves the
 // brokers back to the committed offsets. Where it cannot tell
 // that gap from one that POP has left, it logs a warning with the offsets to reset to.
+//
+// At the proxy's port 8080 a member uses both protocols, so that it gets the retries of a Push. The proxy lists it twice.
 type Pop struct{ member }
 
 // NewPop returns a consumer for the client's cluster. It does no I/O; [Pop.Run] does. All invalid
@@ -104,4 +107,7 @@ func WithInvisible(d time.Duration) PopOption {
 // If the invisible time cannot be extended, the handler's context ends with [rocketmq.ErrRevoked]
 // shortly before another member can get the queue, and within seconds after a reset. A broker that restarts may forget who has it.
 // [WithHandlerTimeout] only ends the context, so a handler that ignores that keeps its queue.
+//
+// Brokers before 5.1 give the queue to another member when the first invisible time ends, so slow calls
+// lose their order there. Use an Ordered consumer instead.
 func InOrder() PopOption { return option(func(c *config) { c.inOrder = true }) }

@@ -34,6 +34,20 @@ import (
 // pull after the last commit, so a few messages may be repeated even after a clean stop. A broker
 // that is killed may forget its last commits.
 //
+// Members keep the list of done messages, and a mark of the last pulled one, as offsets of queue ids from 65,536 on.
+// admin.Client.ResetOffset and rmq remove the list. If another tool resets a stopped group to a position among
+// the listed messages, the replay leaves them out.
+//
+// If a broker has lost its last messages and uses their offsets again, the member goes back to the first message
+// that is newer than the mark. Without a mark, as at the start of a member that broadcasts or follows another client,
+// it reads a queue that ends before its offset from the beginning, and warns. It cannot tell if such a queue has
+// grown past the offset again, so reset the group after a broker has lost data.
+//
+// # Retries
+//
+// A member sends up to 1024 failed messages back to each broker at a time, and further ones wait. It also
+// handles the retries that POP or gRPC have left in its group.
+//
 // # Master down
 //
 // While the master of a broker does not answer, members read from its replicas and commit
@@ -215,9 +229,10 @@ func (c *config) subscriptions() []consume.Subscription {
 //
 // When it ends, it stops pulling, waits for running handlers within the drain timeout
 // ([WithDrainTimeout]), commits the offsets and leaves the group. While a call is slow, other members already
-// take over the idle queues. It waits for a broker that is
-// down for the rest of that time. It returns nil, a [*DrainError] if handlers were still running,
-// or an error for the offsets that could not be committed. Over gRPC it also waits for its polls, up to 5 s.
+// take over the idle queues. It waits for a broker that is down for 10 s or the rest of the drain timeout,
+// whichever is less, and at least for the request timeout. It returns nil, a [*DrainError] if handlers were still running,
+// or an error for the offsets that could not be committed. Over gRPC it also waits for its polls, up to 5 s,
+// unless it is a [Streams].
 //
 // Run fails if a topic that was subscribed before the call does not exist
 // ([rocketmq.ErrTopicNotFound]), if no name server answers

@@ -58,6 +58,9 @@ type Rebalance struct {
 // So f should return within a second or two: an [Ordered] consumer that cannot renew a
 // lock for 40 s loses it. ctx ends when the consumer closes and the drain timeout has
 // passed. Offset resets are not reported. A panic is logged.
+//
+// A member that closes during a slow call gives up its idle queues first, so the queues of
+// one topic may be revoked in several events.
 func OnRebalance(f func(ctx context.Context, r Rebalance)) RebalanceOption {
 	return option(func(c *config) {
 		if f == nil {

@@ -47,8 +47,8 @@ type Simple struct {
 // are reported together, as [rocketmq.ErrInvalidOption]. A client can have one consumer of a
 // group that is not closed.
 //
-// A new group starts with the latest message, unless [StartFrom] says otherwise: brokers
-// then deliver the last message of each queue, or all of them while the first one is
+// A new group starts at [rocketmq.Latest], unless [StartFrom] says otherwise. It then usually
+// gets the last old message of each queue, or all of them while the first one is
 // still in memory. The first Receive fixes that for all queues. Queues and brokers that are
 // added later are read from their beginning.
 func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple, error) {
@@ -134,7 +134,7 @@ func checkInvisible(d time.Duration) error {
 	return nil
 }
 
-// AckAll acknowledges messages with one request for each broker; brokers before 5.1
+// AckAll acknowledges messages with one request for each broker; brokers before 5.1.3
 // need one for each message. It returns nil, or a [BatchError] with one entry for each
 // message, which is nil if the message is acknowledged. See [Received.Ack].
 func (s *Simple) AckAll(ctx context.Context, msgs ...*Received) error {

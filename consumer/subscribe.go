@@ -119,8 +119,8 @@ func FromQueues(queues ...rocketmq.Queue) LitePullOption {
 }
 
 // Concurrency is how many calls of the subscription's handler run at once, over all
-// queues. The default is 20. An [Ordered] consumer makes one call at a time for each
-// queue, or with [ByKey] for each key.
+// queues. The default is 20, and the limit 65,536. An [Ordered] consumer makes one call at a time
+// for each queue, or with [ByKey] for each key.
 //
 // If the member has several queues of the topic, or the group's retry queue, a single
 // queue gets at most three quarters of the calls. So a queue whose handlers hang does not

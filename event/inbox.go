@@ -73,7 +73,7 @@ func isNil(in any) bool {
 }
 
 // OneTransaction returns a route that changes how a [Router] runs the routes that share an inbox: the events
-// of a call ([consumer.Batch]) get one transaction, and run in their order. Commits usually limit a database, so this is several times faster.
+// of a call ([consumer.Batch]) get one transaction, and run in their order. That saves commits, which usually limit a database.
 //
 // If an event fails, the transaction rolls back, and each event runs again in a transaction of its own, with the outcome that it has alone.
 // So what a handler does outside of the database can happen twice without a failure of its own.

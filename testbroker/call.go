@@ -13,6 +13,14 @@ type Op int32
 
 // Requests that tests use most. Clients send them to brokers unless the comment
 // says otherwise.
+//
+// This SDK also sends some of them where a test may not expect it:
+//
+//   - MaxOffset probes a broker while the response to a send is overdue.
+//   - Heartbeat, without groups, asks for the release of a broker.
+//   - LockQueues and UnlockQueues also come from unordered consumers that divide queues,
+//     under the group name %RETRY%group.
+//   - SendMessage, not SendBack, stores a dead letter that has a reason.
 const (
 	SendMessage      = Op(wire.ReqSendMessage)      // all forms: 10, 310, and the batch 320
 	SendBatch        = Op(wire.ReqSendBatchMessage) // only the batch; see [Cluster.On]

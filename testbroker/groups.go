@@ -14,8 +14,8 @@ func OrderedGroup(name string) Option {
 }
 
 // GroupMaxRetries creates a consumer group on each broker, and sets its retryMaxTimes, 16 by default.
-// gRPC consumers get a message n+1 times before it becomes a dead letter. It can be combined
-// with [OrderedGroup].
+// gRPC consumers get a message n+1 times before it becomes a dead letter. The ordered consumers of
+// this SDK retry in the client, which does not count. It can be combined with [OrderedGroup].
 func GroupMaxRetries(name string, n int) Option {
 	return func(c *config) { c.group(name).RetryMaxTimes = int32(max(min(n, math.MaxInt32), -1)) }
 }

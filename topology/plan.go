@@ -47,7 +47,11 @@ type Group struct {
 	Name string
 	// Ordered makes it a FIFO group, which ordered consumers need over gRPC.
 	Ordered bool
-	// MaxRetries applies to consumers without a limit of their own. With nil any number will do, and a new group gets 16.
+	// MaxRetries is how often a failed message is retried before it becomes a dead letter, unless the consumer has
+	// consumer.WithMaxAttempts. With nil any number will do, and a new group gets 16.
+	//
+	// Consumers that keep an order ignore it: without WithMaxAttempts they retry for ever. Over gRPC, the proxy also applies
+	// it to the deliveries of any consumer. An ordered consumer retries without a new delivery, but each restart costs one.
 	MaxRetries *int
 	// LiteParent is the topic whose lite topics the group follows, or "".
 	LiteParent string
