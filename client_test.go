@@ -1,7 +1,6 @@
 package rocketmq
 
 import (
-	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -24,6 +23,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/vnet"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -178,8 +178,8 @@ func TestPingHealthAndHooks(t *testing.T) {
 	require.NoError(t, err)
 	nameServer(t, ln, remoting.ServerConfig{})
 	h := &hooks{}
-	var logs bytes.Buffer
-	c := newTestClient(t, WithNameServers("ns"), WithDialer(n.Dial), WithHooks(panicking{}, h), WithNamespace("dev"), WithLogger(slog.New(slog.NewTextHandler(&logs, nil))))
+	var logs logtest.Log
+	c := newTestClient(t, WithNameServers("ns"), WithDialer(n.Dial), WithHooks(panicking{}, h), WithNamespace("dev"), WithLogger(logs.Logger(slog.LevelInfo)))
 	require.Equal(t, []ServerHealth{{Addr: "ns:9876"}}, c.Health().NameServers)
 	require.NoError(t, c.Ping(t.Context()))
 	got := c.Health()
@@ -212,8 +212,8 @@ func TestPingHealthAndHooks(t *testing.T) {
 // Whatever logs through the client cannot flood the log, and Close reports what
 // was suppressed.
 func TestRepeatedWarningsAreSuppressed(t *testing.T) {
-	var out bytes.Buffer
-	c := newTestClient(t, WithNameServers("ns"), WithLogger(slog.New(slog.NewTextHandler(&out, nil))))
+	var out logtest.Log
+	c := newTestClient(t, WithNameServers("ns"), WithLogger(out.Logger(slog.LevelInfo)))
 	for range 100 {
 		bridge.Of(c).Logger.With("group", "g").Warn("failed")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -72,8 +73,8 @@ func TestLineEndsInOptionsAreReported(t *testing.T) {
 	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	require.ErrorContains(t, err, "WithNamespace")
 
-	var log bytes.Buffer
-	client := must(rocketmq.NewClient(servers, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil))),
+	var log logtest.Log
+	client := must(rocketmq.NewClient(servers, rocketmq.WithLogger(log.Logger(slog.LevelInfo)),
 		rocketmq.WithCredentials(rocketmq.StaticCredentials("ann", "hidden\n"))))
 	require.NoError(t, sendOrder(t.Context(), client))
 	require.NoError(t, client.Close(t.Context()))

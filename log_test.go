@@ -1,44 +1,25 @@
 package rocketmq_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
-// syncBuffer is a log that may be read while it is written.
-type syncBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (s *syncBuffer) Write(b []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.Write(b)
-}
-
-func (s *syncBuffer) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.String()
-}
-
-// captureDefault makes slog.Default write to the buffer it returns.
-func captureDefault(t *testing.T) *syncBuffer {
-	log, before := &syncBuffer{}, slog.Default()
-	slog.SetDefault(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+// captureDefault makes slog.Default write to the log it returns.
+func captureDefault(t *testing.T) *logtest.Log {
+	log, before := &logtest.Log{}, slog.Default()
+	slog.SetDefault(log.Logger(slog.LevelDebug))
 	t.Cleanup(func() { slog.SetDefault(before) })
 	return log
 }

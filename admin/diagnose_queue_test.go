@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -178,8 +178,8 @@ func TestConsumerWarnsBeyondEnd(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		q := e.sendEvery(0, 4)[0].Queue
 		require.NoError(t, must(consumer.NewPull(e.client(), "G")).Commit(e.ctx, q, 5000))
-		var log strings.Builder
-		c, err := consumer.NewPush(e.Client(t, rocketmq.WithNamespace("shop"), rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), "G", takes(0))
+		var log logtest.Log
+		c, err := consumer.NewPush(e.Client(t, rocketmq.WithNamespace("shop"), rocketmq.WithLogger(log.Logger(slog.LevelInfo))), "G", takes(0))
 		run(t, c, err)
 		time.Sleep(time.Second)
 		synctest.Wait()

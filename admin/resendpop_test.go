@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -251,16 +250,15 @@ func TestDeleteGroupLogsTheRetryTopicItKeeps(t *testing.T) {
 	} {
 		virtual(t, func(t *testing.T, e *env) {
 			require.NoError(t, e.poppedDeadLetter(16, 2).Close(e.ctx))
-			log := must(os.Create(filepath.Join(t.TempDir(), "log")))
-			defer log.Close()
+			var log logtest.Log
 			a := e.intercepted(func(f *wire.Frame) *answer {
 				if f.Code == request && f.Text("topic") == "%RETRY%shop%billing_shop%orders" {
 					return &answer{Code: refusal}
 				}
 				return nil
-			}, rocketmq.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+			}, rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
 			require.NoError(t, a.DeleteGroup(e.ctx, "billing"))
-			require.Regexp(t, `ERROR msg="keeping a retry topic.* topic=%RETRY%billing_shop%orders`, string(must(os.ReadFile(log.Name()))))
+			require.Regexp(t, `ERROR msg="keeping a retry topic.* topic=%RETRY%billing_shop%orders`, log.String())
 		})
 	}
 }

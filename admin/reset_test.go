@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -176,8 +176,8 @@ func TestResetOfARunningGroupThatLacksAnOffset(t *testing.T) {
 func TestResetWarnsIfItCannotMoveTheMark(t *testing.T) {
 	b := testbroker.New(t, testbroker.Topic("T", 1))
 	send(t, b.Client(t), "T", 5)
-	var log strings.Builder
-	a := admin.New(b.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
+	var log logtest.Log
+	a := admin.New(b.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo))))
 	const warning = "the next member may skip new ones"
 
 	_, err := a.ResetOffset(t.Context(), "G", "T", rocketmq.AtOffset(3))

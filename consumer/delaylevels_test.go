@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync/atomic"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,19 +14,12 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
-
-// levelWarnings counts the warnings about delay levels in a log.
-type levelWarnings struct{ atomic.Int32 }
-
-func (w *levelWarnings) Write(line []byte) (int, error) {
-	w.Add(int32(bytes.Count(line, []byte("messageDelayLevel"))))
-	return len(line), nil
-}
 
 // Apache's broker reports changed levels before it uses them, which it does after its restart.
 func TestDelayLevelsThatChange(t *testing.T) {
@@ -35,8 +28,8 @@ func TestDelayLevelsThatChange(t *testing.T) {
 		changed := cluster.On(testbroker.Op(wire.ReqGetBrokerConfig)).AfterApply().Corrupt(func(frame []byte) []byte {
 			return bytes.Replace(frame, []byte("1s 5s 10s"), []byte("9s 5s 10s"), 1)
 		})
-		var warnings levelWarnings
-		client := cluster.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&warnings, nil))))
+		var log logtest.Log
+		client := cluster.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
 		calls := make(chan time.Time, 2)
 		c, err := consumer.NewPush(client, "G", consumer.Subscribe("T", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			calls <- time.Now()
@@ -59,7 +52,7 @@ func TestDelayLevelsThatChange(t *testing.T) {
 
 		require.Less(t, timeOfRetry(), 2*time.Second)
 		synctest.Wait()
-		require.EqualValues(t, 1, warnings.Load())
+		require.Equal(t, 1, strings.Count(log.String(), "messageDelayLevel"))
 
 		changed.Remove()
 		time.Sleep(20 * time.Second) // The broker saves the offsets.
@@ -74,8 +67,8 @@ func TestGroupWithoutRetryQueueIsReported(t *testing.T) {
 		b.On(testbroker.Op(wire.ReqGetSubscriptiongroupConfig)).AfterApply().Corrupt(func(frame []byte) []byte {
 			return bytes.Replace(frame, []byte(`"retryQueueNums":1`), []byte(`"retryQueueNums":0`), 1)
 		})
-		var log bytes.Buffer
-		client := b.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		var log logtest.Log
+		client := b.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
 		start(t, newPush(t, client, subscribeT(func(context.Context, *rocketmq.MessageView) error { return errNo })))
 		sendKeyed(t, b, 1, modulo(1))
 		time.Sleep(time.Second)

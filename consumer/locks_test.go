@@ -3,6 +3,7 @@ package consumer_test
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -194,11 +195,15 @@ func TestOrderedSuspendedProcess(t *testing.T) {
 		putMany(b, 0, 0, 3)
 		// The goroutine that gives up expired locks hangs in the warning about the lock that expires first.
 		resume, began := make(chan struct{}), time.Now()
-		logger := slog.New(recordFunc(func(r slog.Record) {
-			if strings.HasPrefix(r.Message, "lock of a queue lost") && r.Time.Before(began.Add(45*time.Second)) {
+		hang := func(_ []string, a slog.Attr) slog.Attr {
+			isWarning := a.Key == slog.MessageKey && strings.HasPrefix(a.Value.String(), "lock of a queue lost")
+			if isWarning && time.Since(began) < 45*time.Second {
 				<-resume
 			}
-		}))
+			return a
+		}
+		// The handler holds no lock during ReplaceAttr, so other goroutines can still log.
+		logger := slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: hang}))
 		ordered := newOrdered(t, b.client(rocketmq.WithLogger(logger)), consumer.Subscribe("earlier", selector.All(), consumer.Each(ignore)))
 		c := start(t, ordered)
 		time.Sleep(5 * time.Second)
@@ -219,18 +224,6 @@ func TestOrderedSuspendedProcess(t *testing.T) {
 		require.Equal(t, "0", o.String())
 		require.NoError(t, c.stop())
 	})
-}
-
-// recordFunc is a [slog.Handler] that holds no lock while it runs.
-type recordFunc func(slog.Record)
-
-func (f recordFunc) Enabled(context.Context, slog.Level) bool { return true }
-func (f recordFunc) WithAttrs([]slog.Attr) slog.Handler       { return f }
-func (f recordFunc) WithGroup(string) slog.Handler            { return f }
-
-func (f recordFunc) Handle(_ context.Context, r slog.Record) error {
-	f(r)
-	return nil
 }
 
 // A restarted broker has forgotten its locks. The consumer locks its queues again as

@@ -1,37 +1,21 @@
 package consumer_test
 
 import (
-	"context"
 	"log/slog"
-	"sync"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
-// logRecords records what a client logs.
-type logRecords struct {
-	mu   sync.Mutex
-	recs []slog.Record
-}
+// logRecords is the log of a client, with the questions that these tests ask about its records.
+type logRecords struct{ logtest.Log }
 
-func (l *logRecords) option() rocketmq.Option { return rocketmq.WithLogger(slog.New(l)) }
-
-func (l *logRecords) Enabled(context.Context, slog.Level) bool { return true }
-func (l *logRecords) WithAttrs([]slog.Attr) slog.Handler       { return l }
-func (l *logRecords) WithGroup(string) slog.Handler            { return l }
-func (l *logRecords) Handle(_ context.Context, r slog.Record) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.recs = append(l.recs, r.Clone())
-	return nil
-}
+func (l *logRecords) option() rocketmq.Option { return rocketmq.WithLogger(l.Logger(slog.LevelDebug)) }
 
 // count returns the number of records with a level.
 func (l *logRecords) count(level slog.Level) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	n := 0
-	for _, r := range l.recs {
+	for _, r := range l.Records() {
 		if r.Level == level {
 			n++
 		}
@@ -41,9 +25,7 @@ func (l *logRecords) count(level slog.Level) int {
 
 // find returns the records with a message, in order.
 func (l *logRecords) find(message string) (found []slog.Record) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, r := range l.recs {
+	for _, r := range l.Records() {
 		if r.Message == message {
 			found = append(found, r)
 		}
@@ -67,10 +49,8 @@ func attrsOf(r slog.Record) map[string]any {
 
 // times returns how often a line was logged, including suppressed repetitions.
 func (l *logRecords) times(line string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	n := 0
-	for _, r := range l.recs {
+	for _, r := range l.Records() {
 		if r.Message == line {
 			n++
 		}
@@ -85,10 +65,8 @@ func (l *logRecords) times(line string) int {
 
 // with returns the number of records that have an attribute.
 func (l *logRecords) with(attr string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	n := 0
-	for _, r := range l.recs {
+	for _, r := range l.Records() {
 		if _, ok := attrsOf(r)[attr]; ok {
 			n++
 		}

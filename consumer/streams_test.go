@@ -1,7 +1,6 @@
 package consumer_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -16,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -268,8 +268,8 @@ func TestStreamsNoticeAHigherQuota(t *testing.T) {
 
 func TestForwardedNameAwayFromHome(t *testing.T) {
 	withStreams(t, func(e streamsEnv) {
-		var log bytes.Buffer
-		p := must(producer.New(e.cluster.Client(e, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))))))
+		var log logtest.Log
+		p := must(producer.New(e.cluster.Client(e, rocketmq.WithLogger(log.Logger(slog.LevelWarn)))))
 		forwarded := (&rocketmq.MessageView{Topic: "T", LiteTopic: "a", Body: []byte("x")}).Message()
 		home := must(p.Send(e.Context(), forwarded)).Queue
 		require.Empty(e, log.String())

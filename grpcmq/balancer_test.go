@@ -22,6 +22,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -69,8 +70,8 @@ func TestConnectionsDrainAfterGoAway(t *testing.T) {
 		}
 		return true
 	})
-	var log logs
-	c := connect(t, addr, grpcmq.Only(), log.option())
+	var log logtest.Log
+	c := connect(t, addr, grpcmq.Only(), warningsTo(&log))
 	var got seen
 	push, err := consumer.NewPush(c, "g", got.subscribe("plain", nil))
 	require.NoError(t, err)
@@ -107,11 +108,11 @@ func TestRoundRobinBalancerCausesAWarning(t *testing.T) {
 		other.ServeHTTP(w, r)
 		return false
 	})
-	var log logs
-	push, err := consumer.NewPush(connect(t, addr, grpcmq.Only(), log.option()), "billing", new(seen).subscribe("plain", nil))
+	var log logtest.Log
+	push, err := consumer.NewPush(connect(t, addr, grpcmq.Only(), warningsTo(&log)), "billing", new(seen).subscribe("plain", nil))
 	require.NoError(t, err)
 	require.NoError(t, start(t, push))
-	log.await(t, "hash $http_x_mq_client_id")
+	log.Await(t, time.Minute, "hash $http_x_mq_client_id")
 }
 
 // The stream of the consumer's session takes the only one that a connection has.

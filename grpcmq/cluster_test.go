@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -69,8 +70,8 @@ func TestMixedPortsAreReported(t *testing.T) {
 			cluster.Addr("namesrv-0") + ";" + cluster.Addr("namesrv-1"): false,
 		} {
 			for range 10 { // Either address may decide.
-				log := new(logs)
-				client := connect(t, addrs, rocketmq.WithDialer(cluster.Dial), log.option())
+				log := new(logtest.Log)
+				client := connect(t, addrs, rocketmq.WithDialer(cluster.Dial), warningsTo(log))
 				overGRPC(t, client, "plain")
 				synctest.Wait()
 				if mixed {

@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -210,9 +211,9 @@ func TestWhatGRPCLacks(t *testing.T) {
 }
 
 func TestAskingForTheProtocolCausesNoWarning(t *testing.T) {
-	var log logs
-	cluster := testbroker.New(t, testbroker.Topic("plain", 1), testbroker.Logger(slog.New(slog.NewTextHandler(&log, nil))))
+	var log logtest.Log
+	cluster := testbroker.New(t, testbroker.Topic("plain", 1), testbroker.Logger(log.Logger(slog.LevelInfo)))
 	require.True(t, overGRPC(t, connect(t, cluster.Endpoints()), "plain"))
-	log.await(t, `level=INFO msg="refused another protocol at the gRPC port"`)
+	log.Await(t, time.Minute, `level=INFO msg="refused another protocol at the gRPC port"`)
 	require.NotContains(t, log.String(), "level=WARN")
 }

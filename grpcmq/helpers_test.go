@@ -1,11 +1,9 @@
 package grpcmq_test
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -30,31 +29,9 @@ func newProxy(t *testing.T, opts ...testbroker.Option) *testbroker.Cluster {
 	}, opts)...)
 }
 
-// logs collects what a client logs.
-type logs struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *logs) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *logs) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
-func (l *logs) option() rocketmq.Option {
-	return rocketmq.WithLogger(slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelWarn})))
-}
-
-func (l *logs) await(t *testing.T, part string) {
-	t.Helper()
-	eventually(t, func() bool { return strings.Contains(l.String(), part) })
+// warningsTo makes a client write its warnings and errors to log.
+func warningsTo(log *logtest.Log) rocketmq.Option {
+	return rocketmq.WithLogger(log.Logger(slog.LevelWarn))
 }
 
 func eventually(t *testing.T, f func() bool) {
@@ -64,8 +41,8 @@ func eventually(t *testing.T, f func() bool) {
 
 // connect returns a client with grpcmq.Enable for an address.
 func connect(t *testing.T, addr string, opts ...rocketmq.Option) *rocketmq.Client {
-	log := new(logs)
-	c, err := rocketmq.NewClient(slices.Concat([]rocketmq.Option{rocketmq.WithNameServers(addr), grpcmq.Enable(), log.option()}, opts)...)
+	log := new(logtest.Log)
+	c, err := rocketmq.NewClient(slices.Concat([]rocketmq.Option{rocketmq.WithNameServers(addr), grpcmq.Enable(), warningsTo(log)}, opts)...)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		if err := c.Close(context.Background()); err != nil || t.Failed() {

@@ -2,20 +2,22 @@ package grpcmq_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 // withParent returns a client for the gRPC port of a cluster with the parent "chats" and its group "gateways".
-func withParent(t *testing.T) (*rocketmq.Client, *logs) {
+func withParent(t *testing.T) (*rocketmq.Client, *logtest.Log) {
 	cluster := newProxy(t, testbroker.TypedTopic("chats", 2, testbroker.TypeLite), testbroker.ExclusiveLiteGroup("gateways", "chats"))
-	log := new(logs)
-	return connect(t, cluster.Endpoints(), log.option()), log
+	log := new(logtest.Log)
+	return connect(t, cluster.Endpoints(), warningsTo(log)), log
 }
 
 func sendLite(t *testing.T, p *producer.Producer, name string, bodies ...string) {
@@ -36,7 +38,7 @@ func TestOffsetBeyondTheEndOfANameWarns(t *testing.T) {
 	require.NoError(t, s.FollowFrom(limited(t), rocketmq.AtOffset(100), "a"))
 	sendLite(t, p, "a", "2")
 	require.Equal(t, []string{"2"}, got.await(t, 1)[""])
-	log.await(t, "shorter than the offset of FollowFrom")
+	log.Await(t, time.Minute, "shorter than the offset of FollowFrom")
 }
 
 func TestOrdinaryGroupOfAParentWarns(t *testing.T) {
@@ -44,5 +46,5 @@ func TestOrdinaryGroupOfAParentWarns(t *testing.T) {
 	s := newSimple(t, c, "audit", "chats")
 	sendLite(t, newProducer(t, c), "a", "0")
 	require.Equal(t, "a", receive(t, s, 1)[0].LiteTopic)
-	log.await(t, "an ordinary group reads lite topics over gRPC")
+	log.Await(t, time.Minute, "an ordinary group reads lite topics over gRPC")
 }

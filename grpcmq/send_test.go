@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
@@ -210,13 +211,13 @@ func TestChecksOfOtherGroupsAreNotAnswered(t *testing.T) {
 	require.ErrorIs(t, err, txn.ErrUnknown)
 	require.NoError(t, sender.Close(t.Context()))
 
-	log := new(logs)
-	other, checks := newTxn(t, connect(t, cluster.Endpoints(), log.option()), "billing", txn.Rollback)
+	log := new(logtest.Log)
+	other, checks := newTxn(t, connect(t, cluster.Endpoints(), warningsTo(log)), "billing", txn.Rollback)
 	_, err = other.Send(t.Context(), &rocketmq.Message{Topic: "txn", Body: []byte("y")}, answer(txn.Rollback))
 	require.ErrorIs(t, err, txn.ErrRolledBack)
 	eventually(t, func() bool { return cluster.Undecided() == 1 })
 	cluster.CheckTransactions()
-	log.await(t, "another producer group")
+	log.Await(t, time.Minute, "another producer group")
 	require.NoError(t, other.Close(t.Context()))
 	require.Zero(t, checks.Load())
 

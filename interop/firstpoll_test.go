@@ -3,7 +3,6 @@ package interop
 import (
 	"context"
 	"log/slog"
-	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -39,8 +39,8 @@ func TestCloseWarnsOfBrokerWithoutAnswer(t *testing.T) {
 			x := newTrial(t, d)
 			topic := x.topic("NORMAL")
 			defer d.cluster.On(testbroker.PopMessage).Server("broker-b").Hold().Release()
-			var log strings.Builder
-			cl := d.cluster.Client(t, append(d.subscriber, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...)
+			var log logtest.Log
+			cl := d.cluster.Client(t, append(d.subscriber, rocketmq.WithLogger(log.Logger(slog.LevelInfo)))...)
 			c, err := consumer.NewSimple(cl, x.name, consumer.FromTopic(topic, selector.All()))
 			x.ok(err)
 			receiving, cancel := context.WithTimeout(x.ctx, time.Second)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -132,25 +133,16 @@ func TestRetryIsStoredOnceDuringAPause(t *testing.T) {
 	})
 }
 
-// logMessages collects the messages of the lines of a log.
-type logMessages struct {
-	mu  sync.Mutex
-	all []string
-}
+// logMessages is a log of which only the messages count, and not their attributes.
+type logMessages struct{ logtest.Log }
 
 var messageOfLine = regexp.MustCompile(`msg="([^"]*)"`)
 
-func (l *logMessages) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.all = append(l.all, string(messageOfLine.FindSubmatch(line)[1]))
-	return len(line), nil
-}
-
-func (l *logMessages) read() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.all)
+func (l *logMessages) read() (messages []string) {
+	for _, line := range l.Lines() {
+		messages = append(messages, messageOfLine.FindStringSubmatch(line)[1])
+	}
+	return messages
 }
 
 func TestOutageLogsOneWarning(t *testing.T) {
@@ -200,7 +192,7 @@ func TestOutageBehindTheProxyIsLogged(t *testing.T) {
 		x := newTrial(t, d)
 		topic := x.topic("NORMAL")
 		var log logMessages
-		p, err := producer.New(x.client(append(slices.Clone(d.operator), rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))))
+		p, err := producer.New(x.client(append(slices.Clone(d.operator), rocketmq.WithLogger(log.Logger(slog.LevelInfo)))))
 		x.ok(err)
 		x.send(p, numbered(topic, 0, 10)...)
 		resumed := x.pause(10*time.Second, "broker-a")

@@ -1,7 +1,6 @@
 package interop
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -57,8 +57,8 @@ func TestResetWarnsOfMembersThatMayMissIt(t *testing.T) {
 				at(testbroker.Op(wire.ReqInvokeBrokerToResetOffset)).Reply(rocketmq.CodeSystemError, "refused again")
 			}
 			members.Reply(c.code, "no members")
-			var log bytes.Buffer
-			cl := d.cluster.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+			var log logtest.Log
+			cl := d.cluster.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
 			moved, err := admin.New(cl).ResetOffset(x.ctx, x.name, o.topic, c.to)
 			x.ok(err)
 			x.ok(cl.Close(x.ctx))

@@ -27,6 +27,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -225,23 +226,13 @@ func (x *trial) ok(err error) {
 
 // warningsOf returns a logger whose output is shown if the test fails, and goes to the watchers.
 func warningsOf(t tester, watchers ...io.Writer) *slog.Logger {
-	var log logStart
+	var log logtest.Log
 	t.Cleanup(func() {
-		if t.Failed() && len(log.text) > 0 {
-			t.Logf("a client has logged:\n%s", log.text)
+		if t.Failed() && log.String() != "" {
+			t.Logf("a client has logged:\n%.8192s", &log) // The beginning shows the cause.
 		}
 	})
 	return slog.New(slog.NewTextHandler(io.MultiWriter(append(watchers, &log)...), &slog.HandlerOptions{Level: slog.LevelWarn}))
-}
-
-// logStart keeps the beginning of a log. The handler of slog makes one call at a time.
-type logStart struct{ text []byte }
-
-func (b *logStart) Write(line []byte) (int, error) {
-	if len(b.text) < 8<<10 {
-		b.text = append(b.text, line...)
-	}
-	return len(line), nil
 }
 
 // Write receives the lines that the trial's clients log.

@@ -1,10 +1,10 @@
 package producer_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"runtime"
 	"sync"
@@ -18,6 +18,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -370,11 +371,11 @@ func heap() int64 {
 }
 
 func TestCallbackPanics(t *testing.T) {
-	var log bytes.Buffer
+	var log logtest.Log
 	c := newCluster(t)
 	c.topic("orders", 4, "b1=b1:0")
 	c.broker("b1:0")
-	p, err := producer.New(c.client(rocketmq.WithLogger(textLogger(&log))))
+	p, err := producer.New(c.client(rocketmq.WithLogger(log.Logger(slog.LevelInfo))))
 	require.NoError(t, err)
 	p.SendAsync(t.Context(), message("orders"), func(rocketmq.SendResult, error) { panic("mine") })
 	o := newOutcomes()

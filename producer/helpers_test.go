@@ -1,9 +1,7 @@
 package producer_test
 
 import (
-	"bytes"
 	"context"
-	"log/slog"
 	"net"
 	"net/netip"
 	"strings"
@@ -259,9 +257,6 @@ func (c *cluster) producer(opts ...producer.Option) *producer.Producer {
 func message(topic string) *rocketmq.Message {
 	return &rocketmq.Message{Topic: topic, Body: []byte("hello")}
 }
-
-// textLogger returns a logger that writes to b. Read b only after the client is closed.
-func textLogger(b *bytes.Buffer) *slog.Logger { return slog.New(slog.NewTextHandler(b, nil)) }
 
 const (
 	patience = 10 * time.Second

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 )
@@ -157,8 +159,8 @@ func TestRequestTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, b := requestCluster(t)
 		got := b.storeRequests(wire.RespSuccess)
-		var log bytes.Buffer
-		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		var log logtest.Log
+		logger := log.Logger(slog.LevelDebug)
 		cl := c.client(rocketmq.WithLogger(logger))
 		p, err := producer.New(cl)
 		require.NoError(t, err)
@@ -191,7 +193,7 @@ func TestRequestTimeout(t *testing.T) {
 		require.Equal(t, wire.RespSuccess, a.reply(t, []byte("late"), 0).Code)
 		require.Equal(t, wire.RespSuccess, b2.reply(t, []byte("again"), 0).Code)
 		require.NoError(t, cl.Close(t.Context()))
-		require.Equal(t, 2, bytes.Count(log.Bytes(), []byte("dropped a reply that is late")))
+		require.Equal(t, 2, strings.Count(log.String(), "dropped a reply that is late"))
 		require.Contains(t, log.String(), "level=DEBUG")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -87,8 +88,8 @@ func TestKeysWaitForABrokerThatRestarts(t *testing.T) {
 
 func TestKeepQueuesWarnsWhenASelectorLosesQueues(t *testing.T) {
 	simulate(t, "no sharding key", func(t *testing.T, b *testbroker.Cluster) {
-		warnings := make(lines, 100)
-		cl := b.Client(t, rocketmq.WithLogger(slog.New(slog.NewTextHandler(warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))))
+		var warnings logtest.Log
+		cl := b.Client(t, rocketmq.WithLogger(warnings.Logger(slog.LevelWarn)))
 		p := newProducer(t, cl, producer.WithKeepQueues(time.Second), producer.WithSelector(selector.RoundRobin()))
 		m := &rocketmq.Message{Topic: "T", Body: []byte("m")}
 		_, err := p.Send(t.Context(), m)
@@ -97,21 +98,6 @@ func TestKeepQueuesWarnsWhenASelectorLosesQueues(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		_, err = p.Send(t.Context(), m)
 		require.NoError(t, err)
-		var logged string
-		for len(warnings) > 0 {
-			logged += <-warnings
-		}
-		require.Contains(t, logged, "keys")
+		require.Contains(t, warnings.String(), "keys")
 	}, testbroker.Brokers(2))
-}
-
-// lines receives what a logger writes.
-type lines chan string
-
-func (l lines) Write(p []byte) (int, error) {
-	select {
-	case l <- string(p):
-	default:
-	}
-	return len(p), nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgtrace"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -253,8 +255,8 @@ func TestTraceNeverDelaysSends(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, orders, traces := tracingCluster(t)
 				tt.spoil(c, traces)
-				var log bytes.Buffer
-				p, err := producer.New(c.client(rocketmq.WithLogger(textLogger(&log))), producer.WithTrace(""))
+				var log logtest.Log
+				p, err := producer.New(c.client(rocketmq.WithLogger(log.Logger(slog.LevelInfo))), producer.WithTrace(""))
 				require.NoError(t, err)
 				const n = 2000
 				o := newOutcomes()

@@ -1,7 +1,7 @@
 package producer_test
 
 import (
-	"bytes"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 )
@@ -34,10 +35,10 @@ func TestLossOfOrderIsLogged(t *testing.T) {
 	} {
 		for key, want := range map[string]int{"": 0, "k": 1} {
 			synctest.Test(t, func(t *testing.T) {
-				var log bytes.Buffer
+				var log logtest.Log
 				c := newCluster(t)
 				c.topic("orders", 4, "b1=b1:0")
-				b, cl := c.broker("b1:0"), c.client(rocketmq.WithLogger(textLogger(&log)))
+				b, cl := c.broker("b1:0"), c.client(rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
 				p, err := producer.New(cl)
 				require.NoError(t, err)
 				for range 3 {

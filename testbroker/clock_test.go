@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -178,10 +178,10 @@ func TestTimeNeedsAManualClock(t *testing.T) {
 }
 
 func TestAdvanceLogsThatItStopsWaiting(t *testing.T) {
-	var log strings.Builder
+	var log logtest.Log
 	synctest.Test(t, func(t *testing.T) {
 		c := testbroker.New(t, testbroker.Topic("T", 1), testbroker.Virtual(), testbroker.ManualClock(start),
-			testbroker.Logger(slog.New(slog.NewTextHandler(&log, nil))))
+			testbroker.Logger(log.Logger(slog.LevelInfo)))
 		advanced := make(chan struct{})
 		ordered, err := consumer.NewOrdered(c.Client(t), "G", consumer.StartFrom(rocketmq.Earliest()),
 			consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {

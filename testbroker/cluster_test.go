@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/leak"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -251,30 +252,12 @@ func TestDurationWithoutAUnit(t *testing.T) {
 }
 
 func TestLoggerOption(t *testing.T) {
-	var b syncBuilder
+	var b logtest.Log
 	f := &fakeTB{T: t}
-	testbroker.New(f, testbroker.Logger(slog.New(slog.NewTextHandler(&b, nil))))
+	testbroker.New(f, testbroker.Logger(b.Logger(slog.LevelInfo)))
 	f.end()
 	require.Contains(t, b.String(), "name server listens")
 	require.Empty(t, f.log)
-}
-
-// syncBuilder is a strings.Builder that may be used concurrently.
-type syncBuilder struct {
-	mu sync.Mutex // guards b
-	b  strings.Builder
-}
-
-func (w *syncBuilder) Write(b []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.b.Write(b)
-}
-
-func (w *syncBuilder) String() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.b.String()
 }
 
 func TestCloseWithEndedContextStopsTheServers(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -75,8 +76,8 @@ func TestMutualTLS(t *testing.T) {
 
 // Clients without TLS are rejected, and the log says why.
 func TestTLSIsRequired(t *testing.T) {
-	var log syncBuilder
-	c := testbroker.New(t, testbroker.TLS(), testbroker.Topic("T", 1), testbroker.Logger(slog.New(slog.NewTextHandler(&log, nil))))
+	var log logtest.Log
+	c := testbroker.New(t, testbroker.TLS(), testbroker.Topic("T", 1), testbroker.Logger(log.Logger(slog.LevelInfo)))
 	plain, err := rocketmq.NewClient(rocketmq.WithNameServers(c.NameServers()...))
 	require.NoError(t, err)
 	require.ErrorIs(t, plain.Ping(t.Context()), rocketmq.ErrConnection)

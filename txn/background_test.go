@@ -3,6 +3,7 @@ package txn_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -92,8 +94,8 @@ func TestBackgroundReports(t *testing.T) {
 		"a check has committed": {txn.Rollback, rocketmq.Code(wire.RespTransactionShouldCommit), "", []error{txn.ErrDecided}, "level=ERROR"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cluster, hook, logs := newCluster(t, testbroker.Topic("ns%orders", 1)), make(unconfirmed, 2), &logBuffer{}
-			p := newBackground(t, cluster.Client(t, rocketmq.WithHooks(hook), rocketmq.WithNamespace("ns"), logs.option()), neverCalled(t))
+			cluster, hook, logs := newCluster(t, testbroker.Topic("ns%orders", 1)), make(unconfirmed, 2), &logtest.Log{}
+			p := newBackground(t, cluster.Client(t, rocketmq.WithHooks(hook), rocketmq.WithNamespace("ns"), rocketmq.WithLogger(logs.Logger(slog.LevelInfo))), neverCalled(t))
 			cluster.On(testbroker.EndTransaction).Reply(c.code, c.remark)
 			res, _ := p.Send(t.Context(), order("a"), local(c.state, nil))
 			require.NoError(t, p.Close(t.Context()))

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -24,10 +26,10 @@ import (
 func TestCheckHandlerMisbehaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := testbroker.New(t, testbroker.Topic("orders", 2), testbroker.Virtual())
-		var log logBuffer
+		var log logtest.Log
 		var mu sync.Mutex
 		asked := map[string]int{}
-		p := newProducer(t, cluster.Client(t, log.option()), func(_ context.Context, half *rocketmq.MessageView) (txn.State, error) {
+		p := newProducer(t, cluster.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo))), func(_ context.Context, half *rocketmq.MessageView) (txn.State, error) {
 			id := string(half.Body)
 			mu.Lock()
 			asked[id]++
@@ -65,8 +67,8 @@ func TestCheckHandlerMisbehaves(t *testing.T) {
 func TestTooManyChecks(t *testing.T) {
 	slow.Test(t)
 	cluster := newCluster(t)
-	var log logBuffer
-	cl := cluster.Client(t, log.option())
+	var log logtest.Log
+	cl := cluster.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
 	hang, hanging := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	p := newProducer(t, cl, func(context.Context, *rocketmq.MessageView) (txn.State, error) {
@@ -118,8 +120,8 @@ func TestCheckTimeout(t *testing.T) {
 
 func TestCheckWithErrorIsUnknown(t *testing.T) {
 	cluster := newCluster(t)
-	var log logBuffer
-	p := newProducer(t, cluster.Client(t, log.option()), func(context.Context, *rocketmq.MessageView) (txn.State, error) {
+	var log logtest.Log
+	p := newProducer(t, cluster.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo))), func(context.Context, *rocketmq.MessageView) (txn.State, error) {
 		return txn.Commit, errors.New("database away")
 	})
 	sendUndecided(t, p, order("a"))

@@ -1,10 +1,8 @@
 package txn_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -111,28 +109,6 @@ func (p *process) die() {
 	for _, c := range p.conns {
 		_ = c.Close()
 	}
-}
-
-// logBuffer collects log lines.
-type logBuffer struct {
-	mu  sync.Mutex // guards buf
-	buf bytes.Buffer
-}
-
-func (l *logBuffer) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
-}
-
-func (l *logBuffer) option() rocketmq.Option {
-	return rocketmq.WithLogger(slog.New(slog.NewTextHandler(l, nil)))
 }
 
 func sorted(s []string) []string {

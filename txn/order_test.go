@@ -2,6 +2,7 @@ package txn_test
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -43,8 +45,8 @@ func TestBackgroundCommitsKeepTheOrderOfAKey(t *testing.T) {
 // The broker discards a transaction that stays undecided, and tells no producer.
 func TestWarningBeforeTheBrokerGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster, log := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("orders", 1)), &logBuffer{}
-		p := newProducer(t, cluster.Client(t, log.option()), func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Unknown, nil })
+		cluster, log := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("orders", 1)), &logtest.Log{}
+		p := newProducer(t, cluster.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo))), func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Unknown, nil })
 		sendUndecided(t, p, order("a"))
 		for checks := 1; checks <= 10; checks++ {
 			require.Equal(t, 1, cluster.CheckTransactions())
@@ -56,8 +58,8 @@ func TestWarningBeforeTheBrokerGivesUp(t *testing.T) {
 
 func TestWarningAboutLongImmunity(t *testing.T) {
 	for immunity, warned := range map[time.Duration]bool{time.Minute: false, 10 * time.Minute: true} {
-		log := &logBuffer{}
-		newProducer(t, newCluster(t).Client(t, log.option()), neverCalled(t), txn.WithImmunity(immunity))
+		log := &logtest.Log{}
+		newProducer(t, newCluster(t).Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo))), neverCalled(t), txn.WithImmunity(immunity))
 		require.Equal(t, warned, strings.Contains(log.String(), "transactionCheckMax"))
 	}
 }

@@ -1,7 +1,6 @@
 package txn_test
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"log/slog"
@@ -12,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -22,7 +22,7 @@ func TestChecksOutlastARestartOfTheProxy(t *testing.T) {
 			user := testbroker.User{Name: "shop", Password: "shop-secret", Allow: map[string]string{"Topic:orders": "Pub"}}
 			c := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), testbroker.Users(user), testbroker.TransactionCheckEvery(5*time.Second),
 				testbroker.TypedTopic("orders", 1, testbroker.TypeTransaction))
-			var logs bytes.Buffer
+			var logs logtest.Log
 			join := func(logs io.Writer, opts ...txn.Option) *txn.Producer {
 				cl := c.Client(t, user.Credentials(), rocketmq.WithLogger(slog.New(slog.NewTextHandler(logs, nil))))
 				p, err := txn.NewProducer(cl, "shop", func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil }, opts...)

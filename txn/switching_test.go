@@ -3,7 +3,6 @@ package txn_test
 import (
 	"context"
 	"log/slog"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -32,37 +32,22 @@ func TestUnprefixedGroupSettlesTheOtherClientsTransactions(t *testing.T) {
 			require.ErrorIs(t, err, txn.ErrUnknown)
 		}
 
-		warnings := make(lines, 100)
-		cl := b.Client(t, rocketmq.WithNamespace("ns"), rocketmq.WithLogger(slog.New(slog.NewTextHandler(warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))))
+		var warnings logtest.Log
+		cl := b.Client(t, rocketmq.WithNamespace("ns"), rocketmq.WithLogger(warnings.Logger(slog.LevelWarn)))
 		_, err = txn.NewProducer(cl, "DEFAULT_PRODUCER", answer(txn.Rollback))
 		require.NoError(t, err)
-		warnings.await("txn.WithUnprefixedGroup")
+		warnings.Await(t, time.Hour, "txn.WithUnprefixedGroup")
+		warnings.Take() // The next warning must be a later one.
 		require.NoError(t, theirs.Close(ctx))
 
 		_, err = txn.NewProducer(cl, "DEFAULT_PRODUCER", answer(txn.Commit), txn.WithUnprefixedGroup())
 		require.NoError(t, err)
-		warnings.await("another namespace")
+		warnings.Await(t, time.Hour, "another namespace")
 		time.Sleep(time.Minute)
 		require.Len(t, b.Messages("ns%T"), 1)
 		require.Empty(t, b.Messages("other%T"))
 		require.Equal(t, 1, b.Undecided())
 	})
-}
-
-// lines receives what a logger writes.
-type lines chan string
-
-func (l lines) Write(p []byte) (int, error) {
-	select {
-	case l <- string(p):
-	default:
-	}
-	return len(p), nil
-}
-
-func (l lines) await(text string) {
-	for !strings.Contains(<-l, text) {
-	}
 }
 
 // simulate runs f with a cluster that has the topic T with one queue, in virtual time.

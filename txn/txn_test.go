@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -279,8 +281,8 @@ func TestUnconfirmedOutcomes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := newCluster(t)
-			var log logBuffer
-			p := newProducer(t, cluster.Client(t, log.option()), always(c.state))
+			var log logtest.Log
+			p := newProducer(t, cluster.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo))), always(c.state))
 			r := cluster.On(testbroker.EndTransaction)
 			if c.after {
 				r = r.AfterApply()

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/test/leak"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -73,27 +72,16 @@ func split(line string) (args []string) {
 	return args
 }
 
-type buffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *buffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
 func (s shell) exec(ctx context.Context, root command, line string, stdout io.Writer) (code int, stderr string) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	var diag buffer
+	var diag logtest.Log
 	p := &process{
 		args: split(line), getenv: func(name string) string { return s.env[name] },
 		stdin: strings.NewReader(s.stdin), stdout: stdout, stderr: &diag, interactive: s.terminal, terminal: s.terminal,
 	}
 	code = p.run(ctx, root)
-	return code, diag.text.String()
+	return code, diag.String()
 }
 
 func (s shell) run(want int, line string) (stdout, stderr string) {

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
 func TestProgressMakesRoomForOutput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var screen buffer
+		var screen logtest.Log
 		c := &call{process: &process{stdout: &screen, stderr: &screen, terminal: true, watched: true}}
 		tick := func() {
 			time.Sleep(progressInterval)
@@ -26,7 +28,7 @@ func TestProgressMakesRoomForOutput(t *testing.T) {
 		c.notef("a line")
 		shown.stop()
 		const text = "Sent 1 of 9 messages, 4/s, 2s left"
-		require.Equal(t, "\r"+text+"\r"+strings.Repeat(" ", len(text))+"\rhalf a line\n", screen.text.String())
+		require.Equal(t, "\r"+text+"\r"+strings.Repeat(" ", len(text))+"\rhalf a line\n", screen.String())
 	})
 }
 

@@ -66,7 +66,7 @@ func TestOnewayRequestsAreGuarded(t *testing.T) {
 	require.NoError(t, ann.conn().CallOneway(&wire.Command{Code: wire.ReqSendMessageV2, Ext: sendHeader("Other", 0), Body: []byte("x")}))
 	ann.send(b, "Mine", 0, "x")
 	require.Nil(t, b.topics.Lookup("Other"))
-	require.Len(t, log.lines("audit: permission denied", "user=ann action=Pub resource=Topic:Other"), 1)
+	require.Len(t, log.Lines("audit: permission denied", "user=ann action=Pub resource=Topic:Other"), 1)
 }
 
 func TestPositionsDoNotBypassPermissions(t *testing.T) {
@@ -181,9 +181,9 @@ func TestSecretsAreNeitherReturnedNorLogged(t *testing.T) {
 		require.NotEmpty(t, body, code)
 		require.NotContains(t, body, "hunter2", code)
 	}
-	require.Len(t, log.lines("audit: access changed", "user=root"), 2)
-	require.Len(t, log.lines("audit: authentication failed", "wrong password", "user=bob"), 1)
-	require.Empty(t, log.lines("hunter2"))
+	require.Len(t, log.Lines("audit: access changed", "user=root"), 2)
+	require.Len(t, log.Lines("audit: authentication failed", "wrong password", "user=bob"), 1)
+	require.Empty(t, log.Lines("hunter2"))
 }
 
 func TestSlaveAcceptsUsersFromMqadmin(t *testing.T) {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -45,9 +45,9 @@ func TestFastPort(t *testing.T) {
 
 func TestFastPortThatIsTaken(t *testing.T) {
 	first := startBroker(t, withFastPort)
-	var log bytes.Buffer
+	var log logtest.Log
 	listen := func(addr string) func(*Config) {
-		return func(c *Config) { c.Listen, c.Logger = addr, slog.New(slog.NewTextHandler(&log, nil)) }
+		return func(c *Config) { c.Listen, c.Logger = addr, log.Logger(slog.LevelInfo) }
 	}
 	// The fast port of the second broker is the port of the first.
 	a, err := netip.ParseAddrPort(first.Addr())

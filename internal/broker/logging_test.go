@@ -1,56 +1,20 @@
 package broker
 
 import (
-	"bytes"
 	"log/slog"
 	"net"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// logged collects log lines.
-type logged struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *logged) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-// lines returns the lines that contain all words.
-func (l *logged) lines(words ...string) (found []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-next:
-	for line := range strings.Lines(l.buf.String()) {
-		for _, w := range words {
-			if !strings.Contains(line, w) {
-				continue next
-			}
-		}
-		found = append(found, line)
-	}
-	return found
-}
-
-// await waits for the first line that contains all words.
-func (l *logged) await(t *testing.T, words ...string) {
-	t.Helper()
-	require.Eventually(t, func() bool { return len(l.lines(words...)) > 0 }, 30*time.Second, time.Millisecond, "%q", words)
-}
-
-func withLog(level slog.Level) (*logged, func(*Config)) {
-	l := &logged{}
-	return l, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: level})) }
+func withLog(level slog.Level) (*logtest.Log, func(*Config)) {
+	l := &logtest.Log{}
+	return l, func(c *Config) { c.Logger = l.Logger(level) }
 }
 
 // At the level of -v, the broker logs what happens between its start and its end.
@@ -58,53 +22,53 @@ func TestLogOfADay(t *testing.T) {
 	log, option := withLog(slog.LevelInfo)
 	b := startBroker(t, option)
 	p := dial(t, b)
-	log.await(t, "broker started", b.Addr())
+	log.Await(t, time.Minute, "broker started", b.Addr())
 
 	p.send(b, "Auto", 0, "x")
-	log.await(t, "topic created", "topic=Auto")
+	log.Await(t, time.Minute, "topic created", "topic=Auto")
 	p.must(wire.ReqUpdateAndCreateTopic, createTopic("T", 2), nil)
-	log.await(t, "topic created", "topic=T")
+	log.Await(t, time.Minute, "topic created", "topic=T")
 	p.must(wire.ReqUpdateAndCreateTopic, createTopic("T", 3), nil)
-	log.await(t, "topic changed", "topic=T", "write_queues=3")
+	log.Await(t, time.Minute, "topic changed", "topic=T", "write_queues=3")
 	p.must(wire.ReqDeleteTopicInBroker, &wire.TopicRequest{Topic: "T"}, nil)
-	log.await(t, "topic deleted", "topic=T")
+	log.Await(t, time.Minute, "topic deleted", "topic=T")
 
 	p.heartbeat("CG", "id1", 1, "Auto")
-	log.await(t, "consumer group created", "group=CG")
-	log.await(t, "consumer joined", "group=CG", "client=id1", "members=1")
+	log.Await(t, time.Minute, "consumer group created", "group=CG")
+	log.Await(t, time.Minute, "consumer joined", "group=CG", "client=id1", "members=1")
 	p.must(wire.ReqUnregisterClient, &wire.UnregisterClientRequest{ClientID: "id1", ConsumerGroup: "CG"}, nil)
-	log.await(t, "consumer left", "group=CG", "client=id1", "members=0")
+	log.Await(t, time.Minute, "consumer left", "group=CG", "client=id1", "members=0")
 	p.must(wire.ReqDeleteSubscriptiongroup, &wire.DeleteGroupRequest{Group: "CG"}, nil)
-	log.await(t, "consumer group deleted", "group=CG")
+	log.Await(t, time.Minute, "consumer group deleted", "group=CG")
 
 	// Requests rejected by sends, by pulls, by other handlers, and unknown requests are
 	// logged.
 	p.call(wire.ReqSendMessageV2, sendHeader("no spaces", 0), []byte("x"))
-	log.await(t, "request refused", "request=SEND_MESSAGE_V2", "code=29", "no spaces")
+	log.Await(t, time.Minute, "request refused", "request=SEND_MESSAGE_V2", "code=29", "no spaces")
 	p.call(wire.ReqPullMessage, pullHeaderOf("TOOLS_CONSUMER", "None", 0, 0), nil)
-	log.await(t, "request refused", "request=PULL_MESSAGE", "code=17", "topic None does not exist")
+	log.Await(t, time.Minute, "request refused", "request=PULL_MESSAGE", "code=17", "topic None does not exist")
 	p.call(wire.ReqGetTopicConfig, &wire.TopicRequest{Topic: "None"}, nil)
-	log.await(t, "request refused", "request=GET_TOPIC_CONFIG", "code=17")
+	log.Await(t, time.Minute, "request refused", "request=GET_TOPIC_CONFIG", "code=17")
 	p.call(9999, nil, nil)
-	log.await(t, "request refused", "code=3", "request type 9999 not supported")
+	log.Await(t, time.Minute, "request refused", "code=3", "request type 9999 not supported")
 
 	nc, err := net.Dial("tcp", b.Addr())
 	require.NoError(t, err)
 	defer nc.Close()
 	_, err = nc.Write([]byte("GET / HTTP/1.1\r\n\r\n"))
 	require.NoError(t, err)
-	log.await(t, "connection dropped", "a wrong protocol")
+	log.Await(t, time.Minute, "connection dropped", "a wrong protocol")
 
 	// Responses that are part of normal operation are not logged as rejected.
-	refused := len(log.lines("request refused"))
+	refused := len(log.Lines("request refused"))
 	p.must(wire.ReqGetMaxOffset, &wire.QueueRequest{Topic: "Auto"}, nil)
 	p.call(wire.ReqPullMessage, pullHeaderOf("TOOLS_CONSUMER", "Auto", 0, 1), nil)
 	p.consumers("Nobody")
-	require.Len(t, log.lines("request refused"), refused)
-	before := len(log.lines())
+	require.Len(t, log.Lines("request refused"), refused)
+	before := len(log.Lines())
 	p.close()
 	require.NoError(t, b.Close(t.Context()))
-	require.Len(t, log.lines(), before)
+	require.Len(t, log.Lines(), before)
 }
 
 // The broker warns if members of a group have different subscriptions. Without a
@@ -124,7 +88,7 @@ func TestMembersThatDoNotFitTogether(t *testing.T) {
 		beat(first, "id1", "a")
 		beat(second, "id2", "b")
 	}
-	lines := log.lines()
+	lines := log.Lines()
 	require.Len(t, lines, 1, "once")
 	for _, want := range []string{"level=WARN", "some messages are skipped; give all members the same subscriptions", "group=CG", "topic=T",
 		"id1 (", "subscribes to a", "id2 (", "subscribes to b"} {
@@ -134,6 +98,6 @@ func TestMembersThatDoNotFitTogether(t *testing.T) {
 		beat(first, "id", "a")
 		beat(second, "id", "a")
 	}
-	require.Len(t, log.lines("the same client id"), 1)
-	require.Len(t, log.lines(), 2)
+	require.Len(t, log.Lines("the same client id"), 1)
+	require.Len(t, log.Lines(), 2)
 }

@@ -188,8 +188,8 @@ func TestOutageOfNameServerIsLoggedRarely(t *testing.T) {
 		log, option := withLog(slog.LevelWarn)
 		startBroker(t, option, withNameServers("10.0.0.9:9876"), func(c *Config) { c.Listener, c.Dial = ln, network.Dial })
 		time.Sleep(4 * time.Minute)
-		require.Len(t, log.lines("not registered"), 1)
+		require.Len(t, log.Lines("not registered"), 1)
 		time.Sleep(2 * time.Minute)
-		require.Len(t, log.lines("not registered"), 2)
+		require.Len(t, log.Lines("not registered"), 2)
 	})
 }

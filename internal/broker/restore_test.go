@@ -428,7 +428,7 @@ func TestDamagedStateFilesAreLogged(t *testing.T) {
 			require.NoError(t, cfg.Store.FS.WriteFile(path+".bak", backup))
 			require.NoError(t, cfg.Store.FS.WriteFile(path, nil))
 			startWith(t, cfg)
-			require.Len(t, log.lines(tc.file, tc.want), 1, "%q", log.lines())
+			require.Len(t, log.Lines(tc.file, tc.want), 1, "%q", log.Lines())
 		})
 	}
 }

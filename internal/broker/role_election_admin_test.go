@@ -85,7 +85,7 @@ func TestElectedMemberAtAnotherAddress(t *testing.T) {
 				m.boot()
 				time.Sleep(time.Second)
 				const want = "n2 has 10.0.0.3:50911 in its dLegerPeers, but the group knows it at 10.0.0.3:40911"
-				require.Len(t, log.lines(want), 1)
+				require.Len(t, log.Lines(want), 1)
 				require.Contains(t, m.status().Problem, want)
 				require.Contains(t, leader.status().Members[2].Problem, want)
 
@@ -115,7 +115,7 @@ func TestElectedDeposedLeaderLogsNoErrors(t *testing.T) {
 		old.node.Resign(t.Context())
 		time.Sleep(5 * time.Second)
 		old.changing.Release()
-		require.NotEmpty(t, log.lines("this broker is a slave"))
-		require.Empty(t, log.lines("level=ERROR"))
+		require.NotEmpty(t, log.Lines("this broker is a slave"))
+		require.Empty(t, log.Lines("level=ERROR"))
 	})
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -20,8 +20,8 @@ func TestNameServersDisagree(t *testing.T) {
 		c.broker("b:1")
 		first.know("t", routeOf(2, "a=a:1"))
 		second.know("t", routeOf(2, "a=a:1", "b=b:1"))
-		var logs bytes.Buffer
-		r := c.runtime(Config{NameServers: []string{"ns:1", "ns:2"}, Logger: slog.New(slog.NewTextHandler(&logs, nil))})
+		var logs logtest.Log
+		r := c.runtime(Config{NameServers: []string{"ns:1", "ns:2"}, Logger: logs.Logger(slog.LevelInfo)})
 		require.NoError(t, r.RegisterConsumer(&fakeConsumer{group: "g", topics: []string{"t"}}))
 		_, err := r.Route(t.Context(), "t")
 		require.NoError(t, err)
@@ -40,7 +40,7 @@ func TestNameServersDisagree(t *testing.T) {
 
 		second.know("t", routeOf(2, "a=a:1"))
 		require.Len(t, after(10*time.Minute).Readable, 2)
-		logs.Reset()
+		logs.Take()
 		after(time.Minute)
 		require.Empty(t, logs.String())
 	})

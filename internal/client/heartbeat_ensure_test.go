@@ -1,11 +1,15 @@
 package client
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
 // A transaction or a request waits for its heartbeat only while the server is a master of its topic.
@@ -16,8 +20,8 @@ func TestEnsureKnownDoesNotWaitForAFormerMaster(t *testing.T) {
 		ns.know("a", routeOf(1, "b1=b1:0", "b2=b2:0"))
 		c.blackHole("b1:0")
 		c.broker("b2:0")
-		var log logText
-		r := c.runtime(Config{NameServers: []string{"ns:1"}, Logger: log.logger()})
+		var log logtest.Log
+		r := c.runtime(Config{NameServers: []string{"ns:1"}, Logger: log.Logger(slog.LevelInfo)})
 		_, err := r.Route(t.Context(), "a")
 		require.NoError(t, err)
 		r.RegisterProducer("p", ProducerHooks{})
@@ -33,6 +37,6 @@ func TestEnsureKnownDoesNotWaitForAFormerMaster(t *testing.T) {
 		began := time.Now()
 		r.EnsureKnownToMasters(t.Context(), "a")
 		require.Equal(t, time.Second, time.Since(began))
-		require.NotContains(t, log.take(), "do not know this client")
+		require.NotContains(t, strings.Join(log.Take(), "\n"), "do not know this client")
 	})
 }

@@ -1,11 +1,11 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,31 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
-
-// logText is a log that can be read while it is written.
-type logText struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *logText) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(b)
-}
-
-// take returns what was logged since the last call.
-func (l *logText) take() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s := l.b.String()
-	l.b.Reset()
-	return s
-}
-
-func (l *logText) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
 // A load balancer without a backend accepts connections and closes them. An idle
 // producer must pause between connections.
@@ -90,10 +68,10 @@ func TestRecoveryIsLogged(t *testing.T) {
 		ns := c.nameServer("ns:1")
 		ns.know("a", routeOf(1, "b1=b1:0"))
 		b := c.broker("b1:0")
-		var log logText
+		var log logtest.Log
 		var mu sync.Mutex
 		var resolver error
-		r := c.runtime(Config{Logger: log.logger(), Resolve: func(context.Context) ([]string, error) {
+		r := c.runtime(Config{Logger: log.Logger(slog.LevelInfo), Resolve: func(context.Context) ([]string, error) {
 			mu.Lock()
 			defer mu.Unlock()
 			return []string{"ns:1"}, resolver
@@ -107,30 +85,30 @@ func TestRecoveryIsLogged(t *testing.T) {
 		require.NoError(t, err)
 		r.RegisterProducer("p", ProducerHooks{})
 		synctest.Wait()
-		require.NotContains(t, log.take(), "again")
+		require.NotContains(t, strings.Join(log.Take(), "\n"), "again")
 
 		b.stop()
 		time.Sleep(5 * time.Second)
-		require.Contains(t, log.take(), "broker does not answer")
+		require.Contains(t, strings.Join(log.Take(), "\n"), "broker does not answer")
 		b = c.broker("b1:0")
 		time.Sleep(10 * time.Second)
 		require.Equal(t, 1, b.count(wire.ReqHeartBeat), "long before the next period")
-		require.Contains(t, log.take(), "broker answers again")
+		require.Contains(t, strings.Join(log.Take(), "\n"), "broker answers again")
 
 		ns.stop()
 		resolve(errors.New("no DNS"))
 		time.Sleep(time.Minute)
-		text := log.take()
+		text := strings.Join(log.Take(), "\n")
 		require.Contains(t, text, "no name server responded")
 		require.Contains(t, text, "the resolver of name servers failed")
 		resolve(nil)
 		c.nameServer("ns:1").know("a", routeOf(1, "b1=b1:0"))
 		time.Sleep(40 * time.Second)
-		text = log.take()
+		text = strings.Join(log.Take(), "\n")
 		require.Contains(t, text, "route refreshes succeed again")
 		require.Contains(t, text, "the resolver of name servers succeeds again")
 		time.Sleep(10 * time.Minute)
-		require.NotContains(t, log.take(), "again")
+		require.NotContains(t, strings.Join(log.Take(), "\n"), "again")
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -165,12 +165,12 @@ func TestFailedEnsureKnownSaysWhatIsAffected(t *testing.T) {
 		"replies through them are lost":         (*Runtime).EnsureKnown,
 		"they cannot ask it about transactions": (*Runtime).EnsureKnownToMasters,
 	} {
-		var log strings.Builder
+		var log logtest.Log
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
 			c.nameServer("ns:1").know("a", routeOf(1, "b1=b1:0"))
 			c.broker("b1:0").on(wire.ReqHeartBeat, func(q *remoting.Request) { q.Drop() })
-			r := c.runtime(Config{NameServers: []string{"ns:1"}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			r := c.runtime(Config{NameServers: []string{"ns:1"}, Logger: log.Logger(slog.LevelInfo)})
 			_, err := r.Route(t.Context(), "a")
 			require.NoError(t, err)
 			r.RegisterProducer("p", ProducerHooks{})

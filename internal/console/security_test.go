@@ -1,7 +1,6 @@
 package console
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +21,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -166,7 +166,7 @@ func TestOpenBrokerProvesNoPassword(t *testing.T) {
 }
 
 func TestEveryChangeIsLogged(t *testing.T) {
-	var log bytes.Buffer
+	var log logtest.Log
 	limited := lograte.New(slog.NewTextHandler(&log, nil), slog.LevelInfo, slog.LevelInfo)
 	v := start(t, testbroker.New(t, testbroker.Topic("orders", 1)), Config{Writable: true, Logger: slog.New(limited)})
 	for range 3 {

@@ -1,7 +1,6 @@
 package namesrv
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"os"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -86,8 +86,8 @@ func TestBrokenKVFile(t *testing.T) {
 		require.ErrorContains(t, err, "kvConfig.json")
 
 		require.NoError(t, os.WriteFile(path+".bak", []byte(`{"configTable":{"ns":{"k":"v"}}}`), 0o600))
-		var log bytes.Buffer
-		s, err := Start(t.Context(), Config{Addr: "127.0.0.1:0", ConfigPath: path, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		var log logtest.Log
+		s, err := Start(t.Context(), Config{Addr: "127.0.0.1:0", ConfigPath: path, Logger: log.Logger(slog.LevelInfo)})
 		require.NoError(t, err)
 		v, _ := s.kv.get("ns", "k")
 		require.NoError(t, s.Close(context.Background()))

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -55,9 +56,9 @@ func TestServerAnswers(t *testing.T) {
 		r.Reply(1, "second answer", nil, nil)
 		panic("and then a panic")
 	})
-	var log bytes.Buffer
+	var log logtest.Log
 	_, addr := serveTCP(t, ServerConfig{Config: Config{
-		Handler: mux.Serve, MaxFrame: 4096, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		Handler: mux.Serve, MaxFrame: 4096, Logger: log.Logger(slog.LevelInfo),
 	}})
 	for _, enc := range []wire.Encoding{wire.JSON, wire.Binary} {
 		c := get(t, newPool(t, PoolConfig{Config: Config{Encoding: enc}}), addr)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -109,14 +110,6 @@ func TestCloseDoesNotWaitForUndecidedSockets(t *testing.T) {
 	assert.NoError(t, s.Close(t.Context()))
 }
 
-// logLines receives the lines of a log.
-type logLines chan string
-
-func (l logLines) Write(b []byte) (int, error) {
-	l <- string(b)
-	return len(b), nil
-}
-
 func TestTLSMismatchIsExplainedOnBothSides(t *testing.T) {
 	server, client := certificate(t)
 	mutual := server.Clone()
@@ -131,12 +124,13 @@ func TestTLSMismatchIsExplainedOnBothSides(t *testing.T) {
 		"no client certificate": {mutual, client, "Certificates in WithTLS", "TLS handshake failed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			lines := make(logLines, 100)
-			_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: slog.New(slog.NewTextHandler(lines, nil))}, TLS: tc.server, TLSOnly: true})
+			var log logtest.Log
+			_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: log.Logger(slog.LevelInfo)}, TLS: tc.server, TLSOnly: true})
 			_, err := newPool(t, PoolConfig{TLS: tc.client, TLSOption: "WithTLS"}).Call(t.Context(), addr, &wire.Command{Code: codeEcho})
 			require.ErrorIs(t, err, ErrConnection)
 			require.ErrorContains(t, err, tc.hint)
-			require.Contains(t, within(t, lines, "warning"), `WARN msg="`+tc.warning)
+			log.Await(t, time.Minute)
+			require.Contains(t, log.Lines()[0], `WARN msg="`+tc.warning)
 		})
 	}
 }
@@ -144,22 +138,23 @@ func TestTLSMismatchIsExplainedOnBothSides(t *testing.T) {
 func TestGRPCClientAtTheWrongPortIsLogged(t *testing.T) {
 	server, _ := certificate(t)
 	for _, cfg := range []*tls.Config{server, nil} {
-		lines := make(logLines, 100)
-		_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: slog.New(slog.NewTextHandler(lines, nil))}, TLS: cfg})
+		var log logtest.Log
+		_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: log.Logger(slog.LevelInfo)}, TLS: cfg})
 		nc, err := net.Dial("tcp", addr)
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = nc.Close() })
 		_, err = io.WriteString(nc, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
 		require.NoError(t, err)
-		require.Contains(t, within(t, lines, "warning"), "gRPC client refused")
+		log.Await(t, time.Minute)
+		require.Contains(t, log.Lines()[0], "gRPC client refused")
 	}
 }
 
 func TestProbesCauseNoTLSWarning(t *testing.T) {
 	server, _ := certificate(t)
 	for _, cfg := range []*tls.Config{server, nil} {
-		lines := make(logLines, 100)
-		s, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: slog.New(slog.NewTextHandler(lines, nil))}, TLS: cfg, TLSOnly: true})
+		var log logtest.Log
+		s, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: log.Logger(slog.LevelInfo)}, TLS: cfg, TLSOnly: true})
 		for _, probe := range []string{"", "GET / HTTP/1.0\r\n\r\n"} {
 			nc, err := net.Dial("tcp", addr)
 			require.NoError(t, err)
@@ -169,7 +164,7 @@ func TestProbesCauseNoTLSWarning(t *testing.T) {
 			_ = nc.Close()
 		}
 		require.NoError(t, s.Close(t.Context()))
-		require.Empty(t, lines)
+		require.Empty(t, log.String())
 	}
 }
 

@@ -1,7 +1,6 @@
 package lograte
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,33 +13,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
-// lines collects log lines without their time.
-type lines struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-func (l *lines) take() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s := strings.TrimSpace(l.buf.String())
-	l.buf.Reset()
-	if s == "" {
-		return nil
-	}
-	return strings.Split(s, "\n")
-}
-
-func newLogger(level slog.Level) (*slog.Logger, *Handler, *lines) {
-	out := &lines{}
+// newLogger returns a logger whose lines have no time.
+func newLogger(level slog.Level) (*slog.Logger, *Handler, *logtest.Log) {
+	out := &logtest.Log{}
 	h := New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
 			return slog.Attr{}
@@ -59,11 +38,11 @@ func TestRepeatedFailures(t *testing.T) {
 		for i := range n {
 			log.Warn("route not refreshed", "i", i)
 			if i == 0 {
-				require.Equal(t, []string{`level=WARN msg="route not refreshed" i=0`}, out.take(), "at once")
+				require.Equal(t, []string{`level=WARN msg="route not refreshed" i=0`}, out.Take(), "at once")
 			}
 			time.Sleep(250 * time.Millisecond)
 		}
-		got := out.take()
+		got := out.Take()
 		assert.Equal(t, `level=WARN msg="route not refreshed" i=4 suppressed=3`, got[0], "a second later")
 		assert.Equal(t, `level=WARN msg="route not refreshed" i=12 suppressed=7`, got[1], "two seconds later")
 		assert.Less(t, len(got), 20)
@@ -72,7 +51,7 @@ func TestRepeatedFailures(t *testing.T) {
 		time.Sleep(2 * maxInterval)
 		synctest.Wait()
 		total := 1
-		for _, line := range append(got, out.take()...) {
+		for _, line := range append(got, out.Take()...) {
 			var suppressed int
 			_, after, ok := strings.Cut(line, "suppressed=")
 			require.True(t, ok, line)
@@ -86,7 +65,7 @@ func TestRepeatedFailures(t *testing.T) {
 		assert.Equal(t, n, total, "every line is accounted for")
 
 		log.Warn("route not refreshed", "i", "new")
-		assert.Equal(t, []string{`level=WARN msg="route not refreshed" i=new`}, out.take(), "the next failure is told at once")
+		assert.Equal(t, []string{`level=WARN msg="route not refreshed" i=new`}, out.Take(), "the next failure is told at once")
 	})
 }
 
@@ -99,11 +78,11 @@ func TestBurst(t *testing.T) {
 		for i := range 100 {
 			log.Warn("message failed", "offset", i)
 		}
-		require.Equal(t, []string{`level=WARN msg="message failed" group=g offset=0`}, out.take())
+		require.Equal(t, []string{`level=WARN msg="message failed" group=g offset=0`}, out.Take())
 		time.Sleep(3 * time.Second)
-		require.Equal(t, []string{`level=WARN msg="repeated log lines were suppressed" group=g line="message failed" suppressed=99`}, out.take())
+		require.Equal(t, []string{`level=WARN msg="repeated log lines were suppressed" group=g line="message failed" suppressed=99`}, out.Take())
 		time.Sleep(time.Hour)
-		require.Empty(t, out.take())
+		require.Empty(t, out.Take())
 	})
 }
 
@@ -115,19 +94,19 @@ func TestWhatIsNotLimited(t *testing.T) {
 			log.Info("assignment changed")
 			log.Debug("pull failed")
 		}
-		require.Len(t, out.take(), 20, "info and debug lines")
+		require.Len(t, out.Take(), 20, "info and debug lines")
 		for i := range 5 {
 			log.With("group", i).Warn("failed")
 			log.WithGroup(fmt.Sprint("group", i)).Warn("failed")
 			log.Warn(fmt.Sprint("failure ", i))
 			log.Log(t.Context(), slog.LevelWarn+slog.Level(i), "level")
 		}
-		require.Len(t, out.take(), 20, "each kind on its own")
+		require.Len(t, out.Take(), 20, "each kind on its own")
 		for range 10 {
 			log.Warn("once in a while", "err", errors.New("x"))
 			time.Sleep(calm + 2*time.Second)
 		}
-		require.Len(t, out.take(), 10, "lines that are far apart")
+		require.Len(t, out.Take(), 10, "lines that are far apart")
 	})
 }
 
@@ -138,24 +117,24 @@ func TestClose(t *testing.T) {
 			log.Error("panic")
 		}
 		h.Close()
-		require.Equal(t, []string{`level=ERROR msg=panic`, `level=ERROR msg="repeated log lines were suppressed" line=panic suppressed=2`}, out.take())
+		require.Equal(t, []string{`level=ERROR msg=panic`, `level=ERROR msg="repeated log lines were suppressed" line=panic suppressed=2`}, out.Take())
 		for range 3 {
 			log.Error("panic")
 		}
-		require.Len(t, out.take(), 3, "nothing is lost after Close")
+		require.Len(t, out.Take(), 3, "nothing is lost after Close")
 		h.Close()
-		require.Empty(t, out.take())
+		require.Empty(t, out.Take())
 	})
 }
 
 func TestMinimumLevel(t *testing.T) {
-	var out lines
+	var out logtest.Log
 	log := slog.New(New(slog.NewTextHandler(&out, nil), slog.LevelWarn, slog.LevelWarn)).With("a", 1).WithGroup("b")
 	log.Info("info")
 	require.False(t, log.Enabled(context.Background(), slog.LevelInfo))
-	require.Empty(t, out.take())
+	require.Empty(t, out.Take())
 	log.Warn("warning")
-	require.Len(t, out.take(), 1)
+	require.Len(t, out.Take(), 1)
 }
 
 func TestMemoryIsBounded(t *testing.T) {
@@ -165,12 +144,12 @@ func TestMemoryIsBounded(t *testing.T) {
 		for i := range 3 * maxKinds {
 			log.Warn(fmt.Sprint("failure ", i))
 		}
-		require.Len(t, out.take(), 3*maxKinds)
+		require.Len(t, out.Take(), 3*maxKinds)
 		require.Len(t, h.kinds, maxKinds)
 		time.Sleep(time.Minute)
 		log.Warn("another")
 		log.Warn("another")
-		require.Len(t, out.take(), 1)
+		require.Len(t, out.Take(), 1)
 		require.Len(t, h.kinds, 1, "failures that have ended are forgotten")
 	})
 }
@@ -187,7 +166,7 @@ func TestConcurrentUse(t *testing.T) {
 	}
 	wg.Wait()
 	h.Close()
-	require.Contains(t, out.take()[0], "failed")
+	require.Contains(t, out.Take()[0], "failed")
 }
 
 func TestEverNewAttributesDoNotFloodTheLog(t *testing.T) {
@@ -197,7 +176,7 @@ func TestEverNewAttributesDoNotFloodTheLog(t *testing.T) {
 		for i := range 2 * maxKinds {
 			log.With("group", i).Warn("failure")
 		}
-		require.Len(t, out.take(), maxKinds+1)
+		require.Len(t, out.Take(), maxKinds+1)
 	})
 }
 
@@ -206,7 +185,7 @@ func TestLongValuesAreCut(t *testing.T) {
 	defer h.Close()
 	long := strings.Repeat("x", 1<<20)
 	log.With("group", long).Warn("refused", "client", long, "err", errors.New(long), "code", 1)
-	line := out.take()[0]
+	line := out.Take()[0]
 	require.Less(t, len(line), 64<<10)
 	require.True(t, strings.HasSuffix(line, "x... code=1"))
 }

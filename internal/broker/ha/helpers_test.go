@@ -5,10 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -111,32 +109,6 @@ func requireCopy(t *testing.T, master, replica *memoryLog) {
 	want, got := master.bytes()[replica.LogRange().Begin-master.LogRange().Begin:], replica.bytes()
 	require.Equal(t, len(want), len(got))
 	require.True(t, bytes.Equal(want, got), "the logs differ")
-}
-
-// testLog collects log lines.
-type testLog struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *testLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-func (l *testLog) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
-
-// take returns the lines written since the last call.
-func (l *testLog) take() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	text := strings.TrimSuffix(l.buf.String(), "\n")
-	l.buf.Reset()
-	if text == "" {
-		return nil
-	}
-	return strings.Split(text, "\n")
 }
 
 // network is a network on which all connections come from the same host.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -158,9 +160,9 @@ func TestReceiverFailures(t *testing.T) {
 					}()
 				}
 				log := &memoryLog{data: make([]byte, 8)}
-				var lines testLog
+				var lines logtest.Log
 				r := n.receiver(log, func(cfg *ReceiverConfig) {
-					cfg.Logger = lines.logger()
+					cfg.Logger = lines.Logger(slog.LevelInfo)
 					if tt.change != nil {
 						tt.change(cfg)
 					}
@@ -173,7 +175,7 @@ func TestReceiverFailures(t *testing.T) {
 				require.Error(t, st.Problem)
 				require.GreaterOrEqual(t, st.Failures, int64(20))
 				require.Less(t, st.Failures, int64(2000), "pauses are too short")
-				got := lines.take()
+				got := lines.Take()
 				require.Len(t, got, 1)
 				require.Contains(t, got[0], tt.want)
 				require.Equal(t, make([]byte, 8), log.bytes(), "the log has changed")
@@ -187,12 +189,12 @@ func TestReceiverLogsChanges(t *testing.T) {
 		master, replica := &memoryLog{data: records(0, 3, time.Now())}, &memoryLog{}
 		time.Sleep(time.Minute)
 		var n network
-		var lines testLog
-		r := n.receiver(replica, func(cfg *ReceiverConfig) { cfg.Logger = lines.logger() })
+		var lines logtest.Log
+		r := n.receiver(replica, func(cfg *ReceiverConfig) { cfg.Logger = lines.Logger(slog.LevelInfo) })
 		expect := func(want ...string) {
 			t.Helper()
 			time.Sleep(time.Minute)
-			got := lines.take()
+			got := lines.Take()
 			require.Len(t, got, len(want), "%q", got)
 			for i := range want {
 				require.Contains(t, got[i], want[i])
@@ -217,10 +219,10 @@ func TestReceiverLogsChanges(t *testing.T) {
 func TestReceiverLogsDivergence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var n network
-		var lines testLog
+		var lines logtest.Log
 		result := errors.New("no answer")
 		r := n.receiver(&memoryLog{}, func(cfg *ReceiverConfig) {
-			cfg.Logger = lines.logger()
+			cfg.Logger = lines.Logger(slog.LevelInfo)
 			cfg.Check = func(context.Context) error {
 				defer func() { result = &DivergedError{Position: 4, Reason: "other messages"} }()
 				return result
@@ -229,7 +231,7 @@ func TestReceiverLogsDivergence(t *testing.T) {
 		r.Start()
 		time.Sleep(time.Minute)
 		r.Stop()
-		got := lines.take()
+		got := lines.Take()
 		require.Len(t, got, 2)
 		require.Contains(t, got[0], "no answer")
 		require.Contains(t, got[1], "keep the better log")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"math"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -101,8 +103,8 @@ func TestSenderRefuses(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				log := &memoryLog{begin: fileSize, data: make([]byte, 2*fileSize)}
 				var n network
-				var lines testLog
-				s := n.serve(t, SenderConfig{Log: log, Logger: lines.logger()})
+				var lines logtest.Log
+				s := n.serve(t, SenderConfig{Log: log, Logger: lines.Logger(slog.LevelInfo)})
 				defer s.Close()
 				for i := range 5 {
 					c := n.dial(t)
@@ -119,7 +121,7 @@ func TestSenderRefuses(t *testing.T) {
 					require.EqualValues(t, i+1, s.Refused())
 				}
 				var got []string
-				for _, line := range lines.take() {
+				for _, line := range lines.Take() {
 					if !strings.Contains(line, "replica connected") {
 						got = append(got, line)
 					}
@@ -164,8 +166,8 @@ func TestSenderLogsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &memoryLog{data: make([]byte, 100)}
 		var n network
-		var lines testLog
-		s := n.serve(t, SenderConfig{Log: log, Logger: lines.logger(), MaxLag: 1000, BatchBytes: 600})
+		var lines logtest.Log
+		s := n.serve(t, SenderConfig{Log: log, Logger: lines.Logger(slog.LevelInfo), MaxLag: 1000, BatchBytes: 600})
 		connect := func(pos int64) io.ReadWriteCloser {
 			c := n.dial(t)
 			report(t, c, pos)
@@ -173,18 +175,18 @@ func TestSenderLogsChanges(t *testing.T) {
 			return c
 		}
 		connect(200)
-		require.Len(t, lines.take(), 1)
+		require.Len(t, lines.Take(), 1)
 		c := connect(100)
-		require.Empty(t, lines.take())
+		require.Empty(t, lines.Take())
 		_, _ = c.Write(wire.AppendLogReport(nil, 100))
 		synctest.Wait()
-		got := lines.take()
+		got := lines.Take()
 		require.Len(t, got, 1)
 		require.Contains(t, got[0], "replica connected")
 
 		log.add(make([]byte, 2000)...)
 		synctest.Wait()
-		got = lines.take()
+		got = lines.Take()
 		require.Len(t, got, 1)
 		require.Contains(t, got[0], "replica is far behind")
 		for got, end := 100, 2100; got < end; {
@@ -192,21 +194,21 @@ func TestSenderLogsChanges(t *testing.T) {
 			_, _ = c.Write(wire.AppendLogReport(nil, int64(got)))
 		}
 		synctest.Wait()
-		got = lines.take()
+		got = lines.Take()
 		require.Len(t, got, 1)
 		require.Contains(t, got[0], "replica has caught up")
 
 		_ = c.Close()
 		synctest.Wait()
-		got = lines.take()
+		got = lines.Take()
 		require.Len(t, got, 1)
 		require.Contains(t, got[0], "replica disconnected")
 		require.EqualValues(t, 1, s.Refused())
 
 		connect(2100)
-		require.Len(t, lines.take(), 1)
+		require.Len(t, lines.Take(), 1)
 		s.Close()
-		require.Empty(t, lines.take(), "closing the sender is not a fault of the replica")
+		require.Empty(t, lines.Take(), "closing the sender is not a fault of the replica")
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 )
 
@@ -128,9 +130,9 @@ func TestOtherFileSize(t *testing.T) {
 			defer s.Close()
 			replica := openStore(t, store.Config{Replica: true, CommitLogFileSize: size})
 			defer replica.Abandon()
-			var lines testLog
+			var lines logtest.Log
 			r := n.receiver(replica, func(cfg *ReceiverConfig) {
-				cfg.Logger = lines.logger()
+				cfg.Logger = lines.Logger(slog.LevelInfo)
 				cfg.FirstFile = func(context.Context) (int64, error) { return 0, nil }
 			})
 			r.Start()
@@ -141,7 +143,7 @@ func TestOtherFileSize(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			require.ErrorContains(t, r.State().Problem, "mappedFileSizeCommitLog")
-			require.LessOrEqual(t, len(lines.take()), 3)
+			require.LessOrEqual(t, len(lines.Take()), 3)
 			got := logOf(t, replica, 0)
 			require.True(t, bytes.HasPrefix(logOf(t, master, 0), got), "the logs differ")
 		})

@@ -1,7 +1,6 @@
 package store_test
 
 import (
-	"bytes"
 	"fmt"
 	"log/slog"
 	"math"
@@ -9,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -28,19 +27,12 @@ const (
 	flipQueues   = 3
 )
 
-// flipRig is a store with a few files of each kind, which counts reports of damage in its log.
+// flipRig is a store with a few files of each kind, and the log in which it reports damage.
 type flipRig struct {
 	*rig
-	puts    []store.PutResult
-	reports atomic.Int64
-	first   *store.Store // has written the messages
-}
-
-func (r *flipRig) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("damaged")) {
-		r.reports.Add(1)
-	}
-	return len(line), nil
+	puts  []store.PutResult
+	log   logtest.Log
+	first *store.Store // has written the messages
 }
 
 func flipBody(i int) string { return fmt.Sprintf("%d-%s", i, strings.Repeat("x", i%40)) }
@@ -49,7 +41,7 @@ func newFlipRig(t *testing.T) *flipRig {
 	r := &flipRig{}
 	r.rig = newRig(t, false, func(c *store.Config) {
 		c.CommitLogFileSize, c.IndexSlots, c.IndexEntries = 4<<10, 16, 40
-		c.Logger = slog.New(slog.NewTextHandler(r, nil))
+		c.Logger = r.log.Logger(slog.LevelInfo)
 	})
 	r.first = r.Store
 	for i := range flipMessages {
@@ -214,7 +206,7 @@ func TestFlippedBitAffectsOneMessage(t *testing.T) {
 					require.Equal(t, []int{victim}, missing, "%s: %s", story, reader)
 				}
 				if reader == "get" && victim >= flipQueues && victim < flipMessages-flipQueues { // the others leave no gap
-					require.NotZero(t, r.reports.Load(), story)
+					require.Contains(t, r.log.String(), "damaged", story)
 				}
 			}
 			if when != "replica" && victim < flipMessages-flipQueues {
@@ -260,5 +252,5 @@ func TestDamagedUnitDoesNotExpireOthers(t *testing.T) {
 	require.Less(t, r.MinOffset("T", 0), int64(19))
 	_, res := r.Get(nil, store.GetRequest{Topic: []byte("T"), Offset: first, MaxMsgs: 32})
 	require.EqualValues(t, 19-first, res.Count)
-	require.NotZero(t, r.reports.Load())
+	require.Contains(t, r.log.String(), "damaged")
 }

@@ -1,7 +1,6 @@
 package store_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -232,8 +232,8 @@ func TestDeleteTopic(t *testing.T) {
 // A topic that is deleted while it is used contains either old or new messages,
 // never both.
 func TestDeleteTopicUnderLoad(t *testing.T) {
-	var log bytes.Buffer
-	r := newRig(t, false, func(c *store.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	var log logtest.Log
+	r := newRig(t, false, func(c *store.Config) { c.Logger = log.Logger(slog.LevelInfo) })
 	t.Cleanup(func() { r.Abandon(); require.NotContains(t, log.String(), "trying again") })
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/broker/store"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -262,9 +263,9 @@ func TestRecoveryTakesNoRecordFromABody(t *testing.T) {
 func TestRecoveryCountsWhatItRemoves(t *testing.T) {
 	for name, lost := range map[string][2]int64{"in a body": {512, 1024}, "at a header": {0, 512}} {
 		t.Run(name, func(t *testing.T) {
-			var logged bytes.Buffer
+			var logged logtest.Log
 			r := newRig(t, true, func(c *store.Config) {
-				c.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
+				c.Logger = logged.Logger(slog.LevelWarn)
 			})
 			var last store.PutResult
 			for range 20 {

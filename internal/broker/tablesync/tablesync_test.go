@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/groups"
 	"github.com/gorocketmq/rocketmq/internal/broker/offsets"
 	"github.com/gorocketmq/rocketmq/internal/broker/topics"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -78,7 +79,7 @@ type slave struct {
 	*Syncer
 	t       *testing.T
 	clock   *clock.Manual
-	log     strings.Builder
+	log     logtest.Log
 	logEnd  int64
 	master  *master
 	topics  *topics.Table
@@ -101,7 +102,7 @@ func newSlave(t *testing.T) *slave {
 		return func(doc []byte, _ int64) error { return f(doc) }
 	}
 	s.Syncer = New(Config{
-		Clock: c, Logger: slog.New(slog.NewTextHandler(&s.log, nil)), Call: s.master.call, Ready: func(context.Context) bool { return true },
+		Clock: c, Logger: s.log.Logger(slog.LevelInfo), Call: s.master.call, Ready: func(context.Context) bool { return true },
 		LogEnd: func() int64 { return s.logEnd }, Offsets: s.offsets, OnMaster: func() {},
 		Tables: []Table{
 			{Name: "topics", Request: wire.ReqGetAllTopicConfig, Apply: decode(s.topics.Decode)},

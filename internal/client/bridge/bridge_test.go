@@ -1,7 +1,6 @@
 package bridge_test
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"testing"
@@ -10,11 +9,12 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
 func TestOf(t *testing.T) {
-	var out bytes.Buffer
-	log := slog.New(slog.NewTextHandler(&out, nil))
+	var out logtest.Log
+	log := out.Logger(slog.LevelInfo)
 	cl, err := rocketmq.NewClient(rocketmq.WithNameServers("127.0.0.1:1"), rocketmq.WithLogger(log))
 	require.NoError(t, err)
 	h := bridge.Of(cl)

@@ -52,7 +52,7 @@ func TestSignatures(t *testing.T) {
 		require.Contains(t, secured.clientWith(tc[0]).hello(), tc[1], tc[0])
 		require.Contains(t, open.clientWith(tc[0]).hello(), "hello")
 	}
-	require.Contains(t, secured.logged(), `"audit: authentication failed" reason="wrong password" user=ann request=Heartbeat addr=`)
+	require.Contains(t, secured.log.String(), `"audit: authentication failed" reason="wrong password" user=ann request=Heartbeat addr=`)
 }
 
 func TestNoCallsWithoutTheUsers(t *testing.T) {

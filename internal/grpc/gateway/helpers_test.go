@@ -9,12 +9,12 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/base/vnet"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
 const testAddr = "10.0.0.1:8081"
@@ -46,31 +46,17 @@ type rig struct {
 	*Server
 	t   *testing.T
 	net vnet.Network
-
-	mu    sync.Mutex // guards lines
-	lines bytes.Buffer
+	log logtest.Log
 }
 
 func newRig(t *testing.T, cfg Config) *rig {
 	r := &rig{t: t}
 	ln, err := r.net.Listen(testAddr)
 	require.NoError(t, err)
-	cfg.Proxy.Logger = slog.New(slog.NewTextHandler(r, nil))
+	cfg.Proxy.Logger = r.log.Logger(slog.LevelInfo)
 	r.Server = start(ln, cfg, echo{})
 	t.Cleanup(func() { require.NoError(t, r.Close(context.Background())) })
 	return r
-}
-
-func (r *rig) Write(b []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.lines.Write(b)
-}
-
-func (r *rig) logged() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.lines.String()
 }
 
 type client struct {

@@ -43,7 +43,7 @@ func TestClientCertificates(t *testing.T) {
 		renewable := &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return cfg.Accept, nil }}
 		r := newRig(t, Config{TLS: servertls.Config{Accept: renewable, Required: true}})
 		require.NotContains(t, r.client(nil).hello(), "hello")
-		require.Contains(t, r.logged(), "client without TLS refused")
+		require.Contains(t, r.log.String(), "client without TLS refused")
 		require.NotContains(t, r.client(cfg.Dial.Clone()).hello(), "hello")
 		cfg.Dial.Certificates = cfg.Accept.Certificates
 		require.Contains(t, r.client(cfg.Dial).hello(), "hello")
@@ -185,7 +185,7 @@ func TestMemoryIsBounded(t *testing.T) {
 			}
 			t.Logf("%d %s: at most %d MiB with a budget of %d", tc.conns*tc.streams, tc.name, peak>>20, limit>>20)
 			require.Less(t, peak, int64(2*limit))
-			require.Contains(t, r.logged(), "too much memory")
+			require.Contains(t, r.log.String(), "too much memory")
 		})
 	}
 }

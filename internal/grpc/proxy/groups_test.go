@@ -2,8 +2,6 @@ package proxy_test
 
 import (
 	"log/slog"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
 func TestResendToOfflineFIFOGroup(t *testing.T) {
@@ -42,20 +41,16 @@ func TestFIFOMessagesWithoutFIFOGroup(t *testing.T) {
 		messageGroup *string
 		warnings     int
 	}{{false, new("g"), 1}, {true, new("g"), 0}, {false, nil, 0}} {
-		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = log.Close() })
+		var log logtest.Log
 		c := newCluster(t)
 		require.NoError(t, admin.New(c.Client(t)).SetGroup(t.Context(), admin.GroupConfig{Name: group.Name, Ordered: &tc.ordered}))
-		p := newPeer(t, c, proxy.Config{Logger: slog.New(slog.NewTextHandler(log, nil))})
+		p := newPeer(t, c, proxy.Config{Logger: log.Logger(slog.LevelInfo)})
 		p.startConsumer()
 		for _, id := range []string{"A", "B"} {
 			p.send(message(id, &pb.SystemProperties{MessageGroup: tc.messageGroup}))
 			p.ack(pb.Code_OK, p.receive(id, 1))
 		}
-		text, err := os.ReadFile(log.Name())
-		require.NoError(t, err)
-		require.Equal(t, tc.warnings, strings.Count(string(text), "--ordered"), tc)
+		require.Equal(t, tc.warnings, strings.Count(log.String(), "--ordered"), tc)
 	}
 }
 

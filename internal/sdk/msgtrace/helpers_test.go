@@ -1,7 +1,6 @@
 package msgtrace
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -15,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
 // fakePipe stands for a pipeline: with room for so many messages in its
@@ -104,28 +104,10 @@ func (f *fakePipe) sizes() (n []int) {
 	return n
 }
 
-// lines is a log.
-type lines struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lines) count(s string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.b.String(), s)
-}
-
-func testTracer(t testing.TB, f *fakePipe) (*Tracer, *lines) {
+func testTracer(t testing.TB, f *fakePipe) (*Tracer, *logtest.Log) {
 	t.Helper()
-	log := &lines{}
-	c, err := rocketmq.NewClient(rocketmq.WithNameServers("127.0.0.1:1"), rocketmq.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+	log := &logtest.Log{}
+	c, err := rocketmq.NewClient(rocketmq.WithNameServers("127.0.0.1:1"), rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close(context.Background()) })
 	return newTracer(Config{Handle: bridge.Of(c), Group: "g", Topic: "traces"}, f), log

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/server/persist"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
 var start = time.UnixMilli(1_700_000_000_000)
@@ -33,7 +34,7 @@ type rig struct {
 	files   persist.Files
 	table   *number
 	flushed atomic.Int64
-	log     strings.Builder
+	log     logtest.Log
 }
 
 func open(t *testing.T, files persist.Files, change ...func(*persist.File)) *rig {
@@ -43,7 +44,7 @@ func open(t *testing.T, files persist.Files, change ...func(*persist.File)) *rig
 	for _, c := range change {
 		c(&f)
 	}
-	s, err := persist.Open(files, []persist.File{f}, r.flushed.Load, slog.New(slog.NewTextHandler(&r.log, nil)))
+	s, err := persist.Open(files, []persist.File{f}, r.flushed.Load, r.log.Logger(slog.LevelInfo))
 	require.NoError(t, err)
 	r.Saver = s
 	return r

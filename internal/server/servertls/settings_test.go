@@ -1,7 +1,6 @@
 package servertls
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -15,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 )
 
 // write puts a new certificate into dir, as the files x.pem and x.key. It returns a
@@ -169,9 +170,9 @@ func TestClientCertificates(t *testing.T) {
 func TestRenewedCertificate(t *testing.T) {
 	dir := t.TempDir()
 	old := write(t, dir, "x")
-	var log bytes.Buffer
+	var log logtest.Log
 	s := Settings{CertPath: filepath.Join(dir, "x.pem"), KeyPath: filepath.Join(dir, "x.key")}
-	cfg, err := s.Load(slog.New(slog.NewTextHandler(&log, nil)))
+	cfg, err := s.Load(log.Logger(slog.LevelInfo))
 	require.NoError(t, err)
 	require.NoError(t, handshake(t, cfg.Accept, old))
 
@@ -185,7 +186,7 @@ func TestRenewedCertificate(t *testing.T) {
 	for range 3 {
 		require.NoError(t, handshake(t, cfg.Accept, old))
 	}
-	require.Equal(t, 1, bytes.Count(log.Bytes(), []byte("keeping the old one")))
+	require.Equal(t, 1, strings.Count(log.String(), "keeping the old one"))
 
 	next := write(t, dir, "x")
 	for _, path := range []string{s.CertPath, s.KeyPath} {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
@@ -17,6 +18,7 @@ import (
 	"gorm.io/gorm"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
@@ -283,20 +285,11 @@ func TestDeferredTriggerIsARollback(t *testing.T) {
 	})
 }
 
-// onWarning is a log that calls a function with each line.
-type onWarning func(line string)
-
-func (f onWarning) Write(line []byte) (int, error) {
-	f(string(line))
-	return len(line), nil
-}
-
 // A nested function waits for a goroutine, which has the outer context and so waits for that function.
 func TestDeadlockOfJoinsCausesAWarning(t *testing.T) {
 	on(t, []target{sqlite}, func(t *testing.T, e *env) {
-		warnings := make(chan string, 10)
-		log := slog.NewTextHandler(onWarning(func(line string) { warnings <- line }), &slog.HandlerOptions{Level: slog.LevelWarn})
-		store, err := sqlmq.New(e.cluster.Client(t, rocketmq.WithLogger(slog.New(log))), e.db, e.dialect)
+		var log logtest.Log
+		store, err := sqlmq.New(e.cluster.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelWarn))), e.db, e.dialect)
 		require.NoError(t, err)
 		require.NoError(t, store.Transact(e.ctx, func(outer context.Context, _ *sql.Tx) error {
 			var joined <-chan error
@@ -304,16 +297,8 @@ func TestDeadlockOfJoinsCausesAWarning(t *testing.T) {
 				joined = background(func() error {
 					return store.Transact(outer, func(ctx context.Context, tx *sql.Tx) error { return e.effect(ctx, tx, "late") })
 				})
-				for {
-					select {
-					case line := <-warnings:
-						if strings.Contains(line, "still waiting to join a transaction") {
-							return nil
-						}
-					case <-e.ctx.Done():
-						return e.ctx.Err()
-					}
-				}
+				log.Await(t, time.Minute, "still waiting to join a transaction")
+				return nil
 			}))
 			return <-joined
 		}))

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -44,24 +45,11 @@ func (e *env) scheduleMany(topic string, n int, when rocketmq.Delay) {
 	}))
 }
 
-// warnings gives e a client that passes its warnings to the channel.
-func (e *env) warnings() <-chan string {
-	lines := make(chan string, 1000)
-	log := slog.NewTextHandler(onWarning(func(line string) {
-		select {
-		case lines <- line:
-		default:
-		}
-	}), &slog.HandlerOptions{Level: slog.LevelWarn})
-	e.client = e.cluster.Client(e.t, rocketmq.WithLogger(slog.New(log)))
-	return lines
-}
-
-func (e *env) untilWarned(lines <-chan string, text string) {
-	e.t.Helper()
-	for !strings.Contains(receive(e, lines), text) {
-		continue
-	}
+// warnings gives e a new client, and returns the log of its warnings.
+func (e *env) warnings() *logtest.Log {
+	log := new(logtest.Log)
+	e.client = e.cluster.Client(e.t, rocketmq.WithLogger(log.Logger(slog.LevelWarn)))
+	return log
 }
 
 // exerciseTimers runs every kind of statement for timers through the database of other. The cluster has a manual clock.
@@ -191,15 +179,16 @@ func TestOverdueTimersAreReported(t *testing.T) {
 		e.scheduleMany("orders", n, rocketmq.DelayFor(time.Minute))
 		e.scheduleMany("events", 3, rocketmq.DelayFor(time.Hour))
 		e.relay(e.newStore())
-		e.untilWarned(warnings, "this relay sends no timers")
+		warnings.Await(t, time.Minute, "this relay sends no timers")
+		warnings.Take() // No timer is overdue yet.
 		e.cluster.Advance(3 * time.Minute)
 
 		e.relay(e.newStore())
-		e.untilWarned(warnings, "timers are overdue")
+		warnings.Await(t, time.Minute, "timers are overdue")
 		warnings = e.warnings()
 		e.withTimers() // A store checks once a minute.
 		e.schedule("new", rocketmq.DelayFor(time.Hour), message("", "x"))
-		e.untilWarned(warnings, "timers are overdue")
+		warnings.Await(t, time.Minute, "timers are overdue")
 		soon, cancel := context.WithTimeout(e.ctx, time.Second)
 		defer cancel()
 		require.ErrorIs(t, e.store.WaitSent(soon), context.DeadlineExceeded)
@@ -263,7 +252,7 @@ func TestOperatorsListAndCancelTimers(t *testing.T) {
 		require.EqualValues(t, n, cancelled)
 		require.ErrorIs(t, errorOf(e.store.CancelTimers(e.ctx, sqlmq.ByTopic("events"))), rocketmq.ErrNotFound)
 		require.NoError(t, errorOf(e.store.CancelTimers(e.ctx, sqlmq.ByTimerKey("orders", "c"))))
-		e.untilWarned(warnings, `the key \"c\"`) // Each repair is logged, however soon it follows another.
+		warnings.Await(t, time.Minute, `the key \"c\"`) // Each repair is logged, however soon it follows another.
 		require.Equal(t, 2, e.count("rocketmq_timers"))
 		require.Equal(t, 1, e.count("rocketmq_outbox"))
 
