@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 // A broker is a running broker with a name server and an empty store.
@@ -103,12 +104,12 @@ func launchNull(ctx context.Context, s settings, w workload) (*broker, error) {
 
 // newBroker creates a directory and selects addresses.
 func newBroker(s settings) (*broker, error) {
-	ports, err := freePorts(2)
+	addrs, err := freeAddrs(2)
 	if err != nil {
 		return nil, err
 	}
 	dir, err := os.MkdirTemp(s.dir, "mqbench-")
-	return &broker{dir: dir, namesrv: ports[0], addr: ports[1], queues: queues}, err
+	return &broker{dir: dir, namesrv: addrs[0], addr: addrs[1], queues: queues}, err
 }
 
 // stop stops the processes and removes their data.
@@ -267,16 +268,17 @@ func exchange(conn net.Conn, code int, fields map[string]string, body []byte) (m
 	return response.Fields, response.Body, nil
 }
 
-// freePorts returns unused loopback addresses.
-func freePorts(n int) ([]string, error) {
+// freeAddrs returns n loopback addresses from [freeport.Reserve]. A benchmark runs alone, so it does not keep
+// the reservations.
+func freeAddrs(n int) ([]string, error) {
 	var addrs []string
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		port, release, err := freeport.Reserve()
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close() //revive:disable-line:defer all stay open until the last is found
-		addrs = append(addrs, l.Addr().String())
+		defer release() //revive:disable-line:defer all stay reserved until the last is found
+		addrs = append(addrs, "127.0.0.1:"+strconv.Itoa(port))
 	}
 	return addrs, nil
 }

@@ -57,10 +57,7 @@ func launchJava(ctx context.Context, s settings, version, flush string) (b *brok
 }
 
 // javaBroker prepares Apache's broker.
-func (b *broker) javaBroker(ctx context.Context, s settings, launcher apache.Launcher, flush string) (server apache.Server, err error) {
-	if b.addr, err = brokerAddr(); err != nil {
-		return server, err
-	}
+func (b *broker) javaBroker(ctx context.Context, s settings, launcher apache.Launcher, flush string) (apache.Server, error) {
 	config := apache.Broker{Name: "bench", Addr: b.addr, NameServer: b.namesrv, Store: filepath.Join(b.dir, "store"), Settings: []string{
 		"autoCreateTopicEnable=false", "traceOn=false", "slaveReadEnable=false", "flushDiskType=" + flush, s.java.conf,
 	}}
@@ -73,17 +70,6 @@ func (p *process) runJava(ctx context.Context, server apache.Server) error {
 	cmd.Dir = server.Cmd.Dir
 	cmd.Env = server.Cmd.Env
 	return p.run(cmd, server.Ready)
-}
-
-// brokerAddr returns an address whose neighbouring ports are free, too. A benchmark runs alone, so
-// it does not keep the reservation.
-func brokerAddr() (string, error) {
-	port, release, err := apache.ReservePort()
-	if err != nil {
-		return "", err
-	}
-	release()
-	return "127.0.0.1:" + strconv.Itoa(port), nil
 }
 
 // firstSend sends messages to a broker, without a client, until the first one is

@@ -84,7 +84,7 @@ type proxy struct {
 
 // launchProxy starts a proxy in front of Apache's broker.
 func (b *broker) launchProxy(ctx context.Context, j javaSettings) error {
-	addrs, err := freePorts(2)
+	addrs, err := freeAddrs(2)
 	if err != nil {
 		return err
 	}

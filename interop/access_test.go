@@ -4,7 +4,6 @@ package interop
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -22,6 +21,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/console"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -64,7 +64,7 @@ func startSecured(t *testing.T, version, trusted string) (c *cluster, dir string
 	writeFile(t, filepath.Join(dir, "plain_acl.yml"), plainAccounts+"globalWhiteRemoteAddresses: ["+trusted+"]\n")
 	conf := filepath.Join(dir, "ours.conf")
 	writeFile(t, conf, strings.Join(accessSettings[version], "\n")+"\nbrokerName=ours\nbrokerClusterName=Ours\n")
-	c = &cluster{name: "rmqbroker", namesrv: fmt.Sprintf("127.0.0.1:%d", freePort(t)), broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
+	c = &cluster{name: "rmqbroker", namesrv: freeport.Addr(t), broker: freeport.Addr(t)}
 	startServer(t, "rmqbroker", "rmqbroker ready", exec.Command(goBuild(t, "..", "./cmd/rmqbroker"),
 		"-namesrv-listen", c.namesrv, "-listen", c.broker, "-store", filepath.Join(dir, "ours"), "-c", conf, "-topic", "Java:8"))
 	return c, dir
@@ -123,7 +123,7 @@ func accessOfJava(t *testing.T, version string) {
 // its inner credentials, 4.9.7 from a trusted address.
 func accessAtApache(t *testing.T, version string) {
 	ours, dir := startSecured(t, version, "127.0.0.1")
-	c := &cluster{name: "apache " + version, apache: true, namesrv: ours.namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
+	c := &cluster{name: "apache " + version, apache: true, namesrv: ours.namesrv, broker: freeport.Addr(t)}
 	startApacheBroker(t, version, dir, c, filepath.Join(dir, "store"), append([]string{"mappedFileSizeCommitLog=67108864"}, slices.Concat(accessSettings[version], soonChecked, soonDecided)...)...)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 // An apacheProxy can be started again after it was killed.
@@ -43,7 +44,7 @@ func (s *apacheSite) proxy(t *testing.T, a *admin.Client) *apacheProxy {
 }
 
 func (s *apacheSite) configureProxy(t *testing.T) *apacheProxy {
-	port := freePort(t)
+	port := freeport.Port(t)
 	p := &apacheProxy{
 		remoting: fmt.Sprint("127.0.0.1:", port),
 		grpc:     fmt.Sprint("127.0.0.1:", port+1),
@@ -82,7 +83,7 @@ func localMode(t *testing.T, s *apacheSite) []*deployment {
 	store := filepath.Join(p.launcher.Home, "store")
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(store)) })
 	showLogsOnFailure(t, p.launcher.Home)
-	c := &cluster{name: "apache " + s.version, apache: true, alias: "broker-a", namesrv: s.namesrv, broker: freeAddr(t)}
+	c := &cluster{name: "apache " + s.version, apache: true, alias: "broker-a", namesrv: s.namesrv, broker: freeport.Addr(t)}
 	p.config.Local = new(c.apacheBroker(store, siteBroker...))
 	p.start(t)
 	c.waitApacheBroker(t)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 const (
@@ -44,7 +45,7 @@ func (c *cluster) called() string { return cmp.Or(c.alias, brokerName) }
 func startApache(t *testing.T, version string) *cluster {
 	t.Helper()
 	dir := javaHome(t, "apache-"+version)
-	c := &cluster{name: "apache " + version, apache: true, namesrv: startNamesrv(t, version), broker: freeAddr(t)}
+	c := &cluster{name: "apache " + version, apache: true, namesrv: startNamesrv(t, version), broker: freeport.Addr(t)}
 	settings := slices.Concat([]string{"mappedFileSizeCommitLog=67108864"}, soonChecked, soonDecided)
 	if version == metricsVersion {
 		settings = append(settings, c.exportMetrics(t)...)
@@ -63,7 +64,7 @@ func startApache(t *testing.T, version string) *cluster {
 // startNamesrv starts a name server for Apache's brokers of one version, and returns its address.
 func startNamesrv(t *testing.T, version string, settings ...string) (addr string) {
 	t.Helper()
-	addr = freeAddr(t)
+	addr = freeport.Addr(t)
 	namesrv, err := apache.Launcher{Release: version, Home: newDir(t, "namesrv")}.NameServer(t.Context(), addr, settings...)
 	require.NoError(t, err)
 	s, _ := startServer(t, "namesrv-"+version, namesrv.Ready, namesrv.Cmd)
@@ -140,11 +141,11 @@ func startOursWith(t *testing.T, flags, settings []string) *cluster {
 	}, slices.Concat(soonChecked, settings)...), "\n")+"\n")
 	c := &cluster{
 		name:    "rmqbroker",
-		namesrv: fmt.Sprintf("127.0.0.1:%d", freePort(t)),
-		broker:  fmt.Sprintf("127.0.0.1:%d", freePort(t)),
+		namesrv: freeport.Addr(t),
+		broker:  freeport.Addr(t),
 	}
 	store := filepath.Join(dir, "store")
-	metrics := fmt.Sprint(":", freePort(t))
+	metrics := fmt.Sprint(":", freeport.Port(t))
 	c.metrics = "http://127.0.0.1" + metrics + "/metrics"
 	var line string
 	c.broking, line = startServer(t, "rmqbroker", "rmqbroker ready", exec.Command(bin, append([]string{

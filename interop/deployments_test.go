@@ -20,6 +20,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/testbroker"
 
 	"github.com/stretchr/testify/assert"
@@ -237,7 +238,7 @@ func (s *apacheSite) broker(t *testing.T, name string, settings ...string) (c *c
 		t.Cleanup(func() { require.NoError(t, os.RemoveAll(filepath.Join(dir, "store"))) })
 	}
 	writeFile(t, filepath.Join(dir, "conf", "plain_acl.yml"), leastAccounts)
-	c = &cluster{name: "apache " + s.version, apache: true, alias: name, namesrv: s.namesrv, broker: fmt.Sprint("127.0.0.1:", freePort(t))}
+	c = &cluster{name: "apache " + s.version, apache: true, alias: name, namesrv: s.namesrv, broker: freeport.Addr(t)}
 	c.store = filepath.Join(dir, "store")
 	settings = slices.Concat(siteBroker, settings)
 	return c, func() {
@@ -377,7 +378,7 @@ func securedGRPC(t *testing.T, s *apacheSite) []*deployment {
 
 // controlled starts two servers of one broker, whose master a controller in the name server chooses.
 func controlled(t *testing.T, s *apacheSite) []*deployment {
-	controller := fmt.Sprint("127.0.0.1:", freePort(t))
+	controller := freeport.Addr(t)
 	s.startNamesrv(t, "enableControllerInNamesrv=true", "controllerDLegerGroup=controllers", "controllerDLegerPeers=n0-"+controller,
 		"controllerDLegerSelfId=n0", "mappedFileSize=16777216", "scanNotActiveBrokerInterval=60000")
 	settings := []string{"enableControllerMode=true", "controllerAddr=" + controller, "allAckInSyncStateSet=true", "brokerId=-1", "brokerRole=SLAVE"}

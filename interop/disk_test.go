@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 // smallFiles are settings with small files for both sides, so that several files
@@ -175,7 +176,7 @@ func TestDisk(t *testing.T) {
 	}
 	home := func(t *testing.T) *cluster {
 		namesrv := startNamesrv(t, vs[0])
-		return &cluster{name: "disk", namesrv: namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
+		return &cluster{name: "disk", namesrv: namesrv, broker: freeport.Addr(t)}
 	}
 	beside(t, "ours to apache", true, func(t *testing.T) {
 		clean := newDisk(t, home(t), "ours")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -39,7 +40,7 @@ func TestDiskTransactions(t *testing.T) {
 					topic := fmt.Sprintf("DiskTxn_%s_%t_%s", strings.ReplaceAll(v, ".", "_"), oursFirst, end)
 					c := &cluster{
 						name: from, alias: "broker-" + topic, apache: !oursFirst,
-						namesrv: namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t)),
+						namesrv: namesrv, broker: freeport.Addr(t),
 					}
 					d := newDisk(t, c, topic)
 					start := func(ours bool) *server {

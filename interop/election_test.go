@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 // TestElection runs an elected group of rmqbroker with Apache's name server, a Java producer, a
@@ -106,7 +107,7 @@ func startElected(t *testing.T, version string) *elected {
 	t.Helper()
 	namesrv := startNamesrv(t, version)
 	e := &elected{t: t, namesrv: namesrv}
-	peers := fmt.Sprintf("dLegerPeers=n0-127.0.0.1:%d;n1-127.0.0.1:%d;n2-127.0.0.1:%d", freePort(t), freePort(t), freePort(t))
+	peers := fmt.Sprintf("dLegerPeers=n0-127.0.0.1:%d;n1-127.0.0.1:%d;n2-127.0.0.1:%d", freeport.Port(t), freeport.Port(t), freeport.Port(t))
 	for _, name := range []string{"n0", "n1", "n2"} {
 		// A busy machine must not cause elections, and only elections may cause registrations.
 		b := e.broker(name, "enableDLegerCommitLog=true", peers, "dLegerSelfId="+name, "electionTimeoutMillis=3000", "registerNameServerPeriod=60000")
@@ -125,7 +126,7 @@ func startElected(t *testing.T, version string) *elected {
 }
 
 func (e *elected) broker(name string, settings ...string) *replicated {
-	c := &cluster{name: name, namesrv: e.namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(e.t))}
+	c := &cluster{name: name, namesrv: e.namesrv, broker: freeport.Addr(e.t)}
 	b := &replicated{disk: newDisk(e.t, c, name)}
 	b.more = settings
 	return b

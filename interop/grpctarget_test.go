@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 // grpcTimes makes retries and the closing of consumers quick.
@@ -44,13 +45,13 @@ func startGRPC(t *testing.T) *grpcTarget {
 }
 
 func startOursWithGRPC(t *testing.T, settings ...string) *grpcTarget {
-	addr := fmt.Sprint("127.0.0.1:", freePort(t))
+	addr := freeport.Addr(t)
 	return newGRPCTarget(t, startOursWith(t, append([]string{"-grpc", addr, "-grpc-validate-types"}, grpcTimes...), settings), addr)
 }
 
 // startProxy starts "rmq proxy" in front of a cluster.
 func startProxy(t *testing.T, c *cluster, flags ...string) *grpcTarget {
-	addr, home := fmt.Sprint("127.0.0.1:", freePort(t)), newDir(t, "home")
+	addr, home := freeport.Addr(t), newDir(t, "home")
 	cmd := exec.Command(goBuild(t, "..", "./cmd/rmq"), slices.Concat([]string{"proxy", "-n", c.namesrv, "--listen", addr, "--timeout", "30s"}, grpcTimes, flags)...)
 	cmd.Env = append(os.Environ(), "HOME="+home, "XDG_CONFIG_HOME="+home)
 	startServer(t, "rmq-proxy", "gRPC endpoint", cmd)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -19,7 +20,7 @@ import (
 func TestLiteAdmin(t *testing.T) {
 	const version = "5.5.0"
 	dir := javaHome(t, "lite-admin")
-	c := &cluster{name: "apache " + version, apache: true, namesrv: startNamesrv(t, version), broker: freeAddr(t)}
+	c := &cluster{name: "apache " + version, apache: true, namesrv: startNamesrv(t, version), broker: freeport.Addr(t)}
 	r := &rmqRunner{t: t, bin: goBuild(t, "..", "./cmd/rmq")}
 	r.env = []string{"PATH=" + os.Getenv("PATH"), "NAMESRV_ADDR=" + c.namesrv, "RMQ_CONFIG=" + filepath.Join(t.TempDir(), "none")}
 	start := func(store string, settings ...string) *server {

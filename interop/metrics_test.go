@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -27,7 +28,7 @@ var apacheOnly = regexp.MustCompile(`^rocketmq_(pop_|timer_dequeue_lag$|timer_me
 
 // exportMetrics chooses a port for metrics, and returns the lines for broker.conf.
 func (c *cluster) exportMetrics(t *testing.T) []string {
-	port := freePort(t)
+	port := freeport.Port(t)
 	c.metrics = fmt.Sprintf("http://127.0.0.1:%d/metrics", port)
 	return []string{"metricsExporterType=PROM", "metricsPromExporterHost=127.0.0.1", fmt.Sprint("metricsPromExporterPort=", port)}
 }

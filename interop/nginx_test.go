@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -82,7 +83,7 @@ func startNginx(t *testing.T, proxies []*apacheProxy, edits ...string) string {
 	_, config, found := strings.Cut(string(manual), "```nginx\n")
 	require.True(t, found)
 	config, _, _ = strings.Cut(config, "```")
-	addr, dir := freeAddr(t), newDir(t, "nginx")
+	addr, dir := freeport.Addr(t), newDir(t, "nginx")
 	config = strings.NewReplacer(edits...).Replace(config)
 	config = strings.NewReplacer("proxy-1:8081", proxies[0].grpc, "proxy-2:8081", proxies[1].grpc, "listen 8081", "listen "+addr).Replace(config)
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} { // only root may create the defaults

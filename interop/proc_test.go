@@ -14,10 +14,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/require"
-
-	"github.com/gorocketmq/rocketmq/internal/test/apache"
 )
 
 // patience is the limit for every wait. The machine may be slow, and only failing tests
@@ -149,15 +145,3 @@ func lastLine(text string) string {
 	lines := strings.Split(strings.TrimSpace(javaInfo.ReplaceAllString(text, "")), "\n")
 	return strings.TrimSpace(lines[len(lines)-1])
 }
-
-// freePort returns a port that is reserved, with its neighbours, until the test ends.
-func freePort(t *testing.T) int {
-	t.Helper()
-	port, release, err := apache.ReservePort()
-	require.NoError(t, err)
-	t.Cleanup(release)
-	return port
-}
-
-// freeAddr is like freePort, and returns an address.
-func freeAddr(t *testing.T) string { return fmt.Sprint("127.0.0.1:", freePort(t)) }

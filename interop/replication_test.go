@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -116,7 +117,7 @@ func newPair(t *testing.T, version, namesrv string, oursLeads bool) *pair {
 	t.Helper()
 	topic := fmt.Sprintf("Replicated_%s_%t", strings.ReplaceAll(version, ".", "_"), oursLeads)
 	broker := func(role string, ours bool, settings ...string) *replicated {
-		c := &cluster{name: role, namesrv: namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t)), alias: "broker-" + topic, apache: !ours}
+		c := &cluster{name: role, namesrv: namesrv, broker: freeport.Addr(t), alias: "broker-" + topic, apache: !ours}
 		b := &replicated{disk: newDisk(t, c, topic+"-"+role), ours: ours}
 		b.more = settings
 		return b

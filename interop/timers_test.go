@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -111,7 +112,7 @@ func TestDiskTimers(t *testing.T) {
 			t.Run(x.from+" "+end+" to "+x.to, func(t *testing.T) {
 				t.Parallel()
 				topic := fmt.Sprintf("DiskTimers_%.4s_%s", x.from, end)
-				c := &cluster{name: topic, alias: "broker-" + topic, namesrv: namesrv, broker: fmt.Sprintf("127.0.0.1:%d", freePort(t))}
+				c := &cluster{name: topic, alias: "broker-" + topic, namesrv: namesrv, broker: freeport.Addr(t)}
 				d := newDisk(t, c, topic)
 				d.more = []string{"timerFlushIntervalMs=1000"} // Apache's default
 				b := x.take(d)

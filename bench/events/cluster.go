@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 // A cluster is a name server, two brokers, and a proxy once that is needed.
@@ -83,7 +84,7 @@ func (c *cluster) startServers(ctx context.Context) (err error) {
 }
 
 func (c *cluster) reserveAddr() (string, error) {
-	port, release, err := apache.ReservePort()
+	port, release, err := freeport.Reserve()
 	if err != nil {
 		return "", err
 	}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"log/slog"
-	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,23 +10,15 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/vnet"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 func withNameServers(addrs ...string) func(*Config) { return func(c *Config) { c.NameServers = addrs } }
 
-// closedAddr returns an address on which no server listens.
-func closedAddr(tb testing.TB) string {
-	tb.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(tb, err)
-	defer ln.Close()
-	return ln.Addr().String()
-}
-
 func TestRegisteredWithEveryNameServerWhenReady(t *testing.T) {
 	ns1, ns2 := startNameServer(t, "127.0.0.1:0"), startNameServer(t, "127.0.0.1:0")
-	b := startBroker(t, withNameServers(ns1.addr+";"+ns2.addr, closedAddr(t)))
+	b := startBroker(t, withNameServers(ns1.addr+";"+ns2.addr, freeport.Addr(t)))
 	for _, ns := range []*nameServerStub{ns1, ns2} {
 		require.NotEmpty(t, ns.all())
 		r := ns.all()[0]
@@ -54,7 +45,7 @@ func TestNotRegisteredAsSecondMaster(t *testing.T) {
 
 func TestTopicChangesAreRegisteredAtOnce(t *testing.T) {
 	ns := startNameServer(t, "127.0.0.1:0")
-	b := startBroker(t, withNameServers(ns.addr, closedAddr(t)))
+	b := startBroker(t, withNameServers(ns.addr, freeport.Addr(t)))
 	require.NoError(t, b.CreateTopic(t.Context(), "T", 4))
 	r := ns.last() // CreateTopic waits for the registration
 	require.Len(t, r.body.Topics, 1)

@@ -73,7 +73,7 @@ func nameServerRelease(release string) string {
 // A Broker is the configuration of a broker. rmqbroker reads the same settings.
 type Broker struct {
 	Name       string
-	Addr       string // with a port from [ReservePort]
+	Addr       string // with a port from package freeport
 	NameServer string
 	Store      string   // the directory
 	Settings   []string // as KEY=VALUE; the last value of a key counts

@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 var apacheReleases = flag.String("releases", "", "TestTimersAtApache: the releases of Apache's servers, such as 4.9.7,5.3.3")
@@ -27,7 +28,7 @@ func TestTimersAtApache(t *testing.T) {
 			defer cancel()
 			e := &env{t: t, ctx: ctx}
 			dir := t.ArtifactDir()
-			s := site{release: release, namesrv: freeAddr(t)}
+			s := site{release: release, namesrv: freeport.Addr(t)}
 			startApacheWith(e, release, dir, s.namesrv).awaitRegistered()
 			s.check(t)
 			if !s.before5() {
@@ -46,7 +47,7 @@ func startApacheProxy(e *env, release, dir, namesrv string) string {
 	// The proxy would create this topic, but gives up unless it appears at once.
 	require.NoError(e.t, admin.New(client).CreateTopic(e.ctx, admin.TopicConfig{Name: "DefaultHeartBeatSyncerTopic", Queues: 1}))
 
-	config := apache.Proxy{NameServer: namesrv, Remoting: freeAddr(e.t), GRPC: freeAddr(e.t)}
+	config := apache.Proxy{NameServer: namesrv, Remoting: freeport.Addr(e.t), GRPC: freeport.Addr(e.t)}
 	server, err := apache.Launcher{Release: release, Home: dir}.Proxy(e.ctx, config)
 	require.NoError(e.t, err)
 	startProcess(e, dir, "proxy", server.Cmd.Env, server.Cmd.Args...).await(server.Ready)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/sqlserver"
 	"github.com/gorocketmq/rocketmq/sqlmq"
@@ -91,7 +92,7 @@ func newKillRun(t *testing.T, tg target, patience time.Duration) *killRun {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute+patience)
 	t.Cleanup(cancel)
 	r := &killRun{
-		env: &env{target: tg, t: t, ctx: ctx}, dir: t.ArtifactDir(), namesrv: freeAddr(t),
+		env: &env{target: tg, t: t, ctx: ctx}, dir: t.ArtifactDir(), namesrv: freeport.Addr(t),
 		random: rand.New(rand.NewPCG(seed.Get(t), uint64(tg.dialect))), services: map[string][]*process{},
 		kills: map[string]int{}, underLoad: map[string]int{},
 	}

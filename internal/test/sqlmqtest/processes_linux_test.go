@@ -2,7 +2,6 @@ package sqlmqtest
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 const repository = "../../.."
@@ -87,14 +87,6 @@ func (p *process) kill() {
 	<-p.ended
 }
 
-// freeAddr returns an address that is reserved for a broker or name server until the test ends.
-func freeAddr(t *testing.T) string {
-	port, release, err := apache.ReservePort()
-	require.NoError(t, err)
-	t.Cleanup(release)
-	return fmt.Sprint("127.0.0.1:", port)
-}
-
 // broker is a broker process. rmqbroker has its name server inside, so that is killed with it.
 type broker struct {
 	*process
@@ -103,7 +95,7 @@ type broker struct {
 
 // brokerConfig returns the configuration of both kinds of brokers.
 func brokerConfig(t *testing.T, dir string) apache.Broker {
-	return apache.Broker{Name: "killed", Addr: freeAddr(t), Store: filepath.Join(dir, "store"), Settings: []string{
+	return apache.Broker{Name: "killed", Addr: freeport.Addr(t), Store: filepath.Join(dir, "store"), Settings: []string{
 		"mappedFileSizeCommitLog=67108864", "flushDiskType=SYNC_FLUSH", "messageDelayLevel=" + strings.TrimSpace(strings.Repeat("1s ", 18)),
 		// A broker that gives a transaction up loses its message, so it may ask for as long as a run takes.
 		"transactionTimeOut=500", "transactionCheckInterval=300", "transactionCheckMax=100000",

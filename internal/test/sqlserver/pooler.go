@@ -33,10 +33,7 @@ func StartPooler(ctx context.Context, behind *Server) (_ *Server, err error) {
 	if s.program == "" {
 		return nil, fmt.Errorf("%w: it needs Debian's package pgbouncer", ErrNotInstalled)
 	}
-	if s.port, err = freePort(); err != nil {
-		return nil, err
-	}
-	if s.dir, err = os.MkdirTemp("", string(s.kind)); err != nil {
+	if err := s.reserve(); err != nil {
 		return nil, err
 	}
 	s.args = []string{filepath.Join(s.dir, "pgbouncer.ini")}

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
 // Kind is a database server.
@@ -44,6 +44,8 @@ type Server struct {
 	args      []string
 	ready     string // what it logs when it accepts connections
 
+	releasePort func()
+
 	process *os.Process // nil while it is down
 	waiter  *run.Group
 }
@@ -63,10 +65,7 @@ func Start(ctx context.Context, kind Kind) (_ *Server, err error) {
 	if setup, s.program = find(setup), find(server); setup == "" || s.program == "" || !supported {
 		return nil, fmt.Errorf("%w: it needs Linux and Debian's package %s", ErrNotInstalled, pkg)
 	}
-	if s.port, err = freePort(); err != nil {
-		return nil, err
-	}
-	if s.dir, err = os.MkdirTemp("", string(kind)); err != nil {
+	if err := s.reserve(); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -120,12 +119,19 @@ func find(program string) string {
 	return ""
 }
 
-func freePort() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+// reserve gives the server a directory and a port, which it keeps until [Server.Close].
+func (s *Server) reserve() error {
+	port, release, err := freeport.Reserve()
 	if err != nil {
-		return "", err
+		return err
 	}
-	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port), l.Close()
+	s.dir, err = os.MkdirTemp("", string(s.kind))
+	if err != nil {
+		release()
+		return err
+	}
+	s.port, s.releasePort = strconv.Itoa(port), release
+	return nil
 }
 
 // DSN returns the data source name of an empty database: a URL for pgx and lib/pq, or the form of
@@ -154,7 +160,7 @@ func (s *Server) Kill() {
 func (s *Server) Restart(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	// A start fails while killed processes still have the shared memory, or a client has the port.
+	// A start fails while killed processes still have the shared memory or the port.
 	for attempt := 1; ; attempt++ {
 		s.Kill()
 		err := s.launch(ctx)
@@ -211,5 +217,6 @@ func (s *Server) Close() error {
 		_ = s.waiter.WaitContext(ctx) // Kill follows
 	}
 	s.Kill()
+	s.releasePort()
 	return os.RemoveAll(s.dir)
 }
