@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/rebalance"
 )
@@ -73,15 +74,12 @@ func BenchmarkRebalance10000(b *testing.B) {
 		require.NoError(b, <-ended)
 	}()
 	owns := func(n int) {
-		for end := time.Now().Add(20 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-			qs := p.Health().Queues
-			if len(qs) == n && settled(qs) {
-				return
-			}
-			if time.Now().After(end) {
-				b.Fatalf("%d queues, want %d", len(qs), n)
-			}
-		}
+		var qs []consumer.QueueHealth
+		owned := eventually.Within(20*time.Second, eventually.Every(50*time.Millisecond), func() bool {
+			qs = p.Health().Queues
+			return len(qs) == n && settled(qs)
+		})
+		require.True(b, owned, "%d queues, want %d", len(qs), n)
 	}
 	owns(queues)
 	turn := func(two bool) {

@@ -22,6 +22,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -170,7 +171,7 @@ func TestAbandonedSendEndsItsCall(t *testing.T) {
 	})
 	_, err := newProducer(t, connect(t, addr, grpcmq.Only())).Send(ctx, &rocketmq.Message{Topic: "plain", Body: []byte("x")})
 	require.ErrorIs(t, err, context.Canceled)
-	eventually(t, ended.Load)
+	eventually.Require(t, "the call has ended", ended.Load)
 }
 
 func TestOnewaySendsBlockAtAFrozenProxy(t *testing.T) {

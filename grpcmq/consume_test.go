@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -43,7 +44,7 @@ func TestPushRetriesAndGivesUp(t *testing.T) {
 	require.NoError(t, start(t, push))
 	send(t, newProducer(t, c), "plain", "", "first", "second", "never")
 	require.ElementsMatch(t, []string{"first", "second"}, got.await(t, 2)[""])
-	eventually(t, func() bool { return len(cluster.DeadLetters("g")) == 1 })
+	eventually.Require(t, "there is a dead letter", func() bool { return len(cluster.DeadLetters("g")) == 1 })
 	require.NoError(t, push.Close(t.Context()))
 	require.Equal(t, "never", string(cluster.DeadLetters("g")[0].Body))
 	require.Empty(t, cluster.Members("g"))
@@ -107,7 +108,7 @@ func TestByKeyFinishesItsPages(t *testing.T) {
 
 	closed := make(chan error)
 	go func() { closed <- ordered.Close(t.Context()) }()
-	eventually(t, func() bool { return ordered.Ready(t.Context()) != nil })
+	eventually.Require(t, "the consumer is no longer ready", func() bool { return ordered.Ready(t.Context()) != nil })
 	close(release)
 	require.NoError(t, <-closed)
 	require.Equal(t, map[string][]string{"a": {"first", "hangs", "behind"}, "b": {"passes"}}, got.await(t, 4))
@@ -134,7 +135,7 @@ func TestEmptyPollIsNoError(t *testing.T) {
 		_, err := s.Receive(limited(t), 1, time.Minute)
 		done <- err
 	}()
-	eventually(t, func() bool { return polls.Load() > 6 })
+	eventually.Require(t, "several polls have ended", func() bool { return polls.Load() > 6 })
 	send(t, newProducer(t, c), "plain", "", "x")
 	require.NoError(t, <-done)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -32,11 +33,6 @@ func newProxy(t *testing.T, opts ...testbroker.Option) *testbroker.Cluster {
 // warningsTo makes a client write its warnings and errors to log.
 func warningsTo(log *logtest.Log) rocketmq.Option {
 	return rocketmq.WithLogger(log.Logger(slog.LevelWarn))
-}
-
-func eventually(t *testing.T, f func() bool) {
-	t.Helper()
-	require.Eventually(t, f, 20*time.Second, 2*time.Millisecond)
 }
 
 // connect returns a client with grpcmq.Enable for an address.
@@ -113,7 +109,7 @@ func (s *seen) subscribe(topic string, f func(context.Context, *rocketmq.Message
 // await returns the bodies of at least n messages, by sharding key.
 func (s *seen) await(t *testing.T, n int) map[string][]string {
 	t.Helper()
-	eventually(t, func() bool {
+	eventually.Require(t, "the messages have arrived", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return len(s.all) >= n

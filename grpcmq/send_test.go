@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -204,7 +205,10 @@ func TestChecksOfOtherGroupsAreNotAnswered(t *testing.T) {
 	cluster := newProxy(t, testbroker.TransactionCheckAfter(time.Hour))
 	check := func(done func() bool) {
 		t.Helper()
-		eventually(t, func() bool { cluster.CheckTransactions(); return done() })
+		eventually.Require(t, "a check has had its effect", func() bool {
+			cluster.CheckTransactions()
+			return done()
+		})
 	}
 	sender, _ := newTxn(t, connect(t, cluster.Endpoints()), "shop", txn.Unknown)
 	_, err := sender.Send(t.Context(), &rocketmq.Message{Topic: "txn", Body: []byte("x")}, answer(txn.Unknown))
@@ -215,7 +219,7 @@ func TestChecksOfOtherGroupsAreNotAnswered(t *testing.T) {
 	other, checks := newTxn(t, connect(t, cluster.Endpoints(), warningsTo(log)), "billing", txn.Rollback)
 	_, err = other.Send(t.Context(), &rocketmq.Message{Topic: "txn", Body: []byte("y")}, answer(txn.Rollback))
 	require.ErrorIs(t, err, txn.ErrRolledBack)
-	eventually(t, func() bool { return cluster.Undecided() == 1 })
+	eventually.Require(t, "one transaction is undecided", func() bool { return cluster.Undecided() == 1 })
 	cluster.CheckTransactions()
 	log.Await(t, time.Minute, "another producer group")
 	require.NoError(t, other.Close(t.Context()))
@@ -224,7 +228,7 @@ func TestChecksOfOtherGroupsAreNotAnswered(t *testing.T) {
 	successor, _ := newTxn(t, connect(t, cluster.Endpoints()), "shop", txn.Commit)
 	_, err = successor.Send(t.Context(), &rocketmq.Message{Topic: "txn", Body: []byte("z")}, answer(txn.Rollback))
 	require.ErrorIs(t, err, txn.ErrRolledBack)
-	eventually(t, func() bool { return cluster.Undecided() == 1 }) // a check before the rollback would commit z
+	eventually.Require(t, "one transaction is undecided", func() bool { return cluster.Undecided() == 1 }) // a check before the rollback would commit z
 	check(func() bool { return len(cluster.Messages("txn")) > 0 })
 	require.Equal(t, "x", string(cluster.Messages("txn")[0].Body))
 }

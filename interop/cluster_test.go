@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
@@ -211,12 +212,13 @@ func (c *cluster) waitNamesrv(t *testing.T, code int, fields map[string]string, 
 	var got int
 	var body string
 	var err error
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if got, body, err = call(c.namesrv, code, fields, ""); err == nil && ok(got, body) {
-			return
-		}
+	accepted := eventually.Within(patience, eventually.Every(50*time.Millisecond), func() bool {
+		got, body, err = call(c.namesrv, code, fields, "")
+		return err == nil && ok(got, body)
+	})
+	if !accepted {
+		t.Fatalf("%s: name server request %d %v: last answer code %d, %v, %s", c.name, code, fields, got, err, body)
 	}
-	t.Fatalf("%s: name server request %d %v: last answer code %d, %v, %s", c.name, code, fields, got, err, body)
 }
 
 // call is apache.Call without a context.

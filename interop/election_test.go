@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
@@ -114,15 +115,16 @@ func startElected(t *testing.T, version string) *elected {
 		b.running = b.launch(t)
 		e.members = append(e.members, b)
 	}
-	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
-		out, err := e.command("status")
-		if err == nil {
-			return e
-		}
-		if time.Now().After(end) {
-			t.Fatalf("status: %v\n%s", err, out)
-		}
+	var out string
+	var err error
+	eventually.Within(patience, eventually.Every(100*time.Millisecond), func() bool {
+		out, err = e.command("status")
+		return err == nil
+	})
+	if err != nil {
+		t.Fatalf("status: %v\n%s", err, out)
 	}
+	return e
 }
 
 func (e *elected) broker(name string, settings ...string) *replicated {

@@ -20,6 +20,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -344,12 +345,9 @@ func (g *group) all() []delivery {
 // until waits until ok accepts the calls.
 func (g *group) until(what string, ok func([]delivery) bool) {
 	g.t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if ok(g.all()) {
-			return
-		}
+	if !eventually.Within(patience, eventually.Every(20*time.Millisecond), func() bool { return ok(g.all()) }) {
+		g.t.Fatalf("%s: not in %v; %s", what, patience, g.counts())
 	}
-	g.t.Fatalf("%s: not in %v; %s", what, patience, g.counts())
 }
 
 // handled waits until every message has been handled without an error.

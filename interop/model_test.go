@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -214,7 +215,7 @@ func (m *model) awaitCatchUp() (stored []storedMessage) {
 		waits = max(waits, g.serialWaits(m.ledger.unhandled(g.name, stored)))
 	}
 	var missing []string
-	for end := time.Now().Add(15*time.Minute + waits); time.Now().Before(end); time.Sleep(10 * time.Second) {
+	eventually.Within(15*time.Minute+waits, eventually.Every(10*time.Second), func() bool {
 		stored = locate(m.d.cluster.Messages(modelTopic))
 		missing = nil
 		confirmed, lost := m.ledger.unstored(stored)
@@ -230,9 +231,9 @@ func (m *model) awaitCatchUp() (stored []storedMessage) {
 		if missing == nil {
 			m.compared[checkStored] += confirmed
 			m.compared[checkHandled] += len(stored)
-			break
 		}
-	}
+		return missing == nil
+	})
 	for _, g := range m.groups {
 		if owed := m.ledger.unhandled(g.name, stored); owed != nil {
 			m.ledger.logHistory(g.name, owed[0], stored)

@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -237,13 +238,13 @@ func (m *model) addQueues(s step) {
 	}
 	want := m.queues * len(m.d.cluster.Brokers())
 	m.compared[checkOwnChange]++
-	for end := time.Now().Add(3 * longestDelay); ; time.Sleep(10 * time.Millisecond) {
+	var known int
+	eventually.Within(3*longestDelay, eventually.Every(10*time.Millisecond), func() bool {
 		route, _ := rt.CachedRoute(modelTopic)
-		if len(route.Publish) == want {
-			return
-		}
-		require.True(m, time.Now().Before(end), "%s: it knows %d of %d queues", checkOwnChange, len(route.Publish), want)
-	}
+		known = len(route.Publish)
+		return known == want
+	})
+	require.True(m, known == want, "%s: it knows %d of %d queues", checkOwnChange, known, want)
 }
 
 // addBroker comes before addQueues, because a new broker has as many queues as the topic had at first.

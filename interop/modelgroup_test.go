@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 )
 
 // A modelGroup is a consumer group whose members are all of the kind of its trial.
@@ -150,13 +151,16 @@ func (g *modelGroup) replaceFailedStarts() {
 
 // awaitStarts waits until all members are ready. No fault may be active.
 func (g *modelGroup) awaitStarts() {
-	deadline := time.Now().Add(5 * time.Minute)
-	for slices.ContainsFunc(g.members, func(m *modelMember) bool { return !run.IsClosed(m.ready) || m.failure.Load() != nil }) {
-		if time.Now().After(deadline) {
-			g.Fatalf("a member of %s does not become ready", g.name)
+	isStarting := func(m *modelMember) bool { return !run.IsClosed(m.ready) || m.failure.Load() != nil }
+	ready := eventually.Within(5*time.Minute, eventually.Every(100*time.Millisecond), func() bool {
+		if !slices.ContainsFunc(g.members, isStarting) {
+			return true
 		}
 		g.replaceFailedStarts()
-		time.Sleep(100 * time.Millisecond)
+		return false
+	})
+	if !ready {
+		g.Fatalf("a member of %s does not become ready", g.name)
 	}
 }
 

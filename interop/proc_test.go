@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 )
 
 // patience is the limit for every wait. The machine may be slow, and only failing tests
@@ -57,24 +59,28 @@ func startServer(t *testing.T, name, ready string, cmd *exec.Cmd) (s *server, re
 			t.Logf("%s ended: %v; the end of its output:\n%s", name, s.err, s.tail(30))
 		}
 	})
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	isReady := eventually.Within(patience, eventually.Every(20*time.Millisecond), func() bool {
 		b, err := os.ReadFile(s.log)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(b)) {
 			if strings.Contains(line, ready) && strings.HasSuffix(line, "\n") {
-				return s, strings.TrimSpace(line)
+				readyLine = strings.TrimSpace(line)
+				return true
 			}
 		}
 		select {
 		case <-s.done:
 			t.Fatalf("%s ended before it was ready: %v", name, s.err)
-		case <-time.After(20 * time.Millisecond):
+		default:
 		}
+		return false
+	})
+	if !isReady {
+		t.Fatalf("%s: no line with %q in %v", name, ready, patience)
 	}
-	t.Fatalf("%s: no line with %q in %v", name, ready, patience)
-	return nil, ""
+	return s, readyLine
 }
 
 // stop asks the process to end, waits for it, and returns its result.

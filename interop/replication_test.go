@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/producer"
 )
@@ -212,7 +213,7 @@ func (p *pair) stored(b *replicated) (n int) {
 func (p *pair) agree(what string, request int, find func(body string) string) string {
 	p.t.Helper()
 	var answers [2]string
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	agreed := eventually.Within(patience, eventually.Every(50*time.Millisecond), func() bool {
 		for i, b := range []*replicated{p.master, p.slave} {
 			_, body, err := call(b.c.broker, request, nil, "")
 			if err != nil {
@@ -220,12 +221,12 @@ func (p *pair) agree(what string, request int, find func(body string) string) st
 			}
 			answers[i] = find(body)
 		}
-		if answers[0] == answers[1] && answers[0] != "" {
-			return answers[0]
-		}
+		return answers[0] == answers[1] && answers[0] != ""
+	})
+	if !agreed {
+		p.t.Fatalf("%s: master %q, slave %q", what, answers[0], answers[1])
 	}
-	p.t.Fatalf("%s: master %q, slave %q", what, answers[0], answers[1])
-	return ""
+	return answers[0]
 }
 
 var logEnd = regexp.MustCompile(`"commitLogMaxOffset":"([1-9]\d*)"`)

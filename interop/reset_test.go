@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -120,7 +121,7 @@ func resets(t *testing.T, c *cluster, who, version string) {
 func (g *group) committed(c *cluster, want int64) {
 	g.t.Helper()
 	sum := int64(0)
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	eventually.Within(patience, eventually.Every(50*time.Millisecond), func() bool {
 		sum = 0
 		for q := range int32(queues) {
 			f, err := bridge.Of(g.sender.client).Runtime.Call(g.t.Context(), c.broker, &wire.Command{
@@ -135,11 +136,11 @@ func (g *group) committed(c *cluster, want int64) {
 			}
 			sum += h.Offset
 		}
-		if sum == want {
-			return
-		}
+		return sum == want
+	})
+	if sum != want {
+		g.t.Fatalf("group %s has committed %d of %d", g.name, sum, want)
 	}
-	g.t.Fatalf("group %s has committed %d of %d", g.name, sum, want)
 }
 
 // deadLettersAgain creates dead letters with our consumer, and sends them again with
@@ -200,13 +201,14 @@ func deadLettersAgain(t *testing.T, c *cluster) {
 	close(well)
 	a := admin.New(s.client)
 	var sent []admin.ResendResult
-	for end := time.Now().Add(patience); len(sent) < n && time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	eventually.Within(patience, eventually.Every(100*time.Millisecond), func() bool {
 		got, err := a.Resend(t.Context(), "dead_again")
 		if err != nil && !errors.Is(err, rocketmq.ErrTopicNotFound) {
 			t.Fatal(err)
 		}
 		sent = append(sent, got...)
-	}
+		return len(sent) >= n
+	})
 	var keys []string
 	for range sent {
 		again := next()
@@ -236,12 +238,15 @@ func undecodable(t *testing.T, client *rocketmq.Client, topic string) {
 		closed(t, "consumer", p.Close)
 		<-ended
 	}()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	found := eventually.Within(patience, eventually.Every(100*time.Millisecond), func() bool {
 		for l, err := range admin.New(client).DeadLetters(t.Context(), "typed", admin.Range{}) {
 			if err == nil && l.DecodeFailure() != "" && l.Topic == topic {
-				return
+				return true
 			}
 		}
+		return false
+	})
+	if !found {
+		t.Error("there is no dead letter with a reason")
 	}
-	t.Error("there is no dead letter with a reason")
 }

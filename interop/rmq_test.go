@@ -18,6 +18,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/console"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 )
 
 // rmqRunner runs the command line tool against a cluster.
@@ -44,18 +45,20 @@ func (r *rmqRunner) see(line, pattern string) {
 func (r *rmqRunner) repeat(limit time.Duration, line, pattern string) string {
 	r.t.Helper()
 	r.commands++
-	for begin := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		out, err := r.run(line)
+	var out, match string
+	matches := eventually.Within(limit, eventually.Every(200*time.Millisecond), func() bool {
+		var err error
+		out, err = r.run(line)
 		if err != nil {
 			out += err.Error()
 		}
-		if match := regexp.MustCompile(pattern).FindString(out); match != "" && (err != nil) == strings.HasPrefix(pattern, "exit status") {
-			return match
-		}
-		if time.Since(begin) >= limit {
-			r.t.Fatalf("rmq %s: want %s, got:\n%s", line, pattern, out)
-		}
+		match = regexp.MustCompile(pattern).FindString(out)
+		return match != "" && (err != nil) == strings.HasPrefix(pattern, "exit status")
+	})
+	if !matches {
+		r.t.Fatalf("rmq %s: want %s, got:\n%s", line, pattern, out)
 	}
+	return match
 }
 
 func (r *rmqRunner) run(line string) (string, error) {

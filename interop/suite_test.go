@@ -27,6 +27,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -318,11 +319,7 @@ func (x *trial) resize(topic string, n int) {
 		if time.Now().Before(deadline) { // a request can time out before ctx knows of it
 			x.ok(err)
 		}
-		for err == nil && len(x.queues(topic)) != brokers*n {
-			err = ctx.Err()
-			time.Sleep(50 * time.Millisecond)
-		}
-		return err == nil
+		return err == nil && eventually.Before(ctx, eventually.Every(50*time.Millisecond), func() bool { return len(x.queues(topic)) == brokers*n })
 	}
 	// Apache's name server ignores one of two changes that a broker makes at the same time. The broker does
 	// not repeat it for the same request, so another change comes in between.
@@ -435,14 +432,8 @@ func (x *trial) until(what string, holds func() bool) {
 // eventually reports whether a condition holds before the trial ends. It looks less often over time,
 // because many trials share a cluster.
 func (x *trial) eventually(holds func() bool) bool {
-	for pause := 10 * time.Millisecond; !holds(); pause = min(2*pause, 500*time.Millisecond) {
-		select {
-		case <-time.After(pause):
-		case <-x.ctx.Done():
-			return false
-		}
-	}
-	return true
+	doubling := func(waited time.Duration) time.Duration { return min(10*time.Millisecond+waited, 500*time.Millisecond) }
+	return eventually.Before(x.ctx, doubling, holds)
 }
 
 // lull is the time in which something that must not happen gets its chance. On a busy machine it may

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -63,7 +64,7 @@ func TestBackgroundCommit(t *testing.T) {
 			go func() {
 				closed <- map[string]func(context.Context) error{"producer": p.Close, "client": cl.Close}[closer](t.Context())
 			}()
-			eventually(t, "closing", func() bool {
+			eventually.Require(t, "closing", func() bool {
 				_, err := p.Send(t.Context(), nil, local(txn.Rollback, nil))
 				return errors.Is(err, rocketmq.ErrClosed)
 			})
@@ -162,7 +163,7 @@ func TestBackgroundIsBounded(t *testing.T) {
 		require.NoError(t, commit(t, p, order("b")).Unconfirmed)
 	}
 	held.Release()
-	eventually(t, "room", func() bool {
+	eventually.Require(t, "room", func() bool {
 		res, err := p.Send(t.Context(), order("c"), local(txn.Commit, nil))
 		return err == nil && res.Unconfirmed != nil
 	})

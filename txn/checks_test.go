@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -47,19 +48,19 @@ func TestCheckHandlerMisbehaves(t *testing.T) {
 		}
 		require.Equal(t, 50, cluster.CheckTransactions())
 		began := time.Now()
-		eventually(t, "3 to 50", func() bool { return cluster.Undecided() == 2 })
+		eventually.Require(t, "3 to 50", func() bool { return cluster.Undecided() == 2 })
 		require.Less(t, time.Since(began), time.Second)
 		require.Len(t, cluster.Messages("orders"), 48)
 		require.Contains(t, log.String(), "poison")
 		require.Contains(t, log.String(), "checks_test.go", "the log line has the stack")
 
 		require.Equal(t, 2, cluster.CheckTransactions(), "undecided transactions are checked again")
-		eventually(t, "the panic", func() bool { return strings.Count(log.String(), "panic in a transaction check") == 2 })
+		eventually.Require(t, "the panic", func() bool { return strings.Count(log.String(), "panic in a transaction check") == 2 })
 		mu.Lock()
 		require.Equal(t, 1, asked["1"], "checks of one message never overlap")
 		mu.Unlock()
 		time.Sleep(10 * time.Second)
-		eventually(t, "1", func() bool { return cluster.Undecided() == 1 })
+		eventually.Require(t, "1", func() bool { return cluster.Undecided() == 1 })
 	})
 }
 
@@ -92,13 +93,13 @@ func TestTooManyChecks(t *testing.T) {
 	wg.Wait()
 	cluster.CheckTransactions()
 	<-hanging
-	eventually(t, "dropped", func() bool {
+	eventually.Require(t, "dropped", func() bool {
 		cluster.CheckTransactions() // repeats checks that did not fit into the output of the connection
 		return strings.Contains(log.String(), "dropping some")
 	})
 	close(hang)
-	eventually(t, "all but the dropped", func() bool { return cluster.Undecided() <= n-64 })
-	eventually(t, "all", func() bool {
+	eventually.Require(t, "all but the dropped", func() bool { return cluster.Undecided() <= n-64 })
+	eventually.Require(t, "all", func() bool {
 		cluster.CheckTransactions()
 		return cluster.Undecided() == 0
 	})
@@ -115,7 +116,7 @@ func TestCheckTimeout(t *testing.T) {
 	sendUndecided(t, p, order("a"))
 	cluster.CheckTransactions()
 	require.ErrorIs(t, <-causes, context.DeadlineExceeded)
-	eventually(t, "committed", func() bool { return cluster.Undecided() == 0 })
+	eventually.Require(t, "committed", func() bool { return cluster.Undecided() == 0 })
 }
 
 func TestCheckWithErrorIsUnknown(t *testing.T) {
@@ -144,7 +145,7 @@ func TestNewProducerReceivesChecks(t *testing.T) {
 			cluster.Advance(time.Hour)
 			require.Equal(t, 4, cluster.Undecided(), "without a producer, the broker does not count checks")
 			newProducer(t, cluster.Client(t), always(txn.Commit), opts...)
-			eventually(t, "all of them", func() bool { return cluster.Undecided() == 0 })
+			eventually.Require(t, "all of them", func() bool { return cluster.Undecided() == 0 })
 			require.Len(t, cluster.Messages("orders"), 4)
 		})
 	}
@@ -231,7 +232,7 @@ func TestProducerDeathAtEachStep(t *testing.T) {
 					}
 					return txn.Rollback, nil
 				})
-				eventually(t, "decided", func() bool {
+				eventually.Require(t, "decided", func() bool {
 					cluster.Advance(6 * time.Second)
 					return cluster.Undecided() == 0
 				})
@@ -259,7 +260,7 @@ func TestBrokerRestartDuringTransaction(t *testing.T) {
 		return txn.Commit, nil
 	})
 	require.NoError(t, err)
-	eventually(t, "checked", func() bool {
+	eventually.Require(t, "checked", func() bool {
 		cluster.Advance(6 * time.Second)
 		return cluster.Undecided() == 0
 	})

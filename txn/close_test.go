@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -42,7 +43,7 @@ func TestCloseWaits(t *testing.T) {
 	cancel()
 	closed := make(chan error, 1)
 	go func() { closed <- p.Close(t.Context()) }()
-	eventually(t, "closing", func() bool {
+	eventually.Require(t, "closing", func() bool {
 		_, err := p.Send(t.Context(), order("late"), local(txn.Rollback, nil))
 		return errors.Is(err, rocketmq.ErrClosed)
 	})
@@ -73,7 +74,7 @@ func TestCloseCancelsChecks(t *testing.T) {
 	canceled, cancel := context.WithCancel(t.Context())
 	closed := make(chan error, 1)
 	go func() { closed <- p.Close(canceled) }()
-	eventually(t, "closing", func() bool {
+	eventually.Require(t, "closing", func() bool {
 		_, err := p.Send(t.Context(), order("late"), local(txn.Rollback, nil))
 		return errors.Is(err, rocketmq.ErrClosed)
 	})

@@ -73,12 +73,6 @@ func bodies(c *testbroker.Cluster, topic string) []string {
 	return out
 }
 
-// eventually waits until ok returns true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	require.Eventually(t, ok, time.Minute, 2*time.Millisecond, what)
-}
-
 // process is a client process that can die: its connections close, and it cannot open
 // new ones.
 type process struct {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -228,7 +229,7 @@ func TestNamespace(t *testing.T) {
 	sendUndecided(t, p, order("b"))
 	require.Equal(t, 1, cluster.CheckTransactions())
 	require.Equal(t, "orders", (<-asked).Topic)
-	eventually(t, "committed", func() bool { return cluster.Undecided() == 0 })
+	eventually.Require(t, "committed", func() bool { return cluster.Undecided() == 0 })
 	require.Equal(t, []string{"a", "b"}, bodies(cluster, "ns%orders"))
 	require.Empty(t, cluster.Messages("orders"))
 }
@@ -315,7 +316,7 @@ func TestUnconfirmedOutcomes(t *testing.T) {
 			h.Remove()
 			// If the broker has not received the outcome, it sends a check.
 			cluster.Advance(time.Minute)
-			eventually(t, "decided", func() bool {
+			eventually.Require(t, "decided", func() bool {
 				cluster.Advance(30 * time.Second)
 				return cluster.Undecided() == 0
 			})
@@ -335,7 +336,7 @@ func TestLostCommit(t *testing.T) {
 	// decide starts another producer of the group, whose check returns s.
 	decide := func(t *testing.T, cluster *testbroker.Cluster, s txn.State) {
 		newProducer(t, cluster.Client(t), always(s))
-		eventually(t, "decided", func() bool {
+		eventually.Require(t, "decided", func() bool {
 			cluster.Advance(6 * time.Second)
 			return cluster.Undecided() == 0
 		})

@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -32,21 +33,24 @@ type reported struct {
 // finds repeats a doctor until it has exactly these kinds of findings, and nothing unchecked.
 func (s shell) finds(line string, kinds ...string) []reported {
 	s.t.Helper()
-	end := time.Now().Add(patience)
-	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
-		var out strings.Builder
+	var out strings.Builder
+	var code int
+	var findings []reported
+	found := eventually.Within(patience, eventually.Every(20*time.Millisecond), func() bool {
+		var stderr string
+		out.Reset()
+		code, stderr = s.exec(s.t.Context(), rootCommand(), line+" -o json", &out)
 		var r struct {
 			Findings  []reported
 			Unchecked []string
 		}
-		code, stderr := s.exec(s.t.Context(), rootCommand(), line+" -o json", &out)
 		require.NoError(s.t, json.Unmarshal([]byte(out.String()), &r), stderr)
-		if slices.Equal(kinds, rows(r.Findings, func(f reported) string { return f.Kind })) && (len(kinds) > 0 || len(r.Unchecked) == 0) {
-			require.Equal(s.t, min(len(kinds), exitFailure), code)
-			return r.Findings
-		}
-		require.True(s.t, time.Now().Before(end), "want %v, got %s", kinds, &out)
-	}
+		findings = r.Findings
+		return slices.Equal(kinds, rows(findings, func(f reported) string { return f.Kind })) && (len(kinds) > 0 || len(r.Unchecked) == 0)
+	})
+	require.True(s.t, found, "want %v, got %s", kinds, &out)
+	require.Equal(s.t, min(len(kinds), exitFailure), code)
+	return findings
 }
 
 // fix runs the command of a finding, and answers its question.

@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -56,14 +57,13 @@ func TestDoctorFailingGroup(t *testing.T) {
 // shows repeats a command until it prints something that matches a pattern.
 func (s shell) shows(line, pattern string) {
 	s.t.Helper()
-	end, want := time.Now().Add(patience), regexp.MustCompile(pattern)
-	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
-		out := s.ok(line)
-		if want.MatchString(out) {
-			return
-		}
-		require.True(s.t, time.Now().Before(end), "want %s, got %s", pattern, out)
-	}
+	want := regexp.MustCompile(pattern)
+	var out string
+	shown := eventually.Within(patience, eventually.Every(20*time.Millisecond), func() bool {
+		out = s.ok(line)
+		return want.MatchString(out)
+	})
+	require.True(s.t, shown, "want %s, got %s", pattern, out)
 }
 
 func TestDoctorUnmatchedTag(t *testing.T) {

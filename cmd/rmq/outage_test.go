@@ -24,6 +24,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/console"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -101,14 +102,13 @@ func newOutageScene(t *testing.T) *outageScene {
 // until repeats a command until it has an exit code.
 func (s shell) until(line string, want int) {
 	s.t.Helper()
-	end := time.Now().Add(patience)
-	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
-		code, stderr := s.exec(s.t.Context(), rootCommand(), line, io.Discard)
-		if code == want {
-			return
-		}
-		require.True(s.t, time.Now().Before(end), "rmq %s: exit code %d\n%s", line, code, stderr)
-	}
+	var code int
+	var stderr string
+	eventually.Within(patience, eventually.Every(20*time.Millisecond), func() bool {
+		code, stderr = s.exec(s.t.Context(), rootCommand(), line, io.Discard)
+		return code == want
+	})
+	require.Equal(s.t, want, code, "rmq %s\n%s", line, stderr)
 }
 
 // answer is how something has presented its result.
@@ -126,12 +126,12 @@ type question struct {
 }
 
 // askUntil repeats a question, because on a busy machine the servers that are well may miss the timeout, too.
-func (s *outageScene) askUntil(q question, enough func(answer) bool) answer {
-	for end := time.Now().Add(patience); ; {
-		if a := q.ask(s.t.Context(), s); enough(a) || time.Now().After(end) {
-			return a
-		}
-	}
+func (s *outageScene) askUntil(q question, enough func(answer) bool) (a answer) {
+	eventually.Within(patience, eventually.Every(time.Millisecond), func() bool {
+		a = q.ask(s.t.Context(), s)
+		return enough(a)
+	})
+	return a
 }
 
 func commandQuestion(name, rest string) question {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -74,12 +75,12 @@ func (v *visitor) login(u testbroker.User) response {
 // await reloads a page until it has a text.
 func (v *visitor) await(path, text string) response {
 	v.t.Helper()
-	end := time.Now().Add(patience)
-	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
-		if r := v.get(path); strings.Contains(r.text(), text) || time.Now().After(end) {
-			return r.shows(text)
-		}
-	}
+	var r response
+	eventually.Within(patience, eventually.Every(10*time.Millisecond), func() bool {
+		r = v.get(path)
+		return strings.Contains(r.text(), text)
+	})
+	return r.shows(text)
 }
 
 var markup = regexp.MustCompile(`(?s)^.*<main|</main>.*$|<[^>]*>`)

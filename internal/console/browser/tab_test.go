@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/console"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -83,16 +84,15 @@ func (b *tab) enter(field, text string) {
 // until waits for a condition in JavaScript. Another page may be loaded meanwhile.
 func (b *tab) until(format string, args ...any) {
 	b.t.Helper()
-	condition, end := fmt.Sprintf(format, args...), time.Now().Add(patience)
-	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
-		ok, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](`document.readyState == "complete" && !!(`+condition+")"))
-		if ok {
-			return
-		}
-		if time.Now().After(end) {
-			page, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string](`location + "\n" + document.body.innerText`))
-			b.t.Fatalf("%s is not true (error %v) on %s", condition, err, page)
-		}
+	condition := fmt.Sprintf(format, args...)
+	var err error
+	holds := eventually.Within(patience, eventually.Every(20*time.Millisecond), func() (ok bool) {
+		ok, err = chromedp.Run(b.ctx, chromedp.Evaluate[bool](`document.readyState == "complete" && !!(`+condition+")"))
+		return ok
+	})
+	if !holds {
+		page, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string](`location + "\n" + document.body.innerText`))
+		b.t.Fatalf("%s is not true (error %v) on %s", condition, err, page)
 	}
 }
 

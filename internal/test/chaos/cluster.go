@@ -23,6 +23,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/namesrv"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -215,7 +216,7 @@ func (c *cluster) leader() (leader *member, status wire.ElectionStatus) {
 // awaitHealthy waits until all members agree on a leader and on who votes, and have committed what
 // the leader had. It returns the leader and that position.
 func (c *cluster) awaitHealthy() (leader *member, committed int64) {
-	require.NoError(c.t, eventually(c.t.Context(), func() error {
+	require.NoError(c.t, persist(c.t.Context(), func() error {
 		now, status := c.leader()
 		if now == nil {
 			s, err := c.status(c.members()[0], time.Second)
@@ -281,12 +282,13 @@ func (c *cluster) reportDamage(f inspect.Finding) {
 
 func sleep(ctx context.Context, d time.Duration) bool { return clock.Sleep(ctx, clock.Real(), d) }
 
-// eventually calls f until it succeeds or patience is over, and returns its last result.
-func eventually(ctx context.Context, f func() error) error {
-	for begun := time.Now(); ; {
-		err := f()
-		if waited := time.Since(begun); err == nil || waited > patience || !sleep(ctx, 20*time.Millisecond+waited/10) {
-			return err
-		}
-	}
+// persist calls f until it succeeds, patience is over or ctx ends, and returns its last result.
+func persist(ctx context.Context, f func() error) (err error) {
+	began := time.Now()
+	backOff := func(waited time.Duration) time.Duration { return 20*time.Millisecond + waited/10 }
+	eventually.Before(ctx, backOff, func() bool {
+		err = f()
+		return err == nil || time.Since(began) > patience
+	})
+	return err
 }

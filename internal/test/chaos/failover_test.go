@@ -84,7 +84,7 @@ func measureFailovers(t *testing.T, program string, inject func(target) func()) 
 
 // awaitAckOfSuccessor returns when another member than old first acknowledged a send after the given time.
 func (l *load) awaitAckOfSuccessor(old *member, after time.Time) (at time.Time) {
-	require.NoError(l.c.t, eventually(l.c.t.Context(), func() error {
+	require.NoError(l.c.t, persist(l.c.t.Context(), func() error {
 		l.locked(func() {
 			for _, s := range l.sends {
 				if s.outcome == acknowledged && s.ended.After(after) && s.storeHost != old.host {

@@ -116,7 +116,7 @@ func (t target) replace() func() {
 	list[i] = nil
 	t.c.setMembers(list)
 	t.c.background.Go(func() {
-		_ = eventually(t.c.t.Context(), t.c.changeMembers) // awaitHealthy reports a failure
+		_ = persist(t.c.t.Context(), t.c.changeMembers) // awaitHealthy reports a failure
 	})
 	return func() {}
 }

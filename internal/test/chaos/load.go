@@ -71,7 +71,7 @@ func newLoad(c *cluster) *load {
 	l := &load{history: newHistory(), c: c, producing: newWorkers(ctx), consuming: newWorkers(ctx)}
 	c.t.Cleanup(l.close)
 	a := admin.New(l.client("admin"))
-	require.NoError(c.t, eventually(ctx, func() error { return a.CreateTopic(ctx, admin.TopicConfig{Name: topic, Queues: 4}) }))
+	require.NoError(c.t, persist(ctx, func() error { return a.CreateTopic(ctx, admin.TopicConfig{Name: topic, Queues: 4}) }))
 	return l
 }
 
@@ -100,7 +100,7 @@ func (l *load) finish() {
 // awaitHandled waits until the consumers have got what is acknowledged now.
 func (l *load) awaitHandled() error {
 	now := time.Now()
-	return eventually(l.c.t.Context(), func() error {
+	return persist(l.c.t.Context(), func() error {
 		if len(l.unhandled(now)) > 0 {
 			return errors.New("the consumers have not got all messages")
 		}
@@ -110,7 +110,7 @@ func (l *load) awaitHandled() error {
 
 // awaitAck waits for a result of [history.nextAck].
 func (l *load) awaitAck(after time.Time) (at time.Time) {
-	require.NoError(l.c.t, eventually(l.c.t.Context(), func() error {
+	require.NoError(l.c.t, persist(l.c.t.Context(), func() error {
 		var ok bool
 		if at, ok = l.nextAck(after); !ok {
 			return fmt.Errorf("no send was acknowledged since %s", after.Format(timeFormat))

@@ -63,7 +63,7 @@ func (p *probe) call(conn *remoting.Conn, req wire.Command) (*wire.Frame, outcom
 // probeOffsets commits growing offsets, and reads the offset before each commit.
 func (l *load) probeOffsets() {
 	p, group := probe{c: l.c}, wire.NewSubscriptionGroup(probeGroup)
-	assert.NoError(l.c.t, eventually(l.c.t.Context(), func() error {
+	assert.NoError(l.c.t, persist(l.c.t.Context(), func() error {
 		leader, _ := l.c.awaitHealthy()
 		_, err := l.c.call(leader, time.Second, wire.ReqUpdateAndCreateSubscriptiongroup, string(group.AppendJSON(nil)))
 		return err

@@ -26,6 +26,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/leak"
 	"github.com/gorocketmq/rocketmq/internal/test/sqlserver"
 	"github.com/gorocketmq/rocketmq/sqlmq"
@@ -245,26 +246,17 @@ func (e *env) effects() (names []string) {
 // until waits for a state of the database or the broker.
 func (e *env) until(what string, f func() bool) {
 	e.t.Helper()
-	for tick := time.Tick(5 * time.Millisecond); !f(); {
-		select {
-		case <-tick:
-		case <-e.ctx.Done():
-			e.t.Fatal("timeout: ", what)
-		}
+	if !eventually.Before(e.ctx, eventually.Every(5*time.Millisecond), f) {
+		e.t.Fatal("timeout: ", what)
 	}
 }
 
 // poll is like until, for conditions that are costly to check.
 func (e *env) poll(what string, f func() bool) {
 	e.t.Helper()
-	var next time.Time
-	e.until(what, func() bool {
-		if time.Now().Before(next) {
-			return false
-		}
-		defer func() { next = time.Now().Add(100 * time.Millisecond) }()
-		return f()
-	})
+	if !eventually.Before(e.ctx, eventually.Every(100*time.Millisecond), f) {
+		e.t.Fatal("timeout: ", what)
+	}
 }
 
 // untilBlocked waits until a statement on a table of this test waits for a lock.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 )
 
 const supported = true
@@ -43,14 +45,11 @@ func killAll(p *os.Process) {
 // awaitStopped waits until a SIGSTOP has taken effect. A child that the process starts before that would be missed. It
 // could then wait for ever for a lock of a killed one, and keep the shared memory that the next server needs.
 func awaitStopped(pid int) {
-	poll := time.NewTicker(time.Millisecond) // Only os/exec may wait for the process, and it does not report a stop.
-	defer poll.Stop()
-	for began := time.Now(); time.Since(began) < 5*time.Second; <-poll.C {
+	// Only os/exec may wait for the process, and it does not report a stop.
+	eventually.Within(5*time.Second, eventually.Every(time.Millisecond), func() bool {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-		if err != nil || strings.Contains(string(status), "State:\tT") || strings.Contains(string(status), "State:\tZ") {
-			return
-		}
-	}
+		return err != nil || strings.Contains(string(status), "State:\tT") || strings.Contains(string(status), "State:\tZ")
+	})
 }
 
 func quit(p *os.Process) error { return p.Signal(syscall.SIGQUIT) }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 )
 
@@ -191,21 +192,19 @@ func (s *Server) launch(ctx context.Context) error {
 	waiter := run.NewGroup(context.Background())
 	s.process, s.waiter = cmd.Process, waiter
 	waiter.Go(func(context.Context) { waiter.Cancel(cmd.Wait()) })
-	for tick := time.Tick(20 * time.Millisecond); ; {
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			err = ctx.Err()
-		case <-waiter.Context().Done():
-			err = context.Cause(waiter.Context())
-		}
-		text, _ := os.ReadFile(log.Name())
-		if err != nil {
-			return fmt.Errorf("%s has not started: %w\n%s", s.kind, err, text)
-		} else if bytes.Contains(text, []byte(s.ready)) {
-			return nil
-		}
+	var text []byte
+	inTime := eventually.Before(ctx, eventually.Every(20*time.Millisecond), func() bool {
+		err = context.Cause(waiter.Context()) // Read it before the log, which then says why the process has ended.
+		text, _ = os.ReadFile(log.Name())
+		return err != nil || bytes.Contains(text, []byte(s.ready))
+	})
+	if !inTime {
+		err = ctx.Err()
 	}
+	if err != nil {
+		return fmt.Errorf("%s has not started: %w\n%s", s.kind, err, text)
+	}
+	return nil
 }
 
 // Close stops the server and removes its data.
