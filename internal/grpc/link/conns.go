@@ -19,6 +19,7 @@ import (
 // A call takes the oldest connection that has a free stream. If there is none, the link opens another. That happens
 // when a balancer allows fewer streams than there are polls and sends, and after GOAWAY, which nginx sends every 1,000
 // requests. A connection that has had GOAWAY finishes its calls, and those that the server has not taken are repeated.
+// A proxy that wants to shed load sends a command to reconnect, which the link treats like GOAWAY.
 
 // maxRefusals is how many connections may refuse a call before the link gives way to another.
 const maxRefusals = 8
@@ -71,9 +72,13 @@ func (cs *conns) remove(c *conn) (wasLast bool) {
 // reserve returns a connection on which it has reserved a stream, or nil.
 func (cs *conns) reserve() *conn {
 	for _, c := range cs.all() {
-		if c.Reserve() == nil {
+		if c.Reserve() != nil {
+			continue
+		}
+		if !c.draining.Load() {
 			return c
 		}
+		c.Release() // closeWhenIdle may have missed the reservation
 	}
 	return nil
 }
@@ -119,6 +124,39 @@ func (l *link) addConn(ctx context.Context, nc net.Conn) (err error) {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// reconnect replaces connections at the proxy's command. Their calls finish, and further calls take a new
+// connection, which a balancer or DNS may give to another proxy. The proxy sends the command to each session, so
+// a connection that is draining already is left alone.
+func (l *link) reconnect(old []*conn) {
+	replaced := false
+	for _, c := range old {
+		if c.draining.Swap(true) {
+			continue
+		}
+		replaced = true
+		l.conns.remove(c)
+		l.cfg.Tasks.Go(func(context.Context) { l.closeWhenIdle(c) })
+	}
+	if replaced {
+		l.cfg.Logger.Info("reconnecting at the command of the proxy", "addr", l.cfg.Addr)
+		l.renewSessions()
+	}
+}
+
+// closeWhenIdle closes a draining connection after its last call. After GOAWAY, net/http does that by itself.
+func (l *link) closeWhenIdle(c *conn) {
+	changed := make(chan struct{}, 1)
+	c.SetStateHook(func(*http.ClientConn) { run.Kick(changed) })
+	for c.InFlight() > 0 {
+		select {
+		case <-changed:
+		case <-l.life.Done():
+			return
+		}
+	}
+	_ = c.Close()
 }
 
 // pickConn returns the connection for a call. The error is [remoting.ErrGoAway] if the link cannot get one.

@@ -54,6 +54,7 @@ type session struct {
 type stream struct {
 	*connect.BidiStreamForClient[pb.TelemetryCommand, pb.TelemetryCommand]
 	cancel context.CancelFunc
+	conns  []*conn // that were open at its first response; one of them carries it
 }
 
 func (l *link) idOf(s client.Session) string { return l.cfg.ClientID + "@" + s.Name }
@@ -239,7 +240,8 @@ func (l *link) terminate(ctx context.Context, s *session, st *stream) error {
 // announce opens a stream, sends settings and waits for the answer.
 func (l *link) announce(ctx context.Context, s *session, topics map[string]*pb.FilterExpression) (_ *stream, group client.GroupSettings, err error) {
 	life, cancel := context.WithCancel(l.life)
-	st, began := &stream{l.methods.telemetry.CallBidiStream(life), cancel}, time.Now()
+	st := &stream{BidiStreamForClient: l.methods.telemetry.CallBidiStream(life), cancel: cancel}
+	began := time.Now()
 	l.describe(st.RequestHeader(), s.id)
 	stop := context.AfterFunc(ctx, cancel)
 	defer func() {
@@ -259,7 +261,10 @@ func (l *link) announce(ctx context.Context, s *session, topics map[string]*pb.F
 		if status := cmd.GetStatus(); status != nil && status.Code != pb.Code_OK {
 			return nil, group, l.refusal("Telemetry", status)
 		}
-		l.passOn(s, cmd)
+		if st.conns == nil {
+			st.conns = l.conns.all()
+		}
+		l.obey(s, st, cmd)
 		if answer := cmd.GetSettings(); answer != nil {
 			sub := answer.GetSubscription()
 			return st, client.GroupSettings{FIFO: sub.GetFifo(), Attempts: int(answer.GetBackoffPolicy().GetMaxAttempts()), LiteQuota: int(sub.GetLiteSubscriptionQuota())}, nil
@@ -301,7 +306,7 @@ func (l *link) handleCommands(s *session, st *stream) {
 			return
 		}
 		answer := &pb.TelemetryCommand{Status: &pb.Status{Code: pb.Code_NOT_IMPLEMENTED, Message: "this client answers no questions over gRPC"}}
-		l.passOn(s, cmd)
+		l.obey(s, st, cmd)
 		switch c := cmd.Command.(type) {
 		case *pb.TelemetryCommand_PrintThreadStackTraceCommand:
 			answer.Command = &pb.TelemetryCommand_ThreadStackTrace{ThreadStackTrace: &pb.ThreadStackTrace{Nonce: c.PrintThreadStackTraceCommand.GetNonce()}}
@@ -314,9 +319,11 @@ func (l *link) handleCommands(s *session, st *stream) {
 	}
 }
 
-// passOn tells the client of a command that remoting has a request for.
-func (l *link) passOn(s *session, cmd *pb.TelemetryCommand) {
+// obey carries out a command that needs no response. If remoting has a request for it, the client gets that request.
+func (l *link) obey(s *session, st *stream, cmd *pb.TelemetryCommand) {
 	switch c := cmd.Command.(type) {
+	case *pb.TelemetryCommand_ReconnectEndpointsCommand:
+		l.reconnect(st.conns)
 	case *pb.TelemetryCommand_RecoverOrphanedTransactionCommand:
 		l.passCheck(c.RecoverOrphanedTransactionCommand)
 	case *pb.TelemetryCommand_NotifyUnsubscribeLiteCommand:

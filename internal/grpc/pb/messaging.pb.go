@@ -3749,6 +3749,7 @@ type TelemetryCommand struct {
 	//	*TelemetryCommand_RecoverOrphanedTransactionCommand
 	//	*TelemetryCommand_PrintThreadStackTraceCommand
 	//	*TelemetryCommand_VerifyMessageCommand
+	//	*TelemetryCommand_ReconnectEndpointsCommand
 	//	*TelemetryCommand_NotifyUnsubscribeLiteCommand
 	Command       isTelemetryCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
@@ -3853,6 +3854,15 @@ func (x *TelemetryCommand) GetVerifyMessageCommand() *VerifyMessageCommand {
 	return nil
 }
 
+func (x *TelemetryCommand) GetReconnectEndpointsCommand() *ReconnectEndpointsCommand {
+	if x != nil {
+		if x, ok := x.Command.(*TelemetryCommand_ReconnectEndpointsCommand); ok {
+			return x.ReconnectEndpointsCommand
+		}
+	}
+	return nil
+}
+
 func (x *TelemetryCommand) GetNotifyUnsubscribeLiteCommand() *NotifyUnsubscribeLiteCommand {
 	if x != nil {
 		if x, ok := x.Command.(*TelemetryCommand_NotifyUnsubscribeLiteCommand); ok {
@@ -3890,6 +3900,10 @@ type TelemetryCommand_VerifyMessageCommand struct {
 	VerifyMessageCommand *VerifyMessageCommand `protobuf:"bytes,7,opt,name=verify_message_command,json=verifyMessageCommand,proto3,oneof"`
 }
 
+type TelemetryCommand_ReconnectEndpointsCommand struct {
+	ReconnectEndpointsCommand *ReconnectEndpointsCommand `protobuf:"bytes,8,opt,name=reconnect_endpoints_command,json=reconnectEndpointsCommand,proto3,oneof"`
+}
+
 type TelemetryCommand_NotifyUnsubscribeLiteCommand struct {
 	NotifyUnsubscribeLiteCommand *NotifyUnsubscribeLiteCommand `protobuf:"bytes,9,opt,name=notify_unsubscribe_lite_command,json=notifyUnsubscribeLiteCommand,proto3,oneof"`
 }
@@ -3906,7 +3920,53 @@ func (*TelemetryCommand_PrintThreadStackTraceCommand) isTelemetryCommand_Command
 
 func (*TelemetryCommand_VerifyMessageCommand) isTelemetryCommand_Command() {}
 
+func (*TelemetryCommand_ReconnectEndpointsCommand) isTelemetryCommand_Command() {}
+
 func (*TelemetryCommand_NotifyUnsubscribeLiteCommand) isTelemetryCommand_Command() {}
+
+type ReconnectEndpointsCommand struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Nonce         string                 `protobuf:"bytes,1,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReconnectEndpointsCommand) Reset() {
+	*x = ReconnectEndpointsCommand{}
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReconnectEndpointsCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReconnectEndpointsCommand) ProtoMessage() {}
+
+func (x *ReconnectEndpointsCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReconnectEndpointsCommand.ProtoReflect.Descriptor instead.
+func (*ReconnectEndpointsCommand) Descriptor() ([]byte, []int) {
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *ReconnectEndpointsCommand) GetNonce() string {
+	if x != nil {
+		return x.Nonce
+	}
+	return ""
+}
 
 type NotifyClientTerminationRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3917,7 +3977,7 @@ type NotifyClientTerminationRequest struct {
 
 func (x *NotifyClientTerminationRequest) Reset() {
 	*x = NotifyClientTerminationRequest{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[46]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3929,7 +3989,7 @@ func (x *NotifyClientTerminationRequest) String() string {
 func (*NotifyClientTerminationRequest) ProtoMessage() {}
 
 func (x *NotifyClientTerminationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[46]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3942,7 +4002,7 @@ func (x *NotifyClientTerminationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyClientTerminationRequest.ProtoReflect.Descriptor instead.
 func (*NotifyClientTerminationRequest) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{46}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NotifyClientTerminationRequest) GetGroup() *Resource {
@@ -3961,7 +4021,7 @@ type NotifyClientTerminationResponse struct {
 
 func (x *NotifyClientTerminationResponse) Reset() {
 	*x = NotifyClientTerminationResponse{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[47]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4033,7 @@ func (x *NotifyClientTerminationResponse) String() string {
 func (*NotifyClientTerminationResponse) ProtoMessage() {}
 
 func (x *NotifyClientTerminationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[47]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4046,7 @@ func (x *NotifyClientTerminationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyClientTerminationResponse.ProtoReflect.Descriptor instead.
 func (*NotifyClientTerminationResponse) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{47}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NotifyClientTerminationResponse) GetStatus() *Status {
@@ -4011,7 +4071,7 @@ type ChangeInvisibleDurationRequest struct {
 
 func (x *ChangeInvisibleDurationRequest) Reset() {
 	*x = ChangeInvisibleDurationRequest{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[48]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4023,7 +4083,7 @@ func (x *ChangeInvisibleDurationRequest) String() string {
 func (*ChangeInvisibleDurationRequest) ProtoMessage() {}
 
 func (x *ChangeInvisibleDurationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[48]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4036,7 +4096,7 @@ func (x *ChangeInvisibleDurationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInvisibleDurationRequest.ProtoReflect.Descriptor instead.
 func (*ChangeInvisibleDurationRequest) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{48}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ChangeInvisibleDurationRequest) GetGroup() *Resource {
@@ -4098,7 +4158,7 @@ type ChangeInvisibleDurationResponse struct {
 
 func (x *ChangeInvisibleDurationResponse) Reset() {
 	*x = ChangeInvisibleDurationResponse{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[49]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4110,7 +4170,7 @@ func (x *ChangeInvisibleDurationResponse) String() string {
 func (*ChangeInvisibleDurationResponse) ProtoMessage() {}
 
 func (x *ChangeInvisibleDurationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[49]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4123,7 +4183,7 @@ func (x *ChangeInvisibleDurationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInvisibleDurationResponse.ProtoReflect.Descriptor instead.
 func (*ChangeInvisibleDurationResponse) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{49}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ChangeInvisibleDurationResponse) GetStatus() *Status {
@@ -4150,7 +4210,7 @@ type RecallMessageRequest struct {
 
 func (x *RecallMessageRequest) Reset() {
 	*x = RecallMessageRequest{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[50]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4162,7 +4222,7 @@ func (x *RecallMessageRequest) String() string {
 func (*RecallMessageRequest) ProtoMessage() {}
 
 func (x *RecallMessageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[50]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4175,7 +4235,7 @@ func (x *RecallMessageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecallMessageRequest.ProtoReflect.Descriptor instead.
 func (*RecallMessageRequest) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{50}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RecallMessageRequest) GetTopic() *Resource {
@@ -4202,7 +4262,7 @@ type RecallMessageResponse struct {
 
 func (x *RecallMessageResponse) Reset() {
 	*x = RecallMessageResponse{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[51]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4274,7 @@ func (x *RecallMessageResponse) String() string {
 func (*RecallMessageResponse) ProtoMessage() {}
 
 func (x *RecallMessageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[51]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4287,7 @@ func (x *RecallMessageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecallMessageResponse.ProtoReflect.Descriptor instead.
 func (*RecallMessageResponse) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{51}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RecallMessageResponse) GetStatus() *Status {
@@ -4259,7 +4319,7 @@ type OffsetOption struct {
 
 func (x *OffsetOption) Reset() {
 	*x = OffsetOption{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[52]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4271,7 +4331,7 @@ func (x *OffsetOption) String() string {
 func (*OffsetOption) ProtoMessage() {}
 
 func (x *OffsetOption) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[52]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4284,7 +4344,7 @@ func (x *OffsetOption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetOption.ProtoReflect.Descriptor instead.
 func (*OffsetOption) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{52}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *OffsetOption) GetOffsetType() isOffsetOption_OffsetType {
@@ -4371,7 +4431,7 @@ type SyncLiteSubscriptionRequest struct {
 
 func (x *SyncLiteSubscriptionRequest) Reset() {
 	*x = SyncLiteSubscriptionRequest{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[53]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4383,7 +4443,7 @@ func (x *SyncLiteSubscriptionRequest) String() string {
 func (*SyncLiteSubscriptionRequest) ProtoMessage() {}
 
 func (x *SyncLiteSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[53]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4396,7 +4456,7 @@ func (x *SyncLiteSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncLiteSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*SyncLiteSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{53}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SyncLiteSubscriptionRequest) GetAction() LiteSubscriptionAction {
@@ -4443,7 +4503,7 @@ type NotifyUnsubscribeLiteCommand struct {
 
 func (x *NotifyUnsubscribeLiteCommand) Reset() {
 	*x = NotifyUnsubscribeLiteCommand{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[54]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4515,7 @@ func (x *NotifyUnsubscribeLiteCommand) String() string {
 func (*NotifyUnsubscribeLiteCommand) ProtoMessage() {}
 
 func (x *NotifyUnsubscribeLiteCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[54]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4528,7 @@ func (x *NotifyUnsubscribeLiteCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyUnsubscribeLiteCommand.ProtoReflect.Descriptor instead.
 func (*NotifyUnsubscribeLiteCommand) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{54}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NotifyUnsubscribeLiteCommand) GetLiteTopic() string {
@@ -4487,7 +4547,7 @@ type SyncLiteSubscriptionResponse struct {
 
 func (x *SyncLiteSubscriptionResponse) Reset() {
 	*x = SyncLiteSubscriptionResponse{}
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[55]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4559,7 @@ func (x *SyncLiteSubscriptionResponse) String() string {
 func (*SyncLiteSubscriptionResponse) ProtoMessage() {}
 
 func (x *SyncLiteSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[55]
+	mi := &file_internal_grpc_pb_messaging_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4572,7 @@ func (x *SyncLiteSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncLiteSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*SyncLiteSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{55}
+	return file_internal_grpc_pb_messaging_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SyncLiteSubscriptionResponse) GetStatus() *Status {
@@ -4795,7 +4855,7 @@ const file_internal_grpc_pb_messaging_proto_rawDesc = "" +
 	"\x05nonce\x18\x01 \x01(\tR\x05nonce\"\x7f\n" +
 	"!RecoverOrphanedTransactionCommand\x123\n" +
 	"\amessage\x18\x01 \x01(\v2\x19.gorocketmq.proxy.MessageR\amessage\x12%\n" +
-	"\x0etransaction_id\x18\x02 \x01(\tR\rtransactionId\"\xa6\x06\n" +
+	"\x0etransaction_id\x18\x02 \x01(\tR\rtransactionId\"\x95\a\n" +
 	"\x10TelemetryCommand\x125\n" +
 	"\x06status\x18\x01 \x01(\v2\x18.gorocketmq.proxy.StatusH\x01R\x06status\x88\x01\x01\x128\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.gorocketmq.proxy.SettingsH\x00R\bsettings\x12R\n" +
@@ -4803,10 +4863,13 @@ const file_internal_grpc_pb_messaging_proto_rawDesc = "" +
 	"\x15verify_message_result\x18\x04 \x01(\v2%.gorocketmq.proxy.VerifyMessageResultH\x00R\x13verifyMessageResult\x12\x86\x01\n" +
 	"$recover_orphaned_transaction_command\x18\x05 \x01(\v23.gorocketmq.proxy.RecoverOrphanedTransactionCommandH\x00R!recoverOrphanedTransactionCommand\x12x\n" +
 	" print_thread_stack_trace_command\x18\x06 \x01(\v2..gorocketmq.proxy.PrintThreadStackTraceCommandH\x00R\x1cprintThreadStackTraceCommand\x12^\n" +
-	"\x16verify_message_command\x18\a \x01(\v2&.gorocketmq.proxy.VerifyMessageCommandH\x00R\x14verifyMessageCommand\x12w\n" +
+	"\x16verify_message_command\x18\a \x01(\v2&.gorocketmq.proxy.VerifyMessageCommandH\x00R\x14verifyMessageCommand\x12m\n" +
+	"\x1breconnect_endpoints_command\x18\b \x01(\v2+.gorocketmq.proxy.ReconnectEndpointsCommandH\x00R\x19reconnectEndpointsCommand\x12w\n" +
 	"\x1fnotify_unsubscribe_lite_command\x18\t \x01(\v2..gorocketmq.proxy.NotifyUnsubscribeLiteCommandH\x00R\x1cnotifyUnsubscribeLiteCommandB\t\n" +
 	"\acommandB\t\n" +
-	"\a_status\"a\n" +
+	"\a_status\"1\n" +
+	"\x19ReconnectEndpointsCommand\x12\x14\n" +
+	"\x05nonce\x18\x01 \x01(\tR\x05nonce\"a\n" +
 	"\x1eNotifyClientTerminationRequest\x125\n" +
 	"\x05group\x18\x01 \x01(\v2\x1a.gorocketmq.proxy.ResourceH\x00R\x05group\x88\x01\x01B\b\n" +
 	"\x06_group\"S\n" +
@@ -5000,7 +5063,7 @@ func file_internal_grpc_pb_messaging_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_grpc_pb_messaging_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_internal_grpc_pb_messaging_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_internal_grpc_pb_messaging_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_internal_grpc_pb_messaging_proto_goTypes = []any{
 	(TransactionResolution)(0),                      // 0: gorocketmq.proxy.TransactionResolution
 	(TransactionSource)(0),                          // 1: gorocketmq.proxy.TransactionSource
@@ -5060,28 +5123,29 @@ var file_internal_grpc_pb_messaging_proto_goTypes = []any{
 	(*VerifyMessageResult)(nil),                     // 55: gorocketmq.proxy.VerifyMessageResult
 	(*RecoverOrphanedTransactionCommand)(nil),       // 56: gorocketmq.proxy.RecoverOrphanedTransactionCommand
 	(*TelemetryCommand)(nil),                        // 57: gorocketmq.proxy.TelemetryCommand
-	(*NotifyClientTerminationRequest)(nil),          // 58: gorocketmq.proxy.NotifyClientTerminationRequest
-	(*NotifyClientTerminationResponse)(nil),         // 59: gorocketmq.proxy.NotifyClientTerminationResponse
-	(*ChangeInvisibleDurationRequest)(nil),          // 60: gorocketmq.proxy.ChangeInvisibleDurationRequest
-	(*ChangeInvisibleDurationResponse)(nil),         // 61: gorocketmq.proxy.ChangeInvisibleDurationResponse
-	(*RecallMessageRequest)(nil),                    // 62: gorocketmq.proxy.RecallMessageRequest
-	(*RecallMessageResponse)(nil),                   // 63: gorocketmq.proxy.RecallMessageResponse
-	(*OffsetOption)(nil),                            // 64: gorocketmq.proxy.OffsetOption
-	(*SyncLiteSubscriptionRequest)(nil),             // 65: gorocketmq.proxy.SyncLiteSubscriptionRequest
-	(*NotifyUnsubscribeLiteCommand)(nil),            // 66: gorocketmq.proxy.NotifyUnsubscribeLiteCommand
-	(*SyncLiteSubscriptionResponse)(nil),            // 67: gorocketmq.proxy.SyncLiteSubscriptionResponse
-	nil,                                             // 68: gorocketmq.proxy.Message.UserPropertiesEntry
-	nil,                                             // 69: gorocketmq.proxy.Settings.ClientPropertiesEntry
-	(*durationpb.Duration)(nil),                     // 70: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),                   // 71: google.protobuf.Timestamp
+	(*ReconnectEndpointsCommand)(nil),               // 58: gorocketmq.proxy.ReconnectEndpointsCommand
+	(*NotifyClientTerminationRequest)(nil),          // 59: gorocketmq.proxy.NotifyClientTerminationRequest
+	(*NotifyClientTerminationResponse)(nil),         // 60: gorocketmq.proxy.NotifyClientTerminationResponse
+	(*ChangeInvisibleDurationRequest)(nil),          // 61: gorocketmq.proxy.ChangeInvisibleDurationRequest
+	(*ChangeInvisibleDurationResponse)(nil),         // 62: gorocketmq.proxy.ChangeInvisibleDurationResponse
+	(*RecallMessageRequest)(nil),                    // 63: gorocketmq.proxy.RecallMessageRequest
+	(*RecallMessageResponse)(nil),                   // 64: gorocketmq.proxy.RecallMessageResponse
+	(*OffsetOption)(nil),                            // 65: gorocketmq.proxy.OffsetOption
+	(*SyncLiteSubscriptionRequest)(nil),             // 66: gorocketmq.proxy.SyncLiteSubscriptionRequest
+	(*NotifyUnsubscribeLiteCommand)(nil),            // 67: gorocketmq.proxy.NotifyUnsubscribeLiteCommand
+	(*SyncLiteSubscriptionResponse)(nil),            // 68: gorocketmq.proxy.SyncLiteSubscriptionResponse
+	nil,                                             // 69: gorocketmq.proxy.Message.UserPropertiesEntry
+	nil,                                             // 70: gorocketmq.proxy.Settings.ClientPropertiesEntry
+	(*durationpb.Duration)(nil),                     // 71: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),                   // 72: google.protobuf.Timestamp
 }
 var file_internal_grpc_pb_messaging_proto_depIdxs = []int32{
 	3,   // 0: gorocketmq.proxy.FilterExpression.type:type_name -> gorocketmq.proxy.FilterType
 	14,  // 1: gorocketmq.proxy.RetryPolicy.exponential_backoff:type_name -> gorocketmq.proxy.ExponentialBackoff
 	15,  // 2: gorocketmq.proxy.RetryPolicy.customized_backoff:type_name -> gorocketmq.proxy.CustomizedBackoff
-	70,  // 3: gorocketmq.proxy.ExponentialBackoff.initial:type_name -> google.protobuf.Duration
-	70,  // 4: gorocketmq.proxy.ExponentialBackoff.max:type_name -> google.protobuf.Duration
-	70,  // 5: gorocketmq.proxy.CustomizedBackoff.next:type_name -> google.protobuf.Duration
+	71,  // 3: gorocketmq.proxy.ExponentialBackoff.initial:type_name -> google.protobuf.Duration
+	71,  // 4: gorocketmq.proxy.ExponentialBackoff.max:type_name -> google.protobuf.Duration
+	71,  // 5: gorocketmq.proxy.CustomizedBackoff.next:type_name -> google.protobuf.Duration
 	16,  // 6: gorocketmq.proxy.SubscriptionEntry.topic:type_name -> gorocketmq.proxy.Resource
 	12,  // 7: gorocketmq.proxy.SubscriptionEntry.expression:type_name -> gorocketmq.proxy.FilterExpression
 	4,   // 8: gorocketmq.proxy.Endpoints.scheme:type_name -> gorocketmq.proxy.AddressScheme
@@ -5095,14 +5159,14 @@ var file_internal_grpc_pb_messaging_proto_depIdxs = []int32{
 	22,  // 16: gorocketmq.proxy.SystemProperties.body_digest:type_name -> gorocketmq.proxy.Digest
 	8,   // 17: gorocketmq.proxy.SystemProperties.body_encoding:type_name -> gorocketmq.proxy.Encoding
 	5,   // 18: gorocketmq.proxy.SystemProperties.message_type:type_name -> gorocketmq.proxy.MessageType
-	71,  // 19: gorocketmq.proxy.SystemProperties.born_timestamp:type_name -> google.protobuf.Timestamp
-	71,  // 20: gorocketmq.proxy.SystemProperties.store_timestamp:type_name -> google.protobuf.Timestamp
-	71,  // 21: gorocketmq.proxy.SystemProperties.delivery_timestamp:type_name -> google.protobuf.Timestamp
-	70,  // 22: gorocketmq.proxy.SystemProperties.invisible_duration:type_name -> google.protobuf.Duration
-	70,  // 23: gorocketmq.proxy.SystemProperties.orphaned_transaction_recovery_duration:type_name -> google.protobuf.Duration
+	72,  // 19: gorocketmq.proxy.SystemProperties.born_timestamp:type_name -> google.protobuf.Timestamp
+	72,  // 20: gorocketmq.proxy.SystemProperties.store_timestamp:type_name -> google.protobuf.Timestamp
+	72,  // 21: gorocketmq.proxy.SystemProperties.delivery_timestamp:type_name -> google.protobuf.Timestamp
+	71,  // 22: gorocketmq.proxy.SystemProperties.invisible_duration:type_name -> google.protobuf.Duration
+	71,  // 23: gorocketmq.proxy.SystemProperties.orphaned_transaction_recovery_duration:type_name -> google.protobuf.Duration
 	24,  // 24: gorocketmq.proxy.SystemProperties.dead_letter_queue:type_name -> gorocketmq.proxy.DeadLetterQueue
 	16,  // 25: gorocketmq.proxy.Message.topic:type_name -> gorocketmq.proxy.Resource
-	68,  // 26: gorocketmq.proxy.Message.user_properties:type_name -> gorocketmq.proxy.Message.UserPropertiesEntry
+	69,  // 26: gorocketmq.proxy.Message.user_properties:type_name -> gorocketmq.proxy.Message.UserPropertiesEntry
 	23,  // 27: gorocketmq.proxy.Message.system_properties:type_name -> gorocketmq.proxy.SystemProperties
 	21,  // 28: gorocketmq.proxy.Assignment.message_queue:type_name -> gorocketmq.proxy.MessageQueue
 	9,   // 29: gorocketmq.proxy.Status.code:type_name -> gorocketmq.proxy.Code
@@ -5110,16 +5174,16 @@ var file_internal_grpc_pb_messaging_proto_depIdxs = []int32{
 	7,   // 31: gorocketmq.proxy.Settings.client_type:type_name -> gorocketmq.proxy.ClientType
 	19,  // 32: gorocketmq.proxy.Settings.access_point:type_name -> gorocketmq.proxy.Endpoints
 	13,  // 33: gorocketmq.proxy.Settings.backoff_policy:type_name -> gorocketmq.proxy.RetryPolicy
-	70,  // 34: gorocketmq.proxy.Settings.request_timeout:type_name -> google.protobuf.Duration
+	71,  // 34: gorocketmq.proxy.Settings.request_timeout:type_name -> google.protobuf.Duration
 	30,  // 35: gorocketmq.proxy.Settings.publishing:type_name -> gorocketmq.proxy.Publishing
 	31,  // 36: gorocketmq.proxy.Settings.subscription:type_name -> gorocketmq.proxy.Subscription
 	28,  // 37: gorocketmq.proxy.Settings.user_agent:type_name -> gorocketmq.proxy.UA
 	32,  // 38: gorocketmq.proxy.Settings.metric:type_name -> gorocketmq.proxy.Metric
-	69,  // 39: gorocketmq.proxy.Settings.client_properties:type_name -> gorocketmq.proxy.Settings.ClientPropertiesEntry
+	70,  // 39: gorocketmq.proxy.Settings.client_properties:type_name -> gorocketmq.proxy.Settings.ClientPropertiesEntry
 	16,  // 40: gorocketmq.proxy.Publishing.topics:type_name -> gorocketmq.proxy.Resource
 	16,  // 41: gorocketmq.proxy.Subscription.group:type_name -> gorocketmq.proxy.Resource
 	17,  // 42: gorocketmq.proxy.Subscription.subscriptions:type_name -> gorocketmq.proxy.SubscriptionEntry
-	70,  // 43: gorocketmq.proxy.Subscription.long_polling_timeout:type_name -> google.protobuf.Duration
+	71,  // 43: gorocketmq.proxy.Subscription.long_polling_timeout:type_name -> google.protobuf.Duration
 	19,  // 44: gorocketmq.proxy.Metric.endpoints:type_name -> gorocketmq.proxy.Endpoints
 	16,  // 45: gorocketmq.proxy.QueryRouteRequest.topic:type_name -> gorocketmq.proxy.Resource
 	19,  // 46: gorocketmq.proxy.QueryRouteRequest.endpoints:type_name -> gorocketmq.proxy.Endpoints
@@ -5137,11 +5201,11 @@ var file_internal_grpc_pb_messaging_proto_depIdxs = []int32{
 	16,  // 58: gorocketmq.proxy.ReceiveMessageRequest.group:type_name -> gorocketmq.proxy.Resource
 	21,  // 59: gorocketmq.proxy.ReceiveMessageRequest.message_queue:type_name -> gorocketmq.proxy.MessageQueue
 	12,  // 60: gorocketmq.proxy.ReceiveMessageRequest.filter_expression:type_name -> gorocketmq.proxy.FilterExpression
-	70,  // 61: gorocketmq.proxy.ReceiveMessageRequest.invisible_duration:type_name -> google.protobuf.Duration
-	70,  // 62: gorocketmq.proxy.ReceiveMessageRequest.long_polling_timeout:type_name -> google.protobuf.Duration
+	71,  // 61: gorocketmq.proxy.ReceiveMessageRequest.invisible_duration:type_name -> google.protobuf.Duration
+	71,  // 62: gorocketmq.proxy.ReceiveMessageRequest.long_polling_timeout:type_name -> google.protobuf.Duration
 	27,  // 63: gorocketmq.proxy.ReceiveMessageResponse.status:type_name -> gorocketmq.proxy.Status
 	25,  // 64: gorocketmq.proxy.ReceiveMessageResponse.message:type_name -> gorocketmq.proxy.Message
-	71,  // 65: gorocketmq.proxy.ReceiveMessageResponse.delivery_timestamp:type_name -> google.protobuf.Timestamp
+	72,  // 65: gorocketmq.proxy.ReceiveMessageResponse.delivery_timestamp:type_name -> google.protobuf.Timestamp
 	16,  // 66: gorocketmq.proxy.AckMessageRequest.group:type_name -> gorocketmq.proxy.Resource
 	16,  // 67: gorocketmq.proxy.AckMessageRequest.topic:type_name -> gorocketmq.proxy.Resource
 	42,  // 68: gorocketmq.proxy.AckMessageRequest.entries:type_name -> gorocketmq.proxy.AckMessageEntry
@@ -5167,25 +5231,26 @@ var file_internal_grpc_pb_messaging_proto_depIdxs = []int32{
 	56,  // 88: gorocketmq.proxy.TelemetryCommand.recover_orphaned_transaction_command:type_name -> gorocketmq.proxy.RecoverOrphanedTransactionCommand
 	52,  // 89: gorocketmq.proxy.TelemetryCommand.print_thread_stack_trace_command:type_name -> gorocketmq.proxy.PrintThreadStackTraceCommand
 	54,  // 90: gorocketmq.proxy.TelemetryCommand.verify_message_command:type_name -> gorocketmq.proxy.VerifyMessageCommand
-	66,  // 91: gorocketmq.proxy.TelemetryCommand.notify_unsubscribe_lite_command:type_name -> gorocketmq.proxy.NotifyUnsubscribeLiteCommand
-	16,  // 92: gorocketmq.proxy.NotifyClientTerminationRequest.group:type_name -> gorocketmq.proxy.Resource
-	27,  // 93: gorocketmq.proxy.NotifyClientTerminationResponse.status:type_name -> gorocketmq.proxy.Status
-	16,  // 94: gorocketmq.proxy.ChangeInvisibleDurationRequest.group:type_name -> gorocketmq.proxy.Resource
-	16,  // 95: gorocketmq.proxy.ChangeInvisibleDurationRequest.topic:type_name -> gorocketmq.proxy.Resource
-	70,  // 96: gorocketmq.proxy.ChangeInvisibleDurationRequest.invisible_duration:type_name -> google.protobuf.Duration
-	27,  // 97: gorocketmq.proxy.ChangeInvisibleDurationResponse.status:type_name -> gorocketmq.proxy.Status
-	16,  // 98: gorocketmq.proxy.RecallMessageRequest.topic:type_name -> gorocketmq.proxy.Resource
-	27,  // 99: gorocketmq.proxy.RecallMessageResponse.status:type_name -> gorocketmq.proxy.Status
-	11,  // 100: gorocketmq.proxy.SyncLiteSubscriptionRequest.action:type_name -> gorocketmq.proxy.LiteSubscriptionAction
-	16,  // 101: gorocketmq.proxy.SyncLiteSubscriptionRequest.topic:type_name -> gorocketmq.proxy.Resource
-	16,  // 102: gorocketmq.proxy.SyncLiteSubscriptionRequest.group:type_name -> gorocketmq.proxy.Resource
-	64,  // 103: gorocketmq.proxy.SyncLiteSubscriptionRequest.offset_option:type_name -> gorocketmq.proxy.OffsetOption
-	27,  // 104: gorocketmq.proxy.SyncLiteSubscriptionResponse.status:type_name -> gorocketmq.proxy.Status
-	105, // [105:105] is the sub-list for method output_type
-	105, // [105:105] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	58,  // 91: gorocketmq.proxy.TelemetryCommand.reconnect_endpoints_command:type_name -> gorocketmq.proxy.ReconnectEndpointsCommand
+	67,  // 92: gorocketmq.proxy.TelemetryCommand.notify_unsubscribe_lite_command:type_name -> gorocketmq.proxy.NotifyUnsubscribeLiteCommand
+	16,  // 93: gorocketmq.proxy.NotifyClientTerminationRequest.group:type_name -> gorocketmq.proxy.Resource
+	27,  // 94: gorocketmq.proxy.NotifyClientTerminationResponse.status:type_name -> gorocketmq.proxy.Status
+	16,  // 95: gorocketmq.proxy.ChangeInvisibleDurationRequest.group:type_name -> gorocketmq.proxy.Resource
+	16,  // 96: gorocketmq.proxy.ChangeInvisibleDurationRequest.topic:type_name -> gorocketmq.proxy.Resource
+	71,  // 97: gorocketmq.proxy.ChangeInvisibleDurationRequest.invisible_duration:type_name -> google.protobuf.Duration
+	27,  // 98: gorocketmq.proxy.ChangeInvisibleDurationResponse.status:type_name -> gorocketmq.proxy.Status
+	16,  // 99: gorocketmq.proxy.RecallMessageRequest.topic:type_name -> gorocketmq.proxy.Resource
+	27,  // 100: gorocketmq.proxy.RecallMessageResponse.status:type_name -> gorocketmq.proxy.Status
+	11,  // 101: gorocketmq.proxy.SyncLiteSubscriptionRequest.action:type_name -> gorocketmq.proxy.LiteSubscriptionAction
+	16,  // 102: gorocketmq.proxy.SyncLiteSubscriptionRequest.topic:type_name -> gorocketmq.proxy.Resource
+	16,  // 103: gorocketmq.proxy.SyncLiteSubscriptionRequest.group:type_name -> gorocketmq.proxy.Resource
+	65,  // 104: gorocketmq.proxy.SyncLiteSubscriptionRequest.offset_option:type_name -> gorocketmq.proxy.OffsetOption
+	27,  // 105: gorocketmq.proxy.SyncLiteSubscriptionResponse.status:type_name -> gorocketmq.proxy.Status
+	106, // [106:106] is the sub-list for method output_type
+	106, // [106:106] is the sub-list for method input_type
+	106, // [106:106] is the sub-list for extension type_name
+	106, // [106:106] is the sub-list for extension extendee
+	0,   // [0:106] is the sub-list for field type_name
 }
 
 func init() { file_internal_grpc_pb_messaging_proto_init() }
@@ -5221,24 +5286,25 @@ func file_internal_grpc_pb_messaging_proto_init() {
 		(*TelemetryCommand_RecoverOrphanedTransactionCommand)(nil),
 		(*TelemetryCommand_PrintThreadStackTraceCommand)(nil),
 		(*TelemetryCommand_VerifyMessageCommand)(nil),
+		(*TelemetryCommand_ReconnectEndpointsCommand)(nil),
 		(*TelemetryCommand_NotifyUnsubscribeLiteCommand)(nil),
 	}
-	file_internal_grpc_pb_messaging_proto_msgTypes[46].OneofWrappers = []any{}
-	file_internal_grpc_pb_messaging_proto_msgTypes[48].OneofWrappers = []any{}
-	file_internal_grpc_pb_messaging_proto_msgTypes[52].OneofWrappers = []any{
+	file_internal_grpc_pb_messaging_proto_msgTypes[47].OneofWrappers = []any{}
+	file_internal_grpc_pb_messaging_proto_msgTypes[49].OneofWrappers = []any{}
+	file_internal_grpc_pb_messaging_proto_msgTypes[53].OneofWrappers = []any{
 		(*OffsetOption_Policy)(nil),
 		(*OffsetOption_Offset)(nil),
 		(*OffsetOption_TailN)(nil),
 		(*OffsetOption_Timestamp)(nil),
 	}
-	file_internal_grpc_pb_messaging_proto_msgTypes[53].OneofWrappers = []any{}
+	file_internal_grpc_pb_messaging_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_grpc_pb_messaging_proto_rawDesc), len(file_internal_grpc_pb_messaging_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
