@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -185,6 +186,37 @@ func TestRemindersWaitForASlowPoll(t *testing.T) {
 			<-e.got
 		}
 		require.Less(e, time.Since(began), 2*time.Second, "one round of reminders, after a second, finds all")
+	}, testbroker.ApachePOP())
+}
+
+// Apache 5.5.0 loses its note about the rest of a name if an acknowledgement arrives while a poll is reading that
+// name (apache/rocketmq#11191). The test gives the broker that state: the offset has moved, and nothing is noted.
+func TestNameContinuesAfterAnAcknowledgementLosesItsNote(t *testing.T) {
+	withStreams(t, func(e streamsEnv) {
+		ctx := e.Context()
+		require.NoError(e, e.Follow(ctx, "a"))
+		time.Sleep(2 * time.Second) // for the reminder that each new name gets
+		e.cluster.On(testbroker.Op(wire.ReqAckMessage)).Times(1).Reply(rocketmq.Code(wire.RespSuccess), "")
+		e.send("a", "x")
+		e.expect("a@0=x")
+		synctest.Wait()
+		e.send("a", "y")
+		synctest.Wait() // the poll has taken the note, and found the name locked
+
+		rt := bridge.Of(e.cluster.Client(e)).Runtime
+		broker := must(rt.Route(ctx, "T")).MasterOf("broker-a")
+		member := must(rt.LiteInfo(ctx, broker, "T", "a")).Followers[0].ClientID
+		move := wire.LiteChange{
+			Action: wire.LiteAdd, ClientID: member, Group: "G", Topic: "T", Names: []string{"a"},
+			StartType: wire.LiteByOffset, StartValue: 1,
+		}
+		must(rt.Call(ctx, broker, move.Command()))
+		synctest.Wait()
+		require.Empty(e, e.got, "the name has stalled")
+
+		began := time.Now()
+		e.expect("a@1=y")
+		require.Less(e, time.Since(began), 2*time.Second)
 	}, testbroker.ApachePOP())
 }
 

@@ -9,12 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/selector"
 )
 
 // TestLiteTopicsAtApache has what the tables cannot: restarts, and brokers with other settings.
@@ -41,6 +43,7 @@ func TestLiteTopicsAtApache(t *testing.T) {
 	}
 	for _, d := range oneOrAll(t, "", direct, direct.through("gRPC", grpcPort, p.grpc)) {
 		t.Run("stray dead letter "+d.column, func(t *testing.T) { newTrial(t, d).passesStray() })
+		t.Run("acknowledged during a poll "+d.column, func(t *testing.T) { newTrial(t, d).acknowledgesDuringPolls() })
 		t.Run("many names "+d.column, func(t *testing.T) {
 			x := newTrial(t, d)
 			var cancel context.CancelFunc
@@ -101,6 +104,44 @@ func (x *trial) passesStray() {
 	in.clear()
 	time.Sleep(8 * time.Second)
 	require.Empty(x, in.all(), "the run does not come again")
+}
+
+// acknowledgesDuringPolls provokes apache/rocketmq#11191. In each round, the handler of a name's first message sends
+// a second one. A poll then finds the name locked, just while the first message is acknowledged, and the broker may
+// lose the note that the acknowledgement makes. Without a reminder, the second message would wait for up to 30 s.
+func (x *trial) acknowledgesDuringPolls() {
+	const names, rounds = 16, 300
+	topic, p := x.parent(false), x.directProducer()
+	second := make(chan struct{}, names*rounds)
+	handler := consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+		if string(m.Body) == "second" {
+			second <- struct{}{}
+			return nil
+		}
+		p.SendAsync(x.ctx, &rocketmq.Message{Topic: topic, LiteTopic: m.LiteTopic, Body: []byte("second")},
+			func(_ rocketmq.SendResult, err error) { assert.NoError(x, err) })
+		return nil
+	})
+	c, err := consumer.NewStreams(x.subscriber(), x.name, consumer.Subscribe(topic, selector.All(), handler))
+	x.start(c, err)
+	x.ok(c.FollowFrom(x.ctx, rocketmq.Earliest(), liteNames(names)...))
+	stalls := 0
+	for round := range rounds {
+		began := time.Now()
+		_, err := p.SendBatch(x.ctx, named(numbered(topic, 0, names), names))
+		x.ok(err)
+		for range names {
+			select {
+			case <-second:
+			case <-time.After(10 * time.Second):
+				x.Fatalf("a name has stalled in round %d", round)
+			}
+		}
+		if time.Since(began) > 500*time.Millisecond {
+			stalls++
+		}
+	}
+	x.Logf("%d of %d rounds waited for a reminder", stalls, rounds)
 }
 
 // movesDuringOutage moves names while their broker is out of the route, so that it cannot tell their owners.

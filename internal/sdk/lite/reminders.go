@@ -10,7 +10,8 @@ import (
 )
 
 // A poll only reads the lite topics for which the broker has noted news. Apache's brokers note 100 for a member,
-// and lose a note if a poll takes it while the lite topic is locked. Those messages would wait for the next one.
+// and lose a note if a poll takes it while the lite topic is locked, or if an acknowledgement makes it during a poll
+// that has read the lite topic. Those messages would wait for the next one.
 //
 // A broker also makes a note for each name that a client begins to follow, and passes the notes of a client that
 // leaves on to the others. So a reminder lets the auxiliary id follow some names and leave. Unlike removing and
