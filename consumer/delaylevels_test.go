@@ -63,13 +63,19 @@ func TestDelayLevelsThatChange(t *testing.T) {
 }
 
 func TestGroupWithoutRetryQueueIsReported(t *testing.T) {
+	t.Run("the group's limit", func(t *testing.T) { groupWithoutRetryQueue(t) })
+	t.Run("WithMaxAttempts", func(t *testing.T) { groupWithoutRetryQueue(t, consumer.WithMaxAttempts(3)) })
+}
+
+func groupWithoutRetryQueue(t *testing.T, opts ...consumer.PushOption) {
 	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
 		b.On(testbroker.Op(wire.ReqGetSubscriptiongroupConfig)).AfterApply().Corrupt(func(frame []byte) []byte {
 			return bytes.Replace(frame, []byte(`"retryQueueNums":1`), []byte(`"retryQueueNums":0`), 1)
 		})
 		var log logtest.Log
 		client := b.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
-		start(t, newPush(t, client, subscribeT(func(context.Context, *rocketmq.MessageView) error { return errNo })))
+		failing := subscribeT(func(context.Context, *rocketmq.MessageView) error { return errNo })
+		start(t, newPush(t, client, append(opts, failing)...))
 		sendKeyed(t, b, 1, modulo(1))
 		time.Sleep(time.Second)
 		require.NoError(t, client.Close(t.Context()))

@@ -150,6 +150,9 @@ func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) 
 	b.attempts = attempts
 	refuses := b.refuses
 	k.mu.Unlock()
+	if r.maxAttempts > 0 {
+		k.limits.Get(ctx, rt, r.c.Group(), broker, addr) // It warns if the group's settings lose retries.
+	}
 
 	var levels []time.Duration
 	var err error
