@@ -212,7 +212,12 @@ func (c *Cluster) waitBacklogs(ctx context.Context, count func(backlog) int64) e
 		if len(left) > 0 {
 			return false, c.advanceToRetry(ctx, left)
 		}
-		return len(c.up()) > 0, nil
+		// The backlogs are read one after the other, so a handler may have sent to a topic that had been read already.
+		again, err := c.backlogs(ctx, scope{})
+		if err != nil {
+			return false, err
+		}
+		return countStored(again) == countStored(now) && len(c.up()) > 0, nil
 	})
 	switch {
 	case err == nil:

@@ -2,12 +2,15 @@ package testbroker_test
 
 import (
 	"context"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
@@ -100,6 +103,45 @@ func waitIdle(t *testing.T) {
 }
 
 // WaitConsumed also makes ordered consumers commit immediately.
+// Groups are read in the order of their names. So the member of "z" can send to "a" after that group was found
+// idle, and commit before its own group is read. The idle groups between them make that likely.
+func TestWaitIdleSeesWhatConsumersSend(t *testing.T) {
+	slow.Test(t)
+	c := testbroker.New(t, testbroker.Topic("orders", 1), testbroker.Topic("invoices", 1), testbroker.Topic("idle", 256))
+	client := c.Client(t)
+	p := newProducer(t, c)
+	run := func(group, topic string, f func(context.Context, *rocketmq.MessageView) error) {
+		c.Run(t, must(consumer.NewPush(client, group, consumer.Subscribe(topic, selector.All(), consumer.Each(f)))))
+	}
+	var invoices atomic.Int32
+	run("a", "invoices", func(context.Context, *rocketmq.MessageView) error {
+		time.Sleep(5 * time.Millisecond) // work that an early return would miss
+		invoices.Add(1)
+		return nil
+	})
+	for i := range 8 {
+		run("m"+strconv.Itoa(i), "idle", func(context.Context, *rocketmq.MessageView) error { return nil })
+	}
+	z := must(consumer.NewLitePull(client, "z", consumer.FromTopic("orders", selector.All()), consumer.WithManualCommit()))
+	defer z.Close(t.Context())
+	for sent := 1; sent <= 50; sent++ {
+		send(t, p, "orders", "m", 1)
+		require.Len(t, must(z.Poll(t.Context())), 1)
+		var forwarder sync.WaitGroup
+		forwarder.Go(func() {
+			time.Sleep(time.Duration(sent) * 100 * time.Microsecond) // to meet each phase of the wait
+			_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "invoices", Body: []byte("m")})
+			assert.NoError(t, err)
+			assert.NoError(t, z.Commit(t.Context()))
+		})
+		err := c.WaitIdle(t.Context())
+		handled := invoices.Load()
+		forwarder.Wait()
+		require.NoError(t, err)
+		require.EqualValues(t, sent, handled)
+	}
+}
+
 func TestWaitConsumedInOrder(t *testing.T) { synctest.Test(t, waitConsumedInOrder) }
 
 func waitConsumedInOrder(t *testing.T) {
