@@ -121,8 +121,11 @@ func (d Delay) String() string {
 func (d Delay) validate() error {
 	switch d.kind {
 	case DelayByLevel:
-		if d.value < 1 || d.value > 1<<20 {
+		if d.value < 1 {
 			return fmt.Errorf("delay level %d: levels start at 1", d.value)
+		}
+		if d.value > 1<<20 {
+			return fmt.Errorf("delay level %d is too high; for a duration, use DelayFor", d.value)
 		}
 	case DelayByDuration:
 		if d.value < 0 {
