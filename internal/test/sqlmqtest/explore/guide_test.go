@@ -106,12 +106,14 @@ func TestGuideShowsTheRealOutput(t *testing.T) {
 	child.Env = append(os.Environ(), childVariable+"=none")
 	out, err := child.CombinedOutput()
 	require.Error(t, err, "%s", out)
-	guide, err := os.ReadFile("../../../../docs/TESTING.md")
-	require.NoError(t, err)
-	shown := regexp.MustCompile("(?s)```text\n(--- FAIL: TestOrder.*?)```").FindSubmatch(guide)
-	require.NotNil(t, shown, "%s", out)
 	time := regexp.MustCompile(`^ *[\d.]+m?s +| \([\d.]+s\)`)
-	for line := range strings.Lines(string(shown[1])) {
-		require.Contains(t, string(out), strings.TrimSpace(time.ReplaceAllString(line, "")))
+	for _, name := range []string{"README.md", "docs/TESTING.md"} {
+		page, err := os.ReadFile("../../../../" + name)
+		require.NoError(t, err)
+		shown := regexp.MustCompile("(?s)```text\n(--- FAIL: TestOrder.*?)```").FindSubmatch(page)
+		require.NotNil(t, shown, "%s should show:\n%s", name, out)
+		for line := range strings.Lines(string(shown[1])) {
+			require.Contains(t, string(out), strings.TrimSpace(time.ReplaceAllString(line, "")), name)
+		}
 	}
 }
