@@ -388,7 +388,7 @@ dist-test: ## check the archives in dist/, and send a message with the programs 
 
 .PHONY: dist-files
 dist-files:
-	@command -v $(firstword $(GORELEASER)) >/dev/null || { echo "GoReleaser 2.11 or later is missing; see CONTRIBUTING.md" >&2; exit 1; }
+	@command -v $(firstword $(GORELEASER)) >/dev/null || { echo "GoReleaser 2.11 or later is missing; see RELEASING.md" >&2; exit 1; }
 	@rm -rf bin/dist && mkdir -p bin/dist/completions
 	GO=$(GO) tools/licenses bin/dist/licenses ./cmd/rmq ./cmd/rmqbroker
 	$(GO) build -o $(BIN)/rmq ./cmd/rmq
