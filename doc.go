@@ -30,7 +30,7 @@
 //   - [github.com/gorocketmq/rocketmq/topology] declares, creates and checks topics and groups.
 //   - [github.com/gorocketmq/rocketmq/grpcmq] adds gRPC, for Apache's proxy and cloud services.
 //
-// If RocketMQ is new to you, read docs/CONCEPTS.md, the first of six guides.
+// If RocketMQ is new to you, read docs/CONCEPTS.md, the first of the guides.
 //
 // # Conventions
 //

@@ -52,8 +52,8 @@ type QueueOffset struct {
 //
 // [rocketmq.Latest] is the same as [rocketmq.StrictLatest]. The offset of
 // [rocketmq.AtOffset] must exist in every queue that is moved. While the group is online,
-// brokers before 5.2 can neither set an offset nor move single queues; the error is
-// [rocketmq.ErrUnsupported]. Stop Java members before any reset at such a broker, because they
+// only brokers with useServerSideResetOffset, the default since 5.2, can set an offset or move single queues; at
+// others the error is [rocketmq.ErrUnsupported]. Stop Java members before any reset at such a broker, because they
 // may commit offsets past messages that they have not handled. The error is the same for a group that is
 // online if the position is in a compacted topic, and older than the broker's commit log.
 //

@@ -43,13 +43,13 @@ const (
 	StateConnecting QueueState = "connecting"
 	StateBackingOff QueueState = "backing off" // after a failure, see LastError
 	StatePaused     QueueState = "paused"
-	StateRevoked    QueueState = "revoked" // stopped because the consumer is closing or giving up the queue
+	StateRevoked    QueueState = "revoked"   // stopped because the consumer is closing or giving up the queue
+	StateSuspended  QueueState = "suspended" // after [Postpone], or a failure of an ordered consumer; see SuspendedUntil
 
 	// Ordered consumers only.
 	StateWaitingForLock    QueueState = "waiting for lock"    // another member still has the lock
 	StateLockLost          QueueState = "lock lost"           // another member has the lock, or it could not be renewed
 	StateWaitingForHandler QueueState = "waiting for handler" // a call from before the lock was lost, or the offset moved, has not returned
-	StateSuspended         QueueState = "suspended"           // after a failure or [Postpone], see SuspendedUntil
 	// StateWaitingForKey means, with [ByKey], that calls are free but no message can begin: all cached
 	// ones wait for others of their key, and the cache or the [Span] allows no more. See [QueueHealth.Key].
 	StateWaitingForKey QueueState = "waiting for key"

@@ -35,7 +35,7 @@ var features = slices.Concat([]feature{
 }, consumerRows(), []feature{
 	{row: "`StartFrom(Earliest())`", check: (*trial).startsAtEarliest, needs: withGRPC},
 	{row: "`Ordered` in a group that is not FIFO", check: (*trial).ordersAnyGroup, needs: withGRPC},
-	{row: "Members learn of each other at once", check: (*trial).sharing},
+	{row: "Members learn of each other within seconds", check: (*trial).sharing},
 	{row: "Retries come at once; undecodable messages", check: (*trial).retried},
 	{row: "Tags after a member whose clock was ahead", check: (*trial).tags},
 	{row: "Each broadcasting member gets all messages", check: (*trial).broadcast},

@@ -73,8 +73,8 @@ func Tags(tags ...string) Expr {
 // a fraction.
 //
 // The syntax is checked by [Expr.Validate] and by the constructor of the consumer. When
-// the consumer starts, it also asks a broker, because brokers support SQL92 only with
-// enablePropertyFilter=true.
+// the consumer starts, it also asks a broker, which accepts SQL92 only with
+// enablePropertyFilter=true. consumer.Simple and consumers at a gRPC port do not ask, and work without that key.
 func SQL(expr string) Expr { return Expr{kind: kindSQL, text: expr} }
 
 // Validate returns an error if the expression is invalid.

@@ -64,7 +64,7 @@ func groupFlags() []cli.Flag {
 		boolFlag("enabled", "members receive messages; true in a new group"),
 		boolFlag("broadcasting", "members may use broadcasting; true in a new group"),
 		boolFlag("ordered", "the broker keeps the order for gRPC clients"),
-		intFlag("max-retries N", 0, 0, "for consumers without their own limit; 16 in a new group"),
+		intFlag("max-retries N", 0, 0, "for unordered consumers without their own limit, and over gRPC; 16 in a new group"),
 		stringFlag("lite-topics-of TOPIC", "", "members follow lite topics of this parent; '' undoes that"),
 		boolFlag("exclusive", "a lite topic has one member at a time"),
 		pairsFlag("attribute", "attribute; an empty value removes it"),

@@ -30,7 +30,7 @@ type Config struct {
 	ClientOptions []rocketmq.Option
 	// Roster has the brokers that the cluster should have. If it is nil, the console knows those that it has seen.
 	Roster *roster.Roster
-	// Writable lets visitors send messages, create topics, reset offsets and resend dead letters.
+	// Writable lets visitors send messages, create topics, reset offsets, skip messages, and resend or discard dead letters.
 	Writable bool
 	// Hosts are host names under which browsers may reach the console, besides IP addresses,
 	// localhost, the name of this machine and the host of Addr.

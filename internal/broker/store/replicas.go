@@ -31,7 +31,7 @@ type ReplicaPolicy struct {
 // joinTime is how long producers wait for missing replicas. It is shorter than the time that
 // clients give a broker for an answer. Otherwise they would send such messages again.
 //
-// Apache answers SLAVE_NOT_AVAILABLE (11) at once. With that code and with FLUSH_SLAVE_TIMEOUT (12), the message is
+// Apache 4.9 answers SLAVE_NOT_AVAILABLE (11) at once. With that code and with FLUSH_SLAVE_TIMEOUT (12), the message is
 // stored.
 const joinTime = 700 * time.Millisecond
 
