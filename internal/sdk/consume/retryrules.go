@@ -130,8 +130,11 @@ func (r *retrier) askIfDue(t *topic, broker string) (b *brokerRules, responded <
 	}
 	done := make(chan struct{})
 	if r.c.group.Go(func(ctx context.Context) {
-		defer close(done)
 		r.ask(ctx, b, broker, addr)
+		close(done)
+		if r.maxAttempts > 0 { // The member needs no limit, but Get also warns of settings that lose retries.
+			k.limits.Get(ctx, r.c.cfg.Runtime, r.c.Group(), broker, addr)
+		}
 	}) {
 		b.responded = done
 	}
@@ -150,9 +153,6 @@ func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) 
 	b.attempts = attempts
 	refuses := b.refuses
 	k.mu.Unlock()
-	if r.maxAttempts > 0 {
-		k.limits.Get(ctx, rt, r.c.Group(), broker, addr) // It warns if the group's settings lose retries.
-	}
 
 	var levels []time.Duration
 	var err error
