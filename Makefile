@@ -23,7 +23,7 @@ help: ## list the targets
 ##@ All checks
 
 .PHONY: ci
-ci: ## the checks for every change; needs a JDK, Maven and the databases, or root on Debian; at most 25 minutes
+ci: ## the checks for every change; needs a JDK, Maven, promtool and the databases, or root on Debian; at most 25 minutes
 	bash .ci/run
 
 .PHONY: full
@@ -277,7 +277,7 @@ bench-network: mqbench ## our client, the official Go client and Java's at Apach
 .PHONY: bench-events
 bench-events: ## deployments, pauses, a crash and a restart with our client, the official Go client and Java's; needs a JDK and Maven; about 20 minutes (BENCHFLAGS, APACHE)
 	$(GO) -C bench build -o $(BIN)/events ./events
-	@$(call save,events$(if $(BENCHFLAGS),.partial).txt,(cd bench && $(BIN)/events -apache "$(APACHE)" $(BENCHFLAGS)))
+	@$(call save,events$(if $(BENCHFLAGS)$(filter-out 5.3.3,$(APACHE)),.partial).txt,(cd bench && $(BIN)/events -apache "$(APACHE)" $(BENCHFLAGS)))
 
 .PHONY: bench-lite
 bench-lite: mqbench ## our consumer of lite topics and Java's at Apache 5.5.0, and ours with up to 10,000 names; needs Linux, a JDK and Maven; about 7 minutes (BENCHFLAGS)

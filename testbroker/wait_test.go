@@ -102,7 +102,6 @@ func waitIdle(t *testing.T) {
 	require.Empty(t, c.Members("G"))
 }
 
-// WaitConsumed also makes ordered consumers commit immediately.
 // Groups are read in the order of their names. So the member of "z" can send to "a" after that group was found
 // idle, and commit before its own group is read. The idle groups between them make that likely.
 func TestWaitIdleSeesWhatConsumersSend(t *testing.T) {
@@ -142,6 +141,7 @@ func TestWaitIdleSeesWhatConsumersSend(t *testing.T) {
 	}
 }
 
+// WaitConsumed also makes ordered consumers commit immediately.
 func TestWaitConsumedInOrder(t *testing.T) { synctest.Test(t, waitConsumedInOrder) }
 
 func waitConsumedInOrder(t *testing.T) {

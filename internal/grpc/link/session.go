@@ -54,7 +54,7 @@ type session struct {
 type stream struct {
 	*connect.BidiStreamForClient[pb.TelemetryCommand, pb.TelemetryCommand]
 	cancel context.CancelFunc
-	conns  []*conn // that were open at its first response; one of them carries it
+	conns  []*conn // that took calls at its first response; they include its own, unless that was draining
 }
 
 func (l *link) idOf(s client.Session) string { return l.cfg.ClientID + "@" + s.Name }
