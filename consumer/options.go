@@ -220,7 +220,7 @@ func (c *config) duration(option string, d time.Duration) {
 // [NewPop] and [NewSimple] accept only Latest and [rocketmq.Earliest], and a client with only gRPC
 // accepts only Latest. For all of these, Latest includes the last old message of each queue. The exceptions
 // are the proxy's port 8080 and, over remoting, brokers before 5.1.4 and brokers that are away when the group starts.
-// For Pop and Simple, Earliest excludes messages that only a compaction log still has; the consumer warns then.
+// For Pop and Simple, brokers take Earliest to exclude messages that only a compaction log still has; the consumer warns then.
 //
 // A queue that is added to the topic later is read from its beginning, so
 // that no message is missed when the topic grows or moves to other brokers, even
