@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -261,7 +262,9 @@ func (p *pair) sameOffsets() {
 	p.agree("consumer offsets", getAllConsumerOffset, func(body string) string {
 		_, table, _ := strings.Cut(body, `"`+p.topic+"@ours_"+p.topic+`":{`)
 		table, _, _ = strings.Cut(table, "}")
-		return strings.ReplaceAll(table, `"`, "") // Apache does not quote the numbers
+		offsets := strings.Split(strings.ReplaceAll(table, `"`, ""), ",") // Apache does not quote the numbers.
+		slices.Sort(offsets)                                              // Apache lists them in the order of a hash map.
+		return strings.Join(offsets, ",")
 	})
 }
 
