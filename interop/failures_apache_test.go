@@ -20,29 +20,30 @@ func TestFailuresAtApache(t *testing.T) {
 			_, startB := s.broker(t, "broker-b", ownDelayLevels)
 			together(t, startA, startB)
 			direct := s.deployment(t, version, s.namesrv)
-			t.Run("direct", func(t *testing.T) { tryFailures(t, direct) })
-			if direct.before5 {
-				return
+			all := failuresAt(t, "direct", direct)
+			if !direct.before5 {
+				p := s.proxy(t, direct.admin)
+				p.start(t)
+				p.warmUp(t)
+				overGRPC := failuresAt(t, "grpc", direct.through("gRPC "+version, grpcPort, p.grpc))
+				proxied := failuresAt(t, "proxy", s.deployment(t, "Proxy "+version, p.remoting))
+				all = slices.Concat(overGRPC, proxied, all) // One trial over gRPC takes as long as all others together.
 			}
-			p := s.proxy(t, direct.admin)
-			p.start(t)
-			p.warmUp(t)
-			t.Run("proxy", func(t *testing.T) { tryFailures(t, s.deployment(t, "Proxy "+version, p.remoting)) })
-			t.Run("grpc", func(t *testing.T) { tryFailures(t, direct.through("gRPC "+version, grpcPort, p.grpc)) })
+			const atOnce = 10
+			run.EachLimited(t.Context(), atOnce, all, func(_ context.Context, try func()) error {
+				try()
+				return nil
+			})
 		})
 	}
 }
 
-func tryFailures(t *testing.T, d *deployment) {
-	const atOnce = 10
-	var all []func()
+// failuresAt returns the subtests for a deployment.
+func failuresAt(t *testing.T, name string, d *deployment) (subtests []func()) {
 	for _, try := range slices.Concat(failureTrials(d, !d.proxied), deploymentTrials(d), batchTrials(d)) {
 		for _, kind := range try.kinds {
-			all = append(all, func() { tryPath(t, d, try.name+"/"+testName(kind.name), kind, try.run) })
+			subtests = append(subtests, func() { tryPath(t, d, name+"/"+try.name+"/"+testName(kind.name), kind, try.run) })
 		}
 	}
-	run.EachLimited(t.Context(), atOnce, all, func(_ context.Context, try func()) error {
-		try()
-		return nil
-	})
+	return subtests
 }

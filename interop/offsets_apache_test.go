@@ -8,36 +8,45 @@ import (
 )
 
 // TestOffsetsAndOwnersAtApache runs the trials of offsets_test.go and ownership_test.go, since 5.0 also behind a
-// proxy. Trials that kill a broker take turns. TestOperatingOverGRPC has the trials that need gRPC.
+// proxy. Trials that kill a broker take turns, and mostly wait, so those behind the proxy run at the same time at
+// brokers of their own. TestOperatingOverGRPC has the trials that need gRPC.
 func TestOffsetsAndOwnersAtApache(t *testing.T) {
 	for _, version := range oneOrAll(t, "", versions...) {
 		t.Run(version, func(t *testing.T) {
-			s := &apacheSite{version: version}
-			s.startNamesrv(t)
-			a, startA := s.broker(t, "broker-a")
-			_, startB := s.broker(t, "broker-b")
-			together(t, startA, startB)
-			direct := s.deployment(t, version, s.namesrv)
-			b := brokerProcess{name: "broker-a", store: a.store, kill: func() { a.broking.kill(t) }, start: startA}
+			direct, b := startKillableSite(t, &apacheSite{version: version})
+			var running sync.WaitGroup
+			defer running.Wait()
+			if !direct.before5 {
+				running.Go(func() { t.Run("proxy", func(t *testing.T) { tryOffsetsBehindProxy(t, version) }) })
+			}
 			t.Run("direct", func(t *testing.T) {
 				tryOwners(t, direct)
 				tryPath(t, direct, "killed before it saves offsets", asPush, func(x *trial) { x.outlivesKill(b) })
 				tryPath(t, direct, "the old broker is down", asPush, func(x *trial) { x.startsWhileOldBrokerIsDown(b, "broker-b") })
 				tryLosses(t, direct, b)
 			})
-			if direct.before5 {
-				return
-			}
-			t.Run("proxy", func(t *testing.T) {
-				p := s.proxy(t, direct.admin)
-				p.start(t)
-				p.warmUp(t)
-				proxied := s.deployment(t, "Proxy "+version, p.remoting)
-				tryOwners(t, proxied)
-				tryLosses(t, proxied, b)
-			})
 		})
 	}
+}
+
+func tryOffsetsBehindProxy(t *testing.T, version string) {
+	s := &apacheSite{version: version}
+	direct, b := startKillableSite(t, s)
+	p := s.proxy(t, direct.admin)
+	p.start(t)
+	p.warmUp(t)
+	proxied := s.deployment(t, "Proxy "+version, p.remoting)
+	tryOwners(t, proxied)
+	tryLosses(t, proxied, b)
+}
+
+// startKillableSite starts a name server and two brokers, and returns the process of broker-a.
+func startKillableSite(t *testing.T, s *apacheSite) (*deployment, brokerProcess) {
+	s.startNamesrv(t)
+	a, startA := s.broker(t, "broker-a")
+	_, startB := s.broker(t, "broker-b")
+	together(t, startA, startB)
+	return s.deployment(t, s.version, s.namesrv), brokerProcess{name: "broker-a", store: a.store, kill: func() { a.broking.kill(t) }, start: startA}
 }
 
 func tryPath(t *testing.T, d *deployment, name string, on *path, check func(*trial)) {
