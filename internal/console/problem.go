@@ -61,8 +61,10 @@ func explain(err error) problem {
 		return problem{http.StatusNotImplemented, "The cluster does not support this", "", detail}
 	case is(rocketmq.ErrNameServer):
 		return problem{http.StatusBadGateway, "No name server answers", "Check that the cluster is running, and that the console has its address.", detail}
-	case is(rocketmq.ErrConnection, rocketmq.ErrUnavailable, context.DeadlineExceeded):
+	case is(rocketmq.ErrConnection, rocketmq.ErrUnavailable):
 		return problem{http.StatusBadGateway, "A broker is not available", "It may be down, overloaded or electing a master.", detail}
+	case is(context.DeadlineExceeded):
+		return problem{http.StatusBadGateway, "The request took too long", "There may be too many messages for one request, or a broker may be down or overloaded.", detail}
 	}
 	return problem{http.StatusBadGateway, "The request failed", "", detail}
 }
