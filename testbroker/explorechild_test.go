@@ -90,6 +90,14 @@ func TestExploreChild(t *testing.T) {
 		require.Equal(t, 1, runs)
 		countCalls(t, cluster)
 	}, virtual, testbroker.MaxRuns(1))
+	explore("runs-differ", func(t *testing.T, cluster *testbroker.Cluster) {
+		p := newProducer(t, cluster)
+		sendTagged(t, p, &rocketmq.Message{Topic: "orders", Tag: "placed"})
+		if strings.HasSuffix(t.Name(), "/no-fault") {
+			sendTagged(t, p, &rocketmq.Message{Topic: "orders", Tag: "paid"})
+			sendTagged(t, p, &rocketmq.Message{Topic: "orders", Tag: "shipped"})
+		}
+	}, virtual)
 	explore("never-succeeds-again", func(t *testing.T, cluster *testbroker.Cluster) {
 		var calls atomic.Int32
 		client := cluster.Client(t)
@@ -212,6 +220,14 @@ func TestExploreSaysWhatItHasLeftOut(t *testing.T) {
 	out = exploreInChild(t, "first-fails", "-test.v")
 	require.Equal(t, []string{"no-fault"}, failedRuns(out))
 	require.Equal(t, 1, strings.Count(out, "=== RUN   TestExploreChild/first-fails/"))
+}
+
+func TestExploreFailsIfMostRunsMissTheirStep(t *testing.T) {
+	slow.Test(t)
+	out := exploreInChild(t, "runs-differ")
+	require.Empty(t, failedRuns(out))
+	require.Contains(t, out, "--- FAIL: TestExploreChild/runs-differ ")
+	require.Contains(t, out, "The test must take the same steps in each run.")
 }
 
 func TestExploreContainsWhatAFaultDoesToARun(t *testing.T) {

@@ -131,14 +131,22 @@ func (x *explorer) runFaults(t *testing.T) {
 		gaps = append(gaps, fmt.Sprintf("%s, because %s", faults(skipped[reason]), reason))
 	}
 	report := t.Logf
+	advice := ""
 	if runs == 0 && selectsOneRun(t) {
 		report = t.Errorf // Otherwise a misspelt name would look like a bug that is fixed.
 	}
 	if explored == 0 && runs == len(x.plan.faults) && skipped[skippedByTest] < runs {
 		report = t.Errorf // Otherwise a test that tolerates no fault would look like one that has passed with all.
 	}
-	report("testbroker: explored %d of %s%s", explored, faults(len(x.plan.faults)), list(gaps))
+	if skipped[notReached] > explored {
+		report = t.Errorf // Otherwise a test whose runs differ by chance could pass with its bug.
+		advice = "\n" + runsDiffer
+	}
+	report("testbroker: explored %d of %s%s%s", explored, faults(len(x.plan.faults)), list(gaps), advice)
 }
+
+const runsDiffer = "The test must take the same steps in each run. Look for state that outlives a run, and for transactions " +
+	"that are repeated by chance, as with SQLite without journal_mode=WAL and a busy_timeout."
 
 func faults(n int) string {
 	if n == 1 {
