@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -45,6 +46,15 @@ func TestRunFailsBehindTheProxy(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRunFailsIfTheNamespaceMakesTheGroupTooLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("staging%T", 2))
+		c, err := consumer.NewPush(cluster.Client(t, rocketmq.WithNamespace("staging")), strings.Repeat("g", 113), subscribeT(ignore))
+		require.NoError(t, err)
+		require.ErrorContains(t, c.Run(t.Context()), "has 121 characters, at most 120")
+	})
 }
 
 func TestFilterIsCheckedBehindTheProxy(t *testing.T) {

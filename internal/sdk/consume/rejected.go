@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // A consumer that access control rejects before its first complete rebalance reports that, like a
@@ -21,7 +22,7 @@ func (c *core) noteRejection(err error) {
 		return
 	}
 	if unknownGroup(refusal) && len(c.sources()) == 0 {
-		c.reject(fmt.Errorf("group %q does not exist, and the broker does not create groups: %w", c.cfg.Group, refusal))
+		c.reject(c.missingGroupError(refusal))
 	}
 	if refusal.Code == rocketmq.CodeNotSupported && c.cfg.Runtime.IsProxy(refusal.Addr) {
 		c.reject(refusal)
@@ -55,4 +56,13 @@ func (t *topic) hasMasterAt(addr string) bool {
 		}
 	}
 	return false
+}
+
+// missingGroupError says why the broker has not created the group. The constructor accepts a name that is only
+// too long with its namespace, because the limit differs between releases.
+func (c *core) missingGroupError(refusal *rocketmq.BrokerError) error {
+	if err := wire.ValidateGroup(string(c.groupWire)); err != nil {
+		return fmt.Errorf("group %q does not exist, and its name with the namespace is invalid (%v): %w", c.cfg.Group, err, refusal)
+	}
+	return fmt.Errorf("group %q does not exist, and the broker does not create groups: %w", c.cfg.Group, refusal)
 }
