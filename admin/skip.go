@@ -192,7 +192,8 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 	}
 	if known && at < s.offset && owner == nil {
 		return result, notFound("the group is only at offset %d of queue %d of %s; nothing was changed. "+
-			"If the message at offset %d ends the process of its consumers, stop them and use rmq msg skip --ahead, or SkipAhead", at, s.queue.ID, s.queue.Topic, s.offset)
+			"If the message at offset %d ends the process of its consumers, stop them and use rmq msg skip --ahead, or SkipAhead. "+
+			"A Pop with InOrder ignores that, so skip the earlier messages first", at, s.queue.ID, s.queue.Topic, s.offset)
 	}
 	if !known || at != s.offset {
 		return result, s.notBlocking()
