@@ -8,11 +8,14 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
-// refusal returns the error for the answer to the last attempt. Apache's proxy blames the message if it cannot
-// look up the type of a topic, and applications would drop such a message.
+// refusal returns the error for the answer to the last attempt. While all brokers of a topic are down, Apache's proxy
+// blames the message's type, or says that the topic does not exist. Applications would drop such a message.
 func (s *operation) refusal() error {
 	a := s.a
 	code, remark := a.code, a.remark
+	if code == rocketmq.CodeTopicNotExist && !s.tb.borrowed && strings.Contains(remark, remarkNoRoute) {
+		code, remark = rocketmq.CodeServiceNotAvailable, "the proxy has lost the route of the topic: its brokers are down, or it was deleted"
+	}
 	if topicType, _ := conflictingTypes(code, remark); topicType == "UNSPECIFIED" {
 		code, remark = rocketmq.CodeServiceNotAvailable, "the proxy knows no type of the topic: it is new, its brokers are down, or its message.type is UNSPECIFIED"
 		if s.tb.borrowed {
@@ -21,6 +24,9 @@ func (s *operation) refusal() error {
 	}
 	return s.p.rt.BrokerError(a.op, s.to.addr, int32(code), remark)
 }
+
+// remarkNoRoute is from a name server, whose response a proxy passes on. A broker that lacks a topic has other words.
+const remarkNoRoute = "No topic route info"
 
 // explain returns a plainer cause for refusals whose code says too little. The broker's own
 // answer stays in the attempts of the send.

@@ -324,14 +324,14 @@ func (s *operation) nextStep(ctx context.Context, err error) error {
 
 // mayGetMaster reports whether a broker that refuses messages may get another master. It
 // does not if it has no replicas and the name servers still list it: then its disk is full, for
-// example.
+// example. A proxy's routes do not show that, because it caches them.
 func (s *operation) mayGetMaster(now time.Time) bool {
 	if s.to.isLink() { // the proxy may choose another one
 		return s.p.cfg.Retries > 0
 	}
 	rt, ok := s.p.rt.CachedRoute(s.tb.topic.wire)
 	return !ok || rt.MasterOf(string(s.to.name)) != s.to.addr || s.p.cfg.Retries > 0 &&
-		(now.Sub(s.since) < client.ElectionTime || rt.Brokers[string(s.to.name)].Replicated())
+		(rt.Proxied || now.Sub(s.since) < client.ElectionTime || rt.Brokers[string(s.to.name)].Replicated())
 }
 
 // mayGetRoute reports whether to wait for the route that a refusal suggests. A broker that calls
