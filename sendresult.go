@@ -9,7 +9,7 @@ type SendResult struct {
 	OffsetID      string // assigned by the broker
 	TransactionID string
 	Queue         Queue
-	Offset        int64 // in Queue
+	Offset        int64 // in Queue; meaningless for a message with a Delay, which gets its offset when it is due
 	Status        SendStatus
 	RecallHandle  string // cancels a timer message, see producer.Producer.Recall; needs a 5.x broker
 	Region        string // the broker's regionId; "" if it has the default, DefaultRegion
