@@ -58,7 +58,7 @@ func TestNotesShowAnEarlierStart(t *testing.T) {
 // Members of different releases read each other's marks.
 func TestMarkEncoding(t *testing.T) {
 	storedAt := time.UnixMilli(1_800_000_000_000)
-	require.EqualValues(t, 1_800_000_000_000<<21|42, MarkOf(41, storedAt))
+	require.EqualValues(t, int64(1_800_000_000_000<<21|42), MarkOf(41, storedAt))
 	require.Zero(t, MarkOf(41, time.Time{}))
 	for _, offset := range []int64{0, 1<<21 - 1, 1 << 21, 1 << 40} {
 		mark := MarkOf(offset, storedAt)
