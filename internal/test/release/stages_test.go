@@ -19,6 +19,7 @@ const fakeStages = `
 ci_stages=(first second)
 full_stages=(first second third)
 background_stages=""
+queued_stages=""
 note() { echo "$1:$TEST_SEED" >>bin/steps; }
 may_fail() { [ ! -e bin/fail ]; note first; }
 stage_first() { step "may fail" may_fail; step "goes on" note later; }
@@ -144,6 +145,19 @@ func TestRunWaitsForTheBackground(t *testing.T) {
 	_, output, code := r.checks()
 	require.Equal(t, 1, code, output)
 	require.Contains(t, output, "FAILED: files have changed during the run")
+}
+
+func TestQueuedStagesRunOneAtATimeBesideTheOthers(t *testing.T) {
+	r := newChecks(t)
+	r.write(".ci/stages", fakeStages+`
+ci_stages=(waits third second)
+queued_stages="waits third"
+waits() { until [ -e bin/check/ci/second.result ]; do sleep 0.1; done; note waits; }
+stage_waits() { step "waits" waits; }
+`)
+	steps, output, code := r.checks()
+	require.Equal(t, "second:1 waits:1 third:1", steps)
+	require.Zero(t, code, output)
 }
 
 func TestInterruptStopsTheBackground(t *testing.T) {
