@@ -85,6 +85,26 @@ func TestUnreportedRetakesKeepOneMember(t *testing.T) {
 	}
 }
 
+// Only the notice of a name's home counts, so none does if the home changes between the notices of two brokers.
+// Here no broker sends one, because the group is shared until both members have taken the names.
+func TestMoreQueuesBehindAProxyKeepOneMember(t *testing.T) {
+	grpcVariant.inBubble(t, "resize", nil, func(t *testing.T, d *deployment) {
+		x := newTrial(t, d)
+		topic, names := x.parent(false), liteNames(16)
+		a, err := x.streams(x.subscriber(), topic, &inbox{x: x})
+		x.ok(err)
+		x.ok(a.Follow(x.ctx, names...))
+		b, err := x.streams(x.subscriber(), topic, &inbox{x: x})
+		x.ok(err)
+		x.ok(b.Follow(x.ctx, names...))
+		time.Sleep(time.Minute) // virtual time
+		x.ok(d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, Exclusive: new(true)}))
+		x.ok(d.admin.UpdateTopic(x.ctx, topic, admin.TopicChange{ReadQueues: 9, WriteQueues: 9}))
+		time.Sleep(time.Minute)
+		require.ElementsMatch(t, names, slices.Concat(a.Following(), b.Following()))
+	})
+}
+
 // A member also takes a name when it goes back to messages that a broker seems to have skipped.
 func TestGoingBackKeepsOneMember(t *testing.T) {
 	grpcVariant.inBubble(t, "the other gives up", nil, func(t *testing.T, d *deployment) {

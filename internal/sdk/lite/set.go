@@ -118,6 +118,9 @@ func (s *Set) setRouteLocked(route *client.Route, grpc bool) {
 			s.servers[addr] = s.startServer(addr)
 		} else if before != nil && before.MasterOf(broker) == "" { // it has returned behind a proxy
 			s.servers[addr].interruptLocked()
+		} else if before != nil && grpc && writableQueues(before, broker) != writableQueues(route, broker) {
+			// Homes have moved. A proxy does not say which notices it has ignored, so all names are retaken.
+			s.servers[addr].interruptLocked()
 		}
 	}
 	for addr, v := range s.servers {
@@ -128,6 +131,15 @@ func (s *Set) setRouteLocked(route *client.Route, grpc bool) {
 	}
 	s.retakeAtNewHomesLocked()
 	s.signalLocked()
+}
+
+func writableQueues(route *client.Route, broker string) (n int) {
+	for _, q := range route.Publish {
+		if q.Broker == broker {
+			n++
+		}
+	}
+	return n
 }
 
 // retakeAtNewHomesLocked retakes each name whose home is a broker whose notice was ignored. Only the home's notice
