@@ -121,7 +121,7 @@ func (m *modelMember) handleBatch(ctx context.Context, msgs []*rocketmq.MessageV
 	defer func() { m.group.ledger.failUntried(m.group.name, msgs[tried:]) }()
 	for i, msg := range msgs {
 		n := numberOf(msg.Body)
-		if i > 0 && (hangs(n) || panics(n)) { // That would take the earlier results with it.
+		if i > 0 && (hangs(n) || panics(n)) && !m.group.skipFirstAttempt(msg) { // That would take the earlier results with it.
 			if stopsAtFailure {
 				return consumer.Acked(i, nil)
 			}
@@ -145,4 +145,17 @@ func (m *modelMember) handleBatch(ctx context.Context, msgs []*rocketmq.MessageV
 		return fmt.Errorf("middleware: %w", results)
 	}
 	return results
+}
+
+// skipFirstAttempt lets a message that has failed in two calls go without its hang or panic, and reports whether it does.
+// Otherwise such messages that are retried in one batch would fail each other, with ever longer delays.
+func (g *modelGroup) skipFirstAttempt(msg *rocketmq.MessageView) bool {
+	if msg.Attempt <= 2 {
+		return false
+	}
+	n := numberOf(msg.Body)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.attempts[n] = max(g.attempts[n], 1)
+	return true
 }
