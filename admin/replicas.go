@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -90,7 +91,11 @@ const replicaTimeout = 3 * time.Second
 func (r *Replica) ask(ctx context.Context, rt *client.Runtime, limit time.Duration) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	f, err := rt.Call(ctx, r.Addr, &wire.Command{Code: wire.ReqGetBrokerRuntimeInfo})
+	var f *wire.Frame
+	err := rt.AtMaster(ctx, client.MasterWait{Again: lacksStatistics}, func() (err error) {
+		f, err = rt.Call(ctx, r.Addr, &wire.Command{Code: wire.ReqGetBrokerRuntimeInfo})
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -101,6 +106,11 @@ func (r *Replica) ask(ctx context.Context, rt *client.Runtime, limit time.Durati
 		r.Problem = errors.New(info.MasterProblem)
 	}
 	return info.All, err
+}
+
+// lacksStatistics recognizes the error of a 4.x broker that has not taken its first sample, a second after its start.
+func lacksStatistics(err error) bool {
+	return refused(err, rocketmq.CodeSystemError) && strings.Contains(err.Error(), "NoSuchElementException")
 }
 
 // roleTimeout limits a change of roles if ctx has no deadline. A master first sends

@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/topology"
 )
@@ -125,5 +126,15 @@ func TestEachBrokerIsChecked(t *testing.T) {
 		require.NoError(t, err, "a service starts while one broker hangs")
 		require.Len(t, report.NotChecked, 4)
 		require.Contains(t, report.NotChecked[0], "broker-b")
+	})
+}
+
+// In its first second, a broker of 4.x cannot report its version.
+func TestCreateAtABrokerThatHasJustStarted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Apache("4.9.7"))
+		cluster.On(testbroker.Op(wire.ReqGetBrokerRuntimeInfo)).Times(40).Reply(rocketmq.CodeSystemError, "java.util.NoSuchElementException")
+		_, err := plan.Create(t.Context(), cluster.Client(t))
+		require.NoError(t, err)
 	})
 }
