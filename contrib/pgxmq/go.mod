@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270104004642-b0cbdd05817e
+	github.com/gorocketmq/rocketmq v0.0.0-20270105164623-58aa15343a1d
 	github.com/jackc/pgx/v5 v5.13.0
 )
 
