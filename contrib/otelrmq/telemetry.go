@@ -19,12 +19,13 @@ const scope = "github.com/gorocketmq/rocketmq/contrib/otelrmq"
 // Telemetry traces all sends and handlers of a client: pass it to rocketmq.WithMiddleware. It is safe for concurrent use.
 //
 // To trace only some producers and consumers, use [Telemetry.Producer] and [Telemetry.Consumer] instead, and pass it
-// to [rocketmq.WithHooks], which records brokers, send attempts, retries and dead letters.
+// to [rocketmq.WithHooks], which records brokers, send attempts, retries, dead letters and skips.
 type Telemetry struct {
 	config
 	tracer        trace.Tracer
 	send, process instruments
 	unfinished    metric.Int64Counter
+	skipped       metric.Int64Counter
 }
 
 type config struct {
@@ -77,9 +78,10 @@ func New(opts ...Option) (*Telemetry, error) {
 	send, sendErr := newInstruments(meter, "messaging.client.sent.messages", "messaging.client.operation.duration")
 	process, processErr := newInstruments(meter, "messaging.client.consumed.messages", "messaging.process.duration")
 	unfinished, unfinishedErr := meter.Int64Counter("messaging.rocketmq.unfinished.messages", metric.WithUnit("{message}"))
-	if err := errors.Join(sendErr, processErr, unfinishedErr); err != nil {
+	skipped, skippedErr := meter.Int64Counter("messaging.rocketmq.skipped.messages", metric.WithUnit("{message}"))
+	if err := errors.Join(sendErr, processErr, unfinishedErr, skippedErr); err != nil {
 		return nil, fmt.Errorf("otelrmq: create instruments: %w", err)
 	}
 	send.anyTopic = true
-	return &Telemetry{config: c, tracer: c.tracers.Tracer(scope), send: send, process: process, unfinished: unfinished}, nil
+	return &Telemetry{config: c, tracer: c.tracers.Tracer(scope), send: send, process: process, unfinished: unfinished, skipped: skipped}, nil
 }

@@ -134,6 +134,19 @@ func TestFailuresAndMetrics(t *testing.T) {
 	}
 }
 
+func TestSkipsAreCounted(t *testing.T) {
+	f := setup(t)
+	f.OnSkip(rocketmq.SkipInfo{Group: "billing", Queue: rocketmq.Queue{Topic: "orders"}, From: 3, To: 10, Cause: rocketmq.SkipExpired})
+	var data metricdata.ResourceMetrics
+	equal(t, f.metrics.Collect(t.Context(), &data), nil)
+	skipped := data.ScopeMetrics[0].Metrics[0]
+	equal(t, skipped.Name, "messaging.rocketmq.skipped.messages")
+	point := skipped.Data.(metricdata.Sum[int64]).DataPoints[0]
+	equal(t, point.Value, 7)
+	cause, _ := point.Attributes.Value("messaging.rocketmq.skip.cause")
+	equal(t, cause.AsString(), "expired")
+}
+
 func TestSimpleConsumerLinksAndGetsBaggage(t *testing.T) {
 	f, ctx := setup(t), t.Context()
 	must(f.p.Send(baggage.ContextWithBaggage(ctx, must(baggage.Parse("user=ann"))), order()))

@@ -24,6 +24,7 @@ type Metrics struct {
 	vectors  []prometheus.Collector
 	sends    *table[sendSeries]
 	consumes *table[consumeSeries]
+	skips    *table[skipSeries]
 	gauges   gauges
 	outbox   *outboxGauges
 	watched  sync.Map // its keys are *Consumer, one for each call of Watch
@@ -49,6 +50,7 @@ func New(opts ...Option) *Metrics {
 	m := &Metrics{gauges: newGauges(), outbox: newOutboxGauges()}
 	m.sends = m.sendTable(c.maxTopics)
 	m.consumes = m.consumeTable(c.maxTopics)
+	m.skips = m.skipTable(c.maxTopics)
 	return m
 }
 
@@ -162,4 +164,32 @@ func (m *Metrics) OnConsume(_ context.Context, info rocketmq.ConsumeInfo) {
 	case int(info.Outcome) < len(s.outcomes): // a newer SDK may have more
 		s.outcomes[info.Outcome].Inc()
 	}
+}
+
+// skipSeries has the cause as its only free label.
+type skipSeries struct{ byCause *prometheus.CounterVec }
+
+func (m *Metrics) skipTable(limit int) *table[skipSeries] {
+	skipped := m.counter("skipped_messages_total", "Messages that a member has passed over without handling them.", labelGroup, labelTopic, "cause")
+	return newTable(limit, func(k key) *skipSeries {
+		s := &skipSeries{skipped.MustCurryWith(prometheus.Labels{labelGroup: k.group, labelTopic: k.topic})}
+		for _, cause := range []rocketmq.SkipCause{
+			rocketmq.SkipExpired, rocketmq.SkipOutOfRange, rocketmq.SkipReset, rocketmq.SkipByOperator, rocketmq.SkipDamaged,
+		} {
+			s.byCause.WithLabelValues(string(cause))
+		}
+		return s
+	})
+}
+
+// OnRebalance implements [rocketmq.HookRebalance]. It starts the counters of skips at zero, so that increase() sees the first.
+func (m *Metrics) OnRebalance(info rocketmq.RebalanceInfo) {
+	if len(info.Gained) > 0 {
+		m.skips.get(key{info.Group, info.Topic})
+	}
+}
+
+// OnSkip implements [rocketmq.HookSkip].
+func (m *Metrics) OnSkip(info rocketmq.SkipInfo) {
+	m.skips.get(key{info.Group, info.Queue.Topic}).byCause.WithLabelValues(string(info.Cause)).Add(float64(max(info.To-info.From, 0)))
 }

@@ -152,7 +152,24 @@ func populated() *promrmq.Metrics {
 	m.Watch(stuckConsumer{})
 	m.WatchRelay(relay{Table: "outbox", Measured: time.Now(), HasTimers: true})
 	observe(m, &rocketmq.MessageView{Topic: "T"})
+	m.OnSkip(rocketmq.SkipInfo{Group: "G", Queue: rocketmq.Queue{Topic: "T"}, To: 1, Cause: rocketmq.SkipReset})
 	return m
+}
+
+func TestSkipsAreCountedFromZero(t *testing.T) {
+	m, q := promrmq.New(), rocketmq.Queue{Topic: "T"}
+	expired := func() float64 {
+		for _, series := range gather(t, m)[0].Metric {
+			if series.Label[0].GetValue() == string(rocketmq.SkipExpired) {
+				return series.Counter.GetValue()
+			}
+		}
+		return -1
+	}
+	m.OnRebalance(rocketmq.RebalanceInfo{Group: "G", Topic: "T", Gained: []rocketmq.Queue{q}})
+	require.Zero(t, expired())
+	m.OnSkip(rocketmq.SkipInfo{Group: "G", Queue: q, From: 3, To: 10, Cause: rocketmq.SkipExpired})
+	require.EqualValues(t, 7, expired())
 }
 
 func TestPromlint(t *testing.T) {
