@@ -1,8 +1,6 @@
 package promrmq
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/gorocketmq/rocketmq"
@@ -90,9 +88,7 @@ func (g gauges) collect(ch chan<- prometheus.Metric, k key, queues []consumer.Qu
 		sums[g.cachedBytes] += float64(q.CachedBytes)
 		sums[g.inFlight] += float64(q.InFlight)
 		sums[g.postponed] += float64(q.Postponed)
-		if aged, ok := any(q).(interface{ Age() time.Duration }); ok { // The SDK that go.mod requires may be older.
-			sums[g.age] = max(sums[g.age], aged.Age().Seconds())
-		}
+		sums[g.age] = max(sums[g.age], q.Age().Seconds())
 		if q.LagUnknown {
 			sums[g.lagUnknown]++
 		}

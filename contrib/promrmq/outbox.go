@@ -1,7 +1,6 @@
 package promrmq
 
 import (
-	"reflect"
 	"sync"
 	"time"
 
@@ -62,9 +61,9 @@ func (g *outboxGauges) collect(ch chan<- prometheus.Metric) {
 			latest[h.Table] = h
 		}
 		// The latest numbers may be from a relay without timers, which must not hide what another relay has counted.
-		if t, ok := timersOf(h); ok && !h.Measured.IsZero() {
+		if h.HasTimers && !h.Measured.IsZero() {
 			others := timers[h.Table]
-			timers[h.Table] = timerHealth{overdue: max(t.overdue, others.overdue), lag: max(t.lag, others.lag)}
+			timers[h.Table] = timerHealth{overdue: max(h.OverdueTimers, others.overdue), lag: max(h.TimerLag, others.lag)}
 		}
 	}
 	for table, h := range latest {
@@ -87,14 +86,4 @@ func (g *outboxGauges) collect(ch chan<- prometheus.Metric) {
 type timerHealth struct {
 	overdue int64
 	lag     time.Duration
-}
-
-// timersOf uses reflection, because the SDK that go.mod requires has no timers. Once go.mod requires an SDK
-// with timers, read the fields directly, and delete timersOf.
-func timersOf(h sqlmq.RelayHealth) (t timerHealth, ok bool) {
-	fields := reflect.ValueOf(h)
-	if has := fields.FieldByName("HasTimers"); !has.IsValid() || !has.Bool() {
-		return timerHealth{}, false
-	}
-	return timerHealth{overdue: fields.FieldByName("OverdueTimers").Int(), lag: time.Duration(fields.FieldByName("TimerLag").Int())}, true
 }
