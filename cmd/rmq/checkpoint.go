@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -193,9 +194,17 @@ func (k *checkpoint) finish(err error, workDone bool) error {
 		}
 		return fmt.Errorf("%w%s", interrupted(err), gaps)
 	}
-	hint := ""
-	if k.path != "" {
-		hint = "\nTo continue, repeat the command with --resume"
+	return partial(fmt.Errorf("stopped after %s: %w%s%s", count(k.total(), "message"), interrupted(err), gaps, k.resumeHint(err)))
+}
+
+// resumeHint returns a line to append to an error, or "".
+func (k *checkpoint) resumeHint(err error) string {
+	switch {
+	case k.path == "":
+		return ""
+	case errors.Is(err, context.Canceled), rocketmq.IsRetryable(err):
+		return "\nTo continue, repeat the command with --resume"
 	}
-	return partial(fmt.Errorf("stopped after %s: %w%s%s", count(k.total(), "message"), interrupted(err), gaps, hint))
+	// A bad line, or a message that the target refuses, would stop the next run too.
+	return "\nTo continue, first correct the cause, and then repeat the command with --resume"
 }

@@ -88,6 +88,21 @@ func TestImportResumesAnEditedFile(t *testing.T) {
 	require.Len(t, cluster.Messages("to"), 2+4)
 }
 
+func TestTransfersSayIfResumingAloneCannotHelp(t *testing.T) {
+	s, cluster := withCluster(t, testbroker.Proxy(), testbroker.TypedTopic("fifo", 1, testbroker.TypeFIFO))
+	const correct, repeat = "To continue, first correct the cause", "To continue, repeat the command"
+	const plain = `{"body":"tea"}` + "\n"
+	s.fails(exitPartial, "topic import orders "+tempFile(t, plain+`{"bo`), correct)
+	s.fails(exitPartial, "topic import fifo "+tempFile(t, plain), correct)
+	s.fails(exitPartial, "topic copy orders fifo", correct)
+
+	busy := cluster.On(testbroker.SendMessage).Reply(rocketmq.CodeSystemBusy, "busy")
+	line := "topic import orders --timeout 500ms " + tempFile(t, plain)
+	s.fails(exitPartial, line, repeat)
+	busy.Remove()
+	s.ok(line+" --resume", "Imported 1 message")
+}
+
 // A master whose replica is down stores what it is sent, although the send fails.
 func TestImportDoesNotRepeatWhatIsNotReplicated(t *testing.T) {
 	slow.Test(t)
