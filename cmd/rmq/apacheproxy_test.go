@@ -43,7 +43,8 @@ func TestThroughApachesProxy(t *testing.T) {
 		"cluster list", "cluster status", "cluster config get " + cluster.NameServers()[0], "cluster config set broker-a a=b",
 		"cluster request broker-a --code 28", "cluster replicas broker-a", "cluster promote broker-a", "cluster handover broker-a",
 		"cluster members list broker-a", "acl list", "acl grant ann Topic:orders Pub", "acl revoke ann Topic:orders",
-		"acl user list", "acl user create ann", "acl user password ann", "acl user delete ann",
+		"acl user list", "acl user create ann", "acl user password ann", "acl user delete ann", "acl user update ann --disabled",
+		"request orders tea", "msg recheck orders C0", "group change-protocol billing --to grpc", "group move-retries billing",
 	} {
 		s.fails(exitFailure, line, "Apache's proxy")
 	}
