@@ -31,7 +31,8 @@ type RelayHealth struct {
 }
 
 // Health returns the state of the outbox. It does no I/O. A running relay counts the rows every
-// second, or more rarely if that takes longer than 20 ms.
+// second. If a count takes longer than 20 ms, the relay waits fifty times as long for the next, up to a minute.
+// A database that hangs shows in Err at the latest when that next count has waited for five seconds.
 func (r *Relay) Health() (h RelayHealth) {
 	if last := r.measured.Load(); last != nil {
 		h = *last
