@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
 // call is one run of a command.
@@ -68,20 +69,42 @@ func (c *call) newClient(t target, log *slog.Logger) (*rocketmq.Client, error) {
 	if c.cmd.Name == "import" || c.cmd.Name == "copy" { // a hook costs time for each message, which rmq bench would measure
 		opts = append(opts, rocketmq.WithHooks(&c.repeated))
 	}
-	return rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
+	cl, err := rocketmq.NewClient(append(opts, rocketmq.WithLogger(log), rocketmq.WithRequestTimeout(c.cmd.Duration("timeout")))...)
+	if err != nil {
+		return nil, err
+	}
+	c.showWarningsOfOperations(bridge.Of(cl))
+	return cl, nil
 }
 
-// newLogger returns a logger for standard error. It omits warnings, which only repeat
-// the result of a short command, until showWarnings is called.
+// showWarningsOfOperations gives admin, producers and consumers a logger that always shows warnings. Theirs say
+// what a result does not, such as that a group may miss messages. Connections and routes keep the client's logger.
+func (c *call) showWarningsOfOperations(h *bridge.Handle) {
+	limited := lograte.New(c.newLogHandler(withWarnings{&c.logLevel}), slog.LevelWarn, slog.LevelWarn)
+	h.Logger = slog.New(limited)
+	h.AfterClose(limited.Close)
+}
+
+// withWarnings lowers a level so that it includes warnings.
+type withWarnings struct{ slog.Leveler }
+
+func (w withWarnings) Level() slog.Level { return min(w.Leveler.Level(), slog.LevelWarn) }
+
+func (c *call) newLogHandler(level slog.Leveler) slog.Handler {
+	return slog.NewTextHandler(logWriter{c.stderr}, &slog.HandlerOptions{Level: level})
+}
+
+// newLogger returns a logger for standard error. It omits warnings until showWarnings is called, because
+// those about connections and routes only repeat the result of a short command.
 func (c *call) newLogger() (log *slog.Logger, closeLog func()) {
 	if !c.cmd.Bool("verbose") {
 		c.logLevel.Set(slog.LevelError)
 	}
-	limited := lograte.New(slog.NewTextHandler(logWriter{c.stderr}, &slog.HandlerOptions{Level: &c.logLevel}), slog.LevelInfo, slog.LevelInfo)
+	limited := lograte.New(c.newLogHandler(&c.logLevel), slog.LevelInfo, slog.LevelInfo)
 	return slog.New(limited), limited.Close
 }
 
-func (c *call) showWarnings() { c.logLevel.Set(min(c.logLevel.Level(), slog.LevelWarn)) }
+func (c *call) showWarnings() { c.logLevel.Set(withWarnings{&c.logLevel}.Level()) }
 
 // logWriter drops the warnings about failed messages. They are limited to one per second,
 // so "rmq consume" reports each failure itself.

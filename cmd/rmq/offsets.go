@@ -164,7 +164,6 @@ func (c *call) moveOffsets(ctx context.Context, group string, move func(context.
 	if dry {
 		ctx = bridge.DryRun(ctx)
 	}
-	c.showWarnings() // of members that miss the reset
 	offsets, err := move(ctx)
 	if dry && !noResult(err) {
 		defer c.notef("This was a dry run. Nothing was changed.")

@@ -80,7 +80,6 @@ func skipMessage(ctx context.Context, c *call) error {
 		if err := c.confirm(ctx, "%s", escape(strings.TrimSuffix(question, "."))); err != nil {
 			return err
 		}
-		c.showWarnings() // of members that miss the reset
 		if r, err = skip(ctx, group, q, offset); err != nil {
 			return err
 		}
