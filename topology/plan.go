@@ -51,7 +51,7 @@ type Group struct {
 	// consumer.WithMaxAttempts. With nil any number will do, and a new group gets 16.
 	//
 	// Consumers that keep an order ignore it: without WithMaxAttempts they retry for ever. Over gRPC, the proxy also applies
-	// it to the deliveries of any consumer. An ordered consumer retries without a new delivery, but each restart costs one.
+	// it to the deliveries of any consumer. An ordered consumer retries without a new delivery, but a restart can cost one.
 	MaxRetries *int
 	// LiteParent is the topic whose lite topics the group follows, or "".
 	LiteParent string
