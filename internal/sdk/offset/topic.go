@@ -330,7 +330,12 @@ func (t *Topic) Committed(ctx context.Context, q rocketmq.Queue) (Committed, err
 	stored, err := t.askTable(ctx, q)
 	switch {
 	case err == nil && stored:
-		committed.State = Stored
+		// The offset may have been stored after the first response, whose 0 then meant none.
+		committed, err = t.query(ctx, q, exact)
+		if committed.State == ZeroOrMissing {
+			committed.State = Stored
+		}
+		return committed, err
 	case err == nil:
 		committed = Committed{Offset: None}
 	case !t.warnedZero.Swap(true):
