@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270105200438-c614bde5c577
+	github.com/gorocketmq/rocketmq v0.0.0-20270105213628-7c77acfc06bb
 	github.com/jackc/pgx/v5 v5.13.0
 )
 
