@@ -134,11 +134,12 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 				a.h.Logger.Warn("the offsets are stored, but if the broker loses messages before them, the next member may skip new ones",
 					"group", group, "broker", broker, "err", err)
 			}
-			err = s.removeFinished(ctx, addr, ids[broker])
-		}
-		if errors.Is(err, errListStays) && errors.Is(err, rocketmq.ErrNoPermission) {
-			a.h.Logger.Warn(errListStays.Error(), "group", group, "broker", broker, "err", err)
-			err = nil
+			const listStays = "the offsets are stored, but the next member may leave out messages that the last one has finished"
+			if err := s.removeFinished(ctx, addr, ids[broker]); errors.Is(err, rocketmq.ErrNoPermission) {
+				a.h.Logger.Warn(listStays, "group", group, "broker", broker, "err", err)
+			} else if err != nil {
+				return s.done, fmt.Errorf("%s: %w", listStays, err)
+			}
 		}
 		if err == nil && s.toldNone.Load() {
 			const untold = "the offsets are stored, but a running member may overwrite them"
@@ -186,17 +187,12 @@ func (s *resetting) moveMarks(ctx context.Context, addr string) error {
 	return cmp.Or(errs...)
 }
 
-var errListStays = errors.New("the offsets are stored, but the next member may leave out messages that the last one has finished")
-
 // removeFinished makes the next member handle all messages from the new offsets on, also those that the last one has finished.
 func (s *resetting) removeFinished(ctx context.Context, addr string, ids []int32) error {
 	errs := run.EachLimited(ctx, maxParallel, ids, func(ctx context.Context, id int32) error {
 		return queueAt(s.rt, client.Place{Addr: addr, Group: s.group, Topic: s.topic, ID: id}).RemoveFinished(ctx)
 	})
-	if err := cmp.Or(errs...); err != nil {
-		return fmt.Errorf("%w: %w", errListStays, err)
-	}
-	return nil
+	return cmp.Or(errs...)
 }
 
 // timestamp returns the position as INVOKE_BROKER_TO_RESET_OFFSET expects it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -189,6 +191,35 @@ func TestResetWarnsIfItCannotMoveTheMark(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 4, moved[0].Offset)
 	require.Contains(t, log.String(), warning)
+}
+
+func TestResetReportsThatTheListOfFinishedMessagesStays(t *testing.T) {
+	const text = "the next member may leave out messages"
+	reset := func(t *testing.T, e *env, code int32, log *logtest.Log) error {
+		a := e.intercepted(func(f *wire.Frame) *answer {
+			var h wire.QueryOffsetRequest
+			if f.Code == wire.ReqQueryConsumerOffset && h.DecodeExt(f) == nil && h.QueueID == wire.FinishedQueue(0, 0) {
+				return &answer{Code: code}
+			}
+			return nil
+		}, rocketmq.WithLogger(log.Logger(slog.LevelWarn)))
+		moved, err := a.ResetOffset(e.ctx, "billing", "orders", rocketmq.Earliest())
+		require.Len(t, moved, 4, "the offsets of both brokers are stored")
+		return err
+	}
+
+	t.Run("a missing permission is a warning", func(t *testing.T) {
+		virtual(t, func(t *testing.T, e *env) {
+			var log logtest.Log
+			require.NoError(t, reset(t, e, wire.RespNoPermission, &log))
+			require.Equal(t, 1, strings.Count(log.String(), text), log.String())
+		})
+	})
+	t.Run("another failure is an error", func(t *testing.T) {
+		virtual(t, func(t *testing.T, e *env) {
+			require.ErrorContains(t, reset(t, e, wire.RespSystemError, new(logtest.Log)), text)
+		})
+	})
 }
 
 func TestResetRefusals(t *testing.T) {
