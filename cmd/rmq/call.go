@@ -77,8 +77,9 @@ func (c *call) newClient(t target, log *slog.Logger) (*rocketmq.Client, error) {
 	return cl, nil
 }
 
-// showWarningsOfOperations gives admin, producers and consumers a logger that always shows warnings. Theirs say
-// what a result does not, such as that a group may miss messages. Connections and routes keep the client's logger.
+// showWarningsOfOperations gives admin, producers and consumers a logger that shows warnings even without --verbose.
+// An operation can succeed and still warn, for example that a group may miss messages.
+// Connections and routes keep the client's logger.
 func (c *call) showWarningsOfOperations(h *bridge.Handle) {
 	limited := lograte.New(c.newLogHandler(withWarnings{&c.logLevel}), slog.LevelWarn, slog.LevelWarn)
 	h.Logger = slog.New(limited)
