@@ -227,9 +227,9 @@ func (c *config) duration(option string, d time.Duration) {
 // if no member is running at that time. Over gRPC that holds only while the queue's
 // first messages are in the broker's memory, unless package admin or rmq has added it.
 //
-// Brokers before 5.0 answer 0 for a young queue without an offset. With [rocketmq.StrictLatest]
-// and [rocketmq.AtTime] the consumer then looks into the broker's table of all offsets. If that is
-// refused, it starts at the beginning and logs a warning.
+// Brokers before 5.0 answer 0 for a young queue without an offset. With [rocketmq.StrictLatest],
+// [rocketmq.AtTime] and [rocketmq.AtOffset] the consumer then looks into the broker's table of all offsets.
+// If that is refused, it starts at the beginning and logs a warning.
 //
 // [NewStreams] refuses it, because each lite topic has its own start.
 //
