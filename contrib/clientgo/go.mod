@@ -5,7 +5,7 @@ module github.com/apache/rocketmq-client-go/v2
 go 1.26.0
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270106050019-85dc34afabd3
+	github.com/gorocketmq/rocketmq v0.0.0-20270106051217-20f941b82655
 	github.com/stretchr/testify v1.12.1
 	gopkg.in/natefinch/lumberjack.v2 v2.2.1
 )

@@ -6,7 +6,7 @@ replace github.com/gorocketmq/rocketmq => ../..
 
 require (
 	github.com/cloudevents/sdk-go/v2 v2.16.2
-	github.com/gorocketmq/rocketmq v0.0.0-20270106050019-85dc34afabd3
+	github.com/gorocketmq/rocketmq v0.0.0-20270106051217-20f941b82655
 	github.com/stretchr/testify v1.12.1
 	go.uber.org/goleak v1.3.0
 )

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/gorocketmq/rocketmq v0.0.0-20270106050019-85dc34afabd3
+	github.com/gorocketmq/rocketmq v0.0.0-20270106051217-20f941b82655
 	github.com/stretchr/testify v1.12.1
 	go.uber.org/goleak v1.3.0
 )
