@@ -3,7 +3,7 @@
 // "go build tool" into bin/.
 module github.com/gorocketmq/rocketmq/tools
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/mgechev/revive
@@ -22,15 +22,13 @@ require (
 	github.com/hashicorp/go-version v1.9.0 // indirect
 	github.com/mattn/go-colorable v0.1.14 // indirect
 	github.com/mattn/go-isatty v0.0.22 // indirect
-	github.com/mgechev/dots v1.0.0 // indirect
-	github.com/mgechev/revive v1.16.0 // indirect
-	github.com/spf13/afero v1.15.0 // indirect
+	github.com/mgechev/revive v1.18.0 // indirect
+	github.com/revive-lint/dots v1.1.1 // indirect
 	go.uber.org/mock v0.6.0 // indirect
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f // indirect
 	golang.org/x/exp/typeparams v0.0.0-20231108232855-2478ac86f678 // indirect
 	golang.org/x/mod v0.44.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
-	golang.org/x/text v0.37.0 // indirect
 	honnef.co/go/tools v0.8.2 // indirect
 )

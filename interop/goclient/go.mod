@@ -2,7 +2,7 @@
 // its own so that the client's dependencies stay out of the product's.
 module github.com/gorocketmq/rocketmq/interop/goclient
 
-go 1.26
+go 1.27.0
 
 require github.com/apache/rocketmq-client-go/v2 v2.1.3-0.20251226070945-2173d070fd1b
 

@@ -2,7 +2,7 @@
 // the parent directory build it twice: as it is, and with contrib/clientgo in the client's place.
 module github.com/gorocketmq/rocketmq/interop/switching
 
-go 1.26.0
+go 1.27.0
 
 require github.com/apache/rocketmq-client-go/v2 v2.1.2
 

@@ -2,7 +2,7 @@
 // that "make lint" does not build it.
 module github.com/gorocketmq/rocketmq/tools/h2spec
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/summerwind/h2spec/cmd/h2spec
 
