@@ -3,6 +3,7 @@ package rocketmq_test
 //lint:file-ignore SA1019 programs that use these names must keep working
 
 import (
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,9 +27,9 @@ func TestHooksOfTheFirstRelease(t *testing.T) {
 		cl := b.Client(t, rocketmq.WithHooks(hooks))
 		sendOne(t, newProducer(t, cl), []byte("m"))
 
-		b.KillNameServer(0)
+		b.Kill("namesrv-" + strconv.Itoa(0))
 		require.ErrorIs(t, cl.Ping(ctx), rocketmq.ErrNameServer)
-		b.RestartNameServer(0)
+		b.Restart("namesrv-" + strconv.Itoa(0))
 		require.NoError(t, cl.Ping(ctx))
 		require.NotContains(t, []int32{hooks.connects.Load(), hooks.disconnects.Load(), hooks.routes.Load()}, int32(0))
 	})

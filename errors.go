@@ -399,8 +399,7 @@ func IsRetryable(err error) bool {
 	if errors.As(err, &se) && se.Cause != nil {
 		err = se.Cause
 	}
-	var be *BrokerError
-	if errors.As(err, &be) {
+	if be, ok := errors.AsType[*BrokerError](err); ok {
 		return (retryableCode(be.Code) || be.byRemark() != nil) && !be.Is(ErrUnauthorized) && !be.Is(ErrUnsupported)
 	}
 	for _, no := range [...]error{ErrInvalidMessage, ErrInvalidOption, ErrClosed, ErrTopicNotFound, ErrNotRecallable, ErrHandle} {

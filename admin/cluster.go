@@ -69,7 +69,7 @@ func statusOf(ctx context.Context, rt *client.Runtime, name string, b wire.Broke
 	servers := make([]Server, len(ids))
 	return servers, cmp.Or(run.Each(ctx, ids, func(ctx context.Context, id int64) error {
 		s := &servers[slices.Index(ids, id)]
-		*s = Server{Cluster: b.Cluster, Broker: name, Replica: Replica{ID: id, Addr: b.Addrs[id]}}
+		*s = Server{Cluster: b.Cluster, Broker: name, ID: id, Addr: b.Addrs[id]}
 		s.Status, s.Err = s.ask(ctx, rt, rt.RequestTimeout())
 		s.readStatus()
 		return s.Err
@@ -82,7 +82,7 @@ func missingServers(e roster.Entry, registered []string, hasMaster bool) []Serve
 	servers := make([]Server, max(len(e.Servers)-len(registered), 1))
 	for i := range servers {
 		s := &servers[i]
-		*s = Server{Cluster: e.Cluster, Broker: e.Name, Replica: Replica{ID: -1, Err: errMissing(e.Name)}}
+		*s = Server{Cluster: e.Cluster, Broker: e.Name, ID: -1, Err: errMissing(e.Name)}
 		if len(addrs) == len(servers) { // otherwise some have moved, and it is not known which
 			s.Addr = addrs[i]
 		}

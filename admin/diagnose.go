@@ -191,7 +191,7 @@ func (a *Client) diagnose(ctx context.Context, lags []GroupLag, lagErr error, o 
 	}
 	s := &diagnosing{DiagnoseOptions: o, a: a, rt: rt, brokers: responsive(brokers, lags, lagErr)}
 	all, err := collect(ctx, lags, func(ctx context.Context, l GroupLag) ([]*examination, error) {
-		e := &examination{Diagnosis: Diagnosis{Lag: l}}
+		e := &examination{Lag: l}
 		s.addAges(ctx, l)
 		e.began = time.Now()
 		s.examine(ctx, e)
@@ -294,7 +294,7 @@ func (s *diagnosing) ask(ctx context.Context, group string, c Connection) member
 	done := s.a.takeTurn(ctx, c.ClientID)
 	defer done()
 	if err, ok := s.silent.Load(c.ClientID); ok {
-		return memberState{GroupMember: GroupMember{Connection: c, Err: err.(error)}}
+		return memberState{Connection: c, Err: err.(error)}
 	}
 	m := askMember(ctx, s.rt, group, c, false)
 	s.noteTimeout(c.ClientID, m.Err)

@@ -135,7 +135,7 @@ func (a *Client) askBriefly(ctx context.Context, rt *client.Runtime, brokers bro
 		done := a.takeTurn(ctx, c.ClientID)
 		defer done()
 		if _, ok := silent.Load(c.ClientID); ok {
-			return []memberState{{GroupMember: GroupMember{Connection: c, Err: rocketmq.ErrTimeout}}}, nil
+			return []memberState{{Connection: c, Err: rocketmq.ErrTimeout}}, nil
 		}
 		ctx, cancel := context.WithTimeout(ctx, summaryPatience)
 		defer cancel()

@@ -140,7 +140,7 @@ type memberState struct {
 func askMember(ctx context.Context, rt *client.Runtime, group string, c Connection, stacks bool) memberState {
 	asked := time.Now()
 	info, err := query(ctx, rt, c.broker, wire.ReqGetConsumerRunningInfo, &wire.RunningInfoRequest{Group: rt.Wrap(group), ClientID: c.ClientID, JStack: stacks}, wire.DecodeRunningInfo)
-	m := memberState{GroupMember: GroupMember{Connection: c, Err: err}, info: info, states: map[rocketmq.Queue]wire.ProcessQueueInfo{}}
+	m := memberState{Connection: c, Err: err, info: info, states: map[rocketmq.Queue]wire.ProcessQueueInfo{}}
 	hearOfBrokers(rt, info, asked)
 	m.Ordered = info.Properties[wire.InfoOrderly] == "true"
 	if text, ok := info.Properties[wire.InfoQueueReports]; ok {

@@ -132,14 +132,14 @@ func TestPullFollowsBrokerSuggestion(t *testing.T) {
 		require.NoError(t, err)
 		var master, other atomic.Int32
 		var fail atomic.Bool
-		replica := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(r *remoting.Request) {
+		replica := remoting.NewServer(remoting.ServerConfig{Handler: func(r *remoting.Request) {
 			other.Add(1)
 			if fail.Load() {
 				r.Drop()
 				return
 			}
 			r.Reply(wire.RespPullNotFound, "", &wire.PullResponse{SuggestBrokerID: 1, NextOffset: 7, MaxOffset: 7}, nil)
-		}}})
+		}})
 		require.NoError(t, replica.Serve(ln))
 		defer func() { _ = replica.Close(ctx) }()
 		b.setRoute("T", routeTo(1, "b="+fakeBroker+",replica:10911"))

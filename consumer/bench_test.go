@@ -93,7 +93,7 @@ func newCannedBroker(tb testing.TB, size int) *cannedBroker {
 			Topic: []byte("BenchTopic"), Body: make([]byte, size), Properties: props,
 		})
 	}
-	srv := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: c.serve}})
+	srv := remoting.NewServer(remoting.ServerConfig{Handler: c.serve})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(tb, err)
 	c.addr = ln.Addr().String()

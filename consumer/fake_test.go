@@ -77,7 +77,7 @@ func newFake(tb testing.TB) *fake {
 		tb: tb, topics: map[string]*fakeTopic{}, routes: map[string]wire.RouteData{}, offsets: map[wire.MessageQueue]int64{},
 		members: map[*remoting.Conn]string{}, locks: map[wire.MessageQueue]fakeLock{}, handlers: map[int32]func(*remoting.Request) bool{}, served: map[int32]int{},
 	}
-	f.srv = remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: f.serve, OnClose: f.closed}})
+	f.srv = remoting.NewServer(remoting.ServerConfig{Handler: f.serve, OnClose: f.closed})
 	for _, addr := range []string{fakeNameServer, fakeBroker} {
 		ln, err := f.net.Listen(addr)
 		require.NoError(tb, err)

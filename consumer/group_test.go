@@ -270,7 +270,7 @@ func TestOneBrokerDoesNotRespond(t *testing.T) {
 		const silentBroker = "hole:10911"
 		ln, err := b.net.Listen(silentBroker)
 		require.NoError(t, err)
-		silent := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(r *remoting.Request) { r.Drop() }}})
+		silent := remoting.NewServer(remoting.ServerConfig{Handler: func(r *remoting.Request) { r.Drop() }})
 		require.NoError(t, silent.Serve(ln))
 		defer func() { _ = silent.Close(context.Background()) }()
 		b.topic("T", 2)

@@ -291,8 +291,7 @@ func (e *BodyError) Unwrap() error { return e.Err }
 
 // publicBodyError converts a BodyError of package consume and returns other errors as they are.
 func publicBodyError(err error) error {
-	var body *consume.BodyError
-	if errors.As(err, &body) {
+	if body, ok := errors.AsType[*consume.BodyError](err); ok {
 		return &BodyError{body.View, body.Err}
 	}
 	return err

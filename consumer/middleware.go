@@ -69,8 +69,8 @@ func injectedMiddleware(h *bridge.Handle, info Info) func(next Handler, batch in
 func (c *config) wrapHandlers() {
 	for i := range c.subs {
 		s := &c.subs[i]
-		for k := len(c.middleware) - 1; k >= 0; k-- {
-			if s.handler = c.middleware[k](s.handler); s.handler == nil {
+		for k, v := range slices.Backward(c.middleware) {
+			if s.handler = v(s.handler); s.handler == nil {
 				c.fault("WithMiddleware", "topic %q: number %d returned no handler", s.topic, k)
 				return
 			}

@@ -294,8 +294,7 @@ func classifyOne(err error) consume.Outcome {
 	if isDead {
 		return consume.Outcome{Err: err, GiveUp: true, DecodeFailure: dead.decodeFailure}
 	}
-	var after *retryAfter
-	if errors.As(err, &after) {
+	if after, ok := errors.AsType[*retryAfter](err); ok {
 		return consume.Outcome{Err: err, Delay: max(after.d, time.Millisecond)}
 	}
 	return consume.Outcome{Err: err}

@@ -68,9 +68,8 @@ func newReplicatedBroker(t *testing.T, b *fake, listen func(role string) (net.Li
 // start serves a role on a listener.
 func (p *replicatedBroker) start(t *testing.T, role string, ln net.Listener) {
 	t.Helper()
-	srv := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{
-		Handler: func(r *remoting.Request) { p.serve(role, r) }, OnClose: p.closed,
-	}})
+	srv := remoting.NewServer(remoting.ServerConfig{
+		Handler: func(r *remoting.Request) { p.serve(role, r) }, OnClose: p.closed})
 	require.NoError(t, srv.Serve(ln))
 	t.Cleanup(func() { _ = srv.Close(context.Background()) })
 	p.servers[role] = srv

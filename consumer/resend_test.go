@@ -139,7 +139,7 @@ func TestFailedMessageGoesToAnotherBroker(t *testing.T) {
 		var got []string
 		ln, err := b.net.Listen(otherAddr)
 		require.NoError(t, err)
-		other := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(r *remoting.Request) {
+		other := remoting.NewServer(remoting.ServerConfig{Handler: func(r *remoting.Request) {
 			if r.Frame().Code != wire.ReqSendMessageV2 {
 				b.serve(r)
 				return
@@ -148,7 +148,7 @@ func TestFailedMessageGoesToAnotherBroker(t *testing.T) {
 			got = append(got, string(r.Frame().Body))
 			mu.Unlock()
 			r.Reply(wire.RespSuccess, "", &wire.SendResponse{OffsetMsgID: []byte("0")}, nil)
-		}}})
+		}})
 		require.NoError(t, other.Serve(ln))
 		defer func() { _ = other.Close(context.Background()) }()
 		b.topic("T", 1)

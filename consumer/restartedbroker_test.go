@@ -22,14 +22,14 @@ func TestStartAfterBrokerRestart(t *testing.T) {
 		cl := b.client()
 		ln, err := b.net.Listen(other)
 		require.NoError(t, err)
-		srv := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(r *remoting.Request) {
+		srv := remoting.NewServer(remoting.ServerConfig{Handler: func(r *remoting.Request) {
 			if r.Frame().Code != wire.ReqGetConsumerListByGroup {
 				b.serve(r)
 				return
 			}
 			list := wire.ConsumerList{IDs: []string{"10.0.0.9@1", cl.ID()}}
 			r.Reply(wire.RespSuccess, "", nil, list.AppendJSON(nil))
-		}}})
+		}})
 		require.NoError(t, srv.Serve(ln))
 		defer func() { _ = srv.Close(context.Background()) }()
 		b.topic("T", 2)

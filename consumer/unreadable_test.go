@@ -200,8 +200,7 @@ func TestUnreadableMessagesInPullLoop(t *testing.T) {
 			for _, m := range page.Messages {
 				seen = append(seen, string(m.Body))
 			}
-			var be *consumer.BodyError
-			if errors.As(err, &be) {
+			if be, ok := errors.AsType[*consumer.BodyError](err); ok {
 				seen = append(seen, fmt.Sprint("damaged ", be.Message.Offset))
 				require.NotEmpty(t, be.Message.Body)
 			}

@@ -198,5 +198,5 @@ func (e Type[T]) Ignore() Route {
 
 // Route returns a route to any handler. It gets one message at a time, and decodes that itself; see [Type.Decode].
 func (e Type[T]) Route(h consumer.Handler) Route {
-	return Route{topic: e.Topic, tags: &[]string{e.Tag}, target: target{handler: h}, err: e.check()}
+	return Route{topic: e.Topic, tags: &[]string{e.Tag}, handler: h, err: e.check()}
 }

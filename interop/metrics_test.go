@@ -99,7 +99,7 @@ func (m metered) send(sysFlag int32, property, value string) (queueOffset, posit
 func touchAllMetrics(t *testing.T, c *cluster) {
 	const name = meteredName
 	c.makeTopic(t, name)
-	pool := remoting.NewPool(remoting.PoolConfig{Config: remoting.Config{CallTimeout: patience}})
+	pool := remoting.NewPool(remoting.PoolConfig{CallTimeout: patience})
 	t.Cleanup(func() { pool.Close() })
 	conn, err := pool.Get(t.Context(), c.broker)
 	require.NoError(t, err)

@@ -146,14 +146,14 @@ func newRigBehind(t testing.TB, trip time.Duration, opts ...producer.Option) *ri
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	c.topic("bench", 8, "b1="+ln.Addr().String())
-	srv := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(q *remoting.Request) {
+	srv := remoting.NewServer(remoting.ServerConfig{Handler: func(q *remoting.Request) {
 		if r.requests.Add(1); trip == 0 {
 			answerInstantly(q)
 			return
 		}
 		replier, n := q.Replier(), messagesIn(q.Frame())
 		time.AfterFunc(trip, func() { replier.ReplyAppend(n) })
-	}}})
+	}})
 	require.NoError(t, srv.Serve(ln))
 	t.Cleanup(func() { _ = srv.Close(context.Background()) })
 	for range 32 {

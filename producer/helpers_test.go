@@ -92,15 +92,14 @@ func (c *cluster) serve(addr string) *server {
 
 func (c *cluster) serveOn(ln net.Listener, addr string) *server {
 	s := &server{addr: addr, h: make(map[int32]remoting.Handler), asked: make(map[int32]int)}
-	s.srv = remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{
+	s.srv = remoting.NewServer(remoting.ServerConfig{
 		IdleTimeout: -1,
 		Handler:     s.handle,
 		OnOpen: func(x *remoting.Conn) {
 			s.mu.Lock()
 			s.conns = append(s.conns, x)
 			s.mu.Unlock()
-		},
-	}})
+		}})
 	require.NoError(c.t, s.srv.Serve(ln))
 	c.t.Cleanup(s.stop)
 	return s

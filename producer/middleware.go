@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
@@ -56,8 +57,8 @@ func chain(list []Middleware) Middleware {
 		return nil
 	}
 	return func(next SendFunc) SendFunc {
-		for i := len(list) - 1; i >= 0; i-- {
-			next = list[i](next)
+		for _, l := range slices.Backward(list) {
+			next = l(next)
 		}
 		return next
 	}

@@ -3,6 +3,7 @@ package producer
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -192,9 +193,9 @@ func DefaultAvoidance() Avoidance {
 
 // after returns how long to avoid a broker after an answer with the given latency.
 func (a Avoidance) after(latency time.Duration) time.Duration {
-	for i := len(a) - 1; i >= 0; i-- {
-		if latency >= a[i].Latency {
-			return a[i].For
+	for _, v := range slices.Backward(a) {
+		if latency >= v.Latency {
+			return v.For
 		}
 	}
 	return 0

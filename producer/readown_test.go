@@ -23,12 +23,12 @@ func TestSingleSenderReadsItsResponse(t *testing.T) {
 	stacks := make([]byte, 1<<20)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	srv := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(r *remoting.Request) {
+	srv := remoting.NewServer(remoting.ServerConfig{Handler: func(r *remoting.Request) {
 		if requests.Add(1)%100 == 0 && bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("remoting.(*Conn).readOwn")) {
 			seen.Store(true)
 		}
 		answerInstantly(r)
-	}}})
+	}})
 	require.NoError(t, srv.Serve(ln))
 	t.Cleanup(func() { _ = srv.Close(context.Background()) })
 	c := newCluster(t)

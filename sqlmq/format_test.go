@@ -55,7 +55,7 @@ func TestStoredData(t *testing.T) {
 		"297b82116126f3ce293b33046204307012b293d4f60147157ab20567a1e1c5b6": nil,
 		"0a13d40af4481906fe725b4a708a9bf3040732d0c9586c88a22414dbf3b0861f": func(*rocketmq.MessageView) string { return "k" },
 	} {
-		got, err := (&Inbox{inboxConfig: inboxConfig{key: key}}).keyOf("g", view)
+		got, err := (&Inbox{key: key}).keyOf("g", view)
 		require.NoError(t, err)
 		require.Equal(t, want, hex.EncodeToString(got))
 	}

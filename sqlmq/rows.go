@@ -11,6 +11,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -160,13 +161,14 @@ func (v *snapshot) laneStates(rows []*row, states ...int) (map[int64]stateSet, e
 			sets[r.lane], firsts = 0, append(firsts, r.seq)
 		}
 	}
-	sum := "0"
+	var sum strings.Builder
+	sum.WriteString("0")
 	for _, state := range states { // not EXISTS, which planners turn into a scan of all rows in the state
-		sum += " + COALESCE((SELECT " + strconv.Itoa(1<<state) + " FROM {outbox} h {by outbox_lane} WHERE h.state = " + strconv.Itoa(state) + " AND {in its lane} LIMIT 1), 0)"
+		sum.WriteString(" + COALESCE((SELECT " + strconv.Itoa(1<<state) + " FROM {outbox} h {by outbox_lane} WHERE h.state = " + strconv.Itoa(state) + " AND {in its lane} LIMIT 1), 0)")
 	}
 	for seqs := range slices.Chunk(firsts, pageRows) {
 		var lane, set int64
-		if err := v.each("SELECT lane, "+sum+" FROM {outbox} o "+atSeqs, []any{seqs, len(seqs)}, []any{&lane, &set}, func() { sets[lane] = stateSet(set) }); err != nil {
+		if err := v.each("SELECT lane, "+sum.String()+" FROM {outbox} o "+atSeqs, []any{seqs, len(seqs)}, []any{&lane, &set}, func() { sets[lane] = stateSet(set) }); err != nil {
 			return nil, err
 		}
 	}

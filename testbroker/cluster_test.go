@@ -214,8 +214,8 @@ func (f *fakeTB) lines() []string {
 
 // end runs the clean-up as package testing does.
 func (f *fakeTB) end() {
-	for i := len(f.cleanup) - 1; i >= 0; i-- {
-		f.cleanup[i]()
+	for _, v := range slices.Backward(f.cleanup) {
+		v()
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

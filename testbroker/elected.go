@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
@@ -91,13 +92,14 @@ func (c *Cluster) awaitLeader(ctx context.Context, brokerName string) (leader *n
 }
 
 func (c *Cluster) whyNoLeader(brokerName string) error {
-	text := brokerName + " has no leader"
+	var text strings.Builder
+	text.WriteString(brokerName + " has no leader")
 	for _, n := range c.membersOf(brokerName) {
 		if problem := n.status().Problem; problem != "" {
-			text += fmt.Sprintf("; %s says %q", n.name, problem)
+			text.WriteString(fmt.Sprintf("; %s says %q", n.name, problem))
 		}
 	}
-	return errors.New(text)
+	return errors.New(text.String())
 }
 
 // elections returns the state of all groups, and an error if one is electing a leader.

@@ -59,7 +59,7 @@ type nameServer struct {
 func newNameServer(i int, cfg config, net network, f *faults) *nameServer {
 	name := fmt.Sprintf("namesrv-%d", i)
 	log := cfg.logger.With("server", name)
-	ns := &nameServer{serverBase: serverBase{name: name, net: net, tap: newTap(f, name, cfg.servers.Accept, log)}, access: cfg.firstAccess, log: log}
+	ns := &nameServer{name: name, net: net, tap: newTap(f, name, cfg.servers.Accept, log), access: cfg.firstAccess, log: log}
 	if cfg.dir != "" {
 		ns.kvPath = filepath.Join(cfg.dir, name, "kvConfig.json")
 	}
@@ -123,7 +123,7 @@ type node struct {
 // newNode returns a server of a broker. The first one, with index 0, begins as the master
 // unless that is elected.
 func newNode(brokerName string, index int, cfg config, nameServers []string, net network, f *faults) *node {
-	n := &node{serverBase: serverBase{name: brokerName, net: net}, cfg: brokerconfig.Default(), slaveID: int64(index), replicated: cfg.replicas > 0}
+	n := &node{name: brokerName, net: net, cfg: brokerconfig.Default(), slaveID: int64(index), replicated: cfg.replicas > 0}
 	if index > 0 {
 		n.name += "-" + strconv.Itoa(index)
 		n.slave = true

@@ -79,7 +79,7 @@ func (c *Cluster) newProxy() (*proxyServer, error) {
 	if t.tls != nil {
 		t.tls.NextProtos = []string{"h2"}
 	}
-	p := &proxyServer{serverBase: serverBase{name: proxyName, net: c.net, tap: t}, cfg: apacheproxy.Config{
+	p := &proxyServer{name: proxyName, net: c.net, tap: t, cfg: apacheproxy.Config{
 		NameServers: c.nameServerAddrs(), Dial: t.dialer(c.net.dial), TLS: cfg.servers.Dial,
 		Access: cfg.firstAccess, Signer: cfg.access.Signer(cfg.firstAccess), Logger: log, Release: cfg.release,
 	}}

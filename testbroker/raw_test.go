@@ -25,13 +25,12 @@ type fields = wire.ExtFields
 func dialRaw(t *testing.T, c *testbroker.Cluster, server string, signer wire.Signer) *rawConn {
 	t.Helper()
 	r := &rawConn{t: t, pushed: make(chan *wire.Frame, 100)}
-	pool := remoting.NewPool(remoting.PoolConfig{Dial: c.Dial, TLS: c.TLSConfig(), Config: remoting.Config{
+	pool := remoting.NewPool(remoting.PoolConfig{Dial: c.Dial, TLS: c.TLSConfig(),
 		Signer: signer, Silence: -1, CallTimeout: 20 * time.Second,
 		Handler: func(req *remoting.Request) {
 			r.pushed <- req.Frame().Clone()
 			req.Drop()
-		},
-	}})
+		}})
 	t.Cleanup(pool.Close)
 	var err error
 	r.Conn, err = pool.Get(t.Context(), c.Addr(server))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -50,9 +51,7 @@ func (r *received) all() map[string]int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := map[string]int{}
-	for k, n := range r.count {
-		out[k] = n
-	}
+	maps.Copy(out, r.count)
 	return out
 }
 

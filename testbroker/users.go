@@ -52,7 +52,7 @@ func Users(users ...User) Option {
 func ApacheACL() Option { return func(c *config) { c.apacheACL = true } }
 
 func (u User) account() acl.Account {
-	a := acl.Account{UserInfo: wire.UserInfo{Name: u.Name, Password: u.Password}}
+	a := acl.Account{Name: u.Name, Password: u.Password}
 	if u.Super {
 		a.Type = wire.UserSuper
 	}

@@ -63,7 +63,7 @@ func TestApacheUsersWithAddressRulesAreOmitted(t *testing.T) {
 		{Subject: "User:ann", Policies: []wire.Policy{{Entries: []wire.PolicyEntry{{}}}}},
 		{Subject: "User:bob", Policies: []wire.Policy{{Entries: []wire.PolicyEntry{{}, {SourceIPs: []string{"10.0.0.1"}}}}}},
 	})
-	require.Equal(t, []acl.Account{{UserInfo: wire.UserInfo{Name: "ann"}}}, accounts)
+	require.Equal(t, []acl.Account{{Name: "ann"}}, accounts)
 	require.Equal(t, []string{"bob"}, omitted)
 }
 

@@ -88,8 +88,8 @@ type selection struct {
 
 func newSelection(c *call) (s *selection, err error) {
 	s = &selection{
-		Range: admin.Range{From: c.position("from"), Until: c.time("until"), Last: c.cmd.Int("last"), Broker: c.cmd.String("broker")},
-		key:   c.cmd.String("key"), tags: c.tags(),
+		From: c.position("from"), Until: c.time("until"), Last: c.cmd.Int("last"), Broker: c.cmd.String("broker"),
+		key: c.cmd.String("key"), tags: c.tags(),
 		properties: c.cmd.StringMap("property"), limit: c.cmd.Int("count"),
 	}
 	s.LiteTopic = c.cmd.String("lite-topic")

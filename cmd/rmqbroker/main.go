@@ -153,7 +153,7 @@ func start(ctx context.Context, o *options, log *slog.Logger) (*servers, error) 
 		return nil, err
 	}
 	o.broker.Store.Dir = dir
-	n := &servers{Node: node.Node{Config: o.broker, Log: log}, tasks: task.NewGroup(context.Background())}
+	n := &servers{Config: o.broker, Log: log, tasks: task.NewGroup(context.Background())}
 	cfg := &n.Config
 	if cfg.TLS, err = o.tls.Load(log); err != nil {
 		return nil, err

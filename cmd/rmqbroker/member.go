@@ -78,7 +78,7 @@ const (
 // createInGroup is like [options.create], but asks the leader. It returns when that has created or
 // refused each topic and group, or ctx ends.
 func createInGroup(ctx context.Context, b *broker.Broker, cfg *config.Config, todo []creation) {
-	pool := remoting.NewPool(remoting.PoolConfig{Config: remoting.Config{Signer: cfg.Signer}, TLS: cfg.TLS.Dial})
+	pool := remoting.NewPool(remoting.PoolConfig{Signer: cfg.Signer, TLS: cfg.TLS.Dial})
 	defer pool.Close()
 	retry := clock.Real().NewTicker(topicsPause)
 	defer retry.Stop()

@@ -111,16 +111,17 @@ func grant(t acl.Table, f *wire.Frame) (string, error) {
 		return "", err
 	}
 	name := subjectName(cmp.Or(info.Subject, f.Text("subject")))
-	change := name
+	var change strings.Builder
+	change.WriteString(name)
 	for _, p := range info.Policies {
 		for _, e := range p.Entries {
-			change += fmt.Sprintf("; %s %s on %s", e.Decision, strings.Join(e.Actions, ","), e.Resource)
+			change.WriteString(fmt.Sprintf("; %s %s on %s", e.Decision, strings.Join(e.Actions, ","), e.Resource))
 			if len(e.SourceIPs) > 0 {
-				change += " from " + strings.Join(e.SourceIPs, ",")
+				change.WriteString(" from " + strings.Join(e.SourceIPs, ","))
 			}
 		}
 	}
-	return change, t.Grant(name, info.Policies)
+	return change.String(), t.Grant(name, info.Policies)
 }
 
 func revoke(t acl.Table, f *wire.Frame) (string, error) {

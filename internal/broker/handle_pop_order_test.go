@@ -64,7 +64,7 @@ func TestPopInOrder(t *testing.T) {
 	require.Equal(t, []string{"2", "3"}, popBodies(got))
 	require.Equal(t, "0 qo0%2 1;0 0 0", counts)
 	require.EqualValues(t, wire.RespMessageIllegal, p.call(wire.ReqAckMessage, p.ackHeader(popped{
-		Record: wire.Record{QueueOffset: 4}, topic: "T", handle: got[0].handle,
+		QueueOffset: 4, topic: "T", handle: got[0].handle,
 	}), nil).Code, "that one was not popped")
 	p.ack(same[2]) // with a handle that is no longer valid
 	off, _ = b.Offset("CG", "T", 0)

@@ -49,7 +49,7 @@ func heldFrom(b *Broker) int64 {
 func openRequest(tb testing.TB) (<-chan *wire.Frame, remoting.Replier) {
 	tb.Helper()
 	repliers := make(chan remoting.Replier, 1)
-	s := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(r *remoting.Request) { repliers <- r.Replier() }}})
+	s := remoting.NewServer(remoting.ServerConfig{Handler: func(r *remoting.Request) { repliers <- r.Replier() }})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(tb, err)
 	require.NoError(tb, s.Serve(ln))

@@ -44,7 +44,7 @@ type replyOp struct {
 
 // handleReply runs on the connection's reader.
 func (b *Broker) handleReply(r *remoting.Request) {
-	op := &replyOp{sendOp: sendOp{b: b}}
+	op := &replyOp{b: b}
 	f := r.Frame()
 	if err := op.req.DecodeExt(f); err != nil {
 		op.fail(wire.RespSystemError, err.Error())

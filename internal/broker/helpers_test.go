@@ -252,7 +252,7 @@ func startNameServer(tb testing.TB, listen string) *nameServerStub {
 	ln, err := net.Listen("tcp", listen)
 	require.NoError(tb, err)
 	s := &nameServerStub{addr: ln.Addr().String(), came: make(chan struct{}, 1000)}
-	s.server = remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: s.serve}})
+	s.server = remoting.NewServer(remoting.ServerConfig{Handler: s.serve})
 	require.NoError(tb, s.server.Serve(ln))
 	tb.Cleanup(s.stop)
 	return s

@@ -138,10 +138,9 @@ func (b *Broker) serve(l *listeners) error {
 }
 
 func (b *Broker) serveWith(m *remoting.Mux, ln net.Listener) error {
-	s := remoting.NewServer(remoting.ServerConfig{TLS: b.cfg.TLS.Accept, TLSOnly: b.cfg.TLS.Required, Guard: b.cfg.Guard, Config: remoting.Config{
+	s := remoting.NewServer(remoting.ServerConfig{TLS: b.cfg.TLS.Accept, TLSOnly: b.cfg.TLS.Required, Guard: b.cfg.Guard,
 		MaxFrame: b.cfg.MaxFrame, IdleTimeout: b.cfg.IdleTimeout, Handler: b.gate().Guard(b.imitate(m.Serve)), OnRefusal: b.onRefusal,
-		OnAnswer: b.answerCounter(), OnClose: b.disconnected, Logger: b.log, Imitates: b.cfg.Imitation.Release,
-	}})
+		OnAnswer: b.answerCounter(), OnClose: b.disconnected, Logger: b.log, Imitates: b.cfg.Imitation.Release})
 	b.servers = append(b.servers, s)
 	return s.Serve(ln)
 }

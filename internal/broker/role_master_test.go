@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"maps"
 	"strconv"
 	"sync"
 	"testing"
@@ -111,9 +112,7 @@ func stopAndStart(t *testing.T, option func(*Config)) {
 		mu.Lock()
 		defer mu.Unlock()
 		before, acks := map[string]int{}, len(acked)
-		for topic, n := range sent {
-			before[topic] = n
-		}
+		maps.Copy(before, sent)
 		return func() bool {
 			mu.Lock()
 			defer mu.Unlock()

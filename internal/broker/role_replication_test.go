@@ -59,7 +59,7 @@ func (g *virtualGroup) attach(c *Config, host string) {
 // dial connects a client.
 func (g *virtualGroup) dial(b *Broker) *peer {
 	p := &peer{tb: g.t, addr: b.Addr(), pool: remoting.NewPool(remoting.PoolConfig{
-		Config: remoting.Config{CallTimeout: 40 * time.Second}, Dial: g.network.Dial,
+		CallTimeout: 40 * time.Second, Dial: g.network.Dial,
 	})}
 	g.t.Cleanup(p.close)
 	return p
@@ -75,9 +75,9 @@ func (g *virtualGroup) register(addr string, id int64) *peer {
 
 // apacheBroker starts a server that describes itself like Apache's broker, without a role.
 func (g *virtualGroup) apacheBroker(addr string) *remoting.Server {
-	s := remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: func(r *remoting.Request) {
+	s := remoting.NewServer(remoting.ServerConfig{Handler: func(r *remoting.Request) {
 		r.Reply(wire.RespSuccess, "", nil, []byte(`{"table":{"commitLogMaxOffset":"0"}}`))
-	}}})
+	}})
 	require.NoError(g.t, s.Serve(g.listen(addr)))
 	return s
 }

@@ -59,8 +59,8 @@ func newSlave(c *core, timers *delay.Timers) *slave {
 func (r *slave) start() {
 	if r.conns == nil {
 		r.conns = remoting.NewPool(remoting.PoolConfig{
-			Config: remoting.Config{Signer: r.cfg.Signer, Logger: r.log, OnClose: func(*remoting.Conn, error) { r.tables.Disconnected() }},
-			Dial:   r.cfg.Dial, TLS: r.cfg.TLS.Dial, Backoff: masterRetry, Reconnect: masterRetry,
+			Signer: r.cfg.Signer, Logger: r.log, OnClose: func(*remoting.Conn, error) { r.tables.Disconnected() },
+			Dial: r.cfg.Dial, TLS: r.cfg.TLS.Dial, Backoff: masterRetry, Reconnect: masterRetry,
 		})
 		r.offsets.SetSlave(true)
 		r.tables.Start()

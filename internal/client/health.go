@@ -106,11 +106,12 @@ type PingError struct{ Asked []Answer }
 
 // Error implements error.
 func (e *PingError) Error() string {
-	s := ErrNameServer.Error()
+	var s strings.Builder
+	s.WriteString(ErrNameServer.Error())
 	for _, a := range e.Asked {
-		s += fmt.Sprintf("; %s: %s", a.Addr, remoting.Reason(a.Err, a.Addr))
+		s.WriteString(fmt.Sprintf("; %s: %s", a.Addr, remoting.Reason(a.Err, a.Addr)))
 	}
-	return s
+	return s.String()
 }
 
 // Unwrap returns ErrNameServer and the causes.

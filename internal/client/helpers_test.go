@@ -44,15 +44,14 @@ func (c *cluster) listen(addr string) net.Listener {
 // serve starts a server that answers code 3 to requests without a handler.
 func (c *cluster) serve(addr string) *server {
 	s := &server{addr: addr, handlers: make(map[int32]remoting.Handler), asked: make(map[int32]int), topics: make(map[string]wire.RouteData)}
-	s.srv = remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{
+	s.srv = remoting.NewServer(remoting.ServerConfig{
 		IdleTimeout: -1,
 		Handler:     s.handle,
 		OnOpen: func(x *remoting.Conn) {
 			s.mu.Lock()
 			s.conns = append(s.conns, x)
 			s.mu.Unlock()
-		},
-	}})
+		}})
 	require.NoError(c.t, s.srv.Serve(c.listen(addr)))
 	c.t.Cleanup(s.stop)
 	return s

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -110,10 +111,8 @@ func (c *LossCheck) Pin() {
 }
 
 func (c *LossCheck) anyResponds() bool {
-	for _, other := range c.Alternatives {
-		if c.Responds(other) {
-			return true
-		}
+	if slices.ContainsFunc(c.Alternatives, c.Responds) {
+		return true
 	}
 	return c.Responds(c.Target)
 }

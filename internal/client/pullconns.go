@@ -62,7 +62,7 @@ type Lease struct {
 func (r *Runtime) LeasePullConn(addr string) *Lease {
 	p := &r.pullConns
 	if !r.IsProxy(addr) {
-		return &Lease{ConnID: ConnID{Addr: addr}, all: p}
+		return &Lease{Addr: addr, all: p}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -104,23 +104,21 @@ func (r *Runtime) start() {
 
 func (r *Runtime) poolConfig() remoting.PoolConfig {
 	cfg := remoting.PoolConfig{
-		Config: remoting.Config{
-			MaxFrame:    r.cfg.MaxFrame,
-			CallTimeout: r.cfg.RequestTimeout,
-			Silence:     r.silence(),
-			Encoding:    r.cfg.CallEncoding,
-			Signer:      r.cfg.Signer,
-			Namespace:   r.cfg.NamespaceV2,
-			Handler:     r.serve,
-			// A broker forgets a client when its connection ends, so a new one needs a
-			// heartbeat.
-			OnOpen:        func(*remoting.Conn) { r.beats.sendSoon() },
-			OnClose:       r.disconnected,
-			OnSilence:     r.silent,
-			OnLongSilence: r.checkConnection,
-			OnUnmatched:   closeIfLocalProxy,
-			Logger:        r.cfg.Logger,
-		},
+		MaxFrame:    r.cfg.MaxFrame,
+		CallTimeout: r.cfg.RequestTimeout,
+		Silence:     r.silence(),
+		Encoding:    r.cfg.CallEncoding,
+		Signer:      r.cfg.Signer,
+		Namespace:   r.cfg.NamespaceV2,
+		Handler:     r.serve,
+		// A broker forgets a client when its connection ends, so a new one needs a
+		// heartbeat.
+		OnOpen:         func(*remoting.Conn) { r.beats.sendSoon() },
+		OnClose:        r.disconnected,
+		OnSilence:      r.silent,
+		OnLongSilence:  r.checkConnection,
+		OnUnmatched:    closeIfLocalProxy,
+		Logger:         r.cfg.Logger,
 		Dial:           r.dial,
 		ConnectTimeout: max(DefaultRequestTimeout, r.cfg.RequestTimeout),
 		Admit:          r.admit,

@@ -28,11 +28,12 @@ func (c Command) Line(more ...string) string {
 	if slices.ContainsFunc(c.Args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		all = slices.Concat(options, more, []string{"--"}, c.Args)
 	}
-	line := "rmq " + c.Name
+	var line strings.Builder
+	line.WriteString("rmq " + c.Name)
 	for _, word := range all {
-		line += " " + shellQuote(word)
+		line.WriteString(" " + shellQuote(word))
 	}
-	return line
+	return line.String()
 }
 
 func shellQuote(word string) string {

@@ -72,7 +72,7 @@ func newRun(x *explorer, f *fault) *Run {
 		fault:    f,
 		verdict:  verdict{contexts: map[<-chan struct{}]bool{}},
 		running:  map[*call]bool{},
-		record:   record{byID: map[string]*message{}, counts: map[string]int{}},
+		byID:     map[string]*message{}, counts: map[string]int{},
 	}
 }
 

@@ -17,7 +17,7 @@ func TestOnlyRoutesArePublic(t *testing.T) {
 	require.NoError(t, e.Table().Create(wire.UserInfo{Name: ann.Name, Password: ann.Password}))
 	s := start(t, Config{Access: e})
 	rejected := func(user wire.Signer, code int32) bool {
-		pool := remoting.NewPool(remoting.PoolConfig{Config: remoting.Config{Signer: user}})
+		pool := remoting.NewPool(remoting.PoolConfig{Signer: user})
 		defer pool.Close()
 		f, err := pool.Call(t.Context(), s.Addr(), &wire.Command{Code: code})
 		require.NoError(t, err)

@@ -24,7 +24,7 @@ func TestTimeInTheQueueIsReported(t *testing.T) {
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	s := NewServer(ServerConfig{Config: Config{Clock: c, Handler: mux.Serve, OnAnswer: func(a Answer) { answers <- a }}})
+	s := NewServer(ServerConfig{Clock: c, Handler: mux.Serve, OnAnswer: func(a Answer) { answers <- a }})
 	require.NoError(t, s.Serve(ln))
 	defer s.Close(context.Background())
 	defer close(proceed)

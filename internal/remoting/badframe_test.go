@@ -43,11 +43,10 @@ func TestBadFrameOnServer(t *testing.T) {
 			if bad.cause == ErrIdle {
 				idle = 50 * time.Millisecond
 			}
-			_, addr := serveTCP(t, ServerConfig{Config: Config{
+			_, addr := serveTCP(t, ServerConfig{
 				Handler:     echo,
 				IdleTimeout: idle,
-				OnClose:     func(_ *Conn, err error) { closed <- err },
-			}})
+				OnClose:     func(_ *Conn, err error) { closed <- err }})
 			nc, err := net.Dial("tcp", addr)
 			require.NoError(t, err)
 			defer nc.Close()

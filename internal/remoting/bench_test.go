@@ -100,7 +100,7 @@ func benchCall(b *testing.B, enc wire.Encoding, callers int) {
 	var writes, reads, swrites, sreads atomic.Int64
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)
-	s := NewServer(ServerConfig{Config: Config{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }}})
+	s := NewServer(ServerConfig{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }})
 	require.NoError(b, s.Serve(countListener{ln, &swrites, &sreads}))
 	defer s.Close(context.Background())
 	p := NewPool(PoolConfig{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -16,9 +16,9 @@ import (
 )
 
 func TestCallEchoes(t *testing.T) {
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}})
+	_, addr := serveTCP(t, ServerConfig{Handler: echo})
 	for _, enc := range []wire.Encoding{wire.JSON, wire.Binary} {
-		p := newPool(t, PoolConfig{Config: Config{Encoding: enc}})
+		p := newPool(t, PoolConfig{Encoding: enc})
 		f, err := p.Call(t.Context(), addr, &wire.Command{Code: codeEcho, Body: []byte("hello")})
 		require.NoError(t, err)
 		assert.Equal(t, "hello", string(f.Body))
@@ -30,10 +30,10 @@ func TestCallEchoes(t *testing.T) {
 
 // The codes of POP requests do not fit into the 16 bits of the binary header.
 func TestLargeCodesGoAsJSON(t *testing.T) {
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		r.Reply(0, "", nil, []byte(wire.RequestName(r.Frame().Code)))
-	}}})
-	p := newPool(t, PoolConfig{Config: Config{Encoding: wire.Binary}})
+	}})
+	p := newPool(t, PoolConfig{Encoding: wire.Binary})
 	f, err := p.Call(t.Context(), addr, &wire.Command{Code: wire.ReqPopMessage})
 	require.NoError(t, err)
 	assert.Equal(t, "POP_MESSAGE", string(f.Body))
@@ -41,7 +41,7 @@ func TestLargeCodesGoAsJSON(t *testing.T) {
 
 func TestCallTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: (*Request).Drop}}, PoolConfig{})
+		c, end := pipeEnds(t, ServerConfig{Handler: (*Request).Drop}, PoolConfig{})
 		defer end()
 		for _, limit := range []time.Duration{300 * time.Millisecond, 0} {
 			ctx, want := t.Context(), DefaultCallTimeout
@@ -64,10 +64,10 @@ func TestCallTimesOut(t *testing.T) {
 
 func TestCallIsCancelled(t *testing.T) {
 	arrived := make(chan struct{}, 1)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		r.Drop()
 		arrived <- struct{}{}
-	}}})
+	}})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	stop := errors.New("changed my mind")
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -86,11 +86,11 @@ func TestCallIsCancelled(t *testing.T) {
 
 func TestOnewayGetsNoAnswer(t *testing.T) {
 	got := make(chan int32, 3)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		got <- r.Frame().Flag
 		r.Reply(0, "", nil, []byte("unwanted"))
 		r.Replier().Reply(0, "", nil, []byte("unwanted"))
-	}}})
+	}})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	require.NoError(t, c.CallOneway(&wire.Command{Code: codeEcho}))
 	require.NoError(t, c.Oneway(oneway{}, time.Time{}, Inline))
@@ -116,7 +116,7 @@ func (needless) AppendFrame(dst []byte, _ int32) []byte { return dst }
 // A one-way frame that appends nothing changes neither the stream nor the state of the
 // writer.
 func TestNeedlessOneway(t *testing.T) {
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}})
+	_, addr := serveTCP(t, ServerConfig{Handler: echo})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	for _, m := range []Mode{Inline, Later, Try} {
 		require.NoError(t, c.Oneway(needless{}, time.Time{}, m))
@@ -127,8 +127,8 @@ func TestNeedlessOneway(t *testing.T) {
 
 // If a request cannot be encoded, only this request fails.
 func TestRequestThatCannotBeEncoded(t *testing.T) {
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}})
-	c := get(t, newPool(t, PoolConfig{Config: Config{MaxFrame: 4096}}), addr)
+	_, addr := serveTCP(t, ServerConfig{Handler: echo})
+	c := get(t, newPool(t, PoolConfig{MaxFrame: 4096}), addr)
 	_, err := c.Call(t.Context(), &wire.Command{Code: codeEcho, Body: make([]byte, 5000)})
 	assert.ErrorIs(t, err, ErrFrameTooLarge)
 	assert.Panics(t, func() {
@@ -154,11 +154,11 @@ func (signer) Sign() (string, string, func([]byte) string) {
 }
 
 func TestCallsAreSigned(t *testing.T) {
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		f := r.Frame()
 		r.Reply(0, "", nil, []byte(f.Text("AccessKey")+" "+f.Text("Signature")))
-	}}})
-	p := newPool(t, PoolConfig{Config: Config{Signer: signer{}}})
+	}})
+	p := newPool(t, PoolConfig{Signer: signer{}})
 	f, err := p.Call(t.Context(), addr, &wire.Command{Code: codeEcho, Body: []byte("body")})
 	require.NoError(t, err)
 	assert.Equal(t, "key signed keybody", string(f.Body))
@@ -168,7 +168,7 @@ func TestCallsAreSigned(t *testing.T) {
 // would take a quarter of an hour.
 func TestSilentPeerLosesItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: (*Request).Drop}}, PoolConfig{})
+		c, end := pipeEnds(t, ServerConfig{Handler: (*Request).Drop}, PoolConfig{})
 		defer end()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -197,7 +197,7 @@ func (x *observedCall) Done(_ *wire.Frame, err error) {
 // Otherwise the caller could send its next request on that connection, where it would fail at once.
 func TestSilentConnectionIsClosedBeforeItsCallTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: (*Request).Drop}}, PoolConfig{})
+		c, end := pipeEnds(t, ServerConfig{Handler: (*Request).Drop}, PoolConfig{})
 		defer end()
 		x := &observedCall{conn: c, errs: make(chan error, 2)}
 		_, err := c.Start(x, time.Now().Add(10*time.Second), Later)
@@ -211,7 +211,7 @@ func TestSilentConnectionIsClosedBeforeItsCallTimesOut(t *testing.T) {
 // Otherwise a connection to a silent name server would be kept forever.
 func TestShortCallsToASilentPeerAddUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: (*Request).Drop}}, PoolConfig{Config: Config{IdleTimeout: -1}})
+		c, end := pipeEnds(t, ServerConfig{Handler: (*Request).Drop}, PoolConfig{IdleTimeout: -1})
 		defer end()
 		for i := range 2 {
 			require.NoError(t, c.Err(), "call %d", i)
@@ -229,12 +229,12 @@ func TestShortCallsToASilentPeerAddUp(t *testing.T) {
 // cancel their calls.
 func TestSlowPeerKeepsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+		c, end := pipeEnds(t, ServerConfig{Handler: func(r *Request) {
 			reply := r.Replier()
 			if wait, err := time.ParseDuration(string(r.Frame().Body)); err == nil {
 				time.AfterFunc(wait, func() { reply.Reply(0, "", nil, nil) })
 			}
-		}}}, PoolConfig{})
+		}}, PoolConfig{})
 		defer end()
 		poll := make(chan error, 1)
 		go func() {
@@ -272,7 +272,7 @@ func (c *jumpingClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(
 func TestSuspendedProcessKeepsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		own := &jumpingClock{Clock: clock.Real()}
-		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: (*Request).Drop}}, PoolConfig{Config: Config{Clock: own}})
+		c, end := pipeEnds(t, ServerConfig{Handler: (*Request).Drop}, PoolConfig{Clock: own})
 		defer end()
 		x := &observedCall{conn: c, errs: make(chan error, 2)}
 		_, err := c.Start(x, time.Now().Add(30*time.Second), Later)

@@ -20,7 +20,7 @@ import (
 func TestConnectionDiesUnderRequest(t *testing.T) {
 	var arrived atomic.Int32
 	all := make(chan *Conn, 1)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		if n := arrived.Add(1); n > 100 {
 			echo(r)
 			return
@@ -28,8 +28,8 @@ func TestConnectionDiesUnderRequest(t *testing.T) {
 			all <- r.Conn()
 		}
 		r.Drop()
-	}}})
-	p := newPool(t, PoolConfig{Config: Config{CallTimeout: time.Hour, Silence: -1}}) // only the death ends them
+	}})
+	p := newPool(t, PoolConfig{CallTimeout: time.Hour, Silence: -1}) // only the death ends them
 	c := get(t, p, addr)
 	errs := make(chan error, 100)
 	for range 100 {
@@ -64,13 +64,13 @@ func (x *once) Done(*wire.Frame, error) { x.calls.Add(1) }
 // Done is called exactly once for each call, even if the response, the deadline, a
 // cancellation and the end of the connection coincide.
 func TestDoneHappensOnce(t *testing.T) {
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		if rand.IntN(3) == 0 {
 			r.Drop()
 		} else {
 			r.ReplyAppend(sendResponse{})
 		}
-	}}})
+	}})
 	for range 5 {
 		p := newPool(t, PoolConfig{})
 		c := get(t, p, addr)
@@ -114,8 +114,8 @@ func TestDoneHappensOnce(t *testing.T) {
 
 func TestCloseReportsItsCause(t *testing.T) {
 	closed := make(chan error, 1)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: (*Request).Drop}})
-	p := newPool(t, PoolConfig{Config: Config{OnClose: func(_ *Conn, err error) { closed <- err }}})
+	_, addr := serveTCP(t, ServerConfig{Handler: (*Request).Drop})
+	p := newPool(t, PoolConfig{OnClose: func(_ *Conn, err error) { closed <- err }})
 	c := get(t, p, addr)
 	assert.NoError(t, c.Err())
 	why := errors.New("not wanted")
@@ -137,7 +137,7 @@ func TestCloseReportsItsCause(t *testing.T) {
 }
 
 func TestDoneMayCloseTheConnection(t *testing.T) {
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}})
+	_, addr := serveTCP(t, ServerConfig{Handler: echo})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	x := &closer{c: c}
 	_, err := c.Start(x, time.Time{}, Inline)
@@ -156,13 +156,12 @@ func (x *closer) Done(*wire.Frame, error) { x.c.Close(nil) }
 func TestIdleConnectionsAreClosed(t *testing.T) {
 	var opened, closed atomic.Int32
 	gone := make(chan error, 1)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{
+	_, addr := serveTCP(t, ServerConfig{
 		Handler:     echo,
 		IdleTimeout: 100 * time.Millisecond,
 		OnOpen:      func(*Conn) { opened.Add(1) },
-		OnClose:     func(_ *Conn, err error) { closed.Add(1); gone <- err },
-	}})
-	p := newPool(t, PoolConfig{Config: Config{IdleTimeout: -1}})
+		OnClose:     func(_ *Conn, err error) { closed.Add(1); gone <- err }})
+	p := newPool(t, PoolConfig{IdleTimeout: -1})
 	_, err := p.Call(t.Context(), addr, &wire.Command{Code: codeEcho})
 	require.NoError(t, err)
 	assert.ErrorIs(t, within(t, gone, "the idle connection to close"), ErrIdle)

@@ -80,7 +80,7 @@ func TestFloodOfOneHostLeavesWorkersToOthers(t *testing.T) {
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	s := NewServer(ServerConfig{Config: Config{Handler: mux.Serve}})
+	s := NewServer(ServerConfig{Handler: mux.Serve})
 	require.NoError(t, s.Serve(&hostListener{Listener: ln}))
 	defer s.Close(context.Background())
 	defer close(proceed)

@@ -31,9 +31,8 @@ type guarded struct {
 // serveGuarded also checks that everything is given back in the end.
 func serveGuarded(t *testing.T, l Limits, secure *tls.Config, h Handler) *guarded {
 	g := &guarded{t: t, net: newPipeNet(), closed: make(chan error, 1000)}
-	g.Server = NewServer(ServerConfig{Guard: NewGuard(l), TLS: secure, Config: Config{
-		Handler: h, OnClose: func(_ *Conn, err error) { g.closed <- err },
-	}})
+	g.Server = NewServer(ServerConfig{Guard: NewGuard(l), TLS: secure,
+		Handler: h, OnClose: func(_ *Conn, err error) { g.closed <- err }})
 	require.NoError(t, g.Serve(g.net))
 	t.Cleanup(func() {
 		require.NoError(t, g.Close(context.Background()))

@@ -56,7 +56,7 @@ func TestFrozenPeerReleasesTheCaller(t *testing.T) {
 	slow.Test(t)
 	g := newGate()
 	addr := rawServer(t, g.serve)
-	p := newPool(t, PoolConfig{Config: Config{Silence: -1}})
+	p := newPool(t, PoolConfig{Silence: -1})
 	c := get(t, p, addr)
 	const n, size = 8, 3 << 20 // more than the sockets' buffers take
 	for i := range n {
@@ -134,7 +134,7 @@ func TestStalledTLSPeerIsDead(t *testing.T) {
 // Without a limit, the connection waits for a stalled peer and interrupts no write.
 func TestWriteStallCanBeSwitchedOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := pipeConn(t, PoolConfig{Config: Config{WriteStall: -1, IdleTimeout: -1}}, func(nc net.Conn) {
+		c := pipeConn(t, PoolConfig{WriteStall: -1, IdleTimeout: -1}, func(nc net.Conn) {
 			time.Sleep(time.Hour)
 			_, _ = io.Copy(io.Discard, nc)
 		})
@@ -147,7 +147,7 @@ func TestWriteStallCanBeSwitchedOff(t *testing.T) {
 
 func TestIdleConnectionGivesItsBuffersBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, end := pipeEnds(t, ServerConfig{Config: Config{Handler: echo}}, PoolConfig{})
+		c, end := pipeEnds(t, ServerConfig{Handler: echo}, PoolConfig{})
 		defer end()
 		kept := func() int {
 			c.out.mu.Lock()
@@ -204,7 +204,7 @@ func pipeConn(t *testing.T, cfg PoolConfig, peer func(nc net.Conn)) *Conn {
 func TestFullBufferMakesCallersWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		proceed := make(chan struct{})
-		c := pipeConn(t, PoolConfig{Config: Config{HighWater: 10_000}}, func(nc net.Conn) {
+		c := pipeConn(t, PoolConfig{HighWater: 10_000}, func(nc net.Conn) {
 			select {
 			case <-proceed:
 			case <-t.Context().Done():
@@ -230,7 +230,7 @@ func TestFullBufferMakesCallersWait(t *testing.T) {
 
 func TestWaitingCallersFailWithTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := pipeConn(t, PoolConfig{Config: Config{HighWater: 10}}, func(nc net.Conn) { <-t.Context().Done() })
+		c := pipeConn(t, PoolConfig{HighWater: 10}, func(nc net.Conn) { <-t.Context().Done() })
 		require.NoError(t, c.Oneway(command{big(1, 10), c.cfg, wire.FlagOneway}, time.Time{}, Later))
 		errs := make(chan error, 2)
 		go func() { errs <- c.Oneway(oneway{}, time.Time{}, Later) }()
@@ -250,7 +250,7 @@ func TestTooManyRepliesCloseTheConnection(t *testing.T) {
 	var held []Replier
 	response := make([]byte, 1<<20-1000)
 	closed := make(chan error, 1)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{
+	_, addr := serveTCP(t, ServerConfig{
 		MaxOutput: 1 << 20,
 		Handler: func(r *Request) { // answers all at once, like long polls; else the server would stop reading
 			if held = append(held, r.Replier()); len(held) == 200 {
@@ -259,8 +259,7 @@ func TestTooManyRepliesCloseTheConnection(t *testing.T) {
 				}
 			}
 		},
-		OnClose: func(_ *Conn, err error) { closed <- err },
-	}})
+		OnClose: func(_ *Conn, err error) { closed <- err }})
 	nc, err := net.Dial("tcp", addr)
 	require.NoError(t, err)
 	defer nc.Close()
@@ -278,7 +277,7 @@ func TestCallersShareWrites(t *testing.T) {
 	var writes, reads, swrites, sreads atomic.Int64
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	s := NewServer(ServerConfig{Config: Config{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }}})
+	s := NewServer(ServerConfig{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }})
 	require.NoError(t, s.Serve(countListener{ln, &swrites, &sreads}))
 	defer s.Close(context.Background())
 	p := newPool(t, PoolConfig{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -315,7 +314,7 @@ func TestCallersShareWrites(t *testing.T) {
 // With the buffers warm, a pooled call allocates nothing on either side.
 func BenchmarkCallAllocations(b *testing.B) {
 	b.ReportMetric(0, "ns/op") // it only checks limits
-	_, addr := serveTCP(b, ServerConfig{Config: Config{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }}})
+	_, addr := serveTCP(b, ServerConfig{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }})
 	c := get(b, newPool(b, PoolConfig{}), addr)
 	x := &sendExchange{body: make([]byte, 1024), done: make(chan struct{}, 1)}
 	allocs := testing.AllocsPerRun(500, func() {
@@ -330,9 +329,9 @@ func BenchmarkCallAllocations(b *testing.B) {
 // Frames arrive in the order in which they were appended, whichever goroutine wrote them.
 func TestOrderIsKept(t *testing.T) {
 	got := make(chan uint32, 3000)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		got <- binary.BigEndian.Uint32(r.Frame().Body)
-	}}})
+	}})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	for i := range uint32(3000) {
 		b := binary.BigEndian.AppendUint32(nil, i)

@@ -20,7 +20,7 @@ import (
 func TestCallersShareOneDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipeNet()
-		s := NewServer(ServerConfig{Config: Config{Handler: echo}})
+		s := NewServer(ServerConfig{Handler: echo})
 		require.NoError(t, s.Serve(n))
 		var dials atomic.Int32
 		p := NewPool(PoolConfig{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -59,7 +59,7 @@ func TestCallersShareOneDial(t *testing.T) {
 func TestDialsAreIndependent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipeNet()
-		s := NewServer(ServerConfig{Config: Config{Handler: echo}})
+		s := NewServer(ServerConfig{Handler: echo})
 		require.NoError(t, s.Serve(n))
 		p := NewPool(PoolConfig{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if addr == "hole:1" {
@@ -116,7 +116,7 @@ func TestFailedDialsBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &outage{n: newPipeNet()}
 		o.down.Store(true)
-		s := NewServer(ServerConfig{Config: Config{Handler: echo}})
+		s := NewServer(ServerConfig{Handler: echo})
 		require.NoError(t, s.Serve(o.n))
 		p := NewPool(PoolConfig{Dial: o.Dial})
 		require.ErrorIs(t, hurried(t, p), errRefused)
@@ -179,10 +179,10 @@ func TestConnectionsThatDoNotLastBackOff(t *testing.T) {
 						c.Close(nil)
 					}
 				}
-				s := NewServer(ServerConfig{Config: Config{OnOpen: count, Handler: func(r *Request) {
+				s := NewServer(ServerConfig{OnOpen: count, Handler: func(r *Request) {
 					count(r.Conn())
 					tt.answer(r)
-				}}})
+				}})
 				require.NoError(t, s.Serve(o.n))
 				p := NewPool(PoolConfig{Dial: o.Dial, Reconnect: retry.Policy{Max: time.Second}})
 				calls := 0
@@ -206,7 +206,7 @@ func TestGetWaitsForTheNextDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &outage{n: newPipeNet()}
 		o.down.Store(true)
-		s := NewServer(ServerConfig{Config: Config{Handler: echo}})
+		s := NewServer(ServerConfig{Handler: echo})
 		require.NoError(t, s.Serve(o.n))
 		p := NewPool(PoolConfig{Dial: o.Dial, Backoff: retry.Policy{Max: time.Second}})
 		for start := time.Now(); time.Since(start) < 5*time.Second; {
@@ -273,7 +273,7 @@ func TestCancelledDials(t *testing.T) {
 func TestLateDialDoesNotReplaceConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipeNet()
-		s := NewServer(ServerConfig{Config: Config{Handler: echo}})
+		s := NewServer(ServerConfig{Handler: echo})
 		require.NoError(t, s.Serve(n))
 		dials := 0
 		p := NewPool(PoolConfig{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -302,7 +302,7 @@ func TestLateDialDoesNotReplaceConnection(t *testing.T) {
 
 func TestPoolFollowsGoAway(t *testing.T) {
 	var first atomic.Pointer[Conn]
-	_, addr := serveTCP(t, ServerConfig{Config: Config{
+	_, addr := serveTCP(t, ServerConfig{
 		OnOpen: func(c *Conn) { first.CompareAndSwap(nil, c) },
 		Handler: func(r *Request) {
 			if r.Conn() == first.Load() {
@@ -310,8 +310,7 @@ func TestPoolFollowsGoAway(t *testing.T) {
 				return
 			}
 			echo(r)
-		},
-	}})
+		}})
 	p := newPool(t, PoolConfig{})
 	old := get(t, p, addr)
 	f, err := p.Call(t.Context(), addr, &wire.Command{Code: codeEcho, Body: []byte("again")})
@@ -325,10 +324,10 @@ func TestPoolFollowsGoAway(t *testing.T) {
 // If the response is always GO_AWAY, a call is tried only twice.
 func TestGoAwayIsRepeatedOnce(t *testing.T) {
 	var calls atomic.Int32
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		calls.Add(1)
 		r.Reply(wire.RespGoAway, "", nil, nil)
-	}}})
+	}})
 	_, err := newPool(t, PoolConfig{}).Call(t.Context(), addr, &wire.Command{Code: codeEcho})
 	assert.ErrorIs(t, err, ErrGoAway)
 	assert.EqualValues(t, 2, calls.Load())

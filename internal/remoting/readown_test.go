@@ -24,7 +24,7 @@ const (
 // leadPair returns both ends of a TCP connection.
 func leadPair(t *testing.T) (client, server *Conn) {
 	opened := make(chan *Conn, 1)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{OnOpen: func(c *Conn) { opened <- c }, Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{OnOpen: func(c *Conn) { opened <- c }, Handler: func(r *Request) {
 		switch r.Frame().Code {
 		case doEcho:
 			echo(r)
@@ -33,8 +33,8 @@ func leadPair(t *testing.T) (client, server *Conn) {
 		case doClose:
 			r.Conn().Close(nil)
 		}
-	}}})
-	return get(t, newPool(t, PoolConfig{Config: Config{Handler: echo}}), addr), within(t, opened, "the connection")
+	}})
+	return get(t, newPool(t, PoolConfig{Handler: echo}), addr), within(t, opened, "the connection")
 }
 
 func startReadOwn(c *Conn, code int32, body string) (*call, Token, error) {
@@ -197,7 +197,7 @@ func (*reused) AppendFrame(dst []byte, opaque int32) []byte {
 
 func BenchmarkReadOwnAllocations(b *testing.B) {
 	b.ReportMetric(0, "ns/op") // it only checks limits
-	_, addr := serveTCP(b, ServerConfig{Config: Config{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }}})
+	_, addr := serveTCP(b, ServerConfig{Handler: func(r *Request) { r.ReplyAppend(sendResponse{}) }})
 	c, x := get(b, newPool(b, PoolConfig{}), addr), &reused{make(chan error, 1)}
 	for start := time.Now(); c.turn.turns.Load() < 100; { // on a busy machine, calls may be too slow for that
 		require.Less(b, time.Since(start), time.Minute, "callers do not lead")

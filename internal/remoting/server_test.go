@@ -57,11 +57,10 @@ func TestServerAnswers(t *testing.T) {
 		panic("and then a panic")
 	})
 	var log logtest.Log
-	_, addr := serveTCP(t, ServerConfig{Config: Config{
-		Handler: mux.Serve, MaxFrame: 4096, Logger: log.Logger(slog.LevelInfo),
-	}})
+	_, addr := serveTCP(t, ServerConfig{
+		Handler: mux.Serve, MaxFrame: 4096, Logger: log.Logger(slog.LevelInfo)})
 	for _, enc := range []wire.Encoding{wire.JSON, wire.Binary} {
-		c := get(t, newPool(t, PoolConfig{Config: Config{Encoding: enc}}), addr)
+		c := get(t, newPool(t, PoolConfig{Encoding: enc}), addr)
 		for _, tc := range []struct {
 			name   string
 			code   int32
@@ -92,9 +91,9 @@ func TestServerAnswers(t *testing.T) {
 // A Replier can be kept after the handler has returned, and shows when the peer disconnects.
 func TestReplierIsKeptAsLongAsWanted(t *testing.T) {
 	parked := make(chan Replier, 1)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		parked <- r.Replier()
-	}}})
+	}})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	x := &sendExchange{done: make(chan struct{}, 1)}
 	_, err := c.Start(x, time.Time{}, Later)
@@ -127,7 +126,7 @@ func TestFullWorkersAnswerOverload(t *testing.T) {
 		<-release
 		echo(r)
 	})
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: mux.Serve}})
+	_, addr := serveTCP(t, ServerConfig{Handler: mux.Serve})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	var calls []*call
 	for i := range n + queue {
@@ -153,15 +152,15 @@ func TestFullWorkersAnswerOverload(t *testing.T) {
 
 func TestServerCallsItsClient(t *testing.T) {
 	var serverConn atomic.Pointer[Conn]
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		serverConn.Store(r.Conn())
 		echo(r)
-	}}})
+	}})
 	notified := make(chan string, 1)
 	var mux Mux
 	mux.Handle(codeBack, OnReader(), func(r *Request) { r.Reply(0, "", nil, []byte("running")) })
 	mux.Handle(wire.ReqNotifyConsumerIdsChanged, OnReader(), func(r *Request) { notified <- string(r.Frame().Body) })
-	c := get(t, newPool(t, PoolConfig{Config: Config{Handler: mux.Serve}}), addr)
+	c := get(t, newPool(t, PoolConfig{Handler: mux.Serve}), addr)
 	call1(t, c, codeEcho, "")
 	s := serverConn.Load()
 	assert.Equal(t, "running", string(call1(t, s, codeBack, "").Body))
@@ -189,7 +188,7 @@ func TestCloseDrains(t *testing.T) {
 	require.NoError(t, err)
 	ln := closeListener{inner, make(chan struct{})}
 	addr := inner.Addr().String()
-	s := NewServer(ServerConfig{Config: Config{Handler: mux.Serve}})
+	s := NewServer(ServerConfig{Handler: mux.Serve})
 	require.NoError(t, s.Serve(ln))
 	p := newPool(t, PoolConfig{})
 	c := get(t, p, addr)
@@ -240,7 +239,7 @@ func TestOldPeersAreServedWhileDraining(t *testing.T) {
 	answer := func(version string) int32 {
 		client, server := net.Pipe()
 		defer client.Close()
-		s := NewServer(ServerConfig{Config: Config{Handler: echo}})
+		s := NewServer(ServerConfig{Handler: echo})
 		s.draining.Store(true)
 		s.open(server, server, nil, func() {})
 		defer s.Close(context.Background())
@@ -266,7 +265,7 @@ func TestCloseGivesUpWithItsContext(t *testing.T) {
 	defer close(release)
 	var mux Mux
 	mux.Handle(codeWork, OnWorkers(workers), func(*Request) { close(started); <-release })
-	s, addr := serveTCP(t, ServerConfig{Config: Config{Handler: mux.Serve}})
+	s, addr := serveTCP(t, ServerConfig{Handler: mux.Serve})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	x := &call{command: command{&wire.Command{Code: codeWork}, c.cfg, 0}, done: make(chan struct{})}
 	_, err := c.Start(x, time.Time{}, Inline)
@@ -297,7 +296,7 @@ func TestAcceptErrorsAreWaitedOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := &failingListener{pipeNet: newPipeNet()}
 		ln.failures.Store(4)
-		s := NewServer(ServerConfig{Config: Config{Handler: echo}})
+		s := NewServer(ServerConfig{Handler: echo})
 		require.NoError(t, s.Serve(ln))
 		p := NewPool(PoolConfig{Dial: ln.Dial})
 		start := time.Now()
@@ -313,9 +312,8 @@ func TestAcceptErrorsAreWaitedOut(t *testing.T) {
 func TestManualClock(t *testing.T) {
 	m := clock.NewManual(time.Unix(1_700_000_000, 0))
 	closed := make(chan error, 1)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{
-		Handler: echo, Clock: m, OnClose: func(_ *Conn, err error) { closed <- err },
-	}})
+	_, addr := serveTCP(t, ServerConfig{
+		Handler: echo, Clock: m, OnClose: func(_ *Conn, err error) { closed <- err }})
 	c := get(t, newPool(t, PoolConfig{}), addr)
 	call1(t, c, codeEcho, "")
 	for err := error(nil); err == nil; {
@@ -339,7 +337,7 @@ func TestRequestsOfAPeerThatHasLeftAreServed(t *testing.T) {
 	const later = 100
 	var served atomic.Int32
 	entered, left, closed := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	_, addr := serveTCP(t, ServerConfig{Config: Config{
+	_, addr := serveTCP(t, ServerConfig{
 		Handler: func(r *Request) {
 			if served.Add(1) == 1 {
 				close(entered)
@@ -347,8 +345,7 @@ func TestRequestsOfAPeerThatHasLeftAreServed(t *testing.T) {
 			}
 			echo(r)
 		},
-		OnClose: func(*Conn, error) { close(closed) },
-	}})
+		OnClose: func(*Conn, error) { close(closed) }})
 	nc, err := net.Dial("tcp", addr)
 	require.NoError(t, err)
 	request := (&wire.Command{Code: codeWork}).Append(nil, wire.Head{Encoding: wire.Binary})

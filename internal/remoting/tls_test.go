@@ -45,7 +45,7 @@ func certificate(t *testing.T) (server, client *tls.Config) {
 
 func TestTLSAndPlainShareAPort(t *testing.T) {
 	server, client := certificate(t)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}, TLS: server})
+	_, addr := serveTCP(t, ServerConfig{Handler: echo, TLS: server})
 	for _, cfg := range []*tls.Config{client, nil} {
 		p := newPool(t, PoolConfig{TLS: cfg})
 		c := get(t, p, addr)
@@ -68,7 +68,7 @@ func TestTLSAndPlainShareAPort(t *testing.T) {
 
 func TestTLSOnlyRefusesPlain(t *testing.T) {
 	server, client := certificate(t)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}, TLS: server, TLSOnly: true})
+	_, addr := serveTCP(t, ServerConfig{Handler: echo, TLS: server, TLSOnly: true})
 	_, err := newPool(t, PoolConfig{}).Call(t.Context(), addr, &wire.Command{Code: codeEcho})
 	assert.ErrorIs(t, err, ErrConnection)
 	_, err = newPool(t, PoolConfig{TLS: client}).Call(t.Context(), addr, &wire.Command{Code: codeEcho})
@@ -78,7 +78,7 @@ func TestTLSOnlyRefusesPlain(t *testing.T) {
 // The certificate is verified for the host of the address, or for ServerName if it is set.
 func TestTLSVerifiesTheServer(t *testing.T) {
 	server, client := certificate(t)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}, TLS: server})
+	_, addr := serveTCP(t, ServerConfig{Handler: echo, TLS: server})
 	var unknown x509.UnknownAuthorityError
 	_, err := newPool(t, PoolConfig{TLS: &tls.Config{}}).Get(t.Context(), addr)
 	assert.ErrorAs(t, err, &unknown)
@@ -92,7 +92,7 @@ func TestTLSVerifiesTheServer(t *testing.T) {
 
 func TestTLSClientOnPlainServer(t *testing.T) {
 	_, client := certificate(t)
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}})
+	_, addr := serveTCP(t, ServerConfig{Handler: echo})
 	_, err := newPool(t, PoolConfig{TLS: client}).Get(t.Context(), addr)
 	assert.ErrorIs(t, err, ErrConnection)
 	assert.ErrorContains(t, err, "tls handshake")
@@ -101,7 +101,7 @@ func TestTLSClientOnPlainServer(t *testing.T) {
 // Close does not wait for sockets that have not sent their first byte.
 func TestCloseDoesNotWaitForUndecidedSockets(t *testing.T) {
 	server, _ := certificate(t)
-	s, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo}, TLS: server})
+	s, addr := serveTCP(t, ServerConfig{Handler: echo, TLS: server})
 	nc, err := net.Dial("tcp", addr)
 	require.NoError(t, err)
 	defer nc.Close()
@@ -125,7 +125,7 @@ func TestTLSMismatchIsExplainedOnBothSides(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log logtest.Log
-			_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: log.Logger(slog.LevelInfo)}, TLS: tc.server, TLSOnly: true})
+			_, addr := serveTCP(t, ServerConfig{Handler: echo, Logger: log.Logger(slog.LevelInfo), TLS: tc.server, TLSOnly: true})
 			_, err := newPool(t, PoolConfig{TLS: tc.client, TLSOption: "WithTLS"}).Call(t.Context(), addr, &wire.Command{Code: codeEcho})
 			require.ErrorIs(t, err, ErrConnection)
 			require.ErrorContains(t, err, tc.hint)
@@ -139,7 +139,7 @@ func TestGRPCClientAtTheWrongPortIsLogged(t *testing.T) {
 	server, _ := certificate(t)
 	for _, cfg := range []*tls.Config{server, nil} {
 		var log logtest.Log
-		_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: log.Logger(slog.LevelInfo)}, TLS: cfg})
+		_, addr := serveTCP(t, ServerConfig{Handler: echo, Logger: log.Logger(slog.LevelInfo), TLS: cfg})
 		nc, err := net.Dial("tcp", addr)
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = nc.Close() })
@@ -154,7 +154,7 @@ func TestProbesCauseNoTLSWarning(t *testing.T) {
 	server, _ := certificate(t)
 	for _, cfg := range []*tls.Config{server, nil} {
 		var log logtest.Log
-		s, addr := serveTCP(t, ServerConfig{Config: Config{Handler: echo, Logger: log.Logger(slog.LevelInfo)}, TLS: cfg, TLSOnly: true})
+		s, addr := serveTCP(t, ServerConfig{Handler: echo, Logger: log.Logger(slog.LevelInfo), TLS: cfg, TLSOnly: true})
 		for _, probe := range []string{"", "GET / HTTP/1.0\r\n\r\n"} {
 			nc, err := net.Dial("tcp", addr)
 			require.NoError(t, err)
@@ -169,12 +169,12 @@ func TestProbesCauseNoTLSWarning(t *testing.T) {
 }
 
 func TestNoTLSHintForAServerThatHasAnswered(t *testing.T) {
-	_, addr := serveTCP(t, ServerConfig{Config: Config{Handler: func(r *Request) {
+	_, addr := serveTCP(t, ServerConfig{Handler: func(r *Request) {
 		if len(r.Frame().Body) > 0 {
 			r.c.Close(nil)
 		}
 		echo(r)
-	}}})
+	}})
 	p := newPool(t, PoolConfig{TLSOption: "WithTLS"})
 	_, err := p.Call(t.Context(), addr, &wire.Command{Code: codeEcho})
 	require.NoError(t, err)

@@ -20,7 +20,7 @@ func untilStalled(t *testing.T, size int, accepted func(*net.TCPConn), ready fun
 	require.NoError(t, err)
 	defer ln.Close()
 	m := clock.NewManual(time.Now())
-	c := get(t, newPool(t, PoolConfig{Config: Config{Clock: m, Silence: -1}}), ln.Addr().String())
+	c := get(t, newPool(t, PoolConfig{Clock: m, Silence: -1}), ln.Addr().String())
 	peer, err := ln.Accept()
 	require.NoError(t, err)
 	defer peer.Close()

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 )
 
@@ -116,9 +117,9 @@ func (f *Frame) Field(i int) Field { return f.fields[i] }
 // Lookup returns the value of an extension field and whether it exists. If a name occurs
 // several times, the last one counts. The bytes are only valid as long as the frame.
 func (f *Frame) Lookup(key string) ([]byte, bool) {
-	for i := len(f.fields) - 1; i >= 0; i-- {
-		if string(f.fields[i].Key) == key {
-			return f.fields[i].Value, true
+	for _, v := range slices.Backward(f.fields) {
+		if string(v.Key) == key {
+			return v.Value, true
 		}
 	}
 	return nil, false

@@ -223,9 +223,9 @@ func fill(t *testing.T, h header) {
 	yes := true
 	var set func(v reflect.Value)
 	set = func(v reflect.Value) {
-		for i := range v.NumField() {
+		for _, field := range v.Fields() {
 			n++
-			switch x := v.Field(i); x.Kind() {
+			switch x := field; x.Kind() {
 			case reflect.String:
 				x.SetString("s" + string(rune('a'+n)))
 			case reflect.Int32, reflect.Int64:

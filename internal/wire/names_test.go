@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -86,9 +87,7 @@ func TestGoldenConstants(t *testing.T) {
 			m = map[string]any{}
 			byClass[v.text("of")] = m
 		}
-		for k, x := range v.sub("values") {
-			m[k] = x
-		}
+		maps.Copy(m, v.sub("values"))
 	}
 	number := func(class, name string) int64 {
 		v := vector(byClass[class])

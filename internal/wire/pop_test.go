@@ -74,7 +74,7 @@ func TestPopHandleFaults(t *testing.T) {
 func TestPopInfoGolden(t *testing.T) {
 	for _, v := range golden(t, "ids.jsonl", "pop_info_strings") {
 		var starts, offsets []byte
-		for _, entry := range strings.Split(v.text("startOffsetInfo"), ";") {
+		for entry := range strings.SplitSeq(v.text("startOffsetInfo"), ";") {
 			retry, queue, value := popEntry(t, entry)
 			n, err := strconv.ParseInt(value, 10, 64)
 			require.NoError(t, err)
@@ -85,10 +85,10 @@ func TestPopInfoGolden(t *testing.T) {
 			key := string(retry) + "@" + strconv.Itoa(int(queue))
 			require.Equal(t, v.sub("start_parsed").int(t, key), got)
 		}
-		for _, entry := range strings.Split(v.text("msgOffsetInfo"), ";") {
+		for entry := range strings.SplitSeq(v.text("msgOffsetInfo"), ";") {
 			retry, queue, value := popEntry(t, entry)
 			var list []int64
-			for _, x := range strings.Split(value, ",") {
+			for x := range strings.SplitSeq(value, ",") {
 				n, err := strconv.ParseInt(x, 10, 64)
 				require.NoError(t, err)
 				list = append(list, n)

@@ -34,7 +34,7 @@ func TestGoldenPropertiesEncode(t *testing.T) {
 	for _, v := range golden(t, "ids.jsonl", "properties_encode") {
 		want := v.hex(t, "hex")
 		var got []byte
-		for _, pair := range strings.Split(strings.TrimSuffix(string(want), "\x02"), "\x02") {
+		for pair := range strings.SplitSeq(strings.TrimSuffix(string(want), "\x02"), "\x02") {
 			if k, x, ok := strings.Cut(pair, "\x01"); ok {
 				got = AppendProperty(got, k, x)
 			}

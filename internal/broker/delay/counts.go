@@ -105,7 +105,7 @@ func (c *Counts) Decode(data []byte) error {
 	defer c.mu.Unlock()
 	c.version = d.Version
 	for topic, m := range d.Topics {
-		c.byHash[wire.JavaHash(topic)] = &topicCount{topic: topic, TimerMetric: wire.TimerMetric{Timestamp: m.Timestamp}}
+		c.byHash[wire.JavaHash(topic)] = &topicCount{topic: topic, Timestamp: m.Timestamp}
 	}
 	return nil
 }

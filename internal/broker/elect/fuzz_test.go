@@ -15,9 +15,8 @@ import (
 )
 
 func sampleState() state {
-	return state{Name: "n0", ID: 7, Term: 3, Vote: 7, Changes: map[uint64][]byte{5: {1}}, snapshot: snapshot{
-		GroupID: 9, Base: base{Index: 4, Term: 2, End: 8192}, Members: members{{Peer: Peer{"n0", "a:1"}, ID: 7}}, MembersIndex: 1,
-	}}
+	return state{Name: "n0", ID: 7, Term: 3, Vote: 7, Changes: map[uint64][]byte{5: {1}},
+		GroupID: 9, Base: base{Index: 4, Term: 2, End: 8192}, Members: members{{Peer: Peer{"n0", "a:1"}, ID: 7}}, MembersIndex: 1}
 }
 
 func FuzzDecodeMessage(f *testing.F) {

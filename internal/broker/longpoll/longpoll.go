@@ -359,8 +359,8 @@ func (t *Table) Arrived(as ...store.Arrival) {
 	a := &as[0]
 	t.mu.Lock()
 	groups := t.topics[string(a.Topic)]
-	for i := len(groups) - 1; i >= 0; i-- { // backwards, because removeGroup closes gaps
-		switch g := groups[i]; {
+	for _, g := range slices.Backward(groups) { // backwards, because removeGroup closes gaps
+		switch {
 		case g.waiting == 0:
 			if g.missed++; g.missed > forgetAfter {
 				t.removeGroup(g)

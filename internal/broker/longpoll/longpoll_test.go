@@ -368,7 +368,7 @@ func TestNothingIsLost(t *testing.T) {
 			x.Arrived(arrival("T", 0, limit.Add(1)-1))
 		}
 	})
-	for offset := int64(0); offset < messages; offset++ {
+	for offset := range int64(messages) {
 		r := x.request("r", p, time.Minute)
 		r.wait.Offset = offset
 		if limit.Load() > offset {

@@ -102,7 +102,7 @@ func (s *Service) HandleLiteChanges(r *remoting.Request) {
 }
 
 func (s *Service) changeLites(conn *remoting.Conn, req *wire.LiteChange) (code int32, remark string) {
-	l, c := &s.lites, lite.Change{Client: lite.Client{ID: req.ClientID, Group: req.Group}, Conn: conn}
+	l, c := &s.lites, lite.Change{ID: req.ClientID, Group: req.Group, Conn: conn}
 	queues := make([]string, len(req.Names))
 	for i, name := range req.Names {
 		if err := wire.ValidateLiteTopic(name); err != nil {

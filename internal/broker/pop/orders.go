@@ -106,9 +106,8 @@ func (i *orderInfo) blockedUntil(now int64) (at int64, blocked bool) {
 func (o *Orders) popped(k queueKey, retry byte, attempt string, at, invisible int64, offsets []int64, counts []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	i := &orderInfo{PopOrder: wire.PopOrder{
-		AttemptID: attempt, PopTime: at, InvisibleMillis: invisible, Offsets: slices.Clone(offsets), LastTime: at,
-	}}
+	i := &orderInfo{
+		AttemptID: attempt, PopTime: at, InvisibleMillis: invisible, Offsets: slices.Clone(offsets), LastTime: at}
 	if old := o.queues[k]; old != nil {
 		old.stop()
 		i.Consumed = deliveryCounts(old, attempt, offsets)

@@ -107,9 +107,9 @@ func New(p Params) *Registrar {
 	r.permission.Store(cfg.Permission)
 	r.lostSlave = make(chan struct{}, 1)
 	r.pool = remoting.NewPool(remoting.PoolConfig{
-		Config: remoting.Config{Signer: cfg.Signer, Logger: p.Log},
-		Dial:   cfg.Dial,
-		TLS:    cfg.TLS.Dial,
+		Signer: cfg.Signer, Logger: p.Log,
+		Dial: cfg.Dial,
+		TLS:  cfg.TLS.Dial,
 		// nameServer.run limits the attempts
 		Backoff: retry.Policy{Min: time.Millisecond, Max: time.Millisecond},
 	})

@@ -119,11 +119,9 @@ func (h *history) growth(at time.Time, p Period, c totaler) Growth {
 	}
 	since := func(total, oldest, next int64) int64 { return total - oldest - int64(expired*float64(next-oldest)) }
 	return Growth{
-		Count: Count{
-			Messages: since(total.Messages, oldest.Messages, next.Messages),
-			Bytes:    since(total.Bytes, oldest.Bytes, next.Bytes),
-			Requests: since(total.Requests, oldest.Requests, next.Requests),
-		},
-		Elapsed: time.Duration(min(now-h.began, p.millis())) * time.Millisecond,
+		Messages: since(total.Messages, oldest.Messages, next.Messages),
+		Bytes:    since(total.Bytes, oldest.Bytes, next.Bytes),
+		Requests: since(total.Requests, oldest.Requests, next.Requests),
+		Elapsed:  time.Duration(min(now-h.began, p.millis())) * time.Millisecond,
 	}
 }

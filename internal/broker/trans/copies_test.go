@@ -69,7 +69,7 @@ func TestCopyThatIsNotTheNewestIsPassed(t *testing.T) {
 	read := r.s.read
 	r.s.move(e, read+1, e.phy, e.size)
 	r.s.mu.Unlock()
-	r.s.advanceRead(&half{Record: wire.Record{QueueOffset: read}, prepared: 0})
+	r.s.advanceRead(&half{QueueOffset: read, prepared: 0})
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
 	require.Len(t, r.s.byOffset, 1)

@@ -246,7 +246,7 @@ func (w *Window) newPull(from, to int64, filler bool) *pull {
 		open.Add(-1)
 		return nil
 	}
-	p := &pull{w: w, from: from, to: to, filler: filler, request: w.request, Page: Page{Charge: charge}}
+	p := &pull{w: w, from: from, to: to, filler: filler, request: w.request, Charge: charge}
 	p.request.Offset, p.request.MaxMsgs = from, w.size.askFor(to-from, filler)
 	if p.ask = w.size.ask; filler {
 		p.ask = p.request.MaxMsgs

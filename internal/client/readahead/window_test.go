@@ -161,9 +161,8 @@ func (m *model) read() {
 			m.store(p)
 		} else if !wait {
 			m.own++
-			m.open = append(m.open, request{PullRequest: wire.PullRequest{
-				Group: []byte("g"), Topic: []byte("T"), Offset: m.next, MaxMsgs: m.w.Ask(), SysFlag: wire.PullSuspend | wire.PullCommitOffset,
-			}})
+			m.open = append(m.open, request{
+				Group: []byte("g"), Topic: []byte("T"), Offset: m.next, MaxMsgs: m.w.Ask(), SysFlag: wire.PullSuspend | wire.PullCommitOffset})
 		}
 		m.w.Fill()
 	}

@@ -88,7 +88,7 @@ func start(ln net.Listener, cfg Config, p service) *Server {
 		tasks: run.NewGroup(context.Background()), unary: run.NewGate(),
 	}
 	s.sockets = remoting.Sockets(ln, remoting.ServerConfig{
-		Config: remoting.Config{Logger: s.log}, TLS: withHTTP2(cfg.TLS.Accept), TLSOnly: cfg.TLS.Required, Guard: cfg.Guard,
+		Logger: s.log, TLS: withHTTP2(cfg.TLS.Accept), TLSOnly: cfg.TLS.Required, Guard: cfg.Guard,
 	})
 	s.tasks.Go(s.accept)
 	return s

@@ -78,7 +78,7 @@ func newPoppedTopic(c *HandlerConsumer, protocol pop.Protocol, t *topic, key roc
 		return nil, err
 	}
 	s := &poppedTopic{
-		entry: entry{c: c.core, topic: t, key: key}, consumer: c, src: src, order: order, cache: cache.New(c.handlers, &t.limits, 0),
+		c: c.core, topic: t, key: key, consumer: c, src: src, order: order, cache: cache.New(c.handlers, &t.limits, 0),
 		invisible: c.hc.Invisible, halt: func() {}, lanes: make(map[string][]*receipt), drained: make(chan struct{}),
 	}
 	if src.Traits().ServerMakesDeadLetters {

@@ -69,7 +69,7 @@ type queue struct {
 
 // newQueue makes a queue without a cursor. It must be assigned or discarded.
 func (c *core) newQueue(t *topic, key rocketmq.Queue) *queue {
-	q := &queue{entry: entry{c: c, topic: t, key: key, storing: run.NewGate()}, wake: make(chan struct{}, 1), released: make(chan struct{})}
+	q := &queue{c: c, topic: t, key: key, storing: run.NewGate(), wake: make(chan struct{}, 1), released: make(chan struct{})}
 	q.list.turn = run.NewTurn()
 	q.attempt, q.endAttempt = context.WithCancel(c.handlers)
 	q.lease = c.leases.New(lease.Queue{Topic: &t.leases, Key: key, Pulling: q.isPulling, OnLost: q.leaseLost})

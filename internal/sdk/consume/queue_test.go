@@ -7,7 +7,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -72,7 +71,7 @@ func TestResetIsObeyedOnce(t *testing.T) {
 }
 
 func outsideAnswer(next int64) *answer {
-	return &answer{Page: readahead.Page{From: 5, Header: wire.PullResponse{NextOffset: next, MinOffset: next, MaxOffset: 9}}, code: wire.RespPullOffsetMoved}
+	return &answer{From: 5, Header: wire.PullResponse{NextOffset: next, MinOffset: next, MaxOffset: 9}, code: wire.RespPullOffsetMoved}
 }
 
 // Which responses move the offset.

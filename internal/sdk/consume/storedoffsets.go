@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
@@ -121,9 +122,7 @@ func (s *storedOffsets) commitNow(ctx context.Context, qs []*queue, _ bool) erro
 		s.failing = true
 		return err
 	}
-	for q, off := range changed {
-		s.saved[q] = off
-	}
+	maps.Copy(s.saved, changed)
 	if s.failing {
 		s.c.log.Info("offsets are saved again", "queues", len(changed))
 	}

@@ -269,8 +269,8 @@ func (f *Feed) Skip(b Blockage, out Outcome) (withdraw func() bool) {
 func (b *Blockage) Stack(stacks []byte) string {
 	header := fmt.Appendf(nil, "goroutine %d ", b.Goroutine)
 	for stack := range bytes.SplitSeq(stacks, []byte("\n\n")) {
-		if i := bytes.Index(stack, []byte("/dispatch.(*Handler).Call")); i >= 0 && bytes.HasPrefix(stack, header) {
-			return string(stack[:bytes.LastIndexByte(stack[:i], '\n')])
+		if before, _, ok := bytes.Cut(stack, []byte("/dispatch.(*Handler).Call")); ok && bytes.HasPrefix(stack, header) {
+			return string(stack[:bytes.LastIndexByte(before, '\n')])
 		}
 	}
 	return ""

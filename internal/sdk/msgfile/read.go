@@ -12,7 +12,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 )
 
@@ -27,7 +26,7 @@ func Read(r io.Reader, topic string) iter.Seq2[*Entry, error] {
 				continue
 			}
 			sum = crc32.Update(sum, crc32.IEEETable, line)
-			e := &Entry{Message: rocketmq.Message{Topic: topic}, At: number, Sum: sum, line: string(line)}
+			e := &Entry{Topic: topic, At: number, Sum: sum, line: string(line)}
 			if err == nil {
 				err = e.parse(e.line)
 			}

@@ -23,8 +23,7 @@ type verdict struct {
 // classify returns what the error of an attempt says about the message and the broker. An operation decides from
 // that, and from its earlier attempts, whether and where to retry.
 func classify(err error) verdict {
-	var be *rocketmq.BrokerError
-	if errors.As(err, &be) {
+	if be, ok := errors.AsType[*rocketmq.BrokerError](err); ok {
 		switch client.RefusalOf(int32(be.Code), be.Remark) {
 		case client.BusyOrReplica, client.QueueGone:
 			return verdict{retry: true, refresh: true, stale: true}

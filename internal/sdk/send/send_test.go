@@ -150,7 +150,7 @@ func newAttemptFor(t *testing.T, then func()) (*attempt, *record) {
 	p.encoder.compressor.Init(compress.Config{})
 	r := p.newRecord(t.Context(), &rocketmq.Message{Topic: "t", Body: []byte("b")}, &Options{})
 	require.NoError(t, p.encode(r, 0))
-	to := &queue{Queue: rocketmq.Queue{Topic: "t", Broker: "b", ID: 5}, tb: &table{topic: &topic{bytes: []byte("t")}}, broker: p.faults.broker(master{})}
+	to := &queue{Topic: "t", Broker: "b", ID: 5, tb: &table{topic: &topic{bytes: []byte("t")}}, broker: p.faults.broker(master{})}
 	a := newAttempt(&p.encoder, then)
 	a.encode([]*record{r}, to, maxDeadline{})
 	return a, r

@@ -95,10 +95,10 @@ func Properties(v *rocketmq.MessageView, props string, arena *[]string) (h Histo
 
 // cut takes the first property off s: name 0x01 value 0x02.
 func cut(s string) (name, value, rest string) {
-	end := strings.IndexByte(s, 2)
+	before, after, ok := strings.Cut(s, "\x02")
 	entry := s
-	if end >= 0 {
-		entry, rest = s[:end], s[end+1:]
+	if ok {
+		entry, rest = before, after
 	}
 	if i := strings.IndexByte(entry, 1); i > 0 {
 		return entry[:i], entry[i+1:], rest

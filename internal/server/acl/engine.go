@@ -78,7 +78,7 @@ func newUser(a Account) (_ *user, err error) {
 
 func superUser(c Credentials) *user {
 	info := wire.UserInfo{Name: c.Name, Password: c.Password, Type: wire.UserSuper, Status: wire.UserEnabled}
-	return &user{Account: Account{UserInfo: info}, super: true}
+	return &user{UserInfo: info, super: true}
 }
 
 // accounts returns the accounts sorted by name.
@@ -121,7 +121,7 @@ func New(s Settings, cluster string) (*Engine, error) {
 	e := &Engine{
 		settings: s, cluster: Resource{Cluster, []byte(cluster)}, initial: users{},
 		inner:  superUser(cmp.Or(s.Inner, Credentials{unnamedBroker, rand.Text()})),
-		nobody: &user{Account: Account{UserInfo: wire.UserInfo{Password: rand.Text()}}},
+		nobody: &user{Password: rand.Text()},
 	}
 	if s.Initial.Name != "" {
 		e.initial[s.Initial.Name] = superUser(s.Initial)

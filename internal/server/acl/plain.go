@@ -95,7 +95,7 @@ func (a *PlainAccount) user() (*user, error) {
 	if err := errors.Join(errTopics, errGroups); err != nil {
 		return nil, err
 	}
-	account := Account{UserInfo: wire.UserInfo{Name: a.Name, Password: a.Password}}
+	account := Account{Name: a.Name, Password: a.Password}
 	if a.Admin {
 		account.Type = wire.UserSuper
 	} else { // ACL 1.0 lets every account look at the cluster

@@ -75,7 +75,7 @@ func (t Table) put(m users, a Account) error {
 		return err
 	}
 	if t.e.settings.unrestricted() {
-		u.entries = entries{{pattern: pattern{prefix: true}, actions: all}}
+		u.entries = entries{{prefix: true, actions: all}}
 	}
 	m[a.Name] = u
 	return nil

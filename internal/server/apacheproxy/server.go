@@ -81,9 +81,8 @@ func Serve(ln net.Listener, cfg Config) (*Server, error) {
 	s.routes.clock, s.routes.load = s.clock, s.loadRoute
 	s.types.clock, s.types.load = s.clock, s.loadType
 	atOnce := retry.Policy{Min: time.Nanosecond, Max: time.Nanosecond} // the original dials for each request
-	out := remoting.PoolConfig{Dial: cfg.Dial, TLS: cfg.TLS, Backoff: atOnce, Reconnect: atOnce, Config: remoting.Config{
-		Signer: cfg.Signer, Silence: -1, Handler: s.passCheck, Logger: cfg.Logger,
-	}}
+	out := remoting.PoolConfig{Dial: cfg.Dial, TLS: cfg.TLS, Backoff: atOnce, Reconnect: atOnce,
+		Signer: cfg.Signer, Silence: -1, Handler: s.passCheck, Logger: cfg.Logger}
 	s.pool, s.txnPool = remoting.NewPool(out), remoting.NewPool(out)
 	mux, gate := &remoting.Mux{}, acl.Gate{Engine: cfg.Access, Log: cfg.Logger, ApacheProxy: true}
 	for code, h := range handlers {
@@ -92,7 +91,7 @@ func Serve(ln net.Listener, cfg Config) (*Server, error) {
 		}
 		mux.Handle(code, remoting.OnReader(), gate.Guard(func(r *remoting.Request) { s.serve(r, h) }))
 	}
-	s.srv = remoting.NewServer(remoting.ServerConfig{Config: remoting.Config{Handler: mux.Serve, OnClose: s.disconnected, Logger: cfg.Logger, Imitates: cfg.Release}})
+	s.srv = remoting.NewServer(remoting.ServerConfig{Handler: mux.Serve, OnClose: s.disconnected, Logger: cfg.Logger, Imitates: cfg.Release})
 	if err := s.srv.Serve(ln); err != nil {
 		s.Close()
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -325,9 +326,9 @@ func (s *Sequence) Flush() (int64, error) {
 func (s *Sequence) DirtyPages() int64 {
 	n := int64(0)
 	fs := s.Files()
-	for i := len(fs) - 1; i >= 0; i-- {
-		d := fs[i].DirtyPages()
-		if d == 0 && fs[i].Flushed() == fs[i].Size() {
+	for _, f := range slices.Backward(fs) {
+		d := f.DirtyPages()
+		if d == 0 && f.Flushed() == f.Size() {
 			break // all older files are flushed
 		}
 		n += d

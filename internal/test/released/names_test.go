@@ -31,20 +31,20 @@ func TestNamesOfTheFirstRelease(t *testing.T) {
 		earliest := consumer.StartFrom(rocketmq.Earliest())
 
 		intercepted := 0
-		count := producer.Interceptor(func(next producer.SendFunc) producer.SendFunc {
-			return func(ctx context.Context, m *rocketmq.Message) (producer.Result, error) {
+		count := producer.Middleware(func(next producer.SendFunc) producer.SendFunc {
+			return func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult, error) {
 				intercepted++
 				return next(ctx, m)
 			}
 		})
-		p, err := producer.New(cl, producer.WithInterceptors(count), producer.WithInflight(10, 1<<20))
+		p, err := producer.New(cl, producer.WithMiddleware(count), producer.WithInflight(10, 1<<20))
 		require.NoError(t, err)
 		res, err := p.Send(ctx, &rocketmq.Message{Topic: "T", Body: []byte("m")})
 		require.NoError(t, err)
-		require.Equal(t, producer.StatusOK, producer.Status(res.Status))
+		require.Equal(t, rocketmq.SendOK, rocketmq.SendStatus(res.Status))
 		require.Equal(t, 1, intercepted)
 
-		for group, from := range map[string]consumer.LitePullOption{"a": consumer.SubscribeTo("T", selector.All()), "b": consumer.AssignTo(res.Queue)} {
+		for group, from := range map[string]consumer.LitePullOption{"a": consumer.FromTopic("T", selector.All()), "b": consumer.FromQueues(res.Queue)} {
 			c, err := consumer.NewLitePull(cl, group, from, earliest, consumer.WithCache(consumer.DefaultCacheMessages, consumer.DefaultCacheBytes))
 			require.NoError(t, err)
 			msgs, err := c.Poll(ctx)
@@ -56,7 +56,7 @@ func TestNamesOfTheFirstRelease(t *testing.T) {
 		subscribe := consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
 			close(handled)
 			return nil
-		}), []consumer.SubOption{consumer.Cache(1, 1)}...)
+		}), []consumer.SubscribeOption{consumer.Cache(1, 1)}...)
 		c, err := consumer.NewPush(cl, "G", subscribe, earliest, consumer.WithOffsetStore(store), consumer.WithModel(consumer.Broadcasting))
 		require.NoError(t, err)
 		b.Run(t, c)
@@ -72,7 +72,7 @@ func TestNamesOfTheFirstRelease(t *testing.T) {
 		require.ErrorContains(t, err, "does not support broadcasting")
 		_, err = selector.Random().Select(nil, nil, "")
 		require.ErrorIs(t, err, selector.ErrNoQueue)
-		_, err = txn.NewProducer(cl, "G", nil, txn.WithTimeout(time.Second, time.Minute), txn.WithRetries(-1), txn.WithSelector(selector.Random()))
+		_, err = txn.NewProducer(cl, "G", nil, txn.WithProducer(producer.WithTimeout(time.Second), producer.WithAttemptTimeout(time.Minute)), txn.WithProducer(producer.WithRetries(-1)), txn.WithProducer(producer.WithSelector(selector.Random())))
 		require.ErrorContains(t, err, "WithAttemptTimeout")
 		require.ErrorContains(t, err, "WithRetries")
 	})

@@ -2,6 +2,7 @@ package index
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -18,8 +19,8 @@ func (x *Index) Query(topic, key []byte, begin, end int64) iter.Seq[int64] {
 func (x *Index) query(hash int32, begin, end int64) iter.Seq[int64] {
 	return func(yield func(int64) bool) {
 		files := x.list()
-		for i := len(files) - 1; i >= 0; i-- {
-			f := files[i]
+		for _, f := range slices.Backward(files) {
+
 			if !f.Acquire() {
 				continue // removed just now
 			}

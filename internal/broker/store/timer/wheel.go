@@ -34,8 +34,7 @@ func openWheel(fsys mfile.FS, path string, slots, precision int64) (*wheel, erro
 	if errors.Is(err, fs.ErrNotExist) {
 		return w, nil
 	}
-	var empty *mfile.FormatError
-	if errors.As(err, &empty) { // a crash left an empty file
+	if _, ok := errors.AsType[*mfile.FormatError](err); ok { // a crash left an empty file
 		return w, fsys.Remove(path)
 	}
 	if err != nil {
