@@ -17,6 +17,39 @@ import (
 
 const notStartedInAdded = "groups have no offsets in added queues; members over gRPC and Apache's clients may miss their first messages"
 
+// StartGroup gives a group the offset of the earliest message in each queue of a topic in which it has no offset. Other
+// offsets do not move. Consumers do that by themselves, except at a port that only has gRPC: there the proxy
+// starts a new group near the end of the topic. Members then ignore their consumer.StartFrom.
+func (a *Client) StartGroup(ctx context.Context, group, topic string) error {
+	if err := wire.ValidateGroup(group); err != nil {
+		return invalid("%w", err)
+	}
+	rt, route, err := a.directRoute(ctx, topic, "starting a group")
+	if err != nil {
+		return err
+	}
+	_, err = onMasters(ctx, rt, "starting group "+group+" in topic "+topic, brokersOf(route), func(ctx context.Context, broker, addr string) ([]struct{}, error) {
+		hosted := slices.DeleteFunc(slices.Clone(route.Readable), func(q client.Queue) bool { return route.Host(q.Broker, q.ID) != broker })
+		return collect(ctx, hosted, func(ctx context.Context, q client.Queue) ([]struct{}, error) {
+			return nil, startQueue(ctx, queueAt(rt, client.Place{Addr: addr, Broker: broker, Group: rt.Wrap(group), Topic: route.Topic, ID: q.ID}))
+		})
+	})
+	return err
+}
+
+// startQueue commits the first offset of a queue, unless the group has one.
+func startQueue(ctx context.Context, queue offset.Queue) error {
+	first, err := queue.FirstInLog(ctx)
+	if err != nil {
+		return err
+	}
+	committed, err := queue.Committed(ctx) // Apache's brokers store any offset, so look immediately before.
+	if err != nil || committed.State == offset.Stored {
+		return err
+	}
+	return queue.CommitForward(ctx, max(first, 0))
+}
+
 // groupsOfTopic returns the groups that a broker knows as readers of a topic, with or without offsets.
 func groupsOfTopic(ctx context.Context, rt *client.Runtime, addr, topic string) ([]string, error) {
 	list, err := query(ctx, rt, addr, wire.ReqQueryTopicConsumeByWho, &wire.TopicRequest{Topic: topic}, wire.DecodeGroupList)

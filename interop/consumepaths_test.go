@@ -103,8 +103,7 @@ func (x *trial) prepareGroup(o *memberOptions) {
 	}
 	x.keepOrder(o.group, x.path)
 	if rewind && x.condition&evicted != 0 {
-		_, err := x.d.admin.ResetOffset(x.ctx, o.group, o.topic, rocketmq.Earliest())
-		x.ok(err)
+		x.ok(x.d.admin.StartGroup(x.ctx, o.group, o.topic))
 	}
 }
 

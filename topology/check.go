@@ -24,7 +24,7 @@ func (p Plan) Check(ctx context.Context, c *rocketmq.Client) (Report, error) {
 
 // Create is like [Plan.Check], but first creates the topics and groups that do not exist. It changes none that do, because even
 // adding a queue moves sharding keys. A broker that lacks a group gets the settings that the group has at the other brokers.
-// Creating needs the name servers, and the permissions of an operator.
+// A group gets its first offsets in its [Group.Topics]. Creating needs the name servers, and the permissions of an operator.
 func (p Plan) Create(ctx context.Context, c *rocketmq.Client) (Report, error) {
 	return p.compare(ctx, c, true)
 }
@@ -59,6 +59,9 @@ func (p Plan) compare(ctx context.Context, client *rocketmq.Client, creates bool
 	}
 	for _, g := range p.Groups {
 		c.step(ctx, "group "+g.Name, func() error { return c.group(ctx, g) })
+		if creates && len(g.Topics) > 0 {
+			c.step(ctx, "the offsets of group "+g.Name, func() error { return c.startGroup(ctx, g) })
+		}
 	}
 	if len(c.report.Differences) > 0 {
 		c.failures = append(c.failures, fmt.Errorf("topology: the cluster differs from the plan:\n%s", c.report))

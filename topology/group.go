@@ -45,6 +45,15 @@ func (c *comparison) group(ctx context.Context, want Group) error {
 	return err
 }
 
+// startGroup gives a group offsets in those of its topics that are new to it.
+func (c *comparison) startGroup(ctx context.Context, g Group) error {
+	var errs []error
+	for _, topic := range g.Topics {
+		errs = append(errs, c.admin.StartGroup(ctx, g.Name, topic))
+	}
+	return errors.Join(errs...)
+}
+
 // settingsByBroker returns a group as each broker of the scope has it.
 func (c *comparison) settingsByBroker(all []admin.Group, name string) map[string]admin.Group {
 	i, exists := slices.BinarySearchFunc(all, name, func(g admin.Group, name string) int { return strings.Compare(g.Name, name) })

@@ -55,6 +55,10 @@ type Group struct {
 	MaxRetries *int
 	// LiteParent is the topic whose lite topics the group follows, or "".
 	LiteParent string
+	// Topics are the topics that the group reads. [Plan.Create] starts it at their earliest messages, unless it has offsets there.
+	// Consumers at a port that only has gRPC need that, because the proxy starts a new group near the end. Leave out
+	// the topics of a consumer that has another consumer.StartFrom.
+	Topics []string
 }
 
 // Validate reports all mistakes in the plan as [rocketmq.ErrInvalidOption]. It does no I/O.
@@ -96,6 +100,11 @@ func (g Group) validate() error {
 	}
 	if g.LiteParent != "" {
 		if err := wire.ValidateTopic(g.LiteParent); err != nil {
+			return err
+		}
+	}
+	for _, topic := range g.Topics {
+		if err := wire.ValidateTopic(topic); err != nil {
 			return err
 		}
 	}

@@ -39,13 +39,18 @@ For FAILED/MIN and RETRIES, see rmq lag --help.`,
 An existing group keeps the settings that no flag changes. A broker that lacks
 the group gets the settings that it has at the other brokers.
 
+--topic starts the group at the earliest messages of a topic, unless it has
+offsets there. Consumers that only speak gRPC need that: the proxy would start
+them near the end.
+
 A group with --lite-topics-of is for consumer.Streams. Brokers know little about
 such a group, so its lag is only a lower bound: Apache's brokers count the lite
 topics that it has read from, and rmqbroker counts none. You cannot list its
 members, join it with rmq consume, move its offsets or resend its dead letters.
 Use Streams.FollowFrom to move within a lite topic, and send a message again
 instead of resending it.`,
-			examples: []string{"rmq group create billing --max-retries 5", "rmq group create gateways --lite-topics-of chats --exclusive"}, flags: groupFlags(), run: setGroup,
+			examples: []string{"rmq group create billing --topic orders --max-retries 5", "rmq group create gateways --lite-topics-of chats --exclusive"},
+			flags:    groupFlags(), run: setGroup,
 		}, {
 			use: "update GROUP", summary: "Change a group",
 			examples: []string{"rmq group update billing --enabled=false", "rmq group update gateways --attribute lite.sub.client.quota=5000"},
@@ -67,6 +72,7 @@ func groupFlags() []cli.Flag {
 		intFlag("max-retries N", 0, 0, "for unordered consumers without their own limit, and over gRPC; 16 in a new group"),
 		stringFlag("lite-topics-of TOPIC", "", "members follow lite topics of this parent; '' undoes that"),
 		boolFlag("exclusive", "a lite topic has one member at a time"),
+		listFlag("topic NAME", "start at the earliest messages of this topic, if it is new to the group"),
 		pairsFlag("attribute", "attribute; an empty value removes it"),
 		stringFlag("cluster NAME", "", "only on the brokers of this cluster"),
 	}
@@ -234,6 +240,11 @@ func setGroup(ctx context.Context, c *call) error {
 		Ordered: optional[bool](c.cmd, "ordered"), MaxRetries: optional[int](c.cmd, "max-retries"),
 		LiteParent: parent, Exclusive: optional[bool](c.cmd, "exclusive"), Cluster: c.cmd.String("cluster"),
 	})
+	for _, topic := range c.cmd.StringSlice("topic") {
+		if !noResult(err) {
+			err = cmp.Or(c.admin.StartGroup(ctx, c.arg(0), topic), err)
+		}
+	}
 	if err = cmp.Or(err, some); parent != nil && *parent != "" && err == nil {
 		if t, err := c.admin.Topic(ctx, *parent); exitCode(err) == exitNotFound || err == nil && t.Brokers[0].Attributes[typeAttribute] != wire.TypeLite {
 			defer c.notef("Its members need a parent of the type lite: %s", c.commandLine("topic create", []string{*parent}, "type", "lite"))

@@ -371,7 +371,7 @@ func outageChanges() []question {
 var notQuestions = strings.Split("rmq send,rmq request,rmq consume,rmq bench,rmq proxy,rmq topic import,rmq cluster promote,rmq cluster handover,"+
 	"rmq cluster members,rmq cluster forget,rmq cluster request,rmq acl user create,rmq acl user update,rmq acl user password,rmq acl user delete,rmq acl grant,page /new-topic,"+
 	"admin.AddMember,admin.RemoveMember,admin.Promote,admin.Handover,admin.ElectionStatus,admin.Do,admin.Send,admin.ExpectBrokers,admin.ForgetBroker,"+
-	"admin.CreateTopic,admin.UpdateTopic,admin.DeleteTopic,admin.SetGroup,admin.SetGroupAttributes,admin.DeleteGroup,admin.ResetOffset,admin.SkipBacklog,admin.CloneOffset,"+
+	"admin.CreateTopic,admin.UpdateTopic,admin.DeleteTopic,admin.SetGroup,admin.SetGroupAttributes,admin.StartGroup,admin.DeleteGroup,admin.ResetOffset,admin.SkipBacklog,admin.CloneOffset,"+
 	"admin.ChangeProtocol,admin.SkipMessage,admin.SkipAhead,admin.RecheckTransaction,admin.Resend,admin.ResendSelected,admin.Discard,admin.SetBrokerConfig,admin.CreateUser,admin.UpdateUser,admin.SetPassword,"+
 	"admin.DeleteUser,admin.Grant,admin.Revoke", ",")
 
