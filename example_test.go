@@ -53,7 +53,7 @@ func ExampleNewClient() {
 		return nil
 	})
 	c := must(consumer.NewPush(client, "billing",
-		consumer.Subscribe("orders", selector.All(), handler), consumer.StartFrom(rocketmq.Earliest())))
+		consumer.Subscribe("orders", selector.All(), handler)))
 	if err := c.Run(ctx); err != nil {
 		fmt.Println(err)
 	}
@@ -226,7 +226,7 @@ func ExampleWithLogger() {
 		panic("a bug")
 	})
 	c := must(consumer.NewPush(client, "billing",
-		consumer.Subscribe("orders", selector.All(), faulty), consumer.StartFrom(rocketmq.Earliest())))
+		consumer.Subscribe("orders", selector.All(), faulty)))
 	if err := errors.Join(sendOrder(ctx, client), c.Run(running)); err != nil {
 		fmt.Println(err)
 	}
@@ -283,7 +283,7 @@ func ExampleWithCacheLimit() {
 		rocketmq.WithMaxFrame(32<<20)))
 	defer client.Close(ctx)
 	c := must(consumer.NewLitePull(client, "billing",
-		consumer.FromTopic("orders", selector.All()), consumer.StartFrom(rocketmq.Earliest())))
+		consumer.FromTopic("orders", selector.All())))
 	fmt.Println(sendOrder(ctx, client))
 	fmt.Println(string(must(c.Poll(ctx))[0].Body))
 	// Output:
@@ -325,7 +325,7 @@ func ExamplePriorityLevel() {
 	must(p.Send(ctx, &rocketmq.Message{Topic: "jobs", Body: []byte("refund"), Priority: rocketmq.PriorityLevel(3)}))
 	fmt.Println(len(cluster.Messages("jobs")), "jobs wait")
 
-	c := must(consumer.NewSimple(client, "workers", consumer.FromTopic("jobs", selector.All()), consumer.StartFrom(rocketmq.Earliest())))
+	c := must(consumer.NewSimple(client, "workers", consumer.FromTopic("jobs", selector.All())))
 	m := must(c.Receive(ctx, 1, time.Minute))[0]
 	fmt.Println(string(m.Body), m.Priority(), m.Ack(ctx))
 	// Output:

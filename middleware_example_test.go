@@ -49,7 +49,7 @@ func carryTenant(ctx context.Context) error {
 		stop()
 		return nil
 	})
-	c, err := consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()), consumer.Subscribe("orders", selector.All(), bill))
+	c, err := consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), bill))
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/release"
-	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -361,9 +360,6 @@ func (a *Client) DeleteGroup(ctx context.Context, name string) error {
 		}
 		return nil, err
 	})
-	if err == nil {
-		_ = offset.DeleteNotes(ctx, rt, rt.Wrap(name)) // Otherwise the next member removes them, because the retry topic is gone.
-	}
 	return withDeleted(err, deleted)
 }
 

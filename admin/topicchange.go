@@ -10,9 +10,7 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -189,8 +187,8 @@ func explainAttributes(err error, changes any) error {
 // registered at the time still has the topic when it returns. Delayed messages that are not
 // due yet remain, and arrive in a new topic with the same name.
 //
-// Stop its consumers before you create the topic again. They may keep their old offsets, and
-// would then skip new messages. Apache's name servers remember the queues of a static topic until
+// Members of this SDK that pull go back for the messages of a new topic with the same name. Stop other consumers
+// before you create it, or they may skip messages. Apache's name servers remember the queues of a static topic until
 // they restart, so do not use its name again before that.
 func (a *Client) DeleteTopic(ctx context.Context, name string) error {
 	rt, r, err := a.directRoute(ctx, name, "deleting a topic")
@@ -198,9 +196,8 @@ func (a *Client) DeleteTopic(ctx context.Context, name string) error {
 		return err
 	}
 	defer rt.RefreshRoute(r.Topic)
-	groups, err := onMasters(ctx, rt, "deleting topic "+name, brokersOf(r), func(ctx context.Context, _, addr string) ([]string, error) {
-		groups, _ := groupsOfTopic(ctx, rt, addr, r.Topic) // A note that stays only makes its group start earlier.
-		return groups, call(ctx, rt, addr, wire.ReqDeleteTopicInBroker, &wire.TopicRequest{Topic: r.Topic}, nil)
+	_, err = onMasters(ctx, rt, "deleting topic "+name, brokersOf(r), func(ctx context.Context, _, addr string) ([]struct{}, error) {
+		return nil, call(ctx, rt, addr, wire.ReqDeleteTopicInBroker, &wire.TopicRequest{Topic: r.Topic}, nil)
 	})
 	// A missing broker registers its topics again when it returns, so the route can go without it.
 	some, _ := errors.AsType[*PartialError](err)
@@ -208,10 +205,6 @@ func (a *Client) DeleteTopic(ctx context.Context, name string) error {
 		return err
 	}
 	incomplete := err
-	slices.Sort(groups)
-	run.EachLimited(ctx, maxParallel, slices.Compact(groups), func(ctx context.Context, group string) error {
-		return offset.DeleteTopicNotes(ctx, rt, group, r.Topic)
-	})
 	answers, err := rt.AskAllNameServers(ctx, &wire.Command{Code: wire.ReqDeleteTopicInNameServer, Ext: &wire.DeleteTopicInNamesrvRequest{Topic: r.Topic}})
 	for addr, f := range answers {
 		if f.Code != wire.RespSuccess {

@@ -19,7 +19,7 @@ func ExampleBatchWait() {
 			stop()
 			return nil
 		})
-		c, err := consumer.NewPush(client, "search", consumer.StartFrom(rocketmq.Earliest()),
+		c, err := consumer.NewPush(client, "search",
 			consumer.Subscribe("orders", selector.All(), index, consumer.Batch(6), consumer.BatchWait(time.Minute)))
 		if err != nil {
 			return err
@@ -43,7 +43,7 @@ func ExampleRetryUndecodable() {
 			return err
 		})
 		book := consumer.Typed(func(context.Context, *int, *rocketmq.MessageView) error { return nil })
-		c, err := consumer.NewOrdered(client, "ledger", consumer.StartFrom(rocketmq.Earliest()), consumer.RetryUndecodable(),
+		c, err := consumer.NewOrdered(client, "ledger", consumer.RetryUndecodable(),
 			consumer.WithMiddleware(logAttempts), consumer.Subscribe("orders", selector.All(), book))
 		if err != nil {
 			return err

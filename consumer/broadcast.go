@@ -14,7 +14,7 @@ import (
 // with the other members of its group. All members of a group must do the same.
 //
 // The member keeps its own offsets in the store; nil is [MemoryOffsets], with which each
-// run starts at [StartFrom]. Messages that were handled after the last save, which happens
+// run starts at the end of the queues, or at [StartFrom]. Messages that were handled after the last save, which happens
 // every 5 s, are handled again if the member crashes. A reset may not reach a member that is
 // stopped, and brokers before 5.0 refuse one.
 //
@@ -24,7 +24,7 @@ import (
 // itself.
 //
 // [WithStrategy] is not allowed. A queue that is new to the store is read from its beginning. If the
-// store was empty, one that appears while the member runs is read from the first message stored
+// member has started at the end with an empty store, one that appears while it runs is read from the first message stored
 // since Run was called, by the broker's clock.
 func Broadcast(store OffsetStore) PushOption {
 	return option(func(c *config) {
@@ -94,7 +94,7 @@ func (c *claims) claim(group string) (release func(), err error) {
 
 // MemoryOffsets returns a store that keeps offsets in memory. A consumer that is
 // created with the same store continues where the previous one was closed; a new
-// process starts at [StartFrom].
+// process starts at the end of the queues, or at [StartFrom].
 func MemoryOffsets() OffsetStore {
 	return &memoryOffsets{groups: make(map[string]map[rocketmq.Queue]int64)}
 }

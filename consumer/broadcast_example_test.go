@@ -50,7 +50,7 @@ func broadcastExample(ctx context.Context) error {
 	for _, member := range []string{"member 1", "member 2"} {
 		running, end := context.WithCancel(ctx)
 		defer end()
-		c, err := consumer.NewPush(client, "cache", consumer.StartFrom(rocketmq.Earliest()),
+		c, err := consumer.NewPush(client, "cache",
 			consumer.Broadcast(consumer.FileOffsets(filepath.Join(dir, member))),
 			consumer.Subscribe("invalidations", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 				fmt.Println(member, "drops", string(m.Body))

@@ -270,7 +270,7 @@ func TestBroadcastSavesStartPosition(t *testing.T) {
 		b.put("NS%T", 1, "old")
 		store := &scriptedStore{}
 		var got received
-		c := start(t, newBroadcast(t, b.client(rocketmq.WithNamespace("NS")), consumer.Broadcast(store), subscribeT(got.handle)))
+		c := start(t, newBroadcast(t, b.client(rocketmq.WithNamespace("NS")), consumer.Broadcast(store), strictLatest, subscribeT(got.handle)))
 		kept := maps.Clone(store.table)
 		require.Equal(t, map[rocketmq.Queue]int64{queueT(0): 0, queueT(1): 1}, kept)
 		require.Equal(t, map[string]bool{"NS%G": true}, store.groups)
@@ -323,7 +323,7 @@ func TestBroadcastQueueAddedLater(t *testing.T) {
 		time.Sleep(time.Hour)
 		var got received
 		store := &scriptedStore{}
-		c := start(t, newBroadcast(t, b.client(), consumer.Broadcast(store), subscribeT(got.handle)))
+		c := start(t, newBroadcast(t, b.client(), consumer.Broadcast(store), strictLatest, subscribeT(got.handle)))
 		time.Sleep(time.Minute)
 		require.Len(t, c.Health().Queues, 1)
 		b.mu.Lock()

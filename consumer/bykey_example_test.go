@@ -35,7 +35,7 @@ func ExampleByKey() {
 		fmt.Println(m.ShardingKey, string(m.Body))
 		return nil
 	})
-	c := must(consumer.NewOrdered(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewOrdered(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler, consumer.ByKey(), consumer.Concurrency(64))))
 	fmt.Println(c.Run(ctx))
 	// Output:
@@ -64,7 +64,7 @@ func ExampleByKeyFunc() {
 		}
 		return nil
 	})
-	c := must(consumer.NewOrdered(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewOrdered(client, "billing",
 		consumer.WithBackoff(time.Millisecond, time.Minute),
 		consumer.Subscribe("orders", selector.All(), handler, consumer.ByKeyFunc(order))))
 	fmt.Println(c.Run(ctx))

@@ -205,6 +205,7 @@ func TestStartPositionOfNewGroup(t *testing.T) {
 	}
 	searched := []int32{wire.ReqSearchOffsetByTimestamp, wire.ReqGetMinOffset} // a compacted topic may have older messages
 	end := []int32{wire.ReqGetMaxOffset}
+	counted := []int32{wire.ReqGetMaxOffset, wire.ReqGetMinOffset} // for the log
 	cases := []struct {
 		name     string
 		position func() rocketmq.Position
@@ -212,7 +213,7 @@ func TestStartPositionOfNewGroup(t *testing.T) {
 		old      want // queue with minimum 100
 		empty    want
 	}{
-		{"earliest", rocketmq.Earliest, want{0, false, nil}, want{100, false, []int32{wire.ReqGetMinOffset}}, want{0, false, nil}},
+		{"earliest", rocketmq.Earliest, want{0, false, counted}, want{100, false, append([]int32{wire.ReqGetMinOffset}, counted...)}, want{0, false, end}},
 		{"latest", rocketmq.Latest, want{0, false, nil}, want{110, false, []int32{wire.ReqGetMaxOffset}}, want{0, false, nil}},
 		{"strict latest", rocketmq.StrictLatest, want{10, true, []int32{wire.ReqGetMaxOffset}}, want{110, true, []int32{wire.ReqGetMaxOffset}}, want{0, true, []int32{wire.ReqGetMaxOffset}}},
 		{"time", func() rocketmq.Position { return rocketmq.AtTime(time.Now().Add(-5500 * time.Millisecond)) },

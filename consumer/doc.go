@@ -7,8 +7,7 @@
 //		return charge(ctx, m.Body) // after an error the message is redelivered
 //	})
 //	c, err := consumer.NewPush(client, "billing",
-//		consumer.Subscribe("orders", selector.Tags("paid"), handler),
-//		consumer.StartFrom(rocketmq.Earliest()))
+//		consumer.Subscribe("orders", selector.Tags("paid"), handler))
 //	if err != nil {
 //		return err
 //	}

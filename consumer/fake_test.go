@@ -235,8 +235,6 @@ func (f *fake) serve(r *remoting.Request) {
 		f.send(r)
 	case wire.ReqUnregisterClient:
 		f.unregister(r)
-	case wire.ReqGetKvlistByNamespace:
-		r.Reply(wire.RespRequestCodeNotSupported, "this name server keeps no notes", nil, nil)
 	default:
 		f.mu.Lock()
 		f.other = append(f.other, r.Frame().Code)

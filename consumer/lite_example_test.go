@@ -48,7 +48,7 @@ func withOrders(f func(ctx context.Context, client *rocketmq.Client, q rocketmq.
 func ExampleLitePull_Messages() {
 	withOrders(func(ctx context.Context, client *rocketmq.Client, _ rocketmq.Queue) error {
 		l, err := consumer.NewLitePull(client, "kitchen", consumer.FromTopic("orders", selector.All()),
-			consumer.StartFrom(rocketmq.Earliest()), consumer.WithManualCommit())
+			consumer.WithManualCommit())
 		if err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func ExampleLitePull_Messages() {
 // committed in the background.
 func ExampleLitePull_Poll() {
 	withOrders(func(ctx context.Context, client *rocketmq.Client, _ rocketmq.Queue) error {
-		l, err := consumer.NewLitePull(client, "kitchen", consumer.FromTopic("orders", selector.All()), consumer.StartFrom(rocketmq.Earliest()))
+		l, err := consumer.NewLitePull(client, "kitchen", consumer.FromTopic("orders", selector.All()))
 		if err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ func middlewareExample(ctx context.Context) error {
 	}
 	running, end := context.WithCancel(ctx)
 	defer end()
-	c, err := consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c, err := consumer.NewPush(client, "billing",
 		consumer.WithMiddleware(giveUpOn(errMalformed)),
 		consumer.Subscribe("orders", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			if !strings.HasPrefix(string(m.Body), "order ") {

@@ -1,10 +1,12 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -168,7 +170,7 @@ type config struct {
 // config.faults; the constructor checks how they go together.
 func newConfig[O any](owner *rocketmq.Client, group string, opts []O, apply func(o O, c *config)) *config {
 	c := &config{
-		start: rocketmq.Latest(), drain: defaultDrainTimeout, stuckAfter: defaultStuckAfter,
+		drain: defaultDrainTimeout, stuckAfter: defaultStuckAfter,
 		pollSize: defaultPollSize, cache: defaultSettings(), invisible: defaultInvisible,
 	}
 	h := bridge.Of(owner)
@@ -212,42 +214,52 @@ func (c *config) duration(option string, d time.Duration) {
 	}
 }
 
-// StartFrom sets where a new group starts in each queue. Once the group has
-// committed an offset for a queue, StartFrom is ignored. The default is
-// [rocketmq.Latest], as in Java's client. It reads a queue from its beginning while the
-// broker has the first message in memory, and otherwise from its end. With [Broadcast] it is always the end.
+// StartFrom sets where a new group starts in each queue. Once the group has committed an offset for a queue,
+// StartFrom is ignored. The default is [rocketmq.Earliest], so that a group misses nothing that was sent before
+// its first start. A member logs how many messages that are. There are two exceptions:
 //
-// [NewPop] and [NewSimple] accept only Latest and [rocketmq.Earliest], and a client with only gRPC
-// accepts only Latest. For all of these, Latest includes the last old message of each queue. The exceptions
-// are the proxy's port 8080 and, over remoting, brokers before 5.1.4 and brokers that are away when the group starts.
-// For Pop and Simple, brokers take Earliest to exclude messages that only a compaction log still has; the consumer warns then.
+//   - A [Broadcast] with [MemoryOffsets] starts at the end, because it is new at each start of its process.
+//   - At a port that only has gRPC, the proxy starts a group near the end, and the only position allowed is
+//     [rocketmq.Latest]. Give the group its offsets beforehand, with the Topics of a topology.Group or with
+//     "rmq group create GROUP --topic TOPIC".
+//
+// [NewPop] and [NewSimple] accept only Latest and [rocketmq.Earliest]. For them and over gRPC, Latest usually includes the last old
+// message of each queue. Brokers take their Earliest to exclude messages that only a compaction log still has; the consumer warns then.
+// [NewStreams] refuses the option, because each lite topic has its own start.
 //
 // A queue that is added to the topic later is read from its beginning, so
 // that no message is missed when the topic grows or moves to other brokers, even
 // if no member is running at that time. Over gRPC that holds only while the queue's
 // first messages are in the broker's memory, unless package admin or rmq has added it.
 //
+// A group counts as new while no broker that responds has an offset for it. That also happens if Apache's broker is killed
+// in the group's first ten seconds. A group that starts at the end then skips what was sent in between.
+//
 // Brokers before 5.0 answer 0 for a young queue without an offset. With [rocketmq.StrictLatest],
 // [rocketmq.AtTime] and [rocketmq.AtOffset] the consumer then looks into the broker's table of all offsets.
 // If that is refused, it starts at the beginning and logs a warning.
 //
-// [NewStreams] refuses it, because each lite topic has its own start.
-//
-// To move a group that has offsets, use admin.Client.ResetOffset. To let it start anew, use
-// admin.Client.DeleteGroup or "rmq group delete". Removing its offsets is not enough, because members
-// note the start at the name servers, in the key-value namespace RMQ_GROUP_START/GROUP.
+// To move a group that has offsets, use admin.Client.ResetOffset or "rmq group reset".
 func StartFrom(p rocketmq.Position) Option {
 	return option(func(c *config) {
-		switch p.Kind() {
-		case rocketmq.PositionUnset:
-			p = rocketmq.Latest()
-		case rocketmq.PositionOffset:
-			if p.Offset() < 0 {
-				c.fault("StartFrom", "the offset %d is negative", p.Offset())
-			}
+		if p.Offset() < 0 {
+			c.fault("StartFrom", "the offset %d is negative", p.Offset())
 		}
 		c.start = p
 	})
+}
+
+// startOrDefault is where a new group starts.
+func (c *config) startOrDefault() rocketmq.Position {
+	if _, forgets := c.store.(*memoryOffsets); forgets {
+		return cmp.Or(c.start, rocketmq.Latest())
+	}
+	return cmp.Or(c.start, rocketmq.Earliest())
+}
+
+// startsElsewhere reports whether StartFrom has chosen a position of another kind than those given.
+func (c *config) startsElsewhere(kinds ...rocketmq.PositionKind) bool {
+	return c.start.Kind() != rocketmq.PositionUnset && !slices.Contains(kinds, c.start.Kind())
 }
 
 // WithStrategy sets how the queues of a topic are divided among the members of the

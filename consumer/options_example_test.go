@@ -48,7 +48,7 @@ func ExampleStartFrom() {
 	ctx := context.Background()
 	orders := consumer.FromTopic("orders", selector.All())
 
-	archive := must(consumer.NewLitePull(client, "archive", orders, consumer.StartFrom(rocketmq.Earliest())))
+	archive := must(consumer.NewLitePull(client, "archive", orders))
 	fmt.Println("archive:", string(must(archive.Poll(ctx))[0].Body))
 
 	ticker := must(consumer.NewLitePull(client, "ticker", orders, consumer.StartFrom(rocketmq.StrictLatest())))
@@ -78,7 +78,7 @@ func ExampleBatch() {
 		}
 		return nil
 	})
-	c := must(consumer.NewPush(client, "archive", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewPush(client, "archive",
 		consumer.Subscribe("orders", selector.All(), insert,
 			consumer.Batch(32), consumer.Concurrency(1), consumer.Rate(5000))))
 	if err := c.Run(ctx); err != nil {
@@ -102,7 +102,7 @@ func ExampleCacheBytes() {
 		cancel()
 		return nil
 	})
-	c := must(consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler,
 			consumer.CacheBytes(8<<20), consumer.CacheMessages(64), consumer.Span(128))))
 	if err := c.Run(ctx); err != nil {
@@ -122,7 +122,7 @@ func ExampleWithMaxAttempts() {
 		fmt.Println("attempt", m.Attempt)
 		return consumer.RetryAfter(10*time.Millisecond, errors.New("out of stock"))
 	})
-	c := must(consumer.NewOrdered(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewOrdered(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler),
 		consumer.WithMaxAttempts(2)))
 	go func() {
@@ -153,7 +153,7 @@ func ExampleWithHandlerTimeout() {
 		cancel()
 		return ctx.Err()
 	})
-	c := must(consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler),
 		consumer.WithHandlerTimeout(10*time.Millisecond),
 		consumer.WithStuckAfter(time.Minute),
@@ -179,7 +179,7 @@ func ExampleWithDrainTimeout() {
 		<-release
 		return nil
 	})
-	c := must(consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler),
 		consumer.WithDrainTimeout(10*time.Millisecond)))
 	if drain, ok := errors.AsType[*consumer.DrainError](c.Run(running)); ok {
@@ -214,7 +214,7 @@ func ExampleFromQueues() {
 	ctx := context.Background()
 
 	q := rocketmq.Queue{Topic: "orders", Broker: "broker-a", ID: 0}
-	c := must(consumer.NewLitePull(client, "export", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewLitePull(client, "export",
 		consumer.FromQueues(q), consumer.WithPollSize(1), consumer.WithManualCommit()))
 	fmt.Println(string(must(c.Poll(ctx))[0].Body))
 	fmt.Println(c.Commit(ctx))
@@ -237,7 +237,7 @@ func ExampleWithTrace() {
 		cancel()
 		return nil
 	})
-	c := must(consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler),
 		consumer.WithTrace("traces")))
 	fmt.Println(c.Run(ctx))
@@ -259,7 +259,7 @@ func ExampleTyped() {
 		cancel()
 		return nil
 	})
-	c := must(consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler)))
 	if err := c.Run(ctx); err != nil {
 		fmt.Println(err)
@@ -278,7 +278,7 @@ func ExampleWithDeadLetterReason() {
 		cancel() // a service would go on
 		return consumer.DeadLetter(errors.New("the card of customer 7 has expired"))
 	})
-	c := must(consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler), consumer.WithDeadLetterReason(false)))
 	if err := c.Run(ctx); err != nil {
 		fmt.Println(err)

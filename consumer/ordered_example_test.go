@@ -42,7 +42,7 @@ func ExampleNewOrdered() {
 	}
 
 	running, end := context.WithCancel(ctx)
-	c, err := consumer.NewOrdered(client, "billing", consumer.StartFrom(rocketmq.Earliest()), consumer.WithMaxAttempts(5),
+	c, err := consumer.NewOrdered(client, "billing", consumer.WithMaxAttempts(5),
 		consumer.Subscribe("orders", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			fmt.Println(string(m.Body), "attempt", m.Attempt)
 			switch {

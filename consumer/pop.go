@@ -15,7 +15,7 @@ import (
 // It needs Apache RocketMQ 5.0 or later, and behind the proxy package grpcmq; otherwise Run fails with
 // [rocketmq.ErrUnsupported]. Options, handlers and methods are those of Push, with these differences:
 //
-//   - With [rocketmq.Latest], the default, a new group usually gets the last old message of each queue, too; see [StartFrom].
+//   - With [rocketmq.Latest], a new group usually gets the last old message of each queue, too; see [StartFrom].
 //   - Brokers hide the messages that a member has from the others ([WithInvisible]). The member
 //     extends that time for as long as a handler runs; [WithHandlerTimeout] sets a limit.
 //   - It fetches what its free calls can take, and what quick handlers get to within 50 ms. It gives
@@ -82,7 +82,7 @@ func (c *config) checkUndivided(consumer string) {
 }
 
 func (c *config) checkPopStart(consumer string) {
-	if k := c.start.Kind(); k != rocketmq.PositionEarliest && k != rocketmq.PositionLatest {
+	if c.startsElsewhere(rocketmq.PositionEarliest, rocketmq.PositionLatest) {
 		c.fault("StartFrom", "a %s consumer can start from Earliest or Latest only, brokers support nothing else", consumer)
 	}
 }

@@ -24,7 +24,7 @@ func ExampleNewPop() {
 		}
 		return nil
 	})
-	c := must(consumer.NewPop(client, "kitchen", consumer.StartFrom(rocketmq.Earliest()),
+	c := must(consumer.NewPop(client, "kitchen",
 		consumer.InOrder(), consumer.WithInvisible(10*time.Second),
 		consumer.Subscribe("orders", selector.All(), handler)))
 	fmt.Println(c.Run(ctx))

@@ -74,7 +74,7 @@ func TestPopStartsAtLatest(t *testing.T) {
 func TestSimpleStartsEverywhereAtOnce(t *testing.T) {
 	atBothBrokers(t, 4, func(t *testing.T, b *testbroker.Cluster) {
 		sendCold(t, b, "old", 80)
-		s, err := consumer.NewSimple(b.Client(t), "G", fromT)
+		s, err := consumer.NewSimple(b.Client(t), "G", fromT, consumer.StartFrom(rocketmq.Latest()))
 		require.NoError(t, err)
 		first, err := s.Receive(t.Context(), 1, time.Minute)
 		require.NoError(t, err)

@@ -164,8 +164,8 @@ func (c *config) needsRemoting() error {
 	switch {
 	case c.store != nil:
 		return client.NotOverGRPC("consumer.Broadcast", "give each member a group of its own")
-	case c.start.Kind() != rocketmq.PositionLatest:
-		return client.NotOverGRPC("a start position", "leave StartFrom out and set the group's offsets with rmq group reset")
+	case c.startsElsewhere(rocketmq.PositionLatest):
+		return client.NotOverGRPC("a start position", "leave StartFrom out and give the group its offsets with rmq group create --topic, or rmq group reset")
 	case c.strategy != nil || c.onRebalance != nil:
 		return client.NotOverGRPC("dividing queues", "leave WithStrategy and OnRebalance out")
 	}
@@ -208,7 +208,7 @@ func (m *member) newInner(cfg *config) error {
 // common returns what all consumers of package consume need.
 func (c *config) common(h *bridge.Handle, group string) consume.Config {
 	return consume.Config{
-		Runtime: h.Runtime, Group: group, Start: c.start, Logger: h.Logger, Hooks: hooksOf(h.Hooks), OnRebalance: c.listener(),
+		Runtime: h.Runtime, Group: group, Start: c.startOrDefault(), Logger: h.Logger, Hooks: hooksOf(h.Hooks), OnRebalance: c.listener(),
 	}
 }
 

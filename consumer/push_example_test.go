@@ -29,8 +29,7 @@ func ExampleNewPush() {
 		return nil // after an error the message is redelivered
 	})
 	c := must(consumer.NewPush(client, "billing",
-		consumer.Subscribe("orders", selector.Tags("paid"), handler),
-		consumer.StartFrom(rocketmq.Earliest())))
+		consumer.Subscribe("orders", selector.Tags("paid"), handler)))
 	if err := c.Run(ctx); err != nil {
 		fmt.Println(err)
 	}

@@ -10,9 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -61,44 +59,6 @@ func TestRecordedStartAtOneOfTwoBrokers(t *testing.T) {
 		s.On(testbroker.QueryOffset).Server("broker-b").Times(1).Delay(100 * time.Millisecond) // The other offset is found first.
 		require.Equal(t, map[string]int{"new0": 1, "new1": 1, "new2": 1}, s.runFor(time.Minute, rocketmq.StrictLatest()).bodies())
 	}, testbroker.Brokers(2))
-}
-
-func TestTopicThatIsCreatedAgainHasNoRecordedStart(t *testing.T) {
-	for _, notesStay := range []bool{false, true} {
-		atSite(t, func(t *testing.T, s site) {
-			s.send("broker-a", "old", 5)
-			time.Sleep(time.Second)
-			from := rocketmq.AtTime(time.Now())
-			require.Empty(t, s.runFor(time.Second, from).bodies())
-			removal := s.On(testbroker.Op(wire.ReqDeleteKVConfig))
-			if notesStay { // as with another tool
-				removal.Reply(rocketmq.CodeNoPermission, "no")
-			} else {
-				removal.Observe(func(*testbroker.Call) {})
-			}
-			require.NoError(t, admin.New(s.Client(t)).DeleteTopic(t.Context(), "T"))
-			s.CreateTopic("T", 1)
-			s.send("broker-a", "new", 10)
-			require.Len(t, s.runFor(time.Minute, from).bodies(), 10)
-		})
-	}
-}
-
-func TestSilentNameServerDelaysANewGroupOnce(t *testing.T) {
-	atSite(t, func(t *testing.T, s site) {
-		options := []consumer.PushOption{consumer.StartFrom(rocketmq.StrictLatest())}
-		for i := range 10 {
-			s.CreateTopic(fmt.Sprint("T", i), 1)
-			options = append(options, consumer.Subscribe(fmt.Sprint("T", i), selector.All(), consumer.Each(ignore)))
-		}
-		s.On(testbroker.Op(wire.ReqPutKVConfig)).Server("namesrv-1").Drop()
-		notes := s.On(testbroker.Op(wire.ReqPutKVConfig)).Server("namesrv-0").Observe(func(*testbroker.Call) {})
-		began := time.Now()
-		c := start(t, newPush(t, s.Client(t), options...))
-		require.Less(t, time.Since(began), 2*time.Second)
-		require.Equal(t, 20, notes.Hits())
-		require.NoError(t, c.stop())
-	}, testbroker.Brokers(2), testbroker.NameServers(2))
 }
 
 // The last message that the member has pulled is intact, but it has passed later ones that were lost.

@@ -18,7 +18,7 @@ import (
 func TestSeekReturnsWhenConsumerIsClosed(t *testing.T) {
 	b := newFake(t)
 	b.topic("T", 1)
-	l := newLite(t, b.client(), fromT, earliest)
+	l := newLite(t, b.client(), fromT, strictLatest)
 	require.NoError(t, l.Ready(t.Context()))
 	asked, closed := make(chan struct{}), make(chan error, 1)
 	b.on(wire.ReqGetMaxOffset, func(r *remoting.Request) bool {

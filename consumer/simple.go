@@ -47,10 +47,8 @@ type Simple struct {
 // are reported together, as [rocketmq.ErrInvalidOption]. A client can have one consumer of a
 // group that is not closed.
 //
-// A new group starts at [rocketmq.Latest], unless [StartFrom] says otherwise. It then usually
-// gets the last old message of each queue, or all of them while the first one is
-// still in memory. The first Receive fixes that for all queues. Queues and brokers that are
-// added later are read from their beginning.
+// A new group starts at the earliest message, unless [StartFrom] says otherwise. The first Receive fixes
+// that position for all queues.
 func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple, error) {
 	if c == nil {
 		return nil, errNoClient
@@ -72,7 +70,7 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 		subs = append(subs, pop.Subscription{Topic: h.Runtime.Unwrap(t.topic), Expr: t.expr})
 	}
 	inner, err := pop.New(pop.Config{
-		Runtime: h.Runtime, Group: group, Subscriptions: subs, FromEarliest: cfg.start.Kind() == rocketmq.PositionEarliest,
+		Runtime: h.Runtime, Group: group, Subscriptions: subs, FromEarliest: cfg.startOrDefault().Kind() == rocketmq.PositionEarliest,
 		MaxAttempts: cfg.attempts, DrainTimeout: cfg.drain, Logger: h.Logger, Unsupported: cfg.needsRemoting(),
 		Adopt: func(end func(context.Context) error) (func(), error) { return h.Adopt(end, cfg.drain) },
 	})

@@ -40,7 +40,7 @@ func ExampleNewSimple() {
 		}
 	}
 
-	s, err := consumer.NewSimple(client, "workers", consumer.FromTopic("jobs", selector.All()), consumer.StartFrom(rocketmq.Earliest()))
+	s, err := consumer.NewSimple(client, "workers", consumer.FromTopic("jobs", selector.All()))
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -111,7 +111,7 @@ func TestBrokerCannotCheckSQL(t *testing.T) {
 				return nil
 			}))))
 		synctest.Wait()
-		require.Equal(t, []int32{wire.ReqCheckClientConfig}, b.other)
+		require.Contains(t, b.other, int32(wire.ReqCheckClientConfig))
 		require.Equal(t, 1, got)
 		require.NoError(t, c.stop())
 	})

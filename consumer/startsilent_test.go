@@ -8,16 +8,17 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 // A broker was added while the group was stopped. If the only broker that knows the group pauses during
-// the next start, the member cannot tell the group from a new one, and says so.
+// the next start, a member that starts new groups at the end cannot tell the group from a new one, and says so.
 func TestStartWhileTheOnlyBrokerWithOffsetsPauses(t *testing.T) {
 	const warning = "the group starts as a new one, although some brokers have not responded; " +
 		"if it has run before, reset it to get the messages that wait at the others"
 	kinds := map[string]popKind{"Pop": popMember(nil), "Simple": simpleMember}
-	for name, join := range members() {
+	for name, join := range members(consumer.StartFrom(rocketmq.Latest())) {
 		kinds[name] = func(t *testing.T, cl *rocketmq.Client, _ rocketmq.Position, got *received) func() {
 			return join(t, cl, got.handler())
 		}

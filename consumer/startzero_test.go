@@ -67,7 +67,7 @@ func TestStartAtZeroLeavesOtherQueuesAtTheirEnd(t *testing.T) {
 			id, _ := c.Field("queueId")
 			return id == "0"
 		}).Delay(50 * time.Millisecond)
-		require.Empty(t, pollAll(t, newLite(t, b.Client(t), fromT)))
+		require.Empty(t, pollAll(t, newLite(t, b.Client(t), fromT, consumer.StartFrom(rocketmq.Latest()))))
 	})
 }
 

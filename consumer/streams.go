@@ -44,7 +44,7 @@ func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Strea
 	cfg := newConfig(c, group, opts, StreamsOption.applyStreams)
 	cfg.inOrder = true
 	cfg.checkUndivided("Streams")
-	if cfg.start != rocketmq.Latest() {
+	if cfg.startsElsewhere(rocketmq.PositionLatest) {
 		cfg.fault("StartFrom", "each lite topic has a start of its own; pass it to FollowFrom")
 	}
 	switch {

@@ -45,7 +45,7 @@ func tuneExample(ctx context.Context) error {
 	}
 
 	handled := make(chan string)
-	c, err := consumer.NewPush(client, "billing", consumer.StartFrom(rocketmq.Earliest()),
+	c, err := consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			handled <- string(m.Body)
 			return nil

@@ -41,7 +41,7 @@ func TestCloseWarnsOfBrokerWithoutAnswer(t *testing.T) {
 			defer d.cluster.On(testbroker.PopMessage).Server("broker-b").Hold().Release()
 			var log logtest.Log
 			cl := d.cluster.Client(t, append(d.subscriber, rocketmq.WithLogger(log.Logger(slog.LevelInfo)))...)
-			c, err := consumer.NewSimple(cl, x.name, consumer.FromTopic(topic, selector.All()))
+			c, err := consumer.NewSimple(cl, x.name, consumer.FromTopic(topic, selector.All()), consumer.StartFrom(rocketmq.Latest()))
 			x.ok(err)
 			receiving, cancel := context.WithTimeout(x.ctx, time.Second)
 			defer cancel()

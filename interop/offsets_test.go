@@ -51,17 +51,9 @@ func (x *trial) awaitBroker(topic, broker string, listed bool) {
 	x.direct = nil
 }
 
-// strictLatest returns the start at which a new group skips even young queues. POP has none, so [bundledProcess] ages them.
-func (x *trial) strictLatest() rocketmq.Position {
-	if x.path == asPop {
-		return rocketmq.Latest()
-	}
-	return rocketmq.StrictLatest()
-}
-
 // outlivesKill kills a broker before it has saved where a new group starts.
 func (x *trial) outlivesKill(b brokerProcess) {
-	o, in := memberOptions{topic: x.name + "-topic", from: x.strictLatest()}, &inbox{x: x}
+	o, in := memberOptions{topic: x.name + "-topic"}, &inbox{x: x}
 	x.createTopicAt(b.name, o.topic)
 	var ms []*rocketmq.Message
 	x.publishMore(o.topic, &ms, 6)
@@ -69,18 +61,17 @@ func (x *trial) outlivesKill(b brokerProcess) {
 	b.start() // Apache's broker first saves offsets after 10 s.
 	x.awaitBroker(o.topic, b.name, true)
 	x.join(in, o).stop()
-	later := x.publishMore(o.topic, &ms, 20)
+	x.publishMore(o.topic, &ms, 20)
 	b.kill()
 	b.start()
 	x.awaitBroker(o.topic, b.name, true)
 	x.join(in, o)
-	in.await(later...)
-	require.NotContains(x, in.labels(), label(ms[0].Body), "the group has started after it")
+	in.await(ms...)
 }
 
 // startsWhileOldBrokerIsDown adds a broker to the topic of a stopped group, whose next member sees only that broker.
 func (x *trial) startsWhileOldBrokerIsDown(old brokerProcess, added string) {
-	o, in := memberOptions{topic: x.name + "-topic", from: x.strictLatest(), client: soonRefreshed}, &inbox{x: x}
+	o, in := memberOptions{topic: x.name + "-topic", client: soonRefreshed}, &inbox{x: x}
 	x.createTopicAt(old.name, o.topic)
 	x.join(in, o).stop()
 	x.createTopicAt(added, o.topic)

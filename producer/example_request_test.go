@@ -29,7 +29,7 @@ func ExampleProducer_Request() {
 	}
 
 	// Somewhere else: whoever answers.
-	answers, err := consumer.NewPush(cl, "pricing", consumer.StartFrom(rocketmq.Earliest()),
+	answers, err := consumer.NewPush(cl, "pricing",
 		consumer.Subscribe("prices", selector.All(), consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 			reply, err := rocketmq.NewReply(m, []byte("7.50"))
 			if err != nil {

@@ -87,7 +87,7 @@ func ExampleCluster_AdvanceToNext() {
 		return fmt.Errorf("attempt %d failed", m.Attempt)
 	})
 	c, err := consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), failing),
-		consumer.StartFrom(rocketmq.Earliest()), consumer.WithMaxAttempts(4))
+		consumer.WithMaxAttempts(4))
 	if err != nil {
 		fmt.Println(err)
 		return

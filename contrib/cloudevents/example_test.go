@@ -8,7 +8,6 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/consumer"
 	cermq "github.com/gorocketmq/rocketmq/contrib/cloudevents"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -34,7 +33,7 @@ func Example() {
 	check(e.SetData(cloudevents.ApplicationJSON, map[string]int{"order": 42}))
 	check(out.Send(ctx, e))
 
-	r, err := cermq.NewReceiver(client, "billing", "orders", consumer.StartFrom(rocketmq.Earliest()))
+	r, err := cermq.NewReceiver(client, "billing", "orders")
 	check(err)
 	in, err := cloudevents.NewClient(r)
 	check(err)

@@ -37,7 +37,7 @@ func Example() {
 		stop() // one message is enough
 		return nil
 	})
-	c := must(consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), bill), consumer.StartFrom(rocketmq.Earliest())))
+	c := must(consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), bill)))
 	if err := c.Run(running); err != nil {
 		panic(err)
 	}

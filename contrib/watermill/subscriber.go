@@ -69,7 +69,6 @@ func NewSubscriber(cfg SubscriberConfig) (*Subscriber, error) {
 		return nil, fmt.Errorf("%w: NackDelay, Queues and Concurrency must not be negative", rocketmq.ErrInvalidOption)
 	}
 	cfg.NackDelay = cmp.Or(cfg.NackDelay, time.Second)
-	cfg.StartFrom = cmp.Or(cfg.StartFrom, rocketmq.Earliest())
 	client, err := rocketmq.NewClient(cfg.Client...)
 	if err != nil {
 		return nil, err

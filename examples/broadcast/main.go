@@ -47,7 +47,6 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 		defer func() { demo.Close(ctx, &err, cl) }()
 		c, err := consumer.NewPush(cl, e.Name("caches"),
 			consumer.Broadcast(consumer.FileOffsets(filepath.Join(dir, fmt.Sprint("member-", i)))),
-			consumer.StartFrom(rocketmq.Earliest()),
 			consumer.Subscribe(topic, selector.Tags("evict"), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 				e.Say("member %d evicts %s", i, m.Body)
 				all.Done()

@@ -33,7 +33,7 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 	defer func() { demo.Close(ctx, &err, p, cl) }()
 
 	came := make(chan string, 10)
-	c, err := consumer.NewPush(cl, e.Name("reminders"), consumer.StartFrom(rocketmq.Earliest()),
+	c, err := consumer.NewPush(cl, e.Name("reminders"),
 		consumer.Subscribe(topic, selector.Tags("reminder"), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			e.Say("%.1f s after it was sent: %s", time.Since(m.BornAt).Seconds(), m.Body)
 			came <- string(m.Body)

@@ -50,12 +50,12 @@ func run(ctx context.Context, out io.Writer, opts ...testbroker.Option) (err err
 	defer demo.Close(ctx, &err, client)
 
 	inOrder, anyOrder := newTally(), newTally()
-	ordered, err := consumer.NewOrdered(client, "ordered", consumer.StartFrom(rocketmq.Earliest()),
+	ordered, err := consumer.NewOrdered(client, "ordered",
 		consumer.Subscribe(topic, selector.All(), consumer.Each(inOrder.handle)))
 	if err != nil {
 		return err
 	}
-	concurrent, err := consumer.NewPush(client, "concurrent", consumer.StartFrom(rocketmq.Earliest()),
+	concurrent, err := consumer.NewPush(client, "concurrent",
 		consumer.Subscribe(topic, selector.All(), consumer.Each(anyOrder.handle)))
 	if err != nil {
 		return err

@@ -61,8 +61,7 @@ func run(ctx context.Context, namesrv string) error {
 		return nil
 	})
 	c, err := consumer.NewPush(client, "readers",
-		consumer.Subscribe("greetings", selector.Tags("hello"), handler),
-		consumer.StartFrom(rocketmq.Earliest()))
+		consumer.Subscribe("greetings", selector.Tags("hello"), handler))
 	if err != nil {
 		return err
 	}

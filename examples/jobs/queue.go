@@ -91,7 +91,7 @@ func (q *queue) newWorker(cl *rocketmq.Client, w work, report func(j *job, attem
 		report(j, m.Attempt, ran, err)
 		return err
 	})
-	return consumer.NewPush(cl, q.topic+"-workers", consumer.StartFrom(rocketmq.Earliest()),
+	return consumer.NewPush(cl, q.topic+"-workers",
 		consumer.WithMaxAttempts(5),              // then the job is a dead letter, which an operator can resend
 		consumer.WithHandlerTimeout(time.Minute), // an attempt that hangs must release its transaction
 		consumer.Subscribe(q.topic, selector.Tags(jobTag), handler))

@@ -39,7 +39,7 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 	}
 
 	lp, err := consumer.NewLitePull(cl, e.Name("loader"), consumer.FromTopic(topic, selector.Tags("row")),
-		consumer.StartFrom(rocketmq.Earliest()), consumer.WithManualCommit())
+		consumer.WithManualCommit())
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func consume(ctx context.Context, e *demo.Env, cl *rocketmq.Client, topic, by st
 		}
 		return nil
 	}
-	c, err := consumer.NewOrdered(cl, e.Name("by-"+by), consumer.StartFrom(rocketmq.Earliest()), consumer.WithBackoff(work, time.Minute),
+	c, err := consumer.NewOrdered(cl, e.Name("by-"+by), consumer.WithBackoff(work, time.Minute),
 		consumer.Subscribe(topic, selector.Tags("step"), consumer.Each(handle), opts...))
 	if err != nil {
 		return err

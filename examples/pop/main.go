@@ -43,7 +43,7 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 		}
 	}
 
-	s, err := consumer.NewSimple(cl, e.Name("workers"), consumer.FromTopic(topic, selector.Tags("job")), consumer.StartFrom(rocketmq.Earliest()))
+	s, err := consumer.NewSimple(cl, e.Name("workers"), consumer.FromTopic(topic, selector.Tags("job")))
 	if err != nil {
 		return err
 	}

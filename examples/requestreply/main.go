@@ -31,7 +31,7 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 	defer func() { demo.Close(ctx, &err, p, cl) }()
 
 	// The service is a consumer that sends a reply to each message.
-	service, err := consumer.NewPush(cl, e.Name("quote-service"), consumer.StartFrom(rocketmq.Earliest()),
+	service, err := consumer.NewPush(cl, e.Name("quote-service"),
 		consumer.Subscribe(topic, selector.Tags("quote"), consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 			reply, err := rocketmq.NewReply(m, append([]byte("12.40 EUR for "), m.Body...))
 			if err != nil {

@@ -34,7 +34,7 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 
 	var all sync.WaitGroup
 	// Apache's broker needs enablePropertyFilter=true for this.
-	c, err := consumer.NewPush(cl, e.Name("bargains"), consumer.StartFrom(rocketmq.Earliest()),
+	c, err := consumer.NewPush(cl, e.Name("bargains"),
 		consumer.Subscribe(topic, selector.SQL("price between 5 and 10 and region in ('north', 'west')"),
 			consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 				e.Say("%s for %s in the %s", m.Body, m.Properties.Get("price"), m.Properties.Get("region"))

@@ -27,7 +27,7 @@ type biller struct {
 
 // run handles orders until ctx ends.
 func (b *biller) run(ctx context.Context, cl *rocketmq.Client) error {
-	c, err := consumer.NewPush(cl, b.group, consumer.StartFrom(rocketmq.Earliest()), consumer.WithMaxAttempts(3),
+	c, err := consumer.NewPush(cl, b.group, consumer.WithMaxAttempts(3),
 		consumer.Subscribe(b.orders, selector.Tags("placed"), consumer.Each(b.bill)))
 	if err != nil {
 		return err

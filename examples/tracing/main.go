@@ -53,7 +53,7 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 
 	all := make(chan struct{})
 	seen := 0
-	c, err := consumer.NewPush(cl, e.Name("traces"), consumer.StartFrom(rocketmq.Earliest()),
+	c, err := consumer.NewPush(cl, e.Name("traces"),
 		consumer.Subscribe(traces, selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			for record := range strings.SplitSeq(strings.TrimSuffix(string(m.Body), "\x02"), "\x02") {
 				// Pub, time, region, group, topic, id, tags, keys, store host, length, milliseconds, ...

@@ -63,7 +63,7 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 	defer func() { demo.Close(ctx, &err, tp) }()
 
 	came := make(chan string, 10)
-	c, err := consumer.NewPush(cl, e.Name("bank"), consumer.StartFrom(rocketmq.Earliest()),
+	c, err := consumer.NewPush(cl, e.Name("bank"),
 		consumer.Subscribe(topic, selector.Tags("transfer"), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			e.Say("delivered: %s", m.Body)
 			came <- string(m.Body)

@@ -60,13 +60,6 @@ func LastCallQueue(slot uint8) int32 { return FinishedQueue(int32(slot), Finishe
 // IsSpareQueue reports whether an id is a result of [MarkQueue], [FinishedQueue] or [LastCallQueue]. What is committed there is no offset.
 func IsSpareQueue(id int32) bool { return id >= MaxQueues && id <= LastCallQueue(math.MaxUint8) }
 
-// GroupNamespacePrefix begins a [NamespaceOfGroup].
-const GroupNamespacePrefix = "RMQ_GROUP_START/"
-
-// NamespaceOfGroup returns the namespace in a name server's key-value configuration that says where
-// a group has started. Only this SDK uses it.
-func NamespaceOfGroup(group string) string { return GroupNamespacePrefix + group }
-
 // NamespaceForgotten is the namespace in a name server's key-value configuration that has the notes
 // of admin.Client.ForgetBroker. Only this SDK uses it.
 const NamespaceForgotten = "RMQ_FORGOTTEN_BROKERS"

@@ -30,13 +30,6 @@ func (s *SilentBrokers) Record(broker string, err error) {
 	}
 }
 
-// Has reports whether a broker has not responded.
-func (s *SilentBrokers) Has(broker string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Contains(s.names, broker)
-}
-
 // WarnOfNewGroup is called when a member takes its group for new. If only silent brokers have the group's
 // offsets, that is wrong, and the start position skips the backlog of the brokers that were added since.
 func (s *SilentBrokers) WarnOfNewGroup(log *slog.Logger, topic string) {

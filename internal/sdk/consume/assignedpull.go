@@ -214,6 +214,7 @@ func (o *assignedQueues) acquire(ctx context.Context, t *topic, gained []rocketm
 		w := o.a.wantedAs(q.key)
 		start, err := t.start.StartAlone(ctx, q.key, w.since, w.missing)
 		if err == nil {
+			q.isNew = start.New
 			q.open(attempt, start)
 		}
 		return err

@@ -162,6 +162,7 @@ func (b *balanced) acquire(ctx context.Context, t *topic, gained []rocketmq.Queu
 			return nil // The member that has the lock has given the group an offset.
 		}
 		start, err := t.start.Start(ctx, q.key, shared && !ready)
+		q.isNew = start.New
 		switch {
 		case err != nil:
 			return err

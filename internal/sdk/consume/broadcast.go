@@ -61,6 +61,7 @@ func (e *everyQueue) acquire(ctx context.Context, t *topic, gained []rocketmq.Qu
 			}
 		}
 		q := e.c.newQueue(t, key)
+		q.isNew = !ok
 		q.open(q.currentAttempt(), offset.Start{Offset: off})
 		mu.Lock()
 		defer mu.Unlock()

@@ -121,17 +121,6 @@ func (c *core) findTopics(ctx context.Context) error {
 	return nil
 }
 
-// loadNotes reads what the name servers remember of the group. It comes before the first heartbeat.
-func (c *core) loadNotes(ctx context.Context) {
-	var routes []*client.Route
-	for _, t := range c.topics.all() {
-		if route := t.route.Load(); route != nil && !t.retry {
-			routes = append(routes, route)
-		}
-	}
-	c.starts.LoadNotes(ctx, routes)
-}
-
 // start starts the goroutines in a group, which the consumer ends when it has closed everything else.
 func (c *core) start(g *run.Group) {
 	c.group = g

@@ -199,9 +199,6 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 	if err := c.findTopics(ctx); err != nil {
 		return err
 	}
-	if c.role.model == wire.Clustering && c.names == nil {
-		c.loadNotes(ctx)
-	}
 	g := run.NewGroup(c.withValues(context.WithoutCancel(ctx)))
 	c.tuning.Lock()
 	err := c.dispatcher.Open(g)

@@ -26,7 +26,6 @@ func NewLitePull(cfg PollConfig, topics []PollTopic, strategy rebalance.Strategy
 		if err := l.findTopics(ctx); err != nil {
 			return err
 		}
-		l.loadNotes(ctx)
 		if err := l.join(l); err != nil {
 			return err
 		}

@@ -44,6 +44,7 @@ type queue struct {
 	announced atomic.Bool   // the listener knows that it is assigned
 	released  chan struct{} // closed when a revoked queue has made its last commit
 	list      committedList
+	isNew     bool // the group has read nothing of it; does not change once it is in the table
 
 	// Only the goroutine uses these. They outlast a cursor, because the application may seek to an offset that was replaced.
 	mark          offset.Mark    // of the last message that was pulled

@@ -199,7 +199,21 @@ func (c *core) startAll(ctx context.Context, fresh []*queue) (refused []*queue) 
 		refused = append(refused, q)
 	}
 	c.commitSoon() // the listener may have moved offsets
+	c.logBacklog(fresh)
 	return refused
+}
+
+// logBacklog logs in the background how many messages wait in those queues of a topic that are new to the group.
+func (c *core) logBacklog(qs []*queue) {
+	var keys []rocketmq.Queue
+	for _, q := range qs {
+		if q.isNew {
+			keys = append(keys, q.key)
+		}
+	}
+	if len(keys) > 0 {
+		c.group.Go(func(ctx context.Context) { qs[0].topic.start.LogBacklog(ctx, keys) })
+	}
 }
 
 // listQueues makes a short text of queues, for the log.

@@ -6,8 +6,6 @@
 //	start.go    the rules for a queue in which the group has no offset, without I/O
 //	topic.go    the facts for these rules
 //	pulled.go   the offset at which a member begins to pull a queue
-//	notes.go    what name servers remember of a group, in case its brokers forget it or are away
-//	notebook.go the requests about these notes
 //	commits.go  what a broker has been told of a reader's offset
 //	mark.go     whether an offset still stands for the same message
 //	finished.go which messages after the committed offset are finished

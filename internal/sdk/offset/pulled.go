@@ -3,7 +3,6 @@ package offset
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -18,6 +17,8 @@ type Start struct {
 	// Chosen means that the group had no offset, and that this member has just committed one.
 	// So no other member has had the queue.
 	Chosen bool
+	// New means that the group has read nothing of the queue. Its previous owner may just have begun.
+	New bool
 }
 
 // Start returns where the group has stopped in a queue. If it has no offset there, Start commits one: a member that took
@@ -28,19 +29,15 @@ func (t *Topic) Start(ctx context.Context, q rocketmq.Queue, shared bool) (Start
 	if err != nil {
 		return Start{}, err
 	}
-	start := Start{Offset: committed.Offset}
 	switch {
 	case committed.State == Missing:
-		start, err = t.startMissing(ctx, q)
+		return t.startMissing(ctx, q)
 	case committed.Offset > 0:
 		t.AssumeAge(Earlier)
 	case committed.State == ZeroOrMissing && !t.cfg.Retry:
-		start, err = t.startAtZero(ctx, q, shared, true)
+		return t.startAtZero(ctx, q, shared, true)
 	}
-	if err == nil {
-		t.RecordBrokers(ctx)
-	}
-	return start, err
+	return Start{Offset: committed.Offset}, nil
 }
 
 // startMissing is Start for a queue in which the broker has found no offset.
@@ -84,7 +81,7 @@ func (t *Topic) dependsOnAge() bool {
 // StartAlone is Start for a consumer that is given single queues, and so says nothing about the others. since is
 // when it was given the queue, or zero for a queue of its configuration. added says that the topic got the queue later.
 func (t *Topic) StartAlone(ctx context.Context, q rocketmq.Queue, since time.Time, added bool) (Start, error) {
-	f := facts{configured: t.group.start, memberStarted: since, age: New, recorded: None}
+	f := facts{configured: t.group.start, memberStarted: since, age: New}
 	if added {
 		f.arrival = Added
 	} else if !since.IsZero() {
@@ -107,7 +104,7 @@ func (t *Topic) commitChosen(ctx context.Context, q rocketmq.Queue, offset int64
 	if err != nil {
 		return Start{}, fmt.Errorf("commit of queue %s: %w", q, err)
 	}
-	return Start{Offset: offset, Chosen: true}, nil
+	return Start{Offset: offset, Chosen: true, New: true}, nil
 }
 
 // previousCommit is how long the previous owner of a queue may take to commit when it hears that the group has changed.
@@ -145,7 +142,7 @@ func (t *Topic) startAtZero(ctx context.Context, q rocketmq.Queue, shared, withG
 		return Start{}, fmt.Errorf("commit of queue %s: %w", q, err)
 	}
 	committed, err = t.query(ctx, q, false)
-	return Start{Offset: max(committed.Offset, 0)}, err
+	return Start{Offset: max(committed.Offset, 0), New: committed.Offset <= 0}, err
 }
 
 // awaitOffset waits a moment for the offset of a queue: another member may be starting the group in all of them.
@@ -167,30 +164,20 @@ func (t *Topic) startAll(ctx context.Context) {
 	if first == nil {
 		return
 	}
-	t.eachBroker(ctx, first, func(ctx context.Context, broker string, queues []rocketmq.Queue) {
-		requests, cancel := context.WithTimeout(ctx, t.rt.RequestTimeout())
+	t.eachBroker(ctx, first, func(ctx context.Context, _ string, queues []rocketmq.Queue) {
+		ctx, cancel := context.WithTimeout(ctx, t.rt.RequestTimeout())
 		defer cancel()
-		var mu sync.Mutex // guards starts
-		starts := make(map[int32]int64)
-		run.EachLimited(requests, parallelRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
-			offset, err := t.startOne(ctx, q)
-			if err != nil {
+		run.EachLimited(ctx, parallelRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
+			if err := t.startOne(ctx, q); err != nil {
 				t.group.log.Debug("start position not committed", "queue", q, "err", err)
-				return nil
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			starts[int32(q.ID)] = offset
 			return nil
 		})
-		if t.knownAge() == New {
-			t.RecordStart(ctx, broker, starts)
-		}
 	})
 }
 
 // startOne commits the start of a queue, unless the group is further.
-func (t *Topic) startOne(ctx context.Context, q rocketmq.Queue) (int64, error) {
+func (t *Topic) startOne(ctx context.Context, q rocketmq.Queue) error {
 	committed, offset, err := t.committedOr(ctx, q, t.StartOf(q, t.arrivalOf(q)))
 	if err == nil && committed.State != Stored {
 		err = t.Queue(q).commit(ctx, offset, offset == 0)
@@ -198,7 +185,7 @@ func (t *Topic) startOne(ctx context.Context, q rocketmq.Queue) (int64, error) {
 	if err == nil && offset == 0 {
 		t.noteStored(q)
 	}
-	return offset, err
+	return err
 }
 
 // committedOr also returns the offset at which to continue: the group's, or that of a position if it has none.
@@ -232,17 +219,7 @@ func (t *Topic) Resolve(ctx context.Context, q rocketmq.Queue, from rocketmq.Pos
 		return queue.Position(ctx, from)
 	}
 	end, err := queue.Position(ctx, rocketmq.StrictLatest())
-	switch {
-	case err != nil:
-		return 0, err
-	case from == t.group.start:
-		return min(from.Offset(), end), nil // If the first pull had to correct the offset, that would skip what has been sent until then.
-	case from.Offset() > end: // The queue has become shorter since the group started in it.
-		return queue.Position(ctx, rocketmq.Earliest())
-	}
-	// The topic may have been created again, so a recorded start must not skip what the start position includes.
-	configured, err := queue.Position(ctx, t.group.start)
-	return min(from.Offset(), configured), err
+	return min(from.Offset(), end), err // If the first pull had to correct the offset, that would skip what has been sent until then.
 }
 
 const (

@@ -6,7 +6,9 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
-// The start position is for the queues that a topic has when the group starts with it. A queue that is
+// By default a group reads each queue from its beginning, and no rule below applies.
+//
+// Another start position is for the queues that a topic has when the group starts with it. A queue that is
 // added later is read from its beginning, because members notice it up to 30 s after its first message.
 //
 // The member that finds its group new gives it an offset in all queues of the topic, also in those of other
@@ -19,7 +21,7 @@ type Age uint8
 // The ages.
 const (
 	unknownAge Age = iota
-	// Earlier means before this member looked: the group has an offset in the topic, or a note says that it had one.
+	// Earlier means before this member looked: the group has an offset in the topic.
 	Earlier
 	// New means that the group starts with this member.
 	New
@@ -46,7 +48,6 @@ type facts struct {
 	retryTopic    bool
 	age           Age
 	arrival       Arrival
-	recorded      int64 // where the group has started in this queue according to a note, or None
 }
 
 // startOf returns where a group begins in a queue in which it has no offset.
@@ -54,8 +55,6 @@ func startOf(f facts) rocketmq.Position {
 	switch {
 	case f.retryTopic, f.configured.Kind() == rocketmq.PositionEarliest:
 		return rocketmq.Earliest()
-	case f.age == Earlier && f.recorded != None:
-		return rocketmq.AtOffset(f.recorded) // The broker has lost the offset before it saved it.
 	case f.age == Earlier, f.arrival == Added:
 		return rocketmq.Earliest() // Every message of the queue is new to the group.
 	case f.arrival == Late:

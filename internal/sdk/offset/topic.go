@@ -1,8 +1,10 @@
 package offset
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,6 +28,19 @@ const (
 	parallelRequests = 16
 )
 
+// A Group is what the topics of a member have in common.
+type Group struct {
+	rt    *client.Runtime
+	name  string // with the namespace
+	start rocketmq.Position
+	log   *slog.Logger
+}
+
+// NewGroup does no I/O. name has the namespace, and start is where a new group begins.
+func NewGroup(rt *client.Runtime, name string, start rocketmq.Position, log *slog.Logger) *Group {
+	return &Group{rt: rt, name: name, start: start, log: log}
+}
+
 // TopicConfig describes a topic that a member reads.
 type TopicConfig struct {
 	Name     string // public: without the namespace
@@ -46,15 +61,12 @@ type Topic struct {
 	deciding   run.Turn            // one goroutine at a time finds out the age
 	requests   *semaphore.Weighted // for requests that all queues make at the same moment
 	warnedZero atomic.Bool
-	recorded   atomic.Bool // RecordBrokers has been called
 
 	mu       sync.Mutex    // guards all below
 	since    time.Time     // when the member began with the topic
 	first    *client.Route // the first that the member has seen; nil before Open
 	late     bool          // that route came some time after since
 	age      Age
-	note     note // read when a queue has no offset
-	noteRead bool
 	starting bool // the group is getting its first offsets
 	// stored has the queues in which the group is known to have an offset, although the broker may respond
 	// with ZeroOrMissing.
@@ -145,7 +157,7 @@ func (t *Topic) StartOf(q rocketmq.Queue, arrival Arrival) rocketmq.Position {
 	defer t.mu.Unlock()
 	return startOf(facts{
 		configured: t.group.start, memberStarted: t.since, retryTopic: t.cfg.Retry,
-		age: t.age, arrival: arrival, recorded: t.note.startIn(q),
+		age: t.age, arrival: arrival,
 	})
 }
 
@@ -164,22 +176,19 @@ func (t *Topic) decideAge(ctx context.Context, start func(context.Context)) (Age
 	if route == nil {
 		return unknownAge, client.ErrNoAddress
 	}
-	n, err := t.noteOnce(ctx, route)
-	if age := t.knownAge(); age != unknownAge || err != nil {
-		return age, err
+	if age := t.knownAge(); age != unknownAge {
+		return age, nil
 	}
 	var silent groupcheck.SilentBrokers
 	found := t.anyOffset(ctx, route, &silent)
 	if ctx.Err() != nil {
 		return unknownAge, context.Cause(ctx)
 	}
-	age := New
-	responded := func(broker string) bool {
-		return route.Brokers[broker].Any(client.MasterID) != "" && !silent.Has(broker)
+	age := Earlier
+	if !found {
+		age = New
 	}
-	if found || n.showsEarlierStart(responded) {
-		age = Earlier
-	} else {
+	if !found && t.dependsOnAge() {
 		silent.WarnOfNewGroup(t.group.log, t.cfg.Name)
 	}
 	t.mu.Lock()
@@ -192,18 +201,6 @@ func (t *Topic) decideAge(ctx context.Context, start func(context.Context)) (Age
 		t.mu.Unlock()
 	}
 	return age, nil
-}
-
-// noteOnce returns the topic's note. The caller has the turn deciding.
-func (t *Topic) noteOnce(ctx context.Context, route *client.Route) (note, error) {
-	if t.noteRead {
-		return t.note, nil
-	}
-	n, err := t.group.note(ctx, route)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.note, t.noteRead = n, err == nil
-	return n, err
 }
 
 // hasDecided reports whether decideAge would return at once.
@@ -297,26 +294,31 @@ func (t *Topic) noteStored(q rocketmq.Queue) {
 	t.stored[q] = true
 }
 
-// RecordStart notes at the name servers where a new group starts in the queues of a broker, by their ids.
-func (t *Topic) RecordStart(ctx context.Context, broker string, starts map[int32]int64) {
-	if route := t.cfg.Route(); len(starts) > 0 && route != nil && !route.Static() {
-		t.group.recordStart(ctx, t.cfg.WireName, broker, starts)
-	}
-}
-
-// RecordBrokers notes at the name servers that the group has offsets at the brokers of the topic. Only the first
-// call does anything.
-func (t *Topic) RecordBrokers(ctx context.Context) {
-	route := t.cfg.Route()
-	if route == nil || t.cfg.Retry || t.recorded.Swap(true) {
+// LogBacklog says how many messages wait in queues that the group reads from their beginning, because it has had no
+// offsets there. In an old topic that may be more than its developers expect.
+func (t *Topic) LogBacklog(ctx context.Context, queues []rocketmq.Queue) {
+	if len(queues) == 0 || t.cfg.Retry || t.group.start.Kind() != rocketmq.PositionEarliest {
 		return
 	}
-	// The offset that the caller has found may be from this member's start of the group, which leaves notes of its own.
-	if t.deciding.TakeContext(ctx) != nil {
-		return
+	var messages atomic.Int64
+	errs := run.EachLimited(ctx, parallelRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
+		// Without the permission only pulls would tell, and Apache's KV store would continue POPs after them.
+		end, err := t.Queue(q).End(ctx)
+		if err != nil || end <= 0 {
+			return err
+		}
+		first, err := t.Queue(q).FirstInLog(ctx)
+		messages.Add(end - max(first, 0))
+		return err
+	})
+	const text = "the group is new to these queues, and reads them from the earliest message"
+	switch err := cmp.Or(errs...); {
+	case ctx.Err() != nil:
+	case err != nil:
+		t.group.log.Info(text, "topic", t.cfg.Name, "queues", len(queues), "backlog", "unknown", "err", err)
+	case messages.Load() > 0:
+		t.group.log.Info(text, "topic", t.cfg.Name, "queues", len(queues), "backlog", messages.Load())
 	}
-	t.deciding.Release()
-	t.group.recordBrokers(ctx, t.cfg.WireName, route.BrokerNames())
 }
 
 // Committed returns the group's offset in a queue, as the start position wants a young queue to be treated.

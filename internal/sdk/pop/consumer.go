@@ -102,7 +102,6 @@ func (c *Consumer) open(ctx context.Context) error {
 	for i, t := range c.topics {
 		t.start.Open(routes[i], late)
 	}
-	c.offsets.LoadNotes(ctx, routes)
 	release, err := c.cfg.Adopt(c.Close)
 	if err != nil {
 		return err

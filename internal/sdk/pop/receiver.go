@@ -60,7 +60,6 @@ type receiver struct {
 	group     string // on the wire
 	groupWire []byte
 	topics    []*topic
-	offsets   *offset.Group // of a [Consumer]; a [Source] gets its topic
 	turn      atomic.Uint32 // where the next Receive begins
 	limits    client.AttemptLimits
 	maxFrame  int64
@@ -130,7 +129,7 @@ func newReceiver(cfg Config) (*receiver, error) {
 	if cfg.FromEarliest {
 		from = rocketmq.Earliest()
 	}
-	c.offsets = offset.NewGroup(rt, c.group, from, c.log)
+	starts := offset.NewGroup(rt, c.group, from, c.log)
 	version := time.Now().UnixMilli()
 	for _, s := range cfg.Subscriptions {
 		tags, err := filter.ParseFor(s.Expr.Type(), s.Expr.String())
@@ -144,7 +143,7 @@ func newReceiver(cfg Config) (*receiver, error) {
 		}
 		c.topics = append(c.topics, &topic{
 			name: s.Topic, wireName: name, wireBytes: []byte(name), expr: []byte(s.Expr.String()), exprType: []byte(s.Expr.Type()), tags: tags, version: version,
-			start: cmp.Or(cfg.Start, c.offsets.Topic(offset.TopicConfig{Name: s.Topic, WireName: name, Route: route})),
+			start: cmp.Or(cfg.Start, starts.Topic(offset.TopicConfig{Name: s.Topic, WireName: name, Route: route})),
 		})
 	}
 	return c, nil

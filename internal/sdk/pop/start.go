@@ -3,7 +3,6 @@ package pop
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -101,7 +100,7 @@ func (c *Consumer) awaitFirstStarts(ctx context.Context) {
 
 // warnOfMissingOffsets is called at Close. A consumer with handlers has Ready instead.
 func (c *Consumer) warnOfMissingOffsets() {
-	if c.cfg.FromEarliest {
+	if c.cfg.FromEarliest && c.traits.ReportsOffsets { // Otherwise the proxy decides.
 		return
 	}
 	for _, x := range c.targetsWhere(func(x *target) bool { return (!x.started || x.needsPolls) && !fatal(x.err) }) {
@@ -120,19 +119,28 @@ func (c *receiver) start(ctx context.Context, at broker) error {
 	return c.transport.start(ctx, at)
 }
 
+// startAtEarliest returns the queues in which a group that starts at the earliest message has no offset at a broker.
+func (c *receiver) startAtEarliest(ctx context.Context, at broker) (missing []int32, err error) {
+	missing, err = c.withoutOffset(ctx, at, at.queues)
+	if len(missing) == 0 || err != nil {
+		return nil, err
+	}
+	queues := make([]rocketmq.Queue, len(missing))
+	for i, id := range missing {
+		queues[i] = rocketmq.Queue{Topic: at.topic.name, Broker: at.broker, ID: int(id)}
+	}
+	c.watches.Go(func(ctx context.Context) { at.topic.start.LogBacklog(ctx, queues) })
+	return missing, nil
+}
+
 // startAtLatest gives a group that does not start at the earliest message its offsets at a broker. canProbe says
 // that POPs reach the broker as they are sent. It returns the queues that had no offset.
 func (c *receiver) startAtLatest(ctx context.Context, at broker, canProbe bool) (missing []int32, err error) {
-	start := at.topic.start
 	missing, err = c.withoutOffset(ctx, at, at.queues)
-	if err != nil {
+	if len(missing) == 0 || err != nil {
 		return nil, err
 	}
-	if len(missing) == 0 {
-		start.RecordBrokers(ctx)
-		return nil, nil
-	}
-	age, err := start.Age(ctx)
+	age, err := at.topic.start.Age(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -141,56 +149,13 @@ func (c *receiver) startAtLatest(ctx context.Context, at broker, canProbe bool) 
 	c.mu.Unlock()
 	switch {
 	case age == offset.Earlier:
-		err = c.startAgain(ctx, at, missing)
+		err = c.awaitOffsets(ctx, at, missing)
 	case late, !canProbe, c.cfg.Runtime.Lacks(at.addr, release.POPReadsYoungQueues):
 		err = c.startSince(ctx, at, missing)
 	default:
 		err = c.startNow(ctx, at, missing)
 	}
-	if err == nil && age == offset.New && canProbe {
-		c.recordStart(ctx, at)
-	}
 	return missing, err
-}
-
-// startAgain is for a group that has started before. Where a broker has lost its first offsets, it gets them again.
-func (c *receiver) startAgain(ctx context.Context, at broker, missing []int32) error {
-	var added []int32
-	for _, id := range missing {
-		q := rocketmq.Queue{Topic: at.topic.name, Broker: at.broker, ID: int(id)}
-		from := at.topic.start.StartOf(q, offset.Late)
-		if from.Kind() != rocketmq.PositionOffset {
-			added = append(added, id)
-			continue
-		}
-		end, err := c.queue(at, id).End(ctx)
-		switch {
-		case err == nil && end < from.Offset(): // The queue has become shorter since the group started in it.
-			added = append(added, id)
-		case err == nil, errors.Is(err, rocketmq.ErrNoPermission):
-			err = c.commitFirst(ctx, at, id, from.Offset())
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if len(added) == 0 {
-		return nil
-	}
-	return c.awaitOffsets(ctx, at, added)
-}
-
-// recordStart notes the offsets that a new group has got at a broker.
-func (c *receiver) recordStart(ctx context.Context, at broker) {
-	offsets, err := c.allCommitted(ctx, at, at.queues, offset.Queue.Committed)
-	if err != nil {
-		return // Notes are a precaution, and the next request reports the broker.
-	}
-	starts := make(map[int32]int64)
-	for i, id := range at.queues {
-		starts[id] = max(offsets[i], 0)
-	}
-	at.topic.start.RecordStart(ctx, at.broker, starts)
 }
 
 // startNow makes the broker set the offsets, without taking messages.

@@ -76,7 +76,7 @@ func (c *receiver) commitStart(ctx context.Context, at broker) error {
 	var missing []int32
 	var err error
 	if c.cfg.FromEarliest {
-		missing, err = c.withoutOffset(ctx, at, at.queues)
+		missing, err = c.startAtEarliest(ctx, at)
 		if err == nil && len(missing) > 0 {
 			_, err = at.topic.start.Age(ctx) // The commits would make the group look older.
 		}

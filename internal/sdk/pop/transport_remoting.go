@@ -17,10 +17,14 @@ type remotingTransport struct{ c *receiver }
 
 func (t remotingTransport) start(ctx context.Context, at broker) error {
 	c := t.c
-	if !c.cfg.FromEarliest {
-		if _, err := c.startAtLatest(ctx, at, true); err != nil {
-			return err
-		}
+	var err error
+	if c.cfg.FromEarliest {
+		_, err = c.startAtEarliest(ctx, at)
+	} else {
+		_, err = c.startAtLatest(ctx, at, true)
+	}
+	if err != nil {
+		return err
 	}
 	kv, err := c.hasKVStore(ctx, at)
 	if err == nil && c.ordered && c.cfg.Runtime.Lacks(at.addr, release.OrderedExtension) {

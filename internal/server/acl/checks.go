@@ -25,17 +25,6 @@ func cluster(a Action) rule {
 	return func(r request) *Denial { return r.Check(a, r.cluster) }
 }
 
-// keyValues is cluster, but the notes about the start of a group also belong to its members, and to whoever may delete it.
-func keyValues(a Action) rule {
-	return func(r request) *Denial {
-		group, isNote := bytes.CutPrefix(field(r.Frame, "namespace"), []byte(wire.GroupNamespacePrefix))
-		if isNote && r.Check(Sub|Delete, Resource{Group, group}) == nil {
-			return nil
-		}
-		return r.Check(a, r.cluster)
-	}
-}
-
 func topic(a Action) rule {
 	return func(r request) *Denial { return r.named(Topic, "topic", a) }
 }
