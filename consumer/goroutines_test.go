@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"regexp"
 	"runtime"
+	"runtime/pprof"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,7 +15,7 @@ import (
 // eventTimeout is how long tests wait for an event in real time.
 const eventTimeout = time.Minute
 
-var bubbleID = regexp.MustCompile(`^goroutine \d+ \[.*(synctest bubble \d+)\]:`)
+var bubbleID = regexp.MustCompile(`^goroutine \d+ \[[^]]*(synctest bubble \d+\])`)
 
 // goroutines returns the number of goroutines in the caller's bubble when all of them
 // are blocked. Tests that run in parallel are not counted.
@@ -32,12 +33,13 @@ func goroutines(t testing.TB) int {
 	}
 	bubble := bubbleID.FindSubmatch(buf) // the caller is listed first
 	require.NotNil(t, bubble, "not in a bubble: %.100s", buf)
-	return bytes.Count(buf, append(bubble[1], "]:\n"...))
+	return bytes.Count(buf, bubble[1])
 }
 
 func TestGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before := goroutines(t)
+		pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("shown", "in the header")))
 		stop := make(chan struct{})
 		for range 3 {
 			go func() { <-stop }()

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime/pprof"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -128,6 +129,7 @@ func TestExploreChild(t *testing.T) {
 		billsTwice(t, cluster)
 	}, virtual)
 	explore("deadlocks", func(t *testing.T, cluster *testbroker.Cluster) {
+		pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("phase", "IO wait"))) // A label is no state.
 		var once sync.Mutex
 		placeOrder(t, cluster, func(context.Context, *rocketmq.MessageView) error {
 			once.Lock()

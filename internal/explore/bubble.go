@@ -110,6 +110,7 @@ func goroutinesOf(label []byte) func(yield func(header, stack []byte) bool) {
 	return func(yield func(header, stack []byte) bool) {
 		for goroutine := range bytes.SplitSeq(dump, []byte("\n\n")) {
 			header, stack, _ := bytes.Cut(goroutine, []byte("\n"))
+			header, _, _ = bytes.Cut(header, []byte(" {")) // The service's pprof labels could be mistaken for a state.
 			if label != nil && bytes.Equal(bubblePattern.Find(header), label) && !yield(header, stack) {
 				return
 			}
