@@ -336,11 +336,6 @@ func (f *fake) pull(r *remoting.Request) {
 	if h.SysFlag&wire.PullCommitOffset != 0 {
 		f.offsets[q] = h.CommitOffset
 	}
-	if h.SysFlag&wire.PullSuspend == 0 && string(h.Subscription) == "__no_message__" { // it only asks for offsets
-		code, res, _ := f.lookLocked(q, h.Offset)
-		r.Reply(code, "", res, nil)
-		return
-	}
 	kept := h
 	kept.Group, kept.Topic = bytes.Clone(h.Group), bytes.Clone(h.Topic)
 	kept.Subscription, kept.ExpressionType, kept.BrokerName = nil, nil, nil
@@ -348,7 +343,7 @@ func (f *fake) pull(r *remoting.Request) {
 		f.pulls = append(f.pulls, kept)
 	}
 	code, res, body := f.lookLocked(q, h.Offset)
-	if code == wire.RespPullNotFound {
+	if code == wire.RespPullNotFound && h.SysFlag&wire.PullSuspend != 0 {
 		p := &poll{queue: q, from: h.Offset, reply: r.Replier()}
 		f.polls = append(f.polls, p)
 		time.AfterFunc(time.Duration(h.SuspendMillis)*time.Millisecond, func() { f.endPoll(p) })

@@ -286,9 +286,3 @@ func (x *sparePull) Done(f *wire.Frame, err error) {
 	}
 	x.Exchange.Done(f, err)
 }
-
-// bringsMessages reports whether a request is a pull whose answer may be large.
-func bringsMessages(req *wire.Command) bool {
-	h, ok := req.Ext.(*wire.PullRequest)
-	return ok && string(h.Subscription) != noTag
-}

@@ -54,6 +54,7 @@ type Runtime struct {
 	watchers           watchers
 	budget             *budget.Budget
 	pullsAhead         atomic.Int32
+	toolsDenied        atomic.Bool // access control does not let this client pull for the group of admin tools
 	closing            run.Once
 }
 
@@ -357,7 +358,7 @@ func (r *Runtime) exchange(ctx context.Context, limit time.Duration, addr string
 	dialing, cancel := context.WithDeadline(ctx, by)
 	defer cancel()
 	connect := func() (*remoting.Conn, error) { return r.conn(dialing, addr, (*remoting.Pool).GetUncongested) }
-	if r.IsProxy(addr) && bringsMessages(req) {
+	if r.IsProxy(addr) && req.Code == wire.ReqPullMessage {
 		lease := r.LeasePullConn(addr)
 		connect = func() (*remoting.Conn, error) { return r.ConnOf(dialing, lease.ConnID) }
 		defer func() {

@@ -80,10 +80,7 @@ func (c *core) hasOffsetIn(ctx context.Context, topic string) bool {
 // the queue is known to end at the committed offset.
 func (c *core) mayPull(ctx context.Context, at client.Place, committed int64) bool {
 	rt := c.cfg.Runtime
-	err := client.AsTools(at, func(at client.Place) error {
-		_, _, err := rt.Peek(ctx, at, committed, wire.ExprTag, "*")
-		return err
-	})
+	_, _, err := rt.Peek(ctx, at, committed)
 	if !errors.Is(err, rocketmq.ErrNoPermission) {
 		return err == nil
 	}

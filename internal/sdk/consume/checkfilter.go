@@ -27,10 +27,7 @@ func (t *topic) checkFilter(ctx context.Context) error {
 			continue
 		}
 		if route.Proxied { // it accepts every filter without asking the broker
-			last = client.AsTools(t.start.Place(rocketmq.Queue{Topic: t.name, Broker: name}), func(at client.Place) error {
-				_, _, err := rt.Peek(ctx, at, 0, string(t.exprType), t.selector.String())
-				return err
-			})
+			_, _, last = rt.Peek(ctx, t.start.Place(rocketmq.Queue{Topic: t.name, Broker: name}), 0)
 		} else {
 			_, last = rt.Call(ctx, addr, &req)
 		}

@@ -33,11 +33,12 @@ type cursor struct {
 	listRead    atomic.Bool // the previous owner's list of finished messages has been asked for
 
 	// queue.mu guards these.
-	moved     bool       // it was made for an offset that somebody has chosen
-	inherited bool       // it begins at an offset of an earlier owner, which may have left a mark; does not change once it has started
-	started   bool       // it may deliver
-	resetTo   *int64     // the announced reset that has replaced it
-	status    pullStatus // only the goroutine writes it, and so reads it without the lock
+	moved     bool        // it was made for an offset that somebody has chosen
+	inherited bool        // it begins at an offset of an earlier owner, which may have left a mark; does not change once it has started
+	started   bool        // it may deliver
+	resetTo   *int64      // the announced reset that has replaced it
+	probed    probeResult // probes go on while there is no room to pull
+	status    pullStatus  // only the goroutine writes it, and so reads it without the lock
 
 	finished offset.Finished // by the previous owner; pulls leave these messages out
 }

@@ -54,8 +54,6 @@ type pullStatus struct {
 	deleted    bool      // since then, the master has said that the topic does not exist
 	failures   int       // in a row
 	err        error
-
-	probedMax int64 // the end of the queue at the last probe, which goes on while there is no room to pull
 }
 
 // A puller is the state of the goroutine while it pulls one cursor.
@@ -76,8 +74,9 @@ type puller struct {
 
 	sentAway bool // the last connection ended with GO_AWAY
 
-	wasAway  bool // a connection has ended since the owner was checked; see pull_check.go
-	markRead bool // the mark of the previous owner has been checked
+	wasAway  bool  // a connection has ended since the owner was checked; see pull_check.go
+	markRead bool  // the mark of the previous owner has been checked
+	markedAt int64 // the last position whose mark was asked for
 }
 
 func (cur *cursor) newPuller() *puller {
@@ -104,6 +103,12 @@ func (cur *cursor) pull() {
 		}
 		if err == nil {
 			err = p.checkMark()
+		}
+		if err == nil {
+			err = p.markPosition()
+		}
+		if err == nil {
+			err = p.checkTopic()
 		}
 		if err == nil {
 			err = p.nextPage()
@@ -252,8 +257,12 @@ func (p *puller) nextPage() error {
 		return err
 	}
 	a, err := p.exchange(next)
+	if err == nil {
+		err = p.checkAnswer(&a)
+	}
 	if err != nil {
 		p.request.unreserve()
+		p.Limits.Budget.Release(a.Charge)
 		return err
 	}
 	return p.handle(&a)

@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -194,7 +195,7 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 		err = fmt.Errorf("the broker answered a pull from offset %d with next offset %d", asked, h.NextOffset)
 	}
 	if n := len(page.Views); n > 0 {
-		p.noteNewest(page.Views[n-1])
+		p.setMark(offset.MarkOf(page.Views[n-1].Offset, page.Views[n-1].StoredAt))
 		p.untilSync -= n
 		q.topic.stats.gotPage(n, a.Took)
 		if q.topic.retry && q.c.retries != nil {
@@ -269,6 +270,9 @@ func (p *puller) outside(a *answer) error {
 		h.NextOffset = restart
 	}
 	next := h.NextOffset
+	if !reset && (recreated || next < asked) {
+		q.forgetMarks()
+	}
 	expired := !recreated && q.reportExpired(asked, h)
 	if !reset && next > max(asked, h.MinOffset) {
 		q.c.reportSkip(q.key, max(asked, h.MinOffset), next, rocketmq.SkipOutOfRange)

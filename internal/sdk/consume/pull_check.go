@@ -2,6 +2,7 @@ package consume
 
 import (
 	"errors"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -47,39 +48,126 @@ func (p *puller) compareWithGroup() error {
 	return nil
 }
 
-// checkMark goes back if the broker has replaced the last message that was pulled, here or by the previous owner.
+// checkMark goes back if the broker has replaced the last message that was passed, here or by the previous owner.
 func (p *puller) checkMark() error {
 	q, s := p.q, &p.status
 	readsMark := p.inherited && !p.markRead && p.commitsMarks()
 	if q.markCheckedOn == s.conn && !readsMark || s.replica {
 		return nil
 	}
-	at := q.topic.start.Place(q.key)
-	at.Addr = s.connAddr
-	replaced, err := p.replacedSince(at, q.mark)
+	queue := offset.At(p.rt, p.place())
+	replaced, err := queue.Replaced(p.ctx, q.mark, p.Next())
 	if err == nil && replaced == offset.None && readsMark {
 		var committed offset.Mark
-		if committed, err = offset.At(p.rt, at).Mark(p.ctx); committed > q.mark {
+		if committed, err = queue.Mark(p.ctx); committed > q.mark {
 			q.mark = committed
-			replaced, err = p.replacedSince(at, committed)
+			replaced, err = queue.Replaced(p.ctx, committed, p.Next())
 		}
 	}
-	if err == nil && q.mark == 0 && p.commitsMarks() {
-		err = p.markStart(at)
+	if err := p.afterCheck(err); err != nil {
+		return err
 	}
+	q.markCheckedOn, p.markRead = s.conn, true
+	return p.goBack(replaced)
+}
+
+// A topic can also be deleted and created again while Apache's broker holds a pull. Nothing in the response shows that.
+const (
+	// quietPull is how long a pull has to be held for a check of the topic. Tools take longer to replace one.
+	quietPull = time.Second
+	// topicCheckEvery is how often the topic is checked otherwise.
+	topicCheckEvery = 10 * time.Second
+)
+
+// checkAnswer makes a check of the topic due after a pull that was held. A consumer that keeps an order needs the
+// result before it gets the messages. For others, that would add a round trip to the latency of a quiet queue.
+func (p *puller) checkAnswer(a *answer) error {
+	if time.Since(p.status.sentAt) >= quietPull {
+		p.q.anchorDue = time.Time{}
+	}
+	keepsOrder := p.q.ordered() || p.polled != nil
+	if keepsOrder && a.code == wire.RespSuccess {
+		return p.checkTopic()
+	}
+	return nil
+}
+
+// checkTopic goes back if the topic was created again.
+func (p *puller) checkTopic() error {
+	q := p.q
+	if q.anchor == 0 {
+		q.anchor, q.anchorDue = q.mark, time.Now().Add(topicCheckEvery)
+	}
+	if time.Now().Before(q.anchorDue) || p.status.replica || q.topic.static() {
+		return nil
+	}
+	replaced, failed := q.topic.start.Recreated(p.ctx, p.place(), q.anchor, p.Next())
+	if err := p.afterCheck(failed); err != nil {
+		return err
+	}
+	q.anchorDue = time.Now().Add(topicCheckEvery)
+	if failed == nil {
+		q.anchor = q.mark
+	}
+	return p.goBack(replaced)
+}
+
+// markPosition marks the message before the puller's position if no pull has returned that: the filter has left it out, the
+// group is new, or other clients have read the queue. If the broker loses that message, new ones get offsets before the position.
+func (p *puller) markPosition() error {
+	q, next := p.q, p.Next()
+	if next == p.markedAt || q.mark.Reaches(next) || p.status.replica || q.topic.static() {
+		return nil
+	}
+	if w := p.window.Load(); w != nil && w.Covers(next) {
+		return nil // The next page is on its way.
+	}
+	queue, first := offset.At(p.rt, p.place()), q.mark == 0
+	mark, err := queue.MarkBefore(p.ctx, next)
+	if p.status.conn.Err() != nil {
+		return errInterrupted // The broker may have restarted, so the old mark has to be checked.
+	}
+	p.setMark(mark)
+	if first && mark != 0 && p.commitsMarks() { // The offset may not move, and then no commit would take it along.
+		err = queue.CommitMark(p.ctx, mark)
+	}
+	if err := p.afterCheck(err); err != nil {
+		return err
+	}
+	p.markedAt = next
+	return nil
+}
+
+// place returns the queue at the server that it is pulled from.
+func (p *puller) place() client.Place {
+	at := p.q.topic.start.Place(p.q.key)
+	at.Addr = p.status.connAddr
+	return at
+}
+
+// afterCheck returns the error of a check if the puller has to wait and repeat it.
+func (p *puller) afterCheck(err error) error {
 	switch {
 	case p.ctx.Err() != nil:
 		return errInterrupted
-	case client.BrokerAway(err), s.deleted && errors.Is(err, rocketmq.ErrTopicNotFound):
+	case client.BrokerAway(err), p.status.deleted && errors.Is(err, rocketmq.ErrTopicNotFound):
 		return err
 	case err != nil:
-		q.c.log.Debug("cannot check whether the broker has lost messages", "queue", q.key, "err", err)
+		p.q.c.log.Debug("cannot check whether the broker has lost messages", "queue", p.q.key, "err", err)
 	}
-	q.markCheckedOn, p.markRead = s.conn, true
-	if replaced == offset.None || replaced >= p.Next() {
+	return nil
+}
+
+// goBack continues at the first offset that stands for another message than before, unless that is None.
+func (p *puller) goBack(replaced int64) error {
+	if replaced == offset.None {
 		return nil
 	}
-	q.mark = 0
+	q := p.q
+	q.forgetMarks()
+	if replaced >= p.Next() {
+		return nil
+	}
 	next := min(replaced, q.resumeOffset())
 	q.c.log.Warn("the broker has lost messages that the group has read; going back to the first that has taken their place",
 		"queue", q.key, "asked", p.Next(), "next", next)
@@ -91,42 +179,14 @@ func (p *puller) checkMark() error {
 	return errInterrupted
 }
 
-// markStart marks the message before the puller's position, for a group that has pulled none: it is new, or other clients
-// have read the queue. If the broker loses that message, new ones get offsets before the position.
-func (p *puller) markStart(at client.Place) error {
-	queue := offset.At(p.rt, at)
-	mark, err := queue.MarkBefore(p.ctx, p.Next())
-	if mark == 0 {
-		return err
-	}
-	p.q.mark = mark
-	p.commits.SetMark(mark)
-	return queue.CommitMark(p.ctx, mark)
-}
-
-// replacedSince is [offset.Queue.Replaced] for the puller's position.
-func (p *puller) replacedSince(at client.Place, mark offset.Mark) (int64, error) {
-	if mark == 0 {
-		return offset.None, nil
-	}
-	// A new master of the bundled broker moves a group back if its first pull is beyond the end that the queue had.
-	// That pull must not be the one at the mark, which is earlier if the subscription has filtered messages out.
-	next, _, reset, err := p.rt.PeekReset(p.ctx, at, p.Next())
-	if reset {
-		p.q.resetAnnounced(p.cursor, next)
-	}
-	if err != nil || p.ctx.Err() != nil {
-		return offset.None, err
-	}
-	return offset.At(p.rt, at).Replaced(p.ctx, mark, p.Next())
-}
+// forgetMarks is called when the marked messages are known to be gone.
+func (q *queue) forgetMarks() { q.mark, q.anchor = 0, 0 }
 
 // commitsMarks reports whether the next owner gets the mark. A static topic has no queue to spare for it.
 func (p *puller) commitsMarks() bool { return p.q.c.offsets.atBrokers() && !p.q.topic.static() }
 
-// noteNewest marks the last message that was pulled.
-func (p *puller) noteNewest(v *rocketmq.MessageView) {
-	mark := offset.MarkOf(v.Offset, v.StoredAt)
+// setMark notes the last message that was passed, unless its mark is 0.
+func (p *puller) setMark(mark offset.Mark) {
 	if mark == 0 {
 		return
 	}

@@ -47,8 +47,10 @@ type queue struct {
 	isNew     bool // the group has read nothing of it; does not change once it is in the table
 
 	// Only the goroutine uses these. They outlast a cursor, because the application may seek to an offset that was replaced.
-	mark          offset.Mark    // of the last message that was pulled
+	mark          offset.Mark    // of the last message that was pulled or filtered out
 	markCheckedOn *remoting.Conn // nil if it has to be checked
+	anchor        offset.Mark    // the mark when the topic was last known to be the same one
+	anchorDue     time.Time      // when to check that again
 
 	mu     sync.Mutex // guards all below, and parts of its cursors
 	cursor *cursor    // nil while its offset is not known, or may still change

@@ -176,11 +176,7 @@ func (p *Puller) Position(ctx context.Context, q rocketmq.Queue, at rocketmq.Pos
 	if err != nil {
 		return 0, err
 	}
-	var off int64
-	err = client.AsTools(place, func(place client.Place) (err error) {
-		off, err = offset.At(p.rt, place).Position(ctx, at)
-		return err
-	})
+	off, err := offset.At(p.rt, place).Position(ctx, at)
 	if err != nil {
 		return 0, fmt.Errorf("offset of queue %s at %s: %w", q, at, err)
 	}

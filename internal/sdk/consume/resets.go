@@ -11,8 +11,11 @@ import (
 )
 
 // Brokers since 5.2 announce a reset of offsets only in the answer to the next pull at the master. So a
-// queue that sends none asks with a probe, which is a pull that matches no message. So does one that
-// has unfinished messages while its pull is held, because Apache's brokers do not wake that.
+// queue that sends none asks with a probe. So does one that has unfinished messages while its pull is held,
+// because Apache's brokers do not wake that.
+//
+// A probe is a pull. If messages wait, that would transfer one and count in the group's metrics. So the
+// queue then asks for the group's offset, which shows a pending reset, and only pulls if that offset is unexpected.
 
 // probeAfter is the time since the last pull after which a probe is due.
 const probeAfter = time.Second
@@ -70,16 +73,40 @@ func (q *queue) probe(ctx context.Context) {
 	}
 	at := q.topic.start.Place(q.key)
 	at.Addr = q.topic.masterOnly(at.Broker)
-	next, end, reset, err := q.c.cfg.Runtime.PeekReset(ctx, at, cur.Next())
-	if err != nil {
+	if err := cur.probeAt(ctx, at); err != nil {
 		q.c.log.Debug("broker not asked for a reset", "queue", q.key, "err", err)
-	} else if reset {
+	}
+}
+
+func (cur *cursor) probeAt(ctx context.Context, at client.Place) error {
+	q, rt := cur.q, cur.q.c.cfg.Runtime
+	q.mu.Lock()
+	last := cur.probed
+	behind := cur.Next() < max(cur.status.max, last.end)
+	q.mu.Unlock()
+	if behind {
+		stored, err := offset.At(rt, at).Committed(ctx)
+		expected := stored.State == offset.Missing || stored.Offset == cur.commits.Told() || stored == last.stored
+		if err != nil || expected {
+			return err
+		}
+		last.stored = stored
+	}
+	next, end, reset, err := rt.PeekReset(ctx, at, cur.Next())
+	if reset {
 		q.resetAnnounced(cur, next)
-	} else {
+	} else if err == nil {
 		q.mu.Lock()
-		cur.status.probedMax = end
+		cur.probed = probeResult{end: end, stored: last.stored}
 		q.mu.Unlock()
 	}
+	return err
+}
+
+// A probeResult is what the last pull of a probe has found without a reset.
+type probeResult struct {
+	end    int64            // of the queue
+	stored offset.Committed // an unexpected offset of the group, as when others commit for it
 }
 
 // resetAnnounced obeys a reset that has come with a request about a queue, if the consumer has that queue.

@@ -104,7 +104,7 @@ func (q *queue) snapshot() snapshot {
 	p := &cur.status
 	s.wait, s.moves = q.waitLocked(), q.moves
 	s.committed, s.next, s.max = cur.resumeOffsetLocked(), cur.Next(), p.max
-	s.mayWait = s.next < p.probedMax
+	s.mayWait = s.next < cur.probed.end
 	s.answeredAt, s.err, s.failing, s.overdue = p.answeredAt, p.err, p.failures > 0, time.Since(p.sentAt) >= formerPulls
 	if !cur.started {
 		s.err = q.lease.Status().Failure

@@ -109,7 +109,9 @@ func (c *core) makeTopic(name string, expr selector.Expr, s Settings, retry bool
 		c: c, name: c.cfg.Runtime.Unwrap(name), written: name, wireName: wireName, wireBytes: []byte(wireName), tags: tags,
 		selector: expr, exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()), retry: retry,
 	}
-	t.start = c.starts.Topic(offset.TopicConfig{Name: t.name, WireName: wireName, Retry: retry, Route: t.route.Load, OnReset: c.resetAnnounced})
+	t.start = c.starts.Topic(offset.TopicConfig{
+		Name: t.name, WireName: wireName, ExprType: expr.Type(), Expr: expr.String(), Retry: retry, Route: t.route.Load, OnReset: c.resetAnnounced,
+	})
 	t.leases = lease.Topic{WireName: wireName, Route: t.route.Load, Others: t.others}
 	t.limits.Budget = c.cfg.Runtime.Budget().Share()
 	t.setLimits(s)

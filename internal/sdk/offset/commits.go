@@ -142,6 +142,13 @@ func (c *Commits) ClearMark() {
 // Highest returns the highest offset that has gone into a frame.
 func (c *Commits) Highest() int64 { return c.highest.Load() }
 
+// Told returns the offset that the broker should have, as far as this pass knows.
+func (c *Commits) Told() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(c.sent, c.highest.Load())
+}
+
 // Raise notes that an offset goes into a frame. It returns false if a higher one was sent before. The offset must not
 // be sent then.
 //

@@ -146,7 +146,7 @@ func (q Queue) StillHas(ctx context.Context, f Finished) (bool, error) {
 	if f.IsEmpty() {
 		return false, nil
 	}
-	_, body, err := q.rt.Peek(ctx, q.at, max(f.mark.next(f.End())-1, 0), wire.ExprTag, "*")
+	_, body, err := q.rt.Peek(ctx, q.at.Unfiltered(), max(f.mark.next(f.End())-1, 0))
 	if err != nil {
 		return false, err
 	}

@@ -4,11 +4,12 @@ import (
 	"context"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // A broker that loses its last messages, as in a power failure or a failover, gives their offsets to new ones. It
-// objects to a reader's offset only while its queue is shorter. So a reader remembers the last message that it has pulled,
+// objects to a reader's offset only while its queue is shorter. So a reader remembers the last message that it has passed,
 // and compares that with the queue whenever the broker may have restarted. For the next owner, it commits this
 // mark as the group's offset in a queue that the topic does not have; see [wire.MarkQueue].
 
@@ -41,6 +42,9 @@ func (m Mark) next(near int64) int64 {
 	return near + (int64(m)-near)<<shift>>shift
 }
 
+// Reaches reports whether no message lies between the marked one and an offset.
+func (m Mark) Reaches(next int64) bool { return m != 0 && m.next(next) >= next }
+
 // Mark returns the mark that the group has committed for the queue.
 func (q Queue) Mark(ctx context.Context) (Mark, error) {
 	q.at.ID = wire.MarkQueue(q.at.ID)
@@ -53,7 +57,7 @@ func (q Queue) MarkBefore(ctx context.Context, next int64) (Mark, error) {
 	if next <= 0 {
 		return 0, nil
 	}
-	_, body, err := q.rt.Peek(ctx, q.at, next-1, wire.ExprTag, "*")
+	_, body, err := q.rt.Peek(ctx, q.at.Unfiltered(), next-1)
 	var rec wire.Record
 	if _, unreadable := wire.DecodeRecord(body, &rec); err != nil || unreadable != nil || rec.QueueOffset >= next {
 		return 0, err
@@ -74,7 +78,7 @@ func (q Queue) Replaced(ctx context.Context, m Mark, near int64) (int64, error) 
 		return None, nil
 	}
 	offset := max(m.next(near)-1, 0)
-	h, body, err := q.rt.Peek(ctx, q.at, offset, wire.ExprTag, "*")
+	h, body, err := q.rt.Peek(ctx, q.at.Unfiltered(), offset)
 	if err != nil {
 		return None, err
 	}
@@ -94,4 +98,19 @@ func (q Queue) Replaced(ctx context.Context, m Mark, near int64) (int64, error) 
 		return None, nil
 	}
 	return newer, nil
+}
+
+// Recreated is [Queue.Replaced] for a topic that may have been deleted and created again. All its messages are newer than the
+// mark then. A search shows that without transferring a message, so the check is cheap enough to repeat.
+func (t *Topic) Recreated(ctx context.Context, at client.Place, m Mark, near int64) (int64, error) {
+	q := At(t.rt, at)
+	if !t.searchDenied.Load() {
+		newer, err := q.Estimate(ctx, m.After(), false)
+		if lacksPermission(err) {
+			t.searchDenied.Store(true)
+		} else if err != nil || newer > 0 {
+			return None, err
+		}
+	}
+	return q.Replaced(ctx, m, near)
 }

@@ -99,11 +99,7 @@ func (q Queue) commit(ctx context.Context, offset int64, onlyForward bool) error
 	if !refusedWith(err, rocketmq.CodeGroupNotExist) {
 		return err
 	}
-	// Brokers since 5.0 need the group. A pull creates it, even if the broker refuses the queue.
-	// In a queue that exists, Apache's KV store would continue POPs after that pull.
-	spare := q.at
-	spare.ID = wire.PopMarkQueue
-	_ = q.rt.CreateGroup(ctx, spare) // The commit reports it if the group is still missing.
+	_ = q.rt.CreateGroup(ctx, q.at) // Brokers since 5.0 need the group. The commit reports it if that is still missing.
 	_, err = q.call(ctx, req)
 	return err
 }

@@ -113,7 +113,7 @@ func (q Queue) SearchByPulls(ctx context.Context, since time.Time) (int64, error
 	}
 	for low < high {
 		middle := low + (high-low)/2
-		h, body, err := q.rt.Peek(ctx, q.at, middle, wire.ExprTag, "*")
+		h, body, err := q.rt.Peek(ctx, q.at.Unfiltered(), middle)
 		if err != nil {
 			return 0, err
 		}

@@ -45,8 +45,10 @@ func NewGroup(rt *client.Runtime, name string, start rocketmq.Position, log *slo
 type TopicConfig struct {
 	Name     string // public: without the namespace
 	WireName string
-	Retry    bool                 // it is a retry topic of the group
-	Route    func() *client.Route // returns the latest one, or nil
+	// ExprType and Expr are the filter of the subscription.
+	ExprType, Expr string
+	Retry          bool                 // it is a retry topic of the group
+	Route          func() *client.Route // returns the latest one, or nil
 	// OnReset, if set, gets the new offset when a pull of this package uses up the announcement of a reset.
 	OnReset func(q rocketmq.Queue, next int64)
 }
@@ -58,9 +60,10 @@ type Topic struct {
 	group *Group
 	rt    *client.Runtime
 
-	deciding   run.Turn            // one goroutine at a time finds out the age
-	requests   *semaphore.Weighted // for requests that all queues make at the same moment
-	warnedZero atomic.Bool
+	deciding     run.Turn            // one goroutine at a time finds out the age
+	requests     *semaphore.Weighted // for requests that all queues make at the same moment
+	warnedZero   atomic.Bool
+	searchDenied atomic.Bool // the user may not search by time
 
 	mu       sync.Mutex    // guards all below
 	since    time.Time     // when the member began with the topic
@@ -115,7 +118,7 @@ func (t *Topic) FirstRoute() (route *client.Route, late bool) {
 // Place returns where the offset of a queue is kept: at the master, or at a replica while no master responds.
 // The address is empty if none is known.
 func (t *Topic) Place(q rocketmq.Queue) client.Place {
-	at := client.Place{Broker: q.Broker, Group: t.group.name, Topic: t.cfg.WireName, ID: int32(q.ID)}
+	at := client.Place{Broker: q.Broker, Group: t.group.name, Topic: t.cfg.WireName, ID: int32(q.ID), ExprType: t.cfg.ExprType, Expr: t.cfg.Expr}
 	if route := t.cfg.Route(); route != nil {
 		at.Broker = route.Host(q.Broker, at.ID)
 		at.Addr = t.rt.Reader(route.Brokers[at.Broker])

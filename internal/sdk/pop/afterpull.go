@@ -116,7 +116,7 @@ func (c *receiver) rewindPulls(ctx context.Context, at broker, marked bool) erro
 
 // rewindPull makes the group's last pull of a queue end at an offset.
 func (c *receiver) rewindPull(ctx context.Context, at broker, id int32, offset int64) (wire.PullResponse, error) {
-	h, _, err := c.cfg.Runtime.Peek(ctx, c.place(at, id), offset-1, wire.ExprTag, "*")
+	h, _, err := c.cfg.Runtime.PeekAsGroup(ctx, c.place(at, id), offset-1)
 	return h, err
 }
 
