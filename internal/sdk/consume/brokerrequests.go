@@ -40,6 +40,7 @@ func (c *core) Topics() []string {
 // IDsChanged implements [client.Consumer].
 func (c *core) IDsChanged() {
 	c.member.GroupChanged()
+	c.leases.GroupChanged()
 	c.rebalanceSoon()
 }
 

@@ -155,14 +155,17 @@ func (b *claimBroker) endIfIdle(expired bool) bool {
 
 // pass sends the changes, and then makes the tests that wait.
 func (b *claimBroker) pass(ctx context.Context) error {
-	var added, dropped []claimKey
+	var added, dropped, renamed []claimKey
 	b.keeper.mu.Lock()
 	changed, tests := b.changed, b.tests
 	b.changed, b.tests = make(map[claimKey]bool), nil
 	for key := range changed {
-		if b.wanted[key] {
+		switch {
+		case b.wanted[key]:
 			added = append(added, key)
-		} else {
+		case key.holder == alone: // It has to last until the broker has the member's own claim.
+			renamed = append(renamed, key)
+		default:
 			dropped = append(dropped, key)
 		}
 	}
@@ -171,6 +174,9 @@ func (b *claimBroker) pass(ctx context.Context) error {
 	err := b.forEachHolder(ctx, dropped, b.unlock)
 	if !mayPass(err) { // A topic without permission must not hold up the claims of others.
 		err = b.forEachHolder(ctx, added, b.claim)
+	}
+	if err == nil {
+		err = b.forEachHolder(ctx, renamed, b.unlock)
 	}
 	var free []wire.MessageQueue
 	var held map[wire.MessageQueue]bool

@@ -37,8 +37,13 @@ import (
 // since, it keeps claiming the queue as drainingAlive, which the next owner keeps unlocking. It only does this if all other
 // members would wait: each says so with a claim of its name and waitsSuffix, at each broker of each topic.
 //
+// Apache's brokers never remove the locks of a member that was killed. So the members that see it go unlock its claims.
+// Nobody would do that for a member that is alone in its group. It claims its queues as the member alone, like all its
+// successors, and under its own name as soon as the group changes.
+//
 // Members of different releases share groups, so these names and the hash must not change.
 const (
+	alone         = "alone"
 	claimTester   = "claim-test"
 	draining      = "draining"
 	drainingAlive = "draining-alive"
@@ -79,6 +84,11 @@ func hashedQueue(q wire.MessageQueue, member string) wire.MessageQueue {
 	return q
 }
 
+// ownKey returns a member's claim of q.
+func ownKey(q wire.MessageQueue, member string) claimKey {
+	return claimKey{hashedQueue(q, member), member}
+}
+
 // waitsQueue returns the queue whose lock says that a member waits for draining queues of q's topic and broker.
 func waitsQueue(q wire.MessageQueue, member string) wire.MessageQueue {
 	q.QueueID = 0
@@ -94,13 +104,17 @@ type claim struct {
 
 	// keeper.mu guards these.
 	broker   string // at which it is locked
+	alone    bool
 	draining bool
 }
 
 // keysLocked returns the locks of the claim.
 func (c *claim) keysLocked() []claimKey {
-	self := c.keeper.Runtime.ClientID()
-	keys := []claimKey{{hashedQueue(c.wire(), self), self}}
+	name := c.keeper.Runtime.ClientID()
+	if c.alone {
+		name = alone
+	}
+	keys := []claimKey{ownKey(c.wire(), name)}
 	if c.draining {
 		keys = append(keys, c.keyOf(draining), c.keyOf(drainingAlive))
 	}
@@ -149,9 +163,19 @@ func (c *claim) Check(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, testLimit)
 	defer cancel()
-	if claimants, _ := c.claimants(ctx, others); len(claimants) > 0 {
+	if claimants, _ := c.claimants(ctx, c.withAlone(others)); len(claimants) > 0 {
 		c.GiveUp("another member has taken it meanwhile")
 	}
+}
+
+// withAlone adds the name alone to those of some members, unless there are none or this claim has that name.
+func (c *claim) withAlone(members []string) []string {
+	c.keeper.mu.Lock()
+	defer c.keeper.mu.Unlock()
+	if c.alone || len(members) == 0 {
+		return members
+	}
+	return append(slices.Clip(members), alone)
 }
 
 // withoutMaster reports whether the queue must be read from a replica, which has no claims.
@@ -180,17 +204,23 @@ func (c *claim) Acquire(ctx context.Context) error {
 // first, it returns the members that may still claim the queue.
 func (c *claim) awaitRelease(ctx context.Context) (claimants []string) {
 	claimants = slices.Clone(c.Topic.Others())
-	aliveAt := time.Now() // when draining last had the benefit of the doubt
+	aliveAt := time.Now()                   // when draining last had the benefit of the doubt
+	aloneUntil := time.Now().Add(deadAfter) // By then a member that was alone has claimed the queue under its own name.
 	for !c.withoutMaster() {
 		// The list comes first: a member claims a queue as draining before it leaves.
-		listed, asked := c.Topic.Others(), time.Now()
-		members := slices.DeleteFunc(slices.Clone(claimants), func(id string) bool { return !slices.Contains(listed, id) })
+		members, asked := slices.Clone(c.Topic.Others()), time.Now()
+		if !slices.Contains(claimants, alone) { // That may be any of them.
+			members = slices.DeleteFunc(members, func(id string) bool { return !slices.Contains(claimants, id) })
+		}
+		if asked.Before(aloneUntil) {
+			members = c.withAlone(members)
+		}
 		found, err := c.claimants(ctx, append(members, draining, drainingAlive))
 		if err != nil && ctx.Err() == nil && !mayPass(err) {
 			return nil
 		}
 		if err != nil {
-			found = slices.DeleteFunc(claimants, func(id string) bool { return id != draining && !slices.Contains(listed, id) })
+			found = slices.DeleteFunc(claimants, func(id string) bool { return id != draining && !slices.Contains(members, id) })
 		}
 		alive := slices.Contains(found, drainingAlive)
 		if alive {
@@ -246,13 +276,19 @@ type claims struct {
 	mu      sync.Mutex // guards the maps, the contents of the brokers, and parts of the claims
 	claims  map[*claim]bool
 	brokers map[string]*claimBroker
-	joined  map[*Topic]map[claimKey]string // the claims that say that this member waits, with their brokers
+	joined  map[*Topic]membership
+}
+
+// A membership is what [claims.Join] has last been told about a topic.
+type membership struct {
+	others []string
+	waits  map[claimKey]string // the claims that say that this member waits, with their brokers
 }
 
 func newClaims(cfg Config) *claims {
 	return &claims{
 		Config: cfg, claims: make(map[*claim]bool), brokers: make(map[string]*claimBroker),
-		joined: make(map[*Topic]map[claimKey]string),
+		joined: make(map[*Topic]membership),
 	}
 }
 
@@ -290,36 +326,86 @@ func (k *claims) all() []*claim {
 	return slices.Collect(maps.Keys(k.claims))
 }
 
-// Join implements [Keeper]. At first, it also drops the claims that an earlier consumer with the same client id may have left.
+// Join implements [Keeper].
 func (k *claims) Join(t *Topic, queues []rocketmq.Queue) {
 	self := k.Runtime.ClientID()
-	waits, hosts := make(map[claimKey]string), make([]string, len(queues))
+	now := membership{others: t.Others(), waits: make(map[claimKey]string)}
 	for i, key := range queues {
-		hosts[i] = t.host(key)
-		if i == 0 || hosts[i] != hosts[i-1] || key.Broker != queues[i-1].Broker {
-			waits[claimKey{waitsQueue((&Queue{Topic: t, Key: key}).wire(), self), self}] = hosts[i]
+		q := Queue{Topic: t, Key: key}
+		firstAtBroker := i == 0 || key.Broker != queues[i-1].Broker || q.host() != t.host(queues[i-1])
+		if firstAtBroker && len(now.others) > 0 {
+			now.waits[claimKey{waitsQueue(q.wire(), self), self}] = q.host()
 		}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before, known := k.joined[t]
-	for i := 0; i < len(queues) && !known; i++ {
-		leftover := claimKey{hashedQueue((&Queue{Topic: t, Key: queues[i]}).wire(), self), self}
-		k.brokerLocked(t, hosts[i]).noteChangeLocked(leftover)
+	if !known {
+		k.sweepLocked(t, queues, self) // An earlier consumer may have had the same client id.
 	}
-	for key, host := range before {
-		if waits[key] != host {
+	for _, member := range toSweep(self, before.others, now.others) {
+		k.sweepLocked(t, queues, member)
+	}
+	for key, host := range before.waits {
+		if now.waits[key] != host {
 			k.brokerLocked(t, host).dropLocked(key)
 		}
 	}
-	for key, host := range waits {
-		if before[key] != host {
+	for key, host := range now.waits {
+		if before.waits[key] != host {
 			k.brokerLocked(t, host).addLocked(key)
 		}
 	}
-	k.joined[t] = waits
+	for c := range k.claims {
+		if c.Topic == t {
+			k.renameLocked(c, len(now.others) == 0)
+		}
+	}
+	k.joined[t] = now
 	if len(queues) == 0 {
 		delete(k.joined, t)
+	}
+}
+
+// toSweep returns the members that have gone, if it is up to self to unlock their claims. One of those
+// that have stayed is enough, and Apache's brokers log each request for a lock that they do not have.
+func toSweep(self string, before, now []string) (gone []string) {
+	for _, member := range before {
+		switch {
+		case !slices.Contains(now, member):
+			gone = append(gone, member)
+		case member < self:
+			return nil
+		}
+	}
+	return gone
+}
+
+// sweepLocked unlocks the claims that a member may have left.
+func (k *claims) sweepLocked(t *Topic, queues []rocketmq.Queue, member string) {
+	for _, key := range queues {
+		q := Queue{Topic: t, Key: key}
+		b := k.brokerLocked(t, q.host())
+		b.noteChangeLocked(ownKey(q.wire(), member))
+		b.noteChangeLocked(claimKey{waitsQueue(q.wire(), member), member})
+	}
+}
+
+// GroupChanged implements [Keeper]. It does not wait for the next Join, which a consumer that closes never makes.
+func (k *claims) GroupChanged() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for c := range k.claims {
+		k.renameLocked(c, false)
+	}
+}
+
+// renameLocked makes a claim that of the member alone, or this member's own.
+func (k *claims) renameLocked(c *claim, isAlone bool) {
+	if c.alone != isAlone {
+		k.dropLocked(c)
+		c.alone = isAlone
+		k.addLocked(c, c.broker)
 	}
 }
 
@@ -332,6 +418,7 @@ func (k *claims) Take(ctx context.Context, broker string, leases []Lease) error 
 	all := as[*claim](leases)
 	k.mu.Lock()
 	for _, c := range all {
+		c.alone = len(c.Topic.Others()) == 0
 		k.addLocked(c, broker)
 	}
 	k.mu.Unlock()

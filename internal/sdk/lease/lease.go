@@ -100,6 +100,8 @@ type Keeper interface {
 	Start(g *run.Group)
 	// Join sets the queues of a topic that the member divides with other members. Each call replaces the list.
 	Join(t *Topic, queues []rocketmq.Queue)
+	// GroupChanged says that members may have joined or left. It does not block.
+	GroupChanged()
 	// New returns a lease that has yet to be taken.
 	New(q Queue) Lease
 	// Take asks a broker for new leases. A lease that is not Ready then needs Acquire. Unless Take fails,
@@ -159,6 +161,7 @@ type none struct{}
 func (none) Kind() Kind                                             { return None }
 func (none) Start(*run.Group)                                       {}
 func (none) Join(*Topic, []rocketmq.Queue)                          {}
+func (none) GroupChanged()                                          {}
 func (none) New(Queue) Lease                                        { return none{} }
 func (none) Take(context.Context, string, []Lease) error            { return nil }
 func (none) Release(context.Context, string, []Lease) error         { return nil }

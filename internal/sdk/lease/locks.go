@@ -139,6 +139,9 @@ func (k *locks) Start(g *run.Group) {
 	g.Go(k.renewLoop)
 }
 
+// GroupChanged implements [Keeper].
+func (k *locks) GroupChanged() {}
+
 // Join implements [Keeper].
 func (k *locks) Join(*Topic, []rocketmq.Queue) {}
 
