@@ -116,6 +116,7 @@ const (
 	StuckRetry          StuckReason = "retry not stored"    // no broker accepts the retries of failed messages
 	StuckRate           StuckReason = "waiting for rate"    // the rate limit of the subscription is reached
 	StuckNoFreeHandler  StuckReason = "no free handler"     // messages of other queues occupy all handlers
+	StuckFilter         StuckReason = "other filter"        // the next messages may be for a member with another filter, see Err
 	StuckBroker         StuckReason = "broker unreachable"  // pulls or requests for the queue's lock fail, see Err
 	StuckPulling        StuckReason = "pulling"             // the broker has messages, but pulls return none
 )

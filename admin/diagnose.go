@@ -103,6 +103,7 @@ func (q QueueDiagnosis) Summary() string {
 		rocketmq.StuckRetry:          "no broker stores the retry or dead letter of a failed message",
 		rocketmq.StuckRate:           "the owner has reached its rate limit",
 		rocketmq.StuckNoFreeHandler:  "other queues occupy all handlers of the owner",
+		rocketmq.StuckFilter:         "the owner leaves the next messages to a member with another filter",
 		rocketmq.StuckBroker:         "the owner's requests to the broker fail",
 		rocketmq.StuckPulling:        "the broker has messages, but the owner's pulls return none",
 		StuckPaused:                  "the application has paused the topic",

@@ -126,7 +126,8 @@ func TestHistoryOfGroupWithDifferentFilters(t *testing.T) {
 		for _, tag := range []string{"a", "b"} {
 			id := must(e.a.Send(e.ctx, &rocketmq.Message{Topic: "orders", Tag: tag, Body: []byte("x")})).MessageID
 			time.Sleep(time.Minute)
-			require.Equal(t, "[{mixed passed} {same skipped}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups), tag)
+			// Its queue belongs to the member that wants it, or waits for that one.
+			require.Regexp(t, `^\[{mixed (passed|waiting)} {same skipped}]$`, fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups), tag)
 		}
 	})
 }

@@ -542,6 +542,9 @@ func TestPullFromTheSuggestedReplica(t *testing.T) {
 		b.on(wire.ReqPullMessage, func(r *remoting.Request) bool {
 			var h wire.PullRequest
 			_ = h.DecodeExt(r.Frame())
+			if string(h.Group) == wire.GroupTools { // for a mark
+				return false
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			pulls = append(pulls, asked{r.Conn().LocalAddr().Port(), h.Offset, h.SysFlag&wire.PullCommitOffset != 0})

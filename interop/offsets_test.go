@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -102,6 +103,7 @@ const (
 	byHandling passing = iota
 	byStarting         // as a new group
 	byReset
+	byFiltering
 )
 
 var lossesOfMessages = []lossOfMessages{
@@ -112,6 +114,8 @@ var lossesOfMessages = []lossOfMessages{
 	{"of a new group starts", true, 30, byStarting},
 	{"of a new group reconnects", false, 30, byStarting},
 	{"starts after a reset", true, 30, byReset},
+	{"with a filter starts", true, 60, byFiltering},
+	{"with a filter reconnects", false, 60, byFiltering},
 }
 
 // losesLastMessages removes messages that the group has passed from the log, and stores others at their offsets.
@@ -130,6 +134,11 @@ func (x *trial) losesLastMessages(b brokerProcess, loss lossOfMessages) {
 	in.expect(x.publishMore(o.topic, &kept, 10)...)
 	in.clear()
 	x.lull()
+	var filtering *pathMember
+	if loss.passed == byFiltering {
+		o.filter, o.from = selector.Tags("wanted"), rocketmq.StrictLatest()
+		filtering = x.join(in, o)
+	}
 	lost := published(o.topic, 10, 30)
 	x.publish(lost)
 	in.expect(lost...)
@@ -148,6 +157,10 @@ func (x *trial) losesLastMessages(b brokerProcess, loss lossOfMessages) {
 		o.from = rocketmq.StrictLatest()
 		m = x.join(in, o)
 		x.lull()
+	case byFiltering:
+		m.stop()
+		m = filtering
+		x.awaitCommits(o.topic)
 	case byReset:
 		_, err := x.d.admin.ResetOffset(x.ctx, x.name, o.topic, rocketmq.Latest())
 		x.ok(err)
@@ -162,7 +175,7 @@ func (x *trial) losesLastMessages(b brokerProcess, loss lossOfMessages) {
 	require.Equal(x, len(kept), x.ends(o.topic))
 
 	in.clear()
-	replacements := x.publishMore(o.topic, &kept, loss.replacing)
+	replacements := x.tagged(o.topic, &kept, "wanted", loss.replacing)
 	l.cutFor(0)
 	if loss.stopped {
 		x.join(in, o)

@@ -27,8 +27,8 @@ func consumeCommand() command {
 	return command{
 		use: "consume TOPIC", summary: "Consume messages as a member of a group",
 		details: `This moves the offsets of the group and takes queues from its other members.
-If they have other subscriptions, the group would miss messages, so it asks
-first. To only look at messages, use rmq tail.
+It asks first if they have other subscriptions, or if a filter would skip
+messages for a group that has run before. To only look at messages, use rmq tail.
 
 --exec runs a command for each message, in sh or, on Windows, in PowerShell. It
 gets the body on standard input, and RMQ_ID, RMQ_TOPIC, RMQ_TAG, RMQ_KEYS and
@@ -91,7 +91,7 @@ func consume(ctx context.Context, c *call) error {
 	return h.outputErr
 }
 
-// confirmJoining asks before joining a group whose members have other subscriptions.
+// confirmJoining asks before joining a group that may have other subscriptions.
 func (c *call) confirmJoining(ctx context.Context) error {
 	tags := strings.Join(slices.Compact(slices.Sorted(slices.Values(c.tags()))), " || ")
 	mine := admin.Subscription{Topic: c.arg(0), Filter: cmp.Or(c.cmd.String("sql"), tags, "*"), SQL: c.cmd.IsSet("sql")}
@@ -105,13 +105,32 @@ func (c *call) confirmJoining(ctx context.Context) error {
 	}
 	for _, m := range members {
 		if errors.Is(m.Err, rocketmq.ErrUnsupported) && c.proxied(ctx) {
-			return c.ask(ctx, "make group %s miss messages if its member %s has other subscriptions, which Apache's proxy does not tell", group, m.ClientID)
+			return c.ask(ctx, "hold up group %s or make it miss messages if its member %s has other subscriptions, which Apache's proxy does not tell", group, m.ClientID)
 		}
 		if len(m.Subscriptions) > 0 && !slices.Equal(m.Subscriptions, []admin.Subscription{mine}) {
-			return c.ask(ctx, "make group %s miss messages, because its member %s has other subscriptions", group, m.ClientID)
+			return c.ask(ctx, "hold up group %s or make it miss messages, because its member %s has other subscriptions", group, m.ClientID)
 		}
 	}
+	if len(members) == 0 && mine.Filter != "*" && c.hasRead(ctx, group, mine.Topic) {
+		return c.ask(ctx, "make group %s skip the messages that this filter leaves out; it has no member that could tell its own filter", group)
+	}
 	return nil
+}
+
+// hasRead reports whether a group has an offset in a topic. The consumer reports problems with the cluster.
+func (c *call) hasRead(ctx context.Context, group, topic string) bool {
+	route, err := c.admin.Route(ctx, topic)
+	if err != nil {
+		return false
+	}
+	pull, err := consumer.NewPull(c.client, group)
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc(route.Readable, func(q rocketmq.Queue) bool {
+		offset, _, err := pull.Committed(ctx, q)
+		return err == nil && offset > 0
+	})
 }
 
 // filter returns the filter of the subscription.

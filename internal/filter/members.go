@@ -13,7 +13,7 @@ import (
 const (
 	SameClientID = "two members of a consumer group have the same client id, so both handle the same messages; " +
 		"give each client its own instance name, or none"
-	DifferentSubscriptions = "members of a consumer group have different subscriptions, so some messages are skipped; " +
+	DifferentSubscriptions = "members of a consumer group have different subscriptions, so some messages wait or are skipped; " +
 		"give all members the same subscriptions, or use several groups"
 	DifferentModels = "some members of a consumer group broadcast and some do not, so messages are lost or repeated; " +
 		"use one group for each"

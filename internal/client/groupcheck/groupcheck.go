@@ -42,12 +42,13 @@ const (
 
 var errNoMaster = errors.New("no broker of the topic has a master")
 
-// Watcher compares one member of a group with the others. Its methods are safe for
+// Watcher compares one member of a group with the others, and warns. Its methods are safe for
 // concurrent use and do not block.
 type Watcher struct {
-	rt     *client.Runtime
-	member client.Consumer
-	log    *slog.Logger
+	rt      *client.Runtime
+	member  client.Consumer
+	log     *slog.Logger
+	filters *Filters
 
 	changed atomic.Bool  // the group has changed since the last look
 	asked   atomic.Int64 // how often the member was asked for its running info
@@ -62,13 +63,18 @@ type Watcher struct {
 	same                         map[string]time.Time       // when connections with our id were seen first, by address
 }
 
-// New returns the watcher of a member. It starts nothing.
-func New(rt *client.Runtime, member client.Consumer, log *slog.Logger) *Watcher {
-	return &Watcher{rt: rt, member: member, log: log}
+// New returns the watcher of a member. It starts nothing. renew is that of [Filters], and may be nil.
+func New(rt *client.Runtime, member client.Consumer, log *slog.Logger, renew func(newest int64)) *Watcher {
+	w := &Watcher{rt: rt, member: member, log: log}
+	w.filters = &Filters{w: w, renew: renew, turn: run.NewTurn(), peers: make(map[peerKey]*peer)}
+	return w
 }
 
 // GroupChanged records that members may have joined or left.
-func (w *Watcher) GroupChanged() { w.changed.Store(true) }
+func (w *Watcher) GroupChanged() {
+	w.changed.Store(true)
+	w.filters.Outdate()
+}
 
 // Asked records that the member was asked for its running info.
 func (w *Watcher) Asked() { w.asked.Add(1) }
@@ -144,7 +150,7 @@ func (w *Watcher) connections(ctx context.Context) (group wire.ConsumerConnectio
 	}
 	err = errNoMaster
 	for _, name := range route.BrokerNames() {
-		if addr = route.MasterOf(name); addr == "" {
+		if addr = route.MasterOf(name); addr == "" || w.rt.Down(addr) {
 			continue
 		}
 		var f *wire.Frame

@@ -204,7 +204,7 @@ func (c *HandlerConsumer) connect(ctx context.Context) error {
 	err := c.dispatcher.Open(g)
 	c.tuning.Unlock()
 	if err == nil && c.joins {
-		if err = c.join(c); err != nil {
+		if err = c.join(ctx, c); err != nil {
 			err = errors.Join(err, c.dispatcher.Close(ctx))
 		}
 	}

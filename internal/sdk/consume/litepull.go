@@ -26,7 +26,7 @@ func NewLitePull(cfg PollConfig, topics []PollTopic, strategy rebalance.Strategy
 		if err := l.findTopics(ctx); err != nil {
 			return err
 		}
-		if err := l.join(l); err != nil {
+		if err := l.join(ctx, l); err != nil {
 			return err
 		}
 		l.start(run.NewGroup(context.WithoutCancel(ctx)))

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // membership says whether brokers list the consumer. It is listed only while it has a subscription: a member
@@ -21,19 +23,28 @@ type membership struct {
 	listed  bool
 	late    bool // it had no subscription at first
 	proxied bool // see noticeProxy
+	// noticeTime is how long members with other filters need to notice this one, which must not be ready earlier.
+	noticeTime time.Duration
 
 	mu    sync.Mutex // is held while the consumer registers, and guards ended
 	ended bool
 }
 
 // join makes the consumer a member of its group, now or with its first subscription.
-func (c *core) join(self client.Consumer) error {
-	c.member = groupcheck.New(c.cfg.Runtime, self, c.log)
+func (c *core) join(ctx context.Context, self client.Consumer) error {
+	c.member = groupcheck.New(c.cfg.Runtime, self, c.log, c.renewSubscriptions)
 	c.member.GroupChanged()
 	m := &c.membership
 	if m.self, m.late = self, c.topics.idle(); m.late {
 		c.log.Info("the consumer has no subscription; it joins its group with the first")
 		return nil
+	}
+	if c.comparesFilters() && slices.ContainsFunc(c.topics.all(), (*topic).proxied) {
+		var openFor time.Duration // Pulls skip nothing until their response is used.
+		if c.role.consumeType == wire.ConsumePop {
+			openFor = client.PollTime
+		}
+		m.noticeTime = c.member.Filters().BeforeJoining(ctx, openFor)
 	}
 	return c.register()
 }
@@ -103,6 +114,7 @@ func (c *core) introduce(ctx context.Context) {
 	c.noticeProxy(ctx)
 	if c.membership.listed {
 		c.cfg.Runtime.Announce(ctx, c.group, c.Topics()...)
+		clock.Sleep(ctx, clock.Real(), c.membership.noticeTime)
 	}
 }
 

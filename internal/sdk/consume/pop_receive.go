@@ -62,7 +62,7 @@ func newPoppedTopic(c *HandlerConsumer, protocol pop.Protocol, t *topic, key roc
 		Runtime: c.cfg.Runtime, Group: c.cfg.Group, Subscriptions: []pop.Subscription{{Topic: t.name, Expr: t.selector}},
 		FromEarliest: c.cfg.Start.Kind() == rocketmq.PositionEarliest, MaxAttempts: c.hc.MaxAttempts,
 		Start: t.start, Logger: c.cfg.Logger,
-		Protocol: protocol, OnFirstResponse: c.rebalanceSoon,
+		Protocol: protocol, OnFirstResponse: c.rebalanceSoon, Uncovered: c.uncovered,
 	}
 	var order ordering = unordered{}
 	switch {

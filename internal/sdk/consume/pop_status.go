@@ -2,10 +2,12 @@ package consume
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -70,6 +72,9 @@ func (s *poppedTopic) completeReport(whole *wire.QueueReport, x *snapshot, now t
 	}
 	for _, f := range s.src.Failures() {
 		r := *whole
+		if errors.Is(f.Err, groupcheck.ErrLeftToOthers) {
+			continue // The report of the whole topic says that.
+		}
 		r.Broker, r.Reason, r.For, r.Error = f.Broker, string(rocketmq.StuckBroker), now.Sub(f.Since).Milliseconds(), errorText(f.Err)
 		failing = append(failing, r)
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
+	"github.com/gorocketmq/rocketmq/internal/filter"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -71,6 +73,9 @@ type puller struct {
 	damaged   int       // answers in a row whose first record could not be decoded
 	unmoved   bool      // the last answer moved the offset to where it was
 	untilSync int       // messages until commitAhead is due
+
+	others     groupcheck.Uncovered // see pull_filter.go
+	unfiltered bool                 // its pulls ask for all messages
 
 	sentAway bool // the last connection ended with GO_AWAY
 
@@ -242,6 +247,9 @@ func (p *puller) connect() error {
 	}
 	if again {
 		p.resetWindow() // behind the proxy, its pages have come over other connections
+		if q.c.member != nil {
+			q.c.member.Filters().Outdate() // A notice may have been lost.
+		}
 		q.c.commitSoon()
 	}
 	return nil
@@ -257,6 +265,10 @@ func (p *puller) nextPage() error {
 		return err
 	}
 	a, err := p.exchange(next)
+	if err == nil {
+		a.Took = time.Since(p.status.sentAt)
+		err = p.checkFilters()
+	}
 	if err == nil {
 		err = p.checkAnswer(&a)
 	}
@@ -331,7 +343,10 @@ func (p *puller) prepare(next int64) time.Time {
 	*h = wire.PullRequest{
 		Group: q.c.groupWire, Topic: t.wireBytes, QueueID: int32(q.key.ID), BrokerName: broker, Offset: next,
 		SysFlag: wire.PullSuspend | wire.PullSubscription, SuspendMillis: pullSuspend.Milliseconds(),
-		Subscription: t.exprBytes, SubVersion: t.version, ExpressionType: t.exprType,
+		Subscription: t.exprBytes, SubVersion: t.version.Load(), ExpressionType: t.exprType,
+	}
+	if p.unfiltered {
+		h.Subscription, h.ExpressionType = []byte(filter.All), []byte(filter.TypeTag)
 	}
 	h.MaxMsgs, h.MaxMsgBytes = p.pageLimits()
 	q.mu.Lock()

@@ -90,6 +90,10 @@ func (p *puller) takeAhead(w *readahead.Window, offset int64) error {
 	if page == nil {
 		return nil
 	}
+	if err := p.checkFilters(); err != nil {
+		p.Limits.Budget.Release(page.Charge)
+		return err
+	}
 	err := p.store(page, offset)
 	if err == nil && p.untilSync <= 0 {
 		p.untilSync = commitStep

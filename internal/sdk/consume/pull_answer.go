@@ -131,7 +131,6 @@ func (x *pullRequest) abandon() {
 // handle acts on an answer. An error is a failure of the pull.
 func (p *puller) handle(a *answer) error {
 	q, h := p.q, &a.Header
-	a.Took = time.Since(p.status.sentAt)
 	p.request.unreserve()
 	switch {
 	case !answersPull(a.code):
@@ -182,7 +181,7 @@ func (p *puller) handle(a *answer) error {
 func (p *puller) store(a *readahead.Page, asked int64) error {
 	q, h := p.q, &a.Header
 	at := cache.Range{From: asked, Next: h.NextOffset, Min: h.MinOffset, Max: h.MaxOffset, Delta: h.OffsetDelta, Final: p.damaged >= pullsOfDamaged-1, Overlap: asked - a.From}
-	page, resume, err := cache.Decode(q.key, a.Body, at, q.c.publicName, q.topic.keep)
+	page, resume, err := cache.Decode(q.key, a.Body, at, q.c.publicName, p.keep)
 	q.topic.restoreOrigin(page)
 	if p.damaged++; err == nil || resume >= 0 {
 		p.damaged = 0
@@ -193,6 +192,16 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 		q.c.log.Error("pulled messages cannot be decoded, pulling again", "queue", q.key, "from", max(resume, asked), "err", err)
 	} else if next <= asked {
 		err = fmt.Errorf("the broker answered a pull from offset %d with next offset %d", asked, h.NextOffset)
+	}
+	page, stop, left := p.leaveToOthers(page)
+	switch {
+	case left != nil && stop <= asked:
+		p.Limits.Budget.Release(a.Charge)
+		p.noteEnd(h.MaxOffset)
+		return left // It is pulled again after a pause, so that a reset is noticed.
+	case left != nil:
+		next, err = stop, nil
+		p.resetWindow()
 	}
 	if n := len(page.Views); n > 0 {
 		p.setMark(offset.MarkOf(page.Views[n-1].Offset, page.Views[n-1].StoredAt))
@@ -214,6 +223,12 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 	return err
 }
 
+func (p *puller) noteEnd(end int64) {
+	p.q.mu.Lock()
+	defer p.q.mu.Unlock()
+	p.status.max = max(p.status.max, end)
+}
+
 // accept notes what every successful answer says, delivers its page, which may be nil, and continues at next.
 func (p *puller) accept(page *cache.Page, charge int64, h *wire.PullResponse, next int64) {
 	q, s, now, from := p.q, &p.status, time.Now(), p.Next()
@@ -221,6 +236,9 @@ func (p *puller) accept(page *cache.Page, charge int64, h *wire.PullResponse, ne
 		p.suggested = client.MasterID
 	}
 	next = max(next, from)
+	if next <= h.MinOffset {
+		p.markedAt = next // There is no earlier message to mark.
+	}
 	wanted := page != nil && len(page.Views) > 0 && p.pulling.Err() == nil
 	q.mu.Lock()
 	s.answeredAt, s.err, s.failures, s.deleted = now, nil, 0, false

@@ -82,7 +82,7 @@ const (
 // checkAnswer makes a check of the topic due after a pull that was held. A consumer that keeps an order needs the
 // result before it gets the messages. For others, that would add a round trip to the latency of a quiet queue.
 func (p *puller) checkAnswer(a *answer) error {
-	if time.Since(p.status.sentAt) >= quietPull {
+	if a.Took >= quietPull {
 		p.q.anchorDue = time.Time{}
 	}
 	keepsOrder := p.q.ordered() || p.polled != nil

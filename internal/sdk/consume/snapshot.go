@@ -2,9 +2,11 @@ package consume
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 )
@@ -217,6 +219,8 @@ func (s *snapshot) explain() (why rocketmq.StuckReason, sure bool, err error) {
 		return rocketmq.StuckSuspended, true, s.deadLetter
 	case s.begun > 0:
 		why = rocketmq.StuckRetry
+	case errors.Is(s.err, groupcheck.ErrLeftToOthers):
+		why = rocketmq.StuckFilter
 	case s.failing && (s.wait != waitAnswer || s.overdue):
 		why = rocketmq.StuckBroker
 	case s.failing:

@@ -32,9 +32,10 @@ type topic struct {
 	tags      filter.Tags
 	exprBytes []byte
 	exprType  []byte
-	version   int64  // of the subscription; brokers keep the newest
-	retry     bool   // a retry topic of the group
-	origin    *topic // nil unless it has the retries that POP has left for this subscription
+	filter    filter.Expr
+	version   atomic.Int64 // of the subscription; brokers keep the newest
+	retry     bool         // a retry topic of the group
+	origin    *topic       // nil unless it has the retries that POP has left for this subscription
 	byKey     bool
 	owner     ownership         // nil: the consumer's
 	handler   *dispatch.Handler // nil for the retry topic, and for one that is polled
@@ -108,6 +109,7 @@ func (c *core) makeTopic(name string, expr selector.Expr, s Settings, retry bool
 	t := &topic{
 		c: c, name: c.cfg.Runtime.Unwrap(name), written: name, wireName: wireName, wireBytes: []byte(wireName), tags: tags,
 		selector: expr, exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()), retry: retry,
+		filter: filter.Compile(expr.Type(), expr.String()),
 	}
 	t.start = c.starts.Topic(offset.TopicConfig{
 		Name: t.name, WireName: wireName, ExprType: expr.Type(), Expr: expr.String(), Retry: retry, Route: t.route.Load, OnReset: c.resetAnnounced,
@@ -156,7 +158,7 @@ func (l *topicList) add(t *topic) error {
 		return err
 	}
 	all := l.all()
-	t.version = max(time.Now().UnixMilli(), l.version+1)
+	t.version.Store(max(time.Now().UnixMilli(), l.version+1))
 	at := len(all)
 	for at > 0 && all[at-1].retry {
 		at-- // retry topics stay at the end
@@ -169,7 +171,7 @@ func (l *topicList) add(t *topic) error {
 func (l *topicList) remove(t *topic) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.version = max(l.version, t.version)
+	l.version = max(l.version, t.version.Load())
 	all := slices.DeleteFunc(slices.Clone(l.all()), func(o *topic) bool { return o == t })
 	l.list.Store(&all)
 }
@@ -277,7 +279,7 @@ func (t *topic) keep(tag string) bool { return t.retry || t.tags.Match(tag) }
 func (t *topic) subscription() wire.Subscription {
 	return wire.Subscription{
 		Topic: t.wireName, Expr: t.selector.String(), ExprType: string(t.exprType),
-		Tags: t.tags.Names(), Codes: t.tags.Codes(), Version: t.version,
+		Tags: t.tags.Names(), Codes: t.tags.Codes(), Version: t.version.Load(),
 	}
 }
 

@@ -31,8 +31,17 @@ func New(cfg Config) (*Consumer, error) {
 		return nil, err
 	}
 	c := &Consumer{receiver: r, opening: make(chan struct{}, 1)}
-	c.groupCheck = groupcheck.New(cfg.Runtime, c, c.log)
+	c.groupCheck = groupcheck.New(cfg.Runtime, c, c.log, nil)
+	c.cfg.Uncovered = c.uncovered
 	return c, nil
+}
+
+// uncovered is [Config.Uncovered]. gRPC alone tells nothing about other members.
+func (c *Consumer) uncovered(ctx context.Context) (groupcheck.Uncovered, error) {
+	if c.cfg.Runtime.OnlyGRPC() {
+		return nil, nil
+	}
+	return c.groupCheck.Filters().Uncovered(ctx)
 }
 
 // Receive waits for messages of any topic. It returns at least one and at most limit,
@@ -101,6 +110,9 @@ func (c *Consumer) open(ctx context.Context) error {
 	}
 	for i, t := range c.topics {
 		t.start.Open(routes[i], late)
+	}
+	if protocol == GRPCWithRemoting {
+		c.groupCheck.Filters().BeforeJoining(ctx, 0) // A Receive cannot wait for the others: it has to join for them to notice.
 	}
 	release, err := c.cfg.Adopt(c.Close)
 	if err != nil {

@@ -37,6 +37,16 @@ func (c *receiver) receive(ctx context.Context, limit int, invisible time.Durati
 	return x, got, nil
 }
 
+// checkFilter returns an error if the member must not receive from a topic. Brokers skip what the filter of a POP leaves
+// out, so only a member whose filter covers the others' may send one.
+func (c *receiver) checkFilter(ctx context.Context, t *topic) error {
+	others, err := c.cfg.Uncovered(ctx)
+	if peers := others[t.wireName]; len(peers) > 0 {
+		return peers[0].Err()
+	}
+	return err
+}
+
 // matching acknowledges in the background the messages that have passed the broker's filter with another
 // tag of the same hash. It returns the others.
 func (c *receiver) matching(got []*Delivery) []*Delivery {

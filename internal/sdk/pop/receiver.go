@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/filter"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -42,7 +43,9 @@ type Config struct {
 	Unsupported error
 
 	// The rest is for a [Source].
-	Protocol Protocol
+	// Uncovered returns the members whose filters this member's do not cover.
+	Uncovered func(ctx context.Context) (groupcheck.Uncovered, error)
+	Protocol  Protocol
 	// Start is what the member knows about the start of its only subscription.
 	Start *offset.Topic
 	// Lite makes an ordered source receive lite topics, see lite.go.

@@ -43,6 +43,13 @@ func (c *receiver) pop(ctx context.Context, x *target, addr string, limit int, i
 	if c.memory.reserve(ctx, reserved) != nil {
 		return nil
 	}
+	if err := c.checkFilter(ctx, x.topic); err != nil {
+		c.memory.admit(reserved, 0)
+		if ctx.Err() == nil {
+			c.backOff(x, addr, err)
+		}
+		return nil
+	}
 	if c.ordered {
 		c.chooseAttempt(x, &req)
 	}

@@ -129,6 +129,9 @@ func (t *grpcTransport) poll(ctx context.Context, x *target, addr string, p clie
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkFilter(ctx, x.topic); err != nil {
+		return nil, err
+	}
 	sent := time.Now()
 	all, err := link.Receive(ctx, t.session, p)
 	willRepeat := err != nil && p.Attempt != "" && c.pollsAllowed.Err() == nil // the repetition brings the whole page
