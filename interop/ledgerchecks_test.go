@@ -17,6 +17,7 @@ type storedMessage struct {
 	place
 	number int
 	key    string
+	tag    string
 	parent rocketmq.Queue // the queue of the topic, also for a message of a lite topic
 }
 
@@ -30,7 +31,7 @@ func locate(messages []*rocketmq.MessageView) (stored []storedMessage) {
 			here.offset = next[here.queue]
 			next[here.queue]++
 		}
-		stored = append(stored, storedMessage{here, numberOf(m.Body), m.ShardingKey, m.Queue})
+		stored = append(stored, storedMessage{here, numberOf(m.Body), m.ShardingKey, m.Tag, m.Queue})
 	}
 	return stored
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -65,6 +66,8 @@ const (
 	checkNames        check = "an exclusive name has one member"
 	checkResent       check = "resent dead letters are handled"
 	checkIdleQueues   check = "idle queues go on while a member closes"
+	checkFilters      check = "a deployment that changes the filter skips nothing"
+	checkNewTopic     check = "a topic that is created again is read"
 	checkOwnChange    check = "a client sees its change of a topic"
 )
 
@@ -98,7 +101,10 @@ func (c *coverage) require(t *testing.T) {
 			assert.Positive(t, n, "%s, %s: nothing was compared", check, via)
 		}
 	}
-	assert.Positive(t, c.compared[coverageKey{checkIdleQueues, viaBrokers}], "%s: nothing was compared", checkIdleQueues)
+	for _, key := range []coverageKey{{checkIdleQueues, viaBrokers}, {checkNewTopic, viaBrokers}, {checkFilters, viaBrokers}, {checkFilters, viaProxy}} {
+		t.Logf("%s, %s: %d comparisons", key.check, key.via, c.compared[key])
+		assert.Positive(t, c.compared[key], "%s, %s: nothing was compared", key.check, key.via)
+	}
 }
 
 // A model is the state of one script. Only the test's goroutine uses it, apart from the ledger.
@@ -113,6 +119,8 @@ type model struct {
 	groups   []*modelGroup
 	down     *killedServer // of a broker or the proxy
 	killed   bool          // a server has been down
+
+	sendsRefunds, sentRefunds bool
 }
 
 const modelTopic = "app-model"
@@ -141,6 +149,9 @@ func (s script) play(t *testing.T) map[check]int {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close(context.Background())) })
 	d := s.variant.start(t, c)
+	if comparesFilters(s) && slices.ContainsFunc(s.groups, func(g groupPlan) bool { return g.filtered }) {
+		d.subscriber = d.operator // who has Get for the groups
+	}
 	m := &model{trial: longTrial(t, d), script: s, ledger: l, compared: map[check]int{}, queues: 2, senders: map[*path]*pathSender{}}
 	m.operator = m.client(d.direct)
 	for _, plan := range s.groups {
@@ -184,7 +195,7 @@ func (m *model) judge() {
 	m.count(checkStoredOrder)(m.ledger.judgeStoredOrder(stored))
 	for _, g := range m.groups {
 		if g.path.keepsOrder() || g.path == asLitePull {
-			m.count(checkHandledOrder)(m.ledger.judgeHandledOrder(g.name, g.path == asByKey, stored))
+			m.count(checkHandledOrder)(m.ledger.judgeHandledOrder(g.name, g.path == asByKey, g.wanted(stored)))
 		}
 		if g.path.keepsOrder() {
 			m.count(checkOverlaps)(m.ledger.judgeOverlaps(g.name, g.path == asByKey))
@@ -212,7 +223,7 @@ func (m *model) awaitCatchUp() (stored []storedMessage) {
 	stored = locate(m.d.cluster.Messages(modelTopic))
 	var waits time.Duration
 	for _, g := range m.groups {
-		waits = max(waits, g.serialWaits(m.ledger.unhandled(g.name, stored)))
+		waits = max(waits, g.serialWaits(m.ledger.unhandled(g.name, g.wanted(stored))))
 	}
 	var missing []string
 	eventually.Within(15*time.Minute+waits, eventually.Every(10*time.Second), func() bool {
@@ -223,7 +234,7 @@ func (m *model) awaitCatchUp() (stored []storedMessage) {
 			missing = append(missing, fmt.Sprint("confirmed, but not stored: ", lost))
 		}
 		for _, g := range m.groups {
-			if owed := m.ledger.unhandled(g.name, stored); owed != nil {
+			if owed := m.ledger.unhandled(g.name, g.wanted(stored)); owed != nil {
 				m.redeliver(g)
 				missing = append(missing, fmt.Sprintf("%s has not handled %v", g.name, owed))
 			}
@@ -235,7 +246,7 @@ func (m *model) awaitCatchUp() (stored []storedMessage) {
 		return missing == nil
 	})
 	for _, g := range m.groups {
-		if owed := m.ledger.unhandled(g.name, stored); owed != nil {
+		if owed := m.ledger.unhandled(g.name, g.wanted(stored)); owed != nil {
 			m.ledger.logHistory(g.name, owed[0], stored)
 		}
 	}

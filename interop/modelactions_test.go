@@ -37,6 +37,8 @@ var actions = []*action{
 	{do: (*model).changeProtocol, weight: 2, needs: hasGRPCQueueGroups},
 	{do: (*model).addQueues, weight: 2, optional: true, needs: canGrow},
 	{do: (*model).addBroker, weight: 1, optional: true, needs: canGrow},
+	{do: (*model).deployFilter, weight: 3, needs: comparesFilters},
+	{do: (*model).recreateTopic, weight: 2, optional: true, needs: func(s script) bool { return s.losesPower }},
 	{do: (*model).evict, weight: 2, needs: func(s script) bool { return s.evicts }},
 
 	{do: (*model).crashMember, weight: 1, optional: true},
@@ -67,6 +69,7 @@ func (m *model) send(s step) {
 	sender, r := m.senderFor(s.way), s.random()
 	first := len(m.ledger.sends)
 	ms := numbered(modelTopic, first, first+s.count)
+	m.tag(ms)
 	withKeys := r.IntN(2) == 0 && m.script.topicType != testbroker.TypeTransaction
 	switch {
 	case hasLiteGroups(m.script):
@@ -177,7 +180,9 @@ func (m *model) sendToEachQueue() map[rocketmq.Queue]int {
 		n := len(m.ledger.sends)
 		numbers[q] = n
 		m.ledger.sends = append(m.ledger.sends, ledgerSend{receipt: &receipt{}, at: time.Now(), way: sendPaths[0], certain: true})
-		_, err := p.Send(m.ctx, numbered(modelTopic, n, n+1)[0], producer.To(q))
+		msg := numbered(modelTopic, n, n+1)[0]
+		msg.Tag = tagPaid
+		_, err := p.Send(m.ctx, msg, producer.To(q))
 		m.ok(err)
 	}
 	return numbers

@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/test/eventually"
+	"github.com/gorocketmq/rocketmq/selector"
 )
 
 // A modelGroup is a consumer group whose members are all of the kind of its trial.
@@ -26,6 +27,7 @@ type modelGroup struct {
 	names   *nameLedger // nil unless the group is exclusive
 	members []*modelMember
 	joined  int
+	filter  selector.Expr // of the members that join
 
 	changedProtocol bool
 
@@ -60,6 +62,9 @@ func (m *model) startGroup(plan groupPlan) *modelGroup {
 	g.path = plan.path
 	g.condition = plan.condition
 	g.preparedGroups.Store(g.name, nil) // by the options of the cluster, which added brokers get, too
+	if plan.filtered {
+		g.filter = usualFilter
+	}
 	if plan.exclusive {
 		g.names = newNameLedger()
 	}
@@ -101,7 +106,7 @@ func (m *modelMember) goroutines() (count int, stacks string) {
 func (g *modelGroup) startMember() {
 	m := &modelMember{group: g, number: g.joined, link: g.link(), joined: time.Now(), ready: make(chan struct{})}
 	g.ledger.log("%s joins", m)
-	options := memberOptions{topic: modelTopic, from: g.plan.from, client: append(m.link.options(), g.ledger.logger(g.name, m.String())), persistent: true}
+	options := memberOptions{topic: modelTopic, filter: g.filter, client: append(m.link.options(), g.ledger.logger(g.name, m.String())), persistent: true}
 	switch g.path {
 	case asPop, asInOrder:
 		options.invisible = 20 * time.Second

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -56,10 +55,10 @@ type groupPlan struct {
 	path      *path
 	exclusive bool
 	condition condition // none, or fullCache
-	from      rocketmq.Position
-	failEvery int  // every nth message fails
-	slowCalls bool // some calls take seconds
-	waits     bool // some messages are postponed, and some calls hang
+	filtered  bool      // it subscribes with usualFilter
+	failEvery int       // every nth message fails
+	slowCalls bool      // some calls take seconds
+	waits     bool      // some messages are postponed, and some calls hang
 	batches   bool
 }
 
@@ -88,14 +87,11 @@ func drawScript(t tester, seed uint64) script {
 			name:      fmt.Sprint("app-group-", i),
 			path:      oneOf(r, s.consumerPaths(t)...),
 			condition: oneOf(r, 0, fullCache),
-			from:      oneOf(r, rocketmq.Latest(), rocketmq.Earliest()),
+			filtered:  r.IntN(2) == 0 && s.topicType != testbroker.TypeLite,
 			failEvery: oneOf(r, 3, 11, 50),
 			slowCalls: r.IntN(2) == 0,
 		}
 		g.exclusive = g.path == asStreams && (i == 0 || r.IntN(2) == 0)
-		if s.via == viaBrokers && dividesQueues(g.path) && r.IntN(3) == 0 {
-			g.from = rocketmq.StrictLatest() // which shows it if the group counts as new again
-		}
 		if hasHandlers(g.path) && g.path != asBroadcast {
 			// An ordered POP repeats all messages after one that is unfinished, also those of other keys.
 			g.waits = r.IntN(2) == 0 && (g.path != asByKey || s.via != viaGRPC)
@@ -157,8 +153,8 @@ func (s script) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, topic %s, %d name servers", s.variant.name, s.topicType, s.nameServers)
 	for _, g := range s.groups {
-		fmt.Fprintf(&b, "\n%s: %s, exclusive %t, %s, from %s, every %d. fails, slow calls %t, waits %t, batches %t",
-			g.name, g.path.name, g.exclusive, g.condition, g.from, g.failEvery, g.slowCalls, g.waits, g.batches)
+		fmt.Fprintf(&b, "\n%s: %s, exclusive %t, %s, filtered %t, every %d. fails, slow calls %t, waits %t, batches %t",
+			g.name, g.path.name, g.exclusive, g.condition, g.filtered, g.failEvery, g.slowCalls, g.waits, g.batches)
 	}
 	return b.String()
 }

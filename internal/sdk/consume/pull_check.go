@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -73,16 +74,16 @@ func (p *puller) checkMark() error {
 
 // A topic can also be deleted and created again while Apache's broker holds a pull. Nothing in the response shows that.
 const (
-	// quietPull is how long a pull has to be held for a check of the topic. Tools take longer to replace one.
+	// quietPull is the time between two responses that leads to a check of the topic. Tools take longer to replace one.
 	quietPull = time.Second
 	// topicCheckEvery is how often the topic is checked otherwise.
 	topicCheckEvery = 10 * time.Second
 )
 
-// checkAnswer makes a check of the topic due after a pull that was held. A consumer that keeps an order needs the
+// checkAnswer makes a check of the topic due after a pull that was held, or sent after a pause. A consumer that keeps an order needs the
 // result before it gets the messages. For others, that would add a round trip to the latency of a quiet queue.
 func (p *puller) checkAnswer(a *answer) error {
-	if a.Took >= quietPull {
+	if time.Since(cmp.Or(p.status.answeredAt, p.made)) >= quietPull {
 		p.q.anchorDue = time.Time{}
 	}
 	keepsOrder := p.q.ordered() || p.polled != nil

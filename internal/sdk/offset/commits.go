@@ -339,12 +339,13 @@ func (x *Request) Send(ctx context.Context, deadline time.Time, result chan<- er
 	return err
 }
 
-// sendMark sends the mark if the broker may lack it. An older mark is still true, so nothing waits for this one.
+// sendMark sends the mark with each commit: a broker that restarts, or deletes the topic, forgets it. An older mark is still
+// true, so nothing waits for this one.
 func (x *Request) sendMark(ctx context.Context) {
 	c := x.commits
 	c.mu.Lock()
 	mark := c.mark
-	lacks := mark != c.sentMark || mark != 0 && x.conn != c.conn
+	lacks := mark != 0 || c.sentMark != 0
 	c.sentMark = mark
 	c.mu.Unlock()
 	if lacks {
