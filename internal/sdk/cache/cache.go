@@ -247,6 +247,9 @@ func (c *Cache) EndUse() {
 	}
 }
 
+// InUse reports whether a use has not ended.
+func (c *Cache) InUse() bool { return c.users.Load() > 0 }
+
 func (c *Cache) closeIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

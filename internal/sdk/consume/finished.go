@@ -109,6 +109,7 @@ func (p *puller) removeFinished() error {
 	defer cancel()
 	err := q.topic.start.Queue(q.key).CommitFinished(ctx, offset.Finished{})
 	q.list.exists.Store(client.BrokerAway(err))
+	q.list.last = offset.Finished{}
 	return err
 }
 

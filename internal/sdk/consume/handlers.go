@@ -243,28 +243,30 @@ func (c *HandlerConsumer) deliver(cur *cursor, p *cache.Page) { cur.feed.Push(p,
 
 func (c *HandlerConsumer) stop(cur *cursor) { cur.feed.Stop() }
 
-func (c *HandlerConsumer) drain(ctx context.Context, q *queue) {
+func (c *HandlerConsumer) drain(ctx context.Context, q *queue) (takenBack bool) {
 	limit, cancel := context.WithTimeout(ctx, c.drainTimeout)
 	defer cancel()
 	if served := q.serving(); served != nil {
-		c.drainCalls(ctx, &q.entry, served.Cache, q.ordered())
+		if q.awaitReturn(limit, served) {
+			return true
+		}
+		served.feed.StopWithGaps()
+		c.drainCalls(ctx, limit, &q.entry, served.Cache, q.ordered())
 	}
 	q.storing.Shut()
 	_ = q.storing.Wait(limit) // the others are redelivered
+	return false
 }
 
-// drainCalls gives the handlers of a revoked source the drain timeout to finish, and then ends their context.
-func (c *HandlerConsumer) drainCalls(ctx context.Context, e *entry, calls *cache.Cache, ordered bool) {
-	within := func(d time.Duration) bool {
-		limit, cancel := context.WithTimeout(ctx, d)
-		defer cancel()
-		return await(limit, calls.Idle()) || ctx.Err() != nil
-	}
-	if within(c.drainTimeout) {
+// drainCalls lets the handlers of a revoked source run until limit ends, and then ends their context.
+func (c *HandlerConsumer) drainCalls(ctx, limit context.Context, e *entry, calls *cache.Cache, ordered bool) {
+	if await(limit, calls.Idle()) || calls.IsIdle() || ctx.Err() != nil {
 		return
 	}
 	calls.Cancel(rocketmq.ErrRevoked)
-	if within(releaseLimit) {
+	grace, cancel := context.WithTimeout(ctx, releaseLimit)
+	defer cancel()
+	if await(grace, calls.Idle()) || ctx.Err() != nil {
 		return
 	}
 	offsets := fmt.Sprint(calls.Unfinished(true))

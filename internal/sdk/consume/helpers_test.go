@@ -26,7 +26,10 @@ func (noDelivery) open(*cursor) {}
 
 func (noDelivery) stop(cur *cursor) { cur.Stop() }
 
-func (noDelivery) drain(_ context.Context, q *queue) { <-q.serving().Idle() }
+func (noDelivery) drain(_ context.Context, q *queue) bool {
+	<-q.serving().Idle()
+	return false
+}
 
 // fakeKeeper has leases of some kind that are always held.
 type fakeKeeper struct {

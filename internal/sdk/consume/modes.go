@@ -56,6 +56,7 @@ type delivery interface {
 	deliver(cur *cursor, p *cache.Page)
 	// stop stops the cache, and drops what waits for delivery.
 	stop(cur *cursor)
-	// drain waits until the delivered messages of a revoked queue are done, or their time is up.
-	drain(ctx context.Context, q *queue)
+	// drain waits until the delivered messages of a revoked queue are done, or their time is up. It
+	// reports whether the queue has been taken back instead.
+	drain(ctx context.Context, q *queue) (takenBack bool)
 }

@@ -188,7 +188,7 @@ func (l *PollConsumer) keepsOwnOffsets(q *queue) bool {
 }
 
 // drain implements [delivery].
-func (l *PollConsumer) drain(ctx context.Context, q *queue) {
+func (l *PollConsumer) drain(ctx context.Context, q *queue) (takenBack bool) {
 	l.notifyAndWait(ctx, Revoked, q) // the listener may commit
 	timer := time.NewTimer(l.drainTimeout)
 	defer timer.Stop()
@@ -197,20 +197,20 @@ func (l *PollConsumer) drain(ctx context.Context, q *queue) {
 	for {
 		changed := l.announcement()
 		if !q.outstanding() {
-			return
+			return false
 		}
 		select {
 		case <-changed:
 		case <-check.C:
 			if l.leases.Kind() == lease.None || l.keepsOwnOffsets(q) { // with given queues, no next owner waits
-				return
+				return false
 			}
 		case <-timer.C:
-			return
+			return false
 		case <-l.life.Done():
-			return
+			return false
 		case <-ctx.Done():
-			return
+			return false
 		}
 	}
 }

@@ -263,7 +263,9 @@ func (s *poppedTopic) drain(ctx context.Context, timeout time.Duration) {
 
 // release runs beside the goroutine, which keeps the messages of running calls invisible.
 func (s *poppedTopic) release(ctx context.Context) {
-	s.consumer.drainCalls(ctx, &s.entry, s.cache, false)
+	limit, endLimit := context.WithTimeout(ctx, s.c.drainTimeout)
+	defer endLimit()
+	s.consumer.drainCalls(ctx, limit, &s.entry, s.cache, false)
 	await(ctx, s.drained)
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.c.requestTimeout())
 	defer cancel()

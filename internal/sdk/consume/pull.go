@@ -85,7 +85,10 @@ type puller struct {
 }
 
 func (cur *cursor) newPuller() *puller {
-	return &puller{cursor: cur, rt: cur.q.c.cfg.Runtime, suggested: client.MasterID, request: pullRequest{cur: cur, answers: make(chan answer, 1)}}
+	return &puller{
+		cursor: cur, rt: cur.q.c.cfg.Runtime, suggested: client.MasterID,
+		request: pullRequest{cur: cur, pulling: cur.pulling, answers: make(chan answer, 1)},
+	}
 }
 
 // pull fills the cache until the cursor ends.

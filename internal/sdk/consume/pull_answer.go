@@ -2,6 +2,7 @@ package consume
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,7 @@ var emptyRetry = retry.Policy{Min: 100 * time.Millisecond, Max: time.Second}
 // pullRequest is a cursor's own pull, for the offset at which it continues.
 type pullRequest struct {
 	cur      *cursor
+	pulling  context.Context // of the cursor, which gets another one if its queue is taken back
 	h        wire.PullRequest
 	reserved atomic.Int64 // of the client's budget, for the answer
 	answers  chan answer  // one slot
@@ -73,7 +75,7 @@ func (x *pullRequest) Done(f *wire.Frame, err error) {
 		x.read(&a, f)
 	}
 	x.answers <- a
-	if x.cur.pulling.Err() != nil {
+	if x.pulling.Err() != nil {
 		x.abandon()
 	}
 }

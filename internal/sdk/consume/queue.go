@@ -43,6 +43,7 @@ type queue struct {
 	wake      chan struct{} // one slot: wakes the goroutine to check its condition again
 	announced atomic.Bool   // the listener knows that it is assigned
 	released  chan struct{} // closed when a revoked queue has made its last commit
+	wanted    chan struct{} // one slot: a revoked queue has been assigned to this member again
 	list      committedList
 	isNew     bool // the group has read nothing of it; does not change once it is in the table
 
@@ -72,7 +73,8 @@ type queue struct {
 
 // newQueue makes a queue without a cursor. It must be assigned or discarded.
 func (c *core) newQueue(t *topic, key rocketmq.Queue) *queue {
-	q := &queue{c: c, topic: t, key: key, storing: run.NewGate(), wake: make(chan struct{}, 1), released: make(chan struct{})}
+	q := &queue{c: c, topic: t, key: key, storing: run.NewGate(), wake: make(chan struct{}, 1)}
+	q.released, q.wanted = make(chan struct{}), make(chan struct{}, 1)
 	q.list.turn = run.NewTurn()
 	q.attempt, q.endAttempt = context.WithCancel(c.handlers)
 	q.lease = c.leases.New(lease.Queue{Topic: &t.leases, Key: key, Pulling: q.isPulling, OnLost: q.leaseLost})
@@ -105,6 +107,9 @@ func (q *queue) run(ctx context.Context) {
 		attempt, ended := q.attempt, q.ended
 		q.mu.Unlock()
 		if ended == revoked {
+			if takenBack := q.drain(ctx); takenBack {
+				continue
+			}
 			q.release(ctx)
 			close(q.released)
 			q.c.released(q)
@@ -131,6 +136,9 @@ func (q *queue) run(ctx context.Context) {
 func (q *queue) acquire(attempt context.Context) (*cursor, error) {
 	q.mu.Lock()
 	hasOffset, served := q.cursor != nil, q.served
+	if served == q.cursor {
+		served = nil // It has been taken back, and its calls go on.
+	}
 	q.mu.Unlock()
 	if !hasOffset || q.ordered() {
 		if err := q.lease.Acquire(attempt); err != nil {
@@ -200,20 +208,64 @@ func (q *queue) begin(attempt context.Context) *cursor {
 	return q.cursor
 }
 
-// release waits for the delivered messages of a revoked queue, commits its offset, and leaves it to its next
-// owner. An ordered queue does that only when its handler has returned: another member would break the order.
-// Until then its lock is renewed, however long it takes.
-func (q *queue) release(ctx context.Context) {
-	c, self := q.c, []*queue{q}
+// drain waits for the delivered messages of a revoked queue. An ordered queue waits until its handler has returned, because
+// another member would break the order. Its lock is renewed meanwhile, however long that takes. drain ends early,
+// and reports that, if the queue has been taken back.
+func (q *queue) drain(ctx context.Context) (takenBack bool) {
+	c := q.c
 	if !q.ordered() && q.lease.Held() {
-		c.offsets.commit(ctx, self) // a next owner that knows no claims is about to ask for the offset
+		c.offsets.commit(ctx, []*queue{q}) // a next owner that knows no claims is about to ask for the offset
 	}
 	committing := run.NewGroup(ctx)
+	defer committing.Stop()
 	if c.leases.Kind() != lease.None {
 		committing.Go(q.commitWhileDraining)
 	}
-	c.delivery.drain(ctx, q)
-	committing.Stop()
+	return c.delivery.drain(ctx, q)
+}
+
+// awaitReturn waits until the calls of a revoked queue have returned or ctx ends. It takes the queue back if that
+// is assigned to this member again meanwhile, and reports whether it has.
+func (q *queue) awaitReturn(ctx context.Context, served *cursor) bool {
+	for {
+		select {
+		case <-q.wanted:
+			if q.takeBack() {
+				return true
+			}
+		case <-served.Idle():
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// takeBack lets a revoked queue go on while its calls are still running. It has kept its lease, so it need not wait for them.
+func (q *queue) takeBack() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	cur, table := q.cursor, &q.c.table
+	if cur == nil || cur != q.served || cur.commits.Voided() || cur.Interrupted() || !q.lease.Held() {
+		return false
+	}
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	if table.closing || q.topic.removed || !cur.feed.TakeBack() {
+		return false
+	}
+	q.stage, q.ended = assigned, notEnded
+	q.renewAttemptLocked()
+	cur.pulling, cur.stopPulling = context.WithCancel(cur.Context())
+	cur.status.conn = nil // The next puller connects, and checks whether another client has read the queue.
+	cur.window.Store(nil)
+	q.c.rebalanceSoon() // The group may have changed again.
+	return true
+}
+
+// release commits the offset of a queue that has been drained, and leaves the queue to its next owner.
+func (q *queue) release(ctx context.Context) {
+	c, self := q.c, []*queue{q}
 	if cur := q.current(); cur != nil {
 		cur.Revoke()
 		cur.Cancel(rocketmq.ErrRevoked)
@@ -285,10 +337,14 @@ func (q *queue) stop(why ending, drain time.Duration) bool {
 	if cur == nil || !running && why == revoked {
 		return running
 	}
-	if cur.feed == nil || !cur.feed.StopWithoutGaps(drain) {
-		if why == revoked && !q.retriesWhileDraining() {
-			cur.Revoke()
-		}
+	switch {
+	case cur.feed != nil && cur.feed.StopWithoutGaps(drain):
+	case why == revoked && q.retriesWhileDraining():
+		cur.feed.StopWhenIdle()
+	case why == revoked:
+		cur.Revoke()
+		q.c.delivery.stop(cur)
+	default:
 		q.c.delivery.stop(cur)
 	}
 	cur.stopPulling()

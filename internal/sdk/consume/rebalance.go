@@ -106,10 +106,16 @@ func (c *core) apply(t *topic, wanted []rocketmq.Queue) (gained []rocketmq.Queue
 	var news []rocketmq.Queue // not reported yet
 	var pending map[rocketmq.Queue]bool
 	for _, key := range wanted {
-		if c.table.sources[key] != nil {
-			continue // one that is being released can be acquired when that is over
+		switch s := c.table.sources[key]; {
+		case s == nil:
+			gained = append(gained, key)
+		case s.entryOf().stage != releasing:
+			continue
+		default: // It is taken back, or acquired again when it has been released.
+			if q, ok := s.(*queue); ok {
+				run.Kick(q.wanted)
+			}
 		}
-		gained = append(gained, key)
 		if pending == nil {
 			pending = make(map[rocketmq.Queue]bool)
 		}

@@ -13,12 +13,9 @@ import (
 // sortByKey moves the messages of a page from the lane of their queue to those of their keys.
 func (h *Handler) sortByKey(l *lane, w *work) {
 	keys := make([]string, len(w.views))
-	if !w.feed.handover.fixed() { // or else the page comes after all that have begun
-		h.findKeys(w, keys)
-		w.page.SetKeys(keys)
-		h.pushByKey(l, w, keys)
-	}
-	w.pos.Store(int32(len(keys)))
+	h.findKeys(w, keys)
+	w.page.SetKeys(keys)
+	h.pushByKey(l, w, keys)
 }
 
 // findKeys sets the key of each message of a page. It leaves it empty if it cannot be derived.

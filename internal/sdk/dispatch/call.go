@@ -56,7 +56,7 @@ const timeSlice = 100 * time.Millisecond
 // process handles a worker's piece of work until it is used up, its time slice is over, or its lane must not continue now.
 func (h *Handler) process(me *worker) {
 	w := me.work
-	defer w.feed.Cache.EndUse()
+	defer w.feed.endUse()
 	defer me.idle(w.feed.Stats)
 	defer me.holdBodies(h.sub.Budget, 0, 0)
 	defer me.endInflating(h.sub.Budget)
@@ -65,7 +65,7 @@ func (h *Handler) process(me *worker) {
 		return
 	}
 	var first int64 // when the first call began
-	for !w.feed.Cache.Stopped() && !h.surplus.Load() && h.turn(me) {
+	for !w.feed.halted() && !h.surplus.Load() && h.turn(me) {
 		latest := me.callBegan()
 		if first == 0 {
 			first = latest

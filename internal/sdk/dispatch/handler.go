@@ -95,7 +95,7 @@ func (h *Handler) Changed() chan struct{} { return h.changed }
 
 // offerLocked puts a lane in line if a worker may take it.
 func (h *Handler) offerLocked(l *lane) {
-	if !l.ready && !l.removed && !l.suspended && len(l.workers) < h.workersPerLaneLocked(l) && l.next() != nil {
+	if !l.ready && !l.removed && !l.suspended && len(l.workers) < h.workersPerLaneLocked(l) && l.next() != nil && !l.heldBack() {
 		l.ready = true
 		h.ready.Push(l)
 	}

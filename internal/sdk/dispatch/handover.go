@@ -7,8 +7,11 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
+// A feed that is handed over stops when its calls have returned. Until then its other messages stay in their lanes,
+// so that it can be taken back if its queue returns to this member.
+//
 // With order by key, messages are done out of the order of their offsets. A next owner that reads no list of finished
-// messages, such as Java's client, repeats all that are done after the first unfinished one. So a feed that is given up
+// messages, such as Java's client, repeats all that are done after the first unfinished one. So such a feed
 // goes on with the messages before the last one that has begun.
 
 // A message that fails for ever would stop all keys of its queue for the drain timeout at each
@@ -21,9 +24,11 @@ const (
 
 // handoverLimit says which messages of a feed may begin.
 type handoverLimit struct {
-	// end is the offset after the last message that has begun. With the bit endFixed, no later one may.
-	end   atomic.Int64
-	times atomic.Pointer[handoverTimes] // set before endFixed
+	// end is the offset after the last message that has begun, with order by key. With the bit endFixed, no later one
+	// may, and without that order none.
+	end atomic.Int64
+	// times is set before endFixed. Whoever removes it decides whether the feed stops or goes on.
+	times atomic.Pointer[handoverTimes]
 }
 
 type handoverTimes struct {
@@ -69,18 +74,79 @@ func (f *Feed) StopWithoutGaps(within time.Duration) bool {
 		return false
 	}
 	within, pause := HandoverLimits(within)
-	times := &handoverTimes{until: time.Now().Add(within), pause: pause}
-	f.handover.times.Store(times)
-	f.handover.end.Or(endFixed)
-	f.d.timers.after(within, f.StopWithGaps)
+	times := f.beginHandover(within, pause)
+	f.d.timers.after(within, func() { f.endHandover(times) })
 	if offset, ok := f.firstSuspendedPast(times.lastRetry()); ok {
 		f.giveUpFrom(offset)
 	}
-	f.stopIfNoGaps()
+	f.stopIfHandedOver()
 	return true
 }
 
-// StopWithGaps ends [Feed.StopWithoutGaps] early.
+// StopWhenIdle begins no further calls of a feed without order, and stops it when those that run have returned.
+func (f *Feed) StopWhenIdle() {
+	f.beginHandover(0, 0)
+	f.stopIfHandedOver()
+}
+
+func (f *Feed) beginHandover(within, pause time.Duration) *handoverTimes {
+	times := &handoverTimes{until: time.Now().Add(within), pause: pause}
+	f.handover.times.Store(times)
+	f.handover.end.Or(endFixed)
+	return times
+}
+
+// endHandover stops the feed, unless it has been taken back since the handover with these times began.
+func (f *Feed) endHandover(times *handoverTimes) {
+	if times != nil && f.handover.times.CompareAndSwap(times, nil) {
+		f.Stop()
+	}
+}
+
+// TakeBack lets a feed that is being handed over go on. It returns false if the feed has stopped.
+func (f *Feed) TakeBack() bool {
+	if f.handover.times.Swap(nil) == nil || f.Cache.Stopped() {
+		return false
+	}
+	f.handover.end.And(^endFixed)
+	for _, h := range f.handlers() {
+		h.mu.Lock()
+		if l := h.lanes[f]; l != nil {
+			for k := range l.all() {
+				h.offerLocked(k)
+			}
+		}
+		h.fill.pending = false
+		h.wakeAndUnlock(h.ready.Len() > 0)
+	}
+	return true
+}
+
+// halted reports whether no call of the feed may begin.
+func (f *Feed) halted() bool { return f.Cache.Stopped() || !f.byKey && f.handover.fixed() }
+
+// heldBack reports whether a handover keeps the next message of a lane from beginning. The lane must have one.
+func (l *lane) heldBack() bool {
+	end := l.feed.handover.end.Load()
+	switch {
+	case end&endFixed == 0:
+		return false
+	case !l.feed.byKey:
+		return true
+	case l.parent == nil: // Its pages are only sorted.
+		return false
+	}
+	w := l.next()
+	return w.views[w.pos.Load()].Offset >= end&^endFixed
+}
+
+// endUse is [cache.Cache.EndUse] for the feed's cache.
+func (f *Feed) endUse() {
+	f.Cache.EndUse()
+	f.stopIfHandedOver()
+}
+
+// StopWithGaps ends a handover early.
 func (f *Feed) StopWithGaps() {
 	if !f.Cache.Stopped() {
 		f.Stop()
@@ -101,21 +167,26 @@ func (f *Feed) firstSuspendedPast(t time.Time) (offset int64, ok bool) {
 
 // failedInHandover is called when an attempt has failed, with the time of the next one.
 func (f *Feed) failedInHandover(offset int64, attempt int, again time.Time) {
-	if f.handover.fixed() && (attempt >= handoverAttempts || again.After(f.handover.times.Load().lastRetry())) {
+	if times := f.handover.times.Load(); times != nil && (attempt >= handoverAttempts || again.After(times.lastRetry())) {
 		f.giveUpFrom(offset)
-		f.stopIfNoGaps()
+		f.stopIfHandedOver()
 	}
 }
 
 // giveUpFrom leaves the message at an offset to the next owner, and so all later ones.
 func (f *Feed) giveUpFrom(offset int64) {
-	for end := f.handover.end.Load(); offset < end&^endFixed; end = f.handover.end.Load() {
+	for end := f.handover.end.Load(); end&endFixed != 0 && offset < end&^endFixed; end = f.handover.end.Load() {
 		f.handover.end.CompareAndSwap(end, offset|endFixed)
 	}
 }
 
-func (f *Feed) stopIfNoGaps() {
-	if end := f.handover.end.Load(); end&endFixed != 0 && !f.Cache.Stopped() && f.Cache.Lowest() >= end&^endFixed {
-		f.Stop()
+// stopIfHandedOver stops a feed whose handover has nothing more to wait for.
+func (f *Feed) stopIfHandedOver() {
+	times, end := f.handover.times.Load(), f.handover.end.Load()
+	if times == nil || end&endFixed == 0 {
+		return
+	}
+	if f.byKey && f.Cache.Lowest() >= end&^endFixed || !f.byKey && !f.Cache.InUse() {
+		f.endHandover(times)
 	}
 }

@@ -62,7 +62,7 @@ func (w *work) finish(i int) {
 	w, i = w.resolve(i)
 	w.origin.Finish(w.page, w.at(i))
 	if w.feed.byKey {
-		w.feed.stopIfNoGaps()
+		w.feed.stopIfHandedOver()
 	}
 }
 

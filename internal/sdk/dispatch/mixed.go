@@ -48,7 +48,7 @@ func (w *work) withdrawn(from int) bool {
 	if w.mixed != nil {
 		return slices.ContainsFunc(w.mixed.refs, func(s messageRef) bool { return s.w.withdrawn(s.i) })
 	}
-	return w.feed.Cache.Stopped() || w.page.Finished(w.at(from))
+	return w.feed.halted() || w.page.Finished(w.at(from))
 }
 
 // interrupted reports whether the context of a feed has ended, and with it the context of the call. x may be nil.
@@ -86,7 +86,7 @@ func (h *Handler) processPieces(me *worker) {
 	defer func() {
 		for _, w := range begun {
 			w.origin.End()
-			w.feed.Cache.EndUse()
+			w.feed.endUse()
 		}
 	}()
 	for _, w := range me.pieces {
@@ -120,7 +120,7 @@ func (h *Handler) begin(w *work) bool {
 		return false
 	}
 	if _, ok := w.origin.Begin(); !ok {
-		w.feed.Cache.EndUse()
+		w.feed.endUse()
 		return false
 	}
 	return true
@@ -142,7 +142,7 @@ func (h *Handler) combine(me *worker, pieces []*work) *work {
 			}
 			me.bodiesFull = !me.inflating
 		}
-		if me.bodiesFull || w.feed.Cache.Stopped() || h.paused.Load() {
+		if me.bodiesFull || w.feed.halted() || h.paused.Load() {
 			h.pushAgain(w)
 			continue
 		}

@@ -51,8 +51,7 @@ func (h *Handler) turnInOrder(ctx context.Context, me *worker) bool {
 	}
 	if f.byKey {
 		if size = f.handover.admit(w.views[i : i+size]); size == 0 {
-			w.pos.Store(int32(len(w.views))) // they are left to the next owner
-			return false
+			return false // They are left to the next owner.
 		}
 	}
 	more, wait := h.next(ctx, me, to, size)
