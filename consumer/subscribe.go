@@ -57,10 +57,13 @@ type topicFilter struct {
 // subscription for each topic. While it has none it is no member of its group; see
 // [Push.Subscribe].
 //
-// All members of a group must have the same subscriptions and the same [WithStrategy]. Otherwise messages
-// are lost: one goes to the member that owns its queue, and counts as consumed if that member does not
-// subscribe to it. Members compare themselves when the group or a route changes, at most once a minute. They log
-// a warning for these mistakes, for queues that nobody owns, and for clients with the same id. Behind a proxy they cannot
+// The members of a group should have the same subscriptions, except during a deployment. A member does not skip a message that
+// another member's filter selects. If it pulls, its queue waits at that message until the queue moves or the other member
+// has left. If it pops, it receives nothing while its filter does not cover the others'. Both count as [rocketmq.StuckFilter].
+// With access control, this needs the permission Get for the group. It does not work at a port that only has gRPC.
+//
+// All members need the same [WithStrategy]. Members compare themselves when the group or a route changes, at most once a minute. They log
+// a warning for differences, for queues that nobody owns, and for clients with the same id. Behind a proxy they cannot
 // see all of these, and over gRPC none.
 //
 // The topic can be %DLQ%group, the dead letters of a group. It does not exist before the
@@ -93,8 +96,8 @@ func Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption
 }
 
 // FromTopic makes a [LitePull] or [Simple] consumer receive the messages of a topic
-// that e selects. It can be given once for each topic. All members of a group must
-// have the same topics with the same expressions, or messages are lost; see [Subscribe].
+// that e selects. It can be given once for each topic. All members of a group should
+// have the same topics with the same expressions; see [Subscribe].
 func FromTopic(topic string, e selector.Expr) TopicOption {
 	return option(func(c *config) {
 		c.checkTopic("FromTopic", topic, e, slices.ContainsFunc(c.topics, func(o topicFilter) bool { return o.topic == topic }))

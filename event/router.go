@@ -26,8 +26,9 @@ type Route struct {
 // They cannot select messages without a tag, so beside a route of [NoTag] they deliver all, and the router skips the others.
 // A [consumer.Streams] takes no filter, so it refuses this route; use [Type.Ignore] there.
 //
-// With it, adding an event takes two deployments: first its handler, to all members of the group, and then its sender. A member
-// without the handler would skip the event for the whole group. Members that are connected to brokers warn while their filters differ.
+// A deployment can add an event: members without its handler leave it to those that have one. That needs the members to know each
+// other's filters, so it does not hold beside a route of [NoTag], or at a port that only has gRPC. There, deploy the handler
+// to all members before you send the event.
 func IgnoreOthers() Route { return Route{others: true} }
 
 // A Router passes the events of one topic to their handlers, in the order in which the consumer gets them. Only a consumer

@@ -14,7 +14,7 @@
 // Behind the proxy's port 8080, consumer.Pop, consumer.Streams and consumer.Simple use gRPC. So do transactions, which makes their
 // commits take effect at once, unless they have a sharding key, the producer has a selector, or the topic is not of the
 // type TRANSACTION; if gRPC does not answer, they fall back with a warning. Everything else uses remoting. The protocols put a key into different queues, so keyed
-// messages never change theirs. Pop and Simple can start from Earliest there.
+// messages never change theirs. New groups start at the earliest message there.
 //
 // # Sending over gRPC
 //
@@ -54,6 +54,10 @@
 //   - At a port that only has gRPC, retries from a group's time with remoting do not come by themselves:
 //     rmq doctor names them, and rmq group move-retries delivers them. There Apache's KV store also skips what a pulling
 //     member had fetched and not finished. rmq group change-protocol prevents both.
+//   - At a port that only has gRPC, the proxy starts a new group near the end of a topic that has left the broker's memory. Give it
+//     its offsets beforehand: rmq group create NAME --topic TOPIC, or the Topics of a topology.Group.
+//   - Nothing there tells a member of the others, so each skips what its filter leaves out, for the whole group. Deploy
+//     a wider filter everywhere before you send messages for it.
 //   - Queues that are added are read from their beginning only while that is in the broker's memory.
 //     So are all queues if the broker is killed just after a group has started. Queues that package admin or rmq adds have no such limit.
 //   - Health does not know the lag, so a long call counts as stuck if it is ordered or no handler is free. Admin tools cannot

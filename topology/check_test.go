@@ -2,6 +2,7 @@ package topology_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,8 +11,10 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/topology"
 )
@@ -136,5 +139,40 @@ func TestCreateAtABrokerThatHasJustStarted(t *testing.T) {
 		cluster.On(testbroker.Op(wire.ReqGetBrokerRuntimeInfo)).Times(40).Reply(rocketmq.CodeSystemError, "java.util.NoSuchElementException")
 		_, err := plan.Create(t.Context(), cluster.Client(t))
 		require.NoError(t, err)
+	})
+}
+
+// The proxy would start a new group at the end of a topic that has left the memory.
+func TestCreateStartsAGroupForGRPC(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), testbroker.Topic("orders", 2), testbroker.Topic("audit", 1))
+		operator := cluster.Client(t, rocketmq.WithNameServers(cluster.Addr("namesrv-0")))
+		for range 10 {
+			_, err := admin.New(operator).Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("old")})
+			require.NoError(t, err)
+		}
+		cluster.EvictFromMemory()
+		plan := topology.Plan{
+			Topics: []topology.Topic{{Name: "orders"}, {Name: "audit"}},
+			Groups: []topology.Group{{Name: "billing", Topics: []string{"orders"}}},
+		}
+		var handled atomic.Int32
+		count := consumer.Each(func(context.Context, *rocketmq.MessageView) error {
+			handled.Add(1)
+			return nil
+		})
+		for range 2 { // The second time, the group has offsets, which must stay.
+			_, err := plan.Create(t.Context(), operator)
+			require.NoError(t, err)
+			client := cluster.Client(t, rocketmq.WithNameServers(cluster.Endpoints()), grpcmq.Enable())
+			c, err := consumer.NewPush(client, "billing", consumer.Subscribe("orders", selector.All(), count))
+			require.NoError(t, err)
+			cluster.Run(t, c)
+			synctest.Sleep(time.Minute)
+			require.NoError(t, c.Close(t.Context()))
+			require.EqualValues(t, 10, handled.Load())
+		}
+		_, found := cluster.Offset("billing", rocketmq.Queue{Topic: "audit", Broker: "broker-a"})
+		require.False(t, found)
 	})
 }

@@ -85,9 +85,28 @@ func TestConflictingMembers(t *testing.T) {
 	}
 	out, stderr := s.run(exitOK, "group members billing")
 	require.Regexp(t, `orders=paid +\d +orders `, out)
-	require.Contains(t, stderr, "misses messages")
+	require.Contains(t, stderr, "Messages wait or are missed")
 	s.ok("group describe billing", "Online: +2")
 	s.fails(exitUsage, "consume orders -g billing --tag paid", "miss messages")
+}
+
+func TestConsumeAsksBeforeItsFilterSkipsForAStoppedGroup(t *testing.T) {
+	s, _ := withCluster(t)
+	for range 3 {
+		s.ok("send orders x --tag paid")
+	}
+	s.ok("consume orders -g billing --tag paid --count 1")
+	s.fails(exitUsage, "consume orders -g billing --tag paid --count 1", "skip the messages that this filter leaves out")
+	s.ok("consume orders -g billing --tag paid --count 1 --yes")
+	s.ok("consume orders -g billing --count 1")
+}
+
+func TestGroupCreateStartsTheGroupInATopic(t *testing.T) {
+	s, cluster := withCluster(t)
+	s.ok("group create billing --topic orders")
+	_, found := cluster.Offset("billing", rocketmq.Queue{Topic: "orders", Broker: "broker-a"})
+	require.True(t, found)
+	s.fails(exitNotFound, "group create billing --topic missing", "missing")
 }
 
 func TestServers(t *testing.T) {

@@ -208,7 +208,7 @@ func listMembers(ctx context.Context, c *call) error {
 		members, err = c.admin.Members(ctx, c.arg(0))
 	}
 	if slices.ContainsFunc(members, func(m admin.GroupMember) bool { return len(m.Conflicts) > 0 }) {
-		defer c.notef("The group misses messages. Give all members the same subscriptions, or use several groups.")
+		defer c.notef("Messages wait or are missed. Give all members the same subscriptions, or use several groups.")
 	}
 	return c.printResult(rows(members, func(m admin.GroupMember) memberRow {
 		r := newMemberRow(m)

@@ -101,6 +101,7 @@ func stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
 		rocketmq.StuckRetry:          "Check the brokers, and that the group may send to its retry and dead-letter topics.",
 		rocketmq.StuckRate:           "Raise the rate limit of the subscription.",
 		rocketmq.StuckNoFreeHandler:  "Repair the owner's other queues, or raise its concurrency.",
+		rocketmq.StuckFilter:         "Finish the deployment, or stop the members whose filter is not the group's.",
 		rocketmq.StuckBroker:         "Check that the owner can reach the broker, and that the group is enabled and may read the topic.",
 		admin.StuckPaused:            "Resume the topic in the application.",
 		admin.StuckNoOwner: "Members take up to a minute to find a queue that was just added or made readable. " +
