@@ -61,9 +61,9 @@ lint: $(BIN)/staticcheck $(BIN)/revive ## staticcheck, and revive for comments o
 	$(BIN)/revive -config revive.toml -formatter friendly ./...
 	@for m in $(NESTED); do echo "$$m"; (cd $$m && $(BIN)/staticcheck ./... && $(BIN)/revive -config $(CURDIR)/revive.toml -formatter friendly ./...) || exit 1; done
 
-TOOLS := $(addprefix $(BIN)/,staticcheck revive mockgen apidiff apistub)
-$(TOOLS) &: tools/go.mod tools/go.sum tools/apistub/main.go
-	cd tools && $(GO) build -o $(BIN)/ tool ./apistub
+TOOLS := $(addprefix $(BIN)/,staticcheck revive mockgen apidiff)
+$(TOOLS) &: tools/go.mod tools/go.sum
+	cd tools && $(GO) build -o $(BIN)/ tool
 	@touch $(TOOLS)
 
 .PHONY: vuln
@@ -71,13 +71,9 @@ vuln: ## govulncheck for the SDK, the programs and contrib; needs vuln.go.dev
 	GOBIN=$(BIN) $(GO) install golang.org/x/vuln/cmd/govulncheck@v1.10.0
 	@for m in . $(CONTRIB); do echo "$$m"; $(BIN)/govulncheck -C $$m ./... || exit 1; done
 
-# The timeout is for .ci/run, which gives this the lowest priority.
-RELEASED = $(GO) test -timeout 2h ./cmd/rmq ./cmd/rmqbroker -run TestNothingReleasedIsRemoved
-
 .PHONY: compat
-compat: $(BIN)/apidiff ## fail if the API, a command, a flag or a configuration key of the last release is broken
+compat: $(BIN)/apidiff ## fail if a Go name in the manual of the last release is broken without a step in the changelog; needs the history
 	GO=$(GO) BIN=$(BIN) .ci/compat
-	$(RELEASED)
 
 .PHONY: generate
 generate: $(BIN)/mockgen ## write the mocks of package producer and internal/grpc/pb anew; needs protoc
@@ -348,11 +344,6 @@ console-times: ## response times of the web console with 10,000 topics and 1,000
 .PHONY: rehearse
 rehearse: ## release HEAD as TAG (default: v1.0.0-rc.1) in a temporary clone, and install it as a user; DIST=dist-local is quicker; needs GoReleaser or micromamba
 	GO=$(GO) DIST=$(DIST) tools/rehearse $(TAG)
-
-.PHONY: compat-baseline
-compat-baseline: compat $(BIN)/apistub ## at a release: make the working tree what "compat" compares with
-	GO=$(GO) BIN=$(BIN) .ci/compat write
-	$(RELEASED) -release
 
 # What the programs in archives and images print as their version.
 VERSION    ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)

@@ -22,7 +22,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the contrib modules require earlier commits
+          fetch-depth: 0 # the contrib modules and "make compat" need earlier commits
       - uses: actions/setup-go@v5
         with:
           go-version: 1.26.x
