@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -95,13 +96,14 @@ func TestStoresOfLaterReleases(t *testing.T) {
 	slow.Test(t)
 	checkReleasedStores(t,
 		"49aa1346-stopped", "49aa1346-killed", "49aa1346-broadcast", "49aa1346-dir", "49aa1346-group",
-		"5a47fc25-stopped", "5a47fc25-killed", "5a47fc25-broadcast", "5a47fc25-dir", "5a47fc25-group")
+		"5a47fc25-stopped", "5a47fc25-killed", "5a47fc25-broadcast", "5a47fc25-dir", "5a47fc25-group",
+		"61f2affa-stopped", "61f2affa-killed", "61f2affa-broadcast", "61f2affa-dir", "61f2affa-group")
 }
 
-// Zero bytes that a killed release has left in properties are the sender's, although they have no checksum.
+// Zero bytes that a killed release has left in properties are the sender's, with a checksum and without.
 func TestZerosInStoresOfReleases(t *testing.T) {
 	slow.Test(t)
-	for _, release := range []string{"49aa1346", "5a47fc25"} {
+	for _, release := range []string{"49aa1346", "5a47fc25", "61f2affa"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			dir := unpackSparse(t, filepath.Join("testdata", "released", release+"-zeros.tar.gz"))
@@ -178,7 +180,7 @@ func checkReleasedStores(t *testing.T, archives ...string) {
 // Dead letters keep their reasons and marks, and a broadcast consumer its offsets.
 func TestConsumersOfReleases(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"9a398a79", "49aa1346", "5a47fc25"} {
+	for _, release := range []string{"9a398a79", "49aa1346", "5a47fc25", "61f2affa"} {
 		t.Run(release, func(t *testing.T) { checkReleasedConsumers(t, release) })
 	}
 }
@@ -212,11 +214,48 @@ func checkReleasedConsumers(t *testing.T, release string) {
 	require.Equal(t, ends, offsets)
 }
 
+// A group keeps the list of its finished messages, and the mark that shows whether its offset still counts.
+func TestMarksAndFinishedMessagesOfReleases(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	dir := unpackSparse(t, filepath.Join("testdata", "released", "61f2affa-finished.tar.gz"))
+	offsetFile := filepath.Join("broker-a", "config", "consumerOffset.json")
+	offsets, err := os.ReadFile(filepath.Join(dir, offsetFile))
+	require.NoError(t, err)
+	handled := func(b *testbroker.Cluster) (all []int64) {
+		var mu sync.Mutex
+		member := newPush(t, b.Client(t), "packing", "boxes", func(_ context.Context, m *rocketmq.MessageView) error {
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, m.Offset)
+			return nil
+		})
+		b.Run(t, member)
+		require.NoError(t, b.WaitIdle(t.Context()))
+		require.NoError(t, member.Close(t.Context()))
+		return all
+	}
+	require.ElementsMatch(t, []int64{2, 4}, handled(testbroker.New(t, testbroker.Dir(dir), clockOf(t, dir))))
+
+	// At a broker that has other messages at these offsets, the group skips none.
+	other := t.TempDir()
+	b := testbroker.New(t, testbroker.Dir(other), clockOf(t, dir), testbroker.Topic("boxes", 1))
+	p := newProducer(t, b)
+	for range 6 {
+		_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "boxes", Body: []byte("new")})
+		require.NoError(t, err)
+	}
+	require.NoError(t, p.Close(t.Context()))
+	require.NoError(t, b.Close(t.Context()))
+	require.NoError(t, os.WriteFile(filepath.Join(other, offsetFile), offsets, 0o644))
+	require.ElementsMatch(t, []int64{0, 1, 2, 3, 4, 5}, handled(testbroker.New(t, testbroker.Dir(other), clockOf(t, dir))))
+}
+
 // Lite topics keep their messages and offsets, and their group continues where it has stopped.
 func TestLiteTopicsOfReleases(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	for _, release := range []string{"49aa1346", "5a47fc25"} {
+	for _, release := range []string{"49aa1346", "5a47fc25", "61f2affa"} {
 		t.Run(release, func(t *testing.T) { checkReleasedLiteTopics(t, release) })
 	}
 }

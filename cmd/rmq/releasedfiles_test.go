@@ -20,14 +20,14 @@ import (
 
 // onReleases runs a test for each release that has files in testdata/released.
 func onReleases(t *testing.T, test func(t *testing.T, release string)) {
-	for _, release := range []string{"9a398a79", "49aa1346", "5a47fc25"} {
+	for _, release := range []string{"9a398a79", "49aa1346", "5a47fc25", "61f2affa"} {
 		t.Run(release, func(t *testing.T) { test(t, release) })
 	}
 }
 
 // onLaterReleases is onReleases for the files that came with lite topics.
 func onLaterReleases(t *testing.T, test func(t *testing.T, release string)) {
-	for _, release := range []string{"49aa1346", "5a47fc25"} {
+	for _, release := range []string{"49aa1346", "5a47fc25", "61f2affa"} {
 		t.Run(release, func(t *testing.T) { test(t, release) })
 	}
 }

@@ -34,7 +34,7 @@ func restore(t *testing.T, tg target, release, suffix string) (dsn string) {
 // onReleased is like on, with the tables that testdata/released/write_test.go has filled.
 func onReleased(t *testing.T, f func(t *testing.T, e *env), opts ...testbroker.Option) {
 	t.Parallel()
-	for _, release := range []string{"9a398a79", "49aa1346", "5a47fc25"} {
+	for _, release := range []string{"9a398a79", "49aa1346", "5a47fc25", "61f2affa"} {
 		for _, tg := range dialects {
 			t.Run(release+"-"+tg.driver, func(t *testing.T) {
 				t.Parallel()
@@ -150,6 +150,35 @@ func TestTablesOfReleasesTakeTimers(t *testing.T) {
 	}
 }
 
+// Stored timers fire at their time with their message, and their keys still move and cancel them.
+func TestTimersOfReleases(t *testing.T) {
+	t.Parallel()
+	for _, tg := range dialects {
+		t.Run(tg.driver, func(t *testing.T) {
+			t.Parallel()
+			due := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
+			e := newEnv(t, tg, restore(t, tg, "61f2affa", "-timers"), testbroker.ManualClock(due.Add(-time.Hour)))
+			e.store = e.newStore(sqlmq.WithTimers())
+			require.NoError(t, e.store.CheckTables(e.ctx))
+			require.True(t, e.cancelTimer("cancelled"))
+			e.schedule("moved", rocketmq.DelayFor(time.Minute), message("k", "moved up"))
+			e.relay(e.store)
+
+			e.cluster.Advance(time.Hour - time.Millisecond)
+			require.Equal(t, []string{"moved up"}, e.bodies("k"))
+			e.cluster.Advance(time.Millisecond)
+			require.Equal(t, []string{"moved up", "waiting"}, e.bodies("k"))
+			require.Zero(t, e.count("rocketmq_timers"))
+			events := e.cluster.Messages("events")
+			require.Len(t, events, 1)
+			require.Equal(t, &rocketmq.Message{
+				Topic: "events", Body: []byte("due\x00\xff"), Tag: "paid", Keys: []string{"a", "b"}, ShardingKey: "customer",
+				Properties: map[string]string{"region": "eu"},
+			}, events[0].Message())
+		})
+	}
+}
+
 func TestInboxOfReleases(t *testing.T) {
 	onReleased(t, func(t *testing.T, e *env) {
 		seen := []*rocketmq.MessageView{{Topic: "orders", ID: "id", Tag: "paid", Keys: []string{"a", "b"}, Body: []byte("seen")}}
@@ -186,7 +215,7 @@ func TestOutcomesOfReleases(t *testing.T) {
 // new ones.
 func TestNamespaceAndLiteRowsOfReleases(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"49aa1346", "5a47fc25"} {
+	for _, release := range []string{"49aa1346", "5a47fc25", "61f2affa"} {
 		t.Run(release, func(t *testing.T) { checkReleasedLiteRows(t, release) })
 	}
 }

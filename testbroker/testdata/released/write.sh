@@ -46,6 +46,9 @@ if [ -d grpcmq ]; then # it came with format 4
 	go build -o write.bin writer/write.go writer/zeros.go
 	serve zeros KILL 'flushDiskType=SYNC_FLUSH\nflushIntervalConsumeQueue=3600000\n' -broadcast
 fi
+if [ -e internal/sdk/offset/finished.go ]; then # it came with format 5
+	go run writer/write.go writer/finished.go -dir finished && pack finished
+fi
 if [ -d sqlmq ]; then
 	go run writer/write.go writer/consumers.go -dir consumers && pack consumers
 	for package in cmd/rmq internal/test/sqlmqtest; do
@@ -55,6 +58,9 @@ if [ -d sqlmq ]; then
 		cp "$data/write_test.go" "$package"
 		if [ -d grpcmq ]; then
 			cp "$data/write4_test.go" "$package"
+		fi
+		if [ -e "$data/write5_test.go" ] && grep -q '^func WithTimers' sqlmq/*.go; then
+			cp "$data/write5_test.go" "$package"
 		fi
 		OUT=$data/$commit REQUIRE_DATABASES=1 go -C "$package" test -run TestWriteReleased
 	done
