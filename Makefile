@@ -94,25 +94,25 @@ slow: ## run the tests that "go test ./..." leaves out because they are slow or 
 
 .PHONY: race
 race: ## run the tests of PKG, slow ones too, under the race detector, in random order, uncached
-	GO=$(GO) .ci/race -tags slow -count=1 -shuffle=on -timeout 2h $(PKG)
+	$(GO) test -race -tags slow -count=1 -shuffle=on -timeout 2h $(PKG)
 
 # The packages of this module that applications link, and the test of their blocking calls.
 SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}' . ./admin ./consumer ./consumer/servicehttp ./event ./grpcmq ./producer ./rebalance ./selector ./sqlmq ./topology ./txn) ./internal/test/blocking
 
 .PHONY: race-sdk
 race-sdk: ## like race, but only for the SDK, and without the slow tests
-	GO=$(GO) .ci/race -count=1 -shuffle=on -p 3 $(SDK)
+	$(GO) test -race -count=1 -shuffle=on -p 3 $(SDK)
 
 # The packages of the servers and programs. race-promises stands for package interop.
 SERVERS = $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' $(SDK))" | grep -vE '/(docs|interop|internal/test/(archtest|blocking))$$')
 
 .PHONY: race-servers
 race-servers: ## like race-sdk, for all other packages
-	GO=$(GO) .ci/race -count=1 -shuffle=on -p 3 $(SERVERS)
+	$(GO) test -race -count=1 -shuffle=on -p 3 $(SERVERS)
 
 .PHONY: race-promises
 race-promises: ## a sample of the promises under the race detector, in virtual time
-	GO=$(GO) .ci/race -count=1 -timeout 2h -run 'TestPromises$$' ./interop
+	$(GO) test -race -count=1 -timeout 2h -run 'TestPromises$$' ./interop
 
 CHROMIUM ?= chromium
 .PHONY: sql
@@ -133,7 +133,7 @@ nested: ## test the nested modules that "make sql" does not; the integrations un
 $(NESTED:%=nested/%): nested/%:
 	@echo $*
 	@cd $* && case $* in \
-		contrib/*|examples/jobs) GO=$(GO) "$(CURDIR)/.ci/race" ./...;; \
+		contrib/*|examples/jobs) $(GO) test -race ./...;; \
 		internal/test/sqlmqtest) ;; \
 		*) $(GO) test ./...;; \
 	esac
