@@ -70,7 +70,7 @@ func TestDependenciesOfUsers(t *testing.T) {
 	for name, text := range map[string]string{
 		"main.go": code + ")\n\nfunc main() {}\n",
 		"go.sum":  string(sums), // known sums need no network
-		"go.mod": "module example.com/app\n\ngo 1.26.0\n\nrequire " + modulePath + " v0.0.0\n\n" +
+		"go.mod": "module example.com/app\n\ngo 1.27.0\n\nrequire " + modulePath + " v0.0.0\n\n" +
 			"replace " + modulePath + " => " + filepath.ToSlash(root) + "\n",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
@@ -118,7 +118,7 @@ func TestDependenciesOfUsers(t *testing.T) {
 func TestNestedModules(t *testing.T) {
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
-	work, args := "go 1.26.0\n\nuse "+strconv.Quote(root)+"\n", []string{"vet"}
+	work, args := "go 1.27.0\n\nuse "+strconv.Quote(root)+"\n", []string{"vet"}
 	for _, dir := range []string{"bench", "examples/shop"} {
 		work += "use " + strconv.Quote(filepath.Join(root, filepath.FromSlash(dir))) + "\n"
 		args = append(args, modulePath+"/"+dir+"/...")

@@ -16,7 +16,7 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm # the tests start the databases of Debian's packages
+      image: golang:1.27-bookworm # the tests start the databases of Debian's packages
       options: --init # reaps the children of killed servers
     timeout-minutes: 90 # with cold caches
     steps:
@@ -25,7 +25,7 @@ jobs:
           fetch-depth: 0 # the contrib modules and "make compat" need earlier commits
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - run: git config --system safe.directory '*' # the checkout belongs to the runner's user
@@ -36,8 +36,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { os: macos-latest, go: 1.26.x }
-          - { os: windows-latest, go: 1.26.x }
+          - { os: macos-latest, go: 1.27.x }
+          - { os: windows-latest, go: 1.27.x }
           - { os: ubuntu-24.04, go: stable }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
@@ -59,7 +59,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
       - run: |
           for arch in amd64 arm64; do
@@ -74,7 +74,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x # as for releases; go.mod names the oldest, which lacks later fixes
+          go-version: 1.27.x # as for releases; go.mod names the oldest, which lacks later fixes
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - run: make vuln

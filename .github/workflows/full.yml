@@ -38,7 +38,7 @@ jobs:
             # The tests start the databases of Debian's packages. Other stages run on the runner itself.
             image=
             if [[ $(declare -f "stage_$stage") == *install_databases* ]]; then
-              image=golang:1.26-bookworm
+              image=golang:1.27-bookworm
             fi
             printf '{"stage":"%s","image":"%s"}\n' "$stage" "$image"
           done | paste -s -d , -)
@@ -68,7 +68,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache: false # root would own its files
       # The stages take these programs from micromamba, which the runner lacks.

@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x # the programs get the latest fixes of the standard library
+          go-version: 1.27.x # the programs get the latest fixes of the standard library
           check-latest: true
           cache: false
       - uses: goreleaser/goreleaser-action@v6

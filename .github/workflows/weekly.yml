@@ -35,7 +35,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
       - run: make deployments SITE=${{ matrix.site }} INTEROPFLAGS=-all
 
@@ -59,7 +59,7 @@ jobs:
           fetch-depth: 0 # tests build earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - run: make ${{ matrix.target }}
@@ -72,7 +72,7 @@ jobs:
   sql-kill:
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm # the tests start the databases of Debian's packages
+      image: golang:1.27-bookworm # the tests start the databases of Debian's packages
       options: --init # reaps the children of killed servers
     timeout-minutes: 240
     steps:
@@ -81,7 +81,7 @@ jobs:
           fetch-depth: 0 # tests build earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - run: git config --system safe.directory '*' # the checkout belongs to the runner's user

@@ -1,7 +1,7 @@
 // The same program with release 2.1.2 of the official Go client: go build -modfile release.mod
 module github.com/gorocketmq/rocketmq/interop/goclient
 
-go 1.26
+go 1.27.0
 
 require github.com/apache/rocketmq-client-go/v2 v2.1.2
 

@@ -26,7 +26,7 @@ func newRepository(t *testing.T) repository {
 		"GIT_CONFIG_GLOBAL=" + os.DevNull, "GIT_CONFIG_NOSYSTEM=1", "GOFLAGS=-buildvcs=false", "GOPROXY=off", "GOWORK=off",
 	}}}
 	const (
-		goLine   = "\ngo 1.26.0\n"
+		goLine   = "\ngo 1.27.0\n"
 		requires = "require " + sdk + " v0.0.0\nreplace " + sdk + " => ../..\n"
 	)
 	for name, text := range map[string]string{
@@ -171,7 +171,7 @@ func TestPinCheckComparesSources(t *testing.T) {
 	r.write("client.go", "package rocketmq // committed\n")
 	r.git("rm", "--quiet", "selector/selector.go")
 	r.commit()
-	r.write("go.mod", "module "+sdk+"\ngo 1.26.0 // not committed\n")
+	r.write("go.mod", "module "+sdk+"\ngo 1.27.0 // not committed\n")
 	r.write("internal/windows/windows.go", "package windows // not committed\n")
 	r.write("internal/broker/static/a.html", "not committed")
 	r.write("testbroker/untracked_freebsd.go", "package testbroker\n")
