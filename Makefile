@@ -23,11 +23,11 @@ help: ## list the targets
 ##@ All checks
 
 .PHONY: ci
-ci: ## the checks for every change; needs a JDK, Maven, promtool and the databases, or root on Debian; at most 25 minutes
+ci: ## the checks for every change; needs Java 25 and Maven 3.10, and promtool and the databases or root on Debian; at most 25 minutes
 	bash .ci/run
 
 .PHONY: full
-full: ## the checks for a release, with a new seed; resumes on the same tree; needs root on Debian, and GoReleaser or micromamba
+full: ## the checks for a release, with a new seed; resumes on the same tree; needs the languages of "make interop", root on Debian, and GoReleaser or micromamba
 	bash .ci/run full
 
 ##@ Build and static checks
@@ -174,7 +174,7 @@ readme: ## run the commands of README.md, each block in a new shell
 INTEROP = $(GO) test -tags interop -count=1 -timeout 4h -v ./interop
 
 .PHONY: interop
-interop: ## against Apache's clients, tools and servers, each test at one of 5.5.0, 5.3.3 and 4.9.7; needs a JDK (17 or newer), Maven, Python, Node.js and Rust
+interop: ## against Apache's clients, tools and servers, each test at one of 5.5.0, 5.3.3 and 4.9.7; needs Java 25, Maven 3.10, Python 3.15, Node.js 26 and Rust 1.100
 	$(INTEROP) -run "^($$(grep -l '^//go:build interop' interop/*_test.go | xargs sed -n 's/^func \(Test[A-Za-z0-9]*\)(t .*/\1/p' | paste -s -d '|' -))$$" \
 		-skip '^Test(Deployments|Releases)$$' $(INTEROPFLAGS)
 

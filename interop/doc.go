@@ -2,7 +2,7 @@
 // the real Apache RocketMQ name server and broker, and Apache's Java client, the
 // official Go client and mqadmin against cmd/rmqbroker. It exports nothing. The
 // tests need the build tag "interop"; "make interop", "make deployments" and "make releases" run them.
-// They require a JDK (17 or newer) and Maven. The gRPC tests also require Python, Node.js and Rust.
+// They require Java 25 and Maven 3.10. The gRPC tests also require Python 3.15, Node.js 26 and Rust 1.100.
 // Package internal/test/apache downloads Apache's jars once, and launches its servers. Each pairing
 // prints one line that starts with "pairing:".
 //

@@ -28,6 +28,7 @@ jobs:
           go-version: 1.27.x
           check-latest: true
           cache-dependency-path: "**/go.sum"
+      - uses: ./.github/actions/peers
       - run: git config --system safe.directory '*' # the checkout belongs to the runner's user
       - run: bash .ci/run
 

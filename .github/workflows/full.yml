@@ -53,7 +53,7 @@ jobs:
       fail-fast: false
       matrix:
         include: ${{ fromJSON(needs.plan.outputs.stages) }}
-    runs-on: ubuntu-24.04 # has a JDK, Maven, Python, Node.js, Rust and Chromium
+    runs-on: ubuntu-24.04 # has rustup and Chromium
     container:
       image: ${{ matrix.image }} # empty: no container
       options: --init # reaps the children of killed servers
@@ -71,6 +71,9 @@ jobs:
           go-version: 1.27.x
           check-latest: true
           cache: false # root would own its files
+      - uses: ./.github/actions/peers
+        with:
+          all: ${{ matrix.stage == 'peers' }}
       # The stages take these programs from micromamba, which the runner lacks.
       - if: matrix.stage == 'static'
         run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12

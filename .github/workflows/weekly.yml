@@ -29,7 +29,7 @@ jobs:
           - faults-5.5.0
           - controller-5.3.3
           - acting-5.3.3
-    runs-on: ubuntu-24.04 # has a JDK, Maven and nginx
+    runs-on: ubuntu-24.04 # has nginx
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -37,6 +37,7 @@ jobs:
         with:
           go-version: 1.27.x
           check-latest: true
+      - uses: ./.github/actions/peers
       - run: make deployments SITE=${{ matrix.site }} INTEROPFLAGS=-all
 
   long:
@@ -51,7 +52,7 @@ jobs:
           - model
           - chaos
           - crash
-    runs-on: ubuntu-24.04 # also has Python, Node.js and Rust
+    runs-on: ubuntu-24.04 # has rustup
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
@@ -62,6 +63,9 @@ jobs:
           go-version: 1.27.x
           check-latest: true
           cache-dependency-path: "**/go.sum"
+      - uses: ./.github/actions/peers
+        with:
+          all: ${{ startsWith(matrix.target, 'interop') }}
       - run: make ${{ matrix.target }}
       - uses: actions/upload-artifact@v4
         if: failure() && startsWith(matrix.target, 'fuzz')
@@ -84,10 +88,10 @@ jobs:
           go-version: 1.27.x
           check-latest: true
           cache-dependency-path: "**/go.sum"
+      - uses: ./.github/actions/peers
       - run: git config --system safe.directory '*' # the checkout belongs to the runner's user
       - shell: bash
         run: |
           source .ci/install
           install_databases
-          install_java
           make sql-kill

@@ -77,7 +77,7 @@ func download(ctx context.Context, dir string, artifacts []Artifact) error {
 		return err
 	}
 	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", file,
-		"org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies",
+		"org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies",
 		"-DincludeScope=runtime", "-DoutputDirectory="+partial)
 	if out, err := mvn.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)

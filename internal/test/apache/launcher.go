@@ -1,5 +1,5 @@
 // Package apache launches any release of Apache RocketMQ on loopback, for tests and benchmarks. It needs
-// a JDK (17 or later) and Maven.
+// Java 25 and Maven 3.10.
 //
 // It downloads the jars, writes the configuration and returns the command. Callers run that command in
 // the way they run rmqbroker.
