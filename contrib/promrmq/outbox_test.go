@@ -60,7 +60,7 @@ func TestWatchAll(t *testing.T) {
 	outbox := struct {
 		consumer.Runner
 		relay
-	}{relay: relay{Table: "a", Measured: time.Now(), Backlog: 9}}
+	}{Table: "a", Measured: time.Now(), Backlog: 9}
 	stop := m.WatchAll(consumer.Combine(member, consumer.Combine(outbox)))
 	require.Subset(t, values(t, m), map[string]int{"lag_messages G T": 10, "outbox_backlog_messages a": 9})
 	stop()

@@ -25,19 +25,20 @@ const (
 
 func marshal(topic string, msg *message.Message) *rocketmq.Message {
 	m := &rocketmq.Message{Topic: topic, Body: msg.Payload, Properties: make(map[string]string, len(msg.Metadata)+1)}
-	envelope := uuidField + "=" + url.QueryEscape(msg.UUID)
+	var envelope strings.Builder
+	envelope.WriteString(uuidField + "=" + url.QueryEscape(msg.UUID))
 	if len(m.Body) == 0 {
 		m.Body = []byte{0}
-		envelope += "&" + emptyField
+		envelope.WriteString("&" + emptyField)
 	}
 	for k, v := range msg.Metadata {
 		if plain(k) && plain(v) && !reserved(k) {
 			m.Properties[k] = v
 		} else {
-			envelope += "&" + metadataPrefix + url.QueryEscape(k) + "=" + url.QueryEscape(v)
+			envelope.WriteString("&" + metadataPrefix + url.QueryEscape(k) + "=" + url.QueryEscape(v))
 		}
 	}
-	m.Properties[envelopeProperty] = envelope
+	m.Properties[envelopeProperty] = envelope.String()
 	if plain(msg.UUID) && !strings.Contains(msg.UUID, " ") {
 		m.Keys = []string{msg.UUID}
 	}

@@ -10,7 +10,7 @@ import (
 
 func FuzzDecodeMessage(f *testing.F) {
 	rlog.SetLogLevel("fatal")
-	m := &MessageExt{Message: Message{Topic: "T", Body: []byte("m"), Flag: -3}, BornHost: "[::1]:5", StoreHost: "10.0.0.1:10911", QueueOffset: 7}
+	m := &MessageExt{Topic: "T", Body: []byte("m"), Flag: -3, BornHost: "[::1]:5", StoreHost: "10.0.0.1:10911", QueueOffset: 7}
 	m.WithTag("t")
 	f.Add(m.record())
 	f.Add(m.record()[:50])

@@ -28,7 +28,7 @@ type sendSettings struct {
 }
 
 func newOptions(opts []Option) *producerOptions {
-	o := &producerOptions{selector: NewRoundRobinQueueSelector(), sendSettings: sendSettings{retries: 3, queues: 4, threshold: 4096, level: 5}}
+	o := &producerOptions{selector: NewRoundRobinQueueSelector(), retries: 3, queues: 4, threshold: 4096, level: 5}
 	o.Group = "DEFAULT_PRODUCER"
 	if replaced.Before(replaced.DefaultProducerGroup) {
 		o.Group = "DEFAULT_CONSUMER"

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -125,8 +126,8 @@ func (l *load) close() {
 	l.consuming.stop()
 	ctx, cancel := context.WithTimeout(l.c.t.Context(), patience)
 	defer cancel()
-	for i := len(l.closers) - 1; i >= 0; i-- {
-		if err := l.closers[i](ctx); err != nil {
+	for _, closer := range slices.Backward(l.closers) {
+		if err := closer(ctx); err != nil {
 			l.c.log.Info("CHAOS: closing a client", "err", err)
 		}
 	}

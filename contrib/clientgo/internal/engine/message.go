@@ -187,7 +187,7 @@ func (ns Namespace) Incoming(views ...*rocketmq.MessageView) []*primitive.Messag
 	for i, v := range views {
 		h := &v.Record
 		m := &primitive.MessageExt{
-			Message:     primitive.Message{Topic: ns.Wrap(v.Topic), Body: bytes.Clone(v.Body), Flag: h.Flag, TransactionId: strings.Clone(v.TransactionID), Queue: ns.Queue(v.Queue)},
+			Topic: ns.Wrap(v.Topic), Body: bytes.Clone(v.Body), Flag: h.Flag, TransactionId: strings.Clone(v.TransactionID), Queue: ns.Queue(v.Queue),
 			QueueOffset: v.Offset, ReconsumeTimes: int32(v.Attempt - 1),
 			BornTimestamp: v.BornAt.UnixMilli(), StoreTimestamp: v.StoredAt.UnixMilli(),
 			StoreSize: h.Size, SysFlag: h.SysFlag, BodyCRC: h.BodyCRC, PreparedTransactionOffset: h.PreparedOffset,
