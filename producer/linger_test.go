@@ -35,8 +35,7 @@ func TestLinger(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, 1, o.seen(), "a delayed message is sent alone and at once")
 		require.NoError(t, o.err(50))
-		time.Sleep(10 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Millisecond)
 		require.Empty(t, o.checkOnce(t, 51))
 		require.Equal(t, 10*time.Millisecond, time.Since(start))
 		require.Equal(t, 1, b.batches)
@@ -83,8 +82,7 @@ func TestLingerFullAndFailed(t *testing.T) {
 		}
 		synctest.Wait()
 		require.Equal(t, 16, o.seen(), "four full batches of four")
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Len(t, o.checkOnce(t, 20), 20)
 		var be *rocketmq.BrokerError
 		require.ErrorAs(t, o.err(0), &be)

@@ -17,8 +17,7 @@ func TestProgressMakesRoomForOutput(t *testing.T) {
 		var screen logtest.Log
 		c := &call{process: &process{stdout: &screen, stderr: &screen, terminal: true, watched: true}}
 		tick := func() {
-			time.Sleep(progressInterval)
-			synctest.Wait()
+			synctest.Sleep(progressInterval)
 		}
 		shown := c.startProgress("Sent", "message", 9)
 		shown.done.Add(1)

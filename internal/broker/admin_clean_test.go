@@ -39,8 +39,7 @@ func testFullDisk(t *testing.T) {
 	b, p := startVirtual(t, withDisk(&g))
 	fillTo := func(used float64) {
 		g.used.Store(used)
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 	}
 	require.NoError(t, b.CreateTopic(t.Context(), "T", 1))
 	for i := range 3 {

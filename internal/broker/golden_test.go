@@ -212,7 +212,7 @@ func sameShape(t *testing.T, at string, want, got any) {
 	case map[string]any:
 		got, ok := got.(map[string]any)
 		require.True(t, ok, at)
-		if i := strings.LastIndexByte(at, '.'); i >= 0 && slices.Contains(keyedByData, at[i+1:]) {
+		if _, key, ok := strings.CutLast(at, "."); ok && slices.Contains(keyedByData, key) {
 			require.Equal(t, len(want) > 0, len(got) > 0, at)
 			for k, w := range want {
 				if g, both := got[k]; both {

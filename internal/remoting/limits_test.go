@@ -273,8 +273,7 @@ func TestHalfOpenHandshakesLockNobodyOut(t *testing.T) {
 		g.connect(badHost, hello)
 		time.Sleep(staleHandshake)
 		require.NoError(t, use(g.connect(badHost, nil)), "not even clients of the same host")
-		time.Sleep(g.timeout)
-		synctest.Wait()
+		synctest.Sleep(g.timeout)
 		require.Zero(t, g.guard.handshakes.taken)
 	})
 }

@@ -53,8 +53,7 @@ func TestIdlingDelaysNoLimit(t *testing.T) {
 		began := time.Now()
 		poll := startTimed(t, c, 30*time.Second)
 		for range 100 {
-			time.Sleep(tick)
-			synctest.Wait()
+			synctest.Sleep(tick)
 			require.False(t, c.watched.Load())
 		}
 		require.WithinDuration(t, began.Add(9*time.Second), <-reported, tick)

@@ -14,13 +14,12 @@ import (
 // javaHost parses a host in the format of the vectors, ip|port.
 func javaHost(t *testing.T, s string) netip.AddrPort {
 	t.Helper()
-	i := strings.LastIndexByte(s, '|')
-	require.Positive(t, i, s)
-	ip := s[:i]
+	ip, port, ok := strings.CutLast(s, "|")
+	require.True(t, ok, s)
 	if a, err := netip.ParseAddr(ip); err == nil && a.Is6() {
 		ip = "[" + ip + "]"
 	}
-	return netip.MustParseAddrPort(ip + ":" + s[i+1:])
+	return netip.MustParseAddrPort(ip + ":" + port)
 }
 
 func requireRecord(t *testing.T, want vector, got *Record) {

@@ -48,8 +48,7 @@ func TestRepeatedFailures(t *testing.T) {
 		assert.Less(t, len(got), 20)
 		assert.Greater(t, len(got), 10, "at least one a minute")
 
-		time.Sleep(2 * maxInterval)
-		synctest.Wait()
+		synctest.Sleep(2 * maxInterval)
 		total := 1
 		for _, line := range append(got, out.Take()...) {
 			var suppressed int

@@ -73,7 +73,7 @@ func ParsePeer(text string) (Peer, error) {
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || name == "" || host == "" {
 		return Peer{}, fmt.Errorf("member %q: want name-host:port, such as n0-10.0.0.1:40911", text)
 	}
-	if i := strings.LastIndex(host, "-"); i >= 0 && net.ParseIP(host[i+1:]) != nil {
+	if _, last, ok := strings.CutLast(host, "-"); ok && net.ParseIP(last) != nil {
 		return Peer{}, fmt.Errorf(`member %q: want name-host:port, such as n0-10.0.0.1:40911; a name cannot contain "-"`, text)
 	}
 	return Peer{name, addr}, nil

@@ -168,8 +168,7 @@ func TestReceiverFailures(t *testing.T) {
 					}
 				})
 				r.Start()
-				time.Sleep(10 * time.Minute)
-				synctest.Wait()
+				synctest.Sleep(10 * time.Minute)
 				st := r.State()
 				r.Stop()
 				require.Error(t, st.Problem)

@@ -235,8 +235,7 @@ func TestFrozenReplica(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			require.Equal(t, []int64{1, pos + 1}, log.replicas())
 		}
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Len(t, s.Replicas(), 1)
 	})
 }

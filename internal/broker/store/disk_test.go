@@ -54,8 +54,7 @@ func TestFullDisk(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				r.put("T", 0, "at the limit")
 				u.set(dir, 0.91, nil)
-				time.Sleep(10 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(10 * time.Second)
 				for range 3 {
 					res, pending := r.Put(message("T", 0, "refused"), nil)
 					require.False(t, pending)
@@ -72,14 +71,12 @@ func TestFullDisk(t *testing.T) {
 				require.Equal(t, 0.91, max(r.Stats().LogDiskUsed, r.Stats().QueueDiskUsed))
 
 				u.set(dir, 0, errors.New("nobody knows"))
-				time.Sleep(10 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(10 * time.Second)
 				res, _ := r.Put(message("T", 0, "refused"), nil)
 				require.Equal(t, store.ServiceNotAvailable, res.Status, "what is not known has not changed")
 
 				u.set(dir, 0.2, nil)
-				time.Sleep(10 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(10 * time.Second)
 				require.EqualValues(t, 2, r.put("T", 0, "after").QueueOffset)
 				r.settle()
 				require.Equal(t, []string{"before", "at the limit", "after"}, r.bodies("T", 0, 0))
@@ -199,8 +196,7 @@ func TestNoRoomForQueues(t *testing.T) {
 			want = append(want, fmt.Sprint(len(want)))
 			r.put("T", 0, want[len(want)-1])
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		res, _ := r.Put(message("T", 0, "refused"), nil)
 		require.Equal(t, store.ServiceNotAvailable, res.Status)
 		require.ErrorIs(t, res.Err, syscall.ENOSPC)
@@ -209,14 +205,12 @@ func TestNoRoomForQueues(t *testing.T) {
 		require.Contains(t, bad.Path, filepath.Join("consumequeue", "T", "0"))
 
 		u.set("commitlog", 0.88, nil) // forced cleaning
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		have := r.bodies("T", 0, r.MinOffset("T", 0))
 		require.Len(t, have, 20-int(r.MinOffset("T", 0)), "one queue file")
 		u.set("commitlog", 0.5, nil)
 		fs.fill("")
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.EqualValues(t, len(want), r.put("T", 0, "after").QueueOffset)
 		r.settle()
 		first := r.MinOffset("T", 0)

@@ -345,15 +345,12 @@ func TestFlushIntervals(t *testing.T) {
 			return res.End
 		}
 		small := put(10)
-		time.Sleep(9900 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(9900 * time.Millisecond)
 		require.Zero(t, s.Stats().Flushed, "one page waits for the thorough flush")
-		time.Sleep(200 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(200 * time.Millisecond)
 		require.Equal(t, small, s.Stats().Flushed)
 		big := put(4 * mfile.PageSize)
-		time.Sleep(600 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(600 * time.Millisecond)
 		require.Equal(t, big, s.Stats().Flushed, "four pages do not wait")
 	})
 }

@@ -174,8 +174,7 @@ func (f *faulty) answer(l *late, res store.PutResult, pending bool) {
 // settle waits for the results and checks them.
 func (f *faulty) settle() {
 	f.t.Helper()
-	time.Sleep(2 * time.Second) // longer than an answer may take
-	synctest.Wait()
+	synctest.Sleep(2 * time.Second) // longer than an answer may take
 	for ; f.judged < len(f.sent); f.judged++ {
 		l := f.sent[f.judged]
 		require.True(f.t, l.came)

@@ -232,10 +232,10 @@ func (r *rig) checkSent(m manifest) {
 
 func splitQueue(t testing.TB, name string) (string, int32) {
 	t.Helper()
-	i := strings.LastIndexByte(name, '/')
-	id, err := strconv.Atoi(name[i+1:])
+	topic, queue, _ := strings.CutLast(name, "/")
+	id, err := strconv.Atoi(queue)
 	require.NoError(t, err)
-	return name[:i], int32(id)
+	return topic, int32(id)
 }
 
 func plainBody(t testing.TB, r *wire.Record) []byte {

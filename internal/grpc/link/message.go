@@ -156,8 +156,8 @@ func parseReceipt(id, handle string) (r client.Receipt, logOffset int64) {
 	var offset, inner string
 	if parts := strings.SplitN(handle, ":", 3); len(parts) == 3 {
 		offset, inner = parts[0], parts[2]
-	} else if i := strings.LastIndexByte(handle, ' '); i >= 0 {
-		offset, inner = handle[i+1:], handle[:i]
+	} else {
+		inner, offset, _ = strings.CutLast(handle, " ")
 	}
 	logOffset, badOffset := strconv.ParseInt(offset, 10, 64)
 	if pop, err := wire.ParsePopHandle(inner); err == nil && badOffset == nil {

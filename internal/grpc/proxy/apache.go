@@ -216,9 +216,9 @@ func (r *receipt) encodeLikeApache() string {
 
 // parseApacheReceipt undoes encodeLikeApache. Such a handle does not show whether it is leased.
 func parseApacheReceipt(group, topic, handle string) (receipt, error) {
-	cut := strings.LastIndexByte(handle, ' ')
-	pop, errPop := wire.ParsePopHandle(handle[:max(cut, 0)])
-	offset, errOffset := strconv.ParseInt(handle[cut+1:], 10, 64)
+	inner, last, _ := strings.CutLast(handle, " ")
+	pop, errPop := wire.ParsePopHandle(inner)
+	offset, errOffset := strconv.ParseInt(last, 10, 64)
 	if errors.Join(errPop, errOffset) != nil {
 		return receipt{}, failf(pb.Code_INTERNAL_SERVER_ERROR, "java.lang.IllegalArgumentException: cannot parse the handle %.64q", handle)
 	}
