@@ -40,8 +40,10 @@ function reporter(client) {
 }
 
 async function start(Client, r, options) {
+  // Node.js refuses an IP address as the server name of TLS.
+  const endpoints = r.tls ? r.endpoints.replace('127.0.0.1', 'localhost') : r.endpoints;
   const client = new Client({
-    endpoints: r.endpoints, namespace: '', sslEnabled: r.tls, requestTimeout: 30_000,
+    endpoints, namespace: '', sslEnabled: r.tls, requestTimeout: 30_000,
     sessionCredentials: r.user && { accessKey: r.user, accessSecret: r.password }, ...options,
   });
   await client.startup();
