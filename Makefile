@@ -8,7 +8,7 @@ SYSTEMS  ?= linux darwin windows
 BIN      := $(CURDIR)/bin
 
 # Modules of their own, which keep their dependencies out of the SDK's go.mod.
-NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/jobs examples/shop internal/test/chaos internal/test/sqlmqtest internal/console/browser interop/goclient interop/switching tools
+NESTED := bench $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod)) examples/jobs examples/shop internal/test/chaos internal/test/sqlmqtest internal/console/browser interop/goclient interop/switching
 # The integrations.
 CONTRIB ?= $(patsubst %/go.mod,%,$(wildcard contrib/*/go.mod))
 
