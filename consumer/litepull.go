@@ -17,7 +17,7 @@ import (
 // Messages are pulled into a cache in the background. With [FromTopic] it is a member
 // of its group and shares the queues with the others; with [FromQueues] it reads given
 // queues. It corresponds to Java's DefaultLitePullConsumer. All methods are safe for
-// concurrent use.
+// concurrent use, but only one goroutine may poll.
 //
 // The first call that needs a broker connects. Call [LitePull.Ready] to connect
 // earlier.
@@ -26,9 +26,11 @@ import (
 //
 // By default offsets are committed in the background, at least every 5 s. A poll
 // confirms the messages of earlier polls: they are committed, and those of the latest
-// poll are not. So no message is lost in a crash, and few are returned again. If
-// several goroutines poll, use [WithManualCommit], because a poll would confirm
-// messages that another goroutine is still working on.
+// poll are not. So no message is lost in a crash, and few are returned again.
+//
+// A poll fails while another poll or a loop over [LitePull.Messages] is running, because it would
+// confirm messages that are still being worked on. So would [LitePull.Commit], with [WithManualCommit].
+// For work in parallel, finish all messages of a poll before the next one, or use a [Push].
 //
 // Close commits the confirmed messages. Call [LitePull.Commit] before to include those
 // of the latest poll.
@@ -42,7 +44,8 @@ import (
 //
 // # Failures
 //
-// There are no retries. To get a message again, use [LitePull.Seek].
+// There are no retries. The message at which a loop over [LitePull.Messages] is left comes again.
+// To get a message of [LitePull.Poll] again, call [LitePull.Seek] before the next poll.
 type LitePull struct {
 	l        *consume.PollConsumer
 	assigned *consume.AssignedPull // nil if the queues are shared within the group
@@ -141,6 +144,9 @@ func (p *LitePull) Ready(ctx context.Context) error { return p.l.Ready(ctx) }
 // until ctx ends, and then returns the error of ctx. After Close the error is
 // [rocketmq.ErrClosed].
 //
+// Each poll confirms all messages that Poll has returned before, so do not poll again while one of them has
+// failed: use [LitePull.Seek] first, or [LitePull.Messages] instead.
+//
 // A message that cannot be read is returned as a [*BodyError]; the next poll continues
 // after it. Until the consumer has connected, Poll returns the errors of
 // [LitePull.Ready]. Later failures are retried in the background, see
@@ -156,28 +162,15 @@ func (p *LitePull) Poll(ctx context.Context) ([]*rocketmq.MessageView, error) {
 }
 
 // Messages returns an iterator over the messages. The next iteration confirms the
-// message of the previous one, see [LitePull]; if you leave the loop, the last message
-// stays unconfirmed until the next poll, which continues after it. To get it again, use
-// [LitePull.Seek], or close the consumer without polling again. [LitePull.Commit] in the
-// loop includes the current message.
+// message of the previous one, see [LitePull]. If the loop is left, by return, break or a panic, its
+// last message is not confirmed: the next loop or poll gets it again, before later messages of its queue.
+// [LitePull.Commit] includes that message, in the loop or before the next poll, and it is not repeated then.
 //
-// The loop ends after an error of [LitePull.Poll], except a [*BodyError], after which
-// it can continue.
+// The loop ends after an error of [LitePull.Poll], except a [*BodyError]. To go past such a message,
+// continue the loop.
 func (p *LitePull) Messages(ctx context.Context) iter.Seq2[*rocketmq.MessageView, error] {
 	return func(yield func(*rocketmq.MessageView, error) bool) {
-		for {
-			msgs, err := p.l.Poll(ctx, 1)
-			if err != nil {
-				var body *consume.BodyError
-				if !yield(nil, publicBodyError(err)) || !errors.As(err, &body) {
-					return
-				}
-				continue
-			}
-			if !yield(msgs[0], nil) {
-				return
-			}
-		}
+		p.l.Each(ctx, func(m *rocketmq.MessageView, err error) bool { return yield(m, publicBodyError(err)) })
 	}
 }
 

@@ -431,16 +431,12 @@ func TestLitePullClose(t *testing.T) {
 		b.topic("T", 1)
 		cl := b.client()
 		l := newLite(t, cl, fromT, earliest)
-		polled := make(chan error, 2)
-		for range 2 {
-			go func() {
-				_, err := l.Poll(ctx)
-				polled <- err
-			}()
-		}
+		polled := resultOf(ctx, func(ctx context.Context) error {
+			_, err := l.Poll(ctx)
+			return err
+		})
 		synctest.Wait()
 		require.NoError(t, l.Close(ctx))
-		require.ErrorIs(t, <-polled, rocketmq.ErrClosed)
 		require.ErrorIs(t, <-polled, rocketmq.ErrClosed)
 		_, err := l.Poll(ctx)
 		require.ErrorIs(t, err, rocketmq.ErrClosed)

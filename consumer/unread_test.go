@@ -93,20 +93,6 @@ func TestQueuesThatCannotBeReadAreReported(t *testing.T) {
 	})
 }
 
-func TestOverlappingPollsAreReported(t *testing.T) {
-	for want, opts := range [][]consumer.LitePullOption{{fromT, consumer.WithManualCommit()}, {fromT}} {
-		virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
-			var logs logRecords
-			l := newLite(t, b.Client(t, logs.option()), opts...)
-			go func() { _, _ = l.Poll(t.Context()) }()
-			for range 2 {
-				require.Empty(t, pollAll(t, l))
-			}
-			require.Equal(t, want, logs.count(slog.LevelWarn))
-		})
-	}
-}
-
 // Apache's brokers announce it to one member only, and their answer lacks the remark of ours.
 func TestResetOfBroadcastingGroupIsReported(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {

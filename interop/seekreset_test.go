@@ -32,8 +32,8 @@ func TestSeekDoesNotUndoAReset(t *testing.T) {
 				}
 				for offset := range int64(4) {
 					require.Equal(t, offset, next())
+					x.ok(c.Commit(x.ctx))
 				}
-				x.ok(c.Commit(x.ctx))
 				failed := next()
 
 				_, err = d.admin.ResetOffset(x.ctx, x.name, o.topic, rocketmq.Earliest())

@@ -49,10 +49,9 @@ type PollConsumer struct {
 	closing run.Once
 	leaving atomic.Bool // Close calls the listener, which may commit
 
-	polls         atomic.Uint64 // the number of the latest poll, see polledState
-	polling       atomic.Int32  // calls of Poll that run
-	warnedOverlap atomic.Bool
-	wake          chan struct{} // one slot: line has something
+	polls   atomic.Uint64 // the number of the latest poll, see polledState
+	polling atomic.Bool   // Poll or Each is running
+	wake    chan struct{} // one slot: line has something
 
 	pollMu  sync.Mutex // guards all below, and polledState.place
 	line    fifo.Queue[*cursor]

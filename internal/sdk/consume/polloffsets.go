@@ -31,6 +31,26 @@ type polledState struct {
 	first    int64  // offset of the first message that it returned
 	limit    int64  // messages from here on never become done, see limitCommits
 	voided   voided
+	// left is the message at first, if the application has left its loop there. Later polls do not confirm it, but return it again.
+	left *leftMessage
+}
+
+// A leftMessage is the result of a poll for one message.
+type leftMessage struct {
+	msgs []*rocketmq.MessageView
+	err  error
+}
+
+// isLatest reports whether the latest poll has returned messages of the queue, and they are not committed.
+func (s *polledState) isLatest() bool { return s.lastPoll == s.l.polls.Load() }
+
+// returnedEnd returns the offset after the messages that the application has, or has had.
+func (s *polledState) returnedEnd(cur *cursor) int64 {
+	end := min(cur.Lowest(), s.limit)
+	if s.left != nil && !s.isLatest() {
+		return min(end, s.first)
+	}
+	return end
 }
 
 // voided are the messages that the application was working on when an operator reset the offset.
@@ -63,7 +83,7 @@ func (s *polledState) commitOffset(cur *cursor) int64 {
 	switch {
 	case s.l.manual:
 		return s.mark
-	case s.lastPoll == s.l.polls.Load():
+	case s.left != nil, s.isLatest():
 		return s.first
 	}
 	return min(cur.Lowest(), s.limit)
@@ -80,9 +100,7 @@ func (s *polledState) skipped(from, to int64) {
 // returned notes that the latest poll returns messages from an offset on.
 func (s *polledState) returned(offset int64) {
 	s.voided = voided{}
-	if now := s.l.polls.Load(); s.lastPoll != now {
-		s.lastPoll, s.first = now, offset
-	}
+	s.lastPoll, s.first = s.l.polls.Load(), offset
 }
 
 // manualOffsets is the [offsets] of an application that decides what is committed: nothing is
@@ -101,7 +119,7 @@ func (q *queue) outstanding() bool {
 		return false
 	}
 	off := q.cursor.commitOffsetLocked()
-	return off >= 0 && off < min(q.cursor.Lowest(), q.cursor.polled.limit)
+	return off >= 0 && off < q.cursor.polled.returnedEnd(q.cursor)
 }
 
 // markReturned marks all messages that were returned as done. It reports whether the broker has
@@ -114,7 +132,10 @@ func (q *queue) markReturned() bool {
 		return false
 	}
 	s := cur.polled
-	s.mark, s.lastPoll = min(cur.Lowest(), s.limit), 0
+	if s.isLatest() {
+		s.left = nil // The commit includes it.
+	}
+	s.mark, s.lastPoll = s.returnedEnd(cur), 0
 	confirmed, _ := cur.commits.Confirmed()
 	return s.mark != confirmed || cur.commits.MayBeLost()
 }
@@ -184,7 +205,7 @@ func notAssigned(key rocketmq.Queue) error {
 func (l *PollConsumer) keepsOwnOffsets(q *queue) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return l.manual && !l.commits.Load() && q.cursor.polled.lastPoll != l.polls.Load()
+	return l.manual && !l.commits.Load() && !q.cursor.polled.isLatest()
 }
 
 // drain implements [delivery].
