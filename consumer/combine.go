@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,7 +14,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
 // Runner is something that works until it is stopped, such as a [Push], an [Ordered] or a [Combined].
@@ -26,7 +26,21 @@ type Runner interface {
 
 // Combined runs the parts of a service as one: consumers, relays and servers. Package servicehttp has probes for it.
 // All methods are safe for concurrent use.
+//
+// # Start
+//
+// Consumers start at once. All other parts start when the consumers are ready, so that these miss nothing that the
+// others cause: a consumer with [Broadcast] hears of each change after a part has filled its cache, and a new group gets the first
+// messages of its own relay. If the service stops before that, their Run is not called.
+//
+// The wait for a broadcast has no limit. Another consumer has the offsets of its group, and is awaited for 10 s, or up to 3 min
+// while it has a problem, such as a broker that does not respond. Then it logs a warning.
+//
+// A consumer is a part with the method Info of [Push]. A part that has to run earlier, such as a server for probes, can
+// implement [Holder].
 type Combined struct {
+	outerReady <-chan struct{} // see Hold; nil unless it is a part of another Combined
+
 	runCtx  atomic.Pointer[context.Context] // of Run; nil before
 	stopped context.Context                 // its cause is the first failure, or ErrClosed
 	stop    context.CancelCauseFunc
@@ -36,11 +50,21 @@ type Combined struct {
 	faults []error
 }
 
+// A Holder is a part that a [Combined] starts at once, because it holds back its work by itself.
+type Holder interface {
+	// Hold is called before Run. The channel is closed when the consumers are ready, and never if the service stops before.
+	Hold(consumersReady <-chan struct{})
+}
+
 type part struct {
 	Runner
-	input  bool
-	result atomic.Pointer[error] // nil until Run has returned
+	input   bool
+	waiting atomic.Bool           // for the consumers
+	result  atomic.Pointer[error] // nil until Run has returned
 }
+
+// consumerPart is a consumer, or a type that wraps one.
+type consumerPart interface{ Info() Info }
 
 // Combine returns a [Runner] that runs all runners until one of them fails. It starts nothing.
 func Combine(runners ...Runner) *Combined {
@@ -95,7 +119,7 @@ func (c *Combined) currentParts() []*part {
 	return c.parts
 }
 
-// Run runs all runners at the same time, and returns when all have returned. It can be called once.
+// Run starts the consumers and then the other parts, and returns when all have returned. It can be called once.
 //
 // When ctx ends or a runner fails, the contexts of all are cancelled, inputs first, so consumers wait for their
 // handlers and commit as usual. A runner that returns nil, for example because it was closed, does not
@@ -116,13 +140,23 @@ func (c *Combined) Run(ctx context.Context) error {
 	}
 	defer c.stop(rocketmq.ErrClosed)
 	parts := c.currentParts()
-	ctx = bridge.WithStartGate(ctx, c.awaitConsumers)
 	forOthers := ctx
 	if slices.ContainsFunc(parts, func(p *part) bool { return p.input }) {
 		forOthers = context.WithoutCancel(ctx)
 	}
 	inputs := run.NewGroup(ctx)
 	others := run.NewGroup(forOthers)
+	consumersReady := c.outerReady
+	if consumersReady == nil {
+		ready := make(chan struct{})
+		consumersReady = ready
+		inputs.Go(func(ctx context.Context) {
+			c.awaitConsumers(ctx)
+			if ctx.Err() == nil && c.stopped.Err() == nil {
+				close(ready)
+			}
+		})
+	}
 	ended := make(chan error, len(parts))
 	var running atomic.Int64
 	running.Store(int64(len(parts)))
@@ -132,7 +166,7 @@ func (c *Combined) Run(ctx context.Context) error {
 			g = inputs
 		}
 		g.Go(func(ctx context.Context) {
-			err := p.run(ctx)
+			err := p.run(ctx, consumersReady)
 			ended <- err
 			if running.Add(-1) == 0 || err != nil {
 				c.stop(cmp.Or(err, rocketmq.ErrClosed))
@@ -154,50 +188,85 @@ func (c *Combined) Run(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// awaitConsumers is the [bridge.StartGate] of the service.
-func (c *Combined) awaitConsumers(ctx context.Context) error {
+// Hold implements [Holder], so that the parts of an inner Combined also wait for the consumers of the outer one.
+func (c *Combined) Hold(consumersReady <-chan struct{}) { c.outerReady = consumersReady }
+
+// awaitConsumers waits for all consumers, also inside of other Combineds, or until ctx ends.
+func (c *Combined) awaitConsumers(ctx context.Context) {
+	waits := run.NewGroup(ctx)
+	defer waits.Stop()
 	for _, p := range c.currentParts() {
-		var err error
 		switch r := p.Runner.(type) {
-		case *Combined:
-			err = r.awaitConsumers(ctx)
-		case interface{ Info() Info }:
-			if err = p.awaitStart(ctx); err != nil {
-				err = fmt.Errorf("group %s: %w", r.Info().Group, err)
-			}
-		}
-		if err != nil {
-			return err
+		case interface{ awaitConsumers(context.Context) }:
+			waits.Go(r.awaitConsumers)
+		case consumerPart:
+			waits.Go(func(ctx context.Context) { p.awaitReady(ctx, r.Info()) })
 		}
 	}
-	return nil
+	waits.Wait()
 }
 
-// healthyStartWait is how long a relay waits for a consumer that reaches its brokers. One that takes longer waits
-// for the previous owner of a queue, so its group is not new.
-const healthyStartWait = 10 * time.Second
+const (
+	// healthyStartWait is how long parts wait for a consumer that reaches its brokers. One that takes longer waits
+	// for the previous owner of a queue, so its group is not new.
+	healthyStartWait = 10 * time.Second
+	// maxStartWait is the longest wait. Name servers drop a silent broker after two minutes, and a
+	// consumer that cannot start must not hold up the work for all others.
+	maxStartWait = 3 * time.Minute
+)
 
-// awaitStart waits until a consumer is ready. After healthyStartWait it only goes on while the consumer has a problem.
-func (p *part) awaitStart(ctx context.Context) error {
-	for {
+// awaitReady waits until a consumer is ready or closed, until it has had its time, or until ctx ends.
+func (p *part) awaitReady(ctx context.Context, info Info) {
+	for began := time.Now(); ; {
 		soon, cancel := context.WithTimeout(ctx, healthyStartWait)
 		err := p.Ready(soon)
 		timedOut := soon.Err() != nil
 		cancel()
 		switch {
-		case err == nil, errors.Is(err, rocketmq.ErrClosed):
-			return nil
+		case err == nil, errors.Is(err, rocketmq.ErrClosed), ctx.Err() != nil:
+			return
 		case !timedOut:
-			<-ctx.Done() // After a failure the service stops, and its relay must not send before that.
-			return err
-		case ctx.Err() != nil, p.health().Problem == nil:
-			return err
+			<-ctx.Done() // After a failure the service stops, and no part must start before that.
+			return
+		case info.Broadcast: // It may have no offsets, and would never get what is sent before its start.
+		case p.health().Problem == nil, time.Since(began) >= maxStartWait:
+			if m, ok := p.Runner.(interface{ logger() *slog.Logger }); ok {
+				m.logger().Warn("the other parts of the service start before this consumer is ready; "+
+					"if its group is new and starts at the end, it can miss their messages", "group", info.Group, "err", err)
+			}
+			return
 		}
 	}
 }
 
-func (p *part) run(ctx context.Context) error {
-	err := guard.Call[rocketmq.PanicError](func() error { return p.Run(ctx) })
+func (m *member) logger() *slog.Logger { return m.handle.Logger }
+
+// awaitTurn reports whether the part may run, after it has waited for the consumers if it has to.
+func (p *part) awaitTurn(ctx context.Context, consumersReady <-chan struct{}) bool {
+	switch r := p.Runner.(type) {
+	case Holder:
+		r.Hold(consumersReady)
+		return true
+	case consumerPart:
+		return true
+	}
+	p.waiting.Store(true)
+	defer p.waiting.Store(false)
+	select {
+	case <-consumersReady:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (p *part) run(ctx context.Context, consumersReady <-chan struct{}) error {
+	err := guard.Call[rocketmq.PanicError](func() error {
+		if !p.awaitTurn(ctx, consumersReady) {
+			return nil
+		}
+		return p.Run(ctx)
+	})
 	if panicked, ok := err.(*rocketmq.PanicError); ok { // Nothing else would show where.
 		err = fmt.Errorf("%w\n%s", err, panicked.Stack)
 	}

@@ -52,6 +52,9 @@ func (p *part) health() PartHealth {
 		h.Name = "group " + state.Group
 		h.Problem = state.problem()
 	}
+	if p.waiting.Load() {
+		h.Problem = errors.New("it waits until the consumers are ready")
+	}
 	if result := p.result.Load(); result != nil {
 		h.Failed = *result != nil
 		h.Problem = cmp.Or(*result, rocketmq.ErrClosed)

@@ -11,7 +11,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/producer"
 )
@@ -138,9 +137,7 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 // Run sends messages until ctx ends or the relay is closed. It then finishes its batch, for up to
 // 10 s, and returns like [Relay.Close]. Messages that are left stay in the outbox.
 //
-// As a part of a [consumer.Combined], it first waits until the consumers are ready, so that a new group gets the
-// messages of its own service. It waits 10 s for each, or up to 3 min while a broker does not respond to one.
-// Then it logs a warning, and sends all the same.
+// As a part of a [consumer.Combined], it starts when the consumers are ready.
 //
 // Run fails with [ErrSchema] if the tables are unusable when it starts, as
 // [Store.CheckTables] does, but without [WithTimers] it needs no right to insert. All other failures of the
@@ -151,8 +148,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 	remove := r.store.handle.Runtime.AddRelay(runningRelay{r})
 	defer remove()
-	gate := bridge.StartGateOf(ctx)
-	if r.stopping.Err() != nil || !r.work.Go(func(ctx context.Context) { r.serve(ctx, gate) }) {
+	if r.stopping.Err() != nil || !r.work.Go(r.serve) {
 		return rocketmq.ErrClosed
 	}
 	select {
@@ -214,7 +210,7 @@ func (r *Relay) end(ctx context.Context) error {
 	})
 }
 
-func (r *Relay) serve(ctx context.Context, gate bridge.StartGate) {
+func (r *Relay) serve(ctx context.Context) {
 	for {
 		limited, cancel := context.WithTimeout(r.stopping, statementTimeout)
 		err := r.store.checkForRelay(limited)
@@ -239,24 +235,10 @@ func (r *Relay) serve(ctx context.Context, gate bridge.StartGate) {
 		return
 	}
 	r.work.Go(func(context.Context) { r.measureLoop() })
-	r.awaitConsumers(gate)
 	if r.store.timers {
 		r.work.Go(func(ctx context.Context) { newMover(r).loop(ctx, events[timerSoon]) })
 	}
 	newForwarder(ctx, r).loop(ctx, events)
-}
-
-// consumersWait is the longest that a relay waits for the consumers of its service. Name servers drop a silent
-// broker after two minutes, and a consumer that cannot start must not hold up the messages for all others.
-const consumersWait = 3 * time.Minute
-
-// awaitConsumers keeps the first messages from overtaking a new group, which starts at the end of its topics.
-func (r *Relay) awaitConsumers(gate bridge.StartGate) {
-	ctx, cancel := context.WithTimeout(r.stopping, consumersWait)
-	defer cancel()
-	if err := gate(ctx); err != nil && r.stopping.Err() == nil {
-		r.store.log.Warn("the relay starts before a consumer of its service; if that group is new, it can miss these messages", "err", err)
-	}
 }
 
 // pause waits, and reports whether the relay is still running.

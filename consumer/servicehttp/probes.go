@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"path"
 	"slices"
 	"time"
 
@@ -42,6 +43,12 @@ func Probes(service *consumer.Combined, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+// isProbe reports whether a path is one of those of [Probes], also below a prefix.
+func isProbe(urlPath string) bool {
+	name := path.Base(urlPath)
+	return name == "livez" || name == "readyz" || name == "healthz"
 }
 
 func describe(w http.ResponseWriter, parts []consumer.PartHealth) {

@@ -11,16 +11,22 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 // firstRequestWait is how long a stop waits at most for the first request of a connection that is open already.
 const firstRequestWait = time.Second
 
 // Server is an HTTP server as a [consumer.Runner]. Add it with [consumer.Combined.AddInput].
+//
+// In a service it listens at once, and serves the paths of [Probes]. Other requests wait until the consumers are ready,
+// and get the status 503 if the service stops first.
 type Server struct {
 	http  *http.Server
 	drain time.Duration
 	ran   atomic.Bool
+
+	consumersReady <-chan struct{} // nil outside of a service
 
 	started chan struct{} // closed when addr or err is set
 	addr    string
@@ -29,7 +35,7 @@ type Server struct {
 
 // NewServer returns a part that serves at s.Addr, with TLS if s has a TLSConfig. When it is stopped, running requests get
 // the time drain. A connection that has sent no request yet gets a quarter of that time, at most 1 s, to complete the header
-// of one, and is then closed without an error. Run wraps s.ConnState for this, and still calls it. NewServer does no I/O.
+// of one, and is then closed without an error. Run wraps s.ConnState and s.Handler, and still calls them. NewServer does no I/O.
 func NewServer(s *http.Server, drain time.Duration) (*Server, error) {
 	if s == nil {
 		return nil, fmt.Errorf("%w: servicehttp: the server is nil", rocketmq.ErrInvalidOption)
@@ -43,6 +49,31 @@ func NewServer(s *http.Server, drain time.Duration) (*Server, error) {
 	return &Server{http: s, drain: drain, started: make(chan struct{})}, nil
 }
 
+// Hold implements [consumer.Holder].
+func (s *Server) Hold(consumersReady <-chan struct{}) { s.consumersReady = consumersReady }
+
+// holdRequests makes all requests but probes wait for the consumers, or until ctx ends.
+func (s *Server) holdRequests(ctx context.Context) {
+	next := s.http.Handler
+	if next == nil {
+		next = http.DefaultServeMux
+	}
+	s.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !run.IsClosed(s.consumersReady) && !isProbe(r.URL.Path) {
+			select {
+			case <-s.consumersReady:
+			case <-r.Context().Done():
+				respond(w, false)
+				return
+			case <-ctx.Done():
+				respond(w, false)
+				return
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
 // Run serves until ctx ends, and then waits for running requests. It fails if it has to cut some off. It can be called once.
 func (s *Server) Run(ctx context.Context) error {
 	if s.ran.Swap(true) {
@@ -53,6 +84,9 @@ func (s *Server) Run(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
+	if s.consumersReady != nil {
+		s.holdRequests(ctx)
+	}
 	unused := trackNewConns(s.http)
 	detach := context.AfterFunc(ctx, func() { _ = l.Close() }) // ends Serve, and leaves its connections open
 	if s.http.TLSConfig != nil {
