@@ -82,7 +82,8 @@ func (s PullStatus) String() string {
 }
 
 // Pull returns messages of one queue, starting at an offset. It takes up to the request
-// timeout, plus Wait and 5 s if Wait is set.
+// timeout, plus Wait and 5 s if Wait is set. The page ends early if its decompressed bodies would exceed half
+// of [rocketmq.WithCacheLimit].
 //
 // These errors come with a page, and you can continue at its Next:
 //

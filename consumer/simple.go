@@ -87,7 +87,8 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 // Receive returns messages and hides them from other members for the duration
 // invisible, between [MinInvisible] and [MaxInvisible]. It returns at least one message
 // and at most limit, but never more than 32, and fewer of large ones. Topics and brokers
-// take turns. If there are no messages it waits for some. The errors are:
+// take turns. Decompressed bodies fill at most half of [rocketmq.WithCacheLimit], or are those of one
+// message; the next call returns the rest. If there are no messages it waits for some. The errors are:
 //
 //   - the error of ctx when ctx ends, wrapped together with failures of brokers
 //   - [rocketmq.ErrClosed] after Close
@@ -118,8 +119,8 @@ func (s *Simple) Receive(ctx context.Context, limit int, invisible time.Duration
 	}
 	all := make([]Received, len(got))
 	out := make([]*Received, len(got))
-	for i, d := range got {
-		all[i] = Received{d.MessageView, d}
+	for i, m := range got {
+		all[i] = Received{m.View, m.Delivery}
 		out[i] = &all[i]
 	}
 	return out, nil

@@ -2,8 +2,11 @@ package compress
 
 import (
 	"bytes"
+	"compress/gzip"
+	"errors"
 	"io"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +16,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -105,6 +109,57 @@ func TestInflateIsBounded(t *testing.T) {
 		out, err := f.Inflate(deflate(t, kind, bomb[1:]), wire.SysCompressed|kind)
 		require.NoError(t, err)
 		require.Len(t, out, f.Limit)
+	}
+}
+
+// A large body takes no memory before the caller asks for it, and then no more than its size.
+func TestLargeBodiesAreMeasuredFirst(t *testing.T) {
+	slow.Test(t)
+	const size = 48 << 20
+	allocated := func(f func()) uint64 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		f()
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	content := bytes.Repeat([]byte("0123456789abcdef"), size/16)
+	var gzipped bytes.Buffer
+	w := gzip.NewWriter(&gzipped)
+	_, err := w.Write(content)
+	require.NoError(t, errors.Join(err, w.Close()))
+	for name, body := range map[string][]byte{
+		"gzip": gzipped.Bytes(), "zlib": deflate(t, wire.SysCompressionZLIB, content),
+		"lz4": deflate(t, wire.SysCompressionLZ4, content), "zstd": deflate(t, wire.SysCompressionZSTD, content),
+	} {
+		var f Inflater
+		require.Less(t, allocated(func() {
+			_, large, err := f.InflateUsual(body, Flags(body))
+			require.NoError(t, err, name)
+			require.Equal(t, size, large, name)
+		}), uint64(size*2/3), name)
+		require.Less(t, allocated(func() {
+			got, err := f.InflateLarge(body, Flags(body), size)
+			require.NoError(t, err, name)
+			require.True(t, bytes.Equal(content, got), name)
+		}), uint64(size*5/4), name)
+		f.Limit = size - 1
+		require.Less(t, allocated(func() {
+			_, err := f.Inflate(body, Flags(body))
+			require.ErrorIs(t, err, ErrTooLarge, name)
+		}), uint64(size*2/3), name)
+	}
+}
+
+func TestInflateAroundTheSizesOfBuffers(t *testing.T) {
+	slow.Test(t)
+	for name, kind := range kinds {
+		for _, size := range []int{firstScratch + slack, firstScratch + slack + 1, UsualSize, UsualSize + 1, UsualSize + slack + 1} {
+			want := bytes.Repeat([]byte("abc"), size)[:size]
+			got, err := new(Inflater).Inflate(deflate(t, kind, want), wire.SysCompressed|kind)
+			require.NoError(t, err, name)
+			require.True(t, bytes.Equal(want, got), "%s of %d bytes", name, size)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@
 package budget
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -14,7 +15,7 @@ import (
 const (
 	// unlimited is the limit of a budget without one. Sums of it do not overflow.
 	unlimited = 1 << 60
-	// usualBody is the size that an inflated body is assumed to have: the default limit of clients.
+	// usualBody is the most that a turn inflates without knowing the size before; see compress.UsualSize.
 	usualBody = 4 << 20
 	// stalledAfter is how long a share may keep all of its pages before it counts as stalled.
 	stalledAfter = 2 * time.Second
@@ -48,13 +49,14 @@ type Budget struct {
 type budgetPool struct {
 	limit int64
 
-	mu           sync.Mutex // guards all below
-	used         int64
-	stalledBytes int64                // the part of used
-	body         int64                // the size of the last inflated body
-	inflating    int64                // workers that have a turn to inflate
-	holders      map[*Budget]struct{} // the shares that hold bytes
-	waiting      []*Budget            // those with claims, in the order of their turns
+	mu             sync.Mutex // guards all below
+	used           int64
+	stalledBytes   int64                // the part of used
+	body           int64                // the size of the last inflated body, up to usualBody
+	inflating      int64                // workers that have a turn to inflate
+	inflatingBytes int64                // the most that they inflate
+	holders        map[*Budget]struct{} // the shares that hold bytes
+	waiting        []*Budget            // those with claims, in the order of their turns
 }
 
 // claim waits for bytes. granted must not block.
@@ -102,9 +104,9 @@ func (b *Budget) fits(bytes int64) bool {
 	return b.held+bytes <= (b.limit-b.used+b.held)/4*3
 }
 
-// roomForBody reports whether there is room for a body like the last, or no body can make room.
-func (b *Budget) roomForBody() bool {
-	if b.used+b.body <= b.limit {
+// roomForBody reports whether there is room for a body, or no body can make room. Size 0 stands for one like the last.
+func (b *Budget) roomForBody(size int64) bool {
+	if b.used+cmp.Or(size, b.body) <= b.limit {
 		return true
 	}
 	for h := range b.holders {
@@ -117,7 +119,9 @@ func (b *Budget) roomForBody() bool {
 
 // bodyWaits reports whether pages must leave room for a body.
 func (b *Budget) bodyWaits() bool {
-	return slices.ContainsFunc(b.waiting, func(w *Budget) bool { return w.bodies.Len() > 0 && (w == b || !w.stalled) && !w.roomForBody() })
+	return slices.ContainsFunc(b.waiting, func(w *Budget) bool {
+		return w.bodies.Len() > 0 && (w == b || !w.stalled) && !w.roomForBody(w.bodies.First().bytes)
+	})
 }
 
 // contended reports whether there are claims that the share must not overtake.
@@ -247,34 +251,44 @@ func (b *Budget) FindStalled() {
 	})
 }
 
-// mayInflate reports whether a worker may have a turn. The size of a body is unknown before, so turns are
-// only given together while there is room for large ones.
-func (b *Budget) mayInflate() bool {
+// mayInflate reports whether a worker may have a turn. Turns are only given together while there is room
+// for the most that all of them inflate.
+func (b *Budget) mayInflate(size int64) bool {
 	if b.inflating > 0 {
-		return b.used+(b.inflating+1)*max(b.body, usualBody) <= b.limit
+		return b.used+b.inflatingBytes+max(size, usualBody) <= b.limit
 	}
-	return b.roomForBody()
+	return b.roomForBody(size)
 }
 
-// TryInflating takes a turn to inflate bodies if that needs no waiting.
-func (b *Budget) TryInflating() bool {
+func (p *budgetPool) beginInflating(size int64) {
+	p.inflating++
+	p.inflatingBytes += max(size, usualBody)
+}
+
+// TryInflating takes a turn to inflate bodies if that needs no waiting. size is 0 for bodies of the usual
+// size. A larger body needs a turn for its size.
+func (b *Budget) TryInflating(size int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	ok := b.bodies.Len() == 0 && b.mayInflate()
+	ok := b.bodies.Len() == 0 && b.mayInflate(size)
 	if ok {
-		b.inflating++
+		b.beginInflating(size)
 	}
 	return ok
 }
 
-// AwaitInflating waits until the caller has a turn to inflate bodies, and there is room for one
-// like the last. One at a time may exceed the limit.
-func (b *Budget) AwaitInflating(ctx context.Context) error {
-	return b.await(ctx, &b.bodies, 0, b.EndInflating)
+// AwaitInflating is like [Budget.TryInflating], but waits for the turn. One body at a time may exceed the limit.
+func (b *Budget) AwaitInflating(ctx context.Context, size int64) error {
+	return b.await(ctx, &b.bodies, size, func() { b.EndInflating(size) })
 }
 
-// EndInflating ends a turn.
-func (b *Budget) EndInflating() { b.change(func() { b.inflating-- }) }
+// EndInflating ends a turn for a size.
+func (b *Budget) EndInflating(size int64) {
+	b.change(func() {
+		b.inflating--
+		b.inflatingBytes -= max(size, usualBody)
+	})
+}
 
 // ResizeBodies changes the bytes that a worker holds for inflated bodies. last is the size of the
 // latest, 0 if there is no new one. It reports whether there is room for another of that size.
@@ -283,7 +297,7 @@ func (b *Budget) ResizeBodies(from, to, last int64) (room bool) {
 		b.add(to - from)
 		b.inflated += to - from
 		if last > 0 {
-			b.body = last
+			b.body = min(last, usualBody)
 		}
 		room = b.used+last*b.inflating <= b.limit && !b.contended()
 	})
@@ -314,9 +328,10 @@ func (b *Budget) change(f func()) {
 // nextClaim takes the next claim that fits, and returns the index of its share in waiting, or -1.
 func (p *budgetPool) nextClaim() (int, claim) {
 	for i, w := range p.waiting {
-		if w.bodies.Len() > 0 && w.mayInflate() {
-			p.inflating++
-			return i, w.bodies.Pop()
+		if w.bodies.Len() > 0 && w.mayInflate(w.bodies.First().bytes) {
+			c := w.bodies.Pop()
+			p.beginInflating(c.bytes)
+			return i, c
 		}
 	}
 	for i, w := range p.waiting {

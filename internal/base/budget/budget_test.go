@@ -74,7 +74,7 @@ func TestLargePageIsNotOvertaken(t *testing.T) {
 func TestBodiesAreInflatedInParallelIfThereIsRoom(t *testing.T) {
 	for limit, want := range map[int64]int{1 << 20: 1, 256 << 20: 64} {
 		b, turns := New(limit), 0
-		for b.TryInflating() {
+		for b.TryInflating(0) {
 			turns++
 		}
 		require.Equal(t, want, turns)
@@ -84,10 +84,10 @@ func TestBodiesAreInflatedInParallelIfThereIsRoom(t *testing.T) {
 func TestBudgetDoesNotAllocateWhileThereIsRoom(t *testing.T) {
 	b := New(256 << 20)
 	require.Zero(t, testing.AllocsPerRun(100, func() {
-		if !b.TryReserve(100) || !b.Admit(100, 200) || !b.TakeSpare(100) || !b.TryInflating() || !b.ResizeBodies(0, 500, 500) {
+		if !b.TryReserve(100) || !b.Admit(100, 200) || !b.TakeSpare(100) || !b.TryInflating(0) || !b.ResizeBodies(0, 500, 500) {
 			t.Error("no room")
 		}
-		b.EndInflating()
+		b.EndInflating(0)
 		b.ResizeBodies(500, 0, 0)
 		b.Release(300)
 	}))

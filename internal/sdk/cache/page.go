@@ -16,6 +16,9 @@ import (
 // ErrDamaged is the error of a message that a broker has left out. There is nothing to put into the dead letters.
 var ErrDamaged = errors.New("it is damaged in the broker's store")
 
+// ErrNoRoom says that a message has not been opened, because its body is large. See [Page.LargeSize].
+var ErrNoRoom = errors.New("there is no room for the decompressed body")
+
 // ChargePerMessage is the memory that a message in a page needs besides its record.
 const ChargePerMessage = int64(unsafe.Sizeof(rocketmq.MessageView{}) + unsafe.Sizeof(Meta{}) + view.OffsetIDLen)
 
@@ -29,7 +32,8 @@ type Page struct {
 	views []rocketmq.MessageView
 	meta  []Meta
 	keys  atomic.Pointer[[]string]
-	bits  []atomic.Uint64 // one bit for each message that is done, then one for each that is begun
+	large atomic.Pointer[[]atomic.Int32] // see LargeSize; usually nil
+	bits  []atomic.Uint64                // one bit for each message that is done, then one for each that is begun
 	small [2]atomic.Uint64
 	left  atomic.Int32
 	fault error // why a record could not be decoded
@@ -115,28 +119,51 @@ func (p *Page) NeedsDecoding(i int) bool {
 // AnyNeedsDecoding reports whether that holds for any message.
 func (p *Page) AnyNeedsDecoding() bool { return p.anyEncoded }
 
+// LargeSize returns the size of a body that Open has found to be beyond [compress.UsualSize], and otherwise 0.
+func (p *Page) LargeSize(i int) int64 {
+	if sizes := p.large.Load(); sizes != nil {
+		return int64((*sizes)[i].Load())
+	}
+	return 0
+}
+
 // Open returns a copy of v, the view of message i, with the body decompressed. The page keeps the
 // compressed one, so that the memory is free when the application is done with the copy.
-func (p *Page) Open(f *compress.Inflater, i int, v *rocketmq.MessageView) (_ *rocketmq.MessageView, err error) {
+//
+// A body beyond [compress.UsualSize] is [ErrNoRoom] unless fits returns true for its size. A nil fits allows all.
+func (p *Page) Open(f *compress.Inflater, i int, v *rocketmq.MessageView, fits func(size int64) bool) (_ *rocketmq.MessageView, err error) {
 	if p.meta[i].Undecoded {
 		return nil, p.fault
 	}
-	opened := *v
-	opened.Body, err = f.Inflate(v.Body, p.meta[i].SysFlag)
+	opened, large := *v, int(p.LargeSize(i))
+	if large == 0 {
+		opened.Body, large, err = f.InflateUsual(v.Body, p.meta[i].SysFlag)
+		if large == 0 {
+			return &opened, err
+		}
+		if p.large.Load() == nil {
+			p.large.CompareAndSwap(nil, new(make([]atomic.Int32, len(p.views))))
+		}
+		(*p.large.Load())[i].Store(int32(large))
+	}
+	if fits != nil && !fits(int64(large)) {
+		return nil, ErrNoRoom
+	}
+	opened.Body, err = f.InflateLarge(v.Body, p.meta[i].SysFlag, large)
 	return &opened, err
 }
 
-// OpenAll opens some messages; index returns their places in the page. It stops before a message that
-// cannot be read, which is an error if it is the first. It also stops when more returns false for
-// the size of the bodies so far, and of the last one.
-func (p *Page) OpenAll(f *compress.Inflater, msgs []*rocketmq.MessageView, index func(int) int, more func(size, last int64) bool) ([]*rocketmq.MessageView, error) {
+// OpenAll opens some messages; index returns their places in the page. It stops before a message that cannot be
+// read or does not fit, which is an error if it is the first. fits gets the size of the bodies so far, and of a large one
+// that is next. It also stops when more returns false for the size of the bodies so far, and of the last one.
+func (p *Page) OpenAll(f *compress.Inflater, msgs []*rocketmq.MessageView, index func(int) int, fits, more func(size, one int64) bool) ([]*rocketmq.MessageView, error) {
 	msgs = slices.Clone(msgs)
 	size := int64(0)
 	for i, v := range msgs {
 		if !p.NeedsDecoding(index(i)) {
 			continue
 		}
-		v, err := p.Open(f, index(i), v)
+		v, err := p.Open(f, index(i), v, func(next int64) bool { return fits(size, next) })
 		switch {
 		case err != nil && i == 0:
 			return nil, err
@@ -149,6 +176,14 @@ func (p *Page) OpenAll(f *compress.Inflater, msgs []*rocketmq.MessageView, index
 		}
 	}
 	return msgs, nil
+}
+
+// OpenUpTo opens the messages from one index to another, as [Page.OpenAll] does, until their bodies have limit bytes.
+// The first body may have any size.
+func (p *Page) OpenUpTo(f *compress.Inflater, from, to int, limit int64) ([]*rocketmq.MessageView, error) {
+	return p.OpenAll(f, p.Views[from:to], func(i int) int { return from + i },
+		func(size, next int64) bool { return size == 0 || size+next <= limit },
+		func(size, _ int64) bool { return size < limit })
 }
 
 // finish marks message i as done and reports whether that was the last one.

@@ -208,7 +208,7 @@ func FuzzDecodePage(f *testing.F) {
 			if !last.meta[i].Undecoded {
 				continue
 			}
-			if _, err := last.Open(nil, i, last.Views[i]); err == nil {
+			if _, err := last.Open(nil, i, last.Views[i], nil); err == nil {
 				t.Fatal("a record that cannot be decoded would be handed out")
 			}
 		}

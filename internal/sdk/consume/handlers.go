@@ -324,7 +324,7 @@ func (c *HandlerConsumer) ConsumeDirectly(ctx context.Context, broker string, re
 	ctx, cancel := context.WithCancel(c.withValues(ctx))
 	defer cancel()
 	began := time.Now()
-	if p.Views[0], err = p.Open(c.dispatcher.Inflater(), 0, p.Views[0]); err != nil {
+	if p.Views[0], err = p.Open(c.dispatcher.Inflater(), 0, p.Views[0], nil); err != nil {
 		err = dispatch.Unreadable(err).Err
 	} else {
 		err = guard.Call[rocketmq.PanicError](func() error { return h.Call(ctx, p.Views) })

@@ -206,8 +206,7 @@ func (l *PollConsumer) takeMessages(cur *cursor, n int) (msgs []*rocketmq.Messag
 	}
 	to := min(from+n, len(p.Views))
 	if msgs = p.Views[from:to:to]; p.AnyNeedsDecoding() {
-		limit := cur.Limits.MaxBytes()
-		msgs, err = p.OpenAll(&l.inflate, msgs, func(i int) int { return from + i }, func(size, _ int64) bool { return size < limit })
+		msgs, err = p.OpenUpTo(&l.inflate, from, to, cur.Limits.MaxBytes())
 		if err != nil {
 			err = &BodyError{first.View, err} // it counts as returned, or no poll would get past it
 		}

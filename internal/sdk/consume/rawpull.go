@@ -126,15 +126,25 @@ func (p *Puller) decode(f Fetch, addr string, frame *wire.Frame, keep func(strin
 		out.Next = max(resume, f.Offset) // after the last message that could be read
 		err = fmt.Errorf("messages of queue %s from offset %d on cannot be read: %w", f.Queue, out.Next, err)
 	}
+	size, limit := int64(0), p.rt.Budget().Limit()/2 // of the decompressed bodies
+	fits := func(next int64) bool { return size == 0 || size+next <= limit }
 	for i, v := range pg.Views {
 		if !pg.NeedsDecoding(i) {
 			continue
 		}
-		var why error
-		if pg.Views[i], why = pg.Open(&p.inflate, i, v); why != nil {
+		why := cache.ErrNoRoom
+		if fits(0) {
+			pg.Views[i], why = pg.Open(&p.inflate, i, v, fits)
+		}
+		if why == cache.ErrNoRoom {
+			out.Messages, out.Next = pg.Views[:i], v.Offset
+			return out, nil
+		}
+		if why != nil {
 			out.Messages, out.Next = pg.Views[:i], v.Offset+1
 			return out, &BodyError{v, why}
 		}
+		size += int64(cap(pg.Views[i].Body))
 	}
 	out.Messages = pg.Views
 	return out, err

@@ -3,7 +3,6 @@ package dispatch
 import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
-	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
 // With order by key, a page first waits in the lane of its queue. A worker finds the keys and
@@ -11,15 +10,20 @@ import (
 // be. The source does not do that, because the key may come from the application's code.
 
 // sortByKey moves the messages of a page from the lane of their queue to those of their keys.
-func (h *Handler) sortByKey(l *lane, w *work) {
+func (h *Handler) sortByKey(me *worker, w *work) {
 	keys := make([]string, len(w.views))
-	h.findKeys(w, keys)
+	h.findKeys(me, w, keys)
+	if w.feed.Cache.Context().Err() != nil { // Some keys may be missing.
+		w.pos.Store(int32(len(keys)))
+		w.feed.Stop()
+		return
+	}
 	w.page.SetKeys(keys)
-	h.pushByKey(l, w, keys)
+	h.pushByKey(me.lane, w, keys)
 }
 
 // findKeys sets the key of each message of a page. It leaves it empty if it cannot be derived.
-func (h *Handler) findKeys(w *work, keys []string) {
+func (h *Handler) findKeys(me *worker, w *work, keys []string) {
 	if h.sub.Key == nil {
 		for i, v := range w.views {
 			keys[i] = v.ShardingKey
@@ -29,7 +33,7 @@ func (h *Handler) findKeys(w *work, keys []string) {
 	for i := 0; i < len(keys); i++ { // A second round only follows a mistake of the application.
 		err := guard.Call[guard.Panic](func() error {
 			for ; i < len(keys); i++ {
-				keys[i] = h.keyOf(w.page, i, w.views[i])
+				keys[i] = h.keyOf(me, w, i)
 			}
 			return nil
 		})
@@ -39,15 +43,27 @@ func (h *Handler) findKeys(w *work, keys []string) {
 	}
 }
 
-// keyOf calls the application's function for v, which is message i of a page.
-func (h *Handler) keyOf(p *cache.Page, i int, v *rocketmq.MessageView) string {
-	if !p.NeedsDecoding(i) {
-		return h.sub.Key(v)
+// keyOf calls the application's function for message i of a page. Its body counts for the budget as that of a call does.
+func (h *Handler) keyOf(me *worker, w *work, i int) string {
+	if !w.page.NeedsDecoding(i) {
+		return h.sub.Key(w.views[i])
 	}
-	opened, err := p.Open(&h.d.inflate, i, v)
+	b := h.sub.Budget
+	getTurn := func(size int64) bool {
+		return me.tryInflating(b, size) || me.awaitInflating(w.feed.Cache.Context(), b, size)
+	}
+	if !getTurn(0) {
+		return ""
+	}
+	opened, err := w.page.Open(&h.d.inflate, i, w.views[i], getTurn)
 	if err != nil {
+		me.endInflating(b)
 		return "" // it is reported when its turn has come
 	}
+	size := int64(cap(opened.Body))
+	me.holdBodies(b, size, size)
+	defer me.holdBodies(b, 0, 0)
+	me.endInflating(b)
 	return h.sub.Key(opened)
 }
 

@@ -61,7 +61,7 @@ func (h *Handler) process(me *worker) {
 	defer me.holdBodies(h.sub.Budget, 0, 0)
 	defer me.endInflating(h.sub.Budget)
 	if w.feed.byKey && me.lane.parent == nil {
-		h.sortByKey(me.lane, w)
+		h.sortByKey(me, w)
 		return
 	}
 	var first int64 // when the first call began
@@ -101,9 +101,9 @@ func (h *Handler) next(ctx context.Context, me *worker, to *Handler, size int) (
 	if asked <= 0 || to.paused.Load() {
 		return false, 0
 	}
-	if w.page.AnyNeedsDecoding() && !me.inflating {
-		if me.inflating = h.sub.Budget.TryInflating(); !me.inflating {
-			me.inflating = h.sub.Budget.AwaitInflating(ctx) == nil
+	if w.page.AnyNeedsDecoding() {
+		if large := w.nextLargeSize(); !me.tryInflating(h.sub.Budget, large) {
+			me.awaitInflating(ctx, h.sub.Budget, large)
 			return ctx.Err() == nil, 0 // that may have taken long, so the origin is asked again
 		}
 	}
@@ -118,6 +118,8 @@ func (h *Handler) next(ctx context.Context, me *worker, to *Handler, size int) (
 		rate.giveBack(asked - len(msgs))
 	}
 	switch {
+	case err == cache.ErrNoRoom:
+		return true, 0 // The worker that comes to it next waits for a turn of its size.
 	case err != nil:
 		return h.settleUnreadable(ctx, me, w, from, err), 0
 	case len(msgs) == 0:
@@ -132,7 +134,8 @@ func (h *Handler) next(ctx context.Context, me *worker, to *Handler, size int) (
 }
 
 // take takes a batch, decompresses its bodies and marks it as begun. The batch ends before the first message
-// that cannot be read, and when the bodies reach a limit of the cache. An error is about message from.
+// that cannot be read, and when the bodies reach a limit of the cache. An error is about message from,
+// which is not taken if that is [cache.ErrNoRoom].
 // held is the size of the bodies that the worker has inflated for the same call already.
 func (h *Handler) take(me *worker, w *work, size int, held int64) (from int, msgs []*rocketmq.MessageView, err error) {
 	from, to := w.nextBatch(size)
@@ -144,11 +147,19 @@ func (h *Handler) take(me *worker, w *work, size int, held int64) (from int, msg
 	}
 	if msgs = w.views[from:to:to]; w.page.AnyNeedsDecoding() {
 		limit := w.feed.Cache.Limits.MaxBytes()
-		msgs, err = w.page.OpenAll(&h.d.inflate, msgs, func(i int) int { return w.at(from + i) }, func(size, last int64) bool {
+		fits := func(size, next int64) bool {
+			withinLimit := held+size == 0 || held+size+next <= limit
+			me.bodiesFull = !withinLimit || !me.tryInflating(h.sub.Budget, next)
+			return !me.bodiesFull
+		}
+		msgs, err = w.page.OpenAll(&h.d.inflate, msgs, func(i int) int { return w.at(from + i) }, fits, func(size, last int64) bool {
 			me.bodiesFull = !me.holdBodies(h.sub.Budget, held+size, last) || held+size >= limit
 			return !me.bodiesFull
 		})
 		end := from + max(len(msgs), 1)
+		if err == cache.ErrNoRoom {
+			end = from
+		}
 		switch {
 		case end == to:
 		case h.d.cfg.Ordered: // no other worker takes messages from w

@@ -48,6 +48,14 @@ func (w *work) nextBatch(size int) (from, to int) {
 
 func (w *work) left() int { return len(w.views) - int(w.pos.Load()) }
 
+// nextLargeSize returns the [cache.Page.LargeSize] of the next message.
+func (w *work) nextLargeSize() int64 {
+	if i := int(w.pos.Load()); i < len(w.views) {
+		return w.page.LargeSize(w.at(i))
+	}
+	return 0
+}
+
 // part returns new work with some of the messages, which must follow one another in the page.
 func (w *work) part(from, to int) *work {
 	return &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from), arrived: w.arrived, maxCall: w.maxCall}

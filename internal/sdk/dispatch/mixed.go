@@ -135,10 +135,10 @@ func (h *Handler) combine(me *worker, pieces []*work) *work {
 	me.bodiesFull = false
 	for _, w := range pieces {
 		ctx := w.feed.Cache.Context()
-		if w.page.AnyNeedsDecoding() && !me.bodiesFull && !me.inflating {
-			me.inflating = h.sub.Budget.TryInflating()
-			if !me.inflating && len(views) == 0 { // A worker that holds bodies must not wait for others to free theirs.
-				me.inflating = h.sub.Budget.AwaitInflating(ctx) == nil
+		if w.page.AnyNeedsDecoding() && !me.bodiesFull {
+			large := w.nextLargeSize()
+			if !me.tryInflating(h.sub.Budget, large) && len(views) == 0 { // A worker that holds bodies must not wait for others to free theirs.
+				me.awaitInflating(ctx, h.sub.Budget, large)
 			}
 			me.bodiesFull = !me.inflating
 		}
@@ -147,6 +147,9 @@ func (h *Handler) combine(me *worker, pieces []*work) *work {
 			continue
 		}
 		from, msgs, err := h.take(me, w, len(w.views), me.held)
+		if err == cache.ErrNoRoom {
+			continue
+		}
 		if err != nil {
 			h.settleUnreadable(ctx, me, w, from, err)
 			continue

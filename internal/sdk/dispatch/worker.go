@@ -33,6 +33,7 @@ type worker struct {
 	held       int64        // bytes of the client's budget, for inflated bodies
 	bodiesFull bool         // there is no room for another body in this call
 	inflating  bool         // it has a turn of that budget
+	turnSize   int64        // what that turn is for; 0: bodies of the usual size
 
 	pause atomic.Pointer[pause]  // usually nil
 	leave atomic.Pointer[func()] // see [Handler.admit]; nil unless it has been admitted
@@ -184,10 +185,26 @@ func (w *worker) noteIfOlder(t *time.Time) bool {
 	return older
 }
 
+// tryInflating reports whether the worker has a turn for a size, or gets one at once. Otherwise it has none afterwards.
+func (w *worker) tryInflating(b *budget.Budget, size int64) bool {
+	if w.inflating && size <= w.turnSize {
+		return true
+	}
+	w.endInflating(b)
+	w.inflating, w.turnSize = b.TryInflating(size), size
+	return w.inflating
+}
+
+// awaitInflating waits for the turn that tryInflating has not got. It reports false if ctx has ended first.
+func (w *worker) awaitInflating(ctx context.Context, b *budget.Budget, size int64) bool {
+	w.inflating, w.turnSize = b.AwaitInflating(ctx, size) == nil, size
+	return w.inflating
+}
+
 func (w *worker) endInflating(b *budget.Budget) {
 	if w.inflating {
 		w.inflating = false
-		b.EndInflating()
+		b.EndInflating(w.turnSize)
 	}
 }
 

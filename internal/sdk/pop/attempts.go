@@ -68,15 +68,33 @@ func (d *Delivery) IsLast() bool { return d.deliveriesLeft() <= 0 }
 // DeadLetter moves the message to the dead letters, and so acknowledges it.
 func (d *Delivery) DeadLetter(ctx context.Context) error { return d.c.transport.deadLetter(ctx, d) }
 
+// Opened is a message for the application. Only View has a decompressed body, because the deliveries of a response
+// share their memory, and would keep all bodies until the last message is done.
+type Opened struct {
+	View     *rocketmq.MessageView
+	Delivery *Delivery
+}
+
 // deliverable returns the messages that the application gets, with their bodies decompressed. Messages that cannot be
 // read, or that have had all their attempts, become dead letters. Messages from a dead-letter topic never do:
 // their attempts were made by the group that gave them up.
-func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery) []*Delivery {
+//
+// It returns at most limit messages, and stops when their decompressed bodies fill half of the client's budget. The rest is kept for the next call.
+func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery, limit int) []Opened {
 	var skipped, dead []*Delivery
-	keep := got[:0]
+	keep := make([]Opened, 0, len(got))
 	areDeadLetters := wire.IsDLQTopic(x.topic.wireName)
-	for _, d := range got {
-		body, err := c.inflate.Inflate(d.Body, d.sysFlag)
+	inflated, room := int64(0), c.cfg.Runtime.Budget().Limit()/2
+	for i, d := range got {
+		body, large, err := c.inflate.InflateUsual(d.Body, d.sysFlag)
+		full := inflated > 0 && inflated+int64(large) > room
+		if full || len(keep) == limit {
+			c.keepSurplus(x, got[i:])
+			break
+		}
+		if large > 0 {
+			body, err = c.inflate.InflateLarge(d.Body, d.sysFlag, large)
+		}
 		switch {
 		case err != nil && areDeadLetters:
 			c.log.Error("cannot read a dead letter, skipping it", "message", d.MessageView, "err", err)
@@ -88,8 +106,13 @@ func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery) 
 			c.log.Warn("message has had all its attempts, sending it to the dead-letter topic", "message", d.MessageView)
 			dead = append(dead, d)
 		default:
-			d.Body = body
-			keep = append(keep, d)
+			v := d.MessageView
+			if d.sysFlag&wire.SysCompressed != 0 {
+				v = new(*v)
+				v.Body = body
+				inflated += int64(cap(body))
+			}
+			keep = append(keep, Opened{v, d})
 		}
 	}
 	c.discard(skipped)

@@ -22,6 +22,7 @@ type Consumer struct {
 	opened     atomic.Bool   // the group was joined
 	released   func()        // ends what open has registered; mu guards it
 	ending     run.Once
+	surplus    []surplus // mu guards it
 }
 
 // New makes a consumer. It does no I/O and starts nothing.
@@ -46,7 +47,7 @@ func (c *Consumer) uncovered(ctx context.Context) (groupcheck.Uncovered, error) 
 
 // Receive waits for messages of any topic. It returns at least one and at most limit,
 // or an error if ctx has ended, the consumer is closed, or all brokers refuse.
-func (c *Consumer) Receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
+func (c *Consumer) Receive(ctx context.Context, limit int, invisible time.Duration) ([]Opened, error) {
 	if !c.calls.Enter() {
 		return nil, rocketmq.ErrClosed
 	}
@@ -59,12 +60,16 @@ func (c *Consumer) Receive(ctx context.Context, limit int, invisible time.Durati
 	}
 	c.awaitFirstStarts(ctx)
 	for {
-		x, got, err := c.receive(ctx, limit, invisible)
-		if err != nil {
-			return nil, err
+		x, got := c.takeSurplus(ctx, invisible)
+		if len(got) == 0 {
+			var err error
+			x, got, err = c.receive(ctx, limit, invisible)
+			if err != nil {
+				return nil, err
+			}
 		}
-		if got = c.deliverable(ctx, x, got); len(got) > 0 {
-			return got, nil
+		if opened := c.deliverable(ctx, x, got, limit); len(opened) > 0 {
+			return opened, nil
 		}
 	}
 }
@@ -153,6 +158,7 @@ func (c *Consumer) open(ctx context.Context) error {
 // the same error.
 func (c *Consumer) Close(ctx context.Context) error {
 	leave := func() error {
+		c.giveBackSurplus(ctx)
 		c.mu.Lock()
 		release := c.released
 		c.mu.Unlock()

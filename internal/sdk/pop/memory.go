@@ -2,8 +2,10 @@ package pop
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 	"unsafe"
 
 	"github.com/gorocketmq/rocketmq"
@@ -134,5 +136,42 @@ func (a *response) leave() {
 func (d *Delivery) Free() {
 	if d.response != nil {
 		d.response.leave()
+	}
+}
+
+// A surplus is messages that a [Consumer] has received, but not returned for lack of memory. They stay compressed until
+// the next call of Receive. Giving them back would cost an attempt each time, and the last ones would run out of attempts.
+type surplus struct {
+	x   *target
+	got []*Delivery
+}
+
+func (c *Consumer) keepSurplus(x *target, got []*Delivery) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.surplus = append(c.surplus, surplus{x, slices.Clone(got)})
+}
+
+// takeSurplus returns the messages of the oldest surplus that are still invisible, and hides them anew.
+func (c *Consumer) takeSurplus(ctx context.Context, invisible time.Duration) (*target, []*Delivery) {
+	c.mu.Lock()
+	if len(c.surplus) == 0 || c.ended(ctx, nil) != nil {
+		c.mu.Unlock()
+		return nil, nil
+	}
+	s := c.surplus[0]
+	c.surplus = slices.Delete(c.surplus, 0, 1)
+	c.mu.Unlock()
+	return s.x, c.adjust(ctx, s.got, invisible)
+}
+
+// giveBackSurplus is called when no call of Receive runs any more.
+func (c *Consumer) giveBackSurplus(ctx context.Context) {
+	c.mu.Lock()
+	all := c.surplus
+	c.surplus = nil
+	c.mu.Unlock()
+	for _, s := range all {
+		c.giveBackAll(ctx, slices.DeleteFunc(s.got, func(d *Delivery) bool { return d.item != nil })) // Their batch gives these back.
 	}
 }
