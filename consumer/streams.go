@@ -31,7 +31,8 @@ import (
 //     wait behind failures, all names wait. Health does not know the lag.
 //   - A name costs no goroutine. A member can follow as many as the group's lite.sub.client.quota allows, 2,000 by default.
 //   - Each broker has offsets of its own for a name. So if a name moves, because a broker is down or the parent gets more
-//     queues, it has no order between the two parts. See producer.WithKeepQueues.
+//     queues, it has no order between the two parts. Until the member has noticed the move, the second
+//     part starts at its beginning only while that is in the broker's memory. See producer.WithKeepQueues.
 type Streams struct{ m member }
 
 // StreamsOption is an option of [NewStreams]. Every [PopOption] is one.
@@ -65,7 +66,7 @@ func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Strea
 // time, and none is made for a name that is followed again by then. Its context ends when the consumer begins to close.
 //
 // A member that was cut off from a broker cannot tell which names it has lost. It takes all of them back, and
-// their later owners are told. A member also takes a name again in FollowFrom, when it corrects the group's offset,
+// their later owners are told. A member also takes a name again when it corrects the group's offset,
 // as after skipped messages, and when the name's home changes while members take it from each other. Another member
 // that follows the name meanwhile, or over gRPC within a second of the broker's confirmation, can lose it too. Both
 // may then follow it for some seconds until one is told.
@@ -78,7 +79,7 @@ func OnNameLost(f func(ctx context.Context, name string)) StreamsOption {
 }
 
 // Follow adds names, and returns when their brokers know. Each continues where the group has stopped. One that is
-// new to the group starts at its beginning while that is in the broker's memory, and otherwise at its last message.
+// new to the group starts at its earliest message.
 // A name need not exist yet, and one that is followed already stays as it is. In an exclusive group, the first message
 // comes when the previous owner has finished or given back those that it has.
 //
@@ -92,7 +93,8 @@ func (s *Streams) Follow(ctx context.Context, names ...string) error {
 // FollowFrom is like [Streams.Follow], but first moves the whole group in each name, also in one that is followed already:
 // to [rocketmq.Earliest], to the end with [rocketmq.Latest], or to [rocketmq.AtOffset]. To resume after a message, pass its
 // Offset plus one. Brokers then do not wait for the previous owner, whose last call may still be running. Another member
-// that follows the name during the move can get the message after the position first. A broker that is down keeps its
+// that follows the name during the move can get the message after the position first. Over gRPC a move to an offset takes at
+// least 50 ms, in which the previous owner learns of its loss. A broker that is down keeps its
 // position. If a broker other than the name's home fails during the move, the member logs a warning, and completes the move
 // there while it follows the name.
 //

@@ -26,8 +26,8 @@ func TestLiteTopicsAtApache(t *testing.T) {
 		t.Skip("lite topics need 5.5.0")
 	}
 	s.startNamesrv(t)
-	a, startA := s.broker(t, "broker-a", "mappedFileSizeConsumeQueue=2000") // each name has a file
-	_, startB := s.broker(t, "broker-b", "mappedFileSizeConsumeQueue=2000")
+	a, startA := s.broker(t, "broker-a", "mappedFileSizeConsumeQueue=2000")                                       // each name has a file
+	_, startB := s.broker(t, "broker-b", "mappedFileSizeConsumeQueue=2000", "initPopOffsetByCheckMsgInMem=false") // as if no message were in memory
 	together(t, startA, startB)
 	direct := s.deployment(t, s.version, s.namesrv)
 	p := s.proxy(t, direct.admin)
@@ -44,6 +44,8 @@ func TestLiteTopicsAtApache(t *testing.T) {
 	for _, d := range oneOrAll(t, "", direct, direct.through("gRPC", grpcPort, p.grpc)) {
 		t.Run("stray dead letter "+d.column, func(t *testing.T) { newTrial(t, d).passesStray() })
 		t.Run("acknowledged during a poll "+d.column, func(t *testing.T) { newTrial(t, d).acknowledgesDuringPolls() })
+		t.Run("two gateways "+d.column, func(t *testing.T) { newTrial(t, d).reconnectsBetweenGateways() })
+		t.Run("cold names "+d.column, func(t *testing.T) { newTrial(t, d).followsColdNames(func() {}) })
 		t.Run("many names "+d.column, func(t *testing.T) {
 			x := newTrial(t, d)
 			var cancel context.CancelFunc

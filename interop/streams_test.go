@@ -45,9 +45,6 @@ func (x *trial) prepareLiteGroup(o *memberOptions) {
 		o.from = rocketmq.Position{}
 		return
 	}
-	if o.from == rocketmq.Latest() { // which is the default of other consumers
-		o.from = rocketmq.Position{}
-	}
 	if !x.d.lacksLite {
 		x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: o.group, LiteParent: &o.topic}))
 	}

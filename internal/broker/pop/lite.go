@@ -273,11 +273,16 @@ func (s *Service) settleLite(r *remoting.Request, req *wire.AckRequest) {
 		r.Reply(wire.RespInvalidParameter, "the handle is malformed, or the invisible time is not from 0 to 3 days", nil, nil)
 		return
 	}
+	changes := r.Frame().Code == wire.ReqChangeMessageInvisibletime
+	if changes && req.Offset > l.index.Range(req.Topic, req.LiteTopic).End {
+		r.Reply(wire.RespNoMessage, "the offset is beyond the end of the lite topic", nil, nil)
+		return
+	}
 	var resp wire.ExtEncoder
 	group, queue := []byte(k.group), []byte(k.topic)
 	l.turn.Take()
 	committed, known := s.cfg.Offsets.Offset(group, queue, 0)
-	if until := s.now() + req.InvisibleMillis; r.Frame().Code == wire.ReqChangeMessageInvisibletime {
+	if until := s.now() + req.InvisibleMillis; changes {
 		resp = &wire.ChangeInvisibleResponse{PopTime: h.PopTime, InvisibleMillis: until - h.PopTime, ReviveQueue: h.ReviveQueue}
 		for _, offset := range l.orders.run(k) {
 			if offset == req.Offset || req.Suspend {
@@ -286,6 +291,8 @@ func (s *Service) settleLite(r *remoting.Request, req *wire.AckRequest) {
 		}
 	} else if known && req.Offset >= committed {
 		l.orders.ack(k, req.Offset, committed, h.PopTime, func(next int64) { s.cfg.Offsets.Commit(group, queue, 0, next) })
+	} else if !known && req.Offset == -1 { // As at Apache's broker, this starts a new group at the beginning.
+		s.cfg.Offsets.Commit(group, queue, 0, 0)
 	}
 	l.turn.Release()
 	if !l.orders.blocked(k, nil, 0) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -56,7 +57,8 @@ func (s *session) forward(ctx context.Context, req *pb.ForwardMessageToDeadLette
 // change, or has restarted since, returns OK without an effect.
 func (s *session) settle(ctx context.Context, group, topic, lite, handle string, f func(context.Context, *receipt) error) error {
 	parse := parseReceipt
-	if s.p.likeApache() {
+	madeByClient := lite != "" && !strings.Contains(handle, ":") // as to set the start of a lite topic
+	if s.p.likeApache() || madeByClient {
 		parse = parseApacheReceipt
 	}
 	r, err := parse(group, topic, handle)

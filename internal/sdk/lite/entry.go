@@ -19,8 +19,9 @@ const savedAfter = 15 * time.Second
 type entry struct {
 	name string
 	*claim
-	from rocketmq.Position // where the group is to be moved; unset when that is done
-	sent bool              // brokers may have heard of it, so a loss is about this entry
+	from      rocketmq.Position // where the group is to be moved; unset when that is done
+	continues bool              // it was added without a position
+	sent      bool              // brokers may have heard of it, so a loss is about this entry
 	// first is the offset at which the next run must begin, or anyOffset. Others were popped before the move.
 	first int64
 	// retaken is when it was last added again, because another member had had messages.
@@ -54,7 +55,7 @@ type claim struct {
 }
 
 func newEntry(name string, from rocketmq.Position) *entry {
-	e := &entry{name: strings.Clone(name), claim: new(claim), from: from, first: anyOffset, origin: anyOffset}
+	e := &entry{name: strings.Clone(name), claim: new(claim), from: from, continues: from.Kind() == rocketmq.PositionUnset, first: anyOffset, origin: anyOffset}
 	if k := from.Kind(); k == rocketmq.PositionEarliest || k == rocketmq.PositionOffset {
 		e.first, e.origin, e.next, e.begun = from.Offset(), from.Offset(), from.Offset(), time.Now()
 	}
@@ -131,9 +132,10 @@ func (s *Set) admit(got []*pop.Delivery) (ok bool, warning string) {
 	case e.broker == "" && offset == 0 && e.origin == anyOffset:
 		e.origin, e.begun = 0, time.Now()
 	case e.broker == broker && offset > e.next && !moving && time.Since(e.retaken) >= sweepEvery:
-		// Brokers tell of a loss once, and may fail to. If the group is exclusive, this leaves one owner, and tells the other.
+		// Brokers tell of a loss once, and may fail to. If the group is exclusive, a retake leaves one owner, and tells the other.
+		// But the gap may be the move of a new owner, so the retake waits for the notice of that.
 		e.retaken = time.Now()
-		v.retakeLocked(e)
+		v.repeats[e] = e.retaken.Add(maxNoticeLag)
 		run.Kick(v.wake)
 	}
 	if e.restoring == nil {

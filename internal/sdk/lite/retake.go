@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
@@ -15,6 +16,9 @@ import (
 //
 // So a member does not believe a notice that comes around its retake. It retakes the name once more, after a random
 // pause, because the other may do the same.
+//
+// Follow and FollowFrom must not end in such a contest: a reader may move on within milliseconds, and the member would take
+// the name back from its true owner. So they wait for late notices before they add a name, and believe all after that.
 //
 // The opposite happens, too. If two members take a name from a third at the same time, Apache's broker tells the third
 // twice, and leaves the name with both. After an outage all members retake their names at the same time. So a member
@@ -29,6 +33,21 @@ const (
 	pauseFactor = 4
 )
 
+// expectedLag returns how long a notice may take, if requests take some time.
+func expectedLag(took time.Duration) time.Duration {
+	return min(max(lagFactor*took, minNoticeLag), maxNoticeLag)
+}
+
+// awaitNotices waits behind a proxy until the notices that brokers have sent before some time have arrived. Those to this
+// member would be taken for news of the names that it is about to add. A previous owner without its notice would still
+// handle and acknowledge messages, if its poll takes them after the move.
+func (v *server) awaitNotices(ctx context.Context, sent time.Time) {
+	left := time.Until(sent.Add(expectedLag(time.Duration(v.roundTrip.Load()))))
+	if v.proxied && left > 0 {
+		clock.Sleep(ctx, clock.Real(), left)
+	}
+}
+
 // retakeLocked has a name added again in the next pass.
 func (v *server) retakeLocked(e *entry) {
 	v.pending[e.name] = true
@@ -42,7 +61,7 @@ func (v *server) retakeLocked(e *entry) {
 // planRepeatsLocked is called after the requests that add names, with their duration.
 // Names whose request has failed are pending again, and get no repeat yet.
 func (v *server) planRepeatsLocked(added map[string]*entry, took time.Duration) {
-	lag := min(max(lagFactor*took, minNoticeLag), maxNoticeLag)
+	lag := expectedLag(took)
 	due := time.Now().Add(lag + rand.N(lag))
 	for _, e := range added {
 		if _, retaken := v.repeats[e]; retaken && !v.pending[e.name] {
@@ -103,7 +122,7 @@ func (e *entry) noticeLag() time.Duration {
 	if e.retaking.IsZero() {
 		return e.lag
 	}
-	return min(max(lagFactor*time.Since(e.retaking), e.lag, minNoticeLag), maxNoticeLag)
+	return max(expectedLag(time.Since(e.retaking)), e.lag)
 }
 
 // contestLocked reports whether the notice of a loss is in doubt, and if so plans a retake.

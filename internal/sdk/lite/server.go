@@ -49,22 +49,28 @@ type server struct {
 	sending map[string]bool   // those of the current pass
 	unsent  map[string]*entry // those that the pass has yet to add
 	stale   bool              // it may have forgotten names, or have given some away unnoticed
+	strayed bool              // names may have got messages here since they were started, see restartAll
 	passes  int
 	err     error // of the last one
 	doubts
 	contested map[*entry]time.Time // when they are to be retaken
-	repeats   map[*entry]time.Time // when their retake is to be repeated; zero until the server has confirmed it
+	repeats   map[*entry]time.Time // when they are to be taken once more; zero until the server has confirmed their retake
+
+	roundTrip atomic.Int64 // the duration of its last change
 
 	// Only its goroutine uses these.
-	held      map[string]bool // names that it may have
-	repeating []string        // see omitRepeating
-	checked   bool            // the set-up is right
-	line      any             // stands for the connection on which it tells of losses
-	refreshed time.Time
-	reminded  time.Time
-	indexes   bool // it is known to have indexSettings
-	proxied   bool // it is reached over gRPC
-	auxUsed   bool // the auxiliary id may have names
+	held          map[string]bool   // names that it may have
+	repeating     []string          // see omitRepeating
+	started       map[string]*entry // names in which it has given the group an offset, see start.go
+	refusedStarts int               // in a row
+	removed       time.Time         // when it has last confirmed the removal of a name
+	checked       bool              // the set-up is right
+	line          any               // stands for the connection on which it tells of losses
+	refreshed     time.Time
+	reminded      time.Time
+	indexes       bool // it is known to have indexSettings
+	proxied       bool // it is reached over gRPC
+	auxUsed       bool // the auxiliary id may have names
 }
 
 // startServer is called with Set.mu.
@@ -72,7 +78,7 @@ func (s *Set) startServer(addr string) *server {
 	ctx, stop := context.WithCancel(s.tasks.Context())
 	v := &server{
 		Set: s, addr: addr, wake: make(chan struct{}, 1), stop: stop, proxied: s.grpc,
-		pending: make(map[string]bool), held: make(map[string]bool), stale: true, doubts: newDoubts(),
+		pending: make(map[string]bool), held: make(map[string]bool), started: make(map[string]*entry), stale: true, doubts: newDoubts(),
 		contested: make(map[*entry]time.Time), repeats: make(map[*entry]time.Time),
 	}
 	s.tasks.Go(func(context.Context) { v.run(ctx) })
@@ -145,6 +151,9 @@ func (v *server) pass(ctx context.Context) error {
 	if err == nil {
 		err = v.sendChanges(ctx)
 	}
+	if err == nil {
+		err = v.restartAll(ctx)
+	}
 	// A proxy reports a failure while one of its brokers is down, and the others must not forget the names.
 	if v.checked && time.Since(v.refreshed) >= refreshEvery && (err == nil || v.proxied || refusedForGood(err)) {
 		err = cmp.Or(err, v.refresh(ctx))
@@ -182,11 +191,15 @@ func (v *server) currentLine(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	group, err := link.Join(ctx, client.Session{Name: v.group, Kind: client.LiteSession, Group: v.group, Ordered: true}, wire.TagSubscription(v.topic, "*"))
+	group, err := link.Join(ctx, v.session(), wire.TagSubscription(v.topic, "*"))
 	if err == nil {
 		v.setQuota(group.LiteQuota)
 	}
 	return group.Since, err
+}
+
+func (v *server) session() client.Session {
+	return client.Session{Name: v.group, Kind: client.LiteSession, Group: v.group, Ordered: true}
 }
 
 // reclaim lets a stale server start without names, so that all are added again. A refresh would make the member
@@ -206,6 +219,7 @@ func (v *server) reclaim(ctx context.Context) error {
 	}
 	v.mu.Lock()
 	v.stale = false
+	v.noteStrayedLocked(v) // Producers have sent the names of this broker to others.
 	for _, e := range v.names {
 		v.retakeLocked(e)
 	}
@@ -214,6 +228,8 @@ func (v *server) reclaim(ctx context.Context) error {
 		return err
 	}
 	clear(v.held)
+	clear(v.started)
+	v.removed = time.Now()
 	v.refreshed = time.Now()
 	return nil
 }
@@ -244,17 +260,18 @@ func (v *server) sendChanges(ctx context.Context) error {
 		}
 		e := v.names[name]
 		if e == nil {
+			delete(v.started, name)
 			continue
 		}
 		added[name] = e
-		if v.proxied && v.held[name] && e.retaking.IsZero() { // FollowFrom of a followed name is a retake, too
-			e.retaking = time.Now()
-		}
 	}
 	v.unsent = added
 	v.mu.Unlock()
+	err := v.startAll(ctx, added)
 	began := time.Now()
-	err := v.remove(ctx, removed)
+	if err == nil {
+		err = v.remove(ctx, removed)
+	}
 	if err == nil && len(added) > 0 {
 		err = v.addAll(ctx, added)
 	}
@@ -287,6 +304,7 @@ func (v *server) remove(ctx context.Context, names []string) error {
 		for _, name := range some {
 			delete(v.held, name)
 		}
+		v.removed = time.Now()
 	}
 	return nil
 }
@@ -299,12 +317,14 @@ func (v *server) remove(ctx context.Context, names []string) error {
 func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 	byStart := make(map[rocketmq.Position][]string)
 	moves := make(map[*entry]rocketmq.Position)
+	anyNew := false
 	v.mu.Lock()
 	for name, e := range added {
 		if v.names[name] == nil { // given up during the removal; adding it would take it from its owner
 			delete(added, name)
 			continue
 		}
+		anyNew = anyNew || !e.sent
 		from := e.moveAtLocked(v)
 		byStart[from] = append(byStart[from], name)
 		if k := from.Kind(); k == rocketmq.PositionEarliest || k == rocketmq.PositionOffset {
@@ -329,10 +349,16 @@ func (v *server) addAll(ctx context.Context, added map[string]*entry) error {
 	}
 	v.auxUsed = v.auxUsed || len(before) > 0
 	// The second step follows even after a failure or Leave, or the group would stay one message ahead.
+	running := ctx
 	if len(before) > 0 {
 		ctx = context.WithoutCancel(ctx)
 	}
 	err := v.sendAll(ctx, before)
+	if len(before) > 0 {
+		v.awaitNotices(running, time.Now())
+	} else if anyNew {
+		v.awaitNotices(running, v.removed)
+	}
 	v.mu.Lock()
 	for name, e := range added {
 		e.sent, v.held[name] = true, true
@@ -408,6 +434,8 @@ func (v *server) leave(ctx context.Context) {
 // send sends a change of the member, unless that has a client id.
 func (v *server) send(ctx context.Context, c wire.LiteChange) error {
 	c.ClientID, c.Group, c.Topic = cmp.Or(c.ClientID, v.id), v.group, v.topic
+	began := time.Now()
 	_, err := v.rt.Call(ctx, v.addr, c.Command())
+	v.roundTrip.Store(int64(time.Since(began)))
 	return v.explain(err)
 }

@@ -7,6 +7,7 @@
 // Most of this works around faults of Apache 5.5.0. Its brokers
 //
 //   - accept everything without enableLmq, and deliver nothing (setup.go),
+//   - start a new group at the last message (start.go),
 //   - forget names after silence and at a restart, and let a stale owner share an exclusive name (server.go),
 //   - report the loss of a name only once, and may lose a group's first offset when they are killed (entry.go),
 //   - can tell both of two members that they have lost a name, or neither (retake.go),
@@ -128,6 +129,9 @@ func (s *Set) setRouteLocked(route *client.Route, grpc bool) {
 			v.stop()
 			delete(s.servers, addr)
 		}
+	}
+	if before != nil && !slices.Equal(before.Publish, route.Publish) {
+		s.noteStrayedLocked(nil)
 	}
 	s.retakeAtNewHomesLocked()
 	s.signalLocked()
