@@ -31,7 +31,7 @@ var (
 
 	streamsHaveNoResets = exempt("consumer.Streams", "Resets and skips of package admin do not apply", asStreams)
 	streamsHaveNoResend = exempt("admin.Client.Resend", "It always is for a group that follows lite topics", asStreams)
-	streamsStartWarm    = exempt("consumer.Streams.Follow", "starts at its beginning while that is in the broker's memory", asStreams).onlyUnder(evicted)
+	streamsStartWarm    = exempt("consumer.Streams", "starts at its beginning only while that is in the broker's memory", asStreams).onlyUnder(evicted)
 
 	withHandlersOverGRPC = []*path{asPush, asOrdered, asByKey, asPop, asInOrder}
 	grpcStartsAtLatest   = grpcLacks("any start position but rocketmq.Latest", asPush, asOrdered, asByKey)
@@ -58,10 +58,9 @@ var consumePromises = []*pathPromise{
 
 	{text: "A group continues where it has stopped", check: (*trial).continues},
 	{text: "So it does with a wider filter", check: (*trial).widensFilter, unconditional: true, except: []exemption{exempt("consumer.Streams", "brokers apply no filter", asStreams)}},
-	{text: "A group that began on an empty topic misses nothing", check: (*trial).beginsOnEmptyTopic, except: []exemption{streamsStartWarm}},
+	{text: "A group that began on an empty topic misses nothing", check: (*trial).beginsOnEmptyTopic},
 	{text: "So does one whose broker is killed just after that", check: (*trial).beginsBeforeKill, needs: testCluster, except: []exemption{
 		grpcLacks("So are all queues if the broker is killed just after a group has started", asPush, asOrdered, asByKey, asPop, asInOrder, asSimple).onlyUnder(evicted),
-		streamsStartWarm,
 	}},
 	{text: "`Latest` skips a backlog that has left the memory", check: (*trial).skipsEvicted, needs: testCluster},
 	{text: "A new group starts at the end, a time or an offset", check: (*trial).startsAtPosition, except: []exemption{
