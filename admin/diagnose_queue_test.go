@@ -181,8 +181,7 @@ func TestConsumerWarnsBeyondEnd(t *testing.T) {
 		var log logtest.Log
 		c, err := consumer.NewPush(e.Client(t, rocketmq.WithNamespace("shop"), rocketmq.WithLogger(log.Logger(slog.LevelInfo))), "G", takes(0))
 		run(t, c, err)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Contains(t, log.String(), "the queue ends before the offset of the group")
 	})
 }

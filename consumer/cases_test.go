@@ -50,8 +50,7 @@ func TestPanickingHandlerSentBack(t *testing.T) {
 				synctest.Wait()
 				require.EqualValues(t, n-poison, good.Load(), "all others are handled")
 				require.Len(t, b.sendBacks, poison)
-				time.Sleep(2 * time.Second) // suppressed log lines are counted after a second
-				synctest.Wait()
+				synctest.Sleep(2 * time.Second) // suppressed log lines are counted after a second
 				require.Equal(t, poison, logs.times("handler panicked"))
 				require.NotZero(t, logs.with("stack"))
 				require.NoError(t, c.stop())
@@ -104,8 +103,7 @@ func TestPanickingHandlerKeepsMessage(t *testing.T) {
 				done[string(m.Body)] = true
 				return nil
 			})))
-		time.Sleep(17 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(17 * time.Second)
 		mu.Lock()
 		require.Equal(t, []int{1, 2, 3, 4}, attempts)
 		require.Equal(t, 1, views[0].Attempt, "a retry does not change the messages of an earlier call")
@@ -117,14 +115,12 @@ func TestPanickingHandlerKeepsMessage(t *testing.T) {
 		for i := range 100 {
 			b.put("T", 0, fmt.Sprint("more", i))
 		}
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.EqualValues(t, 20, most.Load(), "all workers are usable")
 		mu.Lock()
 		cured = true
 		mu.Unlock()
-		time.Sleep(11 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(11 * time.Second)
 		require.EqualValues(t, 200, b.stored("T", 0))
 		require.NoError(t, c.stop())
 	})
@@ -451,8 +447,7 @@ func TestIdleClose(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
 		b.topic("T", 8)
 		c := start(t, newPush(t, b.client(), subscribeT(ignore)))
-		time.Sleep(7 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(7 * time.Second)
 		began := time.Now()
 		require.NoError(t, c.Close(context.Background()))
 		require.Less(t, time.Since(began), 200*time.Millisecond)

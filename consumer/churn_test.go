@@ -123,8 +123,7 @@ func churnWithCrashes(t *testing.T, b *fake, seed uint64) {
 		}
 	}()
 	steady := join(0)
-	time.Sleep(5 * time.Second)
-	synctest.Wait()
+	synctest.Sleep(5 * time.Second)
 	count := goroutines(t)
 	members := []*churnMember{steady}
 	var dead []*churnMember
@@ -160,8 +159,7 @@ func churnWithCrashes(t *testing.T, b *fake, seed uint64) {
 		_ = m.cl.Close(ctx)
 		cancel()
 	}
-	time.Sleep(30 * time.Second)
-	synctest.Wait()
+	synctest.Sleep(30 * time.Second)
 	require.InDelta(t, count, goroutines(t), 5)
 	require.Equal(t, queues, assigned(steady.running))
 	require.NoError(t, steady.stop())

@@ -37,8 +37,7 @@ func TestCleanedUpQueue(t *testing.T) {
 				})
 				var got received
 				c := start(t, newPush(t, b.client(), subscribeT(got.handle)))
-				time.Sleep(6 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(6 * time.Second)
 				require.EqualValues(t, 2020, b.stored("T", 0))
 				require.EqualValues(t, 1, corrections.Load(), "the consumer corrects the offset after one response")
 				require.LessOrEqual(t, pulls.Load(), int32(2), "then the pull waits for messages")
@@ -68,8 +67,7 @@ func TestOffsetBeyondTheMaximum(t *testing.T) {
 		var got received
 		var logs logRecords
 		c := start(t, newPush(t, b.client(logs.option()), subscribeT(got.handle)))
-		time.Sleep(6 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(6 * time.Second)
 		require.Equal(t, 1, logs.with("end"), "a warning")
 		require.EqualValues(t, 3, b.stored("T", 0))
 		b.put("T", 0, "new")

@@ -92,8 +92,7 @@ func TestGroupContinuesAfterOutage(t *testing.T) {
 					time.Sleep(40 * time.Second)
 					close(end)
 					sent := <-ended
-					time.Sleep(5 * time.Second)
-					synctest.Wait()
+					synctest.Sleep(5 * time.Second)
 					bodies := got.bodies()
 					for i := range sent {
 						n := bodies[fmt.Sprint(i)]
@@ -129,8 +128,7 @@ func TestBrokerReturnsWithNewAddress(t *testing.T) {
 				network.interrupt()
 				b.setRoute("T", routeTo(4, "b="+elsewhere))
 				b.put("T", 1, "after")
-				time.Sleep(40 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(40 * time.Second)
 				require.Equal(t, map[string]int{"before": 1, "after": 1}, got.bodies())
 				stop()
 			})
@@ -155,8 +153,7 @@ func TestOrderedHandlerFailsForLong(t *testing.T) {
 		}))
 		require.NoError(t, err)
 		c := start(t, p)
-		time.Sleep(31 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(31 * time.Minute)
 		require.Equal(t, []string{"0", "1", "2", "3", "4"}, bodiesOf(got.msgs))
 		require.NoError(t, c.stop())
 		require.EqualValues(t, 5, b.stored("T", 0))

@@ -28,8 +28,7 @@ func TestMembersShareQueues(t *testing.T) {
 		require.Equal(t, 8, assigned(first))
 		second := start(t, newPush(t, b.client(), sub))
 		synctest.Wait()
-		time.Sleep(2 * time.Second) // much earlier than the next periodic rebalance
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second) // much earlier than the next periodic rebalance
 		require.Equal(t, 4, assigned(first), "a new member gets its share at once")
 		require.Equal(t, 4, assigned(second))
 		for i := range 80 {
@@ -38,8 +37,7 @@ func TestMembersShareQueues(t *testing.T) {
 		synctest.Wait()
 		require.Len(t, got.bodies(), 80)
 		require.NoError(t, second.stop())
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		require.Equal(t, 8, assigned(first))
 		for i := range 80 {
 			b.put("T", i%8, fmt.Sprint(100+i))
@@ -77,8 +75,7 @@ func TestRevokedQueue(t *testing.T) {
 		second := start(t, newPush(t, other, subscribeT(ignore)))
 		require.ErrorIs(t, <-causes, rocketmq.ErrRevoked)
 		require.GreaterOrEqual(t, time.Since(began), time.Second)
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		require.Equal(t, 1, assigned(c))
 		require.Empty(t, b.sendBacks)
 		require.GreaterOrEqual(t, b.stored("T", 1), int64(1), "the handler that finished in time counts")
@@ -111,12 +108,10 @@ func TestUnlistedMember(t *testing.T) {
 		b.notify("G")
 		synctest.Wait()
 		require.Greater(t, beats(), before, "the member sends a heartbeat")
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.Zero(t, assigned(c), "other members have them by now")
 		hide.Store(0)
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		require.Equal(t, 4, assigned(c))
 		require.NoError(t, c.stop())
 	})
@@ -190,8 +185,7 @@ func TestRetriesReachOriginalHandlers(t *testing.T) {
 		for i, topic := range []string{"A", "A", "B", "A", "gone"} {
 			b.put("%RETRY%G", 0, topic+fmt.Sprint(i), withProps("RETRY_TOPIC", topic, "UNIQ_KEY", "u"), func(r *wire.Record) { r.ReconsumeTimes = 3 })
 		}
-		time.Sleep(21 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(21 * time.Second)
 		require.Equal(t, map[string]int{"A0": 1, "A1": 1, "A3": 1}, a.bodies())
 		require.Equal(t, map[string]int{"B2": 1}, bb.bodies())
 		require.Len(t, b.sends, 1)
@@ -279,8 +273,7 @@ func TestOneBrokerDoesNotRespond(t *testing.T) {
 		b.put("T", 1, "b")
 		var got received
 		c := launch(t, newPush(t, b.client(), earliest, subscribeT(got.handle)))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Len(t, got.bodies(), 2)
 		time.Sleep(20 * time.Second)
 		b.put("T", 0, "c")

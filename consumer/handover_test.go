@@ -46,8 +46,7 @@ func churn(t *testing.T, b *fake, put func(r *rand.Rand) (sent int)) (sent, twic
 			members = slices.Delete(members, i, i+1)
 		}
 	}
-	time.Sleep(30 * time.Second)
-	synctest.Wait()
+	synctest.Sleep(30 * time.Second)
 	require.Len(t, got.bodies(), sent, "every message was handled")
 	queues := 0
 	for _, m := range members {
@@ -282,8 +281,7 @@ func TestRevokedQueueKeepsHigherOffset(t *testing.T) {
 			commitLater(b, 10*time.Millisecond, further)
 			time.Sleep(20 * time.Millisecond)
 			close(gate)
-			time.Sleep(time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(time.Millisecond)
 			require.Equal(t, want, b.stored("T", 0))
 			require.NoError(t, c.stop())
 		})
@@ -299,8 +297,7 @@ func TestCloseRepeatsOnewayCommits(t *testing.T) {
 		})
 		var got received
 		c := start(t, newPush(t, b.client(), earliest, subscribeT(got.handle)))
-		time.Sleep(6 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(6 * time.Second)
 		require.Len(t, got.bodies(), 20)
 		b.setOffset(0, 0) // pulls commit, too
 		require.NoError(t, c.stop())

@@ -95,8 +95,7 @@ func TestHookConsume(t *testing.T) {
 		}
 		s := &hookRecorder{}
 		c := start(t, newPush(t, b.client(rocketmq.WithHooks(s)), earliest, subscribeT(failByBody, consumer.Concurrency(1))))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Equal(t, map[string][]string{"good": {"done"}, "bad": {"retry"}, "later": {"retry"}, "dead": {"dead-letter"}, "panic": {"retry"}}, s.outcomes())
 		good := s.of("good")
 		require.NoError(t, good.Err)
@@ -126,8 +125,7 @@ func TestHooksThatPanic(t *testing.T) {
 		b.put("T", 0, "bad")
 		logs, s := &logRecords{}, &hookRecorder{}
 		c := start(t, newPush(t, b.client(logs.option(), rocketmq.WithHooks(panicking{}, s)), earliest, subscribeT(failByBody)))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.NoError(t, c.stop())
 		require.Equal(t, map[string][]string{"good": {"done"}, "bad": {"retry"}}, s.outcomes())
 		require.NotEmpty(t, s.balanced)
@@ -171,8 +169,7 @@ func TestHookConsumeInOrder(t *testing.T) {
 		}
 		s := &hookRecorder{}
 		c := start(t, newOrdered(t, b.client(rocketmq.WithHooks(s)), subscribeT(failByBody)))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Equal(t, map[string][]string{"good": {"done"}, "bad": {"retry", "done"}, "later": {"retry", "done"}, "dead": {"dead-letter"}}, s.outcomes())
 		require.NoError(t, c.stop())
 	})
@@ -186,8 +183,7 @@ func TestHookConsumeBroadcast(t *testing.T) {
 		}
 		s := &hookRecorder{}
 		c := start(t, newPush(t, b.client(rocketmq.WithHooks(s)), consumer.Broadcast(nil), earliest, subscribeT(failByBody)))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Equal(t, map[string][]string{"good": {"done"}, "bad": {"dropped"}, "later": {"dropped"}, "dead": {"dropped"}}, s.outcomes())
 		require.NoError(t, c.stop())
 	})
@@ -229,8 +225,7 @@ func TestHookRebalance(t *testing.T) {
 		require.ErrorContains(t, first.Health().RebalanceError, "busy")
 		b.on(wire.ReqGetConsumerListByGroup, nil)
 		last := first.Health().Rebalanced
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		require.NoError(t, first.Health().RebalanceError)
 		require.Greater(t, first.Health().Rebalanced, last)
 		q := func(ids ...int) (out []rocketmq.Queue) {
@@ -298,8 +293,7 @@ func TestFaultyStrategyKeepsTheAssignment(t *testing.T) {
 				st.f = tc.f
 				st.mu.Unlock()
 				b.notify("G")
-				time.Sleep(30 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(30 * time.Second)
 				require.Equal(t, 2, assigned(c))
 				require.ErrorContains(t, c.Health().RebalanceError, tc.want)
 				require.ErrorContains(t, c.Health().RebalanceError, `"T"`)
@@ -312,8 +306,7 @@ func TestFaultyStrategyKeepsTheAssignment(t *testing.T) {
 				st.mu.Lock()
 				st.f = func(in rebalance.Input) ([]rocketmq.Queue, error) { return in.Queues[:1], nil }
 				st.mu.Unlock()
-				time.Sleep(2 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(2 * time.Second)
 				require.Equal(t, 1, assigned(c))
 				require.NoError(t, c.Health().RebalanceError)
 				require.NoError(t, c.stop())

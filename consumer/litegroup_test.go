@@ -60,8 +60,7 @@ func TestLitePullRevokedQueue(t *testing.T) {
 					require.Equal(t, []string{"mine"}, bodiesOf(msgs), "cached messages of the lost queue are discarded")
 				}
 				require.NoError(t, test.done(l))
-				time.Sleep(10 * time.Millisecond) // not enough for a periodic commit
-				synctest.Wait()
+				synctest.Sleep(10 * time.Millisecond) // not enough for a periodic commit
 				if test.want > 0 {
 					require.Equal(t, test.want, b.stored("T", 1))
 				}

@@ -39,8 +39,7 @@ func TestLitePullPoll(t *testing.T) {
 			}
 			n += len(msgs)
 		}
-		time.Sleep(11 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(11 * time.Second)
 		sum := func() (n int64) {
 			for q := range 4 {
 				n += b.stored("T", q)
@@ -51,8 +50,7 @@ func TestLitePullPoll(t *testing.T) {
 		require.GreaterOrEqual(t, sum(), int64(400-32))
 		_, err := l.Poll(within(t, time.Second))
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		time.Sleep(6 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(6 * time.Second)
 		require.EqualValues(t, 400, sum(), "the next call of Poll commits them")
 		require.NoError(t, l.Close(context.Background()))
 		require.Equal(t, []string{"G"}, b.left)
@@ -299,8 +297,7 @@ func TestLitePullBrokerRequests(t *testing.T) {
 				require.NoError(t, b.member().CallOneway(&wire.Command{
 					Code: wire.ReqResetConsumerClientOffset, Ext: &wire.ResetOffsetRequest{Topic: "T", Group: "G", Force: true}, Body: table.AppendJSON(nil),
 				}))
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				require.EqualValues(t, 30, b.stored("T", 1), "the reset is committed in both modes")
 				require.Equal(t, "tagged10", bodiesOf(pollAll(t, l))[0])
 				require.NoError(t, l.Close(ctx))
@@ -409,8 +406,7 @@ func TestLitePullCommitFails(t *testing.T) {
 		b.mu.Lock()
 		refuse = false
 		b.mu.Unlock()
-		time.Sleep(6 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(6 * time.Second)
 		require.EqualValues(t, 1, b.stored("T", 0), "the commit is repeated in the background")
 
 		b.put("T", 0, "m")
@@ -496,8 +492,7 @@ func TestLitePullCleanedUpQueue(t *testing.T) {
 					})
 					l := newLite(t, b.client(), append(opts, fromT)...)
 					require.NoError(t, l.Ready(context.Background()))
-					time.Sleep(6 * time.Second)
-					synctest.Wait()
+					synctest.Sleep(6 * time.Second)
 					require.EqualValues(t, 2020, b.stored("T", 0), "without waiting for a message")
 					require.Equal(t, 1, corrections, "the consumer corrects the offset after one response")
 					b.put("T", 0, "first")

@@ -57,14 +57,12 @@ func TestNewGroupWithSeveralMembers(t *testing.T) {
 					wg.Go(func() { stops[i] = join(t, cl, got.handler()) })
 				}
 				wg.Wait()
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				require.Empty(t, got.bodies())
 				for i := range 16 {
 					b.put("T", i, fmt.Sprint(i))
 				}
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				require.Len(t, got.bodies(), 16)
 				for _, stop := range stops {
 					stop()
@@ -106,8 +104,7 @@ func TestTopicAddedByRollingDeployment(t *testing.T) {
 		b2 := both()
 		time.Sleep(time.Minute)
 		require.NoError(t, a2.stop())
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Equal(t, want, u.bodies())
 		require.NoError(t, b1.stop())
 		require.NoError(t, b2.stop())
@@ -161,8 +158,7 @@ func TestBrokerDownWhenGroupBegins(t *testing.T) {
 					time.Sleep(10 * time.Second)
 					b.Restart("broker-b")
 					send("new")
-					time.Sleep(time.Minute)
-					synctest.Wait()
+					synctest.Sleep(time.Minute)
 					require.Len(t, got.bodies(), 20)
 					(<-running)()
 				})
@@ -250,8 +246,7 @@ func TestLostOffsetsDoNotSkipMessages(t *testing.T) {
 				delete(b.offsets, q) // nobody commits without the lock
 				b.mu.Unlock()
 				close(held)
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				for i := range 10 {
 					require.Equal(t, 1, got.bodies()[fmt.Sprint(i)], "message %d", i)
 				}

@@ -47,8 +47,7 @@ func TestOrderedReadsTheOffsetAgainIfTheLockWasLost(t *testing.T) {
 		require.Empty(t, o.String())
 		b.setOffset(0, 8) // the other member has handled 2..7
 		b.setLockOwner("T", 0, "")
-		time.Sleep(3 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(3 * time.Second)
 		require.Equal(t, "8 9", o.String())
 		require.NoError(t, c.stop())
 	})

@@ -77,8 +77,7 @@ func TestOrderedConcurrency(t *testing.T) {
 			n.Add(1)
 			return nil
 		}, consumer.Concurrency(3))))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.EqualValues(t, 80, n.Load())
 		require.EqualValues(t, 3, most.Load())
 		require.NoError(t, c.stop())
@@ -111,11 +110,9 @@ func TestRetryLaterInOrder(t *testing.T) {
 				require.Equal(t, time.Second, time.Until(h.SuspendedUntil))
 				require.Contains(t, h.String(), "suspended until")
 				require.True(t, h.BusySince.IsZero())
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				require.Equal(t, "1 2 2#2", o.String())
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				require.Equal(t, "1 2 2#2 2#3 3 4 5", o.String())
 				require.NoError(t, c.stop())
 				require.Empty(t, b.sends)
@@ -141,8 +138,7 @@ func TestOrderedRetryAfterSetsThePause(t *testing.T) {
 			}
 			return nil
 		})))
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.Len(t, times, 4)
 		require.Equal(t, 7*time.Second, times[1].Sub(times[0]))
 		require.Equal(t, 20*time.Millisecond, times[2].Sub(times[1]))
@@ -220,8 +216,7 @@ func TestOrderedRetryKeepsMessages(t *testing.T) {
 				}
 				return nil
 			}), consumer.Batch(2))))
-		time.Sleep(3 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(3 * time.Second)
 		require.Len(t, kept, 3)
 		for i, msgs := range kept {
 			for k, m := range msgs {
@@ -266,8 +261,7 @@ func TestOrderedDeadLetter(t *testing.T) {
 					opts = append(opts, consumer.WithMaxAttempts(tc.attempts))
 				}
 				c := start(t, newOrdered(t, b.client(), opts...))
-				time.Sleep(5 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(5 * time.Second)
 				require.Equal(t, tc.seen, o.String())
 				require.Len(t, b.sends, 1)
 				s := b.sends[0]
@@ -314,15 +308,13 @@ func TestOrderedDeadLetterCannotBeStored(t *testing.T) {
 			}
 			return nil
 		})))
-		time.Sleep(3500 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(3500 * time.Millisecond)
 		require.Equal(t, "0 1 1#2", o.String())
 		require.Equal(t, consumer.StateSuspended, health(t, c, 0).State)
 		require.EqualValues(t, 1, health(t, c, 0).Committed)
 		time.Sleep(time.Minute)
 		refusing.Store(false)
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Second)
 		require.Equal(t, "0 1 1#2 2", o.String())
 		require.Len(t, b.sends, 1)
 		require.NoError(t, c.stop())
@@ -350,8 +342,7 @@ func TestOrderedMaxAttemptsInBatches(t *testing.T) {
 				}
 				return nil
 			}), consumer.Batch(4))))
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.Equal(t, []string{"0 1 2 3", "1#2 2 3#2", "2"}, calls)
 		require.Equal(t, []int{1, 3}, b.deadLetters())
 		require.NoError(t, c.stop())
@@ -378,8 +369,7 @@ func TestOrderedDeadLettersOfBatch(t *testing.T) {
 				}
 				return nil
 			}), consumer.Batch(3))))
-		time.Sleep(3 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(3 * time.Second)
 		require.Equal(t, []string{"0 1 2", "0#2 1#2 2#2", "3 4"}, calls)
 		require.Len(t, b.sends, 3)
 		for i, s := range b.sends {
@@ -416,8 +406,7 @@ func TestOrderedRetryTopic(t *testing.T) {
 			})
 		}
 		c := start(t, newOrdered(t, b.client(), consumer.Subscribe("T", selector.All(), h("T")), consumer.Subscribe("U", selector.All(), h("U"))))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		want := make([]string, 40)
 		for i := range want {
 			want[i] = fmt.Sprint(i)
@@ -466,8 +455,7 @@ func TestOrderedOffsetReset(t *testing.T) {
 		require.Equal(t, consumer.StateWaitingForHandler, health(t, c, 0).State)
 		require.EqualValues(t, 1, b.stored("T", 0))
 		close(gate)
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		require.Equal(t, "0 1 2 3 4 1 2 3 4 5", o.String())
 		require.NoError(t, c.stop())
 		require.EqualValues(t, 6, b.stored("T", 0))
@@ -518,8 +506,7 @@ func TestOrderedOffsetResetWithoutLock(t *testing.T) {
 		require.Equal(t, consumer.StateLockLost, health(t, c, 0).State)
 		b.setOffset(0, 2)
 		b.setLockOwner("T", 0, "")
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		require.Equal(t, "0 1 2 3 2 3", o.String())
 		require.NoError(t, c.stop())
 	})

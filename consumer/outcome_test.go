@@ -116,8 +116,7 @@ func TestFailuresInTheLogInOrder(t *testing.T) {
 			subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
 				return consumer.RetryAfter(20*time.Second, errNo)
 			})))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.NoError(t, c.stop())
 		failures := logs.attrs("message failed, suspending its queue")
 		require.Len(t, failures, 2)

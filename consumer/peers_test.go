@@ -59,8 +59,7 @@ func TestMembersWithDifferentSubscriptionsAreReported(t *testing.T) {
 					time.Sleep(time.Second)
 					cls, logs = append(cls, cl), append(logs, l)
 				}
-				time.Sleep(4 * time.Minute)
-				synctest.Wait()
+				synctest.Sleep(4 * time.Minute)
 				for i, l := range logs {
 					found := l.attrs(warnSubscriptions)
 					require.Len(t, found, 1)
@@ -91,8 +90,7 @@ func TestMembersWithEqualSubscriptionsAreNotReported(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		l := newLite(t, cl(), consumer.FromTopic("T", selector.Tags("a", "b")))
 		require.NoError(t, l.Ready(t.Context()))
-		time.Sleep(2 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Minute)
 		require.Empty(t, logs.find(warnSubscriptions))
 		require.Empty(t, logs.find(warnSameID))
 	})
@@ -111,8 +109,7 @@ func TestClientsWithTheSameIDAreReported(t *testing.T) {
 			time.Sleep(time.Second)
 			logs = append(logs, l)
 		}
-		time.Sleep(4 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(4 * time.Minute)
 		warnings := 0
 		for _, l := range logs {
 			n := len(l.find(warnSameID))

@@ -274,8 +274,7 @@ func TestReplicaFails(t *testing.T) {
 				also()
 				put("one") // the response to the waiting pull has no suggestion
 				also(master)
-				time.Sleep(16 * time.Second) // the waiting pull times out
-				synctest.Wait()
+				synctest.Sleep(16 * time.Second) // the waiting pull times out
 				want = p.pulls()
 				p.suggestBroker(b, 1)
 				put("two")

@@ -43,8 +43,7 @@ func TestReportedRetriesEndEarly(t *testing.T) {
 			return consumer.RetryAfter(5*time.Second, errNo)
 		})))
 		sendMany(t, b.Client(t), "T", 0, 1)
-		time.Sleep(5 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Minute)
 		require.Len(t, calls, 17)
 		for i := 1; i < len(calls); i++ {
 			require.InDelta(t, 5, calls[i].Sub(calls[i-1]).Seconds(), 0.5)
@@ -73,8 +72,7 @@ func TestReportedRetriesMultiply(t *testing.T) {
 		}
 		time.Sleep(time.Minute) // until each member has its queues
 		sendMany(t, b.Client(t), "T", 0, 5)
-		time.Sleep(3 * time.Minute) // retries after 10 s, 30 s and 1 min
-		synctest.Wait()
+		synctest.Sleep(3 * time.Minute) // retries after 10 s, 30 s and 1 min
 		for _, c := range members {
 			require.NoError(t, c.stop())
 		}
@@ -131,8 +129,7 @@ func TestReportedTimeoutsMakeCopies(t *testing.T) {
 				}
 				return nil
 			}, consumer.Concurrency(1))))
-		time.Sleep(15 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(15 * time.Minute)
 		require.NoError(t, c.stop())
 		require.Len(t, calls, 21)
 		require.Contains(t, calls, "0#2")
@@ -160,15 +157,13 @@ func TestReportedOrderedMessageIsSkipped(t *testing.T) {
 		sendMany(t, b.Client(t), "T", 0, 2)
 		time.Sleep(10 * time.Second)
 		sendMany(t, b.Client(t), "T", 2, 4)
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.Equal(t, "0", o.String())
 		require.NoError(t, c.stop())
 		require.EqualValues(t, 3, b.Lag("G", "T"))
 		healthy.Store(true)
 		c = join()
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.NoError(t, c.stop())
 		require.Equal(t, "0 1 2 3", o.String())
 	})
@@ -187,8 +182,7 @@ func TestReportedOrderedRetriesNeverEnd(t *testing.T) {
 					calls.Add(1)
 					return errNo
 				})))
-				time.Sleep(10 * time.Minute)
-				synctest.Wait()
+				synctest.Sleep(10 * time.Minute)
 				require.NoError(t, c.stop())
 				require.EqualValues(t, 3*most, calls.Load())
 				require.Len(t, b.DeadLetters("G"), 3)
@@ -213,8 +207,7 @@ func TestReportedOrderedFailuresFillTheCache(t *testing.T) {
 			done.Add(1)
 			return nil
 		}, consumer.CacheMessages(10), consumer.CacheBytes(1<<20))))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.EqualValues(t, 100, done.Load())
 		require.Zero(t, health(t, c, 0).Cached)
 		require.NoError(t, c.stop())
@@ -240,8 +233,7 @@ func TestReportedRestartsMultiplyMessages(t *testing.T) {
 		require.Empty(t, b.Messages("%RETRY%G"))
 		var got received
 		c := start(t, newPush(t, b.Client(t), subscribeT(got.handle)))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.NoError(t, c.stop())
 		require.Equal(t, map[string]int{"0": 1}, got.bodies())
 		require.Equal(t, 1, got.msgs[0].Attempt, "a handler that was canceled by Close does not count as an attempt")
@@ -261,8 +253,7 @@ func TestReportedStopMarksFailuresAsConsumed(t *testing.T) {
 		require.NoError(t, c.stop())
 		var got received
 		c = start(t, newPush(t, b.Client(t), subscribeT(got.handle)))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.NoError(t, c.stop())
 		require.Len(t, got.bodies(), 100)
 	})
@@ -283,8 +274,7 @@ func TestReportedDeadLetterLacksProperties(t *testing.T) {
 			require.NoError(t, p.Close(t.Context()))
 			sent := b.Messages("T")[0]
 			c := start(t, newConsumer(t, b.Client(t), consumer.WithMaxAttempts(1), subscribeT(func(context.Context, *rocketmq.MessageView) error { return errNo })))
-			time.Sleep(10 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(10 * time.Second)
 			require.NoError(t, c.stop())
 			dead := b.DeadLetters("G")
 			require.Len(t, dead, 1)
@@ -312,8 +302,7 @@ func TestReportedPanicStopsConsumer(t *testing.T) {
 			done.Add(1)
 			return nil
 		}, consumer.Concurrency(1))))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.NoError(t, c.stop())
 		require.EqualValues(t, 40, done.Load())
 	})

@@ -211,14 +211,12 @@ func TestMaxAttemptsWhileDeadLettersAreRejected(t *testing.T) {
 					calls.Add(1)
 					return err
 				})))
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				want := map[string]int32{"two attempts": 2, "at once": 1}[name]
 				require.Equal(t, want, calls.Load())
 				require.Zero(t, health(t, c, 0).Committed)
 				refusing.Store(false)
-				time.Sleep(5 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(5 * time.Second)
 				require.Equal(t, []int{0}, b.deadLetters())
 				require.NoError(t, c.stop())
 				require.Equal(t, want, calls.Load())

@@ -188,8 +188,7 @@ func TestMethodsReturn(t *testing.T) {
 					defer cancel()
 					result := make(chan error, 1)
 					go func() { result <- c.call(ctx) }()
-					time.Sleep(100 * time.Millisecond)
-					synctest.Wait()
+					synctest.Sleep(100 * time.Millisecond)
 					// Requests have timeouts of a few seconds, including those of
 					// Close.
 					limit := 10 * time.Second

@@ -56,8 +56,7 @@ func TestNoRequestStorm(t *testing.T) {
 						}
 						b.mu.Unlock()
 						b.on(code, nil)
-						time.Sleep(10 * time.Second)
-						synctest.Wait()
+						synctest.Sleep(10 * time.Second)
 						require.Equal(t, 4, assigned(c))
 						require.NoError(t, c.stop())
 					})

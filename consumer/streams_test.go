@@ -163,8 +163,7 @@ func TestANameCostsNoGoroutine(t *testing.T) {
 				e.send(name, "x")
 				e.expect(name + "@0=x")
 			}
-			time.Sleep(time.Minute) // idle workers end
-			synctest.Wait()
+			synctest.Sleep(time.Minute) // idle workers end
 			return runtime.NumGoroutine()
 		}
 		require.InDelta(e, goroutines(10), goroutines(500), 20)

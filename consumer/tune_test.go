@@ -40,14 +40,12 @@ func TestPauseAndResume(t *testing.T) {
 		require.NoError(t, p.Pause("T"))
 		require.NoError(t, p.Pause("T"), "again")
 		close(gate)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.EqualValues(t, 1, n.Load(), "the running call has finished, and no other has started")
 		putMany(b, 0, 10, 60)
 		putMany(b, 1, 0, 60)
 		b.put("U", 0, "goes on")
-		time.Sleep(2 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Minute)
 		require.EqualValues(t, 1, n.Load())
 		require.EqualValues(t, 1, other.Load(), "the other topic is not paused")
 		require.EqualValues(t, 1, b.stored("T", 0), "offsets are committed while the topic is paused")
@@ -91,8 +89,7 @@ func TestPausedBeforeRun(t *testing.T) {
 		p := newConsumer(t, b.client(), subscribeT(got.handle))
 		require.NoError(t, p.Pause("T"))
 		c := start(t, p)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Empty(t, got.bodies())
 		require.Empty(t, b.pulls)
 		require.NoError(t, c.stop())
@@ -111,13 +108,11 @@ func TestRetriesOfPausedTopic(t *testing.T) {
 		require.NoError(t, p.Pause("T"))
 		b.put("%RETRY%G", 0, "u", withProps("RETRY_TOPIC", "U"))
 		b.put("%RETRY%G", 0, "t", withProps("RETRY_TOPIC", "T"))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Empty(t, got.bodies())
 		require.Equal(t, map[string]int{"u": 1}, other.bodies())
 		require.NoError(t, p.Resume("T"))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Equal(t, map[string]int{"t": 1}, got.bodies())
 		require.NoError(t, p.Pause("T"))
 		require.NoError(t, p.Pause("U"))
@@ -151,8 +146,7 @@ func TestRate(t *testing.T) {
 			return nil
 		}, consumer.Rate(50)))
 		c := start(t, p)
-		time.Sleep(10*time.Second - time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(10*time.Second - time.Millisecond)
 		for s := range 10 {
 			require.InDelta(t, 50, n.by[s].Load(), 6, "second %d", s)
 		}
@@ -189,8 +183,7 @@ func TestSlowRate(t *testing.T) {
 		putMany(b, 0, 0, 100)
 		var n atomic.Int32
 		c := start(t, newConsumer(t, b.client(), subscribeT(func(context.Context, *rocketmq.MessageView) error { n.Add(1); return nil }, consumer.Rate(0.1))))
-		time.Sleep(61 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(61 * time.Second)
 		require.EqualValues(t, 7, n.Load())
 		began := time.Now()
 		require.NoError(t, c.stop())
@@ -218,8 +211,7 @@ func TestTuneConcurrency(t *testing.T) {
 			if i > 0 {
 				require.NoError(t, p.Tune("T", consumer.Concurrency(n)))
 			}
-			time.Sleep(350 * time.Millisecond) // running calls may finish
-			synctest.Wait()
+			synctest.Sleep(350 * time.Millisecond) // running calls may finish
 			require.EqualValues(t, n, busy.Load())
 		}
 		require.NoError(t, c.stop())
@@ -360,8 +352,7 @@ func TestTuneWhileMessagesFlow(t *testing.T) {
 		}
 		require.NoError(t, v.Resume("T"))
 		require.NoError(t, v.Tune("T", consumer.Rate(0), consumer.Concurrency(8)))
-		time.Sleep(30 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(30 * time.Second)
 		require.GreaterOrEqual(t, done.Load(), int32(2000))
 		require.NoError(t, c.stop())
 		for q := range 4 {

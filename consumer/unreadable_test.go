@@ -99,8 +99,7 @@ func TestUnreadableMessagesBecomeDeadLetters(t *testing.T) {
 				logs := &logRecords{}
 				c := start(t, newPush(t, b.client(logs.option()), earliest,
 					subscribeT(got.handle, consumer.Batch(16))))
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				want := map[string]int{}
 				for i := range 11 {
 					if !slices.Contains(damaged, i) {
@@ -129,12 +128,10 @@ func TestUnreadableMessagesInOrder(t *testing.T) {
 				b.on(wire.ReqConsumerSendMsgBack, func(r *remoting.Request) bool { return refusing.Load() && reject(r) })
 				var o sequence
 				c := start(t, newOrdered(t, b.client(), subscribeT(o.handle, consumer.Batch(batch))))
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				require.Empty(t, o.String(), "the dead letter of the first message is not stored yet")
 				refusing.Store(false)
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				require.Equal(t, "1 2 3 6 7 8 9", o.String())
 				require.Equal(t, []int{0, 4, 5, 10}, b.deadLetters())
 				require.NoError(t, c.stop())
@@ -154,8 +151,7 @@ func TestUnreadableMessageAfterFailureInOrder(t *testing.T) {
 			}
 			return nil
 		}, consumer.Batch(16))))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Equal(t, "0 1 1#2 1#3 3 4 5 6 7 8 9 10", o.String())
 		require.Equal(t, []int{2}, b.deadLetters())
 		require.NoError(t, c.stop())
@@ -171,8 +167,7 @@ func TestUnreadableMessagesWithBroadcasting(t *testing.T) {
 		s := &hookRecorder{}
 		c := start(t, newPush(t, b.client(logs.option(), rocketmq.WithHooks(s)), consumer.Broadcast(nil),
 			earliest, subscribeT(got.handle, consumer.Batch(16))))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Len(t, got.bodies(), 9)
 		require.Equal(t, 2, logs.times("message cannot be read, dropping it because broadcasting retries nothing"))
 		dropped := 0

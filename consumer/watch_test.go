@@ -40,8 +40,7 @@ func (a *stuckReports) reports() []rocketmq.StuckInfo {
 // first waits until a first report is due and returns it.
 func (a *stuckReports) first(t *testing.T, d time.Duration) rocketmq.StuckInfo {
 	t.Helper()
-	time.Sleep(2 * d)
-	synctest.Wait()
+	synctest.Sleep(2 * d)
 	require.Len(t, a.reports(), 1)
 	return a.reports()[0]
 }
@@ -100,8 +99,7 @@ func TestNotStuck(t *testing.T) {
 			time.Sleep(8 * time.Second)
 			return nil
 		}), consumer.Concurrency(1))))
-		time.Sleep(150 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(150 * time.Second)
 		require.Empty(t, a.reports())
 		require.NoError(t, c.stop())
 	})
@@ -205,8 +203,7 @@ func TestStuckInOrder(t *testing.T) {
 		})))
 		require.Equal(t, rocketmq.StuckSuspended, a.first(t, 15*time.Second).Reason, "the message keeps failing")
 		b.setLockOwner("T", 1, "other")
-		time.Sleep(50 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(50 * time.Second)
 		require.Len(t, a.reports(), 2)
 		require.Equal(t, rocketmq.StuckLock, a.reports()[1].Reason)
 		require.Equal(t, 1, a.reports()[1].Queue.ID)
@@ -217,8 +214,7 @@ func TestStuckInOrder(t *testing.T) {
 		putMany(b, 2, 0, 10)
 		synctest.Wait()
 		b.resetOffset("T", 2, 5)
-		time.Sleep(30 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(30 * time.Second)
 		require.Len(t, a.reports(), 3)
 		require.Equal(t, rocketmq.StuckEarlierHandler, a.reports()[2].Reason)
 		close(gate)
@@ -239,8 +235,7 @@ func TestStuckByBroker(t *testing.T) {
 				c := start(t, newPush(t, b.client(rocketmq.WithHooks(s)), earliest, consumer.WithStuckAfter(20*time.Second), consumer.OnStuck(a.add),
 					subscribeT(ignore)))
 				b.on(wire.ReqPullMessage, h)
-				time.Sleep(2 * time.Minute)
-				synctest.Wait()
+				synctest.Sleep(2 * time.Minute)
 				require.Len(t, a.reports(), 1)
 				require.Equal(t, rocketmq.StuckBroker, a.reports()[0].Reason)
 				require.Equal(t, a.reports(), s.stuck, "the hook gets the same reports")
@@ -284,8 +279,7 @@ func TestStuckOptions(t *testing.T) {
 		c := start(t, newPush(t, b.client(logs.option(), rocketmq.WithHooks(s)), earliest,
 			consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(func(rocketmq.StuckInfo) { panic("at the disco") }), subscribeT(ignore)))
 		b.on(wire.ReqPullMessage, func(r *remoting.Request) bool { r.Reply(wire.RespSystemError, "busy", nil, nil); return true })
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Equal(t, 2, logs.times("rocketmq.HookStuck panicked"))
 		require.NoError(t, c.stop())
 	})
@@ -308,8 +302,7 @@ func TestHandlerTimeoutIsAFailure(t *testing.T) {
 			done.Add(1)
 			return nil
 		}, consumer.Concurrency(1))))
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		require.EqualValues(t, 1, causes.Load())
 		require.NoError(t, c.stop())
 		require.EqualValues(t, 3, b.stored("T", 0))
@@ -336,15 +329,13 @@ func TestHandlerThatIgnoresItsTimeout(t *testing.T) {
 				done.Add(1)
 				return nil
 			}, consumer.Concurrency(2))))
-		time.Sleep(5500 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(5500 * time.Millisecond)
 		require.EqualValues(t, 99, done.Load())
 		require.EqualValues(t, 10, b.stored("T", 0), "the handler has time to return")
 		b.mu.Lock()
 		require.Empty(t, b.sendBacks)
 		b.mu.Unlock()
-		time.Sleep(3 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(3 * time.Second)
 		require.Len(t, b.sendBacks, 1)
 		require.EqualValues(t, 10, b.sendBacks[0].Offset)
 		require.Equal(t, "retry", s.of("10").Outcome.String())
@@ -400,8 +391,7 @@ func TestHandlersThatNeverReturn(t *testing.T) {
 				}
 				return nil
 			}, consumer.Concurrency(4))))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Len(t, b.sendBacks, 4)
 		require.EqualValues(t, 31, health(t, c, 0).Committed)
 		require.Len(t, a.reports(), 1)

@@ -26,8 +26,7 @@ func TestNameServersDisagree(t *testing.T) {
 		_, err := r.Route(t.Context(), "t")
 		require.NoError(t, err)
 		after := func(d time.Duration) *Route {
-			time.Sleep(d)
-			synctest.Wait()
+			synctest.Sleep(d)
 			rt, _ := r.CachedRoute("t")
 			return rt
 		}

@@ -61,8 +61,7 @@ func TestHeartbeats(t *testing.T) {
 		assert.Equal(t, "g", beats()[1].Consumers[0].Group)
 		require.Equal(t, 1, replica.count(wire.ReqHeartBeat))
 
-		time.Sleep(5*time.Minute + time.Second)
-		synctest.Wait()
+		synctest.Sleep(5*time.Minute + time.Second)
 		require.Len(t, beats(), 12, "one each 30 s")
 
 		require.NoError(t, unregister(t.Context()))

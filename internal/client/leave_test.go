@@ -96,8 +96,7 @@ func joined(t *testing.T, f Consumer) (*Runtime, *register, *server) {
 	require.NoError(t, err)
 	require.NoError(t, r.RegisterConsumer(f))
 	synctest.Wait()
-	time.Sleep(time.Millisecond)
-	synctest.Wait()
+	synctest.Sleep(time.Millisecond)
 	require.Equal(t, []string{"g"}, reg.here())
 	return r, reg, b
 }
@@ -111,8 +110,7 @@ func TestHeartbeatUnderWayDoesNotBringAGroupBack(t *testing.T) {
 		go func() { _ = r.HeartbeatNow(context.Background()) }()
 		synctest.Wait()
 		require.NoError(t, r.UnregisterConsumer(t.Context(), "g"))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Empty(t, reg.here())
 		require.Equal(t, []string{"g"}, reg.gone())
 	})
@@ -176,8 +174,7 @@ func TestJoinWhileLeaving(t *testing.T) {
 		synctest.Wait()
 		require.NoError(t, r.RegisterConsumer(&fakeConsumer{group: "g"}))
 		require.NoError(t, <-left)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Equal(t, []string{"g"}, reg.here())
 	})
 }
@@ -214,8 +211,7 @@ func TestNewsIsToldOnce(t *testing.T) {
 		r.RegisterProducer("p2", ProducerHooks{}) // a second producer of a group is not announced
 		for range 3 {
 			r.beats.sendSoon()
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 		}
 		require.Equal(t, []string{"g", "p1", "p2"}, reg.here())
 		require.Equal(t, before+2, b.count(wire.ReqHeartBeat))

@@ -40,8 +40,7 @@ func TestFirstNameServerIsABlackHole(t *testing.T) {
 		require.Less(t, time.Since(start), 10*time.Millisecond, "the healthy one is asked first now")
 
 		// The client stays with this name server when it fetches the routes again.
-		time.Sleep(10 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Minute)
 		require.Equal(t, 1, hole())
 		require.Greater(t, ns.count(wire.ReqGetRouteInfoByTopic), 20)
 	})
@@ -230,8 +229,7 @@ func TestResolver(t *testing.T) {
 
 		// If the resolver fails, the addresses stay as they are.
 		resolveTo(nil, errors.New("no DNS"))
-		time.Sleep(ResolveEvery + time.Second)
-		synctest.Wait()
+		synctest.Sleep(ResolveEvery + time.Second)
 		require.Greater(t, asked(), 1)
 		_, err = r.FetchRoute(t.Context(), "a")
 		require.NoError(t, err)
@@ -239,8 +237,7 @@ func TestResolver(t *testing.T) {
 		// The servers have moved. When all of them have failed, the resolver is asked
 		// at once.
 		resolveTo([]string{"new:1"}, nil)
-		time.Sleep(ResolveEvery + time.Second)
-		synctest.Wait()
+		synctest.Sleep(ResolveEvery + time.Second)
 		c.nameServer("new:1").know("a", routeOf(1, "b1=b1:2"))
 		rt, err := r.FetchRoute(t.Context(), "a")
 		require.NoError(t, err)

@@ -34,8 +34,7 @@ func TestNameServerRestart(t *testing.T) {
 
 		// The name server returns without routes.
 		ns = c.nameServer("ns:1")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Positive(t, ns.count(wire.ReqGetRouteInfoByTopic))
 		rt, ok := r.CachedRoute("a")
 		require.True(t, ok)
@@ -43,16 +42,14 @@ func TestNameServerRestart(t *testing.T) {
 
 		// The broker registers again with the same route, so nothing is reported.
 		ns.know("a", routeOf(4, "b1=b1:1"))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		rt, _ = r.CachedRoute("a")
 		require.Same(t, first, rt)
 		require.Len(t, changes, 1)
 
 		// The broker moves. The change is reported within one period.
 		ns.know("a", routeOf(4, "b1=b1:2"))
-		time.Sleep(DefaultRouteRefresh + time.Second)
-		synctest.Wait()
+		synctest.Sleep(DefaultRouteRefresh + time.Second)
 		rt, _ = r.CachedRoute("a")
 		require.Equal(t, "b1:2", rt.MasterOf("b1"))
 		require.Len(t, changes, 2)
@@ -299,8 +296,7 @@ func TestRefreshDuringQueryAsksAgain(t *testing.T) {
 				refresh(r)
 				synctest.Wait()
 				close(proceed)
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				rt, _ := r.CachedRoute("t")
 				require.Len(t, rt.Readable, 4)
 				require.Equal(t, 2, ns.count(wire.ReqGetRouteInfoByTopic))

@@ -23,8 +23,7 @@ func TestTimersRunInOrderAtTheirTimes(t *testing.T) {
 		tm.after(time.Second, func() { note(); tm.after(time.Second, note); tm.after(0, note) })
 		tm.after(3*time.Second, note)
 		tm.after(5*time.Hour, func() { t.Error("ran after the end") })
-		time.Sleep(4 * time.Hour)
-		synctest.Wait()
+		synctest.Sleep(4 * time.Hour)
 		s := time.Second
 		require.Equal(t, []time.Duration{s, s, 2 * s, 3 * s, 3 * s}, got)
 		g.Stop()
