@@ -1,6 +1,9 @@
 package run
 
-import "runtime"
+import (
+	"regexp"
+	"runtime"
+)
 
 // GoroutineID returns the number that the calling goroutine has in stack traces. It overwrites buf.
 func GoroutineID(buf *[32]byte) (id uint64) {
@@ -11,4 +14,17 @@ func GoroutineID(buf *[32]byte) (id uint64) {
 		id = id*10 + uint64(c-'0')
 	}
 	return id
+}
+
+var goroutineLabels = regexp.MustCompile(`(?m)^(goroutine \d+ [^\n{]*\]) \{.*$`)
+
+// Stacks returns the stacks of all goroutines, cut at about limit bytes. It leaves out their pprof labels,
+// because those are the application's data, and stacks are sent to whoever asks the broker for them.
+func Stacks(limit int) []byte {
+	for size := min(limit, 1<<20); ; size *= 4 {
+		buf := make([]byte, size)
+		if n := runtime.Stack(buf, true); n < size || size >= limit {
+			return goroutineLabels.ReplaceAll(buf[:n], []byte("$1:"))
+		}
+	}
 }

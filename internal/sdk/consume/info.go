@@ -2,12 +2,12 @@ package consume
 
 import (
 	"maps"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client/readahead"
 	"github.com/gorocketmq/rocketmq/internal/client/roster"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
@@ -17,15 +17,8 @@ import (
 // stackLimit bounds the goroutine dump that a broker can ask for.
 const stackLimit = 1 << 20
 
-// allStacks returns the stacks of all goroutines, up to 64 MiB.
-func allStacks() []byte {
-	for size := stackLimit; ; size *= 4 {
-		buf := make([]byte, size)
-		if n := runtime.Stack(buf, true); n < size || size >= 64<<20 {
-			return buf[:n]
-		}
-	}
-}
+// allStacks returns more than a response holds, so that the calls that hang are found among many goroutines.
+func allStacks() []byte { return run.Stacks(64 * stackLimit) }
 
 // runningInfo describes the consumer for admin tools, with every field that Java's clients
 // fill in, as far as it exists here. Properties are named as the fields of Java's

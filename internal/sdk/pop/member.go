@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"runtime"
 	"strconv"
 
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -77,8 +77,7 @@ func (c *Consumer) RunningInfo(_ context.Context, jstack bool) ([]byte, error) {
 		info.Status[t.wireName] = wire.ConsumeStatus{}
 	}
 	if jstack {
-		buf := make([]byte, stackLimit)
-		info.Stack = string(buf[:runtime.Stack(buf, true)])
+		info.Stack = string(run.Stacks(stackLimit))
 	}
 	return info.AppendJSON(nil), nil
 }
