@@ -53,7 +53,7 @@ type facts struct {
 // startOf returns where a group begins in a queue in which it has no offset.
 func startOf(f facts) rocketmq.Position {
 	switch {
-	case f.retryTopic, f.configured.Kind() == rocketmq.PositionEarliest:
+	case f.retryTopic:
 		return rocketmq.Earliest()
 	case f.age == Earlier, f.arrival == Added:
 		return rocketmq.Earliest() // Every message of the queue is new to the group.

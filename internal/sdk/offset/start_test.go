@@ -21,7 +21,6 @@ func TestStartRules(t *testing.T) {
 		{"a new group starts where it is told", facts{configured: latest, age: New}, latest},
 		{"also at an offset", facts{configured: rocketmq.AtOffset(7), age: New}, rocketmq.AtOffset(7)},
 		{"retries are never skipped", facts{configured: strict, retryTopic: true, age: New}, earliest},
-		{"the earliest needs no facts", facts{configured: earliest, age: Earlier, arrival: Late}, earliest},
 		{"a queue that is new to an old group", facts{configured: strict, age: Earlier}, earliest},
 		{"also at a broker that comes late", facts{configured: after, age: Earlier, arrival: Late}, earliest},
 		{"a queue is added to a new group", facts{configured: strict, age: New, arrival: Added}, earliest},
