@@ -31,7 +31,7 @@ var grpcRust = grpcLanguage{
 		"Recall", "Priority messages", "Changed invisible time", "Push consumer", "Retries and dead letters", "FIFO retries and dead letters",
 	},
 	command: func(t *testing.T, caFile string) *exec.Cmd {
-		needs(t, "Rust 1.88 or newer", "cargo")
+		needs(t, "Rust 1.100", "cargo")
 		target := cacheDir(t, "rust")
 		install(t, "grpc/rust", "cargo", "build", "--quiet", "--locked", "--target-dir", target)
 		return withEnv(exec.Command(filepath.Join(target, "debug", "driver")), "SSL_CERT_FILE="+caFile)
@@ -50,14 +50,14 @@ func needs(t *testing.T, what string, programs ...string) {
 // pythonCommand returns the command for a script that imports the client, which writes logs to its home.
 func pythonCommand(t *testing.T, script string) *exec.Cmd {
 	t.Helper()
-	needs(t, "Python 3.10 or newer with pip", "python3")
+	needs(t, "Python 3.15 with pip", "python3")
 	dir := packages(t, "python3", "grpc/python/requirements.txt", "python3", "-m", "pip", "install", "--upgrade", "--target", "lib", "-r", "requirements.txt")
 	return withEnv(exec.Command("python3", script), "PYTHONPATH="+filepath.Join(dir, "lib"), "HOME="+newDir(t, "python"))
 }
 
 func nodeModules(t *testing.T) string {
 	t.Helper()
-	needs(t, "Node.js with npm", "node", "npm")
+	needs(t, "Node.js 26 with npm", "node", "npm")
 	return filepath.Join(packages(t, "node", "grpc/node/package-lock.json", "npm", "ci", "--ignore-scripts", "--no-audit"), "node_modules")
 }
 

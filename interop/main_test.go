@@ -101,17 +101,15 @@ func prerequisites() error {
 		if found == nil {
 			return fmt.Errorf("cannot tell the version of java from %q", out)
 		}
-		if n, _ := strconv.Atoi(string(found[1])); n < 17 {
-			missing = append(missing, fmt.Sprintf("a newer java (17 or later, this is %d)", n))
+		if n, _ := strconv.Atoi(string(found[1])); n < 25 {
+			missing = append(missing, fmt.Sprintf("a newer java (25 or later, this is %d)", n))
 		}
 	}
 	if len(missing) == 0 {
 		return nil
 	}
 	return fmt.Errorf("missing on the PATH: %s\n"+
-		"  The suite runs the real Apache RocketMQ; it needs a JDK (17 or newer) and Maven.\n"+
-		"  Debian, Ubuntu:  apt-get update && apt-get install -y --no-install-recommends openjdk-17-jdk-headless maven\n"+
-		"  macOS:           brew install openjdk@17 maven",
+		"  The suite runs the real Apache RocketMQ, so it needs Java 25 and Maven 3.10; see CONTRIBUTING.md",
 		strings.Join(missing, ", "))
 }
 
