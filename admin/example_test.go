@@ -27,7 +27,7 @@ func Example() {
 	if err := a.CreateTopic(ctx, admin.TopicConfig{Name: "orders", Queues: 2}); err != nil {
 		log.Fatal(err)
 	}
-	if _, err := a.ResetOffset(ctx, "billing", "orders", rocketmq.Earliest()); err != nil {
+	if err := a.StartGroup(ctx, "billing", "orders"); err != nil {
 		log.Fatal(err)
 	}
 	if _, err := a.Send(ctx, &rocketmq.Message{Topic: "orders", Keys: []string{"order-17"}, Body: []byte("2 books")}); err != nil {

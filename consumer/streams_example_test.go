@@ -39,7 +39,7 @@ func ExampleNewStreams() {
 	for _, word := range []string{"Hello,", "world"} {
 		must(p.Send(ctx, &rocketmq.Message{Topic: "answers", LiteTopic: "chat-42", Body: []byte(word)}))
 	}
-	fmt.Println(a.FollowFrom(ctx, rocketmq.Earliest(), "chat-42"))
+	fmt.Println(a.Follow(ctx, "chat-42"))
 	fmt.Println(<-events)
 	fmt.Println(<-events)
 	fmt.Println(b.FollowFrom(ctx, rocketmq.AtOffset(1), "chat-42"))
