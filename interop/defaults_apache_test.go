@@ -64,6 +64,8 @@ func tryDefaults(t *testing.T, via string, d *deployment, kinds ...*path) {
 		}
 		try(on, "no new messages", (*trial).goesOnDuringDeployment)
 		try(on, "rolled back", (*trial).rollsBackFilter)
+		try(on, "scaled", (*trial).scalesDuringCanary)
+		try(on, "scaled and rolled back", (*trial).rollsBackAfterScaling)
 		if dividesQueues(on) {
 			try(on, "longer new topic", func(x *trial) { x.outlivesItsTopic(50) })
 			try(on, "new topic as long", func(x *trial) { x.outlivesItsTopic(40) })
@@ -106,7 +108,7 @@ func TestGroupsLeaveApacheClean(t *testing.T) {
 			for batch := range 10 {
 				var groups sync.WaitGroup
 				for i := range 10 {
-					name := fmt.Sprint("group-", batch, i)
+					name := fmt.Sprintf("group-%d%d", batch, i)
 					want[name] = 0
 					groups.Go(func() { x.comesAndGoes(memberOptions{topic: topic, group: name}, sent, i) })
 				}

@@ -99,6 +99,37 @@ func (x *trial) rollsBackFilter() {
 	}
 }
 
+// scalesDuringCanary starts further old members beside a new one. At a proxy, each hides the wider filter from the next.
+func (x *trial) scalesDuringCanary() {
+	topic, in := x.topic("FIFO"), &inbox{x: x}
+	narrow := memberOptions{topic: topic, filter: selector.Tags("paid")}
+	var sent []*rocketmq.Message
+	old := []*pathMember{x.join(in, narrow)}
+	x.join(in, memberOptions{topic: topic})
+	old = append(old, x.join(in, narrow), x.join(in, narrow))
+	x.tagged(topic, &sent, "refunded", 40)
+	x.tagged(topic, &sent, "paid", 16)
+	time.Sleep(3 * time.Second)
+	for _, m := range old {
+		m.stop()
+	}
+	in.expect(sent...)
+}
+
+// rollsBackAfterScaling takes the new member away after another old one has joined. The old ones must not wait for each other.
+func (x *trial) rollsBackAfterScaling() {
+	topic, in := x.topic("FIFO"), &inbox{x: x}
+	narrow := memberOptions{topic: topic, filter: selector.Tags("paid")}
+	var sent []*rocketmq.Message
+	x.join(in, narrow)
+	canary := x.join(in, memberOptions{topic: topic})
+	x.join(in, narrow)
+	time.Sleep(5 * time.Second)
+	canary.stop()
+	x.tagged(topic, &sent, "refunded", 16)
+	in.expect(x.tagged(topic, &sent, "paid", 16)...)
+}
+
 // leavesRetriesToOthers fails each refund once. Retries are not filtered, so the old member gets some of them.
 func (x *trial) leavesRetriesToOthers() {
 	topic, in := x.topic("FIFO"), &inbox{x: x}
@@ -139,11 +170,58 @@ func TestFilterChangesInDeployment(t *testing.T) {
 			}
 			try("no new messages", (*trial).goesOnDuringDeployment)
 			try("rolled back", (*trial).rollsBackFilter)
+			try("scaled", (*trial).scalesDuringCanary)
+			try("scaled and rolled back", (*trial).rollsBackAfterScaling)
 			if kind == asPush {
 				try("retries", (*trial).leavesRetriesToOthers)
 			}
 		}
 	}
+}
+
+func TestFilterChangesWhileTheBrokerIsSlowToListTheGroup(t *testing.T) {
+	for _, kind := range []*path{asPush, asOrdered} {
+		plainVariant.inBubble(t, testName(kind.name), nil, func(t *testing.T, d *deployment) {
+			x := newTrial(t, d)
+			x.path = kind
+			topic, in := x.topic("FIFO"), &inbox{x: x}
+			var sent []*rocketmq.Message
+			old := x.join(in, memberOptions{topic: topic, filter: selector.Tags("paid")})
+			in.expect(x.tagged(topic, &sent, "paid", 8)...)
+			d.cluster.On(testbroker.Op(wire.ReqGetConsumerConnectionList)).Delay(2 * time.Second)
+			x.join(in, memberOptions{topic: topic})
+			x.tagged(topic, &sent, "refunded", 40)
+			x.tagged(topic, &sent, "paid", 16)
+			time.Sleep(10 * time.Second)
+			old.stop()
+			in.expect(sent...)
+		})
+	}
+}
+
+func TestLateSubscriptionSkipsNothingBehindAProxy(t *testing.T) {
+	proxyVariant.inBubble(t, "Push", nil, func(t *testing.T, d *deployment) {
+		d.subscriber = d.operator
+		x := newTrial(t, d)
+		x.path = asPush
+		topic, in := x.topic("FIFO"), &inbox{x: x}
+		var sent []*rocketmq.Message
+		x.join(in, memberOptions{topic: topic})
+		late, err := consumer.NewPush(x.client(d.subscriber), x.name)
+		x.ok(err)
+		ended := make(chan error, 1)
+		go func() { ended <- late.Run(x.ctx) }()
+		x.ok(late.Ready(x.ctx))
+		x.ok(late.Subscribe(topic, selector.Tags("paid"), consumer.Each(in.handle)))
+		x.ok(late.Ready(x.ctx))
+		time.Sleep(2 * time.Second) // The other member has given up its queues by then.
+		x.tagged(topic, &sent, "refunded", 40)
+		x.tagged(topic, &sent, "paid", 16)
+		time.Sleep(3 * time.Second)
+		x.ok(late.Close(x.ctx))
+		x.ok(<-ended)
+		in.expect(sent...)
+	})
 }
 
 // readsOldTopic starts a group after the messages of its topic have left the brokers' memory.
@@ -201,7 +279,7 @@ func (x *trial) recreate(topic string) {
 
 // Apache's brokers go on holding the pulls of a topic that is deleted. The bundled broker ends them, unless a rule holds them.
 func TestTopicIsCreatedAgainWhilePullsAreHeld(t *testing.T) {
-	for _, v := range []variant{plainVariant, leastRightsVariant} {
+	for _, v := range []variant{plainVariant, leastRightsVariant, proxyVariant} {
 		for _, kind := range []*path{asPush, asOrdered, asLitePull} {
 			for name, n := range map[string]int{"longer": 50, "as long": 40} {
 				v.inBubble(t, testName(kind.name)+"/"+name, nil, func(t *testing.T, d *deployment) {

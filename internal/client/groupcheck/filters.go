@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/filter"
@@ -23,16 +22,14 @@ import (
 // Brokers announce a new member on the connection that also brings the messages, before that member is ready. So it
 // is enough to look at the group after such a notice, before the next messages are used.
 //
-// Apache's proxy sends no notices, and forwards no requests to members. It only has the newest subscription of each topic. Members
-// look at that every second, and assume that it belongs to those that have joined since. So a member that changes
-// the filter looks before it joins, and then waits until the others have noticed it.
+// Apache's proxy sends no notices, and forwards no requests to members. See proxied.go for that.
 
 const (
 	// filtersOften is how long a comparison holds behind a proxy, or while filters differ.
 	filtersOften = time.Second
 	// filtersSeldom is how long it holds otherwise, in case a notice is lost.
 	filtersSeldom = 20 * time.Second
-	// filtersLimit bounds each of the two steps of a comparison, because messages wait for it.
+	// filtersLimit bounds each request of a comparison, because messages wait for it. After a failure, the client's timeout does.
 	filtersLimit = time.Second
 	// awayFor is how long a member still counts when it is not listed. It may be reconnecting, or its broker has restarted.
 	awayFor = 5 * time.Second
@@ -43,30 +40,45 @@ var ErrLeftToOthers = errors.New("waiting for a member of the group whose filter
 
 // A Peer is another member, with its filter for one topic.
 type Peer struct {
-	ClientID string
+	ClientID string // "" for a member that may have joined while no broker lists the group
 	Filter   filter.Expr
 }
 
 // Err returns the [ErrLeftToOthers] that names the peer.
-func (p Peer) Err() error { return fmt.Errorf("%w: %s has %q", ErrLeftToOthers, p.ClientID, p.Filter) }
+func (p Peer) Err() error {
+	if p.ClientID == "" {
+		return fmt.Errorf("%w: there may be one, and no broker lists the group in time", ErrLeftToOthers)
+	}
+	return fmt.Errorf("%w: %s has %q", ErrLeftToOthers, p.ClientID, p.Filter)
+}
 
 // Uncovered has the members that may want messages which this member's filters leave out, by the name of the topic
 // on the wire. It must not be changed.
 type Uncovered map[string][]Peer
 
+// Renew gives a member's subscriptions a version after newest, and tells the brokers. It does not block.
+type Renew func(newest int64)
+
 // Filters compares the filters of a member with those of the others. Its methods are safe for concurrent use.
 type Filters struct {
-	w *Watcher
-	// renew, unless it is nil, gives the member's subscriptions a version after newest, and tells the brokers.
-	renew func(newest int64)
+	w     *Watcher
+	renew Renew
 
 	changed atomic.Bool // the group has changed since the last comparison began
 	last    atomic.Pointer[comparison]
 
-	turn     run.Turn // guards all below, and is held during a comparison
-	peers    map[peerKey]*peer
-	versions map[string]int64 // of the broker's subscriptions at the last comparison, by topic
-	denied   bool
+	turn       run.Turn // guards all below, and is held during a comparison
+	peers      map[peerKey]*peer
+	newest     map[string]subscription // at the last comparison, by topic
+	unanswered bool                    // the brokers were too slow or busy for the last comparison
+	denied     bool
+}
+
+// A subscription is the one that a broker keeps for a topic of the group.
+type subscription struct {
+	filter  filter.Expr
+	version int64
+	since   time.Time // when this member first saw that filter in it
 }
 
 type comparison struct {
@@ -88,8 +100,8 @@ func (w *Watcher) Filters() *Filters { return w.filters }
 // Outdate makes the next call of [Filters.Uncovered] look at the group.
 func (f *Filters) Outdate() { f.changed.Store(true) }
 
-// Uncovered returns the members whose filters this member's do not cover. It looks at the group if that may have changed. If the
-// brokers do not tell, the last result stays. It only fails if ctx ends.
+// Uncovered returns the members whose filters this member's do not cover. It looks at the group if that may have changed.
+// While the brokers are too slow to tell, it assumes a member that wants everything. It only fails if ctx ends.
 func (f *Filters) Uncovered(ctx context.Context) (Uncovered, error) {
 	if last := f.last.Load(); f.holds(last) {
 		return last.uncovered, nil
@@ -106,7 +118,7 @@ func (f *Filters) Uncovered(ctx context.Context) (Uncovered, error) {
 	f.changed.Store(false)
 	own := f.own()
 	often := false
-	if slices.ContainsFunc(slices.Collect(maps.Values(own)), func(e filter.Expr) bool { return !e.All() }) {
+	if leavesOut(own) || f.w.proxied() {
 		often = f.look(ctx, own)
 	}
 	if ctx.Err() != nil {
@@ -124,21 +136,9 @@ func (f *Filters) holds(c *comparison) bool {
 	return c != nil && !f.changed.Load() && f.last.Load() == c && time.Now().Before(c.until)
 }
 
-// BeforeJoining must be called behind a proxy before the member's first heartbeat, which hides the filters of the others. If
-// those differ, it returns how long after that heartbeat the others may still skip messages. openFor is how long their
-// requests for messages stay open and do so.
-func (f *Filters) BeforeJoining(ctx context.Context, openFor time.Duration) time.Duration {
-	if f.turn.TakeContext(ctx) != nil {
-		return 0
-	}
-	defer f.turn.Release()
-	own := f.own()
-	f.look(ctx, own)
-	if !f.anyDiffers(own) {
-		return 0
-	}
-	f.overrule() // The others' clocks may be ahead.
-	return 2*filtersOften + openFor
+// leavesOut reports whether one of some filters does not select every message.
+func leavesOut(filters map[string]filter.Expr) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(filters)), func(e filter.Expr) bool { return !e.All() })
 }
 
 func (f *Filters) own() map[string]filter.Expr {
@@ -160,64 +160,87 @@ func (f *Filters) look(ctx context.Context, own map[string]filter.Expr) (again b
 	if f.denied { // Each further attempt would be in the broker's audit log.
 		return false
 	}
-	listing, cancel := context.WithTimeout(ctx, filtersLimit)
-	defer cancel()
-	group, addr, err := f.w.connections(listing)
-	if refusal, ok := errors.AsType[*rocketmq.BrokerError](err); ok && refusal.Code == rocketmq.CodeConsumerNotOnline {
-		err = nil
+	limit := filtersLimit
+	if f.unanswered {
+		limit = max(limit, f.w.rt.RequestTimeout())
 	}
+	group, addr, err := f.w.connections(ctx, limit)
+	f.unanswered = errors.Is(err, context.DeadlineExceeded) || errors.Is(err, client.ErrTimeout) || errors.Is(err, errBusy)
 	switch {
-	case errors.Is(err, rocketmq.ErrNoPermission):
-		f.w.log.Info("this member cannot compare its filter with the others', so it skips messages that only they select; give its user Get for the group")
+	case errors.Is(err, errDenied):
+		if leavesOut(own) {
+			f.w.log.Info("this member cannot compare its filter with the others', so it skips messages that only they select; give its user Get for the group")
+		}
 		f.denied = true
+		clear(f.peers) // Nothing would tell when they have gone.
 		return false
-	case err != nil:
+	case err != nil && !errors.Is(err, errNoMembers):
 		f.w.log.Debug("filters of the members not compared", "err", err)
-		return !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, rocketmq.ErrTimeout) // Messages must not wait all the time.
+		return true
 	}
-	proxied := f.w.rt.IsProxy(addr)
 	differed := f.anyDiffers(own)
-	if assumed := f.noteListed(group, own); !proxied {
-		f.askPeers(ctx, addr, assumed)
+	renewed := f.noteNewest(group, own)
+	joined, left := f.noteListed(group)
+	proxied := f.w.rt.IsProxy(addr)
+	switch {
+	case proxied:
+		f.followNewest(own)
+	case renewed && len(joined) == 0: // One of the members has subscribed again.
+		f.askPeers(ctx, addr, slices.Collect(maps.Keys(f.peers)))
+	default:
+		f.askPeers(ctx, addr, joined)
 	}
-	if differed && !f.anyDiffers(own) {
-		f.overrule() // The next member to join would take the filter of one that has gone for the group's.
+	if differed && left {
+		f.overrule() // The broker's subscription may be that of the member that has gone.
 	}
 	return proxied || f.anyDiffers(own)
 }
 
 // overrule makes the broker take this member's subscriptions for the newest.
 func (f *Filters) overrule() {
-	if f.renew != nil && len(f.versions) > 0 {
-		f.renew(slices.Max(slices.Collect(maps.Values(f.versions))))
+	if f.renew == nil {
+		return
 	}
+	var version int64
+	for _, s := range f.newest {
+		version = max(version, s.version)
+	}
+	f.renew(version)
 }
 
-// noteListed updates the peers from a broker's list, and returns those whose filters it has only assumed.
-func (f *Filters) noteListed(group wire.ConsumerConnection, own map[string]filter.Expr) (assumed []peerKey) {
-	self, now := f.w.rt.ClientID(), time.Now()
-	listed, joined := make(map[peerKey]bool), false
-	for _, c := range group.Connections {
-		if owner, _ := client.SessionOwner(c.ClientID, f.w.member.Group()); owner != self {
-			key := peerKey{c.ClientID, c.ClientAddr}
-			listed[key] = true
-			joined = joined || f.peers[key] == nil
-		}
-	}
-	versions := make(map[string]int64)
+// noteNewest records the broker's subscriptions of this member's topics, and reports whether one has a new version.
+func (f *Filters) noteNewest(group wire.ConsumerConnection, own map[string]filter.Expr) (renewed bool) {
+	newest := make(map[string]subscription)
 	for topic := range own {
-		versions[topic] = group.Subscriptions[topic].Version
-	}
-	// If nobody has joined, a member has subscribed again. That may be any of them.
-	subscribed := !joined && !maps.Equal(versions, f.versions) && !f.isOwn(versions)
-	f.versions = versions
-	newest := compileAll(slices.Collect(maps.Values(group.Subscriptions)))
-	for key := range listed {
-		if f.peers[key] == nil || subscribed {
-			f.peers[key] = &peer{filters: newest}
-			assumed = append(assumed, key)
+		listed, ok := group.Subscriptions[topic]
+		if !ok {
+			continue
 		}
-		f.peers[key].unlisted = time.Time{}
+		s := subscription{filter.Compile(listed.ExprType, listed.Expr), listed.Version, time.Now()}
+		before, known := f.newest[topic]
+		if known && before.filter.String() == s.filter.String() {
+			s.since = before.since
+		}
+		newest[topic], renewed = s, renewed || before.version != s.version
+	}
+	f.newest = newest
+	return renewed
+}
+
+// noteListed updates the peers from a broker's list. It assumes that those that have joined have the newest subscriptions.
+func (f *Filters) noteListed(group wire.ConsumerConnection) (joined []peerKey, left bool) {
+	self, now := f.w.rt.ClientID(), time.Now()
+	listed := make(map[peerKey]bool)
+	for _, c := range group.Connections {
+		if owner, _ := client.SessionOwner(c.ClientID, f.w.member.Group()); owner == self {
+			continue
+		}
+		key := peerKey{c.ClientID, c.ClientAddr}
+		if f.peers[key] == nil {
+			f.peers[key] = &peer{filters: compileAll(slices.Collect(maps.Values(group.Subscriptions)))}
+			joined = append(joined, key)
+		}
+		listed[key], f.peers[key].unlisted = true, time.Time{}
 	}
 	for key, p := range f.peers {
 		switch {
@@ -226,17 +249,10 @@ func (f *Filters) noteListed(group wire.ConsumerConnection, own map[string]filte
 			p.unlisted = now
 		case now.Sub(p.unlisted) >= awayFor:
 			delete(f.peers, key)
+			left = true
 		}
 	}
-	return assumed
-}
-
-// isOwn reports whether the broker's subscriptions are those of this member.
-func (f *Filters) isOwn(versions map[string]int64) bool {
-	return !slices.ContainsFunc(f.w.member.HeartbeatData().Subscriptions, func(s wire.Subscription) bool {
-		version, compared := versions[s.Topic]
-		return compared && version != s.Version
-	})
+	return joined, left
 }
 
 // askPeers asks members for their filters. Not every client responds.
@@ -248,7 +264,7 @@ func (f *Filters) askPeers(ctx context.Context, addr string, keys []peerKey) {
 		if info, err := f.w.ask(ctx, addr, key.id); err == nil {
 			mu.Lock()
 			defer mu.Unlock()
-			f.peers[key] = &peer{filters: compileAll(info.Subscriptions)}
+			f.peers[key].filters = compileAll(info.Subscriptions)
 		}
 		return nil
 	})
@@ -269,6 +285,11 @@ func (f *Filters) anyDiffers(own map[string]filter.Expr) bool {
 // uncovered lists one peer for each filter that this member's do not cover.
 func (f *Filters) uncovered(own map[string]filter.Expr) Uncovered {
 	all := make(Uncovered)
+	for topic, ours := range own {
+		if f.unanswered && !ours.All() {
+			all[topic] = []Peer{{Filter: filter.Compile(wire.ExprTag, filter.All)}}
+		}
+	}
 	for key, p := range f.peers {
 		for topic, theirs := range p.filters {
 			ours, subscribed := own[topic]

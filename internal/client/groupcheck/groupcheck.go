@@ -1,7 +1,8 @@
 // Package groupcheck lets members of a consumer group detect mistakes that lose or
 // repeat messages without an error: members with different subscriptions or strategies,
 // queues without an owner, clients with the same id, and members that do not fit those
-// that receive by POP. It also warns if a member cannot tell whether its group is new.
+// that receive by POP. It also warns if a member cannot tell whether its group is new, and tells
+// it which messages to leave to members with other filters; see [Filters].
 //
 // For each topic of a group, a broker keeps only the newest subscription, without the
 // member's name. So members ask each other: a broker forwards the request
@@ -40,7 +41,13 @@ const (
 	mostAsked = 8
 )
 
-var errNoMaster = errors.New("no broker of the topic has a master")
+// The reasons why brokers do not list a group.
+var (
+	errNoMaster  = errors.New("no broker of the topic has a master")
+	errNoMembers = errors.New("the group has no members")
+	errDenied    = errors.New("the user may not list the group")
+	errBusy      = errors.New("the broker is busy")
+)
 
 // Watcher compares one member of a group with the others, and warns. Its methods are safe for
 // concurrent use and do not block.
@@ -63,8 +70,8 @@ type Watcher struct {
 	same                         map[string]time.Time       // when connections with our id were seen first, by address
 }
 
-// New returns the watcher of a member. It starts nothing. renew is that of [Filters], and may be nil.
-func New(rt *client.Runtime, member client.Consumer, log *slog.Logger, renew func(newest int64)) *Watcher {
+// New returns the watcher of a member. It starts nothing. renew is nil for a member that cannot renew its subscriptions.
+func New(rt *client.Runtime, member client.Consumer, log *slog.Logger, renew Renew) *Watcher {
 	w := &Watcher{rt: rt, member: member, log: log}
 	w.filters = &Filters{w: w, renew: renew, turn: run.NewTurn(), peers: make(map[peerKey]*peer)}
 	return w
@@ -106,7 +113,7 @@ func (w *Watcher) Look(g *run.Group) {
 func (w *Watcher) look(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, w.rt.RequestTimeout())
 	defer cancel()
-	group, addr, err := w.connections(ctx)
+	group, addr, err := w.connections(ctx, w.rt.RequestTimeout())
 	if err != nil {
 		w.log.Debug("members of the group not compared", "err", err)
 		return true
@@ -138,8 +145,8 @@ func (w *Watcher) look(ctx context.Context) bool {
 	return true
 }
 
-// connections asks a broker for the connections of the group.
-func (w *Watcher) connections(ctx context.Context) (group wire.ConsumerConnection, addr string, err error) {
+// connections asks a broker for the connections of the group. Each broker has the time limit.
+func (w *Watcher) connections(ctx context.Context, limit time.Duration) (group wire.ConsumerConnection, addr string, err error) {
 	topics := w.member.Topics()
 	if len(topics) == 0 {
 		return group, "", errors.New("the member has no subscription any more")
@@ -153,14 +160,32 @@ func (w *Watcher) connections(ctx context.Context) (group wire.ConsumerConnectio
 		if addr = route.MasterOf(name); addr == "" || w.rt.Down(addr) {
 			continue
 		}
-		var f *wire.Frame
-		f, err = w.rt.Call(ctx, addr, &wire.Command{Code: wire.ReqGetConsumerConnectionList, Ext: &wire.GroupRequest{Group: w.member.Group()}})
-		if err == nil {
-			group, err = wire.DecodeConsumerConnection(f.Body)
-			return group, addr, err
+		if group, err = w.connectionsAt(ctx, addr, limit); err == nil {
+			break
 		}
 	}
-	return group, "", err
+	return group, addr, err
+}
+
+func (w *Watcher) connectionsAt(ctx context.Context, addr string, limit time.Duration) (group wire.ConsumerConnection, err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	req := &wire.Command{Code: wire.ReqGetConsumerConnectionList, Ext: &wire.GroupRequest{Group: w.member.Group()}}
+	f, err := w.rt.Exchange(ctx, addr, req)
+	if err != nil {
+		return group, err
+	}
+	switch f.Code {
+	case wire.RespSuccess:
+		return wire.DecodeConsumerConnection(f.Body)
+	case wire.RespConsumerNotOnline:
+		return group, errNoMembers
+	case wire.RespNoPermission:
+		return group, errDenied
+	case wire.RespSystemBusy:
+		return group, errBusy
+	}
+	return group, w.rt.Refused(req.Code, addr, f)
 }
 
 // ask asks a member for its running info, by way of a broker.

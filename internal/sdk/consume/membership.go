@@ -2,7 +2,6 @@ package consume
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -39,14 +38,20 @@ func (c *core) join(ctx context.Context, self client.Consumer) error {
 		c.log.Info("the consumer has no subscription; it joins its group with the first")
 		return nil
 	}
-	if c.comparesFilters() && slices.ContainsFunc(c.topics.all(), (*topic).proxied) {
-		var openFor time.Duration // Pulls skip nothing until their response is used.
-		if c.role.consumeType == wire.ConsumePop {
-			openFor = client.PollTime
-		}
-		m.noticeTime = c.member.Filters().BeforeJoining(ctx, openFor)
-	}
+	m.noticeTime = c.beforeJoining(ctx)
 	return c.register()
+}
+
+// beforeJoining is called before the brokers hear of a subscription. It returns how long to wait afterwards.
+func (c *core) beforeJoining(ctx context.Context) time.Duration {
+	if !c.comparesFilters() {
+		return 0
+	}
+	var openFor time.Duration // Pulls skip nothing until their response is used.
+	if c.role.consumeType == wire.ConsumePop {
+		openFor = client.PollTime
+	}
+	return c.member.Filters().BeforeJoining(ctx, openFor)
 }
 
 func (c *core) register() error {
@@ -72,14 +77,17 @@ func (c *core) updateMembership(ctx context.Context, added bool) error {
 		return c.cfg.Runtime.UnregisterConsumer(ctx, c.Group())
 	case idle:
 		return nil
-	case !m.listed:
+	case m.listed && !added:
+		return nil
+	}
+	noticeTime := c.beforeJoining(ctx)
+	if !m.listed {
 		if err := c.register(); err != nil {
 			return err
 		}
-	case !added:
-		return nil
 	}
 	c.cfg.Runtime.Announce(ctx, c.group)
+	clock.Sleep(ctx, clock.Real(), noticeTime)
 	return nil
 }
 

@@ -273,7 +273,7 @@ func (p *puller) nextPage() error {
 		err = p.checkFilters()
 	}
 	if err == nil {
-		err = p.checkAnswer(&a)
+		err = p.checkTopicAfterPause(&a)
 	}
 	if err != nil {
 		p.request.unreserve()

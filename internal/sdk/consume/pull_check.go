@@ -80,9 +80,9 @@ const (
 	topicCheckEvery = 10 * time.Second
 )
 
-// checkAnswer makes a check of the topic due after a pull that was held, or sent after a pause. A consumer that keeps an order needs the
+// checkTopicAfterPause makes a check of the topic due after a pull that was held, or sent after a pause. A consumer that keeps an order needs the
 // result before it gets the messages. For others, that would add a round trip to the latency of a quiet queue.
-func (p *puller) checkAnswer(a *answer) error {
+func (p *puller) checkTopicAfterPause(a *answer) error {
 	if time.Since(cmp.Or(p.status.answeredAt, p.made)) >= quietPull {
 		p.q.anchorDue = time.Time{}
 	}

@@ -37,9 +37,9 @@ func New(cfg Config) (*Consumer, error) {
 	return c, nil
 }
 
-// uncovered is [Config.Uncovered]. gRPC alone tells nothing about other members.
+// uncovered is [Config.Uncovered].
 func (c *Consumer) uncovered(ctx context.Context) (groupcheck.Uncovered, error) {
-	if c.cfg.Runtime.OnlyGRPC() {
+	if !c.traits.listsMembers {
 		return nil, nil
 	}
 	return c.groupCheck.Filters().Uncovered(ctx)
@@ -116,14 +116,14 @@ func (c *Consumer) open(ctx context.Context) error {
 	for i, t := range c.topics {
 		t.start.Open(routes[i], late)
 	}
-	if protocol == GRPCWithRemoting {
-		c.groupCheck.Filters().BeforeJoining(ctx, 0) // A Receive cannot wait for the others: it has to join for them to notice.
-	}
 	release, err := c.cfg.Adopt(c.Close)
 	if err != nil {
 		return err
 	}
 	c.setTransport(protocol, client.SimpleSession)
+	if c.traits.listsMembers {
+		c.groupCheck.Filters().BeforeJoining(ctx, 0) // A Receive cannot wait for the others: it has to join for them to notice.
+	}
 	if !c.traits.hasSessions {
 		if err := c.cfg.Runtime.RegisterConsumer(c); err != nil {
 			release()

@@ -78,6 +78,8 @@ type Traits struct {
 
 	// hasSessions says that the transport joins the group by itself.
 	hasSessions bool
+	// listsMembers says that the servers tell who else is in the group, and with which filters.
+	listsMembers bool
 	// pollsOutliveMember says that a poll takes messages even after it was cancelled and its member has left.
 	pollsOutliveMember bool
 	// minInvisible is the shortest invisible time of a poll.
@@ -97,6 +99,7 @@ func (c *receiver) setTransport(p Protocol, kind client.SessionKind) {
 			ReportsOffsets:         p == GRPCWithRemoting && !lite,
 			ServerMakesDeadLetters: true,
 			hasSessions:            true,
+			listsMembers:           p == GRPCWithRemoting,
 			pollsOutliveMember:     !lite, // a member that leaves gives up its lite topics
 			minInvisible:           client.MinPollInvisible,
 		}
@@ -104,7 +107,7 @@ func (c *receiver) setTransport(p Protocol, kind client.SessionKind) {
 		c.transport = liteTransport{remotingTransport{c}}
 	default:
 		c.transport = remotingTransport{c}
-		c.traits = Traits{ReportsLag: true, ReportsOffsets: true}
+		c.traits = Traits{ReportsLag: true, ReportsOffsets: true, listsMembers: true}
 	}
 	c.poller, _ = c.transport.(poller)
 }
