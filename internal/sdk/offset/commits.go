@@ -44,7 +44,8 @@ type Commits struct {
 	sought   bool // the application has chosen where the pass begins
 	late     bool // the last commit is repeated, and another member may have the queue by now
 
-	mark, sentMark Mark
+	mark      Mark
+	clearMark bool // the broker may have a mark that is wrong
 }
 
 // NewCommits returns those of a new pass. previous is nil unless the reader has had one in this queue.
@@ -136,7 +137,7 @@ func (c *Commits) Mark() Mark {
 func (c *Commits) ClearMark() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mark, c.sentMark = 0, None
+	c.mark, c.clearMark = 0, true
 }
 
 // Highest returns the highest offset that has gone into a frame.
@@ -345,10 +346,10 @@ func (x *Request) sendMark(ctx context.Context) {
 	c := x.commits
 	c.mu.Lock()
 	mark := c.mark
-	lacks := mark != 0 || c.sentMark != 0
-	c.sentMark = mark
+	send := mark != 0 || c.clearMark
+	c.clearMark = false
 	c.mu.Unlock()
-	if lacks {
+	if send {
 		header := x.header
 		header.QueueID, header.Offset, header.OnlyForward = wire.MarkQueue(header.QueueID), int64(mark), false
 		_ = x.conn.OnewayContext(ctx, &markRequest{c.rt, header}, time.Time{}, remoting.Later)

@@ -17,7 +17,7 @@ type Start struct {
 	// Chosen means that the group had no offset, and that this member has just committed one.
 	// So no other member has had the queue.
 	Chosen bool
-	// New means that the group has read nothing of the queue. Its previous owner may just have begun.
+	// New means that the group has committed nothing in the queue, although another member may have begun to read it.
 	New bool
 }
 

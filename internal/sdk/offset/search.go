@@ -136,7 +136,8 @@ func (q Queue) SearchByPulls(ctx context.Context, since time.Time) (int64, error
 // the physical queue, which is what brokers keep statistics of.
 func (q Queue) Estimate(ctx context.Context, since time.Time, static bool) (int64, error) {
 	header := wire.ExtFields{
-		"topic": q.at.Topic, "queueId": strconv.Itoa(int(q.at.ID)), "timestamp": strconv.FormatInt(max(since.UnixMilli(), 0), 10),
+		"topic": q.at.Topic, "queueId": strconv.Itoa(int(q.at.ID)), "bname": q.at.Broker,
+		"timestamp": strconv.FormatInt(max(since.UnixMilli(), 0), 10),
 	}
 	if static {
 		header["lo"] = "false"

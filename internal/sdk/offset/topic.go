@@ -305,7 +305,7 @@ func (t *Topic) LogBacklog(ctx context.Context, queues []rocketmq.Queue) {
 	}
 	var messages atomic.Int64
 	errs := run.EachLimited(ctx, parallelRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
-		// Without the permission only pulls would tell, and Apache's KV store would continue POPs after them.
+		// A user who may not ask gets no figure. A pull would tell, but with Apache's KV store it also moves the group's POPs.
 		end, err := t.Queue(q).End(ctx)
 		if err != nil || end <= 0 {
 			return err
