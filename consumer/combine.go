@@ -30,11 +30,12 @@ type Runner interface {
 // # Start
 //
 // Consumers start at once. All other parts start when the consumers are ready, so that these miss nothing that the
-// others cause: a consumer with [Broadcast] hears of each change after a part has filled its cache, and a new group gets the first
-// messages of its own relay. If the service stops before that, their Run is not called.
+// others cause: a consumer with [Broadcast] hears of each change after a part has filled its cache.
+// If the service stops before that, their Run is not called.
 //
-// The wait for a broadcast has no limit. Another consumer has the offsets of its group, and is awaited for 10 s, or up to 3 min
-// while it has a problem, such as a broker that does not respond. Then it logs a warning.
+// The wait for a broadcast has no limit. Another consumer is awaited for 10 s. If it would start a new group at the end,
+// because of [StartFrom] or over gRPC, it is awaited for up to 3 min while it has a problem, such as a broker that does not
+// respond. Then it logs a warning.
 //
 // A consumer is a part with the method Info of [Push]. A part that has to run earlier, such as a server for probes, can
 // implement [Holder].
@@ -229,6 +230,8 @@ func (p *part) awaitReady(ctx context.Context, info Info) {
 			<-ctx.Done() // After a failure the service stops, and no part must start before that.
 			return
 		case info.Broadcast: // It may have no offsets, and would never get what is sent before its start.
+		case p.missesNothing():
+			return
 		case p.health().Problem == nil, time.Since(began) >= maxStartWait:
 			if m, ok := p.Runner.(interface{ logger() *slog.Logger }); ok {
 				m.logger().Warn("the other parts of the service start before this consumer is ready; "+
@@ -238,6 +241,14 @@ func (p *part) awaitReady(ctx context.Context, info Info) {
 		}
 	}
 }
+
+// missesNothing reports whether a part is known to get the messages that are sent before its start.
+func (p *part) missesNothing() bool {
+	m, ok := p.Runner.(interface{ startsAtEarliest() bool })
+	return ok && m.startsAtEarliest()
+}
+
+func (m *member) startsAtEarliest() bool { return m.earliest && !m.handle.Runtime.OnlyGRPC() }
 
 func (m *member) logger() *slog.Logger { return m.handle.Logger }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -94,6 +95,25 @@ func TestPartsWaitForAGroupOnlyForSomeTime(t *testing.T) {
 			require.Equal(t, wait, time.Since(began))
 			stop()
 			require.NoError(t, <-ended)
+		})
+	}
+}
+
+func TestOutageDelaysPartsOnlyForAGroupThatCouldMissMessages(t *testing.T) {
+	for wait, start := range map[time.Duration]rocketmq.Position{10 * time.Second: {}, 3 * time.Minute: rocketmq.Latest()} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1))
+			cluster.On(testbroker.QueryOffset).Drop()
+			started, began := make(chan struct{}), time.Now()
+			service := consumer.Combine(startsWith(func() { close(started) }))
+			service.Add(consumer.NewPush(cluster.Client(t), "G", consumer.StartFrom(start),
+				consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil }))))
+			ctx, stop := context.WithCancel(t.Context())
+			ended := resultOf(ctx, service.Run)
+			<-started
+			require.Equal(t, wait, time.Since(began))
+			stop()
+			<-ended
 		})
 	}
 }

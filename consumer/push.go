@@ -105,6 +105,8 @@ type member struct {
 	drain  time.Duration    // the drain timeout
 	info   atomic.Pointer[Info]
 
+	earliest bool // it asks for a new group to start at the earliest message
+
 	started atomic.Bool   // Run or Close has been called
 	ended   chan struct{} // closed when Run has returned, or by a Close before it
 	err     error         // what Ready returns from then on
@@ -135,6 +137,7 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	}
 	m.group, m.handle, m.store, m.drain = group, bridge.Of(c), cfg.store, cfg.drain
 	m.ended = make(chan struct{})
+	m.earliest = cfg.startOrDefault().Kind() == rocketmq.PositionEarliest
 	m.info.Store(&Info{Group: m.plainName(group), Ordered: ordered, Broadcast: cfg.store != nil})
 	cfg.attachHandlers(m)
 	cfg.ofClient = middlewareOfClient(m.handle, m.Info().Group)
