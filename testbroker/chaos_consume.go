@@ -124,6 +124,7 @@ func (x *chaos) rebalance(ctx context.Context, group string, r *rebalance) {
 		clock.Sleep(ctx, clock.Real(), stepPause)
 		x.mu.Lock()
 		r.phase = p
+		clear(r.told)
 		x.mu.Unlock()
 		x.eachBroker(func(b *broker.Broker) { b.NotifyMembers(group) })
 	}
@@ -132,11 +133,20 @@ func (x *chaos) rebalance(ctx context.Context, group string, r *rebalance) {
 		from, _ := state()
 		return x.committedPast(from) || members() == 0
 	})
-	enter(joined)
-	pollFor(ctx, moveLimit, func() bool { _, told := state(); return told >= members() })
-	enter(left)
-	pollFor(ctx, drainLimit, func() bool { return x.committedPast(x.lastDelivered(r)) || members() == 0 })
-	pollFor(ctx, moveLimit, func() bool { from, _ := state(); return len(from) == 0 || members() == 0 })
+	drained := func() bool { return x.committedPast(x.lastDelivered(r)) || members() == 0 }
+	visit := func() (keptBusy bool) {
+		enter(joined)
+		pollFor(ctx, moveLimit, func() bool { _, told := state(); return told >= members() })
+		enter(left)
+		busy := !drained()
+		pollFor(ctx, drainLimit, drained)
+		pollFor(ctx, moveLimit, func() bool { from, _ := state(); return len(from) == 0 || members() == 0 })
+		from, _ := state()
+		return busy && len(from) > 0 && members() > 0
+	}
+	if visit() { // A member keeps a queue that comes back while its calls run. They have returned now.
+		visit()
+	}
 
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -216,7 +226,9 @@ func (x *chaos) queryOffset(call *Call) {
 	}
 	var committed int64
 	if b := x.brokerAt(q.server); b != nil {
-		committed, _ = b.Offset(q.group, q.topic, q.id)
+		if committed, _ = b.Offset(q.group, q.topic, q.id); committed <= from {
+			return // The first call has not returned, so there is nothing to lose yet.
+		}
 		if before, ok := b.ForgetCommits(q.group, q.topic, q.id, from); ok {
 			x.note("lost offset: group %s is back from %d to %d in queue %d of %s at %s", q.group, before, from, q.id, q.topic, q.server)
 		}

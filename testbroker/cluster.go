@@ -204,7 +204,11 @@ func (c *Cluster) provision(ctx context.Context, nodes []*node, topics []topic, 
 					return err
 				}
 			}
-			return cmp.Or(n.createGroups(groups), n.createTopics(ctx, topics))
+			if err := cmp.Or(n.createGroups(groups), n.createTopics(ctx, topics)); err != nil {
+				return err
+			}
+			n.startGroups(c.cfg.declaredGroups)
+			return nil
 		})...)
 	})
 }

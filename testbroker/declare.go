@@ -19,6 +19,7 @@ func Declare(plan topology.Plan) Option {
 			typ := cmp.Or(TopicType(t.Type), TypeNormal)
 			c.topics = append(c.topics, topic{name: t.Name, queues: cmp.Or(t.Queues, 8), typ: &typ, typeOptional: typ != TypePriority && typ != TypeLite})
 		}
+		c.declaredGroups = append(c.declaredGroups, plan.Groups...)
 		for _, g := range plan.Groups {
 			c.group(g.Name).ConsumeMessageOrderly = g.Ordered
 			if g.MaxRetries != nil {
@@ -27,6 +28,19 @@ func Declare(plan topology.Plan) Option {
 			if g.LiteParent != "" {
 				LiteGroup(g.Name, g.LiteParent)(c)
 			}
+		}
+	}
+}
+
+// startGroups gives the groups of plans their offsets at a master.
+func (n *node) startGroups(groups []topology.Group) {
+	b := n.broker()
+	if b == nil || b.Role() == brokerconfig.Slave {
+		return
+	}
+	for _, g := range groups {
+		for _, topic := range g.Topics {
+			b.StartGroup(g.Name, topic)
 		}
 	}
 }

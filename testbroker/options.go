@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/server/conffile"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // Option configures a [Cluster].
@@ -30,6 +31,7 @@ type config struct {
 	syncReplication      bool
 	topics               []topic
 	groups               []wire.SubscriptionGroup
+	declaredGroups       []topology.Group
 	autoCreate           bool
 	autoCreateGiven      bool
 	planMistakes         error  // see Declare

@@ -17,6 +17,16 @@ func (b *Broker) ForgetCommits(group, topic string, queueID int32, offset int64)
 	return before, before > offset && b.offsets.Commit([]byte(group), []byte(topic), queueID, offset)
 }
 
+// StartGroup gives a group the offset of the earliest message in each queue of a topic in which it has none.
+func (b *Broker) StartGroup(group, topic string) {
+	config, _ := b.Topic(topic)
+	for id := range config.ReadQueues {
+		if _, started := b.Offset(group, topic, id); !started {
+			b.offsets.Commit([]byte(group), []byte(topic), id, b.store.MinOffset(topic, id))
+		}
+	}
+}
+
 // NotifyMembers tells the members of a consumer group to rebalance.
 func (b *Broker) NotifyMembers(group string) {
 	ch := clients.Change{Group: group}

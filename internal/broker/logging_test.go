@@ -90,7 +90,7 @@ func TestMembersThatDoNotFitTogether(t *testing.T) {
 	}
 	lines := log.Lines()
 	require.Len(t, lines, 1, "once")
-	for _, want := range []string{"level=WARN", "some messages are skipped; give all members the same subscriptions", "group=CG", "topic=T",
+	for _, want := range []string{"level=WARN", "some messages wait or are skipped; give all members the same subscriptions", "group=CG", "topic=T",
 		"id1 (", "subscribes to a", "id2 (", "subscribes to b"} {
 		require.Contains(t, lines[0], want)
 	}
