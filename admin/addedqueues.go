@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -31,23 +32,24 @@ func (a *Client) StartGroup(ctx context.Context, group, topic string) error {
 	_, err = onMasters(ctx, rt, "starting group "+group+" in topic "+topic, brokersOf(route), func(ctx context.Context, broker, addr string) ([]struct{}, error) {
 		hosted := slices.DeleteFunc(slices.Clone(route.Readable), func(q client.Queue) bool { return route.Host(q.Broker, q.ID) != broker })
 		return collect(ctx, hosted, func(ctx context.Context, q client.Queue) ([]struct{}, error) {
-			return nil, startQueue(ctx, queueAt(rt, client.Place{Addr: addr, Broker: broker, Group: rt.Wrap(group), Topic: route.Topic, ID: q.ID}))
+			queue := queueAt(rt, client.Place{Addr: addr, Broker: broker, Group: rt.Wrap(group), Topic: route.Topic, ID: q.ID})
+			first, err := queue.Position(ctx, rocketmq.Earliest())
+			if err != nil {
+				return nil, err
+			}
+			return nil, startQueue(ctx, queue, first)
 		})
 	})
 	return err
 }
 
-// startQueue commits the first offset of a queue, unless the group has one.
-func startQueue(ctx context.Context, queue offset.Queue) error {
-	first, err := queue.FirstInLog(ctx)
-	if err != nil {
-		return err
-	}
+// startQueue commits an offset, unless the group has one in the queue.
+func startQueue(ctx context.Context, queue offset.Queue, first int64) error {
 	committed, err := queue.Committed(ctx) // Apache's brokers store any offset, so look immediately before.
 	if err != nil || committed.State == offset.Stored {
 		return err
 	}
-	return queue.CommitForward(ctx, max(first, 0))
+	return queue.CommitForward(ctx, first)
 }
 
 // groupsOfTopic returns the groups that a broker knows as readers of a topic, with or without offsets.
@@ -83,11 +85,7 @@ func commitZeros(ctx context.Context, rt *client.Runtime, addr, topic string, gr
 	_, err := collectAll(ctx, groups, func(ctx context.Context, group string) ([]string, error) {
 		for id := first; id < end; id++ {
 			queue := queueAt(rt, client.Place{Addr: addr, Group: group, Topic: topic, ID: id})
-			committed, err := queue.Committed(ctx)
-			if err == nil && committed.State != offset.Stored {
-				err = queue.CommitForward(ctx, 0)
-			}
-			if err != nil {
+			if err := startQueue(ctx, queue, 0); err != nil {
 				return nil, fmt.Errorf("group %s: %w", group, err)
 			}
 		}

@@ -36,7 +36,7 @@ type GroupMember struct {
 	Queues        []rocketmq.Queue // assigned to it, sorted
 	Ordered       bool             // it handles the messages of a queue or key in order
 	// Conflicts lists the topics for which it differs from another member: only one of them
-	// subscribes, or their filters differ. Such a group misses messages.
+	// subscribes, or their filters differ. Such a group holds up or misses messages.
 	Conflicts []string
 	// Err is set if the member does not answer, or is behind Apache's proxy, which passes on no
 	// questions. Then only the Connection is known.

@@ -214,6 +214,9 @@ var calls = map[string]func(e *env) call{
 			return err
 		}}
 	},
+	"admin.Client.StartGroup": func(e *env) call {
+		return call{do: func(ctx context.Context) error { return admin.New(e.cl).StartGroup(ctx, "G", "T") }}
+	},
 	"admin.Client.ResetOffset": func(e *env) call {
 		return call{do: func(ctx context.Context) error {
 			_, err := admin.New(e.cl).ResetOffset(ctx, "G", "T", rocketmq.Earliest())
