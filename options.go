@@ -217,7 +217,7 @@ func WithMaxFrame(bytes int) Option { return func(c *config) { c.maxFrame = byte
 //
 // Queues take turns when the limit is reached. It can be exceeded by one pull response and one decompressed
 // body, so that a message of any size passes. What Poll has returned does not count. One call of Poll, Receive or Pull
-// decompresses bodies only up to half of the limit.
+// stops decompressing bodies when they fill half of the limit.
 // With Go's default GOGC, garbage can take as much memory again.
 //
 // A subscription that is paused, stuck or not polled keeps its messages, but leaves a quarter of the room to the

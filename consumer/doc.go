@@ -17,7 +17,7 @@
 //
 //   - Handlers must tolerate duplicates. A message can be redelivered after a crash, or when its queue
 //     moves to another member.
-//   - All members of a group need the same subscriptions. Use one group for each job.
+//   - The members of a group have the same subscriptions, except during a deployment. Use one group for each job.
 //
 // # Which consumer
 //

@@ -87,8 +87,8 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 // Receive returns messages and hides them from other members for the duration
 // invisible, between [MinInvisible] and [MaxInvisible]. It returns at least one message
 // and at most limit, but never more than 32, and fewer of large ones. Topics and brokers
-// take turns. Decompressed bodies fill at most half of [rocketmq.WithCacheLimit], or are those of one
-// message; the next call returns the rest. If there are no messages it waits for some. The errors are:
+// take turns. It stops decompressing bodies when they fill half of [rocketmq.WithCacheLimit],
+// and the next call returns the rest. If there are no messages it waits for some. The errors are:
 //
 //   - the error of ctx when ctx ends, wrapped together with failures of brokers
 //   - [rocketmq.ErrClosed] after Close

@@ -267,7 +267,7 @@ func TestBroadcast(t *testing.T) {
 	for _, client := range []*rocketmq.Client{client, cluster.Client(t)} {
 		c, err := consumer.NewPush(client, "price-cache",
 			consumer.Subscribe("prices", selector.All(), handler),
-			consumer.Broadcast(consumer.MemoryOffsets()), consumer.StartFrom(rocketmq.StrictLatest()))
+			consumer.Broadcast(consumer.MemoryOffsets()))
 		require.NoError(t, err)
 		cluster.Run(t, c)
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 // Expr selects messages of a topic. The zero value is the same as [All]. An Expr is
-// immutable. All members of a consumer group must subscribe to the same topics with the
-// same expressions.
+// immutable. The members of a consumer group have the same topics and expressions, except
+// during a deployment; see consumer.Subscribe.
 type Expr struct {
 	kind exprKind
 	text string

@@ -10,7 +10,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
-	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -35,7 +34,7 @@ type member struct {
 
 // start starts the members one after the other, and waits until the first message was
 // consumed and the queues are divided. Queues that move later could cause duplicates.
-func (g *group) start(ctx context.Context, p *producer.Producer) error {
+func (g *group) start(ctx context.Context) error {
 	for range groupSize {
 		cl, err := rocketmq.NewClient(g.opts...)
 		if err != nil {
@@ -44,10 +43,6 @@ func (g *group) start(ctx context.Context, p *producer.Producer) error {
 		m := &member{client: cl}
 		g.members = append(g.members, m)
 		if err := g.join(ctx, m); err != nil {
-			return err
-		}
-		// A new group may skip what was sent before it was ready.
-		if _, err := p.Send(ctx, g.message(g.probe, 0)); err != nil {
 			return err
 		}
 		if err := g.wait(ctx, g.first.done, "the first message"); err != nil {

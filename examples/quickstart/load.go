@@ -50,7 +50,7 @@ func (l *load) run(ctx context.Context) (err error) {
 	}
 	g := &group{load: l, name: l.topic + "-group"}
 	defer func() { err = errors.Join(err, g.stop(context.WithoutCancel(ctx))) }()
-	if err := g.start(ctx, p); err != nil {
+	if err := g.start(ctx); err != nil {
 		return err
 	}
 	l.sendBegan = time.Now()

@@ -79,7 +79,7 @@ func (k *checkup) checkSubscriptions(d admin.Diagnosis) {
 		}
 		k.add(Finding{
 			Kind: "different-subscriptions", Group: d.Lag.Group, Topic: topic,
-			Problem: fmt.Sprintf("group %s misses messages of %s: %s", d.Lag.Group, topic, strings.Join(sides, "; ")),
+			Problem: fmt.Sprintf("group %s holds up or misses messages of %s: %s", d.Lag.Group, topic, strings.Join(sides, "; ")),
 			Advice:  "Give all members the same subscriptions, or use several groups.",
 		})
 	}

@@ -133,7 +133,7 @@ func (k *checkup) checkUnlisted(ctx context.Context, d admin.Diagnosis) {
 		if len(t.filters) > 1 {
 			k.add(Finding{
 				Kind: "different-subscriptions", Group: group, Topic: t.name,
-				Problem: fmt.Sprintf("group %s misses messages of %s: its members ask for %s", group, t.name, strings.Join(slices.Sorted(maps.Keys(t.filters)), " and ")),
+				Problem: fmt.Sprintf("group %s holds up or misses messages of %s: its members ask for %s", group, t.name, strings.Join(slices.Sorted(maps.Keys(t.filters)), " and ")),
 				Advice:  "Give all members the same subscriptions, or use several groups.",
 			})
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // Members of a consumer group share its messages on the assumption that all of them have
-// the same subscriptions and different client ids. Otherwise messages are lost or
+// the same subscriptions and different client ids. Otherwise messages wait, are lost or are
 // handled twice, without an error. Brokers and consumers log these warnings.
 const (
 	SameClientID = "two members of a consumer group have the same client id, so both handle the same messages; " +

@@ -209,7 +209,7 @@ func (c *claim) awaitRelease(ctx context.Context) (claimants []string) {
 	for !c.withoutMaster() {
 		// The list comes first: a member claims a queue as draining before it leaves.
 		members, asked := slices.Clone(c.Topic.Others()), time.Now()
-		if !slices.Contains(claimants, alone) { // That may be any of them.
+		if !slices.Contains(claimants, alone) { // A claim of alone may belong to any member.
 			members = slices.DeleteFunc(members, func(id string) bool { return !slices.Contains(claimants, id) })
 		}
 		if asked.Before(aloneUntil) {

@@ -79,6 +79,7 @@ func TestNextOwnerWaitsForTheRelease(t *testing.T) {
 		inBubble(t, func(t *testing.T, c *testbroker.Cluster) {
 			first := take(t, c, kind)
 			require.True(t, first.Ready())
+			first.keeper.GroupChanged()
 			second := take(t, c, kind, first.id)
 			require.False(t, second.Ready())
 			time.AfterFunc(5*time.Second, first.release)
@@ -91,7 +92,13 @@ func TestNextOwnerWaitsForTheRelease(t *testing.T) {
 func TestOwnerThatDoesNotRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *testbroker.Cluster) {
 		first := take(t, c, lease.Claim)
+		first.keeper.GroupChanged()
 		requireAbout(t, drainTimeout, take(t, c, lease.Claim, first.id).acquire())
+	})
+	inBubble(t, func(t *testing.T, c *testbroker.Cluster) {
+		killedAlone := take(t, c, lease.Claim)
+		killedAlone.group.Stop()
+		requireAbout(t, 3*time.Second, take(t, c, lease.Claim, "another").acquire())
 	})
 	inBubble(t, func(t *testing.T, c *testbroker.Cluster) {
 		first := take(t, c, lease.Lock)
@@ -112,7 +119,8 @@ func TestClaimOfMemberThatIsNotListed(t *testing.T) {
 func TestMemberThatLeavesWhileItDrains(t *testing.T) {
 	for _, killed := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *testbroker.Cluster) {
-			leaving, staying := take(t, c, lease.Claim), take(t, c, lease.Claim)
+			leaving := take(t, c, lease.Claim)
+			staying := take(t, c, lease.Claim, leaving.id)
 			staying.release()
 			busy := []lease.Lease{leaving.Lease}
 			require.False(t, leaving.keeper.PrepareToLeave(t.Context(), busy, []string{staying.id, "java"}), "that one would not wait")

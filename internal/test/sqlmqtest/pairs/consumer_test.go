@@ -48,7 +48,7 @@ var consumerFeatures = []feature{
 	{covers: []string{"consumer.WithDrainTimeout"}, apply: withDrainTimeout},
 }
 
-// withStartFrom sends events that a new group would skip by default. It sends two, because POP takes Latest to include the last one.
+// withStartFrom sends events before the group's first start. It sends two, because a POP that starts at the end includes the last one.
 func withStartFrom(s *service) {
 	s.addOption(optionOf(consumer.StartFrom(rocketmq.Earliest())))
 	s.beforeStart.add(func() {
