@@ -59,6 +59,27 @@ func runAndKill(t *testing.T, b *testbroker.Cluster) {
 	running.Wait()
 }
 
+func TestCloseLeavesNoClaimsAtAnyMoment(t *testing.T) {
+	for after := 14 * time.Millisecond; after < 400*time.Millisecond; after += 7 * time.Millisecond {
+		virtual(t, 4, func(t *testing.T, b *testbroker.Cluster) {
+			locks := watchLocks(b)
+			b.On(testbroker.LockQueues, testbroker.UnlockQueues).AfterApply().Delay(20 * time.Millisecond)
+			members := []*consumer.Push{newPush(t, b.Client(t), subscribeT(ignore)), newPush(t, b.Client(t), subscribeT(ignore))}
+			var running sync.WaitGroup
+			for _, member := range members {
+				running.Go(func() { _ = member.Run(t.Context()) })
+				time.Sleep(after)
+			}
+			for _, member := range members {
+				require.NoError(t, member.Close(t.Context()))
+			}
+			running.Wait()
+			synctest.Sleep(time.Second)
+			require.Zero(t, locks.count(), "closed after %s", after)
+		})
+	}
+}
+
 func TestClaimsOfKilledMembersDoNotAddUp(t *testing.T) {
 	for name, others := range map[string]int{"alone": 0, "beside others": 2} {
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -29,6 +30,7 @@ type claimBroker struct {
 	name   string
 	wake   chan struct{} // one slot
 	hurry  chan struct{} // one slot: ends the pause before a pass
+	turn   run.Turn      // is held during a pass
 
 	wanted  map[claimKey]bool
 	changed map[claimKey]bool // to be locked if they are wanted, and otherwise unlocked
@@ -48,7 +50,7 @@ func (k *claims) brokerLocked(t *Topic, name string) *claimBroker {
 	b := k.brokers[name]
 	if b == nil {
 		b = &claimBroker{
-			keeper: k, name: name, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1),
+			keeper: k, name: name, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), turn: run.NewTurn(),
 			wanted: make(map[claimKey]bool), changed: make(map[claimKey]bool),
 		}
 		k.brokers[name] = b
@@ -155,8 +157,16 @@ func (b *claimBroker) endIfIdle(expired bool) bool {
 
 // pass sends the changes, and then makes the tests that wait.
 func (b *claimBroker) pass(ctx context.Context) error {
+	if err := b.turn.TakeContext(ctx); err != nil {
+		return err
+	}
+	defer b.turn.Release()
 	var added, dropped, renamed []claimKey
 	b.keeper.mu.Lock()
+	if b.keeper.closed {
+		b.keeper.mu.Unlock()
+		return rocketmq.ErrClosed
+	}
 	changed, tests := b.changed, b.tests
 	b.changed, b.tests = make(map[claimKey]bool), nil
 	for key := range changed {
@@ -197,6 +207,34 @@ func (b *claimBroker) pass(ctx context.Context) error {
 	}
 	_ = b.unlock(ctx, claimTester, free) // A member that needs one of them unlocks it.
 	return err
+}
+
+// close unlocks all claims. A pass that is under way ends first: the broker could otherwise handle its locks after these
+// requests, and the locks of its tests would stay. close waits briefly for the responses, because requests get
+// lost when the client closes its connections next.
+func (b *claimBroker) close(ctx context.Context) {
+	limited, cancel := context.WithTimeout(ctx, testLimit)
+	defer cancel()
+	if b.turn.TakeContext(limited) == nil {
+		defer b.turn.Release()
+	}
+	b.keeper.mu.Lock()
+	maps.Copy(b.changed, b.wanted)
+	keys := slices.Collect(maps.Keys(b.changed))
+	clear(b.wanted)
+	clear(b.changed)
+	b.keeper.mu.Unlock()
+	conn := b.keeper.Runtime.Connected(ctx, b.master())
+	if conn == nil {
+		return
+	}
+	queues := byHolder(keys)
+	run.Each(limited, slices.Collect(maps.Keys(queues)), func(ctx context.Context, holder string) error {
+		if ctx.Err() != nil {
+			return conn.CallOneway(b.request(wire.ReqUnlockBatchMQ, holder, queues[holder]))
+		}
+		return b.unlock(ctx, holder, queues[holder])
+	})
 }
 
 func byHolder(keys []claimKey) map[string][]wire.MessageQueue {

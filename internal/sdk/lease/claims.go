@@ -273,7 +273,8 @@ type claims struct {
 	epoch time.Time
 	awake atomic.Int64 // when the process was last seen to run, as time since epoch
 
-	mu      sync.Mutex // guards the maps, the contents of the brokers, and parts of the claims
+	mu      sync.Mutex // guards the fields below, the contents of the brokers, and parts of the claims
+	closed  bool
 	claims  map[*claim]bool
 	brokers map[string]*claimBroker
 	joined  map[*Topic]membership
@@ -553,25 +554,15 @@ func (k *claims) showAlive(ctx context.Context) {
 // Close implements [Keeper]. It drops all claims. Nobody asks for those of a member that has left, but Apache's
 // brokers keep expired locks in memory.
 func (k *claims) Close(ctx context.Context) {
-	keys := make(map[*claimBroker][]claimKey)
 	k.mu.Lock()
-	for _, b := range k.brokers {
-		maps.Copy(b.changed, b.wanted)
-		keys[b] = slices.Collect(maps.Keys(b.changed))
-		clear(b.wanted)
-		clear(b.changed)
-	}
+	k.closed = true
+	brokers := slices.Collect(maps.Values(k.brokers))
 	clear(k.claims)
 	k.mu.Unlock()
-	for b, all := range keys {
-		conn := k.Runtime.Connected(ctx, b.master())
-		if conn == nil {
-			continue
-		}
-		for holder, queues := range byHolder(all) {
-			_ = conn.CallOneway(b.request(wire.ReqUnlockBatchMQ, holder, queues))
-		}
-	}
+	run.Each(ctx, brokers, func(ctx context.Context, b *claimBroker) error {
+		b.close(ctx)
+		return nil
+	})
 }
 
 // mayPass reports whether a request about claims has failed for a reason that usually ends soon.
