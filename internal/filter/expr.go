@@ -42,12 +42,13 @@ func (e Expr) Match(tag, properties string) bool {
 	return e.tags.Match(tag)
 }
 
-// Covers reports whether the filter is known to select every message that another one does. For two SQL92 expressions, that
-// takes the same text.
+// Covers reports whether the filter is known to select every message that another one does.
 func (e Expr) Covers(other Expr) bool {
 	switch {
 	case e.All(), e.text == other.text:
 		return true
+	case e.sql != nil && other.sql != nil:
+		return e.sql.Covers(other.sql)
 	case e.sql != nil, other.sql != nil, other.All():
 		return false
 	}
