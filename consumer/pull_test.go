@@ -530,7 +530,7 @@ func TestPullFromTheSuggestedReplica(t *testing.T) {
 		b.on(wire.ReqPullMessage, func(r *remoting.Request) bool {
 			var h wire.PullRequest
 			_ = h.DecodeExt(r.Frame())
-			if string(h.Group) == wire.GroupTools { // for a mark
+			if h.MaxMsgs == 1 { // for a mark
 				return false
 			}
 			mu.Lock()

@@ -258,12 +258,13 @@ func newLitePull(m *pathMember, o memberOptions) error {
 			if m.handle(ctx, msg) == nil {
 				continue
 			}
-			// After an error the message is given up, unless its queue has gone to another member, or its broker has lost it.
+			// After an error the message is given up, unless its queue has gone to another member, or its broker has lost it or its topic.
 			m.x.eventually(func() bool {
 				err = c.Seek(context.WithoutCancel(ctx), msg.Queue, rocketmq.AtOffset(msg.Offset))
 				return !rocketmq.IsRetryable(err) || ctx.Err() != nil
 			})
-			if err != nil && !errors.Is(err, rocketmq.ErrRevoked) && !errors.Is(err, rocketmq.ErrOffset) {
+			gone := errors.Is(err, rocketmq.ErrRevoked) || errors.Is(err, rocketmq.ErrOffset) || errors.Is(err, rocketmq.ErrTopicNotFound)
+			if err != nil && !gone {
 				return err
 			}
 		}

@@ -45,7 +45,7 @@ func TestDefaultsAtApache(t *testing.T) {
 			p.warmUp(t)
 			tryDefaults(t, "direct", direct, asPush, asOrdered, asLitePull, asPop, asSimple)
 			tryDefaults(t, "proxy", s.deployment(t, "Proxy "+version, p.remoting), asPush, asOrdered)
-			tryDefaults(t, "both", direct.through("Both "+version, sharedPort, p.remoting), asPop)
+			tryDefaults(t, "both", direct.through("Both "+version, sharedPort, p.remoting), asPop, asSimple)
 			tryPath(t, direct.through("gRPC "+version, grpcPort, p.grpc), "gRPC/old topic", asPush, (*trial).readsOldTopic)
 		})
 	}
@@ -64,7 +64,9 @@ func tryDefaults(t *testing.T, via string, d *deployment, kinds ...*path) {
 		}
 		try(on, "no new messages", (*trial).goesOnDuringDeployment)
 		try(on, "rolled back", (*trial).rollsBackFilter)
-		try(on, "scaled", (*trial).scalesDuringCanary)
+		if on != asSimple || d.port != sharedPort { // There it cannot renew its subscription; see PROMISES.md.
+			try(on, "scaled", (*trial).scalesDuringCanary)
+		}
 		try(on, "scaled and rolled back", (*trial).rollsBackAfterScaling)
 		if dividesQueues(on) {
 			try(on, "longer new topic", func(x *trial) { x.outlivesItsTopic(50) })
@@ -104,12 +106,12 @@ func TestGroupsLeaveApacheClean(t *testing.T) {
 			x.runUnchecked(stalled)
 			stalledSince := time.Now()
 
-			want := map[string]int{"stalled": len(sent)}
+			names := []string{"stalled"}
 			for batch := range 10 {
 				var groups sync.WaitGroup
 				for i := range 10 {
 					name := fmt.Sprintf("group-%d%d", batch, i)
-					want[name] = 0
+					names = append(names, name)
 					groups.Go(func() { x.comesAndGoes(memberOptions{topic: topic, group: name}, sent, i) })
 				}
 				groups.Wait()
@@ -121,11 +123,25 @@ func TestGroupsLeaveApacheClean(t *testing.T) {
 			require.Equal(t, filesBefore, contentsOf(t, files), "the name server's files")
 			x.until("the broker has no locks", func() bool { return locksAt(t, broker) == 0 })
 			if !x.d.before5 {
-				require.Equal(t, want, lagsAt(t, exported.metrics, topic))
+				lags := lagsAt(t, exported.metrics, topic)
+				require.Equal(t, len(sent), lags["stalled"])
+				require.Equal(t, x.lagsByOffsets(names), lags)
 			}
 			x.killedMembersLeaveNoMore(t, broker, topic)
 		})
 	}
+}
+
+// lagsByOffsets returns the true lag of some groups. That of a group that has read everything need not be 0, because
+// a busy broker may handle a member's last pull after its last commit.
+func (x *trial) lagsByOffsets(groups []string) map[string]int {
+	lags := map[string]int{}
+	for _, group := range groups {
+		lag, err := x.d.admin.Lag(x.ctx, group)
+		x.ok(err)
+		lags[group] = int(lag.Total())
+	}
+	return lags
 }
 
 // comesAndGoes runs a new group until it has read its topic. The variant chooses its start, and the number of its members.
@@ -207,7 +223,7 @@ func locksAt(t *testing.T, broker *cluster) int {
 	return n
 }
 
-// lagsAt returns rocketmq_consumer_lag_messages of a topic, by the groups of applications.
+// lagsAt returns rocketmq_consumer_lag_messages of a topic, by group.
 func lagsAt(t *testing.T, url, topic string) map[string]int {
 	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Get(url)
@@ -215,7 +231,7 @@ func lagsAt(t *testing.T, url, topic string) map[string]int {
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	require.NoError(t, err)
-	series := regexp.MustCompile(`(?m)^rocketmq_consumer_lag_messages\{.*consumer_group="([a-z0-9-]+)".*topic="` + topic + `".*\} (\d+)`)
+	series := regexp.MustCompile(`(?m)^rocketmq_consumer_lag_messages\{.*consumer_group="([^"]+)".*topic="` + topic + `".*\} (\d+)`)
 	lags := map[string]int{}
 	for _, found := range series.FindAllStringSubmatch(string(text), -1) {
 		lags[found[1]], err = strconv.Atoi(found[2])

@@ -64,12 +64,20 @@ func (x *trial) changesFilter(change filterChange) {
 	if stopNew := join(change.new, !narrows); narrows {
 		stop = stopNew
 	}
+	x.awaitNotice()
 	x.tagged(topic, &sent, "refunded", 40)
 	x.tagged(topic, &sent, "paid", 16) // These wake the pulls that brokers hold.
 	time.Sleep(3 * time.Second)
 	stop()
 	in.expect(sent...)
 	require.Zero(x, strays.Load(), "a handler has got messages that its filter does not select")
+}
+
+// awaitNotice waits until the members have noticed a Simple behind a proxy. Other consumers do that before they are ready.
+func (x *trial) awaitNotice() {
+	if x.path == asSimple && x.d.port == sharedPort {
+		time.Sleep(7 * time.Second)
+	}
 }
 
 // goesOnDuringDeployment checks that an old member keeps working as long as nothing is sent for the new filter.
@@ -155,7 +163,7 @@ func TestFilterChangesInDeployment(t *testing.T) {
 	for _, v := range []variant{plainVariant, proxyVariant, bothVariant} {
 		for _, kind := range []*path{asPush, asOrdered, asLitePull, asPop, asSimple} {
 			if documented(t, kind.name, v.column) == refused || v.name == bothVariant.name && kind != asPop {
-				continue
+				continue // The bundled proxy lists no gRPC sessions, so only Apache's can show a Simple.
 			}
 			try := func(name string, check func(*trial)) {
 				v.inBubble(t, testName(kind.name)+"/"+name, nil, func(t *testing.T, d *deployment) {
@@ -199,6 +207,47 @@ func TestFilterChangesWhileTheBrokerIsSlowToListTheGroup(t *testing.T) {
 	}
 }
 
+func TestFilterChangesJustBeforeABrokerRestarts(t *testing.T) {
+	for _, kind := range []*path{asPush, asLitePull} {
+		plainVariant.inBubble(t, testName(kind.name), nil, func(t *testing.T, d *deployment) {
+			x := newTrial(t, d)
+			x.path = kind
+			topic, in, slow := x.name+"-topic", &inbox{x: x}, x.link()
+			x.createTopicAt("broker-a", topic)
+			old := x.join(in, memberOptions{topic: topic, filter: selector.Tags("paid")})
+			x.join(in, memberOptions{topic: topic, client: slow.options()})
+			time.Sleep(time.Second)
+			refunds := x.tagged(topic, new([]*rocketmq.Message), "refunded", 8) // They end no pull of the old member.
+			d.cluster.Kill("broker-a")
+			slow.cutFor(4 * time.Second)
+			time.Sleep(2 * time.Second)
+			d.cluster.Restart("broker-a")
+			time.Sleep(10 * time.Second)
+			old.stop()
+			in.await(refunds...)
+		})
+	}
+}
+
+func TestNarrowMemberJoinsBesideOneThatDoesNotRespond(t *testing.T) {
+	for _, kind := range []*path{asPush, asPop, asSimple} {
+		plainVariant.inBubble(t, testName(kind.name), nil, func(t *testing.T, d *deployment) {
+			x := newTrial(t, d)
+			x.path = kind
+			topic, in := x.topic("FIFO"), &inbox{x: x}
+			x.join(in, memberOptions{topic: topic})
+			d.cluster.On(testbroker.Op(wire.ReqGetConsumerRunningInfo)).Drop()
+			narrow := x.join(in, memberOptions{topic: topic, filter: selector.Tags("paid")})
+			var sent []*rocketmq.Message
+			x.tagged(topic, &sent, "refunded", 40)
+			x.tagged(topic, &sent, "paid", 16)
+			time.Sleep(5 * time.Second)
+			narrow.stop()
+			in.await(sent...)
+		})
+	}
+}
+
 func TestLateSubscriptionSkipsNothingBehindAProxy(t *testing.T) {
 	proxyVariant.inBubble(t, "Push", nil, func(t *testing.T, d *deployment) {
 		d.subscriber = d.operator
@@ -221,6 +270,22 @@ func TestLateSubscriptionSkipsNothingBehindAProxy(t *testing.T) {
 		x.ok(late.Close(x.ctx))
 		x.ok(<-ended)
 		in.expect(sent...)
+	})
+}
+
+// Behind a proxy, Apache's broker leaves the retries of POP out of a group's lag metric once the group has pulled.
+func TestPopBehindAProxyPullsOnlyRetriesThatExist(t *testing.T) {
+	bothVariant.inBubble(t, "Pop", nil, func(t *testing.T, d *deployment) {
+		d.subscriber = d.operator
+		x := newTrial(t, d)
+		x.path = asPop
+		topic, in := x.topic("FIFO"), &inbox{x: x}
+		x.join(in, memberOptions{topic: topic})
+		time.Sleep(time.Minute)
+		pulls := d.cluster.On(testbroker.PullMessage).Optional().Observe(func(*testbroker.Call) {})
+		in.expect(x.tagged(topic, new([]*rocketmq.Message), "paid", 8)...)
+		time.Sleep(time.Minute)
+		require.Zero(t, pulls.Hits())
 	})
 }
 

@@ -20,14 +20,30 @@ type action struct {
 	do       func(*model, step)
 	weight   int
 	optional bool
-	needs    func(script) bool // nil: any script can have it
+	needs    func(script) bool    // nil: any script can have it
+	suits    func(groupPlan) bool // nil: any group
 }
+
+// groupsFor returns the indexes of the groups that an action suits.
+func (s script) groupsFor(a *action) (indexes []int) {
+	for i, g := range s.groups {
+		if a.suits == nil || a.suits(g) {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+func canCloseWhileBusy(g groupPlan) bool {
+	return dividesQueues(g.path) && hasHandlers(g.path) && !g.waits
+}
+func sharesFilter(g groupPlan) bool { return g.filtered && g.path != asBroadcast }
 
 var actions = []*action{
 	{do: (*model).send, weight: 8},
 	{do: (*model).join, weight: 3},
 	{do: (*model).closeMember, weight: 2},
-	{do: (*model).closeBusyMember, weight: 3, needs: func(s script) bool { return hasQueueGroups(s) && s.via != viaGRPC }},
+	{do: (*model).closeBusyMember, weight: 3, needs: func(s script) bool { return hasQueueGroups(s) && s.via != viaGRPC }, suits: canCloseWhileBusy},
 	{do: (*model).togglePause, weight: 1, optional: true},
 	{do: (*model).pauseBrokers, weight: 2, optional: true},
 
@@ -37,8 +53,8 @@ var actions = []*action{
 	{do: (*model).changeProtocol, weight: 2, needs: hasGRPCQueueGroups},
 	{do: (*model).addQueues, weight: 2, optional: true, needs: canGrow},
 	{do: (*model).addBroker, weight: 1, optional: true, needs: canGrow},
-	{do: (*model).deployFilter, weight: 3, needs: comparesFilters},
-	{do: (*model).recreateTopic, weight: 2, optional: true, needs: func(s script) bool { return s.losesPower }},
+	{do: (*model).deployFilter, weight: 3, needs: comparesFilters, suits: sharesFilter},
+	{do: (*model).recreateTopic, weight: 2, needs: func(s script) bool { return s.losesPower }},
 	{do: (*model).evict, weight: 2, needs: func(s script) bool { return s.evicts }},
 
 	{do: (*model).crashMember, weight: 1, optional: true},
@@ -134,7 +150,7 @@ func (m *model) closeMember(s step) {
 // closeBusyMember closes a member while one of its calls hangs. Its other queues must go on meanwhile.
 func (m *model) closeBusyMember(s step) {
 	g := m.groups[s.group]
-	if g.pops() || g.path == asLitePull || g.path == asBroadcast || g.plan.waits || !m.serversWork() {
+	if g.pops() || !m.serversWork() {
 		return
 	}
 	for len(g.members) < 2 {

@@ -60,6 +60,9 @@ func (m *model) cutMemberAndSend(s step) {
 	m.ledger.log("cut %s off for %v, and send meanwhile", member, away)
 	m.ledger.excuse(member.group.name, repeats, 0)
 	m.ledger.excuse(member.group.name, cut, away)
+	if m.compared[checkNewTopic] > 0 { // The member may take the others' offsets for its own from the earlier topic.
+		m.ledger.excuse(member.group.name, repeats, away)
+	}
 	member.link.cutFor(away)
 	time.Sleep(aftermath + time.Second)
 	m.send(s)

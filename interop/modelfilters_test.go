@@ -49,7 +49,8 @@ func comparesFilters(s script) bool {
 // deployment of a script widens the filter. Later the group may owe refunds, so it keeps a member that wants them.
 func (m *model) deployFilter(s step) {
 	g := m.groups[s.group]
-	if !g.plan.filtered || g.path == asBroadcast || g.changedProtocol || !m.serversWork() {
+	unlisted := g.path == asSimple && m.script.via != viaBrokers // The bundled proxy lists no gRPC sessions.
+	if unlisted || g.changedProtocol || !m.serversWork() {
 		return
 	}
 	m.settle(s)

@@ -102,9 +102,10 @@ func drawScript(t tester, seed uint64) script {
 	s.losesPower = s.via == viaBrokers && !slices.ContainsFunc(s.groups, func(g groupPlan) bool { return !dividesQueues(g.path) })
 	actions := s.drawActions(r)
 	for range 15 + r.IntN(40) {
+		a := oneOf(r, actions...)
 		s.steps = append(s.steps, step{
-			action: oneOf(r, actions...),
-			group:  r.IntN(len(s.groups)),
+			action: a,
+			group:  oneOf(r, s.groupsFor(a)...),
 			way:    oneOf(r, s.ways()...),
 			count:  2 + r.IntN(100),
 			seed:   r.Uint64(),
@@ -123,7 +124,7 @@ func dividesQueues(kind *path) bool {
 // of the optional actions. Otherwise each would have a fault that excuses a repeat, or repairs a loss.
 func (s script) drawActions(r *rand.Rand) (weighted []*action) {
 	for _, a := range actions {
-		if (a.needs == nil || a.needs(s)) && (!a.optional || r.IntN(2) == 0) {
+		if (a.needs == nil || a.needs(s)) && len(s.groupsFor(a)) > 0 && (!a.optional || r.IntN(2) == 0) {
 			weighted = append(weighted, slices.Repeat([]*action{a}, a.weight)...)
 		}
 	}

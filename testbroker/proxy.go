@@ -47,6 +47,7 @@ import (
 //     5.3.3; later proxies refuse it there.
 //   - It caches routes and types for a second instead of 20, and joins a producer group at the brokers with the
 //     first transaction, not up to 20 s later.
+//   - Its lists of members lack those that only use gRPC, so a consumer.Simple does not learn the others' filters.
 //   - When the original cannot reach a broker, its error may end an unrelated request of the client.
 //   - The original checks no permissions for offsets by time, the ends of queues and lists of connections. Here they need Get.
 func Proxy() Option { return func(c *config) { c.proxy = true } }

@@ -10,7 +10,8 @@ import (
 // Apache's brokers take each pull for the work of its group. The pull uses up the announcement of a pending reset, and
 // it counts in the group's metrics. While the group has no member at the broker, as behind a proxy, the broker also
 // calculates the group's lag with the filter of that pull. So the group of admin tools sends the pulls that only look at
-// a queue, and the others have the group's own filter.
+// a queue. The exception is a member whose next pull corrects all that, because the metrics would show the tools group as
+// falling behind for as long as the broker remembers its pull.
 
 // Place is a queue of a group at one server.
 type Place struct {
@@ -21,6 +22,8 @@ type Place struct {
 	ID     int32
 	// ExprType and Expr are the filter of the pulls. By default it selects all messages.
 	ExprType, Expr string
+	// Pulled says that the caller is about to pull the queue as the group.
+	Pulled bool
 	// OnReset, if set, gets the new offset when a [Runtime.Peek] uses up the announcement of a reset.
 	OnReset func(next int64)
 }
@@ -32,8 +35,11 @@ func (p Place) Unfiltered() Place {
 }
 
 // Peek sends one pull that neither waits nor commits. It needs no more rights than consuming does. The body has at most
-// one record. The pull is that of the place's group only if the server refuses the group of admin tools.
+// one record. The pull is that of the place's group if the place is Pulled, or the server refuses the group of admin tools.
 func (r *Runtime) Peek(ctx context.Context, at Place, offset int64) (h wire.PullResponse, body []byte, err error) {
+	if at.Pulled {
+		return r.PeekAsGroup(ctx, at, offset)
+	}
 	denied := r.toolsDenied.Load()
 	if !denied {
 		tools := at

@@ -19,8 +19,8 @@ import (
 // A message that one member's filter leaves out is skipped for the whole group. So a member with a filter keeps track of
 // the others' filters, and does not pass a message that one of them selects.
 //
-// Brokers announce a new member on the connection that also brings the messages, before that member is ready. So it
-// is enough to look at the group after such a notice, before the next messages are used.
+// Brokers announce a new member on the connection that also brings the messages, before that member is ready. So a
+// member looks at the group after such a notice, and uses no further messages until it has.
 //
 // Apache's proxy sends no notices, and forwards no requests to members. See proxied.go for that.
 
@@ -169,7 +169,7 @@ func (f *Filters) look(ctx context.Context, own map[string]filter.Expr) (again b
 	switch {
 	case errors.Is(err, errDenied):
 		if leavesOut(own) {
-			f.w.log.Info("this member cannot compare its filter with the others', so it skips messages that only they select; give its user Get for the group")
+			f.w.log.Warn("this member cannot compare its filter with the others', so it skips messages that only they select; give its user Get for the group")
 		}
 		f.denied = true
 		clear(f.peers) // Nothing would tell when they have gone.
@@ -178,8 +178,8 @@ func (f *Filters) look(ctx context.Context, own map[string]filter.Expr) (again b
 		f.w.log.Debug("filters of the members not compared", "err", err)
 		return true
 	}
-	differed := f.anyDiffers(own)
-	renewed := f.noteNewest(group, own)
+	differed, waited := f.anyDiffers(own), len(f.uncovered(own)) > 0
+	renewed := f.noteNewest(group)
 	joined, left := f.noteListed(group)
 	proxied := f.w.rt.IsProxy(addr)
 	switch {
@@ -192,6 +192,9 @@ func (f *Filters) look(ctx context.Context, own map[string]filter.Expr) (again b
 	}
 	if differed && left {
 		f.overrule() // The broker's subscription may be that of the member that has gone.
+	}
+	if waited && len(f.uncovered(own)) == 0 {
+		f.w.log.Warn("the members with another filter have left, so the group now skips the messages that only they selected")
 	}
 	return proxied || f.anyDiffers(own)
 }
@@ -208,12 +211,13 @@ func (f *Filters) overrule() {
 	f.renew(version)
 }
 
-// noteNewest records the broker's subscriptions of this member's topics, and reports whether one has a new version.
-func (f *Filters) noteNewest(group wire.ConsumerConnection, own map[string]filter.Expr) (renewed bool) {
+// noteNewest records the broker's subscriptions of this member's topics, and reports whether another member has renewed one.
+func (f *Filters) noteNewest(group wire.ConsumerConnection) (renewed bool) {
 	newest := make(map[string]subscription)
-	for topic := range own {
+	for _, own := range f.w.member.HeartbeatData().Subscriptions {
+		topic := own.Topic
 		listed, ok := group.Subscriptions[topic]
-		if !ok {
+		if !ok || wire.IsRetryTopic(topic) {
 			continue
 		}
 		s := subscription{filter.Compile(listed.ExprType, listed.Expr), listed.Version, time.Now()}
@@ -221,7 +225,8 @@ func (f *Filters) noteNewest(group wire.ConsumerConnection, own map[string]filte
 		if known && before.filter.String() == s.filter.String() {
 			s.since = before.since
 		}
-		newest[topic], renewed = s, renewed || before.version != s.version
+		newest[topic] = s
+		renewed = renewed || s.version != before.version && s.version != own.Version
 	}
 	f.newest = newest
 	return renewed

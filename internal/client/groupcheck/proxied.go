@@ -35,19 +35,25 @@ func (w *Watcher) proxied() bool {
 	return ok && route.Proxied
 }
 
-// BeforeJoining must be called before the heartbeat that announces a subscription, because at a proxy that hides the filters of
-// the others. It returns how long after that heartbeat this member or the others may still skip messages. openFor is how long
-// their requests for messages stay open and do so.
+// BeforeJoining must be called before the heartbeat that announces a subscription. That replaces the broker's newest
+// subscription, which is all that tells the filter of a member that is behind a proxy, or does not respond.
+//
+// It returns how long after that heartbeat this member or the others may still skip messages, which only happens behind a proxy.
+// openFor is how long their requests for messages stay open and do so.
 func (f *Filters) BeforeJoining(ctx context.Context, openFor time.Duration) (wait time.Duration) {
 	if topics := f.w.member.Topics(); len(topics) > 0 {
 		_, _ = f.w.rt.Route(ctx, topics[0]) // The consumer reports a topic that is missing.
 	}
-	if !f.w.proxied() || f.turn.TakeContext(ctx) != nil {
+	own, proxied := f.own(), f.w.proxied()
+	if !proxied && !leavesOut(own) || f.turn.TakeContext(ctx) != nil {
 		return 0
 	}
 	defer f.turn.Release()
-	own := f.own()
 	f.look(ctx, own)
+	f.Outdate()
+	if !proxied {
+		return 0
+	}
 	if f.anyDiffers(own) {
 		f.overrule() // The others' clocks may be ahead.
 		wait = 2*filtersOften + openFor

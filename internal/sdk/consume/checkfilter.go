@@ -27,7 +27,7 @@ func (t *topic) checkFilter(ctx context.Context) error {
 			continue
 		}
 		if route.Proxied { // it accepts every filter without asking the broker
-			_, _, last = rt.Peek(ctx, t.start.Place(rocketmq.Queue{Topic: t.name, Broker: name}), 0)
+			_, _, last = rt.PeekAsGroup(ctx, t.start.Place(rocketmq.Queue{Topic: t.name, Broker: name}), 0)
 		} else {
 			_, last = rt.Call(ctx, addr, &req)
 		}

@@ -61,7 +61,7 @@ func (p *puller) checkFinished() error {
 
 func (p *puller) readFinished() error {
 	q := p.q
-	at := q.topic.start.Queue(q.key)
+	at := q.topic.start.Queue(q.key).Pulled()
 	list, stored, err := at.Finished(p.ctx, p.madeAt)
 	if stored {
 		q.list.exists.Store(true)
@@ -87,7 +87,7 @@ func (p *puller) readFinished() error {
 
 // dropIfReplaced ends the use of a list if the broker may have lost its messages, and given their offsets to others.
 func (p *puller) dropIfReplaced(list offset.Finished) error {
-	same, err := p.q.topic.start.Queue(p.q.key).StillHas(p.ctx, list)
+	same, err := p.q.topic.start.Queue(p.q.key).Pulled().StillHas(p.ctx, list)
 	if !same && !client.BrokerAway(err) && p.ctx.Err() == nil {
 		p.q.mu.Lock()
 		p.finished = offset.Finished{}

@@ -39,7 +39,7 @@ func (c *core) pollMembers(ctx context.Context) {
 			known = ids
 			c.IDsChanged()
 		}
-		_, _ = c.uncovered(ctx) // The proxy shows a filter only until the next member subscribes, whether or not messages come.
+		c.learnFilters(ctx)
 	}
 }
 

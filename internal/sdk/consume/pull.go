@@ -104,6 +104,9 @@ func (cur *cursor) pull() {
 			err = p.connect()
 		}
 		if err == nil {
+			err = p.awaitRetries()
+		}
+		if err == nil {
 			err = p.checkOwner()
 		}
 		if err == nil {
@@ -256,6 +259,25 @@ func (p *puller) connect() error {
 		q.c.commitSoon()
 	}
 	return nil
+}
+
+// retriesEvery is how often a member that pops behind a proxy asks for the end of the group's retry queue.
+const retriesEvery = 5 * time.Second
+
+// awaitRetries lets a member that pops behind a proxy pull only a queue that has new messages. There the broker takes the group's
+// last request for its type, and leaves the retries of POP out of the lag of a group that pulls.
+func (p *puller) awaitRetries() error {
+	q := p.q
+	if q.c.role.consumeType != wire.ConsumePop || !q.topic.proxied() {
+		return nil
+	}
+	end, err := q.topic.start.Queue(q.key).End(p.ctx)
+	if err != nil || end != p.Next() {
+		return nil // The pull reports what is wrong.
+	}
+	p.noteEnd(end)
+	clock.Sleep(p.ctx, clock.Real(), retriesEvery)
+	return errInterrupted
 }
 
 // nextPage takes the next page from the window, or pulls it.

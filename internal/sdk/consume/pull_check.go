@@ -142,7 +142,7 @@ func (p *puller) markPosition() error {
 // place returns the queue at the server that it is pulled from.
 func (p *puller) place() client.Place {
 	at := p.q.topic.start.Place(p.q.key)
-	at.Addr = p.status.connAddr
+	at.Addr, at.Pulled = p.status.connAddr, true
 	return at
 }
 

@@ -23,6 +23,12 @@ func (c *core) uncovered(ctx context.Context) (groupcheck.Uncovered, error) {
 	return c.member.Filters().Uncovered(ctx)
 }
 
+// learnFilters looks at the other members before messages come. By then a broker may have restarted and list nobody, or
+// a proxy may show the subscription of a later member.
+func (c *core) learnFilters(ctx context.Context) {
+	_, _ = c.uncovered(ctx) // It only fails if ctx ends.
+}
+
 // comparesFilters reports whether the consumer shares messages with other members, and can learn their filters.
 func (c *core) comparesFilters() bool {
 	return c.member != nil && c.role.model == wire.Clustering

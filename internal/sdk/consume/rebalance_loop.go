@@ -61,6 +61,7 @@ func (c *core) rebalanceLoop(ctx context.Context) {
 		if err != nil || c.offsetsInitialized() {
 			r.noteResult(err)
 		}
+		c.learnFilters(ctx)
 		next := rebalanceEvery
 		if again > 0 {
 			next = min(next, again)

@@ -120,6 +120,12 @@ func (q Queue) request() *wire.QueueRequest {
 	return &wire.QueueRequest{Topic: q.at.Topic, QueueID: q.at.ID, BrokerName: q.at.Broker}
 }
 
+// Pulled returns the queue for a caller that is about to pull it; see [client.Place].
+func (q Queue) Pulled() Queue {
+	q.at.Pulled = true
+	return q
+}
+
 // ask makes a request whose response is an offset.
 func (q Queue) ask(ctx context.Context, code int32, header wire.ExtEncoder) (int64, release.Release, error) {
 	f, err := q.call(ctx, &wire.Command{Code: code, Ext: header})

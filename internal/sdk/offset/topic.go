@@ -297,6 +297,9 @@ func (t *Topic) noteStored(q rocketmq.Queue) {
 	t.stored[q] = true
 }
 
+// largeBacklog is the size from which a new group's backlog is a warning. A few messages are usual in a first deployment, and in tests.
+const largeBacklog = 1000
+
 // LogBacklog says how many messages wait in queues that the group reads from their beginning, because it has had no
 // offsets there. In an old topic that may be more than its developers expect.
 func (t *Topic) LogBacklog(ctx context.Context, queues []rocketmq.Queue) {
@@ -319,6 +322,8 @@ func (t *Topic) LogBacklog(ctx context.Context, queues []rocketmq.Queue) {
 	case ctx.Err() != nil:
 	case err != nil:
 		t.group.log.Info(text, "topic", t.cfg.Name, "queues", len(queues), "backlog", "unknown", "err", err)
+	case messages.Load() >= largeBacklog:
+		t.group.log.Warn(text, "topic", t.cfg.Name, "queues", len(queues), "backlog", messages.Load())
 	case messages.Load() > 0:
 		t.group.log.Info(text, "topic", t.cfg.Name, "queues", len(queues), "backlog", messages.Load())
 	}

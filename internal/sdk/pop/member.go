@@ -54,7 +54,12 @@ func (c *Consumer) PopSettings() (ordered bool, attempts int) {
 }
 
 // IDsChanged implements [client.Consumer]. Nothing is shared out here.
-func (c *Consumer) IDsChanged() { c.groupCheck.GroupChanged() }
+func (c *Consumer) IDsChanged() {
+	c.groupCheck.GroupChanged()
+	if c.opened.Load() { // When the next message comes, the broker may have restarted and list nobody.
+		c.watches.Go(func(ctx context.Context) { _, _ = c.uncovered(ctx) })
+	}
+}
 
 // ResetOffsets implements [client.Consumer]. The offsets are the broker's alone.
 func (c *Consumer) ResetOffsets(context.Context, string, map[wire.MessageQueue]int64) {}

@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -230,7 +231,9 @@ func (c *receiver) backOff(x *target, addr string, err error) {
 	}
 	x.err, x.empty, x.retryAt = err, false, time.Now().Add(wait)
 	c.mu.Unlock()
-	if warn {
+	if warn && errors.Is(err, groupcheck.ErrLeftToOthers) {
+		c.log.Warn("receiving pauses, so that nothing is skipped", "topic", x.topic.name, "broker", x.broker, "err", err)
+	} else if warn {
 		c.log.Warn("receiving from a broker fails", "topic", x.topic.name, "broker", x.broker, "err", err)
 	}
 	if be, ok := errors.AsType[*rocketmq.BrokerError](err); ok {
