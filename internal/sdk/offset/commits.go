@@ -70,6 +70,9 @@ func (c *Commits) NoteStart(start Start, addr string) {
 	c.own = max(c.own, start.Offset)
 	c.sent, c.confirmed = start.Offset, start.Offset
 	c.sentAt, c.addr, c.earlierConn = time.Now(), addr, nil
+	if start.New { // Apache's brokers can lose one of a group's first commits if they handle several at once.
+		c.sentAt = time.Time{} // The next round repeats it.
+	}
 }
 
 // FollowsAbsence reports whether an earlier pass has lost its connection, so that others may have read the queue.
