@@ -281,7 +281,7 @@ func TestPopBehindAProxyPullsOnlyRetriesThatExist(t *testing.T) {
 		x.path = asPop
 		topic, in := x.topic("FIFO"), &inbox{x: x}
 		x.join(in, memberOptions{topic: topic})
-		time.Sleep(time.Minute)
+		time.Sleep(time.Second)
 		pulls := d.cluster.On(testbroker.PullMessage).Optional().Observe(func(*testbroker.Call) {})
 		in.expect(x.tagged(topic, new([]*rocketmq.Message), "paid", 8)...)
 		time.Sleep(time.Minute)

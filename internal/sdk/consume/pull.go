@@ -264,11 +264,16 @@ func (p *puller) connect() error {
 // retriesEvery is how often a member that pops behind a proxy asks for the end of the group's retry queue.
 const retriesEvery = 5 * time.Second
 
-// awaitRetries lets a member that pops behind a proxy pull only a queue that has new messages. There the broker takes the group's
-// last request for its type, and leaves the retries of POP out of the lag of a group that pulls.
+// avoidsPulls reports whether the member pops behind a proxy. There the broker takes the group's last request
+// for its type, and leaves the retries of POP out of the lag of a group that pulls.
+func (q *queue) avoidsPulls() bool {
+	return q.c.role.consumeType == wire.ConsumePop && q.topic.proxied()
+}
+
+// awaitRetries lets a member that avoids pulls go on only if the queue has new messages.
 func (p *puller) awaitRetries() error {
 	q := p.q
-	if q.c.role.consumeType != wire.ConsumePop || !q.topic.proxied() {
+	if !q.avoidsPulls() {
 		return nil
 	}
 	end, err := q.topic.start.Queue(q.key).End(p.ctx)

@@ -84,7 +84,7 @@ func (cur *cursor) probeAt(ctx context.Context, at client.Place) error {
 	last := cur.probed
 	behind := cur.Next() < max(cur.status.max, last.end)
 	q.mu.Unlock()
-	if behind {
+	if behind || q.avoidsPulls() {
 		stored, err := offset.At(rt, at).Committed(ctx)
 		expected := stored.State == offset.Missing || stored.Offset == cur.commits.Told() || stored == last.stored
 		if err != nil || expected {
