@@ -130,10 +130,8 @@ func TestResetReachesLitePullThatIsNotPolled(t *testing.T) {
 func TestIdleQueueIsOnlyProbedAtFirst(t *testing.T) {
 	eachOf(t, pullingKinds(), func(t *testing.T, b *testbroker.Cluster, open opener) {
 		open(t, b.Client(t), rocketmq.Earliest(), ignore)
-		probes := b.On(testbroker.PullMessage).Topic("T").Where(func(c *testbroker.Call) bool {
-			wait, _ := c.Field("suspendTimeoutMillis")
-			return wait == "0"
-		}).Observe(func(*testbroker.Call) {})
+		time.Sleep(time.Second)
+		probes := b.On(testbroker.QueryOffset).Topic("T").Observe(func(*testbroker.Call) {})
 		time.Sleep(25 * time.Second)
 		early := probes.Hits()
 		require.Positive(t, early)

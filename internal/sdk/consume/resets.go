@@ -14,7 +14,7 @@ import (
 // queue that sends none asks with a probe. So does one that has unfinished messages while its pull is held,
 // because Apache's brokers do not wake that.
 //
-// A probe is a pull. If messages wait, that would transfer one and count in the group's metrics. So the
+// A probe is a pull. If messages may wait, that would transfer one and count in the group's metrics. So the
 // queue then asks for the group's offset, which shows a pending reset, and only pulls if that offset is unexpected.
 
 // probeAfter is the time since the last pull after which a probe is due.
@@ -83,8 +83,9 @@ func (cur *cursor) probeAt(ctx context.Context, at client.Place) error {
 	q.mu.Lock()
 	last := cur.probed
 	behind := cur.Next() < max(cur.status.max, last.end)
+	pulling := q.waitLocked() == waitAnswer // Its response may be under way, and a probe would transfer that message again.
 	q.mu.Unlock()
-	if behind || q.avoidsPulls() {
+	if behind || pulling || q.avoidsPulls() {
 		stored, err := offset.At(rt, at).Committed(ctx)
 		expected := stored.State == offset.Missing || stored.Offset == cur.commits.Told() || stored == last.stored
 		if err != nil || expected {
