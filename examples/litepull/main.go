@@ -46,12 +46,15 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 	defer func() { demo.Close(ctx, &err, lp) }()
 
 	// Process messages one by one, and commit each.
-	n := 0
+	n, first := 0, map[rocketmq.Queue]int64{}
 	for m, err := range lp.Messages(ctx) {
 		if err != nil {
 			return err
 		}
 		e.Say("%s (queue %d, offset %d)", m.Body, m.Queue.ID, m.Offset)
+		if _, seen := first[m.Queue]; !seen {
+			first[m.Queue] = m.Offset
+		}
 		if err := lp.Commit(ctx, m.Queue); err != nil {
 			return err
 		}
@@ -67,9 +70,9 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 		e.Say("queue %d: committed offset %d", q.ID, off)
 	}
 
-	// Read everything again, in batches.
-	for _, q := range lp.Assignment() {
-		if err := lp.Seek(ctx, q, rocketmq.Earliest()); err != nil {
+	// Read the same messages again, in batches.
+	for q, offset := range first {
+		if err := lp.Seek(ctx, q, rocketmq.AtOffset(offset)); err != nil {
 			return err
 		}
 	}
