@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -138,6 +139,24 @@ func (x *trial) rollsBackAfterScaling() {
 	in.expect(x.tagged(topic, &sent, "paid", 16)...)
 }
 
+// waitsForSilentMember starts a narrow member beside a wide one that never renews its subscription, like other clients.
+func (x *trial) waitsForSilentMember() {
+	topic, in := x.topic("FIFO"), &inbox{x: x}
+	var sent []*rocketmq.Message
+	x.join(in, memberOptions{topic: topic})
+	heartbeats := x.d.cluster.On(testbroker.Heartbeat).Server("proxy").Where(func(c *testbroker.Call) bool {
+		return !bytes.Contains(c.Body(), []byte("paid"))
+	}).Hold()
+	narrow := x.join(in, memberOptions{topic: topic, filter: selector.Tags("paid")})
+	time.Sleep(20 * time.Second)
+	x.tagged(topic, &sent, "refunded", 40)
+	x.tagged(topic, &sent, "paid", 16)
+	time.Sleep(3 * time.Second)
+	heartbeats.Release()
+	narrow.stop()
+	in.expect(sent...)
+}
+
 // leavesRetriesToOthers fails each refund once. Retries are not filtered, so the old member gets some of them.
 func (x *trial) leavesRetriesToOthers() {
 	topic, in := x.topic("FIFO"), &inbox{x: x}
@@ -244,6 +263,17 @@ func TestNarrowMemberJoinsBesideOneThatDoesNotRespond(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			narrow.stop()
 			in.await(sent...)
+		})
+	}
+}
+
+func TestProxiedMemberWaitsForOneThatDoesNotRenew(t *testing.T) {
+	for _, kind := range []*path{asPush, asOrdered} {
+		proxyVariant.inBubble(t, testName(kind.name), nil, func(t *testing.T, d *deployment) {
+			d.subscriber = d.operator
+			x := newTrial(t, d)
+			x.path = kind
+			x.waitsForSilentMember()
 		})
 	}
 }

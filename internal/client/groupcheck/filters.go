@@ -29,7 +29,8 @@ const (
 	filtersOften = time.Second
 	// filtersSeldom is how long it holds otherwise, in case a notice is lost.
 	filtersSeldom = 20 * time.Second
-	// filtersLimit bounds each request of a comparison, because messages wait for it. After a failure, the client's timeout does.
+	// filtersLimit bounds each request of a comparison, because messages wait for it. After a timeout, a request
+	// gets the client's whole request timeout.
 	filtersLimit = time.Second
 	// awayFor is how long a member still counts when it is not listed. It may be reconnecting, or its broker has restarted.
 	awayFor = 5 * time.Second
@@ -47,7 +48,7 @@ type Peer struct {
 // Err returns the [ErrLeftToOthers] that names the peer.
 func (p Peer) Err() error {
 	if p.ClientID == "" {
-		return fmt.Errorf("%w: there may be one, and no broker lists the group in time", ErrLeftToOthers)
+		return fmt.Errorf("%w: no broker lists the members in time, so such a member may have joined", ErrLeftToOthers)
 	}
 	return fmt.Errorf("%w: %s has %q", ErrLeftToOthers, p.ClientID, p.Filter)
 }
@@ -70,6 +71,7 @@ type Filters struct {
 	turn       run.Turn // guards all below, and is held during a comparison
 	peers      map[peerKey]*peer
 	newest     map[string]subscription // at the last comparison, by topic
+	doubted    map[string]bool         // the topics in which a member with a wider filter may be gone; see proxied.go
 	unanswered bool                    // the brokers were too slow or busy for the last comparison
 	denied     bool
 }
@@ -79,6 +81,7 @@ type subscription struct {
 	filter  filter.Expr
 	version int64
 	since   time.Time // when this member first saw that filter in it
+	renewed bool      // another member has given it a new version since the comparison before
 }
 
 type comparison struct {
@@ -184,6 +187,7 @@ func (f *Filters) look(ctx context.Context, own map[string]filter.Expr) (again b
 	proxied := f.w.rt.IsProxy(addr)
 	switch {
 	case proxied:
+		f.noteDoubts(own, len(joined) > 0, left)
 		f.followNewest(own)
 	case renewed && len(joined) == 0: // One of the members has subscribed again.
 		f.askPeers(ctx, addr, slices.Collect(maps.Keys(f.peers)))
@@ -191,10 +195,10 @@ func (f *Filters) look(ctx context.Context, own map[string]filter.Expr) (again b
 		f.askPeers(ctx, addr, joined)
 	}
 	if differed && left {
-		f.overrule() // The broker's subscription may be that of the member that has gone.
+		f.overrule() // The broker may still show the filter of the member that has gone.
 	}
 	if waited && len(f.uncovered(own)) == 0 {
-		f.w.log.Warn("the members with another filter have left, so the group now skips the messages that only they selected")
+		f.w.log.Warn("no member has a wider filter any more, so the group skips the messages that only such a filter selected")
 	}
 	return proxied || f.anyDiffers(own)
 }
@@ -220,13 +224,14 @@ func (f *Filters) noteNewest(group wire.ConsumerConnection) (renewed bool) {
 		if !ok || wire.IsRetryTopic(topic) {
 			continue
 		}
-		s := subscription{filter.Compile(listed.ExprType, listed.Expr), listed.Version, time.Now()}
+		s := subscription{filter: filter.Compile(listed.ExprType, listed.Expr), version: listed.Version, since: time.Now()}
 		before, known := f.newest[topic]
 		if known && before.filter.String() == s.filter.String() {
 			s.since = before.since
 		}
+		s.renewed = s.version != before.version && s.version != own.Version
 		newest[topic] = s
-		renewed = renewed || s.version != before.version && s.version != own.Version
+		renewed = renewed || s.renewed
 	}
 	f.newest = newest
 	return renewed

@@ -73,7 +73,7 @@ type Watcher struct {
 // New returns the watcher of a member. It starts nothing. renew is nil for a member that cannot renew its subscriptions.
 func New(rt *client.Runtime, member client.Consumer, log *slog.Logger, renew Renew) *Watcher {
 	w := &Watcher{rt: rt, member: member, log: log}
-	w.filters = &Filters{w: w, renew: renew, turn: run.NewTurn(), peers: make(map[peerKey]*peer)}
+	w.filters = &Filters{w: w, renew: renew, turn: run.NewTurn(), peers: make(map[peerKey]*peer), doubted: make(map[string]bool)}
 	return w
 }
 

@@ -12,7 +12,10 @@ import (
 // until the others have noticed it.
 //
 // That assumption can be wrong, and a later member hides the filter of an earlier one. So a member whose filter the newest
-// subscription does not cover renews its own. A subscription that stays therefore covers the filters of all members.
+// subscription does not cover renews its own.
+//
+// Other clients and paused members renew nothing, so silence alone does not show that a wider filter is gone. A member only
+// concludes that after another has left or subscribed again, and no wider subscription has appeared for some time.
 
 const (
 	// renewAfter is how long a member lets another's subscription stand, so that all members see it.
@@ -21,7 +24,8 @@ const (
 	hiddenFor = renewAfter + 3*filtersOften
 	// trustAfter is how long a subscription has to stay until it counts as covering all. It allows for members that pause.
 	trustAfter = 2 * hiddenFor
-	// trustSessionsAfter replaces it among members that cannot renew a subscription. Their gRPC sessions do that within a minute.
+	// trustSessionsAfter replaces trustAfter for a member that cannot renew its subscription. The gRPC sessions
+	// of such members send their settings once a minute, which has the same effect.
 	trustSessionsAfter = 2 * time.Minute
 )
 
@@ -35,8 +39,8 @@ func (w *Watcher) proxied() bool {
 	return ok && route.Proxied
 }
 
-// BeforeJoining must be called before the heartbeat that announces a subscription. That replaces the broker's newest
-// subscription, which is all that tells the filter of a member that is behind a proxy, or does not respond.
+// BeforeJoining must be called before the heartbeat that announces a subscription. That heartbeat replaces the broker's newest
+// subscription. Nothing else shows the filter of a member that is behind a proxy, or does not respond.
 //
 // It returns how long after that heartbeat this member or the others may still skip messages, which only happens behind a proxy.
 // openFor is how long their requests for messages stay open and do so.
@@ -67,11 +71,25 @@ func (f *Filters) BeforeJoining(ctx context.Context, openFor time.Duration) (wai
 	return wait
 }
 
+// noteDoubts records the topics in which a wider filter may be gone, and those in which one has shown itself again.
+func (f *Filters) noteDoubts(own map[string]filter.Expr, joined, left bool) {
+	for topic, s := range f.newest {
+		if s.renewed && !own[topic].Covers(s.filter) {
+			delete(f.doubted, topic)
+		} else if s.renewed && !joined {
+			f.doubted[topic] = true
+		}
+		if left {
+			f.doubted[topic] = true
+		}
+	}
+}
+
 // followNewest corrects the peers' filters by the newest subscriptions, and renews this member's if those hide it.
 func (f *Filters) followNewest(own map[string]filter.Expr) {
-	trustAfter := trustAfter
+	patience := trustAfter
 	if f.renew == nil {
-		trustAfter = trustSessionsAfter
+		patience = trustSessionsAfter
 	}
 	for topic, s := range f.newest {
 		age := time.Since(s.since)
@@ -80,10 +98,15 @@ func (f *Filters) followNewest(own map[string]filter.Expr) {
 			continue
 		}
 		isNew := !own[topic].Covers(s.filter) && !f.anyCovers(topic, s.filter)
+		coversAll := f.doubted[topic] && age >= patience
 		for _, p := range f.peers {
-			if theirs, subscribed := p.filters[topic]; isNew || subscribed && age >= trustAfter && !s.filter.Covers(theirs) {
+			theirs, subscribed := p.filters[topic]
+			if isNew || coversAll && subscribed && !s.filter.Covers(theirs) {
 				p.filters[topic] = s.filter
 			}
+		}
+		if coversAll {
+			delete(f.doubted, topic)
 		}
 	}
 }
