@@ -23,8 +23,8 @@ func (c *core) uncovered(ctx context.Context) (groupcheck.Uncovered, error) {
 	return c.member.Filters().Uncovered(ctx)
 }
 
-// learnFilters looks at the other members before messages come. By then a broker may have restarted and list nobody, or
-// a proxy may show the subscription of a later member.
+// learnFilters compares the filters without waiting for a message. When one comes, it can be too late: a broker
+// that has restarted lists nobody, and a proxy shows only the newest subscription.
 func (c *core) learnFilters(ctx context.Context) {
 	_, _ = c.uncovered(ctx) // It only fails if ctx ends.
 }
@@ -45,6 +45,9 @@ func (c *core) renewSubscriptions(newest int64) {
 // checkFilters updates what the puller knows of the other members. If that changes the filter of its pulls, it
 // drops the pages that it has pulled ahead, and returns errInterrupted. A response at hand is void then, too.
 func (p *puller) checkFilters() (err error) {
+	if t := p.q.topic; !t.retry && t.filter.All() {
+		return nil // It skips nothing, so its messages need not wait for a comparison.
+	}
 	if p.others, err = p.q.c.uncovered(p.ctx); err != nil {
 		return errInterrupted
 	}

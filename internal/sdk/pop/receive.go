@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/filter"
 )
 
 const (
@@ -40,6 +41,9 @@ func (c *receiver) receive(ctx context.Context, limit int, invisible time.Durati
 // checkFilter returns an error if the member must not receive from a topic. Brokers skip what the filter of a POP leaves
 // out, so only a member whose filter covers the others' may send one.
 func (c *receiver) checkFilter(ctx context.Context, t *topic) error {
+	if string(t.exprType) == filter.TypeTag && t.tags.All() {
+		return nil // It skips nothing, so it need not wait for a comparison.
+	}
 	others, err := c.cfg.Uncovered(ctx)
 	if peers := others[t.wireName]; len(peers) > 0 {
 		return peers[0].Err()
