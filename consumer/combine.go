@@ -250,6 +250,8 @@ func (p *part) missesNothing() bool {
 
 func (m *member) startsAtEarliest() bool { return m.earliest && !m.handle.Runtime.OnlyGRPC() }
 
+func (s *Streams) startsAtEarliest() bool { return true }
+
 func (m *member) logger() *slog.Logger { return m.handle.Logger }
 
 // awaitTurn reports whether the part may run, after it has waited for the consumers if it has to.
