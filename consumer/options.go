@@ -216,7 +216,7 @@ func (c *config) duration(option string, d time.Duration) {
 
 // StartFrom sets where a new group starts in each queue. Once the group has committed an offset for a queue,
 // StartFrom is ignored. The default is [rocketmq.Earliest], so that a group misses nothing that was sent before
-// its first start. A member logs how many messages that is, as a warning if it has 1,000 or more. There are two exceptions:
+// its first start. A member logs the size of that backlog, and warns from 1,000 messages on. There are two exceptions:
 //
 //   - A [Broadcast] with [MemoryOffsets] starts at the end, because it is new at each start of its process.
 //   - At a port that only has gRPC, the proxy starts a group near the end, and the only position allowed is

@@ -45,7 +45,7 @@ func Probes(service *consumer.Combined, next http.Handler) http.Handler {
 	})
 }
 
-// isProbe reports whether a path is one of those of [Probes], also below a prefix.
+// isProbe reports whether a URL path ends with the name of a probe. [Probes] may be mounted below a prefix.
 func isProbe(urlPath string) bool {
 	name := path.Base(urlPath)
 	return name == "livez" || name == "readyz" || name == "healthz"

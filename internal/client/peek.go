@@ -35,7 +35,7 @@ func (p Place) Unfiltered() Place {
 }
 
 // Peek sends one pull that neither waits nor commits. It needs no more rights than consuming does. The body has at most
-// one record. The pull is that of the place's group if the place is Pulled, or the server refuses the group of admin tools.
+// one record. Peek pulls as the group of admin tools. It pulls as at.Group if at.Pulled is set, or the server refuses the tools.
 func (r *Runtime) Peek(ctx context.Context, at Place, offset int64) (h wire.PullResponse, body []byte, err error) {
 	if at.Pulled {
 		return r.PeekAsGroup(ctx, at, offset)

@@ -43,7 +43,7 @@ func (h *Handler) findKeys(me *worker, w *work, keys []string) {
 	}
 }
 
-// keyOf calls the application's function for message i of a page. Its body counts for the budget as that of a call does.
+// keyOf calls the application's function for message i of a page. The decompressed body counts against the budget meanwhile.
 func (h *Handler) keyOf(me *worker, w *work, i int) string {
 	if !w.page.NeedsDecoding(i) {
 		return h.sub.Key(w.views[i])

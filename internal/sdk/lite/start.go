@@ -27,14 +27,14 @@ import (
 // has one status for a broker that is in trouble, and for a handle that is not in its format.
 const startRefusals = 3
 
-// A start is that of one name at one broker.
+// A start is a request to give the group its first offset in one name at one broker.
 type start struct {
 	e      *entry
 	broker string
 	home   bool
 }
 
-// startAll gives the group an offset in those of the added names that come without a position.
+// startAll gives the group an offset in each added name that has no position.
 func (v *server) startAll(ctx context.Context, added map[string]*entry) error {
 	var starts []start
 	v.mu.Lock()
