@@ -9,7 +9,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
-	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 )
 
 const (
@@ -111,7 +110,7 @@ func (c *HandlerConsumer) shutDown(ctx context.Context) error {
 	}
 	all := slices.Concat(mine, releasing) // the latter commit by themselves, but their handlers count
 	notHandedOver := func() []*queue { return only[*queue](mine) }
-	if c.leases.Kind() != lease.None && len(only[closer](all)) == 0 {
+	if c.leases.HandsOver() && len(only[closer](all)) == 0 {
 		notHandedOver = c.handOverEarly(limit, only[*queue](mine))
 	}
 	abandoned := c.awaitHandlers(limit, all)
@@ -133,7 +132,7 @@ func (c *HandlerConsumer) shutDown(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("the function of OnNameLost, or a request about lite topics, still runs: %w", err))
 		}
 	}
-	if c.leases.Kind() == lease.Lock && abandoned == nil { // a rebalance that was cut short returns its locks
+	if c.leases.Exclusive() && abandoned == nil { // a rebalance that was cut short returns its locks
 		_ = c.group.WaitContext(last) // the wait below reports what still runs
 	}
 	join, stop := context.WithTimeout(context.WithoutCancel(ctx), joinTimeout)

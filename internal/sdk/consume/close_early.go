@@ -7,7 +7,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
-	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 )
 
 // A consumer that closes waits for its running calls. So that a slow one does not hold up its other queues, it hands
@@ -31,7 +30,7 @@ func (c *HandlerConsumer) handOverEarly(limit context.Context, qs []*queue) (sto
 			if !left && len(qs) < all {
 				left = c.leaveEarly(ctx)
 			}
-			if left && c.leases.Kind() == lease.Claim {
+			if left && c.leases.NeedsMembership() {
 				c.commitBusy(ctx, qs)
 			}
 		}
@@ -116,7 +115,7 @@ func (c *HandlerConsumer) leaveEarly(ctx context.Context) bool {
 // notOvertaken returns the queues whose offsets may be committed. Once the member has left its group, the next
 // owner of an unordered queue may have stopped waiting, and be further.
 func (c *core) notOvertaken(ctx context.Context, qs []*queue) []*queue {
-	if c.leases.Kind() != lease.Claim || !c.membership.hasEnded() {
+	if !c.leases.NeedsMembership() || !c.membership.hasEnded() {
 		return qs
 	}
 	behind, err := c.stillBehind(ctx, qs)

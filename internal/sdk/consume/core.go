@@ -242,10 +242,10 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	giving.Go(func(ctx context.Context) {
 		otherErrs = run.Each(ctx, others, func(ctx context.Context, s closer) error { return s.close(ctx) })
 	})
-	if c.leases.Kind() == lease.Claim {
+	if c.leases.NeedsMembership() {
 		giving.Go(c.awaitReleases)
 	}
-	if c.leases.Kind() != lease.None {
+	if c.leases.HandsOver() {
 		giving.Go(func(ctx context.Context) {
 			hanging := slices.DeleteFunc(sourcesIn[*queue](&c.table, releasing), (*queue).handlersDone)
 			_ = forEach(ctx, hanging, func(ctx context.Context, q *queue) error { return q.commitProgress(ctx) }) // Close reports their calls.

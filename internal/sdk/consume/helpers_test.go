@@ -31,13 +31,11 @@ func (noDelivery) drain(_ context.Context, q *queue) bool {
 	return false
 }
 
-// fakeKeeper has leases of some kind that are always held.
-type fakeKeeper struct {
-	lease.Keeper
-	kind lease.Kind
-}
+// heldLocks has exclusive leases that are always held.
+type heldLocks struct{ lease.Keeper }
 
-func (k fakeKeeper) Kind() lease.Kind { return k.kind }
+func (heldLocks) Exclusive() bool { return true }
+func (heldLocks) HandsOver() bool { return true }
 
 // newTestConsumer returns a core without a network. Its queue is at offset 3, which is committed, and has no goroutine.
 func newTestConsumer(t *testing.T) (*core, *topic, *queue) {
@@ -53,7 +51,6 @@ func newTestConsumer(t *testing.T) (*core, *topic, *queue) {
 	tp, err := c.newTopic("T", selector.All(), Settings{CacheMessages: 1000, CacheBytes: 1 << 20})
 	require.NoError(t, err)
 	tp.route.Store(&client.Route{Brokers: map[string]client.Broker{testQueue.Broker: {Addrs: map[int64]string{0: "master:1", 1: "replica:1"}}}})
-	c.leases = fakeKeeper{Keeper: c.leases}
 	return c, tp, addQueue(c, tp, testQueue, 3)
 }
 

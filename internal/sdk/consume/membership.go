@@ -10,7 +10,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
-	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -94,7 +93,7 @@ func (c *core) updateMembership(ctx context.Context, added bool) error {
 // drainsClaimedQueues reports whether other members wait for a claim, which counts only while this one is listed.
 // A rebalance follows each release.
 func (c *core) drainsClaimedQueues() bool {
-	return c.leases.Kind() == lease.Claim && len(sourcesIn[*queue](&c.table, assigned|releasing)) > 0
+	return c.leases.NeedsMembership() && len(sourcesIn[*queue](&c.table, assigned|releasing)) > 0
 }
 
 // unregister leaves the group for good.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 )
 
 // polledState says which messages of a cursor are done in a consumer that is polled.
@@ -223,7 +222,7 @@ func (l *PollConsumer) drain(ctx context.Context, q *queue) (takenBack bool) {
 		select {
 		case <-changed:
 		case <-check.C:
-			if l.leases.Kind() == lease.None || l.keepsOwnOffsets(q) { // with given queues, no next owner waits
+			if !l.leases.HandsOver() || l.keepsOwnOffsets(q) { // with given queues, no next owner waits
 				return false
 			}
 		case <-timer.C:

@@ -7,7 +7,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -22,7 +21,7 @@ func (p *puller) checkOwner() error {
 	if !p.wasAway {
 		return nil
 	}
-	if q.c.leases.Kind() != lease.None {
+	if q.c.leases.HandsOver() {
 		if err := p.compareWithGroup(); err != nil {
 			return err
 		}

@@ -82,7 +82,7 @@ func (c *core) newQueue(t *topic, key rocketmq.Queue) *queue {
 }
 
 // ordered reports whether the queue needs its lock.
-func (q *queue) ordered() bool { return q.c.leases.Kind() == lease.Lock }
+func (q *queue) ordered() bool { return q.c.leases.Exclusive() }
 
 // lacksLock reports whether the queue is ordered, and another member may have it.
 func (q *queue) lacksLock() bool { return q.ordered() && !q.lease.Held() }
@@ -218,7 +218,7 @@ func (q *queue) drain(ctx context.Context) (takenBack bool) {
 	}
 	committing := run.NewGroup(ctx)
 	defer committing.Stop()
-	if c.leases.Kind() != lease.None {
+	if c.leases.HandsOver() {
 		committing.Go(q.commitWhileDraining)
 	}
 	return c.delivery.drain(ctx, q)
@@ -355,7 +355,7 @@ func (q *queue) stop(why ending, drain time.Duration) bool {
 // retriesWhileDraining reports whether messages that fail after the queue was revoked go to the retry topic. Otherwise
 // the next owner would begin with them, and repeat all later ones. After an Unsubscribe, a retry may find no handler.
 func (q *queue) retriesWhileDraining() bool {
-	claimed := q.c.leases.Kind() == lease.Claim && q.lease.Held()
+	claimed := q.c.leases.NeedsMembership() && q.lease.Held()
 	q.c.table.mu.Lock()
 	defer q.c.table.mu.Unlock()
 	return claimed && q.c.retries != nil && !q.topic.removed

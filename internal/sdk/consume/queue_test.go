@@ -7,7 +7,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -36,7 +35,7 @@ func TestResetOfAQueueThatIsBeingRevoked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c, tp, q := newTestConsumer(t)
 			if ordered {
-				c.leases = fakeKeeper{c.leases, lease.Lock}
+				c.leases = heldLocks{c.leases}
 			}
 			cur, ps := q.cursor, fill(q, 3)
 			finishAll(cur, ps[0])
@@ -144,7 +143,7 @@ func TestReplicaThatFailsIsLeftAtOnce(t *testing.T) {
 // A queue that waits for its lock has no offset yet, so it is not where a reset to 0 wants it.
 func TestResetToZeroAfterALostLock(t *testing.T) {
 	c, _, q := newTestConsumer(t)
-	c.leases = fakeKeeper{c.leases, lease.Lock}
+	c.leases = heldLocks{c.leases}
 	first := q.begin(q.attempt)
 	q.leaseLost("test")
 	require.Nil(t, q.cursor)

@@ -294,7 +294,9 @@ func newClaims(cfg Config) *claims {
 }
 
 // Kind implements [Keeper].
-func (k *claims) Kind() Kind { return Claim }
+func (k *claims) Exclusive() bool       { return false }
+func (k *claims) HandsOver() bool       { return true }
+func (k *claims) NeedsMembership() bool { return true }
 
 // Start implements [Keeper].
 func (k *claims) Start(g *run.Group) {

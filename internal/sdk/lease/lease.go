@@ -95,7 +95,14 @@ func (q *Queue) wire() wire.MessageQueue {
 
 // A Keeper has the leases of a consumer. Its methods are safe for concurrent use.
 type Keeper interface {
-	Kind() Kind
+	// Exclusive reports whether a lease keeps all others from its queue, so that nothing may be delivered or committed without it.
+	Exclusive() bool
+	// HandsOver reports whether another member may get a queue, and then continues at the last commit.
+	HandsOver() bool
+	// NeedsMembership reports whether the next owner only respects a lease while the group lists this member. That owner
+	// does not wait for ever, so it may get ahead of this member's commits.
+	NeedsMembership() bool
+
 	// Start starts its goroutines in a group. It must be called before any lease is taken, or any queue is joined.
 	Start(g *run.Group)
 	// Join sets the queues of a topic that the member divides with other members. Each call replaces the list.
@@ -158,7 +165,9 @@ func lockRequest(code int32, group, holder string, queues []wire.MessageQueue) *
 // none is the [Keeper] of kind None, and all of its leases.
 type none struct{}
 
-func (none) Kind() Kind                                             { return None }
+func (none) Exclusive() bool                                        { return false }
+func (none) HandsOver() bool                                        { return false }
+func (none) NeedsMembership() bool                                  { return false }
 func (none) Start(*run.Group)                                       {}
 func (none) Join(*Topic, []rocketmq.Queue)                          {}
 func (none) GroupChanged()                                          {}

@@ -131,7 +131,9 @@ func newLocks(cfg Config) *locks {
 }
 
 // Kind implements [Keeper].
-func (k *locks) Kind() Kind { return Lock }
+func (k *locks) Exclusive() bool       { return true }
+func (k *locks) HandsOver() bool       { return true }
+func (k *locks) NeedsMembership() bool { return false }
 
 // Start implements [Keeper].
 func (k *locks) Start(g *run.Group) {
