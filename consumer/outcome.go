@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // RetryAfter returns an error with which a [Handler] asks for a retry after d. An
@@ -67,7 +68,7 @@ func OutcomeOf(err error) (outcome rocketmq.ConsumeOutcome, delay time.Duration)
 		return rocketmq.ConsumeDone, 0
 	case o.Kind == dispatch.Untried:
 		return rocketmq.ConsumeUntried, o.Delay
-	case o.GiveUp:
+	case o.Cause != retrypolicy.Failed:
 		return rocketmq.ConsumeDeadLetter, 0
 	default:
 		return rocketmq.ConsumeRetry, o.Delay
@@ -119,16 +120,6 @@ func Undecodable(err error) error {
 // error of the handler, for which [OutcomeOf] reports a dead letter.
 func RetryUndecodable() HandlerOption {
 	return option(func(c *config) { c.retryUndecodable = true })
-}
-
-// classifyRetryingUndecodable is classify with [RetryUndecodable].
-func classifyRetryingUndecodable(err error, i int) consume.Outcome {
-	outcome := classify(err, i)
-	if dead, ok := errors.AsType[*deadLetter](outcome.Err); ok && outcome.DecodeFailure != "" {
-		outcome.GiveUp = false
-		outcome.Err = dead.err
-	}
-	return outcome
 }
 
 type deadLetter struct {
@@ -291,8 +282,11 @@ func classifyOne(err error) consume.Outcome {
 			return consume.Outcome{Kind: dispatch.Untried, Err: err, Delay: postponed.For}
 		}
 	}
+	if isDead && dead.decodeFailure != "" {
+		return consume.Outcome{Err: err, Cause: retrypolicy.Undecodable, DecodeFailure: dead.decodeFailure}
+	}
 	if isDead {
-		return consume.Outcome{Err: err, GiveUp: true, DecodeFailure: dead.decodeFailure}
+		return consume.Outcome{Err: err, Cause: retrypolicy.GivenUp}
 	}
 	if after, ok := errors.AsType[*retryAfter](err); ok {
 		return consume.Outcome{Err: err, Delay: max(after.d, time.Millisecond)}

@@ -181,13 +181,9 @@ func (m *member) newInner(cfg *config) error {
 		Config:        cfg.common(m.handle, m.group),
 		Subscriptions: cfg.subscriptions(), Defaults: defaultSettings(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
 		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff, Reasons: !cfg.noReasons,
-		Invisible: cfg.invisible, Unsupported: cfg.needsRemoting(),
+		Invisible: cfg.invisible, Unsupported: cfg.needsRemoting(), RetryUndecodable: cfg.retryUndecodable,
 	}
 	hc.Values = func(ctx context.Context) context.Context { return memberContext{ctx, m} }
-	if cfg.retryUndecodable {
-		hc.Classify = classifyRetryingUndecodable
-		hc.RetryUnreadable = true
-	}
 	if cfg.onStuck != nil {
 		hc.Hooks.Stuck = append(hc.Hooks.Stuck, cfg.onStuck)
 	}

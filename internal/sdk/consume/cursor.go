@@ -13,6 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // A cursor is one pass over a queue, with its cache and its commits. Its offsets only grow: when the offset is
@@ -141,8 +142,8 @@ func (cur *cursor) Finish(p *cache.Page, i int) {
 }
 
 // Decide implements [dispatch.Origin].
-func (cur *cursor) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome {
-	return cur.q.c.retries.decide(cur.q.topic, v, o)
+func (cur *cursor) Decide(m cache.Message, o Outcome) retrypolicy.Action {
+	return cur.q.decide(m, o)
 }
 
 // Fail implements [dispatch.Origin].

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"maps"
 	"sync"
 	"time"
@@ -41,8 +42,8 @@ func (r *retrier) expect(broker string, rules retryRules, v *rocketmq.MessageVie
 	if !ok || !r.topic.hasOneQueueAt(broker) {
 		return
 	}
-	key := sampleKey{broker, rules.level(v, o)}
-	sample := delaySample{id: v.ID, sent: time.Now(), expected: rules.delay(v, o), reader: q.current()}
+	key := sampleKey{broker, cmp.Or(o.Next.Level, rules.levels.AtLeast(o.Delay))}
+	sample := delaySample{id: v.ID, sent: time.Now(), expected: rules.levels.Delay(key.level), reader: q.current()}
 	k := &r.delays
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -15,7 +15,7 @@
 //	close_early.go how a consumer that closes hands over its idle queues
 //	finished.go    how the next owner of a queue learns what is finished after the committed offset
 //	snapshot.go    why a source waits
-//	failed.go      what becomes of a message that has failed
+//	failed.go      how the decision of package retrypolicy about a failed message is carried out
 //	streak.go      whether all messages fail, for admin tools
 //	rebalance.go   how sources come and go
 //

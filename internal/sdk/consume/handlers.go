@@ -63,7 +63,7 @@ type HandlerConfig struct {
 	Invisible      time.Duration // of popped messages
 	Unsupported    error         // why it cannot run at a port that only has gRPC; nil: it can
 
-	RetryUnreadable bool // see [dispatch.Config]
+	RetryUndecodable bool
 	// Values adds the consumer's values to the context from which handlers get theirs. It may be nil.
 	Values func(context.Context) context.Context
 }
@@ -112,7 +112,7 @@ func newHandlerConsumer(cfg HandlerConfig, r role) *HandlerConsumer {
 	c.delivery, c.drainTimeout, c.retries = c, cfg.DrainTimeout, newRetrier(c.core, cfg)
 	c.dispatcher = dispatch.New(dispatch.Config{
 		Group: cfg.Group, Logger: c.log, Hooks: cfg.Hooks.Consume, Ordered: r.orderly,
-		Classify: cfg.Classify, Backoff: cfg.Backoff, Timeout: cfg.HandlerTimeout, RetryUnreadable: cfg.RetryUnreadable,
+		Classify: cfg.Classify, Timeout: cfg.HandlerTimeout,
 	})
 	c.stopping, c.beginStop = context.WithCancelCause(context.Background())
 	c.drainLimit, c.endDrain = context.WithCancelCause(context.Background())

@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // A popped message can be past its attempts without having failed: members have given it back, or have died while they
@@ -42,7 +43,7 @@ var _ dispatch.LastCall = (*lastCall)(nil)
 
 // needsLastCall reports whether a message has been delivered more often than it has attempts.
 func (s *poppedTopic) needsLastCall(v *rocketmq.MessageView) bool {
-	return v.Attempt > 1 && !s.c.role.orderly && !isDeadLetter(v) && s.src.PastLastAttempt(v)
+	return v.Attempt > 1 && retrypolicy.Decide(s.factsOf(v, retrypolicy.Redelivered)).Kind == retrypolicy.LastCall
 }
 
 // place returns where the call is recorded, or false if that is impossible.

@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // The life of a popped message, in the order of this file:
@@ -34,9 +35,6 @@ const (
 	renewLeft  = 5
 	lostLeft   = 2
 )
-
-// maxInvisible is the longest pause before a retry.
-const maxInvisible = 12 * time.Hour
 
 var errVisible = fmt.Errorf("%w: the invisible time of the messages could not be extended", rocketmq.ErrRevoked)
 
@@ -198,30 +196,20 @@ func (r *receipt) Finish(p *cache.Page, i int) {
 	s.wake()
 }
 
-// Decide implements [dispatch.Origin]. Brokers do not limit the attempts of popped messages.
-func (r *receipt) Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome {
-	s := r.s
-	switch {
-	case r.ordered() || isDeadLetter(v):
-		return s.c.retries.decide(s.topic, v, o)
-	case o.GiveUp || s.src.OnLastAttempt(v):
-		return rocketmq.ConsumeDeadLetter
-	}
-	return rocketmq.ConsumeRetry
-}
+// Decide implements [dispatch.Origin].
+func (r *receipt) Decide(m cache.Message, o Outcome) retrypolicy.Action { return r.s.decide(m, o) }
 
 // Fail implements [dispatch.Origin]. A retry hides the message until its next attempt.
 func (r *receipt) Fail(m dispatch.Message, o Outcome) {
 	s, v := r.s, m.View
 	switch {
 	case r.handle(m.Index) == nil: // an operator has skipped it
-	case isDeadLetter(v) || o.Next != rocketmq.ConsumeRetry:
+	case o.Next.Kind != retrypolicy.Hide:
 		s.c.retries.fail(&s.entry, s.cache, r, m, o)
 		return
 	default:
-		pause := min(o.Pause(v, s.consumer.hc.Backoff, retryRules{}.delay(v, o)), maxInvisible)
-		dispatch.LogFailed(s.c.log, v, o.Err, "retrying it", "retry_in", pause)
-		r.request(m.Index, popRequest{kind: popRetry, pause: pause})
+		dispatch.LogFailed(s.c.log, v, o.Err, "retrying it", "retry_in", o.Next.Pause)
+		r.request(m.Index, popRequest{kind: popRetry, pause: o.Next.Pause})
 	}
 	r.Finish(m.Page, m.Index)
 }

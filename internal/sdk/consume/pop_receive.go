@@ -28,7 +28,6 @@ const (
 type poppedTopic struct {
 	entry
 	consumer  *HandlerConsumer
-	src       *pop.Source
 	order     ordering
 	cache     *cache.Cache
 	calls     *dispatch.Feed

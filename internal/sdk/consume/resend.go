@@ -10,7 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/release"
-	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -27,7 +27,7 @@ type reason struct{ decodeFailure, text string }
 // copyOf returns the request that stores a copy at a broker.
 func (r *retrier) copyOf(ctx context.Context, f *failed, b client.Broker, why reason) *wire.Command {
 	v, meta, props := f.View, f.Meta(), wire.Properties(f.View.Properties)
-	had, limit, level := int32(v.Attempt), int32(max(r.maxAttempts-1, 0)), r.levelAt(ctx, f, b)
+	had, limit, level := int32(v.Attempt), int32(max(r.policy.MaxAttempts-1, 0)), r.levelAt(ctx, f, b)
 	if level > 0 && r.c.cfg.Runtime.Lacks(b.Master(), release.RetryAtLimit) {
 		limit = r.attemptsAt(ctx, b)
 	}
@@ -36,10 +36,9 @@ func (r *retrier) copyOf(ctx context.Context, f *failed, b client.Broker, why re
 		wire.PropOriginMessageID, cmp.Or(props.Text(wire.PropOriginMessageID), v.OffsetID),
 		wire.PropWait, "false", wire.PropDecodeFailure, why.decodeFailure, wire.PropDeadLetterReason, why.text,
 	}
-	if f.out.Kind == dispatch.Unclaimed {
-		times := unclaimedTimes(v)
-		set = append(set, wire.PropUnclaimedTimes, strconv.Itoa(times+1))
-		level, had, limit = firstRetryLevel+int32(times), had-1, had // below any limit
+	if f.out.Next.Kind == retrypolicy.Return {
+		set = append(set, wire.PropUnclaimedTimes, strconv.Itoa(unclaimedTimes(v)+1))
+		had, limit = had-1, had // below any limit
 	}
 	explained := why != reason{} // otherwise the copy must not grow
 	if explained && !f.awaited {

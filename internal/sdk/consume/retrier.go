@@ -17,7 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
-	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -33,14 +33,14 @@ var errNoRetryBroker = fmt.Errorf("%w: no broker to send it to is known", rocket
 // A retrier stores failed messages in the retry topic or the dead letters. Each broker's messages have
 // goroutines of their own, so that a dead one delays no other.
 type retrier struct {
-	c           *core
-	topic       *topic // the group's retry topic; nil if it broadcasts
-	maxAttempts int
-	reasons     bool // dead letters get their last error
-	book        rulebook
-	delays      delayCheck
-	pending     *run.Gate   // messages that wait or are on their way
-	closing     atomic.Bool // requests no longer wait for a silent broker
+	c       *core
+	topic   *topic // the group's retry topic; nil if it broadcasts
+	policy  retrypolicy.Consumer
+	reasons bool // dead letters get their last error
+	book    rulebook
+	delays  delayCheck
+	pending *run.Gate   // messages that wait or are on their way
+	closing atomic.Bool // requests no longer wait for a silent broker
 
 	mu       sync.Mutex // guards backlogs and their contents
 	backlogs map[string]*backlog
@@ -70,7 +70,14 @@ type failed struct {
 }
 
 func newRetrier(c *core, cfg HandlerConfig) *retrier {
-	r := &retrier{c: c, maxAttempts: cfg.MaxAttempts, reasons: cfg.Reasons, pending: run.NewGate(), backlogs: make(map[string]*backlog)}
+	r := &retrier{c: c, reasons: cfg.Reasons, pending: run.NewGate(), backlogs: make(map[string]*backlog)}
+	r.policy = retrypolicy.Consumer{
+		Ordered:          c.role.orderly,
+		Broadcast:        c.role.model == wire.Broadcasting,
+		MaxAttempts:      cfg.MaxAttempts,
+		Backoff:          cfg.Backoff,
+		RetryUndecodable: cfg.RetryUndecodable,
+	}
 	r.book.byBroker = make(map[string]*brokerRules)
 	r.delays.samples = make(map[sampleKey]delaySample)
 	return r
@@ -78,7 +85,7 @@ func newRetrier(c *core, cfg HandlerConfig) *retrier {
 
 func (r *retrier) newFailed(e *entry, c *cache.Cache, m cache.Message, o Outcome) *failed {
 	f := &failed{Message: m, from: e, cache: c, out: o}
-	if r.reasons && o.Kind == dispatch.Failed && o.Err != nil {
+	if r.reasons && o.Next.Kind == retrypolicy.DeadLetter && o.Err != nil {
 		f.errText = propertyValue(fmt.Sprint(o.Err)) // which survives an Error method that panics
 	}
 	return f
@@ -151,10 +158,10 @@ func (r *retrier) store(ctx context.Context, f *failed) error {
 	f.overdue = nil
 	rt := r.c.cfg.Runtime
 	var why reason
-	if f.out.Next != rocketmq.ConsumeRetry {
+	if f.out.Next.Kind == retrypolicy.DeadLetter {
 		why.decodeFailure = propertyValue(f.out.DecodeFailure)
 	}
-	if why.decodeFailure == "" && f.errText != "" && f.out.Next == rocketmq.ConsumeDeadLetter {
+	if why.decodeFailure == "" {
 		why.text = f.errText
 	}
 	err := rt.AcrossElection(ctx, f.from.topic.replicated(f.host()), func() error { return r.storeOnce(ctx, f, why, why == reason{} && !f.prefersCopy()) })
@@ -201,7 +208,7 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 // original one.
 func (f *failed) prefersCopy() bool {
 	popped := f.from.isPopped() || f.from.topic.origin != nil
-	return f.out.Kind == dispatch.Unclaimed || f.Meta().Undecoded || f.awaited || popped
+	return f.out.Next.Kind == retrypolicy.Return || f.Meta().Undecoded || f.awaited || popped
 }
 
 // call makes one request.
@@ -247,9 +254,9 @@ func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, targets 
 func (r *retrier) sendBack(ctx context.Context, f *failed, b client.Broker) *wire.Command {
 	h := &wire.SendBackRequest{
 		Offset: f.Meta().LogOffset, Group: r.c.Group(), BrokerName: f.host(),
-		OriginMsgID: f.View.OffsetID, OriginTopic: f.from.topic.wireName, MaxReconsumeTimes: int32(max(r.maxAttempts-1, 0)),
+		OriginMsgID: f.View.OffsetID, OriginTopic: f.from.topic.wireName, MaxReconsumeTimes: int32(max(r.policy.MaxAttempts-1, 0)),
 	}
-	if f.out.GiveUp || f.out.Delay != 0 { // Otherwise the broker goes by the attempt.
+	if f.out.Next.Level == 0 { // Otherwise the broker goes by the attempt.
 		h.DelayLevel = r.levelAt(ctx, f, b)
 	}
 	if r.c.cfg.Runtime.Lacks(b.Master(), release.OptionalRetryLimit) {
@@ -263,7 +270,7 @@ func (r *retrier) sendBack(ctx context.Context, f *failed, b client.Broker) *wir
 // is unknown and the broker can apply that by itself.
 func (r *retrier) attemptsAt(ctx context.Context, b client.Broker) int32 {
 	rt := r.c.cfg.Runtime
-	attempts := r.maxAttempts
+	attempts := r.policy.MaxAttempts
 	if attempts == 0 {
 		attempts = r.book.limits.Get(ctx, rt, r.c.Group(), b.Name, b.Master())
 	}
@@ -294,7 +301,7 @@ func (r *retrier) targets(f *failed) []client.Broker {
 		}
 	}
 	all := slices.Concat(own, after, before)
-	if f.out.Kind == dispatch.Unclaimed {
+	if f.out.Next.Kind == retrypolicy.Return {
 		all = slices.Concat(after, before, own)
 	}
 	var down []client.Broker
@@ -310,18 +317,18 @@ func (r *retrier) targets(f *failed) []client.Broker {
 
 // levelAt returns the delay level of a message's copy at a broker, or -1 for a dead letter.
 func (r *retrier) levelAt(ctx context.Context, f *failed, b client.Broker) int32 {
-	switch {
-	case f.out.GiveUp:
+	switch next := f.out.Next; {
+	case next.Kind == retrypolicy.DeadLetter && !next.LeftToBroker:
 		return -1
-	case f.out.Delay == 0:
-		return retryRules{}.level(f.View, f.out)
+	case next.Level != 0:
+		return next.Level
 	}
-	return r.currentRules(ctx, f.from.topic, b.Name).level(f.View, f.out)
+	return r.currentRules(ctx, f.from.topic, b.Name).levels.AtLeast(f.out.Delay)
 }
 
 // stored is called when a broker has taken the copy of a message.
 func (r *retrier) stored(f *failed, b client.Broker) {
-	if f.out.Kind == dispatch.Failed && f.out.Next == rocketmq.ConsumeRetry {
+	if f.out.Next.Kind == retrypolicy.Copy {
 		r.expect(b.Name, r.knownRules(f.from.topic, b.Name), f.View, f.out)
 	}
 }

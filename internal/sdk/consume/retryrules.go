@@ -3,7 +3,6 @@ package consume
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
-	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // A broker decides how often and when a failed message comes again. A member asks for these rules when a message
@@ -22,52 +21,12 @@ const (
 	rulesKept = time.Minute
 	// rulesWait is how long workers wait for the first response of a broker. Then they report by the defaults.
 	rulesWait = time.Second
-	// firstRetryLevel is the delay level of the first retry. Each later one has the next level.
-	firstRetryLevel = 3
 )
 
 // retryRules are the rules of one broker.
 type retryRules struct {
-	attempts int             // of the group; 0: unknown
-	levels   []time.Duration // nil: unknown
-}
-
-// delays returns the delay of each level, as far as that is known.
-func (r retryRules) delays() []time.Duration {
-	if r.levels == nil {
-		return wire.DelayLevels[:]
-	}
-	return r.levels
-}
-
-// level returns the delay level of the attempt after v. For a time that the handler has chosen, that is the shortest
-// delay which is not shorter, or else the longest. Levels need not be sorted.
-func (r retryRules) level(v *rocketmq.MessageView, o Outcome) int32 {
-	if o.Delay == 0 {
-		return firstRetryLevel - 1 + int32(v.Attempt)
-	}
-	delays := r.delays()
-	best := slices.Max(delays)
-	for _, d := range delays {
-		if d >= o.Delay {
-			best = min(best, d)
-		}
-	}
-	return int32(slices.Index(delays, best)) + 1
-}
-
-// delay returns the time until the attempt after v.
-func (r retryRules) delay(v *rocketmq.MessageView, o Outcome) time.Duration {
-	delays := r.delays()
-	return delays[min(max(int(r.level(v, o)), 1), len(delays))-1]
-}
-
-// isLast reports whether the broker makes a dead letter of v if it fails. Without the group's limit, it assumes the default.
-func (r retryRules) isLast(v *rocketmq.MessageView) bool {
-	if r.attempts == 0 {
-		return v.Attempt == client.DefaultAttempts
-	}
-	return v.Attempt >= r.attempts
+	attempts int                // of the group; 0: unknown
+	levels   retrypolicy.Levels // nil: unknown
 }
 
 // rulebook has the rules of the brokers.
@@ -132,7 +91,7 @@ func (r *retrier) askIfDue(t *topic, broker string) (b *brokerRules, responded <
 	if r.c.group.Go(func(ctx context.Context) {
 		r.ask(ctx, b, broker, addr)
 		close(done)
-		if r.maxAttempts > 0 { // The member needs no limit, but Get also warns of settings that lose retries.
+		if r.policy.MaxAttempts > 0 { // The member needs no limit, but Get also warns of settings that lose retries.
 			k.limits.Get(ctx, r.c.cfg.Runtime, r.c.Group(), broker, addr)
 		}
 	}) {
@@ -145,7 +104,7 @@ func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) 
 	k, rt := &r.book, r.c.cfg.Runtime
 	ctx, cancel := context.WithTimeout(ctx, r.c.requestTimeout())
 	defer cancel()
-	attempts := r.maxAttempts
+	attempts := r.policy.MaxAttempts
 	if attempts == 0 {
 		attempts = k.limits.Get(ctx, rt, r.c.Group(), broker, addr)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // An operator can make the message that holds up a queue a dead letter. If it keeps failing, its
@@ -59,7 +60,8 @@ func (c *HandlerConsumer) Skip(ctx context.Context, offsetID string, offset int6
 }
 
 func (c *HandlerConsumer) skip(ctx context.Context, src source, f *dispatch.Feed, b dispatch.Blockage) error {
-	out := Outcome{Err: errSkipped, GiveUp: true}
+	out := Outcome{Err: errSkipped, Cause: retrypolicy.GivenUp}
+	out.Next = src.entryOf().decide(b.Message, out)
 	if !b.Failed {
 		return c.skipCall(ctx, src, f, b.Message, out)
 	}
@@ -94,7 +96,7 @@ func awaitFinished(ctx context.Context, m cache.Message) bool {
 
 // skipCall skips a message that no worker comes back to.
 func (c *HandlerConsumer) skipCall(ctx context.Context, src source, f *dispatch.Feed, m cache.Message, out Outcome) error {
-	if isDeadLetter(m.View) {
+	if out.Next.Kind == retrypolicy.Drop {
 		src.skipped(f, m)
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
-	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
 
 // A source brings messages into a cache: a pulled [queue], or a [poppedTopic]. To add a kind, implement this, and
@@ -65,7 +65,8 @@ type entry struct {
 	stage   stage          // table.mu guards it
 	probing atomic.Bool    // a probe is due or on its way, see resets.go
 	watched watched
-	storing *run.Gate // its failed messages that are on their way to a broker; nil unless it is a queue
+	src     *pop.Source // nil unless it is a [poppedTopic]
+	storing *run.Gate   // its failed messages that are on their way to a broker; nil unless it is a queue
 	// deadLetter, unless it is nil, stores a dead letter in place of the retrier.
 	deadLetter func(ctx context.Context, m cache.Message) error
 }
@@ -73,7 +74,7 @@ type entry struct {
 func (e *entry) entryOf() *entry { return e }
 
 // isPopped reports whether the source is a [poppedTopic].
-func (e *entry) isPopped() bool { return e.key.ID == int(wire.AnyQueue) }
+func (e *entry) isPopped() bool { return e.src != nil }
 
 // stage is where a source stands with the application. Stages can be combined to select sources.
 type stage uint8

@@ -122,12 +122,12 @@ func (t *topic) noteFailure(v *rocketmq.MessageView, o Outcome) {
 			}
 		}
 	}
-	a := attempt{err: o.Err, fresh: v.Attempt == 1, lost: o.Next != rocketmq.ConsumeRetry}
+	a := attempt{err: o.Err, fresh: v.Attempt == 1, lost: o.Next.Outcome() != rocketmq.ConsumeRetry}
 	switch {
 	case t.c.role.orderly: // until it is given up, the message holds up its queue, which is reported as such
 		a.fresh = a.lost
 	case !a.lost:
-		a.retryIn = max(o.Delay, retryRules{}.delay(v, o))
+		a.retryIn = o.Next.Pause
 	}
 	t.failures.note(time.Now(), a, t.successes(), t.stats.lately())
 }

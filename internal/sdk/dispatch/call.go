@@ -287,20 +287,14 @@ func (h *Handler) Call(ctx context.Context, msgs []*rocketmq.MessageView) error 
 func (h *Handler) settleUnreadable(ctx context.Context, me *worker, w *work, i int, why error) bool {
 	out := Unreadable(why)
 	r := w.report(i, w.views[i:i+1], time.Now())
-	if h.d.cfg.Ordered && h.d.cfg.RetryUnreadable && why != cache.ErrDamaged {
-		out.GiveUp = false
-		return h.settleInOrder(ctx, me, r, []Outcome{out})
-	}
-	out = r.settled(i, out)
 	switch {
-	case why == cache.ErrDamaged:
+	case why == cache.ErrDamaged: // The source has logged it.
+		r.settled(i, out)
 		w.finish(i)
 	case h.d.cfg.Ordered:
-		w.pos.Store(int32(i))
-		h.giveUp(ctx, me, i, out)
-		return false
+		return h.settleInOrder(ctx, me, r, []Outcome{out})
 	default:
-		h.act(w, i, out)
+		h.act(w, i, r.settled(i, out))
 	}
 	return true
 }

@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pool"
@@ -36,10 +35,7 @@ type Config struct {
 	// Classify returns what the error of a handler means for message i of its batch. A
 	// panic is a *rocketmq.PanicError.
 	Classify func(err error, i int) Outcome
-	Backoff  retry.Policy  // between attempts in place; zero: one second
 	Timeout  time.Duration // of a call; 0: none
-	// RetryUnreadable makes an ordered lane wait at a body that cannot be decompressed, as at any failure.
-	RetryUnreadable bool
 }
 
 // A Dispatcher has the handlers of one consumer.
@@ -112,7 +108,7 @@ func (d *Dispatcher) Add(s Subscription, set Settings) *Handler {
 }
 
 // Remove removes a subscription. Its feeds go on until they are stopped. Without order, messages that
-// it has got from other feeds and not begun fail as [Unclaimed].
+// it has got from other feeds and not begun fail as [retrypolicy.Unclaimed].
 func (d *Dispatcher) Remove(h *Handler) {
 	all := slices.DeleteFunc(slices.Clone(d.Handlers()), func(o *Handler) bool { return o == h })
 	d.handlers.Store(&all)

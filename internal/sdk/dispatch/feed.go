@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // An Origin is where a page has come from, and where its results go. A new source of messages implements
@@ -20,7 +21,7 @@ type Origin interface {
 	// Finish takes a message that is done.
 	Finish(p *cache.Page, i int)
 	// Decide returns what is to become of a message that has failed.
-	Decide(v *rocketmq.MessageView, o Outcome) rocketmq.ConsumeOutcome
+	Decide(m cache.Message, o Outcome) retrypolicy.Action
 	// Fail does that with a message that has no order to keep, and finishes it sooner or later.
 	Fail(m Message, o Outcome)
 	// GiveUp stores an ordered message as a dead letter. It leaves finishing the message to done.

@@ -180,7 +180,6 @@ func (l *lane) markDead(v *rocketmq.MessageView, out Outcome) {
 	if l.dead == nil {
 		l.dead = make(map[int64]Outcome)
 	}
-	out.GiveUp = true
 	l.dead[v.Offset] = out
 }
 

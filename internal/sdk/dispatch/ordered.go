@@ -8,16 +8,13 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 const (
-	// suspension is how long a lane waits after a failure, as in Java's client.
-	suspension = time.Second
 	// handlerAgain is how long a lane waits if its next message is for another handler, which is
 	// paused or has reached its rate.
 	handlerAgain = 100 * time.Millisecond
-	// StoreAgain is the pause after no broker has taken a failed message, as in Java's client.
-	StoreAgain = 5 * time.Second
 	// SkipDeadLetter is what the log says about a dead letter that is given up.
 	SkipDeadLetter = "skipping it because it is a dead letter already"
 )
@@ -101,14 +98,14 @@ func (h *Handler) settleInOrder(ctx context.Context, me *worker, r report, outco
 			r.settled(first+i, Outcome{Kind: Untried})
 			continue
 		}
-		switch out = r.settled(first+i, out); out.Next {
-		case rocketmq.ConsumeRevoked:
+		switch out = r.settled(first+i, out); out.Next.Kind {
+		case retrypolicy.Deliver:
 			return false
-		case rocketmq.ConsumeRetry:
+		case retrypolicy.RetryHere:
 			again := *v
 			again.Attempt++
 			if w.views[first+i] = &again; pause == 0 {
-				pause = out.Pause(v, h.d.cfg.Backoff, suspension)
+				pause = out.Next.Pause
 				h.holdBack(l, v, pause, out.Err)
 			}
 		default:
@@ -120,7 +117,7 @@ func (h *Handler) settleInOrder(ctx context.Context, me *worker, r report, outco
 
 // postponeLane suspends a lane whose next message was postponed, or not tried.
 func (h *Handler) postponeLane(l *lane, m cache.Message, out Outcome) {
-	wait, why := cmp.Or(out.Delay, suspension), failure{view: m.View, err: cmp.Or(out.Err, errNotTried)}
+	wait, why := cmp.Or(out.Delay, retrypolicy.Suspension), failure{view: m.View, err: cmp.Or(out.Err, errNotTried)}
 	if out.Postponed() {
 		logPostponed(h.d.log, m.View, out)
 		h.mu.Lock()
@@ -173,13 +170,14 @@ func (h *Handler) giveUp(ctx context.Context, me *worker, i int, out Outcome) {
 			case err == nil:
 				h.resume(l, suspension)
 			default:
-				LogNotStored(h.d.log, m.View, err)
-				h.suspend(l, time.Now().Add(StoreAgain), failure{view: m.View, err: err, storing: true})
-				h.d.timers.after(StoreAgain, try)
+				next := retrypolicy.NotStored(out.Next)
+				LogNotStored(h.d.log, m.View, next, err)
+				h.suspend(l, time.Now().Add(next.Pause), failure{view: m.View, err: err, storing: true})
+				h.d.timers.after(next.Pause, try)
 			}
 		})
 	}
-	if w.origin.Decide(m.View, out) == rocketmq.ConsumeDropped {
+	if out.Next.Kind == retrypolicy.Drop {
 		LogFailed(h.d.log, m.View, out.Err, SkipDeadLetter)
 		w.finish(i)
 		w.pos.Store(int32(i + 1))

@@ -11,9 +11,9 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
-	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 var (
@@ -32,43 +32,35 @@ type Kind uint8
 
 // The kinds.
 const (
-	Failed    Kind = iota // to be retried
-	Done                  // finished
-	Untried               // not looked at: to be handled again, without counting an attempt
-	Unclaimed             // for no subscription: to be left to others, without counting an attempt
+	Failed  Kind = iota // its origin decides what follows
+	Done                // finished
+	Untried             // not looked at: to be handled again, without counting an attempt
 )
 
 // Outcome is the result for one message. The handler's error decides all but Next.
 type Outcome struct {
-	Kind   Kind
-	Err    error         // why it failed, or was postponed
-	GiveUp bool          // a failure makes it a dead letter, whatever its attempts
-	Delay  time.Duration // until its next call; 0: the default
+	Kind  Kind
+	Err   error             // why it failed, or was postponed
+	Cause retrypolicy.Cause // of a failure
+	Delay time.Duration     // until its next call; 0: the default
 
 	split bool // it is untried because its batch has failed as a whole, so its next call must be smaller
 
 	DecodeFailure string // is stored with the dead letter
 
-	Next rocketmq.ConsumeOutcome // what becomes of a message that has failed, as its [Origin] has decided
+	Next retrypolicy.Action // what becomes of a message that has failed, as its [Origin] has decided
 }
 
 // Postponed reports whether the handler has returned [Postponed] for the message.
 func (o Outcome) Postponed() bool { return o.Kind == Untried && o.Err != nil }
 
-// Pause returns the time until the attempt after v: that of the handler, else that of the backoff if there is one.
-func (o Outcome) Pause(v *rocketmq.MessageView, backoff retry.Policy, byDefault time.Duration) time.Duration {
-	switch {
-	case o.Delay != 0:
-		return o.Delay
-	case backoff.Min != 0:
-		return backoff.Delay(v.Attempt - 1)
-	}
-	return byDefault
-}
-
 // Unreadable returns the outcome of a message that no handler can get.
 func Unreadable(why error) Outcome {
-	return Outcome{Err: fmt.Errorf("%w: %w", errUnreadable, why), GiveUp: true}
+	cause := retrypolicy.Unreadable
+	if errors.Is(why, cache.ErrDamaged) {
+		cause = retrypolicy.Damaged
+	}
+	return Outcome{Err: fmt.Errorf("%w: %w", errUnreadable, why), Cause: cause}
 }
 
 // LogFailed reports a message that is not done, and what happens to it next.
@@ -82,8 +74,8 @@ func LogFailed(log *slog.Logger, v *rocketmq.MessageView, err error, next string
 }
 
 // LogNotStored reports a message whose copy no broker takes.
-func LogNotStored(log *slog.Logger, v *rocketmq.MessageView, err error) {
-	log.Warn("no broker stores the copy of a message, trying again", "message", v, "retry_in", StoreAgain, "err", err)
+func LogNotStored(log *slog.Logger, v *rocketmq.MessageView, next retrypolicy.Action, err error) {
+	log.Warn("no broker stores the copy of a message, trying again", "message", v, "retry_in", next.Pause, "err", err)
 }
 
 // Stats count the calls for the messages of one topic. Calls that succeed are counted by the run.
@@ -145,7 +137,7 @@ func (r *report) classify(err error) []Outcome {
 	return outcomes
 }
 
-func (o Outcome) mayBeRetried() bool { return o.Kind == Failed && !o.GiveUp }
+func (o Outcome) mayBeRetried() bool { return o.Kind == Failed && o.Cause != retrypolicy.GivenUp }
 
 // givesUpTogether reports whether a call with a batch wait has failed as a whole at the last attempt of a message. Such
 // batches gather retries, so one bad message would take the same others with it to the dead letters.
@@ -155,7 +147,7 @@ func (r *report) givesUpTogether(outcomes []Outcome) bool {
 	}
 	for i, o := range outcomes {
 		w, at := r.w.resolve(i)
-		if w.origin.Decide(w.views[at], o) == rocketmq.ConsumeDeadLetter {
+		if w.origin.Decide(w.message(at), o).Kind == retrypolicy.DeadLetter {
 			return true
 		}
 	}
@@ -174,23 +166,19 @@ func (r *report) settled(i int, o Outcome) Outcome {
 		f.Stats.Failed.Add(1)
 	}
 	if o.Kind == Failed && !interrupted {
-		o.Next = rocketmq.ConsumeDropped // There is nothing to store of a damaged message.
-		if !errors.Is(o.Err, cache.ErrDamaged) {
-			o.Next = w.origin.Decide(v, o)
-		}
+		o.Next = w.origin.Decide(w.message(at), o)
 		f.OnFailure(v, o)
 	}
-	info := rocketmq.ConsumeInfo{Outcome: o.Next, Err: o.Err}
+	info := rocketmq.ConsumeInfo{Outcome: o.Next.Outcome(), Err: o.Err}
 	switch {
 	case o.Kind == Done:
 		f.Stats.OK.Add(1)
 		info = rocketmq.ConsumeInfo{Outcome: rocketmq.ConsumeDone}
 	case interrupted:
 		info.Outcome = rocketmq.ConsumeRevoked
-		o.Next = info.Outcome
 	case o.Kind == Untried:
 		info.Outcome, info.Delay = rocketmq.ConsumeUntried, o.Delay
-	case o.Next == rocketmq.ConsumeRetry:
+	case info.Outcome == rocketmq.ConsumeRetry:
 		info.Delay = o.Delay
 	}
 	if hooks := f.d.cfg.Hooks; len(hooks) > 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 const (
@@ -81,7 +82,9 @@ func (w *work) failUnclaimed() {
 		"topic", w.views[0].Topic, "queue", w.feed.Queue, "offset", w.views[0].Offset, "messages", len(w.views))
 	for i := range w.views {
 		w.page.Begin(w.at(i))
-		w.origin.Fail(Message{Message: w.message(i), w: w}, Outcome{Kind: Unclaimed, Err: errUnclaimed})
+		m, out := w.message(i), Outcome{Cause: retrypolicy.Unclaimed, Err: errUnclaimed}
+		out.Next = w.origin.Decide(m, out)
+		w.origin.Fail(Message{Message: m, w: w}, out)
 	}
 }
 

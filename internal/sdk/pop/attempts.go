@@ -7,22 +7,18 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// Brokers do not limit the attempts of popped messages. A member makes the dead letter: one with handlers when the
-// last attempt fails, and a [Consumer] when the message comes once more.
-
-// attemptsLeft returns how many attempts of a limit remain after a delivery. Deliveries that may have been lost
-// in oversized responses do not count.
-func (c *receiver) attemptsLeft(t *topic, v *rocketmq.MessageView, limit int) int {
-	left := limit - v.Attempt
+// lostDeliveries returns how many deliveries of a broker's messages may have been lost in oversized responses.
+func (c *receiver) lostDeliveries(t *topic, broker string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if x := t.target(v.Queue.Broker); x != nil {
-		left += x.sizes.lost()
+	if x := t.target(broker); x != nil {
+		return x.sizes.lost()
 	}
-	return left
+	return 0
 }
 
 // Attempts returns how many attempts the messages of a broker have.
@@ -30,28 +26,31 @@ func (s *Source) Attempts(broker string) int {
 	return cmp.Or(s.c.cfg.MaxAttempts, s.c.limits.Known(broker), client.DefaultAttempts)
 }
 
-// OnLastAttempt reports whether a failure makes a message a dead letter.
-func (s *Source) OnLastAttempt(v *rocketmq.MessageView) bool {
-	return s.c.attemptsLeft(s.c.topics[0], v, s.Attempts(v.Queue.Broker)) <= 0
+// Limits returns the GroupAttempts and LostDeliveries of [retrypolicy.Facts] for the messages of a broker.
+func (s *Source) Limits(broker string) (groupAttempts, lostDeliveries int) {
+	return s.c.limits.Known(broker), s.c.lostDeliveries(s.c.topics[0], broker)
 }
 
-// PastLastAttempt reports whether a message has had all its attempts before this delivery. Like OnLastAttempt, it assumes the
-// default for a limit that is unknown, because the message then only gets a last call.
-func (s *Source) PastLastAttempt(v *rocketmq.MessageView) bool {
-	return s.c.attemptsLeft(s.c.topics[0], v, s.Attempts(v.Queue.Broker)) < 0
-}
-
-// pastLastAttempt reports whether a message has had all its attempts before this delivery. While the
-// group's limit is unknown, there is none.
-func (c *Consumer) pastLastAttempt(ctx context.Context, x *target, d *Delivery) bool {
-	if d.Attempt <= 1 {
-		return false
+// decide returns what happens to a message that has been received. unreadable is why its body cannot be decompressed, or nil.
+func (c *Consumer) decide(ctx context.Context, x *target, d *Delivery, unreadable error) retrypolicy.Kind {
+	f := retrypolicy.Facts{
+		Polled:      true,
+		MaxAttempts: c.cfg.MaxAttempts,
+		Cause:       retrypolicy.Redelivered,
+		Attempt:     d.Attempt,
+		DeadLetter:  wire.IsDLQTopic(x.topic.wireName),
+		Popped:      true,
 	}
-	limit := c.cfg.MaxAttempts
-	if limit == 0 {
-		limit = c.transport.groupAttempts(ctx, x)
+	switch {
+	case unreadable != nil:
+		f.Cause = retrypolicy.Unreadable
+	case d.Attempt <= 1:
+		return retrypolicy.Deliver
+	case f.MaxAttempts == 0 && !f.DeadLetter:
+		f.GroupAttempts = c.transport.groupAttempts(ctx, x)
 	}
-	return limit > 0 && c.attemptsLeft(x.topic, d.MessageView, limit) < 0
+	f.LostDeliveries = c.lostDeliveries(x.topic, d.Queue.Broker)
+	return retrypolicy.Decide(f).Kind
 }
 
 // deliveriesLeft returns how often the server would still deliver the message, whether or not a handler sees it.
@@ -75,15 +74,13 @@ type Opened struct {
 	Delivery *Delivery
 }
 
-// deliverable returns the messages that the application gets, with their bodies decompressed. Messages that cannot be
-// read, or that have had all their attempts, become dead letters. Messages from a dead-letter topic never do:
-// their attempts were made by the group that gave them up.
+// deliverable returns the messages that the application gets, with their bodies decompressed. It leaves out those
+// that cannot be read or have had all their attempts, because brokers do not limit the attempts of popped messages.
 //
 // It returns at most limit messages, and stops when their decompressed bodies fill half of the client's budget. The rest is kept for the next call.
 func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery, limit int) []Opened {
 	var skipped, dead []*Delivery
 	keep := make([]Opened, 0, len(got))
-	areDeadLetters := wire.IsDLQTopic(x.topic.wireName)
 	inflated, room := int64(0), c.cfg.Runtime.Budget().Limit()/2
 	for i, d := range got {
 		body, large, err := c.inflate.InflateUsual(d.Body, d.sysFlag)
@@ -95,14 +92,14 @@ func (c *Consumer) deliverable(ctx context.Context, x *target, got []*Delivery, 
 		if large > 0 {
 			body, err = c.inflate.InflateLarge(d.Body, d.sysFlag, large)
 		}
-		switch {
-		case err != nil && areDeadLetters:
+		switch next := c.decide(ctx, x, d, err); {
+		case next == retrypolicy.Drop:
 			c.log.Error("cannot read a dead letter, skipping it", "message", d.MessageView, "err", err)
 			skipped = append(skipped, d)
-		case err != nil:
+		case next == retrypolicy.DeadLetter && err != nil:
 			c.log.Error("cannot read a message, sending it to the dead-letter topic", "message", d.MessageView, "err", err)
 			dead = append(dead, d)
-		case !areDeadLetters && c.pastLastAttempt(ctx, x, d):
+		case next == retrypolicy.DeadLetter:
 			c.log.Warn("message has had all its attempts, sending it to the dead-letter topic", "message", d.MessageView)
 			dead = append(dead, d)
 		default:

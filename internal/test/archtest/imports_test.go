@@ -73,7 +73,7 @@ var onlyIn = map[string][]string{
 
 // dispatcherImports are the packages of the module that the dispatcher may import. It must not know
 // where messages come from, so that a new source needs no change there.
-var dispatcherImports = []string{"", "internal/base", "internal/client/bridge", "internal/compress", "internal/sdk/cache", "internal/sdk/pool"}
+var dispatcherImports = []string{"", "internal/base", "internal/client/bridge", "internal/compress", "internal/sdk/cache", "internal/sdk/pool", "internal/sdk/retrypolicy"}
 
 // ownerImports are the packages of the module that the owners of offsets and leases may import. They must not know the
 // consumers, so that the compiler keeps their state from those.

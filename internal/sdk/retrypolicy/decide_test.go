@@ -1,0 +1,81 @@
+package retrypolicy
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/base/retry"
+)
+
+func TestDecide(t *testing.T) {
+	backoff := retry.Policy{Min: 2 * time.Second, Max: time.Minute}
+	dead, dropped, delivered := Action{Kind: DeadLetter}, Action{Kind: Drop}, Action{Kind: Deliver}
+	firstCopy := Action{Kind: Copy, Level: 3, Pause: 10 * time.Second}
+	here := func(d time.Duration) Action { return Action{Kind: RetryHere, Pause: d} }
+	hidden := func(d time.Duration) Action { return Action{Kind: Hide, Pause: d} }
+
+	for _, tc := range []struct {
+		name  string
+		facts Facts
+		want  Action
+	}{
+		{"pulled: first failure", Facts{Attempt: 1}, firstCopy},
+		{"pulled: the broker's own levels", Facts{Attempt: 2, Levels: Levels{time.Second, time.Minute}}, Action{Kind: Copy, Level: 4, Pause: time.Minute}},
+		{"pulled: a delay", Facts{Attempt: 1, Delay: time.Hour}, Action{Kind: Copy, Pause: time.Hour}},
+		{"pulled: before its own limit", Facts{Attempt: 1, MaxAttempts: 2, GroupAttempts: 1}, firstCopy},
+		{"pulled: at its own limit", Facts{Attempt: 2, MaxAttempts: 2}, dead},
+		{"pulled: at the group's limit", Facts{Attempt: 1, GroupAttempts: 1}, Action{Kind: DeadLetter, LeftToBroker: true, Level: 3, Pause: 10 * time.Second}},
+		{"pulled: at the default of an unknown limit", Facts{Attempt: 17}, Action{Kind: DeadLetter, LeftToBroker: true, Level: 19, Pause: 2 * time.Hour}},
+		{"pulled: past the default of an unknown limit", Facts{Attempt: 18}, Action{Kind: Copy, Level: 20, Pause: 2 * time.Hour}},
+		{"pulled: given up", Facts{Attempt: 1, Cause: GivenUp}, dead},
+		{"pulled: undecodable", Facts{Attempt: 1, Cause: Undecodable}, dead},
+		{"pulled: RetryUndecodable", Facts{Attempt: 1, Cause: Undecodable, RetryUndecodable: true}, firstCopy},
+		{"pulled: unreadable", Facts{Attempt: 1, Cause: Unreadable, RetryUndecodable: true}, dead},
+		{"pulled: damaged", Facts{Attempt: 1, Cause: Damaged}, dropped},
+
+		{"popped: first failure", Facts{Popped: true, Attempt: 1}, hidden(10 * time.Second)},
+		{"popped: backoff", Facts{Popped: true, Attempt: 3, Backoff: backoff}, hidden(8 * time.Second)},
+		{"popped: a delay precedes the backoff", Facts{Popped: true, Attempt: 3, Backoff: backoff, Delay: time.Hour}, hidden(time.Hour)},
+		{"popped: at the group's limit", Facts{Popped: true, Attempt: 3, GroupAttempts: 3}, dead},
+		{"popped: past the default of an unknown limit", Facts{Popped: true, Attempt: 18}, dead},
+		{"popped: a lost delivery is no attempt", Facts{Popped: true, Attempt: 2, MaxAttempts: 2, LostDeliveries: 1}, hidden(30 * time.Second)},
+		{"popped again: on its last attempt", Facts{Popped: true, Cause: Redelivered, Attempt: 17}, delivered},
+		{"popped again: past its attempts", Facts{Popped: true, Cause: Redelivered, Attempt: 18}, Action{Kind: LastCall}},
+		{"popped again: ordered", Facts{Popped: true, Cause: Redelivered, Attempt: 18, Ordered: true, MaxAttempts: 2}, delivered},
+		{"popped again: a dead letter", Facts{Popped: true, Cause: Redelivered, Attempt: 18, DeadLetter: true}, delivered},
+		{"polled: past its attempts", Facts{Popped: true, Polled: true, Cause: Redelivered, Attempt: 4, GroupAttempts: 3}, dead},
+		{"polled: the limit is unknown", Facts{Popped: true, Polled: true, Cause: Redelivered, Attempt: 99}, delivered},
+		{"polled: unreadable", Facts{Popped: true, Polled: true, Cause: Unreadable, Attempt: 1}, dead},
+
+		{"ordered: no limit", Facts{Ordered: true, Attempt: 99, GroupAttempts: 3}, here(time.Second)},
+		{"ordered and popped: no limit", Facts{Ordered: true, Popped: true, Attempt: 99, GroupAttempts: 3}, here(time.Second)},
+		{"ordered: backoff", Facts{Ordered: true, Attempt: 99, Backoff: backoff}, here(time.Minute)},
+		{"ordered: at its own limit", Facts{Ordered: true, Attempt: 3, MaxAttempts: 3}, dead},
+		{"ordered: given up", Facts{Ordered: true, Attempt: 1, Cause: GivenUp}, dead},
+		{"ordered: undecodable", Facts{Ordered: true, Attempt: 1, Cause: Undecodable}, dead},
+		{"ordered: unreadable", Facts{Ordered: true, Attempt: 1, Cause: Unreadable, RetryUndecodable: true}, here(time.Second)},
+
+		{"broadcast: fails", Facts{Broadcast: true, Attempt: 1}, dropped},
+
+		{"dead letter: no limit", Facts{DeadLetter: true, Attempt: 18, MaxAttempts: 3}, here(time.Second)},
+		{"dead letter: fails often", Facts{DeadLetter: true, Attempt: 30, RetriesHere: 12}, here(time.Minute)},
+		{"dead letter: given up", Facts{DeadLetter: true, Attempt: 18, Cause: GivenUp}, dropped},
+		{"dead letter: given up in order", Facts{DeadLetter: true, Ordered: true, Attempt: 18, Cause: GivenUp}, dropped},
+
+		{"unclaimed", Facts{Cause: Unclaimed, HasOrigin: true, Attempt: 17, Returns: 1}, Action{Kind: Return, Level: 4, Pause: 30 * time.Second}},
+		{"unclaimed: too often", Facts{Cause: Unclaimed, HasOrigin: true, Returns: 16}, dead},
+		{"unclaimed: without a topic", Facts{Cause: Unclaimed}, dead},
+		{"unclaimed: ordered", Facts{Cause: Unclaimed, HasOrigin: true, Ordered: true}, dead},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			require.Equal(t, tc.want, Decide(tc.facts))
+
+			if withoutRules := tc.facts; !withoutRules.NeedsRules() && !withoutRules.Popped {
+				withoutRules.GroupAttempts, withoutRules.Levels = 0, nil
+				require.Equal(t, tc.want, Decide(withoutRules), "the broker is not asked")
+			}
+		})
+	}
+}
