@@ -1,4 +1,4 @@
-// Package errtext finds what the texts of similar errors have in common.
+// Package errtext finds what the texts of similar errors have in common, and hides the secrets in their URLs.
 package errtext
 
 import (
