@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 )
 
@@ -84,7 +85,7 @@ func (f *forwarder) record(ctx context.Context) (err error) {
 const countFailure = ", failures = failures + 1, last_error = ?"
 
 func (f *forwarder) recordFailure(ctx context.Context, park bool, rows []*row, why error) error {
-	s, reason := f.store, printable(why.Error())
+	s, reason := f.store, printable(errtext.Redact(why.Error()))
 	if park {
 		_, err := s.update(ctx, seqsOf(rows), "state = {parked}, due_ms = 0"+countFailure, unlessParked, reason)
 		if err == nil {

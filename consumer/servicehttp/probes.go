@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 )
 
 // readyWait is how long a probe waits for parts to say that they are ready.
@@ -57,7 +58,7 @@ func describe(w http.ResponseWriter, parts []consumer.PartHealth) {
 		if p.Problem == nil {
 			fmt.Fprintf(w, "%s: ok\n", p.Name)
 		} else {
-			fmt.Fprintf(w, "%s: %q\n", p.Name, p.Problem)
+			fmt.Fprintf(w, "%s: %q\n", p.Name, errtext.Redact(fmt.Sprint(p.Problem)))
 		}
 	}
 }

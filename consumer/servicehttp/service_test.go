@@ -2,6 +2,7 @@ package servicehttp_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -51,6 +52,21 @@ func TestOutageFailsOnlyTheHealth(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.Equal(t, []int{200, 200, 200}, probe(service))
 	})
+}
+
+// brokenPart is a part that cannot start.
+type brokenPart struct{ err error }
+
+func (p brokenPart) Run(context.Context) error   { return p.err }
+func (p brokenPart) Ready(context.Context) error { return p.err }
+
+func TestHealthHasNoSecretsOfURLs(t *testing.T) {
+	service := consumer.Combine(brokenPart{errors.New("cannot open postgres://shop:SECRET@db/shop")})
+	require.ErrorContains(t, service.Run(t.Context()), "SECRET")
+	w := httptest.NewRecorder()
+	servicehttp.Probes(service, nil).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/healthz", nil))
+	require.Contains(t, w.Body.String(), "postgres://***@db/shop")
+	require.NotContains(t, w.Body.String(), "SECRET")
 }
 
 func TestServerStopsBeforeWhatItFeeds(t *testing.T) {

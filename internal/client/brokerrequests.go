@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -153,7 +154,7 @@ func (r *Runtime) answer(q *remoting.Request, group string, f func(ctx context.C
 	started := r.group.Go(func(ctx context.Context) {
 		body, err := f(ctx, c)
 		if err != nil {
-			reply.Reply(wire.RespSystemError, err.Error(), nil, nil)
+			reply.Reply(wire.RespSystemError, errtext.Redact(err.Error()), nil, nil)
 			return
 		}
 		reply.Reply(wire.RespSuccess, "", nil, body)

@@ -32,6 +32,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
@@ -74,7 +75,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	answer, status := object{}, http.StatusOK
 	if err := serve(r, answer); err != nil {
-		answer["error"], status = err.Error(), http.StatusInternalServerError
+		answer["error"], status = errtext.Redact(err.Error()), http.StatusInternalServerError
 		if _, ok := errors.AsType[badRequest](err); ok || errors.Is(err, rocketmq.ErrInvalidOption) || errors.Is(err, rocketmq.ErrInvalidMessage) {
 			status = http.StatusBadRequest
 		} else if errors.Is(err, rocketmq.ErrNotFound) {

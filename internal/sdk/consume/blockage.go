@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -106,7 +107,7 @@ func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return shorten(fmt.Sprint(err), reportText)
+	return shorten(errtext.Redact(fmt.Sprint(err)), reportText)
 }
 
 func shorten(text string, characters int) string {

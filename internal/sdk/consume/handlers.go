@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
@@ -333,9 +334,9 @@ func (c *HandlerConsumer) ConsumeDirectly(ctx context.Context, broker string, re
 	var pe *rocketmq.PanicError
 	switch {
 	case errors.As(err, &pe):
-		res.Result, res.Remark = wire.ResultException, err.Error()
+		res.Result, res.Remark = wire.ResultException, errtext.Redact(err.Error())
 	case c.hc.Classify(err, 0).Kind != dispatch.Done:
-		res.Result, res.Remark = wire.ResultLater, err.Error()
+		res.Result, res.Remark = wire.ResultLater, errtext.Redact(err.Error())
 	}
 	return res.AppendJSON(nil), nil
 }

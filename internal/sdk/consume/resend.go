@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
@@ -67,7 +68,7 @@ func (r *retrier) copyOf(ctx context.Context, f *failed, b client.Broker, why re
 	return view.Copy(view.RecordOf(v, meta.SysFlag, meta.Flag), h, set...)
 }
 
-// propertyValue shortens a text and replaces its control characters, which separate properties.
+// propertyValue redacts and shortens a text, and replaces its control characters, which separate properties.
 func propertyValue(text string) string {
-	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.256s", strings.ToValidUTF8(text, "?")), unicode.IsControl), " ")
+	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.256s", strings.ToValidUTF8(errtext.Redact(text), "?")), unicode.IsControl), " ")
 }

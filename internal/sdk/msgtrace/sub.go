@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -72,7 +73,7 @@ func (c Call) End(o Outcome, result func(i int) (done bool, why error)) {
 		b = appendInt(b, now.UnixMilli())
 		b = appendText(b, c.t.group)
 		if why != nil { // Apache's tools ignore further fields
-			b = appendText(b, fmt.Sprintf("%.*v", maxReason, why))
+			b = appendText(b, fmt.Sprintf("%.*s", maxReason, errtext.Redact(fmt.Sprint(why))))
 		}
 		return endRecord(b)
 	})
