@@ -68,7 +68,7 @@ func (t *Telemetry) OnConsume(ctx context.Context, c rocketmq.ConsumeInfo) {
 	t.unfinished.Add(ctx, 1, metric.WithAttributes(attrs...))
 	_, span := t.startLinked(ctx, name, []*rocketmq.MessageView{c.Message}, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))
 	if c.Err != nil {
-		span.RecordError(validError(c.Err))
+		recordError(span, c.Err)
 	}
 	if c.Err != nil && !postponed {
 		markFailed(span, c.Err)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/url"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
@@ -65,6 +68,30 @@ func TestSpansAreValidUTF8(t *testing.T) {
 			t.Errorf("OTLP cannot carry %q", text)
 		}
 	}
+}
+
+func TestSpansHaveNoSecretsOfURLs(t *testing.T) {
+	f, m := setup(t), &rocketmq.MessageView{Topic: "orders"}
+	failure := &url.Error{Op: "Get", URL: "https://pay.example/charge?access_token=SECRET", Err: io.EOF}
+	_, _ = f.Producer()(func(context.Context, *rocketmq.Message) (rocketmq.SendResult, error) {
+		return rocketmq.SendResult{}, failure
+	})(t.Context(), order())
+	err := f.Process(t.Context(), "billing", m, func(context.Context, *rocketmq.MessageView) error { return failure })
+	equal(t, err, error(failure))
+	f.OnConsume(t.Context(), rocketmq.ConsumeInfo{Message: m, Outcome: rocketmq.ConsumeRetry, Err: err})
+	func() {
+		defer func() { equal(t, recover(), any(failure)) }()
+		_ = f.Process(t.Context(), "billing", m, func(context.Context, *rocketmq.MessageView) error { panic(failure) })
+	}()
+
+	equal(t, len(f.spans.GetSpans()), 4)
+	for _, s := range f.spans.GetSpans() {
+		equal(t, strings.HasSuffix(s.Status.Description, `Get "https://pay.example/charge?***": EOF`), true)
+		equal(t, strings.Contains(fmt.Sprint(s.Events), "SECRET"), false)
+	}
+	event := f.named(t, "retry orders", 1)[0].Events[0]
+	equal(t, event.Name, "exception")
+	equal(t, attr(tracetest.SpanStub{Attributes: event.Attributes}, "exception.type"), "*url.Error")
 }
 
 func TestOnewayAndLingeringSends(t *testing.T) {

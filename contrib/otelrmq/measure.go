@@ -3,12 +3,14 @@ package otelrmq
 import (
 	"context"
 	"errors"
+	"runtime/debug"
 	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
+	semconv "go.opentelemetry.io/otel/semconv/v1.44.0"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/gorocketmq/rocketmq"
@@ -41,7 +43,7 @@ func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n
 		if v := recover(); v != nil {
 			defer panic(v) // the stack still has the frames of the first panic
 			failure = &rocketmq.PanicError{Value: v}
-			span.RecordError(validError(failure), trace.WithStackTrace(true))
+			recordError(span, failure, semconv.ExceptionStacktrace(string(debug.Stack())))
 		}
 		if isUntried(failure) {
 			attrs = append(attrs, attribute.String("error.type", "untried"))
@@ -63,7 +65,7 @@ func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n
 func markFailed(span trace.Span, err error) attribute.KeyValue {
 	class := attribute.String("error.type", errorType(err))
 	span.SetAttributes(class)
-	span.SetStatus(codes.Error, validText(err.Error()))
+	span.SetStatus(codes.Error, errorText(err))
 	return class
 }
 

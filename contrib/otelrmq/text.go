@@ -1,9 +1,14 @@
 package otelrmq
 
 import (
-	"errors"
+	"reflect"
 	"strings"
-	"unicode/utf8"
+
+	"go.opentelemetry.io/otel/attribute"
+	semconv "go.opentelemetry.io/otel/semconv/v1.44.0"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 )
 
 // validText replaces invalid UTF-8. One such string makes an OTLP exporter drop its whole batch.
@@ -17,9 +22,19 @@ func validTexts(list []string) []string {
 	return valid
 }
 
-func validError(err error) error {
-	if err == nil || utf8.ValidString(err.Error()) {
-		return err
+// errorText returns the text of an error as it may leave the process.
+func errorText(err error) string { return validText(errtext.Redact(err.Error())) }
+
+// recordError adds the same event as span.RecordError, which would export the error's full text.
+func recordError(span trace.Span, err error, more ...attribute.KeyValue) {
+	if !span.IsRecording() {
+		return
 	}
-	return errors.New(validText(err.Error()))
+	t := reflect.TypeOf(err)
+	name := t.String()
+	if t.PkgPath() != "" {
+		name = t.PkgPath() + "." + t.Name()
+	}
+	attrs := append(more, semconv.ExceptionType(name), semconv.ExceptionMessage(errorText(err)))
+	span.AddEvent(semconv.ExceptionEventName, trace.WithAttributes(attrs...))
 }
