@@ -9,12 +9,17 @@ import (
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
+	semconv "go.opentelemetry.io/otel/semconv/v1.44.0"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/gorocketmq/rocketmq"
 )
 
 const scope = "github.com/gorocketmq/rocketmq/contrib/otelrmq"
+
+// schemaURL names the last version of the conventions that has our attributes. Version 1.45 renames messaging.system and
+// messaging.rocketmq.*, and users' dashboards follow the names.
+const schemaURL = semconv.SchemaURL
 
 // Telemetry traces all sends and handlers of a client: pass it to rocketmq.WithMiddleware. It is safe for concurrent use.
 //
@@ -74,7 +79,7 @@ func New(opts ...Option) (*Telemetry, error) {
 	if c.tracers == nil || c.meters == nil || c.propagator == nil {
 		return nil, fmt.Errorf("%w: otelrmq: a provider or the propagator is nil; omit the option to get the default", rocketmq.ErrInvalidOption)
 	}
-	meter := c.meters.Meter(scope)
+	meter := c.meters.Meter(scope, metric.WithSchemaURL(schemaURL))
 	send, sendErr := newInstruments(meter, "messaging.client.sent.messages", "messaging.client.operation.duration")
 	process, processErr := newInstruments(meter, "messaging.client.consumed.messages", "messaging.process.duration")
 	unfinished, unfinishedErr := meter.Int64Counter("messaging.rocketmq.unfinished.messages", metric.WithUnit("{message}"))
@@ -83,5 +88,6 @@ func New(opts ...Option) (*Telemetry, error) {
 		return nil, fmt.Errorf("otelrmq: create instruments: %w", err)
 	}
 	send.anyTopic = true
-	return &Telemetry{config: c, tracer: c.tracers.Tracer(scope), send: send, process: process, unfinished: unfinished, skipped: skipped}, nil
+	tracer := c.tracers.Tracer(scope, trace.WithSchemaURL(schemaURL))
+	return &Telemetry{config: c, tracer: tracer, send: send, process: process, unfinished: unfinished, skipped: skipped}, nil
 }
