@@ -3,19 +3,29 @@ package promrmq_test
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-func TestAlertRules(t *testing.T) {
+// brokerDir has the broker's rules and dashboard. They are tested here, because CI installs promtool for this module.
+const brokerDir = "../../docs/broker/metrics"
+
+func promtool(t *testing.T, args ...string) {
+	t.Helper()
 	if _, err := exec.LookPath("promtool"); err != nil && os.Getenv("REQUIRE_PROMTOOL") == "" {
 		t.Skip("promtool is not installed")
 	}
-	for _, args := range [][]string{{"check", "rules", "alerts.yml"}, {"test", "rules", "alerts_test.yml"}} {
-		out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput()
-		require.NoError(t, err, "%s", out)
+	out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+func TestAlertRules(t *testing.T) {
+	for _, dir := range []string{".", brokerDir} {
+		promtool(t, "check", "rules", filepath.Join(dir, "alerts.yml"))
+		promtool(t, "test", "rules", filepath.Join(dir, "alerts_test.yml"))
 	}
 }
 
