@@ -2,7 +2,6 @@ package promrmq_test
 
 import (
 	"bufio"
-	"encoding/json"
 	"io"
 	"net/http"
 	"os"
@@ -26,15 +25,7 @@ func read(t *testing.T, name string) string {
 
 // queries returns those of the dashboard's variables, and those of its panels with their legends.
 func queries(t *testing.T) (all []string) {
-	var d struct {
-		Templating struct {
-			List []struct{ Type, Query string }
-		}
-		Panels []struct {
-			Targets []struct{ Expr, LegendFormat string }
-		}
-	}
-	require.NoError(t, json.Unmarshal([]byte(read(t, "dashboard.json")), &d))
+	d := readDashboard(t, ".")
 	for _, v := range d.Templating.List {
 		if v.Type == "query" {
 			all = append(all, v.Query)
@@ -51,7 +42,7 @@ func queries(t *testing.T) (all []string) {
 func TestDashboard(t *testing.T) {
 	labels := map[string][]string{}
 	for _, f := range gather(t, populated()) {
-		name, has := f.GetName(), []string{"job", "instance"}
+		name, has := f.GetName(), []string{"namespace", "job", "instance"}
 		if f.Metric[0].Histogram != nil {
 			name, has = name+"_bucket", append(has, "le")
 		}
