@@ -8,6 +8,9 @@ import (
 // hidden stands for what Redact has removed, as in the errors of net/http.
 const hidden = "***"
 
+// maxRedacted limits the work of Redact, in bytes. An error may quote a whole message, and the patterns would take seconds for it.
+const maxRedacted = 16 << 10
+
 // queryStart matches a URL up to its query or fragment. Without a scheme, it takes a path or a named parameter to tell a
 // URL from prose. Group 1 is the quote that opens the URL, with a backslash or more if the text was quoted again.
 var queryStart = regexp.MustCompile(`(\\*")?[^\s"?#]*(?:://[^\s?#]*[?#]|/[^\s"?#]*\?|[?#]([\w.%\[\]-]+=))`)
@@ -26,16 +29,20 @@ var credentials = []struct {
 	{regexp.MustCompile(login + `[^\s?#]*@|://[^\s/?#]*@|` + login + `[^\n"/?#]*@`), "://" + hidden + "@"},
 	{regexp.MustCompile(login + `[^\s"?#\\]*`), "://" + hidden}, // A ? or # in the password has cut the URL.
 	{regexp.MustCompile(`invalid port \\*":.*?" after host`), "invalid port after host"},
-	{regexp.MustCompile(`[\w.%+-]+:(?:\S+@((?:tcp[46]?|unix)\()|[^\s"/]+@)`), hidden + "@$1"}, // no scheme, as for MySQL
+	{regexp.MustCompile(`[\w.%+-]+:\S+@((?:tcp[46]?|unix)\()`), hidden + "@$1"}, // MySQL
+	{regexp.MustCompile(`[\w.%+-]+:[^\s"/]+@`), hidden + "@"},                   // no scheme
 	{regexp.MustCompile(`(?i)\b(password|pwd)=(?:'(?:\\.|[^'])*'|[^\s;]+)`), "$1=" + hidden},
 }
 
 // Redact hides the queries, fragments and user information of the URLs in a text, and the passwords of DSNs. It is for
 // an application's error that leaves the process. Call it before shortening the text, because a cut URL may not be
-// recognized. A secret in a path or in prose stays.
+// recognized. A secret in a path or in prose stays. A text of more than 16 KiB is cut.
 //
 // Released versions of contrib/otelrmq call Redact in later versions of the SDK, so its name and signature must stay.
 func Redact(text string) string {
+	if len(text) > maxRedacted {
+		text = cutSafely(text)
+	}
 	if !strings.ContainsAny(text, "?#@=") && !strings.Contains(text, "://") {
 		return text
 	}
@@ -44,6 +51,15 @@ func Redact(text string) string {
 		text = c.pattern.ReplaceAllString(text, c.replacement)
 	}
 	return text
+}
+
+// cutSafely shortens a text to maxRedacted bytes. The last word ends at its first colon, because the @ that marks
+// user information may have been cut off.
+func cutSafely(text string) string {
+	text = text[:maxRedacted]
+	lastWord := strings.LastIndexAny(text, " \n") + 1
+	kept, _, _ := strings.Cut(text[lastWord:], ":")
+	return text[:lastWord] + kept + "..."
 }
 
 func hideQueries(text string) string {

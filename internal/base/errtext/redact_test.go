@@ -55,6 +55,14 @@ func TestRedactKeepsOtherText(t *testing.T) {
 	}
 }
 
+func TestRedactCutsHugeText(t *testing.T) {
+	words := strings.Repeat("a ", maxRedacted/2-5)
+	assert.Equal(t, words+"user...", Redact(words+"user:SECRET@host"))
+	assert.Equal(t, words+"ws...", Redact(words+"ws://SECRET@host"))
+	assert.Equal(t, words+"/?***...", Redact(words+"/?token=SECRET"))
+	assert.Equal(t, words+"0123456789...", Redact(words+"0123456789abc"))
+}
+
 // The error for a password that is not escaped repeats its beginning as a port.
 func TestRedactErrorsOfParse(t *testing.T) {
 	for _, c := range "/?# %@" {
