@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"unicode/utf8"
 
 	"github.com/gorocketmq/rocketmq"
 )
@@ -14,17 +15,25 @@ import (
 // Typed is like [Each], but decodes the body from JSON into a new value first. Its counterpart is
 // producer.Producer.SendValue.
 //
-// A message that cannot be decoded goes to the dead-letter topic at once, because a retry would not help;
-// see [RetryUndecodable].
-// There, [rocketmq.MessageView.DecodeFailure] returns the reason. With [Broadcast] there is no such topic,
-// and the message is dropped.
+// A message that cannot be decoded fails with [Undecodable]; see also [RetryUndecodable]. In a dead letter,
+// [rocketmq.MessageView.DecodeFailure] returns the reason.
 //
-// If T is a struct, the body null cannot be decoded. Missing and unknown fields are not errors.
+// A body that is not UTF-8 cannot be decoded, nor can the body null if T is a struct. Missing and unknown fields are not errors.
 func Typed[T any](f func(ctx context.Context, v *T, m *rocketmq.MessageView) error) Handler {
 	if reflect.TypeFor[T]().Kind() == reflect.Struct {
 		return TypedWith(unmarshalStruct, f)
 	}
-	return TypedWith(json.Unmarshal, f)
+	return TypedWith(unmarshalJSON, f)
+}
+
+// unmarshalJSON rejects other encodings than UTF-8, whose text json.Unmarshal turns into U+FFFD without an error.
+// jsontext.AllowInvalidUTF8(false) would also reject an escaped lone surrogate, which is valid JSON: JavaScript
+// writes one for a string that was cut within an emoji.
+func unmarshalJSON(body []byte, v any) error {
+	if !utf8.Valid(body) {
+		return errors.New("it is not UTF-8; a producer in Java must call getBytes(StandardCharsets.UTF_8)")
+	}
+	return json.Unmarshal(body, v)
 }
 
 // unmarshalStruct rejects null, for which json.Unmarshal leaves the struct empty and reports success.
@@ -32,7 +41,7 @@ func unmarshalStruct(body []byte, v any) error {
 	if string(bytes.TrimSpace(body)) == "null" {
 		return errors.New("it is null; the producer may have sent a nil pointer")
 	}
-	return json.Unmarshal(body, v)
+	return unmarshalJSON(body, v)
 }
 
 // TypedWith is like [Typed] for another format. unmarshal is a function such as xml.Unmarshal, and gets a *T.

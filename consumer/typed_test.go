@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"strings"
@@ -90,6 +91,77 @@ func TestNullIsNotAStruct(t *testing.T) {
 
 	list := consumer.Typed(func(context.Context, *[]invoice, *rocketmq.MessageView) error { return nil })
 	require.NoError(t, list.Handle(t.Context(), dead), "a nil slice is encoded as null")
+}
+
+func decodeTyped[T any](body string) (got T, err error) {
+	h := consumer.Typed(func(_ context.Context, v *T, _ *rocketmq.MessageView) error {
+		got = *v
+		return nil
+	})
+	err = h.Handle(context.Background(), []*rocketmq.MessageView{{Body: []byte(body)}})
+	return got, err
+}
+
+func TestBodyThatIsNotUTF8CannotBeDecoded(t *testing.T) {
+	for name, body := range map[string]string{
+		"GBK":                  "{\"id\":\"1001\",\"cents\":4200,\"city\":\"\xba\xbc\xd6\xdd\"}\n",
+		"GBK with a backslash": "{\"city\":\"\xd5\x5c\"}",
+		"Latin-1 in a name":    "{\"Geb\xfchr\":1}",
+		"UTF-16":               "\xff\xfe{\x00}\x00",
+	} {
+		_, intoStruct := decodeTyped[struct{ City string }](body)
+		_, intoMap := decodeTyped[map[string]any](body)
+		_, intoRaw := decodeTyped[json.RawMessage](body)
+		for _, err := range []error{intoStruct, intoMap, intoRaw} {
+			require.ErrorContains(t, err, "not UTF-8", name)
+			outcome, _ := consumer.OutcomeOf(err)
+			require.Equal(t, rocketmq.ConsumeDeadLetter, outcome, name)
+		}
+	}
+}
+
+func TestUTF8IsDecodedLeniently(t *testing.T) {
+	for body, want := range map[string]string{
+		"{\"CITY\":\"\u676d\u5dde\"}": "\u676d\u5dde",
+		"{\"city\":\"\ufffd\"}":       "\ufffd",
+		`{"city":"cut \ud83d"}`:       "cut \ufffd",
+		`{"city":"a","city":"b"}`:     "b",
+		`{"town":"a"}`:                "",
+	} {
+		got, err := decodeTyped[struct{ City string }](body)
+		require.NoError(t, err, body)
+		require.Equal(t, want, got.City)
+	}
+}
+
+// BenchmarkTyped reports the rate of Typed as a share of the rate with json.Unmarshal alone. They take turns, so that both
+// meet the same noise.
+func BenchmarkTyped(b *testing.B) {
+	type order struct {
+		ID, Note string
+		Cents    int
+	}
+	accept := func(context.Context, *order, *rocketmq.MessageView) error { return nil }
+	handlers := []consumer.Handler{consumer.TypedWith(json.Unmarshal, accept), consumer.Typed(accept)}
+	for name, note := range map[string]string{"small": "\u676d\u5dde", "ASCII": strings.Repeat("text", 1000), "Chinese": strings.Repeat("\u676d\u5dde", 700)} {
+		msgs := []*rocketmq.MessageView{{Body: []byte(`{"id":"1001","cents":4200,"note":"` + note + `"}`)}}
+		b.Run(name, func(b *testing.B) {
+			ctx := b.Context()
+			var took [2]time.Duration
+			for b.Loop() {
+				for k, h := range handlers {
+					began := time.Now()
+					for range 100 {
+						if err := h.Handle(ctx, msgs); err != nil {
+							b.Fatal(err)
+						}
+					}
+					took[k] += time.Since(began)
+				}
+			}
+			b.ReportMetric(float64(took[0])/float64(took[1]), "Typed/Unmarshal")
+		})
+	}
 }
 
 func TestTypedWithAnotherFormat(t *testing.T) {
