@@ -30,7 +30,9 @@ const reservedRoom = 512
 // send has ended; an asynchronous send ends when its callback is called.
 type Message struct {
 	Topic string
-	Body  []byte
+	// Body may be empty, as a protocol buffer with only zero values is, but nil counts as forgotten, except in a reply.
+	// Brokers refuse zero bytes, so an empty body is sent compressed with zlib, and never shares a request.
+	Body []byte
 	// Tag is a label that consumers can filter by. A message has at most one.
 	Tag string
 	// Keys are business keys, for example order numbers, by which the message can be
@@ -57,8 +59,7 @@ type Message struct {
 	Delay Delay
 	// Priority lets the message overtake others, see [PriorityLevel]. The zero value means none.
 	Priority Priority
-	// ReplyTo is set in replies to requests, see [NewReply]. Apache's brokers of 5.x would drop a
-	// reply with an empty body, so there the send fails with [ErrUnsupported].
+	// ReplyTo is set in replies to requests, see [NewReply].
 	ReplyTo *ReplyTo
 	// Verbatim sets the id, the flag or reserved properties. It is usually nil.
 	Verbatim *Verbatim
@@ -122,8 +123,8 @@ func (m *Message) check() error {
 		return errors.New("the topic is one of the system's own and takes no messages")
 	}
 	switch {
-	case len(m.Body) == 0 && m.ReplyTo == nil:
-		return errors.New("the body is empty")
+	case m.Body == nil && m.ReplyTo == nil:
+		return errors.New("the body is nil; to send an empty one, set it to []byte{}")
 	case len(m.Body) > MaxBody:
 		return fmt.Errorf("%w: the body has %d bytes, the limit is %d", ErrTooLarge, len(m.Body), MaxBody)
 	}

@@ -29,7 +29,7 @@ func TestValidateCostsNothing(t *testing.T) {
 
 func TestValidateSaysWhy(t *testing.T) {
 	for want, m := range map[string]*Message{
-		"body is empty":    {Topic: "t"},
+		"body is nil":      {Topic: "t"},
 		"4194305 bytes":    {Topic: "t", Body: make([]byte, MaxBody+1)},
 		"separator":        {Topic: "t", Body: []byte("b"), Properties: map[string]string{"name": "\x01"}},
 		`"name"`:           {Topic: "t", Body: []byte("b"), Properties: map[string]string{"name": ""}},

@@ -134,7 +134,7 @@ func WithInstanceName(name string) Option { return func(c *config) { c.instance 
 //
 //   - A producer group may have any printable name of up to 255 bytes, such as "order.rpc".
 //   - A consumer group may be called DEFAULT_CONSUMER or DEFAULT_PRODUCER.
-//   - A message may have an empty body, which brokers of 4.x store.
+//   - A message may have a nil body, which is sent as an empty one.
 //   - A subscription may name a tag with single bars, such as "a|b", and the tag "*" beside others.
 func WithRelaxedValidation() Option { return func(c *config) { c.relaxed = true } }
 

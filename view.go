@@ -53,7 +53,7 @@ func (m *MessageView) Message() *Message {
 	}
 	return &Message{
 		Topic:       m.Topic,
-		Body:        slices.Clone(m.Body),
+		Body:        append([]byte{}, m.Body...), // never nil, which producers refuse
 		Tag:         m.Tag,
 		Keys:        slices.Clone(m.Keys),
 		ShardingKey: m.ShardingKey,

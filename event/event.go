@@ -9,13 +9,13 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/sqlmq"
@@ -107,11 +107,7 @@ func (e Type[T]) encode(v *T) (m *rocketmq.Message, err error) {
 	if e.Keys != nil {
 		m.Keys = e.Keys(v)
 	}
-	if e.Marshal != nil {
-		m.Body, err = e.Marshal(v)
-	} else {
-		m.Body, err = json.Marshal(v)
-	}
+	m.Body, err = send.Marshal(e.Marshal, v)
 	return m, err
 }
 

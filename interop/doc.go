@@ -51,7 +51,7 @@
 // properties, bodies, queues and offsets must match what the senders were told,
 // also for messages in batches (see record). Requests and replies are exchanged
 // between Java, the Go client and ours. Apache 4.9.7 supports neither timers nor
-// recalls, and Apache's 5.x brokers do not accept replies without a body;
+// recalls;
 // priorities run at 5.5.0, and everything else runs everywhere.
 //
 // # Consuming

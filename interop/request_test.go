@@ -48,10 +48,7 @@ func requests(t *testing.T, version string, c *cluster) {
 		topic := "AskOurs_" + name
 		c.makeTopic(t, topic)
 		stop := respondOurs(t, c, topic)
-		empty := 3
-		if c.apache && version != "4.9.7" {
-			empty = 0 // Apache's broker of 5.x fails on a reply without a body
-		}
+		const empty = 3 // replies without a body
 		line := askJava(t, version, c, topic, empty)
 		stop()
 		if !t.Failed() {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestRelaxedValidation(t *testing.T) {
-	for version, want := range map[string]error{"4.9.7": nil, "5.3.3": rocketmq.ErrInvalidMessage} {
+	for _, version := range []string{"4.9.7", "5.3.3"} {
 		b := testbroker.New(t, testbroker.Apache(version), testbroker.Topic("T", 1))
 		_, err := producer.New(b.Client(t), producer.WithGroup("order.rpc"))
 		require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
@@ -22,6 +22,6 @@ func TestRelaxedValidation(t *testing.T) {
 		p, err := producer.New(relaxed, producer.WithGroup("order.rpc"))
 		require.NoError(t, err)
 		_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "T", Tag: "without-body"})
-		require.ErrorIs(t, err, want, version)
+		require.NoError(t, err, version)
 	}
 }

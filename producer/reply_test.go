@@ -44,7 +44,7 @@ func TestReplyOnTheWire(t *testing.T) {
 				for k, v := range map[string]string{"CORRELATION_ID": "cid", "REPLY_TO_CLIENT": "them", "TTL": "1500", "MSG_TYPE": "reply", "TAGS": "t"} {
 					require.Equal(t, v, got.props[k], k)
 				}
-				if len(body) < 4096 {
+				if len(body) > 0 && len(body) < 4096 {
 					require.Equal(t, string(body), got.body)
 				} else {
 					require.NotZero(t, got.head.SysFlag&wire.SysCompressed)

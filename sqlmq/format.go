@@ -29,6 +29,9 @@ const (
 	tagReplyTTL // nanoseconds
 	tagPriority
 	tagLiteTopic
+	// tagEmptyBody has the value 1. A relay that cannot send an empty body does not know this tag, so it leaves the row
+	// to a newer one. A row without any body would be parked.
+	tagEmptyBody
 )
 
 var (
@@ -77,6 +80,9 @@ func encode(m *rocketmq.Message) []byte {
 		b = appendField(b, tagReplyCorrelation, to.CorrelationID)
 		b = appendNumber(b, tagReplyTTL, int64(to.TTL))
 	}
+	if m.Body != nil && len(m.Body) == 0 {
+		return appendNumber(b, tagEmptyBody, 1)
+	}
 	return appendField(b, tagBody, m.Body)
 }
 
@@ -110,6 +116,8 @@ func decode(b []byte) (*rocketmq.Message, error) {
 			m.Topic = string(value)
 		case tagBody:
 			m.Body = value
+		case tagEmptyBody:
+			m.Body = []byte{}
 		case tagTag:
 			m.Tag = string(value)
 		case tagKey:

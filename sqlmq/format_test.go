@@ -50,6 +50,12 @@ func TestStoredData(t *testing.T) {
 	require.Equal(t, "s", m.LiteTopic)
 	require.Equal(t, int64(1110960983808969659), laneOf(m))
 
+	empty := &rocketmq.Message{Topic: "T", Body: []byte{}}
+	require.Equal(t, "\x01\x01\x01T\x10\x01\x02", string(encode(empty)))
+	m, err = decode(encode(empty))
+	require.NoError(t, err)
+	require.Equal(t, empty, m)
+
 	view := &rocketmq.MessageView{Topic: "T", ID: "1", Tag: "t", Keys: []string{"a", "b"}, Body: []byte("x")}
 	for want, key := range map[string]func(*rocketmq.MessageView) string{
 		"297b82116126f3ce293b33046204307012b293d4f60147157ab20567a1e1c5b6": nil,

@@ -35,6 +35,5 @@ func TestSendValue(t *testing.T) {
 	invalid(plain.SendValue(t.Context(), m, func() {}, local))
 	invalid(plain.SendValue(t.Context(), nil, 1, local))
 	invalid(plain.SendValue(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("x")}, 1, local))
-	invalid(custom.SendValue(t.Context(), m, "", local))
 	require.Equal(t, 2, calls)
 }

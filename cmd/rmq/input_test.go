@@ -97,6 +97,12 @@ func TestEmptyFlagsDoNotSelectEverything(t *testing.T) {
 	s.ok("send orders a --tag '' --sharding-key '' --namespace '' --access-key '' --tls-ca ''")
 }
 
+func TestEmptyBodyIsNotSent(t *testing.T) {
+	s, _ := withCluster(t)
+	s.fails(exitUsage, "send orders a ''", "BODY is empty")
+	s.pipe("").fails(exitFailure, "send orders --file -", "the body is empty")
+}
+
 func TestPartialResultsAreMarked(t *testing.T) {
 	s, cluster := withCluster(t, testbroker.Brokers(2))
 	s.ok("send orders a b c d")

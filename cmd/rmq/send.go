@@ -161,6 +161,9 @@ func eachBody(ctx context.Context, c *call, use func(context.Context, []byte) er
 		if err != nil {
 			return err
 		}
+		if len(body) == 0 { // usually the output of a command that has failed
+			return fmt.Errorf("%w: the body is empty", rocketmq.ErrInvalidMessage)
+		}
 		return use(ctx, body)
 	}
 	if c.cmd.NArg() == 1 {

@@ -108,3 +108,15 @@ func (p *Compressor) Compress(dst, body []byte) (out []byte, ok bool) {
 	out = buf.Bytes()
 	return out, err == nil && len(out)-len(dst) < len(body)
 }
+
+// emptyZlib is what zlib makes of no bytes.
+const emptyZlib = "\x78\x9c\x03\x00\x00\x00\x00\x01"
+
+// Sendable returns a body and its sysFlag in a form that Apache's brokers and proxy take. They refuse a body of
+// zero bytes, so that one is compressed, and consumers inflate it to nothing. Any other body is returned as it is.
+func Sendable(body []byte, sysFlag int32) ([]byte, int32) {
+	if len(body) > 0 {
+		return body, sysFlag
+	}
+	return []byte(emptyZlib), sysFlag&^wire.SysCompressionMask | wire.SysCompressed | wire.SysCompressionZLIB
+}

@@ -43,6 +43,9 @@ func messageOf(v *visit) (*rocketmq.Message, error) {
 		Body:       []byte(strings.ReplaceAll(v.Verbatim("body"), "\r\n", "\n")), // browsers add the CR
 		Properties: map[string]string{},
 	}
+	if len(m.Body) == 0 {
+		return nil, badInput("the body is empty")
+	}
 	for line := range strings.Lines(v.Param("properties")) {
 		if name, value, ok := strings.Cut(line, "="); ok {
 			m.Properties[strings.TrimSpace(name)] = strings.TrimSpace(value)

@@ -71,6 +71,7 @@ func TestMistakes(t *testing.T) {
 	v.post("/groups/billing/dead-letters", "").has(http.StatusBadRequest, "select the dead letters")
 	v.post("/new-topic", "topic=a+b&queues=1").has(http.StatusBadRequest)
 	v.post("/topics/orders/send", "body=kept&delay=soon").has(http.StatusBadRequest, "not a duration", "Body kept")
+	v.post("/topics/orders/send", "body=").has(http.StatusBadRequest, "the body is empty")
 	v.post("/topics/orders/send", "body=x&properties=a").has(http.StatusBadRequest, "name=value")
 	require.Empty(t, c.Messages("orders"))
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // toMessage converts a message of a send. Its body is not compressed, because no encoding is read by all
-// clients of both protocols.
+// clients of both protocols. The exception is an empty body, which proxies refuse.
 func (l *link) toMessage(h *wire.SendRequest, topic *pb.Resource, item wire.BatchItem) (*pb.Message, error) {
 	if item.Flag != 0 {
 		return nil, l.unsupported("a message has no flag over gRPC; " + client.UseRemoting)
@@ -29,6 +29,11 @@ func (l *link) toMessage(h *wire.SendRequest, topic *pb.Resource, item wire.Batc
 	born := time.UnixMilli(h.BornTime)
 	sys := &pb.SystemProperties{BodyEncoding: pb.Encoding_IDENTITY, BornTimestamp: timestamppb.New(born)}
 	m := &pb.Message{Topic: topic, SystemProperties: sys, Body: body}
+	if len(body) == 0 {
+		// Apache's proxy stores the bytes as they are, and remoting clients read zlib but not gzip.
+		m.Body, _ = compress.Sendable(body, 0)
+		sys.BodyEncoding = pb.Encoding_GZIP
+	}
 	// The protocol has only times of delivery, so a delay has to start from the time of the brokers.
 	delayStart := born.Add(time.Millisecond) // born is rounded down
 	if l.cfg.ManualClock != nil {

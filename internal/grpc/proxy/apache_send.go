@@ -25,7 +25,7 @@ func (s *session) sendLikeApache(ctx context.Context, messages []*pb.Message, re
 	}
 	all, ids, size := make([]outgoing, len(messages)), make([]string, len(messages)), 0
 	for i, m := range messages {
-		o, err := newOutgoing(m)
+		o, err := newOutgoing(m, false)
 		switch {
 		case err != nil:
 			return err

@@ -45,7 +45,7 @@ func FuzzMessage(f *testing.F) {
 		if (codec{}).Unmarshal(b, &in) != nil {
 			return
 		}
-		o, err := newOutgoing(&in)
+		o, err := newOutgoing(&in, false)
 		if err != nil {
 			return
 		}

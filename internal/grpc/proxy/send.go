@@ -62,7 +62,7 @@ func (s *session) prepare(ctx context.Context, topic string, messages []*pb.Mess
 	}
 	all, size := make([]outgoing, len(messages)), 0
 	for i, m := range messages {
-		all[i], err = newOutgoing(m)
+		all[i], err = newOutgoing(m, m.GetSystemProperties().GetBodyEncoding() == pb.Encoding_GZIP)
 		switch size += len(all[i].body); {
 		case err != nil:
 			return nil, err

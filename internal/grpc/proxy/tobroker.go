@@ -30,14 +30,18 @@ type outgoing struct {
 	properties wire.Properties
 }
 
-// newOutgoing checks and converts a message. Its body must be decompressed already.
-func newOutgoing(m *pb.Message) (o outgoing, err error) {
+// newOutgoing checks and converts a message. inflated says that [session.decompress] has replaced its body, which may
+// then be empty.
+func newOutgoing(m *pb.Message, inflated bool) (o outgoing, err error) {
 	if err := cmp.Or(checkSystem(m.SystemProperties), checkUser(m)); err != nil {
 		return o, err
 	}
 	o = outgoing{system: m.SystemProperties, kind: kindOf(m.SystemProperties), body: m.Body, properties: encodeProperties(m)}
 	if o.kind == pb.MessageType_TRANSACTION {
 		o.sysFlag = wire.SysTranPrepared
+	}
+	if inflated && len(o.body) == 0 {
+		o.body, o.sysFlag = compress.Sendable(o.body, o.sysFlag)
 	}
 	switch {
 	case len(o.body) == 0:

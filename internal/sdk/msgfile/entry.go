@@ -45,9 +45,12 @@ func (e *Entry) Identity() uint64 {
 
 // Prepare makes an entry ready for a [Sender]. It only fails if no broker can have stored such a message:
 // other clients send much that [rocketmq.Message.Validate] refuses, such as a tag with | or outer blanks,
-// a key with a tab, properties up to the brokers' limit, an empty body, or one above 4 MiB that fits after
+// a key with a tab, properties up to the brokers' limit, or a body above 4 MiB that fits after
 // compression. It refuses a key with a space, an empty or reserved property, and the byte 0x02 outside the body.
 func (e *Entry) Prepare() error {
+	if e.Body == nil {
+		e.Body = []byte{}
+	}
 	if e.Validate() == nil {
 		return nil
 	}

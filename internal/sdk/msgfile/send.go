@@ -12,7 +12,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -241,14 +240,8 @@ func (s *Sender) sendBatch(ctx context.Context, sh *share, entries []*Entry) {
 	}
 }
 
-// emptyBody is what zlib makes of nothing. Producers send no empty body, but consumers get one from this.
-const emptyBody = "\x78\x9c\x03\x00\x00\x00\x00\x01"
-
 func (s *Sender) sendAlone(ctx context.Context, sh *share, e *Entry) {
 	m, opts := &rocketmq.Message{Topic: e.Topic, Body: e.Body}, send.Options{Queue: sh.queue, Fixed: true, Extra: e.raw}
-	if len(m.Body) == 0 {
-		m.Body, opts.SysFlag = []byte(emptyBody), wire.SysCompressed|wire.SysCompressionZLIB
-	}
 	result, err := send.Of(s.Producer).Send(ctx, m, opts)
 	if s.Refused != nil && (errors.Is(err, rocketmq.ErrInvalidMessage) || errors.Is(err, rocketmq.ErrTooLarge)) {
 		if failure, ok := err.(*rocketmq.SendError); ok {

@@ -16,9 +16,8 @@ type requirement struct {
 }
 
 var (
-	needsTimers       = requirement{release.Timers, "is older than 5.0 and would deliver a message with DelayFor or DeliverAt at once; use DelayLevel"}
-	needsReplies      = requirement{release.Replies, "is older than 4.6 and has no requests and replies"}
-	needsEmptyReplies = requirement{release.EmptyReplies, "takes no reply without a body; give it at least one byte"}
+	needsTimers  = requirement{release.Timers, "is older than 5.0 and would deliver a message with DelayFor or DeliverAt at once; use DelayLevel"}
+	needsReplies = requirement{release.Replies, "is older than 4.6 and has no requests and replies"}
 )
 
 // unmetBy returns the error for a broker that lacks the capability.
@@ -34,8 +33,6 @@ func (s *operation) requirement() *requirement {
 	switch r := s.records[0]; {
 	case s.to.isLink():
 		return nil
-	case r.m.ReplyTo != nil && len(r.body) == 0:
-		return &needsEmptyReplies
 	case IsTimer(r.m):
 		return &needsTimers
 	case r.m.ReplyTo != nil, r.opts.expectsReply:

@@ -3,7 +3,9 @@ package send
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/gorocketmq/rocketmq"
 )
@@ -14,13 +16,27 @@ func (p *Pipeline) Encode(ctx context.Context, m *rocketmq.Message, v any) (enco
 		err = fmt.Errorf("%w: SendValue needs a message with a topic and without a body", rocketmq.ErrInvalidMessage)
 		return encoded, p.Reject(ctx, err, m)
 	}
-	marshal, encoded := p.cfg.Marshal, *m
-	if marshal == nil {
-		marshal = json.Marshal
-	}
-	if encoded.Body, err = marshal(v); err != nil {
+	encoded = *m
+	if encoded.Body, err = Marshal(p.cfg.Marshal, v); err != nil {
 		err = fmt.Errorf("%w: topic %q: cannot encode %T: %w", rocketmq.ErrInvalidMessage, m.Topic, v, err)
 		return encoded, p.Reject(ctx, err, m)
 	}
 	return encoded, nil
+}
+
+// Marshal returns the body for a value, in JSON if marshal is nil. The body may be empty, but is not nil, which
+// [rocketmq.Message.Validate] refuses.
+func Marshal(marshal func(v any) ([]byte, error), v any) ([]byte, error) {
+	if marshal == nil {
+		marshal = json.Marshal
+	}
+	body, err := marshal(v)
+	if err != nil || len(body) > 0 {
+		return body, err
+	}
+	// Protocol buffers encode a nil pointer as no bytes, so a handler would take it for the zero value.
+	if rv := reflect.ValueOf(v); v == nil || rv.Kind() == reflect.Pointer && rv.IsNil() {
+		return nil, errors.New("the value is nil")
+	}
+	return []byte{}, nil
 }

@@ -227,9 +227,9 @@ func (p *Pipeline) Join() (leave func(), err error) {
 func (p *Pipeline) validate(m *rocketmq.Message) error {
 	limit := p.cfg.MaxBody
 	switch {
-	case m != nil && len(m.Body) == 0 && p.cfg.Handle.Relaxed:
+	case m != nil && m.Body == nil && p.cfg.Handle.Relaxed:
 		filled := *m
-		filled.Body = []byte{0}
+		filled.Body = []byte{}
 		return filled.Validate()
 	case limit == rocketmq.MaxBody || m == nil:
 	case len(m.Body) > limit:

@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/compress"
 )
 
 // way is how a record comes to share a request. Records of different ways share none.
@@ -170,7 +171,8 @@ func (p *Pipeline) encode(r *record, i int) error {
 	if v := m.Verbatim; v != nil {
 		r.givenID, r.flag = v.ID, v.Flag
 	}
-	r.body, r.sysFlag, r.compressible = m.Body, r.opts.SysFlag, p.encoder.compressor.Wants(m.Body) && !p.rt.OnlyGRPC()
+	r.body, r.sysFlag = compress.Sendable(m.Body, r.opts.SysFlag)
+	r.compressible = p.encoder.compressor.Wants(m.Body) && !p.rt.OnlyGRPC()
 	p.classify(r)
 	if r.way != given || IsTimer(m) {
 		r.props = appendProperties(r.props, m, r.id[:], r.opts.Extra)
@@ -205,7 +207,7 @@ func (p *Pipeline) compress(r *record) {
 func (r *record) detach() {
 	r.message, r.awaited = *r.m, true
 	r.m = &r.message
-	if r.sysFlag == r.opts.SysFlag { // otherwise it is compressed, and in buf already
+	if r.sysFlag == r.opts.SysFlag { // otherwise it is compressed, and so is not the memory of the caller
 		r.buf = append(r.buf[:0], r.body...)
 		r.body = r.buf
 	}

@@ -26,7 +26,7 @@ func batchable(m *rocketmq.Message) bool {
 // combinable reports whether brokers treat m in a batch as they would on its own. size is its
 // batchedSize.
 func combinable(m *rocketmq.Message, size int) bool {
-	if len(m.Body) == 0 { // brokers that refuse that do not look into batches
+	if len(m.Body) == 0 { // it is sent compressed, and the bodies of a batch have no flags of their own
 		return false
 	}
 	if !batchable(m) || size-len(m.Body)+len(m.ShardingKey) > wire.MaxProperties { // the key may be stored twice

@@ -3,6 +3,7 @@ package sqlmqtest
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -46,6 +47,26 @@ func outcomesOf(err error, n int) (all []rocketmq.ConsumeOutcome) {
 		all = append(all, outcome)
 	}
 	return all
+}
+
+func TestEventWithAnEmptyBodyPassesOutboxAndTimers(t *testing.T) {
+	text := event.Type[string]{
+		Topic: "orders", Tag: "text",
+		Marshal: func(v any) ([]byte, error) { return append([]byte(nil), *v.(*string)...), nil },
+		Unmarshal: func(body []byte, v any) error {
+			*v.(*string) = string(body)
+			return nil
+		},
+	}
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		e.withTimers()
+		require.NoError(t, e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+			return errors.Join(text.Add(ctx, e.store, tx, new("")), text.Schedule(ctx, e.store, tx, "k", rocketmq.DelayFor(0), new("")))
+		}))
+		e.relay(e.store)
+		e.until("both are sent", func() bool { return len(e.bodies("")) == 2 })
+		require.Equal(t, []string{"", ""}, e.bodies(""))
+	}, testbroker.Apache("5.3.3"))
 }
 
 func TestOneTransactionForTheEventsOfACall(t *testing.T) {

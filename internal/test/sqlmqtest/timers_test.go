@@ -243,7 +243,7 @@ func TestInvalidTimersFailAtOnce(t *testing.T) {
 		e.withTimers()
 		for name, m := range map[string]*rocketmq.Message{
 			"nil":         nil,
-			"no body":     message("k", ""),
+			"no body":     {Topic: "orders"},
 			"too large":   message("k", strings.Repeat("x", rocketmq.MaxBody+1)),
 			"bad topic":   {Topic: "a b", Body: []byte("x")},
 			"own delay":   {Topic: "orders", Body: []byte("x"), Delay: hour},
