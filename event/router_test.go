@@ -2,6 +2,7 @@ package event_test
 
 import (
 	"context"
+	"encoding/json"
 	"encoding/xml"
 	"fmt"
 	"testing"
@@ -62,6 +63,21 @@ func TestMessageIsPlain(t *testing.T) {
 		_, err := paid.Message(v)
 		require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
 	}
+}
+
+func TestTextThatIsNotUTF8IsNotSent(t *testing.T) {
+	note := event.Type[map[string]any]{Topic: "T", Tag: "note"}
+	p := must(producer.New(testbroker.New(t, testbroker.Topic("T", 1)).Client(t)))
+	for _, v := range []map[string]any{{"city": "\xba\xbc\xd6\xdd"}, {"\xe6\x9d": 1}, {"raw": json.RawMessage("\"\xff\"")}} {
+		_, asEvent := note.Message(&v)
+		_, asValue := p.SendValue(t.Context(), &rocketmq.Message{Topic: "T"}, v)
+		for _, err := range []error{asEvent, asValue} {
+			require.ErrorIs(t, err, rocketmq.ErrInvalidMessage)
+			require.ErrorContains(t, err, "invalid UTF-8")
+		}
+	}
+	valid := map[string]any{"text": "<\u676d\ufffd>", "bytes": []byte{0xff}, "none": []int(nil), "wait": time.Second}
+	require.Equal(t, must(json.Marshal(valid)), must(note.Message(&valid)).Body)
 }
 
 func TestSendEndsWithItsContext(t *testing.T) {

@@ -17,7 +17,8 @@ func WithMarshal(marshal func(v any) ([]byte, error)) Option {
 // SendValue is like [Producer.Send], with v as the body: in JSON, or as set by [WithMarshal]. m must have no
 // body, and is not modified. Its counterpart is consumer.Typed.
 //
-// The error is [rocketmq.ErrInvalidMessage] if v cannot be encoded.
+// The error is [rocketmq.ErrInvalidMessage] if v cannot be encoded. JSON cannot encode a string that is not UTF-8;
+// use []byte for binary data, and strings.ToValidUTF8 for text that may be damaged.
 func (p *Producer) SendValue(ctx context.Context, m *rocketmq.Message, v any, opts ...SendOption) (res rocketmq.SendResult, err error) {
 	encoded, err := p.pipe.Encode(ctx, m, v)
 	if err != nil {

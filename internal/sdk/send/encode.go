@@ -2,7 +2,9 @@ package send
 
 import (
 	"context"
-	"encoding/json"
+	jsonv1 "encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
@@ -28,7 +30,7 @@ func (p *Pipeline) Encode(ctx context.Context, m *rocketmq.Message, v any) (enco
 // [rocketmq.Message.Validate] refuses.
 func Marshal(marshal func(v any) ([]byte, error), v any) ([]byte, error) {
 	if marshal == nil {
-		marshal = json.Marshal
+		marshal = marshalJSON
 	}
 	body, err := marshal(v)
 	if err != nil || len(body) > 0 {
@@ -40,3 +42,9 @@ func Marshal(marshal func(v any) ([]byte, error), v any) ([]byte, error) {
 	}
 	return []byte{}, nil
 }
+
+// strictUTF8 differs from package encoding/json only for a string that is not UTF-8, whose bytes that package
+// replaces by U+FFFD without an error.
+var strictUTF8 = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false))
+
+func marshalJSON(v any) ([]byte, error) { return json.Marshal(v, strictUTF8) }
