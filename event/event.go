@@ -6,15 +6,17 @@
 package event
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/filter"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -22,7 +24,7 @@ import (
 )
 
 // NoTag is the Tag of events whose messages have none, as Spring's RocketMQTemplate sends them by default.
-const NoTag = "|no tag|" // No message can have a tag with a bar.
+const NoTag = "\x02no tag" // The byte ends a property, so no stored tag has it.
 
 // messageTag returns the tag that the messages of an event have.
 func messageTag(tag string) string {
@@ -35,7 +37,9 @@ func messageTag(tag string) string {
 // Type describes the events whose body is a T. Topic and Tag are required; see [NoTag].
 type Type[T any] struct {
 	Topic string
-	Tag   string
+	// Tag is compared exactly, and is never a pattern. So a route can take any tag that another client has sent, such as
+	// "*", "paid||refunded" or " paid". No subscription can name these, so events with such a tag cannot be sent.
+	Tag string
 	// ShardingKey returns the key whose events stay in order, also across the types of a topic. It must not return "".
 	ShardingKey func(*T) string
 	// Keys returns the keys by which operators find the message.
@@ -55,30 +59,38 @@ func nameOf(topic, tag string) string {
 	return fmt.Sprintf("event %q of topic %q", tag, topic)
 }
 
-// checkNames fails unless messages with a topic and tag can be sent and selected.
-func checkNames(topic, tag string) error {
-	if tag == "" {
-		return errors.New("it needs a Tag, or event.NoTag for messages without one")
-	}
-	if tag == NoTag {
-		return (&rocketmq.Message{Topic: topic, Body: []byte{0}}).Validate()
-	}
-	if tag == "*" || strings.Contains(tag, "||") || tag != strings.TrimSpace(tag) {
-		return errors.New("its Tag must be one name, without spaces around it")
-	}
-	probe := rocketmq.Message{Topic: topic, Tag: tag, Body: []byte{0}}
-	return cmp.Or(probe.Validate(), selector.Tags(tag).Validate())
-}
-
 // check returns the first mistake in the description.
 func (e Type[T]) check() error {
-	if err := checkNames(e.Topic, e.Tag); err != nil {
-		return err
-	}
-	if (e.Marshal == nil) != (e.Unmarshal == nil) {
+	switch {
+	case e.Tag == "":
+		return errors.New("it needs a Tag, or event.NoTag for messages without one")
+	case strings.Contains(messageTag(e.Tag), "\x02"):
+		return errors.New("its Tag has the byte 0x02, which no broker stores in a tag")
+	case (e.Marshal == nil) != (e.Unmarshal == nil):
 		return errors.New("it needs both Marshal and Unmarshal, or neither")
 	}
+	return (&rocketmq.Message{Topic: e.Topic, Body: []byte{}}).Validate()
+}
+
+// checkSendable is check for senders. They refuse the tags that a receiver can take only by subscribing to the whole topic.
+func (e Type[T]) checkSendable() error {
+	if err := e.check(); err != nil {
+		return err
+	}
+	if e.Tag != NoTag && !selectable(e.Tag) {
+		return errors.New("it can only be received; to be sent, its Tag must be one name, without | or spaces around it")
+	}
 	return nil
+}
+
+// selectable reports whether a subscription can ask brokers for the messages with a tag.
+func selectable(tag string) bool {
+	// Brokers also trim control characters, which a selector keeps.
+	atBroker, err := filter.Parse(tag)
+	if err != nil || !slices.Equal(atBroker.Names(), []string{tag}) {
+		return false
+	}
+	return utf8.ValidString(tag) && selector.Tags(tag).Validate() == nil
 }
 
 // Message returns the message for an event, for any way to send, such as a transaction. Its errors are [rocketmq.ErrInvalidMessage].
@@ -91,7 +103,7 @@ func (e Type[T]) Message(v *T) (*rocketmq.Message, error) {
 }
 
 func (e Type[T]) encode(v *T) (m *rocketmq.Message, err error) {
-	if err := e.check(); err != nil {
+	if err := e.checkSendable(); err != nil {
 		return nil, err
 	}
 	if v == nil {

@@ -41,7 +41,7 @@ func Schedule[T, Tx any](ctx context.Context, store interface {
 func Cancel[T, Tx any](ctx context.Context, store interface {
 	Cancel(ctx context.Context, tx Tx, topic, tag, key string) (bool, error)
 }, tx Tx, e Type[T], key string) (inTime bool, err error) {
-	if err := e.check(); err != nil {
+	if err := e.checkSendable(); err != nil {
 		return false, fmt.Errorf("%w: %s: %w", rocketmq.ErrInvalidMessage, nameOf(e.Topic, e.Tag), err)
 	}
 	return store.Cancel(ctx, tx, e.Topic, messageTag(e.Tag), key)

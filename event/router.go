@@ -23,11 +23,11 @@ type Route struct {
 }
 
 // IgnoreOthers returns a route that skips all events without a route. Brokers then only deliver the tags that have one.
-// They cannot select messages without a tag, so beside a route of [NoTag] they deliver all, and the router skips the others.
+// They cannot select [NoTag], or a tag such as "*" or "a||b". Beside a handler for one of these they deliver all, and the router skips the others.
 // A [consumer.Streams] takes no filter, so it refuses this route; use [Type.Ignore] there.
 //
 // A deployment can add an event: members without its handler leave it to those that have one. That needs the members to know each
-// other's filters, so it does not hold beside a route of [NoTag], or at a port that only has gRPC. There, deploy the handler
+// other's filters, so it does not hold beside such a handler, or at a port that only has gRPC. There, deploy the handler
 // to all members before you send the event.
 func IgnoreOthers() Route { return Route{others: true} }
 
@@ -60,12 +60,27 @@ func (r Router) Subscription() (topic string, filter selector.Expr, h consumer.H
 		return t.topic, selector.All(), consumer.Invalid(err)
 	case !slices.ContainsFunc(r, func(route Route) bool { return route.others }):
 		return t.topic, selector.All(), t
-	case t.byTag[""] != nil:
+	}
+	tags := t.tagsToSelect()
+	if len(tags) == 0 {
 		t.skipsOthers = true
 		return t.topic, selector.All(), t
 	}
 	// Pulled retries pass any filter. One without a route is from a member that handles it, so it still fails.
-	return t.topic, selector.Tags(slices.Sorted(maps.Keys(t.byTag))...), t
+	return t.topic, selector.Tags(tags...), t
+}
+
+// tagsToSelect returns the tags to ask the brokers for, or none if a handler needs a tag that they cannot select.
+func (t *table) tagsToSelect() (tags []string) {
+	for _, tag := range slices.Sorted(maps.Keys(t.byTag)) {
+		switch {
+		case selectable(tag):
+			tags = append(tags, tag)
+		case !t.byTag[tag].ignored:
+			return nil
+		}
+	}
+	return tags
 }
 
 // table returns the handler, and the mistakes in the routes.

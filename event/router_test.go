@@ -43,7 +43,7 @@ func TestMistakesNameTheEvent(t *testing.T) {
 		`event "paid" of topic "T": its function or inbox is nil`: {paid.HandleOnce(nil, nil)},
 		`event "x" of topic "U": the router is for topic "T"`:     {paid.Ignore(), event.Type[int]{Topic: "U", Tag: "x"}.Ignore()},
 		`event "" of topic "T": it needs a Tag`:                   {event.Type[int]{Topic: "T"}.Ignore()},
-		`event "*" of topic "T"`:                                  {event.Type[int]{Topic: "T", Tag: "*"}.Ignore()},
+		"no broker stores":                                        {event.Type[int]{Topic: "T", Tag: "a\x02"}.Ignore()},
 		"both Marshal and Unmarshal":                              {event.Type[int]{Topic: "T", Tag: "x", Marshal: xml.Marshal}.Ignore()},
 		"OneTransaction needs a route with an inbox":              {paid.Handle(accept), event.OneTransaction()},
 		"a batch needs the type":                                  {event.Batch(acceptAll)},
