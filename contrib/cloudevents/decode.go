@@ -2,8 +2,10 @@ package cermq
 
 import (
 	"fmt"
+	"mime"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/cloudevents/sdk-go/v2/binding/format"
 	"github.com/cloudevents/sdk-go/v2/binding/spec"
@@ -12,7 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 )
 
-// Decode returns the event in m, in either mode. It fails if m is not a valid event.
+// Decode returns the event in m, in either mode. It fails if m is not a valid event, or has JSON that is not UTF-8.
 // Extensions that were sent in binary mode are strings.
 func Decode(m *rocketmq.MessageView) (e event.Event, err error) {
 	if contentType := m.Properties.Get(propContentType); isStructured(contentType) {
@@ -23,10 +25,25 @@ func Decode(m *rocketmq.MessageView) (e event.Event, err error) {
 	if err == nil {
 		err = e.Validate()
 	}
+	if err == nil {
+		err = checkUTF8(m.Properties.Get(propContentType), m.Body)
+	}
 	if err != nil {
 		return event.Event{}, fmt.Errorf("cermq: malformed event: %w", err)
 	}
 	return e, nil
+}
+
+// checkUTF8 rejects a JSON body that is not UTF-8, whose text Event.DataAs would turn into U+FFFD without an error.
+// If the type names another charset, the handler can convert the data.
+func checkUTF8(contentType string, body []byte) error {
+	mediaType, params, _ := mime.ParseMediaType(contentType) // A malformed type is not JSON.
+	isJSON := strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
+	meansUTF8 := params["charset"] == "" || strings.EqualFold(params["charset"], "utf-8") || isStructured(contentType)
+	if isJSON && meansUTF8 && !utf8.Valid(body) {
+		return fmt.Errorf("the body of type %s is not UTF-8", mediaType)
+	}
+	return nil
 }
 
 func isStructured(contentType string) bool {

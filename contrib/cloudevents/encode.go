@@ -17,11 +17,14 @@ import (
 // delay. It does not finish in. Events (binding.ToMessage) are written in binary mode
 // unless ctx comes from cloudevents.WithEncodingStructured.
 //
-// The error is [rocketmq.ErrInvalidMessage] if binary mode would change the event.
+// The error is [rocketmq.ErrInvalidMessage] if binary mode would change the event, or if its JSON is not UTF-8.
 func Encode(ctx context.Context, topic string, in binding.Message, transformers ...binding.Transformer) (*rocketmq.Message, error) {
 	w := &writer{Topic: topic, Body: []byte(noData), Properties: map[string]string{}}
 	if _, err := binding.Write(ctx, in, w, w, transformers...); err != nil {
 		return nil, fmt.Errorf("cermq: cannot encode the event: %w", err)
+	}
+	if err := checkUTF8(w.Properties[propContentType], w.Body); err != nil {
+		return nil, fmt.Errorf("cermq: cannot encode the event: %w: %w", rocketmq.ErrInvalidMessage, err)
 	}
 	return (*rocketmq.Message)(w), nil
 }

@@ -90,6 +90,32 @@ func TestEventsThatNeedStructuredMode(t *testing.T) {
 	}
 }
 
+func TestJSONMustBeUTF8(t *testing.T) {
+	const gbk = "{\"city\":\"\xba\xbc\xd6\xdd\"}"
+	for contentType, refused := range map[string]bool{
+		"application/json": true, "text/json; charset=UTF-8": true, "application/json; charset=GBK": false, "application/octet-stream": false,
+	} {
+		e := test.MinEvent()
+		require.NoError(t, e.SetData(contentType, []byte(gbk)))
+		_, encodeErr := cermq.Encode(t.Context(), "T", binding.ToMessage(&e))
+		_, decodeErr := cermq.Decode(&rocketmq.MessageView{Body: []byte(gbk), Properties: rocketmq.NewProperties(map[string]string{
+			"CE_specversion": "1.0", "CE_id": "1", "CE_source": "s", "CE_type": "t", "CE_contenttype": contentType,
+		})})
+		for _, err := range []error{encodeErr, decodeErr} {
+			if refused {
+				require.ErrorContains(t, err, "not UTF-8", contentType)
+			} else {
+				require.NoError(t, err, contentType)
+			}
+		}
+	}
+	_, err := cermq.Decode(&rocketmq.MessageView{
+		Body:       []byte(`{"specversion":"1.0","id":"1","source":"s","type":"t","data":` + gbk + `}`),
+		Properties: rocketmq.NewProperties(map[string]string{"CE_contenttype": event.ApplicationCloudEventsJSON}),
+	})
+	require.ErrorContains(t, err, "not UTF-8")
+}
+
 func TestTransformers(t *testing.T) {
 	m, err := cermq.Encode(t.Context(), "T", bindingtest.MustCreateMockBinaryMessage(test.FullEvent()),
 		transformer.DeleteExtension("exint"), transformer.AddExtension("added", 7))
