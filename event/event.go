@@ -47,7 +47,8 @@ type Type[T any] struct {
 	// Delay applies to each event. For a delay that varies, set it in the result of [Type.Message]. For one that
 	// any cluster can keep and that can be cancelled, use [Type.Schedule].
 	Delay rocketmq.Delay
-	// Marshal and Unmarshal replace JSON, for example by xml.Marshal and xml.Unmarshal. They get a *T. Set both or neither.
+	// Marshal and Unmarshal replace JSON, for example by xml.Marshal and xml.Unmarshal. They get a *T.
+	// Marshal needs Unmarshal. With Unmarshal alone, events are sent as JSON, so it can be a stricter decoder of JSON.
 	Marshal   func(v any) ([]byte, error)
 	Unmarshal func(body []byte, v any) error
 }
@@ -66,8 +67,8 @@ func (e Type[T]) check() error {
 		return errors.New("it needs a Tag, or event.NoTag for messages without one")
 	case strings.Contains(messageTag(e.Tag), "\x02"):
 		return errors.New("its Tag has the byte 0x02, which no broker stores in a tag")
-	case (e.Marshal == nil) != (e.Unmarshal == nil):
-		return errors.New("it needs both Marshal and Unmarshal, or neither")
+	case e.Marshal != nil && e.Unmarshal == nil:
+		return errors.New("it has Marshal, so it needs Unmarshal, too")
 	}
 	return (&rocketmq.Message{Topic: e.Topic, Body: []byte{}}).Validate()
 }

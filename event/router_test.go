@@ -3,6 +3,7 @@ package event_test
 import (
 	"context"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"encoding/xml"
 	"fmt"
 	"testing"
@@ -44,7 +45,7 @@ func TestMistakesNameTheEvent(t *testing.T) {
 		`event "x" of topic "U": the router is for topic "T"`:     {paid.Ignore(), event.Type[int]{Topic: "U", Tag: "x"}.Ignore()},
 		`event "" of topic "T": it needs a Tag`:                   {event.Type[int]{Topic: "T"}.Ignore()},
 		"no broker stores":                                        {event.Type[int]{Topic: "T", Tag: "a\x02"}.Ignore()},
-		"both Marshal and Unmarshal":                              {event.Type[int]{Topic: "T", Tag: "x", Marshal: xml.Marshal}.Ignore()},
+		"it needs Unmarshal":                                      {event.Type[int]{Topic: "T", Tag: "x", Marshal: xml.Marshal}.Ignore()},
 		"OneTransaction needs a route with an inbox":              {paid.Handle(accept), event.OneTransaction()},
 		"a batch needs the type":                                  {event.Batch(acceptAll)},
 		"a batch is for one topic":                                {event.Batch(acceptAll, paid, event.Type[payment]{Topic: "U", Tag: "x"})},
@@ -78,6 +79,15 @@ func TestTextThatIsNotUTF8IsNotSent(t *testing.T) {
 	}
 	valid := map[string]any{"text": "<\u676d\ufffd>", "bytes": []byte{0xff}, "none": []int(nil), "wait": time.Second}
 	require.Equal(t, must(json.Marshal(valid)), must(note.Message(&valid)).Body)
+}
+
+func TestUnmarshalAloneReadsJSON(t *testing.T) {
+	strict := paid
+	strict.Unmarshal = func(body []byte, v any) error { return jsonv2.Unmarshal(body, v, jsonv2.RejectUnknownMembers(true)) }
+	m := must(strict.Message(&payment{"1"}))
+	require.Equal(t, &payment{"1"}, must(strict.Decode(&rocketmq.MessageView{Tag: m.Tag, Body: m.Body})))
+	_, err := strict.Decode(&rocketmq.MessageView{Tag: m.Tag, Body: []byte(`{"OrderID":"1"}`)})
+	require.ErrorContains(t, err, "OrderID")
 }
 
 func TestSendEndsWithItsContext(t *testing.T) {
