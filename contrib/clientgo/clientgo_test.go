@@ -350,9 +350,10 @@ func TestSendsWithoutAKeyFailOver(t *testing.T) {
 func TestInvalidMessageStopsTheWholeBatch(t *testing.T) {
 	simulate(t, func(w world) {
 		var msgs []*primitive.Message
-		for _, n := range append(numbers(8), "") {
+		for _, n := range numbers(8) {
 			msgs = append(msgs, primitive.NewMessage("T", []byte(n)).WithShardingKey("k"+n))
 		}
+		msgs = append(msgs, primitive.NewMessage("T", nil).WithShardingKey("k"))
 		_, err := w.producer(producer.WithQueueSelector(producer.NewHashQueueSelector())).SendSync(w.Context(), msgs...)
 		require.ErrorIs(w.T, err, gorocketmq.ErrInvalidMessage)
 		require.Empty(w.T, w.Messages("T"))
