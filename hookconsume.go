@@ -36,7 +36,7 @@ const (
 	ConsumeDone       ConsumeOutcome = iota // handled
 	ConsumeRetry                            // failed, will be redelivered
 	ConsumeDeadLetter                       // failed too often, goes to the dead-letter topic
-	ConsumeDropped                          // failed, and is not retried: the consumer is broadcasting or gives up on a dead letter, or the record is damaged
+	ConsumeDropped                          // failed, and is not retried: the consumer gives up on a broadcast or a dead letter, or the record is damaged
 	ConsumeUntried                          // postponed or not processed by the handler, will be redelivered without counting an attempt
 	ConsumeRevoked                          // failed, but another member of the group handles it now
 )

@@ -43,7 +43,7 @@ type GroupConfig struct {
 	Enabled      *bool // default true
 	Broadcasting *bool // default true
 	Ordered      *bool // default false
-	MaxRetries   *int  // default 16
+	MaxRetries   *int  // default 16; with Ordered or a LiteParent a billion, so that the proxy gives up on no message
 
 	// LiteParent makes it a group for consumer.Streams, and "" an ordinary one. Both need brokers of 5.5 or later.
 	// A parent also creates the group's dead-letter topic, which members need over gRPC.
@@ -200,13 +200,18 @@ func (a *Client) setGroup(ctx context.Context, g GroupConfig, attributes map[str
 		if found && onlyCreates {
 			return nil, nil
 		}
-		attributes := attributes
 		if !found {
 			cfg = initial()
+		}
+		attributes, keptOrder := attributes, keepsOrder(cfg, nil)
+		if !found {
 			attributes = overlaid(cfg.Attributes, attributes)
 			cfg.Attributes = nil // This broker has none of them yet.
 		}
 		g.apply(&cfg)
+		if ordered := keepsOrder(cfg, attributes); g.MaxRetries == nil && ordered != keptOrder {
+			cfg.RetryMaxTimes = retriesAfterChange(cfg.RetryMaxTimes, ordered)
+		}
 		cfg.Attributes = signedChanges(cfg.Attributes, attributes)
 		if len(cfg.Attributes) > 0 && rt.Lacks(addr, release.GroupAttributes) {
 			return nil, fmt.Errorf("%w: the broker has no attributes of groups; lite topics need Apache RocketMQ 5.5", rocketmq.ErrUnsupported)
@@ -282,6 +287,22 @@ func createDeadLetters(ctx context.Context, rt *client.Runtime, addr, group stri
 		return fmt.Errorf("the group is set, but creating topic %s has failed: %w", cfg.Name, err)
 	}
 	return nil
+}
+
+// keepsOrder reports whether a group is ordered or follows lite topics, once changes are made to its attributes.
+func keepsOrder(cfg wire.SubscriptionGroup, changes map[string]string) bool {
+	return cfg.ConsumeMessageOrderly || overlaid(cfg.Attributes, changes)[wire.AttrLiteParent] != ""
+}
+
+// retriesAfterChange returns the retries of a group that begins or ceases to keep an order. A number that somebody has chosen stays.
+func retriesAfterChange(retries int32, ordered bool) int32 {
+	switch {
+	case ordered && retries == wire.DefaultRetries:
+		return wire.UnlimitedRetries
+	case !ordered && retries == wire.UnlimitedRetries:
+		return wire.DefaultRetries
+	}
+	return retries
 }
 
 func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {

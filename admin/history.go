@@ -150,6 +150,15 @@ func (a *Client) History(ctx context.Context, topic, id string, traceTopics ...s
 		switch group, ok := owners[r.destination()]; {
 		case r.givenUp():
 			h.Events = append(h.Events, txn.givenUpEvent(r))
+		case ok && r.continuesWait():
+			// The copy before was not the retry yet.
+			isEarly := func(e Event) bool {
+				return e.Kind == EventRetried && e.Group == group && e.Attempt == int(r.ReconsumeTimes)+1
+			}
+			h.Events, newest[group] = slices.DeleteFunc(h.Events, isEarly), r
+			if !r.waiting() {
+				h.Events = append(h.Events, r.event(group))
+			}
 		case ok && r.half() && !newest[""].waiting(): // Apache's brokers may go on checking after a commit
 			h.Events = append(h.Events, r.event(group))
 		case ok:
@@ -197,6 +206,9 @@ func unlessDenied(err error) error {
 	return err
 }
 
+// continuesWait reports whether a record is a further step of the wait for a retry; see consumer.RetryAfter.
+func (r *record) continuesWait() bool { return wire.IsRetryStep(r.Properties, r.ReconsumeTimes) }
+
 // event returns why a copy of a message was stored. group is "" if it is meant for all groups.
 func (r *record) event(group string) Event {
 	e := Event{Time: time.UnixMilli(r.StoreTime), Group: group, By: r.broker, Attempt: int(r.ReconsumeTimes)}
@@ -214,6 +226,9 @@ func (r *record) event(group string) Event {
 		e.Kind, e.Detail = EventStored, fmt.Sprintf("queue %d, offset %d", r.QueueID, r.QueueOffset)
 	case r.waiting():
 		e.Kind = EventRetryScheduled
+		if wait, ok := wire.ParseRetryWait(r.Properties.Text(wire.PropRetryWait), r.ReconsumeTimes); ok {
+			e.Detail = "for " + (time.Duration(max(wait.Due-wait.Sent, 0)) * time.Millisecond).Round(time.Second).String()
+		}
 	case wire.IsDLQTopic(string(r.Topic)):
 		e.Kind, e.Detail = EventDeadLettered, r.reason()
 	case r.ReconsumeTimes == 0:

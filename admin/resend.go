@@ -88,23 +88,23 @@ func (a *Client) ResendSelected(ctx context.Context, group string, sel DeadLette
 
 // resending is the state of a call that goes through dead letters, at one broker.
 type resending struct {
-	a            *Client
-	rt           *client.Runtime
-	group, topic string // on the wire
-	done         []ResendResult
-	readsRetries bool                     // checkReadsRetries has passed
-	refusesV2    bool                     // the broker has refused a send to %RETRY%group+topic
-	popTopics    map[string]string        // results of popRetryTopic, by original topic
-	ordered      bool                     // the group's setting
-	noRetries    bool                     // the group has no retry queues, so a broker would drop what is sent back
-	locked       bool                     // the broker makes dead letters of copies, because the group has locks
-	lockChecked  bool                     // checkLocks has asked the members
-	members      *wire.ConsumerConnection // nil until the current batch has asked
-	histories    map[string]retryHistory  // by original topic
-	moveTo       retryKind                // set by MoveRetries
-	marked       []string                 // by markPopTopic
-	batchSize    int
-	pending      map[[2]string]bool // the id and origin of each pending letter so far
+	a              *Client
+	rt             *client.Runtime
+	group, topic   string // on the wire
+	done           []ResendResult
+	readsRetries   bool                     // checkReadsRetries has passed
+	refusesV2      bool                     // the broker has refused a send to %RETRY%group+topic
+	popTopics      map[string]string        // results of popRetryTopic, by original topic
+	ordered        bool                     // the group's setting
+	losesSendBacks bool                     // the group's retryQueueNums make a broker drop or strand what is sent back
+	locked         bool                     // the broker makes dead letters of copies, because the group has locks
+	lockChecked    bool                     // checkLocks has asked the members
+	members        *wire.ConsumerConnection // nil until the current batch has asked
+	histories      map[string]retryHistory  // by original topic
+	moveTo         retryKind                // set by MoveRetries
+	marked         []string                 // by markPopTopic
+	batchSize      int
+	pending        map[[2]string]bool // the id and origin of each pending letter so far
 
 	sel             DeadLetterSelection
 	discards        bool // instead of resending

@@ -30,7 +30,7 @@ func (s *resending) checkLocks(ctx context.Context, addr string) {
 
 // canSendBack reports whether the broker's copy of a letter would reach the handler of its original topic.
 func (s *resending) canSendBack(l *letter) bool {
-	return l.to == wire.RetryTopic(s.group) && !s.noRetries && l.Properties.Text(wire.PropRetryTopic) == l.originTopic()
+	return l.to == wire.RetryTopic(s.group) && !s.losesSendBacks && l.Properties.Text(wire.PropRetryTopic) == l.originTopic()
 }
 
 // sendBack asks the broker to copy a letter to the retry topic.

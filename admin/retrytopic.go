@@ -198,7 +198,11 @@ func (s *resending) checkReadsRetries(ctx context.Context, addr string) error {
 		return liteError{s.rt.Unwrap(s.group), s.rt.Unwrap(parent), liteRetries}
 	}
 	s.ordered = g.ConsumeMessageOrderly
-	s.noRetries = found && g.RetryQueues <= 0
+	s.losesSendBacks = found && g.RetryQueues <= 0
+	if g.RetryQueues > 1 { // Apache's brokers choose any of these queues, even if the topic has fewer.
+		retries, exists, err := topicAt(ctx, s.rt, addr, wire.RetryTopic(s.group))
+		s.losesSendBacks = err != nil || exists && retries.ReadQueues < g.RetryQueues
+	}
 	s.readsRetries = true
 	return nil
 }

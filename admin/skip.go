@@ -232,7 +232,7 @@ func (s *skipping) storeDeadLetter(ctx context.Context, m *rocketmq.MessageView)
 		Offset: position, Group: group, DelayLevel: -1, OriginMsgID: m.ID, OriginTopic: topic, BrokerName: s.queue.Broker,
 		HasMax: true, // old brokers fail without it
 	}}
-	if view.OpensLiteTopic(m) { // a retry whose count is above its limit
+	if !view.BrokerCanCopy(m) { // a retry whose count is above its limit
 		req = view.Copy(view.RecordOf(m, 0, m.Record.Flag), wire.SendRequest{
 			Group: []byte(group), Topic: []byte(wire.RetryTopic(group)), BrokerName: []byte(s.queue.Broker), DefaultTopicQueues: 1, ReconsumeTimes: 2, MaxReconsumeTimes: 1,
 		}, wire.PropRetryTopic, topic)

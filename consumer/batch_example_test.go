@@ -32,7 +32,8 @@ func ExampleBatchWait() {
 	// Output: one call with 6 messages
 }
 
-func ExampleRetryUndecodable() {
+// An ordered consumer waits at a message that it cannot decode.
+func ExampleUndecodable() {
 	err := withBodies(1, []string{"<payment/>", "42"}, func(ctx context.Context, client *rocketmq.Client, stop func()) error {
 		logAttempts := consumer.PerMessage(func(ctx context.Context, m *rocketmq.MessageView, next func(context.Context) error) error {
 			err := next(ctx)
@@ -43,7 +44,7 @@ func ExampleRetryUndecodable() {
 			return err
 		})
 		book := consumer.Typed(func(context.Context, *int, *rocketmq.MessageView) error { return nil })
-		c, err := consumer.NewOrdered(client, "ledger", consumer.RetryUndecodable(),
+		c, err := consumer.NewOrdered(client, "ledger",
 			consumer.WithMiddleware(logAttempts), consumer.Subscribe("orders", selector.All(), book))
 		if err != nil {
 			return err

@@ -18,10 +18,9 @@ import (
 // every 5 s, are handled again if the member crashes. A reset may not reach a member that is
 // stopped, and brokers before 5.0 refuse one.
 //
-// A failed message is logged and dropped, as in Java's client, because the broker cannot
-// redeliver a message to one member. [RetryAfter] and [DeadLetter] are failures like any
-// other, and [WithMaxAttempts] is not allowed. A handler that must succeed has to retry by
-// itself.
+// The broker cannot redeliver a message to one member, so a failed message is retried in the process, without a limit. That
+// includes one that cannot be decoded. It holds the stored offset meanwhile, and later messages pass it up to the [Span]. There are
+// no dead letters: [DeadLetter] and [WithMaxAttempts] log the message and drop it.
 //
 // [WithStrategy] is not allowed. A queue that is new to the store is read from its beginning. If the
 // member has started at the end with an empty store, one that appears while it runs is read from the first message stored

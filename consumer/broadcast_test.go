@@ -146,8 +146,7 @@ func TestBroadcastAllMembersReceiveAll(t *testing.T) {
 	})
 }
 
-// Whatever the handler returns, the message leaves the cache and the offset advances.
-// Nothing is sent back to the broker.
+// A broadcast drops a message after its last attempt. Nothing is sent back to the broker.
 func TestFailedMessageIsDropped(t *testing.T) {
 	fail := errors.New("no")
 	outcomes := map[string]func(msgs []*rocketmq.MessageView) error{
@@ -169,7 +168,7 @@ func TestFailedMessageIsDropped(t *testing.T) {
 				store := &scriptedStore{}
 				logs := &logRecords{}
 				var calls received
-				c := start(t, newBroadcast(t, b.client(logs.option()), consumer.Broadcast(store), earliest,
+				c := start(t, newBroadcast(t, b.client(logs.option()), consumer.Broadcast(store), earliest, consumer.WithMaxAttempts(1),
 					consumer.Subscribe("T", selector.All(), consumer.HandlerFunc(func(_ context.Context, msgs []*rocketmq.MessageView) error {
 						calls.add(msgs...)
 						return outcome(msgs)
@@ -190,6 +189,36 @@ func TestFailedMessageIsDropped(t *testing.T) {
 	}
 }
 
+// By default a broadcast gives up on no message. One that fails holds the stored offset, and later ones pass it.
+func TestBroadcastRetriesInItsProcess(t *testing.T) {
+	for name, failure := range map[string]error{"error": errNo, "undecodable": consumer.Undecodable(errNo)} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, b *fake) {
+				b.topic("T", 1)
+				putMany(b, 0, 0, 3)
+				store := &scriptedStore{}
+				var got received
+				c := start(t, newBroadcast(t, b.client(), consumer.Broadcast(store), earliest, subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
+					got.add(m)
+					if m.Offset == 1 && m.Attempt < 30 {
+						return failure
+					}
+					return nil
+				})))
+				synctest.Sleep(20 * time.Second)
+				require.Equal(t, map[string]int{"0": 1, "1": 4, "2": 1}, got.bodies(), "after 1 s, 5 s and 10 s")
+				require.EqualValues(t, 1, store.offset(0))
+				synctest.Sleep(30 * time.Minute)
+				require.Equal(t, map[string]int{"0": 1, "1": 30, "2": 1}, got.bodies())
+				require.EqualValues(t, 3, store.offset(0))
+				require.NoError(t, c.stop())
+				require.Empty(t, b.sendBacks)
+				require.Empty(t, b.sends)
+			})
+		})
+	}
+}
+
 // Messages that the handler has not attempted are delivered again.
 func TestBroadcastRedeliversUntried(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
@@ -198,7 +227,7 @@ func TestBroadcastRedeliversUntried(t *testing.T) {
 			b.put("T", 0, fmt.Sprint(i))
 		}
 		var got received
-		c := start(t, newBroadcast(t, b.client(), earliest,
+		c := start(t, newBroadcast(t, b.client(), earliest, consumer.WithMaxAttempts(1),
 			consumer.Subscribe("T", selector.All(), consumer.HandlerFunc(func(_ context.Context, msgs []*rocketmq.MessageView) error {
 				got.add(msgs[0])
 				return consumer.Acked(0, errors.New("no"))
@@ -499,9 +528,6 @@ func TestBroadcastOptions(t *testing.T) {
 	defer func() { require.NoError(t, cl.Close(context.Background())) }()
 	sub := subscribeT(ignore)
 	broadcast := consumer.Broadcast(nil)
-	_, err = consumer.NewPush(cl, "G", sub, broadcast, consumer.WithMaxAttempts(3))
-	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
-	require.ErrorContains(t, err, "WithMaxAttempts: with Broadcast a message has one attempt")
 	_, err = consumer.NewPush(cl, "G", sub, broadcast, consumer.Broadcast(consumer.MemoryOffsets()))
 	require.NoError(t, err, "the last option counts")
 }

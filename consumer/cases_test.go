@@ -63,7 +63,7 @@ func TestPanickingHandlerSentBack(t *testing.T) {
 }
 
 // A failing message with a broker that accepts neither send-backs nor new messages. The consumer
-// keeps the failed message and retries it every 5 s with increasing Attempt. The offset
+// keeps the failed message and retries it after the usual pauses with increasing Attempt. The offset
 // does not pass it. All 20 workers remain usable.
 func TestPanickingHandlerKeepsMessage(t *testing.T) {
 	t.Parallel()
@@ -103,7 +103,7 @@ func TestPanickingHandlerKeepsMessage(t *testing.T) {
 				done[string(m.Body)] = true
 				return nil
 			})))
-		synctest.Sleep(17 * time.Second)
+		synctest.Sleep(102 * time.Second)
 		mu.Lock()
 		require.Equal(t, []int{1, 2, 3, 4}, attempts)
 		require.Equal(t, 1, views[0].Attempt, "a retry does not change the messages of an earlier call")
@@ -120,7 +120,7 @@ func TestPanickingHandlerKeepsMessage(t *testing.T) {
 		mu.Lock()
 		cured = true
 		mu.Unlock()
-		synctest.Sleep(11 * time.Second)
+		synctest.Sleep(130 * time.Second)
 		require.EqualValues(t, 200, b.stored("T", 0))
 		require.NoError(t, c.stop())
 	})

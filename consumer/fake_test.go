@@ -227,6 +227,9 @@ func (f *fake) serve(r *remoting.Request) {
 		f.offset(r)
 	case wire.ReqConsumerSendMsgBack:
 		f.sendBack(r)
+	case wire.ReqGetSubscriptiongroupConfig:
+		group := wire.NewSubscriptionGroup(r.Frame().Text("group"))
+		r.Reply(wire.RespSuccess, "", nil, group.AppendJSON(nil))
 	case wire.ReqLockBatchMQ:
 		f.lock(r)
 	case wire.ReqUnlockBatchMQ:

@@ -27,7 +27,7 @@ import (
 // A panic is logged with its stack and treated as a failure. So are runtime.Goexit, as in t.Fatal, and an error
 // whose methods panic, such as a nil pointer of an error type. A message whose body
 // cannot be decompressed is not passed to the handler; it is logged and goes to the
-// dead-letter topic. With [Broadcast], failed messages are logged and dropped.
+// dead-letter topic, but an ordered consumer and a [Broadcast] retry it.
 //
 // The context ends
 //

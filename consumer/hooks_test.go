@@ -183,8 +183,8 @@ func TestHookConsumeBroadcast(t *testing.T) {
 		}
 		s := &hookRecorder{}
 		c := start(t, newPush(t, b.client(rocketmq.WithHooks(s)), consumer.Broadcast(nil), earliest, subscribeT(failByBody)))
-		synctest.Sleep(time.Second)
-		require.Equal(t, map[string][]string{"good": {"done"}, "bad": {"dropped"}, "later": {"dropped"}, "dead": {"dropped"}}, s.outcomes())
+		synctest.Sleep(time.Minute)
+		require.Equal(t, map[string][]string{"good": {"done"}, "bad": {"retry", "done"}, "later": {"retry", "done"}, "dead": {"dropped"}}, s.outcomes())
 		require.NoError(t, c.stop())
 	})
 }

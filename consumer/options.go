@@ -70,13 +70,6 @@ type HandlerOption interface {
 	PopOption
 }
 
-// BackoffOption is an option of the consumers that choose the time of a retry: [NewOrdered] and
-// [NewPop].
-type BackoffOption interface {
-	OrderedOption
-	PopOption
-}
-
 // RetryOption is an option of the consumers whose failed messages are redelivered:
 // [NewPush], [NewOrdered], [NewPop] and [NewSimple]. Of these, [NewLitePull] takes only [WithDrainTimeout].
 type RetryOption interface {
@@ -281,10 +274,12 @@ func WithStrategy(s rebalance.Strategy) RebalanceOption {
 // it goes to the group's dead-letter topic, %DLQ%group. The default is the limit
 // that the brokers have for the group, 17 attempts unless it was changed; an
 // [Ordered] consumer, or a [Pop] with [InOrder], has no limit by default, as in Java's client.
+// Nor has a [Broadcast], which drops a message after n attempts.
 // Over gRPC, the proxy also limits deliveries to the group's attempts; see package grpcmq.
 //
 // If no broker can store the dead letter, a consumer with handlers keeps the message
-// and tries to store it again, without another call of the handler.
+// and tries to store it again, without another call of the handler. If brokers refuse it as illegal, because it
+// exceeds their limits, the consumer logs an error and stops trying. The message then holds up its queue.
 //
 // For a message that ends the process instead of failing, see [Pop] and docs/TROUBLESHOOTING.md.
 //
@@ -300,7 +295,7 @@ func WithMaxAttempts(n int) RetryOption {
 
 // WithDeadLetterReason sets whether a dead letter gets the first 256 characters of its last error, which
 // [rocketmq.MessageView.DeadLetterReason] returns. The default is true. Whoever may read the dead letters sees
-// the errors, so turn it off if they contain secrets. The reason of [Undecodable] is always stored.
+// the errors. Queries and user information of URLs are hidden, so turn it off if they contain other secrets. The reason of [Undecodable] is always stored.
 //
 // To attach the error, the consumer must know which attempt is the last. It cannot learn the group's limit behind
 // Apache's proxy, or if it may not read its group. It then assumes 17. If your group has another limit, set
@@ -312,14 +307,18 @@ func WithDeadLetterReason(on bool) HandlerOption {
 	return option(func(c *config) { c.noReasons = !on })
 }
 
-// WithBackoff sets the pauses between the attempts of a message: first after the first
-// failure, then twice as long each time, up to limit, which is at most [MaxInvisible]. [RetryAfter] takes
-// precedence. By default an ordered consumer always waits 1 s, and a [Pop] as long as a [Push].
-func WithBackoff(first, limit time.Duration) BackoffOption {
+// WithBackoff sets the pauses between the attempts of a message: first after the first failure, then twice as
+// long each time, up to limit. They are kept like the time of [RetryAfter], which takes precedence.
+//
+// By default an ordered consumer always waits 1 s, and a [Broadcast] from 1 s up to a minute. The others follow the broker's
+// delay levels: 10 s, 30 s, 1 min and so on, up to 2 h.
+//
+// At a port that only has gRPC, a consumer without order is refused if limit is above [MaxInvisible].
+func WithBackoff(first, limit time.Duration) HandlerOption {
 	return option(func(c *config) {
 		c.duration("WithBackoff", first)
-		if limit < first || limit > MaxInvisible {
-			c.fault("WithBackoff", "the limit %s is not between the first pause and %s", limit, MaxInvisible)
+		if limit < first {
+			c.fault("WithBackoff", "the limit %s is below the first pause", limit)
 		}
 		c.backoff = retry.Policy{Min: first, Max: limit}
 	})

@@ -36,7 +36,7 @@ var options = map[string]struct {
 	"OnStuck":              {consumer.OnStuck, "Push Ordered Pop Streams"},
 	"WithTrace":            {consumer.WithTrace, "Push Ordered Pop Streams"},
 	"WithDeadLetterReason": {consumer.WithDeadLetterReason, "Push Ordered Pop Streams"},
-	"WithBackoff":          {consumer.WithBackoff, "Ordered Pop Streams"},
+	"WithBackoff":          {consumer.WithBackoff, "Push Ordered Pop Streams"},
 	"WithInvisible":        {consumer.WithInvisible, "Pop Streams"},
 	"InOrder":              {consumer.InOrder, "Pop Streams"},
 	"OnNameLost":           {consumer.OnNameLost, "Streams"},

@@ -16,6 +16,7 @@ import "github.com/gorocketmq/rocketmq"
 //     Then the same message is delivered again, before any other.
 //   - There is no limit of attempts by default. With [WithMaxAttempts], or after
 //     [DeadLetter], the message goes to the dead-letter topic and the queue continues.
+//   - A message that cannot be decoded fails like any other; see [Undecodable].
 //   - If a call with several messages fails, all of them are delivered again. [Acked]
 //     and [BatchError] exclude the messages before the first failure.
 //   - The Attempt of a message starts at 1 again when another member takes over the

@@ -13,11 +13,19 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
-// RetryAfter returns an error with which a [Handler] asks for a retry after d. An
-// [Ordered] consumer suspends the queue or the key for d, and a [Pop] hides the message for d. For a
-// [Push], d is rounded up to one of the broker's delay levels, or down to the longest. By default they are 1 s, 5 s, 10 s, 30 s,
-// 1 to 10 min in steps of 1 min, 20 min, 30 min, 1 h and 2 h. A member that is behind a proxy, or may not read the
-// broker's configuration, assumes these, and logs a warning if retries come at other times. A nil err is still a failure.
+// RetryAfter returns an error with which a [Handler] asks for a retry after d, however long that is. A nil err is still a failure.
+//
+// For a [Push] the message waits at the broker, so the time holds across restarts. The retry is not early by the members' clocks, and
+// at most a tenth of d or a second late. If the broker has no delay level of that length, the message waits in several steps, each of
+// which stores a copy: with the default levels, twelve for a day. A step calls no handler and is no attempt. Other clients in the group,
+// such as Java's, handle the message after any step. A member behind a proxy, or one that may not read the broker's configuration,
+// assumes the default levels. If one is longer, the retries that reveal this to the member are late.
+//
+// A [Pop], and a Push over gRPC, hide the message for d, and Apache's brokers can add some seconds. Beyond [MaxInvisible], a Pop
+// uses steps, too. At a port that only has gRPC, the member instead hides the message again while it runs; if it stops,
+// the message comes within MaxInvisible.
+//
+// An ordered consumer and a [Broadcast] wait in their process, so the retry comes at once after a restart or when the queue moves.
 func RetryAfter(d time.Duration, err error) error {
 	return &retryAfter{d, err}
 }
@@ -100,11 +108,14 @@ var errUntried = Acked(0, nil)
 
 // DeadLetter returns an error with which a [Handler] sends the message to the group's
 // dead-letter topic, %DLQ%group, without further retries. A nil err is still a failure.
-// A message that was read from a dead-letter topic stays there and is skipped.
+// A message that was read from a dead-letter topic stays there and is skipped, and a [Broadcast] drops the message.
 func DeadLetter(err error) error { return &deadLetter{err: err} }
 
-// Undecodable is like [DeadLetter], for a message that the handler cannot decode. It also stores the first
-// 256 characters of err with the dead letter, where [rocketmq.MessageView.DecodeFailure] returns them.
+// Undecodable returns an error for a message that the handler cannot decode. A retry would not help, so the message becomes a
+// dead letter at once, unless the consumer has [RetryUndecodable]. [rocketmq.MessageView.DecodeFailure] returns the first 256 characters of err there.
+//
+// In an ordered consumer it is a failure like any other, because the next message of its key must not pass. The consumer waits
+// until you deploy a handler that can decode the message, or skip it with "rmq msg skip". A [Broadcast] retries it, too.
 func Undecodable(err error) error {
 	if err == nil {
 		err = errors.New("cannot decode the message")
@@ -112,12 +123,11 @@ func Undecodable(err error) error {
 	return &deadLetter{err: err, decodeFailure: cmp.Or(err.Error(), "cannot decode the message")}
 }
 
-// RetryUndecodable makes a message that cannot be decoded fail like any other, instead of becoming a dead letter at once. That
-// covers [Undecodable], [Typed] and typed events, and with order also a body that cannot be decompressed.
+// RetryUndecodable makes a consumer without order retry a message that cannot be decoded like any other, instead of making it a
+// dead letter at once. That covers [Undecodable], [Typed] and typed events. Use it if a member with a newer version may be able to
+// decode the message. Ordered consumers and a [Broadcast] always retry, so it changes nothing for them.
 //
-// Use it where no message may be left out, as in a ledger: an [Ordered] consumer then waits at the message until you deploy
-// a handler that can decode it, or skip it with "rmq msg skip". [WithMaxAttempts] still applies, and [Broadcast] refuses it. Middleware sees the
-// error of the handler, for which [OutcomeOf] reports a dead letter.
+// Middleware sees the error of the handler, for which [OutcomeOf] reports a dead letter.
 func RetryUndecodable() HandlerOption {
 	return option(func(c *config) { c.retryUndecodable = true })
 }
@@ -127,7 +137,13 @@ type deadLetter struct {
 	decodeFailure string
 }
 
-func (e *deadLetter) Error() string { return withCause("dead letter", ": ", e.err) }
+func (e *deadLetter) Error() string {
+	if e.decodeFailure != "" { // It depends on the consumer whether that is a dead letter.
+		return e.err.Error()
+	}
+	return withCause("dead letter", ": ", e.err)
+}
+
 func (e *deadLetter) Unwrap() error { return e.err }
 
 // Acked returns an error with which a [Handler] reports that the first n messages of a

@@ -61,6 +61,10 @@ func TestOutcomesInsideOtherErrors(t *testing.T) {
 				for _, s := range b.sendBacks {
 					got[s.Offset] = s.DelayLevel
 				}
+				for _, s := range b.sends {
+					require.Equal(t, "5", s.props.Text("DELAY"))
+					got[int64(s.body[0]-'0')] = minute
+				}
 				require.Equal(t, tc.want, got)
 				require.NoError(t, c.stop())
 				require.EqualValues(t, 4, b.stored("T", 0))
@@ -81,7 +85,7 @@ func TestFailuresInTheLog(t *testing.T) {
 	}{
 		"first attempt":         {0, errNo, nil, again, 10 * time.Second},
 		"third attempt":         {2, errNo, nil, again, time.Minute},
-		"with a delay":          {0, consumer.RetryAfter(7*time.Second, errNo), nil, again, 10 * time.Second},
+		"with a delay":          {0, consumer.RetryAfter(7*time.Second, errNo), nil, again, 7 * time.Second},
 		"last attempt":          {2, errNo, []consumer.PushOption{consumer.WithMaxAttempts(3)}, last, nil},
 		"dead letter":           {0, consumer.DeadLetter(errNo), nil, last, nil},
 		"the broker's limit":    {16, errNo, nil, last, nil},

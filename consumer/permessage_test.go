@@ -165,7 +165,7 @@ func TestLedgerWaitsAtUndecodableBody(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
 		var deployed atomic.Bool
 		booked := make(chan int, 10)
-		c := start(t, newOrdered(t, b.Client(t), consumer.RetryUndecodable(), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
+		c := start(t, newOrdered(t, b.Client(t), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
 			switch {
 			case number(m) == 0 && !deployed.Load():
 				return consumer.Undecodable(errNo)

@@ -26,8 +26,7 @@ import (
 //     the message becomes a dead letter. Other calls of the consumer are held back for at most 30 s before it and 30 s during it; if
 //     that was not enough and the process has ended, the next last call holds them back without a limit. With only
 //     gRPC, the message comes until the proxy makes a dead letter. [InOrder] has no last calls.
-//   - [RetryAfter] is not rounded to a delay level, but limited to [MaxInvisible]. Apache's
-//     brokers may deliver a retry some seconds late.
+//   - A failed message is hidden until its retry, which Apache's brokers may deliver some seconds late; see [RetryAfter].
 //   - Without [InOrder], brokers do not tell it of a reset, so a reset does not end its running calls.
 //   - [CacheMessages] and [CacheBytes] apply to the whole topic. [Span] does not apply.
 //     It takes no messages from a broker that is behind with its acknowledgements.

@@ -190,8 +190,8 @@ func TestPopRetries(t *testing.T) {
 				last.Store(int64(time.Since(began) / time.Second))
 				return errRandom
 			}, consumer.Concurrency(1))))
-		time.Sleep(2 * time.Minute)
-		require.Equal(t, map[bool]string{true: "0 1 2 0#2 0#3", false: "0 0#2 0#3 1 2"}[form == nil], calls.String())
+		time.Sleep(3 * time.Minute)
+		require.Equal(t, map[bool]string{true: "0 1 2 0#2 0#3", false: "0 0#2 0#3 1 1#2 1#3 2"}[form == nil], calls.String())
 		require.InDelta(t, 49, last.Load(), 2)
 		dead := b.DeadLetters("G")
 		require.Len(t, dead, 2)

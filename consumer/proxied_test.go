@@ -265,8 +265,8 @@ func TestHeldPullsLeaveADeadNetworkWithTheOtherRequests(t *testing.T) {
 // Apache's proxy also drops small answers if hundreds pile up.
 func TestRequestsTakeTurnsAtTheProxy(t *testing.T) {
 	const n = 1000
-	for op, begin := range map[testbroker.Op]func(t *testing.T, cluster *testbroker.Cluster){
-		testbroker.SendMessage: func(t *testing.T, cluster *testbroker.Cluster) {
+	for _, begin := range map[string]func(t *testing.T, cluster *testbroker.Cluster){
+		"sends": func(t *testing.T, cluster *testbroker.Cluster) {
 			p, err := producer.New(cluster.Client(t), producer.WithAutoBatch(false))
 			require.NoError(t, err)
 			var sends sync.WaitGroup
@@ -278,7 +278,7 @@ func TestRequestsTakeTurnsAtTheProxy(t *testing.T) {
 				})
 			}
 		},
-		testbroker.SendBack: func(t *testing.T, cluster *testbroker.Cluster) {
+		"retries": func(t *testing.T, cluster *testbroker.Cluster) {
 			start(t, newPush(t, cluster.Client(t), earliest, subscribeT(func(context.Context, *rocketmq.MessageView) error {
 				return errors.New("it fails")
 			})))
@@ -286,13 +286,12 @@ func TestRequestsTakeTurnsAtTheProxy(t *testing.T) {
 	} {
 		virtual(t, 4, func(t *testing.T, cluster *testbroker.Cluster) {
 			sendMany(t, cluster.Client(t), "T", 0, n)
-			hasTopic := func(c *testbroker.Call) bool { return c.Topic != "" } // not the request that creates the retry topic
-			held := cluster.On(op).Where(hasTopic).Hold()
+			held := cluster.On(testbroker.SendMessage).Hold()
 			begin(t, cluster)
 			require.NoError(t, held.Wait(t.Context(), 1))
 			time.Sleep(100 * time.Millisecond)
 			require.Equal(t, 128, held.Hits())
-			all := cluster.On(op).Where(hasTopic).Observe(func(*testbroker.Call) {})
+			all := cluster.On(testbroker.SendMessage).Observe(func(*testbroker.Call) {})
 			held.Release()
 			time.Sleep(5 * time.Second)
 			require.Equal(t, n, held.Hits()+all.Hits())

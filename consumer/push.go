@@ -46,7 +46,11 @@ import (
 // # Retries
 //
 // A member sends up to 1024 failed messages back to each broker at a time, and further ones wait. It also
-// handles the retries that POP or gRPC have left in its group.
+// handles the retries that POP or gRPC have left in its group. While no broker takes a message, or the group's retry topic
+// has no queue, the message waits for its next attempt in the process.
+//
+// While ordered members have locked a queue of the group, Apache's brokers of 5.x make a dead letter of each retry that a member
+// copies itself: one with a chosen pause, and any behind a proxy. So stop all members before you change a group from [Ordered] to Push.
 //
 // # Master down
 //
@@ -123,16 +127,10 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	if cfg.store != nil && cfg.strategy != nil {
 		cfg.fault("WithStrategy", "Broadcast reads all queues, there is nothing to divide: leave WithStrategy out")
 	}
-	if cfg.store != nil && cfg.attempts != 0 {
-		cfg.fault("WithMaxAttempts", "with Broadcast a message has one attempt")
-	}
-	if cfg.store != nil && cfg.retryUndecodable {
-		cfg.fault("RetryUndecodable", "with Broadcast a message has one attempt")
-	}
 	if err := cfg.err(); err != nil {
 		return err
 	}
-	if err := cfg.needsRemoting(); err != nil && bridge.Of(c).Runtime.OnlyGRPC() {
+	if err := cfg.needsRemoting(ordered); err != nil && bridge.Of(c).Runtime.OnlyGRPC() {
 		return err
 	}
 	m.group, m.handle, m.store, m.drain = group, bridge.Of(c), cfg.store, cfg.drain
@@ -163,7 +161,7 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 }
 
 // needsRemoting returns why the options rule out a gRPC port, or nil.
-func (c *config) needsRemoting() error {
+func (c *config) needsRemoting(ordered bool) error {
 	switch {
 	case c.store != nil:
 		return client.NotOverGRPC("consumer.Broadcast", "give each member a group of its own")
@@ -171,6 +169,8 @@ func (c *config) needsRemoting() error {
 		return client.NotOverGRPC("a start position", "leave StartFrom out and give the group its offsets with rmq group create --topic, or rmq group reset")
 	case c.strategy != nil || c.onRebalance != nil:
 		return client.NotOverGRPC("dividing queues", "leave WithStrategy and OnRebalance out")
+	case c.backoff.Max > MaxInvisible && !ordered:
+		return client.NotOverGRPC("a pause of more than "+MaxInvisible.String(), "lower the limit of WithBackoff")
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (m *member) newInner(cfg *config) error {
 		Config:        cfg.common(m.handle, m.group),
 		Subscriptions: cfg.subscriptions(), Defaults: defaultSettings(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
 		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff, Reasons: !cfg.noReasons,
-		Invisible: cfg.invisible, Unsupported: cfg.needsRemoting(), RetryUndecodable: cfg.retryUndecodable,
+		Invisible: cfg.invisible, Unsupported: cfg.needsRemoting(m.Info().Ordered), RetryUndecodable: cfg.retryUndecodable,
 	}
 	hc.Values = func(ctx context.Context) context.Context { return memberContext{ctx, m} }
 	if cfg.onStuck != nil {

@@ -5,6 +5,7 @@ import (
 	"compress/zlib"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -78,6 +79,10 @@ func TestFailedMessageIsResent(t *testing.T) {
 				}
 				if name == "dead letter" { // its header says 2
 					want["RECONSUME_TIME"] = "1"
+				}
+				if name == "with a delay" {
+					now := time.Now()
+					want["RETRY_WAIT"] = fmt.Sprintf("%d,%d,5,0,3", now.Add(time.Minute).UnixMilli(), now.UnixMilli())
 				}
 				require.Equal(t, want, s.props.Map())
 				require.NoError(t, c.stop())

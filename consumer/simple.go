@@ -9,13 +9,14 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // Limits of the invisible duration, see [Simple.Receive]. Apache's brokers redeliver a
 // message some seconds late.
 const (
 	MinInvisible = time.Second
-	MaxInvisible = 12 * time.Hour
+	MaxInvisible = retrypolicy.MaxInvisible
 )
 
 // Simple receives messages on request, and the application acknowledges each of them.
@@ -62,7 +63,7 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 		return nil, err
 	}
 	h := bridge.Of(c)
-	if err := cfg.needsRemoting(); err != nil && h.Runtime.OnlyGRPC() {
+	if err := cfg.needsRemoting(false); err != nil && h.Runtime.OnlyGRPC() {
 		return nil, err
 	}
 	var subs []pop.Subscription
@@ -71,7 +72,7 @@ func NewSimple(c *rocketmq.Client, group string, opts ...SimpleOption) (*Simple,
 	}
 	inner, err := pop.New(pop.Config{
 		Runtime: h.Runtime, Group: group, Subscriptions: subs, FromEarliest: cfg.startOrDefault().Kind() == rocketmq.PositionEarliest,
-		MaxAttempts: cfg.attempts, DrainTimeout: cfg.drain, Logger: h.Logger, Unsupported: cfg.needsRemoting(),
+		MaxAttempts: cfg.attempts, DrainTimeout: cfg.drain, Logger: h.Logger, Unsupported: cfg.needsRemoting(false),
 		Adopt: func(end func(context.Context) error) (func(), error) { return h.Adopt(end, cfg.drain) },
 	})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 // traceTopicEnable. Any other topic must have been created, and belongs to the client's
 // namespace. The default is that of [rocketmq.WithTrace], or no traces.
 //
-// Whoever may read the trace topic sees the errors, so keep secrets out of them.
+// Whoever may read the trace topic sees the errors. Queries and user information of URLs are hidden; keep other secrets out of them.
 //
 // Tracing never delays a message or makes it fail. Records are sent in the background, at the
 // latest after 5 s. Records that cannot be sent, or that are produced faster than they can be

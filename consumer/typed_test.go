@@ -56,7 +56,7 @@ func (s *invoices) consume(ordered bool, h consumer.Handler) []*rocketmq.Message
 	var c testbroker.Runner
 	var err error
 	if ordered {
-		c, err = consumer.NewOrdered(s.Client(s.t), "billing", sub, start)
+		c, err = consumer.NewOrdered(s.Client(s.t), "billing", sub, start, consumer.WithMaxAttempts(1))
 	} else {
 		c, err = consumer.NewPush(s.Client(s.t), "billing", sub, start)
 	}
@@ -198,7 +198,7 @@ func TestUndecodableMessageIsKeptIfItsCopyIsRefused(t *testing.T) {
 }
 
 func TestUndecodableWithoutCause(t *testing.T) {
-	require.EqualError(t, consumer.Undecodable(nil), "dead letter: cannot decode the message")
+	require.EqualError(t, consumer.Undecodable(nil), "cannot decode the message")
 }
 
 func TestDecodeFailureOutlastsAnOutage(t *testing.T) {

@@ -116,7 +116,7 @@ func TestUnreadableMessagesBecomeDeadLetters(t *testing.T) {
 	}
 }
 
-// An ordered consumer continues after an unreadable message as soon as the dead letter
+// With a limit of attempts, an ordered consumer continues after an unreadable message as soon as the dead letter
 // is stored.
 func TestUnreadableMessagesInOrder(t *testing.T) {
 	for _, batch := range []int{1, 16} {
@@ -127,7 +127,7 @@ func TestUnreadableMessagesInOrder(t *testing.T) {
 				b.on(wire.ReqSendMessageV2, func(r *remoting.Request) bool { return refusing.Load() && reject(r) })
 				b.on(wire.ReqConsumerSendMsgBack, func(r *remoting.Request) bool { return refusing.Load() && reject(r) })
 				var o sequence
-				c := start(t, newOrdered(t, b.client(), subscribeT(o.handle, consumer.Batch(batch))))
+				c := start(t, newOrdered(t, b.client(), consumer.WithMaxAttempts(1), subscribeT(o.handle, consumer.Batch(batch))))
 				synctest.Sleep(time.Minute)
 				require.Empty(t, o.String(), "the dead letter of the first message is not stored yet")
 				refusing.Store(false)
@@ -141,7 +141,7 @@ func TestUnreadableMessagesInOrder(t *testing.T) {
 	}
 }
 
-// An ordered consumer retries a failed message before it goes on to an unreadable one.
+// An ordered consumer retries a failed message before it goes on to an unreadable one. It waits there, too.
 func TestUnreadableMessageAfterFailureInOrder(t *testing.T) {
 	eachDamage(t, []int{2}, func(t *testing.T, b *fake) {
 		var o sequence
@@ -152,24 +152,25 @@ func TestUnreadableMessageAfterFailureInOrder(t *testing.T) {
 			return nil
 		}, consumer.Batch(16))))
 		synctest.Sleep(time.Minute)
-		require.Equal(t, "0 1 1#2 1#3 3 4 5 6 7 8 9 10", o.String())
-		require.Equal(t, []int{2}, b.deadLetters())
+		require.Equal(t, "0 1 1#2 1#3", o.String())
+		require.Empty(t, b.deadLetters())
+		require.Equal(t, rocketmq.StuckSuspended, health(t, c, 0).Stuck)
 		require.NoError(t, c.stop())
 	})
 }
 
-// With broadcasting there are no dead letters. The unreadable message is logged and
-// dropped.
+// With broadcasting there are no dead letters. After its last attempt, the unreadable message
+// is logged and dropped.
 func TestUnreadableMessagesWithBroadcasting(t *testing.T) {
 	eachDamage(t, []int{0, 4}, func(t *testing.T, b *fake) {
 		var got received
 		logs := &logRecords{}
 		s := &hookRecorder{}
-		c := start(t, newPush(t, b.client(logs.option(), rocketmq.WithHooks(s)), consumer.Broadcast(nil),
+		c := start(t, newPush(t, b.client(logs.option(), rocketmq.WithHooks(s)), consumer.Broadcast(nil), consumer.WithMaxAttempts(2),
 			earliest, subscribeT(got.handle, consumer.Batch(16))))
 		synctest.Sleep(time.Minute)
 		require.Len(t, got.bodies(), 9)
-		require.Equal(t, 2, logs.times("message cannot be read, dropping it because broadcasting retries nothing"))
+		require.Equal(t, 2, logs.times("message cannot be read, dropping it because a broadcast has no dead letters"))
 		dropped := 0
 		for _, i := range s.consumed {
 			if i.Outcome == rocketmq.ConsumeDropped {
@@ -255,7 +256,7 @@ func TestClusterUnreadableMessage(t *testing.T) {
 			sendRaw(t, cl, "T", flags, fmt.Sprint(i))
 		}
 		got := newCounter(10)
-		c := start(t, newConsumer(t, cl, subscribeT(got.handle, consumer.Batch(16))))
+		c := start(t, newConsumer(t, cl, consumer.WithMaxAttempts(1), subscribeT(got.handle, consumer.Batch(16))))
 		got.wait(t)
 		require.Eventually(t, func() bool { return len(b.DeadLetters("G")) == 1 }, eventTimeout, time.Millisecond)
 		require.NoError(t, c.stop())

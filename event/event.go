@@ -187,7 +187,7 @@ func (e Type[T]) Cancel(ctx context.Context, store *sqlmq.Store, tx sqlmq.Execer
 	return Cancel(ctx, store, tx, e, key)
 }
 
-// Handle returns a route that passes these events to f. A body that cannot be decoded becomes a dead letter, as with [consumer.Typed].
+// Handle returns a route that passes these events to f. A body that cannot be decoded fails as with [consumer.Typed].
 func (e Type[T]) Handle(f func(ctx context.Context, v *T, m *rocketmq.MessageView) error) Route {
 	return e.Route(e.typed(f))
 }

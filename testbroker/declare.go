@@ -21,7 +21,10 @@ func Declare(plan topology.Plan) Option {
 		}
 		c.declaredGroups = append(c.declaredGroups, plan.Groups...)
 		for _, g := range plan.Groups {
-			c.group(g.Name).ConsumeMessageOrderly = g.Ordered
+			c.group(g.Name).ConsumeMessageOrderly = false
+			if g.Ordered {
+				OrderedGroup(g.Name)(c)
+			}
 			if g.MaxRetries != nil {
 				GroupMaxRetries(g.Name, *g.MaxRetries)(c)
 			}

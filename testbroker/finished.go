@@ -44,7 +44,7 @@ func (c *Cluster) waitFinished(ctx context.Context, outboxes ...outbox) error {
 		if waiting != total(mark.retries, backlog.retries) {
 			mark = p
 		}
-		if retried := countStored(p.retries) - countStored(mark.retries); retried > endlessRetries*waiting && !hasDeadline {
+		if retried := p.retried() - mark.retried(); retried > endlessRetries*waiting && !hasDeadline {
 			return fmt.Errorf("testbroker: %s: gave up after %d retries, as the context has no deadline: %w", p, retried, context.DeadlineExceeded)
 		}
 		until := p.next
@@ -65,11 +65,15 @@ func (c *Cluster) waitFinished(ctx context.Context, outboxes ...outbox) error {
 // pending is what only the brokers' time can finish.
 type pending struct {
 	retries []backlog
+	steps   int64     // so far; each has put a further copy into a retry topic, for the same attempt
 	checks  int       // transactions whose group has a producer
 	next    time.Time // when anything is due at a broker
 }
 
 func (p pending) none() bool { return len(p.retries) == 0 && p.checks == 0 }
+
+// retried grows with each retry that becomes due.
+func (p pending) retried() int64 { return countStored(p.retries) - p.steps }
 
 func (p pending) String() string {
 	var parts []string
@@ -98,6 +102,7 @@ func (c *Cluster) settleUntilPending(ctx context.Context, outboxes []outbox) (p 
 		p = pending{retries: having(all, backlog.retries), next: next}
 		for _, b := range c.up() {
 			p.checks += b.Checkable()
+			p.steps += b.RetrySteps()
 		}
 		return err
 	}

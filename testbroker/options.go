@@ -31,6 +31,7 @@ type config struct {
 	syncReplication      bool
 	topics               []topic
 	groups               []wire.SubscriptionGroup
+	retriesGiven         []string // groups with GroupMaxRetries
 	declaredGroups       []topology.Group
 	autoCreate           bool
 	autoCreateGiven      bool

@@ -48,10 +48,10 @@ type Group struct {
 	// Ordered makes it a FIFO group, which ordered consumers need over gRPC.
 	Ordered bool
 	// MaxRetries is how often a failed message is retried before it becomes a dead letter, unless the consumer has
-	// consumer.WithMaxAttempts. With nil any number will do, and a new group gets 16.
+	// consumer.WithMaxAttempts. With nil any number will do, and a new group gets 16, or a billion if it is Ordered or has a LiteParent.
 	//
-	// Consumers that keep an order ignore it: without WithMaxAttempts they retry for ever. Over gRPC, the proxy also applies
-	// it to the deliveries of any consumer. An ordered consumer retries without a new delivery, but a restart can cost one.
+	// Consumers that keep an order ignore it: without WithMaxAttempts they retry for ever. But over gRPC the proxy applies it
+	// to the deliveries of any consumer, and a restart costs one. So there they refuse to start with less than 1,000, unless they have WithMaxAttempts.
 	MaxRetries *int
 	// LiteParent is the topic whose lite topics the group follows, or "".
 	LiteParent string

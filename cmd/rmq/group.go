@@ -69,7 +69,7 @@ func groupFlags() []cli.Flag {
 		boolFlag("enabled", "members receive messages; true in a new group"),
 		boolFlag("broadcasting", "members may use broadcasting; true in a new group"),
 		boolFlag("ordered", "the broker keeps the order for gRPC clients"),
-		intFlag("max-retries N", 0, 0, "for unordered consumers without their own limit, and over gRPC; 16 in a new group"),
+		intFlag("max-retries N", 0, 0, "for unordered consumers without their own limit, and over gRPC; 16 in a new group, and a billion if it keeps an order"),
 		stringFlag("lite-topics-of TOPIC", "", "members follow lite topics of this parent; '' undoes that"),
 		boolFlag("exclusive", "a lite topic has one member at a time"),
 		listFlag("topic NAME", "start at the earliest messages of this topic, if it is new to the group"),

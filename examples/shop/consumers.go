@@ -51,7 +51,7 @@ func (s *shop) consumers(cl *rocketmq.Client) (*consumer.Combined, error) {
 	all.Add(consumer.NewPush(cl, s.till, till.Subscribe(consumer.Batch(32), consumer.BatchWait(100*time.Millisecond))))
 	all.Add(consumer.NewPush(cl, s.canceller, canceller.Subscribe()))
 	all.Add(consumer.NewPush(cl, s.logistics, logistics.Subscribe()))
-	all.Add(consumer.NewOrdered(cl, s.ledger, ledger.Subscribe(consumer.ByKey()), consumer.RetryUndecodable()))
+	all.Add(consumer.NewOrdered(cl, s.ledger, ledger.Subscribe(consumer.ByKey())))
 	return all, errors.Join(all.Err(), s.plan().Covers(all, s.placed, s.paid, s.refunded, s.due))
 }
 

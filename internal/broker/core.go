@@ -48,6 +48,7 @@ type core struct {
 	stats       stats.Broker
 	expressions sql92.Cache
 	replies     atomic.Int32 // on their way to clients
+	retrySteps  atomic.Int64 // see [Broker.RetrySteps]
 
 	logStarts atomic.Pointer[map[wire.MessageQueue]int64] // see compaction.go
 

@@ -51,11 +51,17 @@ func (op *sendOp) retry(t *topics.Topic) bool {
 		op.dead, op.early = true, op.early || letters.Unlisted
 	}
 	op.failure = failure{}
-	if !again {
+	switch {
+	case wire.IsRetryStep(op.req.Properties, op.req.ReconsumeTimes):
+		b.retrySteps.Add(1)
+	case !again:
 		op.failure = b.failureOf(op.req.Properties, group, op.dead)
 	}
 	return true
 }
+
+// RetrySteps returns how many copies the broker has been sent that only continue the wait for a retry.
+func (b *Broker) RetrySteps() int64 { return b.retrySteps.Load() }
 
 // deadLetters returns the topic of a group's dead letters. It creates the topic if it does not
 // exist, with one queue, as Apache does.

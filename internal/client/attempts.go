@@ -25,8 +25,9 @@ type AttemptLimits struct {
 const DefaultAttempts = 17
 
 type attemptLimit struct {
-	attempts int // 0: unknown
-	asked    time.Time
+	attempts    int // 0: unknown
+	retryQueues int // the group's retryQueueNums, if a broker has told the attempts
+	asked       time.Time
 }
 
 // Known returns the limit that a broker has told last, 0 if it has not.
@@ -36,9 +37,17 @@ func (l *AttemptLimits) Known(broker string) int {
 	return l.byBroker[broker].attempts
 }
 
+// RetryQueues returns the group's retryQueueNums as of the last [AttemptLimits.Get], and false if the broker has not told it.
+func (l *AttemptLimits) RetryQueues(broker string) (n int, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	limit := l.byBroker[broker]
+	return limit.retryQueues, limit.attempts > 0
+}
+
 // Set notes a limit that a proxy has told.
 func (l *AttemptLimits) Set(broker string, attempts int) {
-	l.set(broker, attemptLimit{attempts, time.Now()})
+	l.set(broker, attemptLimit{attempts: attempts, asked: time.Now()})
 }
 
 func (l *AttemptLimits) set(broker string, limit attemptLimit) {
@@ -64,10 +73,7 @@ func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr
 	switch {
 	case err == nil:
 		limit.attempts = max(int(g.RetryMaxTimes)+1, 1)
-		if g.RetryQueues != 1 {
-			r.cfg.Logger.Warn("the group has an unusual retryQueueNums; with 0 the broker drops the failed messages of consumers that pull, "+
-				"and with more than its retry topic has, nobody reads them", "group", group, "broker", broker, "retryQueueNums", g.RetryQueues)
-		}
+		limit.retryQueues = int(g.RetryQueues)
 	case ctx.Err() != nil:
 		return limit.attempts
 	default:

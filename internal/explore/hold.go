@@ -81,7 +81,7 @@ func (r *Run) stillHeld(from inject.Consumer, views []*rocketmq.MessageView) err
 	if !h.active || r.ended || from.Group != h.call.consumer.Group || !slices.ContainsFunc(views, isHeld) {
 		return nil
 	}
-	// A Push cannot ask for more than the longest delay level, and an ordered consumer polls with a manual clock.
+	// An ordered consumer polls with a manual clock, and a popped message can come early.
 	if left := h.until.Sub(r.cluster.Now()); left > 0 {
 		return r.heldResult(from, left)
 	}

@@ -35,11 +35,19 @@ type SimpleSub struct {
 	Version               int64
 }
 
+// The values of retryMaxTimes in a new group. Apache's proxy makes a dead letter of a message that has been delivered more often,
+// and each restart of a consumer is a delivery. So groups that keep an order get a number that is never reached, and to which
+// servers can still add one.
+const (
+	DefaultRetries   = 16
+	UnlimitedRetries = 1_000_000_000
+)
+
 // NewSubscriptionGroup returns a group with Apache's defaults.
 func NewSubscriptionGroup(name string) SubscriptionGroup {
 	return SubscriptionGroup{
 		Name: name, ConsumeEnable: true, ConsumeFromMinEnable: true, ConsumeBroadcastEnable: true,
-		RetryQueues: 1, RetryMaxTimes: 16, RetryPolicy: RetryPolicy{Type: "CUSTOMIZED"},
+		RetryQueues: 1, RetryMaxTimes: DefaultRetries, RetryPolicy: RetryPolicy{Type: "CUSTOMIZED"},
 		WhichBrokerWhenConsumeSlowly: 1, NotifyConsumerIDsChanged: true, ConsumeTimeoutMinutes: 15,
 	}
 }

@@ -70,6 +70,7 @@ const (
 	PropOriginGroup          = "ORIGIN_GROUP" // Apache 5.5 adds it to POP retries
 	PropCRC32                = "__CRC32#"
 	PropUnclaimedTimes       = "UNCLAIMED_TIMES"       // ours: how often members that do not subscribe to its topic put a retry back
+	PropRetryWait            = "RETRY_WAIT"            // ours: when a retry is due; see [RetryWait]
 	PropDeadLetterReason     = "DEAD_LETTER_REASON"    // ours: the error of the last attempt
 	PropDeadLetterTopic      = "DEAD_LETTER_TOPIC"     // ours: replaces RETRY_TOPIC, which a client cannot set over gRPC
 	PropDeadLetterUnordered  = "DEAD_LETTER_UNORDERED" // ours: its consumer kept no order, so resending need not
@@ -122,7 +123,7 @@ func IsSystemProperty(name string, get func(name string) string) bool {
 	case PropShardingKey, PropTransactionID, PropTranCheckTimes, PropCheckImmunitySeconds,
 		PropTranPreparedOffset, PropInnerNum, PropInnerBase, PropForwardQueueID, PropRedirect,
 		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropDeadLetterUnordered, PropOriginGroup,
-		PropDeadLetterTopic, PropTransactionGroup:
+		PropDeadLetterTopic, PropTransactionGroup, PropRetryWait:
 		return true
 	}
 	return IsReservedProperty(name) || strings.HasPrefix(name, PropTransientPrefix)

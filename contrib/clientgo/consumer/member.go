@@ -151,9 +151,9 @@ func (m *member) newRunner(offsets sdk.OffsetStore) (runner, error) {
 		if !o.ordered && o.callLimit > 0 {
 			common = append(common, sdk.WithHandlerTimeout(max(o.callLimit, time.Second)))
 		}
-		if !o.ordered || o.retries != -1 {
-			common = append(common, sdk.WithMaxAttempts(o.attempts()))
-		}
+	}
+	if !o.ordered || o.retries != -1 {
+		common = append(common, sdk.WithMaxAttempts(o.attempts()))
 	}
 	var push []sdk.PushOption
 	var ordered []sdk.OrderedOption

@@ -257,7 +257,7 @@ func (c *pushConsumer) call(ctx context.Context, f callback, msgs []*primitive.M
 
 var errNoSuccess = errors.New("the result was not ConsumeSuccess")
 
-// The delay levels of a broker with the default configuration. The engine turns a delay back into its level.
+// The delay levels of a broker with the default configuration. The engine keeps that time at any broker.
 var levelSeconds = [...]time.Duration{1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200}
 
 func concurrentOutcome(result ConsumeResult, err error, level int) error {
@@ -276,7 +276,7 @@ func concurrentOutcome(result ConsumeResult, err error, level int) error {
 // failure keeps only the text of an error, because only the result decides.
 func failure(err error) error { return errors.New(fmt.Sprint(cmp.Or(err, errNoSuccess))) }
 
-// inOrder makes the call of an ordered consumer. With broadcasting it also repeats it, which the engine does not.
+// inOrder makes the call of an ordered consumer. With broadcasting it also repeats it, because later messages would pass a retry of the engine.
 func (c *pushConsumer) inOrder(ctx context.Context, f callback, msgs []*primitive.MessageExt) error {
 	for {
 		callCtx := c.newCallContext(msgs)

@@ -23,7 +23,7 @@ const Mb = 1 << 20
 // MessageModel says whether the members of a group share its messages.
 type MessageModel int
 
-// The models. With BroadCasting each member gets all messages, and one that fails is logged and dropped.
+// The models. With BroadCasting each member gets all messages, and one that fails is retried in the process.
 const (
 	BroadCasting MessageModel = iota
 	Clustering

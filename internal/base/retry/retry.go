@@ -31,6 +31,9 @@ const (
 func (p Policy) Delay(before int) time.Duration {
 	d, limit := orDefault(p.Min, shortest), orDefault(p.Max, DefaultMax)
 	for ; before > 0 && d < limit; before-- {
+		if d > limit/factor { // The product could overflow.
+			return limit
+		}
 		d *= factor
 	}
 	return min(d, limit)

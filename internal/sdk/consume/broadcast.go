@@ -12,7 +12,7 @@ import (
 )
 
 // NewBroadcast makes a consumer that handles all messages of its topics, as every other member does. A message
-// that fails is dropped. It does no I/O and starts nothing.
+// that fails is retried in the process. It does no I/O and starts nothing.
 func NewBroadcast(cfg HandlerConfig, offsets OffsetStore) (*HandlerConsumer, error) {
 	c := newHandlerConsumer(cfg, role{consumeType: wire.ConsumePassively, model: wire.Broadcasting})
 	store := newStoredOffsets(c.core, offsets)

@@ -16,6 +16,7 @@
 //	finished.go    how the next owner of a queue learns what is finished after the committed offset
 //	snapshot.go    why a source waits
 //	failed.go      how the decision of package retrypolicy about a failed message is carried out
+//	retrywait.go   how a retry waits for its due time
 //	streak.go      whether all messages fail, for admin tools
 //	rebalance.go   how sources come and go
 //

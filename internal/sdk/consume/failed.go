@@ -15,22 +15,25 @@ import (
 
 // decide returns what happens to a message of the source that has failed.
 func (e *entry) decide(m cache.Message, o Outcome) retrypolicy.Action {
+	arrived := m.Page.Message(m.Index).View
 	f := e.factsOf(m.View, o.Cause)
 	f.Delay = o.Delay
-	f.RetriesHere = m.View.Attempt - m.Page.Message(m.Index).View.Attempt
+	f.EmptyBody = len(arrived.Body) == 0
+	f.RetriesHere = m.View.Attempt - arrived.Attempt
 	return retrypolicy.Decide(f)
 }
 
 // factsOf blocks for a moment if it needs the rules of a broker that has not been asked yet.
 func (e *entry) factsOf(v *rocketmq.MessageView, cause retrypolicy.Cause) retrypolicy.Facts {
 	f := retrypolicy.Facts{
-		Consumer:   e.c.retries.policy,
-		Cause:      cause,
-		Attempt:    v.Attempt,
-		Returns:    unclaimedTimes(v),
-		HasOrigin:  v.Topic != e.key.Topic,
-		DeadLetter: isDeadLetter(v),
-		Popped:     e.isPopped(),
+		Consumer:     e.c.retries.policy,
+		Cause:        cause,
+		Attempt:      v.Attempt,
+		Returns:      unclaimedTimes(v),
+		HasOrigin:    v.Topic != e.key.Topic,
+		DeadLetter:   isDeadLetter(v),
+		Popped:       e.isPopped(),
+		NoRetryQueue: !e.c.retries.hasRetryQueue(),
 	}
 	switch {
 	case f.Popped:
@@ -64,15 +67,18 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 	case retrypolicy.Drop:
 		next := dispatch.SkipDeadLetter
 		if r.policy.Broadcast {
-			next = "dropping it because broadcasting retries nothing"
+			next = "dropping it because a broadcast has no dead letters"
 		}
 		dispatch.LogFailed(log, v, o.Err, next)
 		from.Finish(m.Page, m.Index)
 		return
 	case retrypolicy.RetryHere:
-		e.watched.noteDeadLetter(o.Err)
-		dispatch.LogFailed(log, v, o.Err, "retrying it here because it is a dead letter", "retry_in", o.Next.Pause)
+		e.watched.noteWaiting(o.Err)
+		dispatch.LogFailed(log, v, o.Err, "retrying it here because "+r.whyHere(v), "retry_in", o.Next.Pause)
 		m.RetryAfter(o.Next.Pause)
+		return
+	case retrypolicy.WaitHere:
+		m.DeliverAfter(o.Next.Pause)
 		return
 	case retrypolicy.DeadLetter:
 		dispatch.LogFailed(log, v, o.Err, "sending it to the dead letters")
@@ -91,15 +97,30 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 	r.add(f)
 }
 
+// whyHere tells the log why an unordered message waits in this process.
+func (r *retrier) whyHere(v *rocketmq.MessageView) string {
+	switch {
+	case isDeadLetter(v):
+		return "it is a dead letter"
+	case r.policy.Broadcast:
+		return "the group broadcasts"
+	case !r.readsRetries():
+		return "brokers cannot redeliver an empty body"
+	}
+	return "the retry topic has no readable queue (check the group's retryQueueNums, and give the topic one with rmq topic update)"
+}
+
 // notStored deals with an unordered message whose copy no broker has taken.
 func (r *retrier) notStored(f *failed, m dispatch.Message, err error) {
-	switch next := retrypolicy.NotStored(f.out.Next); next.Kind {
+	switch next := dispatch.NotStored(r.c.log, m.View, f.out.Next, f.due.Sub(r.now()), err); next.Kind {
 	case retrypolicy.StoreAgain:
-		dispatch.LogNotStored(r.c.log, m.View, next, err)
 		m.After(next.Pause, func() { r.add(f) })
 	case retrypolicy.RetryHere:
-		r.c.log.Warn("no broker takes a failed message back, retrying it here", "message", m.View, "retry_in", next.Pause, "err", err)
 		m.RetryAfter(next.Pause)
+	case retrypolicy.WaitHere:
+		m.DeliverAfter(next.Pause)
+	case retrypolicy.Hold:
+		f.from.watched.noteWaiting(err)
 	}
 }
 

@@ -230,10 +230,14 @@ func (c *HandlerConsumer) withValues(ctx context.Context) context.Context {
 
 // newFeed opens one for a source.
 func (c *HandlerConsumer) newFeed(e *entry, messages *cache.Cache, wholeTopic bool) *dispatch.Feed {
-	return c.dispatcher.Feed(dispatch.FeedConfig{
+	cfg := dispatch.FeedConfig{
 		Cache: messages, Queue: e.key, Stats: &e.topic.stats.Stats, OnFailure: e.topic.noteFailure,
 		Handler: e.topic.handler, WholeTopic: wholeTopic,
-	})
+	}
+	if e.topic == c.retries.topic && !c.role.orderly { // Brokers take no retries of ordered consumers.
+		cfg.WaitLeft = c.retries.waitLeft
+	}
+	return c.dispatcher.Feed(cfg)
 }
 
 func (c *HandlerConsumer) open(cur *cursor) { cur.feed = c.newFeed(&cur.q.entry, cur.Cache, false) }

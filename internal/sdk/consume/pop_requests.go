@@ -45,6 +45,7 @@ type popRequest struct {
 	kind  popKind
 	d     *pop.Delivery
 	pause time.Duration // of popRetry
+	keeps bool          // another popRetry follows, so the message keeps its memory
 	of    *receipt      // of popExtend, with the index of the message
 	i     int
 }
@@ -236,7 +237,9 @@ func (r *popRequests) change(ctx context.Context, x popRequest) (err error) {
 		err = x.d.Extend(ctx, r.s.invisible)
 	}
 	if x.kind != popExtend {
-		x.d.Free()
+		if !x.keeps {
+			x.d.Free()
+		}
 		r.updatePending(x.d.Queue.Broker, func(p *popPending) { p.changes-- })
 		r.s.wake()
 	}

@@ -209,9 +209,6 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 		p.setMark(offset.MarkOf(page.Views[n-1].Offset, page.Views[n-1].StoredAt))
 		p.untilSync -= n
 		q.topic.stats.gotPage(n, a.Took)
-		if q.topic.retry && q.c.retries != nil {
-			q.c.retries.noteArrivals(page)
-		}
 		if q.topic.retry && q.ordered() {
 			for _, v := range page.Views {
 				v.Attempt = 1 // A dead letter that the broker has copied still has its count; see admin.Client.Resend.

@@ -18,7 +18,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
-	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -38,7 +37,6 @@ type retrier struct {
 	policy  retrypolicy.Consumer
 	reasons bool // dead letters get their last error
 	book    rulebook
-	delays  delayCheck
 	pending *run.Gate   // messages that wait or are on their way
 	closing atomic.Bool // requests no longer wait for a silent broker
 
@@ -60,9 +58,10 @@ type failed struct {
 	from       *entry
 	cache      *cache.Cache
 	out        Outcome
-	errText    string // of out.Err, if dead letters get reasons
-	awaited    bool   // an ordered lane or an operator waits for it
-	counted    bool   // in from.storing
+	due        time.Time // of its next attempt, by [retrier.now]
+	why        reason    // for its dead letter
+	awaited    bool      // an ordered lane or an operator waits for it
+	counted    bool      // in from.storing
 	done       func(err error)
 	endTurn    func()
 	overdue    *client.LossCheck // of the last request of this store that has timed out
@@ -79,17 +78,23 @@ func newRetrier(c *core, cfg HandlerConfig) *retrier {
 		RetryUndecodable: cfg.RetryUndecodable,
 	}
 	r.book.byBroker = make(map[string]*brokerRules)
-	r.delays.samples = make(map[sampleKey]delaySample)
 	return r
 }
 
 func (r *retrier) newFailed(e *entry, c *cache.Cache, m cache.Message, o Outcome) *failed {
-	f := &failed{Message: m, from: e, cache: c, out: o}
-	if r.reasons && o.Next.Kind == retrypolicy.DeadLetter && o.Err != nil {
-		f.errText = propertyValue(fmt.Sprint(o.Err)) // which survives an Error method that panics
+	f := &failed{Message: m, from: e, cache: c, out: o, due: r.now().Add(o.Next.Pause)}
+	if o.Next.Kind != retrypolicy.DeadLetter && !o.Next.MayBeLast {
+		return f
+	}
+	f.why.decodeFailure = propertyValue(o.DecodeFailure)
+	if f.why.decodeFailure == "" && r.reasons && o.Err != nil {
+		f.why.text = propertyValue(fmt.Sprint(o.Err)) // which survives an Error method that panics
 	}
 	return f
 }
+
+// arrived returns the message as it has come from its broker.
+func (f *failed) arrived() *rocketmq.MessageView { return f.Page.Message(f.Index).View }
 
 // host returns the name of the broker that has the message.
 func (f *failed) host() string { return f.from.topic.host(f.View.Queue) }
@@ -151,19 +156,13 @@ func (r *retrier) wait(ctx context.Context) {
 
 // store returns nil when a broker has stored the message.
 func (r *retrier) store(ctx context.Context, f *failed) error {
-	if store := f.from.deadLetter; store != nil {
+	if store := f.from.deadLetter; store != nil && f.out.Next.Kind == retrypolicy.DeadLetter {
 		f.endTurn()
 		return store(ctx, f.Message)
 	}
 	f.overdue = nil
 	rt := r.c.cfg.Runtime
-	var why reason
-	if f.out.Next.Kind == retrypolicy.DeadLetter {
-		why.decodeFailure = propertyValue(f.out.DecodeFailure)
-	}
-	if why.decodeFailure == "" {
-		why.text = f.errText
-	}
+	why := f.why
 	err := rt.AcrossElection(ctx, f.from.topic.replicated(f.host()), func() error { return r.storeOnce(ctx, f, why, why == reason{} && !f.prefersCopy()) })
 	if err != nil && why != (reason{}) { // the copy may be too large or forbidden, and the log has the reason
 		err = r.storeOnce(ctx, f, reason{}, true)
@@ -176,39 +175,33 @@ func (r *retrier) store(ctx context.Context, f *failed) error {
 }
 
 // storeOnce asks one broker after the other to store a copy. With sendBack, the message's own is first asked to
-// make that itself (code 36). It cannot if the record is one of a static topic, which may be in the log of the
-// broker that had the queue before, or that of a packed batch, which has other messages, too.
+// make that itself, if that is known to be safe; see sendback.go.
 func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack bool) error {
 	defer f.endTurn()
-	sendBack = sendBack && !f.from.topic.static() && !view.Unpacked(f.Meta().SysFlag) && !view.OpensLiteTopic(f.View)
 	err := errNoRetryBroker
 	targets := r.targets(f)
 	for _, b := range targets {
-		if sendBack && b.Name == f.host() {
-			if err = r.call(ctx, f, b, targets, r.sendBack(ctx, f, b)); err == nil {
-				r.stored(f, b)
+		level := r.levelAt(ctx, f, b)
+		canSendBack := r.canSendBack(ctx, f, b, level)
+		if sendBack && canSendBack && r.sendBacksAt(ctx, f, b) == kept {
+			if err = r.call(ctx, f, b, targets, r.sendBack(ctx, f, b, level)); err == nil {
 				return nil
 			}
 			r.c.log.Debug("message not sent back, sending a copy", "message", f.View, "err", err)
 			if e, ok := errors.AsType[*remoting.ConnError](err); ok && e.Op == "dial" {
 				continue
 			}
+			canSendBack = false
 		}
-		if err = r.call(ctx, f, b, targets, r.copyOf(ctx, f, b, why)); err == nil {
-			r.stored(f, b)
+		if err = r.call(ctx, f, b, targets, r.copyOf(ctx, f, b, level, why)); err == nil {
 			return nil
 		}
 		r.c.log.Debug("copy for the retry topic not stored", "message", f.View, "addr", b.Master(), "err", err)
+		if canSendBack && why == (reason{}) && r.sendBackInstead(ctx, f, b, level, err) {
+			return nil
+		}
 	}
 	return err
-}
-
-// prefersCopy reports whether the broker should not make the copy: it would count an attempt, could not decode
-// the record either, or has a limit of attempts that does not apply. For a popped retry, it would name the retry topic as the
-// original one.
-func (f *failed) prefersCopy() bool {
-	popped := f.from.isPopped() || f.from.topic.origin != nil
-	return f.out.Next.Kind == retrypolicy.Return || f.Meta().Undecoded || f.awaited || popped
 }
 
 // call makes one request.
@@ -249,21 +242,6 @@ func (r *retrier) call(ctx context.Context, f *failed, b client.Broker, targets 
 		return nil
 	}
 	return rt.Refused(req.Code, addr, answer)
-}
-
-func (r *retrier) sendBack(ctx context.Context, f *failed, b client.Broker) *wire.Command {
-	h := &wire.SendBackRequest{
-		Offset: f.Meta().LogOffset, Group: r.c.Group(), BrokerName: f.host(),
-		OriginMsgID: f.View.OffsetID, OriginTopic: f.from.topic.wireName, MaxReconsumeTimes: int32(max(r.policy.MaxAttempts-1, 0)),
-	}
-	if f.out.Next.Level == 0 { // Otherwise the broker goes by the attempt.
-		h.DelayLevel = r.levelAt(ctx, f, b)
-	}
-	if r.c.cfg.Runtime.Lacks(b.Master(), release.OptionalRetryLimit) {
-		h.HasMax = true
-		h.MaxReconsumeTimes = r.attemptsAt(ctx, b) - 1
-	}
-	return &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: h}
 }
 
 // attemptsAt returns how many attempts a message has, for a broker that has to be told. It is 0 if the group's limit
@@ -315,20 +293,39 @@ func (r *retrier) targets(f *failed) []client.Broker {
 	return append(all, down...)
 }
 
-// levelAt returns the delay level of a message's copy at a broker, or -1 for a dead letter.
+// levelAt returns the delay level of a message's copy at a broker, 0 for none, or -1 for a dead letter.
 func (r *retrier) levelAt(ctx context.Context, f *failed, b client.Broker) int32 {
 	switch next := f.out.Next; {
-	case next.Kind == retrypolicy.DeadLetter && !next.LeftToBroker:
-		return -1
+	case next.IsTimed():
+		return r.currentRules(ctx, f.from.topic, b.Name).levels.Step(f.due.Sub(r.now()))
 	case next.Level != 0:
 		return next.Level
 	}
-	return r.currentRules(ctx, f.from.topic, b.Name).levels.AtLeast(f.out.Delay)
+	return -1
 }
 
-// stored is called when a broker has taken the copy of a message.
-func (r *retrier) stored(f *failed, b client.Broker) {
-	if f.out.Next.Kind == retrypolicy.Copy {
-		r.expect(b.Name, r.knownRules(f.from.topic, b.Name), f.View, f.out)
+// readsRetries reports whether the consumer pulls its group's retry topic.
+func (r *retrier) readsRetries() bool { return r.topic != nil && r.topic.owner != nil }
+
+// hasRetryQueue reports whether a copy would come back. A topic that does not exist yet is created by the copy.
+func (r *retrier) hasRetryQueue() bool {
+	if !r.readsRetries() {
+		return false
 	}
+	route := r.topic.route.Load()
+	return route == nil || len(route.Readable) > 0
+}
+
+// retryQueuesAt returns how many readable queues the retry topic has at a broker, and false if that is unknown.
+func (r *retrier) retryQueuesAt(broker string) (n int, known bool) {
+	route := r.topic.route.Load()
+	if route == nil || route.MasterOf(broker) == "" {
+		return 0, false
+	}
+	for _, q := range route.Readable {
+		if q.Broker == broker {
+			n++
+		}
+	}
+	return n, true
 }

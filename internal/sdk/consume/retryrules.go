@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // A broker decides how often and when a failed message comes again. A member asks for these rules when a message
@@ -41,9 +42,10 @@ type brokerRules struct {
 	retryRules
 	firstAsked time.Time
 	askAgain   time.Time
-	responded  chan struct{}  // closed when the requests that began last have ended
-	refuses    bool           // to tell its levels
-	conn       *remoting.Conn // that brought the levels; if it ends, the broker may have restarted with other levels
+	responded  chan struct{}                  // closed when the requests that began last have ended
+	refuses    bool                           // to tell its levels
+	conn       *remoting.Conn                 // that brought the levels; if it ends, the broker may have restarted with other levels
+	overruns   [len(wire.DelayLevels)]overrun // by level; they count while the levels are unknown
 }
 
 // knownRules returns the rules of a broker of t. It only blocks for a moment, while the broker is asked for the first time.
@@ -55,19 +57,21 @@ func (r *retrier) knownRules(t *topic, broker string) retryRules {
 	return r.book.read(b)
 }
 
-// currentRules is like knownRules, but waits for the broker while its levels are unknown.
+// currentRules is like knownRules, but waits for the broker if it is being asked.
 func (r *retrier) currentRules(ctx context.Context, t *topic, broker string) retryRules {
 	b, responded := r.askIfDue(t, broker)
-	if r.book.read(b).levels == nil {
-		await(ctx, responded)
-	}
+	await(ctx, responded)
 	return r.book.read(b)
 }
 
 func (k *rulebook) read(b *brokerRules) retryRules {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return b.retryRules
+	rules := b.retryRules
+	if rules.levels == nil {
+		rules.levels = b.measuredLevels()
+	}
+	return rules
 }
 
 // askIfDue asks a broker in the background, unless that was done lately. A proxy does not pass these requests on.
@@ -91,9 +95,6 @@ func (r *retrier) askIfDue(t *topic, broker string) (b *brokerRules, responded <
 	if r.c.group.Go(func(ctx context.Context) {
 		r.ask(ctx, b, broker, addr)
 		close(done)
-		if r.policy.MaxAttempts > 0 { // The member needs no limit, but Get also warns of settings that lose retries.
-			k.limits.Get(ctx, r.c.cfg.Runtime, r.c.Group(), broker, addr)
-		}
 	}) {
 		b.responded = done
 	}
@@ -104,10 +105,7 @@ func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) 
 	k, rt := &r.book, r.c.cfg.Runtime
 	ctx, cancel := context.WithTimeout(ctx, r.c.requestTimeout())
 	defer cancel()
-	attempts := r.policy.MaxAttempts
-	if attempts == 0 {
-		attempts = k.limits.Get(ctx, rt, r.c.Group(), broker, addr)
-	}
+	attempts := k.limits.Get(ctx, rt, r.c.Group(), broker, addr)
 	k.mu.Lock()
 	b.attempts = attempts
 	refuses := b.refuses

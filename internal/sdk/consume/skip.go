@@ -79,7 +79,7 @@ func (c *HandlerConsumer) skip(ctx context.Context, src source, f *dispatch.Feed
 		}
 	}
 	if !awaitFinished(ctx, b.Message) {
-		return errors.New("no broker has stored the dead letter yet; the member keeps trying")
+		return errors.New("no broker has stored the dead letter yet; the member's log says why")
 	}
 	c.commitSoon()
 	return nil

@@ -71,13 +71,13 @@ type snapshot struct {
 	err        error // since then
 	failing    bool  // the last request has failed
 	overdue    bool  // the current one should have been answered
-	deadLetter error // why a message of a dead-letter topic waits here for its retry
+	waitsHere  error // why an unordered message waits in this process
 }
 
 // newSnapshot fills in what all sources have. feed may be nil.
 func (e *entry) newSnapshot(c *cache.Cache, feed *dispatch.Feed) snapshot {
 	s := snapshot{
-		paused: e.topic.paused.Load(), byKey: e.topic.byKey, deadLetter: e.watched.deadLetterFailure(),
+		paused: e.topic.paused.Load(), byKey: e.topic.byKey, waitsHere: e.watched.waitingFailure(),
 		cached: int(c.Count()), bytes: c.Bytes(), begun: len(c.Unfinished(true)),
 	}
 	s.done, _ = c.Progress()
@@ -215,8 +215,8 @@ func (s *snapshot) explain() (why rocketmq.StuckReason, sure bool, err error) {
 	case busy:
 	case waiting && s.calls.Blocked != "":
 		why = s.calls.Blocked
-	case s.begun > 0 && s.deadLetter != nil:
-		return rocketmq.StuckSuspended, true, s.deadLetter
+	case s.begun > 0 && s.waitsHere != nil:
+		return rocketmq.StuckSuspended, true, s.waitsHere
 	case s.begun > 0:
 		why = rocketmq.StuckRetry
 	case errors.Is(s.err, groupcheck.ErrLeftToOthers):

@@ -31,7 +31,7 @@ func TestWhyASourceWaits(t *testing.T) {
 		"overtaken call":     {s: snapshot{byKey: true, cached: 1, begun: 1, next: 5, max: 5, calls: busy}, state: StatePulling, why: rocketmq.StuckHandler},
 		"rate":               {s: snapshot{cached: 1, calls: dispatch.Status{Blocked: rocketmq.StuckRate}}, state: StatePulling, why: rocketmq.StuckRate},
 		"copy not stored":    {s: snapshot{cached: 1, begun: 1}, state: StatePulling, why: rocketmq.StuckRetry},
-		"dead letter":        {s: snapshot{cached: 1, begun: 1, deadLetter: failure}, state: StatePulling, why: rocketmq.StuckSuspended},
+		"dead letter":        {s: snapshot{cached: 1, begun: 1, waitsHere: failure}, state: StatePulling, why: rocketmq.StuckSuspended},
 		"broker":             {s: snapshot{wait: waitBackoff, failing: true}, state: StateBackingOff, why: rocketmq.StuckBroker},
 		"after a failure":    {s: snapshot{failing: true}, state: StatePulling, unsure: true},
 		"pull not answered":  {s: snapshot{failing: true, overdue: true}, state: StatePulling, why: rocketmq.StuckBroker},

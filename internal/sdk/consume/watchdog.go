@@ -15,7 +15,7 @@ const watchShare = 8
 type watched struct {
 	mu      sync.Mutex // guards all below
 	last    look
-	failure error // of the last dead letter that had to wait here for its retry
+	failure error // of the last unordered message that had to wait in this process
 }
 
 // A look is the result of the watchdog's last one.
@@ -32,13 +32,13 @@ func (w *watched) lastLook() look {
 	return w.last
 }
 
-func (w *watched) noteDeadLetter(failure error) {
+func (w *watched) noteWaiting(failure error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.failure = failure
 }
 
-func (w *watched) deadLetterFailure() error {
+func (w *watched) waitingFailure() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.failure
@@ -49,7 +49,6 @@ func (c *HandlerConsumer) watchAll() {
 	for _, src := range c.sources() {
 		c.watch(src.entryOf(), src.snapshot(), time.Now())
 	}
-	c.retries.checkOverdue()
 }
 
 // watch reports a source that has got stuck since the last look, or has recovered.

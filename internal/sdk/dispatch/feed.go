@@ -39,6 +39,8 @@ type FeedConfig struct {
 	OnFailure func(v *rocketmq.MessageView, o Outcome)
 	// Handler gets all messages. If it is nil, each goes to the handler of its own topic.
 	Handler *Handler
+	// WaitLeft returns how long a message still has to wait for its attempt. It is nil unless the feed has unordered retries.
+	WaitLeft func(v *rocketmq.MessageView) time.Duration
 	// WholeTopic says that the source stands for all queues of its topic. It may occupy all workers, its
 	// calls can be cancelled one by one, and [Handler.Changed] follows its messages.
 	WholeTopic bool
@@ -76,7 +78,7 @@ func (f *Feed) handlers() []*Handler {
 	return f.d.Handlers()
 }
 
-// Push passes on a page that is in the cache. It does not block. Calls for a feed without a Handler
+// Push passes on a page that is in the cache. It blocks no longer than [Origin.Decide]. Calls for a feed without a Handler
 // must not overlap.
 func (f *Feed) Push(p *cache.Page, o Origin) {
 	all := &work{feed: f, origin: o, page: p, views: p.Views, arrived: time.Now()}
@@ -90,9 +92,26 @@ func (f *Feed) Push(p *cache.Page, o Origin) {
 		f.Handler.push(all)
 		return
 	}
-	for from, to := 0, 0; from < len(p.Views); from = to {
-		topic := p.Views[from].Topic
-		for to < len(p.Views) && p.Views[to].Topic == topic {
+	if f.WaitLeft == nil {
+		f.route(all)
+		return
+	}
+	from := 0
+	for i, v := range p.Views {
+		if left := f.WaitLeft(v); left > 0 {
+			f.route(all.part(from, i))
+			all.failWithoutCall(i, Outcome{Cause: retrypolicy.Early, Delay: left})
+			from = i + 1
+		}
+	}
+	f.route(all.part(from, len(p.Views)))
+}
+
+// route gives each message to the handler of its topic.
+func (f *Feed) route(all *work) {
+	for from, to := 0, 0; from < len(all.views); from = to {
+		topic := all.views[from].Topic
+		for to < len(all.views) && all.views[to].Topic == topic {
 			to++
 		}
 		h := f.d.HandlerOf(topic)
@@ -156,7 +175,7 @@ func (f *Feed) CancelCall(m cache.Message, cause error) {
 	}
 }
 
-// A Message has failed at a handler, or found none.
+// A Message has failed at a handler, found none, or has come early.
 type Message struct {
 	cache.Message
 	h *Handler
@@ -171,6 +190,12 @@ func (m Message) RetryAfter(wait time.Duration) {
 	m.After(wait, func() {
 		m.h.pushAgain(&work{feed: w.feed, origin: w.origin, page: w.page, views: []*rocketmq.MessageView{&v}, base: m.Index})
 	})
+}
+
+// DeliverAfter passes a message that has come early to the handler of its topic, for the same attempt.
+func (m Message) DeliverAfter(wait time.Duration) {
+	w := &work{feed: m.w.feed, origin: m.w.origin, page: m.Page, views: []*rocketmq.MessageView{m.View}, base: m.Index}
+	m.After(wait, func() { w.feed.route(w) })
 }
 
 // After calls f later, unless the feed was stopped by then. f must not block.

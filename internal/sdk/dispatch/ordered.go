@@ -139,8 +139,7 @@ func (h *Handler) holdBack(l *lane, v *rocketmq.MessageView, pause time.Duration
 	l.feed.failedInHandover(v.Offset, v.Attempt, time.Now().Add(pause))
 }
 
-// giveUp makes message i, which the lane is at, a dead letter. The lane is suspended until that is stored,
-// however often it has to be tried.
+// giveUp makes message i, which the lane is at, a dead letter. The lane is suspended until that is stored.
 func (h *Handler) giveUp(ctx context.Context, me *worker, i int, out Outcome) {
 	w, l := me.work, me.lane
 	if w.interrupted(ctx) {
@@ -170,9 +169,13 @@ func (h *Handler) giveUp(ctx context.Context, me *worker, i int, out Outcome) {
 			case err == nil:
 				h.resume(l, suspension)
 			default:
-				next := retrypolicy.NotStored(out.Next)
-				LogNotStored(h.d.log, m.View, next, err)
-				h.suspend(l, time.Now().Add(next.Pause), failure{view: m.View, err: err, storing: true})
+				refused := failure{view: m.View, err: err, storing: true}
+				next := NotStored(h.d.log, m.View, out.Next, 0, err)
+				if next.Kind == retrypolicy.Hold {
+					h.suspend(l, time.Time{}, refused)
+					return
+				}
+				h.suspend(l, time.Now().Add(next.Pause), refused)
 				h.d.timers.after(next.Pause, try)
 			}
 		})

@@ -73,9 +73,25 @@ func LogFailed(log *slog.Logger, v *rocketmq.MessageView, err error, next string
 	log.Warn("message failed, "+next, args...)
 }
 
-// LogNotStored reports a message whose copy no broker takes.
-func LogNotStored(log *slog.Logger, v *rocketmq.MessageView, next retrypolicy.Action, err error) {
-	log.Warn("no broker stores the copy of a message, trying again", "message", v, "retry_in", next.Pause, "err", err)
+// NotStored reports a message whose copy no broker has taken, and returns what follows. left is what remains of its pause.
+func NotStored(log *slog.Logger, v *rocketmq.MessageView, a retrypolicy.Action, left time.Duration, err error) retrypolicy.Action {
+	next := retrypolicy.NotStored(a, left, IsFinalRefusal(err))
+	switch next.Kind {
+	case retrypolicy.StoreAgain:
+		log.Warn("no broker stores the copy of a message, trying again", "message", v, "retry_in", next.Pause, "err", err)
+	case retrypolicy.Hold:
+		log.Error("no broker can store the copy of a message, so it holds up its queue; remove the cause and restart this member, "+
+			"or reset the group past the message", "message", v, "err", err)
+	default:
+		log.Warn("no broker takes a failed message back, retrying it here", "message", v, "retry_in", next.Pause, "err", err)
+	}
+	return next
+}
+
+// IsFinalRefusal reports whether a copy was refused for what it is, such as too large.
+func IsFinalRefusal(err error) bool {
+	refusal, ok := errors.AsType[*rocketmq.BrokerError](err)
+	return ok && refusal.Code == rocketmq.CodeMessageIllegal || errors.Is(err, rocketmq.ErrUnsupported)
 }
 
 // Stats count the calls for the messages of one topic. Calls that succeed are counted by the run.

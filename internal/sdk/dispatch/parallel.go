@@ -81,11 +81,16 @@ func (w *work) failUnclaimed() {
 	w.feed.d.log.Warn("retried messages of a topic that is not subscribed, leaving them to other members",
 		"topic", w.views[0].Topic, "queue", w.feed.Queue, "offset", w.views[0].Offset, "messages", len(w.views))
 	for i := range w.views {
-		w.page.Begin(w.at(i))
-		m, out := w.message(i), Outcome{Cause: retrypolicy.Unclaimed, Err: errUnclaimed}
-		out.Next = w.origin.Decide(m, out)
-		w.origin.Fail(Message{Message: m, w: w}, out)
+		w.failWithoutCall(i, Outcome{Cause: retrypolicy.Unclaimed, Err: errUnclaimed})
 	}
+}
+
+// failWithoutCall passes message i back to its origin. No attempt has been made, so the statistics and hooks learn nothing.
+func (w *work) failWithoutCall(i int, out Outcome) {
+	m := w.message(i)
+	w.page.Begin(m.Index)
+	out.Next = w.origin.Decide(m, out)
+	w.origin.Fail(Message{Message: m, w: w}, out)
 }
 
 // failOverdueCalls fails the messages of handlers that do not return although their context has

@@ -152,7 +152,7 @@ func (v *server) moveLocked(e *entry, offset int64) {
 	run.Kick(v.wake)
 }
 
-// afterStray returns the offset of the first true message, if a run begins with the dead letter of view.OpensLiteTopic.
+// afterStray returns the offset of the first true message, if a run begins with the dead letter that view.BrokerCanCopy describes.
 // That claims offset 0, so it cannot be acknowledged, and its run would come for ever.
 func afterStray(got []*pop.Delivery) int64 {
 	i := slices.IndexFunc(got, func(d *pop.Delivery) bool { return d.Offset > 0 })

@@ -40,18 +40,21 @@ func (t *grpcTransport) join(ctx context.Context, x *target, addr string, sub wi
 
 func (t *grpcTransport) start(ctx context.Context, at broker) error {
 	c := t.c
-	if t.session.Kind == client.LiteSession {
-		return nil // the group gets its offsets when names are added
-	}
 	_, group, err := t.join(ctx, at.target, at.addr, at.topic.subscription())
 	switch {
 	case err != nil:
 		return err
+	case t.session.Kind == client.LiteSession:
+		return c.checkOrderedLimit(group) // The group gets its offsets when names are added.
 	case c.ordered && !group.FIFO:
 		return c.notFIFO()
-	case !c.ordered && group.FIFO && t.session.Kind == client.PushSession:
+	case c.ordered:
+		if err := c.checkOrderedLimit(group); err != nil {
+			return err
+		}
+	case group.FIFO && t.session.Kind == client.PushSession:
 		c.log.Warn("the group is a FIFO group, but this member keeps no order; use consumer.Ordered or InOrder")
-	case !c.ordered && group.Attempts > 0 && c.cfg.MaxAttempts > group.Attempts:
+	case group.Attempts > 0 && c.cfg.MaxAttempts > group.Attempts:
 		c.log.Warn("the proxy makes dead letters before WithMaxAttempts is reached; raise the group's retryMaxTimes", "attempts", group.Attempts)
 	}
 	if wire.IsDLQTopic(at.topic.wireName) && group.Attempts <= client.DefaultAttempts {
@@ -98,6 +101,19 @@ func (c *receiver) notFIFO() error {
 	return fmt.Errorf("%w: over gRPC the group decides about order, and %[2]q is new or not a FIFO group; set its consumeMessageOrderly "+
 		"(rmq group create %[2]s --ordered), which the proxy may take a minute and a second start to notice, or %s",
 		rocketmq.ErrUnsupported, c.cfg.Group, client.UseRemoting)
+}
+
+// leastOrderedRetries is the lowest limit of a group that restarts of its members are not expected to reach.
+const leastOrderedRetries = 1000
+
+// checkOrderedLimit refuses a group whose limit would let the proxy give up on a message that its member means to retry for ever.
+func (c *receiver) checkOrderedLimit(group client.GroupSettings) error {
+	if c.cfg.MaxAttempts > 0 || group.Attempts == 0 || group.Attempts > leastOrderedRetries {
+		return nil
+	}
+	return fmt.Errorf("%w: over gRPC each restart uses up an attempt, and after %[2]d the proxy would make a dead letter and let its key go on; "+
+		"raise the limit of the group (rmq group update %[3]s --max-retries %[4]d), which the proxy may take a minute to notice, "+
+		"or accept dead letters with consumer.WithMaxAttempts", rocketmq.ErrUnsupported, group.Attempts, c.cfg.Group, wire.UnlimitedRetries)
 }
 
 // movedDeadLettersEvery is how often a reader of dead letters checks whether the proxy has passed over some.
@@ -212,12 +228,15 @@ func (t *grpcTransport) deadLetter(ctx context.Context, d *Delivery) error {
 	if d.item != nil {
 		return errPackedDead
 	}
-	if d.mayOpenLiteTopic() {
+	if opensLiteTopic := d.mayOpenLiteTopic(); opensLiteTopic || len(d.Body) == 0 { // see view.BrokerCanCopy
 		err := d.copyToDeadLetters(ctx)
 		if d.c.cfg.Lite || !errors.Is(err, rocketmq.ErrTopicNotFound) && !errors.Is(err, rocketmq.ErrNoPermission) {
 			return err
 		}
-		d.c.log.Warn("the proxy makes a dead letter; if it is the first message of its lite topic, Apache 5.5.0 loses the next one there", "message", d.MessageView, "err", err)
+		// Even if the broker refuses the proxy's request, it creates the topic for the next copy.
+		if opensLiteTopic {
+			d.c.log.Warn("the proxy makes a dead letter; if it is the first message of its lite topic, Apache 5.5.0 loses the next one there", "message", d.MessageView, "err", err)
+		}
 	}
 	done, err := d.acquire(ctx)
 	if done || err != nil {
@@ -234,7 +253,7 @@ func (t *grpcTransport) deadLetter(ctx context.Context, d *Delivery) error {
 	return err
 }
 
-// mayOpenLiteTopic is view.OpensLiteTopic over gRPC, where ordinary groups are not told the offset in the lite topic.
+// mayOpenLiteTopic reports whether the message may be the first of a lite topic. Over gRPC, ordinary groups are not told its offset there.
 func (d *Delivery) mayOpenLiteTopic() bool {
 	if d.c.cfg.Lite {
 		return d.Offset == 0

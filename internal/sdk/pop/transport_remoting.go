@@ -135,13 +135,24 @@ func (t remotingTransport) deadLetter(ctx context.Context, d *Delivery) error {
 		Offset: d.logOffset, Group: t.c.group, DelayLevel: -1, OriginMsgID: d.ID,
 		OriginTopic: wire.PopTopic(d.handle.Retry, t.c.group, d.topic.wireName),
 	}}
-	if d.item != nil || view.OpensLiteTopic(d.MessageView) {
+	if d.item != nil || !view.BrokerCanCopy(d.MessageView) || !t.keepsSendBacks(ctx, d) {
 		req = d.copy(d.Attempt).DeadLetter()
 	}
 	if _, err := d.call(ctx, req); err != nil {
 		return err
 	}
 	return d.Ack(ctx)
+}
+
+// keepsSendBacks reports whether the broker is known to store a dead letter when it is asked to. With retryQueueNums=0 it only says so.
+func (t remotingTransport) keepsSendBacks(ctx context.Context, d *Delivery) bool {
+	addr, err := t.c.master(d.topic, d.Queue.Broker)
+	if err != nil {
+		return false
+	}
+	t.c.limits.Get(ctx, t.c.cfg.Runtime, t.c.group, d.Queue.Broker, addr)
+	queues, _ := t.c.limits.RetryQueues(d.Queue.Broker)
+	return queues > 0
 }
 
 func (remotingTransport) close(context.Context) error { return nil }

@@ -37,6 +37,7 @@ const (
 	Unreadable               // its record cannot be decoded, or its body not decompressed
 	Damaged                  // the broker has left its record out
 	Unclaimed                // it is a retry of a topic that this member does not subscribe to
+	Early                    // it is a retry whose due time has not come
 	Redelivered              // it was popped again, and has had no call here yet
 )
 
@@ -55,7 +56,7 @@ type Consumer struct {
 type Facts struct {
 	Consumer
 	Cause Cause
-	Delay time.Duration // that the handler has asked for; 0: none
+	Delay time.Duration // that the handler has asked for, or that an [Early] message has left; 0: none
 
 	Attempt     int  // of the message, from 1
 	RetriesHere int  // how many of these attempts were retries in this process
@@ -63,6 +64,11 @@ type Facts struct {
 	HasOrigin   bool // as a retry, it names its original topic
 	DeadLetter  bool // it was read from a dead-letter topic
 	Popped      bool
+	EmptyBody   bool // as it is stored
+
+	// NoRetryQueue says that the consumer cannot read its group's retry topic: it only has gRPC, or the topic has no queue, as
+	// Apache's brokers create it with retryQueueNums=0.
+	NoRetryQueue bool
 
 	GroupAttempts int // the group's limit at the broker; 0: unknown
 	// LostDeliveries is how many deliveries of a popped message may have been lost in oversized responses. They are no attempts.
@@ -73,7 +79,7 @@ type Facts struct {
 // NeedsRules reports whether GroupAttempts and Levels may matter for a pulled message, so that it is worth asking its broker.
 func (f Facts) NeedsRules() bool {
 	mayBeRetried := f.Cause == Failed || f.Cause == Undecodable && f.RetryUndecodable
-	return mayBeRetried && !f.Ordered && !f.Broadcast && !f.DeadLetter
+	return (mayBeRetried || f.Cause == Early) && !f.Ordered && !f.Broadcast && !f.DeadLetter
 }
 
 // Kind is a kind of action.
@@ -86,10 +92,13 @@ const (
 	RetryHere              // it waits in this process for its next attempt
 	Hide                   // the broker keeps it invisible until its next attempt
 	Copy                   // a copy waits in the retry topic for its next attempt
+	Step                   // a further copy waits in the retry topic for the same attempt
+	WaitHere               // the rest of the wait for the same attempt passes in this process
 	Return                 // a copy waits in the retry topic for another member, and no attempt is counted
 	DeadLetter             // a copy goes to the dead letters
 	Drop                   // it is finished without a copy
 	StoreAgain             // the copy that no broker has taken is tried again
+	Hold                   // no broker can take its copy, so it stays unfinished until its queue has another owner
 )
 
 // An Action is what happens to a message.
@@ -102,6 +111,8 @@ type Action struct {
 	// LeftToBroker marks a dead letter that is stored as a retry at the group's limit. The broker knows whether that limit
 	// has changed, and may give the message another attempt after the pause.
 	LeftToBroker bool
+	// MayBeLast marks a retry of which the broker may make a dead letter at any time, so its copy needs the error, too.
+	MayBeLast bool
 }
 
 // Outcome returns what hooks are told about the action.
@@ -117,6 +128,11 @@ func (a Action) Outcome() rocketmq.ConsumeOutcome {
 	return rocketmq.ConsumeRetry
 }
 
+// IsTimed reports whether the copy for the action needs a due time.
+func (a Action) IsTimed() bool {
+	return a.Level == 0 && (a.Kind == Copy || a.Kind == Step || a.LeftToBroker)
+}
+
 // Decide returns what happens to a message.
 func Decide(f Facts) Action {
 	switch f.Cause {
@@ -126,8 +142,10 @@ func Decide(f Facts) Action {
 		return f.redelivered()
 	case Unclaimed:
 		return f.unclaimed()
+	case Early:
+		return f.early()
 	}
-	if f.Broadcast || f.isHopeless() {
+	if f.isHopeless() {
 		return f.giveUp()
 	}
 	if f.DeadLetter {
@@ -138,33 +156,39 @@ func Decide(f Facts) Action {
 	if limit := f.ownLimit(); limit > 0 && f.attempts() >= limit {
 		return f.giveUp()
 	}
-	if f.Ordered {
-		return f.retryHere() // A copy would lose its position.
+	if f.Ordered || f.Broadcast {
+		return f.retryHere() // A copy would lose its position, or reach all members.
 	}
 	return f.retryAtBroker()
 }
 
-// NotStored returns what follows if no broker has taken the copy for an action. A message that has attempts left is
-// handled once more here.
-func NotStored(a Action) Action {
+// NotStored returns what follows if no broker has taken the copy for an action. left is what remains of its pause, and
+// final says that the same copy would always be refused.
+func NotStored(a Action, left time.Duration, final bool) Action {
+	waitsHere := final || left <= storeAgainAfter
 	switch {
-	case a.Kind != Copy:
-		return Action{Kind: StoreAgain, Pause: storeAgainAfter}
-	case a.Level != 0:
-		return Action{Kind: RetryHere, Pause: storeAgainAfter}
+	case a.Kind == Copy && waitsHere:
+		return Action{Kind: RetryHere, Pause: max(left, 0)}
+	case a.Kind == Step && waitsHere:
+		return Action{Kind: WaitHere, Pause: max(left, 0)}
+	case final:
+		return Action{Kind: Hold}
 	}
-	return Action{Kind: RetryHere, Pause: a.Pause}
+	return Action{Kind: StoreAgain, Pause: storeAgainAfter}
 }
 
-// isHopeless reports whether the cause rules out another attempt.
+// isHopeless reports whether the cause rules out another attempt. A message that cannot be decoded is only set aside where
+// that neither breaks an order nor loses it.
 func (f Facts) isHopeless() bool {
-	switch f.Cause {
-	case Undecodable:
+	switch {
+	case f.Cause == GivenUp:
+		return true
+	case f.Ordered, f.Broadcast:
+		return false
+	case f.Cause == Undecodable:
 		return !f.RetryUndecodable
-	case Unreadable:
-		return !f.RetryUndecodable || !f.Ordered
 	}
-	return f.Cause == GivenUp
+	return f.Cause == Unreadable
 }
 
 // attempts returns how many attempts count, including the current one.
@@ -176,12 +200,13 @@ func (f Facts) attempts() int {
 }
 
 // ownLimit returns the limit of attempts that the consumer has to apply by itself, or 0. Brokers apply the
-// group's limit to copies, but not to popped messages.
+// group's limit only to copies.
 func (f Facts) ownLimit() int {
 	switch {
 	case f.Polled: // A dead letter must not rest on a guess, because the message gets no last call.
 		return cmp.Or(f.MaxAttempts, f.GroupAttempts)
-	case f.Popped && !f.Ordered:
+	case f.Ordered, f.Broadcast:
+	case f.Popped, f.NoRetryQueue:
 		return cmp.Or(f.MaxAttempts, f.GroupAttempts, client.DefaultAttempts)
 	}
 	return f.MaxAttempts
@@ -218,7 +243,7 @@ func (f Facts) retryHere() Action {
 	if f.Ordered {
 		return Action{Kind: RetryHere, Pause: cmp.Or(f.chosenPause(), Suspension)}
 	}
-	return Action{Kind: RetryHere, Pause: cmp.Or(f.Delay, wire.DelayLevels[min(f.RetriesHere, longestLevelHere-1)])}
+	return Action{Kind: RetryHere, Pause: cmp.Or(f.chosenPause(), wire.DelayLevels[min(f.RetriesHere, longestLevelHere-1)])}
 }
 
 func (f Facts) retryAtBroker() Action {
@@ -226,16 +251,29 @@ func (f Facts) retryAtBroker() Action {
 	if a.Pause == 0 {
 		a.Level = firstRetryLevel + int32(f.Attempt-1)
 		a.Pause = f.Levels.Delay(a.Level)
-	} else if !f.Popped {
-		a.Pause = f.Levels.Delay(f.Levels.AtLeast(a.Pause))
 	}
-	if f.Popped {
-		return Action{Kind: Hide, Pause: min(a.Pause, MaxInvisible)}
+	// Apache's brokers cannot redeliver a popped message without a body. A pause that outlasts one request for
+	// hiding is only kept while this member runs, so a copy is better.
+	canHide := f.Popped && !f.EmptyBody
+	switch {
+	case canHide && (a.Pause <= MaxInvisible || f.NoRetryQueue):
+		return Action{Kind: Hide, Pause: a.Pause}
+	case f.NoRetryQueue:
+		return Action{Kind: RetryHere, Pause: a.Pause}
 	}
+	a.Pause = max(a.Pause, shortestLevel)
 	if f.isAtGroupLimit() {
 		a.Kind, a.LeftToBroker = DeadLetter, true
 	}
+	a.MayBeLast = f.ownLimit() == 0 && f.GroupAttempts == 0 && f.Attempt > client.DefaultAttempts
 	return a
+}
+
+func (f Facts) early() Action {
+	if f.Levels.Step(f.Delay) == 0 {
+		return Action{Kind: WaitHere, Pause: f.Delay}
+	}
+	return Action{Kind: Step, Pause: f.Delay}
 }
 
 // redelivered decides about a popped message that may be past its attempts without having failed: members have given it

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/compress"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -15,15 +16,16 @@ var notCopied = []string{
 	wire.PropTranMsg, wire.PropRealTopic, wire.PropRealQueueID, wire.PropPopCK, wire.PropCluster, wire.PropMsgRegion, wire.PropTraceOn,
 	wire.PropDelay, wire.PropTimerDelaySec, wire.PropTimerDelayMs, wire.PropTimerDeliverMs, wire.PropTimerOutMs,
 	wire.PropTimerEnqueueMs, wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel,
-	wire.PropReconsumeTime, wire.PropMaxReconsumeTimes, wire.PropUnclaimedTimes,
+	wire.PropReconsumeTime, wire.PropMaxReconsumeTimes, wire.PropUnclaimedTimes, wire.PropRetryWait,
 	wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropDeadLetterUnordered, wire.PropDeadLetterTopic,
 	wire.PropInnerMultiDispatch, wire.PropInnerMultiOffset,
 }
 
-// OpensLiteTopic reports whether a stored message is the first of a lite topic. Brokers must not be asked to copy that one.
-// Apache's (5.5.0) append its dead letter to the lite topic, which then loses its next message.
-func OpensLiteTopic(v *rocketmq.MessageView) bool {
-	return v.LiteTopic != "" && v.Properties.Get(wire.PropInnerMultiOffset) == "0"
+// BrokerCanCopy reports whether a broker may be asked to copy a stored message. Apache's brokers of 5.x refuse their own copy
+// of an empty body. 5.5.0 appends the dead letter of a lite topic's first message to the lite topic, which then loses its next message.
+func BrokerCanCopy(v *rocketmq.MessageView) bool {
+	opensLiteTopic := v.LiteTopic != "" && v.Properties.Get(wire.PropInnerMultiOffset) == "0"
+	return len(v.Body) > 0 && !opensLiteTopic
 }
 
 // RecordOf returns the parts of a record that [Copy] needs.
@@ -49,11 +51,13 @@ func Copy(r *wire.Record, h wire.SendRequest, set ...string) *wire.Command {
 	if r.SysFlag&wire.SysCompressed != 0 {
 		h.SysFlag = r.SysFlag & (wire.SysCompressed | wire.SysCompressionMask)
 	}
-	return &wire.Command{Code: wire.ReqSendMessageV2, Ext: &h, Body: r.Body}
+	var body []byte
+	body, h.SysFlag = compress.Sendable(r.Body, h.SysFlag)
+	return &wire.Command{Code: wire.ReqSendMessageV2, Ext: &h, Body: body}
 }
 
 // PoppedCopy is a popped message that a client stores again for its group, because the broker cannot do that:
-// see [Unpacked] and [OpensLiteTopic].
+// see [Unpacked] and [BrokerCanCopy].
 type PoppedCopy struct {
 	Record               *wire.Record
 	Group, Topic, Broker string // on the wire

@@ -88,7 +88,7 @@ func (s *shop) open(ctx context.Context, client *rocketmq.Client, db *sql.DB) (_
 	service := consumer.Combine()
 	service.Add(sqlmq.NewRelay(s.store))
 	service.Add(consumer.NewPush(client, "billing", limit, event.Router{placed.HandleOnce(inbox, s.bill)}.Subscribe()))
-	service.Add(consumer.NewOrdered(client, "ledger", limit, consumer.RetryUndecodable(), event.Router{
+	service.Add(consumer.NewOrdered(client, "ledger", limit, event.Router{
 		paid.HandleOnce(inbox, book),
 		refunded.HandleOnce(inbox, book),
 		event.OneTransaction(),
