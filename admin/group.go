@@ -210,7 +210,7 @@ func (a *Client) setGroup(ctx context.Context, g GroupConfig, attributes map[str
 		}
 		g.apply(&cfg)
 		if ordered := keepsOrder(cfg, attributes); g.MaxRetries == nil && ordered != keptOrder {
-			cfg.RetryMaxTimes = retriesAfterChange(cfg.RetryMaxTimes, ordered)
+			cfg.AdaptRetries(ordered)
 		}
 		cfg.Attributes = signedChanges(cfg.Attributes, attributes)
 		if len(cfg.Attributes) > 0 && rt.Lacks(addr, release.GroupAttributes) {
@@ -292,17 +292,6 @@ func createDeadLetters(ctx context.Context, rt *client.Runtime, addr, group stri
 // keepsOrder reports whether a group is ordered or follows lite topics, once changes are made to its attributes.
 func keepsOrder(cfg wire.SubscriptionGroup, changes map[string]string) bool {
 	return cfg.ConsumeMessageOrderly || overlaid(cfg.Attributes, changes)[wire.AttrLiteParent] != ""
-}
-
-// retriesAfterChange returns the retries of a group that begins or ceases to keep an order. A number that somebody has chosen stays.
-func retriesAfterChange(retries int32, ordered bool) int32 {
-	switch {
-	case ordered && retries == wire.DefaultRetries:
-		return wire.UnlimitedRetries
-	case !ordered && retries == wire.UnlimitedRetries:
-		return wire.DefaultRetries
-	}
-	return retries
 }
 
 func (g GroupConfig) apply(cfg *wire.SubscriptionGroup) {

@@ -58,7 +58,10 @@ func (o *options) addGroup(v string) error {
 }
 
 func (f groupFlag) apply(g *wire.SubscriptionGroup) {
-	g.ConsumeMessageOrderly = g.ConsumeMessageOrderly || f.fifo
+	if f.fifo && !g.ConsumeMessageOrderly {
+		g.ConsumeMessageOrderly = true
+		g.AdaptRetries(true)
+	}
 	if f.retries >= 0 {
 		g.RetryMaxTimes = f.retries
 	}

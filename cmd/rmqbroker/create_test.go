@@ -43,3 +43,12 @@ func TestFlagsKeepWhatTheyDoNotMention(t *testing.T) {
 		require.EqualValues(t, 2, g.RetryMaxTimes, name)
 	}
 }
+
+// The proxy must not give up on an ordered message unless somebody has asked for that.
+func TestOrderedGroupHasNoLimit(t *testing.T) {
+	for value, want := range map[string]int32{"g": 16, "g:fifo": wire.UnlimitedRetries, "g:fifo:retries=16": 16} {
+		g := wire.NewSubscriptionGroup("g")
+		mustParse(t, "-group", value).groups[0].apply(&g)
+		require.Equal(t, want, g.RetryMaxTimes, value)
+	}
+}

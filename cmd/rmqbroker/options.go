@@ -88,7 +88,8 @@ Flags:
                         type: normal, fifo, delay, transaction, priority or mixed
   -group NAME           create a consumer group; may be repeated. Append :fifo for
                         ordered delivery to gRPC clients, and :retries=N for the
-                        retries before a message is a dead letter (default 16)
+                        retries before a message is a dead letter (default 16,
+                        and no limit with :fifo)
   -store DIR            data directory, created if missing
   -c FILE               configuration file (broker.conf); flags take precedence
   -member NAME          dLegerSelfId, so that all members can use the same file

@@ -52,6 +52,16 @@ func NewSubscriptionGroup(name string) SubscriptionGroup {
 	}
 }
 
+// AdaptRetries sets the default retries of a group that begins or ceases to keep an order. A number that somebody has chosen stays.
+func (d *SubscriptionGroup) AdaptRetries(ordered bool) {
+	switch {
+	case ordered && d.RetryMaxTimes == DefaultRetries:
+		d.RetryMaxTimes = UnlimitedRetries
+	case !ordered && d.RetryMaxTimes == UnlimitedRetries:
+		d.RetryMaxTimes = DefaultRetries
+	}
+}
+
 // AppendJSON appends the body of codes 200 and 352.
 func (d *SubscriptionGroup) AppendJSON(dst []byte) []byte {
 	w := jsonWriter{b: dst}
