@@ -32,9 +32,8 @@ func ExampleBatchWait() {
 	// Output: one call with 6 messages
 }
 
-// An ordered consumer waits at a message that it cannot decode.
-func ExampleUndecodable() {
-	err := withBodies(1, []string{"<payment/>", "42"}, func(ctx context.Context, client *rocketmq.Client, stop func()) error {
+func ExampleRetryUndecodable() {
+	err := withBodies(1, []string{"<payment/>"}, func(ctx context.Context, client *rocketmq.Client, stop func()) error {
 		logAttempts := consumer.PerMessage(func(ctx context.Context, m *rocketmq.MessageView, next func(context.Context) error) error {
 			err := next(ctx)
 			fmt.Printf("%s, attempt %d, failed: %t\n", m.Body, m.Attempt, err != nil)
@@ -44,7 +43,7 @@ func ExampleUndecodable() {
 			return err
 		})
 		book := consumer.Typed(func(context.Context, *int, *rocketmq.MessageView) error { return nil })
-		c, err := consumer.NewOrdered(client, "ledger",
+		c, err := consumer.NewPush(client, "billing", consumer.RetryUndecodable(), consumer.WithBackoff(time.Second, time.Minute),
 			consumer.WithMiddleware(logAttempts), consumer.Subscribe("orders", selector.All(), book))
 		if err != nil {
 			return err

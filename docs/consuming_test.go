@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
+	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -173,6 +174,35 @@ func TestRetries(t *testing.T) {
 	require.NoError(t, cluster.WaitConsumed(t.Context(), "shipping", "orders", 3))
 	require.Len(t, cluster.DeadLetters("shipping"), 1)
 	require.Equal(t, 1, cluster.Delayed())
+}
+
+var schedule = []time.Duration{time.Minute, time.Hour, 6 * time.Hour, 24 * time.Hour}
+
+func notify(ctx context.Context, m *rocketmq.MessageView) error {
+	err := deliver(ctx, string(m.Body))
+	switch {
+	case err == nil:
+		return nil
+	case m.Attempt > len(schedule):
+		return consumer.DeadLetter(err)
+	}
+	return consumer.RetryAfter(schedule[m.Attempt-1], err)
+}
+
+func TestScheduleOfRetries(t *testing.T) {
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	cluster := testbroker.New(t, testbroker.Topic("webhooks", 1), testbroker.ManualClock(start))
+	client := cluster.Client(t)
+	p, err := producer.New(client)
+	require.NoError(t, err)
+	_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "webhooks", Body: []byte("closed")})
+	require.NoError(t, err)
+	c, err := consumer.NewPush(client, "notifier", consumer.Subscribe("webhooks", selector.All(), consumer.Each(notify)))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+	require.NoError(t, cluster.WaitFinished(t.Context()))
+	require.Len(t, cluster.DeadLetters("notifier"), 1)
+	require.Equal(t, 31*time.Hour+time.Minute, cluster.DeadLetters("notifier")[0].StoredAt.Sub(start))
 }
 
 func resize([]byte) error { return nil }

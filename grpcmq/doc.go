@@ -45,7 +45,9 @@
 //     of its queue after at most 32 messages.
 //   - The proxy makes a dead letter of a message that has been delivered as often as its group allows, whatever
 //     WithMaxAttempts says. Giving a message back at Pause or Close counts, except since 5.5 in a group that is not FIFO.
-//     So a member finishes last deliveries before it closes, and warns if it cannot.
+//     So a member finishes last deliveries before it closes, and warns if it cannot. Restarts would use up the attempts of an
+//     ordered consumer, too. So the ordered groups that rmq, admin and topology create have a billion, and without
+//     WithMaxAttempts such a consumer refuses to start in a group with fewer than 1,000 retries.
 //   - Dead letters have no reason, and lack the attempts that an ordered member has made by itself; the log has both.
 //     Their Topic is not the original one. A group that reads them needs more attempts than the group that gave them up,
 //     or the proxy moves them on unseen: rmq group update NAME --max-retries 1000.
@@ -75,6 +77,7 @@
 //   - requests and replies, and the flag of [rocketmq.Verbatim]
 //   - transactions in a topic that is not of the type TRANSACTION, because it would get no checks
 //   - any start position but [rocketmq.Latest], which reads a young queue from its beginning
+//   - without order, a consumer.WithBackoff above 12 h
 //   - consumer.Broadcast, WithStrategy, OnRebalance, LitePull and Pull
 //   - package admin
 //
