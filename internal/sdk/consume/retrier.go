@@ -307,13 +307,14 @@ func (r *retrier) levelAt(ctx context.Context, f *failed, b client.Broker) int32
 // readsRetries reports whether the consumer pulls its group's retry topic.
 func (r *retrier) readsRetries() bool { return r.topic != nil && r.topic.owner != nil }
 
-// hasRetryQueue reports whether a copy would come back. A topic that does not exist yet is created by the copy.
+// hasRetryQueue reports whether a copy would come back. A topic that does not exist yet is created by the copy, and one
+// whose brokers are away still has its queues.
 func (r *retrier) hasRetryQueue() bool {
 	if !r.readsRetries() {
 		return false
 	}
 	route := r.topic.route.Load()
-	return route == nil || len(route.Readable) > 0
+	return route == nil || len(route.Brokers) == 0 || len(route.Readable)+len(route.Publish) > 0
 }
 
 // retryQueuesAt returns how many readable queues the retry topic has at a broker, and false if that is unknown.
