@@ -106,7 +106,7 @@ type HookStuck interface {
 type StuckReason string
 
 // The reasons. If several apply, the first one in this order is reported. The first three
-// only concern ordered consumers, except that any reader of dead letters can be suspended.
+// only concern ordered consumers, except that broadcasts, readers of dead letters and others that retry in their process can be suspended.
 const (
 	StuckLock           StuckReason = "lock held elsewhere" // another member has locked the queue
 	StuckEarlierHandler StuckReason = "earlier handler"     // a handler from before the lock was lost or the offset was moved has not returned

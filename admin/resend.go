@@ -219,7 +219,11 @@ func (s *resending) send(ctx context.Context, l *letter) error {
 	}
 	rec, topic, origin := l.record, l.originTopic(), l.originID()
 	h := wire.SendRequest{Group: []byte(s.group), Topic: []byte(l.to), DefaultTopicQueues: 4, MaxReconsumeTimes: resendLimit}
-	req := view.Copy(&rec.Record, h, wire.PropRetryTopic, topic, wire.PropOriginMessageID, origin, wire.PropWait, "true") // check reads it
+	set := []string{wire.PropRetryTopic, topic, wire.PropOriginMessageID, origin, wire.PropWait, "true"} // check reads it
+	if wait, ok := wire.ParseRetryWait(rec.Properties.Text(wire.PropRetryWait), rec.ReconsumeTimes); ok && s.moveTo != eitherRetries {
+		set = append(set, wire.PropRetryWait, wire.RetryWait{Due: wait.Due, Sent: wait.Sent}.String()) // It may not be due yet.
+	}
+	req := view.Copy(&rec.Record, h, set...)
 	var res wire.SendResponse
 	f, err := request(ctx, s.rt, rec.addr, req)
 	if errors.Is(err, rocketmq.ErrNotDurable) {

@@ -250,3 +250,20 @@ func TestStepsAreNoAttempts(t *testing.T) {
 		require.Equal(t, []string{"retry scheduled 1 for 45s", "retried 2 "}, events)
 	})
 }
+
+// A retry that an operator moves to where POP finds it waits there for the rest of its time.
+func TestMovedRetryKeepsItsTime(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		s := newSchedule(time.Now, 170*time.Second)
+		sendMany(t, b.Client(t), "T", 0, 1)
+		old := start(t, newPush(t, b.Client(t), subscribeT(s.handle)))
+		time.Sleep(10 * time.Second)
+		require.NoError(t, old.stop())
+		time.Sleep(2 * time.Minute) // The first step ends.
+		_, err := admin.New(b.Client(t)).ChangeProtocol(t.Context(), "G", admin.ProtocolChange{To: admin.GRPC})
+		require.NoError(t, err)
+		b.Run(t, newPop(t, b.Client(t), subscribeT(s.handle)))
+		time.Sleep(2 * time.Minute)
+		s.requireKept(t)
+	})
+}

@@ -170,7 +170,7 @@ func TestUnreadableMessagesWithBroadcasting(t *testing.T) {
 			earliest, subscribeT(got.handle, consumer.Batch(16))))
 		synctest.Sleep(time.Minute)
 		require.Len(t, got.bodies(), 9)
-		require.Equal(t, 2, logs.times("message cannot be read, dropping it because a broadcast has no dead letters"))
+		require.Equal(t, 2, logs.times("message cannot be read, skipping it because a broadcast has no dead letters"))
 		dropped := 0
 		for _, i := range s.consumed {
 			if i.Outcome == rocketmq.ConsumeDropped {

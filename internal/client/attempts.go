@@ -45,6 +45,19 @@ func (l *AttemptLimits) RetryQueues(broker string) (n int, known bool) {
 	return limit.retryQueues, limit.attempts > 0
 }
 
+// DropsSendBacks reports whether a broker may confirm a send-back of the group without storing it, as it does with retryQueueNums=0.
+// If the broker does not tell that setting, it is asked to take back a message that does not exist, which it then confirms, too.
+func (l *AttemptLimits) DropsSendBacks(ctx context.Context, r *Runtime, group, broker, addr string) bool {
+	if !r.IsProxy(addr) {
+		l.Get(ctx, r, group, broker, addr)
+	}
+	if queues, known := l.RetryQueues(broker); known {
+		return queues < 1
+	}
+	f, err := r.sendBackNothing(ctx, group, broker, addr)
+	return err != nil || f.Code == wire.RespSuccess
+}
+
 // Set notes a limit that a proxy has told.
 func (l *AttemptLimits) Set(broker string, attempts int) {
 	l.set(broker, attemptLimit{attempts: attempts, asked: time.Now()})

@@ -125,15 +125,12 @@ const absentMessage = -1
 //
 // It sends back a message that does not exist: brokers create both before they look for it.
 func (r *Runtime) CreateRetryTopic(ctx context.Context, b Broker, group string) error {
-	_, err := r.DropsSendBacks(ctx, b, group)
+	_, err := r.sendBackNothing(ctx, group, b.Name, b.Master())
 	return err
 }
 
-// DropsSendBacks reports whether a broker confirms a group's send-backs without storing them, as with retryQueueNums=0.
-// It then also confirms one of a message that does not exist. This works through a proxy, and needs no permission to read the group.
-func (r *Runtime) DropsSendBacks(ctx context.Context, b Broker, group string) (bool, error) {
-	f, err := r.Exchange(ctx, b.Master(), &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
-		Offset: absentMessage, Group: group, BrokerName: b.Name,
+func (r *Runtime) sendBackNothing(ctx context.Context, group, broker, addr string) (*wire.Frame, error) {
+	return r.Exchange(ctx, addr, &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
+		Offset: absentMessage, Group: group, BrokerName: broker,
 	}})
-	return err == nil && f.Code == wire.RespSuccess, err
 }

@@ -52,7 +52,7 @@ func NewSubscriptionGroup(name string) SubscriptionGroup {
 	}
 }
 
-// AdaptRetries sets the default retries of a group that begins or ceases to keep an order. A number that somebody has chosen stays.
+// AdaptRetries sets the default retries of a group that begins or ceases to keep an order. Any other number stays.
 func (d *SubscriptionGroup) AdaptRetries(ordered bool) {
 	switch {
 	case ordered && d.RetryMaxTimes == DefaultRetries:

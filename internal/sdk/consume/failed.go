@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"errors"
 	"strconv"
 
 	"github.com/gorocketmq/rocketmq"
@@ -12,6 +13,8 @@ import (
 
 // This file collects the facts about a message that has failed, and carries out what package retrypolicy
 // makes of them. retrier.go stores the copies, and pop_receipt.go hides popped messages.
+
+var errNotDue = errors.New("a retry waits for its time, which is shorter than the delay levels of its broker")
 
 // decide returns what happens to a message of the source that has failed.
 func (e *entry) decide(m cache.Message, o Outcome) retrypolicy.Action {
@@ -65,19 +68,16 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 	v, log := m.View, r.c.log
 	switch o.Next.Kind {
 	case retrypolicy.Drop:
-		next := dispatch.SkipDeadLetter
-		if r.policy.Broadcast {
-			next = "dropping it because a broadcast has no dead letters"
-		}
-		dispatch.LogFailed(log, v, o.Err, next)
+		dispatch.LogFailed(log, v, o.Err, "skipping it because "+o.Next.Why)
 		from.Finish(m.Page, m.Index)
 		return
 	case retrypolicy.RetryHere:
-		e.watched.noteWaiting(o.Err)
-		dispatch.LogFailed(log, v, o.Err, "retrying it here because "+r.whyHere(v), "retry_in", o.Next.Pause)
+		e.watched.noteWaiting(o.Err, o.Next.Pause)
+		dispatch.LogFailed(log, v, o.Err, "retrying it here because "+o.Next.Why, "retry_in", o.Next.Pause)
 		m.RetryAfter(o.Next.Pause)
 		return
 	case retrypolicy.WaitHere:
+		e.watched.noteWaiting(errNotDue, o.Next.Pause)
 		m.DeliverAfter(o.Next.Pause)
 		return
 	case retrypolicy.DeadLetter:
@@ -97,19 +97,6 @@ func (r *retrier) fail(e *entry, c *cache.Cache, from dispatch.Origin, m dispatc
 	r.add(f)
 }
 
-// whyHere tells the log why an unordered message waits in this process.
-func (r *retrier) whyHere(v *rocketmq.MessageView) string {
-	switch {
-	case isDeadLetter(v):
-		return "it is a dead letter"
-	case r.policy.Broadcast:
-		return "the group broadcasts"
-	case !r.readsRetries():
-		return "brokers cannot redeliver an empty body"
-	}
-	return "the retry topic has no readable queue (check the group's retryQueueNums, and give the topic one with rmq topic update)"
-}
-
 // notStored deals with an unordered message whose copy no broker has taken.
 func (r *retrier) notStored(f *failed, m dispatch.Message, err error) {
 	switch next := dispatch.NotStored(r.c.log, m.View, f.out.Next, f.due.Sub(r.now()), err); next.Kind {
@@ -119,8 +106,6 @@ func (r *retrier) notStored(f *failed, m dispatch.Message, err error) {
 		m.RetryAfter(next.Pause)
 	case retrypolicy.WaitHere:
 		m.DeliverAfter(next.Pause)
-	case retrypolicy.Hold:
-		f.from.watched.noteWaiting(err)
 	}
 }
 

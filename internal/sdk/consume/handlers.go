@@ -234,7 +234,8 @@ func (c *HandlerConsumer) newFeed(e *entry, messages *cache.Cache, wholeTopic bo
 		Cache: messages, Queue: e.key, Stats: &e.topic.stats.Stats, OnFailure: e.topic.noteFailure,
 		Handler: e.topic.handler, WholeTopic: wholeTopic,
 	}
-	if e.topic == c.retries.topic && !c.role.orderly { // Brokers take no retries of ordered consumers.
+	// An operator can move retries to where POP finds them. Brokers take no retries of ordered consumers.
+	if (e.topic.retry || e.isPopped()) && !c.role.orderly {
 		cfg.WaitLeft = c.retries.waitLeft
 	}
 	return c.dispatcher.Feed(cfg)

@@ -36,9 +36,6 @@ const (
 	lostLeft   = 2
 )
 
-// hideAgainAfter is the time between the requests that hide a message for a long pause. It lets one of them fail.
-const hideAgainAfter = 5 * time.Hour
-
 var errVisible = fmt.Errorf("%w: the invisible time of the messages could not be extended", rocketmq.ErrRevoked)
 
 // A receipt has the handles of a popped page, and is its [dispatch.Origin].
@@ -211,20 +208,12 @@ func (r *receipt) Fail(m dispatch.Message, o Outcome) {
 		s.c.retries.fail(&s.entry, s.cache, r, m, o)
 		return
 	default:
-		dispatch.LogFailed(s.c.log, v, o.Err, "retrying it", "retry_in", o.Next.Pause)
-		r.request(m.Index, r.s.hiding(m, r.handle(m.Index), o.Next.Pause))
+		if o.Cause != retrypolicy.Early {
+			dispatch.LogFailed(s.c.log, v, o.Err, "retrying it", "retry_in", o.Next.Pause)
+		}
+		r.request(m.Index, popRequest{kind: popRetry, pause: o.Next.Pause, long: o.Next.Pause > retrypolicy.MaxInvisible})
 	}
 	r.Finish(m.Page, m.Index)
-}
-
-// hiding returns the request that hides a message for a pause. If one request cannot do that, the member keeps the handle
-// and sends the next before the message is visible, because a delivery would use up an attempt.
-func (s *poppedTopic) hiding(m dispatch.Message, d *pop.Delivery, pause time.Duration) popRequest {
-	if d == nil || pause <= retrypolicy.MaxInvisible {
-		return popRequest{kind: popRetry, d: d, pause: pause}
-	}
-	m.After(hideAgainAfter, func() { s.requests.add(s.hiding(m, d, pause-hideAgainAfter)) })
-	return popRequest{kind: popRetry, d: d, pause: retrypolicy.MaxInvisible, keeps: true}
 }
 
 // GiveUp implements [dispatch.Origin].

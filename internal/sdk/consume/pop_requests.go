@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
+	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 // popRequestAgain is when an acknowledgement that has failed is repeated.
@@ -45,7 +46,7 @@ type popRequest struct {
 	kind  popKind
 	d     *pop.Delivery
 	pause time.Duration // of popRetry
-	keeps bool          // another popRetry follows, so the message keeps its memory
+	long  bool          // the pause has been too long for one request
 	of    *receipt      // of popExtend, with the index of the message
 	i     int
 }
@@ -230,14 +231,16 @@ func (r *popRequests) ackLater(ctx context.Context, all []*pop.Delivery) {
 func (r *popRequests) change(ctx context.Context, x popRequest) (err error) {
 	switch {
 	case x.kind == popRetry:
-		err = x.d.Extend(ctx, x.pause)
+		err = x.d.Extend(ctx, min(x.pause, retrypolicy.MaxInvisible))
 	case x.kind == popGiveBack:
 		err = x.d.GiveBack(ctx)
 	case x.of.handle(x.i) != nil && r.s.within(x.d, renewLeft):
 		err = x.d.Extend(ctx, r.s.invisible)
 	}
 	if x.kind != popExtend {
-		if !x.keeps {
+		if x.long && (x.pause > retrypolicy.MaxInvisible || err != nil) {
+			r.hideAgain(x)
+		} else {
 			x.d.Free()
 		}
 		r.updatePending(x.d.Queue.Broker, func(p *popPending) { p.changes-- })
@@ -247,6 +250,18 @@ func (r *popRequests) change(ctx context.Context, x popRequest) (err error) {
 		return nil // it is visible already
 	}
 	return err
+}
+
+// hideAgain continues a long pause when half of the invisible time has passed, so that a request may fail. It does not
+// let the message be delivered in between, because that would use up an attempt.
+func (r *popRequests) hideAgain(x popRequest) {
+	wait := time.Until(x.d.Deadline()) / 2
+	if wait < popRequestAgain || wait >= x.pause {
+		x.d.Free()
+		return
+	}
+	x.d, x.pause = x.d.Detach(), x.pause-wait
+	r.s.calls.After(wait, func() { r.add(x) })
 }
 
 // wait waits until all requests are answered, and repeats acknowledgements until the deadline of ctx.

@@ -162,9 +162,11 @@ func (r *retrier) store(ctx context.Context, f *failed) error {
 	}
 	f.overdue = nil
 	rt := r.c.cfg.Runtime
-	why := f.why
-	err := rt.AcrossElection(ctx, f.from.topic.replicated(f.host()), func() error { return r.storeOnce(ctx, f, why, why == reason{} && !f.prefersCopy()) })
-	if err != nil && why != (reason{}) { // the copy may be too large or forbidden, and the log has the reason
+	explained := f.why != reason{}
+	err := rt.AcrossElection(ctx, f.from.topic.replicated(f.host()), func() error {
+		return r.storeOnce(ctx, f, f.why, !explained && !f.prefersCopy())
+	})
+	if err != nil && explained { // the copy may be too large or forbidden, and the log has the reason
 		err = r.storeOnce(ctx, f, reason{}, true)
 	}
 	// The route of a new retry topic may be from before all brokers had registered it.
@@ -183,7 +185,7 @@ func (r *retrier) storeOnce(ctx context.Context, f *failed, why reason, sendBack
 	for _, b := range targets {
 		level := r.levelAt(ctx, f, b)
 		canSendBack := r.canSendBack(ctx, f, b, level)
-		if sendBack && canSendBack && r.sendBacksAt(ctx, f, b) == kept {
+		if sendBack && canSendBack && r.trustsSendBacks(ctx, f, b) {
 			if err = r.call(ctx, f, b, targets, r.sendBack(ctx, f, b, level)); err == nil {
 				return nil
 			}

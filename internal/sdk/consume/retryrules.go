@@ -27,7 +27,8 @@ const (
 // retryRules are the rules of one broker.
 type retryRules struct {
 	attempts int                // of the group; 0: unknown
-	levels   retrypolicy.Levels // nil: unknown
+	told     retrypolicy.Levels // nil: unknown
+	levels   retrypolicy.Levels // to go by: those that were told, or else measured
 }
 
 // rulebook has the rules of the brokers.
@@ -68,7 +69,8 @@ func (k *rulebook) read(b *brokerRules) retryRules {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	rules := b.retryRules
-	if rules.levels == nil {
+	rules.levels = rules.told
+	if rules.told == nil {
 		rules.levels = b.measuredLevels()
 	}
 	return rules
@@ -86,7 +88,7 @@ func (r *retrier) askIfDue(t *topic, broker string) (b *brokerRules, responded <
 		k.byBroker[broker] = b
 	}
 	if b.conn != nil && b.conn.Err() != nil {
-		b.conn, b.levels, b.askAgain = nil, nil, time.Time{}
+		b.conn, b.told, b.askAgain = nil, nil, time.Time{}
 	}
 	if !reachable || now.Before(b.askAgain) || !run.IsClosed(b.responded) {
 		return b, b.responded
@@ -125,7 +127,7 @@ func (r *retrier) ask(ctx context.Context, b *brokerRules, broker, addr string) 
 	b.askAgain = time.Now().Add(rulesKept)
 	switch {
 	case levels != nil:
-		b.levels, b.conn = levels, conn
+		b.told, b.conn = levels, conn
 	case errors.Is(err, rocketmq.ErrNoPermission):
 		b.refuses = true // Each further request would be a line in the broker's audit log.
 	case client.BrokerAway(err) || ctx.Err() != nil:

@@ -17,25 +17,18 @@ import (
 // goes by the group's retryQueueNums: with 0 it confirms the request and stores nothing, and with more than the retry topic has,
 // Apache's stores some copies where nobody reads them. So a member that does not know that setting sends its own copy (resend.go).
 
-// sendBackFate is what a broker does with the send-backs of the group.
-type sendBackFate uint8
+// strandsSendBacks reports whether the group is known to have more retry queues than its retry topic has at a broker.
+func (r *retrier) strandsSendBacks(broker string) bool {
+	wanted, _ := r.book.limits.RetryQueues(broker)
+	readable, _ := r.retryQueuesAt(broker)
+	return wanted > max(readable, 1)
+}
 
-const (
-	fateUnknown sendBackFate = iota
-	kept
-	lost
-)
-
-func (r *retrier) sendBacksAt(ctx context.Context, f *failed, b client.Broker) sendBackFate {
+// trustsSendBacks reports whether a broker has lately told a retryQueueNums with which send-backs come again.
+func (r *retrier) trustsSendBacks(ctx context.Context, f *failed, b client.Broker) bool {
 	r.currentRules(ctx, f.from.topic, b.Name)
-	wanted, known := r.book.limits.RetryQueues(b.Name)
-	if !known {
-		return fateUnknown
-	}
-	if readable, _ := r.retryQueuesAt(b.Name); wanted < 1 || wanted > max(readable, 1) {
-		return lost
-	}
-	return kept
+	wanted, _ := r.book.limits.RetryQueues(b.Name)
+	return wanted > 0 && !r.strandsSendBacks(b.Name)
 }
 
 // canSendBack reports whether a send-back to a broker would do what the action asks for. The record of a static topic may be in
@@ -65,13 +58,8 @@ func (r *retrier) sendBackInstead(ctx context.Context, f *failed, b client.Broke
 	if !dispatch.IsFinalRefusal(refusal) && !errors.Is(refusal, rocketmq.ErrNoPermission) {
 		return false
 	}
-	switch r.sendBacksAt(ctx, f, b) {
-	case lost:
+	if r.strandsSendBacks(b.Name) || r.book.limits.DropsSendBacks(ctx, r.c.cfg.Runtime, r.c.Group(), b.Name, b.Master()) {
 		return false
-	case fateUnknown:
-		if drops, err := r.c.cfg.Runtime.DropsSendBacks(ctx, b, r.c.Group()); drops || err != nil {
-			return false
-		}
 	}
 	return r.call(ctx, f, b, []client.Broker{b}, r.sendBack(ctx, f, b, level)) == nil
 }

@@ -15,7 +15,8 @@ const watchShare = 8
 type watched struct {
 	mu      sync.Mutex // guards all below
 	last    look
-	failure error // of the last unordered message that had to wait in this process
+	failure error     // of the last unordered message that had to wait in this process
+	until   time.Time // when no such message waits any more
 }
 
 // A look is the result of the watchdog's last one.
@@ -32,15 +33,21 @@ func (w *watched) lastLook() look {
 	return w.last
 }
 
-func (w *watched) noteWaiting(failure error) {
+func (w *watched) noteWaiting(failure error, pause time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.failure = failure
+	if until := time.Now().Add(pause + time.Second); until.After(w.until) { // The second is for the next attempt.
+		w.until = until
+	}
 }
 
 func (w *watched) waitingFailure() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if time.Now().After(w.until) {
+		return nil
+	}
 	return w.failure
 }
 

@@ -39,7 +39,7 @@ type FeedConfig struct {
 	OnFailure func(v *rocketmq.MessageView, o Outcome)
 	// Handler gets all messages. If it is nil, each goes to the handler of its own topic.
 	Handler *Handler
-	// WaitLeft returns how long a message still has to wait for its attempt. It is nil unless the feed has unordered retries.
+	// WaitLeft returns how long a message still has to wait for its attempt. It is nil unless the feed can have unordered retries.
 	WaitLeft func(v *rocketmq.MessageView) time.Duration
 	// WholeTopic says that the source stands for all queues of its topic. It may occupy all workers, its
 	// calls can be cancelled one by one, and [Handler.Changed] follows its messages.
@@ -78,8 +78,8 @@ func (f *Feed) handlers() []*Handler {
 	return f.d.Handlers()
 }
 
-// Push passes on a page that is in the cache. It blocks no longer than [Origin.Decide]. Calls for a feed without a Handler
-// must not overlap.
+// Push passes on a page that is in the cache. It blocks no longer than [Origin.Decide]. Calls for an ordered feed without
+// a Handler must not overlap.
 func (f *Feed) Push(p *cache.Page, o Origin) {
 	all := &work{feed: f, origin: o, page: p, views: p.Views, arrived: time.Now()}
 	if _, alone := o.(LastCall); alone {
@@ -88,10 +88,6 @@ func (f *Feed) Push(p *cache.Page, o Origin) {
 	if u, ok := o.(interface{ Urgent() bool }); ok && u.Urgent() {
 		all.arrived = time.Time{}
 	}
-	if f.Handler != nil {
-		f.Handler.push(all)
-		return
-	}
 	if f.WaitLeft == nil {
 		f.route(all)
 		return
@@ -99,16 +95,26 @@ func (f *Feed) Push(p *cache.Page, o Origin) {
 	from := 0
 	for i, v := range p.Views {
 		if left := f.WaitLeft(v); left > 0 {
-			f.route(all.part(from, i))
+			if from < i {
+				f.route(all.part(from, i))
+			}
 			all.failWithoutCall(i, Outcome{Cause: retrypolicy.Early, Delay: left})
 			from = i + 1
 		}
 	}
-	f.route(all.part(from, len(p.Views)))
+	if from == 0 {
+		f.route(all)
+	} else if from < len(p.Views) {
+		f.route(all.part(from, len(p.Views)))
+	}
 }
 
 // route gives each message to the handler of its topic.
 func (f *Feed) route(all *work) {
+	if f.Handler != nil {
+		f.Handler.push(all)
+		return
+	}
 	for from, to := 0, 0; from < len(all.views); from = to {
 		topic := all.views[from].Topic
 		for to < len(all.views) && all.views[to].Topic == topic {
@@ -198,12 +204,14 @@ func (m Message) DeliverAfter(wait time.Duration) {
 	m.After(wait, func() { w.feed.route(w) })
 }
 
-// After calls f later, unless the feed was stopped by then. f must not block.
-func (m Message) After(wait time.Duration, f func()) {
-	feed := m.w.feed
-	feed.d.timers.after(wait, func() {
-		if !feed.Cache.Stopped() {
-			f()
+// After is [Feed.After] for the message's feed.
+func (m Message) After(wait time.Duration, f func()) { m.w.feed.After(wait, f) }
+
+// After calls do later, unless the feed was stopped by then. do must not block.
+func (f *Feed) After(wait time.Duration, do func()) {
+	f.d.timers.after(wait, func() {
+		if !f.Cache.Stopped() {
+			do()
 		}
 	})
 }

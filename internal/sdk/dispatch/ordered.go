@@ -15,8 +15,6 @@ const (
 	// handlerAgain is how long a lane waits if its next message is for another handler, which is
 	// paused or has reached its rate.
 	handlerAgain = 100 * time.Millisecond
-	// SkipDeadLetter is what the log says about a dead letter that is given up.
-	SkipDeadLetter = "skipping it because it is a dead letter already"
 )
 
 // turnInOrder is [Handler.turn] for a lane with one worker. The lanes of keys take turns after each call.
@@ -98,18 +96,19 @@ func (h *Handler) settleInOrder(ctx context.Context, me *worker, r report, outco
 			r.settled(first+i, Outcome{Kind: Untried})
 			continue
 		}
-		switch out = r.settled(first+i, out); out.Next.Kind {
+		out = r.settled(first+i, out)
+		switch out.Next.Kind {
 		case retrypolicy.Deliver:
 			return false
-		case retrypolicy.RetryHere:
+		case retrypolicy.DeadLetter, retrypolicy.Drop:
+			l.markDead(v, out)
+		default:
 			again := *v
 			again.Attempt++
 			if w.views[first+i] = &again; pause == 0 {
 				pause = out.Next.Pause
 				h.holdBack(l, v, pause, out.Err)
 			}
-		default:
-			l.markDead(v, out)
 		}
 	}
 	return pause == 0
@@ -181,7 +180,7 @@ func (h *Handler) giveUp(ctx context.Context, me *worker, i int, out Outcome) {
 		})
 	}
 	if out.Next.Kind == retrypolicy.Drop {
-		LogFailed(h.d.log, m.View, out.Err, SkipDeadLetter)
+		LogFailed(h.d.log, m.View, out.Err, "skipping it because "+out.Next.Why)
 		w.finish(i)
 		w.pos.Store(int32(i + 1))
 		return

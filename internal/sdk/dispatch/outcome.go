@@ -143,7 +143,7 @@ func (r *report) classify(err error) []Outcome {
 	all := r.timedOut || r.givesUpTogether(outcomes)
 	split := false
 	for i, o := range outcomes {
-		if o.mayBeRetried() && (all || errors.Is(o.Err, ErrHandlerTimeout)) {
+		if o.mayBeBlameless() && (all || errors.Is(o.Err, ErrHandlerTimeout)) {
 			outcomes[i], split = Outcome{Kind: Untried, split: true}, true
 		}
 	}
@@ -153,12 +153,13 @@ func (r *report) classify(err error) []Outcome {
 	return outcomes
 }
 
-func (o Outcome) mayBeRetried() bool { return o.Kind == Failed && o.Cause != retrypolicy.GivenUp }
+// mayBeBlameless reports whether a message has failed, and might not have in a smaller call.
+func (o Outcome) mayBeBlameless() bool { return o.Kind == Failed && o.Cause != retrypolicy.GivenUp }
 
 // givesUpTogether reports whether a call with a batch wait has failed as a whole at the last attempt of a message. Such
 // batches gather retries, so one bad message would take the same others with it to the dead letters.
 func (r *report) givesUpTogether(outcomes []Outcome) bool {
-	if r.w.mixed == nil || slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.mayBeRetried() }) {
+	if r.w.mixed == nil || slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.mayBeBlameless() }) {
 		return false
 	}
 	for i, o := range outcomes {

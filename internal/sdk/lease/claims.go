@@ -293,7 +293,6 @@ func newClaims(cfg Config) *claims {
 	}
 }
 
-// Kind implements [Keeper].
 func (k *claims) Exclusive() bool       { return false }
 func (k *claims) HandsOver() bool       { return true }
 func (k *claims) NeedsMembership() bool { return true }

@@ -130,7 +130,6 @@ func newLocks(cfg Config) *locks {
 	}
 }
 
-// Kind implements [Keeper].
 func (k *locks) Exclusive() bool       { return true }
 func (k *locks) HandsOver() bool       { return true }
 func (k *locks) NeedsMembership() bool { return false }

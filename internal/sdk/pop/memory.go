@@ -3,6 +3,7 @@ package pop
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -136,6 +137,29 @@ func (a *response) leave() {
 func (d *Delivery) Free() {
 	if d.response != nil {
 		d.response.leave()
+	}
+}
+
+// Detach frees a message like [Delivery.Free], and returns a delivery with only its handle, which need not be freed.
+// No request with the handle may be running. A message of a packed batch stays as it is, because its batch has the handle.
+func (d *Delivery) Detach() *Delivery {
+	if d.item != nil {
+		return d
+	}
+	defer d.Free()
+	rest := &response{proxy: d.response.proxy}
+	rest.users.Store(-1) // It has no charge to give back.
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return &Delivery{
+		MessageView: &rocketmq.MessageView{ID: strings.Clone(d.ID), Topic: d.topic.name, Queue: d.Queue, Offset: d.Offset, Attempt: d.Attempt},
+		c:           d.c,
+		topic:       d.topic,
+		response:    rest,
+		handle:      d.handle,
+		proxyHandle: strings.Clone(d.proxyHandle),
+		deadline:    d.deadline,
+		confirmed:   d.confirmed,
 	}
 }
 

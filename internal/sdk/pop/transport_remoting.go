@@ -131,28 +131,30 @@ func (remotingTransport) changeInvisible(ctx context.Context, d *Delivery, req w
 }
 
 func (t remotingTransport) deadLetter(ctx context.Context, d *Delivery) error {
-	req := &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
-		Offset: d.logOffset, Group: t.c.group, DelayLevel: -1, OriginMsgID: d.ID,
-		OriginTopic: wire.PopTopic(d.handle.Retry, t.c.group, d.topic.wireName),
-	}}
-	if d.item != nil || !view.BrokerCanCopy(d.MessageView) || !t.keepsSendBacks(ctx, d) {
-		req = d.copy(d.Attempt).DeadLetter()
+	c := t.c
+	addr, err := c.master(d.topic, d.Queue.Broker)
+	if err != nil {
+		return err
 	}
-	if _, err := d.call(ctx, req); err != nil {
+	sendBack := &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
+		Offset: d.logOffset, Group: c.group, DelayLevel: -1, OriginMsgID: d.ID,
+		OriginTopic: wire.PopTopic(d.handle.Retry, c.group, d.topic.wireName),
+	}}
+	switch {
+	case c.limits.DropsSendBacks(ctx, c.cfg.Runtime, c.group, d.Queue.Broker, addr):
+		if _, err = d.call(ctx, d.copy(d.Attempt).DeadLetter()); errors.As(err, new(*rocketmq.BrokerError)) {
+			// Apache's brokers create the retry topic of such a group without queues, and then take nothing for it.
+			_, err = d.call(ctx, d.copy(d.Attempt).DirectDeadLetter())
+		}
+	case d.item != nil || !view.BrokerCanCopy(d.MessageView):
+		_, err = d.call(ctx, d.copy(d.Attempt).DeadLetter())
+	default:
+		_, err = d.call(ctx, sendBack)
+	}
+	if err != nil {
 		return err
 	}
 	return d.Ack(ctx)
-}
-
-// keepsSendBacks reports whether the broker is known to store a dead letter when it is asked to. With retryQueueNums=0 it only says so.
-func (t remotingTransport) keepsSendBacks(ctx context.Context, d *Delivery) bool {
-	addr, err := t.c.master(d.topic, d.Queue.Broker)
-	if err != nil {
-		return false
-	}
-	t.c.limits.Get(ctx, t.c.cfg.Runtime, t.c.group, d.Queue.Broker, addr)
-	queues, _ := t.c.limits.RetryQueues(d.Queue.Broker)
-	return queues > 0
 }
 
 func (remotingTransport) close(context.Context) error { return nil }

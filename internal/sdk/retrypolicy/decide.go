@@ -113,6 +113,8 @@ type Action struct {
 	LeftToBroker bool
 	// MayBeLast marks a retry of which the broker may make a dead letter at any time, so its copy needs the error, too.
 	MayBeLast bool
+	// Why tells the log why a message is dropped, or waits in the process although it keeps no order.
+	Why string
 }
 
 // Outcome returns what hooks are told about the action.
@@ -137,7 +139,7 @@ func (a Action) IsTimed() bool {
 func Decide(f Facts) Action {
 	switch f.Cause {
 	case Damaged:
-		return Action{Kind: Drop} // There is nothing to store.
+		return Action{Kind: Drop, Why: "there is nothing to store"}
 	case Redelivered:
 		return f.redelivered()
 	case Unclaimed:
@@ -151,13 +153,13 @@ func Decide(f Facts) Action {
 	if f.DeadLetter {
 		// Brokers would keep its original topic and its attempts, so a copy would reach the handler of that
 		// topic, or be a dead letter again at once.
-		return f.retryHere()
+		return f.retryHere("it is a dead letter")
 	}
 	if limit := f.ownLimit(); limit > 0 && f.attempts() >= limit {
 		return f.giveUp()
 	}
 	if f.Ordered || f.Broadcast {
-		return f.retryHere() // A copy would lose its position, or reach all members.
+		return f.retryHere("the group broadcasts") // A copy would lose its position, or reach all members.
 	}
 	return f.retryAtBroker()
 }
@@ -225,8 +227,11 @@ func (f Facts) isAtGroupLimit() bool {
 }
 
 func (f Facts) giveUp() Action {
-	if f.Broadcast || f.DeadLetter {
-		return Action{Kind: Drop}
+	switch {
+	case f.Broadcast:
+		return Action{Kind: Drop, Why: "a broadcast has no dead letters"}
+	case f.DeadLetter:
+		return Action{Kind: Drop, Why: "it is a dead letter already"}
 	}
 	return Action{Kind: DeadLetter}
 }
@@ -239,11 +244,12 @@ func (f Facts) chosenPause() time.Duration {
 	return f.Delay
 }
 
-func (f Facts) retryHere() Action {
+func (f Facts) retryHere(why string) Action {
 	if f.Ordered {
 		return Action{Kind: RetryHere, Pause: cmp.Or(f.chosenPause(), Suspension)}
 	}
-	return Action{Kind: RetryHere, Pause: cmp.Or(f.chosenPause(), wire.DelayLevels[min(f.RetriesHere, longestLevelHere-1)])}
+	byDefault := wire.DelayLevels[min(f.RetriesHere, longestLevelHere-1)]
+	return Action{Kind: RetryHere, Pause: cmp.Or(f.chosenPause(), byDefault), Why: why}
 }
 
 func (f Facts) retryAtBroker() Action {
@@ -256,10 +262,12 @@ func (f Facts) retryAtBroker() Action {
 	// hiding is only kept while this member runs, so a copy is better.
 	canHide := f.Popped && !f.EmptyBody
 	switch {
-	case canHide && (a.Pause <= MaxInvisible || f.NoRetryQueue):
+	case canHide && a.Pause <= MaxInvisible, canHide && f.NoRetryQueue:
 		return Action{Kind: Hide, Pause: a.Pause}
+	case f.Popped && f.NoRetryQueue:
+		return Action{Kind: RetryHere, Pause: a.Pause, Why: "brokers cannot redeliver an empty body"}
 	case f.NoRetryQueue:
-		return Action{Kind: RetryHere, Pause: a.Pause}
+		return Action{Kind: RetryHere, Pause: a.Pause, Why: "the retry topic has no queue; see the group's retryQueueNums"}
 	}
 	a.Pause = max(a.Pause, shortestLevel)
 	if f.isAtGroupLimit() {
@@ -270,7 +278,10 @@ func (f Facts) retryAtBroker() Action {
 }
 
 func (f Facts) early() Action {
-	if f.Levels.Step(f.Delay) == 0 {
+	switch {
+	case f.Popped:
+		return Action{Kind: Hide, Pause: f.Delay}
+	case f.Levels.Step(f.Delay) == 0:
 		return Action{Kind: WaitHere, Pause: f.Delay}
 	}
 	return Action{Kind: Step, Pause: f.Delay}

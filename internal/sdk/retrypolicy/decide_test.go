@@ -77,6 +77,7 @@ func TestDecide(t *testing.T) {
 		{"no retry queue: at the group's limit", Facts{NoRetryQueue: true, Attempt: 3, GroupAttempts: 3}, dead},
 
 		{"early", Facts{Cause: Early, Attempt: 17, MaxAttempts: 17, Delay: day}, Action{Kind: Step, Pause: day}},
+		{"early: popped", Facts{Cause: Early, Popped: true, Attempt: 1, Delay: day}, hidden(day)},
 		{"early: all levels are too long", Facts{Cause: Early, Delay: 9 * time.Second, Levels: Levels{time.Minute}}, Action{Kind: WaitHere, Pause: 9 * time.Second}},
 
 		{"dead letter: no limit", Facts{DeadLetter: true, Attempt: 18, MaxAttempts: 3}, here(time.Second)},
@@ -90,7 +91,12 @@ func TestDecide(t *testing.T) {
 		{"unclaimed: ordered", Facts{Cause: Unclaimed, HasOrigin: true, Ordered: true}, dead},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			require.Equal(t, tc.want, Decide(tc.facts))
+			got := Decide(tc.facts)
+			if got.Kind == Drop || got.Kind == RetryHere && !tc.facts.Ordered {
+				require.NotEmpty(t, got.Why)
+			}
+			tc.want.Why = got.Why
+			require.Equal(t, tc.want, got)
 
 			if withoutRules := tc.facts; !withoutRules.NeedsRules() && !withoutRules.Popped {
 				withoutRules.GroupAttempts, withoutRules.Levels = 0, nil

@@ -74,16 +74,18 @@ type Arrival struct {
 	Now      time.Time
 }
 
-// Left returns how much of the wait remains. It is not positive if the message is due.
-func (a Arrival) Left(levels Levels) time.Duration {
+// Left returns how much of the wait remains. It is not positive if the message is due. told are the levels
+// that the broker has told, or nil.
+func (a Arrival) Left(told Levels) time.Duration {
 	sent := time.UnixMilli(a.Sent)
 	passed := a.Now.Sub(sent)
+	// If a clock is wrong, or a test moves the broker's, counting the levels keeps the wait from lasting for ever. A level
+	// that is only assumed may be shorter, so it counts only if the member's clock has stood still.
+	if !a.clocksAgree() && (told != nil || passed < shortestLevel) {
+		passed = max(passed, told.Delay(a.Level))
+	}
 	if a.Level > 0 {
 		passed = max(passed, shortestLevel)
-	}
-	if !a.clocksAgree() {
-		// A clock is wrong, or a test moves the broker's. Counting the levels keeps the wait from lasting for ever.
-		passed = max(passed, levels.Delay(a.Level))
 	}
 	return time.UnixMilli(a.Due).Sub(sent) - max(passed, 0)
 }

@@ -59,6 +59,7 @@ func TestArrival(t *testing.T) {
 		{"the group was stopped", 10 * time.Minute, 2 * time.Hour, -time.Hour, 0},
 		{"only the broker's clock has moved", 10 * time.Minute, 0, 50 * time.Minute, 0},
 		{"the sender's clock is far ahead", -day, -day, 50 * time.Minute, 0},
+		{"the level is shorter, and the broker's clock ahead", time.Hour, time.Minute, 59 * time.Minute, 0},
 		{"the broker's clock is far ahead", day, 10 * time.Minute, 50 * time.Minute, 0},
 	} {
 		a := Arrival{RetryWait: wait, StoredAt: sent.Add(tc.stored), Now: sent.Add(tc.now)}

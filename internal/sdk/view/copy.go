@@ -77,9 +77,10 @@ func (c PoppedCopy) DeadLetter() *wire.Command {
 	return c.send(wire.RetryTopic(c.Group), max(c.Attempts, 2), 1)
 }
 
-// DirectDeadLetter is DeadLetter for gRPC, where a client sets no counts and no reserved properties. The topic has to exist.
+// DirectDeadLetter is DeadLetter without the retry topic, as over gRPC, where a client sets no counts and no reserved
+// properties. There the topic has to exist.
 func (c PoppedCopy) DirectDeadLetter() *wire.Command {
-	h := wire.SendRequest{Group: []byte(c.Group), Topic: []byte(wire.DLQTopic(c.Group)), BrokerName: []byte(c.Broker)}
+	h := wire.SendRequest{Group: []byte(c.Group), Topic: []byte(wire.DLQTopic(c.Group)), BrokerName: []byte(c.Broker), DefaultTopicQueues: 1}
 	return Copy(c.Record, h, wire.PropDeadLetterTopic, c.Topic, wire.PropBornHost, "")
 }
 
