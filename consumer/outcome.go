@@ -109,6 +109,8 @@ var errUntried = Acked(0, nil)
 // DeadLetter returns an error with which a [Handler] sends the message to the group's
 // dead-letter topic, %DLQ%group, without further retries. A nil err is still a failure.
 // A message that was read from a dead-letter topic stays there and is skipped, and a [Broadcast] drops the message.
+//
+// Over gRPC, Apache's servers drop the dead letters of a group with retryQueueNums=0, and report success.
 func DeadLetter(err error) error { return &deadLetter{err: err} }
 
 // Undecodable returns an error for a message that the handler cannot decode. A retry would not help, so the message becomes a

@@ -33,6 +33,9 @@ const (
 // Messages received from a dead-letter topic have no limit, and are skipped if they
 // cannot be decompressed.
 //
+// Apache's brokers (5.3.3) deliver a record without a body only once, and over gRPC not at all. Only a batch
+// of another client can store one; the empty bodies that this module sends are not affected.
+//
 // A Simple has no cache and runs no handlers, so there is nothing to pause, limit or drain, and no Health.
 // Each Ack is a request of its own, whose error is the application's to handle.
 //
