@@ -21,7 +21,7 @@ import (
 // such as Java's, handle the message after any step. A member behind a proxy, or one that may not read the broker's configuration,
 // assumes the default levels. If one is longer, the retries that reveal this to the member are late.
 //
-// A [Pop], and a Push over gRPC, hide the message for d, and Apache's brokers can add some seconds. Beyond [MaxInvisible], a Pop
+// A [Pop], and a Push over gRPC, hide the message for d, and Apache's brokers add up to about 10 s. Beyond [MaxInvisible], a Pop
 // uses steps, too. At a port that only has gRPC, the member instead hides the message again while it runs; if it stops,
 // the message comes within MaxInvisible.
 //
@@ -110,7 +110,7 @@ var errUntried = Acked(0, nil)
 // dead-letter topic, %DLQ%group, without further retries. A nil err is still a failure.
 // A message that was read from a dead-letter topic stays there and is skipped, and a [Broadcast] drops the message.
 //
-// Over gRPC, Apache's servers drop the dead letters of a group with retryQueueNums=0, and report success.
+// At a port that only has gRPC, Apache's servers drop the dead letters of a group with retryQueueNums=0, and report success.
 func DeadLetter(err error) error { return &deadLetter{err: err} }
 
 // Undecodable returns an error for a message that the handler cannot decode. A retry would not help, so the message becomes a

@@ -196,7 +196,7 @@ func (x *trial) retriesWithQueues(queues int32, later bool) {
 	ms := numbered(o.topic, 0, 6)
 	x.sendTo(usualBroker, ms...)
 	x.until("each message has had three calls", func() bool { return len(calls.all()) >= 3*len(ms) })
-	if queues == 0 && x.d.usesGRPC(x.path) {
+	if queues == 0 && x.d.port == grpcPort {
 		// The proxy asks the broker for the dead letter, and acknowledges the message although the broker stores nothing.
 		time.Sleep(10 * lull)
 		require.Empty(x, x.letters(), "Apache no longer drops these")

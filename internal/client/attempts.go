@@ -25,8 +25,8 @@ type AttemptLimits struct {
 const DefaultAttempts = 17
 
 type attemptLimit struct {
-	attempts    int // 0: unknown
-	retryQueues int // the group's retryQueueNums, if a broker has told the attempts
+	attempts    int  // 0: unknown
+	retryQueues *int // the group's retryQueueNums; nil: unknown
 	asked       time.Time
 }
 
@@ -41,8 +41,10 @@ func (l *AttemptLimits) Known(broker string) int {
 func (l *AttemptLimits) RetryQueues(broker string) (n int, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	limit := l.byBroker[broker]
-	return limit.retryQueues, limit.attempts > 0
+	if queues := l.byBroker[broker].retryQueues; queues != nil {
+		return *queues, true
+	}
+	return 0, false
 }
 
 // DropsSendBacks reports whether a broker may confirm a send-back of the group without storing it, as it does with retryQueueNums=0.
@@ -86,7 +88,7 @@ func (l *AttemptLimits) Get(ctx context.Context, r *Runtime, group, broker, addr
 	switch {
 	case err == nil:
 		limit.attempts = max(int(g.RetryMaxTimes)+1, 1)
-		limit.retryQueues = int(g.RetryQueues)
+		limit.retryQueues = new(int(g.RetryQueues))
 	case ctx.Err() != nil:
 		return limit.attempts
 	default:

@@ -94,7 +94,7 @@ func (c *receiver) setTransport(p Protocol, kind client.SessionKind) {
 	switch {
 	case p != Remoting:
 		session := client.Session{Name: c.group, Kind: kind, Group: c.group, Ordered: c.ordered}
-		c.transport = &grpcTransport{c: c, session: session}
+		c.transport = &grpcTransport{c: c, session: session, hasRemoting: p == GRPCWithRemoting}
 		c.traits = Traits{
 			ReportsOffsets:         p == GRPCWithRemoting && !lite,
 			ServerMakesDeadLetters: true,

@@ -21,6 +21,7 @@ import (
 type grpcTransport struct {
 	c                   *receiver
 	session             client.Session
+	hasRemoting         bool // at the same port
 	warnedOfParent      atomic.Bool
 	watchingDeadLetters sync.Once
 }
@@ -227,6 +228,9 @@ var errPackedDead = client.NotOverGRPC("a dead letter of a message in a packed b
 func (t *grpcTransport) deadLetter(ctx context.Context, d *Delivery) error {
 	if d.item != nil {
 		return errPackedDead
+	}
+	if t.hasRemoting && d.dropsSendBack(ctx) { // The proxy would ask the broker, and acknowledge the message.
+		return d.sendDeadLetter(ctx)
 	}
 	if opensLiteTopic := d.mayOpenLiteTopic(); opensLiteTopic || len(d.Body) == 0 { // see view.BrokerCanCopy
 		err := d.copyToDeadLetters(ctx)

@@ -131,25 +131,33 @@ func (remotingTransport) changeInvisible(ctx context.Context, d *Delivery, req w
 }
 
 func (t remotingTransport) deadLetter(ctx context.Context, d *Delivery) error {
-	c := t.c
-	addr, err := c.master(d.topic, d.Queue.Broker)
+	if d.item != nil || !view.BrokerCanCopy(d.MessageView) || d.dropsSendBack(ctx) {
+		return d.sendDeadLetter(ctx)
+	}
+	_, err := d.call(ctx, &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
+		Offset: d.logOffset, Group: t.c.group, DelayLevel: -1, OriginMsgID: d.ID,
+		OriginTopic: wire.PopTopic(d.handle.Retry, t.c.group, d.topic.wireName),
+	}})
 	if err != nil {
 		return err
 	}
-	sendBack := &wire.Command{Code: wire.ReqConsumerSendMsgBack, Ext: &wire.SendBackRequest{
-		Offset: d.logOffset, Group: c.group, DelayLevel: -1, OriginMsgID: d.ID,
-		OriginTopic: wire.PopTopic(d.handle.Retry, c.group, d.topic.wireName),
-	}}
-	switch {
-	case c.limits.DropsSendBacks(ctx, c.cfg.Runtime, c.group, d.Queue.Broker, addr):
-		if _, err = d.call(ctx, d.copy(d.Attempt).DeadLetter()); errors.As(err, new(*rocketmq.BrokerError)) {
-			// Apache's brokers create the retry topic of such a group without queues, and then take nothing for it.
-			_, err = d.call(ctx, d.copy(d.Attempt).DirectDeadLetter())
-		}
-	case d.item != nil || !view.BrokerCanCopy(d.MessageView):
-		_, err = d.call(ctx, d.copy(d.Attempt).DeadLetter())
-	default:
-		_, err = d.call(ctx, sendBack)
+	return d.Ack(ctx)
+}
+
+// dropsSendBack reports whether the message's broker may confirm a request for its dead letter without storing one.
+func (d *Delivery) dropsSendBack(ctx context.Context) bool {
+	c := d.c
+	addr, err := c.master(d.topic, d.Queue.Broker)
+	return err != nil || c.limits.DropsSendBacks(ctx, c.cfg.Runtime, c.group, d.Queue.Broker, addr)
+}
+
+// sendDeadLetter is [Delivery.DeadLetter] with the member's own copy, over remoting.
+func (d *Delivery) sendDeadLetter(ctx context.Context) error {
+	letter := d.copy(d.Attempt)
+	_, err := d.call(ctx, letter.DeadLetter())
+	if _, refused := errors.AsType[*rocketmq.BrokerError](err); refused && d.dropsSendBack(ctx) {
+		// Apache's brokers create the retry topic of such a group without queues, and then take nothing for it.
+		_, err = d.call(ctx, letter.DirectDeadLetter())
 	}
 	if err != nil {
 		return err
