@@ -115,8 +115,8 @@ func (g *failingGroup) unfinishedCopies(ctx context.Context, a *Client, m *recor
 			return nil, err
 		}
 	}
-	// When a retry becomes due, nothing fails.
-	return slices.DeleteFunc(copies, func(r *record) bool { return string(r.Topic) == retry }), nil
+	// When a retry becomes due, or waits for a further step, nothing fails.
+	return slices.DeleteFunc(copies, func(r *record) bool { return string(r.Topic) == retry || r.waiting() && r.continuesWait() }), nil
 }
 
 // resentForPOP reports whether a retry topic of POP has a copy of a message that is newer than its dead letter.

@@ -127,6 +127,22 @@ func TestFailingGroup(t *testing.T) {
 	}
 }
 
+// The steps of a long wait are no failures, so they do not count against members that have started since.
+func TestStepsAreNoFailures(t *testing.T) {
+	inShop(t, func(s *shop) {
+		old := s.join("billing", selector.All(), func(ctx context.Context, m *rocketmq.MessageView) error {
+			return consumer.RetryAfter(time.Hour+15*time.Minute, s.bill(ctx, m))
+		})
+		s.send(20, "", 0)
+		time.Sleep(10 * time.Second)
+		require.NoError(s.t, old.Close(s.t.Context()))
+		s.repaired.Store(true)
+		s.join("billing", selector.All(), s.bill)
+		time.Sleep(time.Hour + 5*time.Minute)
+		require.Equal(s.t, "20", s.finds().Groups[0].Failures.Retries.String())
+	})
+}
+
 func TestSomeFailuresAreHealthy(t *testing.T) {
 	inShop(t, func(s *shop) {
 		failing := func(bad func(*rocketmq.MessageView) bool) func(context.Context, *rocketmq.MessageView) error {
