@@ -90,7 +90,7 @@ func (p *plan) add(at fault, k *kind, suffix string) {
 func (p *plan) faultOf(c *call, d delivery) (at fault, ok bool) {
 	group := c.consumer.Group
 	if c.consumer.Broadcast {
-		p.addGap("the group %s, which broadcasts and so has no retries", group)
+		p.addGap("the group %s, which broadcasts and so has no retries at the broker", group)
 		return fault{}, false
 	}
 	at = fault{
