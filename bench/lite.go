@@ -174,7 +174,7 @@ func (b *broker) prepareLite(ctx context.Context, j job) error {
 		return err
 	}
 	// Java keeps the order only in a FIFO group, and waits 10 to 20 s for news that exceed the count of events.
-	if _, _, err := callBody(b.addr, updateAndCreateGroup, nil, fmt.Appendf(nil, `{"groupName":%q,"consumeMessageOrderly":true,"attributes":
+	if _, _, err := callBody(b.addr, updateAndCreateGroup, nil, fmt.Appendf(nil, `{"groupName":%q,"consumeMessageOrderly":true,"retryMaxTimes":1000000000,"attributes":
 		{"+lite.bind.topic":%q,"+lite.sub.client.quota":"20000","+lite.sub.client.max.event.cnt":"20000"}}`, j.Group, b.topic)); err != nil {
 		return err
 	}
