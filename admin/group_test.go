@@ -33,6 +33,37 @@ func TestSetAndDeleteGroup(t *testing.T) {
 	})
 }
 
+// A group that keeps an order has no limit of retries by default, and a number that somebody has chosen stays.
+func TestDefaultRetriesFollowOrder(t *testing.T) {
+	const unlimited = 1_000_000_000
+	type step struct {
+		change admin.GroupConfig
+		want   int
+	}
+	ordered, unordered := admin.GroupConfig{Ordered: new(true)}, admin.GroupConfig{Ordered: new(false)}
+	lite, notLite := admin.GroupConfig{LiteParent: new("chats")}, admin.GroupConfig{LiteParent: new("")}
+	virtual(t, func(t *testing.T, e *env) {
+		for name, steps := range map[string][]step{
+			"ordered":       {{ordered, unlimited}, {admin.GroupConfig{Broadcasting: new(false)}, unlimited}, {unordered, 16}},
+			"ordered-later": {{admin.GroupConfig{}, 16}, {ordered, unlimited}},
+			"lite":          {{lite, unlimited}, {notLite, 16}},
+			"lite-later":    {{admin.GroupConfig{}, 16}, {lite, unlimited}},
+			"both":          {{ordered, unlimited}, {lite, unlimited}, {unordered, unlimited}, {notLite, 16}},
+			"chosen-before": {{admin.GroupConfig{MaxRetries: new(5)}, 5}, {ordered, 5}, {unordered, 5}, {lite, 5}},
+			"chosen-with":   {{admin.GroupConfig{Ordered: new(true), MaxRetries: new(16)}, 16}, {ordered, 16}},
+			"chosen-after":  {{ordered, unlimited}, {admin.GroupConfig{MaxRetries: new(5)}, 5}, {unordered, 5}},
+		} {
+			for i, s := range steps {
+				s.change.Name = name
+				require.NoError(t, e.a.SetGroup(e.ctx, s.change), "%s, step %d", name, i)
+				g := must(e.a.Group(e.ctx, name))
+				require.Empty(t, g.Variants, "%s, step %d", name, i)
+				require.Equal(t, s.want, g.MaxRetries, "%s, step %d", name, i)
+			}
+		}
+	}, testbroker.TypedTopic("shop%chats", 1, testbroker.TypeLite))
+}
+
 func TestLagCloneAndSkip(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		e.sendEvery(time.Minute, 4) // the age of consumed messages does not count
