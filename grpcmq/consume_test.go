@@ -272,7 +272,7 @@ func TestGivingBackMakesNoDeadLetters(t *testing.T) {
 					return nil
 				})
 				join := func() *consumer.Pop {
-					member, err := consumer.NewPop(c, "fifo", consumer.InOrder(), slowly)
+					member, err := consumer.NewPop(c, "fifo", consumer.InOrder(), consumer.WithMaxAttempts(3), slowly)
 					require.NoError(t, err)
 					require.NoError(t, start(t, member))
 					return member

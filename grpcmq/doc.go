@@ -79,6 +79,7 @@
 //   - any start position but [rocketmq.Latest], which reads a young queue from its beginning
 //   - without order, a consumer.WithBackoff above 12 h
 //   - consumer.Broadcast, WithStrategy, OnRebalance, LitePull and Pull
+//   - a limit of WithBackoff above consumer.MaxInvisible, unless the consumer keeps an order
 //   - package admin
 //
 // Do not use static topics: routes do not show them over gRPC, so the client cannot refuse them. In a topic with
