@@ -163,6 +163,6 @@ func (x *trial) handlesLastDeliveryAtOnce() {
 	x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, MaxRetries: new(0)}))
 	in := &inbox{x: x}
 	o, _ := x.inBatches(in, time.Hour)
-	x.join(in, o)
+	x.join(in, x.acceptingFewRetries(o))
 	in.await(x.publishMore(o.topic, new([]*rocketmq.Message), 20)...)
 }

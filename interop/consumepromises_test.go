@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	broadcastDrops     = exempt("consumer.Broadcast", "A failed message is logged and dropped", asBroadcast)
+	broadcastDrops     = exempt("consumer.Broadcast", "There are no dead letters", asBroadcast)
 	broadcastOffsets   = exempt("consumer.Broadcast", "A reset may not reach a member that is stopped", asBroadcast)
 	broadcastBefore5   = exempt("consumer.Broadcast", "brokers before 5.0 refuse one", asBroadcast).onlyAt(before5)
 	litePullHasNoRetry = exempt("consumer.LitePull", "There are no retries", asLitePull)
@@ -77,7 +77,7 @@ var consumePromises = []*pathPromise{
 
 	{text: "A reset moves a running group", check: func(x *trial) { x.followsReset(false) }, except: []exemption{broadcastBefore5, streamsHaveNoResets}},
 	{text: "A reset moves a stopped group", check: func(x *trial) { x.followsReset(true) }, except: []exemption{broadcastOffsets, streamsHaveNoResets}},
-	{text: "`SkipBacklog` frees it from messages that keep failing", check: (*trial).skipsFailingBacklog, except: []exemption{broadcastDrops, litePullHasNoRetry, streamsHaveNoResets}},
+	{text: "`SkipBacklog` frees it from messages that keep failing", check: (*trial).skipsFailingBacklog, except: []exemption{broadcastBefore5, litePullHasNoRetry, streamsHaveNoResets}},
 	{text: "`SkipBacklog` ends calls that hang", check: (*trial).skipsHangingBacklog, except: []exemption{
 		broadcastBefore5, exempt("consumer.Pop", "a reset does not end its running calls", asPop), litePullHasNoCalls, simpleIsOnRequest, streamsHaveNoResets,
 		grpcLacks("consumer.Push and consumer.Ordered work as a consumer.Pop does", asPush),
@@ -90,7 +90,7 @@ var consumePromises = []*pathPromise{
 		exempt("admin.Client.SkipMessage", "The error is rocketmq.ErrUnsupported if such members are online at a broker before 5.2 or use POP, for broadcasting groups", asBroadcast), litePullHasNoCalls, simpleIsOnRequest, streamsHaveNoResets,
 	}},
 
-	{text: "A message that fails comes again", check: (*trial).retries, except: []exemption{broadcastDrops, litePullHasNoRetry}},
+	{text: "A message that fails comes again", check: (*trial).retries, except: []exemption{litePullHasNoRetry}},
 	{text: "After its last attempt it is a dead letter", check: (*trial).givesUp, except: []exemption{
 		broadcastDrops, litePullHasNoRetry,
 		grpcLacks("Dead letters have no reason, and lack the attempts that an ordered member has made by itself", append(withHandlersOverGRPC, asStreams)...).inPart(),

@@ -21,8 +21,8 @@ import (
 
 // This file has the trials about what becomes of a message that fails, waits or ends its process, and what is said about it.
 
-// ownDelayLevels make the default retries quick. A handler's 3 s would be level 2 by default.
-var ownDelayLevels = "messageDelayLevel=1s 1h" + strings.Repeat(" 1s", 16) + " 4s"
+// ownDelayLevels make the default retries quick. By default level 2 has 5 s, and level 3 has 10 s.
+var ownDelayLevels = "messageDelayLevel=1s 9s" + strings.Repeat(" 1s", 16) + " 4s"
 
 type nilError struct{ cause error }
 
@@ -224,31 +224,36 @@ func (x *trial) operatorSkipsCrashingRetry() {
 	}
 }
 
-// retriesAtOwnLevels needs brokers with ownDelayLevels.
+// retriesAtOwnLevels needs brokers with ownDelayLevels. A member that went by the default ones would warn of a late retry.
 func (x *trial) retriesAtOwnLevels() {
+	require.Equal(x, []string{"message failed, retrying it"}, x.retriesNotBefore(5*time.Second))
+}
+
+// retriesNotBefore lets a message fail once, with a pause.
+func (x *trial) retriesNotBefore(pause time.Duration) (warnings []string) {
 	var log logMessages
 	calls := make(chan time.Time, 2)
 	o := memberOptions{topic: x.topic("FIFO"), client: []rocketmq.Option{rocketmq.WithLogger(warningsOf(x, &log))}}
 	x.joinWith(func(_ context.Context, m *rocketmq.MessageView) error {
 		if calls <- time.Now(); m.Attempt == 1 {
-			return consumer.RetryAfter(3*time.Second, errFailed)
+			return consumer.RetryAfter(pause, errFailed)
 		}
 		return nil
 	}, o)
 	x.publishMore(o.topic, new([]*rocketmq.Message), 1)
 	x.until("the retry has come", func() bool { return len(calls) == 2 })
 	first := <-calls
-	require.GreaterOrEqual(x, (<-calls).Sub(first), 3*time.Second)
-	require.Equal(x, []string{"message failed, retrying it"}, log.read())
+	require.GreaterOrEqual(x, (<-calls).Sub(first), pause)
+	return log.read()
 }
 
 // warnsOfOwnLevels needs brokers with ownDelayLevels that the member cannot read.
-func (x *trial) warnsOfOwnLevels(failure error) {
+func (x *trial) warnsOfOwnLevels() {
 	var log logMessages
 	o := memberOptions{topic: x.topic("FIFO"), client: []rocketmq.Option{rocketmq.WithLogger(warningsOf(x, &log))}}
 	m := x.joinWith(func(_ context.Context, m *rocketmq.MessageView) error {
 		if m.Attempt == 1 {
-			return failure
+			return consumer.RetryAfter(5*time.Second, errFailed)
 		}
 		return nil
 	}, o)
@@ -387,8 +392,8 @@ func failureTrials(d *deployment, readsSettings bool) []namedTrial {
 			namedTrial{"3 attempts", push, func(x *trial) { x.countsDeadLetter(3) }})
 	}
 	return append(all,
-		namedTrial{"early retry", push, func(x *trial) { x.warnsOfOwnLevels(errFailed) }},
-		namedTrial{"late retry", push, func(x *trial) { x.warnsOfOwnLevels(consumer.RetryAfter(3*time.Second, errFailed)) }})
+		namedTrial{"short level", push, func(x *trial) { x.retriesNotBefore(10 * time.Second) }},
+		namedTrial{"late retry", push, (*trial).warnsOfOwnLevels})
 }
 
 func TestMessagesThatFailOrWait(t *testing.T) {

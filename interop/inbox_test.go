@@ -37,13 +37,10 @@ func (in *inbox) handle(_ context.Context, m *rocketmq.MessageView) error {
 			return err
 		}
 	}
-	fails := in.failsByCondition(m)
-	if !fails || in.x.path == asBroadcast { // there it does not come again
-		in.add(m)
-	}
-	if fails {
+	if in.failsByCondition(m) {
 		return consumer.RetryAfter(10*time.Millisecond, errFailed)
 	}
+	in.add(m)
 	return nil
 }
 

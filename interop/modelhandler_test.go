@@ -41,9 +41,7 @@ func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) err
 	case <-time.After(takes):
 	case <-ctx.Done():
 		g.ledger.cancelCall(call)
-		if g.path != asBroadcast { // it would drop the message
-			return context.Cause(ctx)
-		}
+		return context.Cause(ctx)
 	}
 	if err := g.failure(ctx, n); err != nil {
 		return err
@@ -81,7 +79,6 @@ func (g *modelGroup) failure(ctx context.Context, n int) error {
 	attempt := g.attempts[n]
 	g.mu.Unlock()
 	switch {
-	case g.path == asBroadcast: // it has no retries
 	case g.plan.waits && hangs(n) && attempt == 1:
 		select {
 		case <-time.After(longestHang):

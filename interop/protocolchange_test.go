@@ -203,10 +203,18 @@ func (x *trial) widensFilter() {
 	in.expect(ms...)
 }
 
+// acceptingFewRetries gives an ordered member the limit without which it refuses a group with few retries over gRPC.
+func (x *trial) acceptingFewRetries(o memberOptions) memberOptions {
+	if x.path.keepsOrder() {
+		o.attempts = 100
+	}
+	return o
+}
+
 // closesWithoutAttempts replaces members under a light load, in a group whose messages have few deliveries.
 func (x *trial) closesWithoutAttempts(retries int) (longestWait time.Duration) {
 	x.ok(x.d.admin.SetGroup(x.ctx, admin.GroupConfig{Name: x.name, MaxRetries: &retries}))
-	o := memberOptions{topic: x.topic("FIFO")}
+	o := x.acceptingFewRetries(memberOptions{topic: x.topic("FIFO")})
 	var mu sync.Mutex
 	in := &inbox{x: x, fail: func(m *rocketmq.MessageView) error {
 		mu.Lock()
