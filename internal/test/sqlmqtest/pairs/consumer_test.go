@@ -25,7 +25,7 @@ var consumerFeatures = []feature{
 	{covers: []string{"consumer.OnRebalance"}, kinds: []kind{push, ordered}, apply: withOnRebalance},
 	{covers: []string{"consumer.OnNameLost"}, kinds: []kind{streams}, apply: withOnNameLost},
 	{covers: []string{"consumer.WithInvisible"}, kinds: []kind{pop, popInOrder, streams}, apply: withInvisible},
-	{covers: []string{"consumer.WithBackoff"}, kinds: []kind{ordered, pop, popInOrder, streams}, apply: withBackoff},
+	{covers: []string{"consumer.WithBackoff"}, apply: withBackoff},
 	{covers: []string{"consumer.WithMaxAttempts"}, apply: func(s *service) {
 		const attempts = 3
 		s.addOption(optionOf(consumer.WithMaxAttempts(attempts)))

@@ -26,7 +26,11 @@ func (s *service) expect(e *script) outcome {
 		copies = 2
 	}
 	r := s.routeOf(e.tag)
-	failsAtFirst := e.failures > 0 || e.rejected || e.undecodable
+	retriesUndecodable := s.retryUndecodable || s.broadcast || s.kind.keepsOrder()
+	deadLetters := 1
+	if s.broadcast {
+		deadLetters = 0 // It drops what it gives up on.
+	}
 	switch {
 	case e.abandoned:
 		return outcome{}
@@ -34,14 +38,12 @@ func (s *service) expect(e *script) outcome {
 		return outcome{}
 	case r.filtered, r.ignored:
 		return outcome{done: copies}
-	case failsAtFirst && s.broadcast:
-		return outcome{failed: 1}
 	case e.exhausted:
-		return outcome{failed: e.failures, deadLetters: 1}
-	case e.undecodable && s.retryUndecodable:
+		return outcome{failed: e.failures, deadLetters: deadLetters}
+	case e.undecodable && retriesUndecodable:
 		return outcome{failed: 1, done: 1, effects: 1}
 	case e.undecodable, e.rejected:
-		return outcome{failed: 1, deadLetters: 1}
+		return outcome{failed: 1, deadLetters: deadLetters}
 	case r.once:
 		return outcome{failed: e.failures, done: copies, effects: 1}
 	}

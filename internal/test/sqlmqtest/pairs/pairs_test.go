@@ -37,8 +37,6 @@ var features = slices.Concat(kindFeatures, subscribeFeatures, routeFeatures, sql
 
 // refusals has the pairs that a constructor refuses, although some consumer accepts each of the two features.
 var refusals = [][2]string{
-	{"consumer.Broadcast", "consumer.WithMaxAttempts"},
-	{"consumer.Broadcast", "consumer.RetryUndecodable"},
 	{"consumer.Broadcast", "consumer.WithStrategy"},
 	{"consumer.Broadcast", "sqlmq.PerGroup"},
 }
