@@ -50,8 +50,8 @@ type inboxConfig struct {
 
 // WithKey replaces the default key by one that is derived from the message, such as the number of
 // a payment. That also covers a sender that sends the same event in two messages. Keys may have any
-// length and any bytes, and are compared exactly. A message whose key is empty goes to the
-// dead-letter topic.
+// length and any bytes, and are compared exactly. A message whose key is empty fails
+// with [consumer.Undecodable].
 func WithKey(key func(m *rocketmq.MessageView) string) InboxOption {
 	return func(c *inboxConfig) { c.key, c.keySet = key, true }
 }

@@ -20,7 +20,8 @@ type Op int32
 //   - Heartbeat, without groups, asks for the release of a broker.
 //   - LockQueues and UnlockQueues also come from unordered consumers that divide queues,
 //     under the group name %RETRY%group.
-//   - SendMessage, not SendBack, stores a dead letter that has a reason.
+//   - SendMessage, not SendBack, stores a dead letter that has a reason, a retry with a pause of
+//     the application's choice, and any retry behind a proxy.
 const (
 	SendMessage      = Op(wire.ReqSendMessage)      // all forms: 10, 310, and the batch 320
 	SendBatch        = Op(wire.ReqSendBatchMessage) // only the batch; see [Cluster.On]

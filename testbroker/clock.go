@@ -54,7 +54,7 @@ func (c *Cluster) Now() time.Time {
 // then are included. At the start and at each stop, Advance waits for consumers, relays and producers for at most five
 // seconds of real time each, and logs a warning if consumers or relays take longer. A group that was busy with
 // new messages during that time is not waited for at later stops, nor is such a relay. Advance does not speed
-// up retries of ordered messages and of dead letters, which wait in the client; use
+// up retries of ordered messages, broadcasts and dead letters, which wait in the client; use
 // [Virtual] for those.
 //
 // Relays of package sqlmq, handlers over gRPC and a consumer.Streams are only waited for if their client has [Cluster.ClientOptions].

@@ -16,7 +16,7 @@ import (
 // so it always waits for those.
 //
 // Delayed messages that are no retries, and the timers of package sqlmq, stay pending, unless they become due meanwhile. Groups that are
-// not online are left out.
+// not online, or that broadcast, are left out.
 //
 // When ctx ends, WaitFinished returns the cause and says what is unfinished. If ctx has no deadline, it gives up when
 // consumers and outboxes do not settle within 30 seconds of a retry or a check, or within ten minutes with [Virtual]. On the

@@ -371,3 +371,24 @@ func TestManualClockStartsEachClusterAtItsOwnTime(t *testing.T) {
 		require.GreaterOrEqual(t, second.Now().Sub(first.Now()), time.Minute)
 	})
 }
+
+// A broadcast retries in its process without a limit, so no wait may depend on it.
+func TestWaitsLeaveOutAFailingBroadcast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.ManualClock(time.Time{}), testbroker.Topic("orders", 1))
+		failed, fail := context.WithCancel(t.Context())
+		defer fail()
+		c.Run(t, newPush(t, c.Client(t), "caches", "orders", func(context.Context, *rocketmq.MessageView) error {
+			fail()
+			return errors.New("it fails")
+		}, consumer.Broadcast(nil)))
+		send(t, newProducer(t, c), "orders", "m", 1)
+		<-failed.Done()
+
+		began := time.Now()
+		require.NoError(t, c.WaitIdle(t.Context()))
+		require.NoError(t, c.WaitFinished(t.Context()))
+		c.Advance(time.Hour)
+		require.Less(t, time.Since(began), time.Second)
+	})
+}

@@ -12,8 +12,8 @@ import (
 
 // Handler returns a handler that calls f for each event. The event is done if f returns
 // nil or an ACK. Other results, including a NACK, are errors of a [consumer.Handler].
-// A malformed event goes to the dead-letter topic at once, because a retry would not help.
-// There, [rocketmq.MessageView.DecodeFailure] returns the reason.
+// A malformed event fails with [consumer.Undecodable]. If that makes it a dead letter,
+// [rocketmq.MessageView.DecodeFailure] returns the reason.
 func Handler(f func(ctx context.Context, e event.Event) error) consumer.Handler {
 	if f == nil {
 		return nil // reported by Subscribe
