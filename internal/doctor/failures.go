@@ -36,7 +36,7 @@ func (k *checkup) checkFailures(d admin.Diagnosis) {
 		}
 		switch {
 		case len(d.Members) > 0 && d.Members[0].Broadcasting:
-			found.Advice += " Broadcasting has no dead letters: Java's members drop these messages, and those of this SDK retry them by default."
+			found.Advice += " Broadcasting has no dead letters, so the messages that a member gives up on are lost to it."
 		case f.RecentDeadLetters.N > 0:
 			found.Advice += " After the repair, deliver the dead letters again:"
 			found.Command = command("dlq resend", []string{d.Lag.Group}, "all", true)

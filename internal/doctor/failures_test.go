@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -95,7 +96,7 @@ func TestFailingGroup(t *testing.T) {
 			return consumer.NewPush(c, "billing", all(s), consumer.WithMaxAttempts(1))
 		},
 		"broadcasting": func(c *rocketmq.Client, s *shop) (testbroker.Runner, error) {
-			return consumer.NewPush(c, "billing", all(s), consumer.Broadcast(consumer.MemoryOffsets()))
+			return consumer.NewPush(c, "billing", all(s), consumer.Broadcast(consumer.MemoryOffsets()), consumer.WithMaxAttempts(1))
 		},
 		"ordered": func(c *rocketmq.Client, s *shop) (testbroker.Runner, error) {
 			return consumer.NewOrdered(c, "billing", all(s), consumer.WithMaxAttempts(2))
@@ -125,6 +126,23 @@ func TestFailingGroup(t *testing.T) {
 			})
 		}
 	}
+}
+
+// By default a broadcast gives up on no message, so its queues stand still until the handler is repaired.
+func TestFailingBroadcastIsStuck(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.join("billing", selector.All(), s.bill, consumer.Broadcast(consumer.MemoryOffsets()))
+		s.send(20, "", 0)
+		time.Sleep(5 * time.Minute)
+		for _, f := range s.finds(slices.Repeat([]string{"stuck-queue"}, 4)...).Findings {
+			require.Equal(s.t, "database is down", f.Queue.Error)
+			require.Contains(s.t, f.Advice, "Remove the cause")
+			require.Nil(s.t, f.Command, "a broadcast cannot skip a message")
+		}
+		s.repaired.Store(true)
+		time.Sleep(time.Minute)
+		s.finds()
+	})
 }
 
 // The steps of a long wait are no failures, so they do not count against members that have started since.

@@ -99,6 +99,7 @@ func stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
 		rocketmq.StuckLock:           "A lock expires 60 s after its holder has stopped. If this lasts longer, stop the process that still renews it. " + crashAdvice,
 		rocketmq.StuckEarlierHandler: "Restart the owner, and make its handler return when its context ends.",
 		rocketmq.StuckRetry:          "Check the brokers, and that the group may send to its retry and dead-letter topics.",
+		rocketmq.StuckSuspended:      "Remove the cause of the failure. The owner keeps retrying, and its log names the messages.",
 		rocketmq.StuckRate:           "Raise the rate limit of the subscription.",
 		rocketmq.StuckNoFreeHandler:  "Repair the owner's other queues, or raise its concurrency.",
 		rocketmq.StuckFilter:         "Finish the deployment, or stop the members whose filter is not the group's.",
