@@ -6,11 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -51,9 +53,13 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+// Subscribers keep an order, so they give up on a malformed message only when it has no attempt left.
 func TestMalformedEnvelope(t *testing.T) {
 	c := testbroker.New(t, testbroker.Topic("t", 1))
 	pub, sub := pubSub(t, c, "g")
+	sub.cfg.Consumer = func(string) []consumer.OrderedOption {
+		return []consumer.OrderedOption{consumer.WithMaxAttempts(3), consumer.WithBackoff(time.Millisecond, time.Millisecond)}
+	}
 	_, err := pub.producer.Send(t.Context(), &rocketmq.Message{Topic: "t", Body: []byte("x"), Properties: map[string]string{envelopeProperty: "%"}})
 	require.NoError(t, err)
 	_, err = sub.Subscribe(t.Context(), "t")
@@ -61,6 +67,7 @@ func TestMalformedEnvelope(t *testing.T) {
 	require.NoError(t, c.WaitConsumed(t.Context(), GroupName("g", "t"), "t", 1))
 	dead := c.DeadLetters(GroupName("g", "t"))
 	require.Len(t, dead, 1)
+	require.Equal(t, 3+1, dead[0].Attempt, "a reader of the letter would make the next attempt")
 	require.Contains(t, dead[0].DecodeFailure(), envelopeProperty)
 }
 
