@@ -188,10 +188,12 @@ func TestRetryAfterOutlastsMaxInvisible(t *testing.T) {
 		require.NoError(t, start(t, push))
 		send(t, newProducer(t, c), "plain", "", "0")
 		require.Equal(t, 1, <-attempts)
-		synctest.Wait() // until it is hidden
+		time.Sleep(10 * time.Second) // until it is hidden
 
+		require.NoError(t, push.Pause("plain")) // Hours of polls would take longer.
 		cluster.Advance(renewal)
-		time.Sleep(renewal)
+		time.Sleep(renewal + time.Minute)
+		require.NoError(t, push.Resume("plain"))
 		cluster.Advance(pause - renewal - time.Minute)
 		time.Sleep(time.Minute)
 		require.Empty(t, attempts, "the retry is early")
