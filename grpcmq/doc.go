@@ -77,7 +77,6 @@
 //   - requests and replies, and the flag of [rocketmq.Verbatim]
 //   - transactions in a topic that is not of the type TRANSACTION, because it would get no checks
 //   - any start position but [rocketmq.Latest], which reads a young queue from its beginning
-//   - without order, a consumer.WithBackoff above 12 h
 //   - consumer.Broadcast, WithStrategy, OnRebalance, LitePull and Pull
 //   - a limit of WithBackoff above consumer.MaxInvisible, unless the consumer keeps an order
 //   - package admin
