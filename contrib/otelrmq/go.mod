@@ -5,7 +5,7 @@ go 1.27.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270106051217-20f941b82655
+	github.com/gorocketmq/rocketmq v0.0.0-20270108122932-21ed1c2d6342
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
