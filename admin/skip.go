@@ -82,7 +82,7 @@ func (s *skipping) run(ctx context.Context, way skipWay) (SkipResult, error) {
 		return SkipResult{}, err
 	}
 	if len(conns) > 0 && conns[0].Broadcasting {
-		return SkipResult{}, fmt.Errorf("a broadcasting group has no dead letters: %w", rocketmq.ErrUnsupported)
+		return SkipResult{}, fmt.Errorf("a broadcasting group has no dead letters; to go past the message, reset the group's offset in its queue: %w", rocketmq.ErrUnsupported)
 	}
 	g, found, err := groupAt(ctx, s.rt, s.addr, s.rt.Wrap(s.group))
 	if err != nil {
@@ -122,7 +122,8 @@ func (s *skipping) blocking(ctx context.Context, conns []Connection) (SkipResult
 		case m.reporting:
 			return SkipResult{}, s.notBlocking()
 		default:
-			return SkipResult{}, fmt.Errorf("member %s uses POP and cannot skip; the message becomes a dead letter after the group's retries: %w", m.ClientID, rocketmq.ErrUnsupported)
+			return SkipResult{}, fmt.Errorf("member %s uses POP and cannot skip; the message becomes a dead letter after the group's retries, "+
+				"and an ordered group goes past it if you reset its offset in that queue: %w", m.ClientID, rocketmq.ErrUnsupported)
 		}
 	}
 	return s.byReset(ctx, owner)

@@ -19,11 +19,13 @@ import (
 // at most a tenth of d or a second late. If the broker has no delay level of that length, the message waits in several steps, each of
 // which stores a copy: with the default levels, twelve for a day. A step calls no handler and is no attempt. Other clients in the group,
 // such as Java's, handle the message after any step. A member behind a proxy, or one that may not read the broker's configuration,
-// assumes the default levels. If one is longer, the retries that reveal this to the member are late.
+// assumes the default levels. If one is longer, the retries that reveal this to the member are late. If a broker is slow when a
+// new group first starts, the proxy can also hide that broker's retries for up to a minute.
 //
 // A [Pop], and a Push over gRPC, hide the message for d, and Apache's brokers add up to about 10 s. Beyond [MaxInvisible], a Pop
 // uses steps, too. At a port that only has gRPC, the member instead hides the message again while it runs; if it stops,
-// the message comes within MaxInvisible.
+// the message comes within MaxInvisible. Before Apache RocketMQ 5.5, a popped message that a stopping member gives back uses up an
+// attempt without a call, so a schedule that goes by Attempt can leave out a pause.
 //
 // An ordered consumer and a [Broadcast] wait in their process, so the retry comes at once after a restart or when the queue moves.
 func RetryAfter(d time.Duration, err error) error {

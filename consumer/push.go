@@ -50,7 +50,8 @@ import (
 // has no queue, the message waits for its next attempt in the process.
 //
 // While ordered members have locked a queue of the group, Apache's brokers of 5.x make a dead letter of each retry that a member
-// copies itself: one with a chosen pause, and any behind a proxy. So stop all members before you change a group from [Ordered] to Push.
+// copies itself: one with a chosen pause, and any behind a proxy. So stop all members before you change a group from [Ordered] to Push,
+// and wait a minute if one was killed.
 //
 // # Master down
 //

@@ -30,7 +30,9 @@ its cache is full, because it then ignores the new offset.
 
 It refuses groups that broadcast, follow lite topics or have retryQueueNums=0.
 It also refuses gRPC members, and POP members without handlers of this SDK;
-with those, wait until the message has used up its retries.`
+with those, wait until the message has used up its retries. An ordered group
+or a broadcast never gives up, so go past its message with rmq group reset,
+which makes no dead letter.`
 
 func skipMessageCommand() command {
 	return command{

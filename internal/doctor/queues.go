@@ -111,6 +111,9 @@ func stuckFinding(d admin.Diagnosis, q admin.QueueDiagnosis) Finding {
 	if q.Reason == rocketmq.StuckLock {
 		f.Kind = "stale-lock"
 	}
+	if q.Reason == rocketmq.StuckSuspended && len(d.Members) > 0 && d.Members[0].Broadcasting {
+		f.Advice += " Other members may be stuck, too. To go past such a message, use rmq group reset with --queue and --to."
+	}
 	if q.Message == nil || q.Reason == rocketmq.StuckRetry || d.Members[0].Broadcasting {
 		return f
 	}
