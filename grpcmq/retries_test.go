@@ -173,9 +173,8 @@ func TestBackoffAboveMaxInvisibleNeedsAnOrder(t *testing.T) {
 // The group has one retry, so the proxy would make a dead letter if the message were delivered during the pause.
 func TestRetryAfterOutlastsMaxInvisible(t *testing.T) {
 	slow.Test(t)
-	// The member hides the message again after 5 h. Each hour of its time costs a second, so the pause needs that only once.
-	const renewal = 5 * time.Hour
-	const pause = renewal + consumer.MaxInvisible
+	// The member hides the message again after 6 h. Each hour of its time costs a second, so the pause needs that only once.
+	const renewal, pause = consumer.MaxInvisible / 2, 17 * time.Hour
 	atOneBroker(t, func(t *testing.T, cluster *testbroker.Cluster, c *rocketmq.Client) {
 		attempts := make(chan int, 2)
 		push, err := consumer.NewPush(c, "g", new(seen).subscribe("plain", func(_ context.Context, m *rocketmq.MessageView) error {

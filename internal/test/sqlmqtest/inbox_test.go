@@ -211,12 +211,13 @@ func TestInboxTypedAndOrdered(t *testing.T) {
 			return e.effect(ctx, tx, o.Name)
 		}
 		e.send(`{"Name":"a"}`, `null`, `{"Name":"b"}`)
-		c, err := consumer.NewOrdered(e.client, "g", consumer.StartFrom(rocketmq.Earliest()),
+		c, err := consumer.NewOrdered(e.client, "g", consumer.WithMaxAttempts(2), consumer.WithBackoff(time.Millisecond, time.Millisecond),
 			consumer.Subscribe("orders", selector.All(), sqlmq.Typed(e.inbox("g"), apply), consumer.Batch(8)))
 		require.NoError(t, err)
 		e.cluster.Run(t, c)
 		require.NoError(t, e.cluster.WaitConsumed(e.ctx, "g", "orders", 3))
 		require.Contains(t, e.cluster.DeadLetters("g")[0].DecodeFailure(), "it is null")
+		require.Equal(t, 2+1, e.cluster.DeadLetters("g")[0].Attempt, "it has had all its attempts")
 
 		const text = "<order><Name>c</Name></order>"
 		require.NoError(t, sqlmq.TypedWith(e.inbox("g"), xml.Unmarshal, apply).Handle(e.ctx, views(text, text)))
