@@ -235,9 +235,9 @@ func TestClaimOfAFormerMemberDelaysNothing(t *testing.T) {
 			e.join("d", count)
 			former := start(t, must(consumer.NewPush(e.cluster.Client(e, rocketmq.WithInstanceName("c")), "G", subscribeT(count))))
 			time.Sleep(time.Second)
-			// The member that stays unlocks what it has tested at the same moment.
+			// The member that stays unlocks the former one's claims, too. It needs its response, or its next request would wait.
 			ofFormer := func(c *testbroker.Call) bool { return bytes.Contains(c.Body(), []byte(`@c"`)) }
-			lost := e.cluster.On(testbroker.UnlockQueues).Where(ofFormer).Times(1).Drop()
+			lost := e.cluster.On(testbroker.UnlockQueues).Where(ofFormer).Reply(rocketmq.CodeSuccess, "")
 			require.NoError(t, former.stop())
 			e.send("first")
 			time.Sleep(500 * time.Millisecond)
