@@ -199,7 +199,7 @@ func (x *trial) retriesWithQueues(queues int32, later bool) {
 	if queues == 0 && x.d.port == grpcPort {
 		// The proxy asks the broker for the dead letter, and acknowledges the message although the broker stores nothing.
 		time.Sleep(10 * lull)
-		require.Empty(x, x.letters(), "Apache no longer drops these")
+		require.Empty(x, x.letters(), "Apache has stored these dead letters, so PROMISES.md is out of date")
 		return
 	}
 	if queues == 0 && !later && x.d.column == leastRights {

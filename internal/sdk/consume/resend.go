@@ -24,7 +24,7 @@ import (
 // reason is what a dead letter says about its failure, if anything.
 type reason struct{ decodeFailure, text string }
 
-// copyOf returns the request that stores a copy at a broker. level is that of [retrier.levelAt].
+// copyOf returns the request that stores a copy at a broker. level is the result of [retrier.levelAt].
 func (r *retrier) copyOf(ctx context.Context, f *failed, b client.Broker, level int32, why reason) *wire.Command {
 	v, meta, props := f.View, f.Meta(), wire.Properties(f.View.Properties)
 	next, isDeadLetter := f.out.Next, level < 0

@@ -37,8 +37,8 @@ type retrier struct {
 	policy  retrypolicy.Consumer
 	reasons bool // dead letters get their last error
 	book    rulebook
-	pending *run.Gate   // messages that wait or are on their way
-	closing atomic.Bool // requests no longer wait for a silent broker
+	pending *run.Gate   // failed messages that are queued or in flight
+	closing atomic.Bool // set by wait, so that requests stop waiting for a silent broker
 
 	mu       sync.Mutex // guards backlogs and their contents
 	backlogs map[string]*backlog

@@ -15,7 +15,7 @@ import (
 
 // A send-back (code 36) asks the broker of a message to make the copy itself. That saves sending the body, but the broker
 // goes by the group's retryQueueNums: with 0 it confirms the request and stores nothing, and with more than the retry topic has,
-// Apache's stores some copies where nobody reads them. So a member that does not know that setting sends its own copy (resend.go).
+// Apache's broker stores some copies where nobody reads them. So a member that does not know that setting sends its own copy (resend.go).
 
 // strandsSendBacks reports whether the group is known to have more retry queues than its retry topic has at a broker.
 func (r *retrier) strandsSendBacks(broker string) bool {
@@ -32,7 +32,7 @@ func (r *retrier) trustsSendBacks(ctx context.Context, f *failed, b client.Broke
 }
 
 // canSendBack reports whether a send-back to a broker would do what the action asks for. The record of a static topic may be in
-// the log of the broker that had the queue before, and that of a packed batch has other messages, too.
+// the log of the broker that had the queue before, and the record of a packed batch has other messages, too.
 func (r *retrier) canSendBack(ctx context.Context, f *failed, b client.Broker, level int32) bool {
 	if b.Name != f.host() || f.from.topic.static() || view.Unpacked(f.Meta().SysFlag) || !view.BrokerCanCopy(f.arrived()) {
 		return false

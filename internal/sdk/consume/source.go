@@ -66,7 +66,7 @@ type entry struct {
 	probing atomic.Bool    // a probe is due or on its way, see resets.go
 	watched watched
 	src     *pop.Source // nil unless it is a [poppedTopic]
-	storing *run.Gate   // its failed messages that are on their way to a broker; nil unless it is a queue
+	storing *run.Gate   // its failed messages whose copies are queued or in flight; nil unless it is a queue
 	// deadLetter, unless it is nil, stores a dead letter in place of the retrier.
 	deadLetter func(ctx context.Context, m cache.Message) error
 }

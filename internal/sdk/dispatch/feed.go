@@ -78,7 +78,7 @@ func (f *Feed) handlers() []*Handler {
 	return f.d.Handlers()
 }
 
-// Push passes on a page that is in the cache. It blocks no longer than [Origin.Decide]. Calls for an ordered feed without
+// Push passes on a page that is in the cache. Like [Origin.Decide], it may block for a moment. Calls for an ordered feed without
 // a Handler must not overlap.
 func (f *Feed) Push(p *cache.Page, o Origin) {
 	all := &work{feed: f, origin: o, page: p, views: p.Views, arrived: time.Now()}
