@@ -15,8 +15,9 @@ import (
 type QueueSelector interface {
 	// Select returns an index into queues. The list is not empty, and is sorted by
 	// broker and id, or in the order that the topic's configuration defines, or as
-	// [InRouteOrder] arranges it; it must not be changed or kept. avoid is the broker of
-	// the previous attempt, which failed, or "" on the first attempt. Selectors that keep
+	// [InRouteOrder] arranges it; it must not be changed or kept. It also has the queues
+	// of brokers that are down. avoid is the broker of the previous attempt, which failed; on the
+	// first attempt it is one that is down, or "". Selectors that keep
 	// messages together ignore it. If Select returns an error, the send fails. It must not call runtime.Goexit, as t.Fatal does.
 	Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error)
 }
@@ -30,21 +31,14 @@ func (f QueueFunc) Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid st
 }
 
 // RoundRobin uses the queues of each topic in turn, starting at a random one. It skips
-// the broker to avoid if there are others.
-func RoundRobin() QueueSelector { return &roundRobin{} }
-
-type roundRobin struct{ turns turns }
-
-func (s *roundRobin) Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
-	return pick(int(s.turns.next(m.Topic)), queues, func(q *rocketmq.Queue) bool { return q.Broker != avoid })
-}
+// the broker to avoid if there are others. A sharding key decides as with [Hash].
+func RoundRobin() QueueSelector { return Hash() }
 
 // Random chooses a random queue. It skips the broker to avoid if there are others.
+// A sharding key decides as with [Hash].
 func Random() QueueSelector {
 	var random chance.Sequence
-	return QueueFunc(func(_ *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
-		return pick(random.N(1<<30), queues, func(q *rocketmq.Queue) bool { return q.Broker != avoid })
-	})
+	return &hash{index: HashIndex, turn: func(string) int { return random.N(1 << 30) }}
 }
 
 // Hash sends messages with the same sharding key to the same queue, as long as the
@@ -53,7 +47,7 @@ func Random() QueueSelector {
 // SelectMessageQueueByHash.
 //
 // The official Go client (rocketmq-client-go) chooses other queues: see [HashFNV].
-func Hash() QueueSelector { return &hash{index: HashIndex} }
+func Hash() QueueSelector { return &hash{index: HashIndex, turn: new(turns).next} }
 
 // HashFNV is like [Hash], but has the hash function of NewHashQueueSelector of the
 // official Go client on 64-bit machines. It chooses the same queue as the master branch of
@@ -63,18 +57,34 @@ func Hash() QueueSelector { return &hash{index: HashIndex} }
 //
 // To change from one selector to the other, stop all producers of the topic, wait until
 // the consumers have caught up, and start the producers with the new selector.
-func HashFNV() QueueSelector { return &hash{index: fnvIndex} }
+func HashFNV() QueueSelector { return &hash{index: fnvIndex, turn: new(turns).next} }
 
+// hash is all built-in selectors. They only differ in how they hash a key, and in what they do without one.
 type hash struct {
 	index func(key string, n int) int
-	turns turns
+	turn  func(topic string) int
+	rooms map[string]bool // preferred for messages without a key; never changed
 }
 
 func (s *hash) Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
-	if m.ShardingKey != "" && len(queues) > 0 {
+	if len(queues) == 0 {
+		return 0, rocketmq.ErrNoQueue
+	}
+	if m.ShardingKey != "" {
 		return s.index(m.ShardingKey, len(queues)), nil
 	}
-	return pick(int(s.turns.next(m.Topic)), queues, func(q *rocketmq.Queue) bool { return q.Broker != avoid })
+	turn := s.turn(m.Topic)
+	if len(s.rooms) > 0 {
+		if i, ok := pick(turn, queues, func(broker string) bool { return broker != avoid && s.near(broker) }); ok {
+			return i, nil
+		}
+	}
+	if avoid != "" {
+		if i, ok := pick(turn, queues, func(broker string) bool { return broker != avoid }); ok {
+			return i, nil
+		}
+	}
+	return turn % len(queues), nil
 }
 
 // HashIndex returns the index from 0 to n-1 that [Hash] chooses for a key. n must be
@@ -99,46 +109,42 @@ func fnvIndex(key string, n int) int {
 
 // MachineRoom uses the queues of the brokers in the given rooms in turn, and other
 // queues only if no such broker is available. As for Java's
-// AllocateMessageQueueByMachineRoom, the name of a broker is "room@broker".
+// AllocateMessageQueueByMachineRoom, the name of a broker is "room@broker". A sharding key
+// decides as with [Hash], among the queues of all rooms, because producers in other rooms must agree.
 func MachineRoom(rooms ...string) QueueSelector {
-	m := &machineRoom{rooms: make(map[string]bool, len(rooms))}
+	s := &hash{index: HashIndex, turn: new(turns).next, rooms: make(map[string]bool, len(rooms))}
 	for _, r := range rooms {
-		m.rooms[r] = true
+		s.rooms[r] = true
 	}
-	return m
+	return s
 }
 
-type machineRoom struct {
-	rooms map[string]bool // never changed
-	turns turns
-}
-
-func (s *machineRoom) Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid string) (int, error) {
-	return pick(int(s.turns.next(m.Topic)), queues,
-		func(q *rocketmq.Queue) bool { return q.Broker != avoid && s.near(q) },
-		func(q *rocketmq.Queue) bool { return q.Broker != avoid })
-}
-
-func (s *machineRoom) near(q *rocketmq.Queue) bool {
-	room, _, ok := strings.Cut(q.Broker, "@")
+func (s *hash) near(broker string) bool {
+	room, _, ok := strings.Cut(broker, "@")
 	return ok && s.rooms[room]
 }
 
-// pick returns the first queue at or after start that meets the first condition which
-// any queue meets. If no condition is met by any queue, it returns the one at start.
-func pick(start int, queues []rocketmq.Queue, conditions ...func(q *rocketmq.Queue) bool) (int, error) {
-	n := len(queues)
-	if n == 0 {
-		return 0, rocketmq.ErrNoQueue
-	}
-	for _, ok := range conditions {
-		for i := range n {
-			if j := (start + i) % n; ok(&queues[j]) {
-				return j, nil
-			}
+// pick returns the queue whose turn it is among those of the wanted brokers, false if there is none.
+func pick(turn int, queues []rocketmq.Queue, wanted func(broker string) bool) (int, bool) {
+	n := 0
+	for i := range queues {
+		if wanted(queues[i].Broker) {
+			n++
 		}
 	}
-	return start % n, nil
+	if n == 0 {
+		return 0, false
+	}
+	skip := turn % n
+	for i := range queues {
+		if wanted(queues[i].Broker) {
+			if skip == 0 {
+				return i, true
+			}
+			skip--
+		}
+	}
+	return 0, false
 }
 
 // turns counts separately for each topic. With one counter for all, a sender that
@@ -147,12 +153,12 @@ type turns struct {
 	m sync.Map // *atomic.Uint32 by topic
 }
 
-func (t *turns) next(topic string) uint32 {
+func (t *turns) next(topic string) int {
 	c, ok := t.m.Load(topic)
 	if !ok {
 		first := new(atomic.Uint32)
 		first.Store(chance.N[uint32](1 << 20))
 		c, _ = t.m.LoadOrStore(topic, first)
 	}
-	return (c.(*atomic.Uint32).Add(1) - 1) & (1<<30 - 1)
+	return int((c.(*atomic.Uint32).Add(1) - 1) & (1<<30 - 1))
 }

@@ -13,14 +13,19 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
 
-// NewRoundRobinQueueSelector uses the queues of each topic in turn.
-func NewRoundRobinQueueSelector() QueueSelector { return &builtin{selector.RoundRobin(), false} }
+// NewRoundRobinQueueSelector uses the queues of each topic in turn. A sharding key decides as with NewHashQueueSelector.
+func NewRoundRobinQueueSelector() QueueSelector { return NewHashQueueSelector() }
 
-// NewRandomQueueSelector chooses a random queue.
-func NewRandomQueueSelector() QueueSelector { return &builtin{selector.Random(), false} }
+// NewRandomQueueSelector chooses a random queue. A sharding key decides as with NewHashQueueSelector.
+func NewRandomQueueSelector() QueueSelector {
+	return &builtin{byKey: selector.HashFNV(), others: selector.Random()}
+}
 
 // NewHashQueueSelector sends messages with the same sharding key to the same queue, and others to any.
-func NewHashQueueSelector() QueueSelector { return &builtin{selector.HashFNV(), true} }
+func NewHashQueueSelector() QueueSelector {
+	hash := selector.HashFNV()
+	return &builtin{byKey: hash, others: hash}
+}
 
 // NewManualQueueSelector chooses the Queue of the message.
 func NewManualQueueSelector() QueueSelector { return manual{} }
@@ -29,8 +34,7 @@ type manual struct{}
 
 // builtin is a selector of the engine.
 type builtin struct {
-	engine selector.QueueSelector
-	byKey  bool
+	byKey, others selector.QueueSelector
 }
 
 func (s *builtin) pick(msg *primitive.Message, mqs []*primitive.MessageQueue, lastBrokerName string) *primitive.MessageQueue {
@@ -46,13 +50,17 @@ func (s *builtin) pick(msg *primitive.Message, mqs []*primitive.MessageQueue, la
 }
 
 func (s *builtin) index(msg *primitive.Message, queues []rocketmq.Queue, avoid string) (int, error) {
-	return s.engine.Select(&rocketmq.Message{Topic: msg.Topic, ShardingKey: msg.GetShardingKey()}, queues, avoid)
+	m := &rocketmq.Message{Topic: msg.Topic, ShardingKey: msg.GetShardingKey()}
+	if m.ShardingKey != "" {
+		return s.byKey.Select(m, queues, avoid)
+	}
+	return s.others.Select(m, queues, avoid)
 }
 
 // anyQueue reports whether the engine may choose the queue. It then avoids brokers that have failed.
 func (p *defaultProducer) anyQueue(msg *primitive.Message) bool {
-	s, ok := p.opts.selector.(*builtin)
-	return ok && (!s.byKey || msg.GetShardingKey() == "")
+	_, ok := p.opts.selector.(*builtin)
+	return ok && msg.GetShardingKey() == ""
 }
 
 // choose returns the index of the queue that the producer's selector chooses.
