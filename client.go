@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -76,6 +77,9 @@ func NewClient(opts ...Option) (*Client, error) {
 		rt.OnRouteChange(func(topic string, before, after *client.Route) {
 			name := rt.Unwrap(topic)
 			info := RouteInfo{Topic: name, Before: publicRoute(name, before), After: publicRoute(name, after)}
+			if reflect.DeepEqual(info.Before, info.After) { // Only the queues for keys have changed.
+				return
+			}
 			bridge.CallHooks(cfg.logger, hooks, func(h HookRoute) { h.OnRoute(info) })
 		})
 	}

@@ -78,7 +78,7 @@ func missing(ctx context.Context, rt *client.Runtime, gone func(roster.Entry) bo
 	if !slices.ContainsFunc(rt.Roster().Brokers(named...), gone) && !rt.Roster().ReturnsDue() {
 		return nil
 	}
-	readNotes(ctx, rt)
+	rt.ReadForgotten(ctx)
 	return slices.DeleteFunc(rt.Roster().Brokers(named...), func(e roster.Entry) bool { return !gone(e) })
 }
 

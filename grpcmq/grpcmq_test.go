@@ -170,11 +170,10 @@ func TestWhatGRPCLacks(t *testing.T) {
 		}
 	}
 	for name, create := range map[string]func(*rocketmq.Client) (use, error){
-		"selector":    sends(producer.WithSelector(selector.Hash())),
-		"keep queues": sends(producer.WithKeepQueues(time.Minute)),
-		"start":       pushes(earliest),
-		"broadcast":   pushes(consumer.Broadcast(consumer.MemoryOffsets())),
-		"strategy":    pushes(consumer.WithStrategy(rebalance.Averagely())),
+		"selector":  sends(producer.WithSelector(selector.Hash())),
+		"start":     pushes(earliest),
+		"broadcast": pushes(consumer.Broadcast(consumer.MemoryOffsets())),
+		"strategy":  pushes(consumer.WithStrategy(rebalance.Averagely())),
 		"simple": func(c *rocketmq.Client) (use, error) {
 			s, err := consumer.NewSimple(c, "g", earliest, consumer.FromTopic("keyed", selector.Expr{}))
 			return func(ctx context.Context) error { _, err := s.Receive(ctx, 1, time.Minute); return err }, err

@@ -63,6 +63,7 @@ func defaultConfig() config {
 		avoidance: DefaultAvoidance(),
 		codec:     ZLIB, threshold: 4 << 10,
 		messages: 1024, mostMessages: 16384, bytes: 32 << 20, autoBatch: true,
+		keepQueues: send.Forever,
 	}
 }
 
@@ -148,12 +149,12 @@ func WithAutoCreate(queues int) Option {
 	return func(c *config) { c.autoCreate, c.auto = queues, true }
 }
 
-// WithKeepQueues keeps sharding keys at their queues for the first d of a broker's outage, so that a restart
-// does not break their order. Sends for these queues wait for the broker, and fail after their timeout.
-// Selectors, [To] and [Producer.Queues] keep the queues, too; other messages avoid them.
+// WithKeepQueues lets sharding keys move to the other brokers when a broker has been down for d, or for at least 2 s if it
+// has replicas. Their sends then succeed, but consumers may handle them before the older messages at that broker.
+// The keys move back when it returns. Use it if availability matters more than order.
 //
-// By default keys move to the other brokers at once, or after 2 s if the broker has replicas. A producer
-// that has not sent to the topic before the outage does not know the queues, and never waits.
+// By default keys, selectors, [To] and [Producer.Queues] keep the queues of a broker until it returns or is
+// retired; see Order at [Producer].
 func WithKeepQueues(d time.Duration) Option { return func(c *config) { c.keepQueues = d } }
 
 // WithWeakAck makes a send succeed as soon as the master has stored the message, even

@@ -26,6 +26,7 @@ func makeRoute(topic string, d *wire.RouteData) *Route {
 	}
 	if len(d.Static) > 0 {
 		rt.addStaticQueues(d.Static)
+		rt.Keyed = rt.Publish
 		return rt
 	}
 	acting := actingMasters(d)
@@ -57,7 +58,23 @@ func makeRoute(topic string, d *wire.RouteData) *Route {
 	}
 	slices.SortFunc(rt.Readable, compareQueues)
 	slices.Sort(rt.Masterless)
+	rt.setKeyed(d.Queues)
 	return rt
+}
+
+// setKeyed sets Keyed to Publish and the queues of brokers of which only replicas are listed.
+func (r *Route) setKeyed(all []wire.QueueData) {
+	r.Keyed, r.KeyedListed = r.Publish, r.Listed
+	if len(r.Masterless) == 0 || r.Listed == nil {
+		return
+	}
+	r.Keyed = slices.Clone(r.Publish)
+	for _, q := range all {
+		if slices.Contains(r.Masterless, q.BrokerName) {
+			r.Keyed = appendQueues(r.Keyed, r.Topic, q.BrokerName, int(q.WriteQueues))
+		}
+	}
+	slices.SortFunc(r.Keyed, compareQueues)
 }
 
 // actingMasters returns the brokers whose listed master may be a replica that acts for it

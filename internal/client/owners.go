@@ -159,10 +159,7 @@ func (r *Runtime) disown(ctx context.Context, addr string) (former string) {
 				break
 			}
 			former = name
-			_, _ = r.shareFlight(ctx, topic, func(context.Context, *flight) (*Route, error) {
-				rt, _ := r.routes.get(topic)
-				return rt.clone(), nil // publish removes the address
-			})
+			r.republish(ctx, topic) // which removes the address
 			r.refreshNow(topic)
 		}
 	}

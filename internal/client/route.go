@@ -66,11 +66,11 @@ type Route struct {
 	// Masterless has the names of brokers whose queues are not in Publish only because they
 	// have no master.
 	Masterless []string
-	// Keyed is what Publish was before a broker with replicas lost its master. Until KeyedUntil
-	// sharding keys choose from it, so that they keep their queues during an election.
+	// Keyed has the queues from which sharding keys choose: those of Publish, and those of the brokers
+	// in Down. See keyed.go.
 	Keyed       []Queue
-	KeyedListed []string // what Listed was then
-	KeyedUntil  time.Time
+	KeyedListed []string // is to Keyed what Listed is to Publish
+	Down        map[string]Outage
 	// Missing and Unsure have the brokers that may have further queues, because they are not registered or
 	// only their slaves are. Only package admin sets them, in a result of [Route.Registered].
 	Missing []string
@@ -79,6 +79,8 @@ type Route struct {
 	unused *atomic.Int64        // periodic refreshes since the last use; shared by the versions of a route
 	hosts  map[Queue]string     // of a static topic: the broker that has each queue now
 	away   map[string]time.Time // brokers that the name servers no longer list, and since when; see keepAway
+
+	retired []string // brokers of the previous route whose queues Keyed must not keep
 }
 
 // MasterOf returns the address of a broker's master, "" if there is none.
@@ -152,25 +154,25 @@ func (r *Route) keepAway(before *Route, now time.Time, limit time.Duration, sile
 	if r.away != nil {
 		slices.SortFunc(r.Readable, compareQueues)
 		slices.Sort(r.Masterless)
-		r.keepPlaces(before)
+		if r.Listed != nil {
+			r.Listed = withPlaces(r.Listed, before.Listed, func(name string) bool { return !r.away[name].IsZero() })
+		}
 	}
 }
 
-// keepPlaces puts each broker that is away into Listed, behind the one that it followed before.
-func (r *Route) keepPlaces(before *Route) {
-	if r.Listed == nil {
-		return
-	}
-	r.Listed = slices.Clone(r.Listed) // a clone shares it with a published route
+// withPlaces returns a copy of listed with the kept names of before, each behind the one that it followed there.
+func withPlaces(listed, before []string, kept func(name string) bool) []string {
+	listed = slices.Clone(listed)
 	next := 0
-	for _, name := range before.Listed {
-		if i := slices.Index(r.Listed, name); i >= 0 {
+	for _, name := range before {
+		if i := slices.Index(listed, name); i >= 0 {
 			next = i + 1
-		} else if _, away := r.away[name]; away {
-			r.Listed = slices.Insert(r.Listed, next, name)
+		} else if kept(name) {
+			listed = slices.Insert(listed, next, name)
 			next++
 		}
 	}
+	return listed
 }
 
 // Registered returns a copy without the brokers that are only kept while they are away.
@@ -189,20 +191,8 @@ func (r *Route) Registered() *Route {
 func (r *Route) clone() *Route {
 	c := *r
 	c.Brokers, c.away = maps.Clone(r.Brokers), maps.Clone(r.away)
+	c.retired = nil
 	return &c
-}
-
-// keepKeys sets Keyed, KeyedListed and KeyedUntil. That time is shorter than the default timeout of a send.
-func (r *Route) keepKeys(before *Route, now time.Time) {
-	for _, name := range r.Masterless {
-		switch {
-		case !r.Brokers[name].Replicated():
-		case now.Before(before.KeyedUntil):
-			r.Keyed, r.KeyedListed, r.KeyedUntil = before.Keyed, before.KeyedListed, before.KeyedUntil
-		case before.activeMaster(name) != "":
-			r.Keyed, r.KeyedListed, r.KeyedUntil = before.Publish, before.Listed, now.Add(ElectionLimit)
-		}
-	}
 }
 
 func compareQueues(a, b Queue) int {
@@ -215,6 +205,9 @@ func compareQueues(a, b Queue) int {
 // equal compares everything except the version, Since and the order of Listed.
 func (r *Route) equal(o *Route) bool {
 	if o == nil || r.Topic != o.Topic || r.Proxied != o.Proxied || (r.Listed == nil) != (o.Listed == nil) || !maps.Equal(r.hosts, o.hosts) || !slices.Equal(r.Publish, o.Publish) || !slices.Equal(r.Readable, o.Readable) || !slices.Equal(r.Masterless, o.Masterless) || len(r.Brokers) != len(o.Brokers) {
+		return false
+	}
+	if !r.sameKeys(o) {
 		return false
 	}
 	for name, b := range r.Brokers {

@@ -41,6 +41,10 @@ type routeCache struct {
 	asked   map[string]time.Time // when a refresh was last requested
 	backlog map[string]struct{}  // outdated routes that nobody waits for
 
+	succeeding  sync.Mutex                // guards expected, and is held from reading it until the route is stored
+	expected    map[string]*Route         // for the next route of a topic, see ExpectQueues
+	noneRetired atomic.Pointer[time.Time] // see retirementGap
+
 	listeners listeners[func(topic string, before, after *Route)]
 	wake      chan struct{} // one slot: stale is not empty
 	hurry     chan struct{} // one slot: ends the pause between two refreshes
@@ -62,6 +66,7 @@ type flight struct {
 func (c *routeCache) init() {
 	c.index = routeIndex{make(topicsBy[listing]), make(topicsBy[leader])}
 	c.flights = make(map[string]*flight)
+	c.expected = make(map[string]*Route)
 	c.changed = make(chan struct{})
 	c.stale = make(map[string]struct{})
 	c.asked = make(map[string]time.Time)
@@ -230,11 +235,13 @@ func routeRequest(topic string) *wire.Command {
 func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) {
 	// A restarted name server has no routes for a while, so ask the others as well.
 	var rt *Route
+	var server string
 	began := time.Now()
 	f, asked := r.askNameServers(ctx, routeRequest(topic), func(addr string, f *wire.Frame) (_ bool, err error) {
 		if f.Code != wire.RespSuccess {
 			return false, nil
 		}
+		server = addr
 		rt, err = r.readRoute(ctx, topic, addr, f)
 		return err == nil, err
 	})
@@ -249,6 +256,7 @@ func (r *Runtime) queryRoute(ctx context.Context, topic string) (*Route, error) 
 	for name, b := range rt.Brokers {
 		r.Roster().Merge(roster.Entry{Name: name, Cluster: b.Cluster, Seen: began})
 	}
+	r.findRetired(ctx, rt, server)
 	if differing := r.differences.of(topic); differing != nil {
 		rt.addReadable(differing, func(Queue) bool { return true })
 	}
@@ -328,21 +336,27 @@ func (r *Runtime) trustNewMasters(rt *Route) {
 	}
 }
 
-// publish stores a route and calls the listeners if it has changed. It returns the current
-// route.
-func (r *Runtime) publish(rt *Route) *Route {
-	before, _ := r.routes.get(rt.Topic) // only this flight replaces it
+// succeed completes a route from the one before, and stores it if it differs.
+func (r *Runtime) succeed(rt *Route) (before *Route, changed bool) {
+	c, now := &r.routes, time.Now()
+	c.succeeding.Lock()
+	defer c.succeeding.Unlock()
+	silent := func(addr string) bool { return !r.server(addr).is(serverUp) }
+	before, _ = c.get(rt.Topic) // only this flight replaces it
+	rt.keepKeys(before)
+	rt.keepKeys(c.expected[rt.Topic])
+	delete(c.expected, rt.Topic)
+	rt.noteOutages(before, now, silent)
 	if before != nil {
-		rt.keepAway(before, time.Now(), r.cfg.RouteRefresh, func(addr string) bool { return !r.server(addr).is(serverUp) })
-		rt.keepKeys(before, time.Now())
+		rt.keepAway(before, now, r.cfg.RouteRefresh, silent)
 	}
 	rt.dropForeign(r.foreign)
 	r.trustNewMasters(rt)
 	if rt.equal(before) {
-		return before
+		return before, false
 	}
-	c := &r.routes
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	rt.Version, rt.Since = c.seq.Add(1), time.Now()
 	if rt.unused = new(atomic.Int64); before != nil {
 		rt.unused = before.unused
@@ -350,8 +364,26 @@ func (r *Runtime) publish(rt *Route) *Route {
 	}
 	c.index.set(rt, true)
 	c.known.Store(rt.Topic, rt)
-	c.mu.Unlock()
+	return before, true
+}
 
+// republish publishes the known route of a topic again, so that what publish adds and removes takes effect.
+// If a query is running, it waits for that instead.
+func (r *Runtime) republish(ctx context.Context, topic string) {
+	_, _ = r.shareFlight(ctx, topic, func(context.Context, *flight) (*Route, error) {
+		rt, _ := r.routes.get(topic)
+		return rt.clone(), nil
+	})
+}
+
+// publish stores a route and calls the listeners if it has changed. It returns the current
+// route.
+func (r *Runtime) publish(rt *Route) *Route {
+	before, changed := r.succeed(rt)
+	if !changed {
+		return before
+	}
+	c := &r.routes
 	r.cfg.Logger.Info("route changed", "topic", rt.Topic, "writable", len(rt.Publish), "readable", len(rt.Readable), "brokers", len(rt.Brokers))
 	for _, f := range c.listeners.all() {
 		(*f)(rt.Topic, before, rt)

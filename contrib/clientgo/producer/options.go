@@ -51,7 +51,6 @@ func (o *producerOptions) forEngine(traceTopic string) []sdk.Option {
 	}
 	opts := []sdk.Option{
 		sdk.WithGroup(o.Group), sdk.WithRetries(retries), sdk.WithAttemptTimeout(attempt), sdk.WithTimeout(attempt * time.Duration(retries+1)),
-		sdk.WithKeepQueues(30 * time.Second), // the official client takes that long to notice an outage
 		sdk.WithAutoCreate(min(max(o.queues, 1), 1024)), sdk.WithCompressionThreshold(max(o.threshold, 1)),
 	}
 	if o.level >= 1 && o.level <= 9 {
@@ -66,7 +65,7 @@ func (o *producerOptions) forEngine(traceTopic string) []sdk.Option {
 }
 
 // WithGroupName sets the producer group, DEFAULT_PRODUCER by default, and DEFAULT_CONSUMER up to release 2.1.0.
-// It never gets the namespace.
+// It never gets the namespace. A transaction producer must set its own, or Start fails.
 func WithGroupName(group string) Option {
 	return func(o *producerOptions) { o.Group = cmp.Or(group, o.Group) }
 }

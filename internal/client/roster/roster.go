@@ -102,6 +102,14 @@ func (r *Roster) Forget(name string, onlyReplicas bool) time.Time {
 	return at
 }
 
+// Forgotten reports whether a broker was forgotten, and has not been seen since.
+func (r *Roster) Forgotten(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.entries[name]
+	return !e.Forgotten.IsZero() && !e.present()
+}
+
 // ReturnsDue reports, at most every 10 s, that the caller should look whether a forgotten broker has been back.
 func (r *Roster) ReturnsDue() bool {
 	r.mu.Lock()

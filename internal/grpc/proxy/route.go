@@ -71,10 +71,8 @@ func countQueues(queues []client.Queue, broker string) (n int32) {
 
 // keyedQueues returns the writable queues, including those of brokers that are electing a master.
 func keyedQueues(route *client.Route) []client.Queue {
-	if len(route.Keyed) > 0 && time.Now().Before(route.KeyedUntil) {
-		return route.Keyed
-	}
-	return route.Publish
+	queues, _ := route.KeyedWithin(0, time.Now())
+	return queues
 }
 
 func permission(read, write bool) pb.Permission {

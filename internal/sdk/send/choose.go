@@ -31,11 +31,11 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 	if lite {
 		sel = nil
 	}
-	if !p.anyQueue(r) && (!r.opts.Fixed || p.cfg.KeepQueues > 0) {
-		tb = p.forKeys(tb)
+	if !p.anyQueue(r) {
+		tb = tb.forKeys()
 	}
-	// With KeepQueues, the key may be one that only a selector or the caller knows.
-	if hasKey(r.m) && !r.opts.Fixed || p.cfg.KeepQueues > 0 && !p.anyQueue(r) {
+	// With a limit for KeepQueues, the key may be one that only a selector or the caller knows.
+	if hasKey(r.m) && !r.opts.Fixed || 0 < p.cfg.KeepQueues && p.cfg.KeepQueues < Forever && !p.anyQueue(r) {
 		p.warnIfKeysMove(tb, sel)
 	}
 	var i int
@@ -88,7 +88,7 @@ func (p *Pipeline) BrokerOf(m *rocketmq.Message) string {
 	if tb == nil || tb.route.GRPC || !hasKey(m) || tb.topic.selectorVaries.Load() {
 		return ""
 	}
-	tb = p.forKeys(tb)
+	tb = tb.forKeys()
 	if p.cfg.Selector == nil || isLite(m) {
 		return string(tb.refs[IndexOf(m, len(tb.refs))].name)
 	}
@@ -109,7 +109,7 @@ func (p *Pipeline) BrokerOf(m *rocketmq.Message) string {
 // KnownBrokers returns the number of brokers of a topic, or 0 if that is not known without waiting.
 func (p *Pipeline) KnownBrokers(topic string) int {
 	if tb := p.knownTable(topic); tb != nil {
-		return len(tb.route.Brokers)
+		return max(len(tb.route.Brokers), len(tb.route.KeyedListed))
 	}
 	return 0
 }
@@ -174,7 +174,7 @@ func (e *selectorError) Unwrap() error { return e.error }
 // selectedQueue returns the queue that the selector chooses, or nil and an error. If the send has no
 // caller that a panic could reach, that becomes its error.
 func selectedQueue(sel selector.QueueSelector, tb *table, r *record, failed history) (*queue, error) {
-	avoid := ""
+	avoid := tb.downBroker()
 	if len(failed) > 0 {
 		avoid = failed[len(failed)-1].Queue.Broker
 	}

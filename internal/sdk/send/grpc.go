@@ -25,11 +25,8 @@ import (
 
 // CheckGRPC returns an error if sends with this configuration cannot go over gRPC.
 func (c *Config) CheckGRPC() error {
-	switch {
-	case c.Selector != nil:
+	if c.Selector != nil {
 		return errChosenQueue
-	case c.KeepQueues > 0:
-		return client.NotOverGRPC("producer.WithKeepQueues", "leave it out")
 	}
 	return nil
 }
@@ -42,12 +39,19 @@ func (p *Pipeline) addLinks(tb *table, name string) {
 		return
 	}
 	byAddr := make(map[string]*queue)
-	for _, of := range tb.refs {
-		addr := p.rt.LinkAddr(of.addr)
-		if byAddr[addr] == nil {
-			byAddr[addr] = p.newQueue(tb, rocketmq.Queue{Topic: name, ID: int(wire.AnyQueue)}, "", addr)
+	linksOf := func(queues []*queue) (links []*queue) {
+		for _, of := range queues {
+			addr := p.rt.LinkAddr(cmp.Or(of.addr, tb.route.Down[of.Broker].Addr))
+			if byAddr[addr] == nil {
+				byAddr[addr] = p.newQueue(tb, rocketmq.Queue{Topic: name, ID: int(wire.AnyQueue)}, "", addr)
+			}
+			links = append(links, byAddr[addr])
 		}
-		tb.links = append(tb.links, byAddr[addr])
+		return links
+	}
+	tb.links = linksOf(tb.refs)
+	if tb.keyed != nil {
+		tb.keyed.links = linksOf(tb.keyed.refs)
 	}
 }
 
@@ -61,13 +65,8 @@ func (p *Pipeline) chooseLink(tb *table, r *record, failed history, now time.Tim
 		return &selectorError{errChosenQueue}
 	case !p.anyQueue(r) && p.cfg.CheckGRPC() != nil:
 		return &selectorError{p.cfg.CheckGRPC()}
-	case isLite(r.m):
-		p.warnIfKeysMove(tb, nil)
-		r.to = tb.links[IndexOf(r.m, len(tb.links))]
-	case r.m.ShardingKey != "":
-		p.warnIfKeysMove(tb, nil)
-		n := int64(len(tb.links))
-		r.to = tb.links[(int64(sipHash(r.m.ShardingKey))%n+n)%n]
+	case hasKey(r.m):
+		r.to = p.linkOfKey(tb, r.m)
 	default:
 		r.to = tb.links[p.roundRobin(tb, r, tb.links, failed, now)]
 	}
@@ -78,6 +77,30 @@ func (p *Pipeline) chooseLink(tb *table, r *record, failed history, now time.Tim
 		p.cfg.Handle.Logger.Warn("gRPC has no delay levels, so each has its default delay, whatever the broker's messageDelayLevel; use DelayFor", "topic", r.to.Topic)
 	}
 	return nil
+}
+
+// linkOfKey returns the link for a message with a key. If the proxy would move the key because a broker is down,
+// it returns a queue of that broker instead. That has no address, so the send waits.
+func (p *Pipeline) linkOfKey(tb *table, m *rocketmq.Message) *queue {
+	keyed := tb.forKeys()
+	p.warnIfKeysMove(keyed, nil)
+	n := len(keyed.links)
+	link := keyed.links[(int64(sipHash(m.ShardingKey))%int64(n)+int64(n))%int64(n)]
+	if isLite(m) {
+		link = keyed.links[IndexOf(m, n)]
+	}
+	if keyed == tb {
+		return link
+	}
+	home := func(t *table) rocketmq.Queue { return t.queues[wire.JumpIndex(KeyOf(m), len(t.queues))] }
+	for i, q := range keyed.refs {
+		// In local mode each broker has its own proxy, which knows no other queues.
+		behindLink := keyed.links[i] == link || keyed.links[i].addr == ""
+		if q.addr == "" && behindLink && (link.addr == "" || home(keyed) != home(tb)) {
+			return q
+		}
+	}
+	return link
 }
 
 // sipHash is SipHash-2-4 with the key 0, 1, ... 15. The official clients choose the proxy of a sharding key by it.

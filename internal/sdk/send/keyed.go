@@ -1,48 +1,87 @@
 package send
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
-// While a broker is down, keys and selectors can go on choosing from the queues that a topic had before,
+// While a broker is down, keys and selectors go on choosing from the queues that a topic had before,
 // so that they wait for that broker instead of moving. These queues are the keyed table of a table.
 
-// addKeyed sets tb.keyed during an election, and during an outage with Config.KeepQueues.
-func (p *Pipeline) addKeyed(tb *table, name string, now time.Time) {
-	rt := tb.route
-	keyed := &table{topic: tb.topic, route: rt, publish: rt.Keyed, brokers: rt.KeyedListed, until: rt.KeyedUntil}
-	if last := tb.topic.chosenFrom.Load(); last != nil && !last.borrowed && slices.ContainsFunc(last.publish, func(q client.Queue) bool { return isDown(rt, q) }) {
-		until := last.until
-		if !now.Before(until) { // it is another outage, or none has been noticed yet
-			until = rt.Since.Add(p.cfg.KeepQueues)
-		}
-		if until.After(keyed.until) {
-			keyed.publish, keyed.brokers, keyed.until = last.publish, last.brokers, until
-		}
-	}
-	if len(keyed.publish) > 0 {
-		keyed.queues, keyed.refs = p.build(tb, name, keyed.publish)
-		keyed.lineUp(keyed.brokers)
-		tb.keyed = keyed
-	}
-}
+// Forever is the Config.KeepQueues with which keys only move when a broker is retired.
+const Forever = 100 * 365 * 24 * time.Hour
 
-// isDown reports whether a queue takes no messages because its broker has no master, or has left the route.
-func isDown(rt *client.Route, q client.Queue) bool {
-	_, listed := rt.Brokers[q.Broker]
-	return !rt.Static() && (!listed || slices.Contains(rt.Masterless, q.Broker))
+// addKeyed sets tb.keyed during an outage.
+func (p *Pipeline) addKeyed(tb *table, name string) {
+	queues, until := tb.route.KeyedWithin(p.cfg.KeepQueues, tb.made)
+	if until.IsZero() {
+		return
+	}
+	keyed := &table{topic: tb.topic, route: tb.route, until: until}
+	keyed.queues, keyed.refs = p.build(tb, name, queues)
+	keyed.lineUp(tb.route.KeyedListed)
+	tb.keyed = keyed
 }
 
 // forKeys returns the table from which keys and selectors choose now.
-func (p *Pipeline) forKeys(tb *table) *table {
+func (tb *table) forKeys() *table {
 	if tb.keyed != nil && time.Now().Before(tb.keyed.until) {
-		tb = tb.keyed
-	}
-	if p.cfg.KeepQueues > 0 && tb.topic.chosenFrom.Load() != tb {
-		tb.topic.chosenFrom.Store(tb)
+		return tb.keyed
 	}
 	return tb
+}
+
+// downBroker returns a broker of tb that is down, or "".
+func (tb *table) downBroker() string {
+	if len(tb.route.Down) > 0 {
+		for _, q := range tb.refs {
+			if _, down := tb.route.Down[q.Broker]; down {
+				return q.Broker
+			}
+		}
+	}
+	return ""
+}
+
+// KeyedQueues returns the queues over which the keys of a topic are distributed, in the order in which
+// the name servers list their brokers. It returns nil if they are not known without waiting, or cannot change in an outage.
+func (p *Pipeline) KeyedQueues(topic string) (brokers []client.BrokerQueues) {
+	tb := p.knownTable(topic)
+	if tb == nil || tb.route.KeyedListed == nil {
+		return nil
+	}
+	for _, q := range tb.forKeys().listed.queues {
+		if n := len(brokers); n == 0 || brokers[n-1].Broker != q.Broker {
+			brokers = append(brokers, client.BrokerQueues{Broker: q.Broker})
+		}
+		brokers[len(brokers)-1].Queues++
+	}
+	return brokers
+}
+
+// explainWaiting adds to the error of a record why it has not gone to another broker, and what would let it.
+func (s *operation) explainWaiting(r *record, cause error) error {
+	if len(s.failed) == 0 || !mayMove(cause) || r.opts.Fixed || s.p.anyQueue(r) {
+		return cause
+	}
+	rt, ok := s.p.rt.CachedRoute(s.tb.topic.wire)
+	if !ok {
+		return cause
+	}
+	broker := s.failed[len(s.failed)-1].Queue.Broker
+	if _, down := rt.Down[broker]; !down || !slices.ContainsFunc(rt.Keyed, func(q client.Queue) bool { return q.Broker != broker }) {
+		return cause
+	}
+	retire := fmt.Sprintf("run \"rmq cluster forget %s\"", broker)
+	switch {
+	case rt.Brokers[broker].Replicated():
+		retire = "stop its replicas and " + retire
+	case rt.Proxied: // A proxy does not show what the name servers have noted.
+		retire = "restart the producer, or give the relay of an outbox producer.WithKeepQueues"
+	}
+	return fmt.Errorf("%w; the message waits for %s, because at another broker it could overtake earlier ones; if %[2]s is gone for good, %s",
+		cause, broker, retire)
 }

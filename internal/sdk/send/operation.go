@@ -543,7 +543,7 @@ func (s *operation) sendError(r *record, cause error) *rocketmq.SendError {
 				cause, broker)
 		}
 	}
-	return &rocketmq.SendError{Topic: s.p.rt.Unwrap(r.m.Topic), Attempts: s.failed, Cause: explain(cause)}
+	return &rocketmq.SendError{Topic: s.p.rt.Unwrap(r.m.Topic), Attempts: s.failed, Cause: s.explainWaiting(r, explain(cause))}
 }
 
 // masterHangs reports whether an attempt went to a master with replicas that is down and still listed.

@@ -252,7 +252,7 @@ func (p *Pipeline) Flush(ctx context.Context) error {
 	return p.rt.FlushOutput(ctx)
 }
 
-// Queues returns the queues that can receive messages of a topic, in the order in which
+// Queues returns the queues of a topic that keys and selectors choose from, in the order in which
 // the pipeline's selector gets them.
 func (p *Pipeline) Queues(ctx context.Context, topic string) ([]rocketmq.Queue, error) {
 	if !p.gate.Enter() {
@@ -265,10 +265,7 @@ func (p *Pipeline) Queues(ctx context.Context, topic string) ([]rocketmq.Queue, 
 	if err != nil {
 		return nil, err
 	}
-	if p.cfg.KeepQueues > 0 {
-		tb = p.forKeys(tb)
-	}
-	_, l := tb.lineupFor(p.cfg.Selector)
+	_, l := tb.forKeys().lineupFor(p.cfg.Selector)
 	return append([]rocketmq.Queue(nil), l.queues...), nil
 }
 

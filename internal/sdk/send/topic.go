@@ -29,9 +29,8 @@ type topic struct {
 	table atomic.Pointer[table]
 	turn  atomic.Uint32 // counter for round-robin
 
-	sharing    sync.Map // *sharing by *broker; it outlasts tables
-	warnings   warnings
-	chosenFrom atomic.Pointer[table] // by the last key or selector; only with Config.KeepQueues
+	sharing  sync.Map // *sharing by *broker; it outlasts tables
+	warnings warnings
 
 	random         chance.Sequence
 	selectorVaries atomic.Bool // it has chosen two queues for one message; see BrokerOf
@@ -53,10 +52,8 @@ type table struct {
 	borrowed bool
 	made     time.Time
 
-	publish []client.Queue // what queues was made of
-	brokers []string       // in the order of the route
-	keyed   *table         // see keyed.go; usually nil
-	until   time.Time      // for which a keyed table applies
+	keyed *table    // see keyed.go; usually nil
+	until time.Time // for which a keyed table applies
 
 	lingering buffer // of records for any queue
 }
@@ -200,14 +197,14 @@ func (p *Pipeline) makeTable(ctx context.Context, name string) (*table, error) {
 	}
 	t := p.topics.add(name, wireName)
 	for {
-		tb := &table{topic: t, route: rt, borrowed: borrowed, made: time.Now(), publish: rt.Publish, brokers: rt.Listed}
+		tb := &table{topic: t, route: rt, borrowed: borrowed, made: time.Now()}
 		tb.lingering.tb = tb
 		tb.queues, tb.refs = p.build(tb, name, rt.Publish)
 		tb.lineUp(rt.Listed)
-		p.addLinks(tb, name)
 		if !borrowed {
-			p.addKeyed(tb, name, tb.made)
+			p.addKeyed(tb, name)
 		}
+		p.addLinks(tb, name)
 		if len(rt.Publish) == 0 && len(rt.Masterless) > 0 && !borrowed {
 			return p.makeTable(ctx, name) // the master has gone meanwhile
 		}
@@ -232,7 +229,7 @@ func (p *Pipeline) build(tb *table, name string, from []client.Queue) (public []
 			continue // the broker will create only the requested number of queues
 		}
 		host := tb.route.Host(in.Broker, in.ID)
-		q := p.newQueue(tb, rocketmq.Queue{Topic: name, Broker: in.Broker, ID: int(in.ID)}, host, tb.route.MasterOf(host))
+		q := p.newQueue(tb, rocketmq.Queue{Topic: name, Broker: in.Broker, ID: int(in.ID)}, host, tb.route.KeyedMaster(host))
 		public, queues = append(public, q.Queue), append(queues, q)
 	}
 	return public, queues

@@ -1,0 +1,128 @@
+package producer_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+)
+
+// sendOrders sends one message for each of 8 keys, and returns their brokers. That of a failed send is "".
+func sendOrders(t *testing.T, p *producer.Producer) (brokers []string, lastErr error) {
+	for i := range 8 {
+		res, err := p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("m"), ShardingKey: fmt.Sprint("order-", i)})
+		if err != nil {
+			lastErr = err
+		}
+		brokers = append(brokers, res.Queue.Broker)
+	}
+	return brokers, lastErr
+}
+
+func without(brokers []string, down string) (left []string) {
+	for _, name := range brokers {
+		if name == down {
+			name = ""
+		}
+		left = append(left, name)
+	}
+	return left
+}
+
+// With default options, no key moves while its broker is down, however long that takes.
+func TestKeysStayWithTheirQueues(t *testing.T) {
+	for _, down := range []string{"broker-a", "broker-b"} {
+		simulate(t, down, func(t *testing.T, b *testbroker.Cluster) {
+			cl := b.Client(t)
+			p := newProducer(t, cl)
+			usual, err := sendOrders(t, p)
+			require.NoError(t, err)
+			require.Contains(t, usual, down)
+
+			b.Kill(down)
+			for _, pause := range []time.Duration{0, time.Minute, time.Hour} {
+				time.Sleep(pause)
+				brokers, err := sendOrders(t, p)
+				require.Equal(t, without(usual, down), brokers)
+				require.True(t, rocketmq.IsRetryable(err), err)
+				require.ErrorContains(t, err, "rmq cluster forget "+down)
+			}
+			brokers, _ := sendOrders(t, newProducer(t, cl))
+			require.Equal(t, without(usual, down), brokers, "the producers of a client share what it knows")
+
+			b.Restart(down)
+			brokers, err = sendOrders(t, p)
+			require.NoError(t, err)
+			require.Equal(t, usual, brokers)
+		}, testbroker.Brokers(2))
+	}
+}
+
+// Messages without a key do not wait, also with a selector.
+func TestOthersAvoidTheQueuesThatKeysKeep(t *testing.T) {
+	simulate(t, "selectors", func(t *testing.T, b *testbroker.Cluster) {
+		cl := b.Client(t)
+		_, err := sendOrders(t, newProducer(t, cl))
+		require.NoError(t, err)
+		b.Kill("broker-a")
+		time.Sleep(2 * time.Minute)
+		for _, option := range []producer.Option{nil, producer.WithSelector(selector.RoundRobin()), producer.WithSelector(selector.Random())} {
+			p, began := newProducer(t, cl, option), time.Now()
+			for range 20 {
+				_, err := p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("m")})
+				require.NoError(t, err)
+			}
+			require.Less(t, time.Since(began), 10*time.Millisecond)
+		}
+	}, testbroker.Brokers(2))
+}
+
+func TestKeysLeaveARetiredBroker(t *testing.T) {
+	simulate(t, "forgotten", func(t *testing.T, b *testbroker.Cluster) {
+		p := newProducer(t, b.Client(t))
+		usual, err := sendOrders(t, p)
+		require.NoError(t, err)
+		b.Kill("broker-b")
+		_, err = sendOrders(t, p)
+		require.Error(t, err)
+
+		require.NoError(t, admin.New(b.Client(t)).ForgetBroker(t.Context(), "broker-b"))
+		brokers, err := sendOrders(t, p)
+		require.NoError(t, err)
+		require.NotContains(t, brokers, "broker-b")
+
+		// The note does not cover a later outage.
+		b.Restart("broker-b")
+		time.Sleep(time.Minute)
+		brokers, _ = sendOrders(t, p)
+		require.Equal(t, usual, brokers)
+		b.Kill("broker-b")
+		time.Sleep(time.Minute)
+		brokers, _ = sendOrders(t, p)
+		require.Equal(t, without(usual, "broker-b"), brokers)
+	}, testbroker.Brokers(2))
+}
+
+// A sharding key decides, whatever a built-in selector does with other messages.
+func TestKeyDecidesWithEachSelector(t *testing.T) {
+	simulate(t, "selectors", func(t *testing.T, b *testbroker.Cluster) {
+		cl := b.Client(t)
+		usual, err := sendOrders(t, newProducer(t, cl))
+		require.NoError(t, err)
+		for _, s := range []selector.QueueSelector{selector.RoundRobin(), selector.Random(), selector.MachineRoom("a")} {
+			p := newProducer(t, cl, producer.WithSelector(s))
+			for range 3 {
+				brokers, err := sendOrders(t, p)
+				require.NoError(t, err)
+				require.Equal(t, usual, brokers)
+			}
+		}
+	}, testbroker.Brokers(3))
+}
