@@ -52,6 +52,10 @@ var (
 	// ErrNotDurable means that the master has stored the message, but did not flush or
 	// replicate it in time. The result of the send is complete.
 	ErrNotDurable = errors.New("rocketmq: stored, but not flushed or replicated in time")
+	// ErrEarlierFailed means that a message was given up, because it waited behind an earlier one with
+	// its sharding key or queue, and that one has failed. Send them again in their order. The error also
+	// matches that of the earlier message, unless that message was invalid or its context was cancelled.
+	ErrEarlierFailed = errors.New("rocketmq: an earlier message of its key or queue has failed")
 	// ErrOffset means that an offset is outside the range of its queue. See
 	// [OffsetError].
 	ErrOffset = errors.New("rocketmq: offset out of range")
@@ -407,7 +411,7 @@ func IsRetryable(err error) bool {
 			return false
 		}
 	}
-	for _, yes := range [...]error{ErrBusy, ErrUnavailable, ErrConnection, ErrTimeout, ErrNameServer} {
+	for _, yes := range [...]error{ErrBusy, ErrUnavailable, ErrConnection, ErrTimeout, ErrNameServer, ErrEarlierFailed} {
 		if errors.Is(err, yes) {
 			return true
 		}

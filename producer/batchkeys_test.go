@@ -91,6 +91,9 @@ func TestBatchSmugglesNothingPastProxy(t *testing.T) {
 				l.sendBatch(ms)
 				for _, m := range ms {
 					l.send(t.Context(), m, to)
+					if m.ShardingKey == refusedKey { // those behind it would fail, too
+						require.NoError(t, l.p.Flush(t.Context()))
+					}
 				}
 				require.Len(t, l.finish(), 12)
 				for i, m := range l.sent {
@@ -120,7 +123,7 @@ func TestSendBatchFollowsKeysToOtherQueues(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, alone.Queue, l.res[i].Queue)
 		}
-	})
+	}, producer.WithKeepQueues(0))
 }
 
 func TestSendBatchLeavesNoGapInAKey(t *testing.T) {

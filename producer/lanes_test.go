@@ -40,14 +40,14 @@ func inLine(t *testing.T, f func(t *testing.T, l *line), opts ...producer.Option
 }
 
 // inEachLine is inLine for each way that an asynchronous send can take.
-func inEachLine(t *testing.T, f func(t *testing.T, l *line)) {
+func inEachLine(t *testing.T, f func(t *testing.T, l *line), common ...producer.Option) {
 	pass := producer.WithMiddleware(func(next producer.SendFunc) producer.SendFunc { return next })
 	linger := producer.WithLinger(time.Millisecond, 32<<10)
 	for name, opts := range map[string][]producer.Option{
 		"plain": nil, "linger": {linger}, "middleware": {pass}, "middleware and linger": {pass, linger},
 		"selector": {producer.WithSelector(selector.HashFNV())},
 	} {
-		t.Run(name, func(t *testing.T) { inLine(t, f, opts...) })
+		t.Run(name, func(t *testing.T) { inLine(t, f, append(opts, common...)...) })
 	}
 }
 
@@ -230,7 +230,7 @@ func TestEachMessageOfABatchHasItsOwnAttempts(t *testing.T) {
 	})
 }
 
-func TestRefusedMessageDoesNotFailItsNeighbours(t *testing.T) {
+func TestRefusedMessageDoesNotFailOtherKeys(t *testing.T) {
 	inEachLine(t, func(t *testing.T, l *line) {
 		l.b.refusing(func(r *poolRequest) (int32, string) {
 			switch {
@@ -248,7 +248,10 @@ func TestRefusedMessageDoesNotFailItsNeighbours(t *testing.T) {
 			}
 			l.send(t.Context(), m)
 		}
-		require.Len(t, l.finish(), 2)
+		require.Len(t, l.finish(), 2+49)
+		for i := 154; i < 300; i += 3 {
+			require.ErrorIs(t, l.err(i), rocketmq.ErrEarlierFailed)
+		}
 		require.ErrorIs(t, l.err(150), rocketmq.ErrInvalidMessage)
 		require.ErrorIs(t, l.err(151), rocketmq.ErrInvalidMessage)
 	})
@@ -296,7 +299,7 @@ func TestWaitingMessagesKeepTheirContexts(t *testing.T) {
 		synctest.Wait()
 		require.ErrorIs(t, l.err(5), why)
 		require.ErrorIs(t, l.err(6), rocketmq.ErrTimeout)
-		require.Len(t, l.finish(), 2)
+		require.Len(t, l.finish(), 2+5, "those behind them fail, too")
 		require.Len(t, l.b.handled(), 2)
 	})
 }
@@ -334,7 +337,7 @@ func TestBatchesFollowTheirKeysToOtherQueues(t *testing.T) {
 				require.Equal(t, alone.Queue, l.res[i].Queue)
 			}
 		}
-	})
+	}, producer.WithKeepQueues(0))
 }
 
 func TestSelectorChoosesForEachWaitingMessage(t *testing.T) {

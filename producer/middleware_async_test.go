@@ -27,7 +27,7 @@ func TestMiddlewareKeepsOrder(t *testing.T) {
 	t.Run("lingering", func(t *testing.T) { testOrder(t, nil, uneven, producer.WithLinger(10*time.Millisecond, 4096)) })
 }
 
-// Whatever the middleware does with a message, the next one with its key follows.
+// Whatever the middleware does with a message, the next one with its key follows once it has ended.
 func TestMiddlewareReleasesKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -54,6 +54,9 @@ func TestMiddlewareReleasesKey(t *testing.T) {
 			m := keyed("k")
 			m.Tag = tag
 			p.SendAsync(t.Context(), m, o.callback(i))
+			if tag != "twice" { // those behind a failure would fail, too
+				require.NoError(t, p.Flush(t.Context()))
+			}
 		}
 		require.NoError(t, p.Close(t.Context()))
 		require.Len(t, o.checkOnce(t, 4), 2)

@@ -3,6 +3,7 @@ package producer_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -70,6 +71,19 @@ func sendIn(t *testing.T, way string, p *producer.Producer, ms []*rocketmq.Messa
 		})
 	}
 	wg.Wait()
+	// An application sends again what has only waited behind a failure, so each message gets an outcome of its own.
+	var behind []int
+	var again []*rocketmq.Message
+	for i, err := range errs {
+		if errors.Is(err, rocketmq.ErrEarlierFailed) {
+			behind, again = append(behind, i), append(again, ms[i])
+		}
+	}
+	if len(again) > 0 {
+		for j, err := range sendIn(t, way, p, again) {
+			errs[behind[j]] = err
+		}
+	}
 	return errs
 }
 

@@ -162,9 +162,12 @@ func (p *Pipeline) sendPart(b *batch, part []*record) {
 
 // skip ends the records of s because an earlier one has failed.
 func (s *operation) skip(earlier error) {
-	err := fmt.Errorf("not sent, because an earlier message for its queue has failed: %w", earlier)
+	if len(s.records) == 0 {
+		return
+	}
+	err := s.p.notSent(s.records[0].m, behindFailure(earlier))
 	s.failed, s.to = nil, nil
-	s.remove(progress{}, func(_ int, r *record) bool {
+	s.remove(time.Time{}, func(_ int, r *record) bool {
 		r.to, r.err = nil, err
 		return true
 	})

@@ -4,6 +4,8 @@
 //	send.go         the life of a send; begin here
 //	record.go       a message while it is being sent
 //	order.go        when a record may go on, so that its key keeps its order
+//	behind.go       which records fail with the one before them
+//	keyed.go        the queues of keys while a broker is down
 //	buffer.go       where records wait for others
 //	share.go        all rules for sharing a request
 //	operation.go    the queue, the connection and the retries of some records

@@ -3,7 +3,7 @@ package send
 import (
 	"context"
 	"math"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -36,7 +36,7 @@ const idleRunners = 64
 func newWrapper(p *Pipeline) *wrapper {
 	w := &wrapper{p: p}
 	w.runners = newWorkers(p.goroutines, math.MaxInt, idleRunners, w.run) // the window is the limit
-	w.keys = keyOrders{p: p, resume: w.runners.add, mu: new(sync.Mutex), byID: map[orderID]*keyOrder{}}
+	w.keys = keyOrders{p: p, resume: w.runners.add, mu: &p.mu, byID: map[orderID]*keyOrder{}}
 	return w
 }
 
@@ -73,11 +73,12 @@ var errGoexit = &rocketmq.PanicError{Value: guard.Exited}
 
 // run calls the middleware and completes r. A panic becomes the error of r.
 func (w *wrapper) run(r *record) {
-	c := &wrappedCall{p: w.p, opts: r.opts, order: r.order, flushes: r.flushes}
+	c := &wrappedCall{p: w.p, opts: r.opts, flushes: r.flushes}
+	c.order.Store(r.order)
 	c.opts.Accepted = true
 	r.reported, r.err = true, errGoexit // hooks and traces learn about the inner records instead
 	defer func() {
-		c.passTurn()
+		w.passTurn(c.takeTurn(), r.err)
 		w.p.complete(r)
 	}()
 	r.err = guard.Inline[rocketmq.PanicError](func() (err error) {
@@ -91,24 +92,32 @@ func (w *wrapper) run(r *record) {
 type wrappedCall struct {
 	p       *Pipeline
 	opts    Options
-	order   *keyOrder // may be nil
+	order   atomic.Pointer[keyOrder] // nil if there is none, or it has been taken
 	flushes uint32
-	passed  sync.Once
 }
 
-// passTurn lets the next record of the key into the middleware.
-func (c *wrappedCall) passTurn() {
-	c.passed.Do(func() {
-		if c.order != nil {
-			c.p.wrapper.keys.leave(progress{}, c.order)
+// takeTurn returns the order in which the call has the turn, once. The caller must pass it on.
+func (c *wrappedCall) takeTurn() *keyOrder { return c.order.Swap(nil) }
+
+// passTurn lets the next record of a key into the middleware. k may be nil. With an error, the message has not
+// reached the pipeline.
+func (w *wrapper) passTurn(k *keyOrder, err error) {
+	if k == nil {
+		return
+	}
+	if err != nil {
+		w.p.mu.Lock()
+		if k.causeOfTurn() == nil {
+			k.failAll(behindFailure(err))
 		}
-	})
+		w.p.mu.Unlock()
+	}
+	w.keys.leave(time.Time{}, k)
 }
 
 // send sends an inner record and waits for its outcome.
 func (c *wrappedCall) send(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult, error) {
 	p := c.p
-	defer c.passTurn()
 	if !p.admit(&c.opts) {
 		return rocketmq.SendResult{}, rocketmq.ErrClosed
 	}
@@ -120,8 +129,9 @@ func (c *wrappedCall) send(ctx context.Context, m *rocketmq.Message) (rocketmq.S
 	r := p.newRecord(ctx, m, &c.opts)
 	defer p.recycle(r)
 	r.async, r.awaited, r.flushes = true, true, c.flushes
-	p.launch(r, r.start)
-	c.passTurn()
+	turn := c.takeTurn()
+	r.outer = turn
+	p.wrapper.passTurn(turn, p.launch(r, r.start))
 	<-r.ended
 	p.window.adapt(r.quick())
 	p.report(r)

@@ -60,14 +60,9 @@ type keyOrder struct {
 	buffer   *buffer // in which that operation still is, or nil
 	waiting  fifo.Queue[follower]
 	passed   int64 // followers that have left waiting
-	watchers []watcher
-	progress progress
-}
-
-// progress is what a record learns about those before it.
-type progress struct {
-	moved   time.Time // when the broker last stored or finally refused a message
-	failure error     // why a send has failed since then
+	watchers []*watcher
+	moved    time.Time // when the broker last stored or finally refused a message
+	gap      gap       // the last one
 }
 
 // follower is a record that waits for its turn. It ends with its context, because those
@@ -81,6 +76,7 @@ type follower struct {
 type watcher struct {
 	passed int64
 	ended  chan struct{}
+	cause  error // why they must not send; may be read once ended is closed
 }
 
 // enter gives r the turn of a key. If others have it, r waits and must not be used any more. o.mu is held.
@@ -88,7 +84,7 @@ func (o *keyOrders) enter(id orderID, r *record) (k *keyOrder, turn bool) {
 	if k = o.byID[id]; k != nil {
 		f := follower{r: r}
 		if r.ctx.Done() != nil {
-			f.claim = context.AfterFunc(r.ctx, func() { o.abandon(r) })
+			f.claim = o.abandonWithContext(k, r)
 		}
 		k.waiting.Push(f)
 		return k, false
@@ -98,18 +94,29 @@ func (o *keyOrders) enter(id orderID, r *record) (k *keyOrder, turn bool) {
 	} else {
 		k = new(keyOrder)
 	}
-	k.id, k.active, k.progress, r.order = id, 1, progress{}, k
+	k.id, k.active, r.order = id, 1, k
+	k.moved, k.gap = time.Time{}, gap{}
 	o.byID[id] = k
 	o.count.Add(1)
 	return k, true
 }
 
-// abandon ends a follower whose context has ended.
-func (o *keyOrders) abandon(r *record) {
-	o.mu.Lock()
-	r.abandoned = true
-	o.mu.Unlock()
-	o.p.fail(r, o.p.notSent(r.m, contextError(r.ctx)))
+// abandonWithContext ends the next follower of k when its context ends. o.mu is held.
+func (o *keyOrders) abandonWithContext(k *keyOrder, r *record) (claim func() bool) {
+	place := k.end() + 1
+	return context.AfterFunc(r.ctx, func() {
+		err := contextError(r.ctx)
+		o.mu.Lock()
+		if r.abandoned.cause == nil { // Otherwise next has passed it, and k may be another key's by now.
+			r.abandoned = gap{behindFailure(err), k.end()}
+			k.failWatchers(place, r.abandoned.cause)
+			if o == &o.p.keys {
+				o.p.failInMiddleware(k.id, r.abandoned.cause)
+			}
+		}
+		o.mu.Unlock()
+		o.p.fail(r, o.p.notSent(r.m, err))
+	})
 }
 
 // next gives the turn to the first follower too, and returns it. It returns nil if there is none, or if
@@ -117,32 +124,41 @@ func (o *keyOrders) abandon(r *record) {
 func (k *keyOrder) next(total time.Duration, fits func(r *record) bool) *record {
 	for k.waiting.Len() > 0 {
 		f := k.waiting.First()
-		if !f.r.abandoned {
-			if f.r.renew(k.progress.moved, total); fits != nil && !fits(f.r) {
+		r := f.r
+		if r.abandoned.cause == nil {
+			r.renew(k.moved, total)
+			r.behind = k.gap.causeAt(k.passed + 1)
+			if fits != nil && (r.behind != nil || !fits(r)) {
 				return nil
 			}
 		}
 		k.waiting.Pop()
-		if k.passed++; f.claim == nil || f.claim() {
+		k.passed++
+		if f.claim == nil || f.claim() {
 			k.active++
-			f.r.order, f.r.behind = k, k.progress.failure
-			return f.r
+			r.order = k
+			return r
+		}
+		if r.abandoned.cause == nil { // Its context has only just ended.
+			r.abandoned = gap{behindFailure(contextError(r.ctx)), k.end()}
+			k.failWatchers(k.passed, r.abandoned.cause)
+		}
+		if k.gap.cause == nil || r.abandoned.last > k.gap.last {
+			k.gap = r.abandoned
 		}
 	}
 	return nil
 }
 
 // leave ends the turn of a record in each of the orders. If it was the last to have it, the next one
-// goes on.
-func (o *keyOrders) leave(h progress, orders ...*keyOrder) {
+// goes on. moved is when the broker has stored or finally refused it, or zero.
+func (o *keyOrders) leave(moved time.Time, orders ...*keyOrder) {
 	var room [16]*record
-	resumed, watchers := room[:0], []watcher(nil)
+	resumed, watchers := room[:0], []*watcher(nil)
 	o.mu.Lock()
 	for _, k := range orders {
-		if !h.moved.IsZero() {
-			k.progress = h
-		} else if h.failure != nil {
-			k.progress.failure = h.failure
+		if !moved.IsZero() {
+			k.moved = moved
 		}
 		if k.active--; k.active > 0 {
 			continue
@@ -169,13 +185,12 @@ func (o *keyOrders) leave(h progress, orders ...*keyOrder) {
 	}
 }
 
-// watch returns a channel that is closed when all present records of k have ended. The lock is held.
-func (k *keyOrder) watch() <-chan struct{} {
-	passed := k.passed + int64(k.waiting.Len())
-	if n := len(k.watchers); n == 0 || k.watchers[n-1].passed != passed {
-		k.watchers = append(k.watchers, watcher{passed, make(chan struct{})})
+// watch returns a watcher for all present records of k. The lock is held.
+func (k *keyOrder) watch() *watcher {
+	if n := len(k.watchers); n == 0 || k.watchers[n-1].passed != k.end() || k.watchers[n-1].cause != nil {
+		k.watchers = append(k.watchers, &watcher{passed: k.end(), ended: make(chan struct{})})
 	}
-	return k.watchers[len(k.watchers)-1].ended
+	return k.watchers[len(k.watchers)-1]
 }
 
 var errBehindAsync = fmt.Errorf("%w: the message was not sent, because earlier asynchronous sends with its key or queue have not ended", rocketmq.ErrTimeout)
@@ -186,7 +201,7 @@ func (p *Pipeline) awaitEarlier(o *keyOrders, c *call, ms ...*rocketmq.Message) 
 	if o.count.Load() == 0 || !c.opts.Fixed && !slices.ContainsFunc(ms, hasKey) {
 		return c.start, nil
 	}
-	var earlier []<-chan struct{}
+	var earlier []*watcher
 	var held []*operation
 	o.mu.Lock()
 	for _, m := range ms {
@@ -210,9 +225,12 @@ func (p *Pipeline) awaitEarlier(o *keyOrders, c *call, ms ...*rocketmq.Message) 
 	}
 	late := time.NewTimer(time.Until(c.deadline))
 	defer late.Stop()
-	for _, ended := range earlier {
+	for _, w := range earlier {
 		select {
-		case <-ended:
+		case <-w.ended:
+			if w.cause != nil {
+				return now, w.cause
+			}
 		case <-late.C:
 			return now, errBehindAsync
 		case <-c.ctx.Done():

@@ -192,7 +192,7 @@ func (s *operation) completeLate() bool {
 		return false
 	}
 	now := time.Now()
-	s.remove(progress{moved: now}, func(_ int, r *record) bool { return r.takeLateResult() })
+	s.remove(now, func(_ int, r *record) bool { return r.takeLateResult() })
 	s.restart(now)
 	s.setDeadline()
 	return true

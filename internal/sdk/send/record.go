@@ -47,7 +47,10 @@ type call struct {
 	epoch    *epoch
 	admitted bool   // it has entered the gate
 	flushes  uint32 // buffers.flushes when it began
-	behind   error  // why the send before it with its key has failed
+	behind   error  // why it must not be sent, see behind.go
+
+	// outer is the order in which its call has the turn at the middleware, until it is launched. Usually nil.
+	outer *keyOrder
 
 	// Memory for a call with one message.
 	result  rocketmq.SendResult
@@ -82,7 +85,7 @@ type record struct {
 	owed bool
 	// abandoned is set if its context has ended it while it waited for its key. The order still refers to
 	// it, so it is not reused. Pipeline.mu guards it.
-	abandoned bool
+	abandoned gap
 
 	overdue    []overdueCopy // its requests that have timed out, see overdue.go
 	storedLate bool          // one of them has completed it
@@ -123,7 +126,7 @@ func kept(b []byte) []byte {
 
 // recycle drops all references to the message, and returns r to the pool.
 func (p *Pipeline) recycle(r *record) {
-	if r.abandoned {
+	if r.abandoned.cause != nil {
 		r.m, r.body, r.buf, r.done = nil, nil, nil, nil
 		return
 	}
@@ -227,10 +230,10 @@ func (r *record) late(now time.Time) error {
 	switch {
 	case !r.owed && r.ctx.Err() != nil:
 		return contextError(r.ctx)
+	case r.behind != nil:
+		return r.behind
 	case now.Before(r.deadline):
 		return nil
-	case r.behind != nil:
-		return fmt.Errorf("%w, behind one that failed: %w", errWaitedTooLong, r.behind)
 	}
 	return errWaitedTooLong
 }

@@ -151,7 +151,7 @@ func (p *Pipeline) SendAsync(ctx context.Context, m *rocketmq.Message, o Options
 		p.wrapper.add(r)
 		return
 	}
-	p.launch(r, now)
+	_ = p.launch(r, now) // the callback gets it
 }
 
 // overhead is the approximate memory in bytes that a message takes in addition to its
@@ -159,14 +159,19 @@ func (p *Pipeline) SendAsync(ctx context.Context, m *rocketmq.Message, o Options
 const overhead = 512
 
 // launch takes an asynchronous record as far as it gets without waiting. Only a full output buffer of
-// the connection blocks it.
-func (p *Pipeline) launch(r *record, now time.Time) {
+// the connection blocks it. If it ends the record at once, it also returns the error.
+func (p *Pipeline) launch(r *record, now time.Time) error {
 	if err := p.encode(r, 0); err != nil {
 		p.fail(r, err)
-		return
+		return err
 	}
 	if id := p.orderOf(r.m, &r.opts); id != (orderID{}) {
 		p.mu.Lock()
+		if cause := r.outer.causeOfTurn(); cause != nil {
+			p.mu.Unlock()
+			p.fail(r, p.notSent(r.m, cause))
+			return cause
+		}
 		k, turn := p.keys.enter(id, r)
 		var full *operation
 		if b := k.buffer; !turn && b != nil && !b.fill(k, now) { // those before it have not left yet
@@ -176,10 +181,11 @@ func (p *Pipeline) launch(r *record, now time.Time) {
 		if !turn {
 			full.start(remoting.Later)
 			p.unblockSenders()
-			return
+			return nil
 		}
 	}
 	p.submit(r, now, remoting.Later)
+	return nil
 }
 
 // takeTurn continues a record that has waited for its key. It runs on the starter, which serves all
@@ -363,7 +369,7 @@ func (s *operation) conclude() (refused bool) {
 	if first.oneway && a.err == nil {
 		s.warnOfOneway()
 		first.res.Queue = s.to.Queue
-		s.remove(progress{}, func(int, *record) bool { return true })
+		s.remove(time.Time{}, func(int, *record) bool { return true })
 		return false
 	}
 	now, err := time.Now(), a.err
@@ -377,7 +383,7 @@ func (s *operation) conclude() (refused bool) {
 	case err == nil:
 		err = s.stored(now)
 		a.results(s.records[:s.sent])
-		s.remove(progress{moved: now}, func(i int, r *record) bool {
+		s.remove(now, func(i int, r *record) bool {
 			if i < s.sent {
 				r.err = err
 			}
@@ -498,7 +504,7 @@ func groupBy[K comparable](rs []*record, value func(r *record) K) (groups [][]*r
 // any are left. That says nothing about the broker, so it is no progress of their keys.
 func (s *operation) dropLate() bool {
 	if slices.ContainsFunc(s.records, func(r *record) bool { return r.late(s.began) != nil }) {
-		s.remove(progress{}, func(_ int, r *record) bool {
+		s.remove(time.Time{}, func(_ int, r *record) bool {
 			err := r.late(s.began)
 			if err != nil {
 				r.err = s.sendError(r, err)
@@ -524,7 +530,7 @@ func (s *operation) giveUp(cause error) {
 	s.fail(cause, func(r *record) bool { return !r.deadline.After(limit) })
 }
 
-// failFirst ends the first record for a reason of its own. In a SendBatch with an order the others
+// failFirst ends the first record for a reason of its own. In a SendBatch with an order all others
 // end too, because the caller could not repeat the first without breaking that order.
 func (s *operation) failFirst(cause error) {
 	first := s.records[0]
@@ -537,13 +543,11 @@ func (s *operation) failFirst(cause error) {
 // fail ends some records with an error.
 func (s *operation) fail(cause error, which func(r *record) bool) {
 	first, now := s.records[0], time.Now()
-	err, h := s.sendError(first, cause), progress{moved: now}
-	if s.context().Err() != nil {
-		h = progress{}
-	} else if rocketmq.IsRetryable(err) || !now.Before(s.deadline) {
-		h = progress{failure: err.Cause}
+	err, moved := s.sendError(first, cause), now
+	if s.context().Err() != nil || rocketmq.IsRetryable(err) || !now.Before(s.deadline) {
+		moved = time.Time{}
 	}
-	s.remove(h, func(_ int, r *record) bool {
+	s.remove(moved, func(_ int, r *record) bool {
 		if which(r) {
 			r.err = err
 		}
@@ -552,14 +556,26 @@ func (s *operation) fail(cause error, which func(r *record) bool) {
 	s.setDeadline()
 }
 
-// remove completes the records for which ended returns true. Only then does it let the next records of their
-// keys go on, so that the callbacks of a key are in order.
-func (s *operation) remove(h progress, ended func(i int, r *record) bool) {
+// remove completes the records for which ended returns true, and those behind one that has failed. Only then
+// does it let the next records of their keys go on, so that the callbacks of a key are in order.
+func (s *operation) remove(moved time.Time, ended func(i int, r *record) bool) {
 	p, kept, orders := s.p, s.records[:0], s.orders[:0]
+	var gaps map[*keyOrder]error
 	for i, r := range s.records {
-		if !ended(i, r) {
+		switch {
+		case ended(i, r):
+		case gaps[r.order] != nil:
+			r.err = p.notSent(r.m, gaps[r.order])
+		default:
 			kept = append(kept, r)
 			continue
+		}
+		if r.order != nil && r.notStored() && r.behind == nil && gaps[r.order] == nil {
+			if gaps == nil {
+				gaps = map[*keyOrder]error{}
+			}
+			gaps[r.order] = behindFailure(r.err)
+			p.failBehind(r.order, gaps[r.order])
 		}
 		if r.attempts = len(s.failed); s.to != nil && !r.storedLate {
 			r.to = s.to
@@ -571,7 +587,7 @@ func (s *operation) remove(h progress, ended func(i int, r *record) bool) {
 	}
 	clear(s.records[len(kept):])
 	if s.records, s.orders = kept, orders; len(orders) > 0 {
-		p.keys.leave(h, orders...)
+		p.keys.leave(moved, orders...)
 	}
 }
 

@@ -34,10 +34,10 @@ func TestKeyOrderOutlastsItsCounter(t *testing.T) {
 		k, _ = orders.enter(orderID{key: "k"}, &record{call: &call{ctx: context.Background()}})
 	}
 	k.passed = math.MaxInt32 - 1
-	ended := k.watch()
+	ended := k.watch().ended
 	for range 3 {
 		require.Len(t, k.watchers, 1)
-		orders.leave(progress{}, k)
+		orders.leave(time.Time{}, k)
 	}
 	<-ended
 }
