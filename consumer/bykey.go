@@ -7,10 +7,13 @@ import (
 
 // ByKey makes an [Ordered] consumer keep the order of each sharding key instead of each queue.
 // Messages with one key are handled one after the other, in the order in which they were stored.
-// Different keys are handled at once, up to [Concurrency], and take turns after each call. Messages
-// without a key count as one key. A call gets messages of one key.
+// Different keys are handled at once, up to [Concurrency], and take turns after each call. A call gets
+// messages of one key.
 //
-// A message that fails or hangs holds back only its key. The other keys of its queue go on until
+// A message without a key may belong to any, because Java's producers can choose a queue by a key that they do not store.
+// So it keeps its place in its queue: it waits for all earlier messages, and all later ones wait for it.
+//
+// A message with a key that fails or hangs holds back only its key. The other keys of its queue go on until
 // they are [Span] offsets ahead of it, or the cache is full ([CacheMessages], [CacheBytes]). Health
 // then shows [StateWaitingForKey]. The committed offset stays at the first unfinished message, so
 // after a crash the messages that were ahead are handled again, in the order of their keys. To keep a queue

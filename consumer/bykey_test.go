@@ -217,9 +217,10 @@ func TestByKeyFunc(t *testing.T) {
 			return string(m.Body[:1])
 		}))))
 		time.Sleep(1500 * time.Millisecond)
-		require.Equal(t, 3, got.count())
-		time.Sleep(time.Second)
+		require.Equal(t, 2, got.count())
+		time.Sleep(2 * time.Second)
 		require.Equal(t, 2, got.bodies()[strings.Repeat("b", 10_000)])
+		require.Equal(t, 5, got.count(), "the message without a key has waited for those before it")
 	})
 }
 

@@ -144,17 +144,28 @@ func (f *Feed) Stop() {
 func (f *Feed) Recall(p *cache.Page) (indexes []int) {
 	h := f.Handler
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, l := range h.lanesOfLocked(f, p) {
-		for _, w := range l.items.All() {
-			if w.page != p {
-				continue
-			}
-			for i, to := w.nextBatch(len(w.views)); i < to; i++ {
-				indexes = append(indexes, w.at(i))
-			}
+	recall := func(w *work) {
+		if w.page != p {
+			return
+		}
+		for i, to := w.nextBatch(len(w.views)); i < to; i++ {
+			indexes = append(indexes, w.at(i))
 		}
 	}
+	if q := f.lane.queues[p.Lane]; q != nil {
+		for _, run := range q.later.All() {
+			recall(run.work)
+		}
+	}
+	for _, l := range h.lanesOfLocked(f, p) {
+		for _, w := range l.items.All() {
+			recall(w)
+		}
+		if f.byKey {
+			h.retireLocked(l) // the next run may wait for it
+		}
+	}
+	h.wakeAndUnlock(f.byKey && h.ready.Len() > 0)
 	return indexes
 }
 

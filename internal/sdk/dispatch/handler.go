@@ -273,8 +273,8 @@ func (h *Handler) resume(l *lane, suspension int) {
 	}
 	l.suspended, l.until = false, time.Time{}
 	h.offerLocked(l)
-	l.retire()
-	h.wakeAndUnlock(l.ready)
+	h.retireLocked(l)
+	h.wakeAndUnlock(h.ready.Len() > 0)
 }
 
 // claim gives a worker its next piece of work, which stays in its lane until it is used up,
@@ -299,7 +299,7 @@ func (h *Handler) claim(me *worker) (at *worker, more bool) {
 		others := h.ready.Len() > 0
 		w := l.next()
 		if w == nil {
-			l.retire()
+			h.retireLocked(l)
 			continue
 		}
 		me.lane, me.work = l, w
@@ -342,7 +342,7 @@ func (h *Handler) removeWorkerLocked(l *lane, me *worker) {
 		l.workers = slices.Delete(l.workers, i, i+1)
 	}
 	h.offerLocked(l)
-	l.retire()
+	h.retireLocked(l)
 }
 
 // workersAtWork returns the workers that have a piece of work.

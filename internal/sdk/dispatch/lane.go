@@ -96,13 +96,14 @@ type lane struct {
 	dead map[int64]Outcome // messages that have had all their attempts, by offset; only its worker uses it
 
 	// The lane of a feed.
-	keys  map[laneID]*lane
-	spare []*lane // of keys that have no work any more
+	keys   map[laneID]*lane
+	spare  []*lane                // of keys that have no work any more
+	queues map[string]*keyedQueue // by [cache.Page.Lane]; only with order by key
 
 	// The lane of a key.
 	parent *lane
 	laneID
-	incoming int   // messages that Handler.pushByKey is about to add
+	incoming int   // messages that Handler.pushByKeyLocked is about to add
 	filling  *work // where they go
 }
 
@@ -151,13 +152,16 @@ func (l *lane) ofKey(id laneID) *lane {
 	return k
 }
 
-// retire removes the lane of a key if it has nothing left to do.
-func (l *lane) retire() {
-	if p := l.parent; p != nil && len(l.workers) == 0 && !l.ready && !l.suspended && l.next() == nil {
-		delete(p.keys, l.laneID)
-		l.dead, l.failure = nil, failure{}
-		p.spare = append(p.spare, l)
+// retire removes the lane of a key if it has nothing left to do, and reports whether it did.
+func (l *lane) retire() bool {
+	p := l.parent
+	if p == nil || len(l.workers) > 0 || l.ready || l.suspended || l.next() != nil || p.keys[l.laneID] != l {
+		return false
 	}
+	delete(p.keys, l.laneID)
+	l.dead, l.failure = nil, failure{}
+	p.spare = append(p.spare, l)
+	return true
 }
 
 // all yields the lane of a feed and those of its keys.
