@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/grpc/gateway"
 	"github.com/gorocketmq/rocketmq/internal/release"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -382,7 +383,7 @@ func (c *Cluster) closeClient(tb TB, cl *rocketmq.Client) {
 		s.checkOpenRoles(rt)
 	}
 	report := c.reporter(tb)
-	ctx, cancel := context.WithTimeout(context.Background(), failedLimit)
+	ctx, cancel := context.WithTimeout(send.WithoutChecks(context.Background()), failedLimit)
 	defer cancel()
 	if !failed(tb) {
 		cancel() // Close then gives each producer and consumer its own time limit

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
@@ -99,9 +100,9 @@ func TestBackgroundReports(t *testing.T) {
 			p := newBackground(t, cluster.Client(t, rocketmq.WithHooks(hook), rocketmq.WithNamespace("ns"), rocketmq.WithLogger(logs.Logger(slog.LevelInfo))), neverCalled(t))
 			cluster.On(testbroker.EndTransaction).Reply(c.code, c.remark)
 			res, _ := p.Send(t.Context(), order("a"), local(c.state, nil))
-			require.NoError(t, p.Close(t.Context()))
-			require.Len(t, hook, 1)
 			got := <-hook
+			require.NoError(t, p.Close(send.WithoutChecks(t.Context())))
+			require.Empty(t, hook)
 			require.Equal(t, rocketmq.UnconfirmedInfo{Group: "shop", Topic: "orders", MessageID: res.MessageID, Commit: c.state == txn.Commit, Err: got.Err}, got)
 			var matches []error
 			for _, e := range []error{txn.ErrUnknown, txn.ErrLost, txn.ErrDecided} {

@@ -20,9 +20,8 @@ import (
 // possibly one of another process of the group. half is the message. Its TransactionID
 // is the Tx.ID that the local transaction got.
 //
-// If the Checker returns [Unknown] or panics, the broker asks again later. [Commit] with an error
-// counts as Unknown. [Rollback] with an error still discards the message, unless the error is
-// context.Canceled or context.DeadlineExceeded. So return Unknown with the errors of a database.
+// If the Checker returns [Unknown] or an error, or panics, the broker asks again later. With an error,
+// the State does not count.
 //
 // Checkers are called concurrently, see [WithCheckConcurrency]. ctx ends after
 // [WithCheckTimeout], or when [Producer.Close] runs out of time.
@@ -208,6 +207,9 @@ func (c *checks) handle(ctx context.Context, x *check) {
 	err = c.p.pipe.Decide(context.WithoutCancel(ctx), &answer)
 	switch {
 	case err == nil:
+		if s == Commit {
+			c.p.unconfirmed.confirm(x.id)
+		}
 	case rejection(s, err) != nil:
 		c.p.log.Warn("the answer to a transaction check came too late", "id", x.id, "state", s, "err", err)
 	default:
@@ -225,9 +227,6 @@ func (c *checks) ask(ctx context.Context, half *rocketmq.MessageView) State {
 	case errors.As(err, &panicked):
 		c.p.log.Error("panic in a transaction check; the broker will ask again", "id", half.ID, "topic", half.Topic, "panic", fmt.Sprint(panicked.Value), "stack", string(panicked.Stack))
 		return Unknown
-	case s == Rollback:
-		c.p.log.Warn("a transaction check returned Rollback with an error; rolling back", "id", half.ID, "topic", half.Topic, "err", err)
-		return s
 	}
 	c.p.log.Error("a transaction check failed; the broker will ask again", "id", half.ID, "topic", half.Topic, "err", err)
 	return Unknown

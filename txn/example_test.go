@@ -211,19 +211,19 @@ func ExampleWithBackgroundCommit() {
 	// 1 message after Close
 }
 
-// This producer replaces one on the official Go client, which had a namespace and no group of its own.
+// This producer replaces one on the official Go client, which had a namespace.
 func ExampleWithUnprefixedGroup() {
 	ctx, cluster, _, stop := exampleCluster()
 	defer stop()
 	cluster.CreateTopic("shop%orders", 1)
 	cl := must(rocketmq.NewClient(append(cluster.ClientOptions(), rocketmq.WithNamespace("shop"))...))
 	defer cl.Close(ctx)
-	p := must(txn.NewProducer(cl, "DEFAULT_PRODUCER", newOrders().check, txn.WithUnprefixedGroup()))
+	p := must(txn.NewProducer(cl, "shop-orders", newOrders().check, txn.WithUnprefixedGroup()))
 
 	must(p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte("created: order 1001")},
 		func(context.Context, txn.Tx) (txn.State, error) { return txn.Commit, nil }))
 	fmt.Println(cluster.Messages("shop%orders")[0].Properties.Get("PGROUP"))
-	// Output: DEFAULT_PRODUCER
+	// Output: shop-orders
 }
 
 // This producer has options for its sends and for its checks.

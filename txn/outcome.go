@@ -45,6 +45,10 @@ func (p *Producer) sendInBackground(ctx context.Context, half *send.Half, s Stat
 // not confirmed it. If the broker will never carry it out, rejected says why.
 func (p *Producer) sendOutcome(ctx context.Context, d *send.Decision, s State) (unconfirmed, rejected error) {
 	err := p.decide(ctx, d)
+	rejected = rejection(s, err)
+	if s == Commit && err != nil && rejected == nil && p.injector == nil {
+		p.unconfirmed.add(d.ID)
+	}
 	// Not earlier: Apache's broker would deliver the message for the commit and again for a check.
 	p.running.remove(d.ID)
 	if err == nil {
@@ -54,11 +58,10 @@ func (p *Producer) sendOutcome(ctx context.Context, d *send.Decision, s State) (
 		p.log.Debug("could not tell the broker that the outcome of a transaction is unknown", "id", d.ID, "topic", d.Topic, "err", err)
 		return nil, nil
 	}
-	rejected = rejection(s, err)
 	switch {
 	case errors.Is(err, send.ErrProxied):
 		p.proxied.Do(func() {
-			p.log.Warn("behind Apache's proxy, the outcome of a transaction only takes effect when the broker checks it; keep a producer of the group running until then, or see package grpcmq", "topic", d.Topic)
+			p.log.Warn("behind Apache's proxy, the outcome of a transaction only takes effect when the broker checks it; package grpcmq avoids that delay", "topic", d.Topic)
 		})
 	case rejected == nil:
 		p.log.Warn("the broker has not confirmed the outcome of a transaction and will send a check", "id", d.ID, "topic", d.Topic, "state", s, "err", err)

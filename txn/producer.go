@@ -29,17 +29,18 @@ import (
 // order, put a version into each message, or use the outbox of package sqlmq. A commit that got no answer is left to a check instead
 // of being repeated, because Apache's broker could deliver the message twice.
 type Producer struct {
-	cfg     config
-	group   string
-	hooks   []rocketmq.HookUnconfirmed
-	inner   *producer.Producer
-	pipe    *send.Pipeline // of inner
-	rt      *client.Runtime
-	log     *slog.Logger
-	checks  *checks
-	running running
-	tasks   *run.Group
-	proxied sync.Once // of the warning about the proxy
+	cfg         config
+	group       string
+	hooks       []rocketmq.HookUnconfirmed
+	inner       *producer.Producer
+	pipe        *send.Pipeline // of inner
+	rt          *client.Runtime
+	log         *slog.Logger
+	checks      *checks
+	running     running
+	unconfirmed *unconfirmed
+	tasks       *run.Group
+	proxied     sync.Once // of the warning about the proxy
 
 	injector inject.Injector // nil except under testbroker.Explore
 
@@ -51,7 +52,8 @@ type Producer struct {
 }
 
 // NewProducer returns a producer of the given group. All producers of a group must be
-// able to answer checks about each other's transactions.
+// able to answer checks about each other's transactions, so each service needs a group of its own.
+// The default groups of this SDK and of Apache's clients are refused, because other services are in them.
 //
 // NewProducer does not wait for any server, but brokers learn about the producer right
 // away, so that they can send checks. Closing the client closes the producer. All
@@ -72,6 +74,10 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 		invalid = errors.Join(fmt.Errorf("%w: group: %v", rocketmq.ErrInvalidOption, err), invalid)
 		group = producer.DefaultGroup // producer.New only has to check the other options
 	}
+	if group == wire.GroupDefaultProd || group == wire.GroupDefaultCons || group == producer.DefaultGroup {
+		invalid = errors.Join(fmt.Errorf("%w: group: every service that names no group is in %s, and could roll back the transactions of this one; "+
+			"give the service a group of its own", rocketmq.ErrInvalidOption, group), invalid)
+	}
 	inner, err := producer.New(c, append(cfg.producer, producer.WithGroup(group))...)
 	if invalid != nil {
 		if inner != nil {
@@ -85,7 +91,8 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 	p := &Producer{
 		cfg: cfg, inner: inner, pipe: send.Of(inner), rt: h.Runtime, log: h.Logger.With("producerGroup", group),
 		group: group, hooks: bridge.HooksOf[rocketmq.HookUnconfirmed](h.Hooks),
-		tasks: run.NewGroup(context.Background()), background: run.NewGroup(context.Background()),
+		unconfirmed: newUnconfirmed(cfg.immunity),
+		tasks:       run.NewGroup(context.Background()), background: run.NewGroup(context.Background()),
 	}
 	p.injector = inject.Of(h)
 	p.checks = newChecks(p, check)
@@ -95,11 +102,8 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 	if err := p.pipe.HandleTransactions(&send.Transactions{Check: p.checks.receive, Close: p.end}); err != nil {
 		return nil, fmt.Errorf("txn: %w", err)
 	}
-	if cfg.immunity >= lateCheck*30*time.Second { // the default transactionCheckInterval
+	if cfg.immunity >= lateCheck*checkInterval {
 		p.log.Warn("with so long an immunity, Apache's brokers may discard a transaction before they check it; raise their transactionCheckMax", "immunity", cfg.immunity)
-	}
-	if group == wire.GroupDefaultProd {
-		p.log.Warn("every service that sets no group in the official clients is in this one, and may be asked about the transactions of the others; give each service a group of its own")
 	}
 	p.tasks.Go(p.findBrokers)
 	return p, nil
@@ -258,9 +262,13 @@ func (p *Producer) finish(ctx context.Context, half *send.Half, s State, err err
 	}, err
 }
 
-// Close stops accepting transactions and checks, waits for those in progress and leaves
+// Close stops accepting transactions, waits for those in progress and leaves
 // the producer group. It also waits for the outcomes that [WithBackgroundCommit] is still
 // sending. The client stays open.
+//
+// A commit that the broker has not confirmed (see Result.Unconfirmed) needs a check, and at the remoting port of
+// Apache's proxy every commit does. Close goes on answering checks until those have come, for up to 35 s beyond
+// the immunity. If some have not, it returns an [*UnconfirmedError] with their ids.
 //
 // If ctx ends first, Close returns an error and cancels the contexts of running checks.
 // Outcomes are still sent until their timeout, or until the client is closed.
@@ -271,12 +279,16 @@ func (p *Producer) Close(ctx context.Context) error { return p.inner.Close(ctx) 
 
 // end is called while inner is being closed, after the last transaction.
 func (p *Producer) end(ctx context.Context) error {
+	var left error
+	if send.AwaitsChecks(ctx) {
+		left = p.unconfirmed.await(ctx)
+	}
 	p.tasks.Cancel(rocketmq.ErrClosed)
 	err := p.checks.close(ctx)
 	p.tasks.Wait()
 	p.background.Cancel(nil)
 	_ = p.background.WaitContext(ctx) // the pipeline has reported those that are left
-	return err
+	return join(left, err)
 }
 
 // running has the ids of the transactions whose local transaction is running, or whose

@@ -25,7 +25,7 @@ func TestUnprefixedGroupSettlesTheOtherClientsTransactions(t *testing.T) {
 		b.CreateTopic("ns%T", 1)
 		b.CreateTopic("other%T", 1)
 		// The official Go client puts the namespace before topics only.
-		theirs, err := txn.NewProducer(b.Client(t), "DEFAULT_PRODUCER", answer(txn.Unknown))
+		theirs, err := txn.NewProducer(b.Client(t), "shop", answer(txn.Unknown))
 		require.NoError(t, err)
 		for _, topic := range []string{"ns%T", "other%T"} {
 			_, err = theirs.Send(ctx, &rocketmq.Message{Topic: topic, Body: []byte("m")}, open)
@@ -34,13 +34,13 @@ func TestUnprefixedGroupSettlesTheOtherClientsTransactions(t *testing.T) {
 
 		var warnings logtest.Log
 		cl := b.Client(t, rocketmq.WithNamespace("ns"), rocketmq.WithLogger(warnings.Logger(slog.LevelWarn)))
-		_, err = txn.NewProducer(cl, "DEFAULT_PRODUCER", answer(txn.Rollback))
+		_, err = txn.NewProducer(cl, "shop", answer(txn.Rollback))
 		require.NoError(t, err)
 		warnings.Await(t, time.Hour, "txn.WithUnprefixedGroup")
 		warnings.Take() // The next warning must be a later one.
 		require.NoError(t, theirs.Close(ctx))
 
-		_, err = txn.NewProducer(cl, "DEFAULT_PRODUCER", answer(txn.Commit), txn.WithUnprefixedGroup())
+		_, err = txn.NewProducer(cl, "shop", answer(txn.Commit), txn.WithUnprefixedGroup())
 		require.NoError(t, err)
 		warnings.Await(t, time.Hour, "another namespace")
 		time.Sleep(time.Minute)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	sdk "github.com/gorocketmq/rocketmq/producer"
@@ -103,14 +104,25 @@ func (t *transactionProducer) Start() error {
 	return mqerrors.ErrNotRunning
 }
 
-func (t *transactionProducer) Shutdown() error {
-	t.p.shutdown(func(ctx context.Context) error {
-		if g, err := t.started(); err == nil {
-			return g.leave(ctx)
+// shutdownWait leaves time for the checks of commits that Apache's proxy has dropped.
+const shutdownWait = 45 * time.Second
+
+// Shutdown only returns an error if the messages of committed transactions may never come.
+func (t *transactionProducer) Shutdown() (unconfirmed error) {
+	t.p.shutdown(func(context.Context) error {
+		g, err := t.started()
+		if err != nil {
+			return nil
 		}
-		return nil
+		ctx, cancel := context.WithTimeout(context.Background(), shutdownWait)
+		defer cancel()
+		err = g.leave(ctx)
+		if left, ok := errors.AsType[*txn.UnconfirmedError](err); ok {
+			unconfirmed = left
+		}
+		return err
 	})
-	return nil
+	return unconfirmed
 }
 
 func stateOf(s primitive.LocalTransactionState) txn.State {

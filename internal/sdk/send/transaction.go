@@ -37,6 +37,17 @@ type Transactions struct {
 	Close func(ctx context.Context) error
 }
 
+type withoutChecksKey struct{}
+
+// WithoutChecks returns a context with which Close does not wait for the checks of unconfirmed commits. It is for
+// the end of a test, whose broker is about to be removed.
+func WithoutChecks(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutChecksKey{}, true)
+}
+
+// AwaitsChecks reports whether ctx is not from [WithoutChecks].
+func AwaitsChecks(ctx context.Context) bool { return ctx.Value(withoutChecksKey{}) == nil }
+
 // HandleTransactions announces the producer group to the brokers, which then may ask t
 // about half messages. It must be called before the first send. It fails if the
 // pipeline is closed.
