@@ -31,6 +31,7 @@ type forwarder struct {
 	pending  outcome // is not in the table yet
 	deferred deferredRows
 	ahead    lookAhead
+	queues   queuesLog
 
 	limit   int       // of the rows of a page; it shrinks while statements fail, in case they time out
 	worked  time.Time // when there were rows
@@ -40,6 +41,7 @@ type forwarder struct {
 func newForwarder(ctx context.Context, r *Relay) *forwarder {
 	f := &forwarder{Relay: r, lease: newLease(r.store, outboxRow), limit: pageRows}
 	f.sender = newSender(ctx, r, &f.pending)
+	f.queues = newQueuesLog(r.store, f.sender.pipe)
 	f.deferred = deferredRows{topics: map[string]*deferredTopic{}, retryAt: map[int64]time.Time{}, nextLane: firstLane}
 	return f
 }
@@ -171,6 +173,9 @@ func (f *forwarder) read(look func(v *snapshot) error) error {
 
 // send sends the rows of a page that nothing holds back, and records the outcome.
 func (f *forwarder) send(ctx context.Context, rows []*row) error {
+	if err := f.queues.recall(f.stopping, rows); err != nil {
+		return err
+	}
 	if err := f.sender.send(rows, int64(f.limit)*2*inlineBytes, func(rows []*row) error {
 		return f.read(func(v *snapshot) error { return v.load(rows) })
 	}); err != nil {

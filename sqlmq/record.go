@@ -62,6 +62,9 @@ func (f *forwarder) record(ctx context.Context) (err error) {
 	}
 	write(&o.stored, func(ctx context.Context, rows []*row) error {
 		f.worked = time.Now()
+		if err := f.queues.remember(ctx, rows); err != nil {
+			return err
+		}
 		_, err := s.deleteRows(ctx, rows, "")
 		return err
 	})

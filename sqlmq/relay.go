@@ -28,7 +28,10 @@ import (
 // stored the first, if both were added in one transaction, or if the first was committed before the
 // second was added. Transactions that overlap have no order, so lock the row that the key stands
 // for before [Store.Add]. A duplicate may arrive after later messages; an [Inbox] skips it. Delays
-// and changes of a topic's queues affect the order as for any producer.
+// and added queues affect the order as for any producer.
+//
+// While a broker is down, the messages of its keys wait. Relays record the queues of each topic in the database, so
+// that also holds for one that starts during the outage.
 //
 // # Timers
 //
