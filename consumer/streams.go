@@ -30,9 +30,9 @@ import (
 //   - [Concurrency] and [CacheMessages] apply to all names together. While that many calls hang, or that many messages
 //     wait behind failures, all names wait. Health does not know the lag.
 //   - A name costs no goroutine. A member can follow as many as the group's lite.sub.client.quota allows, 2,000 by default.
-//   - Each broker has offsets of its own for a name. So if a name moves, because a broker is down or the parent gets more
+//   - Each broker has offsets of its own for a name. So if a name moves, because a broker is retired or the parent gets more
 //     queues, it has no order between the two parts. Until the member has noticed the move, the second
-//     part starts at its beginning only while that is in the broker's memory. See producer.WithKeepQueues.
+//     part starts at its beginning only while that is in the broker's memory.
 type Streams struct{ m member }
 
 // StreamsOption is an option of [NewStreams]. Every [PopOption] is one.

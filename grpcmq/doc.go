@@ -23,6 +23,9 @@
 // share no request. Others share one only at a proxy of 5.5 or later, because older brokers would give them all the id and
 // properties of the first. So upgrade the brokers before the proxy.
 //
+// The proxy moves keys when a broker is down. A producer holds back the keys that would move, but only once it has seen
+// the proxy's new route, which takes up to 30 s unless a send fails.
+//
 // Bodies are not compressed. Traces need a topic of your own, because the default is a system topic.
 // Messages that share a request lack the region that Java's remoting consumers need for a trace.
 //
@@ -73,7 +76,7 @@
 //
 // These fail with [rocketmq.ErrUnsupported], and the error names the remedy:
 //
-//   - choosing a queue: selectors, producer.To and producer.WithKeepQueues
+//   - choosing a queue: selectors and producer.To
 //   - requests and replies, and the flag of [rocketmq.Verbatim]
 //   - transactions in a topic that is not of the type TRANSACTION, because it would get no checks
 //   - any start position but [rocketmq.Latest], which reads a young queue from its beginning

@@ -75,7 +75,7 @@ func (x *trial) movesManyNames(n int, restart func()) {
 		x.ok(c.Follow(x.ctx, share...))
 		all = append(all, c)
 	}
-	p, err := producer.New(x.client(x.d.direct), append(slices.Clone(unhurried), producer.WithKeepQueues(time.Hour))...)
+	p, err := producer.New(x.client(x.d.direct), unhurried...)
 	x.ok(err)
 	send := func(round int) {
 		var rest []*rocketmq.Message

@@ -41,7 +41,7 @@ var sendPromises = []*pathPromise{
 		onewayHasNoOrder, exempt("txn.Producer", "its messages are not ordered relative to the messages of other producers", byTransaction),
 	}},
 	{text: "A selector or `To` chooses the queue", check: (*trial).sentToChosenQueue, except: []exemption{
-		grpcLacks("choosing a queue: selectors, producer.To and producer.WithKeepQueues", sendPaths...).onlyAt(atGRPCPort),
+		grpcLacks("choosing a queue: selectors and producer.To", sendPaths...).onlyAt(atGRPCPort),
 	}},
 	{text: "Added queues get messages", check: (*trial).sentToAddedQueues},
 	{text: "A delay is kept, or the message is refused", check: (*trial).sentWithDelay},

@@ -25,8 +25,8 @@ import (
 // that done learns what happened to the message.
 //
 // A message may wait behind earlier ones with its sharding key or queue (see Order at
-// [Producer]). Its total timeout starts again whenever the broker stores or finally
-// rejects one of them, so a long line alone fails no send. A deadline of ctx is not extended.
+// [Producer]). It fails if one of them does. Its total timeout starts again whenever the broker stores
+// one of them, so a long line alone fails no send. A deadline of ctx is not extended.
 func (p *Producer) SendAsync(ctx context.Context, m *rocketmq.Message, done func(rocketmq.SendResult, error), opts ...SendOption) {
 	p.pipe.SendAsync(ctx, m, options(opts), done)
 }

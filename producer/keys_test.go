@@ -9,6 +9,8 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -107,6 +109,48 @@ func TestKeysLeaveARetiredBroker(t *testing.T) {
 		time.Sleep(time.Minute)
 		brokers, _ = sendOrders(t, p)
 		require.Equal(t, without(usual, "broker-b"), brokers)
+	}, testbroker.Brokers(2))
+}
+
+// operate sends a request to a server as an operator's tool would.
+func operate(t *testing.T, b *testbroker.Cluster, addr string, code int32, ext wire.ExtEncoder) {
+	f, err := bridge.Of(b.Client(t)).Runtime.Exchange(t.Context(), addr, &wire.Command{Code: code, Ext: ext})
+	require.NoError(t, err)
+	require.Equal(t, wire.RespSuccess, f.Code, string(f.Remark))
+}
+
+// A topic that is read-only at one broker has been retired there. A broker that is read-only as a whole is about to restart.
+func TestKeysAtAReadOnlyBroker(t *testing.T) {
+	simulate(t, "topic", func(t *testing.T, b *testbroker.Cluster) {
+		cl := b.Client(t)
+		p := newProducer(t, cl)
+		_, err := sendOrders(t, p)
+		require.NoError(t, err)
+		route, _ := bridge.Of(cl).Runtime.CachedRoute("T")
+		operate(t, b, route.MasterOf("broker-b"), wire.ReqUpdateAndCreateTopic, &wire.CreateTopicRequest{Topic: "T", ReadQueues: 1, WriteQueues: 1, Perm: wire.PermRead, FilterType: wire.FilterSingleTag})
+		time.Sleep(time.Minute)
+		brokers, err := sendOrders(t, p)
+		require.NoError(t, err)
+		require.NotContains(t, brokers, "broker-b")
+	}, testbroker.Brokers(2))
+
+	simulate(t, "broker", func(t *testing.T, b *testbroker.Cluster) {
+		p := newProducer(t, b.Client(t))
+		usual, err := sendOrders(t, p)
+		require.NoError(t, err)
+		operate(t, b, b.NameServers()[0], wire.ReqWipeWritePermOfBroker, &wire.WipeWritePermRequest{BrokerName: "broker-b"})
+		time.Sleep(time.Minute)
+		brokers, err := sendOrders(t, p)
+		require.Equal(t, without(usual, "broker-b"), brokers)
+		require.True(t, rocketmq.IsRetryable(err), err)
+		require.ErrorContains(t, err, "is read-only")
+
+		b.Kill("broker-b")
+		b.Restart("broker-b")
+		time.Sleep(time.Second)
+		brokers, err = sendOrders(t, p)
+		require.NoError(t, err)
+		require.Equal(t, usual, brokers)
 	}, testbroker.Brokers(2))
 }
 

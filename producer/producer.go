@@ -45,16 +45,24 @@ import (
 // do not wait for each other, and neither do different producers. So call [Producer.Flush] before a
 // transaction of package txn that must follow asynchronous sends.
 //
+// If an asynchronous send fails, the sends that wait behind it fail with [rocketmq.ErrEarlierFailed]. That
+// includes the end of its context. Calls that begin after the failure are sent.
+//
+// While the broker of a key is down, its sends wait, and fail with a retryable error after their timeout. The
+// key moves only when the broker is retired: when the topic is made read-only or deleted there, or after
+// "rmq cluster forget". A broker that is read-only as a whole counts as down. [WithKeepQueues] limits the wait.
+//
 // The order can break in these cases:
 //
-//   - An asynchronous send fails for good. Later messages of its key are still sent.
 //   - An answer is lost. The message may be stored after later ones, possibly for the second time.
 //   - A later message overtakes a one-way send, because Apache's broker handles the requests of a
 //     connection in parallel.
-//   - The queues change, because some are added or a broker dies or returns. Keys then move to other
-//     queues, and consumers may handle newer messages before older ones. See [WithKeepQueues].
+//   - Queues are added or retired. Keys then move to other queues, and consumers may handle newer messages
+//     before older ones.
+//   - The client first uses the topic while a broker without replicas is down. Name servers do not list
+//     that broker, so keys move when it returns. The outbox of package sqlmq remembers it.
 //
-// The first is an error, and the producer logs a warning for the others. All producers of a topic must
+// The producer logs a warning for these. All producers of a topic must
 // also map keys to queues in the same way; see [WithSelector].
 type Producer struct {
 	pipe       *send.Pipeline

@@ -55,7 +55,7 @@ const (
 )
 
 // run sends in waves, with at most one request of each lane. The producer's own order is not enough: it
-// goes on with a key after a message has failed. It does combine the messages of different lanes.
+// takes new messages of a key after one has failed. It does combine the messages of different lanes.
 func (f *flight) run(ctx, stopping context.Context, retrying, once *send.Pipeline) {
 	requests := run.NewGroup(context.Background())
 	defer requests.Stop()

@@ -7,16 +7,11 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/client/roster"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // A sharding key selects one of a list of queues, so it moves if the list changes, and its new messages overtake
 // the old ones. Name servers drop a broker as soon as it stops. Route.Keyed therefore keeps the queues of a broker
-// until there is evidence that it is retired:
-//
-//   - The route lists the broker with a master, and the topic is not writable there.
-//   - The broker is registered, and does not have the topic.
-//   - An operator has said so, with admin.ForgetBroker.
+// until there is evidence that it is retired; see retired.go.
 
 // An Outage is that of a broker whose queues are in [Route.Keyed], but not in Publish.
 type Outage struct {
@@ -24,6 +19,8 @@ type Outage struct {
 	// Addr is that of its last master, as long as this client stays connected to it. A name server that has
 	// restarted lacks brokers that run.
 	Addr string
+	// Closed says that the broker runs, but takes no messages of any topic. Operators arrange that before a restart.
+	Closed bool
 }
 
 // KeyedWithin returns Keyed without the brokers whose outage has lasted for limit, and until when that holds.
@@ -52,21 +49,31 @@ func (r *Route) KeyedWithin(limit time.Duration, now time.Time) (queues []Queue,
 	return queues, until
 }
 
-// KeyedMaster is like MasterOf, but also knows the address of a broker that only the name servers have lost.
+// KeyedMaster returns where to send the messages of a keyed queue, or "" if they have to wait.
 func (r *Route) KeyedMaster(broker string) string {
-	if _, listed := r.Brokers[broker]; listed || r.Proxied {
+	outage, down := r.Down[broker]
+	_, listed := r.Brokers[broker]
+	switch {
+	case down && r.readOnly(broker):
+		return ""
+	case listed || r.Proxied:
 		return r.MasterOf(broker)
 	}
-	return r.Down[broker].Addr
+	return outage.Addr
 }
 
-// unlisted returns the brokers that have keyed queues in before, and of which r says nothing.
-func (r *Route) unlisted(before *Route) (names []string) {
+// readOnly reports whether a broker without queues in Publish is listed with a master.
+func (r *Route) readOnly(broker string) bool {
+	return slices.Contains(r.Listed, broker) && r.activeMaster(broker) != "" && !slices.Contains(r.Masterless, broker)
+}
+
+// lost returns the brokers that have keyed queues in before, and none in r.
+func (r *Route) lost(before *Route) (names []string) {
 	if before == nil || r.Listed == nil { // The queues of a static or configured topic do not depend on its brokers.
 		return nil
 	}
 	for _, name := range before.KeyedListed {
-		if !slices.Contains(r.Listed, name) && hasQueueAt(before.Keyed, name) {
+		if hasQueueAt(before.Keyed, name) && !hasQueueAt(r.Keyed, name) {
 			names = append(names, name)
 		}
 	}
@@ -79,9 +86,7 @@ func hasQueueAt(queues []Queue, broker string) bool {
 
 // keepKeys adds the keyed queues of before that r lacks, unless their broker is retired.
 func (r *Route) keepKeys(before *Route) {
-	kept := slices.DeleteFunc(r.unlisted(before), func(name string) bool {
-		return slices.Contains(r.retired, name) || hasQueueAt(r.Keyed, name)
-	})
+	kept := slices.DeleteFunc(r.lost(before), func(name string) bool { return slices.Contains(r.retired, name) })
 	if len(kept) == 0 {
 		return
 	}
@@ -116,74 +121,12 @@ func (r *Route) noteOutages(before *Route, now time.Time, silent func(addr strin
 		if !known {
 			outage = Outage{Since: now, Addr: before.MasterOf(name)}
 		}
-		if outage.Addr != "" && silent(outage.Addr) {
+		outage.Closed = r.readOnly(name) && (outage.Closed || slices.Contains(r.closed, name))
+		if outage.Addr != "" && (silent(outage.Addr) || outage.Closed && !r.Proxied) {
 			outage.Addr = ""
 		}
 		r.Down[name] = outage
 	}
-}
-
-// retirementGap is the time for which the name servers are not asked again after they knew of no retired broker.
-// The routes of a broker that is down are refreshed far more often.
-const retirementGap = time.Second
-
-// findRetired sets rt.retired. The name server at addr has sent rt. A proxy passes on none of these requests.
-func (r *Runtime) findRetired(ctx context.Context, rt *Route, addr string) {
-	before, _ := r.routes.get(rt.Topic)
-	unlisted := rt.unlisted(before)
-	if len(unlisted) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, r.probeTimeout())
-	defer cancel()
-	if last := r.routes.noneRetired.Load(); !rt.Proxied && (last == nil || time.Since(*last) >= retirementGap) {
-		r.ReadForgotten(ctx)
-		rt.retired = r.withoutTopic(ctx, rt.Topic, addr, unlisted)
-		if len(rt.retired) == 0 {
-			r.routes.noneRetired.Store(new(time.Now()))
-		}
-	}
-	for _, name := range unlisted {
-		if r.Roster().Forgotten(name) {
-			rt.retired = append(rt.retired, name)
-		}
-	}
-}
-
-// withoutTopic returns those of some brokers that are registered at a name server, and lack a topic. The caller has
-// just missed them in its route. That is read again afterwards, because a broker may have returned in between.
-func (r *Runtime) withoutTopic(ctx context.Context, topic, addr string, brokers []string) []string {
-	f, err := r.Exchange(ctx, addr, &wire.Command{Code: wire.ReqGetBrokerClusterInfo})
-	if err != nil || f.Code != wire.RespSuccess {
-		return nil
-	}
-	info, err := wire.DecodeClusterInfo(f.Body)
-	if err != nil {
-		return nil
-	}
-	running := slices.DeleteFunc(slices.Clone(brokers), func(name string) bool { return info.Brokers[name].Addrs[MasterID] == "" })
-	if len(running) == 0 {
-		return nil
-	}
-	f, err = r.Exchange(ctx, addr, routeRequest(topic))
-	if err != nil || f.Code != wire.RespSuccess {
-		return nil
-	}
-	again, err := r.readRoute(ctx, topic, addr, f)
-	if err != nil {
-		return nil
-	}
-	return slices.DeleteFunc(running, func(name string) bool { return slices.Contains(again.Listed, name) })
-}
-
-// ReadForgotten puts the name servers' notes of forgotten brokers into the roster. Without an answer, brokers stay missing.
-func (r *Runtime) ReadForgotten(ctx context.Context) {
-	request := &wire.Command{Code: wire.ReqGetKvlistByNamespace, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten}}
-	r.AskNameServers(ctx, request, func(f *wire.Frame) bool {
-		notes, _ := wire.DecodeKVTable(f.Body)
-		r.Roster().Merge(roster.ParseNotes(notes.Table)...)
-		return false
-	})
 }
 
 // BrokerQueues is the number of keyed queues that a topic has at a broker. Package sqlmq stores it as JSON.
@@ -225,7 +168,7 @@ func (c *routeCache) lacksExpected(topic string) bool {
 	if !ok {
 		return false
 	}
-	if len(known.unlisted(c.expected[topic])) == 0 {
+	if len(known.lost(c.expected[topic])) == 0 {
 		delete(c.expected, topic)
 		return false
 	}

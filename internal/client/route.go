@@ -80,7 +80,7 @@ type Route struct {
 	hosts  map[Queue]string     // of a static topic: the broker that has each queue now
 	away   map[string]time.Time // brokers that the name servers no longer list, and since when; see keepAway
 
-	retired []string // brokers of the previous route whose queues Keyed must not keep
+	retired, closed []string // brokers that have keyed queues in the previous route only; see findRetired
 }
 
 // MasterOf returns the address of a broker's master, "" if there is none.
@@ -191,7 +191,7 @@ func (r *Route) Registered() *Route {
 func (r *Route) clone() *Route {
 	c := *r
 	c.Brokers, c.away = maps.Clone(r.Brokers), maps.Clone(r.away)
-	c.retired = nil
+	c.retired, c.closed = nil, nil
 	return &c
 }
 

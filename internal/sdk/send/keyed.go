@@ -77,10 +77,10 @@ func (s *operation) explainWaiting(r *record, cause error) error {
 	}
 	retire := fmt.Sprintf("run \"rmq cluster forget %s\"", broker)
 	switch {
-	case rt.Brokers[broker].Replicated():
-		retire = "stop its replicas and " + retire
 	case rt.Proxied: // A proxy does not show what the name servers have noted.
 		retire = "restart the producer, or give the relay of an outbox producer.WithKeepQueues"
+	case rt.Down[broker].Closed, rt.Brokers[broker].Replicated():
+		retire = "stop all its servers and " + retire
 	}
 	return fmt.Errorf("%w; the message waits for %s, because at another broker it could overtake earlier ones; if %[2]s is gone for good, %s",
 		cause, broker, retire)
