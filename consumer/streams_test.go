@@ -116,6 +116,7 @@ func TestFollowFromCompletesAMoveAwayFromHome(t *testing.T) {
 		failing.Remove()
 		e.cluster.Kill(home)
 		time.Sleep(time.Minute) // The clients learn the new route.
+		e.p = must(producer.New(e.cluster.Client(e), producer.WithKeepQueues(0)))
 		e.send("a", "y", "z")
 		e.expect("a@0=y", "a@1=z")
 	}, testbroker.Brokers(2))

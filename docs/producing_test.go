@@ -143,7 +143,7 @@ func TestSelector(t *testing.T) {
 		require.NoError(t, err)
 	}
 	stored := cluster.Messages("orders")
-	require.NotEqual(t, stored[0].Queue, stored[1].Queue, "it ignores the key")
+	require.Equal(t, stored[0].Queue, stored[1].Queue, "the key decides")
 }
 
 func TestDelay(t *testing.T) {

@@ -221,11 +221,11 @@ func TestMasterChangeKeepsAsyncOrder(t *testing.T) {
 	}
 }
 
-// Keys do not move to other brokers during an election, only if it fails.
+// Even keys that may move to other brokers do not during an election, only if it fails.
 func TestMasterChangeKeepsQueuesOfKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := threeServers(t, testbroker.Brokers(2))
-		p := defaultProducer(t, c)
+		p := defaultProducer(t, c, producer.WithKeepQueues(0))
 		queues := func() (all []rocketmq.Queue) {
 			for key := range 4 {
 				r, err := p.Send(t.Context(), withKey(strconv.Itoa(key)))
