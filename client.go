@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
@@ -120,9 +121,9 @@ func (c *config) runtime() client.Config {
 		}
 	}
 	if c.resolver != nil {
-		cc.Resolve = resolveWith(c.resolver)
+		cc.Resolve = resolveWith(c.resolver, c.tls != nil)
 	}
-	if c.credentials != nil && c.credentials != CredentialsProvider(staticCredentials{}) {
+	if c.credentials != nil && c.credentials != StaticCredentials("", "") {
 		s := &signer{provider: c.credentials, log: c.logger}
 		cc.Signer, cc.BeforeRequest = s, s.refresh
 	}
@@ -139,8 +140,8 @@ func (c *config) runtime() client.Config {
 	return cc
 }
 
-// resolveWith checks what the user's resolver returns.
-func resolveWith(r Resolver) func(ctx context.Context) ([]string, error) {
+// resolveWith checks what the user's resolver returns. encrypted says that the client uses TLS.
+func resolveWith(r Resolver, encrypted bool) func(ctx context.Context) ([]string, error) {
 	return func(ctx context.Context) ([]string, error) {
 		var found []string
 		err := guard.Call[PanicError](func() (err error) {
@@ -152,9 +153,12 @@ func resolveWith(r Resolver) func(ctx context.Context) ([]string, error) {
 		}
 		addrs := make([]string, 0, len(found))
 		for _, a := range found {
-			addr, err := serverAddr(a)
+			addr, err := client.ServerAddr(a)
+			if err == nil && !encrypted && client.WantsTLS(a) {
+				err = errors.New("https needs the option WithTLS")
+			}
 			if err != nil {
-				return nil, fmt.Errorf("address %q of the resolver: %w", a, err)
+				return nil, fmt.Errorf("address %q of the resolver: %w", errtext.Redact(a), err)
 			}
 			addrs = append(addrs, addr)
 		}

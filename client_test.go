@@ -22,6 +22,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/base/vnet"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -40,12 +41,12 @@ func TestServerAddr(t *testing.T) {
 		"https://ns.cloud:8080": "ns.cloud:8080",
 		"https://ns.cloud/":     "ns.cloud:9876",
 	} {
-		got, err := serverAddr(in)
+		got, err := client.ServerAddr(in)
 		assert.NoError(t, err, in)
 		assert.Equal(t, want, got, in)
 	}
-	for _, bad := range []string{":9876", "ns:", "ns:x", "ns:0", "ns:65536", "http://ns/path", "a:b:c", "[::1"} {
-		_, err := serverAddr(bad)
+	for _, bad := range []string{":9876", "ns:", "ns:x", "ns:0", "ns:65536", "http://ns/path", "a:b:c", "[::1", "http://https://ns"} {
+		_, err := client.ServerAddr(bad)
 		assert.Error(t, err, bad)
 	}
 }

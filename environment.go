@@ -13,7 +13,7 @@ import (
 //	NAMESRV_ADDR                    see WithNameServers, which takes precedence
 //	RMQ_ACCESS_KEY, RMQ_SECRET_KEY  credentials
 //	RMQ_NAMESPACE                   see WithNamespace
-//	RMQ_TLS                         true or false; the following variables imply true
+//	RMQ_TLS                         true or false; the following variables imply true, and https:// overrides false
 //	RMQ_TLS_CA                      a PEM file with the authorities to trust, instead of the system's
 //	RMQ_TLS_CERT, RMQ_TLS_KEY       PEM files with the certificate of the client
 //	RMQ_TLS_INSECURE                true accepts any certificate

@@ -12,13 +12,13 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
 	"github.com/gorocketmq/rocketmq/internal/base/cgroup"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
@@ -74,8 +74,8 @@ func defaultConfig() config {
 // responds. Host names are resolved for each new connection, and all their addresses are tried.
 // If the option is given more than once, the client has the addresses of all.
 //
-// A leading http:// or https://, as in the endpoints of some cloud services, is ignored:
-// it does not turn on TLS, which [WithTLS] does. The URL of an address server, from which
+// If an address begins with https://, all connections use TLS, by default as with WithTLS(nil).
+// A leading http:// is ignored. The URL of an address server, from which
 // Java clients download the list of name servers, is an error. Use [WithResolver] for it.
 //
 // The address of Apache's proxy can take the place of the name servers. Its gRPC port needs package grpcmq.
@@ -249,10 +249,13 @@ func (c *config) validate() error {
 	}
 	var servers []string
 	for _, list := range lists {
-		for _, a := range strings.FieldsFunc(list, func(r rune) bool { return r == ';' || r == ',' || unicode.IsSpace(r) }) {
-			addr, err := serverAddr(a)
+		if c.tls == nil && client.WantsTLS(list) {
+			c.tls = &tls.Config{}
+		}
+		for _, a := range client.SplitAddrs(list) {
+			addr, err := client.ServerAddr(a)
 			if err != nil {
-				bad(source, "%q: %v", a, err)
+				bad(source, "%q: %v", errtext.Redact(a), err)
 			} else if !slices.Contains(servers, addr) {
 				servers = append(servers, addr)
 			}
@@ -321,46 +324,8 @@ func (c *config) validate() error {
 	return errors.Join(errs...)
 }
 
-// defaultPort is where name servers listen.
-const defaultPort = "9876"
-
 // serversVariable is where clients of Apache RocketMQ look for name servers, too.
 const serversVariable = "NAMESRV_ADDR"
-
-// serverAddr completes and checks an address. A leading http:// or https:// is
-// what the official Go client needs before a host name. It is accepted and means
-// nothing: TLS is a matter of [WithTLS].
-func serverAddr(a string) (string, error) {
-	for _, scheme := range [...]string{"http://", "https://"} {
-		if rest, ok := strings.CutPrefix(a, scheme); ok {
-			a = strings.TrimSuffix(rest, "/")
-		}
-	}
-	if strings.Contains(a, "/") {
-		return "", errors.New("this is a URL; host:port is wanted, or a Resolver that asks the URL")
-	}
-	bare := a
-	if strings.HasPrefix(a, "[") && strings.HasSuffix(a, "]") {
-		bare = a[1 : len(a)-1]
-	}
-	if ip := net.ParseIP(bare); ip != nil { // an IPv6 address without a port has colons, too
-		return net.JoinHostPort(bare, defaultPort), nil
-	}
-	if !strings.Contains(a, ":") {
-		a += ":" + defaultPort
-	}
-	host, port, err := net.SplitHostPort(a)
-	switch {
-	case err != nil:
-		return "", errors.New("not host:port")
-	case host == "":
-		return "", errors.New("the host is missing")
-	}
-	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
-		return "", fmt.Errorf("port %q is not a number from 1 to 65535", port)
-	}
-	return net.JoinHostPort(host, port), nil
-}
 
 func isHook(h Hook) bool {
 	switch h.(type) {

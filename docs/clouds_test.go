@@ -68,7 +68,7 @@ func TestNamespaces(t *testing.T) {
 		cluster := testbroker.New(t, testbroker.Topic(ns+"%orders", 1))
 		address := cluster.NameServers()[0]
 		client, err := rocketmq.NewClient(
-			rocketmq.WithNameServers("https://cloud.example:9876"),
+			rocketmq.WithNameServers("http://cloud.example:9876"),
 			rocketmq.WithNamespace(ns),
 			rocketmq.WithCredentials(rocketmq.StaticCredentials("access-key", "secret-key")),
 			rocketmq.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -154,7 +154,7 @@ func TestStatus413DividesABatch(t *testing.T) {
 func TestResponseInHTTP1NamesTLS(t *testing.T) {
 	s := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(s.Close)
-	require.ErrorContains(t, connect(t, "https://"+s.Listener.Addr().String(), grpcmq.Only()).Ping(t.Context()), "rocketmq.WithTLS")
+	require.ErrorContains(t, connect(t, s.Listener.Addr().String(), grpcmq.Only()).Ping(t.Context()), "rocketmq.WithTLS")
 }
 
 func TestAbandonedSendEndsItsCall(t *testing.T) {

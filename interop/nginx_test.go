@@ -46,7 +46,7 @@ func behindNginx(t *testing.T, s *apacheSite) []*deployment {
 		})
 		t.Run("TLS", func(t *testing.T) {
 			addr := startNginx(t, proxies, "http2;", "http2 ssl; ssl_reject_handshake on;")
-			x := newTrial(t, direct.through("", grpcPort, "https://"+addr))
+			x := newTrial(t, direct.through("", grpcPort, addr))
 			require.ErrorContains(t, x.subscriber().Ping(x.ctx), "rocketmq.WithTLS")
 		})
 		t.Run("round robin", func(t *testing.T) {

@@ -121,7 +121,7 @@ type targetRow struct {
 }
 
 func (t target) row() targetRow {
-	return targetRow{t.NameServers, t.Namespace, t.AccessKey, t.TLS, t.ExpectBrokers}
+	return targetRow{t.NameServers, t.Namespace, t.AccessKey, t.usesTLS(), t.ExpectBrokers}
 }
 
 func listContexts(_ context.Context, c *call, f *contextFile) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v3"
@@ -96,7 +95,13 @@ func gatewayConfig(c *call, log *slog.Logger) (cfg gateway.Config, err error) {
 		return cfg, err
 	}
 	cfg.Proxy.Logger = log
-	cfg.Proxy.NameServers = strings.FieldsFunc(c.target.NameServers, func(r rune) bool { return strings.ContainsRune(",; ", r) })
+	for _, written := range client.SplitAddrs(c.target.NameServers) {
+		addr, err := client.ServerAddr(written)
+		if err != nil {
+			return cfg, c.usagef("name server %q: %v", written, err)
+		}
+		cfg.Proxy.NameServers = append(cfg.Proxy.NameServers, addr)
+	}
 	if cfg.Proxy.TLS, err = c.target.tlsConfig(); err != nil {
 		return cfg, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/environment"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 )
@@ -122,9 +123,11 @@ func (t target) options() ([]rocketmq.Option, error) {
 	return opts, err
 }
 
+func (t target) usesTLS() bool { return t.TLS || client.WantsTLS(t.NameServers) }
+
 // tlsConfig returns nil for plain connections.
 func (t target) tlsConfig() (*tls.Config, error) {
-	if !t.TLS {
+	if !t.usesTLS() {
 		return nil, nil
 	}
 	if (t.TLSCert == "") != (t.TLSKey == "") {

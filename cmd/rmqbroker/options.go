@@ -330,7 +330,7 @@ func (o *options) setMetrics(addr string) error {
 func (o *options) check() error {
 	errs := []error{o.checkGRPC()}
 	addr := func(name, a string) {
-		if _, _, err := net.SplitHostPort(a); err != nil {
+		if _, _, err := net.SplitHostPort(a); err != nil || strings.Contains(a, "://") {
 			errs = append(errs, fmt.Errorf("%s %q: want host:port", name, a))
 		}
 	}
