@@ -10,12 +10,16 @@ import (
 	"log/slog"
 	"strings"
 	"sync/atomic"
+	"unique"
 
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 )
 
 // Credentials authenticate requests to servers with access control. With the zero value, requests are
 // not signed, so a configuration can leave the keys empty. One key without the other is [ErrUnauthorized].
+//
+// Package fmt, slog and encoders such as JSON show only the access key. fmt calls no methods of a value in an
+// unexported field, so keep the result of [StaticCredentials] there, or a pointer.
 type Credentials struct {
 	AccessKey, SecretKey string
 	SecurityToken        string // of temporary credentials, else ""
@@ -23,6 +27,13 @@ type Credentials struct {
 
 // String returns the access key and hides the secrets.
 func (c Credentials) String() string { return "credentials of " + c.AccessKey }
+
+// GoString hides the secrets from the verb %#v.
+func (c Credentials) GoString() string { return c.String() }
+
+// MarshalText hides the secrets from JSON and other encoders. Decoding its result fails, so that
+// nobody stores credentials and reads them back without their secrets.
+func (c Credentials) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // LogValue implements [slog.LogValuer]. It hides the secrets.
 func (c Credentials) LogValue() slog.Value { return slog.StringValue(c.String()) }
@@ -34,15 +45,21 @@ type CredentialsProvider interface {
 	Credentials(ctx context.Context) (Credentials, error)
 }
 
-// StaticCredentials returns a provider whose credentials never change.
+// StaticCredentials returns a provider whose credentials never change. It does not show the secret key
+// when it is printed, logged or encoded.
 func StaticCredentials(accessKey, secretKey string) CredentialsProvider {
-	return staticCredentials{AccessKey: accessKey, SecretKey: secretKey}
+	return staticCredentials{accessKey, unique.Make(secretKey)}
 }
 
-type staticCredentials Credentials
+type staticCredentials struct {
+	accessKey string
+	// A handle prints as an address. A String method would not do, because fmt ignores it
+	// if the provider is in an unexported field of the user's struct.
+	secretKey unique.Handle[string]
+}
 
 func (s staticCredentials) Credentials(context.Context) (Credentials, error) {
-	return Credentials(s), nil
+	return Credentials{AccessKey: s.accessKey, SecretKey: s.secretKey.Value()}, nil
 }
 
 // signer implements wire.Signer. Frames are signed under a connection's lock,

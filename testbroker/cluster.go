@@ -52,6 +52,12 @@ type Cluster struct {
 	nodes []*node    // all servers of brokers; replaced, never changed
 }
 
+// String describes the cluster without the passwords of its users.
+func (c *Cluster) String() string { return fmt.Sprint("test cluster at ", c.NameServers()) }
+
+// GoString hides the passwords from the verb %#v.
+func (c *Cluster) GoString() string { return c.String() }
+
 var errClosed = errors.New("the cluster is closed")
 
 // closeLimit is how long the clean-up of a test may take.

@@ -12,7 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// User is a user for the option [Users].
+// User is a user for the option [Users]. Package fmt, slog and encoders such as JSON show only its name.
 type User struct {
 	// Name and Password are the access key and the secret key.
 	Name, Password string
@@ -23,6 +23,15 @@ type User struct {
 	//	map[string]string{"Topic:orders": "Pub,Sub", "Group:billing-*": "Sub"}
 	Allow map[string]string
 }
+
+// String returns the name and hides the password.
+func (u User) String() string { return "user " + u.Name }
+
+// GoString hides the password from the verb %#v.
+func (u User) GoString() string { return u.String() }
+
+// MarshalText hides the password from JSON and other encoders.
+func (u User) MarshalText() ([]byte, error) { return []byte(u.String()), nil }
 
 // Credentials returns the option for a client of this user.
 func (u User) Credentials() rocketmq.Option {

@@ -19,7 +19,7 @@ func WithResolver(resolver primitive.NsResolver) AdminOption {
 
 // WithCredentials signs all requests, unless a key is empty.
 func WithCredentials(c primitive.Credentials) AdminOption {
-	return func(o *adminOptions) { o.Credentials = c }
+	return func(o *adminOptions) { o.Credentials = engine.Hide(c) }
 }
 
 // WithNamespace sets the namespace for FetchPublishMessageQueues.

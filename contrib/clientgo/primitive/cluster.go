@@ -14,7 +14,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 )
 
-// Credentials authenticate requests.
+// Credentials authenticate requests. Package fmt, slog and encoders such as JSON show only the access key.
 type Credentials struct {
 	AccessKey     string
 	SecretKey     string
@@ -23,6 +23,15 @@ type Credentials struct {
 
 // IsEmpty reports whether a key is missing. Requests are then not signed.
 func (c Credentials) IsEmpty() bool { return c.AccessKey == "" || c.SecretKey == "" }
+
+// String returns the access key and hides the secrets.
+func (c Credentials) String() string { return "credentials of " + c.AccessKey }
+
+// GoString hides the secrets from the verb %#v.
+func (c Credentials) GoString() string { return c.String() }
+
+// MarshalText hides the secrets from JSON and other encoders.
+func (c Credentials) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // AccessChannel says whose cluster it is.
 type AccessChannel int
@@ -43,6 +52,17 @@ type TraceConfig struct {
 	Resolver     NsResolver
 	Credentials
 }
+
+// String shows the settings and hides the secrets. The method of the embedded Credentials would hide the settings, too.
+func (t TraceConfig) String() string {
+	return fmt.Sprintf("{TraceTopic:%s GroupName:%s Access:%d NamesrvAddrs:%v %s}", t.TraceTopic, t.GroupName, t.Access, t.NamesrvAddrs, t.Credentials)
+}
+
+// GoString is like String.
+func (t TraceConfig) GoString() string { return t.String() }
+
+// MarshalText is like String.
+func (t TraceConfig) MarshalText() ([]byte, error) { return []byte(t.String()), nil }
 
 // NamesrvAddr has addresses of name servers. They may be host names.
 type NamesrvAddr []string

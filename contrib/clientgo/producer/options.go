@@ -100,7 +100,7 @@ func WithNameServerDomain(nameServerUrl string) Option {
 
 // WithCredentials signs all requests, unless a key is empty.
 func WithCredentials(c primitive.Credentials) Option {
-	return func(o *producerOptions) { o.Credentials = c }
+	return func(o *producerOptions) { o.Credentials = engine.Hide(c) }
 }
 
 // WithTls encrypts all connections. Certificates are verified against the roots of the system.

@@ -26,7 +26,7 @@ const ShutdownWait = 5 * time.Second
 type Settings struct {
 	Group, Instance, Unit, Namespace string
 	Resolver                         primitive.NsResolver
-	Credentials                      primitive.Credentials
+	Credentials                      Credentials
 	TLS                              bool
 	Timeout                          time.Duration
 	Trace                            *primitive.TraceConfig
@@ -77,7 +77,7 @@ type User struct {
 // As in the official client, those with the same instance name share connections and an id.
 type clientKey struct {
 	instance, servers string
-	credentials       primitive.Credentials
+	credentials       Credentials
 	tls               bool
 	timeout           time.Duration
 }
@@ -134,18 +134,12 @@ func (k clientKey) options(r primitive.NsResolver) []rocketmq.Option {
 		rocketmq.WithRequestTimeout(max(k.timeout, 3*time.Second)),
 	}
 	if !k.credentials.IsEmpty() {
-		opts = append(opts, rocketmq.WithCredentials(credentials(k.credentials)))
+		opts = append(opts, rocketmq.WithCredentials(k.credentials))
 	}
 	if k.tls {
 		opts = append(opts, rocketmq.WithTLS(new(tls.Config)))
 	}
 	return opts
-}
-
-type credentials rocketmq.Credentials
-
-func (c credentials) Credentials(context.Context) (rocketmq.Credentials, error) {
-	return rocketmq.Credentials(c), nil
 }
 
 func traceTopic(s *Settings, addrs []string) string {
@@ -157,7 +151,7 @@ func traceTopic(s *Settings, addrs []string) string {
 	if len(theirs) == 0 && t.Resolver != nil {
 		theirs = t.Resolver.Resolve()
 	}
-	if len(theirs) > 0 && !slices.Equal(slices.Sorted(slices.Values(theirs)), addrs) || !t.IsEmpty() && t.Credentials != s.Credentials {
+	if len(theirs) > 0 && !slices.Equal(slices.Sorted(slices.Values(theirs)), addrs) || !t.IsEmpty() && Hide(t.Credentials) != s.Credentials {
 		NoEffect("a TraceConfig with its own name servers or credentials", "traces go to the cluster of the messages")
 	}
 	if t.Access == primitive.Cloud {
