@@ -99,7 +99,7 @@ type socketKey struct{}
 // accept returns when the listener is closed.
 func (s *Server) accept(ctx context.Context) {
 	server := h2.NewServer(s.tasks, http.HandlerFunc(s.serve), s.log,
-		"Authorization", "Content-Type", "Grpc-Encoding", "Grpc-Timeout", "Origin", "X-Mq-Client-Id", "X-Mq-Date-Time")
+		"Authorization", "Content-Type", "Grpc-Encoding", "Grpc-Timeout", "Origin", "X-Mq-Client-Id", "X-Mq-Date-Time", "X-Mq-Topic-Template")
 	for {
 		socket, err := s.sockets.Accept()
 		if err != nil {

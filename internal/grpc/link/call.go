@@ -101,6 +101,7 @@ func (l *link) describe(h http.Header, id string) {
 	h.Set("X-Mq-Client-Version", clientVersion)
 	h.Set("X-Mq-Protocol", "v2")
 	h.Set("X-Mq-Date-Time", now)
+	h.Set(headerTemplate, wire.TopicDefault)
 	if l.cfg.Namespace != "" {
 		h.Set("X-Mq-Namespace", l.cfg.Namespace)
 	}

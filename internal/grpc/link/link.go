@@ -39,18 +39,19 @@ type link struct {
 	far     net.Conn
 	writing run.Turn // to far
 
-	cfg           client.LinkConfig
-	local, remote net.Addr                // of the first socket
-	awaited       func(opaque int32) bool // see [remoting.Translator]
-	conns         conns
-	traffic       traffic
-	retired       atomic.Bool // the client has been told to replace the link
-	methods       methods
-	inflater      compress.Inflater
-	checked       sync.Map             // the topics that are known to get checks
-	parents       sync.Map             // the topics that are known to have lite topics
-	packed        sync.Map             // those that are known to pack batches
-	batches       atomic.Pointer[bool] // whether messages may share a call; nil: not asked
+	cfg             client.LinkConfig
+	local, remote   net.Addr                // of the first socket
+	awaited         func(opaque int32) bool // see [remoting.Translator]
+	conns           conns
+	traffic         traffic
+	retired         atomic.Bool // the client has been told to replace the link
+	methods         methods
+	inflater        compress.Inflater
+	checked         sync.Map             // the topics that are known to get checks
+	parents         sync.Map             // the topics that are known to have lite topics
+	packed          sync.Map             // those that are known to pack batches
+	batches         atomic.Pointer[bool] // whether messages may share a call; nil: not asked
+	offeredTemplate atomic.Bool          // the proxy has not found a topic, and has answered with headerTemplate
 
 	life context.Context // its cause is why the link has ended
 	end  context.CancelCauseFunc

@@ -27,8 +27,17 @@ func (l *link) endpoints() *pb.Endpoints {
 	return &pb.Endpoints{Scheme: scheme, Addresses: []*pb.Address{{Host: host, Port: int32(port)}}}
 }
 
+// headerTemplate tells the gateway of this module that the client creates topics as it does over remoting: if
+// a producer may, it sends along the route of TBW102. So a query for a route must not create its topic, which
+// the gateway does for the official clients. The gateway repeats the header if a topic is missing.
+const headerTemplate = "X-Mq-Topic-Template"
+
 func (l *link) queryRoute(ctx context.Context, topic string) (*connect.Response[pb.QueryRouteResponse], error) {
-	return call(ctx, l, l.methods.route, l.cfg.ClientID, &pb.QueryRouteRequest{Topic: l.resource(topic), Endpoints: l.endpoints()})
+	resp, err := call(ctx, l, l.methods.route, l.cfg.ClientID, &pb.QueryRouteRequest{Topic: l.resource(topic), Endpoints: l.endpoints()})
+	if resp != nil && resp.Header().Get(headerTemplate) != "" {
+		l.offeredTemplate.Store(true)
+	}
+	return resp, err
 }
 
 func (l *link) answerRoute(ctx context.Context, f *wire.Frame) (wire.Command, error) {
@@ -36,7 +45,8 @@ func (l *link) answerRoute(ctx context.Context, f *wire.Frame) (wire.Command, er
 	if err := h.DecodeExt(f); err != nil {
 		return wire.Command{}, err
 	}
-	if wire.IsSystemTopic(h.Topic) { // Apache's proxy would log an error
+	served := h.Topic == wire.TopicDefault && l.offeredTemplate.Load()
+	if wire.IsSystemTopic(h.Topic) && !served { // Apache's proxy would log an error
 		if err := l.ping(ctx); err != nil {
 			return wire.Command{}, err
 		}
@@ -101,6 +111,9 @@ func (l *link) requireChecks(ctx context.Context, topic string) error {
 		return nil
 	}
 	resp, err := l.queryRoute(ctx, topic)
+	if resp != nil && resp.Header().Get(headerTemplate) != "" {
+		return nil // the send creates the topic, at a gateway that passes on all checks
+	}
 	if err != nil {
 		return err
 	}

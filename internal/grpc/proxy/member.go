@@ -94,7 +94,7 @@ func (m *member) subscribe(ctx context.Context, topic string, e *pb.FilterExpres
 	if err != nil {
 		return nil, err
 	}
-	if _, err := m.s.routeOrCreate(ctx, topic); err != nil {
+	if _, err := m.s.routeToStart(ctx, topic); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()

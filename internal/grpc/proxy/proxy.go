@@ -92,8 +92,8 @@ func New(cfg Config) (*Proxy, error) {
 // get gRPC status 12. As in Apache, namespaces are ignored. With the remoting requests that they make, the calls
 // differ from those of Apache's proxy 5.5.0 as follows:
 //
-//   - QueryRoute (105) returns the client's endpoints unchanged, lists no replicas, and creates a missing topic.
-//     QueryAssignment uses 105 and 352.
+//   - QueryRoute (105) returns the client's endpoints unchanged, lists no replicas, and creates a missing topic
+//     for the official clients. QueryAssignment uses 105 and 352.
 //   - Telemetry (34; 39, 307, 309) gives a new group its offsets, passes on checks for topics of any type, and keeps
 //     a producer's number of attempts.
 //   - SendMessage (310, 320) validates types only on request, and only for topics that have one. It leaves the limit
@@ -144,6 +144,9 @@ func unary[Q, R any](p *Proxy, name string, method func(*session, context.Contex
 		out := connect.NewResponse(resp)
 		if name == "QueryRoute" && !p.likeApache() {
 			out.Header().Set("X-Mq-Checks", "any-topic") // Apache's proxy only passes on those of TRANSACTION topics
+			if errors.Is(err, client.ErrTopicNotFound) {
+				out.Header().Set(headerTemplate, wire.TopicDefault)
+			}
 		}
 		return out, nil
 	}

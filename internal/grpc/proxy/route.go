@@ -23,10 +23,13 @@ const (
 
 func (s *session) queryRoute(ctx context.Context, req *pb.QueryRouteRequest, resp *pb.QueryRouteResponse) error {
 	topic := req.GetTopic().GetName()
+	if topic == wire.TopicDefault && s.key.usesTemplate && !s.p.likeApache() {
+		return s.queryTemplate(ctx, req, resp)
+	}
 	if err := cmp.Or(checkTopic(topic), checkEchoed(req.Topic, req.Endpoints)); err != nil {
 		return err
 	}
-	route, err := s.routeOrCreate(ctx, topic)
+	route, err := s.routeToStart(ctx, topic)
 	if err != nil {
 		return err
 	}
@@ -37,19 +40,37 @@ func (s *session) queryRoute(ctx context.Context, req *pb.QueryRouteRequest, res
 	for _, m := range s.allMembers() {
 		m.pinOffsets(ctx, topic) // this call is the only sign of a new subscription
 	}
+	resp.MessageQueues = s.listQueues(req, route, types)
+	return nil
+}
+
+// queryTemplate returns the queues of TBW102, which only the brokers that create topics have.
+func (s *session) queryTemplate(ctx context.Context, req *pb.QueryRouteRequest, resp *pb.QueryRouteResponse) error {
+	if err := checkEchoed(req.Topic, req.Endpoints); err != nil {
+		return err
+	}
+	route, err := s.route(ctx, wire.TopicDefault)
+	if err != nil {
+		return err
+	}
+	resp.MessageQueues = s.listQueues(req, route, nil)
+	return nil
+}
+
+func (s *session) listQueues(req *pb.QueryRouteRequest, route *client.Route, types []pb.MessageType) (all []*pb.MessageQueue) {
 	endpoints := s.p.ownEndpoints(req.Endpoints)
 	for _, name := range route.BrokerNames() {
 		read, write := countQueues(route.Readable, name), countQueues(keyedQueues(route), name)
 		for _, server := range s.p.listedServers(route.Brokers[name]) {
 			broker := &pb.Broker{Name: name, Id: int32(server), Endpoints: endpoints}
 			for id := range max(read, write) {
-				resp.MessageQueues = append(resp.MessageQueues, &pb.MessageQueue{
+				all = append(all, &pb.MessageQueue{
 					Topic: req.Topic, Id: id, Permission: permission(id < read, id < write), Broker: broker, AcceptMessageTypes: types,
 				})
 			}
 		}
 	}
-	return nil
+	return all
 }
 
 // checkEchoed limits the parts of a request that the response repeats for each queue.
@@ -120,8 +141,16 @@ func (s *session) queryAssignment(ctx context.Context, req *pb.QueryAssignmentRe
 	return nil
 }
 
-// routeOrCreate creates a missing topic on the brokers that have autoCreateTopicEnable. It cannot be left
-// to the first message, because clients do not start without a route.
+// routeToStart returns the route of a topic that a client is about to use. For the official clients it creates
+// a missing topic. That cannot be left to the first message, because they do not start without a route.
+func (s *session) routeToStart(ctx context.Context, topic string) (*client.Route, error) {
+	if s.key.usesTemplate {
+		return s.route(ctx, topic)
+	}
+	return s.routeOrCreate(ctx, topic)
+}
+
+// routeOrCreate creates a missing topic on the brokers that have autoCreateTopicEnable.
 func (s *session) routeOrCreate(ctx context.Context, topic string) (*client.Route, error) {
 	route, missing := s.route(ctx, topic)
 	if !errors.Is(missing, client.ErrTopicNotFound) || wire.IsRetryTopic(topic) || wire.IsDLQTopic(topic) || s.p.likeApache() {

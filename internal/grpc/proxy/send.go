@@ -56,6 +56,11 @@ func (s *session) prepare(ctx context.Context, topic string, messages []*pb.Mess
 	if err := checkTopic(topic); err != nil {
 		return nil, err
 	}
+	if s.p.cfg.ValidateTypes { // only a topic that exists can be asked for its type
+		if _, err := s.routeOrCreate(ctx, topic); err != nil {
+			return nil, err
+		}
+	}
 	want, err := s.requiredType(ctx, topic)
 	if err != nil {
 		return nil, err

@@ -28,7 +28,13 @@ const (
 type sessionKey struct {
 	id     string
 	signer wire.Signer
+	// usesTemplate is set for the client of this module. It starts without a route, and decides itself whether to
+	// create a topic: it then asks for the route of TBW102, and sends. None of its other calls creates a topic.
+	usesTemplate bool
 }
+
+// headerTemplate is how a client announces [sessionKey.usesTemplate].
+const headerTemplate = "X-Mq-Topic-Template"
 
 // session represents one gRPC client in the cluster. Any call creates it.
 type session struct {
@@ -65,7 +71,7 @@ type session struct {
 
 // enter returns the session of a call. The caller must leave it.
 func (p *Proxy) enter(ctx context.Context, h http.Header, peer string) (*session, error) {
-	key := sessionKey{id: h.Get("X-Mq-Client-Id")}
+	key := sessionKey{id: h.Get("X-Mq-Client-Id"), usesTemplate: h.Get(headerTemplate) != ""}
 	if key.id == "" || len(key.id) > maxClientID {
 		return nil, failf(pb.Code_CLIENT_ID_REQUIRED, "the header x-mq-client-id must have 1 to %d bytes", maxClientID)
 	}

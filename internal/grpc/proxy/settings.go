@@ -48,7 +48,7 @@ func (st *stream) configureProducer(ctx context.Context, settings *pb.Settings) 
 		if err := checkTopic(t.Name); err != nil {
 			return err
 		}
-		if _, err := st.s.routeOrCreate(ctx, t.Name); err != nil {
+		if _, err := st.s.routeToStart(ctx, t.Name); err != nil {
 			continue // QueryRoute reports it
 		}
 		if err := st.publish(ctx, t.Name); err != nil {
