@@ -33,6 +33,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/errtext"
+	"github.com/gorocketmq/rocketmq/internal/base/hostcheck"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
@@ -41,16 +42,28 @@ import (
 //
 // It does not authenticate: serve it on a private port, or behind your own middleware. It refuses
 // repairs that a browser sends from another origin.
-func Handler(s *sqlmq.Store) http.Handler { return http.NewCrossOriginProtection().Handler(handler{s}) }
+//
+// To prevent DNS rebinding, it responds with the status 421 unless the request's host is an IP address,
+// localhost, the name of this machine, or one of hosts. Pass those without a port.
+func Handler(s *sqlmq.Store, hosts ...string) http.Handler {
+	return http.NewCrossOriginProtection().Handler(handler{s, hostcheck.Local(hosts...)})
+}
 
 const usage = "use GET /, /messages, /parked or /timers, or POST /retry, /discard, /redirect or /cancel, without a slash after the name"
 
-type handler struct{ store *sqlmq.Store }
+type handler struct {
+	store *sqlmq.Store
+	hosts hostcheck.Names
+}
 
 // object is a JSON object.
 type object = map[string]any
 
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !h.hosts.Allow(r.Host) {
+		reply(w, http.StatusMisdirectedRequest, object{"error": "this host name is not known; use the IP address, or pass the name to outboxhttp.Handler"})
+		return
+	}
 	action, method := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:], http.MethodGet
 	var serve func(r *http.Request, answer object) error
 	switch action {

@@ -44,6 +44,6 @@ func TestRepairResponseHasNoPassword(t *testing.T) {
 	store, err := sqlmq.New(testbroker.New(t).Client(t), db, sqlmq.MySQL)
 	require.NoError(t, err)
 	w := httptest.NewRecorder()
-	outboxhttp.Handler(store).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/outbox/parked", nil))
+	outboxhttp.Handler(store).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost/outbox/parked", nil))
 	require.Contains(t, w.Body.String(), "cannot open ***@tcp(db)/shop")
 }
