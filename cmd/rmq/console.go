@@ -18,7 +18,8 @@ func consoleCommand() command {
 		use: "console", summary: "Serve the web console for a cluster",
 		details: `The console is read-only without --writable. Your credentials are not used: if
 the cluster has access control, visitors log in. If it has none, everyone who
-can reach the console can read all messages.`,
+can reach the console can read all messages, so an address for other machines
+needs --public.`,
 		examples: []string{
 			"rmq console -n mq.example.com:9876",
 			"rmq console --listen :8443 --https-cert web.pem --https-key web.key --writable",
@@ -26,6 +27,7 @@ can reach the console can read all messages.`,
 		flags: []cli.Flag{
 			stringFlag("listen ADDRESS", "127.0.0.1:8080", "where to listen"),
 			boolFlag("writable", "let visitors send messages and make changes"),
+			boolFlag("public", "let other machines in without a login"),
 			listFlag("host NAME", "another host name that browsers may use"),
 			stringFlag("https-cert FILE", "", "serve HTTPS with this certificate (PEM)"),
 			stringFlag("https-key FILE", "", "private key of that certificate (PEM)"),
@@ -52,6 +54,8 @@ func serveConsole(ctx context.Context, c *call) error {
 	s, err := console.Start(ctx, cfg)
 	if cannotListen(err) {
 		return fmt.Errorf("%w; choose another address with --listen", err)
+	} else if errors.Is(err, console.ErrUnprotected) {
+		return c.usagef("%v; listen on 127.0.0.1, turn on access control, or add --public", err)
 	} else if err != nil {
 		return err
 	}
@@ -62,7 +66,7 @@ func serveConsole(ctx context.Context, c *call) error {
 }
 
 func consoleConfig(c *call, t target) (console.Config, error) {
-	cfg := console.Config{Addr: c.cmd.String("listen"), Writable: c.cmd.Bool("writable"), Hosts: c.cmd.StringSlice("host")}
+	cfg := console.Config{Addr: c.cmd.String("listen"), Writable: c.cmd.Bool("writable"), Public: c.cmd.Bool("public"), Hosts: c.cmd.StringSlice("host")}
 	if c.cmd.IsSet("https-cert") || c.cmd.IsSet("https-key") {
 		cert, err := servertls.KeyPair(c.cmd.String("https-cert"), c.cmd.String("https-key"))
 		if err != nil {

@@ -116,3 +116,11 @@ func TestDevLikeApache(t *testing.T) {
 	s.ok("topic create all --type mixed")
 	s.fails(exitFailure, "topic create jobs --type priority", "5.4.0")
 }
+
+func TestConsoleForOtherMachines(t *testing.T) {
+	s, _ := withCluster(t)
+	s.fails(exitUsage, "console --listen 0.0.0.0:0", "or add --public")
+	next, _ := s.start("console --listen 0.0.0.0:0 --public")
+	_, url, _ := strings.Cut(next(), " is at ")
+	require.Contains(t, page(t, url), "broker-a")
+}

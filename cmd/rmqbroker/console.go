@@ -8,6 +8,7 @@ import (
 func (o *options) consoleFlags(fs *flag.FlagSet) {
 	fs.StringVar(&o.console.Addr, "console", "", "")
 	fs.BoolVar(&o.console.Writable, "console-write", false, "")
+	fs.BoolVar(&o.console.Public, "console-public", false, "")
 	fs.Func("console-host", "", func(name string) error {
 		o.console.Hosts = append(o.console.Hosts, name)
 		return nil
@@ -23,6 +24,7 @@ func (n *servers) startConsole(ctx context.Context, o *options) error {
 	if tls := n.Config.TLS; tls.Required || o.tls.CertPath != "" {
 		cfg.TLS = tls.Accept // or the console would be a way around client certificates
 	}
+	cfg.Public = cfg.Public || o.tls.RequiresClientCerts() // the certificate is the login
 	if cfg.TLS == nil && !loopback(cfg.Addr) {
 		n.Log.With("server", "console").Warn("other machines can reach the console, and it is not encrypted; use 127.0.0.1, or -tls-cert and access control", "addr", cfg.Addr)
 	}

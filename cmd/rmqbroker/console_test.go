@@ -15,9 +15,11 @@ import (
 
 // consolePage returns the list of topics, or the text of an error.
 func consolePage(t *testing.T, client *tls.Config, args ...string) string {
-	o := mustParse(t, append(args, "-console", "127.0.0.1:0", "-topic", "bills:1", "-namesrv-listen", "127.0.0.1:0", "-listen", "127.0.0.1:0", "-store", t.TempDir())...)
+	o := mustParse(t, append([]string{"-console", "127.0.0.1:0", "-topic", "bills:1", "-namesrv-listen", "127.0.0.1:0", "-listen", "127.0.0.1:0", "-store", t.TempDir()}, args...)...)
 	n, err := start(t.Context(), o, slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
+	if err != nil {
+		return err.Error() + advice(err)
+	}
 	defer func() { require.NoError(t, n.close(context.Background())) }()
 	browser := http.Client{Transport: &http.Transport{TLSClientConfig: client, DisableKeepAlives: true}}
 	resp, err := browser.Get(n.Console.URL() + "/topics")
@@ -56,4 +58,16 @@ func TestConsoleIsAsStrictAsTheBroker(t *testing.T) {
 	client = client.Clone()
 	client.Certificates = nil
 	require.NotContains(t, consolePage(t, client, args...), "bills")
+}
+
+func TestConsoleForOtherMachines(t *testing.T) {
+	const everywhere = "-console=0.0.0.0:0"
+	require.Contains(t, consolePage(t, nil, everywhere), "add -console-public")
+	require.Contains(t, consolePage(t, nil, everywhere, "-console-public"), "bills")
+
+	conf := confFile(t, "authenticationEnabled=true\n"+`initAuthenticationUser={"username":"admin","password":"long-secret"}`)
+	require.Contains(t, consolePage(t, nil, everywhere, "-c", conf), "Log in")
+
+	cert, key, client := certificate(t)
+	require.Contains(t, consolePage(t, client, everywhere, "-tls-cert", cert, "-tls-key", key, "-tls-client-ca", cert), "bills")
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 	task "github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/broker"
+	"github.com/gorocketmq/rocketmq/internal/console"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
@@ -127,6 +128,9 @@ func advice(err error) string {
 	}
 	if errors.Is(err, broker.ErrPeerPort) {
 		return "\nEach process needs its own -member, whose port in dLegerPeers nothing else uses, not even the broker."
+	}
+	if errors.Is(err, console.ErrUnprotected) {
+		return "\nUse -console 127.0.0.1:PORT, turn on access control, or add -console-public."
 	}
 	if errno.AddrInUse(err) {
 		return "\nServers on one machine need different ports; see -listen, -namesrv-listen and -n."

@@ -112,6 +112,8 @@ Flags:
                         print its URL after the ready line;
                         see docs/reference/CONSOLE.md
   -console-write        allow changes in the console, such as sending messages
+  -console-public       let other machines into the console although the broker has
+                        neither access control nor client certificates
   -console-host NAME    a further host name of the console; may be repeated
   -v                    log normal events, too, not only warnings and errors
   -h, -help             print this help
@@ -345,8 +347,8 @@ func (o *options) check() error {
 	addr("-listen", o.broker.Listen)
 	if o.console.Addr != "" {
 		addr("-console", o.console.Addr)
-	} else if o.console.Writable || len(o.console.Hosts) > 0 {
-		errs = append(errs, errors.New("-console-write and -console-host need -console"))
+	} else if o.console.Writable || o.console.Public || len(o.console.Hosts) > 0 {
+		errs = append(errs, errors.New("-console-write, -console-public and -console-host need -console"))
 	}
 	if o.member != "" && !o.broker.Election.Enabled {
 		errs = append(errs, errors.New("-member needs a configuration file with enableDLegerCommitLog=true"))

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"html"
 	"io"
@@ -30,7 +31,7 @@ type visitor struct {
 }
 
 func start(t *testing.T, c *testbroker.Cluster, cfg Config) *visitor {
-	cfg.Addr, cfg.ClientOptions = "127.0.0.1:0", append(c.ClientOptions(), cfg.ClientOptions...)
+	cfg.Addr, cfg.ClientOptions = cmp.Or(cfg.Addr, "127.0.0.1:0"), append(c.ClientOptions(), cfg.ClientOptions...)
 	s, err := Start(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close(context.Background())) })

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,11 +33,22 @@ func (s *Server) recentlyRejected() bool {
 	return time.Since(time.Unix(s.rejectedAt.Load(), 0)) < rejectionLasts
 }
 
-// authenticated sends visitors to the login page if the cluster rejects their session.
+// lacksLogins reports whether the cluster is known to have no server at which visitors could log in.
+func (s *Server) lacksLogins(ctx context.Context) bool {
+	servers, err := s.anonymous.admin.Cluster(ctx)
+	if unauthenticated(err) {
+		return false
+	}
+	behindProxy := errors.Is(err, rocketmq.ErrUnsupported)
+	return behindProxy || slices.ContainsFunc(servers, func(s admin.Server) bool { return s.Err == nil })
+}
+
+// authenticated sends visitors to the login page if the cluster rejects their session, or they need one.
 func (s *Server) authenticated(h handler) handler {
 	return func(ctx context.Context, v *visit) error {
 		anonymous := v.session == s.anonymous
-		if !anonymous || !s.recentlyRejected() {
+		strangersPass := !s.needsLogin && !s.recentlyRejected()
+		if !anonymous || strangersPass {
 			if err := h(ctx, v); !unauthenticated(err) {
 				return err
 			}
@@ -55,6 +67,9 @@ func (s *Server) loginHandler() handler {
 		next := localPath(v.Param("next"))
 		if !s.recentlyRejected() { // a cluster without access control would accept any name
 			if _, err := s.anonymous.admin.Cluster(ctx); !unauthenticated(err) {
+				if s.needsLogin {
+					return errNoLogins
+				}
 				return v.redirect(next)
 			}
 			s.rejectedAt.Store(time.Now().Unix())

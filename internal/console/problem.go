@@ -23,6 +23,7 @@ func (p problem) Error() string { return p.Title + ". " + p.Advice + p.Detail }
 var (
 	errNoPage    = problem{http.StatusNotFound, "Not found", "There is no such page.", ""}
 	errReadOnly  = problem{http.StatusForbidden, "This console is read-only", "Start it with rmqbroker -console-write or rmq console --writable.", ""}
+	errNoLogins  = problem{http.StatusForbidden, "Nobody can log in", "The cluster is down or has no access control. To let everyone in, start the console with rmqbroker -console-public or rmq console --public.", ""}
 	errBusy      = problem{http.StatusServiceUnavailable, "The console is busy", "Try again in a moment.", ""}
 	errBadLogin  = problem{http.StatusForbidden, "Wrong user or password", "", ""}
 	errThrottled = problem{http.StatusTooManyRequests, "Too many failed logins", "Wait a few seconds and try again.", ""}

@@ -249,3 +249,16 @@ func TestConnectionsAreLimited(t *testing.T) {
 	require.NoError(t, err)
 	v.get("/").shows("Overview")
 }
+
+// A cluster that is down at the start of the console may turn out to have no access control.
+func TestOtherMachinesNeedALogin(t *testing.T) {
+	c := testbroker.New(t, testbroker.Topic("orders", 1))
+	c.Kill("broker-a")
+	v := start(t, c, Config{Addr: "0.0.0.0:0"})
+	c.Restart("broker-a")
+	v.get("/topics").has(http.StatusForbidden, "Nobody can log in")
+
+	proxied := testbroker.New(t, testbroker.Proxy())
+	_, err := Start(t.Context(), Config{Addr: "0.0.0.0:0", ClientOptions: proxied.ClientOptions()})
+	require.ErrorIs(t, err, ErrUnprotected)
+}

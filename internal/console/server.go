@@ -32,6 +32,9 @@ type Config struct {
 	Roster *roster.Roster
 	// Writable lets visitors send messages, create topics, reset offsets, skip messages, and resend or discard dead letters.
 	Writable bool
+	// Public lets visitors in without a login although other machines can reach Addr, if the cluster has no
+	// access control. Otherwise such a console shows nothing.
+	Public bool
 	// Hosts are host names under which browsers may reach the console, besides IP addresses,
 	// localhost, the name of this machine and the host of Addr.
 	Hosts []string
@@ -63,12 +66,16 @@ type Server struct {
 
 	sessions   *sessions
 	anonymous  *session
+	needsLogin bool // whatever the cluster allows, because it may be down at the start, or lose its access control later
 	logins     *throttle
 	rejectedAt atomic.Int64 // when the cluster last rejected the anonymous session, in Unix seconds
 }
 
-// Start listens and returns at once. The cluster is not contacted before the first visit. ctx
-// only limits the start.
+// ErrUnprotected is returned by [Start] unless [Config.Public] is set.
+var ErrUnprotected = errors.New("other machines can reach the console, and its visitors cannot log in at the cluster, so everyone could read all messages")
+
+// Start listens and returns. It only contacts the cluster if visitors need a login, to
+// return [ErrUnprotected] if there is none. ctx only limits the start.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	cfg.Addr = cmp.Or(cfg.Addr, "127.0.0.1:8080")
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
@@ -85,6 +92,11 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s.sessions.stuckAfter = cmp.Or(cfg.StuckAfter, doctor.DefaultStuckAfter)
 	if s.anonymous, err = s.sessions.connect("", ""); err != nil {
 		return nil, errors.Join(fmt.Errorf("console: %w", err), l.Close())
+	}
+	s.needsLogin = !cfg.Public && !s.addr.IP.IsLoopback()
+	if s.needsLogin && s.lacksLogins(ctx) {
+		s.tasks.Stop()
+		return nil, errors.Join(ErrUnprotected, l.Close())
 	}
 	s.serve(remoting.LimitListener(l, maxConnections, cfg.Logger))
 	return s, nil

@@ -117,6 +117,9 @@ func (s *Settings) Set(key, value string) (known bool, err error) {
 	return true, err
 }
 
+// RequiresClientCerts reports whether the settings say that clients need a certificate. See also [Settings.Loophole].
+func (s *Settings) RequiresClientCerts() bool { return s.ClientAuth == authRequire }
+
 // Loophole returns why clients can connect without a certificate although the settings
 // require one, or "" if that is not so.
 func (s *Settings) Loophole() string {
