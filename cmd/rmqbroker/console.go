@@ -24,7 +24,7 @@ func (n *servers) startConsole(ctx context.Context, o *options) error {
 	if tls := n.Config.TLS; tls.Required || o.tls.CertPath != "" {
 		cfg.TLS = tls.Accept // or the console would be a way around client certificates
 	}
-	cfg.Public = cfg.Public || o.tls.RequiresClientCerts() // the certificate is the login
+	cfg.Public = cfg.Public || n.Config.TLS.Mutual // the certificate is the login
 	if cfg.TLS == nil && !loopback(cfg.Addr) {
 		n.Log.With("server", "console").Warn("other machines can reach the console, and it is not encrypted; use 127.0.0.1, or -tls-cert and access control", "addr", cfg.Addr)
 	}

@@ -99,8 +99,8 @@ Flags:
                         (default: self-signed)
   -tls-key FILE         private key in PEM format
   -tls-client-ca FILE   require client certificates signed by these CAs (PEM).
-                        Needs -tls-cert, and implies -tls enforcing unless a mode is
-                        set. The broker is a client of the name server, so FILE must
+                        Needs -tls-cert, and implies -tls enforcing.
+                        The broker is a client of the name server, so FILE must
                         accept its certificate, too (or that of tls.client.certPath)
   -grpc ADDR            serve the gRPC clients of RocketMQ 5, for example at
                         127.0.0.1:8081, or :8081 for all interfaces;
@@ -234,7 +234,7 @@ func parse(args []string, help io.Writer) (*options, error) {
 		o.tls.Mode = cmp.Or(o.tls.Mode, "enforcing")
 	}
 	if why := o.tls.Loophole(); why != "" {
-		o.warnings = append(o.warnings, "clients without a certificate are admitted: "+why)
+		return nil, fmt.Errorf("%w: clients without a certificate of your CA would be admitted: %s", errUsage, why)
 	}
 	o.broker.FastPort = *fastPort
 	if *dir != "" {

@@ -100,7 +100,7 @@ var otherKeys = map[string][][2]string{
 		{"tls.server.keyPassword", "no effect; encrypted keys are refused"},
 		{"tls.server.need.client.auth", "whether clients present a certificate: `none`, `optional` or `require`; needs `tls.server.certPath`"},
 		{"tls.server.authClient", "verify the certificates of clients"},
-		{"tls.server.trustCertPath", "CAs for that (PEM)"},
+		{"tls.server.trustCertPath", "CAs for that (PEM); `require` needs both keys, and the mode `enforcing`"},
 		{"tls.enable", "the broker uses TLS to call name servers and other brokers; `enforcing` implies it"},
 		{"tls.client.certPath", "certificate chain for these calls (PEM)"},
 		{"tls.client.keyPath", "its private key (PEM)"},
@@ -135,8 +135,8 @@ var defaults = map[string]string{
 
 	"tls.server.authClient": "`false`", "tls.enable": "`false`", "tls.client.authServer": "`false`", "tls.test.mode.enable": "`false`",
 	"tls.server.mode": "`permissive`", "tls.server.certPath": "self-signed", "tls.server.need.client.auth": "`none`",
-	"tls.server.trustCertPath": "the system's CAs", "tls.client.trustCertPath": "the system's CAs",
-	"tls.client.certPath": "the servers' certificate if they `require` one",
+	"tls.client.trustCertPath": "the system's CAs",
+	"tls.client.certPath":      "the servers' certificate if they `require` one",
 }
 
 func descriptions() []config.Description {

@@ -5,16 +5,20 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
+	"github.com/gorocketmq/rocketmq/internal/test/freeport"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -101,12 +105,66 @@ func TestClientCertificatesThatAreNotEnforced(t *testing.T) {
 		{"-tls", "enforcing", "-c", confFile(t, "tls.server.need.client.auth=require")},
 		{"-tls", "enforcing", "-c", confFile(t, "tls.server.authClient=true\ntls.server.trustCertPath=ca.pem")},
 		{"-tls", "enforcing", "-c", confFile(t, "tls.server.need.client.auth=require\ntls.test.mode.enable=true")},
+		{"-tls", "enforcing", "-c", confFile(t, "tls.server.need.client.auth=require\ntls.server.authClient=true")},
 	} {
-		o := mustParse(t, append(args, files...)...)
-		require.Len(t, o.warnings, 1, args)
-		require.Contains(t, o.warnings[0], "clients without a certificate are admitted")
+		_, err := parse(append(args, files...), io.Discard)
+		require.ErrorIs(t, err, errUsage, args)
+		require.ErrorContains(t, err, "clients without a certificate of your CA would be admitted")
 	}
 	_, err := parse([]string{"-tls-client-ca", "ca.pem"}, io.Discard)
 	require.ErrorIs(t, err, errUsage)
 	require.ErrorContains(t, err, "-tls-cert")
+}
+
+// answers reports whether a port sends a part of its log to an empty slave.
+func answers(t *testing.T, addr string, client *tls.Config) bool {
+	conn, err := net.Dial("tcp", addr)
+	require.NoError(t, err)
+	defer conn.Close()
+	if client != nil {
+		conn = tls.Client(conn, client)
+	}
+	if _, err := conn.Write(make([]byte, 8)); err != nil {
+		return false
+	}
+	const frameHeader = 12 // longer than the alert of TLS
+	_, err = io.ReadFull(conn, make([]byte, frameHeader))
+	return err == nil
+}
+
+// The log must reach a slave with a certificate, and nobody else.
+func TestReplicationNeedsAClientCertificate(t *testing.T) {
+	cert, key, trusted := certificate(t)
+	anonymous := trusted.Clone()
+	anonymous.Certificates = nil
+	flags := []string{"-tls-cert", cert, "-tls-key", key, "-tls-client-ca", cert}
+	const verifying = "tls.client.authServer=true\ntls.client.trustCertPath="
+	haAddr := freeport.Addr(t)
+	_, port, _ := net.SplitHostPort(haAddr)
+	master := startServers(t, t.TempDir(), "haListenPort="+port+"\n"+verifying+cert, flags...)
+	sendAll(t, master, 1, 10, rocketmq.WithTLS(trusted))
+
+	require.False(t, answers(t, haAddr, nil))
+	require.False(t, answers(t, haAddr, anonymous))
+	require.True(t, answers(t, haAddr, trusted))
+
+	slave := startServers(t, t.TempDir(), "brokerRole=SLAVE\nbrokerId=1\n"+verifying+cert, append(flags, "-n", master.NameServer.Addr())...)
+	awaitCopy(t, master, slave)
+}
+
+// The other ports that carry messages refuse a client without a certificate in the handshake.
+func TestAllPortsNeedAClientCertificate(t *testing.T) {
+	cert, key, trusted := certificate(t)
+	anonymous := trusted.Clone()
+	anonymous.Certificates = nil
+	peer := freeport.Addr(t)
+	conf := fmt.Sprintf("enableDLegerCommitLog=true\ndLegerSelfId=n0\ndLegerPeers=n0-%s;n1-%s;n2-%s", peer, freeport.Addr(t), freeport.Addr(t))
+	n := startServers(t, t.TempDir(), conf, "-tls-cert", cert, "-tls-key", key, "-tls-client-ca", cert, "-grpc", "127.0.0.1:0")
+	for _, addr := range []string{n.NameServer.Addr(), n.Broker.Addr(), n.GRPC.Addr(), peer} {
+		conn, err := tls.Dial("tcp", addr, anonymous)
+		require.NoError(t, err)
+		_, err = conn.Read(make([]byte, 1))
+		require.ErrorContains(t, err, "certificate required", addr)
+		_ = conn.Close() // the server has closed it
+	}
 }

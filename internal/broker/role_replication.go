@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/broker/config"
 	"github.com/gorocketmq/rocketmq/internal/broker/ha"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -38,9 +39,17 @@ func listenHA(ctx context.Context, cfg *config.Config, log *slog.Logger) (net.Li
 	return ln, err
 }
 
+// replicationTLS is empty unless clients need certificates, because Apache's brokers replicate without TLS.
+func (b *core) replicationTLS() servertls.Config {
+	if b.cfg.TLS.Mutual {
+		return b.cfg.TLS
+	}
+	return servertls.Config{}
+}
+
 func newSender(b *core) *ha.Sender {
 	return ha.NewSender(ha.SenderConfig{
-		Log: b.store, Clock: b.clock, Liveness: b.cfg.Liveness, Logger: b.log, OnLeave: b.registrar.SlaveLeft,
+		Log: b.store, TLS: b.replicationTLS().Accept, Clock: b.clock, Liveness: b.cfg.Liveness, Logger: b.log, OnLeave: b.registrar.SlaveLeft,
 		Heartbeat: b.cfg.HAHeartbeat, Timeout: b.cfg.HATimeout, MaxLag: b.cfg.MaxReplicaLag,
 	})
 }

@@ -42,7 +42,7 @@ func newSlave(c *core, timers *delay.Timers) *slave {
 		LogEnd: func() int64 { return c.store.LogRange().End }, Offsets: c.offsets, OnMaster: c.releasePulls,
 	})
 	cfg := ha.ReceiverConfig{
-		Log: c.store, Dial: c.cfg.Dial, Master: r.findMaster, Check: r.mayCopyLog,
+		Log: c.store, Dial: c.cfg.Dial, TLS: c.replicationTLS().Dial, Master: r.findMaster, Check: r.mayCopyLog,
 		Clock: c.clock, Liveness: c.cfg.Liveness, Logger: c.log, Timeout: c.cfg.HATimeout,
 	}
 	if cfg.Dial == nil {

@@ -2,6 +2,7 @@ package ha
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -21,6 +22,12 @@ type link struct {
 	stuck   clock.Timer // runs during a write
 	out     net.Buffers
 }
+
+// secured is a TLS connection whose Close does not wait for a peer that accepts no data.
+type secured struct{ *tls.Conn }
+
+// Close closes the connection without an alert.
+func (s secured) Close() error { return s.NetConn().Close() }
 
 func newLink(ctx context.Context, conn net.Conn, c clock.Clock, timeout time.Duration) *link {
 	l := &link{conn: conn, timeout: timeout}

@@ -2,6 +2,7 @@ package ha
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -27,6 +28,8 @@ type ReceiverConfig struct {
 	// which may be a [*DivergedError], the receiver does not connect, and checks again later.
 	// Default: no check.
 	Check func(ctx context.Context) error
+	// TLS, if not nil, encrypts the connections of Dial.
+	TLS *tls.Config
 	// FirstFile returns the start of the oldest file of the master's log. An empty replica then
 	// begins there. Default: it begins with the newest file, like a replica of Apache.
 	FirstFile func(ctx context.Context) (pos int64, err error)
@@ -211,7 +214,20 @@ func (r *Receiver) dial(ctx context.Context, addr string) (net.Conn, error) {
 	defer cancel(nil)
 	timer := r.cfg.Liveness.AfterFunc(r.cfg.Timeout, func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()
-	return r.cfg.Dial(ctx, "tcp", addr)
+	conn, err := r.cfg.Dial(ctx, "tcp", addr)
+	if err != nil || r.cfg.TLS == nil {
+		return conn, err
+	}
+	cfg := r.cfg.TLS.Clone()
+	if cfg.ServerName == "" {
+		cfg.ServerName, _, _ = net.SplitHostPort(addr)
+	}
+	client := tls.Client(conn, cfg)
+	if err := client.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("TLS, which both brokers use if they require client certificates: %w", err)
+	}
+	return secured{client}, nil
 }
 
 func (r *Receiver) update(f func(s *ReceiverState)) {

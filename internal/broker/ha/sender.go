@@ -2,6 +2,7 @@ package ha
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -36,6 +37,8 @@ var (
 // SenderConfig configures a [Sender]. Only Log is required.
 type SenderConfig struct {
 	Log MasterLog
+	// TLS, if not nil, is required of replicas.
+	TLS *tls.Config
 	// Clock is the clock of store times. Default: the system's clock.
 	Clock clock.Clock
 	// Liveness is used for heartbeats and timeouts. Default: Clock.
@@ -232,6 +235,9 @@ func (s *Sender) Drain(ctx context.Context) error {
 
 // serve serves one connection until it ends.
 func (s *Sender) serve(ctx context.Context, conn net.Conn) {
+	if s.cfg.TLS != nil {
+		conn = secured{tls.Server(conn, s.cfg.TLS)}
+	}
 	l := newLink(ctx, conn, s.cfg.Liveness, s.cfg.Timeout)
 	r := newReplica(s, l)
 	err := r.begin()

@@ -22,6 +22,9 @@ type Config struct {
 	Accept *tls.Config
 	// Required refuses plain connections. It has no effect without Accept.
 	Required bool
+	// Mutual says that Accept admits only clients with a certificate. Replication then uses
+	// Accept and Dial, too, or its port would be a way around that. Apache's brokers cannot do that.
+	Mutual bool
 	// Dial encrypts the connections that a broker makes to its name servers.
 	// Nil means plain connections, which name servers refuse if they require
 	// TLS.

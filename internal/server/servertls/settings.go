@@ -117,9 +117,6 @@ func (s *Settings) Set(key, value string) (known bool, err error) {
 	return true, err
 }
 
-// RequiresClientCerts reports whether the settings say that clients need a certificate. See also [Settings.Loophole].
-func (s *Settings) RequiresClientCerts() bool { return s.ClientAuth == authRequire }
-
 // Loophole returns why clients can connect without a certificate although the settings
 // require one, or "" if that is not so.
 func (s *Settings) Loophole() string {
@@ -133,6 +130,8 @@ func (s *Settings) Loophole() string {
 		return "none is asked for without tls.server.certPath, or with tls.test.mode.enable"
 	case !s.CheckClients:
 		return "they can make one themselves, because it is not verified without tls.server.authClient=true"
+	case s.ClientCAPath == "":
+		return "a certificate of any public CA is accepted without tls.server.trustCertPath"
 	}
 	return ""
 }
@@ -149,6 +148,7 @@ func (s *Settings) Load(log *slog.Logger) (Config, error) {
 			return Config{}, err
 		}
 		cfg.Accept, cfg.Required = accept, s.Mode == modeEnforcing
+		cfg.Mutual = cfg.Required && s.ClientAuth == authRequire
 	}
 	if s.Dial || cfg.Required {
 		dial, err := s.dial(log)
