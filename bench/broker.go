@@ -67,11 +67,15 @@ func startBroker(ctx context.Context, s settings, kind string, w workload) (b *b
 	return b, nil
 }
 
-// launchOurs starts rmqbroker with additional settings and waits until it is ready.
+// launchOurs starts rmqbroker with additional settings and waits until it is ready. Unless they
+// say otherwise, it uses ASYNC_FLUSH, like the brokers and the earlier commits that it is compared with.
 func launchOurs(ctx context.Context, s settings, conf string) (*broker, error) {
 	b, err := newBroker(s)
 	if err != nil {
 		return nil, err
+	}
+	if !strings.Contains(conf, "flushDiskType=") {
+		conf = "flushDiskType=ASYNC_FLUSH\n" + conf
 	}
 	file := filepath.Join(b.dir, "broker.conf")
 	err = os.WriteFile(file, []byte(conf), 0o600)

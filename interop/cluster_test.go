@@ -73,8 +73,8 @@ func startNamesrv(t *testing.T, version string, settings ...string) (addr string
 	return addr
 }
 
-// keepFiles stops rmqbroker from deleting unread messages when this machine's disk is 85% full.
-const keepFiles = "cleanFileForciblyEnable=false"
+// asyncFlush gives rmqbroker the default of Apache's broker, with which it is compared.
+const asyncFlush = "flushDiskType=ASYNC_FLUSH"
 
 // startApacheBroker starts Apache's broker of one version at c.broker on a store,
 // with additional settings, and waits until the name server lists it.
@@ -138,7 +138,7 @@ func startOursWith(t *testing.T, flags, settings []string) *cluster {
 		"autoCreateSubscriptionGroup=true",
 		"traceTopicEnable=true",
 		"recallMessageEnable=true",
-		keepFiles,
+		asyncFlush,
 	}, slices.Concat(soonChecked, settings)...), "\n")+"\n")
 	c := &cluster{
 		name:    "rmqbroker",

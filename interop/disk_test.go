@@ -83,7 +83,7 @@ func (d *disk) ours(t *testing.T) *server {
 func (d *disk) launch(t *testing.T) *server {
 	t.Helper()
 	conf := filepath.Join(filepath.Dir(d.store), "ours.conf")
-	lines := append([]string{"brokerClusterName=" + clusterName, "brokerName=" + d.c.called(), keepFiles}, smallFiles...)
+	lines := append([]string{"brokerClusterName=" + clusterName, "brokerName=" + d.c.called(), asyncFlush}, smallFiles...)
 	writeFile(t, conf, strings.Join(append(lines, d.more...), "\n")+"\n")
 	s, _ := startServer(t, "rmqbroker", "rmqbroker ready", exec.Command(goBuild(t, "..", "./cmd/rmqbroker"),
 		"-namesrv-listen", "none", "-n", d.c.namesrv, "-listen", d.c.broker, "-store", d.store, "-c", conf))

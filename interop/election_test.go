@@ -55,7 +55,7 @@ func failOver(t *testing.T, version string) {
 	g.members = []*member{{name: java + version}}
 	g.process(g.members[0], apache.Java(javaHome(t, "consume"), javaClasses(t, version), flags,
 		"Consume", e.namesrv, g.name, g.sender.topic, "concurrently", "-1"))
-	sameLogs(first, theirs, ours) // empty slaves only copy the newest file
+	sameLogs(first, theirs, ours) // before the load, so that both slaves follow from the beginning
 
 	p := startJavaLoad(t, version, e.namesrv, g.sender.topic)
 	// flow waits until the consumer has 50 messages that are sent from now on.
@@ -111,7 +111,7 @@ func startElected(t *testing.T, version string) *elected {
 	peers := fmt.Sprintf("dLegerPeers=n0-127.0.0.1:%d;n1-127.0.0.1:%d;n2-127.0.0.1:%d", freeport.Port(t), freeport.Port(t), freeport.Port(t))
 	for _, name := range []string{"n0", "n1", "n2"} {
 		// A busy machine must not cause elections, and only elections may cause registrations.
-		b := e.broker(name, "enableDLegerCommitLog=true", peers, "dLegerSelfId="+name, "electionTimeoutMillis=3000", "registerNameServerPeriod=60000")
+		b := e.broker(name, "enableDLegerCommitLog=true", "flushDiskType=SYNC_FLUSH", peers, "dLegerSelfId="+name, "electionTimeoutMillis=3000", "registerNameServerPeriod=60000")
 		b.running = b.launch(t)
 		e.members = append(e.members, b)
 	}

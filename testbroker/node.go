@@ -136,7 +136,7 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	if cfg.syncReplication {
 		n.masterRole = brokerconfig.SyncMaster
 	}
-	n.cfg.SlaveRead, n.cfg.FromFirstFile = true, true // unlike Apache's defaults
+	n.cfg.SlaveRead = true // unlike Apache's default
 	n.cfg.HAHeartbeat, n.cfg.HATimeout = time.Second, 5*time.Second
 	n.cfg.Logger = cfg.logger.With("server", n.name)
 	n.tap = newTap(f, n.name, cfg.servers.Accept, n.cfg.Logger)
@@ -185,8 +185,8 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	if size := mfile.SequenceFileSize(n.cfg.Store.FS, filepath.Join(cfg.dir, brokerName, "commitlog")); size > 0 {
 		n.cfg.Store.CommitLogFileSize = size
 	}
+	n.cfg.Store.NoForcedClean = cfg.quota > 0 // FillDisk shows what Apache's broker deletes
 	if cfg.quota > 0 {
-		n.cfg.Store.NoForcedClean = true
 		n.cfg.Store.CleanInterval = 100 * time.Millisecond
 		n.cfg.Store.DiskUsage = func(dir string) (float64, error) { return n.quotaUsed(dir, cfg.quota) }
 	}

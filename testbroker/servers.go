@@ -153,7 +153,7 @@ func (c *Cluster) SetAutoCreate(on bool) {
 // FillDisk makes a broker believe that the given part of its disk is in use,
 // from 0 to 1. Above 0.9 it refuses messages with [rocketmq.ErrUnavailable].
 // Above 0.85 it removes the oldest files of its commit log every second, as
-// in production, but never the newest; see [SegmentSize]. The real disk is
+// Apache's broker does, but never the newest; see [SegmentSize]. The real disk is
 // ignored, and without FillDisk the broker believes that its disk is empty.
 func (c *Cluster) FillDisk(server string, ratio float64) {
 	c.helper()

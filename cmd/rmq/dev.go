@@ -89,7 +89,7 @@ func dev(ctx context.Context, c *call) (err error) {
 	if err := d.chooseDir(c.cmd.String("dir")); err != nil {
 		return err
 	}
-	n := &node.Node{Config: devConfig(d.Dir), Log: log}
+	n := &node.Node{Config: devConfig(d.Dir, c.cmd.String("dir") != ""), Log: log}
 	if err := imitateApache(c, n, &grpc); err != nil {
 		return err
 	}
@@ -176,13 +176,14 @@ func (d *devCluster) chooseDir(dir string) (err error) {
 	return nil
 }
 
-// devConfig returns the configuration of the broker.
-func devConfig(dir string) config.Config {
+// devConfig returns the configuration of the broker. kept says that dir outlives the process.
+func devConfig(dir string, kept bool) config.Config {
 	cfg := config.Default()
 	cfg.TraceTopic, cfg.Recall, cfg.PropertyFilter = true, true, true
 	cfg.Name, cfg.Store.Dir = devBroker, dir
+	cfg.Store.SyncFlush = kept
 	// The disk of a laptop is often fuller than a server would allow.
-	cfg.Store.DiskCleanPercent, cfg.Store.DiskFullPercent = 100, 99
+	cfg.Store.DiskFullPercent = 99
 	return cfg
 }
 

@@ -124,3 +124,14 @@ func TestConsoleForOtherMachines(t *testing.T) {
 	_, url, _ := strings.Cut(next(), " is at ")
 	require.Contains(t, page(t, url), "broker-a")
 }
+
+// A directory that is kept must survive a power failure. A temporary one need not wait for the disk.
+func TestDevFlushesKeptData(t *testing.T) {
+	slow.Test(t)
+	for flags, want := range map[string]string{"": "ASYNC_FLUSH", "--dir '" + t.TempDir() + "'": "SYNC_FLUSH"} {
+		s := newShell(t)
+		_, stop := s.startDev(flags + freePorts)
+		s.ok("cluster config get broker-a flushDiskType", `\b`+want)
+		stop()
+	}
+}

@@ -49,7 +49,7 @@ func TestNearMissOfAGuaranteeStopsTheStart(t *testing.T) {
 	for line, meant := range map[string]string{
 		"aclEnabled=true": "aclEnable", "ACL_ENABLE=yes": "aclEnable", "enableAcl=true": "aclEnable", "\u00a0aclEnable=true": "aclEnable",
 		"aclEnable\uff1dtrue": "aclEnable", "export aclEnable=true": "aclEnable", "authenticationEnable=true": "authenticationEnabled",
-		"flushDiskTyp=SYNC_FLUSH": "flushDiskType", "tls.server.mod=enforcing": "tls.server.mode",
+		"flushDiskTyp=ASYNC_FLUSH": "flushDiskType", "tls.server.mod=enforcing": "tls.server.mode",
 		"enableDLedgerCommitLog=true": "enableDLegerCommitLog", "fileReserveTime=720": "fileReservedTime",
 	} {
 		assert.ErrorContains(t, refusal(t, line), "did you mean "+meant+"?", line)

@@ -27,7 +27,7 @@ func TestKillMaster(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, ns.Close(context.Background())) }()
 	args := func(role string, id int) []string {
-		conf := killConf + fmt.Sprintf("syncFromLastFile=false\nbrokerRole=%s\nbrokerId=%d\n", role, id)
+		conf := killConf + fmt.Sprintf("brokerRole=%s\nbrokerId=%d\n", role, id)
 		return []string{"-n", ns.Addr(), "-listen", "127.0.0.1:0", "-fast-port=false", "-store", t.TempDir(), "-c", confFile(t, conf)}
 	}
 	masterArgs, slaveArgs := args("SYNC_MASTER", 0), args("SLAVE", 1)

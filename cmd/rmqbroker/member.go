@@ -23,9 +23,6 @@ func memberDefaults(cfg *config.Config, props []conffile.Entry) {
 	has := func(key string) bool {
 		return slices.ContainsFunc(props, func(p conffile.Entry) bool { return p.Key == key })
 	}
-	if !has("flushDiskType") {
-		cfg.Store.SyncFlush = true // so that the group survives a power failure of all members
-	}
 	for _, p := range cfg.Election.Peers {
 		if p.Name == cfg.Election.Self && !has("bindAddress") && !has("brokerIP1") {
 			// Otherwise members on different machines would all register as 127.0.0.1.

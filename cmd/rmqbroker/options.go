@@ -147,8 +147,8 @@ same name servers, and these keys. Each needs its own dLegerSelfId and store:
   enableDLegerCommitLog=true
   dLegerPeers=n0-10.0.0.1:40911;n1-10.0.0.2:40911;n2-10.0.0.3:40911
 
-By default, a member uses SYNC_FLUSH and listens on its host in dLegerPeers. It
-prints the ready line without waiting for the others, and logs each new leader.
+By default, a member listens on its host in dLegerPeers. It prints the ready
+line without waiting for the others, and logs each new leader.
 
 Examples:
   rmqbroker

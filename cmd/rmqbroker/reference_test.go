@@ -121,7 +121,6 @@ var defaults = map[string]string{
 	"brokerIP2":               "`brokerIP1`",
 	"namesrvAddr":             "its own name server; with this key, that needs `-namesrv-listen`",
 	storeKey:                  "see [above](#configuration-keys)",
-	"flushDiskType":           "`ASYNC_FLUSH`; for a member `SYNC_FLUSH`",
 	"haListenPort":            "`listenPort` + 1; none with access control",
 	"haMasterAddress":         "what the name servers say",
 	"dLegerGroup":             "`brokerName`",

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/wait"
@@ -33,6 +34,11 @@ type Container struct {
 func Run(ctx context.Context, image string, opts ...testcontainers.ContainerCustomizer) (*Container, error) {
 	defaults := []testcontainers.ContainerCustomizer{
 		testcontainers.WithExposedPorts(grpcPort, namesrvPort, brokerPort),
+		// The data of a test need not survive a power failure, so sends need not wait for the disk.
+		testcontainers.WithFiles(testcontainers.ContainerFile{
+			Reader: strings.NewReader("flushDiskType=ASYNC_FLUSH\n"), ContainerFilePath: "/test.conf", FileMode: 0o644,
+		}),
+		testcontainers.WithCmdArgs("-c", "/test.conf"),
 		testcontainers.WithWaitStrategy(
 			wait.ForLog("rmqbroker ready"),
 			wait.ForListeningPort(grpcPort).SkipInternalCheck(), // the image has no shell

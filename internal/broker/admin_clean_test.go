@@ -84,6 +84,7 @@ func TestCleanedUpQueue(t *testing.T) {
 	c := clock.NewManual(testStart)
 	b := startBroker(t, withClock(c), withDisk(&g), func(cfg *Config) {
 		cfg.Store.CommitLogFileSize = 64 << 10
+		cfg.Store.NoForcedClean = false
 		cfg.Store.DeleteBatch = 1000
 		cfg.Store.DeleteInterval = time.Millisecond
 	})
@@ -140,7 +141,7 @@ func TestExpiredFilesAreDeletedOnRequest(t *testing.T) {
 func TestCleaningOfUnusedQueues(t *testing.T) {
 	var g gauge
 	c := clock.NewManual(testStart)
-	b := startBroker(t, withClock(c), withDisk(&g), func(cfg *Config) { cfg.Store.CommitLogFileSize = 64 << 10 })
+	b := startBroker(t, withClock(c), withDisk(&g), configured(t, "mappedFileSizeCommitLog=65536\ncleanFileForciblyEnable=true"))
 	p := dial(t, b)
 	for _, topic := range []string{"Kept", "Gone", "Later", "U"} {
 		require.NoError(t, b.CreateTopic(t.Context(), topic, 2))
@@ -269,7 +270,7 @@ cleanFileForciblyEnable=false
 	d, err := config.Default().WithDefaults()
 	require.NoError(t, err)
 	text = string(d.Properties())
-	for _, line := range []string{"deleteWhen=04\n", "fileReservedTime=72\n", "cleanFileForciblyEnable=true\n", "diskMaxUsedSpaceRatio=75\n"} {
+	for _, line := range []string{"deleteWhen=04\n", "fileReservedTime=72\n", "cleanFileForciblyEnable=false\n", "diskMaxUsedSpaceRatio=75\n"} {
 		require.Contains(t, text, line)
 	}
 }

@@ -25,6 +25,7 @@ func testConfig(opts ...func(*Config)) Config {
 	c := config.Default()
 	c.Name, c.Listen, c.FastPort = "broker-a", "127.0.0.1:0", false
 	c.Store.Dir, c.Store.FS = "/store", mfile.NewMemory()
+	c.Store.SyncFlush = false                                           // tests turn it on where it matters
 	c.Store.DiskUsage = func(string) (float64, error) { return 0, nil } // do not depend on the disk of this machine
 	for _, o := range opts {
 		o(&c)

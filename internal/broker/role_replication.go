@@ -50,7 +50,7 @@ func (b *core) replicationTLS() servertls.Config {
 func newSender(b *core) *ha.Sender {
 	return ha.NewSender(ha.SenderConfig{
 		Log: b.store, TLS: b.replicationTLS().Accept, Clock: b.clock, Liveness: b.cfg.Liveness, Logger: b.log, OnLeave: b.registrar.SlaveLeft,
-		Heartbeat: b.cfg.HAHeartbeat, Timeout: b.cfg.HATimeout, MaxLag: b.cfg.MaxReplicaLag,
+		Heartbeat: b.cfg.HAHeartbeat, Timeout: b.cfg.HATimeout, MaxLag: b.cfg.MaxReplicaLag, FromFirstFile: b.cfg.FromFirstFile,
 	})
 }
 

@@ -252,7 +252,8 @@ func TestSwitchoverUnderLoad(t *testing.T) {
 // the queue continues where its consumers are.
 func TestQueueThatTheSlaveDoesNotHave(t *testing.T) {
 	ns := realNameServer(t)
-	m := startBroker(t, withNameServers(ns), withSlaves, fewBytes)
+	lastFile := configured(t, "syncFromLastFile=true")
+	m := startBroker(t, withNameServers(ns), withSlaves, fewBytes, lastFile)
 	p := dial(t, m)
 	for i := range 5 {
 		p.send(m, "T", 0, strconv.Itoa(i))
@@ -262,7 +263,7 @@ func TestQueueThatTheSlaveDoesNotHave(t *testing.T) {
 	for m.store.LogRange().LastFile == 0 {
 		p.send(m, "T", 1, string(make([]byte, 10_000)))
 	}
-	s := startBroker(t, withNameServers(ns), withSlaves, fewBytes, asSlave(1))
+	s := startBroker(t, withNameServers(ns), withSlaves, fewBytes, lastFile, asSlave(1))
 	replicated(t, m, s)
 	require.Zero(t, s.store.MaxOffset("T", 0))
 	require.NoError(t, s.CopyTables(t.Context()))

@@ -33,7 +33,7 @@ groups:
         for: 5m
         keep_firing_for: 5m
         annotations:
-          summary: "By default, {{ $labels.instance }} deletes messages early at 85% and refuses new ones at 90%."
+          summary: "By default, {{ $labels.instance }} refuses messages at 90%. Apache's broker also deletes unread ones at 85%."
       - alert: RocketMQStoreRefusesMessages
         # increase() needs two samples in its range. The second part is for a counter that is new, or has changed while scrapes failed.
         expr: |

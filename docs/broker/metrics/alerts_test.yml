@@ -244,7 +244,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: rocketmq, cluster: C, node_id: broker-a, instance: a}
             exp_annotations:
-              summary: "By default, a deletes messages early at 85% and refuses new ones at 90%."
+              summary: "By default, a refuses messages at 90%. Apache's broker also deletes unread ones at 85%."
       - eval_time: 20m
         alertname: RocketMQStoreDamaged
         exp_alerts:

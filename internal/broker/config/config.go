@@ -28,8 +28,8 @@ import (
 // DefaultTransactionTimeout is the default of [Config.TransactionTimeout].
 const DefaultTransactionTimeout = 6 * time.Second
 
-// Config configures a broker. Start from [Default], which has the defaults of Apache's
-// BrokerConfig; in the zero value auto-creation and long polling are off. Where a comment only names
+// Config configures a broker. Start from [Default], which has the defaults of
+// rmqbroker; in the zero value auto-creation and long polling are off. Where a comment only names
 // a key of broker.conf, keys.go has the meaning.
 type Config struct {
 	Name    string // brokerName
@@ -180,8 +180,9 @@ type Config struct {
 	ExtraTables []persist.File
 }
 
-// Default returns the configuration of an Apache broker without a configuration file, on the
-// loopback address.
+// Default returns the configuration of a broker without a configuration file, on the loopback address.
+// It differs from Apache's where that loses messages: it flushes before it confirms, deletes nothing
+// that has not expired, and copies the whole log to a new slave.
 func Default() Config {
 	name, err := os.Hostname()
 	if err != nil || wire.ValidateTopic(name) != nil {
@@ -191,6 +192,7 @@ func Default() Config {
 		Name: name, Cluster: "DefaultCluster", Listen: "127.0.0.1:10911", FastPort: true,
 		AutoCreateTopic: true, AutoCreateGroup: true, ClusterTopic: true, BrokerTopic: true, TraceOn: true,
 		LongPolling: true, NotifyChanges: true, StoreReplies: true, ServerSideReset: true,
+		FromFirstFile: true, Store: store.Config{SyncFlush: true, NoForcedClean: true},
 	}
 }
 
@@ -286,6 +288,9 @@ func (c *Config) Warnings() (all []string) {
 	} else if size >= wire.DefaultMaxFrame {
 		all = append(all, fmt.Sprintf("maxMessageSize=%d: producers and all consumers of messages above 16 MiB need a higher frame limit "+
 			"(rocketmq.WithMaxFrame; in Java, com.rocketmq.remoting.frameMaxLength)", size))
+	}
+	if limit := c.Store.DiskCleanPercent; c.Store.NoForcedClean && limit > 0 && limit < 100 {
+		all = append(all, "diskSpaceCleanForciblyRatio has no effect without cleanFileForciblyEnable=true")
 	}
 	if c.InSyncReplicas > 1 && c.Role == AsyncMaster {
 		all = append(all, "inSyncReplicas has no effect without brokerRole=SYNC_MASTER")

@@ -11,7 +11,7 @@ import (
 )
 
 // Election configures a member of a group that elects its master. Members ignore Config.Role and
-// Config.ID, and serve consumers even without Config.SlaveRead. Set Config.Store.SyncFlush too, or
+// Config.ID, and serve consumers even without Config.SlaveRead. Keep Config.Store.SyncFlush, or
 // the group does not survive a power failure of a majority.
 type Election struct {
 	Enabled bool          // enableDLegerCommitLog

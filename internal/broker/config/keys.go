@@ -230,9 +230,9 @@ func sections() []section {
 			{percent("diskMaxUsedSpaceRatio", func(c *Config) *int { return &c.Store.DiskMaxPercent }),
 				"percentage of the disk in use above which they are deleted at any hour; 100: never"},
 			{percent("diskSpaceCleanForciblyRatio", func(c *Config) *int { return &c.Store.DiskCleanPercent }),
-				"percentage above which the oldest files are deleted before they expire; 100: never"},
+				"with `cleanFileForciblyEnable`, percentage above which the oldest files are deleted; 100: never"},
 			{inverted("cleanFileForciblyEnable", func(c *Config) *bool { return &c.Store.NoForcedClean }),
-				"`false` keeps files until they expire, however full the disk is"},
+				"`true` deletes files before they expire, consumed or not, if the disk is that full"},
 			{percent("diskSpaceWarningLevelRatio", func(c *Config) *int { return &c.Store.DiskFullPercent }),
 				"percentage above which messages are refused; 100: never"},
 			{millis("cleanResourceInterval", func(c *Config) *time.Duration { return &c.Store.CleanInterval }),
@@ -262,13 +262,13 @@ func sections() []section {
 				c.HAListen = ":" + v
 				return checkPort(v)
 			}},
-				"port at which slaves copy the log, without a password; empty: none"},
+				"port at which slaves copy the log, without a password; with TLS if clients need certificates; empty: none"},
 			{checked(checkHost, text("brokerIP2", func(c *Config) *string { return &c.HAAdvertiseHost })),
 				"host under which slaves reach that port"},
 			{checked(checkAddr, text("haMasterAddress", func(c *Config) *string { return &c.HAMaster })),
 				"host:port from which a slave copies the log"},
 			{inverted("syncFromLastFile", func(c *Config) *bool { return &c.FromFirstFile }),
-				"an empty slave begins with the master's last file; `false` copies the whole log"},
+				"`true` on both: an empty slave begins with the master's last file, and lacks older messages"},
 			{number("inSyncReplicas", func(c *Config) *int { return &c.InSyncReplicas }),
 				"brokers, including itself, that a `SYNC_MASTER` waits for; 0: one slave, as in Apache 4.9"},
 			// Unlike in Apache, this needs no enableSlaveActingMaster. Below minInSyncReplicas, a message is

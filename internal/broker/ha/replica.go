@@ -72,6 +72,9 @@ func (r *replica) begin() error {
 	r.start, r.reported = pos, pos
 	if pos == 0 {
 		r.start = log.LastFile
+		if r.s.cfg.FromFirstFile {
+			r.start = log.Begin
+		}
 	}
 	r.sent.Store(r.start)
 	r.acked.Store(r.start)

@@ -47,6 +47,9 @@ type SenderConfig struct {
 	// OnLeave is called when the connection of a replica has ended. It must not block.
 	OnLeave func()
 
+	// FromFirstFile gives the whole log to an empty replica that names no position, as Apache's do.
+	// By default it gets the newest file.
+	FromFirstFile bool
 	// BatchBytes is how much of the log is sent at once to a replica that lags
 	// (haTransferBatchSize). Default: 256 KiB; at most 1 MiB.
 	BatchBytes int

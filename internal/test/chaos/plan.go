@@ -71,7 +71,7 @@ func (p plan) newEpisode(r *rand.Rand, n int) (e episode) {
 }
 
 // anyDisk makes brokers independent of how full the disk of this machine is.
-const anyDisk = "cleanFileForciblyEnable=false\ndiskSpaceWarningLevelRatio=99\n"
+const anyDisk = "diskSpaceWarningLevelRatio=99\n"
 
 // settings returns lines of broker.conf: small files, and frequent checks of disks and transactions.
 func (p plan) settings() string {

@@ -49,7 +49,8 @@ func buildBroker(t *testing.T) string {
 func startVictim(t *testing.T, program string) *victim {
 	v := &victim{t: t, certs: newCertificates(t)}
 	file := v.certs.file
-	conf := fmt.Sprintf(`authenticationEnabled=true
+	conf := fmt.Sprintf(`flushDiskType=ASYNC_FLUSH
+authenticationEnabled=true
 authorizationEnabled=true
 initAuthenticationUser={"username":%q,"password":%q}`, user, password)
 	require.NoError(t, os.WriteFile(file("broker.conf"), []byte(conf), 0o600))
