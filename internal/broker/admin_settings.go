@@ -15,10 +15,11 @@ import (
 // Body read: lines of key=value, as in broker.conf, with the keys that [config.ParseChanges] accepts.
 //
 // Answers: 0 when all settings have changed; 1 if none has: malformed, another key, or the role
-// cannot change; the remark says why.
+// cannot change. It is also 1 if all have changed, but a longer retention cannot be saved. The remark says why.
 //
-// Unlike Apache: broker.conf is not written, so changes end with the process. Keys that would have
-// no effect are refused. brokerRole=SLAVE without brokerId is enough, because mqadmin sends one key
+// Unlike Apache: broker.conf is not written, so changes end with the process, except for a longer
+// [retention]. Keys that would have no effect are refused.
+// brokerRole=SLAVE without brokerId is enough, because mqadmin sends one key
 // at a time: the id is then that of the last time when this broker was a slave, or 1.
 
 // current returns the configuration with the changes so far. It is immutable.
@@ -60,7 +61,10 @@ func (b *Broker) updateConfig(conf string) error {
 			b.registrar.ResetPermission()
 		}
 		b.reconfigure(next)
-		b.log.Warn("settings changed; broker.conf must say the same before the next restart", "settings", live)
+		b.log.Warn("settings changed; except for a longer retention, broker.conf must say the same before the next restart", "settings", live)
+		if err := b.retention.save(next); err != nil {
+			return fmt.Errorf("the settings have changed, but a restart would undo that and may delete messages; put them into broker.conf: %w", err)
+		}
 	}
 	return err
 }

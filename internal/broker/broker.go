@@ -44,6 +44,8 @@ type Broker struct {
 	servers []*remoting.Server // of the broker's port and, if it is served, the fast port
 	metrics *prom.Server       // nil if disabled
 
+	retention *retention
+
 	sends sync.Pool // *sendOp
 	pulls sync.Pool // *pullOp
 
@@ -118,10 +120,19 @@ func assemble(ctx context.Context, cfg *config.Config, log *slog.Logger, ls *lis
 	if err != nil {
 		return nil, err
 	}
+	kept, err := restoreRetention(cfg)
+	if err != nil {
+		return nil, err
+	}
 	var arrivals arrivals
 	st, err := openStore(cfg, log, id.host, arrivals.notify)
 	if err != nil {
 		return nil, err
+	}
+	if err := kept.save(cfg); err != nil { // it drops the changes that broker.conf has replaced
+		log.Error("starting although "+retentionFile+" cannot be written", "err", err)
+	} else if len(kept.saved) > 0 {
+		log.Warn("messages are kept longer than the configuration says, as it was set while the broker ran", "settings", kept.saved)
 	}
 	c, err := newCore(cfg, log, id, st)
 	if err != nil {
@@ -157,7 +168,7 @@ func assemble(ctx context.Context, cfg *config.Config, log *slog.Logger, ls *lis
 		return nil, errors.Join(err, m.timers.Close(), closeUnused(st))
 	}
 	b := &Broker{
-		core: c, master: m, slave: slave, workers: remoting.NewWorkers(workers, workerQueue),
+		core: c, master: m, slave: slave, retention: kept, workers: remoting.NewWorkers(workers, workerQueue),
 		changing: run.NewTurn(), ended: make(chan struct{}),
 	}
 	if ls.ha != nil {
