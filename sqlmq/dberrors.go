@@ -70,7 +70,7 @@ func (d Dialect) refusedCommit(err error) bool {
 		return true
 	}
 	if d != PostgreSQL {
-		return d.is(err, "", "1213,3101", "")
+		return d.is(err, "", "1213,3101", "FOREIGN KEY constraint failed,database is locked,SQLITE_BUSY")
 	}
 	// A trigger can raise any code. These codes leave the outcome open, because they say so, or report
 	// a failure of the connection, the server, a pooler or a foreign server.

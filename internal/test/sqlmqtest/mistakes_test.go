@@ -272,6 +272,20 @@ func TestDeferredConstraintIsARollback(t *testing.T) {
 	})
 }
 
+func TestDeferredForeignKeyOfSQLiteIsARollback(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		e = e.with("_pragma=foreign_keys(1)")
+		e.exec("CREATE TABLE shows (id INTEGER PRIMARY KEY)")
+		e.exec("CREATE TABLE seats (show INTEGER REFERENCES shows DEFERRABLE INITIALLY DEFERRED)")
+		err := e.store.Transact(e.ctx, func(ctx context.Context, tx *sql.Tx) error {
+			return errorOf(tx.ExecContext(ctx, "INSERT INTO seats VALUES (1)"))
+		})
+		require.ErrorContains(t, err, "FOREIGN KEY")
+		require.NotErrorIs(t, err, sqlmq.ErrCommitUnknown)
+		require.Zero(t, e.count("seats"))
+	})
+}
+
 func TestDeferredTriggerIsARollback(t *testing.T) {
 	on(t, []target{postgres, pq, bun}, func(t *testing.T, e *env) {
 		e.exec(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'refused' USING ERRCODE = NEW.name; END $$`)
