@@ -114,6 +114,9 @@ func (s *Store) checkForRepair(ctx context.Context) error {
 func (s *Store) checkDatabase(ctx context.Context) error {
 	var warnings []string
 	err := s.read(ctx, func(v *snapshot) error {
+		if err := v.refuseTiDB(); err != nil {
+			return err
+		}
 		var version int
 		switch err := v.one("SELECT version FROM {meta} WHERE id = 1", nil, &version); {
 		case errors.Is(err, sql.ErrNoRows):
@@ -156,6 +159,22 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 	}
 	if !s.databaseChecked.Swap(true) && len(warnings) > 0 {
 		s.log.Warn("the database is not set up for production", "problems", strings.Join(warnings, "; "))
+	}
+	return nil
+}
+
+// refuseTiDB goes by the name, because TiDB accepts all statements, and calls its engine InnoDB.
+func (v *snapshot) refuseTiDB() error {
+	if v.dialect != MySQL {
+		return nil
+	}
+	var version string
+	if err := v.one("SELECT VERSION()", nil, &version); err != nil {
+		return err
+	}
+	if strings.Contains(version, "TiDB") {
+		return fmt.Errorf("%w: TiDB is not supported: its ids have no order, and SKIP LOCKED takes no lock, "+
+			"so messages would lose their order and cancelled timers would be sent", ErrSchema)
 	}
 	return nil
 }

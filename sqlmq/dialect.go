@@ -13,7 +13,7 @@ type Dialect uint8
 // The supported databases.
 const (
 	PostgreSQL Dialect = iota + 1
-	MySQL              // MySQL 8 and MariaDB 10.3 or later, with InnoDB
+	MySQL              // MySQL 8 and MariaDB 10.3 or later, with InnoDB; not TiDB
 	SQLite             // 3.32 or later
 )
 

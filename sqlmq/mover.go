@@ -8,7 +8,10 @@ package sqlmq
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
@@ -185,14 +188,19 @@ func (s *Store) moveInSteps(ctx context.Context, due string, limit int) (moved i
 	// At a higher level, MySQL would lock gaps of the index, and new timers would wait.
 	begin := s.dialect.pick("", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; START TRANSACTION", "BEGIN IMMEDIATE")
 	err = s.inTransaction(ctx, begin, sql.LevelReadCommitted, func(v *snapshot) error {
-		var ids []any
+		var ids, messageIDs []any
 		var id []byte
-		if err := v.each("SELECT id "+due, []any{limit}, []any{&id}, func() { ids = append(ids, id) }); err != nil {
+		var messageID string
+		err := v.each("SELECT id, message_id "+due, []any{limit}, []any{&id, &messageID}, func() {
+			ids = append(ids, id)
+			messageIDs = append(messageIDs, messageID)
+		})
+		if err != nil {
 			return err
 		}
 		moved = int64(len(ids))
 		if limit == 0 {
-			ids = []any{[]byte("0")} // No timer has this id.
+			ids, messageIDs = []any{[]byte("0")}, []any{"0"} // No timer has this id.
 		}
 		if len(ids) == 0 {
 			return nil
@@ -200,8 +208,27 @@ func (s *Store) moveInSteps(ctx context.Context, due string, limit int) (moved i
 		if _, err := v.conn.ExecContext(ctx, s.script(insertMoved+s.fromKeys("{timers}", "id", len(ids))+" ORDER BY due_ms, id", ids)); err != nil {
 			return err
 		}
-		_, err := v.conn.ExecContext(ctx, s.script(s.deleteByKeys("{timers}", "id", len(ids)), ids))
+		deleted, err := v.deleteMoved(ids, messageIDs)
+		if err == nil && deleted != moved {
+			return errTimersChanged
+		}
 		return err
 	})
 	return moved, err
+}
+
+var errTimersChanged = errors.New("a timer was cancelled or replaced during its move, so the move is undone; the database does not lock rows for FOR UPDATE SKIP LOCKED")
+
+// deleteMoved deletes the timers that still have one of the messages. Each Schedule gives its message a new id.
+func (v *snapshot) deleteMoved(ids, messageIDs []any) (deleted int64, err error) {
+	statement, args := v.deleteByKeys("{timers}", "id", len(ids)), ids
+	if v.dialect == MySQL { // In SQLite, the move is the only writer.
+		statement += " AND message_id IN (?" + strings.Repeat(", ?", len(messageIDs)-1) + ")"
+		args = slices.Concat(ids, messageIDs)
+	}
+	res, err := v.conn.ExecContext(v.ctx, v.script(statement, args))
+	if err != nil {
+		return 0, err
+	}
+	return res.RowsAffected()
 }
