@@ -41,20 +41,13 @@ func (s *Store) checkForRelay(ctx context.Context) error {
 	if err := s.checkAndClaim(ctx); err != nil {
 		return err
 	}
-	if err := s.tryRelaying(ctx); err != nil || s.timers {
+	if err := s.tryRelaying(ctx); err != nil {
 		return err
 	}
-	var hasTimers bool
-	err := s.read(ctx, func(v *snapshot) (err error) {
-		hasTimers, err = v.first("SELECT id FROM {meta} WHERE id = ?", []any{timersRow}, new(int))
-		return err
-	})
-	s.foreignTimers.Store(hasTimers)
-	if hasTimers {
-		s.log.Warn("this relay sends no timers, because its store lacks sqlmq.WithTimers; they wait for another relay")
-	}
-	return s.failed("check the tables", err)
+	return s.findTimers(ctx)
 }
+
+const updateNoLease = "UPDATE {meta} SET relay = 0, relay_until_ms = 0 WHERE id = -1"
 
 func (s *Store) tryRelaying(ctx context.Context) error {
 	none := []int64{-1}
@@ -62,7 +55,7 @@ func (s *Store) tryRelaying(ctx context.Context) error {
 	err := s.deferRows(ctx, []*row{{seq: -1}}, countFailure, "none")
 	return errors.Join(s.failed("UPDATE on "+s.prefix+"outbox", err),
 		s.try(ctx, "DELETE", "outbox", deletion, args...),
-		s.try(ctx, "UPDATE", "meta", "UPDATE {meta} SET relay = 0, relay_until_ms = 0 WHERE id = -1"),
+		s.try(ctx, "UPDATE", "meta", updateNoLease),
 		s.tryMoving(ctx))
 }
 

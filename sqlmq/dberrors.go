@@ -82,7 +82,9 @@ func (d Dialect) duplicate(err error) bool { return d.is(err, "", "1062", "") }
 func (d Dialect) denied(err error) bool    { return d.is(err, "42501", "1142,1143", "") }
 
 func (d Dialect) readOnly(err error) bool {
-	return d.is(err, "25006", "1290,1792,1836", "readonly database")
+	// lib/pq begins with READ WRITE, which a standby refuses with the code of any unsupported feature.
+	standby := d.is(err, "0A000", "", "") && hasText(err, "read-write mode during recovery")
+	return standby || d.is(err, "25006", "1290,1792,1836", "readonly database")
 }
 
 // otherSession reports whether a prepared statement is missing or exists already, as happens behind a pooler.

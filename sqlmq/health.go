@@ -21,7 +21,7 @@ type RelayHealth struct {
 	Age      time.Duration // of the oldest of them, by the database's clock; 0 if there is none
 	Failing  int64         // those of the backlog whose last send has failed; [Store.Topics] says why
 	Parked   int64
-	// HasTimers says that the relay's store has [WithTimers]. Otherwise OverdueTimers and TimerLag are unknown.
+	// HasTimers says that the relay sends timers. Otherwise OverdueTimers and TimerLag are unknown.
 	HasTimers     bool
 	OverdueTimers int64         // are due, and no relay has moved them to the outbox yet
 	TimerLag      time.Duration // for how long the first of them has been due; 0 if there is none
@@ -38,7 +38,7 @@ func (r *Relay) Health() (h RelayHealth) {
 		h = *last
 	}
 	h.Table = r.store.prefix + "outbox"
-	h.HasTimers = r.store.timers
+	h.HasTimers = r.store.hasTimers()
 	if err := r.failure.Load(); err != nil && *err != nil {
 		h.Err = *err
 	} else if err := r.timerFailure.Load(); err != nil && *err != nil {
@@ -107,9 +107,6 @@ func (r *Relay) measureLoop() {
 			h.Err = r.store.failed("count the rows of the outbox", err)
 		}
 		r.measured.Store(&h)
-		if r.store.foreignTimers.Load() {
-			r.store.warnOfOverdueTimers(r.stopping)
-		}
 		if !r.pause(min(max(time.Second, 50*busy), time.Minute)) {
 			return
 		}

@@ -2,18 +2,14 @@ package sqlmq
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"strings"
 )
 
-// The version in row 2 of the meta table is a hash of the namespace of the first client that has checked the tables.
-const namespaceQuery = "SELECT COALESCE(MAX(version), 0) FROM {meta} WHERE id = 2"
-
 // namespace returns the client's namespace and its hash, which is stored data and negative.
 func (s *Store) namespace() (name string, hash int64) {
 	v1, v2 := s.handle.Runtime.Namespaces()
-	return strings.TrimSpace(v1 + " " + v2), -1 - int64(binary.BigEndian.Uint32(digest(nil, v1, v2))>>1)
+	return strings.TrimSpace(v1 + " " + v2), metaHash(v1, v2)
 }
 
 func (s *Store) compareNamespace(stored int64) error {
@@ -26,21 +22,14 @@ func (s *Store) compareNamespace(stored int64) error {
 }
 
 func (s *Store) claimNamespace(ctx context.Context) error {
-	var stored int64
-	look := func(v *snapshot) error { return v.one(namespaceQuery, nil, &stored) }
-	err := s.read(ctx, look)
-	if err == nil && stored == 0 {
-		_, hash := s.namespace()
-		_, err = s.write(ctx, "INSERT INTO {meta} (id, version) VALUES (2, ?) {unless duplicate}", hash)
-		if s.dialect.denied(err) { // nothing else needs this privilege
-			s.log.Warn("cannot record the namespace of the tables, so a client of another one would go unnoticed", "err", err)
-			return nil
-		} else if err == nil || s.dialect.duplicate(err) {
-			err = s.read(ctx, look)
-		}
-	}
+	_, hash := s.namespace()
+	stored, err := s.claimMeta(ctx, namespaceRow, hash)
 	if err != nil {
 		return err
+	}
+	if stored == 0 {
+		s.log.Warn("cannot record the namespace of the tables without INSERT on " + s.prefix + "meta, so a client of another one would go unnoticed")
+		return nil
 	}
 	return s.compareNamespace(stored)
 }
@@ -56,7 +45,7 @@ func (s *Store) checkNamespaceIn(query func(string) (int64, error)) (err error) 
 		allowed, err = query(s.expand("SELECT CAST(has_table_privilege('{meta}', 'SELECT') AS INTEGER)"))
 	}
 	if err == nil && allowed == 1 {
-		stored, err = query(s.expand(namespaceQuery + " LIMIT 1"))
+		stored, err = query(s.dialect.withLiterals(s.expand(selectMeta+" LIMIT 1"), []any{namespaceRow}))
 	}
 	switch {
 	case err == nil && allowed == 0, s.dialect == MySQL && s.dialect.denied(err):

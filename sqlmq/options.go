@@ -40,8 +40,8 @@ func WithRetention(d time.Duration) Option { return func(c *config) { c.retentio
 // functions. The default is that of the database. The guarantees hold at every level.
 func WithIsolation(level sql.IsolationLevel) Option { return func(c *config) { c.isolation = level } }
 
-// WithTimers adds the table of timers, for [Store.Schedule]. Pass it to [DDL], too, and to the store of each
-// relay: only a relay with this option sends timers. With MariaDB, timers need release 10.6.
+// WithTimers adds the table of timers, for [Store.Schedule]. Pass it to [DDL], too. A [Relay] sends
+// timers whenever their table exists. With MariaDB, timers need release 10.6.
 func WithTimers() Option { return func(c *config) { c.timers = true } }
 
 // WithMiddleware wraps [Store.Add] and [Store.Schedule] for each message, as producer.WithMiddleware wraps a send.

@@ -12,7 +12,7 @@ const maxTimerLag = time.Minute
 
 func (r *Relay) mayHaveOverdueTimers() bool {
 	until := r.noTimersUntil.Load()
-	return r.store.timers && (until == nil || time.Now().After(*until))
+	return r.store.hasTimers() && (until == nil || time.Now().After(*until))
 }
 
 // timerLag returns the longest time for which one of the first timers has been due, or 0. A timer for a time in the past is late from when it was scheduled.
@@ -52,7 +52,7 @@ func countOverdue(ctx context.Context, read readFunc) (n int64, lag time.Duratio
 	}
 }
 
-// warnOfOverdueTimers is for a store that moves no timers, and checks at most once a minute. If no relay with timers runs,
+// warnOfOverdueTimers is for a store that moves no timers, and checks at most once a minute. If no relay runs,
 // nothing else would report that they are not sent.
 func (s *Store) warnOfOverdueTimers(ctx context.Context) {
 	now := time.Now().Unix()
@@ -68,7 +68,7 @@ func (s *Store) warnOfOverdueTimers(ctx context.Context) {
 		lag, err = v.timerLag()
 		return err
 	})
-	if err == nil && lag > maxTimerLag { // A store without timers need not be allowed to read them.
-		s.log.Warn("timers are overdue; only a relay whose store has sqlmq.WithTimers sends them", "by", lag)
+	if err == nil && lag > maxTimerLag {
+		s.log.Warn("timers are overdue; run a relay to send them", "by", lag)
 	}
 }

@@ -35,8 +35,8 @@ import (
 //
 // # Timers
 //
-// With [WithTimers], a relay also moves the timers that are due to the outbox, in the order of their times. The move has a lease
-// of its own, so it goes on while a relay without timers sends the messages.
+// If the table of timers exists, a relay also moves the timers that are due to the outbox, in the order of their times. Without
+// [WithTimers], it looks for that table at its start and every 40 poll intervals, but at least once a minute. The move has a lease of its own.
 //
 // # Failures
 //
@@ -238,9 +238,7 @@ func (r *Relay) serve(ctx context.Context) {
 		return
 	}
 	r.work.Go(func(context.Context) { r.measureLoop() })
-	if r.store.timers {
-		r.work.Go(func(ctx context.Context) { newMover(r).loop(ctx, events[timerSoon]) })
-	}
+	r.work.Go(func(context.Context) { r.watch(events[timerSoon]) })
 	newForwarder(ctx, r).loop(ctx, events)
 }
 

@@ -9,12 +9,6 @@ import (
 
 const schemaVersion = 1
 
-// The rows of the meta table. Row 2 has the namespace; see namespaceQuery.
-const (
-	outboxRow = 1 // the version of all tables but the timers, and the lease of the outbox
-	timersRow = 3 // the version and the lease of the timers
-)
-
 type index struct{ table, name, columns string }
 
 // The timers come last in both lists, because they are optional.

@@ -44,7 +44,7 @@ func repeat(ctx context.Context, temporary func(error) bool, f func() error) err
 	}
 }
 
-// onConnection calls f with a connection, and again after a conflict or if the connection was dead.
+// onConnection calls f with a connection, and again after a conflict or if the connection was dead or read-only.
 func (s *Store) onConnection(ctx context.Context, f func(*sql.Conn) error) error {
 	return repeat(ctx, s.dialect.conflict, func() error {
 		for left := s.db.Stats().Idle; ; left-- {
@@ -53,8 +53,13 @@ func (s *Store) onConnection(ctx context.Context, f func(*sql.Conn) error) error
 				return err
 			}
 			err = f(conn)
+			demoted := s.dialect.demoted(err)
+			if demoted {
+				s.dropConnection(ctx, conn)
+			}
 			_ = conn.Close() // a dead one is closed already
-			if !errors.Is(err, driver.ErrBadConn) || left == 0 {
+			dropped := demoted || errors.Is(err, driver.ErrBadConn)
+			if !dropped || left == 0 {
 				return err
 			}
 		}

@@ -54,7 +54,7 @@ type Store struct {
 	// timerPoll is the longest time for which a relay of this store does not read the timers. A timer that is
 	// due later needs no signal.
 	timerPoll      atomic.Int64
-	foreignTimers  atomic.Bool  // the store has no timers, but a relay has found their table
+	foundTimers    atomic.Bool  // the store lacks WithTimers, but a relay has found and checked their table
 	overdueChecked atomic.Int64 // Unix time; see warnOfOverdueTimers
 }
 

@@ -80,6 +80,9 @@ func (a *Adapter[T]) attempts(ctx context.Context, first claim, f func(context.C
 		}
 		return err
 	})
+	if d.demoted(err) {
+		a.store.dropReadOnly(ctx)
+	}
 	return why, err
 }
 

@@ -59,7 +59,7 @@ func (r runningRelay) CountTimers(ctx context.Context) (table string, n int64, e
 // readTimers does nothing if the relay has no timers or has stopped.
 func (r runningRelay) readTimers(ctx context.Context, f func(*snapshot) error) error {
 	s := r.relay.store
-	if !s.timers {
+	if !s.hasTimers() {
 		return nil
 	}
 	err := s.read(ctx, f)
@@ -88,7 +88,7 @@ func (s *Store) waitMoved(ctx context.Context) error {
 		}
 		s.relays.notify(timerSoon) // The clock of a test cluster may have moved.
 		if !clock.Sleep(ctx, clock.Real(), pauses.Next()) {
-			return fmt.Errorf("sqlmq: the timer %q for %q is due, and no relay with WithTimers has moved it to the outbox: %w", key, topic, ctx.Err())
+			return fmt.Errorf("sqlmq: the timer %q for %q is due, and no relay has moved it to the outbox: %w", key, topic, ctx.Err())
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (s *Store) waitSent(ctx context.Context, skipParked bool) error {
 	if err := s.checkForRepair(ctx); err != nil {
 		return err
 	}
-	if s.timers {
+	if s.hasTimers() {
 		if err := s.waitMoved(ctx); err != nil {
 			return err
 		}

@@ -14,6 +14,9 @@ import (
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
+// codeReadOnly is the SQLSTATE of a write in a read-only transaction.
+const codeReadOnly = "25006"
+
 // driver is the [sqlmq.Driver] of a pool.
 type driver struct{ pool *pgxpool.Pool }
 
@@ -40,6 +43,9 @@ func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement s
 	}
 	if err != nil {
 		_ = finish(ctx, conn, tx, false) // err is the cause
+		if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == codeReadOnly {
+			d.pool.Reset() // After a failover, all of its connections lead to the former primary.
+		}
 		return nil, nil, 0, err
 	}
 	return tx, d.endWith(ctx, conn, tx), rows, nil

@@ -171,6 +171,41 @@ func TestTransactionsWithTimersAreDurable(t *testing.T) {
 	})
 }
 
+func TestRelayWithoutTheOptionSendsTimers(t *testing.T) {
+	on(t, dialects, func(t *testing.T, e *env) {
+		early := e.relay(e.newStore())
+		require.False(t, early.Health().HasTimers)
+		e.withTimers()
+		e.schedule("first", rocketmq.DelayFor(0), message("k", "first"))
+		e.until("a running relay finds the new table", func() bool { return len(e.bodies("k")) == 1 })
+		require.NoError(t, early.Close(e.ctx))
+
+		e.schedule("second", rocketmq.DelayFor(time.Hour), message("k", "second"))
+		require.True(t, e.relay(e.newStore()).Health().HasTimers)
+		e.cluster.Advance(time.Hour)
+		require.Equal(t, []string{"first", "second"}, e.firsts("k"))
+	}, manual)
+}
+
+// A relay that may not use the table of timers, and has not asked for it, still sends the outbox.
+func TestRelayWithoutPrivilegesForTimers(t *testing.T) {
+	on(t, []target{postgres, mariadb}, func(t *testing.T, e *env) {
+		warnings := e.warnings()
+		e.withTimers()
+		app, user := e.restricted()
+		r := e.relay(app.store)
+		warnings.Await(t, time.Minute, "this relay cannot send the timers")
+		e.add(message("k", "plain"))
+		e.untilSent()
+		require.False(t, r.Health().HasTimers)
+
+		e.schedule("k", rocketmq.DelayFor(0), message("k", "timer"))
+		e.exec("GRANT SELECT, UPDATE, DELETE ON rocketmq_timers TO " + user)
+		require.NoError(t, e.store.WaitSent(e.ctx))
+		require.Equal(t, []string{"plain", "timer"}, e.bodies("k"))
+	})
+}
+
 func TestOverdueTimersAreReported(t *testing.T) {
 	on(t, dialects, func(t *testing.T, e *env) {
 		const n = 4100 // more than one statement reads
@@ -178,14 +213,8 @@ func TestOverdueTimersAreReported(t *testing.T) {
 		e.withTimers()
 		e.scheduleMany("orders", n, rocketmq.DelayFor(time.Minute))
 		e.scheduleMany("events", 3, rocketmq.DelayFor(time.Hour))
-		e.relay(e.newStore())
-		warnings.Await(t, time.Minute, "this relay sends no timers")
-		warnings.Take() // No timer is overdue yet.
 		e.cluster.Advance(3 * time.Minute)
 
-		e.relay(e.newStore())
-		warnings.Await(t, time.Minute, "timers are overdue")
-		warnings = e.warnings()
 		e.withTimers() // A store checks once a minute.
 		e.schedule("new", rocketmq.DelayFor(time.Hour), message("", "x"))
 		warnings.Await(t, time.Minute, "timers are overdue")
