@@ -43,6 +43,8 @@ type Store struct {
 	postgres13       atomic.Bool // or later
 	silentRollback   atomic.Bool // the driver may report success when PostgreSQL answers COMMIT with ROLLBACK, as Bun's does
 
+	knownIdentity atomic.Pointer[string] // see identity
+
 	insertMessage, insertKey, insertCommit string
 
 	readers sync.Map // nameOnTopic to reader

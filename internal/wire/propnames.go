@@ -76,6 +76,7 @@ const (
 	PropDeadLetterUnordered  = "DEAD_LETTER_UNORDERED" // ours: its consumer kept no order, so resending need not
 	PropDecodeFailure        = "DECODE_FAILURE"        // ours: why a consumer could not decode a dead letter
 	PropTransactionGroup     = "__TXN_PRODUCER_GROUP"  // ours: the group of a half message, whose PGROUP a gRPC proxy sets to the topic
+	PropTransactionTables    = "__TXN_TABLES"          // ours: the tables of sqlmq that have the outcome of a half message
 	PropTraceContext         = "TRACE_CONTEXT"
 )
 
@@ -123,7 +124,7 @@ func IsSystemProperty(name string, get func(name string) string) bool {
 	case PropShardingKey, PropTransactionID, PropTranCheckTimes, PropCheckImmunitySeconds,
 		PropTranPreparedOffset, PropInnerNum, PropInnerBase, PropForwardQueueID, PropRedirect,
 		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropDeadLetterUnordered, PropOriginGroup,
-		PropDeadLetterTopic, PropTransactionGroup, PropRetryWait:
+		PropDeadLetterTopic, PropTransactionGroup, PropTransactionTables, PropRetryWait:
 		return true
 	}
 	return IsReservedProperty(name) || strings.HasPrefix(name, PropTransientPrefix)

@@ -235,3 +235,42 @@ func TestProducerLateCheck(t *testing.T) {
 		require.Zero(t, e.count("rocketmq_outcomes"))
 	}, manual)
 }
+
+// Two services with different databases share a group. The one that is asked must not roll the other's commit back.
+func TestProducerLeavesChecksOfOtherTablesOpen(t *testing.T) {
+	on(t, dialects, func(t *testing.T, e *env) {
+		other := e.through(e.newDSN(t))
+		require.NoError(t, other.store.CreateTables(e.ctx))
+		if e.target == mariadb { // as if its database were a copy
+			for _, in := range []*env{e, other} {
+				in.exec("INSERT INTO rocketmq_meta (id, version) VALUES (4, 7)")
+			}
+		}
+		own := e.producer(e.db)
+		lost := e.cluster.On(testbroker.EndTransaction).Reply(rocketmq.CodeSystemError, "lost")
+		require.NoError(t, e.place(own, "committed"))
+		require.NoError(t, own.Close(e.ctx))
+		// This message names no tables, like those of other libraries.
+		plain, err := txn.NewProducer(e.cluster.Client(t), "shop", func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Unknown, nil })
+		require.NoError(t, err)
+		require.NoError(t, errorOf(plain.Send(e.ctx, message("", "plain"), func(context.Context, txn.Tx) (txn.State, error) { return txn.Commit, nil })))
+		require.NoError(t, plain.Close(e.ctx))
+		lost.Remove()
+
+		foreign := e.producer(other.db)
+		require.NoError(t, errorOf(foreign.Send(e.ctx, &rocketmq.Message{Topic: "events", Body: []byte("x")}, nothing)))
+		answers := make(chan string, 100)
+		observing := e.cluster.On(testbroker.EndTransaction).Observe(func(c *testbroker.Call) {
+			answer, _ := c.Field("commitOrRollback")
+			answers <- answer
+		})
+		require.Equal(t, 2, e.cluster.CheckTransactions())
+		require.Equal(t, []string{"0", "0"}, []string{receive(e, answers), receive(e, answers)}, "unknown")
+		require.Zero(t, other.count("rocketmq_outcomes WHERE committed = 0"))
+		observing.Remove()
+
+		e.producer(e.db, txn.WithTopics("orders"))
+		e.checkUntil(func() bool { return e.cluster.Undecided() == 1 })
+		require.Equal(t, message("", "committed"), e.cluster.Messages("orders")[0].Message())
+	}, manual)
+}
