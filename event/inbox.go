@@ -78,6 +78,9 @@ func isNil(in any) bool {
 // If an event fails, the transaction rolls back, and each event runs again in a transaction of its own, with the outcome that it has alone.
 // So what a handler does outside of the database can happen twice without a failure of its own.
 //
+// Events still get their own transactions where they would affect each other: at REPEATABLE READ, the default of MySQL and MariaDB,
+// and after a handler has changed a setting of PostgreSQL with SET LOCAL. docs/reference/DATABASE.md has the details.
+//
 // A transaction holds its locks until all of its events have run. If events lock common rows, and the consumer does not keep
 // their order by that row, calls wait for each other and can deadlock. The inbox repeats such transactions, but that is slow.
 func OneTransaction() Route { return Route{oneTransaction: true} }

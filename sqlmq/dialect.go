@@ -56,6 +56,7 @@ func (d Dialect) expander(prefix string) func(template string) string {
 			"CAST(date_part('epoch', statement_timestamp()) * 1000 AS BIGINT)",
 			"(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000)",
 			"CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"),
+		"{divided by}", d.pick("/", "DIV", "/"), // of integers
 		"{durably}", d.pick("+ "+durable, "", ""),
 		// MySQL reports a duplicate instead, because INSERT IGNORE would hide other errors, too.
 		"{unless duplicate}", d.pick("ON CONFLICT (id) DO NOTHING", "", "ON CONFLICT (id) DO NOTHING"),

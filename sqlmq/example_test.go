@@ -117,7 +117,7 @@ func ExampleProducer_Send() {
 // Each payment is booked once, even if it arrives in two different messages.
 func ExampleTyped() {
 	type payment struct{ Account, Cents int }
-	inbox := must(sqlmq.NewInbox(store, "billing", sqlmq.WithKey(func(m *rocketmq.MessageView) string { return m.Properties.Get("payment") })))
+	inbox := must(sqlmq.NewInbox(store, sqlmq.PerGroup, sqlmq.WithKey(func(m *rocketmq.MessageView) string { return m.Properties.Get("payment") })))
 	book := sqlmq.Typed(inbox, func(ctx context.Context, tx *sql.Tx, p *payment, _ *rocketmq.MessageView) error {
 		_, err := tx.ExecContext(ctx, `UPDATE accounts SET cents = cents + $1 WHERE id = $2`, p.Cents, p.Account)
 		return err

@@ -39,7 +39,7 @@ func Example() {
 		return
 	}
 
-	ship := must(sqlmq.NewInbox(store, "shipping")).Each(func(_ context.Context, _ *sql.Tx, m *rocketmq.MessageView) error {
+	ship := must(sqlmq.NewInbox(store, sqlmq.PerGroup)).Each(func(_ context.Context, _ *sql.Tx, m *rocketmq.MessageView) error {
 		fmt.Printf("shipping %s\n", m.Body) // write the shipment with the transaction here
 		stop()                              // a service would go on
 		return nil

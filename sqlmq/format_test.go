@@ -61,10 +61,17 @@ func TestStoredData(t *testing.T) {
 		"297b82116126f3ce293b33046204307012b293d4f60147157ab20567a1e1c5b6": nil,
 		"0a13d40af4481906fe725b4a708a9bf3040732d0c9586c88a22414dbf3b0861f": func(*rocketmq.MessageView) string { return "k" },
 	} {
-		got, err := (&Inbox{key: key}).keyOf("g", view)
+		got, err := (&Inbox{store: new(Store), key: key}).recordOf(t.Context(), "g", view)
 		require.NoError(t, err)
-		require.Equal(t, want, hex.EncodeToString(got))
+		require.Equal(t, want, hex.EncodeToString(got.key))
 	}
+
+	view.Properties = rocketmq.NewProperties(map[string]string{"tenant": "a", "region": "eu"})
+	got, err := (&Inbox{store: new(Store)}).recordOf(t.Context(), "g", view)
+	require.NoError(t, err)
+	require.Equal(t, "297b82116126f3ce293b330462043070ad7ab86c38b2a868b55fe9a3ed2d6a26", hex.EncodeToString(got.variant))
+	require.EqualValues(t, int64(0x62ee657900000000), got.source.mark)
+	require.EqualValues(t, -1446839931, nameOnTopic{"g", "T"}.ownerRow())
 }
 
 func TestDecodeRefuses(t *testing.T) {

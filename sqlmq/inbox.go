@@ -2,12 +2,9 @@ package sqlmq
 
 import (
 	"context"
-	"crypto/sha256"
 	"database/sql"
-	"encoding/binary"
 	"errors"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
@@ -23,20 +20,19 @@ import (
 //
 // Keys are separate for each group and topic. The default key is the id of the message, which
 // redeliveries, retries of a send, the [Relay] and resent dead letters all keep, together with its
-// tag, keys and body. The id alone is not unique: Apache's brokers up to 5.3.3 give one id to all
-// messages of a batch from a Java client, and ids repeat after a month.
+// tag, keys, body and the sender's properties, apart from those of tracing. The id alone is not unique: Apache's
+// brokers up to 5.3.3 give one id to all messages of a batch from a Java client, and ids repeat after a month.
 //
 // While the database cannot be used, messages wait in the consumer and lose no attempt. That covers
 // a full disk, and every failure before the handler is called, such as [ErrSchema]. If the database fails
 // during the call, the message gets a second try at once, unless its context has ended. Middleware must
 // return or wrap the inbox's error, or the attempt counts.
 //
-// Handlers remove expired keys in small batches as they add new ones; see [WithRetention].
+// A key stays while a broker may have its message; see [WithRetention]. Handlers remove old keys in small batches as they add new ones.
 type Inbox struct {
 	store *Store
 	name  string // or PerGroup
 	inboxConfig
-	warned  atomic.Bool // of another inbox with its name
 	waiting atomic.Bool // messages were postponed since the last commit
 }
 
@@ -59,9 +55,9 @@ func WithKey(key func(m *rocketmq.MessageView) string) InboxOption {
 // NewInbox returns an inbox for all consumer groups if name is [PerGroup], and otherwise for one. It does no I/O.
 // All invalid arguments are reported together as [rocketmq.ErrInvalidOption].
 //
-// Any other name is usually the name of the group. Members of a broadcasting group each need a name of their own if they share the
-// tables. A group that replaces another can get a new Inbox with the old name. Two groups that read one topic cannot share a named inbox:
-// the constructor of the second fails. If your own handler hides the inbox from the constructor, its messages wait instead.
+// Any other name is for a member of a broadcasting group, or for a group that continues with the keys of another. Two groups that
+// read one topic cannot share a name. The tables remember the first, and the messages of the second wait with an error that says how
+// to hand the name over. If both use the same Inbox, the constructor of the second consumer fails.
 func NewInbox(s *Store, name string, opts ...InboxOption) (*Inbox, error) {
 	in := &Inbox{store: s, name: name}
 	apply(&in.inboxConfig, opts)
@@ -98,25 +94,29 @@ func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocket
 
 func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.MessageView) error) consumer.Handler {
 	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
-		name, err := in.nameFor(consumer.InfoOf(ctx), topicRead(m))
+		name, err := a.admit(ctx, in, m)
 		if err != nil {
-			err = faults{err}.err()
-			a.store.log.Error("the inbox cannot serve this consumer, messages wait", "err", err)
+			in.waiting.Store(true)
+			if errors.Is(err, rocketmq.ErrInvalidOption) {
+				a.store.log.Error("the inbox cannot serve this consumer, messages wait", "err", err)
+			} else {
+				a.store.log.Warn("the inbox cannot use the database, messages wait", "group", name, "err", err)
+			}
 			return rolledBack{&dispatch.Postponed{Err: err}}
 		}
-		key, err := in.keyOf(name, m)
+		r, err := in.recordOf(ctx, name, m)
 		if err != nil {
 			return err
 		}
 		call := func(ctx context.Context, tx T) error { return f(ctx, tx, m) }
-		why, err := a.handle(ctx, in.claim(key), nil, call)
+		why, err := a.single(ctx, r, call)
 		// The second transaction tells an outage from a message that breaks its connection.
 		if why == interrupted && ctx.Err() == nil {
-			why, err = a.handle(ctx, in.claim(key), nil, call)
+			why, err = a.single(ctx, r, call)
 		}
 		switch {
 		case err == nil:
-			a.committed(ctx, in, 1)
+			a.committed(ctx, in, r)
 		case err == errClaimed:
 		case why == unavailable:
 			in.waiting.Store(true)
@@ -127,6 +127,15 @@ func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.Messag
 		}
 		return nil
 	})
+}
+
+// single handles one message in one transaction. It returns errClaimed for a duplicate.
+func (a *Adapter[T]) single(ctx context.Context, r record, f func(context.Context, T) error) (cause, error) {
+	why, err := a.handle(ctx, a.store.claimAll(r), nil, f)
+	if err != errClaimed || r.variant == nil {
+		return why, err
+	}
+	return a.handle(ctx, claim{}, func(ctx context.Context, tx T) error { return a.claimOne(ctx, tx, r) }, f)
 }
 
 // handle is transact for a consumer. more is nil, or makes further claims before f is called.
@@ -150,13 +159,13 @@ func (a *Adapter[T]) handle(ctx context.Context, first claim, more, f func(conte
 	return why, err
 }
 
-// committed follows a transaction that has recorded n keys.
-func (a *Adapter[T]) committed(ctx context.Context, in *Inbox, n int) {
+// committed follows a transaction that has written records.
+func (a *Adapter[T]) committed(ctx context.Context, in *Inbox, records ...record) {
 	if in.waiting.Load() && in.waiting.Swap(false) {
 		a.store.log.Info("the inbox can use the database again", "group", in.groupOf(ctx))
 	}
 	if a.enclosing(ctx) == nil { // the cleaner needs a connection of its own
-		a.store.inbox.note(ctx, a.store, n)
+		a.store.cleanAfter(ctx, records)
 	}
 }
 
@@ -212,16 +221,22 @@ func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*
 	alone := a.each(in, func(ctx context.Context, tx T, m *rocketmq.MessageView) error {
 		return call(ctx, tx, []*rocketmq.MessageView{m})
 	})
-	return inboxHandler{in, consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+	return batchHandler[T]{inboxHandler{in, a.batch(in, call, alone)}, a, call, alone}
+}
+
+type batchFunc[T any] = func(context.Context, T, []*rocketmq.MessageView) error
+
+// batch returns a handler that calls f in one transaction, and passes the messages to fallback if that fails.
+func (a *Adapter[T]) batch(in *Inbox, f batchFunc[T], fallback consumer.Handler) consumer.Handler {
+	return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
 		if len(msgs) > 1 {
 			why := rejected
 			err := guard.Inline[rocketmq.PanicError](func() (err error) {
-				why, err = a.together(ctx, in, msgs, call)
+				why, err = a.together(ctx, in, msgs, f)
 				return err
 			})
 			switch {
 			case err == nil:
-				a.committed(ctx, in, len(msgs))
 				return nil
 			case why == unavailable:
 			case consumer.ContextOf(ctx, msgs[0]).Err() != nil:
@@ -230,41 +245,49 @@ func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*
 				in.store.log.Warn("batch failed, handling its messages one by one", "group", in.groupOf(ctx), "messages", len(msgs), "err", err)
 			}
 		}
-		return alone.Handle(ctx, msgs)
-	})}
+		return fallback.Handle(ctx, msgs)
+	})
 }
 
 // together handles msgs in one transaction.
-func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.MessageView, f func(context.Context, T, []*rocketmq.MessageView) error) (why cause, err error) {
-	keys := make([][]byte, len(msgs))
-	info := consumer.InfoOf(ctx)
+func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.MessageView, f batchFunc[T]) (why cause, err error) {
+	records := make([]record, len(msgs))
 	for i, m := range msgs {
-		name, err := in.nameFor(info, topicRead(m))
+		name, err := a.admit(ctx, in, m)
 		if err != nil {
 			return unavailable, err // Each message reports it.
 		}
-		if keys[i], err = in.keyOf(name, m); err != nil {
+		if records[i], err = in.recordOf(ctx, name, m); err != nil {
 			return rejected, err
 		}
 	}
-	// Duplicates are rare, so first try to record the keys with few statements.
-	n := min(len(keys), pageRows)
-	why, err = a.handle(ctx, in.claim(keys[:n]...), func(ctx context.Context, tx T) error {
-		for chunk := range slices.Chunk(keys[n:], pageRows) {
-			if err := a.insert(ctx, tx, in.claim(chunk...)); err != nil {
+	// Duplicates are rare, so first try to write the records with few statements.
+	const page = pageRows / 2 // A record has up to two rows.
+	n := min(len(records), page)
+	why, err = a.handle(ctx, a.store.claimAll(records[:n]...), func(ctx context.Context, tx T) error {
+		for chunk := range slices.Chunk(records[n:], page) {
+			if err := a.insert(ctx, tx, a.store.claimAll(chunk...)); err != nil {
 				return err
 			}
 		}
 		return nil
 	}, func(ctx context.Context, tx T) error { return f(ctx, tx, slices.Clone(msgs)) })
-	if err != errClaimed {
-		return why, err
+	if err == errClaimed {
+		why, err = a.withoutDuplicates(ctx, records, msgs, f)
 	}
+	if err == nil {
+		a.committed(ctx, in, records...)
+	}
+	return why, err
+}
+
+// withoutDuplicates writes the records one by one, and calls f with the messages whose record is new.
+func (a *Adapter[T]) withoutDuplicates(ctx context.Context, records []record, msgs []*rocketmq.MessageView, f batchFunc[T]) (cause, error) {
 	var fresh []*rocketmq.MessageView
 	return a.handle(ctx, claim{}, func(ctx context.Context, tx T) error {
 		fresh = nil
-		for i, key := range keys {
-			if err := a.insert(ctx, tx, in.claim(key)); err == nil {
+		for i, r := range records {
+			if err := a.claimOne(ctx, tx, r); err == nil {
 				fresh = append(fresh, msgs[i])
 			} else if err != errClaimed {
 				return err
@@ -277,58 +300,6 @@ func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.M
 		}
 		return f(ctx, tx, fresh)
 	})
-}
-
-func (in *Inbox) claim(keys ...[]byte) claim {
-	s := in.store
-	c := claim{s.insertKey, make([]any, 0, 2*len(keys)), len(keys)}
-	if len(keys) > 1 {
-		c.statement = s.insertKeys(len(keys))
-	}
-	for _, key := range keys {
-		c.args = append(c.args, key, s.retention.Milliseconds())
-	}
-	return c
-}
-
-func (s *Store) insertKeys(n int) string {
-	return s.dialect.withParameters(s.expand("INSERT INTO {inbox} (id, expires_ms) VALUES (?, {now} + ? {durably})" +
-		strings.Repeat(", (?, {now} + ?)", n-1) + " {unless duplicate}"))
-}
-
-var errNoKey = errors.New("sqlmq: the key of the message is empty")
-
-// keyOf returns the primary key of a message. It is stored data, so its computation must not change.
-func (in *Inbox) keyOf(name string, m *rocketmq.MessageView) ([]byte, error) {
-	if in.key != nil {
-		key := in.key(m)
-		if key == "" {
-			return nil, consumer.Undecodable(errNoKey)
-		}
-		return digest(nil, "key", name, m.Topic, key), nil
-	}
-	id := m.ID
-	if id == "" {
-		return nil, consumer.Undecodable(errNoKey)
-	}
-	if id == m.OffsetID { // the sender has set no id, and each retry has an offset id of its own
-		if origin := m.Properties.Get(wire.PropOriginMessageID); origin != "" {
-			id = origin
-		}
-	}
-	return digest(m.Body, "id", name, m.Topic, id, m.Tag, strings.Join(m.Keys, " ")), nil
-}
-
-// digest hashes fields and a body. Hashes have one length, and no collation or encoding applies to them.
-func digest(body []byte, fields ...string) []byte {
-	b := make([]byte, 0, 256)
-	for _, f := range fields {
-		b = append(binary.AppendUvarint(b, uint64(len(f))), f...)
-	}
-	h := sha256.New()
-	h.Write(b)
-	h.Write(body)
-	return h.Sum(nil)
 }
 
 // rolledBack is the failure of one message. Consumers follow the outermost Acked or BatchError, so

@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -46,30 +48,96 @@ func topicRead(m *rocketmq.MessageView) string {
 // nameOnTopic identifies the keys that one group alone may use.
 type nameOnTopic struct{ name, topic string }
 
+// clone returns a value that does not keep the memory of a message.
+func (k nameOnTopic) clone() nameOnTopic { return nameOnTopic{k.name, strings.Clone(k.topic)} }
+
+// ownerRow returns the row of the meta table that has the hash of the group. It is stored data.
+func (k nameOnTopic) ownerRow() int64 { return min(metaHash(k.name, k.topic), -2) }
+
 // reader is the first group that has used such keys in this process.
 type reader struct {
 	group string
 	inbox *Inbox
 }
 
-// noteReader refuses a second group on the same inbox and topic. A second inbox with the same name can be
-// deliberate, as for a group that replaces another, so that only causes a warning.
+// noteReader refuses a second group on the same inbox and topic, without I/O. A second inbox with the same name can be
+// deliberate, as for a group that replaces another, so checkOwner decides about that.
 func (in *Inbox) noteReader(keys nameOnTopic, group string) error {
 	found, ok := in.store.readers.Load(keys)
 	if !ok {
-		found, _ = in.store.readers.LoadOrStore(keys, reader{group, in})
+		found, _ = in.store.readers.LoadOrStore(keys.clone(), reader{group, in})
 	}
 	first := found.(reader)
-	switch {
-	case first.group == group:
-	case first.inbox == in:
+	if first.group != group && first.inbox == in {
 		return fmt.Errorf("the groups %q and %q share the inbox %q for topic %q, so each would skip what the other has handled; "+
-			"name the inbox sqlmq.PerGroup, or make one for each group", first.group, group, keys.name, keys.topic)
-	case !in.warned.Swap(true):
-		in.store.log.Warn("two groups have inboxes with one name, so each skips what the other has handled",
-			"inbox", keys.name, "topic", keys.topic, "group", group, "other", first.group)
+			"name the inbox sqlmq.PerGroup", first.group, group, keys.name, keys.topic)
 	}
 	return nil
+}
+
+// admit returns the name under which a message is recorded. The error is [rocketmq.ErrInvalidOption] if
+// the inbox cannot serve the consumer of ctx, and otherwise from the database.
+func (a *Adapter[T]) admit(ctx context.Context, in *Inbox, m *rocketmq.MessageView) (name string, err error) {
+	c := consumer.InfoOf(ctx)
+	name, err = in.nameFor(c, topicRead(m))
+	if err != nil {
+		return name, faults{err}.err()
+	}
+	if c.Group == "" {
+		return name, nil
+	}
+	return name, a.checkOwner(ctx, nameOnTopic{name, topicRead(m)}, c.Group)
+}
+
+// checkOwner refuses all groups but the first that has used some keys, in any process.
+func (a *Adapter[T]) checkOwner(ctx context.Context, keys nameOnTopic, group string) error {
+	s := a.store
+	if owner, ok := s.owners.Load(keys); ok && owner == group {
+		return nil
+	}
+	dispatch.MayPostpone(ctx, true) // some drivers outlast their context while the database hangs
+	defer dispatch.MayPostpone(ctx, false)
+	own := metaHash(group)
+	stored, lasting, err := a.claimOwner(ctx, keys.ownerRow(), own)
+	switch {
+	case err != nil:
+		return s.failed("look up the group of the inbox", err)
+	case stored == 0:
+		s.log.Warn("cannot record the group of an inbox without INSERT on "+s.prefix+"meta, so a second group with its name would go unnoticed", "inbox", keys.name)
+	case stored != own:
+		return invalid("another group than %q reads topic %q with an inbox named %q, so each would skip what the other has handled; name the inbox sqlmq.PerGroup, "+
+			"or if this group replaces the other, hand the name over with DELETE FROM %smeta WHERE id = %d", group, keys.topic, keys.name, s.prefix, keys.ownerRow())
+	}
+	if lasting {
+		s.owners.Store(keys.clone(), group)
+	}
+	return nil
+}
+
+// claimOwner is claimMeta, in the transaction of ctx if there is one: the pool may have no second connection, and
+// SQLite has no second writer. lasting is false if that transaction can still undo the row.
+func (a *Adapter[T]) claimOwner(ctx context.Context, row, own int64) (stored int64, lasting bool, err error) {
+	s := a.store
+	if a.enclosing(ctx) == nil {
+		if err := s.checkOnce(ctx); err != nil {
+			return 0, false, err
+		}
+		stored, err = s.claimMeta(ctx, row, own)
+		return stored, true, err
+	}
+	inserting := false
+	err = a.Transact(ctx, func(ctx context.Context, tx T) (err error) {
+		stored, err = a.driver.QueryInt(ctx, tx, s.dialect.withLiterals(s.expand(selectMeta+" LIMIT 1"), []any{row}))
+		if err != nil || stored != 0 {
+			return err
+		}
+		inserting, stored = true, own
+		return a.insert(ctx, tx, claim{s.dialect.withParameters(s.expand(insertMeta)), []any{row, own}, 1})
+	})
+	if inserting && s.dialect.denied(err) {
+		return 0, true, nil
+	}
+	return stored, !inserting, err
 }
 
 // inboxHandler is the handler of an inbox.

@@ -17,11 +17,12 @@ import (
 type Option func(*config)
 
 type config struct {
-	prefix     string
-	retention  time.Duration
-	isolation  sql.IsolationLevel
-	middleware []producer.Middleware
-	timers     bool
+	prefix         string
+	retention      time.Duration // the minimum, unless it is fixed
+	fixedRetention bool
+	isolation      sql.IsolationLevel
+	middleware     []producer.Middleware
+	timers         bool
 }
 
 const day = 24 * time.Hour
@@ -31,10 +32,14 @@ const day = 24 * time.Hour
 // a schema and a dot may precede it, as in "shop.mq_".
 func WithTablePrefix(prefix string) Option { return func(c *config) { c.prefix = prefix } }
 
-// WithRetention sets how long an [Inbox] remembers a message: 7 days by default, from one day to
-// ten years. A copy that arrives later takes effect again. Retries take 5 hours by default, and
-// brokers keep messages and dead letters for 3 days; raise it if yours keep them longer.
-func WithRetention(d time.Duration) Option { return func(c *config) { c.retention = d } }
+// WithRetention makes an [Inbox] remember a message for a fixed time, from one day to ten years. A copy that
+// arrives later takes effect again, as after the reset of a group.
+//
+// By default an inbox remembers a message for at least 7 days, and until the brokers have no message of its time left in the
+// topic, or among the group's retries and dead letters. While the brokers cannot be asked, as over gRPC, it forgets nothing.
+func WithRetention(d time.Duration) Option {
+	return func(c *config) { c.retention, c.fixedRetention = d, true }
+}
 
 // WithIsolation sets the isolation level of the transactions that the package begins for your
 // functions. The default is that of the database. The guarantees hold at every level.

@@ -107,7 +107,7 @@ func (a *Adapter[T]) Send(ctx context.Context, p *Producer, m *rocketmq.Message,
 		return txn.Commit, nil
 	})
 	if err == nil {
-		s.outcomes.note(ctx, s, 1)
+		s.outcomes.noteExpiring(ctx, s, "outcomes", 1)
 	}
 	return res, err
 }

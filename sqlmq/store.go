@@ -45,10 +45,15 @@ type Store struct {
 
 	knownIdentity atomic.Pointer[string] // see identity
 
-	insertMessage, insertKey, insertCommit string
+	insertMessage, insertCommit string
+	insertFewKeys               [2]string // for one and two rows
 
 	readers sync.Map // nameOnTopic to reader
+	owners  sync.Map // nameOnTopic to the group that the meta table names
+	sources sync.Map // sourceName to *source
 	running sync.Map // the transactions that the store has begun, to their outermost *scope
+
+	sharing atomic.Pointer[sharing] // see sharingTerms
 
 	relays          signals
 	inbox, outcomes cleaner
@@ -84,9 +89,9 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 		s.middleware = append(s.middleware, func(next producer.SendFunc) producer.SendFunc { return s.injector.InjectSends(true, next) })
 	}
 	s.std = &Adapter[*sql.Tx]{s, stdDriver{db, d}}
-	s.insertMessage, s.insertKey = s.insertMessages(1), s.insertKeys(1)
+	s.insertMessage = s.insertMessages(1)
+	s.insertFewKeys = [2]string{s.insertKeys(1), s.insertKeys(2)}
 	s.insertCommit = d.withParameters(s.expand("INSERT INTO {outcomes} (id, committed, expires_ms) VALUES (?, 1, {now} + ? {durably}) {unless duplicate}"))
-	s.inbox.table, s.outcomes.table = "inbox", "outcomes"
 	return s, nil
 }
 

@@ -17,11 +17,11 @@ type Inbox struct {
 }
 
 // NewInbox is [sqlmq.NewInbox].
-func NewInbox(s *Store, group string, opts ...sqlmq.InboxOption) (*Inbox, error) {
+func NewInbox(s *Store, name string, opts ...sqlmq.InboxOption) (*Inbox, error) {
 	if s == nil {
 		return nil, errNoStore
 	}
-	in, err := sqlmq.NewInbox(s.Store, group, opts...)
+	in, err := sqlmq.NewInbox(s.Store, name, opts...)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -77,6 +78,7 @@ func TestOneTransactionForTheEventsOfACall(t *testing.T) {
 			order, txs[tx] = append(order, *v), true
 			return e.effect(ctx, tx, *v)
 		}
+		e.store = e.newStore(sqlmq.WithIsolation(sql.LevelReadCommitted))
 		in := e.inbox("g")
 		h := handlerOf(opened.HandleOnce(in, book), closed.HandleOnce(in, book), event.OneTransaction())
 		require.NoError(t, h.Handle(e.ctx, eventViews("d", "c", "b", "a")))
@@ -225,6 +227,43 @@ func TestNamedInboxServesOneGroupOfATopic(t *testing.T) {
 		err = h.Handle(consumer.Info{Group: "hidden"}.NewContext(e.ctx), views("a"))
 		require.Equal(t, []rocketmq.ConsumeOutcome{rocketmq.ConsumeUntried}, outcomesOf(err, 1))
 		require.Empty(t, e.effects())
+	})
+}
+
+// The groups run in different processes. The second waits until an operator hands the name over.
+func TestSecondGroupWithTheNameOfAnInboxWaits(t *testing.T) {
+	on(t, dialects, func(t *testing.T, e *env) {
+		handle := func(name, group, id string) error {
+			in, err := sqlmq.NewInbox(e.newStore(), name)
+			require.NoError(t, err)
+			return in.Each(e.apply).Handle(consumer.Info{Group: group}.NewContext(e.ctx), views(id))
+		}
+		require.NoError(t, handle(sqlmq.PerGroup, "billing", "a"))
+		require.NoError(t, handle("billing", "billing", "b"))
+		err := handle("billing", "ledger", "a")
+		require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
+		require.True(t, postponed(err))
+
+		e.exec(regexp.MustCompile(`DELETE FROM .* = -\d+`).FindString(err.Error()))
+		require.NoError(t, handle("billing", "ledger", "a"))
+		require.NoError(t, handle("billing", "ledger", "c"))
+		require.True(t, postponed(handle("billing", "billing", "d")))
+		require.Equal(t, []string{"a", "b", "c"}, e.effects())
+	})
+}
+
+// Middleware runs the inbox in its own transaction, which has the only connection.
+func TestGroupOfAnInboxIsRecordedInAnOuterTransaction(t *testing.T) {
+	on(t, dialects, func(t *testing.T, e *env) {
+		e.db.SetMaxOpenConns(1)
+		handle := func(group string) error {
+			return e.store.Transact(consumer.Info{Group: group}.NewContext(e.ctx), func(ctx context.Context, _ *sql.Tx) error {
+				return e.inbox("shared").Each(e.apply).Handle(ctx, views("a"))
+			})
+		}
+		require.NoError(t, handle("billing"))
+		require.ErrorIs(t, handle("ledger"), rocketmq.ErrInvalidOption)
+		require.NoError(t, handle("billing"))
 	})
 }
 

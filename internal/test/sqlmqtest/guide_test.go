@@ -50,7 +50,7 @@ func (e *env) requireShipped(h consumer.Handler) {
 	stored := e.cluster.Messages("orders")
 	require.Len(e.t, stored, 1)
 	for range 2 {
-		require.NoError(e.t, h.Handle(e.ctx, stored))
+		require.NoError(e.t, h.Handle(consumer.Info{Group: "shipping"}.NewContext(e.ctx), stored))
 	}
 	require.Equal(e.t, 1, e.count("orders WHERE id = '1001'"))
 	require.Equal(e.t, 1, e.count("shipments"))
@@ -83,7 +83,7 @@ func TestGuideOutboxAndInbox(t *testing.T) {
 		stop()
 		require.NoError(t, <-done)
 
-		inbox, err := sqlmq.NewInbox(store, "shipping")
+		inbox, err := sqlmq.NewInbox(store, sqlmq.PerGroup)
 		handler := inbox.Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
 			_, err := tx.ExecContext(ctx, `INSERT INTO shipments VALUES ($1)`, string(m.Body))
 			return err
@@ -233,7 +233,7 @@ func TestGuidePGX(t *testing.T) {
 		})
 		require.NoError(t, err)
 
-		inbox, err := pgxmq.NewInbox(store, "shipping")
+		inbox, err := pgxmq.NewInbox(store, sqlmq.PerGroup)
 		handler := pgxmq.Typed(inbox, func(ctx context.Context, tx pgx.Tx, o *Order, _ *rocketmq.MessageView) error {
 			return queries.WithTx(tx).CreateShipment(ctx, o.ID)
 		})

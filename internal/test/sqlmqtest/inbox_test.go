@@ -237,11 +237,11 @@ func TestInboxRetention(t *testing.T) {
 		_, fresh := numbered("new", 256)
 		s := e.newStore(sqlmq.WithRetention(24 * time.Hour))
 		handle(s, old...)
-		handle(e.store, "kept for a week")
+		handle(e.newStore(sqlmq.WithRetention(7*day)), "kept for a week")
 		e.exec("UPDATE rocketmq_inbox SET expires_ms = expires_ms - 25 * 3600000")
 		handle(s, fresh...)
 		require.Equal(t, 601+256-512, e.count("rocketmq_inbox"))
-		handle(e.newStore(), "after a restart")
+		handle(e.newStore(sqlmq.WithRetention(24*time.Hour)), "after a restart")
 		require.Equal(t, 1+256+1, e.count("rocketmq_inbox"))
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -56,13 +57,22 @@ func (e *env) exercise(other *env) {
 
 	require.NoError(t, e.inbox("g").Each(e.apply).Handle(e.ctx, views("a", "b")))
 	e.exec("UPDATE rocketmq_inbox SET expires_ms = 1")
-	require.NoError(t, other.inbox("g").Each(e.apply).Handle(e.ctx, views("c", "c")))
+	fixed, err := sqlmq.NewInbox(other.newStore(sqlmq.WithRetention(day)), "g")
+	require.NoError(t, err)
+	require.NoError(t, fixed.Each(e.apply).Handle(e.ctx, views("c", "c")))
 	require.Equal(t, 1, e.count("rocketmq_inbox"))
+	calls := 0
+	count := other.inbox(sqlmq.PerGroup).Each(func(context.Context, *sql.Tx, *rocketmq.MessageView) error {
+		calls++
+		return nil
+	})
+	require.NoError(t, count.Handle(consumer.Info{Group: "g"}.NewContext(e.ctx), javaBatch("id", nil, "", "a", "a", "")))
+	require.Equal(t, 2, calls)
 
 	lost := e.cluster.On(testbroker.EndTransaction).Reply(rocketmq.CodeSystemError, "lost")
 	p := e.producer(other.db)
 	require.NoError(t, e.place(p, "d"))
-	_, err := p.Send(e.ctx, message("", "e"), func(context.Context, *sql.Tx) error { lost.Remove(); return errHandler })
+	_, err = p.Send(e.ctx, message("", "e"), func(context.Context, *sql.Tx) error { lost.Remove(); return errHandler })
 	require.ErrorIs(t, err, errHandler)
 	e.checkUntil(e.decided)
 	require.Equal(t, []string{"d"}, e.firsts(""))
