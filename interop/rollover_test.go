@@ -60,34 +60,26 @@ func TestRollOver(t *testing.T) {
 	places := make(chan struct{}, 12)
 	var all sync.WaitGroup
 	for _, c := range []struct {
-		name, namespace, group string
-		run                    func(*rollOver)
+		name, namespace string
+		run             func(*rollOver)
 	}{
-		{"transactions_default_group", "", "DEFAULT_PRODUCER", (*rollOver).transactions},
-		{"transactions_namespace", "shop", "", (*rollOver).transactions},
-		{"keys", "", "", (*rollOver).keys},
-		{"broadcast", "", "", (*rollOver).broadcast},
-		{"broadcast_namespace", "shop", "", (*rollOver).broadcast},
-		{"ring", "", "", (*rollOver).ring},
-		{"ring_namespace", "shop", "", (*rollOver).ring},
+		{"transactions", "", (*rollOver).transactions},
+		{"transactions_namespace", "shop", (*rollOver).transactions},
+		{"keys", "", (*rollOver).keys},
+		{"broadcast", "", (*rollOver).broadcast},
+		{"broadcast_namespace", "shop", (*rollOver).broadcast},
+		{"ring", "", (*rollOver).ring},
+		{"ring_namespace", "shop", (*rollOver).ring},
 	} {
 		run := func(pair [2]rollClient) {
 			name := c.name + "/" + pair[0].name + "_to_" + pair[1].name
 			t.Run(name, func(t *testing.T) {
-				r := &rollOver{t: t, from: pair[0], to: pair[1], namesrv: site.namesrv, namespace: c.namespace, group: c.group}
+				r := &rollOver{t: t, from: pair[0], to: pair[1], namesrv: site.namesrv, namespace: c.namespace}
 				r.prepare(strings.NewReplacer("/", "_", ".", "").Replace(name))
 				if c.run(r); !t.Failed() {
 					pairing(r.from.name, r.to.name, "roll-over at apache %s: %s", rollVersion, c.name)
 				}
 			})
-		}
-		if c.group != "" { // a broker may ask any member of a group, so these take turns
-			all.Go(func() {
-				for _, pair := range pairs {
-					run(pair)
-				}
-			})
-			continue
 		}
 		for _, pair := range pairs {
 			places <- struct{}{}
@@ -146,9 +138,7 @@ type rollOver struct {
 }
 
 func (r *rollOver) prepare(name string) {
-	if r.topic, r.home = name, newDir(r.t, "home"); r.group == "" {
-		r.group = name
-	}
+	r.topic, r.group, r.home = name, name, newDir(r.t, "home")
 	r.admin = admin.New(r.client())
 	require.NoError(r.t, r.admin.CreateTopic(r.t.Context(), admin.TopicConfig{Name: r.topic, Queues: rollQueues}))
 	r.await(func(c *assert.CollectT) {

@@ -27,6 +27,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -247,7 +248,7 @@ func (x *trial) Write(line []byte) (int, error) {
 func (x *trial) client(role []rocketmq.Option) *rocketmq.Client {
 	cl, err := rocketmq.NewClient(append([]rocketmq.Option{rocketmq.WithLogger(warningsOf(x, x))}, role...)...)
 	x.ok(err)
-	x.Cleanup(func() { x.ok(cl.Close(context.Background())) })
+	x.Cleanup(func() { x.ok(cl.Close(send.WithoutChecks(context.Background()))) })
 	return cl
 }
 

@@ -177,7 +177,7 @@ func runSwitching(t *testing.T, binaries map[switchingBuild]string, addresses ..
 			all.Go(func() {
 				defer started()
 				t.Run(scenario+"/"+build.String(), func(t *testing.T) {
-					if scenario == "transactions-default" || scenario == "release-defaults" {
+					if scenario == "release-defaults" {
 						started()
 						defaultGroup.Lock()
 						defer defaultGroup.Unlock()

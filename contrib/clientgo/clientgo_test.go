@@ -322,7 +322,7 @@ func TestKeysKeepTheirQueuesOverARestart(t *testing.T) {
 		w.Kill("broker-b")
 		brokers("T")
 		time.Sleep(time.Minute)
-		require.Equal(w.T, "aaaaaa", brokers("T"))
+		require.Equal(w.T, strings.ReplaceAll(usual, "b", "-"), brokers("T"))
 	}, testbroker.Brokers(2), testbroker.AutoCreate(true))
 }
 
@@ -371,10 +371,20 @@ func (v verdict) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTra
 	return primitive.LocalTransactionState(v)
 }
 
+// Services that name no group would roll back each other's transactions.
+func TestTransactionsNeedAGroup(t *testing.T) {
+	simulate(t, func(w world) {
+		p, err := rocketmq.NewTransactionProducer(verdict(primitive.RollbackMessageState), producer.WithNsResolver(native.Resolver(w.client)))
+		require.NoError(w.T, err)
+		require.ErrorContains(w.T, p.Start(), "a group of its own")
+		require.NoError(w.T, p.Shutdown())
+	})
+}
+
 func TestChecksDoNotReachAnotherServicesListener(t *testing.T) {
 	simulate(t, func(w world) {
 		start := func(namespace string, answer primitive.LocalTransactionState) (rocketmq.TransactionProducer, error) {
-			p, err := rocketmq.NewTransactionProducer(verdict(answer), producer.WithNamespace(namespace), producer.WithNsResolver(native.Resolver(w.client)))
+			p, err := rocketmq.NewTransactionProducer(verdict(answer), producer.WithGroupName("shop"), producer.WithNamespace(namespace), producer.WithNsResolver(native.Resolver(w.client)))
 			require.NoError(w.T, err)
 			return p, p.Start()
 		}

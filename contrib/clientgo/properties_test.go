@@ -44,7 +44,7 @@ func (committing) ExecuteLocalTransaction(*primitive.Message) primitive.LocalTra
 }
 
 func (w world) transactions() rocketmq.TransactionProducer {
-	p, err := rocketmq.NewTransactionProducer(committing{}, producer.WithNsResolver(native.Resolver(w.client)))
+	p, err := rocketmq.NewTransactionProducer(committing{}, producer.WithGroupName("shop"), producer.WithNsResolver(native.Resolver(w.client)))
 	require.NoError(w.T, err)
 	require.NoError(w.T, p.Start())
 	w.Cleanup(func() { require.NoError(w.T, p.Shutdown()) })

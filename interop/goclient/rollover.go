@@ -60,15 +60,12 @@ func (p part) play() error {
 }
 
 func (p part) producerOptions() []producer.Option {
-	opts := []producer.Option{
+	return []producer.Option{
 		producer.WithNameServer([]string{p.namesrv}),
 		producer.WithNamespace(p.namespace),
+		producer.WithGroupName(p.group),
 		producer.WithSendMsgTimeout(30 * time.Second),
 	}
-	if p.group != "DEFAULT_PRODUCER" { // programs get that one by naming none
-		opts = append(opts, producer.WithGroupName(p.group))
-	}
-	return opts
 }
 
 func (p part) send() (shutdown func() error, err error) {

@@ -76,9 +76,12 @@ var ofEachRelease = map[string]func(*run){
 
 		m := r.message("0")
 		p := must(rocketmq.NewTransactionProducer(orderListener{0, new(list[int])}, producer.WithNameServer(r.servers)))
-		check(p.Start())
-		must(p.SendMessageInTransaction(ctx, m))
-		r.see("producer group", m.GetProperty(primitive.PropertyProducerGroup))
+		if err := p.Start(); err != nil {
+			r.see("producer group", err)
+		} else {
+			must(p.SendMessageInTransaction(ctx, m))
+			r.see("producer group", m.GetProperty(primitive.PropertyProducerGroup))
+		}
 		check(p.Shutdown())
 
 		got := new(list[*received])

@@ -305,7 +305,11 @@ var sending = map[string]func(*run){
 
 	"transactions":           func(r *run) { transact(r, "", producer.WithGroupName(r.group)) },
 	"transactions-namespace": func(r *run) { transact(r, "ns%", producer.WithGroupName(r.group), producer.WithNamespace("ns")) },
-	"transactions-default":   func(r *run) { transact(r, "") },
+	"transactions-default": func(r *run) {
+		p := must(rocketmq.NewTransactionProducer(new(listener), producer.WithNameServer(r.servers)))
+		r.see("Start", p.Start())
+		check(p.Shutdown())
+	},
 }
 
 type selector func(*message, []*queue, string) *queue
