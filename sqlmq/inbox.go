@@ -96,13 +96,7 @@ func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.Messag
 	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 		name, err := a.admit(ctx, in, m)
 		if err != nil {
-			in.waiting.Store(true)
-			if errors.Is(err, rocketmq.ErrInvalidOption) {
-				a.store.log.Error("the inbox cannot serve this consumer, messages wait", "err", err)
-			} else {
-				a.store.log.Warn("the inbox cannot use the database, messages wait", "group", name, "err", err)
-			}
-			return rolledBack{&dispatch.Postponed{Err: err}}
+			return in.postpone(name, err)
 		}
 		r, err := in.recordOf(ctx, name, m)
 		if err != nil {
@@ -119,14 +113,23 @@ func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.Messag
 			a.committed(ctx, in, r)
 		case err == errClaimed:
 		case why == unavailable:
-			in.waiting.Store(true)
-			a.store.log.Warn("the inbox cannot use the database, messages wait", "group", name, "err", err)
-			return rolledBack{&dispatch.Postponed{Err: err}}
+			return in.postpone(name, err)
 		default:
 			return rolledBack{err}
 		}
 		return nil
 	})
+}
+
+// postpone logs why the inbox cannot call its handler, and returns the error that lets the message wait.
+func (in *Inbox) postpone(name string, err error) error {
+	if errors.Is(err, rocketmq.ErrInvalidOption) {
+		in.store.log.Error("the inbox cannot serve this consumer, messages wait", "err", err)
+	} else {
+		in.waiting.Store(true)
+		in.store.log.Warn("the inbox cannot use the database, messages wait", "group", name, "err", err)
+	}
+	return rolledBack{&dispatch.Postponed{Err: err}}
 }
 
 // single handles one message in one transaction. It returns errClaimed for a duplicate.

@@ -114,7 +114,11 @@ func TestInboxTwoMembers(t *testing.T) {
 func TestInboxAcrossCopies(t *testing.T) {
 	on(t, all, func(t *testing.T, e *env) {
 		e.cluster.On(testbroker.SendMessage).Times(1).AfterApply().Reply(rocketmq.CodeSystemError, "lost")
-		e.send("order")
+		p, err := producer.New(e.client)
+		require.NoError(t, err)
+		order := message("k", "order")
+		order.Properties = map[string]string{"tenant": "a", "region": "eu"}
+		require.NoError(t, errorOf(p.Send(e.ctx, order)))
 		require.Len(t, e.cluster.Messages("orders"), 2)
 		e.relay(e.store)
 		h := e.inbox("g").Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
@@ -134,7 +138,7 @@ func TestInboxAcrossCopies(t *testing.T) {
 			}
 			return nil
 		}))
-		_, err := e.cluster.AdvanceToNext(e.ctx)
+		_, err = e.cluster.AdvanceToNext(e.ctx)
 		require.NoError(t, err)
 		a := admin.New(e.client)
 		e.until("the name server lists the dead letter's topic", func() bool {
