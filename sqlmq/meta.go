@@ -8,6 +8,7 @@ import (
 )
 
 // The rows of the meta table. They are stored data. Rows with an id below -1 name the readers of inboxes; see ownerRow.
+// Those from firstQueuesRow on have the queues of topics.
 const (
 	outboxRow    = 1 // the version of all tables but the timers, and the lease of the outbox
 	namespaceRow = 2 // a hash of the namespace of the first client that has checked the tables
