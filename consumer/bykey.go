@@ -38,7 +38,8 @@ func ByKey() SubscribeOption {
 // ByKeyFunc is like [ByKey] for producers that set no sharding key: key derives it from a message,
 // and may read the body. Order exists only within a queue, so the producers must still send all
 // messages of a key to one queue. key is called concurrently for different queues, and must return
-// soon. If it panics, that is logged and the message has no key. A nil key is the same as ByKey.
+// soon. If it returns "" or panics, the message has no key, and so holds back its queue.
+// A nil key is the same as ByKey.
 func ByKeyFunc(key func(m *rocketmq.MessageView) string) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.ByKey, s.Key = true, key })
 }

@@ -41,7 +41,7 @@ func TestKeysWaitOverGRPC(t *testing.T) {
 	failed, err := sendAll()
 	require.True(t, 0 < failed && failed < 8, "%d sends have failed", failed)
 	require.True(t, rocketmq.IsRetryable(err), err)
-	require.ErrorContains(t, err, "waits for broker-b")
+	require.ErrorContains(t, err, "keys stay with broker-b")
 
 	cluster.Restart("broker-b")
 	awaitQueues(4)

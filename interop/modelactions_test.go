@@ -115,7 +115,7 @@ func (m *model) send(s step) {
 				at:      began,
 				way:     s.way,
 				certain: s.way != byOneway,
-				ordered: withKeys && s.way != byOneway,
+				ordered: withKeys,
 			})
 		}
 	}

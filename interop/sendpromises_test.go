@@ -20,7 +20,6 @@ import (
 )
 
 var (
-	onewayHasNoOrder  = exempt("producer.Producer.SendOneway", "They may be stored in any order", byOneway)
 	onewayIsUnchecked = exempt("producer.Producer.SendOneway", "A refusal, for example of too long a delay, goes unnoticed", byOneway)
 	onewayMayBeLost   = exempt("producer.Producer.SendOneway", "Use it only for messages that may be lost", byOneway)
 )
@@ -31,14 +30,14 @@ var sendPromises = []*pathPromise{
 		grpcLacks("The proxy chooses the queue and does not name it", bySend, byConcurrentSends, bySendAsync, byAutoBatch, byLinger, bySendBatch, byTransaction).inPart(),
 	}},
 	{text: "A key has one queue, and keeps its order unless it has timers", check: (*trial).sentInOrder, except: []exemption{
-		onewayHasNoOrder, exempt("txn", "its message arrives after the next check", byTransaction).onlyAt(proxy),
+		exempt("txn", "its message arrives after the next check", byTransaction).onlyAt(proxy),
 		grpcLacks("the commits of a key may take effect in another order", byTransaction).onlyAt(atGRPCPort),
 	}},
 	{text: "A lite topic has one broker, which indexes it in order", check: (*trial).sentToLiteTopics, needs: liteTopics, except: []exemption{
-		onewayHasNoOrder.inPart(), exempt("txn.Producer.Send", "A message with a lite topic is rocketmq.ErrInvalidMessage", byTransaction).inPart(),
+		exempt("txn.Producer.Send", "A message with a lite topic is rocketmq.ErrInvalidMessage", byTransaction).inPart(),
 	}},
 	{text: "A send does not overtake asynchronous ones of its key", check: (*trial).sentAfterAsync, except: []exemption{
-		onewayHasNoOrder, exempt("txn.Producer", "its messages are not ordered relative to the messages of other producers", byTransaction),
+		exempt("txn.Producer", "its messages are not ordered relative to the messages of other producers", byTransaction),
 	}},
 	{text: "A selector or `To` chooses the queue", check: (*trial).sentToChosenQueue, except: []exemption{
 		grpcLacks("choosing a queue: selectors and producer.To", sendPaths...).onlyAt(atGRPCPort),

@@ -33,8 +33,9 @@ func (p *Producer) SendAsync(ctx context.Context, m *rocketmq.Message, done func
 
 // SendOneway sends a message without waiting for an answer. A nil error means that the
 // message was passed to a connection, not that the broker has stored it. Use it only
-// for messages that may be lost, for example metrics. They may be stored in any order,
-// even if they have the same sharding key. A refusal, for example of too long a delay, goes
+// for messages that may be lost, for example metrics. A message with a sharding key or lite topic
+// does wait for the answer, because the next one could overtake it otherwise; use [Producer.SendAsync] for those.
+// Others may be stored in any order. A refusal, for example of too long a delay, goes
 // unnoticed over remoting, and is only logged over gRPC.
 //
 // SendOneway blocks until earlier asynchronous sends with its key have ended, it has found a

@@ -108,3 +108,31 @@ func TestCancelledSendFailsThoseBehindIt(t *testing.T) {
 		require.NotErrorIs(t, l.err(5), context.Canceled)
 	})
 }
+
+// Middleware that repeats retryable failures does not take a message past the one that has failed.
+func TestRetryingMiddlewareDoesNotOvertake(t *testing.T) {
+	inLine(t, func(t *testing.T, l *line) {
+		l.refuseTag("bad", wire.RespMessageIllegal)
+		l.send(t.Context(), tagged("key0", "bad"))
+		l.sendKeys(3, 1)
+		require.Len(t, l.finish(), 4)
+	}, producer.WithMiddleware(func(next producer.SendFunc) producer.SendFunc {
+		return func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResult, error) {
+			res, err := next(ctx, m)
+			if rocketmq.IsRetryable(err) {
+				return next(ctx, m)
+			}
+			return res, err
+		}
+	}))
+}
+
+// A call that is blocked because too many sends are in flight waits behind them, too.
+func TestBlockedSendFailsWithThoseBeforeIt(t *testing.T) {
+	inEachLine(t, func(t *testing.T, l *line) {
+		l.refuseTag("bad", wire.RespMessageIllegal)
+		l.send(t.Context(), tagged("key0", "bad"))
+		l.sendKeys(4, 1)
+		require.Len(t, l.finish(), 5)
+	}, producer.WithMaxInFlight(4))
+}

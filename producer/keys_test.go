@@ -2,9 +2,11 @@ package producer_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
@@ -83,6 +85,31 @@ func TestOthersAvoidTheQueuesThatKeysKeep(t *testing.T) {
 			}
 			require.Less(t, time.Since(began), 10*time.Millisecond)
 		}
+	}, testbroker.Brokers(2))
+}
+
+// Asynchronous sends that wait for a broker leave room for those to the others.
+func TestWaitingKeysDoNotHoldUpOthers(t *testing.T) {
+	simulate(t, "outage", func(t *testing.T, b *testbroker.Cluster) {
+		p := newProducer(t, b.Client(t))
+		usual, err := sendOrders(t, p)
+		require.NoError(t, err)
+		b.Kill("broker-b")
+		_, _ = sendOrders(t, p)
+		time.Sleep(time.Minute)
+		began := time.Now()
+		var stored atomic.Int64
+		for i := range 8000 {
+			p.SendAsync(t.Context(), &rocketmq.Message{Topic: "T", Body: []byte("m"), ShardingKey: fmt.Sprint("order-", i%8)}, func(_ rocketmq.SendResult, err error) {
+				if err == nil {
+					stored.Add(1)
+				}
+				assert.Equal(t, usual[i%8] == "broker-b", rocketmq.IsRetryable(err), err)
+			})
+		}
+		require.Less(t, time.Since(began), time.Second)
+		require.NoError(t, p.Flush(t.Context()))
+		require.EqualValues(t, 4000, stored.Load())
 	}, testbroker.Brokers(2))
 }
 

@@ -50,19 +50,19 @@ import (
 //
 // While the broker of a key is down, its sends wait, and fail with a retryable error after their timeout. The
 // key moves only when the broker is retired: when the topic is made read-only or deleted there, or after
-// "rmq cluster forget". A broker that is read-only as a whole counts as down. [WithKeepQueues] limits the wait.
+// "rmq cluster forget". A broker that becomes read-only as a whole counts as down, except over gRPC.
+// [WithKeepQueues] limits the wait.
 //
 // The order can break in these cases:
 //
 //   - An answer is lost. The message may be stored after later ones, possibly for the second time.
-//   - A later message overtakes a one-way send, because Apache's broker handles the requests of a
-//     connection in parallel.
+//   - A later message overtakes a one-way send without a key to the same queue.
 //   - Queues are added or retired. Keys then move to other queues, and consumers may handle newer messages
 //     before older ones.
-//   - The client first uses the topic while a broker without replicas is down. Name servers do not list
-//     that broker, so keys move when it returns. The outbox of package sqlmq remembers it.
+//   - The client first uses the topic while a broker without replicas is down or read-only. It does not know
+//     those queues, so keys move when it returns. The outbox of package sqlmq remembers it.
 //
-// The producer logs a warning for these. All producers of a topic must
+// The producer logs a warning if it repeats a message or moves keys. All producers of a topic must
 // also map keys to queues in the same way; see [WithSelector].
 type Producer struct {
 	pipe       *send.Pipeline
@@ -144,8 +144,9 @@ func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, opts ...SendOp
 	return p.pipe.Send(ctx, m, options(opts))
 }
 
-// Queues returns the queues that can currently receive messages of a topic, sorted by
-// broker and id. If the selector of [WithSelector] is selector.InRouteOrder or
+// Queues returns the queues of a topic that keys and selectors choose from, sorted by
+// broker and id. They include those of brokers that are down.
+// If the selector of [WithSelector] is selector.InRouteOrder or
 // selector.InReverseRouteOrder, the brokers are in that order instead.
 func (p *Producer) Queues(ctx context.Context, topic string) ([]rocketmq.Queue, error) {
 	return p.pipe.Queues(ctx, topic)

@@ -23,9 +23,6 @@ func TestLossOfOrderIsLogged(t *testing.T) {
 			c.topic("orders", 8, "b1=b1:0")
 			time.Sleep(time.Minute)
 		},
-		"one-way messages do not keep the order": func(t *testing.T, _ *cluster, _ *server, p *producer.Producer, m *rocketmq.Message) {
-			require.NoError(t, p.SendOneway(t.Context(), m))
-		},
 		"a second copy may be stored": func(_ *testing.T, _ *cluster, b *server, _ *producer.Producer, _ *rocketmq.Message) {
 			b.on(wire.ReqSendMessageV2, func(q *remoting.Request) {
 				b.answer(wire.RespSuccess, "")

@@ -5,7 +5,7 @@
 //
 // A [QueueSelector] says which queue a producer sends a message to:
 //
-//	producer.New(client, producer.WithSelector(selector.RoundRobin()))
+//	producer.New(client, producer.WithSelector(selector.MachineRoom("east")))
 //
 // docs/CONSUMING.md and docs/PRODUCING.md show both in use.
 //

@@ -30,8 +30,8 @@ func (f QueueFunc) Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid st
 	return f(m, queues, avoid)
 }
 
-// RoundRobin uses the queues of each topic in turn, starting at a random one. It skips
-// the broker to avoid if there are others. A sharding key decides as with [Hash].
+// RoundRobin is the same as [Hash]: messages without a sharding key use the queues of each topic
+// in turn, starting at a random one. It skips the broker to avoid if there are others.
 func RoundRobin() QueueSelector { return Hash() }
 
 // Random chooses a random queue. It skips the broker to avoid if there are others.

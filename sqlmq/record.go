@@ -62,8 +62,8 @@ func (f *forwarder) record(ctx context.Context) (err error) {
 	}
 	write(&o.stored, func(ctx context.Context, rows []*row) error {
 		f.worked = time.Now()
-		if err := f.queues.remember(ctx, rows); err != nil {
-			return err
+		if err := f.queues.remember(ctx, rows); err != nil { // The next rows of the topic try again.
+			s.log.Warn("cannot record the queues of a topic", "err", err)
 		}
 		_, err := s.deleteRows(ctx, rows, "")
 		return err

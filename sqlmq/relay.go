@@ -143,7 +143,7 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 // As a part of a [consumer.Combined], it starts when the consumers are ready.
 //
 // Run fails with [ErrSchema] if the tables are unusable when it starts, as
-// [Store.CheckTables] does, but without [WithTimers] it needs no right to insert. All other failures of the
+// [Store.CheckTables] does, but without [WithTimers] it starts without the rights to insert. It then sends no timers and records no queues. All other failures of the
 // database and the brokers are logged and retried. It can be called once.
 func (r *Relay) Run(ctx context.Context) error {
 	if r.started.Swap(true) {

@@ -13,7 +13,7 @@ import (
 
 // WaitSent waits until the messages that were committed before the call have left the outbox. Tests need
 // that, and so do programs that exit after their work. A [Relay] must be running, in any process. A
-// message that is redirected meanwhile counts as a new one. With [WithTimers], the timers that are due count as messages.
+// message that is redirected meanwhile counts as a new one. Timers that are due count as messages, if the store has [WithTimers] or a relay that sends them.
 //
 // If one of them is parked, the error is [rocketmq.ErrInvalidMessage]. Otherwise it is that of ctx or of the database.
 func (s *Store) WaitSent(ctx context.Context) error { return s.waitSent(ctx, false) }

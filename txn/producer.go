@@ -73,8 +73,7 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 	if err := send.ValidateGroup(h, group); err != nil {
 		invalid = errors.Join(fmt.Errorf("%w: group: %v", rocketmq.ErrInvalidOption, err), invalid)
 		group = producer.DefaultGroup // producer.New only has to check the other options
-	}
-	if group == wire.GroupDefaultProd || group == wire.GroupDefaultCons || group == producer.DefaultGroup {
+	} else if group == wire.GroupDefaultProd || group == wire.GroupDefaultCons || group == producer.DefaultGroup {
 		invalid = errors.Join(fmt.Errorf("%w: group: every service that names no group is in %s, and could roll back the transactions of this one; "+
 			"give the service a group of its own", rocketmq.ErrInvalidOption, group), invalid)
 	}

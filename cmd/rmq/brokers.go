@@ -140,6 +140,9 @@ seen, and reports results as partial while one is missing. Forget a broker only
 if its messages are no longer needed. If the broker is still registered, only
 its missing replicas are forgotten. A server that returns is remembered again.
 
+Producers keep sharding keys at a missing broker, so their sends fail. Forgetting
+it moves these keys, ahead of the messages that the broker still has.
+
 The name servers keep a note, so that other machines, consoles and programs
 forget the broker, too. Through Apache's proxy, that note can be neither written
 nor read.`,
@@ -163,7 +166,7 @@ func forgetBrokers(ctx context.Context, c *call) error {
 			return notFoundf("rmq does not know %s on this machine; if others miss it, add --expect-brokers %[1]s", name)
 		}
 	}
-	if err := c.ask(ctx, "stop reporting what is missing of %s, for all users of the cluster", words(names)); err != nil {
+	if err := c.ask(ctx, "stop reporting what is missing of %s, and let its sharding keys move, for all users of the cluster", words(names)); err != nil {
 		return err
 	}
 	err := errors.Join(rows(names, func(name string) error { return c.admin.ForgetBroker(ctx, name) })...)

@@ -40,6 +40,7 @@ func TestMissingBroker(t *testing.T) {
 	require.Regexp(t, `broker-b is missing .*last seen .* ago at `+c.Addr("broker-b"), f.Problem)
 	out, _ := s.run(exitPartial, "cluster list")
 	require.Regexp(t, `broker-b +-1 .* MISSING`, out)
+	colleague.fails(exitFailure, "send orders c --sharding-key k", "rmq cluster forget")
 	colleague.run(exitPartial, "topic export orders")
 	_, note = colleague.pipe(colleague.ok("topic export orders --broker broker-a")).run(exitOK, "topic import orders")
 	require.Contains(t, note, "The target lacks broker-b")

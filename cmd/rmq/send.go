@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/producer"
 )
@@ -52,6 +53,11 @@ func send(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
+	if m.ShardingKey != "" || m.LiteTopic != "" {
+		if err := requireAllBrokers(ctx, c.admin, m.Topic); err != nil {
+			return err
+		}
+	}
 	p, err := c.newProducer(ctx)
 	if err != nil {
 		return err
@@ -68,6 +74,16 @@ func send(ctx context.Context, c *call) error {
 		c.notef("Standard input was empty, so nothing was sent.")
 	}
 	return errors.Join(err, p.Close(context.WithoutCancel(ctx)))
+}
+
+// requireAllBrokers fails if keys could go to other queues than they do while all brokers run.
+func requireAllBrokers(ctx context.Context, a *admin.Client, topic string) error {
+	route, _ := a.Route(ctx, topic) // the send reports other problems
+	if len(route.Missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %s is missing from the name servers, so a message with a key could overtake earlier ones; "+
+		"wait for it, or run \"rmq cluster forget\" if it is retired", rocketmq.ErrUnavailable, words(route.Missing))
 }
 
 func (c *call) newProducer(ctx context.Context) (*producer.Producer, error) {

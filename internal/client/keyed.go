@@ -13,10 +13,10 @@ import (
 // the old ones. Name servers drop a broker as soon as it stops. Route.Keyed therefore keeps the queues of a broker
 // until there is evidence that it is retired; see retired.go.
 
-// An Outage is that of a broker whose queues are in [Route.Keyed], but not in Publish.
+// An Outage describes a broker whose queues are in [Route.Keyed], but not in Publish.
 type Outage struct {
 	Since time.Time
-	// Addr is that of its last master, as long as this client stays connected to it. A name server that has
+	// Addr is the address of its last master, as long as this client stays connected to it. A name server that has
 	// restarted lacks brokers that run.
 	Addr string
 	// Closed says that the broker runs, but takes no messages of any topic. Operators arrange that before a restart.

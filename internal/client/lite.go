@@ -34,10 +34,10 @@ func (l LiteLoss) Counts(route *Route) bool {
 
 // LiteHome returns the broker to which producers send a lite topic, "" if there is none.
 func (r *Route) LiteHome(name string) string {
-	if r == nil || len(r.Publish) == 0 {
+	if r == nil || len(r.Keyed) == 0 {
 		return ""
 	}
-	return r.Publish[wire.JumpIndex(name, len(r.Publish))].Broker
+	return r.Keyed[wire.JumpIndex(name, len(r.Keyed))].Broker
 }
 
 func (r *Runtime) serveLiteLoss(q *remoting.Request) error {

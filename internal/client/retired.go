@@ -17,7 +17,7 @@ import (
 // A broker that is read-only as a whole is not retired, because "mqadmin wipeWritePerm" is how a restart begins.
 // Without an answer, keys stay.
 
-// retirementGap is the time for which the name servers are not asked again after they knew of no retired broker.
+// retirementGap is the time for which the name servers are not asked again about a topic after they knew of no retired broker.
 // The routes of a broker that is down are refreshed far more often.
 const retirementGap = time.Second
 
@@ -38,11 +38,12 @@ func (r *Runtime) findRetired(ctx context.Context, rt *Route, addr string) {
 		switch {
 		case !slices.Contains(rt.Listed, name):
 			unlisted = append(unlisted, name)
-		case !outage.Closed: // It is not asked again, because a proxy caches each route for itself.
+		case !outage.Closed || !rt.Proxied: // A proxy caches each route separately, so it may show the end of that too early.
 			readOnly = append(readOnly, name)
 		}
 	}
-	if last := r.routes.noneRetired.Load(); isNew || last == nil || time.Since(*last) >= retirementGap {
+	last, asked := r.routes.noneRetired.Load(rt.Topic)
+	if isNew || !asked || time.Since(last.(time.Time)) >= retirementGap {
 		var running []string
 		running, rt.closed = r.takingMessages(ctx, rt, addr, readOnly)
 		if len(unlisted) > 0 && !rt.Proxied { // A proxy passes on neither request.
@@ -51,7 +52,7 @@ func (r *Runtime) findRetired(ctx context.Context, rt *Route, addr string) {
 		}
 		rt.retired = r.withoutQueues(ctx, rt.Topic, addr, running)
 		if len(rt.retired) == 0 {
-			r.routes.noneRetired.Store(new(time.Now()))
+			r.routes.noneRetired.Store(rt.Topic, time.Now())
 		}
 	}
 	for _, name := range unlisted {

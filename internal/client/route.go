@@ -69,7 +69,7 @@ type Route struct {
 	// Keyed has the queues from which sharding keys choose: those of Publish, and those of the brokers
 	// in Down. See keyed.go.
 	Keyed       []Queue
-	KeyedListed []string // is to Keyed what Listed is to Publish
+	KeyedListed []string // like Listed, but also with the brokers in Down
 	Down        map[string]Outage
 	// Missing and Unsure have the brokers that may have further queues, because they are not registered or
 	// only their slaves are. Only package admin sets them, in a result of [Route.Registered].

@@ -41,9 +41,9 @@ type routeCache struct {
 	asked   map[string]time.Time // when a refresh was last requested
 	backlog map[string]struct{}  // outdated routes that nobody waits for
 
-	succeeding  sync.Mutex                // guards expected, and is held from reading it until the route is stored
-	expected    map[string]*Route         // for the next route of a topic, see ExpectQueues
-	noneRetired atomic.Pointer[time.Time] // see retirementGap
+	succeeding  sync.Mutex        // guards expected, and is held from reading it until the route is stored
+	expected    map[string]*Route // for the next route of a topic, see ExpectQueues
+	noneRetired sync.Map          // time.Time by topic; see retirementGap
 
 	listeners listeners[func(topic string, before, after *Route)]
 	wake      chan struct{} // one slot: stale is not empty

@@ -132,7 +132,7 @@ func (p *defaultProducer) Shutdown() error {
 }
 
 // shutdown also calls first, if that is not nil.
-func (p *defaultProducer) shutdown(first func(context.Context) error) {
+func (p *defaultProducer) shutdown(first func() error) {
 	p.mu.Lock()
 	again := p.ended
 	p.ended = true
@@ -141,11 +141,11 @@ func (p *defaultProducer) shutdown(first func(context.Context) error) {
 	if again {
 		return
 	}
+	if first != nil {
+		engine.Unfinished(first())
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), engine.ShutdownWait)
 	defer cancel()
-	if first != nil {
-		engine.Unfinished(first(ctx))
-	}
 	idle := make(chan struct{})
 	go func() { // it ends with the last callback
 		p.tasks.Wait()

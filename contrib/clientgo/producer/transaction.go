@@ -109,7 +109,7 @@ const shutdownWait = 45 * time.Second
 
 // Shutdown only returns an error if the messages of committed transactions may never come.
 func (t *transactionProducer) Shutdown() (unconfirmed error) {
-	t.p.shutdown(func(context.Context) error {
+	t.p.shutdown(func() error {
 		g, err := t.started()
 		if err != nil {
 			return nil

@@ -175,7 +175,10 @@ func (s *session) chooseQueue(ctx context.Context, topic, group string) (q clien
 		return q, failf(pb.Code_FORBIDDEN, "topic %s has no writable queue", topic)
 	}
 	if group != "" {
-		queues := keyedQueues(route)
+		queues := route.Keyed
+		if s.p.likeApache() { // which moves the keys of a broker that is down
+			queues = keyedQueues(route)
+		}
 		return queues[wire.JumpIndex(group, len(queues))], nil
 	}
 	for range route.Publish {

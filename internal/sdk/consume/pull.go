@@ -82,6 +82,7 @@ type puller struct {
 	wasAway  bool  // a connection has ended since the owner was checked; see pull_check.go
 	markRead bool  // the mark of the previous owner has been checked
 	markedAt int64 // the last position whose mark was asked for
+	tail     tail  // see holdTail
 }
 
 func (cur *cursor) newPuller() *puller {
@@ -116,7 +117,7 @@ func (cur *cursor) pull() {
 			err = p.checkMark()
 		}
 		if err == nil {
-			err = p.markPosition()
+			err = p.passTail()
 		}
 		if err == nil {
 			err = p.checkTopic()

@@ -169,7 +169,7 @@ func (p *puller) handle(a *answer) error {
 
 	// There is nothing new, or nothing that the subscription wants. Either may advance the offset.
 	asked := p.suggested
-	p.accept(nil, 0, h, h.NextOffset)
+	p.accept(nil, 0, h, p.holdTail(h, a.From, h.NextOffset))
 	if p.empties++; h.NextOffset > a.From || p.suggested != asked || a.Took >= emptyAtOnce {
 		p.empties = 0
 	}
@@ -205,7 +205,9 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 		next, err = stop, nil
 		p.resetWindow()
 	}
+	marked := asked
 	if n := len(page.Views); n > 0 {
+		marked = page.Views[n-1].Offset + 1
 		p.setMark(offset.MarkOf(page.Views[n-1].Offset, page.Views[n-1].StoredAt))
 		p.untilSync -= n
 		q.topic.stats.gotPage(n, a.Took)
@@ -217,6 +219,9 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 	}
 	if list := p.inheritedList(); asked < list.End() {
 		page = page.Without(list.Has)
+	}
+	if err == nil {
+		next = p.holdTail(h, marked, next)
 	}
 	p.accept(page, a.Charge, h, next)
 	return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -112,10 +113,44 @@ func (p *puller) checkTopic() error {
 	return p.goBack(replaced)
 }
 
-// markPosition marks the message before the puller's position if no pull has returned that: the filter has left it out, the
+// tail is the end of a queue, if the filter has left out the last messages, and the connection that has said so.
+type tail struct {
+	end  int64
+	conn *remoting.Conn
+}
+
+// holdTail returns where to continue after a response. If that has left out the messages from an offset to the end
+// of the queue, passTail passes them. The broker could lose them before they have a mark, and nothing would show it.
+func (p *puller) holdTail(h *wire.PullResponse, from, next int64) int64 {
+	if next <= from || next != h.MaxOffset || from < h.MinOffset || p.status.replica || p.q.topic.static() {
+		return next
+	}
+	p.tail = tail{next, p.status.conn}
+	return from
+}
+
+// passTail marks a held tail, and continues after it. After a new connection, it is pulled again.
+func (p *puller) passTail() error {
+	held := p.tail
+	p.tail = tail{}
+	if held.conn != p.status.conn || held.end <= p.Next() {
+		return p.markPosition(p.Next())
+	}
+	if err := p.markPosition(held.end); err != nil {
+		return err
+	}
+	p.q.mu.Lock()
+	defer p.q.mu.Unlock()
+	if p.pulling.Err() == nil {
+		p.skipLocked(held.end)
+	}
+	return nil
+}
+
+// markPosition marks the message before a position if no pull has returned that: the filter has left it out, the
 // group is new, or other clients have read the queue. If the broker loses that message, new ones get offsets before the position.
-func (p *puller) markPosition() error {
-	q, next := p.q, p.Next()
+func (p *puller) markPosition(next int64) error {
+	q := p.q
 	if next == p.markedAt || q.mark.Reaches(next) || p.status.replica || q.topic.static() {
 		return nil
 	}

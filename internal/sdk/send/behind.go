@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 )
 
-// A send that fails takes with it those of its key that wait behind it at that moment. They would overtake
-// it, and the application could not send it again in its place. Later calls go ahead, so that it can.
+// If a send fails, the sends of its key that wait behind it at that moment fail, too. Otherwise they would
+// overtake it. Later calls are sent, so that the application can repeat all of them in their order.
 
 // behindFailure returns the cause for a message that is not sent because an earlier one has failed. It does not
 // match what was wrong with that one alone, or the application would drop a message that is valid.
@@ -84,6 +85,7 @@ func (p *Pipeline) failBehind(k *keyOrder, cause error) {
 	defer p.mu.Unlock()
 	k.failAll(cause)
 	p.failInMiddleware(k.id, cause)
+	p.blocked.fail(k.id, cause)
 }
 
 // failInMiddleware fails the records of a key that have not passed the middleware yet. p.mu is held.
@@ -91,4 +93,45 @@ func (p *Pipeline) failInMiddleware(id orderID, cause error) {
 	if p.wrapper != nil {
 		p.wrapper.keys.byID[id].failAll(cause)
 	}
+}
+
+// abandon notes that the context of the follower at a place has ended. The lock is held.
+func (k *keyOrder) abandon(r *record, place int64) {
+	r.abandoned = gap{behindFailure(contextError(r.ctx)), k.end()}
+	k.failWatchers(place, r.abandoned.cause)
+}
+
+// blockedCalls has the asynchronous calls of each key that wait for room in the window. They have no place in
+// an order yet, but come after all its records. Pipeline.mu guards it.
+type blockedCalls map[orderID][]*record
+
+func (b blockedCalls) fail(id orderID, cause error) {
+	for _, r := range b[id] {
+		r.behind = cause
+	}
+}
+
+// awaitRoom waits for room in the window. It fails if an earlier send of the record's key does so meanwhile.
+func (p *Pipeline) awaitRoom(r *record, room int) error {
+	id := p.orderOf(r.m, &r.opts)
+	if id == (orderID{}) {
+		return p.window.acquire(r.ctx, room, r.deadline, p.unblockSenders)
+	}
+	p.mu.Lock()
+	p.blocked[id] = append(p.blocked[id], r)
+	p.mu.Unlock()
+
+	err := p.window.acquire(r.ctx, room, r.deadline, p.unblockSenders)
+
+	p.mu.Lock()
+	p.blocked[id] = slices.DeleteFunc(p.blocked[id], func(other *record) bool { return other == r })
+	if len(p.blocked[id]) == 0 {
+		delete(p.blocked, id)
+	}
+	p.mu.Unlock()
+	if err == nil && r.behind != nil {
+		p.window.release(room)
+		return r.behind
+	}
+	return err
 }

@@ -34,8 +34,9 @@ func (p *Pipeline) choose(tb *table, r *record, failed history, now time.Time) (
 	if !p.anyQueue(r) {
 		tb = tb.forKeys()
 	}
-	// With a limit for KeepQueues, the key may be one that only a selector or the caller knows.
-	if hasKey(r.m) && !r.opts.Fixed || 0 < p.cfg.KeepQueues && p.cfg.KeepQueues < Forever && !p.anyQueue(r) {
+	// Whoever limits KeepQueues cares about order, and may have a key that only a selector or the caller knows.
+	limited := 0 < p.cfg.KeepQueues && p.cfg.KeepQueues < Forever
+	if hasKey(r.m) && !r.opts.Fixed || limited && !p.anyQueue(r) {
 		p.warnIfKeysMove(tb, sel)
 	}
 	var i int

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
@@ -24,6 +25,7 @@ func (p *Pipeline) addKeyed(tb *table, name string) {
 	keyed.queues, keyed.refs = p.build(tb, name, queues)
 	keyed.lineUp(tb.route.KeyedListed)
 	tb.keyed = keyed
+	p.hadOutage.Store(true)
 }
 
 // forKeys returns the table from which keys and selectors choose now.
@@ -44,6 +46,32 @@ func (tb *table) downBroker() string {
 		}
 	}
 	return ""
+}
+
+// isDown reports whether the route of q has its broker only for the sake of keys. q may be nil.
+func (q *queue) isDown() bool {
+	if q == nil {
+		return false
+	}
+	_, down := q.tb.route.Down[q.Broker]
+	return down
+}
+
+// leaveRoomToOthers refuses an asynchronous send whose key waits for a broker that has been down for longer than a
+// send takes, if the window is half full. Such sends would fill it, and hold up those for all other brokers.
+func (p *Pipeline) leaveRoomToOthers(m *rocketmq.Message) error {
+	if !p.hadOutage.Load() || !hasKey(m) {
+		return nil
+	}
+	tb := p.knownTable(m.Topic)
+	if tb == nil || tb.forKeys() == tb || !p.window.halfFull() {
+		return nil
+	}
+	broker := p.BrokerOf(m)
+	if outage, down := tb.route.Down[broker]; !down || time.Since(outage.Since) < p.cfg.Total {
+		return nil
+	}
+	return withAdvice(fmt.Errorf("%w: broker %q is down, and many sends are in flight", rocketmq.ErrUnavailable, broker), tb.route, broker)
 }
 
 // KeyedQueues returns the queues over which the keys of a topic are distributed, in the order in which
@@ -75,6 +103,11 @@ func (s *operation) explainWaiting(r *record, cause error) error {
 	if _, down := rt.Down[broker]; !down || !slices.ContainsFunc(rt.Keyed, func(q client.Queue) bool { return q.Broker != broker }) {
 		return cause
 	}
+	return withAdvice(cause, rt, broker)
+}
+
+// withAdvice adds to an error how to retire a broker that is down.
+func withAdvice(cause error, rt *client.Route, broker string) error {
 	retire := fmt.Sprintf("run \"rmq cluster forget %s\"", broker)
 	switch {
 	case rt.Proxied: // A proxy does not show what the name servers have noted.
@@ -82,6 +115,6 @@ func (s *operation) explainWaiting(r *record, cause error) error {
 	case rt.Down[broker].Closed, rt.Brokers[broker].Replicated():
 		retire = "stop all its servers and " + retire
 	}
-	return fmt.Errorf("%w; the message waits for %s, because at another broker it could overtake earlier ones; if %[2]s is gone for good, %s",
+	return fmt.Errorf("%w; keys stay with %s, because at another broker their messages could overtake earlier ones; if %[2]s is gone for good, %s",
 		cause, broker, retire)
 }

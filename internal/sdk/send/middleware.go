@@ -2,6 +2,7 @@ package send
 
 import (
 	"context"
+	"errors"
 	"math"
 	"sync/atomic"
 	"time"
@@ -94,6 +95,7 @@ type wrappedCall struct {
 	opts    Options
 	order   atomic.Pointer[keyOrder] // nil if there is none, or it has been taken
 	flushes uint32
+	behind  atomic.Pointer[error] // why it must not be sent, also if the middleware tries again
 }
 
 // takeTurn returns the order in which the call has the turn, once. The caller must pass it on.
@@ -108,7 +110,9 @@ func (w *wrapper) passTurn(k *keyOrder, err error) {
 	if err != nil {
 		w.p.mu.Lock()
 		if k.causeOfTurn() == nil {
-			k.failAll(behindFailure(err))
+			cause := behindFailure(err)
+			k.failAll(cause)
+			w.p.blocked.fail(k.id, cause)
 		}
 		w.p.mu.Unlock()
 	}
@@ -126,6 +130,9 @@ func (c *wrappedCall) send(ctx context.Context, m *rocketmq.Message) (rocketmq.S
 	if err := p.validate(m); err != nil {
 		return rocketmq.SendResult{}, p.Reject(ctx, err, m)
 	}
+	if err := c.behind.Load(); err != nil {
+		return rocketmq.SendResult{}, *err
+	}
 	r := p.newRecord(ctx, m, &c.opts)
 	defer p.recycle(r)
 	r.async, r.awaited, r.flushes = true, true, c.flushes
@@ -135,5 +142,8 @@ func (c *wrappedCall) send(ctx context.Context, m *rocketmq.Message) (rocketmq.S
 	<-r.ended
 	p.window.adapt(r.quick())
 	p.report(r)
+	if errors.Is(r.err, rocketmq.ErrEarlierFailed) {
+		c.behind.Store(new(r.err))
+	}
 	return *r.res, r.err
 }

@@ -62,7 +62,7 @@ type keyOrder struct {
 	passed   int64 // followers that have left waiting
 	watchers []*watcher
 	moved    time.Time // when the broker last stored or finally refused a message
-	gap      gap       // the last one
+	gap      gap       // left by the latest failure
 }
 
 // follower is a record that waits for its turn. It ends with its context, because those
@@ -105,17 +105,16 @@ func (o *keyOrders) enter(id orderID, r *record) (k *keyOrder, turn bool) {
 func (o *keyOrders) abandonWithContext(k *keyOrder, r *record) (claim func() bool) {
 	place := k.end() + 1
 	return context.AfterFunc(r.ctx, func() {
-		err := contextError(r.ctx)
 		o.mu.Lock()
 		if r.abandoned.cause == nil { // Otherwise next has passed it, and k may be another key's by now.
-			r.abandoned = gap{behindFailure(err), k.end()}
-			k.failWatchers(place, r.abandoned.cause)
+			k.abandon(r, place)
+			o.p.blocked.fail(k.id, r.abandoned.cause)
 			if o == &o.p.keys {
 				o.p.failInMiddleware(k.id, r.abandoned.cause)
 			}
 		}
 		o.mu.Unlock()
-		o.p.fail(r, o.p.notSent(r.m, err))
+		o.p.fail(r, o.p.notSent(r.m, contextError(r.ctx)))
 	})
 }
 
@@ -140,8 +139,7 @@ func (k *keyOrder) next(total time.Duration, fits func(r *record) bool) *record 
 			return r
 		}
 		if r.abandoned.cause == nil { // Its context has only just ended.
-			r.abandoned = gap{behindFailure(contextError(r.ctx)), k.end()}
-			k.failWatchers(k.passed, r.abandoned.cause)
+			k.abandon(r, k.passed)
 		}
 		if k.gap.cause == nil || r.abandoned.last > k.gap.last {
 			k.gap = r.abandoned

@@ -70,13 +70,10 @@ func (s *operation) supervise() {
 	s.a.supervision = supervision{loss: loss, records: s.records[:s.sent], weakAck: s.p.cfg.WeakAck}
 }
 
-// mayMove reports whether a retry of r could go to another broker. What a selector will choose is not known.
+// mayMove reports whether a retry of r could go to another broker.
 // It does not read the properties of the message, which a detached record shares with its caller.
 func (p *Pipeline) mayMove(r *record) bool {
-	if r.opts.Fixed || r.m.LiteTopic != "" {
-		return false
-	}
-	return r.m.ShardingKey == "" || r.opts.Selector != nil || p.cfg.Selector != nil
+	return !r.opts.Fixed && r.m.LiteTopic == "" && r.m.ShardingKey == ""
 }
 
 // Check implements [remoting.Supervised].

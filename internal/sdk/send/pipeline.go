@@ -119,24 +119,26 @@ type Outcome struct {
 
 // Pipeline sends the messages of a producer. It is safe for concurrent use.
 type Pipeline struct {
-	cfg      Config
-	rt       *client.Runtime
-	hooks    []rocketmq.HookSend
-	encoder  encoder
-	inflater compress.Inflater
-	member   member
-	checks   checkSession
-	topics   topics
-	faults   faults
-	pools    struct{ records, batches, operations sync.Pool }
+	cfg       Config
+	rt        *client.Runtime
+	hooks     []rocketmq.HookSend
+	encoder   encoder
+	inflater  compress.Inflater
+	member    member
+	checks    checkSession
+	topics    topics
+	faults    faults
+	hadOutage atomic.Bool // a table has had a keyed one; until then, sends need not look for it
+	pools     struct{ records, batches, operations sync.Pool }
 
 	gate       *run.Gate       // sends in progress
 	open       context.Context // is cancelled when Close begins
 	shut       context.CancelFunc
 	stopRoutes func()
 
-	mu      sync.Mutex // guards keys and all buffers
+	mu      sync.Mutex // guards keys, blocked and all buffers
 	keys    keyOrders
+	blocked blockedCalls
 	buffers buffers
 
 	// Of asynchronous sends.
@@ -181,6 +183,7 @@ func New(cfg Config) *Pipeline {
 	}
 	starter := newWorkers(p.goroutines, 1, 1, p.takeTurn)
 	p.keys = keyOrders{p: p, resume: starter.add, mu: &p.mu, byID: map[orderID]*keyOrder{}}
+	p.blocked = blockedCalls{}
 	p.buffers = buffers{dispatcher: newWorkers(p.goroutines, 1, 1, p.dispatch), lingering: map[*buffer]struct{}{}}
 	p.helpers = newWorkers(p.goroutines, maxHelpers, 0, (*operation).help)
 	p.deliverer = newWorkers(p.goroutines, 1, 1, p.deliver)

@@ -39,7 +39,7 @@ func (p *Pipeline) Send(ctx context.Context, m *rocketmq.Message, o Options) (ro
 }
 
 // SendOneway sends a message without waiting for an answer. It tries other brokers until a
-// connection has accepted the request.
+// connection has accepted the request. A message with a key waits for its answer.
 func (p *Pipeline) SendOneway(ctx context.Context, m *rocketmq.Message, o Options) error {
 	_, err := p.send(ctx, m, &o, true)
 	return err
@@ -54,7 +54,7 @@ func (p *Pipeline) send(ctx context.Context, m *rocketmq.Message, o *Options, on
 		return rocketmq.SendResult{}, p.Reject(ctx, err, m)
 	}
 	r := p.newRecord(ctx, m, o)
-	r.oneway = oneway
+	r.oneway = oneway && !hasKey(m) // only the answer keeps the next message of a key from overtaking it
 	if now, err := p.awaitEarlier(&p.keys, r.call, m); err != nil {
 		r.err = p.notSent(m, err)
 	} else if r.err = p.encode(r, 0); r.err == nil {
@@ -140,8 +140,12 @@ func (p *Pipeline) SendAsync(ctx context.Context, m *rocketmq.Message, o Options
 		}
 	}
 	now, room := r.start, len(m.Body)+overhead
+	if err := p.leaveRoomToOthers(m); err != nil {
+		p.fail(r, p.notSent(m, err))
+		return
+	}
 	if !p.window.tryAcquire(room) {
-		if err := p.window.acquire(ctx, room, r.deadline, p.unblockSenders); err != nil {
+		if err := p.awaitRoom(r, room); err != nil {
 			p.fail(r, p.notSent(m, err))
 			return
 		}
@@ -367,7 +371,6 @@ func (s *operation) conclude() (refused bool) {
 	a, first := s.a, s.records[0]
 	defer a.release()
 	if first.oneway && a.err == nil {
-		s.warnOfOneway()
 		first.res.Queue = s.to.Queue
 		s.remove(time.Time{}, func(int, *record) bool { return true })
 		return false
@@ -431,8 +434,8 @@ func (s *operation) handOff(refused bool) {
 		switch r := f.records[0]; {
 		case !r.async:
 			r.ended <- f // does not block
-		case len(r.overdue) > 0 && p.goroutines.Go(func(context.Context) { f.help() }):
-			// It may wait for a paused broker, and must not keep the helpers from other brokers.
+		case (len(r.overdue) > 0 || r.to.isDown()) && p.goroutines.Go(func(context.Context) { f.help() }):
+			// It may wait for a broker that is paused or down, and must not keep the helpers from other brokers.
 		default:
 			p.helpers.add(f)
 		}

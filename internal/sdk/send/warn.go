@@ -11,7 +11,6 @@ import (
 // warnings is what a topic needs to log the cases in which a producer cannot keep the order of a key.
 type warnings struct {
 	keyedBy     atomic.Pointer[table] // the queues over which keys were last distributed
-	oneway      atomic.Bool
 	timers      atomic.Bool
 	notHome     atomic.Bool
 	levels      atomic.Bool  // of delays, over gRPC
@@ -45,13 +44,6 @@ func (p *Pipeline) warnIfNotHome(tb *table, r *record) {
 	if w := &tb.topic.warnings; ordered(r) && liteTopicOf(r.m) != "" && !w.notHome.Load() && checkHome(r.m, r.to, tb) != nil && !w.notHome.Swap(true) {
 		p.cfg.Handle.Logger.Warn("a sharding key or a given queue takes a message with the property __LITE_TOPIC away from the broker of that name; "+
 			"if the topic is a parent, that breaks its order, and otherwise delete the property", "topic", r.to.Topic)
-	}
-}
-
-// warnOfOneway is called when a one-way message is on its way.
-func (s *operation) warnOfOneway() {
-	if w := &s.tb.topic.warnings; hasKey(s.records[0].m) && !w.oneway.Load() && !w.oneway.Swap(true) {
-		s.p.cfg.Handle.Logger.Warn("one-way messages do not keep the order of their sharding key; use SendAsync if that matters", "topic", s.to.Topic)
 	}
 }
 

@@ -72,6 +72,13 @@ func (w *window) count() int64 {
 	return int64(w.size - w.messages)
 }
 
+// halfFull reports whether half of the messages or bytes are taken.
+func (w *window) halfFull() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return 2*w.messages <= w.size || 2*w.bytes <= w.limit
+}
+
 // acquire waits until it can reserve room, the deadline has passed or ctx has ended. It
 // calls inLine after it has joined the line.
 func (w *window) acquire(ctx context.Context, bytes int, deadline time.Time, inLine func()) error {
