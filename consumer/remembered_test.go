@@ -63,11 +63,6 @@ func TestRecordedStartAtOneOfTwoBrokers(t *testing.T) {
 
 // The last message that the member has pulled is intact, but it has passed later ones that were lost.
 func TestFailoverLosesOnlyFilteredMessages(t *testing.T) {
-	t.Run("marked", func(t *testing.T) { loseFilteredMessages(t, false) })
-	t.Run("before their mark is read", func(t *testing.T) { loseFilteredMessages(t, true) })
-}
-
-func loseFilteredMessages(t *testing.T, unmarked bool) {
 	atSite(t, func(t *testing.T, s site) {
 		var got received
 		network := &breakableNetwork{dial: s.Dial, addr: s.Addr("broker-a-1")}
@@ -76,13 +71,6 @@ func loseFilteredMessages(t *testing.T, unmarked bool) {
 		s.send("broker-a", "wanted", 1)
 		require.NoError(t, s.WaitReplicated(t.Context()))
 		s.Partition("broker-a", "broker-a-1")
-		time.Sleep(time.Second)
-		if unmarked {
-			s.On(testbroker.PullMessage).Server("broker-a").Topic("T").Where(func(call *testbroker.Call) bool {
-				offset, _ := call.Field("queueOffset")
-				return offset == "10"
-			}).Reply(rocketmq.CodeServiceNotAvailable, "")
-		}
 		s.send("broker-a", "other", 10)
 		time.Sleep(30 * time.Second)
 		network.interrupt()

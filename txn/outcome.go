@@ -47,7 +47,7 @@ func (p *Producer) sendOutcome(ctx context.Context, d *send.Decision, s State) (
 	err := p.decide(ctx, d)
 	rejected = rejection(s, err)
 	if s == Commit && err != nil && rejected == nil && p.injector == nil {
-		p.unconfirmed.add(d.ID)
+		p.unconfirmed.add(d)
 	}
 	// Not earlier: Apache's broker would deliver the message for the commit and again for a check.
 	p.running.remove(d.ID)

@@ -3,14 +3,15 @@ package txn
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/fifo"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 )
 
 // UnconfirmedError is the error of [Producer.Close] if transactions have committed, and neither the broker nor
@@ -46,81 +47,128 @@ const (
 const (
 	// awaitCheckFor is how long Close waits for a check after the immunity of a transaction: one round, and time to answer.
 	awaitCheckFor = checkInterval + 5*time.Second
-	// forgetCommitAfter is how long a running producer remembers a commit after that immunity. By then the
-	// broker has made all its checks (transactionCheckMax).
+	// forgetCommitAfter is how long a running producer remembers a commit about which it was not asked, after that
+	// immunity. By then the broker has made all its checks (transactionCheckMax).
 	forgetCommitAfter = 15 * checkInterval
+	// roundTime is how far apart the checks of one round may arrive.
+	roundTime = 2 * time.Second
 )
 
 // unconfirmed has the commits whose messages only come if a producer of the group answers a check.
 type unconfirmed struct {
-	immunity time.Duration
+	immunity  time.Duration
+	confirmed chan struct{} // has one slot
+	awaited   atomic.Bool
 
-	mu        sync.Mutex           // guards all below
-	checkable map[string]time.Time // by id: when its immunity has ended at the latest
-	byAge     fifo.Queue[string]   // also has those that were confirmed since
-	confirmed chan struct{}        // has one slot
+	mu      sync.Mutex // guards all below
+	commits map[string]*openCommit
+	byAge   fifo.Queue[string]   // also has the ids of commits that were confirmed since
+	rounds  map[string]lastCheck // by broker
+}
+
+type openCommit struct {
+	broker    string
+	offset    int64     // among that broker's half messages
+	checkable time.Time // when its immunity has ended at the latest
+	asked     bool      // a check has come here
+}
+
+// lastCheck says how far a broker has come. It checks half messages in the order of their offsets.
+type lastCheck struct {
+	offset int64
+	at     time.Time
 }
 
 func newUnconfirmed(immunity time.Duration) *unconfirmed {
-	return &unconfirmed{immunity: max(immunity, defaultImmunity), checkable: map[string]time.Time{}, confirmed: make(chan struct{}, 1)}
+	return &unconfirmed{
+		immunity: max(immunity, defaultImmunity), confirmed: make(chan struct{}, 1),
+		commits: map[string]*openCommit{}, rounds: map[string]lastCheck{},
+	}
 }
 
-func (u *unconfirmed) add(id string) {
+func (u *unconfirmed) add(d *send.Decision) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.forgetOld()
-	u.checkable[id] = time.Now().Add(u.immunity)
-	u.byAge.Push(id)
+	u.commits[d.ID] = &openCommit{broker: d.Broker, offset: d.HalfOffset, checkable: time.Now().Add(u.immunity)}
+	u.byAge.Push(d.ID)
 }
 
-// forgetOld keeps the memory of a producer bounded whose checks go to others. u.mu is held.
+// forgetOld bounds the memory of a producer whose checks go to others. u.mu is held.
 func (u *unconfirmed) forgetOld() {
-	for u.byAge.Len() > 0 && time.Since(u.checkable[u.byAge.First()]) > forgetCommitAfter {
-		delete(u.checkable, u.byAge.Pop())
+	for u.byAge.Len() > 0 {
+		c := u.commits[u.byAge.First()]
+		if c != nil && time.Since(c.checkable) <= forgetCommitAfter {
+			return
+		}
+		if id := u.byAge.Pop(); c != nil && !c.asked {
+			delete(u.commits, id)
+		}
 	}
+}
+
+// noteCheck is called for each check that arrives, whoever has sent its transaction.
+func (u *unconfirmed) noteCheck(d *send.Decision) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	broker := d.Broker
+	if c := u.commits[d.ID]; c != nil {
+		c.asked, broker = true, c.broker
+	}
+	u.rounds[broker] = lastCheck{max(d.HalfOffset, u.rounds[broker].offset), time.Now()}
 }
 
 // confirm is called when a broker has taken Commit as the answer to a check.
 func (u *unconfirmed) confirm(id string) {
 	u.mu.Lock()
-	delete(u.checkable, id)
-	none := len(u.checkable) == 0
+	delete(u.commits, id)
+	none := len(u.commits) == 0
 	u.mu.Unlock()
 	if none {
 		run.Kick(u.confirmed)
 	}
 }
 
-// await waits until all commits are confirmed, their checks are overdue, or ctx ends. It returns those that are left.
-func (u *unconfirmed) await(ctx context.Context) error {
+// left returns the ids of the commits that are still open, and when the last of them can be checked. A commit
+// that the broker has passed without asking here was confirmed after all, or has gone to another producer of the group.
+func (u *unconfirmed) left() (ids []string, checkable time.Time) {
 	u.mu.Lock()
+	defer u.mu.Unlock()
 	u.forgetOld()
-	var last time.Time
-	for _, at := range u.checkable {
-		if at.After(last) {
-			last = at
+	for id, c := range u.commits {
+		round := u.rounds[c.broker]
+		if !c.asked && round.offset > c.offset && time.Since(round.at) >= roundTime {
+			continue
+		}
+		ids = append(ids, id)
+		if c.checkable.After(checkable) {
+			checkable = c.checkable
 		}
 	}
-	u.mu.Unlock()
-	if last.IsZero() {
+	return ids, checkable
+}
+
+// await waits until no commit is open, their checks are overdue, or ctx ends. It returns those that are left.
+// Only the first call does that, because no check is answered after it.
+func (u *unconfirmed) await(ctx context.Context) error {
+	ids, checkable := u.left()
+	if u.awaited.Swap(true) || len(ids) == 0 {
 		return nil
 	}
 	run.Waiting(ctx)
-	ctx, cancel := context.WithDeadline(ctx, last.Add(awaitCheckFor))
+	ctx, cancel := context.WithDeadline(ctx, checkable.Add(awaitCheckFor))
 	defer cancel()
-	for {
-		u.mu.Lock()
-		left := slices.Sorted(maps.Keys(u.checkable))
-		u.mu.Unlock()
-		if len(left) == 0 {
-			return nil
-		}
+	for len(ids) > 0 {
 		if ctx.Err() != nil {
-			return &UnconfirmedError{IDs: left}
+			slices.Sort(ids)
+			return &UnconfirmedError{IDs: ids}
 		}
 		select {
 		case <-u.confirmed:
+		case <-time.After(roundTime / 2):
 		case <-ctx.Done():
 		}
+		ids, _ = u.left()
 	}
+	return nil
 }

@@ -60,6 +60,34 @@ func TestCloseSettlesUnconfirmedCommits(t *testing.T) {
 		require.ErrorContains(t, err, res.MessageID)
 	}, behindProxy...)
 
+	simulate(t, "the client is closed afterwards", func(t *testing.T, b *testbroker.Cluster) {
+		cl := b.Client(t)
+		p, _ := commitOne(t, cl, answering(txn.Commit, nil))
+		require.Error(t, p.Close(within(t, time.Second)))
+		began := time.Now()
+		_ = cl.Close(t.Context())
+		require.Less(t, time.Since(began), time.Second)
+	}, behindProxy...)
+
+	simulate(t, "the broker has given up", func(t *testing.T, b *testbroker.Cluster) {
+		p, res := commitOne(t, b.Client(t), answering(txn.Unknown, errors.New("the database is down")))
+		time.Sleep(time.Hour)
+		require.ErrorContains(t, p.Close(t.Context()), res.MessageID)
+	}, behindProxy...)
+
+	simulate(t, "another producer gets some checks", func(t *testing.T, b *testbroker.Cluster) {
+		leaving, _ := commitOne(t, b.Client(t), answering(txn.Commit, nil))
+		staying, _ := commitOne(t, b.Client(t), answering(txn.Commit, nil))
+		for _, p := range []*txn.Producer{leaving, staying} {
+			for range 40 {
+				_, err := p.Send(t.Context(), order("2"), local(txn.Commit, nil))
+				require.NoError(t, err)
+			}
+		}
+		require.NoError(t, leaving.Close(t.Context()))
+		require.Len(t, b.Messages("orders"), 82)
+	}, behindProxy...)
+
 	simulate(t, "the checker does not know", func(t *testing.T, b *testbroker.Cluster) {
 		p, res := commitOne(t, b.Client(t), answering(txn.Unknown, nil))
 		began := time.Now()
