@@ -226,7 +226,7 @@ KILLS  ?= 5
 TIMER_RELEASES ?= 4.5.2,4.9.7,5.3.3
 .PHONY: sql-kill
 sql-kill: ## ORDERS orders and TIMERS timers on each database at rmqbroker and at APACHE, with kill -9 of each kind of process KILLS times (SEED); timers at Apache's TIMER_RELEASES; needs Linux, a JDK and Maven
-	TEST_SEED=$(SEED) REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -v -timeout 0 -run 'TestKill|TestTimersAtApache' \
+	TEST_SEED=$(SEED) REQUIRE_DATABASES=1 $(GO) -C internal/test/sqlmqtest test -v -timeout 0 -run 'TestKill|TestTimersAtApache|TestSafeOrderAtApache' \
 		-orders $(ORDERS) -timers $(TIMERS) -kills $(KILLS) -apache "$(APACHE)" -releases "$(TIMER_RELEASES)"
 
 .PHONY: fuzz

@@ -1,10 +1,12 @@
 package consumer
 
 import (
+	"context"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
 )
 
@@ -65,6 +67,13 @@ func injectedMiddleware(h *bridge.Handle, info Info) func(next Handler, batch in
 	}
 }
 
+// keepReceived lets an inbox find the properties that a message had before middleware added its own.
+func keepReceived(next Handler) Handler {
+	return HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
+		return next.Handle(dispatch.WithReceived(ctx, msgs), msgs)
+	})
+}
+
 // wrapHandlers wraps the handlers of all subscriptions in the middleware.
 func (c *config) wrapHandlers() {
 	for i := range c.subs {
@@ -74,6 +83,9 @@ func (c *config) wrapHandlers() {
 				c.fault("WithMiddleware", "topic %q: number %d returned no handler", s.topic, k)
 				return
 			}
+		}
+		if len(c.middleware) > 0 {
+			s.handler = keepReceived(s.handler)
 		}
 		if c.ofClient != nil {
 			s.handler = c.ofClient(s.handler)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -55,7 +56,7 @@ func (in *Inbox) recordOf(ctx context.Context, name string, m *rocketmq.MessageV
 	}
 	r.key = digest(m.Body, "id", name, m.Topic, id, m.Tag, strings.Join(m.Keys, " "))
 	r.variant = variantOf(r.key, 0)
-	if properties := stableProperties(m.Properties); len(properties) > 0 {
+	if properties := stableProperties(dispatch.Received(ctx, m).Properties); len(properties) > 0 {
 		r.plain = false
 		copy(r.variant[sharedBytes:], digest(nil, properties...))
 	}

@@ -5,7 +5,8 @@ package sqlmq
 //
 // The log is stored data. It is in the meta table, so that it needs no DDL. Its rows have consecutive ids from
 // firstQueuesRow, and 16 bytes of text each, in the two columns of a lease. The text is one queuesEntry after another, in
-// JSON, each followed by a line end and filled up with blanks. Rows are never changed, and the last entry of a topic counts.
+// JSON, each followed by a line end and filled up with blanks. The last entry of a topic counts. In the first row of
+// an entry, the column version has the minute since 1970 in which a relay last saw all its brokers. Nothing else is ever changed.
 
 import (
 	"bytes"
@@ -13,6 +14,7 @@ import (
 	"encoding/binary"
 	"encoding/json/v2"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -32,8 +34,11 @@ const (
 // queuesEntry says over which queues the keys of a topic are distributed.
 type queuesEntry struct {
 	Topic   string                `json:"topic"`
-	SeenMs  int64                 `json:"seenMs"`
 	Brokers []client.BrokerQueues `json:"brokers"`
+
+	row  int64 // its first
+	seen int64 // its version
+	told bool  // the client knows of it
 }
 
 // queuesLog is what a forwarder knows of the log.
@@ -41,14 +46,14 @@ type queuesLog struct {
 	store *Store
 	pipe  *send.Pipeline
 
-	topics  map[string][]client.BrokerQueues
+	topics  map[string]*queuesEntry
 	nextRow int64
 	readAt  time.Time
 	denied  bool // the user may not insert
 }
 
 func newQueuesLog(s *Store, pipe *send.Pipeline) queuesLog {
-	return queuesLog{store: s, pipe: pipe, topics: map[string][]client.BrokerQueues{}, nextRow: firstQueuesRow}
+	return queuesLog{store: s, pipe: pipe, topics: map[string]*queuesEntry{}, nextRow: firstQueuesRow}
 }
 
 // recall tells the client what the log has, before some rows are sent.
@@ -59,59 +64,78 @@ func (l *queuesLog) recall(ctx context.Context, rows []*row) error {
 	return l.read(ctx)
 }
 
-// read reads the entries that are new.
+// read reads the entries and the times that are new, and tells the client of them.
 func (l *queuesLog) read(ctx context.Context) error {
 	began := time.Now()
-	text, next, err := l.readText(ctx)
+	var text []byte
+	var next int64
+	var seen map[int64]int64
+	err := l.store.readBriefly(ctx, func(v *snapshot) (err error) {
+		text, next, err = v.queuesText(l.nextRow)
+		if err == nil {
+			seen, err = v.queuesSeen(l.readAt.Add(-time.Hour)) // for clocks that differ
+		}
+		return err
+	})
 	if err != nil {
 		return l.store.failed("read the queues of topics", err)
 	}
-	entries, err := parseQueues(text)
+	entries, err := parseQueues(text, l.nextRow)
 	if err != nil {
 		return fmt.Errorf("%w: the rows of %smeta from id %d are damaged; delete them while all brokers run, and restart the relays: %w",
 			ErrSchema, l.store.prefix, firstQueuesRow, err)
 	}
+	for _, e := range entries {
+		l.topics[e.Topic] = e
+	}
+	l.nextRow = next
 	rt := l.store.handle.Runtime
-	for topic, e := range entries {
-		if err := rt.ExpectQueues(ctx, rt.Wrap(topic), e.Brokers, time.UnixMilli(e.SeenMs)); err != nil {
+	for topic, e := range l.topics {
+		if e.told && seen[e.row] <= e.seen {
+			continue
+		}
+		minute := max(e.seen, seen[e.row])
+		if err := rt.ExpectQueues(ctx, rt.Wrap(topic), e.Brokers, time.Unix(minute*60, 0)); err != nil {
 			return err
 		}
-		l.topics[topic] = e.Brokers
+		e.seen, e.told = minute, true
 	}
-	l.nextRow, l.readAt = next, began
+	l.readAt = began
 	return nil
 }
 
-// readText returns the text from l.nextRow on, and the id after its last row.
-func (l *queuesLog) readText(ctx context.Context) (text []byte, next int64, err error) {
-	err = l.store.readBriefly(ctx, func(v *snapshot) error {
-		text, next = nil, l.nextRow
-		for {
-			var id, first, second int64
-			from := next
-			err := v.each(fmt.Sprintf("SELECT id, relay, relay_until_ms FROM {meta} WHERE id >= ? ORDER BY id LIMIT %d", scanRows),
-				[]any{from}, []any{&id, &first, &second}, func() {
-					text = binary.BigEndian.AppendUint64(text, uint64(first))
-					text = binary.BigEndian.AppendUint64(text, uint64(second))
-					next = id + 1
-				})
-			if err != nil || next-from < scanRows {
-				return err
-			}
-		}
-	})
+// queuesText returns the text of the log from a row on, and the id after its last row.
+func (v *snapshot) queuesText(from int64) (text []byte, next int64, err error) {
+	var id, first, second int64
+	next = from
+	err = v.each("SELECT id, relay, relay_until_ms FROM {meta} WHERE id >= ? ORDER BY id LIMIT ?",
+		[]any{from, math.MaxInt32}, []any{&id, &first, &second}, func() {
+			text = binary.BigEndian.AppendUint64(text, uint64(first))
+			text = binary.BigEndian.AppendUint64(text, uint64(second))
+			next = id + 1
+		})
 	return text, next, err
 }
 
-// parseQueues returns the last entry of each topic.
-func parseQueues(text []byte) (map[string]queuesEntry, error) {
-	entries := map[string]queuesEntry{}
-	for line := range bytes.Lines(bytes.TrimSpace(text)) {
-		var e queuesEntry
-		if err := json.Unmarshal(line, &e); err != nil {
+// queuesSeen returns the versions of the entries whose brokers were seen since a time, by their first row.
+func (v *snapshot) queuesSeen(since time.Time) (map[int64]int64, error) {
+	seen := map[int64]int64{}
+	var id, minute int64
+	err := v.each("SELECT id, version FROM {meta} WHERE id >= ? AND version > ? ORDER BY id LIMIT ?",
+		[]any{firstQueuesRow, max(since.Unix()/60, 0), math.MaxInt32}, []any{&id, &minute}, func() { seen[id] = minute })
+	return seen, err
+}
+
+// parseQueues returns the entries of a text that begins in a row.
+func parseQueues(text []byte, row int64) (entries []*queuesEntry, err error) {
+	for at := 0; at < len(text); {
+		line, _, _ := bytes.Cut(text[at:], []byte("\n"))
+		e := &queuesEntry{row: row + int64(at/queuesRowBytes)}
+		if err := json.Unmarshal(line, e); err != nil {
 			return nil, err
 		}
-		entries[e.Topic] = e
+		entries = append(entries, e)
+		at += (len(line)/queuesRowBytes + 1) * queuesRowBytes
 	}
 	return entries, nil
 }
@@ -133,7 +157,7 @@ func (l *queuesLog) remember(ctx context.Context, rows []*row) error {
 
 func (l *queuesLog) rememberTopic(ctx context.Context, topic string) error {
 	if l.changed(topic) == nil {
-		return nil
+		return l.noteSeen(ctx, topic)
 	}
 	// Another relay may have added an entry, with a broker that this one has not seen.
 	if err := l.read(ctx); err != nil {
@@ -143,7 +167,7 @@ func (l *queuesLog) rememberTopic(ctx context.Context, topic string) error {
 	if brokers == nil {
 		return nil
 	}
-	err := l.append(ctx, queuesEntry{Topic: topic, SeenMs: time.Now().UnixMilli(), Brokers: brokers})
+	err := l.append(ctx, &queuesEntry{Topic: topic, Brokers: brokers, row: l.nextRow, seen: time.Now().Unix() / 60, told: true})
 	if l.store.dialect.denied(err) {
 		l.denied = true
 		l.store.log.Warn("cannot record the queues of topics, so a relay that starts while a broker is down would break the order of keys; "+
@@ -153,10 +177,27 @@ func (l *queuesLog) rememberTopic(ctx context.Context, topic string) error {
 	return err
 }
 
+// noteSeen records that all brokers of a topic run. A note that one was forgotten before then does not cover its next outage.
+func (l *queuesLog) noteSeen(ctx context.Context, topic string) error {
+	e, minute := l.topics[topic], time.Now().Unix()/60
+	if e == nil || e.seen >= minute {
+		return nil
+	}
+	rt := l.store.handle.Runtime
+	if route, ok := rt.CachedRoute(rt.Wrap(topic)); !ok || len(route.Down) > 0 {
+		return nil
+	}
+	_, err := l.store.write(ctx, "UPDATE {meta} SET version = ? WHERE id = ?", minute, e.row)
+	if err == nil {
+		e.seen = minute
+	}
+	return err
+}
+
 // changed returns the queues of a topic if they are known and differ from the log's, and otherwise nil.
 func (l *queuesLog) changed(topic string) []client.BrokerQueues {
 	brokers := l.pipe.KeyedQueues(topic)
-	if sameQueues(brokers, l.topics[topic]) {
+	if e := l.topics[topic]; e != nil && sameQueues(brokers, e.Brokers) {
 		return nil
 	}
 	return brokers
@@ -168,7 +209,7 @@ func sameQueues(a, b []client.BrokerQueues) bool {
 }
 
 // append adds an entry in one statement, which fails as a duplicate if the log has grown since it was read.
-func (l *queuesLog) append(ctx context.Context, e queuesEntry) error {
+func (l *queuesLog) append(ctx context.Context, e *queuesEntry) error {
 	text, err := json.Marshal(e)
 	if err != nil {
 		return err
@@ -179,15 +220,15 @@ func (l *queuesLog) append(ctx context.Context, e queuesEntry) error {
 	}
 	var values []string
 	var args []any
-	next := l.nextRow
+	next, version := l.nextRow, e.seen
 	for part := range slices.Chunk(text, queuesRowBytes) {
-		values = append(values, "(?, 0, ?, ?)")
-		args = append(args, next, int64(binary.BigEndian.Uint64(part)), int64(binary.BigEndian.Uint64(part[8:])))
-		next++
+		values = append(values, "(?, ?, ?, ?)")
+		args = append(args, next, version, int64(binary.BigEndian.Uint64(part)), int64(binary.BigEndian.Uint64(part[8:])))
+		next, version = next+1, 0
 	}
 	if _, err := l.store.write(ctx, "INSERT INTO {meta} (id, version, relay, relay_until_ms) VALUES "+strings.Join(values, ", "), args...); err != nil {
 		return err
 	}
-	l.topics[e.Topic], l.nextRow = e.Brokers, next
+	l.topics[e.Topic], l.nextRow = e, next
 	return nil
 }

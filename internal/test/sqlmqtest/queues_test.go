@@ -70,3 +70,22 @@ func TestNewRelayKeepsKeysAtTheirQueues(t *testing.T) {
 		require.Greater(t, e.count("rocketmq_meta"), rows)
 	}, testbroker.Brokers(2))
 }
+
+// A relay renews the time at which it saw the brokers, so that an earlier note of a forgotten broker does not count.
+func TestRelayRecordsWhenItSawTheBrokers(t *testing.T) {
+	on(t, dialects, func(t *testing.T, e *env) {
+		relay := e.relay(e.store)
+		e.add(message("k", "paid"))
+		e.untilSent()
+		require.NoError(t, relay.Close(e.ctx))
+		e.exec("UPDATE rocketmq_meta SET version = version - 600 WHERE id = 1000")
+		recent := fmt.Sprint("rocketmq_meta WHERE id >= 1000 AND version >= ", time.Now().Unix()/60)
+		rows := e.count("rocketmq_meta")
+
+		e.relay(e.newStore())
+		e.add(message("k", "refunded"))
+		e.untilSent()
+		require.Equal(t, 1, e.count(recent))
+		require.Equal(t, rows, e.count("rocketmq_meta"))
+	})
+}

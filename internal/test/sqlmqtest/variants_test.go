@@ -5,13 +5,16 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
 )
 
 // javaBatch returns messages that differ only in the property tenant, which "" leaves out. Each also has more.
@@ -106,5 +109,30 @@ func TestRecordsOfReleasesMatchMessagesWithProperties(t *testing.T) {
 		e.exec("DELETE FROM rocketmq_inbox")
 		require.NoError(t, h.Handle(e.ctx, seen))
 		require.Equal(t, 1, e.count("rocketmq_inbox JOIN released USING (id)"))
+	})
+}
+
+// Properties that the consumer's own middleware adds do not make a copy look like another message.
+func TestMiddlewareAddsAProperty(t *testing.T) {
+	on(t, []target{sqlite}, func(t *testing.T, e *env) {
+		var calls atomic.Int64
+		stamp := func(next consumer.Handler) consumer.Handler {
+			return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+				defer calls.Add(1)
+				stamped, properties := *m, maps.Collect(m.Properties.All())
+				properties["call"] = fmt.Sprint(calls.Load())
+				stamped.Properties = rocketmq.NewProperties(properties)
+				return next.Handle(ctx, []*rocketmq.MessageView{&stamped})
+			})
+		}
+		e.send("paid")
+		c, err := consumer.NewOrdered(e.client, "g", consumer.WithMiddleware(stamp), consumer.Subscribe("orders", selector.All(), e.inbox("g").Each(e.apply)))
+		require.NoError(t, err)
+		e.cluster.Run(t, c)
+		e.until("the message is handled", func() bool { return calls.Load() == 1 })
+		_, err = admin.New(e.client).ResetOffset(e.ctx, "g", "orders", rocketmq.Earliest())
+		require.NoError(t, err)
+		e.until("it has come again", func() bool { return calls.Load() > 1 })
+		require.Equal(t, 1, e.count("effects"))
 	})
 }
