@@ -19,7 +19,7 @@ import (
 // not signed, so a configuration can leave the keys empty. One key without the other is [ErrUnauthorized].
 //
 // Package fmt, slog and encoders such as JSON show only the access key. fmt calls no methods of a value in an
-// unexported field, so keep the result of [StaticCredentials] there, or a pointer.
+// unexported field, so keep the result of [StaticCredentials] there.
 type Credentials struct {
 	AccessKey, SecretKey string
 	SecurityToken        string // of temporary credentials, else ""

@@ -304,7 +304,10 @@ func (e *SendError) Error() string {
 		if a.Queue.ID >= 0 { // over gRPC the proxy chooses it
 			fmt.Fprintf(&b, "%s/%d ", a.Queue.Broker, a.Queue.ID)
 		}
-		fmt.Fprintf(&b, "at %s after %s: %s", a.Addr, a.Took.Round(time.Millisecond/10), a.reason())
+		if a.Addr != "" {
+			fmt.Fprintf(&b, "at %s ", a.Addr)
+		}
+		fmt.Fprintf(&b, "after %s: %s", a.Took.Round(time.Millisecond/10), a.reason())
 		if times > 1 {
 			fmt.Fprintf(&b, " (%d times)", times)
 		}

@@ -24,7 +24,7 @@
 // properties of the first. So upgrade the brokers before the proxy.
 //
 // The proxy moves keys when a broker is down. A producer holds back the keys that would move, but only once it has seen
-// the proxy's new route, which takes up to 30 s unless a send fails.
+// the proxy's new route. Keys that it sends before that, for up to 30 s, lose their order. Port 8080 has no such gap.
 //
 // Bodies are not compressed. Traces need a topic of your own, because the default is a system topic.
 // Messages that share a request lack the region that Java's remoting consumers need for a trace.

@@ -136,3 +136,38 @@ func TestBlockedSendFailsWithThoseBeforeIt(t *testing.T) {
 		require.Len(t, l.finish(), 5)
 	}, producer.WithMaxInFlight(4))
 }
+
+// The application cannot know of a failure before its callback, so its calls until then fail, too.
+func TestKeyFailsUntilTheCallbackBegins(t *testing.T) {
+	inEachLine(t, func(t *testing.T, l *line) {
+		release := make(chan struct{})
+		l.p.SendAsync(t.Context(), nil, func(rocketmq.SendResult, error) { <-release })
+		invalid := keyed("key0")
+		invalid.Body = nil
+		l.send(t.Context(), invalid)
+		synctest.Wait()
+		l.sendKeys(2, 2)
+		_, err := l.p.Send(t.Context(), keyed("key0"))
+		require.ErrorIs(t, err, rocketmq.ErrEarlierFailed)
+		synctest.Wait()
+		close(release)
+		require.Len(t, l.finish(), 2)
+		require.ErrorIs(t, l.err(1), rocketmq.ErrEarlierFailed)
+
+		l.sendKeys(2, 2)
+		require.Len(t, l.finish(), 2)
+	})
+}
+
+// An application that collects failed sends has those of a key in their order.
+func TestCallbacksOfFailedSendsKeepTheirOrder(t *testing.T) {
+	inEachLine(t, func(t *testing.T, l *line) {
+		l.refuseTag("bad", wire.RespMessageIllegal)
+		var order []int
+		for i := range 200 {
+			l.p.SendAsync(t.Context(), tagged("k", "bad"), func(rocketmq.SendResult, error) { order = append(order, i) })
+		}
+		require.NoError(t, l.p.Flush(t.Context()))
+		require.IsIncreasing(t, order)
+	})
+}

@@ -88,6 +88,28 @@ func TestOthersAvoidTheQueuesThatKeysKeep(t *testing.T) {
 	}, testbroker.Brokers(2))
 }
 
+// A batch waits once for a broker that is down, and its other messages are stored.
+func TestBatchWaitsOnceForABroker(t *testing.T) {
+	simulate(t, "outage", func(t *testing.T, b *testbroker.Cluster) {
+		b.CreateTopic("wide", 8)
+		var ms []*rocketmq.Message
+		for i := range 100 {
+			ms = append(ms, &rocketmq.Message{Topic: "wide", Body: []byte("m"), ShardingKey: fmt.Sprint("order-", i)})
+		}
+		p := newProducer(t, b.Client(t))
+		usual, err := p.SendBatch(t.Context(), ms)
+		require.NoError(t, err)
+		b.Kill("broker-a")
+		began := time.Now()
+		results, err := p.SendBatch(t.Context(), ms)
+		require.Error(t, err)
+		require.Less(t, time.Since(began), 4*time.Second)
+		for i := range ms {
+			require.Equal(t, usual[i].Queue.Broker == "broker-b", results[i].Status == rocketmq.SendOK)
+		}
+	}, testbroker.Brokers(2))
+}
+
 // Asynchronous sends that wait for a broker leave room for those to the others.
 func TestWaitingKeysDoNotHoldUpOthers(t *testing.T) {
 	simulate(t, "outage", func(t *testing.T, b *testbroker.Cluster) {

@@ -46,6 +46,9 @@ func (r *Runtime) findRetired(ctx context.Context, rt *Route, addr string) {
 	if isNew || !asked || time.Since(last.(time.Time)) >= retirementGap {
 		var running []string
 		running, rt.closed = r.takingMessages(ctx, rt, addr, readOnly)
+		if isNew && rt.Proxied && !rt.GRPC { // A proxy answers from its cache, however old, and only then refreshes that.
+			running, rt.closed = nil, nil
+		}
 		if len(unlisted) > 0 && !rt.Proxied { // A proxy passes on neither request.
 			r.ReadForgotten(ctx)
 			running = append(running, r.registered(ctx, addr, unlisted)...)

@@ -46,9 +46,7 @@ func (p *Pipeline) SendBatch(ctx context.Context, ms []*rocketmq.Message, o Opti
 	} else if parts, err := p.byQueue(b); err != nil {
 		return nil, nil, p.Reject(ctx, err, ms...)
 	} else {
-		for _, part := range parts {
-			p.sendPart(b, part)
-		}
+		p.sendParts(b, parts)
 	}
 	for i, r := range b.records {
 		if r.err != nil {
@@ -126,6 +124,33 @@ func (p *Pipeline) byQueue(b *batch) ([][]*record, error) {
 		key string
 	}
 	return groupBy(b.records, func(r *record) part { return part{r.to, s.tb.batchKey(r.m)} }), nil
+}
+
+// sendParts sends the parts of a batch, so that a broker that is down costs its timeout once, and if possible last.
+func (p *Pipeline) sendParts(b *batch, parts [][]*record) {
+	var now, later [][]*record
+	for _, part := range parts {
+		if part[0].to.isDown() {
+			later = append(later, part)
+		} else {
+			now = append(now, part)
+		}
+	}
+	failedAt := map[string]error{} // by broker
+	for _, part := range append(now, later...) {
+		q := part[0].to // nil if the part has no keys
+		if q != nil && failedAt[q.Broker] != nil {
+			for _, r := range part {
+				r.to, r.err = nil, p.notSent(r.m, failedAt[q.Broker])
+				p.report(r)
+			}
+			continue
+		}
+		p.sendPart(b, part)
+		if first := part[0]; q != nil && !q.isLink() && first.notStored() && mayMove(causeOf(first.err)) {
+			failedAt[q.Broker] = causeOf(first.err)
+		}
+	}
 }
 
 // sendPart sends some records in operations of the largest size that a broker may accept. If their order

@@ -10,12 +10,12 @@ import (
 )
 
 // If a send fails, the sends of its key that wait behind it at that moment fail, too. Otherwise they would
-// overtake it. Later calls are sent, so that the application can repeat all of them in their order.
+// overtake it. Calls after its callback has begun are sent (unreported.go), so that the application can repeat all of them in their order.
 
 // behindFailure returns the cause for a message that is not sent because an earlier one has failed. It does not
 // match what was wrong with that one alone, or the application would drop a message that is valid.
 func behindFailure(earlier error) error {
-	if errors.Is(earlier, rocketmq.ErrEarlierFailed) {
+	if isBehindFailure(earlier) {
 		return causeOf(earlier)
 	}
 	_, ofSelector := errors.AsType[*selectorError](earlier)
@@ -24,6 +24,8 @@ func behindFailure(earlier error) error {
 	}
 	return fmt.Errorf("%w: %w", rocketmq.ErrEarlierFailed, causeOf(earlier))
 }
+
+func isBehindFailure(err error) bool { return errors.Is(err, rocketmq.ErrEarlierFailed) }
 
 // causeOf returns an error without the attempts of its send.
 func causeOf(err error) error {

@@ -5,6 +5,7 @@
 //	record.go       a message while it is being sent
 //	order.go        when a record may go on, so that its key keeps its order
 //	behind.go       which records fail with the one before them
+//	unreported.go   and which fail until its callback begins
 //	keyed.go        the queues of keys while a broker is down
 //	buffer.go       where records wait for others
 //	share.go        all rules for sharing a request

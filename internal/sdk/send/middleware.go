@@ -29,13 +29,16 @@ type wrapper struct {
 	p       *Pipeline
 	keys    keyOrders        // the record with the turn is in the middleware and has not called next yet
 	runners *workers[record] // one for each outer record, because middleware waits for the outcome
+
+	// last has a channel for each key, which is closed when its latest record is complete. Pipeline.mu guards it.
+	last map[orderID]chan struct{}
 }
 
 // idleRunners is the number of goroutines that are kept for the middleware.
 const idleRunners = 64
 
 func newWrapper(p *Pipeline) *wrapper {
-	w := &wrapper{p: p}
+	w := &wrapper{p: p, last: map[orderID]chan struct{}{}}
 	w.runners = newWorkers(p.goroutines, math.MaxInt, idleRunners, w.run) // the window is the limit
 	w.keys = keyOrders{p: p, resume: w.runners.add, mu: &p.mu, byID: map[orderID]*keyOrder{}}
 	return w
@@ -78,14 +81,43 @@ func (w *wrapper) run(r *record) {
 	c.order.Store(r.order)
 	c.opts.Accepted = true
 	r.reported, r.err = true, errGoexit // hooks and traces learn about the inner records instead
+	complete := w.completeInTurn(r)
 	defer func() {
+		w.p.noteUnreported(r)
 		w.passTurn(c.takeTurn(), r.err)
-		w.p.complete(r)
+		complete()
 	}()
 	r.err = guard.Inline[rocketmq.PanicError](func() (err error) {
 		*r.res, err = w.p.cfg.Middleware(c.send)(r.ctx, r.m)
 		return err
 	})
+}
+
+// completeInTurn returns a function that completes r after the earlier records of its key. Their middleware
+// returns in any order, and an application that repeats failed sends relies on the order of the callbacks.
+func (w *wrapper) completeInTurn(r *record) (complete func()) {
+	p := w.p
+	if r.order == nil {
+		return func() { p.complete(r) }
+	}
+	own := make(chan struct{})
+	p.mu.Lock()
+	id := r.order.id
+	before := w.last[id]
+	w.last[id] = own
+	p.mu.Unlock()
+	return func() {
+		if before != nil {
+			<-before
+		}
+		p.complete(r)
+		close(own)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if w.last[id] == own {
+			delete(w.last, id)
+		}
+	}
 }
 
 // wrappedCall has what inner records need of the outer one, which is pooled: middleware may

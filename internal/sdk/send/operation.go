@@ -180,6 +180,9 @@ func (s *operation) dial(ctx context.Context) (*remoting.Conn, error) {
 			if s.tb.route.Down[s.to.Broker].Closed {
 				return nil, fmt.Errorf("%w: broker %q is read-only", rocketmq.ErrUnavailable, s.to.name)
 			}
+			if _, listed := s.tb.route.Brokers[string(s.to.name)]; !listed && s.to.isDown() {
+				return nil, fmt.Errorf("%w: broker %q is down", rocketmq.ErrUnavailable, s.to.name)
+			}
 			if err := s.p.rt.NameServerOutage(); err != nil {
 				return nil, fmt.Errorf("%w: no master of broker %q is known: %w", rocketmq.ErrUnavailable, s.to.name, err)
 			}

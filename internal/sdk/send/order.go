@@ -196,6 +196,9 @@ var errBehindAsync = fmt.Errorf("%w: the message was not sent, because earlier a
 // awaitEarlier waits until the records have ended that have the key of one of ms, or the queue of the
 // call. It does not wait for their callbacks, which may be the caller. It returns the time afterwards.
 func (p *Pipeline) awaitEarlier(o *keyOrders, c *call, ms ...*rocketmq.Message) (now time.Time, _ error) {
+	if cause := p.unreportedCause(&c.opts, ms); cause != nil {
+		return now, cause
+	}
 	if o.count.Load() == 0 || !c.opts.Fixed && !slices.ContainsFunc(ms, hasKey) {
 		return c.start, nil
 	}

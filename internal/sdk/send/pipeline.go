@@ -136,10 +136,11 @@ type Pipeline struct {
 	shut       context.CancelFunc
 	stopRoutes func()
 
-	mu      sync.Mutex // guards keys, blocked and all buffers
-	keys    keyOrders
-	blocked blockedCalls
-	buffers buffers
+	mu         sync.Mutex // guards keys, blocked, unreported and all buffers
+	keys       keyOrders
+	blocked    blockedCalls
+	unreported unreportedFailures
+	buffers    buffers
 
 	// Of asynchronous sends.
 	goroutines *run.Group
@@ -184,6 +185,7 @@ func New(cfg Config) *Pipeline {
 	starter := newWorkers(p.goroutines, 1, 1, p.takeTurn)
 	p.keys = keyOrders{p: p, resume: starter.add, mu: &p.mu, byID: map[orderID]*keyOrder{}}
 	p.blocked = blockedCalls{}
+	p.unreported.byID = map[orderID]unreportedFailure{}
 	p.buffers = buffers{dispatcher: newWorkers(p.goroutines, 1, 1, p.dispatch), lingering: map[*buffer]struct{}{}}
 	p.helpers = newWorkers(p.goroutines, maxHelpers, 0, (*operation).help)
 	p.deliverer = newWorkers(p.goroutines, 1, 1, p.deliver)

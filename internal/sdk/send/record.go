@@ -49,6 +49,8 @@ type call struct {
 	flushes  uint32 // buffers.flushes when it began
 	behind   error  // why it must not be sent, see behind.go
 
+	unreported orderID // the key that fails until its callback begins; usually zero
+
 	// outer is the order in which its call has the turn at the middleware, until it is launched. Usually nil.
 	outer *keyOrder
 

@@ -23,6 +23,7 @@ package send
 //	deliverer   runs the callbacks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -171,7 +172,7 @@ func (p *Pipeline) launch(r *record, now time.Time) error {
 	}
 	if id := p.orderOf(r.m, &r.opts); id != (orderID{}) {
 		p.mu.Lock()
-		if cause := r.outer.causeOfTurn(); cause != nil {
+		if cause := cmp.Or(r.outer.causeOfTurn(), p.unreported.byID[id].cause); cause != nil {
 			p.mu.Unlock()
 			p.fail(r, p.notSent(r.m, cause))
 			return cause
@@ -578,6 +579,7 @@ func (s *operation) remove(moved time.Time, ended func(i int, r *record) bool) {
 				gaps = map[*keyOrder]error{}
 			}
 			gaps[r.order] = behindFailure(r.err)
+			p.noteUnreported(r)
 			p.failBehind(r.order, gaps[r.order])
 		}
 		if r.attempts = len(s.failed); s.to != nil && !r.storedLate {
@@ -606,6 +608,7 @@ func (p *Pipeline) complete(r *record) {
 	case r.awaited:
 		r.ended <- nil // does not block
 	case r.async:
+		p.noteUnreported(r)
 		p.deliverer.add(r)
 	}
 }
@@ -625,6 +628,7 @@ func (p *Pipeline) deliver(r *record) {
 
 // callBack runs the callback of a record, and ends its send. A mistake of the callback is logged, and affects no other send.
 func (p *Pipeline) callBack(r *record) {
+	p.noteReported(r)
 	done, res, err, epoch, admitted := r.done, *r.res, r.err, r.epoch, r.admitted
 	p.recycle(r)
 	failure := errCallbackExited
