@@ -117,8 +117,8 @@ func (t *transactionProducer) Shutdown() (unconfirmed error) {
 		ctx, cancel := context.WithTimeout(context.Background(), shutdownWait)
 		defer cancel()
 		err = g.leave(ctx)
-		if left, ok := errors.AsType[*txn.UnconfirmedError](err); ok {
-			unconfirmed = left
+		if errors.Is(err, txn.ErrUnknown) {
+			unconfirmed = err
 		}
 		return err
 	})
