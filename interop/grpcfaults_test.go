@@ -20,6 +20,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -260,7 +261,7 @@ func (w *workload) served(p *apacheProxy) time.Time {
 func (w *workload) sendAnew(p *apacheProxy, s *stream) error {
 	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(p.grpc), grpcmq.Only(), rocketmq.WithLogger(slog.New(slog.DiscardHandler)))
 	w.ok(err)
-	defer func() { w.ok(cl.Close(w.ctx)) }()
+	defer func() { w.ok(cl.Close(send.WithoutChecks(w.ctx))) }()
 	m, once := s.message(), []producer.Option{producer.WithTimeout(time.Second), producer.WithAttemptTimeout(time.Second)}
 	if s.kind == "TRANSACTION" {
 		undecided := func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Unknown, nil }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	sdksend "github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -60,7 +61,7 @@ func eachSeed(t *testing.T, kinds []string, test func(t *testing.T, c *testbroke
 
 // closing closes a producer or consumer at the end of the test, as Strict demands.
 func closing[T interface{ Close(context.Context) error }](t *testing.T, role T) T {
-	t.Cleanup(func() { require.NoError(t, role.Close(context.Background())) })
+	t.Cleanup(func() { require.NoError(t, role.Close(sdksend.WithoutChecks(context.Background()))) })
 	return role
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	sdksend "github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -28,7 +29,8 @@ func defaultClient(t *testing.T, c *testbroker.Cluster) *rocketmq.Client {
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(c.NameServers()...), rocketmq.WithDialer(c.Dial), rocketmq.WithLogger(log))
 	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, cl.Close(context.Background())) })
+	// No check follows a commit of which only the response was lost.
+	t.Cleanup(func() { assert.NoError(t, cl.Close(sdksend.WithoutChecks(context.Background()))) })
 	return cl
 }
 

@@ -78,6 +78,7 @@ var ofEachRelease = map[string]func(*run){
 		p := must(rocketmq.NewTransactionProducer(orderListener{0, new(list[int])}, producer.WithNameServer(r.servers)))
 		if err := p.Start(); err != nil {
 			r.see("producer group", err)
+			send(r.producer(), r.topic, "0")
 		} else {
 			must(p.SendMessageInTransaction(ctx, m))
 			r.see("producer group", m.GetProperty(primitive.PropertyProducerGroup))

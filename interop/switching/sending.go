@@ -158,7 +158,7 @@ var sending = map[string]func(*run){
 		with := func(s producer.QueueSelector) rocketmq.Producer { return r.producer(producer.WithQueueSelector(s)) }
 		r.see("default with a key", spread(r.producer(), 8, "key"))
 		r.see("round robin", spread(with(producer.NewRoundRobinQueueSelector()), 8, ""))
-		r.see("random", len(spread(with(producer.NewRandomQueueSelector()), 80, "key")))
+		r.see("random", len(spread(with(producer.NewRandomQueueSelector()), 80, "")))
 		hash := with(producer.NewHashQueueSelector())
 		r.see("hash without a key", len(spread(hash, 80, "")))
 		for _, key := range []string{"a", "b", "c", "d"} {
