@@ -116,7 +116,7 @@ func (c *checks) receive(addr string, f *wire.Frame) {
 		ID: id, ProxyID: h.TransactionID, Topic: c.p.rt.Unwrap(string(r.Topic)), Broker: h.BrokerName, Addr: addr,
 		HalfOffset: h.TranStateOffset, LogOffset: h.CommitLogOffset, FromCheck: true,
 	}
-	c.p.unconfirmed.noteCheck(&answer)
+	c.p.unconfirmed.noteCheck(id, r.StoreHost.String(), h.TranStateOffset)
 	if waiting, full := c.add(&check{id: id, record: f.Body, broker: h.BrokerName, answer: answer}); full {
 		c.p.log.Warn("too many transaction checks are waiting, dropping some; the brokers will repeat them", "waiting", waiting)
 	}

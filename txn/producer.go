@@ -266,7 +266,7 @@ func (p *Producer) finish(ctx context.Context, half *send.Half, s State, err err
 // sending. The client stays open.
 //
 // A commit that the broker has not confirmed (see Result.Unconfirmed) needs a check, and at the remoting port of
-// Apache's proxy every commit does. Close goes on answering checks until those have come, for up to 35 s beyond
+// Apache's proxy every commit does. Close goes on answering checks until those have come, for up to 50 s beyond
 // the immunity. If some have not, it returns an [*UnconfirmedError] with their ids.
 //
 // If ctx ends first, Close returns an error and cancels the contexts of running checks.

@@ -45,8 +45,9 @@ const (
 )
 
 const (
-	// awaitCheckFor is how long Close waits for a check after the immunity of a transaction: one round, and time to answer.
-	awaitCheckFor = checkInterval + 5*time.Second
+	// awaitCheckFor is how long Close waits for a check after the immunity of a transaction. Apache's proxy
+	// can take 20 s to register a group, and the broker's next round comes after that.
+	awaitCheckFor = 20*time.Second + checkInterval
 	// forgetCommitAfter is how long a running producer remembers a commit about which it was not asked, after that
 	// immunity. By then the broker has made all its checks (transactionCheckMax).
 	forgetCommitAfter = 15 * checkInterval
@@ -63,11 +64,11 @@ type unconfirmed struct {
 	mu      sync.Mutex // guards all below
 	commits map[string]*openCommit
 	byAge   fifo.Queue[string]   // also has the ids of commits that were confirmed since
-	rounds  map[string]lastCheck // by broker
+	rounds  map[string]lastCheck // by the address of the broker
 }
 
 type openCommit struct {
-	broker    string
+	broker    string    // its address
 	offset    int64     // among that broker's half messages
 	checkable time.Time // when its immunity has ended at the latest
 	asked     bool      // a check has come here
@@ -90,7 +91,7 @@ func (u *unconfirmed) add(d *send.Decision) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.forgetOld()
-	u.commits[d.ID] = &openCommit{broker: d.Broker, offset: d.HalfOffset, checkable: time.Now().Add(u.immunity)}
+	u.commits[d.ID] = &openCommit{broker: d.Addr, offset: d.HalfOffset, checkable: time.Now().Add(u.immunity)}
 	u.byAge.Push(d.ID)
 }
 
@@ -107,15 +108,15 @@ func (u *unconfirmed) forgetOld() {
 	}
 }
 
-// noteCheck is called for each check that arrives, whoever has sent its transaction.
-func (u *unconfirmed) noteCheck(d *send.Decision) {
+// noteCheck is called for each check that arrives, whoever has sent its transaction. A proxy does not name
+// the broker, so it is known by the address in the half message.
+func (u *unconfirmed) noteCheck(id, broker string, offset int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	broker := d.Broker
-	if c := u.commits[d.ID]; c != nil {
-		c.asked, broker = true, c.broker
+	if c := u.commits[id]; c != nil {
+		c.asked = true
 	}
-	u.rounds[broker] = lastCheck{max(d.HalfOffset, u.rounds[broker].offset), time.Now()}
+	u.rounds[broker] = lastCheck{max(offset, u.rounds[broker].offset), time.Now()}
 }
 
 // confirm is called when a broker has taken Commit as the answer to a check.

@@ -92,7 +92,7 @@ func TestCloseSettlesUnconfirmedCommits(t *testing.T) {
 		p, res := commitOne(t, b.Client(t), answering(txn.Unknown, nil))
 		began := time.Now()
 		require.ErrorContains(t, p.Close(t.Context()), res.MessageID)
-		require.Less(t, time.Since(began), 45*time.Second)
+		require.Less(t, time.Since(began), time.Minute)
 	}, behindProxy...)
 }
 

@@ -105,7 +105,7 @@ func (t *transactionProducer) Start() error {
 }
 
 // shutdownWait leaves time for the checks of commits that Apache's proxy has dropped.
-const shutdownWait = 45 * time.Second
+const shutdownWait = time.Minute
 
 // Shutdown only returns an error if the messages of committed transactions may never come.
 func (t *transactionProducer) Shutdown() (unconfirmed error) {
