@@ -4,9 +4,9 @@ package sqlmq
 // queues, ahead of the messages that wait at that one. Relays therefore keep a log of each topic's queues.
 //
 // The log is stored data. It is in the meta table, so that it needs no DDL. Its rows have consecutive ids from
-// firstQueuesRow, and 16 bytes of text each, in the two columns of a lease. The text is one queuesEntry after another, in
-// JSON, each followed by a line end and filled up with blanks. The last entry of a topic counts. In the first row of
-// an entry, the column version has the minute since 1970 in which a relay last saw all its brokers. Nothing else is ever changed.
+// firstQueuesRow, and four bytes of text each in the column version, which a manual reset of the leases leaves alone. The
+// text is one queuesEntry after another, in JSON, each followed by a line end and filled up with blanks. The last entry of
+// a topic counts. In the first row of an entry, relay_until_ms says when a relay last saw all its brokers.
 
 import (
 	"bytes"
@@ -25,10 +25,12 @@ import (
 
 const (
 	firstQueuesRow = 1000
-	queuesRowBytes = 16
+	queuesRowBytes = 4
 
 	// rereadQueues is how long a relay may miss what others have added. Its own routes can be older than that.
 	rereadQueues = 10 * time.Second
+	// renewSeen is how often a relay that sends to a topic records that it sees its brokers.
+	renewSeen = time.Minute
 )
 
 // queuesEntry says over which queues the keys of a topic are distributed.
@@ -37,7 +39,7 @@ type queuesEntry struct {
 	Brokers []client.BrokerQueues `json:"brokers"`
 
 	row  int64 // its first
-	seen int64 // its version
+	seen int64 // in Unix milliseconds
 	told bool  // the client knows of it
 }
 
@@ -94,11 +96,11 @@ func (l *queuesLog) read(ctx context.Context) error {
 		if e.told && seen[e.row] <= e.seen {
 			continue
 		}
-		minute := max(e.seen, seen[e.row])
-		if err := rt.ExpectQueues(ctx, rt.Wrap(topic), e.Brokers, time.Unix(minute*60, 0)); err != nil {
+		latest := max(e.seen, seen[e.row])
+		if err := rt.ExpectQueues(ctx, rt.Wrap(topic), e.Brokers, time.UnixMilli(latest)); err != nil {
 			return err
 		}
-		e.seen, e.told = minute, true
+		e.seen, e.told = latest, true
 	}
 	l.readAt = began
 	return nil
@@ -106,23 +108,22 @@ func (l *queuesLog) read(ctx context.Context) error {
 
 // queuesText returns the text of the log from a row on, and the id after its last row.
 func (v *snapshot) queuesText(from int64) (text []byte, next int64, err error) {
-	var id, first, second int64
+	var id, part int64
 	next = from
-	err = v.each("SELECT id, relay, relay_until_ms FROM {meta} WHERE id >= ? ORDER BY id LIMIT ?",
-		[]any{from, math.MaxInt32}, []any{&id, &first, &second}, func() {
-			text = binary.BigEndian.AppendUint64(text, uint64(first))
-			text = binary.BigEndian.AppendUint64(text, uint64(second))
+	err = v.each("SELECT id, version FROM {meta} WHERE id >= ? ORDER BY id LIMIT ?",
+		[]any{from, math.MaxInt32}, []any{&id, &part}, func() {
+			text = binary.BigEndian.AppendUint32(text, uint32(part))
 			next = id + 1
 		})
 	return text, next, err
 }
 
-// queuesSeen returns the versions of the entries whose brokers were seen since a time, by their first row.
+// queuesSeen returns when the brokers of entries were seen, by their first row, unless that was before a time.
 func (v *snapshot) queuesSeen(since time.Time) (map[int64]int64, error) {
 	seen := map[int64]int64{}
-	var id, minute int64
-	err := v.each("SELECT id, version FROM {meta} WHERE id >= ? AND version > ? ORDER BY id LIMIT ?",
-		[]any{firstQueuesRow, max(since.Unix()/60, 0), math.MaxInt32}, []any{&id, &minute}, func() { seen[id] = minute })
+	var id, at int64
+	err := v.each("SELECT id, relay_until_ms FROM {meta} WHERE id >= ? AND relay_until_ms > ? ORDER BY id LIMIT ?",
+		[]any{firstQueuesRow, max(since.UnixMilli(), 0), math.MaxInt32}, []any{&id, &at}, func() { seen[id] = at })
 	return seen, err
 }
 
@@ -167,7 +168,7 @@ func (l *queuesLog) rememberTopic(ctx context.Context, topic string) error {
 	if brokers == nil {
 		return nil
 	}
-	err := l.append(ctx, &queuesEntry{Topic: topic, Brokers: brokers, row: l.nextRow, seen: time.Now().Unix() / 60, told: true})
+	err := l.append(ctx, &queuesEntry{Topic: topic, Brokers: brokers, row: l.nextRow, seen: time.Now().UnixMilli(), told: true})
 	if l.store.dialect.denied(err) {
 		l.denied = true
 		l.store.log.Warn("cannot record the queues of topics, so a relay that starts while a broker is down would break the order of keys; "+
@@ -179,17 +180,17 @@ func (l *queuesLog) rememberTopic(ctx context.Context, topic string) error {
 
 // noteSeen records that all brokers of a topic run. A note that one was forgotten before then does not cover its next outage.
 func (l *queuesLog) noteSeen(ctx context.Context, topic string) error {
-	e, minute := l.topics[topic], time.Now().Unix()/60
-	if e == nil || e.seen >= minute {
+	e, now := l.topics[topic], time.Now().UnixMilli()
+	if e == nil || now-e.seen < renewSeen.Milliseconds() {
 		return nil
 	}
 	rt := l.store.handle.Runtime
 	if route, ok := rt.CachedRoute(rt.Wrap(topic)); !ok || len(route.Down) > 0 {
 		return nil
 	}
-	_, err := l.store.write(ctx, "UPDATE {meta} SET version = ? WHERE id = ?", minute, e.row)
+	_, err := l.store.write(ctx, "UPDATE {meta} SET relay_until_ms = ? WHERE id = ?", now, e.row)
 	if err == nil {
-		e.seen = minute
+		e.seen = now
 	}
 	return err
 }
@@ -220,13 +221,13 @@ func (l *queuesLog) append(ctx context.Context, e *queuesEntry) error {
 	}
 	var values []string
 	var args []any
-	next, version := l.nextRow, e.seen
+	next, seen := l.nextRow, e.seen
 	for part := range slices.Chunk(text, queuesRowBytes) {
-		values = append(values, "(?, ?, ?, ?)")
-		args = append(args, next, version, int64(binary.BigEndian.Uint64(part)), int64(binary.BigEndian.Uint64(part[8:])))
-		next, version = next+1, 0
+		values = append(values, "(?, ?, ?)")
+		args = append(args, next, int64(int32(binary.BigEndian.Uint32(part))), seen)
+		next, seen = next+1, 0
 	}
-	if _, err := l.store.write(ctx, "INSERT INTO {meta} (id, version, relay, relay_until_ms) VALUES "+strings.Join(values, ", "), args...); err != nil {
+	if _, err := l.store.write(ctx, "INSERT INTO {meta} (id, version, relay_until_ms) VALUES "+strings.Join(values, ", "), args...); err != nil {
 		return err
 	}
 	l.topics[e.Topic], l.nextRow = e, next

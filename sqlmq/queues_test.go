@@ -8,9 +8,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
-// storedQueues is stored data: two entries, of which the first is filled up to a multiple of 16 bytes.
+// storedQueues is stored data: two entries, each filled up to a multiple of four bytes.
 const storedQueues = `{"topic":"orders","brokers":[{"name":"b","queues":4},{"name":"a","queues":8}]}` + "\n " +
-	`{"topic":"events","brokers":[{"name":"a","queues":1}]}` + "\n         "
+	`{"topic":"events","brokers":[{"name":"a","queues":1}]}` + "\n "
 
 func TestStoredQueuesAreRead(t *testing.T) {
 	require.Zero(t, len(storedQueues)%queuesRowBytes)
@@ -18,7 +18,7 @@ func TestStoredQueuesAreRead(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []*queuesEntry{
 		{Topic: "orders", Brokers: []client.BrokerQueues{{Broker: "b", Queues: 4}, {Broker: "a", Queues: 8}}, row: 1000},
-		{Topic: "events", Brokers: []client.BrokerQueues{{Broker: "a", Queues: 1}}, row: 1005},
+		{Topic: "events", Brokers: []client.BrokerQueues{{Broker: "a", Queues: 1}}, row: 1020},
 	}, entries)
 
 	_, err = parseQueues([]byte(storedQueues[queuesRowBytes:]), firstQueuesRow)

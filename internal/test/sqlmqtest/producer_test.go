@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
@@ -249,12 +250,12 @@ func TestProducerLeavesChecksOfOtherTablesOpen(t *testing.T) {
 		own := e.producer(e.db)
 		lost := e.cluster.On(testbroker.EndTransaction).Reply(rocketmq.CodeSystemError, "lost")
 		require.NoError(t, e.place(own, "committed"))
-		require.NoError(t, own.Close(e.ctx))
+		require.NoError(t, own.Close(send.WithoutChecks(e.ctx)))
 		// This message names no tables, like those of other libraries.
 		plain, err := txn.NewProducer(e.cluster.Client(t), "shop", func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Unknown, nil })
 		require.NoError(t, err)
 		require.NoError(t, errorOf(plain.Send(e.ctx, message("", "plain"), func(context.Context, txn.Tx) (txn.State, error) { return txn.Commit, nil })))
-		require.NoError(t, plain.Close(e.ctx))
+		require.NoError(t, plain.Close(send.WithoutChecks(e.ctx)))
 		lost.Remove()
 
 		foreign := e.producer(other.db)

@@ -78,8 +78,8 @@ func TestRelayRecordsWhenItSawTheBrokers(t *testing.T) {
 		e.add(message("k", "paid"))
 		e.untilSent()
 		require.NoError(t, relay.Close(e.ctx))
-		e.exec("UPDATE rocketmq_meta SET version = version - 600 WHERE id = 1000")
-		recent := fmt.Sprint("rocketmq_meta WHERE id >= 1000 AND version >= ", time.Now().Unix()/60)
+		e.exec("UPDATE rocketmq_meta SET relay_until_ms = 0")
+		recent := fmt.Sprint("rocketmq_meta WHERE id >= 1000 AND relay_until_ms >= ", time.Now().UnixMilli())
 		rows := e.count("rocketmq_meta")
 
 		e.relay(e.newStore())
