@@ -60,8 +60,8 @@ import (
 //   - A later message overtakes a one-way send without a key to the same queue.
 //   - Queues are added or retired. Keys then move to other queues, and consumers may handle newer messages
 //     before older ones.
-//   - The client first uses the topic while a broker without replicas is down or read-only. It does not know
-//     those queues, so keys move when it returns. The outbox of package sqlmq remembers it.
+//   - The client first uses the topic while a broker is read-only or the name servers do not list it. The client
+//     does not know those queues, so keys move when the broker returns. The outbox of package sqlmq remembers them.
 //
 // The producer logs a warning if it repeats a message or moves keys. All producers of a topic must
 // also map keys to queues in the same way; see [WithSelector].

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -17,52 +18,75 @@ import (
 // A broker that is read-only as a whole is not retired, because "mqadmin wipeWritePerm" is how a restart begins.
 // Without an answer, keys stay.
 
-// retirementGap is the time for which the name servers are not asked again about a topic after they knew of no retired broker.
-// The routes of a broker that is down are refreshed far more often.
-const retirementGap = time.Second
+const (
+	// retirementGap is how often the name servers are asked for one topic. The routes of a broker that is down
+	// are refreshed far more often.
+	retirementGap = time.Second
+	// proxyCacheTime is how long a broker must look retired behind a proxy. That caches each route separately for
+	// 20 s, and refreshes it only after it has answered, so two routes can be from different times.
+	proxyCacheTime = 55 * time.Second
+)
+
+// retirement is what earlier queries have found for a topic that has lost queues. It belongs to the topic's flight.
+type retirement struct {
+	asked time.Time
+	open  map[string]time.Time // behind a proxy: since when each broker has looked retired
+}
 
 // findRetired sets rt.retired and rt.closed. The name server at addr has sent rt.
 func (r *Runtime) findRetired(ctx context.Context, rt *Route, addr string) {
 	before, _ := r.routes.get(rt.Topic)
 	lost := rt.lost(before)
 	if len(lost) == 0 {
+		r.routes.retirements.Delete(rt.Topic)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.probeTimeout())
-	defer cancel()
+	stored, _ := r.routes.retirements.LoadOrStore(rt.Topic, new(retirement))
+	state := stored.(*retirement)
 	var readOnly, unlisted []string
-	isNew := false
+	due := time.Since(state.asked) >= retirementGap
 	for _, name := range lost {
-		outage, known := before.Down[name]
-		isNew = isNew || !known
-		switch {
-		case !slices.Contains(rt.Listed, name):
-			unlisted = append(unlisted, name)
-		case !outage.Closed || !rt.Proxied: // A proxy caches each route separately, so it may show the end of that too early.
+		_, known := before.Down[name]
+		due = due || !known
+		if slices.Contains(rt.Listed, name) {
 			readOnly = append(readOnly, name)
+		} else {
+			unlisted = append(unlisted, name)
 		}
 	}
-	last, asked := r.routes.noneRetired.Load(rt.Topic)
-	if isNew || !asked || time.Since(last.(time.Time)) >= retirementGap {
+	if due {
+		ctx, cancel := context.WithTimeout(ctx, r.probeTimeout())
+		defer cancel()
 		var running []string
 		running, rt.closed = r.takingMessages(ctx, rt, addr, readOnly)
-		if isNew && rt.Proxied && !rt.GRPC { // A proxy answers from its cache, however old, and only then refreshes that.
-			running, rt.closed = nil, nil
-		}
-		if len(unlisted) > 0 && !rt.Proxied { // A proxy passes on neither request.
+		switch {
+		case rt.Proxied && !rt.GRPC:
+			running = state.lasting(running)
+		case len(unlisted) > 0 && !rt.Proxied: // A proxy passes on neither request.
 			r.ReadForgotten(ctx)
 			running = append(running, r.registered(ctx, addr, unlisted)...)
 		}
 		rt.retired = r.withoutQueues(ctx, rt.Topic, addr, running)
-		if len(rt.retired) == 0 {
-			r.routes.noneRetired.Store(rt.Topic, time.Now())
-		}
+		state.asked = time.Now()
 	}
 	for _, name := range unlisted {
 		if r.Roster().Forgotten(name) {
 			rt.retired = append(rt.retired, name)
 		}
 	}
+}
+
+// lasting takes the brokers that look retired now, and returns those that have for proxyCacheTime.
+func (s *retirement) lasting(brokers []string) (retired []string) {
+	open := make(map[string]time.Time, len(brokers))
+	for _, name := range brokers {
+		open[name] = cmp.Or(s.open[name], time.Now())
+		if time.Since(open[name]) >= proxyCacheTime {
+			retired = append(retired, name)
+		}
+	}
+	s.open = open
+	return retired
 }
 
 // routeAt returns the route that one name server has, or nil.

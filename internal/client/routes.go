@@ -43,7 +43,7 @@ type routeCache struct {
 
 	succeeding  sync.Mutex        // guards expected, and is held from reading it until the route is stored
 	expected    map[string]*Route // for the next route of a topic, see ExpectQueues
-	noneRetired sync.Map          // time.Time by topic; see retirementGap
+	retirements sync.Map          // *retirement by topic
 
 	listeners listeners[func(topic string, before, after *Route)]
 	wake      chan struct{} // one slot: stale is not empty

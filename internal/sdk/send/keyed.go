@@ -112,7 +112,9 @@ func withAdvice(cause error, rt *client.Route, broker string) error {
 	switch {
 	case rt.Proxied: // A proxy does not show what the name servers have noted.
 		retire = "restart the producer, or give the relay of an outbox producer.WithKeepQueues"
-	case rt.Down[broker].Closed, rt.Brokers[broker].Replicated():
+	case rt.Down[broker].Closed:
+		retire = "stop it and " + retire + ", and otherwise give it back its write permission"
+	case rt.Brokers[broker].Replicated():
 		retire = "stop all its servers and " + retire
 	}
 	return fmt.Errorf("%w; keys stay with %s, because at another broker their messages could overtake earlier ones; if %[2]s is gone for good, %s",
