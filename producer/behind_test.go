@@ -166,6 +166,9 @@ func TestCallbacksOfFailedSendsKeepTheirOrder(t *testing.T) {
 		var order []int
 		for i := range 200 {
 			l.p.SendAsync(t.Context(), tagged("k", "bad"), func(rocketmq.SendResult, error) { order = append(order, i) })
+			if i%50 == 49 {
+				time.Sleep(roundTrip) // The next call meets the failure.
+			}
 		}
 		require.NoError(t, l.p.Flush(t.Context()))
 		require.IsIncreasing(t, order)

@@ -47,7 +47,7 @@ import (
 //
 // If an asynchronous send fails, the sends that wait behind it fail with [rocketmq.ErrEarlierFailed]. That
 // includes the end of its context. So do further calls until its callback begins. From then on they are sent, so
-// stop sending the key in that callback, or repeat the messages there. The callbacks of a key come in the order of its calls.
+// stop sending the key in that callback, or repeat the messages there. Their callbacks follow in the order of the calls.
 //
 // While the broker of a key is down, its sends wait, and fail with a retryable error after their timeout. The
 // key moves only when the broker is retired: when the topic is made read-only or deleted there, or after

@@ -10,7 +10,8 @@ import (
 )
 
 // If a send fails, the sends of its key that wait behind it at that moment fail, too. Otherwise they would
-// overtake it. Calls after its callback has begun are sent (unreported.go), so that the application can repeat all of them in their order.
+// overtake it. So do further calls until its callback begins; see unreported.go. The application can then
+// repeat all of them in their order.
 
 // behindFailure returns the cause for a message that is not sent because an earlier one has failed. It does not
 // match what was wrong with that one alone, or the application would drop a message that is valid.
@@ -113,7 +114,7 @@ func (b blockedCalls) fail(id orderID, cause error) {
 	}
 }
 
-// awaitRoom waits for room in the window. It fails if an earlier send of the record's key does so meanwhile.
+// awaitRoom waits for room in the window. It sets r.behind if an earlier send of the key fails meanwhile.
 func (p *Pipeline) awaitRoom(r *record, room int) error {
 	id := p.orderOf(r.m, &r.opts)
 	if id == (orderID{}) {
@@ -131,9 +132,5 @@ func (p *Pipeline) awaitRoom(r *record, room int) error {
 		delete(p.blocked, id)
 	}
 	p.mu.Unlock()
-	if err == nil && r.behind != nil {
-		p.window.release(room)
-		return r.behind
-	}
 	return err
 }

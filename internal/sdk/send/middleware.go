@@ -2,7 +2,6 @@ package send
 
 import (
 	"context"
-	"errors"
 	"math"
 	"sync/atomic"
 	"time"
@@ -79,6 +78,9 @@ var errGoexit = &rocketmq.PanicError{Value: guard.Exited}
 func (w *wrapper) run(r *record) {
 	c := &wrappedCall{p: w.p, opts: r.opts, flushes: r.flushes}
 	c.order.Store(r.order)
+	if r.behind != nil {
+		c.behind.Store(new(r.behind))
+	}
 	c.opts.Accepted = true
 	r.reported, r.err = true, errGoexit // hooks and traces learn about the inner records instead
 	complete := w.completeInTurn(r)
@@ -162,20 +164,20 @@ func (c *wrappedCall) send(ctx context.Context, m *rocketmq.Message) (rocketmq.S
 	if err := p.validate(m); err != nil {
 		return rocketmq.SendResult{}, p.Reject(ctx, err, m)
 	}
-	if err := c.behind.Load(); err != nil {
-		return rocketmq.SendResult{}, *err
-	}
 	r := p.newRecord(ctx, m, &c.opts)
 	defer p.recycle(r)
 	r.async, r.awaited, r.flushes = true, true, c.flushes
 	turn := c.takeTurn()
 	r.outer = turn
+	if cause := c.behind.Load(); cause != nil {
+		r.behind = *cause
+	}
 	p.wrapper.passTurn(turn, p.launch(r, r.start))
 	<-r.ended
 	p.window.adapt(r.quick())
 	p.report(r)
-	if errors.Is(r.err, rocketmq.ErrEarlierFailed) {
-		c.behind.Store(new(r.err))
+	if isBehindFailure(r.err) {
+		c.behind.Store(new(causeOf(r.err)))
 	}
 	return *r.res, r.err
 }

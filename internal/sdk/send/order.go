@@ -1,6 +1,7 @@
 package send
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -126,7 +127,7 @@ func (k *keyOrder) next(total time.Duration, fits func(r *record) bool) *record 
 		r := f.r
 		if r.abandoned.cause == nil {
 			r.renew(k.moved, total)
-			r.behind = k.gap.causeAt(k.passed + 1)
+			r.behind = cmp.Or(r.behind, k.gap.causeAt(k.passed+1))
 			if fits != nil && (r.behind != nil || !fits(r)) {
 				return nil
 			}

@@ -164,7 +164,7 @@ func (p *Pipeline) SendAsync(ctx context.Context, m *rocketmq.Message, o Options
 const overhead = 512
 
 // launch takes an asynchronous record as far as it gets without waiting. Only a full output buffer of
-// the connection blocks it. If it ends the record at once, it also returns the error.
+// the connection blocks it. If the record is invalid, it also returns the error.
 func (p *Pipeline) launch(r *record, now time.Time) error {
 	if err := p.encode(r, 0); err != nil {
 		p.fail(r, err)
@@ -172,11 +172,8 @@ func (p *Pipeline) launch(r *record, now time.Time) error {
 	}
 	if id := p.orderOf(r.m, &r.opts); id != (orderID{}) {
 		p.mu.Lock()
-		if cause := cmp.Or(r.outer.causeOfTurn(), p.unreported.byID[id].cause); cause != nil {
-			p.mu.Unlock()
-			p.fail(r, p.notSent(r.m, cause))
-			return cause
-		}
+		// A record that must not be sent still takes its turn, so that its callback does.
+		r.behind = cmp.Or(r.behind, r.outer.causeOfTurn(), p.unreported.byID[id].cause)
 		k, turn := p.keys.enter(id, r)
 		var full *operation
 		if b := k.buffer; !turn && b != nil && !b.fill(k, now) { // those before it have not left yet
