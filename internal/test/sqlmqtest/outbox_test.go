@@ -262,7 +262,7 @@ func TestOutboxWakesTheRelay(t *testing.T) {
 	on(t, all, func(t *testing.T, e *env) {
 		r := e.relay(e.store, sqlmq.WithPollInterval(time.Hour))
 		e.until("it has started", func() bool { return !r.Health().Measured.IsZero() })
-		idle := func() bool { return e.count("rocketmq_meta WHERE relay = 0") == 1 }
+		idle := func() bool { return e.count("rocketmq_meta WHERE id = 1 AND relay = 0") == 1 }
 		for range 2 {
 			e.add(message("k", "by Transact"))
 			e.untilSent()
