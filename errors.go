@@ -54,7 +54,7 @@ var (
 	ErrNotDurable = errors.New("rocketmq: stored, but not flushed or replicated in time")
 	// ErrEarlierFailed means that a message was given up, because it waited behind an earlier one with
 	// its sharding key or queue, and that one has failed. Send them again in their order. The error also
-	// matches that of the earlier message, unless that message was invalid or its context was cancelled.
+	// matches the earlier message's error, unless that message was invalid or its context was cancelled.
 	ErrEarlierFailed = errors.New("rocketmq: an earlier message of its key or queue has failed")
 	// ErrOffset means that an offset is outside the range of its queue. See
 	// [OffsetError].

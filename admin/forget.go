@@ -18,7 +18,7 @@ func noteRequest(key string, at time.Time) *wire.Command {
 	return &wire.Command{Code: wire.ReqPutKVConfig, Ext: &wire.KVRequest{Namespace: wire.NamespaceForgotten, Key: key, Value: at.UTC().Format(time.RFC3339Nano)}}
 }
 
-// ForgetBroker says that a broker was stopped for good, so that it no longer counts as missing, and sharding keys
+// ForgetBroker says that a broker was stopped for good, so that it does not count as missing, and sharding keys
 // that wait for it move to the other brokers. If the broker is registered, only its missing replicas are forgotten. Whatever registers again is remembered again.
 //
 // The name servers keep a note of this, so it reaches all other clients, except those that expect the

@@ -118,7 +118,7 @@ func (r *Runtime) takingMessages(ctx context.Context, rt *Route, addr string, br
 	return open, closed
 }
 
-// registered returns those of some brokers whose master is registered at a name server.
+// registered returns the brokers in a list whose master is registered at a name server.
 func (r *Runtime) registered(ctx context.Context, addr string, brokers []string) []string {
 	f, err := r.Exchange(ctx, addr, &wire.Command{Code: wire.ReqGetBrokerClusterInfo})
 	if err != nil || f.Code != wire.RespSuccess {
@@ -131,7 +131,7 @@ func (r *Runtime) registered(ctx context.Context, addr string, brokers []string)
 	return slices.DeleteFunc(slices.Clone(brokers), func(name string) bool { return info.Brokers[name].Addrs[MasterID] == "" })
 }
 
-// withoutQueues returns those of some running brokers that still have no writable queues of a topic. They may have
+// withoutQueues returns the running brokers in a list that still have no writable queues of a topic. They may have
 // returned since the route before was read.
 func (r *Runtime) withoutQueues(ctx context.Context, topic, addr string, brokers []string) []string {
 	if len(brokers) == 0 {
