@@ -288,18 +288,20 @@ func TestRevokedQueueKeepsHigherOffset(t *testing.T) {
 	}
 }
 
-// A one-way commit may be lost. Close commits again and waits for the response.
-func TestCloseRepeatsOnewayCommits(t *testing.T) {
+// A commit of the background may be lost. Close commits again and waits for the response.
+func TestCloseRepeatsLostCommits(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
 		setUpQueue(b, 0, 20)
+		var closing atomic.Bool
 		b.on(wire.ReqUpdateConsumerOffset, func(r *remoting.Request) bool {
-			return r.Frame().Flag&wire.FlagOneway != 0 // the request is lost
+			return !closing.Load() && b.stored("T", 0) >= 0 // the request is lost, unless it has the start
 		})
 		var got received
 		c := start(t, newPush(t, b.client(), earliest, subscribeT(got.handle)))
 		synctest.Sleep(6 * time.Second)
 		require.Len(t, got.bodies(), 20)
 		b.setOffset(0, 0) // pulls commit, too
+		closing.Store(true)
 		require.NoError(t, c.stop())
 		require.EqualValues(t, 20, b.stored("T", 0))
 	})

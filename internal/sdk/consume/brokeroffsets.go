@@ -13,7 +13,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 )
 
-// commitAgain is the usual brokerOffsets.again: a one-way request may be lost, and a
+// commitAgain is the usual brokerOffsets.again: a request may be lost, and a
 // broker may have lost what it knew.
 const commitAgain = 30 * time.Second
 
@@ -42,7 +42,7 @@ func (cur *cursor) offsetForPullLocked() (next int64, ok bool) {
 }
 
 // uncommitted returns a request with the offset to commit and its cursor, or nil if the broker has it. With all set,
-// only an offset that was stored when the queue was acquired counts as known: a one-way request may have
+// only an offset that was stored when the queue was acquired counts as known: a commit of the background may have
 // been lost.
 func (o brokerOffsets) uncommitted(q *queue, all bool) (*offset.Request, *cursor) {
 	addr := q.offsetAddress()
@@ -124,7 +124,7 @@ func (o brokerOffsets) check(ctx context.Context, q *queue, x *offset.Request) (
 }
 
 func (o brokerOffsets) commit(ctx context.Context, qs []*queue) {
-	for _, err := range o.send(ctx, qs, false, func(x *offset.Request) error { return x.SendOneway(ctx) }) {
+	for _, err := range o.send(ctx, qs, false, func(x *offset.Request) error { return x.SendInBackground(ctx) }) {
 		o.c.log.Debug("offsets not committed, trying again", "err", err)
 	}
 }

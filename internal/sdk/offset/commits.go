@@ -15,7 +15,8 @@ import (
 
 // Commits is what a broker has been told of the offset of one pass over a queue. That offset only grows: a reader that
 // moves back begins with new Commits. The invariant is that offsets reach the connection in ascending order, because the
-// broker keeps what comes last. All methods are safe for concurrent use, and only those with a context block.
+// broker keeps what comes last. Apache's servers handle requests in parallel, so a commit also waits for the response
+// to the one before. All methods are safe for concurrent use, and only those with a context block.
 type Commits struct {
 	rt *client.Runtime
 
@@ -29,12 +30,13 @@ type Commits struct {
 	own int64
 	// began is the offset that the broker had before this reader, or None.
 	began int64
-	// sent is the offset of the last commit that was passed to a connection, or None. A one-way commit can be lost,
+	// sent is the offset of the last commit that was passed to a connection, or None. A commit can be lost,
 	// so only confirmed proves that the broker has it.
 	sent, confirmed int64
 	sentAt          time.Time
 	addr            string         // of the broker that has it
 	conn            *remoting.Conn // of the last commit, else of the first pull
+	latest          *flight        // the last commit, also of an earlier pass; nil before the first
 	// earlierAddr and earlierConn are those of an earlier pass, until this one reads or sends an offset.
 	earlierAddr string
 	earlierConn *remoting.Conn
@@ -55,6 +57,7 @@ func NewCommits(rt *client.Runtime, previous *Commits) *Commits {
 		previous.mu.Lock()
 		defer previous.mu.Unlock()
 		c.own = max(previous.own, previous.highest.Load())
+		c.latest = previous.latest
 		c.earlierAddr, c.earlierConn = cmp.Or(previous.addr, previous.earlierAddr), cmp.Or(previous.conn, previous.earlierConn)
 	}
 	return c
@@ -187,7 +190,7 @@ func (c *Commits) MayBeLost() bool {
 
 func (c *Commits) mayBeLostLocked() bool { return c.conn != nil && c.conn.Err() != nil }
 
-// InFlight reports whether a one-way commit may still be on its way.
+// InFlight reports whether a commit may still be on its way.
 func (c *Commits) InFlight() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -212,7 +215,7 @@ func (c *Commits) ForPull(offset int64, idle bool, addr string) bool {
 }
 
 // Due reports whether the broker at addr may lack an offset. One that has not moved is due again after some time,
-// because a one-way request may be lost.
+// because a request may be lost.
 func (c *Commits) Due(offset int64, addr string, again time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -257,7 +260,8 @@ type Request struct {
 	conn    *remoting.Conn
 	header  wire.UpdateOffsetRequest
 	flag    int32
-	result  chan<- error // has capacity; nil for a one-way request
+	flight  *flight
+	result  chan<- error // has capacity; nil if nobody waits
 }
 
 // Request returns the commit of an offset at a place. name is that of the queue, for errors.
@@ -318,11 +322,9 @@ func (x *Request) Check(ctx context.Context, conn *remoting.Conn) (Need, error) 
 	return Needed, nil
 }
 
-// SendOneway passes the request to its connection.
-func (x *Request) SendOneway(ctx context.Context) error {
-	x.flag = wire.FlagOneway
-	x.sendMark(ctx)
-	err := x.conn.OnewayContext(ctx, x, time.Time{}, remoting.Later)
+// SendInBackground starts the request. Its outcome does not count, because later rounds repeat it.
+func (x *Request) SendInBackground(ctx context.Context) error {
+	err := x.Send(ctx, time.Now().Add(x.commits.rt.RequestTimeout()), nil)
 	if err == nil {
 		x.noteSent(false)
 	}
@@ -338,9 +340,39 @@ func (x *Request) SendAhead(conn *remoting.Conn) {
 // Send starts the request. Unless it fails, result gets the outcome, and must have the capacity for it.
 func (x *Request) Send(ctx context.Context, deadline time.Time, result chan<- error) error {
 	x.result = result
+	x.awaitPrevious(ctx)
 	x.sendMark(ctx)
 	_, err := x.conn.StartContext(ctx, x, deadline, remoting.Later)
+	if err != nil {
+		close(x.flight.ended)
+	}
 	return err
+}
+
+// A flight is a commit from its start until its response.
+type flight struct {
+	conn   *remoting.Conn
+	lostAt time.Time // when the next commit stops waiting for it
+	ended  chan struct{}
+}
+
+// awaitPrevious waits until the server has handled the commit before x, which could otherwise undo it. A response
+// can be lost, so that takes at most a third of a request's time.
+func (x *Request) awaitPrevious(ctx context.Context) {
+	c := x.commits
+	x.flight = &flight{conn: x.conn, lostAt: time.Now().Add(c.rt.RequestTimeout() / 3), ended: make(chan struct{})}
+	c.mu.Lock()
+	previous := c.latest
+	c.latest = x.flight
+	c.mu.Unlock()
+	if previous == nil || previous.conn != x.conn {
+		return
+	}
+	select {
+	case <-previous.ended:
+	case <-time.After(time.Until(previous.lostAt)):
+	case <-ctx.Done():
+	}
 }
 
 // sendMark sends the mark with each commit: a broker that restarts, or deletes the topic, forgets it. An older mark is still
@@ -376,7 +408,7 @@ func (x *Request) noteSent(confirmed bool) {
 // AppendFrame implements [remoting.Appender].
 func (x *Request) AppendFrame(dst []byte, opaque int32) []byte {
 	c := x.commits
-	if c.Voided() && x.flag&wire.FlagOneway != 0 {
+	if c.Voided() && x.result == nil {
 		return dst // The offset that took its place may be on the wire.
 	}
 	if !c.Raise(x.header.Offset) {
@@ -390,6 +422,10 @@ func (x *Request) Broker() string { return x.at.Broker }
 
 // Done implements [remoting.Exchange].
 func (x *Request) Done(f *wire.Frame, err error) {
+	defer close(x.flight.ended)
+	if x.result == nil {
+		return
+	}
 	if err == nil && f.Code != wire.RespSuccess {
 		err = x.commits.rt.RefusedAbout(x.at.Topic, wire.ReqUpdateConsumerOffset, x.at.Addr, f)
 	}
