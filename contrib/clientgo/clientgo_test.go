@@ -412,6 +412,7 @@ func TestChecksDoNotReachAnotherServicesListener(t *testing.T) {
 func TestStartFailsWithoutBrokers(t *testing.T) {
 	simulate(t, func(w world) {
 		w.Kill("broker-a")
+		synctest.Wait() // until the name server has dropped the broker
 		c, err := rocketmq.NewPullConsumer(w.options(nil)...)
 		require.NoError(w.T, err)
 		require.NoError(w.T, c.Subscribe("T", consumer.MessageSelector{}))
