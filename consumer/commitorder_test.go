@@ -18,7 +18,8 @@ import (
 func TestSlowCommitUndoesNoLaterOne(t *testing.T) {
 	const slowness = 400 * time.Millisecond
 	noKey := func(int) string { return "" }
-	// Each scenario delays a commit of the background, and then commits two messages.
+	queue := rocketmq.Queue{Topic: "T", Broker: "broker-a"}
+	// Each scenario delays a background commit, and then commits two messages.
 	scenarios := map[string]func(t *testing.T, b *testbroker.Cluster, slow *testbroker.Rule){
 		"Close": func(t *testing.T, b *testbroker.Cluster, slow *testbroker.Rule) {
 			var got received
@@ -33,7 +34,11 @@ func TestSlowCommitUndoesNoLaterOne(t *testing.T) {
 		},
 		"Commit": func(t *testing.T, b *testbroker.Cluster, slow *testbroker.Rule) {
 			sendKeyed(t, b, 2, noKey)
-			delayed := slow.Skip(1).Delay(slowness) // A new group commits its start twice.
+			// A new group repeats the commit of its start in the background.
+			delayed := slow.Where(func(*testbroker.Call) bool {
+				_, started := b.Offset("G", queue)
+				return started
+			}).Delay(slowness)
 			c := newLite(t, b.Client(t), consumer.WithManualCommit(), consumer.FromTopic("T", selector.All()))
 			msgs, err := c.Poll(t.Context())
 			require.NoError(t, err)
@@ -49,7 +54,7 @@ func TestSlowCommitUndoesNoLaterOne(t *testing.T) {
 					b := testbroker.New(t, append(opts, testbroker.Virtual(), testbroker.Topic("T", 1))...)
 					run(t, b, b.On(testbroker.CommitOffset).Server("broker-a").Topic("T").Times(1))
 					synctest.Sleep(slowness)
-					stored, _ := b.Offset("G", rocketmq.Queue{Topic: "T", Broker: "broker-a"})
+					stored, _ := b.Offset("G", queue)
 					require.EqualValues(t, 2, stored)
 				})
 			})
