@@ -288,7 +288,7 @@ func TestRevokedQueueKeepsHigherOffset(t *testing.T) {
 	}
 }
 
-// A commit of the background may be lost. Close commits again and waits for the response.
+// A background commit may be lost. Close commits again and waits for the response.
 func TestCloseRepeatsLostCommits(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
 		setUpQueue(b, 0, 20)

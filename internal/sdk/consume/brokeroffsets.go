@@ -42,7 +42,7 @@ func (cur *cursor) offsetForPullLocked() (next int64, ok bool) {
 }
 
 // uncommitted returns a request with the offset to commit and its cursor, or nil if the broker has it. With all set,
-// only an offset that was stored when the queue was acquired counts as known: a commit of the background may have
+// only an offset that was stored when the queue was acquired counts as known: a background commit may have
 // been lost.
 func (o brokerOffsets) uncommitted(q *queue, all bool) (*offset.Request, *cursor) {
 	addr := q.offsetAddress()

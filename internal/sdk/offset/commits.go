@@ -190,7 +190,7 @@ func (c *Commits) MayBeLost() bool {
 
 func (c *Commits) mayBeLostLocked() bool { return c.conn != nil && c.conn.Err() != nil }
 
-// InFlight reports whether a commit may still be on its way.
+// InFlight reports whether the last commit is unconfirmed, and so recent that the broker may not have stored it yet.
 func (c *Commits) InFlight() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -322,7 +322,7 @@ func (x *Request) Check(ctx context.Context, conn *remoting.Conn) (Need, error) 
 	return Needed, nil
 }
 
-// SendInBackground starts the request. Its outcome does not count, because later rounds repeat it.
+// SendInBackground starts the request, and ignores its outcome. Later rounds repeat the commit.
 func (x *Request) SendInBackground(ctx context.Context) error {
 	err := x.Send(ctx, time.Now().Add(x.commits.rt.RequestTimeout()), nil)
 	if err == nil {
@@ -356,8 +356,8 @@ type flight struct {
 	ended  chan struct{}
 }
 
-// awaitPrevious waits until the server has handled the commit before x, which could otherwise undo it. A response
-// can be lost, so that takes at most a third of a request's time.
+// awaitPrevious waits for the response to the previous commit, which could otherwise undo x. A response can be
+// lost, so it waits for at most a third of the request timeout.
 func (x *Request) awaitPrevious(ctx context.Context) {
 	c := x.commits
 	x.flight = &flight{conn: x.conn, lostAt: time.Now().Add(c.rt.RequestTimeout() / 3), ended: make(chan struct{})}
