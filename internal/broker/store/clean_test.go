@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -300,6 +302,32 @@ func TestMinimumIsTheFirstRecordThatIsLeft(t *testing.T) {
 }
 
 // Readers of a removed file can finish; then it is unmapped.
+// The cleaner hides records before the beginning of the log, so a look at an empty log must not overlook the first one.
+func TestLogBeginsAtItsFirstRecord(t *testing.T) {
+	slow.Test(t)
+	// With one processor, readers are preempted in the middle of a look while the record is stored.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for range 20 {
+		r := newRig(t, false)
+		var stored, overlooked atomic.Bool
+		var readers sync.WaitGroup
+		for range 4 {
+			readers.Go(func() {
+				for !stored.Load() {
+					if r.LogBegin() != 0 {
+						overlooked.Store(true)
+					}
+				}
+			})
+		}
+		runtime.Gosched()
+		r.put("orders", 0, "first")
+		stored.Store(true)
+		readers.Wait()
+		require.False(t, overlooked.Load())
+	}
+}
+
 func TestReadersKeepAFileThatIsRemoved(t *testing.T) {
 	onBoth(t, func(t *testing.T, disk bool) {
 		r := newCleanRig(t, disk)

@@ -29,6 +29,9 @@ func (s *Store) FlushIndexNow() error {
 // CleanIndexNow removes index files without records in the log.
 func (s *Store) CleanIndexNow() error { return s.indexer.clean(s.log.begin()) }
 
+// LogBegin returns the log position before which the cleaner takes records to be gone.
+func (s *Store) LogBegin() int64 { return s.log.begin() }
+
 // DropFirstLogFile removes the oldest commit log file.
 func (s *Store) DropFirstLogFile() error {
 	s.log.mu.Lock()

@@ -89,12 +89,14 @@ func (l *commitLog) resume(end, storeTime int64) {
 	l.wakePreparer()
 }
 
-// begin returns the position where the oldest file starts.
+// begin returns the position where the oldest file starts, or the end of a log without files.
 func (l *commitLog) begin() int64 {
+	// Load the end first. After a look at the files it may already be past the first record.
+	end := l.visible.Load()
 	if f := l.seq.First(); f != nil {
 		return f.Start()
 	}
-	return l.visible.Load()
+	return end
 }
 
 // tail returns the log position of the next record. The caller must hold mu.
