@@ -281,8 +281,8 @@ func (q *Queue) Begin(offset int64) bool {
 	if q.seq.Last() != nil || offset < 0 || offset > maxOffset {
 		return false
 	}
-	q.max.Store(offset) // first, so that min is never higher
-	q.min.Store(offset)
+	q.min.Store(offset) // first, or readers would look for units below the new maximum
+	q.max.Store(offset)
 	return true
 }
 
