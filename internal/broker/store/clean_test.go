@@ -301,11 +301,10 @@ func TestMinimumIsTheFirstRecordThatIsLeft(t *testing.T) {
 	require.Equal(t, first, res.NextOffset)
 }
 
-// Readers of a removed file can finish; then it is unmapped.
-// The cleaner hides records before the beginning of the log, so a look at an empty log must not overlook the first one.
+// The cleaner hides the records before the beginning of the log. Storing the first record must not move the beginning.
 func TestLogBeginsAtItsFirstRecord(t *testing.T) {
 	slow.Test(t)
-	// With one processor, readers are preempted in the middle of a look while the record is stored.
+	// With one processor, readers are preempted in the middle of a call while the record is stored.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for range 20 {
 		r := newRig(t, false)
@@ -328,6 +327,7 @@ func TestLogBeginsAtItsFirstRecord(t *testing.T) {
 	}
 }
 
+// Readers of a removed file can finish; then it is unmapped.
 func TestReadersKeepAFileThatIsRemoved(t *testing.T) {
 	onBoth(t, func(t *testing.T, disk bool) {
 		r := newCleanRig(t, disk)

@@ -91,7 +91,7 @@ func (l *commitLog) resume(end, storeTime int64) {
 
 // begin returns the position where the oldest file starts, or the end of a log without files.
 func (l *commitLog) begin() int64 {
-	// Load the end first. After a look at the files it may already be past the first record.
+	// Load the end first, because the first record can be stored right after the check for files.
 	end := l.visible.Load()
 	if f := l.seq.First(); f != nil {
 		return f.Start()
