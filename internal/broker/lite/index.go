@@ -187,7 +187,9 @@ func (x *Index) Range(parent, name string) Range {
 		return Range{}
 	}
 	p := s.places[0]
-	return Range{p.lite, s.end(), s.stored, p.lite == 0 && x.store.MessageInMemory(parent, p.queue, p.offset)}
+	tooNewToRead := p.offset >= x.store.MaxOffset(parent, p.queue)
+	inMemory := tooNewToRead || x.store.MessageInMemory(parent, p.queue, p.offset)
+	return Range{p.lite, s.end(), s.stored, p.lite == 0 && inMemory}
 }
 
 // Read appends up to limit records from an offset on, and returns their offsets. It stops when dst has maxBytes, and

@@ -190,12 +190,14 @@ func (op *popOp) startOffset(k queueKey, name []byte) int64 {
 // initialOffset returns the offset at which a new group starts: that of the first
 // message, or of the last one unless the queue is new.
 func (s *Service) initialOffset(k queueKey, mode int32) int64 {
+	// Load the end first, because an empty queue can fill right after the check for its first message.
+	end := s.store.MaxOffset(k.topic, k.queue)
 	if lo := s.cfg.FirstOffset(k.topic, k.queue); mode == wire.PopFromMin || wire.IsRetryTopic(k.topic) {
 		return lo
 	} else if lo <= 0 && s.store.MessageInMemory(k.topic, k.queue, 0) && s.cfg.Release.Has(release.POPReadsYoungQueues) {
 		return 0
 	}
-	return max(s.store.MaxOffset(k.topic, k.queue)-1, 0)
+	return max(end-1, 0)
 }
 
 // peekOffset returns the offset at which a group would continue in a queue. It changes
