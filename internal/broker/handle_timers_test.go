@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"encoding/binary"
 	"strconv"
 	"testing"
 	"time"
@@ -331,6 +332,22 @@ func TestTimersWaitForTheStore(t *testing.T) {
 	f.set("T", store.PutOK)
 	pass(t, b, c, 10*time.Second)
 	require.Equal(t, []string{"0", "1", "2", "3", "4"}, bodiesOf(records(t, b, "T", 0)))
+}
+
+// A slave that takes over never delivers what its master's checkpoint covers.
+func TestTimerCheckpointEndsBeforeALateMessage(t *testing.T) {
+	c := clock.NewManual(testStart)
+	b := startBroker(t, withClock(c))
+	require.NoError(t, b.CreateTopic(t.Context(), "T", 1))
+	f := faultyTimers(t, b)
+	p := dial(t, b)
+	f.set("T", store.ServiceNotAvailable)
+	due := testStart.Add(2 * time.Second)
+	p.send(b, "T", 0, "late", wire.PropTimerDeliverMs, at(due))
+	pass(t, b, c, 5*time.Second)
+	require.Empty(t, records(t, b, "T", 0))
+	readUntil := binary.BigEndian.Uint64(p.must(wire.ReqGetTimerCheckPoint, nil, nil).Body)
+	require.LessOrEqual(t, int64(readUntil), due.UnixMilli())
 }
 
 // timerReadBehind is what operators have alarms for. It says for how long the

@@ -225,9 +225,12 @@ func (t *Timers) Checkpoint() ([]byte, bool) {
 // deliveredUntil returns a time in ms up to which everything is delivered, 0 if only the files
 // know. It is later than the last message, which a slave would otherwise deliver again.
 func (t *Timers) deliveredUntil() int64 {
-	now := t.cfg.Clock.Now()
-	if at, waits, changed := t.NextDue(); changed != nil && t.idle.Load() && (!waits || at.After(now)) {
-		return t.periodStart(now.UnixMilli())
+	now := t.cfg.Clock.Now().UnixMilli()
+	if _, _, running := t.NextDue(); running != nil && t.idle.Load() {
+		// Use first, because the time from NextDue is set after idle, and is postponed while the store refuses messages.
+		if first := t.first.Load(); first == 0 || first > now {
+			return t.periodStart(now)
+		}
 	}
 	return t.stoppedAt.Load()
 }
