@@ -40,8 +40,8 @@ const (
 
 // Appender encodes a frame. AppendFrame appends one frame with the given opaque to dst and
 // returns the extended slice. It is called once, with the output buffer locked, so it must
-// not block or use the connection. For one-way requests it may return dst unchanged to send
-// nothing.
+// not block or use the connection. It may return dst unchanged to send nothing. Unless the
+// request is one-way, its call must then be cancelled.
 type Appender interface {
 	AppendFrame(dst []byte, opaque int32) []byte
 }

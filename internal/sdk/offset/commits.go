@@ -15,8 +15,8 @@ import (
 
 // Commits is what a broker has been told of the offset of one pass over a queue. That offset only grows: a reader that
 // moves back begins with new Commits. The invariant is that offsets reach the connection in ascending order, because the
-// broker keeps what comes last. Apache's servers handle requests in parallel, so a commit also waits for the response
-// to the one before. All methods are safe for concurrent use, and only those with a context block.
+// broker keeps what comes last. Apache's servers handle requests in parallel, so [Request.Send] also waits for the response
+// to the commit before. All methods are safe for concurrent use, and only those with a context block.
 type Commits struct {
 	rt *client.Runtime
 
@@ -261,6 +261,7 @@ type Request struct {
 	header  wire.UpdateOffsetRequest
 	flag    int32
 	flight  *flight
+	dropped bool         // no frame was sent, so no response will come
 	result  chan<- error // has capacity; nil if nobody waits
 }
 
@@ -342,8 +343,8 @@ func (x *Request) Send(ctx context.Context, deadline time.Time, result chan<- er
 	x.result = result
 	x.awaitPrevious(ctx)
 	x.sendMark(ctx)
-	_, err := x.conn.StartContext(ctx, x, deadline, remoting.Later)
-	if err != nil {
+	token, err := x.conn.StartContext(ctx, x, deadline, remoting.Later)
+	if err != nil || x.dropped && x.conn.Cancel(token) {
 		close(x.flight.ended)
 	}
 	return err
@@ -409,7 +410,8 @@ func (x *Request) noteSent(confirmed bool) {
 func (x *Request) AppendFrame(dst []byte, opaque int32) []byte {
 	c := x.commits
 	if c.Voided() && x.result == nil {
-		return dst // The offset that took its place may be on the wire.
+		x.dropped = true // The offset that took its place may be on the wire.
+		return dst
 	}
 	if !c.Raise(x.header.Offset) {
 		x.header.Offset = c.Highest() // More was done since the request was prepared.
