@@ -180,13 +180,16 @@ func TestTakeOver(t *testing.T) {
 		from   int64
 	}{
 		{"a member that is alone waits for nobody", func(*fake) {}, 0, 5},
-		{"nobody had a queue without an offset", func(b *fake) {
+		{"a member of a new group that is alone", makeGroupNew, 0, 1},
+		{"a new group whose other member does nothing", func(b *fake) {
 			addIdleMember(b)
-			b.mu.Lock()
-			clear(b.offsets)
-			b.topics["T"].min[0] = 1 // so a missing offset is not 0
-			b.mu.Unlock()
-		}, 0, 1},
+			makeGroupNew(b)
+		}, 100 * time.Millisecond, 1},
+		{"a new group whose other member has begun at the same time", func(b *fake) {
+			addIdleMember(b)
+			makeGroupNew(b)
+			commitLater(b, 60*time.Millisecond, 7)
+		}, 150 * time.Millisecond, 7},
 		{"an owner that has said all", addIdleMember, 100 * time.Millisecond, 5},
 		{"an owner that commits later", func(b *fake) {
 			addIdleMember(b)
@@ -230,6 +233,14 @@ func TestTakeOver(t *testing.T) {
 			})
 		})
 	}
+}
+
+// makeGroupNew removes the group's offsets.
+func makeGroupNew(b *fake) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	clear(b.offsets)
+	b.topics["T"].min[0] = 1 // so a missing offset is not 0
 }
 
 // commitLater makes the previous owner commit an offset after a delay.

@@ -166,7 +166,7 @@ func (b *balanced) acquire(ctx context.Context, t *topic, gained []rocketmq.Queu
 		switch {
 		case err != nil:
 			return err
-		case ready || start.Chosen:
+		case ready:
 			q.open(attempt, start)
 		default: // The consumer is ready all the same, because the offset will not be lost.
 			q.mu.Lock()

@@ -168,11 +168,12 @@ func (q *queue) readOffset(attempt context.Context) error {
 		}
 		return err
 	}
-	last, err := q.topic.start.AwaitLastCommit(attempt, q.key, q.resumeOffset())
+	known := q.resumeOffset()
+	last, err := q.topic.start.AwaitLastCommit(attempt, q.key, known)
 	if err != nil && attempt.Err() == nil {
 		q.c.log.Warn("last commit of a queue's previous owner not read, so messages may be handled twice", "queue", q.key, "err", err)
 	}
-	q.open(attempt, offset.Start{Offset: last})
+	q.open(attempt, offset.Start{Offset: last, New: q.isNew && last == known})
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 type Start struct {
 	Offset int64
 	// Chosen means that the group had no offset, and that this member has just committed one.
-	// So no other member has had the queue.
+	// Another member may have done the same at that moment, and be reading the queue.
 	Chosen bool
 	// New means that the group has committed nothing in the queue, although another member may have begun to read it.
 	New bool
