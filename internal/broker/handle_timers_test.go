@@ -334,7 +334,7 @@ func TestTimersWaitForTheStore(t *testing.T) {
 	require.Equal(t, []string{"0", "1", "2", "3", "4"}, bodiesOf(records(t, b, "T", 0)))
 }
 
-// A slave that takes over never delivers what its master's checkpoint covers.
+// A slave that takes over skips what the checkpoint covers, so the checkpoint must not cover an undelivered message.
 func TestTimerCheckpointEndsBeforeALateMessage(t *testing.T) {
 	c := clock.NewManual(testStart)
 	b := startBroker(t, withClock(c))

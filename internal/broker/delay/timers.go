@@ -227,7 +227,7 @@ func (t *Timers) Checkpoint() ([]byte, bool) {
 func (t *Timers) deliveredUntil() int64 {
 	now := t.cfg.Clock.Now().UnixMilli()
 	if _, _, running := t.NextDue(); running != nil && t.idle.Load() {
-		// Use first, because the time from NextDue is set after idle, and is postponed while the store refuses messages.
+		// Unlike NextDue, t.first is current once idle is set, and does not move while the store refuses a message.
 		if first := t.first.Load(); first == 0 || first > now {
 			return t.periodStart(now)
 		}

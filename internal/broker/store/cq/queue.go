@@ -281,7 +281,7 @@ func (q *Queue) Begin(offset int64) bool {
 	if q.seq.Last() != nil || offset < 0 || offset > maxOffset {
 		return false
 	}
-	q.min.Store(offset) // first, or readers would look for units below the new maximum
+	q.min.Store(offset) // before the maximum, or readers would look for units that do not exist
 	q.max.Store(offset)
 	return true
 }
