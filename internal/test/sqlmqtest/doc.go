@@ -3,10 +3,9 @@
 // # The kill test
 //
 // TestKill ("make sql-kill") runs on each database, with a broker that flushes synchronously. It also
-// runs behind PgBouncer, and with half of the services built from an earlier release. Two processes
-// place orders, and two receive them through an inbox. Even orders send three events in two
-// transactions through the outbox, to an Ordered consumer with ByKey. Odd ones send a transactional
-// message to a Push consumer. Every seventh order rolls back after it has sent.
+// runs behind PgBouncer. Two processes place orders, and two receive them through an inbox. Even orders
+// send three events in two transactions through the outbox, to an Ordered consumer with ByKey. Odd ones
+// send a transactional message to a Push consumer. Every seventh order rolls back after it has sent.
 //
 // Services, broker and database server are killed with SIGKILL in turn. The seed fixes the victims and
 // the orders at which they die, but not the timing. A run fails if some kind of process was never

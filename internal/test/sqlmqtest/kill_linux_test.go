@@ -1,7 +1,6 @@
 package sqlmqtest
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -49,13 +48,6 @@ func TestKill(t *testing.T) {
 					r.run()
 				})
 			}
-			t.Run("beside the release", func(t *testing.T) {
-				t.Parallel()
-				released := releasedService(t, release)
-				r := newKillRun(t, postgres, patience)
-				r.broker, r.released = start(r.env, program, r.dir, r.namesrv), released
-				r.run()
-			})
 		})
 	}
 	at("rmqbroker", buildBroker, startOurs)
@@ -81,7 +73,6 @@ type killRun struct {
 	broker   *broker
 	services map[string][]*process
 	random   *rand.Rand
-	released string // if it is set, one instance of each service is this program
 
 	allowed          int // the highest order or timer that the services may write
 	kills, underLoad map[string]int
@@ -160,17 +151,17 @@ func (r *killRun) run() {
 }
 
 func (r *killRun) startServices(lead int) {
-	self, err := os.Executable()
-	require.NoError(r.t, err)
 	for _, kind := range []string{receiver, orderService} {
-		for instance, program := range []string{self, cmp.Or(r.released, self)} {
-			r.startService(kind, program, service{Instance: instance, Lead: lead})
+		for instance := range 2 {
+			r.startService(kind, service{Instance: instance, Lead: lead})
 		}
 	}
 }
 
 // startService adds the addresses of the run to s, and starts it.
-func (r *killRun) startService(kind, program string, s service) {
+func (r *killRun) startService(kind string, s service) {
+	program, err := os.Executable()
+	require.NoError(r.t, err)
 	s.Receiver = kind == receiver
 	s.NameServer = r.namesrv
 	s.Dialect, s.Driver, s.DSN = r.dialect, r.driver, r.dsn

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -105,11 +104,9 @@ func haveRaced(races map[action]raceResults) bool {
 }
 
 func (r *timerRun) startServices() {
-	self, err := os.Executable()
-	require.NoError(r.t, err)
 	for _, kind := range []string{receiver, theRelay} {
 		for instance := range 2 {
-			r.startService(kind, self, service{Timers: true, Instance: instance})
+			r.startService(kind, service{Timers: true, Instance: instance})
 		}
 	}
 }
