@@ -169,11 +169,7 @@ func WithLogger(l *slog.Logger) Option {
 // WithHooks adds hooks, which observe the client. Each must implement at least one of
 // the Hook interfaces.
 func WithHooks(h ...Hook) Option {
-	return func(c *config) {
-		for _, hook := range h {
-			c.hooks = append(c.hooks, adaptHook(hook)...)
-		}
-	}
+	return func(c *config) { c.hooks = append(c.hooks, h...) }
 }
 
 // WithTrace turns on RocketMQ's message traces for all producers of the client, including those of package

@@ -134,9 +134,7 @@ type config struct {
 	stuckAfter time.Duration
 	onStuck    stuckFunc
 	store      OffsetStore // Broadcast; nil: the group's offsets are at the brokers
-	model      Model       // see applyModel
-	modelStore OffsetStore
-	trace      string // topic; "": no traces
+	trace      string      // topic; "": no traces
 
 	retryUndecodable bool
 

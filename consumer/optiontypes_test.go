@@ -82,7 +82,7 @@ func TestOptionTableIsComplete(t *testing.T) {
 	require.NoError(t, err)
 	found := 0
 	for _, name := range files {
-		if strings.HasSuffix(name, "_test.go") || name == "deprecated.go" { // those call the others
+		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)

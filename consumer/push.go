@@ -119,7 +119,6 @@ type member struct {
 
 func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) error {
 	m.kind = k
-	cfg.applyModel(k == kindPush)
 	ordered := k == kindOrdered || cfg.inOrder
 	cfg.checkOrder(k, ordered)
 	if c == nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOptionsHaveExamples checks that each option that is not deprecated occurs in a file of
+// TestOptionsHaveExamples checks that each option occurs in a file of
 // its package that has examples with output.
 func TestOptionsHaveExamples(t *testing.T) {
 	for name, dir := range map[string]string{"rocketmq": "..", "producer": "../producer", "consumer": "../consumer", "txn": "../txn"} {
@@ -53,7 +53,7 @@ func TestOptionsHaveExamples(t *testing.T) {
 }
 
 func isOption(f *ast.FuncDecl) bool {
-	if f.Recv != nil || !f.Name.IsExported() || f.Type.Results.NumFields() != 1 || strings.Contains(f.Doc.Text(), "Deprecated:") {
+	if f.Recv != nil || !f.Name.IsExported() || f.Type.Results.NumFields() != 1 {
 		return false
 	}
 	result, ok := f.Type.Results.List[0].Type.(*ast.Ident)

@@ -117,7 +117,7 @@ func TestEveryPathHasAColumn(t *testing.T) {
 		entries = append(entries, on.entries...)
 	}
 	for name, d := range api {
-		if d.fn != nil && opensPath(name, d.fn) && !strings.Contains(d.comment, "Deprecated:") {
+		if d.fn != nil && opensPath(name, d.fn) {
 			assert.True(t, slices.Contains(entries, name) || notPaths[name] != "", "add %s to sendPaths, consumePaths or notPaths", name)
 		}
 	}

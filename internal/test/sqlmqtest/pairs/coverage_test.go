@@ -56,7 +56,7 @@ func optionsIn(t *testing.T, pkg string) (names []string) {
 }
 
 func isOption(f *ast.FuncDecl) bool {
-	if !f.Name.IsExported() || f.Type.Results.NumFields() == 0 || strings.Contains(f.Doc.Text(), "Deprecated:") {
+	if !f.Name.IsExported() || f.Type.Results.NumFields() == 0 {
 		return false
 	}
 	result := typeName(f.Type.Results.List[0].Type)
