@@ -58,7 +58,7 @@ func eachUnordered(t *testing.T, f func(t *testing.T, b *testbroker.Cluster, run
 			virtual(t, 4, func(t *testing.T, b *testbroker.Cluster) {
 				f(t, b, func(c *rocketmq.Client, opts ...consumer.HandlerOption) *running {
 					if !pop {
-						return start(t, parallelConsumer(t, c, opts...))
+						return start(t, parallelConsumer(t, c, convert[memberOption](opts)...))
 					}
 					p, err := consumer.NewPop(c, "G", convert[consumer.PopOption](opts)...)
 					require.NoError(t, err)

@@ -92,15 +92,21 @@ func newOrdered(t testing.TB, cl *rocketmq.Client, opts ...consumer.OrderedOptio
 	return p
 }
 
-// constructor returns a consumer that begins at the first message.
-type constructor func(t testing.TB, cl *rocketmq.Client, opts ...consumer.HandlerOption) handlerConsumer
+// memberOption is an option of both NewPush and NewOrdered.
+type memberOption interface {
+	consumer.PushOption
+	consumer.OrderedOption
+}
 
-func parallelConsumer(t testing.TB, cl *rocketmq.Client, opts ...consumer.HandlerOption) handlerConsumer {
+// constructor returns a consumer that begins at the first message.
+type constructor func(t testing.TB, cl *rocketmq.Client, opts ...memberOption) handlerConsumer
+
+func parallelConsumer(t testing.TB, cl *rocketmq.Client, opts ...memberOption) handlerConsumer {
 	t.Helper()
 	return newPush(t, cl, append(convert[consumer.PushOption](opts), earliest)...)
 }
 
-func orderedConsumer(t testing.TB, cl *rocketmq.Client, opts ...consumer.HandlerOption) handlerConsumer {
+func orderedConsumer(t testing.TB, cl *rocketmq.Client, opts ...memberOption) handlerConsumer {
 	t.Helper()
 	return newOrdered(t, cl, convert[consumer.OrderedOption](opts)...)
 }

@@ -137,7 +137,7 @@ func TestStalledMemberSendsNoPulls(t *testing.T) {
 
 func TestNewGroupLogsItsBacklog(t *testing.T) {
 	const line = "the group is new to these queues, and reads them from the earliest message"
-	popping := func(t testing.TB, cl *rocketmq.Client, opts ...consumer.HandlerOption) handlerConsumer {
+	popping := func(t testing.TB, cl *rocketmq.Client, opts ...memberOption) handlerConsumer {
 		return newPop(t, cl, convert[consumer.PopOption](opts)...)
 	}
 	for name, kind := range map[string]constructor{"push": parallelConsumer, "ordered": orderedConsumer, "pop": popping} {

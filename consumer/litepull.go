@@ -72,9 +72,6 @@ func NewLitePull(c *rocketmq.Client, group string, opts ...LitePullOption) (*Lit
 	case cfg.fromQueues && cfg.strategy != nil:
 		cfg.fault("WithStrategy", "FromQueues reads given queues, there is nothing to divide: leave WithStrategy out")
 	}
-	if cfg.attempts != 0 {
-		cfg.fault("WithMaxAttempts", "a LitePull has no retries")
-	}
 	cfg.checkCache("", cfg.cache)
 	if err := cfg.err(); err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ func (f *fake) grow(topic string, queues int) {
 // eachLatest runs f with both start positions that skip existing messages. In these
 // tests the fake broker never returns 0 for a missing offset. Neither does Apache's if
 // the queue is empty or its first message is no longer in memory.
-func eachLatest(t *testing.T, f func(t *testing.T, start consumer.Option)) {
+func eachLatest(t *testing.T, f func(t *testing.T, start consumer.LitePullOption)) {
 	for _, p := range []rocketmq.Position{rocketmq.Latest(), rocketmq.StrictLatest()} {
 		t.Run(p.String(), func(t *testing.T) { f(t, consumer.StartFrom(p)) })
 	}
@@ -114,7 +114,7 @@ func TestTopicAddedByRollingDeployment(t *testing.T) {
 // A queue that is assigned before it exists is read from its beginning. An existing one
 // is read from the start position.
 func TestAssignedQueueIsCreatedLater(t *testing.T) {
-	eachLatest(t, func(t *testing.T, from consumer.Option) {
+	eachLatest(t, func(t *testing.T, from consumer.LitePullOption) {
 		bubble(t, func(t *testing.T, b *fake) {
 			b.noDefaultOffset = true
 			b.topic("T", 2)

@@ -42,10 +42,10 @@ type PushOption interface{ applyPush(c *config) }
 type OrderedOption interface{ applyOrdered(c *config) }
 
 // PopOption is an option of [NewPop].
-type PopOption interface {
-	StreamsOption
-	applyPop(c *config)
-}
+type PopOption interface{ applyPop(c *config) }
+
+// StreamsOption is an option of [NewStreams].
+type StreamsOption interface{ applyStreams(c *config) }
 
 // LitePullOption is an option of [NewLitePull].
 type LitePullOption interface{ applyLitePull(c *config) }
@@ -53,48 +53,28 @@ type LitePullOption interface{ applyLitePull(c *config) }
 // SimpleOption is an option of [NewSimple].
 type SimpleOption interface{ applySimple(c *config) }
 
-// Option is an option of [NewPush], [NewOrdered], [NewPop], [NewLitePull] and [NewSimple].
+// Option is an option of all these constructors.
 type Option interface {
-	PushOption
-	OrderedOption
-	PopOption
+	HandlerOption
 	LitePullOption
 	SimpleOption
 }
 
 // HandlerOption is an option of the consumers that call handlers: [NewPush],
-// [NewOrdered] and [NewPop].
+// [NewOrdered], [NewPop] and [NewStreams].
 type HandlerOption interface {
 	PushOption
 	OrderedOption
 	PopOption
-}
-
-// RetryOption is an option of the consumers whose failed messages are redelivered:
-// [NewPush], [NewOrdered], [NewPop] and [NewSimple]. Of these, [NewLitePull] takes only [WithDrainTimeout].
-type RetryOption interface {
-	PushOption
-	OrderedOption
-	PopOption
-	LitePullOption
-	SimpleOption
+	StreamsOption
 }
 
 // RebalanceOption is an option of the consumers that divide the queues of a topic
-// among the members of the group: [NewPush], [NewOrdered] and [NewLitePull]. It can be used as a
-// [HandlerOption], but [NewPop] reports it as invalid.
+// among the members of the group: [NewPush], [NewOrdered] and [NewLitePull].
 type RebalanceOption interface {
 	PushOption
 	OrderedOption
-	PopOption
 	LitePullOption
-}
-
-// TopicOption is an option of the consumers that return messages to the application:
-// [NewLitePull] and [NewSimple].
-type TopicOption interface {
-	LitePullOption
-	SimpleOption
 }
 
 // SubscribeOption is an option of [Subscribe] and [Push.Tune].
@@ -107,7 +87,7 @@ type CacheOption interface {
 }
 
 // option implements the types above. The result type of an option's function
-// decides which constructors accept it.
+// decides which constructors accept it. A type that only one function would return has no name.
 type option func(c *config)
 
 func (o option) applyPush(c *config)     { o(c) }
@@ -216,7 +196,7 @@ func (c *config) duration(option string, d time.Duration) {
 //
 // [NewPop] and [NewSimple] accept only Latest and [rocketmq.Earliest]. For them and over gRPC, Latest usually includes the last old
 // message of each queue. Brokers take their Earliest to exclude messages that only a compaction log still has; the consumer warns then.
-// [NewStreams] refuses the option, because each lite topic has its own start.
+// [NewStreams] does not take the option, because each lite topic has its own start; see [Streams.FollowFrom].
 //
 // A queue that is added to the topic later is read from its beginning, so
 // that no message is missed when the topic grows or moves to other brokers, even
@@ -231,7 +211,13 @@ func (c *config) duration(option string, d time.Duration) {
 // If that is refused, it starts at the beginning and logs a warning.
 //
 // To move a group that has offsets, use admin.Client.ResetOffset or "rmq group reset".
-func StartFrom(p rocketmq.Position) Option {
+func StartFrom(p rocketmq.Position) interface {
+	PushOption
+	OrderedOption
+	PopOption
+	LitePullOption
+	SimpleOption
+} {
 	return option(func(c *config) {
 		if p.Offset() < 0 {
 			c.fault("StartFrom", "the offset %d is negative", p.Offset())
@@ -282,7 +268,10 @@ func WithStrategy(s rebalance.Strategy) RebalanceOption {
 // For a message that ends the process instead of failing, see [Pop] and docs/TROUBLESHOOTING.md.
 //
 // The limit does not apply to messages read from a dead-letter topic; see [Subscribe].
-func WithMaxAttempts(n int) RetryOption {
+func WithMaxAttempts(n int) interface {
+	HandlerOption
+	SimpleOption
+} {
 	return option(func(c *config) {
 		if n < 1 || n > maxAttempts {
 			c.fault("WithMaxAttempts", "%d is outside of 1 to %d", n, maxAttempts)
@@ -330,7 +319,7 @@ func WithBackoff(first, limit time.Duration) HandlerOption {
 // Running handlers have the same time when their queue moves to another member, and after [Push.Unsubscribe]. A [Push]
 // also waits at most this long for the previous owner of a queue, so give all members the same value.
 // For a [LitePull] it only limits these two waits, see there.
-func WithDrainTimeout(d time.Duration) RetryOption {
+func WithDrainTimeout(d time.Duration) Option {
 	return option(func(c *config) {
 		c.duration("WithDrainTimeout", d)
 		c.drain = d

@@ -24,10 +24,10 @@ var options = map[string]struct {
 	f     any
 	takes string
 }{
-	"StartFrom":            {consumer.StartFrom, "Push Ordered Pop Streams LitePull Simple"},
-	"WithStrategy":         {consumer.WithStrategy, "Push Ordered Pop Streams LitePull"},
-	"OnRebalance":          {consumer.OnRebalance, "Push Ordered Pop Streams LitePull"},
-	"WithMaxAttempts":      {consumer.WithMaxAttempts, "Push Ordered Pop Streams LitePull Simple"},
+	"StartFrom":            {consumer.StartFrom, "Push Ordered Pop LitePull Simple"},
+	"WithStrategy":         {consumer.WithStrategy, "Push Ordered LitePull"},
+	"OnRebalance":          {consumer.OnRebalance, "Push Ordered LitePull"},
+	"WithMaxAttempts":      {consumer.WithMaxAttempts, "Push Ordered Pop Streams Simple"},
 	"WithDrainTimeout":     {consumer.WithDrainTimeout, "Push Ordered Pop Streams LitePull Simple"},
 	"Subscribe":            {consumer.Subscribe, "Push Ordered Pop Streams"},
 	"WithHandlerTimeout":   {consumer.WithHandlerTimeout, "Push Ordered Pop Streams"},
@@ -38,7 +38,7 @@ var options = map[string]struct {
 	"WithDeadLetterReason": {consumer.WithDeadLetterReason, "Push Ordered Pop Streams"},
 	"WithBackoff":          {consumer.WithBackoff, "Push Ordered Pop Streams"},
 	"WithInvisible":        {consumer.WithInvisible, "Pop Streams"},
-	"InOrder":              {consumer.InOrder, "Pop Streams"},
+	"InOrder":              {consumer.InOrder, "Pop"},
 	"OnNameLost":           {consumer.OnNameLost, "Streams"},
 	"RetryUndecodable":     {consumer.RetryUndecodable, "Push Ordered Pop Streams"},
 	"BatchWait":            {consumer.BatchWait, "Subscribe"},
@@ -92,13 +92,21 @@ func TestOptionTableIsComplete(t *testing.T) {
 			if !ok || f.Recv != nil || !f.Name.IsExported() || f.Type.Results == nil {
 				continue
 			}
-			if r, ok := f.Type.Results.List[0].Type.(*ast.Ident); ok && strings.HasSuffix(r.Name, "Option") {
+			if isOptionType(f.Type.Results.List[0].Type) {
 				require.Contains(t, options, f.Name.Name)
 				found++
 			}
 		}
 	}
 	require.Len(t, options, found)
+}
+
+func isOptionType(e ast.Expr) bool {
+	if _, unnamed := e.(*ast.InterfaceType); unnamed {
+		return true
+	}
+	name, ok := e.(*ast.Ident)
+	return ok && strings.HasSuffix(name.Name, "Option")
 }
 
 // Constructors report invalid combinations that the compiler cannot detect.

@@ -63,21 +63,11 @@ type Pop struct{ member }
 func NewPop(c *rocketmq.Client, group string, opts ...PopOption) (*Pop, error) {
 	cfg := newConfig(c, group, opts, PopOption.applyPop)
 	cfg.checkPopStart("Pop")
-	cfg.checkUndivided("Pop")
 	p := &Pop{}
 	if err := p.init(c, group, cfg, kindPop); err != nil {
 		return nil, err
 	}
 	return p, nil
-}
-
-func (c *config) checkUndivided(consumer string) {
-	if c.strategy != nil {
-		c.fault("WithStrategy", "the members of a %s do not divide queues", consumer)
-	}
-	if c.onRebalance != nil {
-		c.fault("OnRebalance", "the members of a %s do not divide queues", consumer)
-	}
 }
 
 func (c *config) checkPopStart(consumer string) {
@@ -89,7 +79,10 @@ func (c *config) checkPopStart(consumer string) {
 // WithInvisible sets for how long at a time brokers hide the messages of a [Pop] from other
 // members, between [MinInvisible] and [MaxInvisible]. This is how long messages wait after their
 // member has died or frozen, not a limit for handlers. The default is 30 s.
-func WithInvisible(d time.Duration) PopOption {
+func WithInvisible(d time.Duration) interface {
+	PopOption
+	StreamsOption
+} {
 	return option(func(c *config) {
 		if d < MinInvisible || d > MaxInvisible {
 			c.fault("WithInvisible", "%s is not between %s and %s", d, MinInvisible, MaxInvisible)

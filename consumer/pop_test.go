@@ -18,7 +18,6 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -319,10 +318,9 @@ func TestPopUnsupported(t *testing.T) {
 
 func TestPopOptions(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
-		_, err := consumer.NewPop(b.client(), "G", consumer.WithInvisible(time.Millisecond), consumer.StartFrom(rocketmq.AtOffset(1)),
-			consumer.WithStrategy(rebalance.Averagely()), consumer.OnRebalance(func(context.Context, consumer.Rebalance) {}))
+		_, err := consumer.NewPop(b.client(), "G", consumer.WithInvisible(time.Millisecond), consumer.StartFrom(rocketmq.AtOffset(1)))
 		require.True(t, errors.Is(err, rocketmq.ErrInvalidOption))
-		for _, option := range []string{"WithInvisible", "StartFrom", "WithStrategy", "OnRebalance"} {
+		for _, option := range []string{"WithInvisible", "StartFrom"} {
 			require.ErrorContains(t, err, option)
 		}
 	})

@@ -43,7 +43,7 @@ func TestResetReachesQueueThatDoesNotPull(t *testing.T) {
 	const n = 4000
 	fails := func(context.Context) error { return errors.New("poison") }
 	hangs := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
-	broadcast := func(t testing.TB, cl *rocketmq.Client, opts ...consumer.HandlerOption) handlerConsumer {
+	broadcast := func(t testing.TB, cl *rocketmq.Client, opts ...memberOption) handlerConsumer {
 		return newPush(t, cl, append(convert[consumer.PushOption](opts), earliest, consumer.Broadcast(nil))...)
 	}
 	for name, c := range map[string]struct {

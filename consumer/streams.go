@@ -35,19 +35,12 @@ import (
 //     part starts at its beginning only while that is in the broker's memory.
 type Streams struct{ m member }
 
-// StreamsOption is an option of [NewStreams]. Every [PopOption] is one.
-type StreamsOption interface{ applyStreams(c *config) }
-
 // NewStreams returns a consumer for the client's cluster, which follows no name yet. It does no I/O; [Streams.Run] does.
 // All invalid options are reported together, as [rocketmq.ErrInvalidOption]. A client can have one consumer of
 // a group that is not closed: further members need clients of their own.
 func NewStreams(c *rocketmq.Client, group string, opts ...StreamsOption) (*Streams, error) {
 	cfg := newConfig(c, group, opts, StreamsOption.applyStreams)
 	cfg.inOrder = true
-	cfg.checkUndivided("Streams")
-	if cfg.startsElsewhere(rocketmq.PositionLatest) {
-		cfg.fault("StartFrom", "each lite topic has a start of its own; pass it to FollowFrom")
-	}
 	switch {
 	case len(cfg.subs) != 1:
 		cfg.fault("Subscribe", "a group has one parent topic, so a Streams needs exactly one subscription")

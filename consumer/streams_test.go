@@ -226,7 +226,6 @@ func TestStreamsRefuse(t *testing.T) {
 			nil,
 			{subscribeT(ignore), consumer.Subscribe("U", selector.All(), consumer.Each(ignore))},
 			{consumer.Subscribe("T", selector.Tags("a"), consumer.Each(ignore))},
-			{subscribeT(ignore), consumer.StartFrom(rocketmq.Earliest())},
 		} {
 			_, err := consumer.NewStreams(e.cluster.Client(e), "G"+strconv.Itoa(i), opts...)
 			require.ErrorIs(e, err, rocketmq.ErrInvalidOption, i)

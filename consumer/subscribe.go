@@ -98,7 +98,10 @@ func Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption
 // FromTopic makes a [LitePull] or [Simple] consumer receive the messages of a topic
 // that e selects. It can be given once for each topic. All members of a group should
 // have the same topics with the same expressions; see [Subscribe].
-func FromTopic(topic string, e selector.Expr) TopicOption {
+func FromTopic(topic string, e selector.Expr) interface {
+	LitePullOption
+	SimpleOption
+} {
 	return option(func(c *config) {
 		c.checkTopic("FromTopic", topic, e, slices.ContainsFunc(c.topics, func(o topicFilter) bool { return o.topic == topic }))
 		c.topics = append(c.topics, topicFilter{topic, e})

@@ -56,6 +56,9 @@ func isOption(f *ast.FuncDecl) bool {
 	if f.Recv != nil || !f.Name.IsExported() || f.Type.Results.NumFields() != 1 {
 		return false
 	}
+	if _, ok := f.Type.Results.List[0].Type.(*ast.InterfaceType); ok {
+		return true // an option of several constructors
+	}
 	result, ok := f.Type.Results.List[0].Type.(*ast.Ident)
 	return ok && strings.HasSuffix(result.Name, "Option")
 }

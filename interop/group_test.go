@@ -288,7 +288,7 @@ func (g *group) ours(m *member, who string) {
 		opts = append(opts, consumer.ByKey())
 	}
 	subscribe, earliest := consumer.Subscribe(g.sender.topic, selector.All(), handler, opts...), consumer.StartFrom(rocketmq.Earliest())
-	var most consumer.RetryOption
+	var most consumer.HandlerOption
 	if g.most > 0 {
 		most = consumer.WithMaxAttempts(g.most)
 	}

@@ -473,9 +473,18 @@ func (x *trial) start(c runner, err error) (stop func()) {
 
 var fromEarliest = consumer.StartFrom(rocketmq.Earliest())
 
+// startOption is the type of consumer.StartFrom's result.
+type startOption interface {
+	consumer.PushOption
+	consumer.OrderedOption
+	consumer.PopOption
+	consumer.LitePullOption
+	consumer.SimpleOption
+}
+
 // fromFirst makes a new group start at the beginning of a topic that is still in the brokers' memory.
 // At a gRPC port only the default does that.
-func (x *trial) fromFirst() consumer.Option {
+func (x *trial) fromFirst() startOption {
 	if x.d.port == grpcPort {
 		return consumer.StartFrom(rocketmq.Latest())
 	}

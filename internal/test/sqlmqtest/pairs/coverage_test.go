@@ -59,6 +59,9 @@ func isOption(f *ast.FuncDecl) bool {
 	if !f.Name.IsExported() || f.Type.Results.NumFields() == 0 {
 		return false
 	}
+	if _, ok := f.Type.Results.List[0].Type.(*ast.InterfaceType); ok {
+		return true // an option of several constructors
+	}
 	result := typeName(f.Type.Results.List[0].Type)
 	return strings.HasSuffix(result, "Option") || result == "Route" || result == "Middleware"
 }

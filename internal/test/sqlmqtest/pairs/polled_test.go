@@ -46,7 +46,7 @@ var (
 	}
 )
 
-// litePullRefusals has the pairs that NewLitePull refuses. It also refuses WithMaxAttempts with any other option.
+// litePullRefusals has the pairs that NewLitePull refuses.
 var litePullRefusals = [][2]string{
 	{"consumer.FromQueues", "consumer.FromTopic"},
 	{"consumer.FromQueues", "consumer.WithStrategy"},
@@ -58,7 +58,11 @@ var simpleOptions = []string{"consumer.FromTopic", "consumer.StartFrom", "consum
 func TestLitePullPairs(t *testing.T) {
 	forPolledPairs(t, func(t *testing.T, client *rocketmq.Client, a, b string, opts []option) {
 		c, err := construct(consumer.NewLitePull, client, opts)
-		if listed(litePullRefusals, a, b) || slices.Contains([]string{a, b}, "consumer.WithMaxAttempts") {
+		if a == "consumer.WithMaxAttempts" || b == "consumer.WithMaxAttempts" {
+			require.ErrorIs(t, err, errDoesNotCompile)
+			return
+		}
+		if listed(litePullRefusals, a, b) {
 			require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 			return
 		}
