@@ -97,7 +97,7 @@ type SkipInfo struct {
 
 // HookStuck is called when a queue has made no progress for some time although it has, or
 // may have, messages (see consumer.WithStuckAfter). It is called again only after the
-// queue has made progress.
+// queue has made progress. It must return soon, because the consumer checks no queue while it runs.
 type HookStuck interface {
 	OnStuck(s StuckInfo)
 }

@@ -126,7 +126,8 @@ func TestByKeyBlockedKey(t *testing.T) {
 				var got received
 				healed := make(chan struct{})
 				stuck := make(chan rocketmq.StuckInfo, 1)
-				c := start(t, newOrdered(t, b.Client(t), consumer.OnStuck(func(s rocketmq.StuckInfo) { stuck <- s }),
+				hook := onStuck(func(s rocketmq.StuckInfo) { stuck <- s })
+				c := start(t, newOrdered(t, b.Client(t, rocketmq.WithHooks(hook)),
 					subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
 						if m.ShardingKey == "k7" && reason == rocketmq.StuckHandler {
 							<-healed

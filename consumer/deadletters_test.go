@@ -100,8 +100,9 @@ func TestFailingDeadLetterHoldsItsOffset(t *testing.T) {
 	withDeadLetter(t, func(t *testing.T, c *testbroker.Cluster, group string) {
 		failed := errors.New("failed")
 		var stuck atomic.Pointer[rocketmq.StuckInfo]
-		reader, err := consumer.NewPush(c.Client(t), group, consumer.StartFrom(rocketmq.Earliest()),
-			consumer.WithStuckAfter(20*time.Second), consumer.OnStuck(func(s rocketmq.StuckInfo) { stuck.Store(&s) }),
+		hook := onStuck(func(s rocketmq.StuckInfo) { stuck.Store(&s) })
+		reader, err := consumer.NewPush(c.Client(t, rocketmq.WithHooks(hook)), group, consumer.StartFrom(rocketmq.Earliest()),
+			consumer.WithStuckAfter(20*time.Second),
 			consumer.Subscribe("%DLQ%owner", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return failed })))
 		require.NoError(t, err)
 		r := start(t, reader)

@@ -16,7 +16,7 @@ func TestStuckWithoutBrokerToLockAt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1))
 		a := &stuckReports{}
-		c := start(t, newOrdered(t, b.Client(t), consumer.WithStuckAfter(time.Minute), consumer.OnStuck(a.add), subscribeT(ignore)))
+		c := start(t, newOrdered(t, b.Client(t, rocketmq.WithHooks(a)), consumer.WithStuckAfter(time.Minute), subscribeT(ignore)))
 		time.Sleep(time.Second)
 		b.Kill("broker-a")
 		time.Sleep(3 * time.Minute)

@@ -112,7 +112,6 @@ type config struct {
 	wrapping
 	timeout    time.Duration // of a handler
 	stuckAfter time.Duration
-	onStuck    stuckFunc
 	store      OffsetStore // Broadcast; nil: the group's offsets are at the brokers
 	trace      string      // topic; "": no traces
 

@@ -140,7 +140,7 @@ func ExampleWithMaxAttempts() {
 }
 
 // The timeout ends the context of a handler that waits too long. A queue that makes no
-// progress for another reason is reported after a minute.
+// progress for another reason is logged after a minute.
 func ExampleWithHandlerTimeout() {
 	_, client, stop := exampleCluster("tea")
 	defer stop()
@@ -156,8 +156,7 @@ func ExampleWithHandlerTimeout() {
 	c := must(consumer.NewPush(client, "billing",
 		consumer.Subscribe("orders", selector.All(), handler),
 		consumer.WithHandlerTimeout(10*time.Millisecond),
-		consumer.WithStuckAfter(time.Minute),
-		consumer.OnStuck(func(s rocketmq.StuckInfo) { fmt.Println("alert:", s) })))
+		consumer.WithStuckAfter(time.Minute)))
 	if err := c.Run(running); err != nil {
 		fmt.Println(err)
 	}

@@ -26,12 +26,12 @@ func TestAllInvalidOptionsAreReported(t *testing.T) {
 		consumer.Subscribe("T", selector.All(), h), consumer.Subscribe("a/b", selector.All(), consumer.HandlerFunc(nil)),
 		consumer.Subscribe("U", selector.All(), consumer.Each(nil)),
 		consumer.StartFrom(rocketmq.AtOffset(-1)), consumer.WithStrategy(nil), consumer.WithDrainTimeout(0), consumer.WithHandlerTimeout(-1),
-		consumer.WithStuckAfter(-1), consumer.OnStuck(nil), consumer.OnRebalance(nil), consumer.WithMaxAttempts(0), consumer.WithMiddleware(nil), nil)
+		consumer.WithStuckAfter(-1), consumer.OnRebalance(nil), consumer.WithMaxAttempts(0), consumer.WithMiddleware(nil), nil)
 	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 	for _, want := range []string{
 		"bad group", "at least one tag", `topic "T": the handler is nil`, `Concurrency: topic "T": 0`, `Batch: topic "T": -1`, `CacheMessages: topic "T": 0`, `CacheBytes: topic "T": 0`, `Span: topic "T": 0`, `Rate: topic "T": -1`, "subscribed twice",
 		"a/b", "the handler function is nil", `topic "U": the handler is nil`, "StartFrom: the offset -1", "the strategy is nil", "WithDrainTimeout: 0s", "WithHandlerTimeout: -1ns",
-		"WithStuckAfter: -1ns", "OnStuck: the function is nil", "OnRebalance: the function is nil", "WithMaxAttempts: 0", "WithMiddleware: number 0 is nil",
+		"WithStuckAfter: -1ns", "OnRebalance: the function is nil", "WithMaxAttempts: 0", "WithMiddleware: number 0 is nil",
 	} {
 		require.ErrorContains(t, err, want)
 	}

@@ -184,9 +184,6 @@ func (m *member) newInner(cfg *config) error {
 		Invisible: cfg.invisible, Unsupported: cfg.needsRemoting(m.Info().Ordered), RetryUndecodable: cfg.retryUndecodable,
 	}
 	hc.Values = func(ctx context.Context) context.Context { return memberContext{ctx, m} }
-	if cfg.onStuck != nil {
-		hc.Hooks.Stuck = append(hc.Hooks.Stuck, cfg.onStuck)
-	}
 	var err error
 	switch {
 	case m.kind == kindStreams:

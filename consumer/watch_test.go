@@ -18,14 +18,19 @@ import (
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
-// stuckReports collects reports of stuck queues.
+// onStuck is a function as a rocketmq.HookStuck.
+type onStuck func(rocketmq.StuckInfo)
+
+func (f onStuck) OnStuck(s rocketmq.StuckInfo) { f(s) }
+
+// stuckReports is a hook that collects reports of stuck queues.
 type stuckReports struct {
 	mu   sync.Mutex
 	list []rocketmq.StuckInfo
 	at   []time.Time
 }
 
-func (a *stuckReports) add(s rocketmq.StuckInfo) {
+func (a *stuckReports) OnStuck(s rocketmq.StuckInfo) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.list, a.at = append(a.list, s), append(a.at, time.Now())
@@ -52,7 +57,7 @@ func TestStuckHandler(t *testing.T) {
 		putMany(b, 0, 0, 100)
 		a := &stuckReports{}
 		gate := make(chan struct{})
-		c := start(t, newConsumer(t, b.client(), consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(a.add), subscribeT(func(context.Context, *rocketmq.MessageView) error { <-gate; return nil })))
+		c := start(t, newConsumer(t, b.client(rocketmq.WithHooks(a)), consumer.WithStuckAfter(10*time.Second), subscribeT(func(context.Context, *rocketmq.MessageView) error { <-gate; return nil })))
 		began := time.Now()
 		s := a.first(t, 10*time.Second)
 		require.Equal(t, rocketmq.StuckHandler, s.Reason)
@@ -92,7 +97,7 @@ func TestNotStuck(t *testing.T) {
 			b.put("U", 0, "one each 8 s")
 		}
 		a := &stuckReports{}
-		c := start(t, newConsumer(t, b.client(), consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(a.add), subscribeT(func(context.Context, *rocketmq.MessageView) error {
+		c := start(t, newConsumer(t, b.client(rocketmq.WithHooks(a)), consumer.WithStuckAfter(10*time.Second), subscribeT(func(context.Context, *rocketmq.MessageView) error {
 			time.Sleep(time.Minute)
 			return nil
 		}), consumer.Subscribe("U", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error {
@@ -110,7 +115,7 @@ func TestPausedIsNotStuck(t *testing.T) {
 		b.topic("T", 1)
 		putMany(b, 0, 0, 100)
 		a := &stuckReports{}
-		p := newConsumer(t, b.client(), consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(a.add), subscribeT(func(context.Context, *rocketmq.MessageView) error { time.Sleep(time.Second); return nil }))
+		p := newConsumer(t, b.client(rocketmq.WithHooks(a)), consumer.WithStuckAfter(10*time.Second), subscribeT(func(context.Context, *rocketmq.MessageView) error { time.Sleep(time.Second); return nil }))
 		c := start(t, p)
 		synctest.Wait()
 		require.NoError(t, p.Pause("T"))
@@ -128,7 +133,7 @@ func TestStuckByRate(t *testing.T) {
 		b.topic("T", 1)
 		putMany(b, 0, 0, 10)
 		a := &stuckReports{}
-		c := start(t, newConsumer(t, b.client(), consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(a.add), subscribeT(ignore, consumer.Rate(0.01))))
+		c := start(t, newConsumer(t, b.client(rocketmq.WithHooks(a)), consumer.WithStuckAfter(10*time.Second), subscribeT(ignore, consumer.Rate(0.01))))
 		require.Equal(t, rocketmq.StuckRate, a.first(t, 10*time.Second).Reason)
 		require.NoError(t, c.stop())
 	})
@@ -140,7 +145,7 @@ func TestStuckWithoutWorkers(t *testing.T) {
 		b.topic("T", 2)
 		a := &stuckReports{}
 		gate := make(chan struct{})
-		c := start(t, newConsumer(t, b.client(), consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(a.add), subscribeT(func(context.Context, *rocketmq.MessageView) error { <-gate; return nil }, consumer.Concurrency(1))))
+		c := start(t, newConsumer(t, b.client(rocketmq.WithHooks(a)), consumer.WithStuckAfter(10*time.Second), subscribeT(func(context.Context, *rocketmq.MessageView) error { <-gate; return nil }, consumer.Concurrency(1))))
 		putMany(b, 0, 0, 1)
 		synctest.Wait()
 		putMany(b, 1, 0, 1)
@@ -158,7 +163,7 @@ func TestStuckWithFullCache(t *testing.T) {
 		putMany(b, 0, 0, 100)
 		a := &stuckReports{}
 		gate := make(chan struct{})
-		c := start(t, newPush(t, b.client(), earliest, consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(a.add),
+		c := start(t, newPush(t, b.client(rocketmq.WithHooks(a)), earliest, consumer.WithStuckAfter(10*time.Second),
 			subscribeT(func(context.Context, *rocketmq.MessageView) error { <-gate; return nil }, consumer.CacheMessages(20), consumer.CacheBytes(1<<20), consumer.Concurrency(40))))
 		s := a.first(t, 10*time.Second)
 		require.Equal(t, rocketmq.StuckHandler, s.Reason, "all cached messages are being handled, and the broker has more")
@@ -181,7 +186,7 @@ func TestStuckByRejectedRetry(t *testing.T) {
 			})
 		}
 		a := &stuckReports{}
-		c := start(t, newPush(t, b.client(), earliest, consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(a.add),
+		c := start(t, newPush(t, b.client(rocketmq.WithHooks(a)), earliest, consumer.WithStuckAfter(10*time.Second),
 			subscribeT(func(context.Context, *rocketmq.MessageView) error { return errNo })))
 		require.Equal(t, rocketmq.StuckRetry, a.first(t, 10*time.Second).Reason)
 		require.NoError(t, c.stop())
@@ -194,7 +199,7 @@ func TestStuckInOrder(t *testing.T) {
 		putMany(b, 0, 0, 10)
 		a := &stuckReports{}
 		gate := make(chan struct{})
-		c := start(t, newOrdered(t, b.client(), consumer.WithStuckAfter(15*time.Second), consumer.OnStuck(a.add), subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
+		c := start(t, newOrdered(t, b.client(rocketmq.WithHooks(a)), consumer.WithStuckAfter(15*time.Second), subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
 			if m.Queue.ID == 0 {
 				return errNo
 			}
@@ -232,13 +237,13 @@ func TestStuckByBroker(t *testing.T) {
 			bubble(t, func(t *testing.T, b *fake) {
 				b.topic("T", 1)
 				a, s := &stuckReports{}, &hookRecorder{}
-				c := start(t, newPush(t, b.client(rocketmq.WithHooks(s)), earliest, consumer.WithStuckAfter(20*time.Second), consumer.OnStuck(a.add),
+				c := start(t, newPush(t, b.client(rocketmq.WithHooks(a, s)), earliest, consumer.WithStuckAfter(20*time.Second),
 					subscribeT(ignore)))
 				b.on(wire.ReqPullMessage, h)
 				synctest.Sleep(2 * time.Minute)
 				require.Len(t, a.reports(), 1)
 				require.Equal(t, rocketmq.StuckBroker, a.reports()[0].Reason)
-				require.Equal(t, a.reports(), s.stuck, "the hook gets the same reports")
+				require.Equal(t, a.reports(), s.stuck, "each hook gets the same reports")
 				if name == "refuses" {
 					require.ErrorContains(t, a.reports()[0].Err, "busy")
 				}
@@ -263,7 +268,7 @@ func TestStuckPulling(t *testing.T) {
 			return true
 		})
 		a := &stuckReports{}
-		c := start(t, newPush(t, b.client(), consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(a.add), subscribeT(ignore)))
+		c := start(t, newPush(t, b.client(rocketmq.WithHooks(a)), consumer.WithStuckAfter(10*time.Second), subscribeT(ignore)))
 		s := a.first(t, 10*time.Second)
 		require.Equal(t, rocketmq.StuckPulling, s.Reason)
 		require.EqualValues(t, 7, s.Lag)
@@ -271,13 +276,14 @@ func TestStuckPulling(t *testing.T) {
 	})
 }
 
-// A panic in OnStuck or in the hook is logged.
-func TestStuckOptions(t *testing.T) {
+// A panic in a hook is logged.
+func TestStuckHookPanics(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
 		b.topic("T", 2)
-		logs, s := &logRecords{}, &hookRecorder{}
-		c := start(t, newPush(t, b.client(logs.option(), rocketmq.WithHooks(s)), earliest,
-			consumer.WithStuckAfter(10*time.Second), consumer.OnStuck(func(rocketmq.StuckInfo) { panic("at the disco") }), subscribeT(ignore)))
+		logs := &logRecords{}
+		panics := onStuck(func(rocketmq.StuckInfo) { panic("at the disco") })
+		c := start(t, newPush(t, b.client(logs.option(), rocketmq.WithHooks(panics)), earliest,
+			consumer.WithStuckAfter(10*time.Second), subscribeT(ignore)))
 		b.on(wire.ReqPullMessage, func(r *remoting.Request) bool { r.Reply(wire.RespSystemError, "busy", nil, nil); return true })
 		synctest.Sleep(time.Minute)
 		require.Equal(t, 2, logs.times("rocketmq.HookStuck panicked"))
@@ -384,7 +390,7 @@ func TestHandlersThatNeverReturn(t *testing.T) {
 		putMany(b, 0, 0, 50)
 		a := &stuckReports{}
 		gate := make(chan struct{})
-		c := start(t, newPush(t, b.client(), earliest, consumer.WithStuckAfter(30*time.Second), consumer.OnStuck(a.add), consumer.WithDrainTimeout(time.Second),
+		c := start(t, newPush(t, b.client(rocketmq.WithHooks(a)), earliest, consumer.WithStuckAfter(30*time.Second), consumer.WithDrainTimeout(time.Second),
 			consumer.WithHandlerTimeout(time.Second), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
 				if m.Offset%10 == 0 {
 					<-gate

@@ -341,20 +341,24 @@ func TestSlowLineIsNoFailure(t *testing.T) {
 	})
 }
 
+// firstStuck is a hook that drops the reports for which it has no room.
+type firstStuck chan rocketmq.StuckInfo
+
+func (c firstStuck) OnStuck(s rocketmq.StuckInfo) {
+	select {
+	case c <- s:
+	default:
+	}
+}
+
 // The broker keeps the later messages of the queue to itself, so the member cannot see them.
 func TestOrderedCallThatHangsIsStuck(t *testing.T) {
 	cluster := newProxy(t)
-	c := connect(t, cluster.Endpoints())
-	stuck, release := make(chan rocketmq.StuckInfo, 1), make(chan struct{})
+	stuck, release := make(firstStuck, 1), make(chan struct{})
+	c := connect(t, cluster.Endpoints(), rocketmq.WithHooks(stuck))
 	defer close(release)
 	var got seen
 	ordered, err := consumer.NewOrdered(c, "fifo", consumer.WithStuckAfter(20*time.Millisecond),
-		consumer.OnStuck(func(s rocketmq.StuckInfo) {
-			select {
-			case stuck <- s:
-			default:
-			}
-		}),
 		got.subscribe("keyed", func(context.Context, *rocketmq.MessageView) error { <-release; return nil }))
 	require.NoError(t, err)
 	require.NoError(t, start(t, ordered))

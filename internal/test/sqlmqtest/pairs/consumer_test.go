@@ -43,7 +43,7 @@ var consumerFeatures = []feature{
 		s.addOption(optionOf(consumer.WithDeadLetterReason(false)))
 	}},
 	{covers: []string{"consumer.WithHandlerTimeout"}, apply: withHandlerTimeout},
-	{covers: []string{"consumer.WithStuckAfter", "consumer.OnStuck"}, apply: withOnStuck},
+	{covers: []string{"consumer.WithStuckAfter"}, apply: withStuckAfter},
 	{covers: []string{"consumer.WithTrace"}, apply: withTrace},
 	{covers: []string{"consumer.WithDrainTimeout"}, apply: withDrainTimeout},
 }
@@ -189,11 +189,16 @@ func withHandlerTimeout(s *service) {
 	})
 }
 
-func withOnStuck(s *service) {
+// onStuck is a function as a rocketmq.HookStuck.
+type onStuck func(rocketmq.StuckInfo)
+
+func (f onStuck) OnStuck(s rocketmq.StuckInfo) { f(s) }
+
+func withStuckAfter(s *service) {
 	const after = 2 * time.Second
 	var reports []rocketmq.StuckInfo
 	s.addOption(optionOf(consumer.WithStuckAfter(after)))
-	s.addOption(optionOf(consumer.OnStuck(func(info rocketmq.StuckInfo) {
+	s.clientOptions = append(s.clientOptions, rocketmq.WithHooks(onStuck(func(info rocketmq.StuckInfo) {
 		if info.Reason == rocketmq.StuckPostponed {
 			s.journal.update(func() { reports = append(reports, info) })
 		}
