@@ -33,9 +33,9 @@ func newInstruments(m metric.Meter, messages, duration string) (instruments, err
 	return instruments{messages: c, duration: h}, errors.Join(counterErr, histogramErr)
 }
 
-// measure calls f, an operation on n messages. It records the outcome and ends the span of
+// measure calls f, an operation on one message. It records the outcome and ends the span of
 // ctx, even if f panics.
-func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n int, f func() error) (err error) {
+func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, f func() error) (err error) {
 	began := time.Now()
 	err = errGoexit // until f returns
 	defer func() {
@@ -54,7 +54,7 @@ func (in instruments) measure(ctx context.Context, attrs []attribute.KeyValue, n
 			attrs = slices.DeleteFunc(attrs, func(a attribute.KeyValue) bool { return a.Key == keyTopic })
 		}
 		set := metric.WithAttributes(attrs...)
-		in.messages.Add(ctx, int64(n), set)
+		in.messages.Add(ctx, 1, set)
 		in.duration.Record(ctx, time.Since(began).Seconds(), set)
 		span.End()
 	}()

@@ -38,7 +38,7 @@ func (t *Telemetry) sender(transactional bool) producer.Middleware {
 			attrs := t.operationAttrs("send", "send", m.Topic)
 			spanCtx, span := t.tracer.Start(ctx, "send "+validText(m.Topic), trace.WithSpanKind(trace.SpanKindProducer),
 				trace.WithAttributes(attrs...), trace.WithAttributes(sentAttrs(m, transactional)...))
-			err = t.send.measure(spanCtx, attrs, 1, func() error {
+			err = t.send.measure(spanCtx, attrs, func() error {
 				// Not spanCtx: the calls for a batch are nested, but their spans are siblings.
 				res, err = next(ctx, t.inject(spanCtx, m))
 				reports.describe(span, res.MessageID, err)

@@ -14,7 +14,6 @@ import (
 	"go.opentelemetry.io/otel/semconv/v1.44.0/messagingconv"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/consumer"
 )
 
 // recordEverything makes spans and metrics with every attribute.
@@ -27,7 +26,6 @@ func recordEverything(t *testing.T, f *fixture) {
 	m := f.cluster.Messages("orders")[0]
 	fail := func(context.Context, *rocketmq.MessageView) error { return errors.New("no") }
 	err := f.Process(ctx, "billing", m, fail)
-	_ = f.Consumer("billing")(consumer.Each(fail)).Handle(ctx, []*rocketmq.MessageView{m, m})
 	f.OnConsume(ctx, rocketmq.ConsumeInfo{Group: "billing", Message: m, Outcome: rocketmq.ConsumeRetry, Err: err})
 	f.OnSkip(rocketmq.SkipInfo{Group: "billing", Queue: m.Queue, To: 1, Cause: rocketmq.SkipExpired})
 }
@@ -75,7 +73,7 @@ func TestNamesFollowTheDeclaredSchema(t *testing.T) {
 	sameNames(t, keys,
 		semconv.MessagingSystemKey, semconv.MessagingOperationTypeKey, semconv.MessagingOperationNameKey,
 		semconv.MessagingDestinationNameKey, semconv.MessagingConsumerGroupNameKey,
-		semconv.MessagingMessageIDKey, semconv.MessagingBatchMessageCountKey,
+		semconv.MessagingMessageIDKey,
 		semconv.MessagingRocketMQNamespaceKey, semconv.MessagingRocketMQMessageTypeKey, semconv.MessagingRocketMQMessageTagKey,
 		semconv.MessagingRocketMQMessageKeysKey, semconv.MessagingRocketMQMessageGroupKey,
 		semconv.MessagingRocketMQMessageDelayTimeLevelKey, semconv.MessagingRocketMQMessageDeliveryTimestampKey,

@@ -23,7 +23,7 @@ const schemaURL = semconv.SchemaURL
 
 // Telemetry traces all sends and handlers of a client: pass it to rocketmq.WithMiddleware. It is safe for concurrent use.
 //
-// To trace only some producers and consumers, use [Telemetry.Producer] and [Telemetry.Consumer] instead, and pass it
+// To trace only some producers and consumers, use [Telemetry.Producer] and [Telemetry.Process] instead, and pass it
 // to [rocketmq.WithHooks], which records brokers, send attempts, retries, dead letters and skips.
 type Telemetry struct {
 	config
@@ -61,8 +61,7 @@ func WithPropagator(p propagation.TextMapPropagator) Option {
 func WithNamespace(ns string) Option { return func(c *config) { c.namespace = ns } }
 
 // WithChildSpans makes the spans of consumers children of the send span, so that one trace
-// covers the life of a message. By default they only link to it. A handler call with several
-// messages always uses links, because a span has only one parent.
+// covers the life of a message. By default they only link to it.
 func WithChildSpans() Option { return func(c *config) { c.childSpans = true } }
 
 // New returns a Telemetry. It fails if a provider or the propagator is nil, or if the

@@ -161,25 +161,13 @@ func TestSimpleConsumerLinksAndGetsBaggage(t *testing.T) {
 	equal(t, s.Links[0].SpanContext.SpanID(), f.named(t, "send orders", 1)[0].SpanContext.SpanID())
 }
 
-func TestOrderedBatchLinksToEachMessage(t *testing.T) {
-	f := setup(t, otelrmq.WithChildSpans())
-	must(f.p.SendBatch(t.Context(), []*rocketmq.Message{order(), order()}))
-	h := consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })
-	f.cluster.Run(t, must(consumer.NewOrdered(f.client, "billing", consumer.Subscribe("orders", selector.All(), h, consumer.Batch(2)),
-		consumer.StartFrom(rocketmq.Earliest()), consumer.WithMiddleware(f.Consumer("billing")))))
-	equal(t, f.cluster.WaitConsumed(t.Context(), "billing", "orders", 2), nil)
-	s := f.named(t, "process orders", 1)[0]
-	equal(t, len(s.Links), 2)
-	equal(t, s.Parent.IsValid(), false)
-}
-
 func TestOneTraceFromRequestToDeadLetter(t *testing.T) {
 	f := setup(t, otelrmq.WithChildSpans())
 	h := consumer.Each(func(context.Context, *rocketmq.MessageView) error {
 		return consumer.RetryAfter(time.Second, errors.New("card declined"))
 	})
-	f.cluster.Run(t, must(consumer.NewPush(f.client, "billing", consumer.Subscribe("orders", selector.All(), h),
-		consumer.WithMaxAttempts(2), consumer.StartFrom(rocketmq.Earliest()), consumer.WithMiddleware(f.Consumer("billing")))))
+	f.cluster.Run(t, must(consumer.NewPush(f.cluster.Client(t, rocketmq.WithMiddleware(f.Telemetry)), "billing", consumer.Subscribe("orders", selector.All(), h),
+		consumer.WithMaxAttempts(2), consumer.StartFrom(rocketmq.Earliest()))))
 	ctx, request := f.tracer.Start(t.Context(), "POST /orders")
 	m := order()
 	m.Delay = rocketmq.DelayLevel(1)
@@ -210,7 +198,7 @@ func TestPostponedMessage(t *testing.T) {
 		}
 		return nil
 	})
-	f.cluster.Run(t, must(consumer.NewPush(f.client, "billing", consumer.Subscribe("orders", selector.All(), handler), consumer.WithMiddleware(f.Consumer("billing")))))
+	f.cluster.Run(t, must(consumer.NewPush(f.cluster.Client(t, rocketmq.WithMiddleware(f.Telemetry)), "billing", consumer.Subscribe("orders", selector.All(), handler))))
 	equal(t, f.cluster.WaitIdle(t.Context()), nil)
 	equal(t, attr(f.named(t, "process orders", 2)[0], "error.type"), "postponed")
 	decision := f.named(t, "postponed orders", 1)[0]
