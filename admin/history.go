@@ -100,7 +100,7 @@ const (
 //
 // Brokers know when it was sent, stored, retried and moved to the dead letters, with the reason that
 // the letter has. Who handled it, and why earlier attempts failed, is only known for consumers that
-// use consumer.WithTrace or Java's enableMsgTrace; their records arrive within 5 s. traceTopics names
+// use rocketmq.WithTrace or Java's enableMsgTrace; their records arrive within 5 s. traceTopics names
 // where they go, by default RMQ_SYS_TRACE_TOPIC.
 //
 // Groups and traces that the user may not read are left out. If the message is found but a later

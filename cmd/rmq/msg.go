@@ -194,7 +194,7 @@ func showHistory(ctx context.Context, c *call) error {
 	case last >= 0 && h.Events[last].Kind == admin.EventGivenUp && len(h.Groups) == 0:
 		defer c.notef("The broker has given up this transaction. To ask its producers again, run: %s", c.commandLine("msg recheck", []string{h.Message.Topic, h.Message.ID}))
 	case !h.Traced:
-		defer c.notef("No consumer has traced a delivery, or you may not read the traces. They need consumer.WithTrace or Java's enableMsgTrace, and take up to 5 s.")
+		defer c.notef("No consumer has traced a delivery, or you may not read the traces. They need rocketmq.WithTrace or Java's enableMsgTrace, and take up to 5 s.")
 	}
 	if !c.json() {
 		h.Events = timeline.Fold(h.Events)

@@ -38,7 +38,7 @@ func TestFirstSteps(t *testing.T) {
 		v.get("/topics/orders/messages").shows("The topic is empty")
 		id := v.post("/topics/orders/send", `body={"n":1}&keys=k1+k2&tag=paid&properties=a%3Db`).shows().all(`Sent message (\w+)`)[0]
 		v.await("/topics", "orders 3 1")
-		v.await("/topics/orders/messages/"+id, "Stored on broker-a").shows(`"n" : 1`, "Properties a b", "consumer.WithTrace")
+		v.await("/topics/orders/messages/"+id, "Stored on broker-a").shows(`"n" : 1`, "Properties a b", "rocketmq.WithTrace")
 		v.get("/topics/orders/messages/" + id + "?as=Hex").shows("7b 22 6e")
 		for _, query := range []string{"topic=orders&q=k2", "topic=orders&q=" + id, "q=" + id} {
 			v.get(v.await("/search?"+query, "k1 k2 paid").all(`<td><a href="(.*?)"`)[0]).shows(id)
