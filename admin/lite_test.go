@@ -15,6 +15,7 @@ import (
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // Apache's broker would append its own dead letter of that message to the lite topic.
@@ -37,7 +38,7 @@ func TestSkipCopiesTheFirstMessageOfALiteTopic(t *testing.T) {
 
 func TestWaitingLitePollDoesNotRecreateItsGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := testbroker.New(t, testbroker.Virtual(), testbroker.TypedTopic("chats", 1, testbroker.TypeLite), testbroker.LiteGroup("g", "chats"))
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.TypedTopic("chats", 1, testbroker.TypeLite), testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "g", LiteParent: "chats"}}}))
 		a, ctx := admin.New(c.Client(t)), t.Context()
 		each := consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })
 		member := must(consumer.NewStreams(c.Client(t), "g", consumer.Subscribe("chats", selector.All(), each)))

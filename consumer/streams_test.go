@@ -21,6 +21,7 @@ import (
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // The tables of package interop have what Streams promises at all brokers.
@@ -36,7 +37,7 @@ type streamsEnv struct {
 
 func withStreams(t *testing.T, f func(e streamsEnv), opts ...testbroker.Option) {
 	synctest.Test(t, func(t *testing.T) {
-		c := testbroker.New(t, append(opts, testbroker.Virtual(), testbroker.TypedTopic("T", 4, testbroker.TypeLite), testbroker.LiteGroup("G", "T"))...)
+		c := testbroker.New(t, append(opts, testbroker.Virtual(), testbroker.TypedTopic("T", 4, testbroker.TypeLite), testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "G", LiteParent: "T"}}}))...)
 		e := streamsEnv{T: t, cluster: c, p: must(producer.New(c.Client(t))), got: make(chan string, 4096)}
 		e.Streams = must(consumer.NewStreams(c.Client(t), "G", subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {
 			e.got <- fmt.Sprint(m.LiteTopic, "@", m.Offset, "=", string(m.Body))

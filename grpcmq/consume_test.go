@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 var errFails = errors.New("it fails")
@@ -289,7 +290,7 @@ func TestGivingBackMakesNoDeadLetters(t *testing.T) {
 					require.NoError(t, member.Resume("keyed"))
 				}
 				require.Equal(t, numbers(60), got.await(t, 60)["k"])
-			}, testbroker.Brokers(1), testbroker.GroupMaxRetries("fifo", 2), testbroker.ApachePOP())
+			}, testbroker.Brokers(1), testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "fifo", Ordered: true, MaxRetries: new(2)}}}), testbroker.ApachePOP())
 		})
 	}
 }

@@ -202,5 +202,5 @@ func TestRetryAfterOutlastsMaxInvisible(t *testing.T) {
 		require.Len(t, attempts, 1)
 		require.Equal(t, 2, <-attempts)
 		require.Empty(t, cluster.DeadLetters("g"))
-	}, testbroker.GroupMaxRetries("g", 1), testbroker.ManualClock(time.Time{}))
+	}, testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "g", MaxRetries: new(1)}}}), testbroker.ManualClock(time.Time{}))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // The numbers of scripts that give each check something to compare.
@@ -291,7 +292,7 @@ func (s script) clusterOptions() []testbroker.Option {
 		case g.exclusive:
 			options = append(options, testbroker.ExclusiveLiteGroup(g.name, modelTopic))
 		case g.path == asStreams:
-			options = append(options, testbroker.LiteGroup(g.name, modelTopic))
+			options = append(options, testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: g.name, LiteParent: modelTopic}}}))
 		case g.path.keepsOrder() && s.variant.describe(nil).usesGRPC(g.path):
 			options = append(options, testbroker.OrderedGroup(g.name))
 		}

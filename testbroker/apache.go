@@ -33,7 +33,7 @@ func Apache(version string) Option { return func(c *config) { c.apache = &versio
 // It applies the keys whose effect applications can see, and they take precedence over other options. Keys about
 // names, addresses, files and replication are ignored, so you can embed the file of your production brokers. So are
 // unknown keys, as by Apache; the log names them. A text that turns access control on needs [Users].
-// With autoCreateSubscriptionGroup=false, create groups with [GroupMaxRetries] or [OrderedGroup].
+// With autoCreateSubscriptionGroup=false, create groups with [Declare].
 func BrokerConf(text ...string) Option {
 	return func(c *config) { c.brokerConf = append(c.brokerConf, text...) }
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/gorocketmq/rocketmq"
 	brokerconfig "github.com/gorocketmq/rocketmq/internal/broker/config"
@@ -26,10 +27,11 @@ func Declare(plan topology.Plan) Option {
 				OrderedGroup(g.Name)(c)
 			}
 			if g.MaxRetries != nil {
-				GroupMaxRetries(g.Name, *g.MaxRetries)(c)
+				c.group(g.Name).RetryMaxTimes = int32(min(*g.MaxRetries, math.MaxInt32))
+				c.retriesGiven = append(c.retriesGiven, g.Name)
 			}
 			if g.LiteParent != "" {
-				LiteGroup(g.Name, g.LiteParent)(c)
+				c.liteGroup(g.Name, g.LiteParent)
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // caseInsensitiveDir returns a directory in which the store of broker-a seems to ignore case.
@@ -27,7 +28,7 @@ func caseInsensitiveDir(t *testing.T) string {
 func TestNamesThatDifferOnlyInCase(t *testing.T) {
 	ctx := t.Context()
 	cluster := testbroker.New(t, testbroker.Dir(caseInsensitiveDir(t)), testbroker.AutoCreate(true),
-		testbroker.Topic("letters", 1), testbroker.GroupMaxRetries("billing", 1))
+		testbroker.Topic("letters", 1), declareGroup(topology.Group{Name: "billing", MaxRetries: new(1)}))
 	for range 2 {
 		a := admin.New(cluster.Client(t))
 		require.ErrorContains(t, a.CreateTopic(ctx, admin.TopicConfig{Name: "Letters"}), "ignores case")

@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 	"github.com/gorocketmq/rocketmq/txn"
 )
 
@@ -78,7 +79,7 @@ func (s setup) start(t *testing.T, failures int32, opts ...testbroker.Option) *f
 	switch {
 	case s.kind == "Streams":
 		release = "5.5.0"
-		opts = append(opts, testbroker.TypedTopic("T", 1, testbroker.TypeLite), testbroker.LiteGroup("G", "T"),
+		opts = append(opts, testbroker.TypedTopic("T", 1, testbroker.TypeLite), declareGroup(topology.Group{Name: "G", LiteParent: "T"}),
 			testbroker.BrokerConf("enableLmq=true", "enableMultiDispatch=true"))
 	case s.ordered():
 		opts = append(opts, testbroker.TypedTopic("T", 2, testbroker.TypeFIFO), testbroker.OrderedGroup("G"))
@@ -246,7 +247,7 @@ func TestDelaysCountFromTheManualClock(t *testing.T) {
 
 func TestWaitFinishedOutlastsTheDefaultLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := setup{kind: "Pop"}.start(t, always, testbroker.Virtual(), testbroker.GroupMaxRetries("G", 6))
+		f := setup{kind: "Pop"}.start(t, always, testbroker.Virtual(), declareGroup(topology.Group{Name: "G", MaxRetries: new(6)}))
 		f.send(t)
 		require.NoError(t, f.WaitFinished(t.Context()))
 		require.EqualValues(t, 7, f.calls.Load())
@@ -356,7 +357,7 @@ func TestARenewedMessageIsNoRetry(t *testing.T) {
 }
 
 func TestWaitFinishedGivesUpOnEndlessRetries(t *testing.T) {
-	cluster := testbroker.New(t, testbroker.Topic("T", 1), testbroker.GroupMaxRetries("G", 1_000_000), testbroker.ManualClock(start))
+	cluster := testbroker.New(t, testbroker.Topic("T", 1), declareGroup(topology.Group{Name: "G", MaxRetries: new(1_000_000)}), testbroker.ManualClock(start))
 	cluster.Run(t, newPush(t, cluster.Client(t), "G", "T", func(context.Context, *rocketmq.MessageView) error { return errors.New("never") }))
 	send(t, newProducer(t, cluster), "T", "m", 1)
 	require.ErrorContains(t, cluster.WaitFinished(t.Context()), "gave up after 101 retries")

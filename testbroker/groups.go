@@ -1,7 +1,6 @@
 package testbroker
 
 import (
-	"math"
 	"slices"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -9,35 +8,23 @@ import (
 
 // OrderedGroup creates a consumer group with consumeMessageOrderly=true on each broker. gRPC consumers
 // keep the order of messages only in such a FIFO group. Like one from package admin, it has no limit of retries by default.
+// For other settings, use [Declare].
 func OrderedGroup(name string) Option {
 	return func(c *config) { c.orderedGroup(name).ConsumeMessageOrderly = true }
 }
 
-// GroupMaxRetries creates a consumer group on each broker, and sets its retryMaxTimes, 16 by default.
-// gRPC consumers get a message n+1 times before it becomes a dead letter. It can be combined with [OrderedGroup], but
-// over gRPC an ordered consumer of this SDK needs consumer.WithMaxAttempts to start with fewer than 1,000.
-func GroupMaxRetries(name string, n int) Option {
-	return func(c *config) {
-		c.group(name).RetryMaxTimes = int32(max(min(n, math.MaxInt32), -1))
-		c.retriesGiven = append(c.retriesGiven, name)
-	}
-}
-
-// LiteGroup creates a consumer group on each broker that follows the lite topics of a parent, which needs
-// [TypeLite]. Members that follow the same name take turns. It can be combined with [GroupMaxRetries].
-func LiteGroup(name, parent string) Option {
-	return func(c *config) {
-		c.orderedGroup(name).Attributes = map[string]string{wire.AttrLiteParent: parent}
-		c.topics = append(c.topics, topic{name: wire.DLQTopic(name), queues: 1}) // as admin.Client.SetGroup does
-	}
-}
-
-// ExclusiveLiteGroup is like [LiteGroup], but a member that follows a name takes it from the others.
+// ExclusiveLiteGroup creates a consumer group on each broker that follows the lite topics of a parent, which needs
+// [TypeLite]. A member that follows a name takes it from the others. For a group whose members take turns, use [Declare].
 func ExclusiveLiteGroup(name, parent string) Option {
-	return func(c *config) {
-		LiteGroup(name, parent)(c)
-		c.group(name).Attributes[wire.AttrLiteModel] = wire.LiteExclusive
-	}
+	return func(c *config) { c.liteGroup(name, parent).Attributes[wire.AttrLiteModel] = wire.LiteExclusive }
+}
+
+// liteGroup is like group, for one that follows the lite topics of a parent.
+func (c *config) liteGroup(name, parent string) *wire.SubscriptionGroup {
+	c.topics = append(c.topics, topic{name: wire.DLQTopic(name), queues: 1}) // as admin.Client.SetGroup does
+	g := c.orderedGroup(name)
+	g.Attributes = map[string]string{wire.AttrLiteParent: parent}
+	return g
 }
 
 // group returns the settings of a group, and adds them if they are missing.
@@ -61,10 +48,7 @@ func (c *config) orderedGroup(name string) *wire.SubscriptionGroup {
 func (c *config) validateGroups(bad func(format string, args ...any)) {
 	for _, g := range c.groups {
 		if err := wire.ValidateGroup(g.Name); err != nil {
-			bad("OrderedGroup, LiteGroup or GroupMaxRetries of %q: %v", g.Name, err)
-		}
-		if g.RetryMaxTimes < 0 {
-			bad("GroupMaxRetries of %q: must not be negative", g.Name)
+			bad("OrderedGroup or ExclusiveLiteGroup of %q: %v", g.Name, err)
 		}
 	}
 }

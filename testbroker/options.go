@@ -31,7 +31,7 @@ type config struct {
 	syncReplication      bool
 	topics               []topic
 	groups               []wire.SubscriptionGroup
-	retriesGiven         []string // groups with GroupMaxRetries
+	retriesGiven         []string // groups that are declared with MaxRetries
 	declaredGroups       []topology.Group
 	autoCreate           bool
 	autoCreateGiven      bool
@@ -157,7 +157,7 @@ const (
 	TypeDelay       TopicType = "DELAY"       // messages with a delay or a delivery time
 	TypeFIFO        TopicType = "FIFO"        // messages with a sharding key
 	TypePriority    TopicType = "PRIORITY"    // messages with a priority; POP consumers get the highest first
-	TypeLite        TopicType = "LITE"        // the parent of lite topics, see [LiteGroup]
+	TypeLite        TopicType = "LITE"        // the parent of lite topics, see [ExclusiveLiteGroup]
 	TypeNormal      TopicType = "NORMAL"      // all other messages
 	TypeMixed       TopicType = "MIXED"       // a topic for all types
 )

@@ -5,7 +5,6 @@ import (
 	"compress/zlib"
 	"context"
 	"io"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -20,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 func inGroup(topic string) *pb.Message {
@@ -266,7 +266,7 @@ func TestGRPCProxyMakesDeadLetters(t *testing.T) {
 		}
 		c.receive(pb.Code_MESSAGE_NOT_FOUND, poll("billing", "orders"))
 		require.Len(t, c.cluster.DeadLetters("billing"), 1)
-	}, testbroker.GroupMaxRetries("billing", 1), testbroker.GRPCPoll(10*time.Second))
+	}, declareGroup(topology.Group{Name: "billing", MaxRetries: new(1)}), testbroker.GRPCPoll(10*time.Second))
 }
 
 func TestGRPCProxyPassesCompressedBodiesThrough(t *testing.T) {
@@ -365,9 +365,12 @@ func TestGroupOptions(t *testing.T) {
 			s := c.join("billing", "orders")
 			require.True(t, s.GetSubscription().GetFifo())
 			require.EqualValues(t, 1, s.BackoffPolicy.MaxAttempts)
-		}, opt, testbroker.OrderedGroup("billing"), testbroker.GroupMaxRetries("billing", 0))
+		}, opt, declareGroup(topology.Group{Name: "billing", Ordered: true, MaxRetries: new(0)}))
 	}
-	_, err := testbroker.Start(t.Context(), testbroker.OrderedGroup("a b"), testbroker.GroupMaxRetries("billing", -1))
+	_, err := testbroker.Start(t.Context(), testbroker.OrderedGroup("a b"))
 	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
-	require.Equal(t, 2, strings.Count(err.Error(), "GroupMaxRetries"))
+	require.ErrorContains(t, err, "OrderedGroup")
+	_, err = testbroker.Start(t.Context(), declareGroup(topology.Group{Name: "billing", MaxRetries: new(-1)}))
+	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
+	require.ErrorContains(t, err, "-1 retries")
 }

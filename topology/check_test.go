@@ -39,7 +39,7 @@ func TestCreateAndDeclareSatisfyCheck(t *testing.T) {
 }
 
 func TestAllDifferencesComeTogether(t *testing.T) {
-	client := testbroker.New(t, testbroker.Topic("orders", 2), testbroker.GroupMaxRetries("ledger", 5)).Client(t)
+	client := testbroker.New(t, testbroker.Topic("orders", 2), testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "ledger", MaxRetries: new(5)}}})).Client(t)
 	_, err := plan.Check(t.Context(), client)
 	require.EqualError(t, err, `topology: the cluster differs from the plan:
 topic orders has the type NORMAL at broker-a, not FIFO
