@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -168,7 +169,7 @@ func TestResendKeepsOnlyTheOrderThatMatters(t *testing.T) {
 		keys, sent int // the batches have 1, 2, 4 and 8 letters
 		ordered    bool
 	}{{0, 14, false}, {4, 13, true}} {
-		b := testbroker.New(t, testbroker.Topic("T", 1), testbroker.Reorder())
+		b := testbroker.New(t, testbroker.Topic("T", 1), knob.Reorder())
 		a := failAll(t, b, n, c.keys, c.ordered)
 		b.On(testbroker.SendMessage).Skip(7).Times(1).Reply(rocketmq.CodeSystemError, "no")
 		got, err := a.Resend(t.Context(), "G")

@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -19,7 +20,7 @@ import (
 
 // deadGroup returns a cluster in which the group G has n dead letters and no members.
 func deadGroup(t *testing.T, n int, ordered bool) (*testbroker.Cluster, *admin.Client) {
-	b := testbroker.New(t, testbroker.Topic("T", 1), testbroker.Reorder(), testbroker.ManualClock(time.Now()))
+	b := testbroker.New(t, testbroker.Topic("T", 1), knob.Reorder(), testbroker.ManualClock(time.Now()))
 	send(t, b.Client(t), "T", n)
 	cl, start := b.Client(t), consumer.StartFrom(rocketmq.Earliest())
 	failing := consumer.Subscribe("T", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return errors.New("no") }))

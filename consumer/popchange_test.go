@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -33,7 +34,7 @@ func TestPopRetryDoesNotAcknowledgeItself(t *testing.T) {
 				time.Sleep(time.Minute)
 				require.Equal(t, 4, got.count())
 				require.Equal(t, 4, changes.Hits())
-			}, testbroker.ApachePOP())
+			}, knob.ApachePOP())
 		})
 	}
 }
@@ -54,7 +55,7 @@ func TestPopGiveBackDoesNotAcknowledgeItself(t *testing.T) {
 		b.Run(t, newPop(t, b.Client(t), subscribeT(got.handle)))
 		time.Sleep(time.Minute)
 		require.Len(t, got.bodies(), 3)
-	}, testbroker.ApachePOP())
+	}, knob.ApachePOP())
 }
 
 // A request that is delayed into the millisecond in which it acknowledges itself is made up for, also
@@ -71,7 +72,7 @@ func TestSimpleExtendDoesNotAcknowledgeItself(t *testing.T) {
 				again, err := s.Receive(within(t, time.Minute), 1, time.Minute)
 				require.NoError(t, err)
 				require.Equal(t, []string{"0#2"}, attemptsOf(again))
-			}, testbroker.ApachePOP())
+			}, knob.ApachePOP())
 		})
 	}
 }
@@ -93,5 +94,5 @@ func TestSimpleExtendAtCoarseClock(t *testing.T) {
 		again, err := s.Receive(within(t, time.Minute), 3, time.Minute)
 		require.NoError(t, err)
 		require.ElementsMatch(t, []string{"0#2", "2#2"}, attemptsOf(again))
-	}, testbroker.ApachePOP(), testbroker.ManualClock(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)))
+	}, knob.ApachePOP(), testbroker.ManualClock(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -57,5 +58,5 @@ func eachPopKind(t *testing.T, queues int, f func(t *testing.T, b *testbroker.Cl
 
 func atBothBrokers(t *testing.T, queues int, f func(t *testing.T, b *testbroker.Cluster), opts ...testbroker.Option) {
 	t.Run("rmqbroker", func(t *testing.T) { virtual(t, queues, f, opts...) })
-	t.Run("Apache", func(t *testing.T) { virtual(t, queues, f, append(opts, testbroker.ApachePOP())...) })
+	t.Run("Apache", func(t *testing.T) { virtual(t, queues, f, append(opts, knob.ApachePOP())...) })
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -42,7 +43,7 @@ func TestPopLargeAfterSmall(t *testing.T) {
 	}{
 		"rmqbroker":                 {attempt: 1},
 		"rmqbroker without a limit": {refusal: "answer is larger than the frame limit of 16777216 bytes", attempt: 2},
-		"Apache":                    {opts: []testbroker.Option{testbroker.ApachePOP()}, attempt: 2},
+		"Apache":                    {opts: []testbroker.Option{knob.ApachePOP()}, attempt: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, 8, func(t *testing.T, b *testbroker.Cluster) {

@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -220,7 +221,7 @@ func TestPopAfterPushAfterPop(t *testing.T) {
 			popMember(nil)(t, b.Client(t, log.option()), rocketmq.Earliest(), &got)
 			time.Sleep(time.Second)
 			require.Equal(t, want, []int{got.count(), len(log.find(warning))})
-		}, testbroker.ApachePOP())
+		}, knob.ApachePOP())
 	}
 }
 
@@ -281,5 +282,5 @@ func TestPopRightAfterPush(t *testing.T) {
 		sendKeyed(t, b, 20, modulo(20))
 		time.Sleep(time.Minute)
 		require.Equal(t, 40, got.count())
-	}, testbroker.ApachePOP())
+	}, knob.ApachePOP())
 }

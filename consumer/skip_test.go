@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -190,7 +191,7 @@ func TestPopInOrderIsStuckOnceAMessageWaitsAtTheBroker(t *testing.T) {
 		require.False(t, stuckAfterTwoMinutes(), "it may be a long job")
 		sendKeyed(t, b, 1, modulo(1))
 		require.True(t, stuckAfterTwoMinutes())
-	}, testbroker.ApachePOP())
+	}, knob.ApachePOP())
 }
 
 func TestReportOfPausedTopic(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -187,7 +188,7 @@ func TestRemindersWaitForASlowPoll(t *testing.T) {
 			<-e.got
 		}
 		require.Less(e, time.Since(began), 2*time.Second, "one round of reminders, after a second, finds all")
-	}, testbroker.ApachePOP())
+	}, knob.ApachePOP())
 }
 
 // Apache 5.5.0 loses its note about the rest of a name if an acknowledgement arrives while a poll is reading that
@@ -218,7 +219,7 @@ func TestNameContinuesAfterAnAcknowledgementLosesItsNote(t *testing.T) {
 		began := time.Now()
 		e.expect("a@1=y")
 		require.Less(e, time.Since(began), 2*time.Second)
-	}, testbroker.ApachePOP())
+	}, knob.ApachePOP())
 }
 
 func TestStreamsRefuse(t *testing.T) {

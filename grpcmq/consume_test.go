@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/eventually"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -290,7 +291,7 @@ func TestGivingBackMakesNoDeadLetters(t *testing.T) {
 					require.NoError(t, member.Resume("keyed"))
 				}
 				require.Equal(t, numbers(60), got.await(t, 60)["k"])
-			}, testbroker.Brokers(1), testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "fifo", Ordered: true, MaxRetries: new(2)}}}), testbroker.ApachePOP())
+			}, testbroker.Brokers(1), testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "fifo", Ordered: true, MaxRetries: new(2)}}}), knob.ApachePOP())
 		})
 	}
 }
@@ -308,7 +309,7 @@ func TestSlowReceiverGivesNothingBack(t *testing.T) {
 				require.NoError(t, m.Ack(t.Context()))
 			}
 		}
-	}, testbroker.ApachePOP())
+	}, knob.ApachePOP())
 }
 
 // trickle reads 10 kB in each tenth of a second, until the test ends.

@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/grpcmq"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/rebalance"
@@ -102,7 +103,7 @@ func TestCredentialsAndNamespace(t *testing.T) {
 }
 
 func TestPopsContinueAtTheCommitsOfPulls(t *testing.T) {
-	c := connect(t, newProxy(t, testbroker.ApachePOP()).NameServers()[0])
+	c := connect(t, newProxy(t, knob.ApachePOP()).NameServers()[0])
 	send(t, newProducer(t, c), "plain", "", numbers(40)...)
 	began := make(chan struct{}, 40)
 	push, err := consumer.NewPush(c, "g", new(seen).subscribe("plain", func(ctx context.Context, _ *rocketmq.MessageView) error {
@@ -122,7 +123,7 @@ func TestPopsContinueAtTheCommitsOfPulls(t *testing.T) {
 }
 
 func TestBothProtocolsSideBySide(t *testing.T) {
-	cluster := newProxy(t, testbroker.ApachePOP())
+	cluster := newProxy(t, knob.ApachePOP())
 	c := connect(t, cluster.NameServers()[0])
 	send(t, newProducer(t, c), "plain", "", numbers(10)...)
 	cluster.EvictFromMemory() // a poll would begin at the end

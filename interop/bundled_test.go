@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -44,7 +45,7 @@ var (
 	plainVariant = variant{"plain", "Bundled", false, nil, remotingPort}
 	// The options of these make it as unkind as Apache's servers.
 	unkindVariants     = []variant{leastRightsVariant, proxyVariant, grpcVariant, bothVariant}
-	leastRightsVariant = variant{"least rights", "Bundled", true, append(likeApache(), allUsers, testbroker.ApacheACL()), remotingPort}
+	leastRightsVariant = variant{"least rights", "Bundled", true, append(likeApache(), allUsers, knob.ApacheACL()), remotingPort}
 	proxyVariant       = variant{"proxy", "`Proxy()`", true, append(likeApache(), allUsers, testbroker.MappedProxy("proxy.invalid:8080")), remotingPort}
 	grpcVariant        = variant{"grpc", "gRPC `Proxy()`", true, append(likeApache(), allUsers, testbroker.Proxy()), grpcPort}
 	bothVariant        = variant{"both", "Both `Proxy()`", true, append(likeApache(), allUsers, testbroker.Proxy()), sharedPort}
@@ -52,7 +53,7 @@ var (
 )
 
 func likeApache() []testbroker.Option {
-	return []testbroker.Option{testbroker.Reorder(), testbroker.ApachePOP(), testbroker.ApacheBatches()}
+	return []testbroker.Option{knob.Reorder(), knob.ApachePOP(), knob.ApacheBatches()}
 }
 
 // inBubble runs a subtest in virtual time, with a cluster of its own.

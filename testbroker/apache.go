@@ -16,11 +16,27 @@ import (
 //
 // The servers report that version, and lack or refuse what it does. They have its default settings: recalls, SQL
 // filters, the topic for traces and lite topics are off until [BrokerConf] turns them on. Producers that ask for it
-// may create topics, unless [AutoCreate] says otherwise. Timer messages of one moment arrive in another order. The option
-// includes [Reorder], and as much of [ApachePOP], [ApacheBatches] and [ApacheACL] as applies to the release.
+// may create topics, unless [AutoCreate] says otherwise. Timer messages of one moment arrive in another order.
+//
+// Requests that a client sends within a millisecond, without waiting for the responses, are handled in reverse. Apache's
+// thread pools do that only sometimes. At 5.5, the messages of a batch lack MSG_REGION, CLUSTER and TRACE_ON.
+//
+// With [Users], at a release that has ACL 2.0, requests over remoting need the permissions that 5.3.3 demands. For example, a consumer
+// needs Get to look up offsets by time, and Pub to send to its own dead-letter topic. Checks that Apache lacks stay in force.
 //
 // A pull returns at most 32 messages, which also limits consumer.Batch. Before 5.5, a popped message that a member gives
 // back uses an attempt. Brokers redeliver popped messages without a limit, so a dead letter needs a consumer that still runs.
+//
+// POP has those of these pitfalls that apply to the release, and to the store that popConsumerKVServiceEnable chooses:
+//
+//   - A change of the invisible time acknowledges the message if it arrives in the millisecond of the
+//     POP, or if the time of return stays the same. With [ManualClock] it does not, because a client could not wait for the next millisecond.
+//   - Giving back an ordered message counts as an attempt.
+//   - Only the number of messages limits a response, so it can exceed [rocketmq.WithMaxFrame].
+//   - A group that has pulled continues after the last message that it pulled, committed or not.
+//     The committed offset of a queue is one POP behind.
+//   - A new group gets its start position in a queue only when a POP reads that queue.
+//   - A member is told of new messages in at most 100 lite topics at a time.
 //
 // Add [Proxy] for its proxy, which [Cluster.Endpoints] then requires. The servers do not wait as long as Apache's;
 // docs/reference/TESTBROKER.md lists what else differs.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -19,7 +20,7 @@ var (
 func TestApacheACLRefusesWhatOnlyOurBrokerAllows(t *testing.T) {
 	opts := []testbroker.Option{testbroker.Topic("orders", 1), testbroker.Users(reader)}
 	lenient := dialRaw(t, testbroker.New(t, opts...), "broker-a", readerSigner)
-	c := testbroker.New(t, append([]testbroker.Option{testbroker.ApacheACL()}, opts...)...)
+	c := testbroker.New(t, append([]testbroker.Option{knob.ApacheACL()}, opts...)...)
 	conn := dialRaw(t, c, "broker-a", readerSigner)
 	for resource, cmd := range map[string]*wire.Command{
 		"Group:billing":               queueRequest(wire.ReqGetMinOffset, "billing", "%RETRY%billing", "0"),
@@ -40,7 +41,7 @@ func TestApacheACLRefusesWhatOnlyOurBrokerAllows(t *testing.T) {
 }
 
 func TestApacheACLNeedsUsers(t *testing.T) {
-	_, err := testbroker.Start(t.Context(), testbroker.ApacheACL())
+	_, err := testbroker.Start(t.Context(), knob.ApacheACL())
 	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 }
 

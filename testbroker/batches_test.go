@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -14,7 +15,7 @@ import (
 // Only the messages of batches lose the broker's properties, also after a restart.
 func TestApacheBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), testbroker.ApacheBatches())
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), knob.ApacheBatches())
 		p, m := newProducer(t, c), &rocketmq.Message{Topic: "T", Keys: []string{"k"}, Body: []byte("m")}
 		for _, step := range []func(){func() {}, func() { c.Restart(c.Brokers()[0]) }} {
 			step()

@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	sdksend "github.com/gorocketmq/rocketmq/internal/sdk/send"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -90,7 +91,7 @@ func TestChaosPush(t *testing.T) {
 	for name, opts := range map[string][]testbroker.Option{
 		"one broker": nil, "TLS and slaves": {testbroker.TLS(), testbroker.Replicas(1)},
 		"elected":     {testbroker.Elected(3)},
-		"two brokers": {testbroker.Brokers(2), testbroker.Reorder(), testbroker.ManualClock(time.Time{})},
+		"two brokers": {testbroker.Brokers(2), knob.Reorder(), testbroker.ManualClock(time.Time{})},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachSeed(t, []string{"duplicate", "lost answer", "lost offset"}, func(t *testing.T, c *testbroker.Cluster) {

@@ -10,6 +10,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/test/grpctest"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -65,7 +66,7 @@ func TestGRPCWithManualClock(t *testing.T) {
 func TestGRPCClientsBypassApacheACL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ann := testbroker.User{Name: "ann", Password: "secret", Allow: map[string]string{"Topic:orders": "Pub,Sub", "Group:billing": "Sub"}}
-		cluster, c := withGRPC(t, testbroker.Proxy(), testbroker.ApacheACL(), testbroker.Users(ann), testbroker.Topic("payments", 1))
+		cluster, c := withGRPC(t, testbroker.Proxy(), knob.ApacheACL(), testbroker.Users(ann), testbroker.Topic("payments", 1))
 		c.User, c.Password = ann.Name, ann.Password
 		c.Want(pb.Code_UNAUTHORIZED, c.Send("payments"))
 		plainCalls{c, t, cluster}.join("billing", "orders")

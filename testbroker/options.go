@@ -100,6 +100,13 @@ func defaultConfig() config {
 	}
 }
 
+// These methods are for the options of internal/test/knob, which describes them.
+
+func (c *config) SetReorder()       { c.reorder = true }
+func (c *config) SetApachePOP()     { c.apachePOP = true }
+func (c *config) SetApacheACL()     { c.apacheACL = true }
+func (c *config) SetApacheBatches() { c.omitBatchProperties = true }
+
 func (c *config) apply(opts []Option) {
 	for _, o := range opts {
 		if o != nil {
@@ -193,26 +200,6 @@ func SyncFlush() Option { return func(c *config) { c.syncFlush = true } }
 // MaxMessageSize sets the brokers' maxMessageSize, which limits the bytes of a body and of a batch,
 // from 1 KiB to the default of 4 MiB.
 func MaxMessageSize(bytes int) Option { return func(c *config) { c.maxMessage = bytes } }
-
-// ApacheBatches makes the brokers store the messages of a batch with only the properties that
-// the producer gave them, as Apache 5.5 and DLedger groups do. By default brokers add MSG_REGION,
-// CLUSTER and TRACE_ON to every message.
-func ApacheBatches() Option { return func(c *config) { c.omitBatchProperties = true } }
-
-// ApachePOP gives POP the pitfalls that it has at the brokers of Apache RocketMQ 5.5.0, in their default
-// store or with popConsumerKVServiceEnable:
-//
-//   - A change of the invisible time acknowledges the message if it arrives in the millisecond of the
-//     POP, or if the time of return stays the same.
-//   - Giving back an ordered message counts as an attempt.
-//   - Only the number of messages limits an answer, so it can exceed [rocketmq.WithMaxFrame].
-//   - A group that has pulled continues after the last message that it pulled, committed or not.
-//     The committed offset of a queue is one POP behind.
-//   - A new group gets its start position in a queue only when a POP reads that queue.
-//   - A member is told of news on at most 100 lite topics at a time.
-//
-// With [ManualClock] a change acknowledges no message, because a client could not wait for the next millisecond.
-func ApachePOP() Option { return func(c *config) { c.apachePOP = true } }
 
 // Virtual replaces sockets by a network inside the process, so that the
 // cluster and its clients can run in a bubble of testing/synctest. Create

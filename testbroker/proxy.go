@@ -24,7 +24,7 @@ import (
 //   - members of a group are not told when others join or leave
 //   - slaves are not used, and requests for a broker that is down run into their timeout
 //   - POP, replies and most requests of package admin fail
-//   - with [Users], routes need permissions, too, and the others are those of [ApacheACL]
+//   - with [Users], routes need permissions, too, and the others are those of [Apache]
 //
 // Over gRPC, as with 5.5.0:
 //

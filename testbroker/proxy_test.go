@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -159,7 +160,7 @@ func TestWaitIdleKnowsTheMembersAtTheProxy(t *testing.T) {
 
 func TestClusterFollowsAConsumerBehindTheProxy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), testbroker.Reorder(), testbroker.Strict(),
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), knob.Reorder(), testbroker.Strict(),
 			testbroker.ManualClock(time.Time{}), testbroker.Brokers(2), testbroker.Topic("orders", 2))
 		shop, warehouse := newShop(t, c), newWarehouse(t, c)
 		require.NoError(t, shop.Order(t.Context(), "1"))

@@ -5,12 +5,6 @@ import (
 	"time"
 )
 
-// Reorder makes brokers handle the requests of a connection out of order if the client sends them without
-// waiting for the answers, as the thread pools of Apache RocketMQ sometimes do. Here it happens nearly
-// always: requests that arrive within a millisecond are handled in reverse. The messages of a batch
-// stay in order. A request may be delayed by that millisecond.
-func Reorder() Option { return func(c *config) { c.reorder = true } }
-
 const (
 	reorderWindow = time.Millisecond
 	maxReordered  = 64 // frames; virtual time stands still while a client keeps sending
@@ -19,7 +13,8 @@ const (
 	loneRequests = 8
 )
 
-// reversal is the input of a connection that waits to be overtaken.
+// reversal is the input of a connection that waits to be overtaken. The thread pools of Apache's brokers
+// sometimes swap requests. Here those that arrive within reorderWindow are handled in reverse, so that a test notices.
 type reversal struct {
 	frames  [][]byte
 	waiting bool // a timer will release them

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -18,7 +19,7 @@ import (
 // reordering runs f in virtual time, with the topic orders and a connection to the broker.
 func reordering(t *testing.T, f func(*testing.T, *testbroker.Cluster, *rawConn)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := testbroker.New(t, testbroker.Virtual(), testbroker.Reorder(), testbroker.Topic("orders", 1))
+		c := testbroker.New(t, testbroker.Virtual(), knob.Reorder(), testbroker.Topic("orders", 1))
 		f(t, c, dialRaw(t, c, "broker-a", nil))
 	})
 }
@@ -41,7 +42,7 @@ func pipeline(t *testing.T, c *testbroker.Cluster, conn *rawConn, n int) (stored
 func TestReorderStoresPipelinedSendsOutOfOrder(t *testing.T) {
 	for name, option := range map[string]testbroker.Option{"plain": nil, "TLS": testbroker.TLS(), "strict": testbroker.Strict()} {
 		t.Run(name, func(t *testing.T) {
-			c := testbroker.New(t, testbroker.Reorder(), testbroker.Topic("orders", 1), option)
+			c := testbroker.New(t, knob.Reorder(), testbroker.Topic("orders", 1), option)
 			conn := dialRaw(t, c, "broker-a", nil)
 			for range 20 { // the broker no longer expects pipelining
 				conn.ok(sendOrder(""))

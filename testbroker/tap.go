@@ -32,7 +32,7 @@ type tap struct {
 	// buffered makes writes to other servers return at once. Members of an elected group rely on the
 	// buffers of sockets, which the pipes of Virtual lack.
 	buffered bool
-	reorder  bool            // see Reorder
+	reorder  bool            // see reversal
 	imitates release.Release // see Apache
 
 	mu    sync.Mutex    // guards the fields below

@@ -54,12 +54,6 @@ func Users(users ...User) Option {
 	}
 }
 
-// ApacheACL makes requests need all permissions that ACL 2.0 of Apache RocketMQ 5.3.3 demands, and
-// refuses them in its words. For example, a consumer then needs Get to look up offsets by time, and Pub to
-// send to its own dead-letter topic. Checks that Apache lacks stay in force. It needs [Users], and does
-// not apply to the gRPC clients of [Cluster.Endpoints]. ACL 1.0 of 4.x differs.
-func ApacheACL() Option { return func(c *config) { c.apacheACL = true } }
-
 func (u User) account() acl.Account {
 	a := acl.Account{Name: u.Name, Password: u.Password}
 	if u.Super {

@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/sdk/msgfile"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -145,8 +146,8 @@ func TestImportContinuesAfterABadLine(t *testing.T) {
 func TestCopyKeepsTheOrder(t *testing.T) {
 	slow.Test(t)
 	const n = 2*msgfile.RoundMessages + 100
-	s, from := withCluster(t, testbroker.Brokers(2), testbroker.Topic("five", 5), testbroker.Reorder())
-	to := testbroker.New(t, testbroker.Topic("five", 3), testbroker.Topic("many", 16), testbroker.Reorder())
+	s, from := withCluster(t, testbroker.Brokers(2), testbroker.Topic("five", 5), knob.Reorder())
+	to := testbroker.New(t, testbroker.Topic("five", 3), testbroker.Topic("many", 16), knob.Reorder())
 	s.ok("context set other -n " + to.NameServers()[0])
 	s.pipe(numbered(n)).ok("topic import five")
 	require.Zero(t, requireNumbered(t, from, "five", n))

@@ -288,7 +288,7 @@ func TestAsynchronousSendsKeepTheOrderOfAKey(t *testing.T) {
 			got = append(got, string(m.Body))
 		}
 		require.Equal(w.T, numbers(200), got)
-	}, testbroker.Reorder(), testbroker.Brokers(2))
+	}, testbroker.Apache("5.3.3"), testbroker.Brokers(2))
 }
 
 func TestKeysKeepTheirQueuesOverARestart(t *testing.T) {

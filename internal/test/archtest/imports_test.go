@@ -146,7 +146,7 @@ func checkImports(s *source) (out []violation) {
 		if within(dir, []string{"internal/grpc/gateway"}) && from != bothSides && from != testSupport {
 			bad("neither side imports what joins them", imported)
 		}
-		if within(dir, []string{"testbroker"}) && !within(s.dir, []string{"testbroker", "cmd", "examples"}) {
+		if within(dir, []string{"testbroker"}) && !within(s.dir, []string{"testbroker", "cmd", "examples", "internal/test/knob"}) {
 			bad("only tests, commands and examples import testbroker", imported)
 		}
 		common := within(dir, []string{"examples/internal", "cmd/internal"}) && role(s.dir) == role(dir)
