@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -26,7 +27,7 @@ func TestLagLeavesOutExpiredMessages(t *testing.T) {
 		left := must(e.a.TopicStats(e.ctx, "orders")).Messages()
 		require.Less(t, left, int64(1000))
 		require.Equal(t, left, must(e.a.Lag(e.ctx, "billing")).Total())
-	}, testbroker.SegmentSize(64<<10))
+	}, knob.SegmentSize(64<<10))
 }
 
 func TestLagCountsFirstRetry(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -227,7 +228,7 @@ func TestReadReportsExpiredMessages(t *testing.T) {
 		require.NoError(t, e.a.CreateTopic(e.ctx, admin.TopicConfig{Name: "orders", Attributes: map[string]string{"cleanup.policy": "COMPACTION"}}))
 		gaps, _ = e.gaps(admin.Range{Offsets: starts}, func() {})
 		require.Empty(t, gaps, "compacted")
-	}, testbroker.SegmentSize(64<<10))
+	}, knob.SegmentSize(64<<10))
 }
 
 func TestReadReportsShorterAndRemovedQueues(t *testing.T) {

@@ -58,19 +58,6 @@ func (f HandlerFunc) Handle(ctx context.Context, msgs []*rocketmq.MessageView) e
 	return f(ctx, msgs)
 }
 
-// Invalid returns a [Handler] with which [Subscribe] fails, and gives err as the reason. A function that builds
-// handlers can use it to report a mistake together with the consumer's other options.
-func Invalid(err error) Handler {
-	if err == nil {
-		return nil // reported by Subscribe
-	}
-	return invalid{err}
-}
-
-type invalid struct{ err error }
-
-func (h invalid) Handle(context.Context, []*rocketmq.MessageView) error { return h.err }
-
 // Each returns a [Handler] that calls f for each message. With a [Batch] above 1 it
 // stops at the first message that fails; the messages before it are done.
 func Each(f func(ctx context.Context, m *rocketmq.MessageView) error) Handler {

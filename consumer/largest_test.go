@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -20,7 +21,7 @@ import (
 // although each copy has more properties.
 func TestLargestMessage(t *testing.T) {
 	slow.Test(t)
-	b := testbroker.New(t, testbroker.Topic("T", 1), testbroker.ManualClock(time.Time{}), testbroker.SegmentSize(32<<20))
+	b := testbroker.New(t, testbroker.Topic("T", 1), testbroker.ManualClock(time.Time{}), knob.SegmentSize(32<<20))
 	m := &rocketmq.Message{Topic: "T", Body: []byte(strings.Repeat("b", rocketmq.MaxBody)), Delay: rocketmq.DelayFor(time.Minute)}
 	for n := rocketmq.MaxProperties; ; n-- {
 		m.Properties = map[string]string{"p": strings.Repeat("p", n)}

@@ -75,8 +75,8 @@ type topicFilter struct {
 // and then a minute each time, or exactly as long as [RetryAfter] says.
 func Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption) HandlerOption {
 	return option(func(c *config) {
-		if mistake, ok := h.(invalid); ok {
-			c.fault("Subscribe", "%w", mistake.err)
+		if mistake, ok := h.(consume.InvalidHandler); ok {
+			c.fault("Subscribe", "%w", mistake.Err)
 			return
 		}
 		s := subscription{topic, e, h, defaultSettings()}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -57,7 +58,7 @@ func (r Router) Subscription() (topic string, filter selector.Expr, h consumer.H
 	t, err := r.table()
 	switch {
 	case err != nil:
-		return t.topic, selector.All(), consumer.Invalid(err)
+		return t.topic, selector.All(), consume.InvalidHandler{Err: err}
 	case !slices.ContainsFunc(r, func(route Route) bool { return route.others }):
 		return t.topic, selector.All(), t
 	}

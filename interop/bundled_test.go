@@ -119,7 +119,7 @@ func (v variant) tryCells(t *testing.T, cells []cell) {
 	for _, c := range cells {
 		var more []testbroker.Option
 		if c.settings == smallMessages {
-			more = append(more, testbroker.MaxMessageSize(65536))
+			more = append(more, testbroker.BrokerConf("maxMessageSize=65536"))
 		}
 		v.inBubble(t, c.name(), more, func(t *testing.T, d *deployment) { c.try(t, d) })
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
@@ -30,7 +31,7 @@ func javaToOurs(t *testing.T, version string, c *cluster) {
 	for _, r := range sent { // our hash must select the same queue as Java's
 		if r["mode"] == "hash" {
 			hashed++
-			if want := selector.HashIndex(r["p.account"], queues); r["queue"] != strconv.Itoa(want) {
+			if want := wire.HashIndex(r["p.account"], queues); r["queue"] != strconv.Itoa(want) {
 				t.Errorf("%s: key %q went to queue %s, our hash takes %d", r.key(), r["p.account"], r["queue"], want)
 			}
 		}

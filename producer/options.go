@@ -51,16 +51,13 @@ type config struct {
 	marshal      func(any) ([]byte, error) // nil: JSON
 }
 
-// DefaultGroup is the producer group of a producer created without [WithGroup].
-const DefaultGroup = "GO_PRODUCER"
-
 // defaultAttempt is the timeout of an attempt, unless the total timeout is shorter.
 const defaultAttempt = time.Second
 
 func defaultConfig() config {
 	return config{
-		group: DefaultGroup, total: 3 * time.Second, retries: 2, maxBody: rocketmq.MaxBody,
-		avoidance: DefaultAvoidance(),
+		group: wire.GroupGoProducer, total: 3 * time.Second, retries: 2, maxBody: rocketmq.MaxBody,
+		avoidance: defaultAvoidance(),
 		codec:     ZLIB, threshold: 4 << 10,
 		messages: 1024, mostMessages: 16384, bytes: 32 << 20, autoBatch: true,
 		keepQueues: send.Forever,
@@ -93,7 +90,7 @@ func (c *config) pipeline(h *bridge.Handle) send.Config {
 	}
 }
 
-// WithGroup sets the producer group, [DefaultGroup] by default. Admin tools list
+// WithGroup sets the producer group, GO_PRODUCER by default. Admin tools list
 // producers by group; otherwise the group only matters for transactions, which package
 // txn sends.
 func WithGroup(name string) Option { return func(c *config) { c.group = name } }
@@ -184,10 +181,8 @@ type Avoidance []AvoidStep
 // Latency.
 type AvoidStep struct{ Latency, For time.Duration }
 
-// DefaultAvoidance returns the table of Apache's MQFaultStrategy since 5.1.4. It begins
-// with 2 s after an answer that took 550 ms and ends with 30 s after one that took 15
-// s.
-func DefaultAvoidance() Avoidance {
+// defaultAvoidance returns the table of Apache's MQFaultStrategy since 5.1.4.
+func defaultAvoidance() Avoidance {
 	const ms = time.Millisecond
 	return Avoidance{{50 * ms, 0}, {100 * ms, 0}, {550 * ms, 2000 * ms}, {1800 * ms, 5000 * ms}, {3000 * ms, 6000 * ms}, {5000 * ms, 10000 * ms}, {15000 * ms, 30000 * ms}}
 }
@@ -202,8 +197,9 @@ func (a Avoidance) after(latency time.Duration) time.Duration {
 	return 0
 }
 
-// WithFaultAvoidance sets how long brokers are avoided after slow answers:
-// [DefaultAvoidance] by default, nil to ignore latency.
+// WithFaultAvoidance sets how long brokers are avoided after slow answers; nil ignores latency. The default is
+// the table of Apache's MQFaultStrategy since 5.1.4. It begins with 2 s after an answer that took 550 ms,
+// and ends with 30 s after one that took 15 s.
 //
 // Brokers that fail are always avoided: for 10 s if they cannot be reached or do not
 // answer, for 2 s if they refuse to serve. Avoidance only affects messages that are

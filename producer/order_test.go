@@ -12,7 +12,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/selector"
 )
 
 func keyed(key string) *rocketmq.Message {
@@ -83,7 +82,7 @@ func TestWaitingKeyDelaysNothingElse(t *testing.T) {
 		c.topic("orders", 1, "b1=b1:0", "b2=b2:0")
 		c.broker("b2:0")
 		const down, up = "0", "1"
-		require.Equal(t, []int{0, 1}, []int{selector.HashIndex(down, 2), selector.HashIndex(up, 2)})
+		require.Equal(t, []int{0, 1}, []int{wire.HashIndex(down, 2), wire.HashIndex(up, 2)})
 		p := c.producer()
 		o := newOutcomes()
 		const n = 100

@@ -40,7 +40,7 @@ func TestSend(t *testing.T) {
 			wire.PropUniqKey: res.MessageID, wire.PropWait: "true", wire.PropTags: "paid", wire.PropKeys: "k1 k2", wire.PropDelay: "3", "trace": "t\n1",
 		}, got[0].props)
 		h := got[0].head
-		assert.Equal(t, producer.DefaultGroup, string(h.Group))
+		assert.Equal(t, wire.GroupGoProducer, string(h.Group))
 		assert.Equal(t, "TBW102", string(h.DefaultTopic))
 		assert.Equal(t, int32(4), h.DefaultTopicQueues)
 		assert.Equal(t, "b1", string(h.BrokerName))
@@ -106,7 +106,7 @@ func TestSendToChosenQueue(t *testing.T) {
 
 		keyed := message("orders")
 		keyed.ShardingKey = "customer 7"
-		want := selector.HashIndex("customer 7", 6)
+		want := wire.HashIndex("customer 7", 6)
 		for range 3 {
 			res, err := p.Send(t.Context(), keyed)
 			require.NoError(t, err)

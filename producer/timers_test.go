@@ -95,7 +95,7 @@ func (a oldAnswer) AppendResponse(dst []byte, h wire.Head) []byte {
 func (c *cluster) oldBroker(addr string) (*server, chan struct{}) {
 	b, asked := c.broker(addr), make(chan struct{}, 100)
 	b.on(wire.ReqHeartBeat, func(q *remoting.Request) {
-		if !bytes.Contains(q.Frame().Body, []byte(producer.DefaultGroup)) {
+		if !bytes.Contains(q.Frame().Body, []byte(wire.GroupGoProducer)) {
 			asked <- struct{}{}
 		}
 		q.ReplyAppend(oldAnswer{version: 407}) // 4.9.7

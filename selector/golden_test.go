@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Java's SelectMessageQueueByHash and Hash choose the same queue for the same
@@ -31,7 +32,7 @@ func TestGoldenHash(t *testing.T) {
 		}
 		n++
 		for count, want := range v.ByCount {
-			require.Equal(t, want, HashIndex(key, count), "%q of %d", key, count)
+			require.Equal(t, want, wire.HashIndex(key, count), "%q of %d", key, count)
 			got, err := Hash().Select(&rocketmq.Message{Topic: "t", ShardingKey: key}, queues(count, "a"), "")
 			require.NoError(t, err)
 			require.Equal(t, want, got)

@@ -38,7 +38,7 @@ func RoundRobin() QueueSelector { return Hash() }
 // A sharding key decides as with [Hash].
 func Random() QueueSelector {
 	var random chance.Sequence
-	return &hash{index: HashIndex, turn: func(string) int { return random.N(1 << 30) }}
+	return &hash{index: wire.HashIndex, turn: func(string) int { return random.N(1 << 30) }}
 }
 
 // Hash sends messages with the same sharding key to the same queue, as long as the
@@ -47,7 +47,7 @@ func Random() QueueSelector {
 // SelectMessageQueueByHash.
 //
 // The official Go client (rocketmq-client-go) chooses other queues: see [HashFNV].
-func Hash() QueueSelector { return &hash{index: HashIndex, turn: new(turns).next} }
+func Hash() QueueSelector { return &hash{index: wire.HashIndex, turn: new(turns).next} }
 
 // HashFNV is like [Hash], but has the hash function of NewHashQueueSelector of the
 // official Go client on 64-bit machines. It chooses the same queue as the master branch of
@@ -87,16 +87,6 @@ func (s *hash) Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid string
 	return turn % len(queues), nil
 }
 
-// HashIndex returns the index from 0 to n-1 that [Hash] chooses for a key. n must be
-// positive.
-func HashIndex(key string, n int) int {
-	i := int(wire.JavaHash(key)) % n
-	if i < 0 {
-		return -i
-	}
-	return i
-}
-
 // fnvIndex returns the index that [HashFNV] chooses. On 32-bit machines the official
 // client treats the hash as signed and chooses other queues; this function does not.
 func fnvIndex(key string, n int) int {
@@ -112,7 +102,7 @@ func fnvIndex(key string, n int) int {
 // AllocateMessageQueueByMachineRoom, the name of a broker is "room@broker". A sharding key
 // decides as with [Hash], among the queues of all rooms, because producers in other rooms must agree.
 func MachineRoom(rooms ...string) QueueSelector {
-	s := &hash{index: HashIndex, turn: new(turns).next, rooms: make(map[string]bool, len(rooms))}
+	s := &hash{index: wire.HashIndex, turn: new(turns).next, rooms: make(map[string]bool, len(rooms))}
 	for _, r := range rooms {
 		s.rooms[r] = true
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 func queues(n int, brokers ...string) (qs []rocketmq.Queue) {
@@ -68,10 +69,10 @@ func TestRandomReachesAll(t *testing.T) {
 func TestHash(t *testing.T) {
 	// String.hashCode of Java: "TagA" 2598919, "polygenelubricants" the least
 	// number there is.
-	assert.Equal(t, 2598919%7, HashIndex("TagA", 7))
-	assert.Equal(t, 2147483648%7, HashIndex("polygenelubricants", 7))
-	assert.Equal(t, 0, HashIndex("polygenelubricants", 8))
-	assert.Equal(t, 0, HashIndex("anything", 1))
+	assert.Equal(t, 2598919%7, wire.HashIndex("TagA", 7))
+	assert.Equal(t, 2147483648%7, wire.HashIndex("polygenelubricants", 7))
+	assert.Equal(t, 0, wire.HashIndex("polygenelubricants", 8))
+	assert.Equal(t, 0, wire.HashIndex("anything", 1))
 
 	s := Hash()
 	qs := queues(4, "a", "b")

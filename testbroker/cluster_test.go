@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/leak"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -153,9 +154,9 @@ func TestInvalidOptions(t *testing.T) {
 		`Topic("a b", 1)`:        testbroker.Topic("a b", 1),
 		`Topic("TBW102", 1)`:     testbroker.Topic("TBW102", 1),
 		`Topic("T", 0)`:          testbroker.Topic("T", 0),
-		"SegmentSize(1)":         testbroker.SegmentSize(1),
+		"SegmentSize(1)":         knob.SegmentSize(1),
 		"Logger(nil)":            testbroker.Logger(nil),
-		"SegmentSize(1073741825": testbroker.SegmentSize(1<<30 + 1),
+		"SegmentSize(1073741825": knob.SegmentSize(1<<30 + 1),
 	} {
 		_, err := testbroker.Start(t.Context(), testbroker.Brokers(99), o)
 		require.ErrorIs(t, err, rocketmq.ErrInvalidOption)

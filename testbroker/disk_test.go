@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -49,7 +50,7 @@ func TestFullDisk(t *testing.T) {
 func TestCleanedUpQueue(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	c := testbroker.New(t, testbroker.Topic("T", 1), testbroker.Topic("U", 1), testbroker.SegmentSize(64<<10))
+	c := testbroker.New(t, testbroker.Topic("T", 1), testbroker.Topic("U", 1), knob.SegmentSize(64<<10))
 	p := newProducer(t, c, producer.WithCompression(producer.NoCompression)) // so that bodies fill the files
 	const n = 2020
 	for i := range n {

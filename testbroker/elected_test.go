@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
@@ -21,7 +22,7 @@ func elected(t *testing.T, opts ...testbroker.Option) *testbroker.Cluster {
 	log := &failureLog{T: t}
 	t.Cleanup(log.print)
 	return testbroker.New(log, append([]testbroker.Option{
-		testbroker.Virtual(), testbroker.Elected(3), testbroker.Topic("T", 2), testbroker.SegmentSize(256 << 10),
+		testbroker.Virtual(), testbroker.Elected(3), testbroker.Topic("T", 2), knob.SegmentSize(256 << 10),
 	}, opts...)...)
 }
 

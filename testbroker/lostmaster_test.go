@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/test/crashtest"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -59,7 +60,7 @@ type lostMasters struct {
 func newLostMasters(t *testing.T, seed uint64) *lostMasters {
 	l := &lostMasters{t: t, rand: rand.New(rand.NewPCG(seed, 3))}
 	opts := []testbroker.Option{
-		testbroker.Virtual(), testbroker.CrashDisk(), testbroker.SegmentSize(64 << 10), testbroker.Topic("T", 3),
+		testbroker.Virtual(), testbroker.CrashDisk(), knob.SegmentSize(64 << 10), testbroker.Topic("T", 3),
 		testbroker.SyncReplication(), testbroker.Replicas(1 + l.rand.IntN(2)),
 	}
 	if l.rand.IntN(2) == 0 {

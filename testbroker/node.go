@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"strconv"
@@ -160,7 +159,8 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 		n.cfg.Clock, n.cfg.Liveness = cfg.clock, clock.Real()
 	}
 	n.cfg.ImitateCompaction = true
-	n.cfg.OmitBatchProperties, n.cfg.Store.MaxMessageSize = cfg.omitBatchProperties, cfg.maxMessage
+	n.cfg.OmitBatchProperties = cfg.omitBatchProperties
+	n.cfg.Store.MaxMessageSize = rocketmq.MaxBody
 	_, _ = cfg.applyApache(&n.cfg) // the start has checked the settings
 	if n.cfg.ApachePOP {
 		n.cfg.MaxFrame = 256 << 20 // Apache's limit does not apply to answers
@@ -185,11 +185,7 @@ func newNode(brokerName string, index int, cfg config, nameServers []string, net
 	if size := mfile.SequenceFileSize(n.cfg.Store.FS, filepath.Join(cfg.dir, brokerName, "commitlog")); size > 0 {
 		n.cfg.Store.CommitLogFileSize = size
 	}
-	n.cfg.Store.NoForcedClean = cfg.quota > 0 // FillDisk shows what Apache's broker deletes
-	if cfg.quota > 0 {
-		n.cfg.Store.CleanInterval = 100 * time.Millisecond
-		n.cfg.Store.DiskUsage = func(dir string) (float64, error) { return n.quotaUsed(dir, cfg.quota) }
-	}
+	n.cfg.Store.NoForcedClean = false // FillDisk shows what Apache's broker deletes
 	return n
 }
 
@@ -292,26 +288,6 @@ func (n *node) useDisk(disk *mfile.Crash) {
 	s := &n.cfg.Store
 	s.FS = disk
 	s.ConsumeQueueFileSize, s.IndexSlots, s.IndexEntries = 40_000, 10_000, 40_000 // as in memory
-}
-
-// quotaUsed returns how much of the quota the commit log uses, from 0 to 1, and 0 for
-// other directories.
-func (n *node) quotaUsed(dir string, quota int64) (float64, error) {
-	if filepath.Base(dir) != "commitlog" {
-		return 0, nil
-	}
-	entries, err := n.cfg.Store.FS.ReadDir(dir)
-	if err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return 0, nil
-		}
-		return 0, err
-	}
-	used := int64(0)
-	for _, e := range entries {
-		used += e.Size
-	}
-	return min(float64(used)/float64(quota), 1), nil
 }
 
 // broker returns the running broker, nil if it is down.

@@ -56,7 +56,6 @@ type config struct {
 	apacheACL            bool
 	apachePOP            bool
 	omitBatchProperties  bool
-	maxMessage           int
 	accounts             []acl.Account
 	firstAccess          *acl.Engine // of firstServer and the name servers; set by the start
 	strict               bool
@@ -66,7 +65,6 @@ type config struct {
 	chaos                bool
 	seed                 uint64 // of Chaos
 	crashDisk            bool
-	quota                int64 // bytes, 0: none
 	logger               *slog.Logger
 	clientLog            *slog.Logger // nil: made by Start
 	maxRuns              int
@@ -89,23 +87,23 @@ func (t topic) String() string {
 	return fmt.Sprintf("Topic(%q, %d)", t.name, t.queues)
 }
 
-// DefaultSegmentSize is the default of [SegmentSize] in bytes. A message with a body of
-// [rocketmq.MaxBody] fits.
-const DefaultSegmentSize = 8 << 20
+// defaultSegment is the size of commit log files in bytes. A message with a body of [rocketmq.MaxBody] fits.
+const defaultSegment = 8 << 20
 
 func defaultConfig() config {
 	return config{
 		grpcRetry: []time.Duration{10 * time.Millisecond}, grpcPoll: time.Second, maxRuns: defaultMaxRuns,
-		brokers: 1, members: 1, nameServers: 1, segment: DefaultSegmentSize, maxMessage: rocketmq.MaxBody, logger: slog.New(slog.DiscardHandler),
+		brokers: 1, members: 1, nameServers: 1, segment: defaultSegment, logger: slog.New(slog.DiscardHandler),
 	}
 }
 
 // These methods are for the options of internal/test/knob, which describes them.
 
-func (c *config) SetReorder()       { c.reorder = true }
-func (c *config) SetApachePOP()     { c.apachePOP = true }
-func (c *config) SetApacheACL()     { c.apacheACL = true }
-func (c *config) SetApacheBatches() { c.omitBatchProperties = true }
+func (c *config) SetReorder()              { c.reorder = true }
+func (c *config) SetApachePOP()            { c.apachePOP = true }
+func (c *config) SetApacheACL()            { c.apacheACL = true }
+func (c *config) SetApacheBatches()        { c.omitBatchProperties = true }
+func (c *config) SetSegmentSize(bytes int) { c.segment = bytes }
 
 func (c *config) apply(opts []Option) {
 	for _, o := range opts {
@@ -187,19 +185,10 @@ func AutoCreate(on bool) Option {
 // default data is in memory and outlives only [Cluster.Restart].
 func Dir(path string) Option { return func(c *config) { c.dir = path } }
 
-// SegmentSize sets the size of commit log files in bytes, 8 MiB by default.
-// Messages must be smaller. A directory that has such files keeps their
-// size.
-func SegmentSize(bytes int) Option { return func(c *config) { c.segment = bytes } }
-
 // SyncFlush makes brokers acknowledge messages, and deliver them to
 // consumers, only after they have been flushed to disk, like
 // flushDiskType=SYNC_FLUSH of Apache RocketMQ.
 func SyncFlush() Option { return func(c *config) { c.syncFlush = true } }
-
-// MaxMessageSize sets the brokers' maxMessageSize, which limits the bytes of a body and of a batch,
-// from 1 KiB to the default of 4 MiB.
-func MaxMessageSize(bytes int) Option { return func(c *config) { c.maxMessage = bytes } }
 
 // Virtual replaces sockets by a network inside the process, so that the
 // cluster and its clients can run in a bubble of testing/synctest. Create
@@ -238,13 +227,6 @@ func TransactionCheckEvery(d time.Duration) Option { return func(c *config) { c.
 // CrashDisk stores the data on a simulated disk for [Cluster.Crash]. It
 // cannot be combined with [Dir].
 func CrashDisk() Option { return func(c *config) { c.crashDisk = true } }
-
-// DiskQuota limits the commit log of each broker. When its files take more
-// than 90 % of the given bytes, messages are refused with
-// [rocketmq.CodeServiceNotAvailable]. Old files are not removed. The quota
-// must be at least twice the [SegmentSize], and cannot be combined with
-// [Cluster.FillDisk].
-func DiskQuota(bytes int64) Option { return func(c *config) { c.quota = bytes } }
 
 // Logger sets the logger of brokers and name servers. By default a cluster of
 // [New] logs to the test's log if the test fails, and a cluster of [Start] logs nothing.
@@ -302,9 +284,6 @@ func (c *config) validate() error {
 	if err := gateway.CheckPoll(c.grpcPoll); err != nil {
 		bad("GRPCPoll(%v): %v", c.grpcPoll, err)
 	}
-	if c.maxMessage < 1<<10 || c.maxMessage > rocketmq.MaxBody {
-		bad("MaxMessageSize(%d): 1 KiB to 4 MiB", c.maxMessage)
-	}
 	if c.segment < minSegment || c.segment > 1<<30 {
 		bad("SegmentSize(%d): 64 KiB to 1 GiB", c.segment)
 	}
@@ -320,9 +299,6 @@ func (c *config) validate() error {
 	}
 	checkDuration("TransactionCheckAfter", c.checkAfter)
 	checkDuration("TransactionCheckEvery", c.checkEvery)
-	if c.quota < 0 || c.quota > 0 && c.quota < 2*int64(c.segment) {
-		bad("DiskQuota(%d): room for two files of %d bytes, see SegmentSize, at least", c.quota, c.segment)
-	}
 	if c.logger == nil {
 		bad("Logger(nil): to discard, leave the option out")
 	}

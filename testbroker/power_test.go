@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -24,7 +25,7 @@ func TestCrash(t *testing.T) {
 	for _, sync := range []bool{true, false} {
 		for seed := range uint64(12) {
 			t.Run(fmt.Sprintf("sync=%t/%d", sync, seed), func(t *testing.T) {
-				opts := []testbroker.Option{testbroker.Topic("T", 2), testbroker.CrashDisk(), testbroker.SegmentSize(64 << 10)}
+				opts := []testbroker.Option{testbroker.Topic("T", 2), testbroker.CrashDisk(), knob.SegmentSize(64 << 10)}
 				if sync {
 					opts = append(opts, testbroker.SyncFlush())
 				}
@@ -147,38 +148,4 @@ func TestFreezeIsChecked(t *testing.T) {
 	require.Contains(t, f.fatal[1], "not frozen")
 	require.Contains(t, f.fatal[2], "already frozen")
 	require.Empty(t, f.errors)
-}
-
-// When the quota is reached, stored messages can still be read.
-func TestDiskQuota(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	for _, place := range []string{"memory", "disk", "crash"} {
-		t.Run(place, func(t *testing.T) {
-			opts := []testbroker.Option{testbroker.Topic("T", 1), testbroker.SegmentSize(64 << 10), testbroker.DiskQuota(2 << 20)}
-			switch place {
-			case "disk":
-				opts = append(opts, testbroker.Dir(t.TempDir()))
-			case "crash":
-				opts = append(opts, testbroker.CrashDisk())
-			}
-			c := testbroker.New(t, opts...)
-			p := newProducer(t, c, producer.WithRetries(0), producer.WithCompression(producer.NoCompression))
-			stored := 0
-			var err error
-			for ; err == nil; stored++ {
-				require.Less(t, stored, 100_000, "the disk never fills up")
-				_, err = p.Send(t.Context(), &rocketmq.Message{Topic: "T", Body: make([]byte, 8<<10)})
-			}
-			stored--
-			require.ErrorIs(t, err, rocketmq.ErrUnavailable)
-			var be *rocketmq.BrokerError
-			require.ErrorAs(t, err, &be)
-			require.Equal(t, rocketmq.CodeServiceNotAvailable, be.Code)
-			require.Greater(t, stored, 150, "28 files of 7 messages fit")
-			require.Len(t, c.Messages("T"), stored)
-		})
-	}
-	_, err := testbroker.Start(t.Context(), testbroker.DiskQuota(1<<20))
-	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 }

@@ -153,16 +153,13 @@ func (c *Cluster) SetAutoCreate(on bool) {
 // FillDisk makes a broker believe that the given part of its disk is in use,
 // from 0 to 1. Above 0.9 it refuses messages with [rocketmq.ErrUnavailable].
 // Above 0.85 it removes the oldest files of its commit log every second, as
-// Apache's broker does, but never the newest; see [SegmentSize]. The real disk is
+// Apache's broker does, but never the newest. Each has 8 MiB. The real disk is
 // ignored, and without FillDisk the broker believes that its disk is empty.
 func (c *Cluster) FillDisk(server string, ratio float64) {
 	c.helper()
 	c.must(c.onBroker("FillDisk", server, func(ctx context.Context, n *node) error {
 		if !(ratio >= 0 && ratio <= 1) {
 			return fmt.Errorf("the ratio must be from 0 to 1, not %v", ratio)
-		}
-		if c.cfg.quota > 0 {
-			return errors.New("FillDisk cannot be combined with DiskQuota")
 		}
 		return n.fillDisk(ctx, ratio)
 	}))

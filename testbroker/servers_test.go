@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
@@ -24,7 +25,7 @@ func TestRestartKeepsMessagesAndOffsets(t *testing.T) {
 	for _, place := range []string{"memory", "disk"} {
 		for _, end := range []string{"stop", "kill"} {
 			t.Run(place+"/"+end, func(t *testing.T) {
-				opts := []testbroker.Option{testbroker.Topic("T", 2), testbroker.SegmentSize(64 << 10)}
+				opts := []testbroker.Option{testbroker.Topic("T", 2), knob.SegmentSize(64 << 10)}
 				if place == "disk" {
 					opts = append(opts, testbroker.Dir(t.TempDir()))
 				}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -259,7 +260,7 @@ func TestConsumerIsAheadOfAMasterThatLostPower(t *testing.T) {
 	for seed := range uint64(4) {
 		synctest.Test(t, func(t *testing.T) {
 			c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 2), testbroker.Replicas(1),
-				testbroker.CrashDisk(), testbroker.SegmentSize(256<<10))
+				testbroker.CrashDisk(), knob.SegmentSize(256<<10))
 			got, p := runMember(t, c), newProducer(t, c)
 			time.Sleep(12 * time.Second)
 			send(t, p, "T", "old", 50)

@@ -72,8 +72,8 @@ func NewProducer(c *rocketmq.Client, group string, check Checker, opts ...Option
 	invalid := cfg.validate(check)
 	if err := send.ValidateGroup(h, group); err != nil {
 		invalid = errors.Join(fmt.Errorf("%w: group: %v", rocketmq.ErrInvalidOption, err), invalid)
-		group = producer.DefaultGroup // producer.New only has to check the other options
-	} else if group == wire.GroupDefaultProd || group == wire.GroupDefaultCons || group == producer.DefaultGroup {
+		group = wire.GroupGoProducer // producer.New only has to check the other options
+	} else if group == wire.GroupDefaultProd || group == wire.GroupDefaultCons || group == wire.GroupGoProducer {
 		invalid = errors.Join(fmt.Errorf("%w: group: every service that names no group is in %s, and could roll back the transactions of this one; "+
 			"give the service a group of its own", rocketmq.ErrInvalidOption, group), invalid)
 	}

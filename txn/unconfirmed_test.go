@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/producer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -118,7 +118,7 @@ func TestCheckWithAnErrorDecidesNothing(t *testing.T) {
 
 func TestDefaultGroupsAreRefused(t *testing.T) {
 	simulate(t, "groups", func(t *testing.T, b *testbroker.Cluster) {
-		for _, group := range []string{"DEFAULT_PRODUCER", "DEFAULT_CONSUMER", producer.DefaultGroup} {
+		for _, group := range []string{"DEFAULT_PRODUCER", "DEFAULT_CONSUMER", wire.GroupGoProducer} {
 			_, err := txn.NewProducer(b.Client(t), group, answering(txn.Rollback, nil))
 			require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
 			require.ErrorContains(t, err, "a group of its own")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -70,7 +71,7 @@ func TestDevKeepsData(t *testing.T) {
 
 func TestStoreCheck(t *testing.T) {
 	dir := t.TempDir()
-	s, cluster := withCluster(t, testbroker.Dir(dir), testbroker.SegmentSize(1<<20))
+	s, cluster := withCluster(t, testbroker.Dir(dir), knob.SegmentSize(1<<20))
 	s.ok("send orders intact --no-trace")
 	require.NoError(t, cluster.Close(t.Context()))
 	check := "store check '" + filepath.Join(dir, "broker-a") + "'"

@@ -9,7 +9,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
-	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
@@ -37,7 +37,7 @@ func TestOnlyRoutesInUseAreRefreshed(t *testing.T) {
 		once.ShardingKey = "a"
 		res, err := p.Send(t.Context(), once)
 		require.NoError(t, err)
-		require.Equal(t, selector.HashIndex("a", 8), res.Queue.ID, "the first send has the new route")
+		require.Equal(t, wire.HashIndex("a", 8), res.Queue.ID, "the first send has the new route")
 
 		sendForMinutes(7)
 		b.Freeze("namesrv-0")

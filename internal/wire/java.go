@@ -14,6 +14,15 @@ func JavaHash[T string | []byte](s T) int32 {
 	return h
 }
 
+// HashIndex returns the index from 0 to n-1 that Java's SelectMessageQueueByHash chooses for a key. n must be positive.
+func HashIndex(key string, n int) int {
+	i := int(JavaHash(key)) % n
+	if i < 0 {
+		return -i
+	}
+	return i
+}
+
 func hashRunes(h int32, s string) int32 {
 	for _, c := range s {
 		h = hashRune(h, c)

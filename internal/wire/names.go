@@ -29,6 +29,7 @@ const (
 	TopicTimer        = "rmq_sys_wheel_timer"
 	TopicJournal      = "rmq_sys_journal" // the metadata of an elected group; Apache has no such topic
 	GroupDefaultProd  = "DEFAULT_PRODUCER"
+	GroupGoProducer   = "GO_PRODUCER" // the default of this SDK
 	GroupDefaultCons  = "DEFAULT_CONSUMER"
 	GroupRevive       = "CID_RMQ_SYS_REVIVE_GROUP" // reads the checkpoints of POP
 	GroupTools        = "TOOLS_CONSUMER"           // administration tools read messages with it

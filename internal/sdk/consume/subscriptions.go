@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -173,3 +174,10 @@ func (c *core) wakeQueues() {
 		run.Kick(q.wake)
 	}
 }
+
+// InvalidHandler is a handler with which consumer.Subscribe fails. So a package that builds handlers
+// can report its mistake together with the consumer's other options.
+type InvalidHandler struct{ Err error }
+
+// Handle returns the mistake.
+func (h InvalidHandler) Handle(context.Context, []*rocketmq.MessageView) error { return h.Err }

@@ -12,8 +12,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
-	"github.com/gorocketmq/rocketmq/selector"
 )
 
 // A round has at most this many messages, and bytes unless it has only one. So the share of a queue fits
@@ -203,7 +203,7 @@ func (s *Sender) queueFor(e *Entry, index map[rocketmq.Queue]int) int {
 	if i, ok := index[rocketmq.Queue{Broker: e.Broker, ID: e.Queue}]; ok {
 		return i
 	}
-	return (selector.HashIndex(e.Broker, n) + e.Queue%n) % n
+	return (wire.HashIndex(e.Broker, n) + e.Queue%n) % n
 }
 
 // sendShare stops at the first failure, and so keeps the order.

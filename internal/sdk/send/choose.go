@@ -71,7 +71,7 @@ func IndexOf(m *rocketmq.Message, n int) int {
 	if isLite(m) {
 		return wire.JumpIndex(liteTopicOf(m), n)
 	}
-	return selector.HashIndex(m.ShardingKey, n)
+	return wire.HashIndex(m.ShardingKey, n)
 }
 
 // checkHome refuses a queue of another broker than the home of a lite topic. That would split it.

@@ -12,6 +12,7 @@ type config interface {
 	SetApachePOP()
 	SetApacheACL()
 	SetApacheBatches()
+	SetSegmentSize(bytes int)
 }
 
 // option converts set to an option. The compiler infers C, which this package cannot name.
@@ -36,3 +37,9 @@ func ApacheACL() testbroker.Option { return option[testbroker.Option](config.Set
 // the producer gave them, as Apache 5.5 and DLedger groups do. By default brokers add MSG_REGION,
 // CLUSTER and TRACE_ON to every message.
 func ApacheBatches() testbroker.Option { return option[testbroker.Option](config.SetApacheBatches) }
+
+// SegmentSize sets the size of commit log files in bytes, 8 MiB by default.
+// Messages must be smaller. A directory that has such files keeps their size.
+func SegmentSize(bytes int) testbroker.Option {
+	return option[testbroker.Option](func(c config) { c.SetSegmentSize(bytes) })
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/sqlmq"
@@ -64,7 +65,7 @@ func TestDeadBrokerHoldsBackOnlyItsKeys(t *testing.T) {
 				for i := range 3000 {
 					key := fmt.Sprint("k", i%100)
 					msgs, want[key] = append(msgs, message(key, fmt.Sprint(i))), append(want[key], fmt.Sprint(i))
-					atB += selector.HashIndex(key, 8) / 4
+					atB += wire.HashIndex(key, 8) / 4
 				}
 				e.add(msgs...)
 				hanging := e.cluster.On(sends...).Server("broker-a").Hold()
