@@ -66,13 +66,16 @@ type Message struct {
 	Queue          *MessageQueue // for the manual selector
 
 	mu sync.RWMutex // guards all below
-	// The properties stay encoded as long as they are only added and read, so that most messages cost no map.
+	// The properties of a received message stay encoded until one is changed, so that it costs no map. Those that a
+	// program sets are always in the map, because its tests compare messages with reflect.DeepEqual.
 	encoded    rocketmq.Properties
 	properties map[string]string
 }
 
 // NewMessage returns a message without properties.
-func NewMessage(topic string, body []byte) *Message { return &Message{Topic: topic, Body: body} }
+func NewMessage(topic string, body []byte) *Message {
+	return &Message{Topic: topic, Body: body, properties: map[string]string{}}
+}
 
 // change calls f with the map of the properties.
 func (m *Message) change(f func(properties map[string]string)) {
@@ -96,15 +99,7 @@ func (m *Message) WithProperty(key, value string) {
 	if key == "" || value == "" {
 		return
 	}
-	m.mu.Lock()
-	plain := m.properties == nil && len(m.encoded) < 1024 && m.encoded.Get(key) == "" && !hasSeparator(key) && !hasSeparator(value)
-	if plain {
-		m.encoded += rocketmq.Properties(key + "\x01" + value + "\x02")
-	}
-	m.mu.Unlock()
-	if !plain {
-		m.change(func(p map[string]string) { p[key] = value })
-	}
+	m.change(func(p map[string]string) { p[key] = value })
 }
 
 func hasSeparator(s string) bool {
