@@ -24,9 +24,9 @@ import (
 // heartbeats that all producers and consumers built on it share. It is safe for
 // concurrent use.
 type Client struct {
-	rt     *client.Runtime
-	handle *bridge.Handle
-	logs   *lograte.Handler
+	inside
+	rt   *client.Runtime
+	logs *lograte.Handler
 
 	mu     sync.Mutex // guards all below
 	closed bool
@@ -36,6 +36,9 @@ type Client struct {
 
 	closing run.Once
 }
+
+// inside lets the other packages of this module reach into a Client. The alias keeps the field unexported.
+type inside = bridge.Inside
 
 // role is a producer or consumer that is still open.
 type role struct {
@@ -67,13 +70,14 @@ func NewClient(opts ...Option) (*Client, error) {
 	if cfg.instance == "DEFAULT" {
 		cfg.logger.Warn("the instance name DEFAULT is not replaced by the id of the process, so two processes on one host would handle the same messages; leave WithInstanceName out")
 	}
-	c.handle = &bridge.Handle{Runtime: rt, Logger: cfg.logger, Trace: cfg.trace, Relaxed: cfg.relaxed, Adopt: c.adopt, AfterClose: c.afterClose, ReserveGroup: c.reserveGroup}
+	handle := &bridge.Handle{Runtime: rt, Logger: cfg.logger, Trace: cfg.trace, Relaxed: cfg.relaxed, Adopt: c.adopt, AfterClose: c.afterClose, ReserveGroup: c.reserveGroup}
 	for _, h := range cfg.hooks {
-		c.handle.Hooks = append(c.handle.Hooks, h)
+		handle.Hooks = append(handle.Hooks, h)
 	}
 	for _, m := range cfg.middleware {
-		c.handle.Middleware = append(c.handle.Middleware, m)
+		handle.Middleware = append(handle.Middleware, m)
 	}
+	c.inside = bridge.Hide(handle)
 	if hooks := bridge.HooksOf[HookRoute](cfg.hooks); hooks != nil {
 		rt.OnRouteChange(func(topic string, before, after *client.Route) {
 			name := rt.Unwrap(topic)
@@ -335,26 +339,5 @@ func publicQueues(name string, qs []client.Queue) []Queue {
 	}
 	return out
 }
-
-// The other packages of this module reach inside a Client through the bridge.
-var _ = bridge.Register(inside)
-
-func inside(c any) *bridge.Handle {
-	if c, ok := c.(*Client); ok && c != nil {
-		return c.handle
-	}
-	return nil
-}
-
-var _ = bridge.RegisterTestCluster(func(cluster bridge.TestCluster) any {
-	return Option(func(c *config) {
-		c.testCluster = cluster
-		if c.instance == "" && cluster.NextInstance != nil {
-			c.instance = cluster.NextInstance()
-		}
-	})
-})
-
-var _ = bridge.RegisterGRPC(func(g *client.GRPC) any { return Option(func(c *config) { c.grpc = g }) })
 
 var _ wire.Signer = (*signer)(nil)

@@ -254,7 +254,6 @@ func TestRolesAreClosedInReverse(t *testing.T) {
 	_, err := bridge.Of(c).Adopt(role(9), 0)
 	require.ErrorIs(t, err, ErrClosed)
 	require.Nil(t, bridge.Of((*Client)(nil)))
-	require.Nil(t, bridge.Of("no client"))
 }
 
 // Consumers commit their offsets also if there is no time left. That takes as long for

@@ -56,6 +56,17 @@ type config struct {
 	environmentErr error
 }
 
+// SetGRPC is for [bridge.WithGRPC].
+func (c *config) SetGRPC(g *client.GRPC) { c.grpc = g }
+
+// SetTestCluster is for [bridge.InTestCluster].
+func (c *config) SetTestCluster(cluster bridge.TestCluster) {
+	c.testCluster = cluster
+	if c.instance == "" && cluster.NextInstance != nil {
+		c.instance = cluster.NextInstance()
+	}
+}
+
 func defaultConfig() config {
 	return config{
 		logger:     slog.Default(),

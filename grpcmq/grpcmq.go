@@ -27,5 +27,5 @@ func Enable() rocketmq.Option { return option(false) }
 func Only() rocketmq.Option { return option(true) }
 
 func option(only bool) rocketmq.Option {
-	return bridge.WithGRPC(&client.GRPC{Only: only, Open: link.Open}).(rocketmq.Option)
+	return bridge.WithGRPC[rocketmq.Option](&client.GRPC{Only: only, Open: link.Open})
 }

@@ -32,8 +32,9 @@ type SendFunc func(ctx context.Context, m *rocketmq.Message) (rocketmq.SendResul
 // too, so middleware must not send with the same key and producer before it has called next.
 type Middleware func(next SendFunc) SendFunc
 
-// The relay of package sqlmq sends messages that have passed the client's middleware when they were added.
-var _ = send.RegisterForwarding(Option(func(c *config) { c.forwards = true }))
+// SetForwarding is for [send.Forwarding]. The relay of package sqlmq sends messages that have passed the
+// client's middleware when they were added.
+func (c *config) SetForwarding() { c.forwards = true }
 
 // allMiddleware returns the middleware of the client, and then the producer's own.
 func (c *config) allMiddleware(h *bridge.Handle) []Middleware {

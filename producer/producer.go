@@ -66,6 +66,7 @@ import (
 // The producer logs a warning if it repeats a message or moves keys. All producers of a topic must
 // also map keys to queues in the same way; see [WithSelector].
 type Producer struct {
+	inside
 	pipe       *send.Pipeline
 	middleware Middleware       // nil: none
 	trace      *msgtrace.Tracer // nil: none
@@ -74,8 +75,8 @@ type Producer struct {
 	closing run.Once
 }
 
-// Package txn builds on a producer's pipeline.
-var _ = send.Register(func(p any) *send.Pipeline { return p.(*Producer).pipe })
+// inside lets package txn build on a producer's pipeline. The alias keeps the field unexported.
+type inside = send.Inside
 
 // New returns a producer. It does no I/O. Closing the client closes the producer. All
 // invalid options are reported together as [rocketmq.ErrInvalidOption].
@@ -108,6 +109,7 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 		pipe.Middleware = func(next send.Func) send.Func { return p.middleware(next) }
 	}
 	p.pipe = send.New(pipe)
+	p.inside = send.Hide(p.pipe)
 	release, err := h.Adopt(p.end, run.Grace)
 	if err != nil {
 		return nil, fmt.Errorf("producer: %w", errors.Join(err, p.end(context.Background())))

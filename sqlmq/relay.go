@@ -114,7 +114,7 @@ func NewRelay(s *Store, opts ...RelayOption) (*Relay, error) {
 	}
 	// Each destination has its own window. In a common one, a dead broker would leave no room for others.
 	options := append([]producer.Option{producer.WithMaxInFlight(1 << 16), producer.WithMaxInFlightBytes(1 << 30)}, cfg.producer...)
-	options = append(options, send.Forwarding().(producer.Option))
+	options = append(options, send.Forwarding[producer.Option]())
 	p, err := producer.New(s.client, options...)
 	if err != nil {
 		return nil, errors.Join(bad.err(), err)

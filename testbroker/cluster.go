@@ -335,7 +335,7 @@ func (c *Cluster) ClientOptions() []rocketmq.Option {
 	if c.cfg.clock != nil {
 		cluster.ManualClock = c.Now
 	}
-	opts = append(opts, bridge.InTestCluster(cluster).(rocketmq.Option))
+	opts = append(opts, bridge.InTestCluster[rocketmq.Option](cluster))
 	if c.cfg.tls {
 		opts = append(opts, rocketmq.WithTLS(c.TLSConfig()))
 	}

@@ -31,31 +31,38 @@ type Handle struct {
 	ReserveGroup func(group string) (free func(), err error)
 }
 
-// These are set once, while package rocketmq is initialized.
-var (
-	of            func(c any) *Handle
-	withGRPC      func(g *client.GRPC) any
-	inTestCluster func(c TestCluster) any
-)
+// Inside is embedded in a rocketmq.Client. It exports nothing, so the client gains no public name.
+type Inside struct{ h *Handle }
 
-// Register is called by package rocketmq as a part of its initialization.
-func Register(inside func(c any) *Handle) struct{} {
-	of = inside
-	return struct{}{}
+// Hide returns the Inside from which [Of] takes h.
+func Hide(h *Handle) Inside { return Inside{h} }
+
+func (i Inside) handle() *Handle { return i.h }
+
+// clientPointer is *rocketmq.Client, which this package cannot import.
+type clientPointer[C any] interface {
+	*C
+	handle() *Handle
 }
 
-// Of returns the inside of a *rocketmq.Client, nil for anything else and for
-// a nil client.
-func Of(c any) *Handle { return of(c) }
-
-// RegisterGRPC is like [Register], for [WithGRPC].
-func RegisterGRPC(option func(g *client.GRPC) any) struct{} {
-	withGRPC = option
-	return struct{}{}
+// Of returns the inside of a *rocketmq.Client, nil for a nil client.
+func Of[C any, P clientPointer[C]](c P) *Handle {
+	if c == nil {
+		return nil
+	}
+	return c.handle()
 }
 
-// WithGRPC returns the rocketmq.Option that lets a client speak gRPC.
-func WithGRPC(g *client.GRPC) any { return withGRPC(g) }
+// config has the methods of the unexported type that a rocketmq.Option changes.
+type config interface {
+	SetGRPC(g *client.GRPC)
+	SetTestCluster(c TestCluster)
+}
+
+// WithGRPC returns the option that lets a client speak gRPC. O is rocketmq.Option.
+func WithGRPC[O ~func(C), C config](g *client.GRPC) O {
+	return func(c C) { c.SetGRPC(g) }
+}
 
 // TestCluster is what a cluster of package testbroker sets in its clients. Each field may be zero.
 type TestCluster struct {
@@ -68,11 +75,7 @@ type TestCluster struct {
 	Created      func(rt *client.Runtime)
 }
 
-// RegisterTestCluster is like [Register], for [InTestCluster].
-func RegisterTestCluster(option func(c TestCluster) any) struct{} {
-	inTestCluster = option
-	return struct{}{}
+// InTestCluster returns the option for a client of a test cluster. O is rocketmq.Option.
+func InTestCluster[O ~func(C), C config](cluster TestCluster) O {
+	return func(c C) { c.SetTestCluster(cluster) }
 }
-
-// InTestCluster returns the rocketmq.Option for a client of a test cluster.
-func InTestCluster(c TestCluster) any { return inTestCluster(c) }

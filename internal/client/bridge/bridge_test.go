@@ -42,8 +42,6 @@ func TestOf(t *testing.T) {
 	require.ErrorIs(t, err, rocketmq.ErrClosed)
 }
 
-func TestOfSomethingElse(t *testing.T) {
-	require.Nil(t, bridge.Of(nil))
+func TestOfNilClient(t *testing.T) {
 	require.Nil(t, bridge.Of((*rocketmq.Client)(nil)))
-	require.Nil(t, bridge.Of("a client"))
 }

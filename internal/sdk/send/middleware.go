@@ -10,17 +10,10 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 )
 
-// forwarding is set once, while package producer is initialized.
-var forwarding any
-
-// RegisterForwarding is like [Register], for [Forwarding].
-func RegisterForwarding(option any) struct{} {
-	forwarding = option
-	return struct{}{}
+// Forwarding returns the option that leaves out the middleware of the client. O is producer.Option.
+func Forwarding[O ~func(C), C interface{ SetForwarding() }]() O {
+	return func(c C) { c.SetForwarding() }
 }
-
-// Forwarding returns the producer.Option that leaves out the middleware of the client.
-func Forwarding() any { return forwarding }
 
 // wrapper runs asynchronous sends through the middleware. The outer record has the room in
 // the window and the callback. Each call of next makes an inner record and waits for it.

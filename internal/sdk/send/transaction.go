@@ -14,19 +14,16 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// pipelineOf returns the pipeline of a *producer.Producer. It is set once, while package
-// producer is initialized.
-var pipelineOf func(p any) *Pipeline
+// Inside is embedded in a producer.Producer. It lets packages such as txn reach the pipeline without a public name.
+type Inside struct{ p *Pipeline }
 
-// Register is called by package producer as a part of its initialization. It lets package
-// txn reach the pipeline of a producer without an exported method.
-func Register(of func(p any) *Pipeline) struct{} {
-	pipelineOf = of
-	return struct{}{}
-}
+// Hide returns the Inside from which [Of] takes p.
+func Hide(p *Pipeline) Inside { return Inside{p} }
+
+func (i Inside) pipeline() *Pipeline { return i.p }
 
 // Of returns the pipeline of a *producer.Producer.
-func Of(p any) *Pipeline { return pipelineOf(p) }
+func Of(producer interface{ pipeline() *Pipeline }) *Pipeline { return producer.pipeline() }
 
 // Transactions are the parts of package txn that a pipeline calls.
 type Transactions struct {
