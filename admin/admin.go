@@ -21,9 +21,10 @@ import (
 type Client struct {
 	h        *bridge.Handle
 	inflater compress.Inflater
-	indexes  sync.Map // *index by the address of a server
-	turns    sync.Map // see takeTurn
-	bindings sync.Map // see bindingsAt
+	indexes  sync.Map  // *index by the address of a server
+	turns    *sync.Map // see takeTurn; dry runs share it
+	bindings sync.Map  // see bindingsAt
+	dryRun   bool      // the methods of Mover change nothing
 }
 
 // New returns an administration client for the cluster of c. If c is nil, all
@@ -32,7 +33,7 @@ func New(c *rocketmq.Client) *Client {
 	if c == nil {
 		return &Client{}
 	}
-	return &Client{h: bridge.Of(c)}
+	return &Client{h: bridge.Of(c), turns: new(sync.Map)}
 }
 
 func (a *Client) runtime() (*client.Runtime, error) {

@@ -14,7 +14,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -191,8 +190,8 @@ func TestSkipWithoutRetryQueues(t *testing.T) {
 				}
 				return &answer{Body: []byte(`{"subscriptionGroupTable":{"shop%G":{"groupName":"shop%G","retryQueueNums":0}}}`)}
 			})
-			for _, ctx := range []context.Context{bridge.DryRun(e.ctx), e.ctx} {
-				_, err := a.SkipMessage(ctx, "G", q, 0)
+			for _, mover := range []admin.Mover{a.DryRun(), a} {
+				_, err := mover.SkipMessage(e.ctx, "G", q, 0)
 				require.ErrorIs(t, err, rocketmq.ErrUnsupported)
 				require.ErrorContains(t, err, "retryQueueNums=0")
 			}
@@ -311,9 +310,9 @@ func TestRefusedResetIsNotSent(t *testing.T) {
 			}
 			return nil
 		})
-		for _, ctx := range []context.Context{bridge.DryRun(e.ctx), e.ctx} {
-			require.ErrorIs(t, errOf(old.ResetOffset(ctx, "G", "orders", rocketmq.Latest(), q)), rocketmq.ErrUnsupported)
-			require.ErrorIs(t, errOf(old.CloneOffset(ctx, "other", "G", "orders")), rocketmq.ErrUnsupported)
+		for _, mover := range []admin.Mover{old.DryRun(), old} {
+			require.ErrorIs(t, errOf(mover.ResetOffset(e.ctx, "G", "orders", rocketmq.Latest(), q)), rocketmq.ErrUnsupported)
+			require.ErrorIs(t, errOf(mover.CloneOffset(e.ctx, "other", "G", "orders")), rocketmq.ErrUnsupported)
 		}
 	})
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -121,7 +120,7 @@ func (s *resending) discardBatch(ctx context.Context, batch []*letter) {
 		spans[len(spans)-1].last = l.PhyOffset
 	}
 	var err error
-	if len(todo) > 0 && !bridge.IsDryRun(ctx) {
+	if len(todo) > 0 && !s.a.dryRun {
 		err = s.storeMarks(ctx, todo[0].broker, todo[0].addr, spans)
 	}
 	for _, l := range todo {

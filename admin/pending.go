@@ -9,7 +9,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/errtext"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -68,7 +67,7 @@ func (a *Client) settle(ctx context.Context, group string, sel DeadLetterSelecti
 	}
 	wanted := &wantedIDs{ids: sel.IDs, found: map[string]bool{}}
 	done, err := a.eachDeadQueue(ctx, group, verb, func(ctx context.Context, s *resending, c *cursor) (err error) {
-		if s.sel, s.discards = sel, verb == discarding; s.discards || bridge.IsDryRun(ctx) {
+		if s.sel, s.discards = sel, verb == discarding; s.discards || a.dryRun {
 			s.batchSize = maxResendBatch
 		}
 		if sel.IDs != nil {
@@ -141,7 +140,7 @@ func (s *resending) eachPending(ctx context.Context, c *cursor, handle func([]*l
 func (s *resending) all(ctx context.Context, c *cursor) error {
 	var skipped error // single letters
 	// Discarding leaves the offset alone: it takes the right to consume, and the marks say everything.
-	moves := !bridge.IsDryRun(ctx) && !s.discards
+	moves := !s.a.dryRun && !s.discards
 	stopAt := func(l *letter) (err error) {
 		if moves {
 			err = s.commit(ctx, c, l.QueueOffset)

@@ -13,7 +13,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/test/knob"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -56,13 +55,13 @@ func TestSelectionsLeaveOthersPending(t *testing.T) {
 		e.bury("g", 24, inTurn)
 		require.Equal(t, map[string]int{declined: 12, timeout: 12}, e.pending("g"))
 
-		require.Len(t, must(e.a.ResendSelected(bridge.DryRun(e.ctx), "g", admin.DeadLetterSelection{})), 24)
-		require.Len(t, must(e.a.Discard(bridge.DryRun(e.ctx), "g", admin.DeadLetterSelection{})), 24)
+		require.Len(t, must(e.a.DryRun().ResendSelected(e.ctx, "g", admin.DeadLetterSelection{})), 24)
+		require.Len(t, must(e.a.DryRun().Discard(e.ctx, "g", admin.DeadLetterSelection{})), 24)
 		require.ErrorIs(t, errOf(e.a.Topic(e.ctx, "g%DISCARDED")), rocketmq.ErrNotFound)
 		require.Empty(t, e.Messages("%RETRY%shop%g"))
 		require.Empty(t, must(e.a.Discard(e.ctx, "g", admin.DeadLetterSelection{Period: admin.Period{Until: began.Add(-time.Second)}})))
 
-		require.Len(t, must(e.a.Discard(bridge.DryRun(e.ctx), "g", admin.DeadLetterSelection{Reason: "order 7: timeout"})), 1)
+		require.Len(t, must(e.a.DryRun().Discard(e.ctx, "g", admin.DeadLetterSelection{Reason: "order 7: timeout"})), 1)
 		require.Len(t, must(e.a.ResendSelected(e.ctx, "g", admin.DeadLetterSelection{Reason: timeout, Tags: []string{"third"}})), 4)
 		require.Equal(t, map[string]int{declined: 12, timeout: 8}, e.pending("g"))
 		require.Len(t, must(e.a.Discard(e.ctx, "g", admin.DeadLetterSelection{Reason: timeout})), 8)
@@ -220,7 +219,7 @@ func TestPermissionsForMarks(t *testing.T) {
 	a, one := admin.New(b.Client(t, ann.Credentials())), admin.DeadLetterSelection{IDs: idsOf(b.DeadLetters("G")[:1])}
 
 	grant("Group:G", "Sub")
-	require.Len(t, must(a.ResendSelected(bridge.DryRun(ctx), "G", admin.DeadLetterSelection{})), 2)
+	require.Len(t, must(a.DryRun().ResendSelected(ctx, "G", admin.DeadLetterSelection{})), 2)
 	require.ErrorIs(t, errOf(a.Discard(ctx, "G", one)), rocketmq.ErrNoPermission)
 	grant("Topic:G%DISCARDED", "Create", "Get", "Pub")
 	require.Len(t, must(a.Discard(ctx, "G", one)), 1)

@@ -9,7 +9,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/base/tally"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -68,7 +67,7 @@ func (s *resending) handleBatch(ctx context.Context, batch []*letter) {
 	switch {
 	case s.discards:
 		s.discardBatch(ctx, batch)
-	case bridge.IsDryRun(ctx):
+	case s.a.dryRun:
 		for _, l := range s.address(ctx, batch) {
 			l.done = true
 		}

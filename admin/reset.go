@@ -15,7 +15,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -122,14 +121,14 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 		if err := a.refuseLite(ctx, rt, addr, group, liteOffsets); err != nil {
 			return nil, err
 		}
-		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic), route: r, rounds: rounds}
+		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic), route: r, rounds: rounds, dryRun: a.dryRun}
 		s.toldAll, s.toldNone = new(atomic.Bool), new(atomic.Bool)
 		attempt := func() error {
 			s.done, s.checkOffsets = nil, sync.OnceValue(func() error { return s.checkSetsOffsets(ctx, addr) })
 			return move(ctx, s, broker, addr, ids[broker])
 		}
 		err := attempt()
-		if err == nil && !bridge.IsDryRun(ctx) {
+		if err == nil && !a.dryRun {
 			if err := s.moveMarks(ctx, addr); err != nil {
 				a.h.Logger.Warn("the offsets are stored, but if the broker loses messages before them, the next member may skip new ones",
 					"group", group, "broker", broker, "err", err)
@@ -149,7 +148,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 				a.h.Logger.Warn(untold+"; check them, and reset again if needed", "group", group, "broker", broker, "err", err)
 			}
 		}
-		if err == nil && !bridge.IsDryRun(ctx) && s.reachesOneMember(ctx, addr) {
+		if err == nil && !a.dryRun && s.reachesOneMember(ctx, addr) {
 			a.h.Logger.Warn("the group broadcasts, and the broker announces the reset of a queue to only one member; "+
 				"set useServerSideResetOffset=false there", "group", group, "broker", broker)
 		}
@@ -164,6 +163,7 @@ type resetting struct {
 	rounds               *memberRounds
 	group, topic, public string
 	to                   rocketmq.Position
+	dryRun               bool
 	done                 []QueueOffset
 	checkOffsets         func() error // checkSetsOffsets, once
 	toldAll              *atomic.Bool // the broker has said that all members get the reset
@@ -237,7 +237,7 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 	switch {
 	case err != nil:
 		return err
-	case bridge.IsDryRun(ctx):
+	case s.dryRun:
 		return s.plan(ctx, broker, addr, ids)
 	case beforeLog:
 		if err := s.endResets(ctx, addr, ids); err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/view"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -155,7 +154,7 @@ func (s *skipping) byMember(ctx context.Context, m memberState, r wire.QueueRepo
 			result.Note += " The queue continues only when the handler has returned; if it ignores its context, restart the process."
 		}
 	}
-	if bridge.IsDryRun(ctx) {
+	if s.a.dryRun {
 		return result, nil
 	}
 	f, err := s.rt.CallWithin(ctx, max(s.rt.RequestTimeout(), skipTimeout), s.addr, &wire.Command{
@@ -207,7 +206,7 @@ func (s *skipping) byReset(ctx context.Context, owner *memberState) (result Skip
 	if list, _ := s.finished(ctx, at); owner == nil && !list.IsEmpty() { // It only adds a note.
 		result.Note = "Later messages that were finished, or skipped ahead, come again. For a stopped group, --ahead avoids that."
 	}
-	if err := s.checkMovable(ctx); err != nil || bridge.IsDryRun(ctx) {
+	if err := s.checkMovable(ctx); err != nil || s.a.dryRun {
 		return result, err
 	}
 	if err := s.storeDeadLetter(ctx, m); err != nil {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 )
 
@@ -54,7 +53,7 @@ func (s *skipping) ahead(ctx context.Context, conns []Connection) (result SkipRe
 	}
 	result.ID = m.ID
 	result.Note = "Members that use POP, gRPC or another client are delivered the message all the same."
-	if bridge.IsDryRun(ctx) {
+	if s.a.dryRun {
 		return result, nil
 	}
 	if err := s.storeDeadLetter(ctx, m); err != nil {

@@ -16,7 +16,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/errtext"
 	"github.com/gorocketmq/rocketmq/internal/base/tally"
 	"github.com/gorocketmq/rocketmq/internal/client"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -249,7 +248,7 @@ func resend(ctx context.Context, c *call) error {
 	if c.proxied(ctx) {
 		return client.NotThroughProxy("resending dead letters")
 	}
-	return settle(ctx, c, sel, c.admin.ResendSelected, "resend", "Resent", "to")
+	return settle(ctx, c, sel, c.mover().ResendSelected, "resend", "Resent", "to")
 }
 
 func discard(ctx context.Context, c *call) error {
@@ -260,7 +259,7 @@ func discard(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	return settle(ctx, c, sel, c.admin.Discard, "discard", "Discarded", "of")
+	return settle(ctx, c, sel, c.mover().Discard, "discard", "Discarded", "of")
 }
 
 // confirmDiscard shows what a selection takes.
@@ -269,7 +268,7 @@ func confirmDiscard(ctx context.Context, c *call, sel admin.DeadLetterSelection)
 		return client.NotThroughProxy(c.cmd.FullName())
 	}
 	shown := c.startProgress("Counted", "dead letter", 0)
-	letters, err := c.admin.Discard(bridge.DryRun(tally.With(ctx, &shown.done)), c.arg(0), sel)
+	letters, err := c.admin.DryRun().Discard(tally.With(ctx, &shown.done), c.arg(0), sel)
 	shown.stop()
 	if noDeadLetters(err) {
 		return notFoundf("group %s has no dead letters", c.arg(0))
@@ -299,7 +298,7 @@ type settleFunc func(context.Context, string, admin.DeadLetterSelection) ([]admi
 func settle(ctx context.Context, c *call, sel admin.DeadLetterSelection, f settleFunc, verb, past, preposition string) error {
 	group, dryRun := c.arg(0), c.cmd.Bool("dry-run")
 	if dryRun {
-		ctx, past = bridge.DryRun(ctx), "Would "+verb
+		past = "Would " + verb
 	}
 	shown := c.startProgress(past, "dead letter", 0)
 	letters, err := f(tally.With(ctx, &shown.done), group, sel)

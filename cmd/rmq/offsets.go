@@ -11,7 +11,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 )
 
 const moveHelp = `It prints the old offsets, so that you can undo the change. --dry-run prints the
@@ -74,7 +73,7 @@ func resetOffsets(ctx context.Context, c *call) error {
 		return err
 	}
 	return c.moveOffsets(ctx, group, func(ctx context.Context) ([]admin.QueueOffset, error) {
-		return c.admin.ResetOffset(ctx, group, topic, to, queues...)
+		return c.mover().ResetOffset(ctx, group, topic, to, queues...)
 	})
 }
 
@@ -84,9 +83,17 @@ func (c *call) warnOfJava(ctx context.Context, group, topic string) {
 	if !slices.ContainsFunc(conns, func(m admin.Connection) bool { return m.Language == "JAVA" }) {
 		return
 	}
-	if _, err := c.admin.ResetOffset(bridge.DryRun(ctx), group, topic, rocketmq.AtOffset(0)); errors.Is(err, rocketmq.ErrUnsupported) {
+	if _, err := c.admin.DryRun().ResetOffset(ctx, group, topic, rocketmq.AtOffset(0)); errors.Is(err, rocketmq.ErrUnsupported) {
 		c.notef("At these brokers, Java members that run during a reset can lose messages. Stop them first.")
 	}
+}
+
+// mover returns the methods that follow --dry-run.
+func (c *call) mover() admin.Mover {
+	if c.cmd.Bool("dry-run") {
+		return c.admin.DryRun()
+	}
+	return c.admin
 }
 
 // confirmMove is confirm, except in a dry run.
@@ -125,7 +132,7 @@ func skipBacklog(ctx context.Context, c *call) error {
 		return err
 	}
 	return c.moveOffsets(ctx, c.arg(0), func(ctx context.Context) ([]admin.QueueOffset, error) {
-		return c.admin.SkipBacklog(ctx, c.arg(0), c.arg(1))
+		return c.mover().SkipBacklog(ctx, c.arg(0), c.arg(1))
 	})
 }
 
@@ -135,7 +142,7 @@ func cloneOffsets(ctx context.Context, c *call) error {
 		return err
 	}
 	return c.moveOffsets(ctx, to, func(ctx context.Context) ([]admin.QueueOffset, error) {
-		return c.admin.CloneOffset(ctx, from, to, topic)
+		return c.mover().CloneOffset(ctx, from, to, topic)
 	})
 }
 
@@ -161,9 +168,6 @@ func (c *call) moveOffsets(ctx context.Context, group string, move func(context.
 		old[q.Queue] = &q.Offset
 	}
 	dry := c.cmd.Bool("dry-run")
-	if dry {
-		ctx = bridge.DryRun(ctx)
-	}
 	offsets, err := move(ctx)
 	if dry && !noResult(err) {
 		defer c.notef("This was a dry run. Nothing was changed.")

@@ -373,7 +373,7 @@ var notQuestions = strings.Split("rmq send,rmq request,rmq consume,rmq bench,rmq
 	"admin.AddMember,admin.RemoveMember,admin.Promote,admin.Handover,admin.ElectionStatus,admin.Do,admin.Send,admin.ExpectBrokers,admin.ForgetBroker,"+
 	"admin.CreateTopic,admin.UpdateTopic,admin.DeleteTopic,admin.SetGroup,admin.SetGroupAttributes,admin.StartGroup,admin.DeleteGroup,admin.ResetOffset,admin.SkipBacklog,admin.CloneOffset,"+
 	"admin.ChangeProtocol,admin.SkipMessage,admin.SkipAhead,admin.RecheckTransaction,admin.Resend,admin.ResendSelected,admin.Discard,admin.SetBrokerConfig,admin.CreateUser,admin.UpdateUser,admin.SetPassword,"+
-	"admin.DeleteUser,admin.Grant,admin.Revoke", ",")
+	"admin.DeleteUser,admin.Grant,admin.Revoke,admin.DryRun", ",")
 
 func TestOutageTableIsWhole(t *testing.T) {
 	var names []string

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
+	"github.com/gorocketmq/rocketmq/admin"
 )
 
 const skipHelp = `Take the queue and the offset from rmq doctor or rmq lag GROUP. If the group is
@@ -68,11 +68,11 @@ func skipMessage(ctx context.Context, c *call) error {
 			q.Broker = b.Name
 		}
 	}
-	skip := c.admin.SkipMessage
+	skip := admin.Mover.SkipMessage
 	if c.cmd.Bool("ahead") {
-		skip = c.admin.SkipAhead
+		skip = admin.Mover.SkipAhead
 	}
-	r, err := skip(bridge.DryRun(ctx), group, q, offset)
+	r, err := skip(c.admin.DryRun(), ctx, group, q, offset)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func skipMessage(ctx context.Context, c *call) error {
 		if err := c.confirm(ctx, "%s", escape(strings.TrimSuffix(question, "."))); err != nil {
 			return err
 		}
-		if r, err = skip(ctx, group, q, offset); err != nil {
+		if r, err = skip(c.admin, ctx, group, q, offset); err != nil {
 			return err
 		}
 		text = "Skipped %s. It is now a dead letter of %s."

@@ -11,7 +11,6 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/base/timetext"
-	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -78,7 +77,7 @@ func settle(ctx context.Context, v *visit, group string, sel admin.DeadLetterSel
 	case "discard":
 		f, done = v.admin.Discard, "Discarded "
 	case "count":
-		ctx, f, done = bridge.DryRun(ctx), v.admin.Discard, "Nothing was changed. The selection has "
+		f, done = v.admin.DryRun().Discard, "Nothing was changed. The selection has "
 	default:
 		return outcome{}, badInput("%q is not resend, discard or count", v.Param("do"))
 	}
