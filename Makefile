@@ -143,11 +143,6 @@ browser: ## test the web console and the guide to lite topics in CHROMIUM; saves
 	$(GO) test -tags slow -count=1 ./examples/streams -run TestBrowser -chromium "$(CHROMIUM)"
 	$(GO) -C internal/console/browser test -chromium "$(CHROMIUM)" -shots "$(abspath $(SHOTS))"
 
-.PHONY: h2spec
-h2spec: ## check the HTTP/2 server of the gRPC port with h2spec
-	$(GO) -C tools/h2spec build -o $(BIN)/ tool
-	$(GO) -C internal/grpc/h2 test -run TestConformance -h2spec $(BIN)/h2spec
-
 .PHONY: platforms
 platforms: ## run hello and the quick tests of the SDK for 386, and hello for arm64; needs Linux on amd64 and qemu-user
 	GOARCH=386 $(GO) run ./examples/hello

@@ -28,7 +28,6 @@ var (
 		"github.com/panjf2000/ants/v2",
 		"github.com/pierrec/lz4/v4",
 		"go.etcd.io/raft/v3", // only for testbroker
-		"golang.org/x/net",   // likewise
 		"golang.org/x/sync",
 		"golang.org/x/sys",
 		"google.golang.org/protobuf", // for raft and gRPC
@@ -48,9 +47,9 @@ var (
 		"gopkg.in/yaml.v3",
 		"pgregory.net/rapid",
 	}
-	// These are only in the module graph, because only commands and unused packages of x/net
-	// import them. Without an entry in go.mod and go.sum they cannot be in a program.
-	graphModules = []string{"github.com/urfave/cli/v3", "golang.org/x/crypto", "golang.org/x/term", "golang.org/x/text"}
+	// These are only in the module graph, because only commands import them.
+	// Without an entry in go.mod and go.sum they cannot be in a program.
+	graphModules = []string{"github.com/urfave/cli/v3"}
 )
 
 // TestDependenciesOfUsers makes a module that imports every public package and

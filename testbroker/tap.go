@@ -226,8 +226,9 @@ func (c *tapConn) blocked(dir int) <-chan struct{} {
 }
 
 // frozenBuffer is how many bytes a connection to a frozen server accepts before the
-// peer blocks. It stands for the buffers of the operating system.
-const frozenBuffer = 1 << 20
+// peer blocks. It stands for the buffers of the operating system. It is well above the window of the gRPC
+// port: net/http's client holds a mutex while a write blocks, and virtual time stands still for a mutex.
+const frozenBuffer = 2 << 20
 
 // handshake performs the TLS handshake. If the server is frozen, it waits.
 func (c *tapConn) handshake() error {

@@ -33,8 +33,15 @@ const (
 
 // serve checks a call and passes it to the service.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	defer s.calls.Add(-1)
-	if s.calls.Add(1) > maxCalls {
+	// gRPC has neither of the two headers that net/http would add.
+	w.Header()["Content-Length"] = nil
+	w.Header()["Date"] = nil
+	if !s.calls.Enter() {
+		fail(w, statusUnavailable, "the server is stopping")
+		return
+	}
+	defer s.calls.Leave()
+	if s.calls.Inside() > maxCalls {
 		s.log.Warn("too many gRPC calls, rejecting one", "addr", r.RemoteAddr, "limit", maxCalls)
 		fail(w, statusUnavailable, "the server has too many calls; try again later")
 		return
@@ -42,6 +49,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	m := &meter{ResponseWriter: w, ReadCloser: r.Body, socket: r.Context().Value(socketKey{}).(*remoting.Socket)}
 	m.hold(callCost)
 	defer m.end()
+	stop := context.AfterFunc(r.Context(), func() { _ = m.Close() }) // A read does not watch the context.
+	defer stop()
 	if !acceptProtocol(w, r) {
 		return
 	}

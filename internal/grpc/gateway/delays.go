@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/timetext"
-	"github.com/gorocketmq/rocketmq/internal/grpc/h2"
 )
 
 // ParseDelays parses the value of a flag that lists retry delays.
@@ -23,7 +22,7 @@ func ParseDelays(list string) (delays []time.Duration, err error) {
 
 // CheckPoll returns an error unless a long poll of this length fits into a call.
 func CheckPoll(d time.Duration) error {
-	if d < time.Millisecond || d > h2.Timeout/2 {
+	if d < time.Millisecond || d > callTimeout/2 {
 		return errors.New("want a duration from 1ms to 1m")
 	}
 	return nil

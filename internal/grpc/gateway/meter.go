@@ -3,16 +3,16 @@ package gateway
 import (
 	"io"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/gorocketmq/rocketmq/internal/grpc/h2"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
 const (
-	// callCost is the memory of a call without its messages: headers, stack and buffers.
-	callCost = 48 << 10
+	// callCost is the memory of a handler without its messages. It comes on top of streamCost.
+	callCost = 16 << 10
 	// copies is how often the bytes of a message are in memory: encoded, decoded and for the broker.
 	copies = 3
 )
@@ -42,10 +42,18 @@ func (m *meter) Read(b []byte) (int, error) {
 }
 
 // Write implements io.Writer.
-func (m *meter) Write(b []byte) (int, error) {
+func (m *meter) Write(b []byte) (n int, _ error) {
 	m.hold(copies * len(b))
 	defer m.hold(-copies * len(b))
-	return m.ResponseWriter.Write(b)
+	// net/http copies a write into one frame if the client allows that, and keeps the buffer with the connection.
+	for part := range slices.Chunk(b, maxFrame) {
+		written, err := m.ResponseWriter.Write(part)
+		n += written
+		if err != nil {
+			return n, err
+		}
+	}
+	return n, nil
 }
 
 // Flush implements http.Flusher.
@@ -92,7 +100,7 @@ func (e *endlessMeter) Read(b []byte) (n int, err error) {
 		e.left -= int64(n)
 		e.pending += copies * n
 	}
-	e.backlog = h2.Window
+	e.backlog = window
 	e.hold(e.backlog)
 	return n, err
 }
@@ -112,7 +120,7 @@ func (e *endlessMeter) readPrefix(b []byte) (int, error) {
 
 // Write implements io.Writer. It starts the time limit that Flush ends.
 func (e *endlessMeter) Write(b []byte) (int, error) {
-	_ = e.control.SetWriteDeadline(time.Now().Add(h2.Timeout))
+	_ = e.control.SetWriteDeadline(time.Now().Add(callTimeout))
 	return e.meter.Write(b)
 }
 

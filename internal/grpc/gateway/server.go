@@ -10,11 +10,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
-	"github.com/gorocketmq/rocketmq/internal/grpc/h2"
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
@@ -48,26 +47,30 @@ type Server struct {
 	service service
 	sockets net.Listener
 	tasks   *run.Group
-	calls   atomic.Int64
+	calls   *run.Gate // the running handlers
 	unary   *run.Gate // the calls that end by themselves
-	ballast []byte
 }
 
-// ballastSize makes garbage collections rarer. A call allocates several KiB, and the heap of a broker is so
-// small that it would be collected every few hundred calls. The ballast is never touched.
-const ballastSize = 16 << 20
+// Limits of a connection.
+const (
+	maxHeader  = 16 << 10 // of a request
+	maxFrame   = 16 << 10
+	maxStreams = 4096    // each long poll is one
+	window     = 1 << 20 // bytes that a client may send ahead of the handlers
 
-// Listen is like [Serve] for a TCP address. It is for commands, because it lets the heap grow further.
+	callTimeout    = 2 * time.Minute // also for a connection without calls
+	prefaceTimeout = 10 * time.Second
+	stallTimeout   = 30 * time.Second // for a write that makes no progress, and for the response to a ping
+	stopTimeout    = time.Second      // for the last responses when the server stops
+)
+
+// Listen is like [Serve] for a TCP address.
 func Listen(ctx context.Context, addr string, cfg Config) (*Server, error) {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	s, err := Serve(ln, cfg)
-	if err == nil {
-		s.ballast = make([]byte, ballastSize)
-	}
-	return s, err
+	return Serve(ln, cfg)
 }
 
 // Serve accepts clients in the background until [Server.Close]. It owns ln, even if it fails.
@@ -85,28 +88,77 @@ func Serve(ln net.Listener, cfg Config) (*Server, error) {
 func start(ln net.Listener, cfg Config, p service) *Server {
 	s := &Server{
 		addr: ln.Addr().String(), users: cfg.Users, log: cfg.Proxy.Logger, service: p,
-		tasks: run.NewGroup(context.Background()), unary: run.NewGate(),
+		tasks: run.NewGroup(context.Background()), calls: run.NewGate(), unary: run.NewGate(),
 	}
 	s.sockets = remoting.Sockets(ln, remoting.ServerConfig{
 		Logger: s.log, TLS: withHTTP2(cfg.TLS.Accept), TLSOnly: cfg.TLS.Required, Guard: cfg.Guard,
 	})
-	s.tasks.Go(s.accept)
+	s.tasks.Go(s.run)
 	return s
 }
 
 type socketKey struct{}
 
-// accept returns when the listener is closed.
-func (s *Server) accept(ctx context.Context) {
-	server := h2.NewServer(s.tasks, http.HandlerFunc(s.serve), s.log,
-		"Authorization", "Content-Type", "Grpc-Encoding", "Grpc-Timeout", "Origin", "X-Mq-Client-Id", "X-Mq-Date-Time", "X-Mq-Topic-Template")
-	for {
-		socket, err := s.sockets.Accept()
-		if err != nil {
-			return
+// run serves the sockets until ctx ends, which cancels the calls. It returns when all connections and handlers have ended.
+func (s *Server) run(ctx context.Context) {
+	var conns sync.WaitGroup
+	server := s.newHTTPServer()
+	server.BaseContext = func(net.Listener) context.Context { return ctx }
+	server.ConnState = func(_ net.Conn, state http.ConnState) {
+		switch state {
+		case http.StateNew:
+			conns.Add(1)
+		case http.StateClosed:
+			conns.Done()
 		}
-		server.Serve(context.WithValue(ctx, socketKey{}, socket), socket.(*remoting.Socket))
 	}
+	_ = server.Serve(listener{Listener: s.sockets, life: ctx, log: s.log}) // It only fails when the listener is closed.
+
+	<-ctx.Done()
+	_ = server.Shutdown(ctx) // With a context that has ended, it sends GOAWAY and does not poll for the result.
+	late := time.AfterFunc(stopTimeout, func() { _ = server.Close() })
+	defer late.Stop()
+	conns.Wait()
+	s.calls.Shut()
+	_ = s.calls.Wait(context.WithoutCancel(ctx))
+}
+
+func (s *Server) newHTTPServer() *http.Server {
+	var protocols http.Protocols
+	protocols.SetUnencryptedHTTP2(true)
+	return &http.Server{
+		Handler:                      http.HandlerFunc(s.serve),
+		DisableGeneralOptionsHandler: true,
+		Protocols:                    &protocols,
+		MaxHeaderBytes:               maxHeader,
+		ReadHeaderTimeout:            prefaceTimeout,
+		ReadTimeout:                  callTimeout,
+		WriteTimeout:                 callTimeout,
+		IdleTimeout:                  callTimeout,
+		ErrorLog:                     slog.NewLogLogger(failureLog{s.log.Handler()}, slog.LevelWarn),
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams:          maxStreams,
+			MaxReadFrameSize:              maxFrame,
+			MaxReceiveBufferPerConnection: window,
+			MaxReceiveBufferPerStream:     window,
+			SendPingTimeout:               callTimeout,
+			PingTimeout:                   stallTimeout,
+			WriteByteTimeout:              stallTimeout,
+		},
+		ConnContext: func(ctx context.Context, nc net.Conn) context.Context {
+			return context.WithValue(ctx, socketKey{}, nc.(*conn).Socket)
+		},
+	}
+}
+
+// failureLog gives all lines of net/http one message. They contain addresses, and logs limit lines by their message.
+type failureLog struct{ slog.Handler }
+
+// Handle implements slog.Handler.
+func (h failureLog) Handle(ctx context.Context, r slog.Record) error {
+	r.AddAttrs(slog.String("err", r.Message))
+	r.Message = "gRPC connection failed"
+	return h.Handler.Handle(ctx, r)
 }
 
 // withHTTP2 returns a copy of cfg that negotiates HTTP/2, which gRPC clients insist on.

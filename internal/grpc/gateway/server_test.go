@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/gorocketmq/rocketmq/internal/grpc/h2"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
@@ -59,7 +58,7 @@ func TestRejectedHeaders(t *testing.T) {
 		{"Content-Type", "application/grpc+json", "^415"},
 		{"Origin", "https://example.com", "^415"},
 		{"Grpc-Encoding", "gzip", "turn off gRPC compression"},
-		{"X-Huge", strings.Repeat("x", 2*h2.MaxHeader), "header list larger"}, // clients learn the limit; package h2 enforces it
+		{"X-Huge", strings.Repeat("x", 2*maxHeader), "header list larger"}, // clients learn the limit; net/http enforces it
 	} {
 		c := r.client(nil)
 		require.Contains(t, c.hello(), "hello")
@@ -79,7 +78,10 @@ func TestHugeMessages(t *testing.T) {
 
 func TestTooManyCalls(t *testing.T) {
 	r := newRig(t, Config{})
-	r.calls.Add(maxCalls)
+	for range maxCalls {
+		r.calls.Enter()
+		defer r.calls.Leave()
+	}
 	require.Contains(t, r.client(nil).hello(), "too many calls")
 }
 
@@ -122,10 +124,10 @@ func TestStalledCallsEnd(t *testing.T) {
 			_, err := r.client(nil).open(tc.method, body)
 			require.NoError(t, err)
 			_, _ = w.Write(tc.sent)
-			time.Sleep(h2.Timeout - time.Second)
-			require.EqualValues(t, 1, r.calls.Load(), name)
+			time.Sleep(callTimeout - time.Second)
+			require.EqualValues(t, 1, r.calls.Inside(), name)
 			time.Sleep(2 * time.Second)
-			require.Zero(t, r.calls.Load(), name)
+			require.Zero(t, r.calls.Inside(), name)
 		})
 	}
 }

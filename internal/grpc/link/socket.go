@@ -9,13 +9,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/run"
-)
-
-// The parts of HTTP/2 that a socket looks at.
-const (
-	frameHeaderLen = 9
-	frameSettings  = 4
-	frameGoAway    = 7
+	"github.com/gorocketmq/rocketmq/internal/grpc/frames"
 )
 
 var (
@@ -40,13 +34,13 @@ type socket struct {
 	ready    chan struct{} // closed when net/http knows the server's settings
 	lastRead atomic.Int64  // as UnixNano
 
-	frames frameScanner // only Read uses it
+	frames frames.Scanner // only Read uses it
 }
 
 // Read implements net.Conn.
 func (s *socket) Read(b []byte) (int, error) {
 	// net/http asks for more only when it has processed the frames that it has.
-	if s.frames.hasSettings && !run.IsClosed(s.ready) {
+	if s.frames.Complete() > 0 && !run.IsClosed(s.ready) {
 		close(s.ready)
 	}
 	n, err := s.Conn.Read(b)
@@ -57,11 +51,7 @@ func (s *socket) Read(b []byte) (int, error) {
 		s.traffic.bytes.Add(int64(n))
 		run.Kick(s.traffic.active)
 	}
-	goAway, scanErr := s.frames.scan(b[:n])
-	if goAway {
-		s.onGoAway()
-	}
-	err = cmp.Or(scanErr, err)
+	err = cmp.Or(s.scan(b[:n]), err)
 	if err != nil {
 		s.end(err)
 	}
@@ -74,38 +64,15 @@ func (s *socket) Close() error {
 	return nil
 }
 
-// A frameScanner finds the headers of frames in the bytes from a server.
-type frameScanner struct {
-	header      [frameHeaderLen]byte
-	filled      int  // bytes of header
-	payload     int  // bytes until the next header
-	hasSettings bool // the first frame is complete
-}
-
-// scan takes the next bytes, and reports whether a GOAWAY has begun in them.
-func (f *frameScanner) scan(b []byte) (goAway bool, err error) {
-	for len(b) > 0 {
-		if f.filled < frameHeaderLen {
-			n := copy(f.header[f.filled:], b)
-			b = b[n:]
-			f.filled += n
-			if f.filled < frameHeaderLen {
-				break
-			}
-			kind := f.header[3]
-			if !f.hasSettings && kind != frameSettings {
-				return false, errOtherProtocol
-			}
-			goAway = goAway || kind == frameGoAway
-			f.payload = int(f.header[0])<<16 | int(f.header[1])<<8 | int(f.header[2])
+// scan takes the next bytes from the server.
+func (s *socket) scan(b []byte) error {
+	for h := range s.frames.Scan(b) {
+		if s.frames.Complete() == 0 && h.Type != frames.Settings {
+			return errOtherProtocol
 		}
-		n := min(f.payload, len(b))
-		b = b[n:]
-		f.payload -= n
-		if f.payload == 0 {
-			f.filled = 0
-			f.hasSettings = true
+		if h.Type == frames.GoAway {
+			s.onGoAway()
 		}
 	}
-	return goAway, nil
+	return nil
 }
