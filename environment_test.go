@@ -102,9 +102,13 @@ func TestFromEnvironmentConnectsWithTLSAndCredentials(t *testing.T) {
 	t.Setenv("RMQ_TLS_CA", file)
 	require.NoError(t, send())
 
-	// The file is indented, as in YAML, and has the line ends of another system.
-	text := append([]byte("\n"), must(os.ReadFile(file))...)
-	require.NoError(t, os.WriteFile(file, bytes.ReplaceAll(text, []byte("\n"), []byte("\r  ")), 0o600))
+	// The file has a byte order mark, and the line ends of another system.
+	text := append([]byte("\ufeff"), must(os.ReadFile(file))...)
+	require.NoError(t, os.WriteFile(file, bytes.ReplaceAll(text, []byte("\n"), []byte("\r")), 0o600))
 	t.Setenv("RMQ_TLS_CA", file+"\n")
 	require.NoError(t, send())
+
+	require.NoError(t, os.WriteFile(file, bytes.ReplaceAll(text, []byte("\n"), []byte("\n  ")), 0o600))
+	_, err := rocketmq.NewClient(rocketmq.FromEnvironment())
+	require.ErrorContains(t, err, "no certificate in the format PEM", "the file is indented")
 }

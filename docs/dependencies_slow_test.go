@@ -30,6 +30,7 @@ var (
 		"go.etcd.io/raft/v3", // only for testbroker
 		"golang.org/x/sync",
 		"golang.org/x/sys",
+		"golang.org/x/text",
 		"google.golang.org/protobuf", // for raft and gRPC
 	}
 	// These are only in the module graph and in go.sum: Go verifies the tests of
@@ -47,9 +48,9 @@ var (
 		"gopkg.in/yaml.v3",
 		"pgregory.net/rapid",
 	}
-	// These are only in the module graph, because only commands import them.
+	// These are only in the module graph, because only commands and unused packages of x/text import them.
 	// Without an entry in go.mod and go.sum they cannot be in a program.
-	graphModules = []string{"github.com/urfave/cli/v3"}
+	graphModules = []string{"github.com/urfave/cli/v3", "golang.org/x/mod", "golang.org/x/tools"}
 )
 
 // TestDependenciesOfUsers makes a module that imports every public package and

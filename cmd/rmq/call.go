@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/urfave/cli/v3"
 
@@ -130,11 +130,19 @@ func (c *call) input(ctx context.Context) io.ReadCloser {
 	return r
 }
 
+// lines yields the lines of the result of [call.input].
+func (c *call) lines(in io.Reader) iter.Seq2[[]byte, error] {
+	if c.interactive {
+		return textfile.TypedLines(in)
+	}
+	return textfile.Lines(in)
+}
+
 // readLine returns the first line of standard input. It can be called once.
 func (c *call) readLine(ctx context.Context) (string, error) {
 	in := c.input(ctx)
 	defer in.Close()
-	for line, err := range textfile.Lines(in) {
+	for line, err := range c.lines(in) {
 		return string(line), err
 	}
 	return "", nil
@@ -148,7 +156,7 @@ func (c *call) readSecret(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("standard input: %w", err)
 	case secret == "":
 		return "", c.usagef("the first line of standard input is empty; it must have the password")
-	case !utf8.ValidString(secret):
+	case !textfile.Valid(secret):
 		return "", c.usagef("the password is not UTF-8; save it as UTF-8")
 	case secret != strings.TrimSpace(secret): // echo in cmd.exe adds a space, but it may be meant
 		c.notef("The password starts or ends with white space, which is a part of it.")

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/gorocketmq/rocketmq/cmd/internal/shared"
+	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/internal/server/acl"
 	"github.com/gorocketmq/rocketmq/internal/server/conffile"
 	"github.com/gorocketmq/rocketmq/internal/server/servertls"
@@ -66,7 +66,7 @@ func isPath(key string) bool {
 // checkValue returns an error if a value of a known key would be misread. It does not quote secrets.
 func checkValue(e entry) error {
 	if !isPath(e.Key) {
-		if !utf8.ValidString(e.Value) {
+		if !textfile.Valid(e.Value) {
 			return fmt.Errorf("%s is not UTF-8; save the file as UTF-8", e.Key)
 		}
 		return nil
@@ -82,7 +82,7 @@ func checkValue(e entry) error {
 		problem = "the quotes would be a part of the path; remove them"
 	case variable.MatchString(e.Value):
 		problem = "~ and variables are not expanded; write the whole path"
-	case !utf8.ValidString(e.Value):
+	case !textfile.Valid(e.Value):
 		problem = "this is not UTF-8; save the file as UTF-8"
 	}
 	if problem == "" {

@@ -2,7 +2,7 @@
 // save them: as UTF-8 or UTF-16, with byte order marks, and with LF, CRLF or CR at the ends of lines.
 //
 // Bytes of other encodings are passed on, because they do no harm in a comment. Callers must check
-// that the values they use are UTF-8.
+// the values that they use; see [Valid].
 package textfile
 
 import (
@@ -13,6 +13,10 @@ import (
 	"io"
 	"iter"
 	"os"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // MaxSize is the size limit of a file, and of a line in a stream, in bytes.
@@ -23,7 +27,6 @@ const mark = "\ufeff"
 var (
 	errTooLarge = fmt.Errorf("the file is larger than the limit of %d MiB", MaxSize>>20)
 	errTooLong  = fmt.Errorf("a line is longer than the limit of %d MiB", MaxSize>>20)
-	errWide     = errors.New("the text is UTF-32, UTF-16 without a byte order mark, or binary; save it as UTF-8")
 )
 
 // Read returns the text of a file; see [Decode]. Errors name the file.
@@ -50,7 +53,7 @@ func Decode(data []byte) ([]byte, error) {
 		return nil, errTooLarge
 	}
 	text := make([]byte, 0, len(data))
-	for line, err := range scan(bytes.NewReader(data)) {
+	for line, err := range scan(decoded(bytes.NewReader(data))) {
 		if err != nil {
 			return nil, err
 		}
@@ -63,10 +66,19 @@ func Decode(data []byte) ([]byte, error) {
 		}
 	}
 	if before, _, found := bytes.Cut(text, []byte{0}); found {
-		return nil, fmt.Errorf("line %d has a zero byte, so the file is damaged or not text", LineAt(before, len(before)))
+		return nil, fmt.Errorf("line %d has a zero byte, so the file is damaged, or is neither UTF-8 nor UTF-16 with a byte order mark", LineAt(before, len(before)))
 	}
 	return text, nil
 }
+
+// decoded converts r to UTF-8 if it starts with a byte order mark of UTF-16. Damage becomes U+FFFD.
+func decoded(r io.Reader) io.Reader {
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
+}
+
+// Valid reports whether a value is text. It refuses what other encodings and damage leave in a decoded text: bytes
+// that are not UTF-8, U+FFFD and zero bytes.
+func Valid(value string) bool { return !strings.ContainsAny(value, "\ufffd\x00") }
 
 // LineAt returns the number of the line that has a byte of a decoded text, from 1.
 func LineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
@@ -76,7 +88,11 @@ func LineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset],
 //
 // Lines may be data. So unlike in a file they may have zero bytes, and CR alone only ends them in a
 // stream without any LF.
-func Lines(r io.Reader) iter.Seq2[[]byte, error] {
+func Lines(r io.Reader) iter.Seq2[[]byte, error] { return TypedLines(decoded(r)) }
+
+// TypedLines is [Lines] for a terminal, which has no byte order mark. Looking for one takes three bytes, and a
+// user who has typed "y" and Enter would wait for ever.
+func TypedLines(r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		first := true
 		for line, err := range scan(r) {
@@ -99,23 +115,23 @@ func Lines(r io.Reader) iter.Seq2[[]byte, error] {
 	}
 }
 
-// scan yields the decoded text in pieces that end with LF, except for the last one.
+// scan yields a text in pieces that end with LF, except for the last one.
 func scan(r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		lines := bufio.NewScanner(&decoder{in: bufio.NewReader(r)})
+		lines := bufio.NewScanner(r)
 		lines.Buffer(nil, MaxSize+len("\r\n"))
+		searched := 0 // A long line comes in many reads, and searching it again after each would take seconds.
 		lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-			n, _, err := bufio.ScanLines(data, atEOF)
-			if n == 0 {
+			n, _, err := bufio.ScanLines(data[searched:], atEOF)
+			if n == 0 && (!atEOF || len(data) == 0) {
+				searched = len(data)
 				return 0, nil, err
 			}
+			n += searched
+			searched = 0
 			return n, data[:n], err
 		})
-		for first := true; lines.Scan() && lines.Err() == nil; first = false { // after an error the last line is incomplete
-			if first && wide(lines.Bytes()) {
-				yield(nil, errWide)
-				return
-			}
+		for lines.Scan() && lines.Err() == nil { // after an error the last line is incomplete
 			if !yield(lines.Bytes(), nil) {
 				return
 			}
@@ -126,11 +142,6 @@ func scan(r io.Reader) iter.Seq2[[]byte, error] {
 			yield(nil, err)
 		}
 	}
-}
-
-// wide reports whether every other byte at the start of a line is zero.
-func wide(line []byte) bool {
-	return len(line) >= 4 && (line[0]|line[2] == 0 || line[1]|line[3] == 0) || bytes.HasPrefix(line, []byte("\x00\x00\xfe\xff"))
 }
 
 // trimEnd removes LF and any CRs before it. Text that was converted twice has two.

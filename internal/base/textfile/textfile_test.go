@@ -54,20 +54,34 @@ func TestAllFormsGiveTheSameText(t *testing.T) {
 	}
 }
 
-func TestErrorsNameTheCause(t *testing.T) {
+func TestOtherWideEncodingsAreRefused(t *testing.T) {
 	wide := encode(binary.LittleEndian, mark+"a=1\n")
 	for data, want := range map[string]string{
-		wide[2:]:                          "without a byte order mark",
-		encode(binary.BigEndian, "a=1\n"): "without a byte order mark",
-		"\xff\xfe\x00\x00a\x00\x00\x00":   "UTF-32",
-		"\x00\x00\xfe\xff\x00\x00\x00a":   "UTF-32",
-		wide[:len(wide)-1]:                "cut off",
-		wide + "\x3d\xd8":                 "cut off",
-		wide + "b=2\n":                    "another encoding",
+		wide[2:]:                          "nor UTF-16 with a byte order mark",
+		encode(binary.BigEndian, "a=1\n"): "nor UTF-16 with a byte order mark",
+		"\xff\xfe\x00\x00a\x00\x00\x00":   "line 1 has a zero byte",
+		"\x00\x00\xfe\xff\x00\x00\x00a":   "line 1 has a zero byte",
 		"a=1\n" + wide:                    "line 2 has a zero byte",
 	} {
 		_, err := Decode([]byte(data))
 		assert.ErrorContains(t, err, want, "%q", data)
+	}
+}
+
+func TestDamagedValuesAreNotValid(t *testing.T) {
+	wide := encode(binary.LittleEndian, mark+"secret")
+	for data, want := range map[string]bool{
+		wide:                true,
+		"\u4e0a \U0001f600": true,
+		wide[:len(wide)-1]:  false,
+		wide + "\x3d\xd8":   false,
+		wide[2:]:            false,
+		"p\xe4ss":           false,
+		mark + "p\xe4ss":    false,
+	} {
+		lines, err := linesOf(strings.NewReader(data))
+		require.NoError(t, err)
+		assert.Equal(t, want, Valid(lines[0]), "%q", data)
 	}
 }
 
@@ -96,6 +110,16 @@ func TestLinesArriveBeforeAnError(t *testing.T) {
 		require.ErrorIs(t, err, io.ErrClosedPipe)
 		require.Equal(t, []string{"y"}, lines)
 	}
+}
+
+func TestTypedLinesDoNotWaitForMore(t *testing.T) {
+	more := strings.NewReader("more")
+	for line, err := range TypedLines(io.MultiReader(strings.NewReader("y\n"), more)) {
+		require.NoError(t, err)
+		require.Equal(t, "y", string(line))
+		break
+	}
+	require.Equal(t, len("more"), more.Len())
 }
 
 func FuzzDecode(f *testing.F) {

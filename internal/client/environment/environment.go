@@ -2,13 +2,11 @@
 package environment
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
@@ -87,7 +85,7 @@ func (s Settings) TLSConfig(base *tls.Config) (*tls.Config, error) {
 	cfg := cmp.Or(base.Clone(), new(tls.Config))
 	cfg.InsecureSkipVerify = s.SkipsVerification(cfg.InsecureSkipVerify)
 	if s.TLSCA != "" {
-		text, err := readPEM(s.TLSCA)
+		text, err := textfile.Read(s.TLSCA)
 		if err != nil {
 			return nil, fmt.Errorf("RMQ_TLS_CA: %w", err)
 		}
@@ -110,24 +108,11 @@ func (s Settings) certificate(*tls.CertificateRequestInfo) (*tls.Certificate, er
 	if s.TLSCert == "" || s.TLSKey == "" {
 		return nil, errors.New("set both or neither")
 	}
-	certificate, errCertificate := readPEM(s.TLSCert)
-	key, errKey := readPEM(s.TLSKey)
+	certificate, errCertificate := textfile.Read(s.TLSCert)
+	key, errKey := textfile.Read(s.TLSKey)
 	if err := errors.Join(errCertificate, errKey); err != nil {
 		return nil, err
 	}
 	pair, err := tls.X509KeyPair(certificate, key)
 	return &pair, err
-}
-
-// readPEM reads a PEM file, however it was saved. The rest of a bundle with a damaged block is still of use.
-func readPEM(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	if text, err := textfile.Decode(data); err == nil { // package pem also finds blocks between binary data
-		data = text
-	}
-	file, _ := textfile.PEM(bytes.ReplaceAll(data, []byte("\ufeff"), nil)) // a bundle can have a mark for each of its files
-	return file, nil
 }

@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 )
 
 // Format implements acl.PlainFormat. The tests of package acl cover it.
@@ -49,7 +51,7 @@ func (Format) Decode(data []byte, config any) (err error) {
 
 // maskComments replaces what is not UTF-8, which the parser would refuse. That is only allowed in comments.
 func maskComments(data []byte) (masked []byte, err error) {
-	if utf8.Valid(data) {
+	if textfile.Valid(string(data)) {
 		return data, nil
 	}
 	for line := range bytes.Lines(data) {

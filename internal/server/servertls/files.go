@@ -1,6 +1,7 @@
 package servertls
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -87,11 +88,14 @@ func readPEM(path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; a PEM file is needed", err)
 	}
-	file, damaged := textfile.PEM(text)
-	if damaged {
-		return nil, fmt.Errorf("%s has a PEM block that is damaged or cut off", path)
+	skipped := bytes.Count(text, []byte("-----BEGIN "))
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		skipped--
 	}
-	return file, nil
+	if skipped > 0 {
+		return nil, fmt.Errorf("%s has a PEM block that is damaged or cut off, is indented, or does not begin on a line of its own", path)
+	}
+	return text, nil
 }
 
 // KeyPair reads a certificate and its key from PEM files.

@@ -235,14 +235,17 @@ func TestPEMAsEditorsSaveIt(t *testing.T) {
 	require.NoError(t, err)
 	for name, text := range map[string]string{
 		"marks": "\ufeff" + a + "\ufeff" + b, "CR": strings.ReplaceAll(a+b, "\n", "\r"),
-		"indented": strings.ReplaceAll(a+b, "\n", "\n  "), "joined": strings.TrimSpace(a) + b,
 	} {
 		got, err := read(text)
 		require.NoError(t, err, name)
 		require.True(t, want.Equal(got), name)
 	}
-	_, err = read(a + b[:len(b)/2])
-	require.ErrorContains(t, err, "damaged or cut off")
+	for name, text := range map[string]string{
+		"cut off": a + b[:len(b)/2], "indented": a + strings.ReplaceAll("\n"+b, "\n", "\n  "), "joined": strings.TrimSpace(a) + b,
+	} {
+		_, err = read(text)
+		require.ErrorContains(t, err, "damaged or cut off", name)
+	}
 }
 
 func TestProtocolsExcludeOlderVersions(t *testing.T) {

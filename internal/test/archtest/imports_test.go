@@ -63,6 +63,7 @@ var onlyIn = map[string][]string{
 	"golang.org/x/sync/errgroup":           {"examples", "cmd"},
 	"github.com/urfave/cli":                {"cmd/rmq"},
 	"go.yaml.in/yaml":                      {"internal/server/plainyaml"},
+	"golang.org/x/text":                    {"internal/base/textfile"},
 	"connectrpc.com/connect":               {"internal/grpc/proxy", "internal/grpc/link", "internal/test/grpctest"},
 	"testing":                              {"internal/test", "interop", "internal/explore", "testbroker"},
 	"log":                                  {"examples", "cmd"},
