@@ -28,7 +28,7 @@ type Entry struct {
 	Ahead   bool // it is stored, and was passed to [Sender.Ahead] in this run or an earlier one
 	Refused bool // it was passed to [Sender.Refused]
 
-	line  string
+	line  []byte
 	alone bool            // producers refuse it, so it bypasses their checks in a request of its own
 	raw   wire.Properties // all that such a message has
 }
@@ -36,10 +36,10 @@ type Entry struct {
 // Identity recognizes an entry in a later run: by its line, wherever that is by then, or else by its offset.
 func (e *Entry) Identity() uint64 {
 	name := e.line
-	if name == "" {
-		name = fmt.Sprint(e.Broker, " ", e.Queue, " ", e.At)
+	if name == nil {
+		name = fmt.Append(nil, e.Broker, " ", e.Queue, " ", e.At)
 	}
-	sum := sha256.Sum256(data(name))
+	sum := sha256.Sum256(name)
 	return binary.BigEndian.Uint64(sum[:])
 }
 

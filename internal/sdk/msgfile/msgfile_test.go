@@ -3,6 +3,7 @@ package msgfile
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
 	"testing"
@@ -39,17 +40,17 @@ func TestFormat(t *testing.T) {
 	entries, err := readAll("\ufeff\r\n" + line)
 	require.NoError(t, err)
 	m.Topic = "T"
-	require.Equal(t, []*Entry{{Message: *m.Message(), Broker: "b", Queue: 3, At: 2, Sum: entries[0].Sum, line: line[:len(line)-1]}}, entries)
+	require.Equal(t, []*Entry{{Message: *m.Message(), Broker: "b", Queue: 3, At: 2, Sum: entries[0].Sum, line: []byte(line[:len(line)-1])}}, entries)
 }
 
 func TestBadLinesAreNamed(t *testing.T) {
 	for line, want := range map[string]string{
 		`hello`:                              `want a JSON object at column 1, found "hello"; to send each line as a body`,
 		`[{"body":"x"}]`:                     "want a JSON object",
-		`{"body":"x`:                         "ends where a closing quote",
+		`{"body":"x`:                         "ends too early",
 		`{`:                                  "on one line",
 		`{"body":"x"}{"body":"y"}`:           "want the end of the line at column 13",
-		`{"body":"x",}`:                      "want a string",
+		`{"body":"x",}`:                      "invalid JSON at column 12",
 		`{"body":{"a":1}}`:                   `"body": want a string`,
 		`{"body":"x","tag":"a|\u0002"}`:      "separator",
 		`{"body":"x","keys":[""]}`:           "must not be empty",
@@ -60,16 +61,17 @@ func TestBadLinesAreNamed(t *testing.T) {
 		`{"body":"x","bodyBase64":"eA=="}`:        "want either",
 		`{"bodyBase64":"e!"}`:                     "illegal base64",
 		`{"body":"x","body":"y"}`:                 "occurs twice",
-		`{"body":"\ud800"}`:                       "half a character",
-		`{"body":"\x41"}`:                         "an escape of JSON",
+		`{"body":"\ud800"}`:                       "invalid surrogate pair",
+		`{"body":"\x41"}`:                         "column 10: invalid escape sequence",
 		"{\"body\":\"\xe9\"}":                     "not UTF-8",
 		`{"body":"x","sharding_key":"k"}`:         `did you mean "shardingKey"?`,
 		`{"body":"x","tags":"a"}`:                 `did you mean "tag"?`,
 		`{"body":"x","keys":"k"}`:                 "want an array",
 		`{"body":"x","keys":["a b"]}`:             "blanks",
 		`{"body":"x","queue":-1}`:                 "whole number",
+		`{"body":"x","queue":2147483648}`:         "whole number",
 		`{"body":"x","queue":1.5}`:                "whole number",
-		`{"body":"x","other":tru}`:                "a JSON value",
+		`{"body":"x","other":tru}`:                "invalid JSON at column 24",
 		`{"body":"x","properties":{"n":1}}`:       `"properties": want a string`,
 		`{"body":"x","properties":{"DELAY":"1"}}`: "reserved",
 	} {
@@ -78,6 +80,13 @@ func TestBadLinesAreNamed(t *testing.T) {
 		require.ErrorContains(t, err, "line 3: ", line)
 		require.ErrorContains(t, err, want, line)
 	}
+}
+
+func TestLenientLines(t *testing.T) {
+	entries, err := readAll(`{"bodyBase64":"eH\nk=","body":null,"properties":{"a":"1","a":"2"},"x":1,"x":2}`)
+	require.NoError(t, err)
+	require.Equal(t, "xy", string(entries[0].Body))
+	require.Equal(t, map[string]string{"a": "2"}, entries[0].Properties)
 }
 
 // With escapes, the line would be longer than the reader allows.
@@ -131,7 +140,7 @@ func FuzzRead(f *testing.F) {
 			require.Regexp(t, `^line \d+: `, err.Error())
 		}
 		var got, want Entry
-		if got.parse(line) != nil {
+		if got.parse(new(jsontext.Decoder), []byte(line)) != nil {
 			return
 		}
 		var members map[string]json.RawMessage

@@ -3,11 +3,14 @@ package msgfile
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"iter"
+	"math"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -21,14 +24,15 @@ func Read(r io.Reader, topic string) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		var number int64
 		var sum uint32
+		var d jsontext.Decoder
 		for line, err := range textfile.Lines(r) {
 			if number++; err == nil && len(bytes.TrimSpace(line)) == 0 {
 				continue
 			}
 			sum = crc32.Update(sum, crc32.IEEETable, line)
-			e := &Entry{Topic: topic, At: number, Sum: sum, line: string(line)}
+			e := &Entry{Topic: topic, At: number, Sum: sum, line: bytes.Clone(line)}
 			if err == nil {
-				err = e.parse(e.line)
+				err = e.parse(&d, line)
 			}
 			if err == nil {
 				err = e.Prepare()
@@ -44,19 +48,7 @@ func Read(r io.Reader, topic string) iter.Seq2[*Entry, error] {
 	}
 }
 
-// The keys that Read uses, as indexes of usedKeys.
-const (
-	keyBody = iota
-	keyBodyBase64
-	keyTag
-	keyKeys
-	keyShardingKey
-	keyLiteTopic
-	keyProperties
-	keyBroker
-	keyQueue
-)
-
+// usedKeys are the keys that Read uses.
 var usedKeys = [...]string{"body", "bodyBase64", "tag", "keys", "shardingKey", "liteTopic", "properties", "broker", "queue"}
 
 // listedKeys are those that rmq prints besides the keys of an export, in lines that have the first of them.
@@ -68,86 +60,148 @@ var listedKeys = []string{
 // BodyHint is for those whose lines are payloads rather than messages.
 const BodyHint = "to send each line as a body, use rmq send"
 
-// parse sets the fields that a line has. They share its memory.
-func (e *Entry) parse(line string) error {
-	if !utf8.ValidString(line) {
+// parse sets the fields that a line has. It resets d, whose buffers serve all lines.
+func (e *Entry) parse(d *jsontext.Decoder, line []byte) error {
+	if !utf8.Valid(line) {
 		return errors.New(`it is not UTF-8; save the file as UTF-8, and put binary data into "bodyBase64"`)
 	}
-	s := scanner{line: line, rest: line}
-	var seen [len(usedKeys)]bool
-	bodies := 0
-	if s.skipSpace(); strings.IndexAny(s.rest, "{[") != 0 { // an array is rather one of messages
-		s.want("a JSON object")
-		return fmt.Errorf("%w; %s", s.err, BodyHint)
+	// A stored message can have a property twice. The last one counts, here as there.
+	d.Reset(bytes.NewBuffer(line), jsontext.AllowDuplicateNames(true))
+	switch d.PeekKind() {
+	case '{':
+	case '[': // It is rather an array of messages than a body.
+		return unexpected("a JSON object", line, 0)
+	default:
+		return fmt.Errorf("%w; %s", unexpected("a JSON object", line, 0), BodyHint)
 	}
-	s.list('{', '}', "a JSON object", func() {
-		name := s.name()
-		key := slices.Index(usedKeys[:], name)
-		switch {
-		case s.err != nil:
-		case name == "id", name == "topic", name == "offset", name == "storedAt":
-			s.skip()
-		case key < 0:
-			if meant := misspelt(name); meant != "" {
-				s.failf("unknown key %q; did you mean %q?", name, meant)
-			}
-			e.Ignored = append(e.Ignored, name)
-			s.skip()
-		case seen[key]:
-			s.failf("the key %q occurs twice", name)
-		case s.null():
-			seen[key] = true
-		default:
-			if seen[key] = true; key == keyBody || key == keyBodyBase64 {
-				bodies++
-			}
-			if e.parseValue(&s, key); s.err != nil {
-				s.err = fmt.Errorf("%q: %w", name, s.err)
-			}
-		}
-	})
-	if s.skipSpace(); s.rest != "" {
-		s.want("the end of the line")
+	bodies, err := e.parseObject(d)
+	if err != nil {
+		return explain(err, line)
 	}
-	if bodies == 0 {
-		s.failf(`want either "body" or "bodyBase64"; %s`, BodyHint)
-	} else if bodies > 1 {
-		s.failf(`want either "body" or "bodyBase64"`)
+	if end := d.InputOffset(); len(bytes.Trim(line[end:], space)) > 0 {
+		return unexpected("the end of the line", line, end)
+	}
+	switch {
+	case bodies == 0:
+		return fmt.Errorf(`want either "body" or "bodyBase64"; %s`, BodyHint)
+	case bodies > 1:
+		return errors.New(`want either "body" or "bodyBase64"`)
 	}
 	if slices.Contains(e.Ignored, listedKeys[0]) {
 		e.Ignored = slices.DeleteFunc(e.Ignored, func(name string) bool { return slices.Contains(listedKeys, name) })
 	}
-	return s.err
+	return nil
 }
 
-func (e *Entry) parseValue(s *scanner, key int) {
-	switch key {
-	case keyBody:
-		e.Body = data(s.string())
-	case keyBodyBase64:
-		var err error
-		if e.Body, err = base64.StdEncoding.DecodeString(s.string()); err != nil {
-			s.failf("%w", err)
-		}
-	case keyTag:
-		e.Tag = s.string()
-	case keyKeys:
-		s.list('[', ']', "an array of strings", func() { e.Keys = append(e.Keys, s.string()) })
-	case keyShardingKey:
-		e.ShardingKey = s.string()
-	case keyLiteTopic:
-		e.LiteTopic = s.string()
-	case keyProperties:
-		e.Properties = map[string]string{}
-		s.list('{', '}', "an object of strings", func() {
-			name := s.name()
-			e.Properties[name] = s.string() // the last one counts, as in a stored message
-		})
-	case keyBroker:
-		e.Broker = s.string()
-	case keyQueue:
-		e.Queue = s.count()
+// parseObject reads the members one by one, because a struct would neither keep the order of the ignored keys
+// nor allow duplicates only among the properties.
+func (e *Entry) parseObject(d *jsontext.Decoder) (bodies int, _ error) {
+	if _, err := d.ReadToken(); err != nil {
+		return 0, err
 	}
+	var seen [len(usedKeys)]bool
+	for {
+		token, err := d.ReadToken()
+		if err != nil || token.Kind() == '}' {
+			return bodies, err
+		}
+		name := token.String()
+		key := slices.Index(usedKeys[:], name)
+		if key < 0 {
+			if err := e.skip(d, name); err != nil {
+				return 0, err
+			}
+			continue
+		}
+		if seen[key] {
+			return 0, fmt.Errorf("the key %q occurs twice", name)
+		}
+		seen[key] = true
+		if d.PeekKind() != 'n' && (name == "body" || name == "bodyBase64") {
+			bodies++
+		}
+		if err := e.parseValue(d, name); err != nil {
+			return 0, fmt.Errorf("%q: %w", name, err)
+		}
+	}
+}
+
+// skip passes the value of a key that Read does not use.
+func (e *Entry) skip(d *jsontext.Decoder, name string) error {
+	switch name {
+	case "id", "topic", "offset", "storedAt":
+	default:
+		if meant := misspelt(name); meant != "" {
+			return fmt.Errorf("unknown key %q; did you mean %q?", name, meant)
+		}
+		e.Ignored = append(e.Ignored, name)
+	}
+	return d.SkipValue()
+}
+
+func (e *Entry) parseValue(d *jsontext.Decoder, name string) error {
+	if d.PeekKind() == 'n' {
+		return d.SkipValue()
+	}
+	switch name {
+	case "body", "bodyBase64":
+		var text string
+		err := decode(d, &text, "a string")
+		if err != nil || name == "body" {
+			e.Body = []byte(text)
+			return err
+		}
+		e.Body, err = base64.StdEncoding.DecodeString(text) // Unlike package json, it allows wrapped lines.
+		return err
+	case "tag":
+		return decode(d, &e.Tag, "a string")
+	case "keys":
+		return decode(d, &e.Keys, "an array of strings")
+	case "shardingKey":
+		return decode(d, &e.ShardingKey, "a string")
+	case "liteTopic":
+		return decode(d, &e.LiteTopic, "a string")
+	case "properties":
+		return decode(d, &e.Properties, "a string for each name of an object")
+	case "broker":
+		return decode(d, &e.Broker, "a string")
+	default:
+		const queueID = "a whole number from 0 to 2147483647"
+		err := decode(d, &e.Queue, queueID)
+		if err == nil && (e.Queue < 0 || e.Queue > math.MaxInt32) {
+			return errors.New("want " + queueID)
+		}
+		return err
+	}
+}
+
+// decode reads the next value. want describes its type, for users who do not know the types of Go.
+func decode(d *jsontext.Decoder, into any, want string) error {
+	err := json.UnmarshalDecode(d, into)
+	if _, wrongType := errors.AsType[*json.SemanticError](err); wrongType {
+		return errors.New("want " + want)
+	}
+	return err
+}
+
+// space is the white space of JSON.
+const space = " \t\r\n"
+
+// unexpected returns the error for a line in which something else follows an offset.
+func unexpected(want string, line []byte, offset int64) error {
+	rest := bytes.TrimLeft(line[offset:], space)
+	return fmt.Errorf("want %s at column %d, found %.12q", want, 1+utf8.RuneCount(line[:len(line)-len(rest)]), rest)
+}
+
+// explain puts a syntax error into the terms of a line.
+func explain(err error, line []byte) error {
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("it ends too early; each message must be a whole JSON object on one line")
+	}
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return fmt.Errorf("invalid JSON at column %d: %w", 1+utf8.RuneCount(line[:syntax.ByteOffset]), syntax.Err)
+	}
+	return err
 }
 
 // misspelt returns the key that an unknown one probably stands for, or "". Other unknown keys are

@@ -1,8 +1,5 @@
 // Package msgfile writes and reads messages as JSON Lines, and sends what it has read to a topic.
 // The keys are those that rmq prints with -o json; docs/reference/EXPORT.md describes them.
-//
-// It does not use encoding/json, which takes longer for a message than a broker does, and which
-// silently replaces invalid UTF-8.
 package msgfile
 
 import (
@@ -45,7 +42,7 @@ func Append(dst []byte, m *rocketmq.MessageView) []byte {
 	dst = appendProperties(dst, m.Properties)
 	if utf8.Valid(m.Body) {
 		// Escapes can make a body six times as long, and so too long for Read.
-		if line := appendString(append(dst, `,"body":`...), text(m.Body)); len(line)-begin < textfile.MaxSize {
+		if line := appendString(append(dst, `,"body":`...), string(m.Body)); len(line)-begin < textfile.MaxSize {
 			return append(line, "}\n"...)
 		}
 	}
@@ -65,8 +62,8 @@ func appendProperties(dst []byte, p rocketmq.Properties) []byte {
 	return dst
 }
 
-// appendString appends s in quotes. It also escapes the invisible characters that JSON allows,
-// because terminals act on them. Bytes that are not UTF-8 become U+FFFD.
+// appendString appends s in quotes. Unlike jsontext.AppendQuote, it also escapes the invisible characters that JSON
+// allows, because terminals act on them. Bytes that are not UTF-8 become U+FFFD.
 func appendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	for {
@@ -93,6 +90,16 @@ func appendString(dst []byte, s string) []byte {
 			dst = appendUnit(dst, r)
 		}
 	}
+}
+
+// plainPrefix returns the number of bytes at the start of s that are printable ASCII and need no escape.
+func plainPrefix(s string) int {
+	for i := range len(s) {
+		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
+			return i
+		}
+	}
+	return len(s)
 }
 
 func appendUnit(dst []byte, r rune) []byte {
