@@ -50,7 +50,7 @@ var (
 	}
 	// These are only in the module graph, because only commands and unused packages of x/text import them.
 	// Without an entry in go.mod and go.sum they cannot be in a program.
-	graphModules = []string{"github.com/urfave/cli/v3", "golang.org/x/mod", "golang.org/x/tools"}
+	graphModules = []string{"github.com/urfave/cli/v3", "golang.org/x/mod", "golang.org/x/term", "golang.org/x/tools"}
 )
 
 // TestDependenciesOfUsers makes a module that imports every public package and

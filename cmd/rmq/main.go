@@ -8,10 +8,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime"
 	"slices"
 	"syscall"
 	"time"
+
+	"golang.org/x/term"
 
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 )
@@ -45,15 +46,7 @@ func main() {
 	os.Exit(p.run(ctx, rootCommand()))
 }
 
-func isTerminal(f *os.File) bool {
-	info, err := f.Stat()
-	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return false
-	}
-	// The null device is a character device, too. Windows cannot compare devices.
-	null, _ := os.Stat(os.DevNull)
-	return runtime.GOOS == "windows" || !os.SameFile(info, null)
-}
+func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
 // run runs the command line and returns the exit code.
 func (p *process) run(ctx context.Context, root command) int {

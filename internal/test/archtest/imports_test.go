@@ -64,6 +64,7 @@ var onlyIn = map[string][]string{
 	"github.com/urfave/cli":                {"cmd/rmq"},
 	"go.yaml.in/yaml":                      {"internal/server/plainyaml"},
 	"golang.org/x/text":                    {"internal/base/textfile"},
+	"golang.org/x/term":                    {"examples", "cmd"},
 	"connectrpc.com/connect":               {"internal/grpc/proxy", "internal/grpc/link", "internal/test/grpctest"},
 	"testing":                              {"internal/test", "interop", "internal/explore", "testbroker"},
 	"log":                                  {"examples", "cmd"},
