@@ -2,14 +2,13 @@ package send
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/netip"
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -34,25 +33,12 @@ func (p *Pipeline) NewRequest(ctx context.Context) (*Request, error) {
 		return nil, rocketmq.ErrClosed
 	}
 	now := time.Now()
-	q := &Request{p: p, id: correlationID(), began: now, deadline: now.Add(p.cfg.Total)}
+	q := &Request{p: p, id: uuid.NewV4().String(), began: now, deadline: now.Add(p.cfg.Total)}
 	if d, ok := ctx.Deadline(); ok {
 		q.deadline = d
 	}
 	q.expected = p.rt.ExpectReply(q.id)
 	return q, nil
-}
-
-// correlationID returns a random UUID.
-func correlationID() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
-	b[6] = b[6]&0x0f | 0x40
-	b[8] = b[8]&0x3f | 0x80
-	t := hex.AppendEncode(make([]byte, 0, 36), b[:4])
-	for i := 4; i < 10; i += 2 {
-		t = hex.AppendEncode(append(t, '-'), b[i:i+2])
-	}
-	return string(hex.AppendEncode(append(t, '-'), b[10:]))
 }
 
 // Send sends m as the request. Middleware may call it more than once; the first
