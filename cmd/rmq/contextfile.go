@@ -43,11 +43,11 @@ func (p *process) loadContexts() (*contextFile, error) {
 	}
 	if len(bytes.TrimSpace(text)) > 0 {
 		if err := f.decode(text); err != nil {
-			return nil, fmt.Errorf("%s: %w; repair or delete this file", f.path, err)
+			return nil, fmt.Errorf("%s: %.500s; repair or delete this file", f.path, err.Error())
 		}
 	}
 	if f.unknown != nil { // it may be misspelt, or belong to a newer version
-		p.notef("%s: %s is ignored.", f.path, strings.TrimPrefix(f.unknown.Error(), "json: "))
+		p.notef("%s: %.200s is ignored.", f.path, strings.TrimPrefix(f.unknown.Error(), "json: "))
 	}
 	if f.Contexts == nil {
 		f.Contexts = map[string]target{}
@@ -55,7 +55,13 @@ func (p *process) loadContexts() (*contextFile, error) {
 	return f, nil
 }
 
+// maxContextFile has room for thousands of contexts.
+const maxContextFile = 1 << 20
+
 func (f *contextFile) decode(text []byte) error {
+	if len(text) > maxContextFile {
+		return fmt.Errorf("the file is larger than the limit of %d MiB", maxContextFile>>20)
+	}
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		if !utf8.Valid(line) { // package json would silently change it
 			return fmt.Errorf("line %d is not UTF-8", i+1)

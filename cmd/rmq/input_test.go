@@ -54,6 +54,13 @@ func TestContextsAsPeopleWriteThem(t *testing.T) {
 	s.fails(exitFailure, "context show", "line 2")
 	write(strings.Replace(clean, "prod:1", "pr\xf6d:1", 1))
 	s.fails(exitFailure, "context show", "line 2 is not UTF-8")
+	write(clean + strings.Repeat(" ", maxContextFile))
+	s.fails(exitFailure, "context show", "limit of 1 MiB")
+	for want, value := range map[int]string{exitOK: `{"%s": 1}`, exitFailure: `{"contexts": {"%s": 1}}`} {
+		write(strings.Replace(value, "%s", strings.Repeat("x", 10_000), 1))
+		_, note := s.run(want, "context list")
+		require.Less(t, len(note), 1000, "it repeats the input")
+	}
 }
 
 func TestTimesAndDurationsHaveOneSyntax(t *testing.T) {

@@ -46,6 +46,19 @@ func TestConfAsEditorsSaveIt(t *testing.T) {
 	assert.ErrorContains(t, refusal(t, strings.Repeat("#", 16<<20+1)), "16 MiB")
 }
 
+func TestOversizedConfIsRefused(t *testing.T) {
+	for conf, want := range map[string]string{
+		strings.Repeat("\n", 1<<20+1):                  "limit of 1 MiB",
+		strings.Repeat("unknown=1\n", 5001):            "line 5001: the settings have more than the limit of 5000 lines",
+		"namesrvAddr=" + strings.Repeat("\\\n", 5001):  "limit of 5000 lines",
+		"flushDiskType=" + strings.Repeat("x", 16<<10): "line 1: the setting is longer than the limit of 16 KiB",
+	} {
+		err := refusal(t, conf)
+		require.ErrorContains(t, err, want)
+		require.Less(t, len(err.Error()), 1000)
+	}
+}
+
 func TestNearMissOfAGuaranteeStopsTheStart(t *testing.T) {
 	for line, meant := range map[string]string{
 		"aclEnabled=true": "aclEnable", "ACL_ENABLE=yes": "aclEnable", "enableAcl=true": "aclEnable", "\u00a0aclEnable=true": "aclEnable",

@@ -137,7 +137,8 @@ func guess(p conffile.Entry) conffile.Entry {
 			return conffile.Entry{Key: m[1], Value: strings.Trim(m[2], "= ")}
 		}
 	}
-	if i := slices.IndexFunc(known, func(k string) bool { return stem(k) == stem(p.Key) }); i >= 0 {
+	want := stem(p.Key)
+	if i := slices.IndexFunc(known, func(k string) bool { return stem(k) == want }); i >= 0 {
 		return conffile.Entry{Key: known[i], Value: p.Value}
 	}
 	return conffile.Entry{Key: shared.Closest(p.Key, known), Value: p.Value}
@@ -151,7 +152,7 @@ func stem(key string) string {
 		}
 		return unicode.ToLower(r)
 	}, key)
-	if short := strings.NewReplacer("enabled", "", "enable", "").Replace(letters); short != letters {
+	if short := strings.ReplaceAll(strings.ReplaceAll(letters, "enabled", ""), "enable", ""); short != letters {
 		return short + " enable"
 	}
 	return letters

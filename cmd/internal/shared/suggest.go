@@ -9,6 +9,9 @@ import "strings"
 func Closest(word string, known []string) string {
 	best, closest := "", 3
 	for _, k := range known {
+		if len(word) > len(k)+2 {
+			continue // It has too many extra letters, and may be long enough to make distance slow.
+		}
 		d := distance(strings.ToLower(word), strings.ToLower(k))
 		if len(word) >= 6 && strings.HasPrefix(strings.ToLower(k), strings.ToLower(word)) {
 			d = min(d, 2)

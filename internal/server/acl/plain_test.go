@@ -131,6 +131,13 @@ func TestAccountsAsEditorsSaveThem(t *testing.T) {
 	require.ErrorContains(t, err, "second YAML document")
 }
 
+func TestOversizedFileIsRefused(t *testing.T) {
+	e, write := plainEngine(t)
+	write("globalWhiteRemoteAddresses: [" + strings.Repeat("a,", 500_001) + "]")
+	_, err := New(e.settings, "C")
+	require.ErrorContains(t, err, "limit of 500000 lines and commas")
+}
+
 func TestHalfWrittenFileLocksNobodyOut(t *testing.T) {
 	e, write := plainEngine(t)
 	poll := func(times int) (loaded bool) {

@@ -10,6 +10,13 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 )
 
+// Limits of a file. One with all keys of Apache's broker has fewer than 1,000 short lines.
+const (
+	maxSize  = 1 << 20
+	maxLines = 5000     // without comments and empty lines
+	maxEntry = 16 << 10 // bytes; errors and warnings may repeat an entry
+)
+
 // Entry is an entry of a Java properties file.
 type Entry struct {
 	Key, Value string
@@ -43,7 +50,11 @@ func Parse(text string) ([]Entry, error) {
 }
 
 func parse(text string) ([]Entry, error) {
+	if len(text) > maxSize {
+		return nil, fmt.Errorf("the settings are larger than the limit of %d MiB", maxSize>>20)
+	}
 	var out []Entry
+	used := 0 // lines of entries
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		at := i + 1
@@ -56,7 +67,14 @@ func parse(text string) ([]Entry, error) {
 			i++
 			parts = append(parts, trimLine(lines[i]))
 		}
+		used += len(parts)
+		if used > maxLines {
+			return nil, fmt.Errorf("line %d: the settings have more than the limit of %d lines", at, maxLines)
+		}
 		line = strings.Join(parts, "\n")
+		if len(line) > maxEntry {
+			return nil, fmt.Errorf("line %d: the setting is longer than the limit of %d KiB", at, maxEntry>>10)
+		}
 		_, raw := splitProperty(line)
 		if continued(line) {
 			line = line[:len(line)-1]

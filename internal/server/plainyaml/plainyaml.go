@@ -19,6 +19,9 @@ import (
 // Format implements acl.PlainFormat. The tests of package acl cover it.
 type Format struct{}
 
+// maxItems limits the lines and commas of a file. The parser takes about 200 bytes for an item that has two.
+const maxItems = 500_000
+
 var yamlLine = regexp.MustCompile(`line \d+: `)
 
 // Encode returns config as the content of a file.
@@ -27,6 +30,9 @@ func (Format) Encode(config any) ([]byte, error) { return yaml.Marshal(config) }
 // Decode reads the only document of data into config. Its errors give positions and no values: a line
 // with the wrong indentation can make a secret a part of any other value.
 func (Format) Decode(data []byte, config any) (err error) {
+	if bytes.Count(data, []byte("\n"))+bytes.Count(data, []byte(",")) > maxItems {
+		return fmt.Errorf("the file has more than the limit of %d lines and commas", maxItems)
+	}
 	if data, err = maskComments(data); err != nil {
 		return err
 	}
