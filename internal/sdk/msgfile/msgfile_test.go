@@ -82,6 +82,25 @@ func TestBadLinesAreNamed(t *testing.T) {
 	}
 }
 
+func TestOversizedLinesAreRefused(t *testing.T) {
+	for members, want := range map[string]string{
+		strings.Repeat(`"x":1,`, maxIgnored+1):                    "limit of 1000 unknown keys",
+		`"keys":[` + strings.Repeat(`"a",`, maxValue/4) + `"a"],`: "limit of 1 MiB",
+		`"t` + strings.Repeat("_", 10_000) + `ag":"a",`:           `did you mean "tag"?`,
+	} {
+		_, err := readAll("{" + members + `"body":"x"}`)
+		require.ErrorContains(t, err, want)
+		require.Less(t, len(err.Error()), 200)
+	}
+}
+
+// A round must not hold thousands of long lines because their bodies are short.
+func TestIgnoredValuesCountInARound(t *testing.T) {
+	entries, err := readAll(`{"body":"x","other":"` + strings.Repeat("x", 10_000) + `"}`)
+	require.NoError(t, err)
+	require.Greater(t, entries[0].size(), 10_000)
+}
+
 func TestLenientLines(t *testing.T) {
 	entries, err := readAll(`{"bodyBase64":"eH\nk=","body":null,"properties":{"a":"1","a":"2"},"x":1,"x":2}`)
 	require.NoError(t, err)

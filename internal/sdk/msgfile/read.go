@@ -15,6 +15,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 )
 
@@ -57,16 +58,24 @@ var listedKeys = []string{
 	"resent", "discarded", "reason", "error", "partial", "failedBrokers",
 }
 
+// Limits of a line, beside its length. Short JSON values take many times their size in memory.
+const (
+	maxIgnored = 1000    // keys
+	maxValue   = 1 << 20 // bytes of a used value other than the body; brokers store 32 KiB
+)
+
 // BodyHint is for those whose lines are payloads rather than messages.
 const BodyHint = "to send each line as a body, use rmq send"
+
+// duplicateNames is needed because a stored message can have a property twice. The last one counts, here as there.
+var duplicateNames = jsontext.AllowDuplicateNames(true)
 
 // parse sets the fields that a line has. It resets d, whose buffers serve all lines.
 func (e *Entry) parse(d *jsontext.Decoder, line []byte) error {
 	if !utf8.Valid(line) {
 		return errors.New(`it is not UTF-8; save the file as UTF-8, and put binary data into "bodyBase64"`)
 	}
-	// A stored message can have a property twice. The last one counts, here as there.
-	d.Reset(bytes.NewBuffer(line), jsontext.AllowDuplicateNames(true))
+	d.Reset(bytes.NewBuffer(line), duplicateNames)
 	switch d.PeekKind() {
 	case '{':
 	case '[': // It is rather an array of messages than a body.
@@ -132,7 +141,10 @@ func (e *Entry) skip(d *jsontext.Decoder, name string) error {
 	case "id", "topic", "offset", "storedAt":
 	default:
 		if meant := misspelt(name); meant != "" {
-			return fmt.Errorf("unknown key %q; did you mean %q?", name, meant)
+			return fmt.Errorf("unknown key %.64q; did you mean %q?", name, meant)
+		}
+		if len(e.Ignored) == maxIgnored {
+			return fmt.Errorf("it has more than the limit of %d unknown keys", maxIgnored)
 		}
 		e.Ignored = append(e.Ignored, name)
 	}
@@ -143,31 +155,33 @@ func (e *Entry) parseValue(d *jsontext.Decoder, name string) error {
 	if d.PeekKind() == 'n' {
 		return d.SkipValue()
 	}
-	switch name {
-	case "body", "bodyBase64":
-		var text string
-		err := decode(d, &text, "a string")
-		if err != nil || name == "body" {
-			e.Body = []byte(text)
-			return err
-		}
-		e.Body, err = base64.StdEncoding.DecodeString(text) // Unlike package json, it allows wrapped lines.
+	value, err := d.ReadValue()
+	if err != nil {
 		return err
+	}
+	if name == "body" || name == "bodyBase64" {
+		e.Body, err = parseBody(value, name == "bodyBase64")
+		return err
+	}
+	if len(value) > maxValue {
+		return fmt.Errorf("%w: the value is longer than the limit of %d MiB", rocketmq.ErrTooLarge, maxValue>>20)
+	}
+	switch name {
 	case "tag":
-		return decode(d, &e.Tag, "a string")
+		return decode(value, &e.Tag, "a string")
 	case "keys":
-		return decode(d, &e.Keys, "an array of strings")
+		return decode(value, &e.Keys, "an array of strings")
 	case "shardingKey":
-		return decode(d, &e.ShardingKey, "a string")
+		return decode(value, &e.ShardingKey, "a string")
 	case "liteTopic":
-		return decode(d, &e.LiteTopic, "a string")
+		return decode(value, &e.LiteTopic, "a string")
 	case "properties":
-		return decode(d, &e.Properties, "a string for each name of an object")
+		return decode(value, &e.Properties, "a string for each name of an object")
 	case "broker":
-		return decode(d, &e.Broker, "a string")
+		return decode(value, &e.Broker, "a string")
 	default:
 		const queueID = "a whole number from 0 to 2147483647"
-		err := decode(d, &e.Queue, queueID)
+		err := decode(value, &e.Queue, queueID)
 		if err == nil && (e.Queue < 0 || e.Queue > math.MaxInt32) {
 			return errors.New("want " + queueID)
 		}
@@ -175,9 +189,20 @@ func (e *Entry) parseValue(d *jsontext.Decoder, name string) error {
 	}
 }
 
-// decode reads the next value. want describes its type, for users who do not know the types of Go.
-func decode(d *jsontext.Decoder, into any, want string) error {
-	err := json.UnmarshalDecode(d, into)
+func parseBody(value jsontext.Value, encoded bool) ([]byte, error) {
+	if value.Kind() != '"' {
+		return nil, errors.New("want a string")
+	}
+	text, err := jsontext.AppendUnquote(nil, value)
+	if err != nil || !encoded {
+		return text, err
+	}
+	return base64.StdEncoding.AppendDecode(nil, text) // Unlike package json, it allows wrapped lines.
+}
+
+// decode converts a value. want describes its type, for users who do not know the types of Go.
+func decode(value jsontext.Value, into any, want string) error {
+	err := json.Unmarshal(value, into, duplicateNames)
 	if _, wrongType := errors.AsType[*json.SemanticError](err); wrongType {
 		return errors.New("want " + want)
 	}

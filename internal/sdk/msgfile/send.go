@@ -98,6 +98,7 @@ func (s *Sender) Send(ctx context.Context, entries iter.Seq2[*Entry, error]) err
 	return cmp.Or(<-previous, readErr)
 }
 
+// size is what an entry counts in a round. An entry keeps its line, which ignored keys can make far longer than the message.
 func (e *Entry) size() int {
 	n := len(e.Body) + len(e.Tag) + len(e.ShardingKey)
 	if e.Verbatim != nil {
@@ -109,7 +110,7 @@ func (e *Entry) size() int {
 	for name, value := range e.Properties {
 		n += len(name) + len(value)
 	}
-	return n
+	return max(n, len(e.line))
 }
 
 // share is the part of a round for one queue.
