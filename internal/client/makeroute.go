@@ -3,8 +3,6 @@ package client
 import (
 	"cmp"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -52,7 +50,7 @@ func makeRoute(topic string, d *wire.RouteData) *Route {
 		}
 	}
 	if d.OrderTopicConf != "" {
-		rt.Publish = orderQueues(rt, d.OrderTopicConf)
+		rt.Publish = orderQueues(rt, d)
 	} else {
 		slices.SortFunc(rt.Publish, compareQueues)
 	}
@@ -123,14 +121,10 @@ func appendQueues(dst []Queue, topic, broker string, n int) []Queue {
 // topics whatever brokers are up. They stay in the order of the configuration, as
 // in Java: sharding keys go by their place. A queue whose broker has no master
 // cannot be sent to; it stays in the list so that keys keep their queue.
-func orderQueues(rt *Route, conf string) []Queue {
+func orderQueues(rt *Route, d *wire.RouteData) []Queue {
 	var qs []Queue
-	for part := range strings.SplitSeq(conf, ";") {
-		broker, count, ok := strings.Cut(strings.TrimSpace(part), ":")
-		n, err := strconv.Atoi(count)
-		if ok && err == nil && n > 0 {
-			qs = appendQueues(qs, rt.Topic, broker, n)
-		}
+	for broker, n := range d.OrderQueues() {
+		qs = appendQueues(qs, rt.Topic, broker, n)
 	}
 	return qs
 }

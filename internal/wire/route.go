@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"iter"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -135,23 +137,87 @@ func (w *jsonWriter) addrs(m map[int64]string) {
 	w.close('}')
 }
 
-// DecodeRouteData reads either form.
+// Limits of a route. Its readers make a list of all queues, and a few bytes can stand for thousands of them.
+const (
+	maxRouteSize    = 4 << 20
+	maxRouteBrokers = 10_000
+	maxRouteQueues  = 1 << 20
+)
+
+// DecodeRouteData reads either form. It refuses a route of more than 4 MiB, 10,000 brokers or 1,048,576 queues.
 func DecodeRouteData(b []byte) (RouteData, error) {
 	r := jsonReader{b: b}
+	if len(b) > maxRouteSize {
+		r.fail("it is larger than the limit of 4 MiB")
+	}
 	var d RouteData
+	checkBrokers := func() {
+		if max(len(d.Queues), len(d.Brokers), len(d.Static)) > maxRouteBrokers {
+			r.fail("it has more than the limit of 10000 brokers")
+		}
+	}
 	r.object(func(k jsonKey) {
 		switch string(k.text) {
 		case "orderTopicConf":
 			d.OrderTopicConf = r.text()
 		case "queueDatas":
-			r.array(func() { d.Queues = append(d.Queues, r.queueData()) })
+			r.array(func() {
+				d.Queues = append(d.Queues, r.queueData())
+				checkBrokers()
+			})
 		case "brokerDatas":
-			r.array(func() { d.Brokers = append(d.Brokers, r.broker()) })
+			r.array(func() {
+				d.Brokers = append(d.Brokers, r.broker())
+				checkBrokers()
+			})
 		case "topicQueueMappingByBroker":
-			r.object(func(jsonKey) { d.Static = append(d.Static, r.mapping()) })
+			r.object(func(jsonKey) {
+				d.Static = append(d.Static, r.mapping())
+				checkBrokers()
+			})
 		}
 	})
-	return d, r.finish("route")
+	if d.countQueues() > maxRouteQueues {
+		r.fail("it has more than the limit of 1048576 queues")
+	}
+	if err := r.finish("route"); err != nil {
+		return RouteData{}, err
+	}
+	return d, nil
+}
+
+// countQueues returns the largest number of queues that one of the three lists of a route stands for.
+func (d *RouteData) countQueues() int64 {
+	var listed, ordered, static int64
+	for _, q := range d.Queues {
+		listed += int64(max(q.ReadQueues, q.WriteQueues, 0))
+	}
+	for _, n := range d.OrderQueues() {
+		ordered += int64(min(n, math.MaxInt32))
+	}
+	totals := map[string]int32{} // Each broker of a scope repeats the total.
+	for _, m := range d.Static {
+		totals[m.Scope] = max(totals[m.Scope], m.Total)
+	}
+	for _, n := range totals {
+		static += int64(n)
+	}
+	return max(listed, ordered, static)
+}
+
+// OrderQueues yields the brokers of OrderTopicConf in their order, with their numbers of queues. It skips malformed parts.
+func (d *RouteData) OrderQueues() iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		for part := range strings.SplitSeq(d.OrderTopicConf, ";") {
+			broker, count, ok := strings.Cut(strings.TrimSpace(part), ":")
+			if !ok {
+				continue
+			}
+			if n, err := strconv.Atoi(count); err == nil && n > 0 && !yield(broker, n) {
+				return
+			}
+		}
+	}
 }
 
 func (r *jsonReader) mapping() (m QueueMapping) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
@@ -19,6 +20,11 @@ import (
 
 // clientVersion is that of the official clients whose behaviour proxies may assume.
 const clientVersion = "5.1.0"
+
+// maxFields limits a response. A route has the most, about ten for each queue.
+const maxFields = 1 << 20
+
+var codec = pb.Codec{MaxFields: func(proto.Message) int { return maxFields }}
 
 // A method is a call of the service.
 type method[Q, R any] struct {
@@ -65,7 +71,7 @@ func (m *method[Q, R]) bind(l *link, name string) {
 	host := strings.ReplaceAll(l.cfg.Addr, "%", "%25") // the zone of an IPv6 address
 	m.name = name
 	m.Client = connect.NewClient[Q, R](l, scheme+host+"/apache.rocketmq.v2.MessagingService/"+name,
-		connect.WithGRPC(), connect.WithReadMaxBytes(l.cfg.MaxFrame), connect.WithAcceptCompression("gzip", nil, nil))
+		connect.WithGRPC(), connect.WithCodec(codec), connect.WithReadMaxBytes(l.cfg.MaxFrame), connect.WithAcceptCompression("gzip", nil, nil))
 }
 
 // response is the answer to a unary call.

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +10,11 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
+
+func TestOversizedRouteIsRefused(t *testing.T) {
+	emptyQueues := bytes.Repeat([]byte("\x12\x00"), maxFields+1)
+	require.ErrorContains(t, codec.Unmarshal(emptyQueues, new(pb.QueryRouteResponse)), "too many fields")
+}
 
 func TestParseReceipt(t *testing.T) {
 	const inner = "5 1700000000000 30000 2 0 broker-a 3 7"

@@ -42,7 +42,7 @@ func FuzzMessage(f *testing.F) {
 	f.Add([]byte("\x12\x06\x0a\x01k\x12\x01v\x1a\x03\x1a\x01A\x22\x01x"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var in pb.Message
-		if (codec{}).Unmarshal(b, &in) != nil {
+		if codec.Unmarshal(b, &in) != nil {
 			return
 		}
 		o, err := newOutgoing(&in, false)

@@ -125,7 +125,7 @@ func (p *Proxy) addMethods() {
 }
 
 func handlerOptions() connect.HandlerOption {
-	return connect.WithHandlerOptions(connect.WithCodec(codec{}), connect.WithReadMaxBytes(wire.DefaultMaxFrame), connect.WithCompression("gzip", nil, nil))
+	return connect.WithHandlerOptions(connect.WithCodec(codec), connect.WithReadMaxBytes(wire.DefaultMaxFrame), connect.WithCompression("gzip", nil, nil))
 }
 
 // unary adds a method that fills in a response. Its error becomes the status of that response.
