@@ -94,10 +94,13 @@ func (e *BrokerError) Error() string {
 	}
 	fmt.Fprintf(&b, ": %s (%d)", e.Code, int32(e.Code))
 	if e.Remark != "" {
-		b.WriteString(": " + withoutLink(e.Remark))
+		fmt.Fprintf(&b, ": %.*s", maxRemark, withoutLink(e.Remark))
 	}
 	return b.String()
 }
+
+// maxRemark is how many characters of a remark the text of an error has. Servers repeat input of any length.
+const maxRemark = 4096
 
 // withoutLink removes the link to a general FAQ that Apache's servers append to many
 // remarks, on a line of its own.

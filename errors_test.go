@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,6 +22,11 @@ func allSentinels() []error {
 		ErrInvalidOption, ErrInvalidMessage, ErrTooLarge, ErrClosed, ErrNameServer, ErrTopicNotFound, ErrNoQueue, ErrNoPermission,
 		ErrUnauthorized, ErrBusy, ErrUnavailable, ErrConnection, ErrTimeout, ErrNotDurable, ErrOffset, ErrRevoked, ErrNotFound, ErrUnsupported,
 	}
+}
+
+func TestLongRemarksAreCut(t *testing.T) {
+	err := &BrokerError{Op: "SEND_MESSAGE", Code: CodeSystemError, Remark: strings.Repeat("x", 1<<20)}
+	require.Less(t, len(err.Error()), maxRemark+100)
 }
 
 func TestBrokerErrorMeans(t *testing.T) {
