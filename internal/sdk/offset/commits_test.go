@@ -12,12 +12,13 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // A commit that a reset has voided is not sent, so the commit of the reset has no response to wait for.
 func TestVoidedCommitDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), testbroker.GroupMaxRetries("G", 16))
+		b := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "G"}}}))
 		rt := bridge.Of(b.Client(t)).Runtime
 		route, err := rt.Route(t.Context(), "T")
 		require.NoError(t, err)
