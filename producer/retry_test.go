@@ -25,9 +25,10 @@ func TestFirstNameServerIsABlackHole(t *testing.T) {
 		c.broker("b1:0")
 		hole := c.serve("hole:9876")
 		hole.on(wire.ReqGetRouteInfoByTopic, func(q *remoting.Request) { q.Drop() })
-		// The client starts with a random name server. Repeat until it was the one that
+		// The clock decides with which name server a client starts. Repeat until it was the one that
 		// does not answer.
 		for hole.count(wire.ReqGetRouteInfoByTopic) == 0 {
+			time.Sleep(time.Millisecond)
 			p, err := producer.New(c.client(rocketmq.WithNameServers("hole:9876")))
 			require.NoError(t, err)
 			start := time.Now()

@@ -37,7 +37,7 @@ func RoundRobin() QueueSelector { return Hash() }
 // Random chooses a random queue. It skips the broker to avoid if there are others.
 // A sharding key decides as with [Hash].
 func Random() QueueSelector {
-	var random chance.Sequence
+	random := chance.New()
 	return &hash{index: wire.HashIndex, turn: func(string) int { return random.N(1 << 30) }}
 }
 
@@ -147,7 +147,7 @@ func (t *turns) next(topic string) int {
 	c, ok := t.m.Load(topic)
 	if !ok {
 		first := new(atomic.Uint32)
-		first.Store(chance.N[uint32](1 << 20))
+		first.Store(chance.New().Uint32N(1 << 20))
 		c, _ = t.m.LoadOrStore(topic, first)
 	}
 	return int((c.(*atomic.Uint32).Add(1) - 1) & (1<<30 - 1))

@@ -29,7 +29,7 @@ type nameServers struct {
 func (s *nameServers) init(addrs []string) {
 	s.addrs = slices.Clone(addrs)
 	if len(addrs) > 0 {
-		s.prefer = addrs[chance.N(len(addrs))] // not every client the same one
+		s.prefer = addrs[chance.New().N(len(addrs))] // not every client the same one
 	}
 }
 

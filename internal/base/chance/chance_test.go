@@ -1,9 +1,9 @@
 package chance_test
 
 import (
-	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -13,28 +13,35 @@ import (
 
 func TestMain(m *testing.M) { leak.Main(m) }
 
-func draw() (single, sequence []int) {
-	var s chance.Sequence
-	for range 100 {
-		single, sequence = append(single, chance.N(4)), append(sequence, s.N(4))
+func TestChoicesRepeatInVirtualTime(t *testing.T) {
+	var runs [2][]int
+	for i := range runs {
+		synctest.Test(t, func(*testing.T) { runs[i] = chance.New().Perm(100) })
 	}
-	return single, sequence
+	require.Equal(t, runs[0], runs[1])
 }
 
-func TestChoicesAreRandom(t *testing.T) {
-	single1, sequence1 := draw()
-	single2, sequence2 := draw()
-	require.NotEqual(t, single1, single2)
-	require.NotEqual(t, sequence1, sequence2)
-}
-
-func TestChoicesRepeatInABubble(t *testing.T) {
+func TestChoicesAreSpread(t *testing.T) {
+	const choices, each = 8, 1000
+	requireSpread := func(t *testing.T, choose func() int) {
+		var counts [choices]int
+		for range choices * each {
+			counts[choose()]++
+		}
+		for _, n := range counts {
+			require.InDelta(t, each, n, each/5, "%v", counts)
+		}
+	}
 	synctest.Test(t, func(t *testing.T) {
-		single, first := draw()
-		_, second := draw()
-		require.Equal(t, slices.Repeat([]int{2}, 100), single)
-		require.Equal(t, first, second)
-		require.ElementsMatch(t, []int{0, 1, 2, 3, 4}, new(chance.Sequence).Perm(5))
-		require.Subset(t, first, []int{0, 1, 2, 3})
+		random := chance.New()
+		requireSpread(t, func() int { return random.N(choices) })
+
+		// The clocks of some systems only count microseconds or milliseconds.
+		for _, tick := range []time.Duration{time.Nanosecond, time.Microsecond, time.Millisecond} {
+			requireSpread(t, func() int {
+				time.Sleep(tick)
+				return chance.New().N(choices)
+			})
+		}
 	})
 }

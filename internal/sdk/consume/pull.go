@@ -3,10 +3,10 @@ package consume
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
-	"github.com/gorocketmq/rocketmq/internal/base/chance"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/client"
@@ -417,7 +417,7 @@ func (p *puller) backOff(err error) {
 	case errors.Is(err, remoting.ErrBusy), refused && refusal.Code == rocketmq.CodeFlowControl:
 		pause = flowControlDelay
 	case timeout && q.topic.proxied():
-		pause = chance.N(pause) // or the answers to several queues would come together again
+		pause = rand.N(pause) // or the answers to several queues would come together again
 	case refused && !s.replica && time.Since(q.changedAt) < settleTime:
 		pause, failures = settleDelay, 0
 	}

@@ -516,7 +516,7 @@ var errNoTimeLeft = fmt.Errorf("%w: no time left for another attempt", rocketmq.
 
 // jitter returns d plus a random part of up to half of it, so that senders do not retry in
 // step.
-func jitter(d time.Duration) time.Duration { return d + chance.N(d/2+1) }
+func jitter(d time.Duration) time.Duration { return d + chance.New().N(d/2+1) }
 
 // contextError returns the error for a wait that ended with ctx: ErrTimeout for a
 // deadline, otherwise the cause.

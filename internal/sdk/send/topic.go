@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -32,7 +33,7 @@ type topic struct {
 	sharing  sync.Map // *sharing by *broker; it outlasts tables
 	warnings warnings
 
-	random         chance.Sequence
+	random         *rand.Rand
 	selectorVaries atomic.Bool // it has chosen two queues for one message; see BrokerOf
 }
 
@@ -127,8 +128,8 @@ func (t *topics) find(name string) *topic {
 }
 
 func (t *topics) add(name, wireName string) *topic {
-	x := &topic{wire: wireName, bytes: []byte(wireName)}
-	x.turn.Store(chance.N[uint32](1 << 16)) // producers begin with different queues
+	x := &topic{wire: wireName, bytes: []byte(wireName), random: chance.New()}
+	x.turn.Store(x.random.Uint32N(1 << 16)) // producers begin with different queues
 	v, _ := t.m.LoadOrStore(name, x)
 	return v.(*topic)
 }
