@@ -7,7 +7,6 @@ package event
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,7 +19,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
-	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
 // NoTag is the Tag of events whose messages have none, as Spring's RocketMQTemplate sends them by default.
@@ -167,35 +165,9 @@ func (e Type[T]) Send(ctx context.Context, p *producer.Producer, v *T) (rocketmq
 	return p.Send(ctx, m)
 }
 
-// Add adds an event to the outbox with [sqlmq.Store.Add]. For pgx, use the function [Add].
-func (e Type[T]) Add(ctx context.Context, store *sqlmq.Store, tx sqlmq.Execer, v *T) error {
-	m, err := e.Message(v)
-	if err != nil {
-		return err
-	}
-	return store.Add(ctx, tx, m)
-}
-
-// Schedule sets or replaces the timer of this type with a key, with [sqlmq.Store.Schedule]. The type must have no Delay.
-// For pgx, use the function [Schedule].
-func (e Type[T]) Schedule(ctx context.Context, store *sqlmq.Store, tx sqlmq.Execer, key string, when rocketmq.Delay, v *T) error {
-	return Schedule(ctx, store, tx, e, key, when, v)
-}
-
-// Cancel cancels the timer of this type with a key, with [sqlmq.Store.Cancel]. For pgx, use the function [Cancel].
-func (e Type[T]) Cancel(ctx context.Context, store *sqlmq.Store, tx sqlmq.Execer, key string) (inTime bool, err error) {
-	return Cancel(ctx, store, tx, e, key)
-}
-
 // Handle returns a route that passes these events to f. A body that cannot be decoded fails as with [consumer.Typed].
 func (e Type[T]) Handle(f func(ctx context.Context, v *T, m *rocketmq.MessageView) error) Route {
 	return e.Route(e.typed(f))
-}
-
-// HandleOnce is like [Type.Handle], but calls f in a transaction of the inbox, so that duplicates have no effect.
-// For pgx, use [Once].
-func (e Type[T]) HandleOnce(in *sqlmq.Inbox, f func(ctx context.Context, tx *sql.Tx, v *T, m *rocketmq.MessageView) error) Route {
-	return Once(in, e, f)
 }
 
 // Ignore returns a route that skips these events.

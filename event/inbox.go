@@ -2,7 +2,6 @@ package event
 
 import (
 	"context"
-	"fmt"
 	"reflect"
 
 	"github.com/gorocketmq/rocketmq"
@@ -15,40 +14,8 @@ type Inbox[Tx any] interface {
 	Batch(f func(ctx context.Context, tx Tx, msgs []*rocketmq.MessageView) error) consumer.Handler
 }
 
-// Add is [Type.Add] for any kind of transaction. store is a *pgxmq.Store, for example.
-func Add[T, Tx any](ctx context.Context, store interface {
-	Add(ctx context.Context, tx Tx, msgs ...*rocketmq.Message) error
-}, tx Tx, e Type[T], v *T) error {
-	m, err := e.Message(v)
-	if err != nil {
-		return err
-	}
-	return store.Add(ctx, tx, m)
-}
-
-// Schedule is [Type.Schedule] for any kind of transaction.
-func Schedule[T, Tx any](ctx context.Context, store interface {
-	Schedule(ctx context.Context, tx Tx, key string, when rocketmq.Delay, m *rocketmq.Message) error
-}, tx Tx, e Type[T], key string, when rocketmq.Delay, v *T) error {
-	m, err := e.Message(v)
-	if err != nil {
-		return err
-	}
-	return store.Schedule(ctx, tx, key, when, m)
-}
-
-// Cancel is [Type.Cancel] for any kind of transaction.
-func Cancel[T, Tx any](ctx context.Context, store interface {
-	Cancel(ctx context.Context, tx Tx, topic, tag, key string) (bool, error)
-}, tx Tx, e Type[T], key string) (inTime bool, err error) {
-	if err := e.checkSendable(); err != nil {
-		return false, fmt.Errorf("%w: %s: %w", rocketmq.ErrInvalidMessage, nameOf(e.Topic, e.Tag), err)
-	}
-	return store.Cancel(ctx, tx, e.Topic, messageTag(e.Tag), key)
-}
-
-// Once is [Type.HandleOnce] for any kind of transaction.
-func Once[T, Tx any](in Inbox[Tx], e Type[T], f func(ctx context.Context, tx Tx, v *T, m *rocketmq.MessageView) error) Route {
+// HandleOnce is like [Type.Handle], but calls f in a transaction of the inbox, so that duplicates have no effect.
+func (e Type[T]) HandleOnce[Tx any](in Inbox[Tx], f func(ctx context.Context, tx Tx, v *T, m *rocketmq.MessageView) error) Route {
 	if isNil(in) || f == nil {
 		return e.Route(nil)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
-// A Route says what a [Router] does with some events. The methods of [Type] make them, as do [Once], [Batch], [BatchOnce],
+// A Route says what a [Router] does with some events. The methods of [Type] make them, as do [Batch], [BatchOnce],
 // [IgnoreOthers] and [OneTransaction].
 type Route struct {
 	topic string

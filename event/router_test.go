@@ -41,7 +41,7 @@ func TestMistakesNameTheEvent(t *testing.T) {
 	client := testbroker.New(t).Client(t)
 	for want, router := range map[string]event.Router{
 		`event "paid" of topic "T": it has two routes`:            {paid.Handle(accept), paid.Ignore()},
-		`event "paid" of topic "T": its function or inbox is nil`: {paid.HandleOnce(nil, nil)},
+		`event "paid" of topic "T": its function or inbox is nil`: {paid.HandleOnce[any](nil, nil)},
 		`event "x" of topic "U": the router is for topic "T"`:     {paid.Ignore(), event.Type[int]{Topic: "U", Tag: "x"}.Ignore()},
 		`event "" of topic "T": it needs a Tag`:                   {event.Type[int]{Topic: "T"}.Ignore()},
 		"no broker stores":                                        {event.Type[int]{Topic: "T", Tag: "a\x02"}.Ignore()},

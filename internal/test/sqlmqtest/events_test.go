@@ -156,8 +156,8 @@ func TestEventsWithPGX(t *testing.T) {
 		s := e.native()
 		in := e.nativeInbox(s, sqlmq.PerGroup)
 		c, err := consumer.NewPush(e.client, "g", event.Router{
-			event.Once(in, opened, func(ctx context.Context, tx pgx.Tx, v *string, _ *rocketmq.MessageView) error {
-				return event.Add(ctx, s, tx, closed, v)
+			opened.HandleOnce(in, func(ctx context.Context, tx pgx.Tx, v *string, _ *rocketmq.MessageView) error {
+				return closed.Add(ctx, s, tx, v)
 			}),
 			event.BatchOnce(in, func(ctx context.Context, tx pgx.Tx, events []event.Event[string]) error {
 				for _, one := range events {
@@ -173,7 +173,7 @@ func TestEventsWithPGX(t *testing.T) {
 		e.cluster.Run(t, c)
 		require.NoError(t, s.Transact(e.ctx, func(ctx context.Context, tx pgx.Tx) error {
 			for _, v := range []string{"a", "b", "c"} {
-				if err := event.Add(ctx, s, tx, opened, &v); err != nil {
+				if err := opened.Add(ctx, s, tx, &v); err != nil {
 					return err
 				}
 			}
@@ -182,6 +182,30 @@ func TestEventsWithPGX(t *testing.T) {
 		e.relay(s.Store)
 		require.NoError(t, e.cluster.WaitSettled(e.ctx, s))
 		require.Equal(t, []string{"a", "b", "c"}, e.effects())
+	})
+}
+
+func TestEventsRefuseOtherTransactions(t *testing.T) {
+	on(t, natives, func(t *testing.T, e *env) {
+		s := e.native()
+		requireRefused := func(errs ...error) {
+			for _, err := range errs {
+				require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
+				require.ErrorContains(t, err, "as its transaction")
+			}
+		}
+		due := rocketmq.DelayFor(time.Hour)
+		require.NoError(t, s.Transact(e.ctx, func(ctx context.Context, tx pgx.Tx) error {
+			requireRefused(
+				opened.Add(ctx, e.store, tx, new("a")),
+				opened.Schedule(ctx, e.store, tx, "1", due, new("a")),
+				errorOf(opened.Cancel(ctx, e.store, tx, "1")),
+				opened.Add(ctx, s, e.db, new("a")),
+				opened.Add(ctx, s, nil, new("a")),
+			)
+			return nil
+		}))
+		require.Zero(t, e.count("rocketmq_outbox"))
 	})
 }
 

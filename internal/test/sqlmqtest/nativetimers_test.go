@@ -82,13 +82,13 @@ func TestEventTimersWithPGX(t *testing.T) {
 			return nativeEffect(ctx, tx, m.Tag+" "+*v)
 		}
 		in := e.nativeInbox(s, "readers")
-		router := event.Router{event.Once(in, opened, record), event.Once(in, closed, record)}
+		router := event.Router{opened.HandleOnce(in, record), closed.HandleOnce(in, record)}
 		reader, err := consumer.NewPush(e.client, "readers", router.Subscribe())
 		require.NoError(t, err)
 		e.cluster.Run(t, reader)
 		cancel := func(typ event.Type[string], key string) (inTime bool) {
 			require.NoError(t, transact(func(ctx context.Context, tx pgx.Tx) (err error) {
-				inTime, err = event.Cancel(ctx, s, tx, typ, key)
+				inTime, err = typ.Cancel(ctx, s, tx, key)
 				return err
 			}))
 			return inTime
@@ -97,9 +97,9 @@ func TestEventTimersWithPGX(t *testing.T) {
 		due := rocketmq.DeliverAt(e.cluster.Now().Add(fortnight))
 		require.NoError(t, transact(func(ctx context.Context, tx pgx.Tx) error {
 			return errors.Join(
-				event.Schedule(ctx, s, tx, opened, "1", due, new("one")),
-				event.Schedule(ctx, s, tx, closed, "1", due, new("one")),
-				event.Schedule(ctx, s, tx, closed, "2", due, new("two")),
+				opened.Schedule(ctx, s, tx, "1", due, new("one")),
+				closed.Schedule(ctx, s, tx, "1", due, new("one")),
+				closed.Schedule(ctx, s, tx, "2", due, new("two")),
 			)
 		}))
 		require.True(t, cancel(closed, "1"))

@@ -51,11 +51,6 @@ var routeFeatures = []feature{
 	// Every service has two routes of HandleOnce, in a router that it subscribes.
 	{covers: []string{"event.Type.HandleOnce", "event.Router.Subscribe", "consumer.Subscribe"}},
 
-	{covers: []string{"event.Once"}, apply: func(s *service) {
-		s.addRoute(route{once: true, make: func(s *service, e event.Type[payment]) event.Route {
-			return event.Once(s.inbox, e, s.handleInTx)
-		}}, "once")
-	}},
 	{covers: []string{"event.Type.Route"}, apply: func(s *service) {
 		s.addRoute(route{make: func(s *service, e event.Type[payment]) event.Route {
 			return e.Route(consumer.TypedWith(s.unmarshal, s.handle))
