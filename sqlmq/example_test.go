@@ -94,11 +94,11 @@ func ExampleRelay() {
 	}
 }
 
-func ExampleStore_Parked() {
-	for p, err := range store.Parked(ctx) {
+func ExampleStore_Entries() {
+	for e, err := range store.Entries(ctx, sqlmq.AllParked()) {
 		if err == nil {
-			log.Printf("discarding %s: %s", p.ID, p.Reason)
-			err = store.Discard(ctx, p.ID)
+			log.Printf("discarding %s: %s", e.ID, e.Reason)
+			_, err = store.DiscardAll(ctx, sqlmq.ByID(e.ID))
 		}
 		if err != nil {
 			log.Panic(err)

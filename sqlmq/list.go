@@ -125,7 +125,7 @@ func (s *Store) walk(ctx context.Context, sel Selection, dir direction, f func([
 			in.after = last
 		}
 		for page := range slices.Chunk(slices.DeleteFunc(rows, sel.excludes), pageRows) {
-			if result = f(page); result != nil || sel.parked && sel.id != "" {
+			if result = f(page); result != nil {
 				return result
 			}
 		}
@@ -183,26 +183,6 @@ func (s *Store) Entries(ctx context.Context, sel Selection) iter.Seq2[Entry, err
 		})
 		if err != nil && err != errBreak && !errors.Is(err, rocketmq.ErrNotFound) {
 			yield(Entry{}, err)
-		}
-	}
-}
-
-// Parked is a message of the outbox that was refused for good.
-type Parked struct {
-	ID      string
-	Message *rocketmq.Message // nil if the row is damaged
-	AddedAt time.Time         // by the database's clock
-	Reason  string
-}
-
-// Parked returns an iterator over the parked messages, oldest first. The loop may call
-// [Store.Retry] and [Store.Discard]. It ends after an error.
-func (s *Store) Parked(ctx context.Context) iter.Seq2[Parked, error] {
-	return func(yield func(Parked, error) bool) {
-		for e, err := range s.Entries(ctx, AllParked()) {
-			if !yield(Parked{e.ID, e.Message, e.AddedAt, e.Reason}, err) {
-				return
-			}
 		}
 	}
 }

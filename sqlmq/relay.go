@@ -41,7 +41,7 @@ import (
 // # Failures
 //
 // A message that is refused as invalid or too large is parked: it is logged, counted by
-// [Relay.Health], and kept until [Store.Retry] or [Store.Discard]. All other failures, such as outages,
+// [Relay.Health], and kept until [Store.RetryAll] or [Store.DiscardAll]. All other failures, such as outages,
 // missing topics and missing permissions, are retried without limit, after up to 10 s. In both
 // cases, only later messages with the same topic and sharding key are held back.
 //

@@ -2,38 +2,13 @@ package sqlmq
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
-	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/lograte"
 )
 
-// Retry lets the relays send a parked message again, before the others of its key. The error is
-// [rocketmq.ErrNotFound] if no message with this id is parked. See also [Store.RetryAll].
-func (s *Store) Retry(ctx context.Context, id string) error {
-	return s.unpark(ctx, id, "retried", s.retryRows)
-}
-
-// Discard deletes a parked message, so that the later ones of its key are sent. A relay first updates all
-// their rows, so a key with very many takes a while to go on. The error is [rocketmq.ErrNotFound] if no
-// message with this id is parked. See also [Store.DiscardAll].
-func (s *Store) Discard(ctx context.Context, id string) error {
-	return s.unpark(ctx, id, "discarded", s.deleteRows)
-}
-
 // change changes those of some rows that meet a condition, and returns their number.
 type change func(ctx context.Context, rows []*row, condition string) (int64, error)
-
-func (s *Store) unpark(ctx context.Context, id, what string, c change) error {
-	if id != "" {
-		if n, err := s.repair(ctx, Selection{id: id, parked: true, valid: true}, oldestFirst, what, c); n > 0 || err != nil && !errors.Is(err, rocketmq.ErrNotFound) {
-			return err
-		}
-	}
-	return fmt.Errorf("%w: sqlmq: message %q is not parked", rocketmq.ErrNotFound, id)
-}
 
 // RetryAll lets the relays try those of the selected messages now that are parked or have failed, and
 // returns their number. The error is [rocketmq.ErrNotFound] if the outbox has no selected message, and
@@ -51,6 +26,9 @@ func (s *Store) retryRows(ctx context.Context, rows []*row, condition string) (i
 
 // DiscardAll deletes the selected messages, whether they are parked or not, and returns their number.
 // Those that a relay is sending at that moment may still arrive. The errors are as for [Store.RetryAll].
+//
+// The later messages of a discarded one's key are then sent. A relay first updates all their rows, so a key
+// with very many takes a while to go on.
 func (s *Store) DiscardAll(ctx context.Context, sel Selection) (int64, error) {
 	return s.repair(ctx, sel, newestFirst, "discarded", s.deleteRows) // the first of a key holds back the others until the end
 }

@@ -95,7 +95,7 @@ func TestStatementsAreBounded(t *testing.T) {
 		e.poll("all wait", func() bool { return e.count("rocketmq_outbox WHERE state < 2") == 0 })
 		require.NoError(t, r.Close(e.ctx))
 		for _, p := range e.parked() {
-			require.NoError(t, e.store.Discard(e.ctx, p.ID))
+			e.repair(e.store.DiscardAll, p.ID)
 		}
 		e.cluster.CreateTopic("orders", 1)
 		e.client = e.cluster.Client(t)
@@ -375,7 +375,9 @@ func TestLongKeyOnMariaDB(t *testing.T) {
 		e.exec("UPDATE rocketmq_outbox SET state = CASE WHEN seq = 1 THEN 2 ELSE 3 END")
 		one := e.through(e.dsn)
 		one.db.SetMaxOpenConns(1)
-		require.NoError(t, one.store.Discard(e.ctx, e.parked()[0].ID))
+		discarded, err := one.store.DiscardAll(e.ctx, sqlmq.AllParked()) // The copies share their id.
+		require.NoError(t, err)
+		require.EqualValues(t, 1, discarded)
 		began := time.Now()
 		e.relay(one.store)
 		e.poll("the outbox is empty", func() bool { return e.count("rocketmq_outbox") == 0 })

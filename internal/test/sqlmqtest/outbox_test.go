@@ -182,12 +182,19 @@ func TestOutboxRelayHangs(t *testing.T) {
 	})
 }
 
-func (e *env) parked() (all []sqlmq.Parked) {
-	for p, err := range e.store.Parked(e.ctx) {
+func (e *env) parked() (all []sqlmq.Entry) {
+	for p, err := range e.store.Entries(e.ctx, sqlmq.AllParked()) {
 		require.NoError(e.t, err)
 		all = append(all, p)
 	}
 	return all
+}
+
+// repair retries or discards one message.
+func (e *env) repair(f func(context.Context, sqlmq.Selection) (int64, error), id string) {
+	n, err := f(e.ctx, sqlmq.ByID(id))
+	require.NoError(e.t, err)
+	require.EqualValues(e.t, 1, n)
 }
 
 func TestOutboxParks(t *testing.T) {
@@ -210,16 +217,16 @@ func TestOutboxParks(t *testing.T) {
 		require.Contains(t, parked[0].Reason, "the limit is 1024")
 		require.WithinDuration(t, time.Now(), parked[0].AddedAt, time.Minute)
 		elsewhere := e.newStore()
-		require.NoError(t, elsewhere.Discard(e.ctx, parked[1].ID))
-		require.NoError(t, elsewhere.Discard(e.ctx, parked[2].ID))
-		require.ErrorIs(t, elsewhere.Discard(e.ctx, parked[1].ID), rocketmq.ErrNotFound)
-		require.ErrorIs(t, elsewhere.Retry(e.ctx, "\x00'"), rocketmq.ErrNotFound)
+		e.repair(elsewhere.DiscardAll, parked[1].ID)
+		e.repair(elsewhere.DiscardAll, parked[2].ID)
+		require.ErrorIs(t, errorOf(elsewhere.DiscardAll(e.ctx, sqlmq.ByID(parked[1].ID))), rocketmq.ErrNotFound)
+		require.ErrorIs(t, errorOf(elsewhere.RetryAll(e.ctx, sqlmq.ByID("\x00'"))), rocketmq.ErrNotFound)
 		e.until("its key goes on", func() bool { return len(e.bodies("discarded")) == len(wantBehind) })
 		require.Equal(t, wantBehind, e.bodies("discarded"))
 
 		require.NoError(t, r.Close(e.ctx))
 		e.relay(e.store)
-		require.NoError(t, e.store.Retry(e.ctx, parked[0].ID))
+		e.repair(e.store.RetryAll, parked[0].ID)
 		e.untilSent()
 		require.Equal(t, append(wantBefore, tooLarge, "after", "later"), e.bodies("retried"))
 	})

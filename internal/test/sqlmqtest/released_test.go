@@ -62,7 +62,7 @@ func TestOutboxOfReleases(t *testing.T) {
 		e.exec("DELETE FROM rocketmq_outbox WHERE last_error LIKE '%<asker>%'")
 		e.until("only the parked key is left", func() bool { return e.count("rocketmq_outbox") == 3 })
 		require.Empty(t, e.bodies("lane"))
-		require.NoError(t, e.store.Retry(e.ctx, parked[0].ID))
+		e.repair(e.store.RetryAll, parked[0].ID)
 		e.untilSent()
 		require.Equal(t, []string{large, "waiting", "new"}, e.bodies("lane"))
 		require.Equal(t, parked[0].ID, e.cluster.Messages("orders")[0].ID)
@@ -142,7 +142,7 @@ func TestTablesOfReleasesTakeTimers(t *testing.T) {
 				e.relay(e.store)
 				e.until("the other timer has fired", func() bool { return len(e.bodies("free")) > 0 })
 				require.Empty(t, e.bodies("lane"))
-				require.NoError(t, e.store.Retry(e.ctx, parked[0].ID))
+				e.repair(e.store.RetryAll, parked[0].ID)
 				e.until("the key is sent", func() bool { return len(e.firsts("lane")) == 3 })
 				require.Equal(t, []string{string(parked[0].Message.Body), "waiting", "timer"}, e.firsts("lane"))
 			})
@@ -246,7 +246,7 @@ func checkReleasedLiteRows(t *testing.T, release string) {
 			}
 			e.relay(e.store)
 			e.until("only the parked lite topic is left", func() bool { return e.count("rocketmq_outbox") <= 3 })
-			require.NoError(t, e.store.Retry(ctx, parked[0].ID))
+			e.repair(e.store.RetryAll, parked[0].ID)
 			e.untilSent()
 			sent := map[string][]string{}
 			for _, m := range e.cluster.Messages("shop%chats") {

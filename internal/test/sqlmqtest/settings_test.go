@@ -49,7 +49,7 @@ func (e *env) exercise(other *env) {
 	e.until("one is parked", func() bool { return e.count("rocketmq_outbox WHERE state = 2") == 1 })
 	parked := other.parked()
 	require.WithinDuration(t, time.Now(), parked[0].AddedAt, time.Minute)
-	require.NoError(t, other.store.Discard(e.ctx, parked[0].ID))
+	e.repair(other.store.DiscardAll, parked[0].ID)
 	e.untilSent()
 	require.Equal(t, want, e.bodies("k'\\"))
 	require.Equal(t, []string{large}, e.bodies("large"))
@@ -204,7 +204,7 @@ func TestPoolerLosesNothing(t *testing.T) {
 			e.add(held[i], free[i])
 		}
 		e.until("the other key is sent", func() bool { return len(e.firsts("free")) == len(free) && len(e.parked()) == 1 })
-		require.NoError(t, e.store.Discard(e.ctx, e.parked()[0].ID))
+		e.repair(e.store.DiscardAll, e.parked()[0].ID)
 		e.untilSent()
 		require.Equal(t, wantHeld, e.bodies("held"))
 		require.Equal(t, wantFree, e.bodies("free"))

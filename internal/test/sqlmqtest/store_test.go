@@ -208,8 +208,6 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 				}
 				return err
 			},
-			"Retry":      func(ctx context.Context) error { return e.store.Retry(ctx, "1") },
-			"Discard":    func(ctx context.Context) error { return e.store.Discard(ctx, "1") },
 			"Handle":     func(ctx context.Context) error { return in.Each(e.apply).Handle(ctx, views("a")) },
 			"Ready":      r.Ready,
 			"WaitSent":   e.store.WaitSent,
@@ -221,8 +219,8 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 				_, err := p.Send(ctx, message("", "x"), nothing)
 				return err
 			},
-			"Parked": func(ctx context.Context) (err error) {
-				for _, err = range e.store.Parked(ctx) {
+			"Entries": func(ctx context.Context) (err error) {
+				for _, err = range e.store.Entries(ctx, sqlmq.AllParked()) {
 					require.Error(t, err)
 				}
 				return err
