@@ -4,55 +4,27 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"reflect"
+
+	"github.com/gorocketmq/rocketmq/internal/sdk/sqldriver"
 )
 
-// A Driver runs transactions of type T for an [Adapter]. Implement it to support a library other than
-// database/sql, as the module contrib/pgxmq does for pgx.
-//
-// Drivers must be comparable, and equal if they use the same pool. Statements have the placeholders of the
-// store's dialect. Errors of the database must be returned as they are, or wrapped.
-type Driver[T comparable] interface {
-	// Begin starts a transaction. Unless statement is empty, it also runs that, if possible in the same
-	// round trip, and returns the number of rows that it has changed. After an error, no transaction is open.
-	// When ctx ends, the transaction must roll back and free its place in the pool, even if end is never called.
-	Begin(ctx context.Context, level sql.IsolationLevel, statement string, args ...any) (tx T, end EndFunc, rows int64, err error)
-	// Exec runs a statement, and returns the number of rows that it has changed.
-	Exec(ctx context.Context, tx T, statement string, args ...any) (rows int64, err error)
-	// QueryInt runs a query whose result is one integer.
-	QueryInt(ctx context.Context, tx T, query string) (int64, error)
-}
-
-// An EndFunc commits or rolls back a transaction of a [Driver], and releases its connection, also if
-// ctx has ended. It is called once. The error is [sql.ErrTxDone] if the transaction had ended before.
-type EndFunc func(ctx context.Context, commit bool) error
-
-// An Adapter has those methods of a [Store], its inboxes and its producers that involve a transaction,
-// for the transactions of a [Driver]. It is safe for concurrent use.
-type Adapter[T comparable] struct {
+// An adapter has the methods of a [Store], its inboxes and its producers that involve a transaction,
+// for the transactions of one driver.
+type adapter[T comparable] struct {
 	store  *Store
-	driver Driver[T]
+	driver sqldriver.Driver[T]
 }
 
-// NewAdapter returns an adapter for s. d must use the same database as s, whose [sql.DB] still runs the
-// relays, checks and repairs. It does no I/O. The error is [rocketmq.ErrInvalidOption].
-func NewAdapter[T comparable](s *Store, d Driver[T]) (*Adapter[T], error) {
-	switch {
-	case s == nil:
-		return nil, faults{errNoStore}.err()
-	case d == nil || !reflect.ValueOf(d).Comparable():
-		return nil, invalid("the driver is nil or not comparable")
-	}
-	return &Adapter[T]{s, d}, nil
-}
+// inside lets contrib/pgxmq get an adapter, with [sqldriver.Adapt].
+type inside = sqldriver.Inside[*Inbox, *Producer]
 
-// stdDriver is the [Driver] of database/sql.
+// stdDriver is the [sqldriver.Driver] of database/sql.
 type stdDriver struct {
 	db      *sql.DB
 	dialect Dialect
 }
 
-func (d stdDriver) Begin(ctx context.Context, level sql.IsolationLevel, statement string, args ...any) (tx *sql.Tx, end EndFunc, rows int64, err error) {
+func (d stdDriver) Begin(ctx context.Context, level sql.IsolationLevel, statement string, args ...any) (tx *sql.Tx, end sqldriver.EndFunc, rows int64, err error) {
 	// SQLite keeps a transaction open if its COMMIT fails, and modernc.org/sqlite before v1.46.1 returns
 	// the connection to the pool like that.
 	var conn *sql.Conn

@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
+	"github.com/gorocketmq/rocketmq/internal/sdk/sqldriver"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -81,18 +82,21 @@ func NewInbox(s *Store, name string, opts ...InboxOption) (*Inbox, error) {
 // have not taken effect. Every error of f rolls the transaction back and fails the message;
 // [consumer.RetryAfter] and [consumer.DeadLetter] work as usual.
 func (in *Inbox) Each(f func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error) consumer.Handler {
+	if in == nil {
+		return nil // reported by Subscribe
+	}
 	return in.store.std.Each(in, f)
 }
 
-// Each is [Inbox.Each]. in must belong to the adapter's store; otherwise the handler is nil.
-func (a *Adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocketmq.MessageView) error) consumer.Handler {
-	if f == nil || in == nil || in.store != a.store {
+// Each is [Inbox.Each].
+func (a *adapter[T]) Each(in *Inbox, f func(ctx context.Context, tx T, m *rocketmq.MessageView) error) consumer.Handler {
+	if f == nil {
 		return nil // reported by Subscribe
 	}
 	return inboxHandler{in, a.each(in, f)}
 }
 
-func (a *Adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.MessageView) error) consumer.Handler {
+func (a *adapter[T]) each(in *Inbox, f func(context.Context, T, *rocketmq.MessageView) error) consumer.Handler {
 	return consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 		name, err := a.admit(ctx, in, m)
 		if err != nil {
@@ -133,7 +137,7 @@ func (in *Inbox) postpone(name string, err error) error {
 }
 
 // single handles one message in one transaction. It returns errClaimed for a duplicate.
-func (a *Adapter[T]) single(ctx context.Context, r record, f func(context.Context, T) error) (cause, error) {
+func (a *adapter[T]) single(ctx context.Context, r record, f func(context.Context, T) error) (cause, error) {
 	why, err := a.handle(ctx, a.store.claimAll(r), nil, f)
 	if err != errClaimed || r.variant == nil {
 		return why, err
@@ -142,7 +146,7 @@ func (a *Adapter[T]) single(ctx context.Context, r record, f func(context.Contex
 }
 
 // handle is transact for a consumer. more is nil, or makes further claims before f is called.
-func (a *Adapter[T]) handle(ctx context.Context, first claim, more, f func(context.Context, T) error) (cause, error) {
+func (a *adapter[T]) handle(ctx context.Context, first claim, more, f func(context.Context, T) error) (cause, error) {
 	dispatch.MayPostpone(ctx, true) // some drivers outlast their context while the database hangs
 	defer dispatch.MayPostpone(ctx, false)
 	called := false
@@ -163,7 +167,7 @@ func (a *Adapter[T]) handle(ctx context.Context, first claim, more, f func(conte
 }
 
 // committed follows a transaction that has written records.
-func (a *Adapter[T]) committed(ctx context.Context, in *Inbox, records ...record) {
+func (a *adapter[T]) committed(ctx context.Context, in *Inbox, records ...record) {
 	if in.waiting.Load() && in.waiting.Swap(false) {
 		a.store.log.Info("the inbox can use the database again", "group", in.groupOf(ctx))
 	}
@@ -174,29 +178,12 @@ func (a *Adapter[T]) committed(ctx context.Context, in *Inbox, records ...record
 
 // Typed is like [Inbox.Each], but decodes the body from JSON first, as [consumer.Typed] does.
 func Typed[T any](in *Inbox, f func(ctx context.Context, tx *sql.Tx, v *T, m *rocketmq.MessageView) error) consumer.Handler {
-	return typed(in, consumer.Typed[T], f)
+	return in.Each(sqldriver.Typed(f))
 }
 
 // TypedWith is like [Typed] for another format; see [consumer.TypedWith].
 func TypedWith[T any](in *Inbox, unmarshal func(body []byte, v any) error, f func(ctx context.Context, tx *sql.Tx, v *T, m *rocketmq.MessageView) error) consumer.Handler {
-	if unmarshal == nil {
-		return nil
-	}
-	return typed(in, func(f valueFunc[T]) consumer.Handler { return consumer.TypedWith(unmarshal, f) }, f)
-}
-
-type valueFunc[T any] = func(context.Context, *T, *rocketmq.MessageView) error
-
-func typed[T any](in *Inbox, decoding func(valueFunc[T]) consumer.Handler, f func(context.Context, *sql.Tx, *T, *rocketmq.MessageView) error) consumer.Handler {
-	if in == nil || f == nil {
-		return nil
-	}
-	// Each attempt decodes again, because the previous one may have changed the value.
-	return in.Each(func(ctx context.Context, tx *sql.Tx, m *rocketmq.MessageView) error {
-		return decoding(func(ctx context.Context, v *T, m *rocketmq.MessageView) error {
-			return f(ctx, tx, v, m)
-		}).Handle(ctx, []*rocketmq.MessageView{m})
-	})
+	return in.Each(sqldriver.TypedWith(unmarshal, f))
 }
 
 // Batch is like [Inbox.Each], but passes all messages of a call that have not taken effect to f,
@@ -209,9 +196,9 @@ func (in *Inbox) Batch(f func(ctx context.Context, tx *sql.Tx, msgs []*rocketmq.
 	return in.store.std.Batch(in, f)
 }
 
-// Batch is [Inbox.Batch]. in must belong to the adapter's store; otherwise the handler is nil.
-func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*rocketmq.MessageView) error) consumer.Handler {
-	if f == nil || in == nil || in.store != a.store {
+// Batch is [Inbox.Batch].
+func (a *adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*rocketmq.MessageView) error) consumer.Handler {
+	if f == nil {
 		return nil // reported by Subscribe
 	}
 	call := func(ctx context.Context, tx T, msgs []*rocketmq.MessageView) error {
@@ -230,7 +217,7 @@ func (a *Adapter[T]) Batch(in *Inbox, f func(ctx context.Context, tx T, msgs []*
 type batchFunc[T any] = func(context.Context, T, []*rocketmq.MessageView) error
 
 // batch returns a handler that calls f in one transaction, and passes the messages to fallback if that fails.
-func (a *Adapter[T]) batch(in *Inbox, f batchFunc[T], fallback consumer.Handler) consumer.Handler {
+func (a *adapter[T]) batch(in *Inbox, f batchFunc[T], fallback consumer.Handler) consumer.Handler {
 	return consumer.HandlerFunc(func(ctx context.Context, msgs []*rocketmq.MessageView) error {
 		if len(msgs) > 1 {
 			why := rejected
@@ -253,7 +240,7 @@ func (a *Adapter[T]) batch(in *Inbox, f batchFunc[T], fallback consumer.Handler)
 }
 
 // together handles msgs in one transaction.
-func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.MessageView, f batchFunc[T]) (why cause, err error) {
+func (a *adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.MessageView, f batchFunc[T]) (why cause, err error) {
 	records := make([]record, len(msgs))
 	for i, m := range msgs {
 		name, err := a.admit(ctx, in, m)
@@ -285,7 +272,7 @@ func (a *Adapter[T]) together(ctx context.Context, in *Inbox, msgs []*rocketmq.M
 }
 
 // withoutDuplicates writes the records one by one, and calls f with the messages whose record is new.
-func (a *Adapter[T]) withoutDuplicates(ctx context.Context, records []record, msgs []*rocketmq.MessageView, f batchFunc[T]) (cause, error) {
+func (a *adapter[T]) withoutDuplicates(ctx context.Context, records []record, msgs []*rocketmq.MessageView, f batchFunc[T]) (cause, error) {
 	var fresh []*rocketmq.MessageView
 	return a.handle(ctx, claim{}, func(ctx context.Context, tx T) error {
 		fresh = nil

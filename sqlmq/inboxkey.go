@@ -137,7 +137,7 @@ func (s *Store) insertKeys(n int) string {
 // claimOne writes a record whose key may exist. It returns errClaimed if the message has taken effect.
 //
 // Its conditions are parts of inserts. In MySQL, a SELECT would fix the snapshot of the handler before that has taken its locks.
-func (a *Adapter[T]) claimOne(ctx context.Context, tx T, r record) error {
+func (a *adapter[T]) claimOne(ctx context.Context, tx T, r record) error {
 	s := a.store
 	err := a.insert(ctx, tx, claim{s.insertFewKeys[0], []any{r.key, r.source.expiry}, 1})
 	switch {

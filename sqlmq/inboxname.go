@@ -77,7 +77,7 @@ func (in *Inbox) noteReader(keys nameOnTopic, group string) error {
 
 // admit returns the name under which a message is recorded. The error is [rocketmq.ErrInvalidOption] if
 // the inbox cannot serve the consumer of ctx, and otherwise from the database.
-func (a *Adapter[T]) admit(ctx context.Context, in *Inbox, m *rocketmq.MessageView) (name string, err error) {
+func (a *adapter[T]) admit(ctx context.Context, in *Inbox, m *rocketmq.MessageView) (name string, err error) {
 	c := consumer.InfoOf(ctx)
 	name, err = in.nameFor(c, topicRead(m))
 	if err != nil {
@@ -90,7 +90,7 @@ func (a *Adapter[T]) admit(ctx context.Context, in *Inbox, m *rocketmq.MessageVi
 }
 
 // checkOwner refuses all groups but the first that has used some keys, in any process.
-func (a *Adapter[T]) checkOwner(ctx context.Context, keys nameOnTopic, group string) error {
+func (a *adapter[T]) checkOwner(ctx context.Context, keys nameOnTopic, group string) error {
 	s := a.store
 	if owner, ok := s.owners.Load(keys); ok && owner == group {
 		return nil
@@ -116,7 +116,7 @@ func (a *Adapter[T]) checkOwner(ctx context.Context, keys nameOnTopic, group str
 
 // claimOwner is claimMeta, in the transaction of ctx if there is one: the pool may have no second connection, and
 // SQLite has no second writer. lasting is false if that transaction can still undo the row.
-func (a *Adapter[T]) claimOwner(ctx context.Context, row, own int64) (stored int64, lasting bool, err error) {
+func (a *adapter[T]) claimOwner(ctx context.Context, row, own int64) (stored int64, lasting bool, err error) {
 	s := a.store
 	if a.enclosing(ctx) == nil {
 		if err := s.checkOnce(ctx); err != nil {

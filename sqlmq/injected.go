@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
+	"github.com/gorocketmq/rocketmq/internal/sdk/sqldriver"
 )
 
 // The errors of commits under testbroker.Explore.
@@ -15,7 +16,7 @@ var (
 )
 
 // begin begins a transaction of the user's. Under testbroker.Explore, its commit may fail.
-func (a *Adapter[T]) begin(ctx context.Context, first claim) (T, EndFunc, int64, error) {
+func (a *adapter[T]) begin(ctx context.Context, first claim) (T, sqldriver.EndFunc, int64, error) {
 	s := a.store
 	if s.injector == nil {
 		return a.driver.Begin(ctx, s.isolation, first.statement, first.args...)

@@ -84,7 +84,7 @@ func (in *scope) innermost(goroutine uint64) *scope {
 }
 
 // enclosing returns the innermost running scope of ctx on the adapter's database, or nil.
-func (a *Adapter[T]) enclosing(ctx context.Context) *scope {
+func (a *adapter[T]) enclosing(ctx context.Context) *scope {
 	in, _ := ctx.Value(scopeKey{}).(*scope)
 	for in != nil && (in.ended.Load() || in.driver != any(a.driver) && in.store.db != a.store.db) {
 		in = in.outer
@@ -110,7 +110,7 @@ func (s *Store) waitToJoin(ctx context.Context, in *scope) error {
 }
 
 // call calls f in a new scope, and waits for the goroutines that have joined it.
-func (a *Adapter[T]) call(ctx context.Context, in *scope, f func(context.Context, T) error) (err error) {
+func (a *adapter[T]) call(ctx context.Context, in *scope, f func(context.Context, T) error) (err error) {
 	in.turn = run.NewTurn()
 	in.outer, _ = ctx.Value(scopeKey{}).(*scope)
 	defer func() {
@@ -127,12 +127,12 @@ func (a *Adapter[T]) call(ctx context.Context, in *scope, f func(context.Context
 var errPanicked = errors.New("sqlmq: a function in the transaction has panicked")
 
 // join calls f in a savepoint of a running transaction, and releases the turn of its scope.
-func (a *Adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, first claim, f func(context.Context, T) error) (err error) {
+func (a *adapter[T]) join(ctx context.Context, in *scope, goroutine uint64, first claim, f func(context.Context, T) error) (err error) {
 	defer in.turn.Release()
-	tx, ok := in.tx.(T)
-	if !ok {
-		return invalid("the function takes a %T, but the running transaction is a %T; use the store that has begun it", tx, in.tx)
+	if in.driver != any(a.driver) {
+		return invalid("the running transaction is a %T, which the function does not take; use the store that has begun it", in.tx)
 	}
+	tx := in.tx.(T)
 	if want := a.store.isolation; want > max(in.store.isolation, sql.LevelReadCommitted) {
 		return invalid("the function needs the isolation level %v, but the transaction that is running has %v", want, in.store.isolation)
 	}

@@ -36,7 +36,7 @@ func (s *Store) Add(ctx context.Context, tx Execer, msgs ...*rocketmq.Message) e
 }
 
 // Add is [Store.Add].
-func (a *Adapter[T]) Add(ctx context.Context, tx T, msgs ...*rocketmq.Message) error {
+func (a *adapter[T]) Add(ctx context.Context, tx T, msgs ...*rocketmq.Message) error {
 	return a.writeTo(ctx, tx, opAdd, func(exec execFunc) error { return a.store.add(ctx, exec, msgs) })
 }
 

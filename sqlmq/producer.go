@@ -66,14 +66,12 @@ func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, f func(ctx con
 	return p.store.std.Send(ctx, p, m, f)
 }
 
-// Send is [Producer.Send]. p must belong to the adapter's store.
-func (a *Adapter[T]) Send(ctx context.Context, p *Producer, m *rocketmq.Message, f func(ctx context.Context, tx T) error) (txn.Result, error) {
+// Send is [Producer.Send].
+func (a *adapter[T]) Send(ctx context.Context, p *Producer, m *rocketmq.Message, f func(ctx context.Context, tx T) error) (txn.Result, error) {
 	s := a.store
 	switch {
 	case f == nil:
 		return txn.Result{}, errNoFunction
-	case p == nil || p.store != s:
-		return txn.Result{}, invalid("the producer does not belong to this store")
 	case a.enclosing(ctx) != nil:
 		return txn.Result{}, invalid("Send would commit apart from the transaction that is running; add the message to the outbox")
 	}

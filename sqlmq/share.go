@@ -87,7 +87,7 @@ var errSettingChanged = errors.New("sqlmq: a handler has changed a setting, as w
 // batchHandler is the handler of [Inbox.Batch].
 type batchHandler[T comparable] struct {
 	inboxHandler
-	adapter *Adapter[T]
+	adapter *adapter[T]
 	f       batchFunc[T]
 	alone   consumer.Handler // calls f for each message
 }

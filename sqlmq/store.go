@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/inject"
+	"github.com/gorocketmq/rocketmq/internal/sdk/sqldriver"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -27,13 +28,14 @@ var ErrCommitUnknown = errors.New("sqlmq: the transaction may have committed")
 // of them may send a message of the outbox. Another namespace is refused as [ErrSchema].
 type Store struct {
 	config
+	inside
 	db      *sql.DB
 	dialect Dialect
 	client  *rocketmq.Client
 	handle  *bridge.Handle
 	log     *slog.Logger
 	expand  func(template string) string
-	std     *Adapter[*sql.Tx]
+	std     *adapter[*sql.Tx]
 
 	injector inject.Injector // nil except under testbroker.Explore
 
@@ -88,7 +90,8 @@ func New(c *rocketmq.Client, db *sql.DB, d Dialect, opts ...Option) (*Store, err
 	if s.injector != nil {
 		s.middleware = append(s.middleware, func(next producer.SendFunc) producer.SendFunc { return s.injector.InjectSends(true, next) })
 	}
-	s.std = &Adapter[*sql.Tx]{s, stdDriver{db, d}}
+	s.std = &adapter[*sql.Tx]{s, stdDriver{db, d}}
+	s.inside = func(other sqldriver.Driver[any]) sqldriver.Adapter[*Inbox, *Producer] { return &adapter[any]{s, other} }
 	s.insertMessage = s.insertMessages(1)
 	s.insertFewKeys = [2]string{s.insertKeys(1), s.insertKeys(2)}
 	s.insertCommit = d.withParameters(s.expand("INSERT INTO {outcomes} (id, committed, expires_ms) VALUES (?, 1, {now} + ? {durably}) {unless duplicate}"))

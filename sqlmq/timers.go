@@ -37,7 +37,7 @@ func (s *Store) Schedule(ctx context.Context, tx Execer, key string, when rocket
 }
 
 // Schedule is [Store.Schedule].
-func (a *Adapter[T]) Schedule(ctx context.Context, tx T, key string, when rocketmq.Delay, m *rocketmq.Message) error {
+func (a *adapter[T]) Schedule(ctx context.Context, tx T, key string, when rocketmq.Delay, m *rocketmq.Message) error {
 	return a.writeTo(ctx, tx, opSchedule, func(exec execFunc) error { return a.store.schedule(ctx, exec, key, when, m) })
 }
 
@@ -57,7 +57,7 @@ func (s *Store) Cancel(ctx context.Context, tx Execer, topic, tag, key string) (
 }
 
 // Cancel is [Store.Cancel].
-func (a *Adapter[T]) Cancel(ctx context.Context, tx T, topic, tag, key string) (inTime bool, err error) {
+func (a *adapter[T]) Cancel(ctx context.Context, tx T, topic, tag, key string) (inTime bool, err error) {
 	err = a.writeTo(ctx, tx, opCancel, func(exec execFunc) (err error) {
 		inTime, err = a.store.cancel(ctx, exec, topic, tag, key)
 		return err

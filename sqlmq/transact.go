@@ -13,7 +13,7 @@ import (
 )
 
 // Transact is [Store.Transact].
-func (a *Adapter[T]) Transact(ctx context.Context, f func(ctx context.Context, tx T) error) error {
+func (a *adapter[T]) Transact(ctx context.Context, f func(ctx context.Context, tx T) error) error {
 	if f == nil {
 		return errNoFunction
 	}
@@ -38,7 +38,7 @@ func (s *Store) claimResult(c claim, rows int64, err error) error {
 	return s.failed("begin the transaction", err)
 }
 
-func (a *Adapter[T]) insert(ctx context.Context, tx T, c claim) error {
+func (a *adapter[T]) insert(ctx context.Context, tx T, c claim) error {
 	rows, err := a.driver.Exec(ctx, tx, c.statement, c.args...)
 	return a.store.claimResult(c, rows, err)
 }
@@ -54,7 +54,7 @@ const (
 )
 
 // transact is Transact for a transaction that begins with a claim. It may return errClaimed.
-func (a *Adapter[T]) transact(ctx context.Context, first claim, f func(context.Context, T) error) (why cause, err error) {
+func (a *adapter[T]) transact(ctx context.Context, first claim, f func(context.Context, T) error) (why cause, err error) {
 	for in := a.enclosing(ctx); in != nil; in = a.enclosing(ctx) {
 		goroutine := run.GoroutineID(new([32]byte))
 		in = in.innermost(goroutine)
@@ -72,7 +72,7 @@ func (a *Adapter[T]) transact(ctx context.Context, first claim, f func(context.C
 	return a.attempts(ctx, first, f)
 }
 
-func (a *Adapter[T]) attempts(ctx context.Context, first claim, f func(context.Context, T) error) (why cause, err error) {
+func (a *adapter[T]) attempts(ctx context.Context, first claim, f func(context.Context, T) error) (why cause, err error) {
 	d := a.store.dialect
 	err = repeat(ctx, func(err error) bool { return why != misused && (d.conflict(err) || d.otherSession(err)) }, func() (err error) {
 		if why, err = a.attempt(ctx, first, f); d.otherSession(err) {
@@ -88,7 +88,7 @@ func (a *Adapter[T]) attempts(ctx context.Context, first claim, f func(context.C
 
 var errIgnored = errors.New("sqlmq: rolled back, because the function has ignored the error of a statement")
 
-func (a *Adapter[T]) attempt(ctx context.Context, first claim, f func(context.Context, T) error) (cause, error) {
+func (a *adapter[T]) attempt(ctx context.Context, first claim, f func(context.Context, T) error) (cause, error) {
 	s := a.store
 	tx, end, rows, err := a.begin(ctx, first)
 	open := err == nil

@@ -65,7 +65,7 @@ func (s *Store) writeTo(ctx context.Context, tx Execer, op operation, write func
 }
 
 // writeTo lets write run its statements in tx.
-func (a *Adapter[T]) writeTo(ctx context.Context, tx T, op operation, write func(execFunc) error) error {
+func (a *adapter[T]) writeTo(ctx context.Context, tx T, op operation, write func(execFunc) error) error {
 	var none T
 	if tx == none {
 		return errNoTx
@@ -96,7 +96,7 @@ func (a *Adapter[T]) writeTo(ctx context.Context, tx T, op operation, write func
 }
 
 // scopeOf returns the scope in which ctx uses a transaction, or nil if the transaction is the user's own.
-func (a *Adapter[T]) scopeOf(ctx context.Context, tx T) *scope {
+func (a *adapter[T]) scopeOf(ctx context.Context, tx T) *scope {
 	if in := a.enclosing(ctx); in != nil && in.tx == any(tx) {
 		return in
 	}

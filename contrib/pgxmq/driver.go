@@ -11,16 +11,17 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/sqldriver"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 )
 
 // codeReadOnly is the SQLSTATE of a write in a read-only transaction.
 const codeReadOnly = "25006"
 
-// driver is the [sqlmq.Driver] of a pool.
+// driver is the [sqldriver.Driver] of a pool. Each tx is a [pgx.Tx].
 type driver struct{ pool *pgxpool.Pool }
 
-func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement string, args ...any) (tx pgx.Tx, end sqlmq.EndFunc, rows int64, err error) {
+func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement string, args ...any) (_ any, end sqldriver.EndFunc, rows int64, err error) {
 	opts, err := txOptions(level)
 	if err != nil {
 		return nil, nil, 0, err
@@ -29,6 +30,7 @@ func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement s
 	if err != nil {
 		return nil, nil, 0, err
 	}
+	var tx pgx.Tx
 	if statement == "" {
 		tx, err = conn.BeginTx(ctx, opts)
 	} else {
@@ -53,7 +55,7 @@ func (d driver) Begin(ctx context.Context, level sql.IsolationLevel, statement s
 
 // endWith returns the end of a transaction, and also ends it with ctx, as database/sql does. A handler that
 // hangs would otherwise keep its key of the inbox locked.
-func (d driver) endWith(ctx context.Context, conn *pgxpool.Conn, tx pgx.Tx) sqlmq.EndFunc {
+func (d driver) endWith(ctx context.Context, conn *pgxpool.Conn, tx pgx.Tx) sqldriver.EndFunc {
 	// Only the socket may be closed while the function still uses tx.
 	socket, taken := conn.Conn().PgConn().Conn(), make(chan *pgx.Conn, 1)
 	stop := context.AfterFunc(ctx, func() {
@@ -101,12 +103,23 @@ func txOptions(level sql.IsolationLevel) (opts pgx.TxOptions, err error) {
 	return opts, err
 }
 
-func (driver) Exec(ctx context.Context, tx pgx.Tx, statement string, args ...any) (int64, error) {
-	tag, err := tx.Exec(ctx, statement, args...)
+func (driver) Exec(ctx context.Context, tx any, statement string, args ...any) (int64, error) {
+	tag, err := tx.(pgx.Tx).Exec(ctx, statement, args...)
 	return tag.RowsAffected(), err
 }
 
-func (driver) QueryInt(ctx context.Context, tx pgx.Tx, query string) (n int64, err error) {
-	err = tx.QueryRow(ctx, query).Scan(&n)
+func (driver) QueryInt(ctx context.Context, tx any, query string) (n int64, err error) {
+	err = tx.(pgx.Tx).QueryRow(ctx, query).Scan(&n)
 	return n, err
+}
+
+// adapter runs the calls of package sqlmq in the transactions of a driver.
+type adapter = sqldriver.Adapter[*sqlmq.Inbox, *sqlmq.Producer]
+
+// adapted returns f as an adapter takes it. A nil function stays nil, so that the adapter refuses it.
+func adapted(f func(context.Context, pgx.Tx) error) func(context.Context, any) error {
+	if f == nil {
+		return nil
+	}
+	return func(ctx context.Context, tx any) error { return f(ctx, tx.(pgx.Tx)) }
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/sdk/sqldriver"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 	"github.com/gorocketmq/rocketmq/txn"
 )
@@ -24,23 +25,21 @@ import (
 type Store struct {
 	// Store creates, checks and repairs the tables. Pass it to [sqlmq.NewRelay].
 	*sqlmq.Store
-	native *sqlmq.Adapter[pgx.Tx]
+	native adapter
 	db     *sql.DB
 }
 
 // New is like [sqlmq.New], for a pool of pgx. Call [Store.Close] when the store is no longer used.
-func New(c *rocketmq.Client, pool *pgxpool.Pool, opts ...sqlmq.Option) (_ *Store, err error) {
+func New(c *rocketmq.Client, pool *pgxpool.Pool, opts ...sqlmq.Option) (*Store, error) {
 	if pool == nil {
 		return nil, fmt.Errorf("%w: pgxmq: the pool is nil", rocketmq.ErrInvalidOption)
 	}
-	s := &Store{db: stdlib.OpenDBFromPool(pool)}
-	if s.Store, err = sqlmq.New(c, s.db, sqlmq.PostgreSQL, opts...); err == nil {
-		s.native, err = sqlmq.NewAdapter(s.Store, driver{pool})
-	}
+	db := stdlib.OpenDBFromPool(pool)
+	store, err := sqlmq.New(c, db, sqlmq.PostgreSQL, opts...)
 	if err != nil {
-		return nil, errors.Join(err, s.Close())
+		return nil, errors.Join(err, db.Close())
 	}
-	return s, nil
+	return &Store{Store: store, native: sqldriver.Adapt(store, driver{pool}), db: db}, nil
 }
 
 // Close closes the [sql.DB] through which the store uses the pool. Stop its relays, producers and consumers first. The pool stays open.
@@ -48,7 +47,7 @@ func (s *Store) Close() error { return s.db.Close() }
 
 // Transact is [sqlmq.Store.Transact]. It joins a running transaction of any store on the same pool.
 func (s *Store) Transact(ctx context.Context, f func(ctx context.Context, tx pgx.Tx) error) error {
-	return s.native.Transact(ctx, f)
+	return s.native.Transact(ctx, adapted(f))
 }
 
 // Add is [sqlmq.Store.Add]. tx may also be a transaction of your own.
@@ -60,7 +59,7 @@ var errNoStore = fmt.Errorf("%w: pgxmq: the store is nil", rocketmq.ErrInvalidOp
 
 // Producer is a [sqlmq.Producer] whose transactions are those of pgx.
 type Producer struct {
-	native   *sqlmq.Adapter[pgx.Tx]
+	native   adapter
 	producer *sqlmq.Producer
 }
 
@@ -78,7 +77,7 @@ func NewProducer(s *Store, group string, opts ...txn.Option) (*Producer, error) 
 
 // Send is [sqlmq.Producer.Send].
 func (p *Producer) Send(ctx context.Context, m *rocketmq.Message, f func(ctx context.Context, tx pgx.Tx) error) (txn.Result, error) {
-	return p.native.Send(ctx, p.producer, m, f)
+	return p.native.Send(ctx, p.producer, m, adapted(f))
 }
 
 // Close is [sqlmq.Producer.Close].
