@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -17,20 +16,23 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/internal/test/freeport"
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 // A broker is a running broker with a name server and an empty store.
 type broker struct {
-	process
+	process   *proc.Process // nil with -attach
+	program   string
+	pid       int
 	dir       string
 	namesrv   string
 	addr      string
-	topic     string   // empty means the default
-	topicType string   // empty means none, or NORMAL behind a proxy
-	queues    int      // queues of the topic
-	names     *process // process of the name server, if separate
-	proxy     *proxy   // in front of it; nil: none
-	nats      bool     // speaks the protocol of NATS
+	topic     string        // empty means the default
+	topicType string        // empty means none, or NORMAL behind a proxy
+	queues    int           // queues of the topic
+	names     *proc.Process // process of the name server, if separate
+	proxy     *proxy        // in front of it; nil: none
+	nats      bool          // speaks the protocol of NATS
 }
 
 // The kinds of brokers.
@@ -81,7 +83,7 @@ func launchOurs(ctx context.Context, s settings, conf string) (*broker, error) {
 	err = os.WriteFile(file, []byte(conf), 0o600)
 	if err == nil {
 		args := []string{"-namesrv-listen", b.namesrv, "-listen", b.addr, "-store", filepath.Join(b.dir, "store"), "-c", file}
-		err = b.run(exec.CommandContext(ctx, s.rmqbroker, args...), "rmqbroker ready")
+		err = b.run(ctx, exec.CommandContext(ctx, s.rmqbroker, args...), "rmqbroker ready")
 	}
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(b.dir))
@@ -99,7 +101,7 @@ func launchNull(ctx context.Context, s settings, w workload) (*broker, error) {
 	if w.Op == "consume" {
 		count = w.count(s, onNull)
 	}
-	err = b.run(exec.CommandContext(ctx, s.mqbench, "null", b.namesrv, b.addr, strconv.Itoa(count), strconv.Itoa(w.Body)), "null broker ready")
+	err = b.run(ctx, exec.CommandContext(ctx, s.mqbench, "null", b.namesrv, b.addr, strconv.Itoa(count), strconv.Itoa(w.Body)), "null broker ready")
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(b.dir))
 	}
@@ -119,67 +121,31 @@ func newBroker(s settings) (*broker, error) {
 // stop stops the processes and removes their data.
 func (b *broker) stop() {
 	if b.proxy != nil {
-		b.proxy.end()
+		stopServer(b.proxy.process)
 	}
-	b.end()
-	if b.names != nil {
-		b.names.end()
-	}
+	stopServer(b.process)
+	stopServer(b.names)
 	_ = os.RemoveAll(b.dir)
 }
 
-// A process is a server.
-type process struct {
-	cmd  *exec.Cmd
-	done chan error
-}
-
-func (p *process) pid() int { return p.cmd.Process.Pid }
-
-// run starts a server and waits until a line of its output contains the text.
-func (p *process) run(cmd *exec.Cmd, text string) error {
-	p.cmd, p.done = cmd, make(chan error, 1)
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
+// run starts the broker's process, and waits until it is ready.
+func (b *broker) run(ctx context.Context, cmd *exec.Cmd, ready string) (err error) {
+	if b.process, err = startServer(ctx, cmd, ready); err != nil {
 		return err
 	}
-	ready := make(chan bool, 1)
-	go func() {
-		sc := bufio.NewScanner(out)
-		up := false
-		for sc.Scan() { // keep reading: a full pipe would block the server
-			if !up && strings.Contains(sc.Text(), text) {
-				up = true
-				ready <- true
-			}
-		}
-		close(ready)
-		p.done <- cmd.Wait()
-	}()
-	name := filepath.Base(cmd.Path)
-	select {
-	case ok := <-ready:
-		if !ok {
-			return errors.Join(fmt.Errorf("%s ended before it was ready", name), <-p.done)
-		}
-		return nil
-	case <-time.After(60 * time.Second):
-		return errors.Join(fmt.Errorf("%s did not become ready in 60 s", name), cmd.Process.Kill(), <-p.done)
-	}
+	b.program, b.pid = filepath.Base(cmd.Path), b.process.Pid
+	return nil
 }
 
-// end stops a server.
-func (p *process) end() {
-	_ = p.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-p.done:
-	case <-time.After(15 * time.Second):
-		_ = p.cmd.Process.Kill()
-		<-p.done
+// startServer returns when a line of the server's output contains ready.
+func startServer(ctx context.Context, cmd *exec.Cmd, ready string) (*proc.Process, error) {
+	cmd.Stderr = os.Stderr
+	return proc.StartReady(ctx, cmd, ready, time.Minute)
+}
+
+func stopServer(p *proc.Process) {
+	if p != nil {
+		_ = p.Stop(syscall.SIGTERM, 15*time.Second) // a JVM ends with the status of its signal
 	}
 }
 

@@ -38,8 +38,7 @@ func launchJava(ctx context.Context, s settings, version, flush string) (b *brok
 	launcher := s.java.launcher(version, b.dir)
 	names, err := launcher.NameServer(ctx, b.namesrv)
 	if err == nil {
-		b.names = &process{}
-		err = b.names.runJava(ctx, names)
+		b.names, err = startServer(ctx, javaCommand(ctx, names), names.Ready)
 	}
 	if err != nil {
 		return nil, started, errors.Join(err, os.RemoveAll(b.dir))
@@ -47,10 +46,10 @@ func launchJava(ctx context.Context, s settings, version, flush string) (b *brok
 	server, err := b.javaBroker(ctx, s, launcher, flush)
 	if err == nil {
 		started = time.Now()
-		err = b.runJava(ctx, server)
+		err = b.run(ctx, javaCommand(ctx, server), server.Ready)
 	}
 	if err != nil {
-		b.names.end()
+		stopServer(b.names)
 		return nil, started, errors.Join(err, os.RemoveAll(b.dir))
 	}
 	return b, started, nil
@@ -64,12 +63,12 @@ func (b *broker) javaBroker(ctx context.Context, s settings, launcher apache.Lau
 	return launcher.Broker(ctx, config)
 }
 
-// runJava starts one of Apache's servers, which is killed when ctx ends.
-func (p *process) runJava(ctx context.Context, server apache.Server) error {
+// javaCommand returns the command of one of Apache's servers, which is killed when ctx ends.
+func javaCommand(ctx context.Context, server apache.Server) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, server.Cmd.Path, server.Cmd.Args[1:]...)
 	cmd.Dir = server.Cmd.Dir
 	cmd.Env = server.Cmd.Env
-	return p.run(cmd, server.Ready)
+	return cmd
 }
 
 // firstSend sends messages to a broker, without a client, until the first one is

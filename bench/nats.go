@@ -42,7 +42,7 @@ func launchNATS(ctx context.Context, s settings) (*broker, error) {
 		return nil, err
 	}
 	b.namesrv, b.nats = b.addr, true
-	if err := b.run(exec.CommandContext(ctx, s.mqbench, "nats", b.addr, b.dir), "nats ready"); err != nil {
+	if err := b.run(ctx, exec.CommandContext(ctx, s.mqbench, "nats", b.addr, b.dir), "nats ready"); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(b.dir))
 	}
 	return b, nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 // proxyVersion is that of the proxy, its broker and Java's remoting client.
@@ -77,7 +78,7 @@ func atProxy(ctx context.Context, s settings, ws []workload) error {
 
 // A proxy is Apache's proxy in cluster mode. The exported fields are for -attach.
 type proxy struct {
-	process
+	process        *proc.Process
 	Remoting, GRPC string
 	PID            int
 }
@@ -102,10 +103,10 @@ func (b *broker) launchProxy(ctx context.Context, j javaSettings) error {
 	if err := first.createTopic(); err != nil { // the proxy does not start before the name server knows a broker
 		return err
 	}
-	if err := p.runJava(ctx, server); err != nil {
+	if p.process, err = startServer(ctx, javaCommand(ctx, server), server.Ready); err != nil {
 		return err
 	}
-	p.PID, b.proxy = p.pid(), p
+	p.PID, b.proxy = p.process.Pid, p
 	return nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -87,7 +86,7 @@ type served struct {
 func (r *remote) serve(ctx context.Context, file string) error {
 	r.stopClientSide()
 	b := r.broker
-	text, err := json.Marshal(served{b.dir, b.namesrv, b.addr, b.pid(), b.proxy})
+	text, err := json.Marshal(served{b.dir, b.namesrv, b.addr, b.pid, b.proxy})
 	if err == nil {
 		err = os.WriteFile(file, text, 0o600)
 	}
@@ -114,10 +113,7 @@ func attach(file string, withProxy bool) (*broker, error) {
 	if (s.Proxy != nil) != withProxy {
 		return nil, errors.New("give -only proxy to both -serve and -attach, or to neither")
 	}
-	b := &broker{dir: s.Dir, namesrv: s.NameServer, addr: s.Addr, proxy: s.Proxy}
-	b.cmd = &exec.Cmd{Path: "java"}
-	b.cmd.Process, err = os.FindProcess(s.PID)
-	return b, err
+	return &broker{program: "java", pid: s.PID, dir: s.Dir, namesrv: s.NameServer, addr: s.Addr, proxy: s.Proxy}, nil
 }
 
 // checkSize keeps long or repeated runs from filling the disk.

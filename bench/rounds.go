@@ -131,13 +131,13 @@ func runLoad(ctx context.Context, s settings, b *broker, w workload, client stri
 func newJob(s settings, b *broker, w workload, client string, n int) job {
 	j := job{
 		Client: client, Work: w, NameServer: b.namesrv, Broker: b.addr, Group: fmt.Sprintf("bench_%s_%d", client, n),
-		Warmup: s.warmup, Window: s.window, BrokerPID: b.pid(),
+		Warmup: s.warmup, Window: s.window, BrokerPID: b.pid,
 	}
 	if w.Op == "consume" && w.Count == 0 {
 		j.Work.Count = s.preload
 	}
 	if s.profiles != "" && w.goals != nil { // not while filling a topic
-		name := fmt.Sprintf("%s.%s.%s.%d.pprof", strings.ReplaceAll(w.Name, "/", "-"), client, filepath.Base(b.cmd.Path), n)
+		name := fmt.Sprintf("%s.%s.%s.%d.pprof", strings.ReplaceAll(w.Name, "/", "-"), client, b.program, n)
 		j.Profile = filepath.Join(s.profiles, name)
 	}
 	return j

@@ -160,7 +160,7 @@ func warm(ctx context.Context, s settings, p peer, w workload) error {
 func loadedMemory(peers []peer) report {
 	var rd round
 	for _, p := range peers {
-		_, anonymous := memory(p.broker.pid())
+		_, anonymous := memory(p.broker.pid)
 		rd.Points = append(rd.Points, point{Client: p.name, Resident: anonymous})
 	}
 	return report{Workload: "memory after load", Rounds: []round{rd}, goals: []goal{{metric: byMemory, bound: 0.25}}}
@@ -195,7 +195,7 @@ func startUp(ctx context.Context, s settings) (report, error) {
 		}
 		p.Start = time.Since(started).Seconds()
 		time.Sleep(s.idle)
-		p.Resident, _ = memory(b.pid())
+		p.Resident, _ = memory(b.pid)
 		return p, nil
 	})
 }

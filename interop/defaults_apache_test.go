@@ -211,7 +211,7 @@ var lockEntries = regexp.MustCompile(`(\d+) +\d+ +\S+RebalanceLockManager\$LockE
 
 // locksAt counts the locks in a broker's heap. No request lists them.
 func locksAt(t *testing.T, broker *cluster) int {
-	histogram, err := output(t, patience, exec.Command("jcmd", strconv.Itoa(broker.broking.cmd.Process.Pid), "GC.class_histogram"))
+	histogram, err := output(t, patience, exec.Command("jcmd", strconv.Itoa(broker.broking.Pid), "GC.class_histogram"))
 	require.NoError(t, err)
 	require.Contains(t, histogram, "RebalanceLockManager")
 	found := lockEntries.FindStringSubmatch(histogram)

@@ -175,7 +175,7 @@ func (l *javaLoad) stop() (sent []record, failed int) {
 	l.t.Helper()
 	writeFile(l.t, l.stopFile, "")
 	select {
-	case <-l.running.done:
+	case <-l.running.Done():
 	case <-time.After(patience):
 		l.t.Fatal("the producer does not end")
 	}

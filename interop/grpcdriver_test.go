@@ -3,8 +3,6 @@
 package interop
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +16,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 // A driverRequest is a line of JSON on the standard input of a driver. Empty fields are left out.
@@ -84,7 +84,7 @@ type grpcMessage struct {
 // A driver is a process that calls the official gRPC client of one language as it is told.
 type driver struct {
 	requests io.Writer
-	ended    chan struct{}
+	ended    <-chan struct{}
 
 	mu      sync.Mutex
 	replies []chan driverReply // by ID-1
@@ -98,37 +98,26 @@ func startDriver(t *testing.T, cmd *exec.Cmd) *driver {
 	cmd.Stderr = log
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
-	out, err := cmd.StdoutPipe()
+	d := &driver{requests: in}
+	cmd.Stdout = proc.Lines(func(line string) {
+		if !strings.HasPrefix(line, `{"`) { // Some clients print other lines than replies.
+			_, _ = log.WriteString(line + "\n")
+		} else if err := d.deliver([]byte(line)); err != nil {
+			t.Errorf("reply %.200s: %v", line, err)
+		}
+	})
+	cmd.WaitDelay = 5 * time.Second // A child of the driver could keep the output open.
+	p, err := proc.Start(cmd)
 	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
-	d := &driver{requests: in, ended: make(chan struct{})}
-	go d.read(t, out, log)
+	d.ended = p.Done()
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		<-d.ended
+		p.Kill()
 		_ = log.Close()
 		if text, _ := os.ReadFile(log.Name()); t.Failed() {
 			t.Logf("the end of the driver's output:\n%s", end(string(text), 30))
 		}
 	})
 	return d
-}
-
-// read distributes the replies. Other lines, which some clients print, go to the log.
-func (d *driver) read(t *testing.T, out io.Reader, log io.Writer) {
-	defer close(d.ended)
-	for lines := bufio.NewReader(out); ; {
-		line, err := lines.ReadBytes('\n')
-		if err != nil {
-			return
-		}
-		if !bytes.HasPrefix(line, []byte(`{"`)) {
-			_, _ = log.Write(line)
-		} else if err := d.deliver(line); err != nil {
-			t.Errorf("reply %.200s: %v", line, err)
-		}
-	}
 }
 
 func (d *driver) deliver(line []byte) error {

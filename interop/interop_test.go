@@ -3,7 +3,6 @@
 package interop
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -120,7 +119,7 @@ func TestRmqbroker(t *testing.T) {
 		if err := c.broking.stop(); err != nil {
 			t.Errorf("rmqbroker on SIGTERM: %v, want a clean exit", err)
 		}
-		if b, _ := os.ReadFile(c.broking.log); strings.Contains(string(b), "panic") {
+		if b := c.broking.Output(); strings.Contains(b, "panic") {
 			t.Errorf("rmqbroker printed a panic:\n%s", b)
 		}
 	})

@@ -62,7 +62,7 @@ func outage(t *testing.T, s *apacheSite) {
 	// The export stops at the broker that hangs. That then dies.
 	file := filepath.Join(t.TempDir(), "orders.jsonl")
 	export := fmt.Sprintf("topic export orders %s --timeout 5s", file)
-	require.NoError(t, b.broking.cmd.Process.Signal(syscall.SIGSTOP))
+	require.NoError(t, b.broking.Signal(syscall.SIGSTOP))
 	r.do(export, "exit status 3")
 	b.broking.kill(t)
 	r.see("topic route orders", "exit status 3")

@@ -15,7 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorocketmq/rocketmq/internal/test/eventually"
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 // patience is the limit for every wait. The machine may be slow, and only failing tests
@@ -24,100 +26,46 @@ const patience = 3 * time.Minute
 
 // A server is a process that runs until the test ends.
 type server struct {
+	*proc.Process
 	name string
-	cmd  *exec.Cmd
-	log  string        // file with its output
-	done chan struct{} // closed when it has ended
-	err  error         // valid once done is closed
+	log  string // file with its output
 }
 
 // startServer starts cmd and waits until a line with the text ready is in its
 // output. The process is ended when t ends, if stop has not been called.
 func startServer(t *testing.T, name, ready string, cmd *exec.Cmd) (s *server, readyLine string) {
 	t.Helper()
-	s = &server{name: name, cmd: cmd, log: filepath.Join(newDir(t, name), "output.log"), done: make(chan struct{})}
-	out, err := os.Create(s.log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close() // the child has its own descriptor
-	cmd.Stdout, cmd.Stderr = out, out
-	if err := cmd.Start(); err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	go func() {
-		s.err = cmd.Wait()
-		close(s.done)
-	}()
+	log := filepath.Join(newDir(t, name), "output.log")
+	p, err := proc.StartLogged(cmd, log)
+	require.NoError(t, err, name)
+	s = &server{p, name, log}
 	t.Cleanup(func() {
-		select {
-		case <-s.done:
-		default:
-			_ = s.stop()
-		}
-		if t.Failed() {
-			t.Logf("%s ended: %v; the end of its output:\n%s", name, s.err, s.tail(30))
+		if err := s.stop(); t.Failed() {
+			t.Logf("%s ended: %v; the end of its output:\n%s", name, err, s.tail(30))
 		}
 	})
-	isReady := eventually.Within(patience, eventually.Every(20*time.Millisecond), func() bool {
-		b, err := os.ReadFile(s.log)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(b)) {
-			if strings.Contains(line, ready) && strings.HasSuffix(line, "\n") {
-				readyLine = strings.TrimSpace(line)
-				return true
-			}
-		}
-		select {
-		case <-s.done:
-			t.Fatalf("%s ended before it was ready: %v", name, s.err)
-		default:
-		}
-		return false
-	})
-	if !isReady {
-		t.Fatalf("%s: no line with %q in %v", name, ready, patience)
-	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	readyLine, err = s.Await(ctx, ready)
+	require.NoError(t, err, name)
 	return s, readyLine
 }
 
 // stop asks the process to end, waits for it, and returns its result.
-func (s *server) stop() error {
-	_ = s.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-s.done:
-		return s.err
-	case <-time.After(patience):
-		_ = s.cmd.Process.Kill()
-		<-s.done
-		return fmt.Errorf("%s did not end within %v of SIGTERM", s.name, patience)
-	}
-}
+func (s *server) stop() error { return s.Stop(syscall.SIGTERM, patience) }
 
-// kill ends the process at once, as kill -9 does.
+// kill ends the process at once, as kill -9 does. The process must be running.
 func (s *server) kill(t *testing.T) {
 	t.Helper()
-	if err := s.cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	<-s.done
+	require.NoError(t, s.Signal(os.Kill))
+	<-s.Done()
 }
 
 // killAtEnd is for brokers whose store nobody reads afterwards. Those of 5.3.3 can take 40 s
 // to shut down, because they wait for each of their idle POP threads in turn.
-func (s *server) killAtEnd(t *testing.T) {
-	t.Cleanup(func() {
-		_ = s.cmd.Process.Kill() // it may have ended
-		<-s.done
-	})
-}
+func (s *server) killAtEnd(t *testing.T) { t.Cleanup(s.Kill) }
 
-func (s *server) tail(n int) string {
-	b, _ := os.ReadFile(s.log)
-	return end(quiet(string(b)), n)
-}
+func (s *server) tail(n int) string { return end(quiet(s.Output()), n) }
 
 // end returns the last n lines of a text.
 func end(text string, n int) string {

@@ -9,11 +9,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/internal/test/freeport"
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 // A cluster is a name server, two brokers, and a proxy once that is needed.
@@ -27,8 +29,17 @@ type cluster struct {
 }
 
 type server struct {
-	*process
+	process    *proc.Process
 	name, addr string
+}
+
+// processLimit is how long a process may take to start or to stop.
+const processLimit = 2 * time.Minute
+
+// start returns when a process has printed a line with the text ready.
+func start(ctx context.Context, cmd *exec.Cmd, ready string) (*proc.Process, error) {
+	cmd.Stderr = os.Stderr
+	return proc.StartReady(ctx, cmd, ready, processLimit)
 }
 
 func startCluster(ctx context.Context, release, javaSource string) (*cluster, error) {
@@ -72,7 +83,7 @@ func (c *cluster) startServers(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if c.nameServer.process, err = start(ctx, s.Cmd, s.Ready, nil); err != nil {
+	if c.nameServer.process, err = start(ctx, s.Cmd, s.Ready); err != nil {
 		return err
 	}
 	for _, b := range c.brokers {
@@ -102,7 +113,7 @@ func (c *cluster) startBroker(ctx context.Context, b *server) error {
 	if err != nil {
 		return err
 	}
-	if b.process, err = start(ctx, s.Cmd, s.Ready, nil); err != nil {
+	if b.process, err = start(ctx, s.Cmd, s.Ready); err != nil {
 		return err
 	}
 	return apache.AwaitBroker(ctx, c.nameServer.addr, b.addr)
@@ -127,7 +138,7 @@ func (c *cluster) entrance(ctx context.Context, proxied bool) (string, error) {
 		Settings:   map[string]any{"enableTopicMessageTypeCheck": false},
 	})
 	if err == nil {
-		c.proxy.process, err = start(ctx, s.Cmd, s.Ready, nil)
+		c.proxy.process, err = start(ctx, s.Cmd, s.Ready)
 	}
 	return c.proxy.addr, err
 }
@@ -149,13 +160,13 @@ func (c *cluster) createTopic(ctx context.Context) (string, error) {
 
 func (c *cluster) signalBrokers(signal syscall.Signal) {
 	for _, b := range c.brokers {
-		_ = b.cmd.Process.Signal(signal) // if it has ended, the messages show that
+		_ = b.process.Signal(signal) // if it has ended, the messages show that
 	}
 }
 
 func (c *cluster) stop() {
 	for _, s := range append([]*server{&c.nameServer, &c.proxy}, c.brokers...) {
-		s.stop(syscall.SIGKILL)
+		s.process.Kill()
 	}
 	for _, release := range c.releasePorts {
 		release()

@@ -71,7 +71,7 @@ func (r *run) deploy(ctx context.Context) error {
 			return err
 		}
 		sleep(ctx, step)
-		r.members[i].stop(syscall.SIGTERM)
+		_ = r.members[i].Stop(syscall.SIGTERM, processLimit) // the ledger judges the outcome
 	}
 	return nil
 }
@@ -96,13 +96,13 @@ func (r *run) pause(ctx context.Context) error {
 }
 
 func (r *run) killMember(context.Context) error {
-	r.members[0].stop(syscall.SIGKILL)
+	r.members[0].Kill()
 	return nil
 }
 
 func (r *run) restartBroker(ctx context.Context) error {
 	b := r.cluster.brokers[0]
-	b.stop(syscall.SIGTERM)
+	_ = b.process.Stop(syscall.SIGTERM, processLimit) // a JVM ends with the status of its signal
 	return r.cluster.startBroker(ctx, b)
 }
 

@@ -6,15 +6,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 // catchUpLimit is how long the members get for the messages that are left. It outlasts a broker's lock.
@@ -26,8 +27,8 @@ type run struct {
 	cluster             *cluster
 	client, addr, topic string
 	ledger              *ledger
-	producer            *process
-	members             []*process
+	producer            instance
+	members             []instance
 	providerBack        atomic.Int64 // in ms since 1970; 0: there is no outage
 }
 
@@ -71,10 +72,16 @@ func (r *run) addMember(ctx context.Context) error {
 	return err
 }
 
-func (r *run) startApplication(ctx context.Context, role string) (*process, error) {
+// An instance is a process of the application.
+type instance struct {
+	*proc.Process
+	input io.Writer
+}
+
+func (r *run) startApplication(ctx context.Context, role string) (instance, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, err
+		return instance{}, err
 	}
 	args := []string{role, r.addr, r.topic, strconv.FormatBool(r.ordered)}
 	cmd := exec.Command(self, append([]string{"application", r.client}, args...)...)
@@ -82,7 +89,13 @@ func (r *run) startApplication(ctx context.Context, role string) (*process, erro
 	if r.client == "java" {
 		cmd = apache.Java(r.cluster.launcher.Home, r.cluster.classPath, []string{"-Xmx128m"}, "Events", args...)
 	}
-	return start(ctx, cmd, "ready", r.ledger.note)
+	input, err := cmd.StdinPipe()
+	if err != nil {
+		return instance{}, err
+	}
+	cmd.Stdout = proc.Lines(r.ledger.note)
+	p, err := start(ctx, cmd, "ready")
+	return instance{p, input}, err
 }
 
 // underLoad sends messages for a moment and during f. Then it waits until they are handled.
@@ -124,7 +137,7 @@ func (r *run) keepSending(ctx context.Context, sender int) error {
 		}
 		select {
 		case <-sent:
-		case <-r.producer.ended:
+		case <-r.producer.Done():
 			return errors.New("the producer has ended")
 		}
 	}
@@ -132,8 +145,8 @@ func (r *run) keepSending(ctx context.Context, sender int) error {
 }
 
 func (r *run) kill() {
-	r.producer.stop(syscall.SIGKILL)
+	r.producer.Kill()
 	for _, p := range r.members {
-		p.stop(syscall.SIGKILL)
+		p.Kill()
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/grpc/pb"
 	"github.com/gorocketmq/rocketmq/internal/test/grpctest"
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 var (
@@ -104,16 +105,11 @@ func TestTimesOfGRPC(t *testing.T) {
 func timeFirstMessage(t *testing.T) time.Duration {
 	const free = "127.0.0.1:0"
 	cmd := exec.Command(*timedBroker, "-namesrv-listen", free, "-listen", free, "-grpc", free, "-topic", "orders:4", "-store", t.TempDir())
-	stdout, err := cmd.StdoutPipe()
-	require.NoError(t, err)
 	begin := time.Now()
-	require.NoError(t, cmd.Start())
-	defer func() {
-		assert.NoError(t, cmd.Process.Signal(os.Interrupt))
-		assert.NoError(t, cmd.Wait())
-	}()
+	p := proc.Serve(t, cmd, "")
+	defer func() { assert.NoError(t, p.Stop(os.Interrupt, time.Minute)) }()
 	var addr string
-	_, err = fmt.Fscanf(stdout, "rmqbroker ready namesrv=%s broker=%s grpc=%s", new(string), new(string), &addr)
+	_, err := fmt.Sscanf(p.Output(), "rmqbroker ready namesrv=%s broker=%s grpc=%s", new(string), new(string), &addr)
 	require.NoError(t, err)
 	c := grpctest.New(t, addr, &tls.Config{InsecureSkipVerify: true})
 	c.Want(pb.Code_OK, c.Send("orders"))

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"os"
 	"os/exec"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 var (
@@ -94,17 +95,13 @@ func startDevProcess(t *testing.T, line string) (output string, stop func()) {
 	cmd := exec.Command(args[0], args[1:]...)
 	var log strings.Builder
 	cmd.Stderr = &log
-	stdout, err := cmd.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
+	p := proc.Serve(t, cmd, "rmq tail")
 	stop = sync.OnceFunc(func() {
-		assert.NoError(t, cmd.Process.Signal(os.Interrupt))
-		assert.NoError(t, cmd.Wait(), "%s", &log)
+		assert.NoError(t, p.Signal(os.Interrupt))
+		assert.NoError(t, p.Wait(), "%s", &log)
 	})
 	t.Cleanup(stop)
-	for lines := bufio.NewScanner(stdout); !strings.Contains(output, "rmq tail") && lines.Scan(); {
-		output += lines.Text() + "\n"
-	}
+	output = p.Output()
 	t.Setenv("NAMESRV_ADDR", address.FindString(output))
 	return output, stop
 }

@@ -37,7 +37,7 @@ func TestKillMaster(t *testing.T) {
 	load := startLoad(t, &ledger, ns.Addr())
 	for range kills() {
 		load.await(1 + rand.IntN(1000))
-		master.kill()
+		master.Kill()
 		f := ask(t, slave.broker, &wire.Command{Code: wire.ReqUpdateBrokerConfig, Body: []byte("brokerRole=SYNC_MASTER\n")})
 		require.Equal(t, wire.RespSuccess, f.Code, f.Remark)
 		// The new master acknowledges nothing before it has a slave.
@@ -47,8 +47,8 @@ func TestKillMaster(t *testing.T) {
 	}
 	load.await(100)
 	load.stop() // the last message was acknowledged, so the slave has everything
-	master.kill()
-	slave.kill()
+	master.Kill()
+	slave.Kill()
 
 	a, b := reopen(t, masterArgs), reopen(t, slaveArgs)
 	defer a.Abandon()

@@ -54,7 +54,7 @@ func TestKillUnderLoad(t *testing.T) {
 				p := startProcess(t, args...)
 				load := startLoad(t, &ledger, p.namesrv)
 				load.await(200 + random.IntN(1500))
-				p.kill()
+				p.Kill()
 				load.abort()
 				has := readStore(t, args)
 				require.NoError(t, ledger.Check(has))

@@ -34,11 +34,11 @@ func TestKillAfterZerosInProperties(t *testing.T) {
 			p := startProcess(t, args...)
 			sendValues(t, p.namesrv, "zeros", values)
 			sendValues(t, p.namesrv, "later", many[:20])
-			p.kill()
+			p.Kill()
 			p = startProcess(t, args...)
 			requireValues(t, p.namesrv, "zeros", values)
 			requireValues(t, p.namesrv, "later", many[:20])
-			p.kill()
+			p.Kill()
 		})
 	}
 }
@@ -58,7 +58,7 @@ func TestKillGroupAfterZerosInProperties(t *testing.T) {
 	}
 	killAll := func(members []*process) {
 		for _, p := range members {
-			p.kill()
+			p.Kill()
 		}
 	}
 	zeros, later := []string{strings.Repeat("\x00", 1024)}, strings.Fields(strings.Repeat("v ", 20))

@@ -1,7 +1,7 @@
 package chaos
 
 import (
-	"bufio"
+	"context"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 // buildBroker returns the path of a new rmqbroker.
@@ -26,10 +28,10 @@ func buildBroker(t *testing.T, flags ...string) string {
 
 // process runs a member as rmqbroker.
 type process struct {
-	c   *cluster
-	m   *member
-	dir string
-	cmd *exec.Cmd
+	c       *cluster
+	m       *member
+	dir     string
+	running *proc.Process
 }
 
 func (p *process) storeDir() string { return filepath.Join(p.dir, "store") }
@@ -37,36 +39,35 @@ func (p *process) storeDir() string { return filepath.Join(p.dir, "store") }
 func (p *process) start() {
 	t, conf := p.c.t, filepath.Join(p.dir, "broker.conf")
 	require.NoError(t, os.WriteFile(conf, []byte(p.m.conf), 0o600))
-	p.cmd = exec.Command(p.c.program, "-v", "-c", conf, "-store", p.storeDir(), "-listen", p.m.addr, "-n", p.c.nameServer)
-	p.cmd.Stderr, p.cmd.SysProcAttr = p.c.output.prefixed(p.m.name+" "), dieWithParent()
-	out, err := p.cmd.StdoutPipe()
+	cmd := exec.Command(p.c.program, "-v", "-c", conf, "-store", p.storeDir(), "-listen", p.m.addr, "-n", p.c.nameServer)
+	cmd.Stderr = p.c.output.prefixed(p.m.name + " ")
+	var err error
+	p.running, err = proc.Start(cmd)
 	require.NoError(t, err)
-	require.NoError(t, p.cmd.Start())
 	defer p.killIfStuck().Stop()
-	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-		t.Fatalf("%s has not started: %v", p.m.name, p.cmd.Wait())
-	}
+	_, err = p.running.Await(context.Background(), "")
+	require.NoError(t, err, "%s has not started", p.m.name)
 }
 
 // killIfStuck makes the process print its goroutines and exit, unless the timer is stopped.
 func (p *process) killIfStuck() *time.Timer {
-	running := p.cmd.Process
+	running := p.running
 	return time.AfterFunc(patience, func() { _ = running.Signal(syscall.SIGQUIT) })
 }
 
 // signal ignores a process that has exited; kill and terminate report that.
-func (p *process) signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }
+func (p *process) signal(s syscall.Signal) { _ = p.running.Signal(s) }
 
 func (p *process) kill() {
 	p.signal(syscall.SIGKILL)
 	p.m.thaw()
-	assert.EqualError(p.c.t, p.cmd.Wait(), "signal: killed", "%s had exited by itself", p.m.name)
+	assert.EqualError(p.c.t, p.running.Wait(), "signal: killed", "%s had exited by itself", p.m.name)
 }
 
 func (p *process) terminate() error {
 	p.signal(syscall.SIGTERM)
 	defer p.killIfStuck().Stop()
-	return p.cmd.Wait()
+	return p.running.Wait()
 }
 
 func (p *process) freeze() (thaw func()) {

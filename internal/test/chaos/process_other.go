@@ -9,5 +9,3 @@ const (
 	haveProcesses    = false
 	sigStop, sigCont = syscall.Signal(0), syscall.Signal(0)
 )
-
-func dieWithParent() *syscall.SysProcAttr { return nil }

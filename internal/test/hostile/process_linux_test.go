@@ -9,27 +9,18 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 const (
 	user, password       = "application", "correct-horse"
 	goodTopic, bulkTopic = "Orders", "Bulk"
 )
-
-// start runs a process until kill is called or the test ends.
-func start(t *testing.T, cmd *exec.Cmd) (kill func()) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	require.NoError(t, cmd.Start())
-	kill = sync.OnceFunc(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	t.Cleanup(kill)
-	return kill
-}
 
 // victim is an rmqbroker with default limits that requires certificates and passwords.
 type victim struct {
@@ -61,11 +52,11 @@ initAuthenticationUser={"username":%q,"password":%q}`, user, password)
 		"-listen", "127.0.0.1:0", "-namesrv-listen", "127.0.0.1:0", "-topic", goodTopic+":4", "-topic", bulkTopic+":1",
 		"-tls-cert", file("valid.pem"), "-tls-key", file("valid.key"), "-tls-client-ca", file("ca.pem"))
 	cmd.Stderr = log
-	out, err := cmd.StdoutPipe()
-	require.NoError(t, err)
-	start(t, cmd)
-	v.pid = cmd.Process.Pid
-	_, err = fmt.Fscanf(out, "rmqbroker ready namesrv=%s broker=%s", &v.nameServer, &v.broker)
+	p, err := proc.StartReady(t.Context(), cmd, "", time.Minute)
+	require.NoError(t, err, v.log())
+	t.Cleanup(p.Kill)
+	v.pid = p.Pid
+	_, err = fmt.Sscanf(p.Output(), "rmqbroker ready namesrv=%s broker=%s", &v.nameServer, &v.broker)
 	require.NoError(t, err, v.log())
 	return v
 }
@@ -113,8 +104,11 @@ func (v *victim) attack(i int) assault {
 	require.NoError(v.t, err)
 	out, err := cmd.StdoutPipe()
 	require.NoError(v.t, err)
+	p, err := proc.Start(cmd)
+	require.NoError(v.t, err)
+	v.t.Cleanup(p.Kill)
 	answers := json.NewDecoder(out)
-	a := assault{attack: attacks()[i], kill: start(v.t, cmd), tally: func() (now tally) {
+	a := assault{attack: attacks()[i], kill: p.Kill, tally: func() (now tally) {
 		_, err := in.Write([]byte{0})
 		require.NoError(v.t, err)
 		require.NoError(v.t, answers.Decode(&now))

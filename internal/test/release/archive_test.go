@@ -2,7 +2,6 @@ package release
 
 import (
 	"archive/zip"
-	"bufio"
 	"crypto/sha256"
 	"debug/buildinfo"
 	"flag"
@@ -14,9 +13,10 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 var (
@@ -97,15 +97,9 @@ func sendAndRead(t *testing.T, dir string) {
 
 	broker := s.command(t, rmqbroker, "-store", "store", "-namesrv-listen", "127.0.0.1:0", "-listen", "127.0.0.1:0", "-topic", "orders:4")
 	broker.Stderr = t.Output()
-	stdout, err := broker.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, broker.Start())
-	t.Cleanup(func() { _ = broker.Wait() }) // the end of the test's context kills it
-	defer time.AfterFunc(time.Minute, func() { _ = broker.Process.Kill() }).Stop()
-	ready, err := bufio.NewReader(stdout).ReadString('\n')
-	require.NoError(t, err)
+	ready := proc.Serve(t, broker, "").Output()
 	var namesrv string
-	_, err = fmt.Sscanf(ready, "rmqbroker ready namesrv=%s", &namesrv)
+	_, err := fmt.Sscanf(ready, "rmqbroker ready namesrv=%s", &namesrv)
 	require.NoError(t, err, ready)
 
 	s.run(t, rmq, "-n", namesrv, "send", "orders", "from-the-archive")

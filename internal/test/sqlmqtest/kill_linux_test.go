@@ -212,13 +212,13 @@ func (r *killRun) restart(kind string, down time.Duration, instances ...int) {
 		r.db.SetMaxIdleConns(0) // closes the broken connections
 		r.db.SetMaxIdleConns(2)
 	case theBroker:
-		r.broker.kill()
+		r.broker.Kill()
 		time.Sleep(down)
 		r.broker.start()
 		r.broker.awaitRegistered()
 	default:
 		for _, i := range instances {
-			r.services[kind][i].kill()
+			r.services[kind][i].Kill()
 		}
 		time.Sleep(down)
 		for _, i := range instances {

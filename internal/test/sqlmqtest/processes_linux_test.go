@@ -1,42 +1,38 @@
 package sqlmqtest
 
 import (
-	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/internal/test/freeport"
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 const repository = "../../.."
 
 // process is a program that is killed and started again. It ends with the test.
 type process struct {
+	*proc.Process
 	e    *env
 	name string
 	args []string
 	vars []string
 	dir  string
-
-	cmd   *exec.Cmd
-	ended chan struct{}
-	from  int64 // where the output of cmd begins in the log
 }
 
 func startProcess(e *env, dir, name string, vars []string, args ...string) *process {
 	p := &process{e: e, name: name, args: args, vars: vars, dir: dir}
 	p.start()
 	e.t.Cleanup(func() {
-		p.kill()
+		p.Kill()
 		if e.t.Failed() {
-			text := p.output()
+			text := p.Output()
 			e.t.Logf("the end of the output of %s:\n%s", name, text[max(0, len(text)-2000):])
 		}
 	})
@@ -44,47 +40,24 @@ func startProcess(e *env, dir, name string, vars []string, args ...string) *proc
 }
 
 func (p *process) start() {
-	log, err := os.OpenFile(filepath.Join(p.dir, p.name+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	require.NoError(p.e.t, err)
-	defer log.Close()
-	info, err := log.Stat()
-	require.NoError(p.e.t, err)
-	cmd, ended := exec.Command(p.args[0], p.args[1:]...), make(chan struct{})
+	cmd := exec.Command(p.args[0], p.args[1:]...)
 	// Nothing is inherited, so NAMESRV_ADDR cannot lead to another cluster.
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = p.dir, append([]string{"HOME=" + p.dir}, p.vars...), log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	require.NoError(p.e.t, cmd.Start())
-	p.cmd, p.ended, p.from = cmd, ended, info.Size()
-	go func() {
-		_ = cmd.Wait() // see ProcessState
-		close(ended)
-	}()
-}
-
-func (p *process) output() []byte {
-	text, _ := os.ReadFile(filepath.Join(p.dir, p.name+".log")) // start has created it
-	return text[p.from:]
+	cmd.Dir, cmd.Env = p.dir, append([]string{"HOME=" + p.dir}, p.vars...)
+	started, err := proc.StartLogged(cmd, filepath.Join(p.dir, p.name+".log"))
+	require.NoError(p.e.t, err)
+	p.Process = started
 }
 
 func (p *process) requireRunning() {
-	select {
-	case <-p.ended:
-		p.e.t.Fatalf("%s has ended on its own: %v", p.name, p.cmd.ProcessState)
-	default:
+	if p.Ended() {
+		p.e.t.Fatalf("%s has ended on its own: %v", p.name, p.Wait())
 	}
 }
 
 func (p *process) await(text string) {
-	p.e.until(p.name+" has started", func() bool {
-		p.requireRunning()
-		return bytes.Contains(p.output(), []byte(text))
-	})
-}
-
-// kill sends SIGKILL, and waits for the end.
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // it may have ended
-	<-p.ended
+	_, err := p.Await(p.e.ctx, text)
+	require.NoError(p.e.t, err, p.name)
+	p.requireRunning()
 }
 
 // broker is a broker process. rmqbroker has its name server inside, so that is killed with it.

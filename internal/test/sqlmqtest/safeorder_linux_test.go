@@ -177,8 +177,8 @@ func (c *twoBrokers) relaysDuringOutage(t *testing.T, signal syscall.Signal) {
 		}
 	}
 
-	require.NoError(t, c.b.cmd.Process.Signal(signal))
-	<-c.b.ended
+	require.NoError(t, c.b.Signal(signal))
+	<-c.b.Done()
 	for a := range homes {
 		a.poll("a new client sees only broker-a", func() bool { // A proxy lists the other for a while.
 			client := clientAt(t, a.addr)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/test/eventually"
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 const supported = true
@@ -27,8 +28,8 @@ func confine(cmd *exec.Cmd, dir string) error {
 	return os.Chown(dir, nobody, nobody)
 }
 
-// killAll kills p and its children. Those of PostgreSQL each have a process group of their own.
-func killAll(p *os.Process) {
+// killChildren stops p, and kills its children. In PostgreSQL, each has a process group of their own.
+func killChildren(p *proc.Process) {
 	if p.Signal(syscall.SIGSTOP) != nil { // so that it neither starts nor reaps any
 		return
 	}
@@ -39,7 +40,6 @@ func killAll(p *os.Process) {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 		}
 	}
-	_ = p.Kill()
 }
 
 // awaitStopped waits until a SIGSTOP has taken effect. A child that the process starts before that would be missed. It
@@ -51,5 +51,3 @@ func awaitStopped(pid int) {
 		return err != nil || strings.Contains(string(status), "State:\tT") || strings.Contains(string(status), "State:\tZ")
 	})
 }
-
-func quit(p *os.Process) error { return p.Signal(syscall.SIGQUIT) }

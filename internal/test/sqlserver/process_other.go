@@ -4,12 +4,12 @@ package sqlserver
 
 import (
 	"errors"
-	"os"
 	"os/exec"
+
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 const supported = false
 
 func confine(*exec.Cmd, string) error { return errors.ErrUnsupported }
-func killAll(p *os.Process)           { _ = p.Kill() }
-func quit(p *os.Process) error        { return p.Kill() }
+func killChildren(*proc.Process)      {}

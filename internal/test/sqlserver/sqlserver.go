@@ -6,7 +6,6 @@
 package sqlserver
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,11 +13,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"syscall"
 	"time"
 
-	"github.com/gorocketmq/rocketmq/internal/base/run"
-	"github.com/gorocketmq/rocketmq/internal/test/eventually"
 	"github.com/gorocketmq/rocketmq/internal/test/freeport"
+	"github.com/gorocketmq/rocketmq/internal/test/proc"
 )
 
 // Kind is a database server.
@@ -47,8 +46,7 @@ type Server struct {
 
 	releasePort func()
 
-	process *os.Process // nil while it is down
-	waiter  *run.Group
+	process *proc.Process // nil while it is down
 }
 
 // Start creates a database and starts its server, which flushes commits as it does by default.
@@ -149,10 +147,8 @@ func (s *Server) Kill() {
 	if s.process == nil {
 		return
 	}
-	if s.waiter.Context().Err() == nil {
-		killAll(s.process)
-	}
-	s.waiter.Wait()
+	killChildren(s.process)
+	s.process.Kill()
 	s.process = nil
 }
 
@@ -175,34 +171,20 @@ func (s *Server) Restart(ctx context.Context) error {
 	}
 }
 
-func (s *Server) launch(ctx context.Context) error {
-	log, err := os.Create(filepath.Join(s.dir, "log"))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
+func (s *Server) launch(ctx context.Context) (err error) {
 	cmd := exec.Command(s.program, s.args...)
-	cmd.Stdout, cmd.Stderr = log, log
 	if err := confine(cmd, s.dir); err != nil {
 		return err
 	}
-	if err := cmd.Start(); err != nil {
+	s.process, err = proc.StartLogged(cmd, filepath.Join(s.dir, "log"))
+	if err != nil {
 		return err
 	}
-	waiter := run.NewGroup(context.Background())
-	s.process, s.waiter = cmd.Process, waiter
-	waiter.Go(func(context.Context) { waiter.Cancel(cmd.Wait()) })
-	var text []byte
-	inTime := eventually.Before(ctx, eventually.Every(20*time.Millisecond), func() bool {
-		err = context.Cause(waiter.Context()) // Read it before the log, which then says why the process has ended.
-		text, _ = os.ReadFile(log.Name())
-		return err != nil || bytes.Contains(text, []byte(s.ready))
-	})
-	if !inTime {
-		err = ctx.Err()
+	if _, err = s.process.Await(ctx, s.ready); err == nil && s.process.Ended() {
+		err = fmt.Errorf("it has ended at once: %v", s.process.Wait())
 	}
 	if err != nil {
-		return fmt.Errorf("%s has not started: %w\n%s", s.kind, err, text)
+		return fmt.Errorf("%s has not started: %w\n%s", s.kind, err, s.process.Output())
 	}
 	return nil
 }
@@ -210,10 +192,11 @@ func (s *Server) launch(ctx context.Context) error {
 // Close stops the server and removes its data.
 func (s *Server) Close() error {
 	// SIGKILL would leave PostgreSQL's shared memory behind.
-	if s.kind == PostgreSQL && s.process != nil && quit(s.process) == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		_ = s.waiter.WaitContext(ctx) // Kill follows
+	if s.kind == PostgreSQL && s.process != nil && s.process.Signal(syscall.SIGQUIT) == nil {
+		select {
+		case <-s.process.Done():
+		case <-time.After(10 * time.Second):
+		}
 	}
 	s.Kill()
 	s.releasePort()
