@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 )
@@ -36,7 +37,7 @@ func newLedger() *ledger {
 type churnMember struct {
 	*running
 	l       *ledger
-	network *breakableNetwork
+	network *faultnet.Link
 	cl      *rocketmq.Client
 	crashed atomic.Bool
 	handled map[string]rocketmq.MessageView // what it has handled; guarded by l.mu
@@ -77,7 +78,7 @@ func (c *churnMember) crash(b *fake) {
 		}
 	}
 	c.l.mu.Unlock()
-	c.network.interrupt()
+	c.network.Cut()
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
 	for body, m := range c.handled {
@@ -103,7 +104,7 @@ func churnWithCrashes(t *testing.T, b *fake, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	l := newLedger()
 	join := func(i int) *churnMember {
-		c := &churnMember{l: l, network: &breakableNetwork{dial: b.net.Dial}, handled: map[string]rocketmq.MessageView{}}
+		c := &churnMember{l: l, network: &faultnet.Link{Over: b.net.Dial}, handled: map[string]rocketmq.MessageView{}}
 		c.cl = b.client(rocketmq.WithDialer(c.network.Dial), rocketmq.WithInstanceName(fmt.Sprintf("%04d-%d", r.IntN(10000), i)))
 		c.running = start(t, newPush(t, c.cl, earliest, subscribeT(c.handle, consumer.Concurrency(4))))
 		return c

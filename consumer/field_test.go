@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -120,12 +121,12 @@ func TestBrokerReturnsWithNewAddress(t *testing.T) {
 				ln, err := b.net.Listen(elsewhere)
 				require.NoError(t, err)
 				require.NoError(t, b.srv.Serve(ln))
-				network := &breakableNetwork{dial: b.net.Dial, addr: fakeBroker}
+				network := &faultnet.Link{Over: b.net.Dial, Only: fakeBroker}
 				var got received
 				stop := join(t, b.client(rocketmq.WithDialer(network.Dial)), got.handler())
 				b.put("T", 0, "before")
 				time.Sleep(time.Minute)
-				network.interrupt()
+				network.Cut()
 				b.setRoute("T", routeTo(4, "b="+elsewhere))
 				b.put("T", 1, "after")
 				synctest.Sleep(40 * time.Second)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -48,13 +49,13 @@ func (l *lockTable) count() int {
 
 // runAndKill runs a member of group G, and cuts it off before it closes.
 func runAndKill(t *testing.T, b *testbroker.Cluster) {
-	network := &breakableNetwork{dial: b.Dial}
+	network := &faultnet.Link{Over: b.Dial}
 	client := must(rocketmq.NewClient(append(b.ClientOptions(), rocketmq.WithDialer(network.Dial))...))
 	member := newPush(t, client, subscribeT(ignore))
 	var running sync.WaitGroup
 	running.Go(func() { _ = member.Run(t.Context()) })
 	time.Sleep(5 * time.Second)
-	network.interrupt()
+	network.Cut()
 	_ = client.Close(within(t, time.Second))
 	running.Wait()
 }

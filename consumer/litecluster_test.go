@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -107,7 +108,7 @@ func TestTwoPollingMembers(t *testing.T) {
 				go func() { done <- y.poll(ctx, l, name, half, reached) }()
 				return l, done
 			}
-			network := &breakableNetwork{dial: (&net.Dialer{}).DialContext}
+			network := &faultnet.Link{Over: (&net.Dialer{}).DialContext}
 			dying, err := rocketmq.NewClient(append(b.ClientOptions(), rocketmq.WithDialer(network.Dial))...)
 			require.NoError(t, err)
 			half := make(chan struct{})
@@ -117,7 +118,7 @@ func TestTwoPollingMembers(t *testing.T) {
 			sendBatches(t, b.Client(t), n)
 			if kill {
 				<-half
-				network.interrupt()
+				network.Cut()
 				require.Eventually(t, func() bool { return len(first.Assignment()) == 8 }, eventTimeout, time.Millisecond)
 			}
 			select {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/test/seed"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 )
@@ -160,7 +161,7 @@ func (w *checkedMember) handler(seed uint64, takes time.Duration) consumer.Handl
 type orderedMember struct {
 	*running
 	w       *checkedMember
-	network *breakableNetwork
+	network *faultnet.Link
 	cl      *rocketmq.Client
 }
 
@@ -191,7 +192,7 @@ func orderedChurn(t *testing.T, b *fake, seed uint64) {
 	ref := newOrderChecker(t)
 	join := func(i int) *orderedMember {
 		w := &checkedMember{r: ref, name: fmt.Sprint("member ", i)}
-		network := &breakableNetwork{dial: b.net.Dial}
+		network := &faultnet.Link{Over: b.net.Dial}
 		cl := b.client(rocketmq.WithDialer(network.Dial), rocketmq.WithInstanceName(fmt.Sprintf("%04d-%d", r.IntN(10000), i)))
 		return &orderedMember{start(t, newOrdered(t, cl, w.handler(r.Uint64(), 3*time.Millisecond))), w, network, cl}
 	}
@@ -230,11 +231,11 @@ func orderedChurn(t *testing.T, b *fake, seed uint64) {
 		case 0:
 			died++
 			m.w.crash()
-			m.network.interrupt()
+			m.network.Cut()
 			dead = append(dead, m)
 		case 1:
 			died++
-			m.network.interrupt() // the member is running, and handles messages while its locks are valid
+			m.network.Cut() // the member is running, and handles messages while its locks are valid
 			dead = append(dead, m)
 		default:
 			m.leave(t)

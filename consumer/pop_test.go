@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -44,7 +45,7 @@ func TestPopMoreMembersThanQueues(t *testing.T) {
 	virtual(t, 4, func(t *testing.T, b *testbroker.Cluster) {
 		var all received
 		var each [16]atomic.Int32
-		network := &breakableNetwork{dial: b.Dial}
+		network := &faultnet.Link{Over: b.Dial}
 		frozen := start(t, newPop(t, b.Client(t, rocketmq.WithDialer(network.Dial)), consumer.WithInvisible(time.Minute),
 			subscribeT(func(ctx context.Context, _ *rocketmq.MessageView) error {
 				each[0].Add(1)
@@ -59,7 +60,7 @@ func TestPopMoreMembersThanQueues(t *testing.T) {
 		}
 		sendKeyed(t, b, 640, modulo(100))
 		time.Sleep(time.Second)
-		network.interrupt()
+		network.Cut()
 		time.Sleep(50 * time.Second)
 		require.Equal(t, 640-4, all.count())
 		for i := 1; i < len(each); i++ {
@@ -267,7 +268,7 @@ func TestPopHandlers(t *testing.T) {
 func TestPopInOrderLosesQueue(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
 		sendKeyed(t, b, 3, modulo(1))
-		network := &breakableNetwork{dial: b.Dial}
+		network := &faultnet.Link{Over: b.Dial}
 		var calls sequence
 		c := start(t, newPop(t, b.Client(t, rocketmq.WithDialer(network.Dial)), consumer.InOrder(), subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
 			<-ctx.Done()
@@ -278,13 +279,13 @@ func TestPopInOrderLosesQueue(t *testing.T) {
 		synctest.Wait() // until it has the queue
 		b.Run(t, newPop(t, b.Client(t), consumer.InOrder(), subscribeT(calls.handle)))
 		time.Sleep(time.Minute)
-		network.interrupt()
+		network.Cut()
 		time.Sleep(time.Minute)
 		require.Equal(t, "ended-0 0 1 2", calls.String())
 		h := c.Health().Queues
 		require.Zero(t, h[len(h)-1].Cached)
 		require.Error(t, h[len(h)-1].LastError)
-		network.restore()
+		network.Restore()
 		_ = c.stop()
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -21,7 +22,7 @@ import (
 func TestPopInOrderDeadLetterDuringOutage(t *testing.T) {
 	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
 		sendKeyed(t, b, 3, modulo(1))
-		network := &breakableNetwork{dial: b.Dial}
+		network := &faultnet.Link{Over: b.Dial}
 		var got received
 		var interrupted atomic.Bool
 		c := newPop(t, b.Client(t, rocketmq.WithDialer(network.Dial)), consumer.InOrder(), subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
@@ -30,13 +31,13 @@ func TestPopInOrderDeadLetterDuringOutage(t *testing.T) {
 			}
 			if !interrupted.Swap(true) {
 				time.Sleep(time.Second)
-				network.interrupt()
+				network.Cut()
 			}
 			return consumer.DeadLetter(errRandom)
 		}))
 		b.Run(t, c)
 		time.Sleep(time.Minute)
-		network.restore()
+		network.Restore()
 		time.Sleep(time.Minute)
 		got.requireOnceInOrder(t, 2)
 		require.Len(t, b.DeadLetters("G"), 1)

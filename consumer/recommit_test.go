@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 )
 
 // A broker that is killed forgets the offsets of the last seconds.
@@ -32,15 +33,15 @@ func TestCommitAgainAfterConnectionLoss(t *testing.T) {
 			bubble(t, func(t *testing.T, b *fake) {
 				b.topic("T", 1)
 				putMany(b, 0, 0, 100)
-				network := &breakableNetwork{dial: b.net.Dial, addr: fakeBroker}
+				network := &faultnet.Link{Over: b.net.Dial, Only: fakeBroker}
 				l := newLite(t, b.client(rocketmq.WithDialer(network.Dial)), append(test.opts, fromT, earliest)...)
 				_, err := l.Poll(t.Context())
 				require.NoError(t, err)
 				require.NoError(t, l.Commit(t.Context()))
 				time.Sleep(2 * time.Second)
 				b.setOffset(0, test.left)
-				network.interrupt()
-				network.restore()
+				network.Cut()
+				network.Restore()
 				synctest.Wait()
 				if test.commit {
 					require.NoError(t, l.Commit(t.Context()))
@@ -57,12 +58,12 @@ func TestCommitAgainAfterConnectionLoss(t *testing.T) {
 func TestStartOffsetIsCommittedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
 		b.topic("T", 1)
-		network := &breakableNetwork{dial: b.net.Dial, addr: fakeBroker}
+		network := &faultnet.Link{Over: b.net.Dial, Only: fakeBroker}
 		c := start(t, newPush(t, b.client(rocketmq.WithDialer(network.Dial)), strictLatest, subscribeT(ignore)))
 		time.Sleep(time.Second)
 		b.setOffset(0, -1)
-		network.interrupt()
-		network.restore()
+		network.Cut()
+		network.Restore()
 		time.Sleep(10 * time.Second)
 		assert.Zero(t, b.stored("T", 0))
 		require.NoError(t, c.stop())
@@ -73,14 +74,14 @@ func TestCommitRestoresSeekBackwards(t *testing.T) {
 	bubble(t, func(t *testing.T, b *fake) {
 		b.topic("T", 1)
 		putMany(b, 0, 0, 10)
-		network := &breakableNetwork{dial: b.net.Dial, addr: fakeBroker}
+		network := &faultnet.Link{Over: b.net.Dial, Only: fakeBroker}
 		l := newLite(t, b.client(rocketmq.WithDialer(network.Dial)), fromT, strictLatest, consumer.WithManualCommit())
 		require.NoError(t, l.Seek(t.Context(), queueT(0), rocketmq.AtOffset(3)))
 		require.NoError(t, l.Commit(t.Context()))
 		time.Sleep(2 * time.Second)
 		b.setOffset(0, 10)
-		network.interrupt()
-		network.restore()
+		network.Cut()
+		network.Restore()
 		synctest.Wait()
 		require.NoError(t, l.Commit(t.Context()))
 		require.EqualValues(t, 3, b.stored("T", 0))

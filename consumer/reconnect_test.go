@@ -14,6 +14,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -71,18 +72,18 @@ func TestCloseCommitsAfterOutage(t *testing.T) {
 				for i := range n {
 					b.put("T", i%4, "m")
 				}
-				network := &breakableNetwork{dial: b.net.Dial, addr: fakeBroker}
+				network := &faultnet.Link{Over: b.net.Dial, Only: fakeBroker}
 				var handled atomic.Int32
 				c := start(t, newPush(t, b.client(rocketmq.WithDialer(network.Dial)), earliest, subscribeT(func(context.Context, *rocketmq.MessageView) error {
 					if handled.Add(1) == n {
-						network.interrupt()
+						network.Cut()
 					}
 					return nil
 				})))
 				time.Sleep(outage)
 				require.EqualValues(t, n, handled.Load())
 				require.Less(t, b.stored("T", 0)+b.stored("T", 1)+b.stored("T", 2)+b.stored("T", 3), int64(n))
-				network.restore()
+				network.Restore()
 				began := time.Now()
 				require.NoError(t, c.Close(t.Context()))
 				require.Less(t, time.Since(began), time.Second)

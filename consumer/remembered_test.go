@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -65,7 +66,7 @@ func TestRecordedStartAtOneOfTwoBrokers(t *testing.T) {
 func TestFailoverLosesOnlyFilteredMessages(t *testing.T) {
 	atSite(t, func(t *testing.T, s site) {
 		var got received
-		network := &breakableNetwork{dial: s.Dial, addr: s.Addr("broker-a-1")}
+		network := &faultnet.Link{Over: s.Dial, Only: s.Addr("broker-a-1")}
 		c := start(t, newPush(t, s.Client(t, rocketmq.WithDialer(network.Dial)), earliest,
 			consumer.Subscribe("T", selector.Tags("wanted"), consumer.Each(got.handle))))
 		s.send("broker-a", "wanted", 1)
@@ -73,11 +74,11 @@ func TestFailoverLosesOnlyFilteredMessages(t *testing.T) {
 		s.Partition("broker-a", "broker-a-1")
 		s.send("broker-a", "other", 10)
 		time.Sleep(30 * time.Second)
-		network.interrupt()
+		network.Cut()
 		s.Kill("broker-a")
 		s.Failover("broker-a")
 		s.send("broker-a", "wanted", 20)
-		network.restore()
+		network.Restore()
 		time.Sleep(time.Minute)
 		require.Len(t, got.bodies(), 20)
 		require.Equal(t, 2, got.bodies()["wanted0"])

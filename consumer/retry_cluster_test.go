@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
@@ -172,7 +173,7 @@ func TestClusterOrderedLockOfDeadMember(t *testing.T) {
 	ref := newOrderChecker(t)
 	reached := make(chan struct{}, 1)
 	w := &checkedMember{r: ref, name: "the first"}
-	network := &breakableNetwork{dial: (&net.Dialer{}).DialContext}
+	network := &faultnet.Link{Over: (&net.Dialer{}).DialContext}
 	cl := b.Client(t, rocketmq.WithDialer(network.Dial))
 	first := start(t, newOrdered(t, cl, subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
 		if !w.begin(m) {
@@ -188,7 +189,7 @@ func TestClusterOrderedLockOfDeadMember(t *testing.T) {
 	})))
 	<-reached
 	w.crash()
-	network.interrupt()
+	network.Cut()
 	second := &checkedMember{r: ref, name: "the second"}
 	done := make(chan int64, 16)
 	c := start(t, newOrdered(t, b.Client(t), subscribeT(func(_ context.Context, m *rocketmq.MessageView) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -95,14 +96,14 @@ func TestScheduleOfRetries(t *testing.T) {
 			old := start(t, newPush(t, b.Client(t), subscribeT(s.handle)))
 			b.Advance(4 * time.Hour)
 
-			network := &breakableNetwork{dial: (&net.Dialer{}).DialContext}
+			network := &faultnet.Link{Over: (&net.Dialer{}).DialContext}
 			doomed := b.Client(t, rocketmq.WithDialer(network.Dial))
 			deployed := start(t, newPush(t, doomed, subscribeT(s.handle)))
 			require.NoError(t, old.stop())
 			b.Advance(16 * time.Hour)
 
 			require.NoError(t, b.WaitIdle(t.Context()))
-			network.interrupt()
+			network.Cut()
 			_ = deployed.Close(within(t, time.Millisecond)) // Its broker is out of reach.
 			_ = doomed.Close(within(t, time.Millisecond))
 			b.Run(t, newPush(t, b.Client(t), subscribeT(s.handle)))

@@ -112,7 +112,7 @@ func (x *trial) losesNoBatch() {
 	x.publishMore(o.topic, &ms, 100)
 	x.until("a call has begun", func() bool { return len(called) > 0 })
 	x.publishMore(o.topic, &ms, 100)
-	l.cutFor(time.Hour)
+	l.CutFor(time.Hour)
 	_ = m.kill()
 	x.join(in, o)
 	in.await(ms...)

@@ -564,7 +564,7 @@ func (x *trial) survivesCrash() {
 	}, crashing)
 	ended := x.runUnchecked(m)
 	hangs.wait()
-	l.cutFor(time.Hour)
+	l.CutFor(time.Hour)
 	_, _ = m.kill(), ended()
 	x.join(in, o)
 	in.expect(ms...)
@@ -741,7 +741,7 @@ func (x *trial) closesDuringOutage() {
 	in.expect(ms...)
 	x.publishMore(o.topic, &ms, 2) // their calls end during the outage
 	called.wait()
-	l.cutFor(6 * time.Second)
+	l.CutFor(6 * time.Second)
 	release.open()
 	x.ok(errors.Join(m.Close(x.ctx), ended()))
 	next := x.join(in, o)

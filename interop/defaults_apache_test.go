@@ -170,7 +170,7 @@ func (x *trial) killedMembersLeaveNoMore(t *testing.T, broker *cluster, topic st
 		m := x.member((&inbox{x: x}).handle, crashing)
 		ended := x.runUnchecked(m)
 		x.lull()
-		l.cutFor(time.Hour)
+		l.CutFor(time.Hour)
 		_ = m.kill()
 		_ = ended()
 		closing, cancel := context.WithTimeout(x.ctx, time.Second)

@@ -238,7 +238,7 @@ func TestFilterChangesJustBeforeABrokerRestarts(t *testing.T) {
 			time.Sleep(time.Second)
 			refunds := x.tagged(topic, new([]*rocketmq.Message), "refunded", 8) // They end no pull of the old member.
 			d.cluster.Kill("broker-a")
-			slow.cutFor(4 * time.Second)
+			slow.CutFor(4 * time.Second)
 			time.Sleep(2 * time.Second)
 			d.cluster.Restart("broker-a")
 			time.Sleep(10 * time.Second)

@@ -67,7 +67,7 @@ func (x *trial) runUntilCrash(in *inbox, o memberOptions, poison int, done func(
 	m := x.member(func(ctx context.Context, m *rocketmq.MessageView) error {
 		if numberOf(m.Body) == poison && !dead.Load() {
 			time.Sleep(20 * time.Millisecond)
-			l.cutFor(time.Hour)
+			l.CutFor(time.Hour)
 			dead.Store(true)
 		} else {
 			time.Sleep(100 * time.Millisecond)
@@ -141,7 +141,7 @@ func (x *trial) pastAttempts(n int) (o memberOptions, ms []*rocketmq.Message) {
 	}, dying)
 	x.publishMore(o.topic, &ms, n)
 	x.until("the member has the messages", func() bool { return int(calls.Load()) == n })
-	l.cutFor(time.Hour)
+	l.CutFor(time.Hour)
 	_ = m.kill()
 	return o, ms
 }

@@ -39,7 +39,7 @@ func TestLastCalls(t *testing.T) {
 			in := &inbox{x: x}
 			m, l := x.inLongLastCall(o, in.handle)
 			require.Error(x, m.Close(x.unbounded()))
-			l.cutFor(time.Hour)
+			l.CutFor(time.Hour)
 			x.join(in, o)
 			in.expect(ms...)
 		}},
@@ -48,7 +48,7 @@ func TestLastCalls(t *testing.T) {
 			in := &inbox{x: x}
 			m, l := x.inLongLastCall(o, in.handle)
 			in.await(x.publishMore(o.topic, &ms, 1)...)
-			l.cutFor(time.Hour)
+			l.CutFor(time.Hour)
 			_ = m.kill()
 			x.join(in, o)
 			in.expect(ms...)
@@ -61,7 +61,7 @@ func TestLastCalls(t *testing.T) {
 				x.publishMore(o.topic, &ms, 1)
 				time.Sleep(40 * time.Second)
 				require.Len(x, in.all(), 1, "round %d: only the first call lets others begin", round)
-				l.cutFor(time.Hour)
+				l.CutFor(time.Hour)
 				_ = m.kill()
 			}
 			x.join(in, o)

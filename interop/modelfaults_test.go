@@ -46,7 +46,7 @@ func (m *model) cutMember(s step) {
 	d := oneOf(r, 10*time.Millisecond, time.Second, 10*time.Second, 45*time.Second, 150*time.Second)
 	m.ledger.log("cut %s off for %v", member, d)
 	m.ledger.excuse(member.group.name, repeats|cut, d)
-	member.link.cutFor(d)
+	member.link.CutFor(d)
 }
 
 // cutMemberAndSend sends when a member has been cut off for so long that nothing excuses a repeat. The
@@ -63,7 +63,7 @@ func (m *model) cutMemberAndSend(s step) {
 	if m.compared[checkNewTopic] > 0 { // The member may take the others' offsets for its own from the earlier topic.
 		m.ledger.excuse(member.group.name, repeats, away)
 	}
-	member.link.cutFor(away)
+	member.link.CutFor(away)
 	time.Sleep(aftermath + time.Second)
 	m.send(s)
 }
@@ -216,7 +216,7 @@ func (m *model) stallMember(s step) {
 	by, _ := drawDelay(r)
 	m.ledger.log("%s receives nothing for %v", member, by)
 	m.ledger.excuse(member.group.name, repeats|delay, by)
-	member.link.stallFor(by)
+	member.link.StallFor(by)
 	m.follow(s)
 }
 

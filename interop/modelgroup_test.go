@@ -196,7 +196,7 @@ func (g *modelGroup) anyMember(r *rand.Rand) *modelMember {
 }
 
 func (g *modelGroup) hasCutMember() bool {
-	return slices.ContainsFunc(g.members, func(m *modelMember) bool { return m.link.isDown() })
+	return slices.ContainsFunc(g.members, func(m *modelMember) bool { return m.link.IsCut() })
 }
 
 // shrinkTo closes the youngest members.
@@ -223,7 +223,7 @@ func (m *modelMember) leave(crash bool) {
 	if crash {
 		g.ledger.log("%s crashes", m)
 		g.ledger.excuse(g.name, repeats, 0)
-		m.link.cutFor(24 * time.Hour)
+		m.link.CutFor(24 * time.Hour)
 		g.ledger.crash(g.name, m.number)
 		_ = m.kill()
 	} else {

@@ -169,14 +169,14 @@ func (x *trial) losesLastMessages(b brokerProcess, loss lossOfMessages) {
 		m.stop()
 	}
 	time.Sleep(offsetsSaved)
-	l.cutFor(time.Hour)
+	l.CutFor(time.Hour)
 	x.loseLogFrom(b, from)
 	x.awaitBroker(o.topic, b.name, true)
 	require.Equal(x, len(kept), x.ends(o.topic))
 
 	in.clear()
 	replacements := x.tagged(o.topic, &kept, "wanted", loss.replacing)
-	l.cutFor(0)
+	l.CutFor(0)
 	if loss.stopped {
 		x.join(in, o)
 	}

@@ -78,7 +78,7 @@ func (x *trial) stopsWithSlowCall(killed bool) (waited time.Duration) {
 	time.Sleep(time.Until(began.Add(10 * time.Second)))
 	require.Len(x, in.all(), len(elsewhere(ms)), "the busy queue waits for its call")
 	if killed {
-		l.cutFor(time.Hour)
+		l.CutFor(time.Hour)
 		_ = leaving.kill()
 	} else {
 		release.open()
@@ -103,7 +103,7 @@ func (x *trial) returnsAfterCut() {
 	var ms []*rocketmq.Message
 	in.expect(x.publishMore(topic, &ms, 32)...)
 	x.awaitCommits(topic)
-	l.cutFor(away)
+	l.CutFor(away)
 	in.await(x.publishMore(topic, &ms, 200)...)
 	before := handled.Load()
 	x.until("the member has returned", func() bool {

@@ -324,7 +324,7 @@ func (x *trial) sentDuringOutage() {
 	s, ms := x.sender(senderOptions{topic: topic, client: l.options()}), keyed(numbered(topic, 0, 70), 7)
 	s.mustSend(ms[:35])
 	x.stored(topic, ms[:35]...)
-	l.cutFor(2 * time.Second)
+	l.CutFor(2 * time.Second)
 	s.mustSend(ms[35:])
 	x.stored(topic, ms...)
 }

@@ -218,7 +218,7 @@ func (x *trial) takesNames() error {
 
 	x.ok(a.Follow(x.ctx, "key-0"))
 	require.Equal(x, "b key-0", awaitLoss())
-	l.cutFor(3 * time.Second)
+	l.CutFor(3 * time.Second)
 	x.ok(b.Follow(x.ctx, "key-0"))
 	require.Equal(x, "b key-0", awaitLoss(), "the member that was cut off takes the name back")
 	x.send(p, ms[6:]...)

@@ -1,9 +1,6 @@
 package producer_test
 
 import (
-	"context"
-	"net"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -112,33 +110,15 @@ func TestAttemptTimeoutRepeatsDuringAPause(t *testing.T) {
 	}, producer.WithAttemptTimeout(time.Second))
 }
 
-// forgottenConn loses its output once the epoch has changed, like a connection that a firewall has forgotten.
-type forgottenConn struct {
-	net.Conn
-	made  int32
-	epoch *atomic.Int32
-}
-
-func (c forgottenConn) Write(b []byte) (int, error) {
-	if c.epoch.Load() != c.made {
-		return len(b), nil
-	}
-	return c.Conn.Write(b)
-}
-
 func TestSendOnADeadConnectionIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("orders", 1))
-		var epoch atomic.Int32
-		dial := rocketmq.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := c.Dial(ctx, network, addr)
-			return forgottenConn{conn, epoch.Load(), &epoch}, err
-		})
-		p, err := producer.New(c.Client(t, dial))
+		link := &faultnet.Link{Over: c.Dial}
+		p, err := producer.New(c.Client(t, rocketmq.WithDialer(link.Dial)))
 		require.NoError(t, err)
 		_, err = p.Send(t.Context(), message("orders"))
 		require.NoError(t, err)
-		epoch.Add(1)
+		link.Forget()
 		_, err = p.Send(t.Context(), message("orders"))
 		require.NoError(t, err)
 		require.Len(t, c.Messages("orders"), 2)

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,21 +15,15 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
-// line is a network path with a rate in bytes a second, and a delay in each direction.
-type line struct {
-	rate, buffer int // it takes buffer bytes from the sender at once
-	delay        time.Duration
-	// A tunnel takes nothing more from the client until its full buffer is empty, as TCP does when it
-	// reopens a large window. It delivers that client's bytes only every tick, except at first.
-	tunnel bool
-	tick   time.Duration
-}
+// line is the path from a client. The path back has the same rate, buffer and delay.
+type line faultnet.Path
 
 // to returns a dialer that reaches the given servers over the line.
 func (l line) to(b *testbroker.Cluster, addrs ...string) rocketmq.Option {
@@ -39,66 +32,23 @@ func (l line) to(b *testbroker.Cluster, addrs ...string) rocketmq.Option {
 		if err != nil || !slices.Contains(addrs, addr) {
 			return server, err
 		}
-		near, far := net.Pipe()
-		c := &lineConn{Conn: near, server: server, closed: make(chan struct{})}
-		c.carry(l, server, far)
-		c.carry(line{rate: l.rate, buffer: l.buffer, delay: l.delay}, far, server)
-		return c, nil
+		open, cancel := context.WithCancel(context.Background())
+		back := faultnet.Path{Rate: l.Rate, Buffer: l.Buffer, Delay: l.Delay}
+		return lineConn{faultnet.Connect(open, server, faultnet.Path(l), back), server, cancel}, nil
 	})
 }
 
+// lineConn loses what is in flight when it is closed.
 type lineConn struct {
 	net.Conn
 	server net.Conn
-	once   sync.Once
-	closed chan struct{}
+	cancel func()
 }
 
-func (c *lineConn) Close() error {
-	c.once.Do(func() { close(c.closed) })
+func (c lineConn) Close() error {
+	c.cancel()
 	_ = c.server.Close()
 	return c.Conn.Close()
-}
-
-func (c *lineConn) carry(l line, dst, src net.Conn) {
-	const size = 1024
-	type packet struct {
-		data []byte
-		due  time.Time
-	}
-	packets := make(chan packet, max(l.buffer/size, 16))
-	go func() {
-		defer close(packets)
-		for free, total := time.Now(), 0; ; {
-			data := make([]byte, size)
-			n, err := src.Read(data)
-			if err != nil {
-				return
-			}
-			free = time.Now().Add(max(time.Until(free), 0) + time.Duration(n)*time.Second/time.Duration(l.rate))
-			due := free.Add(l.delay)
-			if total += n; total > 256<<10 {
-				due = due.Add(l.tick / 2).Round(l.tick)
-			}
-			packets <- packet{data[:n], due}
-			if l.tunnel && len(packets) == cap(packets) {
-				select {
-				case <-time.After(time.Until(free)):
-				case <-c.closed:
-				}
-			}
-		}
-	}()
-	go func() {
-		defer dst.Close()
-		for p := range packets {
-			select {
-			case <-time.After(time.Until(p.due)):
-				_, _ = dst.Write(p.data)
-			case <-c.closed:
-			}
-		}
-	}()
 }
 
 var fromEarliest = consumer.StartFrom(rocketmq.Earliest())
@@ -141,10 +91,10 @@ func sendOne(t *testing.T, p *producer.Producer, body []byte) rocketmq.SendResul
 func TestSendOverASlowLine(t *testing.T) {
 	slow.Test(t)
 	for name, l := range map[string]line{
-		"small buffers":          {rate: 64 << 10, buffer: 64 << 10},
-		"a relay that takes all": {rate: 64 << 10, buffer: 8 << 20},
-		"a tunnel":               {rate: 64 << 10, buffer: 2 << 20, tunnel: true},
-		"a tunnel with pauses":   {rate: 64 << 10, buffer: 2 << 20, tunnel: true, tick: 1500 * time.Millisecond},
+		"small buffers":          {Rate: 64 << 10, Buffer: 64 << 10},
+		"a relay that takes all": {Rate: 64 << 10, Buffer: 8 << 20},
+		"a tunnel":               {Rate: 64 << 10, Buffer: 2 << 20, Tunnel: true},
+		"a tunnel with pauses":   {Rate: 64 << 10, Buffer: 2 << 20, Tunnel: true, Tick: 1500 * time.Millisecond},
 	} {
 		slow := func(t *testing.T, b *testbroker.Cluster) *producer.Producer {
 			cl := b.Client(t, l.to(b, b.Addr("broker-a")))
@@ -181,7 +131,7 @@ func TestSendOverASlowLine(t *testing.T) {
 func TestSlowBrokerAfterASlowLine(t *testing.T) {
 	simulate(t, "a heartbeat is answered first", func(t *testing.T, b *testbroker.Cluster) {
 		b.On(testbroker.SendMessage).AfterApply().Delay(1500 * time.Millisecond)
-		cl := b.Client(t, line{rate: 64 << 10, buffer: 8 << 20}.to(b, b.Addr("broker-a")))
+		cl := b.Client(t, line{Rate: 64 << 10, Buffer: 8 << 20}.to(b, b.Addr("broker-a")))
 		sendOne(t, newProducer(t, cl, producer.WithTimeout(3*time.Minute)), incompressible(3<<20))
 		require.Equal(t, 1, len(b.Messages("T")))
 	})
@@ -193,7 +143,7 @@ func TestTimeoutsOfSendsHoldOnASlowLine(t *testing.T) {
 		"attempt": {producer.WithTimeout(time.Hour), producer.WithAttemptTimeout(3 * time.Second), producer.WithRetries(0)},
 	} {
 		simulate(t, name, func(t *testing.T, b *testbroker.Cluster) {
-			cl := b.Client(t, line{rate: 64 << 10}.to(b, b.Addr("broker-a")))
+			cl := b.Client(t, line{Rate: 64 << 10}.to(b, b.Addr("broker-a")))
 			began := time.Now()
 			_, err := newProducer(t, cl, opts...).Send(t.Context(), &rocketmq.Message{Topic: "T", Body: incompressible(1 << 20)})
 			require.ErrorIs(t, err, rocketmq.ErrTimeout)
@@ -257,7 +207,7 @@ func TestReceiveOverASlowLine(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T, b *testbroker.Cluster) {
 			res := sendOne(t, newProducer(t, b.Client(t)), body)
-			cl := b.Client(t, line{rate: 64 << 10}.to(b, b.Addr("broker-a")))
+			cl := b.Client(t, line{Rate: 64 << 10}.to(b, b.Addr("broker-a")))
 			require.True(t, slices.Equal(body, receive(t, b, cl, res.Queue)))
 		})
 	}
@@ -272,7 +222,7 @@ func TestSlowNameServers(t *testing.T) {
 		"within the timeout of a send": {5 * time.Second, []producer.Option{producer.WithTimeout(30 * time.Second)}},
 	} {
 		simulate(t, name, func(t *testing.T, b *testbroker.Cluster) {
-			cl := b.Client(t, line{rate: 1 << 30, delay: c.answer / 2}.to(b, b.NameServers()...))
+			cl := b.Client(t, line{Rate: 1 << 30, Delay: c.answer / 2}.to(b, b.NameServers()...))
 			sendOne(t, newProducer(t, cl, c.opts...), []byte("m"))
 			require.NoError(t, cl.Ping(within(t, 30*time.Second)))
 		}, testbroker.NameServers(3))
@@ -281,7 +231,7 @@ func TestSlowNameServers(t *testing.T) {
 
 func TestLastAttemptHasTheRestOfTheTimeout(t *testing.T) {
 	simulate(t, "far broker", func(t *testing.T, b *testbroker.Cluster) {
-		cl := b.Client(t, line{rate: 1 << 30, delay: time.Second}.to(b, b.Addr("broker-a")))
+		cl := b.Client(t, line{Rate: 1 << 30, Delay: time.Second}.to(b, b.Addr("broker-a")))
 		sendOne(t, newProducer(t, cl, producer.WithTimeout(time.Minute)), []byte("m"))
 	})
 }
@@ -289,7 +239,7 @@ func TestLastAttemptHasTheRestOfTheTimeout(t *testing.T) {
 func TestRequestTimeoutAppliesToConsumers(t *testing.T) {
 	simulate(t, "Ordered", func(t *testing.T, b *testbroker.Cluster) {
 		sendOne(t, newProducer(t, b.Client(t)), []byte("m"))
-		cl := b.Client(t, line{rate: 1 << 30, delay: 2 * time.Second}.to(b, b.Addr("broker-a")), rocketmq.WithRequestTimeout(20*time.Second))
+		cl := b.Client(t, line{Rate: 1 << 30, Delay: 2 * time.Second}.to(b, b.Addr("broker-a")), rocketmq.WithRequestTimeout(20*time.Second))
 		c, err := consumer.NewOrdered(cl, "G", handleT, fromEarliest)
 		require.NoError(t, err)
 		ended := make(chan error)
@@ -300,33 +250,14 @@ func TestRequestTimeoutAppliesToConsumers(t *testing.T) {
 	})
 }
 
-// halfOpen is a connection whose bytes get lost once dead is set, as behind a NAT that has forgotten it.
-type halfOpen struct {
-	net.Conn
-	dead atomic.Bool
-}
-
-func (c *halfOpen) Write(b []byte) (int, error) {
-	if c.dead.Load() {
-		return len(b), nil
-	}
-	return c.Conn.Write(b)
-}
-
 func TestLargeMessagesDoNotHideAnOutage(t *testing.T) {
 	slow.Test(t)
 	large := &rocketmq.Message{Topic: "T", Body: incompressible(1 << 20)}
 	simulate(t, "half-open connection", func(t *testing.T, b *testbroker.Cluster) {
-		var first atomic.Pointer[halfOpen]
-		p := newProducer(t, b.Client(t, rocketmq.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, err := b.Dial(ctx, network, addr)
-			if err == nil && addr == b.Addr("broker-a") && first.CompareAndSwap(nil, &halfOpen{Conn: c}) {
-				return first.Load(), nil
-			}
-			return c, err
-		})))
+		link := &faultnet.Link{Over: b.Dial, Only: b.Addr("broker-a")}
+		p := newProducer(t, b.Client(t, rocketmq.WithDialer(link.Dial)))
 		sendOne(t, p, large.Body)
-		first.Load().dead.Store(true)
+		link.Forget()
 		var failed atomic.Int32
 		for range 100 {
 			p.SendAsync(t.Context(), large, func(_ rocketmq.SendResult, err error) {

@@ -2,13 +2,13 @@ package chaos
 
 import (
 	"context"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/vnet"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 )
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -90,48 +90,17 @@ func (n *network) dialer(from string) dialFunc {
 		if err != nil {
 			return nil, err
 		}
-		near, far := net.Pipe()
-		n.relay(far, server, from, to)
-		n.relay(server, far, to, from)
-		return addressedConn{near, server.LocalAddr(), server.RemoteAddr()}, nil
+		return faultnet.Connect(n.ctx, server, n.path(from, to), n.path(to, from)), nil
 	}
 }
 
-// relay starts to copy one direction of a connection.
-func (n *network) relay(src, dst net.Conn, from, to string) {
-	type packet struct {
-		data []byte
-		due  time.Time
+func (n *network) path(from, to string) faultnet.Path {
+	crashes := n.crashCount(from)
+	return faultnet.Path{
+		Packet: 8 << 10,
+		Buffer: 2 << 20,
+		Jitter: n.latency,
+		Broken: func() bool { return n.crashCount(from) != crashes },
+		Open:   func() bool { return n.awaitOpen(n.ctx, from, to) },
 	}
-	packets, crashes := make(chan packet, 256), n.crashCount(from)
-	go func() {
-		defer close(packets)
-		for buf := make([]byte, 8<<10); ; {
-			size, err := src.Read(buf)
-			if err != nil || n.crashCount(from) != crashes {
-				return
-			}
-			packets <- packet{slices.Clone(buf[:size]), time.Now().Add(rand.N(n.latency))}
-		}
-	}()
-	go func() {
-		defer dst.Close()
-		for p := range packets {
-			if sleep(n.ctx, time.Until(p.due)) && n.awaitOpen(n.ctx, from, to) {
-				_, _ = dst.Write(p.data) // the other direction reports the end
-			}
-		}
-		n.awaitOpen(n.ctx, from, to)
-	}()
 }
-
-type addressedConn struct {
-	net.Conn
-	local, remote net.Addr
-}
-
-// LocalAddr implements net.Conn.
-func (c addressedConn) LocalAddr() net.Addr { return c.local }
-
-// RemoteAddr implements net.Conn.
-func (c addressedConn) RemoteAddr() net.Addr { return c.remote }

@@ -5,18 +5,17 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"fmt"
-	"io"
 	mathrand "math/rand/v2"
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/test/faultnet"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -108,37 +107,13 @@ func TestStatementsAreBounded(t *testing.T) {
 
 // slowLine returns a dialer whose connections carry 2 Mbit/s from the client, behind a large buffer.
 func (e *env) slowLine() rocketmq.Option {
-	var carriers sync.WaitGroup
-	e.t.Cleanup(carriers.Wait)
 	return rocketmq.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		server, err := e.cluster.Dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
-		near, far := net.Pipe()
-		packets := make(chan []byte, 1000)
-		carriers.Go(func() { _, _ = io.Copy(far, server) })
-		carriers.Go(func() {
-			defer close(packets)
-			for {
-				b := make([]byte, 4096)
-				n, err := far.Read(b)
-				if err != nil {
-					return
-				}
-				packets <- b[:n]
-			}
-		})
-		carriers.Go(func() {
-			defer server.Close()
-			for b := range packets {
-				if e.ctx.Err() == nil {
-					time.Sleep(time.Duration(len(b)) * time.Second / 250_000)
-				}
-				_, _ = server.Write(b)
-			}
-		})
-		return near, nil
+		up := faultnet.Path{Rate: 250_000, Packet: 4096, Buffer: 1000 * 4096}
+		return faultnet.Connect(e.ctx, server, up, faultnet.Path{}), nil
 	})
 }
 
