@@ -27,9 +27,9 @@ for commit in "$old" "$new"; do
 	git archive "$commit" -- . ':!bench' | tar -x -C "$src"
 	cp bench/*.go bench/go.mod bench/go.sum "$src/bench"
 	rm "$src/bench/ours_recent.go"
-	rm -rf "$src"/internal/test/{apache,freeport,proc}
+	rm -rf "$src"/internal/test/{apache,freeport,proc,relay}
 	mkdir -p "$src/internal/test"
-	cp -R internal/test/{apache,freeport,proc} "$src/internal/test"
+	cp -R internal/test/{apache,freeport,proc,relay} "$src/internal/test"
 	go -C "$src" build -trimpath -o "$tmp/$commit/rmqbroker" ./cmd/rmqbroker
 	go -C "$src/bench" build -trimpath -mod=mod -o "$tmp/$commit/mqbench" .
 done

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/relay"
 )
 
 // A link is a relay with a known round trip. It measures that with an echo behind a second relay,
 // which shares the delay and the process with the first.
 type link struct {
-	first *relay
+	first *relay.Relay
 	delay atomic.Int64
 	probe net.Conn
 	open  []io.Closer
@@ -28,8 +30,8 @@ func startLink(addr, to string) (*link, error) {
 }
 
 // add starts a further relay with the same round trip.
-func (l *link) add(addr, to string) (*relay, error) {
-	r, err := startRelay(addr, to, &l.delay)
+func (l *link) add(addr, to string) (*relay.Relay, error) {
+	r, err := relay.Start(addr, &l.delay, to)
 	if err == nil {
 		l.open = append(l.open, r)
 	}

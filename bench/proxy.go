@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq/internal/test/apache"
 	"github.com/gorocketmq/rocketmq/internal/test/proc"
+	"github.com/gorocketmq/rocketmq/internal/test/relay"
 )
 
 // proxyVersion is that of the proxy, its broker and Java's remoting client.
@@ -112,7 +113,7 @@ func (b *broker) launchProxy(ctx context.Context, j javaSettings) error {
 
 // A proxyFront is what clients need to reach a proxy, besides the link to its remoting port.
 type proxyFront struct {
-	grpc   *relay
+	grpc   *relay.Relay
 	routes net.Listener // the name server of Java's remoting client
 	java   *javaLoad    // the client for gRPC; nil unless Java is selected
 }
@@ -193,7 +194,7 @@ func (r *remote) loadAtProxy(ctx context.Context, s settings, b *broker, j job) 
 	if err != nil {
 		return p, err
 	}
-	before := way.bytes.Load()
+	before := way.Up.Load() + way.Down.Load()
 	if j.Client != "java" {
 		p, err = runJob(ctx, s, b, j)
 	} else {
@@ -205,7 +206,7 @@ func (r *remote) loadAtProxy(ctx context.Context, s settings, b *broker, j job) 
 	if err != nil {
 		return p, err
 	}
-	if passed := way.bytes.Load() - before; passed < p.Total*int64(w.Body) {
+	if passed := way.Up.Load() + way.Down.Load() - before; passed < p.Total*int64(w.Body) {
 		return p, fmt.Errorf("the client has bypassed the relay: that has seen %d bytes for %d messages", passed, p.Total)
 	}
 	if p.To > p.From && w.roundTrip > 0 { // not while warming up

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/gorocketmq/rocketmq/internal/test/relay"
 )
 
 // dialEcho connects to an echo through a relay.
@@ -19,7 +21,7 @@ func dialEcho(t *testing.T, oneWay time.Duration) *net.TCPConn {
 	t.Cleanup(func() { _ = echo.Close() })
 	var delay atomic.Int64
 	delay.Store(int64(oneWay))
-	r, err := startRelay("127.0.0.1:0", echo.Addr().String(), &delay)
+	r, err := relay.Start("127.0.0.1:0", &delay, echo.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +37,7 @@ func dialEcho(t *testing.T, oneWay time.Duration) *net.TCPConn {
 // A relay that waited for each slab before it read the next would need more than 30 s.
 func TestRelayDelaysWithoutLimit(t *testing.T) {
 	const oneWay = 250 * time.Millisecond
-	c, sent := dialEcho(t, oneWay), make([]byte, 128*len(slab{}))
+	c, sent := dialEcho(t, oneWay), make([]byte, 32<<20) // 128 slabs
 	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
 	start := time.Now()
 	if err := ping(c); err != nil || time.Since(start) < 2*oneWay {

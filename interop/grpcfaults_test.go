@@ -55,7 +55,7 @@ func faulty(t *testing.T, s *apacheSite) []*deployment {
 		}},
 		{"balancer", func(t *testing.T) {
 			proxies[1].start(site)
-			w := startWorkload(t, direct, startForwarder(t, first.grpc, proxies[1].grpc).addr)
+			w := startWorkload(t, direct, startForwarder(t, first.grpc, proxies[1].grpc).Addr().String())
 			for i, p := range proxies {
 				w.served(proxies[1-i])
 				p.running.kill(t)

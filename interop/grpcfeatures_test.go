@@ -197,7 +197,7 @@ func (s *scenario) arrive(sent []record) {
 func (s *scenario) mappedPort() {
 	s.create("NORMAL")
 	f := startForwarder(s.t, s.endpoints)
-	s.config.Endpoints = f.addr
+	s.config.Endpoints = f.Addr().String()
 	sent := s.sendSome()
 	if slices.Contains(s.lacks, "Push consumer") {
 		s.same(sent, s.open("simple").take(len(sent)))
@@ -205,15 +205,15 @@ func (s *scenario) mappedPort() {
 		s.same(sent, s.open("push").reported(len(sent))) // assignments have addresses, too
 	}
 	size := int64(len(sent[0].Body))
-	require.Greater(s.t, f.up.Load(), size, "bytes from clients")
-	require.Greater(s.t, f.down.Load(), size, "bytes to clients")
+	require.Greater(s.t, f.Up.Load(), size, "bytes from clients")
+	require.Greater(s.t, f.Down.Load(), size, "bytes to clients")
 }
 
 func (s *scenario) tls() {
 	f := startForwarder(s.t, s.endpoints)
-	s.config.Endpoints, s.config.TLS = f.addr, true
+	s.config.Endpoints, s.config.TLS = f.Addr().String(), true
 	s.normal()
-	require.False(s.t, f.plaintext.Load(), "a connection did not use TLS")
+	require.False(s.t, f.Plaintext.Load(), "a connection did not use TLS")
 }
 
 func (s *scenario) credentials() {

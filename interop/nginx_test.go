@@ -65,7 +65,7 @@ func behindNginx(t *testing.T, s *apacheSite) []*deployment {
 			proxies[0].start(site)
 		})
 		t.Run("SIGTERM behind a TCP balancer", func(t *testing.T) {
-			addr := startForwarder(t, proxies[0].grpc, proxies[1].grpc).addr
+			addr := startForwarder(t, proxies[0].grpc, proxies[1].grpc).Addr().String()
 			var stopping sync.WaitGroup
 			newTrial(t, direct.through("", grpcPort, addr)).staysExact(func() {
 				stopping.Go(func() { _ = proxies[1].running.stop() })

@@ -51,7 +51,8 @@ func checkSource(s *source) (out []violation) {
 			bad("work is finished or filed, not marked", s.at(g.Pos()), "comment says "+word)
 		}
 	}
-	if s.test || s.program() {
+	// The relay is part of the benchmark program, which is also built in commits without internal/base/run.
+	if s.test || s.program() || s.dir == "internal/test/relay" {
 		return out
 	}
 

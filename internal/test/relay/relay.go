@@ -1,50 +1,60 @@
-package main
+// Package relay forwards TCP connections between real sockets, with a precise delay. It imports only the
+// standard library, because bench/compare.sh copies it into older commits.
+package relay
 
 import (
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// A relay forwards TCP connections, and delays both directions. It keeps reading while bytes
-// wait, so it does not limit the bandwidth.
-type relay struct {
+// A Relay forwards TCP connections, and delays both directions. It keeps reading while bytes
+// wait, so it does not limit the bandwidth. Close ends the listener; a connection lasts until its peers close it.
+type Relay struct {
 	net.Listener
-	delay *atomic.Int64 // nanoseconds in each direction
-	bytes atomic.Int64  // read in both directions
+	Up, Down  atomic.Int64 // bytes that have been read from clients and from servers
+	Plaintext atomic.Bool  // a client has begun without a TLS handshake
+
+	delay *atomic.Int64
 }
 
-func startRelay(addr, to string, delay *atomic.Int64) (*relay, error) {
+// Start listens on addr. delay has the nanoseconds for each direction, and may change at any time. With several
+// servers, the relay is a load balancer: connections take turns, and pass over servers that refuse them.
+func Start(addr string, delay *atomic.Int64, servers ...string) (*Relay, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	r := &relay{Listener: l, delay: delay}
+	r := &Relay{Listener: l, delay: delay}
 	go func() {
-		for {
+		for i := 0; ; i = (i + 1) % len(servers) {
 			client, err := l.Accept()
 			if err != nil {
 				return
 			}
-			go r.serve(client.(*net.TCPConn), to)
+			go r.serve(client.(*net.TCPConn), slices.Concat(servers[i:], servers[:i]))
 		}
 	}()
 	return r, nil
 }
 
-func (r *relay) serve(client *net.TCPConn, to string) {
+func (r *Relay) serve(client *net.TCPConn, servers []string) {
 	defer client.Close()
-	server, err := net.Dial("tcp", to)
-	if err != nil {
+	for _, addr := range servers {
+		server, err := net.Dial("tcp", addr)
+		if err != nil {
+			continue
+		}
+		var wg sync.WaitGroup
+		wg.Go(func() { r.forward(server.(*net.TCPConn), client, &r.Up) })
+		r.forward(client, server, &r.Down)
+		wg.Wait()
+		_ = server.Close()
 		return
 	}
-	defer server.Close()
-	var wg sync.WaitGroup
-	wg.Go(func() { r.forward(server.(*net.TCPConn), client) })
-	r.forward(client, server)
-	wg.Wait()
 }
 
 // Consecutive reads share a slab, so that small ones need little memory and nothing is copied.
@@ -60,9 +70,9 @@ type chunk struct {
 }
 
 // forward copies one direction until src ends.
-func (r *relay) forward(dst *net.TCPConn, src io.Reader) {
+func (r *Relay) forward(dst *net.TCPConn, src io.Reader, count *atomic.Int64) {
 	chunks := make(chan chunk, 8192) // far more than the reads during a delay
-	go r.read(src, chunks)
+	go r.read(src, chunks, count)
 	if err := deliver(dst, chunks); err != nil {
 		// The other direction stays open, because it may still carry what the peer sent before it left.
 		for range chunks { //revive:disable-line:empty-block discards them
@@ -71,14 +81,20 @@ func (r *relay) forward(dst *net.TCPConn, src io.Reader) {
 	_ = dst.CloseWrite()
 }
 
-func (r *relay) read(src io.Reader, chunks chan<- chunk) {
+func (r *Relay) read(src io.Reader, chunks chan<- chunk, count *atomic.Int64) {
 	defer close(chunks)
+	const tlsHandshake = 0x16
+	opening := count == &r.Up // the next byte is the first of a client
 	for s, used := slabs.Get().(*slab), 0; ; {
 		n, err := src.Read(s[used:])
 		if err != nil {
 			return
 		}
-		r.bytes.Add(int64(n))
+		if opening && s[used] != tlsHandshake {
+			r.Plaintext.Store(true)
+		}
+		opening = false
+		count.Add(int64(n))
 		c := chunk{data: s[used : used+n], due: time.Now().Add(time.Duration(r.delay.Load()))}
 		if used += n; len(s)-used < 32<<10 {
 			c.last, s, used = s, slabs.Get().(*slab), 0
