@@ -47,11 +47,11 @@ type packet struct {
 
 // carry starts to copy src to dst, until src ends.
 func (p Path) carry(ctx context.Context, dst, src net.Conn) {
-	p.Packet = cmp.Or(p.Packet, 1024)
-	packets := make(chan packet, max(p.Buffer/p.Packet, 16))
+	buf := make([]byte, cmp.Or(p.Packet, 1024))
+	packets := make(chan packet, max(p.Buffer/len(buf), 16))
 	open := func() bool { return p.Open == nil || p.Open() }
 	g := run.NewGroup(context.Background())
-	g.Go(func(context.Context) { p.send(ctx, src, packets) })
+	g.Go(func(context.Context) { p.send(ctx, src, buf, packets) })
 	g.Go(func(context.Context) {
 		defer dst.Close()
 		for next := range packets {
@@ -63,9 +63,8 @@ func (p Path) carry(ctx context.Context, dst, src net.Conn) {
 	})
 }
 
-func (p Path) send(ctx context.Context, src net.Conn, packets chan<- packet) {
+func (p Path) send(ctx context.Context, src net.Conn, buf []byte, packets chan<- packet) {
 	defer close(packets)
-	buf := make([]byte, p.Packet)
 	free := time.Now() // when all packets so far have left
 	for total := 0; ; {
 		n, err := src.Read(buf)
