@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"log/slog"
 	"strings"
 
@@ -130,19 +129,11 @@ func (c *call) input(ctx context.Context) io.ReadCloser {
 	return r
 }
 
-// lines yields the lines of the result of [call.input].
-func (c *call) lines(in io.Reader) iter.Seq2[[]byte, error] {
-	if c.interactive {
-		return textfile.TypedLines(in)
-	}
-	return textfile.Lines(in)
-}
-
 // readLine returns the first line of standard input. It can be called once.
 func (c *call) readLine(ctx context.Context) (string, error) {
 	in := c.input(ctx)
 	defer in.Close()
-	for line, err := range c.lines(in) {
+	for line, err := range textfile.Lines(in) {
 		return string(line), err
 	}
 	return "", nil

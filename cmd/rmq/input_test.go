@@ -26,6 +26,23 @@ func TestLinesAsEditorsSaveThem(t *testing.T) {
 	require.Contains(t, note, "white space")
 }
 
+// Nothing is sent in place of damaged text, but U+FFFD is a character like others.
+func TestDamagedLinesAreNotSent(t *testing.T) {
+	s, cluster := withCluster(t)
+	s.ok("topic create orders --queues 1")
+	wide := func(ascii string) string { return strings.Join(strings.Split(ascii, ""), "\x00") + "\x00" }
+	line := func(body string) string { return "\xff\xfe" + wide(`{"body":"`) + body + wide("\"}\n") }
+	for _, command := range []string{"send orders", "topic import orders -"} {
+		s.pipe(line("\x3d\xd8")).fails(exitFailure, command, "UTF-16 text is damaged")
+		s.pipe(line("a\x00")[2:]).fails(exitFailure, command, "nor UTF-16 with a byte order mark")
+	}
+	for _, text := range []string{line("\xfd\xff"), "{\"body\":\"\ufffd\"}", "\ufeff{\"body\":\"\ufffd\"}"} {
+		s.pipe(text).ok("topic import orders -")
+	}
+	bodies := rows(cluster.Messages("orders"), func(m *rocketmq.MessageView) string { return string(m.Body) })
+	require.Equal(t, []string{"\ufffd", "\ufffd", "\ufffd"}, bodies)
+}
+
 func TestSecretsAsEditorsSaveThem(t *testing.T) {
 	s, cluster := withCluster(t, testbroker.Users(testbroker.User{Name: "root", Password: "long secret", Super: true}))
 	set := "context set test --access-key root --secret-stdin -n " + cluster.NameServers()[0]
@@ -54,6 +71,8 @@ func TestContextsAsPeopleWriteThem(t *testing.T) {
 	s.fails(exitFailure, "context show", "line 2")
 	write(strings.Replace(clean, "prod:1", "pr\xf6d:1", 1))
 	s.fails(exitFailure, "context show", "line 2 is not UTF-8")
+	write("\xff\xfe{\x00\"\x00\x3d\xd8\"\x00:\x001\x00}\x00")
+	s.fails(exitFailure, "context show", "line 1: the UTF-16 text is damaged")
 	write(clean + strings.Repeat(" ", maxContextFile))
 	s.fails(exitFailure, "context show", "limit of 1 MiB")
 	for want, value := range map[int]string{exitOK: `{"%s": 1}`, exitFailure: `{"contexts": {"%s": 1}}`} {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/producer"
 )
 
@@ -213,7 +214,7 @@ func eachLine(ctx context.Context, c *call, use func(context.Context, []byte) er
 	in := c.input(ctx)
 	defer in.Close()
 	noted := false
-	for line, err := range c.lines(in) {
+	for line, err := range textfile.Lines(in) {
 		if err != nil {
 			return fmt.Errorf("standard input: %w", err)
 		}

@@ -42,7 +42,7 @@ func TestConfAsEditorsSaveIt(t *testing.T) {
 	}
 	assert.ErrorContains(t, refusal(t, inUTF16(clean)), "UTF-16")
 	assert.ErrorContains(t, refusal(t, strings.Replace(clean, `"x"`, "\"p\xe4ss\"", 1)), "line 4: initAuthenticationUser is not UTF-8")
-	assert.ErrorContains(t, refusal(t, inUTF16("\ufeffbrokerName=a")+"b"), "line 1: brokerName is not UTF-8")
+	assert.ErrorContains(t, refusal(t, inUTF16("\ufeffbrokerName=a")+"b"), "line 1: the UTF-16 text is damaged")
 	assert.ErrorContains(t, refusal(t, strings.Repeat("#", 16<<20+1)), "16 MiB")
 }
 

@@ -27,6 +27,8 @@ const mark = "\ufeff"
 var (
 	errTooLarge = fmt.Errorf("the file is larger than the limit of %d MiB", MaxSize>>20)
 	errTooLong  = fmt.Errorf("a line is longer than the limit of %d MiB", MaxSize>>20)
+	errDamaged  = errors.New("the UTF-16 text is damaged or cut off")
+	errZero     = errors.New("the text has a zero byte, so it is damaged, or is neither UTF-8 nor UTF-16 with a byte order mark")
 )
 
 // Read returns the text of a file; see [Decode]. Errors name the file.
@@ -47,15 +49,15 @@ func Read(path string) ([]byte, error) {
 }
 
 // Decode returns the content of a file without byte order marks, with LF at the ends of lines, and
-// with UTF-16 converted to UTF-8. It refuses binary data, and more than [MaxSize] bytes.
+// with UTF-16 converted to UTF-8. It refuses binary data, damaged UTF-16, and more than [MaxSize] bytes.
 func Decode(data []byte) ([]byte, error) {
 	if len(data) > MaxSize {
 		return nil, errTooLarge
 	}
 	text := make([]byte, 0, len(data))
-	for line, err := range scan(decoded(bytes.NewReader(data))) {
+	for line, err := range scan(bytes.NewReader(data)) {
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("line %d: %w", LineAt(text, len(text)), err)
 		}
 		content, ended := trimEnd(line)
 		for part := range bytes.SplitSeq(content, []byte("\r")) {
@@ -65,19 +67,37 @@ func Decode(data []byte) ([]byte, error) {
 			text = text[:len(text)-1]
 		}
 	}
-	if before, _, found := bytes.Cut(text, []byte{0}); found {
-		return nil, fmt.Errorf("line %d has a zero byte, so the file is damaged, or is neither UTF-8 nor UTF-16 with a byte order mark", LineAt(before, len(before)))
-	}
 	return text, nil
 }
 
-// decoded converts r to UTF-8 if it starts with a byte order mark of UTF-16. Damage becomes U+FFFD.
-func decoded(r io.Reader) io.Reader {
-	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
+// decoder is [unicode.BOMOverride] with an error in place of its silent repairs.
+type decoder struct {
+	transform.Transformer
+	begun bool
 }
 
-// Valid reports whether a value is text. It refuses what other encodings and damage leave in a decoded text: bytes
-// that are not UTF-8, U+FFFD and zero bytes.
+// Transform implements [transform.Transformer].
+func (d *decoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	if !d.begun && len(src) < len(mark) && bytes.HasSuffix(src, []byte("\n")) {
+		atEOF = true // Otherwise it waits for a third byte, which does not come after "y" and Enter.
+	}
+	nDst, nSrc, err = d.Transformer.Transform(dst, src, atEOF)
+	d.begun = d.begun || nSrc > 0
+
+	// Damage becomes U+FFFD. The input may have that character, too, in UTF-8 or either order of UTF-16.
+	in, out := src[:nSrc], dst[:nDst]
+	replacement := []byte("\ufffd")
+	if found := bytes.Count(out, replacement); found > 0 {
+		given := bytes.Count(in, replacement) + bytes.Count(in, []byte("\xfd\xff")) + bytes.Count(in, []byte("\xff\xfd"))
+		if found > given {
+			return bytes.Index(out, replacement), nSrc, errDamaged
+		}
+	}
+	return nDst, nSrc, err
+}
+
+// Valid reports whether a value is text. It refuses what other encodings leave: bytes that are not UTF-8, the U+FFFD
+// by which editors replace them, and zero bytes.
 func Valid(value string) bool { return !strings.ContainsAny(value, "\ufffd\x00") }
 
 // LineAt returns the number of the line that has a byte of a decoded text, from 1.
@@ -86,13 +106,8 @@ func LineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset],
 // Lines yields the lines of a stream as they arrive, without their ends and byte order marks. A line
 // is valid until the next one. An error is the last item.
 //
-// Lines may be data. So unlike in a file they may have zero bytes, and CR alone only ends them in a
-// stream without any LF.
-func Lines(r io.Reader) iter.Seq2[[]byte, error] { return TypedLines(decoded(r)) }
-
-// TypedLines is [Lines] for a terminal, which has no byte order mark. Looking for one takes three bytes, and a
-// user who has typed "y" and Enter would wait for ever.
-func TypedLines(r io.Reader) iter.Seq2[[]byte, error] {
+// Lines may be data. So unlike in a file, CR alone only ends them in a stream without any LF.
+func Lines(r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		first := true
 		for line, err := range scan(r) {
@@ -115,10 +130,10 @@ func TypedLines(r io.Reader) iter.Seq2[[]byte, error] {
 	}
 }
 
-// scan yields a text in pieces that end with LF, except for the last one.
+// scan yields the decoded text in pieces that end with LF, except for the last one.
 func scan(r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		lines := bufio.NewScanner(r)
+		lines := bufio.NewScanner(transform.NewReader(r, &decoder{Transformer: unicode.BOMOverride(transform.Nop)}))
 		lines.Buffer(nil, MaxSize+len("\r\n"))
 		searched := 0 // A long line comes in many reads, and searching it again after each would take seconds.
 		lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
@@ -131,7 +146,14 @@ func scan(r io.Reader) iter.Seq2[[]byte, error] {
 			searched = 0
 			return n, data[:n], err
 		})
-		for lines.Scan() && lines.Err() == nil { // after an error the last line is incomplete
+		for lines.Scan() {
+			if lines.Err() != nil && !bytes.HasSuffix(lines.Bytes(), []byte("\n")) {
+				break // The error has cut this line off.
+			}
+			if bytes.IndexByte(lines.Bytes(), 0) >= 0 {
+				yield(nil, errZero)
+				return
+			}
 			if !yield(lines.Bytes(), nil) {
 				return
 			}

@@ -43,7 +43,7 @@ func savedForms(text string) (forms []string) {
 }
 
 func TestAllFormsGiveTheSameText(t *testing.T) {
-	const clean = "a=1\n\n\u4e0a \U0001f600\n"
+	const clean = "a=1\n\n\u4e0a \U0001f600 \ufffd\n"
 	for _, form := range append(savedForms(clean), strings.ReplaceAll(clean, "\n", "\r\r\n"), strings.Replace(clean, "\n", "\n"+mark, 2)) {
 		text, err := Decode([]byte(form))
 		require.NoError(t, err, "%q", form)
@@ -59,29 +59,34 @@ func TestOtherWideEncodingsAreRefused(t *testing.T) {
 	for data, want := range map[string]string{
 		wide[2:]:                          "nor UTF-16 with a byte order mark",
 		encode(binary.BigEndian, "a=1\n"): "nor UTF-16 with a byte order mark",
-		"\xff\xfe\x00\x00a\x00\x00\x00":   "line 1 has a zero byte",
-		"\x00\x00\xfe\xff\x00\x00\x00a":   "line 1 has a zero byte",
-		"a=1\n" + wide:                    "line 2 has a zero byte",
+		"\xff\xfe\x00\x00a\x00\x00\x00":   "line 1: the text has a zero byte",
+		"\x00\x00\xfe\xff\x00\x00\x00a":   "line 1: the text has a zero byte",
+		"a=1\n" + wide:                    "line 2: the text has a zero byte",
 	} {
 		_, err := Decode([]byte(data))
 		assert.ErrorContains(t, err, want, "%q", data)
+		_, err = linesOf(strings.NewReader(data))
+		assert.ErrorIs(t, err, errZero, "%q", data)
 	}
 }
 
-func TestDamagedValuesAreNotValid(t *testing.T) {
-	wide := encode(binary.LittleEndian, mark+"secret")
-	for data, want := range map[string]bool{
-		wide:                true,
-		"\u4e0a \U0001f600": true,
-		wide[:len(wide)-1]:  false,
-		wide + "\x3d\xd8":   false,
-		wide[2:]:            false,
-		"p\xe4ss":           false,
-		mark + "p\xe4ss":    false,
-	} {
-		lines, err := linesOf(strings.NewReader(data))
-		require.NoError(t, err)
-		assert.Equal(t, want, Valid(lines[0]), "%q", data)
+func TestDamagedUTF16IsRefused(t *testing.T) {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		good := encode(order, mark+"a\nb")
+		high, low := encode(order, "\U0001f600")[:2], encode(order, "\U0001f600")[2:]
+		for _, damage := range []string{"x", high, high + encode(order, "c\n"), low + encode(order, "\ufffd\n")} {
+			lines, err := linesOf(strings.NewReader(good + damage))
+			assert.ErrorIs(t, err, errDamaged, "%q", damage)
+			assert.Equal(t, []string{"a"}, lines)
+			_, err = Decode([]byte(good + damage))
+			assert.ErrorContains(t, err, "line 2: the UTF-16 text is damaged", "%q", damage)
+		}
+	}
+}
+
+func TestValid(t *testing.T) {
+	for value, want := range map[string]bool{"\u4e0a \U0001f600": true, "p\xe4ss": false, "p\ufffdss": false, "p\x00": false} {
+		assert.Equal(t, want, Valid(value), "%q", value)
 	}
 }
 
@@ -99,9 +104,9 @@ func TestSizeLimit(t *testing.T) {
 }
 
 func TestLinesKeepData(t *testing.T) {
-	lines, err := linesOf(strings.NewReader("a\rb\x00\xff\n c\rd "))
+	lines, err := linesOf(strings.NewReader("a\rb\xff\n c\rd "))
 	require.NoError(t, err)
-	require.Equal(t, []string{"a\rb\x00\xff", " c\rd "}, lines)
+	require.Equal(t, []string{"a\rb\xff", " c\rd "}, lines)
 }
 
 func TestLinesArriveBeforeAnError(t *testing.T) {
@@ -112,14 +117,16 @@ func TestLinesArriveBeforeAnError(t *testing.T) {
 	}
 }
 
-func TestTypedLinesDoNotWaitForMore(t *testing.T) {
-	more := strings.NewReader("more")
-	for line, err := range TypedLines(io.MultiReader(strings.NewReader("y\n"), more)) {
-		require.NoError(t, err)
-		require.Equal(t, "y", string(line))
-		break
+func TestShortFirstLineDoesNotWaitForMore(t *testing.T) {
+	for _, first := range []string{"y", ""} {
+		more := strings.NewReader("more")
+		for line, err := range Lines(io.MultiReader(strings.NewReader(first+"\n"), more)) {
+			require.NoError(t, err)
+			require.Equal(t, first, string(line))
+			break
+		}
+		require.Equal(t, len("more"), more.Len())
 	}
-	require.Equal(t, len("more"), more.Len())
 }
 
 func FuzzDecode(f *testing.F) {

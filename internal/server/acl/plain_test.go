@@ -125,7 +125,7 @@ func TestAccountsAsEditorsSaveThem(t *testing.T) {
 	}
 	_, err := open(strings.Replace(plainDoc, "01234567", "p\xe4ss", 1))
 	require.ErrorContains(t, err, "line 4 is not UTF-8")
-	_, err = open(strings.Replace(plainDoc, "01234567", "p\ufffdss", 1)) // what is left of damaged UTF-16
+	_, err = open(strings.Replace(plainDoc, "01234567", "p\ufffdss", 1)) // what an editor leaves of another encoding
 	require.ErrorContains(t, err, "line 4 is not UTF-8")
 	_, err = open(plainDoc + "---\n" + plainDoc)
 	require.ErrorContains(t, err, "second YAML document")
