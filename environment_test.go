@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -108,7 +109,16 @@ func TestFromEnvironmentConnectsWithTLSAndCredentials(t *testing.T) {
 	t.Setenv("RMQ_TLS_CA", file+"\n")
 	require.NoError(t, send())
 
-	require.NoError(t, os.WriteFile(file, bytes.ReplaceAll(text, []byte("\n"), []byte("\n  ")), 0o600))
-	_, err := rocketmq.NewClient(rocketmq.FromEnvironment())
-	require.ErrorContains(t, err, "no certificate in the format PEM", "the file is indented")
+	// A good certificate does not hide a bad one.
+	lines := slices.Collect(bytes.Lines(text))
+	for name, bad := range map[string][]byte{
+		"indented":      bytes.Join(lines, []byte("  ")),
+		"cut off":       text[:len(text)/2],
+		"no first line": bytes.Join(lines[1:], nil),
+		"a lost line":   bytes.Join(slices.Concat(lines[:2], lines[3:]), nil),
+	} {
+		require.NoError(t, os.WriteFile(file, slices.Concat(text, bad), 0o600))
+		_, err := rocketmq.NewClient(rocketmq.FromEnvironment())
+		require.ErrorContains(t, err, "damaged or cut off, is indented", name)
+	}
 }

@@ -85,7 +85,7 @@ func (s Settings) TLSConfig(base *tls.Config) (*tls.Config, error) {
 	cfg := cmp.Or(base.Clone(), new(tls.Config))
 	cfg.InsecureSkipVerify = s.SkipsVerification(cfg.InsecureSkipVerify)
 	if s.TLSCA != "" {
-		text, err := textfile.Read(s.TLSCA)
+		text, err := textfile.ReadPEM(s.TLSCA)
 		if err != nil {
 			return nil, fmt.Errorf("RMQ_TLS_CA: %w", err)
 		}
@@ -108,8 +108,8 @@ func (s Settings) certificate(*tls.CertificateRequestInfo) (*tls.Certificate, er
 	if s.TLSCert == "" || s.TLSKey == "" {
 		return nil, errors.New("set both or neither")
 	}
-	certificate, errCertificate := textfile.Read(s.TLSCert)
-	key, errKey := textfile.Read(s.TLSKey)
+	certificate, errCertificate := textfile.ReadPEM(s.TLSCert)
+	key, errKey := textfile.ReadPEM(s.TLSKey)
 	if err := errors.Join(errCertificate, errKey); err != nil {
 		return nil, err
 	}

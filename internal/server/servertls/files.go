@@ -1,7 +1,6 @@
 package servertls
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -82,32 +81,16 @@ func ownCertificate(log *slog.Logger, certPath, keyPath string) (*renewable[*tls
 	}, certPath, keyPath)
 }
 
-// readPEM reads a PEM file. Package pem would silently skip a damaged block.
-func readPEM(path string) ([]byte, error) {
-	text, err := textfile.Read(path)
-	if err != nil {
-		return nil, fmt.Errorf("%w; a PEM file is needed", err)
-	}
-	skipped := bytes.Count(text, []byte("-----BEGIN "))
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		skipped--
-	}
-	if skipped > 0 {
-		return nil, fmt.Errorf("%s has a PEM block that is damaged or cut off, is indented, or does not begin on a line of its own", path)
-	}
-	return text, nil
-}
-
 // KeyPair reads a certificate and its key from PEM files.
 func KeyPair(certPath, keyPath string) (*tls.Certificate, error) {
 	if certPath == "" || keyPath == "" {
 		return nil, fmt.Errorf("TLS certificate %q, key %q: both files are needed", certPath, keyPath)
 	}
-	cert, err := readPEM(certPath)
+	cert, err := textfile.ReadPEM(certPath)
 	if err != nil {
 		return nil, fmt.Errorf("TLS certificate: %w", err)
 	}
-	key, err := readPEM(keyPath)
+	key, err := textfile.ReadPEM(keyPath)
 	if err != nil {
 		return nil, fmt.Errorf("TLS key: %w", err)
 	}
@@ -141,7 +124,7 @@ func issuers(path string) (*x509.CertPool, error) {
 	if path == "" {
 		return nil, nil
 	}
-	file, err := readPEM(path)
+	file, err := textfile.ReadPEM(path)
 	if err != nil {
 		return nil, fmt.Errorf("trusted TLS certificates: %w", err)
 	}
