@@ -179,7 +179,7 @@ func askAuthAt[T any](ctx context.Context, rt *client.Runtime, addr string, cmd 
 		return nil, authError(err)
 	}
 	var body T
-	err = json.Unmarshal(f.Body, &body)
+	err = wire.Unmarshal(f.Body, &body)
 	return []T{body}, err
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/textfile"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/client/roster"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // savedRoster keeps the brokers of a cluster between commands. Each address of a name server has a file
@@ -74,7 +75,7 @@ func (s *savedRoster) read(path string) error {
 	}
 	var entries []roster.Entry
 	if err == nil {
-		err = json.Unmarshal(text, &entries)
+		err = wire.Unmarshal(text, &entries)
 	}
 	if err == nil && slices.ContainsFunc(entries, func(e roster.Entry) bool { return e.Name == "" }) {
 		err = errors.New("an entry has no name")

@@ -20,6 +20,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/internal/server/mfile"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 func resumeFlag() cli.Flag { return boolFlag("resume", "continue where the same command has stopped") }
@@ -78,7 +79,7 @@ func (c *call) openCheckpoint(identity ...string) (*checkpoint, error) {
 	case !k.found:
 		err = notFoundf("there is nothing to resume: the command has finished or not begun, or it had other arguments or flags")
 	case err == nil:
-		if err = json.Unmarshal(text, k); err != nil {
+		if err = wire.Unmarshal(text, k); err != nil {
 			err = fmt.Errorf("%s is damaged; start again with --force instead of --resume: %w", k.path, err)
 		}
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -187,7 +186,7 @@ func withoutAddressRules(users []wire.UserInfo, acls []wire.ACLInfo) (accounts [
 
 func (u *clusterUsers) list(ctx context.Context, addr string, code int32, filter string, into any) error {
 	res, err := u.admin.Do(ctx, addr, admin.Request{Code: code, Fields: map[string]string{filter: ""}})
-	if err == nil && len(res.Body) > 0 && json.Unmarshal(res.Body, into) != nil { // its error may quote a password
+	if err == nil && len(res.Body) > 0 && wire.Unmarshal(res.Body, into) != nil { // its error may quote a password
 		return errors.New("the response is not a JSON list")
 	}
 	return err

@@ -107,7 +107,7 @@ func deleteUser(t acl.Table, f *wire.Frame) (string, error) {
 
 func grant(t acl.Table, f *wire.Frame) (string, error) {
 	var info wire.ACLInfo
-	if err := json.Unmarshal(f.Body, &info); err != nil {
+	if err := wire.Unmarshal(f.Body, &info); err != nil {
 		return "", err
 	}
 	name := subjectName(cmp.Or(info.Subject, f.Text("subject")))

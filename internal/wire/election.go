@@ -43,6 +43,6 @@ func (s *ElectionStatus) AppendJSON(dst []byte) []byte {
 
 // DecodeElectionStatus decodes a body.
 func DecodeElectionStatus(doc []byte) (s ElectionStatus, err error) {
-	err = json.Unmarshal(doc, &s)
+	err = Unmarshal(doc, &s)
 	return s, err
 }

@@ -35,7 +35,7 @@ func EncodeFailureReports(all []FailureReport) string {
 
 // DecodeFailureReports reads that value.
 func DecodeFailureReports(text string) (all []FailureReport, err error) {
-	if err := json.Unmarshal([]byte(text), &all); err != nil {
+	if err := Unmarshal([]byte(text), &all); err != nil {
 		return nil, fmt.Errorf("reports about failures: %w", err)
 	}
 	return all, nil

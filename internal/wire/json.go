@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -26,11 +27,30 @@ type jsonReader struct {
 
 	request  bool // the input is from a client, so maxRequestElements applies
 	elements int
+	objects  int
 }
 
 // maxRequestElements limits the elements of all arrays in a request. Three bytes of input can
 // become a large struct, and brokers decode a body before they can check permissions.
 const maxRequestElements = 2 * MaxQueues
+
+// Limits of all documents. Stored tables may have any size, so the limit on objects grows with the input.
+const (
+	maxArray       = 2 * MaxQueues // elements of one array
+	maxTexts       = 1 << 20       // elements of one array of strings, such as the names of all topics
+	freeObjects    = 1 << 18       // objects that a document may have whatever its size
+	bytesPerObject = 16            // input for each further one; even {0:0} has a key that names a topic and a group
+)
+
+// Unmarshal is [json.Unmarshal] with the limits of this package on arrays and objects.
+func Unmarshal(doc []byte, into any) error {
+	r := jsonReader{b: doc}
+	r.skip()
+	if r.err != nil && json.Valid(doc) { // Package json explains syntax errors better.
+		return r.finish("JSON")
+	}
+	return json.Unmarshal(doc, into)
+}
 
 // jsonKey is the key of a member: of a string its text, of a number its digits,
 // of an object its JSON.
@@ -93,6 +113,10 @@ func (r *jsonReader) null() bool {
 // object calls f for each member of the next object; f reads the value, or
 // leaves it to be skipped. null is an object without members.
 func (r *jsonReader) object(f func(k jsonKey)) {
+	r.objects++
+	if r.objects > freeObjects+r.i/bytesPerObject {
+		r.fail("too many small objects")
+	}
 	if r.null() || !r.enter('{', "an object was expected") {
 		return
 	}
@@ -125,25 +149,32 @@ func (r *jsonReader) object(f func(k jsonKey)) {
 
 // array calls f for each element of the next array; f reads it or leaves it to
 // be skipped. null is an empty array.
-func (r *jsonReader) array(f func()) {
+func (r *jsonReader) array(f func()) { r.arrayUpTo(maxArray, f) }
+
+// arrayUpTo is array with another limit on the number of elements.
+func (r *jsonReader) arrayUpTo(limit int, f func()) {
 	if r.null() || !r.enter('[', "an array was expected") {
 		return
 	}
-	for first := true; r.err == nil; first = false {
+	for n := 0; r.err == nil; n++ {
 		if r.take(']') {
 			r.depth--
 			return
 		}
-		if !first && !r.take(',') {
+		if n > 0 && !r.take(',') {
 			r.fail("a comma or the end of the array was expected")
 			return
 		}
-		if !first && r.take(']') {
+		if n > 0 && r.take(']') {
 			r.depth--
 			return
 		}
 		if r.elements++; r.request && r.elements > maxRequestElements {
 			r.fail("too many elements")
+			return
+		}
+		if n == limit {
+			r.fail("an array has more than the limit of " + strconv.Itoa(limit) + " elements")
 			return
 		}
 		at := r.i
@@ -303,7 +334,7 @@ func (r *jsonReader) bool() bool {
 
 // texts reads an array of strings, nil for an empty one.
 func (r *jsonReader) texts() (list []string) {
-	r.array(func() { list = append(list, r.text()) })
+	r.arrayUpTo(maxTexts, func() { list = append(list, r.text()) })
 	return list
 }
 

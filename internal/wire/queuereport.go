@@ -55,7 +55,7 @@ func EncodeQueueReports(all []QueueReport) string {
 
 // DecodeQueueReports reads that value.
 func DecodeQueueReports(text string) (all []QueueReport, err error) {
-	if err := json.Unmarshal([]byte(text), &all); err != nil {
+	if err := Unmarshal([]byte(text), &all); err != nil {
 		return nil, fmt.Errorf("reports about queues: %w", err)
 	}
 	return all, nil

@@ -20,8 +20,12 @@ type RegisterBrokerBody struct {
 	Topics         map[string]TopicConfig
 }
 
-// maxInflated limits the uncompressed size of a registration.
-const maxInflated = 64 << 20
+// Limits of a compressed registration.
+const (
+	maxInflated = 64 << 20 // bytes
+	maxPart     = 1 << 20  // bytes of one topic, or of the list of filter servers
+	maxTopics   = 1 << 20
+)
 
 // AppendJSON appends the plain form.
 func (d *RegisterBrokerBody) AppendJSON(dst []byte) []byte {
@@ -103,6 +107,9 @@ func (d *RegisterBrokerBody) inflate(in io.Reader) error {
 	if err != nil || n < 0 {
 		return errors.Join(errors.New("number of topics"), err)
 	}
+	if n > maxTopics {
+		return fmt.Errorf("it has more than the limit of %d topics", maxTopics)
+	}
 	for ; n > 0; n-- {
 		if s, err = readSized(in); err != nil {
 			return err
@@ -140,8 +147,8 @@ func readSized(in io.Reader) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n < 0 {
-		return nil, fmt.Errorf("a length of %d", n)
+	if n < 0 || n > maxPart {
+		return nil, fmt.Errorf("a length of %d; the limit is %d", n, maxPart)
 	}
 	var out bytes.Buffer
 	if _, err := io.CopyN(&out, in, int64(n)); err != nil {

@@ -20,10 +20,13 @@ func (r *Roster) Report() string {
 	return string(text)
 }
 
-// ParseReport reads a [Roster.Report] that was requested at a time. It ignores one that is malformed.
+// maxReport has room for more than the 10,000 brokers that a route may have.
+const maxReport = 1 << 20
+
+// ParseReport reads a [Roster.Report] that was requested at a time. It ignores one that is malformed or oversized.
 func ParseReport(text string, requested time.Time) (entries []Entry) {
 	var ages map[string]int64
-	if json.Unmarshal([]byte(text), &ages) != nil {
+	if len(text) > maxReport || json.Unmarshal([]byte(text), &ages) != nil {
 		return nil
 	}
 	for name, age := range ages {

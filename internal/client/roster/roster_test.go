@@ -2,6 +2,7 @@ package roster
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,6 +36,12 @@ func TestForgetWhatWasSeenInTheFuture(t *testing.T) {
 	r.Merge(Entry{Name: "a", Seen: time.Now().Add(time.Hour)})
 	r.Forget("a", false)
 	require.Empty(t, r.Brokers())
+}
+
+func TestOversizedReportIsIgnored(t *testing.T) {
+	const report = `{"a":1}`
+	require.Len(t, ParseReport(report, at(0)), 1)
+	require.Empty(t, ParseReport(report+strings.Repeat(" ", maxReport), at(0)))
 }
 
 func FuzzParseReport(f *testing.F) {
