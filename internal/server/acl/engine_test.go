@@ -2,6 +2,7 @@ package acl
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -79,6 +80,7 @@ func TestInvalidChangesChangeNothing(t *testing.T) {
 	for _, p := range []string{"x allow * All", "custom x * All", "custom allow a All", "custom allow Topic:a*b All", "custom allow * Super", "custom allow * All host"} {
 		assert.Error(t, table.Grant(ann.Name, append(policy("custom allow Topic:a Sub"), policy(p)...)), p)
 	}
+	assert.ErrorContains(t, table.Grant(ann.Name, slices.Repeat(policy("custom allow Topic:b Pub"), maxGrant+1)), "limit of 5000")
 	assert.Error(t, table.Revoke(ann.Name, "", "a"))
 	assert.Error(t, table.Update(wire.UserInfo{Name: ann.Name, Status: "off"}))
 	assert.Error(t, table.Create(wire.UserInfo{Name: "bob"}))

@@ -136,10 +136,20 @@ func (t Table) Delete(name string) error {
 	})
 }
 
+// maxGrant limits the permissions of one request, because each one copies the list of its user.
+const maxGrant = 5000
+
 // Grant adds permissions. They replace those with the same resource and type of policy.
 func (t Table) Grant(name string, policies []wire.Policy) error {
-	if !slices.ContainsFunc(policies, func(p wire.Policy) bool { return len(p.Entries) > 0 }) {
+	count := 0
+	for _, p := range policies {
+		count += len(p.Entries)
+	}
+	if count == 0 {
 		return errors.New("the request has no permissions")
+	}
+	if count > maxGrant {
+		return fmt.Errorf("the request has more than the limit of %d permissions", maxGrant)
 	}
 	return t.editAccount(name, func(a *Account) error {
 		for _, p := range policies {
