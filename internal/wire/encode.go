@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -67,8 +68,20 @@ type Encoder struct {
 
 type signedField struct{ key, value string }
 
+// maxRemark limits a remark, in bytes. Many repeat a part of the request, whose length the peer has chosen.
+const maxRemark = 16 << 10
+
+// CutRemark returns a remark as it is sent: a long one ends with "..." after 16 KiB.
+func CutRemark(remark string) string {
+	if len(remark) <= maxRemark {
+		return remark
+	}
+	return strings.ToValidUTF8(remark[:maxRemark], "") + "..."
+}
+
 // Begin starts a frame at the end of dst.
 func Begin(dst []byte, h Head) Encoder {
+	h.Remark = CutRemark(h.Remark)
 	e := Encoder{at: len(dst), h: h}
 	b := append(dst, 0, 0, 0, 0, 0, 0, 0, 0)
 	if h.Encoding == Binary {

@@ -267,3 +267,12 @@ func TestExtensionFieldsAreLimited(t *testing.T) {
 		require.ErrorIs(t, decode(maxFields+1), ErrFrame)
 	}
 }
+
+func TestLongRemarksAreCut(t *testing.T) {
+	cmd := Command{Remark: strings.Repeat("\u4e0a", maxRemark)}
+	for _, encoding := range []Encoding{JSON, Binary} {
+		var f Frame
+		require.NoError(t, f.Decode(cmd.Append(nil, Head{Encoding: encoding})))
+		require.Equal(t, strings.Repeat("\u4e0a", maxRemark/3)+"...", string(f.Remark))
+	}
+}

@@ -47,7 +47,7 @@ func FuzzFrameDecode(f *testing.F) {
 		if err := y.Decode(e.Finish(x.Body)); err != nil {
 			t.Fatal(err)
 		}
-		if y.Code != x.Code || y.Flag != x.Flag || y.Opaque != x.Opaque || !bytes.Equal(y.Remark, x.Remark) ||
+		if y.Code != x.Code || y.Flag != x.Flag || y.Opaque != x.Opaque || string(y.Remark) != CutRemark(string(x.Remark)) ||
 			!bytes.Equal(y.Body, x.Body) || !reflect.DeepEqual(copyFields(&x), copyFields(&y)) {
 			t.Fatalf("%+v\nbecame\n%+v", x.Clone(), y.Clone())
 		}

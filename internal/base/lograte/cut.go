@@ -17,7 +17,7 @@ func shortened(r slog.Record) slog.Record {
 
 func cut(a slog.Attr) slog.Attr {
 	switch a.Value.Any().(type) {
-	case string, error:
+	case string, error, []string:
 		if text := a.Value.String(); len(text) > maxValue {
 			return slog.String(a.Key, text[:maxValue]+"...")
 		}

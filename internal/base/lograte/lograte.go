@@ -26,11 +26,11 @@ const (
 )
 
 // Handler is a [slog.Handler] that limits the lines from a certain level on and
-// hands everything else on unchanged. Lines are of one kind if they have the same
+// hands all others on. Lines are of one kind if they have the same
 // level, message, and attributes bound with [slog.Logger.With]. The first one
 // is written at once; those that follow within the interval are only counted,
 // and the next line that is written has their number as "suppressed". If none
-// follows, a line of its own says how many were suppressed. Very long values are cut.
+// follows, a line of its own says how many were suppressed. Very long values are cut at every level.
 type Handler struct {
 	next  slog.Handler
 	min   slog.Level
@@ -95,10 +95,7 @@ func Exempt(ctx context.Context) context.Context { return context.WithValue(ctx,
 
 // Handle implements [slog.Handler].
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level < h.from {
-		return h.next.Handle(ctx, r)
-	}
-	if ctx.Value(exemptKey{}) != nil {
+	if r.Level < h.from || ctx.Value(exemptKey{}) != nil {
 		return h.next.Handle(ctx, shortened(r))
 	}
 	suppressed, ok := h.admit(h.next, h.bound, r.Level, r.Message)

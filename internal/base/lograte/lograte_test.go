@@ -188,3 +188,11 @@ func TestLongValuesAreCut(t *testing.T) {
 	require.Less(t, len(line), 64<<10)
 	require.True(t, strings.HasSuffix(line, "x... code=1"))
 }
+
+func TestLongValuesAreCutInLinesThatAreNotLimited(t *testing.T) {
+	log, h, out := newLogger(slog.LevelDebug)
+	defer h.Close()
+	long := strings.Repeat("x", 1<<20)
+	log.Debug("refused", "client", long, "topics", []string{long})
+	require.Less(t, len(out.Take()[0]), 64<<10)
+}

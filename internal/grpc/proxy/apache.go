@@ -145,10 +145,11 @@ func (s *session) settings() *lastSettings {
 
 // badSettings ends the stream. Only the text tells why.
 func badSettings(err error) error {
+	text := errors.New(wire.CutRemark(err.Error()))
 	if codeOf(err) < pb.Code_UNAUTHORIZED {
-		return connect.NewError(connect.CodeInvalidArgument, err)
+		return connect.NewError(connect.CodeInvalidArgument, text)
 	}
-	return connect.NewError(connect.CodeInternal, err)
+	return connect.NewError(connect.CodeInternal, text)
 }
 
 // heartbeatLikeApache also notices topics that have got the type TRANSACTION since the settings.

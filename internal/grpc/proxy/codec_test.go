@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -23,4 +25,10 @@ func TestCodecLimitsFields(t *testing.T) {
 	}}})
 	require.NoError(t, err)
 	require.ErrorContains(t, codec.Unmarshal(poll, new(pb.ReceiveMessageRequest)), "too many fields")
+}
+
+func TestLongErrorsAreCut(t *testing.T) {
+	err := errors.New(strings.Repeat("x", 1<<20))
+	require.Less(t, len(statusOf(err).GetMessage()), 17<<10)
+	require.Less(t, len(badSettings(err).Error()), 17<<10)
 }

@@ -73,7 +73,7 @@ func statusOf(err error) *pb.Status {
 	if err == nil {
 		return statusOK
 	}
-	return &pb.Status{Code: codeOf(err), Message: validText(err.Error())}
+	return &pb.Status{Code: codeOf(err), Message: validText(wire.CutRemark(err.Error()))}
 }
 
 func codeOf(err error) pb.Code {
