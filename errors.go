@@ -198,7 +198,7 @@ func newRouteError(topic string, asked []client.Answer) error {
 // Error implements error.
 func (e *RouteError) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "rocketmq: no route of topic %q", e.Topic)
+	fmt.Fprintf(&b, "rocketmq: no route of topic %.300q", e.Topic)
 	if len(e.Asked) == 0 {
 		b.WriteString(": no name server is known")
 	}
@@ -224,7 +224,7 @@ func (a NameServerAnswer) String() string {
 	if a.Err != nil {
 		return fmt.Sprintf("name server %s: %s", a.Addr, remoting.Reason(a.Err, a.Addr))
 	}
-	s := fmt.Sprintf("name server %s: %s (%d) %s", a.Addr, a.Code, int32(a.Code), withoutLink(a.Remark))
+	s := fmt.Sprintf("name server %s: %s (%d) %.*s", a.Addr, a.Code, int32(a.Code), maxRemark, withoutLink(a.Remark))
 	if a.Code == CodeNotSupported { // of all servers only brokers do not know routes
 		s += " (" + client.NotNameServer + ")"
 	}
@@ -281,7 +281,7 @@ type Attempt struct {
 // Error implements error.
 func (e *SendError) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "rocketmq: send to topic %q: ", e.Topic)
+	fmt.Fprintf(&b, "rocketmq: send to topic %.300q: ", e.Topic)
 	if len(e.Attempts) == 0 {
 		fmt.Fprintf(&b, "%v", e.Cause)
 		return b.String()

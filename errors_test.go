@@ -29,6 +29,19 @@ func TestLongRemarksAreCut(t *testing.T) {
 	require.Less(t, len(err.Error()), maxRemark+100)
 }
 
+func TestErrorsDoNotRepeatLongInput(t *testing.T) {
+	long := strings.Repeat("x", 1<<20)
+	_, errNamespace := NewClient(WithNameServers("127.0.0.1:1"), WithNamespace(long+" "))
+	for i, err := range []error{
+		&RouteError{Topic: long, Asked: []NameServerAnswer{{Remark: long}}},
+		&SendError{Topic: long},
+		(&Message{Topic: long}).Validate(),
+		errNamespace,
+	} {
+		require.Less(t, len(err.Error()), 2*maxRemark, i)
+	}
+}
+
 func TestBrokerErrorMeans(t *testing.T) {
 	tests := []struct {
 		code   Code

@@ -110,7 +110,7 @@ type invalidMessage struct {
 }
 
 func (e *invalidMessage) Error() string {
-	return fmt.Sprintf("%v: topic %q: %v", ErrInvalidMessage, e.topic, e.reason)
+	return fmt.Sprintf("%v: topic %.300q: %v", ErrInvalidMessage, e.topic, e.reason)
 }
 
 func (e *invalidMessage) Unwrap() []error { return []error{ErrInvalidMessage, e.reason} }

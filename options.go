@@ -279,7 +279,7 @@ func (c *config) validate() error {
 		}
 	}
 	if strings.ContainsAny(c.namespace, "% ;") || strings.ContainsFunc(c.namespace, unicode.IsControl) {
-		bad("WithNamespace", "%q must not contain %%, blanks, semicolons or control bytes", c.namespace)
+		bad("WithNamespace", "%.300q must not contain %%, blanks, semicolons or control bytes", c.namespace)
 	}
 	if strings.ContainsFunc(c.namespaceV2, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }) {
 		bad("WithNamespaceV2", "%q must not contain white space or control characters", c.namespaceV2)

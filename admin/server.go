@@ -67,7 +67,7 @@ func serverAddr(ctx context.Context, rt *client.Runtime, server string) (string,
 		err = errNoMaster
 	}
 	if err != nil {
-		return "", fmt.Errorf("broker %s: %w", server, err)
+		return "", fmt.Errorf("broker %.300s: %w", server, err)
 	}
 	return addrs[client.MasterID], nil
 }

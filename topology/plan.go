@@ -66,7 +66,7 @@ func (p Plan) Validate() error {
 	var mistakes []error
 	seen := map[string]bool{}
 	note := func(kind, name string, err error) {
-		subject := fmt.Sprintf("%s %q", kind, name)
+		subject := fmt.Sprintf("%s %.300q", kind, name)
 		if seen[subject] {
 			err = errors.New("it is declared twice")
 		}

@@ -43,6 +43,12 @@ func TestDamagedLinesAreNotSent(t *testing.T) {
 	require.Equal(t, []string{"\ufffd", "\ufffd", "\ufffd"}, bodies)
 }
 
+func TestNotesDoNotRepeatLongInput(t *testing.T) {
+	_, note := newShell(t).run(exitNotFound, "context use "+strings.Repeat("x", 100_000))
+	require.Contains(t, note, "xxx")
+	require.Less(t, len(note), 20<<10)
+}
+
 func TestSecretsAsEditorsSaveThem(t *testing.T) {
 	s, cluster := withCluster(t, testbroker.Users(testbroker.User{Name: "root", Password: "long secret", Super: true}))
 	set := "context set test --access-key root --secret-stdin -n " + cluster.NameServers()[0]

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // object is the JSON form of a result that is a sentence otherwise.
@@ -61,7 +62,11 @@ func (c *call) doneUnless(err error, v any, format string, args ...any) error {
 
 // notef tells the user something that is not part of the result.
 func (p *process) notef(format string, args ...any) {
-	fmt.Fprintln(p.stderr, escapeLines(fmt.Sprintf(format, args...)))
+	lines := strings.Split(fmt.Sprintf(format, args...), "\n")
+	for i, line := range lines {
+		lines[i] = wire.CutRemark(line) // It may quote input of any length.
+	}
+	fmt.Fprintln(p.stderr, escapeLines(strings.Join(lines, "\n")))
 }
 
 func (c *call) printJSON(v any) error {
