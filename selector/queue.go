@@ -1,6 +1,7 @@
 package selector
 
 import (
+	"hash/fnv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -90,11 +91,9 @@ func (s *hash) Select(m *rocketmq.Message, queues []rocketmq.Queue, avoid string
 // fnvIndex returns the index that [HashFNV] chooses. On 32-bit machines the official
 // client treats the hash as signed and chooses other queues; this function does not.
 func fnvIndex(key string, n int) int {
-	h := uint32(2166136261)
-	for i := range len(key) {
-		h = (h ^ uint32(key[i])) * 16777619
-	}
-	return int(uint64(h) % uint64(n))
+	h := fnv.New32a()
+	h.Write([]byte(key))
+	return int(uint64(h.Sum32()) % uint64(n))
 }
 
 // MachineRoom uses the queues of the brokers in the given rooms in turn, and other

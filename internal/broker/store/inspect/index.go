@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"path"
+	"strings"
 )
 
 // Layout of an index file: a header, hash slots of 4 bytes, entries of 20.
@@ -106,7 +107,7 @@ func (c *checker) openIndex() {
 			continue
 		case e.dir:
 			continue
-		case len(e.name) != 17 || !digits(e.name):
+		case len(e.name) != 17 || strings.Trim(e.name, "0123456789") != "":
 			c.damage(p, 0, "unexpected file: the name must be a time of 17 digits")
 			c.sum.Files++
 			continue
@@ -117,15 +118,6 @@ func (c *checker) openIndex() {
 			c.index.files = append(c.index.files, f)
 		}
 	}
-}
-
-func digits(s string) bool {
-	for i := range len(s) {
-		if s[i] < '0' || s[i] > '9' {
-			return false
-		}
-	}
-	return true
 }
 
 func (c *checker) openIndexFile(f *indexFile, newest bool) bool {
