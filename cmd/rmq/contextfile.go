@@ -105,6 +105,9 @@ func (f *contextFile) save() error {
 	if err != nil {
 		return err
 	}
+	if len(text) >= maxContextFile { // No later command could read it.
+		return fmt.Errorf("%s would be larger than the limit of %d MiB, so nothing was saved", f.path, maxContextFile>>20)
+	}
 	if err := os.MkdirAll(filepath.Dir(f.path), 0o700); err != nil {
 		return err
 	}

@@ -55,6 +55,7 @@ func TestSecretsAsEditorsSaveThem(t *testing.T) {
 	s.pipe("\ufefflong secret\r\n").ok(set)
 	s.ok("topic list --context test")
 	s.pipe("p\xe4ss\n").fails(exitUsage, set, "not UTF-8")
+	s.pipe(strings.Repeat("x", maxContextFile)).fails(exitFailure, set, "limit of 1 MiB")
 	s.pipe("\nsecret\n").fails(exitUsage, set, "is empty")
 	_, note := s.pipe("secret \r\n").run(exitOK, set)
 	require.Contains(t, note, "white space")
