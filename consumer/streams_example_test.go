@@ -9,12 +9,14 @@ import (
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // A chat moves from one gateway to another, which resumes after the last piece that the user has seen.
 func ExampleNewStreams() {
 	ctx := context.Background()
-	cluster := must(testbroker.Start(ctx, testbroker.TypedTopic("answers", 4, testbroker.TypeLite), testbroker.ExclusiveLiteGroup("gateways", "answers")))
+	cluster := must(testbroker.Start(ctx, testbroker.TypedTopic("answers", 4, testbroker.TypeLite),
+		testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "gateways", LiteParent: "answers", Exclusive: true}}})))
 	defer cluster.Close(ctx)
 	events := make(chan string, 10)
 	lost := make(chan string, 1)

@@ -20,6 +20,7 @@ import (
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // These tests check the limits of bytes with large bodies, which reach them long before the limits of messages.
@@ -45,7 +46,8 @@ func overBothTransports(t *testing.T, f func(t *testing.T, tr transport)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				opts := []testbroker.Option{
-					testbroker.Virtual(), testbroker.TypedTopic("chats", 2, testbroker.TypeLite), testbroker.ExclusiveLiteGroup("gateways", "chats"),
+					testbroker.Virtual(), testbroker.TypedTopic("chats", 2, testbroker.TypeLite),
+					testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "gateways", LiteParent: "chats", Exclusive: true}}}),
 				}
 				if grpc {
 					f(t, transport{newProxy(t, opts...), true})

@@ -11,11 +11,13 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 // withParent returns a client for the gRPC port of a cluster with the parent "chats" and its group "gateways".
 func withParent(t *testing.T) (*rocketmq.Client, *logtest.Log) {
-	cluster := newProxy(t, testbroker.TypedTopic("chats", 2, testbroker.TypeLite), testbroker.ExclusiveLiteGroup("gateways", "chats"))
+	cluster := newProxy(t, testbroker.TypedTopic("chats", 2, testbroker.TypeLite),
+		testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "gateways", LiteParent: "chats", Exclusive: true}}}))
 	log := new(logtest.Log)
 	return connect(t, cluster.Endpoints(), warningsTo(log)), log
 }

@@ -289,10 +289,9 @@ func (s script) clusterOptions() []testbroker.Option {
 	options := []testbroker.Option{testbroker.TypedTopic(modelTopic, 2, s.topicType), testbroker.NameServers(s.nameServers)}
 	for _, g := range s.groups {
 		switch {
-		case g.exclusive:
-			options = append(options, testbroker.ExclusiveLiteGroup(g.name, modelTopic))
-		case g.path == asStreams:
-			options = append(options, testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: g.name, LiteParent: modelTopic}}}))
+		case g.exclusive || g.path == asStreams:
+			group := topology.Group{Name: g.name, LiteParent: modelTopic, Exclusive: g.exclusive}
+			options = append(options, testbroker.Declare(topology.Plan{Groups: []topology.Group{group}}))
 		case g.path.keepsOrder() && s.variant.describe(nil).usesGRPC(g.path):
 			options = append(options, testbroker.OrderedGroup(g.name))
 		}

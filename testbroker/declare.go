@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	brokerconfig "github.com/gorocketmq/rocketmq/internal/broker/config"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/topology"
 )
 
@@ -31,10 +32,19 @@ func Declare(plan topology.Plan) Option {
 				c.retriesGiven = append(c.retriesGiven, g.Name)
 			}
 			if g.LiteParent != "" {
-				c.liteGroup(g.Name, g.LiteParent)
+				c.declareLiteGroup(g)
 			}
 		}
 	}
+}
+
+func (c *config) declareLiteGroup(g topology.Group) {
+	c.topics = append(c.topics, topic{name: wire.DLQTopic(g.Name), queues: 1}) // as admin.Client.SetGroup does
+	attributes := map[string]string{wire.AttrLiteParent: g.LiteParent}
+	if g.Exclusive {
+		attributes[wire.AttrLiteModel] = wire.LiteExclusive
+	}
+	c.orderedGroup(g.Name).Attributes = attributes
 }
 
 // startGroups gives the groups of plans their offsets at a master.

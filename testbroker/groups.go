@@ -13,20 +13,6 @@ func OrderedGroup(name string) Option {
 	return func(c *config) { c.orderedGroup(name).ConsumeMessageOrderly = true }
 }
 
-// ExclusiveLiteGroup creates a consumer group on each broker that follows the lite topics of a parent, which needs
-// [TypeLite]. A member that follows a name takes it from the others. For a group whose members take turns, use [Declare].
-func ExclusiveLiteGroup(name, parent string) Option {
-	return func(c *config) { c.liteGroup(name, parent).Attributes[wire.AttrLiteModel] = wire.LiteExclusive }
-}
-
-// liteGroup is like group, for one that follows the lite topics of a parent.
-func (c *config) liteGroup(name, parent string) *wire.SubscriptionGroup {
-	c.topics = append(c.topics, topic{name: wire.DLQTopic(name), queues: 1}) // as admin.Client.SetGroup does
-	g := c.orderedGroup(name)
-	g.Attributes = map[string]string{wire.AttrLiteParent: parent}
-	return g
-}
-
 // group returns the settings of a group, and adds them if they are missing.
 func (c *config) group(name string) *wire.SubscriptionGroup {
 	i := slices.IndexFunc(c.groups, func(g wire.SubscriptionGroup) bool { return g.Name == name })
@@ -48,7 +34,7 @@ func (c *config) orderedGroup(name string) *wire.SubscriptionGroup {
 func (c *config) validateGroups(bad func(format string, args ...any)) {
 	for _, g := range c.groups {
 		if err := wire.ValidateGroup(g.Name); err != nil {
-			bad("OrderedGroup or ExclusiveLiteGroup of %q: %v", g.Name, err)
+			bad("OrderedGroup of %q: %v", g.Name, err)
 		}
 	}
 }

@@ -21,11 +21,9 @@ func TestRetriesOfGroups(t *testing.T) {
 	const unlimited = 1_000_000_000
 	synctest.Test(t, func(t *testing.T) {
 		c := testbroker.New(t, testbroker.Virtual(), testbroker.TypedTopic("chats", 1, testbroker.TypeLite),
-			testbroker.OrderedGroup("ordered"), testbroker.ExclusiveLiteGroup("exclusive", "chats"),
+			testbroker.OrderedGroup("ordered"), declareGroup(topology.Group{Name: "exclusive", LiteParent: "chats", Exclusive: true}),
 			declareGroup(topology.Group{Name: "before-ordered", MaxRetries: new(16)}), testbroker.OrderedGroup("before-ordered"),
 			testbroker.OrderedGroup("after-ordered"), declareGroup(topology.Group{Name: "after-ordered", Ordered: true, MaxRetries: new(16)}),
-			declareGroup(topology.Group{Name: "before-lite", MaxRetries: new(3)}), testbroker.ExclusiveLiteGroup("before-lite", "chats"),
-			testbroker.ExclusiveLiteGroup("after-lite", "chats"), declareGroup(topology.Group{Name: "after-lite", MaxRetries: new(3)}),
 			testbroker.Declare(topology.Plan{Groups: []topology.Group{
 				{Name: "plan"}, {Name: "plan-ordered", Ordered: true}, {Name: "plan-lite", LiteParent: "chats"},
 				{Name: "plan-ordered-limit", Ordered: true, MaxRetries: new(3)}, {Name: "plan-lite-limit", LiteParent: "chats", MaxRetries: new(3)},
@@ -33,7 +31,7 @@ func TestRetriesOfGroups(t *testing.T) {
 		a := admin.New(c.Client(t))
 		for name, want := range map[string]int{
 			"ordered": unlimited, "exclusive": unlimited,
-			"before-ordered": 16, "after-ordered": 16, "before-lite": 3, "after-lite": 3,
+			"before-ordered": 16, "after-ordered": 16,
 			"plan": 16, "plan-ordered": unlimited, "plan-lite": unlimited, "plan-ordered-limit": 3, "plan-lite-limit": 3,
 		} {
 			g, err := a.Group(t.Context(), name)

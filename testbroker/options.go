@@ -162,7 +162,7 @@ const (
 	TypeDelay       TopicType = "DELAY"       // messages with a delay or a delivery time
 	TypeFIFO        TopicType = "FIFO"        // messages with a sharding key
 	TypePriority    TopicType = "PRIORITY"    // messages with a priority; POP consumers get the highest first
-	TypeLite        TopicType = "LITE"        // the parent of lite topics, see [ExclusiveLiteGroup]
+	TypeLite        TopicType = "LITE"        // the parent of lite topics, whose groups [Declare] creates
 	TypeNormal      TopicType = "NORMAL"      // all other messages
 	TypeMixed       TopicType = "MIXED"       // a topic for all types
 )

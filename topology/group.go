@@ -122,5 +122,10 @@ func (c *comparison) changeFor(want Group, got admin.Group) groupChange {
 		change.flags = append(change.flags, "--lite-topics-of "+quote(want.LiteParent))
 		change.from = append(change.from, fmt.Sprintf("LiteParent %q", got.LiteParent))
 	}
+	if want.Exclusive && !got.Exclusive {
+		change.config.Exclusive = new(true)
+		change.flags = append(change.flags, "--exclusive")
+		change.from = append(change.from, "Exclusive false")
+	}
 	return change
 }

@@ -55,6 +55,9 @@ type Group struct {
 	MaxRetries *int
 	// LiteParent is the topic whose lite topics the group follows, or "".
 	LiteParent string
+	// Exclusive gives each lite topic one member at a time: a member that follows a name takes it from the others.
+	// It needs a LiteParent. With false, a group that exists may have either setting.
+	Exclusive bool
 	// Topics are the topics that the group reads. [Plan.Create] starts it at their earliest messages, unless it has offsets there.
 	// Consumers at a port that only has gRPC need that, because the proxy starts a new group near the end. Leave out
 	// the topics of a consumer that has another consumer.StartFrom.
@@ -97,6 +100,9 @@ func (t Topic) validate() error {
 func (g Group) validate() error {
 	if g.MaxRetries != nil && *g.MaxRetries < 0 {
 		return fmt.Errorf("it cannot have %d retries", *g.MaxRetries)
+	}
+	if g.Exclusive && g.LiteParent == "" {
+		return errors.New("it is Exclusive, but has no LiteParent")
 	}
 	if g.LiteParent != "" {
 		if err := wire.ValidateTopic(g.LiteParent); err != nil {

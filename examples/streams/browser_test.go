@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 var chromium = flag.String("chromium", "", "name or path of the browser")
@@ -39,7 +40,8 @@ func TestBrowser(t *testing.T) {
 	require.NoError(t, err)
 	script := regexp.MustCompile("(?s)```js\n(.*?)```").FindSubmatch(guide)[1]
 
-	cluster := testbroker.New(t, testbroker.TypedTopic("answers", 4, testbroker.TypeLite), testbroker.ExclusiveLiteGroup("gateways", "answers"))
+	cluster := testbroker.New(t, testbroker.TypedTopic("answers", 4, testbroker.TypeLite),
+		testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: "gateways", LiteParent: "answers", Exclusive: true}}}))
 	var gateways [2]*gateway
 	for i := range gateways {
 		gateways[i], err = newGateway(cluster.Client(t), "gateways", "answers")

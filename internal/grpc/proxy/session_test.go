@@ -12,6 +12,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/grpc/proxy"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 func TestUnknownClientsAndMethods(t *testing.T) {
@@ -57,7 +58,8 @@ func TestBrokersReachTheClient(t *testing.T) {
 
 func TestEarlierSessionLeavesLiteTopicsOfLaterOne(t *testing.T) {
 	parent := &pb.Resource{Name: "chats"}
-	c := newCluster(t, testbroker.TypedTopic(parent.Name, 1, "LITE"), testbroker.ExclusiveLiteGroup(group.Name, parent.Name))
+	c := newCluster(t, testbroker.TypedTopic(parent.Name, 1, "LITE"),
+		testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: group.Name, LiteParent: parent.Name, Exclusive: true}}}))
 	followers := func() []wire.LiteFollower {
 		req := admin.Request{Code: wire.ReqGetLiteTopicInfo, Fields: map[string]string{"parentTopic": parent.Name, "liteTopic": "room"}}
 		resp, err := admin.New(c.Client(t)).Do(t.Context(), c.Addr("broker-a"), req)

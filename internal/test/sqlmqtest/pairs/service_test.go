@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/sqlmq"
 	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
 )
 
 const (
@@ -134,7 +135,8 @@ func (s *service) build() (err error) {
 func (s *service) topology() []testbroker.Option {
 	opts := []testbroker.Option{testbroker.Virtual(), testbroker.BrokerConf(shortRetries)}
 	if s.kind == streams {
-		return append(opts, testbroker.TypedTopic(topic, queues, testbroker.TypeLite), testbroker.ExclusiveLiteGroup(group, topic))
+		return append(opts, testbroker.TypedTopic(topic, queues, testbroker.TypeLite),
+			testbroker.Declare(topology.Plan{Groups: []topology.Group{{Name: group, LiteParent: topic, Exclusive: true}}}))
 	}
 	return append(opts, testbroker.Topic(topic, queues))
 }
