@@ -183,14 +183,21 @@ func WithHooks(h ...Hook) Option {
 	return func(c *config) { c.hooks = append(c.hooks, h...) }
 }
 
-// WithTrace turns on RocketMQ's message traces for all producers of the client, including those of package
-// txn, and for all consumers with handlers. An empty topic means RMQ_SYS_TRACE_TOPIC, which exists on brokers
-// with traceTopicEnable. Any other topic must have been created. Off by default.
+// WithTrace turns on RocketMQ's message traces for all producers of the client, including transactional ones, and for all
+// consumers with handlers. Producers record when and where each message was sent, how long that took and whether it succeeded.
+// Consumers record when it was handled, by whom, how long that took, and the text of the handler's error. The console,
+// "rmq msg history" and Apache's tools read these records. Off by default.
 //
-// The topic "rmq_sys_TRACE_DATA_" gets the region of the brokers appended, as cloud services expect.
+// An empty topic means RMQ_SYS_TRACE_TOPIC, which exists on brokers with traceTopicEnable. Any other topic must have been
+// created, and belongs to the client's namespace. The topic "rmq_sys_TRACE_DATA_" gets the region of the brokers appended,
+// as cloud services expect.
 //
-// producer.WithTrace and consumer.WithTrace describe the records, and set another topic for one producer or
-// consumer. Messages of the trace topic itself are never traced.
+// Whoever may read the trace topic sees the errors. Queries and user information of URLs are hidden; keep other secrets out of them.
+//
+// Tracing never delays a message or makes it fail. Records are sent in the background, at the latest after 5 s. Records that
+// cannot be sent, or that are produced faster than they can be sent, are dropped and the number is logged. A producer or consumer
+// that closes sends its remaining records, and waits up to 5 s for that. There are no records of messages of the trace topic
+// itself, nor at brokers that turn tracing off (traceOn=false).
 func WithTrace(topic string) Option {
 	return func(c *config) { c.trace = cmp.Or(topic, wire.TopicTrace) }
 }

@@ -19,24 +19,21 @@ import (
 	"github.com/gorocketmq/rocketmq/txn"
 )
 
-// All roles inherit the traces of their client, unless they name a topic. Trace messages cause no
-// further records, even if a consumer that traces to another topic reads them.
+// All roles record traces. Trace messages cause no further records.
 func TestClientTrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), testbroker.Topic("all", 1), testbroker.Topic("own", 1))
+		c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), testbroker.Topic("all", 1))
 		cl := c.Client(t, rocketmq.WithTrace("all"))
 		from := func(topic string) consumer.HandlerOption {
 			return consumer.Subscribe(topic, selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil }))
 		}
 		c.Run(t, consumer.Combine(
 			must(consumer.NewPush(cl, "push", from("T"))),
-			must(consumer.NewOrdered(cl, "ordered", from("T"), consumer.WithTrace("own"))),
+			must(consumer.NewOrdered(cl, "ordered", from("T"))),
 			must(consumer.NewPush(cl, "reader", from("all"))),
-			must(consumer.NewPush(cl, "other-reader", from("all"), consumer.WithTrace("own"))),
 		))
 		m := &rocketmq.Message{Topic: "T", Body: []byte("x")}
 		must(must(producer.New(cl)).Send(t.Context(), m))
-		must(must(producer.New(cl, producer.WithTrace("own"))).Send(t.Context(), m))
 		tp := must(txn.NewProducer(cl, "txn", func(context.Context, *rocketmq.MessageView) (txn.State, error) { return txn.Commit, nil }))
 		require.NoError(t, must(tp.Begin(t.Context(), m)).Commit(t.Context()))
 		time.Sleep(20 * time.Second)
@@ -51,8 +48,7 @@ func TestClientTrace(t *testing.T) {
 			}
 			return n
 		}
-		require.Equal(t, map[string]int{"Pub": 2, "EndTransaction": 1, "SubBefore": 3, "SubAfter": 3}, kinds("all"))
-		require.Equal(t, map[string]int{"Pub": 1, "SubBefore": 3, "SubAfter": 3}, kinds("own"))
+		require.Equal(t, map[string]int{"Pub": 2, "EndTransaction": 1, "SubBefore": 4, "SubAfter": 4}, kinds("all"))
 	})
 }
 

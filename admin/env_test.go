@@ -27,6 +27,8 @@ type env struct {
 	ctx context.Context
 	cl  *rocketmq.Client
 	a   *admin.Client
+
+	clientOptions []rocketmq.Option
 }
 
 func virtual(t *testing.T, f func(t *testing.T, e *env), opts ...testbroker.Option) {
@@ -39,7 +41,9 @@ func virtual(t *testing.T, f func(t *testing.T, e *env), opts ...testbroker.Opti
 	})
 }
 
-func (e *env) client() *rocketmq.Client { return e.Client(e.t, rocketmq.WithNamespace("shop")) }
+func (e *env) client() *rocketmq.Client {
+	return e.Client(e.t, append(e.clientOptions, rocketmq.WithNamespace("shop"))...)
+}
 
 // sendEvery sends n messages to the queues in turn, with a pause after each. Their bodies
 // count from 0, and all have the key k.

@@ -31,15 +31,21 @@ func story(h admin.History, group string) string {
 	return strings.Join(steps, ", ")
 }
 
+// traced returns a copy whose clients record traces.
+func (e env) traced() *env {
+	e.clientOptions = []rocketmq.Option{rocketmq.WithTrace("")}
+	return &e
+}
+
 func TestHistory(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		var fixed atomic.Bool
-		_, member := e.consume("billing", selector.All(), func(*rocketmq.MessageView) error {
+		_, member := e.traced().consume("billing", selector.All(), func(*rocketmq.MessageView) error {
 			if fixed.Load() {
 				return nil
 			}
 			return errors.New("card\x01declined")
-		}, consumer.WithTrace(""), consumer.WithMaxAttempts(2))
+		}, consumer.WithMaxAttempts(2))
 		e.consume("mail", selector.All(), accept)
 		must(e.a.ResetOffset(e.ctx, "offline", "orders", rocketmq.Earliest()))
 
@@ -92,7 +98,7 @@ func TestHistoryOfRecalledMessage(t *testing.T) {
 func TestHistoryWithBroadcasting(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
 		e.consume("cache", selector.All(), accept, consumer.Broadcast(consumer.MemoryOffsets()))
-		e.consume("traced", selector.All(), accept, consumer.Broadcast(consumer.MemoryOffsets()), consumer.WithTrace(""))
+		e.traced().consume("traced", selector.All(), accept, consumer.Broadcast(consumer.MemoryOffsets()))
 		id := e.sendEvery(time.Minute, 1)[0].MessageID
 		require.Equal(t, "[{cache unknown} {traced consumed}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups))
 	})
@@ -101,12 +107,12 @@ func TestHistoryWithBroadcasting(t *testing.T) {
 // A group that has moved on has skipped a message if its last attempt failed, or its filter excludes it.
 func TestHistoryTellsSkippedFromConsumed(t *testing.T) {
 	virtual(t, func(t *testing.T, e *env) {
-		stuck, err := consumer.NewOrdered(e.client(), "stuck", consumer.WithTrace(""), consumer.StartFrom(rocketmq.Earliest()),
+		stuck, err := consumer.NewOrdered(e.traced().client(), "stuck", consumer.StartFrom(rocketmq.Earliest()),
 			consumer.Subscribe("orders", selector.All(), consumer.Each(func(context.Context, *rocketmq.MessageView) error { return errors.New("no") })))
 		run(t, stuck, err)
 		e.consume("filtered", selector.Tags("other"), accept)
 		e.consume("tagged", selector.Tags("paid", "other"), accept)
-		e.consume("traced", selector.All(), accept, consumer.WithTrace(""))
+		e.traced().consume("traced", selector.All(), accept)
 		id := must(e.a.Send(e.ctx, &rocketmq.Message{Topic: "orders", Tag: "paid", Body: []byte("x")})).MessageID
 		time.Sleep(time.Minute)
 		require.Equal(t, "[{filtered skipped} {stuck retrying} {tagged passed} {traced consumed}]", fmt.Sprint(must(e.a.History(e.ctx, "orders", id)).Groups))

@@ -113,7 +113,6 @@ type config struct {
 	timeout    time.Duration // of a handler
 	stuckAfter time.Duration
 	store      OffsetStore // Broadcast; nil: the group's offsets are at the brokers
-	trace      string      // topic; "": no traces
 
 	retryUndecodable bool
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -222,28 +221,6 @@ func ExampleFromQueues() {
 	// tea
 	// <nil>
 	// 1 true <nil>
-}
-
-// Records are sent in the background, and at the latest when Run ends.
-func ExampleWithTrace() {
-	cluster, client, stop := exampleCluster("tea")
-	defer stop()
-	cluster.CreateTopic("traces", 1)
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-
-	handler := consumer.Each(func(context.Context, *rocketmq.MessageView) error {
-		cancel()
-		return nil
-	})
-	c := must(consumer.NewPush(client, "billing",
-		consumer.Subscribe("orders", selector.All(), handler),
-		consumer.WithTrace("traces")))
-	fmt.Println(c.Run(ctx))
-	fmt.Println(strings.Contains(string(cluster.Messages("traces")[0].Body), cluster.Messages("orders")[0].ID))
-	// Output:
-	// <nil>
-	// true
 }
 
 func ExampleTyped() {

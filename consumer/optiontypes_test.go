@@ -33,7 +33,6 @@ var options = map[string]struct {
 	"WithHandlerTimeout":   {consumer.WithHandlerTimeout, "Push Ordered Pop Streams"},
 	"WithMiddleware":       {consumer.WithMiddleware, "Push Ordered Pop Streams"},
 	"WithStuckAfter":       {consumer.WithStuckAfter, "Push Ordered Pop Streams"},
-	"WithTrace":            {consumer.WithTrace, "Push Ordered Pop Streams"},
 	"WithDeadLetterReason": {consumer.WithDeadLetterReason, "Push Ordered Pop Streams"},
 	"WithBackoff":          {consumer.WithBackoff, "Push Ordered Pop Streams"},
 	"WithInvisible":        {consumer.WithInvisible, "Pop Streams"},

@@ -140,8 +140,8 @@ func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) err
 	cfg.attachHandlers(m)
 	cfg.ofClient = middlewareOfClient(m.handle, m.Info().Group)
 	cfg.injected = injectedMiddleware(m.handle, m.Info())
-	if cfg.inheritTrace(m.handle); cfg.trace != "" {
-		m.trace = msgtrace.New(msgtrace.Config{Handle: m.handle, Group: group, Role: msgtrace.Consume, Topic: cfg.trace})
+	if m.handle.Trace != "" {
+		m.trace = msgtrace.New(msgtrace.Config{Handle: m.handle, Group: group, Role: msgtrace.Consume})
 		cfg.traceCalls = traceCalls(m.trace, cfg.timeout, ordered)
 	}
 	m.wrap = cfg.wrapping

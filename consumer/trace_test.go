@@ -39,7 +39,7 @@ func TestTrace(t *testing.T) {
 	eachKind(t, func(t *testing.T, newConsumer constructor) {
 		synctest.Test(t, func(t *testing.T) {
 			b := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), testbroker.Topic("traces", 1))
-			cl := b.Client(t)
+			cl := b.Client(t, rocketmq.WithTrace("traces"))
 			sendRaw(t, cl, "T", 0, "fails", wire.PropUniqKey, "ID1", wire.PropKeys, "k1 k2")
 			sendRaw(t, cl, "T", 0, "panics", wire.PropUniqKey, "ID2")
 			sendRaw(t, cl, "T", 0, "slow", wire.PropUniqKey, "ID3")
@@ -56,7 +56,7 @@ func TestTrace(t *testing.T) {
 				}
 				return nil
 			})
-			c := start(t, newConsumer(t, cl, handle, consumer.WithTrace("traces"), consumer.WithHandlerTimeout(5*time.Second)))
+			c := start(t, newConsumer(t, cl, handle, consumer.WithHandlerTimeout(5*time.Second)))
 			time.Sleep(time.Minute)
 			require.NoError(t, c.stop()) // sends the remaining traces
 			got := traceRecords(b, "traces")
@@ -86,20 +86,15 @@ func TestTrace(t *testing.T) {
 func TestTraceTopicIsNotTraced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("traces", 1))
-		cl := b.Client(t)
+		cl := b.Client(t, rocketmq.WithTrace("traces"))
 		sendRaw(t, cl, "traces", 0, "x", wire.PropUniqKey, "ID1")
 		var got received
-		c := start(t, newPush(t, cl, earliest, consumer.WithTrace("traces"),
+		c := start(t, newPush(t, cl, earliest,
 			consumer.Subscribe("traces", selector.All(), got.handler())))
 		time.Sleep(time.Minute)
 		require.NoError(t, c.stop())
 		require.Len(t, got.bodies(), 1)
 		require.Len(t, b.Messages("traces"), 1)
-
-		_, err := consumer.NewPush(cl, "G", consumer.WithTrace("a/b"), subscribeT(got.handle))
-		require.ErrorContains(t, err, "WithTrace")
-		_, err = consumer.NewPush(cl, "G", consumer.WithTrace(wire.TopicSchedule), subscribeT(got.handle))
-		require.ErrorContains(t, err, "reserved")
 	})
 }
 
@@ -109,7 +104,7 @@ func TestCloseWithTracesEndsWithItsContext(t *testing.T) {
 		b := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("T", 1), testbroker.Topic("traces", 1))
 		b.On(testbroker.SendMessage).Topic("traces").Drop()
 		var got received
-		c := start(t, newPush(t, b.Client(t), earliest, consumer.WithTrace("traces"),
+		c := start(t, newPush(t, b.Client(t, rocketmq.WithTrace("traces")), earliest,
 			subscribeT(got.handle)))
 		sendRaw(t, b.Client(t), "T", 0, "x", "UNIQ_KEY", "ID")
 		synctest.Wait()

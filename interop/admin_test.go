@@ -115,7 +115,10 @@ func adminAPI(t *testing.T, c *cluster, hasAttributes bool) {
 
 	// Members, dead letters and history.
 	var failed atomic.Bool
-	push, err := consumer.NewPush(cl, group, consumer.WithTrace(traces), consumer.Subscribe(topic, selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+	traced, err := rocketmq.NewClient(rocketmq.WithNameServers(c.namesrv), rocketmq.WithRequestTimeout(patience), rocketmq.WithTrace(traces))
+	require.NoError(t, err)
+	t.Cleanup(func() { closed(t, "client", traced.Close) })
+	push, err := consumer.NewPush(traced, group, consumer.Subscribe(topic, selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 		if m.ID == last.MessageID && !failed.Swap(true) {
 			return consumer.DeadLetter(errors.New("card declined"))
 		}

@@ -355,7 +355,7 @@ func (x *trial) hidesToken() {
 	require.ErrorContains(x, failure, secret)
 
 	traces := x.topic("NORMAL")
-	o := memberOptions{topic: x.topic("NORMAL"), attempts: 1, more: []any{consumer.WithTrace(traces)}}
+	o := memberOptions{topic: x.topic("NORMAL"), attempts: 1, client: []rocketmq.Option{rocketmq.WithTrace(traces)}}
 	x.joinWith(func(context.Context, *rocketmq.MessageView) error { return failure }, o)
 	x.sendTo(usualBroker, numbered(o.topic, 0, 1)...)
 	letter := x.awaitLetters(1)[0]

@@ -58,11 +58,12 @@ func oursToJava(t *testing.T, version string, c *cluster) {
 
 // sender sends with our producer and records all messages.
 type sender struct {
-	t      *testing.T
-	topic  string
-	client *rocketmq.Client
-	sent   []record
-	traced rocketmq.SendResult // of a message whose trace was recorded
+	t       *testing.T
+	topic   string
+	client  *rocketmq.Client
+	tracing *rocketmq.Client // takes its place for synchronous sends
+	sent    []record
+	traced  rocketmq.SendResult // of a message whose trace was recorded
 }
 
 func newSender(t *testing.T, c *cluster, topic string) *sender {
@@ -72,7 +73,12 @@ func newSender(t *testing.T, c *cluster, topic string) *sender {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { closed(t, "client", cl.Close) })
-	return &sender{t: t, topic: topic, client: cl}
+	tracing, err := rocketmq.NewClient(rocketmq.WithNameServers(c.namesrv), rocketmq.WithTrace(""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { closed(t, "client", tracing.Close) })
+	return &sender{t: t, topic: topic, client: cl, tracing: tracing}
 }
 
 func closed(t *testing.T, what string, f func(context.Context) error) {
@@ -123,6 +129,8 @@ func (s *sender) took(mode string, m *rocketmq.Message, r rocketmq.SendResult, e
 }
 
 func (s *sender) sync() {
+	defer func(untraced *rocketmq.Client) { s.client = untraced }(s.client)
+	s.client = s.tracing
 	s.with(func(ctx context.Context, p *producer.Producer) {
 		for i := range 100 {
 			m := s.message("sync", i)
@@ -139,7 +147,7 @@ func (s *sender) sync() {
 				s.traced = r
 			}
 		}
-	}, producer.WithTrace("")) // closing the producer sends what is left of the trace
+	}) // closing the producer sends what is left of the trace
 }
 
 func (s *sender) async(mode string, opts ...producer.Option) {

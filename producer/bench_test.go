@@ -42,7 +42,7 @@ func BenchmarkSendWithCancel(b *testing.B) {
 
 // BenchmarkSendTraced is BenchmarkSend from one goroutine with traces. Their topic does not exist.
 func BenchmarkSendTraced(b *testing.B) {
-	newRig(b, producer.WithTrace("")).bench(b, b.N, func(r *rig, b *testing.B) error { return r.sync(b.N, 1) })
+	newRigBehind(b, 0, rocketmq.WithTrace("")).bench(b, b.N, func(r *rig, b *testing.B) error { return r.sync(b.N, 1) })
 }
 
 // BenchmarkSendBehindNetwork sends to a server that answers after a round trip.
@@ -53,7 +53,7 @@ func BenchmarkSendBehindNetwork(b *testing.B) {
 			"async-plain": func(r *rig, b *testing.B) error { return r.async(b.N) },
 			"async-keys":  func(r *rig, b *testing.B) error { return r.async(b.N, r.withKeys(1000)...) },
 		} {
-			b.Run(fmt.Sprintf("%s/%s", trip, name), func(b *testing.B) { newRigBehind(b, trip).bench(b, b.N, f) })
+			b.Run(fmt.Sprintf("%s/%s", trip, name), func(b *testing.B) { newRigBehind(b, trip, nil).bench(b, b.N, f) })
 		}
 	}
 }
@@ -137,10 +137,10 @@ type rig struct {
 }
 
 // newRig returns a rig whose producer has fetched the route and is connected.
-func newRig(t testing.TB, opts ...producer.Option) *rig { return newRigBehind(t, 0, opts...) }
+func newRig(t testing.TB, opts ...producer.Option) *rig { return newRigBehind(t, 0, nil, opts...) }
 
-// newRigBehind is newRig with a broker that answers after a round trip.
-func newRigBehind(t testing.TB, trip time.Duration, opts ...producer.Option) *rig {
+// newRigBehind is newRig with a broker that answers after a round trip. ofClient may be nil.
+func newRigBehind(t testing.TB, trip time.Duration, ofClient rocketmq.Option, opts ...producer.Option) *rig {
 	c := newCluster(t)
 	r := &rig{m: &rocketmq.Message{Topic: "bench", Body: make([]byte, 1024), Tag: "t", Keys: []string{"k"}, Properties: map[string]string{"a": "b"}}}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -168,7 +168,7 @@ func newRigBehind(t testing.TB, trip time.Duration, opts ...producer.Option) *ri
 	}
 	// Sends must not fail if a busy machine pauses for a few seconds.
 	opts = append([]producer.Option{producer.WithTimeout(time.Minute), producer.WithAttemptTimeout(time.Minute)}, opts...)
-	r.p, err = producer.New(c.client(rocketmq.WithDialer(dial)), opts...)
+	r.p, err = producer.New(c.client(rocketmq.WithDialer(dial), ofClient), opts...)
 	require.NoError(t, err)
 	require.NoError(t, r.sync(1, 1))
 	return r

@@ -189,20 +189,6 @@ func ExampleWithSelector() {
 	// orders/broker-a/0
 }
 
-// Records are sent in the background, and at the latest by Close.
-func ExampleWithTrace() {
-	ctx, cluster, client, stop := exampleCluster(testbroker.Topic("traces", 1))
-	defer stop()
-
-	p := must(producer.New(client, producer.WithTrace("traces")))
-	res := must(p.Send(ctx, &rocketmq.Message{Topic: "orders", Body: []byte("order 1001")}))
-	fmt.Println(p.Close(ctx))
-	fmt.Println(bytes.Contains(cluster.Messages("traces")[0].Body, []byte(res.MessageID)))
-	// Output:
-	// <nil>
-	// true
-}
-
 // A message that the master has stored is no error, even if it was not flushed or replicated
 // in time. The status tells.
 func ExampleWithWeakAck() {

@@ -43,7 +43,7 @@ func TestCloseWaitsForMiddleware(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := testbroker.New(t, testbroker.Virtual(), testbroker.Topic("orders", 1), testbroker.Topic("traces", 1))
-				p := clusterProducer(t, c, producer.WithMiddleware(slowMiddleware), producer.WithTrace("traces"))
+				p := must(producer.New(c.Client(t, rocketmq.WithTrace("traces")), producer.WithTimeout(time.Minute), producer.WithMiddleware(slowMiddleware)))
 				sent := make(chan error, 1)
 				go func() { sent <- send(p) }()
 				synctest.Wait()

@@ -45,9 +45,7 @@ type config struct {
 	lingerBytes  int
 	lingerSet    bool
 	middleware   []Middleware
-	forwards     bool // its messages have passed the client's middleware already
-	trace        string
-	traceSet     bool
+	forwards     bool                      // its messages have passed the client's middleware already
 	marshal      func(any) ([]byte, error) // nil: JSON
 }
 
@@ -308,23 +306,6 @@ func WithMiddleware(m ...Middleware) Option {
 	return func(c *config) { c.middleware = append(c.middleware, m...) }
 }
 
-// WithTrace records the fate of each message in a trace topic: when and where it was
-// sent, how long that took and whether it succeeded. Apache's tools read these records
-// (mqadmin queryMsgTraceById, the dashboard). An empty topic means RMQ_SYS_TRACE_TOPIC,
-// which exists on brokers with traceTopicEnable. Any other topic must have been
-// created, and belongs to the client's namespace. The default is that of
-// [rocketmq.WithTrace], or no traces.
-//
-// Tracing never delays a send or makes it fail. Records are sent in the background, at
-// the latest after 5 s. Records that cannot be sent, or that are produced faster than
-// they can be sent, are dropped and the number is logged. [Producer.Close] sends the
-// remaining records and waits up to 5 s for that. There are no records of messages to
-// the trace topic itself, nor of messages to brokers that turn tracing off
-// (traceOn=false).
-func WithTrace(topic string) Option {
-	return func(c *config) { c.trace, c.traceSet = topic, true }
-}
-
 // complete fills in the defaults that depend on other options.
 func (c *config) complete() {
 	if !c.attemptSet {
@@ -390,13 +371,6 @@ func (c *config) validate(h *bridge.Handle) error {
 		bad("WithLinger", "%s must be positive and less than the total timeout of %s", c.linger, c.total)
 	} else if c.lingerSet && (c.lingerBytes < 1 || c.lingerBytes > c.maxBody) {
 		bad("WithLinger", "%d bytes are not in the range 1 to %d", c.lingerBytes, c.maxBody)
-	}
-	if c.traceSet && c.trace != "" {
-		if err := wire.ValidateTopic(c.trace); err != nil {
-			bad("WithTrace", "%v", err)
-		} else if !wire.MaySendTo(c.trace) {
-			bad("WithTrace", "the topic %q is reserved for the system", c.trace)
-		}
 	}
 	for i, m := range c.middleware {
 		if m == nil {

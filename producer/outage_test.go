@@ -143,7 +143,7 @@ func TestBrokerLosesWritePermission(t *testing.T) {
 		for _, topic := range []string{"orders", wire.TopicTrace} {
 			c.topic(topic, 1, "a=a:0", "b=b:0")
 		}
-		p := c.producer(producer.WithTrace(""))
+		p := must(producer.New(c.client(rocketmq.WithTrace(""))))
 		send := func(n int) (inA, inB int) {
 			t.Helper()
 			beforeA, beforeB := len(a.got()), len(b.got())

@@ -86,7 +86,6 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 		return nil, fmt.Errorf("%w: the client is nil", rocketmq.ErrInvalidOption)
 	}
 	cfg := defaultConfig()
-	cfg.trace, cfg.traceSet = h.Trace, h.Trace != ""
 	for _, o := range opts {
 		if o != nil {
 			o(&cfg)
@@ -101,8 +100,8 @@ func New(c *rocketmq.Client, opts ...Option) (*Producer, error) {
 	if err := pipe.CheckGRPC(); err != nil && h.Runtime.OnlyGRPC() {
 		return nil, err
 	}
-	if cfg.traceSet {
-		p.trace = msgtrace.New(msgtrace.Config{Handle: h, Group: cfg.group, Role: msgtrace.Produce, Topic: cfg.trace})
+	if h.Trace != "" {
+		p.trace = msgtrace.New(msgtrace.Config{Handle: h, Group: cfg.group, Role: msgtrace.Produce})
 		pipe.Observe, pipe.ObserveDecision = p.trace.Observe, p.trace.ObserveDecision
 	}
 	if p.middleware != nil {

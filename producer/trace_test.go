@@ -89,7 +89,7 @@ func TestTracesOfAllSendMethods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, orders, traces := tracingCluster(t)
 		hook := &countHook{}
-		p, err := producer.New(c.client(rocketmq.WithHooks(hook)), producer.WithGroup("shop"), producer.WithTrace(""), producer.WithLinger(time.Millisecond, 1<<20))
+		p, err := producer.New(c.client(rocketmq.WithHooks(hook), rocketmq.WithTrace("")), producer.WithGroup("shop"), producer.WithLinger(time.Millisecond, 1<<20))
 		require.NoError(t, err)
 		began := time.Now()
 		want := map[string]msgtrace.Pub{}
@@ -199,7 +199,7 @@ func (h *countHook) count() int                                { h.mu.Lock(); de
 func TestTraceContainsBrokerResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, orders, traces := tracingCluster(t)
-		p := c.producer(producer.WithTrace(""))
+		p := must(producer.New(c.client(rocketmq.WithTrace(""))))
 		n, on := 0, true
 		var mu sync.Mutex
 		orders.on(wire.ReqSendMessageV2, func(q *remoting.Request) {
@@ -256,7 +256,7 @@ func TestTraceNeverDelaysSends(t *testing.T) {
 				c, orders, traces := tracingCluster(t)
 				tt.spoil(c, traces)
 				var log logtest.Log
-				p, err := producer.New(c.client(rocketmq.WithLogger(log.Logger(slog.LevelInfo))), producer.WithTrace(""))
+				p, err := producer.New(c.client(rocketmq.WithLogger(log.Logger(slog.LevelInfo)), rocketmq.WithTrace("")))
 				require.NoError(t, err)
 				const n = 2000
 				o := newOutcomes()
@@ -290,22 +290,10 @@ func TestTraceNeverDelaysSends(t *testing.T) {
 	}
 }
 
-func TestWithTraceValidatesTopic(t *testing.T) {
-	c := newCluster(t)
-	for _, topic := range []string{"a b", "SCHEDULE_TOPIC_XXXX", strings.Repeat("t", 128)} {
-		_, err := producer.New(c.client(), producer.WithTrace(topic))
-		require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
-		require.ErrorContains(t, err, "WithTrace")
-	}
-	p, err := producer.New(c.client(), producer.WithTrace("traces"))
-	require.NoError(t, err)
-	require.NoError(t, p.Close(t.Context()))
-}
-
 func TestClusterTraces(t *testing.T) {
 	c := testbroker.New(t, testbroker.Brokers(2), testbroker.Topic("orders", 2), testbroker.Topic("traces", 1))
 	for _, topic := range []string{"", "traces"} {
-		p, err := producer.New(c.Client(t), producer.WithTimeout(time.Minute), producer.WithAttemptTimeout(30*time.Second), producer.WithTrace(topic))
+		p, err := producer.New(c.Client(t, rocketmq.WithTrace(topic)), producer.WithTimeout(time.Minute), producer.WithAttemptTimeout(30*time.Second))
 		require.NoError(t, err)
 		if topic == "" {
 			topic = wire.TopicTrace

@@ -286,7 +286,7 @@ func TestStrictFindings(t *testing.T) {
 			require.Empty(t, c.DeadLetters("g"))
 		}, `^testbroker: strict: the test inspects the group "g", but no client uses it; check the spelling$`},
 		"a producer that has just sent": {func(t *testing.T, tb testbroker.TB, c *testbroker.Cluster) {
-			p, err := producer.New(c.Client(tb), producer.WithGroup("PG"), producer.WithTrace(""))
+			p, err := producer.New(c.Client(tb, rocketmq.WithTrace("")), producer.WithGroup("PG"))
 			require.NoError(t, err)
 			_, err = one(t, p, "T")
 			require.NoError(t, err)

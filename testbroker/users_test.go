@@ -107,8 +107,8 @@ func TestPubAndSubAreEnough(t *testing.T) {
 		},
 	} {
 		withUsers(t, name, func(t *testing.T, c *testbroker.Cluster) {
-			cl := c.Client(t, appUser.Credentials())
-			require.NoError(t, sendWith(t, cl, producer.WithTrace("")))
+			cl := c.Client(t, appUser.Credentials(), rocketmq.WithTrace(""))
+			require.NoError(t, sendWith(t, cl))
 			r, err := start(cl)
 			require.NoError(t, err)
 			c.Run(t, r)

@@ -58,6 +58,30 @@ group billing does not exist
 	require.Len(t, report.Differences, 3, "what exists is not changed")
 }
 
+func TestExclusiveGroup(t *testing.T) {
+	planWith := func(exclusive bool) topology.Plan {
+		return topology.Plan{
+			Topics: []topology.Topic{{Name: "chats", Type: topology.Lite}},
+			Groups: []topology.Group{{Name: "gateways", LiteParent: "chats", Exclusive: exclusive}},
+		}
+	}
+	shared, exclusive := planWith(false), planWith(true)
+
+	_, err := exclusive.Check(t.Context(), testbroker.New(t, testbroker.Declare(shared)).Client(t))
+	require.ErrorContains(t, err, "group gateways has Exclusive false at broker-a\n    rmq group update gateways --exclusive")
+
+	created := testbroker.New(t).Client(t)
+	_, err = exclusive.Create(t.Context(), created)
+	require.NoError(t, err)
+	declared := testbroker.New(t, testbroker.Declare(exclusive)).Client(t)
+	for _, client := range []*rocketmq.Client{created, declared} {
+		for _, p := range []topology.Plan{exclusive, shared} {
+			_, err := p.Check(t.Context(), client)
+			require.NoError(t, err)
+		}
+	}
+}
+
 func TestBehindAProxy(t *testing.T) {
 	cluster := testbroker.New(t, testbroker.Proxy(), testbroker.Topic("orders", 1))
 	for _, addr := range []string{cluster.NameServers()[0], cluster.Endpoints()} {
@@ -90,10 +114,10 @@ func TestSilenceIsNoDifference(t *testing.T) {
 }
 
 func TestMistakesInAPlan(t *testing.T) {
-	wrong := topology.Plan{Topics: []topology.Topic{{Name: "T", Type: "fifo"}, {Name: "T"}}, Groups: []topology.Group{{Name: "a.b"}}}
+	wrong := topology.Plan{Topics: []topology.Topic{{Name: "T", Type: "fifo"}, {Name: "T"}}, Groups: []topology.Group{{Name: "a.b"}, {Name: "G", Exclusive: true}}}
 	_, err := testbroker.Start(t.Context(), testbroker.Declare(wrong))
 	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
-	for _, want := range []string{`no type "fifo"`, "declared twice", `group "a.b"`} {
+	for _, want := range []string{`no type "fifo"`, "declared twice", `group "a.b"`, "Exclusive, but has no LiteParent"} {
 		require.ErrorContains(t, err, want)
 	}
 }

@@ -194,7 +194,7 @@ func TestCloseGivesUpOnBackgroundCommit(t *testing.T) {
 // The trace of an outcome has the keys of its own message, although the caller reuses that.
 func TestMessageIsReusedAfterBackgroundCommit(t *testing.T) {
 	cluster := newCluster(t, testbroker.Topic("traces", 1))
-	p := newBackground(t, cluster.Client(t), neverCalled(t), producer.WithTrace("traces"))
+	p := newBackground(t, cluster.Client(t, rocketmq.WithTrace("traces")), neverCalled(t))
 	const n = 20
 	for range n {
 		m := order("a")

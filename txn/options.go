@@ -30,7 +30,7 @@ func defaultConfig() config {
 }
 
 // WithProducer sets options of the producer that sends the messages: timeouts, retries,
-// compression, middleware, traces, the queue selector and so on. Timeouts and retries
+// compression, middleware, the queue selector and so on. Timeouts and retries
 // also apply when the broker is told the outcome of a transaction. The producer group
 // is always that of [NewProducer].
 func WithProducer(opts ...producer.Option) Option {

@@ -42,8 +42,8 @@ func TestWithProducer(t *testing.T) {
 		}
 	}
 	last := selector.QueueFunc(func(_ *rocketmq.Message, queues []rocketmq.Queue, _ string) (int, error) { return len(queues) - 1, nil })
-	p := newProducer(t, cluster.Client(t, rocketmq.WithHooks(hook)), always(txn.Rollback), txn.WithProducer(
-		producer.WithMiddleware(stamp), producer.WithSelector(last), producer.WithTrace("traces"),
+	p := newProducer(t, cluster.Client(t, rocketmq.WithHooks(hook), rocketmq.WithTrace("traces")), always(txn.Rollback), txn.WithProducer(
+		producer.WithMiddleware(stamp), producer.WithSelector(last),
 		producer.WithCompression(producer.ZSTD), producer.WithCompressionThreshold(100)))
 	var ids []string
 	for i, s := range []txn.State{txn.Commit, txn.Rollback, txn.Unknown} {

@@ -76,10 +76,8 @@ func consume(ctx context.Context, c *call) error {
 	if n := c.cmd.Int("max-attempts"); n > 0 {
 		opts = append(opts, consumer.WithMaxAttempts(n))
 	}
-	if traced, err := c.tracing(ctx); err != nil {
+	if err := c.traceIfPossible(ctx); err != nil {
 		return err
-	} else if traced {
-		opts = append(opts, consumer.WithTrace(""))
 	}
 	if h.member, err = consumer.NewPush(c.client, c.cmd.String("group"), opts...); err != nil {
 		return err

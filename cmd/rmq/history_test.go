@@ -19,7 +19,7 @@ func TestHistoryFoldsOnlyItsText(t *testing.T) {
 	slow.Test(t)
 	s, cluster := withCluster(t)
 	id := s.object("send orders a")["id"].(string)
-	member, err := consumer.NewOrdered(cluster.Client(t), "billing", consumer.WithTrace(""), consumer.StartFrom(rocketmq.Earliest()),
+	member, err := consumer.NewOrdered(cluster.Client(t, rocketmq.WithTrace("")), "billing", consumer.StartFrom(rocketmq.Earliest()),
 		consumer.Subscribe("orders", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			if m.Attempt > 10 {
 				return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -115,14 +116,17 @@ func noTraceFlag() cli.Flag {
 	return boolFlag("no-trace", "record no traces, even if the cluster has the trace topic")
 }
 
-// tracing reports whether to record traces for "rmq msg history".
-func (c *call) tracing(ctx context.Context) (bool, error) {
+// traceIfPossible lets later producers and consumers record traces for "rmq msg history", if the cluster has their topic.
+func (c *call) traceIfPossible(ctx context.Context) error {
 	if c.cmd.Bool("no-trace") {
-		return false, nil
+		return nil
 	}
 	_, err := c.admin.Route(ctx, wire.TopicTrace)
 	if errors.Is(err, rocketmq.ErrNameServer) && exitCode(err) != exitDenied {
-		return false, err // the command would only wait for them again
+		return err // the command would only wait for them again
 	}
-	return err == nil, nil
+	if err == nil {
+		bridge.Of(c.client).Trace = wire.TopicTrace
+	}
+	return nil
 }

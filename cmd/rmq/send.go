@@ -87,13 +87,10 @@ func requireAllBrokers(ctx context.Context, a *admin.Client, topic string) error
 }
 
 func (c *call) newProducer(ctx context.Context) (*producer.Producer, error) {
-	opts := []producer.Option{producer.WithTimeout(c.cmd.Duration("timeout"))}
-	if traced, err := c.tracing(ctx); err != nil {
+	if err := c.traceIfPossible(ctx); err != nil {
 		return nil, err
-	} else if traced {
-		opts = append(opts, producer.WithTrace(""))
 	}
-	return producer.New(c.client, opts...)
+	return producer.New(c.client, producer.WithTimeout(c.cmd.Duration("timeout")))
 }
 
 // contentFlags are those of messageFromFlags that every message may have.

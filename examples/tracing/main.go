@@ -31,12 +31,12 @@ func example(ctx context.Context, e *demo.Env) (err error) {
 	if err != nil {
 		return err
 	}
-	cl, err := e.Client()
+	cl, err := e.Client(rocketmq.WithTrace(traces))
 	if err != nil {
 		return err
 	}
 	defer func() { demo.Close(ctx, &err, cl) }()
-	p, err := producer.New(cl, producer.WithGroup(e.Name("orders")), producer.WithTrace(traces))
+	p, err := producer.New(cl, producer.WithGroup(e.Name("orders")))
 	if err != nil {
 		return err
 	}

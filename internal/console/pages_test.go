@@ -22,7 +22,7 @@ import (
 // billing starts a member of the group billing, whose handler returns result.
 func billing(t *testing.T, c *testbroker.Cluster, filter selector.Expr, result error) *consumer.Push {
 	h := consumer.Each(func(context.Context, *rocketmq.MessageView) error { return result })
-	p, err := consumer.NewPush(c.Client(t), "billing", consumer.Subscribe("orders", filter, h), consumer.WithTrace(""), consumer.StartFrom(rocketmq.Earliest()))
+	p, err := consumer.NewPush(c.Client(t, rocketmq.WithTrace("")), "billing", consumer.Subscribe("orders", filter, h), consumer.StartFrom(rocketmq.Earliest()))
 	require.NoError(t, err)
 	c.Run(t, p)
 	return p

@@ -140,9 +140,6 @@ func (m *member) newRunner(offsets sdk.OffsetStore) (runner, error) {
 	if m.polled { // a call that waits for the next Poll must not hold up its queue for long
 		common = append(common, sdk.WithDrainTimeout(engine.ShutdownWait))
 	}
-	if m.user.TraceTopic != "" {
-		common = append(common, sdk.WithTrace(m.user.TraceTopic))
-	}
 	if o.topicMessages > 0 || o.topicMiB > 0 {
 		common = append(common, sdk.OnRebalance(m.shareLimits()))
 	}

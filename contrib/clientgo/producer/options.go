@@ -42,7 +42,7 @@ func newOptions(opts []Option) *producerOptions {
 }
 
 // forEngine returns the options of the engine's producers.
-func (o *producerOptions) forEngine(traceTopic string) []sdk.Option {
+func (o *producerOptions) forEngine() []sdk.Option {
 	attempt, retries := max(o.timeout, 3*time.Second), min(max(o.retries, 0), 16)
 	if o.timeout >= time.Millisecond && !replaced.Before(replaced.SendTimeout) {
 		attempt = o.timeout
@@ -57,9 +57,6 @@ func (o *producerOptions) forEngine(traceTopic string) []sdk.Option {
 		opts = append(opts, sdk.WithCompressionLevel(o.level))
 	} else {
 		opts = append(opts, sdk.WithCompression(sdk.NoCompression))
-	}
-	if traceTopic != "" {
-		opts = append(opts, sdk.WithTrace(traceTopic))
 	}
 	return slices.Clip(opts)
 }

@@ -54,8 +54,7 @@ type engineKey struct {
 	clientGroup
 	sendSettings
 	variant
-	traceTopic string
-	owner      *defaultProducer // nil if it is shared
+	owner *defaultProducer // nil if it is shared
 }
 
 type clientGroup struct {
@@ -66,7 +65,7 @@ type clientGroup struct {
 func (p *defaultProducer) group() clientGroup { return clientGroup{p.user.Client, p.opts.Group} }
 
 func (p *defaultProducer) keyOf(v variant) engineKey {
-	key := engineKey{p.group(), p.opts.sendSettings, v, p.user.TraceTopic, p}
+	key := engineKey{p.group(), p.opts.sendSettings, v, p}
 	if replaced.Before(replaced.ExclusiveProducers) {
 		key.owner = nil
 	}
@@ -91,7 +90,7 @@ func (p *defaultProducer) open(opts []Option) (err error) {
 		return err
 	}
 	err = p.user.Open(&p.opts.Settings)
-	p.common = p.opts.forEngine(p.user.TraceTopic)
+	p.common = p.opts.forEngine()
 	return err
 }
 

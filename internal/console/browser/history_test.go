@@ -33,7 +33,7 @@ func TestPoisonMessage(t *testing.T) {
 	noMarks()
 
 	failed := make(chan struct{})
-	member, err := consumer.NewOrdered(c.Client(t), "billing", consumer.WithTrace(""), consumer.StartFrom(rocketmq.Earliest()),
+	member, err := consumer.NewOrdered(c.Client(t, rocketmq.WithTrace("")), "billing", consumer.StartFrom(rocketmq.Earliest()),
 		consumer.Subscribe("orders", selector.All(), consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
 			if m.Attempt == enough {
 				close(failed)

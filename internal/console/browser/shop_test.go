@@ -57,8 +57,8 @@ func charge(_ context.Context, m *rocketmq.MessageView) error {
 }
 
 func consume(t *testing.T, c *testbroker.Cluster, group string, f func(context.Context, *rocketmq.MessageView) error) {
-	p, err := consumer.NewPush(c.Client(t, rocketmq.WithInstanceName(group+"-1")), group,
-		consumer.Subscribe("orders", selector.All(), consumer.Each(f)), consumer.WithTrace(""))
+	p, err := consumer.NewPush(c.Client(t, rocketmq.WithInstanceName(group+"-1"), rocketmq.WithTrace("")), group,
+		consumer.Subscribe("orders", selector.All(), consumer.Each(f)))
 	require.NoError(t, err)
 	c.Run(t, p)
 }

@@ -107,10 +107,10 @@ func (f *fakePipe) sizes() (n []int) {
 func testTracer(t testing.TB, f *fakePipe) (*Tracer, *logtest.Log) {
 	t.Helper()
 	log := &logtest.Log{}
-	c, err := rocketmq.NewClient(rocketmq.WithNameServers("127.0.0.1:1"), rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
+	c, err := rocketmq.NewClient(rocketmq.WithNameServers("127.0.0.1:1"), rocketmq.WithTrace("traces"), rocketmq.WithLogger(log.Logger(slog.LevelInfo)))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close(context.Background()) })
-	return newTracer(Config{Handle: bridge.Of(c), Group: "g", Topic: "traces"}, f), log
+	return newTracer(Config{Handle: bridge.Of(c), Group: "g"}, f), log
 }
 
 // outcome is that of a send that went well.

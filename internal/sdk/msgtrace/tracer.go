@@ -16,7 +16,6 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/send"
-	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // Role says whether the traces are those of a producer or a consumer. It is part of the
@@ -34,13 +33,11 @@ type Config struct {
 	Handle *bridge.Handle
 	Group  string // the producer's or consumer's
 	Role   Role
-	Topic  string // "": RMQ_SYS_TRACE_TOPIC
 }
 
 // Tracer sends trace records in the background. It is safe for concurrent use.
 type Tracer struct {
 	topic, group, host string
-	clientTopic        string            // of rocketmq.WithTrace; "": none
 	sender             map[string]string // the properties of trace messages
 	newID              func(dst []byte, now time.Time) []byte
 
@@ -84,11 +81,8 @@ const (
 	inFlightMax = 4 << 20
 )
 
-// New returns a tracer. It does no I/O and starts no goroutine before the first record.
+// New returns a tracer for a client with a trace topic. It does no I/O and starts no goroutine before the first record.
 func New(cfg Config) *Tracer {
-	if cfg.Topic == "" {
-		cfg.Topic = wire.TopicTrace
-	}
 	h := *cfg.Handle
 	h.Hooks = nil // they are for messages of the application
 	return newTracer(cfg, send.New(send.Config{
@@ -101,10 +95,10 @@ func New(cfg Config) *Tracer {
 func newTracer(cfg Config, pipe pipeline) *Tracer {
 	host, _, _ := strings.Cut(cfg.Handle.Runtime.ClientID(), "@")
 	t := &Tracer{
-		topic: cfg.Topic, clientTopic: cfg.Handle.Trace, group: cfg.Group, host: host, newID: cfg.Handle.Runtime.AppendID,
+		topic: cfg.Handle.Trace, group: cfg.Group, host: host, newID: cfg.Handle.Runtime.AppendID,
 		sender:     map[string]string{propClient: cfg.Handle.Runtime.ClientID()},
 		pipe:       pipe,
-		log:        cfg.Handle.Logger.With("group", cfg.Group, "topic", cfg.Topic),
+		log:        cfg.Handle.Logger.With("group", cfg.Group, "topic", cfg.Handle.Trace),
 		goroutines: run.NewGroup(context.Background()),
 		closing:    make(chan struct{}),
 		backoff:    retry.Policy{Min: time.Second, Max: 30 * time.Second}.New(),
@@ -119,7 +113,7 @@ const cloudPrefix = "rmq_sys_TRACE_DATA_"
 
 // holdsTraces reports whether the messages of a topic are traces, which are not traced again.
 func (t *Tracer) holdsTraces(topic string) bool {
-	return topic == t.topic || t.clientTopic != "" && topic == t.clientTopic
+	return topic == t.topic
 }
 
 // groupOf returns the name of the producer group that sends the traces. Java clients

@@ -67,8 +67,6 @@ type User struct {
 	NS     Namespace
 	// Instance is the part of the official client's id after the address; "" for its default.
 	Instance string
-	// TraceTopic is "" without traces.
-	TraceTopic string
 
 	shared  *shared // nil if the client is the application's
 	release sync.Once
@@ -80,6 +78,7 @@ type clientKey struct {
 	credentials       Credentials
 	tls               bool
 	timeout           time.Duration
+	traceTopic        string // "" without traces
 }
 
 type shared struct {
@@ -103,17 +102,16 @@ func (u *User) Open(s *Settings) error {
 		h.DomainWithUnit(s.Unit)
 	}
 	addrs := slices.Sorted(slices.Values(resolver.Resolve()))
-	u.TraceTopic = traceTopic(s, addrs)
 	if given, ok := resolver.(Given); ok {
-		if u.Client = given.Client; !s.Credentials.IsEmpty() || s.TLS || s.Timeout != 0 {
-			NoEffect("an option for credentials, TLS or timeouts", "with native.Resolver, those of the client apply")
+		if u.Client = given.Client; !s.Credentials.IsEmpty() || s.TLS || s.Timeout != 0 || s.Trace != nil {
+			NoEffect("an option for credentials, TLS, timeouts or traces", "with native.Resolver, those of the client apply")
 		}
 		return nil
 	}
 	if len(addrs) == 0 {
 		return fmt.Errorf("no name server addr found with resolver: %s: %w", resolver.Description(), mqerrors.ErrNoNameserver)
 	}
-	key := clientKey{u.Instance, strings.Join(addrs, ";"), s.Credentials, s.TLS, s.Timeout}
+	key := clientKey{u.Instance, strings.Join(addrs, ";"), s.Credentials, s.TLS, s.Timeout, traceTopic(s, addrs)}
 	acquired, err := clients.Acquire(key, func() (*shared, error) {
 		c, err := rocketmq.NewClient(key.options(resolver)...)
 		return &shared{key: key, client: c}, err
@@ -135,6 +133,9 @@ func (k clientKey) options(r primitive.NsResolver) []rocketmq.Option {
 	}
 	if !k.credentials.IsEmpty() {
 		opts = append(opts, rocketmq.WithCredentials(k.credentials))
+	}
+	if k.traceTopic != "" {
+		opts = append(opts, rocketmq.WithTrace(k.traceTopic))
 	}
 	if k.tls {
 		opts = append(opts, rocketmq.WithTLS(new(tls.Config)))

@@ -44,7 +44,7 @@ var consumerFeatures = []feature{
 	}},
 	{covers: []string{"consumer.WithHandlerTimeout"}, apply: withHandlerTimeout},
 	{covers: []string{"consumer.WithStuckAfter"}, apply: withStuckAfter},
-	{covers: []string{"consumer.WithTrace"}, apply: withTrace},
+	{covers: []string{"rocketmq.WithTrace"}, apply: withTrace},
 	{covers: []string{"consumer.WithDrainTimeout"}, apply: withDrainTimeout},
 }
 
@@ -226,7 +226,7 @@ func withStuckAfter(s *service) {
 func withTrace(s *service) {
 	const traces = "traces"
 	s.clusterOptions = append(s.clusterOptions, testbroker.Topic(traces, 1))
-	s.addOption(optionOf(consumer.WithTrace(traces)))
+	s.clientOptions = append(s.clientOptions, rocketmq.WithTrace(traces))
 	s.afterStop.add(func() {
 		var records strings.Builder
 		for _, m := range s.cluster.Messages(traces) {
