@@ -348,7 +348,6 @@ func TestByKeyIsForOrdered(t *testing.T) {
 		p := newPush(t, b.client(), subscribeT(ignore))
 		require.ErrorIs(t, p.Subscribe("U", selector.All(), consumer.Each(ignore), consumer.ByKey()), rocketmq.ErrInvalidOption)
 		o := newOrdered(t, b.client(), subscribeT(ignore))
-		require.ErrorIs(t, o.Tune("T", consumer.ByKey()), rocketmq.ErrInvalidOption)
 		require.NoError(t, o.Subscribe("U", selector.All(), consumer.Each(ignore), consumer.ByKey()))
 		require.NoError(t, o.Tune("U", consumer.Span(10)))
 	})

@@ -37,7 +37,7 @@ type handlerConsumer interface {
 	Unsubscribe(topic string) error
 	Pause(topic string) error
 	Resume(topic string) error
-	Tune(topic string, opts ...consumer.SubscribeOption) error
+	Tune(topic string, opts ...consumer.TuneOption) error
 }
 
 // running is a consumer that runs until the test ends.

@@ -77,12 +77,18 @@ type RebalanceOption interface {
 	LitePullOption
 }
 
-// SubscribeOption is an option of [Subscribe] and [Push.Tune].
+// SubscribeOption is an option of [Subscribe].
 type SubscribeOption interface{ applySubscribe(s *consume.Settings) }
 
-// CacheOption is an option of [Subscribe] and [NewLitePull].
-type CacheOption interface {
+// TuneOption is an option of [Subscribe] that [Push.Tune] can change later.
+type TuneOption interface {
 	SubscribeOption
+	tunable()
+}
+
+// CacheOption is an option of [Subscribe], [Push.Tune] and [NewLitePull].
+type CacheOption interface {
+	TuneOption
 	LitePullOption
 }
 

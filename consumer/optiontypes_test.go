@@ -39,7 +39,7 @@ var options = map[string]struct {
 	"InOrder":              {consumer.InOrder, "Pop"},
 	"OnNameLost":           {consumer.OnNameLost, "Streams"},
 	"RetryUndecodable":     {consumer.RetryUndecodable, "Push Ordered Pop Streams"},
-	"BatchWait":            {consumer.BatchWait, "Subscribe"},
+	"BatchWait":            {consumer.BatchWait, "Subscribe Tune"},
 	"ByKey":                {consumer.ByKey, "Subscribe"},
 	"ByKeyFunc":            {consumer.ByKeyFunc, "Subscribe"},
 	"Broadcast":            {consumer.Broadcast, "Push"},
@@ -47,12 +47,12 @@ var options = map[string]struct {
 	"FromQueues":           {consumer.FromQueues, "LitePull"},
 	"WithManualCommit":     {consumer.WithManualCommit, "LitePull"},
 	"WithPollSize":         {consumer.WithPollSize, "LitePull"},
-	"CacheMessages":        {consumer.CacheMessages, "LitePull Subscribe"},
-	"CacheBytes":           {consumer.CacheBytes, "LitePull Subscribe"},
-	"Concurrency":          {consumer.Concurrency, "Subscribe"},
-	"Batch":                {consumer.Batch, "Subscribe"},
-	"Span":                 {consumer.Span, "Subscribe"},
-	"Rate":                 {consumer.Rate, "Subscribe"},
+	"CacheMessages":        {consumer.CacheMessages, "LitePull Subscribe Tune"},
+	"CacheBytes":           {consumer.CacheBytes, "LitePull Subscribe Tune"},
+	"Concurrency":          {consumer.Concurrency, "Subscribe Tune"},
+	"Batch":                {consumer.Batch, "Subscribe Tune"},
+	"Span":                 {consumer.Span, "Subscribe Tune"},
+	"Rate":                 {consumer.Rate, "Subscribe Tune"},
 }
 
 // The compiler rejects options that a constructor does not support. The test compares
@@ -60,7 +60,7 @@ var options = map[string]struct {
 func TestCompilerRejectsOptionsOfOtherConstructors(t *testing.T) {
 	constructors := map[string]any{
 		"Push": consumer.NewPush, "Ordered": consumer.NewOrdered, "Pop": consumer.NewPop, "LitePull": consumer.NewLitePull, "Simple": consumer.NewSimple,
-		"Streams": consumer.NewStreams, "Subscribe": consumer.Subscribe,
+		"Streams": consumer.NewStreams, "Subscribe": consumer.Subscribe, "Tune": (*consumer.Push).Tune,
 	}
 	for option, o := range options {
 		result := reflect.TypeOf(o.f).Out(0)

@@ -140,7 +140,7 @@ func (s *Streams) Close(ctx context.Context) error { return s.m.Close(ctx) }
 func (s *Streams) Health() Health { return s.m.Health() }
 
 // Tune changes options of the subscription, as [Push.Tune] does.
-func (s *Streams) Tune(topic string, opts ...SubscribeOption) error { return s.m.Tune(topic, opts...) }
+func (s *Streams) Tune(topic string, opts ...TuneOption) error { return s.m.Tune(topic, opts...) }
 
 // Pause stops the delivery of all names until Resume is called, as [Push.Pause] does. The member keeps its names.
 func (s *Streams) Pause(topic string) error { return s.m.Pause(topic) }

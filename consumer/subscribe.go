@@ -13,11 +13,12 @@ import (
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
-// setting implements SubscribeOption and CacheOption.
+// setting implements SubscribeOption, TuneOption and CacheOption.
 type setting func(s *consume.Settings)
 
 func (f setting) applySubscribe(s *consume.Settings) { f(s) }
 func (f setting) applyLitePull(c *config)            { f(&c.cache) }
+func (setting) tunable()                             {}
 
 func defaultSettings() consume.Settings {
 	return consume.Settings{
@@ -26,9 +27,9 @@ func defaultSettings() consume.Settings {
 	}
 }
 
-func applySettings(s *consume.Settings, opts []SubscribeOption) {
+func applySettings[O SubscribeOption](s *consume.Settings, opts []O) {
 	for _, o := range opts {
-		if o != nil {
+		if any(o) != nil {
 			o.applySubscribe(s)
 		}
 	}
@@ -131,14 +132,14 @@ func FromQueues(queues ...rocketmq.Queue) LitePullOption {
 // If the member has several queues of the topic, or the group's retry queue, a single
 // queue gets at most three quarters of the calls. So a queue whose handlers hang does not
 // stop the others. That does not apply with [BatchWait], whose calls mix the queues.
-func Concurrency(n int) SubscribeOption {
+func Concurrency(n int) TuneOption {
 	return setting(func(s *consume.Settings) { s.Concurrency = n })
 }
 
 // Batch is how many messages are passed to a handler in one call at most. The default is 1, and the limit 1024.
 // Without [BatchWait], a call never waits for messages, and only gets messages that one pull of one
 // queue has returned: 32 at Apache's brokers by default, and otherwise up to 256.
-func Batch(n int) SubscribeOption { return setting(func(s *consume.Settings) { s.Batch = n }) }
+func Batch(n int) TuneOption { return setting(func(s *consume.Settings) { s.Batch = n }) }
 
 // BatchWait lets a [Batch] fill with the messages of all queues, and with retries. A call begins when its batch is full, or when
 // its oldest message has waited for d. The default, 0, does not wait. It needs Batch, and consumers that keep an order refuse it.
@@ -153,7 +154,7 @@ func Batch(n int) SubscribeOption { return setting(func(s *consume.Settings) { s
 // gRPC that can raise their Attempt, as [Pop] describes. Over gRPC, a message does not wait at the last delivery that its group allows.
 // A slow call holds up the handover of all queues that it has messages of. If a queue is taken from it, which ends its
 // context, the messages of other queues lose no attempt.
-func BatchWait(d time.Duration) SubscribeOption {
+func BatchWait(d time.Duration) TuneOption {
 	return setting(func(s *consume.Settings) { s.BatchWait = d })
 }
 
@@ -190,7 +191,7 @@ func CacheBytes(n int) CacheOption {
 // offsets; one pull may exceed it. After a crash all of it may be handled again. The default is 2000, like
 // consumeConcurrentlyMaxSpan of Java's client. It has no effect on an [Ordered]
 // consumer without [ByKey], and none on a [Pop].
-func Span(offsets int) SubscribeOption {
+func Span(offsets int) TuneOption {
 	return setting(func(s *consume.Settings) { s.Span = offsets })
 }
 
@@ -198,7 +199,7 @@ func Span(offsets int) SubscribeOption {
 // queues and including retries. It may be a fraction. The default, 0, means no limit.
 // Calls are spread evenly: after a pause the handler catches up a tenth of a second at
 // most. The limit is for each member, so three members handle three times as many.
-func Rate(perSecond float64) SubscribeOption {
+func Rate(perSecond float64) TuneOption {
 	return setting(func(s *consume.Settings) { s.Rate = perSecond })
 }
 

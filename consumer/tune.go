@@ -46,13 +46,9 @@ func (m *member) Unsubscribe(topic string) error {
 // called at any time, also before Run, and does not block; running calls are not
 // interrupted. If the topic is not subscribed or a value is invalid, the error is
 // [rocketmq.ErrInvalidOption] and nothing changes.
-func (m *member) Tune(topic string, opts ...SubscribeOption) error {
+func (m *member) Tune(topic string, opts ...TuneOption) error {
 	return m.c.Tune(topic, func(s *consume.Settings) error {
 		var c config
-		var given consume.Settings
-		if applySettings(&given, opts); given.ByKey {
-			c.fault("ByKey", "topic %q: the order of a subscription cannot be tuned", topic)
-		}
 		applySettings(s, opts)
 		c.checkSettings(topic, *s)
 		c.checkBatchWait(topic, *s, m.Info().Ordered)

@@ -284,7 +284,7 @@ func TestTuneInvalidOptions(t *testing.T) {
 				most.Store(int32(len(ms)))
 				return nil
 			})))
-		for _, o := range []consumer.SubscribeOption{
+		for _, o := range []consumer.TuneOption{
 			consumer.Concurrency(0), consumer.Batch(-1), consumer.CacheMessages(0), consumer.CacheBytes(0), consumer.Span(0),
 			consumer.Rate(-1), consumer.Rate(math.NaN()), consumer.Rate(math.Inf(1)),
 		} {

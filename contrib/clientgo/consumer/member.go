@@ -27,7 +27,7 @@ type runner interface {
 	Close(ctx context.Context) error
 	Subscribe(topic string, e selector.Expr, h sdk.Handler, opts ...sdk.SubscribeOption) error
 	Unsubscribe(topic string) error
-	Tune(topic string, opts ...sdk.SubscribeOption) error
+	Tune(topic string, opts ...sdk.TuneOption) error
 	Pause(topic string) error
 	Resume(topic string) error
 	Health() sdk.Health
@@ -182,7 +182,7 @@ func (m *member) broadcastOffsets() sdk.OffsetStore {
 }
 
 // limits returns the cache limits of a topic of which the member has some queues.
-func (o *consumerOptions) limits(queues int) []sdk.SubscribeOption {
+func (o *consumerOptions) limits(queues int) (cacheMessages, cacheBytes sdk.CacheOption) {
 	messages, bytes := positive(o.queueMessages, 1024), min(positive(o.queueMiB, 512), 1024)*Mb
 	if o.topicMessages > 0 {
 		messages = max(o.topicMessages/queues, 1)
@@ -190,7 +190,7 @@ func (o *consumerOptions) limits(queues int) []sdk.SubscribeOption {
 	if o.topicMiB > 0 {
 		bytes = max(min(o.topicMiB, 1024)*Mb/queues, 1)
 	}
-	return []sdk.SubscribeOption{sdk.CacheMessages(messages), sdk.CacheBytes(bytes)}
+	return sdk.CacheMessages(messages), sdk.CacheBytes(bytes)
 }
 
 // shareLimits returns a listener that divides the limits of a topic among its queues.
@@ -202,7 +202,8 @@ func (m *member) shareLimits() func(context.Context, sdk.Rebalance) {
 		} else {
 			queues[r.Topic] -= len(r.Queues)
 		}
-		_ = m.current().Tune(r.Topic, m.opts.limits(max(queues[r.Topic], 1))...) // it fails for the retry topic
+		messages, bytes := m.opts.limits(max(queues[r.Topic], 1))
+		_ = m.current().Tune(r.Topic, messages, bytes) // it fails for the retry topic
 	}
 }
 
@@ -224,9 +225,10 @@ func (m *member) add(topic string, s *subscription) error {
 	} else if o.ordered {
 		calls = 1 // the engine has no order with broadcasting
 	}
+	messages, bytes := o.limits(1)
 	err := m.runner.Subscribe(topic, s.expr, sdk.HandlerFunc(func(ctx context.Context, views []*rocketmq.MessageView) error {
 		return s.handle.Load().(sdk.HandlerFunc)(ctx, views)
-	}), append(o.limits(1), sdk.Concurrency(calls), sdk.Batch(o.callSize()), sdk.Span(positive(o.span, 2000)), sdk.Rate(float64(max(o.tps, 0))))...)
+	}), messages, bytes, sdk.Concurrency(calls), sdk.Batch(o.callSize()), sdk.Span(positive(o.span, 2000)), sdk.Rate(float64(max(o.tps, 0))))
 	if err == nil && m.paused {
 		err = m.runner.Pause(topic)
 	}
