@@ -5,7 +5,7 @@ module github.com/apache/rocketmq-client-go/v2
 go 1.27.0
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270106051217-20f941b82655
+	github.com/gorocketmq/rocketmq v0.0.0-20270109051411-f633996a5d5b
 	github.com/stretchr/testify v1.12.1
 	gopkg.in/natefinch/lumberjack.v2 v2.2.1
 )

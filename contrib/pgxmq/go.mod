@@ -7,7 +7,7 @@ go 1.27.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270106051217-20f941b82655
+	github.com/gorocketmq/rocketmq v0.0.0-20270109051411-f633996a5d5b
 	github.com/jackc/pgx/v5 v5.14.1
 )
 
