@@ -93,6 +93,15 @@ func (s *Socket) Close() error {
 	return s.raw.Close()
 }
 
+// CloseWrite lets the peer read all that was written, and then the end. After Close, the system answers unread input
+// with a reset, which can discard that output. A connection that cannot be closed in one direction is closed.
+func (s *Socket) CloseWrite() error {
+	if half, ok := s.raw.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return s.Close()
+}
+
 // Use records that the peer occupies n more bytes of [Limits.Memory]; n may be negative. If that is
 // exceeded, the worst connections are closed.
 func (s *Socket) Use(n int) {

@@ -119,7 +119,7 @@ func (c *conn) Write(b []byte) (int, error) {
 		c.sentGoAway = c.sentGoAway || h.Type == frames.GoAway
 	}
 	if c.sentGoAway && c.sent.AtEnd() && c.idle() {
-		_ = c.Close() // net/http would wait a second for the client to do it, and so delay each stop of the server.
+		_ = c.CloseWrite() // Otherwise an idle client stays, and net/http waits a second at each stop of the server.
 	}
 	return n, err
 }
