@@ -4,17 +4,25 @@ import (
 	"bytes"
 	"encoding/asn1"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"regexp"
 )
 
+var comment = regexp.MustCompile(`(?m)^[ \t]*#.*`)
+
 // ReadPEM is [Read] for certificates and keys. It refuses a file with a block that package pem or x509 would
-// silently skip as malformed.
+// silently skip as malformed, unless "#" makes its lines comments.
 func ReadPEM(path string) ([]byte, error) {
 	text, err := Read(path)
-	if err != nil {
-		return nil, fmt.Errorf("%w; a PEM file is needed", err)
+	if errors.Is(err, errZero) {
+		err = fmt.Errorf("%w; a PEM file is needed", err)
 	}
-	skipped := max(bytes.Count(text, []byte("-----BEGIN ")), bytes.Count(text, []byte("-----END ")))
+	if err != nil {
+		return nil, err
+	}
+	active := comment.ReplaceAll(text, nil)
+	skipped := max(bytes.Count(active, []byte("-----BEGIN ")), bytes.Count(active, []byte("-----END ")))
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" || isWhole(block.Bytes) {
 			skipped--

@@ -56,6 +56,9 @@ func Decode(data []byte) ([]byte, error) {
 	}
 	text := make([]byte, 0, len(data))
 	for line, err := range scan(bytes.NewReader(data)) {
+		if bytes.IndexByte(line, 0) >= 0 {
+			err = errZero
+		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", LineAt(text, len(text)), err)
 		}
@@ -106,11 +109,15 @@ func LineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset],
 // Lines yields the lines of a stream as they arrive, without their ends and byte order marks. A line
 // is valid until the next one. An error is the last item.
 //
-// Lines may be data. So unlike in a file, CR alone only ends them in a stream without any LF.
+// Lines may be data. So unlike in a file, only the first must have no zero byte, which shows another encoding,
+// and CR alone only ends them in a stream without any LF.
 func Lines(r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		first := true
 		for line, err := range scan(r) {
+			if first && bytes.IndexByte(line, 0) >= 0 {
+				err = errZero
+			}
 			if err != nil {
 				yield(nil, err)
 				return
@@ -149,10 +156,6 @@ func scan(r io.Reader) iter.Seq2[[]byte, error] {
 		for lines.Scan() {
 			if lines.Err() != nil && !bytes.HasSuffix(lines.Bytes(), []byte("\n")) {
 				break // The error has cut this line off.
-			}
-			if bytes.IndexByte(lines.Bytes(), 0) >= 0 {
-				yield(nil, errZero)
-				return
 			}
 			if !yield(lines.Bytes(), nil) {
 				return

@@ -61,13 +61,18 @@ func TestOtherWideEncodingsAreRefused(t *testing.T) {
 		encode(binary.BigEndian, "a=1\n"): "nor UTF-16 with a byte order mark",
 		"\xff\xfe\x00\x00a\x00\x00\x00":   "line 1: the text has a zero byte",
 		"\x00\x00\xfe\xff\x00\x00\x00a":   "line 1: the text has a zero byte",
-		"a=1\n" + wide:                    "line 2: the text has a zero byte",
 	} {
 		_, err := Decode([]byte(data))
 		assert.ErrorContains(t, err, want, "%q", data)
 		_, err = linesOf(strings.NewReader(data))
 		assert.ErrorIs(t, err, errZero, "%q", data)
 	}
+
+	_, err := Decode([]byte("a=1\n" + wide))
+	assert.ErrorContains(t, err, "line 2: the text has a zero byte")
+	lines, err := linesOf(strings.NewReader("a\nb\x00c\n"))
+	assert.NoError(t, err)
+	assert.Equal(t, []string{"a", "b\x00c"}, lines, "later lines of a stream are data")
 }
 
 func TestDamagedUTF16IsRefused(t *testing.T) {
