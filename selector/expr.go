@@ -91,13 +91,13 @@ func (e Expr) Validate() error {
 	for tag := range strings.SplitSeq(e.text, " || ") {
 		switch {
 		case strings.TrimSpace(tag) == "":
-			return fmt.Errorf("tag expression %q has an empty tag", e.text)
+			return fmt.Errorf("tag expression %.300q has an empty tag", e.text)
 		case tag == filter.All:
-			return fmt.Errorf("tag expression %q: * is no tag; use selector.All for all messages", e.text)
+			return fmt.Errorf("tag expression %.300q: * is no tag; use selector.All for all messages", e.text)
 		case strings.ContainsAny(tag, "|\x01\x02"):
-			return fmt.Errorf("tag %q: the characters | 0x01 0x02 cannot be part of a tag", tag)
+			return fmt.Errorf("tag %.300q: the characters | 0x01 0x02 cannot be part of a tag", tag)
 		case strings.TrimSpace(tag) != tag:
-			return fmt.Errorf("tag %q: blanks around a tag are lost on the way, leave them out", tag)
+			return fmt.Errorf("tag %.300q: blanks around a tag are lost on the way, leave them out", tag)
 		}
 	}
 	return nil

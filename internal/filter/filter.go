@@ -41,7 +41,7 @@ func Parse(expr string) (Tags, error) {
 		return Tags{expr: All, all: true}, nil
 	}
 	if strings.Trim(expr, "|") == "" && len(expr)%2 == 0 {
-		return Tags{}, fmt.Errorf("tag expression %q contains no tag; write \"*\" for all messages or tags separated by \"||\"", expr)
+		return Tags{}, fmt.Errorf("tag expression %.300q contains no tag; write \"*\" for all messages or tags separated by \"||\"", expr)
 	}
 	const maxTags = 10_000 // removing repeated ones takes quadratic time
 	if strings.Count(expr, "||") >= maxTags {
