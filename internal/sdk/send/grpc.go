@@ -3,14 +3,13 @@ package send
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"maps"
 	"math/bits"
 	"slices"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -198,13 +197,11 @@ type checkSession struct {
 	topics sync.Map // by the name on the wire: until when it is taken to get no checks, zero if it does
 }
 
-var checkSessions atomic.Int64
-
 // noChecksFor is how long the transactions of a topic use remoting after gRPC has failed for it.
 const noChecksFor = 10 * time.Second
 
 func (c *checkSession) init(group []byte) {
-	c.Session = client.Session{Name: strconv.FormatInt(checkSessions.Add(1), 10), Kind: client.ProducerSession, Group: string(group)}
+	c.Session = client.Session{Name: "checks-" + rand.Text(), Kind: client.ProducerSession, Group: string(group)}
 }
 
 // requestChecksByLink asks all proxies of a route for its checks.
