@@ -110,10 +110,10 @@ func (goClientFormat) decode(data []byte) (map[rocketmq.Queue]int64, error) {
 	for key, off := range t.Offsets {
 		var q goClientQueue
 		if err := json.Unmarshal([]byte(key), &q); err != nil || q.Topic == "" || q.Broker == "" || q.ID < 0 {
-			return nil, fmt.Errorf("%w: %q is no queue", errDamaged, key)
+			return nil, fmt.Errorf("%w: %.300q is no queue", errDamaged, key)
 		}
 		if off == nil {
-			return nil, fmt.Errorf("%w: the offset of %q is null", errDamaged, key)
+			return nil, fmt.Errorf("%w: the offset of %.300q is null", errDamaged, key)
 		}
 		if *off >= 0 { // that client writes -1 for a queue without an offset
 			table[rocketmq.Queue(q)] = *off

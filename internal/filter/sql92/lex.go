@@ -34,7 +34,7 @@ func (t token) String() string {
 	case len(t.text) > 40:
 		return fmt.Sprintf("%.40q...", t.text)
 	default:
-		return fmt.Sprintf("%q", t.text)
+		return fmt.Sprintf("%.300q", t.text)
 	}
 }
 
