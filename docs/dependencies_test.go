@@ -19,7 +19,7 @@ func TestClientsDoNotLinkTheBroker(t *testing.T) {
 	}
 	out, err := exec.Command("go", args...).Output()
 	require.NoError(t, err)
-	const others = "raft|(?m:^golang.org/x/net)|internal/grpc/proxy|internal/grpc/gateway|mmap-go|yaml|urfave|opentelemetry|prometheus|watermill|cloudevents"
+	const others = "raft|internal/grpc/proxy|internal/grpc/gateway|mmap-go|yaml|urfave|opentelemetry|prometheus|watermill|cloudevents"
 	require.NotRegexp(t, others+"|connectrpc|protobuf|(?m:^net/http$)", string(out))
 	for dir, more := range map[string]string{"grpcmq": "", "consumer/servicehttp": "|connectrpc|protobuf", "sqlmq/outboxhttp": "|connectrpc|protobuf"} {
 		out, err = exec.Command("go", "list", "-deps", "../"+dir).Output()

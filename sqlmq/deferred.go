@@ -167,8 +167,8 @@ func (f *forwarder) readDeferred(v *snapshot, t *deferredTopic) (p deferredPage,
 	if err != nil || len(p.rows) == 0 {
 		return p, err
 	}
-	// Relays of release 9a398a79 make deferred rows ready, and defer rows without a place. Either may be
-	// earlier than a row of the page.
+	// A table from 9a398a79 can have ready rows among the deferred ones, and deferred rows without a place.
+	// Either may be earlier than a row of the page.
 	unplaced, err := v.deferredBetween(0, math.MaxInt64, 1)
 	if err != nil {
 		return p, err
