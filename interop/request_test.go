@@ -140,6 +140,12 @@ func askOurs(t *testing.T, c *cluster, topic string) string {
 		for i := range asked {
 			ask(i)
 		}
+		// Apache's brokers forget where to push replies when any producer group of the client leaves.
+		s.with(func(ctx context.Context, other *producer.Producer) {
+			if _, err := other.Request(ctx, s.message("other", 0)); err != nil {
+				t.Errorf("a request of another group: %v", err)
+			}
+		}, producer.WithGroup("ours_other"))
 		var all sync.WaitGroup
 		for i := range asked {
 			all.Go(func() { ask(asked + i) })

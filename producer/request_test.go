@@ -155,6 +155,54 @@ func TestReplyBeforeSendResponse(t *testing.T) {
 	})
 }
 
+// Apache's brokers forget where to push replies when any producer group of the client leaves. They learn it
+// again only from a group that is new to them.
+func TestRepliesArriveAfterAnotherProducerHasClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, b := requestCluster(t)
+		var mu sync.Mutex
+		groups, reachable := map[string]bool{}, false
+		b.on(wire.ReqHeartBeat, func(q *remoting.Request) {
+			mu.Lock()
+			for _, group := range must(wire.DecodeHeartbeat(q.Frame().Body)).Producers {
+				reachable = reachable || !groups[group]
+				groups[group] = true
+			}
+			mu.Unlock()
+			q.Reply(wire.RespSuccess, "", nil, nil)
+		})
+		b.on(wire.ReqUnregisterClient, func(q *remoting.Request) {
+			mu.Lock()
+			delete(groups, q.Frame().Text("producerGroup"))
+			reachable = false
+			mu.Unlock()
+			q.Reply(wire.RespSuccess, "", nil, nil)
+		})
+		got := b.storeRequests(wire.RespSuccess)
+		cl := c.client()
+		asking := must(producer.New(cl, producer.WithGroup("asking")))
+		must(asking.Send(t.Context(), message("orders")))
+		<-got
+
+		for _, when := range []string{"before the first request", "after it"} {
+			other := must(producer.New(cl, producer.WithGroup("other")))
+			must(other.Send(t.Context(), message("orders")))
+			<-got
+			synctest.Wait()
+			require.NoError(t, other.Close(t.Context()))
+
+			done := request(t.Context(), asking)
+			stored := <-got
+			mu.Lock()
+			known := reachable
+			mu.Unlock()
+			require.True(t, known, when)
+			stored.reply(t, []byte("x"), 0)
+			require.NoError(t, (<-done).err)
+		}
+	})
+}
+
 func TestRequestTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, b := requestCluster(t)

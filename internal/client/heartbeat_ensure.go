@@ -19,7 +19,10 @@ type missingReplyTopics struct {
 // the client. EnsureKnown waits for heartbeats to the masters that do not know it yet. It
 // returns no error: an unreachable broker is unlikely to get the reply, and receives its
 // heartbeat in the background when it is back.
-func (r *Runtime) EnsureKnown(ctx context.Context, topic string) { r.ensureKnown(ctx, topic, true) }
+func (r *Runtime) EnsureKnown(ctx context.Context, topic string) {
+	r.replies.first.Do(r.joinReplyGroup)
+	r.ensureKnown(ctx, topic, true)
+}
 
 // EnsureKnownToMasters is like [Runtime.EnsureKnown], but only for the brokers of the topic:
 // those that ask producers about transactions.

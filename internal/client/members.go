@@ -100,7 +100,8 @@ func (r *Runtime) unregisterProducer(ctx context.Context, group string, hooks *P
 	}
 	delete(m.producers, group)
 	m.mu.Unlock()
-	return r.leave(ctx, wire.UnregisterClientRequest{ClientID: r.id, ProducerGroup: group})
+	err := r.leave(ctx, wire.UnregisterClientRequest{ClientID: r.id, ProducerGroup: group})
+	return errors.Join(err, r.rejoinReplyGroup(ctx))
 }
 
 // RegisterConsumer adds a consumer. Brokers learn of it from a heartbeat in the background,
@@ -202,9 +203,10 @@ func (r *Runtime) Groups() (producers, consumers []string) {
 	for _, c := range now.consumers {
 		consumers = append(consumers, c.Group())
 	}
-	slices.Sort(now.producers)
+	producers = slices.DeleteFunc(now.producers, func(group string) bool { return group == replyGroup })
+	slices.Sort(producers)
 	slices.Sort(consumers)
-	return now.producers, consumers
+	return producers, consumers
 }
 
 // outdate makes the next heartbeats go to all brokers.

@@ -12,6 +12,8 @@ import (
 // replies holds the replies that this client expects. It is shared by all producers,
 // because brokers send a reply to the client.
 type replies struct {
+	first sync.Once // joins the replyGroup
+
 	mu      sync.Mutex // guards waiting
 	waiting map[string]*ExpectedReply
 }
