@@ -72,7 +72,7 @@ type User struct {
 	release sync.Once
 }
 
-// As in the official client, those with the same instance name share connections and an id.
+// As in the official client, those with the same instance name share connections and an id, unless their settings differ.
 type clientKey struct {
 	instance, servers string
 	credentials       Credentials
@@ -83,11 +83,32 @@ type clientKey struct {
 
 type shared struct {
 	key    clientKey
+	name   instanceName
 	client *rocketmq.Client
 	topics sync.Map // that its consumers have started with; see QueueOrder
 }
 
 var clients Registry[clientKey, *shared]
+
+// instanceName is the name of a client at a cluster. An empty instance stands for a random one.
+type instanceName struct{ instance, servers string }
+
+// names has the instanceName of each client as a key.
+var names sync.Map
+
+// reserveName returns the name for a new client. It adds a number if the name is taken by a client with other settings,
+// because brokers would take the two for one: they would confuse their replies, and give both the same queues.
+func reserveName(key clientKey) instanceName {
+	wanted := strings.NewReplacer("@", "_", " ", "_", ";", "_").Replace(key.instance)
+	name := instanceName{wanted, key.servers}
+	for n := 2; wanted != ""; n++ {
+		if _, taken := names.LoadOrStore(name, nil); !taken {
+			break
+		}
+		name.instance = fmt.Sprintf("%s#%d", wanted, n)
+	}
+	return name
+}
 
 // Open makes u a user of the client for the settings. It asks the resolver.
 func (u *User) Open(s *Settings) error {
@@ -113,8 +134,12 @@ func (u *User) Open(s *Settings) error {
 	}
 	key := clientKey{u.Instance, strings.Join(addrs, ";"), s.Credentials, s.TLS, s.Timeout, traceTopic(s, addrs)}
 	acquired, err := clients.Acquire(key, func() (*shared, error) {
-		c, err := rocketmq.NewClient(key.options(resolver)...)
-		return &shared{key: key, client: c}, err
+		name := reserveName(key)
+		c, err := rocketmq.NewClient(append(key.options(resolver), rocketmq.WithInstanceName(name.instance))...)
+		if err != nil {
+			names.Delete(name)
+		}
+		return &shared{key: key, name: name, client: c}, err
 	})
 	if err != nil {
 		return err
@@ -128,7 +153,6 @@ func (k clientKey) options(r primitive.NsResolver) []rocketmq.Option {
 	opts := []rocketmq.Option{
 		rocketmq.WithLogger(Log), rocketmq.WithNameServers(k.servers), rocketmq.WithRelaxedValidation(),
 		rocketmq.WithResolver(rocketmq.ResolverFunc(func(context.Context) ([]string, error) { return r.Resolve(), nil })),
-		rocketmq.WithInstanceName(strings.NewReplacer("@", "_", " ", "_", ";", "_").Replace(k.instance)),
 		rocketmq.WithRequestTimeout(max(k.timeout, 3*time.Second)),
 	}
 	if !k.credentials.IsEmpty() {
@@ -173,6 +197,7 @@ func traceTopic(s *Settings, addrs []string) string {
 func (u *User) Release(ctx context.Context) {
 	u.release.Do(func() {
 		if u.shared != nil && clients.Release(u.shared.key) {
+			names.Delete(u.shared.name)
 			Unfinished(u.Client.Close(ctx))
 		}
 	})
