@@ -42,7 +42,7 @@ type comparison struct {
 
 func (p Plan) compare(ctx context.Context, client *rocketmq.Client, creates bool) (Report, error) {
 	if err := p.Validate(); err != nil {
-		return Report{}, err
+		return Report{NotChecked: []string{"the plan: it has mistakes"}}, err
 	}
 	c := &comparison{admin: admin.New(client), creates: creates, brokers: map[string]bool{}}
 	c.groups = sync.OnceValues(func() ([]admin.Group, error) { return c.admin.Groups(ctx) })

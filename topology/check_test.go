@@ -120,6 +120,9 @@ func TestMistakesInAPlan(t *testing.T) {
 	for _, want := range []string{`no type "fifo"`, "declared twice", `group "a.b"`, "Exclusive, but has no LiteParent"} {
 		require.ErrorContains(t, err, want)
 	}
+	report, err := wrong.Check(t.Context(), nil)
+	require.ErrorIs(t, err, rocketmq.ErrInvalidOption)
+	require.Equal(t, "not checked: the plan: it has mistakes", report.String())
 }
 
 func TestEachBrokerIsChecked(t *testing.T) {
