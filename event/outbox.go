@@ -18,7 +18,7 @@ type Store[Tx any] interface {
 // Add adds an event to the outbox with the store's Add. tx is a transaction that the store takes, such as
 // a *sql.Tx or a pgx.Tx. Any other value is refused as [rocketmq.ErrInvalidOption].
 func (e Type[T]) Add[Tx any](ctx context.Context, store Store[Tx], tx any, v *T) error {
-	own, err := transactionOf[Tx](tx)
+	own, err := transactionOf(store, tx)
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (e Type[T]) Add[Tx any](ctx context.Context, store Store[Tx], tx any, v *T)
 // Schedule sets or replaces the timer of this type with a key, with the store's Schedule. The type must have no Delay.
 // tx is as for [Type.Add].
 func (e Type[T]) Schedule[Tx any](ctx context.Context, store Store[Tx], tx any, key string, when rocketmq.Delay, v *T) error {
-	own, err := transactionOf[Tx](tx)
+	own, err := transactionOf(store, tx)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (e Type[T]) Schedule[Tx any](ctx context.Context, store Store[Tx], tx any, 
 
 // Cancel cancels the timer of this type with a key, with the store's Cancel. tx is as for [Type.Add].
 func (e Type[T]) Cancel[Tx any](ctx context.Context, store Store[Tx], tx any, key string) (inTime bool, err error) {
-	own, err := transactionOf[Tx](tx)
+	own, err := transactionOf(store, tx)
 	if err != nil {
 		return false, err
 	}
@@ -57,10 +57,14 @@ func (e Type[T]) Cancel[Tx any](ctx context.Context, store Store[Tx], tx any, ke
 
 // transactionOf converts tx to the type that a store takes. A parameter of type Tx would not do: Go cannot
 // infer Tx from a store that takes an interface, such as sqlmq.Execer, and a *sql.Tx beside it.
-func transactionOf[Tx any](tx any) (Tx, error) {
+func transactionOf[Tx any](store Store[Tx], tx any) (Tx, error) {
 	own, ok := tx.(Tx)
-	if !ok {
-		return own, fmt.Errorf("%w: event: the store takes a %v as its transaction, not %T", rocketmq.ErrInvalidOption, reflect.TypeFor[Tx](), tx)
+	switch {
+	case isNil(store) || isNil(tx):
+		return own, fmt.Errorf("%w: event: the store or the transaction is nil", rocketmq.ErrInvalidOption)
+	case !ok:
+		return own, fmt.Errorf("%w: event: a %T takes a %v as its transaction, not %T; pass a transaction, and the store for its driver",
+			rocketmq.ErrInvalidOption, store, reflect.TypeFor[Tx](), tx)
 	}
 	return own, nil
 }

@@ -201,8 +201,9 @@ func TestEventsRefuseOtherTransactions(t *testing.T) {
 				opened.Schedule(ctx, e.store, tx, "1", due, new("a")),
 				errorOf(opened.Cancel(ctx, e.store, tx, "1")),
 				opened.Add(ctx, s, e.db, new("a")),
-				opened.Add(ctx, s, nil, new("a")),
 			)
+			require.ErrorIs(t, opened.Add(ctx, s, nil, new("a")), rocketmq.ErrInvalidOption)
+			require.ErrorIs(t, opened.Add(ctx, (*sqlmq.Store)(nil), new(sql.Tx), new("a")), rocketmq.ErrInvalidOption)
 			return nil
 		}))
 		require.Zero(t, e.count("rocketmq_outbox"))
