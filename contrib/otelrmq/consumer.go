@@ -19,7 +19,7 @@ func (t *Telemetry) WrapHandle(group string, next func(context.Context, *rocketm
 	return func(ctx context.Context, m *rocketmq.MessageView) error { return t.Process(ctx, group, m, next) }
 }
 
-// Process calls f, records the call like that of a handler, and returns its error. It is for the messages
+// Process calls f, records it as a handler's call, and returns its error. It is for the messages
 // of pull, lite pull and simple consumers, and for handlers whose client does not have t as middleware.
 func (t *Telemetry) Process(ctx context.Context, group string, m *rocketmq.MessageView, f func(context.Context, *rocketmq.MessageView) error) (err error) {
 	attrs := append(t.operationAttrs("process", "process", m.Topic), keyGroup.String(group))
