@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -52,6 +53,7 @@ func TestRetakenNamesKeepOneMember(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		late := x.d.cluster.On(testbroker.Op(wire.ReqNotifyUnsubscribeLite)).Delay(30 * time.Millisecond)
 		x.ok(b.Follow(x.ctx, names...))
+		synctest.Wait() // The broker sends its notices after its response.
 		late.Remove()
 		x.ok(a.FollowFrom(x.ctx, rocketmq.Earliest(), names...))
 	})
