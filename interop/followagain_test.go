@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -44,6 +45,7 @@ func TestLastFollowFromKeepsTheName(t *testing.T) {
 		followFrom(last)
 		late := x.d.cluster.On(testbroker.Op(wire.ReqNotifyUnsubscribeLite)).Delay(30 * time.Millisecond)
 		x.ok(other.Follow(x.ctx, "key-0"))
+		synctest.Wait() // The broker sends its notices after its response.
 		late.Remove()
 		last.Unfollow("key-0")
 		time.Sleep(time.Millisecond)
