@@ -31,7 +31,7 @@ var (
 )
 
 const (
-	transferRatio  = 2
+	transferRatio  = 3
 	transferMemory = 100 // MiB
 )
 
