@@ -31,7 +31,7 @@ var (
 )
 
 const (
-	transferRatio  = 3
+	transferRatio  = 2
 	transferMemory = 100 // MiB
 )
 
