@@ -9,9 +9,9 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/release"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -190,7 +190,7 @@ func (a *Client) setGroup(ctx context.Context, g GroupConfig, attributes map[str
 	}
 	name := rt.Wrap(g.Name)
 	onlyCreates := len(attributes) == 0 && g == GroupConfig{Name: g.Name, Cluster: g.Cluster}
-	initial := lazily(func() wire.SubscriptionGroup { return initialGroup(ctx, rt, brokers, name) })
+	initial := run.OnceValue(func() wire.SubscriptionGroup { return initialGroup(ctx, rt, brokers, name) })
 	defer a.bindings.Clear()
 	_, err = onMasters(ctx, rt, "setting group "+g.Name, brokers, func(ctx context.Context, _, addr string) ([]struct{}, error) {
 		cfg, found, err := groupAt(ctx, rt, addr, name)
@@ -248,22 +248,6 @@ func initialGroup(ctx context.Context, rt *client.Runtime, brokers brokerSet, na
 		return wire.NewSubscriptionGroup(name)
 	}
 	return existing[0]
-}
-
-// lazily is like sync.OnceValue for a function that does I/O. Other callers wait on a channel, because a wait for
-// a mutex would stop the virtual time of a test.
-func lazily[T any](f func() T) func() T {
-	var value T
-	var begun atomic.Bool
-	done := make(chan struct{})
-	return func() T {
-		if !begun.Swap(true) {
-			value = f()
-			close(done)
-		}
-		<-done
-		return value
-	}
 }
 
 // overlaid returns a copy of base in which changes replace the attributes with the same keys.

@@ -41,3 +41,26 @@ func (o *Once) Do(ctx context.Context, f func() error) error {
 		return fmt.Errorf("an earlier call has not returned yet: %w", context.Cause(ctx))
 	}
 }
+
+// OnceValue is like [sync.OnceValue] for a function that does I/O. Other callers wait on a channel, because a wait for
+// a mutex would stop the virtual time of a test.
+func OnceValue[T any](f func() T) func() T {
+	get := OnceValues(func() (T, error) { return f(), nil })
+	return func() T {
+		value, _ := get()
+		return value
+	}
+}
+
+// OnceValues is [OnceValue] for a function that can fail.
+func OnceValues[T any](f func() (T, error)) func() (T, error) {
+	var once Once
+	var value T
+	return func() (T, error) {
+		err := once.Do(context.Background(), func() (err error) {
+			value, err = f()
+			return err
+		})
+		return value, err
+	}
+}
