@@ -10,7 +10,7 @@ import (
 // announceWait is the longest time that [Runtime.Announce] waits.
 const announceWait = 300 * time.Millisecond
 
-// Announce sends heartbeats after a consumer was registered, so that all brokers list it.
+// Announce waits for the heartbeats after a consumer was registered, so that all brokers list it.
 // It only waits for a short time: a broker that does not respond must not delay the
 // others. The heartbeats run in g. The routes of topics are compared at once, others with the next refresh.
 func (r *Runtime) Announce(ctx context.Context, g *run.Group, topics ...string) {
@@ -18,7 +18,7 @@ func (r *Runtime) Announce(ctx context.Context, g *run.Group, topics ...string) 
 	sent := make(chan struct{})
 	g.Go(func(ctx context.Context) {
 		defer close(sent)
-		if err := r.HeartbeatNow(ctx); err != nil {
+		if err := r.sendHeartbeats(ctx); err != nil {
 			r.cfg.Logger.Debug("first heartbeat failed", "err", err) // it is repeated, with a warning
 		}
 	})
@@ -30,4 +30,10 @@ func (r *Runtime) Announce(ctx context.Context, g *run.Group, topics ...string) 
 		r.cfg.Logger.Debug("not all brokers have answered the first heartbeat yet") // one that fails gets a warning
 	case <-ctx.Done():
 	}
+}
+
+// Reannounce is [Runtime.Announce] for a consumer whose subscriptions have changed since it was registered.
+func (r *Runtime) Reannounce(ctx context.Context, g *run.Group) {
+	r.members.outdate()
+	r.Announce(ctx, g)
 }

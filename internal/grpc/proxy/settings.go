@@ -80,7 +80,7 @@ func (s *session) configureConsumer(ctx context.Context, settings *pb.Settings) 
 			return err // a guess could break the order of a FIFO group; other errors come with ReceiveMessage
 		}
 	}
-	s.rt.Announce(ctx, s.p.tasks)
+	s.rt.Reannounce(ctx, s.p.tasks)
 	sub.Fifo, sub.ReceiveBatchSize, sub.LongPollingTimeout = &group.ConsumeMessageOrderly, new(int32(maxBatch)), durationpb.New(s.p.cfg.LongPoll)
 	if group.Attributes[wire.AttrLiteParent] != "" {
 		sub.LiteSubscriptionQuota = new(int32(wire.IntAttribute(group.Attributes, wire.AttrLiteQuota, wire.DefaultLiteQuota)))

@@ -209,10 +209,10 @@ func (o *assignedQueues) has(key rocketmq.Queue) bool {
 	return o.c.table.find(key, assigned) != nil
 }
 
-func (o *assignedQueues) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, _ bool) error {
-	return o.c.acquireEach(ctx, t, gained, func(ctx, attempt context.Context, q *queue) error {
-		w := o.a.wantedAs(q.key)
-		start, err := t.start.StartAlone(ctx, q.key, w.since, w.missing)
+func (o *assignedQueues) acquire(ctx context.Context, all []gained) error {
+	return o.c.acquireEach(ctx, all, func(ctx context.Context, q newcomer) error {
+		attempt, w := q.currentAttempt(), o.a.wantedAs(q.key)
+		start, err := q.topic.start.StartAlone(ctx, q.key, w.since, w.missing)
 		if err == nil {
 			q.isNew = start.New
 			q.open(attempt, start)

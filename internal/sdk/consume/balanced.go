@@ -10,7 +10,9 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/alloc"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/rebalance"
 )
 
@@ -22,10 +24,11 @@ var errUnlisted = errors.New("the group's member list does not have this client 
 type balanced struct {
 	c        *core
 	strategy rebalance.Strategy
+	dividing run.Turn // A strategy of the application need not be safe for concurrent use.
+}
 
-	// What other brokers say about the members, see memberList.expect.
-	elsewhere      []string
-	elsewhereRound int // the rebalance in which they were asked
+func newBalanced(c *core, strategy rebalance.Strategy) *balanced {
+	return &balanced{c: c, strategy: strategy, dividing: run.NewTurn()}
 }
 
 // assign asks a broker for the members and the strategy for this member's queues.
@@ -40,7 +43,7 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 	}
 	queues := t.readable(route)
 	self := rt.ClientID()
-	listed, connected, err := rt.Members(ctx, string(b.c.groupWire), t.wireName)
+	listed, connected, err := b.c.rebalancer.members.Members(ctx, t.wireName)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +51,7 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 		b.c.findListedPoppers(listed)
 	}
 	if t.division.members.empty() {
-		t.division.members.expect(b.membersElsewhere(ctx, t))
+		t.division.members.expect(b.c.rebalancer.elsewhere())
 	}
 	members, again := t.division.members.update(listed, connected)
 	if !slices.Contains(listed, self) {
@@ -101,22 +104,22 @@ func awaitRetryTopic(t *topic) *assignment {
 	return &assignment{again: time.Second << t.division.rounds}
 }
 
-// membersElsewhere asks other brokers for the members. The answer is used for all topics of
+// membersElsewhere asks other brokers for the members, see [memberList.expect]. The answer is used for all topics of
 // one rebalance. Later it could name members that have left.
-func (b *balanced) membersElsewhere(ctx context.Context, t *topic) []string {
-	if b.elsewhereRound != b.c.rebalancer.round {
-		ids, asked := b.c.cfg.Runtime.MembersElsewhere(ctx, string(b.c.groupWire), t.wireName)
-		b.elsewhere = ids
-		if asked {
-			b.elsewhereRound = b.c.rebalancer.round
+func (c *core) membersElsewhere(ctx context.Context) []string {
+	for _, t := range c.topics.all() {
+		if route := t.route.Load(); route != nil && len(route.Brokers) > 1 {
+			return c.cfg.Runtime.MembersElsewhere(ctx, c.Group(), route)
 		}
 	}
-	return b.elsewhere
+	return nil
 }
 
 // allocate calls the strategy. It may be the application's own: it gets copies of the
 // slices, its result is checked, and a panic is an error.
 func (b *balanced) allocate(in rebalance.Input) (mine []rocketmq.Queue, err error) {
+	b.dividing.Take()
+	defer b.dividing.Release()
 	own := in
 	own.Members, own.Queues = slices.Clone(in.Members), slices.Clone(in.Queues)
 	err = guard.Call[rocketmq.PanicError](func() (err error) {
@@ -155,24 +158,52 @@ func checkAllocation(mine, queues []rocketmq.Queue) error {
 }
 
 // acquire starts new queues. Those whose previous owner may still be at work get their cursor later, in [queue.acquire].
-func (b *balanced) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, shared bool) error {
-	return b.c.acquireEach(ctx, t, gained, func(ctx, attempt context.Context, q *queue) error {
-		ready := q.lease.Ready()
-		if !ready && q.ordered() {
-			return nil // The member that has the lock has given the group an offset.
+func (b *balanced) acquire(ctx context.Context, all []gained) error {
+	return b.c.acquireEach(ctx, all, func(ctx context.Context, q newcomer) error {
+		if q.ordered() {
+			return prepareLocked(ctx, q)
 		}
-		start, err := t.start.Start(ctx, q.key, shared && !ready)
-		q.isNew = start.New
-		switch {
-		case err != nil:
-			return err
-		case ready:
-			q.open(attempt, start)
-		default: // The consumer is ready all the same, because the offset will not be lost.
-			q.mu.Lock()
-			q.stored = start.Offset
-			q.mu.Unlock()
-		}
-		return nil
+		return prepareClaimed(ctx, q)
 	})
+}
+
+func prepareLocked(ctx context.Context, q newcomer) error {
+	attempt := q.currentAttempt()
+	if err := q.awaitLease(); err != nil || !q.lease.Ready() {
+		return err // The member that has the lock has given the group an offset.
+	}
+	start, err := q.topic.start.Start(ctx, q.key, false)
+	if err == nil {
+		q.isNew = start.New
+		q.open(attempt, start)
+	}
+	return err
+}
+
+// prepareClaimed makes sure that the group has an offset, which needs no claim.
+func prepareClaimed(ctx context.Context, q newcomer) error {
+	attempt := q.currentAttempt()
+	start, err := q.topic.start.Start(ctx, q.key, q.shared)
+	if err == nil {
+		err = q.awaitLease()
+	}
+	if err != nil {
+		return err
+	}
+	q.isNew = start.New
+	if !q.lease.Ready() { // The consumer is ready all the same, because the offset will not be lost.
+		q.mu.Lock()
+		q.stored = start.Offset
+		q.mu.Unlock()
+		return nil
+	}
+	if !start.Chosen { // A previous owner may have committed while its claim was tested.
+		last, err := q.topic.start.AwaitLastCommit(ctx, q.key, start.Offset)
+		if err != nil {
+			return err
+		}
+		start = offset.Start{Offset: last, New: start.New && last == start.Offset}
+	}
+	q.open(attempt, start)
+	return nil
 }

@@ -3,7 +3,6 @@ package consume
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
@@ -39,40 +38,54 @@ func (e *everyQueue) assign(ctx context.Context, t *topic) (*assignment, error) 
 	return &assignment{queues: t.readable(route)}, nil
 }
 
-// acquire starts queues where the store says, and others at the start position.
-func (e *everyQueue) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, _ bool) error {
-	stored, err := e.store.load(ctx, t, gained)
+// acquire starts queues where the store says, and others at the start position. All topics share the calls of the store.
+func (e *everyQueue) acquire(ctx context.Context, all []gained) error {
+	stored, err := e.store.load(ctx, all)
 	if err != nil {
 		return err
 	}
-	age := offset.New
-	if len(stored) > 0 && !e.store.damaged {
-		age = offset.Earlier // All queues are saved together at first, so a missing one was added while the member was away.
-	}
-	t.start.AssumeAge(age)
-	var mu sync.Mutex // guards fresh
-	var fresh []*queue
-	err = forEach(ctx, gained, func(ctx context.Context, key rocketmq.Queue) error {
-		off, ok := stored[key]
-		if !ok {
-			var err error
-			if off, err = t.start.Resolve(ctx, key, e.startOf(t, key)); err != nil {
-				return err
+	var queues []*queue
+	for _, g := range all {
+		age := offset.New
+		for _, key := range g.queues {
+			queues = append(queues, e.c.newQueue(g.t, key))
+			if _, ok := stored[key]; ok && !e.store.damaged {
+				age = offset.Earlier // All queues are saved together at first, so a missing one was added while the member was away.
 			}
 		}
-		q := e.c.newQueue(t, key)
-		q.isNew = !ok
-		q.open(q.currentAttempt(), offset.Start{Offset: off})
-		mu.Lock()
-		defer mu.Unlock()
-		fresh = append(fresh, q)
-		return nil
+		g.t.start.AssumeAge(age)
+	}
+	names, by := byBroker(queues, (*queue).host)
+	err = forEach(ctx, names, func(ctx context.Context, name string) error {
+		return forEach(ctx, by[name], func(ctx context.Context, q *queue) error { return q.topic.wrap(e.open(ctx, q, stored)) })
 	})
 	// Start positions are saved at once: after a crash a later one would be computed, and the
 	// messages in between skipped. If that fails the queues are consumed all the same.
-	e.store.commit(ctx, fresh)
-	e.c.startAll(ctx, fresh)
+	e.store.commit(ctx, queues)
+	opened := make(map[*topic][]*queue)
+	for _, q := range queues {
+		if q.current() == nil {
+			q.discard()
+			continue
+		}
+		opened[q.topic] = append(opened[q.topic], q)
+	}
+	for _, g := range all {
+		e.c.startAll(ctx, opened[g.t])
+	}
 	return err
+}
+
+func (e *everyQueue) open(ctx context.Context, q *queue, stored map[rocketmq.Queue]int64) (err error) {
+	next, ok := stored[q.key]
+	if !ok {
+		if next, err = q.topic.start.Resolve(ctx, q.key, e.startOf(q.topic, q.key)); err != nil {
+			return err
+		}
+	}
+	q.isNew = !ok
+	q.open(q.currentAttempt(), offset.Start{Offset: next})
+	return nil
 }
 
 // startOf returns where to start with a queue that the store does not have.

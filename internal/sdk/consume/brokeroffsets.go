@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 )
@@ -88,25 +91,37 @@ func (q *queue) offsetAddress() string {
 	return ""
 }
 
-// send calls start for each offset that the broker lacks. It returns the first error of each broker, whose
-// other queues are left out.
+// send calls start for each offset that the broker lacks, for several at a time. It returns the first error of each
+// broker, whose other queues are left out.
 func (o brokerOffsets) send(ctx context.Context, qs []*queue, all bool, start func(x *offset.Request) error) (errs []error) {
-	down := map[string]bool{}
+	due := make(map[*queue]*offset.Request)
 	for _, q := range qs {
-		x, _ := o.uncommitted(q, all)
-		if x == nil || down[x.Addr()] {
-			continue
-		}
-		needed, err := o.check(ctx, q, x)
-		if needed {
-			err = start(x)
-		}
-		if err != nil {
-			down[x.Addr()] = true
-			errs = append(errs, fmt.Errorf("commit of queue %s: %w", q.key, err))
+		if x, _ := o.uncommitted(q, all); x != nil {
+			due[q] = x
 		}
 	}
-	return errs
+	addrs, by := byBroker(slices.Collect(maps.Keys(due)), func(q *queue) string { return due[q].Addr() })
+	errs = run.Each(ctx, addrs, func(_ context.Context, addr string) error {
+		var failed atomic.Pointer[error]
+		run.EachLimited(ctx, parallelRequests, by[addr], func(_ context.Context, q *queue) error {
+			if failed.Load() != nil {
+				return nil
+			}
+			needed, err := o.check(ctx, q, due[q])
+			if needed {
+				err = start(due[q])
+			}
+			if err != nil {
+				failed.CompareAndSwap(nil, new(fmt.Errorf("commit of queue %s: %w", q.key, err)))
+			}
+			return nil
+		})
+		if err := failed.Load(); err != nil {
+			return *err
+		}
+		return nil
+	})
+	return slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 }
 
 // check connects to the broker of a request, and reports whether to send it.
@@ -175,15 +190,16 @@ func (o brokerOffsets) commitOnce(ctx context.Context, qs []*queue, all bool) er
 	if !ok {
 		deadline = time.Now().Add(o.c.requestTimeout())
 	}
-	results, started := make(chan error, len(qs)), 0
+	results := make(chan error, len(qs))
+	var started atomic.Int64
 	errs := o.send(ctx, qs, all, func(x *offset.Request) error {
 		err := x.Send(ctx, deadline, results)
 		if err == nil {
-			started++
+			started.Add(1)
 		}
 		return err
 	})
-	for range started {
+	for range started.Load() {
 		select {
 		case err := <-results:
 			errs = append(errs, err)

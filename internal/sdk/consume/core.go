@@ -112,9 +112,19 @@ func (c *core) useLeases(kind lease.Kind) {
 
 // findTopics waits until the topics have routes, and asks brokers to check the filters.
 func (c *core) findTopics(ctx context.Context) error {
-	for _, t := range c.topics.all() {
+	topics := c.topics.all()
+	errs := run.EachLimited(ctx, parallelRequests, topics, func(ctx context.Context, t *topic) error {
 		t.start.Begin()
-		if err := t.open(ctx, c.cfg.Runtime.AwaitRoute, false); err != nil {
+		if t.retry {
+			return nil // It may have to be created at the brokers of the others.
+		}
+		return t.open(ctx, c.cfg.Runtime.Route, false)
+	})
+	for i, t := range topics {
+		if err := errs[i]; err != nil && !errors.Is(err, client.ErrTopicNotFound) && !errors.Is(err, client.ErrUnavailable) {
+			return err
+		}
+		if err := t.open(ctx, c.cfg.Runtime.AwaitRoute, false); err != nil { // One topic at a time waits for a broker.
 			return err
 		}
 	}
@@ -134,7 +144,6 @@ func (c *core) start(g *run.Group) {
 	c.group.Go(c.commitLoop)
 	c.leases.Start(g)
 	c.group.Go(func(ctx context.Context) {
-		c.rebalancer.takeAdded() // the first heartbeat has all topics
 		if c.member != nil {
 			c.introduce(ctx)
 		}

@@ -1,14 +1,17 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lease"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
@@ -132,18 +135,22 @@ func (c *core) untilBack(ctx context.Context, qs []*queue, failed error, tooLate
 // stillBehind returns the queues whose offset at the broker is lower. The consumer may have left
 // its group while the broker was down, and the next owner may be further.
 func (c *core) stillBehind(ctx context.Context, qs []*queue) (behind []*queue, err error) {
-	for _, q := range qs {
+	var mu sync.Mutex // guards behind
+	errs := run.EachLimited(ctx, parallelRequests, qs, func(ctx context.Context, q *queue) error {
 		x, cur := brokerOffsets{c: c}.uncommitted(q, true)
 		if x == nil {
-			continue
+			return nil
 		}
 		stored, err := q.topic.start.Queue(q.key).Committed(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("stored offset of queue %s: %w", q.key, err)
+			return fmt.Errorf("stored offset of queue %s: %w", q.key, err)
 		}
 		if cur.commits.StillNeeded(stored, x.Offset()) {
+			mu.Lock()
+			defer mu.Unlock()
 			behind = append(behind, q)
 		}
-	}
-	return behind, nil
+		return nil
+	})
+	return behind, cmp.Or(errs...)
 }

@@ -32,6 +32,7 @@ type membership struct {
 func (c *core) join(ctx context.Context, self client.Consumer) error {
 	c.member = groupcheck.New(c.cfg.Runtime, self, c.log, c.renewSubscriptions)
 	c.member.GroupChanged()
+	c.rebalancer.takeAdded() // the first heartbeat has all topics
 	m := &c.membership
 	if m.self, m.late = self, c.topics.idle(); m.late {
 		c.log.Info("the consumer has no subscription; it joins its group with the first")
@@ -85,7 +86,7 @@ func (c *core) updateMembership(ctx context.Context, added bool) error {
 			return err
 		}
 	}
-	c.cfg.Runtime.Announce(ctx, c.group)
+	c.cfg.Runtime.Reannounce(ctx, c.group)
 	clock.Sleep(ctx, clock.Real(), noticeTime)
 	return nil
 }

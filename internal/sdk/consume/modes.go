@@ -15,10 +15,11 @@ import (
 type ownership interface {
 	// assign returns the queues of a topic that the consumer is to have. Without an
 	// assignment it keeps those that it has. An assignment can come with an error.
+	// It is called for several topics at the same time.
 	assign(ctx context.Context, t *topic) (*assignment, error)
 	// acquire starts those that are new. Those that fail to start are retried at the next
 	// rebalance.
-	acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, shared bool) error
+	acquire(ctx context.Context, all []gained) error
 }
 
 // assignment is what [ownership.assign] decides for one topic.

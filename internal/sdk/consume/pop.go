@@ -73,8 +73,14 @@ func (o *popped) noteRefusal(err error) error {
 	return err
 }
 
-func (o *popped) acquire(ctx context.Context, t *topic, gained []rocketmq.Queue, _ bool) error {
-	s, err := newPoppedTopic(o.c, o.protocol, t, gained[0])
+func (o *popped) acquire(ctx context.Context, all []gained) error {
+	return forEach(ctx, all, func(ctx context.Context, g gained) error {
+		return g.t.wrap(o.acquireTopic(ctx, g.t, g.queues[0]))
+	})
+}
+
+func (o *popped) acquireTopic(ctx context.Context, t *topic, key rocketmq.Queue) error {
+	s, err := newPoppedTopic(o.c, o.protocol, t, key)
 	if err != nil {
 		return err
 	}

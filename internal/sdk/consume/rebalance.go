@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -24,54 +24,68 @@ const (
 	// rebalanceRetries is how often a failed rebalance is tried again before the time in
 	// between grows: most outages are short.
 	rebalanceRetries = 16
-	// parallelRequests is how many requests about queues of one broker run at a time.
-	parallelRequests = 16
+	// parallelRequests is how many queues of one broker make requests at a time. Apache's brokers let 10,000
+	// requests for locks and offsets wait, and each member only has its share of the queues.
+	parallelRequests = 256
 )
 
 var rebalanceRetry = retry.Policy{Min: time.Second, Max: 5 * time.Second}
 
-// gained is what a rebalance has added of one topic.
-type gained struct {
-	t      *topic
-	queues []rocketmq.Queue
-	shared bool
-}
-
 // rebalance brings the queues in line with what the ownership assigns. It revokes queues
 // of all topics before it acquires any, because other members wait for them. A topic that
 // fails does not hold up the others. again is when to look again, 0 for as usual.
+//
+// All topics make their requests together, so their number does not add round trips.
 func (c *core) rebalance(ctx context.Context) (again time.Duration, err error) {
-	c.rebalancer.round++
-	var errs []error
-	fail := func(t *topic, err error) { errs = append(errs, fmt.Errorf("topic %q: %w", t.name, err)) }
-	var all []gained
+	c.rebalancer.members = c.cfg.Runtime.QueryMembers(c.Group())
+	c.rebalancer.elsewhere = run.OnceValue(func() []string { return c.membersElsewhere(ctx) })
 	topics := c.topics.all()
-	for _, t := range topics {
-		a, err := c.assignTopic(ctx, t)
+	assignments := make([]func() (*assignment, error), len(topics))
+	for i, t := range topics {
+		assignments[i] = run.OnceValues(func() (*assignment, error) { return c.assignTopic(ctx, t) })
+	}
+	asking := run.NewGroup(ctx)
+	defer asking.Stop()
+	asking.Go(func(ctx context.Context) {
+		run.EachLimited(ctx, parallelRequests, assignments, func(_ context.Context, assign func() (*assignment, error)) error {
+			_, _ = assign() // The loop below takes the results in the order of the topics.
+			return nil
+		})
+	})
+
+	var errs []error
+	byOwner := make(map[ownership][]gained)
+	for i, t := range topics {
+		a, err := assignments[i]()
 		t.warnUnreadable()
 		if a != nil {
-			all = append(all, gained{t, c.apply(t, a.queues), a.shared})
+			if queues := c.apply(t, a.queues); len(queues) > 0 {
+				byOwner[t.ownership()] = append(byOwner[t.ownership()], gained{t, queues, a.shared})
+			}
 			if a.again > 0 && (again == 0 || a.again < again) {
 				again = a.again
 			}
 		}
 		if err != nil {
 			c.reportRebalance(t, nil, nil, nil, err)
-			fail(t, err)
+			errs = append(errs, t.wrap(err))
 		}
 	}
-	for _, g := range all {
-		if len(g.queues) == 0 {
-			continue
-		}
-		if err := g.t.ownership().acquire(ctx, g.t, g.queues, g.shared); err != nil {
-			fail(g.t, err)
-		}
-	}
+	errs = append(errs, forEach(ctx, slices.Collect(maps.Keys(byOwner)), func(ctx context.Context, o ownership) error {
+		return o.acquire(ctx, byOwner[o])
+	}))
 	for _, t := range topics {
 		t.division.rounds++
 	}
 	return again, errors.Join(errs...)
+}
+
+// wrap adds the name of the topic to an error, unless that is nil.
+func (t *topic) wrap(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("topic %q: %w", t.name, err)
 }
 
 // assignTopic finds the queues of one topic that this consumer is to have.
@@ -94,8 +108,8 @@ func (c *core) apply(t *topic, wanted []rocketmq.Queue) (gained []rocketmq.Queue
 		want[q] = true
 	}
 	var lost []rocketmq.Queue
-	for _, s := range c.sources() {
-		if e := s.entryOf(); e.topic == t && !want[e.key] && c.revoke(s) {
+	for _, s := range c.sourcesOf(t) {
+		if e := s.entryOf(); !want[e.key] && c.revoke(s) {
 			lost = append(lost, e.key)
 			if q, ok := s.(*queue); ok {
 				q.warnRemoved()
@@ -143,83 +157,6 @@ func (c *core) reportRebalance(t *topic, assigned, gained, lost []rocketmq.Queue
 
 func sorted(qs []rocketmq.Queue) []rocketmq.Queue {
 	return slices.SortedFunc(slices.Values(qs), rocketmq.Queue.Compare)
-}
-
-// acquireEach takes the leases of new queues, and starts those that prepare accepts. attempt is for [queue.open].
-// The others are acquired again by the next rebalance, which is soon.
-func (c *core) acquireEach(ctx context.Context, t *topic, gained []rocketmq.Queue, prepare func(ctx, attempt context.Context, q *queue) error) error {
-	names, by := byBroker(gained, t.host)
-	return forEach(ctx, names, func(ctx context.Context, broker string) error {
-		var all []*queue
-		for _, key := range by[broker] {
-			all = append(all, c.newQueue(t, key))
-		}
-		var mu sync.Mutex // guards prepared
-		prepared := make(map[*queue]bool)
-		err := c.leases.Take(ctx, broker, leasesOf(all))
-		taken := err == nil
-		if taken {
-			err = forEach(ctx, all, func(ctx context.Context, q *queue) error {
-				err := prepare(ctx, q.currentAttempt(), q)
-				mu.Lock()
-				defer mu.Unlock()
-				prepared[q] = err == nil
-				return err
-			})
-		}
-		var fresh, back []*queue
-		for _, q := range all {
-			if prepared[q] {
-				fresh = append(fresh, q)
-			} else {
-				q.discard()
-				back = append(back, q)
-			}
-		}
-		back = append(back, c.startAll(ctx, fresh)...)
-		if taken && len(back) > 0 {
-			err = errors.Join(err, c.leases.Release(context.WithoutCancel(ctx), broker, leasesOf(back)))
-		}
-		return err
-	})
-}
-
-// startAll tells the listener about new queues of a topic, except those that wait for their locks, and
-// assigns them. It returns those for which there is no place any more.
-func (c *core) startAll(ctx context.Context, fresh []*queue) (refused []*queue) {
-	var mine []*queue
-	for _, q := range fresh {
-		if !q.ordered() || q.current() != nil {
-			mine = append(mine, q)
-		}
-		c.table.add(q)
-	}
-	c.notifyAndWait(ctx, Assigned, mine...)
-	for _, q := range fresh {
-		if c.assign(q) {
-			c.delivery.assigned(q)
-			continue
-		}
-		q.discard()
-		c.notify(Lost, q)
-		refused = append(refused, q)
-	}
-	c.commitSoon() // the listener may have moved offsets
-	c.logBacklog(fresh)
-	return refused
-}
-
-// logBacklog logs in the background how many messages wait in those queues of a topic that are new to the group.
-func (c *core) logBacklog(qs []*queue) {
-	var keys []rocketmq.Queue
-	for _, q := range qs {
-		if q.isNew {
-			keys = append(keys, q.key)
-		}
-	}
-	if len(keys) > 0 {
-		c.group.Go(func(ctx context.Context) { qs[0].topic.start.LogBacklog(ctx, keys) })
-	}
 }
 
 // listQueues makes a short text of queues, for the log.

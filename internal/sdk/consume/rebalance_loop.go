@@ -11,6 +11,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
 )
 
 // rebalancer is the state of the rebalance loop.
@@ -20,7 +21,10 @@ import (
 type rebalancer struct {
 	kick     chan struct{} // one slot
 	rejected chan error    // one slot, see rejected.go
-	round    int           // only the loop uses it
+
+	// What a rebalance asks once for all topics. The loop replaces them before each.
+	members   *client.MemberQuery
+	elsewhere func() []string // see [core.membersElsewhere]
 
 	mu     sync.Mutex // guards all below
 	last   time.Time  // when the last complete rebalance ended

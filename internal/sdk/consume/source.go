@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -88,7 +89,7 @@ const (
 
 // table has the sources of a consumer, at most one for each key.
 type table struct {
-	mu      sync.Mutex // guards all below, entry.stage and topic.removed
+	mu      sync.Mutex // guards all below, entry.stage and parts of the topics
 	sources map[rocketmq.Queue]source
 	closing bool // no source may be assigned
 }
@@ -109,6 +110,13 @@ func sourcesIn[S source](t *table, stages stage) []S {
 // sources returns the assigned sources.
 func (c *core) sources() []source { return sourcesIn[source](&c.table, assigned) }
 
+// sourcesOf returns the assigned sources of a topic.
+func (c *core) sourcesOf(t *topic) []source {
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
+	return slices.DeleteFunc(slices.Collect(maps.Values(t.sources)), func(s source) bool { return s.entryOf().stage != assigned })
+}
+
 // queues returns the assigned queues that are pulled.
 func (c *core) queues() []*queue { return sourcesIn[*queue](&c.table, assigned) }
 
@@ -122,17 +130,21 @@ func (t *table) find(key rocketmq.Queue, stages stage) source {
 	return nil
 }
 
-// add adds a source that is starting. Only the rebalance loop calls it, for keys that are free.
+// add adds a source that is starting. Only a rebalance calls it, for keys that are free.
 func (t *table) add(s source) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s.entryOf().stage, t.sources[s.entryOf().key] = starting, s
+	e := s.entryOf()
+	e.stage = starting
+	t.sources[e.key], e.topic.sources[e.key] = s, s
 }
 
 func (t *table) remove(s source) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.sources, s.entryOf().key)
+	e := s.entryOf()
+	delete(t.sources, e.key)
+	delete(e.topic.sources, e.key)
 }
 
 func (t *table) isClosing() bool {

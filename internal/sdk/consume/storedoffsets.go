@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
@@ -44,7 +45,7 @@ func (t *topic) storeKey(q rocketmq.Queue) rocketmq.Queue {
 
 // load asks the store for queues. Those that are missing in the result have no offset. If the
 // store cannot be asked that is an error, and never a position.
-func (s *storedOffsets) load(ctx context.Context, t *topic, queues []rocketmq.Queue) (map[rocketmq.Queue]int64, error) {
+func (s *storedOffsets) load(ctx context.Context, topics []gained) (map[rocketmq.Queue]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.c.requestTimeout())
 	defer cancel()
 	if err := s.lock(ctx); err != nil {
@@ -52,13 +53,16 @@ func (s *storedOffsets) load(ctx context.Context, t *topic, queues []rocketmq.Qu
 	}
 	defer s.turn.Release()
 	start := s.c.cfg.Start.String()
-	keys := make([]rocketmq.Queue, len(queues))
-	for i, q := range queues {
-		keys[i] = t.storeKey(q)
+	var queues, keys []rocketmq.Queue
+	for _, g := range topics {
+		for _, q := range g.queues {
+			queues = append(queues, q)
+			keys = append(keys, g.t.storeKey(q))
+		}
 	}
 	var all map[rocketmq.Queue]int64
 	err := guard.Call[rocketmq.PanicError](func() (err error) {
-		all, err = s.store.Load(ctx, s.c.Group(), keys)
+		all, err = s.store.Load(ctx, s.c.Group(), slices.Clone(keys))
 		return err
 	})
 	switch {
@@ -70,8 +74,8 @@ func (s *storedOffsets) load(ctx context.Context, t *topic, queues []rocketmq.Qu
 		return nil, fmt.Errorf("stored offsets: %w", err)
 	}
 	known := make(map[rocketmq.Queue]int64, len(queues))
-	for _, q := range queues {
-		key := t.storeKey(q)
+	for i, q := range queues {
+		key := keys[i]
 		off, ok := all[key]
 		if ok && off < 0 {
 			s.c.log.Error("the stored offset is negative, starting at the start position", "queue", q, "offset", off, "start", start)

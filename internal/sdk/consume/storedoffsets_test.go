@@ -68,7 +68,7 @@ func TestSaveWaitsForItsTurn(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	require.ErrorIs(t, s.commitNow(ctx, []*queue{q}, false), context.Canceled)
-	_, err := s.load(ctx, q.topic, []rocketmq.Queue{q.key})
+	_, err := s.load(ctx, []gained{{t: q.topic, queues: []rocketmq.Queue{q.key}}})
 	require.ErrorIs(t, err, context.Canceled)
 	s.turn.Release()
 	require.NoError(t, s.commitNow(context.Background(), []*queue{q}, false))
@@ -95,18 +95,18 @@ func TestLoadOffsets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			store.table, store.err = tt.table, tt.err
-			got, err := s.load(ctx, q.topic, ask)
+			got, err := s.load(ctx, []gained{{t: q.topic, queues: ask}})
 			require.Equal(t, tt.want, got)
 			require.Equal(t, tt.want == nil, err != nil)
 		})
 	}
 	store.table, store.err = map[rocketmq.Queue]int64{q.key: 0}, nil
-	_, err := s.load(ctx, q.topic, ask)
+	_, err := s.load(ctx, []gained{{t: q.topic, queues: ask}})
 	require.NoError(t, err)
 	require.NoError(t, s.commitNow(ctx, []*queue{q}, false))
 	require.Empty(t, store.saved, "the store has it")
 	store.table = nil
-	_, err = s.load(ctx, q.topic, ask)
+	_, err = s.load(ctx, []gained{{t: q.topic, queues: ask}})
 	require.NoError(t, err)
 	require.NoError(t, s.commitNow(ctx, []*queue{q}, false))
 	require.Equal(t, []map[rocketmq.Queue]int64{{q.key: 0}}, store.saved)

@@ -52,8 +52,9 @@ type topic struct {
 	otherMembers atomic.Pointer[[]string] // of the group at the last rebalance; nil before the first
 
 	// table.mu guards these.
-	removed   bool                    // no queue may be added
-	announced map[rocketmq.Queue]bool // gained, reported, and not started yet
+	sources   map[rocketmq.Queue]source // its part of the table
+	removed   bool                      // no queue may be added
+	announced map[rocketmq.Queue]bool   // gained, reported, and not started yet
 }
 
 // division is what the rebalance loop remembers about a topic.
@@ -109,7 +110,7 @@ func (c *core) makeTopic(name string, expr selector.Expr, s Settings, retry bool
 	t := &topic{
 		c: c, name: c.cfg.Runtime.Unwrap(name), written: name, wireName: wireName, wireBytes: []byte(wireName), tags: tags,
 		selector: expr, exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()), retry: retry,
-		filter: filter.Compile(expr.Type(), expr.String()),
+		filter: filter.Compile(expr.Type(), expr.String()), sources: make(map[rocketmq.Queue]source),
 	}
 	t.start = c.starts.Topic(offset.TopicConfig{
 		Name: t.name, WireName: wireName, ExprType: expr.Type(), Expr: expr.String(), Retry: retry, Route: t.route.Load, OnReset: c.resetAnnounced,

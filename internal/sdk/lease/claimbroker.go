@@ -1,10 +1,12 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -19,11 +21,13 @@ const (
 	claimPause = 10 * time.Millisecond
 	// claimsPerRequest keeps the requests of large groups small.
 	claimsPerRequest = 1000
+	// parallelRequests is how many requests of one kind a pass makes at a time.
+	parallelRequests = 16
 )
 
 var claimRetry = retry.Policy{Min: 200 * time.Millisecond, Max: lockEvery}
 
-// A claimBroker makes the requests about claims at one broker, one at a time. Its goroutine ends when it has no claims
+// A claimBroker makes the requests about claims at one broker, in passes that follow one another. Its goroutine ends when it has no claims
 // left. keeper.mu guards the fields that change.
 type claimBroker struct {
 	keeper *claims
@@ -41,6 +45,7 @@ type claimBroker struct {
 // A claimTest asks which of some locks are held.
 type claimTest struct {
 	queues []wire.MessageQueue
+	urgent bool
 	done   chan struct{} // closed when the results are set
 	held   map[wire.MessageQueue]bool
 	err    error
@@ -61,9 +66,9 @@ func (k *claims) brokerLocked(t *Topic, name string) *claimBroker {
 }
 
 // test returns which of some locks a broker has. The result may name others, too. Unless it is urgent, it waits
-// for the tests of other queues.
+// for the tests of other queues, and the broker gets this member's own claims first.
 func (k *claims) test(ctx context.Context, t *Topic, broker string, queues []wire.MessageQueue, urgent bool) (map[wire.MessageQueue]bool, error) {
-	test := &claimTest{queues: queues, done: make(chan struct{})}
+	test := &claimTest{queues: queues, urgent: urgent, done: make(chan struct{})}
 	k.mu.Lock()
 	b := k.brokerLocked(t, broker)
 	b.tests = append(b.tests, test)
@@ -155,7 +160,7 @@ func (b *claimBroker) endIfIdle(expired bool) bool {
 	return idle
 }
 
-// pass sends the changes, and then makes the tests that wait.
+// pass sends the changes, and makes the tests that wait.
 func (b *claimBroker) pass(ctx context.Context) error {
 	if err := b.turn.TakeContext(ctx); err != nil {
 		return err
@@ -181,32 +186,55 @@ func (b *claimBroker) pass(ctx context.Context) error {
 	}
 	b.keeper.mu.Unlock()
 
-	err := b.forEachHolder(ctx, dropped, b.unlock)
-	if !mayPass(err) { // A topic without permission must not hold up the claims of others.
-		err = b.forEachHolder(ctx, added, b.claim)
-	}
-	if err == nil {
-		err = b.forEachHolder(ctx, renamed, b.unlock)
-	}
-	var free []wire.MessageQueue
-	var held map[wire.MessageQueue]bool
-	if err == nil {
-		var queues []wire.MessageQueue
-		for _, test := range tests {
-			queues = append(queues, test.queues...)
+	var dropErr, claimErr error
+	claiming, dropping := run.NewGroup(ctx), run.NewGroup(ctx)
+	defer claiming.Stop()
+	defer dropping.Stop()
+	dropping.Go(func(ctx context.Context) { dropErr = b.forEachHolder(ctx, dropped, b.unlock) })
+	claiming.Go(func(ctx context.Context) {
+		if claimErr = b.forEachHolder(ctx, added, b.claim); claimErr == nil {
+			claimErr = b.forEachHolder(ctx, renamed, b.unlock)
 		}
-		free, held, err = b.lock(ctx, claimTester, queues)
+	})
+
+	urgent := slices.DeleteFunc(slices.Clone(tests), func(t *claimTest) bool { return !t.urgent })
+	free, held, urgentErr := b.lock(ctx, claimTester, queuesOf(urgent))
+	claiming.Wait() // The member begins with the result.
+	finish(urgent, held, urgentErr)
+
+	dropping.Wait()
+	err := claimErr
+	if err == nil && mayPass(dropErr) { // A topic without permission must not hold up the claims of others.
+		err = dropErr
+	}
+	others := slices.DeleteFunc(tests, func(t *claimTest) bool { return t.urgent })
+	if err == nil {
+		var more []wire.MessageQueue
+		more, held, err = b.lock(ctx, claimTester, queuesOf(others))
+		free = append(free, more...)
 	} else {
+		held = nil
 		b.keeper.mu.Lock()
 		maps.Copy(b.changed, changed)
 		b.keeper.mu.Unlock()
 	}
+	finish(others, held, err)
+	_ = b.unlock(ctx, claimTester, free) // A member that needs one of them unlocks it.
+	return cmp.Or(err, urgentErr)
+}
+
+func queuesOf(tests []*claimTest) (queues []wire.MessageQueue) {
+	for _, test := range tests {
+		queues = append(queues, test.queues...)
+	}
+	return queues
+}
+
+func finish(tests []*claimTest, held map[wire.MessageQueue]bool, err error) {
 	for _, test := range tests {
 		test.held, test.err = held, err
 		close(test.done)
 	}
-	_ = b.unlock(ctx, claimTester, free) // A member that needs one of them unlocks it.
-	return err
 }
 
 // close unlocks all claims. A pass that is under way ends first: the broker could otherwise handle its locks after these
@@ -246,12 +274,16 @@ func byHolder(keys []claimKey) map[string][]wire.MessageQueue {
 }
 
 func (b *claimBroker) forEachHolder(ctx context.Context, keys []claimKey, f func(context.Context, string, []wire.MessageQueue) error) error {
-	for holder, queues := range byHolder(keys) {
-		if err := f(ctx, holder, queues); err != nil {
-			return err
-		}
-	}
-	return nil
+	queues := byHolder(keys)
+	errs := run.EachLimited(ctx, parallelRequests, slices.Collect(maps.Keys(queues)), func(ctx context.Context, holder string) error {
+		return f(ctx, holder, queues[holder])
+	})
+	return cmp.Or(errs...)
+}
+
+// inRequests calls f with as many of the queues as a request takes, for several at a time. It returns the first error.
+func inRequests(ctx context.Context, queues []wire.MessageQueue, f func(context.Context, []wire.MessageQueue) error) error {
+	return cmp.Or(run.EachLimited(ctx, parallelRequests, slices.Collect(slices.Chunk(queues, claimsPerRequest)), f)...)
 }
 
 // claim locks this member's claims. It takes them from a member that is testing them, or has died while it did.
@@ -271,16 +303,20 @@ func (b *claimBroker) claim(ctx context.Context, holder string, queues []wire.Me
 }
 
 func (b *claimBroker) lock(ctx context.Context, holder string, queues []wire.MessageQueue) (granted []wire.MessageQueue, refused map[wire.MessageQueue]bool, err error) {
-	for some := range slices.Chunk(queues, claimsPerRequest) {
+	var mu sync.Mutex // guards granted
+	err = inRequests(ctx, queues, func(ctx context.Context, some []wire.MessageQueue) error {
 		f, err := b.call(ctx, b.request(wire.ReqLockBatchMQ, holder, some))
 		if err != nil {
-			return nil, nil, err
+			return err
 		}
 		list, err := wire.DecodeLockedQueues(f.Body)
-		if err != nil {
-			return nil, nil, err
-		}
+		mu.Lock()
+		defer mu.Unlock()
 		granted = append(granted, list.Queues...)
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
 	}
 	refused = make(map[wire.MessageQueue]bool)
 	for _, q := range queues {
@@ -293,12 +329,10 @@ func (b *claimBroker) lock(ctx context.Context, holder string, queues []wire.Mes
 }
 
 func (b *claimBroker) unlock(ctx context.Context, holder string, queues []wire.MessageQueue) error {
-	for some := range slices.Chunk(queues, claimsPerRequest) {
-		if _, err := b.call(ctx, b.request(wire.ReqUnlockBatchMQ, holder, some)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return inRequests(ctx, queues, func(ctx context.Context, some []wire.MessageQueue) error {
+		_, err := b.call(ctx, b.request(wire.ReqUnlockBatchMQ, holder, some))
+		return err
+	})
 }
 
 func (b *claimBroker) request(code int32, holder string, queues []wire.MessageQueue) *wire.Command {

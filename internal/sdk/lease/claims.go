@@ -342,8 +342,8 @@ func (k *claims) Join(t *Topic, queues []rocketmq.Queue) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before, known := k.joined[t]
-	if !known {
-		k.sweepLocked(t, queues, self) // An earlier consumer may have had the same client id.
+	if !known && k.Runtime.HasFixedID() {
+		k.sweepLocked(t, queues, self) // A process that was killed may have had the same id.
 	}
 	for _, member := range toSweep(self, before.others, now.others) {
 		k.sweepLocked(t, queues, member)
@@ -358,10 +358,8 @@ func (k *claims) Join(t *Topic, queues []rocketmq.Queue) {
 			k.brokerLocked(t, host).addLocked(key)
 		}
 	}
-	for c := range k.claims {
-		if c.Topic == t {
-			k.renameLocked(c, len(now.others) == 0)
-		}
+	for _, c := range slices.Collect(maps.Keys(t.claims)) {
+		k.renameLocked(c, len(now.others) == 0)
 	}
 	k.joined[t] = now
 	if len(queues) == 0 {
@@ -444,7 +442,10 @@ func (k *claims) Take(ctx context.Context, broker string, leases []Lease) error 
 }
 
 func (k *claims) addLocked(c *claim, broker string) {
-	k.claims[c], c.broker = true, broker
+	if c.Topic.claims == nil {
+		c.Topic.claims = make(map[*claim]bool)
+	}
+	k.claims[c], c.Topic.claims[c], c.broker = true, true, broker
 	for _, key := range c.keysLocked() {
 		k.brokerLocked(c.Topic, broker).addLocked(key)
 	}
@@ -455,6 +456,7 @@ func (k *claims) dropLocked(c *claim) {
 		return
 	}
 	delete(k.claims, c)
+	delete(c.Topic.claims, c)
 	for _, key := range c.keysLocked() {
 		k.brokerLocked(c.Topic, c.broker).dropLocked(key)
 	}
@@ -511,8 +513,8 @@ func (k *claims) PrepareToLeave(ctx context.Context, busy []Lease, others []stri
 	return k.allHeld(ctx, all, func(c *claim) []wire.MessageQueue { return []wire.MessageQueue{c.keyOf(draining).queue} })
 }
 
-// allHeld reports whether the brokers of some claims have all the locks that queuesOf names.
-func (k *claims) allHeld(ctx context.Context, all []*claim, queuesOf func(*claim) []wire.MessageQueue) bool {
+// allHeld reports whether the brokers of some claims have all the locks that locksOf names.
+func (k *claims) allHeld(ctx context.Context, all []*claim, locksOf func(*claim) []wire.MessageQueue) bool {
 	type place struct {
 		topic  *Topic
 		broker string
@@ -523,7 +525,7 @@ func (k *claims) allHeld(ctx context.Context, all []*claim, queuesOf func(*claim
 		if needed[at] == nil {
 			needed[at] = make(map[wire.MessageQueue]bool)
 		}
-		for _, q := range queuesOf(c) {
+		for _, q := range locksOf(c) {
 			needed[at][q] = true
 		}
 	}
@@ -558,6 +560,9 @@ func (k *claims) Close(ctx context.Context) {
 	k.mu.Lock()
 	k.closed = true
 	brokers := slices.Collect(maps.Values(k.brokers))
+	for c := range k.claims {
+		delete(c.Topic.claims, c)
+	}
 	clear(k.claims)
 	k.mu.Unlock()
 	run.Each(ctx, brokers, func(ctx context.Context, b *claimBroker) error {

@@ -59,6 +59,8 @@ type Topic struct {
 	WireName string
 	Route    func() *client.Route // returns the latest one, or nil
 	Others   func() []string      // returns the other members of the group, as of the last rebalance
+
+	claims map[*claim]bool // its part of those of the keeper, whose lock guards it
 }
 
 // host returns the name of the broker that has a queue.

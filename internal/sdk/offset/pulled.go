@@ -25,19 +25,47 @@ type Start struct {
 // over before the first commit would choose a later start. "No offset is stored" and "the broker cannot be asked" are
 // different: the second is an error and never a position. shared says that another member may have had the queue until now.
 func (t *Topic) Start(ctx context.Context, q rocketmq.Queue, shared bool) (Start, error) {
-	committed, err := t.Committed(ctx, q)
+	query := t.Committed
+	if !shared && !t.cfg.Retry && !t.dependsOnAge() {
+		query = t.committedOrYoung
+	}
+	committed, err := query(ctx, q)
 	if err != nil {
 		return Start{}, err
 	}
 	switch {
 	case committed.State == Missing:
 		return t.startMissing(ctx, q)
+	case committed.State == young:
+		return t.commitChosen(ctx, q, 0)
 	case committed.Offset > 0:
 		t.AssumeAge(Earlier)
 	case committed.State == ZeroOrMissing && !t.cfg.Retry:
 		return t.startAtZero(ctx, q, shared, true)
 	}
 	return Start{Offset: committed.Offset}, nil
+}
+
+// committedOrYoung is [Topic.Committed], but also tells a stored 0 from a young queue if the broker can. It makes both
+// queries at once, which saves a new group two round trips.
+func (t *Topic) committedOrYoung(ctx context.Context, q rocketmq.Queue) (Committed, error) {
+	exact := Committed{State: ZeroOrMissing}
+	asking := run.NewGroup(ctx)
+	defer asking.Stop()
+	asking.Go(func(ctx context.Context) {
+		if committed, err := t.query(ctx, q, true); err == nil { // Otherwise startAtZero asks again.
+			exact = committed
+		}
+	})
+	committed, err := t.Committed(ctx, q)
+	if err != nil || committed.State != ZeroOrMissing {
+		return committed, err
+	}
+	asking.Wait()
+	if exact.State == Missing {
+		return Committed{State: young}, nil
+	}
+	return exact, nil
 }
 
 // startMissing is Start for a queue in which the broker has found no offset.
@@ -100,7 +128,7 @@ func (t *Topic) StartAlone(ctx context.Context, q rocketmq.Queue, since time.Tim
 }
 
 func (t *Topic) commitChosen(ctx context.Context, q rocketmq.Queue, offset int64) (Start, error) {
-	err := t.rt.AcrossElection(ctx, t.replicated(q), func() error { return t.Queue(q).Commit(ctx, offset) })
+	err := t.rt.AcrossElection(ctx, t.replicated(q), func() error { return t.Queue(q).commit(ctx, offset, offset == 0) })
 	if err != nil {
 		return Start{}, fmt.Errorf("commit of queue %s: %w", q, err)
 	}

@@ -39,6 +39,8 @@ const (
 	Stored
 	// ZeroOrMissing is the response 0 of a broker that gives it for both.
 	ZeroOrMissing
+	// young is Missing in a queue that is known to begin at 0.
+	young
 )
 
 // Committed is a group's offset in a queue.

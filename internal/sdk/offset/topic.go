@@ -24,8 +24,10 @@ const (
 	StartLimit = time.Second
 	// checkAgain is the pause between two queries of offsets that others may be committing.
 	checkAgain = 100 * time.Millisecond
-	// parallelRequests is how many requests about the queues of one broker run at a time.
-	parallelRequests = 16
+	// parallelRequests is how many requests about the queues of one topic and broker run at a time.
+	parallelRequests = 64
+	// backlogRequests is how many requests for the log run at a time, so that they hardly delay the first pulls.
+	backlogRequests = 16
 )
 
 // A Group is what the topics of a member have in common.
@@ -34,11 +36,13 @@ type Group struct {
 	name  string // with the namespace
 	start rocketmq.Position
 	log   *slog.Logger
+
+	logging *semaphore.Weighted // see backlogRequests
 }
 
 // NewGroup does no I/O. name has the namespace, and start is where a new group begins.
 func NewGroup(rt *client.Runtime, name string, start rocketmq.Position, log *slog.Logger) *Group {
-	return &Group{rt: rt, name: name, start: start, log: log}
+	return &Group{rt: rt, name: name, start: start, log: log, logging: semaphore.NewWeighted(backlogRequests)}
 }
 
 // TopicConfig describes a topic that a member reads.
@@ -307,7 +311,12 @@ func (t *Topic) LogBacklog(ctx context.Context, queues []rocketmq.Queue) {
 		return
 	}
 	var messages atomic.Int64
-	errs := run.EachLimited(ctx, parallelRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
+	weight := int64(min(len(queues), backlogRequests))
+	if t.group.logging.Acquire(ctx, weight) != nil {
+		return
+	}
+	defer t.group.logging.Release(weight)
+	errs := run.EachLimited(ctx, backlogRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
 		// A user who may not ask gets no figure. A pull would tell, but with Apache's KV store it also moves the group's POPs.
 		end, err := t.Queue(q).End(ctx)
 		if err != nil || end <= 0 {
