@@ -31,14 +31,20 @@ func (a *Client) StartGroup(ctx context.Context, group, topic string) error {
 	}
 	_, err = onMasters(ctx, rt, "starting group "+group+" in topic "+topic, brokersOf(route), func(ctx context.Context, broker, addr string) ([]struct{}, error) {
 		hosted := slices.DeleteFunc(slices.Clone(route.Readable), func(q client.Queue) bool { return route.Host(q.Broker, q.ID) != broker })
-		return collect(ctx, hosted, func(ctx context.Context, q client.Queue) ([]struct{}, error) {
+		start := func(ctx context.Context, q client.Queue) ([]struct{}, error) {
 			queue := queueAt(rt, client.Place{Addr: addr, Broker: broker, Group: rt.Wrap(group), Topic: route.Topic, ID: q.ID})
 			first, err := queue.Position(ctx, rocketmq.Earliest())
 			if err != nil {
 				return nil, err
 			}
 			return nil, startQueue(ctx, queue, first)
-		})
+		}
+		// Apache's brokers can lose one of a group's first commits in a topic if they handle several at once.
+		ahead := min(len(hosted), 1)
+		if _, err := collect(ctx, hosted[:ahead], start); err != nil {
+			return nil, err
+		}
+		return collect(ctx, hosted[ahead:], start)
 	})
 	return err
 }

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/release"
 )
 
@@ -29,13 +33,25 @@ func (p Plan) Create(ctx context.Context, c *rocketmq.Client) (Report, error) {
 	return p.compare(ctx, c, true)
 }
 
+const (
+	// parallelSubjects is how many topics or groups are compared at a time.
+	parallelSubjects = 64
+	// parallelChanges is how many are created at a time. Apache's brokers store them one after the other, and the
+	// last must not wait for longer than the request timeout.
+	parallelChanges = 16
+)
+
+// A comparison has the findings about the whole plan, or about one of its subjects.
 type comparison struct {
 	admin    *admin.Client
 	creates  bool
 	scope    scope
 	servers  func() ([]admin.Server, error) // asks the brokers once
 	groups   func() ([]admin.Group, error)  // likewise; asking for a single group can create it
-	brokers  map[string]bool                // that have a topic of the plan
+	changing *semaphore.Weighted            // see parallelChanges
+	failed   *atomic.Bool                   // a step of any subject has failed
+
+	brokers  map[string]bool // that have a topic of the plan
 	report   Report
 	failures []error
 }
@@ -44,9 +60,12 @@ func (p Plan) compare(ctx context.Context, client *rocketmq.Client, creates bool
 	if err := p.Validate(); err != nil {
 		return Report{NotChecked: []string{"the plan: it has mistakes"}}, err
 	}
-	c := &comparison{admin: admin.New(client), creates: creates, brokers: map[string]bool{}}
-	c.groups = sync.OnceValues(func() ([]admin.Group, error) { return c.admin.Groups(ctx) })
-	c.servers = sync.OnceValues(func() ([]admin.Server, error) { return c.admin.Cluster(ctx) })
+	c := &comparison{
+		admin: admin.New(client), creates: creates, brokers: map[string]bool{},
+		changing: semaphore.NewWeighted(parallelChanges), failed: new(atomic.Bool),
+	}
+	c.groups = run.OnceValues(func() ([]admin.Group, error) { return c.admin.Groups(ctx) })
+	c.servers = run.OnceValues(func() ([]admin.Server, error) { return c.admin.Cluster(ctx) })
 	if p.Cluster != "" {
 		c.step(ctx, "cluster "+p.Cluster, func() (err error) {
 			servers, err := c.servers()
@@ -54,24 +73,51 @@ func (p Plan) compare(ctx context.Context, client *rocketmq.Client, creates bool
 			return err
 		})
 	}
-	for _, t := range p.Topics {
+	compareAll(ctx, c, p.Topics, func(c *comparison, t Topic) {
 		c.step(ctx, "topic "+t.Name, func() error { return c.topic(ctx, t) })
-	}
-	for _, g := range p.Groups {
+	})
+	compareAll(ctx, c, p.Groups, func(c *comparison, g Group) {
 		c.step(ctx, "group "+g.Name, func() error { return c.group(ctx, g) })
 		if creates && len(g.Topics) > 0 {
 			c.step(ctx, "the offsets of group "+g.Name, func() error { return c.startGroup(ctx, g) })
 		}
-	}
+	})
 	if len(c.report.Differences) > 0 {
 		c.failures = append(c.failures, fmt.Errorf("topology: the cluster differs from the plan:\n%s", c.report))
 	}
 	return c.report, errors.Join(c.failures...)
 }
 
+// compareAll compares subjects at the same time, and adds the findings to c in their order. The first goes ahead, so
+// that a cluster that does not respond causes only one error.
+func compareAll[S any](ctx context.Context, c *comparison, subjects []S, compare func(*comparison, S)) {
+	type part struct {
+		comparison
+		subject S
+	}
+	parts := make([]*part, len(subjects))
+	for i, subject := range subjects {
+		parts[i] = &part{*c, subject}
+		parts[i].brokers, parts[i].report, parts[i].failures = maps.Clone(c.brokers), Report{}, nil
+	}
+	first := min(len(parts), 1)
+	for _, some := range [][]*part{parts[:first], parts[first:]} {
+		run.EachLimited(ctx, parallelSubjects, some, func(_ context.Context, p *part) error {
+			compare(&p.comparison, p.subject)
+			return nil
+		})
+	}
+	for _, p := range parts {
+		maps.Copy(c.brokers, p.brokers)
+		c.report.Differences = append(c.report.Differences, p.report.Differences...)
+		c.report.NotChecked = append(c.report.NotChecked, p.report.NotChecked...)
+		c.failures = append(c.failures, p.failures...)
+	}
+}
+
 // step compares one subject, unless an earlier one has failed. Each further step might wait for the same server.
 func (c *comparison) step(ctx context.Context, subject string, compare func() error) {
-	if len(c.failures) > 0 {
+	if c.failed.Load() {
 		c.skip(subject, "an earlier request has failed")
 		return
 	}
@@ -89,6 +135,7 @@ func (c *comparison) step(ctx context.Context, subject string, compare func() er
 	case ok && denied.Authenticated:
 		c.skip("the settings of "+subject, "the user may not read them")
 	default:
+		c.failed.Store(true)
 		c.skip(subject, "a request has failed")
 		c.failures = append(c.failures, fmt.Errorf("topology: %s: %w", subject, err))
 	}
@@ -103,10 +150,17 @@ func (c *comparison) differs(command, format string, args ...any) {
 }
 
 // missing creates something if it may, and otherwise reports it. where is empty, or begins with a space.
-func (c *comparison) missing(subject, where, command string, create func() error) {
+func (c *comparison) missing(ctx context.Context, subject, where, command string, create func() error) {
 	if !c.creates {
 		c.differs(command, "%s does not exist%s", subject, where)
-	} else if err := create(); err != nil {
+		return
+	}
+	err := c.changing.Acquire(ctx, 1)
+	if err == nil {
+		defer c.changing.Release(1)
+		err = create()
+	}
+	if err != nil {
 		c.differs(command, "%s could not be created%s: %v", subject, where, err)
 	}
 }

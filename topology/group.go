@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
 func (c *comparison) group(ctx context.Context, want Group) error {
@@ -21,7 +22,7 @@ func (c *comparison) group(ctx context.Context, want Group) error {
 	if len(settings) == 0 {
 		change := c.changeFor(want, admin.Group{Enabled: true, MaxRetries: -1})
 		create := func() error { return c.admin.SetGroup(ctx, change.config) }
-		c.missing("group "+want.Name, c.scope.where(), c.scope.command("group create", want.Name, change.flags...), create)
+		c.missing(ctx, "group "+want.Name, c.scope.where(), c.scope.command("group create", want.Name, change.flags...), create)
 		return nil
 	}
 	reported := map[string]bool{} // by command, because each command changes all brokers
@@ -47,11 +48,9 @@ func (c *comparison) group(ctx context.Context, want Group) error {
 
 // startGroup gives a group offsets in those of its topics that are new to it.
 func (c *comparison) startGroup(ctx context.Context, g Group) error {
-	var errs []error
-	for _, topic := range g.Topics {
-		errs = append(errs, c.admin.StartGroup(ctx, g.Name, topic))
-	}
-	return errors.Join(errs...)
+	return errors.Join(run.EachLimited(ctx, parallelSubjects, g.Topics, func(ctx context.Context, topic string) error {
+		return c.admin.StartGroup(ctx, g.Name, topic)
+	})...)
 }
 
 // settingsByBroker returns a group as each broker of the scope has it.
@@ -75,7 +74,7 @@ func (c *comparison) settingsByBroker(all []admin.Group, name string) map[string
 // with the default settings. The call and the command name no settings, so they copy the group and change it nowhere.
 func (c *comparison) missingAt(ctx context.Context, group string, brokers []string) {
 	subject := "group " + group + " at " + strings.Join(brokers, ", ")
-	c.missing(subject, "", c.scope.command("group create", group), func() error {
+	c.missing(ctx, subject, "", c.scope.command("group create", group), func() error {
 		err := c.admin.SetGroup(ctx, admin.GroupConfig{Name: group, Cluster: c.scope.cluster})
 		for _, broker := range brokers {
 			if !succeededAt(err, broker) {

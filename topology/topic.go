@@ -124,7 +124,7 @@ func (c *comparison) missingTopic(ctx context.Context, want Topic) {
 	if want.Queues > 0 {
 		flags = append(flags, fmt.Sprint("--queues ", want.Queues))
 	}
-	c.missing("topic "+want.Name, c.scope.where(), c.scope.command("topic create", want.Name, flags...), func() error {
+	c.missing(ctx, "topic "+want.Name, c.scope.where(), c.scope.command("topic create", want.Name, flags...), func() error {
 		if err := c.admin.CreateTopic(ctx, config); err != nil {
 			return err
 		}
