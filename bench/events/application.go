@@ -20,11 +20,15 @@ import (
 
 var errProviderDown = errors.New("the provider is down")
 
-// settings configure one application. Its consumer group is named after the topic.
+// settings configure one application.
 type settings struct {
-	addr, topic string
-	ordered     bool
+	addr    string
+	topics  []string // a producer uses them in turn
+	ordered bool
 }
+
+// group is named after the first topic.
+func (s settings) group() string { return s.topics[0] }
 
 func application(ctx context.Context, args []string) error {
 	roles := map[string]func(context.Context, settings) error{
@@ -36,22 +40,22 @@ func application(ctx context.Context, args []string) error {
 	if len(args) != 5 || roles[args[0]+" "+args[1]] == nil {
 		return fmt.Errorf("no such application: %v", args)
 	}
-	return roles[args[0]+" "+args[1]](ctx, settings{addr: args[2], topic: args[3], ordered: args[4] == "true"})
+	return roles[args[0]+" "+args[1]](ctx, settings{addr: args[2], topics: strings.Split(args[3], ","), ordered: args[4] == "true"})
 }
 
 // sendInput calls send for each line of the input. The key is empty unless the order matters.
-func sendInput(s settings, send func(key, body string) error) error {
+func sendInput(s settings, send func(topic, key, body string) error) error {
 	fmt.Println("ready")
 	var sends sync.WaitGroup
 	defer sends.Wait()
 	lines := bufio.NewScanner(os.Stdin)
-	for lines.Scan() {
-		key, body := "", lines.Text()
+	for i := 0; lines.Scan(); i++ {
+		topic, key, body := s.topics[i%len(s.topics)], "", lines.Text()
 		if s.ordered {
 			key, _, _ = strings.Cut(body, " ")
 		}
 		sends.Go(func() {
-			if err := send(key, body); err != nil {
+			if err := send(topic, key, body); err != nil {
 				fmt.Println("failed", body)
 				return
 			}

@@ -143,19 +143,22 @@ func (c *cluster) entrance(ctx context.Context, proxied bool) (string, error) {
 	return c.proxy.addr, err
 }
 
-// createTopic returns the name of a new topic with 8 queues, and of a new group.
-func (c *cluster) createTopic(ctx context.Context) (string, error) {
+// createTopics returns the names of n new topics with 8 queues. The first is also the name of a new group.
+func (c *cluster) createTopics(ctx context.Context, n int) (names []string, _ error) {
 	client, err := rocketmq.NewClient(rocketmq.WithNameServers(c.nameServer.addr))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer client.Close(ctx)
-	c.topics++
-	name := fmt.Sprint("events-", c.topics)
-	if err := admin.New(client).SetGroup(ctx, admin.GroupConfig{Name: name}); err != nil {
-		return "", err
+	for range n {
+		c.topics++
+		name := fmt.Sprint("events-", c.topics)
+		if err := admin.New(client).CreateTopic(ctx, admin.TopicConfig{Name: name, Queues: 4}); err != nil {
+			return nil, err
+		}
+		names = append(names, name)
 	}
-	return name, admin.New(client).CreateTopic(ctx, admin.TopicConfig{Name: name, Queues: 4})
+	return names, admin.New(client).SetGroup(ctx, admin.GroupConfig{Name: names[0]})
 }
 
 func (c *cluster) signalBrokers(signal syscall.Signal) {

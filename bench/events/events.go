@@ -24,12 +24,13 @@ const (
 
 // An event happens while messages flow.
 type event struct {
-	name      string
-	happen    func(*run, context.Context) error
-	perSecond int
-	slowEvery int  // every such call is slow; 0: none
-	ordered   bool // each sender has a key, and the members keep its order
-	proxied   bool
+	name       string
+	happen     func(*run, context.Context) error
+	perSecond  int
+	slowEvery  int  // every such call is slow; 0: none
+	ordered    bool // each sender has a key, and the members keep its order
+	proxied    bool
+	moreTopics int // besides the first
 
 	// What this module's client must achieve.
 	uneventful  bool
@@ -41,6 +42,7 @@ var events = []event{
 	{name: "Deployment, some slow calls", happen: (*run).deploy, perSecond: 100, slowEvery: 50, uneventful: true, longestWait: slowCall + time.Second, idleWait: 2 * time.Second},
 	{name: "Deployment, only slow calls", happen: (*run).deploy, perSecond: 8, slowEvery: 1, uneventful: true, longestWait: slowCall + time.Second, idleWait: 2 * time.Second},
 	{name: "Deployment, ordered", happen: (*run).deploy, perSecond: 100, ordered: true, uneventful: true, longestWait: quickCall + time.Second},
+	{name: "Deployment, 100 topics", happen: (*run).deploy, perSecond: 100, moreTopics: 99, uneventful: true, longestWait: time.Second},
 	{name: "Deployment during an outage of a provider", happen: (*run).deployDuringOutage, perSecond: 100, uneventful: true},
 	{name: "Both brokers pause", happen: (*run).pause, perSecond: 100, uneventful: true},
 	{name: "Both brokers pause, ordered", happen: (*run).pause, perSecond: 100, ordered: true, uneventful: true},

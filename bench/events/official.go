@@ -26,8 +26,8 @@ func officialProducer(ctx context.Context, s settings) error {
 	if err := p.Start(); err != nil {
 		return err
 	}
-	return sendInput(s, func(key, body string) error {
-		m := primitive.NewMessage(s.topic, []byte(body))
+	return sendInput(s, func(topic, key, body string) error {
+		m := primitive.NewMessage(topic, []byte(body))
 		if s.ordered {
 			m.WithShardingKey(key)
 		}
@@ -38,20 +38,22 @@ func officialProducer(ctx context.Context, s settings) error {
 
 func officialMember(ctx context.Context, s settings) error {
 	rlog.SetLogLevel("fatal")
-	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer([]string{s.addr}), consumer.WithGroupName(s.topic), consumer.WithConsumerOrder(s.ordered))
+	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer([]string{s.addr}), consumer.WithGroupName(s.group()), consumer.WithConsumerOrder(s.ordered))
 	if err != nil {
 		return err
 	}
-	err = c.Subscribe(s.topic, consumer.MessageSelector{}, func(ctx context.Context, ms ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+	handler := func(ctx context.Context, ms ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, m := range ms {
 			if err := handle(ctx, m.Body, m.Queue.BrokerName, m.Queue.QueueId); err != nil {
 				return consumer.ConsumeRetryLater, err
 			}
 		}
 		return consumer.ConsumeSuccess, nil
-	})
-	if err != nil {
-		return err
+	}
+	for _, topic := range s.topics {
+		if err := c.Subscribe(topic, consumer.MessageSelector{}, handler); err != nil {
+			return err
+		}
 	}
 	if err := c.Start(); err != nil {
 		return err

@@ -25,8 +25,8 @@ func ourProducer(ctx context.Context, s settings) error {
 	if err != nil {
 		return err
 	}
-	return sendInput(s, func(key, body string) error {
-		_, err := p.Send(ctx, &rocketmq.Message{Topic: s.topic, ShardingKey: key, Body: []byte(body)})
+	return sendInput(s, func(topic, key, body string) error {
+		_, err := p.Send(ctx, &rocketmq.Message{Topic: topic, ShardingKey: key, Body: []byte(body)})
 		return err
 	})
 }
@@ -37,18 +37,24 @@ func ourMember(ctx context.Context, s settings) error {
 		return err
 	}
 	defer client.Close(ctx)
-	subscription := consumer.Subscribe(s.topic, selector.All(), consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+	handler := consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
 		err := handle(ctx, m.Body, m.Queue.Broker, m.Queue.ID)
 		if errors.Is(err, errProviderDown) {
 			return consumer.Postpone(time.Second, err)
 		}
 		return err
-	}))
+	})
+	var inOrder []consumer.OrderedOption
+	var anyOrder []consumer.PushOption
+	for _, topic := range s.topics {
+		subscription := consumer.Subscribe(topic, selector.All(), handler)
+		inOrder, anyOrder = append(inOrder, subscription), append(anyOrder, subscription)
+	}
 	var c consumer.Runner
 	if s.ordered {
-		c, err = consumer.NewOrdered(client, s.topic, subscription)
+		c, err = consumer.NewOrdered(client, s.group(), inOrder...)
 	} else {
-		c, err = consumer.NewPush(client, s.topic, subscription)
+		c, err = consumer.NewPush(client, s.group(), anyOrder...)
 	}
 	if err != nil {
 		return err

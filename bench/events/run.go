@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,12 +25,13 @@ const catchUpLimit = 2 * time.Minute
 // A run is one event with one client.
 type run struct {
 	event
-	cluster             *cluster
-	client, addr, topic string
-	ledger              *ledger
-	producer            instance
-	members             []instance
-	providerBack        atomic.Int64 // in ms since 1970; 0: there is no outage
+	cluster      *cluster
+	client, addr string
+	topics       []string
+	ledger       *ledger
+	producer     instance
+	members      []instance
+	providerBack atomic.Int64 // in ms since 1970; 0: there is no outage
 }
 
 func measure(ctx context.Context, c *cluster, e event, client string) (_ result, err error) {
@@ -51,7 +53,7 @@ func measure(ctx context.Context, c *cluster, e event, client string) (_ result,
 }
 
 func (r *run) setUp(ctx context.Context) (err error) {
-	if r.topic, err = r.cluster.createTopic(ctx); err != nil {
+	if r.topics, err = r.cluster.createTopics(ctx, 1+r.moreTopics); err != nil {
 		return err
 	}
 	if r.addr, err = r.cluster.entrance(ctx, r.proxied); err != nil {
@@ -83,7 +85,7 @@ func (r *run) startApplication(ctx context.Context, role string) (instance, erro
 	if err != nil {
 		return instance{}, err
 	}
-	args := []string{role, r.addr, r.topic, strconv.FormatBool(r.ordered)}
+	args := []string{role, r.addr, strings.Join(r.topics, ","), strconv.FormatBool(r.ordered)}
 	cmd := exec.Command(self, append([]string{"application", r.client}, args...)...)
 	cmd.Env = []string{"HOME=" + r.cluster.launcher.Home}
 	if r.client == "java" {

@@ -13,25 +13,26 @@ import org.apache.rocketmq.client.producer.selector.SelectMessageQueueByHash;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 
-/** The Java application of bench/events, whose application.go describes the lines. Arguments: ROLE ADDRESS TOPIC ORDERED. */
+/** The Java application of bench/events, whose application.go describes the lines. Arguments: ROLE ADDRESS TOPIC,... ORDERED. */
 public class Events {
     public static void main(String[] args) throws Exception {
         boolean ordered = Boolean.parseBoolean(args[3]);
         if (args[0].equals("producer")) {
-            produce(args[1], args[2], ordered);
+            produce(args[1], args[2].split(","), ordered);
         } else {
-            consume(args[1], args[2], ordered);
+            consume(args[1], args[2].split(","), ordered);
         }
     }
 
-    static void produce(String address, String topic, boolean ordered) throws Exception {
-        DefaultMQProducer producer = new DefaultMQProducer(topic);
+    static void produce(String address, String[] topics, boolean ordered) throws Exception {
+        DefaultMQProducer producer = new DefaultMQProducer(topics[0]);
         producer.setNamesrvAddr(address);
         producer.start();
         System.out.println("ready");
         ExecutorService senders = Executors.newCachedThreadPool();
         new BufferedReader(new InputStreamReader(System.in)).lines().forEach(body -> senders.execute(() -> {
-            Message message = new Message(topic, body.getBytes());
+            int number = Integer.parseInt(body.split(" ")[1]);
+            Message message = new Message(topics[number % topics.length], body.getBytes());
             try {
                 if (ordered) {
                     producer.send(message, new SelectMessageQueueByHash(), body.split(" ")[0]);
@@ -46,10 +47,12 @@ public class Events {
         System.exit(0);
     }
 
-    static void consume(String address, String topic, boolean ordered) throws Exception {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic);
+    static void consume(String address, String[] topics, boolean ordered) throws Exception {
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topics[0]);
         consumer.setNamesrvAddr(address);
-        consumer.subscribe(topic, "*");
+        for (String topic : topics) {
+            consumer.subscribe(topic, "*");
+        }
         if (ordered) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) ->
                 handle(messages) ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT);
