@@ -230,9 +230,9 @@ func (c Codec) flag() int32 {
 }
 
 // WithCompression sets the format in which large bodies are compressed: [ZLIB] by
-// default, [NoCompression] to turn compression off. A body that compression would not
-// make smaller is sent as it is, and so are bodies that share a request through
-// [Producer.SendBatch] or [WithLinger]. The message itself is not changed.
+// default, [NoCompression] to turn compression off. A body is sent as it is if compression would not
+// make it smaller, or if samples of it look random, like those of compressed or encrypted data. So are bodies
+// that share a request through [Producer.SendBatch] or [WithLinger]. The message itself is not changed.
 func WithCompression(codec Codec) Option { return func(c *config) { c.codec = codec } }
 
 // WithCompressionLevel sets the compression level: from 1 to 9 for ZLIB (5 by default),

@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	klauspost "github.com/klauspost/compress"
 	"github.com/klauspost/compress/zlib"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
@@ -92,8 +93,11 @@ func orNone(w writer, err error) any {
 }
 
 // Compress appends the compressed body to dst. ok is false if it is not smaller than
-// the original.
+// the original, or if samples show that it would hardly be.
 func (p *Compressor) Compress(dst, body []byte) (out []byte, ok bool) {
+	if p.looksRandom(body) {
+		return dst, false
+	}
 	w, _ := p.writers.Get().(writer)
 	if w == nil {
 		return dst, false
@@ -107,6 +111,40 @@ func (p *Compressor) Compress(dst, body []byte) (out []byte, ok bool) {
 	}
 	out = buf.Bytes()
 	return out, err == nil && len(out)-len(dst) < len(body)
+}
+
+const (
+	sampleSize = 1 << 10
+	maxSamples = 16
+	// compressible is the estimate from which a sample is likely to shrink. Random bytes get about 0.03.
+	compressible = 0.1
+	// repeatSize is the length of a run of bytes that random data never has twice.
+	repeatSize = 16
+	// shortWindow is at least as far as zlib and lz4 look back for a repetition.
+	shortWindow = 64 << 10
+)
+
+// looksRandom reports whether a body seems to be compressed or encrypted already. A codec takes
+// many times as long to find that out.
+func (p *Compressor) looksRandom(body []byte) bool {
+	if len(body) < 2*sampleSize {
+		return false
+	}
+	// The samples reach from the first byte to the last. One that shrinks is enough, because a body may have parts of both kinds.
+	samples := min(len(body)/sampleSize, maxSamples)
+	step := (len(body) - sampleSize) / (samples - 1)
+	for i := range samples {
+		if klauspost.Estimate(body[i*step:][:sampleSize]) >= compressible {
+			return false
+		}
+	}
+	// No sample shows that a longer random block is repeated.
+	middle := len(body) / 2
+	before := body[:middle]
+	if p.sysFlag&wire.SysCompressionMask != wire.SysCompressionZSTD {
+		before = before[max(0, middle-shortWindow):]
+	}
+	return !bytes.Contains(before, body[middle:][:repeatSize])
 }
 
 // emptyZlib is what zlib makes of no bytes.
