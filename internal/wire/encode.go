@@ -12,7 +12,7 @@ import (
 // Signer signs requests, as AclClientRPCHook does.
 type Signer interface {
 	// Sign returns the access key, the security token ("" if there is none), and a
-	// function that signs the content. Without a function, the request is not signed.
+	// function that signs the content and does not keep it. Without a function, the request is not signed.
 	Sign() (accessKey, securityToken string, signature func(content []byte) string)
 }
 
@@ -184,45 +184,57 @@ func (e *Encoder) close(at int) {
 
 // Finish completes the frame with its body and returns the grown buffer.
 func (e *Encoder) Finish(body []byte) []byte {
-	return e.FinishFunc(len(body), func(b []byte) []byte { return append(b, body...) })
+	e.addNamespace()
+	if e.h.Signer != nil {
+		e.addSignature(body)
+	}
+	return e.addBody(len(body), func(b []byte) []byte { return append(b, body...) })
 }
 
 // FinishFunc is like [Encoder.Finish], but f appends the body. size is only a hint.
 func (e *Encoder) FinishFunc(size int, f func(b []byte) []byte) []byte {
+	if e.h.Signer != nil {
+		return e.Finish(f(nil))
+	}
+	e.addNamespace()
+	return e.addBody(size, f)
+}
+
+func (e *Encoder) addNamespace() {
 	if e.h.Namespace != "" {
 		e.Text("ns", e.h.Namespace)
 		e.Bool("nsd", true)
-		e.h.Namespace = "" // finishSigned comes here again
 	}
-	if e.h.Signer != nil {
-		return e.finishSigned(f(nil))
-	}
+}
+
+func (e *Encoder) addBody(size int, f func(b []byte) []byte) []byte {
 	e.endHeader()
 	e.b = f(slices.Grow(e.b, size))
 	binary.BigEndian.PutUint32(e.b[e.at:], uint32(len(e.b)-e.at-4))
 	return e.b
 }
 
-// finishSigned adds the fields of the signature. The signed content is the values of all
+// addSignature adds the fields of the signature. The signed content is the values of all
 // fields, sorted by name, followed by the body.
-func (e *Encoder) finishSigned(body []byte) []byte {
+func (e *Encoder) addSignature(body []byte) {
 	key, token, signature := e.h.Signer.Sign()
 	if signature == nil {
-		e.h.Signer = nil
-		return e.Finish(body)
+		return
 	}
 	e.Text("AccessKey", key)
 	if token != "" {
 		e.Text("SecurityToken", token)
 	}
 	slices.SortFunc(e.pairs, func(a, b signedField) int { return cmp.Compare(a.key, b.key) })
-	var content []byte
+	// The content borrows the end of the buffer, which has to grow for the body anyway.
+	end := len(e.b)
 	for _, p := range e.pairs {
-		content = append(content, p.value...)
+		e.b = append(e.b, p.value...)
 	}
-	e.Text("Signature", signature(append(content, body...)))
-	e.h.Signer = nil
-	return e.Finish(body)
+	e.b = append(e.b, body...)
+	signed := signature(e.b[end:])
+	e.b = e.b[:end]
+	e.Text("Signature", signed)
 }
 
 func (e *Encoder) endHeader() {
