@@ -74,8 +74,7 @@ type Config struct {
 	MaxOutput int
 
 	// ReadBuffer is the size up to which the input buffer grows with traffic. Zero means
-	// 256 KiB; the minimum is 4 KiB. For a larger frame, the buffer grows further while
-	// the bytes arrive, and shrinks afterwards.
+	// 256 KiB; the minimum is 4 KiB. A larger frame gets a buffer of its own.
 	ReadBuffer int
 
 	// Encoding is the header encoding of [Conn.Call] and [Conn.CallOneway].

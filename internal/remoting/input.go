@@ -13,13 +13,17 @@ import (
 const firstBuffer = 4 << 10 // an idle connection does not need more
 
 // input is the read buffer of a connection. Frames are decoded in place. The buffer starts
-// small and doubles up to max while reads fill it. For a larger frame it grows as the bytes
-// arrive, so a wrong length does not cost memory.
+// small and doubles up to max while reads fill it. A larger frame gets a buffer of its own, which
+// is never reused, so the receiver can keep the body without a copy.
 type input struct {
 	buf  []byte
 	r, w int // buf[r:w] has been read from the socket and not been used
 	max  int
 	full bool // the last read filled the buffer
+
+	// largest is the size of the largest complete frame so far. A frame of up to twice that size is allocated
+	// at once. Beyond that, the buffer grows as the bytes arrive, so a wrong length costs little memory.
+	largest int
 
 	resized func(change int) // if not nil, called when buf has been replaced
 }
@@ -46,7 +50,7 @@ func (in *input) complete(limit int) bool {
 	return err != nil || n > 0 && n <= in.w-in.r
 }
 
-// next returns the next frame, which is valid until the following call.
+// next returns the next frame, which is valid until the following call, or for good if it is larger than max.
 // filled is called after each read.
 func (in *input) next(nc io.Reader, limit int, filled func()) ([]byte, error) {
 	for {
@@ -57,6 +61,7 @@ func (in *input) next(nc io.Reader, limit int, filled func()) ([]byte, error) {
 		if n > 0 && n <= in.w-in.r {
 			frame := in.buf[in.r : in.r+n : in.r+n]
 			in.r += n
+			in.largest = max(in.largest, n)
 			return frame, nil
 		}
 		in.makeRoom(n)
@@ -94,10 +99,13 @@ func (in *input) makeRoom(need int) {
 	switch {
 	case size == 0:
 		size = firstBuffer
+	case need > in.max && need/2 < in.largest:
+		size = need
 	case have == size && need > in.max: // as its bytes arrive
 		size = min(2*size, need)
-	case size > in.max && need <= in.max && have < in.max: // the large frame is done with
-		size = in.max
+	case size > in.max && need == 0:
+		// The large frame is done with. If another follows, little of it has to be copied from a small buffer.
+		size = firstBuffer
 	case size < in.max && (in.full || need > size):
 		size = min(max(2*size, need), in.max)
 	}
@@ -163,7 +171,12 @@ func (c *Conn) readFrame() error {
 	if c.partial.Load() != 0 {
 		c.partial.Store(0)
 	}
-	if err == nil {
+	if err != nil {
+		return err
+	}
+	if len(b) > c.in.max {
+		err = c.frame.DecodeOwned(b)
+	} else {
 		err = c.frame.Decode(b)
 	}
 	if err != nil {

@@ -140,3 +140,43 @@ func (s *steps) Read(p []byte) (int, error) {
 	s.b = s.b[n:]
 	return n, nil
 }
+
+// Receivers keep frames beyond the size of the buffer, so later input must not change them.
+func TestInputLeavesLargeFramesAlone(t *testing.T) {
+	var frames [][]byte
+	for i, n := range []int{100_000, 100_000, 10, 100_000, 70_000, 60_000, 500_000, 0, 66_000} {
+		frames = append(frames, frameOf(int32(i), bytes.Repeat([]byte{byte(i)}, n)))
+	}
+	in := input{max: 64 << 10}
+	nc := bytes.NewReader(bytes.Join(frames, nil))
+	kept := map[int][]byte{}
+	for i := range frames {
+		b, err := in.next(nc, 0, func() {})
+		require.NoError(t, err)
+		if len(b) > in.max {
+			kept[i] = b
+		}
+	}
+	require.Len(t, kept, 6)
+	for i, b := range kept {
+		require.True(t, bytes.Equal(frames[i], b), "frame %d", i)
+	}
+}
+
+// A large frame takes one buffer once the peer has sent one of about its size. A mere length takes no more.
+func TestInputTrustsSizesThatItHasSeen(t *testing.T) {
+	frame := frameOf(1, make([]byte, 1<<20))
+	allocated := 0
+	in := input{max: DefaultReadBuffer}
+	in.resized = func(int) { allocated += len(in.buf) }
+	for range 2 {
+		allocated = 0
+		_, err := in.next(bytes.NewReader(frame), 0, func() {})
+		require.NoError(t, err)
+	}
+	assert.Equal(t, firstBuffer+len(frame), allocated)
+
+	_, err := in.next(bytes.NewReader(frameOf(2, make([]byte, 3<<20))[:100]), 0, func() {})
+	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+	assert.LessOrEqual(t, len(in.buf), DefaultReadBuffer)
+}

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -99,6 +100,7 @@ type Frame struct {
 	Body     []byte
 
 	fields []Field // Decode reuses its memory
+	owned  bool    // see DecodeOwned
 }
 
 // IsResponse reports whether the frame is a response. Check this before using Opaque: both
@@ -152,12 +154,34 @@ func (f *Frame) Bool(key string) bool {
 }
 
 // Clone returns a copy that shares no memory with f.
-func (f *Frame) Clone() *Frame {
+func (f *Frame) Clone() *Frame { return f.cloneWith(f.Body) }
+
+// Keep is like [Frame.Clone] for the only receiver of a frame. It copies the body only if [Frame.KeepBody] would.
+func (f *Frame) Keep() *Frame {
+	if !f.owned {
+		return f.Clone()
+	}
+	c := f.cloneWith(nil)
+	c.Body = f.Body
+	return c
+}
+
+// KeepBody returns a body that stays valid, for the only receiver of a frame. It is a copy unless the frame
+// is from [Frame.DecodeOwned].
+func (f *Frame) KeepBody() []byte {
+	if f.owned {
+		return f.Body
+	}
+	return bytes.Clone(f.Body)
+}
+
+// cloneWith copies the header of f, and body.
+func (f *Frame) cloneWith(body []byte) *Frame {
 	c := &Frame{
 		Code: f.Code, Version: f.Version, Opaque: f.Opaque, Flag: f.Flag,
 		Language: f.Language, Encoding: f.Encoding,
 	}
-	n := len(f.Remark) + len(f.Body)
+	n := len(f.Remark) + len(body)
 	for _, x := range f.fields {
 		n += len(x.Key) + len(x.Value)
 	}
@@ -166,7 +190,7 @@ func (f *Frame) Clone() *Frame {
 		mem = append(mem, b...)
 		return mem[len(mem)-len(b) : len(mem) : len(mem)]
 	}
-	c.Remark, c.Body = keep(f.Remark), keep(f.Body)
+	c.Remark, c.Body = keep(f.Remark), keep(body)
 	c.fields = make([]Field, len(f.fields))
 	for i, x := range f.fields {
 		c.fields[i] = Field{keep(x.Key), keep(x.Value)}
@@ -195,11 +219,18 @@ func (f *Frame) Decode(b []byte) error {
 		f.fields = make([]Field, usualFields)
 	}
 	f.Remark, f.fields = nil, f.fields[:0]
-	f.Body = b[FrameHead+h:]
+	f.Body, f.owned = b[FrameHead+h:], false
 	if f.Encoding == Binary {
 		return f.decodeBinary(b[FrameHead : FrameHead+h])
 	}
 	return f.decodeJSON(b[FrameHead : FrameHead+h])
+}
+
+// DecodeOwned is like [Frame.Decode], and takes ownership of b: the caller must not reuse it.
+func (f *Frame) DecodeOwned(b []byte) error {
+	err := f.Decode(b)
+	f.owned = err == nil
+	return err
 }
 
 // binaryHead is the fixed part of a binary header: code 2, language 1,

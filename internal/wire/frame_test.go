@@ -276,3 +276,38 @@ func TestLongRemarksAreCut(t *testing.T) {
 		require.Equal(t, strings.Repeat("\u4e0a", maxRemark/3)+"...", string(f.Remark))
 	}
 }
+
+// Keep and KeepBody copy a body unless the frame owns it. Clone always does.
+func TestKeepCopiesOnlyBorrowedBodies(t *testing.T) {
+	c := Command{Remark: "remark", Ext: ExtFields{"key": "value"}, Body: []byte("body")}
+	var f Frame
+	for _, owned := range []bool{true, false} {
+		decode := f.Decode
+		if owned {
+			decode = f.DecodeOwned
+		}
+		require.NoError(t, decode(c.Append(nil, Head{})))
+		kept := f.Keep()
+		require.Equal(t, f.Clone(), kept)
+		require.Equal(t, owned, &kept.Body[0] == &f.Body[0])
+		require.Equal(t, owned, &f.KeepBody()[0] == &f.Body[0])
+		require.NotSame(t, &f.Body[0], &f.Clone().Body[0])
+	}
+}
+
+// Signing takes no copy of the body outside of the buffer.
+func TestSignedContentStaysInTheBuffer(t *testing.T) {
+	buf := make([]byte, 0, 1000)
+	var signed []byte
+	s := signerFunc(func(content []byte) string {
+		signed = content
+		return "signed"
+	})
+	c := Command{Body: []byte("body")}
+	c.Append(buf, Head{Signer: s})
+	require.Same(t, &buf[:cap(buf)][cap(buf)-1], &signed[:cap(signed)][cap(signed)-1])
+}
+
+type signerFunc func(content []byte) string
+
+func (f signerFunc) Sign() (string, string, func([]byte) string) { return "key", "", f }

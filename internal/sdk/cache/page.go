@@ -22,9 +22,9 @@ var ErrNoRoom = errors.New("there is no room for the decompressed body")
 // ChargePerMessage is the memory that a message in a page needs besides its record.
 const ChargePerMessage = int64(unsafe.Sizeof(rocketmq.MessageView{}) + unsafe.Sizeof(Meta{}) + view.OffsetIDLen)
 
-// A Page is the messages of one answer that the subscription wants. They are views into one copy of the
-// answer's body. Besides that copy a page needs five allocations, and two more for keys. Nothing of it is
-// reused, because handlers may keep messages.
+// A Page is the messages of one answer that the subscription wants. They are views into the
+// answer's body, which the page owns. Besides that a page needs five allocations, and two more for keys.
+// Nothing of it is reused, because handlers may keep messages.
 type Page struct {
 	Views []*rocketmq.MessageView // handlers get slices of it
 	Lane  string                  // if all messages share their place in an order, its name

@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -80,7 +79,7 @@ func (x *pullRequest) Done(f *wire.Frame, err error) {
 	}
 }
 
-// read copies a response if the budget has room for it. It obeys a reset at once, because brokers
+// read keeps a response if the budget has room for it. It obeys a reset at once, because brokers
 // announce one only once.
 func (x *pullRequest) read(a *answer, f *wire.Frame) {
 	a.From, a.code, a.remark = x.h.Offset, f.Code, knownRemark(f)
@@ -96,7 +95,7 @@ func (x *pullRequest) read(a *answer, f *wire.Frame) {
 	case f.Code == wire.RespSuccess:
 		charge := int64(len(f.Body)) + int64(view.Count(f.Body))*cache.ChargePerMessage
 		if x.cur.Limits.Budget.Admit(x.reserved.Swap(0), charge) {
-			a.Body, a.Charge = bytes.Clone(f.Body), charge
+			a.Body, a.Charge = f.KeepBody(), charge
 		} else {
 			a.dropped = charge
 		}
