@@ -110,6 +110,9 @@ func (c command) AppendFrame(dst []byte, opaque int32) []byte {
 	return c.req.Append(dst, h)
 }
 
+// BodySize implements Sized.
+func (c command) BodySize() int { return len(c.req.Body) }
+
 // call is the Exchange of Conn.Call.
 type call struct {
 	command
@@ -131,7 +134,7 @@ func (x *call) Latest() time.Time { return x.latest }
 // Done implements Exchange.
 func (x *call) Done(f *wire.Frame, err error) {
 	if x.err = err; err == nil {
-		x.frame = f.Clone()
+		x.frame = f.Keep()
 	}
 	close(x.done)
 }

@@ -1,8 +1,10 @@
 package remoting
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -282,4 +284,27 @@ func TestSuspendedProcessKeepsItsConnection(t *testing.T) {
 		require.ErrorIs(t, <-x.errs, ErrTimeout)
 		require.NoError(t, <-x.errs)
 	})
+}
+
+// Large requests share buffers, and large responses are not copied. Each caller must still get its own bytes, and keep them.
+func TestLargeCallsKeepTheirBodies(t *testing.T) {
+	_, addr := serveTCP(t, ServerConfig{Handler: echo})
+	c := get(t, newPool(t, PoolConfig{CallTimeout: time.Minute}), addr)
+	sizes := []int{keepBuffer, 10, keepBuffer + 1, DefaultReadBuffer, 2 * keepBuffer, 1000, keepBuffer, keepBuffer}
+	responses := make([]*wire.Frame, len(sizes))
+	var wg sync.WaitGroup
+	for first := range 2 {
+		wg.Go(func() {
+			for i := first; i < len(sizes); i += 2 {
+				var err error
+				responses[i], err = c.Call(t.Context(), big(byte(i), sizes[i]))
+				assert.NoError(t, err)
+			}
+		})
+	}
+	wg.Wait()
+	for i, f := range responses {
+		require.NotNil(t, f)
+		require.True(t, bytes.Equal(big(byte(i), sizes[i]).Body, f.Body), "response %d", i)
+	}
 }

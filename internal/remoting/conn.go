@@ -46,10 +46,15 @@ type Appender interface {
 	AppendFrame(dst []byte, opaque int32) []byte
 }
 
+// Sized is an [Appender] whose body may be large. The connection reuses its memory for such frames.
+type Sized interface {
+	BodySize() int
+}
+
 // Exchange is a request and its response. Done is called exactly once, with no lock held,
 // with the response or an error: [ErrTimeout], [ErrGoAway] or a [*ConnError]. The frame and
-// its slices are only valid until Done returns. Done runs on the goroutine that reads, or on
-// the sweeper, and must not block. If it starts another call, it must use the mode [Try].
+// its slices are only valid until Done returns; see [wire.Frame.Keep]. Done runs on the goroutine that
+// reads, or on the sweeper, and must not block. If it starts another call, it must use the mode [Try].
 type Exchange interface {
 	Appender
 	Done(f *wire.Frame, err error)

@@ -36,10 +36,15 @@ type output struct {
 	urgent  int           // requests in the mode Urgent since the buffer has been full
 	drained chan struct{} // closed when all is written; nil: nobody waits
 	notices notices
+
+	// large holds the buffers beyond keepBuffer, as *[]byte. They are reused while large requests follow
+	// each other, and the collector frees them afterwards. It is nil until the first such request.
+	large *sync.Pool
 }
 
 const (
 	keepBuffer  = 1 << 20 // larger buffers are left to the collector after use
+	headerRoom  = 4 << 10 // enough for a usual header
 	callerTurns = 4       // writes a caller does before the flusher takes over
 	tlsChunk    = 256 << 10
 )
@@ -65,6 +70,8 @@ func (o *output) recycle() {
 	}
 	if cap(o.taken) <= keep {
 		o.spare = o.taken[:0]
+	} else if o.large != nil && !o.memory.scarce() {
+		o.large.Put(new(o.taken[:0]))
 	}
 	if cap(o.buf) == 0 { // one buffer is enough until frames are added during a write
 		o.buf, o.spare = o.spare, nil
@@ -77,6 +84,22 @@ func (o *output) recycle() {
 	o.count()
 }
 
+// reserve makes room for a frame with a large body. The caller holds mu.
+func (o *output) reserve(body int) {
+	need := len(o.buf) + headerRoom + body
+	if need <= max(cap(o.buf), keepBuffer) {
+		return
+	}
+	if o.large == nil {
+		o.large = new(sync.Pool)
+	}
+	b, _ := o.large.Get().(*[]byte)
+	if b == nil || cap(*b) < need {
+		b = new(make([]byte, 0, need+need/4)) // the next body may be a little larger
+	}
+	o.buf = append(*b, o.buf...)
+}
+
 // request adds the frame of a and returns its size. If writer is true, the caller has become the writer: it
 // must write, or kick the flusher. If the encoder panics, the buffer is unchanged.
 func (o *output) request(limit int, a Appender, opaque int32) (size int, writer bool, err error) {
@@ -84,6 +107,9 @@ func (o *output) request(limit int, a Appender, opaque int32) (size int, writer 
 	defer o.mu.Unlock()
 	if o.closed {
 		return 0, false, ErrClosed
+	}
+	if s, ok := a.(Sized); ok && s.BodySize() < limit {
+		o.reserve(s.BodySize())
 	}
 	b := a.AppendFrame(o.buf, opaque)
 	if size = len(b) - len(o.buf); size > limit {

@@ -340,3 +340,22 @@ func TestOrderIsKept(t *testing.T) {
 		require.Equal(t, i, within(t, got, "a frame"))
 	}
 }
+
+// The buffer of a large request serves a later one, and does not count as memory of the connection meanwhile.
+func TestOutputReusesLargeBuffers(t *testing.T) {
+	var o output
+	request := command{big(1, keepBuffer), new(Config), 0}
+	seen := map[*byte]bool{}
+	for range 100 { // a sync.Pool may drop any buffer
+		_, _, err := o.request(wire.DefaultMaxFrame, request, 1)
+		require.NoError(t, err)
+		out := o.takeOutput(false)
+		o.noteWritten(len(out), DefaultHighWater, nil)
+		require.Zero(t, o.counted)
+		if seen[&out[0]] {
+			return
+		}
+		seen[&out[0]] = true
+	}
+	t.Fatal("each request got a new buffer")
+}

@@ -65,7 +65,10 @@ type attempt struct {
 	origin    *origin
 }
 
-var _ remoting.Exchange = (*attempt)(nil)
+var (
+	_ remoting.Exchange = (*attempt)(nil)
+	_ remoting.Sized    = (*attempt)(nil)
+)
 
 func newAttempt(enc *encoder, then func()) *attempt {
 	return &attempt{enc: enc, then: then, answered: make(chan struct{}, 1)}
@@ -255,6 +258,9 @@ func (a *attempt) AppendFrame(dst []byte, opaque int32) []byte {
 	a.head.EncodeExt(&e)
 	return e.Finish(a.body)
 }
+
+// BodySize implements [remoting.Sized].
+func (a *attempt) BodySize() int { return len(a.body) }
 
 // Done implements [remoting.Exchange].
 func (a *attempt) Done(f *wire.Frame, err error) {
